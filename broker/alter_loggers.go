@@ -19,9 +19,9 @@ func isLogger(r kmsg.IncrementalAlterConfigsRequestResource) bool {
 // and forwards the other resources to the controller. As in Kafka, a log level is not stored in the
 // metadata, so changing it needs no controller.
 func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest) {
-	// rest is the request without its logger resources, for the controller.
-	rest, occurrences := *req, map[string]int{}
-	rest.Resources = slices.DeleteFunc(slices.Clone(req.Resources), isLogger)
+	withoutLoggers := *req
+	withoutLoggers.Resources = slices.DeleteFunc(slices.Clone(req.Resources), isLogger)
+	occurrences := map[string]int{}
 	for _, resource := range req.Resources {
 		if isLogger(resource) {
 			occurrences[resource.ResourceName]++
@@ -48,7 +48,7 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 		n.reply(r.Caller, resp)
 		return
 	}
-	r.Body = &rest
+	r.Body = &withoutLoggers
 	n.forwardThen(r, func(forwardedResp kmsg.Response) {
 		results := forwardedResp.(*kmsg.IncrementalAlterConfigsResponse).Resources
 		for i := range min(len(forwarded), len(results)) {
@@ -60,12 +60,13 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 
 // alterLogger validates one logger resource and, unless validateOnly is set, changes the node's log level.
 func (n *Node) alterLogger(r *Request, resource *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
-	level, err := n.view(r).AlteredLogLevel(resource)
+	level, err := n.metadataView(r).AlteredLogLevel(resource)
 	if err != nil || validateOnly || level == n.logLevel {
 		return err
 	}
 	n.log(slog.LevelWarn, "log level changed", slog.String("from", n.logLevel), slog.String("to", level))
-	if n.logLevel = level; n.env.SetLogLevel != nil {
+	n.logLevel = level
+	if n.env.SetLogLevel != nil {
 		n.env.SetLogLevel(level)
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-func init() { handle(handleAlterReplicaLogDirs) }
+func init() { registerHandler(handleAlterReplicaLogDirs) }
 
 // handleAlterReplicaLogDirs queues moves of replicas between the node's data directories
 // (KIP-113), and responds without waiting for them. DescribeLogDirs shows their progress.
@@ -23,10 +23,10 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 		index int32
 	}
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
-	// The request is grouped by directory and the response by topic; topicAt maps a topic to its index in
+	// The request is grouped by directory and the response by topic; topicIndex maps a topic to its index in
 	// resp.Topics. The directories are visited in reverse, so that a partition's last occurrence is seen
 	// first.
-	topicAt, seen := map[string]int{}, map[partition]bool{}
+	topicIndex, seen := map[string]int{}, map[partition]bool{}
 	for _, dir := range slices.Backward(req.Dirs) {
 		for _, t := range dir.Topics {
 			for _, index := range t.Partitions {
@@ -34,11 +34,11 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 					continue
 				}
 				seen[partition{t.Topic, index}] = true
-				if _, ok := topicAt[t.Topic]; !ok {
-					topicAt[t.Topic] = len(resp.Topics)
+				if _, ok := topicIndex[t.Topic]; !ok {
+					topicIndex[t.Topic] = len(resp.Topics)
 					resp.Topics = append(resp.Topics, kmsg.AlterReplicaLogDirsResponseTopic{Topic: t.Topic})
 				}
-				result := &resp.Topics[topicAt[t.Topic]]
+				result := &resp.Topics[topicIndex[t.Topic]]
 				result.Partitions = append(result.Partitions, kmsg.AlterReplicaLogDirsResponseTopicPartition{
 					Partition: index, ErrorCode: wire.Code(n.moveReplica(dir.Dir, t.Topic, index)),
 				})
@@ -59,7 +59,8 @@ func (n *Node) moveReplica(path, topic string, index int32) error {
 	if !ok {
 		return metadata.ErrUnknownTopic
 	}
-	switch p, ok := n.Image().Partition(t.ID, index); {
+	p, ok := n.Image().Partition(t.ID, index)
+	switch {
 	case !ok:
 		return metadata.ErrUnknownTopic
 	case !slices.Contains(p.Replicas, n.cfg.ID):
@@ -67,5 +68,5 @@ func (n *Node) moveReplica(path, topic string, index int32) error {
 	case n.Image().Offline(n.cfg.ID, p):
 		return wire.ErrStorage
 	}
-	return n.table.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), n.moment(), &n.out)
+	return n.partitionTable.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), n.moment(), &n.out)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 )
 
-func init() { handle(handleDescribeLogDirs) }
+func init() { registerHandler(handleDescribeLogDirs) }
 
 // handleDescribeLogDirs has the partition table describe the data directories, and tells it whether the
 // broker is cordoned (closed to new replicas). A DescribeLogDirs request with pawl's health tag asks for
@@ -19,5 +19,5 @@ func handleDescribeLogDirs(n *Node, r *Request, _ *kmsg.DescribeLogDirsRequest) 
 	}
 	// The table has the measurements of disk space; -1 means unknown.
 	dir := partition.LogDir{Path: n.cfg.DataDir, Total: -1, Usable: -1, Cordoned: n.Image().Cordoned(n.cfg.ID)}
-	n.table.DescribeLogDirs(r.Caller, &r.Request, dir, &n.out)
+	n.partitionTable.DescribeLogDirs(r.Caller, &r.Request, dir, &n.out)
 }

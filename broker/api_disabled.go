@@ -22,15 +22,15 @@ func init() {
 		}
 	}
 	register(rejectTokenRequest, kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken)
-	register(failWith(wire.ErrUnsupportedVersion, "share groups"), kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.ShareFetch,
+	register(unimplementedHandler(wire.ErrUnsupportedVersion, "share groups"), kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.ShareFetch,
 		kmsg.ShareAcknowledge, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets)
-	register(failWith(wire.ErrNotCoordinator, "share groups"), kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState,
+	register(unimplementedHandler(wire.ErrNotCoordinator, "share groups"), kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState,
 		kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary)
-	register(failWith(wire.ErrUnsupportedVersion, "streams groups; use group.protocol=classic"), kmsg.StreamsGroupHeartbeat,
+	register(unimplementedHandler(wire.ErrUnsupportedVersion, "streams groups; use group.protocol=classic"), kmsg.StreamsGroupHeartbeat,
 		kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate)
 }
 
-func failWith(cause error, feature string) func(*Node, *Request) {
+func unimplementedHandler(cause error, feature string) func(*Node, *Request) {
 	err := fmt.Errorf("%w: pawl does not implement %s", cause, feature)
 	return func(n *Node, r *Request) { n.reply(r.Caller, wire.ErrorResponse(r.Body, err)) }
 }
@@ -42,13 +42,13 @@ func rejectTokenRequest(n *Node, r *Request) {
 	}
 	resp := wire.ErrorResponse(r.Body, err)
 	if req, ok := r.Body.(*kmsg.CreateDelegationTokenRequest); ok {
-		nameTokenPrincipals(resp.(*kmsg.CreateDelegationTokenResponse), req, r.Principal)
+		setTokenPrincipals(resp.(*kmsg.CreateDelegationTokenResponse), req, r.Principal)
 	}
 	n.reply(r.Caller, resp)
 }
 
-// nameTokenPrincipals fills in the requester and the owner, which defaults to the requester.
-func nameTokenPrincipals(resp *kmsg.CreateDelegationTokenResponse, req *kmsg.CreateDelegationTokenRequest, requester wire.Principal) {
+// setTokenPrincipals fills in the requester and the owner, which defaults to the requester.
+func setTokenPrincipals(resp *kmsg.CreateDelegationTokenResponse, req *kmsg.CreateDelegationTokenRequest, requester wire.Principal) {
 	kind, name, _ := strings.Cut(requester.String(), ":")
 	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = kind, name
 	if req.OwnerPrincipalType != nil && req.OwnerPrincipalName != nil && *req.OwnerPrincipalName != "" {

@@ -7,12 +7,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-func init() { handle(handleFindCoordinator) }
+func init() { registerHandler(handleFindCoordinator) }
 
 // handleFindCoordinator serves FindCoordinator from the node's metadata. If an internal topic that the
 // coordinator needs is missing, it first asks the controller to create the topic.
 func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest) {
-	view := n.view(r)
+	view := n.metadataView(r)
 	resp, missing := view.FindCoordinator(req)
 	if !missing {
 		n.reply(r.Caller, resp)
@@ -21,7 +21,7 @@ func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest
 	// Whatever the outcome of the creation, respond from the metadata as it is then. If the topic is still
 	// missing, the client gets COORDINATOR_NOT_AVAILABLE and retries.
 	respond := func([]controller.Refusal) {
-		resp, _ := n.view(r).FindCoordinator(req)
+		resp, _ := n.metadataView(r).FindCoordinator(req)
 		n.reply(r.Caller, resp)
 	}
 	// The first topic is the coordinator's own. A transaction coordinator needs __consumer_offsets too.

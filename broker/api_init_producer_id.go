@@ -9,13 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-func init() { handle(handleInitProducerID) }
+func init() { registerHandler(handleInitProducerID) }
 
 // handleInitProducerID gives an idempotent producer an id from this broker's block.
 // A transactional request goes to the coordinator, which draws from the same block.
 func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) {
 	// The previous producer id and epoch must be given together or not at all (KIP-360).
-	if req.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
+	hasID, hasEpoch := req.ProducerID != -1, req.ProducerEpoch != -1
+	if req.Version >= 3 && hasID != hasEpoch {
 		n.reply(r.Caller, wire.ErrorResponse(req, metadata.ErrInvalidRequest))
 		return
 	}
@@ -26,14 +27,14 @@ func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) 
 			n.reply(r.Caller, resp)
 			return
 		}
-	} else if n.producerIDs.block.Left() > 0 {
+	} else if n.producerIDs.block.Remaining() > 0 {
 		n.dispatch(api.TransactionCoordinator, r)
 		return
 	}
 	// No id is left. Request a new block from the controller, and then handle the request again.
 	n.producerIDs.refill(func(ok bool) {
 		if ok {
-			n.request(*r)
+			n.handleRequest(*r)
 		} else {
 			n.reply(r.Caller, controller.NoProducerIDs(req))
 		}

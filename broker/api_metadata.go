@@ -6,18 +6,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/controller"
 )
 
-func init() { handle(handleMetadata) }
+func init() { registerHandler(handleMetadata) }
 
 // handleMetadata responds after it has auto-created the missing topics.
 func handleMetadata(n *Node, r *Request, req *kmsg.MetadataRequest) {
-	view := n.view(r)
+	view := n.metadataView(r)
 	resp, missing := view.Metadata(req, nil)
 	if len(missing) == 0 {
 		n.reply(r.Caller, resp)
 		return
 	}
 	n.topicCreator.create(view, missing, func(rejected []controller.Refusal) {
-		resp, _ := n.view(r).Metadata(req, rejected)
+		resp, _ := n.metadataView(r).Metadata(req, rejected)
 		n.reply(r.Caller, resp)
 	})
 }

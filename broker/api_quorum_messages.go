@@ -8,26 +8,27 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-func init() { handle(handleQuorumMessages) }
+func init() { registerHandler(handleQuorumMessages) }
 
-// handleQuorumMessages passes another node's Raft messages to the office, the component that runs the
-// metadata log and the controller. They are dropped while the node recovers or closes; Raft sends them
-// again.
+// handleQuorumMessages passes another node's Raft messages to the controller runtime, which runs the metadata
+// log. They are dropped while the node recovers or closes; Raft sends them again.
 func handleQuorumMessages(n *Node, r *Request, req *wire.QuorumMessages) {
-	if c := &n.cluster; c.office != nil && n.phase != closing {
-		n.learnPeerAddress(r.Peer, req.Address)
-		// Without a leader, the sender may be unreachable at its registered address, so note the address
-		// that it reports. Only Raft messages count: a second process with the same node id is not a
-		// member of the quorum, and sends none.
-		if n.Leader() == metadata.NoNode && slices.ContainsFunc(req.Messages, isRaftMessage) {
-			if b, ok := c.image().Broker(r.Peer); ok {
-				c.knownPeers.Electing(b, req.Address)
-			}
-		}
-		c.office.Received(req, n.env.Clock.Now(), &c.officeOut)
+	c := &n.cluster
+	if c.controller == nil || n.phase == closing {
+		return
 	}
+	n.learnPeerAddress(r.Peer, req.Address)
+	// Without a leader, the sender may be unreachable at its registered address, so note the address
+	// that it reports. Only Raft messages count: a second process with the same node id is not a
+	// member of the quorum, and sends none.
+	if n.Leader() == metadata.NoNode && slices.ContainsFunc(req.Messages, isRaftMessage) {
+		if b, ok := c.image().Broker(r.Peer); ok {
+			c.knownPeers.RecordElectionAddress(b, req.Address)
+		}
+	}
+	c.controller.Received(req, n.env.Clock.Now(), &c.controllerOut)
 }
 
-// isRaftMessage tells Raft's own messages from the other messages that the quorum exchanges. SortOf returns
-// Raft's message type for the former, and a negative number for the latter.
-func isRaftMessage(message []byte) bool { return quorum.SortOf(message) > 0 }
+// isRaftMessage tells Raft's own messages from the other messages that the quorum exchanges. The former have
+// Raft's message types, which are positive, and the latter negative ones.
+func isRaftMessage(message []byte) bool { return quorum.KindOf(message) > 0 }

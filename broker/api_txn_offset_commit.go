@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-func init() { handle(handleTxnOffsetCommit) }
+func init() { registerHandler(handleTxnOffsetCommit) }
 
 // handleTxnOffsetCommit passes a TxnOffsetCommit to the group coordinator, after a verification.
 //
@@ -29,7 +29,7 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	// A request with an empty group id, or without any existing partition, fails before the verification,
 	// which could begin a transaction. fail reports an unknown partition as such, so the client sees
 	// INVALID_GROUP_ID only in the first case.
-	if req.Group == "" || !commitsAnything(req, n.Image()) {
+	if req.Group == "" || !hasExistingPartition(req, n.Image()) {
 		fail(wire.ErrInvalidGroupID)
 		return
 	}
@@ -41,19 +41,21 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	}
 	p := transaction.Partition{Topic: groups.Topic(), Index: shard.Log.Partition}
 	owner := transaction.Producer{ID: record.ProducerID(req.ProducerID), Epoch: record.ProducerEpoch(req.ProducerEpoch)}
-	// The verification is asynchronous, and ends with a call of verified. before and now are the producer's
+
+	// The verification is asynchronous, and ends with a call of verified. before and after are the producer's
 	// state in the partition at its start and its end.
-	before := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)
+	before := n.partitionTable.ProducerStatus(p.Topic, p.Index, owner.ID)
 	verified := func(err error) {
-		now := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)
-		switch current, _ := groups.Locate(req.Group); {
+		after := n.partitionTable.ProducerStatus(p.Topic, p.Index, owner.ID)
+		currentShard, _ := groups.Locate(req.Group)
+		switch {
 		case err != nil:
 			fail(groupVerificationError(err))
 		// If the transaction ended or the group's shard was reloaded during the verification, its result
 		// is out of date, and the request starts over.
-		case current != shard || now.LastMarker != before.LastMarker || n.phase >= stopping:
+		case currentShard != shard || after.LastMarker != before.LastMarker || n.phase >= stopping:
 			assert.Reached("broker: offset verification overtaken by a marker or a reload")
-			n.request(*r)
+			n.handleRequest(*r)
 		default:
 			cs.request(api.GroupCoordinator, r)
 		}
@@ -68,8 +70,8 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	case before.Open && before.Epoch == owner.Epoch:
 		verified(nil)
 	default:
-		claim := transaction.Claim{TransactionalID: req.TransactionalID, Producer: owner, Add: req.Version >= 5}
-		n.cluster.transactions.verify(transaction.Verification{Claim: claim, Partition: p, Done: verified})
+		claim := transaction.TxnRef{TransactionalID: req.TransactionalID, Producer: owner, Add: req.Version >= 5}
+		n.cluster.transactions.verify(transaction.Verification{TxnRef: claim, Partition: p, Done: verified})
 	}
 }
 
@@ -90,7 +92,8 @@ func failedTxnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, err error, image me
 func checkCommitPartition(image metadata.Image, version int16, name string, id metadata.TopicID, index int32) error {
 	topic, exists := image.Topic(name)
 	if version >= 6 {
-		if topic, exists = image.TopicByID(id); !exists {
+		topic, exists = image.TopicByID(id)
+		if !exists {
 			return metadata.ErrUnknownTopicID
 		}
 	}
@@ -100,8 +103,8 @@ func checkCommitPartition(image metadata.Image, version int16, name string, id m
 	return nil
 }
 
-// commitsAnything reports whether one of the request's partitions exists.
-func commitsAnything(req *kmsg.TxnOffsetCommitRequest, image metadata.Image) bool {
+// hasExistingPartition reports whether one of the request's partitions exists.
+func hasExistingPartition(req *kmsg.TxnOffsetCommitRequest, image metadata.Image) bool {
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			if checkCommitPartition(image, req.Version, t.Topic, t.TopicID, p.Partition) == nil {

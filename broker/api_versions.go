@@ -11,30 +11,35 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-func init() { handle(handleAPIVersions) }
+func init() { registerHandler(handleAPIVersions) }
 
 // handleAPIVersions reports the listener's APIs, the supported feature levels and, once
 // the node has caught up with the metadata log, the finalized ones (KIP-584).
 func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
 	// From version 5 the client may name the cluster and the node that it expects to have reached.
-	if req.Version >= 5 && req.ClusterID != nil && (*req.ClusterID != n.cfg.ClusterID || req.NodeID != int32(n.cfg.ID)) {
+	namesTarget := req.Version >= 5 && req.ClusterID != nil
+	if namesTarget && (*req.ClusterID != n.cfg.ClusterID || req.NodeID != int32(n.cfg.ID)) {
 		n.reply(r.Caller, wire.ErrorResponse(req, wire.ErrRebootstrapRequired)) // KIP-1242
 		return
 	}
 	level := n.Image().FeatureLevel()
-	if n.phase < serving && api.AnyWithheld(level) && !(req.ClientSoftwareName == health.ClientSoftware && n.cannotJoin()) {
+	mayBeIncomplete := n.phase < serving && api.AnyGated(level)
+	isHealthCheck := req.ClientSoftwareName == health.ClientSoftware
+	if mayBeIncomplete && !(isHealthCheck && n.cannotJoin()) {
 		// A starting node may have a stale feature level, at which some API versions are not advertised.
 		// The client would keep the lower versions for the life of its connection, so the request waits
 		// until the node serves. A health check of a node that cannot join does not wait.
-		n.deferred = append(n.deferred, *r)
+		n.deferredRequests = append(n.deferredRequests, *r)
 		return
 	}
 	resp := wire.APIVersionsAt(req.Version, level)
 	if r.Listener == wire.ControllerListener {
-		resp.ApiKeys = slices.DeleteFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return !api.OnControllerListener(kmsg.Key(k.ApiKey)) })
+		resp.ApiKeys = slices.DeleteFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+			return !api.OnControllerListener(kmsg.Key(k.ApiKey))
+		})
 	}
 	resp.SupportedFeatures = controller.SupportedFeatures(n.cfg.maxLevel())
-	if n.cluster.member.Joined() { // caught up with the metadata log
+	if n.cluster.membership.Joined() { // caught up with the metadata log
 		resp.FinalizedFeaturesEpoch = int64(level) // it only grows, and determines every feature
 		resp.FinalizedFeatures = controller.FinalizedFeatures(level)
 	}

@@ -11,138 +11,153 @@ import (
 )
 
 // This file applies committed metadata to the node's components. The image is the current metadata, and a
-// delta is one change to it. joined applies the whole image once at startup, and applyDelta applies each
-// later change.
+// delta is one change to it. handleJoined applies the whole image once at startup, and applyDelta applies
+// each later change.
 //
 // Two components hold the local replicas. The data directories (n.dirs) have the logs that were found on disk
-// and are not open yet, and choose each replica's directory. The partition table (n.table) has the open
-// replicas. assign moves a replica from the first to the second. A replica whose directory cannot be
-// determined yet waits in n.dirs, until assignWaiting tries again.
+// and are not open yet, and choose each replica's directory. The partition table (n.partitionTable) has the
+// open replicas. assignPartition moves a replica from the first to the second. A replica whose directory
+// cannot be determined yet waits in n.dirs, until assignWaiting tries again.
 
-// joined starts serving once the image contains this process's registration. It runs again
+// handleJoined starts serving once the image contains this process's registration. It runs again
 // after each new registration, but only the first call opens the local replicas.
-func (n *Node) joined() {
+func (n *Node) handleJoined() {
 	c := &n.cluster
 	n.updateBrokers()
-	c.fetcher.Register(c.member.Epoch()) // the broker epoch, for replica Fetch requests
+	c.fetcher.SetBrokerEpoch(c.membership.Epoch()) // the broker epoch, for replica Fetch requests
 	if !c.partitionsOpen {
-		c.partitionsOpen = true
-		n.applyBrokerConfig()
-		n.table.SetImage(c.image())
-		n.observeLevel()
-		// If a corrupt directory has been rebuilt by pawl recover logs, whole logs may be missing from it. A
-		// missing log that was its partition's only copy is marked as damaged, so that it stays offline
-		// instead of being opened empty.
-		n.dirs.MarkMissingLogs(c.image())
-		for p := range c.image().PartitionsOf(n.cfg.ID) {
-			n.assign(p)
-		}
-		// Delete the logs of deleted topics, and of replicas that have left this node.
-		n.dirs.DropStrays(c.image())
-		n.dirs.ImageChanged()
-		// Advise an upgrade if the feature level is too low for several data directories. A cluster in which
-		// no broker has ever restarted is new, and needs no such advice.
-		if len(n.dirs.All) > 1 && c.image().FeatureLevel() < metadata.LevelLogDirs && !c.image().NeverRestarted() {
-			n.log(slog.LevelWarn, "the directories after the first get no replicas until the feature level is raised; run pawl cluster upgrade",
-				slog.Int("needed", int(metadata.LevelLogDirs)))
-		}
-		c.coordinators.setImage(c.image(), metadata.Delta{})
-		n.monitorApplied(nil) // gives the health monitor its first image
-		n.authorization.imageChanged(metadata.Delta{})
+		n.openPartitions()
 	}
 	if n.phase != joining {
 		return
 	}
 	n.phase = serving
 	n.log(slog.LevelInfo, "serving", slog.Int("node", int(n.cfg.ID)), slog.String("cluster", n.cfg.ClusterID))
-	// Handle the client requests that arrived during startup.
-	deferred := n.deferred
-	n.deferred = nil
+	n.retryDeferredRequests()
+}
+
+// openPartitions opens the local replicas, and gives the components their first image.
+func (n *Node) openPartitions() {
+	c := &n.cluster
+	c.partitionsOpen = true
+	n.applyBrokerConfig()
+	n.partitionTable.SetImage(c.image())
+	n.observeFeatureLevel()
+
+	// If a corrupt directory has been rebuilt by pawl recover logs, whole logs may be missing from it. A
+	// missing log that was its partition's only copy is marked as corrupt, so that it stays offline instead
+	// of being opened empty.
+	n.dirs.MarkMissingLogs(c.image())
+	for p := range c.image().PartitionsOf(n.cfg.ID) {
+		n.assignPartition(p)
+	}
+	// Delete the logs of deleted topics, and of replicas that have left this node.
+	n.dirs.DeleteStrayLogs(c.image())
+	n.dirs.ImageChanged()
+
+	// Advise an upgrade if the feature level is too low for several data directories. A cluster in which no
+	// broker has ever restarted is new, and needs no such advice.
+	if len(n.dirs.All) > 1 && c.image().FeatureLevel() < metadata.LevelLogDirs && !c.image().NeverRestarted() {
+		n.log(slog.LevelWarn, "the directories after the first get no replicas until the feature level is raised; run pawl cluster upgrade",
+			slog.Int("needed", int(metadata.LevelLogDirs)))
+	}
+
+	c.coordinators.setImage(c.image(), metadata.Delta{})
+	n.monitorApplied(nil)
+	n.authorization.imageChanged(metadata.Delta{})
+}
+
+// retryDeferredRequests handles the client requests that arrived during startup. Any that cannot be served
+// yet are deferred again.
+func (n *Node) retryDeferredRequests() {
+	deferred := n.deferredRequests
+	n.deferredRequests = nil
 	for _, r := range deferred {
-		n.request(r)
+		n.handleRequest(r)
 	}
 }
 
 // applyDelta applies a committed metadata change to the components. Until the partitions are
-// open it only updates the peers, because joined starts from the whole image.
-func (n *Node) applyDelta(d metadata.Delta) {
+// open it only updates the peers, because handleJoined starts from the whole image.
+func (n *Node) applyDelta(delta metadata.Delta) {
 	c, at := &n.cluster, n.moment()
-	if len(d.Brokers)+len(d.BrokerConfigs) > 0 {
+	if len(delta.Brokers)+len(delta.BrokerConfigs) > 0 {
 		n.updatePeers()
 	}
 	if !c.partitionsOpen {
 		return
 	}
-	if len(d.BrokerConfigs) > 0 {
+	if len(delta.BrokerConfigs) > 0 {
 		n.applyBrokerConfig()
 	}
-	n.table.SetImage(c.image())
-	n.table.CompleteMove(&n.out) // ends a move between directories if the image now records it
+	n.partitionTable.SetImage(c.image())
+	n.partitionTable.CompleteMove(&n.out) // ends a move between directories if the image now records it
 	n.dirs.ImageChanged()
-	n.observeLevel()
-	if len(d.Brokers)+len(d.LogDirs) > 0 {
+	n.observeFeatureLevel()
+	if len(delta.Brokers)+len(delta.LogDirs) > 0 {
 		n.updateBrokers()
 	}
-	for _, t := range d.Deleted {
-		n.table.Deleted(t.Name) // producers may continue their sequences if the name is reused
-		// Drop closes the replica, deletes its log (the argument true) and fails its pending requests with
-		// the error. Forget deletes any log of it that was never opened.
+
+	for _, t := range delta.Deleted {
+		n.partitionTable.TopicDeleted(t.Name) // producers may continue their sequences if the name is reused
+		// Close each replica, fail its pending requests and delete its log, even one that was never opened.
 		for i := range t.Partitions {
-			n.table.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
-			n.dirs.Forget(storage.LogID{Topic: t.ID, Partition: i})
+			n.partitionTable.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
+			n.dirs.RemoveReplica(storage.LogID{Topic: t.ID, Partition: i})
 		}
 	}
-	if len(d.Partitions) > 0 {
+
+	if len(delta.Partitions) > 0 {
 		n.meters.peers.PartitionsChanged()
 	}
-	for _, p := range d.Partitions {
-		n.assign(p)
+	for _, p := range delta.Partitions {
+		n.assignPartition(p)
 	}
-	for _, r := range d.ReplicaDirs {
+	for _, r := range delta.ReplicaDirs {
 		if p, ok := c.image().Partition(r.Topic, r.Index); ok && r.Node == n.cfg.ID {
-			n.assign(p)
+			n.assignPartition(p)
 		}
 	}
 	// A higher feature level (0 means unchanged) or a change of this node's directories may give a
 	// directory to replicas that wait for one.
-	if d.FeatureLevel != 0 || slices.Contains(d.LogDirs, n.cfg.ID) {
+	if delta.FeatureLevel != 0 || slices.Contains(delta.LogDirs, n.cfg.ID) {
 		n.assignWaiting()
 	}
+
 	// Reconfigure the topics whose configs changed. Broker configs supply the defaults, so a change of
 	// those affects all topics.
-	configured := slices.Values(d.Configured)
-	if len(d.BrokerConfigs) > 0 {
+	configured := slices.Values(delta.Configured)
+	if len(delta.BrokerConfigs) > 0 {
 		configured = c.image().Topics()
 	}
 	for t := range configured {
-		n.table.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
+		n.partitionTable.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
 	}
-	c.coordinators.setImage(c.image(), d)
-	n.authorization.imageChanged(d)
+	c.coordinators.setImage(c.image(), delta)
+	n.authorization.imageChanged(delta)
 }
 
 // applyBrokerConfig applies the image's dynamic configuration of this broker (KIP-226).
 func (n *Node) applyBrokerConfig() {
 	c := &n.cluster
-	// On overlays the dynamic settings on the static ones. The topic that partitionTopic has cached was
-	// resolved against the old defaults, so it is discarded.
-	c.broker, c.cachedFor = n.cfg.Broker.On(c.image(), n.cfg.ID), nil
-	n.table.SetBrokerConfig(c.broker, n.moment())
+	c.brokerConfig = n.cfg.Broker.WithDynamic(c.image(), n.cfg.ID) // overlays the dynamic settings on the static ones
+	c.cachedTopicSource = nil                                      // the cached topic was resolved against the old defaults
+	n.partitionTable.SetBrokerConfig(c.brokerConfig, n.moment())
 }
 
 // partitionTopic converts a topic for the table, resolving its configuration against the
 // broker's defaults.
 func (n *Node) partitionTopic(t *metadata.Topic) partition.Topic {
 	c := &n.cluster
-	if c.cachedFor != t {
-		c.cachedFor, c.cachedTopic = t, partition.Topic{ID: t.ID, Name: t.Name, Config: t.Config(c.broker)}
+	if c.cachedTopicSource != t {
+		c.cachedTopicSource, c.cachedTopic = t, partition.Topic{ID: t.ID, Name: t.Name, Config: t.Config(c.brokerConfig)}
 	}
 	return c.cachedTopic
 }
 
-// assign passes a partition's state to the table, or drops the local replica if the partition
+// assignPartition passes a partition's state to the table, or drops the local replica if the partition
 // is not assigned to this node.
-func (n *Node) assign(p *metadata.Partition) {
+func (n *Node) assignPartition(p *metadata.Partition) {
 	image := n.cluster.image()
 	id := storage.LogID{Topic: p.Topic, Partition: p.Index}
 	t, ok := image.TopicByID(p.Topic)
@@ -150,23 +165,25 @@ func (n *Node) assign(p *metadata.Partition) {
 		return // deleted by a later record
 	}
 	if !slices.Contains(p.Replicas, n.cfg.ID) {
-		n.table.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
-		n.dirs.Forget(id)
+		n.partitionTable.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
+		n.dirs.RemoveReplica(id)
 		return
 	}
 	// A replica that is open in the wrong data directory is dropped, and opened again below.
-	if n.table.Misplaced(id) {
-		n.table.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
+	if n.partitionTable.Misplaced(id) {
+		n.partitionTable.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
 	}
+
 	var dir job.Dir
 	var recovered *storage.RecoveredLog
-	if !n.table.IsOpen(id) {
-		d, rec := n.dirs.Open(image, id)
+	if !n.partitionTable.IsOpen(id) {
+		d, rec := n.dirs.OpenReplica(image, id)
 		if d == nil { // no directory yet; assignWaiting tries again
 			return
 		}
 		dir, recovered = d.Index, rec
 	}
+
 	minISR := image.EffectiveMinISR(p)
 	if len(p.ELR) > 0 {
 		// The eligible leader replicas (ELR) are outside the ISR but must have all committed records, so a
@@ -175,14 +192,15 @@ func (n *Node) assign(p *metadata.Partition) {
 		// and have a lower minimum. Keep the minimum above the ISR size in that case too.
 		minISR = max(minISR, len(p.ISR)+1)
 	}
-	n.table.Assign(partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR, Dir: dir}, recovered, n.moment(), &n.out)
+	assignment := partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR, Dir: dir}
+	n.partitionTable.Assign(assignment, recovered, n.moment(), &n.out)
 }
 
 // assignWaiting opens the replicas whose directories have become known.
 func (n *Node) assignWaiting() {
-	for _, id := range n.dirs.Waiting() {
+	for _, id := range n.dirs.WaitingReplicas() {
 		if p, ok := n.Image().Partition(id.Topic, id.Partition); ok {
-			n.assign(p)
+			n.assignPartition(p)
 		}
 	}
 }
@@ -190,5 +208,5 @@ func (n *Node) assignWaiting() {
 // updateBrokers passes the image's brokers and this broker's epoch to the table.
 func (n *Node) updateBrokers() {
 	c := &n.cluster
-	n.table.SetBrokers(n.cfg.ID, c.member.Epoch(), partition.Brokers(c.image()), n.moment(), &n.out)
+	n.partitionTable.SetBrokers(n.cfg.ID, c.membership.Epoch(), partition.Brokers(c.image()), n.moment(), &n.out)
 }

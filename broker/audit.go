@@ -31,7 +31,7 @@ type auditedRequest struct {
 // dispatches the request again, the first entry is kept.
 func (a *auditor) begin(r *Request) {
 	// A forwarded request is audited by the broker that forwarded it.
-	if r.Forwarded || !audit.Administrative(r.Body) {
+	if r.Forwarded || !audit.IsAdministrative(r.Body) {
 		return
 	}
 	if client, ok := clientOf(r); ok && a.pending[r.Caller].body == nil {
@@ -48,16 +48,17 @@ func (a *auditor) finish(r *wire.Reply) {
 	delete(a.pending, r.Caller)
 	// A reply that only closes the connection has no body, and so no results to log.
 	if resp, responded := r.Response.Body.(kmsg.Response); ok && responded {
-		audit.Changes(req.body, resp, func(c audit.Change) { a.changed(req, c) })
+		audit.Changes(req.body, resp, func(c audit.Change) { a.logChange(req, c) })
 	}
 }
 
-// changed logs one change that a request asked for, with its result.
-func (a *auditor) changed(req auditedRequest, c audit.Change) {
+// logChange logs one change that a request asked for, with its result.
+func (a *auditor) logChange(req auditedRequest, c audit.Change) {
 	kind, result := audit.Changed, "OK"
 	if err := kerr.TypedErrorForCode(c.Code); err != nil {
 		// A change that has timed out may still take effect.
-		if result = err.Message; err != kerr.RequestTimedOut {
+		result = err.Message
+		if err != kerr.RequestTimedOut {
 			kind = audit.ChangeFailed
 		}
 	}
@@ -65,7 +66,7 @@ func (a *auditor) changed(req auditedRequest, c audit.Change) {
 		slog.String("resource", c.Resource), slog.String("detail", c.Detail), slog.String("result", result))
 }
 
-func (a *auditor) denied(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
+func (a *auditor) logDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
 	a.write(audit.Denied, client, slog.String("host", client.ClientHost), slog.String("api", key.Name()),
 		slog.String("operation", p.Operation.String()), slog.String("resource_type", p.Resource.String()), slog.String("resource", p.Name))
 }

@@ -27,19 +27,22 @@ type authorization struct {
 	enabled bool
 	cache   authorizer.Cache // the permissions of each client under the current ACLs
 	checker *apiauth.Checker // knows which permissions each API needs
-	// edits has, for each request without a response yet, the functions that finish applies to the
+	// responseEdits holds, for each request without a response yet, the functions that finish applies to the
 	// response. They add the errors of denied entries and remove what the client may not see.
-	edits map[Caller][]func(kmsg.Response)
-	acls  metadata.ACLSet // as of the last call of imageChanged
+	responseEdits map[Caller][]func(kmsg.Response)
+	acls          metadata.ACLSet // as of the last call of imageChanged
 
 	denied int64 // number of denials, for metrics
 }
 
-func (z *authorization) init(n *Node) {
-	z.node, z.cache.Authorizer = n, authorizer.New(n.cfg.Broker)
-	if z.enabled = z.cache.Enabled(); z.enabled {
-		z.checker, z.edits = apiauth.NewChecker(n.cfg.Broker), map[Caller][]func(kmsg.Response){}
-		n.table.AuthorizeFetch = z.mayFetch
+func (az *authorization) init(n *Node) {
+	az.node = n
+	az.cache.Authorizer = authorizer.New(n.cfg.Broker)
+	az.enabled = az.cache.Enabled()
+	if az.enabled {
+		az.checker = apiauth.NewChecker(n.cfg.Broker)
+		az.responseEdits = map[Caller][]func(kmsg.Response){}
+		n.partitionTable.AuthorizeFetch = az.mayFetch
 	}
 }
 
@@ -52,7 +55,8 @@ func clientOf(r *Request) (wire.RequestContext, bool) {
 		return r.Context(), true
 	}
 	create, ok := r.Body.(*kmsg.CreateTopicsRequest)
-	if ok && slices.ContainsFunc(create.Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return !metadata.IsInternal(t.Topic) }) {
+	isUserTopic := func(t kmsg.CreateTopicsRequestTopic) bool { return !metadata.IsInternal(t.Topic) }
+	if ok && slices.ContainsFunc(create.Topics, isUserTopic) {
 		return wire.AttachedContext(create), true
 	}
 	return wire.RequestContext{}, false
@@ -60,94 +64,96 @@ func clientOf(r *Request) (wire.RequestContext, bool) {
 
 // admit checks a request against the ACLs, and removes the entries (such as topics) that its client may
 // not access. If nothing is left to handle, it responds and reports false.
-func (z *authorization) admit(a *api.API, r *Request) bool {
-	n := z.node
+func (az *authorization) admit(a *api.API, r *Request) bool {
+	n := az.node
 	if a.Key == kmsg.Fetch && n.phase >= serving {
 		return true // mayFetch authorizes each read
 	}
-	client, ok := clientOf(r)
+	client, fromClient := clientOf(r)
 	// atController is set if a node, possibly this one, has sent the request here for the controller to
 	// handle.
-	switch atController := r.Peer != wire.NoPeer && a.RouteOf(r.Body) == api.Controller; {
+	atController := r.Peer != wire.NoPeer && a.RouteOf(r.Body) == api.Controller
+	switch {
 	// A node's own request needs no authorization. Nor does a request for the controller when this node is
 	// not the active one, since it only gets NOT_CONTROLLER.
-	case !ok, atController && !n.cluster.office.Log().Leading():
+	case !fromClient, atController && !n.cluster.controller.Log().Leading():
 		return true
 	// A starting node's ACLs may be incomplete, so it closes the connection, unless the API needs no
 	// permission or the client is a super user.
-	case !atController && n.phase < serving && !a.ACL.Public && !z.cache.SuperUser(client.Principal):
+	case !atController && n.phase < serving && !a.ACL.Public && !az.cache.IsSuperUser(client.Principal):
 		n.reject(r)
 		return false
 	}
 	image := n.Image()
-	d := z.checker.Check(a, &r.Request, z.cache.For(image.ACLs(), client), image)
-	if d.Denial != (apiauth.Permission{}) {
-		z.noteDenial(client, a.Key, d.Denial)
+	decision := az.checker.Check(a, &r.Request, az.cache.AccessFor(image.ACLs(), client), image)
+	if decision.Denial != (apiauth.Permission{}) {
+		az.recordDenial(client, a.Key, decision.Denial)
 	}
 	// A handler may dispatch its narrowed request again, which admit then checks a second time. The edits of
 	// the first check must still be applied, after those of the second.
-	if d.Edits != nil {
-		z.edits[r.Caller] = append(d.Edits, z.edits[r.Caller]...)
+	if decision.ResponseEdits != nil {
+		az.responseEdits[r.Caller] = append(decision.ResponseEdits, az.responseEdits[r.Caller]...)
 	}
 	switch {
-	case d.Request != nil: // the original, or a copy without the denied entries
-		r.Body = d.Request
-	case d.Response != nil: // the whole request is denied
-		n.reply(r.Caller, d.Response)
+	case decision.Request != nil: // the original, or a copy without the denied entries
+		r.Body = decision.Request
+	case decision.Response != nil: // the whole request is denied
+		n.reply(r.Caller, decision.Response)
 	default: // denied, but the API has no error codes, so close the connection
 		n.reject(r)
 	}
-	return d.Request != nil
+	return decision.Request != nil
 }
 
 // finish adds the errors of denied entries to a response, and filters it.
-func (z *authorization) finish(r *wire.Reply) {
-	if len(z.edits) == 0 {
+func (az *authorization) finish(r *wire.Reply) {
+	if len(az.responseEdits) == 0 {
 		return
 	}
 	if resp, ok := r.Response.Body.(kmsg.Response); ok {
-		for _, edit := range z.edits[r.Caller] {
+		for _, edit := range az.responseEdits[r.Caller] {
 			edit(resp)
 		}
 	}
-	delete(z.edits, r.Caller)
+	delete(az.responseEdits, r.Caller)
 }
 
 // imageChanged is called after each metadata change. If the ACLs have changed, it authorizes delayed
 // fetches and idle fetch sessions again, so that a revoked permission takes effect. It also clears the
 // cached decisions when a topic is deleted.
-func (z *authorization) imageChanged(d metadata.Delta) {
+func (az *authorization) imageChanged(d metadata.Delta) {
 	if len(d.Deleted) > 0 {
-		z.cache.Clear()
+		az.cache.Clear()
 	}
-	n, before := z.node, z.acls
-	switch z.acls = n.Image().ACLs(); {
-	case z.enabled && z.acls != before:
-		n.table.Reauthorize(n.moment(), &n.out)
-	case before.Len() == 0 && z.acls.Len() > 0:
+	n, before := az.node, az.acls
+	az.acls = n.Image().ACLs()
+	switch {
+	case az.enabled && az.acls != before:
+		n.partitionTable.Reauthorize(n.moment(), &n.out)
+	case before.Len() == 0 && az.acls.Len() > 0:
 		n.log(slog.LevelWarn, "the cluster has ACLs that this node does not enforce; set authorizer.class.name")
 	}
 }
 
-func (z *authorization) access(client wire.RequestContext) *authorizer.Access {
-	return z.cache.For(z.node.Image().ACLs(), client)
+func (az *authorization) access(client wire.RequestContext) *authorizer.Access {
+	return az.cache.AccessFor(az.node.Image().ACLs(), client)
 }
 
 // mayFetch authorizes a read of one topic by a consumer or a replica. The partition table calls it.
-func (z *authorization) mayFetch(client wire.RequestContext, topic string, asReplica bool) bool {
+func (az *authorization) mayFetch(client wire.RequestContext, topic string, asReplica bool) bool {
 	p := apiauth.FetchPermission(topic, asReplica)
-	allowed := z.access(client).Allows(p.Operation, p.Resource, p.Name)
+	allowed := az.access(client).Allows(p.Operation, p.Resource, p.Name)
 	if !allowed {
-		z.noteDenial(client, kmsg.Fetch, p)
+		az.recordDenial(client, kmsg.Fetch, p)
 	}
 	return allowed
 }
 
-func (z *authorization) mayDescribe(client wire.RequestContext, topic string) bool {
-	return z.access(client).Allows(kmsg.ACLOperationDescribe, authorizer.Topic, topic)
+func (az *authorization) mayDescribe(client wire.RequestContext, topic string) bool {
+	return az.access(client).Allows(kmsg.ACLOperationDescribe, authorizer.Topic, topic)
 }
 
-func (z *authorization) noteDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
-	z.denied++
-	z.node.auditor.denied(client, key, p)
+func (az *authorization) recordDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
+	az.denied++
+	az.node.auditor.logDenial(client, key, p)
 }

@@ -39,7 +39,7 @@ type clientQuotas struct {
 	// quota by reconnecting whenever its connection is muted.
 	maxFetchDebt time.Duration
 	pending      map[Caller]meteredRequest
-	throttled    [quota.Kinds]ThrottleStats
+	throttled    [quota.NumKinds]ThrottleStats
 }
 
 // meteredRequest is a request without a response yet whose client has a quota.
@@ -56,15 +56,17 @@ type meteredRequest struct {
 func (q *clientQuotas) init(n *Node) {
 	// seconds returns the product of the named settings as a number of seconds, capped at a day.
 	seconds := func(names ...string) time.Duration {
+		const secondsPerDay = 24 * 60 * 60
 		product := int64(1)
 		for _, name := range names {
-			product = min(product*n.cfg.Broker.Int(name), 24*60*60)
+			product = min(product*n.cfg.Broker.Int(name), secondsPerDay)
 		}
 		return time.Duration(product) * time.Second
 	}
-	q.node, q.pending = n, map[Caller]meteredRequest{}
+	q.node = n
+	q.pending = map[Caller]meteredRequest{}
 	q.maxFetchDebt = seconds("quota.window.num", "quota.window.size.seconds")
-	for kind := range quota.Kinds {
+	for kind := range quota.NumKinds {
 		q.clients.Burst[kind] = seconds("quota.window.size.seconds")
 		q.throttled[kind].Quota = kind.String()
 	}
@@ -73,7 +75,7 @@ func (q *clientQuotas) init(n *Node) {
 
 // accounts returns the client's account for each kind of quota, or nil where it has no such quota. Charge
 // does nothing on a nil account, and its Debt is 0.
-func (q *clientQuotas) accounts(client quota.Client) [quota.Kinds]*quota.Account {
+func (q *clientQuotas) accounts(client quota.Client) [quota.NumKinds]*quota.Account {
 	return q.clients.Accounts(q.node.Image().Quotas(), client, q.node.env.Clock.Now())
 }
 
@@ -83,28 +85,33 @@ func (q *clientQuotas) charge(r *Request) {
 	if q.node.Image().Quotas().Len() == 0 {
 		return
 	}
-	ctx, ok := clientOf(r)
-	// Skip the nodes' own requests, and a request that a handler dispatches for the second time.
-	if _, charged := q.pending[r.Caller]; !ok || charged || ctx.Principal == wire.NodePrincipal {
+	ctx, fromClient := clientOf(r)
+	_, alreadyCharged := q.pending[r.Caller] // a handler may dispatch a request a second time
+	if !fromClient || alreadyCharged || ctx.Principal == wire.NodePrincipal {
 		return
 	}
 	if ctx.Principal == wire.Anonymous && r.Body.Key() == kmsg.ApiVersions.Int16() {
 		return // it may precede authentication, and must not spend the quota of the client id that it claims
 	}
+
 	_, user, _ := strings.Cut(ctx.Principal.String(), ":")
-	m := meteredRequest{client: quota.Client{User: user, ID: r.ClientID}, key: kmsg.Key(r.Body.Key()), atController: r.Peer != wire.NoPeer}
+	metered := meteredRequest{
+		client:       quota.Client{User: user, ID: r.ClientID},
+		key:          kmsg.Key(r.Body.Key()),
+		atController: r.Peer != wire.NoPeer,
+	}
 	// An automatic topic creation is sent by a broker, which passes the client's id in a tagged field.
-	if create, ok := r.Body.(*kmsg.CreateTopicsRequest); ok && m.atController && !r.Forwarded {
+	if create, fromClient := r.Body.(*kmsg.CreateTopicsRequest); fromClient && metered.atController && !r.Forwarded {
 		id, _ := wire.GetTagBytes(&create.UnknownTags, wire.TagClientID)
-		m.client.ID = string(id)
+		metered.client.ID = string(id)
 	}
-	accounts, now := q.accounts(m.client), q.node.env.Clock.Now()
-	if accounts == [quota.Kinds]*quota.Account{} {
+	accounts, now := q.accounts(metered.client), q.node.env.Clock.Now()
+	if accounts == [quota.NumKinds]*quota.Account{} {
 		return
 	}
-	// The controller applies only the mutation quota; see mutationLimit.
-	if q.pending[r.Caller] = m; m.atController {
-		return
+	q.pending[r.Caller] = metered
+	if metered.atController {
+		return // the controller applies only the mutation quota; see mutationLimit
 	}
 	accounts[quota.Request].Charge(int64(requestCost)+processingCost(r.Size, len(r.Produce)), now)
 	switch body := r.Body.(type) {
@@ -116,7 +123,8 @@ func (q *clientQuotas) charge(r *Request) {
 		if a := accounts[quota.Fetch]; a != nil {
 			limited := *body
 			limited.MaxBytes = int32(min(int64(body.MaxBytes), a.BurstUnits()))
-			r.Body, r.Throttled = &limited, a.Debt(now) > q.maxFetchDebt
+			r.Throttled = a.Debt(now) > q.maxFetchDebt
+			r.Body = &limited
 		}
 	}
 }
@@ -130,7 +138,7 @@ func processingCost(bytes int64, partitions int) (nanos int64) {
 // it creates or deletes, or nil if no quota applies. While the client is in debt, versions that know
 // THROTTLING_QUOTA_EXCEEDED are rejected; older ones succeed and are throttled (KIP-599).
 func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
-	m, ok := q.pending[r.Caller]
+	metered, ok := q.pending[r.Caller]
 	if !ok {
 		return nil
 	}
@@ -148,7 +156,7 @@ func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
 		return nil
 	}
 	return func(partitions int) (err error) {
-		account, now := q.accounts(m.client)[quota.Mutation], q.node.env.Clock.Now()
+		account, now := q.accounts(metered.client)[quota.Mutation], q.node.env.Clock.Now()
 		if strict && account.Debt(now) > 0 {
 			err = wire.ErrQuotaExceeded
 		} else {
@@ -156,8 +164,8 @@ func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
 		}
 		// The response gets a throttle time, unless a strict request has been accepted.
 		if err != nil || !strict {
-			m.mutationDebt = account.Debt(now)
-			q.pending[r.Caller] = m
+			metered.mutationDebt = account.Debt(now)
+			q.pending[r.Caller] = metered
 		}
 		return err
 	}
@@ -168,17 +176,18 @@ func (q *clientQuotas) finish(r *wire.Reply) {
 	if len(q.pending) == 0 {
 		return
 	}
-	m, ok := q.pending[r.Caller]
+	metered, ok := q.pending[r.Caller]
 	if !ok {
 		return
 	}
 	delete(q.pending, r.Caller)
-	if m.atController {
-		setThrottle(r.Response.Body, m.mutationDebt+time.Millisecond-1) // rounded up, so that the retry succeeds
+	if metered.atController {
+		setThrottle(r.Response.Body, metered.mutationDebt+time.Millisecond-1) // rounded up, so that the retry succeeds
 		return
 	}
-	longest, debts := quota.Produce, q.chargeResponse(m, r.Response.Body)
-	for kind := range quota.Kinds {
+	debts := q.chargeResponse(metered, r.Response.Body)
+	longest := quota.Produce
+	for kind := range quota.NumKinds {
 		if debts[kind] > debts[longest] {
 			longest = kind
 		}
@@ -193,8 +202,8 @@ func (q *clientQuotas) finish(r *wire.Reply) {
 
 // chargeResponse charges the cost of a response to the client, and returns the client's debt for each
 // quota that applies to the request's API.
-func (q *clientQuotas) chargeResponse(m meteredRequest, body wire.Body) (debts [quota.Kinds]time.Duration) {
-	accounts, now := q.accounts(m.client), q.node.env.Clock.Now()
+func (q *clientQuotas) chargeResponse(metered meteredRequest, body wire.Body) (debts [quota.NumKinds]time.Duration) {
+	accounts, now := q.accounts(metered.client), q.node.env.Clock.Now()
 	bytes, partitions := int64(0), 0
 	switch resp := body.(type) {
 	case *wire.FetchResponse:
@@ -214,7 +223,7 @@ func (q *clientQuotas) chargeResponse(m meteredRequest, body wire.Body) (debts [
 		millis, _ := resp.Throttle() // set by the controller
 		debts[quota.Mutation] = time.Duration(millis) * time.Millisecond
 	}
-	if m.key == kmsg.Produce {
+	if metered.key == kmsg.Produce {
 		debts[quota.Produce] = accounts[quota.Produce].Debt(now)
 	}
 	accounts[quota.Request].Charge(processingCost(bytes, partitions), now)

@@ -13,60 +13,61 @@ import (
 
 // cluster holds the components that deal with other nodes, and their pending output.
 type cluster struct {
-	// office is the controller runtime: it runs the metadata log and, while this node is the Raft leader, the
+	// controller is the controller runtime. It runs the metadata log and, while this node is the Raft leader, the
 	// controller. It is nil until the node has recovered its data directories.
-	office       *office.Office
-	member       *membership.Member // registers this broker and sends its heartbeats
-	forward      *forward.Table     // sends requests to the active controller
+	controller   *office.Office
+	membership   *membership.Member // registers this broker and sends its heartbeats
+	forwarder    *forward.Table     // sends requests to the active controller
 	fetcher      *fetcher.Fetcher   // fetches the partitions that this node follows
 	coordinators coordinators       // hosts the group and transaction coordinators
 	transactions transactions
 
 	// The first four components above queue their output here, and Node.flushComponents acts on it.
-	officeOut  office.Out
-	memberOut  membership.Out
-	forwardOut forward.Out
-	fetcherOut fetcher.Out
+	controllerOut office.Out
+	membershipOut membership.Out
+	forwarderOut  forward.Out
+	fetcherOut    fetcher.Out
 
-	progress          progressQueue            // synced offsets that this follower has yet to report to leaders
-	pendingISRChanges partition.Alterations    // AlterPartition requests in flight
-	knownPeers        membership.Acquaintances // addresses of nodes that may not be registered
+	progress          progressQueue         // synced offsets that this follower has yet to report to leaders
+	pendingISRChanges partition.ISRChanges  // AlterPartition requests in flight
+	knownPeers        membership.KnownPeers // addresses of nodes that may not be registered
 
 	partitionsOpen bool // the local replicas are open, and each metadata change is applied to them
 	// joinRecords is nil unless the node is giving up its metadata quorum to join a recovered one. It then
 	// holds the records that are being written in place of the metadata log.
 	joinRecords [][]byte
 
-	broker metadata.BrokerConfig // this broker's static configuration with the dynamic settings applied
+	brokerConfig metadata.BrokerConfig // this broker's static configuration with the dynamic settings applied
 
-	// cachedTopic is the result of partitionTopic for cachedFor, which is immutable. One
+	// cachedTopic is the result of partitionTopic for cachedTopicSource, which is immutable. One
 	// entry suffices, because consecutive partitions mostly belong to the same topic.
-	cachedFor   *metadata.Topic
-	cachedTopic partition.Topic
+	cachedTopicSource *metadata.Topic
+	cachedTopic       partition.Topic
 }
 
 func (c *cluster) init(cfg Config, env Env) {
-	c.member = membership.New(cfg.member(env.Rand))
-	c.forward = forward.New(forward.DefaultConfig())
-	c.fetcher = fetcher.New(cfg.fetcher())
-	c.knownPeers.Self, c.knownPeers.Configured = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}, cfg.Controllers
-	c.broker = cfg.Broker
+	c.membership = membership.New(cfg.membershipConfig(env.Rand))
+	c.forwarder = forward.New(forward.DefaultConfig())
+	c.fetcher = fetcher.New(cfg.fetcherConfig())
+	c.knownPeers.Self = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}
+	c.knownPeers.Configured = cfg.Controllers
+	c.brokerConfig = cfg.Broker
 }
 
 // image returns the committed metadata that the node has applied. It is empty during recovery.
 func (c *cluster) image() metadata.Image {
-	if c.office == nil {
+	if c.controller == nil {
 		return metadata.Image{}
 	}
-	return c.office.Log().Image()
+	return c.controller.Log().Image()
 }
 
 // ClusterTime returns the wall time that retention and other expiry use. It reports false while the node
 // cannot trust its wall clock, in which case nothing may expire.
 func (n *Node) ClusterTime() (record.Timestamp, bool) {
-	return n.cluster.member.ClusterTime(n.env.Clock.Now())
+	return n.cluster.membership.ClusterTime(n.env.Clock.Now())
 }
 
 // DirectoryID identifies the node's data directory in the metadata quorum (KIP-853). The
 // node must have finished its recovery.
-func (n *Node) DirectoryID() [16]byte { return n.cluster.office.Directory() }
+func (n *Node) DirectoryID() [16]byte { return n.cluster.controller.Directory() }

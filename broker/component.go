@@ -18,9 +18,9 @@ type component interface {
 	wake(now clock.Instant)
 	// flush drains the state machine's output, and reports whether there was any.
 	flush() bool
-	// response takes the result of a request sent with Node.call. r.Call is the seq that was passed
+	// handleResponse takes the result of a request sent with Node.call. r.Call is the seq that was passed
 	// there.
-	response(r PeerReply)
+	handleResponse(r PeerReply)
 }
 
 // newComponents lists the node's components, in the order in which they wake and flush.
@@ -36,10 +36,10 @@ func (n *Node) newComponents() []component {
 	}
 }
 
-// running returns the components, or none during recovery, when the metadata log (cluster.office) does
+// runningComponents returns the components, or none during recovery, when the controller runtime does
 // not exist yet.
-func (n *Node) running() []component {
-	if n.cluster.office == nil {
+func (n *Node) runningComponents() []component {
+	if n.cluster.controller == nil {
 		return nil
 	}
 	return n.components
@@ -47,9 +47,12 @@ func (n *Node) running() []component {
 
 // flushComponents flushes each component once, and reports whether any had output.
 func (n *Node) flushComponents() (busy bool) {
-	for _, c := range n.running() {
+	for _, c := range n.runningComponents() {
+		if c.flush() {
+			busy = true
+		}
 		// A flush may end the node's life cycle, after which no component may run.
-		if busy = c.flush() || busy; n.phase >= closing {
+		if n.phase >= closing {
 			return true
 		}
 	}
@@ -65,7 +68,7 @@ func (n *Node) call(from component, to metadata.NodeID, seq uint64, req kmsg.Req
 	case to == n.cfg.ID:
 		n.callLocal(from, seq, wire.Request{Body: req})
 	case n.env.Peers == nil: // the host has no peer network
-		from.response(PeerReply{From: to, Call: CallID(seq), Err: wire.ErrPeerGone})
+		from.handleResponse(PeerReply{From: to, Call: CallID(seq), Err: wire.ErrPeerGone})
 	default:
 		n.env.Peers.Call(to, n.callID(from, seq), req)
 	}
@@ -77,12 +80,12 @@ func (n *Node) callID(from component, seq uint64) CallID {
 	return CallID(seq)*CallID(len(n.components)) + CallID(slices.Index(n.components, from))
 }
 
-// peerReply passes a response to the component that made the call.
-func (n *Node) peerReply(r PeerReply) {
+// handlePeerReply passes a response to the component that made the call.
+func (n *Node) handlePeerReply(r PeerReply) {
 	count := CallID(len(n.components))
 	from := n.components[r.Call%count]
 	r.Call /= count
-	from.response(r)
+	from.handleResponse(r)
 }
 
 // callLocal dispatches a request from this node to itself, without the network.
@@ -90,20 +93,20 @@ func (n *Node) callLocal(from component, seq uint64, r wire.Request) {
 	r.Peer = n.cfg.ID
 	// An automatic topic creation carries the identity of the client that caused it in tagged fields.
 	r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
-	n.request(Request{Caller: Caller{Conn: localConn, Seq: uint64(n.callID(from, seq))}, Request: r})
+	n.handleRequest(Request{Caller: Caller{Conn: localConn, Seq: uint64(n.callID(from, seq))}, Request: r})
 }
 
-// localReply handles the response to a request from callLocal.
-func (n *Node) localReply(r wire.Reply) {
+// handleLocalReply handles the response to a request from callLocal.
+func (n *Node) handleLocalReply(r wire.Reply) {
 	reply := PeerReply{From: n.cfg.ID, Call: CallID(r.Caller.Seq), Response: r.Response.Body, Err: r.Response.Err}
 	if r.Response.Close {
 		reply.Err = wire.ErrPeerGone
 	}
-	n.peerReply(reply)
+	n.handlePeerReply(reply)
 }
 
-// send sends a one-way request to another node. A request to this node is dropped.
-func (n *Node) send(to metadata.NodeID, req kmsg.Request) {
+// sendOneWay sends a one-way request to another node. A request to this node is dropped.
+func (n *Node) sendOneWay(to metadata.NodeID, req kmsg.Request) {
 	if n.env.Peers != nil && to != n.cfg.ID {
 		// No response will arrive, so the call id is unused.
 		n.env.Peers.Call(to, 0, req)

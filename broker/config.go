@@ -152,44 +152,50 @@ func (c Config) Validate() error {
 	if c.Fetcher.MaxWait > c.Partition.MaxLag {
 		return fmt.Errorf("replica.fetch.wait.max.ms %v, want at most replica.lag.time.max.ms, %v", c.Fetcher.MaxWait, c.Partition.MaxLag)
 	}
-	return c.office().Quorum.Validate()
+	return c.controllerConfig().Quorum.Validate()
 }
 
-// member returns the membership configuration, with a new incarnation id.
-func (c Config) member(rng *rand.Rand) membership.Config {
-	m := c.Membership
-	m.Node, m.ClusterID, m.Incarnation = c.ID, c.ClusterID, newIncarnationID(rng)
-	m.Host, m.Port, m.Rack, m.PeerHost, m.PeerPort = c.Host, c.Port, c.Rack, c.PeerHost, c.PeerPort
-	m.MaxLevel, m.Role = c.maxLevel(), c.Role
-	return m
+// membershipConfig returns the membership configuration, with a new incarnation id.
+func (c Config) membershipConfig(rng *rand.Rand) membership.Config {
+	cfg := c.Membership
+	cfg.Node, cfg.ClusterID = c.ID, c.ClusterID
+	cfg.Incarnation = newIncarnationID(rng)
+	cfg.Host, cfg.Port = c.Host, c.Port
+	cfg.PeerHost, cfg.PeerPort = c.PeerHost, c.PeerPort
+	cfg.Rack = c.Rack
+	cfg.MaxLevel = c.maxLevel()
+	cfg.Role = c.Role
+	return cfg
 }
 
 func (c Config) maxLevel() metadata.FeatureLevel { return cmp.Or(c.MaxLevel, metadata.NewestLevel) }
 
-// office returns the configuration of the metadata log and the controller runtime.
-func (c Config) office() office.Config {
-	o := office.Config{
+// controllerConfig returns the configuration of the metadata log and the controller runtime.
+func (c Config) controllerConfig() office.Config {
+	cfg := office.Config{
 		Node: c.ID, Quorum: c.Quorum, Controller: controller.DefaultConfig(), SnapshotEntries: c.SnapshotEntries,
 		Controllers:  c.Controllers,
 		VoterTimeout: 5 * time.Second, PlanSliceSteps: max(c.PlanSliceSteps, 0),
 		MaxLevel: c.MaxLevel, BootstrapLevel: c.BootstrapLevel, BootstrapUsers: c.BootstrapUsers,
 	}
-	o.Controller.Node, o.Controller.ClusterID, o.Controller.Broker = c.ID, c.ClusterID, c.Broker
+	cfg.Controller.Node = c.ID
+	cfg.Controller.ClusterID = c.ClusterID
+	cfg.Controller.Broker = c.Broker
 	// By default the node is the only voter. Configured controllers replace that, and a node that only
 	// joins an existing quorum has no configured voters.
 	if len(c.Controllers) > 0 || c.Quorum.JoinOnly {
-		o.Quorum.Voters = nil
+		cfg.Quorum.Voters = nil
 	}
 	for _, p := range c.Controllers {
-		o.Quorum.Voters = append(o.Quorum.Voters, quorum.NodeID(p.ID))
+		cfg.Quorum.Voters = append(cfg.Quorum.Voters, quorum.NodeID(p.ID))
 	}
 	const maxLogBytes = "metadata.log.max.record.bytes.between.snapshots"
 	// Only an explicit setting overrides the quorum's own limit.
-	if _, ok := c.Broker.Given(maxLogBytes); ok {
-		o.Quorum.MaxLogBytes = c.Broker.Int(maxLogBytes)
+	if _, ok := c.Broker.StaticValue(maxLogBytes); ok {
+		cfg.Quorum.MaxLogBytes = c.Broker.Int(maxLogBytes)
 	}
-	o.Quorum.Address, o.Controller.PeerAddress = c.peerAddress(), c.peerAddress()
-	return o
+	cfg.Quorum.Address, cfg.Controller.PeerAddress = c.peerAddress(), c.peerAddress()
+	return cfg
 }
 
 // newIncarnationID returns a random id for this run of the process.
@@ -199,51 +205,58 @@ func newIncarnationID(rng *rand.Rand) (id metadata.IncarnationID) {
 	return id
 }
 
-// fetcher returns the configuration of the replica fetcher.
-func (c Config) fetcher() fetcher.Config {
+// fetcherConfig returns the configuration of the replica fetcher.
+func (c Config) fetcherConfig() fetcher.Config {
 	f := c.Fetcher
 	f.Self = c.ID
 	return f
 }
 
-// coordinator returns the configuration of the group coordinator.
-func (c Config) coordinator() coordinator.Config {
+// groupCoordinatorConfig returns the configuration of the group coordinator.
+func (c Config) groupCoordinatorConfig() coordinator.Config {
 	b := c.Broker
 	millis := func(name string) time.Duration { return time.Duration(b.Int(name)) * time.Millisecond }
 	list := func(name string) []string {
 		return strings.FieldsFunc(b.Text(name), func(r rune) bool { return r == ',' || r == ' ' })
 	}
 	cfg := coordinator.DefaultConfig()
-	cfg.Timeout, cfg.LoadBytes = millis("offsets.commit.timeout.ms"), int32(b.Int("offsets.load.buffer.size"))
+	cfg.Timeout = millis("offsets.commit.timeout.ms")
+	cfg.LoadBytes = int32(b.Int("offsets.load.buffer.size"))
 	cfg.Group = group.Config{
-		MinSession: millis("group.min.session.timeout.ms"), MaxSession: millis("group.max.session.timeout.ms"),
-		InitialDelay: millis("group.initial.rebalance.delay.ms"), MaxSize: int(b.Int("group.max.size")),
-		ConsumerSession: millis("group.consumer.session.timeout.ms"), ConsumerHeartbeat: millis("group.consumer.heartbeat.interval.ms"),
-		ConsumerMaxSize: int(b.Int("group.consumer.max.size")), ConsumerAssignors: b.ConsumerAssignors(),
+		MinSession:        millis("group.min.session.timeout.ms"),
+		MaxSession:        millis("group.max.session.timeout.ms"),
+		InitialDelay:      millis("group.initial.rebalance.delay.ms"),
+		MaxSize:           int(b.Int("group.max.size")),
+		ConsumerSession:   millis("group.consumer.session.timeout.ms"),
+		ConsumerHeartbeat: millis("group.consumer.heartbeat.interval.ms"),
+		ConsumerMaxSize:   int(b.Int("group.consumer.max.size")),
+		ConsumerAssignors: b.ConsumerAssignors(),
 		ConsumerMigration: strings.ToLower(b.Text("group.consumer.migration.policy")),
 		ConsumerAllowed:   slices.Contains(list("group.coordinator.rebalance.protocols"), "consumer"),
-		MaxMetadata:       int(b.Int("offset.metadata.max.bytes")), Retention: time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
-		RetentionCheck: millis("offsets.retention.check.interval.ms"), MaxRecordBytes: max(16<<20, int(b.Int("message.max.bytes"))),
-		Broker: b,
+		MaxMetadata:       int(b.Int("offset.metadata.max.bytes")),
+		Retention:         time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
+		RetentionCheck:    millis("offsets.retention.check.interval.ms"),
+		MaxRecordBytes:    max(16<<20, int(b.Int("message.max.bytes"))),
+		Broker:            b,
 	}
 	return cfg
 }
 
-func (c Config) transactions() transaction.Config {
+func (c Config) transactionConfig() transaction.Config {
 	millis := func(name string) time.Duration { return time.Duration(c.Broker.Int(name)) * time.Millisecond }
 	return transaction.Config{
-		MaxTimeout:   millis("transaction.max.timeout.ms"),
-		TimeoutCheck: millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-		IDExpiration: millis("transactional.id.expiration.ms"),
-		ExpiryCheck:  millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
-		MaxEpoch:     cmp.Or(c.MaxProducerEpoch, transaction.MaxEpoch),
+		MaxTimeout:           millis("transaction.max.timeout.ms"),
+		TimeoutCheckInterval: millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+		IDExpiration:         millis("transactional.id.expiration.ms"),
+		ExpiryCheckInterval:  millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
+		MaxEpoch:             cmp.Or(c.MaxProducerEpoch, transaction.MaxEpoch),
 	}
 }
 
-func (c Config) transactionRuntime() coordination.Config {
+func (c Config) transactionRuntimeConfig() coordination.Config {
 	return coordination.Config{
 		Timeout: 5 * time.Second, LoadBytes: int32(c.Broker.Int("transaction.state.log.load.buffer.size")),
-		Retry: 100 * time.Millisecond, MaxReloadDelay: 2 * time.Second,
+		RetryDelay: 100 * time.Millisecond, MaxReloadDelay: 2 * time.Second,
 	}
 }
 
@@ -266,7 +279,8 @@ func (c Config) validateDirs() error {
 	}
 	paths := map[metadata.DirID]string{c.DataDirID: c.DataDir}
 	for _, d := range c.MoreDirs {
-		switch other, repeated := paths[d.ID]; {
+		other, repeated := paths[d.ID]
+		switch {
 		case d.ID == metadata.DirID{} && d.Failure == "":
 			return fmt.Errorf("data directory %s has no id", d.Path)
 		case d.ID != metadata.DirID{} && repeated:

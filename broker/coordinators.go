@@ -24,8 +24,8 @@ type coordinators struct {
 	list   []*hostedCoordinator
 	groups *coordinator.Coordinator // the public view of the group coordinator
 
-	appends    map[uint64]func(error) // the completion callbacks of the appends in flight, by id
-	lastAppend uint64                 // the id of the latest append
+	appends      map[uint64]func(error) // the completion callbacks of the appends in flight, by id
+	lastAppendID uint64                 // the id of the latest append
 }
 
 // hostedCoordinator is one coordinator and its pending output.
@@ -36,24 +36,27 @@ type hostedCoordinator struct {
 }
 
 func (cs *coordinators) init(n *Node) {
-	cfg := n.cfg.coordinator()
+	cfg := n.cfg.groupCoordinatorConfig()
 	if n.authorization.enabled {
 		cfg.Group.MayDescribe = n.authorization.mayDescribe
 	}
-	cs.node, cs.groups = n, coordinator.New(cfg, n.cfg.ID, n.env.Rand)
+	cs.node = n
+	cs.groups = coordinator.New(cfg, n.cfg.ID, n.env.Rand)
 	cs.appends = map[uint64]func(error){}
 	cs.list = []*hostedCoordinator{
 		{route: api.GroupCoordinator, Runtime: cs.groups.Runtime()},
-		{route: api.TransactionCoordinator, Runtime: coordination.New(n.cluster.transactions.coordinator.Definition(), n.cfg.transactionRuntime(), n.cfg.ID)},
+		{route: api.TransactionCoordinator, Runtime: coordination.New(n.cluster.transactions.coordinator.Definition(), n.cfg.transactionRuntimeConfig(), n.cfg.ID)},
 	}
 }
 
-// id combines the index i of a coordinator in list with one of its sequence numbers into an id that is
-// unique on the node. Reads, loads and calls carry it, so that owner can route their results back.
-func (cs *coordinators) id(i int, seq uint64) uint64 { return seq*uint64(len(cs.list)) + uint64(i) }
+// encodeID combines the index i of a coordinator in list with one of its sequence numbers into an id that is
+// unique on the node. Reads, loads and calls carry it, so that decodeID can route their results back.
+func (cs *coordinators) encodeID(i int, seq uint64) uint64 {
+	return seq*uint64(len(cs.list)) + uint64(i)
+}
 
-// owner is the inverse of id.
-func (cs *coordinators) owner(id uint64) (c *hostedCoordinator, seq uint64) {
+// decodeID is the inverse of encodeID.
+func (cs *coordinators) decodeID(id uint64) (c *hostedCoordinator, seq uint64) {
 	n := uint64(len(cs.list))
 	return cs.list[id%n], id / n
 }
@@ -82,7 +85,7 @@ func (cs *coordinators) byTopic(topic string) *hostedCoordinator {
 func (cs *coordinators) request(route api.Route, r *Request) bool {
 	c := cs.byRoute(route)
 	if c != nil {
-		c.Request(r.Caller, &r.Request, cs.node.moment(), &c.out)
+		c.HandleRequest(r.Caller, &r.Request, cs.node.moment(), &c.out)
 	}
 	return c != nil
 }
@@ -93,11 +96,11 @@ func (cs *coordinators) setImage(image metadata.Image, d metadata.Delta) {
 	}
 }
 
-// lease tells the coordinators when the broker's lease ends. Until then no other broker can lead their
+// setLease tells the coordinators when the broker's lease ends. Until then no other broker can lead their
 // partitions.
-func (cs *coordinators) lease(until clock.Instant) {
+func (cs *coordinators) setLease(until clock.Instant) {
 	for _, c := range cs.list {
-		c.Lease(until, cs.node.moment(), &c.out)
+		c.SetLeaseEnd(until, cs.node.moment(), &c.out)
 	}
 }
 
@@ -124,26 +127,27 @@ func (cs *coordinators) flush() (busy bool) {
 		}
 		cs.flushAppends(c)
 		out := c.out
-		c.out, busy = coordination.Out{}, true
+		c.out = coordination.Out{}
+		busy = true
 		n.out.Replies = append(n.out.Replies, out.Replies...)
 		for _, l := range out.Lines {
 			n.log(l.Level, l.Text, l.Attrs...)
 		}
 		for _, l := range out.Loads {
-			l.Ticket = job.Ticket(cs.id(i, uint64(l.Ticket)))
+			l.Ticket = job.Ticket(cs.encodeID(i, uint64(l.Ticket)))
 			n.env.Disk.Submit(l)
 		}
 		for _, r := range out.Reads {
-			read := partition.LocalRead{ID: cs.id(i, r.Seq), Topic: c.Topic(), Partition: r.Index, Epoch: r.Epoch, From: r.From, MaxBytes: int64(r.MaxBytes)}
-			n.table.ReadLocal(read, n.moment(), &n.out)
+			read := partition.LocalRead{ID: cs.encodeID(i, r.Seq), Topic: c.Topic(), Partition: r.Index, Epoch: r.Epoch, From: r.From, MaxBytes: int64(r.MaxBytes)}
+			n.partitionTable.ReadLocal(read, n.moment(), &n.out)
 		}
 		// Ask for proof that this node still leads these partitions. Without a lease, the coordinator holds
-		// its responses until takeResults delivers that proof.
-		for _, index := range out.Confirm {
-			n.table.Confirm(c.Topic(), index, n.moment(), &n.out)
+		// its responses until deliverResults delivers that proof.
+		for _, index := range out.ConfirmLeadership {
+			n.partitionTable.Confirm(c.Topic(), index, n.moment(), &n.out)
 		}
 		for _, call := range out.Calls {
-			n.call(cs, call.To, cs.id(i, call.Seq), call.Request)
+			n.call(cs, call.To, cs.encodeID(i, call.Seq), call.Request)
 		}
 	}
 	return busy
@@ -158,35 +162,35 @@ func (cs *coordinators) flushAppends(c *hostedCoordinator) {
 	c.out.Appends = nil
 }
 
-// append appends to a local partition. takeResults calls done with the outcome.
+// append appends to a local partition. deliverResults calls done with the outcome.
 func (cs *coordinators) append(topic string, index int32, b record.Batch, done func(error)) {
 	n := cs.node
-	cs.lastAppend++
-	cs.appends[cs.lastAppend] = done
-	n.table.AppendLocal(partition.LocalAppend{ID: cs.lastAppend, Topic: topic, Partition: index, Batch: b}, n.moment(), &n.out)
+	cs.lastAppendID++
+	cs.appends[cs.lastAppendID] = done
+	n.partitionTable.AppendLocal(partition.LocalAppend{ID: cs.lastAppendID, Topic: topic, Partition: index, Batch: b}, n.moment(), &n.out)
 }
 
-// takeResults passes the partition table's results (reads, appends, leadership confirmations and
+// deliverResults passes the partition table's results (reads, appends, leadership confirmations and
 // unavailable partitions) to the coordinators, and reports whether there were any.
-func (cs *coordinators) takeResults(out *partition.Out) bool {
+func (cs *coordinators) deliverResults(out *partition.Out) bool {
 	reads, appended := out.Reads, out.Appended
 	out.Reads, out.Appended = nil, nil
 	confirmed, unavailable := out.Confirmed, out.Unavailable
 	out.Confirmed, out.Unavailable = nil, nil
 	for _, u := range unavailable {
 		if c := cs.byTopic(u.Topic); c != nil {
-			c.Unavailable(u.Partition, cs.node.moment(), &c.out)
+			c.PartitionOffline(u.Partition, cs.node.moment(), &c.out)
 		}
 	}
-	for _, got := range confirmed {
+	for _, confirmation := range confirmed {
 		for _, c := range cs.list {
-			if c.Topic() == got.Topic {
-				c.Confirmed(got.Partition, got.AsOf, &c.out)
+			if c.Topic() == confirmation.Topic {
+				c.LeadershipConfirmed(confirmation.Partition, confirmation.AsOf, &c.out)
 			}
 		}
 	}
 	for _, r := range reads {
-		c, seq := cs.owner(r.ID)
+		c, seq := cs.decodeID(r.ID)
 		res := coordination.ReadResult{Start: r.Start, Committed: r.HighWatermark, End: r.End, Region: r.Region, Compaction: r.Compaction}
 		c.ReadDone(seq, res, r.Err, cs.node.moment(), &c.out)
 	}
@@ -201,16 +205,16 @@ func (cs *coordinators) takeResults(out *partition.Out) bool {
 // loadDone passes the result of a job.Load to the coordinator that asked for it. If the log was
 // unreadable, it also reports that to the partition.
 func (cs *coordinators) loadDone(res job.Result) {
-	var bad *storage.RegionError
-	if n := cs.node; errors.As(res.Err, &bad) {
-		n.table.ReadFailed(bad.Region.Log, bad, n.moment(), &n.out)
+	var regionErr *storage.RegionError
+	if n := cs.node; errors.As(res.Err, &regionErr) {
+		n.partitionTable.ReadFailed(regionErr.Region.Log, regionErr, n.moment(), &n.out)
 	}
-	c, seq := cs.owner(uint64(res.Job.(job.Load).Ticket))
+	c, seq := cs.decodeID(uint64(res.Job.(job.Load).Ticket))
 	c.LoadDone(seq, res, cs.node.moment(), &c.out)
 }
 
-func (cs *coordinators) response(r PeerReply) {
-	c, seq := cs.owner(uint64(r.Call))
+func (cs *coordinators) handleResponse(r PeerReply) {
+	c, seq := cs.decodeID(uint64(r.Call))
 	resp, _ := r.Response.(kmsg.Response)
 	c.CallDone(seq, resp, r.Err, cs.node.moment(), &c.out)
 }

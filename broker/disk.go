@@ -18,34 +18,34 @@ import (
 // node. The failure of any other takes only that directory and its replicas offline, unless it was the last
 // one for replicas.
 
-// submit hands the partition table's jobs to their directories. Each job comes wrapped with the index of its
+// submitJobs hands the partition table's jobs to their directories. Each job comes wrapped with the index of its
 // directory.
 //
 // A follower alternates between appends and increases of the log start offset (job.RaiseStart). Consecutive
-// jobs of one kind can share a sync, so submit holds the increases back until the appends around them have
-// been submitted. It never moves a job past one of a third kind.
-func (n *Node) submit(jobs []job.Job) {
-	var raises []job.Job
-	submitRaises := func() {
-		for _, j := range raises {
+// jobs of one kind can share a sync, so submitJobs holds the increases back until the appends around them
+// have been submitted. It never moves a job past one of a third kind.
+func (n *Node) submitJobs(jobs []job.Job) {
+	var heldBack []job.Job
+	submitHeldBack := func() {
+		for _, j := range heldBack {
 			dir, j := job.Unwrap(j)
 			n.dirs.All[dir].Submit(j)
 		}
-		raises = raises[:0]
+		heldBack = heldBack[:0]
 	}
-	for _, addressed := range jobs {
-		dir, j := job.Unwrap(addressed)
+	for _, wrapped := range jobs {
+		dir, j := job.Unwrap(wrapped)
 		switch j.(type) {
 		case job.RaiseStart:
-			raises = append(raises, addressed)
+			heldBack = append(heldBack, wrapped)
 			continue
 		case job.Append:
 		default:
-			submitRaises()
+			submitHeldBack()
 		}
 		n.dirs.All[dir].Submit(j)
 	}
-	submitRaises()
+	submitHeldBack()
 }
 
 // jobDone passes a job's result to its directory and to the component that submitted the job. An
@@ -53,62 +53,70 @@ func (n *Node) submit(jobs []job.Job) {
 // retried.
 func (n *Node) jobDone(res job.Result) {
 	d := n.dirs.All[res.Dir]
-	// The directory sees every result first. If the error reports corruption, the two advise functions add
-	// how the operator can recover from it. failDir may stop the node.
-	if d.Done(&res); res.Fatal() && d.Online() {
-		if n.failDir(d, fmt.Errorf("%v: %w", res.Job, adviseMetadataLoss(adviseSalvage(res, d.Path)))); n.phase == stopped {
+	d.JobDone(&res)
+	if res.Fatal() && d.Online() {
+		// If the error reports corruption, add how the operator can recover from it.
+		err := adviseMetadataLoss(adviseSalvage(res, d.Path))
+		n.failDir(d, fmt.Errorf("%v: %w", res.Job, err))
+		if n.phase == stopped {
 			return
 		}
 	}
+
 	switch j := res.Job.(type) {
 	case job.Recover:
-		// Keep the result. Startup continues in n.recover once all directories have reported.
-		if n.recoveries[res.Dir] = res.Recovered; n.arrived(res.Dir) {
-			n.recover()
+		n.recoveries[res.Dir] = res.Recovered
+		if allDone := n.markDirDone(res.Dir); allDone {
+			n.finishRecovery()
 		}
 	case job.Load:
 		n.cluster.coordinators.loadDone(res)
 	case job.SaveQuorum:
 		// A write to the metadata log, whose result normally goes to the quorum. The exception is the write
-		// with which the node gives up its quorum to join a recovered one. leftQuorum recognizes that write,
-		// and stops the node for a restart.
-		if !n.leftQuorum(j, res.Err) {
+		// with which the node gives up its quorum to join a recovered one. After that write the node stops
+		// for a restart.
+		if !n.stopIfQuorumLeft(j, res.Err) {
 			n.quorumSaved(res.Err)
 		}
 	case job.Close:
 		if res.Err != nil && d.Online() {
-			n.log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal", d.Attr())
+			n.log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal", d.LogAttr())
 		}
-		if n.arrived(res.Dir) {
+		if allDone := n.markDirDone(res.Dir); allDone {
 			n.stop(nil)
 		}
 	case job.Space:
-		// A measurement of free space. It fails if the directory has been removed, which writes do not
-		// reveal: they still succeed on the open files, and are lost. Such a directory is taken offline,
-		// unless it is directory 0.
-		if errors.Is(res.Err, fs.ErrNotExist) && d.Index > 0 && d.Online() {
-			if n.failDir(d, res.Err); n.phase == stopped {
-				return
-			}
-		}
-		// New replicas may be waiting for a directory's first measurement. Once the partition table has
-		// taken it, assignWaiting opens them.
-		first := d.Online() && !d.Space.Known()
-		if n.table.Done(res, n.moment(), &n.out); first && n.phase < closing {
-			n.assignWaiting()
-		}
-		// Tell the membership, which reports it to the controller, whether all directories are full.
-		n.cluster.member.DiskFull(n.dirs.Full(), n.env.Clock.Now(), &n.cluster.memberOut)
+		n.spaceMeasured(d, res)
 	default:
-		n.table.Done(res, n.moment(), &n.out)
+		n.partitionTable.Done(res, n.moment(), &n.out)
 	}
 }
 
-// arrived records that a directory has finished its job.Recover or job.Close, and reports whether all
+// spaceMeasured handles a measurement of a directory's free space.
+func (n *Node) spaceMeasured(d *logdir.Dir, res job.Result) {
+	// The measurement fails if the directory has been removed, which writes do not reveal: they still succeed
+	// on the open files, and are lost. Such a directory is taken offline, unless it is directory 0.
+	if errors.Is(res.Err, fs.ErrNotExist) && d.Index > 0 && d.Online() {
+		n.failDir(d, res.Err)
+		if n.phase == stopped {
+			return
+		}
+	}
+	// New replicas may be waiting for a directory's first measurement.
+	isFirst := d.Online() && !d.Space.HasMeasurement()
+	n.partitionTable.Done(res, n.moment(), &n.out)
+	if isFirst && n.phase < closing {
+		n.assignWaiting()
+	}
+	// Tell the membership, which reports it to the controller, whether all directories are full.
+	n.cluster.membership.DiskFull(n.dirs.Full(), n.env.Clock.Now(), &n.cluster.membershipOut)
+}
+
+// markDirDone records that a directory has finished its job.Recover or job.Close, and reports whether all
 // directories now have.
-func (n *Node) arrived(dir job.Dir) bool {
-	n.awaited = slices.DeleteFunc(n.awaited, func(other job.Dir) bool { return other == dir })
-	return len(n.awaited) == 0
+func (n *Node) markDirDone(dir job.Dir) bool {
+	n.pendingDirs = slices.DeleteFunc(n.pendingDirs, func(other job.Dir) bool { return other == dir })
+	return len(n.pendingDirs) == 0
 }
 
 // failDir takes a directory offline and closes its replicas. The node stops if the directory has the
@@ -119,18 +127,18 @@ func (n *Node) failDir(d *logdir.Dir, err error) {
 		return
 	}
 	d.Fail(err)
-	if len(slices.Collect(n.dirs.ForReplicas)) == 0 {
+	if len(slices.Collect(n.dirs.AcceptingReplicas)) == 0 {
 		n.stop(fmt.Errorf("disk: all of log.dirs are offline; %s: %w", d.Path, err))
 		return
 	}
 	assert.Reached("broker: data directory taken offline")
 	// Each closed replica now waits for a directory in n.dirs. assignWaiting, below, opens those that can
 	// have one.
-	for _, id := range n.table.CloseDir(d.Index, n.moment(), &n.out) {
-		n.dirs.Close(id)
+	for _, id := range n.partitionTable.CloseDir(d.Index, n.moment(), &n.out) {
+		n.dirs.ReplicaClosed(id)
 	}
 	n.log(slog.LevelError, "data directory is offline, and so are its replicas; repair or replace the disk, and restart the node",
-		d.Attr(), slog.String("err", err.Error()))
+		d.LogAttr(), slog.String("err", err.Error()))
 	if n.phase < closing {
 		n.assignWaiting()
 	}
@@ -145,9 +153,9 @@ func (n *Node) beginCheckpoints() {
 	}
 }
 
-// observeLevel passes the cluster's feature level to the directories, which write a checkpoint when it
+// observeFeatureLevel passes the cluster's feature level to the directories, which write a checkpoint when it
 // rises.
-func (n *Node) observeLevel() {
+func (n *Node) observeFeatureLevel() {
 	for _, d := range n.dirs.All {
 		d.ObserveLevel(n.Image().FeatureLevel())
 	}

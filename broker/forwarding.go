@@ -13,21 +13,21 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// forwardingComponent connects the node to its forward.Table (cluster.forward), the state machine that
+// forwardingComponent connects the node to its forward.Table (cluster.isForward), the state machine that
 // sends requests to the active controller and retries them. The table queues its output in
-// cluster.forwardOut.
+// cluster.forwarderOut.
 type forwardingComponent struct{ node *Node }
 
-func (fc forwardingComponent) nextWake() clock.Instant { return fc.node.cluster.forward.NextWake() }
+func (fc forwardingComponent) nextWake() clock.Instant { return fc.node.cluster.forwarder.NextWake() }
 
 func (fc forwardingComponent) wake(now clock.Instant) {
 	c := &fc.node.cluster
-	c.forward.Wake(now, &c.forwardOut)
+	c.forwarder.Wake(now, &c.forwarderOut)
 }
 
-func (fc forwardingComponent) response(r PeerReply) {
+func (fc forwardingComponent) handleResponse(r PeerReply) {
 	c := &fc.node.cluster
-	c.forward.Answer(uint64(r.Call), r.Response, r.Err, fc.node.env.Clock.Now(), &c.forwardOut)
+	c.forwarder.HandleResponse(uint64(r.Call), r.Response, r.Err, fc.node.env.Clock.Now(), &c.forwarderOut)
 }
 
 // flush sends the table's calls and passes each finished request's result to its callback. It reports
@@ -35,8 +35,8 @@ func (fc forwardingComponent) response(r PeerReply) {
 func (fc forwardingComponent) flush() bool {
 	n := fc.node
 	c := &n.cluster
-	out := c.forwardOut
-	c.forwardOut = forward.Out{}
+	out := c.forwarderOut
+	c.forwarderOut = forward.Out{}
 	for _, call := range out.Calls {
 		// If this node is the controller, dispatch the client's request directly, without its Envelope.
 		if call.To == n.cfg.ID && call.Inner != nil {
@@ -47,15 +47,16 @@ func (fc forwardingComponent) flush() bool {
 		}
 		n.call(fc, call.To, call.Seq, call.Req)
 	}
-	for _, a := range out.Answers {
-		a.Asker.(responseCallback)(a)
+	for _, result := range out.Answers {
+		callback := result.Asker.(responseCallback)
+		callback(result)
 	}
 	return len(out.Calls)+len(out.Answers) > 0
 }
 
 // responseCallback receives the result of a request to the active controller. The node passes
-// one as the forward.Asker of every such request.
-type responseCallback func(forward.Answer)
+// one as the forward.Token of every such request.
+type responseCallback func(forward.Result)
 
 // controllerCall sends one of this broker's own requests to the active controller, perhaps more than once.
 // It returns at once. done is called later with the response, or with nil if there was none.
@@ -64,7 +65,8 @@ type controllerCall func(req kmsg.Request, done func(kmsg.Response))
 // callController is the node's controllerCall.
 func (n *Node) callController(req kmsg.Request, done func(kmsg.Response)) {
 	c := &n.cluster
-	c.forward.Ask(req, responseCallback(func(a forward.Answer) { done(a.Response) }), n.env.Clock.Now(), &c.forwardOut)
+	callback := responseCallback(func(result forward.Result) { done(result.Response) })
+	c.forwarder.SendInternal(req, callback, n.env.Clock.Now(), &c.forwarderOut)
 }
 
 // forward sends a client's request to the active controller and relays the response.
@@ -81,21 +83,21 @@ func (n *Node) forward(r *Request) {
 // forwardThen sends a client's request to the active controller and passes the response to done.
 func (n *Node) forwardThen(r *Request, done func(kmsg.Response)) {
 	c := &n.cluster
-	relay := func(a forward.Answer) { done(n.forwardedResponse(r, a)) }
-	c.forward.Request(&r.Request, responseCallback(relay), n.env.Clock.Now(), &c.forwardOut)
+	relay := func(result forward.Result) { done(n.forwardedResponse(r, result)) }
+	c.forwarder.Forward(&r.Request, responseCallback(relay), n.env.Clock.Now(), &c.forwarderOut)
 }
 
 // forwardedResponse returns the controller's response to r, or builds one from the error that prevented
 // it.
-func (n *Node) forwardedResponse(r *Request, a forward.Answer) kmsg.Response {
+func (n *Node) forwardedResponse(r *Request, result forward.Result) kmsg.Response {
 	switch {
-	case a.Err == nil:
-		return a.Response
-	case errors.Is(a.Err, metadata.ErrNotController):
+	case result.Err == nil:
+		return result.Response
+	case errors.Is(result.Err, metadata.ErrNotController):
 		// No controller was elected in time, so the local controller runtime builds the response.
-		return n.cluster.office.Leaderless(r.Body, *n.view(r), n.env.Clock.Now(), n.env.Clock.Wall())
-	case errors.Is(a.Err, wire.ErrUnsupportedVersion):
-		return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl", a.Err, n.Leader()))
+		return n.cluster.controller.LeaderlessResponse(r.Body, *n.metadataView(r), n.env.Clock.Now(), n.env.Clock.Wall())
+	case errors.Is(result.Err, wire.ErrUnsupportedVersion):
+		return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl", result.Err, n.Leader()))
 	}
-	return wire.ErrorResponse(r.Body, fmt.Errorf("%w: no response from the active controller; the request may have been applied: %w", wire.ErrTimedOut, a.Err))
+	return wire.ErrorResponse(r.Body, fmt.Errorf("%w: no response from the active controller; the request may have been applied: %w", wire.ErrTimedOut, result.Err))
 }

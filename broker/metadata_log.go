@@ -1,13 +1,13 @@
 package broker
 
-// This file connects the node to the controller runtime, cluster.office. That state machine runs the node's
+// This file connects the node to the controller runtime, cluster.controller. That state machine runs the node's
 // part of the metadata quorum and, while the node is the Raft leader, the controller. Every call of it adds
-// its effects to cluster.officeOut, and flush carries them out.
+// its effects to cluster.controllerOut, and flush carries them out.
 //
 // flush also passes new metadata and a new leader to the components that depend on them:
-//   - cluster.member, which keeps the broker's registration and lease.
-//   - cluster.forward, which forwards clients' requests to the controller.
-//   - cluster.pendingISRChanges, which tracks the AlterPartition requests of the local replicas (Node.table).
+//   - cluster.quorumMember, which keeps the broker's registration and lease.
+//   - cluster.isForward, which forwards clients' requests to the controller.
+//   - cluster.pendingISRChanges, which tracks the AlterPartition requests of the local replicas (Node.partitionTable).
 
 import (
 	"errors"
@@ -27,15 +27,15 @@ import (
 // effects.
 type controllerComponent struct{ node *Node }
 
-func (cc controllerComponent) nextWake() clock.Instant { return cc.node.cluster.office.NextWake() }
+func (cc controllerComponent) nextWake() clock.Instant { return cc.node.cluster.controller.NextWake() }
 
 func (cc controllerComponent) wake(now clock.Instant) {
 	c := &cc.node.cluster
-	c.office.Wake(now, &c.officeOut)
+	c.controller.Wake(now, &c.controllerOut)
 }
 
-func (cc controllerComponent) response(r PeerReply) {
-	cc.node.cluster.office.Answer(uint64(r.Call), r.Response)
+func (cc controllerComponent) handleResponse(r PeerReply) {
+	cc.node.cluster.controller.HandleResponse(uint64(r.Call), r.Response)
 }
 
 // flush saves and sends what the metadata log has produced, applies the committed deltas, and passes the
@@ -44,17 +44,17 @@ func (cc controllerComponent) response(r PeerReply) {
 func (cc controllerComponent) flush() bool {
 	n := cc.node
 	c, now := &n.cluster, n.env.Clock.Now()
-	out := c.officeOut
-	c.officeOut = office.Out{}
+	out := c.controllerOut
+	c.controllerOut = office.Out{}
 	if out.Save != nil {
-		n.meters.quorum.Saving(now)
+		n.meters.quorum.SaveStarted(now)
 		n.env.Disk.Submit(job.SaveQuorum{Records: out.Save.Records, Replace: out.Save.Replace})
 	}
 	// A node that asks to join the quorum may not be registered, so its request supplies its address.
 	for _, j := range out.Joining {
 		n.learnPeerAddress(metadata.NodeID(j.Node), j.Address)
 	}
-	n.sendQuorum(out.Messages)
+	n.sendQuorumMessages(out.Messages)
 	for _, d := range out.Deltas {
 		if n.env.Applied != nil {
 			n.env.Applied(d)
@@ -67,37 +67,41 @@ func (cc controllerComponent) flush() bool {
 	for _, l := range out.Lines {
 		n.log(l.Level, l.Text, l.Attrs...)
 	}
+
+	// Stop if the node cannot continue in this quorum.
 	if out.Err != nil {
 		n.stop(out.Err)
 		return true
 	}
 	// Leave this quorum if `pawl recover quorum` has created another, its successor, to replace it.
-	if s := c.office.Outsiders().Successor(); s != nil {
-		n.leaveSupersededQuorum(s)
+	if successor := c.controller.Outsiders().Successor(); successor != nil {
+		n.leaveSupersededQuorum(successor)
 		return true
 	}
-	log := c.office.Log()
+	log := c.controller.Log()
 	// A fork means that this node's metadata log conflicts with that of another node. A node that has opened
 	// its partitions must stop. One that is still starting has served nothing, so it stays up to report the
 	// fork.
-	if f := log.Quorum().Fork(); f != nil && c.partitionsOpen {
-		n.stop(fmt.Errorf("%s; %s", f.Cause(), f.NextStep()))
+	if fork := log.Quorum().Fork(); fork != nil && c.partitionsOpen {
+		n.stop(fmt.Errorf("%s; %s", fork.Cause(), fork.NextStep()))
 		return true
 	}
+
+	// Pass the image and the leader to the other components.
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)
-	// The member needs the wall clock, whether this node is the only voter (Lone), and the image.
-	c.member.ObserveWall(n.env.Clock.Wall(), now, &c.memberOut)
-	c.member.Lone(c.office.Lone(), now, &c.memberOut)
-	c.member.Image(log.Image(), log.Applied(), now, &c.memberOut)
+	c.membership.ObserveWall(n.env.Clock.Wall(), now, &c.membershipOut)
+	c.membership.SetSoleVoter(c.controller.IsSoleVoter(), now, &c.membershipOut)
+	c.membership.SetImage(log.Image(), log.Applied(), now, &c.membershipOut)
 	// The response to a forwarded request waits until the local image includes the request's changes.
-	c.forward.Applied(log.Applied(), &c.forwardOut)
+	c.forwarder.SetApplied(log.Applied(), &c.forwarderOut)
 	if out.Leader != nil {
-		c.member.Leader(*out.Leader, now, &c.memberOut)
-		c.forward.Leader(*out.Leader, &c.forwardOut)
+		c.membership.SetController(*out.Leader, now, &c.membershipOut)
+		c.forwarder.SetController(*out.Leader, &c.forwarderOut)
 		// Abandon the AlterPartition requests that were sent to the former controller.
-		c.pendingISRChanges.Moved(n.table, n.moment(), &n.out)
+		c.pendingISRChanges.ControllerChanged(n.partitionTable, n.moment(), &n.out)
 		n.updatePeers()
 	}
+
 	n.out.Replies = append(n.out.Replies, out.Replies...)
 	for _, call := range out.Calls {
 		n.call(cc, call.To, call.Seq, call.Req)
@@ -105,17 +109,17 @@ func (cc controllerComponent) flush() bool {
 	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
 }
 
-// sendQuorum sends Raft messages. Consecutive messages to one node share a request. A request is still being
+// sendQuorumMessages sends Raft messages. Consecutive messages to one node share a request. A request is still being
 // filled after it is created, so its send is deferred to the end of the function. As a side effect, the
 // requests are sent in reverse order.
-func (n *Node) sendQuorum(messages []quorum.Message) {
-	var last *wire.QuorumMessages
+func (n *Node) sendQuorumMessages(messages []quorum.Message) {
+	var req *wire.QuorumMessages
 	for i, m := range messages {
 		if i == 0 || m.To != messages[i-1].To {
-			last = &wire.QuorumMessages{From: n.cfg.ID, Address: n.cfg.peerAddress()}
-			defer n.send(metadata.NodeID(m.To), last)
+			req = &wire.QuorumMessages{From: n.cfg.ID, Address: n.cfg.peerAddress()}
+			defer n.sendOneWay(metadata.NodeID(m.To), req)
 		}
-		last.Messages = append(last.Messages, m.Marshal())
+		req.Messages = append(req.Messages, m.Marshal())
 	}
 }
 
@@ -125,19 +129,19 @@ func (n *Node) quorumSaved(err error) {
 	c, now := &n.cluster, n.env.Clock.Now()
 	if errors.Is(err, storage.ErrNoSpace) {
 		assert.Reached("broker: no space for metadata")
-		c.office.SaveFailed(now)
+		c.controller.SaveFailed(now)
 		return
 	}
-	c.office.Saved(now, &c.officeOut)
-	n.meters.quorum.Saved(n.Quorum().Leading(), n.Quorum().LastIndex())
+	c.controller.Saved(now, &c.controllerOut)
+	n.meters.quorum.SaveDone(n.Quorum().Leading(), n.Quorum().LastIndex())
 }
 
-// peerDown handles the hint that another node's process has exited.
-func (n *Node) peerDown(peer metadata.NodeID) {
+// handlePeerDown handles the hint that another node's process has exited.
+func (n *Node) handlePeerDown(peer metadata.NodeID) {
 	if n.monitor != nil {
 		n.monitor.PeerDown(peer)
 	}
-	if c := &n.cluster; c.office != nil {
-		c.office.Down(peer, n.env.Clock.Now(), &c.officeOut)
+	if c := &n.cluster; c.controller != nil {
+		c.controller.Down(peer, n.env.Clock.Now(), &c.controllerOut)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // there is none.
 const joinReportDelay = 5 * time.Second
 
-func init() { handle(handleHealthReport) }
+func init() { registerHandler(handleHealthReport) }
 
 // handleHealthReport passes another node's report to the monitor. Unless the report is itself a reply,
 // it first echoes the send time, from which the sender measures the round trip.
@@ -28,7 +28,7 @@ func handleHealthReport(n *Node, _ *Request, req *wire.HealthReport) {
 		return
 	}
 	if !req.Reply {
-		n.send(req.Node, &wire.HealthReport{Node: n.cfg.ID, Reply: true, SentAt: req.SentAt})
+		n.sendOneWay(req.Node, &wire.HealthReport{Node: n.cfg.ID, Reply: true, SentAt: req.SentAt})
 	}
 	if n.monitor != nil {
 		n.monitor.Receive(req, n.env.Clock.Now(), int64(n.env.Clock.Wall()))
@@ -38,7 +38,7 @@ func handleHealthReport(n *Node, _ *Request, req *wire.HealthReport) {
 // startMonitor creates the monitor if it is enabled. clean says whether the last shutdown was clean.
 func (n *Node) startMonitor(clean bool) {
 	cfg := monitor.Config{
-		Options: n.cfg.Monitor, Node: n.cfg.ID, Interval: n.cfg.millis("pawl.monitor.interval.ms"), Broker: n.cfg.Broker, DataDir: n.cfg.DataDir,
+		Options: n.cfg.Monitor, Node: n.cfg.ID, Interval: n.cfg.duration("pawl.monitor.interval.ms"), Broker: n.cfg.Broker, DataDir: n.cfg.DataDir,
 	}
 	if cfg.Enabled && cfg.Interval > 0 {
 		n.monitor = monitor.New(cfg, clean, n.env.Clock.Now(), int64(n.env.Clock.Wall()))
@@ -48,7 +48,9 @@ func (n *Node) startMonitor(clean bool) {
 
 // reportDegradation passes on, for the next heartbeat, whether the predictor finds this node degraded.
 // The controller may then demote the node, that is, move leadership away from it.
-func (n *Node) reportDegradation() { n.cluster.member.SetDegraded(n.monitor.Predictor().Degraded()) }
+func (n *Node) reportDegradation() {
+	n.cluster.membership.SetDegraded(n.monitor.Predictor().Degraded())
+}
 
 // Predictor returns the node's predictor for inspection, or nil if no monitor is running.
 func (n *Node) Predictor() *predict.Predictor {
@@ -61,7 +63,7 @@ func (n *Node) Predictor() *predict.Predictor {
 // monitorInput describes the node to the monitor. Loss is set if voters have lost their data directories.
 func (n *Node) monitorInput() monitor.Input {
 	now := n.env.Clock.Now()
-	return monitor.Input{Now: now, Sample: n.Sample, Quorum: n.Quorum().Status(now), QuorumID: n.Quorum().ID(), Loss: n.cluster.office.Outsiders().Loss(now)}
+	return monitor.Input{Now: now, Sample: n.Sample, Quorum: n.Quorum().Status(now), QuorumID: n.Quorum().ID(), Loss: n.cluster.controller.Outsiders().Loss(now)}
 }
 
 func (n *Node) nextMonitorTick() clock.Instant {
@@ -78,35 +80,31 @@ func (n *Node) wakeMonitor() {
 	}
 	out, messages := n.monitor.Tick(n.monitorInput())
 	for _, m := range messages {
-		n.send(m.To, m.Req)
+		n.sendOneWay(m.To, m.Req)
 	}
-	n.publish(out)
+	n.publishMonitorOutput(out)
 	n.reportDegradation()
-	if n.phase == joining { // retry deferred requests, since servedBeforeJoin may now admit some
-		deferred := n.deferred
-		n.deferred = nil
-		for _, r := range deferred {
-			n.request(r)
-		}
+	if n.phase == joining { // retry deferred requests, since mayServeBeforeJoin may now admit some
+		n.retryDeferredRequests()
 	}
 }
 
 // monitorApplied passes metadata changes to the monitor, except those that a starting node replays.
 func (n *Node) monitorApplied(deltas []metadata.Delta) {
 	if n.monitor != nil && n.cluster.partitionsOpen {
-		n.monitor.Applied(n.Image(), deltas, n.Leader(), int64(n.env.Clock.Wall()))
+		n.monitor.MetadataApplied(n.Image(), deltas, n.Leader(), int64(n.env.Clock.Wall()))
 	}
 }
 
 func (n *Node) stopMonitor() {
 	if n.monitor != nil {
-		n.publish(n.monitor.Stop(n.monitorInput()))
+		n.publishMonitorOutput(n.monitor.Stop(n.monitorInput()))
 	}
 }
 
-// publish passes the monitor's output to the host. Alert changes are logged only by the notifier, the
+// publishMonitorOutput passes the monitor's output to the host. Alert changes are logged only by the notifier, the
 // one node that sends the cluster's notifications.
-func (n *Node) publish(out *health.Output) {
+func (n *Node) publishMonitorOutput(out *health.Output) {
 	for _, e := range out.Events {
 		if e.Kind == "alert" && out.Status.Notifier == int32(n.cfg.ID) {
 			n.log(slog.LevelInfo, "alert state changed", slog.String("resource", e.Name()), slog.String("alert", e.Text))
@@ -117,9 +115,9 @@ func (n *Node) publish(out *health.Output) {
 	}
 }
 
-// servedBeforeJoin reports whether r is a health request to a node that cannot finish starting
+// mayServeBeforeJoin reports whether r is a health request to a node that cannot finish starting
 // because there is no controller. Such a request is not deferred.
-func (n *Node) servedBeforeJoin(r *Request) bool {
+func (n *Node) mayServeBeforeJoin(r *Request) bool {
 	return health.IsRequest(r.Body) && n.cannotJoin()
 }
 
@@ -128,7 +126,10 @@ func (n *Node) servedBeforeJoin(r *Request) bool {
 // directories (Loss).
 func (n *Node) cannotJoin() bool {
 	now := n.env.Clock.Now()
-	return n.monitor != nil && n.Leader() == metadata.NoNode && (now.Sub(n.meters.started) >= joinReportDelay || n.cluster.office.Outsiders().Loss(now) != nil)
+	if n.monitor == nil || n.Leader() != metadata.NoNode {
+		return false
+	}
+	return now.Sub(n.meters.startedAt) >= joinReportDelay || n.cluster.controller.Outsiders().Loss(now) != nil
 }
 
 // Forecasts returns the latest forecasts of all nodes that report.

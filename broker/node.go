@@ -27,13 +27,13 @@ import (
 type phase uint8
 
 const (
-	recovering phase = iota // waits for job.Recover
-	joining                 // waits until its image contains this process's registration
-	serving                 // handles client requests
-	leaving                 // controlled shutdown: still serves while the controller moves its leaderships
-	stopping                // rejects new requests and completes those in flight
-	closing                 // waits for its last disk job; timers and cluster components no longer run
-	stopped                 // has called Env.Stop
+	recovering         phase = iota // waits for job.Recover
+	joining                         // waits until its image contains this process's registration
+	serving                         // handles client requests
+	controlledShutdown              // still serves while the controller moves its leaderships
+	stopping                        // rejects new requests and completes those in flight
+	closing                         // waits for its last disk job; timers and cluster components no longer run
+	stopped                         // has called Env.Stop
 )
 
 func (p phase) String() string {
@@ -54,15 +54,15 @@ type Node struct {
 	// because a response to a local call can produce further responses.
 	spareReplies []partition.Reply
 
-	table *partition.Table // the local replicas
+	partitionTable *partition.Table // the local replicas
 	// recoveries holds the results of job.Recover by directory, during the recovering phase.
 	recoveries []*storage.Recovered
-	// awaited has the directories whose job.Recover or job.Close is outstanding.
-	awaited []job.Dir
-	// deferred holds the client requests that wait for the serving phase, in arrival order.
-	deferred []Request
+	// pendingDirs has the directories whose job.Recover or job.Close is outstanding.
+	pendingDirs []job.Dir
+	// deferredRequests holds the client requests that wait for the serving phase, in arrival order.
+	deferredRequests []Request
 
-	components   []component // the state machines other than the table; see component.go
+	components   []component // the state machines other than the partition table; see component.go
 	cluster      cluster     // the state of those components
 	producerIDs  producerIDAllocator
 	topicCreator topicCreator
@@ -83,7 +83,7 @@ func New(cfg Config, env Env) *Node {
 	meters := newMeters(&env)
 	n := &Node{
 		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
-		table: partition.New(cfg.Partition, env.Rand),
+		partitionTable: partition.New(cfg.Partition, env.Rand),
 	}
 	n.components = n.newComponents()
 	n.auditor = auditor{node: n, pending: map[Caller]auditedRequest{}}
@@ -92,7 +92,7 @@ func New(cfg Config, env Env) *Node {
 	n.cluster.init(cfg, env)
 	n.cluster.transactions.init(n)
 	n.cluster.coordinators.init(n)
-	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, floor: n.table.ProducerIDFloor, log: n.log}
+	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.membership.Epoch, call: n.callController, floor: n.partitionTable.ProducerIDFloor, log: n.log}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.openDirs()
 	return n
@@ -101,22 +101,22 @@ func New(cfg Config, env Env) *Node {
 // Step handles one event. It returns without blocking.
 func (n *Node) Step(ev Event) {
 	assert.That(n.phase != stopped, "broker: event after the node stopped")
-	n.meters.event(ev)
+	n.meters.recordEvent(ev)
 	switch ev := ev.(type) {
 	case Request:
-		n.request(ev)
+		n.handleRequest(ev)
 	case JobDone:
 		n.jobDone(ev.Result)
 	case Wake:
 		n.wake()
 	case ConnClosed:
-		n.table.ConnClosed(ev.Conn, &n.out)
+		n.partitionTable.ConnClosed(ev.Conn, &n.out)
 	case PeerReply:
-		n.peerReply(ev)
+		n.handlePeerReply(ev)
 	case PeerDown:
-		n.peerDown(ev.Peer)
+		n.handlePeerDown(ev.Peer)
 	case ReadFailed:
-		n.table.ReadFailed(ev.Region.Log, ev.RegionError, n.moment(), &n.out)
+		n.partitionTable.ReadFailed(ev.Region.Log, ev.RegionError, n.moment(), &n.out)
 	case Shutdown:
 		n.shutdown()
 	}
@@ -128,11 +128,11 @@ func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
 	}
-	next := min(n.table.NextWake(), n.nextMonitorTick())
+	next := min(n.partitionTable.NextWake(), n.nextMonitorTick())
 	for _, d := range n.dirs.All {
 		next = min(next, d.NextWake())
 	}
-	for _, c := range n.running() {
+	for _, c := range n.runningComponents() {
 		next = min(next, c.nextWake())
 	}
 	return next
@@ -142,9 +142,9 @@ func (n *Node) wake() {
 	if n.phase == closing {
 		return
 	}
-	n.table.Wake(n.moment(), &n.out)
+	n.partitionTable.Wake(n.moment(), &n.out)
 	now := n.env.Clock.Now()
-	for _, c := range n.running() {
+	for _, c := range n.runningComponents() {
 		c.wake(now)
 	}
 	for _, d := range n.dirs.All {
@@ -169,9 +169,15 @@ func (n *Node) moment() partition.Moment {
 // one can make another produce more, so it repeats until none is left. It then advances a
 // shutdown, or begins a checkpoint that is due.
 func (n *Node) flush() {
-	// Each call does the work and reports whether it found any. The partitions are flushed once the
-	// components are idle. In the closing phase only the partitions are flushed.
-	for n.phase != stopped && (n.phase != closing && n.flushComponents() || n.flushPartitions()) {
+	for n.phase != stopped {
+		// The partitions are flushed once the components are idle. In the closing phase only the partitions
+		// are flushed.
+		if n.phase != closing && n.flushComponents() {
+			continue
+		}
+		if !n.flushPartitions() {
+			break
+		}
 	}
 	switch {
 	case n.phase == stopping:
@@ -186,7 +192,7 @@ func (n *Node) flush() {
 func (n *Node) flushPartitions() bool {
 	out := &n.out
 	busy := len(out.Jobs)+len(out.Replies)+len(out.Lines) > 0
-	n.submit(out.Jobs)
+	n.submitJobs(out.Jobs)
 	for _, l := range out.Lines {
 		n.env.Log.Log(l.Level, l.Text, l.Attrs...)
 	}
@@ -198,53 +204,62 @@ func (n *Node) flushPartitions() bool {
 		}
 	}
 	out.Released = out.Released[:0]
+
 	// Empty the queues before sending the replies, since a reply to a local request can add new output.
 	replies := out.Replies
 	clear(out.Jobs)
 	clear(out.Lines)
-	out.Jobs, out.Replies, out.Lines = out.Jobs[:0], n.spareReplies, out.Lines[:0]
+	out.Jobs, out.Lines = out.Jobs[:0], out.Lines[:0]
+	out.Replies = n.spareReplies
 	for _, r := range replies {
 		n.authorization.finish(&r)
 		n.auditor.finish(&r)
 		n.quotas.finish(&r)
 		if r.Caller.Conn == localConn {
-			n.localReply(r)
+			n.handleLocalReply(r)
 			continue
 		}
-		n.meters.replied(r.Caller, r.Response.Body)
+		n.meters.recordReply(r.Caller, r.Response.Body)
 		n.env.Network.Reply(r.Caller, r.Response)
 	}
 	clear(replies)
 	n.spareReplies = replies[:0]
+
 	// The rest of out is for the coordinators (results of their reads and appends) and for replication.
-	busy = n.cluster.coordinators.takeResults(out) || busy
-	return n.phase != closing && n.flushReplication() || busy
+	if n.cluster.coordinators.deliverResults(out) {
+		busy = true
+	}
+	if n.phase != closing && n.flushReplication() {
+		busy = true
+	}
+	return busy
 }
 
 // shutdown begins a controlled shutdown. A node that has not served yet stops at once.
 func (n *Node) shutdown() {
 	switch n.phase {
-	case leaving, stopping, closing:
+	case controlledShutdown, stopping, closing:
 		return
 	case recovering, joining:
 		n.stop(nil) // this process has acknowledged nothing
 		return
 	}
-	n.phase = leaving
-	n.cluster.member.Shutdown(n.env.Clock.Now(), &n.cluster.memberOut)
+	n.phase = controlledShutdown
+	n.cluster.membership.Shutdown(n.env.Clock.Now(), &n.cluster.membershipOut)
 }
 
 // maybeClose enters the closing phase and closes the store, unless a checkpoint, controller
 // work or compaction is still in flight.
 func (n *Node) maybeClose() {
-	if slices.ContainsFunc(n.dirs.All, (*logdir.Dir).Checkpointing) || n.cluster.office.Busy() || n.table.Compacting() {
+	checkpointing := slices.ContainsFunc(n.dirs.All, (*logdir.Dir).Checkpointing)
+	if checkpointing || n.cluster.controller.Busy() || n.partitionTable.Compacting() {
 		return
 	}
 	n.stopMonitor()
 	n.phase = closing
 	for _, d := range n.dirs.All {
 		if d.Online() {
-			n.awaited = append(n.awaited, d.Index)
+			n.pendingDirs = append(n.pendingDirs, d.Index)
 			d.Close(n.Image().FeatureLevel(), n.moment())
 		}
 	}
@@ -261,28 +276,28 @@ func (n *Node) log(level slog.Level, text string, attrs ...slog.Attr) {
 	n.out.Lines = append(n.out.Lines, partition.Line{Level: level, Text: text, Attrs: attrs})
 }
 
-// Ready reports whether the node is in the serving phase. missing is the name of its current
+// Ready reports whether the node is in the serving phase. phaseName is the name of its current
 // phase.
-func (n *Node) Ready() (missing string, ok bool) { return n.phase.String(), n.phase == serving }
+func (n *Node) Ready() (phaseName string, ok bool) { return n.phase.String(), n.phase == serving }
 
 // Leased reports whether the node holds a valid lease. If so, the controller cannot have
 // fenced it and elected other leaders, so it may serve consumers.
-func (n *Node) Leased() bool { return n.cluster.member.Leased(n.env.Clock.Now()) }
+func (n *Node) Leased() bool { return n.cluster.membership.HasLease(n.env.Clock.Now()) }
 
 // Connected reports whether the active controller has recently confirmed the node's metadata. This is weaker
 // than Leased: over a slow link, a lease can expire before the response that grants it arrives.
-func (n *Node) Connected() bool { return n.table.MetadataRecent(n.env.Clock.Now()) }
+func (n *Node) Connected() bool { return n.partitionTable.MetadataRecent(n.env.Clock.Now()) }
 
 // Leader returns the active controller that the node knows of, or metadata.NoNode.
 func (n *Node) Leader() metadata.NodeID {
-	if n.cluster.office == nil {
+	if n.cluster.controller == nil {
 		return metadata.NoNode
 	}
-	return n.cluster.office.Log().Leader()
+	return n.cluster.controller.Log().Leader()
 }
 
 // Stats returns the counters of the node's partitions.
-func (n *Node) Stats() partition.Stats { return n.table.Stats }
+func (n *Node) Stats() partition.Stats { return n.partitionTable.Stats }
 
 // Image returns the committed metadata that the node has applied.
 func (n *Node) Image() metadata.Image { return n.cluster.image() }
@@ -290,14 +305,14 @@ func (n *Node) Image() metadata.Image { return n.cluster.image() }
 // Quorum returns the node's member of the metadata quorum, or nil during recovery. It is for
 // checkers, which must not modify it.
 func (n *Node) Quorum() *quorum.Quorum {
-	if n.cluster.office == nil {
+	if n.cluster.controller == nil {
 		return nil
 	}
-	return n.cluster.office.Log().Quorum()
+	return n.cluster.controller.Log().Quorum()
 }
 
 // Coordinator returns the group coordinator. It is for checkers, which must not modify it.
 func (n *Node) Coordinator() *coordinator.Coordinator { return n.cluster.coordinators.groups }
 
 // Table returns the node's partitions. It is for checkers, which must not modify it.
-func (n *Node) Table() *partition.Table { return n.table }
+func (n *Node) Table() *partition.Table { return n.partitionTable }

@@ -48,28 +48,28 @@ func (a *producerIDAllocator) dropUsedBlock() bool {
 // refill requests a new block and calls done with whether one arrived. Earlier waiters
 // may have used it up by then.
 func (a *producerIDAllocator) refill(done func(ok bool)) {
-	// Only the first waiter sends a request.
-	if a.waiters = append(a.waiters, done); len(a.waiters) == 1 {
-		a.request()
+	a.waiters = append(a.waiters, done)
+	if len(a.waiters) == 1 { // only the first waiter sends a request
+		a.requestBlock()
 	}
 }
 
-func (a *producerIDAllocator) request() {
-	a.call(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node), BrokerEpoch: int64(a.epoch())}, a.refilled)
+func (a *producerIDAllocator) requestBlock() {
+	a.call(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node), BrokerEpoch: int64(a.epoch())}, a.handleResponse)
 }
 
-// refilled takes the controller's response, which is nil if there was none, and calls the waiters.
-func (a *producerIDAllocator) refilled(resp kmsg.Response) {
+// handleResponse takes the controller's response, which is nil if there was none, and calls the waiters.
+func (a *producerIDAllocator) handleResponse(resp kmsg.Response) {
 	if allocated, ok := resp.(*kmsg.AllocateProducerIDsResponse); ok {
 		a.block = controller.ProducerIDsOf(allocated)
 	}
 	// A controller whose metadata was restored from a backup allocates ids again. Keep asking until it is
 	// past the floor.
 	if a.dropUsedBlock() {
-		a.request()
+		a.requestBlock()
 		return
 	}
-	waiters, ok := a.waiters, a.block.Left() > 0
+	waiters, ok := a.waiters, a.block.Remaining() > 0
 	a.waiters = nil
 	if !ok {
 		a.log(slog.LevelWarn, "failed to allocate producer ids from the active controller")

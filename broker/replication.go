@@ -10,8 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file connects the partition table (n.table), which holds the local replicas, to other nodes. The table
-// sends nothing itself. It appends what it wants sent to n.out, and the code here delivers that:
+// This file connects the partition table (n.partitionTable), which holds the local replicas, to other nodes.
+// The table sends nothing itself. It appends what it wants sent to n.out, and the code here delivers that:
 //   - A leader's proposals to change an ISR go to the active controller.
 //   - A follower's progress, the offset up to which it has synced its log, goes to the partition's leader.
 //   - The partitions to follow go to the fetcher, which sends the Fetch requests. The fetched records go back
@@ -31,12 +31,12 @@ func (rc replicationComponent) wake(clock.Instant) { rc.node.sendProgress() }
 // flush does nothing, because Node.flushPartitions calls flushReplication when it drains the table's output.
 func (rc replicationComponent) flush() bool { return false }
 
-// response passes the controller's AlterPartition response, or the call's error, to the partitions that
+// handleResponse passes the controller's AlterPartition response, or the call's error, to the partitions that
 // proposed the ISR changes.
-func (rc replicationComponent) response(r PeerReply) {
+func (rc replicationComponent) handleResponse(r PeerReply) {
 	n := rc.node
 	resp, _ := r.Response.(*kmsg.AlterPartitionResponse)
-	n.cluster.pendingISRChanges.Altered(n.table, uint64(r.Call), resp, r.Err, n.moment(), &n.out)
+	n.cluster.pendingISRChanges.HandleResponse(n.partitionTable, uint64(r.Call), resp, r.Err, n.moment(), &n.out)
 }
 
 // flushReplication delivers the replication output in n.out. It reports whether that may have produced
@@ -52,36 +52,37 @@ func (n *Node) flushReplication() bool {
 	// A check asks another replica whether it knows of a newer leader, so that this leader can confirm that
 	// it still leads. A repair message asks for or carries the batches that a corrupt log has lost.
 	for _, check := range out.Checks {
-		n.send(check.To, check.Req)
+		n.sendOneWay(check.To, check.Req)
 	}
 	for _, m := range out.Repairs {
-		n.send(m.To, m.Req)
+		n.sendOneWay(m.To, m.Req)
 	}
-	out.Follow, out.Progress, out.Checks, out.Repairs = out.Follow[:0], out.Progress[:0], nil, nil
-	// Damaged lists corrupt logs, which can neither lead nor be in sync. c.member, which registers this
-	// broker and sends its heartbeats, reports them to the controller.
+	out.Follow, out.Progress = out.Follow[:0], out.Progress[:0]
+	out.Checks, out.Repairs = nil, nil
+	// Damaged lists corrupt logs, which can neither lead nor be in sync. The broker's heartbeats report them
+	// to the controller.
 	if len(out.Damaged) > 0 {
 		busy = true
-		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)
+		c.membership.Damaged(out.Damaged, n.env.Clock.Now(), &c.membershipOut)
 		out.Damaged = nil
 	}
 	// A candidacy describes the log of a replica that has restarted. The controller compares the candidacies
 	// of a partition to elect its leader.
 	if out.Candidacies != nil {
 		busy = true
-		c.member.ReportCandidacies(out.Candidacies, n.env.Clock.Now(), &c.memberOut)
+		c.membership.ReportCandidateLogs(out.Candidacies, n.env.Clock.Now(), &c.membershipOut)
 		out.Candidacies = nil
 	}
-	// Send all ISR proposals in one AlterPartition request, which Ask builds, to the active controller. That
-	// is the leader of the metadata log, which c.office runs. If there is none, Altered fails the proposals
-	// at once.
+
+	// Send all ISR proposals in one AlterPartition request to the active controller. If there is none, they
+	// fail at once.
 	if proposals := out.AlterISR; len(proposals) > 0 {
 		out.AlterISR = nil
-		seq, req := c.pendingISRChanges.Ask(n.cfg.ID, c.member.Epoch(), proposals)
-		if leader := c.office.Log().Leader(); leader != metadata.NoNode {
+		seq, req := c.pendingISRChanges.NewRequest(n.cfg.ID, c.membership.Epoch(), proposals)
+		if leader := c.controller.Log().Leader(); leader != metadata.NoNode {
 			n.call(replicationComponent{n}, leader, seq, req)
 		} else {
-			c.pendingISRChanges.Altered(n.table, seq, nil, metadata.ErrNotController, n.moment(), out)
+			c.pendingISRChanges.HandleResponse(n.partitionTable, seq, nil, metadata.ErrNotController, n.moment(), out)
 		}
 	}
 	return busy
@@ -106,7 +107,7 @@ func (q *progressQueue) nextWake() clock.Instant {
 // an earlier epoch is sent first.
 func (n *Node) queueProgress(progress []partition.ProgressTo) {
 	q := &n.cluster.progress
-	if epoch := n.cluster.member.Epoch(); epoch != q.epoch {
+	if epoch := n.cluster.membership.Epoch(); epoch != q.epoch {
 		n.sendProgress()
 		q.epoch = epoch
 	}
@@ -116,8 +117,8 @@ func (n *Node) queueProgress(progress []partition.ProgressTo) {
 // sendProgress empties the queue into one message for each leader.
 func (n *Node) sendProgress() {
 	q := &n.cluster.progress
-	for _, r := range partition.Reports(n.cfg.ID, q.epoch, q.pending) {
-		n.send(r.To, r.Req)
+	for _, r := range partition.GroupProgress(n.cfg.ID, q.epoch, q.pending) {
+		n.sendOneWay(r.To, r.Req)
 	}
 	q.pending = q.pending[:0]
 }
@@ -132,10 +133,10 @@ func (fc fetcherComponent) wake(now clock.Instant) {
 	c.fetcher.Wake(now, &c.fetcherOut)
 }
 
-func (fc fetcherComponent) response(r PeerReply) {
+func (fc fetcherComponent) handleResponse(r PeerReply) {
 	c := &fc.node.cluster
 	fetched, _ := r.Response.(*wire.Fetched)
-	c.fetcher.Answer(r.From, uint64(r.Call), fetched, r.Err, fc.node.env.Clock.Now(), &c.fetcherOut)
+	c.fetcher.HandleResponse(r.From, uint64(r.Call), fetched, r.Err, fc.node.env.Clock.Now(), &c.fetcherOut)
 }
 
 // flush sends the fetcher's requests, and passes the partition data that it has received to the table.
@@ -148,7 +149,7 @@ func (fc fetcherComponent) flush() bool {
 		n.call(fc, call.To, call.Seq, call.Req)
 	}
 	for _, r := range out.Received {
-		n.table.Received(r.From, r.LeaderEpoch, &r.FetchedPartition, n.moment(), &n.out)
+		n.partitionTable.Received(r.From, r.LeaderEpoch, &r.FetchedPartition, n.moment(), &n.out)
 	}
 	for _, l := range out.Lines {
 		n.log(l.Level, l.Text, l.Attrs...)

@@ -12,38 +12,48 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file takes each request through three steps. Node.request checks that the node can serve it now, which
-// depends on the node's phase: recovering, joining, serving, leaving, stopping, closing or stopped, in that
-// order. Node.admit applies quotas and ACLs. Node.dispatch passes it to the component that serves its API,
-// which package api calls its route.
+// This file takes each request through three steps. Node.handleRequest checks that the node can serve it now, which
+// depends on the node's phase: recovering, joining, serving, controlledShutdown, stopping, closing or
+// stopped, in that order. Node.admit applies quotas and ACLs. Node.dispatch passes it to the component that
+// serves its API, which package api calls its route.
 
 // handlers has the handlers of the route api.Node: those in this package, which may use several components.
 var handlers api.Registry[func(*Node, *Request)]
 
-// handle registers the handler of an API with the route api.Node.
-func handle[R kmsg.Request](h func(*Node, *Request, R)) {
+// registerHandler registers the handler of an API with the route api.Node.
+func registerHandler[R kmsg.Request](h func(*Node, *Request, R)) {
 	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[R](), func(n *Node, r *Request) { h(n, r, r.Body.(R)) })
 }
 
-// request dispatches a request if the node's phase and the cluster's feature level allow it. An API with
+// handleRequest dispatches a request if the node's phase and the cluster's feature level allow it. An API with
 // AnyPhase set is also served while the node starts and stops.
-func (n *Node) request(r Request) {
-	a, fromClient := api.Lookup(r.Body.Key()), r.Peer == wire.NoPeer
-	switch {
-	// A client's request waits in n.deferred until the node serves. The exception (servedBeforeJoin) is a
-	// health request to a node that cannot finish starting because there is no controller.
-	case !a.AnyPhase && fromClient && n.phase < serving && !n.servedBeforeJoin(&r):
-		n.deferred = append(n.deferred, r)
-	// Another node's request is rejected during recovery, and every request once the node is stopping.
-	case !a.AnyPhase && (n.phase == recovering || n.phase >= stopping):
+func (n *Node) handleRequest(r Request) {
+	a := api.Lookup(r.Body.Key())
+	fromClient := r.Peer == wire.NoPeer
+	if !a.AnyPhase {
+		// A client's request waits until the node serves. The exception is a health request to a node that
+		// cannot finish starting because there is no controller.
+		if fromClient && n.phase < serving && !n.mayServeBeforeJoin(&r) {
+			n.deferredRequests = append(n.deferredRequests, r)
+			return
+		}
+		// Another node's request is rejected during recovery, and every request once the node is stopping.
+		if n.phase == recovering || n.phase >= stopping {
+			n.reject(&r)
+			return
+		}
+	}
+	// A version that needs a higher feature level than the cluster has is rejected, like any other version
+	// that was not advertised.
+	if fromClient && a.IsGated(r.Body.GetVersion(), n.Image().FeatureLevel()) {
 		n.reject(&r)
-	// The request's version needs a higher feature level than the cluster has.
-	case fromClient && a.Withheld(r.Body.GetVersion(), n.Image().FeatureLevel()):
-		n.reject(&r) // like any other version that was not advertised
-	// The request may be served. The last two conditions do that, and their cases handle failure.
-	case !n.admit(a, &r): // admit has already sent the response
-	case !n.dispatch(a.RouteOf(r.Body), &r):
+		return
+	}
+	if !n.admit(a, &r) {
+		return // admit has sent the response
+	}
+	if handled := n.dispatch(a.RouteOf(r.Body), &r); !handled {
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(&r)
 	}
@@ -64,7 +74,7 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 	case api.NoRoute, api.Connection: // unknown, or handled by the connection before it reaches the node
 		return false
 	case api.Partition:
-		return n.table.Handle(r.Caller, &r.Request, n.moment(), &n.out)
+		return n.partitionTable.Handle(r.Caller, &r.Request, n.moment(), &n.out)
 	case api.Node:
 		h, ok := handlers.Lookup(r.Body)
 		if ok {
@@ -73,21 +83,21 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 		return ok
 	// Read-only requests are answered from this node's own image of the metadata.
 	case api.Image:
-		resp, ok := n.view(r).Answer(r.Body)
+		resp, ok := n.metadataView(r).Answer(r.Body)
 		if ok {
 			n.reply(r.Caller, resp)
 		}
 		return ok
 	// A client's request is forwarded to the active controller. A request from another node, including one
-	// that it has forwarded, goes to c.office, which runs the controller while this node leads the metadata
-	// log.
+	// that it has forwarded, goes to the controller runtime, which runs the controller while this node leads
+	// the metadata log.
 	case api.Controller:
 		if r.Peer == wire.NoPeer {
 			n.forward(r)
 		} else {
-			view := n.view(r)
+			view := n.metadataView(r)
 			view.AdmitMutation = n.quotas.mutationLimit(r) // the controller mutation quota (KIP-599)
-			c.office.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.officeOut)
+			c.controller.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.controllerOut)
 		}
 	default: // the route of a coordinator
 		return c.coordinators.request(route, r)
@@ -109,8 +119,8 @@ func (n *Node) reject(r *Request) {
 	n.out.Replies = append(n.out.Replies, partition.Reply{Caller: r.Caller, Response: resp})
 }
 
-// view returns the node's current metadata for a handler of r.
-func (n *Node) view(r *Request) *controller.View {
+// metadataView returns the node's current metadata for a handler of r.
+func (n *Node) metadataView(r *Request) *controller.View {
 	v := &controller.View{
 		Image: n.cluster.image(), Config: n.cfg.Broker, Self: n.cfg.ID, ClusterID: n.cfg.ClusterID,
 		Controller: n.Leader(), Context: r.Context(), ClientID: r.ClientID, LogLevel: n.logLevel,

@@ -18,18 +18,18 @@ import (
 // meters measures the node's requests, disk jobs, peer traffic, lease and Raft activity. Node.Sample
 // reports the measurements to the metrics endpoint and the health monitor.
 type meters struct {
-	clock    Clock
-	started  clock.Instant
-	requests meter.Requests
-	disk     meter.Disk
-	peers    meter.Peers
-	lease    meter.Lease
-	quorum   meter.Quorum
+	clock     Clock
+	startedAt clock.Instant
+	requests  meter.Requests
+	disk      meter.Disk
+	peers     meter.Peers
+	lease     meter.Lease
+	quorum    meter.Quorum
 }
 
 // newMeters makes the disk and the peers of env report to the meters that it returns.
 func newMeters(env *Env) *meters {
-	m := &meters{clock: env.Clock, started: env.Clock.Now()}
+	m := &meters{clock: env.Clock, startedAt: env.Clock.Now()}
 	env.Disk = meteredDisk{env.Disk, m}
 	if env.Peers != nil {
 		env.Peers = meteredPeers{env.Peers, m}
@@ -37,26 +37,26 @@ func newMeters(env *Env) *meters {
 	return m
 }
 
-// event measures an event, before the node handles it.
-func (m *meters) event(ev Event) {
+// recordEvent measures an event, before the node handles it.
+func (m *meters) recordEvent(ev Event) {
 	now := m.clock.Now()
 	switch ev := ev.(type) {
 	case Request:
 		m.requests.Received(ev.Caller, &ev.Request, now)
 		m.peers.Received(ev.Caller, &ev.Request, now)
 	case JobDone:
-		m.disk.Done(&ev.Result, now)
+		m.disk.JobDone(&ev.Result, now)
 	case PeerReply:
 		m.peers.CallDone(ev.From, uint64(ev.Call), ev.Err, now)
 	case ConnClosed:
-		m.requests.Closed(ev.Conn)
+		m.requests.ConnectionClosed(ev.Conn)
 	case ReadFailed:
-		m.disk.Failed(ev.RegionError)
+		m.disk.CountError(ev.RegionError)
 	}
 }
 
-// replied measures a response as it leaves the node.
-func (m *meters) replied(to Caller, body wire.Body) {
+// recordReply measures a response as it leaves the node.
+func (m *meters) recordReply(to Caller, body wire.Body) {
 	now := m.clock.Now()
 	m.requests.Replied(to, body, now)
 	m.peers.Replied(to, body, now)
@@ -69,7 +69,7 @@ type meteredDisk struct {
 
 // Submit implements Disk.
 func (d meteredDisk) Submit(j job.Job) {
-	d.meters.disk.Submitted(j, d.meters.clock.Now())
+	d.meters.disk.JobSubmitted(j, d.meters.clock.Now())
 	d.Disk.Submit(j)
 }
 
@@ -83,7 +83,7 @@ func (p meteredPeers) Call(to metadata.NodeID, id CallID, req kmsg.Request) {
 	if raft, ok := req.(*wire.QuorumMessages); ok {
 		p.meters.quorum.Sent(raft)
 	}
-	p.meters.peers.Called(to, uint64(id), req, p.meters.clock.Now())
+	p.meters.peers.CallSent(to, uint64(id), req, p.meters.clock.Now())
 	p.Peers.Call(to, id, req)
 }
 
@@ -92,15 +92,16 @@ func (p meteredPeers) Call(to metadata.NodeID, id CallID, req kmsg.Request) {
 func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m, now, txn := n.meters, n.env.Clock.Now(), n.TransactionStats()
 	s := telemetry.Sample{
-		Node: n.cfg.ID, Uptime: now.Sub(m.started), WallMillis: int64(n.env.Clock.Wall()), Phase: n.phase.String(), Image: n.Image(),
+		Node: n.cfg.ID, Uptime: now.Sub(m.startedAt), WallMillis: int64(n.env.Clock.Wall()), Phase: n.phase.String(), Image: n.Image(),
 		Lease: telemetry.Lease{Held: n.Leased(), Connected: n.Connected(), Expirations: m.lease.Expirations(now)},
 		Transactions: telemetry.Transactions{
 			Committed: txn.Committed, Aborted: txn.Aborted, TimedOut: txn.TimedOut, Fenced: txn.Fenced,
-			ExpiredIDs: txn.ExpiredIDs, MarkerRetries: txn.MarkerRetries, OldestOpen: n.table.OldestTransaction(),
+			ExpiredIDs: txn.ExpiredIDs, MarkerRetries: txn.MarkerRetries, OldestOpen: n.partitionTable.OldestTransaction(),
 		},
 	}
 	access := n.AccessStats()
-	s.Config, s.Access.Denied = n.cluster.broker, access.Denied
+	s.Config = n.cluster.brokerConfig
+	s.Access.Denied = access.Denied
 	for _, t := range access.Throttled {
 		s.Access.Throttled = append(s.Access.Throttled, telemetry.Throttle(t))
 	}
@@ -110,14 +111,14 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m.quorum.Sample(&s, n.Quorum(), now)
 	m.disk.Sample(&s)
 	s.Disk.Stalled = n.diskStalled()
-	n.table.Sample(&s, detail)
+	n.partitionTable.Sample(&s, detail)
 	// The table has created s.Dirs, in the order of n.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
 	for i, d := range n.dirs.All {
 		s.Dirs[i].Stalled = d.Stalled()
 	}
 	if detail&telemetry.WithGroups != 0 {
-		for active := range n.Coordinator().Runtime().Active() {
+		for active := range n.Coordinator().Runtime().ActiveShards() {
 			group.ShardOf(active.Shard).Sample(&s)
 		}
 		//pawl:total-order a group belongs to one shard

@@ -15,39 +15,44 @@ import (
 
 // This file has a node's first phase, recovering, which has three steps:
 //   - openDirs submits a disk job (job.Recover) for each data directory, which reads back its logs.
-//   - Once the last job has finished, recover applies the results and enters the next phase, joining.
+//   - Once the last job has finished, finishRecovery applies the results and enters the next phase, joining.
 //   - restoreCluster then restores the metadata log and starts the broker's registration with the controller.
 //
 // Directory 0 is DataDir, which holds the metadata log. Directory i is MoreDirs[i-1].
 
 // openDirs sets up the state of each data directory, and submits a recovery job for each that the host was
-// able to open. n.awaited lists the directories whose jobs have not finished.
+// able to open. n.pendingDirs lists the directories whose jobs have not finished.
 func (n *Node) openDirs() {
 	cfg := &n.cfg
 	var dirs []*logdir.Dir
 	for i, d := range append([]Dir{{Path: cfg.DataDir, ID: cfg.DataDirID}}, cfg.MoreDirs...) {
 		dirs = append(dirs, logdir.New(logdir.Config{
 			Index: job.Dir(i), Path: d.Path, ID: d.ID, MetadataOnly: i == 0 && cfg.MetadataOnly, CheckpointBytes: cfg.CheckpointBytes,
-			MinStall: 2 * cfg.millis("pawl.session.min.timeout.ms"), MaxStall: cfg.millis("broker.session.timeout.ms"),
+			MinStall: 2 * cfg.duration("pawl.session.min.timeout.ms"), MaxStall: cfg.duration("broker.session.timeout.ms"),
 		}, logdir.Env{Submit: n.env.Disk.Submit, Now: n.env.Clock.Now, Log: n.log}))
 	}
-	n.dirs, n.recoveries = logdir.NewSet(cfg.ID, dirs), make([]*storage.Recovered, len(dirs))
-	n.table.SetDirs(dirs)
-	n.table.SetFileDeleteDelay(cfg.Broker)
+	n.dirs = logdir.NewSet(cfg.ID, dirs)
+	n.recoveries = make([]*storage.Recovered, len(dirs))
+	n.partitionTable.SetDirs(dirs)
+	n.partitionTable.SetFileDeleteDelay(cfg.Broker)
 	for i, d := range dirs {
 		if i == 0 || cfg.MoreDirs[i-1].Failure == "" {
-			n.awaited = append(n.awaited, d.Index)
+			n.pendingDirs = append(n.pendingDirs, d.Index)
 			// Both options let recovery continue past corruption, where other nodes can supply what is lost.
 			// Salvage rebuilds a corrupt partition log from its intact records, and needs peers.
 			// ReplaceCorruptQuorum accepts a corrupt or missing metadata log. That needs other voters, except
 			// in the directories after the first, which hold no metadata log.
-			d.Submit(job.Recover{Now: n.env.Clock.Wall(), Salvage: n.env.Peers != nil, ReplaceCorruptQuorum: i > 0 || cfg.hasOtherVoters()})
+			d.Submit(job.Recover{
+				Now:                  n.env.Clock.Wall(),
+				Salvage:              n.env.Peers != nil,
+				ReplaceCorruptQuorum: i > 0 || cfg.hasOtherVoters(),
+			})
 		}
 	}
 }
 
-// recover enters the joining phase, once every directory has been recovered or has failed.
-func (n *Node) recover() {
+// finishRecovery enters the joining phase, once every directory has been recovered or has failed.
+func (n *Node) finishRecovery() {
 	// Mark the directories that the host could not use as failed. That may stop the node.
 	for i, d := range n.cfg.MoreDirs {
 		if d.Failure != "" && n.phase != stopped {
@@ -55,7 +60,8 @@ func (n *Node) recover() {
 		}
 	}
 	// clean is whether the previous process shut down cleanly, according to all recovered directories.
-	recoveries, clean := n.recoveries, true
+	clean := true
+	recoveries := n.recoveries
 	n.recoveries = nil
 	var topics []metadata.TopicID
 	for i, rec := range recoveries {
@@ -68,13 +74,14 @@ func (n *Node) recover() {
 				ErrMetadataLogElsewhere, d.Path, n.cfg.DataDir))
 			continue
 		}
-		d.Recovered(rec)
+		d.SetRecovered(rec)
 		n.logSalvage(rec, d.Path)
 		n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
-			slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups), d.Attr())
+			slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups), d.LogAttr())
 		// An additional directory that is empty (rec.Missing) says nothing about the last shutdown, so it
 		// does not make that shutdown unclean.
-		clean = clean && (rec.Clean || i > 0 && rec.Missing)
+		isEmptyExtraDir := i > 0 && rec.Missing
+		clean = clean && (rec.Clean || isEmptyExtraDir)
 		topics = append(topics, topicsOf(rec)...)
 	}
 	if n.phase != stopped {
@@ -103,16 +110,16 @@ func topicsOf(rec *storage.Recovered) (topics []metadata.TopicID) {
 // clean is whether the previous process shut down cleanly.
 func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID, clean bool) {
 	c := &n.cluster
-	cfg := n.cfg.office()
+	cfg := n.cfg.controllerConfig()
 	// A node with partition logs belongs to an existing cluster, and must not start a new quorum.
 	cfg.Quorum.NoBootstrap = len(topics) > 0
-	// Package office runs the metadata log and, on its Raft leader, the controller.
-	o, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.officeOut)
+	// The controller runtime runs the metadata log and, on its Raft leader, the controller.
+	runtime, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.controllerOut)
 	if err != nil {
 		n.stop(fmt.Errorf("metadata log: %w", err))
 		return
 	}
-	c.office = o
+	c.controller = runtime
 	if err := n.checkMetadataLoss(rec, topics); err != nil {
 		n.stop(err)
 		return
@@ -120,11 +127,11 @@ func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID,
 	n.updatePeers()
 	n.startMonitor(clean)
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
-	// c.member registers the broker. The registration reports the state of the data directories, the
+	// The broker's registration reports the state of the data directories, the
 	// directory id and the corrupt logs, so reportDirs comes first, and Recovered supplies the rest and lets
 	// it start.
 	n.reportDirs()
-	c.member.Recovered(o.Directory(), damagedLogs(n.dirs.Damaged()), clean, n.env.Clock.Now(), &c.memberOut)
+	c.membership.Recovered(runtime.Directory(), damagedLogs(n.dirs.CorruptLogs()), clean, n.env.Clock.Now(), &c.membershipOut)
 }
 
 // damagedLogs converts log ids to the form in which they are reported to the controller.

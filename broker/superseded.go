@@ -35,14 +35,15 @@ func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
 	assert.Reached("broker: quorum without topics given up for a recovered one")
 	n.log(slog.LevelWarn, "leaving a metadata quorum without topics to join the recovered one", slog.Int("peer", int(s.Node)))
 	// Replace the metadata log with records that only name the recovered quorum, so that the next start joins
-	// it instead of bootstrapping another. leftQuorum stops the node once they are saved.
-	n.phase, n.cluster.joinRecords = closing, s.JoinRecords()
+	// it instead of bootstrapping another. stopIfQuorumLeft stops the node once they are saved.
+	n.phase = closing
+	n.cluster.joinRecords = s.JoinRecords()
 	n.env.Disk.Submit(job.SaveQuorum{Records: n.cluster.joinRecords, Replace: true})
 }
 
-// leftQuorum handles a completed save of the metadata log. If it is the save that leaveSupersededQuorum
+// stopIfQuorumLeft handles a completed save of the metadata log. If it is the save that leaveSupersededQuorum
 // submitted, it stops the node and returns true.
-func (n *Node) leftQuorum(save job.SaveQuorum, err error) bool {
+func (n *Node) stopIfQuorumLeft(save job.SaveQuorum, err error) bool {
 	if n.cluster.joinRecords == nil || !slices.EqualFunc(save.Records, n.cluster.joinRecords, bytes.Equal) {
 		return false
 	}

@@ -13,25 +13,28 @@ const maxHeartbeatInterval = 2 * time.Second
 // withTiming returns the configuration with the timing settings of Broker applied.
 // Those that are not set leave the corresponding fields alone.
 func (c Config) withTiming() Config {
-	given := func(name string, field *time.Duration) {
-		if _, ok := c.Broker.Given(name); ok {
-			*field = c.millis(name)
+	applyIfSet := func(name string, field *time.Duration) {
+		if _, ok := c.Broker.StaticValue(name); ok {
+			*field = c.duration(name)
 		}
 	}
-	given("pawl.lease.ms", &c.Membership.Lease)
-	given("pawl.read.confirm.timeout.ms", &c.Partition.ConfirmTimeout)
-	given("broker.heartbeat.interval.ms", &c.Membership.HeartbeatEvery)
+	applyIfSet("pawl.lease.ms", &c.Membership.Lease)
+	applyIfSet("pawl.read.confirm.timeout.ms", &c.Partition.ConfirmTimeout)
+	applyIfSet("broker.heartbeat.interval.ms", &c.Membership.HeartbeatEvery)
 	// Clamp the interval to the limits above. Also fit three heartbeats into a session timeout, unless that
 	// takes an interval below 100 ms.
-	c.Membership.HeartbeatEvery = min(max(c.Membership.HeartbeatEvery, minHeartbeatInterval), maxHeartbeatInterval, max(c.millis("broker.session.timeout.ms")/3, 100*time.Millisecond))
-	given("pawl.recovery.wait.ms", &c.Quorum.RecoveryWait)
+	sessionLimit := max(c.duration("broker.session.timeout.ms")/3, 100*time.Millisecond)
+	interval := max(c.Membership.HeartbeatEvery, minHeartbeatInterval)
+	c.Membership.HeartbeatEvery = min(interval, maxHeartbeatInterval, sessionLimit)
+	applyIfSet("pawl.recovery.wait.ms", &c.Quorum.RecoveryWait)
 	var election time.Duration
-	if given("controller.quorum.election.timeout.ms", &election); election > 0 {
+	applyIfSet("controller.quorum.election.timeout.ms", &election)
+	if election > 0 {
 		c.Quorum.ElectionTicks = max(3, int(election/c.Quorum.Tick)) // 3 is the quorum's minimum
 	}
 	return c
 }
 
-func (c Config) millis(name string) time.Duration {
+func (c Config) duration(name string) time.Duration {
 	return time.Duration(c.Broker.Int(name)) * time.Millisecond
 }

@@ -23,8 +23,9 @@ type transactions struct {
 }
 
 func (t *transactions) init(n *Node) {
-	t.node, t.markers.Append = n, t.appendMarker
-	t.coordinator = transaction.Coordinator{Config: n.cfg.transactions(), NewProducerID: n.producerIDs.take}
+	t.node = n
+	t.markers.Append = t.appendMarker
+	t.coordinator = transaction.Coordinator{Config: n.cfg.transactionConfig(), NewProducerID: n.producerIDs.take}
 }
 
 func (t *transactions) nextWake() clock.Instant {
@@ -36,24 +37,24 @@ func (t *transactions) wake(now clock.Instant) {
 	t.markers.Wake(now)
 }
 
-// response is never called. flush sends its requests through the local transaction coordinator, which
+// handleResponse is never called. flush sends its requests through the local transaction coordinator, which
 // receives the responses.
-func (t *transactions) response(PeerReply) {}
+func (t *transactions) handleResponse(PeerReply) {}
 
 // flush sends the verifications that the partition table has requested (n.out.Verify), and reports whether
 // there were any. Each result goes back to the table through Verified.
 func (t *transactions) flush() bool {
 	n := t.node
-	wanted := n.out.Verify
-	if len(wanted) == 0 && !t.verifier.Queued() {
+	requested := n.out.Verify
+	if len(requested) == 0 && !t.verifier.HasQueued() {
 		return false
 	}
 	n.out.Verify = nil
-	for _, v := range wanted {
+	for _, v := range requested {
 		t.verify(transaction.Verification{
-			Claim:     transaction.Claim{TransactionalID: v.TransactionalID, Producer: transaction.Producer{ID: v.Producer, Epoch: v.Epoch}, Add: v.Add},
+			TxnRef:    transaction.TxnRef{TransactionalID: v.TransactionalID, Producer: transaction.Producer{ID: v.Producer, Epoch: v.Epoch}, Add: v.Add},
 			Partition: transaction.Partition{Topic: v.Topic, Index: v.Partition},
-			Done:      func(err error) { n.table.Verified(v.ID, err, n.moment(), &n.out) },
+			Done:      func(err error) { n.partitionTable.Verified(v.ID, err, n.moment(), &n.out) },
 		})
 	}
 	// Flush addresses each request to the coordinator of its transactional id, which may be on any node. c is
@@ -68,7 +69,7 @@ func (t *transactions) flush() bool {
 // verify queues a verification. If verification is disabled it succeeds at once, unless it must also add
 // the partition to the transaction.
 func (t *transactions) verify(v transaction.Verification) {
-	if v.Add || t.node.cluster.broker.Bool("transaction.partition.verification.enable") {
+	if v.Add || t.node.cluster.brokerConfig.Bool("transaction.partition.verification.enable") {
 		t.verifier.Add(v)
 	} else {
 		v.Done(nil)
@@ -85,10 +86,12 @@ func (t *transactions) appendMarker(p transaction.Partition, marker record.Batch
 	cs := &t.node.cluster.coordinators
 	if c := cs.byTopic(p.Topic); c != nil {
 		cs.flushAppends(c) // submit the shards' queued batches, so that CheckMarker sees them
-		if duplicate, err := t.node.table.CheckMarker(p.Topic, p.Index, marker); err != nil {
+		duplicate, err := t.node.partitionTable.CheckMarker(p.Topic, p.Index, marker)
+		if err != nil {
 			done(err)
 			return
-		} else if !duplicate {
+		}
+		if !duplicate {
 			c.AppendMarker(p.Index, marker, done, cs.node.moment(), &c.out)
 			cs.flushAppends(c)
 			return

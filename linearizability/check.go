@@ -89,12 +89,12 @@ func (v *Verdict) String() string {
 // or committed offset that breaks this rule is listed in Verdict.Unjudged.
 func Check(h *history.History, opt Options) *Verdict {
 	v := &Verdict{}
-	parts, order := split(h)
-	for _, name := range topics(h) {
+	parts, order := groupByPartition(h)
+	for _, name := range topicNames(h) {
 		v.checkTopic(name, h, opt)
 	}
 	for _, p := range order {
-		v.checkLog(p, parts[p], finalOf(h, p), opt)
+		v.checkLog(p, parts[p], finalLogOf(h, p), opt)
 		for _, group := range parts[p].groups {
 			v.checkCommitted(group, p, parts[p].commits[group], topicDeletions(h, p.Topic), opt)
 		}
@@ -115,14 +115,14 @@ type partitionOps struct {
 	groups  []string                        // the keys of commits, sorted
 }
 
-// split groups operations by partition, and returns the partitions in sorted order. It
+// groupByPartition groups operations by partition, and returns the partitions in sorted order. It
 // omits operations on topics.
-func split(h *history.History) (parts map[history.Partition]*partitionOps, order []history.Partition) {
+func groupByPartition(h *history.History) (parts map[history.Partition]*partitionOps, sorted []history.Partition) {
 	parts = make(map[history.Partition]*partitionOps)
-	of := func(p history.Partition) *partitionOps {
+	opsOf := func(p history.Partition) *partitionOps {
 		if parts[p] == nil {
 			parts[p] = &partitionOps{commits: make(map[string][]*history.Operation)}
-			order = append(order, p)
+			sorted = append(sorted, p)
 		}
 		return parts[p]
 	}
@@ -131,7 +131,7 @@ func split(h *history.History) (parts map[history.Partition]*partitionOps, order
 		if o.Kind.OnTopic() {
 			continue
 		}
-		p := of(o.Partition)
+		p := opsOf(o.Partition)
 		switch o.Kind {
 		case history.Commit, history.FetchCommitted, history.DeleteCommitted:
 			if p.commits[o.Group] == nil {
@@ -143,17 +143,17 @@ func split(h *history.History) (parts map[history.Partition]*partitionOps, order
 		}
 	}
 	for i := range h.Final {
-		of(h.Final[i].Partition)
+		opsOf(h.Final[i].Partition)
 	}
-	for _, p := range order {
+	for _, p := range sorted {
 		slices.Sort(parts[p].groups)
 	}
-	slices.SortFunc(order, history.Partition.Compare)
-	return parts, order
+	slices.SortFunc(sorted, history.Partition.Compare)
+	return parts, sorted
 }
 
-// topics returns the sorted names that occur in operations on topics.
-func topics(h *history.History) []string {
+// topicNames returns the sorted names that occur in operations on topics.
+func topicNames(h *history.History) []string {
 	var names []string
 	seen := make(map[string]bool)
 	for i := range h.Operations {
@@ -185,7 +185,7 @@ func (v *Verdict) checkTopic(name string, h *history.History, opt Options) {
 	case model.Illegal:
 		v.Suspects = append(v.Suspects, w)
 		// The culprit is the first operation whose response no linearization explains.
-		culprit := model.Accused(ops, w)
+		culprit := model.FirstIllegalTopicOp(ops, w)
 		v.Findings = append(v.Findings, anomaly.Finding{
 			Kind: anomaly.TopicOrder, Partition: history.Partition{Topic: name}, Operations: []int{culprit.ID},
 			Text: fmt.Sprintf("no linearization exists up to %s", culprit),
@@ -195,7 +195,7 @@ func (v *Verdict) checkTopic(name string, h *history.History, opt Options) {
 	}
 }
 
-func finalOf(h *history.History, p history.Partition) *history.Log {
+func finalLogOf(h *history.History, p history.Partition) *history.Log {
 	for i := range h.Final {
 		if h.Final[i].Partition == p {
 			return &h.Final[i]
@@ -253,16 +253,14 @@ func (v *Verdict) checkStart(p history.Partition, ops []*history.Operation, fina
 		return
 	}
 	// Of the exact check's findings, the start offset model can express only DeletedRead.
-	exactFailed, comparable := false, true
-	for _, f := range found {
-		exactFailed = exactFailed || f.Kind == anomaly.DeletedRead
-	}
+	exactFailed := slices.ContainsFunc(found, func(f anomaly.Finding) bool { return f.Kind == anomaly.DeletedRead })
 	// The model does not compare a response with its own request. The results are therefore not
 	// comparable if a DeleteRecords reports a start offset below the requested one, or a Read
 	// reports one above its fetch offset.
-	for _, o := range ops {
-		comparable = comparable && !(o.Kind == history.DeleteRecords && o.Start < o.From || o.Kind == history.Read && o.Start > o.From)
+	contradictsRequest := func(o *history.Operation) bool {
+		return o.Kind == history.DeleteRecords && o.Start < o.From || o.Kind == history.Read && o.Start > o.From
 	}
+	comparable := !slices.ContainsFunc(ops, contradictsRequest)
 	v.crossCheck("start of "+p.String(), model.Start(p, ops, final, opt.Search), exactFailed, comparable)
 }
 
@@ -286,9 +284,10 @@ func (v *Verdict) checkCommitted(group string, p history.Partition, ops []*histo
 		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: %s", name, problem))
 		return
 	}
-	if len(deletions) > 0 || slices.ContainsFunc(ops, func(o *history.Operation) bool {
+	deletesOffset := func(o *history.Operation) bool {
 		return o.Kind == history.DeleteCommitted && o.Outcome != history.Failed
-	}) {
+	}
+	if len(deletions) > 0 || slices.ContainsFunc(ops, deletesOffset) {
 		v.checkDeletedOffsets(group, p, ops, deletions, opt)
 		return
 	}
@@ -307,13 +306,12 @@ func (v *Verdict) checkDeletedOffsets(group string, p history.Partition, ops []*
 		v.Unjudged = append(v.Unjudged, name+": search is disabled")
 		return
 	}
-	// Forgotten builds a single window, with a model in which deletions clear the offset.
-	w := model.Forgotten(group, p, ops, deletions, opt.Search)
+	w := model.DeletableOffset(group, p, ops, deletions, opt.Search)
 	v.addWindow(w)
 	switch w.Check() {
 	case model.Illegal:
 		v.Suspects = append(v.Suspects, w)
-		culprit := model.AccusedFetch(ops, w)
+		culprit := model.FirstIllegalFetch(ops, w)
 		v.Findings = append(v.Findings, anomaly.Finding{
 			Kind: anomaly.CommitOrder, Partition: p, Group: group, Operations: []int{culprit.ID},
 			Text: fmt.Sprintf("no linearization of commits and deletions exists up to %s", culprit),
@@ -343,8 +341,8 @@ func (v *Verdict) crossCheck(name string, windows []*model.Window, exactFailed, 
 			unknown = true
 		}
 	}
-	// The exact check failed, but Porcupine searched the whole history and found it legal.
-	if exactFailed && comparable && !illegal && !unknown && len(windows) == 1 && windows[0].Whole {
+	wholeHistoryLegal := !illegal && !unknown && len(windows) == 1 && windows[0].Whole
+	if exactFailed && comparable && wholeHistoryLegal {
 		v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the exact check has findings, Porcupine finds it legal", name))
 	}
 }

@@ -16,9 +16,9 @@ import (
 
 // cluster is the membership from Maelstrom's init message. All nodes get the same list.
 type cluster struct {
-	self  member
-	nodes []member      // sorted by id
-	slack time.Duration // added to timeouts to allow for network delay: slackPerLatency times Config.Latency
+	self             member
+	nodes            []member      // sorted by id
+	latencyAllowance time.Duration // added to timeouts to allow for network delay: allowancePerLatency times Config.Latency
 }
 
 // member is one node, with its Maelstrom name and its broker id.
@@ -43,9 +43,9 @@ const (
 	// shutdownTimeout limits the controlled shutdown that begins when the node's input
 	// ends, which is how tests stop it.
 	shutdownTimeout = time.Second
-	// slackPerLatency is the ratio of cluster.slack to the network's mean latency. Only one in
+	// allowancePerLatency is the ratio of cluster.latencyAllowance to the network's mean latency. Only one in
 	// 150,000 exponentially distributed delays is longer than that.
-	slackPerLatency = 12
+	allowancePerLatency = 12
 )
 
 // newCluster parses the node names of init, each "n" and a number.
@@ -107,7 +107,7 @@ func (c cluster) voters() []member {
 func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 	cfg := broker.DefaultConfig(c.self.id, clusterID)
 	replicas := min(3, len(c.nodes))
-	timeout := brokerTimeout + c.slack
+	timeout := brokerTimeout + c.latencyAllowance
 	var err error
 	cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{
 		{Name: "default.replication.factor", Value: strconv.Itoa(replicas)},
@@ -121,8 +121,8 @@ func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 		return cfg, err
 	}
 	cfg.Partition.MaxLag = timeout
-	// The election timeout is extended by half of the slack, converted to ticks.
-	cfg.Quorum.ElectionTicks = electionTicks + int(c.slack/2/cfg.Quorum.Tick)
+	// The election timeout is extended by half of the latency allowance, converted to ticks.
+	cfg.Quorum.ElectionTicks = electionTicks + int(c.latencyAllowance/2/cfg.Quorum.Tick)
 	cfg.Membership.ShutdownTimeout = shutdownTimeout
 	cfg.Host, cfg.Port = c.self.name, clientPort
 	cfg.PeerHost, cfg.PeerPort = c.self.name, peerPort

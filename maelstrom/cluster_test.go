@@ -51,7 +51,7 @@ func (c inProcessRun) run(t *testing.T) (result harness.Result, dir string) {
 	began := time.Now()
 	synctest.Test(t, func(t *testing.T) {
 		var err error
-		if result, err = harness.Run(c.Config, harness.Inside(serveNode)); err != nil {
+		if result, err = harness.Run(c.Config, harness.InProcess(serveNode)); err != nil {
 			t.Fatal(err)
 		}
 	})

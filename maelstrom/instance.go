@@ -19,15 +19,15 @@ const maxOpenFiles = 512
 
 // instance is a broker that runs in this process, without sockets.
 type instance struct {
-	host  *host.Host // runs the broker's event loop and disk I/O
-	dir   *host.Directory
-	files *vfs.Cache
-	peers *peerNetwork // nil for a single node
-	nodes requester    // sends Kafka requests to any node of the cluster, including this one
+	host      *host.Host // runs the broker's event loop and disk I/O
+	dir       *host.Directory
+	files     *vfs.Cache
+	peers     *peerNetwork // nil for a single node
+	requester requester    // sends Kafka requests to any node of the cluster, including this one
 }
 
-// start starts a broker. It sends messages to other nodes with send, which must not block.
-func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *slog.Logger) (*instance, error) {
+// startInstance starts a broker. It sends messages to other nodes with send, which must not block.
+func startInstance(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *slog.Logger) (*instance, error) {
 	root, err := dataDir(cfg.Dir, c.self.name)
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 	if err != nil {
 		return nil, err
 	}
-	node, err := c.brokerConfig(dir.ClusterID)
+	brokerConfig, err := c.brokerConfig(dir.ClusterID)
 	if err != nil {
 		dir.Close()
 		return nil, err
@@ -46,12 +46,12 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 	cache := vfs.NewCache(dir.FS, maxOpenFiles)
 	var files vfs.FS = cache
 	if !cfg.Sync {
-		files = unsynced{files}
+		files = noSyncFS{files}
 	}
 	// The holder has the log store on which the broker's storage jobs run.
 	holder := job.NewHolder(files, storage.DefaultConfig())
 	local := newLocalClient(c.self.name)
-	i := &instance{dir: dir, files: cache, nodes: local}
+	inst := &instance{dir: dir, files: cache, requester: local}
 	hostConfig := host.Config{
 		Run:     func(jobs []job.Job) []job.Result { return job.Run(holder, jobs) },
 		Readers: 2, Network: local, Logger: logger,
@@ -59,12 +59,14 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 	// In a cluster, the peer network carries all requests and responses, and passes those of this
 	// node to local.
 	if !c.singleNode() {
-		i.peers = newPeerNetwork(c, dir.ClusterID, local, send, logger)
-		i.nodes, hostConfig.Network, hostConfig.Peers = i.peers, i.peers, i.peers
+		inst.peers = newPeerNetwork(c, dir.ClusterID, local, send, logger)
+		inst.requester = inst.peers
+		hostConfig.Network = inst.peers
+		hostConfig.Peers = inst.peers
 	}
-	i.host = host.Start(hostConfig, func(env broker.Env) host.Node { return broker.New(node, env) })
-	local.open(i.host.Post)
-	return i, nil
+	inst.host = host.Start(hostConfig, func(env broker.Env) host.Node { return broker.New(brokerConfig, env) })
+	local.open(inst.host.Post)
+	return inst, nil
 }
 
 // dataDir creates a node's data directory and returns its path.

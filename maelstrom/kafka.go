@@ -36,19 +36,27 @@ type requester interface {
 // one partition, and a message is a record. Any node serves any key: it finds the leader in
 // its own broker's metadata and sends the request there.
 type service struct {
-	nodes          requester
-	self           metadata.NodeID
-	acks           int16         // of Produce requests
-	slack          time.Duration // added to timeouts to allow for network delay
-	attemptTimeout time.Duration
-	producers      producerPool
-	group          string   // this node's consumer group
-	groups         []string // the groups of all nodes
-	committer      committer
+	requester        requester
+	self             metadata.NodeID
+	acks             int16         // of Produce requests
+	latencyAllowance time.Duration // added to timeouts to allow for network delay
+	attemptTimeout   time.Duration
+	producers        producerPool
+	group            string   // this node's consumer group
+	groups           []string // the groups of all nodes
+	committer        committer
 }
 
 func newService(nodes requester, c cluster, acks int16) *service {
-	s := &service{nodes: nodes, self: c.self.id, acks: acks, slack: c.slack, attemptTimeout: attemptTimeout + c.slack, group: groupOf(c.self.name), committer: committer{lock: make(chan struct{}, 1)}}
+	s := &service{
+		requester:        nodes,
+		self:             c.self.id,
+		acks:             acks,
+		latencyAllowance: c.latencyAllowance,
+		attemptTimeout:   attemptTimeout + c.latencyAllowance,
+		group:            groupOf(c.self.name),
+		committer:        committer{lock: make(chan struct{}, 1)},
+	}
 	for _, m := range c.nodes {
 		s.groups = append(s.groups, groupOf(m.name))
 	}
@@ -75,15 +83,16 @@ func topicOf(key string) string {
 		return "sum-" + hex.EncodeToString(sum[:])
 	}
 	for _, c := range []byte(key) {
-		if (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '-' {
+		alphanumeric := '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+		if !alphanumeric && c != '-' {
 			return "hex-" + hex.EncodeToString([]byte(key))
 		}
 	}
 	return "key-" + key
 }
 
-// classify wraps the error code of a write in errUnavailable, errRejected or errUnknown.
-func classify(code int16) error {
+// classifyError wraps the error code of a write in errUnavailable, errRejected or errUnknown.
+func classifyError(code int16) error {
 	err := kerr.ErrorForCode(code)
 	switch {
 	case err == nil:
@@ -120,12 +129,12 @@ func backOff(ctx context.Context) bool {
 	}
 }
 
-// try makes one attempt at a request whose response type is R. An error matches
+// sendRequest makes one attempt at a request whose response type is R. An error matches
 // errUnavailable if the request was not sent, and otherwise errUnknown.
-func try[R kmsg.Response](ctx context.Context, s *service, to metadata.NodeID, req kmsg.Request) (resp R, err error) {
+func sendRequest[R kmsg.Response](ctx context.Context, s *service, to metadata.NodeID, req kmsg.Request) (resp R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.attemptTimeout)
 	defer cancel()
-	untyped, err := s.nodes.request(ctx, to, req)
+	untyped, err := s.requester.request(ctx, to, req)
 	switch {
 	case errors.Is(err, errNotSent):
 		return resp, fmt.Errorf("%w: %w", errUnavailable, err)

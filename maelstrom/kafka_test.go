@@ -209,7 +209,7 @@ func TestSendErrorIsDefiniteOnlyIfNothingWasAppended(t *testing.T) {
 			switch {
 			case c.code < 0 && (err != nil || offset != 0):
 				t.Errorf("%s: offset %d, error %v, want 0 and none", c.name, offset, err)
-			case c.code >= 0 && (err == nil || codeOf(err) != c.code):
+			case c.code >= 0 && (err == nil || errorCode(err) != c.code):
 				t.Errorf("%s: error %v, want code %d", c.name, err, c.code)
 			}
 			if got := len(c.with.logs["key-7"]); got != c.appended {
@@ -284,7 +284,7 @@ func TestPollFailsIfAKeyIsUnavailable(t *testing.T) {
 		node := newFakeBrokers("key-7")
 		node.leader, node.unreachable = 1, []metadata.NodeID{1}
 		msgs, err := newService(node, singleNodeCluster, acksAll).poll(ctx, map[string]int64{"7": 0})
-		if err == nil || codeOf(err) != protocol.TemporarilyUnavailable {
+		if err == nil || errorCode(err) != protocol.TemporarilyUnavailable {
 			t.Errorf("messages %v and error %v, want code %d", msgs, err, protocol.TemporarilyUnavailable)
 		}
 	})
@@ -305,27 +305,27 @@ func TestMessageReadAfterAPauseMayBeOld(t *testing.T) {
 	start := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
 	var p pauseDetector
-	if got := p.arrival(at(0)); got != at(0) {
+	if got := p.earliestArrival(at(0)); got != at(0) {
 		t.Errorf("before the first tick: %v, want now", got)
 	}
 	for ms := 0; ms <= 1000; ms += 50 {
 		p.tick(at(ms))
 	}
-	if got := p.arrival(at(1040)); got != at(1040) {
+	if got := p.earliestArrival(at(1040)); got != at(1040) {
 		t.Errorf("while it runs: %v, want now", got)
 	}
 	// Stopped at 1000, resumed at 8000; the message is read before the tick.
-	if got := p.arrival(at(8000)); got != at(1000) {
+	if got := p.earliestArrival(at(8000)); got != at(1000) {
 		t.Errorf("first thing after the pause: %v, want when it began", got)
 	}
 	p.tick(at(8001))
-	if got := p.arrival(at(8500)); got != at(1000) {
+	if got := p.earliestArrival(at(8500)); got != at(1000) {
 		t.Errorf("soon after the pause: %v, want when it began", got)
 	}
 	for ms := 8051; ms < 9100; ms += 50 {
 		p.tick(at(ms))
 	}
-	if got := p.arrival(at(9100)); got != at(9100) {
+	if got := p.earliestArrival(at(9100)); got != at(9100) {
 		t.Errorf("long after the pause: %v, want now", got)
 	}
 }

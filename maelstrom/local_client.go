@@ -34,12 +34,12 @@ type localClient struct {
 	post func(...broker.Event)
 
 	mu      sync.Mutex
-	next    uint64                        // number of the next request, which is also its correlation id
-	waiting map[uint64]chan wire.Response // pending requests, by number
+	nextSeq uint64                        // number of the next request, which is also its correlation id
+	pending map[uint64]chan wire.Response // pending requests, by number
 }
 
 func newLocalClient(name string) *localClient {
-	return &localClient{name: name, waiting: map[uint64]chan wire.Response{}}
+	return &localClient{name: name, pending: map[uint64]chan wire.Response{}}
 }
 
 // open sets the function that posts requests to the broker. It must be called before
@@ -48,19 +48,19 @@ func (l *localClient) open(post func(...broker.Event)) { l.post = post }
 
 // Sizes in bytes.
 const (
-	maxDecompressed = 16 << 20
-	framePrefix     = 4
-	responseHeader  = framePrefix + 4 // length prefix and correlation id
+	maxDecompressedBytes = 16 << 20
+	framePrefixBytes     = 4
+	responseHeaderBytes  = framePrefixBytes + 4 // length prefix and correlation id
 )
 
 // Reply implements broker.Network. It runs on the event loop.
 func (l *localClient) Reply(c wire.Caller, resp wire.Response) {
 	l.mu.Lock()
-	waiting := l.waiting[c.Seq]
-	delete(l.waiting, c.Seq)
+	responses := l.pending[c.Seq]
+	delete(l.pending, c.Seq)
 	l.mu.Unlock()
-	if waiting != nil {
-		waiting <- resp // buffered, so it does not block
+	if responses != nil {
+		responses <- resp // buffered, so it does not block
 	}
 }
 
@@ -74,20 +74,20 @@ func (l *localClient) request(ctx context.Context, _ metadata.NodeID, req kmsg.R
 		return nil, err
 	}
 	l.mu.Lock()
-	seq := l.next
-	l.next++
+	seq := l.nextSeq
+	l.nextSeq++
 	responses := make(chan wire.Response, 1)
-	l.waiting[seq] = responses
+	l.pending[seq] = responses
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
-		delete(l.waiting, seq)
+		delete(l.pending, seq)
 		l.mu.Unlock()
 	}()
 
 	// Encode the request and decode it as the broker's listener would. A rejection is a response
 	// that the decoder gives itself, without passing the request to the broker.
-	decoded, rejection, err := wire.Decode(requestFrame(int32(seq), req)[framePrefix:], maxDecompressed)
+	decoded, rejection, err := wire.Decode(requestFrame(int32(seq), req)[framePrefixBytes:], maxDecompressedBytes)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("decode request %d: %w", req.Key(), err)
@@ -95,7 +95,7 @@ func (l *localClient) request(ctx context.Context, _ metadata.NodeID, req kmsg.R
 		return decodeResponse(req, int32(seq), *rejection)
 	}
 	decoded.SetContext(wire.RequestContext{Listener: "PLAINTEXT", ClientHost: l.name})
-	// The broker passes the Caller back to Reply, which finds the waiting channel by its Seq.
+	// The broker passes the Caller back to Reply, which finds the pending request by its Seq.
 	l.post(broker.Request{Caller: wire.Caller{Conn: localConn, Seq: seq}, Request: decoded, Host: l.name, Port: clientPort})
 	select {
 	case resp := <-responses:
@@ -139,14 +139,14 @@ func decodeResponse(req kmsg.Request, correlation int32, resp wire.Response) (km
 
 // decodeResponseFrame decodes a response with its length prefix and header.
 func decodeResponseFrame(req kmsg.Request, correlation int32, frame []byte) (kmsg.Response, error) {
-	if len(frame) < responseHeader {
+	if len(frame) < responseHeaderBytes {
 		return nil, fmt.Errorf("%w: a response of %d bytes", errNoResponse, len(frame))
 	}
-	if got := int32(binary.BigEndian.Uint32(frame[framePrefix:])); got != correlation {
+	if got := int32(binary.BigEndian.Uint32(frame[framePrefixBytes:])); got != correlation {
 		return nil, fmt.Errorf("%w: correlation id %d, want %d", errNoResponse, got, correlation)
 	}
 	decoded := req.ResponseKind()
-	body := frame[responseHeader:]
+	body := frame[responseHeaderBytes:]
 	// A flexible response header ends with tagged fields, except that of ApiVersions (KIP-511).
 	if decoded.IsFlexible() && decoded.Key() != kmsg.ApiVersions.Int16() {
 		body = body[1:] // the header's empty tagged fields

@@ -25,7 +25,8 @@ import (
 // then rejects requests with its previous member id.
 //
 // Maelstrom commits the last processed offset of a key. Kafka commits the next offset to read, in the key's
-// topic. service.commit and service.list convert between the two, and the other functions use Kafka's form.
+// topic. service.commit and service.listCommitted convert between the two, and the other functions use
+// Kafka's form.
 
 // committer lets one commit run at a time, and keeps the node's group membership between commits.
 type committer struct {
@@ -36,7 +37,7 @@ type committer struct {
 // membership is this node's state as a member of its group.
 type membership struct {
 	coordinator metadata.NodeID
-	member      string
+	memberID    string
 	generation  int32
 	committed   map[string]int64 // always current, since the group has no other member
 }
@@ -73,51 +74,52 @@ func (s *service) commit(ctx context.Context, offsets map[string]int64) error {
 // commitOnce makes one attempt to commit the offsets that exceed the group's current ones. It
 // joins the group first if necessary.
 func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) error {
-	p := &s.committer
+	c := &s.committer
 	select {
-	case p.lock <- struct{}{}:
-		defer func() { <-p.lock }()
+	case c.lock <- struct{}{}:
+		defer func() { <-c.lock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	// Cancelling an attempt at the client's deadline would force another join. On a slow network, a join
 	// takes longer than the next client waits, so that client would fail too. The attempt therefore gets
-	// extra time: twice s.slack, the allowance for network delay.
-	if deadline, ok := ctx.Deadline(); ok && s.slack > 0 {
+	// extra time: twice the latency allowance.
+	if deadline, ok := ctx.Deadline(); ok && s.latencyAllowance > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.slack))
+		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.latencyAllowance))
 		defer cancel()
 	}
-	if p.membership == nil {
-		joined, err := s.join(ctx)
+	if c.membership == nil {
+		joined, err := s.joinGroup(ctx)
 		if err != nil {
 			return err
 		}
-		p.membership = joined
+		c.membership = joined
 	}
 	higher := maps.Clone(offsets)
-	maps.DeleteFunc(higher, func(topic string, offset int64) bool { return offset <= p.membership.committed[topic] })
+	maps.DeleteFunc(higher, func(topic string, offset int64) bool { return offset <= c.membership.committed[topic] })
 	if len(higher) == 0 {
 		return nil
 	}
-	if err := s.commitAs(ctx, p.membership, higher); err != nil {
-		p.membership = nil // the next attempt rejoins, which fences this commit
+	if err := s.commitAs(ctx, c.membership, higher); err != nil {
+		c.membership = nil // the next attempt rejoins, which fences this commit
 		return err
 	}
-	mergeMax(p.membership.committed, higher)
+	mergeMax(c.membership.committed, higher)
 	return nil
 }
 
-// commitAs sends one OffsetCommit as the group member m.
-func (s *service) commitAs(ctx context.Context, m *membership, offsets map[string]int64) error {
+// commitAs sends one OffsetCommit as the given group member.
+func (s *service) commitAs(ctx context.Context, member *membership, offsets map[string]int64) error {
 	topics := slices.Sorted(maps.Keys(offsets))
-	// The coordinator rejects offsets for unknown topics. leaders is called because it creates any
+	// The coordinator rejects offsets for unknown topics. findLeaders is called because it creates any
 	// missing topic.
-	if _, err := s.leaders(ctx, topics); err != nil {
+	if _, err := s.findLeaders(ctx, topics); err != nil {
 		return err
 	}
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.InstanceID, req.MemberID, req.Generation = s.group, &s.group, m.member, m.generation
+	req.Group, req.InstanceID = s.group, &s.group
+	req.MemberID, req.Generation = member.memberID, member.generation
 	for _, topic := range topics {
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
 		p.Offset = offsets[topic]
@@ -125,7 +127,7 @@ func (s *service) commitAs(ctx context.Context, m *membership, offsets map[strin
 		t.Topic, t.Partitions = topic, []kmsg.OffsetCommitRequestTopicPartition{p}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := try[*kmsg.OffsetCommitResponse](ctx, s, m.coordinator, req)
+	resp, err := sendRequest[*kmsg.OffsetCommitResponse](ctx, s, member.coordinator, req)
 	if err != nil {
 		return err
 	}
@@ -139,49 +141,52 @@ func (s *service) commitAs(ctx context.Context, m *membership, offsets map[strin
 	return nil
 }
 
-// join makes this process the only member of the node's group, and loads the group's offsets. It
+// joinGroup makes this process the only member of the node's group, and loads the group's offsets. It
 // joins as a static member whose instance id is the group's name, so the coordinator fences the
 // previous member with that id.
-func (s *service) join(ctx context.Context) (*membership, error) {
-	coordinators, err := s.coordinators(ctx, []string{s.group})
+func (s *service) joinGroup(ctx context.Context) (*membership, error) {
+	coordinators, err := s.findCoordinators(ctx, []string{s.group})
 	if err != nil {
 		return nil, err
 	}
 	m := &membership{coordinator: coordinators[s.group]}
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Group, req.InstanceID, req.ProtocolType = s.group, &s.group, "maelstrom"
-	// The node sends no heartbeats, so the session timeout is long.
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = int32((30 * time.Minute).Milliseconds()), int32(s.attemptTimeout.Milliseconds())
+	req.Group, req.InstanceID = s.group, &s.group
+	req.ProtocolType = "maelstrom"
+	const sessionTimeout = 30 * time.Minute // long, because the node sends no heartbeats
+	req.SessionTimeoutMillis = int32(sessionTimeout.Milliseconds())
+	req.RebalanceTimeoutMillis = int32(s.attemptTimeout.Milliseconds())
 	protocol := kmsg.NewJoinGroupRequestProtocol()
 	protocol.Name = "alone"
 	req.Protocols = append(req.Protocols, protocol)
-	joined, err := try[*kmsg.JoinGroupResponse](ctx, s, m.coordinator, req)
+	joined, err := sendRequest[*kmsg.JoinGroupResponse](ctx, s, m.coordinator, req)
 	if err == nil {
 		err = kerr.ErrorForCode(joined.ErrorCode)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("join: %w", err)
 	}
-	m.member, m.generation = joined.MemberID, joined.Generation
+	m.memberID, m.generation = joined.MemberID, joined.Generation
 
 	sync := kmsg.NewPtrSyncGroupRequest()
-	sync.Group, sync.InstanceID, sync.MemberID, sync.Generation = s.group, &s.group, m.member, m.generation
+	sync.Group, sync.InstanceID = s.group, &s.group
+	sync.MemberID, sync.Generation = m.memberID, m.generation
 	sync.ProtocolType, sync.Protocol = &req.ProtocolType, &protocol.Name
-	synced, err := try[*kmsg.SyncGroupResponse](ctx, s, m.coordinator, sync)
+	synced, err := sendRequest[*kmsg.SyncGroupResponse](ctx, s, m.coordinator, sync)
 	if err == nil {
 		err = kerr.ErrorForCode(synced.ErrorCode)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("sync: %w", err)
 	}
-	m.committed, err = s.committed(ctx, m.coordinator, []string{s.group}, nil)
+	m.committed, err = s.fetchCommitted(ctx, m.coordinator, []string{s.group}, nil)
 	return m, err
 }
 
-// list returns the last processed offset of each key that has a commit, which is one below Kafka's
+// listCommitted returns the last processed offset of each key that has a commit, which is one below Kafka's
 // committed offset. It reflects every commit that any node acknowledged before the call. An error
 // matches errUnavailable.
-func (s *service) list(ctx context.Context, keys []string) (map[string]int64, error) {
+func (s *service) listCommitted(ctx context.Context, keys []string) (map[string]int64, error) {
 	topics := make([]string, len(keys))
 	for i, key := range keys {
 		topics[i] = topicOf(key)
@@ -206,7 +211,7 @@ func (s *service) list(ctx context.Context, keys []string) (map[string]int64, er
 // listOnce makes one attempt to fetch each topic's greatest committed offset in the groups of all
 // nodes.
 func (s *service) listOnce(ctx context.Context, topics []string) (map[string]int64, error) {
-	coordinators, err := s.coordinators(ctx, s.groups)
+	coordinators, err := s.findCoordinators(ctx, s.groups)
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +221,7 @@ func (s *service) listOnce(ctx context.Context, topics []string) (map[string]int
 	}
 	found := map[string]int64{}
 	for _, node := range slices.Sorted(maps.Keys(groupsByCoordinator)) {
-		offsets, err := s.committed(ctx, node, groupsByCoordinator[node], topics)
+		offsets, err := s.fetchCommitted(ctx, node, groupsByCoordinator[node], topics)
 		if err != nil {
 			return nil, err
 		}
@@ -225,9 +230,9 @@ func (s *service) listOnce(ctx context.Context, topics []string) (map[string]int
 	return found, nil
 }
 
-// committed returns the greatest offset of each topic among groups that share a
+// fetchCommitted returns the greatest offset of each topic among groups that share a
 // coordinator. Nil topics means all.
-func (s *service) committed(ctx context.Context, coordinator metadata.NodeID, groups, topics []string) (map[string]int64, error) {
+func (s *service) fetchCommitted(ctx context.Context, coordinator metadata.NodeID, groups, topics []string) (map[string]int64, error) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	for _, group := range groups {
 		g := kmsg.NewOffsetFetchRequestGroup()
@@ -239,7 +244,7 @@ func (s *service) committed(ctx context.Context, coordinator metadata.NodeID, gr
 		}
 		req.Groups = append(req.Groups, g)
 	}
-	resp, err := try[*kmsg.OffsetFetchResponse](ctx, s, coordinator, req)
+	resp, err := sendRequest[*kmsg.OffsetFetchResponse](ctx, s, coordinator, req)
 	if err != nil {
 		return nil, err
 	}
@@ -262,11 +267,11 @@ func (s *service) committed(ctx context.Context, coordinator metadata.NodeID, gr
 	return found, nil
 }
 
-// coordinators returns each group's coordinator, according to the local broker.
-func (s *service) coordinators(ctx context.Context, groups []string) (map[string]metadata.NodeID, error) {
+// findCoordinators returns each group's coordinator, according to the local broker.
+func (s *service) findCoordinators(ctx context.Context, groups []string) (map[string]metadata.NodeID, error) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = groups
-	resp, err := try[*kmsg.FindCoordinatorResponse](ctx, s, s.self, req)
+	resp, err := sendRequest[*kmsg.FindCoordinatorResponse](ctx, s, s.self, req)
 	if err != nil {
 		return nil, err
 	}

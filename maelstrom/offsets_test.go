@@ -49,14 +49,14 @@ func (p *lossyRequester) deliver(t *testing.T, ctx context.Context) {
 func withBroker(t *testing.T, do func(ctx context.Context, p *lossyRequester, serve func(node string) *service)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		broker, err := start(Config{Dir: dir}, singleNodeCluster, nil, slog.New(slog.DiscardHandler))
+		broker, err := startInstance(Config{Dir: dir}, singleNodeCluster, nil, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer broker.close()
 		ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 		defer cancel()
-		p := &lossyRequester{requester: broker.nodes}
+		p := &lossyRequester{requester: broker.requester}
 		do(ctx, p, func(node string) *service {
 			c, err := newCluster(node, []string{"n0", "n1"})
 			if err != nil {
@@ -78,7 +78,7 @@ func commitAll(t *testing.T, ctx context.Context, s *service, commits ...map[str
 
 func expectCommitted(t *testing.T, ctx context.Context, s *service, want map[string]int64) {
 	t.Helper()
-	if got, err := s.list(ctx, []string{"7", "9", "11"}); err != nil || !maps.Equal(got, want) {
+	if got, err := s.listCommitted(ctx, []string{"7", "9", "11"}); err != nil || !maps.Equal(got, want) {
 		t.Errorf("%s: committed %v, error %v, want %v", s.group, got, err, want)
 	}
 }
@@ -123,7 +123,7 @@ func TestCommitNeverFailsDefinitely(t *testing.T) {
 	withBroker(t, func(ctx context.Context, p *lossyRequester, serve func(string) *service) {
 		p.hold = 1000
 		err := serve("n0").commit(ctx, map[string]int64{"7": 4})
-		if err == nil || codeOf(err).Definite() {
+		if err == nil || errorCode(err).Definite() {
 			t.Errorf("error %v, want one that is not definite", err)
 		}
 	})

@@ -16,27 +16,27 @@ import (
 type outbox struct {
 	mu      sync.Mutex
 	changed sync.Cond
-	lines   []outLine
+	lines   []queuedLine
 	closed  bool
 	partial []byte        // the incomplete line that the library is writing
-	ended   chan struct{} // closed when the writer goroutine exits
+	done    chan struct{} // closed when the writer goroutine exits
 }
 
-// outLine is one message. It is dropped unless it is written by its deadline.
-type outLine struct {
+// queuedLine is one message. It is dropped unless it is written by its deadline.
+type queuedLine struct {
 	text     []byte
 	deadline time.Time // zero for none
 }
 
 // newOutbox returns an outbox that writes to out. After the first write error it calls
-// failed and writes nothing more.
-func newOutbox(out io.Writer, failed func(error)) *outbox {
-	o := &outbox{ended: make(chan struct{})}
+// onError and writes nothing more.
+func newOutbox(out io.Writer, onError func(error)) *outbox {
+	o := &outbox{done: make(chan struct{})}
 	o.changed.L = &o.mu
 	go func() {
-		defer close(o.ended)
-		if err := o.write(out); err != nil {
-			failed(fmt.Errorf("write a message: %w", err))
+		defer close(o.done)
+		if err := o.writeLoop(out); err != nil {
+			onError(fmt.Errorf("write a message: %w", err))
 		}
 	}()
 	return o
@@ -46,12 +46,12 @@ func newOutbox(out io.Writer, failed func(error)) *outbox {
 func (o *outbox) put(m jepsen.Message, deadline time.Time) error {
 	text, err := json.Marshal(m)
 	if err == nil {
-		o.add(outLine{append(text, '\n'), deadline})
+		o.add(queuedLine{append(text, '\n'), deadline})
 	}
 	return err
 }
 
-func (o *outbox) add(l outLine) {
+func (o *outbox) add(l queuedLine) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.closed {
@@ -65,7 +65,7 @@ func (o *outbox) add(l outLine) {
 func (o *outbox) Write(p []byte) (int, error) {
 	o.partial = append(o.partial, p...)
 	if bytes.HasSuffix(p, []byte("\n")) {
-		o.add(outLine{text: o.partial})
+		o.add(queuedLine{text: o.partial})
 		o.partial = nil
 	}
 	return len(p), nil
@@ -77,12 +77,12 @@ func (o *outbox) close() {
 	o.closed = true
 	o.changed.Signal()
 	o.mu.Unlock()
-	<-o.ended
+	<-o.done
 }
 
-// write runs in the writer goroutine. It copies queued lines to out, except the expired ones, until
+// writeLoop runs in the writer goroutine. It copies queued lines to out, except the expired ones, until
 // the outbox is closed and empty or a write fails.
-func (o *outbox) write(out io.Writer) error {
+func (o *outbox) writeLoop(out io.Writer) error {
 	for {
 		lines := o.take()
 		if lines == nil {
@@ -103,7 +103,7 @@ func (o *outbox) write(out io.Writer) error {
 }
 
 // take waits for lines. It returns nil once the outbox is closed and empty.
-func (o *outbox) take() []outLine {
+func (o *outbox) take() []queuedLine {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for len(o.lines) == 0 && !o.closed {

@@ -12,10 +12,10 @@ import (
 
 // pauseDetector detects pauses. A goroutine ticks regularly, and a long gap between two ticks is a pause.
 type pauseDetector struct {
-	mu      sync.Mutex
-	ticked  time.Time // the latest tick
-	stopped time.Time // the last tick before the latest pause
-	resumed time.Time // the first tick after it
+	mu         sync.Mutex
+	lastTick   time.Time // the latest tick
+	pauseStart time.Time // the last tick before the latest pause
+	pauseEnd   time.Time // the first tick after it
 }
 
 const (
@@ -46,22 +46,22 @@ func (p *pauseDetector) run(stop <-chan struct{}) {
 func (p *pauseDetector) tick(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.ticked.IsZero() && now.Sub(p.ticked) > minPause {
-		p.stopped, p.resumed = p.ticked, now
+	if !p.lastTick.IsZero() && now.Sub(p.lastTick) > minPause {
+		p.pauseStart, p.pauseEnd = p.lastTick, now
 	}
-	p.ticked = now
+	p.lastTick = now
 }
 
-// arrival returns the earliest time at which a message that was just read may have been sent: the
+// earliestArrival returns the earliest time at which a message that was just read may have been sent: the
 // start of a recent pause, or now if there was none.
-func (p *pauseDetector) arrival(now time.Time) time.Time {
+func (p *pauseDetector) earliestArrival(now time.Time) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case !p.ticked.IsZero() && now.Sub(p.ticked) > minPause: // a pause has ended, but no tick has seen it yet
-		return p.ticked
-	case !p.resumed.IsZero() && now.Sub(p.resumed) < backlogTime: // still reading the backlog of a pause
-		return p.stopped
+	case !p.lastTick.IsZero() && now.Sub(p.lastTick) > minPause: // a pause has ended, but no tick has seen it yet
+		return p.lastTick
+	case !p.pauseEnd.IsZero() && now.Sub(p.pauseEnd) < backlogTime: // still reading the backlog of a pause
+		return p.pauseStart
 	}
 	return now
 }

@@ -74,26 +74,36 @@ const localConn = 1
 // is idle until Open.
 func newPeerNetwork(c cluster, clusterID string, local *localClient, send func(to string, f mesh.Frame), log *slog.Logger) *peerNetwork {
 	n := &peerNetwork{
-		self: wire.PeerHello{ClusterID: clusterID, Node: c.self.id, Version: "maelstrom"}, others: c.others(), log: log, local: local,
-		remotes: map[metadata.NodeID]*remoteClient{},
-		server:  newServer(), conns: map[uint64]*serverConn{}, start: time.Now(), lastConnID: localConn, stop: make(chan struct{}),
+		self:       wire.PeerHello{ClusterID: clusterID, Node: c.self.id, Version: "maelstrom"},
+		others:     c.others(),
+		start:      time.Now(),
+		log:        log,
+		local:      local,
+		remotes:    map[metadata.NodeID]*remoteClient{},
+		server:     newTransportServer(),
+		conns:      map[uint64]*serverConn{},
+		lastConnID: localConn,
+		stop:       make(chan struct{}),
 	}
 	n.changed.L = &n.mu
 	// The incarnation is a random id of this process, by which peers recognize a restart.
 	rand.Read(n.self.Incarnation[:]) // never fails
 	cfg := mesh.DefaultConfig()
 	// Extend the mesh's timeouts by the allowance for network delay.
-	cfg.OpenTime, cfg.SilentTime, cfg.GapTime = cfg.OpenTime+c.slack, cfg.SilentTime+c.slack, cfg.GapTime+c.slack
+	cfg.OpenTime += c.latencyAllowance
+	cfg.SilentTime += c.latencyAllowance
+	cfg.GapTime += c.latencyAllowance
 	n.mesh = mesh.New(cfg, hex.EncodeToString(n.self.Incarnation[:]), send, n.accept)
 	for _, m := range n.others {
-		n.remotes[m.id] = &remoteClient{network: n, to: m, waiting: map[int32]chan []byte{}}
+		n.remotes[m.id] = &remoteClient{network: n, to: m, pending: map[int32]chan []byte{}}
 	}
 	return n
 }
 
 // Open implements host.Peers. It starts the goroutines, which run until close.
 func (n *peerNetwork) Open(post func(...broker.Event)) {
-	n.post, n.dialAt = post, time.Now().Add(dialDelay)
+	n.post = post
+	n.dialAt = time.Now().Add(dialDelay)
 	n.workers.Go(n.writeResponses)
 	n.workers.Go(func() {
 		ticker := time.NewTicker(networkTick)
@@ -141,8 +151,8 @@ func (n *peerNetwork) tick(now time.Time) {
 	for _, l := range n.links {
 		l.tick(now)
 	}
-	for _, m := range n.remotes {
-		m.tick(now)
+	for _, remote := range n.remotes {
+		remote.tick(now)
 	}
 }
 
@@ -150,8 +160,8 @@ func (n *peerNetwork) tick(now time.Time) {
 func (n *peerNetwork) close() {
 	n.mu.Lock()
 	n.closed = true
-	for _, m := range n.remotes {
-		m.disconnect()
+	for _, remote := range n.remotes {
+		remote.disconnect()
 	}
 	n.changed.Broadcast()
 	n.mu.Unlock()

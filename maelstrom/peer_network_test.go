@@ -134,7 +134,7 @@ func (p *pair) call(id broker.CallID) {
 func (network *peerNetwork) breakLink(to metadata.NodeID, kind wire.Link) {
 	network.mu.Lock()
 	defer network.mu.Unlock()
-	if l := network.find(to, kind); l != nil && l.conn != nil {
+	if l := network.findLink(to, kind); l != nil && l.conn != nil {
 		l.Closed(transport.ErrClosed)
 	}
 }

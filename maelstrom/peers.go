@@ -29,19 +29,19 @@ type peerLink struct {
 
 // SetPeers implements broker.Peers. It closes the links to peers that are no longer listed, and
 // adds one link of each kind for every new peer. The links dial later, in tick.
-func (n *peerNetwork) SetPeers(list []wire.Peer) {
+func (n *peerNetwork) SetPeers(peers []wire.Peer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.links = slices.DeleteFunc(n.links, func(l *peerLink) bool {
-		removed := !slices.Contains(list, l.to)
+		removed := !slices.Contains(peers, l.to)
 		if removed {
 			l.Closed(transport.ErrClosed)
 		}
 		return removed
 	})
-	for _, p := range list {
+	for _, p := range peers {
 		for kind := range wire.Link(wire.LinkCount) {
-			if n.find(p.ID, kind) == nil {
+			if n.findLink(p.ID, kind) == nil {
 				state := transport.NewLink(transport.DefaultLinkConfig(), n.self, p, kind, rand.New(rand.NewPCG(rand.Uint64(), 0)))
 				n.links = append(n.links, &peerLink{network: n, to: p, kind: kind, state: state})
 			}
@@ -49,7 +49,7 @@ func (n *peerNetwork) SetPeers(list []wire.Peer) {
 	}
 }
 
-func (n *peerNetwork) find(to metadata.NodeID, kind wire.Link) *peerLink {
+func (n *peerNetwork) findLink(to metadata.NodeID, kind wire.Link) *peerLink {
 	for _, l := range n.links {
 		if l.to.ID == to && l.kind == kind {
 			return l
@@ -64,7 +64,7 @@ func (n *peerNetwork) find(to metadata.NodeID, kind wire.Link) *peerLink {
 func (n *peerNetwork) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l := n.find(to, wire.LinkOf(req)); l != nil {
+	if l := n.findLink(to, wire.LinkOf(req)); l != nil {
 		if failed := l.state.Call(id, req, n.now()); failed != nil {
 			n.post(failed)
 		}
@@ -76,7 +76,8 @@ func (n *peerNetwork) Call(to metadata.NodeID, id broker.CallID, req kmsg.Reques
 
 // tick applies the link's timeouts, and dials if the link asks for a connection.
 func (l *peerLink) tick(now time.Time) {
-	if dial, err := l.state.Expire(l.network.now()); err != nil {
+	dial, err := l.state.Expire(l.network.now())
+	if err != nil {
 		l.Closed(err)
 	} else if dial {
 		l.conn = l.network.mesh.Dial(now, l.to.Host, int(l.kind), l)
@@ -123,8 +124,8 @@ func (l *peerLink) Closed(err error) {
 		l.conn.Close()
 		l.conn = nil
 	}
-	// The last argument tells the link that the peer's process has ended.
-	for _, ev := range l.state.Disconnect(l.network.now(), err, errors.Is(err, mesh.ErrReset)) {
+	peerExited := errors.Is(err, mesh.ErrReset)
+	for _, ev := range l.state.Disconnect(l.network.now(), err, peerExited) {
 		l.network.post(ev)
 	}
 }

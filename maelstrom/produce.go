@@ -21,9 +21,9 @@ const acksAll = -1
 // producer is an idempotent producer. It has one batch in flight and retries it until the
 // outcome is known; brokers discard the duplicates.
 type producer struct {
-	id    record.ProducerID
-	epoch record.ProducerEpoch
-	next  map[string]record.Sequence // the sequence number of the next batch, by topic
+	id           record.ProducerID
+	epoch        record.ProducerEpoch
+	nextSequence map[string]record.Sequence // the sequence number of the next batch, by topic
 }
 
 // producerPool holds the idle producers.
@@ -52,12 +52,12 @@ func (p *producerPool) take() *producer {
 	return idle
 }
 
-// producer returns an idle producer, or a new one. An error matches errUnavailable.
-func (s *service) producer(ctx context.Context) (*producer, error) {
+// acquireProducer returns an idle producer, or a new one. An error matches errUnavailable.
+func (s *service) acquireProducer(ctx context.Context) (*producer, error) {
 	if idle := s.producers.take(); idle != nil {
 		return idle, nil
 	}
-	resp, err := try[*kmsg.InitProducerIDResponse](ctx, s, s.self, kmsg.NewPtrInitProducerIDRequest())
+	resp, err := sendRequest[*kmsg.InitProducerIDResponse](ctx, s, s.self, kmsg.NewPtrInitProducerIDRequest())
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -72,7 +72,7 @@ func (s *service) producer(ctx context.Context) (*producer, error) {
 // not appended.
 func (s *service) produce(ctx context.Context, topic string, key, value []byte) (int64, error) {
 	for {
-		p, err := s.producer(ctx)
+		p, err := s.acquireProducer(ctx)
 		if err == nil {
 			return s.produceAs(ctx, p, topic, key, value)
 		}
@@ -86,13 +86,13 @@ func (s *service) produce(ctx context.Context, topic string, key, value []byte) 
 // outcome unknown. If the outcome stays unknown, p is discarded instead of returned to the pool.
 func (s *service) produceAs(ctx context.Context, p *producer, topic string, key, value []byte) (int64, error) {
 	batch := record.NewBuilder().Append(record.Timestamp(time.Now().UnixMilli()), key, value).
-		Build(record.Options{Producer: &record.Producer{ID: p.id, Epoch: p.epoch, BaseSequence: p.next[topic]}})
+		Build(record.Options{Producer: &record.Producer{ID: p.id, Epoch: p.epoch, BaseSequence: p.nextSequence[topic]}})
 	var indeterminate error // error of an earlier attempt whose outcome is unknown
 	for {
 		offset, err := s.produceOnce(ctx, topic, batch)
 		switch {
 		case err == nil:
-			p.next[topic]++
+			p.nextSequence[topic]++
 			s.producers.put(p)
 			return offset, nil
 		case errors.Is(err, errUnknown):
@@ -100,10 +100,9 @@ func (s *service) produceAs(ctx context.Context, p *producer, topic string, key,
 		}
 		// Resending the same batch is safe, because the broker discards a duplicate. A sequence
 		// error counts as an unknown outcome, but no retry can resolve it.
-		if errors.Is(err, errUnavailable) || errors.Is(err, errUnknown) && !isSequenceError(err) {
-			if backOff(ctx) {
-				continue
-			}
+		retriable := errors.Is(err, errUnavailable) || errors.Is(err, errUnknown) && !isSequenceError(err)
+		if retriable && backOff(ctx) {
+			continue
 		}
 		// Give up. If any attempt may have appended the batch, report that rather than a later
 		// definite error, and discard p, whose next sequence number is unknown.
@@ -118,8 +117,8 @@ func (s *service) produceAs(ctx context.Context, p *producer, topic string, key,
 // isSequenceError reports whether the broker rejected a batch because of the producer's id,
 // epoch or sequence. A retry cannot succeed.
 func isSequenceError(err error) bool {
-	for _, final := range []error{kerr.OutOfOrderSequenceNumber, kerr.DuplicateSequenceNumber, kerr.InvalidProducerEpoch, kerr.UnknownProducerID} {
-		if errors.Is(err, final) {
+	for _, target := range []error{kerr.OutOfOrderSequenceNumber, kerr.DuplicateSequenceNumber, kerr.InvalidProducerEpoch, kerr.UnknownProducerID} {
+		if errors.Is(err, target) {
 			return true
 		}
 	}
@@ -128,7 +127,7 @@ func isSequenceError(err error) bool {
 
 // produceOnce sends a batch to the current leader.
 func (s *service) produceOnce(ctx context.Context, topic string, batch record.Batch) (int64, error) {
-	leader, err := s.leader(ctx, topic)
+	leader, err := s.findLeader(ctx, topic)
 	if err != nil {
 		return 0, err
 	}
@@ -145,7 +144,7 @@ func (s *service) produceTo(ctx context.Context, leader metadata.NodeID, topic s
 	t.Topic, t.Partitions = topic, []kmsg.ProduceRequestTopicPartition{partition}
 	req.Topics = []kmsg.ProduceRequestTopic{t}
 
-	resp, err := try[*kmsg.ProduceResponse](ctx, s, leader, req)
+	resp, err := sendRequest[*kmsg.ProduceResponse](ctx, s, leader, req)
 	if err != nil {
 		return 0, fmt.Errorf("produce to %s on node %d: %w", topic, leader, err)
 	}
@@ -153,7 +152,7 @@ func (s *service) produceTo(ctx context.Context, leader metadata.NodeID, topic s
 		return 0, fmt.Errorf("%w: unexpected partitions in a produce response", errUnknown)
 	}
 	p := resp.Topics[0].Partitions[0]
-	if err := classify(p.ErrorCode); err != nil {
+	if err := classifyError(p.ErrorCode); err != nil {
 		return 0, fmt.Errorf("produce to %s on node %d: %w", topic, leader, err)
 	}
 	return p.BaseOffset, nil

@@ -40,7 +40,7 @@ func (s *service) read(ctx context.Context, from map[string]int64) (map[string][
 	found := map[string][]protocol.Entry{}
 	var lastErr error
 	for len(unread) > 0 {
-		progress, err := s.readSome(ctx, unread, found)
+		progress, err := s.fetchRound(ctx, unread, found)
 		if lastErr == nil || ctx.Err() == nil { // an earlier error says more than the timeout
 			lastErr = err
 		}
@@ -51,10 +51,10 @@ func (s *service) read(ctx context.Context, from map[string]int64) (map[string][
 	return found, nil
 }
 
-// readSome sends one fetch to each leader of an unread topic, and moves the completed
+// fetchRound sends one fetch to each leader of an unread topic, and moves the completed
 // topics to found. If it made no progress, err is the reason.
-func (s *service) readSome(ctx context.Context, unread map[string]*topicRead, found map[string][]protocol.Entry) (progress bool, err error) {
-	leaders, err := s.leaders(ctx, slices.Sorted(maps.Keys(unread)))
+func (s *service) fetchRound(ctx context.Context, unread map[string]*topicRead, found map[string][]protocol.Entry) (progress bool, err error) {
+	leaders, err := s.findLeaders(ctx, slices.Sorted(maps.Keys(unread)))
 	if err != nil {
 		return false, err
 	}
@@ -66,27 +66,27 @@ func (s *service) readSome(ctx context.Context, unread map[string]*topicRead, fo
 	// disregards err if there was progress.
 	err = fmt.Errorf("%w: %d topics have no leader", errUnavailable, len(unread)-len(leaders))
 	var fetches sync.WaitGroup
-	var mu sync.Mutex // guards progress, ended and err; the fetches share no topics
-	var ended []string
+	var mu sync.Mutex // guards progress, completed and err; the fetches share no topics
+	var completed []string
 	for leader, topics := range topicsByLeader {
 		slices.Sort(topics)
 		fetches.Go(func() {
-			advanced, done, failed := s.fetch(ctx, leader, topics, unread)
+			advanced, done, fetchErr := s.fetch(ctx, leader, topics, unread)
 			mu.Lock()
 			defer mu.Unlock()
 			progress = progress || advanced
-			ended = append(ended, done...)
-			if failed != nil {
-				err = failed
+			completed = append(completed, done...)
+			if fetchErr != nil {
+				err = fetchErr
 			}
 		})
 	}
 	fetches.Wait()
-	for _, topic := range ended {
+	for _, topic := range completed {
 		found[topic] = unread[topic].entries
 		delete(unread, topic)
 	}
-	return progress || len(ended) > 0, err
+	return progress || len(completed) > 0, err
 }
 
 // fetch sends one Fetch for topics to their leader. It returns whether any topic advanced,
@@ -103,7 +103,7 @@ func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []st
 		t.Topic, t.Partitions = topic, []kmsg.FetchRequestTopicPartition{p}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := try[*kmsg.FetchResponse](ctx, s, leader, req)
+	resp, err := sendRequest[*kmsg.FetchResponse](ctx, s, leader, req)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -114,13 +114,13 @@ func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []st
 		if !slices.Contains(topics, t.Topic) || len(t.Partitions) != 1 {
 			return false, nil, fmt.Errorf("%w: unexpected fetch response for topic %q", errUnavailable, t.Topic)
 		}
-		more, end, failed := unread[t.Topic].addResponse(t.Partitions[0])
-		advanced = advanced || more
-		if end {
+		topicAdvanced, topicDone, topicErr := unread[t.Topic].addResponse(t.Partitions[0])
+		advanced = advanced || topicAdvanced
+		if topicDone {
 			done = append(done, t.Topic)
 		}
-		if failed != nil {
-			err = fmt.Errorf("topic %s on node %d: %w", t.Topic, leader, failed)
+		if topicErr != nil {
+			err = fmt.Errorf("topic %s on node %d: %w", t.Topic, leader, topicErr)
 		}
 	}
 	return advanced, done, err
@@ -129,11 +129,11 @@ func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []st
 // addResponse adds the records of a fetch response. done means that the topic has been read
 // to its end. An error matches errUnavailable.
 func (r *topicRead) addResponse(p kmsg.FetchResponseTopicPartition) (advanced, done bool, err error) {
-	switch err := kerr.ErrorForCode(p.ErrorCode); err {
-	case nil:
-	case kerr.OffsetOutOfRange:
+	err = kerr.ErrorForCode(p.ErrorCode)
+	if err == kerr.OffsetOutOfRange {
 		return false, true, nil // there is nothing at or after the offset
-	default:
+	}
+	if err != nil {
 		return false, false, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	// Only the first high watermark is the goal, so that concurrent sends cannot prolong the poll.

@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
 
-// maxFrame is the largest response from another node, in bytes.
-const maxFrame = 64 << 20
+// maxFrameBytes is the largest response from another node, in bytes.
+const maxFrameBytes = 64 << 20
 
 // remoteClient is a Kafka client connection to another node's broker, which all requests that this
 // node forwards there share. network.mu guards it, and is held when its methods are called.
@@ -22,11 +22,11 @@ type remoteClient struct {
 	to      member
 
 	conn            *mesh.Conn // nil while disconnected
-	open            bool       // the other node has accepted conn
+	accepted        bool       // the other node has accepted conn
 	dialAt          time.Time  // earliest time to reconnect
-	in              []byte     // received bytes that do not form a complete response yet
+	buffered        []byte     // received bytes that do not form a complete response yet
 	lastCorrelation int32
-	waiting         map[int32]chan []byte // by correlation id; buffered, and closed on disconnect
+	pending         map[int32]chan []byte // by correlation id; buffered, and closed on disconnect
 }
 
 // request implements requester for the local broker and those of other nodes. An error
@@ -41,13 +41,14 @@ func (n *peerNetwork) request(ctx context.Context, to metadata.NodeID, req kmsg.
 	}
 	n.mu.Lock()
 	rc := n.remotes[to]
-	if rc == nil || !rc.open || n.closed {
+	if rc == nil || !rc.accepted || n.closed {
 		n.mu.Unlock()
 		return nil, fmt.Errorf("%w: node %d is not connected", errNotSent, to)
 	}
 	rc.lastCorrelation++
-	correlation, pending := rc.lastCorrelation, make(chan []byte, 1)
-	rc.waiting[correlation] = pending
+	correlation := rc.lastCorrelation
+	pending := make(chan []byte, 1)
+	rc.pending[correlation] = pending
 	rc.conn.Send(requestFrame(correlation, req))
 	n.mu.Unlock()
 	select {
@@ -59,7 +60,7 @@ func (n *peerNetwork) request(ctx context.Context, to metadata.NodeID, req kmsg.
 	case <-ctx.Done():
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		delete(rc.waiting, correlation)
+		delete(rc.pending, correlation)
 		return nil, errNoResponse
 	}
 }
@@ -71,27 +72,27 @@ func (rc *remoteClient) tick(now time.Time) {
 }
 
 // Opened implements mesh.Handler.
-func (rc *remoteClient) Opened() { rc.open = true }
+func (rc *remoteClient) Opened() { rc.accepted = true }
 
 // Received implements mesh.Handler. It passes each complete response to the request with its
 // correlation id, and drops it if that request has timed out.
 func (rc *remoteClient) Received(p []byte) {
-	rc.in = append(rc.in, p...)
-	for len(rc.in) >= wire.PrefixSize {
-		size, err := wire.ResponseSize(rc.in, maxFrame)
+	rc.buffered = append(rc.buffered, p...)
+	for len(rc.buffered) >= wire.PrefixSize {
+		size, err := wire.ResponseSize(rc.buffered, maxFrameBytes)
 		if err != nil {
 			rc.disconnect()
 			return
 		}
 		end := wire.PrefixSize + size
-		if len(rc.in) < end {
+		if len(rc.buffered) < end {
 			return
 		}
-		frame := rc.in[:end:end]
-		rc.in = rc.in[end:]
+		frame := rc.buffered[:end:end]
+		rc.buffered = rc.buffered[end:]
 		correlation := wire.Correlation(frame[wire.PrefixSize:])
-		if pending := rc.waiting[correlation]; pending != nil {
-			delete(rc.waiting, correlation)
+		if pending := rc.pending[correlation]; pending != nil {
+			delete(rc.pending, correlation)
 			pending <- frame
 		}
 	}
@@ -108,10 +109,10 @@ func (rc *remoteClient) disconnect() {
 	if rc.conn != nil {
 		rc.conn.Close()
 	}
-	rc.conn, rc.open, rc.in = nil, false, nil
+	rc.conn, rc.accepted, rc.buffered = nil, false, nil
 	rc.dialAt = time.Now().Add(networkTick)
-	for correlation, pending := range rc.waiting {
-		delete(rc.waiting, correlation)
+	for correlation, pending := range rc.pending {
+		delete(rc.pending, correlation)
 		close(pending)
 	}
 }

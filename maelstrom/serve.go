@@ -45,8 +45,8 @@ const (
 	replyDeadline = 4500 * time.Millisecond
 )
 
-// maxLine is the longest line that Maelstrom's library reads, in bytes.
-const maxLine = bufio.MaxScanTokenSize - 1
+// maxLineBytes is the longest line that Maelstrom's library reads, in bytes.
+const maxLineBytes = bufio.MaxScanTokenSize - 1
 
 // server runs one Maelstrom node.
 type server struct {
@@ -63,7 +63,7 @@ type server struct {
 	state *nodeState // nil before init
 
 	ctx       context.Context // parent of all request contexts
-	oversized sync.WaitGroup  // handlers of requests longer than maxLine
+	oversized sync.WaitGroup  // handlers of requests longer than maxLineBytes
 }
 
 // nodeState holds what the init message creates.
@@ -92,23 +92,24 @@ func serve(cfg Config, acks int16, in io.Reader, out io.Writer, logger *slog.Log
 	libraryIn, toLibrary := io.Pipe()
 	s.node.Stdin, s.node.Stdout = libraryIn, s.out
 	s.node.Handle(protocol.Init, s.init)
-	for kind, do := range handlers {
-		s.node.Handle(kind, func(m jepsen.Message) error { return s.handle(m, do) })
+	for kind, execute := range handlers {
+		s.node.Handle(kind, func(m jepsen.Message) error { return s.handle(m, execute) })
 	}
-	ended := make(chan error, 2)
-	go func() { ended <- s.node.Run() }()
+	results := make(chan error, 2)
+	go func() { results <- s.node.Run() }()
 	go func() {
-		ended <- s.read(in, toLibrary)
+		results <- s.read(in, toLibrary)
 		cancel() // the library waits for its handlers
 		toLibrary.Close()
 	}()
 	select {
-	case err := <-ended:
+	case err := <-results:
 		// Wait for the other of the two goroutines, then stop the broker and flush the output.
-		err = errors.Join(err, <-ended, s.stopBroker())
+		otherErr := <-results
+		stopErr := s.stopBroker()
 		s.oversized.Wait()
 		s.out.close()
-		return err
+		return errors.Join(err, otherErr, stopErr)
 	case err := <-s.failed:
 		libraryIn.Close()
 		s.stopBroker()
@@ -118,14 +119,14 @@ func serve(cfg Config, acks int16, in io.Reader, out io.Writer, logger *slog.Log
 
 // stopBroker stops the broker if it was started.
 func (s *server) stopBroker() error {
-	if l := s.initialized(); l != nil {
-		return l.broker.close()
+	if state := s.currentState(); state != nil {
+		return state.broker.close()
 	}
 	return nil
 }
 
-// initialized returns the node's state, or nil before init.
-func (s *server) initialized() *nodeState {
+// currentState returns the node's state, or nil before init.
+func (s *server) currentState() *nodeState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state
@@ -144,31 +145,31 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 			return err
 		}
 		var m jepsen.Message
-		var h protocol.Header
+		var header protocol.Header
 		if err := json.Unmarshal(line, &m); err != nil {
 			return fmt.Errorf("malformed message: %w", err)
 		}
-		if err := json.Unmarshal(m.Body, &h); err != nil {
+		if err := json.Unmarshal(m.Body, &header); err != nil {
 			return fmt.Errorf("malformed message body: %w", err)
 		}
-		state := s.initialized()
-		do := handlers[h.Type]
+		state := s.currentState()
+		execute := handlers[header.Type]
 		switch {
-		case state == nil && h.Type != protocol.Init, h.InReplyTo > 0: // drop responses, and requests before init
-		case state != nil && h.Type == protocol.Init:
+		case state == nil && header.Type != protocol.Init, header.InReplyTo > 0: // drop responses, and requests before init
+		case state != nil && header.Type == protocol.Init:
 			s.replyError(m, protocol.Abort, errors.New("the node is already initialized"))
-		case h.Type == mesh.Type:
+		case header.Type == mesh.Type:
 			var f mesh.Frame
 			if err := json.Unmarshal(m.Body, &f); err != nil {
 				s.logger.Error("invalid peer message", slog.String("address", m.Src), slog.Any("err", err))
 				continue
 			}
 			state.broker.receive(m.Src, f)
-		case do == nil && h.Type != protocol.Init:
-			s.replyError(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", h.Type))
+		case execute == nil && header.Type != protocol.Init:
+			s.replyError(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", header.Type))
 		// The library cannot read such a line, so call the handler directly.
-		case len(line) > maxLine:
-			s.oversized.Go(func() { _ = s.handle(m, do) })
+		case len(line) > maxLineBytes:
+			s.oversized.Go(func() { _ = s.handle(m, execute) })
 		default:
 			if _, err := library.Write(line); err != nil {
 				return nil // the library has stopped
@@ -181,17 +182,17 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 // initializes nodes one at a time, and none can serve before a majority runs.
 func (s *server) init(jepsen.Message) error {
 	c, err := newCluster(s.node.ID(), s.node.NodeIDs())
-	c.slack = slackPerLatency * s.cfg.Latency
+	c.latencyAllowance = allowancePerLatency * s.cfg.Latency
 	var broker *instance
 	if err == nil {
-		broker, err = start(s.cfg, c, s.peerSender(c.self.name), s.logger)
+		broker, err = startInstance(s.cfg, c, s.peerSender(c.self.name), s.logger)
 	}
 	if err != nil {
 		s.failed <- err
 		return jepsen.NewRPCError(jepsen.Crash, err.Error())
 	}
 	s.mu.Lock()
-	s.state = &nodeState{c, broker, newService(broker.nodes, c, s.acks)}
+	s.state = &nodeState{c, broker, newService(broker.requester, c, s.acks)}
 	s.mu.Unlock()
 	go func() {
 		if err := broker.wait(); err != nil {
@@ -248,35 +249,35 @@ func encodeReply(m jepsen.Message, response any) (json.RawMessage, error) {
 	return json.Marshal(fields)
 }
 
-// handler executes one request. codeOf maps its error to Maelstrom's code.
+// handler executes one request. errorCode maps its error to Maelstrom's code.
 type handler func(ctx context.Context, s *service, body json.RawMessage) (any, error)
 
 // handlers maps each request type to its handler.
-var handlers = map[string]handler{protocol.Send: send, protocol.Poll: poll, protocol.Commit: commit, protocol.List: list}
+var handlers = map[string]handler{protocol.Send: handleSend, protocol.Poll: handlePoll, protocol.Commit: handleCommit, protocol.List: handleList}
 
 // handle executes a request and responds, unless the response would be late. It always returns nil,
 // because the library would answer an error with a response that has no deadline.
-func (s *server) handle(m jepsen.Message, do handler) error {
+func (s *server) handle(m jepsen.Message, execute handler) error {
 	// If the process was just suspended, the request counts as having arrived before that.
-	arrived := s.pauses.arrival(time.Now())
+	arrived := s.pauses.earliestArrival(time.Now())
 	ctx, cancel := context.WithDeadline(s.ctx, arrived.Add(requestTimeout))
 	defer cancel()
 	if ctx.Err() != nil {
 		return nil // the client has given up
 	}
-	response, err := do(ctx, s.initialized().service, m.Body)
+	response, err := execute(ctx, s.currentState().service, m.Body)
 	if s.ctx.Err() != nil {
 		return nil // the node is shutting down
 	}
 	if err != nil {
-		response = protocol.ErrorResponse{Header: protocol.Header{Type: protocol.ErrorType}, Code: codeOf(err), Text: err.Error()}
+		response = protocol.ErrorResponse{Header: protocol.Header{Type: protocol.ErrorType}, Code: errorCode(err), Text: err.Error()}
 	}
 	s.reply(m, arrived.Add(replyDeadline), response)
 	return nil
 }
 
-// codeOf returns a definite error code only if the request certainly had no effect.
-func codeOf(err error) protocol.Code {
+// errorCode returns a definite error code only if the request certainly had no effect.
+func errorCode(err error) protocol.Code {
 	var malformed *malformedError
 	switch {
 	case errors.As(err, &malformed):
@@ -295,44 +296,45 @@ type malformedError struct{ err error }
 
 func (e *malformedError) Error() string { return "malformed request: " + e.err.Error() }
 
-func decode(body json.RawMessage, into any) error {
+func decodeRequest(body json.RawMessage, into any) error {
 	if err := json.Unmarshal(body, into); err != nil {
 		return &malformedError{err}
 	}
 	return nil
 }
 
-func send(ctx context.Context, s *service, body json.RawMessage) (any, error) {
+func handleSend(ctx context.Context, s *service, body json.RawMessage) (any, error) {
 	var req protocol.SendRequest
-	if err := decode(body, &req); err != nil {
+	if err := decodeRequest(body, &req); err != nil {
 		return nil, err
 	}
 	offset, err := s.send(ctx, req.Key, req.Msg)
 	return protocol.SendResponse{Header: protocol.Header{Type: protocol.SendOK}, Offset: offset}, err
 }
 
-func poll(ctx context.Context, s *service, body json.RawMessage) (any, error) {
+func handlePoll(ctx context.Context, s *service, body json.RawMessage) (any, error) {
 	var req protocol.PollRequest
-	if err := decode(body, &req); err != nil {
+	if err := decodeRequest(body, &req); err != nil {
 		return nil, err
 	}
 	msgs, err := s.poll(ctx, req.Offsets)
 	return protocol.PollResponse{Header: protocol.Header{Type: protocol.PollOK}, Msgs: msgs}, err
 }
 
-func commit(ctx context.Context, s *service, body json.RawMessage) (any, error) {
+func handleCommit(ctx context.Context, s *service, body json.RawMessage) (any, error) {
 	var req protocol.CommitRequest
-	if err := decode(body, &req); err != nil {
+	if err := decodeRequest(body, &req); err != nil {
 		return nil, err
 	}
-	return protocol.Header{Type: protocol.CommitOK}, s.commit(ctx, req.Offsets)
+	err := s.commit(ctx, req.Offsets)
+	return protocol.Header{Type: protocol.CommitOK}, err
 }
 
-func list(ctx context.Context, s *service, body json.RawMessage) (any, error) {
+func handleList(ctx context.Context, s *service, body json.RawMessage) (any, error) {
 	var req protocol.ListRequest
-	if err := decode(body, &req); err != nil {
+	if err := decodeRequest(body, &req); err != nil {
 		return nil, err
 	}
-	offsets, err := s.list(ctx, req.Keys)
+	offsets, err := s.listCommitted(ctx, req.Keys)
 	return protocol.ListResponse{Header: protocol.Header{Type: protocol.ListOK}, Offsets: offsets}, err
 }

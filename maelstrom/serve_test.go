@@ -78,7 +78,7 @@ func expect(t *testing.T, lines <-chan string, dest string, body any) {
 	if err := json.Unmarshal([]byte(line), &m); err != nil || m.Dest != dest || m.Src != "n0" {
 		t.Fatalf("line %s, error %v, want one from n0 to %s", line, err, dest)
 	}
-	if err := protocol.Strict(m.Body, body); err != nil {
+	if err := protocol.DecodeStrict(m.Body, body); err != nil {
 		t.Fatal(err)
 	}
 }

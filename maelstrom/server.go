@@ -23,7 +23,7 @@ import (
 //	requests:  mesh -> Received -> read -> the broker
 //	responses: the broker -> Reply -> scheduleWrite -> writeResponses -> mesh
 //
-// Every step that may free memory is followed by resume, which continues the suspended connections.
+// Every step that may free memory is followed by resumeSuspended, which continues the suspended connections.
 
 // serverConn is one inbound connection. network.mu is held when its methods are called.
 type serverConn struct {
@@ -33,24 +33,27 @@ type serverConn struct {
 	state   *transport.Conn // nil if the connection was rejected
 }
 
-// newServer returns the admission control of inbound connections. It limits requests only by
+// newTransportServer returns the admission control of inbound connections. It limits requests only by
 // memory and not by number, because all clients of another node share one connection.
-func newServer() *transport.Server {
+func newTransportServer() *transport.Server {
 	cfg := transport.DefaultConfig()
-	cfg.InFlight, cfg.MaxDecompressed = math.MaxInt32, maxDecompressed
+	cfg.InFlight = math.MaxInt32
+	cfg.MaxDecompressed = maxDecompressedBytes
 	return transport.NewServer(cfg)
 }
 
 // accept returns the handler of a new inbound connection. Responses to forwarded client requests
 // may be sent in any order, because independent clients share the connection.
 func (n *peerNetwork) accept(conn *mesh.Conn) mesh.Handler {
-	e := transport.Endpoint{Self: &n.self, Host: n.local.name, Port: peerPort, RemoteHost: conn.Peer}
+	endpoint := transport.Endpoint{Self: &n.self, Host: n.local.name, Port: peerPort, RemoteHost: conn.Peer}
 	// A nil Self makes this a client connection, without the inter-broker handshake.
 	if conn.Kind == kindClient {
-		e.Self, e.Port, e.Unordered = nil, clientPort, true
+		endpoint.Self = nil
+		endpoint.Port = clientPort
+		endpoint.Unordered = true
 	}
 	n.lastConnID++
-	state, err := n.server.Accept(n.lastConnID, e)
+	state, err := n.server.Accept(n.lastConnID, endpoint)
 	s := &serverConn{network: n, id: n.lastConnID, conn: conn, state: state}
 	if err != nil {
 		n.log.Warn("rejected connection", slog.String("address", conn.Peer), slog.Any("err", err))
@@ -67,7 +70,7 @@ func (s *serverConn) Opened() {}
 // waiting.
 func (s *serverConn) Closed(err error) {
 	s.close(err)
-	s.network.resume()
+	s.network.resumeSuspended()
 }
 
 // Received implements mesh.Handler.
@@ -78,13 +81,17 @@ func (s *serverConn) Received(p []byte) {
 	}
 	s.state.Feed(p)
 	s.read()
-	s.network.resume()
+	s.network.resumeSuspended()
 }
 
 // close closes the mesh connection and its state machine. It may be called repeatedly: state.Close
 // reports true only once, so the broker is told only once.
 func (s *serverConn) close(cause error) {
-	if s.conn.Close(); s.state != nil && s.state.Close() {
+	s.conn.Close()
+	if s.state == nil {
+		return
+	}
+	if wasOpen := s.state.Close(); wasOpen {
 		s.network.log.Debug("connection closed", slog.String("address", s.conn.Peer), slog.Any("err", cause))
 		delete(s.network.conns, s.id)
 		s.network.post(broker.ConnClosed{Conn: s.id})
@@ -117,9 +124,9 @@ func (s *serverConn) scheduleWrite() {
 	}
 }
 
-// resume continues reading the connections that were waiting for admission control and may now
+// resumeSuspended continues reading the connections that were waiting for admission control and may now
 // proceed.
-func (n *peerNetwork) resume() {
+func (n *peerNetwork) resumeSuspended() {
 	for id, ok := n.server.Resumed(); ok; id, ok = n.server.Resumed() {
 		if s := n.conns[id]; s != nil {
 			s.read()
@@ -136,11 +143,10 @@ func (n *peerNetwork) Reply(to wire.Caller, resp wire.Response) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	// server.Reply reports whether the connection now has a response to send.
-	if n.server.Reply(to, resp) {
+	if writable := n.server.Reply(to, resp); writable {
 		n.conns[to.Conn].scheduleWrite()
 	}
-	n.resume()
+	n.resumeSuspended()
 }
 
 // Flush implements host.Network; responses are not batched.
@@ -160,26 +166,26 @@ func (n *peerNetwork) writeResponses() {
 		n.writable = n.writable[1:]
 		responses := s.state.Take(nil)
 		n.mu.Unlock()
-		p, err := encode(responses)
+		encoded, err := encodeResponses(responses)
 		n.mu.Lock()
 		if n.closed {
 			return
 		}
 		// Tell the broker that its disk failed to read a log.
-		if e := (*storage.RegionError)(nil); errors.As(err, &e) {
-			n.post(broker.ReadFailed{RegionError: e})
+		if regionErr, ok := errors.AsType[*storage.RegionError](err); ok {
+			n.post(broker.ReadFailed{RegionError: regionErr})
 		}
-		s.conn.Send(p)
-		// Sent releases the responses' memory, and reports whether one of them ends the connection.
-		if last := s.state.Sent(responses); last || err != nil {
+		s.conn.Send(encoded)
+		mustClose := s.state.Sent(responses) // also releases the responses' memory
+		if mustClose || err != nil {
 			s.close(err)
 		}
 		s.scheduleWrite()
-		n.resume()
+		n.resumeSuspended()
 	}
 }
 
-func encode(responses []transport.Response) ([]byte, error) {
+func encodeResponses(responses []transport.Response) ([]byte, error) {
 	var f wire.Frame
 	for i := range responses {
 		if err := responses[i].AppendTo(&f); err != nil {

@@ -11,26 +11,26 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// leaders returns the leader of each topic that has one, according to the local broker. It
+// findLeaders returns the leader of each topic that has one, according to the local broker. It
 // creates unknown topics, even for a read: the local metadata may be stale, and only the
 // controller knows that a topic does not exist. An error matches errUnavailable or
 // errRejected.
-func (s *service) leaders(ctx context.Context, topics []string) (map[string]metadata.NodeID, error) {
+func (s *service) findLeaders(ctx context.Context, topics []string) (map[string]metadata.NodeID, error) {
 	for {
-		leaders, missing, err := s.metadata(ctx, topics)
+		leaders, missing, err := s.fetchMetadata(ctx, topics)
 		if err != nil || len(missing) == 0 {
 			return leaders, err
 		}
 		// Once CreateTopics responds, the local metadata has the topics, new or not.
-		if err := s.create(ctx, missing); err != nil {
+		if err := s.createTopics(ctx, missing); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// leader is like leaders for one topic, which must have a leader.
-func (s *service) leader(ctx context.Context, topic string) (metadata.NodeID, error) {
-	leaders, err := s.leaders(ctx, []string{topic})
+// findLeader is like findLeaders for one topic, which must have a leader.
+func (s *service) findLeader(ctx context.Context, topic string) (metadata.NodeID, error) {
+	leaders, err := s.findLeaders(ctx, []string{topic})
 	if err != nil {
 		return metadata.NoNode, err
 	}
@@ -41,7 +41,7 @@ func (s *service) leader(ctx context.Context, topic string) (metadata.NodeID, er
 	return leader, nil
 }
 
-func (s *service) metadata(ctx context.Context, topics []string) (leaders map[string]metadata.NodeID, missing []string, err error) {
+func (s *service) fetchMetadata(ctx context.Context, topics []string) (leaders map[string]metadata.NodeID, missing []string, err error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	for i := range topics {
@@ -49,13 +49,14 @@ func (s *service) metadata(ctx context.Context, topics []string) (leaders map[st
 		t.Topic = &topics[i]
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := try[*kmsg.MetadataResponse](ctx, s, s.self, req)
+	resp, err := sendRequest[*kmsg.MetadataResponse](ctx, s, s.self, req)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: metadata: %v", errUnavailable, err)
 	}
 	leaders = map[string]metadata.NodeID{}
 	for _, t := range resp.Topics {
-		switch err := kerr.ErrorForCode(t.ErrorCode); {
+		err := kerr.ErrorForCode(t.ErrorCode)
+		switch {
 		case t.Topic == nil || !slices.Contains(topics, *t.Topic):
 			return nil, nil, fmt.Errorf("%w: metadata for a topic that was not requested", errUnavailable)
 		case err == kerr.UnknownTopicOrPartition:
@@ -67,9 +68,9 @@ func (s *service) metadata(ctx context.Context, topics []string) (leaders map[st
 	return leaders, missing, nil
 }
 
-// create creates topics with one partition, unless they exist. An error matches
+// createTopics creates topics with one partition, unless they exist. An error matches
 // errUnavailable or errRejected.
-func (s *service) create(ctx context.Context, topics []string) error {
+func (s *service) createTopics(ctx context.Context, topics []string) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = int32(s.attemptTimeout.Milliseconds())
 	for _, topic := range topics {
@@ -77,12 +78,13 @@ func (s *service) create(ctx context.Context, topics []string) error {
 		t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, -1
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := try[*kmsg.CreateTopicsResponse](ctx, s, s.self, req)
+	resp, err := sendRequest[*kmsg.CreateTopicsResponse](ctx, s, s.self, req)
 	if err != nil {
 		return fmt.Errorf("%w: create: %v", errUnavailable, err)
 	}
 	for _, t := range resp.Topics {
-		switch err := kerr.ErrorForCode(t.ErrorCode); {
+		err := kerr.ErrorForCode(t.ErrorCode)
+		switch {
 		case err == nil || err == kerr.TopicAlreadyExists:
 		case slices.Contains(permanentCodes, err):
 			return fmt.Errorf("%w: create %s: %w", errRejected, t.Topic, err)

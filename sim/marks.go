@@ -28,13 +28,12 @@ func Marks() []Mark {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		name, beyond, _ := strings.Cut(line, " | ")
-		why, rare := strings.CutPrefix(beyond, "rare: ")
-		if rare {
-			out = append(out, Mark{Name: name, Rare: why})
+		name, reason, _ := strings.Cut(line, " | ")
+		if rareReason, isRare := strings.CutPrefix(reason, "rare: "); isRare {
+			out = append(out, Mark{Name: name, Rare: rareReason})
 			continue
 		}
-		out = append(out, Mark{Name: name, Beyond: beyond})
+		out = append(out, Mark{Name: name, Beyond: reason})
 	}
 	return out
 }

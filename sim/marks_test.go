@@ -102,13 +102,13 @@ func TestEveryFaultIsInFaultsMD(t *testing.T) {
 		t.Fatal(err)
 	}
 	for f := range swarm.FaultKinds {
-		named, counted := "`"+f.String()+"`", sim.Happened(f)
+		named, counted := "`"+f.String()+"`", sim.FaultCounter(f)
 		if !strings.Contains(string(text), "| "+named+" | "+counted+" | ") && !strings.Contains(string(text), named+" (counted as: "+counted+")") {
 			t.Errorf("%s, which is counted as %q", named, counted)
 		}
 	}
 	for _, n := range faultspec.All() {
-		row := "| `" + n.Name + "` | " + sim.Happened(swarm.Fault(n.ID)) + " | " + n.Description + " |"
+		row := "| `" + n.Name + "` | " + sim.FaultCounter(swarm.Fault(n.ID)) + " | " + n.Description + " |"
 		if !strings.Contains(string(text), row) {
 			t.Errorf("FAULTS.md lacks this row:\n%s", row)
 		}

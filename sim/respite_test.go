@@ -12,7 +12,7 @@ func TestARunWithRespitesGoesOnAndRepeatsFromItsDecisions(t *testing.T) {
 	for _, nodes := range []int64{1, 3} {
 		cfg := swarm.Base()
 		cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = nodes, nodes, nodes, min(nodes, 2)
-		cfg.DurationMillis, cfg.Faults[swarm.Respite] = 4000*nodes, 400
+		cfg.DurationMillis, cfg.Faults[swarm.HealPeriod] = 4000*nodes, 400
 		cfg.Faults[swarm.Kill], cfg.Faults[swarm.DiskFull], cfg.Faults[swarm.Flap] = 50, 200, 300
 		r := run(t, 1, cfg)
 		if r.Verdict != sim.OK || r.Faults["respite"] < 3 {
@@ -24,7 +24,7 @@ func TestARunWithRespitesGoesOnAndRepeatsFromItsDecisions(t *testing.T) {
 			if f.At < rest {
 				t.Errorf("%s in a respite", f)
 			}
-			if f.Kind == swarm.Respite {
+			if f.Kind == swarm.HealPeriod {
 				rest = f.At + f.For
 			}
 		}

@@ -65,24 +65,37 @@ type Cut struct {
 	Calls int64         // file-system calls until the node served again, or 0
 }
 
-// Happened returns the key in Result.Faults that counts the effects of a fault.
-func Happened(kind swarm.Fault) string { return fault.Counter(kind) }
+// FaultCounter returns the key in Result.Faults that counts the effects of a fault.
+func FaultCounter(kind swarm.Fault) string { return fault.Counter(kind) }
 
-// Strikes returns the keys in Result.Reached of a fault, one for each role of its target.
-func Strikes(kind swarm.Fault) []string { return fault.CoveragePoints(kind) }
+// FaultCoveragePoints returns the keys in Result.Reached of a fault, one for each role of its target.
+func FaultCoveragePoints(kind swarm.Fault) []string { return fault.CoveragePoints(kind) }
 
 func (w *World) result() Result {
-	c, k := w.cluster, w.cluster.Kernel
+	c := w.cluster
+	k := c.Kernel
 	r := Result{
-		Plan: w.plan, Verdict: OK, Hash: uint64(k.Trace.Sum()), Simulated: time.Duration(k.Now()), Events: k.Events(), At: k.Now(),
-		Faults: c.Counts, Reached: c.Reached, Recoveries: c.Counts["recovery"],
-		Calls: w.faults.Calls, Followed: c.Net.Followed(), Known: c.Aborted, LivenessWaived: c.LivenessEverWaived(),
+		Plan:           w.plan,
+		Verdict:        OK,
+		Hash:           uint64(k.Trace.Sum()),
+		Simulated:      time.Duration(k.Now()),
+		Events:         k.Events(),
+		At:             k.Now(),
+		Faults:         c.Counts,
+		Reached:        c.Reached,
+		Recoveries:     c.Counts["recovery"],
+		Calls:          w.faults.Calls,
+		Followed:       c.Net.RetryCandidates(),
+		Known:          c.Aborted,
+		LivenessWaived: c.LivenessEverWaived(),
 	}
 	if c.FaultsEnded {
 		r.AfterHealing = k.Now().Sub(c.LoadEnd)
 	}
-	// Complete the plan with the faults, and below with the clients' turns, so that it replays the run.
-	r.Plan.Decided, r.Plan.Faults = true, w.faults.Injected
+
+	// Complete the plan with the faults, and below with the client operations, so that it replays the run.
+	r.Plan.Decided = true
+	r.Plan.Faults = w.faults.Injected
 	for _, cut := range c.PowerCuts {
 		r.Cuts = append(r.Cuts, Cut(cut))
 	}
@@ -92,15 +105,18 @@ func (w *World) result() Result {
 	}
 	if w.load.Started() {
 		w.load.AddCounts(r.Faults)
-		r.Plan.Turns, r.History = w.load.Turns(), w.load.History()
+		r.Plan.Turns = w.load.Turns()
+		r.History = w.load.History()
 		r.OK, r.Failed, r.Unknown = r.History.Count()
 	}
-	switch v := c.Check.First(); {
-	case v != nil:
-		r.Verdict, r.Violation = Violation, v
-	case c.Stuck != "" && !c.Aborted:
+
+	violation := c.Check.First()
+	switch {
+	case violation != nil:
+		r.Verdict, r.Violation = Violation, violation
+	case c.LivenessFailure != "" && !c.Aborted:
 		c.TraceState()
-		r.Verdict, r.Violation = Stuck, &replication.Violation{Check: "operations complete", Text: c.Stuck}
+		r.Verdict, r.Violation = Stuck, &replication.Violation{Check: "operations complete", Text: c.LivenessFailure}
 	}
 	return r
 }

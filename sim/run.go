@@ -44,7 +44,7 @@ type Options struct {
 	// Cut, if not nil, is called at each power cut with the event's number and a digest of what is left on
 	// the disk, and reports whether the run continues. Two runs that were equal until then and have the same
 	// digest stay equal, so an exhaustive search can end the second.
-	Cut func(event int64, left uint64) bool
+	Cut func(event int64, diskDigest uint64) bool
 }
 
 // World holds the parts of one run: its plan, cluster, clients, fault injector and checkers.
@@ -72,45 +72,44 @@ func newWorld(p plan.Plan) *World {
 	return &World{plan: p, cluster: c, load: load, faults: fault.NewInjector(c, load), checkers: observer.Attach(c)}
 }
 
-func (w *World) run(o Options) (Result, error) {
+func (w *World) run(opts Options) (Result, error) {
 	c := w.cluster
-	w.observe(o)
+	w.observe(opts)
 	assert.CountReached(func(point string) {
 		c.Reached[point]++
-		c.Camera.Reached(point)
+		c.Recorder.Reached(point)
 	})
 	defer assert.CountReached(nil)
 
-	scenario.Run(&w.plan, w.load, w.faults, o.Visit)
+	scenario.Run(&w.plan, w.load, w.faults, opts.Visit)
 	if w.load.Started() && !c.Ended() {
 		c.Check.Finish()
 		operations := w.load.History()
-		for _, each := range w.checkers {
-			each.Finish(operations)
+		for _, checker := range w.checkers {
+			checker.Finish(operations)
 		}
 	}
 	r := w.result()
-	if c.Camera != nil {
+	if c.Recorder != nil {
 		v := cmp.Or(r.Violation, &replication.Violation{})
-		c.Camera.End(r.Verdict, v.Check, v.Text, v.About...)
+		c.Recorder.End(r.Verdict, v.Check, v.Text, v.About...)
 	}
 	return r, c.Kernel.Trace.Flush()
 }
 
-func (w *World) observe(o Options) {
+func (w *World) observe(opts Options) {
 	c := w.cluster
-	c.OnPowerCut = o.Cut
-	if o.Trace != nil {
-		c.Kernel.Trace.Print(o.Trace)
-		c.Kernel.Trace.Only(o.Only)
-		c.Check.Say = func(what string) { c.Kernel.Trace.Say("image", what) }
+	c.OnPowerCut = opts.Cut
+	if opts.Trace != nil {
+		c.Kernel.Trace.Print(opts.Trace)
+		c.Kernel.Trace.Only(opts.Only)
+		c.Check.Say = func(what string) { c.Kernel.Trace.Line("image", what) }
 	}
-	// A Film is the timeline of a run, and the Camera is the recorder that fills it in.
-	if o.Film != nil {
-		c.Camera = film.New(o.Film, c.Kernel, film.Config{
+	if opts.Film != nil {
+		c.Recorder = film.New(opts.Film, c.Kernel, film.Config{
 			Nodes: len(c.Machines), Clients: w.load.ClientHosts(), Host: c.TimelineRow,
 			MaxDelay: time.Duration(c.Config.NetMicros) * time.Microsecond,
 		})
-		c.Net.Watch = c.Camera
+		c.Net.Watch = c.Recorder
 	}
 }

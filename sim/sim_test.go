@@ -195,7 +195,7 @@ func TestEveryFaultStrikes(t *testing.T) {
 		"operator: partition moved", "operator: voter added",
 	}
 	for kind := range swarm.Faults() {
-		wanted = append(wanted, sim.Happened(kind))
+		wanted = append(wanted, sim.FaultCounter(kind))
 	}
 	for _, name := range wanted {
 		if seen[name] == 0 {

@@ -29,16 +29,18 @@ type AbortIndex struct {
 	ScanBelow, ScanSpan record.Offset
 }
 
-// from returns the entries whose markers are at or after offset.
-func (ix *AbortIndex) from(offset record.Offset) []AbortedTxn {
-	return ix.Entries[sort.Search(len(ix.Entries), func(i int) bool { return ix.Entries[i].Marker >= offset }):]
+// entriesFrom returns the entries whose markers are at or after offset.
+func (ix *AbortIndex) entriesFrom(offset record.Offset) []AbortedTxn {
+	i := sort.Search(len(ix.Entries), func(i int) bool { return ix.Entries[i].Marker >= offset })
+	return ix.Entries[i:]
 }
 
 // Shrink drops the entries whose records are all below start. If more than maxEntries remain, it keeps
 // only the newest maxEntries/4 and the longest maxEntries/4 of the others, and extends ScanBelow and
 // ScanSpan to cover those that it evicts.
 func (ix *AbortIndex) Shrink(start record.Offset, maxEntries int) {
-	if ix.Entries = ix.from(start); len(ix.Entries) == 0 {
+	ix.Entries = ix.entriesFrom(start)
+	if len(ix.Entries) == 0 {
 		ix.Entries = nil
 	}
 	if ix.ScanBelow <= start {
@@ -48,10 +50,13 @@ func (ix *AbortIndex) Shrink(start record.Offset, maxEntries int) {
 		return
 	}
 	quarter := maxEntries / 4
-	older, newest := slices.Clone(ix.Entries[:len(ix.Entries)-quarter]), ix.Entries[len(ix.Entries)-quarter:]
-	slices.SortStableFunc(older, func(a, b AbortedTxn) int { return compareOffsets(b.span(), a.span()) })
-	for _, a := range older[quarter:] {
-		ix.ScanBelow, ix.ScanSpan = max(ix.ScanBelow, a.Marker+1), max(ix.ScanSpan, a.span())
+	older := slices.Clone(ix.Entries[:len(ix.Entries)-quarter])
+	newest := ix.Entries[len(ix.Entries)-quarter:]
+	longestFirst := func(a, b AbortedTxn) int { return compareOffsets(b.span(), a.span()) }
+	slices.SortStableFunc(older, longestFirst)
+	for _, evicted := range older[quarter:] {
+		ix.ScanBelow = max(ix.ScanBelow, evicted.Marker+1)
+		ix.ScanSpan = max(ix.ScanSpan, evicted.span())
 	}
 	ix.Entries = slices.Concat(older[:quarter], newest)
 	slices.SortStableFunc(ix.Entries, byMarker)
@@ -65,10 +70,11 @@ func byFirst(a, b AbortedTxn) int           { return compareOffsets(a.First, b.F
 // the range may have been evicted from them.
 func (v View) FindAborted(ix AbortIndex, from, to record.Offset) (list []AbortedTxn, complete bool) {
 	// The compacted part has no aborted records, and may have lost their markers.
-	if from = max(from, v.Compaction().Clean); from >= to {
+	from = max(from, v.Compaction().Clean)
+	if from >= to {
 		return nil, true
 	}
-	for _, a := range ix.from(from) {
+	for _, a := range ix.entriesFrom(from) {
 		if a.First < to {
 			list = append(list, a)
 		}
@@ -86,15 +92,16 @@ func (v View) Aborted(ix AbortIndex, from, to record.Offset) ([]AbortedTxn, erro
 		return list, nil
 	}
 	assert.Reached("storage: log scanned for aborted transactions")
-	// open holds the first offset that the scan has seen of each producer's unfinished transaction. An
-	// evicted transaction that begins below to has its marker below end.
-	open, end := map[record.ProducerID]record.Offset{}, min(to+ix.ScanSpan, ix.ScanBelow)
-	// each reads only the headers of data batches here, and continues while the function returns true.
-	err := v.s.each(from, false, func(b record.Batch) (bool, error) {
+	// open holds the first offset that the scan has seen of each producer's unfinished transaction.
+	open := map[record.ProducerID]record.Offset{}
+	// An evicted transaction that begins below to has its marker below end.
+	end := min(to+ix.ScanSpan, ix.ScanBelow)
+	err := v.state.forEachBatch(from, headersOnly, func(b record.Batch) (more bool, err error) {
 		first, isOpen := open[b.ProducerID()]
 		if m, ok := b.Marker(); ok {
 			// Any marker ends the producer's transaction. An abort also adds it to the list.
-			if delete(open, b.ProducerID()); isOpen && !m.Commit {
+			delete(open, b.ProducerID())
+			if isOpen && !m.Commit {
 				list = append(list, AbortedTxn{b.ProducerID(), first, b.BaseOffset()})
 			}
 		} else if b.Transactional() && !isOpen && b.BaseOffset() < to {
@@ -117,14 +124,16 @@ type abortFilter struct {
 	markers  map[record.ProducerID]record.Offset // marker of each producer's last one that was reached
 }
 
-// aborted reports whether b belongs to an aborted transaction. Batches must be passed in offset order.
-func (f *abortFilter) aborted(b record.Batch) bool {
+// isAborted reports whether b belongs to an aborted transaction. Batches must be passed in offset order.
+func (f *abortFilter) isAborted(b record.Batch) bool {
 	// Move the transactions that begin in or before b from upcoming to markers.
-	for ; len(f.upcoming) > 0 && f.upcoming[0].First <= b.LastOffset(); f.upcoming = f.upcoming[1:] {
+	for len(f.upcoming) > 0 && f.upcoming[0].First <= b.LastOffset() {
 		if f.markers == nil {
 			f.markers = map[record.ProducerID]record.Offset{}
 		}
-		f.markers[f.upcoming[0].Producer] = f.upcoming[0].Marker
+		txn := f.upcoming[0]
+		f.upcoming = f.upcoming[1:]
+		f.markers[txn.Producer] = txn.Marker
 	}
 	// A producer without an aborted transaction has the marker offset 0, which no batch is below.
 	return b.Transactional() && b.BaseOffset() < f.markers[b.ProducerID()]

@@ -15,7 +15,6 @@ import (
 
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
-	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -26,23 +25,23 @@ type Finding = DamageError
 // changing it. It does not report what recovery would repair without loss, such as a torn journal
 // tail. The error is an I/O error.
 func Check(fsys vfs.FS) ([]Finding, error) {
-	c := checker{s: &Store{fs: fsys}}
+	c := checker{store: &Store{fs: fsys}}
 	err := c.run()
-	return c.found, err
+	return c.findings, err
 }
 
 // checker collects the findings of Check.
 type checker struct {
-	s     *Store
-	found []Finding
+	store    *Store
+	findings []Finding
 }
 
-// note records err as a finding if it is a DamageError, and returns it otherwise.
-func (c *checker) note(err error) error {
+// report records err as a finding if it is a DamageError, and returns it otherwise.
+func (c *checker) report(err error) error {
 	var d *DamageError
 	if errors.As(err, &d) {
-		if !slices.Contains(c.found, *d) { // a segment and its index may report the same bytes
-			c.found = append(c.found, *d)
+		if !slices.Contains(c.findings, *d) { // a segment and its index may report the same bytes
+			c.findings = append(c.findings, *d)
 		}
 		return nil
 	}
@@ -52,135 +51,135 @@ func (c *checker) note(err error) error {
 // run checks the clean-shutdown marker and the quorum journal, replays the log journal in memory, and
 // then checks the files of each log against the replayed state.
 func (c *checker) run() error {
-	var mark cleanMark
+	var marker cleanMarker
 	clean := false
-	b, err := checkpoint.Read(c.s.fs, cleanName)
+	b, err := checkpoint.Read(c.store.fs, cleanMarkerName)
 	if err == nil {
-		mark, clean = decodeClean(b)
+		marker, clean = decodeCleanMarker(b)
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		if err := c.note(err); err != nil {
+		if err := c.report(err); err != nil {
 			return err
 		}
 	}
 	// After a clean shutdown the marker names the journal's last group, so a journal that ends earlier is
 	// corrupt.
-	from := journal.From{Durable: mark.quorum, Exact: clean}
-	_, err = journal.Scan(c.s.fs, quorumDir, from, func(journal.Group) error { return nil })
-	if err := c.note(err); err != nil {
+	from := journal.From{Durable: marker.quorum, Exact: clean}
+	_, err = journal.Scan(c.store.fs, quorumDir, from, func(journal.Group) error { return nil })
+	if err := c.report(err); err != nil {
 		return err
 	}
-	if pending, err := readManifest(c.s.fs); err != nil {
+	pending, err := readManifest(c.store.fs)
+	if err != nil {
 		return err
-	} else if pending != nil {
-		return c.note(&DamageError{File: manifestName, What: "a salvage was interrupted; the next start completes it"})
 	}
-	r, err := replayReadOnly(c.s.fs)
+	if pending != nil {
+		return c.report(&DamageError{File: manifestName, What: "a salvage was interrupted; the next start completes it"})
+	}
+	r, err := replayReadOnly(c.store.fs)
 	// r is nil without an error if the directory has no store yet.
 	if r == nil || err != nil {
-		return c.note(err)
+		return c.report(err)
 	}
-	for _, id := range r.s.sorted() {
-		if err := c.log(r.logs[id]); err != nil {
+	for _, id := range r.store.sortedLogIDs() {
+		if err := c.checkLog(r.logs[id]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// log checks one replayed log. A log that recovery would take offline gives a single finding.
-func (c *checker) log(l *replayed) error {
+// checkLog checks one replayed log. A log that recovery would take offline gives a single finding.
+func (c *checker) checkLog(l *replayedLog) error {
 	// A salvage is the rebuilding of a store whose checkpoint or journal is corrupt. It leaves a mark on
 	// each log that may have lost records. The mark is a finding until an operator accepts the loss, which
 	// sets the flag markAccepted in its Pos field.
-	if d := l.marked(); d != nil && d.Pos&markAccepted == 0 {
-		return c.note(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.view.log, d.What)})
+	if d := l.salvageMark(); d != nil && d.Pos&markAccepted == 0 {
+		return c.report(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.state.log, d.What)})
 	}
-	// l.hole is set if the journal refers to batches that the segment lacks. That is corruption, unless the
+	// A hole means that the journal refers to batches that the segment lacks. That is corruption, unless the
 	// batches were never synced (l.tailLost), so that a power failure explains their loss. In that case do
-	// as recovery does: let the log end before them, and apply the last change of the log start offset that
-	// replay has skipped because of them (l.raised).
+	// as recovery does: let the log end before them, and apply the change of the log start offset that
+	// replay has deferred.
 	if l.tailLost {
-		l.raise(l.raised)
+		l.applyStart(l.deferredStart)
 	} else if l.hole != nil {
-		return c.note(l.hole)
+		return c.report(l.hole)
 	}
-	if l.view.damage != nil {
-		return c.note(l.view.damage)
+	if l.state.damage != nil {
+		return c.report(l.state.damage)
 	}
-	for i := range l.view.parts() {
-		p := l.view.part(i)
-		// m describes the segment's index: how many entries its file must have, and which further ones
-		// recovery would add. l.indexes has that for the segments that replay has sealed or truncated. For
-		// the others it follows from the segment's own state.
-		m, ok := l.indexes[p.seg]
+	for i := range l.state.numSegments() {
+		p := l.state.segmentAt(i)
+		// l.indexes has the expected index of the segments that replay has sealed or truncated. For the
+		// others it follows from the segment's own state.
+		index, ok := l.indexes[p.seg]
 		if !ok {
-			m = indexState{onFile: p.indexed, entries: p.pending}
+			index = indexState{onFile: p.entriesOnFile, entries: p.pendingEntries}
 		}
 		if p.size == 0 || p.seg.verifyBelow == 0 {
 			continue // the journal holds the whole segment
 		}
-		if err := c.note(c.part(p, m)); err != nil {
+		if err := c.report(c.checkSegment(p, index)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// part checks one segment: its size, its index, which m describes, and its batches below verifyBelow.
-func (c *checker) part(p part, m indexState) error {
-	g := p.seg
-	f, err := g.open()
+// checkSegment checks one segment: its size, its index, and its batches below verifyBelow.
+func (c *checker) checkSegment(p segmentView, index indexState) error {
+	seg := p.seg
+	f, err := seg.open()
 	if errors.Is(err, fs.ErrNotExist) {
-		return &DamageError{File: g.name(), What: "segment is missing"}
+		return &DamageError{File: seg.name(), What: "segment is missing"}
 	}
 	if err != nil {
 		return err
 	}
 	size, err := f.Size()
 	if err != nil {
-		return fmt.Errorf("size of %s: %w", g.name(), err)
+		return fmt.Errorf("size of %s: %w", seg.name(), err)
 	}
-	if size < g.verifyBelow {
-		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", g.verifyBelow)}
+	if size < seg.verifyBelow {
+		return &DamageError{File: seg.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", seg.verifyBelow)}
 	}
-	entries, err := c.index(g, m.onFile)
-	if err != nil {
-		if err := c.note(err); err != nil {
-			return err
-		}
+	entries, indexErr := c.readIndex(seg, index.onFile)
+	if err := c.report(indexErr); err != nil {
+		return err
 	}
-	// Add the entries that are not in the file, including the unfinished one for the last batches (p.run).
-	if entries = append(entries, m.entries...); p.run.batches > 0 {
-		entries = append(entries, p.run.finished(p.size, p.maxTime))
+	// Add the entries that are not in the file, including the unfinished one for the last batches.
+	entries = append(entries, index.entries...)
+	if p.openRun.numBatches > 0 {
+		entries = append(entries, p.openRun.entry(p.size, p.maxTime))
 	}
 	end := int64(0)
 	for _, e := range entries {
-		// Each entry must begin where the previous one ends. If the index file is corrupt (err), entries
+		// Each entry must begin where the previous one ends. If the index file is corrupt, entries
 		// are missing, and that has already been reported.
-		if e.pos != end && err == nil {
-			return &DamageError{File: g.indexName(), What: fmt.Sprintf("entry for position %d, want %d", e.pos, end)}
+		if e.pos != end && indexErr == nil {
+			return &DamageError{File: seg.indexName(), What: fmt.Sprintf("entry for position %d, want %d", e.pos, end)}
 		}
 		end = e.end()
-		if end > g.verifyBelow {
+		if end > seg.verifyBelow {
 			break // partly in the journal: the batches are checked below
 		}
-		if err := c.note(p.verify(e)); err != nil {
+		if err := c.report(p.verifyOnce(e)); err != nil {
 			return err
 		}
 	}
-	return c.batches(p)
+	return c.checkBatches(p)
 }
 
-// index reads the first n entries of an index file. On an error it also returns those before it.
-func (c *checker) index(g *segment, n int64) (entries []indexEntry, err error) {
+// readIndex reads the first n entries of an index file. On an error it also returns those before it.
+func (c *checker) readIndex(seg *segment, n int64) (entries []indexEntry, err error) {
 	if n == 0 {
 		return nil, nil
 	}
-	r := indexReader{part: part{seg: g, indexed: n}}
+	r := indexReader{segmentView: segmentView{seg: seg, entriesOnFile: n}}
 	for i := range n {
-		e, err := r.load(i)
-		if errors.Is(err, errEntry) || errors.Is(err, fs.ErrNotExist) {
-			return entries, &DamageError{File: g.indexName(), Pos: i * entrySize, What: err.Error()}
+		e, err := r.readEntry(i)
+		if errors.Is(err, errCorruptEntry) || errors.Is(err, fs.ErrNotExist) {
+			return entries, &DamageError{File: seg.indexName(), Pos: i * indexEntrySize, What: err.Error()}
 		}
 		if err != nil {
 			return entries, err
@@ -190,24 +189,21 @@ func (c *checker) index(g *segment, n int64) (entries []indexEntry, err error) {
 	return entries, nil
 }
 
-// batches checks the CRC of every batch, and that offsets are contiguous.
-func (c *checker) batches(p part) error {
+// checkBatches checks the CRC of every batch, and that offsets are contiguous.
+func (c *checker) checkBatches(p segmentView) error {
 	f, err := p.seg.open()
 	if err != nil {
 		return err
 	}
 	next := p.seg.base
-	w := walker{file: f, name: p.seg.name(), end: p.seg.verifyBelow}
+	w := batchCursor{file: f, name: p.seg.name(), end: p.seg.verifyBelow}
 	for w.pos < w.end {
-		b, err := w.batch()
-		if err == nil {
-			_, _, err = record.Cut(b)
-		}
+		b, err := w.verifiedBatch()
 		if err == nil && b.BaseOffset() != next {
 			err = fmt.Errorf("base offset %d, want %d", b.BaseOffset(), next)
 		}
 		if err != nil {
-			return p.damaged(w.pos, w.end, err)
+			return p.recordDamage(w.pos, w.end, err)
 		}
 		next = b.NextOffset()
 		w.pos += int64(len(b))

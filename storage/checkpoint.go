@@ -3,9 +3,9 @@ package storage
 // This file writes checkpoints. A checkpoint stores the state of every log, so that the journal before it
 // can be recycled, and obsolete files (those of segments that the logs have dropped) can be removed.
 //
-// BeginCheckpoint encodes the state on the log writer, and leaves it in Store.begun. FinishCheckpoint takes
+// BeginCheckpoint encodes the state on the log writer, and leaves it in Store.begunCheckpoint. FinishCheckpoint takes
 // it from there and does the slow I/O on any goroutine. If that hits a full disk, the checkpoint is left in
-// Store.abandoned. A checkpoint that is abandoned, or still waits when the next one begins, is never
+// Store.abandonedCheckpoint. A checkpoint that is abandoned, or still waits when the next one begins, is never
 // written. The next one inherits the segments that it had to sync and the files that it had to remove.
 
 import (
@@ -20,20 +20,20 @@ import (
 )
 
 const (
-	checkpointName = "checkpoint"
-	cleanName      = "clean"
-	journalDir     = "journal"
-	quorumDir      = "quorum"
+	checkpointName  = "checkpoint"
+	cleanMarkerName = "clean"
+	journalDir      = "journal"
+	quorumDir       = "quorum"
 )
 
 // A pendingCheckpoint is a checkpoint that has begun and is not durable yet. It holds the encoded
 // logs, the segments to sync before it is written, and the files to remove afterwards.
 type pendingCheckpoint struct {
-	payload  []byte      // the contents of the checkpoint file
-	seq      journal.Seq // the first journal file to replay after it
-	dirty    []*segment  // to sync before the checkpoint is written
-	obsolete []obsoleteFile
-	number   checkpointNumber
+	payload          []byte      // the contents of the checkpoint file
+	firstJournalFile journal.Seq // the first journal file to replay after it
+	dirty            []*segment  // to sync before the checkpoint is written
+	obsolete         []obsoleteFile
+	number           checkpointNumber
 	// deletesLogs is set if some obsolete files may belong to a deleted log, so that their removal must be
 	// durable. A segment's file name has a generation, a number that rises whenever its log is truncated or
 	// reset. A new log with the same id may start at generation 0 again, and if a crash brought the old
@@ -48,17 +48,17 @@ type pendingCheckpoint struct {
 // No checkpoint begins on ErrNoSpace. None begins either, and the result is nil, while there is a log that
 // recovery could not read; see hasUnreadableLog.
 func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	abandoned := s.abandoned
+	abandoned := s.abandonedCheckpoint
 	s.mu.Unlock()
-	// The previous checkpoint hit a full disk. Free space: reclaim removes the obsolete files that recovery
+	// The previous checkpoint hit a full disk. Free space: reclaimObsolete removes the obsolete files that recovery
 	// does not need, and returns the others.
 	if abandoned != nil {
 		var err error
-		if abandoned.obsolete, err = s.reclaim(abandoned.obsolete); err != nil {
+		if abandoned.obsolete, err = s.reclaimObsolete(abandoned.obsolete); err != nil {
 			return s.failUnlessFull(err)
 		}
 	}
@@ -66,49 +66,52 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	// that, free space for the next attempt.
 	if err := s.journal.Rotate(); err != nil {
 		if errors.Is(err, ErrNoSpace) {
-			var failed error
-			if s.obsolete, failed = s.reclaim(s.obsolete); failed != nil {
-				err = failed
+			var reclaimErr error
+			if s.obsolete, reclaimErr = s.reclaimObsolete(s.obsolete); reclaimErr != nil {
+				err = reclaimErr
 			}
 		}
 		return s.failUnlessFull(err)
 	}
 	for _, snap := range snapshots {
 		if l := s.logs[snap.Log]; l != nil {
-			l.snapshot, l.snapshotEnd = snap.Data, l.view.end
+			l.snapshot, l.snapshotEnd = snap.Data, l.state.end
 		}
 	}
 	// An unreadable log prevents the checkpoint, but obsolete files can still be removed. The result is
 	// nil unless that fails.
 	if s.hasUnreadableLog() {
 		var err error
-		s.obsolete, err = s.reclaim(s.obsolete)
+		s.obsolete, err = s.reclaimObsolete(s.obsolete)
 		return s.failUnlessFull(err)
 	}
+
 	s.lastBegun++
-	c := &pendingCheckpoint{payload: s.encode(), seq: s.journal.Seq(), dirty: s.dirty, obsolete: s.obsolete, number: s.lastBegun}
+	c := &pendingCheckpoint{payload: s.encodeCheckpoint(), firstJournalFile: s.journal.Seq(), dirty: s.dirtySegments, obsolete: s.obsolete, number: s.lastBegun}
 	s.checkpointBytes = int64(len(c.payload))
-	for _, g := range s.dirty {
-		g.dirty = false
+	for _, seg := range s.dirtySegments {
+		seg.dirty = false
 	}
-	s.dirty, s.obsolete = nil, nil
+	s.dirtySegments, s.obsolete = nil, nil
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// deletedGenerations makes a re-created log avoid the file names of the deleted one, which is needed
 	// only while those files exist. If the previous checkpoint has finished, it has removed them for the
 	// logs that were deleted before it began (deletedAtCheckpoint), so forget those logs.
-	if s.finished {
-		maps.DeleteFunc(s.deletedGenerations, func(id LogID, g uint32) bool { return s.deletedAtCheckpoint[id] == g })
+	if s.checkpointFinished {
+		maps.DeleteFunc(s.deletedGenerations, func(id LogID, generation uint32) bool { return s.deletedAtCheckpoint[id] == generation })
 	}
 	// s.unsynced maps each log with unsynced appends (pawl.flush=os) to the checkpoint that will sync them.
 	// Forget the logs whose checkpoint has finished.
 	maps.DeleteFunc(s.unsynced, func(_ LogID, until checkpointNumber) bool { return until <= s.lastFinished })
-	s.finished, s.deletedAtCheckpoint = false, maps.Clone(s.deletedGenerations)
+	s.checkpointFinished = false
+	s.deletedAtCheckpoint = maps.Clone(s.deletedGenerations)
 	c.deletesLogs = len(s.deletedGenerations) > 0
-	c.inherit(s.begun)
-	c.inherit(s.abandoned)
-	s.begun, s.abandoned = c, nil
+	c.inherit(s.begunCheckpoint)
+	c.inherit(s.abandonedCheckpoint)
+	s.begunCheckpoint = c
+	s.abandonedCheckpoint = nil
 	return nil
 }
 
@@ -117,7 +120,7 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 // or until the log is reset or deleted.
 func (s *Store) hasUnreadableLog() bool {
 	for _, l := range s.logs { //pawl:unordered whether there is one
-		if l.view.unread {
+		if l.state.unreadable {
 			return true
 		}
 	}
@@ -140,39 +143,40 @@ func (c *pendingCheckpoint) inherit(from *pendingCheckpoint) {
 // checkpoint is pending. On ErrNoSpace the checkpoint is abandoned, and the previous one remains
 // valid.
 func (s *Store) FinishCheckpoint() error {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
-	s.finishing.Lock()
-	defer s.finishing.Unlock()
-	return s.finishBegun()
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	return s.finishCheckpointLocked()
 }
 
-// finishBegun is FinishCheckpoint for a caller that holds s.finishing.
-func (s *Store) finishBegun() error {
+// finishCheckpointLocked is FinishCheckpoint for a caller that holds s.checkpointMu.
+func (s *Store) finishCheckpointLocked() error {
 	s.mu.Lock()
-	c := s.begun
-	s.begun = nil
+	c := s.begunCheckpoint
+	s.begunCheckpoint = nil
 	s.mu.Unlock()
 	if c == nil {
 		return nil
 	}
-	err := s.finish(c)
+	err := s.writeCheckpoint(c)
 	s.mu.Lock()
-	if s.finished = err == nil; s.finished {
+	s.checkpointFinished = err == nil
+	if s.checkpointFinished {
 		s.lastFinished = c.number
 	}
 	if errors.Is(err, ErrNoSpace) {
 		assert.Reached("storage: checkpoint abandoned on a full disk")
-		s.abandoned = c
+		s.abandonedCheckpoint = c
 	}
 	s.mu.Unlock()
 	return s.failUnlessFull(err)
 }
 
-// finish performs the I/O of a checkpoint. Segments are synced before the checkpoint that describes them
+// writeCheckpoint performs the I/O of a checkpoint. Segments are synced before the checkpoint that describes them
 // is written, and files are recycled or removed only after it.
-func (s *Store) finish(c *pendingCheckpoint) error {
+func (s *Store) writeCheckpoint(c *pendingCheckpoint) error {
 	files := c.files()
 	if err := s.fs.SyncFiles(files); err != nil {
 		return fmt.Errorf("sync %d files: %w", len(files), err)
@@ -183,12 +187,12 @@ func (s *Store) finish(c *pendingCheckpoint) error {
 	if err := checkpoint.Write(s.fs, checkpointName, c.payload); err != nil {
 		return err
 	}
-	if err := s.journal.Recycle(c.seq); err != nil {
+	if err := s.journal.Recycle(c.firstJournalFile); err != nil {
 		// The checkpoint is already durable and cannot be abandoned, so even a full disk is fatal here.
 		return hideNoSpace(err)
 	}
 	for _, f := range c.obsolete {
-		if err := s.removeAll([]string{f.name}); err != nil {
+		if err := s.removeFiles([]string{f.name}); err != nil {
 			return err
 		}
 	}
@@ -202,11 +206,11 @@ func (s *Store) finish(c *pendingCheckpoint) error {
 // written, because the checkpoint describes its remaining part. It skips a segment without an open file:
 // the append that created that segment was rolled back, and the file removed.
 func (c *pendingCheckpoint) files() (files []vfs.File) {
-	for _, g := range c.dirty {
-		if f := g.file.Load(); f != nil {
+	for _, seg := range c.dirty {
+		if f := seg.file.Load(); f != nil {
 			files = append(files, *f)
 		}
-		if f := g.index.Load(); f != nil {
+		if f := seg.index.Load(); f != nil {
 			files = append(files, *f)
 		}
 	}
@@ -229,7 +233,8 @@ func (s *Store) Close(snapshots []Snapshot) error {
 		return err
 	}
 	if !s.hasUnreadableLog() {
-		if err := checkpoint.Write(s.fs, cleanName, cleanMark{s.journal.Last(), s.quorum.Last()}.encode()); err != nil {
+		marker := cleanMarker{journal: s.journal.Last(), quorum: s.quorum.Last()}
+		if err := checkpoint.Write(s.fs, cleanMarkerName, marker.encode()); err != nil {
 			return s.failUnlessFull(err)
 		}
 	}

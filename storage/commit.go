@@ -2,7 +2,7 @@ package storage
 
 // This file stages a commit group, which is the first step of Store.Begin. Staging does no I/O. It sorts
 // the group's writes into one stage for each log, and works out which segments the batches go to and what
-// the log's next state is. The file also has undo, which removes the written bytes of a group that hits a
+// the log's next state is. The file also has undoWrites, which removes the bytes of a group that hits a
 // full disk.
 
 import (
@@ -20,42 +20,42 @@ type Committed struct {
 	Err  error
 }
 
-// A stage holds the changes of one commit group to one log. Its batches are in offset order. pieces divides
+// A logStage holds the changes of one commit group to one log. Its batches are in offset order. segmentWrites divides
 // them by the segment that they go to, and sealed lists the segments that the group rolls on the way.
-type stage struct {
-	log     *Log      // the log, whose view becomes next once the group is written
-	prev    *logState // the log before the group
-	next    *logState // the log after the group
-	isNew   bool      // the group creates the log
-	durable bool      // some write of the log must be durable
-	journal bool      // some write of the log does not have SkipJournal
-	bytes   int64     // total size of batches
-	batches []record.Batch
-	pieces  []piece
-	sealed  []sealedSegment
-	// earlier lists the segments in which previous groups have left batches that are neither synced nor
+type logStage struct {
+	log              *Log      // the log, whose view becomes next once the group is written
+	prev             *logState // the log before the group
+	next             *logState // the log after the group
+	isNew            bool      // the group creates the log
+	durable          bool      // some write of the log must be durable
+	needsJournalCopy bool      // some write of the log does not have SkipJournal
+	bytes            int64     // total size of batches
+	batches          []record.Batch
+	segmentWrites    []segmentWrite
+	sealed           []sealedSegment
+	// earlierUnsynced lists the segments in which previous groups have left batches that are neither synced nor
 	// copied to the journal. They are synced with this group.
-	earlier []*segment
+	earlierUnsynced []*segment
 }
 
-// A piece is the consecutive batches of a stage that go to one segment.
-type piece struct {
+// A segmentWrite is the consecutive batches of a stage that go to one segment.
+type segmentWrite struct {
 	seg      *segment
 	pos      int64 // byte position of the first batch in seg
 	from, to int   // indexes into stage.batches
 	bytes    int64
 	file     vfs.File
-	// copy is the space in the piece's journal record that receives a copy of the batches. It is nil if the
+	// journalCopy is the space in the journal record that receives a copy of the batches. It is nil if the
 	// record holds only their position in the segment, as for a large append.
-	copy []byte
+	journalCopy []byte
 }
 
 // A sealedSegment is a segment that the commit group rolls, with the entries that its index file
-// still lacks, starting at entry number at.
+// still lacks, starting at entry number firstEntry.
 type sealedSegment struct {
-	seg     *segment
-	at      int64
-	entries []indexEntry
+	seg        *segment
+	firstEntry int64
+	entries    []indexEntry
 }
 
 // Commit appends writes as one commit group. It syncs the segments of all large appends together,
@@ -72,7 +72,7 @@ func (s *Store) Commit(writes []Write) []Committed {
 // stageWrite adds a write to its log's stage and returns the stage's position in stages, the group's list.
 // index is the group's lookup table for that list; see stageOf. stageWrite rejects a write that does not
 // start at the log end offset.
-func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int, error) {
+func (s *Store) stageWrite(stages *[]logStage, index *map[LogID]int, w *Write) (int, error) {
 	i, err := s.stageOf(stages, index, w)
 	if err != nil {
 		return 0, err
@@ -83,9 +83,9 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 		end = w.Batches[0].BaseOffset()
 		// An earlier append that should have created this log may have hit a full disk, with this one
 		// already queued behind it. Accepting this one would create the log without the earlier offsets.
-		if at, ok := s.failedFirstAppends[w.Log]; ok && at != end {
+		if start, ok := s.failedFirstAppends[w.Log]; ok && start != end {
 			assert.Reached("storage: append to a new log behind one that hit a full disk")
-			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, at, ErrNotNext)
+			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, start, ErrNotNext)
 		}
 		st.next = newLogState(s.newSegment(w.Log, end, s.deletedGenerations[w.Log]))
 		st.log.snapshotEnd = end
@@ -97,12 +97,13 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 		}
 		end = b.NextOffset()
 	}
-	n := st.next
+	state := st.next
 	// If the batches were copied from a compacted log, such as the leader's, records are missing from them.
-	// This log's compaction state must record that. The last argument says whether this log was empty.
-	n.compaction = n.compaction.Extended(w.Source, n.end, end, n.start == n.end)
+	// This log's compaction state must record that.
+	wasEmpty := state.start == state.end
+	state.compaction = state.compaction.Extended(w.Source, state.end, end, wasEmpty)
 	st.durable = st.durable || !w.PageCache
-	st.journal = st.journal || !w.SkipJournal
+	st.needsJournalCopy = st.needsJournalCopy || !w.SkipJournal
 	for _, b := range w.Batches {
 		if w.AppendTime != record.NoTimestamp {
 			b.SetLogAppendTime(w.AppendTime)
@@ -119,8 +120,8 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 // stageOf returns the position in stages of the stage for a write's log, adding one if necessary. It fails
 // if the log is corrupt. *index maps log ids to positions; it is nil until there are enough stages to need
 // it.
-func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, error) {
-	const few = 8 // up to this many stages, a linear search is cheaper than a map
+func (s *Store) stageOf(stages *[]logStage, index *map[LogID]int, w *Write) (int, error) {
+	const maxLinearSearch = 8 // up to this many stages, a linear search is cheaper than a map
 	all := *stages
 	if *index == nil {
 		for i := range all {
@@ -128,7 +129,7 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 				return i, nil
 			}
 		}
-		if len(all) == few {
+		if len(all) == maxLinearSearch {
 			*index = make(map[LogID]int, 64)
 			for i := range all {
 				(*index)[all[i].next.log] = i
@@ -138,26 +139,27 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 		return i, nil
 	}
 	l := s.logs[w.Log]
-	if l != nil && l.view.damage != nil {
-		return 0, l.view.damage
+	if l != nil && l.state.damage != nil {
+		return 0, l.state.damage
 	}
 	// Reuse the stage of an earlier group if there is one, for the capacity of its slices.
 	if len(all) < cap(all) {
 		all = all[:len(all)+1]
 	} else {
-		all = append(all, stage{})
+		all = append(all, logStage{})
 	}
 	st := &all[len(all)-1]
-	*st = stage{log: l, batches: st.batches[:0], pieces: st.pieces[:0], sealed: st.sealed[:0]}
+	*st = logStage{log: l, batches: st.batches[:0], segmentWrites: st.segmentWrites[:0], sealed: st.sealed[:0]}
 	if l == nil {
 		// This state is a placeholder until stageWrite knows the log's first offset.
-		st.next, st.isNew = newLogState(s.newSegment(w.Log, 0, 0)), true
-		st.log = &Log{view: st.next}
+		st.next = newLogState(s.newSegment(w.Log, 0, 0))
+		st.isNew = true
+		st.log = &Log{state: st.next}
 	} else {
-		copied := *l.view
+		copied := *l.state
 		st.next = &copied
 	}
-	st.prev = st.log.view
+	st.prev = st.log.state
 	*stages = all
 	if *index != nil {
 		(*index)[w.Log] = len(all) - 1
@@ -166,23 +168,23 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 }
 
 // stageBatch adds a batch to a stage. It first rolls the active segment if that is too large or too old.
-func (s *Store) stageBatch(st *stage, b record.Batch, w *Write) {
-	n := st.next
-	if n.full(b, w.SegmentBytes) || n.aged(b, w) {
-		old, at := n.active, n.indexed
-		entries := n.roll(s.newSegment(n.log, n.end, n.generation))
-		st.sealed = append(st.sealed, sealedSegment{old, at, entries})
+func (s *Store) stageBatch(st *logStage, b record.Batch, w *Write) {
+	state := st.next
+	if state.rollsBySize(b, w.SegmentBytes) || state.rollsByTime(b, w) {
+		sealed := sealedSegment{seg: state.active, firstEntry: state.entriesOnFile}
+		sealed.entries = state.roll(s.newSegment(state.log, state.end, state.generation))
+		st.sealed = append(st.sealed, sealed)
 	}
-	if k := len(st.pieces); k == 0 || st.pieces[k-1].seg != n.active {
-		st.pieces = append(st.pieces, piece{seg: n.active, pos: n.size, from: len(st.batches), to: len(st.batches)})
+	if n := len(st.segmentWrites); n == 0 || st.segmentWrites[n-1].seg != state.active {
+		st.segmentWrites = append(st.segmentWrites, segmentWrite{seg: state.active, pos: state.size, from: len(st.batches), to: len(st.batches)})
 	}
-	n.add(b, n.active.interval)
+	state.addBatch(b, state.active.indexInterval)
 	// Record the time of the append in the segment, for retention and time-based rolling.
-	n.times.stamp(w.Now)
+	state.times.fillUnknown(w.Now)
 	st.batches = append(st.batches, b)
-	p := &st.pieces[len(st.pieces)-1]
-	p.to++
-	p.bytes += int64(len(b))
+	last := &st.segmentWrites[len(st.segmentWrites)-1]
+	last.to++
+	last.bytes += int64(len(b))
 	st.bytes += int64(len(b))
 }
 
@@ -195,35 +197,35 @@ func hideNoSpace(err error) error {
 	return err
 }
 
-func writeSegment(f vfs.File, g *segment, b []byte, pos int64) error {
+func writeSegment(f vfs.File, seg *segment, b []byte, pos int64) error {
 	if _, err := f.WriteAt(b, pos); err != nil {
-		return fmt.Errorf("write %s at %d: %w", g.name(), pos, err)
+		return fmt.Errorf("write %s at %d: %w", seg.name(), pos, err)
 	}
 	return nil
 }
 
-// undo removes the bytes that a group's stages have written. No journal record refers to them, so
+// undoWrites removes the bytes that a group's stages have written. No journal record refers to them, so
 // the removal need not be durable.
-func (s *Store) undo(stages []stage) error {
+func (s *Store) undoWrites(stages []logStage) error {
 	for i := range stages {
 		st := &stages[i]
-		v := st.prev
-		for _, p := range st.pieces {
+		prev := st.prev
+		for _, w := range st.segmentWrites {
 			// The segment that was active before the group returns to its old size. The group has created
 			// any other, so that one is removed.
-			keep, entries := int64(0), int64(0)
-			if p.seg == v.active {
-				keep, entries = v.size, v.indexed
+			size, entries := int64(0), int64(0)
+			if w.seg == prev.active {
+				size, entries = prev.size, prev.entriesOnFile
 			}
-			if err := s.restoreSize(p.seg, keep, entries); err != nil {
+			if err := s.restoreSize(w.seg, size, entries); err != nil {
 				return err
 			}
 		}
-		// If the first batch caused a roll, the old active segment has no piece, but its index may have
+		// If the first batch caused a roll, the old active segment has no segmentWrite, but its index may have
 		// grown.
-		for _, c := range st.sealed {
-			if c.seg == v.active {
-				if err := s.restoreSize(c.seg, v.size, v.indexed); err != nil {
+		for _, sealed := range st.sealed {
+			if sealed.seg == prev.active {
+				if err := s.restoreSize(sealed.seg, prev.size, prev.entriesOnFile); err != nil {
 					return err
 				}
 			}
@@ -234,28 +236,28 @@ func (s *Store) undo(stages []stage) error {
 
 // restoreSize truncates a segment to size bytes and its index to that many entries. It removes a file that
 // would become empty.
-func (s *Store) restoreSize(g *segment, size, entries int64) error {
-	if f := g.file.Load(); f != nil {
+func (s *Store) restoreSize(seg *segment, size, entries int64) error {
+	if f := seg.file.Load(); f != nil {
 		if size == 0 {
-			if err := s.fs.Remove(g.name()); err != nil {
-				return fmt.Errorf("remove %s: %w", g.name(), err)
+			if err := s.fs.Remove(seg.name()); err != nil {
+				return fmt.Errorf("remove %s: %w", seg.name(), err)
 			}
-			g.file.Store(nil)
+			seg.file.Store(nil)
 		} else if err := (*f).Truncate(size); err != nil {
-			return fmt.Errorf("truncate %s: %w", g.name(), err)
+			return fmt.Errorf("truncate %s: %w", seg.name(), err)
 		}
 	}
-	f := g.index.Load()
+	f := seg.index.Load()
 	if f == nil {
 		return nil
 	}
 	if entries == 0 {
-		if err := s.fs.Remove(g.indexName()); err != nil {
-			return fmt.Errorf("remove %s: %w", g.indexName(), err)
+		if err := s.fs.Remove(seg.indexName()); err != nil {
+			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
 		}
-		g.index.Store(nil)
-	} else if err := (*f).Truncate(entries * entrySize); err != nil {
-		return fmt.Errorf("truncate %s: %w", g.indexName(), err)
+		seg.index.Store(nil)
+	} else if err := (*f).Truncate(entries * indexEntrySize); err != nil {
+		return fmt.Errorf("truncate %s: %w", seg.indexName(), err)
 	}
 	return nil
 }

@@ -48,26 +48,27 @@ type CompactionProgress struct {
 	Done bool
 }
 
-// A pass is a compaction in progress. It reads an immutable view, so appends and deletions can
+// A compactionPass is a compaction in progress. It reads an immutable view, so appends and deletions can
 // continue; Swap checks whether its output still applies. The first phase builds the offset map,
 // and the second rewrites the segments.
-type pass struct {
-	store    *Store
-	plan     CompactionPlan
-	cleaner  *cleaner.Cleaner
-	inputs   []*segment // sealed segments below the limit
-	next     int        // index of the input being read
-	scanner  segmentScanner
-	dirty    bool               // some input has not been compacted before
-	indexing bool               // the pass is in its first phase
-	output   *segmentWriter     // the segment being written, or nil
-	buffer   []byte             // the write buffer of the previous output, for reuse
-	ready    *swap              // a finished output that waits for Store.Swap, or nil
-	progress CompactionProgress // of the current step
+type compactionPass struct {
+	store         *Store
+	plan          CompactionPlan
+	cleaner       *cleaner.Cleaner
+	inputs        []*segment // sealed segments below the limit
+	inputIndex    int        // index of the input being read
+	scanner       segmentScanner
+	hasDirtyInput bool               // some input has not been compacted before
+	indexing      bool               // the pass is in its first phase
+	output        *segmentWriter     // the segment being written, or nil
+	buffer        []byte             // the write buffer of the previous output, for reuse
+	readySwap     *pendingSwap       // a finished output that waits for Store.Swap, or nil
+	progress      CompactionProgress // of the current step
 }
 
 const (
 	buffersPerStep = 8
+	maxBufferBytes = 64 << 20
 	// maxHorizonMillis keeps timestamp deltas far from overflowing.
 	maxHorizonMillis = 1 << 50
 )
@@ -80,7 +81,7 @@ var errNoPass = errors.New("no compaction is in progress")
 // An error ends the pass and leaves the log as the last Swap did. The store stays usable after
 // ErrNoSpace, ErrUnread and a *DamageError.
 func (s *Store) Compact(plan *CompactionPlan) (CompactionProgress, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return CompactionProgress{}, err
 	}
 	if plan != nil {
@@ -93,23 +94,23 @@ func (s *Store) Compact(plan *CompactionPlan) (CompactionProgress, error) {
 	if p == nil {
 		return CompactionProgress{}, errNoPass
 	}
-	assert.That(p.ready == nil, "storage: compaction continues before its swap")
+	assert.That(p.readySwap == nil, "storage: compaction continues before its swap")
 	err := p.step()
 	if err == nil {
 		return p.progress, nil
 	}
-	if !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !errors.As(err, new(*DamageError)) {
+	if !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !isDamageError(err) {
 		return p.progress, s.fail(err)
 	}
-	if failed := s.abortPass(); failed != nil {
-		err = failed
+	if abortErr := s.abortPass(); abortErr != nil {
+		err = abortErr
 	}
 	return p.progress, err
 }
 
 // StopCompaction abandons the current pass, if any, and releases its memory.
 func (s *Store) StopCompaction() error {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 	s.cleaner = cleaner.Cleaner{}
@@ -120,27 +121,29 @@ func (s *Store) StopCompaction() error {
 // fails.
 func (s *Store) abortPass() error {
 	p := s.pass
-	if s.pass = nil; p == nil {
+	s.pass = nil
+	if p == nil {
 		return nil
 	}
 	return s.fail(p.discardOutput())
 }
 
-func (s *Store) newPass(plan CompactionPlan) *pass {
-	plan.BufferBytes = min(max(plan.BufferBytes, 1), 64<<20)
-	p := &pass{store: s, plan: plan, cleaner: &s.cleaner, indexing: true}
-	v := plan.View.s
+func (s *Store) newPass(plan CompactionPlan) *compactionPass {
+	plan.BufferBytes = min(max(plan.BufferBytes, 1), maxBufferBytes)
+	p := &compactionPass{store: s, plan: plan, cleaner: &s.cleaner, indexing: true}
+	v := plan.View.state
 	if v == nil {
 		return p
 	}
-	// Collect the inputs. The first phase starts at the first one that is not wholly compacted, so p.next
+	// Collect the inputs. The first phase starts at the first one that is not wholly compacted, so p.inputIndex
 	// skips those that end at or below the offset Clean.
-	for _, g := range v.segments {
-		if g.next > plan.Limit {
+	for _, seg := range v.sealed {
+		if seg.next > plan.Limit {
 			break
 		}
-		if p.inputs = append(p.inputs, g); g.next <= v.compaction.Clean {
-			p.next++
+		p.inputs = append(p.inputs, seg)
+		if seg.next <= v.compaction.Clean {
+			p.inputIndex++
 		}
 	}
 	if len(p.inputs) == 0 {
@@ -149,12 +152,12 @@ func (s *Store) newPass(plan CompactionPlan) *pass {
 	// [dirty, limit) is the part of the inputs that has not been compacted.
 	limit := p.inputs[len(p.inputs)-1].next
 	dirty := min(max(v.compaction.Clean, p.inputs[0].base), limit)
-	p.dirty = dirty < limit
-	// Horizon is the time at which the tombstones that this pass finds first will expire. It is at least 1,
+	p.hasDirtyInput = dirty < limit
+	// horizon is the time at which the tombstones that this pass finds first will expire. It is at least 1,
 	// because a segment stores 0 for none.
+	horizon := max(1, plan.Now+record.Timestamp(min(plan.DeleteRetentionMillis, maxHorizonMillis)))
 	p.cleaner.Reset(cleaner.Options{
-		Dirty: dirty, Limit: limit, PurgeLimit: min(plan.PurgeLimit, dirty),
-		Now: plan.Now, Horizon: max(1, plan.Now+record.Timestamp(min(plan.DeleteRetentionMillis, maxHorizonMillis))),
+		Dirty: dirty, Limit: limit, PurgeLimit: min(plan.PurgeLimit, dirty), Now: plan.Now, Horizon: horizon,
 		KeepHeaders: plan.KeepHeaders, MaxBytes: plan.MemoryBytes, MaxBatchBytes: maxBatchBytes,
 	})
 	return p
@@ -162,29 +165,30 @@ func (s *Store) newPass(plan CompactionPlan) *pass {
 
 // step reads up to buffersPerStep buffers of input, and sets p.progress. It stops early when an output is
 // ready to be swapped in.
-func (p *pass) step() error {
+func (p *compactionPass) step() error {
 	p.progress = CompactionProgress{}
-	for p.ready == nil && p.progress.ReadBytes < buffersPerStep*p.plan.BufferBytes && (p.indexing || p.more()) {
+	for p.readySwap == nil && p.progress.ReadBytes < buffersPerStep*p.plan.BufferBytes && (p.indexing || p.hasInput()) {
 		var err error
 		if p.indexing {
-			err = p.index()
+			err = p.indexBuffer()
 		} else {
-			err = p.rewrite()
+			err = p.rewriteBuffer()
 		}
 		if errors.Is(err, ErrGone) {
 			// The input was removed from the log, so skip it and drop the unfinished output. If retention
 			// has removed it, the rest of the pass is still valid. If a truncation has, Swap will reject
 			// the pass.
 			assert.Reached("storage: segment deleted during compaction")
-			p.advance()
+			p.nextInput()
 			err = p.discardOutput()
 		}
 		if err != nil {
 			return err
 		}
 	}
-	p.progress.Swap, p.progress.Done = p.ready != nil, !p.indexing && !p.more()
-	if p.output != nil && p.ready == nil {
+	p.progress.Swap = p.readySwap != nil
+	p.progress.Done = !p.indexing && !p.hasInput()
+	if p.output != nil && p.readySwap == nil {
 		// Sync the unfinished output after every step, because a backlog of dirty pages would delay the
 		// journal's syncs.
 		return p.output.syncWritten()
@@ -192,24 +196,26 @@ func (p *pass) step() error {
 	return nil
 }
 
-// more reports whether the current phase has input left. cleaner.End is the offset below which the pass
+// hasInput reports whether the current phase has input left. cleaner.End is the offset below which the pass
 // compacts: the end of the last input, or lower if the offset map has filled up.
-func (p *pass) more() bool { return p.next < len(p.inputs) && p.inputs[p.next].base < p.cleaner.End() }
+func (p *compactionPass) hasInput() bool {
+	return p.inputIndex < len(p.inputs) && p.inputs[p.inputIndex].base < p.cleaner.End()
+}
 
-func (p *pass) advance() {
-	p.next++
+func (p *compactionPass) nextInput() {
+	p.inputIndex++
 	p.scanner.close()
 }
 
-// read passes the next buffer of the current input to f, batch by batch, and tells f whether each batch
+// readBuffer passes the next buffer of the current input to f, batch by batch, and tells f whether each batch
 // belongs to an aborted transaction.
-func (p *pass) read(f func(b record.Batch, aborted bool) error) error {
+func (p *compactionPass) readBuffer(f func(b record.Batch, aborted bool) error) error {
 	if !p.scanner.isOpen() {
-		p.scanner.open(p.plan.View.s.part(p.next))
+		p.scanner.open(p.plan.View.state.segmentAt(p.inputIndex))
 	}
 	buf, err := p.scanner.read(p.plan.BufferBytes)
 	if err != nil {
-		return unreadable(err)
+		return wrapInputError(err)
 	}
 	p.progress.ReadBytes += int64(len(buf))
 	var filter abortFilter
@@ -218,59 +224,60 @@ func (p *pass) read(f func(b record.Batch, aborted bool) error) error {
 		filter.upcoming, err = p.plan.View.Aborted(p.plan.Aborted, from, to)
 	}
 	if err != nil {
-		return unreadable(err)
+		return wrapInputError(err)
 	}
 	for len(buf) > 0 && err == nil {
 		var b record.Batch
 		if b, buf, err = record.Peek(buf); err == nil {
-			err = f(b, filter.aborted(b))
+			err = f(b, filter.isAborted(b))
 		}
 	}
 	return err
 }
 
-// unreadable wraps an error of reading or decoding the input in ErrUnread, so that it does not fail the
+// wrapInputError wraps an error of reading or decoding the input in ErrUnread, so that it does not fail the
 // store. It passes nil, ErrGone and a *DamageError through.
-func unreadable(err error) error {
-	if err == nil || errors.Is(err, ErrGone) || errors.As(err, new(*DamageError)) {
+func wrapInputError(err error) error {
+	if err == nil || errors.Is(err, ErrGone) || isDamageError(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrUnread, err)
 }
 
-// index adds the next buffer of input to the offset map.
-func (p *pass) index() error {
+// indexBuffer adds the next buffer of input to the offset map.
+func (p *compactionPass) indexBuffer() error {
 	// The first phase ends when all input is indexed, or when a full offset map has lowered cleaner.End.
 	// The second phase starts again at the first input.
-	if !p.more() || p.cleaner.End() < p.inputs[len(p.inputs)-1].next {
-		p.indexing, p.next = false, 0
+	if !p.hasInput() || p.cleaner.End() < p.inputs[len(p.inputs)-1].next {
+		p.indexing = false
+		p.inputIndex = 0
 		p.scanner.close()
 		return nil
 	}
-	err := p.read(func(b record.Batch, aborted bool) error { return unreadable(p.cleaner.Index(b, aborted)) })
+	err := p.readBuffer(func(b record.Batch, aborted bool) error { return wrapInputError(p.cleaner.Index(b, aborted)) })
 	if err == nil && p.scanner.done() {
-		p.advance()
+		p.nextInput()
 	}
 	return err
 }
 
-// rewrite filters the next buffer of input into the output.
-func (p *pass) rewrite() error {
-	in := p.inputs[p.next]
+// rewriteBuffer filters the next buffer of input into the output.
+func (p *compactionPass) rewriteBuffer() error {
+	in := p.inputs[p.inputIndex]
 	if p.output == nil {
 		// expired is set if the segment has a tombstone or marker whose delete horizon has passed.
-		expired := in.times.horizon != 0 && in.times.horizon <= p.plan.Now
+		expired := in.times.deleteHorizon != 0 && in.times.deleteHorizon <= p.plan.Now
 		// Skip a segment that has nothing to remove and is too large to be worth merging.
-		if !p.dirty && !expired && in.size >= p.plan.SegmentBytes/2 {
-			p.advance()
+		if !p.hasDirtyInput && !expired && in.size >= p.plan.SegmentBytes/2 {
+			p.nextInput()
 			return nil
 		}
 		p.output = p.store.newSegmentWriter(in, p.buffer, p.plan.BufferBytes, &p.progress.WrittenBytes)
 	}
-	err := p.read(func(b record.Batch, aborted bool) error {
+	err := p.readBuffer(func(b record.Batch, aborted bool) error {
 		kept, err := p.cleaner.Filter(b, aborted)
 		if err != nil {
-			return unreadable(err)
+			return wrapInputError(err)
 		}
 		return p.output.add(b, kept)
 	})
@@ -279,46 +286,48 @@ func (p *pass) rewrite() error {
 	}
 	// The input is finished. The output inherits its newest timestamp, for retention, and then either
 	// continues with the next input or is finished too.
-	p.output.consumed(in)
-	if p.advance(); p.more() && p.merges(p.inputs[p.next]) {
+	p.output.finishInput(in)
+	p.nextInput()
+	if p.hasInput() && p.shouldMerge(p.inputs[p.inputIndex]) {
 		assert.Reached("storage: segments merged by compaction")
 		return nil
 	}
 	return p.finishOutput(in)
 }
 
-// merges reports whether the next input goes to the current output. The output must be less than half full
+// shouldMerge reports whether the next input goes to the current output. The output must be less than half full
 // or have room for the whole input, and the two must span at most MergeMillis. Positions and relative
 // offsets in the result must also fit in 31 bits.
-func (p *pass) merges(in *segment) bool {
+func (p *compactionPass) shouldMerge(in *segment) bool {
 	out := p.output.state
 	small := out.size < p.plan.SegmentBytes/2 || out.size+in.size <= p.plan.SegmentBytes
 	recent := out.times.first == 0 || int64(in.info().Newest-out.times.first) <= p.plan.MergeMillis
-	return small && recent && out.size+in.size <= math.MaxInt32 && in.next-out.start <= maxDelta
+	fitsIn31Bits := out.size+in.size <= math.MaxInt32 && in.next-out.start <= maxOffsetDelta
+	return small && recent && fitsIn31Bits
 }
 
-// finishOutput completes the current output, whose last input is last, and sets p.ready if a swap is
+// finishOutput completes the current output, whose last input is last, and sets p.readySwap if a swap is
 // needed. An output that only repeats its input is discarded. The last swap of a pass is needed even then,
 // because it records that the log is compacted up to cleaner.End.
-func (p *pass) finishOutput(last *segment) (err error) {
-	sw := &swap{last: last, generation: p.plan.View.s.generation}
-	sw.state = Compaction{Purged: p.cleaner.Purged(), Reach: p.cleaner.End()}
-	if !p.more() {
-		sw.state.Clean = p.cleaner.End()
+func (p *compactionPass) finishOutput(last *segment) (err error) {
+	sw := &pendingSwap{lastInput: last, generation: p.plan.View.state.generation}
+	sw.compaction = Compaction{Purged: p.cleaner.Purged(), Reach: p.cleaner.End()}
+	if !p.hasInput() {
+		sw.compaction.Clean = p.cleaner.End()
 	}
 	if p.output.differsFrom(last) {
-		sw.segment, err = p.output.finish()
+		sw.output, err = p.output.finish()
 	} else {
 		err = p.discardOutput()
 	}
-	if err == nil && (sw.segment != nil || !p.more()) {
-		p.ready = sw
+	if err == nil && (sw.output != nil || !p.hasInput()) {
+		p.readySwap = sw
 	}
 	return err
 }
 
 // discardOutput removes the files of an output that no log refers to.
-func (p *pass) discardOutput() error {
+func (p *compactionPass) discardOutput() error {
 	if w := p.takeOutput(); w != nil {
 		return w.remove()
 	}
@@ -327,9 +336,10 @@ func (p *pass) discardOutput() error {
 
 // takeOutput detaches the current output from the pass and returns it, or nil. It keeps the write buffer
 // for the next output.
-func (p *pass) takeOutput() *segmentWriter {
+func (p *compactionPass) takeOutput() *segmentWriter {
 	w := p.output
-	if p.output = nil; w != nil {
+	p.output = nil
+	if w != nil {
 		p.buffer = w.buffer[:0]
 	}
 	return w

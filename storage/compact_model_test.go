@@ -242,7 +242,7 @@ func (l *keyedLog) checkConverges() {
 func (l *keyedLog) withFault(op func() error) {
 	switch l.rng.IntN(8) {
 	case 0:
-		l.disk.SetFuse(l.rng.Int64N(25), l.rng.Uint64())
+		l.disk.CutPowerAt(l.rng.Int64N(25), l.rng.Uint64())
 		defer l.crash()
 	case 1:
 		l.disk.SetCapacity(l.disk.Used() + l.rng.Int64N(1000))

@@ -24,7 +24,7 @@ func TestCompactionSurvivesCrashAtEveryCall(t *testing.T) {
 	for call, crashed := int64(0), true; crashed; call += stride() {
 		for _, powerLoss := range []bool{false, true} {
 			l := halfCompactedLog(t)
-			l.disk.SetFuse(call, uint64(call))
+			l.disk.CutPowerAt(call, uint64(call))
 			err := errors.Join(l.roll(), l.pass(), l.checkpoint())
 			if crashed = errors.Is(err, simdisk.ErrCrashed); !crashed && (err != nil || call < 20) {
 				t.Fatalf("ended after %d calls: %v", call, err)

@@ -23,10 +23,10 @@ type Compaction struct {
 
 // Compaction returns the log's compaction state.
 func (v View) Compaction() Compaction {
-	if v.s == nil {
+	if v.state == nil {
 		return Compaction{}
 	}
-	return v.s.compaction
+	return v.state.compaction
 }
 
 // MissesTombstones reports whether a follower could miss a tombstone by continuing its log from a replica

@@ -33,8 +33,8 @@ func DefaultConfig() Config {
 }
 
 // fields pairs every field with its name and range, in printing order.
-func (c *Config) fields() []field {
-	return []field{
+func (c *Config) fields() []configField {
+	return []configField{
 		{"large-append", &c.LargeAppend, 1, 1 << 40},
 		{"journal-file-bytes", &c.JournalFileBytes, 1 << 10, 1 << 31},
 		{"journal-grow-bytes", &c.JournalGrowBytes, 0, 1 << 30},
@@ -43,7 +43,7 @@ func (c *Config) fields() []field {
 	}
 }
 
-type field struct {
+type configField struct {
 	name     string
 	value    *int64
 	min, max int64

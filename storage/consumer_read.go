@@ -17,50 +17,53 @@ func (v View) MayHaveGaps(offset record.Offset) bool { return offset < v.Compact
 // limit are empty, the region is the last of them, which advances the consumer past them all.
 func (v View) ReadForConsumer(from, limit record.Offset, maxBytes int64, ix AbortIndex) (r Region, aborted []AbortedTxn, err error) {
 	if v.MayHaveGaps(from) && from >= v.Start() {
-		if from, limit, err = v.s.avoidGaps(from, limit, maxBytes); err != nil {
+		if from, limit, err = v.state.avoidGaps(from, limit, maxBytes); err != nil {
 			return Region{}, nil, err
 		}
 	}
-	// Return at once if the read has failed or found nothing, or if no transaction was aborted from here
-	// on: ix lists none, and has evicted none (ScanBelow).
-	if r, err = v.Read(from, limit, maxBytes); r.Len == 0 || len(ix.from(from)) == 0 && from >= ix.ScanBelow {
+	r, err = v.Read(from, limit, maxBytes)
+	// No transaction was aborted from here on if ix lists none, and has evicted none.
+	noneAborted := len(ix.entriesFrom(from)) == 0 && from >= ix.ScanBelow
+	if r.Len == 0 || noneAborted {
 		return r, nil, err
 	}
-	p := v.s.find(from)
+	p := v.state.segmentFor(from)
 	end, err := p.offsetAfter(r.Pos+r.Len, limit)
 	if err == nil {
 		aborted, err = v.Aborted(ix, from, end)
 	}
 	if err != nil {
-		return Region{}, nil, p.unlessGone(err)
+		return Region{}, nil, p.goneOr(err)
 	}
 	return r, aborted, nil
 }
 
 // avoidGaps narrows the range of a read as ReadForConsumer describes.
 func (s *logState) avoidGaps(from, limit record.Offset, maxBytes int64) (record.Offset, record.Offset, error) {
-	// begun is set once a batch with records has been found, and afterEmpty if the previous batch was
-	// empty. The scan reads only headers, and stops where Read would: at limit, at maxBytes or at the end
-	// of a segment.
-	begun, afterEmpty, segmentEnd := false, false, limit
-	err := s.each(from, false, func(b record.Batch) (bool, error) {
+	// The scan stops where Read would: at limit, at maxBytes or at the end of a segment.
+	foundRecords, previousEmpty := false, false
+	segmentEnd := limit
+	err := s.forEachBatch(from, headersOnly, func(b record.Batch) (more bool, err error) {
 		empty := b.Count() == 0
 		switch {
 		case b.NextOffset() > limit:
 			return false, nil
-		case !begun:
+		case !foundRecords:
 			// Move the start of the read up to this batch, and go on if it is empty.
-			if from = max(from, b.BaseOffset()); empty {
+			from = max(from, b.BaseOffset())
+			if empty {
 				assert.Reached("storage: empty batch skipped for a consumer")
 				return true, nil
 			}
-			begun, segmentEnd = true, s.find(from).next
-		case empty && afterEmpty:
+			foundRecords = true
+			segmentEnd = s.segmentFor(from).next
+		case empty && previousEmpty:
 			limit = b.BaseOffset()
 			return false, nil
 		}
 		size, err := batchSize(b)
-		afterEmpty, maxBytes = empty, maxBytes-size
+		previousEmpty = empty
+		maxBytes -= size
 		return maxBytes > 0 && b.NextOffset() < segmentEnd, err
 	})
 	return from, limit, err
@@ -68,14 +71,14 @@ func (s *logState) avoidGaps(from, limit record.Offset, maxBytes int64) (record.
 
 // offsetAfter returns an upper bound, at most limit, for the offsets of the batches that lie before the
 // byte position pos. It reads only the index, so the bound is the end of an index entry's range.
-func (p part) offsetAfter(pos int64, limit record.Offset) (record.Offset, error) {
-	ix := p.reader()
+func (p segmentView) offsetAfter(pos int64, limit record.Offset) (record.Offset, error) {
+	ix := p.newIndexReader()
 	// before is the last index entry whose batches end before pos, or -1. Entry before+1 then holds the
 	// last byte before pos, so entry before+2 is the first that starts after those batches.
 	before, err := ix.lastWithin(0, pos-1, p.next)
-	if err != nil || before+2 >= ix.total() {
+	if err != nil || before+2 >= ix.numEntries() {
 		return min(p.next, limit), err
 	}
 	e, err := ix.entry(before + 2)
-	return min(e.first, limit), err
+	return min(e.firstOffset, limit), err
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Dump writes a file of a data directory as text. The function quorum formats a record of the
+// Dump writes a file of a data directory as text. describeQuorum formats a record of the
 // quorum journal. A partly corrupt file is dumped up to the corruption, whose position is in the
 // error.
-func Dump(fsys vfs.FS, name string, w io.Writer, quorum func([]byte) string) error {
+func Dump(fsys vfs.FS, name string, w io.Writer, describeQuorum func([]byte) string) error {
 	switch {
 	case name == checkpointName:
 		return dumpCheckpoint(fsys, w)
-	case name == cleanName:
+	case name == cleanMarkerName:
 		b, err := checkpoint.Read(fsys, name)
 		if err != nil {
 			return err
 		}
-		mark, _ := decodeClean(b)
-		_, err = fmt.Fprintf(w, "clean: journal ends with group %d, quorum with group %d\n", mark.journal, mark.quorum)
+		marker, _ := decodeCleanMarker(b)
+		_, err = fmt.Fprintf(w, "clean: journal ends with group %d, quorum with group %d\n", marker.journal, marker.quorum)
 		return err
 	case strings.HasSuffix(name, ".index"):
 		return dumpIndex(fsys, name, w)
@@ -33,7 +33,7 @@ func Dump(fsys vfs.FS, name string, w io.Writer, quorum func([]byte) string) err
 	case strings.HasSuffix(name, ".journal"):
 		describe := describeRecord
 		if strings.HasPrefix(name, quorumDir+"/") {
-			describe = quorum
+			describe = describeQuorum
 		}
 		return dumpJournal(fsys, name, w, describe)
 	}
@@ -81,31 +81,31 @@ func dumpJournal(fsys vfs.FS, name string, w io.Writer, describe func([]byte) st
 
 // describeRecord formats a record of the log journal.
 func describeRecord(b []byte) string {
-	r, err := decodeRecord(b)
+	r, err := decodeJournalRecord(b)
 	if err != nil {
 		return fmt.Sprintf("%v: %x", err, b)
 	}
-	at := fmt.Sprintf("log=%s segment=%d.%d pos=%d", r.log, r.base, r.generation, r.pos)
+	location := fmt.Sprintf("log=%s segment=%d.%d pos=%d", r.log, r.base, r.generation, r.pos)
 	switch r.kind {
 	case kindBatches:
 		first, _, err := record.Peek(r.batches)
 		if err != nil {
-			return fmt.Sprintf("batches %s bytes=%d: %v", at, len(r.batches), err)
+			return fmt.Sprintf("batches %s bytes=%d: %v", location, len(r.batches), err)
 		}
-		return fmt.Sprintf("batches %s bytes=%d first=%d", at, len(r.batches), first.BaseOffset())
+		return fmt.Sprintf("batches %s bytes=%d first=%d", location, len(r.batches), first.BaseOffset())
 	case kindExtent:
-		return fmt.Sprintf("extent %s bytes=%d offsets=[%d,%d) headers=%#08x", at, r.len, r.first, r.offset, r.headers)
+		return fmt.Sprintf("extent %s bytes=%d offsets=[%d,%d) headers=%#08x", location, r.extentBytes, r.firstOffset, r.offset, r.headersCRC)
 	case kindUnsynced:
-		return fmt.Sprintf("unsynced %s bytes=%d offsets=[%d,%d) headers=%#08x", at, r.len, r.first, r.offset, r.headers)
+		return fmt.Sprintf("unsynced %s bytes=%d offsets=[%d,%d) headers=%#08x", location, r.extentBytes, r.firstOffset, r.offset, r.headersCRC)
 	case kindSynced:
 		return fmt.Sprintf("synced log=%s offset=%d", r.log, r.offset)
 	case kindTruncate:
-		if !r.cut {
-			return fmt.Sprintf("truncate log=%s end=%d generation=%d", r.log, r.offset, r.next)
+		if !r.shortensSegment {
+			return fmt.Sprintf("truncate log=%s end=%d generation=%d", r.log, r.offset, r.nextGeneration)
 		}
-		return fmt.Sprintf("truncate %s end=%d generation=%d entries=%d", at, r.offset, r.next, r.entries)
+		return fmt.Sprintf("truncate %s end=%d generation=%d entries=%d", location, r.offset, r.nextGeneration, r.entries)
 	case kindReset:
-		return fmt.Sprintf("reset log=%s start=%d generation=%d", r.log, r.offset, r.next)
+		return fmt.Sprintf("reset log=%s start=%d generation=%d", r.log, r.offset, r.nextGeneration)
 	case kindRoll:
 		return fmt.Sprintf("roll log=%s segment=%d.%d", r.log, r.base, r.generation)
 	case kindReplace:
@@ -124,13 +124,13 @@ func dumpIndex(fsys vfs.FS, name string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for at := 0; at < len(b); at += entrySize {
-		e, err := decodeEntry(b[at:])
+	for pos := 0; pos < len(b); pos += indexEntrySize {
+		e, err := decodeEntry(b[pos:])
 		if err != nil {
-			return fmt.Errorf("%s at %d: %w", name, at, err)
+			return fmt.Errorf("%s at %d: %w", name, pos, err)
 		}
 		if _, err := fmt.Fprintf(w, "first=%d pos=%d len=%d batches=%d max_timestamp=%d frames=%#08x\n",
-			e.first, e.pos, e.len, e.batches, e.maxTime, e.frames); err != nil {
+			e.firstOffset, e.pos, e.len, e.numBatches, e.maxTime, e.framesCRC); err != nil {
 			return err
 		}
 	}
@@ -143,13 +143,13 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 		return err
 	}
 	for rest := b; len(rest) > 0; {
-		at := len(b) - len(rest)
+		pos := len(b) - len(rest)
 		var batch record.Batch
 		if batch, rest, err = record.Cut(rest); err != nil {
-			return fmt.Errorf("%s at %d: %w", name, at, err)
+			return fmt.Errorf("%s at %d: %w", name, pos, err)
 		}
 		if _, err := fmt.Fprintf(w, "pos=%d bytes=%d offsets=[%d,%d) epoch=%d attributes=%#x max_timestamp=%d producer=%d/%d sequence=%d%s\n",
-			at, len(batch), batch.BaseOffset(), batch.NextOffset(), batch.LeaderEpoch(), batch.Attributes(), batch.MaxTimestamp(),
+			pos, len(batch), batch.BaseOffset(), batch.NextOffset(), batch.LeaderEpoch(), batch.Attributes(), batch.MaxTimestamp(),
 			batch.ProducerID(), batch.ProducerEpoch(), batch.BaseSequence(), describeCompacted(batch)); err != nil {
 			return err
 		}
@@ -182,14 +182,14 @@ func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
 		return err
 	}
 	s := &Store{cfg: DefaultConfig()}
-	c, err := s.decode(b)
+	c, err := s.decodeCheckpoint(b)
 	if err != nil {
 		return fmt.Errorf("%s: %w", checkpointName, err)
 	}
-	fmt.Fprintf(w, "journal from file %d, group %d; an index entry per %d bytes\n", c.seq, c.last+1, c.interval)
+	fmt.Fprintf(w, "journal from file %d, group %d; an index entry per %d bytes\n", c.firstJournalFile, c.lastGroup+1, c.indexInterval)
 	for _, l := range c.logs {
-		v := l.view
-		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.snapshotEnd, len(l.deletedSnapshot()))
+		v := l.state
+		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.snapshotEnd, len(l.startSnapshot()))
 		if v.compaction != (Compaction{}) {
 			fmt.Fprintf(w, " %s", v.compaction.describe())
 		}
@@ -197,10 +197,10 @@ func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
 			fmt.Fprintf(w, " damage=%q", damage)
 		}
 		fmt.Fprintln(w)
-		for i := range v.parts() {
-			p := v.part(i)
+		for i := range v.numSegments() {
+			p := v.segmentAt(i)
 			if _, err := fmt.Fprintf(w, "  segment=%d.%d bytes=%d next=%d entries=%d max_timestamp=%d\n",
-				p.seg.base, p.seg.generation, p.size, p.next, p.indexed, p.maxTime); err != nil {
+				p.seg.base, p.seg.generation, p.size, p.next, p.entriesOnFile, p.maxTime); err != nil {
 				return err
 			}
 		}

@@ -14,31 +14,31 @@ import (
 type Export struct {
 	View View // zero for an unknown log
 
-	snapshot, deleted []byte // the partition snapshots at snapshotEnd and at the log start offset
-	snapshotEnd       record.Offset
+	snapshot, startSnapshot []byte // the partition snapshots at snapshotEnd and at the log start offset
+	snapshotEnd             record.Offset
 }
 
 // Export returns the current state of a log. Only the log writer may call it.
 func (s *Store) Export(id LogID) (Export, error) {
 	l := s.logs[id]
-	if err := s.usable(); err != nil || l == nil {
+	if err := s.checkUsable(); err != nil || l == nil {
 		return Export{}, err
 	}
-	return Export{View{l.view}, l.snapshot, l.deletedSnapshot(), l.snapshotEnd}, nil
+	return Export{View{l.state}, l.snapshot, l.startSnapshot(), l.snapshotEnd}, nil
 }
 
 // Import gives a copy of a log, which has all its batches, the start offset and the partition
 // snapshots of the original. The snapshots are durable after the next checkpoint. Only the log
 // writer may call it.
 func (s *Store) Import(id LogID, from Export) (View, error) {
-	v, err := s.RaiseStart(id, from.View.Start(), from.deleted)
+	v, err := s.RaiseStart(id, from.View.Start(), from.startSnapshot)
 	if err != nil {
 		return View{}, err
 	}
 	assert.That(v.Start() == from.View.Start() && v.End() == from.View.End(), "storage: imported log differs from the original")
 	l := s.logs[id]
 	l.snapshot, l.snapshotEnd = from.snapshot, from.snapshotEnd
-	l.setDeletedSnapshot(from.deleted)
+	l.setStartSnapshot(from.startSnapshot)
 	return v, nil
 }
 
@@ -51,9 +51,10 @@ func (v View) ReadBatches(from record.Offset, maxBytes int64) ([]record.Batch, e
 		return nil, err
 	}
 	buf := make([]byte, region.Len)
-	if n, err := region.File.ReadAt(buf, region.Pos); n < len(buf) && errors.Is(err, io.EOF) {
-		return nil, ErrGone
-	} else if n < len(buf) {
+	if n, err := region.File.ReadAt(buf, region.Pos); n < len(buf) {
+		if errors.Is(err, io.EOF) {
+			return nil, ErrGone
+		}
 		return nil, &RegionError{Region: region, Err: err}
 	}
 	var batches []record.Batch
@@ -61,13 +62,18 @@ func (v View) ReadBatches(from record.Offset, maxBytes int64) ([]record.Batch, e
 		b, after, err := record.Cut(rest)
 		// The CRC does not cover the base offset, so check it here. The first batch must contain from, and
 		// each later one must start exactly where the previous one ends.
-		if err == nil && (b.BaseOffset() > from || b.NextOffset() <= from || len(batches) > 0 && b.BaseOffset() != from) {
-			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, from)
+		if err == nil {
+			containsFrom := b.BaseOffset() <= from && from < b.NextOffset()
+			if !containsFrom || len(batches) > 0 && b.BaseOffset() != from {
+				err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, from)
+			}
 		}
 		if err != nil {
 			return nil, &DamageError{File: region.File.Name(), Pos: region.Pos + int64(len(buf)-len(rest)), What: err.Error()}
 		}
-		batches, from, rest = append(batches, b), b.NextOffset(), after
+		batches = append(batches, b)
+		from = b.NextOffset()
+		rest = after
 	}
 	return batches, nil
 }

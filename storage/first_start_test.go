@@ -18,7 +18,7 @@ func TestFirstStartCanCrashAnywhere(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		for fuse := int64(0); ; fuse++ {
 			disk := simdisk.New()
-			disk.SetFuse(fuse, rng.Uint64())
+			disk.CutPowerAt(fuse, rng.Uint64())
 			_, _, err := storage.Open(disk, cfg)
 			if err == nil {
 				break // it was done before the fuse burnt down
@@ -27,7 +27,7 @@ func TestFirstStartCanCrashAnywhere(t *testing.T) {
 				t.Fatalf("seed %d, fuse %d: %v", seed, fuse, err)
 			}
 			disk = disk.Crash(rng)
-			disk.SetFuse(rng.Int64N(60), rng.Uint64())
+			disk.CutPowerAt(rng.Int64N(60), rng.Uint64())
 			if _, _, err := storage.Open(disk, cfg); err != nil && !errors.Is(err, simdisk.ErrCrashed) {
 				t.Fatalf("seed %d, fuse %d, second start: %v", seed, fuse, err)
 			}

@@ -31,34 +31,34 @@ import (
 // may be sent to followers between Begin and Finish, so it is never rolled back: it becomes durable, or the
 // store fails.
 type Group struct {
-	s      *Store
-	stages []stage       // the changes to each log
-	which  []int         // index of each write's stage
-	out    []Committed   // the result of each write
-	draft  journal.Draft // the group's journal records, not yet appended
+	store        *Store
+	stages       []logStage    // the changes to each log
+	stageOfWrite []int         // index of each write's stage
+	results      []Committed   // the result of each write
+	draft        journal.Draft // the group's journal records, not yet appended
 
-	large      []vfs.File // files for SyncSegments: of large appends, and of earlier unsynced ones
-	syncDir    bool       // the logs directory must be synced with them
-	durable    bool       // some write must be durable
-	room       int64      // upper bound of its size in the journal, in bytes
-	early      bool       // followers may read its batches before Finish
-	empty      bool       // it has nothing to journal: no write was accepted, or the group has failed
-	rolledBack bool       // rollBack has undone its writes; guarded by Store.begin
+	filesToSync     []vfs.File // files for SyncSegments: of large appends, and of earlier unsynced ones
+	syncDir         bool       // the logs directory must be synced with them
+	durable         bool       // some write must be durable
+	maxJournalBytes int64      // upper bound of its size in the journal, in bytes
+	early           bool       // followers may read its batches before Finish
+	empty           bool       // it has nothing to journal: no write was accepted, or the group has failed
+	rolledBack      bool       // rollBack has undone its writes; guarded by Store.beginMu
 
-	synced   atomic.Bool // the files in large are durable
-	finished bool        // an earlier group's Finish has journaled and synced it; used only by Finish
+	synced    atomic.Bool // filesToSync are durable
+	journaled bool        // an earlier group's Finish has journaled and synced it; used only by Finish
 }
 
 // inFlightGroups is the queue of groups between Begin and the end of Finish.
 type inFlightGroups struct {
 	mu     sync.Mutex
 	groups []*Group  // oldest first
-	spare  sync.Pool // of *Group; a pool lets an idle store release their buffers
+	pool   sync.Pool // of *Group; a pool lets an idle store release their buffers
 }
 
-// take returns an unused Group, recycled if possible. It does not change the queue.
-func (f *inFlightGroups) take() *Group {
-	if g, ok := f.spare.Get().(*Group); ok {
+// newGroup returns an unused Group, recycled if possible. It does not change the queue.
+func (f *inFlightGroups) newGroup() *Group {
+	if g, ok := f.pool.Get().(*Group); ok {
 		return g
 	}
 	return &Group{}
@@ -70,18 +70,18 @@ func (f *inFlightGroups) add(g *Group) {
 	f.groups = append(f.groups, g)
 }
 
-// room returns an upper bound of the groups' total size in the journal, in bytes.
-func (f *inFlightGroups) room() (n int64) {
+// maxJournalBytes returns an upper bound of the groups' total size in the journal, in bytes.
+func (f *inFlightGroups) maxJournalBytes() (n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, g := range f.groups {
-		n += g.room
+		n += g.maxJournalBytes
 	}
 	return n
 }
 
-// early reports whether any of the groups may already be visible to followers.
-func (f *inFlightGroups) early() bool {
+// anyEarly reports whether any of the groups may already be visible to followers.
+func (f *inFlightGroups) anyEarly() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(f.groups, func(g *Group) bool { return g.early })
@@ -103,64 +103,76 @@ func (f *inFlightGroups) removeOldest(g *Group) {
 	defer f.mu.Unlock()
 	assert.That(len(f.groups) > 0 && f.groups[0] == g, "storage: commit groups finished out of order")
 	f.groups = slices.Delete(f.groups, 0, 1)
-	f.spare.Put(g)
+	f.pool.Put(g)
 }
 
 // Begin writes a commit group to the segments. A write that does not start at its log's end offset
 // is rejected with ErrNotNext, without affecting the others. Finish returns the results, and must
 // always be called.
 func (s *Store) Begin(writes []Write) *Group {
-	g := s.inFlight.take()
-	*g = Group{s: s, stages: g.stages[:0], which: slices.Grow(g.which[:0], len(writes)), draft: g.draft, large: g.large[:0],
-		out: make([]Committed, len(writes))}
-	s.begin.Lock()
-	defer s.begin.Unlock()
+	g := s.inFlight.newGroup()
+	*g = Group{ // the buffers of a recycled group are reused
+		store:        s,
+		stages:       g.stages[:0],
+		stageOfWrite: slices.Grow(g.stageOfWrite[:0], len(writes)),
+		results:      make([]Committed, len(writes)),
+		draft:        g.draft,
+		filesToSync:  g.filesToSync[:0],
+	}
+	s.beginMu.Lock()
+	defer s.beginMu.Unlock()
 	defer s.inFlight.add(g)
-	if err := s.usable(); err != nil {
-		g.reject(err)
+	if err := s.checkUsable(); err != nil {
+		g.failWrites(err)
 		return g
 	}
+
 	// stageWrite works out each log's next state in memory. index is its lookup table for g.stages.
 	var index map[LogID]int
 	for i := range writes {
-		at, err := s.stageWrite(&g.stages, &index, &writes[i])
-		g.which = append(g.which, at)
-		g.out[i].Err = err
-		g.durable = g.durable || err == nil && !writes[i].PageCache
+		stageIndex, err := s.stageWrite(&g.stages, &index, &writes[i])
+		g.stageOfWrite = append(g.stageOfWrite, stageIndex)
+		g.results[i].Err = err
+		if err == nil && !writes[i].PageCache {
+			g.durable = true
+		}
 	}
+
 	// Write the segments and build g.draft. If the disk is full, g.write removes what it has written before
 	// it returns.
 	if err := g.write(); err != nil {
-		g.noteFailedFirstAppends()
-		g.reject(err)
+		g.recordFailedFirstAppends()
+		g.failWrites(err)
 		return g
 	}
+
 	// Install the new states before they are durable, so that the next group can build on them. A stage
-	// without pieces had all its writes rejected.
+	// without segment writes had all its writes rejected.
 	for i := range g.stages {
-		if st := &g.stages[i]; len(st.pieces) > 0 {
-			st.log.view = st.next
+		if st := &g.stages[i]; len(st.segmentWrites) > 0 {
+			st.log.state = st.next
 			s.trackUnsynced(st)
 			if st.isNew {
 				s.logs[st.next.log] = st.log
-				s.ids = nil
+				s.sortedIDsCache = nil
 				delete(s.failedFirstAppends, st.next.log)
 			}
 		}
 	}
-	for i := range g.out {
-		if g.out[i].Err == nil {
-			g.out[i].View = View{g.stages[g.which[i]].next}
+	for i := range g.results {
+		if g.results[i].Err == nil {
+			g.results[i].View = View{g.stages[g.stageOfWrite[i]].next}
 		}
 	}
+
 	if !g.empty {
-		g.room = g.draft.Room()
+		g.maxJournalBytes = g.draft.Room()
 		// The group is early if its records and those of all groups in flight fit in the journal's
 		// preallocated space. Another goroutine may finish a group meanwhile, which moves its bytes from
 		// the queue to the journal. Reading the queue first counts such a group twice at worst, and never
 		// misses it.
-		inFlightBytes := s.inFlight.room()
-		g.early = inFlightBytes+g.room <= s.journal.Room()
+		inFlightBytes := s.inFlight.maxJournalBytes()
+		g.early = inFlightBytes+g.maxJournalBytes <= s.journal.Room()
 	}
 	return g
 }
@@ -172,22 +184,22 @@ func (g *Group) Early() []Committed {
 	if !g.early {
 		return nil
 	}
-	return slices.Clone(g.out)
+	return slices.Clone(g.results)
 }
 
-// reject fails every write that has no error yet with err.
-func (g *Group) reject(err error) {
+// failWrites fails every write that has no error yet with err.
+func (g *Group) failWrites(err error) {
 	g.empty = true
-	for i := range g.out {
-		if g.out[i].Err == nil {
-			g.out[i] = Committed{Err: err}
+	for i := range g.results {
+		if g.results[i].Err == nil {
+			g.results[i] = Committed{Err: err}
 		}
 	}
 }
 
 // Large reports whether SyncSegments has any files to sync. A large append is synced in its segment instead
 // of being copied to the journal; see Config.LargeAppend.
-func (g *Group) Large() bool { return len(g.large) > 0 && !g.empty }
+func (g *Group) Large() bool { return len(g.filesToSync) > 0 && !g.empty }
 
 // SyncSegments syncs the segments of the group's large appends together. It may run concurrently
 // with any other method.
@@ -195,12 +207,12 @@ func (g *Group) SyncSegments() {
 	if !g.Large() {
 		return
 	}
-	err := g.s.fs.SyncFiles(g.large)
+	err := g.store.fs.SyncFiles(g.filesToSync)
 	if err == nil && g.syncDir {
-		err = g.s.fs.SyncDir(logsDir)
+		err = g.store.fs.SyncDir(logsDir)
 	}
 	if err != nil {
-		g.s.fail(fmt.Errorf("sync %d segments: %w", len(g.large), err))
+		g.store.fail(fmt.Errorf("sync %d segments: %w", len(g.filesToSync), err))
 		return
 	}
 	g.synced.Store(true)
@@ -209,34 +221,35 @@ func (g *Group) SyncSegments() {
 // Finish commits the group, unless it has failed or was rolled back, and returns the result of each
 // write. The group must not be used afterwards.
 func (g *Group) Finish() []Committed {
-	s, out := g.s, g.out
+	s := g.store
+	results := g.results
 	if err := g.finish(); err != nil {
-		g.reject(err)
+		g.failWrites(err)
 	}
 	// The group is recycled, and must not keep batches, segments or logs alive.
 	for i := range g.stages {
 		st := &g.stages[i]
 		clear(st.batches)
-		clear(st.pieces)
+		clear(st.segmentWrites)
 		clear(st.sealed)
-		st.log, st.prev, st.next, st.earlier = nil, nil, nil, nil
+		st.log, st.prev, st.next, st.earlierUnsynced = nil, nil, nil, nil
 	}
-	clear(g.large)
+	clear(g.filesToSync)
 	s.inFlight.removeOldest(g)
-	return out
+	return results
 }
 
 // finish appends the group to the journal and, if any write must be durable, syncs it. On a full disk it
 // rolls back the groups in flight, unless followers may have seen one of them.
 func (g *Group) finish() error {
-	s := g.s
+	s := g.store
 	if g.empty {
 		return nil
 	}
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
-	if g.finished {
+	if g.journaled {
 		assert.Reached("storage: commit group finished with the one before it")
 		return nil
 	}
@@ -247,13 +260,13 @@ func (g *Group) finish() error {
 	err := s.journal.Append(&g.draft)
 	// If a rollback would include an early group, a full disk is fatal. hideNoSpace keeps the caller from
 	// treating it as harmless.
-	if errors.Is(err, ErrNoSpace) && s.inFlight.early() {
+	if errors.Is(err, ErrNoSpace) && s.inFlight.anyEarly() {
 		return s.fail(fmt.Errorf("commit group already visible to followers failed: %w", hideNoSpace(err)))
 	}
 	if errors.Is(err, ErrNoSpace) {
 		assert.Reached("storage: commit group found no space")
-		if undo := s.rollBack(g); undo != nil {
-			return s.fail(undo)
+		if rollBackErr := s.rollBack(g); rollBackErr != nil {
+			return s.fail(rollBackErr)
 		}
 		return err
 	}
@@ -263,28 +276,27 @@ func (g *Group) finish() error {
 	if err == nil && g.durable {
 		err = s.journal.Sync()
 	}
-	// fail returns nil, and does nothing, if err is nil.
 	return s.fail(err)
 }
 
 // appendReadyGroups journals the groups after g whose segments are synced, so that they share g's
 // journal sync. A group that hits a full disk tries again in its own Finish.
 func (g *Group) appendReadyGroups() error {
-	s := g.s
-	for n := s.inFlight.after(g); n != nil; n = s.inFlight.after(n) {
-		if n.empty {
+	s := g.store
+	for next := s.inFlight.after(g); next != nil; next = s.inFlight.after(next) {
+		if next.empty {
 			continue
 		}
-		if len(n.large) > 0 && !n.synced.Load() {
+		if len(next.filesToSync) > 0 && !next.synced.Load() {
 			return nil
 		}
-		if err := s.journal.Append(&n.draft); err != nil {
+		if err := s.journal.Append(&next.draft); err != nil {
 			if errors.Is(err, ErrNoSpace) {
 				return nil
 			}
 			return err
 		}
-		n.finished = true
+		next.journaled = true
 	}
 	return nil
 }
@@ -292,8 +304,8 @@ func (g *Group) appendReadyGroups() error {
 // rollBack undoes every group in flight, newest first, in memory and in the segments. oldest is the one
 // whose journal append has failed. The others stay queued, and their Finish returns ErrNoSpace.
 func (s *Store) rollBack(oldest *Group) error {
-	s.begin.Lock()
-	defer s.begin.Unlock()
+	s.beginMu.Lock()
+	defer s.beginMu.Unlock()
 	s.inFlight.mu.Lock()
 	groups := slices.Clone(s.inFlight.groups)
 	s.inFlight.mu.Unlock()
@@ -306,37 +318,37 @@ func (s *Store) rollBack(oldest *Group) error {
 		}
 		for i := range g.stages {
 			st := &g.stages[i]
-			st.log.view = st.prev
+			st.log.state = st.prev
 			// Earlier appends (pawl.flush=os) had left these segments unsynced, and Begin has cleared that
 			// flag because this group was to sync them. The journal will now have no record that proves the
 			// sync, so set the flag again.
-			for _, seg := range st.earlier {
+			for _, seg := range st.earlierUnsynced {
 				s.markUnsynced(seg)
 			}
-			if st.isNew && len(st.pieces) > 0 {
+			if st.isNew && len(st.segmentWrites) > 0 {
 				delete(s.logs, st.next.log)
-				s.ids = nil
+				s.sortedIDsCache = nil
 			}
 		}
-		if err := s.undo(g.stages); err != nil {
+		if err := s.undoWrites(g.stages); err != nil {
 			return err
 		}
-		g.noteFailedFirstAppends()
+		g.recordFailedFirstAppends()
 		g.rolledBack = true
 	}
 	return nil
 }
 
-// noteFailedFirstAppends records the base offset of each log that this group would have created.
+// recordFailedFirstAppends records the base offset of each log that this group would have created.
 // Otherwise an append queued after the group would create the log at a later offset.
-func (g *Group) noteFailedFirstAppends() {
+func (g *Group) recordFailedFirstAppends() {
 	for i := range g.stages {
 		st := &g.stages[i]
 		if st.isNew && len(st.batches) > 0 {
-			if g.s.failedFirstAppends == nil {
-				g.s.failedFirstAppends = map[LogID]record.Offset{}
+			if g.store.failedFirstAppends == nil {
+				g.store.failedFirstAppends = map[LogID]record.Offset{}
 			}
-			g.s.failedFirstAppends[st.next.log] = st.batches[0].BaseOffset()
+			g.store.failedFirstAppends[st.next.log] = st.batches[0].BaseOffset()
 		}
 	}
 }

@@ -1,11 +1,11 @@
 package storage
 
 // This file is the writing step of Store.Begin. The commit group arrives as stages, one for each log, and
-// each stage is divided into pieces, one for each segment that it appends to. Group.write puts the batches
+// each stage has one segmentWrite for each segment that it appends to. Group.write puts the batches
 // in their segments, and builds the group's journal records in memory (Group.draft). It syncs nothing, but
-// lists in Group.large the segment files that must be synced before those records are journaled.
+// lists in Group.filesToSync the segment files that must be synced before those records are journaled.
 //
-// The journal record of a piece has one of three kinds:
+// The journal record of a segmentWrite has one of three kinds:
 //   - kindBatches holds a copy of the batches, so the journal's sync makes them durable. This is the usual
 //     kind.
 //   - kindExtent holds only their position in the segment, which is called an extent. The segment must be
@@ -23,21 +23,21 @@ import (
 )
 
 const (
-	// workerBytes is the least work for which another goroutine writes segments.
-	workerBytes = 512 << 10
+	// minWorkerBytes is the least work for which another goroutine writes segments.
+	minWorkerBytes = 512 << 10
 	// writeCallBytes is the cost of a write call, expressed as bytes copied in the same time.
 	writeCallBytes = 16 << 10
-	// joinBytes is the size up to which batches are joined for one write.
-	joinBytes = 256 << 10
+	// maxJoinBytes is the size up to which batches are joined for one write.
+	maxJoinBytes = 256 << 10
 )
 
-var joinBuffers = sync.Pool{New: func() any { return new([joinBytes]byte) }}
+var joinBuffers = sync.Pool{New: func() any { return new([maxJoinBytes]byte) }}
 
-// kind returns the kind of the stage's journal records. It is kindUnsynced only if every write has both
+// recordKind returns the kind of the stage's journal records. It is kindUnsynced only if every write has both
 // PageCache and SkipJournal. largeBytes is Config.LargeAppend.
-func (st *stage) kind(largeBytes int64) byte {
+func (st *logStage) recordKind(largeBytes int64) byte {
 	switch {
-	case !st.durable && !st.journal:
+	case !st.durable && !st.needsJournalCopy:
 		return kindUnsynced
 	case st.durable && st.bytes >= largeBytes:
 		return kindExtent
@@ -45,13 +45,13 @@ func (st *stage) kind(largeBytes int64) byte {
 	return kindBatches
 }
 
-// journalBytes is the size of the stage's journal records: one for each piece, and one more if the log's
+// journalBytes is the size of the stage's journal records: one for each segmentWrite, and one more if the log's
 // compaction state changes.
-func (st *stage) journalBytes(largeBytes int64) (n int) {
-	if st.kind(largeBytes) == kindBatches {
-		n = int(st.bytes) + len(st.pieces)*(placeHead+journal.RecordOverhead)
+func (st *logStage) journalBytes(largeBytes int64) (n int) {
+	if st.recordKind(largeBytes) == kindBatches {
+		n = int(st.bytes) + len(st.segmentWrites)*(posHeaderSize+journal.RecordOverhead)
 	} else {
-		n = len(st.pieces) * (extentSize + journal.RecordOverhead)
+		n = len(st.segmentWrites) * (extentSize + journal.RecordOverhead)
 	}
 	if st.next.compaction != st.prev.compaction {
 		n += compactionSize + journal.RecordOverhead
@@ -66,111 +66,112 @@ func (g *Group) write() error {
 	size := 0
 	g.empty = true
 	for i := range g.stages {
-		g.empty = g.empty && len(g.stages[i].pieces) == 0
-		size += g.stages[i].journalBytes(g.s.cfg.LargeAppend)
+		g.empty = g.empty && len(g.stages[i].segmentWrites) == 0
+		size += g.stages[i].journalBytes(g.store.cfg.LargeAppend)
 	}
 	if g.empty {
 		return nil
 	}
 	g.draft.Begin(size) // exact, so the slices that Add returns stay valid
-	err := g.s.writeStages(g)
+	err := g.store.writeStages(g)
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, ErrNoSpace) {
 		assert.Reached("storage: commit group found no space")
-		if undo := g.s.undo(g.stages); undo != nil {
-			return g.s.fail(undo)
+		if undoErr := g.store.undoWrites(g.stages); undoErr != nil {
+			return g.store.fail(undoErr)
 		}
 	}
-	return g.s.failUnlessFull(err)
+	return g.store.failUnlessFull(err)
 }
 
 // writeStages drafts the journal records of each stage, writes the batches, and then writes the indexes.
 // Only the second step runs in parallel for different logs, because the others change the store.
 func (s *Store) writeStages(g *Group) error {
-	work := int64(0)
+	workBytes := int64(0)
 	for i := range g.stages {
 		if err := s.draftStage(g, &g.stages[i]); err != nil {
 			return err
 		}
-		work += g.stages[i].bytes + writeCallBytes
+		workBytes += g.stages[i].bytes + writeCallBytes
 	}
-	if err := vfs.ForEach(s.fs, len(g.stages), int(work/workerBytes), g.writeStage); err != nil {
+	if err := vfs.ForEach(s.fs, len(g.stages), int(workBytes/minWorkerBytes), g.writeStage); err != nil {
 		return err
 	}
 	for i := range g.stages {
-		if err := s.indexStage(&g.stages[i]); err != nil {
+		if err := s.writeStageIndexes(&g.stages[i]); err != nil {
 			return err
 		}
 	}
 	// A newly created segment survives a crash only if its directory entry is synced too. So a group that
 	// syncs any segment also syncs the logs directory, if files were created since its last sync.
-	if len(g.large) > 0 && s.logsDirDirty {
-		g.syncDir, s.logsDirDirty = true, false
+	if len(g.filesToSync) > 0 && s.logsDirDirty {
+		g.syncDir = true
+		s.logsDirDirty = false
 	}
 	return nil
 }
 
-// draftStage opens the segment files of a stage, adds the stage's records to g.draft, and adds to g.large
+// draftStage opens the segment files of a stage, adds the stage's records to g.draft, and adds to g.filesToSync
 // the files to sync before those records are journaled.
-func (s *Store) draftStage(g *Group, st *stage) error {
-	kind := st.kind(s.cfg.LargeAppend)
+func (s *Store) draftStage(g *Group, st *logStage) error {
+	kind := st.recordKind(s.cfg.LargeAppend)
 	// Previous groups may have left kindUnsynced batches in this log. If a crash lost those but kept this
-	// append, the log would have a hole. So this group syncs their segments too, and st.earlier remembers
+	// append, the log would have a hole. So this group syncs their segments too, and st.earlierUnsynced remembers
 	// which they are.
-	if kind != kindUnsynced && len(st.pieces) > 0 {
-		st.earlier = s.unsyncedSegments(st.prev, st.prev.end)
-		files, err := filesOf(st.earlier)
+	if kind != kindUnsynced && len(st.segmentWrites) > 0 {
+		st.earlierUnsynced = s.unsyncedSegments(st.prev, st.prev.end)
+		files, err := filesOf(st.earlierUnsynced)
 		if err != nil {
 			return err
 		}
-		g.large = append(g.large, files...)
+		g.filesToSync = append(g.filesToSync, files...)
 	}
-	for i := range st.pieces {
-		p := &st.pieces[i]
-		if err := s.openPiece(p); err != nil {
+	for i := range st.segmentWrites {
+		w := &st.segmentWrites[i]
+		if err := s.openSegmentWrite(w); err != nil {
 			return err
 		}
-		// at is where the piece begins: its log, its segment and the byte position in that.
-		at := place{st.next.log, p.seg.base, p.seg.generation, p.pos}
+		start := segmentPos{log: st.next.log, base: w.seg.base, generation: w.seg.generation, pos: w.pos}
 		if kind == kindBatches {
-			rec := g.draft.Add(placeHead + int(p.bytes))
-			putPlace(rec, kindBatches, at)
+			rec := g.draft.Add(posHeaderSize + int(w.bytes))
+			putPosHeader(rec, kindBatches, start)
 			// Only reserve the space. piece.write copies the batches into it.
-			p.copy = rec[placeHead:]
+			w.journalCopy = rec[posHeaderSize:]
 			continue
 		}
 		if kind == kindExtent {
-			g.large = append(g.large, p.file)
+			g.filesToSync = append(g.filesToSync, w.file)
 		}
 		// Recovery reads an extent's batches from the segment. Even if the log drops the segment, its file
 		// must therefore stay until the next checkpoint to begin has superseded this record.
-		p.seg.neededUntil = s.lastBegun + 1
-		batches := st.batches[p.from:p.to]
-		r := logRecord{kind: kind, place: at, len: p.bytes, first: batches[0].BaseOffset(),
-			offset: batches[len(batches)-1].NextOffset(), headers: headersOf(batches)}
+		w.seg.neededUntil = s.lastBegun + 1
+		batches := st.batches[w.from:w.to]
+		r := journalRecord{kind: kind, segmentPos: start, extentBytes: w.bytes, firstOffset: batches[0].BaseOffset(),
+			offset: batches[len(batches)-1].NextOffset(), headersCRC: headersChecksum(batches)}
 		copy(g.draft.Add(extentSize), r.encode())
 	}
 	if c := st.next.compaction; c != st.prev.compaction {
 		// Only the newest checkpoint format can store a compaction state, so switch the store to it.
 		s.upgraded = true
-		copy(g.draft.Add(compactionSize), logRecord{kind: kindCompaction, place: place{log: st.next.log}, compaction: c}.encode())
+		r := journalRecord{kind: kindCompaction, segmentPos: segmentPos{log: st.next.log}, compaction: c}
+		copy(g.draft.Add(compactionSize), r.encode())
 	}
 	return nil
 }
 
-// openPiece opens or creates the file of a piece, which the next checkpoint will sync.
-func (s *Store) openPiece(p *piece) (err error) {
-	if p.pos == 0 && p.seg.file.Load() == nil {
-		f, err := s.create(p.seg.name())
+// openSegmentWrite opens or creates the file of a segmentWrite, which the next checkpoint will sync.
+func (s *Store) openSegmentWrite(w *segmentWrite) (err error) {
+	if w.pos == 0 && w.seg.file.Load() == nil {
+		f, err := s.createFile(w.seg.name())
 		if err != nil {
 			return err
 		}
-		p.seg.file.Store(f)
+		w.seg.file.Store(f)
 	}
-	if p.file, err = p.seg.open(); err == nil {
-		s.markDirty(p.seg)
+	if w.file, err = w.seg.open(); err == nil {
+		s.markDirty(w.seg)
 	}
 	return err
 }
@@ -178,59 +179,60 @@ func (s *Store) openPiece(p *piece) (err error) {
 // writeStage writes the batches of one stage. It may run concurrently for different stages.
 func (g *Group) writeStage(i int) error {
 	st := &g.stages[i]
-	for _, p := range st.pieces {
-		if err := p.write(st.batches[p.from:p.to]); err != nil {
+	for _, w := range st.segmentWrites {
+		if err := w.write(st.batches[w.from:w.to]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// write writes batches to the piece's segment. For a kindBatches record it first assembles them in p.copy,
+// write writes batches to the segment. For a kindBatches record it first assembles them in w.journalCopy,
 // the space that draftStage has reserved in the record, and writes the segment from there. Otherwise it
 // joins small batches in a buffer, to save write calls.
-func (p *piece) write(batches []record.Batch) error {
-	if p.copy != nil {
-		join(p.copy[:0], batches)
-		return writeSegment(p.file, p.seg, p.copy, p.pos)
+func (w *segmentWrite) write(batches []record.Batch) error {
+	if w.journalCopy != nil {
+		joinBatches(w.journalCopy[:0], batches)
+		return writeSegment(w.file, w.seg, w.journalCopy, w.pos)
 	}
-	buf := joinBuffers.Get().(*[joinBytes]byte)
+	buf := joinBuffers.Get().(*[maxJoinBytes]byte)
 	defer joinBuffers.Put(buf)
-	for pos := p.pos; len(batches) > 0; {
+	for pos := w.pos; len(batches) > 0; {
 		chunk, n := []byte(batches[0]), 1
-		if len(batches) > 1 && len(chunk)+len(batches[1]) <= joinBytes {
-			chunk, n = join(buf[:0], batches)
+		if len(batches) > 1 && len(chunk)+len(batches[1]) <= maxJoinBytes {
+			chunk, n = joinBatches(buf[:0], batches)
 		}
-		if err := writeSegment(p.file, p.seg, chunk, pos); err != nil {
+		if err := writeSegment(w.file, w.seg, chunk, pos); err != nil {
 			return err
 		}
-		pos, batches = pos+int64(len(chunk)), batches[n:]
+		pos += int64(len(chunk))
+		batches = batches[n:]
 	}
 	return nil
 }
 
-// join appends the first n batches to buf: as many as its capacity holds.
-func join(buf []byte, batches []record.Batch) (joined []byte, n int) {
+// joinBatches appends the first n batches to buf: as many as its capacity holds.
+func joinBatches(buf []byte, batches []record.Batch) (joined []byte, n int) {
 	for ; n < len(batches) && len(batches[n]) <= cap(buf)-len(buf); n++ {
 		buf = append(buf, batches[n]...)
 	}
 	return buf, n
 }
 
-// indexStage writes the remaining index entries of the segments that the stage has sealed. The active
-// segment's new entries stay in memory (pending) until there are flushEntries of them, to save write calls.
-func (s *Store) indexStage(st *stage) error {
-	for _, c := range st.sealed {
-		if err := s.writeIndex(c.seg, c.at, c.entries); err != nil {
+// writeStageIndexes writes the remaining index entries of the segments that the stage has sealed. The active
+// segment's new entries stay in memory until there are maxPendingEntries of them, to save write calls.
+func (s *Store) writeStageIndexes(st *logStage) error {
+	for _, sealed := range st.sealed {
+		if err := s.writeIndex(sealed.seg, sealed.firstEntry, sealed.entries); err != nil {
 			return err
 		}
 	}
-	if n := st.next; len(n.pending) >= flushEntries {
-		if err := s.writeIndex(n.active, n.indexed, n.pending); err != nil {
+	if state := st.next; len(state.pendingEntries) >= maxPendingEntries {
+		if err := s.writeIndex(state.active, state.entriesOnFile, state.pendingEntries); err != nil {
 			return err
 		}
-		n.indexed += int64(len(n.pending))
-		n.pending = nil
+		state.entriesOnFile += int64(len(state.pendingEntries))
+		state.pendingEntries = nil
 	}
 	return nil
 }

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// inspectBytes is how much one Inspect verifies. It exceeds verifyBytes, because a
+	// inspectBytes is how much one Inspect verifies. It exceeds maxVerifyBytes, because a
 	// failed read reports the position at which it began.
 	inspectBytes = 2 << 20
-	// copyBytes is the size at which a Copy ends. Its last batch may take it up to
+	// targetCopyBytes is the size at which a Copy ends. Its last batch may take it up to
 	// maxCopyBytes, which fits a request between nodes.
-	copyBytes    = 512 << 10
-	maxCopyBytes = 3 << 20
+	targetCopyBytes = 512 << 10
+	maxCopyBytes    = 3 << 20
 )
 
 // RepairProgress is the result of one step of a repair.
@@ -57,7 +57,7 @@ type Copy struct {
 }
 
 // OutOfService reports whether recovery found the log corrupt, and no Patch has followed.
-func (v View) OutOfService() bool { return v.s != nil && v.s.damage != nil }
+func (v View) OutOfService() bool { return v.state != nil && v.state.damage != nil }
 
 // Inspect verifies about inspectBytes of one segment, and its index, first through the page cache and then
 // on the device. It starts at the offset from. If near is an earlier error about one of the log's segments,
@@ -66,8 +66,7 @@ func (v View) OutOfService() bool { return v.s != nil && v.s.damage != nil }
 // If it finds damage, the error is a *DamageError, and the result says which offsets to copy and whether
 // the segment must be rewritten.
 func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, error) {
-	// pos is the byte position at which to start, or -1 to start at the offset from.
-	s, pos := v.s, int64(-1)
+	s := v.state
 	if s == nil {
 		return RepairProgress{Next: from}, nil
 	}
@@ -76,17 +75,21 @@ func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, er
 	if s.damage != nil && !s.incomplete {
 		return RepairProgress{Unrepairable: true}, s.damage
 	}
+	pos := noPosition
 	if near != nil {
 		// Ignore near unless it names a segment that is still part of the log.
-		if _, base, _, _, ok := parseSegmentName(path.Base(near.File)); ok && path.Base(s.find(base).seg.name()) == path.Base(near.File) {
+		name := path.Base(near.File)
+		_, base, _, _, ok := parseSegmentName(name)
+		if ok && path.Base(s.segmentFor(base).seg.name()) == name {
 			from, pos = base, near.Pos
 		}
 	}
-	if from = max(from, s.start); from >= s.end {
+	from = max(from, s.start)
+	if from >= s.end {
 		return RepairProgress{Next: from}, nil
 	}
-	p := s.find(from)
-	progress, err := s.inspect(s.newRunReader(p, cached), from, pos)
+	p := s.segmentFor(from)
+	progress, err := s.inspect(s.newRunReader(p, viaPageCache), from, pos)
 	if err == nil {
 		progress, err = s.inspect(s.newRunReader(p, vfs.Uncached), from, pos)
 	}
@@ -97,35 +100,40 @@ func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, er
 // later. It stops at the first corrupt span.
 func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progress RepairProgress, damage error) {
 	span, more := r.seek(from, pos), true
-	progress.From = max(span.first, s.start)
-	for first := span; more && span.pos-first.pos < inspectBytes; span, more = r.after(span) {
-		c := r.read(span)
-		if damage = c.damage; damage != nil {
-			// The range to copy begins at c.next, the offset after the span's intact batches. The segment
-			// must be rewritten, rather than overwritten in place, in two cases. One is c.unwritable: the
-			// file is short or unreadable, or its index is corrupt. The other is damage that begins below
-			// the log start offset, where the source may have nothing to copy.
-			progress.From, progress.Rewrite = max(c.next, s.start), c.unwritable || c.next < s.start
+	progress.From = max(span.firstOffset, s.start)
+	for first := span; more && span.pos-first.pos < inspectBytes; span, more = r.nextSpan(span) {
+		content := r.read(span)
+		damage = content.damage
+		if damage != nil {
+			progress.From = max(content.next, s.start)
+			// Damage that begins below the log start offset cannot be overwritten in place either, because
+			// the source may have nothing to copy there.
+			progress.Rewrite = content.needsRewrite || content.next < s.start
 			progress.To = r.damagedUntil(span)
 			progress.Next = progress.To
 			break
 		}
+		progress.Next = span.next
 		// The span is intact, so forget any corruption that an earlier read has reported in it.
-		if progress.Next = span.next; r.failure() == nil {
+		if r.fatalError() == nil {
 			r.part.seg.clearCorrupt(span.pos, span.end())
 		}
 	}
-	// Unlike damage, r.failure is an error that says nothing about the bytes, such as the removal of the
+	// Unlike damage, this is an error that says nothing about the bytes, such as the removal of the
 	// segment.
-	if err := r.failure(); err != nil {
+	if err := r.fatalError(); err != nil {
 		return RepairProgress{}, err
 	}
 	// If the batches are intact, there is nothing to copy. The index may still be corrupt.
 	if damage == nil {
-		progress.To, damage = progress.From, r.indexDamage
+		progress.To = progress.From
+		damage = r.indexDamage
 	}
 	// A corrupt index is repaired only by a rewrite. That covers the whole segment, so Next is its end.
-	if progress.Rewrite = progress.Rewrite || r.indexDamage != nil; progress.Rewrite {
+	if r.indexDamage != nil {
+		progress.Rewrite = true
+	}
+	if progress.Rewrite {
 		progress.Next = r.part.next
 	}
 	return progress, damage
@@ -134,8 +142,8 @@ func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progres
 // damagedUntil returns the offset after the consecutive damaged spans from s on, or after as many as fill a
 // Copy. It stops at a span without an index entry, whose size is unknown.
 func (r *runReader) damagedUntil(s runSpan) record.Offset {
-	for first := s; s.indexed && s.end()-first.pos < copyBytes; {
-		next, more := r.after(s)
+	for first := s; s.hasEntry && s.end()-first.pos < targetCopyBytes; {
+		next, more := r.nextSpan(s)
 		if !more || r.read(next).damage == nil {
 			break
 		}
@@ -145,38 +153,40 @@ func (r *runReader) damagedUntil(s runSpan) record.Offset {
 }
 
 // ReadCopy returns verified batches, starting with the one that holds from. It stops at the offset to, or
-// after about copyBytes. The Copy is empty if from is outside the log. ReadCopy works on a log that is out
+// after about targetCopyBytes. The Copy is empty if from is outside the log. ReadCopy works on a log that is out
 // of service. If it reaches damage, it returns the batches before that, together with a *DamageError.
 func (v View) ReadCopy(from, to record.Offset) (Copy, error) {
-	s := v.s
+	s := v.state
 	if s == nil || from < s.start {
 		return Copy{}, nil
 	}
 	c := Copy{Compaction: s.compaction, ReachEpoch: s.epochAt(s.compaction.Reach - 1)}
 	var r *runReader
 	var span runSpan
-	for to = min(to, s.end); from < to && len(c.Batches) < copyBytes; {
+	to = min(to, s.end)
+	for from < to && len(c.Batches) < targetCopyBytes {
 		// Go to the next span, which may be in the next segment.
 		if r == nil || from >= r.part.next {
-			r = s.newRunReader(s.find(from), cached)
-			span = r.seek(from, -1)
+			r = s.newRunReader(s.segmentFor(from), viaPageCache)
+			span = r.seek(from, noPosition)
 		} else {
-			span, _ = r.after(span)
+			span, _ = r.nextSpan(span)
 		}
 		content := r.read(span)
-		if err := r.failure(); err != nil {
+		if err := r.fatalError(); err != nil {
 			return Copy{}, err
 		}
 		for rest := content.intact; len(rest) > 0 && from < to; {
 			var b record.Batch
-			// The first span may begin before from. Peek cannot fail, because these bytes are verified.
-			if b, rest, _ = record.Peek(rest); b.NextOffset() <= from {
+			b, rest, _ = record.Peek(rest) // cannot fail, because these bytes are verified
+			if b.NextOffset() <= from {    // the first span may begin before from
 				continue
 			}
 			if len(c.Batches)+len(b) > maxCopyBytes {
 				return c, nil
 			}
-			c.Batches, from = append(c.Batches, b...), b.NextOffset()
+			c.Batches = append(c.Batches, b...)
+			from = b.NextOffset()
 		}
 		if content.damage != nil && from < to {
 			return c, content.damage
@@ -189,7 +199,7 @@ func (v View) ReadCopy(from, to record.Offset) (Copy, error) {
 func (s *segment) clearCorrupt(from, to int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f := s.found; f != nil {
-		f.corrupt = slices.DeleteFunc(f.corrupt, func(b corruptSpan) bool { return b.from < to && from < b.to })
+	if f := s.verifyResults; f != nil {
+		f.corrupt = slices.DeleteFunc(f.corrupt, func(b corruptRange) bool { return b.from < to && from < b.to })
 	}
 }

@@ -10,12 +10,12 @@ import (
 )
 
 // journalStart returns the journal file at which replay begins, and what the other files prove about the
-// journal, so that a scan can tell lost groups from groups that were never written. mark is the
+// journal, so that a scan can tell lost groups from groups that were never written. marker is the
 // clean-shutdown marker, and is zero unless clean is set.
-func journalStart(fsys vfs.FS, c decodedCheckpoint, mark cleanMark, clean bool) (journal.From, error) {
+func journalStart(fsys vfs.FS, c decodedCheckpoint, marker cleanMarker, clean bool) (journal.From, error) {
 	// The checkpoint and the marker each name a group that was synced. The marker's is also the journal's
 	// last (Exact), unless the marker is older than the checkpoint.
-	from := journal.From{Seq: c.seq, Durable: max(mark.journal, c.last), Exact: clean && mark.journal >= c.last}
+	from := journal.From{Seq: c.firstJournalFile, Durable: max(marker.journal, c.lastGroup), Exact: clean && marker.journal >= c.lastGroup}
 	if from.Durable > 0 {
 		return from, nil
 	}
@@ -36,15 +36,19 @@ func journalStart(fsys vfs.FS, c decodedCheckpoint, mark cleanMark, clean bool) 
 // generation is created. A segment file with a higher generation than the replayed log therefore proves
 // that journal groups are missing.
 func (r *replay) checkGenerations(seq journal.Seq, pos int64) error {
-	names, err := r.s.fs.List(logsDir)
+	names, err := r.store.fs.List(logsDir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", logsDir, err)
 	}
 	for _, name := range names {
 		id, _, generation, _, ok := parseSegmentName(name)
+		l := r.logs[id]
+		if !ok || l == nil {
+			continue
+		}
 		// Generations from compactedGeneration on number the outputs of compaction and repair, and say
 		// nothing about truncations.
-		if l := r.logs[id]; ok && l != nil && l.view.generation < generation && generation < compactedGeneration {
+		if l.state.generation < generation && generation < compactedGeneration {
 			return &DamageError{File: journalName(seq), Pos: pos, What: fmt.Sprintf("synced groups are missing, as %s/%s proves", logsDir, name)}
 		}
 	}

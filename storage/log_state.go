@@ -14,7 +14,7 @@ import (
 //   - start <= end.
 //   - The sealed segments are ascending and contiguous, and active.base is the last one's next.
 //   - No sealed segment is wholly below start.
-//   - The active segment's index is its file's first indexed entries, then pending, then run.
+//   - The active segment's index is the first entriesOnFile entries of its file, then pendingEntries, then
 type logState struct {
 	log        LogID
 	generation uint32        // in the names of new segments; a truncation or reset raises it
@@ -24,22 +24,22 @@ type logState struct {
 
 	compaction Compaction
 
-	segments []*segment // sealed
-	active   *segment   // has no file before its first byte
+	sealed []*segment
+	active *segment // has no file before its first byte
 
 	// These fields describe the active segment.
-	size    int64            // bytes
-	maxTime record.Timestamp // greatest in the segment
-	times   segmentTimes
-	indexed int64        // entries in the index file
-	pending []indexEntry // finished entries that are not in the file yet
-	run     run          // the unfinished entry after those
-	tail    []tailEntry  // positions of the last batches, for Find; may be empty
+	size           int64            // bytes
+	maxTime        record.Timestamp // greatest in the segment
+	times          segmentTimes
+	entriesOnFile  int64        // entries in the index file
+	pendingEntries []indexEntry // finished entries that are not in the file yet
+	openRun        runBuilder   // the unfinished entry after those
+	tail           []tailEntry  // positions of the last batches, for Find; may be empty
 
 	damage *DamageError // not nil if the log must not be used
-	// unread is set if damage is an I/O error during recovery. It is not persisted; see
+	// unreadable is set if damage is an I/O error during recovery. It is not persisted; see
 	// Store.hasUnreadableLog.
-	unread bool
+	unreadable bool
 	// incomplete is set if the files only lack bytes that this state describes, so that Patch can
 	// repair the log. It is not persisted either: every Open detects it again.
 	incomplete bool
@@ -47,37 +47,37 @@ type logState struct {
 
 // A tailEntry locates one batch. It takes only 8 bytes, so that an idle log costs little memory.
 type tailEntry struct {
-	delta uint32 // base offset relative to the segment's
-	pos   uint32
+	offsetDelta uint32 // base offset relative to the segment's
+	pos         uint32
 }
 
 const (
-	maxTail       = 64            // maximum number of entries in logState.tail
-	maxDelta      = math.MaxInt32 // largest offset relative to a segment's base, as in Kafka
-	flushEntries  = 16            // pending index entries are written once there are this many
-	firstTailSize = 2             // initial capacity of a tail, which doubles up to maxTail
+	maxTailEntries      = 64            // maximum number of entries in logState.tail
+	maxOffsetDelta      = math.MaxInt32 // largest offset relative to a segment's base, as in Kafka
+	maxPendingEntries   = 16            // pending index entries are written once there are this many
+	initialTailCapacity = 2             // initial capacity of a tail, which doubles up to maxTailEntries
 )
 
 func newLogState(seg *segment) *logState {
 	return &logState{log: seg.log, start: seg.base, end: seg.base, active: seg, generation: seg.generation, maxTime: record.NoTimestamp}
 }
 
-// add accounts for a batch that is appended to the active segment. It writes nothing. interval is the
+// addBatch accounts for a batch that is appended to the active segment. It writes nothing. interval is the
 // minimum number of bytes per index entry.
-func (s *logState) add(b record.Batch, interval int64) {
+func (s *logState) addBatch(b record.Batch, interval int64) {
 	s.addTail(b.BaseOffset())
-	s.run.add(b, s.size)
-	s.grow(b, int64(len(b)), interval)
+	s.openRun.add(b, s.size)
+	s.advanceEnd(b, int64(len(b)), interval)
 }
 
-// grow accounts for an appended batch of size bytes, which the caller has already added to s.run. It reads
+// advanceEnd accounts for an appended batch of size bytes, which the caller has already added to s.openRun. It reads
 // only the header.
-func (s *logState) grow(b record.Batch, size, interval int64) {
+func (s *logState) advanceEnd(b record.Batch, size, interval int64) {
 	s.size += size
 	s.end = b.NextOffset()
 	s.maxTime = max(s.maxTime, b.MaxTimestamp())
 	s.times.add(b)
-	if s.size-s.run.pos >= interval {
+	if s.size-s.openRun.pos >= interval {
 		s.finishRun()
 	}
 	// The batch starts a new leader epoch.
@@ -89,56 +89,66 @@ func (s *logState) grow(b record.Batch, size, interval int64) {
 // addTail records in tail that a batch with the given base offset starts at the current end of the
 // active segment. A full tail drops its older half.
 func (s *logState) addTail(base record.Offset) {
-	if len(s.tail) == maxTail {
-		s.tail = append(make([]tailEntry, 0, maxTail), s.tail[maxTail/2:]...)
+	if len(s.tail) == maxTailEntries {
+		s.tail = append(make([]tailEntry, 0, maxTailEntries), s.tail[maxTailEntries/2:]...)
 	} else if len(s.tail) == cap(s.tail) {
-		s.tail = append(make([]tailEntry, 0, min(maxTail, max(firstTailSize, 2*cap(s.tail)))), s.tail...)
+		capacity := min(maxTailEntries, max(initialTailCapacity, 2*cap(s.tail)))
+		s.tail = append(make([]tailEntry, 0, capacity), s.tail...)
 	}
 	s.tail = append(s.tail, tailEntry{uint32(base - s.active.base), uint32(s.size)})
 }
 
 // finishRun turns the unfinished index entry, if there is one, into a pending one.
 func (s *logState) finishRun() {
-	if s.run.batches > 0 {
-		s.pending = append(s.pending, s.run.finished(s.size, s.maxTime))
-		s.run = run{}
+	if s.openRun.numBatches > 0 {
+		s.pendingEntries = append(s.pendingEntries, s.openRun.entry(s.size, s.maxTime))
+		s.openRun = runBuilder{}
 	}
 }
 
-// full reports whether b must go to a new segment: the active one has reached segmentBytes, or b's relative
+// rollsBySize reports whether b must go to a new segment: the active one has reached segmentBytes, or b's relative
 // offsets or positions would not fit in 32 bits. An empty segment is never full.
-func (s *logState) full(b record.Batch, segmentBytes int64) bool {
-	return s.size > 0 && (s.size >= segmentBytes || b.NextOffset()-s.active.base > maxDelta ||
-		s.size+int64(len(b)) > math.MaxUint32)
+func (s *logState) rollsBySize(b record.Batch, segmentBytes int64) bool {
+	overflows := b.NextOffset()-s.active.base > maxOffsetDelta || s.size+int64(len(b)) > math.MaxUint32
+	return s.size > 0 && (s.size >= segmentBytes || overflows)
 }
 
 // roll seals the active segment and makes next the active one. It returns the
 // entries that the sealed one's index file lacks.
 func (s *logState) roll(next *segment) []indexEntry {
 	s.finishRun()
-	missing := s.pending
-	a := s.active
-	a.size, a.next, a.maxTime, a.times = s.size, s.end, s.maxTime, s.times
-	a.entries = s.indexed + int64(len(missing))
+	missing := s.pendingEntries
+	old := s.active
+	old.size = s.size
+	old.next = s.end
+	old.maxTime = s.maxTime
+	old.times = s.times
+	old.numEntries = s.entriesOnFile + int64(len(missing))
 	if s.size > 0 {
 		// Limiting the capacity forces a copy, so that states that share the array are not affected.
-		s.segments = append(s.segments[:len(s.segments):len(s.segments)], a)
+		s.sealed = append(s.sealed[:len(s.sealed):len(s.sealed)], old)
 	}
-	s.begin(next)
+	s.setActive(next)
 	return missing
 }
 
-// begin makes an empty segment the active one.
-func (s *logState) begin(active *segment) {
-	s.active, s.times = active, segmentTimes{}
-	s.size, s.maxTime, s.indexed, s.pending, s.run, s.tail = 0, record.NoTimestamp, 0, nil, run{}, nil
+// setActive makes an empty segment the active one.
+func (s *logState) setActive(active *segment) {
+	s.active = active
+	s.size = 0
+	s.maxTime = record.NoTimestamp
+	s.times = segmentTimes{}
+	s.entriesOnFile = 0
+	s.pendingEntries = nil
+	s.openRun = runBuilder{}
+	s.tail = nil
 }
 
-// find returns the segment that holds offset. It returns the first segment for a lower offset, and the
+// segmentFor returns the segment that holds offset. It returns the first segment for a lower offset, and the
 // active one for a higher offset.
-func (s *logState) find(offset record.Offset) part {
-	i := sort.Search(len(s.segments), func(i int) bool { return s.segments[i].next > offset })
-	return s.part(i)
+func (s *logState) segmentFor(offset record.Offset) segmentView {
+	i := sort.Search(len(s.sealed), func(i int) bool { return s.sealed[i].next > offset })
+	return s.segmentAt(i)
 }
 
 // truncateEpochs drops the epochs that start at end or later.
@@ -150,9 +160,9 @@ func truncateEpochs(epochs []EpochStart, end record.Offset) []EpochStart {
 	return epochs[:n:n]
 }
 
-// raiseEpochs drops the epochs that end before start. It keeps the epoch of the record just before
+// dropEpochsBefore drops the epochs that end before start. It keeps the epoch of the record just before
 // start, which a replica whose log ends there needs to check for divergence.
-func raiseEpochs(epochs []EpochStart, start record.Offset) []EpochStart {
+func dropEpochsBefore(epochs []EpochStart, start record.Offset) []EpochStart {
 	n := sort.Search(len(epochs), func(i int) bool { return epochs[i].Start >= start })
 	return epochs[max(n-1, 0):]
 }

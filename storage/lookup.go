@@ -20,36 +20,36 @@ var notFound = TimestampOffset{Offset: -1, Timestamp: record.NoTimestamp, Epoch:
 //
 // Source: KIP-79.
 func (v View) OffsetForTimestamp(at record.Timestamp, limit record.Offset) (TimestampOffset, error) {
-	s := v.s
+	s := v.state
 	if s == nil {
 		return notFound, nil
 	}
 	if s.damage != nil {
 		return notFound, s.damage
 	}
-	for i := range s.parts() {
-		p := s.part(i)
+	for i := range s.numSegments() {
+		p := s.segmentAt(i)
 		if p.size == 0 || p.maxTime < at || p.next <= s.start {
 			continue
 		}
 		if p.seg.base >= limit {
 			break
 		}
-		found, err := p.firstAtLeast(at, s.start, limit)
+		found, err := p.offsetForTimestamp(at, s.start, limit)
 		if err != nil || found.Offset >= 0 {
-			return found, p.unlessGone(err)
+			return found, p.goneOr(err)
 		}
 	}
 	return notFound, nil
 }
 
-// firstAtLeast returns the segment's first record in [start, limit) whose timestamp is at least at. The
+// offsetForTimestamp returns the segment's first record in [start, limit) whose timestamp is at least at. The
 // segment's greatest timestamp must be at least at. Each index entry holds the greatest timestamp so far,
 // so a binary search finds where to start reading.
-func (p part) firstAtLeast(at record.Timestamp, start, limit record.Offset) (TimestampOffset, error) {
-	ix := p.reader()
+func (p segmentView) offsetForTimestamp(at record.Timestamp, start, limit record.Offset) (TimestampOffset, error) {
+	ix := p.newIndexReader()
 	var err error
-	i := sort.Search(int(ix.total()), func(i int) bool {
+	i := sort.Search(int(ix.numEntries()), func(i int) bool {
 		if err != nil {
 			return true
 		}
@@ -65,15 +65,14 @@ func (p part) firstAtLeast(at record.Timestamp, start, limit record.Offset) (Tim
 		return notFound, err
 	}
 	found := notFound
-	// With true, each reads whole batches instead of headers. It continues while the function returns true.
-	_, err = p.each(max(e.first, start), true, func(b record.Batch) (bool, error) {
+	_, err = p.forEachBatch(max(e.firstOffset, start), wholeBatches, func(b record.Batch) (more bool, err error) {
 		if b.BaseOffset() >= limit {
 			return false, nil
 		}
 		if b.MaxTimestamp() < at {
 			return true, nil
 		}
-		err := eachRecord(b, func(offset record.Offset, t record.Timestamp) {
+		err = eachRecord(b, func(offset record.Offset, t record.Timestamp) {
 			if found.Offset < 0 && t >= at && offset >= start && offset < limit {
 				found = TimestampOffset{offset, t, b.LeaderEpoch()}
 			}
@@ -88,37 +87,40 @@ func (p part) firstAtLeast(at record.Timestamp, start, limit record.Offset) (Tim
 //
 // Source: KIP-734.
 func (v View) MaxTimestamp(limit record.Offset) (TimestampOffset, error) {
-	s := v.s
+	s := v.state
 	if s == nil || limit <= s.start {
 		return notFound, nil
 	}
 	if s.damage != nil {
 		return notFound, s.damage
 	}
-	greatest, any := record.NoTimestamp, false
-	for i := range s.parts() {
-		p := s.part(i)
+	greatest := record.NoTimestamp
+	hasRecords := false
+	for i := range s.numSegments() {
+		p := s.segmentAt(i)
 		if p.size == 0 || p.next <= s.start {
 			continue
 		}
 		if p.seg.base >= limit {
 			break
 		}
-		t, err := p.greatest(s.start, limit)
+		t, err := p.maxTimestampIn(s.start, limit)
 		if err != nil {
-			return notFound, p.unlessGone(err)
+			return notFound, p.goneOr(err)
 		}
-		greatest, any = max(greatest, t), true
+		greatest = max(greatest, t)
+		hasRecords = true
 	}
-	if !any {
+	if !hasRecords {
 		return notFound, nil
 	}
 	return v.OffsetForTimestamp(greatest, limit)
 }
 
-// greatest returns the greatest timestamp of the segment's records in [start, limit).
-func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
-	greatest, from := record.NoTimestamp, max(start, p.seg.base)
+// maxTimestampIn returns the greatest timestamp of the segment's records in [start, limit).
+func (p segmentView) maxTimestampIn(start, limit record.Offset) (record.Timestamp, error) {
+	greatest := record.NoTimestamp
+	from := max(start, p.seg.base)
 	// The timestamps in the index include deleted records, so they apply only if the segment has none.
 	if start <= p.seg.base {
 		if limit >= p.next {
@@ -126,12 +128,12 @@ func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 		}
 		// The entry before the one that holds limit gives the greatest timestamp up to there, so only the
 		// batches of that one entry must be read.
-		ix := p.reader()
+		ix := p.newIndexReader()
 		i, e, err := ix.locate(limit)
 		if err != nil {
 			return greatest, err
 		}
-		from = e.first
+		from = e.firstOffset
 		if i > 0 {
 			if e, err = ix.entry(i - 1); err != nil {
 				return greatest, err
@@ -139,7 +141,7 @@ func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 			greatest = e.maxTime
 		}
 	}
-	_, err := p.each(from, true, func(b record.Batch) (bool, error) {
+	_, err := p.forEachBatch(from, wholeBatches, func(b record.Batch) (bool, error) {
 		if b.BaseOffset() >= limit {
 			return false, nil
 		}
@@ -160,7 +162,7 @@ func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 // eachRecord calls f with the offset and timestamp of every record.
 func eachRecord(b record.Batch, f func(record.Offset, record.Timestamp)) error {
 	payload := b.Payload()
-	if b.Codec() != 0 {
+	if b.Codec() != codec.None {
 		var err error
 		if payload, err = codec.Decompress(b.Codec(), payload, maxBatchBytes); err != nil {
 			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)

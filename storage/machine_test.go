@@ -231,7 +231,7 @@ func (m *machine) Overlap(t *rapid.T) {
 	case "full":
 		m.disk.SetCapacity(m.disk.Used() + rapid.Int64Range(0, 6000).Draw(t, "free"))
 	case "crash":
-		m.disk.SetFuse(rapid.Int64Range(0, 30).Draw(t, "fuse"), m.rng.Uint64())
+		m.disk.CutPowerAt(rapid.Int64Range(0, 30).Draw(t, "fuse"), m.rng.Uint64())
 	}
 	a := m.store.Begin([]storage.Write{first})
 	shownA := m.shown(t, a, &one, id)
@@ -264,7 +264,7 @@ func (m *machine) Overlap(t *rapid.T) {
 	}
 	switch {
 	case errors.Is(errA, storage.ErrNoSpace) && (errors.Is(errB, storage.ErrNoSpace) || errors.Is(errB, storage.ErrNotNext)):
-		m.disk.SetFuse(-1, 0)
+		m.disk.CutPowerAt(-1, 0)
 		return
 	case errA != nil:
 		t.Fatalf("%v, and behind it %v", errA, errB)
@@ -274,7 +274,7 @@ func (m *machine) Overlap(t *rapid.T) {
 		m.did(t, one, !first.PageCache, nil)
 		m.did(t, two, !second.PageCache, errB)
 	}
-	m.disk.SetFuse(-1, 0)
+	m.disk.CutPowerAt(-1, 0)
 }
 
 // shown reports whether a group with one write may be shown, and then looks at what
@@ -474,7 +474,7 @@ func (m *machine) Reopen(t *rapid.T) {
 	m.do(t, m.now(), true, func() error {
 		err := m.store.Close(snaps)
 		if err == nil {
-			m.disk.Calm()
+			m.disk.ClearFaults()
 			m.disk.SetCapacity(-1)
 			m.disk, m.held, m.possible = m.disk.Kill(), nil, []model{m.now().synced()}
 			m.open(t)
@@ -502,7 +502,7 @@ func (m *machine) open(t *rapid.T) (crashes int) {
 	t.Helper()
 	crashes = rapid.SampledFrom([]int{0, 0, 0, 1, 2}).Draw(t, "crashes at open")
 	for range crashes {
-		m.disk.SetFuse(rapid.Int64Range(0, 40).Draw(t, "fuse"), m.rng.Uint64())
+		m.disk.CutPowerAt(rapid.Int64Range(0, 40).Draw(t, "fuse"), m.rng.Uint64())
 		if _, _, err := storage.Open(m.disk, m.cfg); err != nil && !errors.Is(err, simdisk.ErrCrashed) {
 			t.Fatalf("open: %v", err)
 		}
@@ -635,7 +635,7 @@ func (m *machine) do(t *rapid.T, next model, durable bool, op func() error) {
 		}
 		m.did(t, next, durable, err)
 	case "crash":
-		m.disk.SetFuse(rapid.Int64Range(0, 25).Draw(t, "fuse"), m.rng.Uint64())
+		m.disk.CutPowerAt(rapid.Int64Range(0, 25).Draw(t, "fuse"), m.rng.Uint64())
 		err := op()
 		if err != nil && !errors.Is(err, simdisk.ErrCrashed) {
 			t.Fatal(err)
@@ -668,7 +668,7 @@ func (m *machine) failing(t *rapid.T, next model, durable bool, op func() error)
 	}
 	st := m.store
 	err := op()
-	m.disk.Calm()
+	m.disk.ClearFaults()
 	if err == nil {
 		m.did(t, next, durable, nil)
 		if m.alternatives != nil {

@@ -4,7 +4,7 @@ package storage
 // a segment out of its log, recovery may still need the file: the journal records a large append by its
 // position alone, and replay reads those batches from the segment. The file is therefore only listed in
 // Store.obsolete, and is removed once the next checkpoint has superseded the journal. If no checkpoint can
-// be written, as on a full disk, reclaim removes early those files that recovery can do without.
+// be written, as on a full disk, reclaimObsolete removes early those files that recovery can do without.
 
 import "github.com/pawlbroker/pawl/storage/assert"
 
@@ -19,6 +19,9 @@ type obsoleteFile struct {
 // A checkpointNumber counts the checkpoints begun by this process, from 1.
 type checkpointNumber uint64
 
+// firstCheckpoint supersedes the journal that the previous process has left.
+const firstCheckpoint checkpointNumber = 1
+
 // durableCheckpoint returns the last checkpoint that was finished.
 func (s *Store) durableCheckpoint() checkpointNumber {
 	s.mu.Lock()
@@ -26,46 +29,47 @@ func (s *Store) durableCheckpoint() checkpointNumber {
 	return s.lastFinished
 }
 
-// drop schedules the removal of the segments' files. It marks them as gone, so that a read that fails on
+// dropSegments schedules the removal of the segments' files. It marks them as gone, so that a read that fails on
 // one returns ErrGone instead of reporting corruption.
-func (s *Store) drop(segments []*segment) {
-	for _, g := range segments {
-		g.gone.Store(true)
+func (s *Store) dropSegments(segments []*segment) {
+	for _, seg := range segments {
+		seg.gone.Store(true)
 		// A segment that was never written has no files.
-		if g.file.Load() != nil || g.size > 0 {
-			s.obsolete = append(s.obsolete, obsoleteFile{g.name(), g.neededUntil}, obsoleteFile{g.indexName(), g.neededUntil})
+		if seg.file.Load() != nil || seg.size > 0 {
+			s.obsolete = append(s.obsolete, obsoleteFile{seg.name(), seg.neededUntil}, obsoleteFile{seg.indexName(), seg.neededUntil})
 		}
 	}
 }
 
-// dropAll schedules the removal of every file of a log. That includes its entries in s.keptFiles: files
+// dropLogFiles schedules the removal of every file of a log. That includes its entries in s.strayFiles: files
 // that are named for the log but are not part of it, which Open has kept because the log was corrupt.
-func (s *Store) dropAll(v *logState) {
-	s.drop(v.segments)
-	s.drop([]*segment{v.active})
-	for _, name := range s.keptFiles[v.log] {
-		// The journal of the previous process may refer to the file. Checkpoint 1, the first of this
-		// process, supersedes that journal.
-		s.obsolete = append(s.obsolete, obsoleteFile{name, 1})
+func (s *Store) dropLogFiles(v *logState) {
+	s.dropSegments(v.sealed)
+	s.dropSegments([]*segment{v.active})
+	for _, name := range s.strayFiles[v.log] {
+		// The journal of the previous process may refer to the file.
+		s.obsolete = append(s.obsolete, obsoleteFile{name: name, neededUntil: firstCheckpoint})
 	}
-	delete(s.keptFiles, v.log)
+	delete(s.strayFiles, v.log)
 }
 
-// reclaim frees disk space when no checkpoint can be written. It removes the obsolete files that recovery
+// reclaimObsolete frees disk space when no checkpoint can be written. It removes the obsolete files that recovery
 // does not need, and returns the others. On an error it returns them all.
-func (s *Store) reclaim(files []obsoleteFile) (kept []obsoleteFile, err error) {
+func (s *Store) reclaimObsolete(files []obsoleteFile) (kept []obsoleteFile, err error) {
 	durable := s.durableCheckpoint()
 	for _, f := range files {
 		// Keep a file if its log still exists and no durable checkpoint has superseded the records that
 		// refer to it. The files of a deleted log can always go: replay reaches the record of the deletion,
 		// and so does not mind missing batches. A name that does not parse has no known log, and is kept to
 		// be safe.
-		if id, _, _, _, ok := parseSegmentName(base(f.name)); !ok || s.logs[id] != nil && f.neededUntil > durable {
+		id, _, _, _, ok := parseSegmentName(trimLogsDir(f.name))
+		neededByReplay := s.logs[id] != nil && f.neededUntil > durable
+		if !ok || neededByReplay {
 			kept = append(kept, f)
 			continue
 		}
 		assert.Reached("storage: file of a deleted log removed to make room")
-		if err := s.removeAll([]string{f.name}); err != nil {
+		if err := s.removeFiles([]string{f.name}); err != nil {
 			return files, err
 		}
 	}

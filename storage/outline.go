@@ -27,48 +27,51 @@ const (
 	outlineGrown
 )
 
-var errOutline = errors.New("malformed log outline")
+var errMalformedOutline = errors.New("malformed log outline")
 
 // AppendOutline appends v's outline to b. before is the view of the log's previous outline, or the
 // zero View.
 func (v View) AppendOutline(b []byte, before View) []byte {
-	s := v.s
+	s := v.state
 	switch {
-	case s == before.s:
+	case s == before.state:
 		return append(b, outlineSame)
 	case s == nil:
 		return append(b, outlineNone)
 	}
-	more := s.since(before.s)
-	if len(more) == 0 {
-		return s.appendWhole(append(b, outlineWhole))
+	appended := s.appendedSince(before.state)
+	if len(appended) == 0 {
+		return s.appendWholeOutline(append(b, outlineWhole))
 	}
-	b = binary.AppendUvarint(b, outlineGrown+uint64(len(more)-1))
-	// more has the start of each new batch: its offset relative to the segment (delta) and its byte
-	// position (pos). Store how far each of them advances to the next batch, or to the end of the log. Then
+	b = binary.AppendUvarint(b, outlineGrown+uint64(len(appended)-1))
+	// appended has the start of each new batch: its offset relative to the segment and its byte
+	// position. Store how far each of them advances to the next batch, or to the end of the log. Then
 	// store the changes of the active segment's greatest timestamp and last append time.
-	for i, t := range more {
+	for i, t := range appended {
 		next := tailEntry{uint32(s.end - s.active.base), uint32(s.size)}
-		if i+1 < len(more) {
-			next = more[i+1]
+		if i+1 < len(appended) {
+			next = appended[i+1]
 		}
-		b = binary.AppendUvarint(b, uint64(next.delta-t.delta))
+		b = binary.AppendUvarint(b, uint64(next.offsetDelta-t.offsetDelta))
 		b = binary.AppendUvarint(b, uint64(next.pos-t.pos))
 	}
-	b = binary.AppendVarint(b, int64(s.maxTime-before.s.maxTime))
-	return binary.AppendVarint(b, int64(s.times.modified-before.s.times.modified))
+	b = binary.AppendVarint(b, int64(s.maxTime-before.state.maxTime))
+	return binary.AppendVarint(b, int64(s.times.modified-before.state.times.modified))
 }
 
-// since returns the positions of the batches appended to the active segment since the state before. It
+// appendedSince returns the positions of the batches appended to the active segment since the state before. It
 // returns nil if that does not describe the whole change, so that a complete outline is needed.
-func (s *logState) since(before *logState) []tailEntry {
-	if before == nil || s.active != before.active || s.start != before.start || len(s.epochs) != len(before.epochs) || s.damage != before.damage {
+func (s *logState) appendedSince(before *logState) []tailEntry {
+	if before == nil || s.active != before.active {
 		return nil
 	}
+	sameLogFields := s.start == before.start && len(s.epochs) == len(before.epochs) &&
+		s.damage == before.damage && s.compaction == before.compaction
+	sameTimes := s.times.first == before.times.first && s.times.deleteHorizon == before.times.deleteHorizon
 	// A change to the sealed segments changes the length or the start of their slice, so comparing those
 	// suffices.
-	if s.compaction != before.compaction || s.times.first != before.times.first || s.times.horizon != before.times.horizon ||
-		len(s.segments) != len(before.segments) || len(s.segments) > 0 && &s.segments[0] != &before.segments[0] {
+	sameSealed := len(s.sealed) == len(before.sealed) && (len(s.sealed) == 0 || &s.sealed[0] == &before.sealed[0])
+	if !sameLogFields || !sameTimes || !sameSealed {
 		return nil
 	}
 	// s.tail has the positions of only the last batches. It must reach back to where before ended.
@@ -79,43 +82,43 @@ func (s *logState) since(before *logState) []tailEntry {
 	return s.tail[i:]
 }
 
-// appendWhole appends a complete outline. outlineReader.whole decodes it.
-func (s *logState) appendWhole(b []byte) []byte {
-	num := func(n int64) { b = binary.AppendVarint(b, n) }
-	num(int64(s.start))
-	num(int64(s.end))
-	num(int64(s.active.base))
-	num(s.size)
-	times := func(maxTime record.Timestamp, t segmentTimes) {
-		for _, at := range [...]record.Timestamp{maxTime, t.first, t.modified, t.horizon} {
-			num(int64(at))
+// appendWholeOutline appends a complete outline. outlineReader.readWhole decodes it.
+func (s *logState) appendWholeOutline(b []byte) []byte {
+	putInt := func(n int64) { b = binary.AppendVarint(b, n) }
+	putInt(int64(s.start))
+	putInt(int64(s.end))
+	putInt(int64(s.active.base))
+	putInt(s.size)
+	putTimes := func(maxTime record.Timestamp, t segmentTimes) {
+		for _, at := range [...]record.Timestamp{maxTime, t.first, t.modified, t.deleteHorizon} {
+			putInt(int64(at))
 		}
 	}
-	times(s.maxTime, s.times)
-	num(int64(s.compaction.Clean))
-	num(int64(s.compaction.Purged))
-	num(int64(s.compaction.Reach))
-	num(int64(len(s.segments)))
-	for _, g := range s.segments {
-		num(int64(g.base))
-		num(int64(g.next))
-		num(g.size)
-		times(g.maxTime, g.times)
+	putTimes(s.maxTime, s.times)
+	putInt(int64(s.compaction.Clean))
+	putInt(int64(s.compaction.Purged))
+	putInt(int64(s.compaction.Reach))
+	putInt(int64(len(s.sealed)))
+	for _, seg := range s.sealed {
+		putInt(int64(seg.base))
+		putInt(int64(seg.next))
+		putInt(seg.size)
+		putTimes(seg.maxTime, seg.times)
 	}
 	damaged := int64(0)
 	if s.damage != nil {
 		damaged = 1
 	}
-	num(damaged)
-	num(int64(len(s.epochs)))
+	putInt(damaged)
+	putInt(int64(len(s.epochs)))
 	for _, e := range s.epochs {
-		num(int64(e.Epoch))
-		num(int64(e.Start))
+		putInt(int64(e.Epoch))
+		putInt(int64(e.Start))
 	}
-	num(int64(len(s.tail)))
+	putInt(int64(len(s.tail)))
 	for _, t := range s.tail {
-		num(int64(t.delta))
-		num(int64(t.pos))
+		putInt(int64(t.offsetDelta))
+		putInt(int64(t.pos))
 	}
 	return b
 }
@@ -124,98 +127,100 @@ func (s *logState) appendWhole(b []byte) []byte {
 // remaining bytes. before is the view decoded from the log's previous outline. Such a view cannot
 // read batches, and the regions that it finds have no file.
 func CutOutline(b []byte, id LogID, before View) (v View, rest []byte, err error) {
-	r := outlineReader{b: b}
-	switch kind := r.uint(); {
-	case r.bad:
+	r := outlineReader{rest: b}
+	kind := r.uvarint()
+	switch {
+	case r.failed: // reported below
 	case kind == outlineSame:
-		return before, r.b, nil
+		return before, r.rest, nil
 	case kind == outlineNone:
-		return View{}, r.b, nil
+		return View{}, r.rest, nil
 	case kind == outlineWhole:
-		v = View{r.whole(id)}
-	case before.s != nil && before.s.damage == nil:
-		v = View{r.grown(*before.s, kind-outlineGrown+1)}
+		v = View{r.readWhole(id)}
+	case before.state != nil && before.state.damage == nil:
+		v = View{r.readGrown(*before.state, kind-outlineGrown+1)}
 	default:
-		r.bad = true
+		r.failed = true
 	}
-	if r.bad {
-		return View{}, nil, fmt.Errorf("%w: log %s", errOutline, id)
+	if r.failed {
+		return View{}, nil, fmt.Errorf("%w: log %s", errMalformedOutline, id)
 	}
-	return v, r.b, nil
+	return v, r.rest, nil
 }
 
-// An outlineReader decodes an outline. After reading past the end, it sets bad and returns zeros.
+// An outlineReader decodes an outline. After reading past the end, it sets failed and returns zeros.
 type outlineReader struct {
-	b   []byte
-	bad bool
+	rest   []byte
+	failed bool
 }
 
-func (r *outlineReader) uint() uint64 {
-	n, size := binary.Uvarint(r.b)
+func (r *outlineReader) uvarint() uint64 {
+	n, size := binary.Uvarint(r.rest)
 	if size <= 0 {
-		r.b, r.bad = nil, true
+		r.rest, r.failed = nil, true
 		return 0
 	}
-	r.b = r.b[size:]
+	r.rest = r.rest[size:]
 	return n
 }
 
-func (r *outlineReader) int() int64 {
-	n, size := binary.Varint(r.b)
+func (r *outlineReader) varint() int64 {
+	n, size := binary.Varint(r.rest)
 	if size <= 0 {
-		r.b, r.bad = nil, true
+		r.rest, r.failed = nil, true
 		return 0
 	}
-	r.b = r.b[size:]
+	r.rest = r.rest[size:]
 	return n
 }
 
 // count returns n, the number of elements that follow, or 0 if the input is too short for them. Every
 // element takes at least two bytes.
 func (r *outlineReader) count(n uint64) int {
-	if n > uint64(len(r.b)/2) {
-		r.b, r.bad = nil, true
+	if n > uint64(len(r.rest)/2) {
+		r.rest, r.failed = nil, true
 		return 0
 	}
 	return int(n)
 }
 
-// grown decodes the sizes of appended batches and applies them to s, a copy of the previous state.
-func (r *outlineReader) grown(s logState, batches uint64) *logState {
+// readGrown decodes the sizes of appended batches and applies them to s, a copy of the previous state.
+func (r *outlineReader) readGrown(s logState, batches uint64) *logState {
 	for range r.count(batches) {
 		s.addTail(s.end)
-		s.end += record.Offset(r.uint())
-		s.size += int64(r.uint())
+		s.end += record.Offset(r.uvarint())
+		s.size += int64(r.uvarint())
 	}
-	s.maxTime += r.time()
-	s.times.modified += r.time()
+	s.maxTime += r.timestamp()
+	s.times.modified += r.timestamp()
 	return &s
 }
 
-func (r *outlineReader) time() record.Timestamp { return record.Timestamp(r.int()) }
+func (r *outlineReader) timestamp() record.Timestamp { return record.Timestamp(r.varint()) }
 
-func (r *outlineReader) whole(id LogID) *logState {
-	s := &logState{log: id, start: record.Offset(r.int()), end: record.Offset(r.int())}
-	s.active = &segment{log: id, base: record.Offset(r.int())}
+func (r *outlineReader) readWhole(id LogID) *logState {
+	s := &logState{log: id, start: record.Offset(r.varint()), end: record.Offset(r.varint())}
+	s.active = &segment{log: id, base: record.Offset(r.varint())}
 	// View.Find requires the active segment to have a file, so it gets a placeholder.
 	s.active.file.Store(new(vfs.File))
-	s.size = r.int()
-	s.maxTime, s.times = r.time(), segmentTimes{r.time(), r.time(), r.time()}
-	s.compaction = Compaction{record.Offset(r.int()), record.Offset(r.int()), record.Offset(r.int())}
-	for range r.count(uint64(r.int())) {
-		s.segments = append(s.segments, &segment{
-			log: id, base: record.Offset(r.int()), next: record.Offset(r.int()), size: r.int(),
-			maxTime: r.time(), times: segmentTimes{r.time(), r.time(), r.time()},
+	s.size = r.varint()
+	s.maxTime = r.timestamp()
+	s.times = segmentTimes{r.timestamp(), r.timestamp(), r.timestamp()}
+	s.compaction = Compaction{record.Offset(r.varint()), record.Offset(r.varint()), record.Offset(r.varint())}
+	for range r.count(uint64(r.varint())) {
+		s.sealed = append(s.sealed, &segment{
+			log: id, base: record.Offset(r.varint()), next: record.Offset(r.varint()), size: r.varint(),
+			maxTime: r.timestamp(), times: segmentTimes{r.timestamp(), r.timestamp(), r.timestamp()},
 		})
 	}
-	if r.int() != 0 {
+	if r.varint() != 0 {
 		s.damage = &DamageError{What: "corrupt when the log outline was recorded"}
 	}
-	for range r.count(uint64(r.int())) {
-		s.epochs = append(s.epochs, EpochStart{record.LeaderEpoch(r.int()), record.Offset(r.int())})
+	for range r.count(uint64(r.varint())) {
+		s.epochs = append(s.epochs, EpochStart{record.LeaderEpoch(r.varint()), record.Offset(r.varint())})
 	}
-	for range r.count(uint64(r.int())) {
-		s.tail = append(s.tail, tailEntry{uint32(r.int()), uint32(r.int())})
+	for range r.count(uint64(r.varint())) {
+		s.tail = append(s.tail, tailEntry{uint32(r.varint()), uint32(r.varint())})
 	}
 	return s
 }

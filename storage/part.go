@@ -15,65 +15,69 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A part is a segment together with its size and index state in one view. It lets readers treat
+// A segmentView is a segment together with its size and index state in one view. It lets readers treat
 // sealed and active segments alike.
-type part struct {
-	seg     *segment
-	size    int64            // bytes
-	next    record.Offset    // the offset after the last batch
-	maxTime record.Timestamp // the greatest timestamp
-	indexed int64            // entries in the index file
-	pending []indexEntry     // finished entries that follow those in the file
-	run     run              // the unfinished entry after those
-	times   segmentTimes
+type segmentView struct {
+	seg            *segment
+	size           int64            // bytes
+	next           record.Offset    // the offset after the last batch
+	maxTime        record.Timestamp // the greatest timestamp
+	entriesOnFile  int64            // entries in the index file
+	pendingEntries []indexEntry     // finished entries that follow those in the file
+	openRun        runBuilder       // the unfinished entry after those
+	times          segmentTimes
 }
 
-// part returns the i-th segment; the active one comes last.
-func (s *logState) part(i int) part {
-	if i < len(s.segments) {
-		g := s.segments[i]
-		return part{seg: g, size: g.size, next: g.next, maxTime: g.maxTime, indexed: g.entries, times: g.times}
+// segmentAt returns the i-th segment; the active one comes last.
+func (s *logState) segmentAt(i int) segmentView {
+	if i < len(s.sealed) {
+		seg := s.sealed[i]
+		return segmentView{seg: seg, size: seg.size, next: seg.next, maxTime: seg.maxTime, entriesOnFile: seg.numEntries, times: seg.times}
 	}
-	return part{s.active, s.size, s.end, s.maxTime, s.indexed, s.pending, s.run, s.times}
+	return segmentView{
+		seg: s.active, size: s.size, next: s.end, maxTime: s.maxTime, times: s.times,
+		entriesOnFile: s.entriesOnFile, pendingEntries: s.pendingEntries, openRun: s.openRun,
+	}
 }
 
-func (s *logState) parts() int { return len(s.segments) + 1 }
+func (s *logState) numSegments() int { return len(s.sealed) + 1 }
 
-// An indexReader reads a part's entries, a block at a time.
+// An indexReader reads a segment's index entries, a block at a time.
 type indexReader struct {
-	part
-	block   []byte
-	first   int64        // number of the entry at the start of block
-	rebuilt []indexEntry // replaces the entries of a corrupt or unreadable index file
-	unread  error        // the I/O error of reading that file, if any
-	strict  bool         // a corrupt index is an error, and is not rebuilt
+	segmentView
+	block        []byte
+	firstInBlock int64        // number of the entry at the start of block
+	rebuilt      []indexEntry // replaces the entries of a corrupt or unreadable index file
+	readErr      error        // the I/O error of reading that file, if any
+	strict       bool         // a corrupt index is an error, and is not rebuilt
 }
 
-const blockEntries = 102 // 4080 bytes
+const entriesPerBlock = 102 // 4080 bytes
 
-func (p part) reader() *indexReader { return &indexReader{part: p} }
+func (p segmentView) newIndexReader() *indexReader { return &indexReader{segmentView: p} }
 
-// total returns the number of entries, including the unfinished run.
-func (r *indexReader) total() int64 {
-	n := r.indexed + int64(len(r.pending))
-	if r.run.batches > 0 {
+// numEntries returns the number of entries, including the unfinished run.
+func (r *indexReader) numEntries() int64 {
+	n := r.entriesOnFile + int64(len(r.pendingEntries))
+	if r.openRun.numBatches > 0 {
 		n++
 	}
 	return n
 }
 
-// entry returns index entry i, which must be below total. Unless r.strict is set, a corrupt or unreadable
+// entry returns index entry i, which must be below numEntries. Unless r.strict is set, a corrupt or unreadable
 // index file is replaced in memory by entries rebuilt from the segment.
 func (r *indexReader) entry(i int64) (indexEntry, error) {
 	// The entries after those in the file are in memory.
-	switch k := i - r.indexed; {
-	case k >= int64(len(r.pending)):
-		return r.run.finished(r.size, r.maxTime), nil
+	k := i - r.entriesOnFile
+	switch {
+	case k >= int64(len(r.pendingEntries)):
+		return r.openRun.entry(r.size, r.maxTime), nil
 	case k >= 0:
-		return r.pending[k], nil
+		return r.pendingEntries[k], nil
 	}
 	if r.rebuilt == nil {
-		e, err := r.load(i)
+		e, err := r.readEntry(i)
 		if r.strict {
 			return e, err
 		}
@@ -81,11 +85,12 @@ func (r *indexReader) entry(i int64) (indexEntry, error) {
 			return e, nil
 		}
 		if isDiskError(err) {
-			r.unread = err
+			r.readErr = err
 		}
 		// Rebuild only if the entry is corrupt or the file is unreadable, and the segment is still in its
 		// log.
-		if !errors.Is(err, errEntry) && r.unread == nil || r.seg.gone.Load() {
+		badIndex := errors.Is(err, errCorruptEntry) || r.readErr != nil
+		if !badIndex || r.seg.gone.Load() {
 			return indexEntry{}, err
 		}
 		if err := r.rebuild(); err != nil {
@@ -95,29 +100,29 @@ func (r *indexReader) entry(i int64) (indexEntry, error) {
 	return r.rebuilt[i], nil
 }
 
-// load reads an entry from the index file.
-func (r *indexReader) load(i int64) (indexEntry, error) {
-	if r.block == nil || i < r.first || i >= r.first+int64(len(r.block)/entrySize) {
+// readEntry reads an entry from the index file.
+func (r *indexReader) readEntry(i int64) (indexEntry, error) {
+	if r.block == nil || i < r.firstInBlock || i >= r.firstInBlock+int64(len(r.block)/indexEntrySize) {
 		f, err := r.seg.openIndex()
 		if err != nil {
 			return indexEntry{}, err
 		}
-		r.first = i / blockEntries * blockEntries
-		n := min(blockEntries, r.indexed-r.first) * entrySize
+		r.firstInBlock = i / entriesPerBlock * entriesPerBlock
+		n := min(entriesPerBlock, r.entriesOnFile-r.firstInBlock) * indexEntrySize
 		if int64(cap(r.block)) < n {
 			r.block = make([]byte, n)
 		}
 		r.block = r.block[:n]
-		if got, err := readAt(f, r.block, r.first*entrySize); int64(got) < n {
+		if got, err := readAt(f, r.block, r.firstInBlock*indexEntrySize); int64(got) < n {
 			r.block = nil
 			if err == io.EOF {
-				err = errEntry
+				err = errCorruptEntry
 			}
-			return indexEntry{}, fmt.Errorf("read %s at %d: %w", r.seg.indexName(), r.first*entrySize, err)
+			return indexEntry{}, fmt.Errorf("read %s at %d: %w", r.seg.indexName(), r.firstInBlock*indexEntrySize, err)
 		}
 	}
-	at := (i - r.first) * entrySize
-	return decodeEntry(r.block[at : at+entrySize])
+	at := (i - r.firstInBlock) * indexEntrySize
+	return decodeEntry(r.block[at : at+indexEntrySize])
 }
 
 // rebuild verifies the segment and recomputes its index entries. They depend only on the batches
@@ -126,10 +131,10 @@ func (r *indexReader) rebuild() error {
 	assert.Reached("storage: corrupt index rebuilt for a read")
 	// An earlier reader may have rebuilt enough entries already.
 	r.rebuilt = r.seg.rebuiltIndex()
-	if int64(len(r.rebuilt)) >= r.indexed {
+	if int64(len(r.rebuilt)) >= r.entriesOnFile {
 		return nil
 	}
-	entries, err := r.scan(r.indexedEnd())
+	entries, err := r.rebuildEntries(r.indexedEnd())
 	if err != nil {
 		return err
 	}
@@ -139,52 +144,49 @@ func (r *indexReader) rebuild() error {
 }
 
 // indexedEnd returns the end position of the batches that the index file describes.
-func (p part) indexedEnd() int64 {
+func (p segmentView) indexedEnd() int64 {
 	switch {
-	case len(p.pending) > 0:
-		return p.pending[0].pos
-	case p.run.batches > 0:
-		return p.run.pos
+	case len(p.pendingEntries) > 0:
+		return p.pendingEntries[0].pos
+	case p.openRun.numBatches > 0:
+		return p.openRun.pos
 	}
 	return p.size
 }
 
-// scan verifies the batches before the byte position end, which must be p.indexedEnd, and returns the
+// rebuildEntries verifies the batches before the byte position end, which must be p.indexedEnd, and returns the
 // entries that the index file should have.
-func (p part) scan(end int64) ([]indexEntry, error) {
+func (p segmentView) rebuildEntries(end int64) ([]indexEntry, error) {
 	f, err := p.seg.open()
 	if err != nil {
 		return nil, err
 	}
 	// Appending the batches to a scratch log produces the same entries as the original appends, in
-	// s.pending.
+	// s.pendingEntries.
 	s := newLogState(&segment{base: p.seg.base})
-	w := walker{file: f, name: p.seg.name(), end: end}
+	w := batchCursor{file: f, name: p.seg.name(), end: end}
 	for w.pos < end {
-		b, err := w.batch()
-		if err == nil {
-			_, _, err = record.Cut(b)
-		}
+		b, err := w.verifiedBatch()
 		if err == nil && b.BaseOffset() != s.end {
 			err = fmt.Errorf("base offset %d, want %d", b.BaseOffset(), s.end)
 		}
 		if err != nil {
-			return nil, p.damaged(w.pos, end, err)
+			return nil, p.recordDamage(w.pos, end, err)
 		}
-		s.add(b, p.seg.interval)
+		s.addBatch(b, p.seg.indexInterval)
 		w.pos += int64(len(b))
 	}
 	s.finishRun()
-	if int64(len(s.pending)) != p.indexed {
-		return nil, p.damaged(0, end, fmt.Errorf("rebuilt index has %d entries, want %d", len(s.pending), p.indexed))
+	if int64(len(s.pendingEntries)) != p.entriesOnFile {
+		return nil, p.recordDamage(0, end, fmt.Errorf("rebuilt index has %d entries, want %d", len(s.pendingEntries), p.entriesOnFile))
 	}
 	p.seg.setIntact(0, end)
-	return s.pending, nil
+	return s.pendingEntries, nil
 }
 
-// damaged returns a DamageError for cause at pos, and remembers it for [pos, end). It returns
+// recordDamage returns a DamageError for cause at pos, and remembers it for [pos, end). It returns
 // ErrGone instead if the segment was dropped, and cause itself if that is an I/O error.
-func (p part) damaged(pos, end int64, cause error) error {
+func (p segmentView) recordDamage(pos, end int64, cause error) error {
 	if p.seg.gone.Load() {
 		return ErrGone
 	}
@@ -215,11 +217,14 @@ func readAt(f vfs.File, b []byte, pos int64) (int, error) {
 	return n, err
 }
 
+// isDamageError reports whether err is or wraps a *DamageError.
+func isDamageError(err error) bool { return errors.As(err, new(*DamageError)) }
+
 // isDiskError reports whether err is a failed read, rather than missing or corrupt bytes.
 func isDiskError(err error) bool { return !errors.Is(err, io.EOF) && errors.As(err, new(*ioError)) }
 
-// unread wraps a failed read in ErrUnread, and returns nil and other errors unchanged.
-func unread(err error) error {
+// wrapDiskError wraps a failed read in ErrUnread, and returns nil and other errors unchanged.
+func wrapDiskError(err error) error {
 	if isDiskError(err) {
 		return fmt.Errorf("%w: %w", ErrUnread, err)
 	}
@@ -227,7 +232,7 @@ func unread(err error) error {
 }
 
 // readFull fills buf from the segment. A file that is too short is corrupt.
-func (p part) readFull(buf []byte, pos int64) error {
+func (p segmentView) readFull(buf []byte, pos int64) error {
 	f, err := p.seg.open()
 	if err != nil {
 		return err
@@ -236,7 +241,7 @@ func (p part) readFull(buf []byte, pos int64) error {
 		if err != io.EOF {
 			err = &ioError{err}
 		}
-		return p.damaged(pos, pos+int64(len(buf)), fmt.Errorf("read %d of %d bytes: %w", n, len(buf), err))
+		return p.recordDamage(pos, pos+int64(len(buf)), fmt.Errorf("read %d of %d bytes: %w", n, len(buf), err))
 	}
 	return nil
 }
@@ -249,20 +254,23 @@ func searchNear(n, guess int64, f func(int64) bool) int64 {
 	}
 	low, high := int64(0), n // f is false below low, and true from high on
 	// Probe at doubling distances from the guess, until a probe falls outside [low, high).
-	for i, step := min(max(guess, 0), n-1), int64(1); low <= i && i < high; step *= 2 {
+	i := min(max(guess, 0), n-1)
+	for step := int64(1); low <= i && i < high; step *= 2 {
 		if f(i) {
-			high, i = i, i-step
+			high = i
+			i -= step
 		} else {
-			low, i = i+1, i+step
+			low = i + 1
+			i += step
 		}
 	}
 	return low + int64(sort.Search(int(high-low), func(k int) bool { return f(low + int64(k)) }))
 }
 
-// locate finds the entry of the run that holds offset, which is in the part.
+// locate finds the entry of the run that holds offset, which is in the segment.
 func (r *indexReader) locate(offset record.Offset) (int64, indexEntry, error) {
 	var err error
-	n := r.total()
+	n := r.numEntries()
 	// Guess as if every run had the same number of offsets. The search finds the first entry that starts
 	// after offset, so the one before that holds it. After an error the function returns true, to end the
 	// search.
@@ -273,29 +281,31 @@ func (r *indexReader) locate(offset record.Offset) (int64, indexEntry, error) {
 		}
 		var e indexEntry
 		e, err = r.entry(i)
-		return err != nil || e.first > offset
+		return err != nil || e.firstOffset > offset
 	}) - 1
 	if err != nil {
 		return 0, indexEntry{}, err
 	}
 	if i < 0 {
-		return 0, indexEntry{}, r.damaged(0, r.size, fmt.Errorf("no index entry for offset %d", offset))
+		return 0, indexEntry{}, r.recordDamage(0, r.size, fmt.Errorf("no index entry for offset %d", offset))
 	}
 	e, err := r.entry(i)
 	return i, e, err
 }
 
-// firstWhere returns the first entry for which a monotonic condition holds, or total if none does.
+// firstWhere returns the first entry for which a monotonic condition holds, or numEntries if none does.
 func (r *indexReader) firstWhere(holds func(indexEntry) bool) (i int64, found indexEntry, err error) {
-	i = int64(sort.Search(int(r.total()), func(i int) bool {
-		e, failed := r.entry(int64(i))
-		if failed != nil {
-			err = failed
-		} else if holds(e) {
-			found = e
+	i = int64(sort.Search(int(r.numEntries()), func(i int) bool {
+		e, entryErr := r.entry(int64(i))
+		if entryErr != nil {
+			err = entryErr
 			return true
 		}
-		return failed != nil
+		if !holds(e) {
+			return false
+		}
+		found = e
+		return true
 	}))
 	return i, found, err
 }
@@ -304,7 +314,7 @@ func (r *indexReader) firstWhere(holds func(indexEntry) bool) (i int64, found in
 // the offset limit, or i-1 if there is none.
 func (r *indexReader) lastWithin(i, end int64, limit record.Offset) (int64, error) {
 	var err error
-	n := r.total()
+	n := r.numEntries()
 	// Find the first entry i+k whose run exceeds a bound. A run's offsets end where the next entry's begin.
 	k := searchNear(n-i, 0, func(k int64) bool {
 		if err != nil {
@@ -319,35 +329,35 @@ func (r *indexReader) lastWithin(i, end int64, limit record.Offset) (int64, erro
 			if e, err = r.entry(i + k + 1); err != nil {
 				return true
 			}
-			next = e.first
+			next = e.firstOffset
 		}
 		return next > limit
 	})
 	return i + k - 1, err
 }
 
-// A walker steps through the batches of a file by their headers. Its methods read at pos without advancing:
+// A batchCursor steps through the batches of a file by their headers. Its methods read at pos without advancing:
 // the caller adds the batch's size to pos.
-type walker struct {
-	file vfs.File
-	name string
-	pos  int64 // of the next batch
-	end  int64 // position at which reading stops
-	buf  []byte
-	at   int64 // position of buf
+type batchCursor struct {
+	file   vfs.File
+	name   string
+	pos    int64 // of the next batch
+	end    int64 // position at which reading stops
+	buf    []byte
+	bufPos int64 // position of buf
 
-	chunk int64 // bytes read at once, if more than walkChunk
+	readAheadBytes int64 // bytes read at once, if more than minReadBytes
 }
 
 const (
-	walkChunk   = 4 << 10   // minimum size of a read
-	streamChunk = 256 << 10 // the same for a caller that reads whole batches
+	minReadBytes    = 4 << 10   // minimum size of a read
+	streamReadBytes = 256 << 10 // the same for a caller that reads whole batches
 )
 
 // header returns the next batch's header, as a Batch without records, and the batch's size. It
 // checks that the batch ends at or before w.end.
-func (w *walker) header() (record.Batch, int64, error) {
-	h, err := w.bytes(record.HeaderSize)
+func (w *batchCursor) header() (record.Batch, int64, error) {
+	h, err := w.peek(record.HeaderSize)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -359,17 +369,17 @@ func (w *walker) header() (record.Batch, int64, error) {
 }
 
 // batch returns the next whole batch, which is valid until the next call.
-func (w *walker) batch() (record.Batch, error) {
+func (w *batchCursor) batch() (record.Batch, error) {
 	_, size, err := w.header()
 	if err != nil {
 		return nil, err
 	}
-	b, err := w.bytes(size)
+	b, err := w.peek(size)
 	return record.Batch(b), err
 }
 
-// verified is like batch, but also checks the CRC.
-func (w *walker) verified() (record.Batch, error) {
+// verifiedBatch is like batch, but also checks the CRC.
+func (w *batchCursor) verifiedBatch() (record.Batch, error) {
 	b, err := w.batch()
 	if err == nil {
 		_, _, err = record.Cut(b)
@@ -377,19 +387,20 @@ func (w *walker) verified() (record.Batch, error) {
 	return b, err
 }
 
-// bytes returns the n bytes at w.pos without advancing. It reads ahead into w.buf.
-func (w *walker) bytes(n int64) ([]byte, error) {
-	if off := w.pos - w.at; off >= 0 && off+n <= int64(len(w.buf)) {
+// peek returns the n bytes at w.pos without advancing. It reads ahead into w.buf.
+func (w *batchCursor) peek(n int64) ([]byte, error) {
+	if off := w.pos - w.bufPos; off >= 0 && off+n <= int64(len(w.buf)) {
 		return w.buf[off : off+n : off+n], nil
 	}
-	want := min(max(n, walkChunk, w.chunk), w.end-w.pos)
+	want := min(max(n, minReadBytes, w.readAheadBytes), w.end-w.pos)
 	if want < n {
 		return nil, fmt.Errorf("%w: %d bytes left", record.ErrCorrupt, want)
 	}
 	if int64(cap(w.buf)) < want {
 		w.buf = make([]byte, want)
 	}
-	w.buf, w.at = w.buf[:want], w.pos
+	w.buf = w.buf[:want]
+	w.bufPos = w.pos
 	got, err := readAt(w.file, w.buf, w.pos)
 	w.buf = w.buf[:got]
 	if int64(got) < n {
@@ -401,9 +412,11 @@ func (w *walker) bytes(n int64) ([]byte, error) {
 // batchSize returns the size of a batch according to its header.
 func batchSize(h []byte) (int64, error) {
 	// The length field follows the 8-byte base offset, and counts neither that nor its own 4 bytes.
-	size := int64(int32(binary.BigEndian.Uint32(h[8:]))) + 12
+	const lengthAt, uncountedBytes = 8, 12
+	length := int64(int32(binary.BigEndian.Uint32(h[lengthAt:])))
+	size := length + uncountedBytes
 	if size < record.HeaderSize {
-		return 0, fmt.Errorf("%w: length %d", record.ErrCorrupt, size-12)
+		return 0, fmt.Errorf("%w: length %d", record.ErrCorrupt, length)
 	}
 	return size, nil
 }

@@ -26,71 +26,75 @@ import (
 // The error is ErrGone if the damaged offset is no longer in the log, or if the log is offline for another
 // reason than missing bytes.
 func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProgress, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return View{}, RepairProgress{}, err
 	}
-	l, from := s.logs[id], damage.From
-	if l == nil || from < l.view.start || from >= l.view.end || l.view.damage != nil && !l.view.incomplete {
+	l := s.logs[id]
+	from := damage.From
+	inLog := l != nil && l.state.start <= from && from < l.state.end
+	if !inLog || l.state.damage != nil && !l.state.incomplete {
 		return View{}, RepairProgress{}, fmt.Errorf("repair log %s: %w", id, ErrGone)
 	}
-	v, p := l.view, l.view.find(from)
+	v := l.state
+	p := v.segmentFor(from)
 	// Try to overwrite in place. If nothing was written, the copy did not match the index. Go on to a
 	// rewrite only if compaction can explain that; otherwise the copy is wrong.
 	if !damage.Rewrite {
-		progress, err := s.overwrite(v, p, from, c.Batches)
-		if err != nil || progress.CopiedBytes > 0 || !v.mayDiffer(c, from) {
+		progress, err := s.overwriteRuns(v, p, from, c.Batches)
+		if err != nil || progress.CopiedBytes > 0 || !v.copyMayDiffer(c, from) {
 			return View{v}, progress, err
 		}
 	}
 	// The segment must be rewritten. An empty range [from, damage.To) means that only the index is damaged,
 	// so no batches are needed. Otherwise begin only if the source has sent some, and they are safe to use.
-	if from < damage.To && (len(c.Batches) == 0 || !v.maySplice(c, from, damage.To)) {
+	if from < damage.To && (len(c.Batches) == 0 || !v.copyIsSafe(c, from, damage.To)) {
 		return View{v}, RepairProgress{}, nil
 	}
 	// If recovery has taken the log offline because its files lack bytes (incomplete), put it back in
 	// service. Reads of the missing range still fail until the rewrite is done.
 	after := *v
-	after.damage, after.incomplete = nil, false
+	after.damage = nil
+	after.incomplete = false
 	if p.seg == v.active {
 		if err := s.sealDamaged(&after); err != nil {
 			return View{}, RepairProgress{}, s.failUnlessFull(err)
 		}
 	}
-	l.view = &after
-	return View{l.view}, RepairProgress{Rewrite: true}, nil
+	l.state = &after
+	return View{l.state}, RepairProgress{Rewrite: true}, nil
 }
 
-// overwrite writes copied over the segment p, starting at the batch with the offset from. It works run by
+// overwriteRuns writes copied over the segment p, starting at the batch with the offset from. It works run by
 // run, and stops at the first that is unreadable or would not match its index entry. It syncs what it has
 // written.
-func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte) (progress RepairProgress, err error) {
-	r := v.newRunReader(p, cached)
+func (s *Store) overwriteRuns(v *logState, p segmentView, from record.Offset, copied []byte) (progress RepairProgress, err error) {
+	r := v.newRunReader(p, viaPageCache)
 	// Only a stored index entry proves that the copied bytes are right, not one rebuilt from the segment.
 	r.noRebuild = true
-	// The reader steps through the segment in spans, starting with the one that holds from; the -1 means
-	// that no byte position is given. A span with an index entry (indexed) is exactly one run. One without
-	// cannot be verified, and ends the loop.
-	span, more := r.seek(from, -1), true
-	for ; more && span.indexed && len(copied) > 0; span, more = r.after(span) {
-		stored, err := r.load(span.indexEntry)
+	// A span with an index entry is exactly one run. One without cannot be verified, and ends the
+	// loop.
+	span, more := r.seek(from, noPosition), true
+	for ; more && span.hasEntry && len(copied) > 0; span, more = r.nextSpan(span) {
+		stored, err := r.readRun(span.indexEntry)
 		if err != nil {
 			break
 		}
-		// Assemble the repaired run in memory: the stored batches before from, which end at the position
-		// at, and then the copied bytes.
-		run, at := slices.Clone(stored), 0
-		for offset := span.first; offset < from; {
-			b, _, err := record.Cut(run[at:])
+		// Assemble the repaired run in memory: the stored batches before from, and then the copied bytes.
+		repaired := slices.Clone(stored)
+		keptBytes := 0
+		for offset := span.firstOffset; offset < from; {
+			b, _, err := record.Cut(repaired[keptBytes:])
 			if err != nil {
 				break
 			}
-			at, offset = at+len(b), b.NextOffset()
+			keptBytes += len(b)
+			offset = b.NextOffset()
 		}
-		n := copy(run[at:], copied)
-		if r.index.checkBytes(span.indexEntry, run) != nil {
+		n := copy(repaired[keptBytes:], copied)
+		if r.index.checkBytes(span.indexEntry, repaired) != nil {
 			break
 		}
-		if err := writeSegment(r.file, p.seg, run, span.pos); err != nil {
+		if err := writeSegment(r.file, p.seg, repaired, span.pos); err != nil {
 			return progress, s.failUnlessFull(err)
 		}
 		copied = copied[n:]
@@ -100,7 +104,7 @@ func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte
 	// Nothing was written. That is an error only if the reader has failed for another reason than
 	// corruption.
 	if progress.CopiedBytes == 0 {
-		if err := r.failure(); err != nil {
+		if err := r.fatalError(); err != nil {
 			return progress, fmt.Errorf("%w: %w", ErrUnread, err)
 		}
 		return progress, nil
@@ -117,10 +121,10 @@ func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte
 func (s *Store) sealDamaged(v *logState) error {
 	v.finishRun()
 	// Only a full disk is an error. Other write failures do no harm, since the segment will be replaced.
-	if err := s.writeIndex(v.active, v.indexed, v.pending); errors.Is(err, ErrNoSpace) {
+	if err := s.writeIndex(v.active, v.entriesOnFile, v.pendingEntries); errors.Is(err, ErrNoSpace) {
 		return err
 	}
-	if err := s.commitRecords(logRecord{kind: kindRoll, place: place{v.log, v.end, v.generation, 0}}); err != nil {
+	if err := s.commitRecords(journalRecord{kind: kindRoll, segmentPos: segmentPos{log: v.log, base: v.end, generation: v.generation}}); err != nil {
 		return err
 	}
 	v.roll(s.newSegment(v.log, v.end, v.generation))
@@ -129,17 +133,17 @@ func (s *Store) sealDamaged(v *logState) error {
 	return nil
 }
 
-// mayDiffer reports whether compaction on either replica may have changed batches from an offset
+// copyMayDiffer reports whether compaction on either replica may have changed batches from an offset
 // on. Otherwise a correct copy is identical byte for byte.
-func (s *logState) mayDiffer(c Copy, from record.Offset) bool {
+func (s *logState) copyMayDiffer(c Copy, from record.Offset) bool {
 	return from < max(s.compaction.Reach, c.Compaction.Reach)
 }
 
-// maySplice reports whether this log can take the offsets [from, to) from c's source, given how each was
+// copyIsSafe reports whether this log can take the offsets [from, to) from c's source, given how each was
 // compacted, without losing a key or resurrecting a deleted one. It compares three offsets of each log.
 // Compaction is complete below Clean, expired tombstones may be missing below Purged, and records below
 // Reach may have caused the removal of older ones.
-func (s *logState) maySplice(c Copy, from, to record.Offset) bool {
+func (s *logState) copyIsSafe(c Copy, from, to record.Offset) bool {
 	own, source := s.compaction, c.Compaction
 	switch {
 	case from < own.Clean && source.Clean < own.Clean:

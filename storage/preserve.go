@@ -27,13 +27,13 @@ type preservedFile struct {
 // to their position in their segment. If that file is missing or ends before the position, they go to a new
 // file that is named for their first offset.
 func (r *replay) preserveBatches(from journal.From) (err error) {
-	// A log that is offline because of an I/O error (unread) needs none of this. No checkpoint is written
+	// A log that is offline because of an I/O error needs none of this. No checkpoint is written
 	// while it exists, so the journal stays.
 	corrupt := func(id LogID) bool {
 		l := r.logs[id]
-		return l != nil && l.view.damage != nil && !l.view.unread
+		return l != nil && l.state.damage != nil && !l.state.unreadable
 	}
-	if !r.hasBatches || !slices.ContainsFunc(r.s.sorted(), corrupt) {
+	if !r.hasBatches || !slices.ContainsFunc(r.store.sortedLogIDs(), corrupt) {
 		return nil
 	}
 	targets := map[segmentKey]*preservedFile{}
@@ -43,10 +43,13 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 			err = errors.Join(err, f.Close())
 		}
 	}()
-	_, err = journal.Scan(r.s.fs, journalDir, from, func(g journal.Group) error {
+	_, err = journal.Scan(r.store.fs, journalDir, from, func(g journal.Group) error {
 		for _, b := range g.Records {
-			rec, err := decodeRecord(b)
-			if err != nil || rec.kind != kindBatches || !corrupt(rec.log) || !r.logs[rec.log].mayHold(rec) {
+			rec, err := decodeJournalRecord(b)
+			if err != nil || rec.kind != kindBatches {
+				continue
+			}
+			if !corrupt(rec.log) || !r.logs[rec.log].mayStillContain(rec) {
 				continue
 			}
 			key := segmentKey{rec.log, int64(rec.base), rec.generation}
@@ -57,7 +60,8 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 				if f, err = r.openPreserved(rec); err != nil {
 					return err
 				}
-				targets[key], files = f, append(files, f.File)
+				targets[key] = f
+				files = append(files, f.File)
 			}
 			if _, err := f.WriteAt(rec.batches, rec.pos-f.from); err != nil {
 				return fmt.Errorf("write %s: %w", f.Name(), err)
@@ -70,28 +74,28 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 		return err
 	}
 	assert.Reached("storage: journaled batches of a corrupt log preserved")
-	if err := r.s.fs.SyncFiles(files); err != nil {
+	if err := r.store.fs.SyncFiles(files); err != nil {
 		return fmt.Errorf("sync %d segments: %w", len(files), err)
 	}
-	return syncDirs(r.s.fs, logsDir)
+	return syncDirs(r.store.fs, logsDir)
 }
 
-// mayHold reports whether the batches of a record may still be part of the log, rather than truncated or
+// mayStillContain reports whether the batches of a record may still be part of the log, rather than truncated or
 // deleted. That is so if they lie within one of its segments. If replay has stopped at missing batches
-// (l.hole), the later segments are unknown. mayHold then also accepts any segment whose generation is not
+// (l.hole), the later segments are unknown. mayStillContain then also accepts any segment whose generation is not
 // below that of the last known one. A truncation raises the generation, so a lower one means older data.
-func (l *replayed) mayHold(rec logRecord) bool {
-	p := l.view.find(rec.base)
+func (l *replayedLog) mayStillContain(rec journalRecord) bool {
+	p := l.state.segmentFor(rec.base)
 	if p.seg.base == rec.base && p.seg.generation == rec.generation && rec.pos < p.size {
 		return true
 	}
-	return l.hole != nil && rec.generation >= l.view.active.generation
+	return l.hole != nil && rec.generation >= l.state.active.generation
 }
 
 // openPreserved opens the file for the batches of rec: their own segment if it reaches their position,
 // and otherwise a separate file that is named for their first offset.
-func (r *replay) openPreserved(rec logRecord) (*preservedFile, error) {
-	f, err := r.s.fs.Open(r.s.newSegment(rec.log, rec.base, rec.generation).name())
+func (r *replay) openPreserved(rec journalRecord) (*preservedFile, error) {
+	f, err := r.store.fs.Open(r.store.newSegment(rec.log, rec.base, rec.generation).name())
 	if err == nil {
 		var size int64
 		if size, err = f.Size(); err == nil && size >= rec.pos {
@@ -102,12 +106,12 @@ func (r *replay) openPreserved(rec logRecord) (*preservedFile, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	name := r.s.newSegment(rec.log, record.Batch(rec.batches).BaseOffset(), rec.generation).name()
-	if f, err = openOrCreate(r.s.fs, name); err != nil {
+	name := r.store.newSegment(rec.log, record.Batch(rec.batches).BaseOffset(), rec.generation).name()
+	if f, err = openOrCreate(r.store.fs, name); err != nil {
 		return nil, err
 	}
 	// No log refers to this file. Listing it has it removed when the log is repaired, reset or deleted.
-	r.s.keptFiles[rec.log] = append(r.s.keptFiles[rec.log], name)
+	r.store.strayFiles[rec.log] = append(r.store.strayFiles[rec.log], name)
 	return &preservedFile{File: f, from: rec.pos, to: rec.pos}, nil
 }
 

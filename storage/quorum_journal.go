@@ -18,7 +18,7 @@ import (
 // because metadata is small, and every first start waits for the first write.
 const quorumGrowBytes = 32 << 10
 
-func (c Config) quorum() journal.Config {
+func (c Config) quorumJournalConfig() journal.Config {
 	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: min(c.JournalGrowBytes, quorumGrowBytes)}
 }
 
@@ -36,11 +36,11 @@ type quorumJournal struct {
 	*journal.Journal
 }
 
-// open opens the journal and puts its records in out. mark is the clean-shutdown marker, which proves how
+// open opens the journal and puts its records in out. marker is the clean-shutdown marker, which proves how
 // far the journal must reach. With Config.ReplaceCorruptQuorum, a corrupt journal is moved to a backup
 // directory and replaced with an empty one.
-func (q *quorumJournal) open(mark cleanMark, out *Recovered) error {
-	from := journal.From{Durable: mark.quorum, Exact: out.Clean}
+func (q *quorumJournal) open(marker cleanMarker, out *Recovered) error {
+	from := journal.From{Durable: marker.quorum, Exact: out.Clean}
 	err := q.replay(from, out)
 	// Retry after a read error. Discarding the journal costs the node its identity as a voter, which
 	// only a persistent error justifies.
@@ -59,7 +59,8 @@ func (q *quorumJournal) open(mark cleanMark, out *Recovered) error {
 		return fmt.Errorf("%w: %w", ErrCorruptQuorum, err)
 	}
 	assert.Reached("storage: corrupt quorum journal set aside")
-	out.Quorum, out.QuorumDamage = nil, damage
+	out.Quorum = nil
+	out.QuorumDamage = damage
 	if out.QuorumBackup, err = setQuorumAside(q.fs); err != nil {
 		return fmt.Errorf("move the metadata log aside after %v: %w", damage, err)
 	}
@@ -69,8 +70,9 @@ func (q *quorumJournal) open(mark cleanMark, out *Recovered) error {
 // quorumReadError converts a read that has failed with EIO to a DamageError. It returns nil for any other
 // error, and for nil.
 func quorumReadError(err error) *DamageError {
-	if e := (*fs.PathError)(nil); errors.As(err, &e) && e.Op == "read" && errors.Is(err, syscall.EIO) {
-		return &DamageError{File: path.Join(quorumDir, path.Base(e.Path)), What: "unreadable: " + e.Err.Error()}
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) && pathErr.Op == "read" && errors.Is(err, syscall.EIO) {
+		return &DamageError{File: path.Join(quorumDir, path.Base(pathErr.Path)), What: "unreadable: " + pathErr.Err.Error()}
 	}
 	return nil
 }
@@ -78,7 +80,7 @@ func quorumReadError(err error) *DamageError {
 // replay opens q.Journal and appends its records to out.Quorum. A group with Reset replaces all earlier
 // records.
 func (q *quorumJournal) replay(from journal.From, out *Recovered) (err error) {
-	q.Journal, err = journal.Open(q.fs, quorumDir, q.cfg.quorum(), from, func(g journal.Group) error {
+	q.Journal, err = journal.Open(q.fs, quorumDir, q.cfg.quorumJournalConfig(), from, func(g journal.Group) error {
 		if g.Reset {
 			out.Quorum = nil
 		}
@@ -133,22 +135,23 @@ func (q *quorumJournal) save(records [][]byte, replace bool) (unchanged bool, er
 	}
 	if replace {
 		err = q.Replace(&d)
-	} else if err = q.Append(&d); err == nil {
-		return false, q.Sync()
+		return errors.Is(err, ErrNoSpace), err
 	}
-	return errors.Is(err, ErrNoSpace), err
+	if err := q.Append(&d); err != nil {
+		return errors.Is(err, ErrNoSpace), err
+	}
+	return false, q.Sync()
 }
 
 // SaveQuorum durably appends records to the quorum journal. If replace is set, they replace all
 // earlier records.
 func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 	unchanged, err := s.quorum.save(records, replace)
 	if unchanged {
 		return err
 	}
-	// Any other error fails the store. fail passes nil through.
 	return s.fail(err)
 }

@@ -43,7 +43,7 @@ func TestCorruptQuorumJournalIsSetAsideDespiteCrashes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 0))
 	for fuse, done := int64(0), false; !done; fuse++ {
 		disk, corrupt := cutQuorumJournal(t)
-		disk.SetFuse(fuse, rng.Uint64())
+		disk.CutPowerAt(fuse, rng.Uint64())
 		_, first, err := storage.Open(disk, cfg)
 		if done = err == nil; done && (first.QuorumDamage == nil || first.QuorumBackup != "quorum.corrupt-1") {
 			t.Fatalf("the corruption is not reported: %+v", first)

@@ -16,8 +16,8 @@ import (
 // ReadQuorum returns the quorum's records in a data directory that no process has open.
 // It changes nothing.
 func ReadQuorum(fsys vfs.FS) (records [][]byte, err error) {
-	mark, clean := peekClean(fsys)
-	_, err = journal.Scan(fsys, quorumDir, journal.From{Durable: mark.quorum, Exact: clean}, func(g journal.Group) error {
+	marker, clean := peekCleanMarker(fsys)
+	_, err = journal.Scan(fsys, quorumDir, journal.From{Durable: marker.quorum, Exact: clean}, func(g journal.Group) error {
 		if g.Reset {
 			records = nil
 		}
@@ -37,11 +37,11 @@ func ReplaceQuorum(fsys vfs.FS, records [][]byte, backup string) error {
 		return fmt.Errorf("copy %s to %s: %w", quorumDir, backup, err)
 	}
 	// The clean-shutdown marker says where the journal ends, so it must not outlast the change.
-	mark, clean := peekClean(fsys)
-	if err := errors.Join(removeIfPresent(fsys, cleanName), fsys.SyncDir("")); err != nil {
-		return fmt.Errorf("remove %s: %w", cleanName, err)
+	marker, clean := peekCleanMarker(fsys)
+	if err := errors.Join(removeIfPresent(fsys, cleanMarkerName), fsys.SyncDir("")); err != nil {
+		return fmt.Errorf("remove %s: %w", cleanMarkerName, err)
 	}
-	j, err := journal.Open(fsys, quorumDir, DefaultConfig().quorum(), journal.From{}, func(journal.Group) error { return nil })
+	j, err := journal.Open(fsys, quorumDir, DefaultConfig().quorumJournalConfig(), journal.From{}, func(journal.Group) error { return nil })
 	if err != nil {
 		return err
 	}
@@ -54,16 +54,16 @@ func ReplaceQuorum(fsys vfs.FS, records [][]byte, backup string) error {
 		return err
 	}
 	// The node had shut down cleanly, so restore the marker with the journal's new end.
-	mark.quorum = j.Last()
-	return checkpoint.Write(fsys, cleanName, mark.encode())
+	marker.quorum = j.Last()
+	return checkpoint.Write(fsys, cleanMarkerName, marker.encode())
 }
 
-// peekClean reads the clean-shutdown marker. clean is false if it is missing or unreadable.
-func peekClean(fsys vfs.FS) (mark cleanMark, clean bool) {
-	if b, err := checkpoint.Read(fsys, cleanName); err == nil {
-		return decodeClean(b)
+// peekCleanMarker reads the clean-shutdown marker. clean is false if it is missing or unreadable.
+func peekCleanMarker(fsys vfs.FS) (marker cleanMarker, clean bool) {
+	if b, err := checkpoint.Read(fsys, cleanMarkerName); err == nil {
+		return decodeCleanMarker(b)
 	}
-	return mark, false
+	return marker, false
 }
 
 // copyDirectory durably copies the files of one top-level directory to another.

@@ -2,7 +2,7 @@ package storage
 
 // This file is the second half of recovery. Replay has computed what each log must contain, and
 // reconcileFiles now makes the logs directory match, in four steps:
-//   - rewrite copies the batches that the journal holds into their segments.
+//   - writeJournaledBatches copies the batches that the journal holds into their segments.
 //   - reconcileLog truncates files that are too long, and completes the indexes. If a segment is too short,
 //     it takes the log offline, which sets the log's damage field.
 //   - preserveBatches saves the journal's batches of the offline logs.
@@ -27,38 +27,38 @@ type segmentKey struct {
 // reconcileFiles makes the files in the logs directory match the replayed state. from is where the replay
 // began in the journal, which is read again for its batches.
 func (r *replay) reconcileFiles(from journal.From) error {
-	names, err := r.s.fs.List(logsDir)
+	names, err := r.store.fs.List(logsDir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", logsDir, err)
 	}
-	present := set(names)
-	// l.hole is set if the journal refers to batches that the segment lacks. Replay has then skipped the
+	present := stringSet(names)
+	// A hole means that the journal refers to batches that the segment lacks. Replay has then skipped the
 	// rest of that log's records. If the batches were never synced (l.tailLost), a power failure explains
-	// their loss. The log simply ends before them, and the last skipped change of its start offset
-	// (l.raised) is applied now. Any other hole is corruption, and takes the log offline.
-	for _, id := range r.s.sorted() {
+	// their loss. The log simply ends before them, and the deferred change of its start offset is applied
+	// now. Any other hole is corruption, and takes the log offline.
+	for _, id := range r.store.sortedLogIDs() {
 		if l := r.logs[id]; l.tailLost {
-			l.raise(l.raised)
+			l.applyStart(l.deferredStart)
 		} else if l.hole != nil {
 			l.setDamage(l.hole)
 		}
 	}
 	if r.hasBatches {
-		if err := r.rewrite(from); err != nil {
+		if err := r.writeJournaledBatches(from); err != nil {
 			return err
 		}
 	}
 	// wanted collects the files that belong to a log. Its keys include the directory, unlike those of
 	// present.
 	wanted := map[string]bool{}
-	for _, id := range r.s.sorted() {
+	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
-		if l.view.damage == nil {
+		if l.state.damage == nil {
 			if err := r.reconcileLog(l, present, wanted); err != nil {
 				return err
 			}
 		}
-		r.s.logs[id].view = l.view
+		r.store.logs[id].state = l.state
 	}
 	if err := r.preserveBatches(from); err != nil {
 		return err
@@ -66,26 +66,26 @@ func (r *replay) reconcileFiles(from journal.From) error {
 	return r.removeOrphans(names, wanted)
 }
 
-// rewrite writes the journal's batches to their segments, even if they are already there. After a
+// writeJournaledBatches writes the journal's batches to their segments, even if they are already there. After a
 // failed sync the kernel may mark unwritten pages clean, and only another write makes them dirty
 // again.
-func (r *replay) rewrite(from journal.From) error {
-	parts := map[segmentKey]part{}
-	for _, id := range r.s.sorted() {
+func (r *replay) writeJournaledBatches(from journal.From) error {
+	parts := map[segmentKey]segmentView{}
+	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
-		if l.view.damage != nil {
+		if l.state.damage != nil {
 			continue
 		}
-		for i := range l.view.parts() {
-			p := l.view.part(i)
+		for i := range l.state.numSegments() {
+			p := l.state.segmentAt(i)
 			k := segmentKey{id, int64(p.seg.base), p.seg.generation}
 			parts[k] = p
 		}
 	}
 	sizes := map[*segment]int64{}
-	_, err := journal.Scan(r.s.fs, journalDir, from, func(g journal.Group) error {
+	_, err := journal.Scan(r.store.fs, journalDir, from, func(g journal.Group) error {
 		for _, b := range g.Records {
-			rec, err := decodeRecord(b)
+			rec, err := decodeJournalRecord(b)
 			if err != nil || rec.kind != kindBatches {
 				continue
 			}
@@ -95,7 +95,7 @@ func (r *replay) rewrite(from journal.From) error {
 			if p.seg == nil || rec.pos >= p.size {
 				continue
 			}
-			if err := r.put(p, rec, sizes); err != nil {
+			if err := r.writeRecordBatches(p, rec, sizes); err != nil {
 				return err
 			}
 		}
@@ -104,16 +104,16 @@ func (r *replay) rewrite(from journal.From) error {
 	return err
 }
 
-// put writes one record's batches to the segment p. sizes caches the sizes of the files written so far. put
+// writeRecordBatches writes one record's batches to the segment p. sizes caches the sizes of the files written so far. It
 // skips a file that ends before the batches' position: that file has lost durable bytes, which reconcileLog
 // reports.
-func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
+func (r *replay) writeRecordBatches(p segmentView, rec journalRecord, sizes map[*segment]int64) error {
 	size, known := sizes[p.seg]
 	if !known {
 		f, err := p.seg.open()
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && rec.pos == 0:
-			created, err := r.s.create(p.seg.name())
+			created, err := r.store.createFile(p.seg.name())
 			if err != nil {
 				return err
 			}
@@ -137,7 +137,7 @@ func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 	}
 	// A later truncation may have removed the last batches of the record.
 	body := rec.batches[:min(int64(len(rec.batches)), p.size-rec.pos)]
-	r.s.markDirty(p.seg)
+	r.store.markDirty(p.seg)
 	if err := writeSegment(f, p.seg, body, rec.pos); err != nil {
 		return err
 	}
@@ -148,17 +148,17 @@ func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 // reconcileLog checks the sizes of a log's files, truncates those that are too long, and completes the
 // indexes. It adds their names to wanted. A short, missing or unreadable file takes the log offline, and is
 // not an error.
-func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) error {
-	for i := range l.view.parts() {
-		p := l.view.part(i)
+func (r *replay) reconcileLog(l *replayedLog, present, wanted map[string]bool) error {
+	for i := range l.state.numSegments() {
+		p := l.state.segmentAt(i)
 		if p.size == 0 {
 			continue
 		}
 		wanted[p.seg.name()], wanted[p.seg.indexName()] = true, true
 		err := r.reconcileSegment(l, i, present)
 		switch {
-		case errors.As(err, new(*DamageError)):
-			l.noteLost(p, err)
+		case isDamageError(err):
+			l.recordLostBytes(p, err)
 		case isDiskError(err):
 			l.setDamage(err)
 		case err != nil:
@@ -167,9 +167,10 @@ func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) erro
 	}
 	// If a segment lacks bytes, markIncomplete now takes the log offline. An offline log keeps all its
 	// files, including those of the empty segments that the loop above has skipped.
-	if l.markIncomplete(); l.view.damage != nil {
-		for i := range l.view.parts() {
-			p := l.view.part(i)
+	l.markIncomplete()
+	if l.state.damage != nil {
+		for i := range l.state.numSegments() {
+			p := l.state.segmentAt(i)
 			wanted[p.seg.name()], wanted[p.seg.indexName()] = true, true
 		}
 	}
@@ -178,148 +179,151 @@ func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) erro
 
 // reconcileSegment makes the log's i-th segment and its index match the replayed state. It returns a
 // *DamageError if the segment is missing or too short.
-func (r *replay) reconcileSegment(l *replayed, i int, present map[string]bool) error {
-	p := l.view.part(i)
-	g := p.seg
+func (r *replay) reconcileSegment(l *replayedLog, i int, present map[string]bool) error {
+	p := l.state.segmentAt(i)
+	seg := p.seg
 	// A file that is opened only for this check is closed again, unless the next checkpoint must sync it.
-	idle := g.file.Load() == nil
-	f, err := g.open()
+	wasClosed := seg.file.Load() == nil
+	f, err := seg.open()
 	if errors.Is(err, fs.ErrNotExist) {
-		return &DamageError{File: g.name(), What: "segment is missing"}
+		return &DamageError{File: seg.name(), What: "segment is missing"}
 	}
 	if err != nil {
 		return err
 	}
 	size, err := f.Size()
 	if err != nil {
-		return fmt.Errorf("size of %s: %w", g.name(), err)
+		return fmt.Errorf("size of %s: %w", seg.name(), err)
 	}
 	if size < p.size {
-		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", p.size)}
+		return &DamageError{File: seg.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", p.size)}
 	}
 	if size > p.size {
 		assert.Reached("storage: segment truncated to its durable size")
 		if err := f.Truncate(p.size); err != nil {
-			return fmt.Errorf("truncate %s: %w", g.name(), err)
+			return fmt.Errorf("truncate %s: %w", seg.name(), err)
 		}
-		r.s.markDirty(g)
+		r.store.markDirty(seg)
 	}
-	// m describes what the index must hold. l.indexes has that for the segments that replay has sealed or
-	// truncated. The index file of any other segment needs no entries added.
-	m := indexState{onFile: p.indexed}
-	if found, ok := l.indexes[g]; ok {
-		m = found
+	// l.indexes has the expected index of the segments that replay has sealed or truncated. The index file of
+	// any other segment needs no entries added.
+	index := indexState{onFile: p.entriesOnFile}
+	if found, ok := l.indexes[seg]; ok {
+		index = found
 	}
-	if err := r.reconcileIndex(l, p, m, present[base(g.indexName())]); err != nil {
+	if err := r.reconcileIndex(l, p, index, present[trimLogsDir(seg.indexName())]); err != nil {
 		return err
 	}
-	if idle && !g.dirty {
-		return closeIdle(g)
+	if wasClosed && !seg.dirty {
+		return closeIdle(seg)
 	}
 	return nil
 }
 
 // closeIdle closes the files of a segment that no reader can be using.
-func closeIdle(g *segment) error {
-	f, x := g.file.Swap(nil), g.index.Swap(nil)
-	err := (*f).Close()
-	if x != nil {
-		err = errors.Join(err, (*x).Close())
+func closeIdle(seg *segment) error {
+	file, index := seg.file.Swap(nil), seg.index.Swap(nil)
+	err := (*file).Close()
+	if index != nil {
+		err = errors.Join(err, (*index).Close())
 	}
 	return err
 }
 
-// base returns the name of a file in the logs directory without that directory.
-func base(name string) string { return name[len(logsDir)+1:] }
+// trimLogsDir returns the name of a file in the logs directory without that directory.
+func trimLogsDir(name string) string { return name[len(logsDir)+1:] }
 
-// reconcileIndex makes an index file hold exactly the entries that m describes: it keeps the first m.onFile
-// entries and appends m.entries. If the file has too few, it rebuilds the index from the segment. exists
+// reconcileIndex makes an index file hold exactly the entries that want describes: it keeps the first want.onFile
+// entries and appends want.entries. If the file has too few, it rebuilds the index from the segment. exists
 // says whether the file is present.
-func (r *replay) reconcileIndex(l *replayed, p part, m indexState, exists bool) error {
-	g := p.seg
+func (r *replay) reconcileIndex(l *replayedLog, p segmentView, want indexState, exists bool) error {
+	seg := p.seg
 	// Remove the file only if the index is to be empty. Any other file is reused, because a full disk may
 	// have no space for a new one.
-	if exists && m.onFile+int64(len(m.entries)) == 0 {
-		if err := r.s.fs.Remove(g.indexName()); err != nil {
-			return fmt.Errorf("remove %s: %w", g.indexName(), err)
+	if exists && want.onFile+int64(len(want.entries)) == 0 {
+		if err := r.store.fs.Remove(seg.indexName()); err != nil {
+			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
 		}
 		exists = false
 	}
-	short := !exists && m.onFile > 0
+	short := !exists && want.onFile > 0
 	if exists {
-		f, err := g.openIndex()
+		f, err := seg.openIndex()
 		if err != nil {
 			return err
 		}
 		size, err := f.Size()
 		if err != nil {
-			return fmt.Errorf("size of %s: %w", g.indexName(), err)
+			return fmt.Errorf("size of %s: %w", seg.indexName(), err)
 		}
-		short = size < m.onFile*entrySize
-		if size > m.onFile*entrySize {
-			if err := f.Truncate(m.onFile * entrySize); err != nil {
-				return fmt.Errorf("truncate %s: %w", g.indexName(), err)
+		short = size < want.onFile*indexEntrySize
+		if size > want.onFile*indexEntrySize {
+			if err := f.Truncate(want.onFile * indexEntrySize); err != nil {
+				return fmt.Errorf("truncate %s: %w", seg.indexName(), err)
 			}
-			r.s.markDirty(g)
+			r.store.markDirty(seg)
 		}
 	}
 	if !short {
-		return r.s.writeIndex(g, m.onFile, m.entries)
+		return r.store.writeIndex(seg, want.onFile, want.entries)
 	}
 	assert.Reached("storage: index rebuilt at recovery")
-	entries, err := p.scan(p.indexedEnd())
+	entries, err := p.rebuildEntries(p.indexedEnd())
 	if err != nil {
 		return err
 	}
 	if exists {
-		if err := r.s.fs.Remove(g.indexName()); err != nil {
-			return fmt.Errorf("remove %s: %w", g.indexName(), err)
+		if err := r.store.fs.Remove(seg.indexName()); err != nil {
+			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
 		}
-		g.index.Store(nil)
+		seg.index.Store(nil)
 	}
-	return r.s.writeIndex(g, 0, entries)
+	return r.store.writeIndex(seg, 0, entries)
 }
 
 // removeOrphans removes the files that belong to no log. Those that the journal still refers to are
 // left to the next checkpoint, and those of a corrupt log are kept with it.
 func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
-	// A segment that compaction or repair writes gets the generation after lastCompacted in its file name.
-	// That name must be new, so raise lastCompacted to the highest generation in use. This loop covers the
+	// A segment that compaction or repair writes gets the generation after lastCompactedGeneration in its file name.
+	// That name must be new, so raise lastCompactedGeneration to the highest generation in use. This loop covers the
 	// segments of the logs, whose files may be missing. The next one covers the files on disk.
 	for _, l := range r.logs { //pawl:unordered a maximum
-		for _, g := range l.view.segments {
-			r.s.lastCompacted = max(r.s.lastCompacted, g.generation)
+		for _, seg := range l.state.sealed {
+			r.store.lastCompactedGeneration = max(r.store.lastCompactedGeneration, seg.generation)
 		}
 	}
-	// deletedLog is set if a file was removed whose log no longer exists.
-	deletedLog := false
-	for _, n := range names {
-		id, at, generation, _, ok := parseSegmentName(n)
-		r.s.lastCompacted = max(r.s.lastCompacted, generation)
-		if !ok || wanted[logsDir+"/"+n] {
+	removedFileOfDeletedLog := false
+	for _, name := range names {
+		id, baseOffset, generation, _, ok := parseSegmentName(name)
+		r.store.lastCompactedGeneration = max(r.store.lastCompactedGeneration, generation)
+		path := logsDir + "/" + name
+		if !ok || wanted[path] {
 			continue
 		}
-		if l := r.logs[id]; l != nil && l.view.damage != nil && l.keepsFile(at) {
-			r.s.keptFiles[id] = append(r.s.keptFiles[id], logsDir+"/"+n)
+		l := r.logs[id]
+		if l != nil && l.state.damage != nil && l.keepsStrayFile(baseOffset) {
+			r.store.strayFiles[id] = append(r.store.strayFiles[id], path)
 			continue
 		}
-		if r.extents[logsDir+"/"+n] {
+		if r.extentFiles[path] {
 			// A journal record refers to batches in this file. After another crash, replay would read them
-			// again. So the file stays until checkpoint 1, the first of this process, has superseded the
-			// journal.
-			r.s.obsolete = append(r.s.obsolete, obsoleteFile{logsDir + "/" + n, 1})
+			// again. So the file stays until a checkpoint has superseded the journal.
+			r.store.obsolete = append(r.store.obsolete, obsoleteFile{name: path, neededUntil: firstCheckpoint})
 			continue
 		}
 		assert.Reached("storage: leftover file removed")
-		r.s.logsDirDirty, deletedLog = true, deletedLog || r.logs[id] == nil
-		if err := r.s.fs.Remove(logsDir + "/" + n); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove %s: %w", n, err)
+		r.store.logsDirDirty = true
+		if l == nil {
+			removedFileOfDeletedLog = true
+		}
+		if err := r.store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
 	// A deleted log's id may be used again with generation 0. Its old segments would look newer than the
 	// new ones if a crash brought them back, so the removals must be durable.
-	if deletedLog {
-		return syncDirs(r.s.fs, logsDir)
+	if removedFileOfDeletedLog {
+		return syncDirs(r.store.fs, logsDir)
 	}
 	return nil
 }

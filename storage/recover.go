@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
 
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -15,7 +14,7 @@ import (
 
 const spareJournals = 2 // minimum number of journal files kept for reuse
 
-func (c Config) journal() journal.Config {
+func (c Config) journalConfig() journal.Config {
 	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: c.JournalGrowBytes, Spares: spareJournals + int(c.ExtraJournals)}
 }
 
@@ -24,10 +23,18 @@ func (c Config) journal() journal.Config {
 // in its RecoveredLog, as is an I/O error in reading it; the next Open tries that log again.
 // Recovery is idempotent, so a crash during Open is safe.
 func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
-	s := &Store{fs: fsys, cfg: cfg, logs: map[LogID]*Log{}, deletedGenerations: map[LogID]uint32{}, keptFiles: map[LogID][]string{},
-		unsynced: map[LogID]checkpointNumber{}, quorum: quorumJournal{fs: fsys, cfg: cfg}}
-	s.logsDirDirty = true // a killed process may have left unsynced entries
+	s := &Store{
+		fs:                 fsys,
+		cfg:                cfg,
+		logs:               map[LogID]*Log{},
+		logsDirDirty:       true, // a killed process may have left unsynced entries
+		deletedGenerations: map[LogID]uint32{},
+		strayFiles:         map[LogID][]string{},
+		unsynced:           map[LogID]checkpointNumber{},
+		quorum:             quorumJournal{fs: fsys, cfg: cfg},
+	}
 	var out Recovered
+
 	// A salvage rebuilds a corrupt store. If a crash has interrupted one, install the rest of its files.
 	if err := completeSalvage(fsys); err != nil {
 		return nil, out, err
@@ -36,40 +43,42 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		out.Missing = true
-		payload, err = firstStart(fsys, cfg)
+		payload, err = initDirectory(fsys, cfg)
 	case err == nil:
-		err = laterStart(fsys, cfg)
+		err = prepareDirectory(fsys, cfg)
 	}
 	if err != nil {
 		return nil, out, err
 	}
-	c, err := s.decode(payload)
+	decoded, err := s.decodeCheckpoint(payload)
 	if err != nil {
 		return nil, out, &DamageError{File: checkpointName, What: err.Error()}
 	}
-	mark, clean := readClean(fsys)
-	from, err := journalStart(fsys, c, mark, clean)
+
+	marker, clean := readCleanMarker(fsys)
+	from, err := journalStart(fsys, decoded, marker, clean)
 	if err != nil {
 		return nil, out, err
 	}
-	// Opening the journal replays it: r.group applies each group to the logs in memory.
-	r := newReplay(s, c)
-	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journal(), from, r.group); err != nil {
+	// Opening the journal replays it, which applies each group to the logs in memory.
+	r := newReplay(s, decoded)
+	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journalConfig(), from, r.applyGroup); err != nil {
 		return nil, out, err
 	}
 	// The names of the segment files may prove that the journal has lost its last groups.
 	if err := r.checkGenerations(s.journal.Seq(), s.journal.Pos()); err != nil {
 		return nil, out, err
 	}
-	out.Clean = clean && mark.journal == s.journal.Last() // otherwise the marker is stale
-	if err := s.quorum.open(mark, &out); err != nil {
+	out.Clean = clean && marker.journal == s.journal.Last() // otherwise the marker is stale
+	if err := s.quorum.open(marker, &out); err != nil {
 		return nil, out, err
 	}
 	// The clean-shutdown marker proves where both journals end. It is removed only now, so that a start
 	// that has failed earlier leaves that proof for the next one.
-	if err := removeClean(fsys); err != nil {
+	if err := removeCleanMarker(fsys); err != nil {
 		return nil, out, err
 	}
+
 	if err := r.reconcileFiles(from); err != nil {
 		return nil, out, err
 	}
@@ -78,16 +87,16 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return nil, out, err
 	}
 	out.Groups, out.Bytes = r.groups, r.bytes
-	if out.Logs, err = r.recovered(); err != nil {
+	if out.Logs, err = r.recoveredLogs(); err != nil {
 		return nil, out, err
 	}
 	return s, out, nil
 }
 
-// firstStart initializes an empty directory. It writes the checkpoint before any data, so that data
+// initDirectory initializes an empty directory. It writes the checkpoint before any data, so that data
 // without a checkpoint proves that the checkpoint was lost. One directory sync covers the
 // checkpoint, the subdirectories and the files that the host has written next to them.
-func firstStart(fsys vfs.FS, cfg Config) ([]byte, error) {
+func initDirectory(fsys vfs.FS, cfg Config) ([]byte, error) {
 	if err := requireUnused(fsys); err != nil {
 		return nil, err
 	}
@@ -95,7 +104,7 @@ func firstStart(fsys vfs.FS, cfg Config) ([]byte, error) {
 		return nil, err
 	}
 	// Replay starts at journal file 1, after group 0, and there are no logs.
-	payload := encodeCheckpointHead(cfg.IndexIntervalBytes, 1, 0, 0)
+	payload := encodeCheckpointHeader(cfg.IndexIntervalBytes, 1, 0, 0)
 	return payload, checkpoint.Write(fsys, checkpointName, payload)
 }
 
@@ -105,7 +114,7 @@ func requireUnused(fsys vfs.FS) error {
 	if err != nil {
 		return fmt.Errorf("list the data directory: %w", err)
 	}
-	if slices.Contains(names, cleanName) {
+	if slices.Contains(names, cleanMarkerName) {
 		return &DamageError{File: checkpointName, What: "missing, but a clean-shutdown marker exists"}
 	}
 	used, err := usedDirectory(fsys)
@@ -115,8 +124,8 @@ func requireUnused(fsys vfs.FS) error {
 	return err
 }
 
-// laterStart prepares a directory that already has a checkpoint.
-func laterStart(fsys vfs.FS, cfg Config) error {
+// prepareDirectory prepares a directory that already has a checkpoint.
+func prepareDirectory(fsys vfs.FS, cfg Config) error {
 	if err := fsys.Remove(checkpointName + checkpoint.Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
@@ -169,105 +178,108 @@ func makeDirectories(fsys vfs.FS) error {
 	return nil
 }
 
-// readClean reads the clean-shutdown marker. An unreadable marker counts as missing.
-func readClean(fsys vfs.FS) (mark cleanMark, clean bool) {
-	b, err := checkpoint.Read(fsys, cleanName)
+// readCleanMarker reads the clean-shutdown marker. An unreadable marker counts as missing.
+func readCleanMarker(fsys vfs.FS) (marker cleanMarker, clean bool) {
+	b, err := checkpoint.Read(fsys, cleanMarkerName)
 	if err == nil {
-		return decodeClean(b)
+		return decodeCleanMarker(b)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		assert.Reached("storage: unreadable clean-shutdown marker ignored")
 	}
-	return mark, false
+	return marker, false
 }
 
-// removeClean durably removes the clean-shutdown marker, before the store changes.
-func removeClean(fsys vfs.FS) error {
-	err := fsys.Remove(cleanName)
+// removeCleanMarker durably removes the clean-shutdown marker, before the store changes.
+func removeCleanMarker(fsys vfs.FS) error {
+	err := fsys.Remove(cleanMarkerName)
 	if err == nil {
 		err = fsys.SyncDir("")
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove %s: %w", cleanName, err)
+		return fmt.Errorf("remove %s: %w", cleanMarkerName, err)
 	}
 	return nil
 }
 
-// recovered describes the recovered logs. The batches after a partition snapshot mostly come from
+// recoveredLogs describes the recovered logs. The batches after a partition snapshot mostly come from
 // the journal; the rest are read from the segments.
-func (r *replay) recovered() ([]RecoveredLog, error) {
+func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 	var out []RecoveredLog
-	for _, id := range r.s.sorted() {
+	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
-		v := View{l.view}
+		v := View{l.state}
 		rec := RecoveredLog{ID: id, View: v, Snapshot: l.snapshot}
 		// An incomplete log only lacks bytes that another replica can restore, so it needs its producer
 		// state too.
-		if l.view.damage == nil || l.view.incomplete {
+		if l.state.damage == nil || l.state.incomplete {
 			var err error
-			if rec.After, err = l.afterSnapshot(); err != nil {
+			if rec.After, err = l.batchesAfterSnapshot(); err != nil {
 				return nil, err
 			}
 		}
-		rec.Damage, rec.Unread, rec.Incomplete = l.reportedDamage(), l.view.unread, l.view.incomplete
-		rec.TailLost = l.tailLost && l.view.damage == nil
+		rec.Damage = l.reportedDamage()
+		rec.Unread = l.state.unreadable
+		rec.Incomplete = l.state.incomplete
+		rec.TailLost = l.tailLost && l.state.damage == nil
 		out = append(out, rec)
 	}
 	return out, nil
 }
 
-// afterSnapshot returns the batches appended since the log's partition snapshot, from which the partition
+// batchesAfterSnapshot returns the batches appended since the log's partition snapshot, from which the partition
 // rebuilds its producer state. Corruption or a failed read takes the log offline, and is not returned.
-func (l *replayed) afterSnapshot() ([]BatchInfo, error) {
-	// Replay has collected the batches from afterFrom on in l.after. If the snapshot is older, read those
+func (l *replayedLog) batchesAfterSnapshot() ([]BatchInfo, error) {
+	// Replay has collected the batches from batchesFrom on in l.batches. If the snapshot is older, read those
 	// in between from the segments. condensedBatches drops old ones that do not affect producer state.
 	var before condensedBatches
-	if l.snapshotEnd < l.afterFrom && l.snapshotEnd < l.view.end {
+	if l.snapshotEnd < l.batchesFrom && l.snapshotEnd < l.state.end {
 		assert.Reached("storage: batches since an older snapshot read from segments")
-		err := View{l.view}.Batches(l.snapshotEnd, func(b BatchInfo) bool {
-			if b.BaseOffset < l.afterFrom {
+		err := View{l.state}.Batches(l.snapshotEnd, func(b BatchInfo) bool {
+			if b.BaseOffset < l.batchesFrom {
 				before.add(b)
 			}
-			return b.BaseOffset < l.afterFrom
+			return b.BaseOffset < l.batchesFrom
 		})
-		if errors.As(err, new(*DamageError)) || isDiskError(err) {
+		if isDamageError(err) || isDiskError(err) {
 			l.setDamage(err)
 			return nil, nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("batches of log %s: %w", l.view.log, err)
+			return nil, fmt.Errorf("batches of log %s: %w", l.state.log, err)
 		}
 	}
 	// Drop the batches that the snapshot already covers.
-	for len(l.after) > 0 && l.after[0].LastOffset < l.snapshotEnd {
-		l.after = l.after[1:]
+	for len(l.batches) > 0 && l.batches[0].LastOffset < l.snapshotEnd {
+		l.batches = l.batches[1:]
 	}
-	return append(before.list(), l.after...), nil
+	return append(before.list(), l.batches...), nil
 }
 
-// setDamage takes a log offline. It keeps the first cause. A failed read also marks the log as unread,
+// setDamage takes a log offline. It keeps the first cause. A failed read also marks the log as unreadable,
 // which prevents checkpoints, so that the next Open tries again.
-func (l *replayed) setDamage(err error) {
-	if l.view.damage != nil {
+func (l *replayedLog) setDamage(err error) {
+	if l.state.damage != nil {
 		return
 	}
-	unread := isDiskError(err)
-	if unread {
+	readFailed := isDiskError(err)
+	if readFailed {
 		assert.Reached("storage: log unreadable at recovery")
 	} else {
 		assert.Reached("storage: log corrupt at recovery")
 	}
 	var d *DamageError
 	if !errors.As(err, &d) {
-		d = &DamageError{File: l.view.active.name(), What: err.Error()}
+		d = &DamageError{File: l.state.active.name(), What: err.Error()}
 	}
-	v := *l.view
-	v.damage, v.unread = d, unread
-	l.view = &v
+	v := *l.state
+	v.damage = d
+	v.unreadable = readFailed
+	l.state = &v
 }
 
-// removeAll removes files, ignoring those that do not exist.
-func (s *Store) removeAll(names []string) error {
+// removeFiles removes files, ignoring those that do not exist.
+func (s *Store) removeFiles(names []string) error {
 	for _, name := range names {
 		if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
@@ -276,12 +288,10 @@ func (s *Store) removeAll(names []string) error {
 	return nil
 }
 
-func set(names []string) map[string]bool {
-	return maps.Collect(func(yield func(string, bool) bool) {
-		for _, n := range names {
-			if !yield(n, true) {
-				return
-			}
-		}
-	})
+func stringSet(names []string) map[string]bool {
+	result := make(map[string]bool, len(names))
+	for _, name := range names {
+		result[name] = true
+	}
+	return result
 }

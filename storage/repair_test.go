@@ -187,7 +187,7 @@ func TestRepairSurvivesAPowerCutAtEveryStep(t *testing.T) {
 			r := newRepairReplica(t, 280, 100_000, 'v')
 			r.changeFiles(repairCases[name].damage)
 			r.must(r.disk.SyncDir("logs"))
-			r.disk.SetFuse(calls, uint64(calls)*7919)
+			r.disk.CutPowerAt(calls, uint64(calls)*7919)
 			interrupted = r.repairFrom(source) != nil
 			r.disk = r.disk.Crash(rand.New(rand.NewPCG(uint64(calls), 1)))
 			r.open()

@@ -11,15 +11,15 @@ import (
 // The next checkpoint removes the old files. New files have a new generation, so bytes that a
 // reader is sending may disappear but never change.
 func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return View{}, err
 	}
-	// r.next is the generation of the new files. It must exceed that of any file left under this id,
+	// The generation of the new files must exceed that of any file left under this id,
 	// whether by the current log or by a deleted one.
-	r := logRecord{kind: kindReset, place: place{log: id}, offset: start, next: s.deletedGenerations[id]}
+	r := journalRecord{kind: kindReset, segmentPos: segmentPos{log: id}, offset: start, nextGeneration: s.deletedGenerations[id]}
 	l := s.logs[id]
 	if l != nil {
-		r.next = l.view.generation + 1
+		r.nextGeneration = l.state.generation + 1
 	}
 	if err := s.commitRecords(r); err != nil {
 		return View{}, s.failUnlessFull(err)
@@ -29,47 +29,53 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 	if l == nil {
 		l = &Log{}
 		s.logs[id] = l
-		s.ids = nil
+		s.sortedIDsCache = nil
 	} else {
-		s.dropAll(l.view)
+		s.dropLogFiles(l.state)
 	}
-	l.view = newLogState(s.newSegment(id, start, r.next))
+	l.state = newLogState(s.newSegment(id, start, r.nextGeneration))
 	l.snapshot, l.snapshotEnd = nil, start
-	l.setDeletedSnapshot(nil)
-	return View{l.view}, nil
+	l.setStartSnapshot(nil)
+	return View{l.state}, nil
 }
 
-// reset replays a kindReset journal record during recovery. l is nil if the log is unknown so far. The log
+// applyReset replays a kindReset journal record during recovery. l is nil if the log is unknown so far. The log
 // may also be corrupt, or have a hole, which means that its segment lacks batches that the journal refers
 // to. The reset makes both irrelevant.
-func (r *replay) reset(l *replayed, rec logRecord) {
-	v := newLogState(r.s.newSegment(rec.log, rec.offset, rec.next))
+func (r *replay) applyReset(l *replayedLog, rec journalRecord) {
+	v := newLogState(r.store.newSegment(rec.log, rec.offset, rec.nextGeneration))
 	if l == nil {
-		l = &replayed{Log: &Log{}}
-		r.logs[rec.log], r.s.logs[rec.log] = l, l.Log
-		r.s.ids = nil
+		l = &replayedLog{Log: &Log{}}
+		r.logs[rec.log] = l
+		r.store.logs[rec.log] = l.Log
+		r.store.sortedIDsCache = nil
 	}
-	l.view, l.snapshot, l.snapshotEnd = v, nil, rec.offset
-	l.setDeletedSnapshot(nil)
+	l.state = v
+	l.snapshot, l.snapshotEnd = nil, rec.offset
+	l.setStartSnapshot(nil)
 	// Forget what replay has noted about the old contents: their batches, hole, unsynced bytes and
 	// indexes.
-	l.after, l.afterFrom, l.hole, l.raised = nil, rec.offset, nil, logRecord{}
-	l.skipped, l.tailLost, l.unsyncedFrom = nil, false, nil
+	l.batches, l.batchesFrom = nil, rec.offset
+	l.hole = nil
+	l.deferredStart = journalRecord{}
+	l.skippedReplaces = nil
+	l.tailLost = false
+	l.unsyncedFrom = nil
 	l.indexes = map[*segment]indexState{}
 }
 
-// skip handles a journal record that replay cannot apply, because the log is corrupt or has a hole. It only
+// skipRecord handles a journal record that replay cannot apply, because the log is corrupt or has a hole. It only
 // raises the log's generation to the highest one in the record: files of that generation may exist, and a
 // later reset must not reuse their names. The generation of a compacted segment comes from another counter,
 // and is ignored.
-func (l *replayed) skip(rec logRecord) {
-	g := rec.next
+func (l *replayedLog) skipRecord(rec journalRecord) {
+	generation := rec.nextGeneration
 	if rec.generation < compactedGeneration {
-		g = max(g, rec.generation)
+		generation = max(generation, rec.generation)
 	}
-	if g > l.view.generation {
-		v := *l.view
-		v.generation = g
-		l.view = &v
+	if generation > l.state.generation {
+		v := *l.state
+		v.generation = generation
+		l.state = &v
 	}
 }

@@ -19,15 +19,15 @@ import (
 // rewriteStepBytes is about how much one step of a rewrite writes and syncs.
 const rewriteStepBytes = 4 << 20
 
-// A rewrite is the state of one replacement in progress. No log refers to its output before SwapRewrite.
-type rewrite struct {
-	log    *logState  // the log when the rewrite began
-	reader *runReader // reads the damaged segment
-	span   runSpan    // the span of the damaged segment that is written next
-	done   bool       // the output has every span
-	output *segmentWriter
-	state  Compaction     // what the copies add to the log's compaction state
-	step   RepairProgress // the result of the current step
+// A segmentRewrite is the state of one replacement in progress. No log refers to its output before SwapRewrite.
+type segmentRewrite struct {
+	log        *logState  // the log when the rewrite began
+	reader     *runReader // reads the damaged segment
+	span       runSpan    // the span of the damaged segment that is written next
+	done       bool       // the output has every span
+	output     *segmentWriter
+	compaction Compaction     // what the copies add to the log's compaction state
+	progress   RepairProgress // the result of the current step
 }
 
 var errNoRewrite = errors.New("no rewrite is in progress")
@@ -43,76 +43,78 @@ var errNoRewrite = errors.New("no rewrite is in progress")
 // It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An error ends
 // the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
 func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return RepairProgress{}, err
 	}
-	if v.s != nil {
+	if v.state != nil {
 		if err := s.StopRewrite(); err != nil {
 			return RepairProgress{}, err
 		}
-		p := v.s.find(from)
-		if p.seg == v.s.active {
+		p := v.state.segmentFor(from)
+		if p.seg == v.state.active {
 			return RepairProgress{}, fmt.Errorf("rewrite %s: %w", p.seg.name(), ErrGone)
 		}
-		w := &rewrite{log: v.s, reader: v.s.newRunReader(p, cached)}
-		w.span, w.output = w.reader.span(0), s.newSegmentWriter(p.seg, nil, copyBytes, &w.step.WrittenBytes)
+		w := &segmentRewrite{log: v.state, reader: v.state.newRunReader(p, viaPageCache)}
+		w.span = w.reader.spanAt(0)
+		w.output = s.newSegmentWriter(p.seg, nil, targetCopyBytes, &w.progress.WrittenBytes)
 		s.rewrite = w
 	}
 	w := s.rewrite
 	if w == nil {
 		return RepairProgress{}, errNoRewrite
 	}
-	err := w.advance(c)
+	err := w.step(c)
 	if err == nil {
-		return w.step, nil
+		return w.progress, nil
 	}
 	if !errors.Is(err, ErrGone) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) {
-		return w.step, s.fail(err)
+		return w.progress, s.fail(err)
 	}
-	if failed := s.StopRewrite(); failed != nil {
-		err = failed
+	if stopErr := s.StopRewrite(); stopErr != nil {
+		err = stopErr
 	}
-	return w.step, err
+	return w.progress, err
 }
 
 // end returns the next offset that the output needs.
-func (w *rewrite) end() record.Offset { return w.output.state.end }
+func (w *segmentRewrite) end() record.Offset { return w.output.state.end }
 
-// advance does one step. It appends what it can use of the copy, and then intact local runs, until it
+// step does one step. It appends what it can use of the copy, and then intact local runs, until it
 // needs another copy, has written rewriteStepBytes, or has completed the output.
-func (w *rewrite) advance(c Copy) (err error) {
-	w.step = RepairProgress{Next: w.reader.part.next}
-	if err := w.splice(c); err != nil {
+func (w *segmentRewrite) step(c Copy) (err error) {
+	w.progress = RepairProgress{Next: w.reader.part.next}
+	if err := w.appendCopy(c); err != nil {
 		return err
 	}
-	for !w.done && w.step.WrittenBytes < rewriteStepBytes && w.reader.failure() == nil && err == nil {
+	for !w.done && w.progress.WrittenBytes < rewriteStepBytes && w.reader.fatalError() == nil && err == nil {
 		// A local span is used only if it is intact and no copy has supplied its beginning. Otherwise the
 		// rest of the span is skipped if it is below the log start, or else requested from the caller.
-		if content := w.reader.read(w.span); content.damage == nil && w.end() == w.span.first {
+		if content := w.reader.read(w.span); content.damage == nil && w.end() == w.span.firstOffset {
 			err = w.add(content.intact)
 		} else if w.span.next <= w.log.start {
-			err = w.skipDeleted(w.span.next)
+			err = w.appendGap(w.span.next)
 		} else {
-			w.step.From, w.step.To = max(w.end(), w.log.start), w.reader.damagedUntil(w.span)
+			w.progress.From = max(w.end(), w.log.start)
+			w.progress.To = w.reader.damagedUntil(w.span)
 			break
 		}
 	}
 	switch {
 	case err != nil:
 		return err
-	case w.reader.failure() != nil:
-		return unreadable(w.reader.failure())
+	case w.reader.fatalError() != nil:
+		return wrapInputError(w.reader.fatalError())
 	case !w.done:
 		return w.output.syncWritten()
 	}
-	w.output.consumed(w.reader.part.seg) // unknown append times are taken from the old segment
+	w.output.finishInput(w.reader.part.seg) // unknown append times are taken from the old segment
 	_, err = w.output.finish()
-	w.step.Swap = err == nil
+	w.progress.Swap = err == nil
 	return err
 }
 
 // add appends verified batches of the current span, and moves to the next span if they complete it.
-func (w *rewrite) add(batches []byte) error {
+func (w *segmentRewrite) add(batches []byte) error {
 	for len(batches) > 0 {
 		var b record.Batch
 		b, batches, _ = record.Peek(batches)
@@ -122,57 +124,68 @@ func (w *rewrite) add(batches []byte) error {
 	}
 	if w.end() == w.span.next {
 		var more bool
-		w.span, more = w.reader.after(w.span)
+		w.span, more = w.reader.nextSpan(w.span)
 		w.done = !more
 	}
 	return nil
 }
 
-// skipDeleted writes a gap batch for corrupt offsets below the log start, which other replicas may
+// appendGap writes a gap batch for corrupt offsets below the log start, which other replicas may
 // no longer have.
-func (w *rewrite) skipDeleted(to record.Offset) error {
+func (w *segmentRewrite) appendGap(to record.Offset) error {
 	return w.add(record.Gap(w.end(), to, w.log.epochAt(to-1)))
 }
 
-// splice appends the batches of a copy, up to the first one that cannot be proved correct. There are two
+// appendCopy appends the batches of a copy, up to the first one that cannot be proved correct. There are two
 // proofs:
 //   - The copy of a whole run matches the checksum in the run's local index entry.
 //   - A single batch has the leader epoch that this log has at its offsets, and an offset and an epoch
 //     identify a batch (KIP-101). This proof serves if the index entry is lost, or if compaction on either
 //     replica may have changed the bytes.
-func (w *rewrite) splice(c Copy) (err error) {
+func (w *segmentRewrite) appendCopy(c Copy) (err error) {
 	for rest := c.Batches; len(rest) > 0 && !w.done && err == nil; {
-		span, from := w.span, w.end()
+		span := w.span
+		from := w.end()
 		// Try the first proof. It needs an intact index entry, and the output must end exactly where the
 		// run begins, at or above the log start. A mismatch means that the copy is wrong, unless compaction
-		// explains it (mayDiffer).
-		if span.indexed && from == span.first && from >= w.log.start {
-			if run := rest[:min(span.len, int64(len(rest)))]; int64(len(run)) == span.len && w.reader.index.checkBytes(span.indexEntry, run) == nil {
-				rest, err = rest[len(run):], w.add(run)
-				w.step.CopiedBytes += span.len
+		// explains it (copyMayDiffer).
+		if span.hasEntry && from == span.firstOffset && from >= w.log.start {
+			run := rest[:min(span.len, int64(len(rest)))]
+			if int64(len(run)) == span.len && w.reader.index.checkBytes(span.indexEntry, run) == nil {
+				rest = rest[len(run):]
+				err = w.add(run)
+				w.progress.CopiedBytes += span.len
 				continue
 			}
-			if !w.log.mayDiffer(c, from) {
+			if !w.log.copyMayDiffer(c, from) {
 				break
 			}
 		}
+
 		// Try the second proof on one batch. The batch must also have a valid CRC, reach beyond the end of
 		// the output, and skip no offset at or above the log start.
-		b, after, corrupt := record.Cut(rest)
-		if corrupt != nil || !w.log.hasEpochOf(b) || b.BaseOffset() > max(from, w.log.start) || b.NextOffset() <= from {
+		b, after, decodeErr := record.Cut(rest)
+		if decodeErr != nil || !w.log.hasEpochOf(b) {
+			break
+		}
+		if b.BaseOffset() > max(from, w.log.start) || b.NextOffset() <= from {
 			break
 		}
 		if from < b.BaseOffset() { // the offsets before b are below the log start
-			err = w.skipDeleted(min(b.BaseOffset(), span.next))
+			err = w.appendGap(min(b.BaseOffset(), span.next))
 			continue
 		}
 		to := min(b.NextOffset(), span.next)
 		// Only a gap batch can be trimmed to [from, to); any other must have exactly those offsets.
-		// maySplice checks that differences in compaction cannot lose a key or bring a deleted one back.
-		if whole := b.BaseOffset() == from && b.NextOffset() == to; !whole && !b.IsGap() || !w.log.maySplice(c, from, to) {
+		exact := b.BaseOffset() == from && b.NextOffset() == to
+		if !exact && !b.IsGap() {
 			break
 		}
-		if b.IsGap() && !w.log.mayDiffer(c, from) {
+		// Differences in compaction must not lose a key or bring a deleted one back.
+		if !w.log.copyIsSafe(c, from, to) {
+			break
+		}
+		if b.IsGap() && !w.log.copyMayDiffer(c, from) {
 			break // only compaction explains a gap
 		}
 		if b.NextOffset() == to { // otherwise the rest of this gap batch belongs to the next span
@@ -184,8 +197,8 @@ func (w *rewrite) splice(c Copy) (err error) {
 		assert.Reached("storage: copy proved by its leader epoch")
 		// The log inherits what compaction has removed from these offsets on the other replica. The last
 		// argument says that this log is not empty.
-		w.state = w.state.Extended(c.Compaction, from, to, false)
-		w.step.CopiedBytes += int64(len(b))
+		w.compaction = w.compaction.Extended(c.Compaction, from, to, false)
+		w.progress.CopiedBytes += int64(len(b))
 		err = w.add(b)
 	}
 	return err
@@ -194,22 +207,23 @@ func (w *rewrite) splice(c Copy) (err error) {
 // SwapRewrite durably replaces the damaged segment by the finished rewrite, with one journal
 // group. After ErrGone or ErrNoSpace the log is unchanged. The rewrite has ended either way.
 func (s *Store) SwapRewrite() (View, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return View{}, err
 	}
 	w := s.rewrite
-	if s.rewrite = nil; w == nil || !w.step.Swap {
+	s.rewrite = nil
+	if w == nil || !w.progress.Swap {
 		return View{}, errNoRewrite
 	}
-	// Store.swap installs the output of a compaction pass, so wrap this output in an otherwise empty pass.
-	p := &pass{output: w.output}
-	view, err := s.swap(p, &swap{segment: w.output.state.active, last: w.reader.part.seg, generation: w.log.generation, state: w.state})
+	// Store.commitSwap installs the output of a compaction pass, so wrap this output in an otherwise empty pass.
+	p := &compactionPass{output: w.output}
+	view, err := s.commitSwap(p, &pendingSwap{output: w.output.state.active, lastInput: w.reader.part.seg, generation: w.log.generation, compaction: w.compaction})
 	if err == nil {
 		assert.Reached("storage: damaged segment replaced")
-		s.dropKeptFiles(w.reader.part.seg)
-	} else if s.usable() == nil {
-		if failed := s.fail(p.discardOutput()); failed != nil { // fail(nil) does nothing
-			err = failed
+		s.dropStrayFiles(w.reader.part.seg)
+	} else if s.checkUsable() == nil {
+		if discardErr := p.discardOutput(); discardErr != nil {
+			err = s.fail(discardErr)
 		}
 	}
 	return view, err
@@ -218,7 +232,8 @@ func (s *Store) SwapRewrite() (View, error) {
 // StopRewrite abandons the current rewrite, if any, and removes its output.
 func (s *Store) StopRewrite() error {
 	w := s.rewrite
-	if s.rewrite = nil; w == nil {
+	s.rewrite = nil
+	if w == nil {
 		return nil
 	}
 	return s.fail(w.output.remove()) // fails the store only if the removal fails

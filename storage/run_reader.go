@@ -5,12 +5,12 @@ package storage
 // The segment's index divides it into runs, and has the position and a checksum of each. The index may be
 // damaged too. The reader then tries to rebuild it from the segment. If that fails, it cannot tell where
 // the runs of the lost entries begin, and treats them as one unit. That unit is a span (runSpan): normally
-// one run, and otherwise all runs up to the next intact index entry. A caller gets a span from span or
-// seek, verifies it with read, and moves on with after.
+// one run, and otherwise all runs up to the next intact index entry. A caller gets a span from spanAt or
+// seek, verifies it with read, and moves on with nextSpan.
 //
 // The reader keeps two kinds of error apart. Damage is the fault of the segment's files, and is a normal
 // result. Any other error, such as a lack of file descriptors, makes the results meaningless, so the caller
-// must check failure before it relies on them.
+// must check fatalError before it relies on them.
 
 import (
 	"errors"
@@ -25,19 +25,22 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// noPosition makes seek search by offset alone.
+const noPosition int64 = -1
+
 // readAheadBytes is how much a runReader reads at once, unless one run is longer.
 const readAheadBytes = 512 << 10
 
 // A runReader reads the runs of a segment whose files may be corrupt, short, unreadable or
 // missing. It verifies every byte, whatever earlier reads have found.
 type runReader struct {
-	log       *logState
-	part      part         // the segment, with its size and index state in log
-	index     *indexReader // has its own copy of the segment, so the corruption it finds is not cached
-	file      vfs.File     // nil if the segment is missing
-	noIndex   bool         // the index file is missing
-	noRebuild bool         // a damaged index is not rebuilt, or cannot be
-	rebuilt   []indexEntry // entries recomputed from the segment, if the index is damaged
+	log          *logState
+	part         segmentView  // the segment, with its size and index state in log
+	index        *indexReader // has its own copy of the segment, so the corruption it finds is not cached
+	file         vfs.File     // nil if the segment is missing
+	indexMissing bool         // the index file is missing
+	noRebuild    bool         // a damaged index is not rebuilt, or cannot be
+	rebuilt      []indexEntry // entries recomputed from the segment, if the index is damaged
 
 	indexDamage error // the first damage found in the index
 	err         error // the first error that is not evidence of corruption
@@ -48,51 +51,52 @@ type runReader struct {
 
 // A runSpan is one run, or the runs up to the next intact index entry.
 type runSpan struct {
-	indexEntry               // only first is valid unless indexed
-	indexed    bool          // the span is exactly the run of an intact entry
+	indexEntry               // only firstOffset is valid unless hasEntry
+	hasEntry   bool          // the span is exactly the run of an intact entry
 	next       record.Offset // the offset after the span
 	nextEntry  int64         // number of the index entry that begins the next span
 }
 
-// cached returns f unchanged, so that reads use the page cache. It is the alternative to vfs.Uncached as an
+// viaPageCache returns f unchanged, so that reads use the page cache. It is the alternative to vfs.Uncached as an
 // argument of newRunReader.
-func cached(f vfs.File) vfs.File { return f }
+func viaPageCache(f vfs.File) vfs.File { return f }
 
-// isDamage reports whether an error is the fault of the file that was read.
-func isDamage(err error) bool {
-	return errors.As(err, new(*DamageError)) || errors.Is(err, errEntry) || errors.Is(err, fs.ErrNotExist) ||
+// isFileFault reports whether an error is the fault of the file that was read.
+func isFileFault(err error) bool {
+	return isDamageError(err) || errors.Is(err, errCorruptEntry) || errors.Is(err, fs.ErrNotExist) ||
 		errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO)
 }
 
-// newRunReader returns a reader of a segment. wrap is cached or vfs.Uncached.
-func (s *logState) newRunReader(p part, wrap func(vfs.File) vfs.File) *runReader {
-	r, g := &runReader{log: s, part: p}, p.seg
-	p.seg = &segment{volume: g.volume, log: g.log, generation: g.generation, base: g.base}
-	r.index = &indexReader{part: p, strict: true}
-	if file, err := g.open(); r.succeeded(err) {
+// newRunReader returns a reader of a segment. wrap is viaPageCache or vfs.Uncached.
+func (s *logState) newRunReader(p segmentView, wrap func(vfs.File) vfs.File) *runReader {
+	r := &runReader{log: s, part: p}
+	seg := p.seg
+	p.seg = &segment{volume: seg.volume, log: seg.log, generation: seg.generation, base: seg.base}
+	r.index = &indexReader{segmentView: p, strict: true}
+	if file, err := seg.open(); r.checkError(err) {
 		r.file = wrap(file)
 	}
-	if p.indexed == 0 { // all entries are in memory, so there is no index file to open
+	if p.entriesOnFile == 0 { // all entries are in memory, so there is no index file to open
 		return r
 	}
-	if file, err := g.openIndex(); r.succeeded(err) {
+	if file, err := seg.openIndex(); r.checkError(err) {
 		p.seg.index.Store(new(wrap(file)))
 	} else {
-		r.noIndex = true
+		r.indexMissing = true
 	}
 	return r
 }
 
-// succeeded reports whether err is nil, and keeps it in r.err if it is not damage.
-func (r *runReader) succeeded(err error) bool {
-	if err != nil && r.err == nil && !isDamage(err) {
+// checkError reports whether err is nil, and keeps it in r.err if it is not damage.
+func (r *runReader) checkError(err error) bool {
+	if err != nil && r.err == nil && !isFileFault(err) {
 		r.err = err
 	}
 	return err == nil
 }
 
-// failure returns the error that makes the reader's findings meaningless, if any.
-func (r *runReader) failure() error {
+// fatalError returns the error that makes the reader's findings meaningless, if any.
+func (r *runReader) fatalError() error {
 	if r.part.seg.gone.Load() {
 		return fmt.Errorf("%s: %w", r.part.seg.name(), ErrGone)
 	}
@@ -106,72 +110,74 @@ func (r *runReader) entry(i int64) (e indexEntry, ok bool) {
 		return r.rebuilt[i], true
 	}
 	err := fs.ErrNotExist
-	if !r.noIndex || i >= r.part.indexed { // entries from part.indexed on are in memory, not in the file
+	if !r.indexMissing || i >= r.part.entriesOnFile { // entries beyond those in the file are in memory
 		if e, err = r.index.entry(i); err == nil && e.end() > r.part.size {
-			err = errEntry
+			err = errCorruptEntry
 		}
 	}
-	if r.succeeded(err) {
+	if r.checkError(err) {
 		return e, true
 	}
 	if r.indexDamage == nil {
-		r.indexDamage = &DamageError{File: r.part.seg.indexName(), Pos: i * entrySize, What: err.Error()}
+		r.indexDamage = &DamageError{File: r.part.seg.indexName(), Pos: i * indexEntrySize, What: err.Error()}
 	}
 	if r.noRebuild || r.err != nil {
 		return indexEntry{}, false
 	}
 	r.noRebuild = true // one attempt only, which also ends the recursion below
-	if ix := r.part.reader(); r.succeeded(ix.rebuild()) {
-		r.rebuilt = ix.rebuilt[:r.part.indexed]
+	ix := r.part.newIndexReader()
+	if err := ix.rebuild(); r.checkError(err) {
+		r.rebuilt = ix.rebuilt[:r.part.entriesOnFile]
 	}
 	return r.entry(i)
 }
 
-// span returns the span that begins with entry i, which is intact or the first.
-func (r *runReader) span(i int64) runSpan {
+// spanAt returns the span that begins with entry i, which is intact or the first.
+func (r *runReader) spanAt(i int64) runSpan {
 	s := runSpan{next: r.part.next}
-	if s.indexEntry, s.indexed = r.entry(i); !s.indexed {
-		s.first = r.part.seg.base
+	s.indexEntry, s.hasEntry = r.entry(i)
+	if !s.hasEntry {
+		s.firstOffset = r.part.seg.base
 	}
 	// The span ends at the next intact entry, or with the segment. It absorbs the runs of damaged
 	// entries.
-	for s.nextEntry = i + 1; s.nextEntry < r.index.total() && r.err == nil; s.nextEntry++ {
+	for s.nextEntry = i + 1; s.nextEntry < r.index.numEntries() && r.err == nil; s.nextEntry++ {
 		if e, ok := r.entry(s.nextEntry); ok {
-			s.next = e.first
+			s.next = e.firstOffset
 			break
 		}
-		s.indexed = false
+		s.hasEntry = false
 	}
 	return s
 }
 
-// after returns the span that follows s, or false at the end of the segment.
-func (r *runReader) after(s runSpan) (runSpan, bool) {
+// nextSpan returns the span that follows s, or false at the end of the segment.
+func (r *runReader) nextSpan(s runSpan) (runSpan, bool) {
 	if s.next >= r.part.next {
 		return s, false
 	}
-	return r.span(s.nextEntry), true
+	return r.spanAt(s.nextEntry), true
 }
 
 // seek returns the span that holds offset, or the one that holds the byte position pos if that is later.
-// A negative pos seeks by offset alone.
+// pos may be noPosition.
 func (r *runReader) seek(offset record.Offset, pos int64) runSpan {
 	// A damaged entry counts as lying beyond the target. The search may thus stop early, but the entry
 	// before its result is intact, and the loop below walks on from there to the offset.
-	i := sort.Search(int(r.index.total()), func(i int) bool {
+	i := sort.Search(int(r.index.numEntries()), func(i int) bool {
 		e, ok := r.entry(int64(i))
-		return !ok || e.first > offset && e.pos > pos
+		return !ok || e.firstOffset > offset && e.pos > pos
 	})
-	s := r.span(int64(max(i-1, 0)))
+	s := r.spanAt(int64(max(i-1, 0)))
 	for more := true; more && s.next <= offset; {
-		s, more = r.after(s)
+		s, more = r.nextSpan(s)
 	}
 	return s
 }
 
-// load returns the bytes of a run, or as many as can be read. They are valid until the
+// readRun returns the bytes of a run, or as many as can be read. They are valid until the
 // next call.
-func (r *runReader) load(e indexEntry) ([]byte, error) {
+func (r *runReader) readRun(e indexEntry) ([]byte, error) {
 	if r.file == nil {
 		return nil, fs.ErrNotExist
 	}
@@ -179,13 +185,15 @@ func (r *runReader) load(e indexEntry) ([]byte, error) {
 		return r.buf[at : at+e.len], nil
 	}
 	size := min(max(e.len, readAheadBytes), r.part.size-e.pos)
-	r.buf, r.bufPos = slices.Grow(r.buf[:0], int(size))[:size], e.pos
+	r.buf = slices.Grow(r.buf[:0], int(size))[:size]
+	r.bufPos = e.pos
 	n, err := r.file.ReadAt(r.buf, e.pos)
 	if int64(n) < e.len { // the read may have failed beyond the run, so retry the run alone
 		n, err = readAt(r.file, r.buf[:e.len], e.pos)
 	}
-	if r.buf = r.buf[:n]; int64(n) < e.len {
-		r.succeeded(err) // records an error that is not damage
+	r.buf = r.buf[:n]
+	if int64(n) < e.len {
+		r.checkError(err) // records an error that is not damage
 		return r.buf, err
 	}
 	return r.buf[:e.len], nil
@@ -196,30 +204,34 @@ type runContent struct {
 	intact []byte        // the span's leading intact batches; the next read may overwrite them
 	next   record.Offset // the offset after them
 	damage error         // nil if they are the whole span
-	// unwritable says that the damage cannot be overwritten in place.
-	unwritable bool
+	// needsRewrite says that the damage cannot be overwritten in place.
+	needsRewrite bool
 }
 
 // read verifies a span, and returns its intact prefix and the damage after that, if any.
 func (r *runReader) read(s runSpan) runContent {
 	// Without an index entry, the span's bytes can be neither located nor verified.
-	if !s.indexed {
-		return runContent{next: s.first, damage: r.indexDamage, unwritable: true}
+	if !s.hasEntry {
+		return runContent{next: s.firstOffset, damage: r.indexDamage, needsRewrite: true}
 	}
-	buf, err := r.load(s.indexEntry)
-	c := runContent{unwritable: err != nil || r.indexDamage != nil}
+	buf, err := r.readRun(s.indexEntry)
+	c := runContent{needsRewrite: err != nil || r.indexDamage != nil}
 	if err != nil {
 		c.damage = &DamageError{File: r.part.seg.name(), Pos: s.pos + int64(len(buf)), What: "cannot be read: " + err.Error()}
-	} else if c.damage = r.index.checkBytes(s.indexEntry, buf); c.damage == nil && r.rebuilt == nil {
+	} else {
+		c.damage = r.index.checkBytes(s.indexEntry, buf)
+	}
+	if c.damage == nil && r.rebuilt == nil {
 		c.intact, c.next = buf, s.next
 		return c
 	}
 	// The run is damaged, or its entry was rebuilt from the same bytes and so cannot vouch for their
 	// leader epochs. Keep the leading batches that are valid by their own CRCs and the log's epochs.
-	c.intact, c.next = r.log.validPrefix(buf, s.first)
-	switch whole := int64(len(c.intact)) == s.len; {
+	c.intact, c.next = r.log.validPrefix(buf, s.firstOffset)
+	whole := int64(len(c.intact)) == s.len
+	switch {
 	case whole && c.damage != nil: // valid batches, but not those that were written
-		c.intact, c.next = nil, s.first
+		c.intact, c.next = nil, s.firstOffset
 	case !whole && c.damage == nil:
 		c.damage = &DamageError{File: r.part.seg.name(), Pos: s.pos + int64(len(c.intact)), What: "wrong leader epoch"}
 	}

@@ -62,10 +62,10 @@ type SalvagedLog struct {
 	HasFiles bool
 
 	metadata *logMetadata
-	pieces   []intactRange // the batches that make up the log, ascending by offset
-	// prefix says that the log is what this replica once held, or the beginning of that: it lacks no offset
+	ranges   []intactRange // the batches that make up the log, ascending by offset
+	// isPrefix says that the log is what this replica once held, or the beginning of that: it lacks no offset
 	// before its end, and has no record that a truncation had removed. A follower may then continue it.
-	prefix bool
+	isPrefix bool
 }
 
 // OffsetRange is the offsets [From, To).
@@ -85,12 +85,14 @@ type SalvageOptions struct {
 // PlanSalvage reads every log that selected returns true for, or all if it is nil, and changes nothing.
 // Only a plan made with a nil selected can be applied.
 func PlanSalvage(fsys vfs.FS, cfg Config, selected func(LogID) bool) (*Salvage, error) {
-	if pending, err := readManifest(fsys); err != nil {
+	pending, err := readManifest(fsys)
+	if err != nil {
 		return nil, err
-	} else if pending != nil {
+	}
+	if pending != nil {
 		return &Salvage{fs: fsys, Dir: pending.dir, Interrupted: true}, nil
 	}
-	cause, err := diagnose(fsys)
+	cause, err := findMetadataDamage(fsys)
 	if err != nil {
 		return nil, err
 	}
@@ -98,13 +100,13 @@ func PlanSalvage(fsys vfs.FS, cfg Config, selected func(LogID) bool) (*Salvage, 
 }
 
 // planSalvage reads what is known about each log, and then assembles the selected logs from their segments.
-// cause is the result of diagnose.
+// cause is the result of findMetadataDamage.
 func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogID) bool) (*Salvage, error) {
 	m, err := readSalvageMetadata(fsys, cfg, cause)
 	if err != nil {
 		return nil, err
 	}
-	p := &Salvage{fs: fsys, Cause: cause, LogsMayBeMissing: !m.complete || m.markedIncomplete, UnusedLogs: sortedIDs(m.unused)}
+	p := &Salvage{fs: fsys, Cause: cause, LogsMayBeMissing: !m.complete || m.hasMissingLogsMark, UnusedLogs: sortedIDs(m.unused)}
 	if selected == nil {
 		p.metadata = m
 	}
@@ -127,11 +129,11 @@ func (p *Salvage) Apply(opts SalvageOptions) error {
 	if !p.Interrupted {
 		assert.That(p.metadata != nil, "storage: salvage of a selection of logs")
 		// Write the new files to a staging directory. Writing the manifest then commits the salvage.
-		replaced, err := p.stage(opts)
+		replaced, err := p.stageFiles(opts)
 		if err != nil {
 			return err
 		}
-		if err := checkpoint.Write(p.fs, manifestName, manifest{p.Dir, replaced}.encode()); err != nil {
+		if err := checkpoint.Write(p.fs, manifestName, salvageManifest{p.Dir, replaced}.encode()); err != nil {
 			return err
 		}
 	}
@@ -145,7 +147,7 @@ func OpenOrSalvage(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if !Salvageable(openErr) && !errors.Is(openErr, syscall.EIO) {
 		return s, out, openErr
 	}
-	cause, err := diagnose(fsys)
+	cause, err := findMetadataDamage(fsys)
 	// The checkpoint and the journal are intact, so a salvage would not help.
 	if err == nil && cause == nil {
 		return nil, out, openErr
@@ -173,24 +175,24 @@ func Salvageable(err error) bool {
 	return errors.As(err, &d) && !strings.HasPrefix(d.File, quorumDir)
 }
 
-// diagnose returns the corruption that makes Open reject the checkpoint or the journal, if any.
-func diagnose(fsys vfs.FS) (*DamageError, error) {
+// findMetadataDamage returns the corruption that makes Open reject the checkpoint or the journal, if any.
+func findMetadataDamage(fsys vfs.FS) (*DamageError, error) {
 	_, err := replayReadOnly(fsys)
 	if errors.Is(err, syscall.EIO) { // only an error that persists counts
 		_, err = replayReadOnly(fsys)
 	}
 	var d *DamageError
-	var path *fs.PathError
+	var pathErr *fs.PathError
 	switch {
 	case errors.As(err, &d):
 		return d, nil
-	case errors.Is(err, syscall.EIO) && errors.As(err, &path) && path.Op == "read":
+	case errors.Is(err, syscall.EIO) && errors.As(err, &pathErr) && pathErr.Op == "read":
 		// A file that stays unreadable counts as corrupt. It is either a journal file or the checkpoint.
 		file := checkpointName
-		if i := strings.LastIndex(path.Path, journalDir+"/"); i >= 0 && strings.HasSuffix(path.Path, ".journal") {
-			file = path.Path[i:]
+		if i := strings.LastIndex(pathErr.Path, journalDir+"/"); i >= 0 && strings.HasSuffix(pathErr.Path, ".journal") {
+			file = pathErr.Path[i:]
 		}
-		return &DamageError{File: file, What: "unreadable: " + path.Err.Error()}, nil
+		return &DamageError{File: file, What: "unreadable: " + pathErr.Err.Error()}, nil
 	}
 	return nil, err
 }
@@ -206,18 +208,17 @@ func replayReadOnly(fsys vfs.FS) (*replay, error) {
 		return nil, err
 	}
 	s := &Store{fs: fsys, logs: map[LogID]*Log{}, deletedGenerations: map[LogID]uint32{}}
-	c, err := s.decode(payload)
+	c, err := s.decodeCheckpoint(payload)
 	if err != nil {
 		return nil, &DamageError{File: checkpointName, What: err.Error()}
 	}
-	// mark is the file that a clean shutdown leaves, and is unrelated to a salvage mark.
-	mark, clean := readClean(fsys)
-	from, err := journalStart(fsys, c, mark, clean)
+	marker, clean := readCleanMarker(fsys)
+	from, err := journalStart(fsys, c, marker, clean)
 	if err != nil {
 		return nil, err
 	}
 	r := newReplay(s, c)
-	end, err := journal.Scan(fsys, journalDir, from, r.group)
+	end, err := journal.Scan(fsys, journalDir, from, r.applyGroup)
 	if err != nil {
 		return nil, err
 	}

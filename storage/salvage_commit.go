@@ -28,21 +28,21 @@ const (
 	manifestName = salvagedDir + "/manifest"
 )
 
-// A manifest lists the old files that a salvage replaces, and the directory to which they are moved.
-type manifest struct {
+// A salvageManifest lists the old files that a salvage replaces, and the directory to which they are moved.
+type salvageManifest struct {
 	dir      string
 	replaced []string
 }
 
-func (m manifest) encode() []byte {
+func (m salvageManifest) encode() []byte {
 	return []byte(strings.Join(append([]string{m.dir}, m.replaced...), "\n"))
 }
 
 // readManifest returns the manifest of an interrupted salvage, or nil. A corrupt one is
 // ignored: the files that are in place can be salvaged again.
-func readManifest(fsys vfs.FS) (*manifest, error) {
+func readManifest(fsys vfs.FS) (*salvageManifest, error) {
 	payload, err := checkpoint.Read(tolerantFS{fsys}, manifestName)
-	if errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*DamageError)) {
+	if errors.Is(err, fs.ErrNotExist) || isDamageError(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -51,10 +51,11 @@ func readManifest(fsys vfs.FS) (*manifest, error) {
 	lines := strings.Split(string(payload), "\n")
 	// Also ignore a manifest whose directory is not in salvagedDir, or whose paths leave the data
 	// directory.
-	if path.Dir(lines[0]) != salvagedDir || slices.ContainsFunc(lines, func(name string) bool { return !fs.ValidPath(name) }) {
+	hasInvalidPath := slices.ContainsFunc(lines, func(name string) bool { return !fs.ValidPath(name) })
+	if path.Dir(lines[0]) != salvagedDir || hasInvalidPath {
 		return nil, nil
 	}
-	return &manifest{lines[0], lines[1:]}, nil
+	return &salvageManifest{lines[0], lines[1:]}, nil
 }
 
 // nextSalvageDir returns the directory for the old files of a new salvage. It is numbered after those of
@@ -96,10 +97,11 @@ func resetStagingDir(fsys vfs.FS) error {
 	return nil
 }
 
-// destination returns the path at which a store keeps a file with this base name. It returns "" unless the
+// storePath returns the path at which a store keeps a file with this base name. It returns "" unless the
 // name is that of a segment, an index, a journal file or the checkpoint.
-func destination(name string) string {
-	switch _, _, _, _, isSegment := parseSegmentName(name); {
+func storePath(name string) string {
+	_, _, _, _, isSegment := parseSegmentName(name)
+	switch {
 	case isSegment:
 		return path.Join(logsDir, name)
 	case strings.HasSuffix(name, ".journal"):
@@ -133,7 +135,7 @@ func completeSalvage(fsys vfs.FS) error {
 	// now.
 	for _, name := range m.replaced {
 		if _, moved := slices.BinarySearch(kept, path.Base(name)); !moved {
-			if err := move(fsys, name, path.Join(m.dir, path.Base(name))); err != nil {
+			if err := moveIfPresent(fsys, name, path.Join(m.dir, path.Base(name))); err != nil {
 				return err
 			}
 		}
@@ -161,12 +163,12 @@ func installStaged(fsys vfs.FS, keptDir string) error {
 		return fmt.Errorf("list %s: %w", stagingDir, err)
 	}
 	for _, name := range staged {
-		to := destination(name)
+		to := storePath(name)
 		if to == "" {
 			to = path.Join(keptDir, name)
 		}
 		if name != checkpointName {
-			if err := move(fsys, path.Join(stagingDir, name), to); err != nil {
+			if err := moveIfPresent(fsys, path.Join(stagingDir, name), to); err != nil {
 				return err
 			}
 		}
@@ -174,14 +176,14 @@ func installStaged(fsys vfs.FS, keptDir string) error {
 	if err := syncDirs(fsys, journalDir, logsDir, keptDir); err != nil {
 		return err
 	}
-	if err := move(fsys, path.Join(stagingDir, checkpointName), checkpointName); err != nil {
+	if err := moveIfPresent(fsys, path.Join(stagingDir, checkpointName), checkpointName); err != nil {
 		return err
 	}
 	return syncDirs(fsys, "", stagingDir)
 }
 
-// move renames a file unless it is gone.
-func move(fsys vfs.FS, from, to string) error {
+// moveIfPresent renames a file unless it is gone.
+func moveIfPresent(fsys vfs.FS, from, to string) error {
 	if err := fsys.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("move %s to %s: %w", from, to, err)
 	}

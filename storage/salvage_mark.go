@@ -8,9 +8,9 @@ import "github.com/pawlbroker/pawl/storage/record"
 //
 // The checkpoint has no field for the mark. The mark is instead encoded as a DamageError, and stored where
 // the checkpoint records a log's corruption, so that releases without salvages also keep the log offline.
-// In such a DamageError, File is markFile and Pos is a set of the following flags.
+// In such a DamageError, File is salvageMarkFile and Pos is a set of the following flags.
 const (
-	markFile = "salvaged"
+	salvageMarkFile = "salvaged"
 
 	markEndUnknown = 1 // records after the log end may be lost
 	markPrefix     = 2 // see SalvageMark.Prefix
@@ -34,7 +34,7 @@ type SalvageMark struct {
 // SalvageMark decodes l.Damage, and reports whether that is a mark rather than real corruption. If the
 // result has Prefix or Accepted, l.View, l.Snapshot and l.After are valid although l.Damage is set.
 func (l *RecoveredLog) SalvageMark() (SalvageMark, bool) {
-	if l.Damage == nil || l.Damage.File != markFile {
+	if l.Damage == nil || l.Damage.File != salvageMarkFile {
 		return SalvageMark{}, false
 	}
 	return SalvageMark{Prefix: l.Damage.Pos&markPrefix != 0, Accepted: l.Damage.Pos&markAccepted != 0}, true
@@ -43,47 +43,52 @@ func (l *RecoveredLog) SalvageMark() (SalvageMark, bool) {
 // A logMark is a mark as a Log holds it in memory, with the log's end offset and generation at the time of
 // marking. An append, truncation or reset changes one of those two, and so cancels the mark.
 type logMark struct {
-	damage     *DamageError // the encoded mark
+	encoded    *DamageError // the encoded mark
 	end        record.Offset
 	generation uint32
 }
 
-// setMark marks the log with d. The partition snapshot that is stored beside the mark stays unchanged.
-func (l *Log) setMark(d *DamageError) {
-	l.setRareState(l.deletedSnapshot(), &logMark{d, l.view.end, l.view.generation})
+// setSalvageMark marks the log with d. The partition snapshot that is stored beside the mark stays unchanged.
+func (l *Log) setSalvageMark(d *DamageError) {
+	l.setRareState(l.startSnapshot(), &logMark{d, l.state.end, l.state.generation})
 }
 
-// marked returns the log's encoded mark, or nil if it has none or has changed since it was marked.
-func (l *Log) marked() *DamageError {
-	if m := l.rareState().mark; m != nil && m.end == l.view.end && m.generation == l.view.generation {
-		return m.damage
+// salvageMark returns the log's encoded mark, or nil if it has none or has changed since it was marked.
+func (l *Log) salvageMark() *DamageError {
+	if m := l.rareState().mark; m != nil && m.end == l.state.end && m.generation == l.state.generation {
+		return m.encoded
 	}
 	return nil
 }
 
-// reportedDamage returns why the log must not be served: its mark, its real corruption (l.view.damage), or
+// reportedDamage returns why the log must not be served: its mark, its real corruption, or
 // nil. If the log has both, the mark's flags decide:
 //   - With markPrefix or markAccepted, the salvage left a readable log. The corruption is therefore new,
 //     and is reported.
 //   - With neither, the salvage may have left segments without files on purpose, for lost offsets. Those
 //     look like corruption, so the mark is reported.
 func (l *Log) reportedDamage() *DamageError {
-	if m := l.marked(); m != nil && (l.view.damage == nil || m.Pos&(markPrefix|markAccepted) == 0) {
-		return m
+	mark := l.salvageMark()
+	if mark == nil {
+		return l.state.damage
 	}
-	return l.view.damage
+	leftReadable := mark.Pos&(markPrefix|markAccepted) != 0
+	if leftReadable && l.state.damage != nil {
+		return l.state.damage
+	}
+	return mark
 }
 
 // Resume adds an edit that durably removes a log's mark.
 func (e *Edits) Resume(id LogID) {
-	l := e.log(id)
+	l := e.editableLog(id)
 	if l == nil {
 		return
 	}
 	// No kind of journal record is dedicated to this, because replay removes the mark at any record of the
 	// log. So write a kindStart that sets the log start offset to the value that it already has.
-	e.change(func() View {
-		l.clearMark()
-		return View{l.view}
-	}, logRecord{kind: kindStart, place: place{log: id}, offset: l.view.start, deleted: l.deletedSnapshot()})
+	e.addChange(func() View {
+		l.clearSalvageMark()
+		return View{l.state}
+	}, journalRecord{kind: kindStart, segmentPos: segmentPos{log: id}, offset: l.state.start, startSnapshot: l.startSnapshot()})
 }

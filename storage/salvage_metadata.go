@@ -28,20 +28,20 @@ const noLimit record.Offset = math.MaxInt64
 // salvageMetadata is what the checkpoint, the journal and the names of files say about the
 // logs. Unlike a replay it reads no segment, and continues after missing groups.
 type salvageMetadata struct {
-	logs     map[LogID]*logMetadata
-	unused   map[LogID]bool // see Salvage.UnusedLogs
-	interval int64          // the index interval in bytes
-	upgraded bool           // the store uses the newest checkpoint format
+	logs          map[LogID]*logMetadata
+	unused        map[LogID]bool // see Salvage.UnusedLogs
+	indexInterval int64          // the index interval in bytes
+	upgraded      bool           // the store uses the newest checkpoint format
 
 	// complete says that the checkpoint and every group since were read.
 	complete bool
-	// markedIncomplete says that the store has the placeholder log MissingLogs, by which an earlier
+	// hasMissingLogsMark says that the store has the placeholder log MissingLogs, by which an earlier
 	// salvage recorded that whole logs may be lost.
-	markedIncomplete bool
+	hasMissingLogsMark bool
 
-	firstFile     journal.Seq // the journal file at which the checkpoint says replay starts
-	lastGroup     uint64      // the highest group number seen so far
-	lastCompacted uint32      // the highest generation of any segment, which new compacted ones must exceed
+	firstFile               journal.Seq // the journal file at which the checkpoint says replay starts
+	lastGroup               uint64      // the highest group number seen so far
+	lastCompactedGeneration uint32      // the highest generation of any segment, which new compacted ones must exceed
 }
 
 // logMetadata is what is known about one log.
@@ -59,18 +59,18 @@ type logMetadata struct {
 	generation    uint32 // the log's generation, if hasGeneration is set
 	hasGeneration bool
 
-	live        []*source // the segments that the metadata names, ascending
-	sources     map[segmentKey]*source
+	live        []*salvageSource // the segments that the metadata names, ascending
+	sources     map[segmentKey]*salvageSource
 	truncations []truncation
 	// compactedLimit is the offset from which the batches of compacted segments that are not live are
 	// stale. The names of such segments do not show which truncations they predate.
 	compactedLimit record.Offset
 
-	// snapshot is the partition snapshot at the offset snapshotEnd, and deletedSnapshot is the one at the
+	// snapshot is the partition snapshot at the offset snapshotEnd, and startSnapshot is the one at the
 	// log start.
-	snapshot, deletedSnapshot []byte
-	snapshotEnd               record.Offset
-	compaction                Compaction
+	snapshot, startSnapshot []byte
+	snapshotEnd             record.Offset
+	compaction              Compaction
 
 	damage *DamageError // the corruption or salvage mark that the checkpoint records, or nil
 }
@@ -81,17 +81,17 @@ type truncation struct {
 	offset     record.Offset
 }
 
-// A source is a segment that may hold batches of a log. Its file need not exist, since the journal may
+// A salvageSource is a segment that may hold batches of a log. Its file need not exist, since the journal may
 // have the batches.
-type source struct {
-	seg    *segment
-	live   bool
-	onDisk bool          // its segment file exists
-	limit  record.Offset // its batches from here on are stale
+type salvageSource struct {
+	seg       *segment
+	live      bool
+	onDisk    bool          // its segment file exists
+	staleFrom record.Offset // its batches from here on are stale
 
-	patches []patch    // the journal's copies of its batches, ascending by position
-	runs    []checksum // checksums from the index entries that only the checkpoint has
-	extents []checksum // checksums from the journal's extents for this segment
+	patches         []patch         // the journal's copies of its batches, ascending by position
+	runChecksums    []rangeChecksum // checksums from the index entries that only the checkpoint has
+	extentChecksums []rangeChecksum // checksums from the journal's extents for this segment
 
 	size  int64 // the segment's size when times was recorded
 	times segmentTimes
@@ -105,13 +105,13 @@ type patch struct {
 
 func (p patch) end() int64 { return p.pos + int64(len(p.bytes)) }
 
-// compacted reports whether compaction, a repair, a split or a salvage wrote the segment.
-func (s *source) compacted() bool { return s.seg.generation >= compactedGeneration }
+// isCompacted reports whether compaction, a repair, a split or a salvage wrote the segment.
+func (s *salvageSource) isCompacted() bool { return s.seg.generation >= compactedGeneration }
 
 // readSalvageMetadata reads the checkpoint, the journal and the file names, in that order. cause is the
 // corruption that Open would report in the first two, or nil if they are intact.
 func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageMetadata, error) {
-	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, unused: map[LogID]bool{}, interval: cfg.IndexIntervalBytes}
+	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, unused: map[LogID]bool{}, indexInterval: cfg.IndexIntervalBytes}
 	from, err := m.readCheckpoint(fsys, cause)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 		return nil, err
 	}
 	if l := m.logs[MissingLogs()]; l != nil {
-		m.markedIncomplete = !l.deleted
+		m.hasMissingLogsMark = !l.deleted
 		delete(m.logs, l.id)
 	}
 	return m, m.listSegments(fsys)
@@ -129,7 +129,7 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 // readCheckpoint returns the first journal file to read, or 0 if the checkpoint is unusable.
 func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journal.Seq, error) {
 	payload, err := checkpoint.Read(tolerantFS{fsys}, checkpointName)
-	if errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*DamageError)) {
+	if errors.Is(err, fs.ErrNotExist) || isDamageError(err) {
 		m.complete = cause == nil // without a cause, the directory has never been used
 		return 0, nil
 	}
@@ -137,44 +137,54 @@ func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journ
 		return 0, err
 	}
 	s := &Store{fs: fsys}
-	c, err := s.decode(payload)
+	c, err := s.decodeCheckpoint(payload)
 	if err != nil { // its checksum is right, so it comes from a newer release
 		return 0, fmt.Errorf("%s: %w", checkpointName, err)
 	}
-	m.interval, m.upgraded, m.lastGroup, m.complete = c.interval, s.upgraded, c.last, true
-	m.firstFile = c.seq
+	m.indexInterval = c.indexInterval
+	m.upgraded = s.upgraded
+	m.complete = true
+	m.lastGroup = c.lastGroup
+	m.firstFile = c.firstJournalFile
 	for _, l := range c.logs {
-		m.logs[l.view.log] = metadataOf(l)
+		m.logs[l.state.log] = metadataOf(l)
 	}
-	return c.seq, nil
+	return c.firstJournalFile, nil
 }
 
 func newLogMetadata(id LogID) *logMetadata {
-	return &logMetadata{id: id, sources: map[segmentKey]*source{}, compactedLimit: noLimit}
+	return &logMetadata{id: id, sources: map[segmentKey]*salvageSource{}, compactedLimit: noLimit}
 }
 
 // metadataOf converts a log of the checkpoint.
 func metadataOf(log *Log) *logMetadata {
-	v, l := log.view, newLogMetadata(log.view.log)
+	v := log.state
+	l := newLogMetadata(v.log)
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
-	l.start, l.end, l.generation, l.compaction = v.start, v.end, v.generation, v.compaction
-	l.snapshot, l.snapshotEnd, l.deletedSnapshot, l.damage = log.snapshot, log.snapshotEnd, log.deletedSnapshot(), log.reportedDamage()
-	for i := range v.parts() {
-		p := v.part(i)
+	l.start, l.end = v.start, v.end
+	l.generation = v.generation
+	l.compaction = v.compaction
+	l.snapshot, l.snapshotEnd = log.snapshot, log.snapshotEnd
+	l.startSnapshot = log.startSnapshot()
+	l.damage = log.reportedDamage()
+	for i := range v.numSegments() {
+		p := v.segmentAt(i)
 		s := l.addLive(p.seg.base, p.seg.generation)
 		s.size, s.times = p.size, p.times
 		// Keep the checksums of the index entries that the index file lacks, including the unfinished
 		// last one.
-		for _, e := range p.pending {
-			s.runs = append(s.runs, checksumOf(e))
+		for _, e := range p.pendingEntries {
+			s.runChecksums = append(s.runChecksums, checksumOf(e))
 		}
-		if p.run.batches > 0 {
-			s.runs = append(s.runs, checksumOf(p.run.finished(p.size, p.maxTime)))
+		if p.openRun.numBatches > 0 {
+			s.runChecksums = append(s.runChecksums, checksumOf(p.openRun.entry(p.size, p.maxTime)))
 		}
 	}
-	switch d := v.damage; {
-	case log.rareState().mark != nil: // an earlier salvage left its flags in Pos
-		l.endKnown = log.rareState().mark.damage.Pos&markEndUnknown == 0
+	d := v.damage
+	mark := log.rareState().mark
+	switch {
+	case mark != nil: // an earlier salvage left its flags in Pos
+		l.endKnown = mark.encoded.Pos&markEndUnknown == 0
 	case d != nil && d.File == v.active.name() && d.Pos >= v.size:
 		// An earlier recovery stopped at batches missing from the active segment, so the checkpoint lacks
 		// the log's later changes.
@@ -186,9 +196,7 @@ func metadataOf(log *Log) *logMetadata {
 // readJournal applies the groups from the file first on. If first is 0, because the checkpoint is
 // unusable, it reads the newest files that are numbered consecutively.
 func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *DamageError) error {
-	// mark is the file that a clean shutdown leaves, and is unrelated to a salvage mark. If it exists
-	// (clean), mark.journal is the number of the journal's last group.
-	mark, clean := readClean(fsys)
+	marker, clean := readCleanMarker(fsys)
 	fsys = tolerantFS{fsys}
 	if first == 0 {
 		seqs, err := journal.Files(fsys, journalDir)
@@ -200,120 +208,132 @@ func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *Dam
 			first = seqs[i]
 		}
 	}
-	from := journal.From{Seq: max(first, 1), Durable: max(mark.journal, m.lastGroup), Exact: clean}
+	from := journal.From{Seq: max(first, 1), Durable: max(marker.journal, m.lastGroup), Exact: clean}
 	if cause == nil {
-		_, err := journal.Scan(fsys, journalDir, from, m.group)
+		_, err := journal.Scan(fsys, journalDir, from, m.applyGroup)
 		return err
 	}
-	if err := journal.ScanIntact(fsys, journalDir, from.Seq, m.group); err != nil {
+	if err := journal.ScanIntact(fsys, journalDir, from.Seq, m.applyGroup); err != nil {
 		return err
 	}
 	// The journal may have lost its end, unless the clean-shutdown marker names the last group read.
-	if !clean || mark.journal != m.lastGroup {
-		m.skipGroups()
+	if !clean || marker.journal != m.lastGroup {
+		m.recordMissingGroups()
 	}
-	m.lastGroup = max(m.lastGroup, mark.journal)
+	m.lastGroup = max(m.lastGroup, marker.journal)
 	return nil
 }
 
-// skipGroups records that journal groups are missing at this point. They may have changed any log, so no
+// recordMissingGroups records that journal groups are missing at this point. They may have changed any log, so no
 // log is exact any longer, and no log's end is known.
-func (m *salvageMetadata) skipGroups() {
+func (m *salvageMetadata) recordMissingGroups() {
 	m.complete = false
 	for _, l := range m.logs { //pawl:unordered each by itself
-		l.exact, l.endKnown, l.compactedLimit = false, false, noLimit
+		l.exact, l.endKnown = false, false
+		l.compactedLimit = noLimit
 	}
 }
 
-// group applies one journal group, and notes any gap in the group numbers before it.
-func (m *salvageMetadata) group(g journal.Group) error {
+// applyGroup applies one journal group, and notes any gap in the group numbers before it.
+func (m *salvageMetadata) applyGroup(g journal.Group) error {
 	if g.Number <= m.lastGroup {
 		return nil
 	}
 	if g.Number != m.lastGroup+1 {
-		m.skipGroups()
+		m.recordMissingGroups()
 	}
 	m.lastGroup = g.Number
 	for _, b := range g.Records {
-		rec, err := decodeRecord(b)
+		rec, err := decodeJournalRecord(b)
 		if err != nil {
 			return fmt.Errorf("journal group %d: %w; use the release that wrote it", g.Number, err)
 		}
 		m.upgraded = m.upgraded || rec.kind >= kindRoll // only upgraded stores write these kinds
-		m.apply(rec)
+		m.applyRecord(rec)
 	}
 	return nil
 }
 
-// apply updates what is known about a log from one journal record.
-func (m *salvageMetadata) apply(rec logRecord) {
+// applyRecord updates what is known about a log from one journal record.
+func (m *salvageMetadata) applyRecord(rec journalRecord) {
 	l := m.logs[rec.log]
 	appends := rec.kind == kindBatches || rec.isExtent()
+	// The log certainly does not exist if it is unknown or deleted, and no group is missing that could have
+	// created it.
+	certainlyAbsent := l == nil && m.complete || l != nil && l.deleted && l.exact
 	switch {
 	case rec.kind == kindReset:
-		m.create(rec.log, rec.offset, rec.next)
+		m.addCreatedLog(rec.log, rec.offset, rec.nextGeneration)
 		return
-	case appends && rec.pos == 0 && (l == nil && m.complete || l != nil && l.deleted && l.exact):
-		// This is the first append to a log that certainly did not exist: it was unknown or deleted, and
-		// no group is missing that could have created it.
-		l = m.create(rec.log, rec.base, rec.generation)
+	case appends && rec.pos == 0 && certainlyAbsent:
+		l = m.addCreatedLog(rec.log, rec.base, rec.generation)
 	case l == nil || l.deleted:
-		l = m.discover(rec.log)
+		l = m.addUnknownLog(rec.log)
 	}
 	// Any record of a log removes the mark of an earlier salvage.
-	if l.damage != nil && l.damage.File == markFile {
-		l.damage, l.endKnown = nil, l.exact
+	if l.damage != nil && l.damage.File == salvageMarkFile {
+		l.damage = nil
+		l.endKnown = l.exact
 	}
 	switch rec.kind {
 	case kindDelete:
 		l.deleted, l.exact = true, true
 	case kindStart:
 		if rec.offset > l.start || !l.hasStart {
-			l.start, l.hasStart, l.deletedSnapshot, l.end = rec.offset, true, rec.deleted, max(l.end, rec.offset)
+			l.start, l.hasStart = rec.offset, true
+			l.startSnapshot = rec.startSnapshot
+			l.end = max(l.end, rec.offset)
 		}
 	case kindTruncate:
-		l.truncate(truncation{rec.next, rec.offset})
-		l.addLive(rec.offset, rec.next)
-		l.end, l.endKnown, l.compactedLimit = rec.offset, true, min(l.compactedLimit, rec.offset)
+		l.truncate(truncation{rec.nextGeneration, rec.offset})
+		l.addLive(rec.offset, rec.nextGeneration)
+		l.end, l.endKnown = rec.offset, true
+		l.compactedLimit = min(l.compactedLimit, rec.offset)
 	case kindCompaction:
 		l.compaction = rec.compaction
 	case kindReplace:
-		l.replace(rec)
+		l.applyReplace(rec)
 	case kindRoll, kindBatches, kindExtent, kindUnsynced:
-		l.append(rec)
+		l.applyAppend(rec)
 	}
 }
 
-// create adds an empty log whose creation or reset was found in the journal, so that it starts out exact.
-func (m *salvageMetadata) create(id LogID, start record.Offset, generation uint32) *logMetadata {
+// addCreatedLog adds an empty log whose creation or reset was found in the journal, so that it starts out exact.
+func (m *salvageMetadata) addCreatedLog(id LogID, start record.Offset, generation uint32) *logMetadata {
 	l := newLogMetadata(id)
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
-	l.start, l.end, l.snapshotEnd, l.generation = start, start, start, generation
-	// Whatever an earlier log with this id has left is stale at every offset.
-	l.truncations, l.compactedLimit = []truncation{{generation, math.MinInt64}}, math.MinInt64
+	l.start, l.end, l.snapshotEnd = start, start, start
+	l.generation = generation
+	l.markStaleBelow(generation) // whatever an earlier log with this id has left
 	l.addLive(start, generation)
 	m.logs[id] = l
 	return l
 }
 
-// discover adds a log whose creation was not found, so that its earlier history is unknown. It may replace
+// addUnknownLog adds a log whose creation was not found, so that its earlier history is unknown. It may replace
 // a deleted log with the same id.
-func (m *salvageMetadata) discover(id LogID) *logMetadata {
+func (m *salvageMetadata) addUnknownLog(id LogID) *logMetadata {
 	l := newLogMetadata(id)
 	if old := m.logs[id]; old != nil && old.hasGeneration {
-		// The segments of the deleted log are stale at every offset.
-		l.truncations, l.compactedLimit = []truncation{{old.generation + 1, math.MinInt64}}, math.MinInt64
+		l.markStaleBelow(old.generation + 1) // the segments of the deleted log
 	}
 	m.logs[id] = l
 	return l
 }
 
-// source returns the log's source for a segment, adding it if necessary.
-func (l *logMetadata) source(base record.Offset, generation uint32) *source {
+// markStaleBelow makes the segments of lower generations, and compacted segments that are not live, stale at
+// every offset.
+func (l *logMetadata) markStaleBelow(generation uint32) {
+	l.truncations = []truncation{{generation: generation, offset: math.MinInt64}}
+	l.compactedLimit = math.MinInt64
+}
+
+// sourceFor returns the log's source for a segment, adding it if necessary.
+func (l *logMetadata) sourceFor(base record.Offset, generation uint32) *salvageSource {
 	key := segmentKey{l.id, int64(base), generation}
 	s := l.sources[key]
 	if s == nil {
-		s = &source{seg: &segment{log: l.id, base: base, generation: generation}, limit: noLimit}
+		s = &salvageSource{seg: &segment{log: l.id, base: base, generation: generation}, staleFrom: noLimit}
 		l.sources[key] = s
 	}
 	return s
@@ -321,38 +341,43 @@ func (l *logMetadata) source(base record.Offset, generation uint32) *source {
 
 // addLive makes a segment the log's last live one, unless it is live already. The previous one then ends
 // at base.
-func (l *logMetadata) addLive(base record.Offset, generation uint32) *source {
-	s := l.source(base, generation)
+func (l *logMetadata) addLive(base record.Offset, generation uint32) *salvageSource {
+	s := l.sourceFor(base, generation)
 	if !s.live {
 		if n := len(l.live); n > 0 {
-			l.live[n-1].limit = min(l.live[n-1].limit, base)
+			l.live[n-1].staleFrom = min(l.live[n-1].staleFrom, base)
 		}
-		s.live, l.live = true, append(l.live, s)
+		s.live = true
+		l.live = append(l.live, s)
 	}
 	return s
 }
 
-// truncate applies a truncation: the log ends at or before c.offset, and continues with c.generation.
-func (l *logMetadata) truncate(c truncation) {
-	l.truncations, l.generation, l.hasGeneration = append(l.truncations, c), c.generation, true
+// truncate applies a truncation: the log ends at or before t.offset, and continues with t.generation.
+func (l *logMetadata) truncate(t truncation) {
+	l.truncations = append(l.truncations, t)
+	l.generation, l.hasGeneration = t.generation, true
 	for _, s := range l.live {
-		s.limit = min(s.limit, c.offset)
+		s.staleFrom = min(s.staleFrom, t.offset)
 	}
-	l.start, l.end, l.compaction = min(l.start, c.offset), min(l.end, c.offset), l.compaction.truncated(c.offset)
-	if l.snapshotEnd > c.offset {
-		l.forgetSnapshot()
+	l.start = min(l.start, t.offset)
+	l.end = min(l.end, t.offset)
+	l.compaction = l.compaction.truncated(t.offset)
+	if l.snapshotEnd > t.offset {
+		l.revertToStartSnapshot()
 	}
 }
 
-// forgetSnapshot replaces the partition snapshot by the one at the log start.
-func (l *logMetadata) forgetSnapshot() { l.snapshot, l.snapshotEnd = l.deletedSnapshot, l.start }
+// revertTruncatedSnapshot replaces the partition snapshot by the one at the log start.
+func (l *logMetadata) revertToStartSnapshot() { l.snapshot, l.snapshotEnd = l.startSnapshot, l.start }
 
-// append applies a record that appends batches or rolls the segment.
-func (l *logMetadata) append(rec logRecord) {
+// applyAppend applies a record that appends batches or rolls the segment.
+func (l *logMetadata) applyAppend(rec journalRecord) {
 	if l.hasGeneration && rec.generation > l.generation { // the truncation is in a missing group
 		l.truncate(truncation{rec.generation, rec.base})
 	}
-	l.generation, l.hasGeneration, l.endKnown = rec.generation, true, true
+	l.generation, l.hasGeneration = rec.generation, true
+	l.endKnown = true
 	s := l.addLive(rec.base, rec.generation)
 	switch rec.kind {
 	case kindRoll:
@@ -368,22 +393,25 @@ func (l *logMetadata) append(rec logRecord) {
 			l.end = b.NextOffset()
 		}
 	default: // an extent
-		s.extents = append(s.extents, checksum{span{rec.pos, rec.pos + rec.len}, record.HeaderSize, rec.headers})
+		s.extentChecksums = append(s.extentChecksums, rangeChecksum{byteRange{rec.pos, rec.pos + rec.extentBytes}, record.HeaderSize, rec.headersCRC})
 		l.end = rec.offset
 	}
 }
 
-// replace applies a kindReplace: a compacted segment becomes live in place of those in its offset range.
-func (l *logMetadata) replace(rec logRecord) {
-	l.live = slices.DeleteFunc(l.live, func(s *source) bool {
+// applyReplace applies a kindReplace: a compacted segment becomes live in place of those in its offset range.
+func (l *logMetadata) applyReplace(rec journalRecord) {
+	l.live = slices.DeleteFunc(l.live, func(s *salvageSource) bool {
 		s.live = s.seg.base < rec.base || s.seg.base >= rec.offset
 		return !s.live
 	})
-	s := l.source(rec.base, rec.generation)
-	// In this kind of record, offset is the segment's end and pos is its size.
-	s.live, s.limit, s.size, s.times = true, rec.offset, rec.pos, rec.times
-	l.live, l.end = slices.Insert(l.live, 0, s), max(l.end, rec.offset)
-	slices.SortStableFunc(l.live, func(a, b *source) int { return compareOffsets(a.seg.base, b.seg.base) })
+	s := l.sourceFor(rec.base, rec.generation)
+	s.live = true
+	s.staleFrom = rec.offset // in this kind of record, the segment's end
+	s.size = rec.pos         // and its size
+	s.times = rec.times
+	l.live = slices.Insert(l.live, 0, s)
+	l.end = max(l.end, rec.offset)
+	slices.SortStableFunc(l.live, func(a, b *salvageSource) int { return compareOffsets(a.seg.base, b.seg.base) })
 }
 
 // listSegments adds a source for each segment that has a file in the logs directory. An index file alone
@@ -394,30 +422,33 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 		return fmt.Errorf("list %s: %w", logsDir, err)
 	}
 	for _, name := range names {
-		id, at, generation, isIndex, ok := parseSegmentName(name)
-		named := &segment{log: id, base: at, generation: generation}
+		id, baseOffset, generation, isIndex, ok := parseSegmentName(name)
+		named := &segment{log: id, base: baseOffset, generation: generation}
 		// Ignore any file whose name is not exactly one that a store would write.
-		if !ok || at < 0 || id.Partition < 0 || name != base(named.name()) && name != base(named.indexName()) {
+		canonical := name == trimLogsDir(named.name()) || name == trimLogsDir(named.indexName())
+		if !ok || baseOffset < 0 || id.Partition < 0 || !canonical {
 			continue
 		}
-		m.lastCompacted = max(m.lastCompacted, generation)
+		m.lastCompactedGeneration = max(m.lastCompactedGeneration, generation)
 		l := m.logs[id]
+		// A missing group may have created this log if it is unknown, or if it was deleted and this uncompacted
+		// file has a later generation than the deleted log.
+		mayBeNew := l == nil && !m.complete
+		mayBeRecreated := l != nil && l.deleted && !l.exact &&
+			l.hasGeneration && l.generation < generation && generation < compactedGeneration
 		switch {
-		case l == nil && !m.complete,
-			l != nil && l.deleted && !l.exact && l.hasGeneration && generation > l.generation && generation < compactedGeneration:
-			// A missing group may have created this log: it is unknown, or it was deleted and this
-			// uncompacted file has a later generation than the deleted log.
-			l = m.discover(id)
+		case mayBeNew || mayBeRecreated:
+			l = m.addUnknownLog(id)
 		case l == nil || l.deleted:
 			m.unused[id] = true
 			continue
 		}
-		s := l.source(at, generation)
+		s := l.sourceFor(baseOffset, generation)
 		s.onDisk = s.onDisk || !isIndex
 	}
 	for _, l := range m.logs { //pawl:unordered a maximum
 		for _, s := range l.live {
-			m.lastCompacted = max(m.lastCompacted, s.seg.generation)
+			m.lastCompactedGeneration = max(m.lastCompactedGeneration, s.seg.generation)
 		}
 	}
 	return nil

@@ -1,7 +1,7 @@
 package storage
 
-// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage. A walker
-// (part.go) is a cursor in the file: its methods read at w.pos without advancing it.
+// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage. A batchCursor
+// reads at its position without advancing it.
 
 import (
 	"bytes"
@@ -17,48 +17,53 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// batchMagic is the magic byte of Kafka's record batch format.
+const batchMagic = 2
+
 // An intactRange is consecutive intact batches of one segment. A scan gives each leader epoch its own
 // range.
 type intactRange struct {
-	source      *source
-	span                      // byte positions in the segment
-	first, next record.Offset // the offsets [first, next)
-	epoch       record.LeaderEpoch
-	single      bool // it is one batch
-	compacted   bool // compaction has changed a batch
+	source        *salvageSource
+	byteRange                   // byte positions in the segment
+	first, next   record.Offset // the offsets [first, next)
+	epoch         record.LeaderEpoch
+	isSingleBatch bool // it is one batch
+	compacted     bool // compaction has changed a batch
 }
 
-// A checksum is the expected CRC of the first width bytes of each batch in a span. It comes from an
+// A rangeChecksum is the expected CRC of the first width bytes of each batch in a range. It comes from an
 // index entry or a journal record, and covers header fields that a batch's own CRC omits.
-type checksum struct {
-	span
+type rangeChecksum struct {
+	byteRange
 	width int
 	crc   uint32
 }
 
-func checksumOf(e indexEntry) checksum {
-	return checksum{span{e.pos, e.end()}, record.FrameSize, e.frames}
+func checksumOf(e indexEntry) rangeChecksum {
+	return rangeChecksum{byteRange{e.pos, e.end()}, record.FrameSize, e.framesCRC}
 }
 
 // A checksumCursor compares ascending batches with ascending checksums.
 type checksumCursor struct {
-	list       []checksum // those not passed yet; list[0] is being computed
-	crc        uint32     // of the batches seen in list[0]
-	seen       int64      // total size of those batches
-	mismatched []span     // the spans whose batches were all seen and gave another CRC
+	remaining  []rangeChecksum // those not passed yet; remaining[0] is being computed
+	crc        uint32          // of the batches seen in remaining[0]
+	seenBytes  int64           // total size of those batches
+	mismatched []byteRange     // the ranges whose batches were all seen and gave another CRC
 }
 
 func (c *checksumCursor) add(b record.Batch, pos int64) {
-	for len(c.list) > 0 && c.list[0].to <= pos {
-		c.list, c.crc, c.seen = c.list[1:], 0, 0
+	for len(c.remaining) > 0 && c.remaining[0].to <= pos {
+		c.remaining = c.remaining[1:]
+		c.crc, c.seenBytes = 0, 0
 	}
-	if len(c.list) == 0 || pos < c.list[0].from {
+	if len(c.remaining) == 0 || pos < c.remaining[0].from {
 		return
 	}
-	want := c.list[0]
-	c.crc, c.seen = crc32.Update(c.crc, castagnoli, b[:want.width]), c.seen+int64(len(b))
-	if c.seen == want.to-want.from && c.crc != want.crc {
-		c.mismatched = append(c.mismatched, want.span)
+	want := c.remaining[0]
+	c.crc = crc32.Update(c.crc, castagnoli, b[:want.width])
+	c.seenBytes += int64(len(b))
+	if c.seenBytes == want.to-want.from && c.crc != want.crc {
+		c.mismatched = append(c.mismatched, want.byteRange)
 	}
 }
 
@@ -70,7 +75,7 @@ type sourceScan struct {
 }
 
 // scanSource finds the intact batches of a source below an offset.
-func scanSource(fsys vfs.FS, s *source, limit record.Offset) (scan sourceScan, err error) {
+func scanSource(fsys vfs.FS, s *salvageSource, limit record.Offset) (scan sourceScan, err error) {
 	runs, err := readIndexChecksums(fsys, s)
 	if err != nil {
 		return scan, err
@@ -80,154 +85,173 @@ func scanSource(fsys vfs.FS, s *source, limit record.Offset) (scan sourceScan, e
 		return scan, err
 	}
 	defer f.Close()
-	cursors := []*checksumCursor{{list: runs}, {list: s.extents}}
-	w, next := f.walker(span{0, f.size}), s.seg.base
-	// A segment has no offset more than maxDelta above its base. The inner min avoids an overflow.
-	limit = min(limit, s.seg.base+min(maxDelta+1, noLimit-s.seg.base))
+	cursors := []*checksumCursor{{remaining: runs}, {remaining: s.extentChecksums}}
+	w := f.cursor(byteRange{0, f.size})
+	next := s.seg.base
+	// A segment has no offset more than maxOffsetDelta above its base. The inner min avoids an overflow.
+	limit = min(limit, s.seg.base+min(maxOffsetDelta+1, noLimit-s.seg.base))
 	for w.pos < w.end && next < limit && f.err == nil {
 		// Expect the batch with the next offset. If it is corrupt, continue at an intact one with a
 		// higher offset.
 		b := intactBatch(w, next, next, limit)
 		if b == nil {
-			if b = resynchronize(w, next+1, limit); b == nil {
-				break
-			}
+			b = resynchronize(w, next+1, limit)
+		}
+		if b == nil {
+			break
 		}
 		for _, c := range cursors {
 			c.add(b, w.pos)
 		}
 		scan.add(s, b, w.pos)
-		w.pos, next = w.pos+int64(len(b)), b.NextOffset()
+		w.pos += int64(len(b))
+		next = b.NextOffset()
 	}
 	for _, c := range cursors {
 		for _, mismatched := range c.mismatched {
-			scan.dropOddEpochs(mismatched)
+			scan.dropCorruptEpoch(mismatched)
 		}
 	}
 	return scan, f.err
 }
 
 // add extends the last range, or begins one after corruption or a change of the leader epoch.
-func (scan *sourceScan) add(s *source, b record.Batch, pos int64) {
+func (scan *sourceScan) add(s *salvageSource, b record.Batch, pos int64) {
 	n := len(scan.ranges)
 	if n == 0 || scan.ranges[n-1].to != pos || scan.ranges[n-1].epoch != b.LeaderEpoch() {
-		scan.ranges = append(scan.ranges, intactRange{source: s, span: span{from: pos}, first: b.BaseOffset(), epoch: b.LeaderEpoch()})
+		scan.ranges = append(scan.ranges, intactRange{source: s, byteRange: byteRange{from: pos}, first: b.BaseOffset(), epoch: b.LeaderEpoch()})
 	}
 	r := &scan.ranges[len(scan.ranges)-1]
-	r.to, r.next, r.single = pos+int64(len(b)), b.NextOffset(), r.from == pos
+	r.to = pos + int64(len(b))
+	r.next = b.NextOffset()
+	r.isSingleBatch = r.from == pos
 	// Compaction shows as fewer records than offsets, or as a delete horizon.
 	r.compacted = r.compacted || b.Count() != b.LastOffsetDelta()+1 || b.DeleteHorizon()
 }
 
-// dropOddEpochs handles a span whose batches pass their own CRCs but fail the span's checksum, which
+// dropCorruptEpoch handles a byte range whose batches pass their own CRCs but fail the range's checksum, which
 // suggests a corrupt leader epoch. It drops the first batch whose epoch differs from its neighbours' and
 // is out of order, or that is the last batch and alone in its epoch. A wrong epoch that is in order is
 // kept, since it does no harm to a sole replica.
-func (scan *sourceScan) dropOddEpochs(mismatched span) {
+func (scan *sourceScan) dropCorruptEpoch(mismatched byteRange) {
 	scan.mismatch = true
 	for i, r := range scan.ranges {
 		inJournal := slices.ContainsFunc(r.source.patches, func(p patch) bool { return p.pos <= r.from && r.to <= p.end() })
-		// A suspect is a range of one batch, within the span, whose bytes do not come from the journal.
-		if !r.single || r.from < mismatched.from || r.to > mismatched.to || inJournal {
+		// A suspect is a range of one batch, within mismatched, whose bytes do not come from the journal.
+		if !r.isSingleBatch || r.from < mismatched.from || r.to > mismatched.to || inJournal {
 			continue
 		}
-		before := record.LeaderEpoch(0)
+		previousEpoch := record.LeaderEpoch(0)
 		if i > 0 {
-			before = scan.ranges[i-1].epoch
+			previousEpoch = scan.ranges[i-1].epoch
 		}
-		// Drop it if it is last, if its epoch is below the previous one, or if its epoch is above the
-		// next one while the previous and the next are in order.
-		if i+1 == len(scan.ranges) || r.epoch < before || r.epoch > scan.ranges[i+1].epoch && scan.ranges[i+1].epoch >= before {
+		isLast := i+1 == len(scan.ranges)
+		tooLow := r.epoch < previousEpoch
+		// It is too high if it is above the next epoch, while the previous and the next are in order.
+		tooHigh := !isLast && r.epoch > scan.ranges[i+1].epoch && scan.ranges[i+1].epoch >= previousEpoch
+		if isLast || tooLow || tooHigh {
 			scan.ranges = slices.Delete(scan.ranges, i, i+1)
 			return
 		}
 	}
 }
 
-// intactBatch returns the batch at the walker's position if it is intact, begins at an
+// intactBatch returns the batch at the cursor's position if it is intact, begins at an
 // offset in [low, high] and ends at or below limit.
-func intactBatch(w *walker, low, high, limit record.Offset) record.Batch {
+func intactBatch(w *batchCursor, low, high, limit record.Offset) record.Batch {
 	h, _, err := w.header()
-	if err != nil || h.BaseOffset() < low || h.BaseOffset() > high || h.BaseOffset() >= limit-record.Offset(max(h.LastOffsetDelta(), 0)) {
+	if err != nil || h.BaseOffset() < low || h.BaseOffset() > high {
 		return nil
 	}
-	b, err := w.verified()
+	// Subtracting from limit avoids an overflow with a corrupt header.
+	if h.BaseOffset() >= limit-record.Offset(max(h.LastOffsetDelta(), 0)) {
+		return nil
+	}
+	b, err := w.verifiedBatch()
 	if err != nil {
 		return nil
 	}
 	return b
 }
 
-// resynchronize moves a walker from a corrupt batch to the next intact one within the offsets [low,
+// resynchronize moves a cursor from a corrupt batch to the next intact one within the offsets [low,
 // limit), and returns it, or nil. low is one more than the offset that the corrupt batch should have had.
 // A record's value may itself contain a whole batch, which must not be taken for part of the log. So the
 // position that the corrupt batch's length points to is tried before any byte-by-byte search.
-func resynchronize(w *walker, low, limit record.Offset) record.Batch {
-	corrupt := w.pos
+func resynchronize(w *batchCursor, low, limit record.Offset) record.Batch {
+	corruptPos := w.pos
 	if _, size, err := w.header(); err == nil {
 		w.pos += size
 		if b := intactBatch(w, low, limit, limit); b != nil {
 			return b
 		}
 	}
-	w.pos = corrupt
+	w.pos = corruptPos
 	if b := skipCorruptBatch(w, low, limit); b != nil {
 		return b
 	}
 	for b := searchBatch(w, low, limit); b != nil; {
-		at, end, next := w.pos, w.pos+int64(len(b)), b.NextOffset()
+		start := w.pos
+		end := start + int64(len(b))
+		next := b.NextOffset()
 		w.pos = end
 		// Judge the candidate by the next intact batch. Accept it if there is none, or if that continues
 		// at later offsets and begins either directly after it or far enough away for a corrupt batch to
 		// lie between. Otherwise the candidate was inside a record, and the next batch becomes the
 		// candidate.
-		if b = searchBatch(w, low, limit); b == nil || b.BaseOffset() >= next && (w.pos == end || w.pos >= end+record.HeaderSize) {
-			w.pos = at
+		b = searchBatch(w, low, limit)
+		plausiblePos := w.pos == end || w.pos >= end+record.HeaderSize
+		if b == nil || b.BaseOffset() >= next && plausiblePos {
+			w.pos = start
 			return intactBatch(w, low, limit, limit)
 		}
 	}
 	return nil
 }
 
-// skipCorruptBatch moves a walker from a corrupt batch to where the search for the next one should begin,
+// skipCorruptBatch moves a cursor from a corrupt batch to where the search for the next one should begin,
 // and normally returns nil. If the header has the expected offset (low-1) and magic byte, its length is
-// believed and the batch's records are skipped. Otherwise the walker advances by one byte. If the CRC
+// believed and the batch's records are skipped. Otherwise the cursor advances by one byte. If the CRC
 // shows that the batch is really shorter and only its length is wrong, the result is the batch after it.
-func skipCorruptBatch(w *walker, low, limit record.Offset) record.Batch {
+func skipCorruptBatch(w *batchCursor, low, limit record.Offset) record.Batch {
 	// crcFrom is the position in a batch from which its CRC is computed.
 	const crcFrom = 21
-	corrupt := w.pos
-	header, err := w.bytes(record.HeaderSize)
-	if w.pos++; err != nil {
+	corruptPos := w.pos
+	header, err := w.peek(record.HeaderSize)
+	w.pos++
+	if err != nil {
 		return nil
 	}
 	size, err := batchSize(header)
-	if h := record.Batch(header); err != nil || h.BaseOffset() != low-1 || h.Magic() != 2 {
+	if h := record.Batch(header); err != nil || h.BaseOffset() != low-1 || h.Magic() != batchMagic {
 		return nil
 	}
 	// Try each intact batch within the claimed length as the true end, by comparing the header's CRC with
 	// that of the bytes before it. sum covers the bytes up to the position summed.
-	want, sum, summed := record.Batch(header).CRC(), crc32.New(castagnoli), corrupt+crcFrom
-	for w.pos = corrupt + record.HeaderSize; searchBatch(w, low, limit) != nil && w.pos < corrupt+size; w.pos++ {
+	want := record.Batch(header).CRC()
+	sum := crc32.New(castagnoli)
+	summed := corruptPos + crcFrom
+	for w.pos = corruptPos + record.HeaderSize; searchBatch(w, low, limit) != nil && w.pos < corruptPos+size; w.pos++ {
 		io.Copy(sum, io.NewSectionReader(w.file, summed, w.pos-summed)) // sourceFile.err keeps any read error
-		if summed = w.pos; sum.Sum32() == want {
+		summed = w.pos
+		if sum.Sum32() == want {
 			return intactBatch(w, low, limit, limit)
 		}
 	}
-	w.pos = min(corrupt+size, w.end)
+	w.pos = min(corruptPos+size, w.end)
 	return nil
 }
 
-// searchBatch advances a walker to an intact batch within the offsets [low, limit), and returns it.
-func searchBatch(w *walker, low, limit record.Offset) record.Batch {
+// searchBatch advances a cursor to an intact batch within the offsets [low, limit), and returns it.
+func searchBatch(w *batchCursor, low, limit record.Offset) record.Batch {
 	// Only positions with Kafka's magic byte at the right place in the header are worth verifying.
-	const magicAt, magic = 16, 2
+	const magicAt = 16
 	for ; w.pos+record.HeaderSize <= w.end; w.pos++ {
-		window, err := w.bytes(min(walkChunk, w.end-w.pos))
+		window, err := w.peek(min(minReadBytes, w.end-w.pos))
 		if err != nil {
 			return nil
 		}
-		i := bytes.IndexByte(window[magicAt:], magic)
+		i := bytes.IndexByte(window[magicAt:], batchMagic)
 		if i < 0 {
 			w.pos += int64(len(window)) - magicAt - 1 // with w.pos++, the first position not yet ruled out
 			continue
@@ -242,14 +266,14 @@ func searchBatch(w *walker, low, limit record.Offset) record.Batch {
 
 // readIndexChecksums returns the checksums of a source's intact index entries, followed by those of the
 // later entries that only the checkpoint has.
-func readIndexChecksums(fsys vfs.FS, s *source) (list []checksum, err error) {
+func readIndexChecksums(fsys vfs.FS, s *salvageSource) (list []rangeChecksum, err error) {
 	index, err := readIndexFile(fsys, s.seg)
-	for ; len(index) >= entrySize; index = index[entrySize:] {
+	for ; len(index) >= indexEntrySize; index = index[indexEntrySize:] {
 		if e, err := decodeEntry(index); err == nil {
 			list = append(list, checksumOf(e))
 		}
 	}
-	for _, c := range s.runs {
+	for _, c := range s.runChecksums {
 		if len(list) == 0 || list[len(list)-1].to <= c.from {
 			list = append(list, c)
 		}
@@ -258,8 +282,8 @@ func readIndexChecksums(fsys vfs.FS, s *source) (list []checksum, err error) {
 }
 
 // readIndexFile returns the bytes of a segment's index, which may be missing or unreadable.
-func readIndexFile(fsys vfs.FS, g *segment) ([]byte, error) {
-	b, err := readAll(tolerantFS{fsys}, g.indexName())
+func readIndexFile(fsys vfs.FS, seg *segment) ([]byte, error) {
+	b, err := readAll(tolerantFS{fsys}, seg.indexName())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -275,7 +299,7 @@ type sourceFile struct {
 	err      error // the first read error; every later read returns it too
 }
 
-func openSource(fsys vfs.FS, s *source) (f *sourceFile, err error) {
+func openSource(fsys vfs.FS, s *salvageSource) (f *sourceFile, err error) {
 	f = &sourceFile{patches: s.patches}
 	if s.onDisk {
 		if f.File, err = (tolerantFS{fsys}).Open(s.seg.name()); err != nil {
@@ -285,14 +309,15 @@ func openSource(fsys vfs.FS, s *source) (f *sourceFile, err error) {
 			return nil, errors.Join(err, f.Close())
 		}
 	}
-	if f.size = f.fileSize; len(s.patches) > 0 {
+	f.size = f.fileSize
+	if len(s.patches) > 0 {
 		f.size = max(f.size, s.patches[len(s.patches)-1].end())
 	}
 	return f, nil
 }
 
-func (f *sourceFile) walker(bytes span) *walker {
-	return &walker{file: f, pos: bytes.from, end: bytes.to, chunk: streamChunk}
+func (f *sourceFile) cursor(bytes byteRange) *batchCursor {
+	return &batchCursor{file: f, pos: bytes.from, end: bytes.to, readAheadBytes: streamReadBytes}
 }
 
 func (f *sourceFile) Close() error {
@@ -314,7 +339,8 @@ func (f *sourceFile) ReadAt(b []byte, pos int64) (int, error) {
 		return 0, f.err
 	}
 	clear(b[n:])
-	for _, p := range f.patches[sort.Search(len(f.patches), func(i int) bool { return f.patches[i].end() > pos }):] {
+	first := sort.Search(len(f.patches), func(i int) bool { return f.patches[i].end() > pos })
+	for _, p := range f.patches[first:] {
 		if p.pos >= pos+int64(len(b)) {
 			break
 		}

@@ -344,7 +344,7 @@ func TestSalvageSurvivesACrashAtEveryCall(t *testing.T) {
 		want := contents(h.disk)
 		for fuse := int64(0); ; fuse++ {
 			disk := simdisk.New().Restore(damaged)
-			disk.SetFuse(fuse, h.rng.Uint64())
+			disk.CutPowerAt(fuse, h.rng.Uint64())
 			err := salvage(disk)
 			if err == nil {
 				break
@@ -354,7 +354,7 @@ func TestSalvageSurvivesACrashAtEveryCall(t *testing.T) {
 			}
 			if h.rng.IntN(2) == 0 { // first only the process dies, and then the power fails in the next attempt
 				disk = disk.Kill()
-				disk.SetFuse(h.rng.Int64N(fuse+1), h.rng.Uint64())
+				disk.CutPowerAt(h.rng.Int64N(fuse+1), h.rng.Uint64())
 				if err := salvage(disk); err != nil && !errors.Is(err, simdisk.ErrCrashed) {
 					t.Fatalf("seed %d, call %d, second attempt: %v", seed, fuse, err)
 				}

@@ -1,10 +1,10 @@
 package storage
 
 // This file writes the new store that a salvage has planned. The plan describes each log as a sequence of
-// pieces and holes. A piece is a range of intact batches in an old segment file, and a hole is a range of
-// lost offsets.
+// intact ranges and holes. An intact range is consecutive batches in an old segment file, and a hole is a
+// range of lost offsets.
 //
-// Each piece becomes one sealed segment. Each hole becomes segments of gap batches if an operator has
+// Each intact range becomes one sealed segment. Each hole becomes segments of gap batches if an operator has
 // accepted the loss, and otherwise a segment without files, which keeps the log unreadable. New files go to
 // a staging directory, from which salvage_commit.go installs them.
 
@@ -32,7 +32,7 @@ const (
 	syncBatchFiles = 64
 )
 
-// A salvageWriter writes the files of a salvaged store. A piece at the start of its old file is not copied:
+// A salvageWriter writes the files of a salvaged store. A range at the start of its old file is not copied:
 // the new store uses that file in place.
 type salvageWriter struct {
 	*Salvage
@@ -42,11 +42,11 @@ type salvageWriter struct {
 	unsynced []vfs.File      // open files, which syncFiles syncs and closes
 }
 
-// stage writes and syncs the new files, and returns the names of those that they replace.
-func (p *Salvage) stage(opts SalvageOptions) (replaced []string, err error) {
+// stageFiles writes and syncs the new files, and returns the names of those that they replace.
+func (p *Salvage) stageFiles(opts SalvageOptions) (replaced []string, err error) {
 	m := p.metadata
 	w := &salvageWriter{Salvage: p, opts: opts, inPlace: map[string]bool{}, store: &Store{
-		volume: &volume{p.fs, m.interval}, logs: map[LogID]*Log{}, upgraded: m.upgraded, lastCompacted: m.lastCompacted,
+		volume: &volume{p.fs, m.indexInterval}, logs: map[LogID]*Log{}, upgraded: m.upgraded, lastCompactedGeneration: m.lastCompactedGeneration,
 	}}
 	defer func() { err = errors.Join(err, w.closeFiles()) }()
 	if err := resetStagingDir(p.fs); err != nil {
@@ -59,8 +59,8 @@ func (p *Salvage) stage(opts SalvageOptions) (replaced []string, err error) {
 	}
 	// No operator has seen the plan, so leave a marked placeholder log that reports the possible loss.
 	if p.LogsMayBeMissing && opts.Accept == nil {
-		l := &Log{view: newLogState(w.store.newSegment(MissingLogs(), 0, 0))}
-		l.setMark(&DamageError{File: markFile, What: "whole logs may be lost" + w.because()})
+		l := &Log{state: newLogState(w.store.newSegment(MissingLogs(), 0, 0))}
+		l.setSalvageMark(&DamageError{File: salvageMarkFile, What: "whole logs may be lost" + w.causeSuffix()})
 		w.store.logs[MissingLogs()] = l
 	}
 	if err := w.create(reportName, strings.NewReader(opts.Report)); err != nil {
@@ -85,17 +85,18 @@ func (w *salvageWriter) writeCheckpoint() error {
 	if err != nil {
 		return err
 	}
-	// seq is the new journal file, and last is the last group that the checkpoint claims to include. One
-	// group number is left out, so the new journal does not directly continue any old checkpoint.
-	seq, last := slices.Max(append(seqs, w.metadata.firstFile, 1))+1, w.metadata.lastGroup+1
-	if err := journal.CreateEmpty(w.fs, stagingDir, seq, last+1); err != nil {
+	seq := slices.Max(append(seqs, w.metadata.firstFile, 1)) + 1
+	// lastGroup is the last group that the checkpoint claims to include. One group number is left out, so the new
+	// journal does not directly continue any old checkpoint.
+	lastGroup := w.metadata.lastGroup + 1
+	if err := journal.CreateEmpty(w.fs, stagingDir, seq, lastGroup+1); err != nil {
 		return err
 	}
-	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), w.store.encodeAt(w.metadata.interval, seq, last))
+	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), w.store.encodeCheckpointAt(w.metadata.indexInterval, seq, lastGroup))
 }
 
 // replacedFiles lists the files of the old store that the new one does not use in place: its checkpoint,
-// journal files, segments and indexes, which destination recognizes by name, and the clean-shutdown
+// journal files, segments and indexes, which storePath recognizes by name, and the clean-shutdown
 // marker.
 func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 	for _, dir := range []string{"", journalDir, logsDir} {
@@ -104,82 +105,89 @@ func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 			return nil, fmt.Errorf("list %s: %w", dir, err)
 		}
 		for _, name := range names {
-			if destination(name) == path.Join(dir, name) && !w.inPlace[path.Join(dir, name)] || dir == "" && name == cleanName {
-				replaced = append(replaced, path.Join(dir, name))
+			file := path.Join(dir, name)
+			isStoreFile := storePath(name) == file
+			if isStoreFile && !w.inPlace[file] || file == cleanMarkerName {
+				replaced = append(replaced, file)
 			}
 		}
 	}
 	return replaced, nil
 }
 
-// writeLog writes the files of one log and adds it to w.store. Every piece becomes a sealed segment, and
+// writeLog writes the files of one log and adds it to w.store. Every range becomes a sealed segment, and
 // appends continue in a new generation, so that no old file name gets new bytes.
 func (w *salvageWriter) writeLog(l *SalvagedLog) error {
-	m, accepted := l.metadata, w.opts.Accept != nil && w.opts.Accept(l)
+	m := l.metadata
+	accepted := w.opts.Accept != nil && w.opts.Accept(l)
 	active := w.store.newSegment(l.ID, l.End, m.generation+1)
-	// v is the new log, which writeHole and writePiece extend. Its initial segment only sets the log start
-	// offset, and is discarded. For each segment, v.begin starts it, v.add accounts for a batch, and
+	// v is the new log, which writeHole and writeRange extend. Its initial segment only sets the log start
+	// offset, and is discarded. For each segment, setActive starts it, addBatch accounts for a batch, and
 	// v.roll(nil) seals it and returns its index entries.
 	v := newLogState(w.store.newSegment(l.ID, l.Start, 0))
-	for _, r := range l.pieces {
+	for _, r := range l.ranges {
 		if err := w.writeHole(v, r.first, r.epoch, accepted); err != nil {
 			return err
 		}
-		if err := w.writePiece(v, r); err != nil {
+		if err := w.writeRange(v, r); err != nil {
 			return err
 		}
 	}
 	if err := w.writeHole(v, l.End, 0, accepted); err != nil {
 		return err
 	}
-	v.begin(active)
-	v.generation, v.compaction, v.epochs = active.generation, m.compaction, raiseEpochs(v.epochs, v.start)
-	dateGaps(v.segments)
-	log := &Log{view: v, snapshot: m.snapshot, snapshotEnd: m.snapshotEnd, rare: &rareLogState{deleted: m.deletedSnapshot}}
-	if mark := w.mark(l, accepted); mark != nil {
-		log.setMark(mark)
+	v.setActive(active)
+	v.generation = active.generation
+	v.compaction = m.compaction
+	v.epochs = dropEpochsBefore(v.epochs, v.start)
+	setGapTimes(v.sealed)
+	log := &Log{state: v, snapshot: m.snapshot, snapshotEnd: m.snapshotEnd, rare: &rareLogState{startSnapshot: m.startSnapshot}}
+	if mark := w.markFor(l, accepted); mark != nil {
+		log.setSalvageMark(mark)
 	}
 	w.store.logs[l.ID] = log
 	return nil
 }
 
-// mark returns the salvage mark that keeps a log offline, or nil if the log is known to have lost nothing.
+// markFor returns the salvage mark that keeps a log offline, or nil if the log is known to have lost nothing.
 // A mark is encoded as a DamageError with flags in Pos and a message for the operator in What.
-func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
+func (w *salvageWriter) markFor(l *SalvagedLog, accepted bool) *DamageError {
 	// old is the mark of an earlier salvage, if any. A log that has one stays marked.
 	old := l.metadata.damage
-	if old != nil && old.File != markFile {
+	if old != nil && old.File != salvageMarkFile {
 		old = nil
 	}
-	if old == nil && l.metadata.exact && len(l.Lost) == 0 && l.prefix {
+	if old == nil && l.metadata.exact && len(l.Lost) == 0 && l.isPrefix {
 		return nil
 	}
 	// Choose the message: each of the following reasons overrides those before it. The old mark's message
 	// is kept if the checkpoint and the journal have no new corruption.
-	d := &DamageError{File: markFile, What: "the log start offset may have changed"}
+	mark := &DamageError{File: salvageMarkFile, What: "the log start offset may have changed"}
 	if l.metadata.exact {
-		d.What = "an index contradicts its segment"
+		mark.What = "an index contradicts its segment"
 	}
 	if l.EndUnknown {
-		d.Pos, d.What = markEndUnknown, fmt.Sprintf("records from offset %d on may be lost", l.End)
+		mark.Pos = markEndUnknown
+		mark.What = fmt.Sprintf("records from offset %d on may be lost", l.End)
 	}
 	if len(l.Lost) > 0 {
-		d.What = fmt.Sprintf("offsets %s are lost", l.Lost[0])
+		mark.What = fmt.Sprintf("offsets %s are lost", l.Lost[0])
 	}
-	if d.What += w.because(); old != nil && w.Cause == nil {
-		d.What = old.What
+	mark.What += w.causeSuffix()
+	if old != nil && w.Cause == nil {
+		mark.What = old.What
 	}
-	if l.prefix {
-		d.Pos |= markPrefix
+	if l.isPrefix {
+		mark.Pos |= markPrefix
 	}
 	if accepted || l.Accepted {
-		d.Pos |= markAccepted
+		mark.Pos |= markAccepted
 	}
-	return d
+	return mark
 }
 
-// because returns the cause of the salvage as a suffix for a message, or "".
-func (w *salvageWriter) because() string {
+// causeSuffix returns the cause of the salvage as a suffix for a message, or "".
+func (w *salvageWriter) causeSuffix() string {
 	if w.Cause == nil {
 		return ""
 	}
@@ -189,14 +197,14 @@ func (w *salvageWriter) because() string {
 // newSegment returns a segment with an unused file name. It takes a compacted generation, because a
 // higher ordinary generation would be read as evidence of a truncation.
 func (w *salvageWriter) newSegment(id LogID, base record.Offset) *segment {
-	w.store.lastCompacted = (w.store.lastCompacted + 1) | compactedGeneration
-	return w.store.newSegment(id, base, w.store.lastCompacted)
+	w.store.lastCompactedGeneration = (w.store.lastCompactedGeneration + 1) | compactedGeneration
+	return w.store.newSegment(id, base, w.store.lastCompactedGeneration)
 }
 
 // writeHole covers the lost offsets from the end of v up to next, if there are any.
 //
 // If the loss is accepted, it writes segments of one gap batch each. A large hole needs several, because a
-// segment spans at most maxDelta offsets. Otherwise it adds one segment for the whole hole and writes no
+// segment spans at most maxOffsetDelta offsets. Otherwise it adds one segment for the whole hole and writes no
 // files for it, so that the log cannot be served.
 //
 // The gap batches get the last leader epoch of v, or epoch if v has none yet.
@@ -208,52 +216,56 @@ func (w *salvageWriter) writeHole(v *logState, next record.Offset, epoch record.
 		return fmt.Errorf("offsets %s are too many to be lost; move misnamed files out of %s", OffsetRange{v.end, next}, logsDir)
 	}
 	for v.end < next {
-		g, gap := w.newSegment(v.log, v.end), record.Gap(v.end, v.end+min(next-v.end, maxDelta), epoch)
-		v.begin(g)
-		v.add(gap, g.interval)
+		seg := w.newSegment(v.log, v.end)
+		gap := record.Gap(v.end, v.end+min(next-v.end, maxOffsetDelta), epoch)
+		v.setActive(seg)
+		v.addBatch(gap, seg.indexInterval)
 		if !accepted {
 			v.end = next
 			v.roll(nil)
 			break
 		}
-		if err := w.create(g.name(), bytes.NewReader(gap)); err != nil {
+		if err := w.create(seg.name(), bytes.NewReader(gap)); err != nil {
 			return err
 		}
-		if err := w.writeIndex(g, v.roll(nil)); err != nil {
+		entries := v.roll(nil)
+		if err := w.writeIndex(seg, entries); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// dateGaps gives each segment that holds only a gap batch the newest timestamp of the following segment. A
+// setGapTimes gives each segment that holds only a gap batch the newest timestamp of the following segment. A
 // gap batch has no timestamp of its own, and an undated segment would delay retention.
-func dateGaps(segments []*segment) {
+func setGapTimes(segments []*segment) {
 	for i := len(segments) - 2; i >= 0; i-- {
-		if g, newest := segments[i], segments[i+1].info().Newest; g.size == record.HeaderSize && g.maxTime < 0 && newest > 0 {
-			g.times.stamp(newest)
+		seg := segments[i]
+		onlyGap := seg.size == record.HeaderSize && seg.maxTime < 0
+		if newest := segments[i+1].info().Newest; onlyGap && newest > 0 {
+			seg.times.fillUnknown(newest)
 		}
 	}
 }
 
-// writePiece appends a range to the log as one sealed segment. A range at the start of its file stays in
+// writeRange appends a range to the log as one sealed segment. A range at the start of its file stays in
 // that file, and any other is copied to a new one.
-func (w *salvageWriter) writePiece(v *logState, r intactRange) error {
+func (w *salvageWriter) writeRange(v *logState, r intactRange) error {
 	s := r.source
-	g := w.store.newSegment(v.log, s.seg.base, s.seg.generation)
+	seg := w.store.newSegment(v.log, s.seg.base, s.seg.generation)
 	if r.from > 0 {
-		g = w.newSegment(v.log, r.first)
+		seg = w.newSegment(v.log, r.first)
 	}
-	v.begin(g)
-	err := eachBatch(w.fs, r, func(b record.Batch, _ int64) error {
-		v.add(b, g.interval)
+	v.setActive(seg)
+	err := eachBatchInRange(w.fs, r, func(b record.Batch, _ int64) error {
+		v.addBatch(b, seg.indexInterval)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 	// The metadata recorded the time of the source's last append when the source had s.size bytes. That
-	// time still applies if the piece ends within those bytes.
+	// time still applies if the range ends within those bytes.
 	if s.times.modified != 0 && r.to <= s.size {
 		v.times.modified = s.times.modified
 	}
@@ -263,20 +275,22 @@ func (w *salvageWriter) writePiece(v *logState, r intactRange) error {
 	}
 	defer file.Close()
 	if r.from > 0 {
-		err = w.create(g.name(), io.NewSectionReader(file, r.from, r.to-r.from))
+		err = w.create(seg.name(), io.NewSectionReader(file, r.from, r.to-r.from))
 	} else {
 		err = w.keepInPlace(r, file)
 	}
 	if err != nil {
 		return err
 	}
-	return w.writeIndex(g, v.roll(nil))
+	entries := v.roll(nil)
+	return w.writeIndex(seg, entries)
 }
 
 // keepInPlace reuses a segment file whose intact range r starts at position 0. It writes the journal's
 // batches into the file, and saves a copy of the bytes after r, which the next Open truncates.
 func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
-	s, name := r.source, r.source.seg.name()
+	s := r.source
+	name := s.seg.name()
 	w.inPlace[name] = true
 	if old.fileSize > r.to {
 		tail := io.NewSectionReader(old.File, r.to, old.fileSize-r.to)
@@ -308,20 +322,21 @@ func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 }
 
 // writeIndex stages a segment's index, unless the existing one is right.
-func (w *salvageWriter) writeIndex(g *segment, entries []indexEntry) error {
+func (w *salvageWriter) writeIndex(seg *segment, entries []indexEntry) error {
 	index := encodeEntries(entries)
-	old, err := readIndexFile(w.fs, g)
+	old, err := readIndexFile(w.fs, seg)
 	if err != nil {
 		return err
 	}
 	if !bytes.Equal(old, index) {
-		return w.create(g.indexName(), bytes.NewReader(index))
+		return w.create(seg.indexName(), bytes.NewReader(index))
 	}
-	f, err := w.fs.Open(g.indexName())
+	f, err := w.fs.Open(seg.indexName())
 	if err != nil {
 		return err
 	}
-	w.inPlace[g.indexName()], w.unsynced = true, append(w.unsynced, f)
+	w.inPlace[seg.indexName()] = true
+	w.unsynced = append(w.unsynced, f)
 	return w.limitOpenFiles()
 }
 

@@ -26,11 +26,11 @@ type segment struct {
 
 	// These fields are fixed when the segment is sealed. Views in which it is still active use
 	// their own copies in logState.
-	size    int64            // bytes
-	next    record.Offset    // the offset after the last batch
-	entries int64            // in the index
-	maxTime record.Timestamp // the greatest timestamp of any batch
-	times   segmentTimes
+	size       int64            // bytes
+	next       record.Offset    // the offset after the last batch
+	numEntries int64            // in the index
+	maxTime    record.Timestamp // the greatest timestamp of any batch
+	times      segmentTimes
 
 	// The journal may have extents for this segment, which make recovery read batches from its file.
 	// neededUntil is the number of the checkpoint that supersedes those extents. While the log exists, the
@@ -44,8 +44,8 @@ type segment struct {
 	// verified before they are first served.
 	verifyBelow int64
 
-	mu    sync.Mutex // guards found, and the opening of file and index
-	found *findings  // nil while there are none; most segments never have any
+	mu            sync.Mutex   // guards verifyResults, and the opening of file and index
+	verifyResults *verifyCache // nil while there are none; most segments never have any
 
 	gone  atomic.Bool // truncated, deleted or below the log start, so reads may fail
 	dirty bool        // the next checkpoint must sync it; belongs to the log writer
@@ -58,33 +58,33 @@ type segment struct {
 
 // A volume holds what all segments of a store share.
 type volume struct {
-	fs       vfs.FS
-	interval int64 // minimum bytes per index entry
+	fs            vfs.FS
+	indexInterval int64 // minimum bytes per index entry
 }
 
-// findings caches the results of verifying a segment.
-type findings struct {
-	checked []span        // intact ranges below verifyBelow, sorted and disjoint
-	corrupt []corruptSpan // in the order of discovery
-	rebuilt []indexEntry  // replaces a corrupt index
+// verifyCache caches the results of verifying a segment.
+type verifyCache struct {
+	intact  []byteRange    // intact ranges below verifyBelow, sorted and disjoint
+	corrupt []corruptRange // in the order of discovery
+	rebuilt []indexEntry   // replaces a corrupt index
 }
 
-// A span is the byte positions [from, to) of a file.
-type span struct{ from, to int64 }
+// A byteRange is the byte positions [from, to) of a file.
+type byteRange struct{ from, to int64 }
 
-type corruptSpan struct {
-	span
+type corruptRange struct {
+	byteRange
 	err *DamageError
 }
 
 const logsDir = "logs"
 
-func (s *segment) name() string      { return s.named(".log") }
-func (s *segment) indexName() string { return s.named(".index") }
+func (s *segment) name() string      { return s.nameWithSuffix(".log") }
+func (s *segment) indexName() string { return s.nameWithSuffix(".index") }
 
-// named returns the segment's file name with a suffix. It avoids fmt, because recovery calls it
+// nameWithSuffix returns the segment's file name with a suffix. It avoids fmt, because recovery calls it
 // twice for every segment.
-func (s *segment) named(suffix string) string {
+func (s *segment) nameWithSuffix(suffix string) string {
 	const digits = "00000000000000000000"
 	b := make([]byte, 0, 96)
 	b = s.log.append(append(b, logsDir+"/"...))
@@ -98,13 +98,13 @@ func (s *segment) named(suffix string) string {
 }
 
 // parseSegmentName is the inverse of name and indexName, without the directory.
-func parseSegmentName(base string) (id LogID, at record.Offset, generation uint32, index, ok bool) {
-	parts := strings.Split(base, ".")
-	if len(parts) != 4 || parts[3] != "log" && parts[3] != "index" {
+func parseSegmentName(name string) (id LogID, baseOffset record.Offset, generation uint32, isIndex, ok bool) {
+	fields := strings.Split(name, ".")
+	if len(fields) != 4 || fields[3] != "log" && fields[3] != "index" {
 		return
 	}
-	topic, partition, _ := strings.Cut(parts[0], "-")
-	if len(topic) != 32 {
+	topic, partition, _ := strings.Cut(fields[0], "-")
+	if len(topic) != 2*len(id.Topic) {
 		return
 	}
 	for i := range id.Topic {
@@ -114,23 +114,23 @@ func parseSegmentName(base string) (id LogID, at record.Offset, generation uint3
 		}
 		id.Topic[i] = byte(n)
 	}
-	p, err1 := strconv.ParseInt(partition, 10, 32)
-	o, err2 := strconv.ParseInt(parts[1], 10, 64)
-	g, err3 := strconv.ParseUint(parts[2], 10, 32)
-	if err1 != nil || err2 != nil || err3 != nil {
+	partitionNumber, partitionErr := strconv.ParseInt(partition, 10, 32)
+	offset, offsetErr := strconv.ParseInt(fields[1], 10, 64)
+	generationNumber, generationErr := strconv.ParseUint(fields[2], 10, 32)
+	if partitionErr != nil || offsetErr != nil || generationErr != nil {
 		return
 	}
-	id.Partition = int32(p)
-	return id, record.Offset(o), uint32(g), parts[3] == "index", true
+	id.Partition = int32(partitionNumber)
+	return id, record.Offset(offset), uint32(generationNumber), fields[3] == "index", true
 }
 
 // open returns the segment's file, opening it on first use.
-func (s *segment) open() (vfs.File, error) { return s.lazily(&s.file, (*segment).name) }
+func (s *segment) open() (vfs.File, error) { return s.openOnce(&s.file, (*segment).name) }
 
-func (s *segment) openIndex() (vfs.File, error) { return s.lazily(&s.index, (*segment).indexName) }
+func (s *segment) openIndex() (vfs.File, error) { return s.openOnce(&s.index, (*segment).indexName) }
 
-// lazily returns the file in *p. If there is none yet, it opens name(s) and stores it there.
-func (s *segment) lazily(p *atomic.Pointer[vfs.File], name func(*segment) string) (vfs.File, error) {
+// openOnce returns the file in *p. If there is none yet, it opens name(s) and stores it there.
+func (s *segment) openOnce(p *atomic.Pointer[vfs.File], name func(*segment) string) (vfs.File, error) {
 	if f := p.Load(); f != nil {
 		return *f, nil
 	}
@@ -150,43 +150,43 @@ func (s *segment) lazily(p *atomic.Pointer[vfs.File], name func(*segment) string
 // truncatedTo returns a sealed segment for the first size bytes of the same file.
 func (s *segment) truncatedTo(size int64, next record.Offset, entries int64, maxTime record.Timestamp, times segmentTimes) *segment {
 	c := &segment{volume: s.volume, log: s.log, base: s.base, generation: s.generation, size: size, next: next,
-		entries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, unsynced: s.unsynced, verifyBelow: min(s.verifyBelow, size)}
+		numEntries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, unsynced: s.unsynced, verifyBelow: min(s.verifyBelow, size)}
 	c.file.Store(s.file.Load())
 	c.index.Store(s.index.Load())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f := s.found; f != nil {
-		c.found = &findings{checked: slices.Clone(f.checked), corrupt: slices.Clone(f.corrupt)}
+	if f := s.verifyResults; f != nil {
+		c.verifyResults = &verifyCache{intact: slices.Clone(f.intact), corrupt: slices.Clone(f.corrupt)}
 	}
 	return c
 }
 
-// verified reports whether the batches of an index entry are known to be intact, or returns their known
+// knownState reports whether the batches of an index entry are known to be intact, or returns their known
 // corruption.
-func (s *segment) verified(e indexEntry) (intact bool, err *DamageError) {
+func (s *segment) knownState(e indexEntry) (intact bool, err *DamageError) {
 	if e.pos >= s.verifyBelow {
 		return true, nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := s.found
-	if f == nil {
+	cache := s.verifyResults
+	if cache == nil {
 		return false, nil
 	}
-	for _, b := range f.corrupt {
+	for _, b := range cache.corrupt {
 		if b.from < e.end() && e.pos < b.to {
 			return false, b.err
 		}
 	}
-	// The batches are intact if one checked range covers all their bytes below verifyBelow. The only
+	// The batches are intact if one verified range covers all their bytes below verifyBelow. The only
 	// candidate is the first range that ends after e.pos.
-	i, _ := slices.BinarySearchFunc(f.checked, e.pos, func(c span, pos int64) int { return cmp(c.to, pos) })
-	return i < len(f.checked) && f.checked[i].from <= e.pos && min(e.end(), s.verifyBelow) <= f.checked[i].to, nil
+	i, _ := slices.BinarySearchFunc(cache.intact, e.pos, func(c byteRange, pos int64) int { return compareTieLess(c.to, pos) })
+	return i < len(cache.intact) && cache.intact[i].from <= e.pos && min(e.end(), s.verifyBelow) <= cache.intact[i].to, nil
 }
 
-// cmp orders a and b, but never reports equality: a binary search with it finds the first element that
+// compareTieLess orders a and b, but never reports equality: a binary search with it finds the first element that
 // is greater than the target.
-func cmp(a, b int64) int {
+func compareTieLess(a, b int64) int {
 	if a <= b {
 		return -1
 	}
@@ -197,46 +197,47 @@ func cmp(a, b int64) int {
 func (s *segment) setIntact(from, to int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f, i := s.findings(), 0
-	for i < len(f.checked) && f.checked[i].to < from {
+	cache := s.ensureVerifyCache()
+	i := 0
+	for i < len(cache.intact) && cache.intact[i].to < from {
 		i++
 	}
 	k := i
-	for k < len(f.checked) && f.checked[k].from <= to {
-		from, to = min(from, f.checked[k].from), max(to, f.checked[k].to)
+	for k < len(cache.intact) && cache.intact[k].from <= to {
+		from, to = min(from, cache.intact[k].from), max(to, cache.intact[k].to)
 		k++
 	}
-	f.checked = slices.Replace(f.checked, i, k, span{from, to})
+	cache.intact = slices.Replace(cache.intact, i, k, byteRange{from, to})
 }
 
 // setCorrupt records corruption in [from, to).
 func (s *segment) setCorrupt(from, to int64, err *DamageError) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := s.findings()
-	f.corrupt = append(f.corrupt, corruptSpan{span{from, to}, err})
+	cache := s.ensureVerifyCache()
+	cache.corrupt = append(cache.corrupt, corruptRange{byteRange{from, to}, err})
 }
 
 // rebuiltIndex returns the entries that replace a corrupt index, or nil.
 func (s *segment) rebuiltIndex() []indexEntry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.found == nil {
+	if s.verifyResults == nil {
 		return nil
 	}
-	return s.found.rebuilt
+	return s.verifyResults.rebuilt
 }
 
 func (s *segment) setRebuiltIndex(entries []indexEntry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.findings().rebuilt = entries
+	s.ensureVerifyCache().rebuilt = entries
 }
 
-// findings returns s.found, allocating it if necessary. The caller holds mu.
-func (s *segment) findings() *findings {
-	if s.found == nil {
-		s.found = &findings{}
+// ensureVerifyCache returns s.verifyResults, allocating it if necessary. The caller holds mu.
+func (s *segment) ensureVerifyCache() *verifyCache {
+	if s.verifyResults == nil {
+		s.verifyResults = &verifyCache{}
 	}
-	return s.found
+	return s.verifyResults
 }

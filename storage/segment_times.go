@@ -10,25 +10,26 @@ import (
 // segmentTimes are the times that rolling, retention and compaction need beside
 // the greatest timestamp. Zero means unknown, or none.
 type segmentTimes struct {
-	first    record.Timestamp // of the first batch, or when it was appended if it has none
-	modified record.Timestamp // when the last batch was appended
-	horizon  record.Timestamp // the earliest time at which a batch's tombstones may be removed (KIP-534)
+	first         record.Timestamp // of the first batch, or when it was appended if it has none
+	modified      record.Timestamp // when the last batch was appended
+	deleteHorizon record.Timestamp // the earliest time at which a batch's tombstones may be removed (KIP-534)
 }
 
 // add accounts for an appended batch. It resets modified to unknown; a caller that knows the time of the
-// append then sets it with stamp.
+// append then sets it with fillUnknown.
 func (t *segmentTimes) add(header record.Batch) {
-	if t.modified = 0; t.first == 0 {
+	t.modified = 0
+	if t.first == 0 {
 		t.first = max(header.MaxTimestamp(), 0)
 	}
 	// A batch with the delete horizon flag holds that horizon in its base timestamp field.
-	if header.DeleteHorizon() && (t.horizon == 0 || header.BaseTimestamp() < t.horizon) {
-		t.horizon = header.BaseTimestamp()
+	if header.DeleteHorizon() && (t.deleteHorizon == 0 || header.BaseTimestamp() < t.deleteHorizon) {
+		t.deleteHorizon = header.BaseTimestamp()
 	}
 }
 
-// stamp replaces unknown times by now.
-func (t *segmentTimes) stamp(now record.Timestamp) {
+// fillUnknown replaces unknown times by now.
+func (t *segmentTimes) fillUnknown(now record.Timestamp) {
 	if t.first == 0 {
 		t.first = now
 	}
@@ -42,33 +43,36 @@ func (t *segmentTimes) stamp(now record.Timestamp) {
 // before any view is shared.
 func (s *Store) Stamp(now record.Timestamp) {
 	for _, l := range s.logs { //pawl:unordered each log by itself
-		for _, g := range l.view.segments {
-			g.times.stamp(now)
+		for _, seg := range l.state.sealed {
+			seg.times.fillUnknown(now)
 		}
-		if l.view.size > 0 {
-			l.view.times.stamp(now)
+		if l.state.size > 0 {
+			l.state.times.fillUnknown(now)
 		}
 	}
 }
 
-// aged reports whether the active segment must roll before b, because b is more than segment.ms, less a
+// rollsByTime reports whether the active segment must roll before b, because b is more than segment.ms, less a
 // jitter, newer than the segment's first batch. The jitter is a hash of the segment's name, so replicas
 // tend to roll together.
-func (s *logState) aged(b record.Batch, w *Write) bool {
-	at := b.MaxTimestamp()
-	if at <= 0 {
-		at = w.Now
+func (s *logState) rollsByTime(b record.Batch, w *Write) bool {
+	timestamp := b.MaxTimestamp()
+	if timestamp <= 0 {
+		timestamp = w.Now
 	}
-	span, jitter := int64(at-s.times.first), min(w.JitterMillis, w.SegmentMillis)
-	// Do not roll if rolling by time is off, the segment or the batch is empty, or even the largest
-	// jitter would not cause it. The last test saves computing the hash for most appends.
-	if w.SegmentMillis <= 0 || s.size == 0 || b.Count() == 0 || span <= w.SegmentMillis-jitter {
+	if w.SegmentMillis <= 0 || s.size == 0 || b.Count() == 0 {
+		return false
+	}
+	ageMillis := int64(timestamp - s.times.first)
+	jitter := min(w.JitterMillis, w.SegmentMillis)
+	// Most appends would not roll even with the largest jitter, which saves computing the hash.
+	if ageMillis <= w.SegmentMillis-jitter {
 		return false
 	}
 	if jitter > 0 {
 		jitter = int64(crc32.Checksum([]byte(s.active.name()), castagnoli)) % jitter
 	}
-	return span > w.SegmentMillis-jitter
+	return ageMillis > w.SegmentMillis-jitter
 }
 
 // SegmentInfo describes one segment of a log.
@@ -86,12 +90,12 @@ type SegmentInfo struct {
 // Segments lists the segments that are not empty, oldest first. It does no I/O.
 func (v View) Segments() iter.Seq[SegmentInfo] {
 	return func(yield func(SegmentInfo) bool) {
-		s := v.s
+		s := v.state
 		if s == nil {
 			return
 		}
-		for _, g := range s.segments {
-			if !yield(g.info()) {
+		for _, seg := range s.sealed {
+			if !yield(seg.info()) {
 				return
 			}
 		}
@@ -104,7 +108,7 @@ func (v View) Segments() iter.Seq[SegmentInfo] {
 // Files lists the names of the files that hold the log's Segments, in the same order.
 func (v View) Files() (names []string) {
 	for info := range v.Segments() {
-		names = append(names, v.s.find(info.Base).seg.name())
+		names = append(names, v.state.segmentFor(info.Base).seg.name())
 	}
 	return names
 }
@@ -120,6 +124,6 @@ func (t segmentTimes) describe(info SegmentInfo) SegmentInfo {
 	if info.Newest < 0 {
 		info.Newest = t.modified
 	}
-	info.First, info.DeleteHorizon = min(t.first, info.Newest), t.horizon
+	info.First, info.DeleteHorizon = min(t.first, info.Newest), t.deleteHorizon
 	return info
 }

@@ -17,28 +17,28 @@ const compactedGeneration = 1 << 31
 // A segmentWriter writes a new segment and its index, for compaction, a repair or a split. No log
 // refers to the files until they are committed, so recovery removes them after a crash.
 type segmentWriter struct {
-	store       *Store
-	state       *logState // a scratch log that tracks the output's size and index, as its active segment
-	buffer      []byte    // the end of the output, not written yet
-	bufferBytes int64     // the size at which add flushes buffer
-	written     *int64    // the caller's counter of bytes written
-	unsynced    bool      // flush has run since the last syncWritten
+	store        *Store
+	state        *logState // a scratch log that tracks the output's size and index, as its active segment
+	buffer       []byte    // the end of the output, not written yet
+	bufferBytes  int64     // the size at which add flushes buffer
+	writtenBytes *int64    // the caller's counter of bytes written
+	unsynced     bool      // flush has run since the last syncWritten
 
 	// The offsets [state.end, gapEnd) were removed and belong to gapEpoch. closeGap will write a gap
 	// batch for them, which is a batch without records.
 	gapEnd   record.Offset
 	gapEpoch record.LeaderEpoch
 
-	changed bool             // some batch differs from its input
-	newest  record.Timestamp // the greatest timestamp of the input segments
+	changed     bool             // some batch differs from its input
+	newestInput record.Timestamp // the greatest timestamp of the input segments
 }
 
 // newSegmentWriter returns a writer of a segment with the log and base offset of first, and a new
 // generation. buffer is an empty slice to reuse, or nil. The files are created by the first flush.
 func (s *Store) newSegmentWriter(first *segment, buffer []byte, bufferBytes int64, written *int64) *segmentWriter {
-	s.lastCompacted = (s.lastCompacted + 1) | compactedGeneration
-	state := newLogState(s.newSegment(first.log, first.base, s.lastCompacted))
-	return &segmentWriter{store: s, state: state, buffer: buffer, bufferBytes: bufferBytes, written: written}
+	s.lastCompactedGeneration = (s.lastCompactedGeneration + 1) | compactedGeneration
+	state := newLogState(s.newSegment(first.log, first.base, s.lastCompactedGeneration))
+	return &segmentWriter{store: s, state: state, buffer: buffer, bufferBytes: bufferBytes, writtenBytes: written}
 }
 
 // add takes the next input batch, in, together with kept, which is what compaction has left of it. It
@@ -57,7 +57,8 @@ func (w *segmentWriter) add(in, kept record.Batch) error {
 	}
 	// The header includes the CRC of the records, so comparing headers is enough.
 	w.changed = w.changed || !bytes.Equal(in[:record.HeaderSize], kept[:record.HeaderSize])
-	if w.append(kept); int64(len(w.buffer)) < w.bufferBytes {
+	w.append(kept)
+	if int64(len(w.buffer)) < w.bufferBytes {
 		return nil
 	}
 	return w.flush()
@@ -74,32 +75,36 @@ func (w *segmentWriter) closeGap() {
 // append buffers a batch as it is, and updates the output's index entries, size and end offset.
 func (w *segmentWriter) append(b record.Batch) {
 	s := w.state
-	s.run.add(b, s.size)
-	s.grow(b, int64(len(b)), s.active.interval)
+	s.openRun.add(b, s.size)
+	s.advanceEnd(b, int64(len(b)), s.active.indexInterval)
 	w.buffer = append(w.buffer, b...)
 }
 
-// consumed notes that all batches of an input segment were added. finish uses the newest timestamp of the
+// finishInput notes that all batches of an input segment were added. finish uses the newest timestamp of the
 // inputs for the output's unknown append times.
-func (w *segmentWriter) consumed(in *segment) { w.newest = max(w.newest, in.info().Newest) }
+func (w *segmentWriter) finishInput(in *segment) {
+	w.newestInput = max(w.newestInput, in.info().Newest)
+}
 
 // differsFrom reports whether the output is anything but a copy of its last input: a batch has changed,
 // earlier inputs were merged in, or the earliest delete horizon differs.
 func (w *segmentWriter) differsFrom(last *segment) bool {
-	return w.changed || last.base != w.state.start || last.times.horizon != w.state.times.horizon
+	return w.changed || last.base != w.state.start || last.times.deleteHorizon != w.state.times.deleteHorizon
 }
 
 // flush writes the buffered batches and their index entries, without syncing them.
 func (w *segmentWriter) flush() error {
-	s, g := w.state, w.state.active
-	if err := w.write(&g.file, g.name(), w.buffer, s.size-int64(len(w.buffer))); err != nil {
+	s, seg := w.state, w.state.active
+	if err := w.write(&seg.file, seg.name(), w.buffer, s.size-int64(len(w.buffer))); err != nil {
 		return err
 	}
-	if err := w.write(&g.index, g.indexName(), encodeEntries(s.pending), s.indexed*entrySize); err != nil {
+	if err := w.write(&seg.index, seg.indexName(), encodeEntries(s.pendingEntries), s.entriesOnFile*indexEntrySize); err != nil {
 		return err
 	}
-	s.indexed += int64(len(s.pending))
-	w.buffer, s.pending, w.unsynced = w.buffer[:0], s.pending[:0], true
+	s.entriesOnFile += int64(len(s.pendingEntries))
+	s.pendingEntries = s.pendingEntries[:0]
+	w.buffer = w.buffer[:0]
+	w.unsynced = true
 	return nil
 }
 
@@ -118,7 +123,7 @@ func (w *segmentWriter) write(file *atomic.Pointer[vfs.File], name string, b []b
 	if _, err := (*file.Load()).WriteAt(b, pos); err != nil {
 		return fmt.Errorf("write %s at %d: %w", name, pos, err)
 	}
-	*w.written += int64(len(b))
+	*w.writtenBytes += int64(len(b))
 	return nil
 }
 
@@ -128,41 +133,45 @@ func (w *segmentWriter) syncWritten() error {
 		return nil
 	}
 	w.unsynced = false
-	g := w.state.active
-	if err := (*g.file.Load()).Sync(); err != nil {
-		return fmt.Errorf("sync %s: %w", g.name(), err)
+	seg := w.state.active
+	if err := (*seg.file.Load()).Sync(); err != nil {
+		return fmt.Errorf("sync %s: %w", seg.name(), err)
 	}
 	return nil
 }
 
 // finish makes the output durable and returns it as a sealed segment.
 func (w *segmentWriter) finish() (*segment, error) {
-	s, g := w.state, w.state.active
+	s, seg := w.state, w.state.active
 	w.closeGap()
 	s.finishRun()
 	if err := w.flush(); err != nil {
 		return nil, err
 	}
-	err := w.store.fs.SyncFiles([]vfs.File{*g.file.Load(), *g.index.Load()})
+	err := w.store.fs.SyncFiles([]vfs.File{*seg.file.Load(), *seg.index.Load()})
 	if err == nil {
 		err = w.store.fs.SyncDir(logsDir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("sync %s: %w", g.name(), err)
+		return nil, fmt.Errorf("sync %s: %w", seg.name(), err)
 	}
-	s.times.stamp(w.newest)
-	g.size, g.next, g.entries, g.maxTime, g.times = s.size, s.end, s.indexed, s.maxTime, s.times
-	return g, nil
+	s.times.fillUnknown(w.newestInput)
+	seg.size = s.size
+	seg.next = s.end
+	seg.numEntries = s.entriesOnFile
+	seg.maxTime = s.maxTime
+	seg.times = s.times
+	return seg, nil
 }
 
 // remove closes and deletes the output's files.
 func (w *segmentWriter) remove() error {
-	g := w.state.active
-	if g.file.Load() == nil {
+	seg := w.state.active
+	if seg.file.Load() == nil {
 		return nil
 	}
-	if err := w.store.removeAll([]string{g.name(), g.indexName()}); err != nil {
+	if err := w.store.removeFiles([]string{seg.name(), seg.indexName()}); err != nil {
 		return err
 	}
-	return closeIdle(g)
+	return closeIdle(seg)
 }

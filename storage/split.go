@@ -31,16 +31,16 @@ const (
 	maxFolioBytes = 2 << 20
 )
 
-// A split is the state of one step between CopyTail and Store.Split. input is the log's first segment, and
+// A pendingSplit is the state of one step between CopyTail and Store.Split. input is the log's first segment, and
 // output holds the copy of its last batches, to which no log refers yet.
-type split struct {
+type pendingSplit struct {
 	input  *segment
 	output *segmentWriter
-	// entries is how many index entries the input keeps, and last is the last of those. The batches of
+	// entries is how many index entries the input keeps, and lastKept is the last of those. The batches of
 	// all later entries are copied to output.
-	last    indexEntry
-	entries int64
-	align   int64 // the input file is truncated to a multiple of it
+	lastKept    indexEntry
+	keptEntries int64
+	align       int64 // the input file is truncated to a multiple of it
 }
 
 var errNoSplit = errors.New("no split is in progress")
@@ -53,27 +53,29 @@ var errNoSplit = errors.New("no split is in progress")
 // It may run concurrently with any method except Compact, Rewrite, Split and Close. The store stays
 // usable after ErrGone, ErrNoSpace, ErrUnread and a *DamageError.
 func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress CompactionProgress, err error) {
-	if err := s.usable(); err != nil || v.s == nil || len(v.s.segments) == 0 {
+	if err := s.checkUsable(); err != nil || v.state == nil || len(v.state.sealed) == 0 {
 		return progress, err
 	}
 	assert.That(s.split == nil, "storage: a split begins before the last has ended")
-	p := v.s.part(0)
-	sp, err := planSplit(p, v.s.start, maxBytes, urgent)
+	p := v.state.segmentAt(0)
+	sp, err := planSplit(p, v.state.start, maxBytes, urgent)
 	// Either planning has failed, or no split is needed and err is nil.
 	if sp == nil {
 		return progress, err
 	}
-	if err = sp.copy(s, p, &progress); err == nil {
-		s.split, progress.Swap = sp, true
+	err = sp.copyTail(s, p, &progress)
+	if err == nil {
+		s.split = sp
+		progress.Swap = true
 		return progress, nil
 	}
-	if !errors.Is(err, ErrGone) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !errors.As(err, new(*DamageError)) {
+	survivable := errors.Is(err, ErrGone) || errors.Is(err, ErrNoSpace) || errors.Is(err, ErrUnread) || isDamageError(err)
+	if !survivable {
 		return progress, s.fail(err)
 	}
-	// The store survives this error, unless the partial output cannot be removed: fail(nil) does nothing.
 	if sp.output != nil {
-		if failed := s.fail(sp.output.remove()); failed != nil {
-			err = failed
+		if removeErr := sp.output.remove(); removeErr != nil {
+			err = s.fail(removeErr)
 		}
 	}
 	return progress, err
@@ -81,44 +83,50 @@ func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress Compacti
 
 // planSplit chooses the index entry at which to split, so that about maxBytes follow it. It returns nil
 // if the segment has no deleted records or is not worth splitting.
-func planSplit(p part, start record.Offset, maxBytes int64, urgent bool) (*split, error) {
-	ix := p.reader()
-	first, e, err := ix.locate(start)
+func planSplit(p segmentView, start record.Offset, maxBytes int64, urgent bool) (*pendingSplit, error) {
+	ix := p.newIndexReader()
+	firstRetained, e, err := ix.locate(start)
 	if err != nil {
-		return nil, unreadable(p.unlessGone(err))
+		return nil, wrapInputError(p.goneOr(err))
 	}
 	// e is the index entry that covers the log start offset, so all bytes before it are deleted records.
-	switch deleted, retained := e.pos, p.size-e.pos; {
+	deleted, retained := e.pos, p.size-e.pos
+	switch {
 	case deleted == 0, !urgent && retained > splitCostRatio*deleted:
 		return nil, nil
 	case retained/maxSplitSteps >= maxBytes: // steps of maxBytes would make too many segments
 		return nil, fmt.Errorf("too little space to copy the %d retained bytes of %s: %w", retained, p.seg.name(), ErrNoSpace)
 	}
 	// Split at the first entry from which the rest of the segment fits in maxBytes, but copy at least one
-	// entry, and none that is wholly deleted. align is maxBytes rounded down to a power of two, and at
-	// most maxFolioBytes.
-	at, _, err := ix.firstWhere(func(e indexEntry) bool { return p.size-e.pos <= maxBytes })
-	sp := &split{input: p.seg, entries: max(min(at, ix.total()-1), first), align: min(int64(1)<<(bits.Len64(uint64(maxBytes))-1), maxFolioBytes)}
+	// entry, and none that is wholly deleted.
+	firstFitting, _, err := ix.firstWhere(func(e indexEntry) bool { return p.size-e.pos <= maxBytes })
+	powerOfTwo := int64(1) << (bits.Len64(uint64(maxBytes)) - 1) // maxBytes, rounded down
+	sp := &pendingSplit{
+		input:       p.seg,
+		keptEntries: max(min(firstFitting, ix.numEntries()-1), firstRetained),
+		align:       min(powerOfTwo, maxFolioBytes),
+	}
 	if err == nil {
-		sp.last, err = ix.entry(sp.entries - 1)
+		sp.lastKept, err = ix.entry(sp.keptEntries - 1)
 	}
 	if err != nil {
-		return nil, unreadable(p.unlessGone(err))
+		return nil, wrapInputError(p.goneOr(err))
 	}
 	return sp, nil
 }
 
-// copy verifies the batches after the entry sp.last, and makes a durable segment of them.
-func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
-	scanner := segmentScanner{index: p.reader(), next: sp.entries}
+// copyTail verifies the batches after the entry sp.lastKept, and makes a durable segment of them.
+func (sp *pendingSplit) copyTail(s *Store, p segmentView, progress *CompactionProgress) error {
+	scanner := segmentScanner{index: p.newIndexReader(), nextEntry: sp.keptEntries}
 	for synced := int64(0); !scanner.done(); {
 		buf, err := scanner.read(readAheadBytes)
 		if err != nil {
-			return unreadable(err)
+			return wrapInputError(err)
 		}
+		progress.ReadBytes += int64(len(buf))
 		// The output is created after the first read, which yields its base offset.
-		if progress.ReadBytes += int64(len(buf)); sp.output == nil {
-			sp.output = s.newSegmentWriter(&segment{log: p.seg.log, base: scanner.runs[0].first}, nil, readAheadBytes, &progress.WrittenBytes)
+		if sp.output == nil {
+			sp.output = s.newSegmentWriter(&segment{log: p.seg.log, base: scanner.runs[0].firstOffset}, nil, readAheadBytes, &progress.WrittenBytes)
 		}
 		for len(buf) > 0 {
 			var b record.Batch
@@ -129,12 +137,13 @@ func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
 			return err
 		}
 		if progress.WrittenBytes-synced >= rewriteStepBytes { // a backlog would delay the journal's syncs
-			if synced, err = progress.WrittenBytes, sp.output.syncWritten(); err != nil {
+			synced = progress.WrittenBytes
+			if err := sp.output.syncWritten(); err != nil {
 				return err
 			}
 		}
 	}
-	sp.output.consumed(p.seg) // unknown append times are taken from the input
+	sp.output.finishInput(p.seg) // unknown append times are taken from the input
 	_, err := sp.output.finish()
 	return err
 }
@@ -147,18 +156,19 @@ func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
 //
 // After ErrGone, ErrNoSpace or ErrUnread the log is unchanged. The split has ended either way.
 func (s *Store) Split() (View, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return View{}, err
 	}
 	sp := s.split
-	if s.split = nil; sp == nil {
+	s.split = nil
+	if sp == nil {
 		return View{}, errNoSplit
 	}
 	head, err := s.commitSplit(sp)
 	if err != nil {
-		if s.usable() == nil {
-			if failed := s.fail(sp.output.remove()); failed != nil {
-				err = failed
+		if s.checkUsable() == nil {
+			if removeErr := sp.output.remove(); removeErr != nil {
+				err = s.fail(removeErr)
 			}
 		}
 		return View{}, err
@@ -166,56 +176,57 @@ func (s *Store) Split() (View, error) {
 	sp.input.gone.Store(true)
 	if head == nil {
 		assert.Reached("storage: deleted records freed by a split")
-		err = s.removeAll([]string{sp.input.name(), sp.input.indexName()})
+		err = s.removeFiles([]string{sp.input.name(), sp.input.indexName()})
 	} else {
 		assert.Reached("storage: segment shortened by a split")
-		err = shorten(head, sp.align)
+		err = shortenFiles(head, sp.align)
 	}
 	if err != nil {
 		return View{}, s.fail(err)
 	}
-	return View{s.logs[sp.input.log].view}, nil
+	return View{s.logs[sp.input.log].state}, nil
 }
 
 // commitSplit installs the split and writes a checkpoint. It returns the remainder of the input, or
 // nil if that holds only deleted records.
-func (s *Store) commitSplit(sp *split) (head *segment, err error) {
+func (s *Store) commitSplit(sp *pendingSplit) (head *segment, err error) {
 	in, tail := sp.input, sp.output.state.active
 	l := s.logs[in.log]
 	// Since CopyTail, the log may have been deleted or found corrupt, or its first segment replaced.
-	if l == nil || l.view.damage != nil || len(l.view.segments) == 0 || l.view.segments[0] != in {
+	if l == nil || l.state.damage != nil || len(l.state.sealed) == 0 || l.state.sealed[0] != in {
 		return nil, fmt.Errorf("split %s: %w", in.name(), ErrGone)
 	}
 	if s.hasUnreadableLog() {
 		return nil, fmt.Errorf("split %s: no checkpoint is possible: %w", in.name(), ErrUnread)
 	}
-	before, after := l.view, *l.view
-	after.segments = slices.Concat([]*segment{tail}, before.segments[1:])
+	before, after := l.state, *l.state
+	after.sealed = slices.Concat([]*segment{tail}, before.sealed[1:])
 	if tail.base > after.start {
-		head = in.truncatedTo(sp.last.end(), tail.base, sp.entries, sp.last.maxTime, in.times)
-		after.segments = slices.Insert(after.segments, 0, head)
+		head = in.truncatedTo(sp.lastKept.end(), tail.base, sp.keptEntries, sp.lastKept.maxTime, in.times)
+		after.sealed = slices.Insert(after.sealed, 0, head)
 	}
 	// The lock keeps a concurrent FinishCheckpoint from taking this checkpoint and its outcome.
-	s.finishing.Lock()
-	defer s.finishing.Unlock()
-	l.view, s.upgraded = &after, true // as after a compaction, checkpoints use the newest format
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	l.state = &after
+	s.upgraded = true // as after a compaction, checkpoints use the newest format
 	if err = s.BeginCheckpoint(nil); err == nil {
-		err = s.finishBegun()
+		err = s.finishCheckpointLocked()
 	}
 	if err != nil {
-		l.view = before
+		l.state = before
 	}
 	return head, err
 }
 
-// shorten truncates a segment's file to its size, rounded up to align (see maxFolioBytes), and its index
+// shortenFiles truncates a segment's file to its size, rounded up to align (see maxFolioBytes), and its index
 // to its entries. Recovery repeats the truncation, so it needs no sync.
-func shorten(g *segment, align int64) error {
-	if err := truncateFile(g.open, (g.size+align-1)/align*align); err != nil {
-		return fmt.Errorf("truncate %s: %w", g.name(), err)
+func shortenFiles(seg *segment, align int64) error {
+	if err := truncateFile(seg.open, (seg.size+align-1)/align*align); err != nil {
+		return fmt.Errorf("truncate %s: %w", seg.name(), err)
 	}
-	if err := truncateFile(g.openIndex, g.entries*entrySize); err != nil {
-		return fmt.Errorf("truncate %s: %w", g.indexName(), err)
+	if err := truncateFile(seg.openIndex, seg.numEntries*indexEntrySize); err != nil {
+		return fmt.Errorf("truncate %s: %w", seg.indexName(), err)
 	}
 	return nil
 }

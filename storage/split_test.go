@@ -72,7 +72,7 @@ func TestSplitSurvivesCrashOrFullDiskAtEveryCall(t *testing.T) {
 			if fault == "full" {
 				l.disk.FillAt(call)
 			} else {
-				l.disk.SetFuse(call, uint64(call))
+				l.disk.CutPowerAt(call, uint64(call))
 			}
 			err := l.split()
 			if failed = errors.Is(err, simdisk.ErrCrashed) || errors.Is(err, storage.ErrNoSpace); !failed && (err != nil || fault != "full" && call < 40) {

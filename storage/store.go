@@ -13,7 +13,7 @@
 //   - A checkpoint is a file that describes every log. Recovery loads the last one and replays the journal
 //     records that follow it.
 //   - A log is a sequence of segments. The last is active and takes the appends; the others are sealed. A
-//     part is a segment together with its size and index state in one View.
+//     segmentView is a segment together with its size and index state in one View.
 //   - A run is the consecutive batches that one entry of a segment's index locates and checksums.
 //   - A log's generation is a counter in the names of its new segment files. Each truncation or reset
 //     raises it, so that a file never gets different bytes at the same position.
@@ -48,7 +48,7 @@ import (
 
 // Log is the writer's mutable state of one partition's log. Readers use a View instead.
 type Log struct {
-	view *logState
+	state *logState
 	// snapshot is the partition snapshot (producer state and high watermark), which is opaque to
 	// storage. It describes the log below snapshotEnd.
 	snapshot    []byte
@@ -59,8 +59,8 @@ type Log struct {
 // rareLogState holds the fields that few logs need, to keep Log small. It is immutable, since copies of
 // a Log share it.
 type rareLogState struct {
-	deleted []byte   // the partition snapshot at the log start offset
-	mark    *logMark // set by a salvage if the log may have lost records
+	startSnapshot []byte   // the partition snapshot at the log start offset
+	mark          *logMark // set by a salvage if the log may have lost records
 }
 
 func (l *Log) rareState() rareLogState {
@@ -71,19 +71,20 @@ func (l *Log) rareState() rareLogState {
 }
 
 // setRareState replaces both rare fields. It allocates nothing if both are nil.
-func (l *Log) setRareState(deleted []byte, mark *logMark) {
-	if l.rare = nil; deleted != nil || mark != nil {
-		l.rare = &rareLogState{deleted, mark}
+func (l *Log) setRareState(startSnapshot []byte, mark *logMark) {
+	l.rare = nil
+	if startSnapshot != nil || mark != nil {
+		l.rare = &rareLogState{startSnapshot, mark}
 	}
 }
 
-// deletedSnapshot returns the partition snapshot at the log start offset. It replaces snapshot when
+// startSnapshot returns the partition snapshot at the log start offset. It replaces snapshot when
 // a truncation invalidates that.
-func (l *Log) deletedSnapshot() []byte { return l.rareState().deleted }
+func (l *Log) startSnapshot() []byte { return l.rareState().startSnapshot }
 
-func (l *Log) setDeletedSnapshot(deleted []byte) { l.setRareState(deleted, l.rareState().mark) }
+func (l *Log) setStartSnapshot(snapshot []byte) { l.setRareState(snapshot, l.rareState().mark) }
 
-func (l *Log) clearMark() { l.setRareState(l.deletedSnapshot(), nil) }
+func (l *Log) clearSalvageMark() { l.setRareState(l.startSnapshot(), nil) }
 
 // Store holds the partition logs of a data directory and the journal of the metadata quorum.
 //
@@ -117,13 +118,13 @@ type Store struct {
 	// The fields from here to checkpointBytes belong to the log writer.
 	journal *journal.Journal
 	logs    map[LogID]*Log
-	// ids caches the sorted keys of logs. Adding or deleting a log must reset it to nil.
-	ids []LogID
+	// sortedIDsCache caches the sorted keys of logs. Adding or deleting a log must reset it to nil.
+	sortedIDsCache []LogID
 	// logsDirDirty is set if the logs directory may have entries that are not synced.
 	logsDirDirty bool
-	// dirty lists the segments written since the last checkpoint began. A segment is in it while
+	// dirtySegments lists the segments written since the last checkpoint began. A segment is in it while
 	// its dirty flag is set.
-	dirty []*segment
+	dirtySegments []*segment
 	// obsolete lists the files dropped since the last checkpoint began. The next checkpoint removes
 	// them.
 	obsolete []obsoleteFile
@@ -135,9 +136,9 @@ type Store struct {
 	// entries can be dropped once that checkpoint has finished.
 	deletedAtCheckpoint map[LogID]uint32
 
-	// keptFiles lists the unreferenced files of logs that were corrupt when the store was opened.
+	// strayFiles lists the unreferenced files of logs that were corrupt when the store was opened.
 	// They are kept for a salvage until the log is repaired, reset or deleted.
-	keptFiles map[LogID][]string
+	strayFiles map[LogID][]string
 	// failedFirstAppends holds the base offset of each new log whose first append hit a full disk.
 	// Such a log is not in logs, and may be created by an append only at that offset.
 	failedFirstAppends map[LogID]record.Offset
@@ -151,26 +152,26 @@ type Store struct {
 	checkpointBytes int64            // size of the last checkpoint begun
 
 	// Owned by the caller of Compact, Swap and StopCompaction.
-	pass          *pass // the compaction in progress, or nil
-	cleaner       cleaner.Cleaner
-	lastCompacted uint32 // generation of the last segment written by a segmentWriter
+	pass                    *compactionPass // the compaction in progress, or nil
+	cleaner                 cleaner.Cleaner
+	lastCompactedGeneration uint32 // generation of the last segment written by a segmentWriter
 
-	rewrite *rewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
-	split   *split   // owned by the caller of CopyTail and Split
+	rewrite *segmentRewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
+	split   *pendingSplit   // owned by the caller of CopyTail and Split
 
 	quorum quorumJournal // belongs to the caller of SaveQuorum
 
-	begin    sync.Mutex // held by Begin and rollBack
+	beginMu  sync.Mutex // held by Begin and rollBack
 	inFlight inFlightGroups
 
-	finishing sync.Mutex // held while a checkpoint is written; acquired before mu
+	checkpointMu sync.Mutex // held while a checkpoint is written; acquired before mu
 	// mu guards the fields below.
 	mu sync.Mutex
-	// failed is the first fatal error. Once set, it never changes.
-	failed    error
-	begun     *pendingCheckpoint // waits for FinishCheckpoint, or nil
-	abandoned *pendingCheckpoint // hit a full disk; the next checkpoint inherits its work
-	finished  bool               // the last attempt to finish a checkpoint succeeded; reset when one begins
+	// fatalErr is the first fatal error. Once set, it never changes.
+	fatalErr            error
+	begunCheckpoint     *pendingCheckpoint // waits for FinishCheckpoint, or nil
+	abandonedCheckpoint *pendingCheckpoint // hit a full disk; the next checkpoint inherits its work
+	checkpointFinished  bool               // the last attempt to finish a checkpoint succeeded; reset when one begins
 
 	lastFinished checkpointNumber // the last durable checkpoint; at most lastBegun
 }
@@ -182,7 +183,7 @@ func (s *Store) View(id LogID) (View, error) {
 	if l == nil {
 		return View{}, fmt.Errorf("log %s: %w", id, ErrUnknownLog)
 	}
-	return View{l.view}, nil
+	return View{l.state}, nil
 }
 
 // Upgrade permanently switches checkpoints to the newest format. Until it is called, or compaction
@@ -198,9 +199,9 @@ func (s *Store) fail(err error) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed == nil {
+	if s.fatalErr == nil {
 		assert.Reached("storage: store failed permanently")
-		s.failed = err
+		s.fatalErr = err
 	}
 	return err
 }
@@ -213,22 +214,22 @@ func (s *Store) failUnlessFull(err error) error {
 	return s.fail(err)
 }
 
-// usable returns an error if the store has failed or is closed.
-func (s *Store) usable() error {
+// checkUsable returns an error if the store has failed or is closed.
+func (s *Store) checkUsable() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed != nil {
-		return fmt.Errorf("store closed after an error: %w", s.failed)
+	if s.fatalErr != nil {
+		return fmt.Errorf("store closed after an error: %w", s.fatalErr)
 	}
 	return nil
 }
 
-// sorted returns the ids of all logs in ascending order.
-func (s *Store) sorted() []LogID {
-	if s.ids == nil {
-		s.ids = sortedIDs(s.logs)
+// sortedLogIDs returns the ids of all logs in ascending order.
+func (s *Store) sortedLogIDs() []LogID {
+	if s.sortedIDsCache == nil {
+		s.sortedIDsCache = sortedIDs(s.logs)
 	}
-	return s.ids
+	return s.sortedIDsCache
 }
 
 func sortedIDs[V any](byID map[LogID]V) []LogID {
@@ -245,8 +246,8 @@ func (s *Store) newSegment(id LogID, base record.Offset, generation uint32) *seg
 	return &segment{volume: s.volume, log: id, base: base, generation: generation}
 }
 
-// create creates a segment file or an index file.
-func (s *Store) create(name string) (*vfs.File, error) {
+// createFile creates a segment file or an index file.
+func (s *Store) createFile(name string) (*vfs.File, error) {
 	f, err := s.fs.Create(name)
 	if err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, err)
@@ -256,32 +257,32 @@ func (s *Store) create(name string) (*vfs.File, error) {
 }
 
 // markDirty makes the next checkpoint sync a segment.
-func (s *Store) markDirty(g *segment) {
-	if !g.dirty {
-		g.dirty = true
-		s.dirty = append(s.dirty, g)
+func (s *Store) markDirty(seg *segment) {
+	if !seg.dirty {
+		seg.dirty = true
+		s.dirtySegments = append(s.dirtySegments, seg)
 	}
 }
 
-// writeIndex writes entries to a segment's index, starting at entry number at.
-func (s *Store) writeIndex(g *segment, at int64, entries []indexEntry) error {
+// writeIndex writes entries to a segment's index, starting at entry number firstEntry.
+func (s *Store) writeIndex(seg *segment, firstEntry int64, entries []indexEntry) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	if at == 0 && g.index.Load() == nil {
-		f, err := s.create(g.indexName())
+	if firstEntry == 0 && seg.index.Load() == nil {
+		f, err := s.createFile(seg.indexName())
 		if err != nil {
 			return err
 		}
-		g.index.Store(f)
+		seg.index.Store(f)
 	}
-	f, err := g.openIndex()
+	f, err := seg.openIndex()
 	if err != nil {
 		return err
 	}
-	s.markDirty(g)
-	if _, err := f.WriteAt(encodeEntries(entries), at*entrySize); err != nil {
-		return fmt.Errorf("write %s: %w", g.indexName(), err)
+	s.markDirty(seg)
+	if _, err := f.WriteAt(encodeEntries(entries), firstEntry*indexEntrySize); err != nil {
+		return fmt.Errorf("write %s: %w", seg.indexName(), err)
 	}
 	return nil
 }

@@ -16,10 +16,10 @@ import (
 //   - applyTruncate shortens the files and updates the log in memory.
 //
 // Segments above the new log end are dropped whole. At most one segment contains the new end and must be
-// shortened, together with its index. The code calls that segment cut.
+// shortened, together with its index.
 
 // commitRecords appends records to the journal as one group, and syncs it.
-func (s *Store) commitRecords(records ...logRecord) error {
+func (s *Store) commitRecords(records ...journalRecord) error {
 	var d journal.Draft
 	d.Begin(0)
 	for _, r := range records {
@@ -39,23 +39,23 @@ func (s *Store) commitRecords(records ...logRecord) error {
 // The truncated segment is sealed and the log continues in a new file, so bytes that a reader is
 // sending may disappear but never change.
 func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return View{}, err
 	}
 	l := s.logs[id]
 	switch {
 	case l == nil:
 		return View{}, nil
-	case l.view.damage != nil:
-		return View{}, l.view.damage
-	case end >= l.view.end:
-		return View{l.view}, nil
+	case l.state.damage != nil:
+		return View{}, l.state.damage
+	case end >= l.state.end:
+		return View{l.state}, nil
 	}
-	r, err := l.view.planTruncate(end)
+	r, err := l.state.planTruncate(end)
 	if err != nil {
-		return View{}, unread(err)
+		return View{}, wrapDiskError(err)
 	}
-	if err := s.prepareTruncate(l.view, r); err != nil {
+	if err := s.prepareTruncate(l.state, r); err != nil {
 		return View{}, s.failUnlessFull(err)
 	}
 	if err := s.commitRecords(r); err != nil {
@@ -65,91 +65,95 @@ func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
 	if err := s.applyTruncate(l, r); err != nil {
 		return View{}, s.fail(err)
 	}
-	return View{l.view}, nil
+	return View{l.state}, nil
 }
 
 // applyTruncate carries out a truncation that is in the journal.
-func (s *Store) applyTruncate(l *Log, r logRecord) error {
-	after, dropped, cut := l.view.truncated(r)
-	s.drop(dropped)
-	if cut != nil {
-		cut.gone.Store(true)
-		kept := after.segments[len(after.segments)-1]
+func (s *Store) applyTruncate(l *Log, r journalRecord) error {
+	after, dropped, shortened := l.state.truncated(r)
+	s.dropSegments(dropped)
+	if shortened != nil {
+		shortened.gone.Store(true)
+		kept := after.sealed[len(after.sealed)-1]
 		if err := s.truncateFiles(kept, r); err != nil {
 			return err
 		}
 	}
-	l.view = after
-	l.forgetSnapshot()
+	l.state = after
+	l.revertTruncatedSnapshot()
 	return nil
 }
 
-// forgetSnapshot falls back to the snapshot at the log start if the partition snapshot covers
+// revertTruncatedSnapshot falls back to the snapshot at the log start if the partition snapshot covers
 // truncated batches.
-func (l *Log) forgetSnapshot() {
-	if l.snapshotEnd > l.view.end {
-		l.snapshot, l.snapshotEnd = l.deletedSnapshot(), l.view.start
+func (l *Log) revertTruncatedSnapshot() {
+	if l.snapshotEnd > l.state.end {
+		l.snapshot, l.snapshotEnd = l.startSnapshot(), l.state.start
 	}
 }
 
 // advanceStart installs a state with a higher log start offset, and the partition snapshot at that
 // offset.
-func (l *Log) advanceStart(after *logState, deleted []byte) {
-	l.view = after
-	l.setDeletedSnapshot(deleted)
+func (l *Log) advanceStart(after *logState, startSnapshot []byte) {
+	l.state = after
+	l.setStartSnapshot(startSnapshot)
 	if l.snapshotEnd < after.start {
-		l.snapshot, l.snapshotEnd = deleted, after.start
+		l.snapshot, l.snapshotEnd = startSnapshot, after.start
 	}
 }
 
 // planTruncate returns the journal record for a truncation to end, and changes nothing. The record's offset
-// is the new log end, which is below end if end lies inside a batch. Its next is the log's new generation.
+// is the new log end, which is below end if end lies inside a batch. nextGeneration is the log's new one.
 //
-// If a segment must be shortened, the record has cut set. Then base and generation identify the segment,
-// pos is its new size, entries is the number of index entries that it keeps, and last is the last of those.
+// If a segment must be shortened, the record has shortensSegment set. Then base and generation identify the
+// segment, pos is its new size, entries is the number of index entries that it keeps, and lastEntry is the
+// last of those.
 // If end is the log end offset, the record only seals the active segment.
-func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
-	r := logRecord{kind: kindTruncate, place: place{log: s.log}, offset: end, next: s.generation + 1}
+func (s *logState) planTruncate(end record.Offset) (journalRecord, error) {
+	r := journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.log}, offset: end, nextGeneration: s.generation + 1}
 	if end <= s.start {
 		return r, nil // the log becomes empty and starts at end
 	}
-	p := s.find(end)
+	p := s.segmentFor(end)
 	// At a segment boundary, only whole segments are removed.
 	if p.seg.base == end {
 		return r, nil
 	}
-	ix := p.reader()
+
+	ix := p.newIndexReader()
 	i, e, err := ix.locate(end)
 	if err != nil {
-		return r, p.unlessGone(err)
+		return r, p.goneOr(err)
 	}
 	// Verify the batches of this index entry even if they were verified before, because a truncation
 	// cannot be undone.
-	if err := p.check(e); err != nil {
+	if err := p.checkRuns(e); err != nil {
 		return r, err
 	}
-	var last indexEntry // the entry before e, if any
+	var previous indexEntry // the entry before e, if any
 	if i > 0 {
-		if last, err = ix.entry(i - 1); err != nil {
+		if previous, err = ix.entry(i - 1); err != nil {
 			return r, err
 		}
 	} else {
-		last.maxTime = record.NoTimestamp
+		previous.maxTime = record.NoTimestamp
 	}
-	if ix.unread != nil { // an index file that cannot be read may not be writable either
-		return r, ix.unread
+	if ix.readErr != nil { // an index file that cannot be read may not be writable either
+		return r, ix.readErr
 	}
 	f, err := p.seg.open()
 	if err != nil {
 		return r, err
 	}
-	w := walker{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
+
 	// Find the first batch to remove, and recompute the index entry for the batches before it.
-	kept, maxTime := run{}, last.maxTime
+	w := batchCursor{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
+	var kept runBuilder
+	maxTime := previous.maxTime
 	for w.pos < p.size {
 		h, size, err := w.header()
 		if err != nil {
-			return r, p.damaged(w.pos, e.end(), err)
+			return r, p.recordDamage(w.pos, e.end(), err)
 		}
 		if h.NextOffset() > end {
 			r.offset = h.BaseOffset()
@@ -159,17 +163,20 @@ func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 		maxTime = max(maxTime, h.MaxTimestamp())
 		w.pos += size
 	}
-	r.base, r.generation, r.pos, r.entries, r.last = p.seg.base, p.seg.generation, w.pos, i, last
-	if kept.batches > 0 {
-		r.entries, r.last = i+1, kept.finished(w.pos, maxTime)
-	}
+
 	// If the segment's first batch is removed, the whole segment is dropped instead of shortened.
-	if r.cut = w.pos > 0; !r.cut {
-		r.base, r.generation, r.entries, r.last = 0, 0, 0, indexEntry{}
+	r.pos = w.pos
+	r.shortensSegment = w.pos > 0
+	if r.shortensSegment {
+		r.base, r.generation = p.seg.base, p.seg.generation
+		r.entries, r.lastEntry = i, previous
+		if kept.numBatches > 0 {
+			r.entries, r.lastEntry = i+1, kept.entry(w.pos, maxTime)
+		}
 	}
 	// The first removed batch holds the log start offset, so the log becomes empty and keeps that start.
 	if r.offset <= s.start {
-		return logRecord{kind: kindTruncate, place: place{log: s.log}, offset: s.start, next: r.next}, nil
+		return journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.log}, offset: s.start, nextGeneration: r.nextGeneration}, nil
 	}
 	return r, nil
 }
@@ -177,20 +184,20 @@ func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 // prepareTruncate writes the index entries that the shortened segment keeps but that are not yet in its
 // index file. applyTruncate then only overwrites and shortens files, so a full disk cannot interrupt a
 // committed truncation. If the truncation is not committed, later index writes overwrite these entries.
-func (s *Store) prepareTruncate(v *logState, r logRecord) error {
+func (s *Store) prepareTruncate(v *logState, r journalRecord) error {
 	// The file can be too short only if the active segment is shortened and keeps entries that are still
-	// in memory. v.indexed is the number of entries in the file, and v.pending holds the following ones.
-	if !r.cut || r.base != v.active.base || r.entries <= v.indexed {
+	// in memory.
+	if !r.shortensSegment || r.base != v.active.base || r.entries <= v.entriesOnFile {
 		return nil
 	}
-	n := r.entries - v.indexed - 1
-	entries := append(v.pending[:n:n], r.last)
-	return s.writeIndex(v.active, v.indexed, entries)
+	n := r.entries - v.entriesOnFile - 1
+	entries := append(v.pendingEntries[:n:n], r.lastEntry)
+	return s.writeIndex(v.active, v.entriesOnFile, entries)
 }
 
 // truncateFiles truncates a segment and its index to the sizes in kept, and rewrites the last index
 // entry, which may now cover fewer batches.
-func (s *Store) truncateFiles(kept *segment, r logRecord) error {
+func (s *Store) truncateFiles(kept *segment, r journalRecord) error {
 	f, err := kept.open()
 	if err != nil {
 		return err
@@ -198,14 +205,14 @@ func (s *Store) truncateFiles(kept *segment, r logRecord) error {
 	if err := f.Truncate(kept.size); err != nil {
 		return fmt.Errorf("truncate %s: %w", kept.name(), err)
 	}
-	if err := s.writeIndex(kept, kept.entries-1, []indexEntry{r.last}); err != nil {
+	if err := s.writeIndex(kept, kept.numEntries-1, []indexEntry{r.lastEntry}); err != nil {
 		return err
 	}
 	ix, err := kept.openIndex()
 	if err != nil {
 		return err
 	}
-	if err := ix.Truncate(kept.entries * entrySize); err != nil {
+	if err := ix.Truncate(kept.numEntries * indexEntrySize); err != nil {
 		return fmt.Errorf("truncate %s: %w", kept.indexName(), err)
 	}
 	s.markDirty(kept)
@@ -214,37 +221,38 @@ func (s *Store) truncateFiles(kept *segment, r logRecord) error {
 
 // truncated returns the state after a truncation, the segments that it drops, and the segment that
 // it replaces by a shorter one, if any. It does no I/O.
-func (s *logState) truncated(r logRecord) (after *logState, dropped []*segment, cut *segment) {
-	a := *s
-	a.end, a.start = r.offset, min(s.start, r.offset)
-	a.generation = r.next
-	a.epochs = truncateEpochs(s.epochs, r.offset)
-	a.compaction = s.compaction.truncated(r.offset)
-	a.segments = nil
-	for i := range s.parts() {
-		p := s.part(i)
+func (s *logState) truncated(r journalRecord) (after *logState, dropped []*segment, shortened *segment) {
+	state := *s
+	state.end = r.offset
+	state.start = min(s.start, r.offset)
+	state.generation = r.nextGeneration
+	state.epochs = truncateEpochs(s.epochs, r.offset)
+	state.compaction = s.compaction.truncated(r.offset)
+	state.sealed = nil
+	for i := range s.numSegments() {
+		p := s.segmentAt(i)
 		switch {
-		case r.cut && p.seg.base == r.base && p.seg.generation == r.generation:
-			cut = p.seg
-			a.segments = append(a.segments, cut.truncatedTo(r.pos, r.offset, r.entries, r.last.maxTime, p.times))
+		case r.shortensSegment && p.seg.base == r.base && p.seg.generation == r.generation:
+			shortened = p.seg
+			state.sealed = append(state.sealed, shortened.truncatedTo(r.pos, r.offset, r.entries, r.lastEntry.maxTime, p.times))
 		// Keep a segment that is not empty, lies wholly below the new end, and has retained offsets.
-		case p.size > 0 && p.next <= r.offset && p.next > a.start:
-			a.segments = append(a.segments, p.seg)
+		case p.size > 0 && p.next <= r.offset && p.next > state.start:
+			state.sealed = append(state.sealed, p.seg)
 		default:
 			dropped = append(dropped, p.seg)
 		}
 	}
 	// p is the old active segment. It must have been dropped or replaced by a sealed one.
-	if p := s.part(len(s.segments)); len(a.segments) > 0 && a.segments[len(a.segments)-1] == p.seg {
+	if p := s.segmentAt(len(s.sealed)); len(state.sealed) > 0 && state.sealed[len(state.sealed)-1] == p.seg {
 		assert.That(false, "storage: truncation removes nothing")
 	}
 	// The log continues in a new, empty active segment.
-	a.begin(&segment{volume: s.active.volume, log: s.log, base: r.offset, generation: r.next})
-	return &a, dropped, cut
+	state.setActive(&segment{volume: s.active.volume, log: s.log, base: r.offset, generation: r.nextGeneration})
+	return &state, dropped, shortened
 }
 
-// headersOf returns the checksum of the batches' headers.
-func headersOf(batches []record.Batch) (sum uint32) {
+// headersChecksum returns the checksum of the batches' headers.
+func headersChecksum(batches []record.Batch) (sum uint32) {
 	for _, b := range batches {
 		sum = crc32.Update(sum, castagnoli, b[:record.HeaderSize])
 	}

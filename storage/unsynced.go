@@ -30,8 +30,10 @@ func (s *Store) unsyncedSegments(v *logState, end record.Offset) (segments []*se
 		return nil
 	}
 	durable := s.durableCheckpoint()
-	for i := range v.parts() {
-		if p := v.part(i); p.seg.unsynced && p.seg.neededUntil > durable && p.seg.base < end && p.size > 0 {
+	for i := range v.numSegments() {
+		p := v.segmentAt(i)
+		stillUnsynced := p.seg.unsynced && p.seg.neededUntil > durable
+		if stillUnsynced && p.seg.base < end && p.size > 0 {
 			segments = append(segments, p.seg)
 		}
 	}
@@ -41,48 +43,49 @@ func (s *Store) unsyncedSegments(v *logState, end record.Offset) (segments []*se
 // segmentSyncs collects segments to sync, and the kindSynced records to journal once they are synced.
 type segmentSyncs struct {
 	segments []*segment
-	records  []logRecord
+	records  []journalRecord
 }
 
 // add collects the log's segments that begin below end and have unsynced extents.
-func (y *segmentSyncs) add(s *Store, v *logState, end record.Offset) {
+func (syncs *segmentSyncs) add(s *Store, v *logState, end record.Offset) {
 	if segments := s.unsyncedSegments(v, end); len(segments) > 0 {
-		y.segments = append(y.segments, segments...)
-		y.records = append(y.records, logRecord{kind: kindSynced, place: place{log: v.log}, offset: end})
+		syncs.segments = append(syncs.segments, segments...)
+		syncs.records = append(syncs.records, journalRecord{kind: kindSynced, segmentPos: segmentPos{log: v.log}, offset: end})
 	}
 }
 
-// syncAndCommitRecords syncs the segments in y, and then commits y's records and the given ones.
-func (s *Store) syncAndCommitRecords(y *segmentSyncs, records ...logRecord) error {
-	if len(y.segments) == 0 {
+// syncAndCommitRecords syncs the segments in syncs, and then commits its records and the given ones.
+func (s *Store) syncAndCommitRecords(syncs *segmentSyncs, records ...journalRecord) error {
+	if len(syncs.segments) == 0 {
 		return s.commitRecords(records...)
 	}
 	assert.Reached("storage: unsynced extents synced on demand")
-	files, err := filesOf(y.segments)
+	files, err := filesOf(syncs.segments)
 	if err == nil {
 		err = s.fs.SyncFiles(files)
 	}
 	// A new segment survives a crash only if its directory entry is synced too.
 	if err == nil && s.logsDirDirty {
-		err, s.logsDirDirty = s.fs.SyncDir(logsDir), false
+		err = s.fs.SyncDir(logsDir)
+		s.logsDirDirty = false
 	}
 	if err != nil {
-		return fmt.Errorf("sync %d segments: %w", len(y.segments), err)
+		return fmt.Errorf("sync %d segments: %w", len(syncs.segments), err)
 	}
-	if err := s.commitRecords(append(y.records, records...)...); err != nil {
+	if err := s.commitRecords(append(syncs.records, records...)...); err != nil {
 		return err // the segments stay marked, so that a retry has the records again
 	}
-	for _, g := range y.segments {
-		g.unsynced = false
+	for _, seg := range syncs.segments {
+		seg.unsynced = false
 	}
 	return nil
 }
 
 func filesOf(segments []*segment) ([]vfs.File, error) {
 	files := make([]vfs.File, len(segments))
-	for i, g := range segments {
+	for i, seg := range segments {
 		var err error
-		if files[i], err = g.open(); err != nil {
+		if files[i], err = seg.open(); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +94,7 @@ func filesOf(segments []*segment) ([]vfs.File, error) {
 
 // Flush syncs every append that was acknowledged from the page cache.
 func (s *Store) Flush() error {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 	return s.fail(s.flush())
@@ -102,7 +105,7 @@ func (s *Store) flush() error {
 	var syncs segmentSyncs
 	for _, id := range sortedIDs(s.unsynced) {
 		if l := s.logs[id]; l != nil {
-			syncs.add(s, l.view, l.view.end)
+			syncs.add(s, l.state, l.state.end)
 		}
 	}
 	if len(syncs.segments) > 0 {
@@ -116,8 +119,8 @@ func (s *Store) flush() error {
 	return s.journal.Sync()
 }
 
-// noteUnsynced remembers, during replay, the position of the first unsynced extent in each segment.
-func (l *replayed) noteUnsynced(rec logRecord) {
+// recordUnsynced remembers, during replay, the position of the first unsynced extent in each segment.
+func (l *replayedLog) recordUnsynced(rec journalRecord) {
 	if l.unsyncedFrom == nil {
 		l.unsyncedFrom = map[segmentKey]int64{}
 	}
@@ -127,16 +130,16 @@ func (l *replayed) noteUnsynced(rec logRecord) {
 	}
 }
 
-// noteSynced applies what a record proves about the syncs of the log's earlier extents. l.tailLost says
-// that replay has found an invalid unsynced extent, in the segment with the base offset l.lostSegment,
+// applySyncProof applies what a record proves about the syncs of the log's earlier extents. l.tailLost says
+// that replay has found an invalid unsynced extent, in the segment with the base offset l.lostSegmentBase,
 // and will end the log there. If the extent was synced after all, a power failure does not explain its
 // loss: tailLost is cleared, and the log counts as corrupt.
-func (l *replayed) noteSynced(rec logRecord) {
+func (l *replayedLog) applySyncProof(rec journalRecord) {
 	switch rec.kind {
 	case kindBatches, kindExtent: // these are written only after all earlier extents are synced
 		l.tailLost, l.unsyncedFrom = false, nil
 	case kindSynced: // the segments that begin below rec.offset were synced
-		l.tailLost = l.tailLost && rec.offset <= l.lostSegment
+		l.tailLost = l.tailLost && rec.offset <= l.lostSegmentBase
 		maps.DeleteFunc(l.unsyncedFrom, func(k segmentKey, _ int64) bool { return k.base < int64(rec.offset) })
 	}
 }
@@ -144,15 +147,15 @@ func (l *replayed) noteSynced(rec logRecord) {
 // recoverUnsynced truncates the logs that lost unsynced extents, and syncs the extents that
 // survived. Everything that Open returns is then durable.
 func (r *replay) recoverUnsynced() error {
-	var truncations []logRecord
-	for _, id := range r.s.sorted() {
+	var truncations []journalRecord
+	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
-		if l.view.damage != nil {
+		if l.state.damage != nil {
 			continue
 		}
 		rec, err := r.rewriteExtents(l)
 		switch {
-		case errors.As(err, new(*DamageError)) || isDiskError(err):
+		case isDamageError(err) || isDiskError(err):
 			l.setDamage(err)
 		case err != nil:
 			return err
@@ -162,57 +165,57 @@ func (r *replay) recoverUnsynced() error {
 	}
 	if len(truncations) > 0 {
 		assert.Reached("storage: unsynced extent lost")
-		if err := r.s.commitRecords(truncations...); err != nil {
+		if err := r.store.commitRecords(truncations...); err != nil {
 			return err
 		}
 	}
 	for _, rec := range truncations {
 		l := r.logs[rec.log]
-		if err := r.s.applyTruncate(l.Log, rec); err != nil {
+		if err := r.store.applyTruncate(l.Log, rec); err != nil {
 			return err
 		}
-		l.trimAfter() // do not report the truncated batches in RecoveredLog.After
+		l.trimBatches() // do not report the truncated batches in RecoveredLog.After
 	}
-	if len(r.s.unsynced) == 0 {
+	if len(r.store.unsynced) == 0 {
 		return nil
 	}
-	return r.s.flush()
+	return r.store.flush()
 }
 
 // rewriteExtents writes a log's unsynced extents again, because a failed sync may have left unwritten
 // pages marked clean. If the log has lost an extent (l.tailLost), it also prepares the truncation to that
 // extent's first offset, and returns the journal record for it.
-func (r *replay) rewriteExtents(l *replayed) (truncation logRecord, err error) {
-	for i := 0; i < l.view.parts() && len(l.unsyncedFrom) > 0; i++ {
-		p := l.view.part(i)
+func (r *replay) rewriteExtents(l *replayedLog) (truncation journalRecord, err error) {
+	for i := 0; i < l.state.numSegments() && len(l.unsyncedFrom) > 0; i++ {
+		p := l.state.segmentAt(i)
 		from, ok := l.unsyncedFrom[segmentKey{p.seg.log, int64(p.seg.base), p.seg.generation}]
 		if !ok || from >= p.size {
 			continue
 		}
-		if err := r.s.rewriteFrom(p, from); err != nil {
+		if err := r.store.rewriteFrom(p, from); err != nil {
 			return truncation, err
 		}
-		r.s.markDirty(p.seg)
-		r.s.markUnsynced(p.seg)
+		r.store.markDirty(p.seg)
+		r.store.markUnsynced(p.seg)
 	}
 	if !l.tailLost {
 		return truncation, nil
 	}
-	if truncation, err = l.view.planTruncate(l.lostFrom); err != nil {
+	if truncation, err = l.state.planTruncate(l.lostFrom); err != nil {
 		return truncation, err
 	}
-	return truncation, r.s.prepareTruncate(l.view, truncation)
+	return truncation, r.store.prepareTruncate(l.state, truncation)
 }
 
 // rewriteFrom overwrites a segment with its own bytes from pos on.
-func (s *Store) rewriteFrom(p part, pos int64) error {
+func (s *Store) rewriteFrom(p segmentView, pos int64) error {
 	f, err := p.seg.open()
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, min(p.size-pos, streamChunk))
+	buf := make([]byte, min(p.size-pos, streamReadBytes))
 	for ; pos < p.size; pos += int64(len(buf)) {
-		buf = buf[:min(p.size-pos, streamChunk)]
+		buf = buf[:min(p.size-pos, streamReadBytes)]
 		if err := p.readFull(buf, pos); err != nil {
 			return err
 		}
@@ -224,24 +227,25 @@ func (s *Store) rewriteFrom(p part, pos int64) error {
 }
 
 // trackUnsynced updates the unsynced flags after a commit group has appended to a log. st describes that
-// append. If it is an unsynced extent, every segment that it wrote to (st.pieces) becomes unsynced. Any
-// other append also syncs the segments of the log's earlier unsynced extents (st.earlier), so the log then
+// append. If it is an unsynced extent, every segment that it wrote to becomes unsynced. Any
+// other append also syncs the segments of the log's earlier unsynced extents, so the log then
 // has none left.
-func (s *Store) trackUnsynced(st *stage) {
-	if st.kind(s.cfg.LargeAppend) == kindUnsynced {
-		for _, p := range st.pieces {
+func (s *Store) trackUnsynced(st *logStage) {
+	if st.recordKind(s.cfg.LargeAppend) == kindUnsynced {
+		for _, p := range st.segmentWrites {
 			s.markUnsynced(p.seg)
 		}
 		return
 	}
-	for _, g := range st.earlier {
-		g.unsynced = false
+	for _, seg := range st.earlierUnsynced {
+		seg.unsynced = false
 	}
 	delete(s.unsynced, st.next.log)
 }
 
-// markUnsynced records that g has an unsynced extent, which the next checkpoint to begin will sync.
-func (s *Store) markUnsynced(g *segment) {
-	g.unsynced, g.neededUntil = true, s.lastBegun+1
-	s.unsynced[g.log] = g.neededUntil
+// markUnsynced records that seg has an unsynced extent, which the next checkpoint to begin will sync.
+func (s *Store) markUnsynced(seg *segment) {
+	seg.unsynced = true
+	seg.neededUntil = s.lastBegun + 1
+	s.unsynced[seg.log] = seg.neededUntil
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// verifyBytes is the most that is read at once to verify runs, unless one run is longer.
-const verifyBytes = 1<<20 + 64<<10
+// maxVerifyBytes is the most that is read at once to verify runs, unless one run is longer.
+const maxVerifyBytes = 1<<20 + 64<<10
 
-var verifyBuffers = sync.Pool{New: func() any { return new([verifyBytes]byte) }}
+var verifyBuffers = sync.Pool{New: func() any { return new([maxVerifyBytes]byte) }}
 
-// verify checks a run, unless this process has written or already verified it.
-func (p part) verify(e indexEntry) error {
-	intact, corrupt := p.seg.verified(e)
+// verifyOnce checks a run, unless this process has written or already verified it.
+func (p segmentView) verifyOnce(e indexEntry) error {
+	intact, corrupt := p.seg.knownState(e)
 	if corrupt != nil {
 		return corrupt
 	}
@@ -37,13 +37,13 @@ func (r *indexReader) verifyThrough(i int64, first indexEntry, last int64) (inde
 		return e, err
 	}
 	// Fast path: look up all the runs as one byte range.
-	if intact, _ := r.seg.verified(indexEntry{pos: first.pos, len: e.end() - first.pos}); intact {
+	if intact, _ := r.seg.knownState(indexEntry{pos: first.pos, len: e.end() - first.pos}); intact {
 		return e, nil
 	}
 	return e, r.verifyRange(i+1, last+1)
 }
 
-// verifyRange is verify for the entries [from, to), with few reads.
+// verifyRange is verifyOnce for the entries [from, to), with few reads.
 func (r *indexReader) verifyRange(from, to int64) error {
 	var runs []indexEntry // consecutive and not verified
 	for i := from; i < to; i++ {
@@ -54,10 +54,13 @@ func (r *indexReader) verifyRange(from, to int64) error {
 		if e.pos >= r.seg.verifyBelow { // this process wrote the rest of the segment
 			break
 		}
-		intact, corrupt := r.seg.verified(e)
+		intact, corrupt := r.seg.knownState(e)
 		// Verify the collected runs if e cannot join their read: its state is already known, it is not
-		// adjacent, or the read would exceed verifyBytes.
-		if n := len(runs); n > 0 && (intact || corrupt != nil || e.pos != runs[n-1].end() || e.end()-runs[0].pos > verifyBytes) {
+		// adjacent, or the read would exceed maxVerifyBytes.
+		n := len(runs)
+		adjacent := n > 0 && e.pos == runs[n-1].end()
+		joins := !intact && corrupt == nil && adjacent && e.end()-runs[0].pos <= maxVerifyBytes
+		if n > 0 && !joins {
 			if err := r.verifyRuns(runs); err != nil {
 				return err
 			}
@@ -77,8 +80,8 @@ func (r *indexReader) verifyRange(from, to int64) error {
 }
 
 // verifyRuns checks consecutive runs, and remembers that they are intact.
-func (p part) verifyRuns(runs []indexEntry) error {
-	if err := p.check(runs...); err != nil {
+func (p segmentView) verifyRuns(runs []indexEntry) error {
+	if err := p.checkRuns(runs...); err != nil {
 		return err
 	}
 	assert.Reached("storage: data of an earlier process verified")
@@ -86,13 +89,13 @@ func (p part) verifyRuns(runs []indexEntry) error {
 	return nil
 }
 
-// check reads consecutive runs and compares them with their entries.
-func (p part) check(runs ...indexEntry) error {
-	pooled := verifyBuffers.Get().(*[verifyBytes]byte)
+// checkRuns reads consecutive runs and compares them with their entries.
+func (p segmentView) checkRuns(runs ...indexEntry) error {
+	pooled := verifyBuffers.Get().(*[maxVerifyBytes]byte)
 	defer verifyBuffers.Put(pooled)
 	from, to := runs[0].pos, runs[len(runs)-1].end()
-	buf := pooled[:min(to-from, verifyBytes)]
-	if to-from > verifyBytes {
+	buf := pooled[:min(to-from, maxVerifyBytes)]
+	if to-from > maxVerifyBytes {
 		buf = make([]byte, to-from)
 	}
 	if err := p.readFull(buf, from); err != nil {
@@ -109,23 +112,24 @@ func (p part) check(runs ...indexEntry) error {
 // checkBytes compares the bytes of a run with its entry. Each batch must have a valid CRC and continue
 // the offsets. The entry's checksum covers each batch's frame, the leading header fields that the batch's
 // CRC omits. Corruption is also recorded in the segment, so that later reads fail at once.
-func (p part) checkBytes(e indexEntry, buf []byte) (err error) {
-	frames, next, count := uint32(0), e.first, uint32(0)
+func (p segmentView) checkBytes(e indexEntry, buf []byte) (err error) {
+	var framesCRC, count uint32
+	next := e.firstOffset
 	for rest := buf; len(rest) > 0; count++ {
-		at := e.end() - int64(len(rest))
+		pos := e.end() - int64(len(rest))
 		var b record.Batch
 		if b, rest, err = record.Cut(rest); err != nil {
-			return p.damaged(at, e.end(), err)
+			return p.recordDamage(pos, e.end(), err)
 		}
 		if b.BaseOffset() != next {
-			return p.damaged(at, e.end(), fmt.Errorf("base offset %d, want %d", b.BaseOffset(), next))
+			return p.recordDamage(pos, e.end(), fmt.Errorf("base offset %d, want %d", b.BaseOffset(), next))
 		}
 		next = b.NextOffset()
-		frames = crc32.Update(frames, castagnoli, b.Frame())
+		framesCRC = crc32.Update(framesCRC, castagnoli, b.Frame())
 	}
-	if count != e.batches || frames != e.frames {
-		return p.damaged(e.pos, e.end(), fmt.Errorf("%d batches with frame checksum %#08x, index has %d with %#08x",
-			count, frames, e.batches, e.frames))
+	if count != e.numBatches || framesCRC != e.framesCRC {
+		return p.recordDamage(e.pos, e.end(), fmt.Errorf("%d batches with frame checksum %#08x, index has %d with %#08x",
+			count, framesCRC, e.numBatches, e.framesCRC))
 	}
 	return nil
 }

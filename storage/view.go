@@ -9,40 +9,40 @@ import (
 
 // View is an immutable snapshot of a log. It is a pointer's size, and readers
 // on any goroutine may use it without locks. The zero View is an empty log.
-type View struct{ s *logState }
+type View struct{ state *logState }
 
 // Start is the log start offset.
 func (v View) Start() record.Offset {
-	if v.s == nil {
+	if v.state == nil {
 		return 0
 	}
-	return v.s.start
+	return v.state.start
 }
 
 // End is the log end offset.
 func (v View) End() record.Offset {
-	if v.s == nil {
+	if v.state == nil {
 		return 0
 	}
-	return v.s.end
+	return v.state.end
 }
 
 // Epochs lists the leader epochs in the log, ascending. It must not be changed.
 func (v View) Epochs() []EpochStart {
-	if v.s == nil {
+	if v.state == nil {
 		return nil
 	}
-	return v.s.epochs
+	return v.state.epochs
 }
 
 // Size returns the total size of the log's segments in bytes.
 func (v View) Size() int64 {
-	if v.s == nil {
+	if v.state == nil {
 		return 0
 	}
-	n := v.s.size
-	for _, g := range v.s.segments {
-		n += g.size
+	n := v.state.size
+	for _, seg := range v.state.sealed {
+		n += seg.size
 	}
 	return n
 }
@@ -50,7 +50,7 @@ func (v View) Size() int64 {
 // Find is like Read, but does no I/O. It reports false if the result cannot be determined from memory,
 // which has the positions of only the most recent batches. The caller must then use Read.
 func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
-	s := v.s
+	s := v.state
 	if s == nil || s.damage != nil || from < s.start || from > s.end {
 		return Region{}, false
 	}
@@ -58,9 +58,9 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 		return Region{}, true
 	}
 	// s.tail lists the last batches of the active segment, each by its base offset relative to the
-	// segment's (delta) and its position. i is the batch that holds from, or -1 if that is older.
+	// segment's and its position. i is the batch that holds from, or -1 if that is older.
 	base := s.active.base
-	i := sort.Search(len(s.tail), func(i int) bool { return base+record.Offset(s.tail[i].delta) > from }) - 1
+	i := sort.Search(len(s.tail), func(i int) bool { return base+record.Offset(s.tail[i].offsetDelta) > from }) - 1
 	file := s.active.file.Load()
 	if i < 0 || file == nil {
 		return Region{}, false
@@ -72,7 +72,7 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 		// limit and maxBytes, except that the first batch may exceed maxBytes.
 		next, end := s.end, s.size
 		if k+1 < len(s.tail) {
-			next, end = base+record.Offset(s.tail[k+1].delta), int64(s.tail[k+1].pos)
+			next, end = base+record.Offset(s.tail[k+1].offsetDelta), int64(s.tail[k+1].pos)
 		}
 		if next > limit || k > i && end-start > maxBytes {
 			break
@@ -99,16 +99,16 @@ func (v View) Read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	if from == v.End() || from >= limit {
 		return Region{}, nil
 	}
-	if v.s.damage != nil {
-		return Region{}, v.s.damage
+	if v.state.damage != nil {
+		return Region{}, v.state.damage
 	}
-	p := v.s.find(from)
+	p := v.state.segmentFor(from)
 	r, err := p.read(from, limit, maxBytes)
-	return r, p.unlessGone(err)
+	return r, p.goneOr(err)
 }
 
-// unlessGone replaces an error by ErrGone if the segment was truncated or deleted.
-func (p part) unlessGone(err error) error {
+// goneOr replaces an error by ErrGone if the segment was truncated or deleted.
+func (p segmentView) goneOr(err error) error {
 	if err != nil && p.seg.gone.Load() {
 		return fmt.Errorf("%s: %w", p.seg.name(), ErrGone)
 	}
@@ -117,29 +117,29 @@ func (p part) unlessGone(err error) error {
 
 // read implements Read within one segment. It finds the first batch by its header, takes as many whole
 // runs (the batches of one index entry) as fit, and then adds single batches of the next run.
-func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
-	ix := p.reader()
+func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, error) {
+	ix := p.newIndexReader()
 	i, e, err := ix.locate(from)
 	if err != nil {
 		return Region{}, err
 	}
-	if err := p.verify(e); err != nil {
+	if err := p.verifyOnce(e); err != nil {
 		return Region{}, err
 	}
 	f, err := p.seg.open()
 	if err != nil {
 		return Region{}, err
 	}
-	w := walker{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
+	w := batchCursor{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
 	first, size, err := w.seek(from)
 	if err != nil {
-		return Region{}, p.damaged(w.pos, e.end(), err)
+		return Region{}, p.recordDamage(w.pos, e.end(), err)
 	}
 	if first.NextOffset() > limit {
 		// Either the batch extends beyond the limit, or its header was corrupted after it was
 		// verified. Without this check, the latter would give empty responses forever, and no
 		// error.
-		return Region{}, p.check(e)
+		return Region{}, p.checkRuns(e)
 	}
 	r := Region{Log: p.seg.log, File: f, Pos: w.pos, Len: size}
 	w.pos += size
@@ -154,13 +154,14 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 		}
 		i = last
 		r.Len = e.end() - r.Pos
-		if i++; i == ix.total() {
+		i++
+		if i == ix.numEntries() {
 			return r, nil
 		}
 		if e, err = ix.entry(i); err != nil {
 			return Region{}, err
 		}
-		if e.batches == 1 { // this run does not fit, and has no smaller part to add
+		if e.numBatches == 1 { // this run does not fit, and has no smaller part to add
 			return r, nil
 		}
 		w.pos, w.end = e.pos, e.end()
@@ -169,18 +170,18 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 }
 
 // extend grows r by the batches of the run e that fit, starting at w's position.
-func (p part) extend(r Region, w walker, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
+func (p segmentView) extend(r Region, w batchCursor, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
 	for w.pos < e.end() {
 		// If not even a header fits, stop without reading or verifying the run.
 		if r.Pos+maxBytes < w.pos+record.HeaderSize {
 			break
 		}
-		if err := p.verify(e); err != nil {
+		if err := p.verifyOnce(e); err != nil {
 			return Region{}, err
 		}
 		h, size, err := w.header()
 		if err != nil {
-			return Region{}, p.damaged(w.pos, e.end(), err)
+			return Region{}, p.recordDamage(w.pos, e.end(), err)
 		}
 		if h.NextOffset() > limit || w.pos+size-r.Pos > maxBytes {
 			break
@@ -192,7 +193,7 @@ func (p part) extend(r Region, w walker, e indexEntry, limit record.Offset, maxB
 }
 
 // seek steps to the batch that holds offset.
-func (w *walker) seek(offset record.Offset) (record.Batch, int64, error) {
+func (w *batchCursor) seek(offset record.Offset) (record.Batch, int64, error) {
 	for {
 		h, size, err := w.header()
 		if err != nil || h.NextOffset() > offset {
@@ -210,10 +211,10 @@ func (v View) Batches(from record.Offset, f func(BatchInfo) bool) error {
 	if from == v.End() {
 		return nil
 	}
-	return v.s.each(from, false, func(b record.Batch) (bool, error) { return f(infoOf(b)), nil })
+	return v.state.forEachBatch(from, headersOnly, func(b record.Batch) (bool, error) { return f(batchInfoOf(b)), nil })
 }
 
-func infoOf(b record.Batch) BatchInfo {
+func batchInfoOf(b record.Batch) BatchInfo {
 	m, isMarker := b.Marker()
 	return BatchInfo{
 		BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(),
@@ -223,17 +224,23 @@ func infoOf(b record.Batch) BatchInfo {
 	}
 }
 
-// each calls f with every batch from the one that holds from, until f returns false. Unless whole
+// Values of forEachBatch's parameter whole.
+const (
+	headersOnly  = false // data batches have only their headers
+	wholeBatches = true
+)
+
+// forEachBatch calls f with every batch from the one that holds from, until f returns false. Unless whole
 // is set, data batches have only their headers. A batch is valid until f returns.
-func (s *logState) each(from record.Offset, whole bool, f func(record.Batch) (bool, error)) error {
+func (s *logState) forEachBatch(from record.Offset, whole bool, f func(record.Batch) (bool, error)) error {
 	if s.damage != nil {
 		return s.damage
 	}
 	for from < s.end {
-		p := s.find(from)
-		more, err := p.each(from, whole, f)
+		p := s.segmentFor(from)
+		more, err := p.forEachBatch(from, whole, f)
 		if err != nil {
-			return p.unlessGone(err)
+			return p.goneOr(err)
 		}
 		if !more {
 			return nil
@@ -243,9 +250,9 @@ func (s *logState) each(from record.Offset, whole bool, f func(record.Batch) (bo
 	return nil
 }
 
-// each is logState.each within one segment. more is false if f has ended the iteration.
-func (p part) each(from record.Offset, whole bool, f func(record.Batch) (bool, error)) (more bool, err error) {
-	ix := p.reader()
+// forEachBatch is logState.forEachBatch within one segment. more is false if f has ended the iteration.
+func (p segmentView) forEachBatch(from record.Offset, whole bool, f func(record.Batch) (bool, error)) (more bool, err error) {
+	ix := p.newIndexReader()
 	i, e, err := ix.locate(from)
 	if err != nil {
 		return false, err
@@ -254,24 +261,24 @@ func (p part) each(from record.Offset, whole bool, f func(record.Batch) (bool, e
 	if err != nil {
 		return false, err
 	}
-	w := walker{file: file, name: p.seg.name(), pos: e.pos}
-	for n := ix.total(); i < n; i++ {
+	w := batchCursor{file: file, name: p.seg.name(), pos: e.pos}
+	for n := ix.numEntries(); i < n; i++ {
 		if e, err = ix.entry(i); err != nil {
 			return false, err
 		}
-		if err := p.verify(e); err != nil {
+		if err := p.verifyOnce(e); err != nil {
 			return false, err
 		}
 		for w.end = e.end(); w.pos < w.end; {
 			h, size, err := w.header()
 			// A control batch is always read whole, because its record holds the transaction marker.
 			if err == nil && h.Control() {
-				h, err = w.verified()
+				h, err = w.verifiedBatch()
 			} else if err == nil && whole && h.NextOffset() > from {
 				h, err = w.batch()
 			}
 			if err != nil {
-				return false, p.damaged(w.pos, w.end, err)
+				return false, p.recordDamage(w.pos, w.end, err)
 			}
 			w.pos += size
 			if h.NextOffset() <= from {

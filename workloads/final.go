@@ -10,15 +10,17 @@ import (
 // start offset to its end. One client at a time works on a partition, and any client may retry a
 // failed operation. If the log start offset overtakes the read, the partition is read again.
 type FinalRead struct {
-	maxBytes int32
-	parts    []finalPartition
+	maxBytes   int32
+	partitions []finalPartition
 }
+
+const noOwner history.Client = -1
 
 // finalPartition is the progress of reading one partition.
 type finalPartition struct {
 	log   history.Log    // Start and End are NoOffset until they have been listed, in that order
 	next  history.Offset // the next offset to read
-	owner history.Client // the client with an operation in flight, or -1
+	owner history.Client // the client with an operation in flight, or noOwner
 	done  bool
 }
 
@@ -26,9 +28,9 @@ type finalPartition struct {
 func NewFinalRead(partitions []history.Partition, maxBytes int32) *FinalRead {
 	f := &FinalRead{maxBytes: maxBytes}
 	for _, p := range partitions {
-		f.parts = append(f.parts, finalPartition{
+		f.partitions = append(f.partitions, finalPartition{
 			log:   history.Log{Partition: p, Start: history.NoOffset, End: history.NoOffset},
-			owner: -1,
+			owner: noOwner,
 		})
 	}
 	return f
@@ -37,8 +39,8 @@ func NewFinalRead(partitions []history.Partition, maxBytes int32) *FinalRead {
 // Next returns the client's next operation. It reports false if every partition is either finished or
 // in use by another client.
 func (f *FinalRead) Next(client history.Client) (Op, bool) {
-	for i := range f.parts {
-		p := &f.parts[i]
+	for i := range f.partitions {
+		p := &f.partitions[i]
 		if p.done || p.owner >= 0 {
 			continue
 		}
@@ -57,12 +59,12 @@ func (f *FinalRead) Next(client history.Client) (Op, bool) {
 // Done records the result of the client's operation. It reports false if the operation did not come
 // from Next.
 func (f *FinalRead) Done(client history.Client, op Op, r Result) bool {
-	for i := range f.parts {
-		p := &f.parts[i]
+	for i := range f.partitions {
+		p := &f.partitions[i]
 		if p.owner != client || p.done {
 			continue
 		}
-		p.owner = -1
+		p.owner = noOwner
 		if r.Outcome == history.OK {
 			p.applyResult(op, r)
 		}
@@ -80,7 +82,9 @@ func (p *finalPartition) applyResult(op Op, r Result) {
 	case Read:
 		if r.OutOfRange {
 			// The log start offset has overtaken the read, so begin again.
-			p.log.Start, p.log.End, p.log.Records = history.NoOffset, history.NoOffset, nil
+			p.log.Start = history.NoOffset
+			p.log.End = history.NoOffset
+			p.log.Records = nil
 			return
 		}
 		// Records at or above the listed end offset are ignored, so that the result is the log as it
@@ -97,8 +101,8 @@ func (p *finalPartition) applyResult(op Op, r Result) {
 
 // Finished reports whether every partition is read to its end.
 func (f *FinalRead) Finished() bool {
-	for i := range f.parts {
-		if !f.parts[i].done {
+	for i := range f.partitions {
+		if !f.partitions[i].done {
 			return false
 		}
 	}
@@ -107,9 +111,9 @@ func (f *FinalRead) Finished() bool {
 
 // Logs returns the contents of the partitions. They are complete once Finished reports true.
 func (f *FinalRead) Logs() []history.Log {
-	logs := make([]history.Log, len(f.parts))
-	for i := range f.parts {
-		logs[i] = f.parts[i].log
+	logs := make([]history.Log, len(f.partitions))
+	for i := range f.partitions {
+		logs[i] = f.partitions[i].log
 	}
 	return logs
 }
@@ -117,10 +121,10 @@ func (f *FinalRead) Logs() []history.Log {
 // String describes the progress of the read.
 func (f *FinalRead) String() string {
 	left := 0
-	for i := range f.parts {
-		if !f.parts[i].done {
+	for i := range f.partitions {
+		if !f.partitions[i].done {
 			left++
 		}
 	}
-	return fmt.Sprintf("final read: %d of %d partitions left", left, len(f.parts))
+	return fmt.Sprintf("final read: %d of %d partitions left", left, len(f.partitions))
 }

@@ -18,13 +18,13 @@ import (
 // The padding is pseudo-random and depends only on the number. With the CRC, a reader can detect a
 // payload whose bytes were changed, truncated or reordered, without knowing what was sent.
 const (
-	valueAt   = 0
-	crcAt     = 8
-	paddingAt = 12
+	valueOffset   = 0
+	crcOffset     = 8
+	paddingOffset = 12
 )
 
 // MinPayload is the minimum size of a payload in bytes.
-const MinPayload = paddingAt
+const MinPayload = paddingOffset
 
 // ErrPayload means that no workload client can have written a record's bytes.
 var ErrPayload = errors.New("not a workload's record")
@@ -34,13 +34,13 @@ func AppendPayload(dst []byte, v history.Value, size int) []byte {
 	start := len(dst)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(v))
 	dst = append(dst, 0, 0, 0, 0) // the CRC, which is set last
-	for x := scramble(uint64(v)); len(dst) < start+size; x = scramble(x) {
+	for x := xorshift(uint64(v)); len(dst) < start+size; x = xorshift(x) {
 		var word [8]byte
 		binary.BigEndian.PutUint64(word[:], x)
 		dst = append(dst, word[:min(8, start+size-len(dst))]...)
 	}
 	b := dst[start:]
-	binary.BigEndian.PutUint32(b[crcAt:], payloadCRC(b))
+	binary.BigEndian.PutUint32(b[crcOffset:], payloadCRC(b))
 	return dst
 }
 
@@ -49,19 +49,19 @@ func ParsePayload(b []byte) (history.Value, error) {
 	if len(b) < MinPayload {
 		return 0, fmt.Errorf("%w: %d bytes, want at least %d", ErrPayload, len(b), MinPayload)
 	}
-	if got, want := payloadCRC(b), binary.BigEndian.Uint32(b[crcAt:]); got != want {
+	if got, want := payloadCRC(b), binary.BigEndian.Uint32(b[crcOffset:]); got != want {
 		return 0, fmt.Errorf("%w: crc %#08x, payload says %#08x", ErrPayload, got, want)
 	}
-	return history.Value(binary.BigEndian.Uint64(b[valueAt:])), nil
+	return history.Value(binary.BigEndian.Uint64(b[valueOffset:])), nil
 }
 
 func payloadCRC(b []byte) uint32 {
-	c := crc32.ChecksumIEEE(b[valueAt:crcAt])
-	return crc32.Update(c, crc32.IEEETable, b[paddingAt:])
+	c := crc32.ChecksumIEEE(b[valueOffset:crcOffset])
+	return crc32.Update(c, crc32.IEEETable, b[paddingOffset:])
 }
 
-// scramble is one step of the xorshift* generator. The added constant avoids its fixed point at zero.
-func scramble(x uint64) uint64 {
+// xorshift is one step of the xorshift* generator. The added constant avoids its fixed point at zero.
+func xorshift(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x ^= x >> 12
 	x ^= x << 25

@@ -151,54 +151,54 @@ func (Commit) isOp()          {}
 func (FetchCommitted) isOp()  {}
 func (DeleteCommitted) isOp() {}
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o Append) String() string {
 	return fmt.Sprintf("append %s values=%d size=%d idempotent=%t acks=%d", o.Partition, len(o.Values), o.Size, o.Idempotent, o.Acks)
 }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o Read) String() string { return fmt.Sprintf("read %s from=%d", o.Partition, o.From) }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o ListEnd) String() string { return fmt.Sprintf("listEnd %s", o.Partition) }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o ListStart) String() string { return fmt.Sprintf("listStart %s", o.Partition) }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o DeleteRecords) String() string {
 	return fmt.Sprintf("deleteRecords %s below=%d", o.Partition, o.Below)
 }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o Commit) String() string {
 	return fmt.Sprintf("commit %s group=%s offset=%d", o.Partition, o.Group, o.Offset)
 }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o FetchCommitted) String() string {
 	return fmt.Sprintf("fetchCommitted %s group=%s", o.Partition, o.Group)
 }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o DeleteCommitted) String() string {
 	return fmt.Sprintf("deleteCommitted %s group=%s whole=%t", o.Partition, o.Group, o.Whole)
 }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o CreateTopic) String() string {
 	return fmt.Sprintf("createTopic %s token=%#x", o.Topic, uint64(o.Token))
 }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o DeleteTopic) String() string { return "deleteTopic " + o.Topic }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o SetConfig) String() string {
 	return fmt.Sprintf("setConfig %s token=%#x", o.Topic, uint64(o.Token))
 }
 
-// String is the operation in one line.
+// String describes the operation in one line.
 func (o GetConfig) String() string { return fmt.Sprintf("getConfig %s now=%t", o.Topic, o.Now) }
 
 // Result is the result of an operation. Fields for other kinds of operation are ignored. Unless the
@@ -233,55 +233,89 @@ type Result struct {
 
 // Record adds an operation and its result to h. call and ret are the times at which it was called and
 // returned.
-func Record(h *history.History, client history.Client, op Op, call, ret history.Time, r Result) {
-	o := history.Operation{Client: client, Outcome: r.Outcome, Call: call, Return: ret, Note: r.Note}
-	ok := r.Outcome == history.OK
+func Record(h *history.History, client history.Client, op Op, call, ret history.Time, result Result) {
+	entry := history.Operation{Client: client, Outcome: result.Outcome, Call: call, Return: ret, Note: result.Note}
+	ok := result.Outcome == history.OK
 	switch op := op.(type) {
 	case Append:
-		o.Kind, o.Partition = history.Append, op.Partition
+		entry.Kind = history.Append
+		entry.Partition = op.Partition
 		// Weak tells the checker that the append may be lost even if it was acknowledged.
-		o.Values, o.Idempotent, o.Weak = op.Values, op.Idempotent, op.Acks != AcksAll
+		entry.Values = op.Values
+		entry.Idempotent = op.Idempotent
+		entry.Weak = op.Acks != AcksAll
 		if ok {
-			o.Base = r.Base
+			entry.Base = result.Base
 		}
 	case Read:
-		o.Kind, o.Partition, o.From = history.Read, op.Partition, op.From
+		entry.Kind = history.Read
+		entry.Partition = op.Partition
+		entry.From = op.From
 		if ok {
-			o.Records, o.End, o.Start, o.OutOfRange = r.Records, r.End, r.Start, r.OutOfRange
+			entry.Records = result.Records
+			entry.End = result.End
+			entry.Start = result.Start
+			entry.OutOfRange = result.OutOfRange
 		}
 	case ListEnd:
-		o.Kind, o.Partition = history.ListEnd, op.Partition
+		entry.Kind = history.ListEnd
+		entry.Partition = op.Partition
 		if ok {
-			o.End = r.End
+			entry.End = result.End
 		}
 	case ListStart:
-		o.Kind, o.Partition = history.ListStart, op.Partition
+		entry.Kind = history.ListStart
+		entry.Partition = op.Partition
 		if ok {
-			o.Start = r.Start
+			entry.Start = result.Start
 		}
 	case DeleteRecords:
-		o.Kind, o.Partition, o.From = history.DeleteRecords, op.Partition, op.Below
+		entry.Kind = history.DeleteRecords
+		entry.Partition = op.Partition
+		entry.From = op.Below
 		if ok {
-			o.Start = r.Start
+			entry.Start = result.Start
 		}
 	case CreateTopic:
-		o.Kind, o.Partition.Topic, o.Token, o.There, o.Via = history.CreateTopic, op.Topic, op.Token, r.There, r.Via
+		entry.Kind = history.CreateTopic
+		entry.Partition.Topic = op.Topic
+		entry.Token = op.Token
+		entry.There = result.There
+		entry.Via = result.Via
 	case DeleteTopic:
-		o.Kind, o.Partition.Topic, o.There, o.Via = history.DeleteTopic, op.Topic, r.There, r.Via
+		entry.Kind = history.DeleteTopic
+		entry.Partition.Topic = op.Topic
+		entry.There = result.There
+		entry.Via = result.Via
 	case SetConfig:
-		o.Kind, o.Partition.Topic, o.Token, o.There, o.Via = history.SetConfig, op.Topic, op.Token, r.There, r.Via
+		entry.Kind = history.SetConfig
+		entry.Partition.Topic = op.Topic
+		entry.Token = op.Token
+		entry.There = result.There
+		entry.Via = result.Via
 	case GetConfig:
-		o.Kind, o.Partition.Topic, o.Token, o.Via = history.GetConfig, op.Topic, r.Token, r.Via
+		entry.Kind = history.GetConfig
+		entry.Partition.Topic = op.Topic
+		entry.Token = result.Token
+		entry.Via = result.Via
 	case Commit:
-		o.Kind, o.Partition = history.Commit, op.Partition
-		o.Group, o.Committed, o.Token = op.Group, op.Offset, op.Token
+		entry.Kind = history.Commit
+		entry.Partition = op.Partition
+		entry.Group = op.Group
+		entry.Committed = op.Offset
+		entry.Token = op.Token
 	case DeleteCommitted:
-		o.Kind, o.Partition, o.Group = history.DeleteCommitted, op.Partition, op.Group
+		entry.Kind = history.DeleteCommitted
+		entry.Partition = op.Partition
+		entry.Group = op.Group
 	case FetchCommitted:
-		o.Kind, o.Partition, o.Group = history.FetchCommitted, op.Partition, op.Group
+		entry.Kind = history.FetchCommitted
+		entry.Partition = op.Partition
+		entry.Group = op.Group
 		if ok {
-			o.Committed, o.Token = r.Committed, r.Token
+			entry.Committed = result.Committed
+			entry.Token = result.Token
 		}
 	}
-	h.Add(o)
+	h.Add(entry)
 }

@@ -36,12 +36,15 @@ type Config struct {
 // loginRequired reports whether HTTP clients must authenticate: if the setting says so, if a client
 // listener authenticates, or, on a node without client listeners, if the peer listener is secured.
 func (c Config) loginRequired(b *standalone.Broker) bool {
-	s := b.Security()
-	return c.RequireLogin || s.Authenticates() || isController(b) && s.Peer.Listener.Protocol != security.Plaintext
+	sec := b.Security()
+	if c.RequireLogin || sec.Authenticates() {
+		return true
+	}
+	return isControllerOnly(b) && sec.Peer.Listener.Protocol != security.Plaintext
 }
 
-// isController reports whether the node is a dedicated controller or has no client listener.
-func isController(b *standalone.Broker) bool {
+// isControllerOnly reports whether the node is a dedicated controller or has no client listener.
+func isControllerOnly(b *standalone.Broker) bool {
 	return b.Identity().Role == metadata.ControllerRole || len(b.Security().Listeners) == 0
 }
 
@@ -53,34 +56,42 @@ func Handler(b *standalone.Broker) http.Handler {
 
 // routes returns the handler of all HTTP routes. users authenticates and authorizes the callers.
 func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.Logger) http.Handler {
-	self, login := b.Identity(), cfg.loginRequired(b)
+	self := b.Identity()
+	loginRequired := cfg.loginRequired(b)
 	guard := access.NewGuard(access.Config{
-		LoginRequired: login,
+		LoginRequired: loginRequired,
 		AllowedHosts:  append([]string{self.Host}, cfg.AllowedHosts...),
 		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
 	}, users, log)
+
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /live", live)
+	mux.HandleFunc("GET /live", serveLive)
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
-		if why := b.NotReady(); why != "" {
-			http.Error(w, why, http.StatusServiceUnavailable)
+		if reason := b.NotReady(); reason != "" {
+			http.Error(w, reason, http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ready")
 	})
+
 	// These two reveal the names of topics and groups.
-	for pattern, handler := range map[string]http.Handler{"GET /metrics": metrics.Handler(b), "GET /safe-to-restart": safeToRestart(b)} {
+	monitoring := map[string]http.Handler{
+		"GET /metrics":         metrics.Handler(b),
+		"GET /safe-to-restart": safeToRestart(b),
+	}
+	for pattern, handler := range monitoring {
 		if !cfg.PublicMetrics {
 			handler = guard.RequireClusterDescribe(handler)
 		}
 		mux.Handle(pattern, handler)
 	}
 	if !cfg.DisablePprof {
-		mux.Handle("GET /debug/pprof/", guard.RequireSuperUserOrLocal(profiles()))
+		mux.Handle("GET /debug/pprof/", guard.RequireSuperUserOrLocal(pprofHandler()))
 	}
+
 	// A dedicated controller serves the console only with login. Its console can read the brokers' data,
 	// but it cannot tell whether their listeners would require authentication for that.
-	if !cfg.DisableConsole && (login || !isController(b)) {
+	if !cfg.DisableConsole && (loginRequired || !isControllerOnly(b)) {
 		console.Register(mux, b, guard)
 	}
 	// An address that the Kafka listeners reject may use only the listed paths, which probes and scrapers
@@ -88,7 +99,7 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 	return guard.RequireAllowedAddress(mux, "/live", "/ready", "/metrics", "/safe-to-restart")
 }
 
-func live(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }
+func serveLive(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }
 
 // safeToRestart responds with 503 and the reasons if restarting this node now would be unsafe.
 func safeToRestart(b *standalone.Broker) http.HandlerFunc {

@@ -69,8 +69,10 @@ func identityOf(id security.Identity, err error) (access.Identity, error) {
 	return access.Identity{Principal: id.Principal, Expires: id.Expires}, nil
 }
 
-// Bars reports whether the Kafka listeners reject all connections from an address.
-func (a authority) Bars(from netip.Addr) bool { return a.broker.Bars(from.String()) }
+// RejectsAddress reports whether the Kafka listeners reject all connections from an address.
+func (a authority) RejectsAddress(from netip.Addr) bool {
+	return a.broker.IsAddressBlocked(from.String())
+}
 
 // PasswordVersion returns a hash of the user's SCRAM credentials, so that changing them ends the user's
 // sessions. It ignores PLAIN passwords, which change only with a restart, and that ends all sessions.
@@ -92,7 +94,8 @@ func (a authority) Permissions(principal string, from netip.Addr) (access.AllowF
 		return nil, gate.ErrStarting
 	}
 	image, _ := a.broker.Metadata()
-	return a.authorizer.For(image.ACLs(), wire.RequestContext{Principal: wire.Principal(principal), ClientHost: from.String()}).Allows, nil
+	client := wire.RequestContext{Principal: wire.Principal(principal), ClientHost: from.String()}
+	return a.authorizer.AccessFor(image.ACLs(), client).Allows, nil
 }
 
 // CheckRecords returns an error if the console must not show records to a principal. The console fetches
@@ -102,12 +105,14 @@ func (a authority) CheckRecords(principal string) error {
 	if !a.caughtUp() {
 		return gate.ErrStarting
 	}
-	if image, _ := a.broker.Metadata(); !a.authorizer.Enabled() && image.ACLs().Len() > 0 && !a.IsSuperUser(principal) {
+	image, _ := a.broker.Metadata()
+	hasUnenforcedACLs := !a.authorizer.Enabled() && image.ACLs().Len() > 0
+	if hasUnenforcedACLs && !a.IsSuperUser(principal) {
 		return access.Errorf(http.StatusForbidden, "the cluster has ACLs that this node does not enforce: set authorizer.class.name to browse records")
 	}
 	return nil
 }
 
 func (a authority) IsSuperUser(principal string) bool {
-	return a.authorizer.SuperUser(wire.Principal(principal))
+	return a.authorizer.IsSuperUser(wire.Principal(principal))
 }

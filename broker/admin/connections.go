@@ -23,9 +23,9 @@ type connection struct {
 	idle bool
 }
 
-// observe is the server's ConnState hook. It removes the connection from open and, unless the connection
+// onStateChange is the server's ConnState hook. It removes the connection from open and, unless the connection
 // has ended, appends it again with its new state. Only a new connection can therefore find the list full.
-func (l *connectionLimit) observe(conn net.Conn, state http.ConnState) {
+func (l *connectionLimit) onStateChange(conn net.Conn, state http.ConnState) {
 	if secured, ok := conn.(*tls.Conn); ok {
 		conn = secured.NetConn() // its Close does not write, so it cannot block
 	}
@@ -40,23 +40,24 @@ func (l *connectionLimit) observe(conn net.Conn, state http.ConnState) {
 		return
 	}
 	if len(l.open) == l.limit {
-		i := l.victim()
+		i := l.connectionToEvict()
 		l.open[i].Close()
 		l.open = slices.Delete(l.open, i, i+1)
 	}
 	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
-	l.open = append(l.open, connection{conn, host, state == http.StateIdle})
+	l.open = append(l.open, connection{Conn: conn, host: host, idle: state == http.StateIdle})
 }
 
-// victim selects the oldest idle connection, or else the oldest of the host that has the most.
-func (l *connectionLimit) victim() int {
-	counts, most := map[string]int{}, 0
+// connectionToEvict selects the oldest idle connection, or else the oldest of the host that has the most.
+func (l *connectionLimit) connectionToEvict() int {
+	countByHost := map[string]int{}
+	maxCount := 0
 	for i, c := range l.open {
 		if c.idle {
 			return i
 		}
-		counts[c.host]++
-		most = max(most, counts[c.host])
+		countByHost[c.host]++
+		maxCount = max(maxCount, countByHost[c.host])
 	}
-	return slices.IndexFunc(l.open, func(c connection) bool { return counts[c.host] == most })
+	return slices.IndexFunc(l.open, func(c connection) bool { return countByHost[c.host] == maxCount })
 }

@@ -23,8 +23,8 @@ func TestConnectionLimitAdmitsNewConnections(t *testing.T) {
 	l := connectionLimit{limit: 4}
 	open := func(host byte, state http.ConnState) *fakeConn {
 		c := &fakeConn{host: host}
-		l.observe(c, http.StateNew)
-		l.observe(c, state)
+		l.onStateChange(c, http.StateNew)
+		l.onStateChange(c, state)
 		return c
 	}
 	open(1, http.StateClosed)
@@ -38,7 +38,7 @@ func TestConnectionLimitAdmitsNewConnections(t *testing.T) {
 	for range 100 {
 		open(2, http.StateActive)
 	}
-	l.observe(stalled, http.StateIdle)
+	l.onStateChange(stalled, http.StateIdle)
 	if scrape.closed || probe.closed || !stalled.closed || len(l.open) != l.limit {
 		t.Errorf("%d open; closed: scrape %t, probe %t, stalled %t", len(l.open), scrape.closed, probe.closed, stalled.closed)
 	}

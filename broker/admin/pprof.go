@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// profiles serves net/http/pprof, but redacts the two outputs that can hold a secret: the command line
+// pprofHandler serves net/http/pprof, but redacts the two outputs that can hold a secret: the command line
 // and the arguments in goroutine dumps.
-func profiles() http.Handler {
+func pprofHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)

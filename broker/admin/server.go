@@ -24,22 +24,25 @@ const (
 // Serve starts a broker's HTTP server on addr. The result's Addr has the port that was
 // bound, and its Close stops the server.
 func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*http.Server, error) {
-	users, login := newAuthority(b), cfg.loginRequired(b)
+	users := newAuthority(b)
+	loginRequired := cfg.loginRequired(b)
 	// The two ways to log in: the passwords or tokens of a SASL listener, and client certificates.
-	sasl, certificates := b.Security().HTTPLogins()
+	saslLogin, certificateLogin := b.Security().HTTPLogins()
 	var tlsConfig *tls.Config
 	if cfg.TLS {
-		t, err := b.Security().HTTPTLS()
+		httpTLS, err := b.Security().HTTPTLS()
 		if err != nil {
 			return nil, fmt.Errorf("pawl.http.tls: %w", err)
 		}
-		if tlsConfig = t.ServerConfig(); certificates {
-			users.tls = t
+		tlsConfig = httpTLS.ServerConfig()
+		if certificateLogin {
+			users.tls = httpTLS
 		}
 	}
+
 	// Login is required, but neither way is available. That is an error if the configuration asks for login
 	// explicitly, and a warning if the requirement only follows from the Kafka listeners.
-	if login && !sasl && users.tls == nil {
+	if loginRequired && !saslLogin && users.tls == nil {
 		if cfg.RequireLogin {
 			return nil, errors.New("pawl.http.auth=required needs a SASL listener, or pawl.http.tls with ssl.client.auth")
 		}
@@ -47,6 +50,7 @@ func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*ht
 			log.Warn("no HTTP client can log in; that needs both pawl.http.tls and ssl.client.auth, or pawl.http.metrics.public for metrics alone")
 		}
 	}
+
 	server, bound, err := listenAndServe(addr, tlsConfig, routes(b, cfg, users, log), log)
 	if err != nil {
 		return nil, err
@@ -55,24 +59,24 @@ func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*ht
 	if cfg.TLS {
 		scheme = "https"
 	}
-	log.Info("HTTP server listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", login))
-	warnIfOpen(log, bound, login, cfg.TLS)
+	log.Info("HTTP server listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", loginRequired))
+	warnIfOpen(log, bound, loginRequired, cfg.TLS)
 	return server, nil
 }
 
 // ServeWaiting starts the HTTP server of a broker that waits for its controllers before it can
 // start. /live succeeds, and every other route responds with 503.
-func ServeWaiting(b *standalone.Config, addr string, cfg Config, log *slog.Logger) (*http.Server, error) {
+func ServeWaiting(brokerConfig *standalone.Config, addr string, cfg Config, log *slog.Logger) (*http.Server, error) {
 	var tlsConfig *tls.Config
 	if cfg.TLS {
-		t, err := b.HTTPTLS()
+		httpTLS, err := brokerConfig.HTTPTLS()
 		if err != nil {
 			return nil, fmt.Errorf("pawl.http.tls: %w", err)
 		}
-		tlsConfig = t.ServerConfig()
+		tlsConfig = httpTLS.ServerConfig()
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /live", live)
+	mux.HandleFunc("GET /live", serveLive)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "starting: waiting for a controller to respond", http.StatusServiceUnavailable)
 	})
@@ -82,16 +86,17 @@ func ServeWaiting(b *standalone.Config, addr string, cfg Config, log *slog.Logge
 
 // listenAndServe serves HTTPS unless tlsConfig is nil. Closing the server frees its port.
 func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, log *slog.Logger) (*http.Server, *net.TCPAddr, error) {
-	l, err := net.Listen("tcp", addr)
+	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen on %s for HTTP: %w", addr, err)
 	}
 	if tlsConfig != nil {
-		l = tls.NewListener(l, tlsConfig)
+		listener = tls.NewListener(listener, tlsConfig)
 	}
-	connections, serving := &connectionLimit{limit: maxConnections}, make(chan struct{})
+	connections := &connectionLimit{limit: maxConnections}
+	serving := make(chan struct{})
 	server := &http.Server{
-		Addr: l.Addr().String(), Handler: handler, ConnState: connections.observe, MaxHeaderBytes: maxHeaderBytes,
+		Addr: listener.Addr().String(), Handler: handler, ConnState: connections.onStateChange, MaxHeaderBytes: maxHeaderBytes,
 		// pprof extends the write timeout for long profiles.
 		ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 90 * time.Second,
 		ErrorLog: stdlog.New(errorLog{log}, "", 0),
@@ -101,20 +106,23 @@ func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, lo
 		},
 	}
 	go func() {
-		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("HTTP server failed", slog.Any("err", err))
 		}
 	}()
 	// Wait until Serve has registered the listener. An earlier Close would return with the port still
 	// bound.
 	<-serving
-	return server, l.Addr().(*net.TCPAddr), nil
+	return server, listener.Addr().(*net.TCPAddr), nil
 }
 
 // warnIfOpen warns about a listener that other machines can reach without login or without encryption.
 func warnIfOpen(log *slog.Logger, addr *net.TCPAddr, login, encrypted bool) {
-	switch listener := slog.String("listener", addr.String()); {
-	case addr.IP.IsLoopback():
+	if addr.IP.IsLoopback() {
+		return
+	}
+	listener := slog.String("listener", addr.String())
+	switch {
 	case !login:
 		log.Warn("HTTP listener is open beyond loopback without authentication; it exposes metrics, names and settings", listener)
 	case !encrypted:

@@ -9,17 +9,22 @@ const arity = 4
 // There is no removal: callers ignore stale values, which is cheaper than
 // tracking their positions.
 type Deadlines[T any] struct {
-	heap []due[T]
+	heap []deadline[T]
 	seq  uint64 // counts insertions, to break ties
 }
 
-type due[T any] struct {
-	at   Instant
-	seq  uint64
-	what T
+type deadline[T any] struct {
+	at    Instant
+	seq   uint64
+	value T
 }
 
-func (d *due[T]) before(e *due[T]) bool { return d.at < e.at || d.at == e.at && d.seq < e.seq }
+func (d *deadline[T]) before(other *deadline[T]) bool {
+	if d.at != other.at {
+		return d.at < other.at
+	}
+	return d.seq < other.seq
+}
 
 // Next returns the earliest due time, or Never.
 func (d *Deadlines[T]) Next() Instant {
@@ -32,10 +37,10 @@ func (d *Deadlines[T]) Next() Instant {
 // Len returns the number of values.
 func (d *Deadlines[T]) Len() int { return len(d.heap) }
 
-// Add makes what due at the given instant. It costs O(log n).
-func (d *Deadlines[T]) Add(at Instant, what T) {
+// Add makes value due at the given instant. It costs O(log n).
+func (d *Deadlines[T]) Add(at Instant, value T) {
 	d.seq++
-	d.heap = append(d.heap, due[T]{at, d.seq, what})
+	d.heap = append(d.heap, deadline[T]{at, d.seq, value})
 	// Sift the new value up: move later ancestors down until its place is found.
 	i := len(d.heap) - 1
 	moved := d.heap[i]
@@ -50,21 +55,22 @@ func (d *Deadlines[T]) Add(at Instant, what T) {
 	d.heap[i] = moved
 }
 
-// Due removes and returns the earliest value if it is due at now.
-func (d *Deadlines[T]) Due(now Instant) (what T, ok bool) {
+// PopDue removes and returns the earliest value if it is due at now.
+func (d *Deadlines[T]) PopDue(now Instant) (value T, ok bool) {
 	if d.Next() > now || len(d.heap) == 0 {
-		return what, false
+		return value, false
 	}
-	what = d.heap[0].what
+	value = d.heap[0].value
 	heap, last := d.heap, len(d.heap)-1
 	// Fill the root by sifting the last value down. i is the vacant slot, and the inner loop finds its
 	// earliest child.
 	moved := &heap[last]
 	i := 0
 	for child := 1; child < last; child = arity*i + 1 {
-		for c, end := child+1, min(child+arity, last); c < end; c++ {
-			if heap[c].before(&heap[child]) {
-				child = c
+		end := min(child+arity, last)
+		for sibling := child + 1; sibling < end; sibling++ {
+			if heap[sibling].before(&heap[child]) {
+				child = sibling
 			}
 		}
 		if !heap[child].before(moved) {
@@ -74,7 +80,7 @@ func (d *Deadlines[T]) Due(now Instant) (what T, ok bool) {
 		i = child
 	}
 	heap[i] = *moved
-	*moved = due[T]{} // releases what the unused slot refers to
+	*moved = deadline[T]{} // releases what the unused slot refers to
 	d.heap = heap[:last]
-	return what, true
+	return value, true
 }

@@ -32,12 +32,12 @@ func TestDeadlinesComeOutInOrder(t *testing.T) {
 			}
 			now = max(now, Instant(rapid.IntRange(0, 20).Draw(t, "now")))
 			for len(model) > 0 && model[0].at <= now {
-				if got, ok := d.Due(now); !ok || got != model[0] {
+				if got, ok := d.PopDue(now); !ok || got != model[0] {
 					t.Fatalf("got %v %t, want %v", got, ok, model[0])
 				}
 				model = model[1:]
 			}
-			if got, ok := d.Due(now); ok {
+			if got, ok := d.PopDue(now); ok {
 				t.Fatalf("got %v, which is not due at %d", got, now)
 			}
 			if d.Len() != len(model) || len(model) > 0 && d.Next() != model[0].at || len(model) == 0 && d.Next() != Never {

@@ -172,7 +172,7 @@ func (s *adminMachine) configure(t *rapid.T) {
 
 func (s *adminMachine) elect(t *rapid.T) {
 	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType = rapid.Int8Range(preferredElection, uncleanElection).Draw(t, "type")
+	req.ElectionType = rapid.Int8Range(electionTypePreferred, electionTypeUnclean).Draw(t, "type")
 	topic, p := s.drawPartition(t)
 	all := rapid.Bool().Draw(t, "all")
 	if !all {
@@ -187,9 +187,9 @@ func (s *adminMachine) elect(t *rapid.T) {
 	switch {
 	case code == 0 && after.Leader == p.Leader, code != 0 && after != p:
 		t.Fatalf("error %d, and %v of %v", code, after, p)
-	case code == 0 && req.ElectionType == preferredElection && after.Leader != p.Replicas[0]:
+	case code == 0 && req.ElectionType == electionTypePreferred && after.Leader != p.Replicas[0]:
 		t.Fatalf("%v of %v", after, p)
-	case (code == 84) != (req.ElectionType == preferredElection && p.Leader == p.Replicas[0] || req.ElectionType == uncleanElection && p.Leader >= 0):
+	case (code == 84) != (req.ElectionType == electionTypePreferred && p.Leader == p.Replicas[0] || req.ElectionType == electionTypeUnclean && p.Leader >= 0):
 		t.Fatalf("error %d of %v", code, p)
 	}
 }
@@ -205,7 +205,7 @@ func (s *adminMachine) reassign(t *rapid.T) {
 	topic, p := s.drawPartition(t)
 	target := s.drawBrokers(t)
 	unknown := slices.ContainsFunc(target, func(n metadata.NodeID) bool { _, ok := s.m.Broker(n); return !ok })
-	switch code := s.alter(t, topic, p, nodes(target)); {
+	switch code := s.alter(t, topic, p, toInt32s(target)); {
 	case code == 0 && !unknown:
 		s.want[partitionName{topic.Name, p.Index}] = target
 	case code != 39:
@@ -291,7 +291,7 @@ func (s *adminMachine) stop(t *rapid.T) {
 func (s *adminMachine) catchUp(t *rapid.T) {
 	_, p := s.drawPartition(t)
 	n := rapid.SampledFrom(p.Replicas).Draw(t, "replica")
-	if p.Leader == metadata.NoNode || !active(s.m, n) && !slices.Contains(p.ISR, n) {
+	if p.Leader == metadata.NoNode || !isActive(s.m, n) && !slices.Contains(p.ISR, n) {
 		t.SkipNow()
 	}
 	s.join = n
@@ -332,7 +332,7 @@ func (s *adminMachine) handOver(t *rapid.T) {
 	if _, ok := completeReassignment(*p); !ok || slices.Contains(p.Removing, p.Leader) {
 		t.SkipNow()
 	}
-	s.apply(t, s.c.Finish(s.m, []*metadata.Partition{p}).Records)
+	s.apply(t, s.c.CompleteReassignments(s.m, []*metadata.Partition{p}).Records)
 	if p, _ := s.m.Partition(p.Topic, p.Index); p.Reassigning() {
 		t.Fatalf("%v is not done", p)
 	}
@@ -340,12 +340,12 @@ func (s *adminMachine) handOver(t *rapid.T) {
 
 // rebalance runs the controller's periodic elections.
 func (s *adminMachine) rebalance(t *rapid.T) {
-	s.apply(t, s.c.Mend(s.m).Records)
-	res, _ := s.c.Rebalance(s.m)
+	s.apply(t, s.c.ElectLeaderless(s.m).Records)
+	res, _ := s.c.ElectPreferredLeaders(s.m)
 	s.apply(t, res.Records)
 	for topic := range s.m.Topics() {
 		for p := range s.m.Partitions(topic.ID) {
-			if first := p.Replicas[0]; p.Leader != metadata.NoNode && p.Leader != first && slices.Contains(p.ISR, first) && active(s.m, first) {
+			if first := p.Replicas[0]; p.Leader != metadata.NoNode && p.Leader != first && slices.Contains(p.ISR, first) && isActive(s.m, first) {
 				t.Fatalf("%v is not led by its first replica", p)
 			}
 		}
@@ -397,7 +397,7 @@ func (s *adminMachine) check(t *rapid.T) {
 			if len(may) == 0 {
 				may = p.ELR
 			}
-			if p.Leader == metadata.NoNode && slices.ContainsFunc(may, func(n metadata.NodeID) bool { return active(s.m, n) }) {
+			if p.Leader == metadata.NoNode && slices.ContainsFunc(may, func(n metadata.NodeID) bool { return isActive(s.m, n) }) {
 				t.Fatalf("%v has no leader, and could have", p)
 			}
 		}
@@ -421,7 +421,7 @@ func (s *adminMachine) end(t *rapid.T) {
 		for topic := range s.m.Topics() {
 			for p := range s.m.Partitions(topic.ID) {
 				for _, n := range p.Replicas {
-					if p, _ := s.m.Partition(p.Topic, p.Index); p.Leader != metadata.NoNode && active(s.m, n) && slices.Contains(p.Replicas, n) {
+					if p, _ := s.m.Partition(p.Topic, p.Index); p.Leader != metadata.NoNode && isActive(s.m, n) && slices.Contains(p.Replicas, n) {
 						s.join = n
 						s.alterISR(t, p, append(without(p.ISR, []metadata.NodeID{n}), n))
 					}
@@ -429,7 +429,7 @@ func (s *adminMachine) end(t *rapid.T) {
 			}
 		}
 		s.join = metadata.NoNode
-		s.apply(t, s.c.Finish(s.m, slices.Collect(s.m.Reassigning())).Records)
+		s.apply(t, s.c.CompleteReassignments(s.m, slices.Collect(s.m.Reassigning())).Records)
 	}
 	s.check(t)
 	for p := range s.m.Reassigning() {
@@ -439,4 +439,4 @@ func (s *adminMachine) end(t *rapid.T) {
 	}
 }
 
-func (s *adminMachine) away(n metadata.NodeID) bool { return !active(s.m, n) }
+func (s *adminMachine) away(n metadata.NodeID) bool { return !isActive(s.m, n) }

@@ -165,7 +165,7 @@ func (s *adminStory) createPartitions(lines []string) []metadata.Record {
 		t := kmsg.CreatePartitionsRequestTopic{Topic: f[0], Count: number32[int32](f[1])}
 		for _, w := range f[2:] {
 			replicas, _ := strings.CutPrefix(w, "assign=")
-			t.Assignment = append(t.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: nodes(nodeList(replicas))})
+			t.Assignment = append(t.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: toInt32s(nodeList(replicas))})
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -231,7 +231,7 @@ func (s *adminStory) elect(lines []string) []metadata.Record {
 	switch how := s.d.CmdArgs[0].Key; how {
 	case "preferred":
 	case "unclean":
-		req.ElectionType = uncleanElection
+		req.ElectionType = electionTypeUnclean
 	default:
 		req.ElectionType = number32[int8](how)
 	}
@@ -267,7 +267,7 @@ func (s *adminStory) reassign(lines []string) []metadata.Record {
 		t := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: f[0]}
 		p := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: number32[int32](f[1])}
 		if f[2] != "cancel" {
-			p.Replicas = nodes(nodeList(f[2]))
+			p.Replicas = toInt32s(nodeList(f[2]))
 		}
 		t.Partitions = append(t.Partitions, p)
 		req.Topics = append(req.Topics, t)

@@ -40,27 +40,27 @@ func init() { handle((*Controller).AlterConfigs) }
 
 // AlterConfigs handles an AlterConfigs request, which replaces the overrides of
 // resources.
-func (c *Controller) AlterConfigs(m metadata.Image, req *kmsg.AlterConfigsRequest) Result {
+func (c *Controller) AlterConfigs(image metadata.Image, req *kmsg.AlterConfigsRequest) Result {
 	resp := kmsg.NewPtrAlterConfigsResponse()
 	resp.Version = req.Version
 	resp.Resources = []kmsg.AlterConfigsResponseResource{}
-	occurrences := map[resource]int{}
+	occurrences := map[configResource]int{}
 	for i := range req.Resources {
-		occurrences[resource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
+		occurrences[configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
-	d := c.draft(m)
+	d := c.newDraft(image)
 	for i := range req.Resources {
 		entry := &req.Resources[i]
-		r := resource{entry.ResourceType, entry.ResourceName}
+		r := configResource{entry.ResourceType, entry.ResourceName}
 		ops := make([]configOp, len(entry.Configs))
 		for j := range entry.Configs {
 			ops[j] = configOp{entry.Configs[j].Name, kmsg.IncrementalAlterConfigOpSet, entry.Configs[j].Value}
 		}
 		err := d.alterResource(r, occurrences[r], ops, true)
-		dr := kmsg.NewAlterConfigsResponseResource()
-		dr.ResourceType, dr.ResourceName = entry.ResourceType, entry.ResourceName
-		dr.ErrorCode, dr.ErrorMessage = wire.Code(err), wire.Message(err)
-		resp.Resources = append(resp.Resources, dr)
+		result := kmsg.NewAlterConfigsResponseResource()
+		result.ResourceType, result.ResourceName = entry.ResourceType, entry.ResourceName
+		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
+		resp.Resources = append(resp.Resources, result)
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
@@ -72,23 +72,23 @@ func init() { handle((*Controller).IncrementalAlterConfigs) }
 
 // IncrementalAlterConfigs handles an IncrementalAlterConfigs request, which changes
 // individual configs of resources.
-func (c *Controller) IncrementalAlterConfigs(m metadata.Image, req *kmsg.IncrementalAlterConfigsRequest) Result {
+func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.IncrementalAlterConfigsRequest) Result {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	resp.Version = req.Version
 	resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{}
-	occurrences := map[resource]int{}
+	occurrences := map[configResource]int{}
 	for i := range req.Resources {
-		occurrences[resource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
+		occurrences[configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
-	d := c.draft(m)
+	d := c.newDraft(image)
 	for i := range req.Resources {
 		entry := &req.Resources[i]
-		r := resource{entry.ResourceType, entry.ResourceName}
+		r := configResource{entry.ResourceType, entry.ResourceName}
 		err := d.alterResource(r, occurrences[r], incrementalOps(entry), false)
-		dr := kmsg.NewIncrementalAlterConfigsResponseResource()
-		dr.ResourceType, dr.ResourceName = entry.ResourceType, entry.ResourceName
-		dr.ErrorCode, dr.ErrorMessage = wire.Code(err), wire.Message(err)
-		resp.Resources = append(resp.Resources, dr)
+		result := kmsg.NewIncrementalAlterConfigsResponseResource()
+		result.ResourceType, result.ResourceName = entry.ResourceType, entry.ResourceName
+		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
+		resp.Resources = append(resp.Resources, result)
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
@@ -96,8 +96,8 @@ func (c *Controller) IncrementalAlterConfigs(m metadata.Image, req *kmsg.Increme
 	return Result{Records: d.records, Response: resp}
 }
 
-// resource identifies a config resource, such as a topic or broker.
-type resource struct {
+// configResource identifies a config resource, such as a topic or broker.
+type configResource struct {
 	kind kmsg.ConfigResourceType
 	name string
 }
@@ -105,11 +105,11 @@ type resource struct {
 // alterResource applies ops to one resource, which has the given number of occurrences in
 // the request. With replaceAll, overrides that ops do not name are removed.
 // The resulting records are added to the draft, which collects those of the whole request.
-func (d *draft) alterResource(r resource, occurrences int, ops []configOp, replaceAll bool) error {
+func (d *draft) alterResource(r configResource, occurrences int, ops []configOp, replaceAll bool) error {
 	if occurrences > 1 {
 		return fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, occurrences)
 	}
-	if err := checkOps(ops); err != nil {
+	if err := checkConfigOps(ops); err != nil {
 		return err
 	}
 	switch r.kind {
@@ -143,7 +143,7 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if err := metadata.ValidateTopicName(name); err != nil {
 		return err
 	}
-	if _, err := metadata.ValidateTopicConfigs(after, d.broker()); err != nil {
+	if _, err := metadata.ValidateTopicConfigs(after, d.brokerConfig()); err != nil {
 		return err
 	}
 	if !found {
@@ -153,10 +153,10 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 		return err
 	}
 	var records []metadata.Record
-	diff(before, after, func(c metadata.Config, unset bool) {
+	diffConfigs(before, after, func(c metadata.Config, unset bool) {
 		records = append(records, &metadata.ConfigureTopic{Topic: t.ID, Name: c.Name, Value: c.Value, Unset: unset})
 	})
-	return d.configure(records, func(next metadata.Image) []metadata.Record { return clearELRs(next, t.ID) })
+	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record { return clearELRs(next, t.ID) })
 }
 
 // alterBroker adds the records that change the dynamic configs of a broker or, for an empty name, the
@@ -171,15 +171,14 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 		node = metadata.NodeID(n)
 	}
 	// Configs that a node sets for itself, such as its role and listeners, are left untouched.
-	before := slices.DeleteFunc(d.image.BrokerConfigs(node), setByNode)
+	before := slices.DeleteFunc(d.image.BrokerConfigs(node), isSetByNode)
 	after, err := applyConfigOps(before, ops, replaceAll, metadata.BrokerConfigs())
 	if err != nil {
 		return err
 	}
 	var records []metadata.Record
-	diff(before, after, func(c metadata.Config, unset bool) {
-		// diff calls this for each config that changes. Validate those that get a value, and keep the first
-		// error.
+	diffConfigs(before, after, func(c metadata.Config, unset bool) {
+		// Validate the configs that get a value, and keep the first error.
 		if !unset && err == nil {
 			err = cmp.Or(metadata.ValidateDynamic(node, c), d.image.CheckBrokerConfigLevel(c.Name),
 				checkPlacementConfig(d.image, node, c.Name), checkAlertConfig(d.image, node, c.Name))
@@ -195,24 +194,24 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	if err := checkConnectionLimits(d, node, records); err != nil {
 		return err
 	}
-	return d.configure(records, func(next metadata.Image) []metadata.Record {
+	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record {
 		// A lower default of min.insync.replicas may let partitions commit again, which ends their ELRs.
-		var more []metadata.Record
+		var elrChanges []metadata.Record
 		for t := range next.Topics() {
 			if next.MinISR(t) < d.image.MinISR(t) {
-				more = append(more, clearELRs(next, t.ID)...)
+				elrChanges = append(elrChanges, clearELRs(next, t.ID)...)
 			}
 		}
-		return more
+		return elrChanges
 	})
 }
 
 // checkAlertConfig allows pawl.alert settings only cluster-wide. Any node may send the notifications, so
 // all must have the same rules and silences.
-func checkAlertConfig(m metadata.Image, node metadata.NodeID, name string) error {
+func checkAlertConfig(image metadata.Image, node metadata.NodeID, name string) error {
 	switch {
 	case !strings.HasPrefix(name, "pawl.alert."):
-	case m.FeatureLevel() < metadata.LevelOperations:
+	case image.FeatureLevel() < metadata.LevelOperations:
 		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelOperations)
 	case node != metadata.EveryBroker:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", metadata.ErrInvalidConfig, name)
@@ -220,9 +219,9 @@ func checkAlertConfig(m metadata.Image, node metadata.NodeID, name string) error
 	return nil
 }
 
-// configure adds config records to the draft, together with the records that consequences
+// addConfigRecords adds config records to the draft, together with the records that consequences
 // derives from the resulting image.
-func (d *draft) configure(records []metadata.Record, consequences func(next metadata.Image) []metadata.Record) error {
+func (d *draft) addConfigRecords(records []metadata.Record, consequences func(next metadata.Image) []metadata.Record) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -234,15 +233,15 @@ func (d *draft) configure(records []metadata.Record, consequences func(next meta
 }
 
 // clearELRs returns records that clear the eligible leader replicas (ELR) of each partition of the topic
-// whose ISR meets the minimum size in m. Such a partition can commit records that its ELR members lack.
-func clearELRs(m metadata.Image, topic metadata.TopicID) []metadata.Record {
+// whose ISR meets the minimum size in image. Such a partition can commit records that its ELR members lack.
+func clearELRs(image metadata.Image, topic metadata.TopicID) []metadata.Record {
 	var records []metadata.Record
-	for p := range m.Partitions(topic) {
-		if len(p.ELR) > 0 && len(p.ISR) >= m.EffectiveMinISR(p) {
-			q := *p
-			q.ELR, q.Restarted, q.LastKnownELR = nil, nil, nil
-			q.Epoch++
-			records = append(records, &q)
+	for p := range image.Partitions(topic) {
+		if len(p.ELR) > 0 && len(p.ISR) >= image.EffectiveMinISR(p) {
+			next := *p
+			next.ELR, next.Restarted, next.LastKnownELR = nil, nil, nil
+			next.Epoch++
+			records = append(records, &next)
 		}
 	}
 	return records

@@ -42,13 +42,13 @@ import (
 func init() { handle((*Controller).AlterPartition) }
 
 // AlterPartition handles the ISR changes that a leader proposes.
-func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRequest) Result {
+func (c *Controller) AlterPartition(image metadata.Image, req *kmsg.AlterPartitionRequest) Result {
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.AlterPartitionResponseTopic{}
 	// The sequence collects the records of all accepted changes.
-	s := c.sequence(m)
-	if _, err := registered(m, req.BrokerID, req.BrokerEpoch); err != nil {
+	s := c.newSequence(image)
+	if _, err := registeredBroker(image, req.BrokerID, req.BrokerEpoch); err != nil {
 		resp.ErrorCode = wire.Code(err)
 		return s.result(resp)
 	}
@@ -58,16 +58,16 @@ func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRe
 		t := kmsg.NewAlterPartitionResponseTopic()
 		t.Topic, t.TopidID = entry.Topic, entry.TopicID
 		for j := range entry.Partitions {
-			a := isrRequest{req: req, entry: &entry.Partitions[j]}
-			p, err := a.find(m, entry)
+			change := isrRequest{req: req, entry: &entry.Partitions[j]}
+			p, err := change.findPartition(image, entry)
 			if err == nil && seen[p] {
 				err = fmt.Errorf("%w: duplicate partition in the request", metadata.ErrInvalidRequest)
 			}
 			if err == nil {
 				seen[p] = true
-				p, err = s.alterISR(p, &a)
+				p, err = s.alterISR(p, &change)
 			}
-			t.Partitions = append(t.Partitions, alterPartitionResult(a.entry.Partition, p, err))
+			t.Partitions = append(t.Partitions, alterPartitionResult(change.entry.Partition, p, err))
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
@@ -80,80 +80,82 @@ type isrRequest struct {
 	entry *kmsg.AlterPartitionRequestTopicPartition
 }
 
-func (a *isrRequest) find(m metadata.Image, entry *kmsg.AlterPartitionRequestTopic) (*metadata.Partition, error) {
+func (r *isrRequest) findPartition(image metadata.Image, entry *kmsg.AlterPartitionRequestTopic) (*metadata.Partition, error) {
 	id := metadata.TopicID(entry.TopicID)
-	if a.req.Version < 2 {
-		t, ok := m.Topic(entry.Topic)
+	if r.req.Version < 2 {
+		t, ok := image.Topic(entry.Topic)
 		if !ok {
 			return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, entry.Topic)
 		}
 		id = t.ID
 	}
-	if _, ok := m.TopicByID(id); !ok {
+	if _, ok := image.TopicByID(id); !ok {
 		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, id)
 	}
-	p, ok := m.Partition(id, a.entry.Partition)
+	p, ok := image.Partition(id, r.entry.Partition)
 	if !ok {
-		return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, id, a.entry.Partition)
+		return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, id, r.entry.Partition)
 	}
 	return p, nil
 }
 
-// isr returns the requested ISR and its members' broker epochs, which are -1 before v3.
-func (a *isrRequest) isr() (nodes []metadata.NodeID, epochs []metadata.BrokerEpoch) {
-	if a.req.Version < 3 {
-		for _, n := range a.entry.NewISR {
-			nodes, epochs = append(nodes, metadata.NodeID(n)), append(epochs, -1)
+// requestedISR returns the requested ISR and its members' broker epochs, which are -1 before v3.
+func (r *isrRequest) requestedISR() (nodes []metadata.NodeID, epochs []metadata.BrokerEpoch) {
+	if r.req.Version < 3 {
+		for _, n := range r.entry.NewISR {
+			nodes = append(nodes, metadata.NodeID(n))
+			epochs = append(epochs, -1)
 		}
 		return nodes, epochs
 	}
-	for _, e := range a.entry.NewEpochISR {
-		nodes, epochs = append(nodes, metadata.NodeID(e.BrokerID)), append(epochs, metadata.BrokerEpoch(e.BrokerEpoch))
+	for _, e := range r.entry.NewEpochISR {
+		nodes = append(nodes, metadata.NodeID(e.BrokerID))
+		epochs = append(epochs, metadata.BrokerEpoch(e.BrokerEpoch))
 	}
 	return nodes, epochs
 }
 
 // alterISR validates and records one ISR change, and returns the new partition state.
-func (s *sequence) alterISR(p *metadata.Partition, a *isrRequest) (*metadata.Partition, error) {
-	if err := s.checkISRChange(p, a); err != nil {
+func (s *sequence) alterISR(p *metadata.Partition, change *isrRequest) (*metadata.Partition, error) {
+	if err := s.checkISRChange(p, change); err != nil {
 		return nil, err
 	}
 	to := *p
-	to.ISR, _ = a.isr()
-	to.Recovering = a.entry.LeaderRecoveryState == recovering
-	// change completes a finished reassignment and runs an election, in which (mode online) the leader
-	// normally stays. It returns nil if the state is the same as before.
-	q := s.change(p, to, online)
-	if q == nil { // only the partition epoch changes
-		same := *p
-		same.Epoch++
-		q = &same
+	to.ISR, _ = change.requestedISR()
+	to.Recovering = change.entry.LeaderRecoveryState == leaderRecoveryStateRecovering
+	// This also completes a finished reassignment and runs an election, in which the leader normally stays.
+	next := s.buildPartitionChange(p, to, electionOnline)
+	if next == nil { // only the partition epoch changes
+		unchanged := *p
+		unchanged.Epoch++
+		next = &unchanged
 	}
-	s.records = append(s.records, q)
+	s.records = append(s.records, next)
 	// The record stands in every case. An error only tells the sender that it no longer leads.
 	switch {
-	case q.Leader == p.Leader:
-		return q, nil
-	case a.req.Version < 2:
-		return nil, fmt.Errorf("%w: the leader is broker %d", metadata.ErrFencedLeaderEpoch, q.Leader)
+	case next.Leader == p.Leader:
+		return next, nil
+	case change.req.Version < 2:
+		return nil, fmt.Errorf("%w: the leader is broker %d", metadata.ErrFencedLeaderEpoch, next.Leader)
 	}
-	return nil, fmt.Errorf("%w: the leader is broker %d", metadata.ErrNewLeaderElected, q.Leader)
+	return nil, fmt.Errorf("%w: the leader is broker %d", metadata.ErrNewLeaderElected, next.Leader)
 }
 
-// recovering is Kafka's LeaderRecoveryState of a leader after an unclean election.
-const recovering = 1
+// leaderRecoveryStateRecovering is Kafka's LeaderRecoveryState of a leader after an unclean election.
+const leaderRecoveryStateRecovering = 1
 
 // checkISRChange returns the error, if any, that the rules at the top of this file give an ISR change.
-func (s *sequence) checkISRChange(p *metadata.Partition, a *isrRequest) error {
-	isr, epochs := a.isr()
-	leaderEpoch, epoch := record.LeaderEpoch(a.entry.LeaderEpoch), metadata.PartitionEpoch(a.entry.PartitionEpoch)
-	isRecovering := a.entry.LeaderRecoveryState == recovering
+func (s *sequence) checkISRChange(p *metadata.Partition, change *isrRequest) error {
+	isr, epochs := change.requestedISR()
+	leaderEpoch := record.LeaderEpoch(change.entry.LeaderEpoch)
+	epoch := metadata.PartitionEpoch(change.entry.PartitionEpoch)
+	isRecovering := change.entry.LeaderRecoveryState == leaderRecoveryStateRecovering
 	switch {
 	case leaderEpoch > p.LeaderEpoch || epoch > p.Epoch:
 		return fmt.Errorf("%w: this controller has leader epoch %d and partition epoch %d", metadata.ErrNotController, p.LeaderEpoch, p.Epoch)
 	case leaderEpoch < p.LeaderEpoch:
 		return fmt.Errorf("%w: the current epoch is %d", metadata.ErrFencedLeaderEpoch, p.LeaderEpoch)
-	case metadata.NodeID(a.req.BrokerID) != p.Leader:
+	case metadata.NodeID(change.req.BrokerID) != p.Leader:
 		return fmt.Errorf("%w: the leader is broker %d", metadata.ErrInvalidRequest, p.Leader)
 	case epoch < p.Epoch:
 		return fmt.Errorf("%w: the current epoch is %d", metadata.ErrInvalidUpdateVersion, p.Epoch)
@@ -166,19 +168,19 @@ func (s *sequence) checkISRChange(p *metadata.Partition, a *isrRequest) error {
 		if !slices.Contains(p.Replicas, n) || slices.Contains(isr[:i], n) {
 			return fmt.Errorf("%w: broker %d is not a replica, or is in the ISR twice", metadata.ErrInvalidRequest, n)
 		}
-		if why := s.ineligible(p, n, epochs[i]); why != "" {
+		if reason := s.ineligibleReason(p, n, epochs[i]); reason != "" {
 			err := metadata.ErrIneligibleReplica
-			if a.req.Version < 2 {
+			if change.req.Version < 2 {
 				err = metadata.ErrNotAttempted
 			}
-			return fmt.Errorf("%w: broker %d is %s", err, n, why)
+			return fmt.Errorf("%w: broker %d is %s", err, n, reason)
 		}
 	}
 	return nil
 }
 
-// ineligible returns the reason why a broker cannot be in the ISR, or "".
-func (s *sequence) ineligible(p *metadata.Partition, n metadata.NodeID, epoch metadata.BrokerEpoch) string {
+// ineligibleReason returns the reason why a broker cannot be in the ISR, or "".
+func (s *sequence) ineligibleReason(p *metadata.Partition, n metadata.NodeID, epoch metadata.BrokerEpoch) string {
 	b, ok := s.image.Broker(n)
 	switch {
 	case !ok:
@@ -205,10 +207,10 @@ func alterPartitionResult(index int32, p *metadata.Partition, err error) kmsg.Al
 		return r
 	}
 	r.LeaderID, r.LeaderEpoch = int32(p.Leader), int32(p.LeaderEpoch)
-	r.ISR = nodes(p.ISR)
+	r.ISR = toInt32s(p.ISR)
 	r.PartitionEpoch = int32(p.Epoch)
 	if p.Recovering {
-		r.LeaderRecoveryState = recovering
+		r.LeaderRecoveryState = leaderRecoveryStateRecovering
 	}
 	return r
 }

@@ -41,7 +41,7 @@ import (
 func init() { handle((*Controller).AlterPartitionReassignments) }
 
 // AlterPartitionReassignments starts, replaces or cancels reassignments.
-func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest) Result {
+func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest) Result {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.Version
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange || len(req.Topics) == 0
@@ -49,18 +49,21 @@ func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.Alt
 	// accepted has the target of each partition that the request has already reassigned. The batch collects
 	// the records of the whole request.
 	accepted := map[partitionName][]metadata.NodeID{}
-	b := c.batch(m)
+	keepFactor := req.Version >= 1 && !req.AllowReplicationFactorChange
+	b := c.newBatch(image)
 	for i := range req.Topics {
 		t := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		for j := range req.Topics[i].Partitions {
 			entry := &req.Topics[i].Partitions[j]
 			name := partitionName{t.Topic, entry.Partition}
-			partition, target, err := b.reassignmentTarget(name, entry.Replicas, req.Version >= 1 && !req.AllowReplicationFactorChange)
-			switch earlier, repeated := accepted[name]; {
+			partition, target, err := b.reassignmentTarget(name, entry.Replicas, keepFactor)
+			earlier, repeated := accepted[name]
+			switch {
 			case err != nil:
 			case !repeated:
-				if err = b.reassignTo(partition, target); err == nil {
+				err = b.reassignTo(partition, target)
+				if err == nil {
 					accepted[name] = target
 				}
 			case !slices.Equal(earlier, target):
@@ -82,7 +85,7 @@ var errConflictingReassignment = fmt.Errorf("%w: the request already assigns oth
 // target replicas. Nil replicas cancel its reassignment. keepFactor forbids a change of the replication
 // factor.
 func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFactor bool) (*metadata.Partition, []metadata.NodeID, error) {
-	t, p, err := b.find(name)
+	t, p, err := b.findPartition(name)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -91,7 +94,7 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 	case replicas == nil:
 		return p, originalReplicas(p), nil // the replicas from before the reassignment
 	}
-	target := ids(replicas)
+	target := toNodeIDs(replicas)
 	if err := b.checkReplicas(p.Index, target, p.Replicas...); err != nil {
 		return nil, nil, err
 	}
@@ -105,19 +108,19 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 // that a rebalance plan has queued but not started.
 func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) error {
 	if _, planned := b.image.PlannedMove(p.Topic, p.Index); planned {
-		if err := b.add(unplanned(p)); err != nil {
+		if err := b.add(removeMoveRecord(p)); err != nil {
 			return err
 		}
 	}
 	// The reassignment may complete in this same change, if all target replicas are already in sync.
-	if q := b.change(p, b.withReassignment(p, target), online); q != nil {
-		return b.add(q)
+	if next := b.buildPartitionChange(p, b.withReassignment(p, target), electionOnline); next != nil {
+		return b.add(next)
 	}
 	return nil
 }
 
 // withReassignment returns p with a reassignment to target in progress, as the requested state for
-// draft.change.
+// buildPartitionChange.
 //
 // If p is already being reassigned, a replica that it was adding and that is not in target is abandoned. An
 // abandoned replica is normally removed at once. It is kept for now, and listed in both Adding and Removing,
@@ -127,17 +130,23 @@ func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) erro
 //   - It is in the ISR or the ELR, and without the abandoned replicas fewer than min.insync.replicas would
 //     have all committed records.
 func (d *draft) withReassignment(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
-	q, before := *p, originalReplicas(p)
-	adding, removing := without(target, before), without(before, target)
-	// gone starts as all abandoned replicas, and ends as those that are not kept.
-	gone := without(p.Replicas, slices.Concat(target, removing))
-	kept := slices.DeleteFunc(intersect(gone, p.ISR), func(n metadata.NodeID) bool { return !d.unfenced(n) })
-	if belowMinISRWithout(d.image, p, gone, target) {
-		kept = intersect(gone, slices.Concat(p.ISR, p.ELR))
+	original := originalReplicas(p)
+	adding := without(target, original)
+	removing := without(original, target)
+
+	abandoned := without(p.Replicas, slices.Concat(target, removing))
+	kept := slices.DeleteFunc(intersect(abandoned, p.ISR), func(n metadata.NodeID) bool { return !d.isUnfenced(n) })
+	if belowMinISRWithout(d.image, p, abandoned, target) {
+		kept = intersect(abandoned, slices.Concat(p.ISR, p.ELR))
 	}
-	gone = without(gone, kept)
-	q.Adding, q.Removing = slices.Concat(adding, kept), slices.Concat(removing, kept)
-	q.Replicas = slices.Concat(target, q.Removing)
-	q.ISR, q.ELR, q.LastKnownELR = without(p.ISR, gone), without(p.ELR, gone), without(p.LastKnownELR, gone)
-	return q
+	dropped := without(abandoned, kept)
+
+	next := *p
+	next.Adding = slices.Concat(adding, kept)
+	next.Removing = slices.Concat(removing, kept)
+	next.Replicas = slices.Concat(target, next.Removing)
+	next.ISR = without(p.ISR, dropped)
+	next.ELR = without(p.ELR, dropped)
+	next.LastKnownELR = without(p.LastKnownELR, dropped)
+	return next
 }

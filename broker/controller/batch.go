@@ -12,12 +12,12 @@ import (
 // applies them together in finish.
 type batch struct {
 	*draft
-	records []metadata.Record
-	bytes   int
-	unknown int // how many requested partitions do not exist
+	records           []metadata.Record
+	bytes             int
+	unknownPartitions int // how many requested partitions do not exist
 }
 
-func (c *Controller) batch(m metadata.Image) *batch { return &batch{draft: c.draft(m)} }
+func (c *Controller) newBatch(image metadata.Image) *batch { return &batch{draft: c.newDraft(image)} }
 
 // partitionName identifies a partition as requests do, by topic name.
 type partitionName struct {
@@ -25,15 +25,16 @@ type partitionName struct {
 	index int32
 }
 
-// find looks up a partition. A request may list any number of unknown partitions, so only
+// findPartition looks up a partition. A request may list any number of unknown partitions, so only
 // the first MaxRecords errors include the name.
-func (b *batch) find(name partitionName) (*metadata.Topic, *metadata.Partition, error) {
+func (b *batch) findPartition(name partitionName) (*metadata.Topic, *metadata.Partition, error) {
 	if t, ok := b.image.Topic(name.topic); ok {
 		if p, ok := b.image.Partition(t.ID, name.index); ok {
 			return t, p, nil
 		}
 	}
-	if b.unknown++; b.unknown > b.cfg.MaxRecords {
+	b.unknownPartitions++
+	if b.unknownPartitions > b.cfg.MaxRecords {
 		return nil, nil, metadata.ErrUnknownTopic
 	}
 	return nil, nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, name.topic, name.index)

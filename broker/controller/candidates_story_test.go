@@ -27,7 +27,7 @@ func (s *adminStory) compare(lines []string) []metadata.Record {
 			LastEpoch: number32[record.LeaderEpoch](o["last-epoch"]), End: record.Offset(number32[int32](o["end"])),
 		}
 		if seconds, ok := o["waited"]; ok {
-			l.Waited = time.Duration(number32[int32](seconds)) * time.Second
+			l.LeaderlessFor = time.Duration(number32[int32](seconds)) * time.Second
 		}
 		if epoch, ok := o["leader-epoch"]; ok {
 			l.LeaderEpoch = number32[record.LeaderEpoch](epoch)
@@ -35,7 +35,7 @@ func (s *adminStory) compare(lines []string) []metadata.Record {
 		b, _ := s.m.Broker(node)
 		reports.Put(node, b.Epoch, []candidate.Log{l})
 	}
-	elections := reports.Compare(s.m, node, 45*time.Second)
+	elections := reports.ReadyElections(s.m, node, 45*time.Second)
 	fmt.Fprintln(&s.b, "elections:", len(elections))
 	return s.result(s.c.ElectCandidates(s.m, elections))
 }

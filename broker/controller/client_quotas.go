@@ -26,13 +26,13 @@ const (
 	ipEntity       = "ip"
 )
 
-func invalidQuota(format string, args ...any) error {
+func invalidQuotaError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", metadata.ErrInvalidRequest, fmt.Sprintf(format, args...))
 }
 
 // alterClientQuotas applies all changes of an entity or none.
-func (c *Controller) alterClientQuotas(m metadata.Image, req *kmsg.AlterClientQuotasRequest) Result {
-	if err := requireOperationsLevel(m); err != nil {
+func (c *Controller) alterClientQuotas(image metadata.Image, req *kmsg.AlterClientQuotasRequest) Result {
+	if err := requireOperationsLevel(image); err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}
 	}
 	// With a nil error, ErrorResponse returns a successful entry for each entry of the request.
@@ -42,23 +42,24 @@ func (c *Controller) alterClientQuotas(m metadata.Image, req *kmsg.AlterClientQu
 	for i, entry := range req.Entries {
 		entity, err := quotaEntity(entry.Entity)
 		if err == nil && seen[entity] {
-			err = invalidQuota("the entity occurs more than once in the request")
+			err = invalidQuotaError("the entity occurs more than once in the request")
 		}
 		if err == nil {
 			var changes []metadata.Record
 			changes, err = quotaChanges(entity, entry.Ops)
-			records, seen[entity] = append(records, changes...), true
+			records = append(records, changes...)
+			seen[entity] = true
 		}
 		resp.Entries[i].ErrorCode, resp.Entries[i].ErrorMessage = wire.Code(err), wire.Message(err)
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
 	}
-	return c.atomically(m, req, resp, records)
+	return c.atomicResult(image, req, resp, records)
 }
 
-// component returns an entity's component of a type, or nil if pawl has no such type.
-func component(e *metadata.QuotaEntity, entityType string) *metadata.QuotaName {
+// entityComponent returns an entity's component of a type, or nil if pawl has no such type.
+func entityComponent(e *metadata.QuotaEntity, entityType string) *metadata.QuotaName {
 	switch entityType {
 	case userEntity:
 		return &e.User
@@ -77,25 +78,26 @@ func quotaName(name *string) metadata.QuotaName {
 }
 
 // quotaEntity validates and converts an entity: a user, a client id, or both.
-func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (e metadata.QuotaEntity, err error) {
+func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (entity metadata.QuotaEntity, err error) {
 	if len(parts) == 0 {
-		return e, invalidQuota("the entity is empty")
+		return entity, invalidQuotaError("the entity is empty")
 	}
 	for _, part := range parts {
-		switch name := component(&e, part.Type); {
+		name := entityComponent(&entity, part.Type)
+		switch {
 		case part.Type == ipEntity:
-			return e, invalidQuota("pawl has no connection rate quotas; use max.connections.per.ip")
+			return entity, invalidQuotaError("pawl has no connection rate quotas; use max.connections.per.ip")
 		case name == nil:
-			return e, invalidQuota("entity type %.100q, want user or client-id", part.Type)
+			return entity, invalidQuotaError("entity type %.100q, want user or client-id", part.Type)
 		case name.Present:
-			return e, invalidQuota("the entity has two components of type %s", part.Type)
+			return entity, invalidQuotaError("the entity has two components of type %s", part.Type)
 		case part.Name != nil && (*part.Name == "" || len(*part.Name) > math.MaxInt16):
-			return e, invalidQuota("the %s must have 1 to %d bytes", part.Type, math.MaxInt16)
+			return entity, invalidQuotaError("the %s must have 1 to %d bytes", part.Type, math.MaxInt16)
 		default:
 			*name = quotaName(part.Name)
 		}
 	}
-	return e, nil
+	return entity, nil
 }
 
 // quotaChanges returns one record for each operation on an entity. A record with the value 0 removes the
@@ -104,14 +106,14 @@ func quotaChanges(entity metadata.QuotaEntity, ops []kmsg.AlterClientQuotasReque
 	seen := map[string]bool{}
 	for _, op := range ops {
 		if seen[op.Key] {
-			return nil, invalidQuota("quota %.100q occurs more than once", op.Key)
+			return nil, invalidQuotaError("quota %.100q occurs more than once", op.Key)
 		}
 		seen[op.Key] = true
 		change := &metadata.ClientQuota{Entity: entity, Key: op.Key}
 		if !op.Remove {
 			change.ValueBits = math.Float64bits(op.Value)
 			if err := quota.Validate(change); err != nil {
-				return nil, invalidQuota("%v", err)
+				return nil, invalidQuotaError("%v", err)
 			}
 		}
 		records = append(records, change)
@@ -148,15 +150,15 @@ func validateQuotaFilter(filter []kmsg.DescribeClientQuotasRequestComponent) err
 	for _, c := range filter {
 		switch {
 		case c.EntityType == "" || slices.Contains(seen, c.EntityType):
-			return invalidQuota("entity type %q is empty or occurs twice in the filter", c.EntityType)
+			return invalidQuotaError("entity type %q is empty or occurs twice in the filter", c.EntityType)
 		case c.EntityType != userEntity && c.EntityType != clientIDEntity && c.EntityType != ipEntity:
 			return fmt.Errorf("%w: entity type %.100q", wire.ErrUnsupportedVersion, c.EntityType)
 		case c.EntityType == ipEntity && len(filter) > 1:
-			return invalidQuota("an ip filter cannot be combined with another")
+			return invalidQuotaError("an ip filter cannot be combined with another")
 		case c.MatchType < kmsg.QuotasMatchTypeExact || c.MatchType > kmsg.QuotasMatchTypeAny:
-			return invalidQuota("unknown match type %d", c.MatchType)
+			return invalidQuotaError("unknown match type %d", c.MatchType)
 		case (c.MatchType == kmsg.QuotasMatchTypeExact) != (c.Match != nil):
-			return invalidQuota("a name is required for an exact match, and only for that")
+			return invalidQuotaError("a name is required for an exact match, and only for that")
 		}
 		seen = append(seen, c.EntityType)
 	}
@@ -165,19 +167,23 @@ func validateQuotaFilter(filter []kmsg.DescribeClientQuotasRequestComponent) err
 
 // matchesQuotaFilter reports whether the entity has every component of the filter, with the given name
 // unless any name matches. A strict filter also requires that the entity has no other component.
-func matchesQuotaFilter(e metadata.QuotaEntity, req *kmsg.DescribeClientQuotasRequest) bool {
+func matchesQuotaFilter(entity metadata.QuotaEntity, req *kmsg.DescribeClientQuotasRequest) bool {
 	for _, c := range req.Components {
-		name := component(&e, c.EntityType)
-		if name == nil || !name.Present || c.MatchType != kmsg.QuotasMatchTypeAny && *name != quotaName(c.Match) {
+		name := entityComponent(&entity, c.EntityType)
+		if name == nil || !name.Present {
+			return false
+		}
+		if c.MatchType != kmsg.QuotasMatchTypeAny && *name != quotaName(c.Match) {
 			return false
 		}
 	}
-	return !req.Strict || len(describeEntity(e)) == len(req.Components)
+	return !req.Strict || len(describeEntity(entity)) == len(req.Components)
 }
 
-func describeEntity(e metadata.QuotaEntity) (parts []kmsg.DescribeClientQuotasResponseEntryEntity) {
+func describeEntity(entity metadata.QuotaEntity) (parts []kmsg.DescribeClientQuotasResponseEntryEntity) {
 	for _, entityType := range [...]string{userEntity, clientIDEntity} {
-		switch name := component(&e, entityType); {
+		name := entityComponent(&entity, entityType)
+		switch {
 		case name.Default:
 			parts = append(parts, kmsg.DescribeClientQuotasResponseEntryEntity{Type: entityType})
 		case name.Present:

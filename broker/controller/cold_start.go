@@ -18,26 +18,26 @@ import (
 // Sessions.Expired then returns all the dead processes together, including the previous process of the
 // controller's own node.
 
-// Postpones reports whether req is a registration of the controller's own broker that must wait because of a
+// PostponeRegistration reports whether req is a registration of the controller's own broker that must wait because of a
 // cold start. The broker retries such a registration. Each attempt sets s.coldStart to the result, which
 // begins or ends the cold start.
-func (s *Sessions) Postpones(m metadata.Image, req kmsg.Request) bool {
+func (s *Sessions) PostponeRegistration(image metadata.Image, req kmsg.Request) bool {
 	r, ok := req.(*kmsg.BrokerRegistrationRequest)
 	if !ok || metadata.NodeID(r.BrokerID) != s.cfg.Node {
 		return false
 	}
-	old, ok := m.Broker(s.cfg.Node)
-	// It is a cold start if this node's previous process is still unfenced, some other broker is not known to
-	// be alive, and this node has a partition with several ISR members, for which the order of fencing
-	// matters.
-	s.coldStart = ok && !old.Fenced && old.Incarnation != r.IncarnationID && m.FeatureLevel() >= metadata.LevelRecovery &&
-		s.silentUntil() != 0 && sharesAnISR(m, s.cfg.Node)
+	old, ok := image.Broker(s.cfg.Node)
+	// The order of fencing matters only for a partition with several ISR members.
+	previousProcessUnfenced := ok && !old.Fenced && old.Incarnation != r.IncarnationID
+	otherBrokerSilent := s.lastSilentFenceAt() != 0
+	s.coldStart = previousProcessUnfenced && otherBrokerSilent &&
+		image.FeatureLevel() >= metadata.LevelRecovery && hasMultiReplicaISR(image, s.cfg.Node)
 	return s.coldStart
 }
 
-// silentUntil returns the latest fencing time among the brokers that are not known to be
+// lastSilentFenceAt returns the latest fencing time among the brokers that are not known to be
 // alive, or 0 if there are none.
-func (s *Sessions) silentUntil() (at clock.Instant) {
+func (s *Sessions) lastSilentFenceAt() (at clock.Instant) {
 	for _, sess := range s.byNode { //pawl:unordered takes the maximum
 		if !sess.alive {
 			at = max(at, s.fenceAt(sess))
@@ -46,18 +46,18 @@ func (s *Sessions) silentUntil() (at clock.Instant) {
 	return at
 }
 
-// earliestFence returns the time before which no broker is fenced. During a cold start, that is when the last
+// earliestFenceAt returns the time before which no broker is fenced. During a cold start, that is when the last
 // silent broker times out. Otherwise it is 0.
-func (s *Sessions) earliestFence() clock.Instant {
+func (s *Sessions) earliestFenceAt() clock.Instant {
 	if !s.coldStart {
 		return 0
 	}
-	return s.silentUntil()
+	return s.lastSilentFenceAt()
 }
 
-// sharesAnISR reports whether one of the node's partitions has more than one replica in its ISR.
-func sharesAnISR(m metadata.Image, node metadata.NodeID) bool {
-	for p := range m.PartitionsOf(node) {
+// hasMultiReplicaISR reports whether one of the node's partitions has more than one replica in its ISR.
+func hasMultiReplicaISR(image metadata.Image, node metadata.NodeID) bool {
+	for p := range image.PartitionsOf(node) {
 		if len(p.ISR) > 1 {
 			return true
 		}

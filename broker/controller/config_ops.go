@@ -31,27 +31,27 @@ func incrementalOps(r *kmsg.IncrementalAlterConfigsRequestResource) []configOp {
 	return ops
 }
 
-// checkOps rejects changes that are malformed for any resource.
-func checkOps(ops []configOp) error {
+// checkConfigOps rejects changes that are malformed for any resource.
+func checkConfigOps(ops []configOp) error {
 	if len(ops) > maxConfigOps {
 		return fmt.Errorf("%w: %d changes to one resource; the limit is %d", metadata.ErrPolicyViolation, len(ops), maxConfigOps)
 	}
 	seen := map[string]bool{}
-	for _, o := range ops {
+	for _, change := range ops {
 		switch {
-		case seen[o.name]:
-			return fmt.Errorf("%w: duplicate config %s", metadata.ErrInvalidRequest, o.name)
-		case o.op < kmsg.IncrementalAlterConfigOpSet || o.op > kmsg.IncrementalAlterConfigOpSubtract:
-			return fmt.Errorf("%w: %s: unknown config operation %d", metadata.ErrInvalidRequest, o.name, o.op)
-		case o.value == nil && o.op != kmsg.IncrementalAlterConfigOpDelete:
-			return fmt.Errorf("%w: %s has no value", metadata.ErrInvalidRequest, o.name)
+		case seen[change.name]:
+			return fmt.Errorf("%w: duplicate config %s", metadata.ErrInvalidRequest, change.name)
+		case change.op < kmsg.IncrementalAlterConfigOpSet || change.op > kmsg.IncrementalAlterConfigOpSubtract:
+			return fmt.Errorf("%w: %s: unknown config operation %d", metadata.ErrInvalidRequest, change.name, change.op)
+		case change.value == nil && change.op != kmsg.IncrementalAlterConfigOpDelete:
+			return fmt.Errorf("%w: %s has no value", metadata.ErrInvalidRequest, change.name)
 		}
-		seen[o.name] = true
+		seen[change.name] = true
 	}
 	return nil
 }
 
-// applyConfigOps returns the overrides that result from applying ops, which checkOps must have accepted, to
+// applyConfigOps returns the overrides that result from applying ops, which checkConfigOps must have accepted, to
 // before. With replaceAll it starts from no overrides instead. before and the result are sorted by name.
 // table defines the configs of the resource's type.
 func applyConfigOps(before []metadata.Config, ops []configOp, replaceAll bool, table []*metadata.ConfigDef) ([]metadata.Config, error) {
@@ -59,28 +59,29 @@ func applyConfigOps(before []metadata.Config, ops []configOp, replaceAll bool, t
 	if !replaceAll {
 		after = slices.Clone(before)
 	}
-	for _, o := range ops {
-		i, found := slices.BinarySearchFunc(after, o.name, byName)
-		if o.op == kmsg.IncrementalAlterConfigOpDelete {
+	for _, change := range ops {
+		i, found := slices.BinarySearchFunc(after, change.name, compareConfigName)
+		if change.op == kmsg.IncrementalAlterConfigOpDelete {
 			if found {
 				after = slices.Delete(after, i, i+1)
 			}
 			continue
 		}
 		// The request's strings may alias its frame, which the records outlive.
-		value := strings.Clone(*o.value)
-		if o.op != kmsg.IncrementalAlterConfigOpSet {
+		value := strings.Clone(*change.value)
+		if change.op != kmsg.IncrementalAlterConfigOpSet {
 			var old string
 			if found {
 				old = after[i].Value
 			}
 			var err error
-			if value, err = applyListOp(old, found, o, table); err != nil {
+			value, err = applyListOp(old, found, change, table)
+			if err != nil {
 				return nil, err
 			}
 		}
 		if !found {
-			after = slices.Insert(after, i, metadata.Config{Name: strings.Clone(o.name)})
+			after = slices.Insert(after, i, metadata.Config{Name: strings.Clone(change.name)})
 		}
 		after[i].Value = value
 	}
@@ -89,22 +90,22 @@ func applyConfigOps(before []metadata.Config, ops []configOp, replaceAll bool, t
 
 // applyListOp returns the value of a list config after an append or subtract. It starts from the override
 // old if found is set, and otherwise from the config's default.
-func applyListOp(old string, found bool, o configOp, table []*metadata.ConfigDef) (string, error) {
-	i := slices.IndexFunc(table, func(d *metadata.ConfigDef) bool { return d.Name == o.name })
+func applyListOp(old string, found bool, change configOp, table []*metadata.ConfigDef) (string, error) {
+	i := slices.IndexFunc(table, func(d *metadata.ConfigDef) bool { return d.Name == change.name })
 	if i < 0 || table[i].Type != metadata.ListConfig {
-		return "", fmt.Errorf("%w: %s is not a list", metadata.ErrInvalidConfig, o.name)
+		return "", fmt.Errorf("%w: %s is not a list", metadata.ErrInvalidConfig, change.name)
 	}
 	if !found {
 		old = table[i].Default
 	}
 	list := listValues(old)
-	for _, v := range listValues(*o.value) {
-		at := slices.Index(list, v)
+	for _, v := range listValues(*change.value) {
+		pos := slices.Index(list, v)
 		switch {
-		case o.op == kmsg.IncrementalAlterConfigOpAppend && at < 0:
+		case change.op == kmsg.IncrementalAlterConfigOpAppend && pos < 0:
 			list = append(list, v)
-		case o.op == kmsg.IncrementalAlterConfigOpSubtract && at >= 0:
-			list = slices.Delete(list, at, at+1)
+		case change.op == kmsg.IncrementalAlterConfigOpSubtract && pos >= 0:
+			list = slices.Delete(list, pos, pos+1)
 		}
 	}
 	return strings.Join(list, ","), nil
@@ -121,24 +122,24 @@ func listValues(list string) []string {
 	return values
 }
 
-// diff calls f, in order of name, for each config that must be set or unset to turn before into after. Both
+// diffConfigs calls visit, in order of name, for each config that must be set or unset to turn before into after. Both
 // must be sorted by name.
-func diff(before, after []metadata.Config, f func(c metadata.Config, unset bool)) {
+func diffConfigs(before, after []metadata.Config, visit func(c metadata.Config, unset bool)) {
 	for len(before)+len(after) > 0 {
 		switch {
-		case len(after) == 0 || len(before) > 0 && before[0].Name < after[0].Name: // only in before
-			f(metadata.Config{Name: before[0].Name}, true)
+		case len(after) == 0 || (len(before) > 0 && before[0].Name < after[0].Name): // only in before
+			visit(metadata.Config{Name: before[0].Name}, true)
 			before = before[1:]
 		case len(before) == 0 || after[0].Name < before[0].Name: // only in after
-			f(after[0], false)
+			visit(after[0], false)
 			after = after[1:]
 		default:
 			if before[0].Value != after[0].Value {
-				f(after[0], false)
+				visit(after[0], false)
 			}
 			before, after = before[1:], after[1:]
 		}
 	}
 }
 
-func byName(c metadata.Config, name string) int { return strings.Compare(c.Name, name) }
+func compareConfigName(c metadata.Config, name string) int { return strings.Compare(c.Name, name) }

@@ -17,20 +17,20 @@
 // A handler collects its records in one of three types, each of which has the scratch image. A draft applies
 // every record as it is added, and its records commit atomically. A batch is a draft for thousands of
 // independent partition changes, which it applies together at the end. A sequence is for records that need
-// not commit atomically, and so are ordered to make any prefix safe. Its preview method applies a record to
+// not commit atomically, and so are ordered to make any prefix safe. Its applyToImage method applies a record to
 // the scratch image without collecting it.
 //
 // The package uses these terms:
 //
 //   - A broker is active if it is registered, unfenced and not shutting down. It is cordoned if the operator
 //     has closed it to new replicas.
-//   - A lease is the period after a heartbeat response in which the controller promises not to fence the
+//   - A lease is the period after a heartbeat response in which the controller will not fence the
 //     broker. The broker serves reads under it, so a leader that has been replaced may go on serving them
 //     until its lease expires.
 //   - The ELR of a partition holds its eligible leader replicas (KIP-966): those outside the ISR that still
 //     have all committed records.
-//   - A partition change (draft.change, sequence.addChange) takes a partition and its requested state, elects
-//     a leader, and yields a record unless nothing changes. The usual election mode, online, keeps the
+//   - A partition change (buildPartitionChange, addChange) takes a partition and its requested state, elects
+//     a leader, and yields a record unless nothing changes. The usual election mode, electionOnline, keeps the
 //     current leader if it can still lead.
 //   - A planned move is a metadata record that queues a reassignment. The plan is the set of all planned
 //     moves.
@@ -127,22 +127,22 @@ func (r Result) Batches() [][]metadata.Record {
 // draft accumulates the records of one atomic decision. Its image always has those
 // records applied, and their number and size stay within the limits of cfg.
 type draft struct {
-	cfg     *Config
-	image   metadata.Image
-	records []metadata.Record
-	bytes   int
-	admit   func(partitions int) error // may be nil
+	cfg           *Config
+	image         metadata.Image
+	records       []metadata.Record
+	bytes         int
+	admitMutation func(partitions int) error // may be nil
 }
 
-func (c *Controller) draft(m metadata.Image) *draft {
-	return &draft{cfg: &c.cfg, image: m, admit: c.AdmitMutation}
+func (c *Controller) newDraft(image metadata.Image) *draft {
+	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation}
 }
 
-// mutate adds records that create or delete partitions, after charging that number of partitions to the
+// addWithQuota adds records that create or delete partitions, after charging that number of partitions to the
 // client's controller mutation quota.
-func (d *draft) mutate(partitions int, records ...metadata.Record) error {
-	if d.admit != nil {
-		if err := d.admit(partitions); err != nil {
+func (d *draft) addWithQuota(partitions int, records ...metadata.Record) error {
+	if d.admitMutation != nil {
+		if err := d.admitMutation(partitions); err != nil {
 			return err
 		}
 	}

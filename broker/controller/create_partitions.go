@@ -27,7 +27,7 @@ import (
 func init() { handleWithRand((*Controller).CreatePartitions) }
 
 // CreatePartitions adds partitions to existing topics.
-func (c *Controller) CreatePartitions(m metadata.Image, req *kmsg.CreatePartitionsRequest, rng *rand.Rand) Result {
+func (c *Controller) CreatePartitions(image metadata.Image, req *kmsg.CreatePartitionsRequest, rng *rand.Rand) Result {
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreatePartitionsResponseTopic{}
@@ -35,7 +35,7 @@ func (c *Controller) CreatePartitions(m metadata.Image, req *kmsg.CreatePartitio
 	for i := range req.Topics {
 		occurrences[req.Topics[i].Topic]++
 	}
-	d := c.draft(m)
+	d := c.newDraft(image)
 	for i := range req.Topics {
 		name := req.Topics[i].Topic
 		n := occurrences[name]
@@ -43,9 +43,11 @@ func (c *Controller) CreatePartitions(m metadata.Image, req *kmsg.CreatePartitio
 			continue // a repeated topic, already in the response
 		}
 		occurrences[name] = 0
-		err := fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
+		var err error
 		if n == 1 {
 			err = d.createPartitions(&req.Topics[i], rng)
+		} else {
+			err = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
 		}
 		t := kmsg.NewCreatePartitionsResponseTopic()
 		t.Topic = name
@@ -84,8 +86,7 @@ func (d *draft) createPartitions(entry *kmsg.CreatePartitionsRequestTopic, rng *
 	for i, replicas := range placed {
 		records = append(records, d.newPartition(t, t.Partitions+int32(i), replicas))
 	}
-	// mutate charges the partitions to the client's mutation quota, and adds the records.
-	return d.mutate(added, records...)
+	return d.addWithQuota(added, records...)
 }
 
 // placeAdditional returns the replicas of the partitions that are added to a topic.
@@ -95,24 +96,24 @@ func (d *draft) placeAdditional(t *metadata.Topic, entry *kmsg.CreatePartitionsR
 		return nil, fmt.Errorf("%w: %s has no partitions", metadata.ErrInvalidPartitions, t.Name)
 	}
 	// The topic's replication factor is that of partition 0, after any reassignment in progress.
-	replicas := len(targetReplicas(first))
+	replicationFactor := len(targetReplicas(first))
 	if entry.Assignment == nil {
 		p := newPlacer(d.image, rng)
 		for old := range d.image.Partitions(t.ID) {
 			p.addExisting(targetReplicas(old))
 		}
-		return p.place(added, replicas)
+		return p.place(added, replicationFactor)
 	}
 	placed := make([][]metadata.NodeID, added)
 	for i := range placed {
 		index := t.Partitions + int32(i)
-		placed[i] = ids(entry.Assignment[i].Replicas)
+		placed[i] = toNodeIDs(entry.Assignment[i].Replicas)
 		if err := d.checkReplicas(index, placed[i]); err != nil {
 			return nil, err
 		}
-		if n := len(placed[i]); n != replicas {
+		if n := len(placed[i]); n != replicationFactor {
 			return nil, fmt.Errorf("%w: partition %d has %d replicas, but existing partitions have %d",
-				metadata.ErrInvalidReplicaAssignment, index, n, replicas)
+				metadata.ErrInvalidReplicaAssignment, index, n, replicationFactor)
 		}
 		if !d.anyActive(placed[i]) {
 			return nil, errNoActiveReplica(index)
@@ -121,7 +122,7 @@ func (d *draft) placeAdditional(t *metadata.Topic, entry *kmsg.CreatePartitionsR
 	return placed, nil
 }
 
-func ids(list []int32) []metadata.NodeID {
+func toNodeIDs(list []int32) []metadata.NodeID {
 	nodes := make([]metadata.NodeID, len(list))
 	for i, n := range list {
 		nodes[i] = metadata.NodeID(n)

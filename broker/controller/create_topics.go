@@ -34,7 +34,7 @@ import (
 func init() { handleWithRand((*Controller).CreateTopics) }
 
 // CreateTopics handles a CreateTopics request.
-func (c *Controller) CreateTopics(m metadata.Image, req *kmsg.CreateTopicsRequest, rng *rand.Rand) Result {
+func (c *Controller) CreateTopics(image metadata.Image, req *kmsg.CreateTopicsRequest, rng *rand.Rand) Result {
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreateTopicsResponseTopic{}
@@ -42,7 +42,7 @@ func (c *Controller) CreateTopics(m metadata.Image, req *kmsg.CreateTopicsReques
 	for i := range req.Topics {
 		occurrences[req.Topics[i].Topic]++
 	}
-	d := c.draft(m)
+	d := c.newDraft(image)
 	for i := range req.Topics {
 		name := req.Topics[i].Topic
 		n := occurrences[name]
@@ -50,12 +50,12 @@ func (c *Controller) CreateTopics(m metadata.Image, req *kmsg.CreateTopicsReques
 			continue // a repeated topic, already in the response
 		}
 		occurrences[name] = 0
-		var (
-			topic created
-			err   = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
-		)
+		var topic createdTopic
+		var err error
 		if n == 1 {
 			topic, err = d.createTopic(topicSpecOf(&req.Topics[i]), rng)
+		} else {
+			err = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
 		}
 		resp.Topics = append(resp.Topics, d.createTopicsResult(name, topic, err))
 	}
@@ -88,13 +88,15 @@ func AutoCreate(names []string) *kmsg.CreateTopicsRequest {
 	return req
 }
 
-// Refusals returns the topics that an AutoCreate request failed to create. It omits those
+// AutoCreateFailures returns the topics that an AutoCreate request failed to create. It omits those
 // that already existed, and those that exceeded a quota, so that the client retries.
-func Refusals(resp *kmsg.CreateTopicsResponse) []Refusal {
+func AutoCreateFailures(resp *kmsg.CreateTopicsResponse) []Refusal {
 	var rejected []Refusal
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
-		if t.ErrorCode != 0 && t.ErrorCode != wire.Code(metadata.ErrTopicExists) && t.ErrorCode != wire.Code(wire.ErrQuotaExceeded) {
+		switch t.ErrorCode {
+		case 0, wire.Code(metadata.ErrTopicExists), wire.Code(wire.ErrQuotaExceeded):
+		default:
 			rejected = append(rejected, Refusal{t.Topic, wire.ErrorOf(t.ErrorCode)})
 		}
 	}
@@ -103,76 +105,74 @@ func Refusals(resp *kmsg.CreateTopicsResponse) []Refusal {
 
 // topicSpec is the requested definition of a new topic.
 type topicSpec struct {
-	name        string
-	partitions  int32 // -1 for the default
-	replicas    int16 // -1 for the default
-	assignments []assignment
-	configs     []metadata.Config
-	nullConfig  string // the name of a config with a null value, if any
+	name              string
+	partitions        int32 // -1 for the default
+	replicationFactor int16 // -1 for the default
+	assignments       []partitionAssignment
+	configs           []metadata.Config
+	nullConfigName    string // the name of a config with a null value, if any
 }
 
-type assignment struct {
+type partitionAssignment struct {
 	partition int32
 	replicas  []metadata.NodeID
 }
 
-// created describes a topic that createTopic has added to the draft.
-type created struct {
-	id         metadata.TopicID
-	partitions int32
-	replicas   int16
-	configs    []metadata.Config
+// createdTopic describes a topic that createTopic has added to the draft.
+type createdTopic struct {
+	id                metadata.TopicID
+	partitions        int32
+	replicationFactor int16
+	configs           []metadata.Config
 }
 
 func topicSpecOf(t *kmsg.CreateTopicsRequestTopic) topicSpec {
 	// The request's strings may alias its frame, which the records outlive.
-	w := topicSpec{name: strings.Clone(t.Topic), partitions: t.NumPartitions, replicas: t.ReplicationFactor}
+	spec := topicSpec{name: strings.Clone(t.Topic), partitions: t.NumPartitions, replicationFactor: t.ReplicationFactor}
 	for _, a := range t.ReplicaAssignment {
-		w.assignments = append(w.assignments, assignment{a.Partition, ids(a.Replicas)})
+		spec.assignments = append(spec.assignments, partitionAssignment{a.Partition, toNodeIDs(a.Replicas)})
 	}
 	for _, c := range t.Configs {
 		if c.Value == nil {
-			w.nullConfig = c.Name
+			spec.nullConfigName = c.Name
 			continue
 		}
-		w.configs = append(w.configs, metadata.Config{Name: strings.Clone(c.Name), Value: strings.Clone(*c.Value)})
+		spec.configs = append(spec.configs, metadata.Config{Name: strings.Clone(c.Name), Value: strings.Clone(*c.Value)})
 	}
-	return w
+	return spec
 }
 
 // createTopic validates a topic, places its replicas, and adds its records to the draft, which collects
 // the records of the whole request.
-func (d *draft) createTopic(w topicSpec, rng *rand.Rand) (created, error) {
-	if err := d.checkNameAvailable(w.name); err != nil {
-		return created{}, err
+func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error) {
+	if err := d.checkNameAvailable(spec.name); err != nil {
+		return createdTopic{}, err
 	}
-	if w.nullConfig != "" {
-		return created{}, fmt.Errorf("%w: %s has no value", metadata.ErrInvalidConfig, w.nullConfig)
+	if spec.nullConfigName != "" {
+		return createdTopic{}, fmt.Errorf("%w: %s has no value", metadata.ErrInvalidConfig, spec.nullConfigName)
 	}
-	w = d.withInternalDefaults(w)
-	// d.broker is the broker configuration, which supplies the defaults of topic configs.
-	configs, err := metadata.ValidateTopicConfigs(w.configs, d.broker())
+	spec = d.withInternalDefaults(spec)
+	configs, err := metadata.ValidateTopicConfigs(spec.configs, d.brokerConfig())
 	if err != nil {
-		return created{}, err
+		return createdTopic{}, err
 	}
-	if err := checkCleanupPolicy(w.name, nil, configs); err != nil {
-		return created{}, err
+	if err := checkCleanupPolicy(spec.name, nil, configs); err != nil {
+		return createdTopic{}, err
 	}
-	partitions, err := d.place(w, rng)
+	partitions, err := d.placeTopic(spec, rng)
 	if err != nil {
-		return created{}, err
+		return createdTopic{}, err
 	}
-	t := &metadata.Topic{ID: d.newTopicID(rng), Name: w.name, Configs: configs}
+	t := &metadata.Topic{ID: d.newTopicID(rng), Name: spec.name, Configs: configs}
 	records := make([]metadata.Record, 0, 1+len(partitions))
 	records = append(records, &metadata.AddTopic{ID: t.ID, Name: t.Name, Configs: configs})
 	for i, replicas := range partitions {
 		records = append(records, d.newPartition(t, int32(i), replicas))
 	}
-	// mutate charges the partitions to the client's mutation quota, and adds the records.
-	if err := d.mutate(len(partitions), records...); err != nil {
-		return created{}, err
+	if err := d.addWithQuota(len(partitions), records...); err != nil {
+		return createdTopic{}, err
 	}
-	return created{t.ID, int32(len(partitions)), int16(len(partitions[0])), configs}, nil
+	return createdTopic{id: t.ID, partitions: int32(len(partitions)), replicationFactor: int16(len(partitions[0])), configs: configs}, nil
 }
 
 func (d *draft) checkNameAvailable(name string) error {
@@ -212,7 +212,7 @@ func (d *draft) newTopicID(rng *rand.Rand) metadata.TopicID {
 	}
 }
 
-func (d *draft) createTopicsResult(name string, topic created, err error) kmsg.CreateTopicsResponseTopic {
+func (d *draft) createTopicsResult(name string, topic createdTopic, err error) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic = name
 	t.ErrorCode, t.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -221,14 +221,17 @@ func (d *draft) createTopicsResult(name string, topic created, err error) kmsg.C
 		return t
 	}
 	t.TopicID = topic.id
-	t.NumPartitions, t.ReplicationFactor = topic.partitions, topic.replicas
-	for _, v := range metadata.DescribeTopicConfigs(topic.configs, d.broker()) {
-		e := kmsg.NewCreateTopicsResponseTopicConfig()
-		e.Name, e.Source, e.ReadOnly, e.IsSensitive = v.Def.Name, int8(v.Source), v.Def.ReadOnly, v.Def.Sensitive
-		if !v.Null && !v.Def.Sensitive {
-			e.Value = kmsg.StringPtr(v.Value)
+	t.NumPartitions, t.ReplicationFactor = topic.partitions, topic.replicationFactor
+	for _, value := range metadata.DescribeTopicConfigs(topic.configs, d.brokerConfig()) {
+		config := kmsg.NewCreateTopicsResponseTopicConfig()
+		config.Name = value.Def.Name
+		config.Source = int8(value.Source)
+		config.ReadOnly = value.Def.ReadOnly
+		config.IsSensitive = value.Def.Sensitive
+		if !value.Null && !value.Def.Sensitive {
+			config.Value = kmsg.StringPtr(value.Value)
 		}
-		t.Configs = append(t.Configs, e)
+		t.Configs = append(t.Configs, config)
 	}
 	return t
 }

@@ -27,7 +27,7 @@ import (
 func init() { handle((*Controller).DeleteTopics) }
 
 // DeleteTopics handles a DeleteTopics request.
-func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsRequest) Result {
+func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRequest) Result {
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.DeleteTopicsResponseTopic{}
@@ -39,26 +39,27 @@ func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsReques
 		}
 	}
 	if !c.cfg.Broker.DeleteTopics() {
-		disabled := metadata.ErrTopicDeletionDisabled
+		errDisabled := metadata.ErrTopicDeletionDisabled
 		if req.Version < 3 {
-			disabled = metadata.ErrInvalidRequest
+			errDisabled = metadata.ErrInvalidRequest
 		}
-		return Result{Response: wire.ErrorResponse(req, fmt.Errorf("%w: delete.topic.enable is false", disabled))}
+		return Result{Response: wire.ErrorResponse(req, fmt.Errorf("%w: delete.topic.enable is false", errDisabled))}
 	}
+
 	occurrences := map[topicReference]int{}
 	for i := range entries {
 		occurrences[referenceOf(&entries[i])]++
 	}
-	d := c.draft(m)
-	answered := map[topicReference]bool{} // already in the response
+	d := c.newDraft(image)
+	inResponse := map[topicReference]bool{}
 	for i := range entries {
 		ref := referenceOf(&entries[i])
 		t := kmsg.NewDeleteTopicsResponseTopic()
 		t.Topic, t.TopicID = entries[i].Topic, ref.id
-		topic, err := ref.find(m)
+		topic, err := ref.find(image)
 		switch {
 		case !ref.isValid(): // find has returned the error
-		case answered[ref]:
+		case inResponse[ref]:
 			continue
 		case occurrences[ref] > 1:
 			err = errTopicRepeated
@@ -67,13 +68,13 @@ func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsReques
 		case !ref.hasName && occurrences[topicReference{hasName: true, name: topic.Name}] == 1:
 			continue // the entry with the name reports the repetition
 		case ref.hasName && occurrences[topicReference{id: topic.ID}] > 0:
-			t.TopicID, err = topic.ID, errTopicRepeated
+			t.TopicID = topic.ID
+			err = errTopicRepeated
 		default:
 			t.Topic, t.TopicID = &topic.Name, topic.ID
-			// mutate charges the partitions to the client's mutation quota, and adds the record.
-			err = d.mutate(int(topic.Partitions), &metadata.RemoveTopic{ID: topic.ID})
+			err = d.addWithQuota(int(topic.Partitions), &metadata.RemoveTopic{ID: topic.ID})
 		}
-		answered[ref] = true
+		inResponse[ref] = true
 		t.ErrorCode, t.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.Topics = append(resp.Topics, t)
 	}
@@ -93,25 +94,28 @@ func referenceOf(t *kmsg.DeleteTopicsRequestTopic) topicReference {
 	if t.Topic == nil {
 		return topicReference{id: t.TopicID}
 	}
-	return topicReference{true, *t.Topic, t.TopicID}
+	return topicReference{hasName: true, name: *t.Topic, id: t.TopicID}
 }
 
 // isValid reports whether the entry has exactly one of a name and an id.
-func (r topicReference) isValid() bool { return r.hasName == (r.id == metadata.TopicID{}) }
+func (r topicReference) isValid() bool {
+	hasID := r.id != metadata.TopicID{}
+	return r.hasName != hasID
+}
 
-func (r topicReference) find(m metadata.Image) (*metadata.Topic, error) {
+func (r topicReference) find(image metadata.Image) (*metadata.Topic, error) {
 	switch {
 	case !r.isValid() && r.hasName:
 		return nil, fmt.Errorf("%w: both a topic name and an id are given: %s and %s", metadata.ErrInvalidRequest, r.name, r.id)
 	case !r.isValid():
 		return nil, fmt.Errorf("%w: a topic has neither name nor id", metadata.ErrInvalidRequest)
 	case !r.hasName:
-		if t, ok := m.TopicByID(r.id); ok {
+		if t, ok := image.TopicByID(r.id); ok {
 			return t, nil
 		}
 		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, r.id)
 	}
-	if t, ok := m.Topic(r.name); ok {
+	if t, ok := image.Topic(r.name); ok {
 		return t, nil
 	}
 	return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, r.name)

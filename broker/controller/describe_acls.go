@@ -31,16 +31,16 @@ func (v *View) DescribeACLs(req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsRes
 	}
 	// The ACLs are sorted by resource pattern, so those of one pattern are adjacent.
 	var last metadata.ResourcePattern
-	for a := range v.Image.ACLs().All() {
-		if !filter.Matches(a) {
+	for acl := range v.Image.ACLs().All() {
+		if !filter.Matches(acl) {
 			continue
 		}
-		if a.ResourcePattern != last {
-			last = a.ResourcePattern
-			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{ResourceType: a.Resource, ResourceName: a.Name, ResourcePatternType: a.Pattern})
+		if acl.ResourcePattern != last {
+			last = acl.ResourcePattern
+			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern})
 		}
 		r := &resp.Resources[len(resp.Resources)-1]
-		r.ACLs = append(r.ACLs, kmsg.DescribeACLsResponseResourceACL{Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.Permission})
+		r.ACLs = append(r.ACLs, kmsg.DescribeACLsResponseResourceACL{Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission})
 	}
 	return resp
 }

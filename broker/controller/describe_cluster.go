@@ -22,30 +22,33 @@ func init() { handleView((*View).DescribeCluster) }
 func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeClusterResponse {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.Version = req.Version
-	resp.ControllerID, resp.ClusterAuthorizedOperations = int32(metadata.NoNode), notAsked
-	served := int8(brokerEndpoints)
+	resp.ControllerID = int32(metadata.NoNode)
+	resp.ClusterAuthorizedOperations = operationsNotRequested
+	servedType := int8(brokerEndpoints)
 	if v.Context.Listener == wire.ControllerListener {
-		served = controllerEndpoints
+		servedType = controllerEndpoints
 	}
-	if err := checkEndpointType(req, served); err != nil {
+	if err := checkEndpointType(req, servedType); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
 		return resp
 	}
-	resp.ClusterID, resp.EndpointType = v.ClusterID, served
+	resp.ClusterID, resp.EndpointType = v.ClusterID, servedType
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations
 	}
-	if served == controllerEndpoints {
+	if servedType == controllerEndpoints {
 		resp.ControllerID, resp.Brokers = v.describeControllers()
 	} else {
-		resp.ControllerID, resp.Brokers = v.controller(), v.describeBrokers(req.Version >= 2 && req.IncludeFencedBrokers)
+		includeFenced := req.Version >= 2 && req.IncludeFencedBrokers
+		resp.ControllerID = v.listedController()
+		resp.Brokers = v.describeBrokers(includeFenced)
 	}
 	return resp
 }
 
-func checkEndpointType(req *kmsg.DescribeClusterRequest, served int8) error {
+func checkEndpointType(req *kmsg.DescribeClusterRequest, servedType int8) error {
 	switch {
-	case req.Version == 0 && served == brokerEndpoints, req.Version > 0 && req.EndpointType == served:
+	case req.Version == 0 && servedType == brokerEndpoints, req.Version > 0 && req.EndpointType == servedType:
 		return nil
 	case req.Version == 0:
 		return fmt.Errorf("%w: version 0 cannot describe controllers", metadata.ErrInvalidRequest)
@@ -61,11 +64,13 @@ func checkEndpointType(req *kmsg.DescribeClusterRequest, served int8) error {
 // ones too (KIP-1073).
 func (v *View) describeBrokers(includeFenced bool) (list []kmsg.DescribeClusterResponseBroker) {
 	for b := range v.Image.Brokers() {
-		// hasListener reports whether the broker is reachable on the listener that the client used.
-		if b.Fenced && !includeFenced || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
+		if b.Fenced && !includeFenced {
 			continue
 		}
-		entry := kmsg.DescribeClusterResponseBroker{NodeID: int32(b.Node), Rack: rack(b), IsFenced: b.Fenced}
+		if v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
+			continue
+		}
+		entry := kmsg.DescribeClusterResponseBroker{NodeID: int32(b.Node), Rack: rackOrNull(b), IsFenced: b.Fenced}
 		entry.Host, entry.Port = v.address(b)
 		// A cordoned broker accepts no new replicas. pawl reports that in a tagged field of its own.
 		if v.Image.Cordoned(b.Node) {
@@ -78,17 +83,17 @@ func (v *View) describeBrokers(includeFenced bool) (list []kmsg.DescribeClusterR
 
 // describeControllers lists the peer addresses of the nodes that may be controllers,
 // whether or not they vote. The active controller is named only if it is listed.
-func (v *View) describeControllers() (active int32, list []kmsg.DescribeClusterResponseBroker) {
-	active = int32(metadata.NoNode)
+func (v *View) describeControllers() (activeID int32, list []kmsg.DescribeClusterResponseBroker) {
+	activeID = int32(metadata.NoNode)
 	for b := range v.Image.Brokers() {
-		// Skip a node without a peer address, and a broker-only node unless it is the active controller.
-		if b.PeerHost == "" || v.Image.Role(b.Node) == metadata.BrokerRole && b.Node != v.Controller {
+		mayBeController := v.Image.Role(b.Node) != metadata.BrokerRole || b.Node == v.Controller
+		if b.PeerHost == "" || !mayBeController {
 			continue
 		}
 		if b.Node == v.Controller {
-			active = int32(b.Node)
+			activeID = int32(b.Node)
 		}
 		list = append(list, kmsg.DescribeClusterResponseBroker{NodeID: int32(b.Node), Host: b.PeerHost, Port: b.PeerPort})
 	}
-	return active, list
+	return activeID, list
 }

@@ -34,30 +34,29 @@ func init() { handleView((*View).DescribeConfigs) }
 
 // DescribeConfigs handles a DescribeConfigs request.
 func (v *View) DescribeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
-	if err := api.CheckDescribedTypes(req); err != nil {
+	if err := api.CheckConfigResourceTypes(req); err != nil {
 		return wire.ErrorResponse(req, err).(*kmsg.DescribeConfigsResponse)
 	}
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	resp.Version = req.Version
 	for i := range req.Resources {
 		r := &req.Resources[i]
-		values, err := v.configs(r.ResourceType, r.ResourceName)
-		dr := kmsg.NewDescribeConfigsResponseResource()
-		dr.ResourceType, dr.ResourceName = r.ResourceType, r.ResourceName
-		dr.ErrorCode, dr.ErrorMessage = wire.Code(err), wire.Message(err)
+		values, err := v.effectiveConfigs(r.ResourceType, r.ResourceName)
+		result := kmsg.NewDescribeConfigsResponseResource()
+		result.ResourceType, result.ResourceName = r.ResourceType, r.ResourceName
+		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
 		for _, value := range values {
 			if len(r.ConfigNames) == 0 || slices.Contains(r.ConfigNames, value.Def.Name) {
-				dr.Configs = append(dr.Configs, describe(&value, req))
+				result.Configs = append(result.Configs, describeConfigValue(&value, req))
 			}
 		}
-		resp.Resources = append(resp.Resources, dr)
+		resp.Resources = append(resp.Resources, result)
 	}
 	return resp
 }
 
-// configs returns the effective configs of one resource. v.Config is the node's static configuration, and
-// On overlays the dynamic settings of a node, or for EveryBroker only the cluster-wide ones.
-func (v *View) configs(kind kmsg.ConfigResourceType, name string) ([]metadata.ConfigValue, error) {
+// effectiveConfigs returns the effective configs of one resource.
+func (v *View) effectiveConfigs(kind kmsg.ConfigResourceType, name string) ([]metadata.ConfigValue, error) {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
 		if err := metadata.ValidateTopicName(name); err != nil {
@@ -67,22 +66,22 @@ func (v *View) configs(kind kmsg.ConfigResourceType, name string) ([]metadata.Co
 		if err != nil {
 			return nil, err
 		}
-		return metadata.DescribeTopicConfigs(t.Configs, v.Config.On(v.Image, v.Self)), nil
+		return metadata.DescribeTopicConfigs(t.Configs, v.Config.WithDynamic(v.Image, v.Self)), nil
 	case kmsg.ConfigResourceTypeBroker:
 		if name == "" {
-			return v.Config.On(v.Image, metadata.EveryBroker).DescribeEvery(), nil
+			return v.Config.WithDynamic(v.Image, metadata.EveryBroker).DescribeClusterDefaults(), nil
 		}
 		if err := v.checkSelf(name); err != nil {
 			return nil, err
 		}
-		return v.Config.On(v.Image, v.Self).Describe(), nil
+		return v.Config.WithDynamic(v.Image, v.Self).Describe(), nil
 	case kmsg.ConfigResourceTypeBrokerLogger:
 		return v.describeLoggers(name)
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if name == "" {
 			return nil, errNoGroupName
 		}
-		return metadata.DescribeGroupConfigs(v.Image.GroupConfigs(name), v.Config.On(v.Image, v.Self)), nil
+		return metadata.DescribeGroupConfigs(v.Image.GroupConfigs(name), v.Config.WithDynamic(v.Image, v.Self)), nil
 	case kmsg.ConfigResourceTypeClientMetrics:
 		return describeClientMetrics(name)
 	}
@@ -97,8 +96,8 @@ func (v *View) checkSelf(name string) error {
 	return nil
 }
 
-// describe converts a config value to its response entry.
-func describe(v *metadata.ConfigValue, req *kmsg.DescribeConfigsRequest) kmsg.DescribeConfigsResponseResourceConfig {
+// describeConfigValue converts a config value to its response entry.
+func describeConfigValue(v *metadata.ConfigValue, req *kmsg.DescribeConfigsRequest) kmsg.DescribeConfigsResponseResourceConfig {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	c.Name = v.Def.Name
 	c.Value = valueOrNull(v.Value, v.Null || v.Def.Sensitive)
@@ -112,10 +111,10 @@ func describe(v *metadata.ConfigValue, req *kmsg.DescribeConfigsRequest) kmsg.De
 	}
 	if req.IncludeSynonyms {
 		for _, s := range v.Synonyms {
-			cs := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
-			cs.Name, cs.Source = s.Name, kmsg.ConfigSource(s.Source)
-			cs.Value = valueOrNull(s.Value, s.Null || v.Def.Sensitive)
-			c.ConfigSynonyms = append(c.ConfigSynonyms, cs)
+			synonym := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
+			synonym.Name, synonym.Source = s.Name, kmsg.ConfigSource(s.Source)
+			synonym.Value = valueOrNull(s.Value, s.Null || v.Def.Sensitive)
+			c.ConfigSynonyms = append(c.ConfigSynonyms, synonym)
 		}
 	}
 	return c

@@ -26,7 +26,7 @@ type QuorumMember struct {
 	// Incarnation is chosen at random for each data directory, and is never 0.
 	Incarnation uint32
 	Voter       bool
-	Awaited     bool            // it becomes a voter once it has caught up
+	Awaited     bool            // it is an observer that becomes a voter once it has caught up
 	Match       metadata.Offset // the last offset that it is known to have replicated
 	// Heard is the time of its last message, and CaughtUp the last time that it had the
 	// whole log. Each is -1 if unknown.
@@ -71,73 +71,79 @@ func (v *View) DescribeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 	resp.Topics = []kmsg.DescribeQuorumResponseTopic{}
 	valid := len(req.Topics) == 1 && req.Topics[0].Topic == ClusterMetadata &&
 		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
-	unknown := fmt.Errorf("%w: request only the metadata log, %s-0", metadata.ErrUnknownTopic, ClusterMetadata)
+	errUnknown := fmt.Errorf("%w: request only the metadata log, %s-0", metadata.ErrUnknownTopic, ClusterMetadata)
 	for i := range req.Topics {
 		t := kmsg.NewDescribeQuorumResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		for _, p := range req.Topics[i].Partitions {
-			dp := kmsg.DescribeQuorumResponseTopicPartition{Partition: p.Partition, ErrorCode: wire.Code(unknown), ErrorMessage: wire.Message(unknown)}
+			partition := kmsg.DescribeQuorumResponseTopicPartition{Partition: p.Partition, ErrorCode: wire.Code(errUnknown), ErrorMessage: wire.Message(errUnknown)}
 			if valid {
-				dp = v.describeQuorum()
+				partition = v.describeQuorum()
 			}
-			t.Partitions = append(t.Partitions, dp)
+			t.Partitions = append(t.Partitions, partition)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	if valid && v.knowsQuorum() {
+	if valid && v.canDescribeQuorum() {
 		resp.Nodes = v.quorumNodes()
 	}
 	return resp
 }
 
 func (v *View) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
-	dp := kmsg.NewDescribeQuorumResponseTopicPartition()
-	dp.LeaderID, dp.LeaderEpoch, dp.HighWatermark = int32(metadata.NoNode), -1, -1
-	if !v.knowsQuorum() {
+	partition := kmsg.NewDescribeQuorumResponseTopicPartition()
+	partition.LeaderID, partition.LeaderEpoch, partition.HighWatermark = int32(metadata.NoNode), -1, -1
+	if !v.canDescribeQuorum() {
 		err := fmt.Errorf("%w: this is node %d", metadata.ErrNotQuorumLeader, v.Self)
-		dp.ErrorCode, dp.ErrorMessage = wire.Code(err), wire.Message(err)
-		return dp
+		partition.ErrorCode, partition.ErrorMessage = wire.Code(err), wire.Message(err)
+		return partition
 	}
-	dp.LeaderID, dp.LeaderEpoch, dp.HighWatermark = int32(v.Controller), v.Quorum.Term, int64(v.Quorum.Committed)+1
+	partition.LeaderID = int32(v.Controller)
+	partition.LeaderEpoch = v.Quorum.Term
+	partition.HighWatermark = int64(v.Quorum.Committed) + 1
 	for i := range v.Quorum.Members {
-		m := &v.Quorum.Members[i]
-		s := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
-		s.ReplicaID, s.ReplicaDirectoryID = int32(m.Node), m.Directory()
-		// Match is inclusive, and Kafka's end offset exclusive. It is unknown (-1) if the member has not
-		// responded yet, and for all other members if this node is not the leader.
-		if s.LogEndOffset = int64(m.Match) + 1; m.Match == 0 || !v.Quorum.Leading && m.Node != v.Self {
-			s.LogEndOffset = -1
+		member := &v.Quorum.Members[i]
+		state := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
+		state.ReplicaID, state.ReplicaDirectoryID = int32(member.Node), member.Directory()
+		// The end offset is unknown if the member has not responded yet, and for all other members if this
+		// node is not the leader.
+		state.LogEndOffset = -1
+		if member.Match != 0 && (v.Quorum.Leading || member.Node == v.Self) {
+			state.LogEndOffset = int64(member.Match) + 1 // Match is inclusive
 		}
-		s.LastFetchTimestamp, s.LastCaughtUpTimestamp = int64(m.Heard), int64(m.CaughtUp)
-		if m.Voter {
-			dp.CurrentVoters = append(dp.CurrentVoters, s)
+		state.LastFetchTimestamp, state.LastCaughtUpTimestamp = int64(member.Heard), int64(member.CaughtUp)
+		if member.Voter {
+			partition.CurrentVoters = append(partition.CurrentVoters, state)
 		} else {
-			dp.Observers = append(dp.Observers, s)
+			partition.Observers = append(partition.Observers, state)
 		}
 	}
-	return dp
+	return partition
 }
 
-// knowsQuorum reports whether this node should describe the quorum itself, because it is
+// canDescribeQuorum reports whether this node should describe the quorum itself, because it is
 // the active controller or there is none.
-func (v *View) knowsQuorum() bool { return v.Quorum.Leading || v.Controller == metadata.NoNode }
+func (v *View) canDescribeQuorum() bool { return v.Quorum.Leading || v.Controller == metadata.NoNode }
 
 // quorumNodes returns the peer addresses of the quorum members that have registered.
 func (v *View) quorumNodes() []kmsg.DescribeQuorumResponseNode {
 	var list []kmsg.DescribeQuorumResponseNode
 	for i := range v.Quorum.Members {
 		b, ok := v.Image.Broker(v.Quorum.Members[i].Node)
-		// A node with a replaced disk may be a member twice. Members are sorted, so a duplicate follows
-		// directly.
-		if !ok || b.PeerHost == "" || len(list) > 0 && list[len(list)-1].NodeID == int32(b.Node) {
+		if !ok || b.PeerHost == "" {
 			continue
 		}
-		n := kmsg.NewDescribeQuorumResponseNode()
-		n.NodeID = int32(b.Node)
-		l := kmsg.NewDescribeQuorumResponseNodeListener()
-		l.Name, l.Host, l.Port = "CONTROLLER", b.PeerHost, uint16(b.PeerPort)
-		n.Listeners = append(n.Listeners, l)
-		list = append(list, n)
+		// A node with a replaced disk may be a member twice. Members are sorted, so a duplicate follows
+		// directly.
+		if len(list) > 0 && list[len(list)-1].NodeID == int32(b.Node) {
+			continue
+		}
+		node := kmsg.NewDescribeQuorumResponseNode()
+		node.NodeID = int32(b.Node)
+		listener := kmsg.NewDescribeQuorumResponseNodeListener()
+		listener.Name, listener.Host, listener.Port = "CONTROLLER", b.PeerHost, uint16(b.PeerPort)
+		node.Listeners = append(node.Listeners, listener)
+		list = append(list, node)
 	}
 	return list
 }

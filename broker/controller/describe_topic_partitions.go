@@ -31,47 +31,47 @@ func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.DescribeTopicPartitionsResponseTopic{}
-	names, from, err := v.topicsFromCursor(req)
+	names, firstPartition, err := v.topicsFromCursor(req)
 	if err != nil {
 		for i := range req.Topics {
-			resp.Topics = append(resp.Topics, undescribed(req.Topics[i].Topic, err))
+			resp.Topics = append(resp.Topics, topicErrorEntry(req.Topics[i].Topic, err))
 		}
 		return resp
 	}
-	// remaining is how many more partitions fit on the page. from is the first partition to describe in the
-	// current topic, which is 0 except in the cursor's topic.
+	// remaining is how many more partitions fit on the page. firstPartition is where to start in the current
+	// topic, which is 0 except in the cursor's topic.
 	remaining := max(1, min(int32(v.Config.Int("max.request.partition.size.limit")), req.ResponsePartitionLimit))
 	for _, name := range names {
 		if remaining == 0 {
-			resp.NextCursor = cursor(name, 0)
+			resp.NextCursor = newCursor(name, 0)
 			break
 		}
 		t, err := v.findTopic(metadataKey{byName: true, name: name})
 		if err != nil {
-			missing := undescribed(name, err)
+			missing := topicErrorEntry(name, err)
 			missing.IsInternal, missing.AuthorizedOperations = metadata.IsInternal(name), topicOperations
 			resp.Topics = append(resp.Topics, missing)
-			from = 0 // the cursor's topic may have been deleted since the previous page
+			firstPartition = 0 // the cursor's topic may have been deleted since the previous page
 			continue
 		}
-		dt := v.describeTopic(t, from, remaining)
-		resp.Topics = append(resp.Topics, dt)
-		n := int32(len(dt.Partitions))
+		entry := v.describeTopic(t, firstPartition, remaining)
+		resp.Topics = append(resp.Topics, entry)
+		n := int32(len(entry.Partitions))
 		remaining -= n
-		if next := from + n; next < t.Partitions {
-			resp.NextCursor = cursor(name, next)
+		if next := firstPartition + n; next < t.Partitions {
+			resp.NextCursor = newCursor(name, next)
 			break
 		}
-		from = 0
+		firstPartition = 0
 	}
 	return resp
 }
 
 // topicsFromCursor returns the sorted names of the requested topics, starting at the cursor,
 // and the partition at which to start in the first of them.
-func (v *View) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (names []string, from int32, err error) {
-	all := len(req.Topics) == 0
-	if all {
+func (v *View) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (names []string, firstPartition int32, err error) {
+	allTopics := len(req.Topics) == 0
+	if allTopics {
 		for t := range v.Image.Topics() {
 			names = append(names, t.Name)
 		}
@@ -90,42 +90,42 @@ func (v *View) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (names
 	switch {
 	case c.Partition < 0:
 		return nil, 0, fmt.Errorf("%w: the cursor is at partition %d", metadata.ErrInvalidRequest, c.Partition)
-	case !found && !all:
+	case !found && !allTopics:
 		return nil, 0, fmt.Errorf("%w: the cursor is at %q, which is not among the requested topics", metadata.ErrInvalidRequest, c.Topic)
 	case found:
-		from = c.Partition
+		firstPartition = c.Partition
 	}
-	return names[i:], from, nil
+	return names[i:], firstPartition, nil
 }
 
 // describeTopic describes at most limit partitions of a topic.
-func (v *View) describeTopic(t *metadata.Topic, from, limit int32) kmsg.DescribeTopicPartitionsResponseTopic {
-	dt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	dt.Topic, dt.TopicID, dt.IsInternal = &t.Name, t.ID, metadata.IsInternal(t.Name)
-	dt.AuthorizedOperations = topicOperations
-	dt.Partitions = []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
-	for index := from; index < t.Partitions && index-from < limit; index++ {
+func (v *View) describeTopic(t *metadata.Topic, firstPartition, limit int32) kmsg.DescribeTopicPartitionsResponseTopic {
+	entry := kmsg.NewDescribeTopicPartitionsResponseTopic()
+	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, metadata.IsInternal(t.Name)
+	entry.AuthorizedOperations = topicOperations
+	entry.Partitions = []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
+	for index := firstPartition; index < t.Partitions && index-firstPartition < limit; index++ {
 		p, _ := v.Image.Partition(t.ID, index)
-		dp := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-		dp.Partition = index
-		dp.LeaderID, dp.LeaderEpoch = int32(v.leader(p)), int32(p.LeaderEpoch)
-		dp.Replicas, dp.ISR = nodes(p.Replicas), nodes(p.ISR)
-		dp.EligibleLeaderReplicas, dp.LastKnownELR = nodes(p.ELR), nodes(p.LastKnownELR)
-		dp.OfflineReplicas = nodes(v.offline(p))
-		dt.Partitions = append(dt.Partitions, dp)
+		partition := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
+		partition.Partition = index
+		partition.LeaderID, partition.LeaderEpoch = int32(v.listedLeader(p)), int32(p.LeaderEpoch)
+		partition.Replicas, partition.ISR = toInt32s(p.Replicas), toInt32s(p.ISR)
+		partition.EligibleLeaderReplicas, partition.LastKnownELR = toInt32s(p.ELR), toInt32s(p.LastKnownELR)
+		partition.OfflineReplicas = toInt32s(v.offlineReplicas(p))
+		entry.Partitions = append(entry.Partitions, partition)
 	}
-	return dt
+	return entry
 }
 
-// undescribed returns the response entry of a topic that has an error.
-func undescribed(name string, err error) kmsg.DescribeTopicPartitionsResponseTopic {
-	dt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	dt.ErrorCode, dt.Topic = wire.Code(err), &name
-	dt.Partitions = []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
-	return dt
+// topicErrorEntry returns the response entry of a topic that has an error.
+func topicErrorEntry(name string, err error) kmsg.DescribeTopicPartitionsResponseTopic {
+	entry := kmsg.NewDescribeTopicPartitionsResponseTopic()
+	entry.ErrorCode, entry.Topic = wire.Code(err), &name
+	entry.Partitions = []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
+	return entry
 }
 
-func cursor(topic string, partition int32) *kmsg.DescribeTopicPartitionsResponseNextCursor {
+func newCursor(topic string, partition int32) *kmsg.DescribeTopicPartitionsResponseNextCursor {
 	c := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
 	c.Topic, c.Partition = topic, partition
 	return &c

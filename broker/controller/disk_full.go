@@ -9,9 +9,9 @@ import (
 
 // reportsDiskFull reports whether a heartbeat says that the broker's disk is full
 // and the feature level allows recording that.
-func reportsDiskFull(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) bool {
+func reportsDiskFull(image metadata.Image, req *kmsg.BrokerHeartbeatRequest) bool {
 	full, _ := wire.GetTag(&req.UnknownTags, wire.TagDiskFull)
-	return full != 0 && m.FeatureLevel() >= metadata.LevelCleanup
+	return full != 0 && image.FeatureLevel() >= metadata.LevelCleanup
 }
 
 // setDiskFull records that a broker's disk has filled up or has space again. In each partition of the
@@ -19,19 +19,19 @@ func reportsDiskFull(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) bool {
 // leader stays in the ISR, since it may serve reads until it learns of the change. The broker's record
 // comes last: if only the first batches are committed, the next heartbeat repeats the decision.
 func (s *sequence) setDiskFull(b *metadata.Broker, full bool) {
-	amended := *b
-	amended.DiskFull = full
+	updated := *b
+	updated.DiskFull = full
 	// Let the elections see the new state before its record is added.
-	s.preview(&amended)
+	s.applyToImage(&updated)
 	for p := range s.image.PartitionsOf(b.Node) {
-		if replicaFull(s.image, p, p.Leader) {
-			s.addChange(p, *p, online)
+		if replicaDiskFull(s.image, p, p.Leader) {
+			s.addChange(p, *p, electionOnline)
 		}
 	}
-	s.records = append(s.records, &amended)
+	s.records = append(s.records, &updated)
 }
 
-func diskFull(m metadata.Image, n metadata.NodeID) bool {
-	b, ok := m.Broker(n)
+func diskFull(image metadata.Image, n metadata.NodeID) bool {
+	b, ok := image.Broker(n)
 	return ok && b.DiskFull
 }

@@ -14,15 +14,16 @@ import (
 // ElectCandidates elects for each partition one of the restarted replicas that won the
 // comparison of logs. The other candidates stay in the ELR, and are compared again if the
 // new leader restarts.
-func (c *Controller) ElectCandidates(m metadata.Image, elections []candidate.Election) Result {
-	s := c.sequence(m)
+func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate.Election) Result {
+	s := c.newSequence(image)
 	for _, e := range elections {
 		to := *e.Partition
 		// Clearing the winners' marks makes them electable in the ordinary election that follows.
-		to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), func(n metadata.NodeID) bool {
+		isWinner := func(n metadata.NodeID) bool {
 			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })
-		})
-		s.addChange(e.Partition, to, online)
+		}
+		to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), isWinner)
+		s.addChange(e.Partition, to, electionOnline)
 	}
 	return s.result(nil)
 }
@@ -34,5 +35,5 @@ func (d *draft) awaitsLogComparison(p *metadata.Partition, n metadata.NodeID) bo
 		return false
 	}
 	t, _ := d.image.TopicByID(p.Topic)
-	return !t.Config(d.broker()).UncleanLeaderAllowed
+	return !t.Config(d.brokerConfig()).UncleanLeaderAllowed
 }

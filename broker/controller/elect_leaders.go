@@ -37,24 +37,25 @@ import (
 
 // The election types of the protocol.
 const (
-	preferredElection = 0
-	uncleanElection   = 1
+	electionTypePreferred = 0
+	electionTypeUnclean   = 1
 )
 
 func init() { handle((*Controller).ElectLeaders) }
 
 // ElectLeaders handles an ElectLeaders request.
-func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersRequest) Result {
+func (c *Controller) ElectLeaders(image metadata.Image, req *kmsg.ElectLeadersRequest) Result {
 	resp := kmsg.NewPtrElectLeadersResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.ElectLeadersResponseTopic{}
-	b := c.batch(m)
-	elect := b.electPreferred
+	b := c.newBatch(image)
+	var elect func(*metadata.Topic, *metadata.Partition) error
+	emptyList := req.Topics != nil && len(req.Topics) == 0 // elects nothing, so the type is not checked
 	switch {
-	// A preferred election. An empty topic list elects nothing, so its election type is not checked.
-	case req.Version == 0 || req.ElectionType == preferredElection || req.Topics != nil && len(req.Topics) == 0:
-	case req.ElectionType == uncleanElection:
-		elect = b.electUncleanly
+	case req.Version == 0 || req.ElectionType == electionTypePreferred || emptyList:
+		elect = b.electPreferred
+	case req.ElectionType == electionTypeUnclean:
+		elect = b.electLeaderlessUnclean
 		if node, ok := wire.GetTag(&req.UnknownTags, wire.TagReplica); ok {
 			elect = func(_ *metadata.Topic, p *metadata.Partition) error { return b.electReplica(p, metadata.NodeID(node)) }
 		}
@@ -64,7 +65,7 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 	if req.Topics == nil {
 		resp.Topics = b.electAll(elect)
 	} else {
-		resp.Topics = b.electSome(req.Topics, elect)
+		resp.Topics = b.electRequested(req.Topics, elect)
 	}
 	return Result{Records: b.finish(), Response: resp}
 }
@@ -73,39 +74,39 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
 	topics := []kmsg.ElectLeadersResponseTopic{}
 	for t := range b.image.Topics() {
-		rt := kmsg.NewElectLeadersResponseTopic()
-		rt.Topic = t.Name
+		topic := kmsg.NewElectLeadersResponseTopic()
+		topic.Topic = t.Name
 		for p := range b.image.Partitions(t.ID) {
 			if err := elect(t, p); err != metadata.ErrElectionNotNeeded {
-				rt.Partitions = append(rt.Partitions, electionResult(p.Index, err))
+				topic.Partitions = append(topic.Partitions, electionResult(p.Index, err))
 			}
 		}
-		topics = append(topics, rt)
+		topics = append(topics, topic)
 	}
 	return topics
 }
 
-// electSome runs elect once for each requested partition. A repeated partition gets its first result again.
-func (b *batch) electSome(requested []kmsg.ElectLeadersRequestTopic, elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
+// electRequested runs elect once for each requested partition. A repeated partition gets its first result again.
+func (b *batch) electRequested(requested []kmsg.ElectLeadersRequestTopic, elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
 	results := map[partitionName]error{}
 	topics := make([]kmsg.ElectLeadersResponseTopic, 0, len(requested))
 	for i := range requested {
-		rt := kmsg.NewElectLeadersResponseTopic()
-		rt.Topic = requested[i].Topic
+		topic := kmsg.NewElectLeadersResponseTopic()
+		topic.Topic = requested[i].Topic
 		for _, index := range requested[i].Partitions {
-			name := partitionName{rt.Topic, index}
+			name := partitionName{topic.Topic, index}
 			err, repeated := results[name]
 			if !repeated {
-				var t *metadata.Topic
-				var p *metadata.Partition
-				if t, p, err = b.find(name); err == nil {
+				t, p, findErr := b.findPartition(name)
+				err = findErr
+				if err == nil {
 					err = elect(t, p)
 				}
 				results[name] = err
 			}
-			rt.Partitions = append(rt.Partitions, electionResult(index, err))
+			topic.Partitions = append(topic.Partitions, electionResult(index, err))
 		}
-		topics = append(topics, rt)
+		topics = append(topics, topic)
 	}
 	return topics
 }
@@ -123,36 +124,37 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	if p.Leader == first {
 		return metadata.ErrElectionNotNeeded
 	}
-	if replicaFull(b.image, p, first) {
+	if replicaDiskFull(b.image, p, first) {
 		return fmt.Errorf("%w: the disk of broker %d is full", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
 	// A broker is demoted when its disk or network is degrading, and then gains no leadership.
 	if first == b.image.Demoted() {
 		return fmt.Errorf("%w: broker %d is degrading; see pawl cluster alerts and pawl.demotion.enable", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
-	// change runs the election and returns the partition's next state, or nil if it stays the same.
-	q := b.change(p, *p, preferred)
-	if q == nil || q.Leader != first {
+	next := b.buildPartitionChange(p, *p, electionPreferred)
+	if next == nil || next.Leader != first {
 		return fmt.Errorf("%w: replica %d is not in sync, or its broker is fenced or shutting down", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
-	return b.add(q)
+	return b.add(next)
 }
 
-// electUncleanly elects a leader for a leaderless partition, even one that lacks
+// electLeaderlessUnclean elects a leader for a leaderless partition, even one that lacks
 // committed records.
-func (b *batch) electUncleanly(_ *metadata.Topic, p *metadata.Partition) error {
+func (b *batch) electLeaderlessUnclean(_ *metadata.Topic, p *metadata.Partition) error {
 	if p.Leader != metadata.NoNode {
 		return metadata.ErrElectionNotNeeded
 	}
-	q := b.change(p, *p, unclean)
-	if q == nil || q.Leader == metadata.NoNode {
+	next := b.buildPartitionChange(p, *p, electionUnclean)
+	if next == nil || next.Leader == metadata.NoNode {
 		// As a last resort, elect a replica whose broker is up but whose data directory is offline.
-		if i := slices.IndexFunc(p.Replicas, func(n metadata.NodeID) bool { return active(b.image, n) && b.image.Offline(n, p) }); i >= 0 {
-			return b.electReplica(p, p.Replicas[i])
+		for _, n := range p.Replicas {
+			if isActive(b.image, n) && b.image.Offline(n, p) {
+				return b.electReplica(p, n)
+			}
 		}
 		return fmt.Errorf("%w: the brokers of all replicas, %v, are fenced or shutting down", metadata.ErrEligibleLeadersNotAvailable, p.Replicas)
 	}
-	return b.add(q)
+	return b.add(next)
 }
 
 // electReplica makes a replica the leader by an unclean election. If it leads already, only
@@ -163,20 +165,23 @@ func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error 
 		return fmt.Errorf("%w: choosing the replica needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidRequest, metadata.FeatureName, metadata.LevelRecovery)
 	case !slices.Contains(p.Replicas, node):
 		return fmt.Errorf("%w: broker %d is not one of the replicas %v", metadata.ErrEligibleLeadersNotAvailable, node, p.Replicas)
-	case !active(b.image, node):
+	case !isActive(b.image, node):
 		return fmt.Errorf("%w: broker %d is fenced or shutting down", metadata.ErrEligibleLeadersNotAvailable, node)
 	}
-	q := *p
-	// UncleanEpoch marks the new leader epoch as unclean, which lets followers truncate committed records.
-	q.LeaderEpoch, q.UncleanEpoch, q.Epoch = p.LeaderEpoch+1, p.LeaderEpoch+1, p.Epoch+1
+	next := *p
+	next.Epoch++
+	next.LeaderEpoch++
+	next.UncleanEpoch = next.LeaderEpoch // lets followers truncate committed records
 	if node != p.Leader {
-		q.Leader, q.ISR, q.Recovering = node, []metadata.NodeID{node}, true
-		q.ELR, q.Restarted, q.LastKnownELR = nil, nil, nil
+		next.Leader = node
+		next.ISR = []metadata.NodeID{node}
+		next.Recovering = true
+		next.ELR, next.Restarted, next.LastKnownELR = nil, nil, nil
 	}
 	if b.image.Offline(node, p) {
 		assert.Reached("controller: unclean election gives up an offline directory's log")
 		// A ReplicaDir record without a Dir assigns the replica to the node's first directory.
-		return b.add(&metadata.ReplicaDir{Node: node, Topic: p.Topic, Index: p.Index}, &q)
+		return b.add(&metadata.ReplicaDir{Node: node, Topic: p.Topic, Index: p.Index}, &next)
 	}
-	return b.add(&q)
+	return b.add(&next)
 }

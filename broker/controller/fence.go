@@ -11,14 +11,14 @@ import (
 // Brokers that are fenced together leave an ISR in one change. If that empties the ISR,
 // all of them become eligible leaders, since none could commit records without the
 // others. Kafka fences brokers one by one, so that only the last is eligible.
-func (c *Controller) Fence(m metadata.Image, nodes []metadata.NodeID) Result {
-	s := c.sequence(m)
+func (c *Controller) Fence(image metadata.Image, nodes []metadata.NodeID) Result {
+	s := c.newSequence(image)
 	s.fence(nodes...)
 	return s.result(nil)
 }
 
 // fence adds the partition changes that remove nodes from the ISRs, followed by the records that fence
-// them. It first previews the fencing, so that the elections already see the nodes as fenced.
+// them. It first applies the fencing to the scratch image, so that the elections see it.
 func (s *sequence) fence(nodes ...metadata.NodeID) {
 	var fenced []metadata.NodeID
 	var changes []metadata.Record
@@ -28,7 +28,7 @@ func (s *sequence) fence(nodes ...metadata.NodeID) {
 			changes = append(changes, &metadata.BrokerChange{Node: n, Epoch: b.Epoch, Fenced: true})
 		}
 	}
-	s.preview(changes...)
+	s.applyToImage(changes...)
 	s.removeFromISRs(fenced...)
 	s.records = append(s.records, changes...)
 }
@@ -37,7 +37,7 @@ func (s *sequence) fence(nodes ...metadata.NodeID) {
 // leaderless partitions.
 func (s *sequence) unfence(b *metadata.Broker) {
 	change := &metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch}
-	s.preview(change)
+	s.applyToImage(change)
 	s.records = append(s.records, change)
 	s.electLeaderless(b.Node)
 }

@@ -40,19 +40,19 @@ func (v *View) CoordinatorTopics(keyType int8) []string {
 	return nil
 }
 
-// FindCoordinator serves a FindCoordinator request. create means that one of the
+// FindCoordinator serves a FindCoordinator request. topicMissing means that one of the
 // CoordinatorTopics is missing.
-func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.FindCoordinatorResponse, create bool) {
+func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.FindCoordinatorResponse, topicMissing bool) {
 	resp = req.ResponseKind().(*kmsg.FindCoordinatorResponse)
 	for _, name := range v.CoordinatorTopics(req.CoordinatorType) {
 		_, exists := v.Image.Topic(name)
-		create = create || !exists
+		topicMissing = topicMissing || !exists
 	}
 	if req.Version < 4 {
 		b, err := v.coordinator(req.CoordinatorType, req.CoordinatorKey)
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.NodeID, resp.Host, resp.Port = v.endpointOf(b)
-		return resp, create
+		return resp, topicMissing
 	}
 	resp.Coordinators = []kmsg.FindCoordinatorResponseCoordinator{}
 	for _, key := range req.CoordinatorKeys {
@@ -62,7 +62,7 @@ func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.Fin
 		c.NodeID, c.Host, c.Port = v.endpointOf(b)
 		resp.Coordinators = append(resp.Coordinators, c)
 	}
-	return resp, create
+	return resp, topicMissing
 }
 
 func (v *View) endpointOf(b *metadata.Broker) (node int32, host string, port int32) {
@@ -73,14 +73,13 @@ func (v *View) endpointOf(b *metadata.Broker) (node int32, host string, port int
 	return int32(b.Node), host, port
 }
 
-func (v *View) coordinator(kind int8, key string) (*metadata.Broker, error) {
-	topics := v.CoordinatorTopics(kind)
-	switch {
-	case len(topics) > 0:
-	case kind == transactionKey:
-		return nil, fmt.Errorf("%w: transactions need %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelTransactions)
-	default:
-		return nil, fmt.Errorf("%w: unknown coordinator type %d", metadata.ErrInvalidRequest, kind)
+func (v *View) coordinator(keyType int8, key string) (*metadata.Broker, error) {
+	topics := v.CoordinatorTopics(keyType)
+	if len(topics) == 0 {
+		if keyType == transactionKey {
+			return nil, fmt.Errorf("%w: transactions need %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelTransactions)
+		}
+		return nil, fmt.Errorf("%w: unknown coordinator type %d", metadata.ErrInvalidRequest, keyType)
 	}
 	t, ok := v.Image.Topic(topics[0])
 	if !ok {
@@ -88,7 +87,7 @@ func (v *View) coordinator(kind int8, key string) (*metadata.Broker, error) {
 	}
 	index := metadata.GroupPartition(key, t.Partitions)
 	p, ok := v.Image.Partition(t.ID, index)
-	if !ok || v.leader(p) == metadata.NoNode {
+	if !ok || v.listedLeader(p) == metadata.NoNode {
 		return nil, fmt.Errorf("%w: %s-%d has no leader", wire.ErrCoordinatorNotAvailable, topics[0], index)
 	}
 	b, _ := v.Image.Broker(p.Leader)
@@ -96,18 +95,18 @@ func (v *View) coordinator(kind int8, key string) (*metadata.Broker, error) {
 }
 
 // GroupTopic returns the request that a broker sends to create __consumer_offsets. The
-// replication factor is capped at nodes, the cluster's minimum size, regardless of how
+// replication factor is capped at minNodes, the cluster's minimum size, regardless of how
 // many brokers have registered so far.
-func GroupTopic(cfg metadata.BrokerConfig, nodes int) *kmsg.CreateTopicsRequest {
+func GroupTopic(cfg metadata.BrokerConfig, minNodes int) *kmsg.CreateTopicsRequest {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
 	t := kmsg.NewCreateTopicsRequestTopic()
-	w := internalTopic(metadata.ConsumerOffsets, cfg, nodes)
-	t.Topic, t.NumPartitions, t.ReplicationFactor = w.name, w.partitions, w.replicas
-	for _, c := range w.configs {
-		tc := kmsg.NewCreateTopicsRequestTopicConfig()
-		tc.Name, tc.Value = c.Name, kmsg.StringPtr(c.Value)
-		t.Configs = append(t.Configs, tc)
+	spec := internalTopicSpec(metadata.ConsumerOffsets, cfg, minNodes)
+	t.Topic, t.NumPartitions, t.ReplicationFactor = spec.name, spec.partitions, spec.replicationFactor
+	for _, c := range spec.configs {
+		config := kmsg.NewCreateTopicsRequestTopicConfig()
+		config.Name, config.Value = c.Name, kmsg.StringPtr(c.Value)
+		t.Configs = append(t.Configs, config)
 	}
 	req.Topics = append(req.Topics, t)
 	return req

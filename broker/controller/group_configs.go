@@ -16,23 +16,23 @@ var errNoGroupName = fmt.Errorf("%w: the group name is empty; set defaults for g
 // alterGroup applies ops to a group's config overrides, and adds the resulting records to the draft.
 // With replaceAll, overrides that ops do not name are removed.
 func (d *draft) alterGroup(name string, ops []configOp, replaceAll bool) error {
-	was := d.image.GroupConfigs(name)
-	is, err := applyConfigOps(was, ops, replaceAll, metadata.GroupConfigs())
+	before := d.image.GroupConfigs(name)
+	after, err := applyConfigOps(before, ops, replaceAll, metadata.GroupConfigs())
 	if err != nil {
 		return err
 	}
 	if name == "" {
 		return errNoGroupName
 	}
-	if err := metadata.ValidateGroupConfigs(is, d.broker()); err != nil {
+	if err := metadata.ValidateGroupConfigs(after, d.brokerConfig()); err != nil {
 		return err
 	}
-	if added := len(is) - len(was); added > 0 && d.image.GroupConfigCount()+added > maxGroupConfigs {
+	if added := len(after) - len(before); added > 0 && d.image.GroupConfigCount()+added > maxGroupConfigs {
 		return fmt.Errorf("%w: the cluster has %d group configs, which is the limit; delete unused ones", metadata.ErrPolicyViolation, maxGroupConfigs)
 	}
 	var records []metadata.Record
 	name = strings.Clone(name) // the records outlive the request's frame
-	diff(was, is, func(c metadata.Config, unset bool) {
+	diffConfigs(before, after, func(c metadata.Config, unset bool) {
 		records = append(records, &metadata.ConfigureGroup{Group: name, Name: c.Name, Value: c.Value, Unset: unset})
 	})
 	if len(records) == 0 {

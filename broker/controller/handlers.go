@@ -17,14 +17,14 @@ var (
 
 // handle registers the handler of an API with the route api.Controller.
 func handle[R kmsg.Request](h func(*Controller, metadata.Image, R) Result) {
-	handleWithRand(func(c *Controller, m metadata.Image, req R, _ *rand.Rand) Result { return h(c, m, req) })
+	handleWithRand(func(c *Controller, image metadata.Image, req R, _ *rand.Rand) Result { return h(c, image, req) })
 }
 
 // handleWithRand is handle for a handler that draws random numbers.
 func handleWithRand[R kmsg.Request](h func(*Controller, metadata.Image, R, *rand.Rand) Result) {
 	//pawl:allow global only init functions register handlers
-	handlers.Register(api.KeyOf[R](), func(c *Controller, m metadata.Image, req kmsg.Request, rng *rand.Rand) Result {
-		return h(c, m, req.(R), rng)
+	handlers.Register(api.KeyOf[R](), func(c *Controller, image metadata.Image, req kmsg.Request, rng *rand.Rand) Result {
+		return h(c, image, req.(R), rng)
 	})
 }
 
@@ -37,12 +37,12 @@ func handleView[R kmsg.Request, S kmsg.Response](h func(*View, R) S) {
 
 // Decide runs the handler of a request that may change the metadata. It reports false
 // if there is none.
-func (c *Controller) Decide(m metadata.Image, req kmsg.Request, rng *rand.Rand) (Result, bool) {
+func (c *Controller) Decide(image metadata.Image, req kmsg.Request, rng *rand.Rand) (Result, bool) {
 	h, ok := handlers.Lookup(req)
 	if !ok {
 		return Result{}, false
 	}
-	return h(c, m, req, rng), true
+	return h(c, image, req, rng), true
 }
 
 // Answer runs the read-only handler of a request. It reports false if there is none.
@@ -57,9 +57,9 @@ func (v *View) Answer(req kmsg.Request) (kmsg.Response, bool) {
 // ForController reports whether only the active controller can handle a request.
 func ForController(req kmsg.Request) bool { return api.RouteOf(req) == api.Controller }
 
-// Refuse is wire.ErrorResponse for requests to the controller. It returns nil for
+// ErrorResponse is wire.ErrorResponse for requests to the controller. It returns nil for
 // other requests.
-func Refuse(req kmsg.Request, err error) kmsg.Response {
+func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
 	if !ForController(req) {
 		return nil
 	}

@@ -37,11 +37,11 @@ import (
 func init() { handle((*Controller).Heartbeat) }
 
 // Heartbeat handles a BrokerHeartbeat request.
-func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) Result {
+func (c *Controller) Heartbeat(image metadata.Image, req *kmsg.BrokerHeartbeatRequest) Result {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.Version = req.Version
-	s := c.sequence(m)
-	b, err := registered(m, req.BrokerID, req.BrokerEpoch)
+	s := c.newSequence(image)
+	b, err := registeredBroker(image, req.BrokerID, req.BrokerEpoch)
 	if err != nil {
 		resp.ErrorCode = wire.Code(err)
 		return s.result(resp)
@@ -49,33 +49,21 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= int64(b.ChangedAt()) // it has replayed its own latest change
 	resp.IsFenced = b.Fenced
 	// pawl's brokers report lost logs and the state of their data directories in tagged fields.
-	damaged, ok := damagedLogs(&req.UnknownTags)
-	dirs, dirsOK := dirReport(m, &req.UnknownTags)
-	// The first case that applies decides, so one heartbeat causes at most one transition. The broker repeats
-	// its reports and requests in the next heartbeat, so the other transitions are only delayed. Two cases do
-	// their work in the condition: applyDirReport and controlledShutdown add records to s.
+	damaged, damagedOK := decodeDamagedLogs(&req.UnknownTags)
+	dirs, dirsOK := decodeDirReport(image, &req.UnknownTags)
+	// One heartbeat causes at most one transition. The broker repeats its reports and requests in the next
+	// heartbeat, so the other transitions are only delayed.
 	switch {
-	case !ok || !dirsOK:
+	case !damagedOK || !dirsOK:
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
 	case len(damaged) > 0:
 		s.removeLostReplicas(b.Node, damaged)
-	case s.applyDirReport(b.Node, dirs): // it has recorded a change of the data directories
-	case reportsDiskFull(m, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
-		s.setDiskFull(b, !b.DiskFull)
-	case b.Fenced && req.WantShutdown:
-		resp.ShouldShutdown = true
-	case b.Fenced && resp.IsCaughtUp && !req.WantFence:
-		s.unfence(b)
-		resp.IsFenced = false
-	case b.Fenced: // stays fenced
-	case req.WantShutdown && m.BrokerCount() == 1:
-		resp.ShouldShutdown = true
-	// The controlled shutdown is still in progress. Once it is complete, the next case fences the broker.
-	case req.WantShutdown && !req.WantFence && s.controlledShutdown(b, resp.IsCaughtUp):
-	case req.WantFence || req.WantShutdown:
-		s.fence(b.Node)
-		resp.IsFenced, resp.ShouldShutdown = true, req.WantShutdown
+	default:
+		if dirsChanged := s.applyDirReport(b.Node, dirs); !dirsChanged {
+			s.updateBrokerState(image, b, req, resp)
+		}
 	}
+
 	// In every case, store any change of the broker's listeners or role. The heartbeat also proves that the
 	// broker belongs to this cluster, so its address is no longer marked as stale.
 	recordListeners(s, b.Node, &req.UnknownTags)
@@ -84,9 +72,35 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	return s.result(resp)
 }
 
-// registered returns the broker with this id and epoch, or an ErrStaleBrokerEpoch.
-func registered(m metadata.Image, id int32, epoch int64) (*metadata.Broker, error) {
-	b, ok := m.Broker(metadata.NodeID(id))
+// updateBrokerState makes the first of these changes that a heartbeat calls for: of the disk-full flag, to
+// unfenced, a step of a controlled shutdown, or to fenced. It reports the result in resp.
+func (s *sequence) updateBrokerState(image metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse) {
+	switch {
+	case reportsDiskFull(image, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
+		s.setDiskFull(b, !b.DiskFull)
+	case b.Fenced && req.WantShutdown:
+		resp.ShouldShutdown = true
+	case b.Fenced && resp.IsCaughtUp && !req.WantFence:
+		s.unfence(b)
+		resp.IsFenced = false
+	case b.Fenced: // stays fenced
+	case req.WantShutdown && image.BrokerCount() == 1:
+		resp.ShouldShutdown = true
+	case req.WantFence || req.WantShutdown:
+		if !req.WantFence {
+			if mustWait := s.continueControlledShutdown(b, resp.IsCaughtUp); mustWait {
+				return
+			}
+		}
+		s.fence(b.Node)
+		resp.IsFenced = true
+		resp.ShouldShutdown = req.WantShutdown
+	}
+}
+
+// registeredBroker returns the broker with this id and epoch, or an ErrStaleBrokerEpoch.
+func registeredBroker(image metadata.Image, id int32, epoch int64) (*metadata.Broker, error) {
+	b, ok := image.Broker(metadata.NodeID(id))
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("%w: broker %d is not registered", metadata.ErrStaleBrokerEpoch, id)
@@ -102,41 +116,47 @@ func registered(m metadata.Image, id int32, epoch int64) (*metadata.Broker, erro
 // broker reports it again with the current epoch.
 func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog) {
 	seen := make(map[wire.DamagedLog]bool, len(logs))
-	for _, l := range logs {
-		p, ok := s.image.Partition(l.Topic, l.Index)
-		self := []metadata.NodeID{n}
-		// Skip an unknown, repeated or stale report. Also keep the broker if no other replica is in the ISR
-		// or ELR, unless an unclean election can replace it.
-		if !ok || seen[l] || l.Epoch != p.Epoch || len(without(p.ISR, self))+len(without(p.ELR, self)) == 0 && !s.mayReplaceUncleanLeader(p, n) {
+	for _, report := range logs {
+		p, ok := s.image.Partition(report.Topic, report.Index)
+		if !ok || seen[report] || report.Epoch != p.Epoch {
+			continue // an unknown, repeated or stale report
+		}
+		removed := []metadata.NodeID{n}
+		isr, elr := without(p.ISR, removed), without(p.ELR, removed)
+		// Keep the broker if no other replica is in the ISR or ELR, unless an unclean election can replace it.
+		if len(isr) == 0 && len(elr) == 0 && !s.mayReplaceUncleanLeader(p, n) {
 			continue
 		}
 		assert.Reached("controller: live broker reports a lost log")
-		seen[l] = true
+		seen[report] = true
 		to := *p
-		to.ISR, to.ELR = without(p.ISR, self), without(p.ELR, self)
+		to.ISR, to.ELR = isr, elr
 		// A replica that leaves the ISR normally joins the ELR. Declaring n incomplete, with a lost log,
 		// prevents that. The change also elects another leader if n led.
-		s.addChange(p, to, online, incompleteReplica{n, true})
+		s.addChange(p, to, electionOnline, incompleteReplica{node: n, logLost: true})
 	}
 }
 
 // mayReplaceUncleanLeader reports whether n leads after an unclean election and is still recovering, so
 // that it has not served yet, and the topic allows an unclean election of another live replica.
 func (s *sequence) mayReplaceUncleanLeader(p *metadata.Partition, n metadata.NodeID) bool {
+	if !p.Recovering || p.Leader != n || s.image.FeatureLevel() < metadata.LevelRecovery {
+		return false
+	}
 	t, _ := s.image.TopicByID(p.Topic)
-	return p.Recovering && p.Leader == n && s.image.FeatureLevel() >= metadata.LevelRecovery && t.Config(s.broker()).UncleanLeaderAllowed &&
-		slices.ContainsFunc(p.Replicas, func(other metadata.NodeID) bool { return other != n && mayLead(s.image, p, other) })
+	canReplace := func(other metadata.NodeID) bool { return other != n && canLead(s.image, p, other) }
+	return t.Config(s.brokerConfig()).UncleanLeaderAllowed && slices.ContainsFunc(p.Replicas, canReplace)
 }
 
-// controlledShutdown moves leadership off a broker that wants to shut down. It reports
+// continueControlledShutdown moves leadership off a broker that wants to shut down. It reports
 // whether the broker must keep waiting.
-func (s *sequence) controlledShutdown(b *metadata.Broker, caughtUp bool) (waits bool) {
+func (s *sequence) continueControlledShutdown(b *metadata.Broker, caughtUp bool) (mustWait bool) {
 	change := &metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch, InShutdown: true}
 	// Let the elections see the broker as shutting down, so that they choose other leaders.
-	s.preview(change)
+	s.applyToImage(change)
 	for p := range s.image.PartitionsOf(b.Node) {
 		if p.Leader == b.Node {
-			s.addChange(p, *p, online)
+			s.addChange(p, *p, electionOnline)
 		}
 	}
 	// An earlier heartbeat has marked the broker, and no more leaderships can move. It only has to replay

@@ -12,49 +12,52 @@ import (
 // created with. The coordinator writes all records of one group operation as one batch.
 const groupTopicMaxBatchBytes = 16 << 20
 
-// internalTopic returns the settings of an internal topic. The replication factor
+// internalTopicSpec returns the settings of an internal topic. The replication factor
 // is limited to the number of nodes.
-func internalTopic(name string, cfg metadata.BrokerConfig, nodes int) topicSpec {
-	w := topicSpec{name: name}
-	set := func(name, value string) { w.configs = append(w.configs, metadata.Config{Name: name, Value: value}) }
-	size := func(partitionsKey, replicasKey string) {
-		w.partitions, w.replicas = int32(cfg.Int(partitionsKey)), int16(min(cfg.Int(replicasKey), int64(max(nodes, 1))))
+func internalTopicSpec(name string, cfg metadata.BrokerConfig, nodeCount int) topicSpec {
+	spec := topicSpec{name: name}
+	setConfig := func(name, value string) {
+		spec.configs = append(spec.configs, metadata.Config{Name: name, Value: value})
 	}
-	set("cleanup.policy", "compact")
-	set("compression.type", "producer")
+	setSize := func(partitionsKey, replicasKey string) {
+		spec.partitions = int32(cfg.Int(partitionsKey))
+		spec.replicationFactor = int16(min(cfg.Int(replicasKey), int64(max(nodeCount, 1))))
+	}
+	setConfig("cleanup.policy", "compact")
+	setConfig("compression.type", "producer")
 	switch name {
 	case metadata.ConsumerOffsets:
-		size("offsets.topic.num.partitions", "offsets.topic.replication.factor")
-		set("segment.bytes", cfg.Text("offsets.topic.segment.bytes"))
-		set("max.message.bytes", strconv.FormatInt(max(groupTopicMaxBatchBytes, cfg.Int("message.max.bytes")), 10))
+		setSize("offsets.topic.num.partitions", "offsets.topic.replication.factor")
+		setConfig("segment.bytes", cfg.Text("offsets.topic.segment.bytes"))
+		setConfig("max.message.bytes", strconv.FormatInt(max(groupTopicMaxBatchBytes, cfg.Int("message.max.bytes")), 10))
 	case metadata.TransactionState:
-		size("transaction.state.log.num.partitions", "transaction.state.log.replication.factor")
-		set("segment.bytes", cfg.Text("transaction.state.log.segment.bytes"))
-		set("min.insync.replicas", cfg.Text("transaction.state.log.min.isr"))
-		set("unclean.leader.election.enable", "false")
+		setSize("transaction.state.log.num.partitions", "transaction.state.log.replication.factor")
+		setConfig("segment.bytes", cfg.Text("transaction.state.log.segment.bytes"))
+		setConfig("min.insync.replicas", cfg.Text("transaction.state.log.min.isr"))
+		setConfig("unclean.leader.election.enable", "false")
 	}
-	return w
+	return spec
 }
 
 // withInternalDefaults fills in what a request to create an internal topic leaves
 // unspecified.
-func (d *draft) withInternalDefaults(w topicSpec) topicSpec {
-	if !metadata.IsInternal(w.name) {
-		return w
+func (d *draft) withInternalDefaults(spec topicSpec) topicSpec {
+	if !metadata.IsInternal(spec.name) {
+		return spec
 	}
-	defaults := internalTopic(w.name, d.broker(), d.image.PlacementNodes(d.cfg.MinNodes))
-	if len(w.assignments) == 0 && w.partitions == -1 {
-		w.partitions = defaults.partitions
+	defaults := internalTopicSpec(spec.name, d.brokerConfig(), d.image.PlacementNodes(d.cfg.MinNodes))
+	if len(spec.assignments) == 0 && spec.partitions == -1 {
+		spec.partitions = defaults.partitions
 	}
-	if len(w.assignments) == 0 && w.replicas == -1 {
-		w.replicas = defaults.replicas
+	if len(spec.assignments) == 0 && spec.replicationFactor == -1 {
+		spec.replicationFactor = defaults.replicationFactor
 	}
 	for _, c := range defaults.configs {
-		if !slices.ContainsFunc(w.configs, func(given metadata.Config) bool { return given.Name == c.Name }) {
-			w.configs = append(w.configs, c)
+		if !slices.ContainsFunc(spec.configs, func(given metadata.Config) bool { return given.Name == c.Name }) {
+			spec.configs = append(spec.configs, c)
 		}
 	}
-	return w
+	return spec
 }
 
 // checkCleanupPolicy rejects a change that leaves an internal topic with a policy
@@ -65,14 +68,15 @@ func checkCleanupPolicy(topic string, before, after []metadata.Config) error {
 		return nil
 	}
 	policy := func(configs []metadata.Config) (string, bool) {
-		if i, ok := slices.BinarySearchFunc(configs, "cleanup.policy", byName); ok {
+		if i, ok := slices.BinarySearchFunc(configs, "cleanup.policy", compareConfigName); ok {
 			return configs[i].Value, true
 		}
 		return "", false
 	}
-	was, wasSet := policy(before)
-	is, isSet := policy(after)
-	if was == is && wasSet == isSet || slices.Equal(listValues(is), []string{"compact"}) {
+	oldPolicy, wasSet := policy(before)
+	newPolicy, isSet := policy(after)
+	unchanged := oldPolicy == newPolicy && wasSet == isSet
+	if unchanged || slices.Equal(listValues(newPolicy), []string{"compact"}) {
 		return nil
 	}
 	return fmt.Errorf("%w: cleanup.policy of %s must be compact, or coordinator state would be deleted", metadata.ErrInvalidConfig, topic)

@@ -11,11 +11,11 @@ import (
 
 // kafkaFeature is one of Kafka's features (KIP-584), which pawl reports for the benefit of clients and
 // tools. pawl supports one level of each, and reports it as finalized once pawl's own feature level,
-// pawl.version, has reached since.
+// pawl.version, has reached minPawlLevel.
 type kafkaFeature struct {
-	name  string
-	level int16
-	since metadata.FeatureLevel
+	name         string
+	level        int16
+	minPawlLevel metadata.FeatureLevel
 }
 
 // kafkaFeatures omits share.version and streams.version, which means level 0.
@@ -31,7 +31,7 @@ var kafkaFeatures = []kafkaFeature{
 func SupportedFeatures(highest metadata.FeatureLevel) []kmsg.ApiVersionsResponseSupportedFeature {
 	list := []kmsg.ApiVersionsResponseSupportedFeature{{Name: metadata.FeatureName, MinVersion: int16(metadata.LevelBase), MaxVersion: int16(highest)}}
 	for _, f := range kafkaFeatures {
-		if f.since <= highest {
+		if f.minPawlLevel <= highest {
 			list = append(list, kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MinVersion: f.level, MaxVersion: f.level})
 		}
 	}
@@ -58,11 +58,12 @@ func checkKafkaFeature(name string, level int16, pawlLevel metadata.FeatureLevel
 	case i < 0:
 		return nil
 	}
-	switch f := kafkaFeatures[i]; {
+	f := kafkaFeatures[i]
+	switch {
 	case level != f.level:
 		return fmt.Errorf("%w: pawl supports only level %d of %s", metadata.ErrInvalidUpdateVersion, f.level, name)
-	case pawlLevel < f.since:
-		return fmt.Errorf("%w: level %d of %s comes with %s %d; upgrade that feature", metadata.ErrInvalidUpdateVersion, level, name, metadata.FeatureName, f.since)
+	case pawlLevel < f.minPawlLevel:
+		return fmt.Errorf("%w: level %d of %s comes with %s %d; upgrade that feature", metadata.ErrInvalidUpdateVersion, level, name, metadata.FeatureName, f.minPawlLevel)
 	}
 	return nil
 }

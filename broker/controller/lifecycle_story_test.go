@@ -37,21 +37,21 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 	case "update-features": // one request a line: feature level [support=2/1/0, of nodes 1, 2, 3] [type=1] [twice] [validate-only]
 		each(s.updateFeatures)
 	case "rebalance":
-		res, more := s.c.Rebalance(s.m)
+		res, more := s.c.ElectPreferredLeaders(s.m)
 		records = s.result(res)
 		fmt.Fprintln(&s.b, "more:", more)
 	case "compare":
 		records = s.compare(lines)
 	case "mend":
-		records = s.result(s.c.Mend(s.m))
+		records = s.result(s.c.ElectLeaderless(s.m))
 	case "adopt":
-		records = s.result(s.c.Adopt(s.m))
+		records = s.result(s.c.PublishMinISR(s.m))
 	case "finish": // all reassignments that wait
 		var waiting []*metadata.Partition
 		for p := range s.m.Reassigning() {
 			waiting = append(waiting, p)
 		}
-		records = s.result(s.c.Finish(s.m, waiting))
+		records = s.result(s.c.CompleteReassignments(s.m, waiting))
 	case "allocate-for": // one broker a line: node [epoch=1]
 		each(s.allocateFor)
 	case "offset":
@@ -206,7 +206,7 @@ func (s *adminStory) askISR(words []string) []metadata.Record {
 		p.PartitionEpoch = number32[int32](e)
 	}
 	if _, ok := o["recovering"]; ok {
-		p.LeaderRecoveryState = recovering
+		p.LeaderRecoveryState = leaderRecoveryStateRecovering
 	}
 	epochs := nodeList(o["epochs"])
 	for i, n := range nodeList(o["isr"]) {
@@ -257,7 +257,7 @@ func (s *adminStory) allocateFor(words []string) []metadata.Record {
 	r := s.decide(req)
 	resp := r.Response.(*kmsg.AllocateProducerIDsResponse)
 	ids := ProducerIDsOf(resp)
-	s.say(resp.ErrorCode, nil, "broker %s next=%d left=%d", words[0], ids.next, ids.Left())
+	s.say(resp.ErrorCode, nil, "broker %s next=%d left=%d", words[0], ids.next, ids.Remaining())
 	return r.Records
 }
 

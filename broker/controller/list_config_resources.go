@@ -17,11 +17,13 @@ func init() { handleView((*View).ListConfigResources) }
 // subscriptions, of which there are none.
 func (v *View) ListConfigResources(req *kmsg.ListConfigResourcesRequest) *kmsg.ListConfigResourcesResponse {
 	resp := kmsg.NewPtrListConfigResourcesResponse()
-	if resp.Version = req.Version; req.Version == 0 {
+	resp.Version = req.Version
+	if req.Version == 0 {
 		return resp
 	}
 	kinds := api.ConfigResourceTypes()
-	if slices.ContainsFunc(req.ResourceTypes, func(t int8) bool { return !slices.Contains(kinds, kmsg.ConfigResourceType(t)) }) {
+	unsupported := func(t int8) bool { return !slices.Contains(kinds, kmsg.ConfigResourceType(t)) }
+	if slices.ContainsFunc(req.ResourceTypes, unsupported) {
 		resp.ErrorCode = wire.Code(wire.ErrUnsupportedVersion)
 		return resp
 	}

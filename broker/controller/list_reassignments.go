@@ -25,7 +25,7 @@ func (v *View) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
-	add := func(name string, partitions []kmsg.ListPartitionReassignmentsResponseTopicPartition) {
+	addTopic := func(name string, partitions []kmsg.ListPartitionReassignmentsResponseTopicPartition) {
 		if len(partitions) > 0 {
 			t := kmsg.NewListPartitionReassignmentsResponseTopic()
 			t.Topic, t.Partitions = name, partitions
@@ -38,7 +38,7 @@ func (v *View) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 			for p := range v.Image.Partitions(t.ID) {
 				list = appendReassignment(list, p)
 			}
-			add(t.Name, list)
+			addTopic(t.Name, list)
 		}
 		return resp
 	}
@@ -49,12 +49,13 @@ func (v *View) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 			continue
 		}
 		var list []kmsg.ListPartitionReassignmentsResponseTopicPartition
-		for _, index := range slices.Compact(slices.Sorted(slices.Values(entry.Partitions))) {
+		indexes := slices.Sorted(slices.Values(entry.Partitions))
+		for _, index := range slices.Compact(indexes) {
 			if p, ok := v.Image.Partition(t.ID, index); ok {
 				list = appendReassignment(list, p)
 			}
 		}
-		add(t.Name, list)
+		addTopic(t.Name, list)
 	}
 	return resp
 }
@@ -65,6 +66,8 @@ func appendReassignment(list []kmsg.ListPartitionReassignmentsResponseTopicParti
 	}
 	r := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
 	r.Partition = p.Index
-	r.Replicas, r.AddingReplicas, r.RemovingReplicas = nodes(p.Replicas), nodes(without(p.Adding, p.Removing)), nodes(p.Removing)
+	r.Replicas = toInt32s(p.Replicas)
+	r.AddingReplicas = toInt32s(without(p.Adding, p.Removing))
+	r.RemovingReplicas = toInt32s(p.Removing)
 	return append(list, r)
 }

@@ -18,29 +18,29 @@ import (
 // them.
 func recordListeners(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	list, _ := wire.GetTagBytes(tags, listeners.Tag)
-	if old, _ := s.image.BrokerConfig(node, listeners.Config); old != string(list) {
-		record := &metadata.ConfigureBroker{Node: node, Name: listeners.Config, Value: string(list), Unset: len(list) == 0}
+	if old, _ := s.image.BrokerConfig(node, listeners.ConfigKey); old != string(list) {
+		record := &metadata.ConfigureBroker{Node: node, Name: listeners.ConfigKey, Value: string(list), Unset: len(list) == 0}
 		s.records = slices.Insert(s.records, 0, metadata.Record(record))
 	}
 }
 
-// setByNode reports whether only the node itself changes a per-broker config.
-func setByNode(c metadata.Config) bool {
-	return c.Name == metadata.RoleConfig || c.Name == listeners.Config || c.Name == metadata.StaleAddressConfig
+// isSetByNode reports whether only the node itself changes a per-broker config.
+func isSetByNode(c metadata.Config) bool {
+	return c.Name == metadata.RoleConfig || c.Name == listeners.ConfigKey || c.Name == metadata.StaleAddressConfig
 }
 
 // checkConnectionLimits rejects a change of broker configs after which the connection limits would admit no
-// client. It checks the node's effective configuration (Broker.On) before and after the records. If the
+// client. It checks the node's effective configuration before and after the records. If the
 // limits were invalid already, the records are not the cause, and it accepts them.
 func checkConnectionLimits(d *draft, node metadata.NodeID, records []metadata.Record) error {
-	if len(records) == 0 || d.cfg.Broker.On(d.image, node).CheckConnectionLimits() != nil {
+	if len(records) == 0 || d.cfg.Broker.WithDynamic(d.image, node).CheckConnectionLimits() != nil {
 		return nil // a value that an older release stored does not block other changes
 	}
 	next, _, err := metadata.Apply(d.image, d.image.Offset(), records)
 	if err != nil {
 		return err
 	}
-	return d.cfg.Broker.On(next, node).CheckConnectionLimits()
+	return d.cfg.Broker.WithDynamic(next, node).CheckConnectionLimits()
 }
 
 // address returns a broker's address on the caller's listener.

@@ -34,26 +34,26 @@ import (
 //   - the version of the LogDirs record that the broker had when it made the report, by which the controller
 //     recognizes a delayed report.
 
-// dirReport returns the report in a request, or nil if there is none or the feature level does not
+// decodeDirReport returns the report in a request, or nil if there is none or the feature level does not
 // allow one. It returns false if the tag is malformed.
-func dirReport(m metadata.Image, tags *kmsg.Tags) (*dirreport.Report, bool) {
+func decodeDirReport(image metadata.Image, tags *kmsg.Tags) (*dirreport.Report, bool) {
 	b, ok := wire.GetTagBytes(tags, dirreport.Tag)
-	if !ok || m.FeatureLevel() < metadata.LevelLogDirs {
+	if !ok || image.FeatureLevel() < metadata.LevelLogDirs {
 		return nil, true
 	}
 	return dirreport.Decode(b)
 }
 
-// registeredDirs returns the LogDirs record for a newly registered process, or nil if the node has only
+// registrationDirRecords returns the LogDirs record for a newly registered process, or nil if the node has only
 // ever had one directory. It applies the record to the sequence's image, so that elections see it, but
 // the caller must add it to the records, after the partition changes.
-func (s *sequence) registeredDirs(node metadata.NodeID, r *dirreport.Report) []metadata.Record {
+func (s *sequence) registrationDirRecords(node metadata.NodeID, report *dirreport.Report) []metadata.Record {
 	old := s.image.LogDirs(node)
-	if r == nil || old == nil && len(r.Dirs) == 1 {
+	if report == nil || (old == nil && len(report.Dirs) == 1) {
 		return nil
 	}
-	next := &metadata.LogDirs{Node: node, Version: dirsVersion(old) + 1, Dirs: r.Dirs}
-	s.preview(next)
+	next := &metadata.LogDirs{Node: node, Version: dirsVersion(old) + 1, Dirs: report.Dirs}
+	s.applyToImage(next)
 	return []metadata.Record{next}
 }
 
@@ -77,52 +77,59 @@ func dirsVersion(dirs *metadata.LogDirs) int64 {
 //
 // The partition changes are computed with all assignments and new states in the scratch image, so a replica
 // that has moved out of a directory is unaffected by that directory's failure.
-func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) bool {
+func (s *sequence) applyDirReport(node metadata.NodeID, report *dirreport.Report) bool {
 	old := s.image.LogDirs(node)
-	if r == nil || r.Version != dirsVersion(old) || !s.validAssignments(node, r) {
+	if report == nil || report.Version != dirsVersion(old) || !s.validAssignments(node, report) {
 		return false
 	}
-	before, version := s.image, r.Version
+	before := s.image
+	version := report.Version
+
 	// The first LogDirs record keeps the old states. A node without such a record has none, and gets the
 	// reported states here.
-	if old == nil || len(r.Assignments) > 0 {
+	if old == nil || len(report.Assignments) > 0 {
 		version++
-		first := &metadata.LogDirs{Node: node, Version: version, Dirs: r.Dirs}
+		first := &metadata.LogDirs{Node: node, Version: version, Dirs: report.Dirs}
 		if old != nil {
 			first.Dirs = old.Dirs
 		}
 		s.records = append(s.records, first)
 	}
+
 	// assigned has the record of each requested assignment, and affected the partitions that may have to
 	// change.
 	assigned := map[*metadata.Partition]*metadata.ReplicaDir{}
 	var affected []*metadata.Partition
-	s.preview(s.records...)
-	var previews []metadata.Record
-	for _, a := range r.Assignments {
+	s.applyToImage(s.records...)
+	var assignmentRecords []metadata.Record
+	for _, a := range report.Assignments {
 		p, _ := s.image.Partition(a.Topic, a.Index)
 		assigned[p] = &metadata.ReplicaDir{Node: node, Topic: a.Topic, Index: a.Index, Dir: a.Dir}
-		affected, previews = append(affected, p), append(previews, assigned[p])
+		affected = append(affected, p)
+		assignmentRecords = append(assignmentRecords, assigned[p])
 	}
+
 	// The last LogDirs record is needed only if a state has changed, which may affect every replica of the
 	// node.
 	var last []metadata.Record
-	if old != nil && !slices.Equal(old.Dirs, r.Dirs) {
-		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: r.Dirs}}
+	if old != nil && !slices.Equal(old.Dirs, report.Dirs) {
+		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: report.Dirs}}
 		affected = slices.Collect(s.image.PartitionsOf(node))
 	}
-	s.preview(append(previews, last...)...)
+	s.applyToImage(append(assignmentRecords, last...)...)
+
 	// Add the change of each partition, followed by its assignment.
 	for _, p := range affected {
 		// An offline replica that is assigned another directory starts empty there. It therefore leaves the
 		// ELR, and is declared incomplete with a lost log, so that no election picks it. Any other partition
 		// needs a change only if the node's replica is now offline, or if the leader has no space.
-		if to := *p; assigned[p] != nil && before.Offline(node, p) {
+		to := *p
+		if assigned[p] != nil && before.Offline(node, p) {
 			assert.Reached("controller: offline replica starts empty in another directory")
 			to.ELR = without(p.ELR, []metadata.NodeID{node})
-			s.addChange(p, to, online, incompleteReplica{node, true})
-		} else if s.image.Offline(node, p) || replicaFull(s.image, p, p.Leader) {
-			s.addChange(p, to, online)
+			s.addChange(p, to, electionOnline, incompleteReplica{node: node, logLost: true})
+		} else if s.image.Offline(node, p) || replicaDiskFull(s.image, p, p.Leader) {
+			s.addChange(p, to, electionOnline)
 		}
 		if a := assigned[p]; a != nil {
 			s.records = append(s.records, a)
@@ -136,13 +143,19 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 // and with the current leader epoch, a partition that has a replica on the node. Its directory must be in
 // the report, or be zero for the first directory. An offline replica may be assigned only if another
 // replica has all committed records (MayRefill).
-func (s *sequence) validAssignments(node metadata.NodeID, r *dirreport.Report) bool {
+func (s *sequence) validAssignments(node metadata.NodeID, report *dirreport.Report) bool {
 	seen := map[*metadata.Partition]bool{}
-	for _, a := range r.Assignments {
+	for _, a := range report.Assignments {
 		p, ok := s.image.Partition(a.Topic, a.Index)
-		known := a.Dir == metadata.DirID{} || slices.ContainsFunc(r.Dirs, func(d metadata.LogDir) bool { return d.ID == a.Dir })
-		if !ok || !known || seen[p] || p.LeaderEpoch != a.LeaderEpoch || !slices.Contains(p.Replicas, node) ||
-			s.image.Offline(node, p) && !dirreport.MayRefill(p, node) {
+		if !ok || seen[p] || p.LeaderEpoch != a.LeaderEpoch || !slices.Contains(p.Replicas, node) {
+			return false
+		}
+		isFirstDir := a.Dir == metadata.DirID{}
+		isReportedDir := slices.ContainsFunc(report.Dirs, func(d metadata.LogDir) bool { return d.ID == a.Dir })
+		if !isFirstDir && !isReportedDir {
+			return false
+		}
+		if s.image.Offline(node, p) && !dirreport.CanRestoreFromOtherReplica(p, node) {
 			return false
 		}
 		seen[p] = true
@@ -150,14 +163,14 @@ func (s *sequence) validAssignments(node metadata.NodeID, r *dirreport.Report) b
 	return true
 }
 
-// mayLead reports whether a node's replica of p may become leader or join the ISR.
-func mayLead(m metadata.Image, p *metadata.Partition, n metadata.NodeID) bool {
-	return active(m, n) && !m.Offline(n, p)
+// canLead reports whether a node's replica of p may become leader or join the ISR.
+func canLead(image metadata.Image, p *metadata.Partition, n metadata.NodeID) bool {
+	return isActive(image, n) && !image.Offline(n, p)
 }
 
-// replicaFull reports whether a node's replica of p has no space for produced records.
-func replicaFull(m metadata.Image, p *metadata.Partition, n metadata.NodeID) bool {
-	return m.DirState(n, p.Topic, p.Index).Full
+// replicaDiskFull reports whether a node's replica of p has no space for produced records.
+func replicaDiskFull(image metadata.Image, p *metadata.Partition, n metadata.NodeID) bool {
+	return image.DirState(n, p.Topic, p.Index).Full
 }
 
 // withoutOffline returns the nodes whose replicas of p are not offline.

@@ -24,7 +24,7 @@ func (v *View) describeLoggers(node string) ([]metadata.ConfigValue, error) {
 // AlteredLogLevel returns the log level of this node after the changes of a
 // BROKER_LOGGER resource.
 func (v *View) AlteredLogLevel(r *kmsg.IncrementalAlterConfigsRequestResource) (level string, err error) {
-	if err := checkOps(incrementalOps(r)); err != nil {
+	if err := checkConfigOps(incrementalOps(r)); err != nil {
 		return "", err
 	}
 	if err := v.checkSelf(r.ResourceName); err != nil {

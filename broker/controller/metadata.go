@@ -36,18 +36,18 @@ import (
 //   - v13 adds a top-level error that makes clients rebootstrap (KIP-1102).
 //     Metadata never asks for that.
 
-// Metadata handles a Metadata request. create lists the missing topics that may be
+// Metadata handles a Metadata request. toCreate lists the missing topics that may be
 // auto-created; they have an error in resp. The caller creates them and calls Metadata again
 // with the controller's rejections, whose errors then appear in the response.
-func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *kmsg.MetadataResponse, create []string) {
+func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *kmsg.MetadataResponse, toCreate []string) {
 	if err := wire.ValidateMetadata(req); err != nil {
 		return wire.ErrorResponse(req, err).(*kmsg.MetadataResponse), nil
 	}
 	resp = kmsg.NewPtrMetadataResponse()
 	resp.Version = req.Version
 	resp.ClusterID = &v.ClusterID
-	resp.ControllerID = v.controller()
-	resp.AuthorizedOperations = notAsked // the protocol's value for "not requested"
+	resp.ControllerID = v.listedController()
+	resp.AuthorizedOperations = operationsNotRequested
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = clusterOperations
 	}
@@ -55,22 +55,25 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 		if b.Fenced || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
 			continue
 		}
-		mb := kmsg.NewMetadataResponseBroker()
-		mb.NodeID = int32(b.Node)
-		mb.Host, mb.Port = v.address(b)
-		mb.Rack = rack(b)
-		resp.Brokers = append(resp.Brokers, mb)
+		broker := kmsg.NewMetadataResponseBroker()
+		broker.NodeID = int32(b.Node)
+		broker.Host, broker.Port = v.address(b)
+		broker.Rack = rackOrNull(b)
+		resp.Brokers = append(resp.Brokers, broker)
 	}
-	operations := int32(notAsked)
+
+	operations := int32(operationsNotRequested)
 	if req.IncludeTopicAuthorizedOperations {
 		operations = topicOperations
 	}
-	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+	allTopics := req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
+	if allTopics {
 		for t := range v.Image.Topics() {
 			resp.Topics = append(resp.Topics, v.metadataTopic(t, operations, req.Version))
 		}
 		return resp, nil
 	}
+
 	autoCreate := v.Config.AutoCreateTopics() && (req.Version < 4 || req.AllowAutoTopicCreation)
 	seen := map[metadataKey]bool{}
 	for i := range req.Topics {
@@ -89,18 +92,18 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 		if reason := autoCreateError(rejected, key.name); reason != nil && key.byName {
 			err = reason
 		} else if autoCreate && key.byName && metadata.ValidateTopicName(key.name) == nil {
-			create = append(create, key.name)
+			toCreate = append(toCreate, key.name)
 		}
-		mt := kmsg.NewMetadataResponseTopic()
-		mt.AuthorizedOperations = notAsked
-		mt.ErrorCode, mt.TopicID = wire.Code(err), key.id
+		topic := kmsg.NewMetadataResponseTopic()
+		topic.AuthorizedOperations = operationsNotRequested
+		topic.ErrorCode, topic.TopicID = wire.Code(err), key.id
 		if key.byName {
-			mt.Topic, mt.AuthorizedOperations = &key.name, operations
-			mt.IsInternal = metadata.IsInternal(key.name)
+			topic.Topic, topic.AuthorizedOperations = &key.name, operations
+			topic.IsInternal = metadata.IsInternal(key.name)
 		}
-		resp.Topics = append(resp.Topics, mt)
+		resp.Topics = append(resp.Topics, topic)
 	}
-	return resp, create
+	return resp, toCreate
 }
 
 // metadataKey identifies a requested topic: by id if the request gives one, otherwise by name.
@@ -147,31 +150,31 @@ func autoCreateError(rejected []Refusal, name string) error {
 // metadataTopic returns the response entry of an existing topic. operations is the bit set of authorized
 // operations to report.
 func (v *View) metadataTopic(t *metadata.Topic, operations int32, version int16) kmsg.MetadataResponseTopic {
-	mt := kmsg.NewMetadataResponseTopic()
-	mt.Topic, mt.TopicID = &t.Name, t.ID
-	mt.IsInternal = metadata.IsInternal(t.Name)
-	mt.AuthorizedOperations = operations
-	mt.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Partitions)
+	topic := kmsg.NewMetadataResponseTopic()
+	topic.Topic, topic.TopicID = &t.Name, t.ID
+	topic.IsInternal = metadata.IsInternal(t.Name)
+	topic.AuthorizedOperations = operations
+	topic.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Partitions)
 	for p := range v.Image.Partitions(t.ID) {
-		mp := kmsg.NewMetadataResponseTopicPartition()
-		mp.Partition = p.Index
-		mp.Leader, mp.LeaderEpoch = int32(v.leader(p)), int32(p.LeaderEpoch)
-		mp.Replicas, mp.ISR = nodes(p.Replicas), nodes(p.ISR)
-		offline := v.offline(p)
-		mp.OfflineReplicas = nodes(offline)
+		partition := kmsg.NewMetadataResponseTopicPartition()
+		partition.Partition = p.Index
+		partition.Leader, partition.LeaderEpoch = int32(v.listedLeader(p)), int32(p.LeaderEpoch)
+		partition.Replicas, partition.ISR = toInt32s(p.Replicas), toInt32s(p.ISR)
+		offline := v.offlineReplicas(p)
+		partition.OfflineReplicas = toInt32s(offline)
 		if version == 0 && len(offline) > 0 {
-			mp.Replicas, mp.ISR = nodes(without(p.Replicas, offline)), nodes(without(p.ISR, offline))
-			mp.ErrorCode = wire.Code(metadata.ErrReplicaNotAvailable)
+			partition.Replicas, partition.ISR = toInt32s(without(p.Replicas, offline)), toInt32s(without(p.ISR, offline))
+			partition.ErrorCode = wire.Code(metadata.ErrReplicaNotAvailable)
 		}
-		// v.leader returns -1 also for a leader that the response does not list. If that leader is alive,
+		// The leader is -1 also for a leader that the response does not list. If that leader is alive,
 		// the client's listener has no usable address for it.
-		if mp.Leader < 0 {
-			mp.ErrorCode = wire.Code(metadata.ErrLeaderNotAvailable)
-			if version >= 6 && v.alive(p.Leader) {
-				mp.ErrorCode = kerr.ListenerNotFound.Code
+		if partition.Leader < 0 {
+			partition.ErrorCode = wire.Code(metadata.ErrLeaderNotAvailable)
+			if version >= 6 && v.isUnfenced(p.Leader) {
+				partition.ErrorCode = kerr.ListenerNotFound.Code
 			}
 		}
-		mt.Partitions = append(mt.Partitions, mp)
+		topic.Partitions = append(topic.Partitions, partition)
 	}
-	return mt
+	return topic
 }

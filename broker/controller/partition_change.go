@@ -24,39 +24,47 @@ import (
 // An unfenced broker may go on serving reads under its lease for a while after it has lost the leadership.
 // For that time it must stay in the ISR, so that nothing commits without it.
 
-// election is the type of a leader election.
-type election uint8
+// electionMode is the type of a leader election.
+type electionMode uint8
 
 const (
-	// online keeps the current leader if it can still lead, and otherwise elects a
+	// electionOnline keeps the current leader if it can still lead, and otherwise elects a
 	// replica that has all committed records.
-	online election = iota
-	// preferred elects the first replica if it has all committed records, and otherwise
-	// behaves like online.
-	preferred
-	// unclean behaves like online, but elects a replica that may lack committed records
+	electionOnline electionMode = iota
+	// electionPreferred elects the first replica if it has all committed records, and otherwise
+	// behaves like electionOnline.
+	electionPreferred
+	// electionUnclean behaves like electionOnline, but elects a replica that may lack committed records
 	// rather than leave the partition without a leader.
-	unclean
+	electionUnclean
 )
 
 // incompleteReplica is a replica that may lack committed records.
 type incompleteReplica struct {
-	node metadata.NodeID
-	lost bool // its log is missing or corrupt, rather than just without its unsynced tail
+	node    metadata.NodeID
+	logLost bool // its log is missing or corrupt, rather than just without its unsynced tail
 }
 
-// nodesOf returns the ids of all the replicas, or only of those whose logs are lost.
-func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
-	for _, u := range all {
-		if u.lost || !onlyLost {
-			nodes = append(nodes, u.node)
+// incompleteNodes returns the ids of the replicas.
+func incompleteNodes(replicas []incompleteReplica) (nodeIDs []metadata.NodeID) {
+	for _, r := range replicas {
+		nodeIDs = append(nodeIDs, r.node)
+	}
+	return nodeIDs
+}
+
+// nodesWithLostLogs returns the ids of the replicas whose logs are lost.
+func nodesWithLostLogs(replicas []incompleteReplica) (nodeIDs []metadata.NodeID) {
+	for _, r := range replicas {
+		if r.logLost {
+			nodeIDs = append(nodeIDs, r.node)
 		}
 	}
-	return nodes
+	return nodeIDs
 }
 
-// change computes the next state of partition p, like Kafka's PartitionChangeBuilder. to
-// holds the requested Replicas, ISR, ELR, Adding, Removing and Recovering. change
+// buildPartitionChange computes the next state of partition p, like Kafka's PartitionChangeBuilder. to
+// holds the requested Replicas, ISR, ELR, Adding, Removing and Recovering. The method
 // completes a finished reassignment, updates the ELR without the incomplete replicas,
 // elects a leader and bumps the epochs. It returns nil if nothing changes.
 //
@@ -71,25 +79,67 @@ func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
 //   - An unfenced leader is never removed from the ISR or the replicas, because it may
 //     serve reads until its lease expires. Another leader is elected first. For the same
 //     reason a reassignment does not complete while a replica that it removes is in sync
-//     and unfenced, since that replica may have led recently. Finish completes it later.
+//     and unfenced, since that replica may have led recently. CompleteReassignments completes it
+//     later.
 //   - A replica in an offline directory is not in the ISR, even if it was the leader.
 //   - The leader epoch increases when the leader changes, including to none, and when
 //     replicas are removed, which fences them (KAFKA-9212). It does not increase when the
 //     ISR shrinks (KAFKA-15021).
 //
 // Source: KIP-497, KIP-704, KIP-841, KIP-966.
-func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) *metadata.Partition {
-	// Step 1: decide the replicas and the ISR. A leader that a reassignment removes cannot be dropped while
-	// it may serve reads. Each of the three cases below that finds such a leader stores it in leaving: it
-	// stays a replica for now, and step 2 prefers any other leader.
-	leaving := metadata.NoNode
+func (d *draft) buildPartitionChange(p *metadata.Partition, to metadata.Partition, mode electionMode, incomplete ...incompleteReplica) *metadata.Partition {
+	to, leaving := d.nextReplicasAndISR(p, to)
+
+	// Elect a leader, and adjust the ISR and ELR to the result.
+	to.ELR = candidateELR(p, &to, incompleteNodes(incomplete))
+	leader, wasUnclean := d.electLeader(p, &to, mode, leaving)
+	switch {
+	case leader == metadata.NoNode:
+	case wasUnclean:
+		to.ISR = []metadata.NodeID{leader}
+		to.ELR = nil
+		to.Recovering = true
+	case !slices.Contains(to.ISR, leader): // elected from the ELR
+		assert.That(len(to.ISR) == 0, "controller: election bypassed the ISR")
+		to.ISR = []metadata.NodeID{leader}
+		to.ELR = without(to.ELR, to.ISR)
+	}
+	if len(to.ISR) >= d.image.EffectiveMinISR(&to) {
+		to.ELR = nil
+	}
+	to.Restarted = intersect(to.ELR, to.Restarted) // only ELR members are marked as restarted
+	to.Leader = leader
+	to.LastKnownELR = nextLastKnownELR(p, &to, nodesWithLostLogs(incomplete))
+
+	// Bump the epochs, if anything has changed.
+	to.LeaderEpoch, to.Epoch = p.LeaderEpoch, p.Epoch
+	if sameState(p, &to) {
+		return nil
+	}
+	if leader != p.Leader || len(without(p.Replicas, to.Replicas)) > 0 {
+		to.LeaderEpoch++
+	}
+	if wasUnclean && d.image.FeatureLevel() >= metadata.LevelRecovery {
+		to.UncleanEpoch = to.LeaderEpoch
+	}
+	to.Epoch++
+	return &to
+}
+
+// nextReplicasAndISR returns to with the replicas and the ISR that it has before the election.
+//
+// A leader that a reassignment removes cannot be dropped while it may serve reads. It stays a replica for now
+// and is returned as leaving, so that the election prefers any other leader. Otherwise leaving is NoNode.
+func (d *draft) nextReplicasAndISR(p *metadata.Partition, to metadata.Partition) (_ metadata.Partition, leaving metadata.NodeID) {
+	leaving = metadata.NoNode
 	to.ISR = d.withoutOffline(p, to.ISR)
 	// If all target replicas are in sync, the reassignment completes now, provided that it removes no
 	// unfenced ISR member.
-	if done, ok := completeReassignment(to); ok {
+	if completed, ok := completeReassignment(to); ok {
+		removesUnfenced := slices.ContainsFunc(without(to.ISR, completed.ISR), d.isUnfenced)
 		switch {
-		case !slices.ContainsFunc(without(to.ISR, done.ISR), d.unfenced):
-			to = done
+		case !removesUnfenced:
+			to = completed
 		case slices.Contains(to.Removing, p.Leader) && d.leaderMayServe(p):
 			leaving = p.Leader
 		}
@@ -106,71 +156,54 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 		to.ISR = d.withoutOffline(p, to.ISR)
 	}
 	to.ISR = intersect(to.Replicas, to.ISR)
-	// Step 2: elect a leader, and adjust the ISR and ELR to the result.
-	to.ELR = candidateELR(p, &to, nodesOf(incomplete, false))
-	leader, wasUnclean := d.elect(p, &to, mode, leaving)
-	switch {
-	case leader == metadata.NoNode:
-	case wasUnclean:
-		to.ISR, to.ELR, to.Recovering = []metadata.NodeID{leader}, nil, true
-	case !slices.Contains(to.ISR, leader): // elected from the ELR
-		assert.That(len(to.ISR) == 0, "controller: election bypassed the ISR")
-		to.ISR, to.ELR = []metadata.NodeID{leader}, without(to.ELR, []metadata.NodeID{leader})
-	}
-	if len(to.ISR) >= d.image.EffectiveMinISR(&to) {
-		to.ELR = nil
-	}
-	to.Restarted = intersect(to.ELR, to.Restarted) // only ELR members are marked as restarted
-	// Step 3: update LastKnownELR. It is set to the last leader when the partition becomes leaderless, and
-	// never includes a replica whose log is lost.
-	switch {
-	case leader != metadata.NoNode:
-		to.LastKnownELR = nil
-	case p.Leader != metadata.NoNode:
-		to.LastKnownELR = without(intersect(to.Replicas, []metadata.NodeID{p.Leader}), nodesOf(incomplete, true))
-	default:
-		to.LastKnownELR = without(intersect(to.Replicas, p.LastKnownELR), nodesOf(incomplete, true))
-		// If the last leader's log is lost and the last eligible replica has shut down
-		// uncleanly, fall back to the previous ELR.
-		if len(to.LastKnownELR)+len(to.ISR)+len(to.ELR) == 0 {
-			to.LastKnownELR = without(intersect(to.Replicas, p.ELR), nodesOf(incomplete, true))
-		}
-	}
-	// Step 4: bump the epochs, if anything has changed.
-	to.Leader, to.LeaderEpoch, to.Epoch = leader, p.LeaderEpoch, p.Epoch
-	if sameState(p, &to) {
-		return nil
-	}
-	if leader != p.Leader || len(without(p.Replicas, to.Replicas)) > 0 {
-		to.LeaderEpoch++
-	}
-	if wasUnclean && d.image.FeatureLevel() >= metadata.LevelRecovery {
-		to.UncleanEpoch = to.LeaderEpoch
-	}
-	to.Epoch++
-	return &to
+	return to, leaving
 }
 
-// elect returns the new leader, or NoNode, and whether it may lack committed records. leaving is the current
+// nextLastKnownELR returns the LastKnownELR of to after the election. It is set to the last leader when the
+// partition becomes leaderless, and never includes a replica whose log is lost.
+func nextLastKnownELR(p, to *metadata.Partition, lostLogs []metadata.NodeID) []metadata.NodeID {
+	if to.Leader != metadata.NoNode {
+		return nil
+	}
+	usable := func(list []metadata.NodeID) []metadata.NodeID { return without(intersect(to.Replicas, list), lostLogs) }
+	if p.Leader != metadata.NoNode {
+		return usable([]metadata.NodeID{p.Leader})
+	}
+	lastKnown := usable(p.LastKnownELR)
+	// If the last leader's log is lost and the last eligible replica has shut down uncleanly, fall back to
+	// the previous ELR.
+	if len(lastKnown) == 0 && len(to.ISR) == 0 && len(to.ELR) == 0 {
+		return usable(p.ELR)
+	}
+	return lastKnown
+}
+
+// electLeader returns the new leader, or NoNode, and whether it may lack committed records. leaving is the current
 // leader if a reassignment is removing it, and otherwise NoNode. It is chosen only if no other replica with
 // all committed records can lead.
 //
 // A replica whose disk is full is chosen only if no target replica with space can lead. Among those with
 // space, the last choice is the demoted broker, whose disk or network is degrading. That broker keeps the
 // partitions that it already leads, because package demotion moves those gradually.
-func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
+func (d *draft) electLeader(p, to *metadata.Partition, mode electionMode, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	// Three tests of increasing strictness. An electable replica is on an active broker, is not offline,
 	// and has all committed records: it is in the ISR or, if that is empty, in the ELR and needs no
 	// comparison of logs.
 	electable := func(n metadata.NodeID) bool {
-		return n != leaving && mayLead(d.image, p, n) &&
-			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n) && !d.awaitsLogComparison(to, n))
+		if n == leaving || !canLead(d.image, p, n) {
+			return false
+		}
+		if len(to.ISR) > 0 {
+			return slices.Contains(to.ISR, n)
+		}
+		return slices.Contains(to.ELR, n) && !d.awaitsLogComparison(to, n)
 	}
-	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !replicaFull(d.image, p, n) }
+	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !replicaDiskFull(d.image, p, n) }
 	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }
+
 	// Take the first match, from the best choice to the worst. The target replicas are those that remain
 	// after a reassignment.
-	if mode == preferred && healthy(to.Replicas[0]) {
+	if mode == electionPreferred && healthy(to.Replicas[0]) {
 		return to.Replicas[0], false
 	}
 	if hasSpace(p.Leader) {
@@ -209,34 +242,38 @@ func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata
 // allows that. It prefers an ELR member, then the last leader, which lacks the least
 // (KAFKA-19522), then the first active replica with disk space, then any active replica.
 // It passes over the current leader, which is active here only if it has reported a lost log.
-func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata.NodeID, bool) {
+func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (metadata.NodeID, bool) {
 	t, ok := d.image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
-	cfg := t.Config(d.broker())
-	// all is set if the operator or the topic allows an unclean election. An ELR member that elect has passed
-	// over normally just awaits the comparison of logs, so it is the best choice, above all if it was the
-	// last leader.
-	all := mode == unclean || mode == online && cfg.UncleanLeaderAllowed
+	cfg := t.Config(d.brokerConfig())
+	allowed := mode == electionUnclean || (mode == electionOnline && cfg.UncleanLeaderAllowed)
+
+	// An ELR member that electLeader has passed over normally just awaits the comparison of logs, so it is
+	// the best choice, above all if it was the last leader.
 	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), to.ELR) {
-		if all && mayLead(d.image, p, n) { // it awaits a log comparison and is probably complete
+		if allowed && canLead(d.image, p, n) {
 			return n, true
 		}
 	}
+
+	// A topic with pawl.flush=os accepts that a power failure loses records, so its last leader is elected
+	// anyway. Kafka does this for all topics.
+	noCompleteReplica := len(to.ISR) == 0 && len(to.ELR) == 0
+	lastLeaderAllowed := allowed || (cfg.PageCache && noCompleteReplica)
 	for _, n := range p.LastKnownELR {
-		// A topic with pawl.flush=os accepts that a power failure loses records, so its
-		// last leader is elected anyway. Kafka does this for all topics.
-		if (all || cfg.PageCache && len(to.ISR)+len(to.ELR) == 0) && mayLead(d.image, p, n) && slices.Contains(to.Replicas, n) {
+		if lastLeaderAllowed && canLead(d.image, p, n) && slices.Contains(to.Replicas, n) {
 			return n, true
 		}
 	}
-	if all {
+
+	if allowed {
 		for _, n := range to.Replicas {
-			if n != p.Leader && mayLead(d.image, p, n) && !replicaFull(d.image, p, n) {
+			if n != p.Leader && canLead(d.image, p, n) && !replicaDiskFull(d.image, p, n) {
 				return n, true
 			}
 		}
 		for _, n := range to.Replicas {
-			if n != p.Leader && mayLead(d.image, p, n) {
+			if n != p.Leader && canLead(d.image, p, n) {
 				return n, true
 			}
 		}
@@ -251,16 +288,16 @@ func candidateELR(p, to *metadata.Partition, excluded []metadata.NodeID) []metad
 	return without(without(elr, to.ISR), excluded)
 }
 
-// unfenced reports whether a broker is registered and not fenced. Such a broker may be
+// isUnfenced reports whether a broker is registered and not fenced. Such a broker may be
 // serving the partitions that it believes it leads.
-func (d *draft) unfenced(n metadata.NodeID) bool {
+func (d *draft) isUnfenced(n metadata.NodeID) bool {
 	b, ok := d.image.Broker(n)
 	return ok && !b.Fenced
 }
 
 // leaderMayServe reports whether the partition's leader may be serving reads.
 func (d *draft) leaderMayServe(p *metadata.Partition) bool {
-	return d.unfenced(p.Leader) && !d.image.Offline(p.Leader, p)
+	return d.isUnfenced(p.Leader) && !d.image.Offline(p.Leader, p)
 }
 
 // retainRemoved adds the replicas of p that to omits back to it, as Removing. Those that
@@ -277,20 +314,25 @@ func retainRemoved(p *metadata.Partition, to metadata.Partition) metadata.Partit
 // intersect returns the members of replicas that are also in list, in the order of
 // replicas, or nil if there are none.
 func intersect(replicas, list []metadata.NodeID) []metadata.NodeID {
-	var in []metadata.NodeID
+	var common []metadata.NodeID
 	for _, n := range replicas {
 		if slices.Contains(list, n) {
-			in = append(in, n)
+			common = append(common, n)
 		}
 	}
-	return in
+	return common
 }
 
 // sameState reports whether two states of a partition are equivalent, so that no record
 // is needed. It ignores the epochs and the order of the ISR and ELR.
 func sameState(a, b *metadata.Partition) bool {
-	return a.Leader == b.Leader && a.Recovering == b.Recovering && slices.Equal(a.Replicas, b.Replicas) &&
+	return a.Leader == b.Leader &&
+		a.Recovering == b.Recovering &&
+		slices.Equal(a.Replicas, b.Replicas) &&
 		slices.Equal(intersect(a.Replicas, a.ISR), intersect(b.Replicas, b.ISR)) &&
-		slices.Equal(intersect(a.Replicas, a.ELR), intersect(b.Replicas, b.ELR)) && slices.Equal(a.LastKnownELR, b.LastKnownELR) &&
-		slices.Equal(a.Restarted, b.Restarted) && slices.Equal(a.Adding, b.Adding) && slices.Equal(a.Removing, b.Removing)
+		slices.Equal(intersect(a.Replicas, a.ELR), intersect(b.Replicas, b.ELR)) &&
+		slices.Equal(a.LastKnownELR, b.LastKnownELR) &&
+		slices.Equal(a.Restarted, b.Restarted) &&
+		slices.Equal(a.Adding, b.Adding) &&
+		slices.Equal(a.Removing, b.Removing)
 }

@@ -10,28 +10,28 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// place returns the replicas of each partition of a new topic: the manual assignment if
+// placeTopic returns the replicas of each partition of a new topic: the manual assignment if
 // there is one, and otherwise an even spread over the brokers.
-func (d *draft) place(w topicSpec, rng *rand.Rand) ([][]metadata.NodeID, error) {
-	if len(w.assignments) > 0 {
-		return d.manualAssignment(w)
+func (d *draft) placeTopic(spec topicSpec, rng *rand.Rand) ([][]metadata.NodeID, error) {
+	if len(spec.assignments) > 0 {
+		return d.manualAssignment(spec)
 	}
-	partitions, replicas := w.partitions, w.replicas
+	partitions, replicationFactor := spec.partitions, spec.replicationFactor
 	if partitions == -1 {
-		partitions = d.broker().NumPartitions()
+		partitions = d.brokerConfig().NumPartitions()
 	}
-	if replicas == -1 {
-		replicas = d.broker().DefaultReplicationFactor()
+	if replicationFactor == -1 {
+		replicationFactor = d.brokerConfig().DefaultReplicationFactor()
 	}
 	switch {
-	case replicas <= 0:
-		return nil, fmt.Errorf("%w: %d, want at least 1, or -1 for the default", metadata.ErrInvalidReplicationFactor, replicas)
+	case replicationFactor <= 0:
+		return nil, fmt.Errorf("%w: %d, want at least 1, or -1 for the default", metadata.ErrInvalidReplicationFactor, replicationFactor)
 	case partitions <= 0:
 		return nil, fmt.Errorf("%w: %d, want at least 1, or -1 for the default", metadata.ErrInvalidPartitions, partitions)
 	case int(partitions) >= d.cfg.MaxRecords:
 		return nil, fmt.Errorf("%w: %d partitions; a request must create fewer than %d", metadata.ErrPolicyViolation, partitions, d.cfg.MaxRecords)
 	}
-	return newPlacer(d.image, rng).place(int(partitions), int(replicas))
+	return newPlacer(d.image, rng).place(int(partitions), int(replicationFactor))
 }
 
 // A placer spreads the partitions of one topic over the brokers. It guarantees that:
@@ -58,7 +58,7 @@ type placer struct {
 	brokers        []brokerLoad
 	shuttingDown   []metadata.NodeID // brokers that get no replicas, for error messages
 	cordoned       []metadata.NodeID // likewise
-	racks          int
+	rackCount      int
 	replicasByRack []int // for the partition that is being placed
 }
 
@@ -67,7 +67,7 @@ type brokerLoad struct {
 	node            metadata.NodeID
 	rack            int // numbered from 0
 	fenced          bool
-	full            bool        // its disk is full
+	diskFull        bool        // its disk is full
 	excluded        bool        // it gets no replicas
 	leaderCount     int         // partitions whose first replica it has
 	replicaCount    int         // replicas that it has
@@ -77,36 +77,42 @@ type brokerLoad struct {
 
 // newPlacer returns a placer for a topic without partitions. A cordoned broker is one that the operator has
 // closed to new replicas.
-func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
-	byRack := racks(m, rng)
-	p := &placer{racks: len(byRack), replicasByRack: make([]int, len(byRack))}
-	for b := range m.Brokers() {
+func newPlacer(image metadata.Image, rng *rand.Rand) *placer {
+	byRack := shuffledBrokersByRack(image, rng)
+	p := &placer{rackCount: len(byRack), replicasByRack: make([]int, len(byRack))}
+	for b := range image.Brokers() {
 		if b.InShutdown {
 			p.shuttingDown = append(p.shuttingDown, b.Node)
-		} else if m.Cordoned(b.Node) {
+		} else if image.Cordoned(b.Node) {
 			p.cordoned = append(p.cordoned, b.Node)
 		}
 	}
 	// Interleave the racks: take the first broker of each rack, then the second of each, and so on.
-	for i, more := 0, true; more; i++ {
-		more = false
-		for r, brokers := range byRack {
-			if i < len(brokers) {
-				more = true
-				p.brokers = append(p.brokers, brokerLoad{node: brokers[i].Node, rack: r, fenced: brokers[i].Fenced, full: brokers[i].DiskFull,
-					followsByLeader: map[int]int{}, secondByLeader: map[int]int{}})
+	largestRack := 0
+	for _, brokers := range byRack {
+		largestRack = max(largestRack, len(brokers))
+	}
+	for i := range largestRack {
+		for rackIndex, brokers := range byRack {
+			if i >= len(brokers) {
+				continue
 			}
+			b := brokers[i]
+			p.brokers = append(p.brokers, brokerLoad{
+				node: b.Node, rack: rackIndex, fenced: b.Fenced, diskFull: b.DiskFull,
+				followsByLeader: map[int]int{}, secondByLeader: map[int]int{},
+			})
 		}
 	}
 	return p
 }
 
-// racks returns the brokers that accept replicas, grouped by rack. The order of the
+// shuffledBrokersByRack returns the brokers that accept replicas, grouped by rack. The order of the
 // racks, and of the brokers in each, is random.
-func racks(m metadata.Image, rng *rand.Rand) [][]*metadata.Broker {
+func shuffledBrokersByRack(image metadata.Image, rng *rand.Rand) [][]*metadata.Broker {
 	var brokers []*metadata.Broker
-	for b := range m.Brokers() {
-		if !b.InShutdown && m.AcceptsReplicas(b.Node) {
+	for b := range image.Brokers() {
+		if !b.InShutdown && image.AcceptsReplicas(b.Node) {
 			brokers = append(brokers, b)
 		}
 	}
@@ -126,51 +132,54 @@ func racks(m metadata.Image, rng *rand.Rand) [][]*metadata.Broker {
 // addExisting counts an existing partition of the topic.
 func (p *placer) addExisting(replicas []metadata.NodeID) {
 	leader := p.indexOf(replicas[0])
-	for i, n := range replicas {
-		s := p.indexOf(n)
-		switch {
-		case s < 0: // its broker accepts no new replicas
-		case i == 0:
-			p.brokers[s].leaderCount++
-			p.brokers[s].replicaCount++
-		default:
-			p.brokers[s].replicaCount++
-			p.brokers[s].followsByLeader[leader]++
-			if i == 1 {
-				p.brokers[s].secondByLeader[leader]++
-			}
+	for position, n := range replicas {
+		i := p.indexOf(n)
+		if i < 0 {
+			continue // its broker accepts no new replicas
+		}
+		load := &p.brokers[i]
+		load.replicaCount++
+		if position == 0 {
+			load.leaderCount++
+			continue
+		}
+		load.followsByLeader[leader]++
+		if position == 1 {
+			load.secondByLeader[leader]++
 		}
 	}
 }
 
 func (p *placer) indexOf(n metadata.NodeID) int {
-	return slices.IndexFunc(p.brokers, func(s brokerLoad) bool { return s.node == n })
+	return slices.IndexFunc(p.brokers, func(b brokerLoad) bool { return b.node == n })
 }
 
 // place returns the replicas of the given number of new partitions.
-func (p *placer) place(partitions, replicas int) ([][]metadata.NodeID, error) {
-	if replicas > len(p.brokers) {
-		return nil, fmt.Errorf("%w: %d, but there are %d brokers%s", metadata.ErrInvalidReplicationFactor, replicas, len(p.brokers), p.describeUnavailable())
+func (p *placer) place(partitions, replicationFactor int) ([][]metadata.NodeID, error) {
+	if replicationFactor > len(p.brokers) {
+		return nil, fmt.Errorf("%w: %d, but there are %d brokers%s", metadata.ErrInvalidReplicationFactor, replicationFactor, len(p.brokers), p.describeUnavailable())
 	}
-	if !slices.ContainsFunc(p.brokers, func(s brokerLoad) bool { return !s.fenced }) {
-		return nil, fmt.Errorf("%w: %d, but all of the %d brokers are fenced%s", metadata.ErrInvalidReplicationFactor, replicas, len(p.brokers), p.describeUnavailable())
+	if !slices.ContainsFunc(p.brokers, func(b brokerLoad) bool { return !b.fenced }) {
+		return nil, fmt.Errorf("%w: %d, but all of the %d brokers are fenced%s", metadata.ErrInvalidReplicationFactor, replicationFactor, len(p.brokers), p.describeUnavailable())
 	}
-	p.excludeFull(replicas)
+	p.excludeFull(replicationFactor)
 	placed := make([][]metadata.NodeID, partitions)
 	for i := range placed {
-		placed[i] = p.next(replicas)
+		placed[i] = p.placePartition(replicationFactor)
 	}
 	return placed, nil
 }
 
 // excludeFull excludes the brokers with a full disk if enough others are unfenced.
-func (p *placer) excludeFull(replicas int) {
+func (p *placer) excludeFull(replicationFactor int) {
 	usable := 0
-	for _, s := range p.brokers {
-		usable += boolToInt(!s.full && !s.fenced)
+	for _, b := range p.brokers {
+		if !b.diskFull && !b.fenced {
+			usable++
+		}
 	}
 	for i := range p.brokers {
-		p.brokers[i].excluded = p.brokers[i].full && usable >= replicas
+		p.brokers[i].excluded = p.brokers[i].diskFull && usable >= replicationFactor
 	}
 }
 
@@ -179,35 +188,35 @@ func (p *placer) excludeFull(replicas int) {
 // down.
 func (p *placer) describeUnavailable() (text string) {
 	var fenced []metadata.NodeID
-	for _, s := range p.brokers {
-		if s.fenced {
-			fenced = append(fenced, s.node)
+	for _, b := range p.brokers {
+		if b.fenced {
+			fenced = append(fenced, b.node)
 		}
 	}
 	slices.Sort(fenced)
-	for _, x := range []struct {
-		nodes []metadata.NodeID
-		what  string
-	}{{fenced, "fenced"}, {p.shuttingDown, "shutting down, and not counted"}, {p.cordoned, "cordoned, and not counted"}} {
-		if len(x.nodes) > 0 {
-			text += fmt.Sprintf("; %s: %s", x.what, strings.Trim(fmt.Sprint(x.nodes), "[]"))
+	list := func(label string, brokers []metadata.NodeID) {
+		if len(brokers) > 0 {
+			text += fmt.Sprintf("; %s: %s", label, strings.Trim(fmt.Sprint(brokers), "[]"))
 		}
 	}
+	list("fenced", fenced)
+	list("shutting down, and not counted", p.shuttingDown)
+	list("cordoned, and not counted", p.cordoned)
 	return text
 }
 
-// next chooses the replicas of one partition, the preferred leader first.
-func (p *placer) next(replicas int) []metadata.NodeID {
+// placePartition chooses the replicas of one partition, the preferred leader first.
+func (p *placer) placePartition(replicationFactor int) []metadata.NodeID {
 	clear(p.replicasByRack)
-	leader := p.leader()
+	leader := p.pickLeader()
 	p.brokers[leader].leaderCount++
-	p.take(leader)
-	chosen := append(make([]int, 0, replicas), leader)
-	for len(chosen) < replicas {
-		f := p.follower(chosen)
-		p.brokers[f].followsByLeader[leader]++
-		p.take(f)
-		chosen = append(chosen, f)
+	p.countReplica(leader)
+	chosen := append(make([]int, 0, replicationFactor), leader)
+	for len(chosen) < replicationFactor {
+		follower := p.pickFollower(chosen)
+		p.brokers[follower].followsByLeader[leader]++
+		p.countReplica(follower)
+		chosen = append(chosen, follower)
 	}
 	// The second replica takes over if the leader fails, so spread that position over unfenced brokers.
 	slices.SortStableFunc(chosen[1:], func(a, b int) int {
@@ -217,52 +226,60 @@ func (p *placer) next(replicas int) []metadata.NodeID {
 	if len(chosen) > 1 {
 		p.brokers[chosen[1]].secondByLeader[leader]++
 	}
-	placed := make([]metadata.NodeID, replicas)
-	for i, s := range chosen {
-		placed[i] = p.brokers[s].node
+	placed := make([]metadata.NodeID, replicationFactor)
+	for i, index := range chosen {
+		placed[i] = p.brokers[index].node
 	}
 	return placed
 }
 
-// take counts a replica of the current partition for the broker at index s and for its rack.
-func (p *placer) take(s int) {
-	p.brokers[s].replicaCount++
-	p.replicasByRack[p.brokers[s].rack]++
+// countReplica counts a replica of the current partition for the broker at index i and for its rack.
+func (p *placer) countReplica(i int) {
+	p.brokers[i].replicaCount++
+	p.replicasByRack[p.brokers[i].rack]++
 }
 
-// leader returns the index of the broker that leads the next partition: the first of the usable brokers
+// pickLeader returns the index of the broker that leads the next partition: the first of the usable brokers
 // with the fewest leaderships. place has checked that there is a candidate.
-func (p *placer) leader() int {
+func (p *placer) pickLeader() int {
 	best := -1
 	for i := range p.brokers {
-		if !p.brokers[i].excluded && !p.brokers[i].fenced && (best < 0 || p.brokers[i].leaderCount < p.brokers[best].leaderCount) {
+		b := &p.brokers[i]
+		if b.excluded || b.fenced {
+			continue
+		}
+		if best < 0 || b.leaderCount < p.brokers[best].leaderCount {
 			best = i
 		}
 	}
 	return best
 }
 
-// follower returns the index of the broker for a partition's next replica. chosen holds
+// pickFollower returns the index of the broker for a partition's next replica. chosen holds
 // the indexes of its replicas so far, the leader first.
-func (p *placer) follower(chosen []int) int {
-	n, best := len(p.brokers), -1
+func (p *placer) pickFollower(chosen []int) int {
+	leader := chosen[0]
+	best := -1
 	// Start after the leader and wrap around, so that ties go to different brokers for different leaders.
-	for turn := 1; turn < n; turn++ {
-		i := (chosen[0] + turn) % n
-		if !p.brokers[i].excluded && !slices.Contains(chosen, i) && (best < 0 || p.better(i, best, chosen[0])) {
+	for distance := 1; distance < len(p.brokers); distance++ {
+		i := (leader + distance) % len(p.brokers)
+		if p.brokers[i].excluded || slices.Contains(chosen, i) {
+			continue
+		}
+		if best < 0 || p.isBetterFollower(i, best, leader) {
 			best = i
 		}
 	}
 	return best
 }
 
-// better reports whether broker a is a strictly better follower for leader than broker b.
-func (p *placer) better(a, b, leader int) bool {
+// isBetterFollower reports whether broker a is a strictly better follower for leader than broker b.
+func (p *placer) isBetterFollower(a, b, leader int) bool {
 	x, y := &p.brokers[a], &p.brokers[b]
 	return cmp.Or(
 		cmp.Compare(p.replicasByRack[x.rack], p.replicasByRack[y.rack]),
 		cmp.Compare(boolToInt(x.fenced), boolToInt(y.fenced)),
-		cmp.Compare(boolToInt(x.full), boolToInt(y.full)),
+		cmp.Compare(boolToInt(x.diskFull), boolToInt(y.diskFull)),
 		cmp.Compare(x.replicaCount, y.replicaCount),
 		cmp.Compare(x.followsByLeader[leader], y.followsByLeader[leader]),
 	) < 0
@@ -277,15 +294,15 @@ func boolToInt(b bool) int {
 }
 
 // manualAssignment validates the assignments of a new topic, and returns the replicas by partition index.
-func (d *draft) manualAssignment(w topicSpec) ([][]metadata.NodeID, error) {
+func (d *draft) manualAssignment(spec topicSpec) ([][]metadata.NodeID, error) {
 	switch {
-	case w.replicas != -1:
-		return nil, fmt.Errorf("%w: with assignments the replication factor must be -1, not %d", metadata.ErrInvalidRequest, w.replicas)
-	case w.partitions != -1:
-		return nil, fmt.Errorf("%w: with assignments the number of partitions must be -1, not %d", metadata.ErrInvalidRequest, w.partitions)
+	case spec.replicationFactor != -1:
+		return nil, fmt.Errorf("%w: with assignments the replication factor must be -1, not %d", metadata.ErrInvalidRequest, spec.replicationFactor)
+	case spec.partitions != -1:
+		return nil, fmt.Errorf("%w: with assignments the number of partitions must be -1, not %d", metadata.ErrInvalidRequest, spec.partitions)
 	}
-	placed := make([][]metadata.NodeID, len(w.assignments))
-	for _, a := range w.assignments {
+	placed := make([][]metadata.NodeID, len(spec.assignments))
+	for _, a := range spec.assignments {
 		switch {
 		case a.partition < 0 || int(a.partition) >= len(placed):
 			return nil, fmt.Errorf("%w: partition %d of %d; they must be numbered from 0 without gaps",
@@ -296,7 +313,7 @@ func (d *draft) manualAssignment(w topicSpec) ([][]metadata.NodeID, error) {
 		if err := d.checkReplicas(a.partition, a.replicas); err != nil {
 			return nil, err
 		}
-		if n := len(w.assignments[0].replicas); len(a.replicas) != n {
+		if n := len(spec.assignments[0].replicas); len(a.replicas) != n {
 			return nil, fmt.Errorf("%w: partition %d has %d replicas, but another partition has %d",
 				metadata.ErrInvalidReplicaAssignment, a.partition, len(a.replicas), n)
 		}
@@ -329,7 +346,7 @@ func (d *draft) checkReplicas(partition int32, replicas []metadata.NodeID, curre
 }
 
 func (d *draft) anyActive(replicas []metadata.NodeID) bool {
-	return slices.ContainsFunc(replicas, func(n metadata.NodeID) bool { return active(d.image, n) })
+	return slices.ContainsFunc(replicas, func(n metadata.NodeID) bool { return isActive(d.image, n) })
 }
 
 func errNoActiveReplica(partition int32) error {
@@ -342,7 +359,7 @@ func errNoActiveReplica(partition int32) error {
 func (d *draft) newPartition(t *metadata.Topic, index int32, replicas []metadata.NodeID) *metadata.Partition {
 	var isr []metadata.NodeID
 	for _, n := range replicas {
-		if active(d.image, n) {
+		if isActive(d.image, n) {
 			isr = append(isr, n)
 		}
 	}
@@ -357,14 +374,14 @@ func (d *draft) newPartition(t *metadata.Topic, index int32, replicas []metadata
 	return p
 }
 
-// broker returns the controller's static configuration with the cluster-wide dynamic
+// brokerConfig returns the controller's static configuration with the cluster-wide dynamic
 // defaults applied.
-func (d *draft) broker() metadata.BrokerConfig {
-	return d.cfg.Broker.On(d.image, metadata.EveryBroker)
+func (d *draft) brokerConfig() metadata.BrokerConfig {
+	return d.cfg.Broker.WithDynamic(d.image, metadata.EveryBroker)
 }
 
-// active reports whether a node may become leader or join an ISR.
-func active(m metadata.Image, n metadata.NodeID) bool {
-	b, ok := m.Broker(n)
+// isActive reports whether a node may become leader or join an ISR.
+func isActive(image metadata.Image, n metadata.NodeID) bool {
+	b, ok := image.Broker(n)
 	return ok && b.Active()
 }

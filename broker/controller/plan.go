@@ -16,10 +16,10 @@ import (
 // factor into planned moves. Package balance computes the target replicas. A planned move is a metadata
 // record, which AdvancePlan later starts as a reassignment.
 
-// planning is the planner's input. It describes the cluster as it will be once all
+// planBuilder is the planner's input. It describes the cluster as it will be once all
 // reassignments and planned moves are done, so that a new plan extends the current one
 // and a repeated request changes nothing.
-type planning struct {
+type planBuilder struct {
 	*sequence            // collects the records of the plan, and has the metadata image
 	task       *PlanTask // runs the planner, possibly over several calls
 	nodes      []balance.Node
@@ -28,88 +28,101 @@ type planning struct {
 	current    []*metadata.Partition // the present state of each of partitions
 }
 
-// newPlanning builds the planner's input from the image of s and the disk usage that the brokers have
+// newPlanBuilder builds the planner's input from the image of s and the disk usage that the brokers have
 // reported. A broker that has not reported counts as down.
-func newPlanning(s *sequence, usage balance.Usage, task *PlanTask) *planning {
-	pl, m := &planning{sequence: s, task: task, nodeIndex: map[metadata.NodeID]int{}}, s.image
-	pl.partitions, pl.current = make([]balance.Partition, 0, m.PartitionCount()), make([]*metadata.Partition, 0, m.PartitionCount())
-	for b := range m.Brokers() {
-		n := pl.node(b.Node)
+func newPlanBuilder(s *sequence, usage balance.Usage, task *PlanTask) *planBuilder {
+	image := s.image
+	pl := &planBuilder{
+		sequence:   s,
+		task:       task,
+		nodeIndex:  map[metadata.NodeID]int{},
+		partitions: make([]balance.Partition, 0, image.PartitionCount()),
+		current:    make([]*metadata.Partition, 0, image.PartitionCount()),
+	}
+	for b := range image.Brokers() {
+		n := pl.nodeEntry(b.Node)
 		disk, reported := usage[b.Node]
 		n.Rack, n.FreeBytes = b.Rack, disk.FreeBytes
 		switch {
 		case !b.Active() || !reported:
 			n.State = balance.Down
-		case !m.AcceptsReplicas(b.Node):
+		case !image.AcceptsReplicas(b.Node):
 			n.State = balance.Cordoned
 		}
 	}
-	for t := range m.Topics() {
-		for p := range m.Partitions(t.ID) {
-			target, size := plannedReplicas(m, p), usage.Bytes(t.Name, p.Index, p.Replicas...)
+	for t := range image.Topics() {
+		for p := range image.Partitions(t.ID) {
+			target := plannedReplicas(image, p)
+			size := usage.MaxReplicaBytes(t.Name, p.Index, p.Replicas...)
 			// Reserve space for the data that the target replicas have yet to copy.
 			for _, id := range target {
-				if n := pl.node(id); !slices.Contains(p.ISR, id) {
-					n.FreeBytes -= max(0, size-usage.Bytes(t.Name, p.Index, id))
+				n := pl.nodeEntry(id) // adds an entry for an unregistered node
+				if !slices.Contains(p.ISR, id) {
+					n.FreeBytes -= max(0, size-usage.MaxReplicaBytes(t.Name, p.Index, id))
 				}
 			}
 			pl.current = append(pl.current, p)
 			pl.partitions = append(pl.partitions, balance.Partition{
-				Topic: t.Name, Index: p.Index, Replicas: target, Factor: len(target), Bytes: size, Offline: p.Leader == metadata.NoNode,
+				Topic: t.Name, Index: p.Index, Replicas: target, ReplicationFactor: len(target), Bytes: size, Offline: p.Leader == metadata.NoNode,
 			})
 		}
 	}
 	return pl
 }
 
-// node returns a node's entry, adding it if necessary. An unregistered node is down.
-func (pl *planning) node(id metadata.NodeID) *balance.Node {
+// nodeEntry returns a node's entry, adding it if necessary. An unregistered node is down.
+func (pl *planBuilder) nodeEntry(id metadata.NodeID) *balance.Node {
 	if _, ok := pl.nodeIndex[id]; !ok {
 		n := balance.Node{ID: id}
 		if _, registered := pl.image.Broker(id); !registered {
 			n.State = balance.Down
 		}
-		pl.nodeIndex[id], pl.nodes = len(pl.nodes), append(pl.nodes, n)
+		pl.nodeIndex[id] = len(pl.nodes)
+		pl.nodes = append(pl.nodes, n)
 	}
 	return &pl.nodes[pl.nodeIndex[id]]
 }
 
 // plannedReplicas returns the replicas that a partition will end up with.
-func plannedReplicas(m metadata.Image, p *metadata.Partition) []metadata.NodeID {
-	if move, ok := m.PlannedMove(p.Topic, p.Index); ok {
+func plannedReplicas(image metadata.Image, p *metadata.Partition) []metadata.NodeID {
+	if move, ok := image.PlannedMove(p.Topic, p.Index); ok {
 		return move.Replicas
 	}
 	return targetReplicas(p)
 }
 
-// plan runs the planner and adds a PlannedMove record for each partition whose target replicas change. With
-// elect, a partition that only needs its preferred leader back becomes a move too. The error matches
+// planMoves runs the planner and adds a PlannedMove record for each partition whose target replicas change. With
+// restoreLeaders, a partition that only needs its preferred leader back becomes a move too. The error matches
 // errPlanPending if the task has not finished yet.
-func (pl *planning) plan(opts balance.Options, elect bool) error {
+func (pl *planBuilder) planMoves(opts balance.Options, restoreLeaders bool) error {
 	targets, err := pl.task.plan(pl.nodes, pl.partitions, opts)
 	if err != nil {
 		return fmt.Errorf("%w: %w", metadata.ErrInvalidReplicaAssignment, err)
 	}
 	for i, target := range targets {
 		p := pl.current[i]
-		// displaced: the preferred leader, target[0], does not lead, although it is in sync and has disk
-		// space and no reassignment is in progress.
-		displaced := elect && !p.Reassigning() && p.Leader != target[0] && slices.Contains(p.ISR, target[0]) && !replicaFull(pl.image, p, target[0])
-		if displaced || !slices.Equal(target, pl.partitions[i].Replicas) {
+		replicasChange := !slices.Equal(target, pl.partitions[i].Replicas)
+		if replicasChange || (restoreLeaders && pl.canTakeOver(p, target[0])) {
 			pl.records = append(pl.records, &metadata.PlannedMove{Topic: p.Topic, Index: p.Index, Replicas: target})
 		}
 	}
 	return nil
 }
 
-// drain plans to move all replicas off the requested nodes. It also cordons the nodes, that is, closes them
+// canTakeOver reports whether node n does not lead p but could now: it is in sync and has disk space, and no
+// reassignment is in progress.
+func (pl *planBuilder) canTakeOver(p *metadata.Partition, n metadata.NodeID) bool {
+	return !p.Reassigning() && p.Leader != n && slices.Contains(p.ISR, n) && !replicaDiskFull(pl.image, p, n)
+}
+
+// planDrain plans to move all replicas off the requested nodes. It also cordons the nodes, that is, closes them
 // to new replicas.
-func (pl *planning) drain(req *wire.BalanceRequest) error {
+func (pl *planBuilder) planDrain(req *wire.BalanceRequest) error {
 	for _, id := range req.Nodes {
 		if _, ok := pl.nodeIndex[id]; !ok {
 			return fmt.Errorf("%w: node %d: no such node", metadata.ErrBrokerNotRegistered, id)
 		}
-		pl.node(id).State = balance.Draining
+		pl.nodeEntry(id).State = balance.Draining
 		if pl.image.AcceptsReplicas(id) {
 			pl.records = append(pl.records, &metadata.ConfigureBroker{Node: id, Name: metadata.CordonConfig, Value: "*"})
 		}
@@ -119,54 +132,54 @@ func (pl *planning) drain(req *wire.BalanceRequest) error {
 	pl.drainUnregistered(func(p *balance.Partition) bool {
 		return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return slices.Contains(req.Nodes, n) })
 	})
-	return pl.plan(balance.Options{FewerRacks: req.FewerRacks}, false)
+	return pl.planMoves(balance.Options{AllowFewerRacks: req.FewerRacks}, false)
 }
 
-// setFactor plans to change a topic's replication factor. It refuses to lower the factor below the topic's
+// planReplicationFactor plans to change a topic's replication factor. It refuses to lower the factor below the topic's
 // min.insync.replicas or, for an internal topic, below the factor that AutoBalance would restore.
-func (pl *planning) setFactor(topic string, factor int) error {
+func (pl *planBuilder) planReplicationFactor(topic string, factor int) error {
 	t, ok := pl.image.Topic(topic)
 	if !ok {
 		return fmt.Errorf("%w: %.249s", metadata.ErrUnknownTopic, topic)
 	}
-	least, why := pl.image.MinISR(t), "its min.insync.replicas"
+	minFactor, reason := pl.image.MinISR(t), "its min.insync.replicas"
 	if metadata.IsInternal(topic) {
-		least, why = internalFactor(pl.image, pl.broker(), topic), "the factor that it would grow back to"
+		minFactor, reason = internalReplicationFactor(pl.image, pl.brokerConfig(), topic), "the factor that it would grow back to"
 	}
 	for i := range pl.partitions {
 		if p := &pl.partitions[i]; p.Topic == topic {
-			if factor < min(least, p.Factor) {
-				return fmt.Errorf("%w: %d for %s is below %s, %d", metadata.ErrInvalidReplicationFactor, factor, topic, why, least)
+			if factor < min(minFactor, p.ReplicationFactor) {
+				return fmt.Errorf("%w: %d for %s is below %s, %d", metadata.ErrInvalidReplicationFactor, factor, topic, reason, minFactor)
 			}
-			p.Factor = factor
+			p.ReplicationFactor = factor
 		}
 	}
-	return pl.plan(balance.Options{}, false)
+	return pl.planMoves(balance.Options{}, false)
 }
 
 // Balance handles the BalanceRequest that req carries. A rejected request has no records.
-func (c *Controller) Balance(m metadata.Image, req kmsg.Request, r *wire.BalanceRequest, usage balance.Usage) Result {
-	res, _ := c.TryBalance(m, req, r, usage, &PlanTask{})
+func (c *Controller) Balance(image metadata.Image, req kmsg.Request, balanceReq *wire.BalanceRequest, usage balance.Usage) Result {
+	res, _ := c.TryBalance(image, req, balanceReq, usage, &PlanTask{})
 	return res
 }
 
 // TryBalance is like Balance, but does only as much planning as task allows in one call. If done is
 // false there is no result: the caller calls task.Continue until it returns true, and then TryBalance again.
-func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.BalanceRequest, usage balance.Usage, task *PlanTask) (res Result, done bool) {
-	s := c.sequence(m)
+func (c *Controller) TryBalance(image metadata.Image, req kmsg.Request, balanceReq *wire.BalanceRequest, usage balance.Usage, task *PlanTask) (res Result, done bool) {
+	s := c.newSequence(image)
 	var err error
-	switch r.Action {
+	switch balanceReq.Action {
 	case wire.BalanceEven:
-		err = newPlanning(s, usage, task).even()
+		err = newPlanBuilder(s, usage, task).planEvenLoad()
 	case wire.BalanceDrain:
-		err = newPlanning(s, usage, task).drain(r)
+		err = newPlanBuilder(s, usage, task).planDrain(balanceReq)
 	case wire.BalanceReplicas:
-		err = newPlanning(s, usage, task).setFactor(r.Topic, int(r.Factor))
+		err = newPlanBuilder(s, usage, task).planReplicationFactor(balanceReq.Topic, int(balanceReq.Factor))
 	case wire.BalanceCancel:
 		cancelPlan(s)
 	case wire.BalanceStatus: // only describes the current plan
 	default:
-		err = fmt.Errorf("%w: unknown rebalance action %.32q", metadata.ErrInvalidRequest, r.Action)
+		err = fmt.Errorf("%w: unknown rebalance action %.32q", metadata.ErrInvalidRequest, balanceReq.Action)
 	}
 	if errors.Is(err, errPlanPending) {
 		return Result{}, false
@@ -176,10 +189,10 @@ func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.Bala
 	}
 	// Apply the new moves to the scratch image, so that the response lists them. A cancellation is not
 	// applied, so its response lists the moves that it cancels.
-	if r.Action != wire.BalanceCancel {
-		s.preview(s.records...)
+	if balanceReq.Action != wire.BalanceCancel {
+		s.applyToImage(s.records...)
 	}
-	if r.DryRun {
+	if balanceReq.DryRun {
 		s.records = nil
 	}
 	return s.result(describePlan(s.image, usage).Response(req)), true

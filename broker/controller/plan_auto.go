@@ -9,27 +9,29 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// internalFactor is the replication factor that an internal topic should have on the
+// internalReplicationFactor is the replication factor that an internal topic should have on the
 // brokers that can take replicas now.
-func internalFactor(m metadata.Image, cfg metadata.BrokerConfig, topic string) int {
-	nodes := 0
-	for b := range m.Brokers() {
-		nodes += boolToInt(b.Active() && m.AcceptsReplicas(b.Node))
+func internalReplicationFactor(image metadata.Image, cfg metadata.BrokerConfig, topic string) int {
+	usableNodes := 0
+	for b := range image.Brokers() {
+		if b.Active() && image.AcceptsReplicas(b.Node) {
+			usableNodes++
+		}
 	}
-	return int(internalTopic(topic, cfg, nodes).replicas)
+	return int(internalTopicSpec(topic, cfg, usableNodes).replicationFactor)
 }
 
 // InternalTopicsCanGrow reports whether AutoBalance would try to add replicas to an
 // internal topic.
-func (c *Controller) InternalTopicsCanGrow(m metadata.Image) bool {
+func (c *Controller) InternalTopicsCanGrow(image metadata.Image) bool {
 	for _, name := range [...]string{metadata.ConsumerOffsets, metadata.TransactionState} {
-		t, ok := m.Topic(name)
+		t, ok := image.Topic(name)
 		if !ok {
 			continue
 		}
-		factor := internalFactor(m, c.cfg.Broker, name)
-		for p := range m.Partitions(t.ID) {
-			if len(plannedReplicas(m, p)) < factor {
+		factor := internalReplicationFactor(image, c.cfg.Broker, name)
+		for p := range image.Partitions(t.ID) {
+			if len(plannedReplicas(image, p)) < factor {
 				return true
 			}
 		}
@@ -41,34 +43,37 @@ func (c *Controller) InternalTopicsCanGrow(m metadata.Image) bool {
 // replication factor. If continuous is set, it also replaces the replicas on unregistered nodes and on the
 // nodes in dead, which the caller considers permanently down, and evens out the load. Partitions for which
 // this is impossible stay as they are.
-func (c *Controller) AutoBalance(m metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID) Result {
-	res, _ := c.TryAutoBalance(m, usage, continuous, dead, &PlanTask{})
+func (c *Controller) AutoBalance(image metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID) Result {
+	res, _ := c.TryAutoBalance(image, usage, continuous, dead, &PlanTask{})
 	return res
 }
 
 // TryAutoBalance is like AutoBalance, but does only as much planning as task allows in one call. If done is
 // false there is no result: the caller calls task.Continue until it returns true, and then TryAutoBalance
 // again.
-func (c *Controller) TryAutoBalance(m metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID, task *PlanTask) (res Result, done bool) {
+func (c *Controller) TryAutoBalance(image metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID, task *PlanTask) (res Result, done bool) {
 	// pl is the planner's input. The two loops below edit it to state what the plan must achieve.
-	pl := newPlanning(c.sequence(m), usage, task)
+	pl := newPlanBuilder(c.newSequence(image), usage, task)
 	for i := range pl.partitions {
 		if p := &pl.partitions[i]; metadata.IsInternal(p.Topic) {
-			p.Factor = max(p.Factor, internalFactor(m, c.cfg.Broker, p.Topic))
+			p.ReplicationFactor = max(p.ReplicationFactor, internalReplicationFactor(image, c.cfg.Broker, p.Topic))
 		}
 	}
 	// Even out the load only if no moves are under way and no node is temporarily down. Dead and
 	// unregistered nodes do not count as down: they are marked as draining, so they lose their replicas.
-	even := continuous && m.PlannedMoveCount()+m.ReassigningCount() == 0
+	evenLoad := continuous && image.PlannedMoveCount() == 0 && image.ReassigningCount() == 0
 	for i := range pl.nodes {
 		n := &pl.nodes[i]
-		if _, registered := m.Broker(n.ID); continuous && (!registered || slices.Contains(dead, n.ID)) {
+		_, isRegistered := image.Broker(n.ID)
+		if continuous && (!isRegistered || slices.Contains(dead, n.ID)) {
 			n.State = balance.Draining
 		}
-		even = even && n.State != balance.Down
+		if n.State == balance.Down {
+			evenLoad = false
+		}
 	}
-	// The last argument, elect, is false: no move is planned only to restore a preferred leader.
-	err := pl.plan(balance.Options{Even: even, FewerRacks: true, BestEffort: true}, false)
+	const restoreLeaders = false
+	err := pl.planMoves(balance.Options{Rebalance: evenLoad, AllowFewerRacks: true, BestEffort: true}, restoreLeaders)
 	if errors.Is(err, errPlanPending) {
 		return Result{}, false
 	}

@@ -13,46 +13,53 @@ import (
 //
 // A move is disruptive if it changes the leader or removes a replica, because the new leader epoch stalls
 // the partition briefly. AdvancePlan starts at most maxDisruptive of those, and returns how many.
-func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Result, disruptive int) {
-	s := c.sequence(m)
-	limit := int(s.broker().Int("pawl.rebalance.concurrent.copies"))
+func (c *Controller) AdvancePlan(image metadata.Image, maxDisruptive int) (res Result, disruptiveStarted int) {
+	s := c.newSequence(image)
+	maxCopies := int(s.brokerConfig().Int("pawl.rebalance.concurrent.copies"))
 	copying := map[metadata.NodeID]int{} // replicas that each node is copying from a leader
-	for p := range m.Reassigning() {
+	for p := range image.Reassigning() {
 		for _, n := range without(p.Adding, p.ISR) {
-			copying[n] += boolToInt(p.Leader != metadata.NoNode)
+			if p.Leader != metadata.NoNode {
+				copying[n]++
+			}
 		}
 	}
-	excluded := func(n metadata.NodeID) bool { return !m.AcceptsReplicas(n) }
+	excluded := func(n metadata.NodeID) bool { return !image.AcceptsReplicas(n) }
 	// busy reports whether a node cannot begin to copy another replica now.
-	busy := func(n metadata.NodeID) bool { return copying[n] >= limit || !active(m, n) || diskFull(m, n) }
-	for move := range m.PlannedMoves() {
-		p, _ := m.Partition(move.Topic, move.Index)
+	busy := func(n metadata.NodeID) bool {
+		return copying[n] >= maxCopies || !isActive(image, n) || diskFull(image, n)
+	}
+
+	for move := range image.PlannedMoves() {
+		p, _ := image.Partition(move.Topic, move.Index)
 		added := without(move.Replicas, p.Replicas)
-		disrupts := move.Replicas[0] != p.Leader || len(without(p.Replicas, move.Replicas)) > 0
+		isDisruptive := move.Replicas[0] != p.Leader || len(without(p.Replicas, move.Replicas)) > 0
 		switch {
 		case len(s.records) >= maxChangesPerRound:
-			return s.result(nil), disruptive
-		case started(p, move) && p.Reassigning(): // still copying
-		case started(p, move):
+			return s.result(nil), disruptiveStarted
+		case moveStarted(p, move) && p.Reassigning(): // still copying
+		case moveStarted(p, move):
 			assert.Reached("controller: planned move completed")
 			// The reassignment is done. Elect the preferred leader, and remove the move from the plan.
-			s.addChange(p, *p, preferred)
-			s.records = append(s.records, unplanned(p))
+			s.addChange(p, *p, electionPreferred)
+			s.records = append(s.records, removeMoveRecord(p))
 		case slices.ContainsFunc(added, excluded): // a target no longer accepts replicas: drop the move
-			s.records = append(s.records, unplanned(p))
-		case disrupts && disruptive >= maxDisruptive: // left for a later call
+			s.records = append(s.records, removeMoveRecord(p))
+		case isDisruptive && disruptiveStarted >= maxDisruptive: // left for a later call
 		case p.Leader != metadata.NoNode && !slices.ContainsFunc(added, busy):
 			// There is a leader to copy from and every new replica can begin, so start the reassignment. An
 			// online election keeps the current leader if it can. A move that matches no case waits for a
 			// later call.
-			s.addChange(p, s.withReassignment(p, move.Replicas), online)
-			disruptive += boolToInt(disrupts)
+			s.addChange(p, s.withReassignment(p, move.Replicas), electionOnline)
+			if isDisruptive {
+				disruptiveStarted++
+			}
 			for _, n := range added {
 				copying[n]++
 			}
 		}
 	}
-	return s.result(nil), disruptive
+	return s.result(nil), disruptiveStarted
 }
 
 // cancelPlan removes all planned moves and reverts the reassignments that they started.
@@ -60,18 +67,18 @@ func cancelPlan(s *sequence) {
 	for move := range s.image.PlannedMoves() {
 		p, _ := s.image.Partition(move.Topic, move.Index)
 		if p.Reassigning() {
-			s.addChange(p, s.withReassignment(p, originalReplicas(p)), online)
+			s.addChange(p, s.withReassignment(p, originalReplicas(p)), electionOnline)
 		}
-		s.records = append(s.records, unplanned(p))
+		s.records = append(s.records, removeMoveRecord(p))
 	}
 }
 
-// started reports whether p already has the move's replicas, or is being reassigned to them.
-func started(p *metadata.Partition, move *metadata.PlannedMove) bool {
+// moveStarted reports whether p already has the move's replicas, or is being reassigned to them.
+func moveStarted(p *metadata.Partition, move *metadata.PlannedMove) bool {
 	return slices.Equal(targetReplicas(p), move.Replicas)
 }
 
-// unplanned returns the record that removes a partition from the plan: a PlannedMove without replicas.
-func unplanned(p *metadata.Partition) metadata.Record {
+// removeMoveRecord returns the record that removes a partition from the plan: a PlannedMove without replicas.
+func removeMoveRecord(p *metadata.Partition) metadata.Record {
 	return &metadata.PlannedMove{Topic: p.Topic, Index: p.Index}
 }

@@ -45,12 +45,13 @@ func (t *PlanTask) plan(nodes []balance.Node, partitions []balance.Partition, op
 	// Discard the work done so far if the input is no longer the one that the planner began with.
 	if t.planner != nil && !t.planner.Matches(nodes, partitions, opts) {
 		assert.Reached("controller: placement changed during planning")
-		t.planner, t.restarts = nil, t.restarts+1
+		t.planner = nil
+		t.restarts++
 	}
 	if t.planner == nil {
 		t.planner = balance.NewPlanner(nodes, partitions, opts)
 	}
-	if !t.Continue() {
+	if finished := t.Continue(); !finished {
 		assert.Reached("controller: planning continues in a later event")
 		return nil, errPlanPending
 	}

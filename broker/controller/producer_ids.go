@@ -11,26 +11,26 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// producerIDBlock is the number of producer ids that a broker is allocated at a time, as
+// producerIDBlockSize is the number of producer ids that a broker is allocated at a time, as
 // in Kafka. The rest of a block is discarded when its broker stops.
-const producerIDBlock = 1000
+const producerIDBlockSize = 1000
 
 // ProducerIDs is a block of producer ids that belongs to one broker. The zero ProducerIDs
 // is exhausted.
 type ProducerIDs struct{ next, end record.ProducerID }
 
-// allocate returns the next block and the record that allocates it. The block may be used
+// allocateBlock returns the next block and the record that allocates it. The block may be used
 // once that record is committed.
-func (c *Controller) allocate(m metadata.Image) ([]metadata.Record, ProducerIDs) {
-	from := m.NextProducerID()
-	if from > math.MaxInt64-producerIDBlock {
+func (c *Controller) allocateBlock(image metadata.Image) ([]metadata.Record, ProducerIDs) {
+	from := image.NextProducerID()
+	if from > math.MaxInt64-producerIDBlockSize {
 		return nil, ProducerIDs{} // the id space is exhausted
 	}
-	d := c.draft(m)
-	if err := d.add(&metadata.ProducerIDs{Next: from + producerIDBlock}); err != nil {
+	d := c.newDraft(image)
+	if err := d.add(&metadata.ProducerIDs{Next: from + producerIDBlockSize}); err != nil {
 		return nil, ProducerIDs{}
 	}
-	return d.records, ProducerIDs{from, from + producerIDBlock}
+	return d.records, ProducerIDs{from, from + producerIDBlockSize}
 }
 
 // AllocateProducerIDs
@@ -42,19 +42,19 @@ func (c *Controller) allocate(m metadata.Image) ([]metadata.Record, ProducerIDs)
 func init() { handle((*Controller).AllocateProducerIDs) }
 
 // AllocateProducerIDs allocates a block of producer ids to a broker.
-func (c *Controller) AllocateProducerIDs(m metadata.Image, req *kmsg.AllocateProducerIDsRequest) Result {
+func (c *Controller) AllocateProducerIDs(image metadata.Image, req *kmsg.AllocateProducerIDsRequest) Result {
 	resp := kmsg.NewPtrAllocateProducerIDsResponse()
 	resp.Version = req.Version
-	if _, err := registered(m, req.BrokerID, req.BrokerEpoch); err != nil {
+	if _, err := registeredBroker(image, req.BrokerID, req.BrokerEpoch); err != nil {
 		resp.ErrorCode = wire.Code(err)
 		return Result{Response: resp}
 	}
-	records, ids := c.allocate(m)
+	records, block := c.allocateBlock(image)
 	if len(records) == 0 {
 		resp.ErrorCode = wire.Code(wire.ErrUnknown)
 		return Result{Response: resp}
 	}
-	resp.ProducerIDStart, resp.ProducerIDLen = int64(ids.next), int32(ids.Left())
+	resp.ProducerIDStart, resp.ProducerIDLen = int64(block.next), int32(block.Remaining())
 	return Result{Records: records, Response: resp}
 }
 
@@ -70,15 +70,16 @@ func ProducerIDsOf(resp *kmsg.AllocateProducerIDsResponse) ProducerIDs {
 
 // Take removes one id from the block. It reports false if none is left.
 func (p *ProducerIDs) Take() (record.ProducerID, bool) {
-	if p.Left() <= 0 {
+	if p.Remaining() <= 0 {
 		return -1, false
 	}
+	id := p.next
 	p.next++
-	return p.next - 1, true
+	return id, true
 }
 
-// Left returns the number of unused ids.
-func (p *ProducerIDs) Left() int64 { return int64(p.end - p.next) }
+// Remaining returns the number of unused ids.
+func (p *ProducerIDs) Remaining() int64 { return int64(p.end - p.next) }
 
 // InitProducerID
 //

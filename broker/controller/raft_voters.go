@@ -52,18 +52,19 @@ type VoterChange struct {
 	Begun bool
 }
 
-// Made reports whether a quorum with these members reflects the change. An addition is made once the node
-// votes. A removal is made once the node neither votes nor is waiting to become a voter (Awaited).
-func (c *VoterChange) Made(members []QuorumMember) bool {
-	votes := slices.ContainsFunc(members, func(m QuorumMember) bool {
-		return (m.Voter || m.Awaited && !c.Add) && m.Node == c.Node && m.Directory() == c.Directory
-	})
-	return votes == c.Add
+// IsComplete reports whether a quorum with these members reflects the change. An addition is complete once the
+// node votes, and a removal once it neither votes nor is waiting to become a voter.
+func (c *VoterChange) IsComplete(members []QuorumMember) bool {
+	isSubject := func(m QuorumMember) bool { return m.Node == c.Node && m.Directory() == c.Directory }
+	if c.Add {
+		return slices.ContainsFunc(members, func(m QuorumMember) bool { return isSubject(m) && m.Voter })
+	}
+	return !slices.ContainsFunc(members, func(m QuorumMember) bool { return isSubject(m) && (m.Voter || m.Awaited) })
 }
 
 // ChangeVoters validates an AddRaftVoter or RemoveRaftVoter request, and returns false
 // for any other request. If change is not nil, the caller submits it to the quorum and
-// then sends resp, after calling RefuseVoters if the quorum rejects it.
+// then sends resp, after calling SetVoterChangeError if the quorum rejects it.
 func (v *View) ChangeVoters(req kmsg.Request) (resp kmsg.Response, change *VoterChange, ok bool) {
 	var err error
 	switch req := req.(type) {
@@ -77,14 +78,14 @@ func (v *View) ChangeVoters(req kmsg.Request) (resp kmsg.Response, change *Voter
 	resp = req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
 	if err != nil {
-		RefuseVoters(resp, err)
+		SetVoterChangeError(resp, err)
 		return resp, nil, true
 	}
 	return resp, change, true
 }
 
-// RefuseVoters sets the error of a response that ChangeVoters returned.
-func RefuseVoters(resp kmsg.Response, err error) {
+// SetVoterChangeError sets the error of a response that ChangeVoters returned.
+func SetVoterChangeError(resp kmsg.Response, err error) {
 	switch resp := resp.(type) {
 	case *kmsg.AddRaftVoterResponse:
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -97,9 +98,7 @@ func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
 	if err := v.checkVoterChange(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
 		return nil, err
 	}
-	// follows is whether the node already replicates the metadata log as an observer, with this directory
-	// id.
-	follows := false
+	isObserver := false
 	for i := range v.Quorum.Members {
 		m := &v.Quorum.Members[i]
 		switch {
@@ -107,17 +106,20 @@ func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
 		case m.Voter:
 			return nil, fmt.Errorf("%w: node %d", metadata.ErrDuplicateVoter, m.Node)
 		case m.Directory() == req.VoterDirectoryID:
-			follows = true
+			isObserver = true
 		}
 	}
-	if !follows {
+	if !isObserver {
 		return nil, fmt.Errorf("%w: node %d is not an observer of the metadata quorum with directory id %s",
 			wire.ErrTimedOut, req.VoterID, metadata.TopicID(req.VoterDirectoryID))
 	}
 	// The timeout is at least 1 ns, because 0 would mean that the request has none.
 	return &VoterChange{
-		Node: metadata.NodeID(req.VoterID), Directory: req.VoterDirectoryID, Add: true,
-		Timeout: max(1, time.Duration(req.TimeoutMillis)*time.Millisecond), Begun: req.Version >= 1 && !req.AckWhenCommitted,
+		Node:      metadata.NodeID(req.VoterID),
+		Directory: req.VoterDirectoryID,
+		Add:       true,
+		Timeout:   max(1, time.Duration(req.TimeoutMillis)*time.Millisecond),
+		Begun:     req.Version >= 1 && !req.AckWhenCommitted,
 	}, nil
 }
 
@@ -125,33 +127,32 @@ func (v *View) removeVoter(req *kmsg.RemoveRaftVoterRequest) (*VoterChange, erro
 	if err := v.checkVoterChange(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
 		return nil, err
 	}
-	// votes is whether the named member is a voter or is waiting to become one. others is whether another
-	// voter would remain.
-	votes, others := false, false
+	isVoter := false // or is waiting to become a voter
+	otherVoterRemains := false
 	for i := range v.Quorum.Members {
 		m := &v.Quorum.Members[i]
 		switch {
 		case !m.Voter && !m.Awaited: // an ordinary observer
 		case m.Node == metadata.NodeID(req.VoterID) && m.Directory() == req.VoterDirectoryID:
-			votes = true
+			isVoter = true
 		case m.Voter:
-			others = true
+			otherVoterRemains = true
 		}
 	}
 	switch {
-	case !votes:
+	case !isVoter:
 		return nil, fmt.Errorf("%w: node %d with directory %s", metadata.ErrVoterNotFound, req.VoterID, metadata.TopicID(req.VoterDirectoryID))
-	case !others:
+	case !otherVoterRemains:
 		return nil, fmt.Errorf("%w: node %d is the last voter", metadata.ErrInvalidRequest, req.VoterID)
 	}
 	return &VoterChange{Node: metadata.NodeID(req.VoterID), Directory: req.VoterDirectoryID}, nil
 }
 
 // checkVoterChange makes the checks that additions and removals share.
-func (v *View) checkVoterChange(cluster *string, node int32, directory [16]byte) error {
+func (v *View) checkVoterChange(clusterID *string, node int32, directory [16]byte) error {
 	switch {
-	case cluster != nil && *cluster != v.ClusterID:
-		return fmt.Errorf("%w: %s, this cluster is %s", metadata.ErrInconsistentClusterID, *cluster, v.ClusterID)
+	case clusterID != nil && *clusterID != v.ClusterID:
+		return fmt.Errorf("%w: %s, this cluster is %s", metadata.ErrInconsistentClusterID, *clusterID, v.ClusterID)
 	case !v.Quorum.Leading:
 		return fmt.Errorf("%w: this is node %d", metadata.ErrNotQuorumLeader, v.Self)
 	case node < 0 || directory == [16]byte{}:

@@ -33,51 +33,57 @@ func completeReassignment(p metadata.Partition) (metadata.Partition, bool) {
 	if !p.Reassigning() || len(target) == 0 || len(without(target, p.ISR)) > 0 {
 		return p, false
 	}
-	p.ISR, p.ELR = without(p.ISR, p.Removing), without(p.ELR, p.Removing)
+	p.ISR = without(p.ISR, p.Removing)
+	p.ELR = without(p.ELR, p.Removing)
 	p.LastKnownELR = without(p.LastKnownELR, p.Removing)
-	p.Replicas, p.Adding, p.Removing = target, nil, nil
+	p.Replicas = target
+	p.Adding, p.Removing = nil, nil
 	return p, true
 }
 
 // dropAbandoned returns p without its abandoned replicas, if it has any and enough other
 // replicas have all committed records. The caller must run an election and bump the
 // epochs.
-func dropAbandoned(m metadata.Image, p metadata.Partition) (metadata.Partition, bool) {
-	removed := intersect(p.Adding, p.Removing)
-	if len(removed) == 0 || belowMinISRWithout(m, &p, removed, targetReplicas(&p)) {
+func dropAbandoned(image metadata.Image, p metadata.Partition) (metadata.Partition, bool) {
+	abandoned := intersect(p.Adding, p.Removing)
+	if len(abandoned) == 0 || belowMinISRWithout(image, &p, abandoned, targetReplicas(&p)) {
 		return p, false
 	}
-	p.Replicas, p.Adding, p.Removing = without(p.Replicas, removed), without(p.Adding, removed), without(p.Removing, removed)
-	p.ISR, p.ELR, p.LastKnownELR = without(p.ISR, removed), without(p.ELR, removed), without(p.LastKnownELR, removed)
+	p.Replicas = without(p.Replicas, abandoned)
+	p.Adding = without(p.Adding, abandoned)
+	p.Removing = without(p.Removing, abandoned)
+	p.ISR = without(p.ISR, abandoned)
+	p.ELR = without(p.ELR, abandoned)
+	p.LastKnownELR = without(p.LastKnownELR, abandoned)
 	return p, true
 }
 
 // belowMinISRWithout reports whether, without the removed nodes, the ISR and ELR of p
 // together are smaller than min.insync.replicas, capped at the size of target.
-func belowMinISRWithout(m metadata.Image, p *metadata.Partition, removed, target []metadata.NodeID) bool {
-	t, ok := m.TopicByID(p.Topic)
+func belowMinISRWithout(image metadata.Image, p *metadata.Partition, removed, target []metadata.NodeID) bool {
+	t, ok := image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
-	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(m.MinISR(t), len(target))
+	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(image.MinISR(t), len(target))
 }
 
 // afterHandover returns the state that p takes after the handover, the wait until the leases of its
 // departing replicas have expired. Until then a former leader among them may still serve reads. The result
 // has its reassignment completed, or lacks its abandoned replicas. afterHandover returns false if neither
 // is possible yet.
-func afterHandover(m metadata.Image, p *metadata.Partition) (metadata.Partition, bool) {
-	if done, ok := completeReassignment(*p); ok {
-		return done, true
+func afterHandover(image metadata.Image, p *metadata.Partition) (metadata.Partition, bool) {
+	if completed, ok := completeReassignment(*p); ok {
+		return completed, true
 	}
-	return dropAbandoned(m, *p)
+	return dropAbandoned(image, *p)
 }
 
 // without returns the members of list that are not in other, or nil if there are none.
 func without(list, other []metadata.NodeID) []metadata.NodeID {
-	var left []metadata.NodeID
+	var remaining []metadata.NodeID
 	for _, n := range list {
 		if !slices.Contains(other, n) {
-			left = append(left, n)
+			remaining = append(remaining, n)
 		}
 	}
-	return left
+	return remaining
 }

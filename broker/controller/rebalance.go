@@ -7,61 +7,65 @@ import (
 )
 
 // This file has four independent decisions that the active controller makes on a timer, without a request.
-// Controller.Due calls them.
+// Controller.RunTimers calls them.
 
 // maxChangesPerRound limits the partition changes of one round of preferred elections, as
 // in Kafka, and of one round of planned moves.
 const maxChangesPerRound = 1000
 
-// Rebalance elects the preferred replica of each partition where it is in sync but not
+// ElectPreferredLeaders elects the preferred replica of each partition where it is in sync but not
 // the leader. It reports whether partitions remain for another round. Kafka:
 // auto.leader.rebalance.enable.
-func (c *Controller) Rebalance(m metadata.Image) (res Result, more bool) {
-	s := c.sequence(m)
-	for t := range m.Topics() {
-		for p := range m.Partitions(t.ID) {
-			if p.Leader == metadata.NoNode || p.Leader == p.Replicas[0] || !slices.Contains(p.ISR, p.Replicas[0]) {
+func (c *Controller) ElectPreferredLeaders(image metadata.Image) (res Result, more bool) {
+	s := c.newSequence(image)
+	for t := range image.Topics() {
+		for p := range image.Partitions(t.ID) {
+			if p.Leader == metadata.NoNode {
+				continue
+			}
+			preferredReplica := p.Replicas[0]
+			if p.Leader == preferredReplica || !slices.Contains(p.ISR, preferredReplica) {
 				continue
 			}
 			if len(s.records) == maxChangesPerRound {
 				return s.result(nil), true
 			}
-			s.addChange(p, *p, preferred)
+			s.addChange(p, *p, electionPreferred)
 		}
 	}
 	return s.result(nil), false
 }
 
-// Mend elects leaders for the leaderless partitions that can have one. That happens if
+// ElectLeaderless elects leaders for the leaderless partitions that can have one. That happens if
 // the previous controller failed before it committed their elections, or if their topic
 // has since enabled unclean elections.
-func (c *Controller) Mend(m metadata.Image) Result {
-	s := c.sequence(m)
-	for p := range m.Leaderless() {
-		s.addChange(p, *p, online)
+func (c *Controller) ElectLeaderless(image metadata.Image) Result {
+	s := c.newSequence(image)
+	for p := range image.Leaderless() {
+		s.addChange(p, *p, electionOnline)
 	}
 	return s.result(nil)
 }
 
-// Adopt copies min.insync.replicas from the controller's static configuration to the metadata, because all
+// PublishMinISR copies min.insync.replicas from the controller's static configuration to the metadata, because all
 // nodes must use the same value.
 //
 // A lower value lets some partitions commit records again, which the members of their ELRs will lack. Those
 // ELRs are therefore cleared before the value is stored.
-func (c *Controller) Adopt(m metadata.Image) Result {
+func (c *Controller) PublishMinISR(image metadata.Image) Result {
 	const name = "min.insync.replicas"
-	value, set := c.cfg.Broker.Given(name)
-	old, was := m.BrokerConfig(metadata.OwnFile, name)
-	if set == was && value == old {
+	value, isSet := c.cfg.Broker.StaticValue(name)
+	old, wasSet := image.BrokerConfig(metadata.ControllerStaticConfig, name)
+	if isSet == wasSet && value == old {
 		return Result{}
 	}
 	// OwnFile is the pseudo node id under which the controller's static settings are stored.
-	record := &metadata.ConfigureBroker{Node: metadata.OwnFile, Name: name, Value: value, Unset: !set}
-	s := c.sequence(m)
-	// Apply the record to the scratch image only, to compare each topic's new minimum with that in m.
-	s.preview(record)
+	record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: value, Unset: !isSet}
+	s := c.newSequence(image)
+	// Apply the record to the scratch image only, to compare each topic's new minimum with that in image.
+	s.applyToImage(record)
 	for t := range s.image.Topics() {
-		if s.image.MinISR(t) < m.MinISR(t) {
+		if s.image.MinISR(t) < image.MinISR(t) {
 			s.records = append(s.records, clearELRs(s.image, t.ID)...)
 		}
 	}
@@ -69,14 +73,14 @@ func (c *Controller) Adopt(m metadata.Image) Result {
 	return s.result(nil)
 }
 
-// Finish continues the reassignments that were waiting for a former leader's lease to expire. It completes
+// CompleteReassignments continues the reassignments that were waiting for a former leader's lease to expire. It completes
 // each, or drops the replicas that a cancelled or replaced reassignment was adding. partitions comes from
-// Sessions.HandedOver.
-func (c *Controller) Finish(m metadata.Image, partitions []*metadata.Partition) Result {
-	s := c.sequence(m)
+// Sessions.ReadyHandovers.
+func (c *Controller) CompleteReassignments(image metadata.Image, partitions []*metadata.Partition) Result {
+	s := c.newSequence(image)
 	for _, p := range partitions {
-		if done, ok := afterHandover(m, p); ok {
-			s.addChange(p, done, online)
+		if to, ok := afterHandover(image, p); ok {
+			s.addChange(p, to, electionOnline)
 		}
 	}
 	return s.result(nil)

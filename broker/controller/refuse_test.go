@@ -55,7 +55,7 @@ func TestErrorResponsesCoverEveryEntry(t *testing.T) {
 		for version := int16(0); version <= req.MaxVersion(); version++ {
 			req.SetVersion(version)
 			places := asked(req)
-			resp := Refuse(req, metadata.ErrNotController)
+			resp := ErrorResponse(req, metadata.ErrNotController)
 			if (resp != nil) != ForController(req) {
 				t.Fatalf("%s: refused: %t", kmsg.NameForKey(key), resp != nil)
 			}

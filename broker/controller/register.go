@@ -50,22 +50,22 @@ const peerListener = "PEER"
 // registration is a validated BrokerRegistration request.
 type registration struct {
 	metadata.RegisterBroker
-	damaged  []wire.DamagedLog // the logs that the broker reports as corrupt
-	clean    bool              // the previous process shut down cleanly
-	keptLogs bool              // the directory id is new, but the partition logs survived
-	dirs     *dirreport.Report // the broker's data directories, or nil if it reports none
+	damaged       []wire.DamagedLog // the logs that the broker reports as corrupt
+	cleanShutdown bool              // the previous process shut down cleanly
+	logsRetained  bool              // the directory id is new, but the partition logs survived
+	dirs          *dirreport.Report // the broker's data directories, or nil if it reports none
 }
 
 func init() { handle((*Controller).RegisterBroker) }
 
 // RegisterBroker handles a BrokerRegistration request.
-func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrationRequest) Result {
+func (c *Controller) RegisterBroker(image metadata.Image, req *kmsg.BrokerRegistrationRequest) Result {
 	resp := kmsg.NewPtrBrokerRegistrationResponse()
 	resp.Version = req.Version
-	r, err := c.registration(m, req)
-	s := c.sequence(m)
+	reg, err := c.parseRegistration(image, req)
+	s := c.newSequence(image)
 	if err == nil {
-		resp.BrokerEpoch, err = s.register(&r)
+		resp.BrokerEpoch, err = s.register(&reg)
 	}
 	if err != nil {
 		resp.ErrorCode, resp.BrokerEpoch = wire.Code(err), -1
@@ -73,66 +73,73 @@ func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrati
 		// Store the broker's listeners and role. A controller that runs at a new address may belong to a copy
 		// of the cluster, so it marks the registered addresses of the other nodes as stale, which hides them
 		// from clients. The address in this registration is current, so its mark is removed.
-		recordListeners(s, r.Node, &req.UnknownTags)
-		recordRole(s, r.Node, &req.UnknownTags)
-		markStaleAddresses(s, m, r.Node)
-		confirmAddress(s, r.Node)
+		recordListeners(s, reg.Node, &req.UnknownTags)
+		recordRole(s, reg.Node, &req.UnknownTags)
+		markStaleAddresses(s, image, reg.Node)
+		confirmAddress(s, reg.Node)
 	}
 	return s.result(resp)
 }
 
-// registration validates a request and decodes it, including the fields that pawl adds as tags.
-func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistrationRequest) (registration, error) {
-	r := registration{RegisterBroker: metadata.RegisterBroker{Node: metadata.NodeID(req.BrokerID), Incarnation: req.IncarnationID}}
+// parseRegistration validates a request and decodes it, including the fields that pawl adds as tags.
+func (c *Controller) parseRegistration(image metadata.Image, req *kmsg.BrokerRegistrationRequest) (registration, error) {
+	reg := registration{RegisterBroker: metadata.RegisterBroker{Node: metadata.NodeID(req.BrokerID), Incarnation: req.IncarnationID}}
 	if req.ClusterID != c.cfg.ClusterID {
-		return r, fmt.Errorf("%w: broker %d has cluster id %s, want %s", metadata.ErrInconsistentClusterID, r.Node, req.ClusterID, c.cfg.ClusterID)
+		return reg, fmt.Errorf("%w: broker %d has cluster id %s, want %s", metadata.ErrInconsistentClusterID, reg.Node, req.ClusterID, c.cfg.ClusterID)
 	}
-	if err := m.FeatureLevel().CheckSupported(wire.SupportedLevel(req)); err != nil {
-		return r, err
+	if err := image.FeatureLevel().CheckSupported(wire.SupportedLevel(req)); err != nil {
+		return reg, err
 	}
-	listening := false
+
+	hasClientListener := false
 	for i := range req.Listeners {
-		l := &req.Listeners[i]
-		switch host := strings.Clone(l.Host); {
-		case l.Name == peerListener:
-			r.PeerHost, r.PeerPort = host, int32(l.Port)
-		case !listening:
-			listening, r.Host, r.Port = true, host, int32(l.Port)
+		listener := &req.Listeners[i]
+		host := strings.Clone(listener.Host)
+		switch {
+		case listener.Name == peerListener:
+			reg.PeerHost, reg.PeerPort = host, int32(listener.Port)
+		case !hasClientListener:
+			hasClientListener = true
+			reg.Host, reg.Port = host, int32(listener.Port)
 		}
 	}
-	if r.Node < 0 || !listening {
-		return r, fmt.Errorf("%w: broker %d has no client listener", metadata.ErrInvalidRegistration, r.Node)
+	if reg.Node < 0 || !hasClientListener {
+		return reg, fmt.Errorf("%w: broker %d has no client listener", metadata.ErrInvalidRegistration, reg.Node)
 	}
 	if req.Rack != nil {
-		r.Rack = strings.Clone(*req.Rack)
+		reg.Rack = strings.Clone(*req.Rack)
 	}
 	if len(req.LogDirs) > 0 {
-		r.Directory = req.LogDirs[0]
+		reg.Directory = req.LogDirs[0]
 	}
+
 	var ok bool
-	if r.damaged, ok = damagedLogs(&req.UnknownTags); !ok {
-		return r, fmt.Errorf("%w: broker %d sent a malformed list of corrupt logs", metadata.ErrInvalidRegistration, r.Node)
+	reg.damaged, ok = decodeDamagedLogs(&req.UnknownTags)
+	if !ok {
+		return reg, fmt.Errorf("%w: broker %d sent a malformed list of corrupt logs", metadata.ErrInvalidRegistration, reg.Node)
 	}
-	if r.dirs, ok = dirReport(m, &req.UnknownTags); !ok {
-		return r, fmt.Errorf("%w: broker %d sent a malformed list of directories", metadata.ErrInvalidRegistration, r.Node)
+	reg.dirs, ok = decodeDirReport(image, &req.UnknownTags)
+	if !ok {
+		return reg, fmt.Errorf("%w: broker %d sent a malformed list of directories", metadata.ErrInvalidRegistration, reg.Node)
 	}
-	old, ok := m.Broker(r.Node)
-	r.clean = ok && req.PreviousBrokerEpoch == int64(old.Epoch)
+
+	old, ok := image.Broker(reg.Node)
+	reg.cleanShutdown = ok && req.PreviousBrokerEpoch == int64(old.Epoch)
 	// A broker that has lost only its metadata log gets a new directory id, but still has its partition
 	// logs. That claim is accepted only from LevelRecovery on, where an election compares the logs of
 	// restarted replicas.
 	_, kept := wire.GetTag(&req.UnknownTags, wire.TagKeptLogs)
-	r.keptLogs = kept && m.FeatureLevel() >= metadata.LevelRecovery
+	reg.logsRetained = kept && image.FeatureLevel() >= metadata.LevelRecovery
 	// If a different directory is now listed first, the logs in it are not those of the old first one.
-	if before := m.LogDirs(r.Node); before != nil && r.dirs != nil && before.Dirs[0].ID != r.dirs.Dirs[0].ID {
-		r.keptLogs = false
+	if before := image.LogDirs(reg.Node); before != nil && reg.dirs != nil && before.Dirs[0].ID != reg.dirs.Dirs[0].ID {
+		reg.logsRetained = false
 	}
-	return r, nil
+	return reg, nil
 }
 
-// damagedLogs returns the logs that a broker reports as corrupt. It returns false if the
+// decodeDamagedLogs returns the logs that a broker reports as corrupt. It returns false if the
 // tag is malformed.
-func damagedLogs(tags *kmsg.Tags) ([]wire.DamagedLog, bool) {
+func decodeDamagedLogs(tags *kmsg.Tags) ([]wire.DamagedLog, bool) {
 	b, ok := wire.GetTagBytes(tags, wire.TagDamaged)
 	if !ok {
 		return nil, true
@@ -141,101 +148,100 @@ func damagedLogs(tags *kmsg.Tags) ([]wire.DamagedLog, bool) {
 }
 
 // register adds the records of a registration, and returns the broker's epoch.
-func (s *sequence) register(r *registration) (int64, error) {
-	old, exists := s.image.Broker(r.Node)
+func (s *sequence) register(reg *registration) (int64, error) {
+	old, exists := s.image.Broker(reg.Node)
 	switch {
-	case exists && old.Incarnation == r.Incarnation:
+	case exists && old.Incarnation == reg.Incarnation:
 		// The same process registers again. It keeps its epoch and state, and needs a record only if
 		// another field, such as its address, has changed.
-		b := r.RegisterBroker
+		b := reg.RegisterBroker
 		b.Epoch, b.Fenced, b.InShutdown = old.Epoch, old.Fenced, old.InShutdown
 		b.DiskFull = old.DiskFull
 		if b.String() != old.String() {
 			s.records = append(s.records, &b)
 		}
 		return int64(b.Epoch), nil
-	case exists && !old.Fenced && r.Node != s.cfg.Node:
-		return -1, fmt.Errorf("%w: broker %d, at %s:%d", metadata.ErrDuplicateBroker, r.Node, old.Host, old.Port)
+	case exists && !old.Fenced && reg.Node != s.cfg.Node:
+		return -1, fmt.Errorf("%w: broker %d, at %s:%d", metadata.ErrDuplicateBroker, reg.Node, old.Host, old.Port)
 	}
-	s.replace(r, old)
-	return int64(r.Epoch), nil
+	s.registerNewProcess(reg, old)
+	return int64(reg.Epoch), nil
 }
 
-// replace adds the records that register a new process in place of old, which is nil for a new broker. It
-// sets r.Epoch to the new broker epoch.
+// registerNewProcess adds the records that register a new process in place of old, which is nil for a new broker. It
+// sets reg.Epoch to the new broker epoch.
 //
 // The records are the registration, the broker's data directories, and the partition changes that take away
 // the old process's leaderships. Only a prefix of them may commit, so the partition changes precede the
 // registration: otherwise the new process could inherit a leadership that it must not have.
-func (s *sequence) replace(r *registration, old *metadata.Broker) {
-	b := r.RegisterBroker
-	b.Epoch, b.Fenced = s.image.NextBrokerEpoch(), true
-	r.Epoch = b.Epoch
+func (s *sequence) registerNewProcess(reg *registration, old *metadata.Broker) {
+	b := reg.RegisterBroker
+	b.Epoch = s.image.NextBrokerEpoch()
+	b.Fenced = true
+	reg.Epoch = b.Epoch
 	// The elections in changesForRestart must see the broker as fenced.
-	s.preview(&b)
-	dirs := s.registeredDirs(r.Node, r.dirs)
-	changes := s.changesForRestart(r, old)
-	if r.Node != s.cfg.Node {
+	s.applyToImage(&b)
+	dirs := s.registrationDirRecords(reg.Node, reg.dirs)
+	changes := s.changesForRestart(reg, old)
+	if reg.Node != s.cfg.Node {
 		s.records = append(slices.Concat(s.records, changes, dirs), &b)
 		return
 	}
 	// The controller's own broker starts unfenced, so it can be elected in the same decision. If it was
 	// fenced or unregistered until now, it has no leadership to inherit, and the registration goes first, so
 	// that it is unfenced before it is elected.
-	registered := b
-	registered.Fenced = false
+	unfenced := b
+	unfenced.Fenced = false
 	// Unfence the broker in the scratch image, for the elections.
-	s.preview(&metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch})
+	s.applyToImage(&metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch})
 	elections := append(s.withElections(b.Node, changes), dirs...)
 	if old != nil && !old.Fenced {
-		s.records = append(append(s.records, elections...), &registered)
+		s.records = append(append(s.records, elections...), &unfenced)
 	} else {
-		s.records = append(append(s.records, &registered), elections...)
+		s.records = append(append(s.records, &unfenced), elections...)
 	}
 }
 
 // changesForRestart returns the partition changes that follow from the end of the old process, in the order
 // of PartitionsOf. The broker leaves each ISR, and also the eligible leader replicas (ELR) if it may lack
 // committed records.
-func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []metadata.Record {
-	node := []metadata.NodeID{r.Node}
-	// wiped: the first data directory was replaced, and its logs are gone. A zero id is an unknown one.
-	wiped := old != nil && r.Directory != old.Directory && old.Directory != [16]byte{} && !r.keptLogs
+func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []metadata.Record {
+	restarted := []metadata.NodeID{reg.Node}
+	// wiped means that the first data directory was replaced, and its logs are gone. A zero id is an unknown one.
+	wiped := old != nil && reg.Directory != old.Directory && old.Directory != [16]byte{} && !reg.logsRetained
 	var records []metadata.Record
-	for p := range s.image.PartitionsOf(r.Node) {
-		// single: the partition has one replica, apart from any that a reassignment is adding, and no other
-		// node is in its ISR or ELR.
-		//
-		// lost: this replica's log was in the wiped directory (a zero DirID means the first), or it is
-		// corrupt and the partition is not single.
-		//
-		// incomplete: the replica may lack committed records, because its log is lost or because an unclean
-		// shutdown may have dropped records that were acknowledged without a sync.
-		single := len(originalReplicas(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
-		lost := wiped && s.image.AssignedDir(r.Node, p.Topic, p.Index) == metadata.DirID{} || !single && r.isDamaged(p)
-		offline := s.image.Offline(r.Node, p) // its directory has failed; it is checked when that returns
-		incomplete := lost || !r.clean && !offline && s.ackedWithoutSync(p)
+	for p := range s.image.PartitionsOf(reg.Node) {
+		// The node has the only replica, apart from any that a reassignment is adding, and no other node is in
+		// the ISR or ELR.
+		onlyReplica := len(originalReplicas(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), restarted)) == 0
+		// A zero DirID means the first directory.
+		inWipedDir := wiped && s.image.AssignedDir(reg.Node, p.Topic, p.Index) == metadata.DirID{}
+		logLost := inWipedDir || (!onlyReplica && reg.isDamaged(p))
+		offline := s.image.Offline(reg.Node, p) // its directory has failed; it is checked when that returns
+		mayLackUnsynced := !reg.cleanShutdown && !offline && s.ackedWithoutSync(p)
+		incomplete := logLost || mayLackUnsynced // it may lack committed records
+
 		// A partition's only replica keeps its leadership and its leader epoch if it has lost no committed
 		// record. It has no follower that could have seen its unsynced records.
-		if single && !incomplete && len(p.Replicas) == 1 && !offline {
+		if onlyReplica && !incomplete && len(p.Replicas) == 1 && !offline {
 			continue
 		}
 		to := *p
-		to.ISR = without(p.ISR, node)
+		to.ISR = without(p.ISR, restarted)
 		if s.image.FeatureLevel() >= metadata.LevelRecovery {
 			// Mark the replica, so that its log is compared with the others in the ELR before it is
 			// elected.
-			to.Restarted = slices.Concat(p.Restarted, node)
+			to.Restarted = slices.Concat(p.Restarted, restarted)
 		}
-		var q *metadata.Partition
+		var next *metadata.Partition
 		if incomplete {
-			to.ELR = without(p.ELR, node)
-			q = s.change(p, to, online, incompleteReplica{r.Node, lost})
+			to.ELR = without(p.ELR, restarted)
+			next = s.buildPartitionChange(p, to, electionOnline, incompleteReplica{node: reg.Node, logLost: logLost})
 		} else {
-			q = s.change(p, to, online)
+			next = s.buildPartitionChange(p, to, electionOnline)
 		}
-		if q != nil {
-			records = append(records, q)
+		if next != nil {
+			records = append(records, next)
 		}
 	}
 	return records
@@ -249,13 +255,14 @@ func (s *sequence) withElections(n metadata.NodeID, changes []metadata.Record) [
 		latest := p
 		// changes is in the order of this loop, so only its first record can be for p.
 		if len(changes) > 0 {
-			if q := changes[0].(*metadata.Partition); q.Topic == p.Topic && q.Index == p.Index {
-				latest, changes = q, changes[1:]
+			if next := changes[0].(*metadata.Partition); next.Topic == p.Topic && next.Index == p.Index {
+				latest = next
+				changes = changes[1:]
 			}
 		}
 		if latest.Leader == metadata.NoNode {
-			if q := s.change(latest, *latest, online); q != nil {
-				latest = q
+			if next := s.buildPartitionChange(latest, *latest, electionOnline); next != nil {
+				latest = next
 			}
 		}
 		if latest != p {
@@ -273,5 +280,5 @@ func (r *registration) isDamaged(p *metadata.Partition) bool {
 // partition (pawl.flush=os).
 func (s *sequence) ackedWithoutSync(p *metadata.Partition) bool {
 	t, ok := s.image.TopicByID(p.Topic)
-	return ok && t.Config(s.broker()).PageCache
+	return ok && t.Config(s.brokerConfig()).PageCache
 }

@@ -366,16 +366,16 @@ func (w *replicationModel) Fence(t *rapid.T) {
 func (w *replicationModel) Crash(t *rapid.T) {
 	batches := w.c.Fence(w.image(), []metadata.NodeID{w.node(t)}).Batches()
 	w.apply(t, batches[:rapid.IntRange(0, len(batches)).Draw(t, "committed")])
-	w.apply(t, w.c.Mend(w.image()).Batches())
+	w.apply(t, w.c.ElectLeaderless(w.image()).Batches())
 }
 
 func (w *replicationModel) Rebalance(t *rapid.T) {
-	r, _ := w.c.Rebalance(w.image())
+	r, _ := w.c.ElectPreferredLeaders(w.image())
 	w.apply(t, r.Batches())
 }
 
 func (w *replicationModel) Finish(t *rapid.T) {
-	w.apply(t, w.c.Finish(w.image(), slices.Collect(w.image().Reassigning())).Batches())
+	w.apply(t, w.c.CompleteReassignments(w.image(), slices.Collect(w.image().Reassigning())).Batches())
 }
 
 func (w *replicationModel) Configure(t *rapid.T) {

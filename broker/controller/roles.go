@@ -31,10 +31,10 @@ func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	}
 }
 
-// forgetPlacement removes the role, cordon, listeners and stale-address mark of a node that leaves the
+// removeNodeConfigs removes the role, cordon, listeners and stale-address mark of a node that leaves the
 // cluster.
-func forgetPlacement(s *sequence, node metadata.NodeID) {
-	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.Config, metadata.StaleAddressConfig} {
+func removeNodeConfigs(s *sequence, node metadata.NodeID) {
+	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.ConfigKey, metadata.StaleAddressConfig} {
 		if _, ok := s.image.BrokerConfig(node, name); ok {
 			s.records = append(s.records, &metadata.ConfigureBroker{Node: node, Name: name, Unset: true})
 		}
@@ -42,11 +42,11 @@ func forgetPlacement(s *sequence, node metadata.NodeID) {
 }
 
 // checkAcceptsReplicas rejects a new replica on a cordoned node or a dedicated controller.
-func checkAcceptsReplicas(m metadata.Image, node metadata.NodeID) error {
+func checkAcceptsReplicas(image metadata.Image, node metadata.NodeID) error {
 	switch {
-	case m.DedicatedController(node):
+	case image.DedicatedController(node):
 		return fmt.Errorf("%w: node %d is a dedicated controller", metadata.ErrInvalidReplicaAssignment, node)
-	case m.Cordoned(node):
+	case image.Cordoned(node):
 		return fmt.Errorf("%w: broker %d is cordoned; see pawl cluster uncordon", metadata.ErrInvalidReplicaAssignment, node)
 	}
 	return nil
@@ -55,17 +55,18 @@ func checkAcceptsReplicas(m metadata.Image, node metadata.NodeID) error {
 // checkPlacementConfig rejects a dynamic config for cordoning, rebalancing or the demotion of degraded
 // brokers if it would have no effect: the cluster's feature level is too low for it, or it is set at the
 // wrong scope. node is metadata.EveryBroker for the cluster-wide default.
-func checkPlacementConfig(m metadata.Image, node metadata.NodeID, name string) error {
-	cordon, rebalance := name == metadata.CordonConfig, strings.HasPrefix(name, "pawl.rebalance.")
-	demotion := strings.HasPrefix(name, "pawl.demotion.")
+func checkPlacementConfig(image metadata.Image, node metadata.NodeID, name string) error {
+	isCordon := name == metadata.CordonConfig
+	isRebalance := strings.HasPrefix(name, "pawl.rebalance.")
+	isDemotion := strings.HasPrefix(name, "pawl.demotion.")
 	switch {
-	case demotion && m.FeatureLevel() < metadata.LevelOperations:
+	case isDemotion && image.FeatureLevel() < metadata.LevelOperations:
 		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelOperations)
-	case (cordon || rebalance) && m.FeatureLevel() < metadata.LevelAvailability:
+	case (isCordon || isRebalance) && image.FeatureLevel() < metadata.LevelAvailability:
 		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelAvailability)
-	case cordon && node == metadata.EveryBroker:
+	case isCordon && node == metadata.EveryBroker:
 		return fmt.Errorf("%w: %s must be set per broker", metadata.ErrInvalidRequest, name)
-	case (rebalance || demotion) && node != metadata.EveryBroker:
+	case (isRebalance || isDemotion) && node != metadata.EveryBroker:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", metadata.ErrInvalidConfig, name)
 	}
 	return nil

@@ -14,29 +14,31 @@ import (
 // last partition that it led has moved, and is unfenced before the first that it will lead.
 //
 // The embedded draft supplies the configuration and a scratch metadata image; its own list of records is
-// unused. The image includes only the records passed to preview. Partition changes are not applied to it,
+// unused. The image includes only the records passed to applyToImage. Partition changes are not applied to it,
 // so a sequence must change each partition at most once.
 type sequence struct {
 	*draft
 	records []metadata.Record
 }
 
-func (c *Controller) sequence(m metadata.Image) *sequence { return &sequence{draft: c.draft(m)} }
+func (c *Controller) newSequence(image metadata.Image) *sequence {
+	return &sequence{draft: c.newDraft(image)}
+}
 
-// preview applies records to the image, so that later elections take them into account.
+// applyToImage applies records to the image, so that later elections take them into account.
 // It does not add them to the sequence.
-func (s *sequence) preview(records ...metadata.Record) {
+func (s *sequence) applyToImage(records ...metadata.Record) {
 	next, _, err := metadata.Apply(s.image, s.image.Offset(), records)
 	assert.That(err == nil, "controller: tentative records do not apply to the image")
 	s.image = next
 }
 
 // addChange computes the next state of p from the requested state to, with a leader election of the given
-// mode, and adds its record if anything changes. Mode online keeps the current leader if it can still lead.
+// mode, and adds its record if anything changes. electionOnline keeps the current leader if it can still lead.
 // incomplete lists replicas that may lack committed records, and so must not be eligible leaders.
-func (s *sequence) addChange(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) {
-	if q := s.change(p, to, mode, incomplete...); q != nil {
-		s.records = append(s.records, q)
+func (s *sequence) addChange(p *metadata.Partition, to metadata.Partition, mode electionMode, incomplete ...incompleteReplica) {
+	if next := s.buildPartitionChange(p, to, mode, incomplete...); next != nil {
+		s.records = append(s.records, next)
 	}
 }
 
@@ -44,14 +46,14 @@ func (s *sequence) addChange(p *metadata.Partition, to metadata.Partition, mode 
 func (s *sequence) removeFromISRs(nodes ...metadata.NodeID) {
 	for i, n := range nodes {
 		for p := range s.image.PartitionsOf(n) {
-			before := func(other metadata.NodeID) bool { return slices.Contains(p.Replicas, other) }
-			if slices.ContainsFunc(nodes[:i], before) {
+			isReplica := func(other metadata.NodeID) bool { return slices.Contains(p.Replicas, other) }
+			if slices.ContainsFunc(nodes[:i], isReplica) {
 				continue // handled with an earlier node
 			}
 			to := *p
 			to.ISR = without(p.ISR, nodes)
 			if len(to.ISR) < len(p.ISR) {
-				s.addChange(p, to, online)
+				s.addChange(p, to, electionOnline)
 			}
 		}
 	}
@@ -61,30 +63,31 @@ func (s *sequence) removeFromISRs(nodes ...metadata.NodeID) {
 func (s *sequence) electLeaderless(n metadata.NodeID) {
 	for p := range s.image.PartitionsOf(n) {
 		if p.Leader == metadata.NoNode {
-			s.addChange(p, *p, online)
+			s.addChange(p, *p, electionOnline)
 		}
 	}
 }
 
 // result returns the records, split into batches, with resp.
 func (s *sequence) result(resp kmsg.Response) Result {
-	return Result{Records: s.records, Response: resp, batches: split(s.cfg, s.records)}
+	return Result{Records: s.records, Response: resp, batches: splitIntoBatches(s.cfg, s.records)}
 }
 
-// split divides records into batches within MaxRecords and MaxBytes.
-func split(cfg *Config, records []metadata.Record) [][]metadata.Record {
+// splitIntoBatches divides records into batches within MaxRecords and MaxBytes.
+func splitIntoBatches(cfg *Config, records []metadata.Record) [][]metadata.Record {
 	var batches [][]metadata.Record
-	from, size := 0, 0
+	start, batchBytes := 0, 0
 	for i, r := range records {
-		n := len(metadata.Encode([]metadata.Record{r}))
-		if i > from && (i-from == cfg.MaxRecords || size+n > cfg.MaxBytes) {
-			batches = append(batches, records[from:i:i])
-			from, size = i, 0
+		recordBytes := len(metadata.Encode([]metadata.Record{r}))
+		batchFull := i-start == cfg.MaxRecords || batchBytes+recordBytes > cfg.MaxBytes
+		if i > start && batchFull {
+			batches = append(batches, records[start:i:i])
+			start, batchBytes = i, 0
 		}
-		size += n
+		batchBytes += recordBytes
 	}
-	if from < len(records) {
-		batches = append(batches, records[from:])
+	if start < len(records) {
+		batches = append(batches, records[start:])
 	}
 	return batches
 }

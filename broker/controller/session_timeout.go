@@ -15,8 +15,8 @@ import (
 // This file adapts each broker's session timeout to the intervals between its past heartbeats, using an
 // accrual failure detector. The result is between MinTimeout and Timeout of the SessionsConfig.
 
-// heartbeats is the heartbeat history of one broker process.
-type heartbeats struct {
+// heartbeatHistory is the heartbeat history of one broker process.
+type heartbeatHistory struct {
 	epoch    metadata.BrokerEpoch
 	last     clock.Instant
 	detector accrual.Detector
@@ -28,19 +28,19 @@ func (s *Sessions) minTimeout() time.Duration { return cmp.Or(s.cfg.MinTimeout, 
 // trips that the broker needs to learn of a new controller or of its own registration.
 func (s *Sessions) initialTimeout() time.Duration { return min(4*s.minTimeout(), s.cfg.Timeout) }
 
-// statedInterval returns the heartbeat interval that the broker announces in a request, capped at the
+// announcedInterval returns the heartbeat interval that the broker announces in a request, capped at the
 // session timeout, or zero. The controller cannot rely on its own setting, because Kafka's configurations
 // often set broker.heartbeat.interval.ms on brokers but not on controllers.
-func (s *Sessions) statedInterval(req *kmsg.BrokerHeartbeatRequest) time.Duration {
+func (s *Sessions) announcedInterval(req *kmsg.BrokerHeartbeatRequest) time.Duration {
 	millis, _ := wire.GetTag(&req.UnknownTags, wire.TagInterval)
 	return time.Duration(min(max(millis, 0), s.cfg.Timeout.Milliseconds())) * time.Millisecond
 }
 
-// observe records a heartbeat and returns how long to wait for the next.
-func (s *Sessions) observe(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) time.Duration {
+// recordHeartbeat records a heartbeat and returns how long to wait for the next.
+func (s *Sessions) recordHeartbeat(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) time.Duration {
 	h := s.history[n]
 	if h == nil || h.epoch != epoch {
-		s.history[n] = &heartbeats{epoch, now, accrual.Detector{Min: s.minTimeout(), Max: s.cfg.Timeout}}
+		s.history[n] = &heartbeatHistory{epoch: epoch, last: now, detector: accrual.Detector{Min: s.minTimeout(), Max: s.cfg.Timeout}}
 		return s.initialTimeout()
 	}
 	h.detector.Observe(now.Sub(h.last))
@@ -48,14 +48,18 @@ func (s *Sessions) observe(n metadata.NodeID, epoch metadata.BrokerEpoch, now cl
 	return h.detector.Timeout()
 }
 
-// Replaced speeds up the fencing of the previous controller's broker. The caller reports that this controller
+// ShortenFormerControllerSession speeds up the fencing of the previous controller's broker. The caller reports that this controller
 // was elected because node n has been silent since silentSince, and how long the election took.
 //
 // A new controller normally starts every session afresh. For n, the minimum timeout counts from silentSince
 // instead. In case n is alive but slow, it still gets twice the duration of the election, counted from this
-// controller's activation (s.since), to send a heartbeat.
-func (s *Sessions) Replaced(n metadata.NodeID, silentSince clock.Instant, election time.Duration) {
-	if sess := s.byNode[n]; sess != nil {
-		sess.expires = min(sess.expires, max(silentSince.Add(s.minTimeout()), s.since.Add(2*election)))
+// controller's activation, to send a heartbeat.
+func (s *Sessions) ShortenFormerControllerSession(n metadata.NodeID, silentSince clock.Instant, electionDuration time.Duration) {
+	sess := s.byNode[n]
+	if sess == nil {
+		return
 	}
+	afterSilence := silentSince.Add(s.minTimeout())
+	afterElection := s.activatedAt.Add(2 * electionDuration)
+	sess.expiresAt = min(sess.expiresAt, max(afterSilence, afterElection))
 }

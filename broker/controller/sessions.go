@@ -14,17 +14,17 @@ import (
 
 // This file decides when the active controller fences a broker. Two periods matter:
 //
-//   - The session timeout detects a failure. It restarts when a heartbeat arrives (Heard), and adapts to the
+//   - The session timeout detects a failure. It restarts when a heartbeat arrives (ObserveRequest), and adapts to the
 //     intervals between the broker's past heartbeats. A broker whose process has probably ended is suspect
 //     (Suspect), and gets a shorter timeout.
-//   - The lease makes fencing safe. It starts when a heartbeat response is sent (Answered). While it lasts,
+//   - The lease makes fencing safe. It starts when a heartbeat response is sent (GrantLease). While it lasts,
 //     the broker may serve reads as a leader, so the controller does not fence the broker even if its session
 //     has timed out. A new controller assumes that it has just granted every broker a lease.
 //
 // Expired returns the brokers for which both periods have ended.
 //
 // Leases also delay reassignments. A replica that is being removed may have led recently, so it stays until a
-// target replica has led for the length of a lease. That wait is called the handover (HandedOver).
+// target replica has led for the length of a lease. That wait is called the handover (ReadyHandovers).
 
 // SessionsConfig holds the timeouts of the active controller.
 type SessionsConfig struct {
@@ -55,40 +55,44 @@ const LongestLease = 500 * time.Millisecond
 
 // NewSessionsConfig derives the timeouts from a broker configuration.
 func NewSessionsConfig(node metadata.NodeID, b metadata.BrokerConfig) SessionsConfig {
-	c := SessionsConfig{Node: node, Grace: LongestLease * 11 / 10,
-		MinTimeout: time.Duration(max(b.Int("pawl.session.min.timeout.ms"), 3*b.Int("broker.heartbeat.interval.ms"))) * time.Millisecond,
-		Timeout:    time.Duration(b.Int("broker.session.timeout.ms")) * time.Millisecond}
-	c.SuspectTimeout = time.Duration(b.Int("broker.heartbeat.interval.ms")) * time.Millisecond * 3 / 2
+	heartbeatMillis := b.Int("broker.heartbeat.interval.ms")
+	c := SessionsConfig{
+		Node:           node,
+		Grace:          LongestLease * 11 / 10,
+		MinTimeout:     time.Duration(max(b.Int("pawl.session.min.timeout.ms"), 3*heartbeatMillis)) * time.Millisecond,
+		Timeout:        time.Duration(b.Int("broker.session.timeout.ms")) * time.Millisecond,
+		SuspectTimeout: time.Duration(heartbeatMillis) * time.Millisecond * 3 / 2,
+	}
 	if b.Bool("auto.leader.rebalance.enable") {
 		c.RebalanceEvery = time.Duration(b.Int("leader.imbalance.check.interval.seconds")) * time.Second
 	}
 	return c
 }
 
-// rebalanceContinueDelay is the delay before the next round of preferred elections if one
+// preferredElectionRetryDelay is the delay before the next round of preferred elections if one
 // round was not enough.
-const rebalanceContinueDelay = time.Second
+const preferredElectionRetryDelay = time.Second
 
 // Sessions is the active controller's in-memory record of the brokers' heartbeats and leases, from which it
 // decides when to fence a broker. It also holds the timers of the controller's periodic work.
 type Sessions struct {
-	cfg     SessionsConfig
-	active  bool
-	since   clock.Instant // when the controller became active
-	byNode  map[metadata.NodeID]*session
-	history map[metadata.NodeID]*heartbeats // survives fencing, so a slow broker keeps its longer timeout
+	cfg         SessionsConfig
+	active      bool
+	activatedAt clock.Instant // when the controller became active
+	byNode      map[metadata.NodeID]*session
+	history     map[metadata.NodeID]*heartbeatHistory // survives fencing, so a slow broker keeps its longer timeout
 	// coldStart is true while the registration of the controller's own restarted broker is postponed,
 	// because all nodes may have crashed. No broker is then fenced until each has sent a heartbeat or timed
 	// out, so that the dead ones are fenced together and all stay eligible leaders. See cold_start.go.
 	coldStart bool
 
-	// The times at which Controller.Due next runs its other work. Once after activation, it publishes
-	// the static min.insync.replicas and elects missing leaders (adoptAt). Periodically, it elects
-	// preferred leaders (rebalanceAt) and completes reassignments (handoverAt).
-	adoptAt     clock.Instant
-	rebalanceAt clock.Instant
-	handoverAt  clock.Instant
-	handovers   map[partitionID]handover // as of the last call of HandedOver
+	// The times at which Controller.RunTimers next runs its other work. Once after activation, it publishes
+	// the static min.insync.replicas and elects missing leaders (initialWorkAt). Periodically, it elects
+	// preferred leaders (preferredElectionAt) and completes reassignments (handoverAt).
+	initialWorkAt       clock.Instant
+	preferredElectionAt clock.Instant
+	handoverAt          clock.Instant
+	handovers           map[partitionID]handover // as of the last call of ReadyHandovers
 }
 
 // session is the heartbeat state of one unfenced broker.
@@ -104,18 +108,18 @@ type session struct {
 	// alive is true if a heartbeat has arrived and the broker has not been suspect since. In a new session,
 	// neither alive nor suspect is true.
 	alive bool
-	// interval is the heartbeat interval that the broker has stated, or zero.
+	// interval is the heartbeat interval that the broker has announced, or zero.
 	interval time.Duration
-	// expires is when the session times out unless a heartbeat arrives.
-	expires clock.Instant
-	// unanswered are the heartbeats that have had no response yet, oldest first. Only a response to one of
+	// expiresAt is when the session times out unless a heartbeat arrives.
+	expiresAt clock.Instant
+	// pendingHeartbeats are the heartbeats that have had no response yet, oldest first. Only a response to one of
 	// them grants a lease. The decision to fence the broker drops the session with this list, so a response
 	// that is sent after that decision grants none.
-	unanswered []*kmsg.BrokerHeartbeatRequest
+	pendingHeartbeats []*kmsg.BrokerHeartbeatRequest
 }
 
-// maxUnanswered limits session.unanswered.
-const maxUnanswered = 64
+// maxPendingHeartbeats limits session.pendingHeartbeats.
+const maxPendingHeartbeats = 64
 
 type partitionID struct {
 	topic metadata.TopicID
@@ -125,64 +129,72 @@ type partitionID struct {
 // handover is the wait of one partition. since is when the controller first saw, in the given leader epoch,
 // that the reassignment waits for nothing but leases.
 type handover struct {
-	epoch int32 // leader epoch
-	since clock.Instant
+	leaderEpoch int32 // leader epoch
+	since       clock.Instant
 }
 
 // NewSessions returns the Sessions of an inactive controller.
 func NewSessions(cfg SessionsConfig) *Sessions { return &Sessions{cfg: cfg} }
 
-// Activate resets all state when the node becomes the active controller with image m.
-func (s *Sessions) Activate(m metadata.Image, now clock.Instant) {
-	*s = Sessions{cfg: s.cfg, active: true, since: now, byNode: make(map[metadata.NodeID]*session),
-		adoptAt: now, rebalanceAt: clock.Never, handoverAt: now.Add(s.cfg.Grace), handovers: make(map[partitionID]handover),
-		history: make(map[metadata.NodeID]*heartbeats)}
-	if s.cfg.RebalanceEvery > 0 {
-		s.rebalanceAt = now.Add(s.cfg.RebalanceEvery)
+// Activate resets all state when the node becomes the active controller with image image.
+func (s *Sessions) Activate(image metadata.Image, now clock.Instant) {
+	*s = Sessions{
+		cfg:                 s.cfg,
+		active:              true,
+		activatedAt:         now,
+		byNode:              make(map[metadata.NodeID]*session),
+		history:             make(map[metadata.NodeID]*heartbeatHistory),
+		initialWorkAt:       now,
+		preferredElectionAt: clock.Never,
+		handoverAt:          now.Add(s.cfg.Grace),
+		handovers:           make(map[partitionID]handover),
 	}
-	s.track(m, now)
+	if s.cfg.RebalanceEvery > 0 {
+		s.preferredElectionAt = now.Add(s.cfg.RebalanceEvery)
+	}
+	s.syncWithImage(image, now)
 }
 
 // Deactivate discards all state when the node stops being the active controller.
 func (s *Sessions) Deactivate() { *s = Sessions{cfg: s.cfg} }
 
-// track creates a session for every other unfenced broker, and drops the sessions of
+// syncWithImage creates a session for every other unfenced broker, and drops the sessions of
 // fenced and unregistered ones.
-func (s *Sessions) track(m metadata.Image, now clock.Instant) {
-	for b := range m.Brokers() {
+func (s *Sessions) syncWithImage(image metadata.Image, now clock.Instant) {
+	for b := range image.Brokers() {
 		if !b.Fenced && b.Node != s.cfg.Node {
-			s.session(b.Node, b.Epoch, now)
+			s.ensureSession(b.Node, b.Epoch, now)
 		}
 	}
-	maps.DeleteFunc(s.history, func(n metadata.NodeID, _ *heartbeats) bool {
-		_, registered := m.Broker(n)
+	maps.DeleteFunc(s.history, func(n metadata.NodeID, _ *heartbeatHistory) bool {
+		_, registered := image.Broker(n)
 		return !registered
 	})
 	maps.DeleteFunc(s.byNode, func(n metadata.NodeID, _ *session) bool {
-		b, ok := m.Broker(n)
+		b, ok := image.Broker(n)
 		return !ok || b.Fenced
 	})
 }
 
-// session returns a broker's session. It starts a new one if there is none or if epoch is newer than the
+// ensureSession returns a broker's session. It starts a new one if there is none or if epoch is newer than the
 // session's. If epoch is older, it returns the session of the later process unchanged.
-func (s *Sessions) session(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) *session {
+func (s *Sessions) ensureSession(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) *session {
 	sess := s.byNode[n]
 	switch {
 	case sess == nil:
-		sess = &session{epoch: epoch, lastHeartbeat: now, lastLease: s.since}
-		sess.expires = now.Add(s.initialTimeout())
+		sess = &session{epoch: epoch, lastHeartbeat: now, lastLease: s.activatedAt}
+		sess.expiresAt = now.Add(s.initialTimeout())
 		s.byNode[n] = sess
 	case sess.epoch < epoch:
-		*sess = session{epoch: epoch, lastHeartbeat: now, lastLease: sess.lastLease, expires: now.Add(s.initialTimeout())}
+		*sess = session{epoch: epoch, lastHeartbeat: now, lastLease: sess.lastLease, expiresAt: now.Add(s.initialTimeout())}
 	}
 	return sess
 }
 
-// Heard observes a broker's request before it is handled. A heartbeat extends the
+// ObserveRequest observes a broker's request before it is handled. A heartbeat extends the
 // session. A registration comes from a process without an epoch, so it suggests that the
 // registered process has ended.
-func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
+func (s *Sessions) ObserveRequest(req kmsg.Request, now clock.Instant) {
 	switch req := req.(type) {
 	case *kmsg.BrokerRegistrationRequest:
 		s.Suspect(metadata.NodeID(req.BrokerID), now)
@@ -191,26 +203,28 @@ func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 		if !s.active || n == s.cfg.Node {
 			return
 		}
-		sess := s.session(n, epoch, now)
+		sess := s.ensureSession(n, epoch, now)
 		if sess.epoch != epoch {
 			return // from an earlier process
 		}
-		sess.interval = s.statedInterval(req)
-		// observe adds the heartbeat to the broker's history and returns the adaptive timeout. Allow at
-		// least three of the intervals that the broker has stated, within the configured maximum.
-		timeout := max(s.observe(n, epoch, now), min(3*sess.interval, s.cfg.Timeout))
-		sess.lastHeartbeat, sess.alive, sess.suspect, sess.expires = now, true, false, now.Add(timeout)
-		if len(sess.unanswered) == maxUnanswered {
-			sess.unanswered = slices.Delete(sess.unanswered, 0, 1)
+		sess.interval = s.announcedInterval(req)
+		adaptiveTimeout := s.recordHeartbeat(n, epoch, now)
+		// Allow at least three of the announced intervals, within the configured maximum.
+		timeout := max(adaptiveTimeout, min(3*sess.interval, s.cfg.Timeout))
+		sess.lastHeartbeat = now
+		sess.alive, sess.suspect = true, false
+		sess.expiresAt = now.Add(timeout)
+		if len(sess.pendingHeartbeats) == maxPendingHeartbeats {
+			sess.pendingHeartbeats = slices.Delete(sess.pendingHeartbeats, 0, 1)
 		}
-		sess.unanswered = append(sess.unanswered, req)
+		sess.pendingHeartbeats = append(sess.pendingHeartbeats, req)
 	}
 }
 
-// Answered must be called just before a heartbeat response is sent, which grants a lease.
-// If the controller has meanwhile decided to fence the broker, Answered sets IsFenced in
+// GrantLease must be called just before a heartbeat response is sent, which grants a lease.
+// If the controller has meanwhile decided to fence the broker, it sets IsFenced in
 // the response, so that it grants none.
-func (s *Sessions) Answered(req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant) {
+func (s *Sessions) GrantLease(req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant) {
 	n := metadata.NodeID(req.BrokerID)
 	// The controller's own broker has no session, and an error or a fenced response grants no lease.
 	if n == s.cfg.Node || resp.ErrorCode != 0 || resp.IsFenced {
@@ -221,27 +235,27 @@ func (s *Sessions) Answered(req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerH
 		resp.IsFenced = true
 		return
 	}
-	i := slices.Index(sess.unanswered, req)
+	i := slices.Index(sess.pendingHeartbeats, req)
 	if i < 0 {
 		assert.Reached("controller: heartbeat response after its broker was fenced")
 		resp.IsFenced = true
 		return
 	}
-	sess.unanswered = slices.Delete(sess.unanswered, i, i+1)
+	sess.pendingHeartbeats = slices.Delete(sess.pendingHeartbeats, i, i+1)
 	sess.lastLease = now
 }
 
-// Hearing is how long a controller must go without a Wake to count as having been paused,
+// PauseThreshold is how long a controller must go without a Wake to count as having been paused,
 // and how long it then waits for heartbeats before it fences any broker.
-const Hearing = 500 * time.Millisecond
+const PauseThreshold = 500 * time.Millisecond
 
-// Overslept reports that this node was paused, so that heartbeats may be waiting unread.
+// ExtendAfterPause reports that this node was paused, so that heartbeats may be waiting unread.
 // It extends all sessions, which would otherwise expire at once.
 //
 // Source: KAFKA-15019.
-func (s *Sessions) Overslept(now clock.Instant) {
+func (s *Sessions) ExtendAfterPause(now clock.Instant) {
 	for _, sess := range s.byNode { //pawl:unordered sessions are independent
-		sess.expires = max(sess.expires, now.Add(Hearing))
+		sess.expiresAt = max(sess.expiresAt, now.Add(PauseThreshold))
 	}
 }
 
@@ -255,15 +269,15 @@ func (s *Sessions) Suspect(n metadata.NodeID, at clock.Instant) {
 }
 
 // Expired ends the sessions that have timed out and returns their brokers, sorted by id,
-// for the caller to fence. m must include uncommitted records.
-func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeID {
+// for the caller to fence. image must include uncommitted records.
+func (s *Sessions) Expired(image metadata.Image, now clock.Instant) []metadata.NodeID {
 	if !s.active {
 		return nil
 	}
-	s.track(m, now)
+	s.syncWithImage(image, now)
 	var expired []metadata.NodeID
 	// earliest is 0 except during a cold start.
-	earliest := s.earliestFence()
+	earliest := s.earliestFenceAt()
 	for _, n := range slices.Sorted(maps.Keys(s.byNode)) {
 		if max(s.fenceAt(s.byNode[n]), earliest) <= now {
 			if s.byNode[n].suspect {
@@ -276,7 +290,8 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 	if s.coldStart && len(expired) > 0 {
 		assert.Reached("controller: dead brokers fenced together after a cold start")
 		// The cold start ends. The previous process of this node is dead too, so it is fenced with them.
-		s.coldStart, expired = false, append(expired, s.cfg.Node)
+		s.coldStart = false
+		expired = append(expired, s.cfg.Node)
 		slices.Sort(expired)
 	}
 	return expired
@@ -285,7 +300,7 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 // fenceAt returns when a broker will be fenced unless it sends a heartbeat. A suspect broker gets only one
 // and a half heartbeat intervals from its last lease, in which a live one would send the next heartbeat.
 func (s *Sessions) fenceAt(sess *session) clock.Instant {
-	at := sess.expires
+	at := sess.expiresAt
 	if sess.suspect {
 		at = min(at, sess.lastLease.Add(max(s.cfg.SuspectTimeout, sess.interval*3/2)))
 	}
@@ -293,28 +308,30 @@ func (s *Sessions) fenceAt(sess *session) clock.Instant {
 	return max(at, sess.lastLease.Add(s.cfg.Grace))
 }
 
-// HandedOver returns the partitions that Controller.Finish should change now. It considers those whose
+// ReadyHandovers returns the partitions that CompleteReassignments should change now. It considers those whose
 // reassignment waits only for the handover, in order to complete or to drop the replicas of a cancelled
-// reassignment. Such a partition is returned in two cases. If its leader is not a target replica, Finish must
-// first elect one. If a target replica has led for Grace, the leases of the departing replicas have expired,
-// and Finish removes them.
-func (s *Sessions) HandedOver(m metadata.Image, now clock.Instant) []*metadata.Partition {
+// reassignment. Such a partition is returned in two cases. If its leader is not a target replica, one must
+// first be elected. If a target replica has led for Grace, the leases of the departing replicas have expired,
+// and those replicas can be removed.
+func (s *Sessions) ReadyHandovers(image metadata.Image, now clock.Instant) []*metadata.Partition {
 	var ready []*metadata.Partition
 	waiting := make(map[partitionID]handover)
-	for p := range m.Reassigning() {
+	for p := range image.Reassigning() {
 		// Skip the partitions that are waiting for more than a lease, such as a replica that is not in
 		// sync.
-		if _, ok := afterHandover(m, p); !ok {
+		if _, ok := afterHandover(image, p); !ok {
 			continue
 		}
 		id := partitionID{p.Topic, p.Index}
 		h, seen := s.handovers[id]
 		// Start the wait, or start it again because the leader epoch has changed.
-		if !seen || h.epoch != int32(p.LeaderEpoch) {
-			h = handover{int32(p.LeaderEpoch), now}
+		if !seen || h.leaderEpoch != int32(p.LeaderEpoch) {
+			h = handover{leaderEpoch: int32(p.LeaderEpoch), since: now}
 		}
 		waiting[id] = h
-		if !slices.Contains(targetReplicas(p), p.Leader) || h.since.Add(s.cfg.Grace) <= now {
+		needsElection := !slices.Contains(targetReplicas(p), p.Leader)
+		leasesExpired := h.since.Add(s.cfg.Grace) <= now
+		if needsElection || leasesExpired {
 			ready = append(ready, p)
 		}
 	}
@@ -322,13 +339,13 @@ func (s *Sessions) HandedOver(m metadata.Image, now clock.Instant) []*metadata.P
 	return ready
 }
 
-// NextWake returns when Controller.Due must be called next, or clock.Never.
+// NextWake returns when Controller.RunTimers must be called next, or clock.Never.
 func (s *Sessions) NextWake() clock.Instant {
 	if !s.active {
 		return clock.Never
 	}
-	at := min(s.adoptAt, s.rebalanceAt)
-	earliest := s.earliestFence()
+	at := min(s.initialWorkAt, s.preferredElectionAt)
+	earliest := s.earliestFenceAt()
 	for _, sess := range s.byNode { //pawl:unordered takes the minimum
 		at = min(at, max(s.fenceAt(sess), earliest))
 	}

@@ -39,7 +39,7 @@ func beat(n, epoch int) *kmsg.BrokerHeartbeatRequest {
 func lease(s *Sessions, req *kmsg.BrokerHeartbeatRequest, now clock.Instant) bool {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.IsFenced = false
-	s.Answered(req, resp, now)
+	s.GrantLease(req, resp, now)
 	return !resp.IsFenced
 }
 
@@ -61,8 +61,8 @@ func TestTimeoutFollowsHeartbeatHistory(t *testing.T) {
 	s, m := NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})), someBrokers(t, 3)
 	s.Activate(m, 0)
 	for at := 0; at <= 30_000; at += 100 {
-		if s.Heard(beat(1, 1), ms(at)); at%1000 == 0 {
-			s.Heard(beat(2, 2), ms(at))
+		if s.ObserveRequest(beat(1, 1), ms(at)); at%1000 == 0 {
+			s.ObserveRequest(beat(2, 2), ms(at))
 		}
 		wantExpired(t, s, m, ms(at))
 	}
@@ -78,7 +78,7 @@ func TestTimeoutsFollowTheStatedInterval(t *testing.T) {
 		wantExpired(t, s, m, ms(at))
 		req := beat(1, 1)
 		wire.SetTag(&req.UnknownTags, wire.TagInterval, 2000)
-		s.Heard(req, ms(at))
+		s.ObserveRequest(req, ms(at))
 		lease(s, req, ms(at))
 	}
 	s.Suspect(1, ms(10_001))
@@ -90,7 +90,7 @@ func TestSilentFormerControllerIsFencedWhenItsLeaseEnds(t *testing.T) {
 	for election, fencedAt := range map[int]int{10: 2550, 1500: 5000} { //pawl:unordered each by itself
 		s, m := NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})), someBrokers(t, 3)
 		s.Activate(m, ms(2000))
-		s.Replaced(1, 0, time.Duration(ms(election)))
+		s.ShortenFormerControllerSession(1, 0, time.Duration(ms(election)))
 		wantExpired(t, s, m, ms(fencedAt-1))
 		wantExpired(t, s, m, ms(fencedAt), 1)
 	}
@@ -99,14 +99,14 @@ func TestSilentFormerControllerIsFencedWhenItsLeaseEnds(t *testing.T) {
 func TestSilentBrokersAreFencedAfterTheSessionTimeout(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 3)
 	s.Activate(m, ms(1000))
-	s.Heard(beat(1, 1), ms(5000))
+	s.ObserveRequest(beat(1, 1), ms(5000))
 	wantExpired(t, s, m, ms(9999))
 	if at := s.NextWake(); at > ms(10_000) {
 		t.Fatalf("wakes at %v", time.Duration(at))
 	}
 	wantExpired(t, s, m, ms(10_000), 2) // never broker 0, the controller's own
 	wantExpired(t, s, m, ms(13_999))
-	s.Heard(beat(1, 0), ms(13_999)) // from the previous process, so ignored
+	s.ObserveRequest(beat(1, 0), ms(13_999)) // from the previous process, so ignored
 	wantExpired(t, s, m, ms(14_000), 1)
 }
 
@@ -120,7 +120,7 @@ func TestSuspectHasTimeForItsNextHeartbeat(t *testing.T) {
 	s.Suspect(1, ms(1000))
 	s.Suspect(2, ms(1000))
 	wantExpired(t, s, m, ms(2000))
-	s.Heard(beat(1, 1), ms(2010))
+	s.ObserveRequest(beat(1, 1), ms(2010))
 	wantExpired(t, s, m, ms(3000), 2)
 }
 
@@ -133,7 +133,7 @@ func TestSuspectsAreFencedWhenNoLeaseIsValid(t *testing.T) {
 	wantExpired(t, s, m, ms(1550), 1)
 
 	req := beat(2, 2)
-	s.Heard(req, ms(2000))
+	s.ObserveRequest(req, ms(2000))
 	if !lease(s, req, ms(2100)) {
 		t.Fatal("no lease")
 	}
@@ -159,7 +159,7 @@ func TestHeartbeatClearsSuspicion(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Activate(m, ms(0))
 	s.Suspect(1, ms(100))
-	s.Heard(beat(1, 1), ms(101))
+	s.ObserveRequest(beat(1, 1), ms(101))
 	wantExpired(t, s, m, ms(9100))
 	wantExpired(t, s, m, ms(9101), 1)
 }
@@ -167,9 +167,9 @@ func TestHeartbeatClearsSuspicion(t *testing.T) {
 func TestAControllerThatDidNotRunHearsBrokersFirst(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 3)
 	s.Activate(m, ms(0))
-	s.Overslept(ms(12_000))
+	s.ExtendAfterPause(ms(12_000))
 	wantExpired(t, s, m, ms(12_000))
-	s.Heard(beat(1, 1), ms(12_001))
+	s.ObserveRequest(beat(1, 1), ms(12_001))
 	wantExpired(t, s, m, ms(12_499))
 	wantExpired(t, s, m, ms(12_500), 2)
 }
@@ -181,7 +181,7 @@ func TestRegistrationSuspectsThePreviousProcess(t *testing.T) {
 	s.Activate(m, ms(0))
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID = 1
-	s.Heard(req, ms(1000))
+	s.ObserveRequest(req, ms(1000))
 	wantExpired(t, s, m, ms(1000), 1)
 }
 
@@ -189,14 +189,14 @@ func TestLateResponseGrantsNoLeaseAfterFencing(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Activate(m, ms(0))
 	early, late := beat(1, 1), beat(1, 1)
-	s.Heard(early, ms(1000))
+	s.ObserveRequest(early, ms(1000))
 	s.Suspect(1, ms(1001))
 	wantExpired(t, s, m, ms(1001), 1)
 	if lease(s, early, ms(1002)) {
 		t.Fatal("a lease for a fenced broker")
 	}
 	// After the broker returns, the earlier heartbeat still grants no lease.
-	s.Heard(late, ms(1003))
+	s.ObserveRequest(late, ms(1003))
 	if lease(s, early, ms(1004)) {
 		t.Fatal("a lease that began before the broker was fenced")
 	}
@@ -208,7 +208,7 @@ func TestLateResponseGrantsNoLeaseAfterFencing(t *testing.T) {
 func TestSessionsOfANodeThatIsNotActiveAreEmpty(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Suspect(1, ms(0))
-	s.Heard(beat(1, 1), ms(0))
+	s.ObserveRequest(beat(1, 1), ms(0))
 	wantExpired(t, s, m, ms(100_000))
 	s.Activate(m, ms(0))
 	s.Deactivate()
@@ -222,11 +222,11 @@ func TestUnansweredHeartbeatsAreBounded(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Activate(m, ms(0))
 	first := beat(1, 1)
-	s.Heard(first, ms(0))
-	for range 10 * maxUnanswered {
-		s.Heard(beat(1, 1), ms(1))
+	s.ObserveRequest(first, ms(0))
+	for range 10 * maxPendingHeartbeats {
+		s.ObserveRequest(beat(1, 1), ms(1))
 	}
-	if n := len(s.byNode[1].unanswered); n != maxUnanswered || lease(s, first, ms(2)) {
+	if n := len(s.byNode[1].pendingHeartbeats); n != maxPendingHeartbeats || lease(s, first, ms(2)) {
 		t.Fatalf("%d are open", n)
 	}
 }
@@ -235,7 +235,7 @@ func TestSingleNodeHasNoSessionTimers(t *testing.T) {
 	c := New(DefaultConfig())
 	s, m := NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})), someBrokers(t, 1)
 	s.Activate(m, ms(7))
-	if got := c.Due(m, s, ms(7)); got != nil {
+	if got := c.RunTimers(m, s, ms(7)); got != nil {
 		t.Fatalf("%v", got)
 	}
 	if at := s.NextWake(); at != ms(300_007) {
@@ -266,13 +266,13 @@ func TestDueDecidesInOrder(t *testing.T) {
 	step := func(at int, want ...string) {
 		t.Helper()
 		for n := range 4 {
-			s.Heard(beat(n, n), ms(at))
+			s.ObserveRequest(beat(n, n), ms(at))
 		}
 		if wake := s.NextWake(); wake > ms(at) {
 			t.Fatalf("wakes at %v and not at %d ms", time.Duration(wake), at)
 		}
 		var got []string
-		for _, records := range c.Due(m, s, ms(at)) {
+		for _, records := range c.RunTimers(m, s, ms(at)) {
 			for _, r := range records {
 				p, ok := r.(*metadata.Partition)
 				if !ok {
@@ -300,7 +300,7 @@ func TestDueDecidesInOrder(t *testing.T) {
 		"0 replicas=[1 2] isr=[1 2] leader=1 leader_epoch=1 epoch=1",
 		"3 replicas=[1 3] isr=[1 3] leader=1 leader_epoch=1 epoch=1")
 	s.Suspect(1, ms(300_301))
-	if got := c.Due(m, s, ms(300_301)); len(got) != 1 || len(got[0]) != 3 {
+	if got := c.RunTimers(m, s, ms(300_301)); len(got) != 1 || len(got[0]) != 3 {
 		t.Fatalf("%v", got)
 	}
 }
@@ -351,7 +351,7 @@ func (l *leaseMachine) Hear(t *rapid.T) {
 }
 
 func (l *leaseMachine) heard(t *rapid.T, x inFlightHeartbeat) {
-	l.s.Heard(x.req, l.now)
+	l.s.ObserveRequest(x.req, l.now)
 	if l.fenced {
 		l.fenced = false // it is unfenced, and has something to lead
 		l.become(t, false)

@@ -21,7 +21,11 @@ import (
 // the sequence, so that they are in effect by the time that the registration is.
 func markStaleAddresses(s *sequence, before metadata.Image, registering metadata.NodeID) {
 	own, ok := before.Broker(s.cfg.Node)
-	if !ok || s.cfg.PeerAddress == "" || s.cfg.PeerAddress == fmt.Sprintf("%s:%d", own.PeerHost, own.PeerPort) || before.StaleAddress(own) {
+	if !ok || s.cfg.PeerAddress == "" {
+		return
+	}
+	registeredAddress := fmt.Sprintf("%s:%d", own.PeerHost, own.PeerPort)
+	if s.cfg.PeerAddress == registeredAddress || before.StaleAddress(own) {
 		return
 	}
 	var marks []metadata.Record

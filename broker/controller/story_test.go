@@ -96,14 +96,14 @@ func TestStories(t *testing.T) {
 			case "auto-create":
 				r, _ := New(cfg).Decide(m, AutoCreate(lines), rng)
 				apply(r.Records)
-				for _, r := range Refusals(r.Response.(*kmsg.CreateTopicsResponse)) {
+				for _, r := range AutoCreateFailures(r.Response.(*kmsg.CreateTopicsResponse)) {
 					fmt.Fprintf(&b, "%s %v\n", r.Name, r.Err)
 				}
 			case "allocate":
 				var records []metadata.Record
-				records, ids = New(cfg).allocate(m)
+				records, ids = New(cfg).allocateBlock(m)
 				apply(records)
-				fmt.Fprintf(&b, "left=%d\n", ids.Left())
+				fmt.Fprintf(&b, "left=%d\n", ids.Remaining())
 			case "init-producer-id":
 				req := kmsg.NewPtrInitProducerIDRequest()
 				if len(lines) > 0 {

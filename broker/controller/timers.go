@@ -6,42 +6,43 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Due runs the active controller's timers: it fences expired brokers, completes
+// RunTimers runs the active controller's timers: it fences expired brokers, completes
 // reassignments and runs the periodic elections. It returns the resulting record batches.
 // The caller calls it at s.NextWake, with the image that includes uncommitted records.
-func (c *Controller) Due(m metadata.Image, s *Sessions, now clock.Instant) [][]metadata.Record {
+func (c *Controller) RunTimers(image metadata.Image, s *Sessions, now clock.Instant) [][]metadata.Record {
 	var batches [][]metadata.Record
-	// decide collects a result and applies it to m, so that each step sees the ones before it.
-	decide := func(r Result) {
-		next, _, err := metadata.Apply(m, m.Offset(), r.Records)
+	// apply collects a result and applies it to image, so that each step sees the ones before it.
+	apply := func(r Result) {
+		next, _, err := metadata.Apply(image, image.Offset(), r.Records)
 		assert.That(err == nil, "controller: generated records do not apply to the image")
-		m = next
+		image = next
 		batches = append(batches, r.Batches()...)
 	}
-	if expired := s.Expired(m, now); len(expired) > 0 {
-		decide(c.Fence(m, expired))
+	if expired := s.Expired(image, now); len(expired) > 0 {
+		apply(c.Fence(image, expired))
 	}
-	// Once after activation: publish the static min.insync.replicas (Adopt), and elect leaders for
-	// leaderless partitions (Mend).
-	if now >= s.adoptAt {
-		s.adoptAt = clock.Never
-		decide(c.Adopt(m))
-		decide(c.Mend(m))
+	// This runs once after activation.
+	if now >= s.initialWorkAt {
+		s.initialWorkAt = clock.Never
+		apply(c.PublishMinISR(image))
+		apply(c.ElectLeaderless(image))
 	}
 	// Complete the reassignments that were waiting for a former leader's lease to expire.
 	if now >= s.handoverAt {
 		s.handoverAt = now.Add(s.cfg.Grace)
-		if ready := s.HandedOver(m, now); len(ready) > 0 {
-			decide(c.Finish(m, ready))
+		if ready := s.ReadyHandovers(image, now); len(ready) > 0 {
+			apply(c.CompleteReassignments(image, ready))
 		}
 	}
-	if now >= s.rebalanceAt {
-		decide(c.Mend(m))
-		res, more := c.Rebalance(m)
-		decide(res)
-		if s.rebalanceAt = now.Add(s.cfg.RebalanceEvery); more {
-			s.rebalanceAt = now.Add(min(rebalanceContinueDelay, s.cfg.RebalanceEvery))
+	if now >= s.preferredElectionAt {
+		apply(c.ElectLeaderless(image))
+		res, more := c.ElectPreferredLeaders(image)
+		apply(res)
+		delay := s.cfg.RebalanceEvery
+		if more {
+			delay = min(delay, preferredElectionRetryDelay)
 		}
+		s.preferredElectionAt = now.Add(delay)
 	}
 	return batches
 }

@@ -25,10 +25,10 @@ import (
 func init() { handle((*Controller).UnregisterBroker) }
 
 // UnregisterBroker removes the registration of a broker that has left permanently.
-func (c *Controller) UnregisterBroker(m metadata.Image, req *kmsg.UnregisterBrokerRequest) Result {
+func (c *Controller) UnregisterBroker(image metadata.Image, req *kmsg.UnregisterBrokerRequest) Result {
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
 	resp.Version = req.Version
-	s := c.sequence(m)
+	s := c.newSequence(image)
 	if err := s.unregister(metadata.NodeID(req.BrokerID)); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
 		return Result{Response: resp}
@@ -51,15 +51,16 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 	for p := range s.image.PartitionsOf(node) {
 		to := *p
 		to.ISR, to.ELR = without(p.ISR, removed), without(p.ELR, removed)
-		if len(to.ISR)+len(to.ELR) == 0 && len(p.ISR)+len(p.ELR) > 0 {
+		completeBefore := len(p.ISR) + len(p.ELR)
+		completeAfter := len(to.ISR) + len(to.ELR)
+		if completeBefore > 0 && completeAfter == 0 {
 			t, _ := s.image.TopicByID(p.Topic)
 			return fmt.Errorf("%w: broker %d is the only replica with all committed records of %s-%d", metadata.ErrInvalidRequest, node, t.Name, p.Index)
 		}
-		// Declare the node's log lost (true), so that the change does not keep it as a candidate for
-		// leader.
-		s.addChange(p, to, online, incompleteReplica{node, true})
+		// Declare the node's log lost, so that the change does not keep it as a candidate for leader.
+		s.addChange(p, to, electionOnline, incompleteReplica{node: node, logLost: true})
 	}
 	s.records = append(s.records, &metadata.UnregisterBroker{Node: node})
-	forgetPlacement(s, node)
+	removeNodeConfigs(s, node)
 	return nil
 }

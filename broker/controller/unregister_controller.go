@@ -13,15 +13,17 @@ func init() { handle((*Controller).UnregisterController) }
 
 // UnregisterController removes the registration of a stopped dedicated controller
 // (KIP-1312). A node with both roles has one registration, which UnregisterBroker removes.
-func (c *Controller) UnregisterController(m metadata.Image, req *kmsg.UnregisterControllerRequest) Result {
-	node, s := metadata.NodeID(req.ControllerID), c.sequence(m)
+func (c *Controller) UnregisterController(image metadata.Image, req *kmsg.UnregisterControllerRequest) Result {
+	node := metadata.NodeID(req.ControllerID)
+	s := c.newSequence(image)
+	b, ok := image.Broker(node)
 	var err error
-	switch b, ok := m.Broker(node); {
+	switch {
 	case !ok:
 		err = fmt.Errorf("%w: %d", wire.ErrControllerNotRegistered, node)
 	case !b.Fenced:
 		err = fmt.Errorf("%w: node %d is still running; stop it first", metadata.ErrInvalidRequest, node)
-	case !m.DedicatedController(node):
+	case !image.DedicatedController(node):
 		err = fmt.Errorf("%w: node %d is a broker; unregister it as one", wire.ErrControllerNotRegistered, node)
 	default:
 		err = s.unregister(node)

@@ -36,11 +36,12 @@ type NodeSupport struct {
 
 // UpdateFeatures handles a change of the feature level. nodes must list every node that
 // reads the metadata log.
-func (c *Controller) UpdateFeatures(m metadata.Image, req *kmsg.UpdateFeaturesRequest, nodes []NodeSupport) Result {
-	level, err := requestedLevel(req, m.FeatureLevel())
+func (c *Controller) UpdateFeatures(image metadata.Image, req *kmsg.UpdateFeaturesRequest, nodes []NodeSupport) Result {
+	level, err := requestedLevel(req, image.FeatureLevel())
 	var records []metadata.Record
-	if err == nil && level > m.FeatureLevel() {
-		if err = checkSupport(level, nodes); err == nil && !req.ValidateOnly {
+	if err == nil && level > image.FeatureLevel() {
+		err = checkSupport(level, nodes)
+		if err == nil && !req.ValidateOnly {
 			records = append(records, &metadata.SetFeatureLevel{Level: level})
 		}
 	}
@@ -49,27 +50,30 @@ func (c *Controller) UpdateFeatures(m metadata.Image, req *kmsg.UpdateFeaturesRe
 
 // requestedLevel validates a request and returns the level of pawl.version (metadata.FeatureName) after it.
 func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLevel) (metadata.FeatureLevel, error) {
-	level, named := current, false
-	for _, u := range req.FeatureUpdates {
-		switch requested := metadata.FeatureLevel(u.MaxVersionLevel); {
-		case req.Version >= 1 && (u.UpgradeType < upgradeTypeUpgrade || u.UpgradeType > upgradeTypeUnsafeDowngrade):
-			return 0, fmt.Errorf("%w: unknown upgrade type %d", metadata.ErrInvalidUpdateVersion, u.UpgradeType)
-		case u.Feature != metadata.FeatureName: // checked below, once the level is known
-		case named:
-			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, u.Feature)
+	level := current
+	seen := false
+	for _, update := range req.FeatureUpdates {
+		requested := metadata.FeatureLevel(update.MaxVersionLevel)
+		switch {
+		case req.Version >= 1 && (update.UpgradeType < upgradeTypeUpgrade || update.UpgradeType > upgradeTypeUnsafeDowngrade):
+			return 0, fmt.Errorf("%w: unknown upgrade type %d", metadata.ErrInvalidUpdateVersion, update.UpgradeType)
+		case update.Feature != metadata.FeatureName: // checked below, once the level is known
+		case seen:
+			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, update.Feature)
 		case requested < current:
-			return 0, fmt.Errorf("%w: %s cannot be downgraded from %d to %d", metadata.ErrInvalidUpdateVersion, u.Feature, current, requested)
+			return 0, fmt.Errorf("%w: %s cannot be downgraded from %d to %d", metadata.ErrInvalidUpdateVersion, update.Feature, current, requested)
 		default:
-			level, named = requested, true
+			level = requested
+			seen = true
 		}
 	}
-	for _, u := range req.FeatureUpdates {
+	for _, update := range req.FeatureUpdates {
 		// The request may name one of Kafka's features only with the level that it has at the new
 		// pawl.version.
-		if u.Feature == metadata.FeatureName {
+		if update.Feature == metadata.FeatureName {
 			continue
 		}
-		if err := checkKafkaFeature(u.Feature, u.MaxVersionLevel, level); err != nil {
+		if err := checkKafkaFeature(update.Feature, update.MaxVersionLevel, level); err != nil {
 			return 0, err
 		}
 	}

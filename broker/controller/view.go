@@ -29,19 +29,19 @@ type View struct {
 	AdmitMutation func(partitions int) error
 }
 
-// alive reports whether a broker is registered and unfenced.
-func (v *View) alive(n metadata.NodeID) bool {
+// isUnfenced reports whether a broker is registered and unfenced.
+func (v *View) isUnfenced(n metadata.NodeID) bool {
 	b, ok := v.Image.Broker(n)
 	return ok && !b.Fenced
 }
 
-// controller returns the controller id for a response, which must be one of the brokers that the response
-// lists: those that are alive, have the client's listener and are not dedicated controllers. If the active
+// listedController returns the controller id for a response, which must be one of the brokers that the response
+// lists: those that are unfenced, have the client's listener and are not dedicated controllers. If the active
 // controller is not listed, it returns this broker, or another one if this node is a dedicated controller,
 // since every broker forwards controller requests (KIP-590).
-func (v *View) controller() int32 {
+func (v *View) listedController() int32 {
 	for _, n := range [...]metadata.NodeID{v.Controller, v.Self} {
-		if v.alive(n) && v.hasListener(n) && !v.Image.DedicatedController(n) {
+		if v.isUnfenced(n) && v.hasListener(n) && !v.Image.DedicatedController(n) {
 			return int32(n)
 		}
 	}
@@ -55,16 +55,16 @@ func (v *View) controller() int32 {
 	return int32(metadata.NoNode)
 }
 
-// leader returns a partition's leader for a response, or NoNode if the response does not
+// listedLeader returns a partition's leader for a response, or NoNode if the response does not
 // list that broker.
-func (v *View) leader(p *metadata.Partition) metadata.NodeID {
-	if !v.alive(p.Leader) || !v.hasListener(p.Leader) {
+func (v *View) listedLeader(p *metadata.Partition) metadata.NodeID {
+	if !v.isUnfenced(p.Leader) || !v.hasListener(p.Leader) {
 		return metadata.NoNode
 	}
 	return p.Leader
 }
 
-func rack(b *metadata.Broker) *string {
+func rackOrNull(b *metadata.Broker) *string {
 	if b.Rack == "" {
 		return nil
 	}
@@ -75,14 +75,14 @@ func rack(b *metadata.Broker) *string {
 // (KIP-430). With an authorizer, package apiauth replaces them in the response.
 const (
 	// The client did not ask for them.
-	notAsked = -1 << 31
+	operationsNotRequested = -1 << 31
 	// READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
 	topicOperations = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
 	// CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and IDEMPOTENT_WRITE.
 	clusterOperations = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
 )
 
-func nodes(list []metadata.NodeID) []int32 {
+func toInt32s(list []metadata.NodeID) []int32 {
 	ids := make([]int32, len(list))
 	for i, n := range list {
 		ids[i] = int32(n)
@@ -90,8 +90,8 @@ func nodes(list []metadata.NodeID) []int32 {
 	return ids
 }
 
-// offline returns the replicas of p whose broker is fenced or unregistered, or whose data directory is
+// offlineReplicas returns the replicas of p whose broker is fenced or unregistered, or whose data directory is
 // offline.
-func (v *View) offline(p *metadata.Partition) []metadata.NodeID {
-	return slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return v.alive(n) && !v.Image.Offline(n, p) })
+func (v *View) offlineReplicas(p *metadata.Partition) []metadata.NodeID {
+	return slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return v.isUnfenced(n) && !v.Image.Offline(n, p) })
 }

@@ -76,25 +76,25 @@ type Append struct {
 
 // Coordinator is the group coordinator of one node.
 type Coordinator struct {
-	rt  *coordination.Runtime
-	out coordination.Out // empty between calls
+	runtime *coordination.Runtime
+	out     coordination.Out // empty between calls
 }
 
 // New returns a coordinator that leads no partition.
 func New(cfg Config, self metadata.NodeID, rng *rand.Rand) *Coordinator {
-	limits := coordination.Config{Timeout: cfg.Timeout, LoadBytes: cfg.LoadBytes, Retry: cfg.Retry}
-	return &Coordinator{rt: coordination.New(group.Definition(cfg.Group, rng), limits, self)}
+	limits := coordination.Config{Timeout: cfg.Timeout, LoadBytes: cfg.LoadBytes, RetryDelay: cfg.Retry}
+	return &Coordinator{runtime: coordination.New(group.Definition(cfg.Group, rng), limits, self)}
 }
 
 // Runtime returns the underlying runtime, which broker.Node drives directly.
-func (c *Coordinator) Runtime() *coordination.Runtime { return c.rt }
+func (c *Coordinator) Runtime() *coordination.Runtime { return c.runtime }
 
 // ForCoordinator reports whether the group coordinator serves a request.
 func ForCoordinator(req kmsg.Request) bool { return api.RouteOf(req) == api.GroupCoordinator }
 
-// Refuse returns the response that rejects every group of a request with err, or with
+// ErrorResponse returns the response that rejects every group of a request with err, or with
 // the equivalent that clients expect from that API.
-func Refuse(req kmsg.Request, err error) kmsg.Response {
+func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
 	if !ForCoordinator(req) {
 		return req.ResponseKind()
 	}
@@ -103,19 +103,19 @@ func Refuse(req kmsg.Request, err error) kmsg.Response {
 
 // Request serves a request for which ForCoordinator is true.
 func (c *Coordinator) Request(caller wire.Caller, r *wire.Request, at group.Moment, out *Out) {
-	c.rt.Request(caller, r, coordination.Moment(at), &c.out)
+	c.runtime.HandleRequest(caller, r, coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
 // SetImage loads and unloads shards as leadership changes.
 func (c *Coordinator) SetImage(image metadata.Image, d metadata.Delta, at group.Moment, out *Out) {
-	c.rt.SetImage(image, d, coordination.Moment(at), &c.out)
+	c.runtime.SetImage(image, d, coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
 // Fetched takes the result of a Fetch.
 func (c *Coordinator) Fetched(seq uint64, f Fetched, err error, at group.Moment, out *Out) {
-	c.rt.ReadDone(seq, coordination.ReadResult(f), err, coordination.Moment(at), &c.out)
+	c.runtime.ReadDone(seq, coordination.ReadResult(f), err, coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
@@ -129,35 +129,35 @@ func (c *Coordinator) Loaded(ticket job.Ticket, records []codec.Entry, err error
 // LoadDone takes the result of a job.Load. storage.ErrGone is transient; the caller must
 // report any other error to the partition. The load is retried in both cases.
 func (c *Coordinator) LoadDone(res job.Result, at group.Moment, out *Out) {
-	c.rt.LoadDone(uint64(res.Job.(job.Load).Ticket), res, coordination.Moment(at), &c.out)
+	c.runtime.LoadDone(uint64(res.Job.(job.Load).Ticket), res, coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
 // Appended takes the result of an Append. After an error the batch may still commit.
 func (c *Coordinator) Appended(seq uint64, err error, at group.Moment, out *Out) {
-	c.rt.AppendDone(seq, err, coordination.Moment(at), &c.out)
+	c.runtime.AppendDone(seq, err, coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
 // Failed reports that a Fetch or an Append failed.
 func (c *Coordinator) Failed(seq uint64, err error, at group.Moment, out *Out) {
-	c.rt.Failed(seq, err, coordination.Moment(at), &c.out)
+	c.runtime.ReadOrAppendFailed(seq, err, coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
 // Lease sets the end of the broker's lease, the period in which no other broker can become the leader of
 // its partitions. It sends the responses that were waiting for a valid lease.
 func (c *Coordinator) Lease(until clock.Instant, at group.Moment, out *Out) {
-	c.rt.Lease(until, coordination.Moment(at), &c.out)
+	c.runtime.SetLeaseEnd(until, coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
 // NextWake returns when Wake is due, or clock.Never. It may be early.
-func (c *Coordinator) NextWake() clock.Instant { return c.rt.NextWake() }
+func (c *Coordinator) NextWake() clock.Instant { return c.runtime.NextWake() }
 
 // Wake runs the timers that are due.
 func (c *Coordinator) Wake(at group.Moment, out *Out) {
-	c.rt.Wake(coordination.Moment(at), &c.out)
+	c.runtime.Wake(coordination.Moment(at), &c.out)
 	c.flush(at, out)
 }
 
@@ -165,7 +165,7 @@ func (c *Coordinator) Wake(at group.Moment, out *Out) {
 // they fail.
 func (c *Coordinator) flush(at group.Moment, out *Out) {
 	for i := 0; i < len(c.out.Calls); i++ {
-		c.rt.CallDone(c.out.Calls[i].Seq, nil, wire.ErrPeerGone, coordination.Moment(at), &c.out)
+		c.runtime.CallDone(c.out.Calls[i].Seq, nil, wire.ErrPeerGone, coordination.Moment(at), &c.out)
 	}
 	out.Replies = append(out.Replies, c.out.Replies...)
 	out.Loads = append(out.Loads, c.out.Loads...)
@@ -181,17 +181,17 @@ func (c *Coordinator) flush(at group.Moment, out *Out) {
 	c.out = coordination.Out{}
 }
 
-// Glance is a read-only view of an active shard, for checkers. After a step of the node,
+// ShardStatus is a read-only view of an active shard, for checkers. After a step of the node,
 // all of the shard's records have been appended to its log.
-type Glance struct {
+type ShardStatus struct {
 	Log    storage.LogID
 	Epoch  record.LeaderEpoch
 	Groups *group.Shard
 }
 
-// Glances yields the active shards in partition order.
-func (c *Coordinator) Glances(yield func(Glance)) {
-	for s := range c.rt.Active() {
-		yield(Glance{s.Log, s.Epoch, group.ShardOf(s.Shard)})
+// ActiveShards yields the active shards in partition order.
+func (c *Coordinator) ActiveShards(yield func(ShardStatus)) {
+	for s := range c.runtime.ActiveShards() {
+		yield(ShardStatus{s.Log, s.Epoch, group.ShardOf(s.Shard)})
 	}
 }

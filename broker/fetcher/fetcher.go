@@ -9,18 +9,18 @@
 // A Fetch waits at the leader for up to Config.MaxWait. If another partition
 // becomes fetchable meanwhile and no response arrives within Config.NudgeAfter,
 // the fetcher sends an empty sessionless Fetch, repeated every
-// Config.MaxBackoff. This is called a nudge: a leader completes a node's delayed
+// Config.MaxBackoff. That interrupts the wait, because a leader completes a node's delayed
 // Fetch when another arrives from that node.
 //
 // A Fetch without a response may or may not have been processed, so the session
 // is reset. Unresponsive leaders and failed partitions are retried with
 // exponential backoff.
 //
-// Internally, type leader is the state for one node that is fetched from, and type link is the state of one
-// partition at that leader. A link has two fetch positions: want, from the last Follow, and sent, which the
-// leader's fetch session has. A link is active, or fetchable, unless it is paused, backing off, waiting for
-// the next Follow, or no longer followed. It is settled if the session is up to date for it. An incremental
-// Fetch lists only the links that are not settled.
+// Internally, a leaderState is the state for one node that is fetched from, and a partitionState that of one
+// partition at that leader. A partition has two fetch positions: wantedPosition, from the last Follow, and
+// sentPosition, which the leader's fetch session has. It is fetchable unless it is paused, backing off,
+// waiting for the next Follow, or no longer followed. An incremental Fetch lists only the partitions for
+// which the session is out of date.
 //
 // Sources: KIP-227 (sessions), KIP-595 (divergence detection in Fetch), KIP-903 (broker epoch in Fetch).
 package fetcher
@@ -115,7 +115,7 @@ type Out struct {
 // Call is a request to a leader.
 type Call struct {
 	To  metadata.NodeID
-	Seq uint64 // passed to Answer with the response
+	Seq uint64 // passed to HandleResponse with the response
 	Req *kmsg.FetchRequest
 }
 
@@ -131,86 +131,88 @@ type Line = component.Line
 
 // Stats holds the fetcher's counters.
 type Stats struct {
-	Fetches     int64 // Fetch requests sent, excluding nudges
+	Fetches     int64 // Fetch requests sent, excluding those counted in Nudges
 	FullFetches int64 // those that were full fetches
 	Named       int64 // partitions listed in requests
 	Forgotten   int64 // partitions that requests removed from their session
 	Answered    int64 // partitions listed in responses
-	Nudges      int64 // empty Fetch requests sent to complete a delayed one
+	Nudges      int64 // empty Fetch requests sent to interrupt a delayed one
 	Failures    int64 // fetches without a usable response
 }
 
-// Fetcher fetches the partitions that a node follows. It has a leader, which holds the fetch session, for
-// each node that it fetches from, and a link for each partition in such a session.
+// Fetcher fetches the partitions that a node follows. It has a leaderState, which holds the fetch session,
+// for each node that it fetches from, and a partitionState for each partition in such a session.
 //
-// Invariants: links has the link of each followed partition, and none that is removed. leaders is sorted by
-// node id.
+// Invariants: partitions has the state of each followed partition, and none that is removed. leaders is
+// sorted by node id.
 type Fetcher struct {
-	cfg     Config
-	epoch   metadata.BrokerEpoch // of this node, or -1
-	links   map[storage.LogID]*link
-	leaders []*leader
-	retries clock.Deadlines[*link] // when the backoffs of failed partitions end
-	seq     uint64                 // the number of the latest call
+	cfg         Config
+	brokerEpoch metadata.BrokerEpoch // of this node, or -1
+	partitions  map[storage.LogID]*partitionState
+	leaders     []*leaderState
+	retries     clock.Deadlines[*partitionState] // when the backoffs of failed partitions end
+	lastSeq     uint64                           // the number of the latest call
 
 	Stats Stats
 }
 
 // New returns a fetcher without partitions.
 func New(cfg Config) *Fetcher {
-	return &Fetcher{cfg: cfg, epoch: -1, links: make(map[storage.LogID]*link)}
+	return &Fetcher{cfg: cfg, brokerEpoch: -1, partitions: make(map[storage.LogID]*partitionState)}
 }
 
-// Register sets this node's broker epoch, or -1 if it is not registered.
-func (f *Fetcher) Register(epoch metadata.BrokerEpoch) { f.epoch = epoch }
+// SetBrokerEpoch sets this node's broker epoch, or -1 if it is not registered.
+func (f *Fetcher) SetBrokerEpoch(epoch metadata.BrokerEpoch) { f.brokerEpoch = epoch }
 
 // Follow updates a partition's leader and fetch position. Requests are sent by Wake.
-func (f *Fetcher) Follow(p Follow, now clock.Instant) {
-	old := f.links[p.Log]
-	if old != nil && old.leader.node != p.Leader {
-		// The leader has changed. Here and below, link.changed queues the update of the leader's session,
-		// which in this case removes the partition.
-		delete(f.links, p.Log)
-		old.leader.leave(old)
-		old.changed(f, now)
+func (f *Fetcher) Follow(follow Follow, now clock.Instant) {
+	old := f.partitions[follow.Log]
+	if old != nil && old.leader.node != follow.Leader {
+		// The leader has changed. Queue the partition's removal from the old leader's session.
+		delete(f.partitions, follow.Log)
+		old.leader.unfollow(old)
+		old.stateChanged(f, now)
 		old = nil
 	}
-	if p.Leader == metadata.NoNode {
+	if follow.Leader == metadata.NoNode {
 		return
 	}
-	k := f.leader(p.Leader).follow(p.Log)
-	f.links[p.Log] = k
-	at := positionOf(p)
-	// want is the position to fetch from, and sent the one in the leader's session. A new position ends any
-	// backoff.
-	if !k.want.same(at) {
-		k.failures, k.retryAt = 0, 0
+	ps := f.leaderFor(follow.Leader).follow(follow.Log)
+	f.partitions[follow.Log] = ps
+	position := positionOf(follow)
+	// A new position ends any backoff.
+	if !ps.wantedPosition.equivalent(position) {
+		ps.failures, ps.retryAt = 0, 0
 		// An incremental Fetch would omit a partition that returns to the position that the session already
 		// has. List it anyway, because only the leader's response shows whether the two logs still match
 		// there.
-		k.needsResend = k.needsResend || k.inSession && k.sent.same(at)
+		if ps.inSession && ps.sentPosition.equivalent(position) {
+			ps.needsResend = true
+		}
 	}
-	k.want, k.paused, k.awaitingFollow = at, p.Paused, false
-	k.changed(f, now)
+	ps.wantedPosition = position
+	ps.paused = follow.Paused
+	ps.awaitingFollow = false
+	ps.stateChanged(f, now)
 }
 
-// leader returns the state for a leader node, and creates it if necessary.
-func (f *Fetcher) leader(node metadata.NodeID) *leader {
-	i, ok := slices.BinarySearchFunc(f.leaders, node, func(l *leader, n metadata.NodeID) int { return int(l.node) - int(n) })
+// leaderFor returns the state for a leader node, and creates it if necessary.
+func (f *Fetcher) leaderFor(node metadata.NodeID) *leaderState {
+	i, ok := slices.BinarySearchFunc(f.leaders, node, func(l *leaderState, n metadata.NodeID) int { return int(l.node) - int(n) })
 	if !ok {
-		f.leaders = slices.Insert(f.leaders, i, &leader{node: node, links: make(map[storage.LogID]*link)})
+		f.leaders = slices.Insert(f.leaders, i, &leaderState{node: node, partitions: make(map[storage.LogID]*partitionState)})
 	}
 	return f.leaders[i]
 }
 
-// Answer handles the result of a call: a response, or the error that prevented one.
-func (f *Fetcher) Answer(from metadata.NodeID, seq uint64, resp *wire.Fetched, err error, now clock.Instant, out *Out) {
+// HandleResponse handles the result of a call: a response, or the error that prevented one.
+func (f *Fetcher) HandleResponse(from metadata.NodeID, seq uint64, resp *wire.Fetched, err error, now clock.Instant, out *Out) {
 	for _, l := range f.leaders {
-		// The response to a nudge matches no leader's inFlight, and so is ignored.
-		if l.node != from || l.inFlight != seq {
+		// The response to an interrupting Fetch matches no leader's call in flight, and so is ignored.
+		if l.node != from || l.inFlightSeq != seq {
 			continue
 		}
-		l.inFlight = 0
+		l.inFlightSeq = 0
 		if err == nil && resp == nil {
 			err = errBadResponse
 		}
@@ -236,14 +238,14 @@ func (f *Fetcher) NextWake() clock.Instant {
 // none.
 func (f *Fetcher) Wake(now clock.Instant, out *Out) {
 	for {
-		k, ok := f.retries.Due(now)
+		ps, ok := f.retries.PopDue(now)
 		if !ok {
 			break
 		}
 		// Entries of retries are never cancelled, so check that this backoff still applies.
-		if k.retryAt != 0 && k.retryAt <= now {
-			k.retryAt = 0
-			k.changed(f, now)
+		if ps.retryAt != 0 && ps.retryAt <= now {
+			ps.retryAt = 0
+			ps.stateChanged(f, now)
 		}
 	}
 	for _, l := range f.leaders {
@@ -252,16 +254,16 @@ func (f *Fetcher) Wake(now clock.Instant, out *Out) {
 		}
 	}
 	// Forget the leaders that have no partitions, call or session left.
-	f.leaders = slices.DeleteFunc(f.leaders, (*leader).done)
+	f.leaders = slices.DeleteFunc(f.leaders, (*leaderState).unused)
 }
 
-// call adds the version and this node's identity to a request, queues it in out, and returns its number.
-func (f *Fetcher) call(to metadata.NodeID, req *kmsg.FetchRequest, out *Out) uint64 {
-	f.seq++
+// sendRequest adds the version and this node's identity to a request, queues it in out, and returns its number.
+func (f *Fetcher) sendRequest(to metadata.NodeID, req *kmsg.FetchRequest, out *Out) uint64 {
+	f.lastSeq++
 	req.Version = fetchVersion
-	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(f.cfg.Self), int64(f.epoch)
-	out.Calls = append(out.Calls, Call{to, f.seq, req})
-	return f.seq
+	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(f.cfg.Self), int64(f.brokerEpoch)
+	out.Calls = append(out.Calls, Call{to, f.lastSeq, req})
+	return f.lastSeq
 }
 
 // fetchVersion is the Fetch version that followers send.

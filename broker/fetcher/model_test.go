@@ -175,7 +175,7 @@ func (w *world) arrive(v *server) {
 		seq: c.Seq, session: s, maxBytes: 3,
 		deadline: w.now.Add(time.Duration(c.Req.MaxWaitMillis) * time.Millisecond),
 	}
-	s.Wait(true)
+	s.SetDelayed(true)
 	w.answer(v, c.Req.MaxWaitMillis == 0)
 }
 
@@ -198,8 +198,8 @@ func (w *world) look(v *server, e *session.Entry) {
 	if !e.Watched() {
 		p.watch.Add(e)
 	}
-	if err == nil && e.Offset >= p.log.end && !e.News(p.log.highWatermark, 0) {
-		e.Session().Settle(e)
+	if err == nil && e.Offset >= p.log.end && !e.OffsetsChanged(p.log.highWatermark, 0) {
+		e.Session().MarkIdle(e)
 	}
 }
 
@@ -228,22 +228,22 @@ func (w *world) answer(v *server, must bool) {
 		n := min(p.log.end-e.Offset, record.Offset(left))
 		switch {
 		case err != nil:
-			e.Fail()
+			e.MarkFailed()
 		case n > 0:
 			left -= int(n)
 			b := make(record.Batch, record.HeaderSize)
 			b[26] = byte(n - 1) // last offset delta
 			b.Assign(e.Offset, e.LeaderEpoch)
 			q.Batches = []record.Batch{b}
-			e.Tell(p.log.highWatermark, 0, true)
-		case s.Full() || e.News(p.log.highWatermark, 0):
-			e.Tell(p.log.highWatermark, 0, false)
+			e.MarkSent(p.log.highWatermark, 0, true)
+		case s.Full() || e.OffsetsChanged(p.log.highWatermark, 0):
+			e.MarkSent(p.log.highWatermark, 0, false)
 		default:
 			continue
 		}
 		resp.Partitions = append(resp.Partitions, q)
 	}
-	s.Wait(false)
+	s.SetDelayed(false)
 	if s.ID() == 0 {
 		v.cache.Close(s, &session.Out{})
 	}
@@ -257,7 +257,7 @@ func (w *world) comeBack(v *server) {
 	v.answers = v.answers[1:]
 	v.open = slices.DeleteFunc(v.open, func(c Call) bool { return c.Seq == r.seq })
 	var out Out
-	w.f.Answer(v.node, r.seq, r.resp, nil, w.now, &out)
+	w.f.HandleResponse(v.node, r.seq, r.resp, nil, w.now, &out)
 	w.step(&out)
 }
 
@@ -265,7 +265,7 @@ func (w *world) comeBack(v *server) {
 func (w *world) breakLink(v *server) {
 	v.sent, v.answers = nil, nil
 	if f := v.waiting; f != nil { // as a table does when a connection closes
-		f.session.Wait(false)
+		f.session.SetDelayed(false)
 		if f.session.ID() == 0 {
 			v.cache.Close(f.session, &session.Out{})
 		}
@@ -275,7 +275,7 @@ func (w *world) breakLink(v *server) {
 	v.open = nil
 	for _, c := range open {
 		var out Out
-		w.f.Answer(v.node, c.Seq, nil, wire.ErrPeerGone, w.now, &out)
+		w.f.HandleResponse(v.node, c.Seq, nil, wire.ErrPeerGone, w.now, &out)
 		w.step(&out)
 	}
 }
@@ -283,7 +283,7 @@ func (w *world) breakLink(v *server) {
 // news tells a leader's session that a partition changed.
 func (w *world) news(g *log) {
 	for _, v := range w.leaders {
-		if woken := v.part(g).watch.News(false, nil); len(woken) > 0 && v.waiting != nil {
+		if woken := v.part(g).watch.Notify(false, nil); len(woken) > 0 && v.waiting != nil {
 			w.answer(v, false)
 		}
 	}
@@ -420,8 +420,8 @@ func (w *world) Check(t *rapid.T) {
 	for _, l := range w.f.leaders {
 		l.check()
 	}
-	for _, k := range w.f.links {
-		if k.removed || k.leader.links[k.log] != k {
+	for _, k := range w.f.partitions {
+		if k.removed || k.leader.partitions[k.log] != k {
 			t.Fatalf("%v is followed and gone", k.log)
 		}
 	}
@@ -431,18 +431,18 @@ func (w *world) Check(t *rapid.T) {
 func (w *world) agree() error {
 	for _, l := range w.f.leaders {
 		v := w.server(l.node)
-		if l.sessionEpoch == fullEpoch || v.waiting == nil || v.waiting.seq != l.inFlight {
+		if l.sessionEpoch == initialEpoch || v.waiting == nil || v.waiting.seq != l.inFlightSeq {
 			continue
 		}
 		n := 0
 		for e := range v.waiting.session.Entries() {
-			k := l.links[storage.LogID{Topic: e.Topic().ID, Partition: e.Index()}]
-			if k == nil || !k.inSession || k.sent != (fetchPosition{e.Offset, e.LogStart, e.LeaderEpoch, e.LastFetchedEpoch}) {
+			k := l.partitions[storage.LogID{Topic: e.Topic().ID, Partition: e.Index()}]
+			if k == nil || !k.inSession || k.sentPosition != (fetchPosition{e.Offset, e.LogStart, e.LeaderEpoch, e.LastFetchedEpoch}) {
 				return fmt.Errorf("node %d has %v-%d at %d, the follower %+v", l.node, e.Topic().ID, e.Index(), e.Offset, k)
 			}
 			n++
 		}
-		for _, k := range l.links {
+		for _, k := range l.partitions {
 			if k.inSession {
 				n--
 			}
@@ -455,24 +455,24 @@ func (w *world) agree() error {
 }
 
 // check panics unless what is counted is what there is.
-func (l *leader) check() {
+func (l *leaderState) check() {
 	n, followed, active := 0, 0, 0
 	for k := l.order.Front(); k != nil; k = k.orderLink.Next() {
 		n++
 		if !k.removed {
 			followed++
 		}
-		if k.active() {
+		if k.fetchable() {
 			active++
 		}
-		if k.dirty != slices.Contains(l.dirty, k) || l.links[k.log] != k || k.counted != k.active() {
+		if k.dirty != slices.Contains(l.dirty, k) || l.partitions[k.log] != k || k.countedFetchable != k.fetchable() {
 			panic(fmt.Sprintf("%+v is not where it is", k))
 		}
-		if !k.dirty && l.sessionEpoch != fullEpoch && !k.settled() {
+		if !k.dirty && l.sessionEpoch != initialEpoch && !k.sessionUpToDate() {
 			panic(fmt.Sprintf("%+v is to be told, and nobody knows", k))
 		}
 	}
-	if n != len(l.links) || followed != l.followed || active != l.active {
+	if n != len(l.partitions) || followed != l.followedCount || active != l.fetchableCount {
 		panic(fmt.Sprintf("%d links, %d followed, %d active: %+v", n, followed, active, l))
 	}
 }

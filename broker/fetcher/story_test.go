@@ -35,7 +35,7 @@ func TestStories(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Self = 1
 		s := &story{t: t, f: New(cfg)}
-		s.f.Register(7)
+		s.f.SetBrokerEpoch(7)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.sb.Reset()
 			var out Out
@@ -57,7 +57,7 @@ func TestStories(t *testing.T) {
 				var from, seq int
 				d.ScanArgs(t, "from", &from)
 				d.ScanArgs(t, "seq", &seq)
-				s.f.Answer(metadata.NodeID(from), uint64(seq), nil, wire.ErrPeerGone, s.now, &out)
+				s.f.HandleResponse(metadata.NodeID(from), uint64(seq), nil, wire.ErrPeerGone, s.now, &out)
 			case "pass":
 				var ms int
 				d.ScanArgs(t, "ms", &ms)
@@ -144,7 +144,7 @@ func (s *story) answer(d *datadriven.TestData, out *Out) {
 			resp.Partitions = append(resp.Partitions, p)
 		}
 	}
-	s.f.Answer(metadata.NodeID(from), uint64(seq), resp, nil, s.now, out)
+	s.f.HandleResponse(metadata.NodeID(from), uint64(seq), resp, nil, s.now, out)
 }
 
 func (s *story) print(out Out) {

@@ -27,9 +27,9 @@ type Config struct {
 	// Timeout is how long a request waits for a controller to be elected, unless
 	// it has a shorter time limit of its own.
 	Timeout time.Duration
-	// Glance is a shorter timeout, for two requests that need not wait for an election: DescribeQuorum,
-	// which the broker can serve without a controller, and automatic topic creation, which the client
-	// retries.
+	// Glance is the short timeout, used instead of Timeout for two requests that need not wait for an
+	// election: DescribeQuorum, which the broker can serve without a controller, and automatic topic
+	// creation, which the client retries.
 	Glance time.Duration
 	// Grace extends the timeout of a request in flight, so that the controller's own timeout
 	// response can arrive first.
@@ -43,27 +43,27 @@ func DefaultConfig() Config {
 	return Config{Timeout: 25 * time.Second, Glance: 2 * time.Second, Grace: 100 * time.Millisecond, RetryAfter: 20 * time.Millisecond}
 }
 
-// Asker is the caller's context for a request. It is opaque, and is returned in the Answer.
-type Asker any
+// Token is the caller's context for a request. It is opaque, and is returned in the Result.
+type Token any
 
 // Out collects the effects of a call. The caller acts on it and resets it.
 type Out struct {
 	Calls   []Call
-	Answers []Answer
+	Answers []Result
 }
 
 // Call is a request to the active controller.
 type Call struct {
 	To    metadata.NodeID
-	Seq   uint64 // to pass to Table.Answer
+	Seq   uint64 // to pass to Table.HandleResponse
 	Req   kmsg.Request
 	Inner *wire.Request // the client's request if Req is an Envelope, else nil
 }
 
-// Answer is the result of a request. Err matches metadata.ErrNotController if there was no
+// Result is the result of a request. Err matches metadata.ErrNotController if there was no
 // controller in time, and wire.ErrPeerGone if the outcome is unknown.
-type Answer struct {
-	Asker    Asker
+type Result struct {
+	Asker    Token
 	Response kmsg.Response
 	Err      error
 }
@@ -71,7 +71,7 @@ type Answer struct {
 // pendingRequest is a request in one of three states: waiting for a controller or a retry (seq
 // is 0), in flight (seq is not 0), or completed and waiting for the image to reach offset.
 type pendingRequest struct {
-	asker   Asker
+	token   Token
 	request kmsg.Request  // as it is sent
 	inner   *wire.Request // the client's request if request is an Envelope; nil for the broker's own
 	// timeoutAt ends the wait for a controller. A request in flight gets Config.Grace more.
@@ -82,7 +82,7 @@ type pendingRequest struct {
 	retryAt       clock.Instant // when Wake acts on a request that is not in flight
 
 	completed bool
-	result    Answer
+	result    Result
 	offset    metadata.Offset // of the request's effects in the metadata log
 }
 
@@ -91,23 +91,23 @@ type Table struct {
 	cfg        Config
 	controller metadata.NodeID
 	applied    metadata.Offset   // the offset that the local metadata image has reached
-	seq        uint64            // the number of the latest call
+	lastSeq    uint64            // the number of the latest call
 	pending    []*pendingRequest // oldest first
 }
 
 // New returns an empty table.
 func New(cfg Config) *Table { return &Table{cfg: cfg, controller: metadata.NoNode} }
 
-// Request forwards a client's request in an Envelope.
-func (t *Table) Request(r *wire.Request, asker Asker, now clock.Instant, out *Out) {
-	p := &pendingRequest{asker: asker, request: wire.Envelope(r), inner: r, applyDeadline: now.Add(t.cfg.Timeout)}
+// Forward forwards a client's request in an Envelope.
+func (t *Table) Forward(r *wire.Request, token Token, now clock.Instant, out *Out) {
+	p := &pendingRequest{token: token, request: wire.Envelope(r), inner: r, applyDeadline: now.Add(t.cfg.Timeout)}
 	p.timeoutAt = now.Add(t.timeout(r.Body))
 	t.add(p, out)
 }
 
-// Ask sends one of the broker's own requests, which must be safe to repeat.
-func (t *Table) Ask(req kmsg.Request, asker Asker, now clock.Instant, out *Out) {
-	p := &pendingRequest{asker: asker, request: req, applyDeadline: now.Add(t.cfg.Timeout)}
+// SendInternal sends one of the broker's own requests, which must be safe to repeat.
+func (t *Table) SendInternal(req kmsg.Request, token Token, now clock.Instant, out *Out) {
+	p := &pendingRequest{token: token, request: req, applyDeadline: now.Add(t.cfg.Timeout)}
 	p.timeoutAt = p.applyDeadline
 	// The broker's own CreateTopics is an automatic topic creation.
 	if _, ok := req.(*kmsg.CreateTopicsRequest); ok {
@@ -134,27 +134,30 @@ func (t *Table) add(p *pendingRequest, out *Out) {
 
 func (t *Table) trySend(p *pendingRequest, out *Out) {
 	if t.controller == metadata.NoNode {
-		p.retryAt = p.timeoutAt // Leader sends it earlier if a controller is elected
+		p.retryAt = p.timeoutAt // SetController sends it earlier if a controller is elected
 		return
 	}
-	t.seq++
-	p.seq, p.retryAt = t.seq, clock.Never
+	t.lastSeq++
+	p.seq = t.lastSeq
+	p.retryAt = clock.Never
 	out.Calls = append(out.Calls, Call{t.controller, p.seq, p.request, p.inner})
 }
 
-// Leader sets the active controller, which may be metadata.NoNode.
-func (t *Table) Leader(node metadata.NodeID, out *Out) {
+// SetController sets the active controller, which may be metadata.NoNode.
+func (t *Table) SetController(node metadata.NodeID, out *Out) {
 	t.controller = node
 	for _, p := range t.pending {
-		// Send the waiting requests. The broker's own are sent again even if they are in flight.
-		if !p.completed && (p.seq == 0 || p.inner == nil && node != metadata.NoNode) {
+		waiting := p.seq == 0
+		// The broker's own requests are sent again even if they are in flight.
+		resend := p.inner == nil && node != metadata.NoNode
+		if !p.completed && (waiting || resend) {
 			t.trySend(p, out)
 		}
 	}
 }
 
-// Answer handles the response to a Call, or its error.
-func (t *Table) Answer(seq uint64, resp any, err error, now clock.Instant, out *Out) {
+// HandleResponse handles the response to a Call, or its error.
+func (t *Table) HandleResponse(seq uint64, resp any, err error, now clock.Instant, out *Out) {
 	i := slices.IndexFunc(t.pending, func(p *pendingRequest) bool { return p.seq == seq })
 	if i < 0 {
 		return // the request has timed out, or was sent again under another number
@@ -162,30 +165,27 @@ func (t *Table) Answer(seq uint64, resp any, err error, now clock.Instant, out *
 	p := t.pending[i]
 	p.seq = 0
 	response, _ := resp.(kmsg.Response)
-	if e, ok := response.(*kmsg.EnvelopeResponse); ok && p.inner != nil {
+	if envelope, ok := response.(*kmsg.EnvelopeResponse); ok && p.inner != nil {
 		// The controller tags the Envelope with the offset that the local image must reach.
-		response, p.offset, err = wire.Unwrap(e, p.inner.Body)
+		response, p.offset, err = wire.Unwrap(envelope, p.inner.Body)
 	}
-	// Retry if the request was certainly not applied: the node is not the controller, as the response or
-	// the error says, or a client's request was never sent.
-	if (err == nil && notController(response)) || code(err) == code(metadata.ErrNotController) || p.inner != nil && errors.Is(err, wire.ErrNotSent) {
+
+	// Retry if the request was certainly not applied.
+	wrongController := (err == nil && isNotController(response)) || wire.Code(err) == wire.Code(metadata.ErrNotController)
+	clientRequestNotSent := p.inner != nil && errors.Is(err, wire.ErrNotSent)
+	if wrongController || clientRequestNotSent {
 		p.retryAt = min(now.Add(t.cfg.RetryAfter), p.timeoutAt)
 		return
 	}
-	p.completed, p.result, p.retryAt = true, Answer{p.asker, response, err}, p.applyDeadline
+	p.completed = true
+	p.result = Result{Asker: p.token, Response: response, Err: err}
+	p.retryAt = p.applyDeadline
 	t.deliver(out)
 }
 
-func code(err error) int16 {
-	if err == nil {
-		return 0
-	}
-	return wire.Code(err)
-}
-
-// notController reports whether the response to one of the broker's own requests is
+// isNotController reports whether the response to one of the broker's own requests is
 // NOT_CONTROLLER.
-func notController(resp kmsg.Response) bool {
+func isNotController(resp kmsg.Response) bool {
 	code := wire.Code(metadata.ErrNotController)
 	switch r := resp.(type) {
 	case *kmsg.AllocateProducerIDsResponse:
@@ -208,8 +208,8 @@ func timeoutError(r *wire.Request) error {
 	return wire.ErrPeerGone
 }
 
-// Applied sets the offset that the local image has reached.
-func (t *Table) Applied(applied metadata.Offset, out *Out) {
+// SetApplied sets the offset that the local image has reached.
+func (t *Table) SetApplied(applied metadata.Offset, out *Out) {
 	t.applied = applied
 	t.deliver(out)
 }
@@ -244,14 +244,17 @@ func (t *Table) Wake(now clock.Instant, out *Out) {
 		switch {
 		case p.seq != 0 && now >= p.timeoutAt.Add(t.cfg.Grace):
 			// The call in flight has timed out.
-			p.seq, p.completed, p.result = 0, true, Answer{Asker: p.asker, Err: timeoutError(p.inner)}
+			p.seq = 0
+			p.completed = true
+			p.result = Result{Asker: p.token, Err: timeoutError(p.inner)}
 		case p.seq != 0 || now < p.retryAt: // not due yet
 		case p.completed:
 			// The image has not caught up by applyDeadline. The response is valid anyway, so let deliver
 			// return it.
 			p.offset = 0
 		case now >= p.timeoutAt:
-			p.completed, p.result = true, Answer{Asker: p.asker, Err: metadata.ErrNotController}
+			p.completed = true
+			p.result = Result{Asker: p.token, Err: metadata.ErrNotController}
 		default:
 			t.trySend(p, out)
 		}

@@ -25,7 +25,7 @@ func open(t *testing.T) *harness { return &harness{t: t, tab: New(DefaultConfig(
 func (d *harness) request(asker string) {
 	body := kmsg.NewPtrDeleteTopicsRequest()
 	body.Version = 6
-	d.tab.Request(&wire.Request{Body: body, Peer: wire.NoPeer, ClientID: "c"}, asker, d.now, &d.out)
+	d.tab.Forward(&wire.Request{Body: body, Peer: wire.NoPeer, ClientID: "c"}, asker, d.now, &d.out)
 }
 
 func (d *harness) call() Call {
@@ -49,7 +49,7 @@ func (d *harness) answer(c Call, r wire.Response) {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	d.tab.Answer(c.Seq, resp, nil, d.now, &d.out)
+	d.tab.HandleResponse(c.Seq, resp, nil, d.now, &d.out)
 }
 
 func (d *harness) deleted(at metadata.Offset) wire.Response {
@@ -58,7 +58,7 @@ func (d *harness) deleted(at metadata.Offset) wire.Response {
 	return wire.Response{Body: resp, Offset: at}
 }
 
-func (d *harness) answers(want int) []Answer {
+func (d *harness) answers(want int) []Result {
 	d.t.Helper()
 	if len(d.out.Answers) != want {
 		d.t.Fatalf("%d answers, want %d", len(d.out.Answers), want)
@@ -70,7 +70,7 @@ func (d *harness) answers(want int) []Answer {
 
 func TestResponseWaitsForTheImage(t *testing.T) {
 	d := open(t)
-	d.tab.Leader(2, &d.out)
+	d.tab.SetController(2, &d.out)
 	d.request("a")
 	c := d.call()
 	if c.To != 2 || c.Inner == nil {
@@ -78,9 +78,9 @@ func TestResponseWaitsForTheImage(t *testing.T) {
 	}
 	d.answer(c, d.deleted(7))
 	d.answers(0)
-	d.tab.Applied(6, &d.out)
+	d.tab.SetApplied(6, &d.out)
 	d.answers(0)
-	d.tab.Applied(7, &d.out)
+	d.tab.SetApplied(7, &d.out)
 	if a := d.answers(1)[0]; a.Asker != "a" || a.Err != nil || a.Response.Key() != 20 {
 		t.Errorf("answer %+v", a)
 	}
@@ -88,21 +88,21 @@ func TestResponseWaitsForTheImage(t *testing.T) {
 
 func TestRetryOnlyAfterNotController(t *testing.T) {
 	d := open(t)
-	d.tab.Leader(2, &d.out)
+	d.tab.SetController(2, &d.out)
 	d.request("a")
 	d.answer(d.call(), wire.Response{Err: metadata.ErrNotController})
 	d.answers(0)
-	d.tab.Leader(3, &d.out)
+	d.tab.SetController(3, &d.out)
 	c := d.call()
 	if c.To != 3 {
 		t.Errorf("asked %d, want the new controller", c.To)
 	}
 	// This one may have done it.
-	d.tab.Answer(c.Seq, nil, wire.ErrPeerGone, d.now, &d.out)
+	d.tab.HandleResponse(c.Seq, nil, wire.ErrPeerGone, d.now, &d.out)
 	if a := d.answers(1)[0]; !errors.Is(a.Err, wire.ErrPeerGone) {
 		t.Errorf("err %v, want that nobody knows", a.Err)
 	}
-	d.tab.Leader(2, &d.out)
+	d.tab.SetController(2, &d.out)
 	if len(d.out.Calls) != 0 {
 		t.Error("asked again")
 	}
@@ -110,18 +110,18 @@ func TestRetryOnlyAfterNotController(t *testing.T) {
 
 func TestUnsentRequestIsRetried(t *testing.T) {
 	d := open(t)
-	d.tab.Leader(2, &d.out)
+	d.tab.SetController(2, &d.out)
 	d.request("a")
-	d.tab.Answer(d.call().Seq, nil, wire.ErrNotSent, d.now, &d.out)
+	d.tab.HandleResponse(d.call().Seq, nil, wire.ErrNotSent, d.now, &d.out)
 	d.answers(0)
-	d.tab.Leader(3, &d.out)
+	d.tab.SetController(3, &d.out)
 	d.answer(d.call(), d.deleted(0))
 	d.answers(1)
 }
 
 func TestTheSameControllerIsAskedAgainALittleLater(t *testing.T) {
 	d := open(t)
-	d.tab.Leader(2, &d.out)
+	d.tab.SetController(2, &d.out)
 	d.request("a")
 	d.answer(d.call(), wire.Response{Err: metadata.ErrNotController})
 	if len(d.out.Calls) != 0 {
@@ -138,10 +138,10 @@ func TestTheSameControllerIsAskedAgainALittleLater(t *testing.T) {
 
 func TestARefusalWhileNobodyLeadsWaitsForALeader(t *testing.T) {
 	d := open(t)
-	d.tab.Leader(2, &d.out)
+	d.tab.SetController(2, &d.out)
 	d.request("a")
 	d.answer(d.call(), wire.Response{Err: metadata.ErrNotController})
-	d.tab.Leader(metadata.NoNode, &d.out)
+	d.tab.SetController(metadata.NoNode, &d.out)
 	for wakes := 0; d.tab.NextWake() != clock.Never; wakes++ {
 		if wakes == 3 {
 			t.Fatalf("wants to be woken again and again, at %v", d.tab.NextWake())
@@ -180,18 +180,18 @@ func TestOwnRequestsHaveNoEnvelope(t *testing.T) {
 		{kmsg.NewPtrCreateTopicsRequest(), topics, kmsg.NewPtrCreateTopicsResponse()},
 	} {
 		d := open(t)
-		d.tab.Leader(2, &d.out)
-		d.tab.Ask(x.req, "own", d.now, &d.out)
+		d.tab.SetController(2, &d.out)
+		d.tab.SendInternal(x.req, "own", d.now, &d.out)
 		c := d.call()
 		if c.Req != x.req || c.Inner != nil {
 			t.Errorf("call %+v", c)
 		}
-		d.tab.Answer(c.Seq, x.refused, nil, d.now, &d.out)
+		d.tab.HandleResponse(c.Seq, x.refused, nil, d.now, &d.out)
 		d.answers(0)
 		d.now = d.tab.NextWake()
 		d.tab.Wake(d.now, &d.out)
 		c = d.call()
-		d.tab.Answer(c.Seq, x.isAnswered, nil, d.now, &d.out)
+		d.tab.HandleResponse(c.Seq, x.isAnswered, nil, d.now, &d.out)
 		if a := d.answers(1)[0]; a.Asker != "own" {
 			t.Errorf("answer %+v", a)
 		}
@@ -201,23 +201,23 @@ func TestOwnRequestsHaveNoEnvelope(t *testing.T) {
 // A controller whose machine has lost power says nothing, and its connection does not break soon.
 func TestOwnRequestsAreResentToANewController(t *testing.T) {
 	d := open(t)
-	d.tab.Leader(2, &d.out)
-	d.tab.Ask(kmsg.NewPtrAllocateProducerIDsRequest(), "own", d.now, &d.out)
+	d.tab.SetController(2, &d.out)
+	d.tab.SendInternal(kmsg.NewPtrAllocateProducerIDsRequest(), "own", d.now, &d.out)
 	old := d.call()
 	d.request("a client")
 	client := d.call()
-	d.tab.Leader(metadata.NoNode, &d.out)
+	d.tab.SetController(metadata.NoNode, &d.out)
 	if len(d.out.Calls) != 0 {
 		t.Fatal("a call to nobody")
 	}
-	d.tab.Leader(3, &d.out)
+	d.tab.SetController(3, &d.out)
 	c := d.call() // a client's request is not resent, since it may have been applied
 	if c.To != 3 || c.Req != old.Req {
 		t.Errorf("call %+v", c)
 	}
-	d.tab.Answer(old.Seq, nil, wire.ErrPeerGone, d.now, &d.out)
+	d.tab.HandleResponse(old.Seq, nil, wire.ErrPeerGone, d.now, &d.out)
 	d.answers(0)
-	d.tab.Answer(c.Seq, kmsg.NewPtrAllocateProducerIDsResponse(), nil, d.now, &d.out)
+	d.tab.HandleResponse(c.Seq, kmsg.NewPtrAllocateProducerIDsResponse(), nil, d.now, &d.out)
 	if a := d.answers(1)[0]; a.Asker != "own" || a.Err != nil {
 		t.Errorf("answer %+v", a)
 	}
@@ -239,7 +239,7 @@ func TestRequestTimeoutBoundsTheWaitForAController(t *testing.T) {
 		{kmsg.NewPtrUnregisterBrokerRequest(), DefaultConfig().Timeout},
 	} {
 		d := open(t)
-		d.tab.Request(&wire.Request{Body: x.body, Peer: wire.NoPeer}, "a", d.now, &d.out)
+		d.tab.Forward(&wire.Request{Body: x.body, Peer: wire.NoPeer}, "a", d.now, &d.out)
 		if at := d.tab.NextWake(); at != clock.Instant(x.want) {
 			t.Errorf("%T gives up at %v, want %v", x.body, at, x.want)
 		}
@@ -268,11 +268,11 @@ func TestRequestTimeoutBoundsTheWaitForAResponse(t *testing.T) {
 		{create, true, cfg.Glance, wire.ErrPeerGone},
 	} {
 		d := open(t)
-		d.tab.Leader(2, &d.out)
+		d.tab.SetController(2, &d.out)
 		if x.own {
-			d.tab.Ask(x.body, "a", d.now, &d.out)
+			d.tab.SendInternal(x.body, "a", d.now, &d.out)
 		} else {
-			d.tab.Request(&wire.Request{Body: x.body, Peer: wire.NoPeer}, "a", d.now, &d.out)
+			d.tab.Forward(&wire.Request{Body: x.body, Peer: wire.NoPeer}, "a", d.now, &d.out)
 		}
 		c := d.call()
 		if d.now = d.tab.NextWake(); d.now != clock.Instant(x.want+cfg.Grace) {
@@ -282,7 +282,7 @@ func TestRequestTimeoutBoundsTheWaitForAResponse(t *testing.T) {
 		if a := d.answers(1)[0]; !errors.Is(a.Err, x.err) {
 			t.Errorf("answer %+v, want %v", a, x.err)
 		}
-		d.tab.Answer(c.Seq, nil, wire.ErrPeerGone, d.now, &d.out) // too late
+		d.tab.HandleResponse(c.Seq, nil, wire.ErrPeerGone, d.now, &d.out) // too late
 		d.answers(0)
 	}
 }

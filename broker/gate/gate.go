@@ -32,8 +32,8 @@ var ErrStarting = fmt.Errorf("%w: this node has not loaded the users and ACLs ye
 // ErrNodePassword is the error for a client that presents a password meant for nodes.
 var ErrNodePassword = errors.New("the password in the JAAS entry admits nodes only, and is not this user's current password")
 
-// staleSession bounds the session of a node whose password may be out of date (Login.Stale).
-const staleSession = 10 * time.Second
+// staleSessionLifetime bounds the session of a node whose password may be out of date (Login.Stale).
+const staleSessionLifetime = 10 * time.Second
 
 // Gate is the admission rules of one listener. The zero value admits every valid login.
 type Gate struct {
@@ -63,9 +63,9 @@ type Login struct {
 type Session struct {
 	// Lifetime is the time until the session ends, or zero for never.
 	Lifetime time.Duration
-	// NotClient, if set, restricts the session to a node of the cluster. It is the error that a client
+	// ClientErr, if set, restricts the session to a node of the cluster. It is the error that a client
 	// gets.
-	NotClient error
+	ClientErr error
 	// Provisional is set if a node was admitted by a stale credential. Unlike other nodes, it
 	// must log in again after Lifetime.
 	Provisional bool
@@ -76,23 +76,26 @@ type Session struct {
 //
 // A stale login of a principal that is not a node fails with ErrStarting, so that the client retries after
 // the replay.
-func (g *Gate) Admit(l Login, limit time.Duration) (Session, error) {
-	s, notNode := Session{Lifetime: shorter(l.Lifetime, limit)}, g.CheckNode(l.Principal)
+func (g *Gate) Admit(login Login, limit time.Duration) (Session, error) {
+	session := Session{Lifetime: shorterLifetime(login.Lifetime, limit)}
+	notNodeErr := g.CheckNode(login.Principal)
 	switch {
-	case notNode != nil && l.Stale:
+	case notNodeErr != nil && login.Stale:
 		return Session{}, ErrStarting
-	case notNode != nil && g.NodesOnly:
-		return Session{}, notNode
-	case l.Stale && !l.NodePassword:
+	case notNodeErr != nil && g.NodesOnly:
+		return Session{}, notNodeErr
+	case login.Stale && !login.NodePassword:
 		// The node's password may have been changed, so it must log in again soon.
-		s.NotClient, s.Lifetime, s.Provisional = ErrStarting, shorter(s.Lifetime, staleSession), true
-	case l.Stale:
+		session.ClientErr = ErrStarting
+		session.Lifetime = shorterLifetime(session.Lifetime, staleSessionLifetime)
+		session.Provisional = true
+	case login.Stale:
 		// A node password cannot be out of date, so the session is not shortened.
-		s.NotClient = ErrStarting
-	case l.NodePassword:
-		s.NotClient = ErrNodePassword
+		session.ClientErr = ErrStarting
+	case login.NodePassword:
+		session.ClientErr = ErrNodePassword
 	}
-	return s, nil
+	return session, nil
 }
 
 // CheckNode returns an error unless a principal may act as a node of the cluster.
@@ -109,9 +112,9 @@ func (g *Gate) Privileged(principal string) bool {
 	return slices.Contains(g.Nodes, principal) || slices.Contains(g.SuperUsers, principal)
 }
 
-// shorter returns the shorter of two lifetimes, where zero is unlimited.
-func shorter(a, b time.Duration) time.Duration {
-	if a == 0 || b != 0 && b < a {
+// shorterLifetime returns the shorter of two lifetimes, where zero is unlimited.
+func shorterLifetime(a, b time.Duration) time.Duration {
+	if a == 0 || (b != 0 && b < a) {
 		return b
 	}
 	return a

@@ -29,7 +29,7 @@ func (s classicState) String() string {
 	return [...]string{stateEmpty, "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
-// classic is a group that uses the classic rebalance protocol. One member, the leader, assigns partitions or
+// classicGroup is a group that uses the classic rebalance protocol. One member, the leader, assigns partitions or
 // other resources. The coordinator only establishes the membership of each generation and distributes the
 // leader's assignments.
 //
@@ -43,7 +43,7 @@ func (s classicState) String() string {
 //
 // Sources: KIP-62 (rebalance timeout), KIP-134 (initial delay), KIP-345 (static members), KIP-394 (member id
 // required to join), KIP-559 (protocol in SyncGroup), KIP-800 (reasons), KIP-814 (static leaders).
-type classic struct {
+type classicGroup struct {
 	shard *Shard
 	id    string
 
@@ -51,24 +51,24 @@ type classic struct {
 	// one. Only replay changes the two.
 	recordHash uint64
 	hasRecord  bool
-	// recordedIDs maps the instance ids in the last record to their member ids, and
+	// recordedMemberIDs maps the instance ids in the last record to their member ids, and
 	// recordValue is that record's value. Both are nil if it has no static members.
-	recordedIDs map[string]string
-	recordValue []byte
-	// live is false while the shard loads, when each replayed record replaces the group. Once it is set, the
+	recordedMemberIDs map[string]string
+	recordValue       []byte
+	// serving is false while the shard loads, when each replayed record replaces the group. Once it is set, the
 	// group serves requests and may be ahead of its record, so replay leaves the fields below alone.
-	live bool
+	serving bool
 	// recordWritten is set as soon as this coordinator produces a record of the group, which is before the
-	// replay of that record sets hasRecord. It keeps dropIfUnused from removing the group in between.
+	// replay of that record sets hasRecord. It keeps removeIfUnused from removing the group in between.
 	recordWritten bool
 	// downgraded means that the generation was converted from a consumer group and has
 	// never had a leader. Its record names none, and a coordinator that loads such a
 	// record starts a rebalance.
 	downgraded bool
-	// leaderUnaware means that the leader is a static member that may have restarted without learning that it
+	// leaderActsAsFollower means that the leader is a static member that may have restarted without learning that it
 	// leads, as happens before JoinGroup version 9. Such a leader does not start a rebalance when a topic
 	// gains partitions, so the coordinator does; see classic_new_partitions.go.
-	leaderUnaware bool
+	leaderActsAsFollower bool
 
 	state classicState
 	// initialRebalance is set while the state is classicPreparing after classicEmpty.
@@ -82,14 +82,14 @@ type classic struct {
 	leader *classicMember
 
 	members        []*classicMember          // in the order in which they joined
-	byID           map[string]*classicMember // members and pending members
-	instances      map[string]*classicMember // static members, by group.instance.id
+	membersByID    map[string]*classicMember // members and pending members
+	staticMembers  map[string]*classicMember // static members, by group.instance.id
 	protocolCounts map[string]int            // the number of members that support each protocol
 	awaitingJoin   int                       // the number of members whose JoinGroup is deferred
 	pendingSyncs   int                       // the number of members that have yet to send SyncGroup
 
-	topics     map[string]struct{} // the members' subscribed topics; nil if unknown
-	rebalances []wire.Rebalance    // the most recent, oldest first
+	subscribedTopics map[string]struct{} // the members' subscribed topics; nil if unknown
+	rebalances       []wire.Rebalance    // the most recent, oldest first
 
 	// deadline is when the current phase times out, or Never. In classicPreparing the join phase then ends;
 	// in later states, members with syncPending are removed. timerAt is when the group's entry in the
@@ -101,10 +101,10 @@ type classic struct {
 
 // classicMember is a member or a pending member of a classic group.
 type classicMember struct {
-	group        *classic
-	id           string
-	instance     *string // group.instance.id of a static member
-	client, host string
+	group                *classicGroup
+	id                   string
+	instanceID           *string // group.instance.id of a static member
+	clientID, clientHost string
 
 	sessionTimeout, rebalanceTimeout time.Duration
 	// protocols are those that the member supports, preferred first. Their names are unique.
@@ -114,12 +114,12 @@ type classicMember struct {
 
 	// pending means that the client has been given this id but has not joined with it
 	// (KIP-394). A pending member is in the group's byID only.
-	pending     bool
-	isNew       bool   // the member's first JoinGroup has had no response yet
-	syncPending bool   // the member has not sent SyncGroup in this generation
-	removed     bool   // the member is no longer in the group, so its timers do nothing
-	join        waiter // the deferred JoinGroup; only in classicPreparing
-	sync        waiter // the deferred SyncGroup; only in classicCompleting
+	pending      bool
+	isNew        bool           // the member's first JoinGroup has had no response yet
+	syncPending  bool           // the member has not sent SyncGroup in this generation
+	removed      bool           // the member is no longer in the group, so its timers do nothing
+	deferredJoin responseHandle // the deferred JoinGroup; only in classicPreparing
+	deferredSync responseHandle // the deferred SyncGroup; only in classicCompleting
 
 	// deadline is when the member's session expires unless it is renewed, and timerAt is when its entry in
 	// the shard's timer heap fires. Invariant: a member that is new or has no deferred request has such an
@@ -127,8 +127,8 @@ type classicMember struct {
 	deadline, timerAt clock.Instant
 }
 
-// waiter identifies a request whose response may be deferred. The zero value is no request.
-type waiter struct {
+// responseHandle identifies a request whose response may be deferred. The zero value is no request.
+type responseHandle struct {
 	caller  wire.Caller
 	version int16
 	waiting bool // false only in the zero value
@@ -143,29 +143,36 @@ const (
 	maxTimerDelay = time.Minute
 )
 
-func newClassic(s *Shard, id string) *classic {
-	return &classic{
-		shard: s, id: id, stateTimestamp: record.NoTimestamp, deadline: clock.Never, timerAt: clock.Never,
-		byID: map[string]*classicMember{}, instances: map[string]*classicMember{}, protocolCounts: map[string]int{},
+func newClassic(s *Shard, id string) *classicGroup {
+	return &classicGroup{
+		shard:          s,
+		id:             id,
+		stateTimestamp: record.NoTimestamp,
+		deadline:       clock.Never,
+		timerAt:        clock.Never,
+		membersByID:    map[string]*classicMember{},
+		staticMembers:  map[string]*classicMember{},
+		protocolCounts: map[string]int{},
 	}
 }
 
-func newClassicMember(g *classic, id string) *classicMember {
+func newClassicMember(g *classicGroup, id string) *classicMember {
 	return &classicMember{group: g, id: id, deadline: clock.Never, timerAt: clock.Never}
 }
 
 // validateMember returns the member with the given ids, or an error if it is unknown, pending
 // or fenced.
-func (g *classic) validateMember(member string, instance *string) (*classicMember, error) {
-	if instance != nil {
-		switch m := g.instances[*instance]; {
+func (g *classicGroup) validateMember(memberID string, instanceID *string) (*classicMember, error) {
+	if instanceID != nil {
+		m := g.staticMembers[*instanceID]
+		switch {
 		case m == nil:
 			return nil, wire.ErrUnknownMember
-		case m.id != member:
+		case m.id != memberID:
 			return nil, wire.ErrFencedInstance
 		}
 	}
-	m := g.byID[member]
+	m := g.membersByID[memberID]
 	if m == nil || m.pending {
 		return nil, wire.ErrUnknownMember
 	}
@@ -173,8 +180,8 @@ func (g *classic) validateMember(member string, instance *string) (*classicMembe
 }
 
 // validateGeneration is like validateMember, and also requires the current generation.
-func (g *classic) validateGeneration(member string, instance *string, generation int32) (*classicMember, error) {
-	m, err := g.validateMember(member, instance)
+func (g *classicGroup) validateGeneration(memberID string, instanceID *string, generation int32) (*classicMember, error) {
+	m, err := g.validateMember(memberID, instanceID)
 	if err == nil && generation != g.generation {
 		return nil, wire.ErrIllegalGeneration
 	}
@@ -182,12 +189,12 @@ func (g *classic) validateGeneration(member string, instance *string, generation
 }
 
 // add adds m to the members. The first member becomes the leader.
-func (g *classic) add(m *classicMember) {
+func (g *classicGroup) add(m *classicMember) {
 	m.pending = false
 	g.members = append(g.members, m)
-	g.byID[m.id] = m
-	if m.instance != nil {
-		g.instances[*m.instance] = m
+	g.membersByID[m.id] = m
+	if m.instanceID != nil {
+		g.staticMembers[*m.instanceID] = m
 	}
 	if g.leader == nil {
 		g.leader = m
@@ -196,10 +203,10 @@ func (g *classic) add(m *classicMember) {
 }
 
 // remove removes a member or pending member, which must have no deferred request.
-func (g *classic) remove(m *classicMember) {
-	pending := m.pending
+func (g *classicGroup) remove(m *classicMember) {
+	wasPending := m.pending
 	g.unindex(m)
-	if !pending {
+	if !wasPending {
 		i := slices.Index(g.members, m)
 		g.members = slices.Delete(g.members, i, i+1)
 	}
@@ -209,7 +216,7 @@ func (g *classic) remove(m *classicMember) {
 }
 
 // removeFunc removes the members for which del returns true, in one pass, and returns them.
-func (g *classic) removeFunc(del func(*classicMember) bool) (removed []*classicMember) {
+func (g *classicGroup) removeFunc(del func(*classicMember) bool) (removed []*classicMember) {
 	g.members = slices.DeleteFunc(g.members, func(m *classicMember) bool {
 		if !del(m) {
 			return false
@@ -224,7 +231,7 @@ func (g *classic) removeFunc(del func(*classicMember) bool) (removed []*classicM
 	return removed
 }
 
-func (g *classic) firstMember() *classicMember {
+func (g *classicGroup) firstMember() *classicMember {
 	if len(g.members) == 0 {
 		return nil
 	}
@@ -232,28 +239,31 @@ func (g *classic) firstMember() *classicMember {
 }
 
 // unindex removes m from the group's indexes and counts. The caller updates members and leader.
-func (g *classic) unindex(m *classicMember) {
-	assert.That(!m.join.waiting && !m.sync.waiting, "group: removed member has a pending request")
-	delete(g.byID, m.id)
+func (g *classicGroup) unindex(m *classicMember) {
+	assert.That(!m.deferredJoin.waiting && !m.deferredSync.waiting, "group: removed member has a pending request")
+	delete(g.membersByID, m.id)
 	if !m.pending {
 		g.countProtocols(m.protocols, -1)
 		g.clearPendingSync(m)
-		if m.instance != nil && g.instances[*m.instance] == m {
-			delete(g.instances, *m.instance)
+		if m.instanceID != nil && g.staticMembers[*m.instanceID] == m {
+			delete(g.staticMembers, *m.instanceID)
 		}
 	}
 	// A timer may keep the member reachable for a while, so release its buffers.
-	m.removed, m.protocols, m.assignment = true, nil, nil
+	m.protocols, m.assignment = nil, nil
+	m.removed = true
 }
 
 // numPending returns the number of pending members.
-func (g *classic) numPending() int { return len(g.byID) - len(g.members) }
+func (g *classicGroup) numPending() int { return len(g.membersByID) - len(g.members) }
 
 // allJoined reports whether every member has rejoined and no member is pending.
-func (g *classic) allJoined() bool { return g.awaitingJoin == len(g.members) && g.numPending() == 0 }
+func (g *classicGroup) allJoined() bool {
+	return g.awaitingJoin == len(g.members) && g.numPending() == 0
+}
 
 // clearPendingSync stops expecting a SyncGroup from m.
-func (g *classic) clearPendingSync(m *classicMember) {
+func (g *classicGroup) clearPendingSync(m *classicMember) {
 	if m.syncPending {
 		m.syncPending = false
 		g.pendingSyncs--
@@ -262,7 +272,7 @@ func (g *classic) clearPendingSync(m *classicMember) {
 
 // rebalanceTimeout returns the longest of the members' rebalance timeouts. It is at least a
 // millisecond, so that the current operation's records are replayed before it expires.
-func (g *classic) rebalanceTimeout() time.Duration {
+func (g *classicGroup) rebalanceTimeout() time.Duration {
 	longest := time.Millisecond
 	for _, m := range g.members {
 		longest = max(longest, m.rebalanceTimeout)
@@ -270,61 +280,67 @@ func (g *classic) rebalanceTimeout() time.Duration {
 	return longest
 }
 
-func (g *classic) transition(to classicState, at Moment) {
+func (g *classicGroup) transitionTo(to classicState, at Moment) {
 	g.initialRebalance = to == classicPreparing && g.state == classicEmpty
-	g.state, g.stateTimestamp = to, at.Time()
+	g.state = to
+	g.stateTimestamp = at.Time()
 }
 
 // log adds a log line about the group.
-func (g *classic) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
+func (g *classicGroup) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
 	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
 }
 
 // checkInvariants asserts that the group's indexes, counts and deadlines agree with its members
 // and state.
-func (g *classic) checkInvariants() {
-	waiting, pendingSyncs, statics := 0, 0, 0
+func (g *classicGroup) checkInvariants() {
+	deferredJoins, pendingSyncs, numStatic := 0, 0, 0
 	supported := map[string]int{}
 	for _, m := range g.members {
-		assert.That(g.byID[m.id] == m && !m.pending && !m.removed && m.group == g, "group: member is missing from the index")
-		assert.That(!m.join.waiting || g.state == classicPreparing, "group: pending JoinGroup outside a rebalance")
-		assert.That(!m.sync.waiting || g.state == classicCompleting && !m.syncPending, "group: pending SyncGroup outside CompletingRebalance")
+		assert.That(g.membersByID[m.id] == m && !m.pending && !m.removed && m.group == g, "group: member is missing from the index")
+		assert.That(!m.deferredJoin.waiting || g.state == classicPreparing, "group: pending JoinGroup outside a rebalance")
+		assert.That(!m.deferredSync.waiting || (g.state == classicCompleting && !m.syncPending), "group: pending SyncGroup outside CompletingRebalance")
 		// A member needs a session timer unless it waits for a SyncGroup response, or for a JoinGroup
 		// response other than its first.
-		assert.That(m.join.waiting && !m.isNew || m.sync.waiting || m.timerAt <= m.deadline && m.timerAt != clock.Never,
-			"group: idle member has no session deadline")
+		awaitsResponse := (m.deferredJoin.waiting && !m.isNew) || m.deferredSync.waiting
+		hasTimer := m.timerAt <= m.deadline && m.timerAt != clock.Never
+		assert.That(awaitsResponse || hasTimer, "group: idle member has no session deadline")
 		for _, p := range m.protocols {
 			supported[p.Name]++
 		}
-		if m.join.waiting {
-			waiting++
+		if m.deferredJoin.waiting {
+			deferredJoins++
 		}
 		if m.syncPending {
 			pendingSyncs++
 		}
-		if m.instance != nil {
-			statics++
-			assert.That(g.instances[*m.instance] == m, "group: static member is missing from the instance index")
+		if m.instanceID != nil {
+			numStatic++
+			assert.That(g.staticMembers[*m.instanceID] == m, "group: static member is missing from the instance index")
 		}
 	}
-	assert.That(g.awaitingJoin == waiting && g.pendingSyncs == pendingSyncs && len(g.instances) == statics && maps.Equal(g.protocolCounts, supported),
+	assert.That(g.awaitingJoin == deferredJoins && g.pendingSyncs == pendingSyncs && len(g.staticMembers) == numStatic && maps.Equal(g.protocolCounts, supported),
 		"group: inconsistent member counts")
-	assert.That(g.pendingSyncs == 0 || g.state == classicCompleting || g.state == classicStable, "group: SyncGroup expected before the join phase ended")
+	joinPhaseOver := g.state == classicCompleting || g.state == classicStable
+	assert.That(g.pendingSyncs == 0 || joinPhaseOver, "group: SyncGroup expected before the join phase ended")
 	assert.That((g.leader == nil) == (len(g.members) == 0), "group: leader and member list are inconsistent")
-	assert.That(g.leader == nil || g.byID[g.leader.id] == g.leader, "group: the leader is not a member")
+	assert.That(g.leader == nil || g.membersByID[g.leader.id] == g.leader, "group: the leader is not a member")
 	assert.That(g.state != classicEmpty || len(g.members) == 0, "group: empty group has members")
-	assert.That(g.state != classicStable && g.state != classicCompleting || len(g.members) > 0, "group: generation has no members")
-	assert.That(g.state != classicPreparing && g.pendingSyncs == 0 || g.deadline != clock.Never, "group: rebalance has no deadline")
+	assert.That(!joinPhaseOver || len(g.members) > 0, "group: generation has no members")
+	needsDeadline := g.state == classicPreparing || g.pendingSyncs != 0
+	assert.That(!needsDeadline || g.deadline != clock.Never, "group: rebalance has no deadline")
 	assert.That(g.deadline == clock.Never || g.timerAt <= g.deadline, "group: rebalance outlived its deadline")
 }
 
-// dropIfUnused must end every operation that changes a group. It removes the group from the
+// removeIfUnused must end every operation that changes a group. It removes the group from the
 // shard if it has no members, no pending members and no record.
-func (g *classic) dropIfUnused() {
+func (g *classicGroup) removeIfUnused() {
 	if assert.Slow {
 		g.checkInvariants()
 	}
-	if g.state == classicEmpty && len(g.byID) == 0 && !g.hasRecord && !g.recordWritten && g.shard.classic[g.id] == g {
+	isEmpty := g.state == classicEmpty && len(g.membersByID) == 0
+	isRecorded := g.hasRecord || g.recordWritten
+	if isEmpty && !isRecorded && g.shard.classic[g.id] == g {
 		delete(g.shard.classic, g.id)
 	}
 }

@@ -31,41 +31,41 @@ func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.Descri
 	resp.Version = body.Version
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(body.Groups))
 	for i, id := range body.Groups {
-		d := kmsg.NewDescribeGroupsResponseGroup()
-		d.Group, d.State = id, stateDead
+		desc := kmsg.NewDescribeGroupsResponseGroup()
+		desc.Group, desc.State = id, stateDead
 		if g := s.classic[id]; g != nil {
-			g.describe(&d)
+			g.describe(&desc)
 		} else if s.lookupOrSimple(id) == (simpleGroup{exists: true}) {
-			d.State = stateEmpty
+			desc.State = stateEmpty
 		} else if body.Version >= 6 {
 			err := fmt.Errorf("%w: no classic group %q", wire.ErrGroupNotFound, id)
-			d.ErrorCode, d.ErrorMessage = wire.Code(err), wire.Message(err)
+			desc.ErrorCode, desc.ErrorMessage = wire.Code(err), wire.Message(err)
 		}
-		if body.IncludeAuthorizedOperations && d.ErrorCode == wire.CodeNone {
-			d.AuthorizedOperations = groupOperations
+		if body.IncludeAuthorizedOperations && desc.ErrorCode == wire.CodeNone {
+			desc.AuthorizedOperations = groupOperations
 		}
-		resp.Groups[i] = d
+		resp.Groups[i] = desc
 	}
 	out.reply(c, resp)
 }
 
 // describe fills in a group's description. The protocol and the members' metadata for it are reported only
 // while the group is stable.
-func (g *classic) describe(d *kmsg.DescribeGroupsResponseGroup) {
-	d.State, d.ProtocolType = g.state.String(), g.protocolType
+func (g *classicGroup) describe(desc *kmsg.DescribeGroupsResponseGroup) {
+	desc.State, desc.ProtocolType = g.state.String(), g.protocolType
 	// pawl adds the recent rebalances and their causes to the response, as a tagged field.
-	wire.PutRebalances(&d.UnknownTags, g.rebalances)
+	wire.PutRebalances(&desc.UnknownTags, g.rebalances)
 	if g.state == classicStable {
-		d.Protocol = g.protocol
+		desc.Protocol = g.protocol
 	}
-	d.Members = make([]kmsg.DescribeGroupsResponseGroupMember, len(g.members))
+	desc.Members = make([]kmsg.DescribeGroupsResponseGroupMember, len(g.members))
 	for i, m := range g.members {
-		dm := kmsg.NewDescribeGroupsResponseGroupMember()
-		dm.MemberID, dm.InstanceID, dm.ClientID, dm.ClientHost = m.id, m.instance, m.client, m.host
-		dm.MemberAssignment = m.assignment
+		memberDesc := kmsg.NewDescribeGroupsResponseGroupMember()
+		memberDesc.MemberID, memberDesc.InstanceID, memberDesc.ClientID, memberDesc.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
+		memberDesc.MemberAssignment = m.assignment
 		if g.state == classicStable {
-			dm.ProtocolMetadata = m.metadata(g.protocol)
+			memberDesc.ProtocolMetadata = m.protocolMetadata(g.protocol)
 		}
-		d.Members[i] = dm
+		desc.Members[i] = memberDesc
 	}
 }

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"time"
@@ -13,41 +12,44 @@ import (
 )
 
 // This file handles JoinGroup, the first phase of a classic group's rebalance. A member's response is
-// usually deferred until that phase ends; a waiter identifies the request meanwhile. A pending member has
-// been given an id, but has not joined with it yet (KIP-394).
+// usually deferred until that phase ends; a responseHandle identifies the request meanwhile. A pending
+// member has been given an id, but has not joined with it yet (KIP-394).
 
 // joinRequest is a JoinGroup request with its caller and time of arrival.
 type joinRequest struct {
 	*kmsg.JoinGroupRequest
-	from         waiter
-	client, host string
-	at           Moment
+	handle               responseHandle
+	clientID, clientHost string
+	at                   Moment
 }
 
 func init() {
 	register((*Shard).joinGroup, coordination.Routing[*kmsg.JoinGroupRequest, *kmsg.JoinGroupResponse]{
-		Key: func(r *kmsg.JoinGroupRequest) (string, error) { return nonEmpty(r.Group) },
+		Key: func(r *kmsg.JoinGroupRequest) (string, error) { return requireGroupID(r.Group) },
 	})
 }
 
 // joinGroup passes a JoinGroup to the classic or consumer group with its id, or to a new classic group.
-// dropIfUnused removes a group that the request leaves without members and without a record.
+// removeIfUnused removes a group that the request leaves without members and without a record.
 func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRequest, at Moment, out *Out) {
-	req := joinRequest{body, waiter{c, body.Version, true}, r.ClientID, r.ClientHost, at}
-	if req.host != "" {
-		req.host = "/" + req.host // the form that Kafka's clients and tools expect
+	req := joinRequest{
+		JoinGroupRequest: body,
+		handle:           responseHandle{caller: c, version: body.Version, waiting: true},
+		clientID:         r.ClientID,
+		clientHost:       clientHost(r),
+		at:               at,
 	}
 	req.Protocols = uniqueProtocols(req.Protocols)
 	if err := s.validateJoin(req); err != nil {
-		req.from.rejectJoin(body.MemberID, err, out)
+		req.handle.rejectJoin(body.MemberID, err, out)
 		return
 	}
 	switch g := s.lookup(body.Group).(type) {
-	case *classic:
+	case *classicGroup:
 		g.join(req, out)
-		g.dropIfUnused()
+		g.removeIfUnused()
 		return
-	case *consumer:
+	case *consumerGroup:
 		if g.hasMembers() {
 			g.join(req, out)
 			return
@@ -55,39 +57,40 @@ func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRe
 		// A new classic group replaces an empty consumer group.
 	case nil:
 	default:
-		req.from.rejectJoin(body.MemberID, wire.ErrInconsistentProtocol, out)
+		req.handle.rejectJoin(body.MemberID, wire.ErrInconsistentProtocol, out)
 		return
 	}
 	// The group is new, so it cannot know a member id.
 	if body.MemberID != "" {
-		req.from.rejectJoin(body.MemberID, wire.ErrUnknownMember, out)
+		req.handle.rejectJoin(body.MemberID, wire.ErrUnknownMember, out)
 		return
 	}
 	g := newClassic(s, body.Group)
-	g.live = true // replay of the group's records must not overwrite its state
+	g.serving = true // replay of the group's records must not overwrite its state
 	g.join(req, out)
-	g.dropIfUnused()
+	g.removeIfUnused()
 }
 
 // validateJoin makes the checks that do not depend on the group's state.
 func (s *Shard) validateJoin(req joinRequest) error {
-	if req.Group == "" || !fitsString(req.Group) {
+	if req.Group == "" || !fitsStringField(req.Group) {
 		return wire.ErrInvalidGroupID
 	}
-	if session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond; session < s.cfg.MinSession || session > s.cfg.MaxSession {
-		return fmt.Errorf("%w: %v is outside the allowed range %v to %v", wire.ErrInvalidSession, session, s.cfg.MinSession, s.cfg.MaxSession)
+	sessionTimeout := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
+	if sessionTimeout < s.cfg.MinSession || sessionTimeout > s.cfg.MaxSession {
+		return fmt.Errorf("%w: %v is outside the allowed range %v to %v", wire.ErrInvalidSession, sessionTimeout, s.cfg.MinSession, s.cfg.MaxSession)
 	}
-	instance := ""
+	instanceID := ""
 	if req.InstanceID != nil {
-		instance = *req.InstanceID
+		instanceID = *req.InstanceID
 	}
 	// Leave room for the UUID that newMemberID appends to the client id or instance id.
-	const id = "-00000000-0000-0000-0000-000000000000"
-	if !fitsString(req.MemberID, req.ProtocolType, req.client+id, req.host, instance+id) {
+	const uuidSuffix = "-00000000-0000-0000-0000-000000000000"
+	if !fitsStringField(req.MemberID, req.ProtocolType, req.clientID+uuidSuffix, req.clientHost, instanceID+uuidSuffix) {
 		return wire.ErrInvalidName
 	}
 	for i := range req.Protocols {
-		if !fitsString(req.Protocols[i].Name) {
+		if !fitsStringField(req.Protocols[i].Name) {
 			return wire.ErrInvalidName
 		}
 	}
@@ -95,19 +98,19 @@ func (s *Shard) validateJoin(req joinRequest) error {
 }
 
 // join handles a JoinGroup. It adds a new group to the shard once the request is valid.
-func (g *classic) join(req joinRequest, out *Out) {
-	m := g.byID[req.MemberID]
+func (g *classicGroup) join(req joinRequest, out *Out) {
+	m := g.membersByID[req.MemberID]
 	if !g.acceptsMember(m, req) {
 		// The group is full. Remove the rejected member, so that the join phase does not wait for it.
 		if m != nil {
 			g.remove(m)
 			g.maybeCompleteJoin(req.at, out)
 		}
-		req.from.rejectJoin("", wire.ErrGroupFull, out)
+		req.handle.rejectJoin("", wire.ErrGroupFull, out)
 		return
 	}
 	if !g.supportsProtocols(req.ProtocolType, req.Protocols) {
-		req.from.rejectJoin(req.MemberID, wire.ErrInconsistentProtocol, out)
+		req.handle.rejectJoin(req.MemberID, wire.ErrInconsistentProtocol, out)
 		return
 	}
 	switch {
@@ -124,7 +127,7 @@ func (g *classic) join(req joinRequest, out *Out) {
 	default:
 		m, err := g.validateMember(req.MemberID, req.InstanceID)
 		if err != nil {
-			req.from.rejectJoin(req.MemberID, err, out)
+			req.handle.rejectJoin(req.MemberID, err, out)
 			return
 		}
 		g.rejoin(m, req, out)
@@ -134,25 +137,26 @@ func (g *classic) join(req joinRequest, out *Out) {
 // acceptsMember reports whether group.max.size admits a joining client. m is the member with
 // the request's id, or nil. During a rebalance the first members to rejoin are admitted, so
 // that an oversized group shrinks.
-func (g *classic) acceptsMember(m *classicMember, req joinRequest) bool {
-	if req.MemberID == "" && req.InstanceID != nil && g.instances[*req.InstanceID] != nil {
-		m = g.instances[*req.InstanceID] // the static member that the request replaces
+func (g *classicGroup) acceptsMember(m *classicMember, req joinRequest) bool {
+	if req.MemberID == "" && req.InstanceID != nil && g.staticMembers[*req.InstanceID] != nil {
+		m = g.staticMembers[*req.InstanceID] // the static member that the request replaces
 	}
 	isMember := m != nil && !m.pending
 	switch g.state {
 	case classicEmpty:
 		return true
 	case classicPreparing:
-		return isMember && m.join.waiting || g.awaitingJoin < g.shard.cfg.MaxSize
+		hasRejoined := isMember && m.deferredJoin.waiting
+		return hasRejoined || g.awaitingJoin < g.shard.cfg.MaxSize
 	default:
 		return isMember || len(g.members) < g.shard.cfg.MaxSize
 	}
 }
 
 // joinWithoutID handles a JoinGroup that has no member id.
-func (g *classic) joinWithoutID(req joinRequest, out *Out) {
-	if req.InstanceID != nil && g.instances[*req.InstanceID] != nil {
-		g.replaceStaticMember(g.instances[*req.InstanceID], req, out)
+func (g *classicGroup) joinWithoutID(req joinRequest, out *Out) {
+	if req.InstanceID != nil && g.staticMembers[*req.InstanceID] != nil {
+		g.replaceStaticMember(g.staticMembers[*req.InstanceID], req, out)
 		return
 	}
 	m := newClassicMember(g, g.shard.newMemberID(req))
@@ -163,15 +167,16 @@ func (g *classic) joinWithoutID(req joinRequest, out *Out) {
 	// Make the client join again with its id. Otherwise a client that missed the response would
 	// leave behind a member that rebalances wait for (KIP-394).
 	m.pending = true
-	g.byID[m.id] = m
+	g.membersByID[m.id] = m
 	m.expireAfter(time.Duration(req.SessionTimeoutMillis)*time.Millisecond, req.at)
-	req.from.rejectJoin(m.id, wire.ErrMemberIDRequired, out)
+	req.handle.rejectJoin(m.id, wire.ErrMemberIDRequired, out)
 }
 
 // addMember adds m to the group, and defers its response until the join phase ends.
-func (g *classic) addMember(m *classicMember, req joinRequest, out *Out) {
+func (g *classicGroup) addMember(m *classicMember, req joinRequest, out *Out) {
 	req.applyTo(m)
-	m.instance, m.isNew = req.InstanceID, true
+	m.instanceID = req.InstanceID
+	m.isNew = true
 	if len(g.members) == 0 {
 		g.protocolType = req.ProtocolType
 	}
@@ -184,25 +189,25 @@ func (g *classic) addMember(m *classicMember, req joinRequest, out *Out) {
 		g.newMemberAdded = true
 	}
 	req.deferResponse(m, out)
-	g.rebalanceOrComplete(req.cause("member joined", m), req.at, out)
+	g.prepareRebalanceOrCompleteJoin(req.rebalanceCause("member joined", m), req.at, out)
 }
 
 // rejoin handles a JoinGroup of an existing member. The member either joins the next
 // generation, or is sent the response for the current one again.
-func (g *classic) rejoin(m *classicMember, req joinRequest, out *Out) {
-	same := sameProtocols(m.protocols, req.Protocols)
+func (g *classicGroup) rejoin(m *classicMember, req joinRequest, out *Out) {
+	unchanged := sameProtocols(m.protocols, req.Protocols)
 	reason := ""
 	switch {
 	case g.state == classicPreparing:
 		reason = "member rejoined"
-	case !same:
+	case !unchanged:
 		reason = "member changed its protocols or subscription"
 	case g.state == classicStable && m == g.leader:
 		// The leader may need to reassign for a reason that the coordinator cannot see.
 		reason = "leader rejoined"
 	default:
 		// Nothing has changed, so the member probably missed its response. Send it again.
-		g.replyJoin(m, req.from, false, out)
+		g.replyJoin(m, req.handle, false, out)
 		return
 	}
 	// Replace the member's old protocols with its new ones in the group's counts.
@@ -210,23 +215,27 @@ func (g *classic) rejoin(m *classicMember, req joinRequest, out *Out) {
 	req.applyTo(m)
 	g.countProtocols(m.protocols, 1)
 	req.deferResponse(m, out)
-	g.rebalanceOrComplete(req.cause(reason, m), req.at, out)
+	g.prepareRebalanceOrCompleteJoin(req.rebalanceCause(reason, m), req.at, out)
 }
 
 // replaceStaticMember gives a restarted static member a new member id, and fences the old one. If possible,
 // the new member inherits the old one's assignment without a rebalance.
 //
 // Source: KIP-345.
-func (g *classic) replaceStaticMember(old *classicMember, req joinRequest, out *Out) {
-	// before is the old member's subscription. If it lists owned partitions that the member was then not
+func (g *classicGroup) replaceStaticMember(old *classicMember, req joinRequest, out *Out) {
+	// If the old member's subscription lists owned partitions that the member was then not
 	// assigned, a cooperative rebalance is half done, and only another rebalance assigns those partitions.
-	before := old.metadata(g.protocol)
-	keepsAssignment := g.protocolType != consumerProtocolType || !hasRevokedPartitions(before, old.assignment)
+	oldSubscription := old.protocolMetadata(g.protocol)
+	keepsAssignment := g.protocolType != consumerProtocolType || !hasRevokedPartitions(oldSubscription, old.assignment)
 	m := newClassicMember(g, g.shard.newMemberID(req))
-	m.instance, m.assignment, m.syncPending = old.instance, old.assignment, old.syncPending
+	m.instanceID = old.instanceID
+	m.assignment = old.assignment
+	m.syncPending = old.syncPending
 	req.applyTo(m)
 	old.failPendingJoin(old.id, wire.ErrFencedInstance, out)
 	old.failPendingSync(wire.ErrFencedInstance, out)
+
+	// Put the new member in the old one's place.
 	for i := range g.members {
 		if g.members[i] == old {
 			g.members[i] = m
@@ -234,24 +243,26 @@ func (g *classic) replaceStaticMember(old *classicMember, req joinRequest, out *
 	}
 	g.countProtocols(old.protocols, -1)
 	g.countProtocols(m.protocols, 1)
-	delete(g.byID, old.id)
-	g.byID[m.id], g.instances[*m.instance] = m, m
+	delete(g.membersByID, old.id)
+	g.membersByID[m.id] = m
+	g.staticMembers[*m.instanceID] = m
 	wasLeader := g.leader == old
 	if wasLeader {
 		g.leader = m
 	}
-	old.removed, old.protocols, old.assignment = true, nil, nil
+	old.removed = true
+	old.protocols, old.assignment = nil, nil
 	m.renewSession(req.at)
 
 	// Avoid a rebalance if the group would select the same protocol, the member subscribes to the same
 	// topics, and the group's record fits in a batch. The group must also be stable, because a leader that
 	// is computing assignments does not know the new id.
-	if g.state == classicStable && keepsAssignment && g.selectProtocol() == g.protocol && g.sameSubscription(before, m) {
-		if r := g.record(); r.bytesInBatch() <= g.shard.maxBatchBytes() {
+	if g.state == classicStable && keepsAssignment && g.selectProtocol() == g.protocol && g.sameSubscription(oldSubscription, m) {
+		if r := g.encodeRecord(); r.maxSizeAsBatch() <= g.shard.maxBatchBytes() {
 			g.appendRecord(r, out)
 			g.log(out, slog.LevelInfo, "static member replaced without a rebalance", rebalanceCause{member: m}.attrs()...)
-			g.replyToReplacement(m, old.id, wasLeader, req.from, out)
-			if wasLeader || g.leaderUnaware { // a restarted leader has missed partitions added while it was down
+			g.replyToReplacement(m, old.id, wasLeader, req.handle, out)
+			if wasLeader || g.leaderActsAsFollower { // a restarted leader has missed partitions added while it was down
 				g.rebalanceIfUnassigned(req.at, out)
 			}
 			return
@@ -259,70 +270,77 @@ func (g *classic) replaceStaticMember(old *classicMember, req joinRequest, out *
 	}
 	g.persistStaticMemberID(m, out)
 	req.deferResponse(m, out)
-	g.rebalanceOrComplete(req.cause("static member replaced", m), req.at, out)
+	g.prepareRebalanceOrCompleteJoin(req.rebalanceCause("static member replaced", m), req.at, out)
 }
 
-// sameSubscription reports whether m's subscription has the same topics as before.
+// sameSubscription reports whether m's subscription has the same topics as oldSubscription.
 // Subscriptions that the coordinator cannot decode count as the same.
-func (g *classic) sameSubscription(before []byte, m *classicMember) bool {
-	return g.protocolType != consumerProtocolType || sameTopics(before, m.metadata(g.protocol))
+func (g *classicGroup) sameSubscription(oldSubscription []byte, m *classicMember) bool {
+	return g.protocolType != consumerProtocolType || sameTopics(oldSubscription, m.protocolMetadata(g.protocol))
 }
 
 // replyToReplacement responds to a static member that keeps its assignment. A leader must not compute
 // assignments now, because no member would receive them. From version 9, SkipAssignment tells it so. Before
-// that, it is told that its old id leads. It then acts as a follower, which leaderUnaware records.
+// that, it is told that its old id leads. It then acts as a follower, which leaderActsAsFollower records.
 //
 // Source: KIP-814.
-func (g *classic) replyToReplacement(m *classicMember, old string, wasLeader bool, w waiter, out *Out) {
-	if w.version >= 9 || !wasLeader {
-		g.leaderUnaware = g.leaderUnaware && !wasLeader
-		g.replyJoin(m, w, wasLeader, out)
+func (g *classicGroup) replyToReplacement(m *classicMember, oldID string, wasLeader bool, handle responseHandle, out *Out) {
+	if handle.version >= 9 || !wasLeader {
+		if wasLeader {
+			g.leaderActsAsFollower = false
+		}
+		g.replyJoin(m, handle, wasLeader, out)
 		return
 	}
-	resp := g.joinResponse(m, w)
-	resp.LeaderID = old
-	g.leaderUnaware = true
-	out.reply(w.caller, resp)
+	resp := g.joinResponse(m, handle)
+	resp.LeaderID = oldID
+	g.leaderActsAsFollower = true
+	out.reply(handle.caller, resp)
 }
 
 // replyJoin sends m the current generation. The leader also receives the members.
-func (g *classic) replyJoin(m *classicMember, w waiter, skipAssignment bool, out *Out) {
-	resp := g.joinResponse(m, w)
+func (g *classicGroup) replyJoin(m *classicMember, handle responseHandle, skipAssignment bool, out *Out) {
+	resp := g.joinResponse(m, handle)
 	if m == g.leader {
 		resp.SkipAssignment = skipAssignment
 		resp.Members = make([]kmsg.JoinGroupResponseMember, len(g.members))
 		for i, m := range g.members {
-			resp.Members[i] = kmsg.JoinGroupResponseMember{MemberID: m.id, InstanceID: m.instance, ProtocolMetadata: m.metadata(g.protocol)}
+			resp.Members[i] = kmsg.JoinGroupResponseMember{MemberID: m.id, InstanceID: m.instanceID, ProtocolMetadata: m.protocolMetadata(g.protocol)}
 		}
 	}
-	out.reply(w.caller, resp)
+	out.reply(handle.caller, resp)
 }
 
-func (g *classic) joinResponse(m *classicMember, w waiter) *kmsg.JoinGroupResponse {
+func (g *classicGroup) joinResponse(m *classicMember, handle responseHandle) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
-	resp.Version, resp.Generation, resp.LeaderID, resp.MemberID = w.version, g.generation, g.leader.id, m.id
+	resp.Version = handle.version
+	resp.Generation = g.generation
+	resp.LeaderID = g.leader.id
+	resp.MemberID = m.id
 	resp.ProtocolType, resp.Protocol = g.protocolNames()
 	return resp
 }
 
 // protocolNames returns copies of the protocol type and name, because the group's may change
 // before the response is sent.
-func (g *classic) protocolNames() (protocolType, protocol *string) {
-	t, p := g.protocolType, g.protocol
-	return &t, &p
+func (g *classicGroup) protocolNames() (protocolType, protocol *string) {
+	return new(g.protocolType), new(g.protocol)
 }
 
-func (w waiter) rejectJoin(member string, err error, out *Out) {
+func (h responseHandle) rejectJoin(memberID string, err error, out *Out) {
 	resp := kmsg.NewPtrJoinGroupResponse()
-	resp.Version, resp.ErrorCode, resp.Generation, resp.MemberID = w.version, wire.Code(err), -1, member
-	out.reply(w.caller, resp)
+	resp.Version = h.version
+	resp.ErrorCode = wire.Code(err)
+	resp.Generation = -1
+	resp.MemberID = memberID
+	out.reply(h.caller, resp)
 }
 
 // failPendingJoin rejects the member's deferred JoinGroup, if it has one.
 func (m *classicMember) failPendingJoin(id string, err error, out *Out) {
-	if m.join.waiting {
-		m.join.rejectJoin(id, err, out)
-		m.join = waiter{}
+	if m.deferredJoin.waiting {
+		m.deferredJoin.rejectJoin(id, err, out)
+		m.deferredJoin = responseHandle{}
 		m.group.awaitingJoin--
 	}
 }
@@ -331,13 +349,13 @@ func (m *classicMember) failPendingJoin(id string, err error, out *Out) {
 // retried and abandoned it, so that one is rejected.
 func (req joinRequest) deferResponse(m *classicMember, out *Out) {
 	m.failPendingJoin(m.id, wire.ErrRebalanceInProgress, out)
-	m.join = req.from
+	m.deferredJoin = req.handle
 	m.group.awaitingJoin++
 }
 
 // applyTo copies the request's client, timeouts and protocols to m.
 func (req joinRequest) applyTo(m *classicMember) {
-	m.client, m.host = req.client, req.host
+	m.clientID, m.clientHost = req.clientID, req.clientHost
 	m.sessionTimeout = time.Duration(req.SessionTimeoutMillis) * time.Millisecond
 	m.rebalanceTimeout = max(time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond, 0)
 	if req.Version == 0 {
@@ -349,16 +367,9 @@ func (req joinRequest) applyTo(m *classicMember) {
 // newMemberID returns a unique member id: the instance id or client id, followed by a random
 // UUID.
 func (s *Shard) newMemberID(req joinRequest) string {
-	name := req.client
+	name := req.clientID
 	if req.InstanceID != nil {
 		name = *req.InstanceID
 	}
-	var b [16]byte
-	for i := range b {
-		b[i] = byte(s.rng.Uint32())
-	}
-	// Set the version (4) and variant bits of the UUID.
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	h := hex.EncodeToString(b[:])
-	return name + "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
+	return name + "-" + s.newUUID()
 }

@@ -13,7 +13,7 @@ import (
 
 func init() {
 	register((*Shard).leaveGroup, coordination.Routing[*kmsg.LeaveGroupRequest, *kmsg.LeaveGroupResponse]{
-		Key: func(r *kmsg.LeaveGroupRequest) (string, error) { return nonEmpty(r.Group) },
+		Key: func(r *kmsg.LeaveGroupRequest) (string, error) { return requireGroupID(r.Group) },
 	})
 }
 
@@ -25,9 +25,10 @@ func (s *Shard) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroup
 		resp.ErrorCode = wire.Code(wire.ErrInvalidGroupID)
 	case body.Version < 3:
 		// Before version 3 (KIP-345), the request names a single member.
-		one := kmsg.NewLeaveGroupRequestMember()
-		one.MemberID = body.MemberID
-		resp.ErrorCode = s.leave(body.Group, []kmsg.LeaveGroupRequestMember{one}, at, out)[0].ErrorCode
+		entry := kmsg.NewLeaveGroupRequestMember()
+		entry.MemberID = body.MemberID
+		results := s.leave(body.Group, []kmsg.LeaveGroupRequestMember{entry}, at, out)
+		resp.ErrorCode = results[0].ErrorCode
 	default:
 		resp.Members = s.leave(body.Group, body.Members, at, out)
 	}
@@ -40,26 +41,25 @@ func (s *Shard) leave(group string, members []kmsg.LeaveGroupRequestMember, at M
 		return g.leave(members, at, out)
 	}
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
-	for i, l := range members {
-		results[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID, ErrorCode: wire.Code(wire.ErrUnknownMember)}
+	for i, entry := range members {
+		results[i] = kmsg.LeaveGroupResponseMember{MemberID: entry.MemberID, InstanceID: entry.InstanceID, ErrorCode: wire.Code(wire.ErrUnknownMember)}
 	}
 	return results
 }
 
 // leave removes members and returns a result for each. It then starts a rebalance, or tries to complete
 // the one in progress.
-func (g *classic) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
+func (g *classicGroup) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	cause := rebalanceCause{reason: "member left"}
 	// leaving collects the full members, which are removed together below. A pending member, which has an
-	// id but has not joined with it (KIP-394), is removed at once and starts no rebalance. left is whether
-	// a member of either kind has left.
+	// id but has not joined with it (KIP-394), is removed at once and starts no rebalance.
 	leaving := make(map[*classicMember]struct{}, len(members))
-	left := false
+	anyLeft := false
 	for i := range members {
-		l := &members[i]
-		results[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID}
-		m, err := g.leavingMember(l)
+		entry := &members[i]
+		results[i] = kmsg.LeaveGroupResponseMember{MemberID: entry.MemberID, InstanceID: entry.InstanceID}
+		m, err := g.leavingMember(entry)
 		if _, duplicate := leaving[m]; duplicate {
 			err = wire.ErrUnknownMember
 		}
@@ -67,19 +67,21 @@ func (g *classic) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *
 		case err != nil:
 			results[i].ErrorCode = wire.Code(err)
 		case m.pending:
-			left = true
+			anyLeft = true
 			g.remove(m)
 		default:
-			left = true
+			anyLeft = true
 			leaving[m] = struct{}{}
-			cause.member, cause.clientReason = m, truncateReason(l.Reason)
+			cause.member = m
+			cause.clientReason = truncateReason(entry.Reason)
 			m.failPendingJoin("", wire.ErrUnknownMember, out)
 			m.failPendingSync(wire.ErrUnknownMember, out)
 		}
 	}
-	if !left {
+	if !anyLeft {
 		return results
 	}
+
 	if len(leaving) > 0 {
 		g.removeFunc(func(m *classicMember) bool {
 			_, ok := leaving[m]
@@ -98,21 +100,21 @@ func (g *classic) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *
 	case len(leaving) > 0:
 		g.prepareRebalance(cause, at, out)
 	}
-	g.dropIfUnused()
+	g.removeIfUnused()
 	return results
 }
 
 // leavingMember returns the member that an entry of LeaveGroup names. An administrator gives
 // only the instance id.
-func (g *classic) leavingMember(l *kmsg.LeaveGroupRequestMember) (*classicMember, error) {
-	if l.MemberID == "" {
-		if l.InstanceID != nil && g.instances[*l.InstanceID] != nil {
-			return g.instances[*l.InstanceID], nil
+func (g *classicGroup) leavingMember(entry *kmsg.LeaveGroupRequestMember) (*classicMember, error) {
+	if entry.MemberID == "" {
+		if entry.InstanceID != nil && g.staticMembers[*entry.InstanceID] != nil {
+			return g.staticMembers[*entry.InstanceID], nil
 		}
 		return nil, wire.ErrUnknownMember
 	}
-	if m := g.byID[l.MemberID]; m != nil && m.pending {
+	if m := g.membersByID[entry.MemberID]; m != nil && m.pending {
 		return m, nil
 	}
-	return g.validateMember(l.MemberID, l.InstanceID)
+	return g.validateMember(entry.MemberID, entry.InstanceID)
 }

@@ -246,10 +246,10 @@ func (m *classicModel) converge() {
 		}
 		alive[c.group]++
 		g := m.w.shard.classic[c.group]
-		if g == nil || g.state != classicStable || g.byID[c.member] == nil || c.generation != g.generation || !c.synced {
+		if g == nil || g.state != classicStable || g.membersByID[c.member] == nil || c.generation != g.generation || !c.synced {
 			m.t.Fatalf("%s is no member of a stable group: %+v", c.name, c)
 		}
-		if got := string(again.classic[c.group].byID[c.member].assignment); got != c.assignment || got == "" {
+		if got := string(again.classic[c.group].membersByID[c.member].assignment); got != c.assignment || got == "" {
 			m.t.Fatalf("%s has %q, the log says %q", c.name, c.assignment, got)
 		}
 	}

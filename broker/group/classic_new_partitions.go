@@ -14,30 +14,30 @@ import (
 // new partitions stay unassigned until some other rebalance (KAFKA-13435, KIP-814). Here the
 // coordinator starts the rebalance instead.
 
-// imageChanged checks the groups with an unaware leader if d adds any partition.
-func (t *classicGroups) imageChanged(_ *Shard, was metadata.Image, d metadata.Delta, at Moment, out *Out) {
-	added := slices.ContainsFunc(d.Partitions, func(p *metadata.Partition) bool {
-		_, old := was.Partition(p.Topic, p.Index)
-		return !old
+// imageChanged checks the groups whose leader acts as a follower, if delta adds any partition.
+func (t *classicGroups) imageChanged(_ *Shard, oldImage metadata.Image, delta metadata.Delta, at Moment, out *Out) {
+	added := slices.ContainsFunc(delta.Partitions, func(p *metadata.Partition) bool {
+		_, existed := oldImage.Partition(p.Topic, p.Index)
+		return !existed
 	})
 	if !added {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
-		(*t)[id].checkUnawareLeader(at, out)
+		(*t)[id].checkForNewPartitions(at, out)
 	}
 }
 
-// checkUnawareLeader looks for unassigned partitions on behalf of a leader that may not know
+// checkForNewPartitions looks for unassigned partitions on behalf of a leader that may not know
 // that it leads.
-func (g *classic) checkUnawareLeader(at Moment, out *Out) {
-	if g.leaderUnaware {
+func (g *classicGroup) checkForNewPartitions(at Moment, out *Out) {
+	if g.leaderActsAsFollower {
 		g.rebalanceIfUnassigned(at, out)
 	}
 }
 
 // rebalanceIfUnassigned starts a rebalance of a stable group that has unassigned partitions.
-func (g *classic) rebalanceIfUnassigned(at Moment, out *Out) {
+func (g *classicGroup) rebalanceIfUnassigned(at Moment, out *Out) {
 	if g.state == classicStable && g.hasUnassignedPartitions(g.shard.image) {
 		g.prepareRebalance(rebalanceCause{reason: "partitions added to a subscribed topic"}, at, out)
 	}
@@ -45,7 +45,7 @@ func (g *classic) rebalanceIfUnassigned(at Moment, out *Out) {
 
 // hasUnassignedPartitions reports whether a subscribed topic has more partitions than are
 // assigned. It returns false if an assignment cannot be decoded.
-func (g *classic) hasUnassignedPartitions(image metadata.Image) bool {
+func (g *classicGroup) hasUnassignedPartitions(image metadata.Image) bool {
 	assigned := map[string]int{}
 	for _, m := range g.members {
 		a := kmsg.NewConsumerMemberAssignment()
@@ -56,7 +56,7 @@ func (g *classic) hasUnassignedPartitions(image metadata.Image) bool {
 			assigned[t.Topic] += len(t.Partitions)
 		}
 	}
-	for name := range g.topics { //pawl:unordered any match suffices
+	for name := range g.subscribedTopics { //pawl:unordered any match suffices
 		if t, ok := image.Topic(name); ok && assigned[name] < int(t.Partitions) {
 			return true
 		}

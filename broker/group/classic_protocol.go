@@ -28,11 +28,11 @@ func uniqueProtocols(protocols []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGroup
 // cloneProtocols returns a deep copy, because the original shares the buffer of the whole
 // request.
 func cloneProtocols(protocols []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGroupRequestProtocol {
-	kept := make([]kmsg.JoinGroupRequestProtocol, len(protocols))
+	clones := make([]kmsg.JoinGroupRequestProtocol, len(protocols))
 	for i, p := range protocols {
-		kept[i] = kmsg.JoinGroupRequestProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
+		clones[i] = kmsg.JoinGroupRequestProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
 	}
-	return kept
+	return clones
 }
 
 func sameProtocols(a, b []kmsg.JoinGroupRequestProtocol) bool {
@@ -47,10 +47,11 @@ func sameProtocols(a, b []kmsg.JoinGroupRequestProtocol) bool {
 	return true
 }
 
-// countProtocols adds n to the count of each of the protocols.
-func (g *classic) countProtocols(protocols []kmsg.JoinGroupRequestProtocol, n int) {
+// countProtocols adds delta to the count of each of the protocols.
+func (g *classicGroup) countProtocols(protocols []kmsg.JoinGroupRequestProtocol, delta int) {
 	for _, p := range protocols {
-		if g.protocolCounts[p.Name] += n; g.protocolCounts[p.Name] == 0 {
+		g.protocolCounts[p.Name] += delta
+		if g.protocolCounts[p.Name] == 0 {
 			delete(g.protocolCounts, p.Name)
 		}
 	}
@@ -58,7 +59,7 @@ func (g *classic) countProtocols(protocols []kmsg.JoinGroupRequestProtocol, n in
 
 // supportsProtocols reports whether a client with these protocols may join: at least one of
 // them must be supported by every member.
-func (g *classic) supportsProtocols(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
+func (g *classicGroup) supportsProtocols(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
 	if protocolType == "" || len(protocols) == 0 {
 		return false
 	}
@@ -78,7 +79,7 @@ func (g *classic) supportsProtocols(protocolType string, protocols []kmsg.JoinGr
 
 // selectProtocol holds a vote among the protocols that all members support. Each member votes
 // for the one that it prefers, and the first member's preference breaks a tie.
-func (g *classic) selectProtocol() string {
+func (g *classicGroup) selectProtocol() string {
 	votes := map[string]int{}
 	for _, m := range g.members {
 		for _, p := range m.protocols {
@@ -97,8 +98,8 @@ func (g *classic) selectProtocol() string {
 	return best
 }
 
-// metadata returns the member's metadata for a protocol, or nil.
-func (m *classicMember) metadata(protocol string) []byte {
+// protocolMetadata returns the member's metadata for a protocol, or nil.
+func (m *classicMember) protocolMetadata(protocol string) []byte {
 	for _, p := range m.protocols {
 		if p.Name == protocol {
 			return p.Metadata
@@ -107,16 +108,16 @@ func (m *classicMember) metadata(protocol string) []byte {
 	return nil
 }
 
-// updateSubscribedTopics sets g.topics from the members' subscriptions, or to nil if one cannot
+// updateSubscribedTopics sets g.subscribedTopics from the members' subscriptions, or to nil if one cannot
 // be decoded.
-func (g *classic) updateSubscribedTopics() {
-	g.topics = nil
+func (g *classicGroup) updateSubscribedTopics() {
+	g.subscribedTopics = nil
 	if g.protocolType != consumerProtocolType {
 		return
 	}
 	topics := map[string]struct{}{}
 	for _, m := range g.members {
-		ok := eachTopic(m.metadata(g.protocol), func(name []byte) {
+		ok := eachTopic(m.protocolMetadata(g.protocol), func(name []byte) {
 			if _, known := topics[string(name)]; !known {
 				topics[string(name)] = struct{}{}
 			}
@@ -125,33 +126,36 @@ func (g *classic) updateSubscribedTopics() {
 			return
 		}
 	}
-	g.topics = topics
+	g.subscribedTopics = topics
 }
 
-// eachTopic calls do for each topic of an encoded consumer subscription, and reports whether it
+// eachTopic calls visit for each topic of an encoded consumer subscription, and reports whether it
 // could be decoded. It reads only the prefix that all versions share.
 //
 // Source: ConsumerProtocolSubscription.json.
-func eachTopic(b []byte, do func(name []byte)) bool {
+func eachTopic(b []byte, visit func(name []byte)) bool {
 	// The prefix is an int16 version and an int32 topic count, neither of them negative. Each topic follows
 	// as an int16 length and its name.
-	if len(b) < 6 || int16(binary.BigEndian.Uint16(b)) < 0 {
+	const versionBytes, countBytes, lengthBytes = 2, 4, 2
+	if len(b) < versionBytes+countBytes {
 		return false
 	}
-	n := binary.BigEndian.Uint32(b[2:])
-	if n > math.MaxInt32 {
+	version := int16(binary.BigEndian.Uint16(b))
+	count := binary.BigEndian.Uint32(b[versionBytes:])
+	if version < 0 || count > math.MaxInt32 {
 		return false
 	}
-	b = b[6:]
-	for range n {
-		if len(b) < 2 {
+	b = b[versionBytes+countBytes:]
+	for range count {
+		if len(b) < lengthBytes {
 			return false
 		}
 		size := int(binary.BigEndian.Uint16(b))
-		if b = b[2:]; size > len(b) {
+		b = b[lengthBytes:]
+		if size > len(b) {
 			return false
 		}
-		do(b[:size])
+		visit(b[:size])
 		b = b[size:]
 	}
 	return true
@@ -173,8 +177,8 @@ func sameTopics(a, b []byte) bool {
 		}
 		topics[string(name)] = true
 	})
-	for _, both := range topics { //pawl:unordered each must be in both
-		same = same && both
+	for _, inBoth := range topics { //pawl:unordered each must be in both
+		same = same && inBoth
 	}
 	return same || !ok
 }
@@ -185,17 +189,23 @@ func sameTopics(a, b []byte) bool {
 //
 // Source: KIP-429.
 func hasRevokedPartitions(subscription, assignment []byte) bool {
-	sub, got := kmsg.NewConsumerMemberMetadata(), kmsg.NewConsumerMemberAssignment()
-	if sub.ReadFrom(subscription) != nil || len(assignment) > 0 && got.ReadFrom(assignment) != nil {
+	sub := kmsg.NewConsumerMemberMetadata()
+	if err := sub.ReadFrom(subscription); err != nil {
 		return false
 	}
-	has := map[string][]int32{}
-	for _, t := range got.Topics {
-		has[t.Topic] = append(has[t.Topic], t.Partitions...)
+	decoded := kmsg.NewConsumerMemberAssignment()
+	if len(assignment) > 0 {
+		if err := decoded.ReadFrom(assignment); err != nil {
+			return false
+		}
+	}
+	assigned := map[string][]int32{}
+	for _, t := range decoded.Topics {
+		assigned[t.Topic] = append(assigned[t.Topic], t.Partitions...)
 	}
 	for _, t := range sub.OwnedPartitions {
 		for _, p := range t.Partitions {
-			if !slices.Contains(has[t.Topic], p) {
+			if !slices.Contains(assigned[t.Topic], p) {
 				return true
 			}
 		}

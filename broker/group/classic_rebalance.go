@@ -11,7 +11,7 @@ import (
 )
 
 // This file runs the join phase of a classic group's rebalance, and keeps the history of its causes. A
-// member has rejoined if its JoinGroup response is deferred (join.waiting). An initial rebalance is that
+// member has rejoined if its JoinGroup response is deferred. An initial rebalance is that
 // of a group that was empty; it waits for group.initial.rebalance.delay.ms, so that more members can join.
 
 const (
@@ -35,8 +35,8 @@ type rebalanceCause struct {
 	member       *classicMember // the member that caused it, or nil
 }
 
-func (req joinRequest) cause(reason string, m *classicMember) rebalanceCause {
-	return rebalanceCause{reason, truncateReason(req.Reason), m}
+func (req joinRequest) rebalanceCause(reason string, m *classicMember) rebalanceCause {
+	return rebalanceCause{reason: reason, clientReason: truncateReason(req.Reason), member: m}
 }
 
 // truncateReason returns a copy of at most maxClientReasonBytes of a client's reason.
@@ -44,7 +44,11 @@ func truncateReason(reason *string) string {
 	if reason == nil {
 		return ""
 	}
-	return strings.ToValidUTF8(strings.Clone((*reason)[:min(len(*reason), maxClientReasonBytes)]), "")
+	text := *reason
+	if len(text) > maxClientReasonBytes {
+		text = text[:maxClientReasonBytes]
+	}
+	return strings.ToValidUTF8(strings.Clone(text), "")
 }
 
 func (cause rebalanceCause) attrs() (attrs []slog.Attr) {
@@ -52,26 +56,26 @@ func (cause rebalanceCause) attrs() (attrs []slog.Attr) {
 		attrs = append(attrs, slog.String("client_reason", cause.clientReason))
 	}
 	if m := cause.member; m != nil {
-		attrs = append(attrs, slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host))
-		if m.instance != nil {
-			attrs = append(attrs, slog.String("instance", *m.instance))
+		attrs = append(attrs, slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost))
+		if m.instanceID != nil {
+			attrs = append(attrs, slog.String("instance", *m.instanceID))
 		}
 	}
 	return attrs
 }
 
-// noteRebalance adds an entry to the rebalance history.
-func (g *classic) noteRebalance(cause rebalanceCause, at Moment) {
+// addToRebalanceHistory adds an entry to the rebalance history.
+func (g *classicGroup) addToRebalanceHistory(cause rebalanceCause, at Moment) {
 	r := wire.Rebalance{At: int64(at.Time()), Generation: g.generation, Reason: cause.reason, Said: cause.clientReason}
 	if cause.member != nil {
-		r.Member, r.Client, r.Host = cause.member.id, cause.member.client, cause.member.host
+		r.Member, r.Client, r.Host = cause.member.id, cause.member.clientID, cause.member.clientHost
 	}
 	g.rebalances = appendRebalance(g.rebalances, r)
 }
 
-// rebalanceOrComplete starts a rebalance or, if one is in progress, tries to complete its join
+// prepareRebalanceOrCompleteJoin starts a rebalance or, if one is in progress, tries to complete its join
 // phase.
-func (g *classic) rebalanceOrComplete(cause rebalanceCause, at Moment, out *Out) {
+func (g *classicGroup) prepareRebalanceOrCompleteJoin(cause rebalanceCause, at Moment, out *Out) {
 	if g.state != classicPreparing {
 		g.prepareRebalance(cause, at, out)
 		return
@@ -81,27 +85,27 @@ func (g *classic) rebalanceOrComplete(cause rebalanceCause, at Moment, out *Out)
 
 // maybeCompleteJoin ends the join phase if every member has joined. An initial rebalance always
 // waits for its delay.
-func (g *classic) maybeCompleteJoin(at Moment, out *Out) {
+func (g *classicGroup) maybeCompleteJoin(at Moment, out *Out) {
 	if !g.initialRebalance && g.allJoined() {
 		g.completeJoin(at, out)
 	}
 }
 
 // prepareRebalance starts the join phase of a new generation.
-func (g *classic) prepareRebalance(cause rebalanceCause, at Moment, out *Out) {
+func (g *classicGroup) prepareRebalance(cause rebalanceCause, at Moment, out *Out) {
 	for _, m := range g.members {
 		// Abandon the sync phase. A session does not expire while a request is deferred, so restart it for
 		// a member whose SyncGroup is rejected here.
 		g.clearPendingSync(m)
-		if m.failPendingSync(wire.ErrRebalanceInProgress, out) {
+		if rejected := m.failPendingSync(wire.ErrRebalanceInProgress, out); rejected {
 			m.renewSession(at)
 		}
 	}
-	g.log(out, slog.LevelInfo, "rebalancing group", append([]slog.Attr{
-		slog.String("reason", cause.reason), slog.String("state", g.state.String()), slog.Int("generation", int(g.generation)),
-	}, cause.attrs()...)...)
-	g.noteRebalance(cause, at)
-	g.transition(classicPreparing, at)
+	attrs := []slog.Attr{slog.String("reason", cause.reason), slog.String("state", g.state.String()), slog.Int("generation", int(g.generation))}
+	attrs = append(attrs, cause.attrs()...)
+	g.log(out, slog.LevelInfo, "rebalancing group", attrs...)
+	g.addToRebalanceHistory(cause, at)
+	g.transitionTo(classicPreparing, at)
 	if !g.initialRebalance {
 		if g.allJoined() {
 			g.completeJoin(at, out)
@@ -119,46 +123,50 @@ func (g *classic) prepareRebalance(cause rebalanceCause, at Moment, out *Out) {
 // completeJoin ends the join phase. It removes the dynamic members that have not rejoined;
 // static members stay until their sessions expire. The remaining members form the next
 // generation.
-func (g *classic) completeJoin(at Moment, out *Out) {
+func (g *classicGroup) completeJoin(at Moment, out *Out) {
 	// Both flags describe the leader of the generation that ends.
-	g.downgraded, g.leaderUnaware = false, false
+	g.downgraded, g.leaderActsAsFollower = false, false
 	g.deadline = clock.Never
-	late := g.removeFunc(func(m *classicMember) bool { return !m.join.waiting && m.instance == nil })
+	late := g.removeFunc(func(m *classicMember) bool { return !m.deferredJoin.waiting && m.instanceID == nil })
 	if len(late) > 0 {
 		g.log(out, slog.LevelInfo, "removing members that did not rejoin within the rebalance timeout", slog.Int("members", len(late)), slog.String("member", late[0].id))
 	}
+
 	if len(g.members) == 0 {
 		g.generation++
-		g.protocol, g.leader = "", nil
+		g.protocol = ""
+		g.leader = nil
 		g.updateSubscribedTopics()
-		g.transition(classicEmpty, at)
-		g.appendRecord(g.record(), out)
+		g.transitionTo(classicEmpty, at)
+		g.appendRecord(g.encodeRecord(), out)
 		// Start the retention period of the group's offsets.
 		g.shard.markEmpty(g.id, at)
 		g.log(out, slog.LevelInfo, "group is empty", slog.Int("generation", int(g.generation)))
 		return
 	}
-	if !g.electLeader() {
+	if elected := g.electLeader(); !elected {
 		// Only static members remain, and none has rejoined. Wait until one does, or their
 		// sessions expire.
 		g.setDeadline(g.rebalanceTimeout(), at)
 		return
 	}
+
 	g.generation++
 	g.protocol = g.selectProtocol()
 	g.updateSubscribedTopics()
-	g.transition(classicCompleting, at)
+	g.transitionTo(classicCompleting, at)
 	g.log(out, slog.LevelInfo, "group generation started", slog.Int("generation", int(g.generation)),
 		slog.Int("members", len(g.members)), slog.String("protocol", g.protocol), slog.String("leader", g.leader.id))
 	// Send the deferred JoinGroup responses. Every member must then send SyncGroup by the deadline.
 	for _, m := range g.members {
-		if m.join.waiting {
-			w := m.join
-			m.join = waiter{}
+		if m.deferredJoin.waiting {
+			handle := m.deferredJoin
+			m.deferredJoin = responseHandle{}
 			g.awaitingJoin--
-			g.replyJoin(m, w, false, out)
+			g.replyJoin(m, handle, false, out)
 		}
-		m.isNew, m.syncPending = false, true
+		m.isNew = false
+		m.syncPending = true
 		m.renewSession(at)
 	}
 	g.pendingSyncs = len(g.members)
@@ -167,12 +175,12 @@ func (g *classic) completeJoin(at Moment, out *Out) {
 
 // electLeader ensures that the leader is a member that has rejoined. It returns false if there
 // is no such member.
-func (g *classic) electLeader() bool {
-	if g.leader.join.waiting {
+func (g *classicGroup) electLeader() bool {
+	if g.leader.deferredJoin.waiting {
 		return true
 	}
 	for _, m := range g.members {
-		if m.join.waiting {
+		if m.deferredJoin.waiting {
 			g.leader = m
 			return true
 		}
@@ -181,7 +189,7 @@ func (g *classic) electLeader() bool {
 }
 
 // expireSync removes the members that have not sent SyncGroup in time, and starts a rebalance.
-func (g *classic) expireSync(at Moment, out *Out) {
+func (g *classicGroup) expireSync(at Moment, out *Out) {
 	late := g.removeFunc(func(m *classicMember) bool { return m.syncPending })
 	assert.That(len(late) > 0, "group: sync deadline without a pending member")
 	cause := rebalanceCause{reason: "members timed out before SyncGroup"}

@@ -41,12 +41,12 @@ func TestClassicRecordsOfAllVersions(t *testing.T) {
 			rebalance = 200 * time.Millisecond
 		}
 		if g.state != classicStable || g.generation != 7 || g.leader.id != "b" || len(g.members) != 2 || g.members[0].rebalanceTimeout != rebalance ||
-			string(g.members[0].assignment) != "x" || version >= 3 && g.instances["i"] != g.leader {
+			string(g.members[0].assignment) != "x" || version >= 3 && g.staticMembers["i"] != g.leader {
 			t.Errorf("version %d: %+v", version, g)
 		}
 	}
 	s := New(DefaultConfig(), rand.New(rand.NewPCG(1, 2)), metadata.Image{})
-	if err := s.Replay(Record{encodeClassicKey("g"), twoMemberRecord(5)}); !errors.Is(err, errUnknownKey) {
+	if err := s.Replay(Record{encodeClassicKey("g"), twoMemberRecord(5)}); !errors.Is(err, errUnknownRecord) {
 		t.Errorf("version 5: %v", err)
 	}
 	if len(s.classic) != 0 {
@@ -73,10 +73,10 @@ func FuzzClassicRecord(f *testing.F) {
 		if value == nil {
 			return
 		}
-		again := g.record()
+		again := g.encodeRecord()
 		g.checkMatchesRecord(again.Value)
 		h, err := decodeClassic(nil, "g", again.Value)
-		if err != nil || !bytes.Equal(h.record().Value, again.Value) {
+		if err != nil || !bytes.Equal(h.encodeRecord().Value, again.Value) {
 			t.Fatalf("%x is not its own record: %v", again.Value, err)
 		}
 		var out Out
@@ -193,7 +193,7 @@ func TestGroupBecomesClassic(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.settle(&out)
-	if g := w.shard.classic["g"]; len(w.log) != 1 || g.state != classicStable || g.generation != 7 || g.recordedIDs["i"] != "b" {
+	if g := w.shard.classic["g"]; len(w.log) != 1 || g.state != classicStable || g.generation != 7 || g.recordedMemberIDs["i"] != "b" {
 		t.Fatalf("%+v", g)
 	}
 	w.pass(time.Second, func(*Out) {})

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"cmp"
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,41 +21,44 @@ func init() {
 }
 
 func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
-	// w identifies the request, so that the group can respond later. A consumer group (KIP-848) also
-	// implements classicAPI, for its members of the classic protocol.
-	w := waiter{c, body.Version, true}
+	handle := responseHandle{caller: c, version: body.Version, waiting: true}
+	// A consumer group (KIP-848) also implements classicAPI, for its members of the classic protocol.
 	if g, ok := s.lookup(body.Group).(classicAPI); ok {
-		g.sync(w, body, at, out)
+		g.sync(handle, body, at, out)
 		return
 	}
-	w.rejectSync(cmp.Or[error](validateSyncRequest(body), wire.ErrUnknownMember), out)
+	err := validateSyncRequest(body)
+	if err == nil {
+		err = wire.ErrUnknownMember
+	}
+	handle.rejectSync(err, out)
 }
 
 // sync handles a SyncGroup. While the group waits for the leader's assignments (classicCompleting), the
 // response is deferred until the leader's own request brings them. In a stable group the member gets its
 // assignment at once.
-func (g *classic) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+func (g *classicGroup) sync(handle responseHandle, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	m, err := g.validateSync(body)
 	if err != nil {
-		w.rejectSync(err, out)
+		handle.rejectSync(err, out)
 		return
 	}
 	m.renewSession(at)
 	switch g.state {
 	case classicCompleting:
 		m.failPendingSync(wire.ErrRebalanceInProgress, out) // the client has retried
-		m.sync = w
+		m.deferredSync = handle
 		g.markSynced(m)
 		if m == g.leader {
 			g.applyAssignment(body, at, out)
 		}
 	case classicStable:
 		g.markSynced(m)
-		g.replySync(m, w, out)
+		g.replySync(m, handle, out)
 	default:
-		w.rejectSync(wire.ErrRebalanceInProgress, out)
+		handle.rejectSync(wire.ErrRebalanceInProgress, out)
 	}
-	g.dropIfUnused()
+	g.removeIfUnused()
 }
 
 // validateSyncRequest makes the checks that do not depend on the group's state.
@@ -73,31 +75,34 @@ func validateSyncRequest(body *kmsg.SyncGroupRequest) error {
 }
 
 // validateSync returns the member that sent a SyncGroup, or the error that rejects it.
-func (g *classic) validateSync(body *kmsg.SyncGroupRequest) (*classicMember, error) {
+func (g *classicGroup) validateSync(body *kmsg.SyncGroupRequest) (*classicMember, error) {
 	if err := validateSyncRequest(body); err != nil {
 		return nil, err
 	}
 	m, err := g.validateGeneration(body.MemberID, body.InstanceID, body.Generation)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
 	// The protocol type and name must match the group's, if the request states them.
-	case body.ProtocolType != nil && *body.ProtocolType != g.protocolType || g.protocol != "" && body.Protocol != nil && *body.Protocol != g.protocol:
+	wrongType := body.ProtocolType != nil && *body.ProtocolType != g.protocolType
+	wrongProtocol := g.protocol != "" && body.Protocol != nil && *body.Protocol != g.protocol
+	if wrongType || wrongProtocol {
 		return nil, wire.ErrInconsistentProtocol
 	}
 	return m, nil
 }
 
 // markSynced notes that m has sent SyncGroup, and cancels the deadline once all members have.
-func (g *classic) markSynced(m *classicMember) {
-	if g.clearPendingSync(m); g.pendingSyncs == 0 {
+func (g *classicGroup) markSynced(m *classicMember) {
+	g.clearPendingSync(m)
+	if g.pendingSyncs == 0 {
 		g.deadline = clock.Never
 	}
 }
 
 // applyAssignment stores the leader's assignments, makes the group stable and completes the
 // deferred SyncGroup requests. A member that the leader omits gets an empty assignment.
-func (g *classic) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+func (g *classicGroup) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	size := 0
 	for i := range body.GroupAssignment {
 		size += len(body.GroupAssignment[i].MemberAssignment)
@@ -105,21 +110,22 @@ func (g *classic) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, out *O
 	for _, m := range g.members {
 		m.assignment = nil
 	}
-	all := make([]byte, 0, size) // a copy, so as not to retain the whole request
+	buf := make([]byte, 0, size) // a copy, so as not to retain the whole request
 	for i := range body.GroupAssignment {
 		a := &body.GroupAssignment[i]
-		if m := g.byID[a.MemberID]; m != nil && !m.pending {
-			from := len(all)
-			all = append(all, a.MemberAssignment...)
-			m.assignment = all[from:len(all):len(all)]
+		if m := g.membersByID[a.MemberID]; m != nil && !m.pending {
+			start := len(buf)
+			buf = append(buf, a.MemberAssignment...)
+			m.assignment = buf[start:len(buf):len(buf)]
 		}
 	}
-	r := g.record()
+
+	r := g.encodeRecord()
 	// The group's record, with all assignments, must fit in one batch. Otherwise the generation fails.
-	if r.bytesInBatch() > g.shard.maxBatchBytes() {
+	if r.maxSizeAsBatch() > g.shard.maxBatchBytes() {
 		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", g.shard.maxBatchBytes()))
 		for _, m := range g.members {
-			if m.failPendingSync(wire.ErrUnknown, out) {
+			if rejected := m.failPendingSync(wire.ErrUnknown, out); rejected {
 				m.renewSession(at)
 			}
 		}
@@ -127,44 +133,44 @@ func (g *classic) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, out *O
 		return
 	}
 	g.appendRecord(r, out)
-	g.transition(classicStable, at)
+	g.transitionTo(classicStable, at)
 	for _, m := range g.members {
-		if m.sync.waiting {
-			w := m.sync
-			m.sync = waiter{}
-			g.replySync(m, w, out)
+		if m.deferredSync.waiting {
+			handle := m.deferredSync
+			m.deferredSync = responseHandle{}
+			g.replySync(m, handle, out)
 			m.renewSession(at)
 		}
 	}
 }
 
 // replySync sends m its assignment.
-func (g *classic) replySync(m *classicMember, w waiter, out *Out) {
+func (g *classicGroup) replySync(m *classicMember, handle responseHandle, out *Out) {
 	resp := kmsg.NewPtrSyncGroupResponse()
-	resp.Version, resp.MemberAssignment = w.version, m.assignment
+	resp.Version, resp.MemberAssignment = handle.version, m.assignment
 	resp.ProtocolType, resp.Protocol = g.protocolNames()
-	out.reply(w.caller, resp)
+	out.reply(handle.caller, resp)
 }
 
-func (w waiter) rejectSync(err error, out *Out) {
+func (h responseHandle) rejectSync(err error, out *Out) {
 	resp := kmsg.NewPtrSyncGroupResponse()
-	resp.Version, resp.ErrorCode = w.version, wire.Code(err)
-	out.reply(w.caller, resp)
+	resp.Version, resp.ErrorCode = h.version, wire.Code(err)
+	out.reply(h.caller, resp)
 }
 
 // failPendingSync rejects the member's deferred SyncGroup, and reports whether it had one.
 func (m *classicMember) failPendingSync(err error, out *Out) bool {
-	if !m.sync.waiting {
+	if !m.deferredSync.waiting {
 		return false
 	}
-	m.sync.rejectSync(err, out)
-	m.sync = waiter{}
+	m.deferredSync.rejectSync(err, out)
+	m.deferredSync = responseHandle{}
 	return true
 }
 
 func init() {
 	register((*Shard).heartbeat, coordination.Routing[*kmsg.HeartbeatRequest, *kmsg.HeartbeatResponse]{
-		Key: func(r *kmsg.HeartbeatRequest) (string, error) { return nonEmpty(r.Group) },
+		Key: func(r *kmsg.HeartbeatRequest) (string, error) { return requireGroupID(r.Group) },
 		// Kafka reports success while the coordinator loads. pawl does not, because the member may have
 		// been removed.
 		MapError: replaceError(wire.ErrCoordinatorLoading, wire.ErrCoordinatorNotAvailable),
@@ -173,7 +179,8 @@ func init() {
 
 func (s *Shard) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRequest, at Moment, out *Out) {
 	var err error
-	switch g, ok := s.lookup(body.Group).(classicAPI); {
+	g, ok := s.lookup(body.Group).(classicAPI)
+	switch {
 	case body.Group == "":
 		err = wire.ErrInvalidGroupID
 	case !ok:
@@ -187,7 +194,7 @@ func (s *Shard) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRe
 }
 
 // heartbeat renews a member's session. During the join phase, its error tells the member to rejoin.
-func (g *classic) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
+func (g *classicGroup) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	m, err := g.validateGeneration(body.MemberID, body.InstanceID, body.Generation)
 	if err != nil {
 		return err

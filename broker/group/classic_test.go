@@ -83,20 +83,20 @@ func (w *classicWorld) settle(out *Out) {
 	}
 	for id, g := range w.shard.classic {
 		g.checkInvariants()
-		if len(g.byID) == 0 && !g.hasRecord && g.state == classicEmpty {
+		if len(g.membersByID) == 0 && !g.hasRecord && g.state == classicEmpty {
 			w.t.Fatalf("group %s is nothing, and is there", id)
 		}
 		h := again.classic[id]
 		for _, m := range g.members {
-			if h != nil && m.instance != nil && h.instances[*m.instance] != nil && h.instances[*m.instance].id != m.id {
-				w.t.Fatalf("group %s: a new coordinator would fence instance %s", id, *m.instance)
+			if h != nil && m.instanceID != nil && h.staticMembers[*m.instanceID] != nil && h.staticMembers[*m.instanceID].id != m.id {
+				w.t.Fatalf("group %s: a new coordinator would fence instance %s", id, *m.instanceID)
 			}
 		}
 		switch {
 		case g.hasRecord != (h != nil):
 			w.t.Fatalf("group %s: recorded is %v, and in the log is %v", id, g.hasRecord, h != nil)
 		case h != nil && (g.state == classicStable || g.state == classicEmpty):
-			g.checkMatchesRecord(h.record().Value)
+			g.checkMatchesRecord(h.encodeRecord().Value)
 		case h != nil && h.generation > g.generation:
 			w.t.Fatalf("group %s is of generation %d, and its record of %d", id, g.generation, h.generation)
 		}

@@ -27,15 +27,15 @@ func (m *classicMember) expireAfter(d time.Duration, at Moment) {
 }
 
 // scheduleTimer adds a timer for m's deadline, but at most maxTimerDelay ahead, so that the timers of
-// removed members leave the heap soon. due adds the next one if the deadline is later.
+// removed members leave the heap soon. fire adds the next one if the deadline is later.
 func (m *classicMember) scheduleTimer(at Moment) {
 	m.timerAt = min(m.deadline, at.Now.Add(maxTimerDelay))
-	m.group.shard.timer.Add(m.timerAt, m)
+	m.group.shard.timers.Add(m.timerAt, m)
 }
 
-// due expires the member if its deadline has passed. A timer that fires before timerAt has been
+// fire expires the member if its deadline has passed. A timer that fires before timerAt has been
 // superseded, and is ignored.
-func (m *classicMember) due(_ *Shard, at Moment, out *Out) {
+func (m *classicMember) fire(_ *Shard, at Moment, out *Out) {
 	switch {
 	case m.removed || at.Now < m.timerAt:
 		return
@@ -46,7 +46,7 @@ func (m *classicMember) due(_ *Shard, at Moment, out *Out) {
 	m.timerAt = clock.Never
 	// A member cannot send heartbeats while its JoinGroup or SyncGroup is deferred, so it does not expire.
 	// A new member does: its client does not know its id yet, and may have retried as another member.
-	if !m.isNew && (m.join.waiting || m.sync.waiting) {
+	if !m.isNew && (m.deferredJoin.waiting || m.deferredSync.waiting) {
 		return // the response will renew the session
 	}
 	g := m.group
@@ -62,7 +62,7 @@ func (m *classicMember) due(_ *Shard, at Moment, out *Out) {
 		m.evict(out)
 		g.memberRemoved(rebalanceCause{reason: "member session expired", member: m}, at, out)
 	}
-	g.dropIfUnused()
+	g.removeIfUnused()
 }
 
 // evict fails m's deferred requests and removes it. The caller must then call memberRemoved.
@@ -74,7 +74,7 @@ func (m *classicMember) evict(out *Out) {
 
 // memberRemoved starts a rebalance after a member was removed, or tries to complete the one in
 // progress.
-func (g *classic) memberRemoved(cause rebalanceCause, at Moment, out *Out) {
+func (g *classicGroup) memberRemoved(cause rebalanceCause, at Moment, out *Out) {
 	switch g.state {
 	case classicCompleting, classicStable:
 		g.prepareRebalance(cause, at, out)
@@ -85,20 +85,20 @@ func (g *classic) memberRemoved(cause rebalanceCause, at Moment, out *Out) {
 }
 
 // setDeadline makes the group's current phase time out after d.
-func (g *classic) setDeadline(d time.Duration, at Moment) {
+func (g *classicGroup) setDeadline(d time.Duration, at Moment) {
 	g.deadline = at.Now.Add(d)
 	if g.deadline < g.timerAt {
 		g.scheduleTimer(at)
 	}
 }
 
-func (g *classic) scheduleTimer(at Moment) {
+func (g *classicGroup) scheduleTimer(at Moment) {
 	g.timerAt = min(g.deadline, at.Now.Add(maxTimerDelay))
-	g.shard.timer.Add(g.timerAt, g)
+	g.shard.timers.Add(g.timerAt, g)
 }
 
-// due ends the group's current phase if its deadline has passed. It ignores a superseded timer.
-func (g *classic) due(s *Shard, at Moment, out *Out) {
+// fire ends the group's current phase if its deadline has passed. It ignores a superseded timer.
+func (g *classicGroup) fire(s *Shard, at Moment, out *Out) {
 	if s.classic[g.id] != g || at.Now < g.timerAt {
 		return
 	}
@@ -120,22 +120,22 @@ func (g *classic) due(s *Shard, at Moment, out *Out) {
 		// Some members have not sent SyncGroup in time.
 		g.expireSync(at, out)
 	}
-	g.dropIfUnused()
+	g.removeIfUnused()
 }
 
 // initialDelayExpired ends the join phase of an initial rebalance. If members joined during the
 // delay, it extends the delay instead, up to the rebalance timeout in total.
 //
 // Source: KIP-134.
-func (g *classic) initialDelayExpired(at Moment, out *Out) {
+func (g *classicGroup) initialDelayExpired(at Moment, out *Out) {
 	if !g.newMemberAdded || g.delayRemaining == 0 {
 		g.completeJoin(at, out)
 		return
 	}
 	g.newMemberAdded = false
-	more := min(g.shard.cfg.InitialDelay, g.delayRemaining)
-	g.delayRemaining -= more
-	g.setDeadline(more, at)
+	extension := min(g.shard.cfg.InitialDelay, g.delayRemaining)
+	g.delayRemaining -= extension
+	g.setDeadline(extension, at)
 }
 
 // emptyClassicCheck is the periodic timer that deletes classic groups without members and
@@ -145,34 +145,36 @@ type emptyClassicCheck struct{}
 // emptyCheckInterval returns the interval between the checks for empty groups.
 func (s *Shard) emptyCheckInterval() time.Duration { return max(s.cfg.RetentionCheck, time.Second) }
 
-func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
+func (emptyClassicCheck) fire(s *Shard, at Moment, out *Out) {
 	if s.postponeIfClockUnverified(emptyClassicCheck{}, at) {
 		return
 	}
 	var ids []string
 	for id, g := range s.classic { //pawl:unordered sorted below
-		if g.state == classicEmpty && len(g.byID) == 0 && !s.hasOffsets(id) {
+		if g.state == classicEmpty && len(g.membersByID) == 0 && !s.hasOffsets(id) {
 			ids = append(ids, id)
 		}
 	}
 	slices.Sort(ids)
 	// Use at most half a batch, to leave room for the records of other timers.
-	wait, size := s.emptyCheckInterval(), 0
+	wait := s.emptyCheckInterval()
+	size := 0
 	for i, id := range ids {
 		// A record without a value is a tombstone. If it does not fit, the check continues in a second.
 		r := Record{Key: encodeClassicKey(id)}
-		if size += r.bytesInBatch(); size > s.cfg.MaxRecordBytes/2 && i > 0 {
+		size += r.maxSizeAsBatch()
+		if size > s.cfg.MaxRecordBytes/2 && i > 0 {
 			wait = time.Second
 			break
 		}
 		out.Records = append(out.Records, r)
 	}
-	s.timer.Add(at.Now.Add(wait), emptyClassicCheck{})
+	s.timers.Add(at.Now.Add(wait), emptyClassicCheck{})
 }
 
 // restoreEmptySince starts the retention of a loaded empty group's offsets at the time in its
 // record, or now if the record has none.
-func (g *classic) restoreEmptySince(at Moment) {
+func (g *classicGroup) restoreEmptySince(at Moment) {
 	if g.stateTimestamp != record.NoTimestamp {
 		at = Moment{Now: at.Now, Wall: g.stateTimestamp}
 	}

@@ -11,7 +11,7 @@ import (
 
 // classicGroups holds a shard's classic groups by id. This file implements groupType for it and anyGroup
 // for a classic group, the interfaces through which code for all group types reaches them.
-type classicGroups map[string]*classic
+type classicGroups map[string]*classicGroup
 
 func (t *classicGroups) lookup(id string) anyGroup {
 	if g := (*t)[id]; g != nil {
@@ -22,14 +22,14 @@ func (t *classicGroups) lookup(id string) anyGroup {
 
 func (t *classicGroups) appendIDs(ids []string) []string { return appendKeys(ids, *t) }
 
-func (t *classicGroups) shrink() { *t = resized(*t) }
+func (t *classicGroups) shrink() { *t = copyToFit(*t) }
 
-// loaded starts serving the groups after their log has been replayed. It starts the members' sessions,
+// onLoaded starts serving the groups after their log has been replayed. It starts the members' sessions,
 // and a rebalance where the recorded generation cannot continue.
-func (t *classicGroups) loaded(s *Shard, at Moment, out *Out) {
+func (t *classicGroups) onLoaded(s *Shard, at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		g := (*t)[id]
-		g.live = true
+		g.serving = true
 		for _, m := range g.members {
 			m.renewSession(at)
 		}
@@ -44,23 +44,23 @@ func (t *classicGroups) loaded(s *Shard, at Moment, out *Out) {
 		}
 		// A static leader may have restarted without learning that it leads, so the coordinator watches
 		// for new partitions on its behalf.
-		g.leaderUnaware = g.leader != nil && g.leader.instance != nil
-		g.checkUnawareLeader(at, out)
+		g.leaderActsAsFollower = g.leader != nil && g.leader.instanceID != nil
+		g.checkForNewPartitions(at, out)
 	}
-	s.timer.Add(at.Now.Add(s.emptyCheckInterval()), emptyClassicCheck{})
+	s.timers.Add(at.Now.Add(s.emptyCheckInterval()), emptyClassicCheck{})
 }
 
-// sum adds the groups' durable state to the hash h.
-func (t *classicGroups) sum(h fnv) fnv {
+// addToHash adds the groups' durable state to the hash h.
+func (t *classicGroups) addToHash(h fnvHash) fnvHash {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		if g := (*t)[id]; g.hasRecord {
-			h = h.str(id).num(int64(g.recordHash))
+			h = h.addString(id).addInt(int64(g.recordHash))
 		}
 	}
 	return h
 }
 
-func (g *classic) summary() groupSummary {
+func (g *classicGroup) summary() groupSummary {
 	return groupSummary{
 		typeName: typeClassic, state: g.state.String(), protocolType: g.protocolType,
 		members: len(g.members), epoch: g.generation, rebalances: g.rebalances,
@@ -68,27 +68,27 @@ func (g *classic) summary() groupSummary {
 }
 
 // hasMembers reports whether the group has members or pending members, or is rebalancing.
-func (g *classic) hasMembers() bool { return g.state != classicEmpty || g.numPending() > 0 }
+func (g *classicGroup) hasMembers() bool { return g.state != classicEmpty || g.numPending() > 0 }
 
 // usesConsumerProtocol reports whether the members are consumers.
-func (g *classic) usesConsumerProtocol() bool { return g.protocolType == consumerProtocolType }
+func (g *classicGroup) usesConsumerProtocol() bool { return g.protocolType == consumerProtocolType }
 
 // subscribes reports whether a member may subscribe to a topic. It is true for every topic
 // while the subscriptions are unknown, as during a rebalance.
-func (g *classic) subscribes(topic string) bool {
+func (g *classicGroup) subscribes(topic string) bool {
 	if g.protocolType != consumerProtocolType || !g.hasMembers() {
 		return false
 	}
-	if g.state != classicStable || g.topics == nil {
+	if g.state != classicStable || g.subscribedTopics == nil {
 		return true
 	}
-	_, ok := g.topics[topic]
+	_, ok := g.subscribedTopics[topic]
 	return ok
 }
 
 // validateCommit renews the member's session if the commit is valid. An empty group accepts
 // commits without a generation.
-func (g *classic) validateCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
+func (g *classicGroup) validateCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
 	if req.Generation < 0 && g.state == classicEmpty {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (g *classic) validateCommit(req *kmsg.OffsetCommitRequest, at Moment) error
 
 // validateTxnCommit differs from validateCommit in that it accepts a commit during a
 // rebalance, and does not renew the session.
-func (g *classic) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+func (g *classicGroup) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
 	if req.Generation < 0 && g.state == classicEmpty {
 		return nil
 	}
@@ -113,8 +113,8 @@ func (g *classic) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) err
 	return err
 }
 
-func (g *classic) validateFetch(*string, int32) error { return nil }
+func (g *classicGroup) validateFetch(*string, int32) error { return nil }
 
-func (g *classic) tombstone(out *Out) {
+func (g *classicGroup) tombstone(out *Out) {
 	out.Records = append(out.Records, Record{Key: encodeClassicKey(g.id)})
 }

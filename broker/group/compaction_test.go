@@ -70,7 +70,7 @@ func checkCompaction(t *rapid.T, cfg Config, image metadata.Image, log []Record)
 }
 
 func dumpShard(s *Shard) string {
-	text := fmt.Sprintf("groups %q, sum %x\n", s.ids(), s.Sum())
+	text := fmt.Sprintf("groups %q, sum %x\n", s.groupIDs(), s.Sum())
 	for _, id := range slices.Sorted(maps.Keys(s.consumer)) {
 		text += fmt.Sprintf("%+v\n", *s.consumer[id])
 		for _, m := range s.consumer[id].members {
@@ -100,8 +100,8 @@ func checkEmpty(t fataler, s *Shard, log []Record) {
 	}
 	idle := New(s.cfg, nil, s.image)
 	idle.Loaded(Moment{}, &Out{})
-	if len(s.ids()) > 0 || len(s.cleanup.deletedTopics) > 0 || s.timer.Len() != idle.timer.Len() {
-		t.Fatalf("shard retains groups %q, topics %v and %d timers", s.ids(), s.cleanup.deletedTopics, s.timer.Len())
+	if len(s.groupIDs()) > 0 || len(s.cleanup.deletedTopics) > 0 || s.timers.Len() != idle.timers.Len() {
+		t.Fatalf("shard retains groups %q, topics %v and %d timers", s.groupIDs(), s.cleanup.deletedTopics, s.timers.Len())
 	}
 }
 
@@ -121,7 +121,7 @@ func (w *consumerWorld) checkLiveKeys() {
 			case k.kind == regexKey:
 				live = g.regexCounts[k.name] > 0
 			default:
-				live = !keyHasName(k.kind) || g.byID[k.name] != nil
+				live = !keyHasName(k.kind) || g.membersByID[k.name] != nil
 			}
 		}
 		if !live {
@@ -174,19 +174,19 @@ func TestCompactionWithArbitraryRecords(t *testing.T) {
 func (w *consumerWorld) drawRecord(t *rapid.T) Record {
 	topic, _ := w.image.Topic("t")
 	id := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name")
-	m := member{
+	m := consumerMember{
 		instance: rapid.Ptr(rapid.SampledFrom([]string{"i", "j"}), true).Draw(t, "instance"),
 		regex:    rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "regex"),
 		assigned: partitionSet{}.add(topic.ID, rapid.Int32Range(0, 2).Draw(t, "partition"), 0),
 	}
 	r := rapid.SampledFrom([]Record{
-		consumerKey{memberKey, "g", id}.record(m.encode()),
-		consumerKey{currentKey, "g", id}.record(m.encodeCurrent()),
+		consumerKey{memberMetadataKey, "g", id}.record(m.encodeMetadata()),
+		consumerKey{currentAssignmentKey, "g", id}.record(m.encodeCurrentAssignment()),
 		groupRecord("g"),
-		consumerKey{targetMemberKey, "g", id}.record(encodeTarget(m.assigned.toTarget())),
+		consumerKey{targetAssignmentKey, "g", id}.record(encodeTarget(m.assigned.toTarget())),
 		consumerKey{kind: targetEpochKey, group: "g"}.record(encodeEpochValue(0)),
 		consumerKey{regexKey, "g", id}.record((&resolvedRegex{}).encode()),
-		newClassic(nil, "g").record(),
+		newClassic(nil, "g").encodeRecord(),
 		w.offsetRecord("g"),
 	}).Draw(t, "record")
 	if rapid.IntRange(0, 2).Draw(t, "tombstone") == 2 {

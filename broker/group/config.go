@@ -1,6 +1,7 @@
 package group
 
 import (
+	"math"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -14,11 +15,11 @@ type Config struct {
 	InitialDelay time.Duration // group.initial.rebalance.delay.ms
 	MaxSize      int           // group.max.size: members of a classic group
 
-	ConsumerSession   time.Duration // group.consumer.session.timeout.ms
-	ConsumerHeartbeat time.Duration // group.consumer.heartbeat.interval.ms
-	ConsumerMaxSize   int           // group.consumer.max.size
-	ConsumerAssignors []string      // group.consumer.assignors, the default first
-	ConsumerMigration string        // group.consumer.migration.policy
+	ConsumerSession   time.Duration // group.consumerGroup.session.timeout.ms
+	ConsumerHeartbeat time.Duration // group.consumerGroup.heartbeat.interval.ms
+	ConsumerMaxSize   int           // group.consumerGroup.max.size
+	ConsumerAssignors []string      // group.consumerGroup.assignors, the default first
+	ConsumerMigration string        // group.consumerGroup.migration.policy
 	ConsumerAllowed   bool          // group.coordinator.rebalance.protocols
 	MaxMetadata       int           // offset.metadata.max.bytes
 	Retention         time.Duration // offsets.retention.minutes
@@ -35,16 +36,25 @@ type Config struct {
 // DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config {
 	return Config{
-		MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, MaxSize: 1<<31 - 1,
-		ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 1<<31 - 1,
-		ConsumerAssignors: []string{"uniform", "range"}, ConsumerMigration: "bidirectional",
-		ConsumerAllowed: true,
-		MaxMetadata:     4096, Retention: 7 * 24 * time.Hour, RetentionCheck: 10 * time.Minute, MaxRecordBytes: 1 << 20,
+		MinSession:        6 * time.Second,
+		MaxSession:        30 * time.Minute,
+		InitialDelay:      3 * time.Second,
+		MaxSize:           math.MaxInt32,
+		ConsumerSession:   45 * time.Second,
+		ConsumerHeartbeat: 5 * time.Second,
+		ConsumerMaxSize:   math.MaxInt32,
+		ConsumerAssignors: []string{"uniform", "range"},
+		ConsumerMigration: "bidirectional",
+		ConsumerAllowed:   true,
+		MaxMetadata:       4096,
+		Retention:         7 * 24 * time.Hour,
+		RetentionCheck:    10 * time.Minute,
+		MaxRecordBytes:    1 << 20,
 	}
 }
 
-// consumerSession is the session timeout of a KIP-848 group.
-func (s *Shard) consumerSession(group string) time.Duration {
+// consumerSessionTimeout is the session timeout of a KIP-848 group.
+func (s *Shard) consumerSessionTimeout(group string) time.Duration {
 	return s.durationOverride(group, "consumer.session.timeout.ms", s.cfg.ConsumerSession)
 }
 
@@ -65,10 +75,11 @@ func (s *Shard) durationOverride(group, name string, fallback time.Duration) tim
 func (s *Shard) maxBatchBytes() int { return max(s.cfg.MaxRecordBytes, s.topicBatchBytes) }
 
 // readTopicLimit sets topicBatchBytes to the max.message.bytes of __consumer_offsets, if it is not set
-// yet or the topic differs from that in the previous image, was.
-func (s *Shard) readTopicLimit(was metadata.Image) {
+// yet or the topic differs from that in oldImage.
+func (s *Shard) readTopicLimit(oldImage metadata.Image) {
 	t, ok := s.image.Topic(metadata.ConsumerOffsets)
-	if old, _ := was.Topic(metadata.ConsumerOffsets); ok && (t != old || s.topicBatchBytes == 0) {
+	old, _ := oldImage.Topic(metadata.ConsumerOffsets)
+	if ok && (t != old || s.topicBatchBytes == 0) {
 		s.topicBatchBytes = int(t.Config(s.cfg.Broker).MaxMessageBytes)
 	}
 }

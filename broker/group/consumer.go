@@ -18,48 +18,48 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// consumer is a group that uses the consumer rebalance protocol, in which the coordinator
+// consumerGroup is a group that uses the consumer rebalance protocol, in which the coordinator
 // assigns the partitions. Each change of members or topics increments the group epoch, and the
 // coordinator computes a target assignment for that epoch. Every member converges on its target
 // independently: it first revokes the partitions that it loses, and then receives those that
 // their previous owners have released.
 //
 // Sources: KIP-848, KIP-1251 (commits with older epochs).
-type consumer struct {
+type consumerGroup struct {
 	shard *Shard
 	id    string
 
-	// Durable state, which only replay changes. Names such as groupKey and memberKey are the kinds of
+	// Durable state, which only replay changes. Names such as groupEpochKey and memberMetadataKey are the kinds of
 	// record that store it; see consumer_record.go.
-	exists          bool                           // a record of the group has been replayed
-	epoch           int32                          // the group epoch
-	targetEpoch     int32                          // the epoch of the target assignment; at most epoch
-	topicsHash      int64                          // of the subscribed topics' metadata at epoch
-	members         []*member                      // sorted by id
-	targets         map[string]assignor.Assignment // the target assignment, by member id
-	resolvedRegexes map[string]*resolvedRegex      // by regular expression
+	exists            bool                           // a record of the group has been replayed
+	epoch             int32                          // the group epoch
+	targetEpoch       int32                          // the epoch of the target assignment; at most epoch
+	topicsHash        int64                          // of the subscribed topics' metadata at epoch
+	members           []*consumerMember              // sorted by id
+	targetAssignments map[string]assignor.Assignment // the target assignment, by member id
+	resolvedRegexes   map[string]*resolvedRegex      // by regular expression
 
-	hasEpoch, hasTarget bool // whether groupKey and targetEpochKey have a value
+	hasEpochRecord, hasTargetEpochRecord bool // whether groupEpochKey and targetEpochKey have a value
 
-	// epochTimestamp is the timestamp of the groupKey record that was loaded, if positive. The last
+	// epochTimestamp is the timestamp of the groupEpochKey record that was loaded, if positive. The last
 	// member's departure writes that record, so for an empty group this is when it became empty.
 	epochTimestamp record.Timestamp
 
 	// loading is set until the log has been replayed to its end. In a compacted log, members may meanwhile
-	// appear to share a partition or an instance id, so owners and instances are unreliable until reindex
+	// appear to share a partition or an instance id, so owners and staticMemberIDs are unreliable until reindex
 	// rebuilds them.
 	loading bool
 
 	// Indexes of members, which replaceMember maintains.
-	byID      map[string]*member
-	instances map[string]string // member ids, by group.instance.id
+	membersByID     map[string]*consumerMember
+	staticMemberIDs map[string]string // member ids, by group.instance.id
 	// owners maps a partition to the id of the member that is assigned it or has yet to
 	// revoke it. There is at most one such member.
-	owners         map[partition]string
-	subscriptions  map[string]*subscription // by subscriptionKey
-	assignorVotes  map[string]int           // the number of members that request each assignor
-	regexCounts    map[string]int           // the number of subscribers of each regular expression
-	classicMembers int                      // the number of members that use the classic protocol
+	owners            map[partition]string
+	subscriptions     map[string]*subscription // by subscriptionKey
+	assignorVotes     map[string]int           // the number of members that request each assignor
+	regexCounts       map[string]int           // the number of subscribers of each regular expression
+	numClassicMembers int                      // the number of members that use the classic protocol
 
 	// Transient state, which is lost when the coordinator moves.
 	sessions         map[string]*session        // by member id
@@ -70,35 +70,35 @@ type consumer struct {
 	rebalances       []wire.Rebalance           // the most recent, oldest first
 }
 
-// member is a member of a consumer group. It is immutable once it is in the group: replay
+// consumerMember is a member of a consumer group. It is immutable once it is in the group: replay
 // replaces it with a modified copy.
-type member struct {
+type consumerMember struct {
 	id string
 
-	// The fields of the memberKey record.
-	instance, rack  *string
-	client, host    string
-	topicNames      []string         // the subscribed topics, sorted
-	regex           string           // the subscribed regular expression, or empty
-	rebalanceMillis int32            // the time allowed for revoking partitions
-	assignor        *string          // the requested server-side assignor, or nil
-	classic         *classicMetadata // nil unless the member uses the classic protocol
+	// The fields of the memberMetadataKey record.
+	instance, rack         *string
+	clientID, clientHost   string
+	topicNames             []string         // the subscribed topics, sorted
+	regex                  string           // the subscribed regular expression, or empty
+	rebalanceTimeoutMillis int32            // the time allowed for revoking partitions
+	assignor               *string          // the requested server-side assignor, or nil
+	classic                *classicMetadata // nil unless the member uses the classic protocol
 
-	// The fields of the currentKey record. epoch is at most the group's targetEpoch.
+	// The fields of the currentAssignmentKey record. epoch is at most the group's targetEpoch.
 	epoch, previousEpoch int32
 	state                reconcile.State
 	assigned             partitionSet
 	revoking             partitionSet // disjoint from assigned; empty unless reconcile.Unrevoked
 
-	hasMetadata, hasCurrent bool // whether memberKey and currentKey have a value
+	hasMetadataRecord, hasAssignmentRecord bool // whether memberMetadataKey and currentAssignmentKey have a value
 
 	subscription *subscription // the group's entry for topicNames and regex
 }
 
 // classicMetadata holds the fields that only a member of the classic protocol has.
 type classicMetadata struct {
-	sessionMillis int32 // the session timeout
-	protocols     []kmsg.JoinGroupRequestProtocol
+	sessionTimeoutMillis int32 // the session timeout
+	protocols            []kmsg.JoinGroupRequestProtocol
 }
 
 // Member epochs that a heartbeat uses to leave the group.
@@ -109,22 +109,30 @@ const (
 
 // subscription is shared by all members with the same topic names and regular expression.
 type subscription struct {
-	names   []string // sorted
-	regex   string
-	members int // the reference count
+	names       []string // sorted
+	regex       string
+	memberCount int // the reference count
 }
 
-func newConsumer(s *Shard, id string) *consumer {
-	return &consumer{
-		shard: s, id: id,
-		targets: map[string]assignor.Assignment{}, resolvedRegexes: map[string]*resolvedRegex{}, byID: map[string]*member{},
-		instances: map[string]string{}, owners: map[partition]string{}, subscriptions: map[string]*subscription{},
-		assignorVotes: map[string]int{}, regexCounts: map[string]int{}, sessions: map[string]*session{}, topicsStale: true,
+func newConsumer(s *Shard, id string) *consumerGroup {
+	return &consumerGroup{
+		shard:             s,
+		id:                id,
+		targetAssignments: map[string]assignor.Assignment{},
+		resolvedRegexes:   map[string]*resolvedRegex{},
+		membersByID:       map[string]*consumerMember{},
+		staticMemberIDs:   map[string]string{},
+		owners:            map[partition]string{},
+		subscriptions:     map[string]*subscription{},
+		assignorVotes:     map[string]int{},
+		regexCounts:       map[string]int{},
+		sessions:          map[string]*session{},
+		topicsStale:       true,
 	}
 }
 
 // state returns Kafka's name for the group's state.
-func (g *consumer) state() string {
+func (g *consumerGroup) state() string {
 	switch {
 	case len(g.members) == 0:
 		return stateEmpty
@@ -139,7 +147,7 @@ func (g *consumer) state() string {
 	return "Stable"
 }
 
-func (m *member) instanceID() string {
+func (m *consumerMember) instanceID() string {
 	if m.instance == nil {
 		return ""
 	}
@@ -148,8 +156,8 @@ func (m *member) instanceID() string {
 
 // isConsumerMember reports whether the member exists and uses the consumer protocol, not the
 // classic one.
-func (g *consumer) isConsumerMember(id string) bool {
-	m := g.byID[id]
+func (g *consumerGroup) isConsumerMember(id string) bool {
+	m := g.membersByID[id]
 	return m != nil && m.classic == nil
 }
 
@@ -166,82 +174,84 @@ func subscriptionKey(names []string, regex string) string {
 }
 
 // owner returns the id of the member that is assigned p or has yet to revoke it, or "".
-func (g *consumer) owner(p partition) string { return g.owners[p] }
+func (g *consumerGroup) owner(p partition) string { return g.owners[p] }
 
 // replaceMember replaces old with m, and updates the indexes. old is nil to add a member, and m
 // is nil to remove one.
-func (g *consumer) replaceMember(old, m *member) {
+func (g *consumerGroup) replaceMember(old, m *consumerMember) {
+	// A partitionSet is immutable, so if the copy shares both sets with old, owners needs no update.
+	samePartitions := old != nil && m != nil && sameBackingSlice(old.assigned, m.assigned) && sameBackingSlice(old.revoking, m.revoking)
 	if old != nil {
 		g.unindexMetadata(old)
-		// A partitionSet is immutable, so if the copy shares both sets with old, owners needs no update.
-		if m == nil || !sameSlices(old.assigned, m.assigned) || !sameSlices(old.revoking, m.revoking) {
-			g.release(old.assigned)
-			g.release(old.revoking)
+		if !samePartitions {
+			g.clearOwner(old.assigned)
+			g.clearOwner(old.revoking)
 		}
 	}
 	id := ""
 	if m != nil {
 		id = m.id
 		g.indexMetadata(m)
-		if old == nil || !sameSlices(old.assigned, m.assigned) || !sameSlices(old.revoking, m.revoking) {
-			g.claim(m.assigned, id)
-			g.claim(m.revoking, id)
+		if !samePartitions {
+			g.setOwner(m.assigned, id)
+			g.setOwner(m.revoking, id)
 		}
 	} else {
 		id = old.id
 	}
-	i, ok := slices.BinarySearchFunc(g.members, id, func(m *member, id string) int { return cmp.Compare(m.id, id) })
+	i, found := slices.BinarySearchFunc(g.members, id, func(m *consumerMember, id string) int { return cmp.Compare(m.id, id) })
 	switch {
 	case m == nil:
 		g.members = slices.Delete(g.members, i, i+1)
-		delete(g.byID, id)
+		delete(g.membersByID, id)
 		delete(g.sessions, id)
-	case ok:
-		g.members[i], g.byID[id] = m, m
+	case found:
+		g.members[i] = m
+		g.membersByID[id] = m
 	default:
 		g.members = slices.Insert(g.members, i, m)
-		g.byID[id] = m
+		g.membersByID[id] = m
 	}
 }
 
-// sameSlices reports whether a and b are the same slice in memory.
-func sameSlices(a, b partitionSet) bool {
+// sameBackingSlice reports whether a and b are the same slice in memory.
+func sameBackingSlice(a, b partitionSet) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 
-// claim records member id as the owner of the partitions in set.
-func (g *consumer) claim(set partitionSet, id string) {
+// setOwner records member id as the owner of the partitions in set.
+func (g *consumerGroup) setOwner(set partitionSet, id string) {
 	set.each(func(p partition) bool {
 		g.owners[p] = id
 		return true
 	})
 }
 
-// release records that the partitions in set have no owner.
-func (g *consumer) release(set partitionSet) {
+// clearOwner records that the partitions in set have no owner.
+func (g *consumerGroup) clearOwner(set partitionSet) {
 	set.each(func(p partition) bool {
 		delete(g.owners, p)
 		return true
 	})
 }
 
-// mayOwn reports whether no other member than id owns a partition of set.
-func (g *consumer) mayOwn(set partitionSet, id string) bool {
+// hasNoOtherOwner reports whether no other member than id owns a partition of set.
+func (g *consumerGroup) hasNoOtherOwner(set partitionSet, id string) bool {
 	return set.each(func(p partition) bool {
 		owner := g.owners[p]
 		return owner == "" || owner == id
 	})
 }
 
-// indexMetadata adds the fields of m's memberKey record to the group's indexes and counts, and points m at
+// indexMetadata adds the fields of m's memberMetadataKey record to the group's indexes and counts, and points m at
 // its shared subscription.
-func (g *consumer) indexMetadata(m *member) {
+func (g *consumerGroup) indexMetadata(m *consumerMember) {
 	key := subscriptionKey(m.topicNames, m.regex)
 	if g.subscriptions[key] == nil {
 		g.subscriptions[key] = &subscription{names: m.topicNames, regex: m.regex}
 	}
 	m.subscription = g.subscriptions[key]
-	m.subscription.members++
+	m.subscription.memberCount++
 	m.topicNames, m.regex = m.subscription.names, m.subscription.regex // one copy for all its members
 	if m.regex != "" {
 		g.regexCounts[m.regex]++
@@ -250,16 +260,17 @@ func (g *consumer) indexMetadata(m *member) {
 		g.assignorVotes[*m.assignor]++
 	}
 	if m.classic != nil {
-		g.classicMembers++
+		g.numClassicMembers++
 	}
 	if m.instance != nil {
-		g.instances[*m.instance] = m.id
+		g.staticMemberIDs[*m.instance] = m.id
 	}
 }
 
 // unindexMetadata removes what indexMetadata added for m.
-func (g *consumer) unindexMetadata(m *member) {
-	if m.subscription.members--; m.subscription.members == 0 {
+func (g *consumerGroup) unindexMetadata(m *consumerMember) {
+	m.subscription.memberCount--
+	if m.subscription.memberCount == 0 {
 		delete(g.subscriptions, subscriptionKey(m.topicNames, m.regex))
 	}
 	decrement(g.regexCounts, m.regex)
@@ -267,10 +278,10 @@ func (g *consumer) unindexMetadata(m *member) {
 		decrement(g.assignorVotes, *m.assignor)
 	}
 	if m.classic != nil {
-		g.classicMembers--
+		g.numClassicMembers--
 	}
-	if m.instance != nil && g.instances[*m.instance] == m.id {
-		delete(g.instances, *m.instance)
+	if m.instance != nil && g.staticMemberIDs[*m.instance] == m.id {
+		delete(g.staticMemberIDs, *m.instance)
 	}
 }
 
@@ -283,17 +294,17 @@ func decrement(counts map[string]int, key string) {
 }
 
 // log adds a log line about the group.
-func (g *consumer) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
+func (g *consumerGroup) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
 	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
 }
 
 // checkInvariants asserts that the group is consistent, above all that no partition has two
 // owners.
-func (g *consumer) checkInvariants() {
+func (g *consumerGroup) checkInvariants() {
 	owners := map[partition]string{}
-	classics, regexes := 0, 0
+	numClassic, regexSubscribers := 0, 0
 	for i, m := range g.members {
-		assert.That(g.byID[m.id] == m && (i == 0 || g.members[i-1].id < m.id), "group: members out of order")
+		assert.That(g.membersByID[m.id] == m && (i == 0 || g.members[i-1].id < m.id), "group: members out of order")
 		assert.That(m.epoch <= g.targetEpoch || m.epoch <= 0, "group: a member is ahead of the target assignment")
 		assert.That(m.state == reconcile.Unrevoked || len(m.revoking) == 0, "group: member state disagrees with its pending revocations")
 		assert.That(m.subscription != nil && g.subscriptions[subscriptionKey(m.topicNames, m.regex)] == m.subscription, "group: subscription has no members")
@@ -305,20 +316,20 @@ func (g *consumer) checkInvariants() {
 			})
 		}
 		if m.classic != nil {
-			classics++
+			numClassic++
 		}
 		if m.regex != "" {
-			regexes++
+			regexSubscribers++
 		}
 		if m.instance != nil {
-			assert.That(g.instances[*m.instance] == m.id, "group: static member is missing from the instance index")
+			assert.That(g.staticMemberIDs[*m.instance] == m.id, "group: static member is missing from the instance index")
 		}
 	}
 	assert.That(maps.Equal(owners, g.owners), "group: owner index has stale entries")
-	assert.That(len(g.byID) == len(g.members) && classics == g.classicMembers, "group: inconsistent member counts")
+	assert.That(len(g.membersByID) == len(g.members) && numClassic == g.numClassicMembers, "group: inconsistent member counts")
 	assert.That(g.targetEpoch <= g.epoch, "group: a target assignment ahead of its group")
 	for _, n := range g.regexCounts { //pawl:unordered a sum
-		regexes -= n
+		regexSubscribers -= n
 	}
-	assert.That(regexes == 0, "group: inconsistent regex counts")
+	assert.That(regexSubscribers == 0, "group: inconsistent regex counts")
 }

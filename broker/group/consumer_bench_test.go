@@ -68,8 +68,8 @@ func BenchmarkConsumerHeartbeat(b *testing.B) {
 		out.Replies = out.Replies[:0]
 		s.Handle(wire.Caller{}, req, Moment{Now: clock.Instant(now)}, &out)
 	}
-	if len(out.Records) > 0 || s.timer.Len() > 3 {
-		b.Fatalf("%d records, %d timers", len(out.Records), s.timer.Len())
+	if len(out.Records) > 0 || s.timers.Len() > 3 {
+		b.Fatalf("%d records, %d timers", len(out.Records), s.timers.Len())
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 // This file lets an application migrate between the classic protocol and the consumer protocol (KIP-848) one
 // consumer at a time. It has three parts:
 //
-//   - The upgrade converts a classic group (type classic) to a consumer group (type consumer) when the first
-//     member of the consumer protocol joins.
+//   - The upgrade converts a classicGroup to a consumerGroup when the first member of
+//     the consumer protocol joins.
 //   - The downgrade converts it back when only members of the classic protocol remain.
 //   - In between, the consumer group serves JoinGroup, SyncGroup, Heartbeat and LeaveGroup for those classic
 //     members.
@@ -33,16 +33,16 @@ import (
 //
 // Source: KIP-848, "Upgrade/Downgrade".
 
-// migrationAllows reports whether group.consumer.migration.policy allows "upgrade" or
+// migrationAllows reports whether group.consumerGroup.migration.policy allows "upgrade" or
 // "downgrade".
-func (s *Shard) migrationAllows(policy string) bool {
-	set := strings.ToLower(s.cfg.ConsumerMigration)
-	return set == policy || set == "bidirectional"
+func (s *Shard) migrationAllows(direction string) bool {
+	policy := strings.ToLower(s.cfg.ConsumerMigration)
+	return policy == direction || policy == "bidirectional"
 }
 
-// upgrade converts a classic group when a member of the consumer protocol joins it. It appends
+// upgradeToConsumerGroup converts a classic group when a member of the consumer protocol joins it. It appends
 // the records and returns the new group, but does not change the shard.
-func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
+func (s *Shard) upgradeToConsumerGroup(old *classicGroup, at Moment, out *Out) (*consumerGroup, error) {
 	reject := func(reason string) error {
 		return fmt.Errorf("%w: %q is a classic group: %s", wire.ErrGroupNotFound, old.id, reason)
 	}
@@ -54,42 +54,46 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 	case len(old.members) > s.cfg.ConsumerMaxSize:
 		return nil, reject("it has more members than group.consumer.max.size")
 	}
-	g := newConsumer(s, old.id)
+
 	// The records are the classic group's tombstone, the group and target epochs, which both start at the
-	// generation, and three for each member. record also applies each value to g, so that upgradeMember
-	// sees which partitions the earlier members own.
+	// generation, and three for each member. write also applies each value to g, so that upgradeMember sees
+	// which partitions the earlier members own. After an error it does nothing.
+	g := newConsumer(s, old.id)
 	records := []Record{{Key: encodeClassicKey(old.id)}}
-	record := func(c consumerKey, value []byte) error {
-		records = append(records, c.record(value))
-		return g.applyValue(c, value)
+	var writeErr error
+	write := func(kind uint16, memberID string, value []byte) {
+		if writeErr != nil {
+			return
+		}
+		key := consumerKey{kind, g.id, memberID}
+		records = append(records, key.record(value))
+		writeErr = g.applyValue(key, value)
 	}
 	// The hash of the subscribed topics is 0 here. The heartbeat that caused the upgrade computes it.
-	err := record(consumerKey{kind: groupKey, group: g.id}, groupValue{old.generation, 0}.encode())
-	if err == nil {
-		err = record(consumerKey{kind: targetEpochKey, group: g.id}, encodeEpochValue(old.generation))
-	}
+	write(groupEpochKey, "", groupEpochValue{epoch: old.generation}.encode())
+	write(targetEpochKey, "", encodeEpochValue(old.generation))
+
 	// During a rebalance, two members may claim one partition, and upgradeMember gives it to the first. Put
 	// the members that have an assignment from the leader before those that only report what they own.
-	members := slices.Clone(old.members)
-	slices.SortStableFunc(members, func(a, b *classicMember) int { return min(len(b.assignment), 1) - min(len(a.assignment), 1) })
-	for _, c := range members {
-		m, merr := g.upgradeMember(old, c)
-		if merr != nil {
-			return nil, reject(merr.Error())
-		}
-		// The member's metadata, its target assignment, which is what it has now, and its current
-		// assignment.
-		for _, x := range []struct {
-			kind  uint16
-			value []byte
-		}{{memberKey, m.encode()}, {targetMemberKey, encodeTarget(m.assigned.toTarget())}, {currentKey, m.encodeCurrent()}} {
-			if err == nil {
-				err = record(consumerKey{x.kind, g.id, m.id}, x.value)
-			}
+	var assigned, unassigned []*classicMember
+	for _, c := range old.members {
+		if len(c.assignment) > 0 {
+			assigned = append(assigned, c)
+		} else {
+			unassigned = append(unassigned, c)
 		}
 	}
-	if err != nil {
-		return nil, reject(err.Error())
+	for _, c := range slices.Concat(assigned, unassigned) {
+		m, err := g.upgradeMember(old, c)
+		if err != nil {
+			return nil, reject(err.Error())
+		}
+		write(memberMetadataKey, m.id, m.encodeMetadata())
+		write(targetAssignmentKey, m.id, encodeTarget(m.assigned.toTarget())) // the target is what it has now
+		write(currentAssignmentKey, m.id, m.encodeCurrentAssignment())
+	}
+	if writeErr != nil {
+		return nil, reject(writeErr.Error())
 	}
 	out.Records = append(out.Records, records...)
 	return g, nil
@@ -98,37 +102,47 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 // upgradeMember converts a classic member. It keeps the partitions that the leader assigned to
 // it, if they exist and have no other owner. If the leader has assigned it nothing yet, it
 // keeps those that it owned when it joined, which a cooperative consumer is still consuming.
-func (g *consumer) upgradeMember(old *classic, c *classicMember) (*member, error) {
+func (g *consumerGroup) upgradeMember(old *classicGroup, c *classicMember) (*consumerMember, error) {
 	sub, err := readSubscription(c.protocols)
 	if err != nil {
 		return nil, err
 	}
-	m := &member{id: c.id, instance: c.instance, rack: sub.Rack, client: c.client, host: c.host, topicNames: sortedUnique(sub.Topics),
-		rebalanceMillis: int32(c.rebalanceTimeout.Milliseconds()), epoch: old.generation, previousEpoch: old.generation,
-		classic: &classicMetadata{int32(c.sessionTimeout.Milliseconds()), c.protocols}}
-	a := kmsg.NewConsumerMemberAssignment()
+	m := &consumerMember{
+		id:                     c.id,
+		instance:               c.instanceID,
+		rack:                   sub.Rack,
+		clientID:               c.clientID,
+		clientHost:             c.clientHost,
+		topicNames:             sortedUnique(sub.Topics),
+		rebalanceTimeoutMillis: int32(c.rebalanceTimeout.Milliseconds()),
+		epoch:                  old.generation,
+		previousEpoch:          old.generation,
+		classic:                &classicMetadata{sessionTimeoutMillis: int32(c.sessionTimeout.Milliseconds()), protocols: c.protocols},
+	}
+
+	assignment := kmsg.NewConsumerMemberAssignment()
 	if len(c.assignment) > 0 {
-		if err := a.ReadFrom(c.assignment); err != nil {
+		if err := assignment.ReadFrom(c.assignment); err != nil {
 			return nil, err
 		}
 	} else {
 		for _, t := range sub.OwnedPartitions {
-			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic(t))
+			assignment.Topics = append(assignment.Topics, kmsg.ConsumerMemberAssignmentTopic(t))
 		}
 	}
-	var has partitionSet
-	for _, t := range a.Topics {
+	var owned partitionSet
+	for _, t := range assignment.Topics {
 		topic, ok := g.shard.image.Topic(t.Topic)
 		if !ok {
 			continue
 		}
 		for _, index := range sortedUniqueInts(t.Partitions) {
 			if index >= 0 && index < topic.Partitions && g.owner(partition{topic.ID, index}) == "" {
-				has = has.add(topic.ID, index, old.generation)
+				owned = owned.add(topic.ID, index, old.generation)
 			}
 		}
 	}
-	m.assigned = has.normalized()
+	m.assigned = owned.normalized()
 	return m, nil
 }
 
@@ -148,7 +162,7 @@ func sortedUniqueInts(list []int32) []int32 {
 
 // completeUpgrade makes the members with a deferred request to the classic group rejoin, and
 // starts the sessions of all members in the consumer group.
-func (g *consumer) completeUpgrade(old *classic, at Moment, out *Out) {
+func (g *consumerGroup) completeUpgrade(old *classicGroup, at Moment, out *Out) {
 	for _, c := range old.members {
 		c.failPendingJoin(c.id, wire.ErrRebalanceInProgress, out)
 		c.failPendingSync(wire.ErrRebalanceInProgress, out)
@@ -182,34 +196,37 @@ func readSubscription(protocols []kmsg.JoinGroupRequestProtocol) (kmsg.ConsumerM
 
 // scheduleDowngrade schedules a downgradeCheck for the next instant, by when the current
 // operation's records have been replayed.
-func (g *consumer) scheduleDowngrade(at Moment) {
-	g.shard.timer.Add(at.Now+1, downgradeCheck{g.id})
+func (g *consumerGroup) scheduleDowngrade(at Moment) {
+	g.shard.timers.Add(at.Now+1, downgradeCheck{g.id})
 }
 
 // downgradeCheck is the timer that converts a consumer group to a classic group if all its
 // members use the classic protocol.
 type downgradeCheck struct{ group string }
 
-func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
-	g := s.consumer[o.group]
-	// The group must have members, all of them classic and no more than a classic group may have.
-	if g == nil || !g.hasMembers() || g.classicMembers < len(g.members) || len(g.members) > s.cfg.MaxSize || !s.migrationAllows("downgrade") {
+func (check downgradeCheck) fire(s *Shard, at Moment, out *Out) {
+	g := s.consumer[check.group]
+	if g == nil || !g.hasMembers() || !s.migrationAllows("downgrade") {
+		return
+	}
+	// All members must be classic, and no more than a classic group may have.
+	if g.numClassicMembers < len(g.members) || len(g.members) > s.cfg.MaxSize {
 		return
 	}
 	if len(out.Records) > 0 {
 		g.scheduleDowngrade(at) // the records not yet replayed may change the group
 		return
 	}
-	from := len(out.Records)
+	recordsBefore := len(out.Records)
 	g.tombstone(out)
 	err := s.createClassic(g.id, g.classicRecordValue(), at, out)
 	downgraded := s.classic[g.id]
 	// The conversion must be atomic. If it failed or exceeds one batch, undo it.
 	if err != nil || !s.fitsBatch(out.Records) {
 		if err == nil {
-			s.dropClassic(g.id)
+			s.removeClassicGroup(g.id)
 		}
-		out.Records = out.Records[:from]
+		out.Records = out.Records[:recordsBefore]
 		g.log(out, slog.LevelError, "cannot downgrade consumer group to the classic protocol")
 		return
 	}
@@ -217,30 +234,32 @@ func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 	clear(g.sessions) // an expiry later in this Wake would write records after the tombstones
 	downgraded.rebalances = g.rebalances
 	downgraded.prepareRebalance(rebalanceCause{reason: "the last member of the consumer protocol left"}, at, out)
-	downgraded.dropIfUnused()
+	downgraded.removeIfUnused()
 }
 
 // classicRecordValue returns the record of the classic group that g becomes. Its generation is
 // the highest member epoch, so that it stays valid for the members at that epoch. A member's
 // assignment includes the partitions that it has yet to revoke, because the group may be
 // upgraded again before it has revoked them.
-func (g *consumer) classicRecordValue() *kmsg.GroupMetadataValue {
+func (g *consumerGroup) classicRecordValue() *kmsg.GroupMetadataValue {
 	v := kmsg.NewGroupMetadataValue()
-	name := g.commonProtocol()
+	protocol := g.commonProtocol()
 	// The empty leader id marks the generation as downgraded, so a coordinator that loads it rebalances.
-	v.ProtocolType, v.Protocol, v.Leader = consumerProtocolType, &name, new(string)
+	v.Leader = new(string)
+	v.ProtocolType = consumerProtocolType
+	v.Protocol = &protocol
 	for _, m := range g.members {
 		v.Generation = max(v.Generation, m.epoch)
-		metadata := []byte(nil)
+		var metadata []byte
 		for _, p := range m.classic.protocols {
-			if p.Name == name {
+			if p.Name == protocol {
 				metadata = p.Metadata
 			}
 		}
 		v.Members = append(v.Members, kmsg.GroupMetadataValueMember{
-			MemberID: m.id, InstanceID: m.instance, ClientID: m.client, ClientHost: m.host,
-			RebalanceTimeoutMillis: m.rebalanceMillis, SessionTimeoutMillis: m.classic.sessionMillis,
-			Subscription: metadata, Assignment: g.shard.classicAssignment(m, m.assigned.merged(m.revoking)),
+			MemberID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.clientHost,
+			RebalanceTimeoutMillis: m.rebalanceTimeoutMillis, SessionTimeoutMillis: m.classic.sessionTimeoutMillis,
+			Subscription: metadata, Assignment: g.shard.classicAssignment(m, m.assigned.union(m.revoking)),
 		})
 	}
 	return &v
@@ -248,7 +267,7 @@ func (g *consumer) classicRecordValue() *kmsg.GroupMetadataValue {
 
 // commonProtocol returns the first classic member's most preferred protocol among those that
 // all classic members support. One exists, because a join is rejected otherwise.
-func (g *consumer) commonProtocol() string {
+func (g *consumerGroup) commonProtocol() string {
 	for _, m := range g.members {
 		if m.classic == nil {
 			continue
@@ -265,29 +284,27 @@ func (g *consumer) commonProtocol() string {
 
 // supportsClassic reports whether one of the protocols is supported by every classic member
 // other than except.
-func (g *consumer) supportsClassic(protocols []kmsg.JoinGroupRequestProtocol, except string) bool {
-	for _, p := range protocols {
-		all := true
+func (g *consumerGroup) supportsClassic(protocols []kmsg.JoinGroupRequestProtocol, except string) bool {
+	supportedByAll := func(p kmsg.JoinGroupRequestProtocol) bool {
+		sameName := func(other kmsg.JoinGroupRequestProtocol) bool { return other.Name == p.Name }
 		for _, m := range g.members {
-			if m.classic != nil && m.id != except {
-				all = all && slices.ContainsFunc(m.classic.protocols, func(q kmsg.JoinGroupRequestProtocol) bool { return q.Name == p.Name })
+			if m.classic != nil && m.id != except && !slices.ContainsFunc(m.classic.protocols, sameName) {
+				return false
 			}
 		}
-		if all {
-			return true
-		}
+		return true
 	}
-	return false
+	return slices.ContainsFunc(protocols, supportedByAll)
 }
 
 // classicAssignment encodes partitions as the assignment of a classic consumer.
-func (s *Shard) classicAssignment(m *member, has partitionSet) []byte {
+func (s *Shard) classicAssignment(m *consumerMember, partitions partitionSet) []byte {
 	a := kmsg.NewConsumerMemberAssignment()
 	// Use the version of the member's subscription, which its client can certainly decode.
 	if sub, err := readSubscription(m.classic.protocols); err == nil {
 		a.Version = max(0, sub.Version)
 	}
-	for _, t := range has {
+	for _, t := range partitions {
 		if topic, ok := s.image.TopicByID(t.topic); ok {
 			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: topic.Name, Partitions: t.partitions})
 		}
@@ -297,20 +314,21 @@ func (s *Shard) classicAssignment(m *member, has partitionSet) []byte {
 
 // join handles a JoinGroup for a consumer group. It responds at once, and the member
 // fetches its assignment with SyncGroup.
-func (g *consumer) join(req joinRequest, out *Out) {
-	from := len(out.Records)
+func (g *consumerGroup) join(req joinRequest, out *Out) {
+	recordsBefore := len(out.Records)
 	u := g.newMemberUpdate(req.at, out)
-	if err := u.runClassicJoin(req); err != nil {
-		out.Records = out.Records[:from]
-		req.from.rejectJoin(u.m.id, err, out)
+	if err := u.applyClassicJoin(req); err != nil {
+		out.Records = out.Records[:recordsBefore]
+		req.handle.rejectJoin(u.member.id, err, out)
 		return
 	}
-	u.noteRebalance()
+	u.addToRebalanceHistory()
 	// The member has rejoined, and must now send SyncGroup within its rebalance timeout.
-	sess := g.session(u.m.id)
-	sess.joinBy, sess.syncBy = clock.Never, req.at.Now.Add(u.m.rebalanceTimeout())
-	g.renewDeadlines(&u.m, req.at)
-	if u.replaced != nil && u.replaced.id != u.m.id {
+	sess := g.session(u.member.id)
+	sess.joinDeadline = clock.Never
+	sess.syncDeadline = req.at.Now.Add(u.member.rebalanceTimeout())
+	g.renewDeadlines(&u.member, req.at)
+	if u.replaced != nil && u.replaced.id != u.member.id {
 		delete(g.sessions, u.replaced.id)
 	}
 	// The static member that was replaced may have been the last one of the consumer protocol.
@@ -318,17 +336,21 @@ func (g *consumer) join(req joinRequest, out *Out) {
 		g.scheduleDowngrade(req.at)
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
-	kind, name := consumerProtocolType, strings.Clone(u.m.classic.protocols[0].Name)
-	resp.Version, resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = req.Version, u.m.id, u.m.epoch, &kind, &name
-	out.reply(req.from.caller, resp)
+	resp.Version = req.Version
+	resp.MemberID = u.member.id
+	resp.Generation = u.member.epoch
+	resp.ProtocolType = new(consumerProtocolType)
+	resp.Protocol = new(strings.Clone(u.member.classic.protocols[0].Name))
+	out.reply(req.handle.caller, resp)
 }
 
-// runClassicJoin validates a JoinGroup and appends the records that add or update its member, u.m. After an
-// error, the caller must discard those records, and responds with the member id in u.m.id.
-func (u *memberUpdate) runClassicJoin(req joinRequest) error {
-	g, id := u.g, req.MemberID
-	u.m.id = id
-	if !g.acceptsMember(u.s.cfg.ConsumerMaxSize, id, req.InstanceID) {
+// applyClassicJoin validates a JoinGroup and appends the records that add or update its member. After an
+// error, the caller must discard those records, and responds with the id in u.member.
+func (u *memberUpdate) applyClassicJoin(req joinRequest) error {
+	g := u.group
+	id := req.MemberID
+	u.member.id = id
+	if !g.acceptsMember(u.shard.cfg.ConsumerMaxSize, id, req.InstanceID) {
 		return wire.ErrGroupFull
 	}
 	if req.ProtocolType != consumerProtocolType || len(req.Protocols) == 0 || !g.supportsClassic(req.Protocols, id) {
@@ -339,19 +361,20 @@ func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 		return err
 	}
 	if id == "" {
-		id = u.s.newMemberID(req)
-		u.m.id = id
+		id = u.shard.newMemberID(req)
+		u.member.id = id
 		// A dynamic member must join again with its new id (KIP-394). The id is not stored, so below an
 		// unknown id is accepted as that of a new member.
 		if req.Version >= 4 && req.InstanceID == nil {
 			return wire.ErrMemberIDRequired
 		}
 	}
-	m := g.byID[id]
+
+	m := g.membersByID[id]
 	if req.InstanceID != nil {
 		// static is the member that holds the instance id. A request with a member id must be from that
 		// member. One without is from a restarted client, which replaces it.
-		static := g.byID[g.instances[*req.InstanceID]]
+		static := g.membersByID[g.staticMemberIDs[*req.InstanceID]]
 		switch {
 		case static == nil && req.MemberID != "":
 			return wire.ErrUnknownMember
@@ -370,13 +393,13 @@ func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 		u.setMember(m, id)
 	}
 	u.applyJoin(req, sub)
-	// run appends the records. The argument true says that the list of owned partitions is known, as it
-	// always is in a JoinGroup.
-	if err := u.run(u.s.ownedPartitions(sub), true); err != nil {
+
+	const ownedKnown = true // a JoinGroup always lists the owned partitions
+	if err := u.generateRecords(u.shard.ownedPartitions(sub), ownedKnown); err != nil {
 		return err
 	}
-	if !u.s.fitsBatch(u.out.Records) {
-		// run may have marked the topics and regular expressions as checked. Its records will be discarded,
+	if !u.shard.fitsBatch(u.out.Records) {
+		// The update may have marked the topics and regular expressions as checked. Its records will be discarded,
 		// so the next request must check them again.
 		g.topicsStale, g.regexesStale = true, true
 		return wire.ErrUnknown
@@ -386,19 +409,21 @@ func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 
 // applyJoin copies the fields of a JoinGroup to the member.
 func (u *memberUpdate) applyJoin(req joinRequest, sub kmsg.ConsumerMemberMetadata) {
-	m := &u.m
+	m := &u.member
 	if req.InstanceID != nil {
 		m.instance = req.InstanceID
 	}
 	if sub.Rack != nil {
 		m.rack = sub.Rack
 	}
-	m.rebalanceMillis = req.RebalanceTimeoutMillis
+	m.rebalanceTimeoutMillis = req.RebalanceTimeoutMillis
 	if req.Version == 0 {
-		m.rebalanceMillis = req.SessionTimeoutMillis
+		m.rebalanceTimeoutMillis = req.SessionTimeoutMillis
 	}
-	m.topicNames, m.regex, m.client, m.host = sortedUnique(sub.Topics), "", req.client, req.host
-	m.classic = &classicMetadata{req.SessionTimeoutMillis, cloneProtocols(req.Protocols)}
+	m.topicNames = sortedUnique(sub.Topics)
+	m.regex = ""
+	m.clientID, m.clientHost = req.clientID, req.clientHost
+	m.classic = &classicMetadata{sessionTimeoutMillis: req.SessionTimeoutMillis, protocols: cloneProtocols(req.Protocols)}
 }
 
 // ownedPartitions returns the partitions of existing topics that a classic consumer reports.
@@ -413,10 +438,11 @@ func (s *Shard) ownedPartitions(sub kmsg.ConsumerMemberMetadata) (owned []kmsg.C
 
 // validateClassicMember returns the classic member with the given ids, or an error if it is
 // unknown or fenced.
-func (g *consumer) validateClassicMember(id string, instance *string) (*member, error) {
-	m := g.byID[id]
+func (g *consumerGroup) validateClassicMember(id string, instance *string) (*consumerMember, error) {
+	m := g.membersByID[id]
 	if instance != nil {
-		switch m = g.byID[g.instances[*instance]]; {
+		m = g.membersByID[g.staticMemberIDs[*instance]]
+		switch {
 		case m == nil:
 			return nil, wire.ErrUnknownMember
 		case m.id != id:
@@ -431,15 +457,15 @@ func (g *consumer) validateClassicMember(id string, instance *string) (*member, 
 
 // expectRejoin gives a member its rebalance timeout to rejoin, unless that deadline is already
 // set.
-func (g *consumer) expectRejoin(sess *session, m *member, at Moment) {
-	if sess.joinBy == clock.Never {
-		sess.joinBy = at.Now.Add(m.rebalanceTimeout())
+func (g *consumerGroup) expectRejoin(sess *session, m *consumerMember, at Moment) {
+	if sess.joinDeadline == clock.Never {
+		sess.joinDeadline = at.Now.Add(m.rebalanceTimeout())
 		g.scheduleSessionTimer(sess, at)
 	}
 }
 
 // sync handles a SyncGroup for a consumer group.
-func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+func (g *consumerGroup) sync(handle responseHandle, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
@@ -447,7 +473,9 @@ func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *O
 		err = wire.ErrInconsistentProtocol
 	case body.Generation != m.epoch:
 		err = wire.ErrIllegalGeneration
-	case body.ProtocolType != nil && *body.ProtocolType != consumerProtocolType, body.Protocol != nil && *body.Protocol != m.classic.protocols[0].Name:
+	case body.ProtocolType != nil && *body.ProtocolType != consumerProtocolType:
+		err = wire.ErrInconsistentProtocol
+	case body.Protocol != nil && *body.Protocol != m.classic.protocols[0].Name:
 		err = wire.ErrInconsistentProtocol
 	case g.epoch > m.epoch && m.state != reconcile.Unrevoked:
 		// A member that must revoke partitions is exempt: it needs its assignment to do so, and
@@ -456,16 +484,18 @@ func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *O
 		g.expectRejoin(g.session(m.id), m, at)
 	}
 	if err != nil {
-		w.rejectSync(err, out)
+		handle.rejectSync(err, out)
 		return
 	}
 	sess := g.session(m.id)
-	sess.syncBy = clock.Never
+	sess.syncDeadline = clock.Never
 	g.extendSession(sess, m, at)
 	resp := kmsg.NewPtrSyncGroupResponse()
-	kind, name := consumerProtocolType, m.classic.protocols[0].Name
-	resp.Version, resp.ProtocolType, resp.Protocol, resp.MemberAssignment = w.version, &kind, &name, g.shard.classicAssignment(m, m.assigned)
-	out.reply(w.caller, resp)
+	resp.Version = handle.version
+	resp.ProtocolType = new(consumerProtocolType)
+	resp.Protocol = new(m.classic.protocols[0].Name)
+	resp.MemberAssignment = g.shard.classicAssignment(m, m.assigned)
+	out.reply(handle.caller, resp)
 }
 
 // heartbeat handles a Heartbeat for a consumer group. It tells the member to rejoin in four cases:
@@ -475,7 +505,7 @@ func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *O
 //   - It waits for partitions (Unreleased), and their previous owners have released them.
 //   - The subscribed topics may have changed (topicsStale). A Heartbeat cannot check that, but a JoinGroup
 //     does.
-func (g *consumer) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
+func (g *consumerGroup) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
@@ -485,38 +515,42 @@ func (g *consumer) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	}
 	sess := g.session(m.id)
 	g.extendSession(sess, m, at)
-	if m.epoch < g.epoch || m.state == reconcile.Unrevoked || m.state == reconcile.Unreleased && g.targetReleased(m) || g.topicsStale {
+	mustRejoin := m.epoch < g.epoch ||
+		m.state == reconcile.Unrevoked ||
+		(m.state == reconcile.Unreleased && g.targetReleased(m)) ||
+		g.topicsStale
+	if mustRejoin {
 		g.expectRejoin(sess, m, at)
 		return wire.ErrRebalanceInProgress
 	}
-	sess.joinBy = clock.Never // any earlier reason to rejoin is gone
+	sess.joinDeadline = clock.Never // any earlier reason to rejoin is gone
 	return nil
 }
 
 // targetReleased reports whether other members have released all the partitions that m is
 // waiting for.
-func (g *consumer) targetReleased(m *member) bool {
-	free := true
-	m.assigned.compare(g.targets[m.id], func(p partition, _ int32, has, wanted bool) {
-		if wanted && !has && g.owner(p) != "" {
-			free = false
+func (g *consumerGroup) targetReleased(m *consumerMember) bool {
+	released := true
+	m.assigned.mergeWithTarget(g.targetAssignments[m.id], func(p partition, _ int32, isAssigned, inTarget bool) {
+		if inTarget && !isAssigned && g.owner(p) != "" {
+			released = false
 		}
 	})
-	return free
+	return released
 }
 
 // leave handles a LeaveGroup for a consumer group.
-func (g *consumer) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
+func (g *consumerGroup) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
-	var removed []*member
+	var removed []*consumerMember
 	for i := range members {
-		l := &members[i]
-		results[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID}
-		id := l.MemberID
-		if l.InstanceID != nil && id == "" { // an administrator gives only the instance id
-			id = g.instances[*l.InstanceID]
+		entry := &members[i]
+		results[i] = kmsg.LeaveGroupResponseMember{MemberID: entry.MemberID, InstanceID: entry.InstanceID}
+		id := entry.MemberID
+		if entry.InstanceID != nil && id == "" { // an administrator gives only the instance id
+			id = g.staticMemberIDs[*entry.InstanceID]
 		}
-		m, err := g.validateClassicMember(id, l.InstanceID)
+		m, err := g.validateClassicMember(id, entry.InstanceID)
 		if err == nil && slices.Contains(removed, m) {
 			err = wire.ErrUnknownMember
 		}
@@ -525,9 +559,9 @@ func (g *consumer) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out 
 			continue
 		}
 		results[i].MemberID = m.id
-		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client_reason", truncateReason(l.Reason)))
+		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client_reason", truncateReason(entry.Reason)))
 		removed = append(removed, m)
-		g.noteRebalance("member left", l.Reason, m, at)
+		g.addToRebalanceHistory("member left", entry.Reason, m, at)
 	}
 	if len(removed) > 0 {
 		g.fenceMembers(removed, at, out)

@@ -20,7 +20,7 @@ const (
 
 func init() {
 	register((*Shard).consumerGroupDescribe, coordination.Routing[*kmsg.ConsumerGroupDescribeRequest, *kmsg.ConsumerGroupDescribeResponse]{
-		Key: func(r *kmsg.ConsumerGroupDescribeRequest) (string, error) { return nonEmpty(r.Groups[0]) },
+		Key: func(r *kmsg.ConsumerGroupDescribeRequest) (string, error) { return requireGroupID(r.Groups[0]) },
 		Split: func(r *kmsg.ConsumerGroupDescribeRequest) []*kmsg.ConsumerGroupDescribeRequest {
 			return coordination.SplitBy(r, func(r *kmsg.ConsumerGroupDescribeRequest) *[]string { return &r.Groups })
 		},
@@ -35,19 +35,19 @@ func (s *Shard) consumerGroupDescribe(c wire.Caller, _ *wire.Request, body *kmsg
 	resp.Version = body.Version
 	resp.Groups = make([]kmsg.ConsumerGroupDescribeResponseGroup, len(body.Groups))
 	for i, id := range body.Groups {
-		d := kmsg.NewConsumerGroupDescribeResponseGroup()
-		d.Group = id
-		if err := s.describeConsumer(id, &d); err != nil {
-			d.ErrorCode, d.ErrorMessage = wire.Code(err), wire.Message(err)
+		desc := kmsg.NewConsumerGroupDescribeResponseGroup()
+		desc.Group = id
+		if err := s.describeConsumer(id, &desc); err != nil {
+			desc.ErrorCode, desc.ErrorMessage = wire.Code(err), wire.Message(err)
 		} else if body.IncludeAuthorizedOperations {
-			d.AuthorizedOperations = groupOperations
+			desc.AuthorizedOperations = groupOperations
 		}
-		resp.Groups[i] = d
+		resp.Groups[i] = desc
 	}
 	out.reply(c, resp)
 }
 
-func (s *Shard) describeConsumer(id string, d *kmsg.ConsumerGroupDescribeResponseGroup) error {
+func (s *Shard) describeConsumer(id string, desc *kmsg.ConsumerGroupDescribeResponseGroup) error {
 	if id == "" {
 		return wire.ErrInvalidGroupID
 	}
@@ -58,35 +58,42 @@ func (s *Shard) describeConsumer(id string, d *kmsg.ConsumerGroupDescribeRespons
 	if g == nil {
 		return fmt.Errorf("%w: consumer group %q", wire.ErrGroupNotFound, id)
 	}
-	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = g.state(), g.epoch, g.targetEpoch, g.preferredAssignor()
+	desc.State = g.state()
+	desc.Epoch = g.epoch
+	desc.AssignmentEpoch = g.targetEpoch
+	desc.AssignorName = g.preferredAssignor()
 	if !g.hasMembers() {
-		d.AssignmentEpoch = g.epoch // an empty group needs no target assignment
+		desc.AssignmentEpoch = g.epoch // an empty group needs no target assignment
 	}
 	// pawl adds the recent rebalances and their causes to the response, as a tagged field.
-	wire.PutRebalances(&d.UnknownTags, g.rebalances)
-	d.Members = make([]kmsg.ConsumerGroupDescribeResponseGroupMember, len(g.members))
+	wire.PutRebalances(&desc.UnknownTags, g.rebalances)
+	desc.Members = make([]kmsg.ConsumerGroupDescribeResponseGroupMember, len(g.members))
 	for i, m := range g.members {
-		d.Members[i] = s.describeMember(g, m)
+		desc.Members[i] = s.describeMember(g, m)
 	}
 	return nil
 }
 
-func (s *Shard) describeMember(g *consumer, m *member) kmsg.ConsumerGroupDescribeResponseGroupMember {
-	d := kmsg.NewConsumerGroupDescribeResponseGroupMember()
-	d.MemberID, d.InstanceID, d.RackID, d.MemberEpoch = m.id, m.instance, m.rack, m.epoch
-	d.ClientID, d.ClientHost, d.SubscribedTopics = m.client, m.host, m.topicNames
-	d.SubscribedTopicRegex = &m.regex
-	for _, t := range m.assigned.merged(m.revoking) { // the member owns a partition until it has revoked it
-		s.describePartitions(t.topic, t.partitions, &d.Assignment)
+func (s *Shard) describeMember(g *consumerGroup, m *consumerMember) kmsg.ConsumerGroupDescribeResponseGroupMember {
+	desc := kmsg.NewConsumerGroupDescribeResponseGroupMember()
+	desc.MemberID = m.id
+	desc.InstanceID = m.instance
+	desc.RackID = m.rack
+	desc.MemberEpoch = m.epoch
+	desc.ClientID, desc.ClientHost = m.clientID, m.clientHost
+	desc.SubscribedTopics = m.topicNames
+	desc.SubscribedTopicRegex = &m.regex
+	for _, t := range m.assigned.union(m.revoking) { // the member owns a partition until it has revoked it
+		s.describePartitions(t.topic, t.partitions, &desc.Assignment)
 	}
-	for _, t := range g.targets[m.id] {
-		s.describePartitions(t.Topic, t.Partitions, &d.TargetAssignment)
+	for _, t := range g.targetAssignments[m.id] {
+		s.describePartitions(t.Topic, t.Partitions, &desc.TargetAssignment)
 	}
-	d.MemberType = memberTypeConsumer
+	desc.MemberType = memberTypeConsumer
 	if m.classic != nil {
-		d.MemberType = memberTypeClassic
+		desc.MemberType = memberTypeClassic
 	}
-	return d
+	return desc
 }
 
 // describePartitions adds a topic's partitions to a, unless the topic has been deleted.

@@ -20,7 +20,7 @@ import (
 // changed: they are nil, or -1 for the rebalance timeout. Its Topics field lists the partitions that the
 // member owns.
 //
-// fastHeartbeat serves the heartbeats that change nothing, and consumerLeave the leaves. For any other,
+// tryNoOpHeartbeat serves the heartbeats that change nothing, and consumerLeave the leaves. For any other,
 // consumerHeartbeat uses a memberUpdate, which appends the records for the changes to out. The group's
 // durable state changes only when those are replayed, so a heartbeat that fails is undone by discarding its
 // records.
@@ -34,11 +34,11 @@ func init() {
 func (s *Shard) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version = body.Version
-	if !s.fastHeartbeat(r, body, at, resp) {
-		from := len(out.Records)
+	if handled := s.tryNoOpHeartbeat(r, body, at, resp); !handled {
+		recordsBefore := len(out.Records)
 		err := s.consumerHeartbeat(c, r, body, at, out, resp)
 		if err != nil {
-			out.Records = out.Records[:from]
+			out.Records = out.Records[:recordsBefore]
 			*resp = kmsg.NewConsumerGroupHeartbeatResponse()
 			resp.Version, resp.ErrorCode, resp.ErrorMessage = body.Version, wire.Code(err), wire.Message(err)
 		}
@@ -46,21 +46,26 @@ func (s *Shard) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kms
 	out.reply(c, resp)
 }
 
-// fastHeartbeat handles a heartbeat that changes nothing, as almost all do. For any other it
+// tryNoOpHeartbeat handles a heartbeat that changes nothing, as almost all do. For any other it
 // does nothing and returns false.
-func (s *Shard) fastHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, resp *kmsg.ConsumerGroupHeartbeatResponse) bool {
+func (s *Shard) tryNoOpHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, resp *kmsg.ConsumerGroupHeartbeatResponse) bool {
 	g := s.consumer[body.Group]
-	// The request must neither join, leave nor set a field, and the group's topics, regular expressions and
-	// target assignment must be up to date.
-	if g == nil || body.MemberEpoch <= 0 || body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil ||
-		body.ServerAssignor != nil || body.RackID != nil || body.RebalanceTimeoutMillis != -1 || g.topicsStale || g.regexesStale || g.epoch != g.targetEpoch {
+	joinsOrLeaves := body.MemberEpoch <= 0
+	setsField := body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil ||
+		body.ServerAssignor != nil || body.RackID != nil || body.RebalanceTimeoutMillis != -1
+	if g == nil || joinsOrLeaves || setsField {
 		return false
 	}
-	m := g.byID[body.MemberID]
-	// The member must use the consumer protocol and have its whole target assignment, and its epoch,
-	// instance id, client id and host must be unchanged.
-	if m == nil || body.MemberEpoch != m.epoch || !m.progress().Reconciled(g.targetEpoch) || body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance) ||
-		m.classic != nil || m.client != r.ClientID || strings.TrimPrefix(m.host, "/") != r.ClientHost {
+	if g.topicsStale || g.regexesStale || g.epoch != g.targetEpoch {
+		return false
+	}
+	m := g.membersByID[body.MemberID]
+	if m == nil || m.classic != nil || body.MemberEpoch != m.epoch || !m.progress().Reconciled(g.targetEpoch) {
+		return false
+	}
+	instanceChanged := body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance)
+	clientChanged := m.clientID != r.ClientID || strings.TrimPrefix(m.clientHost, "/") != r.ClientHost
+	if instanceChanged || clientChanged {
 		return false
 	}
 	g.renewDeadlines(m, at)
@@ -68,7 +73,7 @@ func (s *Shard) fastHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeat
 	return true
 }
 
-func (g *consumer) fillHeartbeatResponse(m *member, resp *kmsg.ConsumerGroupHeartbeatResponse) {
+func (g *consumerGroup) fillHeartbeatResponse(m *consumerMember, resp *kmsg.ConsumerGroupHeartbeatResponse) {
 	resp.MemberID, resp.MemberEpoch = &m.id, m.epoch
 	resp.HeartbeatIntervalMillis = int32(g.shard.consumerHeartbeatInterval(g.id).Milliseconds())
 }
@@ -109,7 +114,7 @@ func (s *Shard) validateHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 	if body.SubscribedTopicRegex != nil {
 		regex = *body.SubscribedTopicRegex
 	}
-	if !fitsString(body.Group, body.MemberID, regex) {
+	if !fitsStringField(body.Group, body.MemberID, regex) {
 		return wire.ErrInvalidName
 	}
 	return nil
@@ -137,51 +142,56 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	if err != nil {
 		return err
 	}
-	// u.m is a copy of the member, which the steps below modify.
+
+	// u.member is a copy of the member, which the steps below modify.
 	u := g.newMemberUpdate(at, out)
 	u.client = new(r.Context())
 	if err := u.resolveMember(body); err != nil {
 		return err
 	}
 	u.applyHeartbeat(r, body)
-	was := u.m
+	assignedBefore := u.member.assigned
 	// A join reports that the member owns nothing, which would let other members have its partitions. But a
 	// join from an older connection may have been overtaken by its own retry, after which the member has
 	// received partitions. Treat the owned partitions of such a join as unknown.
-	sess := g.sessions[u.m.id]
+	sess := g.sessions[u.member.id]
 	delayedJoin := body.MemberEpoch == 0 && sess != nil && c.Conn < sess.newestConn
-	if err := u.run(body.Topics, body.Topics != nil && !delayedJoin); err != nil {
+	ownedKnown := body.Topics != nil && !delayedJoin
+	if err := u.generateRecords(body.Topics, ownedKnown); err != nil {
 		return err
 	}
 	if !s.fitsBatch(out.Records) {
-		// run may have marked the topics and regular expressions as checked. Its records will be discarded,
+		// The update may have marked the topics and regular expressions as checked. Its records will be discarded,
 		// so the next request must check them again.
 		g.topicsStale, g.regexesStale = true, true
-		if m := g.byID[u.m.id]; m != nil {
+		if m := g.membersByID[u.member.id]; m != nil {
 			g.extendSession(g.session(m.id), m, at) // the member is alive, and expiring it would not help
 		}
 		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
 		return wire.ErrUnknown
 	}
+
 	// The update can no longer fail, so change the group's transient state. If the join has converted a
 	// classic group, completeUpgrade fails that group's deferred requests and starts its members' sessions.
-	u.noteRebalance()
+	u.addToRebalanceHistory()
 	s.consumer[g.id] = g
 	if old := s.classic[g.id]; old != nil && len(old.members) > 0 {
 		g.completeUpgrade(old, at, out)
 	}
-	if u.replaced != nil && u.replaced.id != u.m.id {
+	if u.replaced != nil && u.replaced.id != u.member.id {
 		delete(g.sessions, u.replaced.id)
 	}
-	g.renewDeadlines(&u.m, at)
-	sess = g.session(u.m.id)
+	g.renewDeadlines(&u.member, at)
+	sess = g.session(u.member.id)
 	sess.newestConn = max(sess.newestConn, c.Conn)
-	g.fillHeartbeatResponse(&u.m, resp)
+
+	g.fillHeartbeatResponse(&u.member, resp)
 	// The response has the assignment if the member joins or its assignment has changed. It also does if the
 	// request sets all fields, which a client does after an error that may have made it miss a response.
-	full := body.RebalanceTimeoutMillis != -1 && (body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil) && body.Topics != nil
-	if body.MemberEpoch == 0 || full || !was.assigned.samePartitions(u.m.assigned) {
-		resp.Assignment = u.m.assigned.toResponse()
+	setsSubscription := body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil
+	isFullRequest := setsSubscription && body.RebalanceTimeoutMillis != -1 && body.Topics != nil
+	if body.MemberEpoch == 0 || isFullRequest || !assignedBefore.samePartitions(u.member.assigned) {
+		resp.Assignment = u.member.assigned.toResponse()
 	}
 	return nil
 }
@@ -198,13 +208,13 @@ func (set partitionSet) toResponse() *kmsg.ConsumerGroupHeartbeatResponseAssignm
 // getOrCreateConsumer returns the consumer group of an id. For a joining member it creates the
 // group if necessary, or converts a classic group. The caller must add a new group to the
 // shard.
-func (s *Shard) getOrCreateConsumer(id string, joins bool, at Moment, out *Out) (*consumer, error) {
+func (s *Shard) getOrCreateConsumer(id string, isJoin bool, at Moment, out *Out) (*consumerGroup, error) {
 	if g := s.consumer[id]; g != nil {
 		return g, nil
 	}
 	old := s.classic[id]
 	switch {
-	case !joins:
+	case !isJoin:
 		// The member was absent for so long that its group was deleted, and must rejoin. Kafka
 		// returns GROUP_ID_NOT_FOUND, which is fatal to clients.
 		return nil, fmt.Errorf("%w: there is no consumer group %q", wire.ErrUnknownMember, id)
@@ -215,48 +225,51 @@ func (s *Shard) getOrCreateConsumer(id string, joins bool, at Moment, out *Out) 
 		// Replace an empty classic group: write its tombstone.
 		out.Records = append(out.Records, Record{Key: encodeClassicKey(id)})
 	default:
-		return s.upgrade(old, at, out)
+		return s.upgradeToConsumerGroup(old, at, out)
 	}
 	return newConsumer(s, strings.Clone(id)), nil
 }
 
 // acceptsMember reports whether a group limited to maxSize admits a member. An existing member
 // and the replacement of a static member are always admitted (KAFKA-20601).
-func (g *consumer) acceptsMember(maxSize int, id string, instance *string) bool {
-	return len(g.members) < maxSize || g.byID[id] != nil || instance != nil && g.byID[g.instances[*instance]] != nil
+func (g *consumerGroup) acceptsMember(maxSize int, id string, instance *string) bool {
+	isMember := g.membersByID[id] != nil
+	replacesStatic := instance != nil && g.membersByID[g.staticMemberIDs[*instance]] != nil
+	return len(g.members) < maxSize || isMember || replacesStatic
 }
 
 // resolveMember selects the existing, new or replaced member that a heartbeat is from, or
 // returns the error that rejects it.
 func (u *memberUpdate) resolveMember(body *kmsg.ConsumerGroupHeartbeatRequest) error {
-	g, id := u.g, body.MemberID
-	if !g.acceptsMember(u.s.cfg.ConsumerMaxSize, id, body.InstanceID) {
+	g := u.group
+	id := body.MemberID
+	if !g.acceptsMember(u.shard.cfg.ConsumerMaxSize, id, body.InstanceID) {
 		return fmt.Errorf("%w: %d members", wire.ErrGroupFull, len(g.members))
 	}
 	if id == "" {
-		id = u.s.newUUID()
+		id = u.shard.newUUID()
 	}
-	m := g.byID[id]
+	m := g.membersByID[id]
 	if body.InstanceID != nil {
-		static := g.byID[g.instances[*body.InstanceID]]
+		holder := g.membersByID[g.staticMemberIDs[*body.InstanceID]]
 		switch {
-		// static is the member that holds the instance id. If there is none, the request must be a join.
-		case static == nil && body.MemberEpoch != 0:
+		// If no member holds the instance id, the request must be a join.
+		case holder == nil && body.MemberEpoch != 0:
 			return fmt.Errorf("%w: instance id %s", wire.ErrUnknownMember, *body.InstanceID)
-		case static == nil:
+		case holder == nil:
 		// The sender has been replaced by another member with its instance id.
-		case static.id != id && body.MemberEpoch != 0:
-			return fmt.Errorf("%w: %s", wire.ErrFencedInstance, static.id)
+		case holder.id != id && body.MemberEpoch != 0:
+			return fmt.Errorf("%w: %s", wire.ErrFencedInstance, holder.id)
 		// The sender is the holder, and has not left.
-		case static.id == id && static.epoch != staticLeaveEpoch:
-			m = static
+		case holder.id == id && holder.epoch != staticLeaveEpoch:
+			m = holder
 		// Another member tries to join while the holder has not left. A holder that uses the classic
 		// protocol is exempt, because it does not announce that it leaves.
-		case static.epoch != staticLeaveEpoch && static.classic == nil:
-			return fmt.Errorf("%w: %s", wire.ErrUnreleasedInstance, static.id)
+		case holder.epoch != staticLeaveEpoch && holder.classic == nil:
+			return fmt.Errorf("%w: %s", wire.ErrUnreleasedInstance, holder.id)
 		// The joining member takes over from the holder, and inherits its partitions.
 		case body.MemberEpoch == 0:
-			u.replaceStaticMember(static, id)
+			u.replaceStaticMember(holder, id)
 			return nil
 		}
 	}
@@ -275,21 +288,22 @@ func (u *memberUpdate) resolveMember(body *kmsg.ConsumerGroupHeartbeatRequest) e
 // validateEpoch checks the member epoch of a heartbeat. Besides the current epoch and 0, it accepts the
 // previous one if the heartbeat lists only partitions that are still assigned to the member, because the
 // response with the new epoch may have been lost.
-func (m *member) validateEpoch(body *kmsg.ConsumerGroupHeartbeatRequest) error {
+func (m *consumerMember) validateEpoch(body *kmsg.ConsumerGroupHeartbeatRequest) error {
 	claimed := body.MemberEpoch
-	if m.progress().AcceptsEpoch(claimed, func(set partitionSet) bool { return body.Topics != nil && ownsOnly(body.Topics, set) }) {
+	reportsOnly := func(set partitionSet) bool { return body.Topics != nil && ownsOnly(body.Topics, set) }
+	if m.progress().AcceptsEpoch(claimed, reportsOnly) {
 		return nil
 	}
-	word := "less"
+	comparison := "less"
 	if claimed > m.epoch {
-		word = "greater"
+		comparison = "greater"
 	}
-	return fmt.Errorf("%w: the member's epoch %d is %s than the coordinator's, %d", wire.ErrFencedMemberEpoch, claimed, word, m.epoch)
+	return fmt.Errorf("%w: the member's epoch %d is %s than the coordinator's, %d", wire.ErrFencedMemberEpoch, claimed, comparison, m.epoch)
 }
 
 // applyHeartbeat copies the fields that the heartbeat sets to the member.
 func (u *memberUpdate) applyHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest) {
-	m := &u.m
+	m := &u.member
 	if body.InstanceID != nil {
 		m.instance = body.InstanceID
 	}
@@ -300,7 +314,7 @@ func (u *memberUpdate) applyHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupH
 		m.assignor = body.ServerAssignor
 	}
 	if body.RebalanceTimeoutMillis != -1 {
-		m.rebalanceMillis = body.RebalanceTimeoutMillis
+		m.rebalanceTimeoutMillis = body.RebalanceTimeoutMillis
 	}
 	if body.SubscribedTopicNames != nil {
 		m.topicNames = sortedUnique(body.SubscribedTopicNames)
@@ -308,7 +322,8 @@ func (u *memberUpdate) applyHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupH
 	if body.SubscribedTopicRegex != nil {
 		m.regex = *body.SubscribedTopicRegex
 	}
-	m.client, m.host, m.classic = r.ClientID, clientHost(r), nil
+	m.clientID, m.clientHost = r.ClientID, clientHost(r)
+	m.classic = nil
 }
 
 // clientHost returns the client's address in the form that Kafka's clients and tools expect.
@@ -326,9 +341,9 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 	if g == nil {
 		return fmt.Errorf("%w: consumer group %q", wire.ErrGroupNotFound, body.Group)
 	}
-	m := g.byID[body.MemberID]
+	m := g.membersByID[body.MemberID]
 	if body.InstanceID != nil {
-		m = g.byID[g.instances[*body.InstanceID]]
+		m = g.membersByID[g.staticMemberIDs[*body.InstanceID]]
 	}
 	switch {
 	case m == nil:
@@ -339,17 +354,19 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 		// The member has stopped consuming, so its revocations are complete. Its partitions get assignment
 		// epoch 0, because the member that replaces it starts at that epoch (KIP-1251).
 		absent := *m
-		absent.epoch, absent.revoking, absent.assigned = staticLeaveEpoch, nil, m.assigned.withEpoch(0)
+		absent.epoch = staticLeaveEpoch
+		absent.revoking = nil
+		absent.assigned = m.assigned.withEpoch(0)
 		if absent.state == reconcile.Unrevoked {
 			absent.state = reconcile.Stable // it has nothing left to revoke
 		}
-		out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.record(absent.encodeCurrent()))
+		out.Records = append(out.Records, consumerKey{currentAssignmentKey, g.id, m.id}.record(absent.encodeCurrentAssignment()))
 		g.renewDeadlines(&absent, at)
 		g.log(out, slog.LevelInfo, "static member left temporarily", slog.String("member", m.id), slog.String("instance", m.instanceID()))
 	default:
-		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host))
-		g.noteRebalance("member left", nil, m, at)
-		g.fenceMembers([]*member{m}, at, out)
+		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost))
+		g.addToRebalanceHistory("member left", nil, m, at)
+		g.fenceMembers([]*consumerMember{m}, at, out)
 	}
 	id := body.MemberID
 	resp.MemberID, resp.MemberEpoch = &id, body.MemberEpoch
@@ -358,7 +375,7 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 
 // fenceMembers removes members and increments the group epoch. The next heartbeat computes the
 // new target assignment.
-func (g *consumer) fenceMembers(removed []*member, at Moment, out *Out) {
+func (g *consumerGroup) fenceMembers(removed []*consumerMember, at Moment, out *Out) {
 	// leaving counts the removed subscribers of each regular expression. An expression's record is deleted
 	// with its last subscriber.
 	leaving := map[string]int{}
@@ -367,18 +384,20 @@ func (g *consumer) fenceMembers(removed []*member, at Moment, out *Out) {
 		if m.regex == "" {
 			continue
 		}
-		if leaving[m.regex]++; leaving[m.regex] == g.regexCounts[m.regex] {
+		leaving[m.regex]++
+		if leaving[m.regex] == g.regexCounts[m.regex] {
 			out.Records = append(out.Records, consumerKey{regexKey, g.id, m.regex}.tombstone())
 		}
 	}
-	out.Records = append(out.Records, consumerKey{kind: groupKey, group: g.id}.record(groupValue{g.epoch + 1, g.topicsHash}.encode()))
+	next := groupEpochValue{epoch: g.epoch + 1, hash: g.topicsHash}
+	out.Records = append(out.Records, consumerKey{kind: groupEpochKey, group: g.id}.record(next.encode()))
 	g.topicsStale = true // some topics may have lost their last subscriber
 	// g.members still includes the removed members, until the records are replayed. If none remains, the
 	// retention of the group's offsets starts. If only classic members remain, the scheduled check converts
 	// the group to a classic one.
 	if len(removed) == len(g.members) {
 		g.shard.markEmpty(g.id, at)
-	} else if g.classicMembers > 0 {
+	} else if g.numClassicMembers > 0 {
 		g.scheduleDowngrade(at)
 	}
 }
@@ -389,8 +408,8 @@ func (s *Shard) newUUID() string {
 	for i := range b {
 		b[i] = byte(s.rng.Uint32())
 	}
-	// Set the version and variant bits.
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	b[6] = b[6]&0x0f | 0x40 // the UUID version (RFC 9562)
+	b[8] = b[8]&0x3f | 0x80 // the UUID variant
 	h := hex.EncodeToString(b[:])
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }

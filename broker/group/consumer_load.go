@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// loaded completes the loading of consumer groups and starts their members' sessions.
-func (t *consumerGroups) loaded(s *Shard, at Moment, out *Out) {
+// onLoaded completes the loading of consumer groups and starts their members' sessions.
+func (t *consumerGroups) onLoaded(s *Shard, at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		g := (*t)[id]
 		conflicting := g.reindex()
@@ -30,29 +30,30 @@ func (t *consumerGroups) loaded(s *Shard, at Moment, out *Out) {
 			g.renewDeadlines(m, at)
 		}
 		// The retention of an empty group's offsets counts from its last epoch record, which the last
-		// member's departure wrote. If that time is unknown, loadedOffsets counts from now.
+		// member's departure wrote. If that time is unknown, startOffsetCleanup counts from now.
 		if !g.hasMembers() && g.epochTimestamp > 0 {
 			s.markEmpty(id, Moment{Wall: g.epochTimestamp})
 		}
 		// Topics may have changed since the records were written, so the next heartbeat checks them.
 		g.topicsStale, g.regexesStale = true, true
 		// If all members use the classic protocol, the scheduled check converts the group to a classic one.
-		if g.classicMembers > 0 {
+		if g.numClassicMembers > 0 {
 			g.scheduleDowngrade(at)
 		}
 	}
 	// Start the periodic deletion of groups without members and offsets.
-	s.timer.Add(at.Now.Add(s.emptyCheckInterval()), emptyConsumerCheck{})
+	s.timers.Add(at.Now.Add(s.emptyCheckInterval()), emptyConsumerCheck{})
 }
 
-// reindex ends loading by rebuilding owners and instances from the members. It returns the
+// reindex ends loading by rebuilding owners and staticMemberIDs from the members. It returns the
 // members that still share a partition or an instance id: none, unless the log lost records.
-func (g *consumer) reindex() (conflicting []*member) {
+func (g *consumerGroup) reindex() (conflicting []*consumerMember) {
 	g.loading = false
-	g.owners, g.instances = map[partition]string{}, map[string]string{}
+	g.owners = map[partition]string{}
+	g.staticMemberIDs = map[string]string{}
 	conflicts := map[string]bool{}
 	for _, m := range g.members {
-		m.assigned.merged(m.revoking).each(func(p partition) bool {
+		m.assigned.union(m.revoking).each(func(p partition) bool {
 			if other, ok := g.owners[p]; ok {
 				conflicts[other], conflicts[m.id] = true, true
 			}
@@ -60,10 +61,10 @@ func (g *consumer) reindex() (conflicting []*member) {
 			return true
 		})
 		if m.instance != nil {
-			if other, ok := g.instances[*m.instance]; ok {
+			if other, ok := g.staticMemberIDs[*m.instance]; ok {
 				conflicts[other], conflicts[m.id] = true, true
 			}
-			g.instances[*m.instance] = m.id
+			g.staticMemberIDs[*m.instance] = m.id
 		}
 	}
 	for _, m := range g.members {
@@ -76,10 +77,10 @@ func (g *consumer) reindex() (conflicting []*member) {
 
 // tombstoneUnused deletes the target assignments and regular expressions that belong to no
 // member. Older releases and partly committed decisions can leave them in the log.
-func (g *consumer) tombstoneUnused(out *Out) {
-	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
-		if g.byID[id] == nil {
-			out.Records = append(out.Records, consumerKey{targetMemberKey, g.id, id}.tombstone())
+func (g *consumerGroup) tombstoneUnused(out *Out) {
+	for _, id := range slices.Sorted(maps.Keys(g.targetAssignments)) {
+		if g.membersByID[id] == nil {
+			out.Records = append(out.Records, consumerKey{targetAssignmentKey, g.id, id}.tombstone())
 		}
 	}
 	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {

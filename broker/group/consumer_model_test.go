@@ -182,7 +182,7 @@ func (m *consumerMachine) check(t *rapid.T) {
 	m.checkTargetAssignment(t, g)
 	owners := map[partition]string{}
 	for _, c := range m.clients {
-		member := g.byID[c.id]
+		member := g.membersByID[c.id]
 		if member == nil || c.gone && member.epoch != staticLeaveEpoch {
 			continue
 		}
@@ -228,7 +228,7 @@ func (w *consumerWorld) exists(p partition) bool {
 
 // checkTargetAssignment is LegalTargetAssignment: each partition has one owner, which
 // subscribes to it.
-func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *consumer) {
+func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *consumerGroup) {
 	if g.epoch != g.targetEpoch || g.topicsStale || g.regexesStale || len(g.members) == 0 {
 		return
 	}
@@ -241,8 +241,8 @@ func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *consumer) {
 			}
 		}
 	}
-	for id, a := range g.targets {
-		member := g.byID[id]
+	for id, a := range g.targetAssignments {
+		member := g.membersByID[id]
 		if member == nil {
 			t.Fatalf("target of nobody: %s", id)
 		}
@@ -389,7 +389,7 @@ func (m *consumerMachine) converge(t *rapid.T) {
 			continue
 		}
 		alive++
-		member := g.byID[c.id]
+		member := g.membersByID[c.id]
 		if member == nil || member.epoch != c.epoch && c.classic == nil {
 			t.Fatalf("%s is at %d: %+v", c.id, c.epoch, member)
 		}
@@ -426,7 +426,7 @@ func set(h partitionSet) map[partition]bool {
 
 // checkConvergedClassic checks the classic group that remains when no member of the consumer
 // protocol is alive.
-func (m *consumerMachine) checkConvergedClassic(t *rapid.T, k *classic) {
+func (m *consumerMachine) checkConvergedClassic(t *rapid.T, k *classicGroup) {
 	alive := 0
 	owned := map[partition]int{}
 	for _, c := range m.clients {

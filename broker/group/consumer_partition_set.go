@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
@@ -23,18 +24,8 @@ type partitionSet []assignedTopic
 // its lowest epoch. Of several entries for one topic, only the first is kept.
 func (set partitionSet) normalized() partitionSet {
 	for i := range set {
-		if t := &set[i]; !ascending(t.partitions) {
-			// Sort the two parallel slices together, as pairs of partition and epoch.
-			both := make([][2]int32, len(t.partitions))
-			for j := range both {
-				both[j] = [2]int32{t.partitions[j], t.epochs[j]}
-			}
-			slices.SortStableFunc(both, func(a, b [2]int32) int { return slices.Compare(a[:], b[:]) })
-			both = slices.CompactFunc(both, func(a, b [2]int32) bool { return a[0] == b[0] })
-			t.partitions, t.epochs = t.partitions[:len(both)], t.epochs[:len(both)]
-			for j := range both {
-				t.partitions[j], t.epochs[j] = both[j][0], both[j][1]
-			}
+		if t := &set[i]; !isStrictlyAscending(t.partitions) {
+			t.sortUnique()
 		}
 	}
 	slices.SortStableFunc(set, func(a, b assignedTopic) int { return compareTopics(a.topic, b.topic) })
@@ -42,7 +33,25 @@ func (set partitionSet) normalized() partitionSet {
 	return slices.DeleteFunc(set, func(t assignedTopic) bool { return len(t.partitions) == 0 })
 }
 
-func ascending(list []int32) bool {
+// sortUnique sorts the partitions together with their epochs, in place. A duplicate partition keeps its
+// lowest epoch.
+func (t *assignedTopic) sortUnique() {
+	type pair struct{ partition, epoch int32 }
+	pairs := make([]pair, len(t.partitions))
+	for i := range pairs {
+		pairs[i] = pair{t.partitions[i], t.epochs[i]}
+	}
+	slices.SortStableFunc(pairs, func(a, b pair) int {
+		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.epoch, b.epoch))
+	})
+	pairs = slices.CompactFunc(pairs, func(a, b pair) bool { return a.partition == b.partition })
+	t.partitions, t.epochs = t.partitions[:len(pairs)], t.epochs[:len(pairs)]
+	for i, p := range pairs {
+		t.partitions[i], t.epochs[i] = p.partition, p.epoch
+	}
+}
+
+func isStrictlyAscending(list []int32) bool {
 	for i := 1; i < len(list); i++ {
 		if list[i-1] >= list[i] {
 			return false
@@ -69,7 +78,7 @@ func (set partitionSet) epochOf(topic metadata.TopicID, index int32) (epoch int3
 	return t.epochs[i], true
 }
 
-func (set partitionSet) has(topic metadata.TopicID, index int32) bool {
+func (set partitionSet) contains(topic metadata.TopicID, index int32) bool {
 	_, ok := set.epochOf(topic, index)
 	return ok
 }
@@ -93,41 +102,42 @@ func (set partitionSet) add(topic metadata.TopicID, index, epoch int32) partitio
 		set = append(set, assignedTopic{topic: topic})
 	}
 	t := &set[len(set)-1]
-	t.partitions, t.epochs = append(t.partitions, index), append(t.epochs, epoch)
+	t.partitions = append(t.partitions, index)
+	t.epochs = append(t.epochs, epoch)
 	return set
 }
 
-// merged returns the union of two sets.
-func (set partitionSet) merged(other partitionSet) partitionSet {
+// union returns the union of two sets.
+func (set partitionSet) union(other partitionSet) partitionSet {
 	if len(other) == 0 {
 		return set
 	}
-	all := make(partitionSet, 0, len(set)+len(other))
+	result := make(partitionSet, 0, len(set)+len(other))
 	for _, t := range set {
 		if u, ok := other.find(t.topic); ok {
 			t = assignedTopic{t.topic, slices.Concat(t.partitions, u.partitions), slices.Concat(t.epochs, u.epochs)}
 		}
-		all = append(all, t)
+		result = append(result, t)
 	}
 	for _, u := range other {
 		if _, ok := set.find(u.topic); !ok {
-			all = append(all, u)
+			result = append(result, u)
 		}
 	}
-	return all.normalized()
+	return result.normalized()
 }
 
 // withEpoch returns a copy of the set in which every partition has the given epoch.
 func (set partitionSet) withEpoch(epoch int32) partitionSet {
-	all := make(partitionSet, len(set))
+	result := make(partitionSet, len(set))
 	for i, t := range set {
 		epochs := make([]int32, len(t.partitions))
 		for j := range epochs {
 			epochs[j] = epoch
 		}
-		all[i] = assignedTopic{t.topic, t.partitions, epochs}
+		result[i] = assignedTopic{t.topic, t.partitions, epochs}
 	}
-	return all
+	return result
 }
 
 // partition identifies a partition.
@@ -136,12 +146,12 @@ type partition struct {
 	index int32
 }
 
-// each calls do for each partition until it returns false, and reports whether it always
+// each calls yield for each partition until it returns false, and reports whether it always
 // returned true.
-func (set partitionSet) each(do func(partition) bool) bool {
+func (set partitionSet) each(yield func(partition) bool) bool {
 	for _, t := range set {
 		for _, index := range t.partitions {
-			if !do(partition{t.topic, index}) {
+			if !yield(partition{t.topic, index}) {
 				return false
 			}
 		}
@@ -149,42 +159,46 @@ func (set partitionSet) each(do func(partition) bool) bool {
 	return true
 }
 
-// compare calls do, in order, for each partition that is in the set (has), in the target assignment a
-// (wanted), or in both. epoch is the partition's epoch in the set, or 0 if it is not in the set.
-func (set partitionSet) compare(a assignor.Assignment, do func(p partition, epoch int32, has, wanted bool)) {
-	for len(set) > 0 || len(a) > 0 {
-		// Both lists are sorted by topic. Take the lower topic from the front of the set (order < 0), of a
-		// (order > 0), or of both if it is the same.
+// mergeWithTarget calls visit, in order, for each partition that is in the set, in the target assignment, or in both.
+// epoch is the partition's epoch in the set, or 0 if it is not in the set.
+func (set partitionSet) mergeWithTarget(target assignor.Assignment, visit func(p partition, epoch int32, inSet, inTarget bool)) {
+	for len(set) > 0 || len(target) > 0 {
+		// Both lists are sorted by topic. Take the lower topic from the front of the set (order < 0), of the
+		// target (order > 0), or of both if it is the same.
 		order := 0
 		switch {
 		case len(set) == 0:
 			order = 1
-		case len(a) == 0:
+		case len(target) == 0:
 			order = -1
 		default:
-			order = compareTopics(set[0].topic, a[0].Topic)
+			order = compareTopics(set[0].topic, target[0].Topic)
 		}
-		var t assignedTopic
-		var wanted []int32
+		var assigned assignedTopic
+		var targetPartitions []int32
 		topic := metadata.TopicID{}
 		if order <= 0 {
-			t, set, topic = set[0], set[1:], set[0].topic
+			assigned = set[0]
+			topic = assigned.topic
+			set = set[1:]
 		}
 		if order >= 0 {
-			topic, wanted, a = a[0].Topic, a[0].Partitions, a[1:]
+			topic = target[0].Topic
+			targetPartitions = target[0].Partitions
+			target = target[1:]
 		}
 		// Merge the topic's two sorted lists of partitions in the same way. One of them may be empty.
 		i, j := 0, 0
-		for i < len(t.partitions) || j < len(wanted) {
+		for i < len(assigned.partitions) || j < len(targetPartitions) {
 			switch {
-			case j == len(wanted) || i < len(t.partitions) && t.partitions[i] < wanted[j]:
-				do(partition{topic, t.partitions[i]}, t.epochs[i], true, false)
+			case j == len(targetPartitions) || (i < len(assigned.partitions) && assigned.partitions[i] < targetPartitions[j]):
+				visit(partition{topic, assigned.partitions[i]}, assigned.epochs[i], true, false)
 				i++
-			case i == len(t.partitions) || wanted[j] < t.partitions[i]:
-				do(partition{topic, wanted[j]}, 0, false, true)
+			case i == len(assigned.partitions) || targetPartitions[j] < assigned.partitions[i]:
+				visit(partition{topic, targetPartitions[j]}, 0, false, true)
 				j++
 			default:
-				do(partition{topic, wanted[j]}, t.epochs[i], true, true)
+				visit(partition{topic, targetPartitions[j]}, assigned.epochs[i], true, true)
 				i++
 				j++
 			}

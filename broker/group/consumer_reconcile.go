@@ -11,15 +11,17 @@ import (
 // This file adapts a consumer group's members and partitions to package reconcile, which moves a member
 // towards its target assignment (KIP-848).
 
-// progress is a member's state of reconciliation: the fields of its currentKey record.
+// progress is a member's state of reconciliation: the fields of its currentAssignmentKey record.
 type progress = reconcile.Member[partitionSet]
 
-func (m *member) progress() progress {
+func (m *consumerMember) progress() progress {
 	return progress{Epoch: m.epoch, PreviousEpoch: m.previousEpoch, State: m.state, Assigned: m.assigned, Revoking: m.revoking}
 }
 
-func (m *member) setProgress(p progress) {
-	m.epoch, m.previousEpoch, m.state, m.assigned, m.revoking = p.Epoch, p.PreviousEpoch, p.State, p.Assigned, p.Revoking
+func (m *consumerMember) setProgress(p progress) {
+	m.epoch, m.previousEpoch = p.Epoch, p.PreviousEpoch
+	m.state = p.State
+	m.assigned, m.revoking = p.Assigned, p.Revoking
 }
 
 // partitionTarget is the reconcile.Target of a consumer group's member.
@@ -37,17 +39,16 @@ func (t *partitionTarget) Epoch() int32 { return t.epoch }
 // Diff compares m's partitions with the target. It ignores the target's partitions of topics that the
 // member does not subscribe to.
 func (t *partitionTarget) Diff(m progress) (d reconcile.Diff[partitionSet]) {
-	// compare visits each partition that the member is assigned (has), that is in the target (wanted), or
-	// both.
-	m.Assigned.compare(t.partitions, func(p partition, epoch int32, has, wanted bool) {
-		wanted = wanted && t.subscribes(p.topic)
+	m.Assigned.mergeWithTarget(t.partitions, func(p partition, epoch int32, isAssigned, inTarget bool) {
+		inTarget = inTarget && t.subscribes(p.topic)
 		switch {
-		case has && wanted:
-			d.Kept, d.Available = d.Kept.add(p.topic, p.index, epoch), d.Available.add(p.topic, p.index, epoch)
-		case has:
+		case isAssigned && inTarget:
+			d.Kept = d.Kept.add(p.topic, p.index, epoch)
+			d.Available = d.Available.add(p.topic, p.index, epoch)
+		case isAssigned:
 			d.Lost = d.Lost.add(p.topic, p.index, epoch)
-		case !wanted:
-		case t.owner(p) == "" || m.Revoking.has(p.topic, p.index):
+		case !inTarget:
+		case t.owner(p) == "" || m.Revoking.contains(p.topic, p.index):
 			// The member gains the partition, at the target's epoch. It has no owner, or its owner is this
 			// member, which was revoking it.
 			d.Available = d.Available.add(p.topic, p.index, t.epoch)
@@ -72,7 +73,7 @@ func (t *partitionTarget) ExtendRevocation(m progress) (assigned, revoking parti
 	if len(lost) == 0 {
 		return m.Assigned, m.Revoking
 	}
-	return kept, m.Revoking.merged(lost)
+	return kept, m.Revoking.union(lost)
 }
 
 // MayOwn reports whether the member may still be consuming a partition of set.
@@ -82,7 +83,7 @@ func (t *partitionTarget) MayOwn(set partitionSet) bool {
 	}
 	for i := range t.owned {
 		for _, index := range t.owned[i].Partitions {
-			if set.has(t.owned[i].TopicID, index) {
+			if set.contains(t.owned[i].TopicID, index) {
 				return true
 			}
 		}
@@ -94,7 +95,7 @@ func (t *partitionTarget) MayOwn(set partitionSet) bool {
 func ownsOnly(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, set partitionSet) bool {
 	for i := range owned {
 		for _, index := range owned[i].Partitions {
-			if !set.has(owned[i].TopicID, index) {
+			if !set.contains(owned[i].TopicID, index) {
 				return false
 			}
 		}

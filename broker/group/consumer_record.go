@@ -15,20 +15,32 @@ import (
 )
 
 // This file encodes and decodes the records of consumer groups in Kafka's flexible format. Each struct
-// ends with its tagged fields: a 0 byte means none, and the bytes 1, 0 introduce a single field with tag
-// 0, followed by its size.
+// ends with the number of its tagged fields, followed by the tag, size and bytes of each.
 //
-// A kbin.Reader remembers a failed read, which decodeValue checks at the end. To reject its input, a
-// decoder provokes such a failure by reading past the end: r.Span(len(r.Src) + 1).
+// A kbin.Reader remembers a failed read, which decodeValue checks at the end.
+
+// endStruct ends a struct that has no tagged fields.
+func endStruct(b []byte) []byte { return append(b, 0) }
+
+// endStructWithTag0 ends a struct whose only tagged field has tag 0.
+func endStructWithTag0(b, field []byte) []byte {
+	const numFields, tag = 1, 0
+	b = append(b, numFields, tag)
+	b = kbin.AppendUvarint(b, uint32(len(field)))
+	return append(b, field...)
+}
+
+// failReader marks the input of r as malformed, by reading past its end.
+func failReader(r *kbin.Reader) { r.Span(len(r.Src) + 1) }
 
 // Key versions of the records of consumer groups.
 const (
-	groupKey             = 3 // the group epoch
+	groupEpochKey        = 3 // the group epoch
 	partitionMetadataKey = 4 // topic metadata, which Kafka wrote until 4.1
-	memberKey            = 5 // a member's metadata and subscription
+	memberMetadataKey    = 5 // a member's metadata and subscription
 	targetEpochKey       = 6 // the epoch of the target assignment
-	targetMemberKey      = 7 // a member's target assignment
-	currentKey           = 8 // a member's epoch and current assignment
+	targetAssignmentKey  = 7 // a member's target assignment
+	currentAssignmentKey = 8 // a member's epoch and current assignment
 )
 
 // consumerKey is the key of a record of a consumer group.
@@ -40,7 +52,7 @@ type consumerKey struct {
 
 // keyHasName reports whether keys of a kind have a name after the group id.
 func keyHasName(kind uint16) bool {
-	return kind == memberKey || kind == targetMemberKey || kind == currentKey || kind == regexKey
+	return kind == memberMetadataKey || kind == targetAssignmentKey || kind == currentAssignmentKey || kind == regexKey
 }
 
 func (k consumerKey) encode() []byte {
@@ -73,22 +85,22 @@ func (k consumerKey) record(value []byte) Record { return Record{k.encode(), val
 // tagged fields.
 func newValue() []byte { return make([]byte, 2, 64) }
 
-// groupValue is a ConsumerGroupMetadataValue: the group epoch, and the hash of the subscribed topics'
+// groupEpochValue is a ConsumerGroupMetadataValue: the group epoch, and the hash of the subscribed topics'
 // metadata. Kafka 4.1 added the hash, as tagged field 0.
-type groupValue struct {
+type groupEpochValue struct {
 	epoch int32
 	hash  int64
 }
 
-func (v groupValue) encode() []byte {
+func (v groupEpochValue) encode() []byte {
 	b := kbin.AppendInt32(newValue(), v.epoch)
 	if v.hash == 0 {
-		return append(b, 0)
+		return endStruct(b)
 	}
-	return kbin.AppendInt64(append(b, 1, 0, 8), v.hash)
+	return endStructWithTag0(b, kbin.AppendInt64(nil, v.hash))
 }
 
-func decodeGroupValue(b []byte) (v groupValue, err error) {
+func decodeGroupEpochValue(b []byte) (v groupEpochValue, err error) {
 	err = decodeValue(b, func(r *kbin.Reader) {
 		v.epoch = r.Int32()
 	}, func(tag uint32, r *kbin.Reader) {
@@ -99,62 +111,64 @@ func decodeGroupValue(b []byte) (v groupValue, err error) {
 	return v, err
 }
 
-func encodeEpochValue(epoch int32) []byte { return append(kbin.AppendInt32(newValue(), epoch), 0) }
+func encodeEpochValue(epoch int32) []byte { return endStruct(kbin.AppendInt32(newValue(), epoch)) }
 
 func decodeEpochValue(b []byte) (epoch int32, err error) {
 	err = decodeValue(b, func(r *kbin.Reader) { epoch = r.Int32() }, nil)
 	return epoch, err
 }
 
-// encode returns a ConsumerGroupMemberMetadataValue.
-func (m *member) encode() []byte {
+// encodeMetadata returns a ConsumerGroupMemberMetadataValue.
+func (m *consumerMember) encodeMetadata() []byte {
 	b := kbin.AppendCompactNullableString(newValue(), m.instance)
 	b = kbin.AppendCompactNullableString(b, m.rack)
-	b = kbin.AppendCompactString(b, m.client)
-	b = kbin.AppendCompactString(b, m.host)
+	b = kbin.AppendCompactString(b, m.clientID)
+	b = kbin.AppendCompactString(b, m.clientHost)
 	b = appendStrings(b, m.topicNames)
 	b = kbin.AppendCompactString(b, m.regex)
-	b = kbin.AppendInt32(b, m.rebalanceMillis)
+	b = kbin.AppendInt32(b, m.rebalanceTimeoutMillis)
 	b = kbin.AppendCompactNullableString(b, m.assignor)
 	if m.classic == nil {
-		return append(b, 0)
+		return endStruct(b)
 	}
-	// The metadata of a classic member is tagged field 0. Encode it in c first, because its size precedes
-	// it.
-	c := append([]byte{}, 1) // the nullable struct is present
-	c = kbin.AppendInt32(c, m.classic.sessionMillis)
-	c = kbin.AppendCompactArrayLen(c, len(m.classic.protocols))
+	// The metadata of a classic member is tagged field 0.
+	field := []byte{1} // the nullable struct is present
+	field = kbin.AppendInt32(field, m.classic.sessionTimeoutMillis)
+	field = kbin.AppendCompactArrayLen(field, len(m.classic.protocols))
 	for _, p := range m.classic.protocols {
-		c = kbin.AppendCompactString(c, p.Name)
-		c = append(kbin.AppendCompactBytes(c, p.Metadata), 0)
+		field = kbin.AppendCompactString(field, p.Name)
+		field = kbin.AppendCompactBytes(field, p.Metadata)
+		field = endStruct(field)
 	}
-	c = append(c, 0)
-	b = kbin.AppendUvarint(append(b, 1, 0), uint32(len(c)))
-	return append(b, c...)
+	field = endStruct(field)
+	return endStructWithTag0(b, field)
 }
 
-// decode sets m's metadata from a ConsumerGroupMemberMetadataValue.
-func (m *member) decode(b []byte) error {
+// decodeMetadata sets m's metadata from a ConsumerGroupMemberMetadataValue.
+func (m *consumerMember) decodeMetadata(b []byte) error {
 	m.classic = nil
 	err := decodeValue(b, func(r *kbin.Reader) {
 		m.instance = r.CompactNullableString()
 		m.rack = r.CompactNullableString()
-		m.client = r.CompactString()
-		m.host = r.CompactString()
+		m.clientID = r.CompactString()
+		m.clientHost = r.CompactString()
 		m.topicNames = readStrings(r)
 		m.regex = ""
 		if regex := r.CompactNullableString(); regex != nil {
 			m.regex = *regex
 		}
-		m.rebalanceMillis = r.Int32()
+		m.rebalanceTimeoutMillis = r.Int32()
 		m.assignor = r.CompactNullableString()
 	}, func(tag uint32, r *kbin.Reader) {
 		// Tag 0 is the metadata of a classic member, a nullable struct whose first byte is negative for
 		// null.
-		if tag != 0 || r.Int8() < 0 {
+		if tag != 0 {
 			return
 		}
-		m.classic = &classicMetadata{sessionMillis: r.Int32()}
+		if marker := r.Int8(); marker < 0 {
+			return
+		}
+		m.classic = &classicMetadata{sessionTimeoutMillis: r.Int32()}
 		for range r.CompactArrayLen() {
 			p := kmsg.JoinGroupRequestProtocol{Name: r.CompactString(), Metadata: slices.Clone(r.CompactBytes())}
 			skipTags(r)
@@ -166,18 +180,22 @@ func (m *member) decode(b []byte) error {
 	return err
 }
 
-// encodeCurrent returns a ConsumerGroupCurrentMemberAssignmentValue, with the assignment epochs
+// encodeCurrentAssignment returns a ConsumerGroupCurrentMemberAssignmentValue, with the assignment epochs
 // of KIP-1251.
-func (m *member) encodeCurrent() []byte {
+func (m *consumerMember) encodeCurrentAssignment() []byte {
 	b := kbin.AppendInt32(newValue(), m.epoch)
 	b = kbin.AppendInt32(b, m.previousEpoch)
 	b = append(b, byte(m.state))
-	return append(m.revoking.encode(m.assigned.encode(b)), 0)
+	b = m.assigned.encode(b)
+	b = m.revoking.encode(b)
+	return endStruct(b)
 }
 
-func (m *member) decodeCurrent(b []byte) error {
+func (m *consumerMember) decodeCurrentAssignment(b []byte) error {
 	return decodeValue(b, func(r *kbin.Reader) {
-		m.epoch, m.previousEpoch, m.state = r.Int32(), r.Int32(), reconcile.State(r.Int8())
+		m.epoch = r.Int32()
+		m.previousEpoch = r.Int32()
+		m.state = reconcile.State(r.Int8())
 		m.assigned = readPartitionSet(r)
 		m.revoking = readPartitionSet(r)
 	}, nil)
@@ -190,9 +208,7 @@ func (set partitionSet) encode(b []byte) []byte {
 	for _, t := range set {
 		b = kbin.AppendUuid(b, t.topic)
 		b = appendInts(b, t.partitions)
-		epochs := appendInts(nil, t.epochs)
-		b = kbin.AppendUvarint(append(b, 1, 0), uint32(len(epochs)))
-		b = append(b, epochs...)
+		b = endStructWithTag0(b, appendInts(nil, t.epochs))
 	}
 	return b
 }
@@ -224,64 +240,67 @@ func readPartitionSet(r *kbin.Reader) partitionSet {
 func encodeTarget(a assignor.Assignment) []byte {
 	b := kbin.AppendCompactArrayLen(newValue(), len(a))
 	for _, t := range a {
-		b = append(appendInts(kbin.AppendUuid(b, t.Topic), t.Partitions), 0)
+		b = kbin.AppendUuid(b, t.Topic)
+		b = appendInts(b, t.Partitions)
+		b = endStruct(b)
 	}
-	return append(b, 0)
+	return endStruct(b)
 }
 
 func decodeTarget(b []byte) (a assignor.Assignment, err error) {
 	var set partitionSet
 	err = decodeValue(b, func(r *kbin.Reader) { set = readPartitionSet(r) }, nil)
-	for _, t := range set {
-		a = append(a, assignor.TopicPartitions{Topic: t.topic, Partitions: t.partitions})
-	}
-	return a, err
+	return set.toTarget(), err
 }
 
 // encode returns a ConsumerGroupRegularExpressionValue.
 func (resolved *resolvedRegex) encode() []byte {
 	b := appendStrings(newValue(), resolved.topics)
 	b = kbin.AppendInt64(b, resolved.version)
-	return append(kbin.AppendInt64(b, resolved.timestamp), 0)
+	b = kbin.AppendInt64(b, resolved.timestamp)
+	return endStruct(b)
 }
 
 func decodeResolvedRegex(b []byte) (*resolvedRegex, error) {
 	var resolved resolvedRegex
 	err := decodeValue(b, func(r *kbin.Reader) {
-		resolved.topics, resolved.version, resolved.timestamp = readStrings(r), r.Int64(), r.Int64()
+		resolved.topics = readStrings(r)
+		resolved.version = r.Int64()
+		resolved.timestamp = r.Int64()
 	}, nil)
 	resolved.topics = sortedUnique(resolved.topics)
 	return &resolved, err
 }
 
 // decodeValue reads a value: its version, fields, and tagged fields.
-func decodeValue(b []byte, fields func(*kbin.Reader), tag func(uint32, *kbin.Reader)) error {
+func decodeValue(b []byte, readFields func(*kbin.Reader), readTag func(uint32, *kbin.Reader)) error {
 	r := &kbin.Reader{Src: b}
 	if version := r.Int16(); r.Ok() && version != 0 {
-		return fmt.Errorf("%w: value of version %d", errUnknownKey, version)
+		return fmt.Errorf("%w: value of version %d", errUnknownRecord, version)
 	}
-	fields(r)
-	eachTag(r, tag)
+	readFields(r)
+	eachTag(r, readTag)
 	if r.Complete() != nil || len(r.Src) > 0 {
 		return fmt.Errorf("%w: value of %d bytes", errMalformed, len(b))
 	}
 	return nil
 }
 
-// eachTag calls do, if it is not nil, for each tagged field. do may leave part of a field
+// eachTag calls readField, if it is not nil, for each tagged field. readField may leave part of a field
 // unread, but reading past the field's end makes r fail.
-func eachTag(r *kbin.Reader, do func(uint32, *kbin.Reader)) {
+func eachTag(r *kbin.Reader, readField func(uint32, *kbin.Reader)) {
 	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
 		tag := r.Uvarint()
 		size := r.Uvarint()
 		if uint64(size) > uint64(len(r.Src)) {
-			r.Span(len(r.Src) + 1)
+			failReader(r)
 			return
 		}
 		field := kbin.Reader{Src: r.Span(int(size))}
-		if do != nil {
-			if do(tag, &field); !field.Ok() {
-				r.Span(len(r.Src) + 1)
+		if readField != nil {
+			readField(tag, &field)
+			if !field.Ok() {
+				failReader(r)
 			}
 		}
 	}
@@ -299,11 +318,12 @@ func appendInts(b []byte, list []int32) []byte {
 
 func readInts(r *kbin.Reader) []int32 {
 	n := r.CompactArrayLen()
-	// A negative length is a null array. One that exceeds the remaining 4-byte elements is malformed.
-	if n < 0 || int(n) > len(r.Src)/4 {
-		if n > 0 {
-			r.Span(len(r.Src) + 1)
-		}
+	if n < 0 { // a null array
+		return nil
+	}
+	const int32Bytes = 4
+	if int(n) > len(r.Src)/int32Bytes {
+		failReader(r)
 		return nil
 	}
 	list := make([]int32, n)
@@ -324,7 +344,8 @@ func appendStrings(b []byte, list []string) []byte {
 func readStrings(r *kbin.Reader) []string {
 	var list []string
 	for range r.CompactArrayLen() {
-		if list = append(list, r.CompactString()); !r.Ok() {
+		list = append(list, r.CompactString())
+		if !r.Ok() {
 			return nil
 		}
 	}

@@ -19,27 +19,27 @@ import (
 func TestConsumerRecordsMatchKafka(t *testing.T) {
 	id := metadata.TopicID{15: 9}
 	instance := "i"
-	m := &member{id: "m", instance: &instance, client: "c", host: "/h", topicNames: []string{"a", "b"}, rebalanceMillis: 5,
+	m := &consumerMember{id: "m", instance: &instance, clientID: "c", clientHost: "/h", topicNames: []string{"a", "b"}, rebalanceTimeoutMillis: 5,
 		epoch: 7, previousEpoch: 6, state: reconcile.Unrevoked,
 		assigned: partitionSet{{id, []int32{1, 2}, []int32{3, 4}}}, revoking: partitionSet{{id, []int32{0}, []int32{3}}}}
-	classic := &member{client: "c", host: "", rebalanceMillis: -1,
-		classic: &classicMetadata{sessionMillis: 10, protocols: []kmsg.JoinGroupRequestProtocol{{Name: "r", Metadata: []byte{1, 2}}}}}
+	classic := &consumerMember{clientID: "c", clientHost: "", rebalanceTimeoutMillis: -1,
+		classic: &classicMetadata{sessionTimeoutMillis: 10, protocols: []kmsg.JoinGroupRequestProtocol{{Name: "r", Metadata: []byte{1, 2}}}}}
 	const uuid = "00000000000000000000000000000009"
 	for name, c := range map[string]struct {
 		got  []byte
 		want string
 	}{
-		"group key":      {consumerKey{kind: groupKey, group: "g"}.encode(), "0003 0001 67"},
-		"member key":     {consumerKey{memberKey, "g", "m"}.encode(), "0005 0001 67 0001 6d"},
+		"group key":      {consumerKey{kind: groupEpochKey, group: "g"}.encode(), "0003 0001 67"},
+		"member key":     {consumerKey{memberMetadataKey, "g", "m"}.encode(), "0005 0001 67 0001 6d"},
 		"regex key":      {consumerKey{regexKey, "g", ".*"}.encode(), "0010 0001 67 0002 2e2a"},
-		"group":          {groupValue{5, 0}.encode(), "0000 00000005 00"},
-		"group of 4.1":   {groupValue{5, 258}.encode(), "0000 00000005 01 00 08 0000000000000102"},
-		"member":         {m.encode(), "0000 02 69 00 02 63 03 2f68 03 02 61 02 62 01 00000005 00 00"},
-		"classic member": {classic.encode(), "0000 00 00 02 63 01 01 01 ffffffff 00 01 00 0d 01 0000000a 02 02 72 03 0102 00 00"},
+		"group":          {groupEpochValue{5, 0}.encode(), "0000 00000005 00"},
+		"group of 4.1":   {groupEpochValue{5, 258}.encode(), "0000 00000005 01 00 08 0000000000000102"},
+		"member":         {m.encodeMetadata(), "0000 02 69 00 02 63 03 2f68 03 02 61 02 62 01 00000005 00 00"},
+		"classic member": {classic.encodeMetadata(), "0000 00 00 02 63 01 01 01 ffffffff 00 01 00 0d 01 0000000a 02 02 72 03 0102 00 00"},
 		"target epoch":   {encodeEpochValue(3), "0000 00000003 00"},
 		"target": {encodeTarget(assignor.Assignment{{Topic: id, Partitions: []int32{1, 2}}}),
 			"0000 02 " + uuid + " 03 00000001 00000002 00 00"},
-		"current": {m.encodeCurrent(), "0000 00000007 00000006 01" +
+		"current": {m.encodeCurrentAssignment(), "0000 00000007 00000006 01" +
 			"02 " + uuid + " 03 00000001 00000002 01 00 09 03 00000003 00000004" +
 			"02 " + uuid + " 02 00000000 01 00 05 02 00000003 00"},
 		"matches": {(&resolvedRegex{[]string{"a"}, 1, 2}).encode(), "0000 02 02 61 0000000000000001 0000000000000002 00"},
@@ -58,13 +58,13 @@ func TestConsumerRecordsMatchKafka(t *testing.T) {
 // no epochs, and newer ones with unknown fields.
 func TestConsumerRecordsOfOtherKafkaVersions(t *testing.T) {
 	const uuid = "00000000000000000000000000000009"
-	m := member{}
+	m := consumerMember{}
 	old := unhex(t, "0000 00000007 00000006 00 02 "+uuid+" 03 00000002 00000001 00 01 00")
-	if err := m.decodeCurrent(old); err != nil || fmt.Sprint(m.assigned[0].partitions, m.assigned[0].epochs) != "[1 2] [0 0]" {
+	if err := m.decodeCurrentAssignment(old); err != nil || fmt.Sprint(m.assigned[0].partitions, m.assigned[0].epochs) != "[1 2] [0 0]" {
 		t.Fatalf("%v %v", err, m.assigned)
 	}
-	v, err := decodeGroupValue(unhex(t, "0000 00000005 02 00 08 0000000000000102 01 08 0000000000000001"))
-	if err != nil || v != (groupValue{5, 258}) {
+	v, err := decodeGroupEpochValue(unhex(t, "0000 00000005 02 00 08 0000000000000102 01 08 0000000000000001"))
+	if err != nil || v != (groupEpochValue{5, 258}) {
 		t.Fatalf("%v %v", err, v)
 	}
 	if epoch, err := decodeEpochValue(unhex(t, "0000 00000005 01 00 08 0000000000000001")); err != nil || epoch != 5 {
@@ -72,11 +72,11 @@ func TestConsumerRecordsOfOtherKafkaVersions(t *testing.T) {
 	}
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	for name, r := range map[string]Record{
-		"another version":   {consumerKey{kind: groupKey, group: "g"}.encode(), unhex(t, "0001 00000005 00")},
-		"too long":          {consumerKey{kind: groupKey, group: "g"}.encode(), unhex(t, "0000 00000005 00 00")},
-		"too short":         {consumerKey{kind: groupKey, group: "g"}.encode(), unhex(t, "0000 000000")},
-		"state":             {consumerKey{currentKey, "g", "m"}.encode(), unhex(t, "0000 00000007 00000006 09 01 01 00")},
-		"key too long":      {append(consumerKey{kind: groupKey, group: "g"}.encode(), 0), nil},
+		"another version":   {consumerKey{kind: groupEpochKey, group: "g"}.encode(), unhex(t, "0001 00000005 00")},
+		"too long":          {consumerKey{kind: groupEpochKey, group: "g"}.encode(), unhex(t, "0000 00000005 00 00")},
+		"too short":         {consumerKey{kind: groupEpochKey, group: "g"}.encode(), unhex(t, "0000 000000")},
+		"state":             {consumerKey{currentAssignmentKey, "g", "m"}.encode(), unhex(t, "0000 00000007 00000006 09 01 01 00")},
+		"key too long":      {append(consumerKey{kind: groupEpochKey, group: "g"}.encode(), 0), nil},
 		"key without names": {unhex(t, "0005 0001"), nil},
 	} {
 		if err := s.Replay(r); err == nil {
@@ -97,8 +97,8 @@ func TestPartitionOfTwoMembersIsNotReplayed(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	s.Loaded(Moment{}, &Out{})
 	has := func(id string, partitions ...int32) Record {
-		m := member{assigned: partitionSet{{metadata.TopicID{1}, partitions, make([]int32, len(partitions))}}}
-		return consumerKey{currentKey, "g", id}.record(m.encodeCurrent())
+		m := consumerMember{assigned: partitionSet{{metadata.TopicID{1}, partitions, make([]int32, len(partitions))}}}
+		return consumerKey{currentAssignmentKey, "g", id}.record(m.encodeCurrentAssignment())
 	}
 	if err := s.Replay(has("a", 0, 1)); err != nil {
 		t.Fatal(err)
@@ -120,11 +120,11 @@ func TestPartitionOfTwoMembersIsNotReplayed(t *testing.T) {
 func TestInstanceIDMapsToLatestMember(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	instance := "i"
-	m := member{instance: &instance}
+	m := consumerMember{instance: &instance}
 	for _, r := range []Record{
-		consumerKey{memberKey, "g", "a"}.record(m.encode()),
-		consumerKey{memberKey, "g", "b"}.record(m.encode()),
-		consumerKey{memberKey, "g", "a"}.tombstone(),
+		consumerKey{memberMetadataKey, "g", "a"}.record(m.encodeMetadata()),
+		consumerKey{memberMetadataKey, "g", "b"}.record(m.encodeMetadata()),
+		consumerKey{memberMetadataKey, "g", "a"}.tombstone(),
 	} {
 		if err := s.Replay(r); err != nil {
 			t.Fatal(err)
@@ -132,7 +132,7 @@ func TestInstanceIDMapsToLatestMember(t *testing.T) {
 	}
 	g := s.consumer["g"]
 	g.checkInvariants()
-	if got := g.instances["i"]; got != "b" {
+	if got := g.staticMemberIDs["i"]; got != "b" {
 		t.Fatalf("the instance leads to %q", got)
 	}
 }
@@ -150,11 +150,11 @@ func unhex(t *testing.T, text string) []byte {
 // consistent, and that a decoded record survives a round trip.
 func FuzzConsumerRecords(f *testing.F) {
 	id := metadata.TopicID{15: 9}
-	m := member{epoch: 2, state: reconcile.Unrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, topicNames: []string{"t"}}
-	f.Add(consumerKey{memberKey, "g", "m"}.encode(), m.encode())
-	f.Add(consumerKey{currentKey, "g", "m"}.encode(), m.encodeCurrent())
-	f.Add(consumerKey{targetMemberKey, "g", "m"}.encode(), encodeTarget(assignor.Assignment{{Topic: id, Partitions: []int32{1}}}))
-	f.Add(consumerKey{kind: groupKey, group: "g"}.encode(), groupValue{3, 4}.encode())
+	m := consumerMember{epoch: 2, state: reconcile.Unrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, topicNames: []string{"t"}}
+	f.Add(consumerKey{memberMetadataKey, "g", "m"}.encode(), m.encodeMetadata())
+	f.Add(consumerKey{currentAssignmentKey, "g", "m"}.encode(), m.encodeCurrentAssignment())
+	f.Add(consumerKey{targetAssignmentKey, "g", "m"}.encode(), encodeTarget(assignor.Assignment{{Topic: id, Partitions: []int32{1}}}))
+	f.Add(consumerKey{kind: groupEpochKey, group: "g"}.encode(), groupEpochValue{3, 4}.encode())
 	f.Add(consumerKey{kind: targetEpochKey, group: "g"}.encode(), encodeEpochValue(3))
 	f.Add(consumerKey{regexKey, "g", "."}.encode(), (&resolvedRegex{topics: []string{"a"}}).encode())
 	f.Fuzz(func(t *testing.T, key, value []byte) {
@@ -173,8 +173,8 @@ func FuzzConsumerRecords(f *testing.F) {
 		}
 		for _, g := range s.consumer {
 			for _, m := range g.members {
-				again := member{}
-				if again.decode(m.encode()) != nil || !again.sameMetadata(m) || again.decodeCurrent(m.encodeCurrent()) != nil || !again.progress().Equal(m.progress()) {
+				again := consumerMember{}
+				if again.decodeMetadata(m.encodeMetadata()) != nil || !again.sameMetadata(m) || again.decodeCurrentAssignment(m.encodeCurrentAssignment()) != nil || !again.progress().Equal(m.progress()) {
 					t.Fatalf("%+v becomes %+v", m, again)
 				}
 			}

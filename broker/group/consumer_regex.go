@@ -15,7 +15,7 @@ import (
 // expression, and tombstoned with the last subscriber. A change of the topics or the ACLs marks the results
 // as stale (regexesStale), and a later request computes them again.
 //
-// The work is part of a memberUpdate u, which computes the records for one member's request. The group (u.g)
+// The work is part of a memberUpdate u, which computes the records for one member's request. The group
 // changes only when those are replayed, so until then the new results are in u.resolvedRegexes.
 
 // resolvedRegex holds the topics that match a subscribed regular expression.
@@ -48,26 +48,29 @@ func (u *memberUpdate) resolveRegex(regex string) error {
 	if err != nil {
 		return err
 	}
-	u.g.nextRegexRefresh = u.at.Now.Add(regexRefreshInterval)
-	resolved := &resolvedRegex{version: int64(u.s.image.Offset()), timestamp: int64(u.at.Time())}
-	for topic := range u.s.image.Topics() {
-		if matches(topic.Name) && (u.s.cfg.MayDescribe == nil || u.s.cfg.MayDescribe(*u.client, topic.Name)) {
+	u.group.nextRegexRefresh = u.at.Now.Add(regexRefreshInterval)
+	resolved := &resolvedRegex{version: int64(u.shard.image.Offset()), timestamp: int64(u.at.Time())}
+	for topic := range u.shard.image.Topics() {
+		if !matches(topic.Name) {
+			continue
+		}
+		if u.shard.cfg.MayDescribe == nil || u.shard.cfg.MayDescribe(*u.client, topic.Name) {
 			resolved.topics = append(resolved.topics, topic.Name)
 		}
 	}
-	if old := u.resolved(regex); old == nil || !slices.Equal(old.topics, resolved.topics) {
-		u.setResolved(regex, resolved)
+	if old := u.lookupRegex(regex); old == nil || !slices.Equal(old.topics, resolved.topics) {
+		u.writeRegexRecord(regex, resolved)
 	}
 	return nil
 }
 
-// setResolved appends the record of an expression, or its tombstone if resolved is nil.
-func (u *memberUpdate) setResolved(regex string, resolved *resolvedRegex) {
+// writeRegexRecord appends the record of an expression, or its tombstone if resolved is nil.
+func (u *memberUpdate) writeRegexRecord(regex string, resolved *resolvedRegex) {
 	if u.resolvedRegexes == nil {
 		u.resolvedRegexes = map[string]*resolvedRegex{}
 	}
 	u.resolvedRegexes[regex] = resolved
-	k := consumerKey{regexKey, u.g.id, regex}
+	k := consumerKey{regexKey, u.group.id, regex}
 	if resolved == nil {
 		u.appendRecord(k.tombstone())
 	} else {
@@ -78,42 +81,42 @@ func (u *memberUpdate) setResolved(regex string, resolved *resolvedRegex) {
 // releaseRegex handles a member that the update overwrites, which happens if a static member returns with
 // that member's id. It tombstones the displaced member's expression, unless another member subscribes to it
 // after the update.
-func (u *memberUpdate) releaseRegex(displaced *member) {
+func (u *memberUpdate) releaseRegex(displaced *consumerMember) {
 	regex := displaced.regex
-	if regex != "" && !slices.ContainsFunc(u.membersAfter(), func(m *member) bool { return m.regex == regex }) {
-		u.setResolved(regex, nil)
+	if regex != "" && !slices.ContainsFunc(u.membersAfter(), func(m *consumerMember) bool { return m.regex == regex }) {
+		u.writeRegexRecord(regex, nil)
 	}
 }
 
-// resolved returns the latest resolution of an expression, including those of this update, or
+// lookupRegex returns the latest resolution of an expression, including those of this update, or
 // nil.
-func (u *memberUpdate) resolved(regex string) *resolvedRegex {
+func (u *memberUpdate) lookupRegex(regex string) *resolvedRegex {
 	if resolved, ok := u.resolvedRegexes[regex]; ok {
 		return resolved
 	}
-	return u.g.resolvedRegexes[regex]
+	return u.group.resolvedRegexes[regex]
 }
 
 // refreshRegexes resolves the group's expressions again if they are stale and
 // regexRefreshInterval has passed. It reports whether any result changed.
 func (u *memberUpdate) refreshRegexes() (changed bool) {
-	g := u.g
+	g := u.group
 	if !g.regexesStale || u.at.Now < g.nextRegexRefresh {
 		return false
 	}
 	// With ACLs, matching needs the identity of a client, which a classic member's JoinGroup does not
 	// supply.
-	if u.client == nil && u.s.cfg.MayDescribe != nil {
+	if u.client == nil && u.shard.cfg.MayDescribe != nil {
 		return false
 	}
 	g.regexesStale = false
 	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
-		if u.resolved(regex) == nil {
+		if u.lookupRegex(regex) == nil {
 			continue // this update tombstoned it
 		}
 		// resolveRegex appends a record only if the result has changed.
-		n := len(u.out.Records)
-		if err := u.resolveRegex(regex); err == nil && len(u.out.Records) > n {
+		recordsBefore := len(u.out.Records)
+		if err := u.resolveRegex(regex); err == nil && len(u.out.Records) > recordsBefore {
 			changed = true
 		}
 	}
@@ -124,6 +127,8 @@ func (u *memberUpdate) refreshRegexes() (changed bool) {
 // an expression may match.
 func (t *consumerGroups) aclsChanged() {
 	for _, g := range *t { //pawl:unordered each group is marked alone
-		g.regexesStale = g.regexesStale || len(g.resolvedRegexes) > 0
+		if len(g.resolvedRegexes) > 0 {
+			g.regexesStale = true
+		}
 	}
 }

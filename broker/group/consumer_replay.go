@@ -9,9 +9,9 @@ import (
 )
 
 // This file applies the records of consumer groups to the shard. A group has a record for its epoch
-// (groupKey), for the epoch of its target assignment (targetEpochKey), and for each resolved regular
-// expression (regexKey). A member has three: its metadata (memberKey), its target assignment
-// (targetMemberKey), and its epoch and current assignment (currentKey).
+// (groupEpochKey), for the epoch of its target assignment (targetEpochKey), and for each resolved regular
+// expression (regexKey). A member has three: its metadata (memberMetadataKey), its target assignment
+// (targetAssignmentKey), and its epoch and current assignment (currentAssignmentKey).
 
 // replay applies a record to the state of its own key only, so that the result depends on
 // nothing but the last record of each key. A group or member exists while any of its keys
@@ -20,12 +20,13 @@ func (k consumerKey) replay(s *Shard, value []byte) error {
 	g := s.consumer[k.group]
 	switch {
 	case k.kind == partitionMetadataKey:
-		return nil // written by older Kafka releases; the hash in the groupKey record replaces it
+		return nil // written by older Kafka releases; the hash in the groupEpochKey record replaces it
 	case value == nil && g == nil:
 		return nil
 	case value == nil:
 		g.applyTombstone(k)
-		if !g.hasEpoch && !g.hasTarget && len(g.members)+len(g.targets)+len(g.resolvedRegexes) == 0 {
+		hasRecords := g.hasEpochRecord || g.hasTargetEpochRecord || len(g.members) > 0 || len(g.targetAssignments) > 0 || len(g.resolvedRegexes) > 0
+		if !hasRecords {
 			delete(s.consumer, k.group)
 		}
 		return nil
@@ -43,35 +44,37 @@ func (k consumerKey) replay(s *Shard, value []byte) error {
 }
 
 // applyTombstone resets the state of a key to what it would be had the key never been written.
-func (g *consumer) applyTombstone(k consumerKey) {
+func (g *consumerGroup) applyTombstone(k consumerKey) {
 	switch k.kind {
-	case groupKey:
-		g.epoch, g.topicsHash, g.epochTimestamp, g.hasEpoch = 0, 0, 0, false
+	case groupEpochKey:
+		g.epoch, g.topicsHash, g.epochTimestamp = 0, 0, 0
+		g.hasEpochRecord = false
 	case targetEpochKey:
-		g.targetEpoch, g.hasTarget = 0, false
-	case targetMemberKey:
-		delete(g.targets, k.name)
+		g.targetEpoch = 0
+		g.hasTargetEpochRecord = false
+	case targetAssignmentKey:
+		delete(g.targetAssignments, k.name)
 	case regexKey:
 		delete(g.resolvedRegexes, k.name)
-	case memberKey, currentKey:
-		if old := g.byID[k.name]; old != nil {
-			g.replaceMember(old, old.without(k.kind))
+	case memberMetadataKey, currentAssignmentKey:
+		if old := g.membersByID[k.name]; old != nil {
+			g.replaceMember(old, old.withoutRecord(k.kind))
 		}
 	}
 }
 
-// without returns a copy of m in which the fields of its memberKey or currentKey record, as kind says, are
+// withoutRecord returns a copy of m in which the fields of its memberMetadataKey or currentAssignmentKey record, as kind says, are
 // reset. It returns nil if m does not have the other record either, and so ceases to exist.
-func (m *member) without(kind uint16) *member {
+func (m *consumerMember) withoutRecord(kind uint16) *consumerMember {
 	switch {
-	case kind == currentKey && m.hasMetadata:
+	case kind == currentAssignmentKey && m.hasMetadataRecord:
 		rest := *m
-		rest.hasCurrent = false
-		rest.epoch, rest.previousEpoch, rest.state, rest.assigned, rest.revoking = 0, 0, reconcile.Stable, nil, nil
+		rest.hasAssignmentRecord = false
+		rest.setProgress(progress{State: reconcile.Stable})
 		return &rest
-	case kind == memberKey && m.hasCurrent:
-		return &member{
-			id: m.id, rebalanceMillis: -1, hasCurrent: true,
+	case kind == memberMetadataKey && m.hasAssignmentRecord:
+		return &consumerMember{
+			id: m.id, rebalanceTimeoutMillis: -1, hasAssignmentRecord: true,
 			epoch: m.epoch, previousEpoch: m.previousEpoch, state: m.state, assigned: m.assigned, revoking: m.revoking,
 		}
 	}
@@ -79,57 +82,63 @@ func (m *member) without(kind uint16) *member {
 }
 
 // applyValue decodes and applies the value of a key. After an error the group is unchanged.
-func (g *consumer) applyValue(k consumerKey, value []byte) (err error) {
+func (g *consumerGroup) applyValue(k consumerKey, value []byte) error {
 	switch k.kind {
-	case groupKey:
-		var v groupValue
-		if v, err = decodeGroupValue(value); err == nil {
-			g.epoch, g.topicsHash, g.hasEpoch = v.epoch, v.hash, true
+	case groupEpochKey:
+		v, err := decodeGroupEpochValue(value)
+		if err != nil {
+			return err
 		}
+		g.epoch, g.topicsHash = v.epoch, v.hash
+		g.hasEpochRecord = true
 	case targetEpochKey:
-		var epoch int32
-		if epoch, err = decodeEpochValue(value); err == nil {
-			g.targetEpoch, g.hasTarget = epoch, true
+		epoch, err := decodeEpochValue(value)
+		if err != nil {
+			return err
 		}
-	case targetMemberKey:
+		g.targetEpoch = epoch
+		g.hasTargetEpochRecord = true
+	case targetAssignmentKey:
 		a, err := decodeTarget(value)
 		if err != nil {
 			return err
 		}
-		g.targets[k.name] = a
+		g.targetAssignments[k.name] = a
 	case regexKey:
 		resolved, err := decodeResolvedRegex(value)
 		if err != nil {
 			return err
 		}
 		g.resolvedRegexes[k.name] = resolved
-	case memberKey, currentKey:
+	case memberMetadataKey, currentAssignmentKey:
 		return g.applyMemberValue(k, value)
 	}
-	return err
+	return nil
 }
 
-// applyMemberValue applies a memberKey or currentKey record to a copy of the member, which then replaces
+// applyMemberValue applies a memberMetadataKey or currentAssignmentKey record to a copy of the member, which then replaces
 // it. Except while loading, it rejects a record that gives the member a partition that another member owns.
-func (g *consumer) applyMemberValue(k consumerKey, value []byte) (err error) {
-	old := g.byID[k.name]
-	// The rebalance timeout is -1, meaning unset, until a memberKey record supplies it.
-	m := &member{id: k.name, rebalanceMillis: -1}
+func (g *consumerGroup) applyMemberValue(k consumerKey, value []byte) (err error) {
+	old := g.membersByID[k.name]
+	// The rebalance timeout is -1, meaning unset, until a memberMetadataKey record supplies it.
+	m := &consumerMember{id: k.name, rebalanceTimeoutMillis: -1}
 	if old != nil {
 		*m = *old
 	}
-	if k.kind == memberKey {
-		m.hasMetadata, err = true, m.decode(value)
+	if k.kind == memberMetadataKey {
+		m.hasMetadataRecord = true
+		err = m.decodeMetadata(value)
 	} else {
-		m.hasCurrent, err = true, m.decodeCurrent(value)
+		m.hasAssignmentRecord = true
+		err = m.decodeCurrentAssignment(value)
 	}
 	switch {
 	case err != nil:
 		return err
 	case m.state < reconcile.Stable || m.state > reconcile.Unreleased:
-		return fmt.Errorf("%w: member state %d", errUnknownKey, m.state)
+		return fmt.Errorf("%w: member state %d", errUnknownRecord, m.state)
 	case g.loading: // compaction may have removed the record that released a partition
-	case !g.mayOwn(m.assigned, m.id) || !g.mayOwn(m.revoking, m.id):
+	case !g.hasNoOtherOwner(m.assigned, m.id) || !g.hasNoOtherOwner(m.revoking, m.id):
 		return fmt.Errorf("%w: group %s assigns a partition to two members", errMalformed, g.id)
 	}
 	g.replaceMember(old, m)
@@ -137,33 +146,33 @@ func (g *consumer) applyMemberValue(k consumerKey, value []byte) (err error) {
 }
 
 // tombstone appends a tombstone for every key of the group, except those of its offsets.
-func (g *consumer) tombstone(out *Out) {
+func (g *consumerGroup) tombstone(out *Out) {
 	for _, m := range g.members {
-		out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.tombstone())
+		out.Records = append(out.Records, consumerKey{currentAssignmentKey, g.id, m.id}.tombstone())
 	}
-	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
-		out.Records = append(out.Records, consumerKey{targetMemberKey, g.id, id}.tombstone())
+	for _, id := range slices.Sorted(maps.Keys(g.targetAssignments)) {
+		out.Records = append(out.Records, consumerKey{targetAssignmentKey, g.id, id}.tombstone())
 	}
 	for _, m := range g.members {
-		out.Records = append(out.Records, consumerKey{memberKey, g.id, m.id}.tombstone())
+		out.Records = append(out.Records, consumerKey{memberMetadataKey, g.id, m.id}.tombstone())
 	}
 	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
 		out.Records = append(out.Records, consumerKey{regexKey, g.id, regex}.tombstone())
 	}
-	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: g.id}.tombstone(), consumerKey{kind: groupKey, group: g.id}.tombstone())
+	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: g.id}.tombstone(), consumerKey{kind: groupEpochKey, group: g.id}.tombstone())
 }
 
-// sum adds the group's durable state to the hash h.
-func (g *consumer) sum(h fnv) fnv {
-	h = h.num(int64(g.epoch)).num(g.topicsHash).num(int64(g.targetEpoch)).num(int64(len(g.members)))
+// addToHash adds the group's durable state to the hash h.
+func (g *consumerGroup) addToHash(h fnvHash) fnvHash {
+	h = h.addInt(int64(g.epoch)).addInt(g.topicsHash).addInt(int64(g.targetEpoch)).addInt(int64(len(g.members)))
 	for _, m := range g.members {
-		h = h.str(m.id).str(string(m.encode())).str(string(m.encodeCurrent()))
+		h = h.addString(m.id).addString(string(m.encodeMetadata())).addString(string(m.encodeCurrentAssignment()))
 	}
-	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
-		h = h.str(id).str(string(encodeTarget(g.targets[id])))
+	for _, id := range slices.Sorted(maps.Keys(g.targetAssignments)) {
+		h = h.addString(id).addString(string(encodeTarget(g.targetAssignments[id])))
 	}
 	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
-		h = h.str(regex).str(string(g.resolvedRegexes[regex].encode()))
+		h = h.addString(regex).addString(string(g.resolvedRegexes[regex].encode()))
 	}
 	return h
 }

@@ -12,18 +12,18 @@ import (
 // session holds the deadlines of a consumer group's member, which is removed when any of them
 // passes. A deadline that does not apply is Never.
 type session struct {
-	group, member string
+	groupID, memberID string
 
 	// expiresAt is the end of the session timeout.
 	expiresAt clock.Instant
-	// revokeBy is when a member of the consumer protocol must have revoked the partitions
-	// in revoking, which it was asked to do at epoch.
-	revokeBy clock.Instant
-	epoch    int32
-	revoking partitionSet
-	// joinBy is when a classic member that was told to rejoin must have sent JoinGroup, and
-	// syncBy when one that has joined must have sent SyncGroup.
-	joinBy, syncBy clock.Instant
+	// revokeDeadline is when a member of the consumer protocol must have revoked the partitions
+	// in revoking, which it was asked to do at revokeEpoch.
+	revokeDeadline clock.Instant
+	revokeEpoch    int32
+	revoking       partitionSet
+	// joinDeadline is when a classic member that was told to rejoin must have sent JoinGroup, and
+	// syncDeadline when one that has joined must have sent SyncGroup.
+	joinDeadline, syncDeadline clock.Instant
 
 	// timerAt is when the session's current timer fires. Any other timer is superseded.
 	timerAt clock.Instant
@@ -34,15 +34,15 @@ type session struct {
 
 // deadline returns the earliest of the session's deadlines.
 func (sess *session) deadline() clock.Instant {
-	return min(sess.expiresAt, sess.revokeBy, sess.joinBy, sess.syncBy)
+	return min(sess.expiresAt, sess.revokeDeadline, sess.joinDeadline, sess.syncDeadline)
 }
 
 // session returns a member's session, and creates it if necessary. The member's records need
 // not have been replayed yet.
-func (g *consumer) session(id string) *session {
+func (g *consumerGroup) session(id string) *session {
 	sess := g.sessions[id]
 	if sess == nil {
-		sess = &session{group: g.id, member: id, expiresAt: clock.Never, revokeBy: clock.Never, joinBy: clock.Never, syncBy: clock.Never, timerAt: clock.Never}
+		sess = &session{groupID: g.id, memberID: id, expiresAt: clock.Never, revokeDeadline: clock.Never, joinDeadline: clock.Never, syncDeadline: clock.Never, timerAt: clock.Never}
 		g.sessions[id] = sess
 	}
 	return sess
@@ -50,55 +50,57 @@ func (g *consumer) session(id string) *session {
 
 // extendSession restarts m's session timeout. The existing timer is usually early enough, so
 // the heap rarely changes.
-func (g *consumer) extendSession(sess *session, m *member, at Moment) {
+func (g *consumerGroup) extendSession(sess *session, m *consumerMember, at Moment) {
 	sess.expiresAt = at.Now.Add(g.sessionTimeout(m))
 	g.scheduleSessionTimer(sess, at)
 }
 
 // scheduleSessionTimer adds a timer unless the current one fires by the session's deadline.
-func (g *consumer) scheduleSessionTimer(sess *session, at Moment) {
+func (g *consumerGroup) scheduleSessionTimer(sess *session, at Moment) {
 	if d := sess.deadline(); d < sess.timerAt {
 		sess.timerAt = min(d, at.Now.Add(maxTimerDelay))
-		g.shard.timer.Add(sess.timerAt, sess)
+		g.shard.timers.Add(sess.timerAt, sess)
 	}
 }
 
 // sessionTimeout returns m's session timeout. Only a classic member chooses its own.
-func (g *consumer) sessionTimeout(m *member) time.Duration {
+func (g *consumerGroup) sessionTimeout(m *consumerMember) time.Duration {
 	if m.classic != nil {
-		return time.Duration(m.classic.sessionMillis) * time.Millisecond
+		return time.Duration(m.classic.sessionTimeoutMillis) * time.Millisecond
 	}
-	return g.shard.consumerSession(g.id)
+	return g.shard.consumerSessionTimeout(g.id)
 }
 
 // renewDeadlines renews m's session, and starts or cancels its revocation deadline.
-func (g *consumer) renewDeadlines(m *member, at Moment) {
+func (g *consumerGroup) renewDeadlines(m *consumerMember, at Moment) {
 	sess := g.session(m.id)
 	switch {
 	// Only a member of the consumer protocol that has partitions to revoke has this deadline.
 	case m.classic != nil || m.state != reconcile.Unrevoked:
-		sess.revokeBy = clock.Never
-	case sess.revokeBy == clock.Never || sess.epoch != m.epoch || !sess.revoking.Equal(m.revoking):
+		sess.revokeDeadline = clock.Never
+	case sess.revokeDeadline == clock.Never || sess.revokeEpoch != m.epoch || !sess.revoking.Equal(m.revoking):
 		// This is a new revocation, which gets the full timeout.
-		sess.revokeBy, sess.epoch, sess.revoking = at.Now.Add(m.rebalanceTimeout()), m.epoch, m.revoking
+		sess.revokeDeadline = at.Now.Add(m.rebalanceTimeout())
+		sess.revokeEpoch = m.epoch
+		sess.revoking = m.revoking
 	}
 	g.extendSession(sess, m, at)
 }
 
-func (m *member) rebalanceTimeout() time.Duration {
-	return max(0, time.Duration(m.rebalanceMillis)*time.Millisecond)
+func (m *consumerMember) rebalanceTimeout() time.Duration {
+	return max(0, time.Duration(m.rebalanceTimeoutMillis)*time.Millisecond)
 }
 
-// due expires members if one of the session's deadlines has passed.
-func (sess *session) due(s *Shard, at Moment, out *Out) {
-	g := s.consumer[sess.group]
+// fire expires members if one of the session's deadlines has passed.
+func (sess *session) fire(s *Shard, at Moment, out *Out) {
+	g := s.consumer[sess.groupID]
 	// Timers cannot be cancelled. Ignore this one if its session has ended or another timer supersedes it.
-	if g == nil || g.sessions[sess.member] != sess || at.Now < sess.timerAt {
+	if g == nil || g.sessions[sess.memberID] != sess || at.Now < sess.timerAt {
 		return
 	}
 	sess.timerAt = clock.Never
-	if g.byID[sess.member] == nil {
-		delete(g.sessions, sess.member) // the member's records were never replayed
+	if g.membersByID[sess.memberID] == nil {
+		delete(g.sessions, sess.memberID) // the member's records were never replayed
 		return
 	}
 	if at.Now < sess.deadline() {
@@ -115,36 +117,42 @@ const maxExpiryRecords = 1000
 // expireMembers removes the group's members whose deadlines have passed. It removes them
 // together, because no record is replayed before Wake returns, so separate removals would each
 // see the old group.
-func (g *consumer) expireMembers(at Moment, out *Out) {
+func (g *consumerGroup) expireMembers(at Moment, out *Out) {
+	const tombstonesPerMember = 3
 	size := batchBytes(out.Records)
-	var removed []*member
+	var removed []*consumerMember
 	for _, m := range g.members {
 		sess := g.sessions[m.id]
 		if sess == nil || at.Now < sess.deadline() {
 			continue
 		}
-		// Removing a member takes three tombstones. Each has up to 100 bytes of headers, and a key with the
-		// two ids and 6 bytes of version and lengths.
-		size += 3 * (100 + len(g.id) + len(m.id) + 6)
+		// A key has the two ids and 6 bytes of version and lengths.
+		keyBytes := len(g.id) + len(m.id) + 6
+		size += tombstonesPerMember * (singleRecordBatchOverhead + keyBytes)
 		// Leave the member to the next Wake if this one has too many records, or more than half a batch of
 		// bytes. The byte limit does not apply to the first records, so that expiry always makes progress.
-		if len(out.Records)+3*len(removed) > maxExpiryRecords || size > g.shard.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
+		tooManyRecords := len(out.Records)+tombstonesPerMember*len(removed) > maxExpiryRecords
+		isFirst := len(out.Records) == 0 && len(removed) == 0
+		tooManyBytes := size > g.shard.cfg.MaxRecordBytes/2 && !isFirst
+		if tooManyRecords || tooManyBytes {
 			sess.timerAt = at.Now + 1
-			g.shard.timer.Add(sess.timerAt, sess)
+			g.shard.timers.Add(sess.timerAt, sess)
 			continue
 		}
 		sess.timerAt = clock.Never // supersedes the session's timers
 		removed = append(removed, m)
-		g.log(out, slog.LevelInfo, sess.expiryReason(at), slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host), slog.Int("epoch", int(m.epoch)))
+		g.log(out, slog.LevelInfo, sess.expiryReason(at), slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost), slog.Int("epoch", int(m.epoch)))
 	}
 	if len(removed) == 0 {
 		return
 	}
-	reason, culprit := g.sessions[removed[0].id].expiryReason(at), removed[0]
+	cause := removed[0]
+	reason := g.sessions[cause.id].expiryReason(at)
 	if len(removed) > 1 {
-		reason, culprit = fmt.Sprintf("%s, and %d more", reason, len(removed)-1), nil
+		reason = fmt.Sprintf("%s, and %d more", reason, len(removed)-1)
+		cause = nil
 	}
-	g.noteRebalance(reason, nil, culprit, at)
+	g.addToRebalanceHistory(reason, nil, cause, at)
 	g.fenceMembers(removed, at, out)
 	for _, m := range removed {
 		delete(g.sessions, m.id)
@@ -155,9 +163,9 @@ func (sess *session) expiryReason(at Moment) string {
 	switch {
 	case at.Now >= sess.expiresAt:
 		return "member session expired"
-	case at.Now >= sess.revokeBy:
+	case at.Now >= sess.revokeDeadline:
 		return "member did not revoke partitions within the rebalance timeout"
-	case at.Now >= sess.joinBy:
+	case at.Now >= sess.joinDeadline:
 		return "member did not rejoin within the rebalance timeout"
 	}
 	return "member timed out before SyncGroup"

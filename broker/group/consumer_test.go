@@ -347,7 +347,7 @@ func stateName(s reconcile.State) string {
 	return [...]string{"stable", "unrevoked", "unreleased"}[s]
 }
 
-func (w *consumerWorld) holdings(m *member) string {
+func (w *consumerWorld) holdings(m *consumerMember) string {
 	text := " has=" + w.holding(m.assigned)
 	if len(m.revoking) > 0 {
 		text += " revoking=" + w.holding(m.revoking)
@@ -419,8 +419,8 @@ func (w *consumerWorld) record(r Record) string {
 		return "bury " + kind
 	}
 	switch c.kind {
-	case groupKey:
-		v, _ := decodeGroupValue(r.Value)
+	case groupEpochKey:
+		v, _ := decodeGroupEpochValue(r.Value)
 		hash := "hash"
 		if v.hash == 0 {
 			hash = "no hash"
@@ -429,9 +429,9 @@ func (w *consumerWorld) record(r Record) string {
 	case targetEpochKey:
 		epoch, _ := decodeEpochValue(r.Value)
 		return fmt.Sprintf("%s epoch=%d", kind, epoch)
-	case memberKey:
-		m := member{}
-		_ = m.decode(r.Value)
+	case memberMetadataKey:
+		m := consumerMember{}
+		_ = m.decodeMetadata(r.Value)
 		text := fmt.Sprintf("%s topics=%v", kind, m.topicNames)
 		if m.regex != "" {
 			text += " regex=" + m.regex
@@ -443,15 +443,15 @@ func (w *consumerWorld) record(r Record) string {
 			text += " assignor=" + *m.assignor
 		}
 		if m.classic != nil {
-			text += fmt.Sprintf(" classic session=%d protocols=%d", m.classic.sessionMillis, len(m.classic.protocols))
+			text += fmt.Sprintf(" classic session=%d protocols=%d", m.classic.sessionTimeoutMillis, len(m.classic.protocols))
 		}
 		return text
-	case targetMemberKey:
+	case targetAssignmentKey:
 		a, _ := decodeTarget(r.Value)
 		return kind + " " + w.assignment(a)
-	case currentKey:
-		m := member{}
-		_ = m.decodeCurrent(r.Value)
+	case currentAssignmentKey:
+		m := consumerMember{}
+		_ = m.decodeCurrentAssignment(r.Value)
 		return fmt.Sprintf("%s epoch=%d previous=%d %s%s", kind, m.epoch, m.previousEpoch, stateName(m.state), w.holdings(&m))
 	case regexKey:
 		x, _ := decodeResolvedRegex(r.Value)

@@ -14,7 +14,7 @@ import (
 
 // consumerGroups holds a shard's consumer groups (KIP-848) by id. This file implements groupType for it
 // and anyGroup for a consumer group, the interfaces through which code for all group types reaches them.
-type consumerGroups map[string]*consumer
+type consumerGroups map[string]*consumerGroup
 
 func (t *consumerGroups) lookup(id string) anyGroup {
 	if g := (*t)[id]; g != nil {
@@ -25,35 +25,34 @@ func (t *consumerGroups) lookup(id string) anyGroup {
 
 func (t *consumerGroups) appendIDs(ids []string) []string { return appendKeys(ids, *t) }
 
-func (t *consumerGroups) shrink() { *t = resized(*t) }
+func (t *consumerGroups) shrink() { *t = copyToFit(*t) }
 
-// sum adds the groups' durable state to the hash h.
-func (t *consumerGroups) sum(h fnv) fnv {
-	// Start from the FNV-1a offset basis.
-	groups := fnv(14695981039346656037)
+// addToHash adds the groups' durable state to the hash h.
+func (t *consumerGroups) addToHash(h fnvHash) fnvHash {
+	groups := fnvOffsetBasis
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		if g := (*t)[id]; g.exists {
-			groups = g.sum(groups.str(id))
+			groups = g.addToHash(groups.addString(id))
 		}
 	}
-	return h.num(int64(groups))
+	return h.addInt(int64(groups))
 }
 
-func (t *consumerGroups) imageChanged(s *Shard, was metadata.Image, d metadata.Delta, _ Moment, _ *Out) {
-	if s.image.ACLs() != was.ACLs() {
+func (t *consumerGroups) imageChanged(s *Shard, oldImage metadata.Image, delta metadata.Delta, _ Moment, _ *Out) {
+	if s.image.ACLs() != oldImage.ACLs() {
 		t.aclsChanged()
 	}
-	t.topicsChanged(s.image, d)
+	t.topicsChanged(s.image, delta)
 }
 
 // topicsChanged marks the consumer groups that a metadata change may affect, so that each recomputes what is
 // necessary at its next heartbeat. topicsStale means that the subscribed topics or their partition counts may
 // have changed, and regexesStale that a regular expression may match different topics.
-func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
-	createdOrDeleted := len(d.Created)+len(d.Deleted) > 0
+func (t *consumerGroups) topicsChanged(image metadata.Image, delta metadata.Delta) {
+	createdOrDeleted := len(delta.Created)+len(delta.Deleted) > 0
 	// changed has the topics with a new or changed partition. It may list a topic more than once.
 	var changed []metadata.TopicID
-	for _, p := range d.Partitions {
+	for _, p := range delta.Partitions {
 		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
 			changed = append(changed, p.Topic)
 		}
@@ -62,12 +61,14 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 		return
 	}
 	for _, g := range *t { //pawl:unordered each entry is updated independently
-		g.regexesStale = g.regexesStale || createdOrDeleted
+		if createdOrDeleted {
+			g.regexesStale = true
+		}
 		// A created or deleted topic marks a group without a closer look, because a needless check is cheap.
 		// It is not cheap for members of the classic protocol, which must rejoin for it. A group with such
 		// members is therefore marked only if it has a regular expression, or one of its subscribed topics is
 		// affected.
-		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
+		if createdOrDeleted && (g.numClassicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
 			g.topicsStale = true
 			continue
 		}
@@ -84,7 +85,7 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 
 // subscribedTopicsChanged reports whether a topic that the group knew at its last check (partitionCounts)
 // was deleted, or one of the changed topics is subscribed to and was not known then.
-func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
+func (g *consumerGroup) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
 		if _, ok := g.shard.image.TopicByID(id); !ok {
 			return true
@@ -101,7 +102,7 @@ func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 // offsets.
 type emptyConsumerCheck struct{}
 
-func (emptyConsumerCheck) due(s *Shard, at Moment, out *Out) {
+func (emptyConsumerCheck) fire(s *Shard, at Moment, out *Out) {
 	if s.postponeIfClockUnverified(emptyConsumerCheck{}, at) {
 		return
 	}
@@ -118,22 +119,22 @@ func (emptyConsumerCheck) due(s *Shard, at Moment, out *Out) {
 		}
 		g.tombstone(out)
 	}
-	s.timer.Add(at.Now.Add(wait), emptyConsumerCheck{})
+	s.timers.Add(at.Now.Add(wait), emptyConsumerCheck{})
 }
 
-func (g *consumer) summary() groupSummary {
+func (g *consumerGroup) summary() groupSummary {
 	return groupSummary{
 		typeName: typeConsumer, state: g.state(), protocolType: consumerProtocolType,
 		members: len(g.members), epoch: g.epoch, rebalances: g.rebalances,
 	}
 }
 
-func (g *consumer) hasMembers() bool { return len(g.members) > 0 }
+func (g *consumerGroup) hasMembers() bool { return len(g.members) > 0 }
 
-func (g *consumer) usesConsumerProtocol() bool { return true }
+func (g *consumerGroup) usesConsumerProtocol() bool { return true }
 
 // subscribes reports whether a member subscribes to a topic.
-func (g *consumer) subscribes(topic string) bool {
+func (g *consumerGroup) subscribes(topic string) bool {
 	for _, sub := range g.subscriptions { //pawl:unordered any match suffices
 		if _, ok := slices.BinarySearch(sub.names, topic); ok {
 			return true
@@ -149,39 +150,39 @@ func (g *consumer) subscribes(topic string) bool {
 
 // validateCommit requires version 9, the first with member epochs, from a member of the
 // consumer protocol.
-func (g *consumer) validateCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+func (g *consumerGroup) validateCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
 	if req.Version < 9 && g.isConsumerMember(req.MemberID) {
 		return wire.ErrOldCommit
 	}
 	return g.validateMemberEpoch(req.MemberID, req.Generation)
 }
 
-func (g *consumer) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+func (g *consumerGroup) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
 	return g.validateMemberEpoch(req.MemberID, req.Generation)
 }
 
-func (g *consumer) validateFetch(member *string, epoch int32) error {
+func (g *consumerGroup) validateFetch(memberID *string, epoch int32) error {
 	switch {
-	case member == nil && epoch < 0:
+	case memberID == nil && epoch < 0:
 		return nil // an administrator
-	case member == nil || !g.hasMembers():
+	case memberID == nil || !g.hasMembers():
 		return wire.ErrUnknownMember
 	}
-	return g.validateMemberEpoch(*member, epoch)
+	return g.validateMemberEpoch(*memberID, epoch)
 }
 
 // validateMemberEpoch requires a member's current epoch, or no epoch (a negative one) if the group is empty.
 //
-// For a commit, the rejection of an older epoch is not final. Shard.commit overrides it, using staleMember
+// For a commit, the rejection of an older epoch is not final. Shard.buildCommitRecords overrides it, using staleMember
 // and ownedSince, if the member has owned all the commit's partitions since that epoch (KIP-1251).
-func (g *consumer) validateMemberEpoch(member string, epoch int32) error {
+func (g *consumerGroup) validateMemberEpoch(memberID string, epoch int32) error {
 	if epoch < 0 && !g.hasMembers() {
 		return nil
 	}
-	m := g.byID[member]
+	m := g.membersByID[memberID]
 	switch {
 	case m == nil:
-		return fmt.Errorf("%w: %s", wire.ErrUnknownMember, member)
+		return fmt.Errorf("%w: %s", wire.ErrUnknownMember, memberID)
 	case epoch == m.epoch:
 		return nil
 	case m.classic != nil:
@@ -192,9 +193,9 @@ func (g *consumer) validateMemberEpoch(member string, epoch int32) error {
 
 // staleMember returns the member of a consumer group if its epoch is later than the one
 // that it claims, and otherwise nil.
-func (t *consumerGroups) staleMember(group, id string, claimed int32) *member {
+func (t *consumerGroups) staleMember(group, id string, claimed int32) *consumerMember {
 	if g := (*t)[group]; g != nil {
-		if m := g.byID[id]; m != nil && claimed < m.epoch {
+		if m := g.membersByID[id]; m != nil && claimed < m.epoch {
 			return m
 		}
 	}
@@ -205,7 +206,7 @@ func (t *consumerGroups) staleMember(group, id string, claimed int32) *member {
 // then commit the partition's offset with that epoch.
 //
 // Source: KIP-1251.
-func (m *member) ownedSince(epoch int32, topic metadata.TopicID, index int32) bool {
+func (m *consumerMember) ownedSince(epoch int32, topic metadata.TopicID, index int32) bool {
 	since, ok := m.assigned.epochOf(topic, index)
 	if !ok {
 		since, ok = m.revoking.epochOf(topic, index)

@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"log/slog"
+	"math"
 	"slices"
 	"strings"
 
@@ -16,134 +17,152 @@ import (
 )
 
 // memberUpdate computes the records for one heartbeat or JoinGroup of a member of a consumer group (KIP-848).
-// The group's durable state changes only when those records are replayed, so g keeps the old values
+// The group's durable state changes only when those records are replayed, so the group keeps the old values
 // throughout, and the update holds the new ones.
 //
-// The caller selects the member with setMember or replaceStaticMember, copies the request's fields to m, and
-// calls run. run takes these steps, each of which appends records only if it changes something:
+// The caller selects the member with setMember or replaceStaticMember, copies the request's fields to member,
+// and calls generateRecords. That takes these steps, each of which appends records only if it changes something:
 //
-//   - It stores the member's metadata (a memberKey record).
+//   - It stores the member's metadata (a memberMetadataKey record).
 //   - updateSubscription resolves regular expressions to topics (regexKey).
 //   - bumpGroupEpoch increments the group epoch if a subscription or a subscribed topic has changed
-//     (groupKey).
-//   - computeTarget runs the assignor if the group epoch has no target assignment yet (a targetMemberKey
+//     (groupEpochKey).
+//   - computeTarget runs the assignor if the group epoch has no target assignment yet (a targetAssignmentKey
 //     record for each member, and targetEpochKey).
-//   - reconcile moves the member's epoch and current assignment towards its target (currentKey).
+//   - reconcile moves the member's epoch and current assignment towards its target (currentAssignmentKey).
 type memberUpdate struct {
-	s   *Shard
-	g   *consumer
-	at  Moment
-	out *Out
+	shard *Shard
+	group *consumerGroup
+	at    Moment
+	out   *Out
 
 	client *wire.RequestContext // of a ConsumerGroupHeartbeat, and otherwise nil
 
-	before   *member // the member before the update, perhaps under another id; nil if it is new
-	replaced *member // the static member that the update replaces, or nil
-	m        member  // the member after the update
+	oldMember *consumerMember // the member before the update, perhaps under another id; nil if it is new
+	replaced  *consumerMember // the static member that the update replaces, or nil
+	member    consumerMember  // the member after the update
 
 	// resolvedRegexes overrides the group's entries. A nil value is a tombstoned expression.
-	resolvedRegexes map[string]*resolvedRegex
-	epoch           int32               // the group epoch after the update
-	targetEpoch     int32               // the epoch of the target assignment after the update
-	memberTarget    assignor.Assignment // m's part of that assignment
-	topics          *subscribedTopics   // cached by subscribedTopics
-	reason          string              // why the group epoch is incremented, if it is
-	cause           *member             // &m if the member caused that, and otherwise nil
+	resolvedRegexes  map[string]*resolvedRegex
+	groupEpoch       int32               // the group epoch after the update
+	targetEpoch      int32               // the epoch of the target assignment after the update
+	memberTarget     assignor.Assignment // the member's part of that assignment
+	topics           *subscribedTopics   // cached by subscribedTopics
+	rebalanceReason  string              // why the group epoch is incremented, if it is
+	triggeringMember *consumerMember     // &member if the member caused that, and otherwise nil
 }
 
-func (g *consumer) newMemberUpdate(at Moment, out *Out) *memberUpdate {
-	return &memberUpdate{s: g.shard, g: g, at: at, out: out, epoch: g.epoch, targetEpoch: g.targetEpoch}
+func (g *consumerGroup) newMemberUpdate(at Moment, out *Out) *memberUpdate {
+	return &memberUpdate{shard: g.shard, group: g, at: at, out: out, groupEpoch: g.epoch, targetEpoch: g.targetEpoch}
 }
 
 func (u *memberUpdate) appendRecord(r Record) { u.out.Records = append(u.out.Records, r) }
 
 // setMember makes the update apply to m, or to a new member with the given id if m is nil.
-func (u *memberUpdate) setMember(m *member, id string) {
+func (u *memberUpdate) setMember(m *consumerMember, id string) {
 	if m == nil {
-		u.m = member{id: id, rebalanceMillis: -1} // -1 means unset
+		u.member = consumerMember{id: id, rebalanceTimeoutMillis: -1} // -1 means unset
 		return
 	}
-	u.before, u.m = m, *m
+	u.oldMember = m
+	u.member = *m
 }
 
 // replaceStaticMember makes the update apply to a new member id, which inherits the current and
 // target assignments of a static member.
-func (u *memberUpdate) replaceStaticMember(old *member, id string) {
-	u.before, u.replaced = old, old
-	u.m = *old
-	u.m.id, u.m.epoch, u.m.previousEpoch = id, 0, 0
+func (u *memberUpdate) replaceStaticMember(old *consumerMember, id string) {
+	u.oldMember, u.replaced = old, old
+	u.member = *old
+	u.member.id = id
+	u.member.epoch, u.member.previousEpoch = 0, 0
 	if id != old.id {
-		u.g.tombstoneMember(old, u.out)
+		u.group.tombstoneMember(old, u.out)
 	}
-	// run writes the member's other records, once the request has updated its metadata.
-	u.appendRecord(consumerKey{targetMemberKey, u.g.id, id}.record(encodeTarget(u.g.targets[old.id])))
+	// generateRecords writes the member's other records, once the request has updated its metadata.
+	u.appendRecord(consumerKey{targetAssignmentKey, u.group.id, id}.record(encodeTarget(u.group.targetAssignments[old.id])))
 }
 
 // tombstoneMember appends the tombstones of a member.
-func (g *consumer) tombstoneMember(m *member, out *Out) {
-	out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.tombstone(),
-		consumerKey{targetMemberKey, g.id, m.id}.tombstone(), consumerKey{memberKey, g.id, m.id}.tombstone())
+func (g *consumerGroup) tombstoneMember(m *consumerMember, out *Out) {
+	out.Records = append(out.Records, consumerKey{currentAssignmentKey, g.id, m.id}.tombstone(),
+		consumerKey{targetAssignmentKey, g.id, m.id}.tombstone(), consumerKey{memberMetadataKey, g.id, m.id}.tombstone())
 }
 
-// run appends the update's records. If ownedKnown is set, owned lists the partitions that the member reports.
+// generateRecords appends the update's records. If ownedKnown is set, owned lists the partitions that the member reports.
 // Otherwise the member may still own any partition that it has been given.
-func (u *memberUpdate) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) error {
-	g := u.g
-	if u.replaced != nil || u.before == nil || !u.m.sameMetadata(u.before) {
-		u.appendRecord(consumerKey{memberKey, g.id, u.m.id}.record(u.m.encode()))
+func (u *memberUpdate) generateRecords(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) error {
+	g := u.group
+	if u.replaced != nil || u.oldMember == nil || !u.member.sameMetadata(u.oldMember) {
+		u.appendRecord(consumerKey{memberMetadataKey, g.id, u.member.id}.record(u.member.encodeMetadata()))
 	}
-	bump, err := u.updateSubscription()
+	needsNewEpoch, err := u.updateSubscription()
 	if err != nil {
 		return err
 	}
 	// A new group, at epoch 0, always advances. If the topics merely may have changed (topicsStale), the
 	// epoch advances only if they have.
-	if bump || g.topicsStale || g.epoch == 0 {
-		u.bumpGroupEpoch(bump || g.epoch == 0)
+	force := needsNewEpoch || g.epoch == 0
+	if force || g.topicsStale {
+		u.bumpGroupEpoch(force)
 	}
-	if u.targetEpoch < u.epoch {
+	if u.targetEpoch < u.groupEpoch {
 		u.computeTarget()
 	} else {
-		u.memberTarget = g.targets[u.m.id]
+		u.memberTarget = g.targetAssignments[u.member.id]
 		if u.replaced != nil {
-			u.memberTarget = g.targets[u.replaced.id]
+			u.memberTarget = g.targetAssignments[u.replaced.id]
 		}
 	}
-	// progress is the content of the member's currentKey record.
-	before := u.m.progress()
+	// progress is the content of the member's currentAssignmentKey record.
+	before := u.member.progress()
 	u.reconcile(owned, ownedKnown)
-	if u.replaced != nil || !u.m.progress().Equal(before) {
-		u.appendRecord(consumerKey{currentKey, g.id, u.m.id}.record(u.m.encodeCurrent()))
+	if u.replaced != nil || !u.member.progress().Equal(before) {
+		u.appendRecord(consumerKey{currentAssignmentKey, g.id, u.member.id}.record(u.member.encodeCurrentAssignment()))
 	}
 	return nil
 }
 
-// sameMetadata reports whether two members have the same memberKey record.
-func (m *member) sameMetadata(o *member) bool {
-	return equalOptional(m.instance, o.instance) && equalOptional(m.rack, o.rack) && equalOptional(m.assignor, o.assignor) && m.client == o.client &&
-		m.host == o.host && m.regex == o.regex && m.rebalanceMillis == o.rebalanceMillis && slices.Equal(m.topicNames, o.topicNames) && m.classic.same(o.classic)
+// sameMetadata reports whether two members have the same memberMetadataKey record.
+func (m *consumerMember) sameMetadata(other *consumerMember) bool {
+	return equalOptional(m.instance, other.instance) &&
+		equalOptional(m.rack, other.rack) &&
+		equalOptional(m.assignor, other.assignor) &&
+		m.clientID == other.clientID &&
+		m.clientHost == other.clientHost &&
+		m.regex == other.regex &&
+		m.rebalanceTimeoutMillis == other.rebalanceTimeoutMillis &&
+		slices.Equal(m.topicNames, other.topicNames) &&
+		m.classic.equal(other.classic)
 }
 
-func (c *classicMetadata) same(o *classicMetadata) bool {
-	return c == o || c != nil && o != nil && c.sessionMillis == o.sessionMillis && sameProtocols(c.protocols, o.protocols)
+func (c *classicMetadata) equal(other *classicMetadata) bool {
+	if c == nil || other == nil {
+		return c == other
+	}
+	return c.sessionTimeoutMillis == other.sessionTimeoutMillis && sameProtocols(c.protocols, other.protocols)
 }
 
-func equalOptional(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
+func equalOptional(a, b *string) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
 
-// noteRebalance adds an entry to the rebalance history if the update increments the group
+// addToRebalanceHistory adds an entry to the rebalance history if the update increments the group
 // epoch. Call it only once the update can no longer fail.
-func (u *memberUpdate) noteRebalance() {
-	if u.epoch > u.g.epoch {
-		u.g.noteRebalance(u.reason, nil, u.cause, u.at)
+func (u *memberUpdate) addToRebalanceHistory() {
+	if u.groupEpoch > u.group.epoch {
+		u.group.addToRebalanceHistory(u.rebalanceReason, nil, u.triggeringMember, u.at)
 	}
 }
 
-// noteRebalance adds an entry to the rebalance history. m is the member that caused the
+// addToRebalanceHistory adds an entry to the rebalance history. m is the member that caused the
 // rebalance, or nil.
-func (g *consumer) noteRebalance(reason string, clientReason *string, m *member, at Moment) {
+func (g *consumerGroup) addToRebalanceHistory(reason string, clientReason *string, m *consumerMember, at Moment) {
 	r := wire.Rebalance{At: int64(at.Time()), Generation: g.epoch, Reason: reason, Said: truncateReason(clientReason)}
 	if m != nil {
-		r.Member, r.Client, r.Host = strings.Clone(m.id), strings.Clone(m.client), strings.Clone(m.host)
+		r.Member, r.Client, r.Host = strings.Clone(m.id), strings.Clone(m.clientID), strings.Clone(m.clientHost)
 	}
 	g.rebalances = appendRebalance(g.rebalances, r)
 }
@@ -151,45 +170,48 @@ func (g *consumer) noteRebalance(reason string, clientReason *string, m *member,
 // updateSubscription resolves or tombstones regular expressions as the member's subscription
 // requires. It reports whether the group needs a new target assignment, because a subscription,
 // the preferred assignor or the topics of an expression changed.
-func (u *memberUpdate) updateSubscription() (bump bool, err error) {
-	names, regex := []string(nil), ""
-	if u.before != nil {
-		names, regex = u.before.topicNames, u.before.regex
+func (u *memberUpdate) updateSubscription() (needsNewEpoch bool, err error) {
+	var oldTopics []string
+	var oldRegex string
+	if u.oldMember != nil {
+		oldTopics, oldRegex = u.oldMember.topicNames, u.oldMember.regex
 	}
-	bump = !slices.Equal(names, u.m.topicNames)
-	if regex != u.m.regex {
-		bump = true
+	needsNewEpoch = !slices.Equal(oldTopics, u.member.topicNames)
+	if oldRegex != u.member.regex {
+		needsNewEpoch = true
 		// Tombstone the old expression if this member was its only subscriber.
-		if regex != "" && u.g.regexCounts[regex] == 1 {
-			u.setResolved(regex, nil)
+		if oldRegex != "" && u.group.regexCounts[oldRegex] == 1 {
+			u.writeRegexRecord(oldRegex, nil)
 		}
-		if u.m.regex != "" && u.g.resolvedRegexes[u.m.regex] == nil {
-			if err := u.resolveRegex(u.m.regex); err != nil {
+		if u.member.regex != "" && u.group.resolvedRegexes[u.member.regex] == nil {
+			if err := u.resolveRegex(u.member.regex); err != nil {
 				return false, err
 			}
 		}
 	}
-	if displaced := u.g.byID[u.m.id]; displaced != nil && displaced != u.before {
+	if displaced := u.group.membersByID[u.member.id]; displaced != nil && displaced != u.oldMember {
 		// A static member has returned with a member id that belongs to another member. The update overwrites
 		// that member, whose subscription therefore ends.
-		bump = true
+		needsNewEpoch = true
 		u.releaseRegex(displaced)
 	}
 	switch {
-	case u.before == nil:
-		u.reason, u.cause = "member joined", &u.m
-	case bump:
-		u.reason, u.cause = "member changed its subscription", &u.m
+	case u.oldMember == nil:
+		u.rebalanceReason = "member joined"
+		u.triggeringMember = &u.member
+	case needsNewEpoch:
+		u.rebalanceReason = "member changed its subscription"
+		u.triggeringMember = &u.member
 	}
-	if u.preferredAssignor() != u.g.preferredAssignor() {
-		bump = true
-		u.reason = cmp.Or(u.reason, "preferred assignor changed")
+	if u.preferredAssignor() != u.group.preferredAssignor() {
+		needsNewEpoch = true
+		u.rebalanceReason = cmp.Or(u.rebalanceReason, "preferred assignor changed")
 	}
-	if u.refreshRegexes() {
-		bump = true
-		u.reason = cmp.Or(u.reason, "topics matching a subscribed regex changed")
+	if changed := u.refreshRegexes(); changed {
+		needsNewEpoch = true
+		u.rebalanceReason = cmp.Or(u.rebalanceReason, "topics matching a subscribed regex changed")
 	}
-	return bump, nil
+	return needsNewEpoch, nil
 }
 
 // bumpGroupEpoch increments the group epoch if force is set or the subscribed topics have changed, which it
@@ -199,46 +221,49 @@ func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 func (u *memberUpdate) bumpGroupEpoch(force bool) {
 	topics := u.subscribedTopics()
 	hash := topics.hash()
-	u.g.topicsStale, u.g.partitionCounts = false, topics.partitionCounts()
-	if !force && hash == u.g.topicsHash {
+	u.group.topicsStale = false
+	u.group.partitionCounts = topics.partitionCounts()
+	if !force && hash == u.group.topicsHash {
 		return
 	}
-	if force || u.epoch == u.targetEpoch { // otherwise the epoch has no target assignment yet, and can be reused
-		assert.That(u.epoch < 1<<31-1, "group: group epoch overflow")
-		u.epoch++
-		u.reason = cmp.Or(u.reason, "subscribed topic metadata changed")
+	if force || u.groupEpoch == u.targetEpoch { // otherwise the epoch has no target assignment yet, and can be reused
+		assert.That(u.groupEpoch < math.MaxInt32, "group: group epoch overflow")
+		u.groupEpoch++
+		u.rebalanceReason = cmp.Or(u.rebalanceReason, "subscribed topic metadata changed")
 	}
-	u.appendRecord(consumerKey{kind: groupKey, group: u.g.id}.record(groupValue{u.epoch, hash}.encode()))
+	u.appendRecord(consumerKey{kind: groupEpochKey, group: u.group.id}.record(groupEpochValue{u.groupEpoch, hash}.encode()))
 }
 
 // membersAfter returns the group's members after the update, sorted by id.
-func (u *memberUpdate) membersAfter() []*member {
-	all := make([]*member, 0, len(u.g.members)+1)
-	placed := false
-	for _, m := range u.g.members {
-		if !placed && m.id >= u.m.id {
-			all, placed = append(all, &u.m), true
+func (u *memberUpdate) membersAfter() []*consumerMember {
+	members := make([]*consumerMember, 0, len(u.group.members)+1)
+	inserted := false
+	for _, m := range u.group.members {
+		if !inserted && m.id >= u.member.id {
+			members = append(members, &u.member)
+			inserted = true
 		}
-		if m.id != u.m.id && m != u.replaced {
-			all = append(all, m)
+		if m.id != u.member.id && m != u.replaced {
+			members = append(members, m)
 		}
 	}
-	if !placed {
-		all = append(all, &u.m)
+	if !inserted {
+		members = append(members, &u.member)
 	}
-	return all
+	return members
 }
 
 // computeTarget runs the assignor for the new group epoch, and appends a record for each member
 // whose target changes.
 func (u *memberUpdate) computeTarget() {
-	g, topics := u.g, u.subscribedTopics()
+	g := u.group
+	topics := u.subscribedTopics()
 	name := u.preferredAssignor()
 	group := assignor.Group{Topics: topics.topics, Members: make([]assignor.Member, len(topics.members))}
 	for i, m := range topics.members {
-		owned := g.targets[m.id]
-		if m == &u.m && u.replaced != nil {
-			owned = g.targets[u.replaced.id]
+		owned := g.targetAssignments[m.id]
+		if m == &u.member && u.replaced != nil {
+			owned = g.targetAssignments[u.replaced.id]
 		}
 		group.Members[i] = assignor.Member{ID: m.id, Instance: m.instanceID(), Topics: topics.byMember[i], Owned: owned}
 	}
@@ -246,35 +271,34 @@ func (u *memberUpdate) computeTarget() {
 		m := topics.members[i]
 		// Write the member's target if it has changed or has no record yet. The replacement of a static
 		// member has one, which replaceStaticMember appended.
-		had, known := group.Members[i].Owned, true
-		if m != &u.m || u.replaced == nil {
-			_, known = g.targets[m.id]
+		_, hasRecord := g.targetAssignments[m.id]
+		isReplacement := m == &u.member && u.replaced != nil
+		changed := !a.Equal(group.Members[i].Owned)
+		if changed || (!hasRecord && !isReplacement) {
+			u.appendRecord(consumerKey{targetAssignmentKey, g.id, m.id}.record(encodeTarget(a)))
 		}
-		if !known || !a.Equal(had) {
-			u.appendRecord(consumerKey{targetMemberKey, g.id, m.id}.record(encodeTarget(a)))
-		}
-		if m == &u.m {
+		if m == &u.member {
 			u.memberTarget = a
 		}
 	}
-	u.targetEpoch = u.epoch
+	u.targetEpoch = u.groupEpoch
 	u.appendRecord(consumerKey{kind: targetEpochKey, group: g.id}.record(encodeEpochValue(u.targetEpoch)))
-	g.log(u.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(u.epoch)), slog.Int("members", len(topics.members)),
-		slog.String("assignor", name), slog.String("member", u.m.id))
+	g.log(u.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(u.groupEpoch)), slog.Int("members", len(topics.members)),
+		slog.String("assignor", name), slog.String("member", u.member.id))
 }
 
 // preferredAssignor returns the assignor that most members request after the update. The updated member's
 // old request is subtracted from the group's counts, and its new one added.
 func (u *memberUpdate) preferredAssignor() string {
-	vote := func(m *member, name string) int {
+	vote := func(m *consumerMember, name string) int {
 		if m != nil && m.assignor != nil && *m.assignor == name {
 			return 1
 		}
 		return 0
 	}
-	best, maxVotes := u.s.defaultAssignor(), 0
-	for _, name := range u.s.cfg.ConsumerAssignors {
-		votes := u.g.assignorVotes[name] - vote(u.before, name) + vote(&u.m, name)
+	best, maxVotes := u.shard.defaultAssignor(), 0
+	for _, name := range u.shard.cfg.ConsumerAssignors {
+		votes := u.group.assignorVotes[name] - vote(u.oldMember, name) + vote(&u.member, name)
 		if votes > maxVotes && assignor.Known(name) {
 			best, maxVotes = name, votes
 		}
@@ -292,8 +316,8 @@ func (s *Shard) defaultAssignor() string {
 }
 
 // preferredAssignor returns the assignor that most members request. The order of
-// group.consumer.assignors breaks ties, and decides if no member requests one.
-func (g *consumer) preferredAssignor() string {
+// group.consumerGroup.assignors breaks ties, and decides if no member requests one.
+func (g *consumerGroup) preferredAssignor() string {
 	best, maxVotes := g.shard.defaultAssignor(), 0
 	for _, name := range g.shard.cfg.ConsumerAssignors {
 		if votes := g.assignorVotes[name]; votes > maxVotes && assignor.Known(name) {
@@ -305,53 +329,58 @@ func (g *consumer) preferredAssignor() string {
 
 // reconcile moves the member as close to its target assignment as is safe.
 func (u *memberUpdate) reconcile(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) {
-	if u.m.progress().Reconciled(u.targetEpoch) {
+	if u.member.progress().Reconciled(u.targetEpoch) {
 		return
 	}
 	target := partitionTarget{
 		epoch: u.targetEpoch, partitions: u.memberTarget, owned: owned, ownedKnown: ownedKnown,
-		subscribes: u.subscribes, owner: u.g.owner,
+		subscribes: u.subscribes, owner: u.group.owner,
 	}
-	before := u.m.progress()
-	u.m.setProgress(before.Advance(&target))
-	u.m.assigned.each(func(p partition) bool {
-		owner := u.g.owner(p)
-		assert.That(owner == "" || owner == u.m.id || owner == u.replacedID(), "group: a partition is given to a second member")
+	before := u.member.progress()
+	u.member.setProgress(before.Advance(&target))
+	u.member.assigned.each(func(p partition) bool {
+		owner := u.group.owner(p)
+		assert.That(owner == "" || owner == u.member.id || owner == u.previousMemberID(), "group: a partition is given to a second member")
 		return true
 	})
-	if assert.Slow && u.m.state != reconcile.Stable {
-		assert.That(u.m.epoch >= before.Epoch, "group: member epoch decreased")
+	if assert.Slow && u.member.state != reconcile.Stable {
+		assert.That(u.member.epoch >= before.Epoch, "group: member epoch decreased")
 	}
 }
 
-// replacedID returns the id under which the member owned partitions before the update.
-func (u *memberUpdate) replacedID() string {
+// previousMemberID returns the id under which the member owned partitions before the update.
+func (u *memberUpdate) previousMemberID() string {
 	if u.replaced == nil {
-		return u.m.id
+		return u.member.id
 	}
 	return u.replaced.id
 }
 
 // subscribes reports whether a topic exists and the member subscribes to it.
 func (u *memberUpdate) subscribes(id metadata.TopicID) bool {
-	topic, ok := u.s.image.TopicByID(id)
+	topic, ok := u.shard.image.TopicByID(id)
 	if !ok {
 		return false
 	}
-	if _, ok = slices.BinarySearch(u.m.topicNames, topic.Name); ok || u.m.regex == "" {
-		return ok
+	if _, byName := slices.BinarySearch(u.member.topicNames, topic.Name); byName {
+		return true
 	}
-	if resolved := u.resolved(u.m.regex); resolved != nil {
-		_, ok = slices.BinarySearch(resolved.topics, topic.Name)
+	if u.member.regex == "" {
+		return false
 	}
-	return ok
+	resolved := u.lookupRegex(u.member.regex)
+	if resolved == nil {
+		return false
+	}
+	_, byRegex := slices.BinarySearch(resolved.topics, topic.Name)
+	return byRegex
 }
 
 // subscribedTopics lists the existing topics that the members subscribe to.
 type subscribedTopics struct {
-	topics   []assignor.Topic // sorted by id
-	members  []*member        // sorted by id
-	byMember [][]int32        // for each of members, ascending indexes into topics
+	topics   []assignor.Topic  // sorted by id
+	members  []*consumerMember // sorted by id
+	byMember [][]int32         // for each of members, ascending indexes into topics
 }
 
 // subscribedTopics returns the subscribed topics after the update, and caches them. It costs
@@ -360,47 +389,25 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 	if u.topics != nil {
 		return u.topics
 	}
-	all := &subscribedTopics{members: u.membersAfter()}
-	index := map[string]int{} // positions in found, by subscriptionKey
-	// Many members share a subscription, so first look up the topics of each distinct subscription once.
-	// found has those lists of topics, and which[i] is the position in found of member i's list. known maps
-	// the members' shared subscription pointers to the same positions, which saves building a key for each
-	// member. It is not used for u.m, whose pointer is still that of its old subscription.
-	which := make([]int, len(all.members))
-	known := map[*subscription]int{}
-	var found [][]*metadata.Topic
-	for i, m := range all.members {
-		n, ok := 0, false
-		if m != &u.m {
-			n, ok = known[m.subscription]
-		}
-		if !ok {
-			key := subscriptionKey(m.topicNames, m.regex)
-			if n, ok = index[key]; !ok {
-				n = len(found)
-				index[key], found = n, append(found, u.topicsOf(m))
-			}
-			if m != &u.m {
-				known[m.subscription] = n
-			}
-		}
-		which[i] = n
-	}
-	// Then merge them into one sorted list.
+	result := &subscribedTopics{members: u.membersAfter()}
+	lists, listOfMember := u.topicsBySubscription(result.members)
+
+	// Merge the lists into one sorted list.
 	var union []*metadata.Topic
-	for _, topics := range found {
+	for _, topics := range lists {
 		union = append(union, topics...)
 	}
 	byID := func(a, b *metadata.Topic) int { return compareTopics(a.ID, b.ID) }
 	slices.SortStableFunc(union, byID)
 	union = slices.CompactFunc(union, func(a, b *metadata.Topic) bool { return a.ID == b.ID })
-	all.topics = make([]assignor.Topic, len(union))
+	result.topics = make([]assignor.Topic, len(union))
 	for i, topic := range union {
-		all.topics[i] = assignor.Topic{ID: topic.ID, Partitions: topic.Partitions}
+		result.topics[i] = assignor.Topic{ID: topic.ID, Partitions: topic.Partitions}
 	}
-	// Finally, express each subscription as indexes into that list. Its members share the slice.
-	indexes := make([][]int32, len(found))
-	for n, topics := range found {
+
+	// Express each subscription as indexes into that list. Its members share the slice.
+	indexes := make([][]int32, len(lists))
+	for n, topics := range lists {
 		for _, topic := range topics {
 			i, _ := slices.BinarySearchFunc(union, topic, byID)
 			indexes[n] = append(indexes[n], int32(i))
@@ -408,27 +415,56 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 		slices.Sort(indexes[n])
 		indexes[n] = slices.Compact(indexes[n])
 	}
-	all.byMember = make([][]int32, len(all.members))
-	for i, n := range which {
-		all.byMember[i] = indexes[n]
+	result.byMember = make([][]int32, len(result.members))
+	for i, n := range listOfMember {
+		result.byMember[i] = indexes[n]
 	}
-	u.topics = all
-	return all
+	u.topics = result
+	return result
+}
+
+// topicsBySubscription looks up the topics of each distinct subscription once, because many members share
+// one. The topics of members[i] are lists[listOfMember[i]].
+func (u *memberUpdate) topicsBySubscription(members []*consumerMember) (lists [][]*metadata.Topic, listOfMember []int) {
+	listOfMember = make([]int, len(members))
+	// Both maps hold positions in lists. byPointer saves building a key for each member. It is not used for
+	// the updated member, whose pointer is still that of its old subscription.
+	byKey := map[string]int{}
+	byPointer := map[*subscription]int{}
+	for i, m := range members {
+		isUpdated := m == &u.member
+		if n, ok := byPointer[m.subscription]; ok && !isUpdated {
+			listOfMember[i] = n
+			continue
+		}
+		key := subscriptionKey(m.topicNames, m.regex)
+		n, ok := byKey[key]
+		if !ok {
+			n = len(lists)
+			byKey[key] = n
+			lists = append(lists, u.topicsOf(m))
+		}
+		if !isUpdated {
+			byPointer[m.subscription] = n
+		}
+		listOfMember[i] = n
+	}
+	return lists, listOfMember
 }
 
 // topicsOf returns the existing topics that m subscribes to. It may list a topic twice.
-func (u *memberUpdate) topicsOf(m *member) (topics []*metadata.Topic) {
-	look := func(names []string) {
+func (u *memberUpdate) topicsOf(m *consumerMember) (topics []*metadata.Topic) {
+	addExisting := func(names []string) {
 		for _, name := range names {
-			if topic, ok := u.s.image.Topic(name); ok {
+			if topic, ok := u.shard.image.Topic(name); ok {
 				topics = append(topics, topic)
 			}
 		}
 	}
-	look(m.topicNames)
+	addExisting(m.topicNames)
 	if m.regex != "" {
-		if resolved := u.resolved(m.regex); resolved != nil {
-			look(resolved.topics)
+		if resolved := u.lookupRegex(m.regex); resolved != nil {
+			addExisting(resolved.topics)
 		}
 	}
 	return topics
@@ -440,10 +476,9 @@ func (st *subscribedTopics) hash() int64 {
 	if len(st.topics) == 0 {
 		return 0
 	}
-	// Start from the FNV-1a offset basis.
-	h := fnv(14695981039346656037)
+	h := fnvOffsetBasis
 	for _, topic := range st.topics {
-		h = h.str(string(topic.ID[:])).num(int64(topic.Partitions))
+		h = h.addString(string(topic.ID[:])).addInt(int64(topic.Partitions))
 	}
 	return int64(h)
 }
@@ -459,7 +494,7 @@ func (st *subscribedTopics) partitionCounts() map[metadata.TopicID]int32 {
 // batchBytes returns an upper bound on the size of a batch that holds the records.
 func batchBytes(records []Record) (size int) {
 	for _, r := range records {
-		size += r.bytesInBatch()
+		size += r.maxSizeAsBatch()
 	}
 	return size
 }

@@ -26,7 +26,8 @@ func uniqueIDs(ids []string) (unique []string) {
 	seen := make(map[string]bool, len(ids))
 	for _, id := range ids {
 		if !seen[id] {
-			seen[id], unique = true, append(unique, id)
+			seen[id] = true
+			unique = append(unique, id)
 		}
 	}
 	return unique
@@ -37,10 +38,10 @@ func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGr
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = body.Version
 	for _, id := range uniqueIDs(body.Groups) {
-		d := kmsg.NewDeleteGroupsResponseGroup()
+		result := kmsg.NewDeleteGroupsResponseGroup()
 		err := s.deleteGroup(id, out)
-		d.Group, d.ErrorCode, d.ErrorMessage = id, wire.Code(err), wire.Message(err)
-		resp.Groups = append(resp.Groups, d)
+		result.Group, result.ErrorCode, result.ErrorMessage = id, wire.Code(err), wire.Message(err)
+		resp.Groups = append(resp.Groups, result)
 	}
 	out.reply(c, resp)
 }

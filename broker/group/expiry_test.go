@@ -12,12 +12,12 @@ func (w *consumerWorld) advance(d time.Duration) { w.pass(d, func(*Out) {}) }
 // offsetRecord is a commit for partition 0 of topic t at the current time.
 func (w *consumerWorld) offsetRecord(group string) Record {
 	topic, _ := w.image.Topic("t")
-	c := committedOffset{topic: topic.ID, commitTime: w.at().Wall, expireTime: record.NoTimestamp}
+	c := committedOffset{topicID: topic.ID, commitTime: w.at().Wall, expireTime: record.NoTimestamp}
 	return Record{encodeOffsetKey(offsetKey{group, "t", 0}), encodeOffset(&c)}
 }
 
 func groupRecord(group string) Record {
-	return consumerKey{kind: groupKey, group: group}.record(groupValue{epoch: 1}.encode())
+	return consumerKey{kind: groupEpochKey, group: group}.record(groupEpochValue{epoch: 1}.encode())
 }
 
 // newExpiryWorld has a topic t and retains offsets for an hour.
@@ -31,16 +31,16 @@ func newExpiryWorld(t *testing.T) *consumerWorld {
 
 func TestUnverifiedWallTimePostponesExpiry(t *testing.T) {
 	w := newExpiryWorld(t)
-	w.log = []Record{w.offsetRecord("simple"), groupRecord("consumer"), newClassic(nil, "classic").record()}
+	w.log = []Record{w.offsetRecord("simple"), groupRecord("consumer"), newClassic(nil, "classic").encodeRecord()}
 	w.load(&Out{})
 	w.skew = 24 * time.Hour
 	w.advance(w.cfg.Retention + time.Minute)
-	if ids := w.shard.ids(); len(ids) != 3 {
+	if ids := w.shard.groupIDs(); len(ids) != 3 {
 		t.Fatalf("groups with an unverified clock: %v, want all three", ids)
 	}
 	w.skew = 0
-	w.advance(unverifiedRetry)
-	if ids := w.shard.ids(); len(ids) != 0 {
+	w.advance(unverifiedClockRetryDelay)
+	if ids := w.shard.groupIDs(); len(ids) != 0 {
 		t.Fatalf("groups with a verified clock: %v, want none", ids)
 	}
 }

@@ -28,13 +28,13 @@ type groupType interface {
 	lookup(id string) anyGroup
 	// appendIDs appends the ids of all groups, in any order.
 	appendIDs(ids []string) []string
-	// loaded is called once, after the log has been replayed. It starts the members'
+	// onLoaded is called once, after the log has been replayed. It starts the members'
 	// sessions and the type's periodic timers.
-	loaded(s *Shard, at Moment, out *Out)
-	// imageChanged is called after d has changed s.image from was.
-	imageChanged(s *Shard, was metadata.Image, d metadata.Delta, at Moment, out *Out)
-	// sum adds the durable state of all groups to h.
-	sum(h fnv) fnv
+	onLoaded(s *Shard, at Moment, out *Out)
+	// imageChanged is called after delta has changed s.image from oldImage.
+	imageChanged(s *Shard, oldImage metadata.Image, delta metadata.Delta, at Moment, out *Out)
+	// addToHash adds the durable state of all groups to h.
+	addToHash(h fnvHash) fnvHash
 	// shrink releases the memory that deleted groups used.
 	shrink()
 }
@@ -56,7 +56,7 @@ type anyGroup interface {
 	// validateTxnCommit checks the member that a TxnOffsetCommit names.
 	validateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error
 	// validateFetch checks the member that an OffsetFetch names, if any.
-	validateFetch(member *string, epoch int32) error
+	validateFetch(memberID *string, epoch int32) error
 	// tombstone appends a tombstone for every key of the group, except those of its offsets.
 	tombstone(out *Out)
 }
@@ -64,8 +64,8 @@ type anyGroup interface {
 // classicAPI is implemented by the groups that can have members of the classic protocol.
 // To the requests of that protocol, any other group has no members.
 type classicAPI interface {
-	// sync handles a SyncGroup, and responds to w now or later.
-	sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out)
+	// sync handles a SyncGroup, and responds to handle now or later.
+	sync(handle responseHandle, body *kmsg.SyncGroupRequest, at Moment, out *Out)
 	// heartbeat handles a Heartbeat, and returns the error of the response.
 	heartbeat(body *kmsg.HeartbeatRequest, at Moment) error
 	// leave handles a LeaveGroup, and returns a result for each member.
@@ -100,8 +100,8 @@ func (s *Shard) lookupOrSimple(id string) anyGroup {
 	return simpleGroup{exists: s.hasOffsets(id)}
 }
 
-// ids returns the sorted ids of all groups, including simple groups.
-func (s *Shard) ids() []string {
+// groupIDs returns the sorted ids of all groups, including simple groups.
+func (s *Shard) groupIDs() []string {
 	var ids []string
 	for _, t := range s.types {
 		ids = t.appendIDs(ids)

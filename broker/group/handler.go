@@ -24,10 +24,14 @@ var handlers api.Registry[handler]
 // serve is nil for an API such as ListGroups, whose route.All handles the request for all shards at
 // once.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*Shard, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp]) {
+	h := handler{
+		route: &route,
+		serve: func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {
+			serve(s, c, r, r.Body.(Req), at, out)
+		},
+	}
 	//pawl:allow global only init functions register handlers
-	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {
-		serve(s, c, r, r.Body.(Req), at, out)
-	}})
+	handlers.Register(api.KeyOf[Req](), h)
 }
 
 func handlerOf(req kmsg.Request) handler {
@@ -41,8 +45,8 @@ func (s *Shard) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) {
 	handlerOf(r.Body).serve(s, c, r, at, out)
 }
 
-// nonEmpty rejects the empty group id. As in Kafka, a few APIs allow it for old clients.
-func nonEmpty(id string) (string, error) {
+// requireGroupID rejects the empty group id. As in Kafka, a few APIs allow it for old clients.
+func requireGroupID(id string) (string, error) {
 	if id == "" {
 		return "", wire.ErrInvalidGroupID
 	}

@@ -31,12 +31,15 @@ func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {
 	for i := range states { // Kafka does not trim types
 		states[i] = strings.TrimSpace(states[i])
 	}
-	for _, id := range s.ids() {
-		g := s.lookupOrSimple(id).summary()
-		l := kmsg.NewListGroupsResponseGroup()
-		l.Group, l.GroupType, l.GroupState, l.ProtocolType = id, g.typeName, g.state, g.protocolType
-		if matchesFilter(states, l.GroupState) && matchesFilter(types, l.GroupType) {
-			resp.Groups = append(resp.Groups, l)
+	for _, id := range s.groupIDs() {
+		summary := s.lookupOrSimple(id).summary()
+		entry := kmsg.NewListGroupsResponseGroup()
+		entry.Group = id
+		entry.GroupType = summary.typeName
+		entry.GroupState = summary.state
+		entry.ProtocolType = summary.protocolType
+		if matchesFilter(states, entry.GroupState) && matchesFilter(types, entry.GroupType) {
+			resp.Groups = append(resp.Groups, entry)
 		}
 	}
 }
@@ -49,17 +52,16 @@ func lowerCase(words []string) []string {
 	return lower
 }
 
-func matchesFilter(words []string, word string) bool {
-	return len(words) == 0 || slices.Contains(words, strings.ToLower(word))
+func matchesFilter(filter []string, value string) bool {
+	return len(filter) == 0 || slices.Contains(filter, strings.ToLower(value))
 }
 
 // Sum returns a hash of the durable state. Shards that have replayed the same records have the
 // same sum.
 func (s *Shard) Sum() uint64 {
-	// Start from the FNV-1a offset basis.
-	h := fnv(14695981039346656037)
+	h := fnvOffsetBasis
 	for _, t := range s.types {
-		h = t.sum(h)
+		h = t.addToHash(h)
 	}
-	return uint64(h.num(int64(s.sumOffsets())))
+	return uint64(h.addInt(int64(s.hashOffsets())))
 }

@@ -27,15 +27,16 @@ func (r Record) sizeInBatch() int { return recordOverhead + len(r.Key) + len(r.V
 // batch of its own. An operation that must be atomic limits its records to one batch; others,
 // such as deleting all offsets of a group, may span several.
 func Batches(records []Record, maxBytes int) (batches [][]Record) {
-	from, size := 0, batchOverhead
+	start, size := 0, batchOverhead
 	for i, r := range records {
-		if size += r.sizeInBatch(); size > maxBytes && i > from {
-			batches = append(batches, records[from:i])
-			from, size = i, batchOverhead+r.sizeInBatch()
+		size += r.sizeInBatch()
+		if size > maxBytes && i > start {
+			batches = append(batches, records[start:i])
+			start, size = i, batchOverhead+r.sizeInBatch()
 		}
 	}
-	if from < len(records) {
-		batches = append(batches, records[from:])
+	if start < len(records) {
+		batches = append(batches, records[start:])
 	}
 	return batches
 }
@@ -51,7 +52,7 @@ func init() {
 func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
 	memberErr := s.lookupOrSimple(body.Group).validateCommit(body, at)
-	records, err := s.commit(body, resp, memberErr, at)
+	records, err := s.buildCommitRecords(body, resp, memberErr, at)
 	if err != nil {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
@@ -70,54 +71,55 @@ func isUnknownPartition(code int16) bool {
 	return code == wire.Code(metadata.ErrUnknownTopic) || code == wire.Code(metadata.ErrUnknownTopicID)
 }
 
-// commit returns the records of an OffsetCommit, and puts the errors of single partitions in resp. If it
+// buildCommitRecords returns the records of an OffsetCommit, and puts the errors of single partitions in resp. If it
 // returns an error, the whole request fails.
 //
-// memberErr is the result of validating the request's member and epoch. commit returns it, with one exception
+// memberErr is the result of validating the request's member and epoch. It is returned, with one exception
 // (KIP-1251): a member of a consumer group may commit with an older epoch than its current one, if it has
 // owned every partition of the request since that epoch.
-func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at Moment) ([]Record, error) {
+func (s *Shard) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at Moment) ([]Record, error) {
 	initCommitResponse(body, resp)
-	if !fitsString(body.Group) {
+	if !fitsStringField(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
-	// stale is the member if the request has an older epoch, and otherwise nil. olderSuffices is whether the
+	// staleMember is the member if the request has an older epoch, and otherwise nil. acceptOldEpoch is whether the
 	// exception applies; the loop clears it at the first partition that the member has not owned for long
 	// enough. The exception does not cover a request version that is too old for such a member
 	// (ErrOldCommit).
-	stale := s.consumer.staleMember(body.Group, body.MemberID, body.Generation)
-	olderSuffices := stale != nil && !errors.Is(memberErr, wire.ErrOldCommit)
+	staleMember := s.consumer.staleMember(body.Group, body.MemberID, body.Generation)
+	acceptOldEpoch := staleMember != nil && !errors.Is(memberErr, wire.ErrOldCommit)
 	var records []Record
-	// known is whether any partition of the request exists.
-	known, size := false, batchOverhead
+	anyPartitionExists := false
+	size := batchOverhead
 	for i := range body.Topics {
 		// From version 10, the request names topics by id.
-		t, unknown := s.topicOf(body.Version >= 10, body.Topics[i].TopicID, body.Topics[i].Topic)
+		t, topicErr := s.lookupTopic(body.Version >= 10, body.Topics[i].TopicID, body.Topics[i].Topic)
 		for j := range body.Topics[i].Partitions {
 			p, result := &body.Topics[i].Partitions[j], &resp.Topics[i].Partitions[j]
 			switch {
 			case t == nil:
-				result.ErrorCode = wire.Code(unknown)
+				result.ErrorCode = wire.Code(topicErr)
 				continue
 			case !validPartition(t, p.Partition):
 				result.ErrorCode = wire.Code(metadata.ErrUnknownTopic)
 				continue
 			}
-			known = true
+			anyPartitionExists = true
 			if p.Metadata != nil && s.isMetadataTooLarge(*p.Metadata) {
 				result.ErrorCode = wire.Code(wire.ErrMetadataTooLarge)
 				continue
 			}
-			olderSuffices = olderSuffices && stale.ownedSince(body.Generation, t.ID, p.Partition)
+			acceptOldEpoch = acceptOldEpoch && staleMember.ownedSince(body.Generation, t.ID, p.Partition)
 			r := commitRecord(body, t, p, at)
 			records = append(records, r)
 			size += r.sizeInBatch()
 		}
 	}
-	if !known {
+
+	if !anyPartitionExists {
 		return nil, nil // no partition exists, so memberErr is irrelevant
 	}
-	if memberErr != nil && !olderSuffices {
+	if memberErr != nil && !acceptOldEpoch {
 		return nil, memberErr
 	}
 	if size > s.maxBatchBytes() {
@@ -136,7 +138,7 @@ func (s *Shard) isMetadataTooLarge(text string) bool {
 	for _, r := range text {
 		units += utf16.RuneLen(r)
 	}
-	return units > s.cfg.MaxMetadata || !fitsString(text)
+	return units > s.cfg.MaxMetadata || !fitsStringField(text)
 }
 
 // initCommitResponse copies the request's topics and partitions to the response.
@@ -152,9 +154,9 @@ func initCommitResponse(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitR
 	}
 }
 
-// topicOf looks up a topic by id or by name, and returns the matching error if it does not
+// lookupTopic looks up a topic by id or by name, and returns the matching error if it does not
 // exist.
-func (s *Shard) topicOf(byID bool, id metadata.TopicID, name string) (*metadata.Topic, error) {
+func (s *Shard) lookupTopic(byID bool, id metadata.TopicID, name string) (*metadata.Topic, error) {
 	if byID {
 		if t, ok := s.image.TopicByID(id); ok {
 			return t, nil
@@ -176,7 +178,7 @@ func validPartition(t *metadata.Topic, index int32) bool {
 // time, and only versions 2 to 4 the retention.
 func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.OffsetCommitRequestTopicPartition, at Moment) Record {
 	c := committedOffset{
-		topic: t.ID, offset: record.Offset(p.Offset), leaderEpoch: record.LeaderEpoch(p.LeaderEpoch),
+		topicID: t.ID, offset: record.Offset(p.Offset), leaderEpoch: record.LeaderEpoch(p.LeaderEpoch),
 		commitTime: at.Time(), expireTime: record.NoTimestamp,
 	}
 	if p.Metadata != nil {
@@ -191,13 +193,13 @@ func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.Off
 	return Record{Key: encodeOffsetKey(offsetKey{body.Group, t.Name, p.Partition}), Value: encodeOffset(&c)}
 }
 
-// never is later than any wall time.
-const never record.Timestamp = math.MaxInt64
+// neverExpires is later than any wall time.
+const neverExpires record.Timestamp = math.MaxInt64
 
-// addMillis returns t + millis, or never on overflow.
+// addMillis returns t + millis, or neverExpires on overflow.
 func addMillis(t record.Timestamp, millis int64) record.Timestamp {
-	if t > 0 && millis > int64(never-t) {
-		return never
+	if t > 0 && millis > int64(neverExpires-t) {
+		return neverExpires
 	}
 	return t + record.Timestamp(millis)
 }

@@ -10,7 +10,7 @@ import (
 
 func init() {
 	register((*Shard).offsetDelete, coordination.Routing[*kmsg.OffsetDeleteRequest, *kmsg.OffsetDeleteResponse]{
-		Key: func(r *kmsg.OffsetDeleteRequest) (string, error) { return nonEmpty(r.Group) },
+		Key: func(r *kmsg.OffsetDeleteRequest) (string, error) { return requireGroupID(r.Group) },
 	})
 }
 
@@ -34,7 +34,8 @@ func (s *Shard) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDe
 		subscribed := g.subscribes(req.Topic)
 		for j, p := range req.Partitions {
 			result.Partitions[j].Partition = p.Partition
-			result.Partitions[j].ErrorCode = wire.Code(s.deleteOffset(body.Group, t, p.Partition, subscribed, out))
+			err := s.deleteOffset(body.Group, t, p.Partition, subscribed, out)
+			result.Partitions[j].ErrorCode = wire.Code(err)
 		}
 	}
 	out.reply(c, resp)
@@ -54,7 +55,7 @@ func validateOffsetDelete(g anyGroup) error {
 }
 
 // deleteOffset appends the tombstone of one partition's offset, if it has a committed offset or one that is
-// pending in a transaction (unstable). t is nil for an unknown topic.
+// pending in a transaction. t is nil for an unknown topic.
 func (s *Shard) deleteOffset(group string, t *metadata.Topic, index int32, subscribed bool, out *Out) error {
 	switch {
 	case !validPartition(t, index):
@@ -62,8 +63,8 @@ func (s *Shard) deleteOffset(group string, t *metadata.Topic, index int32, subsc
 	case subscribed:
 		return wire.ErrSubscribed
 	}
-	o := s.offsets[group]
-	if o.get(t.Name, index) != nil || o.isUnstable(t.Name, index) {
+	offsets := s.offsets[group]
+	if offsets.get(t.Name, index) != nil || offsets.hasPendingOffset(t.Name, index) {
 		out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, t.Name, index})})
 	}
 	return nil

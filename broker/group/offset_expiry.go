@@ -42,31 +42,31 @@ const cleanupResumeDelay = time.Millisecond
 
 // markEmpty records that a group's last member left at the given time, from which the retention of its
 // offsets counts. During a load it is called with the time in the group's records. If they have none,
-// loadedOffsets calls it with the time of the load.
+// startOffsetCleanup calls it with the time of the load.
 func (s *Shard) markEmpty(group string, at Moment) {
 	if o := s.offsets[group]; o != nil {
 		o.emptySince = at.Time()
 		if at.WallUnverified {
-			o.emptySince = never // the next expiry check replaces it with its own, verified time
+			o.emptySince = neverExpires // the next expiry check replaces it with its own, verified time
 		}
 	}
 }
 
-// unverifiedRetry is how long an expiry check waits when the wall time is unverified.
-const unverifiedRetry = time.Second
+// unverifiedClockRetryDelay is how long an expiry check waits when the wall time is unverified.
+const unverifiedClockRetryDelay = time.Second
 
 // postponeIfClockUnverified reschedules an expiry check if the wall time is unverified, and reports
 // whether it did.
 func (s *Shard) postponeIfClockUnverified(check timer, at Moment) bool {
 	if at.WallUnverified {
-		s.timer.Add(at.Now.Add(unverifiedRetry), check)
+		s.timers.Add(at.Now.Add(unverifiedClockRetryDelay), check)
 	}
 	return at.WallUnverified
 }
 
-// loadedOffsets deletes the orphaned offsets of a loaded shard, and starts the periodic expiry
+// startOffsetCleanup deletes the orphaned offsets of a loaded shard, and starts the periodic expiry
 // check.
-func (s *Shard) loadedOffsets(at Moment, out *Out) {
+func (s *Shard) startOffsetCleanup(at Moment, out *Out) {
 	for id, o := range s.offsets { //pawl:unordered each entry is updated independently
 		if g := s.lookup(id); o.emptySince == 0 && g != nil && !g.hasMembers() {
 			s.markEmpty(id, at)
@@ -74,7 +74,7 @@ func (s *Shard) loadedOffsets(at Moment, out *Out) {
 	}
 	s.cleanup.scanAll = true
 	s.deleteOrphans(at, out)
-	s.timer.Add(at.Now.Add(max(s.cfg.RetentionCheck, cleanupResumeDelay)), expiryCheck{})
+	s.timers.Add(at.Now.Add(max(s.cfg.RetentionCheck, cleanupResumeDelay)), expiryCheck{})
 }
 
 // topicsDeleted starts to delete the offsets of the topics that d deletes.
@@ -94,28 +94,32 @@ func (s *Shard) topicsDeleted(d metadata.Delta, at Moment, out *Out) {
 // orphanCheck is the timer that continues an unfinished deleteOrphans.
 type orphanCheck struct{}
 
-func (orphanCheck) due(s *Shard, at Moment, out *Out) { s.deleteOrphans(at, out) }
+func (orphanCheck) fire(s *Shard, at Moment, out *Out) { s.deleteOrphans(at, out) }
 
 // deleteOrphans tombstones the offsets of deleted topics. If they exceed the size limit of one call, it
 // schedules an orphanCheck to continue.
 func (s *Shard) deleteOrphans(at Moment, out *Out) {
-	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {
-		for i := range o.topics {
-			t := &o.topics[i]
-			_, nameDeleted := s.cleanup.deletedTopics[t.name]
+	deleted, done := s.tombstoneOffsets(out, func(id string, offsets *groupOffsets, remove func(block *offsetBlock, offset *committedOffset) bool) {
+		for i := range offsets.blocks {
+			block := &offsets.blocks[i]
+			_, nameDeleted := s.cleanup.deletedTopics[block.topic]
 			if !nameDeleted && !s.cleanup.scanAll {
 				continue
 			}
-			for j := range t.partitions {
-				if c := &t.partitions[j]; s.isOrphan(t.name, nameDeleted, c) && !del(t, c) {
+			for j := range block.partitions {
+				offset := &block.partitions[j]
+				if !s.isOrphan(block.topic, nameDeleted, offset) {
+					continue
+				}
+				if more := remove(block, offset); !more {
 					return
 				}
 			}
 		}
 	})
-	s.cleanup.stats.Orphaned += uint64(n.offsets)
+	s.cleanup.stats.Orphaned += uint64(deleted.offsets)
 	if !done {
-		s.timer.Add(at.Now.Add(cleanupResumeDelay), orphanCheck{})
+		s.timers.Add(at.Now.Add(cleanupResumeDelay), orphanCheck{})
 		return
 	}
 	s.cleanup.deletedTopics, s.cleanup.scanAll = nil, false
@@ -128,34 +132,36 @@ func (s *Shard) deleteOrphans(at Moment, out *Out) {
 // the image lists its topic id as deleted. The image remembers only recent deletions, so this can miss an
 // orphan. Clients do not see such an offset, and it expires in the end.
 func (s *Shard) isOrphan(name string, nameDeleted bool, c *committedOffset) bool {
-	if c.topic == (metadata.TopicID{}) {
+	if c.topicID == (metadata.TopicID{}) {
 		_, ok := s.image.Topic(name)
 		return nameDeleted || !ok
 	}
-	return s.image.Deleted(c.topic)
+	return s.image.Deleted(c.topicID)
 }
 
 // expiryCheck is the periodic timer that deletes expired offsets.
 type expiryCheck struct{}
 
-func (expiryCheck) due(s *Shard, at Moment, out *Out) {
+func (expiryCheck) fire(s *Shard, at Moment, out *Out) {
 	if s.postponeIfClockUnverified(expiryCheck{}, at) {
 		return
 	}
-	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {
+	deleted, done := s.tombstoneOffsets(out, func(id string, offsets *groupOffsets, remove func(block *offsetBlock, offset *committedOffset) bool) {
 		// The group became empty while the wall time was unverified, so its retention starts now.
-		if o.emptySince == never {
-			o.emptySince = at.Time()
+		if offsets.emptySince == neverExpires {
+			offsets.emptySince = at.Time()
 		}
-		s.eachExpiry(id, o, func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool {
-			// Skip an offset that has not expired. Delete any other, and stop if del says so.
-			return expires > at.Time() || del(t, c)
+		s.eachExpiry(id, offsets, func(block *offsetBlock, offset *committedOffset, expires record.Timestamp) bool {
+			if expires > at.Time() {
+				return true
+			}
+			return remove(block, offset)
 		})
 	})
-	if n.offsets > 0 {
-		s.cleanup.stats.Expired += uint64(n.offsets)
+	if deleted.offsets > 0 {
+		s.cleanup.stats.Expired += uint64(deleted.offsets)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "committed offsets expired", Attrs: []slog.Attr{
-			slog.Int("offsets", n.offsets), slog.Int("groups", n.groups), slog.String("group", n.firstGroup),
+			slog.Int("offsets", deleted.offsets), slog.Int("groups", deleted.groups), slog.String("group", deleted.firstGroup),
 		}})
 	}
 	wait := max(s.cfg.RetentionCheck, cleanupResumeDelay)
@@ -165,14 +171,14 @@ func (expiryCheck) due(s *Shard, at Moment, out *Out) {
 	} else {
 		wait = cleanupResumeDelay
 	}
-	s.timer.Add(at.Now.Add(wait), expiryCheck{})
+	s.timers.Add(at.Now.Add(wait), expiryCheck{})
 }
 
-// firstExpiry returns when a group's first offset expires if nothing changes, or never.
+// firstExpiry returns when a group's first offset expires if nothing changes, or neverExpires.
 func (s *Shard) firstExpiry(id string) record.Timestamp {
-	first := never
+	first := neverExpires
 	if o := s.offsets[id]; o != nil {
-		s.eachExpiry(id, o, func(_ *topicOffsets, _ *committedOffset, expires record.Timestamp) bool {
+		s.eachExpiry(id, o, func(_ *offsetBlock, _ *committedOffset, expires record.Timestamp) bool {
 			first = min(first, expires)
 			return true
 		})
@@ -189,83 +195,84 @@ func (s *Shard) firstExpiry(id string) record.Timestamp {
 // without a subscriber expire.
 //
 // Source: KIP-211.
-func (s *Shard) eachExpiry(id string, o *groupOffsets, yield func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool) {
+func (s *Shard) eachExpiry(id string, offsets *groupOffsets, yield func(block *offsetBlock, offset *committedOffset, expires record.Timestamp) bool) {
 	g := s.lookupOrSimple(id)
-	members := g.hasMembers()
+	hasMembers := g.hasMembers()
 	// Members that are not consumers may use any topic, so nothing expires.
-	if members && !g.usesConsumerProtocol() {
+	if hasMembers && !g.usesConsumerProtocol() {
 		return
 	}
-	for i := range o.topics {
-		t := &o.topics[i]
-		topic, _ := s.image.Topic(t.name)
-		subscribed := members && g.subscribes(t.name)
-		for j := range t.partitions {
-			c := &t.partitions[j]
+	for i := range offsets.blocks {
+		block := &offsets.blocks[i]
+		topic, _ := s.image.Topic(block.topic)
+		subscribed := hasMembers && g.subscribes(block.topic)
+		for j := range block.partitions {
+			offset := &block.partitions[j]
 			// Two kinds of offset do not expire: one of a subscribed topic, unless it was committed for a
 			// deleted topic of the same name, and one whose partition has a commit pending in a transaction.
-			if subscribed && c.belongsTo(topic) || o.isUnstable(t.name, c.index) {
+			if (subscribed && offset.belongsTo(topic)) || offsets.hasPendingOffset(block.topic, offset.partition) {
 				continue
 			}
-			from := c.commitTime
-			if !members {
-				from = max(from, o.emptySince)
+			retentionStart := offset.commitTime
+			if !hasMembers {
+				retentionStart = max(retentionStart, offsets.emptySince)
 			}
-			expires := addDuration(from, s.cfg.Retention)
-			if c.expireTime != record.NoTimestamp {
-				expires = c.expireTime
+			expires := addDuration(retentionStart, s.cfg.Retention)
+			if offset.expireTime != record.NoTimestamp {
+				expires = offset.expireTime
 			}
-			if !yield(t, c, expires) {
+			if !yield(block, offset, expires) {
 				return
 			}
 		}
 	}
 }
 
-// deletedOffsets counts the tombstones of one call of tombstoneOffsets.
-type deletedOffsets struct {
+// deletionCounts counts the tombstones of one call of tombstoneOffsets.
+type deletionCounts struct {
 	offsets, groups int
 	firstGroup      string // the lowest id of the affected groups
 }
 
 // tombstoneOffsets appends tombstones for the offsets that find selects, ordered by group, topic and
 // partition. find is called for one group at a time, and up to twice for each. It passes each offset to be
-// deleted to del, and must stop when del returns false.
+// deleted to remove, and must stop when remove returns false.
 //
 // At half a batch, tombstoneOffsets stops and reports that it is not done: the deletion need not be atomic,
 // and other operations need room too.
-func (s *Shard) tombstoneOffsets(out *Out, find func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool)) (n deletedOffsets, done bool) {
+func (s *Shard) tombstoneOffsets(out *Out, find func(id string, offsets *groupOffsets, remove func(block *offsetBlock, offset *committedOffset) bool)) (deleted deletionCounts, done bool) {
 	// First find the groups with anything to delete, so that only their ids need sorting.
 	var ids []string
-	for id, o := range s.offsets { //pawl:unordered sorted below
-		find(id, o, func(*topicOffsets, *committedOffset) bool {
+	for id, offsets := range s.offsets { //pawl:unordered sorted below
+		find(id, offsets, func(*offsetBlock, *committedOffset) bool {
 			ids = append(ids, id)
 			return false
 		})
 	}
 	if len(ids) == 0 {
-		return deletedOffsets{}, true
+		return deletionCounts{}, true
 	}
 	slices.Sort(ids)
-	n.firstGroup = ids[0]
+	deleted.firstGroup = ids[0]
 	size := batchOverhead
 	for _, id := range ids {
-		before := n.offsets
-		find(id, s.offsets[id], func(t *topicOffsets, c *committedOffset) bool {
-			r := Record{Key: encodeOffsetKey(offsetKey{id, t.name, c.index})}
-			if size += r.sizeInBatch(); size > s.cfg.MaxRecordBytes/2 && n.offsets > 0 {
+		before := deleted.offsets
+		find(id, s.offsets[id], func(block *offsetBlock, offset *committedOffset) bool {
+			r := Record{Key: encodeOffsetKey(offsetKey{id, block.topic, offset.partition})}
+			size += r.sizeInBatch()
+			if size > s.cfg.MaxRecordBytes/2 && deleted.offsets > 0 {
 				return false
 			}
-			n.offsets++
+			deleted.offsets++
 			out.Records = append(out.Records, r)
 			return true
 		})
-		if n.offsets > before {
-			n.groups++
+		if deleted.offsets > before {
+			deleted.groups++
 		}
 		if size > s.cfg.MaxRecordBytes/2 {
-			return n, false
+			return deleted, false
 		}
 	}
-	return n, true
+	return deleted, true
 }

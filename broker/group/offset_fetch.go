@@ -72,49 +72,49 @@ func (s *Shard) fetchSingleGroup(body *kmsg.OffsetFetchRequest, resp *kmsg.Offse
 // fetchOffsets returns the response for req, one group of the request body. A nil topic list asks for all
 // of the group's offsets. The group validates the member only if req names one (KIP-848).
 func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
-	g := kmsg.NewOffsetFetchResponseGroup()
-	g.Group = req.Group
-	o := s.offsets[req.Group]
+	resp := kmsg.NewOffsetFetchResponseGroup()
+	resp.Group = req.Group
+	offsets := s.offsets[req.Group]
 	if err := s.lookupOrSimple(req.Group).validateFetch(req.MemberID, req.MemberEpoch); err != nil {
-		g.ErrorCode = wire.Code(err)
-		return g
+		resp.ErrorCode = wire.Code(err)
+		return resp
 	}
 	if req.Topics == nil {
-		g.Topics = s.fetchAll(o, body.RequireStable)
+		resp.Topics = s.fetchAll(offsets, body.RequireStable)
 		// A tagged field of pawl's own says when the group's first offset expires.
-		if at := s.firstExpiry(req.Group); at != never {
-			wire.SetTag(&g.UnknownTags, wire.TagExpiry, int64(at))
+		if at := s.firstExpiry(req.Group); at != neverExpires {
+			wire.SetTag(&resp.UnknownTags, wire.TagExpiry, int64(at))
 		}
-		return g
+		return resp
 	}
 	byID := body.Version >= 10
-	g.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, len(req.Topics))
+	resp.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, len(req.Topics))
 	for i := range req.Topics {
-		a, result := &req.Topics[i], &g.Topics[i]
-		result.Topic, result.TopicID = a.Topic, a.TopicID
-		result.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(a.Partitions))
-		t, err := s.topicOf(byID, a.TopicID, a.Topic)
-		for j, index := range a.Partitions {
-			result.Partitions[j] = fetchOffset(o, t, index, body.RequireStable)
+		requested, result := &req.Topics[i], &resp.Topics[i]
+		result.Topic, result.TopicID = requested.Topic, requested.TopicID
+		result.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(requested.Partitions))
+		t, err := s.lookupTopic(byID, requested.TopicID, requested.Topic)
+		for j, index := range requested.Partitions {
+			result.Partitions[j] = fetchOffset(offsets, t, index, body.RequireStable)
 			// An unknown topic id is an error. An unknown topic name just has no offsets.
 			if byID && t == nil {
 				result.Partitions[j].ErrorCode = wire.Code(err)
 			}
 		}
 	}
-	return g
+	return resp
 }
 
 // fetchAll returns all of a group's offsets for topics that exist.
-func (s *Shard) fetchAll(o *groupOffsets, stable bool) []kmsg.OffsetFetchResponseGroupTopic {
+func (s *Shard) fetchAll(offsets *groupOffsets, requireStable bool) []kmsg.OffsetFetchResponseGroupTopic {
 	topics := []kmsg.OffsetFetchResponseGroupTopic{}
-	if o == nil {
+	if offsets == nil {
 		return topics
 	}
-	// Each element of o.topics holds a range of a topic's partitions. The elements of one topic are
+	// Each element of offsets.blocks holds a range of a topic's partitions. The elements of one topic are
 	// adjacent, and share one entry of the response.
-	for i := range o.topics {
-		t, ok := s.image.Topic(o.topics[i].name)
+	for i := range offsets.blocks {
+		t, ok := s.image.Topic(offsets.blocks[i].topic)
 		if !ok {
 			continue
 		}
@@ -122,10 +122,10 @@ func (s *Shard) fetchAll(o *groupOffsets, stable bool) []kmsg.OffsetFetchRespons
 			topics = append(topics, kmsg.OffsetFetchResponseGroupTopic{Topic: t.Name, TopicID: t.ID})
 		}
 		result := &topics[len(topics)-1]
-		for j := range o.topics[i].partitions {
+		for j := range offsets.blocks[i].partitions {
 			// Skip the offsets that were committed for a deleted topic of the same name.
-			if c := &o.topics[i].partitions[j]; c.belongsTo(t) {
-				result.Partitions = append(result.Partitions, fetchOffset(o, t, c.index, stable))
+			if c := &offsets.blocks[i].partitions[j]; c.belongsTo(t) {
+				result.Partitions = append(result.Partitions, fetchOffset(offsets, t, c.partition, requireStable))
 			}
 		}
 	}
@@ -134,18 +134,20 @@ func (s *Shard) fetchAll(o *groupOffsets, stable bool) []kmsg.OffsetFetchRespons
 
 // fetchOffset returns the response for one partition, with offset -1 if it has no committed
 // offset. t is nil if the topic does not exist.
-// With stable set (RequireStable, KIP-447), an offset in an open transaction is an error.
-func fetchOffset(o *groupOffsets, t *metadata.Topic, index int32, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
+// With requireStable set (KIP-447), an offset in an open transaction is an error.
+func fetchOffset(offsets *groupOffsets, t *metadata.Topic, index int32, requireStable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-	p.Partition, p.Offset, p.Metadata = index, -1, new(string)
+	p.Partition = index
+	p.Offset = -1
+	p.Metadata = new(string)
 	if t == nil {
 		return p
 	}
-	if stable && o.isUnstable(t.Name, index) {
+	if requireStable && offsets.hasPendingOffset(t.Name, index) {
 		p.ErrorCode = wire.Code(wire.ErrUnstableOffset)
 		return p
 	}
-	if c := o.get(t.Name, index); c != nil && c.belongsTo(t) {
+	if c := offsets.get(t.Name, index); c != nil && c.belongsTo(t) {
 		p.Offset, p.LeaderEpoch = int64(c.offset), int32(c.leaderEpoch)
 		metadata := c.metadata
 		p.Metadata = &metadata

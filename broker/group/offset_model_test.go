@@ -381,7 +381,7 @@ func TestOffsetsAreAMap(t *testing.T) {
 // FuzzOffsetRecord replays arbitrary records.
 func FuzzOffsetRecord(f *testing.F) {
 	key := encodeOffsetKey(offsetKey{"g", "t", 1})
-	f.Add(key, encodeOffset(&committedOffset{topic: metadata.TopicID{1}, offset: 5, commitTime: 7, expireTime: record.NoTimestamp, metadata: "m", leaderEpoch: 3}))
+	f.Add(key, encodeOffset(&committedOffset{topicID: metadata.TopicID{1}, offset: 5, commitTime: 7, expireTime: record.NoTimestamp, metadata: "m", leaderEpoch: 3}))
 	f.Add(key, encodeOffset(&committedOffset{offset: 5, commitTime: 7, expireTime: 9, leaderEpoch: -1}))
 	for version := int16(-1); version <= 5; version++ {
 		v := kmsg.NewOffsetCommitValue()
@@ -411,7 +411,7 @@ func FuzzOffsetRecord(f *testing.F) {
 		}
 		c := *s.offsets[of.group].get(of.topic, of.partition)
 		again, err := decodeOffset(encodeOffset(&c))
-		again.index = c.index
+		again.partition = c.partition
 		if err != nil || again != c {
 			t.Fatalf("%+v became %+v: %v", c, again, err)
 		}

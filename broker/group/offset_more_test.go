@@ -23,7 +23,7 @@ func manyOffsets(groups, topics, partitions int) []Record {
 	for g := range groups {
 		for t := range topics {
 			for p := range partitions {
-				c := committedOffset{topic: metadata.TopicID{byte(t)}, offset: record.Offset(p), commitTime: 7, expireTime: record.NoTimestamp, metadata: strings.Repeat("x", manyMetadata)}
+				c := committedOffset{topicID: metadata.TopicID{byte(t)}, offset: record.Offset(p), commitTime: 7, expireTime: record.NoTimestamp, metadata: strings.Repeat("x", manyMetadata)}
 				k := offsetKey{fmt.Sprintf("group-%08d", g), fmt.Sprintf("a-topic-with-a-name-%d", t), int32(p)}
 				records = append(records, Record{encodeOffsetKey(k), encodeOffset(&c)})
 			}
@@ -85,8 +85,8 @@ func BenchmarkExpiryCheckOf100kOffsets(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		s.timer = timers{}
-		expiryCheck{}.due(s, Moment{Wall: 8}, &Out{})
+		s.timers = timerHeap{}
+		expiryCheck{}.fire(s, Moment{Wall: 8}, &Out{})
 	}
 }
 
@@ -151,7 +151,7 @@ func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	w.setImage(&Out{}, w.created("a", 1)...)
 	w.groups["g"] = &fakeGroup{members: []string{"m"}, topics: []string{"a"}}
 	for i, id := range []metadata.TopicID{{99}, w.ids["a"]} {
-		c := committedOffset{topic: id, commitTime: w.at().Wall, expireTime: record.NoTimestamp, leaderEpoch: record.NoEpoch, metadata: "x"}
+		c := committedOffset{topicID: id, commitTime: w.at().Wall, expireTime: record.NoTimestamp, leaderEpoch: record.NoEpoch, metadata: "x"}
 		var out Out
 		out.Records = []Record{{encodeOffsetKey(offsetKey{"g", "a", 0}), encodeOffset(&c)}}
 		w.settle(&out)
@@ -177,13 +177,13 @@ func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	}
 }
 
-// A group type that knows when a loaded group became empty reports that before loadedOffsets
+// A group type that knows when a loaded group became empty reports that before startOffsetCleanup
 // runs.
 func TestRetentionStartsAtRecordedEmptyTime(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
 	w.groups["g"] = &fakeGroup{}
-	c := committedOffset{topic: w.ids["a"], commitTime: w.at().Wall, expireTime: record.NoTimestamp}
+	c := committedOffset{topicID: w.ids["a"], commitTime: w.at().Wall, expireTime: record.NoTimestamp}
 	w.log = []Record{{encodeOffsetKey(offsetKey{"g", "a", 0}), encodeOffset(&c)}}
 	w.now += time.Hour
 	left := w.at()

@@ -75,7 +75,7 @@ func TestPendingOffsetsFollowTheLog(t *testing.T) {
 					if c := s.offsets["g"].get("t", i); c != nil {
 						got[i].offset = c.offset
 					}
-					got[i].unstable = s.offsets["g"].isUnstable("t", i)
+					got[i].unstable = s.offsets["g"].hasPendingOffset("t", i)
 				}
 				if got != want || s.hasOffsets("g") != (len(log) > 0) {
 					t.Fatalf("got %v, want %v; group exists: %t", got, want, s.hasOffsets("g"))
@@ -95,7 +95,7 @@ func FuzzReplayTransactional(f *testing.F) {
 			t.Fatalf("error %v with %d groups", err, len(s.offsets))
 		}
 		if err := s.ReplayTransactional(1, true, Record{Key: make([]byte, 4)}); err != nil || len(s.offsets)+len(s.pendingTxns) > 0 {
-			t.Fatalf("after the abort: error %v, groups %v", err, s.ids())
+			t.Fatalf("after the abort: error %v, groups %v", err, s.groupIDs())
 		}
 	})
 }

@@ -44,7 +44,7 @@ func decodeOffsetKey(b []byte) (offsetKey, error) {
 func encodeOffset(c *committedOffset) []byte {
 	v := kmsg.OffsetCommitValue{
 		Version: offsetVersion, Offset: int64(c.offset), LeaderEpoch: int32(c.leaderEpoch),
-		Metadata: c.metadata, CommitTimestamp: int64(c.commitTime), TopicID: c.topic,
+		Metadata: c.metadata, CommitTimestamp: int64(c.commitTime), TopicID: c.topicID,
 	}
 	if c.expireTime != record.NoTimestamp {
 		wire.SetTag(&v.UnknownTags, tagExpires, int64(c.expireTime))
@@ -59,10 +59,10 @@ func decodeOffset(b []byte) (committedOffset, error) {
 		return committedOffset{}, fmt.Errorf("%w: committed offset: %w", errMalformed, err)
 	}
 	if v.Version < 0 || v.Version > offsetVersion {
-		return committedOffset{}, fmt.Errorf("%w: committed offset of version %d", errUnknownKey, v.Version)
+		return committedOffset{}, fmt.Errorf("%w: committed offset of version %d", errUnknownRecord, v.Version)
 	}
 	c := committedOffset{
-		topic: metadata.TopicID(v.TopicID), offset: record.Offset(v.Offset), leaderEpoch: record.NoEpoch,
+		topicID: metadata.TopicID(v.TopicID), offset: record.Offset(v.Offset), leaderEpoch: record.NoEpoch,
 		metadata: v.Metadata, commitTime: record.Timestamp(v.CommitTimestamp), expireTime: record.NoTimestamp,
 	}
 	if v.Version >= 3 {

@@ -76,13 +76,13 @@ func (w *offsetWorld) settle(out *Out) {
 		}
 	}
 	w.log = append(w.log, out.Records...)
-	want := w.shard.sumOffsets()
-	if got := w.replayed(w.log).sumOffsets(); got != want {
+	want := w.shard.hashOffsets()
+	if got := w.replayed(w.log).hashOffsets(); got != want {
 		w.t.Fatalf("hash of the shard is %x, of its log %x", want, got)
 	}
 	w.history = append(w.history, out.Records...)
 	w.log = fullyCompacted(w.log)
-	if got := w.replayed(w.log).sumOffsets(); got != want {
+	if got := w.replayed(w.log).hashOffsets(); got != want {
 		w.t.Fatalf("hash of the shard is %x, of its compacted log %x", want, got)
 	}
 }
@@ -169,8 +169,8 @@ func (t fakeGroups) lookup(id string) anyGroup {
 }
 
 func (t fakeGroups) appendIDs(ids []string) []string { return appendKeys(ids, t) }
-func (fakeGroups) loaded(*Shard, Moment, *Out)       {}
-func (fakeGroups) sum(h fnv) fnv                     { return h }
+func (fakeGroups) onLoaded(*Shard, Moment, *Out)     {}
+func (fakeGroups) addToHash(h fnvHash) fnvHash       { return h }
 func (fakeGroups) shrink()                           {}
 
 func (fakeGroups) imageChanged(*Shard, metadata.Image, metadata.Delta, Moment, *Out) {}
@@ -287,7 +287,7 @@ func (s *offsetStory) command(out *Out) {
 		s.settle(out)
 	case "transaction": // transaction g a-0: one is open
 		topic, index := s.partition(s.d.CmdArgs[1].Key)
-		s.shard.offsets[s.d.CmdArgs[0].Key].unstable = map[topicPartition][]pendingOffset{{topic, index}: {}}
+		s.shard.offsets[s.d.CmdArgs[0].Key].pending = map[topicPartition][]pendingOffset{{topic, index}: {}}
 	case "record": // record g a-0 version=1 offset=5 [expires=7]: add it to the log directly
 		s.record(out)
 	case "pass": // pass 10m
@@ -524,7 +524,7 @@ func (s *offsetStory) printRecord(r Record) {
 		time.Duration(v.CommitTimestamp-1_000_000)*time.Millisecond, topicText(v.TopicID))
 	if at, ok := wire.GetTag(&v.UnknownTags, tagExpires); ok {
 		expires := "never"
-		if record.Timestamp(at) != never {
+		if record.Timestamp(at) != neverExpires {
 			expires = (time.Duration(at-1_000_000) * time.Millisecond).String()
 		}
 		fmt.Fprintf(&s.sb, " expires=%s", expires)

@@ -13,23 +13,23 @@ import (
 
 // groupOffsets holds the committed and pending offsets of one group.
 type groupOffsets struct {
-	topics []topicOffsets // sorted by name and block
+	blocks []offsetBlock // sorted by name and block
 
 	// emptySince is when the group lost its last member, from which the retention of its offsets counts. It
 	// is 0 if the shard knows of no such time. If the node could not trust its wall clock at that moment,
-	// it is the maximum timestamp (the constant never) until an expiry check sets it. It is transient, so
+	// it is the maximum timestamp (neverExpires) until an expiry check sets it. It is transient, so
 	// the state hash (Shard.Sum) ignores it.
 	emptySince record.Timestamp
 
-	// unstable holds the offsets of open transactions, in log order (KIP-447).
-	unstable map[topicPartition][]pendingOffset
+	// pending holds the offsets of open transactions, in log order (KIP-447).
+	pending map[topicPartition][]pendingOffset
 }
 
-// topicOffsets holds the offsets of one block of a topic name. A block is a range of 64 consecutive
+// offsetBlock holds the offsets of one block of a topic name. A block is a range of 64 consecutive
 // partition indexes. Blocks are small, so that an insertion is cheap. After a topic is recreated, a block
 // may mix offsets of several topic ids until the old ones are tombstoned.
-type topicOffsets struct {
-	name       string
+type offsetBlock struct {
+	topic      string
 	block      int32             // blockOf of every index in partitions
 	partitions []committedOffset // sorted by index; not empty
 }
@@ -41,12 +41,12 @@ func blockOf(index int32) int32 { return index >> blockBits }
 
 // committedOffset is the position at which a group resumes consuming one partition.
 type committedOffset struct {
-	topic       metadata.TopicID // zero if the record has no topic id
+	topicID     metadata.TopicID // zero if the record has no topic id
 	offset      record.Offset
 	commitTime  record.Timestamp
 	expireTime  record.Timestamp // requested by the client, or NoTimestamp
 	metadata    string           // opaque, from the client
-	index       int32
+	partition   int32
 	leaderEpoch record.LeaderEpoch // of the last record before offset, or NoEpoch
 }
 
@@ -58,7 +58,7 @@ type topicPartition struct {
 // belongsTo reports whether c was committed for t, which may be nil. An offset without a topic
 // id, from an old record version, belongs to any topic of its name.
 func (c *committedOffset) belongsTo(t *metadata.Topic) bool {
-	return t != nil && (c.topic == t.ID || c.topic == metadata.TopicID{})
+	return t != nil && (c.topicID == t.ID || c.topicID == metadata.TopicID{})
 }
 
 // replay applies a non-transactional offset commit or its tombstone. Either overrides the earlier
@@ -73,16 +73,16 @@ func (k offsetKey) replay(s *Shard, value []byte) error {
 	if err != nil {
 		return err
 	}
-	c.index = k.partition
+	c.partition = k.partition
 	s.putOffset(k, c)
 	if len(s.pendingTxns) > 0 {
-		supersede(s.offsets[k.group].unstable[topicPartition{k.topic, k.partition}])
+		supersede(s.offsets[k.group].pending[topicPartition{k.topic, k.partition}])
 	}
 	return nil
 }
 
-// offsetsOf returns a group's offsets, and adds them if there are none.
-func (s *Shard) offsetsOf(group string) *groupOffsets {
+// getOrCreateOffsets returns a group's offsets, and adds them if there are none.
+func (s *Shard) getOrCreateOffsets(group string) *groupOffsets {
 	o := s.offsets[group]
 	if o == nil {
 		o = &groupOffsets{}
@@ -94,7 +94,7 @@ func (s *Shard) offsetsOf(group string) *groupOffsets {
 // putOffset stores c as the committed offset of k. It copies those strings of k that it retains, since they
 // may share memory with a record.
 func (s *Shard) putOffset(k offsetKey, c committedOffset) {
-	o := s.offsetsOf(k.group)
+	o := s.getOrCreateOffsets(k.group)
 	i, ok := o.find(k.topic, k.partition)
 	if !ok {
 		var name string
@@ -103,15 +103,15 @@ func (s *Shard) putOffset(k offsetKey, c committedOffset) {
 		} else {
 			name = strings.Clone(k.topic)
 		}
-		o.topics = insert(o.topics, i, topicOffsets{name: name, block: blockOf(k.partition)})
+		o.blocks = insertCompact(o.blocks, i, offsetBlock{topic: name, block: blockOf(k.partition)})
 	}
-	t := &o.topics[i]
+	t := &o.blocks[i]
 	j, ok := t.find(k.partition)
 	if ok {
 		t.partitions[j] = c
 		return
 	}
-	t.partitions = insert(t.partitions, j, c)
+	t.partitions = insertCompact(t.partitions, j, c)
 	s.cleanup.stats.Committed++
 }
 
@@ -123,24 +123,24 @@ func (s *Shard) removeOffset(k offsetKey) {
 	if !ok {
 		return
 	}
-	t := &o.topics[i]
+	t := &o.blocks[i]
 	j, ok := t.find(k.partition)
 	if !ok {
 		return
 	}
 	s.cleanup.stats.Committed--
-	t.partitions = deleteAt(t.partitions, j)
+	t.partitions = deleteAndShrink(t.partitions, j)
 	if len(t.partitions) == 0 {
-		o.topics = deleteAt(o.topics, i)
+		o.blocks = deleteAndShrink(o.blocks, i)
 	}
-	if len(o.topics) == 0 && len(o.unstable) == 0 {
+	if len(o.blocks) == 0 && len(o.pending) == 0 {
 		delete(s.offsets, k.group)
 	}
 }
 
-// insert is slices.Insert with less spare capacity, because most groups stop gaining partitions
+// insertCompact is slices.Insert with less spare capacity, because most groups stop gaining partitions
 // soon after they start.
-func insert[T any](s []T, i int, v T) []T {
+func insertCompact[T any](s []T, i int, v T) []T {
 	if len(s) == cap(s) {
 		s = append(make([]T, 0, len(s)+len(s)/8+1), s...)
 	}
@@ -154,14 +154,16 @@ func (o *groupOffsets) find(topic string, index int32) (int, bool) {
 		return 0, false
 	}
 	// slices.BinarySearchFunc would copy every element that it compares.
-	low, high, block := 0, len(o.topics), blockOf(index)
+	block := blockOf(index)
+	low, high := 0, len(o.blocks)
 	for low < high {
 		mid := (low + high) / 2
-		t := &o.topics[mid]
-		switch order := strings.Compare(t.name, topic); {
+		t := &o.blocks[mid]
+		order := strings.Compare(t.topic, topic)
+		switch {
 		case order == 0 && t.block == block:
 			return mid, true
-		case order < 0 || order == 0 && t.block < block:
+		case order < 0 || (order == 0 && t.block < block):
 			low = mid + 1
 		default:
 			high = mid
@@ -172,12 +174,13 @@ func (o *groupOffsets) find(topic string, index int32) (int, bool) {
 
 // find returns the position of a partition in t.partitions, or where to insert it, and whether it exists.
 // The index must belong to t's block.
-func (t *topicOffsets) find(index int32) (int, bool) {
+func (t *offsetBlock) find(index int32) (int, bool) {
 	// A block usually has no holes, and then the index gives the position.
-	if i := int(index - t.block<<blockBits); i < len(t.partitions) && t.partitions[i].index == index {
+	firstIndex := t.block << blockBits
+	if i := int(index - firstIndex); i < len(t.partitions) && t.partitions[i].partition == index {
 		return i, true
 	}
-	return slices.BinarySearchFunc(t.partitions, index, func(c committedOffset, index int32) int { return cmp.Compare(c.index, index) })
+	return slices.BinarySearchFunc(t.partitions, index, func(c committedOffset, index int32) int { return cmp.Compare(c.partition, index) })
 }
 
 // get returns the committed offset of a partition, or nil. o may be nil.
@@ -186,18 +189,18 @@ func (o *groupOffsets) get(topic string, index int32) *committedOffset {
 	if !ok {
 		return nil
 	}
-	j, ok := o.topics[i].find(index)
+	j, ok := o.blocks[i].find(index)
 	if !ok {
 		return nil
 	}
-	return &o.topics[i].partitions[j]
+	return &o.blocks[i].partitions[j]
 }
 
-func (o *groupOffsets) isUnstable(topic string, index int32) bool {
+func (o *groupOffsets) hasPendingOffset(topic string, index int32) bool {
 	if o == nil {
 		return false
 	}
-	_, ok := o.unstable[topicPartition{topic, index}]
+	_, ok := o.pending[topicPartition{topic, index}]
 	return ok
 }
 
@@ -210,60 +213,67 @@ func (s *Shard) tombstoneAllOffsets(group string, out *Out) {
 	if o == nil {
 		return
 	}
-	for i := range o.topics {
-		t := &o.topics[i]
+	for i := range o.blocks {
+		t := &o.blocks[i]
 		for j := range t.partitions {
-			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, t.name, t.partitions[j].index})})
+			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, t.topic, t.partitions[j].partition})})
 		}
 	}
 	// A key that also has a committed offset got its tombstone above.
-	for _, tp := range o.unstablePartitions() {
+	for _, tp := range o.pendingPartitions() {
 		if o.get(tp.topic, tp.index) == nil {
 			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, tp.topic, tp.index})})
 		}
 	}
 }
 
-// sumOffsets returns a hash of all committed and pending offsets.
-func (s *Shard) sumOffsets() uint64 {
-	h := fnv(14695981039346656037) // the offset basis of FNV-1a
+// hashOffsets returns a hash of all committed and pending offsets.
+func (s *Shard) hashOffsets() uint64 {
+	h := fnvOffsetBasis
 	for _, id := range slices.Sorted(maps.Keys(s.offsets)) {
-		if o := s.offsets[id]; len(o.topics)+len(o.unstable) > 0 {
-			h = o.sumPending(o.sum(h.str(id)))
+		if o := s.offsets[id]; len(o.blocks)+len(o.pending) > 0 {
+			h = h.addString(id)
+			h = o.addToHash(h)
+			h = o.addPendingToHash(h)
 		}
 	}
 	return uint64(h)
 }
 
-func (o *groupOffsets) sum(h fnv) fnv {
-	h = h.num(int64(len(o.topics)))
-	for i := range o.topics {
-		t := &o.topics[i]
-		h = h.str(t.name).num(int64(len(t.partitions)))
+func (o *groupOffsets) addToHash(h fnvHash) fnvHash {
+	h = h.addInt(int64(len(o.blocks)))
+	for i := range o.blocks {
+		t := &o.blocks[i]
+		h = h.addString(t.topic).addInt(int64(len(t.partitions)))
 		for j := range t.partitions {
 			c := &t.partitions[j]
-			h = h.num(int64(c.index)).str(string(c.topic[:])).num(int64(c.offset)).num(int64(c.leaderEpoch)).
-				num(int64(c.commitTime)).num(int64(c.expireTime)).str(c.metadata)
+			h = h.addInt(int64(c.partition)).addString(string(c.topicID[:])).addInt(int64(c.offset)).addInt(int64(c.leaderEpoch)).
+				addInt(int64(c.commitTime)).addInt(int64(c.expireTime)).addString(c.metadata)
 		}
 	}
 	return h
 }
 
-// fnv is the state of a 64-bit FNV-1a hash. Its methods return the state after a value has been added.
-type fnv uint64
+// fnvHash is the state of a 64-bit FNV-1a hash. Its methods return the state after a value has been added.
+type fnvHash uint64
 
-func (h fnv) num(v int64) fnv {
+const (
+	fnvOffsetBasis fnvHash = 14695981039346656037 // the initial state
+	fnvPrime       fnvHash = 1099511628211
+)
+
+func (h fnvHash) addInt(v int64) fnvHash {
 	for range 8 {
-		h = (h ^ fnv(v&math.MaxUint8)) * 1099511628211
+		h = (h ^ fnvHash(v&math.MaxUint8)) * fnvPrime
 		v >>= 8
 	}
 	return h
 }
 
-func (h fnv) str(s string) fnv {
-	h = h.num(int64(len(s)))
+func (h fnvHash) addString(s string) fnvHash {
+	h = h.addInt(int64(len(s)))
 	for i := range len(s) {
-		h = (h ^ fnv(s[i])) * 1099511628211
+		h = (h ^ fnvHash(s[i])) * fnvPrime
 	}
 	return h
 }

@@ -21,8 +21,8 @@ const (
 )
 
 var (
-	errUnknownKey = errors.New("unknown record type or version")
-	errMalformed  = errors.New("malformed record")
+	errUnknownRecord = errors.New("unknown record type or version")
+	errMalformed     = errors.New("malformed record")
 )
 
 // recordKey is the decoded key of a record.
@@ -35,19 +35,20 @@ func decodeKey(b []byte) (recordKey, error) {
 	if len(b) < 2 {
 		return nil, fmt.Errorf("%w: key of %d bytes", errMalformed, len(b))
 	}
-	switch v := binary.BigEndian.Uint16(b); {
-	case v <= offsetKeyVersion:
+	version := binary.BigEndian.Uint16(b)
+	switch {
+	case version <= offsetKeyVersion:
 		return decodeOffsetKey(b)
-	case v == classicKeyVersion:
+	case version == classicKeyVersion:
 		k := kmsg.NewGroupMetadataKey()
 		if err := k.ReadFrom(b); err != nil {
 			return nil, fmt.Errorf("%w: %w", errMalformed, err)
 		}
 		return classicKey{k.Group}, nil
-	case v >= firstConsumerKey && v <= lastConsumerKey || v == regexKey:
+	case (version >= firstConsumerKey && version <= lastConsumerKey) || version == regexKey:
 		return decodeConsumerKey(b)
 	default:
-		return nil, fmt.Errorf("%w: %d", errUnknownKey, v)
+		return nil, fmt.Errorf("%w: %d", errUnknownRecord, version)
 	}
 }
 

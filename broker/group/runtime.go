@@ -50,43 +50,44 @@ func (r *runtimeShard) Replay(e coordination.Entry) error {
 	return r.groups.Replay(Record(e.Record))
 }
 
-func (r *runtimeShard) Start(image metadata.Image, at coordination.Moment, fx *coordination.Effects) {
+func (r *runtimeShard) Start(image metadata.Image, at coordination.Moment, effects *coordination.Effects) {
 	r.groups.SetImage(image, metadata.Delta{}, Moment(at), &r.out)
 	r.groups.Loaded(Moment(at), &r.out)
-	r.flush(fx)
+	r.flush(effects)
 }
 
-func (r *runtimeShard) Handle(c wire.Caller, req *wire.Request, at coordination.Moment, fx *coordination.Effects) {
+func (r *runtimeShard) Handle(c wire.Caller, req *wire.Request, at coordination.Moment, effects *coordination.Effects) {
 	r.groups.Handle(c, req, Moment(at), &r.out)
-	r.flush(fx)
+	r.flush(effects)
 }
 
-func (r *runtimeShard) SetImage(image metadata.Image, d metadata.Delta, at coordination.Moment, fx *coordination.Effects) {
+func (r *runtimeShard) SetImage(image metadata.Image, d metadata.Delta, at coordination.Moment, effects *coordination.Effects) {
 	r.groups.SetImage(image, d, Moment(at), &r.out)
-	r.flush(fx)
+	r.flush(effects)
 }
 
 func (r *runtimeShard) NextWake() clock.Instant { return r.groups.NextWake() }
 
-func (r *runtimeShard) Wake(at coordination.Moment, fx *coordination.Effects) {
+func (r *runtimeShard) Wake(at coordination.Moment, effects *coordination.Effects) {
 	r.groups.Wake(Moment(at), &r.out)
-	r.flush(fx)
+	r.flush(effects)
 }
 
-// flush moves the output of an operation from r.out to fx. It splits plain records into as many batches as
+// flush moves the output of an operation from r.out to effects. It splits plain records into as many batches as
 // the size limit requires, with one write for each. Every transactional batch is one write.
-func (r *runtimeShard) flush(fx *coordination.Effects) {
+func (r *runtimeShard) flush(effects *coordination.Effects) {
 	for _, batch := range Batches(r.out.Records, r.groups.maxBatchBytes()) {
-		fx.Writes = append(fx.Writes, coordination.Write{Records: runtimeRecords(batch)})
+		effects.Writes = append(effects.Writes, coordination.Write{Records: runtimeRecords(batch)})
 	}
 	for _, b := range r.out.Transactional {
 		txn := &coordination.Txn{ProducerID: b.ProducerID, ProducerEpoch: b.ProducerEpoch}
-		fx.Writes = append(fx.Writes, coordination.Write{Records: runtimeRecords(b.Records), Txn: txn})
+		effects.Writes = append(effects.Writes, coordination.Write{Records: runtimeRecords(b.Records), Txn: txn})
 	}
 	for _, l := range r.out.Lines {
-		fx.Lines = append(fx.Lines, coordination.Line(l))
+		effects.Lines = append(effects.Lines, coordination.Line(l))
 	}
-	fx.Replies, r.out = r.out.Replies, Out{}
+	effects.Replies = r.out.Replies
+	r.out = Out{}
 }
 
 func runtimeRecords(records []Record) []coordination.Record {

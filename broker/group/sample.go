@@ -9,13 +9,13 @@ import (
 // Sample appends the shard's groups to out.Groups. It includes changes whose records
 // have not committed yet.
 func (s *Shard) Sample(out *telemetry.Sample) {
-	for _, id := range s.ids() {
+	for _, id := range s.groupIDs() {
 		summary := s.lookupOrSimple(id).summary()
 		g := telemetry.Group{
 			ID: id, State: summary.state, Members: summary.members, Epoch: summary.epoch,
 			Rebalances: slices.Clone(summary.rebalances),
 		}
-		if at := s.firstExpiry(id); at != never {
+		if at := s.firstExpiry(id); at != neverExpires {
 			g.ExpiryMillis = int64(at)
 		}
 		if o := s.offsets[id]; o != nil {
@@ -27,11 +27,11 @@ func (s *Shard) Sample(out *telemetry.Sample) {
 
 // sampleOffsets omits the offsets of deleted topics.
 func (s *Shard) sampleOffsets(o *groupOffsets) (list []telemetry.GroupOffset) {
-	for _, block := range o.topics {
-		topic, _ := s.image.Topic(block.name)
+	for _, block := range o.blocks {
+		topic, _ := s.image.Topic(block.topic)
 		for i := range block.partitions {
 			if c := &block.partitions[i]; c.belongsTo(topic) {
-				list = append(list, telemetry.GroupOffset{Topic: topic.Name, Partition: c.index, Offset: int64(c.offset), CommitMillis: int64(c.commitTime)})
+				list = append(list, telemetry.GroupOffset{Topic: topic.Name, Partition: c.partition, Offset: int64(c.offset), CommitMillis: int64(c.commitTime)})
 			}
 		}
 	}

@@ -43,10 +43,10 @@ type Moment = component.Moment
 
 // Shard holds the groups and committed offsets of one partition of __consumer_offsets.
 type Shard struct {
-	cfg   Config
-	rng   *rand.Rand // the source of member ids
-	image metadata.Image
-	timer timers
+	cfg    Config
+	rng    *rand.Rand // the source of member ids
+	image  metadata.Image
+	timers timerHeap
 
 	loaded bool // Loaded has been called
 
@@ -101,15 +101,18 @@ func (s *Shard) Replay(r Record) error {
 // ReplayAt is Replay with the record's timestamp, for use while loading. The records of a
 // KIP-848 group do not say when it became empty, so with Replay the retention of its offsets
 // starts again at every load.
-func (s *Shard) ReplayAt(r Record, written record.Timestamp) error {
-	if err := s.Replay(r); err != nil || r.Value == nil || isOffsetKey(r.Key) {
+func (s *Shard) ReplayAt(r Record, timestamp record.Timestamp) error {
+	if err := s.Replay(r); err != nil {
 		return err
 	}
+	if r.Value == nil || isOffsetKey(r.Key) {
+		return nil
+	}
 	key, err := decodeKey(r.Key)
-	// The groupKey record holds the group epoch, and the last member's departure rewrites it. So if the
+	// The groupEpochKey record holds the group epoch, and the last member's departure rewrites it. So if the
 	// group turns out to be empty, the last such timestamp is when it became empty.
-	if k, ok := key.(consumerKey); ok && k.kind == groupKey {
-		s.consumer[k.group].epochTimestamp = written
+	if k, ok := key.(consumerKey); ok && k.kind == groupEpochKey {
+		s.consumer[k.group].epochTimestamp = timestamp
 	}
 	return err
 }
@@ -119,44 +122,46 @@ func (s *Shard) ReplayAt(r Record, written record.Timestamp) error {
 func (s *Shard) Loaded(at Moment, out *Out) {
 	s.loaded = true
 	for _, t := range s.types {
-		t.loaded(s, at, out)
+		t.onLoaded(s, at, out)
 	}
-	s.loadedOffsets(at, out)
+	s.startOffsetCleanup(at, out)
 }
 
 // SetImage reports a change of the cluster's metadata, such as created or deleted topics and
 // added partitions.
-func (s *Shard) SetImage(image metadata.Image, d metadata.Delta, at Moment, out *Out) {
-	was := s.image
+func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
+	oldImage := s.image
 	s.image = image
-	s.readTopicLimit(was)
+	s.readTopicLimit(oldImage)
 	for _, t := range s.types {
-		t.imageChanged(s, was, d, at, out)
+		t.imageChanged(s, oldImage, delta, at, out)
 	}
-	s.topicsDeleted(d, at, out)
+	s.topicsDeleted(delta, at, out)
 }
 
 // NextWake returns when Wake is due, or clock.Never.
-func (s *Shard) NextWake() clock.Instant { return s.timer.Next() }
+func (s *Shard) NextWake() clock.Instant { return s.timers.Next() }
 
 // Wake runs the timers that are due. It stops once their records fill half a batch, and leaves
 // the remaining timers to the next call.
 func (s *Shard) Wake(at Moment, out *Out) {
-	// size is the bytes of the first seen records of out.Records.
-	for size, seen := 0, 0; size <= s.cfg.MaxRecordBytes/2; {
-		t, ok := s.timer.Due(at.Now)
+	size := 0 // the bytes of out.Records[:counted]
+	counted := 0
+	for size <= s.cfg.MaxRecordBytes/2 {
+		t, ok := s.timers.PopDue(at.Now)
 		if !ok {
 			return
 		}
-		t.due(s, at, out)
-		size, seen = size+batchBytes(out.Records[seen:]), len(out.Records)
+		t.fire(s, at, out)
+		size += batchBytes(out.Records[counted:])
+		counted = len(out.Records)
 	}
 }
 
-// timer is an entry of the shard's timer heap. Timers are never cancelled, so due must check
+// timer is an entry of the shard's timer heap. Timers are never cancelled, so fire must check
 // that its timer still applies.
 type timer interface {
-	due(s *Shard, at Moment, out *Out)
+	fire(s *Shard, at Moment, out *Out)
 }
 
-type timers = clock.Deadlines[timer]
+type timerHeap = clock.Deadlines[timer]

@@ -9,7 +9,7 @@ import (
 // recordTimer is a timer that produces one record.
 type recordTimer struct{}
 
-func (recordTimer) due(_ *Shard, _ Moment, out *Out) {
+func (recordTimer) fire(_ *Shard, _ Moment, out *Out) {
 	out.Records = append(out.Records, Record{Key: make([]byte, 300)})
 }
 
@@ -19,7 +19,7 @@ func TestWakeFitsOneBatch(t *testing.T) {
 	s := New(cfg, nil, metadata.Image{})
 	const timers = 20
 	for range timers {
-		s.timer.Add(5, recordTimer{})
+		s.timers.Add(5, recordTimer{})
 	}
 	records := 0
 	for s.NextWake() <= 5 {

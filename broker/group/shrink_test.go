@@ -25,8 +25,8 @@ func TestExpiredGroupsReleaseMemory(t *testing.T) {
 	before := liveHeap()
 	for i := range groups {
 		id := strconv.Itoa(i)
-		replay(groupRecord(id), consumerKey{memberKey, id, "m"}.record(new(member).encode()), w.offsetRecord(id))
-		replay(newClassic(nil, "classic-"+id).record())
+		replay(groupRecord(id), consumerKey{memberMetadataKey, id, "m"}.record(new(consumerMember).encodeMetadata()), w.offsetRecord(id))
+		replay(newClassic(nil, "classic-"+id).encodeRecord())
 	}
 	s.Loaded(w.at(), &Out{})
 	start, end := w.at(), w.cfg.Retention+4*w.cfg.RetentionCheck
@@ -35,7 +35,7 @@ func TestExpiredGroupsReleaseMemory(t *testing.T) {
 		s.Wake(Moment{Now: now, Wall: start.Wall + record.Timestamp(now.Sub(start.Now).Milliseconds())}, &out)
 		replay(out.Records...)
 	}
-	if n := len(s.ids()); n > 0 {
+	if n := len(s.groupIDs()); n > 0 {
 		t.Fatalf("%d groups remain", n)
 	}
 	if retained := liveHeap() - before; retained > 10*groups {

@@ -58,7 +58,7 @@ func TestRegexOfDisplacedMemberIsTombstoned(t *testing.T) {
 			w.leave("a", &instance, staticLeaveEpoch)
 			w.join("b", &instance, next)
 			w.checkLiveKeys()
-			if got := set(w.shard.consumer["g"].byID["b"].assigned); len(got) != 2 {
+			if got := set(w.shard.consumer["g"].membersByID["b"].assigned); len(got) != 2 {
 				t.Errorf("%q, then %q: the only member owns %v, want both partitions", displaced, next, got)
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -17,25 +16,27 @@ const txnTopicIDVersion = 6
 
 func init() {
 	register((*Shard).txnOffsetCommit, coordination.Routing[*kmsg.TxnOffsetCommitRequest, *kmsg.TxnOffsetCommitResponse]{
-		Key: func(r *kmsg.TxnOffsetCommitRequest) (string, error) { return nonEmpty(r.Group) },
+		Key: func(r *kmsg.TxnOffsetCommitRequest) (string, error) { return requireGroupID(r.Group) },
 	})
 }
 
 // txnOffsetCommit writes offsets that stay pending until the transaction's marker. The caller has verified
 // that this partition of __consumer_offsets is part of the producer's open transaction.
 func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOffsetCommitRequest, at Moment, out *Out) {
-	// commit, which OffsetCommit also uses, builds the records without writing them, and puts the error of
-	// each partition in result. It takes the outcome of the member's validation, and returns an error only
-	// if the whole request is rejected.
-	plain, result := plainCommit(req), &kmsg.OffsetCommitResponse{}
-	records, err := s.commit(plain, result, s.validateTxnCommit(plain, at), at)
+	// Build the records as for an OffsetCommit. The error of each partition goes in result, and err rejects
+	// the whole request.
+	commitReq := toOffsetCommit(req)
+	memberErr := s.validateTxnCommit(commitReq, at)
+	result := &kmsg.OffsetCommitResponse{}
+	records, err := s.buildCommitRecords(commitReq, result, memberErr, at)
+
 	resp := &kmsg.TxnOffsetCommitResponse{Version: req.Version}
 	for _, t := range result.Topics {
-		rt := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
+		topic := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
-			rt.Partitions = append(rt.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition(p))
+			topic.Partitions = append(topic.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition(p))
 		}
-		resp.Topics = append(resp.Topics, rt)
+		resp.Topics = append(resp.Topics, topic)
 	}
 	// Older clients do not know these two errors.
 	if req.Version < txnTopicIDVersion && (errors.Is(err, wire.ErrStaleMemberEpoch) || errors.Is(err, wire.ErrGroupNotFound)) {
@@ -56,28 +57,28 @@ func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOff
 func failKnownPartitions(resp *kmsg.TxnOffsetCommitResponse, err error) {
 	for _, t := range resp.Topics {
 		for i, p := range t.Partitions {
-			if p.ErrorCode != wire.Code(metadata.ErrUnknownTopic) && p.ErrorCode != wire.Code(metadata.ErrUnknownTopicID) {
+			if !isUnknownPartition(p.ErrorCode) {
 				t.Partitions[i].ErrorCode = wire.Code(err)
 			}
 		}
 	}
 }
 
-// plainCommit returns the OffsetCommit with the same member and offsets, so that both APIs share their
+// toOffsetCommit returns the OffsetCommit with the same member and offsets, so that both APIs share their
 // validation. Its version is 10 if topics are named by id, and otherwise 8.
-func plainCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
-	plain := &kmsg.OffsetCommitRequest{Version: 8, Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
+func toOffsetCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
+	commitReq := &kmsg.OffsetCommitRequest{Version: 8, Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
 	if req.Version >= txnTopicIDVersion {
-		plain.Version = 10
+		commitReq.Version = 10
 	}
 	for _, t := range req.Topics {
-		pt := kmsg.OffsetCommitRequestTopic{Topic: t.Topic, TopicID: t.TopicID}
+		topic := kmsg.OffsetCommitRequestTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
-			pt.Partitions = append(pt.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata})
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata})
 		}
-		plain.Topics = append(plain.Topics, pt)
+		commitReq.Topics = append(commitReq.Topics, topic)
 	}
-	return plain
+	return commitReq
 }
 
 // validateTxnCommit fences by generation or member epoch (KIP-447). Unlike a plain commit,

@@ -27,7 +27,7 @@ func NewRequest() kmsg.Request {
 // IsRequest reports whether req asks for a Status.
 func IsRequest(req kmsg.Request) bool {
 	r, ok := req.(*kmsg.DescribeLogDirsRequest)
-	return ok && len(tagged(&r.UnknownTags)) > 0
+	return ok && len(statusTagValue(&r.UnknownTags)) > 0
 }
 
 // Response returns the response to req that carries s.
@@ -40,7 +40,7 @@ func (s *Status) Response(req kmsg.Request) *kmsg.DescribeLogDirsResponse {
 
 // StatusOf returns the Status in a response, or nil if there is none.
 func StatusOf(resp *kmsg.DescribeLogDirsResponse) (*Status, error) {
-	text := tagged(&resp.UnknownTags)
+	text := statusTagValue(&resp.UnknownTags)
 	if text == nil {
 		return nil, nil
 	}
@@ -51,7 +51,7 @@ func StatusOf(resp *kmsg.DescribeLogDirsResponse) (*Status, error) {
 	return s, nil
 }
 
-func tagged(tags *kmsg.Tags) (value []byte) {
+func statusTagValue(tags *kmsg.Tags) (value []byte) {
 	tags.Each(func(key uint32, v []byte) {
 		if key == statusTag {
 			value = v

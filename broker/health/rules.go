@@ -77,7 +77,7 @@ func DefaultRules() []Rule {
 		{Kind: NoLeader, Severity: Critical, ForMs: 30 * second, Doc: "a partition has no leader"},
 		{Kind: UnderMinISR, Severity: Critical, ForMs: 30 * second, Doc: "a partition has fewer in-sync replicas than min.insync.replicas"},
 		{Kind: DiskFull, Severity: Critical, Doc: "a node has no space for produced records"},
-		// The wait lets the node's report, which has the cause, catch up with the metadata.
+		// ForMs lets the node's report, which has the cause, catch up with the metadata.
 		{Kind: LogDirOffline, Severity: Critical, ForMs: 10 * second, Doc: "a data directory has failed, and its replicas are offline"},
 		{Kind: Corruption, Severity: Critical, Doc: "a replica is corrupt or unreadable"},
 		{Kind: ReplicaDiverged, Severity: Critical, Doc: "a follower has committed records that its leader lacks"},
@@ -102,7 +102,8 @@ func DefaultRules() []Rule {
 	}
 	for i := range rules {
 		r := &rules[i]
-		r.Enabled, r.KeepMs = true, 30*second
+		r.Enabled = true
+		r.KeepMs = 30 * second
 		if r.Severity == "" {
 			r.Severity = Warning
 		}
@@ -121,14 +122,14 @@ const (
 func ParseRules(lists ...string) (rules []Rule, err error) {
 	rules = DefaultRules()
 	for _, list := range lists {
-		err = cmp.Or(err, override(rules, list))
+		err = cmp.Or(err, applyOverrides(rules, list))
 	}
 	return rules, err
 }
 
-// override applies one value of pawl.alert.rules to rules, in place. It skips invalid entries, and returns
+// applyOverrides applies one value of pawl.alert.rules to rules, in place. It skips invalid entries, and returns
 // the error of the first.
-func override(rules []Rule, list string) error {
+func applyOverrides(rules []Rule, list string) error {
 	return eachEntry(list, func(entry string) error {
 		target, value, hasValue := strings.Cut(entry, "=")
 		name, field, hasField := strings.Cut(strings.TrimSpace(target), ".")
@@ -144,7 +145,7 @@ func override(rules []Rule, list string) error {
 			selected = rules[i : i+1]
 		}
 		for i := range selected {
-			if err := selected[i].set(field, strings.TrimSpace(value)); err != nil {
+			if err := selected[i].setField(field, strings.TrimSpace(value)); err != nil {
 				return fmt.Errorf("alert rule %q: %w", name, err)
 			}
 		}
@@ -153,19 +154,18 @@ func override(rules []Rule, list string) error {
 }
 
 // eachEntry calls parse for all entries of a list and returns the first error.
-func eachEntry(list string, parse func(string) error) (first error) {
+func eachEntry(list string, parse func(string) error) (firstErr error) {
 	if len(list) > maxSettingBytes {
 		return fmt.Errorf("the list is longer than %d bytes", maxSettingBytes)
 	}
 	for entry := range strings.SplitSeq(list, ",") {
-		if entry = strings.TrimSpace(entry); entry == "" {
+		entry = strings.TrimSpace(entry)
+		if entry == "" {
 			continue
 		}
-		if err := parse(entry); first == nil {
-			first = err
-		}
+		firstErr = cmp.Or(firstErr, parse(entry))
 	}
-	return first
+	return firstErr
 }
 
 func findRule(rules []Rule, kind Kind) (int, error) {
@@ -176,7 +176,7 @@ func findRule(rules []Rule, kind Kind) (int, error) {
 	return i, nil
 }
 
-func (r *Rule) set(field, value string) error {
+func (r *Rule) setField(field, value string) error {
 	switch field {
 	case "enabled":
 		if value != "true" && value != "false" {
@@ -199,16 +199,16 @@ func (r *Rule) set(field, value string) error {
 			r.KeepMs = d.Milliseconds()
 		}
 	case "threshold":
-		most := int64(math.MaxInt64)
+		maxThreshold := int64(math.MaxInt64)
 		switch r.Unit {
 		case "":
 			return errors.New("it has no threshold")
 		case "percent":
-			most = 100
+			maxThreshold = 100
 		}
 		n, err := strconv.ParseInt(value, 10, 64)
-		if err != nil || n < 0 || n > most {
-			return fmt.Errorf("threshold must be an integer from 0 to %d (%s)", most, r.Unit)
+		if err != nil || n < 0 || n > maxThreshold {
+			return fmt.Errorf("threshold must be an integer from 0 to %d (%s)", maxThreshold, r.Unit)
 		}
 		r.Threshold = n
 	default:

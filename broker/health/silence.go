@@ -22,23 +22,29 @@ type Silence struct {
 
 // Matches reports whether the silence applies to an alert, regardless of the time.
 func (s Silence) Matches(a *Alert) bool {
-	return (s.Kind == "" || s.Kind == a.Kind) && (s.Group == "" || s.Group == a.Group) &&
-		(s.Node == nil || a.Node != nil && *s.Node == *a.Node)
+	kindMatches := s.Kind == "" || s.Kind == a.Kind
+	groupMatches := s.Group == "" || s.Group == a.Group
+	nodeMatches := s.Node == nil || (a.Node != nil && *s.Node == *a.Node)
+	return kindMatches && groupMatches && nodeMatches
 }
 
 // Encode returns the silence as an entry of pawl.alert.silences: a URL query string,
 // which never contains the list's separator.
 func (s Silence) Encode() string {
-	v := url.Values{"id": {s.ID}, "endsAt": {strconv.FormatInt(s.EndsAt, 10)}}
-	for _, field := range [][2]string{{"kind", string(s.Kind)}, {"group", s.Group}, {"comment", s.Comment}} {
-		if field[1] != "" {
-			v.Set(field[0], field[1])
-		}
+	query := url.Values{"id": {s.ID}, "endsAt": {strconv.FormatInt(s.EndsAt, 10)}}
+	if s.Kind != "" {
+		query.Set("kind", string(s.Kind))
+	}
+	if s.Group != "" {
+		query.Set("group", s.Group)
+	}
+	if s.Comment != "" {
+		query.Set("comment", s.Comment)
 	}
 	if s.Node != nil {
-		v.Set("node", strconv.Itoa(int(*s.Node)))
+		query.Set("node", strconv.Itoa(int(*s.Node)))
 	}
-	return v.Encode()
+	return query.Encode()
 }
 
 // ParseSilences parses a value of pawl.alert.silences. With an error it returns the
@@ -56,22 +62,24 @@ func ParseSilences(list string) (silences []Silence, err error) {
 }
 
 func parseSilence(entry string) (Silence, error) {
-	v, err := url.ParseQuery(entry)
-	s := Silence{ID: v.Get("id"), Kind: Kind(v.Get("kind")), Group: v.Get("group"), Comment: v.Get("comment")}
+	query, err := url.ParseQuery(entry)
+	s := Silence{ID: query.Get("id"), Kind: Kind(query.Get("kind")), Group: query.Get("group"), Comment: query.Get("comment")}
 	if err != nil {
 		return s, err
 	}
 	// A misspelled matcher must not widen the silence to all alerts.
-	for _, key := range slices.Sorted(maps.Keys(v)) {
-		if !slices.Contains([]string{"id", "kind", "node", "group", "endsAt", "comment"}, key) || len(v[key]) > 1 {
+	for _, key := range slices.Sorted(maps.Keys(query)) {
+		known := slices.Contains([]string{"id", "kind", "node", "group", "endsAt", "comment"}, key)
+		if !known || len(query[key]) > 1 {
 			return s, fmt.Errorf("unknown or repeated field %.64q", key)
 		}
 	}
-	if s.EndsAt, err = strconv.ParseInt(v.Get("endsAt"), 10, 64); err != nil || s.ID == "" {
+	s.EndsAt, err = strconv.ParseInt(query.Get("endsAt"), 10, 64)
+	if err != nil || s.ID == "" {
 		return s, errors.New("want id=TEXT&endsAt=MILLISECONDS")
 	}
-	if v.Has("node") {
-		n, err := strconv.ParseUint(v.Get("node"), 10, 31)
+	if query.Has("node") {
+		n, err := strconv.ParseUint(query.Get("node"), 10, 31)
 		if err != nil {
 			return s, errors.New("node must be a node id")
 		}

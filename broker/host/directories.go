@@ -5,9 +5,8 @@ package host
 // is to write it.
 //
 // There are two phases, so that a wrong log.dirs is rejected before anything has changed on disk:
-//  1. Read each identity (examine), and check that the directories belong together (sharedClusterID,
-//     checkMetadataLog, checkPresent).
-//  2. Lock the directories, and format those that are new (lockAndIdentify).
+//  1. Read each identity, and check that the directories belong together.
+//  2. Lock the directories, and format those that are new.
 
 import (
 	"cmp"
@@ -51,17 +50,18 @@ func OpenDirectories(roots []string, node metadata.NodeID, clusterID, defaultClu
 	dirs := make([]*Directory, len(roots))
 	for i, root := range roots {
 		dirs[i] = &Directory{Path: root, FS: vfs.OS(root)}
-		if err := dirs[i].examine(node, clusterID); err != nil && (i == 0 || isForeign(err)) {
-			return nil, directoryError(root, err)
-		} else if err != nil {
+		if err := dirs[i].readAndCheckIdentity(node, clusterID); err != nil {
+			if i == 0 || isWrongOwner(err) {
+				return nil, directoryError(root, err)
+			}
 			dirs[i].Failure = directoryError(root, err)
 		}
 	}
 	sharedID, err := sharedClusterID(dirs)
-	if err := cmp.Or(err, checkMetadataLog(roots), checkPresent(roots)); err != nil {
+	if err := cmp.Or(err, checkMetadataLog(roots), checkAllExist(roots)); err != nil {
 		return nil, err
 	}
-	if err := lockAndIdentify(dirs, node, clusterID, cmp.Or(sharedID, defaultClusterID)); err != nil {
+	if err := lockAndFormat(dirs, node, clusterID, cmp.Or(sharedID, defaultClusterID)); err != nil {
 		for _, d := range dirs {
 			d.Close()
 		}
@@ -76,16 +76,20 @@ func CheckDistinct(roots []string) error {
 	if len(roots) == 0 || len(roots) > job.MaxDirs {
 		return fmt.Errorf("%w: it has %d, want 1 to %d", ErrDirectoryList, len(roots), job.MaxDirs)
 	}
-	paths, infos := make([]string, len(roots)), make([]fs.FileInfo, len(roots))
+	paths := make([]string, len(roots))
+	infos := make([]fs.FileInfo, len(roots))
 	for i, root := range roots {
-		paths[i] = strings.TrimSuffix(resolve(root), string(filepath.Separator)) + string(filepath.Separator)
+		paths[i] = strings.TrimSuffix(resolvePath(root), string(filepath.Separator)) + string(filepath.Separator)
 		infos[i], _ = os.Stat(root) // identifies a directory that is mounted twice
 	}
 	for i := range roots {
 		for j := range roots {
+			if i == j {
+				continue
+			}
+			sameFile := infos[i] != nil && infos[j] != nil && os.SameFile(infos[i], infos[j])
 			switch {
-			case i == j:
-			case paths[i] == paths[j] || infos[i] != nil && infos[j] != nil && os.SameFile(infos[i], infos[j]):
+			case paths[i] == paths[j] || sameFile:
 				return fmt.Errorf("%w: %s and %s are the same directory; list it once", ErrDirectoryList, roots[i], roots[j])
 			case strings.HasPrefix(paths[i], paths[j]):
 				return fmt.Errorf("%w: %s is inside %s; use directories that do not contain each other", ErrDirectoryList, roots[i], roots[j])
@@ -95,8 +99,8 @@ func CheckDistinct(roots []string) error {
 	return nil
 }
 
-// resolve returns an absolute path in which the part that exists has no symbolic links.
-func resolve(path string) string {
+// resolvePath returns an absolute path in which the part that exists has no symbolic links.
+func resolvePath(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		path = abs
 	}
@@ -104,16 +108,16 @@ func resolve(path string) string {
 		return resolved
 	}
 	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolve(parent), filepath.Base(path))
+		return filepath.Join(resolvePath(parent), filepath.Base(path))
 	}
 	return path
 }
 
-// examine sets d.Identity if the directory has an identity (meta.properties, or its backup copy), and
+// readAndCheckIdentity sets d.Identity if the directory has an identity (meta.properties, or its backup copy), and
 // checks that it belongs to this node and cluster. It changes nothing on disk. A directory without an
 // identity is accepted if it is missing or has no data, or if the operator has given clusterID.
-func (d *Directory) examine(node metadata.NodeID, clusterID string) error {
-	if missing(d.Path) {
+func (d *Directory) readAndCheckIdentity(node metadata.NodeID, clusterID string) error {
+	if isMissing(d.Path) {
 		return nil
 	}
 	fsys := ReadOnly(d.Path)
@@ -132,15 +136,15 @@ func (d *Directory) examine(node metadata.NodeID, clusterID string) error {
 	return id.checkOwner(node, clusterID)
 }
 
-// foreignError marks a directory that is intact, but is not this node's to use.
-type foreignError struct{ error }
+// wrongOwnerError marks a directory that is intact, but is not this node's to use.
+type wrongOwnerError struct{ error }
 
-func (e foreignError) Unwrap() error { return e.error }
+func (e wrongOwnerError) Unwrap() error { return e.error }
 
-// isForeign reports whether err says that a directory belongs to another node, cluster or program, or was
+// isWrongOwner reports whether err says that a directory belongs to another node, cluster or program, or was
 // written by a release with another format. Such an error stops the start, whichever directory it is for.
-func isForeign(err error) bool {
-	return errors.As(err, new(foreignError)) || errors.Is(err, errMetaVersion)
+func isWrongOwner(err error) bool {
+	return errors.As(err, new(wrongOwnerError)) || errors.Is(err, errMetaVersion)
 }
 
 // sharedClusterID returns the cluster id of the directories that have an identity, or "" if none
@@ -150,8 +154,9 @@ func sharedClusterID(dirs []*Directory) (string, error) {
 	if len(known) == 0 {
 		return "", nil
 	}
+	first := known[0]
 	for i, d := range known {
-		if first := known[0]; d.ClusterID != first.ClusterID {
+		if d.ClusterID != first.ClusterID {
 			return "", fmt.Errorf("%s: %w: it belongs to cluster %s, and %s to cluster %s; remove the wrong one from log.dirs",
 				d.Path, ErrDirectory, d.ClusterID, first.Path, first.ClusterID)
 		}
@@ -162,7 +167,7 @@ func sharedClusterID(dirs []*Directory) (string, error) {
 			}
 		}
 	}
-	return known[0].ClusterID, nil
+	return first.ClusterID, nil
 }
 
 // HoldsMetadataLog reports whether the data directory root has records of the metadata log.
@@ -175,82 +180,86 @@ func HoldsMetadataLog(root string) bool {
 // too, but only after the other directories had been formatted and their clean-shutdown markers removed.
 func checkMetadataLog(roots []string) error {
 	i := slices.IndexFunc(roots[1:], HoldsMetadataLog)
-	switch {
-	case i < 0:
+	if i < 0 {
 		return nil
-	case HoldsMetadataLog(roots[0]):
+	}
+	expected, actual := roots[0], roots[1+i]
+	if HoldsMetadataLog(expected) {
 		return fmt.Errorf("%w: it is expected in %s, which has one, but so has %s; if the node was once started without %[2]s, rename the folder quorum in %[3]s; "+
 			"if it was once started without %[3]s, rename the one in %[2]s and set metadata.log.dir=%[3]s; keep both directories, since they may hold replicas",
-			broker.ErrMetadataLogElsewhere, roots[0], roots[1+i])
+			broker.ErrMetadataLogElsewhere, expected, actual)
 	}
 	return fmt.Errorf("%w: %s has it, but it is expected in %s; set metadata.log.dir=%[2]s, or unset metadata.log.dir and list %[2]s first in log.dirs; "+
 		"to put the metadata log on another disk, move the whole directory %[2]s there while the node is stopped, and change its path in the configuration",
-		broker.ErrMetadataLogElsewhere, roots[1+i], roots[0])
+		broker.ErrMetadataLogElsewhere, actual, expected)
 }
 
-// checkPresent rejects a directory that does not exist, because its disk may not be mounted. On a first
+// checkAllExist rejects a directory that does not exist, because its disk may not be mounted. On a first
 // start, when no directory has been used, missing ones are allowed.
-func checkPresent(roots []string) error {
+func checkAllExist(roots []string) error {
 	used := func(root string) bool {
 		data, _ := hasData(vfs.OS(root))
 		return data || Formatted(root)
 	}
-	if i := slices.IndexFunc(roots, missing); i >= 0 && slices.ContainsFunc(roots, used) {
+	if i := slices.IndexFunc(roots, isMissing); i >= 0 && slices.ContainsFunc(roots, used) {
 		return fmt.Errorf("data directory %s does not exist: mount its disk, create it if the disk is new or replaced, or remove it from log.dirs", roots[i])
 	}
 	return nil
 }
 
-func missing(root string) bool {
+func isMissing(root string) bool {
 	_, err := os.Stat(root)
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// lockAndIdentify locks every usable directory, and then reads or writes its identity.
+// lockAndFormat locks every usable directory, and then reads or writes its identity.
 //
 // Locking creates a missing directory, so all of them exist before any is formatted. Otherwise a crash could
-// leave one formatted and another missing, which checkPresent would reject at the next start.
-func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
+// leave one formatted and another missing, which checkAllExist would reject at the next start.
+func lockAndFormat(dirs []*Directory, node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	for i, d := range dirs {
 		if d.Failure != nil {
 			continue
 		}
-		// A failure to lock stops the start if this is the first directory, if another process holds the
-		// lock, or if the directory could not be created. Any other failure only takes this directory
-		// offline.
-		if d.lock, err = vfs.Lock(d.Path); err != nil && (i == 0 || errors.Is(err, vfs.ErrLocked) || missing(d.Path)) {
-			return withRemedy(d.Path, err)
-		} else if err != nil {
-			d.Failure = withRemedy(d.Path, err)
+		d.lock, err = vfs.Lock(d.Path)
+		if err == nil {
+			continue
 		}
+		// Startup fails if this is the first directory, if another process holds the lock, or if the
+		// directory could not be created. Any other failure only takes this directory offline.
+		if i == 0 || errors.Is(err, vfs.ErrLocked) || isMissing(d.Path) {
+			return withRemedy(d.Path, err)
+		}
+		d.Failure = withRemedy(d.Path, err)
 	}
-	if err := dirs[0].identify(node, clusterID, defaultClusterID); err != nil {
+	if err := dirs[0].loadOrCreateIdentity(node, clusterID, defaultClusterID); err != nil {
 		return directoryError(dirs[0].Path, err)
 	}
 	for _, d := range dirs[1:] {
 		if d.Failure != nil {
 			continue
 		}
-		// identify sets d.First if it has just formatted a new directory; that does not refer to the position
-		// in dirs. Only a directory that was in use can have been emptied. Both calls overwrite d.Identity,
-		// so after a failure it is reset to what examine read from disk.
-		stored := d.Identity
-		if err = d.identify(node, dirs[0].ClusterID, ""); err == nil && !d.First {
-			err = d.renewIfEmptied()
+		storedIdentity := d.Identity // the calls below overwrite it, even if they fail
+		err = d.loadOrCreateIdentity(node, dirs[0].ClusterID, "")
+		newlyFormatted := d.First
+		if err == nil && !newlyFormatted {
+			err = d.assignNewIDIfEmptied()
 		}
-		if isForeign(err) {
+		if isWrongOwner(err) {
 			return directoryError(d.Path, err)
-		} else if err != nil {
-			d.Identity, d.Failure = stored, directoryError(d.Path, err)
+		}
+		if err != nil {
+			d.Identity = storedIdentity
+			d.Failure = directoryError(d.Path, err)
 		}
 	}
 	return nil
 }
 
-// renewIfEmptied detects a directory whose contents were deleted: it still has an identity, but neither logs
+// assignNewIDIfEmptied detects a directory whose contents were deleted: it still has an identity, but neither logs
 // nor the checkpoint file of the storage engine. It gives that directory a new id, so that the controller
 // treats its replicas as lost. Under the old id they would count as complete and empty.
-func (d *Directory) renewIfEmptied() error {
+func (d *Directory) assignNewIDIfEmptied() error {
 	names, err := d.FS.List(".")
 	if err != nil || slices.Contains(names, "checkpoint") {
 		return err
@@ -258,11 +267,13 @@ func (d *Directory) renewIfEmptied() error {
 	if used, err := hasData(d.FS); used || err != nil {
 		return err
 	}
-	d.DirectoryID, d.QuorumID, d.Emptied = newID(), "", true
-	if err := format(d.FS, d.Identity); err != nil {
+	d.DirectoryID = newID()
+	d.QuorumID = ""
+	d.Emptied = true
+	if err := writeMetaProperties(d.FS, d.Identity); err != nil {
 		return err
 	}
-	// Update the backup copy of meta.properties. Unlike saveCopy, writeCopy fails on a full disk, as it
+	// Update the backup copy of meta.properties. Unlike updateBackup, writeBackup fails on a full disk, as it
 	// must here: the next start would restore the old id from the old copy.
-	return writeCopy(d.FS, d.Identity)
+	return writeBackup(d.FS, d.Identity)
 }

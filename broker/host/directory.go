@@ -1,7 +1,7 @@
 package host
 
 // This file locks one data directory, and reads and writes its identity in meta.properties.
-// To format a directory is to write that file. "The copy" is its checksummed backup (identity_copy.go).
+// To format a directory is to write that file. It has a checksummed backup copy (identity_copy.go).
 
 import (
 	"bufio"
@@ -31,12 +31,12 @@ var ErrDirectory = errors.New("data directory does not belong to this node")
 
 var errMetaVersion = errors.New("unsupported version")
 
-// metaName is the file that holds a data directory's Identity. It has Kafka's name and
+// metaFileName is the file that holds a data directory's Identity. It has Kafka's name and
 // format.
 const (
-	metaName    = "meta.properties"
-	metaTemp    = metaName + ".tmp"
-	metaVersion = "1"
+	metaFileName     = "meta.properties"
+	metaTempFileName = metaFileName + ".tmp"
+	metaVersion      = "1"
 )
 
 // Identity names a data directory, and the node and cluster that own it.
@@ -83,9 +83,9 @@ func OpenDirectory(root string, node metadata.NodeID, clusterID, defaultClusterI
 
 // Formatted reports whether root is a data directory that has been used before.
 func Formatted(root string) bool {
-	_, err := os.Stat(filepath.Join(root, metaName))
+	_, err := os.Stat(filepath.Join(root, metaFileName))
 	if err != nil {
-		_, err = os.Stat(filepath.Join(root, copyName))
+		_, err = os.Stat(filepath.Join(root, backupFileName))
 	}
 	return err == nil
 }
@@ -101,7 +101,7 @@ func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, de
 		return nil, withRemedy(root, err)
 	}
 	d := &Directory{Path: root, FS: fsys, lock: lock}
-	if err := d.identify(node, clusterID, defaultClusterID); err != nil {
+	if err := d.loadOrCreateIdentity(node, clusterID, defaultClusterID); err != nil {
 		lock.Close()
 		return nil, directoryError(root, err)
 	}
@@ -143,13 +143,14 @@ func withRemedy(root string, err error) error {
 // already. It leaves d unchanged. The write is not durable at once, so a crash may undo it.
 func (d *Directory) WriteQuorumID(quorumID [16]byte) error {
 	id := d.Identity
-	if id.QuorumID = base64.RawURLEncoding.EncodeToString(quorumID[:]); id == d.Identity {
+	id.QuorumID = base64.RawURLEncoding.EncodeToString(quorumID[:])
+	if id == d.Identity {
 		return nil
 	}
-	if err := format(d.FS, id); err != nil {
+	if err := writeMetaProperties(d.FS, id); err != nil {
 		return err
 	}
-	return saveCopy(d.FS, id)
+	return updateBackup(d.FS, id)
 }
 
 // Close releases the directory's lock.
@@ -160,20 +161,20 @@ func (d *Directory) Close() error {
 	return d.lock.Close()
 }
 
-// identify sets d.Identity, d.First and d.Restored. It reads the directory's identity, or creates one, and
+// loadOrCreateIdentity sets d.Identity, d.First and d.Restored. It reads the directory's identity, or creates one, and
 // checks its owner. It then writes meta.properties if that is new or damaged, and brings the copy up to
 // date. A directory that has data but no identity is rejected unless clusterID is given.
-func (d *Directory) identify(node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
+func (d *Directory) loadOrCreateIdentity(node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	d.Identity, d.Restored, err = CheckIdentity(d.FS)
-	// errNoIdentity means that neither meta.properties nor its copy exists. The result of hasData then
-	// replaces err.
 	if errors.Is(err, errNoIdentity) {
 		var used bool
-		if used, err = hasData(d.FS); used && clusterID == "" {
+		used, err = hasData(d.FS) // replaces errNoIdentity
+		if used && clusterID == "" {
 			return errNoIdentity
 		}
 		d.Identity = Identity{ClusterID: cmp.Or(clusterID, defaultClusterID, newID()), Node: node, DirectoryID: newID()}
-		if d.First = !used; used {
+		d.First = !used
+		if used {
 			d.Restored = "missing, and so is its copy"
 		}
 	}
@@ -181,20 +182,20 @@ func (d *Directory) identify(node metadata.NodeID, clusterID, defaultClusterID s
 		return err
 	}
 	if d.First || d.Restored != "" {
-		if err := format(d.FS, d.Identity); err != nil {
+		if err := writeMetaProperties(d.FS, d.Identity); err != nil {
 			return err
 		}
 	}
-	return saveCopy(d.FS, d.Identity)
+	return updateBackup(d.FS, d.Identity)
 }
 
 // checkOwner returns an error unless the identity is of node and, if it is given, of clusterID.
 func (id Identity) checkOwner(node metadata.NodeID, clusterID string) error {
 	switch {
 	case id.Node != node:
-		return foreignError{fmt.Errorf("%w: it belongs to node %d, not %d; give every node a directory of its own", ErrDirectory, id.Node, node)}
+		return wrongOwnerError{fmt.Errorf("%w: it belongs to node %d, not %d; give every node a directory of its own", ErrDirectory, id.Node, node)}
 	case clusterID != "" && id.ClusterID != clusterID:
-		return foreignError{fmt.Errorf("%w: it belongs to cluster %s, not %s", ErrDirectory, id.ClusterID, clusterID)}
+		return wrongOwnerError{fmt.Errorf("%w: it belongs to cluster %s, not %s", ErrDirectory, id.ClusterID, clusterID)}
 	}
 	return nil
 }
@@ -212,34 +213,36 @@ func (id Identity) String() string {
 // from another release, and the error then matches errMetaVersion. Any other error means a damaged file.
 func parseIdentity(text []byte) (Identity, error) {
 	values := map[string]string{}
-	for s := bufio.NewScanner(textfile.NewReader(bytes.NewReader(text))); s.Scan(); {
-		line := strings.TrimSpace(s.Text())
+	scanner := bufio.NewScanner(textfile.NewReader(bytes.NewReader(text)))
+	for scanner.Scan() {
+		line := strings.TrimSpace(scanner.Text())
 		if key, value, ok := strings.Cut(line, "="); ok && line[0] != '#' {
 			values[strings.TrimSpace(key)] = strings.TrimSpace(value)
 		}
 	}
 	version := values["version"]
 	if _, err := strconv.ParseUint(version, 10, 32); err == nil && version != metaVersion {
-		return Identity{}, fmt.Errorf("%w: %s has %w %q, want %s: run the release that wrote it", ErrDirectory, metaName, errMetaVersion, version, metaVersion)
+		return Identity{}, fmt.Errorf("%w: %s has %w %q, want %s: run the release that wrote it", ErrDirectory, metaFileName, errMetaVersion, version, metaVersion)
 	}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)
 	if err != nil || version != metaVersion || values["cluster.id"] == "" || values["directory.id"] == "" {
-		return Identity{}, fmt.Errorf("%w: %s lacks a version, node.id, cluster.id or directory.id", ErrDirectory, metaName)
+		return Identity{}, fmt.Errorf("%w: %s lacks a version, node.id, cluster.id or directory.id", ErrDirectory, metaFileName)
 	}
 	id := Identity{ClusterID: values["cluster.id"], Node: metadata.NodeID(node), DirectoryID: values["directory.id"]}
-	if own := values["pawl.directory.id"]; own != "" {
-		id.DirectoryID, id.QuorumID = own, id.DirectoryID
+	if pawlID := values["pawl.directory.id"]; pawlID != "" {
+		id.QuorumID = values["directory.id"]
+		id.DirectoryID = pawlID
 	}
 	return id, nil
 }
 
-// format replaces meta.properties atomically. It does not sync the directory, because
+// writeMetaProperties replaces meta.properties atomically. It does not sync the directory, because
 // storage.Open always does.
-func format(fsys vfs.FS, id Identity) error {
-	if err := fsys.Remove(metaTemp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func writeMetaProperties(fsys vfs.FS, id Identity) error {
+	if err := fsys.Remove(metaTempFileName); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	f, err := fsys.Create(metaTemp)
+	f, err := fsys.Create(metaTempFileName)
 	if err != nil {
 		return err
 	}
@@ -248,9 +251,9 @@ func format(fsys vfs.FS, id Identity) error {
 		err = f.Sync()
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", metaTemp, err)
+		return fmt.Errorf("write %s: %w", metaTempFileName, err)
 	}
-	return fsys.Rename(metaTemp, metaName)
+	return fsys.Rename(metaTempFileName, metaFileName)
 }
 
 func readFile(fsys vfs.FS, name string) ([]byte, error) {
@@ -301,10 +304,10 @@ func DeriveClusterID(seed string) string {
 // Bytes returns DirectoryID as the 16 bytes that the protocol carries. An id in any other
 // form, which only another program can have written, is hashed to 16 bytes.
 func (id Identity) Bytes() [16]byte {
-	p, err := base64.RawURLEncoding.DecodeString(id.DirectoryID)
-	if err != nil || len(p) != 16 {
+	decoded, err := base64.RawURLEncoding.DecodeString(id.DirectoryID)
+	if err != nil || len(decoded) != 16 {
 		sum := sha256.Sum256([]byte(id.DirectoryID))
 		return [16]byte(sum[:16])
 	}
-	return [16]byte(p)
+	return [16]byte(decoded)
 }

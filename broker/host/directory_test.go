@@ -57,7 +57,7 @@ func TestDirectoryOfUnknownFormIsRefused(t *testing.T) {
 		"not a number": "version=1\nnode.id=one\ncluster.id=x\ndirectory.id=y\n",
 	} {
 		root := t.TempDir()
-		if err := os.WriteFile(filepath.Join(root, metaName), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(root, metaFileName), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := OpenDirectory(root, 1, "", ""); !errors.Is(err, ErrDirectory) {
@@ -69,7 +69,7 @@ func TestDirectoryOfUnknownFormIsRefused(t *testing.T) {
 func TestDirectoryThatKafkaFormattedIsRead(t *testing.T) {
 	root := t.TempDir()
 	const text = "#\n#Tue Dec 01 12:00:00 UTC 2026\ncluster.id = MkU3OEVBNTcwNTJENDM2Qg\nversion=1\ndirectory.id=kUQpzCrVzBv0mmWoPLDVqw\nnode.id=1\n"
-	if err := os.WriteFile(filepath.Join(root, metaName), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(root, metaFileName), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	d, err := OpenDirectory(root, 1, "", "")
@@ -92,7 +92,7 @@ func TestIdentityReadsWhatItWrites(t *testing.T) {
 
 func TestFormatSurvivesACrashBeforeTheRename(t *testing.T) {
 	root := t.TempDir()
-	if err := os.WriteFile(filepath.Join(root, metaTemp), []byte("half"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(root, metaTempFileName), []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	d, err := OpenDirectory(root, 1, "", "")

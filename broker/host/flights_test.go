@@ -34,10 +34,10 @@ func (p *plane) Finish() []job.Result { <-p.may; return p.results(false) }
 // TestEarlyResultsComeBeforeTheSync has as many groups as may overlap begin before the
 // first is finished.
 func TestEarlyResultsComeBeforeTheSync(t *testing.T) {
-	const n = job.MaxFlights + 6
+	const n = job.MaxInFlightCommits + 6
 	may := make(chan struct{}, n)
 	cfg := config(t)
-	cfg.Begin = func(jobs []job.Job) (Flight, []job.Job) {
+	cfg.Begin = func(jobs []job.Job) (CommitGroup, []job.Job) {
 		return &plane{jobs: slices.Clone(jobs), may: may}, nil
 	}
 	var order []string
@@ -57,10 +57,10 @@ func TestEarlyResultsComeBeforeTheSync(t *testing.T) {
 			}
 			order = append(order, fmt.Sprint("early ", end))
 			switch early++; {
-			case early < job.MaxFlights:
+			case early < job.MaxInFlightCommits:
 				no.env.Disk.Submit(job.Truncate{End: end + 1})
-			case early == job.MaxFlights:
-				for i := range record.Offset(n - job.MaxFlights) {
+			case early == job.MaxInFlightCommits:
+				for i := range record.Offset(n - job.MaxInFlightCommits) {
 					no.env.Disk.Submit(job.Truncate{End: end + 1 + i})
 				}
 				for range n {
@@ -84,8 +84,8 @@ func TestEarlyResultsComeBeforeTheSync(t *testing.T) {
 // TestWhatQueuesUpWhileAllAreOnTheirWayIsOneGroup has the lane wait with one job while
 // others come.
 func TestWhatQueuesUpWhileAllAreOnTheirWayIsOneGroup(t *testing.T) {
-	t.Run("small", func(t *testing.T) { whatQueuesUpIsOneGroup(t, false, job.MaxFlights) })
-	t.Run("large", func(t *testing.T) { whatQueuesUpIsOneGroup(t, true, job.MaxLargeFlights+1) })
+	t.Run("small", func(t *testing.T) { whatQueuesUpIsOneGroup(t, false, job.MaxInFlightCommits) })
+	t.Run("large", func(t *testing.T) { whatQueuesUpIsOneGroup(t, true, job.MaxLargeInFlightCommits+1) })
 }
 
 func whatQueuesUpIsOneGroup(t *testing.T, large bool, most int) {
@@ -94,7 +94,7 @@ func whatQueuesUpIsOneGroup(t *testing.T, large bool, most int) {
 		may := make(chan struct{})
 		cfg := config(t)
 		var groups []int
-		cfg.Begin = func(jobs []job.Job) (Flight, []job.Job) {
+		cfg.Begin = func(jobs []job.Job) (CommitGroup, []job.Job) {
 			groups = append(groups, len(jobs))
 			return &plane{jobs: slices.Clone(jobs), may: may, large: large}, nil
 		}

@@ -56,7 +56,7 @@ type Config struct {
 	// It returns the group and the other jobs. If the first jobs cannot overlap with other groups, it returns
 	// nil and all the jobs. It must not retain the slice. If Begin is nil, groups never
 	// overlap.
-	Begin func([]job.Job) (Flight, []job.Job)
+	Begin func([]job.Job) (CommitGroup, []job.Job)
 	// MoreDirs run the jobs of the data directories from job.Dir 1 on. Run and Begin are for
 	// directory 0.
 	MoreDirs []DirRunner
@@ -71,25 +71,25 @@ type Config struct {
 // DirRunner runs the jobs of one data directory. Its fields are as in Config.
 type DirRunner struct {
 	Run   func([]job.Job) []job.Result
-	Begin func([]job.Job) (Flight, []job.Job)
+	Begin func([]job.Job) (CommitGroup, []job.Job)
 }
 
 // RunnerOf returns a DirRunner that runs jobs on the store that h holds.
 func RunnerOf(h *job.Holder) DirRunner {
 	return DirRunner{
 		Run: func(jobs []job.Job) []job.Result { return job.Run(h, jobs) },
-		Begin: func(jobs []job.Job) (Flight, []job.Job) {
-			f, rest := job.Begin(h, jobs)
-			if f == nil {
+		Begin: func(jobs []job.Job) (CommitGroup, []job.Job) {
+			group, rest := job.Begin(h, jobs)
+			if group == nil {
 				return nil, rest // a nil interface, not one that holds a nil pointer
 			}
-			return f, rest
+			return group, rest
 		},
 	}
 }
 
-// Flight is a commit group that has begun and is not yet durable.
-type Flight interface {
+// CommitGroup is a commit group that has begun and is not yet durable.
+type CommitGroup interface {
 	Early() []job.Result  // the results that are known before the sync
 	Large() bool          // whether SyncSegments will be slow
 	SyncSegments()        // may run concurrently with other groups
@@ -98,14 +98,14 @@ type Flight interface {
 
 // Host is a running node.
 type Host struct {
-	cfg   Config
-	inbox inbox
-	io    *ioQueues
-	clock wallClock
-	idle  time.Duration // spent waiting for events
+	cfg      Config
+	inbox    inbox
+	io       *ioQueues
+	clock    wallClock
+	idleTime time.Duration // spent waiting for events
 
 	stopped bool  // Env.Stop was called; owned by the event loop
-	reason  error // why the node stopped; owned by the event loop until done is closed
+	stopErr error // why the node stopped; owned by the event loop until done is closed
 
 	crash struct {
 		sync.Mutex
@@ -130,8 +130,8 @@ func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 		defer close(h.done)
 		h.loop(newNode)
 		h.io.stop()
-		if err := h.crashed(); err != nil {
-			h.reason = err
+		if err := h.crashError(); err != nil {
+			h.stopErr = err
 		}
 	}()
 	return h
@@ -152,7 +152,7 @@ func (h *Host) Done() <-chan struct{} { return h.done }
 // with a non-zero status.
 func (h *Host) Wait() error {
 	<-h.done
-	return h.reason
+	return h.stopErr
 }
 
 // loop is the event loop. Each round flushes the output of the previous one, waits for events or for the
@@ -167,28 +167,18 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 	var events []broker.Event
 	for {
 		h.flush()
-		if h.stopped || h.crashed() != nil {
+		if h.stopped || h.crashError() != nil {
 			return
 		}
-		// take calls the function only if no event is queued, to learn how long it may wait. So idleSince
-		// is set only if the loop is idle.
-		idleSince := clock.Never
-		events = h.inbox.take(events, func() (clock.Instant, clock.Instant) {
-			idleSince = h.clock.refresh()
-			return idleSince, node.NextWake()
-		})
-		if idleSince != clock.Never {
-			h.idle += h.clock.refresh().Sub(idleSince)
-		}
+		events = h.waitForEvents(node, events)
 		for i, ev := range events {
 			if h.stopped {
 				break
 			}
 			events[i] = nil
 			h.clock.refresh()
-			// An inspection is a function that Host.Inspect has posted. The node does not see it.
-			if in, ok := ev.(inspection); ok {
-				in.run()
+			if inspect, ok := ev.(inspection); ok { // posted by Inspect or Pause, and not for the node
+				inspect.run()
 			} else {
 				node.Step(ev)
 			}
@@ -197,6 +187,20 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 			node.Step(broker.Wake{})
 		}
 	}
+}
+
+// waitForEvents returns the queued events, reusing the memory of spare. If there are none, it waits for one
+// until the node's next timer is due, and counts the wait as idle time.
+func (h *Host) waitForEvents(node Node, spare []broker.Event) []broker.Event {
+	idleSince := clock.Never
+	events := h.inbox.take(spare, func() (now, deadline clock.Instant) { // called only if no event is queued
+		idleSince = h.clock.refresh()
+		return idleSince, node.NextWake()
+	})
+	if idleSince != clock.Never {
+		h.idleTime += h.clock.refresh().Sub(idleSince)
+	}
+	return events
 }
 
 // flush queues the jobs and sends the responses of the steps since its last call. The jobs of
@@ -210,12 +214,12 @@ func (h *Host) flush() {
 
 // recoverCrash stops the node if the calling goroutine is panicking. It must be deferred.
 func (h *Host) recoverCrash(where string) {
-	v := recover()
-	if v == nil {
+	panicValue := recover()
+	if panicValue == nil {
 		return
 	}
-	err := fmt.Errorf("%w: %s: %v", ErrCrashed, where, v)
-	h.cfg.Logger.Error("node crashed", slog.String("where", where), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+	err := fmt.Errorf("%w: %s: %v", ErrCrashed, where, panicValue)
+	h.cfg.Logger.Error("node crashed", slog.String("where", where), slog.Any("panic", panicValue), slog.String("stack", string(debug.Stack())))
 	h.crash.Lock()
 	if h.crash.err == nil {
 		h.crash.err = err
@@ -224,7 +228,7 @@ func (h *Host) recoverCrash(where string) {
 	h.inbox.interrupt()
 }
 
-func (h *Host) crashed() error {
+func (h *Host) crashError() error {
 	h.crash.Lock()
 	defer h.crash.Unlock()
 	return h.crash.err
@@ -244,7 +248,8 @@ func (h *Host) env() broker.Env {
 		Log:     logger{h.cfg.Logger},
 		Stop: func(reason error) {
 			if !h.stopped {
-				h.stopped, h.reason = true, reason
+				h.stopped = true
+				h.stopErr = reason
 			}
 		},
 	}
@@ -256,11 +261,11 @@ func (l logger) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	l.l.LogAttrs(context.Background(), level, msg, attrs...)
 }
 
-// Nowhere is a Network that discards all responses, for a node without clients.
-type Nowhere struct{}
+// DiscardNetwork is a Network that discards all responses, for a node without clients.
+type DiscardNetwork struct{}
 
 // Reply discards the response.
-func (Nowhere) Reply(wire.Caller, wire.Response) {}
+func (DiscardNetwork) Reply(wire.Caller, wire.Response) {}
 
 // Flush does nothing.
-func (Nowhere) Flush() {}
+func (DiscardNetwork) Flush() {}

@@ -41,7 +41,7 @@ func run(jobs []job.Job) []job.Result {
 }
 
 func config(t *testing.T) Config {
-	return Config{Run: run, Readers: 2, Network: Nowhere{}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	return Config{Run: run, Readers: 2, Network: DiscardNetwork{}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 }
 
 func start(cfg Config, step func(*node, broker.Event)) *Host {
@@ -245,7 +245,7 @@ func TestWaitReturnsWhyTheNodeGaveUp(t *testing.T) {
 
 // network counts.
 type network struct {
-	Nowhere
+	DiscardNetwork
 	replies, flushes int
 	unflushed        int
 }
@@ -278,7 +278,7 @@ func TestRepliesAreFlushedOnceForManyEvents(t *testing.T) {
 }
 
 func BenchmarkHandOff(b *testing.B) {
-	h := Start(Config{Run: run, Network: Nowhere{}, Logger: slog.New(slog.DiscardHandler)}, func(env broker.Env) Node {
+	h := Start(Config{Run: run, Network: DiscardNetwork{}, Logger: slog.New(slog.DiscardHandler)}, func(env broker.Env) Node {
 		left := b.N
 		return &node{env: env, wake: clock.Never, step: func(n *node, ev broker.Event) {
 			if left--; left == 0 {

@@ -27,7 +27,7 @@ func usedDirectory(t *testing.T) (root string, id Identity) {
 
 func TestDamagedMetaPropertiesNeverChangesTheIdentity(t *testing.T) {
 	root, want := usedDirectory(t)
-	text, meta := want.String(), filepath.Join(root, metaName)
+	text, meta := want.String(), filepath.Join(root, metaFileName)
 	variants := []string{"missing"}
 	for i := 0; i < len(text); i += 2 {
 		variants = append(variants, text[:i], text[:i]+string(text[i]^2)+text[i+1:])
@@ -55,7 +55,7 @@ func TestDamagedMetaPropertiesNeverChangesTheIdentity(t *testing.T) {
 
 func TestDataWithoutIdentityNeedsAClusterID(t *testing.T) {
 	root, want := usedDirectory(t)
-	if err := errors.Join(os.Remove(filepath.Join(root, metaName)), os.Remove(filepath.Join(root, copyName))); err != nil {
+	if err := errors.Join(os.Remove(filepath.Join(root, metaFileName)), os.Remove(filepath.Join(root, backupFileName))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := OpenDirectory(root, 3, "", "derived"); !errors.Is(err, ErrDirectory) || !strings.Contains(err.Error(), "--cluster-id") {
@@ -73,7 +73,7 @@ func TestDataWithoutIdentityNeedsAClusterID(t *testing.T) {
 func TestForeignMetaPropertiesIsRejected(t *testing.T) {
 	root, want := usedDirectory(t)
 	_, other := usedDirectory(t)
-	meta := filepath.Join(root, metaName)
+	meta := filepath.Join(root, metaFileName)
 	if err := os.WriteFile(meta, []byte(other.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 type inbox struct {
 	mu          sync.Mutex
 	events      []broker.Event
-	asleep      bool // the loop waits on wake; a poster that clears this must send on wake
+	waiting     bool // the loop waits on wake; a poster that clears this must send on wake
 	interrupted bool // the next take must not wait
 	closed      bool
 
@@ -29,8 +29,8 @@ func (q *inbox) post(events []broker.Event) {
 		return
 	}
 	q.events = append(q.events, events...)
-	wake := q.asleep
-	q.asleep = false
+	wake := q.waiting
+	q.waiting = false
 	q.mu.Unlock()
 	if wake {
 		q.wake <- struct{}{}
@@ -46,9 +46,9 @@ func (q *inbox) interrupt() {
 }
 
 // take waits for events and returns all of them. It returns none if the node's wake deadline
-// passes or interrupt is called first. It reuses the memory of spare. times returns the
+// passes or interrupt is called first. It reuses the memory of spare. nowAndDeadline returns the
 // current time and the wake deadline.
-func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant)) []broker.Event {
+func (q *inbox) take(spare []broker.Event, nowAndDeadline func() (now, wake clock.Instant)) []broker.Event {
 	q.mu.Lock()
 	if len(q.events) > 0 || q.interrupted {
 		defer q.mu.Unlock()
@@ -58,8 +58,8 @@ func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant
 
 	// The deadline is computed only when the queue is empty, and outside the mutex, so that
 	// the mutex is never held for longer than a swap.
-	now, due := times()
-	if due <= now {
+	now, deadline := nowAndDeadline()
+	if deadline <= now {
 		return spare[:0]
 	}
 	q.mu.Lock()
@@ -67,17 +67,18 @@ func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant
 		defer q.mu.Unlock()
 		return q.swap(spare)
 	}
-	q.asleep = true
+	q.waiting = true
 	q.mu.Unlock()
 
 	// If the timer fired, a poster may be waking the loop at the same moment. Its signal must not stay in
-	// the channel, where it would end the next sleep early.
-	if !q.sleep(now, due) {
+	// the channel, where it would end the next wait early.
+	signaled := q.waitForSignal(now, deadline)
+	if !signaled {
 		q.mu.Lock()
-		if q.asleep {
-			q.asleep = false
+		if q.waiting {
+			q.waiting = false
 		} else {
-			<-q.wake // a poster has cleared asleep; consume the signal that it sends
+			<-q.wake // a poster has cleared q.waiting; consume the signal that it sends
 		}
 		q.mu.Unlock()
 	}
@@ -86,16 +87,16 @@ func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant
 	return q.swap(spare)
 }
 
-// sleep waits for a signal on wake until due, and reports whether one arrived.
-func (q *inbox) sleep(now, due clock.Instant) bool {
-	if due == clock.Never {
+// waitForSignal waits for a signal on wake until deadline, and reports whether one arrived.
+func (q *inbox) waitForSignal(now, deadline clock.Instant) bool {
+	if deadline == clock.Never {
 		<-q.wake
 		return true
 	}
 	if q.timer == nil {
-		q.timer = time.NewTimer(due.Sub(now))
+		q.timer = time.NewTimer(deadline.Sub(now))
 	} else {
-		q.timer.Reset(due.Sub(now))
+		q.timer.Reset(deadline.Sub(now))
 	}
 	defer q.timer.Stop()
 	select {
@@ -110,13 +111,15 @@ func (q *inbox) sleep(now, due clock.Instant) bool {
 // mu.
 func (q *inbox) swap(spare []broker.Event) []broker.Event {
 	events := q.events
-	q.events, q.interrupted = spare[:0], false
+	q.events = spare[:0]
+	q.interrupted = false
 	return events
 }
 
 // close drops the queued events, and all that are posted later.
 func (q *inbox) close() {
 	q.mu.Lock()
-	q.closed, q.events = true, nil
+	q.closed = true
+	q.events = nil
 	q.mu.Unlock()
 }

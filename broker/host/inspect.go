@@ -39,4 +39,4 @@ func (h *Host) Inspect(ctx context.Context, f func()) error {
 
 // IdleTime returns how long the event loop has waited for events. It may be called
 // only within Inspect.
-func (h *Host) IdleTime() time.Duration { return h.idle }
+func (h *Host) IdleTime() time.Duration { return h.idleTime }

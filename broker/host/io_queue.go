@@ -2,15 +2,14 @@ package host
 
 // This file runs a node's disk jobs off the event loop. The loop collects the jobs of a batch of steps
 // (Submit), and then hands them to the workers all at once (flush). Each result returns to the loop as an
-// event (report).
+// event (postResults).
 //
 // Every job has a job.Lane, which is its class of I/O, such as log writes or background work. Reads run in
 // any order on a shared pool of workers. Every other lane has one ordered queue and one worker per data
 // directory, so that a slow disk does not delay writes to the others.
 //
 // The lane job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
-// one sync. A Flight is a commit group that has been written and awaits that sync. The worker writes the next
-// group in the meantime.
+// one sync. While one group awaits its sync, the worker writes the next.
 
 import (
 	"slices"
@@ -24,7 +23,7 @@ import (
 // ioQueues is the queues of all lanes, with their workers.
 type ioQueues struct {
 	host    *Host
-	dirs    []DirRunner
+	runners []DirRunner
 	ordered [][job.Reads]*orderedQueue // by directory and lane; job.Reads is the last lane
 	reads   readQueue
 	workers sync.WaitGroup
@@ -53,13 +52,15 @@ type readQueue struct {
 }
 
 func startIO(h *Host) *ioQueues {
-	s := &ioQueues{host: h, dirs: append([]DirRunner{{h.cfg.Run, h.cfg.Begin}}, h.cfg.MoreDirs...)}
-	s.ordered = make([][job.Reads]*orderedQueue, len(s.dirs))
-	for dir := range s.dirs {
+	firstDir := DirRunner{Run: h.cfg.Run, Begin: h.cfg.Begin}
+	s := &ioQueues{host: h, runners: append([]DirRunner{firstDir}, h.cfg.MoreDirs...)}
+	s.ordered = make([][job.Reads]*orderedQueue, len(s.runners))
+	for dir := range s.runners {
 		// job.Reads is the last lane, so this ranges over all the ordered ones.
 		for lane := range job.Reads {
 			q := &orderedQueue{dir: job.Dir(dir)}
-			q.runnable.L, s.ordered[dir][lane] = &q.mu, q
+			q.runnable.L = &q.mu
+			s.ordered[dir][lane] = q
 			s.workers.Go(func() { s.runOrdered(q, lane) })
 		}
 	}
@@ -137,7 +138,9 @@ func (q *orderedQueue) take() []job.Job {
 	for !q.closed {
 		if !q.queue.Runnable() {
 			q.runnable.Wait()
-		} else if jobs := q.queue.Take(); len(jobs) > 0 {
+			continue
+		}
+		if jobs := q.queue.Take(); len(jobs) > 0 {
 			return jobs
 		}
 	}
@@ -151,35 +154,38 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 	lastDone := make(chan struct{}) // closed when the newest commit group has finished
 	close(lastDone)
 	for jobs := q.take(); jobs != nil; jobs = q.take() {
-		// Begin starts the first jobs as the commit group f, and returns the others in rest.
-		var f Flight
-		var rest []job.Job
-		if begin := s.dirs[q.dir].Begin; begin != nil && lane == job.Logs {
-			f, rest = begin(jobs)
+		var group CommitGroup
+		var rest []job.Job // the jobs that are not part of the group
+		if begin := s.runners[q.dir].Begin; begin != nil && lane == job.Logs {
+			group, rest = begin(jobs)
 		}
-		if f == nil {
+		if group == nil {
 			// These jobs may run only while no commit group is in flight. If one is, RunsAlone puts them back
 			// and returns false, and take blocks until all groups have finished.
-			alone := false
-			if q.update(func() { alone = q.queue.RunsAlone(jobs) }); alone {
+			mayRun := false
+			q.update(func() { mayRun = q.queue.RunsAlone(jobs) })
+			if mayRun {
 				s.run(q.dir, jobs)
 			}
 			continue
 		}
+
 		// An early result tells the node that an append is readable, though not yet durable. Began counts the
 		// group against the queue's limits on groups in flight, and puts rest back in the queue.
-		s.report(q.dir, f.Early())
-		q.update(func() { q.queue.Began(f.Large(), rest) })
+		s.postResults(q.dir, group.Early())
+		q.update(func() { q.queue.Began(group.Large(), rest) })
+
 		// Sync on another goroutine, so that this one can begin the next group. The syncs overlap, but each
 		// group finishes only after its predecessor.
-		previousDone, done := lastDone, make(chan struct{})
+		previousDone := lastDone
+		done := make(chan struct{})
 		lastDone = done
 		s.workers.Go(func() {
 			defer s.host.recoverCrash("commit group")
 			defer close(done)
-			f.SyncSegments()
+			group.SyncSegments()
 			<-previousDone
-			s.report(q.dir, f.Finish())
+			s.postResults(q.dir, group.Finish())
 			q.update(q.queue.Finished)
 		})
 	}
@@ -205,18 +211,19 @@ func (q *readQueue) take() job.Job {
 		return nil
 	}
 	j := q.jobs[0]
-	q.jobs[0], q.jobs = nil, q.jobs[1:]
+	q.jobs[0] = nil
+	q.jobs = q.jobs[1:]
 	return j
 }
 
 func (s *ioQueues) run(dir job.Dir, jobs []job.Job) {
-	results := s.dirs[dir].Run(jobs)
+	results := s.runners[dir].Run(jobs)
 	assert.That(len(results) == len(jobs), "host: not one result for each job")
-	s.report(dir, results)
+	s.postResults(dir, results)
 }
 
-// report posts the results of a directory's jobs to the event loop.
-func (s *ioQueues) report(dir job.Dir, results []job.Result) {
+// postResults posts the results of a directory's jobs to the event loop.
+func (s *ioQueues) postResults(dir job.Dir, results []job.Result) {
 	if len(results) == 0 {
 		return
 	}

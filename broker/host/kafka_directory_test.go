@@ -12,7 +12,7 @@ import (
 func directoryWith(t *testing.T, names ...string) string {
 	t.Helper()
 	id := Identity{ClusterID: newID(), Node: 1, DirectoryID: newID()}
-	root, files := t.TempDir(), fstest.MapFS{metaName: {Data: []byte(id.String())}}
+	root, files := t.TempDir(), fstest.MapFS{metaFileName: {Data: []byte(id.String())}}
 	for _, name := range names {
 		files[name] = &fstest.MapFile{}
 	}

@@ -6,7 +6,8 @@ import "sync"
 // node then stops without handling another event, so without a controlled shutdown or a
 // checkpoint. Disk jobs that are already queued may still complete.
 func (h *Host) Pause() (release func(kill bool)) {
-	paused, released := make(chan struct{}), make(chan bool, 1)
+	paused := make(chan struct{})
+	released := make(chan bool, 1) // carries kill
 	h.Post(inspection{run: func() {
 		close(paused)
 		h.stopped = <-released

@@ -15,29 +15,29 @@ import (
 )
 
 const (
-	// tapeFlushInterval is how long items are collected for a block. The recording of a killed
+	// recordingFlushInterval is how long items are collected for a block. The recording of a killed
 	// process therefore lacks about this much of its end.
-	tapeFlushInterval = 20 * time.Millisecond
-	// tapeMaxBufferBytes limits the items that wait to be written.
-	tapeMaxBufferBytes = 32 << 20
+	recordingFlushInterval = 20 * time.Millisecond
+	// maxRecordingBufferBytes limits the items that wait to be written.
+	maxRecordingBufferBytes = 32 << 20
 )
 
-// Tape writes a node's flight recording, from which its run can be replayed (see package recording). There
+// RecordingWriter writes a node's flight recording, from which its run can be replayed (see package recording). There
 // is one file per process. The event loop writes encoded items, the entries of the recording, to it without
 // blocking, and a goroutine appends them in blocks. If the disk is too slow or the size limit is reached,
 // the recording ends and the node keeps running.
-type Tape struct {
-	file    *os.File
-	log     *slog.Logger
-	limit   int64          // on the bytes of all recordings of the node
-	written int64          // bytes of this recording
-	older   []oldRecording // oldest first
+type RecordingWriter struct {
+	file          *os.File
+	log           *slog.Logger
+	maxBytes      int64          // on the bytes of all recordings of the node
+	writtenBytes  int64          // bytes of this recording
+	oldRecordings []oldRecording // oldest first
 
 	mu     sync.Mutex
-	items  []byte // buffered, not yet written
+	buffer []byte // buffered, not yet written
 	closed bool   // Write rejects further items
 
-	signal chan struct{} // capacity 1; signals that there are items or the tape is closed
+	signal chan struct{} // capacity 1; signals that there are items or the writer is closed
 	done   chan struct{} // closed when run has returned
 }
 
@@ -52,21 +52,21 @@ var (
 	errSizeLimit = errors.New("recording reached pawl.record.max.bytes")
 )
 
-// NewTape starts a recording in dir, which it creates if necessary. All recordings of node in
-// dir take at most limit bytes; those of earlier processes are deleted to make room, oldest
+// NewRecordingWriter starts a recording in dir, which it creates if necessary. All recordings of node in
+// dir take at most maxBytes; those of earlier processes are deleted to make room, oldest
 // first.
-func NewTape(dir string, node metadata.NodeID, limit int64, log *slog.Logger) (*Tape, error) {
-	file, older, err := newRecording(dir, fmt.Sprintf("node-%d-", node))
+func NewRecordingWriter(dir string, node metadata.NodeID, maxBytes int64, log *slog.Logger) (*RecordingWriter, error) {
+	file, older, err := createRecordingFile(dir, fmt.Sprintf("node-%d-", node))
 	if err != nil {
 		return nil, fmt.Errorf("cannot write recordings to %s: %w", dir, err)
 	}
 	log.Info("recording node events", slog.String("file", file.Name()))
-	return newTape(file, limit, log, older...), nil
+	return startRecordingWriter(file, maxBytes, log, older...), nil
 }
 
-// newRecording creates a file in dir, named by prefix and the current time so that it sorts
+// createRecordingFile creates a file in dir, named by prefix and the current time so that it sorts
 // last. It also returns the existing recordings with that prefix.
-func newRecording(dir, prefix string) (file *os.File, older []oldRecording, err error) {
+func createRecordingFile(dir, prefix string) (file *os.File, older []oldRecording, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, err
 	}
@@ -90,93 +90,97 @@ func newRecording(dir, prefix string) (file *os.File, older []oldRecording, err 
 	}
 }
 
-func newTape(file *os.File, limit int64, log *slog.Logger, older ...oldRecording) *Tape {
-	t := &Tape{file: file, limit: limit, log: log, older: older, signal: make(chan struct{}, 1), done: make(chan struct{})}
-	go t.run()
-	return t
+func startRecordingWriter(file *os.File, maxBytes int64, log *slog.Logger, older ...oldRecording) *RecordingWriter {
+	w := &RecordingWriter{file: file, maxBytes: maxBytes, log: log, oldRecordings: older, signal: make(chan struct{}, 1), done: make(chan struct{})}
+	go w.run()
+	return w
 }
 
 // Write buffers encoded items, or returns an error if the recording has ended. It never
 // blocks.
-func (t *Tape) Write(items []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (w *RecordingWriter) Write(items []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch {
-	case t.closed:
+	case w.closed:
 		return 0, fs.ErrClosed
-	case len(t.items)+len(items) > tapeMaxBufferBytes:
-		t.abort(errOverflow)
+	case len(w.buffer)+len(items) > maxRecordingBufferBytes:
+		w.abort(errOverflow)
 		return 0, errOverflow
-	case len(t.items) == 0:
-		t.notify()
+	case len(w.buffer) == 0:
+		w.notify()
 	}
-	t.items = append(t.items, items...)
+	w.buffer = append(w.buffer, items...)
 	return len(items), nil
 }
 
-func (t *Tape) notify() {
+func (w *RecordingWriter) notify() {
 	select {
-	case t.signal <- struct{}{}:
+	case w.signal <- struct{}{}:
 	default:
 	}
 }
 
 // abort ends the recording and discards the buffered items. The caller must hold mu.
-func (t *Tape) abort(cause error) {
-	t.closed, t.items = true, nil
-	t.log.Warn("recording stopped; the broker continues", slog.Any("err", cause), slog.String("file", t.file.Name()))
+func (w *RecordingWriter) abort(cause error) {
+	w.closed = true
+	w.buffer = nil
+	w.log.Warn("recording stopped; the broker continues", slog.Any("err", cause), slog.String("file", w.file.Name()))
 }
 
 // Close writes the buffered items and closes the file.
-func (t *Tape) Close() error {
-	t.mu.Lock()
-	t.closed = true
-	t.mu.Unlock()
-	t.notify()
-	<-t.done
-	return t.file.Close()
+func (w *RecordingWriter) Close() error {
+	w.mu.Lock()
+	w.closed = true
+	w.mu.Unlock()
+	w.notify()
+	<-w.done
+	return w.file.Close()
 }
 
-// run writes blocks until the tape is closed.
-func (t *Tape) run() {
-	defer close(t.done)
+// run writes blocks until the writer is closed.
+func (w *RecordingWriter) run() {
+	defer close(w.done)
 	var items, block []byte
 	for closed := false; !closed; {
-		<-t.signal
-		time.Sleep(tapeFlushInterval)
-		t.mu.Lock()
+		<-w.signal
+		time.Sleep(recordingFlushInterval)
+		w.mu.Lock()
 		// Swap the two buffers, so that Write can continue while this block is written.
-		items, t.items, closed = t.items, items[:0], t.closed
-		t.mu.Unlock()
+		items, w.buffer = w.buffer, items[:0]
+		closed = w.closed
+		w.mu.Unlock()
 		if len(items) == 0 {
 			continue
 		}
 		block = recording.AppendBlock(block[:0], items)
-		if err := t.writeBlock(block); err != nil {
-			t.mu.Lock()
-			t.abort(err)
-			t.mu.Unlock()
+		if err := w.writeBlock(block); err != nil {
+			w.mu.Lock()
+			w.abort(err)
+			w.mu.Unlock()
 			return
 		}
 	}
 }
 
 // writeBlock appends a block to the file, after deleting old recordings as the limit requires.
-func (t *Tape) writeBlock(block []byte) error {
-	need := t.written + int64(len(block))
-	for _, o := range t.older {
-		need += o.size
+func (w *RecordingWriter) writeBlock(block []byte) error {
+	totalBytes := w.writtenBytes + int64(len(block))
+	for _, old := range w.oldRecordings {
+		totalBytes += old.size
 	}
-	for ; need > t.limit && len(t.older) > 0; t.older = t.older[1:] {
-		if err := os.Remove(t.older[0].name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	for totalBytes > w.maxBytes && len(w.oldRecordings) > 0 {
+		oldest := w.oldRecordings[0]
+		if err := os.Remove(oldest.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		need -= t.older[0].size
+		totalBytes -= oldest.size
+		w.oldRecordings = w.oldRecordings[1:]
 	}
-	if need > t.limit {
+	if totalBytes > w.maxBytes {
 		return errSizeLimit
 	}
-	n, err := t.file.Write(block)
-	t.written += int64(n)
+	n, err := w.file.Write(block)
+	w.writtenBytes += int64(n)
 	return err
 }

@@ -27,7 +27,7 @@ func items(n int) []byte {
 func taped(t *testing.T, dir string, limit int64, p []byte) (files []string, logged string) {
 	t.Helper()
 	var log bytes.Buffer
-	tape, err := NewTape(dir, 3, limit, slog.New(slog.NewTextHandler(&log, nil)))
+	tape, err := NewRecordingWriter(dir, 3, limit, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,8 +71,8 @@ func TestATapeDoesNotWaitForTheDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	tape := newTape(w, 1<<40, slog.New(slog.NewTextHandler(&log, nil)))
-	p := items(tapeMaxBufferBytes / 4)
+	tape := startRecordingWriter(w, 1<<40, slog.New(slog.NewTextHandler(&log, nil)))
+	p := items(maxRecordingBufferBytes / 4)
 	n := 0
 	for ; err == nil && n < 20; n++ { // one backlog may be on its way, and another waits
 		_, err = tape.Write(p)

@@ -27,47 +27,48 @@ const (
 	clusterTimeTTL = 5 * time.Second
 )
 
-// reading is a wall-clock time and the instant at which it was taken.
-type reading struct {
-	wall  record.Timestamp
-	taken clock.Instant
-	valid bool
+// clockReading is a wall-clock time and the instant at which it was taken.
+type clockReading struct {
+	wall    record.Timestamp
+	takenAt clock.Instant
+	valid   bool
 }
 
-// at extrapolates the reading with the monotonic clock.
-func (r reading) at(now clock.Instant) record.Timestamp {
-	return r.wall + record.Timestamp(now.Sub(r.taken).Milliseconds())
+// extrapolate extrapolates the reading with the monotonic clock.
+func (r clockReading) extrapolate(now clock.Instant) record.Timestamp {
+	return r.wall + record.Timestamp(now.Sub(r.takenAt).Milliseconds())
 }
 
-// predicts reports whether a later reading follows from r without a jump.
-func (r reading) predicts(later reading, driftPercent int) bool {
-	tolerance := min(minJump+later.taken.Sub(r.taken)/100*time.Duration(driftPercent), maxJump)
-	diff := int64(later.wall - r.at(later.taken))
-	return max(diff, -diff) <= tolerance.Milliseconds()
+// consistentWith reports whether a later reading follows from r without a jump.
+func (r clockReading) consistentWith(later clockReading, driftPercent int) bool {
+	allowedDrift := later.takenAt.Sub(r.takenAt) / 100 * time.Duration(driftPercent)
+	tolerance := min(minJump+allowedDrift, maxJump)
+	diff := int64(later.wall - r.extrapolate(later.takenAt))
+	absDiff := max(diff, -diff)
+	return absDiff <= tolerance.Milliseconds()
 }
 
 // guardedClock is the node's wall clock, with forward jumps ignored during their probation. A backward jump
 // takes effect at once, and so does a jump back to the trusted time.
 type guardedClock struct {
-	// latest is the most recent reading, and jumpedAt the time of the last jump.
-	latest   reading
-	trusted  reading // equals latest, except during the probation after a jump
-	jumpedAt clock.Instant
+	latest   clockReading
+	trusted  clockReading  // equals latest, except during the probation after a jump
+	jumpedAt clock.Instant // the time of the last jump
 }
 
 // observe records a reading and reports whether it is a jump to a time ahead of the trusted one.
-func (c *guardedClock) observe(r reading, driftPercent int, probation time.Duration) (jumpedForward bool) {
+func (c *guardedClock) observe(r clockReading, driftPercent int, probation time.Duration) (jumpedForward bool) {
 	previous := c.latest
 	c.latest = r
 	switch {
-	case !previous.valid || c.trusted.predicts(r, driftPercent):
+	case !previous.valid || c.trusted.consistentWith(r, driftPercent):
 		// This is the first reading, or it agrees with the trusted time.
 		c.trusted = r
-	case !previous.predicts(r, driftPercent):
+	case !previous.consistentWith(r, driftPercent):
 		// The clock has just jumped, which starts or restarts the probation.
-		c.jumpedAt = r.taken
-		return r.wall > c.trusted.at(r.taken)
-	case r.taken.Sub(c.jumpedAt) >= probation:
+		c.jumpedAt = r.takenAt
+		return r.wall > c.trusted.extrapolate(r.takenAt)
+	case r.takenAt.Sub(c.jumpedAt) >= probation:
 		// The clock has run steadily since its last jump for long enough to be trusted.
 		c.trusted = r
 	}
@@ -77,15 +78,16 @@ func (c *guardedClock) observe(r reading, driftPercent int, probation time.Durat
 // read returns the guarded time, or false before the first reading. It is the earlier of the latest and the
 // trusted time, which is why only a backward jump takes effect during the probation.
 func (c *guardedClock) read(now clock.Instant) (record.Timestamp, bool) {
-	return min(c.latest.at(now), c.trusted.at(now)), c.latest.valid
+	return min(c.latest.extrapolate(now), c.trusted.extrapolate(now)), c.latest.valid
 }
 
 // ObserveWall gives the member a reading of the node's wall clock.
 func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Out) {
 	probation := cmp.Or(m.cfg.JumpProbation, defaultJumpProbation)
-	if m.wall.observe(reading{wall, now, true}, m.cfg.MaxDrift, probation) {
+	jumpedForward := m.wallClock.observe(clockReading{wall: wall, takenAt: now, valid: true}, m.cfg.MaxDrift, probation)
+	if jumpedForward {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "wall clock jumped forward; expiration ignores the jump for now",
-			Attrs: []slog.Attr{slog.Int64("jump_ms", int64(wall-m.wall.trusted.at(now))), slog.Duration("ignored_for", probation)}})
+			Attrs: []slog.Attr{slog.Int64("jump_ms", int64(wall-m.wallClock.trusted.extrapolate(now))), slog.Duration("ignored_for", probation)}})
 	}
 }
 
@@ -96,11 +98,11 @@ func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Out)
 // The time advances with the monotonic clock between heartbeats, and a response may correct it in either
 // direction. While ClusterTime reports false, nothing may expire.
 func (m *Member) ClusterTime(now clock.Instant) (record.Timestamp, bool) {
-	switch t := m.clusterTime; {
-	case m.joined && m.singleNode():
-		return m.wall.read(now)
-	case t.valid && now.Sub(t.taken) <= clusterTimeTTL:
-		return t.at(now), true
+	if m.joined && m.singleNode() {
+		return m.wallClock.read(now)
+	}
+	if m.clusterTime.valid && now.Sub(m.clusterTime.takenAt) <= clusterTimeTTL {
+		return m.clusterTime.extrapolate(now), true
 	}
 	return 0, false
 }

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// leaseLogAfter is how long a lease must have been expired before a warning. A failover
+	// leaseWarnDelay is how long a lease must have been expired before a warning. A failover
 	// usually ends sooner.
-	leaseLogAfter = time.Second
-	// leaseLogEvery is the minimum interval between warnings.
-	leaseLogEvery = time.Minute
+	leaseWarnDelay = time.Second
+	// leaseWarnInterval is the minimum interval between warnings.
+	leaseWarnInterval = time.Minute
 )
 
 // leaseLog is the state of the warnings about an expired lease.
@@ -24,33 +24,37 @@ type leaseLog struct {
 	warnedAt  clock.Instant // of the last warning, or 0
 }
 
-// Leased reports whether the broker holds a valid lease, and so cannot have been fenced.
-func (m *Member) Leased(now clock.Instant) bool { return now < m.lease }
+// HasLease reports whether the broker holds a valid lease, and so cannot have been fenced.
+func (m *Member) HasLease(now clock.Instant) bool { return now < m.leaseExpiry }
 
-// logLease warns when the lease has been expired for leaseLogAfter, and logs the renewal that follows a
-// warning. It sets checkAt to the next time at which a warning may be due. m.lease is the end of the lease:
-// 0 before the first one, and clock.Never on the only voter, whose lease does not expire.
+// logLease warns when the lease has been expired for leaseWarnDelay, and logs the renewal that follows a
+// warning. It sets checkAt to the next time at which a warning may be due.
 func (m *Member) logLease(now clock.Instant, out *Out) {
-	l := &m.leaseLog
-	l.checkAt = clock.Never
-	switch due := m.lease.Add(leaseLogAfter); {
-	case m.Leased(now):
-		if l.warned {
-			l.warned = false
+	state := &m.leaseLog
+	state.checkAt = clock.Never
+	warnAt := m.leaseExpiry.Add(leaseWarnDelay)
+	expectsLease := m.leaseExpiry != 0 && m.joined && !m.shuttingDown // the expiry is 0 before the first lease
+	switch {
+	case m.HasLease(now):
+		if state.warned {
+			state.warned = false
 			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "lease renewed",
-				Attrs: []slog.Attr{slog.Duration("elapsed", now.Sub(l.expiredAt).Round(100*time.Millisecond))}})
+				Attrs: []slog.Attr{slog.Duration("elapsed", now.Sub(state.expiredAt).Round(100*time.Millisecond))}})
 		}
-		if m.lease != clock.Never {
-			l.checkAt = due
+		if m.leaseExpiry != clock.Never { // the only voter's lease does not expire
+			state.checkAt = warnAt
 		}
-	case m.lease == 0 || l.warned || !m.joined || m.shuttingDown: // no lease is expected, or already logged
-	case l.warnedAt != 0 && now.Sub(l.warnedAt) < leaseLogEvery:
+	case !expectsLease || state.warned:
+		// There is nothing new to log.
+	case state.warnedAt != 0 && now.Sub(state.warnedAt) < leaseWarnInterval:
 		// The previous warning is too recent, so postpone this one.
-		l.checkAt = max(due, l.warnedAt.Add(leaseLogEvery))
-	case now < due:
-		l.checkAt = due
+		state.checkAt = max(warnAt, state.warnedAt.Add(leaseWarnInterval))
+	case now < warnAt:
+		state.checkAt = warnAt
 	default:
-		l.warned, l.warnedAt, l.expiredAt = true, now, m.lease
+		state.warned = true
+		state.warnedAt = now
+		state.expiredAt = m.leaseExpiry
 		controller := slog.Int("controller", int(m.controller))
 		if m.controller == metadata.NoNode {
 			controller = slog.String("controller", "none")

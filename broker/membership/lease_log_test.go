@@ -23,7 +23,7 @@ func TestLeaseExpiryAndRenewalAreLoggedOnce(t *testing.T) {
 	const over = "lease expired: the active controller responds slowly or not at all; reads need an extra round trip"
 	m, beatCall := joinedMember(t)
 	var out Out
-	m.Answer(beatCall.Seq, beat(10), nil, 0, &out) // the lease is over at 450 ms
+	m.HandleResponse(beatCall.Seq, beat(10), nil, 0, &out) // the lease is over at 450 ms
 	expect := func(what string, want ...string) {
 		t.Helper()
 		if got := takeLines(&out); fmt.Sprint(got) != fmt.Sprint(want) {
@@ -33,9 +33,9 @@ func TestLeaseExpiryAndRenewalAreLoggedOnce(t *testing.T) {
 	m.Wake(1400*ms, &out)
 	seq := out.Calls[len(out.Calls)-1].Seq
 	expect("0.95 s without a lease")
-	m.Answer(seq, beat(10), nil, 1400*ms, &out)
+	m.HandleResponse(seq, beat(10), nil, 1400*ms, &out)
 	expect("a lease from 1.4 s on") // until 1.85 s
-	m.Leader(metadata.NoNode, 1500*ms, &out)
+	m.SetController(metadata.NoNode, 1500*ms, &out)
 	if got := m.NextWake(); got != 2850*ms {
 		t.Errorf("the next wake is at %v, want a second after the lease", got)
 	}
@@ -43,16 +43,16 @@ func TestLeaseExpiryAndRenewalAreLoggedOnce(t *testing.T) {
 	expect("a second without a lease", over+"[controller=none fenced=false]")
 	m.Wake(30_000*ms, &out)
 	expect("much longer")
-	m.Leader(3, 31_850*ms, &out)
+	m.SetController(3, 31_850*ms, &out)
 	seq = out.Calls[0].Seq
-	m.Answer(seq, beat(10), nil, 31_850*ms, &out)
+	m.HandleResponse(seq, beat(10), nil, 31_850*ms, &out)
 	expect("a lease again", "lease renewed[elapsed=30s]") // until 32.3 s
 	m.Wake(40_000*ms, &out)
 	seq = out.Calls[0].Seq
 	expect("another lapse in the same minute")
-	m.Answer(seq, beat(10), nil, 40_000*ms, &out)
+	m.HandleResponse(seq, beat(10), nil, 40_000*ms, &out)
 	expect("its end")
-	m.Leader(metadata.NoNode, 40_000*ms, &out)
+	m.SetController(metadata.NoNode, 40_000*ms, &out)
 	at := m.NextWake()
 	m.Wake(at, &out)
 	if at = m.NextWake(); at != (2850 * ms).Add(time.Minute) {
@@ -76,7 +76,7 @@ func TestNoLeaseWarningDuringShutdown(t *testing.T) {
 	if got := takeLines(&out); len(got) > 0 {
 		t.Errorf("before its first lease it says %q", got)
 	}
-	m.Answer(seq, beat(10), nil, 10_000*ms, &out)
+	m.HandleResponse(seq, beat(10), nil, 10_000*ms, &out)
 	m.Shutdown(10_000*ms, &out)
 	m.Wake(20_000*ms, &out)
 	if got := takeLines(&out); len(got) > 0 {

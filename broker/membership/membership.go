@@ -99,7 +99,7 @@ type Out struct {
 	Err      error // the node must stop
 }
 
-// Call is a request to the active controller. Pass its response to Member.Answer.
+// Call is a request to the active controller. Pass its response to Member.HandleResponse.
 type Call = component.Call
 
 // Line is a log message.
@@ -108,47 +108,47 @@ type Line = component.Line
 // electionWait is enough time for most controller elections.
 const electionWait = time.Second
 
-// maxInFlight limits the heartbeats that await a response.
-const maxInFlight = 64
+// maxInFlightHeartbeats limits the heartbeats that await a response.
+const maxInFlightHeartbeats = 64
 
-// heartbeat is a heartbeat that awaits its response.
-type heartbeat struct {
-	seq            uint64
-	sentAt         clock.Instant
-	damageReported int // how many damaged logs have been reported since recovery, up to this heartbeat
+// inFlightHeartbeat is a heartbeat that awaits its response.
+type inFlightHeartbeat struct {
+	seq                 uint64
+	sentAt              clock.Instant
+	damagedLogsReported int // how many damaged logs have been reported since recovery, up to this heartbeat
 }
 
-// grant is a lease from a heartbeat response. It becomes valid once the image has reached index, the
+// leaseGrant is a lease from a heartbeat response. It becomes valid once the image has reached readIndex, the
 // committed offset of the metadata log in that response.
-type grant struct {
-	index metadata.Offset
-	until clock.Instant
+type leaseGrant struct {
+	readIndex metadata.Offset
+	expiresAt clock.Instant
 }
 
 // Member is a broker's registration, heartbeats and lease. It is a state machine: the node passes in events,
 // such as a new metadata image or a response, and carries out the effects that the methods add to an Out. A
 // member goes through these states:
-//  1. It waits for the recovery of the logs (Recovered) and for an active controller (Leader).
-//  2. It sends its registration. It has joined once that appears in the image (Image).
+//  1. It waits for the recovery of the logs (Recovered) and for an active controller (SetController).
+//  2. It sends its registration. It has joined once that appears in the image (SetImage).
 //  3. It sends heartbeats. They renew the lease, and report the node's state, such as a full disk or damaged
 //     logs.
 //  4. In a controlled shutdown (Shutdown), it is released once the controller has moved its leaderships away,
 //     or after a timeout.
 //
-// Only Wake sends requests. A method that needs one sent at once sets sendAt to the present and calls Wake.
+// Only Wake sends requests. A method that needs one sent at once sets nextSendAt to the present and calls Wake.
 type Member struct {
 	cfg        Config
 	soleVoter  bool
 	controller metadata.NodeID // the active controller, or metadata.NoNode
 	seq        uint64          // of the latest Call
-	sendAt     clock.Instant   // when the next registration or heartbeat is due
+	nextSendAt clock.Instant   // when the next registration or heartbeat is due
 
 	// What the broker found on disk. It registers only once recovered is set.
-	recovered bool
-	clean     bool // the previous process shut down cleanly
-	// damaged encodes the logs that have lost acknowledged records, for the registration.
-	damaged  []byte
-	keptLogs bool // see KeptLogs
+	recovered     bool
+	cleanShutdown bool // the previous process shut down cleanly
+	// encodedDamagedLogs holds the logs that have lost acknowledged records, for the registration.
+	encodedDamagedLogs []byte
+	logsRetained       bool // see SetLogsRetained
 
 	// The registration.
 	registerSeq uint64               // of the request in flight, or 0
@@ -160,10 +160,10 @@ type Member struct {
 	fenced        bool
 	lastWarning   string // see warnOnce
 
-	// What the member has read from the image at offset applied.
-	applied   metadata.Offset
-	imageSeen bool // false forces another read at the same offset
-	brokers   int  // how many are registered
+	// What the member has read from the image at appliedOffset.
+	appliedOffset metadata.Offset
+	imageSeen     bool // false forces another read at the same offset
+	brokerCount   int  // how many are registered
 	// diskFullInImage is what the controller has recorded, as opposed to diskFull, the current state.
 	diskFullInImage bool
 	level           metadata.FeatureLevel
@@ -171,27 +171,27 @@ type Member struct {
 	upgradeNoticeAt clock.Instant
 
 	// Heartbeats, and what they report.
-	heartbeats []heartbeat // in flight, oldest first
-	// newDamage are the logs found damaged since recovery that the controller has not
-	// acknowledged. damageAcked counts those that it has.
-	newDamage   []wire.DamagedLog
-	damageAcked int
-	candidacies []byte // see ReportCandidacies; for the next heartbeat, or nil
-	dirs        []byte // see ReportDirs
-	dirsPending bool
-	degraded    bool
-	diskFull    bool
-	// stalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
-	stalled bool
+	heartbeats []inFlightHeartbeat // in flight, oldest first
+	// unackedDamagedLogs are the logs found damaged since recovery that the controller has not
+	// acknowledged. damagedLogsAcked counts those that it has.
+	unackedDamagedLogs []wire.DamagedLog
+	damagedLogsAcked   int
+	candidateLogs      []byte // see ReportCandidateLogs; for the next heartbeat, or nil
+	dirReport          []byte // see ReportDirs
+	dirReportPending   bool
+	degraded           bool
+	diskFull           bool
+	// diskStalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
+	diskStalled bool
 
-	// lease is the expiry of the valid lease: 0 before the first, and clock.Never for a sole
-	// voter. All grants have an index above applied.
-	lease    clock.Instant
-	grants   []grant
-	leaseLog leaseLog
+	// leaseExpiry is the end of the valid lease: 0 before the first, and clock.Never for the only
+	// voter. All pending grants have a readIndex above appliedOffset.
+	leaseExpiry   clock.Instant
+	pendingGrants []leaseGrant
+	leaseLog      leaseLog
 
-	wall        guardedClock
-	clusterTime reading // from the latest heartbeat response that had one
+	wallClock   guardedClock
+	clusterTime clockReading // from the latest heartbeat response that had one
 
 	// Controlled shutdown.
 	shuttingDown     bool
@@ -202,8 +202,16 @@ type Member struct {
 
 // New returns a member that waits for Recovered.
 func New(cfg Config) *Member {
-	return &Member{cfg: cfg, controller: metadata.NoNode, epoch: -1, previousEpoch: -1, sendAt: clock.Never, releaseAt: clock.Never,
-		leaseLog: leaseLog{checkAt: clock.Never}, upgradeNoticeAt: clock.Never}
+	return &Member{
+		cfg:             cfg,
+		controller:      metadata.NoNode,
+		epoch:           -1,
+		previousEpoch:   -1,
+		nextSendAt:      clock.Never,
+		releaseAt:       clock.Never,
+		leaseLog:        leaseLog{checkAt: clock.Never},
+		upgradeNoticeAt: clock.Never,
+	}
 }
 
 // Recovered reports the result of log recovery, which lets the broker register. directory is the id of its
@@ -211,25 +219,28 @@ func New(cfg Config) *Member {
 // previous process shut down cleanly. Otherwise unsynced writes may be lost, and the registration tells the
 // controller so.
 func (m *Member) Recovered(directory [16]byte, damaged []wire.DamagedLog, clean bool, now clock.Instant, out *Out) {
-	m.cfg.Directory, m.clean = directory, clean
-	m.recovered, m.imageSeen = true, false
-	m.damaged = wire.EncodeDamaged(damaged)
+	m.cfg.Directory = directory
+	m.cleanShutdown = clean
+	m.recovered = true
+	m.imageSeen = false
+	m.encodedDamagedLogs = wire.EncodeDamaged(damaged)
 	m.Wake(now, out)
 }
 
 // Damaged reports logs found damaged after Recovered. Heartbeats carry them until the
 // controller responds.
 func (m *Member) Damaged(logs []wire.DamagedLog, now clock.Instant, out *Out) {
-	m.newDamage = append(m.newDamage, logs...)
-	m.sendAt = min(m.sendAt, now)
+	m.unackedDamagedLogs = append(m.unackedDamagedLogs, logs...)
+	m.nextSendAt = min(m.nextSendAt, now)
 	m.Wake(now, out)
 }
 
-// ReportCandidacies sends the controller, in the next heartbeat only, the state of this broker's logs
+// ReportCandidateLogs sends the controller, in the next heartbeat only, the state of this broker's logs
 // for leaderless partitions that it could lead. logs is a value of candidate.TagLogs.
-func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
-	if m.candidacies = logs; len(logs) > 0 {
-		m.sendAt = min(m.sendAt, now)
+func (m *Member) ReportCandidateLogs(logs []byte, now clock.Instant, out *Out) {
+	m.candidateLogs = logs
+	if len(logs) > 0 {
+		m.nextSendAt = min(m.nextSendAt, now)
 		m.Wake(now, out)
 	}
 }
@@ -238,9 +249,10 @@ func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
 // carries it, and so does every heartbeat while pending says that the controller has yet to apply it.
 func (m *Member) ReportDirs(report []byte, pending bool, now clock.Instant, out *Out) {
 	// Send a heartbeat at once if the report has just become pending, or is pending with new content.
-	changed := pending && (!m.dirsPending || !slices.Equal(report, m.dirs))
-	if m.dirs, m.dirsPending = report, pending; changed && m.joined {
-		m.sendAt = min(m.sendAt, now)
+	changed := pending && (!m.dirReportPending || !slices.Equal(report, m.dirReport))
+	m.dirReport, m.dirReportPending = report, pending
+	if changed && m.joined {
+		m.nextSendAt = min(m.nextSendAt, now)
 		m.Wake(now, out)
 	}
 }
@@ -250,27 +262,29 @@ func (m *Member) DiskFull(full bool, now clock.Instant, out *Out) {
 	if full == m.diskFull {
 		return
 	}
-	m.diskFull, m.sendAt = full, min(m.sendAt, now)
+	m.diskFull = full
+	m.nextSendAt = min(m.nextSendAt, now)
 	m.Wake(now, out)
 }
 
-// KeptLogs makes the registration say that the broker still has its partition logs. The caller uses it when
+// SetLogsRetained makes the registration say that the broker still has its partition logs. The caller uses it when
 // the loss of the metadata log has given the node a new directory id, which the controller would otherwise
 // take for an empty disk.
-func (m *Member) KeptLogs() { m.keptLogs = true }
+func (m *Member) SetLogsRetained() { m.logsRetained = true }
 
 // SetDegraded sets whether heartbeats report that the node predicts its own failure.
 func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
 
 // singleNode reports whether this node is the only voter and the only broker.
-func (m *Member) singleNode() bool { return m.soleVoter && m.brokers <= 1 }
+func (m *Member) singleNode() bool { return m.soleVoter && m.brokerCount <= 1 }
 
 // needsHeartbeat reports whether heartbeats are due. A single node needs neither a
 // lease nor the controller's time, so it sends them only to report a change.
 func (m *Member) needsHeartbeat() bool {
 	// Below LevelCleanup the image cannot record a full disk, so the two would never come to agree.
 	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
-	return !m.singleNode() || m.shuttingDown || len(m.newDamage)+len(m.candidacies) > 0 || diskChanged || m.dirsPending
+	hasReport := len(m.unackedDamagedLogs) > 0 || len(m.candidateLogs) > 0 || diskChanged || m.dirReportPending
+	return !m.singleNode() || m.shuttingDown || hasReport
 }
 
 // Epoch returns the broker epoch of this process, or -1.
@@ -283,55 +297,59 @@ func (m *Member) Joined() bool { return m.joined }
 func (m *Member) Fenced() bool { return m.fenced }
 
 // Lease returns the time until which this broker cannot have been fenced.
-func (m *Member) Lease() clock.Instant { return m.lease }
+func (m *Member) Lease() clock.Instant { return m.leaseExpiry }
 
 // NextWake returns when Wake is due, or clock.Never.
 func (m *Member) NextWake() clock.Instant {
-	return min(m.sendAt, m.releaseAt, m.leaseLog.checkAt, m.upgradeNoticeAt)
+	return min(m.nextSendAt, m.releaseAt, m.leaseLog.checkAt, m.upgradeNoticeAt)
 }
 
-// Leader sets the active controller, which may be metadata.NoNode.
-func (m *Member) Leader(node metadata.NodeID, now clock.Instant, out *Out) {
+// SetController sets the active controller, which may be metadata.NoNode.
+func (m *Member) SetController(node metadata.NodeID, now clock.Instant, out *Out) {
 	if node == m.controller {
 		return
 	}
 	m.controller = node
-	m.registerSeq, m.heartbeats = 0, nil // ignore the previous controller's responses
-	m.sendAt = now
+	// Ignore the previous controller's responses.
+	m.registerSeq = 0
+	m.heartbeats = nil
+	m.nextSendAt = now
 	if m.shuttingDown && !m.released {
 		m.scheduleRelease(now)
 	}
 	m.Wake(now, out)
 }
 
-// Lone sets whether this node is the only voter.
-func (m *Member) Lone(lone bool, now clock.Instant, out *Out) {
-	if lone == m.soleVoter {
+// SetSoleVoter sets whether this node is the only voter.
+func (m *Member) SetSoleVoter(soleVoter bool, now clock.Instant, out *Out) {
+	if soleVoter == m.soleVoter {
 		return
 	}
-	m.soleVoter = lone
-	if lone {
+	m.soleVoter = soleVoter
+	if soleVoter {
 		m.setLease(clock.Never, out)
 	} else {
 		// As the only voter the node could not be fenced until now. Replace its unlimited lease with an
 		// ordinary one, as if a heartbeat had just succeeded, and start the heartbeats.
 		m.setLease(now.Add(m.leaseDuration()), out)
-		m.sendAt = now
+		m.nextSendAt = now
 	}
 	m.logLease(now, out)
 }
 
-// Image passes the current image and the offset that it has reached.
-func (m *Member) Image(image metadata.Image, applied metadata.Offset, now clock.Instant, out *Out) {
-	if applied != m.applied || !m.imageSeen {
-		m.applied, m.imageSeen = applied, true
+// SetImage passes the current image and the offset that it has reached.
+func (m *Member) SetImage(image metadata.Image, applied metadata.Offset, now clock.Instant, out *Out) {
+	if applied != m.appliedOffset || !m.imageSeen {
+		m.appliedOffset = applied
+		m.imageSeen = true
 		wasJoined := m.joined
 		m.observeRegistration(image, now, out)
-		m.observeLevel(image, m.joined && !wasJoined, now, out)
+		justJoined := m.joined && !wasJoined
+		m.observeLevel(image, justJoined, now, out)
 		// A single node has no heartbeat scheduled. The new image may require one, as when a second broker
 		// has registered.
-		if m.soleVoter && m.sendAt == clock.Never && m.needsHeartbeat() {
-			m.sendAt = now
+		if m.soleVoter && m.nextSendAt == clock.Never && m.needsHeartbeat() {
+			m.nextSendAt = now
 		}
 		m.activateGrants(out)
 	}
@@ -341,40 +359,43 @@ func (m *Member) Image(image metadata.Image, applied metadata.Offset, now clock.
 // observeRegistration reads this node's registration from the image.
 func (m *Member) observeRegistration(image metadata.Image, now clock.Instant, out *Out) {
 	b, ok := image.Broker(m.cfg.Node)
-	m.brokers, m.diskFullInImage = image.BrokerCount(), ok && b.DiskFull
+	m.brokerCount = image.BrokerCount()
+	m.diskFullInImage = ok && b.DiskFull
 	switch {
 	case ok && b.Incarnation == m.cfg.Incarnation:
 		// The registration is that of this process.
 		m.epoch, m.fenced = b.Epoch, b.Fenced
 		if !m.joined {
 			m.joined, out.Joined = true, true
-			m.sendAt = now
+			m.nextSendAt = now
 		}
 	case ok && m.joined:
 		// Another process has replaced this one's registration.
 		out.Err = fmt.Errorf("%w: node %d, at %s:%d", ErrReplaced, m.cfg.Node, b.Host, b.Port)
 	case m.joined: // it was unregistered while running, so it registers again
-		m.joined, m.epoch, m.registerSeq = false, -1, 0
-		m.sendAt = now
-	case ok && m.clean:
+		m.joined = false
+		m.epoch = -1
+		m.registerSeq = 0
+		m.nextSendAt = now
+	case ok && m.cleanShutdown:
 		// This process has not registered yet, so the registration is that of the previous one.
 		m.previousEpoch = b.Epoch
 	}
 }
 
-// activateGrants extends the lease by the grants whose index the image has reached.
+// activateGrants extends the lease by the grants whose read index the image has reached.
 func (m *Member) activateGrants(out *Out) {
-	lease := m.lease
-	keep := m.grants[:0]
-	for _, g := range m.grants {
-		if g.index <= m.applied {
-			lease = max(lease, g.until)
+	expiry := m.leaseExpiry
+	stillPending := m.pendingGrants[:0]
+	for _, g := range m.pendingGrants {
+		if g.readIndex <= m.appliedOffset {
+			expiry = max(expiry, g.expiresAt)
 		} else {
-			keep = append(keep, g)
+			stillPending = append(stillPending, g)
 		}
 	}
-	m.grants = keep
-	m.setLease(lease, out)
+	m.pendingGrants = stillPending
+	m.setLease(expiry, out)
 }
 
 // setLease sets the end of the lease, and reports a change in out. The only voter's lease never ends.
@@ -382,8 +403,8 @@ func (m *Member) setLease(until clock.Instant, out *Out) {
 	if m.soleVoter {
 		until = clock.Never
 	}
-	if until != m.lease {
-		m.lease = until
+	if until != m.leaseExpiry {
+		m.leaseExpiry = until
 		lease := until // &until would allocate on every call
 		out.Lease = &lease
 	}
@@ -402,26 +423,27 @@ func (m *Member) Wake(now clock.Instant, out *Out) {
 	}
 	m.logLease(now, out)
 	m.logPendingUpgrade(now, out)
-	if now < m.sendAt || !m.recovered {
+	if now < m.nextSendAt || !m.recovered {
 		return
 	}
-	m.sendAt = clock.Never
+	m.nextSendAt = clock.Never
 	switch {
 	case m.controller == metadata.NoNode:
-		// There is no controller to send to. Leader sets sendAt again when there is one.
+		// There is no controller to send to. SetController sets nextSendAt again when there is one.
 	case m.epoch < 0:
 		// The process is not registered. Send a registration, unless one is already under way.
 		if m.registerSeq == 0 {
 			m.sendRegistration(out)
 		}
 	case m.joined && m.needsHeartbeat():
-		m.sendAt = now.Add(m.cfg.HeartbeatEvery)
+		m.nextSendAt = now.Add(m.cfg.HeartbeatEvery)
 		// A node with a stalled disk skips its heartbeats, so that it gets fenced.
 		//
-		// The only voter also skips them while maxInFlight are unanswered. It sends them to itself, so none
+		// The only voter also skips them while maxInFlightHeartbeats are unanswered. It sends them to itself, so none
 		// is ever lost, and they would pile up without limit while its disk is full. Any other node keeps
 		// sending, and forgets the oldest.
-		if !m.stalled && (!m.soleVoter || len(m.heartbeats) < maxInFlight) {
+		backlogFull := m.soleVoter && len(m.heartbeats) >= maxInFlightHeartbeats
+		if !m.diskStalled && !backlogFull {
 			m.sendHeartbeat(now, out)
 		}
 	}
@@ -449,43 +471,46 @@ func (m *Member) sendRegistration(out *Out) {
 	if m.cfg.Rack != "" {
 		req.Rack = &m.cfg.Rack
 	}
-	for _, l := range []struct {
-		name, host string
-		port       int32
-	}{{ClientListener, m.cfg.Host, m.cfg.Port}, {PeerListener, m.cfg.PeerHost, m.cfg.PeerPort}} {
-		listener := kmsg.NewBrokerRegistrationRequestListener()
-		listener.Name, listener.Host, listener.Port = l.name, l.host, uint16(l.port)
-		req.Listeners = append(req.Listeners, listener)
+	req.Listeners = append(req.Listeners,
+		newListener(ClientListener, m.cfg.Host, m.cfg.Port),
+		newListener(PeerListener, m.cfg.PeerHost, m.cfg.PeerPort))
+	if len(m.encodedDamagedLogs) > 0 {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, m.encodedDamagedLogs)
 	}
-	if len(m.damaged) > 0 {
-		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, m.damaged)
+	if m.dirReport != nil {
+		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirReport)
 	}
-	if m.dirs != nil {
-		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirs)
-	}
-	if m.keptLogs {
+	if m.logsRetained {
 		wire.SetTag(&req.UnknownTags, wire.TagKeptLogs, 1)
 	}
 	m.registerSeq = m.call(req, out)
 }
 
-// sendHeartbeat sends a BrokerHeartbeat request, with pawl's additions in tagged fields. If maxInFlight
+func newListener(name, host string, port int32) kmsg.BrokerRegistrationRequestListener {
+	listener := kmsg.NewBrokerRegistrationRequestListener()
+	listener.Name, listener.Host, listener.Port = name, host, uint16(port)
+	return listener
+}
+
+// sendHeartbeat sends a BrokerHeartbeat request, with pawl's additions in tagged fields. If maxInFlightHeartbeats
 // heartbeats are unanswered, it forgets the oldest.
 func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
-	if len(m.heartbeats) == maxInFlight {
+	if len(m.heartbeats) == maxInFlightHeartbeats {
 		m.heartbeats = m.heartbeats[1:]
 	}
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version = 1
 	req.BrokerID, req.BrokerEpoch = int32(m.cfg.Node), int64(m.epoch)
-	req.CurrentMetadataOffset, req.WantShutdown = int64(m.applied), m.shuttingDown
-	if len(m.newDamage) > 0 {
-		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(m.newDamage))
+	req.CurrentMetadataOffset = int64(m.appliedOffset)
+	req.WantShutdown = m.shuttingDown
+
+	if len(m.unackedDamagedLogs) > 0 {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(m.unackedDamagedLogs))
 	}
 	if m.cfg.MaxLevel != 0 {
 		wire.SetTag(&req.UnknownTags, wire.TagMaxLevel, int64(m.cfg.MaxLevel))
 	}
-	if wall, ok := m.wall.read(now); ok {
+	if wall, ok := m.wallClock.read(now); ok {
 		wire.SetTag(&req.UnknownTags, wire.TagTime, int64(wall))
 	}
 	if m.cfg.Listeners != "" {
@@ -498,12 +523,12 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if m.cfg.HeartbeatEvery > DefaultConfig().HeartbeatEvery {
 		wire.SetTag(&req.UnknownTags, wire.TagInterval, m.cfg.HeartbeatEvery.Milliseconds())
 	}
-	if m.candidacies != nil {
-		wire.SetTagBytes(&req.UnknownTags, candidate.TagLogs, m.candidacies)
-		m.candidacies = nil
+	if m.candidateLogs != nil {
+		wire.SetTagBytes(&req.UnknownTags, candidate.TagLogs, m.candidateLogs)
+		m.candidateLogs = nil
 	}
-	if m.dirsPending {
-		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirs)
+	if m.dirReportPending {
+		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirReport)
 	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)
@@ -511,7 +536,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if m.diskFull {
 		wire.SetTag(&req.UnknownTags, wire.TagDiskFull, 1)
 	}
-	m.heartbeats = append(m.heartbeats, heartbeat{m.call(req, out), now, m.damageAcked + len(m.newDamage)})
+
+	seq := m.call(req, out)
+	m.heartbeats = append(m.heartbeats, inFlightHeartbeat{seq: seq, sentAt: now, damagedLogsReported: m.damagedLogsAcked + len(m.unackedDamagedLogs)})
 }
 
 // call adds a request to the active controller to out, and returns its sequence number.
@@ -521,16 +548,16 @@ func (m *Member) call(req kmsg.Request, out *Out) uint64 {
 	return m.seq
 }
 
-// Answer handles the response to a Call, or its error.
-func (m *Member) Answer(seq uint64, resp any, err error, now clock.Instant, out *Out) {
+// HandleResponse handles the response to a Call, or its error.
+func (m *Member) HandleResponse(seq uint64, resp any, err error, now clock.Instant, out *Out) {
 	switch resp := resp.(type) {
 	case *kmsg.BrokerRegistrationResponse:
 		if seq == m.registerSeq {
-			m.handleRegistration(resp, now, out)
+			m.handleRegistrationResponse(resp, now, out)
 		}
 		return
 	case *kmsg.BrokerHeartbeatResponse:
-		m.handleHeartbeat(seq, resp, now, out)
+		m.handleHeartbeatResponse(seq, resp, now, out)
 		m.logLease(now, out)
 		return
 	}
@@ -538,22 +565,22 @@ func (m *Member) Answer(seq uint64, resp any, err error, now clock.Instant, out 
 	assert.That(err != nil, "membership: unexpected response type")
 	if seq == m.registerSeq {
 		m.retryRegistration(now)
-	} else if slices.ContainsFunc(m.heartbeats, func(b heartbeat) bool { return b.seq == seq }) {
-		m.sendAt = min(m.sendAt, now.Add(min(m.cfg.HeartbeatEvery, heartbeatRetry)))
+	} else if slices.ContainsFunc(m.heartbeats, func(b inFlightHeartbeat) bool { return b.seq == seq }) {
+		m.nextSendAt = min(m.nextSendAt, now.Add(min(m.cfg.HeartbeatEvery, maxHeartbeatBackoff)))
 	}
 }
 
-// heartbeatRetry is the longest wait after a failed heartbeat. The controller suspects a
+// maxHeartbeatBackoff is the longest wait after a failed heartbeat. The controller suspects a
 // broker whose connection was reset, and does not wait for two full intervals.
-const heartbeatRetry = 100 * time.Millisecond
+const maxHeartbeatBackoff = 100 * time.Millisecond
 
 // retryRegistration schedules another registration within a heartbeat interval.
 func (m *Member) retryRegistration(now clock.Instant) {
 	m.registerSeq = 0
-	m.sendAt = min(m.sendAt, now.Add(m.cfg.HeartbeatEvery))
+	m.nextSendAt = min(m.nextSendAt, now.Add(m.cfg.HeartbeatEvery))
 }
 
-func (m *Member) handleRegistration(resp *kmsg.BrokerRegistrationResponse, now clock.Instant, out *Out) {
+func (m *Member) handleRegistrationResponse(resp *kmsg.BrokerRegistrationResponse, now clock.Instant, out *Out) {
 	switch resp.ErrorCode {
 	case 0:
 		return // the registration takes effect when it appears in the image
@@ -572,20 +599,16 @@ func (m *Member) handleRegistration(resp *kmsg.BrokerRegistrationResponse, now c
 	m.retryRegistration(now)
 }
 
-// handleHeartbeat handles the response to heartbeat seq. It ignores a response that a later one or a change
+// handleHeartbeatResponse handles the response to heartbeat seq. It ignores a response that a later one or a change
 // of controller has superseded.
-func (m *Member) handleHeartbeat(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant, out *Out) {
-	at := -1
-	for i, b := range m.heartbeats {
-		if b.seq == seq {
-			at = i
-		}
-	}
-	if at < 0 {
+func (m *Member) handleHeartbeatResponse(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant, out *Out) {
+	i := slices.IndexFunc(m.heartbeats, func(h inFlightHeartbeat) bool { return h.seq == seq })
+	if i < 0 {
 		return
 	}
-	sentAt, reported := m.heartbeats[at].sentAt, m.heartbeats[at].damageReported
-	m.heartbeats = m.heartbeats[at+1:] // this response supersedes those of earlier heartbeats
+	sentAt := m.heartbeats[i].sentAt
+	reported := m.heartbeats[i].damagedLogsReported
+	m.heartbeats = m.heartbeats[i+1:] // this response supersedes those of earlier heartbeats
 	if resp.ErrorCode != 0 {
 		if resp.ErrorCode != wire.Code(metadata.ErrNotController) {
 			m.warnOnce("broker heartbeat rejected", out, slog.String("err", wire.ErrorOf(resp.ErrorCode).Error()))
@@ -594,17 +617,18 @@ func (m *Member) handleHeartbeat(seq uint64, resp *kmsg.BrokerHeartbeatResponse,
 	}
 	m.lastWarning = ""
 	if t, ok := wire.GetTag(&resp.UnknownTags, wire.TagTime); ok {
-		m.clusterTime = reading{record.Timestamp(t), now, true}
+		m.clusterTime = clockReading{wall: record.Timestamp(t), takenAt: now, valid: true}
 	}
 	// The controller now has the damaged logs that this heartbeat carried. Both counts are totals since
-	// recovery, so their difference is how many entries of newDamage are newly acknowledged.
-	if reported > m.damageAcked {
-		m.newDamage, m.damageAcked = m.newDamage[reported-m.damageAcked:], reported
+	// recovery, so their difference is how many entries of unackedDamagedLogs are newly acknowledged.
+	if reported > m.damagedLogsAcked {
+		m.unackedDamagedLogs = m.unackedDamagedLogs[reported-m.damagedLogsAcked:]
+		m.damagedLogsAcked = reported
 	}
 	// Unless the broker is fenced, the response grants a lease that starts when the heartbeat was sent.
 	// TagReadIndex is the committed offset that the image must reach first.
 	if index, ok := wire.GetTag(&resp.UnknownTags, wire.TagReadIndex); ok && !resp.IsFenced {
-		m.grants = append(m.grants, grant{metadata.Offset(index), sentAt.Add(m.leaseDuration())})
+		m.pendingGrants = append(m.pendingGrants, leaseGrant{metadata.Offset(index), sentAt.Add(m.leaseDuration())})
 		m.activateGrants(out)
 	}
 	if resp.ShouldShutdown && m.shuttingDown {
@@ -620,7 +644,8 @@ func (m *Member) Shutdown(now clock.Instant, out *Out) {
 		m.release(out)
 		return
 	}
-	m.shutdownDeadline, m.sendAt = now.Add(m.cfg.ShutdownTimeout), now
+	m.shutdownDeadline = now.Add(m.cfg.ShutdownTimeout)
+	m.nextSendAt = now
 	m.scheduleRelease(now)
 	m.Wake(now, out)
 }

@@ -63,7 +63,7 @@ func beat(index int64) *kmsg.BrokerHeartbeatResponse {
 func joinedMember(t *testing.T) (*Member, Call) {
 	var out Out
 	m := New(testConfig())
-	m.Leader(2, 0, &out)
+	m.SetController(2, 0, &out)
 	none(t, &out)
 	m.Recovered([16]byte{9}, []wire.DamagedLog{{Topic: metadata.TopicID{7}, Index: 3}}, true, 0, &out)
 	call := one(t, &out)
@@ -75,8 +75,8 @@ func joinedMember(t *testing.T) (*Member, Call) {
 	if call.To != 2 || req.LogDirs[0] != [16]byte{9} {
 		t.Errorf("registration %+v to %d", req, call.To)
 	}
-	m.Answer(call.Seq, kmsg.NewPtrBrokerRegistrationResponse(), nil, 0, &out)
-	m.Image(image(t, 1, 5), 10, 0, &out)
+	m.HandleResponse(call.Seq, kmsg.NewPtrBrokerRegistrationResponse(), nil, 0, &out)
+	m.SetImage(image(t, 1, 5), 10, 0, &out)
 	if !out.Joined || m.Epoch() != 5 {
 		t.Fatalf("joined=%v epoch=%d", out.Joined, m.Epoch())
 	}
@@ -86,7 +86,7 @@ func joinedMember(t *testing.T) (*Member, Call) {
 func TestALeaseIsCountedFromWhenTheHeartbeatWasSent(t *testing.T) {
 	m, first := joinedMember(t)
 	var out Out
-	m.Answer(first.Seq, beat(10), nil, 300*ms, &out)
+	m.HandleResponse(first.Seq, beat(10), nil, 300*ms, &out)
 	if out.Lease == nil || *out.Lease != 450*ms {
 		t.Errorf("lease %v, want until 450 ms: 500 less a tenth, from 0", m.Lease())
 	}
@@ -101,7 +101,7 @@ func TestAFailedHeartbeatIsRetriedBeforeTheInterval(t *testing.T) {
 	if interval, _ := wire.GetTag(&call.Req.(*kmsg.BrokerHeartbeatRequest).UnknownTags, wire.TagInterval); interval != 2000 {
 		t.Errorf("the heartbeat states an interval of %d ms", interval)
 	}
-	m.Answer(call.Seq, nil, wire.ErrPeerGone, 110*ms, &out)
+	m.HandleResponse(call.Seq, nil, wire.ErrPeerGone, 110*ms, &out)
 	m.Wake(210*ms, &out)
 	one(t, &out)
 }
@@ -109,15 +109,15 @@ func TestAFailedHeartbeatIsRetriedBeforeTheInterval(t *testing.T) {
 func TestLeaseWaitsForTheReadIndex(t *testing.T) {
 	m, first := joinedMember(t)
 	var out Out
-	m.Answer(first.Seq, beat(12), nil, ms, &out)
+	m.HandleResponse(first.Seq, beat(12), nil, ms, &out)
 	if out.Lease != nil {
 		t.Fatalf("a lease until %v with an image that may not know who leads", *out.Lease)
 	}
-	m.Image(image(t, 1, 5), 11, 2*ms, &out)
+	m.SetImage(image(t, 1, 5), 11, 2*ms, &out)
 	if out.Lease != nil {
 		t.Fatal("a lease one entry too early")
 	}
-	m.Image(image(t, 1, 5), 12, 3*ms, &out)
+	m.SetImage(image(t, 1, 5), 12, 3*ms, &out)
 	if out.Lease == nil || *out.Lease != 450*ms {
 		t.Errorf("lease until %v, want 450 ms", m.Lease())
 	}
@@ -128,7 +128,7 @@ func TestNoLeaseOfAFencedBroker(t *testing.T) {
 	var out Out
 	resp := beat(10)
 	resp.IsFenced = true
-	m.Answer(first.Seq, resp, nil, ms, &out)
+	m.HandleResponse(first.Seq, resp, nil, ms, &out)
 	if out.Lease != nil {
 		t.Errorf("lease until %v", *out.Lease)
 	}
@@ -137,12 +137,12 @@ func TestNoLeaseOfAFencedBroker(t *testing.T) {
 func TestResponsesOfAnEarlierControllerAreIgnored(t *testing.T) {
 	m, first := joinedMember(t)
 	var out Out
-	m.Leader(3, 50*ms, &out)
+	m.SetController(3, 50*ms, &out)
 	second := one(t, &out)
 	if second.To != 3 {
 		t.Errorf("heartbeat to %d, want the new controller", second.To)
 	}
-	m.Answer(first.Seq, beat(10), nil, 60*ms, &out)
+	m.HandleResponse(first.Seq, beat(10), nil, 60*ms, &out)
 	if out.Lease != nil {
 		t.Errorf("lease until %v by a controller that was replaced", *out.Lease)
 	}
@@ -176,20 +176,20 @@ func TestDamageIsReportedUntilAcknowledged(t *testing.T) {
 	m.Damaged([]wire.DamagedLog{{Index: 5}}, 20*ms, &out)
 	third := one(t, &out)
 	expect(third, 4, 5)
-	m.Answer(first.Seq, beat(10), nil, 30*ms, &out) // of before
-	m.Answer(second.Seq, beat(10), nil, 30*ms, &out)
+	m.HandleResponse(first.Seq, beat(10), nil, 30*ms, &out) // of before
+	m.HandleResponse(second.Seq, beat(10), nil, 30*ms, &out)
 	out = Out{}
-	m.Leader(3, 40*ms, &out)
+	m.SetController(3, 40*ms, &out)
 	fourth := one(t, &out)
 	expect(fourth, 5)
 	refused := kmsg.NewPtrBrokerHeartbeatResponse()
 	refused.ErrorCode = wire.Code(metadata.ErrNotController)
-	m.Answer(fourth.Seq, refused, nil, 50*ms, &out)
+	m.HandleResponse(fourth.Seq, refused, nil, 50*ms, &out)
 	out = Out{}
 	m.Wake(140*ms, &out)
 	fifth := one(t, &out)
 	expect(fifth, 5)
-	m.Answer(fifth.Seq, beat(10), nil, 150*ms, &out)
+	m.HandleResponse(fifth.Seq, beat(10), nil, 150*ms, &out)
 	out = Out{}
 	m.Wake(240*ms, &out)
 	expect(one(t, &out))
@@ -199,7 +199,7 @@ func TestDamageIsReportedUntilAcknowledged(t *testing.T) {
 func TestSingleNodeReportsDamage(t *testing.T) {
 	m, _ := joinedMember(t)
 	var out Out
-	m.Lone(true, 1*ms, &out)
+	m.SetSoleVoter(true, 1*ms, &out)
 	m.Wake(100*ms, &out)
 	none(t, &out)
 	m.Damaged([]wire.DamagedLog{{Index: 4}}, 110*ms, &out)
@@ -209,7 +209,7 @@ func TestSingleNodeReportsDamage(t *testing.T) {
 func TestANodeReplacedByAnotherProcessStops(t *testing.T) {
 	m, _ := joinedMember(t)
 	var out Out
-	m.Image(image(t, 2, 6), 20, ms, &out)
+	m.SetImage(image(t, 2, 6), 20, ms, &out)
 	if !errors.Is(out.Err, ErrReplaced) {
 		t.Errorf("err %v, want ErrReplaced", out.Err)
 	}
@@ -219,7 +219,7 @@ func TestRegistrationIsTriedAgain(t *testing.T) {
 	var out Out
 	m := New(testConfig())
 	m.Recovered([16]byte{}, nil, true, 0, &out)
-	m.Leader(2, 0, &out)
+	m.SetController(2, 0, &out)
 	for _, c := range []struct {
 		name string
 		code int16
@@ -240,7 +240,7 @@ func TestRegistrationIsTriedAgain(t *testing.T) {
 			r.ErrorCode = c.code
 			resp = r
 		}
-		m.Answer(call.Seq, resp, c.err, m.NextWake()*0, &out)
+		m.HandleResponse(call.Seq, resp, c.err, m.NextWake()*0, &out)
 		if got := len(out.Lines) == 1; got != c.line {
 			t.Errorf("%s: lines %v", c.name, out.Lines)
 		}
@@ -261,7 +261,7 @@ func TestAControlledShutdownWaitsForTheControllerButNotForEver(t *testing.T) {
 	if !call.Req.(*kmsg.BrokerHeartbeatRequest).WantShutdown {
 		t.Error("the controller is not asked")
 	}
-	m.Answer(call.Seq, beat(10), nil, 11*ms, &out)
+	m.HandleResponse(call.Seq, beat(10), nil, 11*ms, &out)
 	if out.Released {
 		t.Error("released while it still leads")
 	}
@@ -269,7 +269,7 @@ func TestAControlledShutdownWaitsForTheControllerButNotForEver(t *testing.T) {
 	m.Wake(110*ms, &out)
 	call = one(t, &out)
 	resp.ShouldShutdown = true
-	m.Answer(call.Seq, resp, nil, 111*ms, &out)
+	m.HandleResponse(call.Seq, resp, nil, 111*ms, &out)
 	if !out.Released {
 		t.Error("not released")
 	}
@@ -287,9 +287,9 @@ func TestAControlledShutdownWaitsForTheControllerButNotForEver(t *testing.T) {
 func TestAControlledShutdownWaitsForAnElection(t *testing.T) {
 	m, _ := joinedMember(t)
 	var out Out
-	m.Leader(metadata.NoNode, 5*ms, &out)
+	m.SetController(metadata.NoNode, 5*ms, &out)
 	m.Shutdown(10*ms, &out)
-	m.Leader(3, 400*ms, &out)
+	m.SetController(3, 400*ms, &out)
 	m.Wake(1010*ms, &out)
 	if out.Released {
 		t.Error("released though there is a controller to ask")
@@ -301,7 +301,7 @@ func TestAControlledShutdownWaitsForAnElection(t *testing.T) {
 	m, _ = joinedMember(t)
 	out = Out{}
 	m.Shutdown(10*ms, &out)
-	m.Leader(metadata.NoNode, 50*ms, &out)
+	m.SetController(metadata.NoNode, 50*ms, &out)
 	m.Wake(1049*ms, &out)
 	if out.Released {
 		t.Error("released in the middle of an election")
@@ -315,13 +315,13 @@ func TestAControlledShutdownWaitsForAnElection(t *testing.T) {
 func TestALoneNodeSleeps(t *testing.T) {
 	m, _ := joinedMember(t)
 	var out Out
-	m.Lone(true, 0, &out)
+	m.SetSoleVoter(true, 0, &out)
 	m.Wake(1000*ms, &out)
 	none(t, &out)
 	if at := m.NextWake(); at != clock.Never {
 		t.Errorf("it wants to be woken at %v", at)
 	}
-	m.Lone(false, 5000*ms, &out)
+	m.SetSoleVoter(false, 5000*ms, &out)
 	m.Wake(5000*ms, &out)
 	if call := one(t, &out); call.Req.Key() != kmsg.NewPtrBrokerHeartbeatRequest().Key() {
 		t.Errorf("%v, want a heartbeat", call)
@@ -331,11 +331,11 @@ func TestALoneNodeSleeps(t *testing.T) {
 func TestALoneNodesLeaseHasNoEnd(t *testing.T) {
 	var out Out
 	m := New(testConfig())
-	m.Lone(true, 0, &out)
+	m.SetSoleVoter(true, 0, &out)
 	if out.Lease == nil || *out.Lease != clock.Never {
 		t.Fatalf("lease %v, want for ever", out.Lease)
 	}
-	m.Lone(false, 1000*ms, &out)
+	m.SetSoleVoter(false, 1000*ms, &out)
 	if *out.Lease != 1450*ms {
 		t.Errorf("lease until %v once others decide too, want 1450 ms", *out.Lease)
 	}
@@ -366,10 +366,10 @@ func TestLeaseProperty(t *testing.T) {
 				if at, ok := sent[seq]; ok {
 					promises = append(promises, promise{index, at + 450*ms})
 				}
-				m.Answer(seq, beat(int64(index)), nil, now, &out)
+				m.HandleResponse(seq, beat(int64(index)), nil, now, &out)
 			case 2:
 				applied += metadata.Offset(rapid.IntRange(0, 2).Draw(rt, "applied"))
-				m.Image(image(t, 1, 5), applied, now, &out)
+				m.SetImage(image(t, 1, 5), applied, now, &out)
 			}
 			for _, c := range out.Calls {
 				sent[c.Seq] = now
@@ -399,8 +399,8 @@ func TestPreviousEpochOnlyAfterACleanShutdown(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.Recovered([16]byte{9}, nil, clean, 0, &out)
-		m.Image(image, 3, 0, &out)
-		m.Leader(2, 0, &out)
+		m.SetImage(image, 3, 0, &out)
+		m.SetController(2, 0, &out)
 		want := int64(-1)
 		if clean {
 			want = 7

@@ -23,35 +23,35 @@ import (
 //
 // Some registrations are not used at all. A data directory that was copied from another cluster has
 // registrations that point at that cluster, so none is used until self is registered at its own address. Also
-// ignored are those that the controller has marked as stale, and those that Electing has found to be
-// outdated.
-func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, hasController bool) []wire.Peer {
+// ignored are those that the controller has marked as stale, and those that RecordElectionAddress has
+// found to be outdated.
+func Peers(image metadata.Image, known *KnownPeers, self metadata.NodeID, hasController bool) []wire.Peer {
 	var peers []wire.Peer
 	own, ok := image.Broker(self)
-	// inPlace means that this node is registered at its own address, or has no address.
-	inPlace := known.Self.Port == 0 || ok && registeredPeer(own) == known.Self
+	// The registrations are trusted if this node has no address, or is registered at its own.
+	trustRegistrations := known.Self.Port == 0 || (ok && registeredPeer(own) == known.Self)
 	for b := range image.Brokers() {
-		if b.Node == self || b.PeerPort == 0 || !inPlace || image.StaleAddress(b) {
+		if b.Node == self || b.PeerPort == 0 || !trustRegistrations || image.StaleAddress(b) {
 			continue
 		}
 		// The node has used another address during an election, so its registration is out of date.
 		if epoch, ok := known.outdated[b.Node]; ok && epoch == b.Epoch {
 			continue
 		}
-		at := registeredPeer(b)
-		if configured, ok := find(known.Configured, b.Node); ok && !hasController {
-			at = configured
+		peer := registeredPeer(b)
+		if configured, ok := findPeer(known.Configured, b.Node); ok && !hasController {
+			peer = configured
 		}
-		if announced, ok := find(known.Heard, b.Node); ok && (b.Fenced || !hasController) {
-			at = announced
+		if announced, ok := findPeer(known.Heard, b.Node); ok && (b.Fenced || !hasController) {
+			peer = announced
 		}
-		peers = append(peers, at)
+		peers = append(peers, peer)
 	}
 	// Add the nodes that have no usable registration. An announced address takes precedence over a
 	// configured one.
 	for _, list := range [...][]wire.Peer{known.Heard, known.Configured} {
 		for _, p := range list {
-			if _, ok := find(peers, p.ID); p.ID != self && !ok {
+			if _, ok := findPeer(peers, p.ID); p.ID != self && !ok {
 				peers = append(peers, p)
 			}
 		}
@@ -63,7 +63,7 @@ func registeredPeer(b *metadata.Broker) wire.Peer {
 	return wire.Peer{ID: b.Node, Host: b.PeerHost, Port: b.PeerPort}
 }
 
-func find(peers []wire.Peer, node metadata.NodeID) (wire.Peer, bool) {
+func findPeer(peers []wire.Peer, node metadata.NodeID) (wire.Peer, bool) {
 	i := slices.IndexFunc(peers, func(p wire.Peer) bool { return p.ID == node })
 	if i < 0 {
 		return wire.Peer{}, false
@@ -71,32 +71,33 @@ func find(peers []wire.Peer, node metadata.NodeID) (wire.Peer, bool) {
 	return peers[i], true
 }
 
-// Acquaintances holds the configured and the announced addresses of other nodes.
+// KnownPeers holds the configured and the announced addresses of other nodes.
 //
 // An announced address that keeps changing means that two nodes share an id, and following both would
 // reconnect endlessly. So a node's first change of address is accepted at once, but starts a hold-down time,
 // during which further changes are ignored.
-type Acquaintances struct {
+type KnownPeers struct {
 	Self       wire.Peer       // this node's own address, or zero if it has none
 	Configured []wire.Peer     // the controllers that this node was started with
 	Heard      []wire.Peer     // the announced addresses, one per node, oldest first
 	changes    []addressChange // the latest of each node that has changed its address, oldest first
-	// outdated has, by node, the broker epoch of a registration whose address must not be used; see Electing.
+	// outdated has, by node, the broker epoch of a registration whose address must not be used; see
+	// RecordElectionAddress.
 	outdated map[metadata.NodeID]metadata.BrokerEpoch
 }
 
-// Electing notes that the node registered as b has sent a Raft message from address while there was no
+// RecordElectionAddress notes that the node registered as b has sent a Raft message from address while there was no
 // controller. If that is not its registered address, the registration is marked as outdated. Otherwise Peers
 // would return to the old address as soon as a controller is elected, and that controller may need this
 // node's acknowledgement to commit anything, including the new registration.
-func (a *Acquaintances) Electing(b *metadata.Broker, address string) {
+func (k *KnownPeers) RecordElectionAddress(b *metadata.Broker, address string) {
 	if peer, ok := parsePeer(b.Node, address); !ok || peer == registeredPeer(b) {
 		return
 	}
-	if a.outdated == nil {
-		a.outdated = map[metadata.NodeID]metadata.BrokerEpoch{}
+	if k.outdated == nil {
+		k.outdated = map[metadata.NodeID]metadata.BrokerEpoch{}
 	}
-	a.outdated[b.Node] = b.Epoch
+	k.outdated[b.Node] = b.Epoch
 }
 
 // addressChange is the latest accepted change of a node's address.
@@ -115,53 +116,52 @@ const (
 	minHoldDown, maxHoldDown = 10 * time.Second, 10 * time.Minute
 )
 
-// Met records that a node has announced an address, as host:port. It reports whether Heard has
+// RecordAnnouncement records that a node has announced an address, as host:port. It reports whether Heard has
 // changed, and returns a warning if two nodes seem to share the id.
-func (a *Acquaintances) Met(node metadata.NodeID, address string, now clock.Instant) (changed bool, line *Line) {
+func (k *KnownPeers) RecordAnnouncement(node metadata.NodeID, address string, now clock.Instant) (changed bool, line *Line) {
 	peer, ok := parsePeer(node, address)
-	if !ok || slices.Contains(a.Heard, peer) {
+	if !ok || slices.Contains(k.Heard, peer) {
 		return false, nil
 	}
-	same := func(p wire.Peer) bool { return p.ID == node }
-	if from, ok := find(a.Heard, node); ok {
-		if held, line := a.holdAddress(from, peer, now); held {
+	if from, ok := findPeer(k.Heard, node); ok {
+		if held, line := k.checkHoldDown(from, peer, now); held {
 			return false, line
 		}
 	}
-	peers := slices.DeleteFunc(slices.Clone(a.Heard), same)
+	peers := slices.DeleteFunc(slices.Clone(k.Heard), func(p wire.Peer) bool { return p.ID == node })
 	// At the limit, forget the oldest announcement.
 	if len(peers) == maxAnnounced {
 		peers = peers[1:]
 	}
-	a.Heard = append(peers, peer)
+	k.Heard = append(peers, peer)
 	return true, nil
 }
 
-// holdAddress reports whether a change of address must be ignored because it falls in the hold-down time.
+// checkHoldDown reports whether a change of address must be ignored because it falls in the hold-down time.
 // The first such change of each hold-down time also returns a warning. A change that is accepted starts a
 // new hold-down time.
-func (a *Acquaintances) holdAddress(from, to wire.Peer, now clock.Instant) (held bool, line *Line) {
-	at := slices.IndexFunc(a.changes, func(m addressChange) bool { return m.node == to.ID })
-	// This is the node's first change of address.
-	if at < 0 {
-		if len(a.changes) == maxAnnounced {
-			a.changes = slices.Delete(a.changes, 0, 1)
+func (k *KnownPeers) checkHoldDown(from, to wire.Peer, now clock.Instant) (held bool, line *Line) {
+	i := slices.IndexFunc(k.changes, func(c addressChange) bool { return c.node == to.ID })
+	if i < 0 { // the node's first change of address
+		if len(k.changes) == maxAnnounced {
+			k.changes = slices.Delete(k.changes, 0, 1)
 		}
-		a.changes = append(a.changes, addressChange{node: to.ID, at: now, holdDown: minHoldDown})
+		k.changes = append(k.changes, addressChange{node: to.ID, at: now, holdDown: minHoldDown})
 		return false, nil
 	}
-	m := &a.changes[at]
-	switch since := now.Sub(m.at); {
-	case since >= 2*m.holdDown:
+	last := &k.changes[i]
+	elapsed := now.Sub(last.at)
+	switch {
+	case elapsed >= 2*last.holdDown:
 		// The address has been stable for a while, so the hold-down time starts over.
-		*m = addressChange{node: to.ID, at: now, holdDown: minHoldDown}
-	case since >= m.holdDown:
+		*last = addressChange{node: to.ID, at: now, holdDown: minHoldDown}
+	case elapsed >= last.holdDown:
 		// The change comes soon after the hold-down time. Accept it, but hold the next one for longer.
-		*m = addressChange{node: to.ID, at: now, holdDown: min(2*m.holdDown, maxHoldDown)}
-	case m.warned:
+		*last = addressChange{node: to.ID, at: now, holdDown: min(2*last.holdDown, maxHoldDown)}
+	case last.warned:
 		return true, nil
 	default:
-		m.warned = true
+		last.warned = true
 		return true, &Line{Level: slog.LevelWarn, Text: "duplicate node id; stop one of the nodes or give it another --node-id", Attrs: []slog.Attr{
 			slog.Int("node", int(to.ID)), slog.String("address", from.String()), slog.String("other_address", to.String()),
 		}}

@@ -10,14 +10,16 @@ import (
 // are suspended as a result. Without heartbeats the controller fences the node and moves its
 // leaderships. The only voter keeps sending them, because it is the controller itself.
 func (m *Member) DiskStalled(stalled bool, out *Out) bool {
-	if stalled = stalled && m.joined && !m.soleVoter; stalled == m.stalled {
-		return stalled
+	suspend := stalled && m.joined && !m.soleVoter
+	if suspend == m.diskStalled {
+		return suspend
 	}
-	line := Line{Level: slog.LevelInfo, Text: "disk completes writes again; resuming heartbeats"}
-	if m.stalled = stalled; stalled {
+	m.diskStalled = suspend
+	if suspend {
 		assert.Reached("membership: heartbeats suspended by a stalled disk")
-		line = Line{Level: slog.LevelWarn, Text: "disk stalled; suspending heartbeats so that leadership moves to other brokers"}
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "disk stalled; suspending heartbeats so that leadership moves to other brokers"})
+	} else {
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "disk completes writes again; resuming heartbeats"})
 	}
-	out.Lines = append(out.Lines, line)
-	return stalled
+	return suspend
 }

@@ -32,17 +32,28 @@ type ACLChange struct {
 	Remove bool
 }
 
-func (*ACLChange) kind() kind { return kindACL }
+func (*ACLChange) kind() recordKind { return kindACL }
 
 func (r *ACLChange) encode(b []byte) []byte {
-	b = appendString(append(b, byte(r.Resource), byte(r.Pattern)), r.Name)
-	b = appendString(appendString(b, r.Principal), r.Host)
-	return appendBool(append(b, byte(r.Operation), byte(r.Permission)), r.Remove)
+	b = append(b, byte(r.Resource), byte(r.Pattern))
+	b = appendString(b, r.Name)
+	b = appendString(b, r.Principal)
+	b = appendString(b, r.Host)
+	b = append(b, byte(r.Operation), byte(r.Permission))
+	return appendBool(b, r.Remove)
 }
 
 func (d *decoder) aclChange() *ACLChange {
-	pattern := ResourcePattern{kmsg.ACLResourceType(d.byte()), kmsg.ACLResourcePatternType(d.byte()), d.string()}
-	return &ACLChange{ACL{pattern, d.string(), d.string(), kmsg.ACLOperation(d.byte()), kmsg.ACLPermissionType(d.byte())}, d.bool()}
+	r := &ACLChange{}
+	r.Resource = kmsg.ACLResourceType(d.byte())
+	r.Pattern = kmsg.ACLResourcePatternType(d.byte())
+	r.Name = d.string()
+	r.Principal = d.string()
+	r.Host = d.string()
+	r.Operation = kmsg.ACLOperation(d.byte())
+	r.Permission = kmsg.ACLPermissionType(d.byte())
+	r.Remove = d.bool()
+	return r
 }
 
 func (r *ACLChange) String() string {
@@ -62,14 +73,14 @@ type ACLSet struct{ tree *btree.BTreeG[*ACL] }
 func (m Image) ACLs() ACLSet { return m.acls }
 
 // Len returns the number of ACLs.
-func (s ACLSet) Len() int { return count(s.tree) }
+func (s ACLSet) Len() int { return treeLen(s.tree) }
 
 // All iterates over the ACLs, ordered by their fields.
-func (s ACLSet) All() iter.Seq[*ACL] { return all(s.tree) }
+func (s ACLSet) All() iter.Seq[*ACL] { return treeItems(s.tree) }
 
 // Contains reports whether the set has an ACL.
 func (s ACLSet) Contains(a ACL) bool {
-	_, ok := get(s.tree, &a)
+	_, ok := treeGet(s.tree, &a)
 	return ok
 }
 
@@ -89,7 +100,7 @@ func (s ACLSet) Of(p ResourcePattern, principal string) iter.Seq[*ACL] {
 func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []ResourcePattern) {
 	for _, literal := range [...]string{"*", name} {
 		p := ResourcePattern{resource, kmsg.ACLResourcePatternTypeLiteral, literal}
-		if floor, ok := s.floor(p); ok && floor == literal {
+		if floor, ok := s.floorName(p); ok && floor == literal {
 			found = append(found, p)
 		}
 	}
@@ -97,12 +108,14 @@ func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []Re
 	// longest prefix that may still be stored, and floor is the greatest stored name that is at most
 	// p.Name. Every stored prefix of p.Name is also a prefix of floor, so p.Name shrinks to their common
 	// prefix. If that is floor itself, it is a match, and the search continues with one byte less.
-	for p := (ResourcePattern{resource, kmsg.ACLResourcePatternTypePrefixed, name}); p.Name != ""; {
-		floor, ok := s.floor(p)
+	p := ResourcePattern{resource, kmsg.ACLResourcePatternTypePrefixed, name}
+	for p.Name != "" {
+		floor, ok := s.floorName(p)
 		if !ok || floor == "" {
 			break
 		}
-		if p.Name = commonPrefix(floor, p.Name); p.Name == floor {
+		p.Name = commonPrefix(floor, p.Name)
+		if p.Name == floor {
 			found = append(found, p)
 			p.Name = floor[:len(floor)-1]
 		}
@@ -110,15 +123,16 @@ func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []Re
 	return found
 }
 
-// floor returns the greatest pattern name that is at most p.Name, among the patterns with p's resource
+// floorName returns the greatest pattern name that is at most p.Name, among the patterns with p's resource
 // type and pattern type.
-func (s ACLSet) floor(p ResourcePattern) (name string, ok bool) {
+func (s ACLSet) floorName(p ResourcePattern) (name string, ok bool) {
 	if s.tree != nil {
 		// With a zero byte appended, the key sorts after every ACL that has the name p.Name, and before
 		// those with greater names. So the first ACL below it is the one sought.
 		p.Name += "\x00"
 		s.tree.DescendLessOrEqual(&ACL{ResourcePattern: p}, func(a *ACL) bool {
-			name, ok = a.Name, a.Resource == p.Resource && a.Pattern == p.Pattern
+			name = a.Name
+			ok = a.Resource == p.Resource && a.Pattern == p.Pattern
 			return false
 		})
 	}
@@ -141,8 +155,7 @@ func byACL(a, b *ACL) bool {
 		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission)) < 0
 }
 
-// changeACL applies an ACLChange record. It clones the tree, which earlier images share. m.add and m.remove
-// only keep the image's Hash up to date.
+// changeACL applies an ACLChange record. It clones the tree, which earlier images share.
 func (m *Image) changeACL(r *ACLChange) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("an ACL needs feature level %d", LevelOperations)
@@ -152,17 +165,17 @@ func (m *Image) changeACL(r *ACLChange) error {
 	}
 	m.acls.tree = cloneTree(m.acls.tree, byACL)
 	if _, ok := m.acls.tree.Delete(&r.ACL); ok {
-		m.remove(&ACLChange{ACL: r.ACL})
+		m.removeFromHash(&ACLChange{ACL: r.ACL})
 	}
 	if !r.Remove {
 		m.acls.tree.ReplaceOrInsert(&r.ACL)
-		m.add(r)
+		m.addToHash(r)
 	}
 	return nil
 }
 
-// standardAuthorizer checks authorizer.class.name.
-func standardAuthorizer(class string) error {
+// checkAuthorizerClass checks authorizer.class.name.
+func checkAuthorizerClass(class string) error {
 	const standard = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	if class != "" && class != standard {
 		return fmt.Errorf("want %s; pawl loads no Java classes", standard)

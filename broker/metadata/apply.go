@@ -4,8 +4,8 @@ package metadata
 // record then validates the record and changes the clone.
 //
 // An image keeps a running hash of the records that its snapshot would have (Image.Hash). So every change
-// here also calls m.remove with the snapshot record of the old state, and m.add with that of the new state.
-// Those two methods change nothing but the hash. The function remove, in contrast, deletes from a tree.
+// here also calls removeFromHash with the snapshot record of the old state, and addToHash with that of the
+// new state.
 
 import (
 	"fmt"
@@ -15,20 +15,20 @@ import (
 	"github.com/google/btree"
 )
 
-// Apply applies records, which end at offset, to m in order. It returns the resulting
+// Apply applies records, which end at offset, to image in order. It returns the resulting
 // image and what changed. Its cost is proportional to the records, not to the image.
 //
 // A record that is inconsistent with the image causes an ErrInapplicable that names it.
-// Records that the controller generated from m always apply.
-func Apply(m Image, offset Offset, records []Record) (Image, Delta, error) {
-	next := m.clone()
+// Records that the controller generated from image always apply.
+func Apply(image Image, offset Offset, records []Record) (Image, Delta, error) {
+	next := image.clone()
 	next.offset = offset
 	for i, r := range records {
 		if err := next.apply(r); err != nil {
 			return Image{}, Delta{}, fmt.Errorf("%w: record %d of %d (%v): %w", ErrInapplicable, i+1, len(records), r, err)
 		}
 	}
-	return next, computeDelta(m, next, records), nil
+	return next, computeDelta(image, next, records), nil
 }
 
 // clone returns an image that can be changed without affecting m. The B-trees are copy-on-write, so this is
@@ -37,19 +37,20 @@ func Apply(m Image, offset Offset, records []Record) (Image, Delta, error) {
 func (m Image) clone() Image {
 	m.byName = cloneTree(m.byName, byName)
 	m.byID = cloneTree(m.byID, byKey)
-	m.byFolded = cloneTree(m.byFolded, byFold)
+	m.byCollisionKey = cloneTree(m.byCollisionKey, byCollisionKey)
 	m.partitions = cloneTree(m.partitions, byKey)
-	m.hosted = cloneTree(m.hosted, byReplica)
+	m.replicasByNode = cloneTree(m.replicasByNode, byReplica)
 	m.leaderless = cloneTree(m.leaderless, byKey)
 	m.underReplicated = cloneTree(m.underReplicated, byKey)
 	m.reassigning = cloneTree(m.reassigning, byKey)
-	m.plan = cloneTree(m.plan, byKey)
+	m.plannedMoves = cloneTree(m.plannedMoves, byKey)
 	m.brokers = cloneTree(m.brokers, byNode)
 	m.brokerConfigs = cloneTree(m.brokerConfigs, byNodeAndName)
-	m.deleted = cloneTree(m.deleted, bySeq)
+	m.tombstones = cloneTree(m.tombstones, bySeq)
 	m.deletedIDs = cloneTree(m.deletedIDs, lessID)
 	if m.logDirs != nil {
-		m.logDirs, m.replicaDirs = m.logDirs.Clone(), m.replicaDirs.Clone()
+		m.logDirs = m.logDirs.Clone()
+		m.replicaDirs = m.replicaDirs.Clone()
 	}
 	return m
 }
@@ -57,7 +58,7 @@ func (m Image) clone() Image {
 // cloneTree returns a copy-on-write clone of t, or an empty tree with the given order if t is nil.
 func cloneTree[T any](t *btree.BTreeG[T], less btree.LessFunc[T]) *btree.BTreeG[T] {
 	if t == nil {
-		return btree.NewG(32, less)
+		return btree.NewG(btreeDegree, less)
 	}
 	return t.Clone()
 }
@@ -94,7 +95,7 @@ func (m *Image) apply(r Record) error {
 	case *ReplicaDir:
 		return m.setReplicaDir(r)
 	case *PlannedMove:
-		return m.planMove(r)
+		return m.setPlannedMove(r)
 	case *SetFeatureLevel:
 		return m.setFeatureLevel(r)
 	case *ProducerIDs:
@@ -102,22 +103,22 @@ func (m *Image) apply(r Record) error {
 			return fmt.Errorf("ids below %d are already allocated", m.nextProducerID)
 		}
 		if m.nextProducerID > 0 {
-			m.remove(&ProducerIDs{m.nextProducerID})
+			m.removeFromHash(&ProducerIDs{m.nextProducerID})
 		}
 		m.nextProducerID = r.Next
 		if r.Next > 0 {
-			m.add(r)
+			m.addToHash(r)
 		}
 	case *DeletedTopic:
 		if _, ok := m.TopicByID(r.ID); ok {
 			return fmt.Errorf("the topic exists")
 		}
-		m.rememberDeleted(r.ID)
+		m.addTombstone(r.ID)
 	case *BrokerEpochs:
-		if r.Next < m.nextEpoch {
-			return fmt.Errorf("epochs below %d are already allocated", m.nextEpoch)
+		if r.Next < m.nextBrokerEpoch {
+			return fmt.Errorf("epochs below %d are already allocated", m.nextBrokerEpoch)
 		}
-		m.setNextEpoch(r.Next)
+		m.setNextBrokerEpoch(r.Next)
 	}
 	return nil
 }
@@ -126,8 +127,8 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 	old, registered := m.Broker(r.Node)
 	// A record with the current epoch and incarnation updates the existing registration. Any other replaces
 	// it, and needs a higher epoch.
-	amends := registered && r.Epoch == old.Epoch && r.Incarnation == old.Incarnation
-	if registered && r.Epoch <= old.Epoch && !amends {
+	isUpdate := registered && r.Epoch == old.Epoch && r.Incarnation == old.Incarnation
+	if registered && r.Epoch <= old.Epoch && !isUpdate {
 		return fmt.Errorf("broker has epoch %d", old.Epoch)
 	}
 	if r.Epoch < 0 || r.Node < 0 {
@@ -137,14 +138,14 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 		return fmt.Errorf("a full disk needs feature level %d", LevelCleanup)
 	}
 	if registered {
-		m.remove(old)
+		m.removeFromHash(old)
 	}
 	b := *r
 	// The image stores a copy, since records are immutable and this field is set here (see ChangedAt).
-	b.at = m.offset
+	b.changedAt = m.offset
 	m.brokers.ReplaceOrInsert(&b)
-	m.add(&b)
-	m.setNextEpoch(max(m.nextEpoch, r.Epoch+1))
+	m.addToHash(&b)
+	m.setNextBrokerEpoch(max(m.nextBrokerEpoch, r.Epoch+1))
 	return nil
 }
 
@@ -154,38 +155,39 @@ func (m *Image) changeBroker(r *BrokerChange) error {
 		return fmt.Errorf("unknown broker registration")
 	}
 	b := *old
-	b.Fenced, b.InShutdown, b.at = r.Fenced, r.InShutdown, m.offset
+	b.Fenced, b.InShutdown = r.Fenced, r.InShutdown
+	b.changedAt = m.offset
 	m.brokers.ReplaceOrInsert(&b)
-	m.remove(old)
-	m.add(&b)
+	m.removeFromHash(old)
+	m.addToHash(&b)
 	return nil
 }
 
 func (m *Image) configureBroker(r *ConfigureBroker) error {
-	// The only valid negative ids are the pseudo-nodes EveryBroker (-1) and OwnFile (-2).
-	if r.Node < OwnFile || r.Name == "" {
+	// The only valid negative ids are the pseudo-nodes EveryBroker (-1) and ControllerStaticConfig (-2).
+	if r.Node < ControllerStaticConfig || r.Name == "" {
 		return fmt.Errorf("unknown broker or config")
 	}
 	old, found := m.brokerConfigs.Delete(brokerConfig{node: r.Node, name: r.Name})
 	if found {
-		m.remove(&ConfigureBroker{Node: r.Node, Name: r.Name, Value: old.value})
+		m.removeFromHash(&ConfigureBroker{Node: r.Node, Name: r.Name, Value: old.value})
 	}
 	if !r.Unset {
 		m.brokerConfigs.ReplaceOrInsert(brokerConfig{r.Node, r.Name, r.Value})
-		m.add(&ConfigureBroker{Node: r.Node, Name: r.Name, Value: r.Value})
+		m.addToHash(&ConfigureBroker{Node: r.Node, Name: r.Name, Value: r.Value})
 	}
 	return nil
 }
 
-// setNextEpoch sets the lowest unassigned broker epoch. As with nextProducerID, the value 0 has no record
+// setNextBrokerEpoch sets the lowest unassigned broker epoch. As with nextProducerID, the value 0 has no record
 // in a snapshot and so is not part of the Hash.
-func (m *Image) setNextEpoch(next BrokerEpoch) {
-	if m.nextEpoch > 0 {
-		m.remove(&BrokerEpochs{m.nextEpoch})
+func (m *Image) setNextBrokerEpoch(next BrokerEpoch) {
+	if m.nextBrokerEpoch > 0 {
+		m.removeFromHash(&BrokerEpochs{m.nextBrokerEpoch})
 	}
-	m.nextEpoch = next
+	m.nextBrokerEpoch = next
 	if next > 0 {
-		m.add(&BrokerEpochs{next})
+		m.addToHash(&BrokerEpochs{next})
 	}
 }
 
@@ -194,7 +196,7 @@ func (m *Image) unregisterBroker(r *UnregisterBroker) error {
 	if !ok {
 		return fmt.Errorf("no such broker")
 	}
-	m.remove(old)
+	m.removeFromHash(old)
 	return nil
 }
 
@@ -216,44 +218,43 @@ func (m *Image) addTopic(r *AddTopic) error {
 	}
 	t := &Topic{ID: r.ID, Name: r.Name, Configs: r.Configs}
 	m.replaceTopic(t)
-	// byFolded indexes the names with '.' replaced by '_', for Collides.
-	m.byFolded.ReplaceOrInsert(foldedName{folded(t.Name), t.Name})
-	m.add(r)
+	m.byCollisionKey.ReplaceOrInsert(collisionEntry{collisionKey(t.Name), t.Name})
+	m.addToHash(r)
 	return nil
 }
 
 func (m *Image) removeTopic(r *RemoveTopic) error {
-	t, ok := remove(m.byID, keyOf(r.ID, 0))
+	t, ok := treeDelete(m.byID, keyOf(r.ID, 0))
 	if !ok {
 		return ErrUnknownTopicID
 	}
 	m.byName.Delete(namedTopic{name: t.Name})
-	m.byFolded.Delete(foldedName{folded: folded(t.Name)})
-	m.remove(t.record())
+	m.byCollisionKey.Delete(collisionEntry{key: collisionKey(t.Name)})
+	m.removeFromHash(t.addTopicRecord())
 	for i := range t.Partitions {
-		p, _ := remove(m.partitions, keyOf(t.ID, i))
+		p, _ := treeDelete(m.partitions, keyOf(t.ID, i))
 		m.updateIndexes(p, nil)
 		m.removePlannedMove(t.ID, i)
-		m.remove(p)
+		m.removeFromHash(p)
 	}
-	m.rememberDeleted(t.ID)
+	m.addTombstone(t.ID)
 	return nil
 }
 
-// rememberDeleted records the id of a deleted topic, and evicts the oldest id beyond
+// addTombstone records the id of a deleted topic, and evicts the oldest id beyond
 // MaxDeleted.
-func (m *Image) rememberDeleted(id TopicID) {
+func (m *Image) addTombstone(id TopicID) {
 	if m.Deleted(id) {
 		return
 	}
-	m.deleted.ReplaceOrInsert(tombstone{m.deletions, id})
+	m.tombstones.ReplaceOrInsert(tombstone{m.nextTombstoneSeq, id})
 	m.deletedIDs.ReplaceOrInsert(id)
-	m.deletions++
-	m.add(&DeletedTopic{id})
-	if m.deleted.Len() > MaxDeleted {
-		oldest, _ := m.deleted.DeleteMin()
+	m.nextTombstoneSeq++
+	m.addToHash(&DeletedTopic{id})
+	if m.tombstones.Len() > MaxDeleted {
+		oldest, _ := m.tombstones.DeleteMin()
 		m.deletedIDs.Delete(oldest.id)
-		m.remove(&DeletedTopic{oldest.id})
+		m.removeFromHash(&DeletedTopic{oldest.id})
 	}
 }
 
@@ -267,21 +268,21 @@ func (m *Image) setPartition(r *Partition) error {
 	if !ok {
 		return ErrUnknownTopicID
 	}
-	old, ok := m.Partition(r.Topic, r.Index)
+	old, exists := m.Partition(r.Topic, r.Index)
 	switch {
-	case ok && (r.LeaderEpoch < old.LeaderEpoch || r.Epoch <= old.Epoch):
+	case exists && (r.LeaderEpoch < old.LeaderEpoch || r.Epoch <= old.Epoch):
 		return fmt.Errorf("the partition has leader epoch %d and partition epoch %d", old.LeaderEpoch, old.Epoch)
-	case ok:
+	case exists:
 		m.updateIndexes(old, r)
-		m.remove(old)
+		m.removeFromHash(old)
 	case r.Index != t.Partitions:
 		return fmt.Errorf("the topic has %d partitions", t.Partitions)
 	default:
 		m.updateIndexes(nil, r)
-		m.replaceTopic(&Topic{t.ID, t.Name, t.Partitions + 1, t.Configs})
+		m.replaceTopic(&Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions + 1, Configs: t.Configs})
 	}
 	m.partitions.ReplaceOrInsert(r.entry())
-	m.add(r)
+	m.addToHash(r)
 	return nil
 }
 
@@ -297,27 +298,27 @@ func (m *Image) updateIndexes(before, after *Partition) {
 	}
 	for _, n := range from.Replicas {
 		if !slices.Contains(to.Replicas, n) {
-			m.hosted.Delete(keyOf(from.Topic, from.Index).on(n))
+			m.replicasByNode.Delete(keyOf(from.Topic, from.Index).replicaKey(n))
 			m.removeReplicaDir(n, from.Topic, from.Index)
 		}
 	}
 	for _, n := range to.Replicas {
 		if !slices.Contains(from.Replicas, n) {
-			m.hosted.ReplaceOrInsert(keyOf(to.Topic, to.Index).on(n))
+			m.replicasByNode.ReplaceOrInsert(keyOf(to.Topic, to.Index).replicaKey(n))
 		}
 	}
-	// list keeps t equal to the set of partitions for which listed is true.
-	list := func(t *btree.BTreeG[keyed[Partition]], listed func(*Partition) bool) {
+	// updateSubset keeps t equal to the set of partitions for which belongs is true.
+	updateSubset := func(t *btree.BTreeG[keyed[Partition]], belongs func(*Partition) bool) {
 		switch {
-		case after != nil && listed(after):
+		case after != nil && belongs(after):
 			t.ReplaceOrInsert(after.entry())
-		case before != nil && listed(before):
+		case before != nil && belongs(before):
 			t.Delete(before.entry())
 		}
 	}
-	list(m.leaderless, func(p *Partition) bool { return p.Leader == NoNode })
-	list(m.reassigning, (*Partition).Reassigning)
-	list(m.underReplicated, (*Partition).UnderReplicated)
+	updateSubset(m.leaderless, func(p *Partition) bool { return p.Leader == NoNode })
+	updateSubset(m.reassigning, (*Partition).Reassigning)
+	updateSubset(m.underReplicated, (*Partition).UnderReplicated)
 }
 
 // UnderReplicated reports whether the ISR lacks a replica. As in Kafka, replicas that a
@@ -382,10 +383,10 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 	default:
 		configs = slices.Insert(configs, i, Config{r.Name, r.Value})
 	}
-	changed := &Topic{t.ID, t.Name, t.Partitions, configs}
+	changed := &Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: configs}
 	m.replaceTopic(changed)
-	m.remove(t.record())
-	m.add(changed.record())
+	m.removeFromHash(t.addTopicRecord())
+	m.addToHash(changed.addTopicRecord())
 	return nil
 }
 

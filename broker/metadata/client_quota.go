@@ -29,7 +29,7 @@ func (n QuotaName) String() string {
 }
 
 // compare orders absent components first, then named ones by name, then the default.
-func (n QuotaName) compare(o QuotaName) int {
+func (n QuotaName) compare(other QuotaName) int {
 	rank := func(n QuotaName) (r int) {
 		if n.Present {
 			r += 2
@@ -39,7 +39,7 @@ func (n QuotaName) compare(o QuotaName) int {
 		}
 		return r
 	}
-	return cmp.Or(rank(n)-rank(o), cmp.Compare(n.Name, o.Name))
+	return cmp.Or(rank(n)-rank(other), cmp.Compare(n.Name, other.Name))
 }
 
 // QuotaEntity identifies the clients that a quota applies to (KIP-546).
@@ -53,18 +53,26 @@ type ClientQuota struct {
 	ValueBits uint64 // the IEEE 754 bits of the value
 }
 
-func (*ClientQuota) kind() kind { return kindClientQuota }
+func (*ClientQuota) kind() recordKind { return kindClientQuota }
 
 func (r *ClientQuota) encode(b []byte) []byte {
 	for _, n := range [...]QuotaName{r.Entity.User, r.Entity.ClientID} {
-		b = appendString(appendBool(appendBool(b, n.Present), n.Default), n.Name)
+		b = appendBool(b, n.Present)
+		b = appendBool(b, n.Default)
+		b = appendString(b, n.Name)
 	}
-	return binary.AppendUvarint(appendString(b, r.Key), r.ValueBits)
+	b = appendString(b, r.Key)
+	return binary.AppendUvarint(b, r.ValueBits)
 }
 
 func (d *decoder) clientQuota() *ClientQuota {
-	name := func() QuotaName { return QuotaName{d.bool(), d.bool(), d.string()} }
-	return &ClientQuota{QuotaEntity{name(), name()}, d.string(), d.uvarint()}
+	readName := func() QuotaName { return QuotaName{Present: d.bool(), Default: d.bool(), Name: d.string()} }
+	r := &ClientQuota{}
+	r.Entity.User = readName()
+	r.Entity.ClientID = readName()
+	r.Key = d.string()
+	r.ValueBits = d.uvarint()
+	return r
 }
 
 func (r *ClientQuota) String() string {
@@ -79,14 +87,16 @@ func (r *ClientQuota) Millionths() int64 {
 	// a sign bit, an 11-bit exponent that is stored with a bias, and 52 fraction bits after an implicit
 	// leading 1. Keep 40 bits of the fraction, so that the product with a million fits in 64 bits.
 	const fractionBits, bias, keptBits = 52, 1023, 40
-	exponent := int(r.ValueBits>>fractionBits&0x7ff) - bias
+	const exponentMask, fractionMask, leadingOne = 0x7ff, 1<<fractionBits - 1, 1 << fractionBits
+	exponent := int((r.ValueBits>>fractionBits)&exponentMask) - bias
 	if exponent >= keptBits {
 		return 1e6 << keptBits
 	}
-	significand := (r.ValueBits&(1<<fractionBits-1) | 1<<fractionBits) >> (fractionBits - keptBits)
+	significand := ((r.ValueBits & fractionMask) | leadingOne) >> (fractionBits - keptBits)
 	// The value is significand * 2^(exponent-keptBits). To round to nearest, shift by one bit less, add 1,
 	// and shift out the last bit.
-	return int64((significand*1e6>>(keptBits-exponent-1) + 1) >> 1)
+	doubled := (significand * 1e6) >> (keptBits - exponent - 1)
+	return int64((doubled + 1) >> 1)
 }
 
 // QuotaSet is the client quotas of an image. Like an ACLSet it is immutable and comparable.
@@ -96,14 +106,14 @@ type QuotaSet struct{ tree *btree.BTreeG[*ClientQuota] }
 func (m Image) Quotas() QuotaSet { return m.quotas }
 
 // Len returns the number of quotas.
-func (s QuotaSet) Len() int { return count(s.tree) }
+func (s QuotaSet) Len() int { return treeLen(s.tree) }
 
 // All iterates over the quotas by entity and key.
-func (s QuotaSet) All() iter.Seq[*ClientQuota] { return all(s.tree) }
+func (s QuotaSet) All() iter.Seq[*ClientQuota] { return treeItems(s.tree) }
 
 // Get returns one quota of exactly this entity.
 func (s QuotaSet) Get(e QuotaEntity, key string) (*ClientQuota, bool) {
-	return get(s.tree, &ClientQuota{Entity: e, Key: key})
+	return treeGet(s.tree, &ClientQuota{Entity: e, Key: key})
 }
 
 func byQuota(a, b *ClientQuota) bool {
@@ -111,19 +121,18 @@ func byQuota(a, b *ClientQuota) bool {
 	return cmp.Or(x.User.compare(y.User), x.ClientID.compare(y.ClientID), cmp.Compare(a.Key, b.Key)) < 0
 }
 
-// setQuota applies a ClientQuota record. It clones the tree, which earlier images share. m.add and m.remove
-// only keep the image's Hash up to date.
+// setQuota applies a ClientQuota record. It clones the tree, which earlier images share.
 func (m *Image) setQuota(r *ClientQuota) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("a client quota needs feature level %d", LevelOperations)
 	}
 	m.quotas.tree = cloneTree(m.quotas.tree, byQuota)
 	if old, ok := m.quotas.tree.Delete(r); ok {
-		m.remove(old)
+		m.removeFromHash(old)
 	}
 	if r.ValueBits != 0 {
 		m.quotas.tree.ReplaceOrInsert(r)
-		m.add(r)
+		m.addToHash(r)
 	}
 	return nil
 }

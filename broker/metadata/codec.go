@@ -41,21 +41,21 @@ func Decode(b []byte) ([]Record, error) {
 	if b[0] != codecVersion {
 		return nil, fmt.Errorf("%w: version %d, this release reads version %d", ErrMalformed, b[0], codecVersion)
 	}
-	d := decoder{b: b[1:]}
+	d := decoder{rest: b[1:]}
 	var records []Record
-	for len(d.b) > 0 {
-		at := len(b) - len(d.b)
-		k := kind(d.byte())
+	for len(d.rest) > 0 {
+		position := len(b) - len(d.rest)
+		k := recordKind(d.byte())
 		// Each body gets its own decoder, so that it cannot read into the next record.
-		body := decoder{b: d.bytes(d.length(1))}
+		body := decoder{rest: d.bytes(d.length(1))}
 		r := body.record(k)
 		switch {
-		case d.bad:
-			return nil, fmt.Errorf("%w: record at byte %d is truncated", ErrMalformed, at)
+		case d.failed:
+			return nil, fmt.Errorf("%w: record at byte %d is truncated", ErrMalformed, position)
 		case r == nil:
-			return nil, fmt.Errorf("%w: record at byte %d has unknown type %d", ErrMalformed, at, k)
-		case body.bad || len(body.b) > 0:
-			return nil, fmt.Errorf("%w: record at byte %d, of type %d, does not match its length of %d bytes", ErrMalformed, at, k, len(body.all))
+			return nil, fmt.Errorf("%w: record at byte %d has unknown type %d", ErrMalformed, position, k)
+		case body.failed || len(body.rest) > 0:
+			return nil, fmt.Errorf("%w: record at byte %d, of type %d, does not match its length of %d bytes", ErrMalformed, position, k, len(body.body))
 		}
 		// Stop at a feature level that this release does not support. The records after it may be of
 		// unknown kinds, and this error says why.
@@ -74,41 +74,48 @@ func Decode(b []byte) ([]Record, error) {
 //
 // RegisterBroker and Partition have several kinds each. A newer kind has the fields of the older one,
 // followed by any that it adds. Their kind methods choose the oldest that can hold the record.
-func (d *decoder) record(k kind) Record {
-	d.all = d.b
+func (d *decoder) record(k recordKind) Record {
+	d.body = d.rest
 	switch k {
 	case kindRegisterBroker:
 		return d.registerBroker()
-	case kindRegisterPeer, kindRegisterFull:
+	case kindRegisterWithPeerAddress, kindRegisterDiskFull:
 		r := d.registerBroker()
-		r.PeerHost, r.PeerPort, r.Directory = d.string(), d.int32(), d.id()
-		r.Fenced, r.InShutdown = d.bool(), d.bool()
-		r.DiskFull = k == kindRegisterFull
+		r.PeerHost = d.string()
+		r.PeerPort = d.int32()
+		r.Directory = d.id()
+		r.Fenced = d.bool()
+		r.InShutdown = d.bool()
+		r.DiskFull = k == kindRegisterDiskFull
 		d.requireKind(k, r)
 		return r
 	case kindBrokerChange:
-		return &BrokerChange{NodeID(d.int32()), BrokerEpoch(d.int64()), d.bool(), d.bool()}
+		return &BrokerChange{Node: NodeID(d.int32()), Epoch: BrokerEpoch(d.int64()), Fenced: d.bool(), InShutdown: d.bool()}
 	case kindUnregisterBroker:
 		return &UnregisterBroker{NodeID(d.int32())}
 	case kindAddTopic:
-		return &AddTopic{d.id(), d.string(), d.configs()}
+		return &AddTopic{ID: d.id(), Name: d.string(), Configs: d.configs()}
 	case kindRemoveTopic:
 		return &RemoveTopic{d.id()}
 	case kindPartition:
 		return d.partition()
-	case kindReplicated, kindRecoverable:
+	case kindPartitionWithELR, kindPartitionWithRestarted:
 		p := d.partition()
-		p.ELR, p.LastKnownELR, p.Adding, p.Removing = d.nodes(), d.nodes(), d.nodes(), d.nodes()
+		p.ELR = d.nodes()
+		p.LastKnownELR = d.nodes()
+		p.Adding = d.nodes()
+		p.Removing = d.nodes()
 		p.Recovering = d.bool()
-		if k == kindRecoverable {
-			p.Restarted, p.UncleanEpoch = d.nodes(), record.LeaderEpoch(d.int32())
+		if k == kindPartitionWithRestarted {
+			p.Restarted = d.nodes()
+			p.UncleanEpoch = record.LeaderEpoch(d.int32())
 		}
 		d.requireKind(k, p)
 		return p
 	case kindConfigureTopic:
-		return &ConfigureTopic{d.id(), d.string(), d.string(), d.bool()}
+		return &ConfigureTopic{Topic: d.id(), Name: d.string(), Value: d.string(), Unset: d.bool()}
 	case kindConfigureBroker:
-		return &ConfigureBroker{NodeID(d.int32()), d.string(), d.string(), d.bool()}
+		return &ConfigureBroker{Node: NodeID(d.int32()), Name: d.string(), Value: d.string(), Unset: d.bool()}
 	case kindProducerIDs:
 		return &ProducerIDs{record.ProducerID(d.int64())}
 	case kindDeletedTopic:
@@ -122,13 +129,13 @@ func (d *decoder) record(k kind) Record {
 	case kindClientQuota:
 		return d.clientQuota()
 	case kindConfigureGroup:
-		return &ConfigureGroup{d.string(), d.string(), d.string(), d.bool()}
+		return &ConfigureGroup{Group: d.string(), Name: d.string(), Value: d.string(), Unset: d.bool()}
 	case kindLogDirs:
 		return d.logDirs()
 	case kindReplicaDir:
-		return &ReplicaDir{NodeID(d.int32()), d.id(), d.int32(), d.id()}
+		return &ReplicaDir{Node: NodeID(d.int32()), Topic: d.id(), Index: d.int32(), Dir: d.id()}
 	case kindPlannedMove:
-		return &PlannedMove{d.id(), d.int32(), d.nodes()}
+		return &PlannedMove{Topic: d.id(), Index: d.int32(), Replicas: d.nodes()}
 	case kindFeatureLevel:
 		return &SetFeatureLevel{FeatureLevel(d.int16())}
 	}
@@ -147,7 +154,7 @@ func (d *decoder) partition() *Partition {
 
 // requireKind fails the decoding unless k is the kind that r would be encoded as. This
 // keeps the encoding canonical.
-func (d *decoder) requireKind(k kind, r Record) {
+func (d *decoder) requireKind(k recordKind, r Record) {
 	if r.kind() != k {
 		d.fail()
 	}
@@ -163,15 +170,18 @@ func (r *RegisterBroker) encode(b []byte) []byte {
 	if r.kind() == kindRegisterBroker {
 		return b
 	}
-	b = binary.AppendVarint(appendString(b, r.PeerHost), int64(r.PeerPort))
+	b = appendString(b, r.PeerHost)
+	b = binary.AppendVarint(b, int64(r.PeerPort))
 	b = append(b, r.Directory[:]...)
-	return appendBool(appendBool(b, r.Fenced), r.InShutdown)
+	b = appendBool(b, r.Fenced)
+	return appendBool(b, r.InShutdown)
 }
 
 func (r *BrokerChange) encode(b []byte) []byte {
 	b = binary.AppendVarint(b, int64(r.Node))
 	b = binary.AppendVarint(b, int64(r.Epoch))
-	return appendBool(appendBool(b, r.Fenced), r.InShutdown)
+	b = appendBool(b, r.Fenced)
+	return appendBool(b, r.InShutdown)
 }
 
 func (r *UnregisterBroker) encode(b []byte) []byte { return binary.AppendVarint(b, int64(r.Node)) }
@@ -181,7 +191,8 @@ func (r *AddTopic) encode(b []byte) []byte {
 	b = appendString(b, r.Name)
 	b = binary.AppendUvarint(b, uint64(len(r.Configs)))
 	for _, c := range r.Configs {
-		b = appendString(appendString(b, c.Name), c.Value)
+		b = appendString(b, c.Name)
+		b = appendString(b, c.Value)
 	}
 	return b
 }
@@ -199,23 +210,30 @@ func (r *Partition) encode(b []byte) []byte {
 	if r.kind() == kindPartition {
 		return b
 	}
-	b = appendNodes(appendNodes(b, r.ELR), r.LastKnownELR)
-	b = appendNodes(appendNodes(b, r.Adding), r.Removing)
+	b = appendNodes(b, r.ELR)
+	b = appendNodes(b, r.LastKnownELR)
+	b = appendNodes(b, r.Adding)
+	b = appendNodes(b, r.Removing)
 	b = appendBool(b, r.Recovering)
-	if r.kind() == kindReplicated {
+	if r.kind() == kindPartitionWithELR {
 		return b
 	}
-	return binary.AppendVarint(appendNodes(b, r.Restarted), int64(r.UncleanEpoch))
+	b = appendNodes(b, r.Restarted)
+	return binary.AppendVarint(b, int64(r.UncleanEpoch))
 }
 
 func (r *ConfigureTopic) encode(b []byte) []byte {
 	b = append(b, r.Topic[:]...)
-	return appendBool(appendString(appendString(b, r.Name), r.Value), r.Unset)
+	b = appendString(b, r.Name)
+	b = appendString(b, r.Value)
+	return appendBool(b, r.Unset)
 }
 
 func (r *ConfigureBroker) encode(b []byte) []byte {
 	b = binary.AppendVarint(b, int64(r.Node))
-	return appendBool(appendString(appendString(b, r.Name), r.Value), r.Unset)
+	b = appendString(b, r.Name)
+	b = appendString(b, r.Value)
+	return appendBool(b, r.Unset)
 }
 
 func (r *ProducerIDs) encode(b []byte) []byte  { return binary.AppendVarint(b, int64(r.Next)) }
@@ -244,47 +262,48 @@ func appendNodes(b []byte, nodes []NodeID) []byte {
 	return b
 }
 
-// decoder reads fields from the front of b. After the first error, bad is set and every
+// decoder reads fields from the front of rest. After the first error, failed is set and every
 // read returns zero.
 type decoder struct {
-	all []byte // the whole record body, for error messages
-	b   []byte
-	bad bool
+	body   []byte // the whole record body, for error messages
+	rest   []byte
+	failed bool
 }
 
 func (d *decoder) fail() {
-	d.b, d.bad = nil, true
+	d.rest = nil
+	d.failed = true
 }
 
 func (d *decoder) byte() byte {
-	if len(d.b) == 0 {
+	if len(d.rest) == 0 {
 		d.fail()
 		return 0
 	}
-	c := d.b[0]
-	d.b = d.b[1:]
+	c := d.rest[0]
+	d.rest = d.rest[1:]
 	return c
 }
 
 // bytes returns the next n bytes without copying them.
 func (d *decoder) bytes(n int) []byte {
-	if n > len(d.b) {
+	if n > len(d.rest) {
 		d.fail()
 		return nil
 	}
-	p := d.b[:n]
-	d.b = d.b[n:]
+	p := d.rest[:n]
+	d.rest = d.rest[n:]
 	return p
 }
 
 func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.b)
+	v, n := binary.Uvarint(d.rest)
 	// A final zero byte means that the varint is longer than necessary, which is not canonical.
-	if n <= 0 || n > 1 && d.b[n-1] == 0 {
+	if n <= 0 || (n > 1 && d.rest[n-1] == 0) {
 		d.fail()
 		return 0
 	}
-	d.b = d.b[n:]
+	d.rest = d.rest[n:]
 	return v
 }
 
@@ -292,7 +311,7 @@ func (d *decoder) uvarint() uint64 {
 // remaining input cannot hold them.
 func (d *decoder) length(size int) int {
 	v := d.uvarint()
-	if v > uint64(len(d.b)/size) {
+	if v > uint64(len(d.rest)/size) {
 		d.fail()
 		return 0
 	}

@@ -13,7 +13,7 @@ var everyRecord = []Record{
 	&BrokerChange{2, 8, true, false},
 	&BrokerChange{2, 8, false, true},
 	&UnregisterBroker{2},
-	&ConfigureBroker{OwnFile, "min.insync.replicas", "2", false},
+	&ConfigureBroker{ControllerStaticConfig, "min.insync.replicas", "2", false},
 	&ConfigureBroker{EveryBroker, "min.insync.replicas", "", true},
 	&AddTopic{TopicID{3}, "t", []Config{{"a", "1"}, {"b", ""}}},
 	&AddTopic{TopicID{4}, "u", nil},

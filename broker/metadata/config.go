@@ -140,11 +140,11 @@ func findConfig(table []*ConfigDef, name string) (*ConfigDef, bool) {
 // as "topic".
 func validateConfigs(resource string, table []*ConfigDef, configs []Config, level FeatureLevel) (sorted []Config, err error) {
 	for _, c := range configs {
-		d, ok := findConfig(table, c.Name)
+		def, ok := findConfig(table, c.Name)
 		if !ok {
 			return nil, unknownConfig(ErrInvalidConfig, resource, c.Name, table)
 		}
-		if err := cmp.Or(d.Validate(c.Value), d.checkLevel(level)); err != nil {
+		if err := cmp.Or(def.Validate(c.Value), def.checkLevel(level)); err != nil {
 			return nil, err
 		}
 		if i, found := slices.BinarySearchFunc(sorted, c, compareConfig); found {
@@ -156,8 +156,8 @@ func validateConfigs(resource string, table []*ConfigDef, configs []Config, leve
 	return sorted, nil
 }
 
-// find looks up a value in configs, which must be sorted by name.
-func find(configs []Config, name string) (value string, ok bool) {
+// findValue looks up a value in configs, which must be sorted by name.
+func findValue(configs []Config, name string) (value string, ok bool) {
 	i, ok := slices.BinarySearchFunc(configs, Config{Name: name}, compareConfig)
 	if !ok {
 		return "", false

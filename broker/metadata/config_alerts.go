@@ -8,17 +8,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 )
 
-func alertRules(value string) error {
+func checkAlertRules(value string) error {
 	_, err := health.ParseRules(value)
 	return err
 }
 
-func alertSilences(value string) error {
+func checkAlertSilences(value string) error {
 	_, err := health.ParseSilences(value)
 	return err
 }
 
-func monitorInterval(value string) error {
+func checkMonitorInterval(value string) error {
 	if value != "0" && between(10, 60_000)(value) != nil {
 		return errors.New("want 0, or 10 to 60000")
 	}

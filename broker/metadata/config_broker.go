@@ -11,21 +11,21 @@ import (
 // BrokerConfig is the immutable configuration of one broker: its static and dynamic
 // settings over the defaults. The zero BrokerConfig has only defaults.
 type BrokerConfig struct {
-	set []Config // the static settings, sorted by name
-	// own and all are the dynamic settings for this broker and for all brokers (KIP-226),
-	// sorted by name. The order of precedence is own, all, set.
-	own, all []Config
-	// level is the cluster's feature level. It is zero, and own and all are empty, until the method On has
+	static []Config // the static settings, sorted by name
+	// perBroker and clusterWide are the dynamic settings for this broker and for all brokers (KIP-226),
+	// sorted by name. The order of precedence is perBroker, clusterWide, static.
+	perBroker, clusterWide []Config
+	// featureLevel is the cluster's. It is zero, and the dynamic settings are empty, until WithDynamic has
 	// applied a metadata image.
-	level FeatureLevel
+	featureLevel FeatureLevel
 }
 
 // NewBrokerConfig returns a configuration with the given static settings, or an
 // ErrInvalidConfig that names the first unknown or invalid one. If a name is repeated,
 // the last value wins.
-func NewBrokerConfig(set []Config) (BrokerConfig, error) {
-	sorted, err := validateConfigs("broker", brokerConfigs, set, 0)
-	return BrokerConfig{set: sorted}, err
+func NewBrokerConfig(static []Config) (BrokerConfig, error) {
+	sorted, err := validateConfigs("broker", brokerConfigs, static, 0)
+	return BrokerConfig{static: sorted}, err
 }
 
 // BrokerConfigs returns the definitions of all broker settings, sorted by name. The
@@ -36,7 +36,7 @@ func BrokerConfigs() []*ConfigDef { return brokerConfigs }
 // hidden.
 func (b BrokerConfig) String() string {
 	var s strings.Builder
-	for _, c := range b.set {
+	for _, c := range b.static {
 		if d, _ := findConfig(brokerConfigs, c.Name); d.Sensitive {
 			c.Value = "[hidden]"
 		}
@@ -48,7 +48,7 @@ func (b BrokerConfig) String() string {
 // Inert returns the names of the static settings that are accepted but have no effect.
 func (b BrokerConfig) Inert() []string {
 	var names []string
-	for _, c := range b.set {
+	for _, c := range b.static {
 		if d, _ := findConfig(brokerConfigs, c.Name); d.Inert {
 			names = append(names, c.Name)
 		}
@@ -60,9 +60,8 @@ func (b BrokerConfig) Inert() []string {
 func (b BrokerConfig) Text(name string) string {
 	d, ok := findConfig(brokerConfigs, name)
 	assert.That(ok, "metadata: no such broker configuration")
-	// levels returns own, all and set, in that order. They are unrelated to the feature level.
-	for _, level := range b.levels() {
-		if value, ok := find(level.configs, name); ok {
+	for _, layer := range b.layers() {
+		if value, ok := findValue(layer.configs, name); ok {
 			return strings.TrimSpace(value)
 		}
 	}
@@ -78,18 +77,20 @@ func (b BrokerConfig) Int(name string) int64 {
 
 // Millionths returns the value of a decimal setting, multiplied by a million.
 func (b BrokerConfig) Millionths(name string) int64 {
-	n, ok := millionths(b.Text(name))
+	n, ok := parseMillionths(b.Text(name))
 	assert.That(ok, "metadata: a broker configuration is not a decimal number")
 	return n
 }
 
-// Given returns the value of a setting in the static configuration, if it is set there.
-func (b BrokerConfig) Given(name string) (value string, ok bool) { return find(b.set, name) }
+// StaticValue returns the value of a setting in the static configuration, if it is set there.
+func (b BrokerConfig) StaticValue(name string) (value string, ok bool) {
+	return findValue(b.static, name)
+}
 
 // Bool returns the value of a boolean setting.
 func (b BrokerConfig) Bool(name string) bool { return strings.EqualFold(b.Text(name), "true") }
 
-// ConsumerAssignors returns the names in group.consumer.assignors.
+// ConsumerAssignors returns the names in group.consumerGroup.assignors.
 func (b BrokerConfig) ConsumerAssignors() []string {
 	return assignorNames(b.Text("group.consumer.assignors"))
 }

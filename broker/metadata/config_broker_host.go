@@ -23,8 +23,8 @@ func isHostConfig(name string) bool {
 
 // ignoredHostConfigs are the host's settings that are dynamic in Kafka and have no effect in
 // pawl. Clients may set them. The host's other settings are read-only.
-var ignoredHostConfigs = hidden(slices.Concat(
-	ignored("pawl loads no Java classes or providers.", []*ConfigDef{
+var ignoredHostConfigs = markHidden(slices.Concat(
+	markInert("pawl loads no Java classes or providers.", []*ConfigDef{
 		{Name: "config.providers", Type: ListConfig},
 		{Name: "principal.builder.class", Type: ClassConfig, Check: oneOf("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder")},
 		{Name: "ssl.keymanager.algorithm", Type: StringConfig, Check: oneOf("SunX509", "PKIX")},
@@ -32,7 +32,7 @@ var ignoredHostConfigs = hidden(slices.Concat(
 		{Name: "ssl.secure.random.implementation", Type: StringConfig},
 		{Name: "ssl.trustmanager.algorithm", Type: StringConfig, Check: oneOf("SunX509", "PKIX")},
 	}),
-	ignored("pawl has no GSSAPI.", []*ConfigDef{
+	markInert("pawl has no GSSAPI.", []*ConfigDef{
 		{Name: "sasl.kerberos.kinit.cmd", Type: StringConfig},
 		{Name: "sasl.kerberos.min.time.before.relogin", Type: LongConfig},
 		{Name: "sasl.kerberos.principal.to.local.rules", Type: ListConfig},
@@ -40,13 +40,13 @@ var ignoredHostConfigs = hidden(slices.Concat(
 		{Name: "sasl.kerberos.ticket.renew.jitter", Type: DoubleConfig},
 		{Name: "sasl.kerberos.ticket.renew.window.factor", Type: DoubleConfig},
 	}),
-	ignored("pawl has its own schedule for renewing a node's token.", []*ConfigDef{
+	markInert("pawl has its own schedule for renewing a node's token.", []*ConfigDef{
 		{Name: "sasl.login.refresh.buffer.seconds", Type: ShortConfig},
 		{Name: "sasl.login.refresh.min.period.seconds", Type: ShortConfig},
 		{Name: "sasl.login.refresh.window.factor", Type: DoubleConfig},
 		{Name: "sasl.login.refresh.window.jitter", Type: DoubleConfig},
 	}),
-	ignored("There are no share groups or streams groups.", []*ConfigDef{
+	markInert("There are no share groups or streams groups.", []*ConfigDef{
 		{Name: "errors.deadletterqueue.auto.create.topics.enable", Type: BooleanConfig},
 		{Name: "errors.deadletterqueue.topic.name.prefix", Type: StringConfig},
 		{Name: "group.share.assignment.interval.ms", Type: IntConfig, Check: atLeast(0)},
@@ -55,7 +55,7 @@ var ignoredHostConfigs = hidden(slices.Concat(
 		{Name: "group.streams.assignor.offload.enable", Type: BooleanConfig},
 		{Name: "share.coordinator.cached.buffer.max.bytes", Type: IntConfig, Check: atLeast(524288)},
 	}),
-	ignored(noTieredStorage, []*ConfigDef{
+	markInert(noTieredStorage, []*ConfigDef{
 		{Name: "remote.fetch.max.wait.ms", Type: IntConfig, Check: atLeast(1)},
 		{Name: "remote.list.offsets.request.timeout.ms", Type: LongConfig, Check: atLeast(1)},
 		{Name: "remote.log.index.file.cache.total.size.bytes", Type: LongConfig, Check: atLeast(1)},
@@ -68,9 +68,9 @@ var ignoredHostConfigs = hidden(slices.Concat(
 	}),
 ))
 
-// hidden makes DescribeConfigs list these settings only once they are set dynamically. The node does not
+// markHidden makes DescribeConfigs list these settings only once they are set dynamically. The node does not
 // know their static values, which only the host reads.
-func hidden(defs []*ConfigDef) []*ConfigDef {
+func markHidden(defs []*ConfigDef) []*ConfigDef {
 	for _, d := range defs {
 		d.Hidden, d.Null = true, true
 	}

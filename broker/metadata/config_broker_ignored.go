@@ -14,7 +14,7 @@ const (
 // ignoredBrokerConfigs are the settings of Kafka that have no meaning in pawl, grouped by
 // the reason. None affects data, topology or security.
 var ignoredBrokerConfigs = slices.Concat(
-	ignored(noThreadPools, []*ConfigDef{
+	markInert(noThreadPools, []*ConfigDef{
 		{Name: "background.threads", Type: IntConfig, Default: "10", Check: atLeast(1)},
 		{Name: "delete.records.purgatory.purge.interval.requests", Type: IntConfig, Default: "1", ReadOnly: true},
 		{Name: "fetch.purgatory.purge.interval.requests", Type: IntConfig, Default: "1000", ReadOnly: true},
@@ -32,13 +32,13 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "queued.max.request.bytes", Type: LongConfig, Default: "-1", ReadOnly: true},
 		{Name: "queued.max.requests", Type: IntConfig, Default: "500", Check: atLeast(1), ReadOnly: true},
 	}),
-	ignored("The operating system sizes socket buffers and backlogs.", []*ConfigDef{
+	markInert("The operating system sizes socket buffers and backlogs.", []*ConfigDef{
 		{Name: "replica.socket.receive.buffer.bytes", Type: IntConfig, Default: "65536", ReadOnly: true},
 		{Name: "socket.listen.backlog.size", Type: IntConfig, Default: "50", Check: atLeast(1), ReadOnly: true},
 		{Name: "socket.receive.buffer.bytes", Type: IntConfig, Default: "102400", Check: atLeast(-1), ReadOnly: true},
 		{Name: "socket.send.buffer.bytes", Type: IntConfig, Default: "102400", Check: atLeast(-1), ReadOnly: true},
 	}),
-	ignored("Requests between nodes have pawl's own timeouts, retries and sizes.", []*ConfigDef{
+	markInert("Requests between nodes have pawl's own timeouts, retries and sizes.", []*ConfigDef{
 		{Name: "add.partitions.to.txn.retry.backoff.max.ms", Type: IntConfig, Default: "100", Check: atLeast(0), ReadOnly: true},
 		{Name: "add.partitions.to.txn.retry.backoff.ms", Type: IntConfig, Default: "20", Check: atLeast(1), ReadOnly: true},
 		{Name: "control.plane.listener.name", Type: StringConfig, Null: true, ReadOnly: true, Hidden: true},
@@ -57,7 +57,7 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "socket.connection.setup.timeout.max.ms", Type: LongConfig, Default: "30000", ReadOnly: true},
 		{Name: "socket.connection.setup.timeout.ms", Type: LongConfig, Default: "10000", ReadOnly: true},
 	}),
-	ignored("A node waits for the controller without limit, and always hands over leadership before it stops.", []*ConfigDef{
+	markInert("A node waits for the controller without limit, and always hands over leadership before it stops.", []*ConfigDef{
 		{Name: "controlled.shutdown.enable", Type: BooleanConfig, Default: "true", ReadOnly: true},
 		{Name: "controlled.shutdown.max.retries", Type: IntConfig, Default: "3", ReadOnly: true, Hidden: true},
 		{Name: "controlled.shutdown.retry.backoff.ms", Type: LongConfig, Default: "5000", ReadOnly: true, Hidden: true},
@@ -65,7 +65,7 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "initial.broker.registration.timeout.ms", Type: IntConfig, Default: "60000", ReadOnly: true},
 		{Name: "server.max.startup.time.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), ReadOnly: true, Hidden: true},
 	}),
-	ignored(immediateDecisions, []*ConfigDef{
+	markInert(immediateDecisions, []*ConfigDef{
 		{Name: "group.consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0)},
 		{Name: "group.consumer.max.assignment.interval.ms", Type: IntConfig, Default: "15000", Check: atLeast(0), ReadOnly: true},
 		{Name: "group.consumer.min.assignment.interval.ms", Type: IntConfig, Default: "0", Check: atLeast(0), ReadOnly: true},
@@ -73,7 +73,7 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "leader.imbalance.per.broker.percentage", Type: IntConfig, Default: "10", ReadOnly: true, Hidden: true},
 		{Name: "unclean.leader.election.interval.ms", Type: LongConfig, Default: "300000", Check: atLeast(1), ReadOnly: true, Hidden: true},
 	}),
-	ignored(ownStorageFormat, []*ConfigDef{
+	markInert(ownStorageFormat, []*ConfigDef{
 		{Name: "alter.log.dirs.replication.quota.window.num", Type: IntConfig, Default: "11", Check: atLeast(1), ReadOnly: true},
 		{Name: "alter.log.dirs.replication.quota.window.size.seconds", Type: IntConfig, Default: "1", Check: atLeast(1), ReadOnly: true},
 		{Name: "log.dir.failure.timeout.ms", Type: LongConfig, Default: "30000", Check: atLeast(1), ReadOnly: true},
@@ -86,7 +86,7 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "offsets.topic.compression.codec", Type: IntConfig, Default: "0", ReadOnly: true},
 		{Name: "replica.high.watermark.checkpoint.interval.ms", Type: LongConfig, Default: "5000", ReadOnly: true},
 	}),
-	ignored("pawl behaves as Kafka 4 does, and pawl.version gates its features.", []*ConfigDef{
+	markInert("pawl behaves as Kafka 4 does, and pawl.version gates its features.", []*ConfigDef{
 		{Name: "broker.id.generation.enable", Type: BooleanConfig, Default: "true", ReadOnly: true, Hidden: true},
 		{Name: "eligible.leader.replicas.enable", Type: BooleanConfig, Default: "false", ReadOnly: true, Hidden: true},
 		{Name: "group.coordinator.new.enable", Type: BooleanConfig, Default: "false", ReadOnly: true, Hidden: true},
@@ -98,13 +98,13 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "unstable.api.versions.enable", Type: BooleanConfig, Default: "false", ReadOnly: true, Hidden: true},
 		{Name: "unstable.feature.versions.enable", Type: BooleanConfig, Default: "false", ReadOnly: true, Hidden: true},
 	}),
-	ignored("Metrics are served to Prometheus, not through JMX or reporters.", []*ConfigDef{
+	markInert("Metrics are served to Prometheus, not through JMX or reporters.", []*ConfigDef{
 		{Name: "auto.include.jmx.reporter", Type: BooleanConfig, Default: "true", ReadOnly: true, Hidden: true},
 		{Name: "controller.performance.always.log.threshold.ms", Type: LongConfig, Default: "2000", Check: atLeast(0), ReadOnly: true, Hidden: true},
 		{Name: "controller.performance.sample.period.ms", Type: LongConfig, Default: "60000", Check: atLeast(100), ReadOnly: true, Hidden: true},
 		{Name: "metric.reporters", Type: ListConfig},
 	}),
-	ignored(noTieredStorage, []*ConfigDef{
+	markInert(noTieredStorage, []*ConfigDef{
 		{Name: "follower.fetch.last.tiered.offset.enable", Type: BooleanConfig, Default: "false"},
 		{Name: "log.local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2)},
 		{Name: "log.local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2)},
@@ -113,8 +113,8 @@ var ignoredBrokerConfigs = slices.Concat(
 	}),
 )
 
-// ignored marks settings as inert for a reason.
-func ignored(reason string, defs []*ConfigDef) []*ConfigDef {
+// markInert marks settings as inert for a reason.
+func markInert(reason string, defs []*ConfigDef) []*ConfigDef {
 	for _, d := range defs {
 		d.Inert, d.Doc = true, reason
 	}

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// atLeastOne checks that a decimal number is at least 1. millionths parses it into units of 0.000001.
+// atLeastOne checks that a decimal number is at least 1.
 func atLeastOne(value string) error {
-	if n, _ := millionths(value); n < 1_000_000 {
+	if n, _ := parseMillionths(value); n < 1_000_000 {
 		return errors.New("want at least 1")
 	}
 	return nil
@@ -47,9 +47,9 @@ func between(least, most int64) func(string) error {
 	}
 }
 
-// ratio checks that a decimal number is between 0 and 1.
-func ratio(value string) error {
-	if n, _ := millionths(value); n < 0 || n > 1_000_000 {
+// checkRatio checks that a decimal number is between 0 and 1.
+func checkRatio(value string) error {
+	if n, _ := parseMillionths(value); n < 0 || n > 1_000_000 {
 		return fmt.Errorf("want 0 to 1")
 	}
 	return nil
@@ -64,8 +64,8 @@ func oneOf(values ...string) func(string) error {
 	}
 }
 
-// withClassic checks a list of group protocols. As in Kafka, it must include classic.
-func withClassic(value string) error {
+// checkGroupProtocols checks a list of group protocols. As in Kafka, it must include classic.
+func checkGroupProtocols(value string) error {
 	if !slices.Contains(splitList(value), "classic") {
 		return errors.New("the list must include classic")
 	}
@@ -84,8 +84,8 @@ func someOf(values ...string) func(string) error {
 	}
 }
 
-// gzipLevel accepts 1 to 9, and -1 for the codec's default.
-func gzipLevel(value string) error {
+// checkGzipLevel accepts 1 to 9, and -1 for the codec's default.
+func checkGzipLevel(value string) error {
 	if value == "-1" {
 		return nil
 	}
@@ -96,8 +96,8 @@ func oneOfAnyCase(values ...string) func(string) error {
 	return func(value string) error { return oneOf(values...)(strings.ToLower(value)) }
 }
 
-// cleanupPolicy accepts the empty list, with which nothing is removed.
-func cleanupPolicy(value string) error {
+// checkCleanupPolicy accepts the empty list, with which nothing is removed.
+func checkCleanupPolicy(value string) error {
 	if value == "" {
 		return nil
 	}
@@ -106,7 +106,7 @@ func cleanupPolicy(value string) error {
 
 const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
-func replicaSelector(value string) error {
+func checkReplicaSelector(value string) error {
 	if value != "" && value != rackAwareSelector {
 		return fmt.Errorf("want %s or nothing, since pawl loads no Java classes", rackAwareSelector)
 	}
@@ -116,13 +116,13 @@ func replicaSelector(value string) error {
 // ParseLogLevel returns a Log4j level, or an ErrInvalidConfig. The result does not share
 // the bytes of value.
 func ParseLogLevel(value string) (string, error) {
-	if err := logLevel(value); err != nil {
+	if err := checkLogLevel(value); err != nil {
 		return "", fmt.Errorf("%w: the log level is %q, %w", ErrInvalidConfig, value, err)
 	}
 	return strings.Clone(value), nil
 }
 
-func logLevel(value string) error {
+func checkLogLevel(value string) error {
 	return oneOf("TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL")(value)
 }
 
@@ -133,6 +133,6 @@ func assignorNames(value string) []string {
 	return strings.Fields(strings.ReplaceAll(value, ",", " "))
 }
 
-func knownAssignors(value string) error {
+func checkAssignors(value string) error {
 	return someOf("uniform", "range")(strings.Join(assignorNames(value), ","))
 }

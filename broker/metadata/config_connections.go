@@ -16,12 +16,16 @@ func (b BrokerConfig) CheckConnectionLimits() error {
 	return nil
 }
 
-// hostCounts checks a list of host:count. An IPv6 host has colons of its own.
-func hostCounts(value string) error {
+// checkHostCounts checks a list of host:count. An IPv6 host has colons of its own.
+func checkHostCounts(value string) error {
 	for item := range strings.SplitSeq(value, ",") {
 		item = strings.TrimSpace(item)
+		if item == "" {
+			continue
+		}
 		colon := strings.LastIndexByte(item, ':')
-		if _, err := strconv.ParseUint(strings.TrimSpace(item[colon+1:]), 10, 31); item != "" && (colon < 1 || err != nil) {
+		_, err := strconv.ParseUint(strings.TrimSpace(item[colon+1:]), 10, 31)
+		if colon < 1 || err != nil {
 			return errors.New("want host:count, separated by commas")
 		}
 	}

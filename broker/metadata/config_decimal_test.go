@@ -11,7 +11,7 @@ func FuzzMillionthsAgreesWithParseFloat(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		got, ok := millionths(s)
+		got, ok := parseMillionths(s)
 		if !ok {
 			return
 		}

@@ -3,7 +3,7 @@ package metadata
 // This file resolves the effective values of settings, for DescribeConfigs.
 //
 // A broker setting can come from four sources. By precedence, they are: dynamic for this broker, dynamic for
-// all brokers, static, and the default. BrokerConfig.levels lists the first three. A topic or group setting
+// all brokers, static, and the default. BrokerConfig.layers lists the first three. A topic or group setting
 // is either set on that resource (an override), or inherits the value of a broker setting.
 //
 // Several broker settings may be equivalent, such as log.retention.ms, log.retention.minutes and
@@ -15,25 +15,28 @@ import "slices"
 // Describe returns the broker's settings, sorted by name. A Hidden setting is listed only if it is set.
 func (b BrokerConfig) Describe() []ConfigValue {
 	values := make([]ConfigValue, 0, len(alterableBrokerConfigs))
-	for _, d := range alterableBrokerConfigs {
-		v := ConfigValue{Def: d, Value: d.Default, Null: d.Null, Source: FromDefault}
-		synonyms := b.synonyms(synonymsOf(d.Name))
+	for _, def := range alterableBrokerConfigs {
+		v := ConfigValue{Def: def, Value: def.Default, Null: def.Null, Source: FromDefault}
+		synonyms := b.synonyms(synonymsOf(def.Name))
 		// The setting's value is the first synonym with its own name. Those before it belong to equivalent
 		// settings, such as log.retention.ms for log.retention.hours, and are left out.
-		if i := slices.IndexFunc(synonyms, func(s SynonymValue) bool { return s.Name == d.Name }); i >= 0 {
-			v.Value, v.Null, v.Source, v.Synonyms = synonyms[i].Value, false, synonyms[i].Source, synonyms[i:]
+		if i := slices.IndexFunc(synonyms, func(s SynonymValue) bool { return s.Name == def.Name }); i >= 0 {
+			v.Value = synonyms[i].Value
+			v.Null = false
+			v.Source = synonyms[i].Source
+			v.Synonyms = synonyms[i:]
 		}
-		if !d.Hidden || v.Source != FromDefault {
+		if !def.Hidden || v.Source != FromDefault {
 			values = append(values, v)
 		}
 	}
 	return values
 }
 
-// DescribeEvery returns the cluster-wide dynamic defaults, sorted by name.
-func (b BrokerConfig) DescribeEvery() []ConfigValue {
+// DescribeClusterDefaults returns the cluster-wide dynamic defaults, sorted by name.
+func (b BrokerConfig) DescribeClusterDefaults() []ConfigValue {
 	var values []ConfigValue
-	for _, c := range b.all {
+	for _, c := range b.clusterWide {
 		if d, ok := findConfig(alterableBrokerConfigs, c.Name); ok {
 			synonyms := []SynonymValue{{Name: c.Name, Value: c.Value, Source: FromEveryBroker}}
 			values = append(values, ConfigValue{Def: d, Value: c.Value, Source: FromEveryBroker, Synonyms: synonyms})
@@ -57,19 +60,19 @@ func DescribeGroupConfigs(configs []Config, b BrokerConfig) []ConfigValue {
 // inherits from the broker settings in its Inherits.
 func describeOverrides(table []*ConfigDef, overrides []Config, source ConfigSource, b BrokerConfig) []ConfigValue {
 	values := make([]ConfigValue, 0, len(table))
-	for _, d := range table {
-		v := ConfigValue{Def: d, Synonyms: b.synonyms(d.Inherits)}
-		v.Value, v.Source = d.resolve(overrides, source, b)
-		v.Value = d.Type.canonical(v.Value)
+	for _, def := range table {
+		v := ConfigValue{Def: def, Synonyms: b.synonyms(def.Inherits)}
+		v.Value, v.Source = def.resolve(overrides, source, b)
+		v.Value = def.Type.canonical(v.Value)
 		// Kafka lists no synonyms if none of the broker settings is set and the preferred one (such as
 		// log.retention.ms) has no default, although a fallback (log.retention.hours) has one.
-		if len(v.Synonyms) > 0 && v.Synonyms[0].Source == FromDefault && v.Synonyms[0].Name != d.Inherits[0].Name {
+		if len(v.Synonyms) > 0 && v.Synonyms[0].Source == FromDefault && v.Synonyms[0].Name != def.Inherits[0].Name {
 			v.Synonyms = nil
 		}
 		if v.Source == source {
-			v.Synonyms = slices.Insert(v.Synonyms, 0, SynonymValue{Name: d.Name, Value: v.Value, Source: source})
+			v.Synonyms = slices.Insert(v.Synonyms, 0, SynonymValue{Name: def.Name, Value: v.Value, Source: source})
 		}
-		if !d.Hidden || v.Source != FromDefault {
+		if !def.Hidden || v.Source != FromDefault {
 			values = append(values, v)
 		}
 	}
@@ -80,13 +83,13 @@ func describeOverrides(table []*ConfigDef, overrides []Config, source ConfigSour
 // is one, which has the given source. Otherwise it is the first inherited broker setting that is set,
 // converted to this setting's unit, or else the default.
 func (d *ConfigDef) resolve(overrides []Config, source ConfigSource, b BrokerConfig) (string, ConfigSource) {
-	if value, ok := find(overrides, d.Name); ok {
+	if value, ok := findValue(overrides, d.Name); ok {
 		return value, source
 	}
-	for _, level := range b.levels() {
+	for _, layer := range b.layers() {
 		for _, s := range d.Inherits {
-			if value, ok := find(level.configs, s.Name); ok {
-				return s.scaled(value), level.source
+			if value, ok := findValue(layer.configs, s.Name); ok {
+				return s.convertUnit(value), layer.source
 			}
 		}
 	}
@@ -95,10 +98,10 @@ func (d *ConfigDef) resolve(overrides []Config, source ConfigSource, b BrokerCon
 
 // synonyms returns the values of equivalent broker settings, by precedence.
 func (b BrokerConfig) synonyms(names []Synonym) (values []SynonymValue) {
-	for _, level := range b.levels() {
+	for _, layer := range b.layers() {
 		for _, s := range names {
-			if value, ok := find(level.configs, s.Name); ok {
-				values = append(values, SynonymValue{Name: s.Name, Value: value, Source: level.source})
+			if value, ok := findValue(layer.configs, s.Name); ok {
+				values = append(values, SynonymValue{Name: s.Name, Value: value, Source: layer.source})
 			}
 		}
 	}
@@ -112,14 +115,14 @@ func (b BrokerConfig) synonyms(names []Synonym) (values []SynonymValue) {
 
 // synonymsOf returns a broker setting and its equivalents in other units.
 func synonymsOf(name string) []Synonym {
-	if d := inheritorOf(topicConfigs, name); d != nil {
+	if d := findInheritor(topicConfigs, name); d != nil {
 		return d.Inherits
 	}
-	return same(name)
+	return inheritsFrom(name)
 }
 
-// inheritorOf returns the setting of a table whose default a broker setting supplies, or nil.
-func inheritorOf(table []*ConfigDef, brokerName string) *ConfigDef {
+// findInheritor returns the setting of a table whose default a broker setting supplies, or nil.
+func findInheritor(table []*ConfigDef, brokerName string) *ConfigDef {
 	for _, d := range table {
 		if slices.ContainsFunc(d.Inherits, func(s Synonym) bool { return s.Name == brokerName }) {
 			return d

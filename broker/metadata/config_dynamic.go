@@ -6,47 +6,46 @@ import (
 	"strings"
 )
 
-// On returns the static configuration b with the image's dynamic settings applied (KIP-226):
+// WithDynamic returns the static configuration b with the image's dynamic settings applied (KIP-226):
 // those of node, and the cluster-wide defaults. If node is EveryBroker, only the defaults
 // apply.
 //
 // min.insync.replicas must be the same on all brokers, because the controller acts on it. The
-// active controller's static value, which the image stores under the pseudo-node OwnFile, replaces
+// active controller's static value, which the image stores under the pseudo-node ControllerStaticConfig, replaces
 // that of b.
-func (b BrokerConfig) On(m Image, node NodeID) BrokerConfig {
-	b.level = m.FeatureLevel()
-	if m.brokerConfigs == nil {
+func (b BrokerConfig) WithDynamic(image Image, node NodeID) BrokerConfig {
+	b.featureLevel = image.FeatureLevel()
+	if image.brokerConfigs == nil {
 		return b
 	}
-	b.all = m.BrokerConfigs(EveryBroker)
+	b.clusterWide = image.BrokerConfigs(EveryBroker)
 	if node >= 0 {
-		b.own = m.BrokerConfigs(node)
+		b.perBroker = image.BrokerConfigs(node)
 	}
 	// Put the controller's value into the sorted static settings, which are cloned because other copies of
 	// b share them.
-	value, ok := m.BrokerConfig(OwnFile, minISR)
-	i, found := slices.BinarySearchFunc(b.set, Config{Name: minISR}, compareConfig)
-	if ok {
-		b.set = slices.Clone(b.set)
+	if value, ok := image.BrokerConfig(ControllerStaticConfig, minISRConfig); ok {
+		i, found := slices.BinarySearchFunc(b.static, Config{Name: minISRConfig}, compareConfig)
+		b.static = slices.Clone(b.static)
 		if !found {
-			b.set = slices.Insert(b.set, i, Config{})
+			b.static = slices.Insert(b.static, i, Config{})
 		}
-		b.set[i] = Config{minISR, value}
+		b.static[i] = Config{minISRConfig, value}
 	}
 	return b
 }
 
-const minISR = "min.insync.replicas"
+const minISRConfig = "min.insync.replicas"
 
-// level is one source of broker settings. It is unrelated to the feature level in BrokerConfig.level.
-type level struct {
+// configLayer is one source of broker settings.
+type configLayer struct {
 	configs []Config
 	source  ConfigSource
 }
 
-// levels returns the sources in order of precedence, highest first.
-func (b BrokerConfig) levels() [3]level {
-	return [...]level{{b.own, FromDynamicBroker}, {b.all, FromEveryBroker}, {b.set, FromBroker}}
+// layers returns the sources in order of precedence, highest first.
+func (b BrokerConfig) layers() [3]configLayer {
+	return [...]configLayer{{b.perBroker, FromDynamicBroker}, {b.clusterWide, FromEveryBroker}, {b.static, FromBroker}}
 }
 
 // ValidateDynamic checks a change of a broker setting at run time. As in Kafka, most
@@ -62,7 +61,7 @@ func ValidateDynamic(node NodeID, c Config) error {
 		return fmt.Errorf("%w: %s cannot be updated dynamically", ErrInvalidRequest, c.Name)
 	case node == EveryBroker && isListenerConfig(c.Name):
 		return fmt.Errorf("%w: %s cannot be set cluster-wide, only for one broker", ErrInvalidRequest, c.Name)
-	case node != EveryBroker && c.Name == minISR:
+	case node != EveryBroker && c.Name == minISRConfig:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", ErrInvalidConfig, c.Name)
 	}
 	// Validate returns an ErrInvalidConfig. Keep its text, but replace that error with ErrInvalidRequest.

@@ -41,15 +41,15 @@ func TestDynamicConfigsComeBeforeTheFile(t *testing.T) {
 		&ConfigureBroker{Node: 1, Name: "message.max.bytes", Value: "7"},
 		&ConfigureBroker{Node: 2, Name: "message.max.bytes", Value: "8"},
 	)
-	own, other, every := file.On(m, 1), file.On(m, 3), file.On(m, EveryBroker)
+	own, other, every := file.WithDynamic(m, 1), file.WithDynamic(m, 3), file.WithDynamic(m, EveryBroker)
 	if a, b, c := own.Int("message.max.bytes"), other.Int("message.max.bytes"), every.Int("message.max.bytes"); a != 7 || b != 6 || c != 6 {
 		t.Errorf("7, 6 and 6 are %d, %d and %d", a, b, c)
 	}
 	for _, c := range []struct{ got, want string }{
 		{where(own.Describe(), "message.max.bytes"), "7 from 2 message.max.bytes=7/2 message.max.bytes=6/3 message.max.bytes=5/4 message.max.bytes=1048588/5"},
 		{where(other.Describe(), "message.max.bytes"), "6 from 3 message.max.bytes=6/3 message.max.bytes=5/4 message.max.bytes=1048588/5"},
-		{where(own.DescribeEvery(), "message.max.bytes"), "6 from 3 message.max.bytes=6/3"},
-		{where(own.DescribeEvery(), "log.segment.bytes"), "nowhere"},
+		{where(own.DescribeClusterDefaults(), "message.max.bytes"), "6 from 3 message.max.bytes=6/3"},
+		{where(own.DescribeClusterDefaults(), "log.segment.bytes"), "nowhere"},
 		{where(DescribeTopicConfigs([]Config{{"retention.ms", "9"}}, own), "retention.ms"),
 			"9 from 1 retention.ms=9/1 log.retention.ms=1000/3 log.retention.hours=5/4 log.retention.hours=168/5"},
 		{where(DescribeTopicConfigs(nil, own), "max.message.bytes"),
@@ -66,20 +66,20 @@ func TestAllBrokersHaveOneMinISR(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := configured(t, &ConfigureBroker{Node: OwnFile, Name: "min.insync.replicas", Value: "3"})
+	m := configured(t, &ConfigureBroker{Node: ControllerStaticConfig, Name: "min.insync.replicas", Value: "3"})
 	for _, b := range []BrokerConfig{file, {}} {
-		if got := b.On(m, 1).Int("min.insync.replicas"); got != 3 {
+		if got := b.WithDynamic(m, 1).Int("min.insync.replicas"); got != 3 {
 			t.Errorf("%q: %d, want what the controller was started with", b, got)
 		}
 	}
-	if got := where(file.On(m, 1).Describe(), "min.insync.replicas"); got != "3 from 4 min.insync.replicas=3/4 min.insync.replicas=1/5" {
+	if got := where(file.WithDynamic(m, 1).Describe(), "min.insync.replicas"); got != "3 from 4 min.insync.replicas=3/4 min.insync.replicas=1/5" {
 		t.Error(got)
 	}
 	m = configured(t,
-		&ConfigureBroker{Node: OwnFile, Name: "min.insync.replicas", Value: "3"},
+		&ConfigureBroker{Node: ControllerStaticConfig, Name: "min.insync.replicas", Value: "3"},
 		&ConfigureBroker{Node: EveryBroker, Name: "min.insync.replicas", Value: "2"},
 	)
-	if got := file.On(m, 1).Int("min.insync.replicas"); got != 2 || m.MinISR(&Topic{}) != 2 {
+	if got := file.WithDynamic(m, 1).Int("min.insync.replicas"); got != 2 || m.MinISR(&Topic{}) != 2 {
 		t.Errorf("%d, want what was set for every broker", got)
 	}
 	if file.Int("min.insync.replicas") != 9 {
@@ -129,8 +129,8 @@ func TestIgnoredHostConfigIsDescribedOnceSet(t *testing.T) {
 	if got := described(BrokerConfig{}.Describe()); got != nil {
 		t.Errorf("before it is set: %q", got)
 	}
-	b := BrokerConfig{all: []Config{{name, "4"}}}
-	if got := described(append(b.Describe(), b.DescribeEvery()...)); strings.Join(got, " ") != "4 4" {
+	b := BrokerConfig{clusterWide: []Config{{name, "4"}}}
+	if got := described(append(b.Describe(), b.DescribeClusterDefaults()...)); strings.Join(got, " ") != "4 4" {
 		t.Errorf("once it is set: %q", got)
 	}
 }

@@ -12,13 +12,13 @@ import (
 // group. Without one, the group uses the broker setting in Inherits. Inert settings are accepted but have
 // no effect, and their Doc says why.
 var groupConfigs = []*ConfigDef{
-	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: same("group.consumer.assignment.interval.ms"),
+	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.consumer.assignment.interval.ms"),
 		Level: LevelCompatibility, Inert: true, Doc: immediateDecisions},
-	{Name: "consumer.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: same("group.consumer.assignor.offload.enable"),
+	{Name: "consumer.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: inheritsFrom("group.consumer.assignor.offload.enable"),
 		Level: LevelCompatibility, Inert: true, Hidden: true, Doc: noThreadPools},
-	{Name: "consumer.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), Inherits: same("group.consumer.heartbeat.interval.ms"),
+	{Name: "consumer.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), Inherits: inheritsFrom("group.consumer.heartbeat.interval.ms"),
 		Level: LevelCompatibility, Doc: "Heartbeat interval of a KIP-848 group, in milliseconds."},
-	{Name: "consumer.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), Inherits: same("group.consumer.session.timeout.ms"),
+	{Name: "consumer.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), Inherits: inheritsFrom("group.consumer.session.timeout.ms"),
 		Level: LevelCompatibility, Doc: "Session timeout of a KIP-848 group, in milliseconds. It applies from each member's next heartbeat."},
 }
 
@@ -28,11 +28,12 @@ func GroupConfigs() []*ConfigDef { return groupConfigs }
 // ValidateGroupConfigs returns an ErrInvalidConfig unless a group may have these overrides.
 func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 	for _, c := range configs {
-		if family, _, _ := strings.Cut(c.Name, "."); family == "share" || family == "streams" || family == "errors" {
+		family, _, _ := strings.Cut(c.Name, ".")
+		if family == "share" || family == "streams" || family == "errors" {
 			return fmt.Errorf("%w: %q: pawl has no share groups or streams groups", ErrInvalidConfig, c.Name)
 		}
 	}
-	configs, err := validateConfigs("group", groupConfigs, configs, b.level)
+	configs, err := validateConfigs("group", groupConfigs, configs, b.featureLevel)
 	if err != nil {
 		return err
 	}
@@ -40,10 +41,10 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		if !strings.HasSuffix(c.Name, ".ms") { // only times have bounds
 			continue
 		}
-		// between returns a check of the range, which is applied to the value at once.
-		if least, most := b.groupBounds(c.Name); between(least, most)(strings.TrimSpace(c.Value)) != nil {
+		least, most := b.groupBounds(c.Name)
+		if value := parseLong(c.Value); value < least || value > most {
 			return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s",
-				ErrInvalidConfig, c.Name, c.Value, least, most, groupBound("min", c.Name), groupBound("max", c.Name))
+				ErrInvalidConfig, c.Name, c.Value, least, most, groupBoundConfig("min", c.Name), groupBoundConfig("max", c.Name))
 		}
 	}
 	// millis returns the effective value of a setting: the override, or else the broker's.
@@ -52,21 +53,23 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		value, _ := d.resolve(configs, FromGroup, b)
 		return parseLong(value)
 	}
+	session := millis("consumer.session.timeout.ms")
+	heartbeat := millis("consumer.heartbeat.interval.ms")
 	// A group without overrides is accepted even if the broker's own settings break this rule.
-	if session, heartbeat := millis("consumer.session.timeout.ms"), millis("consumer.heartbeat.interval.ms"); session <= heartbeat && len(configs) > 0 {
+	if session <= heartbeat && len(configs) > 0 {
 		return fmt.Errorf("%w: consumer.session.timeout.ms is %d, but must exceed consumer.heartbeat.interval.ms, which is %d", ErrInvalidConfig, session, heartbeat)
 	}
 	return nil
 }
 
-// groupBound names the broker setting that is the "min" or "max" of a group setting. For example, the "min"
-// of consumer.session.timeout.ms is group.consumer.min.session.timeout.ms.
-func groupBound(side, name string) string {
+// groupBoundConfig names the broker setting that is the "min" or "max" of a group setting. For example, the "min"
+// of consumer.session.timeout.ms is group.consumerGroup.min.session.timeout.ms.
+func groupBoundConfig(side, name string) string {
 	return "group.consumer." + side + strings.TrimPrefix(name, "consumer")
 }
 
 func (b BrokerConfig) groupBounds(name string) (least, most int64) {
-	return b.Int(groupBound("min", name)), b.Int(groupBound("max", name))
+	return b.Int(groupBoundConfig("min", name)), b.Int(groupBoundConfig("max", name))
 }
 
 func parseLong(validated string) int64 {
@@ -81,10 +84,13 @@ type ConfigureGroup struct {
 	Unset              bool
 }
 
-func (*ConfigureGroup) kind() kind { return kindConfigureGroup }
+func (*ConfigureGroup) kind() recordKind { return kindConfigureGroup }
 
 func (r *ConfigureGroup) encode(b []byte) []byte {
-	return appendBool(appendString(appendString(appendString(b, r.Group), r.Name), r.Value), r.Unset)
+	b = appendString(b, r.Group)
+	b = appendString(b, r.Name)
+	b = appendString(b, r.Value)
+	return appendBool(b, r.Unset)
 }
 
 func (r *ConfigureGroup) String() string {
@@ -98,19 +104,18 @@ func byGroupAndName(a, b ConfigureGroup) bool {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Name, b.Name)) < 0
 }
 
-// configureGroup applies a ConfigureGroup record. It clones the tree, which earlier images share. m.add and
-// m.remove only keep the image's Hash up to date.
+// configureGroup applies a ConfigureGroup record. It clones the tree, which earlier images share.
 func (m *Image) configureGroup(r *ConfigureGroup) error {
 	if m.FeatureLevel() < LevelCompatibility {
 		return fmt.Errorf("a group config needs feature level %d", LevelCompatibility)
 	}
 	m.groupConfigs = cloneTree(m.groupConfigs, byGroupAndName)
 	if old, ok := m.groupConfigs.Delete(*r); ok {
-		m.remove(&old)
+		m.removeFromHash(&old)
 	}
 	if !r.Unset {
 		m.groupConfigs.ReplaceOrInsert(*r)
-		m.add(r)
+		m.addToHash(r)
 	}
 	return nil
 }
@@ -118,7 +123,7 @@ func (m *Image) configureGroup(r *ConfigureGroup) error {
 // GroupConfigs returns the overrides of a group, sorted by name.
 func (m Image) GroupConfigs(group string) (configs []Config) {
 	for _, d := range groupConfigs {
-		if c, ok := get(m.groupConfigs, ConfigureGroup{Group: group, Name: d.Name}); ok {
+		if c, ok := treeGet(m.groupConfigs, ConfigureGroup{Group: group, Name: d.Name}); ok {
 			configs = append(configs, Config{c.Name, c.Value})
 		}
 	}
@@ -128,7 +133,7 @@ func (m Image) GroupConfigs(group string) (configs []Config) {
 // GroupOverride returns one override of a group. It is kept within the broker's bounds,
 // which may have changed since it was set.
 func (m Image) GroupOverride(group, name string, b BrokerConfig) (value int64, ok bool) {
-	c, ok := get(m.groupConfigs, ConfigureGroup{Group: group, Name: name})
+	c, ok := treeGet(m.groupConfigs, ConfigureGroup{Group: group, Name: name})
 	if !ok {
 		return 0, false
 	}
@@ -137,13 +142,13 @@ func (m Image) GroupOverride(group, name string, b BrokerConfig) (value int64, o
 }
 
 // GroupConfigCount returns the number of overrides of all groups.
-func (m Image) GroupConfigCount() int { return count(m.groupConfigs) }
+func (m Image) GroupConfigCount() int { return treeLen(m.groupConfigs) }
 
 // ConfiguredGroups iterates over the groups with overrides, by name.
 func (m Image) ConfiguredGroups() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		var last string // no group has the empty name
-		for c := range all(m.groupConfigs) {
+		for c := range treeItems(m.groupConfigs) {
 			if c.Group != last && !yield(c.Group) {
 				return
 			}

@@ -6,29 +6,32 @@ import (
 	"strings"
 )
 
-// maxTypos is the edit distance up to which a name is suggested.
-const maxTypos = 3
+// maxSuggestionDistance is the edit distance up to which a name is suggested.
+const maxSuggestionDistance = 3
 
 // SuggestConfig returns the setting of a table that an unknown name probably means, or "".
 // It recognizes typos, and the name that the setting has on another type of resource.
 func SuggestConfig(name string, table []*ConfigDef) string {
 	// name may be the broker setting that supplies the default of one in table, such as log.retention.ms
 	// for a topic's retention.ms.
-	if d := inheritorOf(table, name); d != nil {
+	if d := findInheritor(table, name); d != nil {
 		return d.Name
 	}
 	// Conversely, name may be a topic setting whose broker setting is in table.
 	if d, ok := findConfig(topicConfigs, name); ok && len(d.Inherits) > 0 {
-		if broker := d.Inherits[0].Name; slices.ContainsFunc(table, func(d *ConfigDef) bool { return d.Name == broker }) {
-			return broker
+		brokerName := d.Inherits[0].Name
+		if slices.ContainsFunc(table, func(d *ConfigDef) bool { return d.Name == brokerName }) {
+			return brokerName
 		}
 	}
 	// Otherwise find the closest name. Each match lowers the limit, so only a closer one replaces it.
 	name = strings.NewReplacer("_", ".", "-", ".").Replace(strings.ToLower(name))
-	best, limit := "", maxTypos
+	best := ""
+	limit := maxSuggestionDistance
 	for _, d := range table {
-		if n := editDistance(name, d.Name, limit); n <= limit {
-			best, limit = d.Name, n-1
+		if distance := editDistance(name, d.Name, limit); distance <= limit {
+			best = d.Name
+			limit = distance - 1
 		}
 	}
 	return best

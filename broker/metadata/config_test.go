@@ -39,7 +39,7 @@ func TestTopicDefaultsAreTheBrokersDefaults(t *testing.T) {
 		}
 		for _, s := range v.Def.Inherits {
 			d, _ := findConfig(brokerConfigs, s.Name)
-			if !d.Null && s.scaled(d.Default) != v.Value {
+			if !d.Null && s.convertUnit(d.Default) != v.Value {
 				t.Errorf("%s is %s, but %s is %s", v.Def.Name, v.Value, d.Name, d.Default)
 			}
 		}

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	maxLong = "9223372036854775807"
-	hour    = 3_600_000 // in milliseconds
-	minute  = 60_000
+	maxLong         = "9223372036854775807"
+	millisPerHour   = 3_600_000
+	millisPerMinute = 60_000
 
 	unlimitedRecordBytes = 2147483639 // the default of max.decompressed.message.bytes
 )
@@ -24,69 +24,69 @@ const (
 // accepted but has no effect, and its Doc gives the reason. An unsupported one is accepted only at its
 // default. Level is the feature level that the cluster needs before clients may set it.
 var topicConfigs = []*ConfigDef{
-	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: cleanupPolicy, Inherits: same("log.cleanup.policy"),
+	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: checkCleanupPolicy, Inherits: inheritsFrom("log.cleanup.policy"),
 		Doc: "delete removes old segments by age and size; compact keeps the latest record of each key and rejects records without a key. Both may be listed. With neither, nothing is removed."},
-	{Name: "compression.gzip.level", Type: IntConfig, Default: "-1", Check: gzipLevel, Inherits: same("compression.gzip.level"),
+	{Name: "compression.gzip.level", Type: IntConfig, Default: "-1", Check: checkGzipLevel, Inherits: inheritsFrom("compression.gzip.level"),
 		Doc: "Level for compression.type=gzip: 1 to 9, or -1 for the codec's default."},
-	{Name: "compression.lz4.level", Type: IntConfig, Default: "9", Check: between(1, 17), Inherits: same("compression.lz4.level"),
+	{Name: "compression.lz4.level", Type: IntConfig, Default: "9", Check: between(1, 17), Inherits: inheritsFrom("compression.lz4.level"),
 		Doc: "Level for compression.type=lz4: 1 to 17. As in Kafka, 9 selects the fast compressor and any other level the high-compression one."},
-	{Name: "compression.type", Type: StringConfig, Default: "producer", Inherits: same("compression.type"),
+	{Name: "compression.type", Type: StringConfig, Default: "producer", Inherits: inheritsFrom("compression.type"),
 		Check: oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"),
 		Doc:   "Codec of stored batches. The leader recompresses batches that arrive in another codec; producer stores them as they arrive."},
-	{Name: "compression.zstd.level", Type: IntConfig, Default: "3", Check: between(-131072, 22), Inherits: same("compression.zstd.level"),
+	{Name: "compression.zstd.level", Type: IntConfig, Default: "3", Check: between(-131072, 22), Inherits: inheritsFrom("compression.zstd.level"),
 		Doc: "Level for compression.type=zstd: -131072 to 22. The encoder has four settings: below 3, 3 to 5, 6 to 9, and 10 or more."},
-	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: same("log.cleaner.delete.retention.ms"),
+	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: inheritsFrom("log.cleaner.delete.retention.ms"),
 		Doc: "How long a tombstone is kept after it was first compacted, in milliseconds."},
 	{Name: "errors.deadletterqueue.group.enable", Type: BooleanConfig, Default: "false", Inert: true, Level: LevelCompatibility,
 		Doc: "There are no share groups."},
-	{Name: "file.delete.delay.ms", Type: LongConfig, Default: "60000", Check: atLeast(0), Inherits: same("log.segment.delete.delay.ms"),
+	{Name: "file.delete.delay.ms", Type: LongConfig, Default: "60000", Check: atLeast(0), Inherits: inheritsFrom("log.segment.delete.delay.ms"),
 		Doc: "Longest time a deleted segment stays on disk, in milliseconds, up to a day. It is removed at once when space is low."},
-	{Name: "flush.messages", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.flush.interval.messages"),
+	{Name: "flush.messages", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: inheritsFrom("log.flush.interval.messages"),
 		Doc: "With pawl.flush=os, the number of records after which a partition is synced."},
 	{Name: "flush.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0),
 		Inherits: []Synonym{{Name: "log.flush.interval.ms"}, {Name: "log.flush.scheduler.interval.ms"}},
 		Doc:      "With pawl.flush=os, the longest time before a record is synced, in milliseconds."},
-	{Name: "follower.replication.throttled.replicas", Type: ListConfig, Check: throttled,
+	{Name: "follower.replication.throttled.replicas", Type: ListConfig, Check: checkThrottledReplicas,
 		Doc: "Replicas throttled on the follower, as partition:broker, or * for all."},
-	{Name: "index.interval.bytes", Type: IntConfig, Default: "4096", Check: atLeast(0), Inherits: same("log.index.interval.bytes"), Inert: true,
+	{Name: "index.interval.bytes", Type: IntConfig, Default: "4096", Check: atLeast(0), Inherits: inheritsFrom("log.index.interval.bytes"), Inert: true,
 		Doc: ownStorageFormat},
 	unsupported("internal.segment.bytes", IntConfig, "", "set segment.bytes, which accepts small sizes"),
-	{Name: "leader.replication.throttled.replicas", Type: ListConfig, Check: throttled,
+	{Name: "leader.replication.throttled.replicas", Type: ListConfig, Check: checkThrottledReplicas,
 		Doc: "Replicas throttled on the leader, as partition:broker, or * for all."},
-	{Name: "local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: same("log.local.retention.bytes"), Inert: true,
+	{Name: "local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.bytes"), Inert: true,
 		Doc: noTieredStorage},
-	{Name: "local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: same("log.local.retention.ms"), Inert: true,
+	{Name: "local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.ms"), Inert: true,
 		Doc: noTieredStorage},
-	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.cleaner.max.compaction.lag.ms"),
+	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: inheritsFrom("log.cleaner.max.compaction.lag.ms"),
 		Doc: "Age at which a record is compacted regardless of the dirty ratio, in milliseconds."},
-	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes), Level: LevelCompatibility, Inherits: same("max.decompressed.message.bytes"),
+	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes), Level: LevelCompatibility, Inherits: inheritsFrom("max.decompressed.message.bytes"),
 		Doc: "Maximum size of one record in a compressed batch that is produced, in bytes after decompression. Stored records are not affected."},
-	{Name: "max.message.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(0), Inherits: same("message.max.bytes"),
+	{Name: "max.message.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(0), Inherits: inheritsFrom("message.max.bytes"),
 		Doc: "Maximum size of a record batch as it is produced and as it is stored, in bytes."},
 	{Name: "message.downconversion.enable", Type: BooleanConfig, Default: "true", Inert: true, Hidden: true, Level: LevelCompatibility,
 		Doc: oneMessageFormat},
 	{Name: "message.format.version", Type: StringConfig, Default: "3.0-IV1", Inert: true, Hidden: true, Level: LevelCompatibility,
 		Doc: oneMessageFormat},
-	{Name: "message.timestamp.after.max.ms", Type: LongConfig, Default: "3600000", Check: atLeast(0), Inherits: same("log.message.timestamp.after.max.ms"),
+	{Name: "message.timestamp.after.max.ms", Type: LongConfig, Default: "3600000", Check: atLeast(0), Inherits: inheritsFrom("log.message.timestamp.after.max.ms"),
 		Doc: "How far a record's timestamp may be ahead of the broker's clock, in milliseconds. Not checked with LogAppendTime."},
-	{Name: "message.timestamp.before.max.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: same("log.message.timestamp.before.max.ms"),
+	{Name: "message.timestamp.before.max.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: inheritsFrom("log.message.timestamp.before.max.ms"),
 		Doc: "How far a record's timestamp may be behind the broker's clock, in milliseconds. Not checked with LogAppendTime."},
 	unsupported("message.timestamp.difference.max.ms", LongConfig, maxLong, "as in Kafka 4, set message.timestamp.before.max.ms and message.timestamp.after.max.ms"),
-	{Name: "message.timestamp.type", Type: StringConfig, Default: "CreateTime", Check: oneOf("CreateTime", "LogAppendTime"), Inherits: same("log.message.timestamp.type"),
+	{Name: "message.timestamp.type", Type: StringConfig, Default: "CreateTime", Check: oneOf("CreateTime", "LogAppendTime"), Inherits: inheritsFrom("log.message.timestamp.type"),
 		Doc: "Source of record timestamps: the producer (CreateTime) or the broker (LogAppendTime)."},
-	{Name: "min.cleanable.dirty.ratio", Type: DoubleConfig, Default: "0.5", Check: ratio, Inherits: same("log.cleaner.min.cleanable.ratio"),
+	{Name: "min.cleanable.dirty.ratio", Type: DoubleConfig, Default: "0.5", Check: checkRatio, Inherits: inheritsFrom("log.cleaner.min.cleanable.ratio"),
 		Doc: "Share of uncompacted bytes, 0 to 1, at which a log is compacted."},
-	{Name: "min.compaction.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(0), Inherits: same("log.cleaner.min.compaction.lag.ms"),
+	{Name: "min.compaction.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(0), Inherits: inheritsFrom("log.cleaner.min.compaction.lag.ms"),
 		Doc: "Minimum age of a record before it is compacted, in milliseconds."},
-	{Name: "min.insync.replicas", Type: IntConfig, Default: "1", Check: atLeast(1), Inherits: same("min.insync.replicas"),
+	{Name: "min.insync.replicas", Type: IntConfig, Default: "1", Check: atLeast(1), Inherits: inheritsFrom("min.insync.replicas"),
 		Doc: "Minimum ISR size for a produce with acks=all, capped at the replication factor."},
-	{Name: "pawl.flush", Type: StringConfig, Default: "fsync", Check: oneOf("fsync", "os"), Inherits: same("pawl.flush"),
+	{Name: "pawl.flush", Type: StringConfig, Default: "fsync", Check: oneOf("fsync", "os"), Inherits: inheritsFrom("pawl.flush"),
 		Doc: "When a replica acknowledges a write: after fsync (fsync), or once it is in the page cache, as in Kafka (os). With os, a power failure can lose acknowledged records."},
-	{Name: "preallocate", Type: BooleanConfig, Default: "false", Inherits: same("log.preallocate"), Inert: true,
+	{Name: "preallocate", Type: BooleanConfig, Default: "false", Inherits: inheritsFrom("log.preallocate"), Inert: true,
 		Doc: ownStorageFormat},
-	{Name: "remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: same("log.remote.copy.lag.bytes"), Inert: true, Level: LevelCompatibility,
+	{Name: "remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: inheritsFrom("log.remote.copy.lag.bytes"), Inert: true, Level: LevelCompatibility,
 		Doc: noTieredStorage},
-	{Name: "remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1), Inherits: same("log.remote.copy.lag.ms"), Inert: true, Level: LevelCompatibility,
+	{Name: "remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1), Inherits: inheritsFrom("log.remote.copy.lag.ms"), Inert: true, Level: LevelCompatibility,
 		Doc: noTieredStorage},
 	{Name: "remote.log.copy.disable", Type: BooleanConfig, Default: "false", Inert: true, Level: LevelCompatibility,
 		Doc: noTieredStorage},
@@ -94,36 +94,36 @@ var topicConfigs = []*ConfigDef{
 		Doc: noTieredStorage},
 	{Name: "remote.storage.enable", Type: BooleanConfig, Default: "false", Unsupported: true,
 		Doc: "pawl has no tiered storage"},
-	{Name: "retention.bytes", Type: LongConfig, Default: "-1", Inherits: same("log.retention.bytes"),
+	{Name: "retention.bytes", Type: LongConfig, Default: "-1", Inherits: inheritsFrom("log.retention.bytes"),
 		Doc: "Size above which a partition deletes its oldest segments, in bytes; -1 for no limit."},
 	{Name: "retention.ms", Type: LongConfig, Default: "604800000", Check: atLeast(-1),
-		Inherits: []Synonym{{Name: "log.retention.ms"}, {Name: "log.retention.minutes", Scale: minute}, {Name: "log.retention.hours", Scale: hour}},
+		Inherits: []Synonym{{Name: "log.retention.ms"}, {Name: "log.retention.minutes", Scale: millisPerMinute}, {Name: "log.retention.hours", Scale: millisPerHour}},
 		Doc:      "Age of its newest record at which a segment is deleted, in milliseconds; -1 for no limit."},
-	{Name: "segment.bytes", Type: IntConfig, Default: "1073741824", Check: atLeast(14), Inherits: same("log.segment.bytes"),
+	{Name: "segment.bytes", Type: IntConfig, Default: "1073741824", Check: atLeast(14), Inherits: inheritsFrom("log.segment.bytes"),
 		Doc: "Size at which the log rolls to a new segment, in bytes."},
-	{Name: "segment.index.bytes", Type: IntConfig, Default: "10485760", Check: atLeast(4), Inherits: same("log.index.size.max.bytes"), Inert: true,
+	{Name: "segment.index.bytes", Type: IntConfig, Default: "10485760", Check: atLeast(4), Inherits: inheritsFrom("log.index.size.max.bytes"), Inert: true,
 		Doc: ownStorageFormat},
 	{Name: "segment.jitter.ms", Type: LongConfig, Default: "0", Check: atLeast(0),
-		Inherits: []Synonym{{Name: "log.roll.jitter.ms"}, {Name: "log.roll.jitter.hours", Scale: hour}},
+		Inherits: []Synonym{{Name: "log.roll.jitter.ms"}, {Name: "log.roll.jitter.hours", Scale: millisPerHour}},
 		Doc:      "Maximum random amount subtracted from segment.ms, in milliseconds."},
 	{Name: "segment.ms", Type: LongConfig, Default: "604800000", Check: atLeast(1),
-		Inherits: []Synonym{{Name: "log.roll.ms"}, {Name: "log.roll.hours", Scale: hour}},
+		Inherits: []Synonym{{Name: "log.roll.ms"}, {Name: "log.roll.hours", Scale: millisPerHour}},
 		Doc:      "Time after which the log rolls to a new segment, in milliseconds."},
-	{Name: "unclean.leader.election.enable", Type: BooleanConfig, Default: "false", Inherits: same("unclean.leader.election.enable"),
+	{Name: "unclean.leader.election.enable", Type: BooleanConfig, Default: "false", Inherits: inheritsFrom("unclean.leader.election.enable"),
 		Doc: "Whether an out-of-sync replica may be elected leader as a last resort, which can lose committed records."},
 }
 
-// same returns the Inherits of a setting whose default is one broker setting in the same unit.
-func same(name string) []Synonym { return []Synonym{{Name: name}} }
+// inheritsFrom returns the Inherits of a setting whose default is one broker setting in the same unit.
+func inheritsFrom(name string) []Synonym { return []Synonym{{Name: name}} }
 
-// throttled checks a list of throttled replicas: empty, "*", or partition:broker pairs.
-func throttled(value string) error {
+// checkThrottledReplicas checks a list of throttled replicas: empty, "*", or partition:broker pairs.
+func checkThrottledReplicas(value string) error {
 	if value == "" || value == "*" {
 		return nil
 	}
 	for _, v := range splitList(value) {
 		partition, broker, _ := strings.Cut(v, ":")
-		if wantInteger(partition, 32) != nil || wantInteger(broker, 32) != nil {
+		if checkInteger(partition, 32) != nil || checkInteger(broker, 32) != nil {
 			return fmt.Errorf("want a list of partition:broker, or *")
 		}
 	}
@@ -137,20 +137,21 @@ func TopicConfigs() []*ConfigDef { return topicConfigs }
 // ValidateTopicConfigs returns configs sorted by name, or an ErrInvalidConfig that names the first
 // unknown or invalid one. If a name is repeated, the last value wins.
 func ValidateTopicConfigs(configs []Config, b BrokerConfig) ([]Config, error) {
-	sorted, err := validateConfigs("topic", topicConfigs, configs, b.level)
+	sorted, err := validateConfigs("topic", topicConfigs, configs, b.featureLevel)
 	if err != nil {
 		return nil, err
 	}
-	least, most := long(sorted, b, "min.compaction.lag.ms"), long(sorted, b, "max.compaction.lag.ms")
-	if least > most {
-		return nil, fmt.Errorf("%w: min.compaction.lag.ms is %d, more than max.compaction.lag.ms, which is %d", ErrInvalidConfig, least, most)
+	minLag := topicConfigInt(sorted, b, "min.compaction.lag.ms")
+	maxLag := topicConfigInt(sorted, b, "max.compaction.lag.ms")
+	if minLag > maxLag {
+		return nil, fmt.Errorf("%w: min.compaction.lag.ms is %d, more than max.compaction.lag.ms, which is %d", ErrInvalidConfig, minLag, maxLag)
 	}
 	return sorted, nil
 }
 
-// scaled converts the value of a broker setting to the unit of the topic setting. A negative value, such
+// convertUnit converts the value of a broker setting to the unit of the topic setting. A negative value, such
 // as -1 for no limit, is returned unchanged.
-func (s Synonym) scaled(value string) string {
+func (s Synonym) convertUnit(value string) string {
 	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
 	if s.Scale == 0 || err != nil || n < 0 {
 		return value
@@ -213,58 +214,58 @@ func (t *Topic) Config(b BrokerConfig) TopicConfig {
 
 // TypedTopicConfig returns the effective configuration of a topic with the overrides in configs.
 func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
-	policy := splitList(text(configs, b, "cleanup.policy"))
+	policy := splitList(topicConfigText(configs, b, "cleanup.policy"))
 	c := TopicConfig{
-		SegmentBytes:         long(configs, b, "segment.bytes"),
-		MaxMessageBytes:      int32(long(configs, b, "max.message.bytes")),
-		MinInSyncReplicas:    int32(long(configs, b, "min.insync.replicas")),
-		TimestampBeforeMax:   long(configs, b, "message.timestamp.before.max.ms"),
-		TimestampAfterMax:    long(configs, b, "message.timestamp.after.max.ms"),
+		SegmentBytes:         topicConfigInt(configs, b, "segment.bytes"),
+		MaxMessageBytes:      int32(topicConfigInt(configs, b, "max.message.bytes")),
+		MinInSyncReplicas:    int32(topicConfigInt(configs, b, "min.insync.replicas")),
+		TimestampBeforeMax:   topicConfigInt(configs, b, "message.timestamp.before.max.ms"),
+		TimestampAfterMax:    topicConfigInt(configs, b, "message.timestamp.after.max.ms"),
 		Compact:              slices.Contains(policy, "compact"),
 		Delete:               slices.Contains(policy, "delete"),
-		CompressionType:      text(configs, b, "compression.type"),
-		RetentionBytes:       max(long(configs, b, "retention.bytes"), -1),
-		RetentionMillis:      max(long(configs, b, "retention.ms"), -1),
-		PageCache:            text(configs, b, "pawl.flush") == "os",
-		UncleanLeaderAllowed: strings.EqualFold(text(configs, b, "unclean.leader.election.enable"), "true"),
+		CompressionType:      topicConfigText(configs, b, "compression.type"),
+		RetentionBytes:       max(topicConfigInt(configs, b, "retention.bytes"), -1),
+		RetentionMillis:      max(topicConfigInt(configs, b, "retention.ms"), -1),
+		PageCache:            topicConfigText(configs, b, "pawl.flush") == "os",
+		UncleanLeaderAllowed: strings.EqualFold(topicConfigText(configs, b, "unclean.leader.election.enable"), "true"),
 
-		SegmentMillis:          long(configs, b, "segment.ms"),
-		SegmentJitterMillis:    long(configs, b, "segment.jitter.ms"),
-		FileDeleteDelayMillis:  long(configs, b, "file.delete.delay.ms"),
-		FlushMessages:          long(configs, b, "flush.messages"),
-		FlushMillis:            long(configs, b, "flush.ms"),
-		DeleteRetentionMillis:  long(configs, b, "delete.retention.ms"),
-		MinCompactionLagMillis: long(configs, b, "min.compaction.lag.ms"),
-		MaxCompactionLagMillis: long(configs, b, "max.compaction.lag.ms"),
+		SegmentMillis:          topicConfigInt(configs, b, "segment.ms"),
+		SegmentJitterMillis:    topicConfigInt(configs, b, "segment.jitter.ms"),
+		FileDeleteDelayMillis:  topicConfigInt(configs, b, "file.delete.delay.ms"),
+		FlushMessages:          topicConfigInt(configs, b, "flush.messages"),
+		FlushMillis:            topicConfigInt(configs, b, "flush.ms"),
+		DeleteRetentionMillis:  topicConfigInt(configs, b, "delete.retention.ms"),
+		MinCompactionLagMillis: topicConfigInt(configs, b, "min.compaction.lag.ms"),
+		MaxCompactionLagMillis: topicConfigInt(configs, b, "max.compaction.lag.ms"),
 
-		LeaderThrottledReplicas:   text(configs, b, "leader.replication.throttled.replicas"),
-		FollowerThrottledReplicas: text(configs, b, "follower.replication.throttled.replicas"),
+		LeaderThrottledReplicas:   topicConfigText(configs, b, "leader.replication.throttled.replicas"),
+		FollowerThrottledReplicas: topicConfigText(configs, b, "follower.replication.throttled.replicas"),
 	}
 	switch c.CompressionType {
 	case "gzip", "lz4", "zstd":
-		c.CompressionLevel = int32(long(configs, b, "compression."+c.CompressionType+".level"))
+		c.CompressionLevel = int32(topicConfigInt(configs, b, "compression."+c.CompressionType+".level"))
 	}
-	if limit := long(configs, b, "max.decompressed.message.bytes"); limit < unlimitedRecordBytes {
+	if limit := topicConfigInt(configs, b, "max.decompressed.message.bytes"); limit < unlimitedRecordBytes {
 		c.MaxDecompressedMessageBytes = int32(limit)
 	}
-	c.MinDirtyMillionths, _ = millionths(text(configs, b, "min.cleanable.dirty.ratio"))
-	if text(configs, b, "message.timestamp.type") == "LogAppendTime" {
+	c.MinDirtyMillionths, _ = parseMillionths(topicConfigText(configs, b, "min.cleanable.dirty.ratio"))
+	if topicConfigText(configs, b, "message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = LogAppendTime
 	}
 	return c
 }
 
-// text returns the effective value of a topic setting, which must be defined.
-func text(configs []Config, b BrokerConfig, name string) string {
+// topicConfigText returns the effective value of a topic setting, which must be defined.
+func topicConfigText(configs []Config, b BrokerConfig, name string) string {
 	d, ok := findConfig(topicConfigs, name)
 	assert.That(ok, "metadata: no such topic configuration")
 	value, _ := d.resolve(configs, FromTopic, b)
 	return strings.TrimSpace(value)
 }
 
-// long is text for an integer setting.
-func long(configs []Config, b BrokerConfig, name string) int64 {
-	n, err := strconv.ParseInt(text(configs, b, name), 10, 64)
+// topicConfigInt is topicConfigText for an integer setting.
+func topicConfigInt(configs []Config, b BrokerConfig, name string) int64 {
+	n, err := strconv.ParseInt(topicConfigText(configs, b, name), 10, 64)
 	assert.That(err == nil, "metadata: a configuration was not validated")
 	return n
 }

@@ -21,20 +21,20 @@ func (t ConfigType) check(value string) error {
 			return fmt.Errorf("want true or false")
 		}
 	case ShortConfig:
-		return wantInteger(value, 16)
+		return checkInteger(value, 16)
 	case IntConfig:
-		return wantInteger(value, 32)
+		return checkInteger(value, 32)
 	case LongConfig:
-		return wantInteger(value, 64)
+		return checkInteger(value, 64)
 	case DoubleConfig:
-		if _, ok := millionths(value); !ok {
+		if _, ok := parseMillionths(value); !ok {
 			return fmt.Errorf("want a decimal number")
 		}
 	}
 	return nil
 }
 
-func wantInteger(value string, bits int) error {
+func checkInteger(value string, bits int) error {
 	if _, err := strconv.ParseInt(value, 10, bits); err != nil {
 		return fmt.Errorf("want an integer of %d bits", bits)
 	}
@@ -77,19 +77,21 @@ func parseDecimal(value string) (d decimal, ok bool) {
 	if strings.HasSuffix(value, "d") || strings.HasSuffix(value, "f") {
 		value = value[:len(value)-1]
 	}
-	if value, d.negative = strings.CutPrefix(value, "-"); !d.negative {
+	value, d.negative = strings.CutPrefix(value, "-")
+	if !d.negative {
 		value = strings.TrimPrefix(value, "+")
 	}
-	mantissa, exponent, scaled := strings.Cut(value, "e")
+	mantissa, exponent, hasExponent := strings.Cut(value, "e")
 	whole, fraction, _ := strings.Cut(mantissa, ".")
 	digits := whole + fraction
 	shift, err := strconv.ParseInt(exponent, 10, 16)
-	// There must be at least one digit, nothing but digits, and a valid exponent if there is an "e".
-	if digits == "" || strings.Trim(digits, "0123456789") != "" || scaled && err != nil {
+	onlyDigits := strings.Trim(digits, "0123456789") == ""
+	if digits == "" || !onlyDigits || (hasExponent && err != nil) {
 		return decimal{}, false
 	}
 	if significant := strings.TrimLeft(digits, "0"); significant != "" {
-		d.digits, d.point = strings.TrimRight(significant, "0"), len(significant)-len(fraction)+int(shift)
+		d.digits = strings.TrimRight(significant, "0")
+		d.point = len(significant) - len(fraction) + int(shift)
 	}
 	return d, true
 }
@@ -114,9 +116,9 @@ func (d decimal) String() string {
 	return text
 }
 
-// millionths parses a decimal number into millionths. Further digits are dropped and
+// parseMillionths parses a decimal number into millionths. Further digits are dropped and
 // large values saturate.
-func millionths(value string) (n int64, ok bool) {
+func parseMillionths(value string) (n int64, ok bool) {
 	d, ok := parseDecimal(value)
 	// Take the digits up to the sixth decimal place, and zeros once they run out. After a parse error there
 	// are no digits, so n is 0.
@@ -125,7 +127,8 @@ func millionths(value string) (n int64, ok bool) {
 			n = math.MaxInt64
 			break
 		}
-		if n *= 10; i < len(d.digits) {
+		n *= 10
+		if i < len(d.digits) {
 			n += int64(d.digits[i] - '0')
 		}
 	}

@@ -13,7 +13,7 @@ type Delta struct {
 	Partitions []*Partition // new or changed, including those of created topics; sorted by topic id and index
 	Brokers    []NodeID     // registered, changed or unregistered; sorted
 	// BrokerConfigs lists the brokers whose configs were altered, sorted. It may include
-	// EveryBroker and OwnFile.
+	// EveryBroker and ControllerStaticConfig.
 	BrokerConfigs []NodeID
 	// LogDirs lists the nodes whose directories have changed in number or state, sorted.
 	LogDirs []NodeID
@@ -23,31 +23,32 @@ type Delta struct {
 	FeatureLevel FeatureLevel
 }
 
-// computeDelta returns the changes from m to next. It examines only the entities that
+// computeDelta returns the changes from prev to next. It examines only the entities that
 // records refer to.
-func computeDelta(m, next Image, records []Record) Delta {
+func computeDelta(prev, next Image, records []Record) Delta {
 	var d Delta
-	if next.level != m.level {
-		d.FeatureLevel = next.level
+	if next.featureLevel != prev.featureLevel {
+		d.FeatureLevel = next.featureLevel
 	}
 	seen := map[TopicID]bool{}
-	// topic adds a topic to Created, Deleted or Configured by comparing the two images, at most once.
-	topic := func(id TopicID) {
+	// compareTopic adds a topic to Created, Deleted or Configured by comparing the two images, at most once.
+	compareTopic := func(id TopicID) {
 		if seen[id] {
 			return
 		}
 		seen[id] = true
-		before, was := m.TopicByID(id)
-		after, is := next.TopicByID(id)
+		before, existed := prev.TopicByID(id)
+		after, exists := next.TopicByID(id)
 		switch {
-		case was && !is:
+		case existed && !exists:
 			d.Deleted = append(d.Deleted, before)
-		case is && !was:
+		case exists && !existed:
 			d.Created = append(d.Created, after)
-		case is && was && !slices.Equal(before.Configs, after.Configs):
+		case exists && existed && !slices.Equal(before.Configs, after.Configs):
 			d.Configured = append(d.Configured, after)
 		}
 	}
+
 	for _, r := range records {
 		switch r := r.(type) {
 		case *RegisterBroker:
@@ -59,25 +60,26 @@ func computeDelta(m, next Image, records []Record) Delta {
 		case *ConfigureBroker:
 			d.BrokerConfigs = append(d.BrokerConfigs, r.Node)
 		case *LogDirs:
-			if before := m.LogDirs(r.Node); before == nil || !slices.Equal(before.Dirs, next.LogDirs(r.Node).Dirs) {
+			if before := prev.LogDirs(r.Node); before == nil || !slices.Equal(before.Dirs, next.LogDirs(r.Node).Dirs) {
 				d.LogDirs = append(d.LogDirs, r.Node)
 			}
 		case *ReplicaDir:
-			if m.AssignedDir(r.Node, r.Topic, r.Index) != next.AssignedDir(r.Node, r.Topic, r.Index) {
+			if prev.AssignedDir(r.Node, r.Topic, r.Index) != next.AssignedDir(r.Node, r.Topic, r.Index) {
 				d.ReplicaDirs = append(d.ReplicaDirs, r)
 			}
 		case *AddTopic:
-			topic(r.ID)
+			compareTopic(r.ID)
 		case *RemoveTopic:
-			topic(r.ID)
+			compareTopic(r.ID)
 		case *ConfigureTopic:
-			topic(r.Topic)
+			compareTopic(r.Topic)
 		case *Partition:
 			if p, ok := next.Partition(r.Topic, r.Index); ok {
 				d.Partitions = append(d.Partitions, p)
 			}
 		}
 	}
+
 	slices.Sort(d.Brokers)
 	d.Brokers = slices.Compact(d.Brokers)
 	slices.Sort(d.BrokerConfigs)

@@ -39,12 +39,12 @@ const (
 const NewestLevel = LevelLogDirs
 
 // FeatureLevel returns the cluster's finalized level.
-func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }
+func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }
 
 // NeverRestarted reports whether every broker process that ever registered is still registered. Such a
 // cluster cannot have been upgraded from another release. Each registration takes the next broker epoch,
-// starting at 0, so nextEpoch is the number of registrations so far.
-func (m Image) NeverRestarted() bool { return m.nextEpoch == BrokerEpoch(m.BrokerCount()) }
+// starting at 0, so nextBrokerEpoch is the number of registrations so far.
+func (m Image) NeverRestarted() bool { return m.nextBrokerEpoch == BrokerEpoch(m.BrokerCount()) }
 
 // CheckSupported returns an ErrUnsupportedLevel if a node that supports levels
 // up to highest cannot run in a cluster at level l.
@@ -56,16 +56,15 @@ func (l FeatureLevel) CheckSupported(highest FeatureLevel) error {
 		ErrUnsupportedLevel, FeatureName, l, highest)
 }
 
-// setFeatureLevel applies a SetFeatureLevel record. m.add and m.remove only keep the image's Hash up to
-// date.
+// setFeatureLevel applies a SetFeatureLevel record.
 func (m *Image) setFeatureLevel(r *SetFeatureLevel) error {
 	if r.Level <= m.FeatureLevel() {
 		return fmt.Errorf("the level is already %d", m.FeatureLevel())
 	}
-	if m.level != 0 {
-		m.remove(&SetFeatureLevel{m.level})
+	if m.featureLevel != 0 {
+		m.removeFromHash(&SetFeatureLevel{m.featureLevel})
 	}
-	m.level = r.Level
-	m.add(r)
+	m.featureLevel = r.Level
+	m.addToHash(r)
 	return nil
 }

@@ -7,29 +7,30 @@ package metadata
 // The checksum is the sum of the hashes of the records that make up the image, so an
 // update costs only as much as the change. It detects accidental divergence between nodes
 // and is not cryptographic.
-func (m Image) Hash() uint64 { return m.sum }
+func (m Image) Hash() uint64 { return m.hashSum }
 
-// add and remove update Hash for a record that enters or leaves the image.
-func (m *Image) add(r Record)    { m.sum += hash(r) }
-func (m *Image) remove(r Record) { m.sum -= hash(r) }
+// addToHash and removeFromHash update Hash for a record that enters or leaves the image.
+func (m *Image) addToHash(r Record)      { m.hashSum += hashRecord(r) }
+func (m *Image) removeFromHash(r Record) { m.hashSum -= hashRecord(r) }
 
-func (t *Topic) record() *AddTopic { return &AddTopic{t.ID, t.Name, t.Configs} }
+func (t *Topic) addTopicRecord() *AddTopic { return &AddTopic{t.ID, t.Name, t.Configs} }
 
-// hash is FNV-1a over the encoding of a record, with its bits mixed so that
+// hashRecord is FNV-1a over the encoding of a record, with its bits mixed so that
 // sums of similar records do not cancel out.
-func hash(r Record) uint64 {
+func hashRecord(r Record) uint64 {
 	var encoded []byte
 	if p, ok := r.(*Partition); ok { // a direct call keeps the buffer on the stack
 		encoded = p.encode(append(make([]byte, 0, 128), byte(r.kind())))
 	} else {
 		encoded = r.encode(append(make([]byte, 0, 128), byte(r.kind())))
 	}
-	h := uint64(14695981039346656037)
+	const fnvOffsetBasis, fnvPrime, goldenRatio = 14695981039346656037, 1099511628211, 0x9e3779b97f4a7c15
+	h := uint64(fnvOffsetBasis)
 	for _, c := range encoded {
-		h = (h ^ uint64(c)) * 1099511628211
+		h = (h ^ uint64(c)) * fnvPrime
 	}
 	h ^= h >> 32
-	h *= 0x9e3779b97f4a7c15
+	h *= goldenRatio
 	h ^= h >> 29
 	return h
 }

@@ -34,30 +34,29 @@ type Broker = RegisterBroker
 // derived from one another must stay on one goroutine.
 type Image struct {
 	offset Offset
-	// The trees are nil in the zero Image. The helpers that read them (get, lookup, all, values and count)
-	// treat nil as empty.
-	byName     *btree.BTreeG[namedTopic]
-	byID       *btree.BTreeG[keyed[Topic]]
-	byFolded   *btree.BTreeG[foldedName]       // by name with '.' replaced by '_', for Collides
-	partitions *btree.BTreeG[keyed[Partition]] // by topic id, then index
-	hosted     *btree.BTreeG[replica]          // one entry per replica, by node, for PartitionsOf
+	// The trees are nil in the zero Image. The helpers in trees.go that read them treat nil as empty.
+	byName         *btree.BTreeG[namedTopic]
+	byID           *btree.BTreeG[keyed[Topic]]
+	byCollisionKey *btree.BTreeG[collisionEntry]   // by name with '.' replaced by '_', for Collides
+	partitions     *btree.BTreeG[keyed[Partition]] // by topic id, then index
+	replicasByNode *btree.BTreeG[replicaKey]       // one entry per replica, by node, for PartitionsOf
 	// These three are the subsets of partitions that the methods of the same names return.
 	leaderless      *btree.BTreeG[keyed[Partition]]
 	underReplicated *btree.BTreeG[keyed[Partition]]
 	reassigning     *btree.BTreeG[keyed[Partition]]
-	// plan has the replica moves that the controller has planned and not finished.
-	plan           *btree.BTreeG[keyed[PlannedMove]]
-	brokers        *btree.BTreeG[*Broker]
-	brokerConfigs  *btree.BTreeG[brokerConfig]
-	deleted        *btree.BTreeG[tombstone] // in order of deletion
-	deletedIDs     *btree.BTreeG[TopicID]
-	logDirs        *btree.BTreeG[*LogDirs] // nil until the first record, like replicaDirs
-	replicaDirs    *btree.BTreeG[replicaDir]
-	deletions      uint64 // seq of the next tombstone
-	nextProducerID record.ProducerID
-	nextEpoch      BrokerEpoch
-	level          FeatureLevel // zero until a record sets it
-	sum            uint64       // the value of Hash
+	// plannedMoves has the replica moves that the controller has planned and not finished.
+	plannedMoves     *btree.BTreeG[keyed[PlannedMove]]
+	brokers          *btree.BTreeG[*Broker]
+	brokerConfigs    *btree.BTreeG[brokerConfig]
+	tombstones       *btree.BTreeG[tombstone] // in order of deletion
+	deletedIDs       *btree.BTreeG[TopicID]
+	logDirs          *btree.BTreeG[*LogDirs] // nil until the first record, like replicaDirs
+	replicaDirs      *btree.BTreeG[replicaDir]
+	nextTombstoneSeq uint64 // seq of the next tombstone
+	nextProducerID   record.ProducerID
+	nextBrokerEpoch  BrokerEpoch
+	featureLevel     FeatureLevel // zero until a record sets it
+	hashSum          uint64       // the value of Hash
 
 	// These are cloned by the records that change them, not by every Apply.
 	acls         ACLSet
@@ -73,53 +72,53 @@ type tombstone struct {
 }
 
 // brokerConfig is one dynamic setting. Its node is a broker, EveryBroker for the cluster-wide defaults,
-// or OwnFile for the values from the active controller's static configuration.
+// or ControllerStaticConfig for the values from the active controller's static configuration.
 type brokerConfig struct {
 	node        NodeID
 	name, value string
 }
 
-type foldedName struct{ folded, name string }
+type collisionEntry struct{ key, name string }
 
 // Offset returns the offset of the last record in the image.
 func (m Image) Offset() Offset { return m.offset }
 
-// At returns the image with its offset replaced. It is for an image loaded from a
+// WithOffset returns the image with its offset replaced. It is for an image loaded from a
 // snapshot, and for log entries that have no records.
-func (m Image) At(offset Offset) Image {
+func (m Image) WithOffset(offset Offset) Image {
 	m.offset = offset
 	return m
 }
 
 // Topic finds a topic by name.
 func (m Image) Topic(name string) (*Topic, bool) {
-	t, ok := get(m.byName, namedTopic{name: name})
+	t, ok := treeGet(m.byName, namedTopic{name: name})
 	return t.topic, ok
 }
 
 // TopicByID finds a topic by id.
-func (m Image) TopicByID(id TopicID) (*Topic, bool) { return lookup(m.byID, keyOf(id, 0)) }
+func (m Image) TopicByID(id TopicID) (*Topic, bool) { return treeLookup(m.byID, keyOf(id, 0)) }
 
 // Topics iterates over all topics, sorted by name.
 func (m Image) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
-		all(m.byName)(func(t namedTopic) bool { return yield(t.topic) })
+		treeItems(m.byName)(func(t namedTopic) bool { return yield(t.topic) })
 	}
 }
 
 // TopicCount returns the number of topics.
-func (m Image) TopicCount() int { return count(m.byName) }
+func (m Image) TopicCount() int { return treeLen(m.byName) }
 
 // Collides returns the topic, if any, whose name differs from name only in the choice
 // between '.' and '_'.
 func (m Image) Collides(name string) (other string, ok bool) {
-	f, ok := get(m.byFolded, foldedName{folded: folded(name)})
+	f, ok := treeGet(m.byCollisionKey, collisionEntry{key: collisionKey(name)})
 	return f.name, ok && f.name != name
 }
 
 // Partition finds one partition.
 func (m Image) Partition(id TopicID, index int32) (*Partition, bool) {
-	return lookup(m.partitions, keyOf(id, index))
+	return treeLookup(m.partitions, keyOf(id, index))
 }
 
 // Partitions iterates over the partitions of a topic, sorted by index.
@@ -135,52 +134,53 @@ func (m Image) Partitions(id TopicID) iter.Seq[*Partition] {
 }
 
 // PartitionCount returns the number of partitions of all topics.
-func (m Image) PartitionCount() int { return count(m.partitions) }
+func (m Image) PartitionCount() int { return treeLen(m.partitions) }
 
 // PartitionsOf iterates over the partitions that have a replica on node, sorted by topic
 // id and index.
 func (m Image) PartitionsOf(node NodeID) iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
-		if m.hosted == nil {
+		if m.replicasByNode == nil {
 			return
 		}
-		m.hosted.AscendGreaterOrEqual(replica{node: node}, func(r replica) bool {
+		m.replicasByNode.AscendGreaterOrEqual(replicaKey{node: node}, func(r replicaKey) bool {
 			if r.node != node {
 				return false
 			}
-			p, _ := lookup(m.partitions, r.key())
+			p, _ := treeLookup(m.partitions, r.partitionKey())
 			return yield(p)
 		})
 	}
 }
 
 // Leaderless iterates over the partitions without a leader, sorted by topic id and index.
-func (m Image) Leaderless() iter.Seq[*Partition] { return values(m.leaderless) }
+func (m Image) Leaderless() iter.Seq[*Partition] { return treeValues(m.leaderless) }
 
 // LeaderlessCount returns the number of partitions without a leader. Kafka:
 // OfflinePartitionsCount.
-func (m Image) LeaderlessCount() int { return count(m.leaderless) }
+func (m Image) LeaderlessCount() int { return treeLen(m.leaderless) }
 
 // UnderReplicated iterates over the partitions that are under-replicated, by topic id and index.
-func (m Image) UnderReplicated() iter.Seq[*Partition] { return values(m.underReplicated) }
+func (m Image) UnderReplicated() iter.Seq[*Partition] { return treeValues(m.underReplicated) }
 
 // Reassigning iterates over the partitions with a reassignment in progress, sorted by
 // topic id and index.
-func (m Image) Reassigning() iter.Seq[*Partition] { return values(m.reassigning) }
+func (m Image) Reassigning() iter.Seq[*Partition] { return treeValues(m.reassigning) }
 
 // ReassigningCount returns the number of partitions with a reassignment in progress.
-func (m Image) ReassigningCount() int { return count(m.reassigning) }
+func (m Image) ReassigningCount() int { return treeLen(m.reassigning) }
 
 // MinISR returns a topic's min.insync.replicas: the topic's override, or else the
 // cluster-wide dynamic default, or else the active controller's static setting. The value
 // cannot differ between brokers.
 func (m Image) MinISR(t *Topic) int {
 	const name = "min.insync.replicas"
-	value, ok := find(t.Configs, name)
-	for _, node := range [...]NodeID{EveryBroker, OwnFile} {
-		if !ok {
-			value, ok = m.BrokerConfig(node, name)
-		}
+	value, ok := findValue(t.Configs, name)
+	if !ok {
+		value, ok = m.BrokerConfig(EveryBroker, name)
+	}
+	if !ok {
+		value, _ = m.BrokerConfig(ControllerStaticConfig, name)
 	}
 	// If no source has the setting, value is empty and does not parse. Kafka's default of 1 then applies.
 	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 32)
@@ -201,40 +201,41 @@ func (m Image) EffectiveMinISR(p *Partition) int {
 	return max(1, min(m.MinISR(t), len(p.Replicas)-len(p.Adding)))
 }
 
-// BrokerConfig returns one dynamic setting of a broker, of EveryBroker or of OwnFile.
+// BrokerConfig returns one dynamic setting of a broker, of EveryBroker or of ControllerStaticConfig.
 func (m Image) BrokerConfig(node NodeID, name string) (value string, ok bool) {
-	c, ok := get(m.brokerConfigs, brokerConfig{node: node, name: name})
+	c, ok := treeGet(m.brokerConfigs, brokerConfig{node: node, name: name})
 	return c.value, ok
 }
 
-// BrokerConfigs returns the dynamic settings of a broker, of EveryBroker or of OwnFile,
+// BrokerConfigs returns the dynamic settings of a broker, of EveryBroker or of ControllerStaticConfig,
 // sorted by name.
 func (m Image) BrokerConfigs(node NodeID) []Config {
 	var configs []Config
 	if m.brokerConfigs != nil {
 		m.brokerConfigs.AscendGreaterOrEqual(brokerConfig{node: node}, func(c brokerConfig) bool {
-			if c.node == node {
-				configs = append(configs, Config{c.name, c.value})
+			if c.node != node {
+				return false
 			}
-			return c.node == node
+			configs = append(configs, Config{c.name, c.value})
+			return true
 		})
 	}
 	return configs
 }
 
 // Broker finds a registered broker by id.
-func (m Image) Broker(node NodeID) (*Broker, bool) { return get(m.brokers, &Broker{Node: node}) }
+func (m Image) Broker(node NodeID) (*Broker, bool) { return treeGet(m.brokers, &Broker{Node: node}) }
 
 // Brokers iterates over the registered brokers, sorted by id.
-func (m Image) Brokers() iter.Seq[*Broker] { return all(m.brokers) }
+func (m Image) Brokers() iter.Seq[*Broker] { return treeItems(m.brokers) }
 
 // BrokerCount returns the number of registered brokers.
-func (m Image) BrokerCount() int { return count(m.brokers) }
+func (m Image) BrokerCount() int { return treeLen(m.brokers) }
 
 // ChangedAt returns an offset from which an image includes this state of the broker. It
 // is the offset of the batch that last changed the broker, or that of the snapshot that
 // the broker was loaded from.
-func (r *RegisterBroker) ChangedAt() Offset { return r.at }
+func (r *RegisterBroker) ChangedAt() Offset { return r.changedAt }
 
 // Active reports whether the broker may become leader or join an ISR: it is neither
 // fenced nor in controlled shutdown (KIP-841).
@@ -244,22 +245,23 @@ func (r *RegisterBroker) Active() bool { return !r.Fenced && !r.InShutdown }
 func (m Image) NextProducerID() record.ProducerID { return m.nextProducerID }
 
 // NextBrokerEpoch returns the lowest broker epoch that has not been assigned.
-func (m Image) NextBrokerEpoch() BrokerEpoch { return m.nextEpoch }
+func (m Image) NextBrokerEpoch() BrokerEpoch { return m.nextBrokerEpoch }
 
 // Deleted reports whether id is among the last MaxDeleted topics that were deleted. A
 // broker may remove a topic's logs only then: an image that merely lacks the topic may be
 // stale.
 func (m Image) Deleted(id TopicID) bool {
-	_, ok := get(m.deletedIDs, id)
+	_, ok := treeGet(m.deletedIDs, id)
 	return ok
 }
 
 // Records returns a snapshot: the records that rebuild this image, except for its offset,
 // from the zero Image.
 func (m Image) Records() []Record {
-	records := make([]Record, 0, 3+m.BrokerCount()+m.TopicCount()+m.PartitionCount()+count(m.brokerConfigs)+count(m.deleted))
-	if m.level != 0 {
-		records = append(records, &SetFeatureLevel{m.level})
+	const counters = 3 // SetFeatureLevel, ProducerIDs and BrokerEpochs
+	records := make([]Record, 0, counters+m.BrokerCount()+m.TopicCount()+m.PartitionCount()+treeLen(m.brokerConfigs)+treeLen(m.tombstones))
+	if m.featureLevel != 0 {
+		records = append(records, &SetFeatureLevel{m.featureLevel})
 	}
 	for b := range m.Brokers() {
 		records = append(records, b)
@@ -274,20 +276,20 @@ func (m Image) Records() []Record {
 	for move := range m.PlannedMoves() {
 		records = append(records, move)
 	}
-	for c := range all(m.brokerConfigs) {
+	for c := range treeItems(m.brokerConfigs) {
 		records = append(records, &ConfigureBroker{Node: c.node, Name: c.name, Value: c.value})
 	}
-	for c := range all(m.groupConfigs) {
+	for c := range treeItems(m.groupConfigs) {
 		records = append(records, &c)
 	}
-	for d := range all(m.deleted) {
+	for d := range treeItems(m.tombstones) {
 		records = append(records, &DeletedTopic{d.id})
 	}
 	if m.nextProducerID > 0 {
 		records = append(records, &ProducerIDs{m.nextProducerID})
 	}
-	if m.nextEpoch > 0 {
-		records = append(records, &BrokerEpochs{m.nextEpoch})
+	if m.nextBrokerEpoch > 0 {
+		records = append(records, &BrokerEpochs{m.nextBrokerEpoch})
 	}
 	return m.appendSecurityRecords(records)
 }
@@ -302,7 +304,7 @@ func (m Image) appendSecurityRecords(records []Record) []Record {
 	for c := range m.SCRAMCredentials() {
 		records = append(records, c)
 	}
-	if m.HadSCRAMCredentials() && count(m.credentials) == 0 {
+	if m.HadSCRAMCredentials() && treeLen(m.credentials) == 0 {
 		// All credentials have been deleted. The zero record deletes nothing, but applying it creates the
 		// tree, so that HadSCRAMCredentials is still true in an image built from this snapshot.
 		records = append(records, &SCRAMCredential{})

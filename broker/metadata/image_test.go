@@ -207,7 +207,7 @@ func (s *imageMachine) Restored(t *rapid.T) {
 		told[topic.ID] = true
 	}
 	for _, p := range d.Partitions {
-		told[keyOf(p.Topic, p.Index).on(0)] = true
+		told[keyOf(p.Topic, p.Index).replicaKey(0)] = true
 	}
 	for _, n := range d.Brokers {
 		told[n] = true
@@ -224,12 +224,12 @@ func (s *imageMachine) Restored(t *rapid.T) {
 		for index := range int32(41) {
 			was, ok := old.Partition(id, index)
 			is, still := next.Partition(id, index)
-			if told[keyOf(id, index).on(0)] != (still && (!ok || !reflect.DeepEqual(was, is))) {
+			if told[keyOf(id, index).replicaKey(0)] != (still && (!ok || !reflect.DeepEqual(was, is))) {
 				t.Fatalf("delta %+v: partition %d of %s", d, index, name)
 			}
 		}
 	}
-	for n := OwnFile; n < 4; n++ {
+	for n := ControllerStaticConfig; n < 4; n++ {
 		was, ok := old.Broker(n)
 		is, still := next.Broker(n)
 		if told[n] != (ok != still || ok && was.String() != is.String()) {
@@ -250,7 +250,7 @@ func (s *imageMachine) Check(t *rapid.T) {
 	if s.m.TopicCount() != len(s.topics) || s.m.BrokerCount() != len(s.nodes) || int64(s.m.NextProducerID()) != s.ids {
 		t.Fatalf("%s", dump(s.m))
 	}
-	for n := OwnFile; n < 4; n++ {
+	for n := ControllerStaticConfig; n < 4; n++ {
 		configs := s.m.BrokerConfigs(n)
 		for _, name := range []string{"a", "b", "c"} {
 			value, ok := s.m.BrokerConfig(n, name)
@@ -467,7 +467,7 @@ func TestMinISRComesFromTheTopicThenTheClusterThenTheFile(t *testing.T) {
 		want int
 	}{
 		{&AddTopic{ID: id, Name: "t"}, 1},
-		{&ConfigureBroker{Node: OwnFile, Name: name, Value: "2"}, 2},
+		{&ConfigureBroker{Node: ControllerStaticConfig, Name: name, Value: "2"}, 2},
 		{&ConfigureBroker{Node: 1, Name: name, Value: "9"}, 2}, // a per-broker value is ignored
 		{&ConfigureBroker{Node: EveryBroker, Name: name, Value: " 3 "}, 3},
 		{&ConfigureTopic{Topic: id, Name: name, Value: "4"}, 4},

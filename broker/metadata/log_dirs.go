@@ -48,7 +48,7 @@ type ReplicaDir struct {
 
 // replicaDir is an entry of Image.replicaDirs.
 type replicaDir struct {
-	replica
+	replicaKey
 	dir DirID
 }
 
@@ -63,7 +63,7 @@ func (m Image) LogDirs(node NodeID) *LogDirs {
 
 // AssignedDir returns the directory of a replica, or zero for its node's first.
 func (m Image) AssignedDir(node NodeID, topic TopicID, index int32) DirID {
-	r, _ := get(m.replicaDirs, replicaDir{replica: keyOf(topic, index).on(node)})
+	r, _ := treeGet(m.replicaDirs, replicaDir{replicaKey: keyOf(topic, index).replicaKey(node)})
 	return r.dir
 }
 
@@ -94,8 +94,7 @@ func (r *LogDirs) Find(id DirID) LogDir {
 	return LogDir{ID: id, Offline: true}
 }
 
-// setLogDirs applies a LogDirs record. The first such record creates both trees. Here and below, m.add and
-// m.remove only keep the image's Hash up to date.
+// setLogDirs applies a LogDirs record. The first such record creates both trees.
 func (m *Image) setLogDirs(r *LogDirs) error {
 	switch {
 	case m.FeatureLevel() < LevelLogDirs:
@@ -103,27 +102,26 @@ func (m *Image) setLogDirs(r *LogDirs) error {
 	case r.Node < 0 || len(r.Dirs) == 0 || r.Dirs[0].Offline:
 		return errors.New("want a node whose first directory is online")
 	case m.logDirs == nil:
-		m.logDirs = btree.NewG(32, func(a, b *LogDirs) bool { return a.Node < b.Node })
-		m.replicaDirs = btree.NewG(32, func(a, b replicaDir) bool { return byReplica(a.replica, b.replica) })
+		m.logDirs = btree.NewG(btreeDegree, func(a, b *LogDirs) bool { return a.Node < b.Node })
+		m.replicaDirs = btree.NewG(btreeDegree, func(a, b replicaDir) bool { return byReplica(a.replicaKey, b.replicaKey) })
 	}
 	if old, ok := m.logDirs.ReplaceOrInsert(r); ok {
-		m.remove(old)
+		m.removeFromHash(old)
 	}
-	m.add(r)
+	m.addToHash(r)
 	return nil
 }
 
 // setReplicaDir applies a ReplicaDir record. An assignment to the first directory is stored as no entry.
 func (m *Image) setReplicaDir(r *ReplicaDir) error {
-	// key identifies the replica by partition and node. m.hosted has the keys of all replicas.
-	key := keyOf(r.Topic, r.Index).on(r.Node)
-	if !m.hosted.Has(key) || m.LogDirs(r.Node) == nil {
+	key := keyOf(r.Topic, r.Index).replicaKey(r.Node)
+	if !m.replicasByNode.Has(key) || m.LogDirs(r.Node) == nil {
 		return errors.New("the node has no such replica, or no directories")
 	}
 	m.removeReplicaDir(r.Node, r.Topic, r.Index)
 	if r.Dir != (DirID{}) {
 		m.replicaDirs.ReplaceOrInsert(replicaDir{key, r.Dir})
-		m.add(r)
+		m.addToHash(r)
 	}
 	return nil
 }
@@ -132,51 +130,57 @@ func (m *Image) removeReplicaDir(node NodeID, topic TopicID, index int32) {
 	if m.replicaDirs == nil {
 		return
 	}
-	if old, ok := m.replicaDirs.Delete(replicaDir{replica: keyOf(topic, index).on(node)}); ok {
-		m.remove(&ReplicaDir{node, topic, index, old.dir})
+	if old, ok := m.replicaDirs.Delete(replicaDir{replicaKey: keyOf(topic, index).replicaKey(node)}); ok {
+		m.removeFromHash(&ReplicaDir{node, topic, index, old.dir})
 	}
 }
 
 // appendDirRecords adds the records of a snapshot that follow those of the partitions.
 func (m Image) appendDirRecords(records []Record) []Record {
-	for dirs := range all(m.logDirs) {
+	for dirs := range treeItems(m.logDirs) {
 		records = append(records, dirs)
 	}
 	return m.appendReplicaDirs(records)
 }
 
 func (m Image) appendReplicaDirs(records []Record) []Record {
-	for r := range all(m.replicaDirs) {
-		p, _ := lookup(m.partitions, r.key())
+	for r := range treeItems(m.replicaDirs) {
+		p, _ := treeLookup(m.partitions, r.partitionKey())
 		records = append(records, &ReplicaDir{r.node, p.Topic, p.Index, r.dir})
 	}
 	return records
 }
 
-func (*LogDirs) kind() kind    { return kindLogDirs }
-func (*ReplicaDir) kind() kind { return kindReplicaDir }
+func (*LogDirs) kind() recordKind    { return kindLogDirs }
+func (*ReplicaDir) kind() recordKind { return kindReplicaDir }
 
 func (r *LogDirs) encode(b []byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(b, int64(r.Node)), r.Version)
+	b = binary.AppendVarint(b, int64(r.Node))
+	b = binary.AppendVarint(b, r.Version)
 	b = binary.AppendUvarint(b, uint64(len(r.Dirs)))
 	for _, d := range r.Dirs {
-		b = appendBool(appendBool(append(b, d.ID[:]...), d.Offline), d.Full)
+		b = append(b, d.ID[:]...)
+		b = appendBool(b, d.Offline)
+		b = appendBool(b, d.Full)
 	}
 	return b
 }
 
 func (d *decoder) logDirs() *LogDirs {
 	r := &LogDirs{Node: NodeID(d.int32()), Version: d.int64()}
-	// Read the number of directories, each of which takes an id and two booleans.
-	for range d.length(len(DirID{}) + 2) {
-		r.Dirs = append(r.Dirs, LogDir{d.id(), d.bool(), d.bool()})
+	const dirBytes = len(DirID{}) + 2 // an id and two booleans
+	numDirs := d.length(dirBytes)
+	for range numDirs {
+		r.Dirs = append(r.Dirs, LogDir{ID: d.id(), Offline: d.bool(), Full: d.bool()})
 	}
 	return r
 }
 
 func (r *ReplicaDir) encode(b []byte) []byte {
-	b = append(binary.AppendVarint(b, int64(r.Node)), r.Topic[:]...)
-	return append(binary.AppendVarint(b, int64(r.Index)), r.Dir[:]...)
+	b = binary.AppendVarint(b, int64(r.Node))
+	b = append(b, r.Topic[:]...)
+	b = binary.AppendVarint(b, int64(r.Index))
+	return append(b, r.Dir[:]...)
 }
 
 func (r *LogDirs) String() string {

@@ -48,17 +48,19 @@ func ValidateTopicName(name string) error {
 		return fmt.Errorf("%w: %d characters; the limit is %d", ErrInvalidTopic, len(name), MaxTopicName)
 	}
 	for i := range len(name) {
-		if !nameByte(name[i]) {
+		if !isLegalNameByte(name[i]) {
 			return fmt.Errorf("%w: %q contains characters other than ASCII letters, digits, '.', '_' and '-'", ErrInvalidTopic, name)
 		}
 	}
 	return nil
 }
 
-func nameByte(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '-'
+func isLegalNameByte(c byte) bool {
+	isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+	isDigit := '0' <= c && c <= '9'
+	return isLetter || isDigit || c == '.' || c == '_' || c == '-'
 }
 
-// folded replaces '.' with '_', as metric names do. No two topics of a cluster have the
-// same folded name.
-func folded(name string) string { return strings.ReplaceAll(name, ".", "_") }
+// collisionKey replaces '.' with '_', as metric names do. No two topics of a cluster have the
+// same collision key.
+func collisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }

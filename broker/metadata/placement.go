@@ -37,7 +37,7 @@ func (m Image) DedicatedController(node NodeID) bool {
 		return false
 	}
 	for range m.PartitionsOf(node) {
-		return false
+		return false // it has a replica
 	}
 	return true
 }
@@ -66,8 +66,8 @@ func (m Image) PlacementNodes(minNodes int) int {
 	return nodes
 }
 
-// allOrNoDirs checks a value of cordoned.log.dirs.
-func allOrNoDirs(value string) error {
+// checkCordonedDirs checks a value of cordoned.log.dirs.
+func checkCordonedDirs(value string) error {
 	if value != "" && value != "*" {
 		return errors.New("want * or nothing: pawl cordons a whole broker, not single directories")
 	}

@@ -15,10 +15,12 @@ type PlannedMove struct {
 	Replicas []NodeID // the preferred leader first
 }
 
-func (*PlannedMove) kind() kind { return kindPlannedMove }
+func (*PlannedMove) kind() recordKind { return kindPlannedMove }
 
 func (r *PlannedMove) encode(b []byte) []byte {
-	return appendNodes(binary.AppendVarint(append(b, r.Topic[:]...), int64(r.Index)), r.Replicas)
+	b = append(b, r.Topic[:]...)
+	b = binary.AppendVarint(b, int64(r.Index))
+	return appendNodes(b, r.Replicas)
 }
 
 func (r *PlannedMove) String() string {
@@ -27,17 +29,17 @@ func (r *PlannedMove) String() string {
 
 // PlannedMove returns the unfinished move of a partition.
 func (m Image) PlannedMove(id TopicID, index int32) (*PlannedMove, bool) {
-	return lookup(m.plan, keyOf(id, index))
+	return treeLookup(m.plannedMoves, keyOf(id, index))
 }
 
 // PlannedMoves iterates over the unfinished moves by topic id and index.
-func (m Image) PlannedMoves() iter.Seq[*PlannedMove] { return values(m.plan) }
+func (m Image) PlannedMoves() iter.Seq[*PlannedMove] { return treeValues(m.plannedMoves) }
 
 // PlannedMoveCount returns the number of unfinished moves.
-func (m Image) PlannedMoveCount() int { return count(m.plan) }
+func (m Image) PlannedMoveCount() int { return treeLen(m.plannedMoves) }
 
-// planMove applies a PlannedMove record. m.add and m.remove only keep the image's Hash up to date.
-func (m *Image) planMove(r *PlannedMove) error {
+// setPlannedMove applies a PlannedMove record.
+func (m *Image) setPlannedMove(r *PlannedMove) error {
 	if m.FeatureLevel() < LevelAvailability {
 		return fmt.Errorf("a planned move needs feature level %d", LevelAvailability)
 	}
@@ -52,13 +54,13 @@ func (m *Image) planMove(r *PlannedMove) error {
 	if err := (&Partition{Replicas: r.Replicas, Leader: NoNode}).validate(); err != nil {
 		return err
 	}
-	m.plan.ReplaceOrInsert(keyed[PlannedMove]{keyOf(r.Topic, r.Index), r})
-	m.add(r)
+	m.plannedMoves.ReplaceOrInsert(keyed[PlannedMove]{keyOf(r.Topic, r.Index), r})
+	m.addToHash(r)
 	return nil
 }
 
 func (m *Image) removePlannedMove(id TopicID, index int32) {
-	if old, ok := remove(m.plan, keyOf(id, index)); ok {
-		m.remove(old)
+	if old, ok := treeDelete(m.plannedMoves, keyOf(id, index)); ok {
+		m.removeFromHash(old)
 	}
 }

@@ -33,7 +33,7 @@ func (id IncarnationID) String() string { return base64.RawURLEncoding.EncodeToS
 // always holds the complete state of a partition, and AddTopic includes the topic's
 // initial configs. An empty list of nodes in a record is always nil.
 type Record interface {
-	kind() kind
+	kind() recordKind
 	encode(b []byte) []byte
 	fmt.Stringer
 }
@@ -59,7 +59,7 @@ type (
 		InShutdown  bool     // is in controlled shutdown
 		DiskFull    bool     // has no space for produced records; needs LevelCleanup
 
-		at Offset // see ChangedAt; set by Apply and not encoded
+		changedAt Offset // see ChangedAt; set by Apply and not encoded
 	}
 
 	// BrokerChange updates the state of a registration. Kafka:
@@ -131,7 +131,7 @@ type (
 	}
 
 	// ConfigureBroker sets one dynamic broker config, or removes it if Unset is true.
-	// Node is a broker id, EveryBroker or OwnFile.
+	// Node is a broker id, EveryBroker or ControllerStaticConfig.
 	ConfigureBroker struct {
 		Node  NodeID
 		Name  string
@@ -159,71 +159,71 @@ type (
 const (
 	// EveryBroker holds the cluster-wide dynamic defaults.
 	EveryBroker NodeID = -1
-	// OwnFile holds those values of the active controller's static configuration that all
+	// ControllerStaticConfig holds those values of the active controller's static configuration that all
 	// nodes must agree on. Every dynamic setting takes precedence over them.
-	OwnFile NodeID = -2
+	ControllerStaticConfig NodeID = -2
 )
 
-// kind is the encoded type of a record. Numbers are never reused, and a record whose
+// recordKind is the encoded type of a record. Numbers are never reused, and a record whose
 // fields change gets a new number.
-type kind uint8
+type recordKind uint8
 
 const (
-	kindRegisterBroker   kind = 1
-	kindUnregisterBroker kind = 2
-	kindAddTopic         kind = 3
-	kindRemoveTopic      kind = 4
-	kindPartition        kind = 5
-	kindConfigureTopic   kind = 6
-	kindProducerIDs      kind = 7
-	kindDeletedTopic     kind = 8
-	kindBrokerEpochs     kind = 9
-	kindRegisterPeer     kind = 10 // a RegisterBroker that needs more fields than kind 1 has
-	kindBrokerChange     kind = 11
-	kindReplicated       kind = 12 // a Partition that needs more fields than kind 5 has
-	kindConfigureBroker  kind = 13
-	kindFeatureLevel     kind = 14
-	kindRegisterFull     kind = 15 // a RegisterBroker with DiskFull set; the fields are those of kind 10
-	kindPlannedMove      kind = 16
-	kindRecoverable      kind = 17 // a Partition that needs more fields than kind 12 has
-	kindACL              kind = 20
-	kindSCRAMCredential  kind = 21
-	kindClientQuota      kind = 22
-	kindConfigureGroup   kind = 23
-	kindLogDirs          kind = 24
-	kindReplicaDir       kind = 25
+	kindRegisterBroker          recordKind = 1
+	kindUnregisterBroker        recordKind = 2
+	kindAddTopic                recordKind = 3
+	kindRemoveTopic             recordKind = 4
+	kindPartition               recordKind = 5
+	kindConfigureTopic          recordKind = 6
+	kindProducerIDs             recordKind = 7
+	kindDeletedTopic            recordKind = 8
+	kindBrokerEpochs            recordKind = 9
+	kindRegisterWithPeerAddress recordKind = 10 // a RegisterBroker that needs more fields than kind 1 has
+	kindBrokerChange            recordKind = 11
+	kindPartitionWithELR        recordKind = 12 // a Partition that needs more fields than kind 5 has
+	kindConfigureBroker         recordKind = 13
+	kindFeatureLevel            recordKind = 14
+	kindRegisterDiskFull        recordKind = 15 // a RegisterBroker with DiskFull set; the fields are those of kind 10
+	kindPlannedMove             recordKind = 16
+	kindPartitionWithRestarted  recordKind = 17 // a Partition that needs more fields than kind 12 has
+	kindACL                     recordKind = 20
+	kindSCRAMCredential         recordKind = 21
+	kindClientQuota             recordKind = 22
+	kindConfigureGroup          recordKind = 23
+	kindLogDirs                 recordKind = 24
+	kindReplicaDir              recordKind = 25
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it
 // uses a newer field. Partition.kind does the same.
-func (r *RegisterBroker) kind() kind {
+func (r *RegisterBroker) kind() recordKind {
 	if r.DiskFull {
-		return kindRegisterFull
+		return kindRegisterDiskFull
 	}
 	if r.PeerHost == "" && r.PeerPort == 0 && r.Directory == [16]byte{} && !r.Fenced && !r.InShutdown {
 		return kindRegisterBroker
 	}
-	return kindRegisterPeer
+	return kindRegisterWithPeerAddress
 }
-func (r *Partition) kind() kind {
+func (r *Partition) kind() recordKind {
 	if len(r.Restarted) > 0 || r.UncleanEpoch != 0 {
-		return kindRecoverable
+		return kindPartitionWithRestarted
 	}
 	if len(r.ELR) == 0 && len(r.LastKnownELR) == 0 && len(r.Adding) == 0 && len(r.Removing) == 0 && !r.Recovering {
 		return kindPartition
 	}
-	return kindReplicated
+	return kindPartitionWithELR
 }
-func (*BrokerChange) kind() kind     { return kindBrokerChange }
-func (*ConfigureBroker) kind() kind  { return kindConfigureBroker }
-func (*UnregisterBroker) kind() kind { return kindUnregisterBroker }
-func (*AddTopic) kind() kind         { return kindAddTopic }
-func (*RemoveTopic) kind() kind      { return kindRemoveTopic }
-func (*ConfigureTopic) kind() kind   { return kindConfigureTopic }
-func (*ProducerIDs) kind() kind      { return kindProducerIDs }
-func (*DeletedTopic) kind() kind     { return kindDeletedTopic }
-func (*BrokerEpochs) kind() kind     { return kindBrokerEpochs }
-func (*SetFeatureLevel) kind() kind  { return kindFeatureLevel }
+func (*BrokerChange) kind() recordKind     { return kindBrokerChange }
+func (*ConfigureBroker) kind() recordKind  { return kindConfigureBroker }
+func (*UnregisterBroker) kind() recordKind { return kindUnregisterBroker }
+func (*AddTopic) kind() recordKind         { return kindAddTopic }
+func (*RemoveTopic) kind() recordKind      { return kindRemoveTopic }
+func (*ConfigureTopic) kind() recordKind   { return kindConfigureTopic }
+func (*ProducerIDs) kind() recordKind      { return kindProducerIDs }
+func (*DeletedTopic) kind() recordKind     { return kindDeletedTopic }
+func (*BrokerEpochs) kind() recordKind     { return kindBrokerEpochs }
+func (*SetFeatureLevel) kind() recordKind  { return kindFeatureLevel }
 
 func (r *RegisterBroker) String() string {
 	s := fmt.Sprintf("register broker=%d epoch=%d incarnation=%s host=%s port=%d rack=%q",
@@ -296,7 +296,7 @@ func (r *ConfigureBroker) String() string {
 	switch r.Node {
 	case EveryBroker:
 		what = "every broker"
-	case OwnFile:
+	case ControllerStaticConfig:
 		what = "own file"
 	}
 	if r.Unset {

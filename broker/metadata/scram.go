@@ -44,10 +44,12 @@ type SCRAMCredential struct {
 	ServerKey  []byte
 }
 
-func (*SCRAMCredential) kind() kind { return kindSCRAMCredential }
+func (*SCRAMCredential) kind() recordKind { return kindSCRAMCredential }
 
 func (r *SCRAMCredential) encode(b []byte) []byte {
-	b = binary.AppendVarint(append(appendString(b, r.User), byte(r.Mechanism)), int64(r.Iterations))
+	b = appendString(b, r.User)
+	b = append(b, byte(r.Mechanism))
+	b = binary.AppendVarint(b, int64(r.Iterations))
 	for _, field := range [...][]byte{r.Salt, r.StoredKey, r.ServerKey} {
 		// Append frames the bytes with a marker, by which they can be found and erased in any data that
 		// contains the record. secret.Cut reads such a frame.
@@ -59,8 +61,9 @@ func (r *SCRAMCredential) encode(b []byte) []byte {
 func (d *decoder) scramCredential() *SCRAMCredential {
 	r := &SCRAMCredential{User: d.string(), Mechanism: SCRAMMechanism(d.byte()), Iterations: d.int32()}
 	for _, field := range [...]*[]byte{&r.Salt, &r.StoredKey, &r.ServerKey} {
-		value, rest, ok := secret.Cut(d.b)
-		if d.b = rest; !ok {
+		value, rest, ok := secret.Cut(d.rest)
+		d.rest = rest
+		if !ok {
 			d.fail()
 		} else if len(value) > 0 {
 			*field = bytes.Clone(value)
@@ -76,17 +79,19 @@ func (r SCRAMCredential) String() string {
 
 // Redacted returns a copy with zeros in place of the salt and the keys.
 func (r SCRAMCredential) Redacted() *SCRAMCredential {
-	r.Salt, r.StoredKey, r.ServerKey = make([]byte, len(r.Salt)), make([]byte, len(r.StoredKey)), make([]byte, len(r.ServerKey))
+	r.Salt = make([]byte, len(r.Salt))
+	r.StoredKey = make([]byte, len(r.StoredKey))
+	r.ServerKey = make([]byte, len(r.ServerKey))
 	return &r
 }
 
 // SCRAMCredential returns a user's credential. Any goroutine may call it.
 func (m Image) SCRAMCredential(user string, mechanism SCRAMMechanism) (*SCRAMCredential, bool) {
-	return get(m.credentials, &SCRAMCredential{User: user, Mechanism: mechanism})
+	return treeGet(m.credentials, &SCRAMCredential{User: user, Mechanism: mechanism})
 }
 
 // SCRAMCredentials iterates over the credentials by user and mechanism.
-func (m Image) SCRAMCredentials() iter.Seq[*SCRAMCredential] { return all(m.credentials) }
+func (m Image) SCRAMCredentials() iter.Seq[*SCRAMCredential] { return treeItems(m.credentials) }
 
 // HadSCRAMCredentials reports whether the cluster has or ever had a credential.
 func (m Image) HadSCRAMCredentials() bool { return m.credentials != nil }
@@ -96,19 +101,19 @@ func byCredential(a, b *SCRAMCredential) bool {
 }
 
 // setCredential applies a SCRAMCredential record. Even a deletion leaves the tree non-nil, on which
-// HadSCRAMCredentials relies. m.add and m.remove only keep the image's Hash up to date. They get redacted
-// records, so that the Hash does not depend on the secrets.
+// HadSCRAMCredentials relies. The image's Hash gets redacted records, so that it does not depend on the
+// secrets.
 func (m *Image) setCredential(r *SCRAMCredential) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("a SCRAM credential needs feature level %d", LevelOperations)
 	}
 	m.credentials = cloneTree(m.credentials, byCredential)
 	if old, ok := m.credentials.Delete(r); ok {
-		m.remove(old.Redacted())
+		m.removeFromHash(old.Redacted())
 	}
 	if r.Iterations > 0 {
 		m.credentials.ReplaceOrInsert(r)
-		m.add(r.Redacted())
+		m.addToHash(r.Redacted())
 	}
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/google/btree"
 )
 
+const btreeDegree = 32
+
 // treeKey is a topic id and a partition index. It sorts as the id's bytes do.
 type treeKey struct {
 	high, low uint64
@@ -45,32 +47,32 @@ type namedTopic struct {
 	topic *Topic
 }
 
-// replica is an entry of Image.hosted: a partition key under the id of a node that hosts it. It repeats
+// replicaKey is an entry of Image.replicasByNode: a partition key under the id of a node that hosts it. It repeats
 // the fields of treeKey, because with an embedded treeKey padding would make it a third larger.
-type replica struct {
+type replicaKey struct {
 	high, low uint64
 	index     int32
 	node      NodeID
 }
 
-// on returns the key of the partition's replica on a node, and key is its inverse.
-func (k treeKey) on(node NodeID) replica { return replica{k.high, k.low, k.index, node} }
-func (r replica) key() treeKey           { return treeKey{r.high, r.low, r.index} }
+// replicaKey returns the key of the partition's replica on a node, and partitionKey is its inverse.
+func (k treeKey) replicaKey(node NodeID) replicaKey { return replicaKey{k.high, k.low, k.index, node} }
+func (r replicaKey) partitionKey() treeKey          { return treeKey{r.high, r.low, r.index} }
 
-func byName(a, b namedTopic) bool { return a.name < b.name }
-func byNode(a, b *Broker) bool    { return a.Node < b.Node }
-func bySeq(a, b tombstone) bool   { return a.seq < b.seq }
-func lessID(a, b TopicID) bool    { return compareID(a, b) < 0 }
-func compareID(a, b TopicID) int  { return bytes.Compare(a[:], b[:]) }
-func byFold(a, b foldedName) bool { return a.folded < b.folded }
+func byName(a, b namedTopic) bool             { return a.name < b.name }
+func byNode(a, b *Broker) bool                { return a.Node < b.Node }
+func bySeq(a, b tombstone) bool               { return a.seq < b.seq }
+func lessID(a, b TopicID) bool                { return compareID(a, b) < 0 }
+func compareID(a, b TopicID) int              { return bytes.Compare(a[:], b[:]) }
+func byCollisionKey(a, b collisionEntry) bool { return a.key < b.key }
 
 func byKey[T any](a, b keyed[T]) bool { return a.key.less(b.key) }
 
-func byReplica(a, b replica) bool {
+func byReplica(a, b replicaKey) bool {
 	if a.node != b.node {
 		return a.node < b.node
 	}
-	return a.key().less(b.key())
+	return a.partitionKey().less(b.partitionKey())
 }
 
 func byNodeAndName(a, b brokerConfig) bool {
@@ -81,23 +83,23 @@ func comparePartition(a, b *Partition) int {
 	return cmp.Or(compareID(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
-// get, count, all, lookup and values read a tree that may be nil, as in the zero Image, and treat it as
-// empty.
-func get[T any](t *btree.BTreeG[T], key T) (v T, ok bool) {
+// treeGet, treeLen, treeItems, treeLookup and treeValues read a tree that may be nil, as in the zero Image,
+// and treat it as empty.
+func treeGet[T any](t *btree.BTreeG[T], key T) (v T, ok bool) {
 	if t == nil {
 		return v, false
 	}
 	return t.Get(key)
 }
 
-func count[T any](t *btree.BTreeG[T]) int {
+func treeLen[T any](t *btree.BTreeG[T]) int {
 	if t == nil {
 		return 0
 	}
 	return t.Len()
 }
 
-func all[T any](t *btree.BTreeG[T]) iter.Seq[T] {
+func treeItems[T any](t *btree.BTreeG[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		if t != nil {
 			t.Ascend(yield)
@@ -105,18 +107,18 @@ func all[T any](t *btree.BTreeG[T]) iter.Seq[T] {
 	}
 }
 
-func lookup[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
-	entry, ok := get(t, keyed[T]{key: key})
+func treeLookup[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
+	entry, ok := treeGet(t, keyed[T]{key: key})
 	return entry.value, ok
 }
 
-func remove[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
+func treeDelete[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
 	entry, ok := t.Delete(keyed[T]{key: key})
 	return entry.value, ok
 }
 
-func values[T any](t *btree.BTreeG[keyed[T]]) iter.Seq[*T] {
+func treeValues[T any](t *btree.BTreeG[keyed[T]]) iter.Seq[*T] {
 	return func(yield func(*T) bool) {
-		all(t)(func(entry keyed[T]) bool { return yield(entry.value) })
+		treeItems(t)(func(entry keyed[T]) bool { return yield(entry.value) })
 	}
 }

@@ -55,8 +55,8 @@ func topic(b byte) []metadata.Record {
 func TestProposalCompletesOnceDurable(t *testing.T) {
 	l := open(t, nil, 1000)
 	l.log.Propose([][]metadata.Record{topic(1)}, 7, &l.out)
-	if len(l.out.Kept) != 0 || l.log.Image().TopicCount() != 0 || l.log.Scratch().TopicCount() != 1 {
-		t.Fatalf("before it is durable: kept %v, %d topics, %d to decide on", l.out.Kept, l.log.Image().TopicCount(), l.log.Scratch().TopicCount())
+	if len(l.out.Kept) != 0 || l.log.Image().TopicCount() != 0 || l.log.ProposedImage().TopicCount() != 1 {
+		t.Fatalf("before it is durable: kept %v, %d topics, %d to decide on", l.out.Kept, l.log.Image().TopicCount(), l.log.ProposedImage().TopicCount())
 	}
 	// A decision without records waits for the earlier proposals that it may depend on.
 	l.log.Propose(nil, 8, &l.out)
@@ -90,7 +90,7 @@ func TestSeveralBatchesAreOnePromise(t *testing.T) {
 func TestALongLogBecomesASnapshot(t *testing.T) {
 	l := open(t, nil, 5)
 	for b := range byte(20) {
-		l.log.Propose([][]metadata.Record{topic(b + 1)}, Promise(b)+1, &l.out)
+		l.log.Propose([][]metadata.Record{topic(b + 1)}, OperationID(b)+1, &l.out)
 		l.sync()
 	}
 	if l.log.Quorum().Compacted() == 0 {
@@ -104,12 +104,12 @@ func TestALongLogBecomesASnapshot(t *testing.T) {
 
 func TestUndecodableEntryStopsTheNode(t *testing.T) {
 	l := open(t, nil, 1000)
-	ticket, err := l.log.quorum.Propose([]byte("no records"), &l.log.out)
+	ticket, err := l.log.quorum.Propose([]byte("no records"), &l.log.quorumOut)
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.log.pending = append(l.log.pending, proposal{ticket: ticket})
-	l.log.drain(&l.out)
+	l.log.drainQuorumOutput(&l.out)
 	l.sync()
 	if l.out.Err == nil {
 		t.Error("no error")

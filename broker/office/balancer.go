@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// advanceEvery is the shortest time between two calls of advance that are caused by changes of the image.
-	advanceEvery = 100 * time.Millisecond
-	// slowestPace is the longest time between the starts of two moves.
-	slowestPace = 500 * time.Millisecond
-	// growEvery is the time between attempts to add missing replicas to the internal topics.
-	growEvery = 5 * time.Second
+	// minAdvanceInterval is the shortest time between two calls of advancePlan that are caused by changes of the image.
+	minAdvanceInterval = 100 * time.Millisecond
+	// maxMoveInterval is the longest time between the starts of two moves.
+	maxMoveInterval = 500 * time.Millisecond
+	// internalTopicGrowInterval is the time between attempts to add missing replicas to the internal topics.
+	internalTopicGrowInterval = 5 * time.Second
 	// defaultPlanSliceSteps bounds the planning work in one event (a slice) to some tens of milliseconds.
 	defaultPlanSliceSteps = 500_000
-	// planPause is the time from the start of one slice of planning to the next.
-	planPause = time.Millisecond
+	// planSliceInterval is the time from the start of one slice of planning to the next.
+	planSliceInterval = time.Millisecond
 )
 
 // balancer decides when the active controller plans and executes replica moves. The plan is the set of moves
@@ -36,34 +36,34 @@ const (
 // planning). It begins with a survey, which asks the brokers for their disk usage, and continues with a
 // planRound.
 //
-// Execution is independent of planning: advance starts the planned moves as reassignments. A move that
-// changes a leader epoch briefly stalls its partition, so such moves are spread out. The time between two of
-// them is the pace.
+// Execution is independent of planning: advancePlan starts the planned moves as reassignments. A move that
+// changes a leader epoch briefly stalls its partition, so such moves start at least moveInterval apart on
+// average.
 type balancer struct {
-	office   *Office
-	survey   survey           // collects the brokers' disk usage, which planning needs
-	requests []balanceRequest // wait for the survey
-	auto     bool             // automatic planning waits for the survey
-	round    *planRound       // nil unless planning is under way
+	office          *Office
+	survey          usageSurvey      // collects the brokers' disk usage, which planning needs
+	requests        []balanceRequest // wait for the survey
+	autoPlanPending bool             // automatic planning waits for the survey
+	round           *planRound       // nil unless planning is under way
 
-	advanced   uint64        // hash of the image at the last call of advance
-	advancedAt clock.Instant // the time of that call
-	// pausedUntil is the earliest start of the next move that changes a leader epoch. advance resets it
+	lastAdvanceHash uint64        // hash of the image at the last call of advancePlan
+	lastAdvanceAt   clock.Instant // the time of that call
+	// pausedUntil is the earliest start of the next move that changes a leader epoch. advancePlan resets it
 	// to 0 once it has passed.
-	pausedUntil clock.Instant
-	autoEvery   time.Duration                     // 0 if there is nothing to plan automatically
-	autoAt      clock.Instant                     // when automatic planning last began
-	fencedSince map[metadata.NodeID]clock.Instant // when each fenced broker was first seen to be fenced
+	pausedUntil      clock.Instant
+	autoPlanInterval time.Duration                     // 0 if there is nothing to plan automatically
+	lastAutoPlanAt   clock.Instant                     // when automatic planning last began
+	fencedSince      map[metadata.NodeID]clock.Instant // when each fenced broker was first seen to be fenced
 }
 
 // planRound is the planning for all requests that waited for one survey. It runs in slices of bounded
 // work, so that it does not block the event loop.
 type planRound struct {
-	usage    balance.Usage       // the result of the survey
-	requests []balanceRequest    // not decided yet, oldest first
-	auto     bool                // automatic planning follows them
-	task     controller.PlanTask // the planning in progress, for requests[0] or else the automatic one
-	resumeAt clock.Instant       // when the next slice runs
+	usage            balance.Usage       // the result of the survey
+	requests         []balanceRequest    // not decided yet, oldest first
+	includesAutoPlan bool                // automatic planning follows them
+	task             controller.PlanTask // the planning in progress, for requests[0] or else the automatic one
+	resumeAt         clock.Instant       // when the next slice runs
 }
 
 type balanceRequest struct {
@@ -73,9 +73,13 @@ type balanceRequest struct {
 
 // reset restarts the timers when the active controller changes.
 func (b *balancer) reset(now clock.Instant) {
-	b.advanced, b.auto, b.autoEvery, b.autoAt, b.fencedSince = 0, false, 0, now, nil
+	b.lastAdvanceHash = 0
+	b.autoPlanPending = false
+	b.autoPlanInterval = 0
+	b.lastAutoPlanAt = now
+	b.fencedSince = nil
 	if b.round != nil {
-		b.round.auto = false
+		b.round.includesAutoPlan = false
 	}
 }
 
@@ -85,14 +89,15 @@ func (b *balancer) supported() bool {
 
 // active reports whether the feature level allows plans, and this node is the controller and accepts
 // proposals.
-func (b *balancer) active() bool { return b.supported() && b.office.log.Quorum().Deciding() }
+func (b *balancer) active() bool { return b.supported() && b.office.log.Quorum().AcceptsProposals() }
 
-// request queues a request that carries a BalanceRequest, and starts a survey for it. It reports false
+// tryEnqueue queues a request that carries a BalanceRequest, and starts a survey for it. It reports false
 // for any other request, which the caller must then handle.
-func (b *balancer) request(p pendingResponse, now clock.Instant, out *Out) bool {
-	switch body, err := wire.BalanceRequestOf(p.request.Body); {
+func (b *balancer) tryEnqueue(p pendingResponse, now clock.Instant, out *Out) bool {
+	body, err := wire.BalanceRequestOf(p.request.Body)
+	switch {
 	case err != nil:
-		b.office.commit(p, controller.Result{Response: wire.ErrorResponse(p.request.Body, err)}, now, out)
+		b.office.proposeResult(p, controller.Result{Response: wire.ErrorResponse(p.request.Body, err)}, now, out)
 	case body == nil || !b.supported():
 		return false
 	default:
@@ -104,95 +109,103 @@ func (b *balancer) request(p pendingResponse, now clock.Instant, out *Out) bool 
 
 func (b *balancer) nextWake() clock.Instant {
 	if !b.active() {
-		return b.nextPlan()
+		return b.nextPlanSliceAt()
 	}
-	return min(b.nextPlan(), b.nextAdvance(), b.nextAuto())
+	return min(b.nextPlanSliceAt(), b.nextAdvanceAt(), b.nextAutoPlanAt())
 }
 
-// nextPlan returns when the next slice of planning is due: in the current round, or in the one that begins
+// nextPlanSliceAt returns when the next slice of planning is due: in the current round, or in the one that begins
 // when the survey ends.
-func (b *balancer) nextPlan() clock.Instant {
+func (b *balancer) nextPlanSliceAt() clock.Instant {
 	if b.round != nil {
 		return b.round.resumeAt
 	}
 	return b.survey.doneAt()
 }
 
-// nextAdvance returns when advance is due. If the image has not changed since the last call, no move has
+// nextAdvanceAt returns when advancePlan is due. If the image has not changed since the last call, no move has
 // finished, so only the end of a pause can let another start.
-func (b *balancer) nextAdvance() clock.Instant {
-	if b.office.log.Scratch().Hash() == b.advanced {
+func (b *balancer) nextAdvanceAt() clock.Instant {
+	if b.office.log.ProposedImage().Hash() == b.lastAdvanceHash {
 		return cmp.Or(b.pausedUntil, clock.Never)
 	}
-	return b.advancedAt.Add(advanceEvery)
+	return b.lastAdvanceAt.Add(minAdvanceInterval)
 }
 
-func (b *balancer) nextAuto() clock.Instant {
-	if b.autoEvery == 0 {
+func (b *balancer) nextAutoPlanAt() clock.Instant {
+	if b.autoPlanInterval == 0 {
 		return clock.Never
 	}
-	return b.autoAt.Add(b.autoEvery)
+	return b.lastAutoPlanAt.Add(b.autoPlanInterval)
 }
 
 func (b *balancer) wake(now clock.Instant, out *Out) {
-	if now >= b.nextPlan() {
+	if now >= b.nextPlanSliceAt() {
 		if b.round == nil {
-			b.round = &planRound{usage: b.survey.take(), requests: b.requests, auto: b.auto, task: b.newTask()}
-			b.requests, b.auto = nil, false
+			b.round = &planRound{usage: b.survey.takeResult(), requests: b.requests, includesAutoPlan: b.autoPlanPending, task: b.newTask()}
+			b.requests = nil
+			b.autoPlanPending = false
 		}
-		b.plan(now, out)
+		b.continuePlanning(now, out)
 	}
-	if b.active() && now >= b.nextAdvance() {
-		b.advance(now, out)
+	if b.active() && now >= b.nextAdvanceAt() {
+		b.advancePlan(now, out)
 	}
-	if b.active() && now >= b.nextAuto() {
-		b.auto, b.autoAt = true, now
+	if b.active() && now >= b.nextAutoPlanAt() {
+		b.autoPlanPending = true
+		b.lastAutoPlanAt = now
 		b.survey.start(b.office.log.Image(), now, out)
 	}
 }
 
-// advance makes one pass over the plan, after the image has changed or a pause has ended. It retires the
-// finished moves, starts as many as the pace allows, and updates the interval of automatic planning.
-func (b *balancer) advance(now clock.Instant, out *Out) {
+// advancePlan makes one pass over the plan, after the image has changed or a pause has ended. It retires the
+// finished moves, starts as many as the rate limit allows, and updates the interval of automatic planning.
+func (b *balancer) advancePlan(now clock.Instant, out *Out) {
 	o := b.office
-	m := o.log.Scratch()
-	b.advanced, b.advancedAt, b.autoEvery = m.Hash(), now, 0
+	image := o.log.ProposedImage()
+	b.lastAdvanceHash = image.Hash()
+	b.lastAdvanceAt = now
+
+	b.autoPlanInterval = 0
 	if cfg := b.config(); cfg.Bool("pawl.rebalance.continuous") {
-		b.autoEvery = time.Duration(cfg.Int("pawl.rebalance.interval.ms")) * time.Millisecond
+		b.autoPlanInterval = time.Duration(cfg.Int("pawl.rebalance.interval.ms")) * time.Millisecond
 	}
 	// An internal topic has fewer replicas than it should. Automatic planning adds them, so it runs at least
-	// every growEvery, even without continuous rebalancing.
-	if o.controller.InternalTopicsCanGrow(m) {
-		b.autoEvery = min(cmp.Or(b.autoEvery, growEvery), growEvery)
+	// every internalTopicGrowInterval, even without continuous rebalancing.
+	if o.controller.InternalTopicsCanGrow(image) {
+		b.autoPlanInterval = min(cmp.Or(b.autoPlanInterval, internalTopicGrowInterval), internalTopicGrowInterval)
 	}
-	b.trackFenced(m, now)
-	// allowed is how many moves that change a leader epoch may start now: none during a pause, and otherwise
-	// as many as the pace permits within advanceEvery. The next pause lasts one pace for each that starts.
-	pace, allowed := b.pace(m), 0
+	b.trackFenced(image, now)
+
+	// maxDisruptive is how many moves that change a leader epoch may start now: none during a pause, and
+	// otherwise as many as fit into minAdvanceInterval. The next pause lasts one interval for each that starts.
+	interval := b.moveInterval(image)
+	maxDisruptive := 0
 	if now >= b.pausedUntil {
-		b.pausedUntil, allowed = 0, max(1, int(advanceEvery/pace))
+		b.pausedUntil = 0
+		maxDisruptive = max(1, int(minAdvanceInterval/interval))
 	}
-	res, started := o.controller.AdvancePlan(m, allowed)
+	res, started := o.controller.AdvancePlan(image, maxDisruptive)
 	if started > 0 {
-		b.pausedUntil = now.Add(time.Duration(started) * pace)
+		b.pausedUntil = now.Add(time.Duration(started) * interval)
 	}
 	if len(res.Records) > 0 {
 		o.propose(res.Batches(), pendingResponse{}, now, out)
 	}
 }
 
-// pace returns the time between the starts of two moves that change a leader epoch. It follows from
+// moveInterval returns the time between the starts of two moves that change a leader epoch. It follows from
 // pawl.rebalance.percent.per.second, the share of all partitions that may be moved per second.
-func (b *balancer) pace(m metadata.Image) time.Duration {
+func (b *balancer) moveInterval(image metadata.Image) time.Duration {
 	// Moving n percent of the partitions per second means n times the partition count in 100 seconds.
-	per100Seconds := b.config().Int("pawl.rebalance.percent.per.second") * int64(max(m.PartitionCount(), 1))
-	return min(100*time.Second/time.Duration(per100Seconds), slowestPace)
+	per100Seconds := b.config().Int("pawl.rebalance.percent.per.second") * int64(max(image.PartitionCount(), 1))
+	return min(100*time.Second/time.Duration(per100Seconds), maxMoveInterval)
 }
 
-// trackFenced updates fencedSince from the brokers of m.
-func (b *balancer) trackFenced(m metadata.Image, now clock.Instant) {
+// trackFenced updates fencedSince from the brokers of image.
+func (b *balancer) trackFenced(image metadata.Image, now clock.Instant) {
 	since := map[metadata.NodeID]clock.Instant{}
-	for broker := range m.Brokers() {
+	for broker := range image.Brokers() {
 		if broker.Fenced {
 			since[broker.Node] = cmp.Or(b.fencedSince[broker.Node], now)
 		}
@@ -200,38 +213,53 @@ func (b *balancer) trackFenced(m metadata.Image, now clock.Instant) {
 	b.fencedSince = since
 }
 
-// plan continues the current round until it is finished or a slice of work is used up.
-func (b *balancer) plan(now clock.Instant, out *Out) {
-	o, r := b.office, b.round
-	r.resumeAt = now.Add(planPause)
-	// Continue runs one slice of a task that has begun, and reports whether no work is left in it.
-	if b.active() && !r.task.Continue() {
-		return
-	}
-	// Decide the requests in order, each with a new task. If TryBalance is not done, it has begun planning in
-	// r.task, and the request stays first in the queue until a later call.
-	for ; len(r.requests) > 0; r.requests, r.task = r.requests[1:], b.newTask() {
-		req := r.requests[0]
-		if !b.active() {
-			out.Replies = append(out.Replies, wire.Reply{Caller: req.caller, Response: notController(req.request)})
-			continue
-		}
-		res, done := o.controller.WithContext(req.request.Context()).TryBalance(o.log.Scratch(), req.request.Body, req.body, r.usage, &r.task)
-		if !done {
+// continuePlanning continues the current round until it is finished or a slice of work is used up.
+func (b *balancer) continuePlanning(now clock.Instant, out *Out) {
+	current := b.round
+	current.resumeAt = now.Add(planSliceInterval)
+	if b.active() {
+		if finished := current.task.Continue(); !finished {
 			return
 		}
-		o.commit(req.pendingResponse, res, now, out)
 	}
-	// The round ends unless automatic planning follows and needs more slices.
-	if !r.auto || !b.active() || b.planAutomatically(now, out) {
-		b.round = nil
+	// Decide the requests in order, each with a new task.
+	for len(current.requests) > 0 {
+		if done := b.tryDecide(current.requests[0], now, out); !done {
+			return
+		}
+		current.requests = current.requests[1:]
+		current.task = b.newTask()
 	}
+	if current.includesAutoPlan && b.active() {
+		if done := b.planAutomatically(now, out); !done {
+			return
+		}
+	}
+	b.round = nil
+}
+
+// tryDecide decides or rejects a request of the current round. It reports false if the request needs more
+// slices of planning, which it has begun in the round's task.
+func (b *balancer) tryDecide(req balanceRequest, now clock.Instant, out *Out) bool {
+	if !b.active() {
+		out.Replies = append(out.Replies, wire.Reply{Caller: req.caller, Response: notControllerResponse(req.request)})
+		return true
+	}
+	o := b.office
+	c := o.controller.WithContext(req.request.Context())
+	res, done := c.TryBalance(o.log.ProposedImage(), req.request.Body, req.body, b.round.usage, &b.round.task)
+	if done {
+		o.proposeResult(req.pendingResponse, res, now, out)
+	}
+	return done
 }
 
 // planAutomatically runs one slice of automatic planning, and reports whether that has finished.
 func (b *balancer) planAutomatically(now clock.Instant, out *Out) bool {
-	o, dead := b.office, b.deadNodes(now)
-	res, done := o.controller.TryAutoBalance(o.log.Scratch(), b.round.usage, b.config().Bool("pawl.rebalance.continuous"), dead, &b.round.task)
+	o := b.office
+	dead := b.deadNodes(now)
+	continuous := b.config().Bool("pawl.rebalance.continuous")
+	res, done := o.controller.TryAutoBalance(o.log.ProposedImage(), b.round.usage, continuous, dead, &b.round.task)
 	if len(res.Records) > 0 {
 		assert.Reached("office: automatic replica moves planned")
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "planned automatic replica moves",
@@ -247,12 +275,14 @@ func (b *balancer) newTask() controller.PlanTask {
 
 // deadNodes updates fencedSince, and returns the brokers that have been fenced for too long.
 func (b *balancer) deadNodes(now clock.Instant) []metadata.NodeID {
-	b.trackFenced(b.office.log.Scratch(), now)
+	b.trackFenced(b.office.log.ProposedImage(), now)
 	timeout := time.Duration(b.config().Int("pawl.rebalance.dead.node.timeout.ms")) * time.Millisecond
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.fencedSince)), func(n metadata.NodeID) bool { return now.Sub(b.fencedSince[n]) < timeout })
+	fenced := slices.Sorted(maps.Keys(b.fencedSince))
+	withinTimeout := func(n metadata.NodeID) bool { return now.Sub(b.fencedSince[n]) < timeout }
+	return slices.DeleteFunc(fenced, withinTimeout)
 }
 
 // config returns this node's static configuration with the cluster-wide dynamic settings applied.
 func (b *balancer) config() metadata.BrokerConfig {
-	return b.office.cfg.Controller.Broker.On(b.office.log.Scratch(), metadata.EveryBroker)
+	return b.office.cfg.Controller.Broker.WithDynamic(b.office.log.ProposedImage(), metadata.EveryBroker)
 }

@@ -9,14 +9,18 @@ import (
 // withBootstrapUsers adds the configured SCRAM credentials to the records of a registration or
 // heartbeat. It does so only if the cluster has never had a credential, so a deleted user stays deleted.
 func (o *Office) withBootstrapUsers(batches [][]metadata.Record) [][]metadata.Record {
-	m := o.log.Scratch() // the image including uncommitted proposals
-	// Deciding is false during a leadership transfer, when no records can be proposed. Several batches must
-	// not be merged into one. In both cases a later heartbeat adds the credentials.
-	if len(o.cfg.BootstrapUsers) == 0 || m.HadSCRAMCredentials() || !o.log.Quorum().Deciding() || len(batches) > 1 {
+	image := o.log.ProposedImage()
+	if len(o.cfg.BootstrapUsers) == 0 || image.HadSCRAMCredentials() {
+		return batches
+	}
+	// No records can be proposed during a leadership transfer, and several batches must not be merged into
+	// one. In both cases a later heartbeat adds the credentials.
+	if !o.log.Quorum().AcceptsProposals() || len(batches) > 1 {
 		return batches
 	}
 	// SCRAM needs LevelOperations, which these same records may be about to set.
-	records, level := slices.Concat(batches...), m.FeatureLevel()
+	records := slices.Concat(batches...)
+	level := image.FeatureLevel()
 	for _, r := range records {
 		if raise, ok := r.(*metadata.SetFeatureLevel); ok {
 			level = raise.Level

@@ -13,11 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// compareLogs elects leaders for leaderless partitions whose eligible replicas have restarted. It stores
+// electByLogComparison elects leaders for leaderless partitions whose eligible replicas have restarted. It stores
 // the log positions that a heartbeat reports, and elects the replica with the most advanced log once
 // enough have reported.
-func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, out *Out) {
-	if !o.log.Quorum().Deciding() { // not the leader, or transferring leadership
+func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, out *Out) {
+	if !o.log.Quorum().AcceptsProposals() { // not the leader, or transferring leadership
 		return
 	}
 	node := metadata.NodeID(req.BrokerID)
@@ -25,9 +25,9 @@ func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant
 		logs, _ := candidate.Decode(tag) // a malformed report counts as an empty one
 		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
 	}
-	image := o.log.Scratch() // includes uncommitted proposals
+	image := o.log.ProposedImage()
 	// An election needs the logs of two replicas, or of one that has waited for recoveryWait.
-	elections := o.candidates.Compare(image, node, o.recoveryWait)
+	elections := o.candidates.ReadyElections(image, node, o.recoveryWait)
 	if len(elections) == 0 {
 		return
 	}
@@ -38,20 +38,20 @@ func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant
 }
 
 // logElection warns about an election without a comparison, and about replicas that have lost records.
-func logElection(m metadata.Image, e candidate.Election, out *Out) {
+func logElection(image metadata.Image, election candidate.Election, out *Out) {
 	warn := func(text string, attrs ...slog.Attr) {
-		t, _ := m.TopicByID(e.Partition.Topic)
-		attrs = append([]slog.Attr{slog.String("topic", t.Name), slog.Int("partition", int(e.Partition.Index))}, attrs...)
+		t, _ := image.TopicByID(election.Partition.Topic)
+		attrs = append([]slog.Attr{slog.String("topic", t.Name), slog.Int("partition", int(election.Partition.Index))}, attrs...)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
 	}
 	// Best has the replicas with the most advanced log, and Behind the others that reported.
-	best := e.Best[0]
-	if len(e.Best)+len(e.Behind) == 1 {
+	best := election.Best[0]
+	if len(election.Best)+len(election.Behind) == 1 {
 		assert.Reached("office: a restarted replica is elected without a comparison")
 		warn("electing a restarted replica without comparing its log: no other eligible replica returned within pawl.recovery.wait.ms",
-			slog.Int("node", int(best.Node)), slog.Duration("elapsed", best.Waited.Round(time.Second)))
+			slog.Int("node", int(best.Node)), slog.Duration("elapsed", best.LeaderlessFor.Round(time.Second)))
 	}
-	for _, c := range e.Incomplete() {
+	for _, c := range election.Incomplete() {
 		assert.Reached("office: a restarted replica lacks committed records")
 		warn("a restarted replica lacks committed records, so its files were damaged or restored; electing a complete one, from which it catches up",
 			slog.Int("node", int(c.Node)), slog.Int64("log_end", int64(c.End)), slog.Int64("high_watermark", int64(best.HighWatermark)))

@@ -21,26 +21,26 @@ import (
 // highest level that they support.
 const upgradeWait = reportTTL
 
-// rejectionLogEvery limits the warnings about nodes that are too old to register.
-const rejectionLogEvery = time.Minute
+// rejectionLogInterval limits the warnings about nodes that are too old to register.
+const rejectionLogInterval = time.Minute
 
 // pendingUpgrade is an UpdateFeatures request that waits for a new heartbeat from
 // every node. An earlier heartbeat proves nothing: the node may have been
 // restarted with an older release since.
 type pendingUpgrade struct {
 	pendingResponse
-	received, decideAt clock.Instant
+	receivedAt, decideAt clock.Instant
 }
 
 func (o *Office) maxLevel() metadata.FeatureLevel {
 	return cmp.Or(o.cfg.MaxLevel, metadata.NewestLevel)
 }
 
-// support lists the brokers of m and the members of the quorum by id, each with the highest feature
+// supportedLevels lists the brokers of image and the members of the quorum by id, each with the highest feature
 // level that it supports. The level is 0 for a node that has not reported one after since.
-func (o *Office) support(m metadata.Image, since clock.Instant) []controller.NodeSupport {
+func (o *Office) supportedLevels(image metadata.Image, since clock.Instant) []controller.NodeSupport {
 	var nodes []metadata.NodeID
-	for b := range m.Brokers() {
+	for b := range image.Brokers() {
 		nodes = append(nodes, b.Node)
 	}
 	for _, member := range o.log.Quorum().Members() {
@@ -52,7 +52,7 @@ func (o *Office) support(m metadata.Image, since clock.Instant) []controller.Nod
 		s := controller.NodeSupport{Node: n}
 		if n == o.cfg.Node {
 			s.MaxLevel = o.maxLevel()
-		} else if r := o.reports.byNode[n]; r.received > since {
+		} else if r := o.reports.byNode[n]; r.receivedAt > since {
 			s.MaxLevel = r.maxLevel
 		}
 		list = append(list, s)
@@ -65,7 +65,8 @@ func init() { handlers.Register(kmsg.UpdateFeatures, (*Office).beginUpgrade) }
 // beginUpgrade queues an UpdateFeatures request. It leaves at least half of the
 // request's timeout for the commit.
 func (o *Office) beginUpgrade(p pendingResponse, _ controller.View, now clock.Instant, out *Out) {
-	o.upgrades = append(o.upgrades, pendingUpgrade{p, now, now.Add(min(upgradeWait, p.deadline.Sub(now)/2))})
+	wait := min(upgradeWait, p.deadline.Sub(now)/2)
+	o.upgrades = append(o.upgrades, pendingUpgrade{pendingResponse: p, receivedAt: now, decideAt: now.Add(wait)})
 	o.decideUpgrades(now, out)
 }
 
@@ -73,21 +74,22 @@ func (o *Office) beginUpgrade(p pendingResponse, _ controller.View, now clock.In
 func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 	queued := o.upgrades
 	o.upgrades = nil
-	for _, u := range queued {
-		if !o.log.Quorum().Deciding() { // not the leader, or transferring leadership
-			out.Replies = append(out.Replies, wire.Reply{Caller: u.caller, Response: notController(u.request)})
+	for _, upgrade := range queued {
+		if !o.log.Quorum().AcceptsProposals() { // not the leader, or transferring leadership
+			out.Replies = append(out.Replies, wire.Reply{Caller: upgrade.caller, Response: notControllerResponse(upgrade.request)})
 			continue
 		}
-		m := o.log.Scratch()
-		nodes := o.support(m, u.received)
-		// Keep waiting while some node has not reported since the request arrived.
-		if now < u.decideAt && slices.ContainsFunc(nodes, func(s controller.NodeSupport) bool { return s.MaxLevel == 0 }) {
-			o.upgrades = append(o.upgrades, u)
+		image := o.log.ProposedImage()
+		nodes := o.supportedLevels(image, upgrade.receivedAt)
+		reportMissing := slices.ContainsFunc(nodes, func(s controller.NodeSupport) bool { return s.MaxLevel == 0 })
+		if reportMissing && now < upgrade.decideAt {
+			o.upgrades = append(o.upgrades, upgrade)
 			continue
 		}
-		res := o.controller.WithContext(u.request.Context()).UpdateFeatures(m, u.request.Body.(*kmsg.UpdateFeaturesRequest), nodes)
-		u.response = res.Response
-		o.propose(res.Batches(), u.pendingResponse, now, out)
+		req := upgrade.request.Body.(*kmsg.UpdateFeaturesRequest)
+		res := o.controller.WithContext(upgrade.request.Context()).UpdateFeatures(image, req, nodes)
+		upgrade.response = res.Response
+		o.propose(res.Batches(), upgrade.pendingResponse, now, out)
 	}
 }
 
@@ -95,20 +97,20 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 // decision about a registration or heartbeat, once every node has reported. It
 // shares a batch with the registration, so that no crash separates the two.
 func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Instant) [][]metadata.Record {
-	m := o.log.Scratch()
+	image := o.log.ProposedImage()
 	// Do nothing if the level is already set, if no records can be proposed, or if the decision has several
 	// batches, which must not be merged.
-	if m.FeatureLevel() != metadata.LevelBase || !o.log.Quorum().Deciding() || len(batches) > 1 {
+	if image.FeatureLevel() != metadata.LevelBase || !o.log.Quorum().AcceptsProposals() || len(batches) > 1 {
 		return batches
 	}
 	records := slices.Concat(batches...)
-	if !isNewCluster(m, records) {
+	if !isNewCluster(image, records) {
 		return batches
 	}
 	// Take the highest level that all nodes support. A node without a recent report counts as 0, which leaves
 	// the decision to a later heartbeat.
 	level := cmp.Or(o.cfg.BootstrapLevel, metadata.NewestLevel)
-	for _, s := range o.support(m, now.Add(-reportTTL)) {
+	for _, s := range o.supportedLevels(image, now.Add(-reportTTL)) {
 		level = min(level, s.MaxLevel)
 	}
 	if level <= metadata.LevelBase {
@@ -117,25 +119,25 @@ func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Insta
 	return [][]metadata.Record{append(records, &metadata.SetFeatureLevel{Level: level})}
 }
 
-// isNewCluster reports whether no broker has ever restarted, according to m and to the records that are
+// isNewCluster reports whether no broker has ever restarted, according to image and to the records that are
 // about to be proposed.
-func isNewCluster(m metadata.Image, records []metadata.Record) bool {
+func isNewCluster(image metadata.Image, records []metadata.Record) bool {
 	for _, r := range records {
 		if b, ok := r.(*metadata.RegisterBroker); ok {
-			if old, ok := m.Broker(b.Node); ok && old.Epoch != b.Epoch {
+			if old, ok := image.Broker(b.Node); ok && old.Epoch != b.Epoch {
 				return false
 			}
 		}
 	}
-	return m.NeverRestarted()
+	return image.NeverRestarted()
 }
 
 // logUnsupported warns about the registration of a node that is too old. The
 // response has no message field, so this is where the operator finds the reason.
 func (o *Office) logUnsupported(req *kmsg.BrokerRegistrationRequest, now clock.Instant, out *Out) {
-	err := o.log.Scratch().FeatureLevel().CheckSupported(wire.SupportedLevel(req))
-	if err != nil && now >= o.nextRejectionLog {
-		o.nextRejectionLog = now.Add(rejectionLogEvery)
+	err := o.log.ProposedImage().FeatureLevel().CheckSupported(wire.SupportedLevel(req))
+	if err != nil && now >= o.nextRejectionLogAt {
+		o.nextRejectionLogAt = now.Add(rejectionLogInterval)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "broker registration rejected",
 			Attrs: []slog.Attr{slog.Int("node", int(req.BrokerID)), slog.String("err", err.Error())}})
 	}

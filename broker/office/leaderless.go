@@ -21,16 +21,17 @@ import (
 // for some election timeouts.
 
 const (
-	// leaderlessAfter is how long there must be no controller before a warning. It is longer
+	// leaderlessWarnDelay is how long there must be no controller before a warning. It is longer
 	// than an election.
-	leaderlessAfter = 3 * time.Second
-	// leaderlessEvery is the interval between checks for a new cause, and leaderlessRepeat
-	// that between warnings with the same cause.
-	leaderlessEvery, leaderlessRepeat = time.Second, time.Minute
+	leaderlessWarnDelay = 3 * time.Second
+	// leaderlessCheckInterval is the interval between checks for a new cause.
+	leaderlessCheckInterval = time.Second
+	// warningRepeatInterval is the interval between warnings with the same cause.
+	warningRepeatInterval = time.Minute
 )
 
-// leaderless is the state of the warnings during a period without an active controller.
-type leaderless struct {
+// leaderlessWarning is the state of the warnings during a period without an active controller.
+type leaderlessWarning struct {
 	active   bool          // such a period has begun
 	since    clock.Instant // its first Wake
 	checkAt  clock.Instant // when the cause is next determined
@@ -40,60 +41,64 @@ type leaderless struct {
 
 // logLeaderless warns while there is no active controller, and names the missing voters.
 func (o *Office) logLeaderless(now clock.Instant, out *Out) {
-	l := &o.leaderless
+	warning := &o.leaderless
 	if o.log.Leader() != metadata.NoNode {
 		return
 	}
-	if !l.active {
-		*l = leaderless{active: true, since: now, checkAt: now.Add(leaderlessAfter)}
+	if !warning.active {
+		*warning = leaderlessWarning{active: true, since: now, checkAt: now.Add(leaderlessWarnDelay)}
 	}
 	// If voters have lost their data directories, watchOutsiders logs that instead.
-	if now < l.checkAt || o.lossLog.cause != "" {
+	if now < warning.checkAt || o.dataLossWarning.cause != "" {
 		return
 	}
-	l.checkAt = now.Add(leaderlessEvery)
+	warning.checkAt = now.Add(leaderlessCheckInterval)
+
 	// The cause consists of the missing voters and of the text of recoveryLine. That line exists if this node
 	// itself stays out of the quorum, because it has restarted and waits for other voters or because its
 	// history contradicts the leader's. It is then logged in place of the general warning.
-	var nodes []string
-	for _, a := range o.log.Quorum().Missing(now) {
-		nodes = append(nodes, o.describeNode(metadata.NodeID(a.Node)))
+	var causes []string
+	for _, voter := range o.log.Quorum().SilentVoters(now) {
+		causes = append(causes, o.describeNode(metadata.NodeID(voter.Node)))
 	}
 	recovery := o.recoveryLine(now)
 	if recovery != nil {
-		nodes = append(nodes, recovery.Text)
+		causes = append(causes, recovery.Text)
 	}
-	cause := strings.Join(nodes, ",")
-	if l.loggedAt != 0 && cause == l.cause && now.Sub(l.loggedAt) < leaderlessRepeat {
+	cause := strings.Join(causes, ",")
+	if warning.loggedAt != 0 && cause == warning.cause && now.Sub(warning.loggedAt) < warningRepeatInterval {
 		return
 	}
+
 	assert.Reached("office: quorum request fails without a leader")
-	l.cause, l.loggedAt = cause, now
+	warning.cause = cause
+	warning.loggedAt = now
 	if recovery != nil {
 		out.Lines = append(out.Lines, *recovery)
 		return
 	}
-	text := "no active controller: metadata cannot change until a majority of the voters are connected"
+	var text string
 	switch {
-	case len(o.log.Quorum().Members()) > 0: // a quorum exists, so the text above applies
+	case len(o.log.Quorum().Members()) > 0:
+		text = "no active controller: metadata cannot change until a majority of the voters are connected"
 	case o.isConfiguredVoter():
 		text = "no quorum yet: waiting for all controllers to connect and bootstrap it, or to join an existing one"
 	default:
 		text = "no quorum yet: waiting for the controllers to add this node as an observer"
 	}
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
-		slog.Duration("elapsed", round(now.Sub(l.since))), slog.String("unreachable_voters", o.describeMissing(now)),
+		slog.Duration("elapsed", roundForDisplay(now.Sub(warning.since))), slog.String("unreachable_voters", o.describeMissingVoters(now)),
 	}})
 }
 
 // endLeaderless ends a period without an active controller, and logs that if it has caused a
 // warning.
 func (o *Office) endLeaderless(node metadata.NodeID, now clock.Instant, out *Out) {
-	l := o.leaderless
-	o.leaderless = leaderless{}
-	if l.loggedAt != 0 {
+	warning := o.leaderless
+	o.leaderless = leaderlessWarning{}
+	if warning.loggedAt != 0 {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "active controller available again", Attrs: []slog.Attr{
-			slog.Int("node", int(node)), slog.Duration("elapsed", round(now.Sub(l.since))),
+			slog.Int("node", int(node)), slog.Duration("elapsed", roundForDisplay(now.Sub(warning.since))),
 		}})
 	}
 }
@@ -108,16 +113,16 @@ func (o *Office) isConfiguredVoter() bool {
 	return false
 }
 
-// describeMissing lists the missing voters and how long each has been silent.
-func (o *Office) describeMissing(now clock.Instant) string {
-	var text []string
-	for _, a := range o.log.Quorum().Missing(now) {
-		text = append(text, fmt.Sprintf("%s for %v", o.describeNode(metadata.NodeID(a.Node)), round(now.Sub(a.Since))))
+// describeMissingVoters lists the missing voters and how long each has been silent.
+func (o *Office) describeMissingVoters(now clock.Instant) string {
+	var descriptions []string
+	for _, voter := range o.log.Quorum().SilentVoters(now) {
+		descriptions = append(descriptions, fmt.Sprintf("%s for %v", o.describeNode(metadata.NodeID(voter.Node)), roundForDisplay(now.Sub(voter.Since))))
 	}
-	if len(text) == 0 {
+	if len(descriptions) == 0 {
 		return "none"
 	}
-	return strings.Join(text, ", ")
+	return strings.Join(descriptions, ", ")
 }
 
 // describeNode returns a node's id, with its peer address if that is known.
@@ -133,12 +138,12 @@ func (o *Office) describeNode(n metadata.NodeID) string {
 	return fmt.Sprint(int(n))
 }
 
-func round(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
+func roundForDisplay(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
 
-// Leaderless returns the response to a client's request that timed out before it reached an
+// LeaderlessResponse returns the response to a client's request that timed out before it reached an
 // active controller, and so was not applied. DescribeQuorum gets this node's own view. Other
 // requests get REQUEST_TIMED_OUT, as in Kafka, with a message that names the missing voters.
-func (o *Office) Leaderless(req kmsg.Request, view controller.View, now clock.Instant, wall record.Timestamp) kmsg.Response {
+func (o *Office) LeaderlessResponse(req kmsg.Request, view controller.View, now clock.Instant, wall record.Timestamp) kmsg.Response {
 	if _, ok := req.(*kmsg.DescribeQuorumRequest); ok && o.log.Leader() == metadata.NoNode {
 		view.Quorum = o.quorumView(now, wall)
 		resp, _ := view.Answer(req)
@@ -147,5 +152,5 @@ func (o *Office) Leaderless(req kmsg.Request, view controller.View, now clock.In
 	if loss := o.outsiders.Loss(now); loss != nil {
 		return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied: %s", wire.ErrTimedOut, loss.Cause()))
 	}
-	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied; unreachable voters: %s", wire.ErrTimedOut, o.describeMissing(now)))
+	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied; unreachable voters: %s", wire.ErrTimedOut, o.describeMissingVoters(now)))
 }

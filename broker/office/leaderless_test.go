@@ -42,19 +42,19 @@ func TestLeaderlessWarningNamesMissingVoters(t *testing.T) {
 		}
 		out = Out{}
 	}
-	if len(said) != 2 || said[0] < clock.Instant(leaderlessAfter) || said[0] > clock.Instant(2*leaderlessAfter) {
+	if len(said) != 2 || said[0] < clock.Instant(leaderlessWarnDelay) || said[0] > clock.Instant(2*leaderlessWarnDelay) {
 		t.Errorf("said at %v", said)
 	}
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = append(create.Topics, kmsg.CreateTopicsRequestTopic{Topic: "t"})
-	resp := o.Leaderless(create, controller.View{}, now, 0).(*kmsg.CreateTopicsResponse)
+	resp := o.LeaderlessResponse(create, controller.View{}, now, 0).(*kmsg.CreateTopicsResponse)
 	if !errors.Is(wire.ErrorOf(resp.Topics[0].ErrorCode), wire.ErrTimedOut) {
 		t.Errorf("answer %+v", resp.Topics[0])
 	}
 	view := controller.View{Self: 1, Controller: metadata.NoNode}
 	ask := kmsg.NewPtrDescribeQuorumRequest()
 	ask.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: controller.ClusterMetadata, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	p := o.Leaderless(ask, view, now, 0).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
+	p := o.LeaderlessResponse(ask, view, now, 0).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
 	if p.ErrorCode != 0 || p.LeaderID != -1 {
 		t.Errorf("quorum %+v", p)
 	}

@@ -3,9 +3,9 @@
 // leader.
 //
 // The image is the cluster metadata that results from the log. The log has two: Image has only committed
-// records, and Scratch also has this node's uncommitted proposals. The controller decides on Scratch, so that
-// each decision sees the earlier ones. It may propose records only while the quorum is Deciding, that is,
-// while this node leads and is not transferring leadership.
+// records, and ProposedImage also has this node's uncommitted proposals. The controller decides on
+// ProposedImage, so that each decision sees the earlier ones. It may propose records only while this node
+// leads and is not transferring leadership.
 //
 // A response waits until its records are committed. A response without records waits until a majority has
 // confirmed that this node is still the leader, so that it is not stale. A heartbeat response always waits
@@ -86,12 +86,12 @@ type pendingResponse struct {
 	caller wire.Caller
 	// request is nil if there is no response to send: for the controller's own proposals, and
 	// after a timeout.
-	request    *wire.Request
-	response   kmsg.Response
-	hasRecords bool          // the request has proposed records
-	confirmed  bool          // the read that confirms leadership has been started
-	change     *voterChange  // set for a voter change, which sends its own response
-	deadline   clock.Instant // when the request times out, or clock.Never
+	request     *wire.Request
+	response    kmsg.Response
+	hasRecords  bool          // the request has proposed records
+	readStarted bool          // the read that confirms leadership has been started
+	change      *voterChange  // set for a voter change, which sends its own response
+	deadline    clock.Instant // when the request times out, or clock.Never
 }
 
 // Office is a node's controller runtime. Every node has one, but it decides requests only on
@@ -100,64 +100,68 @@ type Office struct {
 	cfg        Config
 	rand       *rand.Rand
 	log        *metalog.Log
-	logOut     metalog.Out // the log's output, which drain empties
+	logOut     metalog.Out // the log's output, drained after every call
 	controller *controller.Controller
 	sessions   *controller.Sessions // the brokers' heartbeats and leases, and the controller's timers
 
-	down     map[metadata.NodeID]clock.Instant // when each node's process was reported dead; replayed on becoming active
-	toRemove []metadata.NodeID                 // unregistered nodes that may still be quorum members; nil on followers
+	reportedDownAt  map[metadata.NodeID]clock.Instant // when each node's process was reported dead; replayed on becoming active
+	membersToRemove []metadata.NodeID                 // unregistered nodes that may still be quorum members; nil on followers
 
-	// pending holds the responses that wait for the log, by the id of their proposal or read. Package metalog
-	// calls such an id a Promise, and returns it in Out.Kept after a success and in Out.Broken after a
-	// failure.
-	pending     map[metalog.Promise]pendingResponse
-	lastPromise metalog.Promise
-	expireAt    clock.Instant // at or before the earliest deadline in pending
-	lastWake    clock.Instant // when Wake last ran; a long gap shows that the process was paused
+	// pending holds the responses that wait for the log, by the id of their proposal or read.
+	pending         map[metalog.OperationID]pendingResponse
+	lastOperationID metalog.OperationID
+	nextExpiryAt    clock.Instant // at or before the earliest deadline in pending
+	lastWake        clock.Instant // when Wake last ran; a long gap shows that the process was paused
 
-	// previous is the active controller before this one. If its silence caused the election, the session of
+	// previousLeader is the active controller before this one. If its silence caused the election, the session of
 	// its broker is timed from its last message, so that the broker is fenced sooner.
-	previous   formerLeader
-	balancer   balancer
-	demoter    demoter
-	leaderless leaderless
+	previousLeader formerLeader
+	balancer       balancer
+	demoter        demoter
+	leaderless     leaderlessWarning
 	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
-	outsiders *quorum.Outsiders
-	lossLog   lossLog      // the last warning about such voters
-	change    *voterChange // the voter change in progress, or nil
+	outsiders       *quorum.Outsiders
+	dataLossWarning dataLossWarning // the last warning about such voters
+	voterChange     *voterChange    // the voter change in progress, or nil
 
 	candidates   candidate.Reports // the log positions of restarted replicas, for elections
 	recoveryWait time.Duration     // pawl.recovery.wait.ms
 
-	reports          reports          // the brokers' supported feature levels and wall clocks
-	upgrades         []pendingUpgrade // UpdateFeatures requests that wait for those reports
-	nextRejectionLog clock.Instant    // the earliest time to warn again about a node that is too old
+	reports            brokerReports    // the brokers' supported feature levels and wall clocks
+	upgrades           []pendingUpgrade // UpdateFeatures requests that wait for those reports
+	nextRejectionLogAt clock.Instant    // the earliest time to warn again about a node that is too old
 }
 
 // formerLeader is the last other node that this one knew as the active controller.
 type formerLeader struct {
-	node   metadata.NodeID
-	heard  clock.Instant // its last quorum message; 0 if there is no such node
-	lostAt clock.Instant // when the last election began
+	node              metadata.NodeID
+	lastMessageAt     clock.Instant // its last quorum message; 0 if there is no such node
+	electionStartedAt clock.Instant // when the last election began
 }
 
 // New restores an Office from the saved records of the metadata log.
 func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) {
 	cfg.Controller.MinNodes = max(cfg.Controller.MinNodes, len(cfg.Controllers))
 	o := &Office{
-		cfg: cfg, rand: rng,
-		controller: controller.New(cfg.Controller), sessions: controller.NewSessions(controller.NewSessionsConfig(cfg.Node, cfg.Controller.Broker)),
-		down: make(map[metadata.NodeID]clock.Instant), pending: make(map[metalog.Promise]pendingResponse), expireAt: clock.Never,
-		recoveryWait: time.Duration(cfg.Controller.Broker.Int("pawl.recovery.wait.ms")) * time.Millisecond,
+		cfg:            cfg,
+		rand:           rng,
+		controller:     controller.New(cfg.Controller),
+		sessions:       controller.NewSessions(controller.NewSessionsConfig(cfg.Node, cfg.Controller.Broker)),
+		reportedDownAt: make(map[metadata.NodeID]clock.Instant),
+		pending:        make(map[metalog.OperationID]pendingResponse),
+		nextExpiryAt:   clock.Never,
+		recoveryWait:   time.Duration(cfg.Controller.Broker.Int("pawl.recovery.wait.ms")) * time.Millisecond,
 	}
 	log, err := metalog.New(cfg.Quorum, rng, saved, cfg.SnapshotEntries, &o.logOut)
 	if err != nil {
 		return nil, err
 	}
-	o.log, o.balancer.office, o.demoter.office = log, o, o
+	o.log = log
+	o.balancer.office = o
+	o.demoter.office = o
 	o.outsiders = quorum.NewOutsiders(log.Quorum())
 	o.demoter.reset()
-	o.drain(0, out)
+	o.drainLogOutput(0, out)
 	return o, nil
 }
 
@@ -166,14 +170,14 @@ func (o *Office) Log() *metalog.Log { return o.log }
 
 // NextWake returns when Wake is due, or clock.Never.
 func (o *Office) NextWake() clock.Instant {
-	at := min(o.log.NextWake(), o.expireAt, o.balancer.nextWake(), o.demoter.nextWake(), o.outsiders.NextWake())
-	if o.change != nil {
-		at = min(at, o.change.deadline)
+	at := min(o.log.NextWake(), o.nextExpiryAt, o.balancer.nextWake(), o.demoter.nextWake(), o.outsiders.NextWake())
+	if o.voterChange != nil {
+		at = min(at, o.voterChange.deadline)
 	}
 	for _, u := range o.upgrades {
 		at = min(at, u.decideAt)
 	}
-	if o.log.Quorum().Deciding() {
+	if o.log.Quorum().AcceptsProposals() {
 		at = min(at, o.sessions.NextWake())
 	}
 	return at
@@ -182,53 +186,51 @@ func (o *Office) NextWake() clock.Instant {
 // Wake runs the timers that are due. On the active controller that includes fencing silent
 // brokers and electing preferred leaders.
 func (o *Office) Wake(now clock.Instant, out *Out) {
-	// A gap of more than controller.Hearing between wakes means that this process was paused. Heartbeats may
-	// then be waiting unread, so extend the sessions.
-	if now.Sub(o.lastWake) > controller.Hearing {
-		o.sessions.Overslept(now)
+	// A long gap between wakes means that this process was paused, so heartbeats may be waiting unread.
+	if now.Sub(o.lastWake) > controller.PauseThreshold {
+		o.sessions.ExtendAfterPause(now)
 	}
 	o.lastWake = now
 	o.log.Wake(now, &o.logOut)
-	o.drain(now, out)
+	o.drainLogOutput(now, out)
 	o.watchOutsiders(now, out)
 	o.logLeaderless(now, out)
-	if o.log.Quorum().Deciding() && now >= o.sessions.NextWake() {
-		// Due runs the controller's timers. The empty pendingResponse means that no request waits for the
-		// result.
-		for _, records := range o.controller.Due(o.log.Scratch(), o.sessions, now) {
+	if o.log.Quorum().AcceptsProposals() && now >= o.sessions.NextWake() {
+		// The empty pendingResponse means that no request waits for the result.
+		for _, records := range o.controller.RunTimers(o.log.ProposedImage(), o.sessions, now) {
 			o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		}
 	}
 	o.removeUnregistered()
-	o.drain(now, out)
+	o.drainLogOutput(now, out)
 	o.decideUpgrades(now, out)
 	o.balancer.wake(now, out)
 	o.demoter.wake(now, out)
-	o.expireChange(now, out)
-	o.expire(now, out)
+	o.expireVoterChange(now, out)
+	o.expireRequests(now, out)
 }
 
 // minRequestTimeout is the lower bound of a request's timeout, even if the request asks for
 // none. Most requests complete within it.
 const minRequestTimeout = 100 * time.Millisecond
 
-// expire responds to the requests that have timed out, as when a majority is down. Their
+// expireRequests responds to the requests that have timed out, as when a majority is down. Their
 // records may still commit.
-func (o *Office) expire(now clock.Instant, out *Out) {
-	if now < o.expireAt {
+func (o *Office) expireRequests(now clock.Instant, out *Out) {
+	if now < o.nextExpiryAt {
 		return
 	}
-	o.expireAt = clock.Never
+	o.nextExpiryAt = clock.Never
 	for _, id := range slices.Sorted(maps.Keys(o.pending)) {
 		p := o.pending[id]
 		if now < p.deadline {
-			o.expireAt = min(o.expireAt, p.deadline)
+			o.nextExpiryAt = min(o.nextExpiryAt, p.deadline)
 			continue
 		}
 		assert.Reached("office: request timed out")
-		resp := unknownOutcome(p.request, "the metadata quorum did not commit in time")
+		resp := unknownOutcomeResponse(p.request, "the metadata quorum did not commit in time")
 		if !o.log.Leading() {
-			resp = deposedResponse(p)
+			resp = lostLeadershipResponse(p)
 		}
 		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: resp})
 		// The entry stays, without a request, until the log reports the outcome.
@@ -236,44 +238,46 @@ func (o *Office) expire(now clock.Instant, out *Out) {
 	}
 }
 
-// deposedTimeout is how long a former controller waits to learn the outcome of its proposals
+// lostLeadershipTimeout is how long a former controller waits to learn the outcome of its proposals
 // from its successor, which may not be elected for a long time.
-const deposedTimeout = time.Second
+const lostLeadershipTimeout = time.Second
 
-// shortenDeadlines limits the wait of all pending requests to deposedTimeout. A voter change keeps its own
+// shortenDeadlines limits the wait of all pending requests to lostLeadershipTimeout. A voter change keeps its own
 // deadline.
 func (o *Office) shortenDeadlines(now clock.Instant) {
 	for id, p := range o.pending { //pawl:unordered the entries are independent
 		if p.request != nil && p.change == nil {
-			p.deadline = min(p.deadline, now.Add(deposedTimeout))
-			o.expireAt = min(o.expireAt, p.deadline)
+			p.deadline = min(p.deadline, now.Add(lostLeadershipTimeout))
+			o.nextExpiryAt = min(o.nextExpiryAt, p.deadline)
 			o.pending[id] = p
 		}
 	}
 }
 
-// unknownOutcome returns REQUEST_TIMED_OUT for a request that may have been applied, or may
+// unknownOutcomeResponse returns REQUEST_TIMED_OUT for a request that may have been applied, or may
 // yet be.
-func unknownOutcome(r *wire.Request, why string) wire.Response {
+func unknownOutcomeResponse(r *wire.Request, why string) wire.Response {
 	return wire.Response{Body: wire.ErrorResponse(r.Body, fmt.Errorf("%w: %s; the request may have been applied", wire.ErrTimedOut, why))}
 }
 
-// removeUnregistered proposes to remove the nodes in toRemove from the quorum. A node leaves the list if it
-// is registered, or once Forget reports that it is no longer a member.
+// removeUnregistered proposes to remove the nodes in membersToRemove from the quorum. A node leaves the list if it
+// is registered, or once RemoveMember reports that it is no longer a member.
 func (o *Office) removeUnregistered() {
 	if !o.log.Leading() {
 		return
 	}
-	o.toRemove = slices.DeleteFunc(o.toRemove, func(n metadata.NodeID) bool {
-		_, registered := o.log.Image().Broker(n)
-		return registered || o.log.Forget(n, &o.logOut)
+	o.membersToRemove = slices.DeleteFunc(o.membersToRemove, func(n metadata.NodeID) bool {
+		if _, registered := o.log.Image().Broker(n); registered {
+			return true
+		}
+		return o.log.RemoveMember(n, &o.logOut)
 	})
 }
 
 // Resign transfers leadership to another voter, as before a controlled shutdown.
 func (o *Office) Resign(now clock.Instant, out *Out) {
 	o.log.Resign(now, &o.logOut)
-	o.drain(now, out)
+	o.drainLogOutput(now, out)
 }
 
 // Received handles quorum messages from another node.
@@ -281,37 +285,38 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 	if len(body.Messages) == 0 { // the host has found a bootstrap server
 		o.log.Quorum().AddContact(quorum.NodeID(body.From))
 	}
-	for _, b := range body.Messages {
-		m, err := quorum.UnmarshalMessage(b)
+	for _, encoded := range body.Messages {
+		msg, err := quorum.UnmarshalMessage(encoded)
 		if err != nil {
 			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "invalid raft message",
 				Attrs: []slog.Attr{slog.Int("peer", int(body.From)), slog.String("err", err.Error())}})
 			break
 		}
-		out.Messages = append(out.Messages, o.outsiders.Observe(m, now)...)
-		o.log.Received(m, now, &o.logOut)
+		out.Messages = append(out.Messages, o.outsiders.Observe(msg, now)...)
+		o.log.Received(msg, now, &o.logOut)
 	}
 	// Note when the active controller, or the last one while there is none, was last heard from.
-	if body.From == o.log.Leader() || body.From == o.previous.node {
-		o.previous.node, o.previous.heard = body.From, now
+	if body.From == o.log.Leader() || body.From == o.previousLeader.node {
+		o.previousLeader.node = body.From
+		o.previousLeader.lastMessageAt = now
 	}
-	o.drain(now, out)
+	o.drainLogOutput(now, out)
 }
 
 // Down reports that a node's process has probably ended.
 func (o *Office) Down(node metadata.NodeID, now clock.Instant, out *Out) {
-	o.down[node] = now
+	o.reportedDownAt[node] = now
 	o.sessions.Suspect(node, now)
 	if o.log.Leader() == node {
 		o.log.Suspect(node, now, &o.logOut)
 	}
-	o.drain(now, out)
+	o.drainLogOutput(now, out)
 }
 
 // Saved reports that the outstanding save is durable.
 func (o *Office) Saved(now clock.Instant, out *Out) {
 	o.log.Saved(&o.logOut)
-	o.drain(now, out)
+	o.drainLogOutput(now, out)
 }
 
 // SaveFailed reports that the outstanding save failed for lack of space.
@@ -322,7 +327,7 @@ func (o *Office) SaveFailed(now clock.Instant) { o.log.SaveFailed(now) }
 // full.
 func (o *Office) Busy() bool {
 	q := o.log.Quorum()
-	if q.Refused() { // the save failed for lack of space
+	if q.SaveRetryPending() { // the save failed for lack of space
 		return false
 	}
 	for _, p := range o.pending { //pawl:unordered any match gives the same result
@@ -342,11 +347,11 @@ func (o *Office) quorumView(now clock.Instant, wall record.Timestamp) controller
 		}
 		return wall - record.Timestamp(now.Sub(at).Milliseconds())
 	}
-	st := o.log.Quorum().Status(now)
-	q := controller.Quorum{Leading: o.log.Leading(), Term: int32(st.Term), Committed: metadata.Offset(st.Commit)}
-	for _, m := range st.Members {
+	status := o.log.Quorum().Status(now)
+	q := controller.Quorum{Leading: o.log.Leading(), Term: int32(status.Term), Committed: metadata.Offset(status.Commit)}
+	for _, m := range status.Members {
 		q.Members = append(q.Members, controller.QuorumMember{
-			Node: metadata.NodeID(m.Node), Incarnation: m.Incarnation, Voter: m.Voter, Awaited: o.log.Quorum().Awaited(m.Member),
+			Node: metadata.NodeID(m.Node), Incarnation: m.Incarnation, Voter: m.Voter, Awaited: o.log.Quorum().AwaitsPromotion(m.Member),
 			Match: metadata.Offset(m.Match), Heard: wallTime(m.Heard), CaughtUp: wallTime(m.CaughtUp),
 		})
 	}
@@ -359,8 +364,8 @@ func (o *Office) Directory() [16]byte {
 	return m.Directory()
 }
 
-// Lone reports whether this node is the only voter.
-func (o *Office) Lone() bool { return o.log.Quorum().Lone() }
+// IsSoleVoter reports whether this node is the only voter.
+func (o *Office) IsSoleVoter() bool { return o.log.Quorum().IsSoleVoter() }
 
 // propose proposes the batches, and completes p when they have committed. Without batches, p waits for the
 // earlier proposals.
@@ -369,65 +374,66 @@ func (o *Office) propose(batches [][]metadata.Record, p pendingResponse, now clo
 	if p.request == nil || p.change != nil { // a voter change has its own deadline
 		p.deadline = clock.Never
 	}
-	o.expireAt = min(o.expireAt, p.deadline)
-	o.lastPromise++
-	o.pending[o.lastPromise] = p
-	o.log.Propose(batches, o.lastPromise, &o.logOut)
-	o.drain(now, out)
+	o.nextExpiryAt = min(o.nextExpiryAt, p.deadline)
+	o.lastOperationID++
+	o.pending[o.lastOperationID] = p
+	o.log.Propose(batches, o.lastOperationID, &o.logOut)
+	o.drainLogOutput(now, out)
 }
 
-// drain acts on the log's output until there is none left.
-func (o *Office) drain(now clock.Instant, out *Out) {
+// drainLogOutput acts on the log's output until there is none left.
+func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
 	for {
-		got := o.logOut
+		output := o.logOut
 		o.logOut = metalog.Out{}
-		if got.Save != nil {
-			out.Save = got.Save
+		if output.Save != nil {
+			out.Save = output.Save
 		}
-		out.Messages = append(out.Messages, got.Messages...)
-		out.Deltas = append(out.Deltas, got.Deltas...)
-		o.recordUnregistered(got.Deltas)
-		out.Joining = append(out.Joining, got.Joining...)
-		for _, w := range got.Warnings {
-			attrs := []slog.Attr{slog.Int("node", int(w.Node))}
-			if w.Detail != "" {
-				attrs = append(attrs, slog.String("detail", w.Detail))
+		out.Messages = append(out.Messages, output.Messages...)
+		out.Deltas = append(out.Deltas, output.Deltas...)
+		o.queueUnregistered(output.Deltas)
+		out.Joining = append(out.Joining, output.Joining...)
+		for _, warning := range output.Warnings {
+			attrs := []slog.Attr{slog.Int("node", int(warning.Node))}
+			if warning.Detail != "" {
+				attrs = append(attrs, slog.String("detail", warning.Detail))
 			}
-			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: w.Text, Attrs: attrs})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: warning.Text, Attrs: attrs})
 		}
-		if got.Err != nil {
-			out.Err = got.Err
+		if output.Err != nil {
+			out.Err = output.Err
 		}
 		// If the cluster's feature level is higher than this node supports, the node must stop without acting
 		// on the new metadata.
 		if err := o.log.Image().FeatureLevel().CheckSupported(o.maxLevel()); err != nil {
 			out.Deltas, out.Err = nil, err
 		}
-		if got.Leader != nil {
-			o.leaderChanged(metadata.NodeID(got.Leader.Node), now, out)
+
+		if output.Leader != nil {
+			o.leaderChanged(metadata.NodeID(output.Leader.Node), now, out)
 		}
-		for _, k := range got.Kept {
-			o.complete(k, now, out)
+		for _, completion := range output.Kept {
+			o.completeOperation(completion, now, out)
 		}
-		for _, p := range got.Broken {
-			o.fail(p, out)
+		for _, id := range output.Broken {
+			o.failOperation(id, out)
 		}
-		if len(got.Kept) == 0 { // only o.complete can have produced more output
-			o.completeChange(out)
+		if len(output.Kept) == 0 { // only completeOperation can have produced more output
+			o.completeVoterChange(out)
 			return
 		}
 	}
 }
 
-// recordUnregistered queues unregistered nodes for removal from the quorum at the next Wake.
-func (o *Office) recordUnregistered(deltas []metadata.Delta) {
+// queueUnregistered queues unregistered nodes for removal from the quorum at the next Wake.
+func (o *Office) queueUnregistered(deltas []metadata.Delta) {
 	if !o.log.Leading() {
 		return
 	}
 	for _, d := range deltas {
 		for _, n := range d.Brokers {
 			if _, ok := o.log.Image().Broker(n); !ok {
-				o.toRemove = append(o.toRemove, n)
+				o.membersToRemove = append(o.membersToRemove, n)
 			}
 		}
 	}
@@ -440,95 +446,98 @@ func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out
 	if node != metadata.NoNode {
 		o.endLeaderless(node, now, out)
 	} else {
-		o.previous.lostAt = now
+		o.previousLeader.electionStartedAt = now
 	}
-	o.abandonChange(node, out)
-	o.toRemove = nil
-	o.reports, o.candidates = newReports(now), candidate.Reports{}
+	o.abandonVoterChange(node, out)
+	o.membersToRemove = nil
+	o.reports = newReports(now)
+	o.candidates = candidate.Reports{}
 	o.balancer.reset(now)
 	o.demoter.reset()
 	if node != o.cfg.Node {
 		o.sessions.Deactivate()
 		o.shortenDeadlines(now)
-	} else {
-		o.sessions.Activate(o.log.Image(), now)
-		// If the previous controller has been silent since before the election, its broker session need not
-		// start afresh. The last argument is how long the election took.
-		if p := o.previous; p.heard > 0 && p.heard < p.lostAt {
-			o.sessions.Replaced(p.node, p.heard, now.Sub(p.lostAt))
-		}
-		for _, m := range o.log.Quorum().Members() { // the previous leader may have left removals undone
-			o.toRemove = append(o.toRemove, metadata.NodeID(m.Node))
-		}
-		for n, at := range o.down { //pawl:unordered the entries are independent
-			o.sessions.Suspect(n, at)
-		}
-		clear(o.down)
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "became the active controller", Attrs: []slog.Attr{slog.Int("node", int(node))}})
+		return
 	}
+
+	o.sessions.Activate(o.log.Image(), now)
+	// If the previous controller has been silent since before the election, its broker session need not
+	// start afresh.
+	if prev := o.previousLeader; prev.lastMessageAt > 0 && prev.lastMessageAt < prev.electionStartedAt {
+		electionDuration := now.Sub(prev.electionStartedAt)
+		o.sessions.ShortenFormerControllerSession(prev.node, prev.lastMessageAt, electionDuration)
+	}
+	for _, m := range o.log.Quorum().Members() { // the previous leader may have left removals undone
+		o.membersToRemove = append(o.membersToRemove, metadata.NodeID(m.Node))
+	}
+	for n, at := range o.reportedDownAt { //pawl:unordered the entries are independent
+		o.sessions.Suspect(n, at)
+	}
+	clear(o.reportedDownAt)
+	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "became the active controller", Attrs: []slog.Attr{slog.Int("node", int(node))}})
 }
 
-// complete handles a committed proposal or a confirmed read. It sends the response, or first
+// completeOperation handles a committed proposal or a confirmed read. It sends the response, or first
 // confirms leadership if the response needs that.
-func (o *Office) complete(k metalog.Kept, now clock.Instant, out *Out) {
-	p := o.pending[k.Promise]
-	delete(o.pending, k.Promise)
+func (o *Office) completeOperation(completion metalog.Completion, now clock.Instant, out *Out) {
+	p := o.pending[completion.Promise]
+	delete(o.pending, completion.Promise)
 	if p.change != nil {
-		o.changeCommitted(p.change, out)
+		o.voterChangeCommitted(p.change, out)
 		return
 	}
 	if p.request == nil {
 		return
 	}
 	req, isHeartbeat := p.request.Body.(*kmsg.BrokerHeartbeatRequest)
-	// Confirm leadership with a linearizable read. When that succeeds, complete runs again for p.
-	if !p.confirmed && (isHeartbeat || !p.hasRecords) {
-		p.confirmed = true
-		o.lastPromise++
-		o.pending[o.lastPromise] = p
-		o.log.Read(o.lastPromise, &o.logOut)
+	// Confirm leadership with a linearizable read. When that succeeds, this method runs again for p.
+	if !p.readStarted && (isHeartbeat || !p.hasRecords) {
+		p.readStarted = true
+		o.lastOperationID++
+		o.pending[o.lastOperationID] = p
+		o.log.Read(o.lastOperationID, &o.logOut)
 		return
 	}
 	if isHeartbeat {
 		// The response carries the committed offset that the broker's metadata must reach and, if known, the
-		// cluster time. Answered records the lease that the response grants, or marks the response as fenced
+		// cluster time. GrantLease records the lease that the response grants, or marks the response as fenced
 		// if the broker has been fenced meanwhile.
 		resp := p.response.(*kmsg.BrokerHeartbeatResponse)
-		wire.SetTag(&resp.UnknownTags, wire.TagReadIndex, int64(k.Offset))
-		o.sessions.Answered(req, resp, now)
-		if t, ok := o.reports.clusterTime(o.log.Image().BrokerCount(), o.Lone(), now); ok {
+		wire.SetTag(&resp.UnknownTags, wire.TagReadIndex, int64(completion.Offset))
+		o.sessions.GrantLease(req, resp, now)
+		if t, ok := o.reports.clusterTime(o.log.Image().BrokerCount(), o.IsSoleVoter(), now); ok {
 			wire.SetTag(&resp.UnknownTags, wire.TagTime, int64(t))
 		}
 	}
-	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: wire.Response{Body: p.response, Offset: k.Offset}})
+	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: wire.Response{Body: p.response, Offset: completion.Offset}})
 }
 
-// fail responds to a request whose proposal or read has failed.
-func (o *Office) fail(id metalog.Promise, out *Out) {
+// failOperation responds to a request whose proposal or read has failed.
+func (o *Office) failOperation(id metalog.OperationID, out *Out) {
 	p := o.pending[id]
 	delete(o.pending, id)
 	if p.change != nil {
-		o.failChange(p.change, out)
+		o.failVoterChange(p.change, out)
 		return
 	}
 	if p.request == nil {
 		return
 	}
-	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: deposedResponse(p)})
+	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: lostLeadershipResponse(p)})
 }
 
-// deposedResponse returns the response of a node that lost its leadership during a request. A
+// lostLeadershipResponse returns the response of a node that lost its leadership during a request. A
 // client's records may still commit, so the error must keep the forwarding broker from
 // retrying.
-func deposedResponse(p pendingResponse) wire.Response {
+func lostLeadershipResponse(p pendingResponse) wire.Response {
 	if p.hasRecords && p.request.Forwarded {
 		return wire.Response{Err: wire.ErrPeerGone}
 	}
-	return notController(p.request) // safe to retry on the next controller
+	return notControllerResponse(p.request) // safe to retry on the next controller
 }
 
-// notController returns NOT_CONTROLLER in the form that the sender expects.
-func notController(r *wire.Request) wire.Response {
+// notControllerResponse returns NOT_CONTROLLER in the form that the sender expects.
+func notControllerResponse(r *wire.Request) wire.Response {
 	if r.Forwarded {
 		return wire.Response{Err: metadata.ErrNotController}
 	}

@@ -12,9 +12,9 @@ import (
 // that have returned with empty data directories.
 func (o *Office) Outsiders() *quorum.Outsiders { return o.outsiders }
 
-// lossLog is the last logged warning about voters that have lost their data directories. It limits
+// dataLossWarning is the last logged warning about voters that have lost their data directories. It limits
 // repetitions.
-type lossLog struct {
+type dataLossWarning struct {
 	cause    string
 	loggedAt clock.Instant
 }
@@ -25,14 +25,14 @@ func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
 	out.Messages = append(out.Messages, o.outsiders.Announce(now, o.registeredNodes)...)
 	loss := o.outsiders.Loss(now)
 	if loss == nil {
-		o.lossLog = lossLog{}
+		o.dataLossWarning = dataLossWarning{}
 		return
 	}
 	cause := loss.Cause()
-	if cause == o.lossLog.cause && now.Sub(o.lossLog.loggedAt) < leaderlessRepeat {
+	if cause == o.dataLossWarning.cause && now.Sub(o.dataLossWarning.loggedAt) < warningRepeatInterval {
 		return
 	}
-	o.lossLog = lossLog{cause, now}
+	o.dataLossWarning = dataLossWarning{cause: cause, loggedAt: now}
 	line := Line{Level: slog.LevelWarn, Text: "no active controller: voters have lost their data directories", Attrs: []slog.Attr{
 		slog.String("cause", cause), slog.String("next_step", loss.NextStep()),
 	}}

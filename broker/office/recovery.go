@@ -23,21 +23,21 @@ func (o *Office) recoveryLine(now clock.Instant) *Line {
 }
 
 // waitLine explains why a restarted voter does not vote yet.
-func (o *Office) waitLine(w *quorum.Wait, now clock.Instant) Line {
+func (o *Office) waitLine(wait *quorum.Wait, now clock.Instant) Line {
 	text := "no active controller: after a restart this node does not vote until the other voters confirm that it has lost no metadata; start them"
-	if w.Behind {
+	if wait.Behind {
 		text = "no active controller: another voter has metadata that this node may have lost in a restart; start that voter"
 	}
 	var voters []string
-	for _, n := range w.Voters {
+	for _, n := range wait.Voters {
 		voters = append(voters, o.describeNode(metadata.NodeID(n)))
 	}
 	remaining := "unlimited"
-	if w.Until != clock.Never {
-		remaining = round(w.Until.Sub(now)).String()
+	if wait.Until != clock.Never {
+		remaining = roundForDisplay(wait.Until.Sub(now)).String()
 	}
 	return Line{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
-		slog.String("waiting_for", strings.Join(voters, ", ")), slog.Duration("elapsed", round(now.Sub(w.Since))),
+		slog.String("waiting_for", strings.Join(voters, ", ")), slog.Duration("elapsed", roundForDisplay(now.Sub(wait.Since))),
 		slog.String("remaining", remaining), slog.String("setting", "pawl.recovery.wait.ms"),
 	}}
 }

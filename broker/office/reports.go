@@ -21,50 +21,50 @@ import (
 const (
 	// reportTTL is how long a report stays valid after it has arrived.
 	reportTTL = 2 * time.Second
-	// singleClockAfter is how long the only voter waits for a second clock before
+	// singleClockDelay is how long the only voter waits for a second clock before
 	// it relies on its own.
-	singleClockAfter = 10 * time.Minute
+	singleClockDelay = 10 * time.Minute
 )
 
-// report is what a broker sent with its latest registration or heartbeat.
-type report struct {
-	received clock.Instant
-	maxLevel metadata.FeatureLevel
-	wall     record.Timestamp
-	hasWall  bool
+// brokerReport is what a broker sent with its latest registration or heartbeat.
+type brokerReport struct {
+	receivedAt clock.Instant
+	maxLevel   metadata.FeatureLevel
+	wall       record.Timestamp
+	hasWall    bool
 }
 
-// reports holds what brokers have told this node since it became the active
+// brokerReports holds what brokers have told this node since it became the active
 // controller. None of it is in the metadata log: older nodes could not read it,
 // and a stopped node may come back with any release.
-type reports struct {
-	byNode      map[metadata.NodeID]report
-	activeSince clock.Instant
-	comparedAt  clock.Instant // when two clocks were last known, or activeSince
+type brokerReports struct {
+	byNode          map[metadata.NodeID]brokerReport
+	activeSince     clock.Instant
+	lastTwoClocksAt clock.Instant // when two clocks were last known, or activeSince
 }
 
-func newReports(now clock.Instant) reports {
-	return reports{byNode: make(map[metadata.NodeID]report), activeSince: now, comparedAt: now}
+func newReports(now clock.Instant) brokerReports {
+	return brokerReports{byNode: make(map[metadata.NodeID]brokerReport), activeSince: now, lastTwoClocksAt: now}
 }
 
 // observe records a registration or heartbeat, given the controller's response.
 // It reports whether the request was one of these and was accepted.
-func (rs *reports) observe(req kmsg.Request, resp kmsg.Response, now clock.Instant) bool {
-	maps.DeleteFunc(rs.byNode, func(_ metadata.NodeID, r report) bool { return now.Sub(r.received) > reportTTL })
+func (rs *brokerReports) observe(req kmsg.Request, resp kmsg.Response, now clock.Instant) bool {
+	maps.DeleteFunc(rs.byNode, func(_ metadata.NodeID, r brokerReport) bool { return now.Sub(r.receivedAt) > reportTTL })
 	switch req := req.(type) {
 	case *kmsg.BrokerRegistrationRequest:
-		node, resp := metadata.NodeID(req.BrokerID), resp.(*kmsg.BrokerRegistrationResponse)
-		if resp.ErrorCode != 0 {
+		node := metadata.NodeID(req.BrokerID)
+		if resp.(*kmsg.BrokerRegistrationResponse).ErrorCode != 0 {
 			delete(rs.byNode, node) // the process that reported has probably been replaced
 			return false
 		}
-		rs.byNode[node] = report{received: now, maxLevel: wire.SupportedLevel(req)}
+		rs.byNode[node] = brokerReport{receivedAt: now, maxLevel: wire.SupportedLevel(req)}
 		return true
 	case *kmsg.BrokerHeartbeatRequest:
 		if resp.(*kmsg.BrokerHeartbeatResponse).ErrorCode != 0 {
 			return false
 		}
-		r := report{received: now, maxLevel: metadata.LevelBase}
+		r := brokerReport{receivedAt: now, maxLevel: metadata.LevelBase}
 		if level, ok := wire.GetTag(&req.UnknownTags, wire.TagMaxLevel); ok {
 			r.maxLevel = metadata.FeatureLevel(level)
 		}
@@ -80,23 +80,21 @@ func (rs *reports) observe(req kmsg.Request, resp kmsg.Response, now clock.Insta
 // clusterTime returns the lower median of the reported wall clocks, each advanced by the age of its report.
 // It returns false if too few clocks are known. With two, one wrong clock cannot move the result forward;
 // with three, it cannot move it backward either.
-//
-// brokers is the number of registered brokers, and onlyVoter says that this node is the quorum's only voter.
-func (rs *reports) clusterTime(brokers int, onlyVoter bool, now clock.Instant) (record.Timestamp, bool) {
+func (rs *brokerReports) clusterTime(registeredBrokers int, soleVoter bool, now clock.Instant) (record.Timestamp, bool) {
 	clocks := make([]record.Timestamp, 0, 8)
 	for _, r := range rs.byNode { //pawl:unordered sorted below
-		if age := now.Sub(r.received); r.hasWall && age <= reportTTL {
+		if age := now.Sub(r.receivedAt); r.hasWall && age <= reportTTL {
 			clocks = append(clocks, r.wall+record.Timestamp(age.Milliseconds()))
 		}
 	}
 	if len(clocks) >= 2 {
-		rs.comparedAt = now
+		rs.lastTwoClocksAt = now
 	}
 	needed := 2
 	switch {
-	case brokers >= 3 && now.Sub(rs.activeSince) < reportTTL:
+	case registeredBrokers >= 3 && now.Sub(rs.activeSince) < reportTTL:
 		needed = 3 // this controller is new, so a third clock may be about to arrive
-	case onlyVoter && now.Sub(rs.comparedAt) >= singleClockAfter:
+	case soleVoter && now.Sub(rs.lastTwoClocksAt) >= singleClockDelay:
 		needed = 1 // only a sole voter can be the active controller while all other nodes are down
 	}
 	if len(clocks) < needed {

@@ -22,60 +22,62 @@ var handlers api.Registry[func(o *Office, p pendingResponse, view controller.Vie
 // metadata during a leadership transfer.
 func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
 	// The registration of the controller's own broker is postponed until the other brokers have been
-	// heard from or have timed out. Scratch is the image including uncommitted proposals.
-	if !o.log.Leading() || o.sessions.Postpones(o.log.Scratch(), r.Body) {
-		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
+	// heard from or have timed out.
+	if !o.log.Leading() || o.sessions.PostponeRegistration(o.log.ProposedImage(), r.Body) {
+		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notControllerResponse(r)})
 		return
 	}
 	// Both calls ignore requests other than a broker's heartbeats and registrations.
-	o.sessions.Heard(r.Body, now)
-	o.demoter.observe(r.Body, now)
+	o.sessions.ObserveRequest(r.Body, now)
+	o.demoter.observeHeartbeat(r.Body, now)
 	p := pendingResponse{caller: caller, request: r, deadline: clock.Never}
 	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
 		p.deadline = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, minRequestTimeout))
 	}
+
 	// The balancer takes over the requests that concern the rebalance plan.
-	if o.balancer.request(p, now, out) {
+	if handled := o.balancer.tryEnqueue(p, now, out); handled {
 		return
 	}
 	// Try the handlers that change metadata, then the read-only ones, then those of this package.
 	c := o.controller.WithContext(r.Context())
 	c.AdmitMutation = view.AdmitMutation // the client's quota for creating and deleting partitions
-	if res, ok := c.Decide(o.log.Scratch(), r.Body, o.rand); ok {
-		o.commit(p, res, now, out)
+	if res, ok := c.Decide(o.log.ProposedImage(), r.Body, o.rand); ok {
+		o.proposeResult(p, res, now, out)
 		return
 	}
 	view.Quorum = o.quorumView(now, wall)
 	if resp, ok := view.Answer(r.Body); ok {
-		o.commit(p, controller.Result{Response: resp}, now, out)
+		o.proposeResult(p, controller.Result{Response: resp}, now, out)
 		return
 	}
-	h, ok := handlers.Lookup(r.Body)
+	handler, ok := handlers.Lookup(r.Body)
 	assert.That(ok, "office: request without a handler")
-	h(o, p, view, now, out)
+	handler(o, p, view, now, out)
 }
 
-// commit proposes the records of a decision. The response waits until they commit.
-func (o *Office) commit(p pendingResponse, res controller.Result, now clock.Instant, out *Out) {
+// proposeResult proposes the records of a decision. The response waits until they commit.
+func (o *Office) proposeResult(p pendingResponse, res controller.Result, now clock.Instant, out *Out) {
 	if req, ok := p.request.Body.(*kmsg.BrokerRegistrationRequest); ok {
 		o.logUnsupported(req, now, out)
 	}
 	batches := res.Batches()
-	if len(batches) > 0 && !o.log.Quorum().Deciding() { // leadership is being transferred
-		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: notController(p.request)})
+	if len(batches) > 0 && !o.log.Quorum().AcceptsProposals() { // leadership is being transferred
+		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: notControllerResponse(p.request)})
 		return
 	}
 	// An accepted registration or heartbeat may also carry the records that initialize a new cluster: its
 	// feature level and its first users.
-	if o.reports.observe(p.request.Body, res.Response, now) {
-		batches = o.withBootstrapUsers(o.withBootstrapLevel(batches, now))
+	if accepted := o.reports.observe(p.request.Body, res.Response, now); accepted {
+		batches = o.withBootstrapLevel(batches, now)
+		batches = o.withBootstrapUsers(batches)
 	}
 	p.response = res.Response
 	o.propose(batches, p, now, out)
 	// A heartbeat may bring what an election (log positions) or a queued UpdateFeatures request (the node's
 	// supported level) was waiting for.
 	if req, ok := p.request.Body.(*kmsg.BrokerHeartbeatRequest); ok {
-		o.compareLogs(req, now, out)
+		o.electByLogComparison(req, now, out)
 	}
 	o.decideUpgrades(now, out)
 }

@@ -15,12 +15,12 @@ import (
 // planned for as if it were down.
 const surveyTimeout = 3 * time.Second
 
-// Call is a request to a broker. Pass its response to Office.Answer.
+// Call is a request to a broker. Pass its response to Office.HandleResponse.
 type Call = component.Call
 
-// survey collects the brokers' disk usage for one round of planning. Sizes are fetched
+// usageSurvey collects the brokers' disk usage for one round of planning. Sizes are fetched
 // on demand, so that an idle cluster does not pay for them.
-type survey struct {
+type usageSurvey struct {
 	usage    balance.Usage              // nil unless a survey is running
 	pending  map[uint64]metadata.NodeID // by Call.Seq
 	deadline clock.Instant
@@ -28,12 +28,14 @@ type survey struct {
 }
 
 // start begins a survey unless one is running.
-func (s *survey) start(m metadata.Image, now clock.Instant, out *Out) {
+func (s *usageSurvey) start(image metadata.Image, now clock.Instant, out *Out) {
 	if s.usage != nil {
 		return
 	}
-	s.usage, s.pending, s.deadline = balance.Usage{}, map[uint64]metadata.NodeID{}, now.Add(surveyTimeout)
-	for b := range m.Brokers() {
+	s.usage = balance.Usage{}
+	s.pending = map[uint64]metadata.NodeID{}
+	s.deadline = now.Add(surveyTimeout)
+	for b := range image.Brokers() {
 		if !b.Fenced {
 			s.lastSeq++
 			s.pending[s.lastSeq] = b.Node
@@ -43,7 +45,7 @@ func (s *survey) start(m metadata.Image, now clock.Instant, out *Out) {
 }
 
 // doneAt is when the result can be taken, or clock.Never.
-func (s *survey) doneAt() clock.Instant {
+func (s *usageSurvey) doneAt() clock.Instant {
 	switch {
 	case s.usage == nil:
 		return clock.Never
@@ -53,19 +55,19 @@ func (s *survey) doneAt() clock.Instant {
 	return s.deadline
 }
 
-// take ends the survey and returns its result.
-func (s *survey) take() balance.Usage {
+// takeResult ends the survey and returns its result.
+func (s *usageSurvey) takeResult() balance.Usage {
 	usage := s.usage
 	s.usage, s.pending = nil, nil
 	return usage
 }
 
-// Answer takes the response to a Call, or nil if the call failed.
-func (o *Office) Answer(seq uint64, resp any) {
+// HandleResponse takes the response to a Call, or nil if the call failed.
+func (o *Office) HandleResponse(seq uint64, resp any) {
 	s := &o.balancer.survey
-	node, awaited := s.pending[seq]
+	node, isPending := s.pending[seq]
 	delete(s.pending, seq)
-	if r, ok := resp.(*kmsg.DescribeLogDirsResponse); awaited && ok && len(r.Dirs) > 0 {
+	if r, ok := resp.(*kmsg.DescribeLogDirsResponse); isPending && ok && len(r.Dirs) > 0 {
 		s.usage[node] = balance.DiskOf(r.Dirs...)
 	}
 }

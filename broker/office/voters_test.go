@@ -79,7 +79,7 @@ func (g *testCluster) printStatus() {
 	for i, o := range g.nodes {
 		if o.log.Leading() {
 			now += fmt.Sprintf("  node %d leads;", i+1)
-			for _, m := range o.members() {
+			for _, m := range o.quorumMembers() {
 				if m.Voter {
 					now += fmt.Sprintf(" %d", m.Node)
 				}
@@ -149,7 +149,7 @@ func TestVoterScripts(t *testing.T) {
 				g = newTestCluster(t, int(node(d.CmdArgs[0].Key)))
 				g.advance(20*time.Second, func() bool {
 					l := g.leader()
-					return l != 0 && len(g.nodes[l-1].members()) == len(g.nodes)
+					return l != 0 && len(g.nodes[l-1].quorumMembers()) == len(g.nodes)
 				})
 				g.advance(2*time.Second, nil)
 				g.text.Reset()
@@ -164,7 +164,7 @@ func TestVoterScripts(t *testing.T) {
 			case "pass": // so many milliseconds
 				g.advance(time.Duration(node(d.CmdArgs[0].Key))*time.Millisecond, nil)
 			case "members": // as the leader has them
-				for _, m := range g.nodes[g.leader()-1].members() {
+				for _, m := range g.nodes[g.leader()-1].quorumMembers() {
 					fmt.Fprintf(&g.text, "%d ", m.Node)
 				}
 				g.text.WriteByte('\n')
@@ -211,14 +211,14 @@ func TestDueWorkRunsAfterAFailedTransfer(t *testing.T) {
 	o := g.nodes[g.leader()-1]
 	var lost Out
 	o.Resign(g.now, &lost)
-	if sync(o, &lost); o.log.Quorum().Deciding() {
+	if sync(o, &lost); o.log.Quorum().AcceptsProposals() {
 		t.Fatal("it does not hand over")
 	}
 	g.advance(10*time.Second, nil)
 	if !o.log.Leading() {
 		t.Fatal("another one leads")
 	}
-	if v, _ := o.log.Image().BrokerConfig(metadata.OwnFile, "min.insync.replicas"); v != "2" {
+	if v, _ := o.log.Image().BrokerConfig(metadata.ControllerStaticConfig, "min.insync.replicas"); v != "2" {
 		t.Errorf("min.insync.replicas is %q to all", v)
 	}
 }
@@ -226,7 +226,7 @@ func TestDueWorkRunsAfterAFailedTransfer(t *testing.T) {
 // A node that has lost its disk is a member twice until it was heard again.
 func TestUnregisteringRemovesEveryIncarnation(t *testing.T) {
 	g := newTestCluster(t, 4)
-	g.advance(time.Minute, func() bool { return g.leader() != 0 && len(g.nodes[g.leader()-1].members()) == 4 })
+	g.advance(time.Minute, func() bool { return g.leader() != 0 && len(g.nodes[g.leader()-1].quorumMembers()) == 4 })
 	leader := g.leader()
 	is := register()
 	is.BrokerID = 4
@@ -248,13 +248,13 @@ func TestUnregisteringRemovesEveryIncarnation(t *testing.T) {
 		}
 	}
 	g.deliver(leader, &heard)
-	if n := len(g.nodes[leader-1].members()); n != 5 {
+	if n := len(g.nodes[leader-1].quorumMembers()); n != 5 {
 		t.Fatalf("%d members, want the node twice", n)
 	}
 	g.advance(2*time.Second, nil)
 	g.ask(leader, 2, &kmsg.UnregisterBrokerRequest{BrokerID: 4})
 	g.advance(5*time.Second, nil)
-	if list := g.nodes[leader-1].members(); len(list) != 3 {
+	if list := g.nodes[leader-1].quorumMembers(); len(list) != 3 {
 		t.Errorf("members %+v", list)
 	}
 }

@@ -5,7 +5,7 @@ package partition
 //
 // A partition can have a running move (mover.current) and a queued one (queuedMove, in its lazily allocated
 // state p.rare). A new request replaces the queued move and cancels the running one. The exception is a
-// running move that has already asked the controller to record its new directory (mover.hasLeft). That one
+// running move that has already asked the controller to record its new directory (mover.isAssigning). That one
 // always completes, and the new move follows it.
 
 import (
@@ -20,12 +20,14 @@ import (
 // Move queues a move of a replica to a directory, in place of any earlier one. A move to the present
 // directory only cancels the earlier ones.
 func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
-	p, target, mv := t.partition(id), t.dirs[to], &t.mover
+	p := t.partition(id)
+	target := t.dirs[to]
+	mv := &t.mover
 	switch {
 	case p == nil:
 		return metadata.ErrReplicaNotAvailable
 	// The replica is already being copied to the target, so only a later move in the queue is cancelled.
-	case mv.moves(p) && mv.current.target == target:
+	case mv.isMoving(p) && mv.current.target == target:
 		p.unqueueMove()
 		return nil
 	// A move back to the present directory needs neither of the checks below.
@@ -36,22 +38,23 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 		return fmt.Errorf("the replica does not fit into %s: %w", target.Path, storage.ErrNoSpace)
 	}
 	m := &move{partition: p, target: target}
-	// obstacle checks that the log is intact and that the target directory is usable.
-	if err := mv.obstacle(m, at.Now); err != nil && p.dir != to {
+	if err := mv.checkFeasible(m, at.Now); err != nil && p.dir != to {
 		return fmt.Errorf("%w: %w", wire.ErrStorage, err)
 	}
+
 	// Cancel the earlier moves, as far as that is possible.
-	if p.unqueueMove(); !mv.hasLeft(p) {
+	p.unqueueMove()
+	if !mv.isAssigning(p) {
 		mv.cancel(p, out)
 	}
 	// After a move that cannot be cancelled, even a return to the present directory needs a move.
-	if p.dir != to || mv.hasLeft(p) {
-		// A partition with a queuedMove, even a cancelled one, is in the queue already. extra allocates
-		// p.rare.
-		if p.extra().queuedMove == nil {
+	if p.dir != to || mv.isAssigning(p) {
+		// A partition with a queuedMove, even a cancelled one, is in the queue already.
+		if p.ensureRare().queuedMove == nil {
 			mv.queue = append(mv.queue, p)
 		}
-		p.rare.queuedMove, mv.wakeAt = m, at.Now
+		p.rare.queuedMove = m
+		mv.wakeAt = at.Now
 	}
 	return nil
 }
@@ -64,8 +67,8 @@ func (p *Partition) unqueueMove() {
 	}
 }
 
-// pending iterates over the current move and those in the queue.
-func (mv *mover) pending(yield func(*move) bool) {
+// pendingMoves iterates over the current move and those in the queue.
+func (mv *mover) pendingMoves(yield func(*move) bool) {
 	if mv.current != nil && !yield(mv.current) {
 		return
 	}

@@ -4,8 +4,8 @@ package partition
 // are assigned to this broker, and their topics' configuration.
 //
 // A partition's replication state is in p.replica, a state machine without I/O. Every change to it follows
-// one pattern: p.observe saves the state before the change, the replica adds its actions to a replica.Out,
-// and Table.apply carries them out and notifies the other components of the difference.
+// one pattern: Partition.observeState saves the state before the change, the replica adds its actions to a
+// replica.Out, and Table.applyReplicaOutput carries them out and notifies the other components of the difference.
 
 import (
 	"slices"
@@ -44,13 +44,14 @@ type BrokerInfo struct {
 }
 
 // Brokers lists the brokers of an image for SetBrokers.
-func Brokers(m metadata.Image) []BrokerInfo {
-	list := make([]BrokerInfo, 0, m.BrokerCount())
-	for b := range m.Brokers() {
+func Brokers(image metadata.Image) []BrokerInfo {
+	list := make([]BrokerInfo, 0, image.BrokerCount())
+	for b := range image.Brokers() {
 		info := BrokerInfo{Node: b.Node, Epoch: b.Epoch, Active: b.Active(), Rack: b.Rack, Host: b.Host, Port: b.Port, DiskFull: b.DiskFull}
-		if dirs := m.LogDirs(b.Node); dirs != nil {
+		if dirs := image.LogDirs(b.Node); dirs != nil {
 			for _, d := range dirs.Dirs {
-				info.DirFull, info.DirOffline = info.DirFull || d.Full, info.DirOffline || d.Offline
+				info.DirFull = info.DirFull || d.Full
+				info.DirOffline = info.DirOffline || d.Offline
 			}
 		}
 		list = append(list, info)
@@ -60,112 +61,122 @@ func Brokers(m metadata.Image) []BrokerInfo {
 
 // SetImage sets the cluster metadata. The first call also starts to track deleted topics, because a producer
 // may continue its sequence numbers in a topic that is created again; see firstSequences.
-func (t *Table) SetImage(m metadata.Image) {
-	if t.image = m; t.produces.first.deleted == nil {
-		t.produces.first.restart(m)
+func (t *Table) SetImage(image metadata.Image) {
+	t.image = image
+	if t.produces.firstSequences.deletedTopics == nil {
+		t.produces.firstSequences.reset(image)
 	}
 }
 
 // SetBrokers sets this broker's registration and the list of brokers, ascending by id.
 // It must be called before the first Assign and after every change.
 func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
-	// again means that this broker has a new registration. Its follower replicas must then repeat their progress
-	// reports under the new broker epoch; Forget makes them do so.
-	again := t.node.Self == self && t.node.Epoch != epoch
-	t.brokers, t.disk.fullBrokers, t.dirFaults = brokers, 0, false
-	t.node.Self, t.node.Epoch, t.node.Brokers = self, epoch, make([]replica.Broker, len(brokers))
+	reregistered := t.node.Self == self && t.node.Epoch != epoch
+	t.brokers = brokers
+	t.disk.fullBrokers = 0
+	t.anyDirFault = false
+	t.node.Self, t.node.Epoch = self, epoch
+	t.node.Brokers = make([]replica.Broker, len(brokers))
 	for i := range brokers {
 		b := &brokers[i]
 		t.node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull}
-		t.dirFaults = t.dirFaults || b.DirFull || b.DirOffline
+		t.anyDirFault = t.anyDirFault || b.DirFull || b.DirOffline
 		if b.DiskFull || b.DirFull {
 			t.disk.fullBrokers++
 		}
 	}
+
 	// A change of brokers may let followers join or leave an ISR. An ISR that has all replicas is affected
 	// only by a full disk, so without one it suffices to review the under-replicated partitions.
 	affected := slices.Clone(t.isr.underReplicated)
 	if t.disk.fullBrokers > 0 {
-		affected = t.sorted()
+		affected = t.sortedPartitions()
 	}
 	for _, p := range affected {
-		t.isr.review(p, at, out)
+		t.isr.wakeReplica(p, at, out)
 	}
-	if again {
-		for _, p := range t.sorted() {
-			p.replica.Forget()
+
+	// The follower replicas must repeat their progress reports under a new broker epoch.
+	if reregistered {
+		for _, p := range t.sortedPartitions() {
+			p.replica.ResendProgress()
 			t.follower.reportProgress(p, at, out)
 		}
 	}
 }
 
 // Assign makes the broker leader or follower of a partition, or keeps it without a
-// leader. rec is the recovered log, or nil; only the first assignment uses it. A stale
+// leader. recovered is the recovered log, or nil; only the first assignment uses it. A stale
 // assignment is ignored.
-func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *Out) {
+func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment, out *Out) {
 	id := storage.LogID{Topic: a.Topic.ID, Partition: a.Partition.Index}
 	p := t.partition(id)
 	if p == nil {
-		p = t.open(a.Topic, id, a.Dir, rec, at, out)
+		p = t.openPartition(a.Topic, id, a.Dir, recovered, at, out)
 	}
-	was := p.observe()
-	mp := a.Partition
+	before := p.observeState()
+	state := a.Partition
+
 	// These two calls compare the new state with the old one, so they precede the change. The first counts
 	// elections and ISR changes. The second starts to report this log's position if the controller needs it
 	// to elect a leader among restarted replicas.
-	t.counters.assigned(p, mp, t.node.Self)
-	t.candidacies.assigned(p, mp, at.Now)
-	// Unless the assignment is stale, note whether the log may be discarded (expendable), and whether this
-	// broker has won an unclean election. A log may be discarded if the replica is not the leader and cannot
-	// be elected, being in neither the ISR nor the eligible leader replicas (ELR).
-	if mp.LeaderEpoch >= p.replica.Epoch() && mp.Epoch >= p.replica.PartitionEpoch() {
-		p.expendable = !slices.Contains(mp.ISR, t.node.Self) && !slices.Contains(mp.ELR, t.node.Self) && mp.Leader != t.node.Self
-		p.uncleanLeader = mp.Recovering && mp.Leader == t.node.Self
+	t.counters.countAssignment(p, state, t.node.Self)
+	t.candidacies.onAssign(p, state, at.Now)
+
+	// Unless the assignment is stale, note whether the log may be discarded, and whether this broker has won
+	// an unclean election. A log may be discarded if the replica is not the leader and cannot be elected,
+	// being in neither the ISR nor the eligible leader replicas (ELR).
+	if state.LeaderEpoch >= p.replica.Epoch() && state.Epoch >= p.replica.PartitionEpoch() {
+		p.outsideISRAndELR = !slices.Contains(state.ISR, t.node.Self) && !slices.Contains(state.ELR, t.node.Self) && state.Leader != t.node.Self
+		p.uncleanLeader = state.Recovering && state.Leader == t.node.Self
 	}
 	// A partition is offline if its log is corrupt. Becoming the leader ends that only if `pawl recover logs`
 	// has rebuilt the log and an operator has accepted the loss of records.
-	if p.offline != nil && mp.Leader == t.node.Self {
+	if p.offlineErr != nil && state.Leader == t.node.Self {
 		p.resumeAsLeader(out)
 	}
-	var ro replica.Out
+
 	// Replicas that a reassignment is still adding do not count towards the cap on MinISR.
-	p.replica.Assigned(&replica.Term{
-		Leader: mp.Leader, LeaderEpoch: mp.LeaderEpoch, Epoch: mp.Epoch, Replicas: mp.Replicas, ISR: mp.ISR, ELR: mp.ELR,
-		MinISR: max(1, min(a.MinISR, len(mp.Replicas)-len(mp.Adding))), Recovering: mp.Recovering,
-	}, t.nodeFor(p), at.Now, &ro)
-	if p.offline != nil && !p.expendable {
+	minISR := max(1, min(a.MinISR, len(state.Replicas)-len(state.Adding)))
+	var replicaOut replica.Out
+	p.replica.Assigned(&replica.PartitionState{
+		Leader: state.Leader, LeaderEpoch: state.LeaderEpoch, Epoch: state.Epoch, Replicas: state.Replicas, ISR: state.ISR, ELR: state.ELR,
+		MinISR: minISR, Recovering: state.Recovering,
+	}, t.nodeFor(p), at.Now, &replicaOut)
+	if p.offlineErr != nil && !p.outsideISRAndELR {
 		// The controller still counts on this corrupt replica. It may have added it to the ISR or ELR again
 		// before the last report of the corruption arrived, so repeat the report.
 		p.reportOffline(out)
 	}
 	// Carry out the replica's output, and tell the fetcher what to fetch from which leader.
-	t.apply(p, was, &ro, at, out)
+	t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	t.follower.updatePosition(p, at, out)
 }
 
-// open creates the state of a newly assigned partition.
-func (t *Table) open(top Topic, id storage.LogID, dir job.Dir, rec *storage.RecoveredLog, at Moment, out *Out) *Partition {
-	tp := t.topics[top.Name]
+// openPartition creates the state of a newly assigned partition.
+func (t *Table) openPartition(info Topic, id storage.LogID, dir job.Dir, recovered *storage.RecoveredLog, at Moment, out *Out) *Partition {
+	tp := t.topics[info.Name]
 	if tp == nil {
-		tp = &topic{Topic: top}
-		tp.readThrottles(t.node.Self)
-		t.topics[top.Name], t.ids[top.ID] = tp, tp
+		tp = &topic{Topic: info}
+		tp.parseThrottles(t.node.Self)
+		t.topics[info.Name] = tp
+		t.topicsByID[info.ID] = tp
 	}
-	assert.That(tp.ID == top.ID, "partition: duplicate topic name")
-	if n := int(id.Partition) + 1 - len(tp.partitions); n > 0 {
-		tp.partitions = append(tp.partitions, make([]*Partition, n)...)
+	assert.That(tp.ID == info.ID, "partition: duplicate topic name")
+	if missing := int(id.Partition) + 1 - len(tp.partitions); missing > 0 {
+		tp.partitions = append(tp.partitions, make([]*Partition, missing)...)
 	}
-	p := &Partition{index: id.Partition, topic: tp, dir: dir, listIndex: -1, reviewAt: clock.Never}
+	p := &Partition{index: id.Partition, topic: tp, dir: dir, underReplicatedIndex: -1, wakeAt: clock.Never}
 	tp.partitions[id.Partition] = p
-	tp.open++
+	tp.openCount++
 	t.dirOf(p).Replicas++
 	if m := &t.maintenance; m.expireAt == clock.Never {
-		m.expireAt = at.Now.Add(m.expireEvery)
+		m.expireAt = at.Now.Add(m.expiryInterval)
 	}
-	if rec == nil {
+	if recovered == nil {
 		p.replica = *replica.New(0, 0, 0, nil)
 	} else {
-		t.recover(p, rec, at, out)
+		t.initFromLog(p, recovered, at, out)
 	}
 	return p
 }
@@ -177,11 +188,13 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 		return
 	}
 	// If the topic acknowledged writes from the page cache and its flush settings become stricter, flush now.
-	if old := &tp.Config; old.PageCache && (!cfg.PageCache || cfg.FlushMillis < old.FlushMillis || cfg.FlushMessages < old.FlushMessages) {
+	old := &tp.Config
+	flushesSooner := !cfg.PageCache || cfg.FlushMillis < old.FlushMillis || cfg.FlushMessages < old.FlushMessages
+	if old.PageCache && flushesSooner {
 		t.maintenance.flushAt = at.Now
 	}
 	tp.Config = cfg
-	tp.readThrottles(t.node.Self)
+	tp.parseThrottles(t.node.Self)
 	// The set of throttled replicas may have changed, so re-examine all that wait for a throttle.
 	t.throttles.wake(true, at, out)
 	for _, p := range tp.partitions {
@@ -190,11 +203,11 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 		}
 		// Apply the new min.insync.replicas. If the image has a newer partition state than the replica, leave
 		// that to the next Assign, so that the minimum is not applied to an outdated ISR.
-		if mp, ok := t.image.Partition(tp.ID, p.index); ok && mp.Epoch <= p.replica.PartitionEpoch() {
-			was := p.observe()
-			var ro replica.Out
-			p.replica.SetMinISR(max(1, t.image.EffectiveMinISR(mp)), t.nodeFor(p), at.Now, &ro)
-			t.apply(p, was, &ro, at, out)
+		if state, ok := t.image.Partition(tp.ID, p.index); ok && state.Epoch <= p.replica.PartitionEpoch() {
+			before := p.observeState()
+			var replicaOut replica.Out
+			p.replica.SetMinISR(max(1, t.image.EffectiveMinISR(state)), t.nodeFor(p), at.Now, &replicaOut)
+			t.applyReplicaOutput(p, before, &replicaOut, at, out)
 		}
 	}
 }
@@ -211,23 +224,26 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	t.dirOf(p).Replicas--
 	tp := p.topic
 	tp.partitions[id.Partition] = nil
-	if tp.open--; tp.open == 0 {
+	tp.openCount--
+	if tp.openCount == 0 {
 		delete(t.topics, tp.Name)
-		delete(t.ids, tp.ID)
+		delete(t.topicsByID, tp.ID)
 	}
 	// Count the log's outstanding jobs, so that their results are discarded and not taken for those of a
-	// later replica of the partition. forget returns the number of those that advance the log start offset.
-	if n := p.replica.InFlight() + t.deletions.forget(p); n > 0 {
-		t.dirOf(p).staleResults[id] += n
+	// later replica of the partition.
+	outstandingJobs := p.replica.InFlight()
+	outstandingJobs += t.deletions.removePartition(p)
+	if outstandingJobs > 0 {
+		t.dirOf(p).staleResults[id] += outstandingJobs
 	}
 	// Fail the pending produces, stop replicating, and fail the delayed fetches.
-	var ro replica.Out
-	p.replica.Resign(err, &ro)
-	t.writer.acknowledge(ro.Done, out)
+	var replicaOut replica.Out
+	p.replica.Resign(err, &replicaOut)
+	t.writer.acknowledge(replicaOut.Done, out)
 	t.isr.schedule(p)
 	t.follower.updatePosition(p, at, out)
-	p.offline = err
-	t.fetches.notify(p, false, at, out)
+	p.offlineErr = err
+	t.fetches.notifyAll(p, at, out)
 	p.watch.Clear()
 	if remove {
 		t.submit(p, job.Delete{Log: id}, out)

@@ -19,9 +19,9 @@ const (
 // batchJobs submits the jobs that recompress produced batches or search them for invalid records. It
 // submits them in order and within the limits above.
 type batchJobs struct {
-	waiting []batchJob
-	running map[job.Ticket]batchJob
-	bytes   int64 // the sum of the reservations that have been taken
+	waiting       []batchJob
+	running       map[job.Ticket]batchJob
+	reservedBytes int64 // the sum of the reservations that have been taken
 }
 
 // A batchJob is a job for one batch of a Produce request. done is called exactly once, with the job's result
@@ -29,7 +29,7 @@ type batchJobs struct {
 type batchJob struct {
 	job     job.Job
 	ticket  job.Ticket
-	request *produce
+	request *pendingProduce
 	memory  *reservation // for the result, or nil
 	done    func(job.Result, Moment, *Out)
 }
@@ -43,48 +43,51 @@ type reservation struct {
 
 func (q *batchJobs) add(j batchJob, out *Out) {
 	q.waiting = append(q.waiting, j)
-	q.start(out)
+	q.startWaiting(out)
 }
 
-// start submits the waiting jobs that fit. One job always fits an empty budget.
-func (q *batchJobs) start(out *Out) {
+// startWaiting submits the waiting jobs that fit. One job always fits an empty budget.
+func (q *batchJobs) startWaiting(out *Out) {
 	for len(q.waiting) > 0 && len(q.running) < maxBatchJobs {
 		j := q.waiting[0]
 		if j.memory != nil {
-			if q.bytes > 0 && q.bytes+j.memory.bytes > maxBatchJobBytes {
+			if q.reservedBytes > 0 && q.reservedBytes+j.memory.bytes > maxBatchJobBytes {
 				return
 			}
-			q.bytes += j.memory.bytes
+			q.reservedBytes += j.memory.bytes
 		}
-		q.waiting[0], q.waiting = batchJob{}, q.waiting[1:]
+		q.waiting[0] = batchJob{}
+		q.waiting = q.waiting[1:]
 		q.running[j.ticket] = j
 		out.Jobs = append(out.Jobs, j.job)
 	}
 }
 
-func (q *batchJobs) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
+func (q *batchJobs) jobDone(ticket job.Ticket, res job.Result, at Moment, out *Out) {
 	j, ok := q.running[ticket]
 	assert.That(ok, "partition: batch job completed twice")
 	delete(q.running, ticket)
 	j.done(res, at, out)
-	q.start(out)
+	q.startWaiting(out)
 }
 
 // shrink reduces a reservation to bytes, and returns the rest to the budget.
 func (q *batchJobs) shrink(r *reservation, bytes int64) {
-	q.bytes, r.bytes = q.bytes-r.bytes+bytes, bytes
+	q.reservedBytes -= r.bytes - bytes
+	r.bytes = bytes
 }
 
 // release ends one use of a reservation.
 func (q *batchJobs) release(r *reservation, out *Out) {
-	if r.users--; r.users == 0 {
+	r.users--
+	if r.users == 0 {
 		q.shrink(r, 0)
-		q.start(out)
+		q.startWaiting(out)
 	}
 }
 
 // cancel completes with err the waiting jobs of the selected requests.
-func (q *batchJobs) cancel(selected func(*produce) bool, err error, at Moment, out *Out) {
+func (q *batchJobs) cancel(selected func(*pendingProduce) bool, err error, at Moment, out *Out) {
 	var cancelled []batchJob
 	q.waiting = slices.DeleteFunc(q.waiting, func(j batchJob) bool {
 		if !selected(j.request) {
@@ -99,5 +102,5 @@ func (q *batchJobs) cancel(selected func(*produce) bool, err error, at Moment, o
 		}
 		j.done(job.Result{Job: j.job, Err: err}, at, out)
 	}
-	q.start(out)
+	q.startWaiting(out)
 }

@@ -32,7 +32,7 @@ func TestRecompressedBatchesAreBounded(t *testing.T) {
 	for s.queue = appends; len(s.queue) > 0; {
 		s.run(1)
 	}
-	if got, held := s.table.Stats.BatchesIn, s.table.batchJobs.bytes; got != batches || held != 0 || len(s.table.recompressor.queues) > 0 {
+	if got, held := s.table.Stats.BatchesIn, s.table.batchJobs.reservedBytes; got != batches || held != 0 || len(s.table.recompressor.queues) > 0 {
 		t.Errorf("%d batches are stored, and %d bytes are still reserved", got, held)
 	}
 }

@@ -38,36 +38,40 @@ type candidacy struct {
 	since     clock.Instant
 }
 
-// assigned opens a candidacy if a partition's next state calls for one. It must be called before the
+// onAssign opens a candidacy if a partition's next state calls for one. It must be called before the
 // replica applies that state.
-func (c *candidacies) assigned(p *Partition, next *metadata.Partition, now clock.Instant) {
-	if next.Leader == metadata.NoNode && next.LeaderEpoch > p.replica.Epoch() && slices.Contains(next.Restarted, c.table.node.Self) {
-		c.open, c.reportAt = append(c.open, candidacy{p, next, now}), now
+func (c *candidacies) onAssign(p *Partition, next *metadata.Partition, now clock.Instant) {
+	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.replica.Epoch()
+	if becomesLeaderless && slices.Contains(next.Restarted, c.table.node.Self) {
+		c.open = append(c.open, candidacy{p, next, now})
+		c.reportAt = now
 	}
 }
 
 // report drops the candidacies that have ended and reports the logs of the others, except those that are
 // offline or have writes in flight.
 func (c *candidacies) report(now clock.Instant, out *Out) {
-	c.open = slices.DeleteFunc(c.open, func(o candidacy) bool {
-		return c.table.partition(o.partition.log()) != o.partition || o.partition.replica.Epoch() != o.state.LeaderEpoch
+	c.open = slices.DeleteFunc(c.open, func(cand candidacy) bool {
+		return !c.table.stillOpen(cand.partition) || cand.partition.replica.Epoch() != cand.state.LeaderEpoch
 	})
 	logs := make([]candidate.Log, 0, len(c.open))
-	for _, o := range c.open {
-		if p, r := o.partition, &o.partition.replica; p.offline == nil && r.InFlight() == 0 {
+	for _, cand := range c.open {
+		if p, r := cand.partition, &cand.partition.replica; p.offlineErr == nil && r.InFlight() == 0 {
 			last := replica.EpochStart{Epoch: record.NoEpoch}
 			if epochs := r.Epochs(); len(epochs) > 0 {
 				last = epochs[len(epochs)-1]
 			}
 			logs = append(logs, candidate.Log{
-				ID: p.log(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
-				Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), Waited: now.Sub(o.since),
+				ID: p.logID(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
+				Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), LeaderlessFor: now.Sub(cand.since),
 			})
 		}
 	}
 	out.Candidacies = candidate.Encode(logs) // an empty report lets the controller forget the last
 	if len(c.open) == 0 {
-		c.open, c.reportAt, c.warned = nil, clock.Never, false
+		c.open = nil
+		c.reportAt = clock.Never
+		c.warned = false
 		return
 	}
 	c.reportAt = now.Add(reportInterval + time.Duration(len(logs))*reportIntervalPerLog)
@@ -92,5 +96,8 @@ func (p *Partition) committedOldTail(now clock.Instant) bool {
 		return false
 	}
 	// This concerns a leader that has followers, and a follower that has reached its leader's high watermark.
-	return r.Followed() || r.Following() && r.Position(now).HighWatermark == r.HighWatermark()
+	if r.Following() {
+		return r.Position(now).HighWatermark == r.HighWatermark()
+	}
+	return r.HasFollowers()
 }

@@ -14,27 +14,27 @@ import (
 
 // catalog holds the open partitions and what the broker knows of the cluster.
 type catalog struct {
-	topics  map[string]*topic
-	ids     map[metadata.TopicID]*topic // the same topics
-	node    replica.Node
-	brokers []BrokerInfo // ascending by id
-	image   metadata.Image
-	lease   clock.Instant // consumers are served until then
+	topics     map[string]*topic
+	topicsByID map[metadata.TopicID]*topic // the same topics
+	node       replica.Node
+	brokers    []BrokerInfo // ascending by id
+	image      metadata.Image
+	leaseEnd   clock.Instant // consumers are served until then
 
-	dirFaults bool         // some broker has a full or offline directory
-	adjusted  replica.Node // the last result of nodeFor
+	anyDirFault  bool         // some broker has a full or offline directory
+	adjustedNode replica.Node // the last result of nodeFor
 }
 
 // find returns an open partition. An offline partition comes with its error.
 func (c *catalog) find(name string, index int32) (*Partition, error) {
 	if tp := c.topics[name]; tp != nil && index >= 0 && int(index) < len(tp.partitions) && tp.partitions[index] != nil {
 		p := tp.partitions[index]
-		return p, p.offline
+		return p, p.offlineErr
 	}
 	if err := metadata.ValidateTopicName(name); err != nil {
 		return nil, fmt.Errorf("%w: %v", metadata.ErrUnknownTopic, err)
 	}
-	if top, ok := c.image.Topic(name); ok && index >= 0 && index < top.Partitions {
+	if known, ok := c.image.Topic(name); ok && index >= 0 && index < known.Partitions {
 		return nil, fmt.Errorf("%w: this node has no replica of %s-%d", replica.ErrNotLeader, name, index)
 	}
 	return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, name, index)
@@ -43,20 +43,20 @@ func (c *catalog) find(name string, index int32) (*Partition, error) {
 // findByID is find for a topic that is named by its id.
 func (c *catalog) findByID(id metadata.TopicID, index int32) (*Partition, error) {
 	if p := c.partition(storage.LogID{Topic: id, Partition: index}); p != nil {
-		return p, p.offline
+		return p, p.offlineErr
 	}
-	top, ok := c.image.TopicByID(id)
+	known, ok := c.image.TopicByID(id)
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, id)
-	case index >= 0 && index < top.Partitions:
-		return nil, fmt.Errorf("%w: this node has no replica of %s-%d", replica.ErrNotLeader, top.Name, index)
+	case index >= 0 && index < known.Partitions:
+		return nil, fmt.Errorf("%w: this node has no replica of %s-%d", replica.ErrNotLeader, known.Name, index)
 	}
-	return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, top.Name, index)
+	return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, known.Name, index)
 }
 
-// led returns a partition that this broker leads, or nil.
-func (c *catalog) led(name string, index int32) *Partition {
+// findLeader returns a partition that this broker leads, or nil.
+func (c *catalog) findLeader(name string, index int32) *Partition {
 	if p, err := c.find(name, index); err == nil && p.replica.Leading() {
 		return p
 	}
@@ -65,14 +65,14 @@ func (c *catalog) led(name string, index int32) *Partition {
 
 // topicName returns the name of a topic, or "" if the id is unknown.
 func (c *catalog) topicName(id metadata.TopicID) string {
-	if top, ok := c.image.TopicByID(id); ok {
-		return top.Name
+	if known, ok := c.image.TopicByID(id); ok {
+		return known.Name
 	}
 	return ""
 }
 
-// entryOf is find for an entry of a fetch session.
-func (c *catalog) entryOf(e *session.Entry, version int16) (*Partition, error) {
+// findByEntry is find for an entry of a fetch session.
+func (c *catalog) findByEntry(e *session.Entry, version int16) (*Partition, error) {
 	if version >= topicIDVersion {
 		return c.findByID(e.Topic().ID, e.Index())
 	}
@@ -81,15 +81,19 @@ func (c *catalog) entryOf(e *session.Entry, version int16) (*Partition, error) {
 
 // partition returns the open partition of a log, or nil.
 func (c *catalog) partition(id storage.LogID) *Partition {
-	tp := c.ids[id.Topic]
+	tp := c.topicsByID[id.Topic]
 	if tp == nil || id.Partition < 0 || int(id.Partition) >= len(tp.partitions) {
 		return nil
 	}
 	return tp.partitions[id.Partition]
 }
 
-// sorted lists the open partitions by topic name and index.
-func (c *catalog) sorted() []*Partition {
+// stillOpen reports whether p has not been dropped. The broker may have a newer replica of the same
+// partition, which is another Partition.
+func (c *catalog) stillOpen(p *Partition) bool { return c.partition(p.logID()) == p }
+
+// sortedPartitions lists the open partitions by topic name and index.
+func (c *catalog) sortedPartitions() []*Partition {
 	var out []*Partition
 	for _, name := range sortedKeys(c.topics) {
 		for _, p := range c.topics[name].partitions {
@@ -119,32 +123,34 @@ func (c *catalog) brokerOf(p *Partition, id metadata.NodeID) *BrokerInfo {
 	if b == nil || c.image.LogDirs(id) == nil {
 		return b
 	}
-	adjusted, dir := *b, c.image.DirState(id, p.topic.ID, p.index)
-	adjusted.Active, adjusted.DiskFull = b.Active && !dir.Offline, dir.Full
+	dir := c.image.DirState(id, p.topic.ID, p.index)
+	adjusted := *b
+	adjusted.Active = b.Active && !dir.Offline
+	adjusted.DiskFull = dir.Full
 	return &adjusted
 }
 
 // nodeFor returns the cluster state to pass to p's replica, with each broker adjusted by brokerOf. The
 // result is valid until the next call.
 func (c *catalog) nodeFor(p *Partition) *replica.Node {
-	if !c.dirFaults {
+	if !c.anyDirFault {
 		return &c.node
 	}
-	brokers := append(c.adjusted.Brokers[:0], c.node.Brokers...)
+	brokers := append(c.adjustedNode.Brokers[:0], c.node.Brokers...)
 	for i := range c.brokers {
 		if b := &c.brokers[i]; b.DirFull || b.DirOffline {
 			b = c.brokerOf(p, b.Node)
 			brokers[i].Active, brokers[i].DiskFull = b.Active, b.DiskFull
 		}
 	}
-	c.adjusted = c.node
-	c.adjusted.Brokers = brokers
-	return &c.adjusted
+	c.adjustedNode = c.node
+	c.adjustedNode.Brokers = brokers
+	return &c.adjustedNode
 }
 
-// leased reports whether the broker holds the controller's lease, during which no other broker can take
+// hasLease reports whether the broker holds the controller's lease, during which no other broker can take
 // over its partitions. Reads then need no confirmation of leadership.
-func (c *catalog) leased(at Moment) bool { return at.Now < c.lease }
+func (c *catalog) hasLease(at Moment) bool { return at.Now < c.leaseEnd }
 
 // cleanupEnabled reports whether the cluster's feature level allows retention,
 // compaction and the formats that they need.

@@ -31,15 +31,15 @@ type logCleaner struct {
 	backoff                                  time.Duration // the interval between scans
 	memoryBytes, bufferBytes, bytesPerSecond int64
 
-	wakeAt     clock.Instant
-	scanAt     clock.Instant // when all logs are next examined
-	queue      []*Partition  // logs that may be due
-	progressed bool          // a non-internal log has left the queue since the last scan
-	rolling    []*Partition  // logs with an outstanding job.Roll, in order
-	pass       *cleanerPass  // nil between passes
-	busy       bool          // a Compact, Swap or StopCompaction is outstanding
-	active     bool          // a directory's store holds memory or files for compaction
-	dir        job.Dir       // that directory
+	wakeAt          clock.Instant
+	scanAt          clock.Instant // when all logs are next examined
+	queue           []*Partition  // logs that may be due
+	dequeuedUserLog bool          // a non-internal log has left the queue since the last scan
+	rolling         []*Partition  // logs with an outstanding job.Roll, in order
+	pass            *cleanerPass  // nil between passes
+	jobInFlight     bool          // a Compact, Swap or StopCompaction is outstanding
+	holdsResources  bool          // a directory's store holds memory or files for compaction
+	dir             job.Dir       // that directory
 }
 
 // cleanerPass is the compaction of one log.
@@ -55,17 +55,18 @@ type cleanerPass struct {
 	outputBytes int64 // written since the last swap
 }
 
-func (c *logCleaner) configure(b metadata.BrokerConfig, now clock.Instant) {
-	c.enabled = b.Bool("log.cleaner.enable") && b.Int("log.cleaner.threads") > 0
-	c.backoff = max(millis(b.Int("log.cleaner.backoff.ms")), minInterval)
-	c.memoryBytes, c.bufferBytes = b.Int("log.cleaner.dedupe.buffer.size"), b.Int("log.cleaner.io.buffer.size")
-	c.bytesPerSecond = b.Millionths("log.cleaner.io.max.bytes.per.second") / 1_000_000
+func (c *logCleaner) configure(cfg metadata.BrokerConfig, now clock.Instant) {
+	c.enabled = cfg.Bool("log.cleaner.enable") && cfg.Int("log.cleaner.threads") > 0
+	c.backoff = max(millis(cfg.Int("log.cleaner.backoff.ms")), minInterval)
+	c.memoryBytes = cfg.Int("log.cleaner.dedupe.buffer.size")
+	c.bufferBytes = cfg.Int("log.cleaner.io.buffer.size")
+	c.bytesPerSecond = cfg.Millionths("log.cleaner.io.max.bytes.per.second") / 1_000_000
 	c.scanAt = min(c.scanAt, now.Add(min(c.backoff, initialDelay)))
 	c.wakeAt = min(c.wakeAt, max(c.scanAt, now))
 }
 
 func (c *logCleaner) nextWake() clock.Instant {
-	if c.busy || len(c.rolling) > 0 {
+	if c.jobInFlight || len(c.rolling) > 0 {
 		return clock.Never
 	}
 	return c.wakeAt
@@ -75,19 +76,19 @@ func (c *logCleaner) nextWake() clock.Instant {
 // for a split, which frees the deleted part of a segment (reclaim.go). The store must not be closed before
 // its result.
 func (t *Table) Compacting() bool {
-	return t.cleaner.busy || t.repairs.writing() || t.reclaimer.current != nil
+	return t.cleaner.jobInFlight || t.repairer.isWriting() || t.reclaimer.current != nil
 }
 
-// abandon ends a pass over p at its next step, because a repair or a split replaces one of its inputs.
-func (c *logCleaner) abandon(p *Partition) {
+// abandonPass ends a pass over p at its next step, because a repair or a split replaces one of its inputs.
+func (c *logCleaner) abandonPass(p *Partition) {
 	if c.pass != nil && c.pass.partition == p {
 		c.pass.abandoned = true
 	}
 }
 
-// reach returns the offset below which the running pass compacts p, or 0 if no pass does. The pass may
+// passLimit returns the offset below which the running pass compacts p, or 0 if no pass does. The pass may
 // remove a record in favour of any later one below that offset.
-func (c *logCleaner) reach(p *Partition) record.Offset {
+func (c *logCleaner) passLimit(p *Partition) record.Offset {
 	if c.pass == nil || c.pass.partition != p {
 		return 0
 	}
@@ -98,34 +99,43 @@ func (c *logCleaner) reach(p *Partition) record.Offset {
 func (c *logCleaner) wake(at Moment, out *Out) {
 	// Without the controller, cleanup.policy may be out of date, and without the cluster time (0) no
 	// tombstone can be dated. Compaction then pauses, and looks again after retryDelay.
-	switch running, stale := c.continues(at, out), at.Cluster == 0 || !c.table.MetadataRecent(at.Now); {
+	stale := at.Cluster == 0 || !c.table.MetadataRecent(at.Now)
+	c.checkPass(at, out)
+	running := c.pass != nil
+	switch {
 	case running && stale:
 		c.wakeAt = at.Now.Add(retryDelay)
 		return
 	case running:
 		c.step(nil, at, out)
 		return
-	case stale && slices.ContainsFunc(c.table.dirs, c.allowed):
+	case stale && slices.ContainsFunc(c.table.dirs, c.canCompactIn):
 		c.sleep(at.Now.Add(retryDelay), out)
 		return
 	}
+
 	// A scan puts the internal logs first. So that they cannot starve the others, it is put off until some
 	// other log has had its turn or the queue is empty.
-	if (len(c.queue) == 0 || c.progressed) && at.Now >= c.scanAt {
-		if c.scan(at, out); len(c.rolling) > 0 { // continue once the segments are sealed
+	if (len(c.queue) == 0 || c.dequeuedUserLog) && at.Now >= c.scanAt {
+		c.scan(at, out)
+		if len(c.rolling) > 0 { // continue once the segments are sealed
 			return
 		}
 	}
+
 	// Start a pass over the first queued log that still needs one.
 	for len(c.queue) > 0 {
 		p := c.queue[0]
-		if c.active && p.dir != c.dir {
+		if c.holdsResources && p.dir != c.dir {
 			c.sleep(at.Now, out) // one store at a time holds the cleaner's memory
 			return
 		}
-		c.queue, c.progressed = c.queue[1:], c.progressed || !metadata.IsInternal(p.topic.Name)
-		if limit := c.due(p, at).Limit; limit > 0 {
-			c.start(p, limit, at, out)
+		c.queue = c.queue[1:]
+		if !metadata.IsInternal(p.topic.Name) {
+			c.dequeuedUserLog = true
+		}
+		if limit := c.dueWork(p, at).Limit; limit > 0 {
+			c.startPass(p, limit, at, out)
 			return
 		}
 	}
@@ -135,45 +145,50 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 
 // sleep sets the next wake-up, and has the store release what it holds for compaction.
 func (c *logCleaner) sleep(until clock.Instant, out *Out) {
-	if c.wakeAt = until; c.active {
-		c.active = false
+	c.wakeAt = until
+	if c.holdsResources {
+		c.holdsResources = false
 		c.submit(job.StopCompaction{}, out)
 	}
 }
 
 func (c *logCleaner) submit(j job.Job, out *Out) {
-	c.busy = true
+	c.jobInFlight = true
 	out.Jobs = append(out.Jobs, job.In(c.dir, j))
 }
 
-// allowed reports whether the node may compact in a directory. Compaction is an essential write, which may
+// canCompactIn reports whether the node may compact in a directory. Compaction is an essential write, which may
 // use half of the disk reserve (Allows(true)). It is pointless while the store cannot remove the replaced
-// files (filesPinned).
-func (c *logCleaner) allowed(d *directory) bool {
+// files.
+func (c *logCleaner) canCompactIn(d *directory) bool {
 	t := c.table
-	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && d.Online() && d.Space.Allows(true) && !d.filesPinned()
+	enabled := c.enabled && !t.maintenance.stopped && t.cleanupEnabled()
+	return enabled && d.Online() && d.Space.AllowsWrite(true) && !d.fileRemovalBlocked()
 }
 
-// eligible reports whether p may be compacted now. It must belong to a compacted topic, be open and in
+// canCompact reports whether p may be compacted now. It must belong to a compacted topic, be open and in
 // service, and no truncation, repair, split or move may be working on its segments.
-func (c *logCleaner) eligible(p *Partition) bool {
-	return p.topic.Config.Compact && p.offline == nil && !p.resetting && !c.table.repairs.rewrites(p) && c.table.reclaimer.current != p &&
-		!c.table.mover.moves(p) && c.table.partition(p.log()) == p && c.allowed(c.table.dirOf(p))
+func (c *logCleaner) canCompact(p *Partition) bool {
+	t := c.table
+	if !p.topic.Config.Compact || p.offlineErr != nil {
+		return false
+	}
+	segmentsInUse := p.truncating || t.repairer.isRewriting(p) || t.reclaimer.current == p || t.mover.isMoving(p)
+	return !segmentsInUse && t.stillOpen(p) && c.canCompactIn(t.dirOf(p))
 }
 
-// continues reports whether there is a pass, after abandoning one that must not go on.
-func (c *logCleaner) continues(at Moment, out *Out) bool {
+// checkPass ends a running pass that must not go on.
+func (c *logCleaner) checkPass(at Moment, out *Out) {
 	// If the disk has no room left, the pass must end. It counts as the cause, and backs off, if its output
 	// has taken over a third of the space that was free when it began. Otherwise the next check abandons it
 	// without a backoff.
-	if c.pass != nil && !c.table.dirs[c.dir].Space.Allows(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
+	if c.pass != nil && !c.table.dirs[c.dir].Space.AllowsWrite(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
 		c.outOfSpace(at, out)
 	}
-	if s := c.pass; s != nil && (s.abandoned || !c.eligible(s.partition) || s.config != s.partition.topic.Config) {
+	if pass := c.pass; pass != nil && (pass.abandoned || !c.canCompact(pass.partition) || pass.config != pass.partition.topic.Config) {
 		assert.Reached("partition: compaction abandoned")
 		c.pass = nil
 	}
-	return c.pass != nil
 }
 
 // spaceBackoff is how long a log whose output did not fit waits, unless space is freed.
@@ -183,19 +198,23 @@ const spaceBackoff = time.Hour
 // producers. The log therefore waits for spaceBackoff, or until the free space exceeds that at the start of
 // the pass by a quarter of the output.
 func (c *logCleaner) outOfSpace(at Moment, out *Out) {
-	s, x := c.pass, c.pass.partition.extra()
-	x.compactAfter, x.compactFreeBytes = at.Now.Add(spaceBackoff), s.freeBytes+s.outputBytes/4
-	c.fail(fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w", s.outputBytes, storage.ErrNoSpace), at, out)
+	pass := c.pass
+	rare := pass.partition.ensureRare()
+	rare.compactAfter = at.Now.Add(spaceBackoff)
+	rare.compactFreeBytes = pass.freeBytes + pass.outputBytes/4
+	c.failPass(fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w", pass.outputBytes, storage.ErrNoSpace), at, out)
 }
 
-// due returns the compaction work that p needs now; a Limit of 0 means none. There is none while p backs off
+// dueWork returns the compaction work that p needs now; a Limit of 0 means none. There is none while p backs off
 // for lack of space (see outOfSpace). On a full disk, min.cleanable.dirty.ratio is disregarded.
-func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
+func (c *logCleaner) dueWork(p *Partition, at Moment) cleanup.Work {
 	space := c.table.spaceOf(p)
-	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && space.Total() > 0 && space.Free() < x.compactFreeBytes {
+	rare := p.rare
+	waitsForSpace := rare != nil && at.Now < rare.compactAfter && space.Total() > 0 && space.Free() < rare.compactFreeBytes
+	if !c.canCompact(p) || waitsForSpace {
 		return cleanup.Work{}
 	}
-	return p.cleanupLog().Compaction(at.Cluster, c.purgeLimit(p), space.Full())
+	return p.cleanupLog().DueCompaction(at.Cluster, c.purgeLimit(p), space.Full())
 }
 
 // scan queues the logs that are due and rolls the active segments that are overdue.
@@ -210,14 +229,17 @@ func (c *logCleaner) scan(at Moment, out *Out) {
 	for i, p := range c.queue {
 		priority[p] = math.MaxInt64 - 1 - int64(i)
 	}
-	c.queue, c.scanAt, c.progressed = nil, at.Now.Add(c.backoff), false
-	for _, p := range c.table.sorted() {
-		roll := c.eligible(p) && p.cleanupLog().RollDue(at.Cluster)
-		if roll {
+	c.queue = nil
+	c.scanAt = at.Now.Add(c.backoff)
+	c.dequeuedUserLog = false
+	for _, p := range c.table.sortedPartitions() {
+		rollDue := c.canCompact(p) && p.cleanupLog().RollDue(at.Cluster)
+		if rollDue {
 			c.roll(p, out)
 		}
-		switch work := c.due(p, at); {
-		case !roll && work.Limit == 0:
+		work := c.dueWork(p, at)
+		switch {
+		case !rollDue && work.Limit == 0:
 			continue
 		case metadata.IsInternal(p.topic.Name):
 			priority[p] = math.MaxInt64
@@ -236,7 +258,7 @@ func (c *logCleaner) scan(at Moment, out *Out) {
 // forced to start over again and again.
 func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 	limit := p.replica.HighWatermark()
-	p.replica.Lags(func(l replica.Lag) {
+	p.replica.EachFollower(func(l replica.FollowerStatus) {
 		if b := c.table.brokerOf(p, l.Node); b != nil && b.Active && !b.DiskFull {
 			limit = min(limit, l.Durable)
 		}
@@ -249,11 +271,12 @@ func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 // delete.retention.ms. The correction is bounded, because the local clock may be wrong.
 func tombstoneMillis(retentionMillis int64, at Moment) int64 {
 	const maxLagMillis = 30_000
-	return retentionMillis + min(max(int64(at.Wall-at.Cluster), 0), maxLagMillis, math.MaxInt64-retentionMillis)
+	lagMillis := min(max(int64(at.Wall-at.Cluster), 0), maxLagMillis)
+	return retentionMillis + min(lagMillis, math.MaxInt64-retentionMillis) // saturates
 }
 
-// start begins a pass over p below the offset limit.
-func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Out) {
+// startPass begins a pass over p below the offset limit.
+func (c *logCleaner) startPass(p *Partition, limit record.Offset, at Moment, out *Out) {
 	cfg := p.topic.Config
 	plan := &storage.CompactionPlan{
 		View: p.view, Limit: limit, Aborted: p.producers.Aborted(), PurgeLimit: c.purgeLimit(p), Now: at.Cluster,
@@ -266,7 +289,8 @@ func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Ou
 		// Old records would never expire if they kept being merged with new ones.
 		plan.MergeMillis = min(cfg.SegmentMillis, cfg.RetentionMillis)
 	}
-	c.pass, c.active = &cleanerPass{partition: p, config: cfg, limit: limit, freeBytes: c.table.spaceOf(p).Free()}, true
+	c.pass = &cleanerPass{partition: p, config: cfg, limit: limit, freeBytes: c.table.spaceOf(p).Free()}
+	c.holdsResources = true
 	c.dir = p.dir
 	c.step(plan, at, out)
 }
@@ -274,74 +298,80 @@ func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Ou
 // step submits the next step of the pass. plan is nil except in the first.
 func (c *logCleaner) step(plan *storage.CompactionPlan, at Moment, out *Out) {
 	c.pass.stepAt = at.Now
-	c.submit(job.Compact{Log: c.pass.partition.log(), Plan: plan}, out)
+	c.submit(job.Compact{Log: c.pass.partition.logID(), Plan: plan}, out)
 }
 
-// done takes the result of one of the cleaner's jobs.
-func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
-	c.busy, c.wakeAt = false, max(c.wakeAt, at.Now)
+// jobDone takes the result of one of the cleaner's jobs.
+func (c *logCleaner) jobDone(res job.Result, at Moment, out *Out) {
+	c.jobInFlight = false
+	c.wakeAt = max(c.wakeAt, at.Now)
 	switch res.Job.(type) {
 	case job.StopCompaction:
 		return
 	case job.Swap:
-		c.adopt(c.pass.partition, res)
+		c.updateView(c.pass.partition, res)
 		// The log's size has changed, which invalidates a running search for expired records.
-		c.table.expiries.cancel(c.pass.partition)
+		c.table.partialRetention.cancel(c.pass.partition)
 		c.pass.outputBytes = 0
 	case job.Compact:
-		c.account(res.Progress, at)
+		c.recordProgress(res.Progress, at)
 		c.pass.done = res.Progress.Done
 	}
+	if res.Err != nil {
+		c.failPass(res.Err, at, out)
+		return
+	}
+	c.checkPass(at, out)
 	// Unless a swap is needed, the next step is left to wake, which honours the throttle.
 	switch {
-	case res.Err != nil:
-		c.fail(res.Err, at, out)
-	case !c.continues(at, out): // the pass was abandoned
+	case c.pass == nil: // it was abandoned
 	case res.Progress.Swap:
-		c.submit(job.Swap{Log: c.pass.partition.log()}, out)
+		c.submit(job.Swap{Log: c.pass.partition.logID()}, out)
 	case c.pass.done:
-		c.finish(out)
+		c.finishPass(out)
 	}
 }
 
 // roll seals the active segment of p.
 func (c *logCleaner) roll(p *Partition, out *Out) {
 	c.rolling = append(c.rolling, p)
-	c.table.submit(p, job.Roll{Log: p.log()}, out)
+	c.table.submit(p, job.Roll{Log: p.logID()}, out)
 }
 
-// rolled takes the result of a job.Roll.
-func (c *logCleaner) rolled(res job.Result, at Moment) {
+// rollDone takes the result of a job.Roll.
+func (c *logCleaner) rollDone(res job.Result, at Moment) {
 	// The results of one directory arrive in order, so this one is for its oldest outstanding roll.
 	i := slices.IndexFunc(c.rolling, func(p *Partition) bool { return p.dir == res.Dir })
-	c.adopt(c.rolling[i], res)
-	c.rolling, c.wakeAt = slices.Delete(c.rolling, i, i+1), max(c.wakeAt, at.Now)
+	c.updateView(c.rolling[i], res)
+	c.rolling = slices.Delete(c.rolling, i, i+1)
+	c.wakeAt = max(c.wakeAt, at.Now)
 }
 
-// adopt takes the view of the log that a roll or a swap has left, unless p has been closed meanwhile.
-func (c *logCleaner) adopt(p *Partition, res job.Result) {
-	if res.Err == nil && c.table.partition(p.log()) == p {
+// updateView takes the view of the log that a roll or a swap has left, unless p has been closed meanwhile.
+func (c *logCleaner) updateView(p *Partition, res job.Result) {
+	if res.Err == nil && c.table.stillOpen(p) {
 		p.view = res.View
 	}
 }
 
-// account counts the I/O of a step and delays the next one to honour the throttle.
-func (c *logCleaner) account(progress storage.CompactionProgress, at Moment) {
+// recordProgress counts the I/O of a step and delays the next one to honour the throttle.
+func (c *logCleaner) recordProgress(progress storage.CompactionProgress, at Moment) {
 	t := c.table
 	t.Stats.CleanerReadBytes += progress.ReadBytes
 	t.Stats.CleanerWrittenBytes += progress.WrittenBytes
 	c.pass.outputBytes += progress.WrittenBytes
 	// The size of a step's output is known only afterwards, so it is counted as issued and completed at once.
-	t.dirs[c.dir].Space.Issued(progress.WrittenBytes)
-	t.dirs[c.dir].Space.Completed(progress.WrittenBytes, at.Now)
+	t.dirs[c.dir].Space.WriteSubmitted(progress.WrittenBytes)
+	t.dirs[c.dir].Space.WriteCompleted(progress.WrittenBytes, at.Now)
 	micros := (progress.ReadBytes + progress.WrittenBytes) * 1_000_000 / c.bytesPerSecond
 	c.wakeAt = max(at.Now, c.pass.stepAt.Add(time.Duration(micros)*time.Microsecond))
 }
 
-// finish ends a completed pass. If the log is not yet clean up to the pass's limit, the next scan is brought
+// finishPass ends a completed pass. If the log is not yet clean up to the pass's limit, the next scan is brought
 // forward.
-func (c *logCleaner) finish(out *Out) {
-	p, clean := c.pass.partition, c.pass.partition.view.Compaction().Clean
+func (c *logCleaner) finishPass(out *Out) {
+	p := c.pass.partition
+	clean := p.view.Compaction().Clean
 	if clean < c.pass.limit {
 		assert.Reached("partition: compaction needs another pass")
 		c.scanAt = min(c.scanAt, c.wakeAt)
@@ -352,11 +382,12 @@ func (c *logCleaner) finish(out *Out) {
 		Attrs: append(p.attrs(), slog.Int64("offset", int64(clean)), slog.Int64("bytes", p.view.Size()))})
 }
 
-// fail ends the pass. The next scan tries the log again. It is not counted as a failure if the log was
+// failPass ends the pass. The next scan tries the log again. It is not counted as a failure if the log was
 // truncated, deleted or closed during the pass.
-func (c *logCleaner) fail(err error, at Moment, out *Out) {
+func (c *logCleaner) failPass(err error, at Moment, out *Out) {
 	t, p := c.table, c.pass.partition
-	if c.pass = nil; errors.Is(err, storage.ErrGone) || t.partition(p.log()) != p {
+	c.pass = nil
+	if errors.Is(err, storage.ErrGone) || !t.stillOpen(p) {
 		return
 	}
 	t.Stats.CompactionFailures++

@@ -46,7 +46,7 @@ type member struct {
 	table     *Table
 	fetcher   *fetcher.Fetcher
 	queue     []job.Job
-	flights   []*job.Flight
+	flights   []*job.InFlightCommit
 	progress  []ProgressTo
 	checks    []Check
 	proposals []ISRProposal
@@ -97,7 +97,7 @@ func (c *cluster) start(n *member) {
 	fc := fetcher.DefaultConfig()
 	fc.Self = n.id
 	n.fetcher = fetcher.New(fc)
-	n.fetcher.Register(n.epoch)
+	n.fetcher.SetBrokerEpoch(n.epoch)
 	n.queue, n.flights, n.progress, n.proposals = nil, nil, nil, nil
 	var out Out
 	n.table.SetBrokers(n.id, n.epoch, c.brokers, c.at, &out)
@@ -164,7 +164,7 @@ func (c *cluster) reply(n *member, r Reply) {
 	fmt.Fprintf(&c.sb, "%d answers %d:%s\n", n.id, from.from, fetchedText(f))
 	to := c.nodes[from.from]
 	var fo fetcher.Out
-	to.fetcher.Answer(n.id, from.seq, f, nil, c.at.Now, &fo)
+	to.fetcher.HandleResponse(n.id, from.seq, f, nil, c.at.Now, &fo)
 	c.fetched(to, &fo)
 }
 
@@ -414,7 +414,7 @@ func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
 			c.t.Fatal(err)
 		}
 	case "spoil": // as a read that met damage would
-		n.table.markOffline(n.table.partition(clusterLog), &storage.DamageError{File: "f", What: "rot"}, c.at, out)
+		n.table.takeOfflineForRecopy(n.table.partition(clusterLog), &storage.DamageError{File: "f", What: "rot"}, c.at, out)
 	case "checkpoint":
 		snapshots := n.table.Snapshots()
 		fmt.Fprintf(&c.sb, "%d: checkpoint of %d logs\n", n.id, len(snapshots))
@@ -430,7 +430,7 @@ func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
 	case "drop":
 		n.table.Drop(clusterLog, true, metadata.ErrUnknownTopic, c.at, out)
 	case "census":
-		fmt.Fprintf(&c.sb, "%+v\n", n.table.Census())
+		fmt.Fprintf(&c.sb, "%+v\n", n.table.CountStates())
 	case "status":
 		for _, s := range n.table.Status() {
 			fmt.Fprintf(&c.sb, "log [%d,%d) on disk %d hw=%d epochs=%v leads=%t settled=%t in-sync=%t damage=%v producers=%d\n",
@@ -464,7 +464,7 @@ func (c *cluster) broker(d *datadriven.TestData) {
 		d.ScanArgs(c.t, "rack", &b.Rack)
 	}
 	c.nodes[b.Node].epoch = b.Epoch
-	c.nodes[b.Node].fetcher.Register(b.Epoch)
+	c.nodes[b.Node].fetcher.SetBrokerEpoch(b.Epoch)
 	for _, id := range []metadata.NodeID{1, 2, 3} {
 		var out Out
 		n := c.nodes[id]
@@ -523,7 +523,7 @@ func (c *cluster) write(n *member, count int) {
 func (c *cluster) sayProgress(n *member, d *datadriven.TestData) {
 	said := n.progress
 	n.progress = nil
-	for _, r := range Reports(n.id, n.epoch, said) {
+	for _, r := range GroupProgress(n.id, n.epoch, said) {
 		if d.HasArg("lost") {
 			continue
 		}
@@ -549,5 +549,5 @@ func (c *cluster) decide(n *member, d *datadriven.TestData, out *Out) {
 	case d.HasArg("gone"):
 		err = wire.ErrPeerGone
 	}
-	n.table.ISRDecided(p, err, c.at, out)
+	n.table.HandleISROutcome(p, err, c.at, out)
 }

@@ -27,8 +27,8 @@ const (
 	// checkDelay is the time from a request to its first check. Requests that arrive within it share the
 	// check.
 	checkDelay = time.Millisecond
-	// checkRetry is how often checks are repeated while requests wait.
-	checkRetry = 250 * time.Millisecond
+	// checkRetryInterval is how often checks are repeated while requests wait.
+	checkRetryInterval = 250 * time.Millisecond
 
 	defaultConfirmTimeout = 3 * time.Second
 )
@@ -36,39 +36,39 @@ const (
 // confirmer holds the requests that wait for their partitions to be confirmed, and sends the checks for them.
 type confirmer struct {
 	table   *Table
-	waiting []*barrier    // oldest first
-	checkAt clock.Instant // when checks are next sent
+	waiting []*unconfirmedRequest // oldest first
+	checkAt clock.Instant         // when checks are next sent
 }
 
-// A barrier is a request that waits for its partitions to be confirmed.
-type barrier struct {
+// An unconfirmedRequest is a request that waits for its partitions to be confirmed.
+type unconfirmedRequest struct {
 	arrived    clock.Instant
-	checked    clock.Instant // when checks were last sent for it; 0 if never
+	checkedAt  clock.Instant // when checks were last sent for it; 0 if never
 	partitions []*Partition  // not confirmed yet
 	// resume continues the request. It is nil once it has been called.
 	resume func(Moment, *Out)
 }
 
-// leadership is what a partition's replicas have confirmed in one leader epoch.
-type leadership struct {
-	epoch     record.LeaderEpoch
-	confirmed map[metadata.NodeID]clock.Instant // send time of each replica's last confirmed check
-	failed    clock.Instant                     // arrival of the last request that timed out, or -1
+// leaderConfirmations is what a partition's replicas have confirmed in one leader epoch.
+type leaderConfirmations struct {
+	epoch       record.LeaderEpoch
+	confirmedAt map[metadata.NodeID]clock.Instant // send time of each replica's last confirmed check
+	timedOutAt  clock.Instant                     // arrival of the last request that timed out, or -1
 }
 
-// leadership returns the confirmations of the current leader epoch. It discards those of an earlier one.
-func (p *Partition) leadership() *leadership {
-	x := p.extra()
-	if x.checks == nil || x.checks.epoch != p.replica.Epoch() {
-		x.checks = &leadership{epoch: p.replica.Epoch(), confirmed: map[metadata.NodeID]clock.Instant{}, failed: -1}
+// confirmations returns the confirmations of the current leader epoch. It discards those of an earlier one.
+func (p *Partition) confirmations() *leaderConfirmations {
+	rare := p.ensureRare()
+	if rare.confirmations == nil || rare.confirmations.epoch != p.replica.Epoch() {
+		rare.confirmations = &leaderConfirmations{epoch: p.replica.Epoch(), confirmedAt: map[metadata.NodeID]clock.Instant{}, timedOutAt: -1}
 	}
-	return x.checks
+	return rare.confirmations
 }
 
-// electable calls f for each other replica that could become the next leader: those that are or may be in the
+// eachElectable calls f for each other replica that could become the next leader: those that are or may be in the
 // ISR or ELR (MayLead), or all if the topic allows unclean elections.
-func (p *Partition) electable(f func(metadata.NodeID)) {
-	p.replica.Lags(func(l replica.Lag) {
+func (p *Partition) eachElectable(f func(metadata.NodeID)) {
+	p.replica.EachFollower(func(l replica.FollowerStatus) {
 		if l.MayLead || p.topic.Config.UncleanLeaderAllowed {
 			f(l.Node)
 		}
@@ -79,73 +79,82 @@ func (c *confirmer) timeout() time.Duration {
 	return cmp.Or(c.table.cfg.ConfirmTimeout, defaultConfirmTimeout)
 }
 
-// checkable reports whether checks can confirm p: this broker leads it, and all brokers know LeaderCheck.
-func (c *confirmer) checkable(p *Partition) bool {
+// canCheck reports whether checks can confirm p: this broker leads it, and all brokers know LeaderCheck.
+func (c *confirmer) canCheck(p *Partition) bool {
 	return p.replica.Leading() && c.table.image.FeatureLevel() >= metadata.LevelAvailability
 }
 
-// current reports whether p is confirmed for a request that arrived at the given time.
-func (c *confirmer) current(p *Partition, arrived clock.Instant) bool {
-	if arrived < c.table.lease {
+// confirmedSince reports whether p is confirmed for a request that arrived at the given time.
+func (c *confirmer) confirmedSince(p *Partition, arrived clock.Instant) bool {
+	if arrived < c.table.leaseEnd {
 		return true
 	}
-	ok := c.checkable(p)
-	p.electable(func(node metadata.NodeID) { ok = ok && arrived < p.leadership().confirmed[node] })
-	return ok
+	confirmed := c.canCheck(p)
+	p.eachElectable(func(node metadata.NodeID) { confirmed = confirmed && arrived < p.confirmations().confirmedAt[node] })
+	return confirmed
 }
 
-// await calls resume once the partitions are confirmed, or it has given up on them. resume must call current
-// to tell the two apart. It may run before await returns. Nil partitions are ignored, and await takes
-// ownership of the slice.
+// await calls resume once the partitions are confirmed, or it has given up on them. resume must call
+// confirmedSince to tell the two apart. It may run before await returns. Nil partitions are ignored, and
+// await takes ownership of the slice.
 func (c *confirmer) await(partitions []*Partition, at Moment, out *Out, resume func(Moment, *Out)) {
-	b := &barrier{arrived: at.Now, partitions: partitions, resume: resume}
-	if c.passed(b) {
+	req := &unconfirmedRequest{arrived: at.Now, partitions: partitions, resume: resume}
+	if allConfirmed := c.dropConfirmed(req); allConfirmed {
 		resume(at, out)
 		return
 	}
-	c.waiting, c.checkAt = append(c.waiting, b), min(c.checkAt, at.Now.Add(checkDelay))
-	c.release(at, out, b)
+	c.waiting = append(c.waiting, req)
+	c.checkAt = min(c.checkAt, at.Now.Add(checkDelay))
+	c.maybeResume(at, out, req)
 }
 
-// passed removes the partitions that a barrier no longer waits for, and reports whether none is left.
-func (c *confirmer) passed(b *barrier) bool {
-	b.partitions = slices.DeleteFunc(b.partitions, func(p *Partition) bool { return p == nil || p.offline != nil || c.current(p, b.arrived) })
-	return len(b.partitions) == 0
+// dropConfirmed removes the partitions that a request no longer waits for, and reports whether none is left.
+func (c *confirmer) dropConfirmed(req *unconfirmedRequest) bool {
+	req.partitions = slices.DeleteFunc(req.partitions, func(p *Partition) bool {
+		return p == nil || p.offlineErr != nil || c.confirmedSince(p, req.arrived)
+	})
+	return len(req.partitions) == 0
 }
 
-// release resumes a request if it has no partition left that is worth waiting for.
+// maybeResume resumes a request if it has no partition left that is worth waiting for.
 //
 // A partition is not worth it if an earlier request has timed out on it and it has not been confirmed since.
 // Otherwise one unreachable replica would delay every request by the full timeout, including the request's
-// healthy partitions. A barrier that is resumed early in this way stays queued until its checks are sent, so
+// healthy partitions. A request that is resumed early in this way stays queued until its checks are sent, so
 // that the partition can be confirmed again.
-func (c *confirmer) release(at Moment, out *Out, b *barrier) {
-	if resume := b.resume; resume != nil && !slices.ContainsFunc(b.partitions, func(p *Partition) bool {
-		failed := p.leadership().failed
-		// The partition is worth waiting for if it has never timed out, or has been confirmed since.
-		return failed < 0 || c.current(p, failed)
-	}) {
-		b.resume = nil
-		resume(at, out)
+func (c *confirmer) maybeResume(at Moment, out *Out, req *unconfirmedRequest) {
+	if req.resume == nil {
+		return
 	}
+	worthWaitingFor := func(p *Partition) bool {
+		timedOutAt := p.confirmations().timedOutAt
+		return timedOutAt < 0 || c.confirmedSince(p, timedOutAt)
+	}
+	if slices.ContainsFunc(req.partitions, worthWaitingFor) {
+		return
+	}
+	resume := req.resume
+	req.resume = nil
+	resume(at, out)
 }
 
-// advance resumes the requests that are confirmed, and times out those that arrived at or before expired.
-func (c *confirmer) advance(expired clock.Instant, at Moment, out *Out) {
+// resumeOrExpire resumes the requests that are confirmed, and times out those that arrived at or before cutoff.
+func (c *confirmer) resumeOrExpire(cutoff clock.Instant, at Moment, out *Out) {
 	// A resumed request may call await again, which appends to c.waiting during this loop.
 	waiting := c.waiting
 	c.waiting = nil
-	waiting = slices.DeleteFunc(waiting, func(b *barrier) bool {
-		if !c.passed(b) && b.arrived <= expired {
-			for _, p := range b.partitions {
-				p.leadership().failed = b.arrived
+	waiting = slices.DeleteFunc(waiting, func(req *unconfirmedRequest) bool {
+		allConfirmed := c.dropConfirmed(req)
+		if !allConfirmed && req.arrived <= cutoff {
+			for _, p := range req.partitions {
+				p.confirmations().timedOutAt = req.arrived
 			}
-			b.partitions = nil
+			req.partitions = nil
 		}
-		c.release(at, out, b)
-		// Remove a barrier that has nothing left to wait for, or that was resumed early and has had its
+		c.maybeResume(at, out, req)
+		// Remove a request that has nothing left to wait for, or that was resumed early and has had its
 		// checks sent.
-		return len(b.partitions) == 0 || b.resume == nil && b.checked != 0
+		return len(req.partitions) == 0 || (req.resume == nil && req.checkedAt != 0)
 	})
 	c.waiting = append(waiting, c.waiting...)
 }
@@ -165,7 +174,7 @@ func (c *confirmer) wake(at Moment, out *Out) {
 }
 
 // update resumes the requests that are confirmed or have timed out.
-func (c *confirmer) update(at Moment, out *Out) { c.advance(at.Now.Add(-c.timeout()), at, out) }
+func (c *confirmer) update(at Moment, out *Out) { c.resumeOrExpire(at.Now.Add(-c.timeout()), at, out) }
 
 // Confirmation says that the broker led a partition at some time after AsOf.
 type Confirmation struct {
@@ -179,7 +188,7 @@ type Confirmation struct {
 func (t *Table) Confirm(topic string, index int32, at Moment, out *Out) {
 	p, _ := t.find(topic, index)
 	t.confirmer.await([]*Partition{p}, at, out, func(_ Moment, out *Out) {
-		if p != nil && t.confirmer.current(p, at.Now) {
+		if p != nil && t.confirmer.confirmedSince(p, at.Now) {
 			out.Confirmed = append(out.Confirmed, Confirmation{topic, index, at.Now})
 		}
 	})
@@ -188,5 +197,5 @@ func (t *Table) Confirm(topic string, index int32, at Moment, out *Out) {
 // MetadataRecent reports whether the broker's lease is valid, or expired less than Config.ConfirmTimeout ago.
 // The controller has then confirmed the metadata recently enough for background work.
 func (t *Table) MetadataRecent(now clock.Instant) bool {
-	return t.lease > 0 && now.Add(-t.confirmer.timeout()) < t.lease
+	return t.leaseEnd > 0 && now.Add(-t.confirmer.timeout()) < t.leaseEnd
 }

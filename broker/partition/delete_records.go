@@ -35,88 +35,93 @@ import (
 )
 
 const (
-	// deletionWait is the longest wait of a request.
-	deletionWait = time.Minute
-	// deletionCheck is how often pending requests are examined. Followers report their log
+	// maxDeletionWait is the longest wait of a request.
+	maxDeletionWait = time.Minute
+	// deletionCheckInterval is how often pending requests are examined. Followers report their log
 	// start offsets in fetches, which raise no event here.
-	deletionCheck = 20 * time.Millisecond
-	// fullPause is how long a follower whose disk is full waits before it tries again.
-	fullPause = time.Second
+	deletionCheckInterval = 20 * time.Millisecond
+	// diskFullBackoff is how long a follower whose disk is full waits before it tries again.
+	diskFullBackoff = time.Second
 	// toHighWatermark is the offset that stands for the high watermark.
 	toHighWatermark = -1
 )
 
-// deletion is a pending DeleteRecords request. The deletions component (log_start.go) holds them.
-type deletion struct {
+// pendingDeletion is a pending DeleteRecords request. The deletionManager (log_start.go) holds them.
+type pendingDeletion struct {
 	caller   wire.Caller
 	resp     *kmsg.DeleteRecordsResponse
 	arrived  clock.Instant
-	deadline clock.Instant  // for the followers
-	open     []deletionPart // the partitions without a result
+	deadline clock.Instant       // for the followers
+	pending  []deletionPartition // the partitions without a result
 }
 
-// deletionPart is a partition of a request that has no result yet.
-type deletionPart struct {
-	part         *Partition
-	offset       record.Offset // the requested log start offset
-	topic, index int           // of its entry in the response
-	err          error         // why the deletion failed
+// deletionPartition is a partition of a request that has no result yet.
+type deletionPartition struct {
+	partition                  *Partition
+	offset                     record.Offset // the requested log start offset
+	topicIndex, partitionIndex int           // of its entry in the response
+	err                        error         // why the deletion failed
 }
 
 // DeleteRecords handles a DeleteRecords request.
 func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.DeleteRecordsRequest)
 	var partitions []*Partition // whose result depends on the high watermark being current
-	for _, top := range body.Topics {
-		for _, r := range top.Partitions {
-			if p := t.led(top.Topic, r.Partition); p != nil && (r.Offset == toHighWatermark || r.Offset > int64(p.replica.HighWatermark())) {
+	for _, reqTopic := range body.Topics {
+		for _, r := range reqTopic.Partitions {
+			p := t.findLeader(reqTopic.Topic, r.Partition)
+			if p != nil && (r.Offset == toHighWatermark || r.Offset > int64(p.replica.HighWatermark())) {
 				partitions = append(partitions, p)
 			}
 		}
 	}
-	// Wait until this broker is confirmed as their leader. In the callback, at is still the time of arrival.
-	t.confirmer.await(partitions, at, out, func(now Moment, out *Out) { t.deletions.handle(c, body, at.Now, now, out) })
+	// Wait until this broker is confirmed as their leader.
+	arrived := at.Now
+	t.confirmer.await(partitions, at, out, func(at Moment, out *Out) {
+		t.deletions.handle(c, body, arrived, at, out)
+	})
 }
 
 // handle starts the deletions and responds if nothing has to wait.
-func (ds *deletions) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arrived clock.Instant, at Moment, out *Out) {
-	d := &deletion{caller: c, resp: kmsg.NewPtrDeleteRecordsResponse(), arrived: arrived}
-	d.resp.SetVersion(body.Version)
-	d.deadline = arrived.Add(min(time.Duration(max(body.TimeoutMillis, 0))*time.Millisecond, deletionWait))
+func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arrived clock.Instant, at Moment, out *Out) {
+	req := &pendingDeletion{caller: c, resp: kmsg.NewPtrDeleteRecordsResponse(), arrived: arrived}
+	req.resp.SetVersion(body.Version)
+	timeout := time.Duration(max(body.TimeoutMillis, 0)) * time.Millisecond
+	req.deadline = arrived.Add(min(timeout, maxDeletionWait))
 	seen := map[*Partition]bool{}
 	for i := range body.Topics {
-		rt := kmsg.NewDeleteRecordsResponseTopic()
-		rt.Topic = body.Topics[i].Topic
+		respTopic := kmsg.NewDeleteRecordsResponseTopic()
+		respTopic.Topic = body.Topics[i].Topic
 		for j := range body.Topics[i].Partitions {
 			requested := &body.Topics[i].Partitions[j]
-			rp := kmsg.NewDeleteRecordsResponseTopicPartition()
-			rp.Partition, rp.LowWatermark = requested.Partition, -1
-			p, offset, err := ds.validate(rt.Topic, requested, arrived)
+			respPartition := kmsg.NewDeleteRecordsResponseTopicPartition()
+			respPartition.Partition, respPartition.LowWatermark = requested.Partition, -1
+			p, offset, err := dm.validate(respTopic.Topic, requested, arrived)
 			if err == nil && seen[p] {
 				err = errDuplicatePartition
 			}
 			if err == nil {
 				seen[p] = true
-				ds.advanceStart(p, offset, out)
-				d.open = append(d.open, deletionPart{p, offset, len(d.resp.Topics), j, nil})
+				dm.advanceStart(p, offset, out)
+				req.pending = append(req.pending, deletionPartition{partition: p, offset: offset, topicIndex: len(req.resp.Topics), partitionIndex: j})
 			}
-			rp.ErrorCode = wire.Code(err)
-			rt.Partitions = append(rt.Partitions, rp)
+			respPartition.ErrorCode = wire.Code(err)
+			respTopic.Partitions = append(respTopic.Partitions, respPartition)
 		}
-		if len(rt.Partitions) > 0 {
-			d.resp.Topics = append(d.resp.Topics, rt)
+		if len(respTopic.Partitions) > 0 {
+			req.resp.Topics = append(req.resp.Topics, respTopic)
 		}
 	}
-	if ds.tryComplete(d, at, out) {
+	if dm.tryComplete(req, at, out) {
 		return
 	}
-	ds.waiting = append(ds.waiting, d)
-	ds.schedule(at.Now)
+	dm.waiting = append(dm.waiting, req)
+	dm.schedule(at.Now)
 }
 
 // validate returns the partition and its new log start offset. arrived is when the request arrived.
-func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant) (*Partition, record.Offset, error) {
-	p, err := ds.table.find(name, requested.Partition)
+func (dm *deletionManager) validate(name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant) (*Partition, record.Offset, error) {
+	p, err := dm.table.find(name, requested.Partition)
 	if err == nil {
 		err = p.replica.CheckLeader(record.NoEpoch)
 	}
@@ -128,38 +133,38 @@ func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestT
 	case !p.topic.Config.Delete:
 		return nil, 0, fmt.Errorf("%w: cleanup.policy of %s does not include delete", metadata.ErrPolicyViolation, name)
 	}
-	offset, committed := record.Offset(requested.Offset), p.replica.HighWatermark()
+	offset, highWatermark := record.Offset(requested.Offset), p.replica.HighWatermark()
 	// If the result depends on the high watermark, that must be up to date: this broker has been confirmed as
-	// the leader since the request arrived (current), and its high watermark covers the earlier leader epochs
-	// (Settled).
-	switch all := offset == toHighWatermark; {
-	case (all || offset > committed) && !ds.table.confirmer.current(p, arrived):
+	// the leader since the request arrived, and its high watermark covers the earlier leader epochs.
+	needsHighWatermark := offset == toHighWatermark || offset > highWatermark
+	switch {
+	case needsHighWatermark && !dm.table.confirmer.confirmedSince(p, arrived):
 		return nil, 0, errNoLease
-	case (all || offset > committed) && !p.replica.Settled():
+	case needsHighWatermark && !p.replica.HighWatermarkCurrent():
 		return nil, 0, wire.ErrOffsetNotAvailable
-	case all:
-		return p, committed, nil
-	case offset < 0 || offset > committed:
-		return nil, 0, fmt.Errorf("%w: %d, high watermark %d", storage.ErrOutOfRange, offset, committed)
+	case offset == toHighWatermark:
+		return p, highWatermark, nil
+	case offset < 0 || offset > highWatermark:
+		return nil, 0, fmt.Errorf("%w: %d, high watermark %d", storage.ErrOutOfRange, offset, highWatermark)
 	}
 	return p, offset, nil
 }
 
 // lowWatermark returns the lowest log start offset among live and electable replicas,
 // or 0 if one has not reported it.
-func (ds *deletions) lowWatermark(p *Partition) record.Offset {
+func (dm *deletionManager) lowWatermark(p *Partition) record.Offset {
 	low := p.replica.LogStart()
-	p.replica.Lags(func(l replica.Lag) {
+	p.replica.EachFollower(func(f replica.FollowerStatus) {
 		// Ignore a follower that is down and is in neither the ISR nor the ELR.
-		if b := ds.table.brokerOf(p, l.Node); !l.MayLead && (b == nil || !b.Active) {
+		if b := dm.table.brokerOf(p, f.Node); !f.MayLead && (b == nil || !b.Active) {
 			return
 		}
-		// A follower states its log start offset both in its progress reports (l) and in its fetch session
-		// (ask). Use the higher one.
-		start := l.LogStart
-		p.watch.Followers(func(node metadata.NodeID, ask *session.Ask) {
-			if node == l.Node && ask.LeaderEpoch == p.replica.Epoch() {
-				start = max(start, ask.LogStart)
+		// A follower states its log start offset both in its progress reports and in its fetch session. Use
+		// the higher one.
+		start := f.LogStart
+		p.watch.Followers(func(node metadata.NodeID, params *session.Ask) {
+			if node == f.Node && params.LeaderEpoch == p.replica.Epoch() {
+				start = max(start, params.LogStart)
 			}
 		})
 		low = min(low, start)
@@ -167,41 +172,42 @@ func (ds *deletions) lowWatermark(p *Partition) record.Offset {
 	return low
 }
 
-// check completes the requests that are done. It also lets the follower replicas whose disk was full try
+// wake completes the requests that are done. It also lets the follower replicas whose disk was full try
 // again to adopt their leader's log start offset.
-func (ds *deletions) check(at Moment, out *Out) {
-	if at.Now >= ds.retryAt {
-		full := ds.full
-		ds.full = nil
+func (dm *deletionManager) wake(at Moment, out *Out) {
+	if at.Now >= dm.retryAt {
+		full := dm.diskFull
+		dm.diskFull = nil
 		for _, p := range full {
-			if ds.table.partition(p.log()) == p {
-				ds.followStart(p, out)
+			if dm.table.stillOpen(p) {
+				dm.followLeaderStart(p, out)
 			}
 		}
 	}
-	ds.waiting = slices.DeleteFunc(ds.waiting, func(d *deletion) bool { return ds.tryComplete(d, at, out) })
-	ds.checkAt = 0 // no check is scheduled
-	if len(ds.waiting) > 0 {
-		ds.schedule(at.Now)
+	dm.waiting = slices.DeleteFunc(dm.waiting, func(req *pendingDeletion) bool { return dm.tryComplete(req, at, out) })
+	dm.checkAt = 0 // no check is scheduled
+	if len(dm.waiting) > 0 {
+		dm.schedule(at.Now)
 	}
 }
 
 // tryComplete fills in the results that are known, and responds if that is all of them. It reports whether it
 // has responded. A partition has its result when it has failed or timed out, or when the low watermark has
 // reached the requested offset.
-func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
-	d.open = slices.DeleteFunc(d.open, func(o deletionPart) bool {
-		entry := &d.resp.Topics[o.topic].Partitions[o.index]
-		err := o.err
-		if ds.table.partition(o.part.log()) != o.part || !o.part.replica.Leads() {
+func (dm *deletionManager) tryComplete(req *pendingDeletion, at Moment, out *Out) bool {
+	req.pending = slices.DeleteFunc(req.pending, func(pending deletionPartition) bool {
+		entry := &req.resp.Topics[pending.topicIndex].Partitions[pending.partitionIndex]
+		err := pending.err
+		if !dm.table.stillOpen(pending.partition) || !pending.partition.replica.IsActiveLeader() {
 			err = fmt.Errorf("%w: leadership changed", replica.ErrNotLeader)
 		}
-		switch low := ds.lowWatermark(o.part); {
+		low := dm.lowWatermark(pending.partition)
+		switch {
 		case err != nil:
-		case low >= o.offset:
+		case low >= pending.offset:
 			entry.LowWatermark = int64(low)
 			return true
-		case at.Now >= ds.deadline(d, o):
+		case at.Now >= dm.deadline(req, pending):
 			assert.Reached("partition: DeleteRecords timed out")
 			err = wire.ErrTimedOut
 		default:
@@ -210,43 +216,43 @@ func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
 		entry.ErrorCode = wire.Code(err)
 		return true
 	})
-	if len(d.open) > 0 {
+	if len(req.pending) > 0 {
 		return false
 	}
-	out.reply(d.caller, wire.Response{Body: d.resp})
+	out.reply(req.caller, wire.Response{Body: req.resp})
 	return true
 }
 
 // deadline returns when a partition of a request times out. The request's own timeout applies only once the
 // leader's job that advances its log start offset has finished.
-func (ds *deletions) deadline(d *deletion, o deletionPart) clock.Instant {
-	if o.part.replica.LogStart() < o.offset && ds.raising[o.part].to >= o.offset { // the leader is still writing
-		return d.arrived.Add(deletionWait)
+func (dm *deletionManager) deadline(req *pendingDeletion, pending deletionPartition) clock.Instant {
+	if pending.partition.replica.LogStart() < pending.offset && dm.startJobs[pending.partition].to >= pending.offset { // the leader is still writing
+		return req.arrived.Add(maxDeletionWait)
 	}
-	return d.deadline
+	return req.deadline
 }
 
 // schedule sets the time of the next check.
-func (ds *deletions) schedule(now clock.Instant) {
-	at := now.Add(deletionCheck)
-	for _, d := range ds.waiting {
-		if d.deadline > now { // otherwise it waits for the leader's write
-			at = min(at, d.deadline)
+func (dm *deletionManager) schedule(now clock.Instant) {
+	at := now.Add(deletionCheckInterval)
+	for _, req := range dm.waiting {
+		if req.deadline > now { // otherwise it waits for the leader's write
+			at = min(at, req.deadline)
 		}
 	}
-	if ds.checkAt == 0 || at < ds.checkAt {
-		ds.checkAt = at
+	if dm.checkAt == 0 || at < dm.checkAt {
+		dm.checkAt = at
 	}
 }
 
-// next returns when check must be called.
-func (ds *deletions) next() clock.Instant {
+// nextWake returns when wake must be called.
+func (dm *deletionManager) nextWake() clock.Instant {
 	at := clock.Never
-	if ds.checkAt != 0 {
-		at = ds.checkAt
+	if dm.checkAt != 0 {
+		at = dm.checkAt
 	}
-	if len(ds.full) > 0 {
-		at = min(at, ds.retryAt)
+	if len(dm.diskFull) > 0 {
+		at = min(at, dm.retryAt)
 	}
 	return at
 }

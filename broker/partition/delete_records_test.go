@@ -76,7 +76,7 @@ func TestRecordsThatTheDiskDoesNotDelete(t *testing.T) {
 		t.Fatalf("%d replies", len(out.Replies))
 	}
 	out.Replies = out.Replies[:1]
-	if got := deleted(t, &out); got != "t:0/3 " || s.table.deletions.next() != clock.Never {
-		t.Errorf("%s, and woken at %d", got, s.table.deletions.next())
+	if got := deleted(t, &out); got != "t:0/3 " || s.table.deletions.nextWake() != clock.Never {
+		t.Errorf("%s, and woken at %d", got, s.table.deletions.nextWake())
 	}
 }

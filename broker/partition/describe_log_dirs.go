@@ -38,29 +38,31 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 	}
 	requested := map[string]map[int32]bool{}
 	for i := range body.Topics {
-		top := &body.Topics[i]
-		if requested[top.Topic] == nil {
-			requested[top.Topic] = map[int32]bool{}
+		reqTopic := &body.Topics[i]
+		if requested[reqTopic.Topic] == nil {
+			requested[reqTopic.Topic] = map[int32]bool{}
 		}
-		for _, index := range top.Partitions {
-			requested[top.Topic][index] = true
+		for _, index := range reqTopic.Partitions {
+			requested[reqTopic.Topic][index] = true
 		}
 	}
 	// A partition may have both a running and a queued move. The running one comes first, and is reported.
 	moves := map[*Partition]*move{}
-	for m := range t.mover.pending {
+	for m := range t.mover.pendingMoves {
 		if moves[m.partition] == nil {
 			moves[m.partition] = m
 		}
 	}
-	for _, p := range t.sorted() {
+	for _, p := range t.sortedPartitions() {
 		if body.Topics != nil && !requested[p.topic.Name][p.index] {
 			continue
 		}
 		r := &p.replica
-		addReplica(&dirs[p.dir], p, p.view.Size(), r.HighWatermark()-r.LogEnd(), false)
+		lag := r.HighWatermark() - r.LogEnd()
+		addReplica(&dirs[p.dir], p, p.view.Size(), lag, false)
 		if m := moves[p]; m != nil && m.target.Online() {
-			addReplica(&dirs[m.target.Index], p, m.copiedBytes, r.LogEnd()-max(m.next, r.LogStart()), true)
+			futureLag := r.LogEnd() - max(m.next, r.LogStart())
+			addReplica(&dirs[m.target.Index], p, m.copiedBytes, futureLag, true)
 		}
 	}
 	if d := t.dirs[0]; d.MetadataOnly && d.Replicas == 0 {
@@ -73,27 +75,29 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 
 // describe returns the response entry of a directory, without its replicas. The sizes of a new entry are -1.
 func (d *directory) describe(first LogDir) kmsg.DescribeLogDirsResponseDir {
-	rd := kmsg.NewDescribeLogDirsResponseDir()
-	rd.Dir, rd.IsCordoned = d.Path, first.Cordoned
+	respDir := kmsg.NewDescribeLogDirsResponseDir()
+	respDir.Dir, respDir.IsCordoned = d.Path, first.Cordoned
 	if d.Index == 0 {
-		rd.Dir, rd.TotalBytes, rd.UsableBytes = first.Path, first.Total, first.Usable
+		respDir.Dir = first.Path
+		respDir.TotalBytes = first.Total
+		respDir.UsableBytes = first.Usable
 	}
-	if rd.TotalBytes < 0 && d.Space.Total() > 0 {
-		rd.TotalBytes, rd.UsableBytes = d.Space.Total(), d.Space.Usable()
+	if respDir.TotalBytes < 0 && d.Space.Total() > 0 {
+		respDir.TotalBytes, respDir.UsableBytes = d.Space.Total(), d.Space.Usable()
 	}
 	if !d.Online() {
-		rd.ErrorCode = wire.Code(wire.ErrStorage)
+		respDir.ErrorCode = wire.Code(wire.ErrStorage)
 	}
-	return rd
+	return respDir
 }
 
 // addReplica adds a replica to a directory. Those of a topic must be added consecutively.
-func addReplica(rd *kmsg.DescribeLogDirsResponseDir, p *Partition, size int64, lag record.Offset, future bool) {
-	if n := len(rd.Topics); n == 0 || rd.Topics[n-1].Topic != p.topic.Name {
-		rd.Topics = append(rd.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: p.topic.Name})
+func addReplica(respDir *kmsg.DescribeLogDirsResponseDir, p *Partition, size int64, lag record.Offset, future bool) {
+	if n := len(respDir.Topics); n == 0 || respDir.Topics[n-1].Topic != p.topic.Name {
+		respDir.Topics = append(respDir.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: p.topic.Name})
 	}
-	rt := &rd.Topics[len(rd.Topics)-1]
-	rt.Partitions = append(rt.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
+	respTopic := &respDir.Topics[len(respDir.Topics)-1]
+	respTopic.Partitions = append(respTopic.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
 		Partition: p.index, Size: size, OffsetLag: max(0, int64(lag)), IsFuture: future,
 	})
 }

@@ -29,13 +29,14 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 	seen := map[*Partition]bool{}
 	for i := range body.Topics {
 		requested := &body.Topics[i]
-		rt := kmsg.NewDescribeProducersResponseTopic()
-		rt.Topic = requested.Topic
+		respTopic := kmsg.NewDescribeProducersResponseTopic()
+		respTopic.Topic = requested.Topic
 		for _, index := range requested.Partitions {
-			rp := kmsg.NewDescribeProducersResponseTopicPartition()
-			rp.Partition = index
+			respPartition := kmsg.NewDescribeProducersResponseTopicPartition()
+			respPartition.Partition = index
 			p, err := t.find(requested.Topic, index)
-			if err = cmp.Or(metadata.ValidateTopicName(requested.Topic), err); err == nil {
+			err = cmp.Or(metadata.ValidateTopicName(requested.Topic), err)
+			if err == nil {
 				err = p.replica.CheckLeader(record.NoEpoch)
 			}
 			if err == nil && seen[p] {
@@ -43,24 +44,26 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 			}
 			if err == nil {
 				seen[p] = true
-				rp.ActiveProducers = p.active(at)
+				respPartition.ActiveProducers = p.activeProducers(at)
 			}
-			rp.ErrorCode, rp.ErrorMessage = wire.Code(err), wire.Message(err)
-			rt.Partitions = append(rt.Partitions, rp)
+			respPartition.ErrorCode, respPartition.ErrorMessage = wire.Code(err), wire.Message(err)
+			respTopic.Partitions = append(respTopic.Partitions, respPartition)
 		}
-		resp.Topics = append(resp.Topics, rt)
+		resp.Topics = append(resp.Topics, respTopic)
 	}
 	out.reply(c, wire.Response{Body: resp})
 }
 
-// active lists the partition's producers. The time of a producer's last write comes from the monotonic clock,
+// activeProducers lists the partition's producers. The time of a producer's last write comes from the monotonic clock,
 // or from the snapshot (LastWrite) if it has not written since the restart.
-func (p *Partition) active(at Moment) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
+func (p *Partition) activeProducers(at Moment) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
 	list := []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{}
 	for _, a := range p.producers.Active() {
 		r := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
-		r.ProducerID, r.ProducerEpoch, r.LastSequence = int64(a.ID), int32(a.Epoch), int32(a.LastSequence)
-		r.LastTimestamp = int64(at.Wall) - int64(at.Now-a.Seen)/1_000_000 // milliseconds
+		r.ProducerID = int64(a.ID)
+		r.ProducerEpoch = int32(a.Epoch)
+		r.LastSequence = int32(a.LastSequence)
+		r.LastTimestamp = int64(at.Wall) - at.Now.Sub(a.Seen).Milliseconds()
 		if wall, ok := p.producers.LastWrite(a.ID); ok {
 			r.LastTimestamp = int64(wall)
 		}

@@ -23,9 +23,9 @@ type directory struct {
 	table *Table
 
 	changed []*Partition // need a snapshot in the next checkpoint
-	// pinned has an entry for each outstanding append of a leader, in order. The entry keeps the memory of
+	// appendPins has an entry for each outstanding append of a leader, in order. The entry keeps the memory of
 	// the Produce request from being freed while the job reads it. It is zero for an append by a coordinator.
-	pinned       []batchUse
+	appendPins   []batchPin
 	staleResults map[storage.LogID]int // counts the results still to come for dropped partitions
 	unreadable   []*Partition          // logs that had a read error at startup
 }
@@ -36,7 +36,8 @@ func (t *Table) SetDirs(dirs []*logdir.Dir) {
 	t.dirs = nil
 	for _, d := range dirs {
 		dir := &directory{Dir: d, table: t, staleResults: map[storage.LogID]int{}}
-		d.Logs, t.dirs = dir, append(t.dirs, dir)
+		d.Logs = dir
+		t.dirs = append(t.dirs, dir)
 	}
 }
 
@@ -44,7 +45,7 @@ func (t *Table) SetDirs(dirs []*logdir.Dir) {
 // That means that the replica was removed from this broker, and may have been added again.
 func (t *Table) Misplaced(id storage.LogID) bool {
 	p := t.partition(id)
-	return p != nil && !t.dirOf(p).Is(t.image.AssignedDir(t.node.Self, id.Topic, id.Partition))
+	return p != nil && !t.dirOf(p).HasID(t.image.AssignedDir(t.node.Self, id.Topic, id.Partition))
 }
 
 // IsOpen reports whether the table has a partition.
@@ -55,12 +56,12 @@ func (t *Table) CloseDir(index job.Dir, at Moment, out *Out) (closed []storage.L
 	d := t.dirs[index]
 	t.mover.dirFailed(d, out)
 	err := fmt.Errorf("%w: its data directory on this broker has failed", replica.ErrNotLeader)
-	for _, p := range t.sorted() {
+	for _, p := range t.sortedPartitions() {
 		// A replica whose move has already made a durable copy in another directory stays open.
-		if p.dir == index && !t.mover.hasLeft(p) {
-			closed = append(closed, p.log())
+		if p.dir == index && !t.mover.isAssigning(p) {
+			closed = append(closed, p.logID())
 			out.unavailable(p)
-			t.Drop(p.log(), false, err, at, out)
+			t.Drop(p.logID(), false, err, at, out)
 		}
 	}
 	d.changed = nil
@@ -73,28 +74,29 @@ func (t *Table) dirOf(p *Partition) *directory { return t.dirs[p.dir] }
 func (t *Table) spaceOf(p *Partition) *diskspace.Monitor { return &t.dirs[p.dir].Space }
 
 // submit queues a job that changes a partition's log.
-func (t *Table) submit(p *Partition, j job.Job, out *Out) { t.submitUsing(p, j, batchUse{}, out) }
+func (t *Table) submit(p *Partition, j job.Job, out *Out) { t.submitPinned(p, j, batchPin{}, out) }
 
-// submitUsing is submit for a job that may use the batch of a produce request.
-func (t *Table) submitUsing(p *Partition, j job.Job, use batchUse, out *Out) {
+// submitPinned is submit for a job that may use the batch of a produce request.
+func (t *Table) submitPinned(p *Partition, j job.Job, pin batchPin, out *Out) {
 	// During the last phases of a move to another directory, the mover holds the job and submits it later.
-	if t.mover.intercept(p, j, use) {
+	if t.mover.maybeHoldJob(p, j, pin) {
 		return
 	}
 	d := t.dirOf(p)
-	// Count an append against the free space. A leader's append also gets its entry in pinned.
+	// Count an append against the free space. A leader's append also gets its entry in appendPins.
 	if a, ok := j.(job.Append); ok {
-		if d.Space.Issued(diskCost(a.Batches)); !a.Fetched {
-			d.pinned = append(d.pinned, use)
+		d.Space.WriteSubmitted(diskCost(a.Batches))
+		if !a.Fetched {
+			d.appendPins = append(d.appendPins, pin)
 		}
 	}
 	out.Jobs = append(out.Jobs, job.In(p.dir, j))
 }
 
-// discardStale reports whether a job result belongs to a replica that was dropped, and if so subtracts it
+// consumeStaleResult reports whether a job result belongs to a replica that was dropped, and if so subtracts it
 // from staleResults. It must be called once per result. The broker may have a new replica of the partition by
 // now, but the old one's results arrive first.
-func (d *directory) discardStale(id storage.LogID) bool {
+func (d *directory) consumeStaleResult(id storage.LogID) bool {
 	n := d.staleResults[id]
 	switch {
 	case n == 0:
@@ -108,14 +110,14 @@ func (d *directory) discardStale(id storage.LogID) bool {
 	return true
 }
 
-// filesPinned reports whether the directory's store refuses to remove files, in which case compaction would
+// fileRemovalBlocked reports whether the directory's store refuses to remove files, in which case compaction would
 // only use more space. The store does so while a log that had a read error at startup is still offline, that
 // is, until that log is reset or deleted.
 //
 // The call also removes from the front of d.unreadable the logs that are no longer offline or open.
-func (d *directory) filesPinned() bool {
+func (d *directory) fileRemovalBlocked() bool {
 	for len(d.unreadable) > 0 {
-		if p := d.unreadable[0]; p.offline != nil && d.table.partition(p.log()) == p {
+		if p := d.unreadable[0]; p.offlineErr != nil && d.table.stillOpen(p) {
 			return true
 		}
 		d.unreadable = d.unreadable[1:]
@@ -129,7 +131,7 @@ func (d *directory) InUse(id storage.LogID) (written, writing bool) {
 	if p := d.table.partition(id); p != nil && p.dir == d.Index {
 		return p.replica.OnDisk() > 0, p.replica.LogEnd() > 0
 	}
-	if m := d.table.mover.current; m != nil && m.target == d && m.partition.log() == id {
+	if m := d.table.mover.current; m != nil && m.target == d && m.partition.logID() == id {
 		return m.started, true
 	}
 	return false, false

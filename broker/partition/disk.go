@@ -33,13 +33,13 @@ type DiskStatus struct {
 
 // Disk returns the state of the node's disk that has the least usable space.
 func (t *Table) Disk() DiskStatus {
-	d := &t.dirs[0].Space
+	fullest := &t.dirs[0].Space
 	for _, other := range t.dirs[1:] {
-		if s := &other.Space; s.Total() > 0 && (d.Total() == 0 || s.Usable() < d.Usable()) {
-			d = s
+		if s := &other.Space; s.Total() > 0 && (fullest.Total() == 0 || s.Usable() < fullest.Usable()) {
+			fullest = s
 		}
 	}
-	return DiskStatus{TotalBytes: d.Total(), FreeBytes: d.Free(), ReserveBytes: d.Reserve(), Low: d.Low(), Full: d.Full()}
+	return DiskStatus{TotalBytes: fullest.Total(), FreeBytes: fullest.Free(), ReserveBytes: fullest.Reserve(), Low: fullest.Low(), Full: fullest.Full()}
 }
 
 // anyLow reports whether space should be reclaimed in some directory.
@@ -59,7 +59,7 @@ func (g *diskGuard) nextMeasurement() clock.Instant {
 func (g *diskGuard) measure(now clock.Instant, out *Out) {
 	for _, d := range g.table.dirs {
 		if now >= d.Space.NextMeasurement() {
-			d.Space.Measuring(now)
+			d.Space.BeginMeasurement(now)
 			out.Jobs = append(out.Jobs, job.In(d.Index, job.Space{}))
 		}
 	}
@@ -82,58 +82,60 @@ func diskCost(batches []record.Batch) (bytes int64) {
 	return bytes
 }
 
-// measured takes the result of a job.Space. After an error the last figures stand.
-func (g *diskGuard) measured(res job.Result, at Moment, out *Out) {
+// measurementDone takes the result of a job.Space. After an error the last figures stand.
+func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 	dir := g.table.dirs[res.Dir]
 	if !dir.Online() {
 		return
 	}
-	d := &dir.Space
-	wasFull := d.Full()
+	space := &dir.Space
+	wasFull := space.Full()
 	if res.Err != nil {
-		res.Space.Total, res.Space.Free = d.Total(), d.Free()
+		res.Space.Total, res.Space.Free = space.Total(), space.Free()
 	}
-	// Record the measurement. While this disk is low on space, or any broker's is full, retention runs within
-	// a second.
-	if d.Measured(res.Space.Total, res.Space.Free); d.Low() || g.fullBrokers > 0 {
+	space.EndMeasurement(res.Space.Total, res.Space.Free)
+	// While this disk is low on space, or any broker's is full, retention runs within a second.
+	if space.Low() || g.fullBrokers > 0 {
 		g.table.maintenance.retentionAt = min(g.table.maintenance.retentionAt, at.Now.Add(time.Second))
 	}
-	if d.Full() == wasFull {
+	if space.Full() == wasFull {
 		return
 	}
 	level, text := slog.LevelInfo, "disk is no longer full; accepting produce requests"
-	if d.Full() {
+	if space.Full() {
 		assert.Reached("partition: disk reserve reached")
 		level, text = slog.LevelError, "disk full; rejecting produce requests until topics are deleted, retention is lowered or space is added"
 	}
-	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: []slog.Attr{slog.Int64("free_bytes", d.Free()), slog.Int64("reserve_bytes", d.Reserve()), dir.Attr()}})
+	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: []slog.Attr{slog.Int64("free_bytes", space.Free()), slog.Int64("reserve_bytes", space.Reserve()), dir.LogAttr()}})
 }
 
-// checkProduce returns an error unless every in-sync replica has room for a produce. own marks the node's own
-// writes, such as offset commits. They may use part of the reserve, and disregard the followers' disks.
-func (g *diskGuard) checkProduce(p *Partition, own bool) error {
+// checkProduce returns an error unless every in-sync replica has room for a produce. internal marks the
+// node's own writes, such as offset commits. They may use part of the reserve, and disregard the followers'
+// disks.
+func (g *diskGuard) checkProduce(p *Partition, internal bool) error {
 	// A move between directories is holding back the partition's appends, and has reached its memory limit.
-	if g.table.mover.holdsTooMuch(p) {
+	if g.table.mover.holdLimitReached(p) {
 		return fmt.Errorf("%w: the replica is switching to another directory", wire.ErrStorage)
 	}
-	full := metadata.NoNode
-	if !g.table.spaceOf(p).Allows(own) {
-		full = g.table.node.Self
-	} else if !own && g.fullBrokers > 0 {
-		p.replica.Lags(func(l replica.Lag) {
-			if b := g.table.brokerOf(p, l.Node); l.InSync && b != nil && b.DiskFull {
-				full = l.Node
+	fullBroker := metadata.NoNode
+	if !g.table.spaceOf(p).AllowsWrite(internal) {
+		fullBroker = g.table.node.Self
+	} else if !internal && g.fullBrokers > 0 {
+		p.replica.EachFollower(func(f replica.FollowerStatus) {
+			if b := g.table.brokerOf(p, f.Node); f.InSync && b != nil && b.DiskFull {
+				fullBroker = f.Node
 			}
 		})
 	}
-	if full == metadata.NoNode {
+	if fullBroker == metadata.NoNode {
 		return nil
 	}
-	return fmt.Errorf("disk full on broker %d (delete topics, lower retention or add space; if pawl.disk.max.bytes is the limit, raise it and restart the broker): %w", full, storage.ErrNoSpace)
+	return fmt.Errorf("disk full on broker %d (delete topics, lower retention or add space; if pawl.disk.max.bytes is the limit, raise it and restart the broker): %w", fullBroker, storage.ErrNoSpace)
 }
 
 // hasRoomToFollow reports whether fetched batches may be appended. An in-sync follower, or one of an internal
 // topic, uses part of the reserve, so that what its leader accepted can commit.
 func (g *diskGuard) hasRoomToFollow(p *Partition) bool {
-	return !g.table.mover.holdsTooMuch(p) && g.table.spaceOf(p).Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
+	mayUseReserve := p.replica.InSync() || metadata.IsInternal(p.topic.Name)
+	return !g.table.mover.holdLimitReached(p) && g.table.spaceOf(p).AllowsWrite(mayUseReserve)
 }

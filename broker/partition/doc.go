@@ -13,7 +13,7 @@
 //	localIO             appends and reads of the broker's coordinators
 //	partitionReader     what a fetcher may read from one partition
 //	partitionWriter     append jobs and their results
-//	deletions           DeleteRecords and the log start offset
+//	deletionManager     DeleteRecords and the log start offset
 //	isrManager          the leader's side of replication
 //	follower            the follower's side of replication
 //	maintenance         retention, flushing and producer expiry

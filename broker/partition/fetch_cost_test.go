@@ -37,7 +37,7 @@ func (c *cluster) settle() {
 			n := c.nodes[id]
 			busy = busy || len(n.queue)+len(n.progress) > 0
 			c.run(n, len(n.queue))
-			for _, r := range Reports(n.id, n.epoch, n.progress) {
+			for _, r := range GroupProgress(n.id, n.epoch, n.progress) {
 				var out Out
 				c.nodes[r.To].table.Progress(n.id, r.Req, c.at, &out)
 				c.act(c.nodes[r.To], &out)
@@ -132,7 +132,7 @@ func TestFetchesCostWhatChanged(t *testing.T) {
 		t.Errorf("%d records cost %+v, want at most %d of each", rounds*changed, w, most)
 	}
 	for i := range int32(changed) {
-		p := c.nodes[2].table.ids[clusterTopic.ID].partitions[i*3000]
+		p := c.nodes[2].table.topicsByID[clusterTopic.ID].partitions[i*3000]
 		if p.replica.OnDisk() != rounds || p.replica.HighWatermark() != rounds {
 			t.Errorf("partition %d: %d on the follower's disk, high watermark %d, want %d", i*3000, p.replica.OnDisk(), p.replica.HighWatermark(), rounds)
 		}

@@ -7,27 +7,28 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file builds and sends Fetch responses from the per-partition results in fetch.parts.
+// This file builds and sends Fetch responses from the per-partition results in pendingFetch.partitions.
 //
 // Every fetch has a session (KIP-227) with one entry per partition. A full fetch creates the session, and its
 // response lists all partitions. Later, incremental fetches list only those that have changed. So each entry
 // remembers what the last response said. An entry is ready while its partition may have something to report,
-// and Settle ends that until the partition changes.
+// and is then idle until the partition changes.
 
 // respond sends the response. Only its first batch may exceed the size limits.
-func (h *fetchHandler) respond(f *fetch, out *Out) {
-	b := responseBuilder{t: h.table, f: f, left: f.maxBytes}
-	for i := range f.parts {
-		fp := &f.parts[i]
+func (h *fetchHandler) respond(f *pendingFetch, out *Out) {
+	b := responseBuilder{table: h.table, fetch: f, bytesLeft: f.maxBytes}
+	for i := range f.partitions {
+		result := &f.partitions[i]
+		b.add(result)
 		// Count the records that a consumer is sent. If it keeps fetching the same offset, its checksums are
 		// probably failing, and the log is inspected for corruption (refetch.go).
-		if b.add(fp); f.consumer() && fp.region.Len > 0 && fp.deferred == 0 {
-			h.table.repairSource.served(fp.part, fp.entry.Offset, f.arrived, out)
+		if f.isConsumer() && result.region.Len > 0 && result.deferredBytes == 0 {
+			h.table.repairSource.recordServed(result.partition, result.entry.Offset, f.arrived, out)
 		}
 	}
 	s := f.session
 	h.finish(f)
-	resp := &wire.FetchResponse{Version: f.version, SessionID: s.ID(), Topics: b.topics, Nodes: h.table.nodesOf(b.leaders, h.table.node.Self, f.listener)}
+	resp := &wire.FetchResponse{Version: f.version, SessionID: s.ID(), Topics: b.topics, Nodes: h.table.endpointsOf(b.leaders, h.table.node.Self, f.listener)}
 	// A session without an id is a temporary one, for a fetcher that uses no session.
 	if s.ID() == 0 {
 		h.dropSession(s)
@@ -37,7 +38,7 @@ func (h *fetchHandler) respond(f *fetch, out *Out) {
 
 // respondEmpty responds without partitions. An existing session continues, and a new one is
 // not created, since its first response must be complete.
-func (h *fetchHandler) respondEmpty(f *fetch, out *Out) {
+func (h *fetchHandler) respondEmpty(f *pendingFetch, out *Out) {
 	if f.session.Full() { // a full fetch, whose session is new
 		h.dropSession(f.session)
 	}
@@ -45,8 +46,8 @@ func (h *fetchHandler) respondEmpty(f *fetch, out *Out) {
 }
 
 // reject fails a whole fetch.
-func (h *fetchHandler) reject(f *fetch, err error, out *Out) {
-	if f.state == completed {
+func (h *fetchHandler) reject(f *pendingFetch, err error, out *Out) {
+	if f.state == fetchCompleted {
 		return
 	}
 	h.finish(f)
@@ -54,94 +55,99 @@ func (h *fetchHandler) reject(f *fetch, err error, out *Out) {
 }
 
 // finish marks a fetch as completed and releases it.
-func (h *fetchHandler) finish(f *fetch) {
-	f.state = completed
+func (h *fetchHandler) finish(f *pendingFetch) {
+	f.state = fetchCompleted
 	h.untrack(f)
-	f.session, f.parts = nil, nil
+	f.session, f.partitions = nil, nil
 }
 
 // responseBuilder groups the partitions of a response by topic.
 type responseBuilder struct {
-	t    *Table
-	f    *fetch
-	left int64 // bytes of records that still fit
-	// some is set once the response has records.
-	some    bool
-	topics  []wire.FetchTopic
-	places  map[*session.Topic]int // in topics
-	leaders []metadata.NodeID      // named in errors; the response gives their addresses (KIP-951)
+	table     *Table
+	fetch     *pendingFetch
+	bytesLeft int64 // bytes of records that still fit
+	// hasRecords is set once the response has records.
+	hasRecords bool
+	topics     []wire.FetchTopic
+	topicIndex map[*session.Topic]int // in topics
+	leaders    []metadata.NodeID      // named in errors; the response gives their addresses (KIP-951)
 }
 
 // add appends a partition to the response, and records in its session entry what the fetcher was told.
 // Records that exceed the size limits are left for the next fetch.
-func (b *responseBuilder) add(fp *fetchPart) {
-	e := fp.entry
-	if e.Session() != b.f.session {
+func (b *responseBuilder) add(result *responsePartition) {
+	e := result.entry
+	if e.Session() != b.fetch.session {
 		return // it was dropped from the session meanwhile
 	}
-	b.t.counters.fetched(fp.part, fp.code)
-	records := fp.region.Len > 0
-	if records && b.some && fp.region.Len > min(b.left, int64(e.MaxBytes)) {
-		records, fp.deferred = false, fp.region.Len
+	b.table.counters.countFetch(result.partition, result.errorCode)
+	hasRecords := result.region.Len > 0
+	if hasRecords && b.hasRecords && result.region.Len > min(b.bytesLeft, int64(e.MaxBytes)) {
+		hasRecords = false
+		result.deferredBytes = result.region.Len
 	}
 	part := wire.FetchPartition{
-		Partition: e.Index(), ErrorCode: fp.code, HighWatermark: fp.highWatermark, LastStableOffset: fp.lastStable,
-		LogStartOffset: fp.logStart, More: fp.more,
+		Partition: e.Index(), ErrorCode: result.errorCode, HighWatermark: result.highWatermark, LastStableOffset: result.lastStable,
+		LogStartOffset: result.logStart, More: result.more,
 	}
+
 	// As in Kafka, the list of aborted transactions is null except in two cases:
 	//
-	//   - A read_committed fetch has read the partition. It has not if there is an error, or if fp.more has a
-	//     diverging epoch or redirects the fetcher.
-	//   - The partition is unknown or unauthorized (fp.part is nil). Its list is empty.
-	if b.f.readCommitted && fp.code == wire.CodeNone && fp.more == nil || fp.part == nil && fp.code != wire.Code(replica.ErrNotLeader) {
-		part.Aborted = &fp.aborted
+	//   - A read_committed fetch has read the partition. It has not if there is an error, or if the result
+	//     has a diverging epoch or redirects the fetcher.
+	//   - The partition is unknown or unauthorized. Its list is empty.
+	wasReadCommitted := b.fetch.readCommitted && result.errorCode == wire.CodeNone && result.more == nil
+	unknownOrUnauthorized := result.partition == nil && result.errorCode != wire.Code(replica.ErrNotLeader)
+	if wasReadCommitted || unknownOrUnauthorized {
+		part.Aborted = &result.aborted
 	}
-	if records {
-		part.Records, part.Compaction = fp.region, fp.compaction
-		b.left -= fp.region.Len
-		b.some = true
-		b.count(fp.part, fp.region.Len)
+	if hasRecords {
+		part.Records, part.Compaction = result.region, result.compaction
+		b.bytesLeft -= result.region.Len
+		b.hasRecords = true
+		b.countBytes(result.partition, result.region.Len)
 	}
-	if fp.more != nil && fp.more.Leader != metadata.NoNode {
-		b.leaders = append(b.leaders, fp.more.Leader)
+	if result.more != nil && result.more.Leader != metadata.NoNode {
+		b.leaders = append(b.leaders, result.more.Leader)
 	}
 	topic := b.topic(e.Topic())
 	topic.Partitions = append(topic.Partitions, part)
-	// Record what was sent. After Fail, the next response includes the partition again. After Tell, it does
+
+	// Record what was sent. After an error, the next response includes the partition again. Otherwise it does
 	// so only if there are records or these offsets have changed.
 	switch {
-	case fp.code != wire.CodeNone || fp.more != nil:
-		e.Fail()
+	case result.errorCode != wire.CodeNone || result.more != nil:
+		e.MarkFailed()
 	default:
-		e.Tell(fp.highWatermark, fp.logStart, records)
-		// Settle an entry with nothing left to send, provided that it watches its partition, whose next
-		// change makes it ready again. If the fetch waited for read jobs (f.read), the entry stays ready,
+		e.MarkSent(result.highWatermark, result.logStart, hasRecords)
+		// An entry with nothing left to send becomes idle, provided that it watches its partition, whose next
+		// change makes it ready again. If the fetch waited for read jobs, the entry stays ready,
 		// because new records may have arrived during that wait.
-		if !records && fp.deferred == 0 && e.Watched() && !b.f.read {
-			b.f.session.Settle(e)
+		if !hasRecords && result.deferredBytes == 0 && e.Watched() && !b.fetch.usedReadJobs {
+			b.fetch.session.MarkIdle(e)
 		}
 	}
 }
 
-func (b *responseBuilder) count(p *Partition, bytes int64) {
-	if b.f.peer == wire.NoPeer {
-		b.t.Stats.BytesOut += bytes
+func (b *responseBuilder) countBytes(p *Partition, bytes int64) {
+	if b.fetch.peer == wire.NoPeer {
+		b.table.Stats.BytesOut += bytes
 		p.topic.traffic.BytesOut += bytes
 	} else {
-		b.t.Stats.ReplicatedBytesOut += bytes
-		b.t.throttles.sent(p, b.f.peer, bytes)
+		b.table.Stats.ReplicatedBytesOut += bytes
+		b.table.throttles.recordSent(p, b.fetch.peer, bytes)
 	}
 }
 
 // topic returns the response's entry for a topic, adding it if necessary.
-func (b *responseBuilder) topic(of *session.Topic) *wire.FetchTopic {
-	if i, ok := b.places[of]; ok {
+func (b *responseBuilder) topic(t *session.Topic) *wire.FetchTopic {
+	if i, ok := b.topicIndex[t]; ok {
 		return &b.topics[i]
 	}
-	if b.places == nil {
-		b.places = make(map[*session.Topic]int, 1)
+	if b.topicIndex == nil {
+		b.topicIndex = make(map[*session.Topic]int, 1)
 	}
-	b.places[of] = len(b.topics)
-	b.topics = append(b.topics, wire.FetchTopic{Topic: of.Name, TopicID: of.ID})
+	b.topicIndex[t] = len(b.topics)
+	b.topics = append(b.topics, wire.FetchTopic{Topic: t.Name, TopicID: t.ID})
 	return &b.topics[len(b.topics)-1]
 }

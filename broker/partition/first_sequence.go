@@ -30,11 +30,11 @@ const (
 //   - The broker remembers the batches that it has rejected because their partition did not exist (early
 //     batches). Once the partition exists, the producer must retry that batch first.
 type firstSequences struct {
-	// deleted has the names of the topics that were deleted since minProducer was the next producer id.
+	// deletedTopics has the names of the topics that were deleted since minProducer was the next producer id.
 	// Producers with a lower id may have seen other deletions.
-	deleted     map[string]bool
-	minProducer record.ProducerID
-	early       map[earlyKey]earlyBatch
+	deletedTopics map[string]bool
+	minProducer   record.ProducerID
+	early         map[earlyKey]earlyBatch
 }
 
 // earlyKey identifies a producer in a partition. topic is the topic's name, or the bytes of its id if the
@@ -52,44 +52,47 @@ type earlyBatch struct {
 	expires clock.Instant
 }
 
-// Deleted records that a topic was deleted. If the set of deleted topics is full, it is emptied first.
-func (t *Table) Deleted(name string) {
-	f := &t.produces.first
-	if f.deleted == nil || len(f.deleted) == maxDeletedTopics {
-		f.restart(t.image)
+// TopicDeleted records that a topic was deleted. If the set of deleted topics is full, it is emptied first.
+func (t *Table) TopicDeleted(name string) {
+	f := &t.produces.firstSequences
+	if f.deletedTopics == nil || len(f.deletedTopics) == maxDeletedTopics {
+		f.reset(t.image)
 	}
-	f.deleted[name] = true
+	f.deletedTopics[name] = true
 }
 
-// restart forgets the deleted topics. From now on, only producers with a newer id must start at 0.
-func (f *firstSequences) restart(image metadata.Image) {
-	f.deleted, f.minProducer = map[string]bool{}, image.NextProducerID()
+// reset forgets the deleted topics. From now on, only producers with a newer id must start at 0.
+func (f *firstSequences) reset(image metadata.Image) {
+	f.deletedTopics = map[string]bool{}
+	f.minProducer = image.NextProducerID()
 }
 
 // mustStartAtZero reports whether a producer cannot have written to the partition before.
 func (f *firstSequences) mustStartAtZero(p *Partition, id record.ProducerID) bool {
-	return p.replica.LogEnd() == 0 && id >= f.minProducer && !f.deleted[p.topic.Name]
+	return p.replica.LogEnd() == 0 && id >= f.minProducer && !f.deletedTopics[p.topic.Name]
 }
 
-// rejectedEarly records a batch for a partition that the broker does not have yet.
-func (f *firstSequences) rejectedEarly(topic string, partition int32, b producer.Batch, now clock.Instant) {
+// recordEarlyBatch records a batch for a partition that the broker does not have yet.
+func (f *firstSequences) recordEarlyBatch(topic string, partition int32, b producer.Batch, now clock.Instant) {
 	key := earlyKey{topic, partition, b.ID}
 	// Keep only the first rejected batch of a producer's newest epoch. A producer without an id has no
 	// sequences.
-	if old, ok := f.early[key]; b.ID == record.NoProducer || ok && old.epoch >= b.Epoch || len(f.early) == maxEarlyBatches {
+	old, ok := f.early[key]
+	alreadyRecorded := ok && old.epoch >= b.Epoch
+	if b.ID == record.NoProducer || alreadyRecorded || len(f.early) == maxEarlyBatches {
 		return
 	}
 	key.topic = strings.Clone(topic) // it may share the request's memory
 	f.early[key] = earlyBatch{b.Epoch, b.First, now.Add(earlyBatchLifetime)}
 }
 
-// adopt passes a producer's early batch, if it has one, to the partition's producer state. That rejects the
+// transferEarlyBatch passes a producer's early batch, if it has one, to the partition's producer state. That rejects the
 // producer's later batches until the early one is retried.
 //
 // It does nothing if the log start offset is above 0. The retry may then have succeeded on another broker and
 // been deleted before this replica was added, and the producer would be blocked by a batch that it never
 // sends again.
-func (f *firstSequences) adopt(p *Partition, id record.ProducerID, now clock.Instant) {
+func (f *firstSequences) transferEarlyBatch(p *Partition, id record.ProducerID, now clock.Instant) {
 	if len(f.early) == 0 || p.replica.LogStart() > 0 {
 		return
 	}
@@ -97,7 +100,7 @@ func (f *firstSequences) adopt(p *Partition, id record.ProducerID, now clock.Ins
 	for _, topic := range [...]string{p.topic.Name, string(p.topic.ID[:])} {
 		if b, ok := f.early[earlyKey{topic, p.index, id}]; ok {
 			delete(f.early, earlyKey{topic, p.index, id})
-			p.producers.Refused(producer.Batch{ID: id, Epoch: b.epoch, First: b.first}, now)
+			p.producers.RecordRejection(producer.Batch{ID: id, Epoch: b.epoch, First: b.first}, now)
 		}
 	}
 }

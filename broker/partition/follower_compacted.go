@@ -11,17 +11,17 @@ import (
 // missedTombstones reports whether appending what was fetched could resurrect a
 // deleted key. That needs a log that lacks committed records, so it never happens
 // to an in-sync replica.
-func (p *Partition) missedTombstones(got *wire.FetchedPartition) bool {
-	return !p.replica.Empty() && p.compaction().MissesTombstones(got.Compaction, p.replica.LogEnd())
+func (p *Partition) missedTombstones(resp *wire.FetchedPartition) bool {
+	return !p.replica.Empty() && p.expectedCompaction().MissesTombstones(resp.Compaction, p.replica.LogEnd())
 }
 
 // recopy discards the log so that it is fetched again from the leader's log start.
-func (f *follower) recopy(p *Partition, got *wire.FetchedPartition, out *Out) {
+func (f *follower) recopy(p *Partition, resp *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: compacted log copied again")
 	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "refetching the whole log because the leader has purged tombstones that this replica missed",
 		Attrs: append(p.attrs(), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++
-	f.reset(p, got.LogStart, out)
+	f.reset(p, resp.LogStart, out)
 }
 
 // trimGap shortens a leading gap batch that begins before the follower's log end. A gap batch is an empty

@@ -19,11 +19,13 @@ type ProgressTo struct {
 // reportProgress sends the follower's synced offset to the leader, unless the leader has already
 // acknowledged it. A fetch offset cannot serve for this, because followers fetch ahead of their syncs.
 func (f *follower) reportProgress(p *Partition, at Moment, out *Out) {
-	if p.offline != nil {
+	if p.offlineErr != nil {
 		return
 	}
 	if durable, ok := p.replica.Progress(f.table.nodeFor(p), at.Now); ok {
-		out.Progress = append(out.Progress, ProgressTo{p.replica.Leader(), p.log(), p.replica.Epoch(), durable, p.replica.LogStart()})
+		out.Progress = append(out.Progress, ProgressTo{
+			To: p.replica.Leader(), Log: p.logID(), LeaderEpoch: p.replica.Epoch(), Durable: durable, LogStart: p.replica.LogStart(),
+		})
 		f.table.isr.schedule(p) // the report may have to be resent
 	}
 }
@@ -34,15 +36,15 @@ type Report struct {
 	Req *wire.Progress
 }
 
-// Reports groups progress by leader.
-func Reports(self metadata.NodeID, epoch metadata.BrokerEpoch, progress []ProgressTo) []Report {
+// GroupProgress groups progress by leader.
+func GroupProgress(self metadata.NodeID, epoch metadata.BrokerEpoch, progress []ProgressTo) []Report {
 	var reports []Report
-	of := make(map[metadata.NodeID]*wire.Progress)
+	byLeader := make(map[metadata.NodeID]*wire.Progress)
 	for _, p := range progress {
-		req := of[p.To]
+		req := byLeader[p.To]
 		if req == nil {
 			req = &wire.Progress{Node: self, BrokerEpoch: epoch}
-			of[p.To] = req
+			byLeader[p.To] = req
 			reports = append(reports, Report{p.To, req})
 		}
 		req.Partitions = append(req.Partitions, wire.ProgressPartition{

@@ -15,40 +15,38 @@ import (
 
 // A follower removes records from its log in two ways. A truncation (job.Truncate) removes the tail that
 // diverges from the leader's log. A reset (job.Reset) discards the whole log and restarts it, empty, at a
-// given offset. While either job is outstanding, p.resetting is set and the follower does not fetch. In this
-// file, got is the leader's fetch response for the partition.
+// given offset. While either job is outstanding, p.truncating is set and the follower does not fetch. In this
+// file, resp is the leader's fetch response for the partition.
 
 // truncate removes the records that diverge from the leader's log.
-func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
-	d := got.Diverging
-	// end is the offset to truncate to, and below means that it is below the high watermark.
-	end, below, err := p.replica.Diverged(replica.Divergence{Epoch: d.Epoch, End: d.End})
+func (f *follower) truncate(p *Partition, resp *wire.FetchedPartition, at Moment, out *Out) {
+	d := resp.Diverging
+	end, losesCommitted, err := p.replica.Diverged(replica.Divergence{Epoch: d.Epoch, End: d.End})
 	if err != nil {
-		p.replica.Pause(at.Now.Add(spaceRetry))
-		f.table.isr.schedule(p) // sets the timer that ends the pause
+		f.backOff(p, at)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "leader sent an invalid diverging epoch",
 			Attrs: append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("err", err.Error()))})
 		return
 	}
 	level, text := slog.LevelInfo, "truncating log that diverges from the leader"
-	if below {
+	if losesCommitted {
 		assert.Reached("partition: committed records truncated after unclean election")
 		level, text = slog.LevelWarn, "truncating committed records after unclean leader election"
 	}
 	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append(p.attrs(), slog.Int64("offset", int64(end)),
 		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
 	f.table.Stats.Truncations++
-	p.resetting = true
+	p.truncating = true
 	// Compaction, finished or running, may have removed a key's older values because of a newer record below
 	// the offset Reach. Truncating that record would lose the key altogether, so reset the log and fetch all
 	// of it again. That is allowed only if the replica cannot be elected, being in neither the ISR nor the
-	// ELR (expendable).
-	if p.expendable && end < max(p.compaction().Reach, f.table.cleaner.reach(p)) {
+	// ELR.
+	if p.outsideISRAndELR && end < max(p.expectedCompaction().Reach, f.table.cleaner.passLimit(p)) {
 		assert.Reached("partition: truncation below compacted records")
-		f.table.submit(p, job.Reset{Log: p.log(), Start: got.LogStart}, out)
+		f.table.submit(p, job.Reset{Log: p.logID(), Start: resp.LogStart}, out)
 		return
 	}
-	f.table.submit(p, job.Truncate{Log: p.log(), End: end}, out)
+	f.table.submit(p, job.Truncate{Log: p.logID(), End: end}, out)
 }
 
 // discardCorrupt handles a fetch response for a partition that is offline because its log is corrupt. It
@@ -57,11 +55,11 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 // The log is kept until the leader signals with OFFSET_OUT_OF_RANGE that the replica has left the ISR and
 // ELR. A log that `pawl recover logs` has rebuilt may then be able to continue (resumeAsFollower). Any other
 // is reset, once the leader has verified that its own log is intact (mayDiscard).
-func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out *Out) bool {
-	if !errors.Is(got.Err, storage.ErrOutOfRange) || !p.expendable {
+func (f *follower) discardCorrupt(p *Partition, resp *wire.FetchedPartition, out *Out) bool {
+	if !errors.Is(resp.Err, storage.ErrOutOfRange) || !p.outsideISRAndELR {
 		return false
 	}
-	if p.resumeAsFollower(got, out) {
+	if p.resumeAsFollower(resp, out) {
 		return true
 	}
 	if !f.table.mayDiscard(p) {
@@ -69,105 +67,117 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 	}
 	assert.Reached("partition: corrupt log discarded")
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "discarding corrupt log to refetch it from the leader", Attrs: p.attrs()})
-	f.reset(p, got.LogStart, out)
+	f.reset(p, resp.LogStart, out)
 	return true
 }
 
 // resetToBatch handles a leader whose log start offset is in the middle of a batch. A batch cannot be split,
 // so the follower's empty log is reset to the batch's base offset. The response is kept, and appended after
 // the reset.
-func (f *follower) resetToBatch(p *Partition, got *wire.FetchedPartition, out *Out) {
+func (f *follower) resetToBatch(p *Partition, resp *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log begins within a batch")
-	p.extra().firstFetch = &firstFetch{*got, p.replica.Epoch()}
-	f.reset(p, got.Batches[0].BaseOffset(), out)
+	p.ensureRare().fetchAfterReset = &deferredFetch{*resp, p.replica.Epoch()}
+	f.reset(p, resp.Batches[0].BaseOffset(), out)
 }
 
-// firstFetch is a fetch response that waits for a reset, with its leader epoch.
-type firstFetch struct {
-	got   wire.FetchedPartition
-	epoch record.LeaderEpoch
+// deferredFetch is a fetch response that waits for a reset, with its leader epoch.
+type deferredFetch struct {
+	response wire.FetchedPartition
+	epoch    record.LeaderEpoch
 }
 
-// appendFirst appends the response that waited for a reset, if there is one. It is ignored unless the replica
+// appendDeferred appends the response that waited for a reset, if there is one. It is ignored unless the replica
 // still follows in the same leader epoch and its empty log ends where the first batch begins.
-func (f *follower) appendFirst(b *firstFetch, p *Partition, ro *replica.Out, at Moment, out *Out) {
-	if r := &p.replica; b != nil && r.Following() && r.Epoch() == b.epoch && r.Empty() && r.LogEnd() == b.got.Batches[0].BaseOffset() {
-		r.Agreed(b.got.HighWatermark, ro)
-		f.extend(p, &b.got, at, out)
+func (f *follower) appendDeferred(deferred *deferredFetch, p *Partition, replicaOut *replica.Out, at Moment, out *Out) {
+	r := &p.replica
+	if deferred == nil || !r.Following() || r.Epoch() != deferred.epoch {
+		return
+	}
+	if r.Empty() && r.LogEnd() == deferred.response.Batches[0].BaseOffset() {
+		r.MarkMatched(deferred.response.HighWatermark, replicaOut)
+		f.appendFetched(p, &deferred.response, at, out)
 	}
 }
 
 // resetToLeaderStart discards a log that has nothing in common with the leader's.
-func (f *follower) resetToLeaderStart(p *Partition, got *wire.FetchedPartition, out *Out) {
+func (f *follower) resetToLeaderStart(p *Partition, resp *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log reset to the leader's log start")
 	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "log does not overlap the leader's; truncating fully",
-		Attrs: append(p.attrs(), slog.Int64("offset", int64(got.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
+		Attrs: append(p.attrs(), slog.Int64("offset", int64(resp.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++
-	f.reset(p, got.LogStart, out)
+	f.reset(p, resp.LogStart, out)
 }
 
 // reset empties the log and restarts it at start.
 func (f *follower) reset(p *Partition, start record.Offset, out *Out) {
 	p.replica.Reset()
-	p.resetting = true
-	f.table.submit(p, job.Reset{Log: p.log(), Start: start}, out)
+	p.truncating = true
+	f.table.submit(p, job.Reset{Log: p.logID(), Start: start}, out)
 }
 
-// truncated takes the result of a job.Truncate or a job.Reset.
+// truncationDone takes the result of a job.Truncate or a job.Reset.
 //
 // A truncation may take two jobs. The first, with Replay 0, removes the records. If the producer state in
 // memory cannot be rolled back that far, a second job reads the batches from which to rebuild it. The replica
 // learns of the truncation only after the last job.
-func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *Out) {
+func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, out *Out) {
 	p := f.table.partition(id)
-	if f.table.dirs[res.Dir].discardStale(id) || p == nil { // the partition was dropped meanwhile
+	stale := f.table.dirs[res.Dir].consumeStaleResult(id)
+	if stale || p == nil { // the partition was dropped meanwhile
 		return
 	}
-	was := p.observe()
-	var ro replica.Out
-	firstFetch := p.extra().firstFetch
-	p.extra().firstFetch, p.resetting = nil, false
-	cut, isCut := res.Job.(job.Truncate)
+	before := p.observeState()
+	var replicaOut replica.Out
+	deferred := p.ensureRare().fetchAfterReset
+	p.ensureRare().fetchAfterReset = nil
+	p.truncating = false
+	truncateJob, isTruncate := res.Job.(job.Truncate)
+
 	// A reset or a first job has failed, so the log is unchanged. The follower fetches again after a pause.
-	if res.Err != nil && cut.Replay == 0 {
-		p.replica.TruncateFailed(at.Now.Add(spaceRetry), &ro)
-		p.replica.Raised(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
-		f.table.apply(p, was, &ro, at, out)
+	if res.Err != nil && truncateJob.Replay == 0 {
+		p.replica.TruncateFailed(at.Now.Add(followerBackoff), &replicaOut)
+		p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
+		f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 		f.updatePosition(p, at, out)
-		if d := p.damage(); d != nil && d.stalled && errors.Is(res.Err, storage.ErrUnread) {
+		if corrupt := p.corruption(); corrupt != nil && corrupt.stalled && errors.Is(res.Err, storage.ErrUnread) {
 			// The truncation needs to read a part of the log that repair has failed to restore. That part
 			// includes the diverging records, which no other replica can supply.
-			f.table.markOffline(p, res.Err, at, out)
+			f.table.takeOfflineForRecopy(p, res.Err, at, out)
 		} else {
 			f.table.readFailed(p, res.Err, at, out)
 		}
 		return
 	}
-	// Submit the second job if it is needed. Window is the number of batches that are kept per producer.
-	if isCut && cut.Replay == 0 && !p.producers.Exact(res.View.End()) {
+
+	// Submit the second job if it is needed.
+	if isTruncate && truncateJob.Replay == 0 && !p.producers.CanTruncate(res.View.End()) {
 		assert.Reached("partition: producers rebuilt from the log")
-		p.view, p.resetting = res.View, true
-		f.table.submit(p, job.Truncate{Log: id, End: res.View.End(), Replay: producer.Window, Committed: min(p.replica.HighWatermark(), res.View.End())}, out)
+		p.view = res.View
+		p.truncating = true
+		f.table.submit(p, job.Truncate{Log: id, End: res.View.End(), Replay: producer.MaxCachedBatches, Committed: min(p.replica.HighWatermark(), res.View.End())}, out)
 		return
 	}
+
 	err := res.Err
 	switch {
-	case isCut && err == nil:
-		err = f.rollBackProducers(p, cut, res, at)
-	case !isCut:
+	case isTruncate && err == nil:
+		err = f.rollBackProducers(p, truncateJob, res, at)
+	case !isTruncate:
 		// A reset leaves an empty log, which has neither producers nor corruption.
-		p.offline, p.producers = nil, producer.State{}
-		p.extra().damage, p.extra().falseAlarms = nil, 0
+		p.offlineErr = nil
+		p.producers = producer.State{}
+		p.ensureRare().corruption = nil
+		p.ensureRare().falseAlarms = 0
 	}
 	p.view = res.View
-	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &ro)
+	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &replicaOut)
 	f.table.markChanged(p) // the next checkpoint must save the new producer state
-	f.table.settle(p)      // passes the high watermark to the producer state
-	f.appendFirst(firstFetch, p, &ro, at, out)
-	f.table.apply(p, was, &ro, at, out)
+	f.table.propagateHighWatermark(p)
+	f.appendDeferred(deferred, p, &replicaOut, at, out)
+	f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 	f.updatePosition(p, at, out)
 	if err != nil { // the producer state could not be rebuilt
-		f.table.markOffline(p, err, at, out)
+		f.table.takeOfflineForRecopy(p, err, at, out)
 	}
 }
 
@@ -175,14 +185,14 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 // batches in memory. After a second it restores the stored snapshot and replays the batches that follow it.
 func (f *follower) rollBackProducers(p *Partition, j job.Truncate, res job.Result, at Moment) error {
 	if j.Replay == 0 {
-		p.producers.Cut(res.View.End())
+		p.producers.Truncate(res.View.End())
 		return nil
 	}
-	state, _, err := restore(res.Snapshot, at.Now)
+	state, _, err := decodeSnapshot(res.Snapshot, at.Now)
 	if err != nil {
 		return err
 	}
-	replay(&state, res.View, res.After, max(j.Committed, res.View.Start()), at.Now)
+	replayProducers(&state, res.View, res.After, max(j.Committed, res.View.Start()), at.Now)
 	p.producers = state
 	return nil
 }

@@ -44,9 +44,9 @@ func TestStalledCorruptLeaderHandsOverToAnEligibleReplica(t *testing.T) {
 		table := c.nodes[1].table
 		table.SetImage(image)
 		p := table.partition(clusterLog)
-		table.repairs.suspect(p, suspect{to: 1}, &storage.DamageError{File: "f", What: "checksum"}, c.at)
-		p.damage().stalled = x.stalled
-		if got := table.mustGoOffline(p, p.damage().offlineAt); got != x.want {
+		table.repairer.addSuspect(p, suspectRange{to: 1}, &storage.DamageError{File: "f", What: "checksum"}, c.at)
+		p.corruption().stalled = x.stalled
+		if got := table.mustGoOffline(p, p.corruption().offlineAt); got != x.want {
 			t.Errorf("ELR %v, stalled %t: goes offline: %t", x.elr, x.stalled, got)
 		}
 	}
@@ -86,11 +86,11 @@ run node=2
 fetch`)
 	n, unreadable := c.nodes[1], fmt.Errorf("%w: %w", storage.ErrUnread, syscall.EIO)
 	p := n.table.partition(clusterLog)
-	n.table.repairs.suspect(p, p.wholeLog(), unreadable, c.at)
-	p.damage().stalled = true
+	n.table.repairer.addSuspect(p, p.wholeLog(), unreadable, c.at)
+	p.corruption().stalled = true
 	var out Out
 	n.table.Done(job.Result{Job: n.queue[0].(job.Truncate), View: p.view, Err: unreadable}, c.at, &out)
-	if p.offline == nil || !p.damage().wantsRecopy || len(out.Damaged) != 1 {
-		t.Errorf("offline: %v, %d reports to the controller", p.offline, len(out.Damaged))
+	if p.offlineErr == nil || !p.corruption().wantsRecopy || len(out.Damaged) != 1 {
+		t.Errorf("offline: %v, %d reports to the controller", p.offlineErr, len(out.Damaged))
 	}
 }

@@ -45,13 +45,13 @@ type Status struct {
 	Producers    int
 	ProducerHash uint64 // of the synced batches
 	Parked       int    // pending fetches of the whole broker
-	Lags         []replica.Lag
+	Lags         []replica.FollowerStatus
 }
 
-// Glances calls f for each open partition, ordered by topic name and index.
-func (t *Table) Glances(f func(Glance)) {
-	var room [8]string
-	names := room[:0]
+// Glances calls visit for each open partition, ordered by topic name and index.
+func (t *Table) Glances(visit func(Glance)) {
+	var buf [8]string // avoids an allocation if there are few topics
+	names := buf[:0]
 	for name := range t.topics { //pawl:unordered sorted below
 		names = append(names, name)
 	}
@@ -59,7 +59,7 @@ func (t *Table) Glances(f func(Glance)) {
 	for _, name := range names {
 		for _, p := range t.topics[name].partitions {
 			if p != nil {
-				f(p.glance())
+				visit(p.glance())
 			}
 		}
 	}
@@ -75,11 +75,11 @@ func (t *Table) Glance(id storage.LogID) (Glance, bool) {
 
 func (p *Partition) glance() Glance {
 	return Glance{
-		Topic: p.topic.Name, Log: p.log(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),
+		Topic: p.topic.Name, Log: p.logID(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),
 		HighWatermark: p.replica.HighWatermark(), OnDisk: p.replica.OnDisk(), LogEnd: p.replica.LogEnd(),
-		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Dir: p.dir, Damage: p.offline, Repairing: p.damage() != nil,
+		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Dir: p.dir, Damage: p.offlineErr, Repairing: p.corruption() != nil,
 		Leader: p.replica.Leader(), PartitionEpoch: p.replica.PartitionEpoch(),
-		Leads: p.replica.Leads(), Settled: p.replica.Settled(), InSync: p.replica.InSync(),
+		Leads: p.replica.IsActiveLeader(), Settled: p.replica.HighWatermarkCurrent(), InSync: p.replica.InSync(),
 	}
 }
 
@@ -99,38 +99,39 @@ func (t *Table) OnDisk(id storage.LogID) record.Offset {
 	return 0
 }
 
-// Wait is a consumer's delayed fetch.
-type Wait struct {
+// DelayedFetch is a consumer's delayed fetch.
+type DelayedFetch struct {
 	MinBytes, MaxBytes int64
 	Follower           bool // a follower may serve it
 	ReadCommitted      bool
-	For                []Awaited
+	For                []DelayedFetchPartition // the partitions that it waits for
 }
 
-// Awaited is one partition that a fetch waits for.
-type Awaited struct {
+// DelayedFetchPartition is one partition that a fetch waits for.
+type DelayedFetchPartition struct {
 	session.Ask
 	Here   bool // the broker has a replica, which Glance describes
 	Glance Glance
 }
 
-// Waits calls f for each consumer fetch that is delayed for data. Its partitions are
+// DelayedFetches calls visit for each consumer fetch that is delayed for data. Its partitions are
 // in the order in which they are served.
-func (t *Table) Waits(f func(Wait)) {
+func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 	for _, conn := range slices.Sorted(maps.Keys(t.fetches.byConn)) {
-		for _, g := range t.fetches.byConn[conn] {
-			if g.peer != wire.NoPeer || g.state != waiting || g.needsLease {
+		for _, pending := range t.fetches.byConn[conn] {
+			if pending.peer != wire.NoPeer || pending.state != fetchWaiting || pending.needsLease {
 				continue
 			}
-			w := Wait{MinBytes: g.minBytes, MaxBytes: g.maxBytes, ReadCommitted: g.readCommitted, Follower: g.anyReplica}
-			for e := range g.session.Entries() {
-				a := Awaited{Ask: e.Ask}
-				if p, err := t.entryOf(e, g.version); err == nil {
-					a.Here, a.Glance = true, p.glance()
+			delayed := DelayedFetch{MinBytes: pending.minBytes, MaxBytes: pending.maxBytes, ReadCommitted: pending.readCommitted, Follower: pending.mayReadFollower}
+			for e := range pending.session.Entries() {
+				part := DelayedFetchPartition{Ask: e.Ask}
+				if p, err := t.findByEntry(e, pending.version); err == nil {
+					part.Here = true
+					part.Glance = p.glance()
 				}
-				w.For = append(w.For, a)
+				delayed.For = append(delayed.For, part)
 			}
-			f(w)
+			visit(delayed)
 		}
 	}
 }
@@ -138,44 +139,47 @@ func (t *Table) Waits(f func(Wait)) {
 // Status lists the open partitions by topic name and index.
 func (t *Table) Status() []Status {
 	var out []Status
-	for _, p := range t.sorted() {
+	for _, p := range t.sortedPartitions() {
 		st := Status{Glance: p.glance(), Producers: p.producers.Len(), ProducerHash: p.producers.Hash(p.replica.OnDisk()), Parked: len(t.fetches.bySession)}
-		p.replica.Lags(func(l replica.Lag) { st.Lags = append(st.Lags, l) })
+		p.replica.EachFollower(func(l replica.FollowerStatus) { st.Lags = append(st.Lags, l) })
 		out = append(out, st)
 	}
 	return out
 }
 
-// Census counts a broker's partitions by state.
-type Census struct {
+// StateCounts counts a broker's partitions by state.
+type StateCounts struct {
 	Partitions      int
 	Leading         int
 	UnderReplicated int // led, with replicas that are not in sync
 	UnderMinISR     int // led, and rejecting acks=all
 	Unsettled       int // led, and not served to consumers yet
 	Leaderless      int
-	Damaged         int
+	Damaged         int // offline because the log is corrupt
 }
 
-// Census visits every partition.
-func (t *Table) Census() (c Census) {
-	for _, p := range t.sorted() {
+// CountStates visits every partition.
+func (t *Table) CountStates() (c StateCounts) {
+	for _, p := range t.sortedPartitions() {
 		r := &p.replica
 		c.Partitions++
-		for _, n := range [...]struct {
-			count *int
-			is    bool
-		}{
-			{&c.Leading, r.Leading()},
-			{&c.UnderReplicated, r.Short()},
-			{&c.UnderMinISR, r.UnderMinISR()},
-			{&c.Unsettled, r.Leading() && !r.Settled()},
-			{&c.Leaderless, r.Leader() == metadata.NoNode},
-			{&c.Damaged, p.offline != nil},
-		} {
-			if n.is {
-				*n.count++
-			}
+		if r.Leading() {
+			c.Leading++
+		}
+		if r.UnderReplicated() {
+			c.UnderReplicated++
+		}
+		if r.UnderMinISR() {
+			c.UnderMinISR++
+		}
+		if r.Leading() && !r.HighWatermarkCurrent() {
+			c.Unsettled++
+		}
+		if r.Leader() == metadata.NoNode {
+			c.Leaderless++
+		}
+		if p.offlineErr != nil {
+			c.Damaged++
 		}
 	}
 	return c

@@ -40,7 +40,7 @@ func TestAnISRCountsWhenTheMetadataHaveIt(t *testing.T) {
 		t.Fatalf("proposals %v", leader.proposals)
 	}
 	var out Out
-	leader.table.ISRDecided(leader.proposals[0], nil, c.at, &out)
+	leader.table.HandleISROutcome(leader.proposals[0], nil, c.at, &out)
 	if hw := c.highWatermark(1); hw != 0 {
 		t.Fatalf("high watermark %d: it has committed without node 2", hw)
 	}

@@ -15,7 +15,7 @@ import (
 type isrManager struct {
 	table           *Table
 	underReplicated []*Partition                // led by this broker, with an incomplete ISR
-	reviews         clock.Deadlines[*Partition] // the replicas' timers, including those of followers
+	timers          clock.Deadlines[*Partition] // the replicas' timers, including those of followers
 }
 
 // BrokerState is an ISR member with its broker epoch (KIP-903).
@@ -25,7 +25,7 @@ type BrokerState struct {
 }
 
 // ISRProposal is a leader's request to change an ISR (KIP-497). A partition has at
-// most one until Table.ISRDecided is called.
+// most one until Table.HandleISROutcome is called.
 type ISRProposal struct {
 	Log            storage.LogID
 	LeaderEpoch    record.LeaderEpoch
@@ -36,107 +36,107 @@ type ISRProposal struct {
 // Progress takes a follower's report of its synced offsets.
 func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment, out *Out) {
 	for i := range report.Partitions {
-		q := &report.Partitions[i]
-		p := t.partition(storage.LogID{Topic: q.Topic, Partition: q.Index})
+		progress := &report.Partitions[i]
+		p := t.partition(storage.LogID{Topic: progress.Topic, Partition: progress.Index})
 		if p == nil {
 			continue
 		}
-		was := p.observe()
-		var ro replica.Out
-		counts := p.replica.Reported(replica.Report{
-			Node: from, BrokerEpoch: report.BrokerEpoch, LeaderEpoch: q.LeaderEpoch, Durable: q.Durable, LogStart: q.LogStart,
-		}, t.nodeFor(p), at.Now, &ro)
-		if !counts {
+		before := p.observeState()
+		var replicaOut replica.Out
+		accepted := p.replica.HandleProgress(replica.Report{
+			Node: from, BrokerEpoch: report.BrokerEpoch, LeaderEpoch: progress.LeaderEpoch, Durable: progress.Durable, LogStart: progress.LogStart,
+		}, t.nodeFor(p), at.Now, &replicaOut)
+		if !accepted {
 			t.Stats.StaleReports++
 			continue
 		}
-		t.apply(p, was, &ro, at, out)
+		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	}
 }
 
-// ISRDecided takes the outcome of a proposal and reports whether the controller
+// HandleISROutcome takes the outcome of a proposal and reports whether the controller
 // rejected it.
-func (t *Table) ISRDecided(decided ISRProposal, err error, at Moment, out *Out) (rejected bool) {
-	p := t.partition(decided.Log)
+func (t *Table) HandleISROutcome(proposal ISRProposal, err error, at Moment, out *Out) (rejected bool) {
+	p := t.partition(proposal.Log)
 	if p == nil {
 		return false
 	}
-	was := p.observe()
-	var ro replica.Out
-	d := decisionOf(err)
-	p.replica.Decided(&replica.Proposal{LeaderEpoch: decided.LeaderEpoch, Epoch: decided.PartitionEpoch}, d, t.nodeFor(p), at.Now, &ro)
-	t.apply(p, was, &ro, at, out)
-	return d == replica.Refused
+	before := p.observeState()
+	var replicaOut replica.Out
+	outcome := decisionOf(err)
+	p.replica.HandleProposalOutcome(&replica.Proposal{LeaderEpoch: proposal.LeaderEpoch, Epoch: proposal.PartitionEpoch}, outcome, t.nodeFor(p), at.Now, &replicaOut)
+	t.applyReplicaOutput(p, before, &replicaOut, at, out)
+	return outcome == replica.ProposalRejected
 }
 
 // decisionOf classifies the controller's response. Success only means that newer
 // metadata exists: the controller may have made a removed replica an eligible leader,
 // so nothing may commit without that replica until the metadata arrives.
-func decisionOf(err error) replica.Decision {
+func decisionOf(err error) replica.ProposalOutcome {
 	switch {
 	case errors.Is(err, metadata.ErrIneligibleReplica), errors.Is(err, metadata.ErrInvalidRequest):
-		return replica.Refused
+		return replica.ProposalRejected
 	case err == nil, errors.Is(err, metadata.ErrInvalidUpdateVersion), errors.Is(err, metadata.ErrNewLeaderElected),
 		errors.Is(err, replica.ErrFencedEpoch), errors.Is(err, metadata.ErrFencedLeaderEpoch),
 		errors.Is(err, metadata.ErrUnknownTopicID), errors.Is(err, metadata.ErrUnknownTopic):
-		return replica.Outdated
+		return replica.ProposalSuperseded
 	}
-	return replica.Unanswered
+	return replica.ProposalUnanswered
 }
 
 // propose hands a proposal to the controller.
-func (im *isrManager) propose(p *Partition, pr *replica.Proposal, out *Out) {
-	isr := make([]BrokerState, len(pr.ISR))
-	for i, m := range pr.ISR {
+func (im *isrManager) propose(p *Partition, proposal *replica.Proposal, out *Out) {
+	isr := make([]BrokerState, len(proposal.ISR))
+	for i, m := range proposal.ISR {
 		isr[i] = BrokerState{m.Node, m.Epoch}
 	}
 	im.table.Stats.ISRProposals++
-	out.AlterISR = append(out.AlterISR, ISRProposal{Log: p.log(), LeaderEpoch: pr.LeaderEpoch, PartitionEpoch: pr.Epoch, ISR: isr})
+	out.AlterISR = append(out.AlterISR, ISRProposal{Log: p.logID(), LeaderEpoch: proposal.LeaderEpoch, PartitionEpoch: proposal.Epoch, ISR: isr})
 }
 
 // schedule updates the partition's timer and its membership of underReplicated. The timer only ever moves
-// earlier; the superseded entry stays in reviews, and reviewDue skips it.
+// earlier; the superseded entry stays in timers, and wakeDue skips it.
 func (im *isrManager) schedule(p *Partition) {
-	if at := p.replica.ReviewAt(im.table.nodeFor(p)); at < p.reviewAt {
-		p.reviewAt = at
-		im.reviews.Add(at, p)
+	if at := p.replica.NextWake(im.table.nodeFor(p)); at < p.wakeAt {
+		p.wakeAt = at
+		im.timers.Add(at, p)
 	}
-	// Short means that this broker leads the partition and some replica is outside the ISR.
-	switch short := p.replica.Short(); {
-	case short && p.listIndex < 0:
-		p.listIndex = int32(len(im.underReplicated))
+	underReplicated := p.replica.UnderReplicated()
+	switch {
+	case underReplicated && p.underReplicatedIndex < 0:
+		p.underReplicatedIndex = int32(len(im.underReplicated))
 		im.underReplicated = append(im.underReplicated, p)
-	case !short && p.listIndex >= 0:
+	case !underReplicated && p.underReplicatedIndex >= 0:
 		// Remove p by moving the last element into its place.
 		last := im.underReplicated[len(im.underReplicated)-1]
-		im.underReplicated[p.listIndex], last.listIndex = last, p.listIndex
+		im.underReplicated[p.underReplicatedIndex], last.underReplicatedIndex = last, p.underReplicatedIndex
 		im.underReplicated[len(im.underReplicated)-1] = nil
 		im.underReplicated = im.underReplicated[:len(im.underReplicated)-1]
-		p.listIndex = -1
+		p.underReplicatedIndex = -1
 	}
 }
 
-// reviewDue reviews the partitions that are due.
-func (im *isrManager) reviewDue(at Moment, out *Out) {
+// wakeDue wakes the replicas that are due.
+func (im *isrManager) wakeDue(at Moment, out *Out) {
 	for {
-		p, ok := im.reviews.Due(at.Now)
+		p, ok := im.timers.PopDue(at.Now)
 		if !ok {
 			return
 		}
-		if p.reviewAt > at.Now || im.table.partition(p.log()) != p {
-			continue // it was reviewed or dropped meanwhile
+		if p.wakeAt > at.Now || !im.table.stillOpen(p) {
+			continue // it was woken or dropped meanwhile
 		}
-		p.reviewAt = clock.Never
-		im.review(p, at, out)
+		p.wakeAt = clock.Never
+		im.wakeReplica(p, at, out)
 	}
 }
 
-// review lets a replica act on the passage of time or a change of brokers.
-func (im *isrManager) review(p *Partition, at Moment, out *Out) {
-	was := p.observe()
-	var ro replica.Out
-	resumed := p.replica.Review(im.table.nodeFor(p), at.Now, &ro)
-	im.table.apply(p, was, &ro, at, out)
+// wakeReplica lets a replica act on the passage of time or a change of brokers.
+func (im *isrManager) wakeReplica(p *Partition, at Moment, out *Out) {
+	before := p.observeState()
+	var replicaOut replica.Out
+	resumed := p.replica.Wake(im.table.nodeFor(p), at.Now, &replicaOut)
+	im.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 	// resumed means that a follower's pause has ended, so that it may fetch again.
 	if resumed {
 		im.table.follower.updatePosition(p, at, out)

@@ -20,9 +20,9 @@ type Check struct {
 func init() {
 	handlers.Register(api.LeaderCheck, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
 		if check := r.Body.(*wire.LeaderCheck); check.Reply {
-			t.confirmer.takeReply(check, at, out)
+			t.confirmer.handleReply(check, at, out)
 		} else {
-			t.confirmer.reply(check, out)
+			t.confirmer.handleCheck(check, out)
 		}
 	})
 }
@@ -30,43 +30,45 @@ func init() {
 // sendChecks asks the replicas about the partitions that requests wait for. Each replica gets one message, in
 // which a partition appears once.
 func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
-	self, checks, seen := &c.table.node, map[metadata.NodeID]*wire.LeaderCheck{}, map[*Partition]bool{}
-	c.checkAt = now.Add(checkRetry)
-	for _, b := range c.waiting {
+	self := &c.table.node
+	checks := map[metadata.NodeID]*wire.LeaderCheck{}
+	seen := map[*Partition]bool{}
+	c.checkAt = now.Add(checkRetryInterval)
+	for _, req := range c.waiting {
 		// A check confirms only the requests that arrived strictly before it was sent. So a request's first
-		// check is due a nanosecond after its arrival, and later ones every checkRetry.
-		due := b.arrived + 1
-		if b.checked != 0 {
-			due = b.checked.Add(checkRetry)
+		// check is due a nanosecond after its arrival, and later ones every checkRetryInterval.
+		due := req.arrived + 1
+		if req.checkedAt != 0 {
+			due = req.checkedAt.Add(checkRetryInterval)
 		}
 		if now < due {
 			c.checkAt = min(c.checkAt, max(due, now.Add(checkDelay)))
 			continue
 		}
-		b.checked = now
-		for _, p := range b.partitions {
-			if seen[p] || !c.checkable(p) {
+		req.checkedAt = now
+		for _, p := range req.partitions {
+			if seen[p] || !c.canCheck(p) {
 				continue
 			}
 			seen[p] = true
-			p.electable(func(node metadata.NodeID) {
+			p.eachElectable(func(node metadata.NodeID) {
 				if checks[node] == nil {
 					checks[node] = &wire.LeaderCheck{Node: self.Self, BrokerEpoch: self.Epoch, SentAt: int64(now)}
 					out.Checks = append(out.Checks, Check{node, checks[node]})
 				}
-				checks[node].Partitions = append(checks[node].Partitions, wire.LeaderCheckPartition{Log: p.log(), LeaderEpoch: p.replica.Epoch()})
+				checks[node].Partitions = append(checks[node].Partitions, wire.LeaderCheckPartition{Log: p.logID(), LeaderEpoch: p.replica.Epoch()})
 			})
 		}
 	}
 }
 
-// reply confirms the partitions that have no newer leader epoch here. A restart cannot make this broker
+// handleCheck confirms the partitions that have no newer leader epoch here. A restart cannot make this broker
 // forget an epoch: it opens its partitions only once its metadata is as recent as before.
-func (c *confirmer) reply(check *wire.LeaderCheck, out *Out) {
+func (c *confirmer) handleCheck(check *wire.LeaderCheck, out *Out) {
 	reply := &wire.LeaderCheck{Node: c.table.node.Self, Reply: true, BrokerEpoch: check.BrokerEpoch, SentAt: check.SentAt}
-	for _, asked := range check.Partitions {
-		if p := c.table.partition(asked.Log); p != nil && p.replica.Epoch() <= asked.LeaderEpoch {
-			reply.Partitions = append(reply.Partitions, asked)
+	for _, part := range check.Partitions {
+		if p := c.table.partition(part.Log); p != nil && p.replica.Epoch() <= part.LeaderEpoch {
+			reply.Partitions = append(reply.Partitions, part)
 		}
 	}
 	if len(reply.Partitions) > 0 {
@@ -74,16 +76,16 @@ func (c *confirmer) reply(check *wire.LeaderCheck, out *Out) {
 	}
 }
 
-// takeReply records a replica's confirmations and resumes the requests that waited for them. It ignores a
+// handleReply records a replica's confirmations and resumes the requests that waited for them. It ignores a
 // reply to a check that was sent under another broker epoch.
-func (c *confirmer) takeReply(reply *wire.LeaderCheck, at Moment, out *Out) {
+func (c *confirmer) handleReply(reply *wire.LeaderCheck, at Moment, out *Out) {
 	if reply.BrokerEpoch != c.table.node.Epoch {
 		return
 	}
-	for _, got := range reply.Partitions {
-		if p := c.table.partition(got.Log); p != nil && p.replica.Epoch() == got.LeaderEpoch {
+	for _, part := range reply.Partitions {
+		if p := c.table.partition(part.Log); p != nil && p.replica.Epoch() == part.LeaderEpoch {
 			assert.Reached("partition: leadership confirmed by a replica")
-			confirmed := p.leadership().confirmed
+			confirmed := p.confirmations().confirmedAt
 			confirmed[reply.Node] = max(confirmed[reply.Node], clock.Instant(reply.SentAt))
 		}
 	}

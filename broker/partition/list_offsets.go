@@ -32,12 +32,12 @@ import (
 
 // Sentinel timestamps.
 const (
-	latest                = -1
-	earliest              = -2
-	maxTimestamp          = -3
-	earliestLocal         = -4
-	latestTiered          = -5
-	earliestPendingUpload = -6
+	latestTimestamp                = -1
+	earliestTimestamp              = -2
+	maxTimestamp                   = -3
+	earliestLocalTimestamp         = -4
+	latestTieredTimestamp          = -5
+	earliestPendingUploadTimestamp = -6
 )
 
 // supportsTimestamp reports whether a request of the version may have the timestamp.
@@ -45,14 +45,14 @@ func supportsTimestamp(version int16, timestamp int64) bool {
 	switch timestamp {
 	case maxTimestamp:
 		return version >= 7
-	case earliestLocal:
+	case earliestLocalTimestamp:
 		return version >= 8
-	case latestTiered:
+	case latestTieredTimestamp:
 		return version >= 9
-	case earliestPendingUpload:
+	case earliestPendingUploadTimestamp:
 		return version >= 11
 	}
-	return timestamp >= earliest
+	return timestamp >= earliestTimestamp
 }
 
 type namedPartition struct {
@@ -63,80 +63,83 @@ type namedPartition struct {
 // listOffsetsHandler holds the pending ListOffsets requests.
 type listOffsetsHandler struct {
 	table   *Table
-	lookups map[job.Ticket]lookup
+	lookups map[job.Ticket]offsetLookup
 }
 
-// listOffsets is a pending ListOffsets request.
-type listOffsets struct {
-	caller  wire.Caller
-	body    *kmsg.ListOffsetsRequest
-	arrived clock.Instant
-	jobs    int // outstanding lookups, plus 1 until resolve has finished
-	resp    kmsg.ListOffsetsResponse
+// pendingListOffsets is a pending ListOffsets request.
+type pendingListOffsets struct {
+	caller      wire.Caller
+	body        *kmsg.ListOffsetsRequest
+	arrived     clock.Instant
+	pendingJobs int // outstanding lookups, plus 1 until resolve has finished
+	resp        kmsg.ListOffsetsResponse
 }
 
-// lookup is a job that a listOffsets waits for.
-type lookup struct {
-	list  *listOffsets
-	part  *Partition
-	entry *kmsg.ListOffsetsResponseTopicPartition
-	// unsettled says that the high watermark was uncertain, so a miss is inconclusive.
-	unsettled bool
+// offsetLookup is a job that a pendingListOffsets waits for.
+type offsetLookup struct {
+	request   *pendingListOffsets
+	partition *Partition
+	entry     *kmsg.ListOffsetsResponseTopicPartition
+	// staleHighWatermark says that the high watermark was uncertain, so a miss is inconclusive.
+	staleHighWatermark bool
 }
 
 // ListOffsets handles a ListOffsets request.
 func (t *Table) ListOffsets(c wire.Caller, req *wire.Request, at Moment, out *Out) {
-	t.offsets.handle(c, req, at, out)
+	t.listOffsets.handle(c, req, at, out)
 }
 
 // handle resolves the request once its partitions are confirmed.
 func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
-	l := &listOffsets{caller: c, body: req.Body.(*kmsg.ListOffsetsRequest), arrived: at.Now, jobs: 1}
+	list := &pendingListOffsets{caller: c, body: req.Body.(*kmsg.ListOffsetsRequest), arrived: at.Now, pendingJobs: 1}
 	var partitions []*Partition
-	for _, top := range l.body.Topics {
-		for i := range top.Partitions {
-			partitions = append(partitions, h.table.led(top.Topic, top.Partitions[i].Partition))
+	for _, reqTopic := range list.body.Topics {
+		for i := range reqTopic.Partitions {
+			partitions = append(partitions, h.table.findLeader(reqTopic.Topic, reqTopic.Partitions[i].Partition))
 		}
 	}
-	h.table.confirmer.await(partitions, at, out, func(_ Moment, out *Out) { h.resolve(l, out) })
+	h.table.confirmer.await(partitions, at, out, func(_ Moment, out *Out) { h.resolve(list, out) })
 }
 
 // resolve fills in the response, and submits jobs for lookups by timestamp.
-func (h *listOffsetsHandler) resolve(l *listOffsets, out *Out) {
-	l.resp.Default()
-	l.resp.SetVersion(l.body.Version)
+func (h *listOffsetsHandler) resolve(list *pendingListOffsets, out *Out) {
+	list.resp.Default()
+	list.resp.SetVersion(list.body.Version)
 	// counts has the occurrences of each partition in the request, and is set to 0 once it has its result.
 	counts := map[namedPartition]int{}
-	for _, top := range l.body.Topics {
-		for i := range top.Partitions {
-			counts[namedPartition{top.Topic, top.Partitions[i].Partition}]++
+	for _, reqTopic := range list.body.Topics {
+		for i := range reqTopic.Partitions {
+			counts[namedPartition{reqTopic.Topic, reqTopic.Partitions[i].Partition}]++
 		}
 	}
-	for _, top := range l.body.Topics {
-		rt := kmsg.NewListOffsetsResponseTopic()
-		rt.Topic = top.Topic
-		rt.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(top.Partitions)) // lookups point into it
-		for i := range top.Partitions {
-			key := namedPartition{top.Topic, top.Partitions[i].Partition}
+	for _, reqTopic := range list.body.Topics {
+		respTopic := kmsg.NewListOffsetsResponseTopic()
+		respTopic.Topic = reqTopic.Topic
+		respTopic.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(reqTopic.Partitions)) // lookups point into it
+		for i := range reqTopic.Partitions {
+			key := namedPartition{reqTopic.Topic, reqTopic.Partitions[i].Partition}
 			if counts[key] == 0 {
 				continue // a repeated partition has one result
 			}
-			rt.Partitions = append(rt.Partitions, kmsg.NewListOffsetsResponseTopicPartition())
-			entry, err := &rt.Partitions[len(rt.Partitions)-1], errDuplicatePartition
-			if entry.Partition = key.index; counts[key] == 1 {
-				err = h.resolvePartition(l, entry, top.Topic, &top.Partitions[i], out)
+			respTopic.Partitions = append(respTopic.Partitions, kmsg.NewListOffsetsResponseTopicPartition())
+			entry := &respTopic.Partitions[len(respTopic.Partitions)-1]
+			entry.Partition = key.index
+			err := errDuplicatePartition
+			if counts[key] == 1 {
+				err = h.resolvePartition(list, entry, reqTopic.Topic, &reqTopic.Partitions[i], out)
 			}
-			entry.ErrorCode, counts[key] = wire.Code(l.known(err)), 0
+			entry.ErrorCode = wire.Code(list.errorForVersion(err))
+			counts[key] = 0
 		}
-		if len(rt.Partitions) > 0 {
-			l.resp.Topics = append(l.resp.Topics, rt)
+		if len(respTopic.Partitions) > 0 {
+			list.resp.Topics = append(list.resp.Topics, respTopic)
 		}
 	}
-	l.done(out)
+	list.finishJob(out)
 }
 
-// known maps err to an error that the request's version supports.
-func (l *listOffsets) known(err error) error {
+// errorForVersion maps err to an error that the request's version supports.
+func (l *pendingListOffsets) errorForVersion(err error) error {
 	if l.body.Version < 5 && errors.Is(err, wire.ErrOffsetNotAvailable) {
 		return metadata.ErrLeaderNotAvailable
 	}
@@ -145,87 +148,92 @@ func (l *listOffsets) known(err error) error {
 
 // resolvePartition fills in entry, submits a job that will, or returns the partition's error. An entry that
 // is left unchanged has offset and timestamp -1, which means that nothing was found.
-func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, ask *kmsg.ListOffsetsRequestTopicPartition, out *Out) error {
-	if !supportsTimestamp(l.body.Version, ask.Timestamp) {
-		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, ask.Timestamp, l.body.Version)
+func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, requested *kmsg.ListOffsetsRequestTopicPartition, out *Out) error {
+	if !supportsTimestamp(list.body.Version, requested.Timestamp) {
+		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, requested.Timestamp, list.body.Version)
 	}
-	p, err := h.table.find(name, ask.Partition)
+	p, err := h.table.find(name, requested.Partition)
 	if err != nil {
 		return err
 	}
 	r := &p.replica
-	if err := r.CheckLeader(record.LeaderEpoch(ask.CurrentLeaderEpoch)); err != nil {
+	if err := r.CheckLeader(record.LeaderEpoch(requested.CurrentLeaderEpoch)); err != nil {
 		return err
 	}
 	// The broker must have been confirmed as the leader since the request arrived.
-	if !h.table.confirmer.current(p, l.arrived) {
+	if !h.table.confirmer.confirmedSince(p, list.arrived) {
 		return errNoLease
 	}
-	// Only records below end count. A new leader's end may be too low until it is Settled, that is, until its
-	// high watermark covers the earlier leader epochs.
+
+	// Only records below end count. A new leader's end may be too low until its high watermark covers the
+	// earlier leader epochs.
 	end := r.HighWatermark()
-	if l.body.IsolationLevel == readCommitted {
+	if list.body.IsolationLevel == readCommitted {
 		end = p.lastStable()
 	}
-	look := job.Lookup{View: p.view, Timestamp: record.Timestamp(ask.Timestamp), Limit: end}
-	switch ask.Timestamp {
-	case latest:
-		if !r.Settled() {
+	lookupJob := job.Lookup{View: p.view, Timestamp: record.Timestamp(requested.Timestamp), Limit: end}
+	switch requested.Timestamp {
+	case latestTimestamp:
+		if !r.HighWatermarkCurrent() {
 			return wire.ErrOffsetNotAvailable
 		}
 		entry.Offset, entry.LeaderEpoch = int64(end), int32(r.Epoch())
 		return nil
-	case earliest, earliestLocal:
+	case earliestTimestamp, earliestLocalTimestamp:
 		start := r.LogStart()
 		entry.Offset, entry.LeaderEpoch = int64(start), int32(r.EpochOf(start))
 		if start == r.LogEnd() { // an empty log has no record to take the epoch from
 			entry.LeaderEpoch = int32(r.Epoch())
 		}
 		return nil
-	case latestTiered, earliestPendingUpload:
+	case latestTieredTimestamp, earliestPendingUploadTimestamp:
 		return nil
 	case maxTimestamp:
-		if !r.Settled() {
+		if !r.HighWatermarkCurrent() {
 			return wire.ErrOffsetNotAvailable
 		}
-		look.Latest = true
+		lookupJob.Latest = true
 	}
+
 	if end == r.LogStart() {
-		if !r.Settled() {
+		if !r.HighWatermarkCurrent() {
 			return wire.ErrOffsetNotAvailable
 		}
 		return nil // nothing to find: offset and timestamp stay -1
 	}
 	h.table.lastTicket++
-	look.Ticket = h.table.lastTicket
-	h.lookups[look.Ticket] = lookup{l, p, entry, !r.Settled()}
-	l.jobs++
-	out.Jobs = append(out.Jobs, look)
+	lookupJob.Ticket = h.table.lastTicket
+	h.lookups[lookupJob.Ticket] = offsetLookup{request: list, partition: p, entry: entry, staleHighWatermark: !r.HighWatermarkCurrent()}
+	list.pendingJobs++
+	out.Jobs = append(out.Jobs, lookupJob)
 	return nil
 }
 
 // lookupDone takes the result of a lookup.
 func (h *listOffsetsHandler) lookupDone(j job.Lookup, res job.Result, at Moment, out *Out) {
-	l, ok := h.lookups[j.Ticket]
+	pending, ok := h.lookups[j.Ticket]
 	assert.That(ok, "partition: offset lookup completed twice")
 	delete(h.lookups, j.Ticket)
 	switch {
 	case res.Err != nil:
-		if h.table.partition(l.part.log()) == l.part {
-			h.table.readFailed(l.part, res.Err, at, out)
+		if h.table.stillOpen(pending.partition) {
+			h.table.readFailed(pending.partition, res.Err, at, out)
 		}
-		l.entry.ErrorCode = wire.Code(res.Err)
-	case res.Found.Offset == job.NotFound && l.unsettled:
-		l.entry.ErrorCode = wire.Code(l.list.known(wire.ErrOffsetNotAvailable))
+		pending.entry.ErrorCode = wire.Code(res.Err)
+	case res.Found.Offset == job.NotFound && pending.staleHighWatermark:
+		pending.entry.ErrorCode = wire.Code(pending.request.errorForVersion(wire.ErrOffsetNotAvailable))
 	default:
-		l.entry.Offset, l.entry.Timestamp, l.entry.LeaderEpoch = int64(res.Found.Offset), int64(res.Found.Timestamp), int32(res.Found.Epoch)
+		pending.entry.Offset = int64(res.Found.Offset)
+		pending.entry.Timestamp = int64(res.Found.Timestamp)
+		pending.entry.LeaderEpoch = int32(res.Found.Epoch)
 	}
-	l.list.done(out)
+	pending.request.finishJob(out)
 }
 
-// done counts a finished lookup and responds after the last.
-func (l *listOffsets) done(out *Out) {
-	if l.jobs--; l.jobs == 0 {
+// finishJob counts a finished lookup and responds after the last.
+func (l *pendingListOffsets) finishJob(out *Out) {
+	l.pendingJobs--
+	if l.pendingJobs == 0 {
 		out.reply(l.caller, wire.Response{Body: &l.resp})
 	}
 }

@@ -82,11 +82,11 @@ func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
 	if err != nil {
 		return err
 	}
-	to := waiter{local: true, localID: a.ID}
+	w := appendWaiter{local: true, localID: a.ID}
 	if a.Batch.Control() {
-		return l.table.writer.appendMarker(p, a.Batch, to, at, out)
+		return l.table.writer.appendMarker(p, a.Batch, w, at, out)
 	}
-	l.table.writer.append(p, a.Batch, to, at, out)
+	l.table.writer.append(p, a.Batch, w, at, out)
 	return nil
 }
 
@@ -97,29 +97,29 @@ func (l *localIO) read(r LocalRead, at Moment, out *Out) {
 		out.Reads = append(out.Reads, ReadResult{ID: r.ID, Err: err})
 		return
 	}
-	// Validate the position as for a consumer's fetch, which sets v.limit to the high watermark, or v.blocked
-	// if the leader cannot serve yet. An arrival time of -1 precedes every lease, so the read does not wait
-	// for leadership to be confirmed.
-	var v readResult
+	// Validate the position as for a consumer's fetch, which sets check.limit to the high watermark, or
+	// check.blockedErr if the leader cannot serve yet. An arrival time of -1 precedes every lease, so the
+	// read does not wait for leadership to be confirmed.
+	var check readResult
 	position := session.Entry{Ask: session.Ask{Offset: r.From, LeaderEpoch: r.Epoch, LastFetchedEpoch: record.NoEpoch}}
-	err = t.reader.checkConsumer(p, &position, &fetchParams{arrived: -1}, &v, at)
+	err = t.reader.checkConsumer(p, &position, &fetchParams{arrived: -1}, &check, at)
 	result := ReadResult{
-		ID: r.ID, Err: cmp.Or(err, v.blocked),
+		ID: r.ID, Err: cmp.Or(err, check.blockedErr),
 		Start: p.replica.LogStart(), HighWatermark: p.replica.HighWatermark(), End: p.replica.LogEnd(),
 	}
 	// found is false if the batches are not in the log's in-memory tail, so that a job must locate them.
-	found := true
-	if result.Err == nil && r.From < v.limit {
+	inMemory := true
+	if result.Err == nil && r.From < check.limit {
 		result.Compaction = p.view.Compaction()
-		result.Region, found = p.view.Find(r.From, v.limit, r.MaxBytes)
+		result.Region, inMemory = p.view.Find(r.From, check.limit, r.MaxBytes)
 	}
-	if found {
+	if inMemory {
 		out.Reads = append(out.Reads, result)
 		return
 	}
 	t.lastTicket++
 	l.reads[t.lastTicket] = pendingRead{p, result}
-	out.Jobs = append(out.Jobs, job.Read{Ticket: t.lastTicket, View: p.view, From: r.From, Limit: v.limit, MaxBytes: r.MaxBytes})
+	out.Jobs = append(out.Jobs, job.Read{Ticket: t.lastTicket, View: p.view, From: r.From, Limit: check.limit, MaxBytes: r.MaxBytes})
 }
 
 // readDone takes the result of a read job and reports whether it was a local one.
@@ -129,7 +129,7 @@ func (l *localIO) readDone(j job.Read, res job.Result, at Moment, out *Out) bool
 		return false
 	}
 	delete(l.reads, j.Ticket)
-	if res.Err != nil && l.table.partition(r.partition.log()) == r.partition {
+	if res.Err != nil && l.table.stillOpen(r.partition) {
 		l.table.readFailed(r.partition, res.Err, at, out)
 	}
 	r.result.Region, r.result.Err = res.Region, res.Err

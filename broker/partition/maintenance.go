@@ -19,61 +19,63 @@ const (
 	minInterval = 10 * time.Millisecond
 )
 
-// expireEvery is the default interval of producer expiry.
-const expireEvery = 10 * time.Minute
+// expiryInterval is the default interval of producer expiry.
+const defaultExpiryInterval = 10 * time.Minute
 
 // maintenance runs the periodic work: retention, compaction, scrubbing, repair, flushing,
 // producer expiry and measuring the disk. A timer that is off is clock.Never.
 type maintenance struct {
-	table                          *Table
-	producerExpiration             time.Duration
-	fileDeleteDelay                time.Duration // the broker's default
-	retentionEvery, expireEvery    time.Duration
-	retentionAt, expireAt, flushAt clock.Instant
-	stopped                        bool // the node is shutting down
+	table                             *Table
+	producerExpiration                time.Duration
+	fileDeleteDelay                   time.Duration // the broker's default
+	retentionInterval, expiryInterval time.Duration
+	retentionAt, expireAt, flushAt    clock.Instant
+	stopped                           bool // the node is shutting down
 
 	unstable          map[*Partition]bool // partitions that may have an open transaction
 	oldestTransaction time.Duration       // the age of the oldest one, as last measured
 }
 
-// RememberProducers sets producer.id.expiration.ms.
-func (t *Table) RememberProducers(long time.Duration) { t.maintenance.producerExpiration = long }
+// SetProducerExpiration sets producer.id.expiration.ms.
+func (t *Table) SetProducerExpiration(expiration time.Duration) {
+	t.maintenance.producerExpiration = expiration
+}
 
 // millis converts a setting, saturating far below the range of an Instant.
 func millis(n int64) time.Duration { return time.Duration(min(n, 1<<40)) * time.Millisecond }
 
 // SetBrokerConfig applies the broker's settings. The first call starts retention,
 // compaction and disk monitoring.
-func (t *Table) SetBrokerConfig(b metadata.BrokerConfig, at Moment) {
+func (t *Table) SetBrokerConfig(cfg metadata.BrokerConfig, at Moment) {
 	m := &t.maintenance
-	t.RememberProducers(millis(b.Int("producer.id.expiration.ms")))
-	m.expireEvery = max(millis(b.Int("producer.id.expiration.check.interval.ms")), minInterval)
-	m.retentionEvery = max(millis(b.Int("log.retention.check.interval.ms")), minInterval)
-	m.expireAt = min(m.expireAt, at.Now.Add(min(m.expireEvery, initialDelay)))
-	m.retentionAt = min(m.retentionAt, at.Now.Add(min(m.retentionEvery, initialDelay)))
-	t.SetFileDeleteDelay(b)
+	t.SetProducerExpiration(millis(cfg.Int("producer.id.expiration.ms")))
+	m.expiryInterval = max(millis(cfg.Int("producer.id.expiration.check.interval.ms")), minInterval)
+	m.retentionInterval = max(millis(cfg.Int("log.retention.check.interval.ms")), minInterval)
+	m.expireAt = min(m.expireAt, at.Now.Add(min(m.expiryInterval, initialDelay)))
+	m.retentionAt = min(m.retentionAt, at.Now.Add(min(m.retentionInterval, initialDelay)))
+	t.SetFileDeleteDelay(cfg)
 	for _, d := range t.dirs {
 		if d.Online() {
-			d.Space.Configure(b.Int("pawl.disk.reserve.bytes"), at.Now)
+			d.Space.Configure(cfg.Int("pawl.disk.reserve.bytes"), at.Now)
 		}
 	}
-	t.mover.configure(b, at.Now)
-	t.cleaner.configure(b, at.Now)
-	t.throttles.configure(b, at.Now)
-	t.scrubber.configure(b, at.Now)
+	t.mover.configure(cfg, at.Now)
+	t.cleaner.configure(cfg, at.Now)
+	t.throttles.configure(cfg, at.Now)
+	t.scrubber.configure(cfg, at.Now)
 }
 
 // SetFileDeleteDelay applies log.segment.delete.delay.ms alone, which recovery needs before
 // SetBrokerConfig may be called.
-func (t *Table) SetFileDeleteDelay(b metadata.BrokerConfig) {
-	t.maintenance.fileDeleteDelay = millis(b.Int("log.segment.delete.delay.ms"))
+func (t *Table) SetFileDeleteDelay(cfg metadata.BrokerConfig) {
+	t.maintenance.fileDeleteDelay = millis(cfg.Int("log.segment.delete.delay.ms"))
 }
 
 func (m *maintenance) nextWake() clock.Instant {
 	if m.stopped {
 		return clock.Never
 	}
-	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.scrubber.nextWake(), m.table.repairs.nextWake(),
+	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.scrubber.nextWake(), m.table.repairer.nextWake(),
 		m.table.mover.wakeAt, m.table.disk.nextMeasurement())
 }
 
@@ -85,7 +87,7 @@ func (m *maintenance) wake(at Moment, out *Out) {
 		m.table.disk.measure(at.Now, out)
 		// These two share the timer of the disk measurement, which fires at least once a second.
 		m.measureTransactions(at.Now)
-		m.table.produces.first.expire(at.Now)
+		m.table.produces.firstSequences.expire(at.Now)
 	}
 	if at.Now >= m.flushAt {
 		m.flushAt = clock.Never
@@ -104,8 +106,8 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	if at.Now >= m.table.scrubber.nextWake() {
 		m.table.scrubber.wake(at, out)
 	}
-	if at.Now >= m.table.repairs.nextWake() {
-		m.table.repairs.wake(at, out)
+	if at.Now >= m.table.repairer.nextWake() {
+		m.table.repairer.wake(at, out)
 	}
 	if at.Now >= m.table.mover.wakeAt {
 		m.table.mover.advance(at, out)
@@ -119,40 +121,41 @@ func (m *maintenance) wake(at Moment, out *Out) {
 func (p *Partition) cleanupLog() cleanup.Log {
 	return cleanup.Log{
 		Config: &p.topic.Config, Segments: p.view.Segments(), HighWatermark: p.replica.HighWatermark(), LastStable: p.lastStable(),
-		Clean: p.view.Compaction().Clean, Internal: metadata.IsInternal(p.topic.Name),
+		CompactedBelow: p.view.Compaction().Clean, Internal: metadata.IsInternal(p.topic.Name),
 	}
 }
 
 // expireProducers forgets the producers that have been idle for too long.
 func (m *maintenance) expireProducers(at Moment) {
-	m.expireAt = at.Now.Add(m.expireEvery)
-	for _, p := range m.table.sorted() {
-		known := p.producers.Len()
+	m.expireAt = at.Now.Add(m.expiryInterval)
+	for _, p := range m.table.sortedPartitions() {
+		countBefore := p.producers.Len()
 		p.producers.Expire(at.Now - clock.Instant(m.producerExpiration))
 		// Producers that were restored from a snapshot expire by the wall time that it recorded, which needs
 		// the cluster time.
 		if at.Cluster > 0 {
 			p.producers.ExpireRestored(at.Cluster, m.producerExpiration)
 		}
-		// If producers were dated or removed, the next checkpoint must save the producer state.
-		if m.dateProducers(p, at) || p.producers.Len() < known {
+		stamped := m.stampProducers(p, at)
+		// The next checkpoint must save a changed producer state.
+		if stamped || p.producers.Len() < countBefore {
 			m.table.markChanged(p)
 		}
 	}
 }
 
-// DateProducers records when the producers in the next Snapshots last wrote, so
+// StampProducers records when the producers in the next Snapshots last wrote, so
 // that a restart does not postpone their expiry.
-func (t *Table) DateProducers(at Moment) { t.dirs[0].dateProducers(at) }
+func (t *Table) StampProducers(at Moment) { t.dirs[0].stampProducers(at) }
 
-func (d *directory) dateProducers(at Moment) {
+func (d *directory) stampProducers(at Moment) {
 	for _, p := range d.changed {
-		d.table.maintenance.dateProducers(p, at)
+		d.table.maintenance.stampProducers(p, at)
 	}
 }
 
-// dateProducers stores the wall time of each producer's last write in p's producer state, and reports
+// stampProducers stores the wall time of each producer's last write in p's producer state, and reports
 // whether that changed it. It does nothing until the cluster time is known.
-func (m *maintenance) dateProducers(p *Partition, at Moment) (changed bool) {
-	return at.Cluster > 0 && m.table.cleanupEnabled() && p.producers.Date(at.Now, appendTime(at))
+func (m *maintenance) stampProducers(p *Partition, at Moment) (changed bool) {
+	return at.Cluster > 0 && m.table.cleanupEnabled() && p.producers.StampLastWrites(at.Now, appendTime(at))
 }

@@ -71,10 +71,10 @@ func TestReadErrorAtStartupSuspendsCompaction(t *testing.T) {
 		rec := s.start()
 		rec.Damage, rec.Unread = &storage.DamageError{}, readError
 		s.assign(rec)
-		if got := s.table.cleaner.allowed(s.table.dirs[0]); got == readError {
+		if got := s.table.cleaner.canCompactIn(s.table.dirs[0]); got == readError {
 			t.Errorf("read error: %t, compaction allowed: %t", readError, got)
 		}
-		if s.partition().offline = nil; !s.table.cleaner.allowed(s.table.dirs[0]) {
+		if s.partition().offlineErr = nil; !s.table.cleaner.canCompactIn(s.table.dirs[0]) {
 			t.Error("compaction does not resume after the repair")
 		}
 	}

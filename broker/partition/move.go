@@ -33,8 +33,8 @@ const (
 	moveStepBytes = 4 << 20
 	// moveRetry is the pause while something else keeps a move from continuing.
 	moveRetry = 100 * time.Millisecond
-	// maxHold bounds the finishing and checkpointing phases.
-	maxHold = 10 * time.Second
+	// maxJobHold bounds the finishing and checkpointing phases.
+	maxJobHold = 10 * time.Second
 )
 
 type movePhase uint8
@@ -79,47 +79,51 @@ type move struct {
 
 type heldJob struct {
 	job job.Job
-	use batchUse
+	pin batchPin
 }
 
-func (mv *mover) configure(b metadata.BrokerConfig, now clock.Instant) {
-	if mv.bytesPerSecond = b.Int("replica.alter.log.dirs.io.max.bytes.per.second"); mv.current != nil {
+func (mv *mover) configure(cfg metadata.BrokerConfig, now clock.Instant) {
+	mv.bytesPerSecond = cfg.Int("replica.alter.log.dirs.io.max.bytes.per.second")
+	if mv.current != nil {
 		mv.wakeAt = now
 	}
 }
 
-// moves reports whether p is being copied. Its segments must not be rewritten meanwhile.
-func (mv *mover) moves(p *Partition) bool { return mv.current != nil && mv.current.partition == p }
+// isMoving reports whether p is being copied. Its segments must not be rewritten meanwhile.
+func (mv *mover) isMoving(p *Partition) bool { return mv.current != nil && mv.current.partition == p }
 
-// holds reports whether the jobs of p are held back.
-func (mv *mover) holds(p *Partition) bool { return mv.moves(p) && mv.current.phase > copying }
+// holdsJobs reports whether the jobs of p are held back.
+func (mv *mover) holdsJobs(p *Partition) bool { return mv.isMoving(p) && mv.current.phase > copying }
 
-// holdsTooMuch reports whether p must not accept more records until its move ends.
-func (mv *mover) holdsTooMuch(p *Partition) bool {
-	return mv.holds(p) && mv.current.heldBytes > mv.table.cfg.FollowMaxBytes/4
+// holdLimitReached reports whether p must not accept more records until its move ends.
+func (mv *mover) holdLimitReached(p *Partition) bool {
+	return mv.holdsJobs(p) && mv.current.heldBytes > mv.table.cfg.FollowMaxBytes/4
 }
 
-// hasLeft reports whether p's move is in the assigning phase, where the target has a durable copy and p no
+// isAssigning reports whether p's move is in the assigning phase, where the target has a durable copy and p no
 // longer depends on its present directory.
-func (mv *mover) hasLeft(p *Partition) bool { return mv.moves(p) && mv.current.phase == assigning }
+func (mv *mover) isAssigning(p *Partition) bool {
+	return mv.isMoving(p) && mv.current.phase == assigning
+}
 
-// intercept sees every job that changes a log, and reports whether it holds the job back. A truncation or
+// maybeHoldJob sees every job that changes a log, and reports whether it holds the job back. A truncation or
 // reset during the copying phase restarts the copy.
-func (mv *mover) intercept(p *Partition, j job.Job, use batchUse) bool {
+func (mv *mover) maybeHoldJob(p *Partition, j job.Job, pin batchPin) bool {
 	m := mv.current
-	if mv.holds(p) {
+	if mv.holdsJobs(p) {
 		assert.Reached("partition: job held during a move")
 		if a, ok := j.(job.Append); ok {
 			m.heldBytes += diskCost(a.Batches) / 2 // diskCost counts each batch twice
 		}
-		m.held = append(m.held, heldJob{j, use})
+		m.held = append(m.held, heldJob{j, pin})
 		return true
 	}
 	switch j.(type) {
 	case job.Truncate, job.Reset:
-		if mv.moves(p) {
-			// Clearing the ticket makes done ignore the result of the outstanding job.
-			m.started, m.ticket, mv.wakeAt = false, 0, 0
+		if mv.isMoving(p) {
+			m.started = false
+			m.ticket = 0 // the result of the outstanding job is ignored
+			mv.wakeAt = 0
 		}
 	}
 	return false
@@ -135,39 +139,46 @@ func (mv *mover) advance(at Moment, out *Out) {
 		if m := p.rare.queuedMove; m.target != nil && m.target.Index != p.dir {
 			mv.current = m
 		}
-		p.rare.queuedMove, mv.queue[0], mv.queue = nil, nil, mv.queue[1:]
+		p.rare.queuedMove = nil
+		mv.queue[0] = nil
+		mv.queue = mv.queue[1:]
 	}
 	m := mv.current
 	if m == nil || m.phase == assigning {
 		return
 	}
 	p := m.partition
-	if err := mv.obstacle(m, at.Now); err != nil {
+	if err := mv.checkFeasible(m, at.Now); err != nil {
 		mv.fail(err, out)
 		return
 	}
 	// Wake up in time to fail the move if it holds the jobs for too long.
 	if m.phase > copying {
-		mv.wakeAt = m.heldSince.Add(maxHold)
+		mv.wakeAt = m.heldSince.Add(maxJobHold)
 	}
-	switch resumeAt := mv.throttledUntil(m); {
+
+	resumeAt := mv.throttledUntil(m)
+	originalChanging := p.truncating || t.cleaner.passLimit(p) > 0 || t.reclaimer.current == p
+	switch {
 	// The move waits for its job or for the checkpoint.
 	case m.ticket != 0 || m.phase == checkpointing:
 	case m.phase == finishing:
-		mv.copyFrom(m.export.View, at, out)
+		mv.copyStep(m.export.View, at, out)
 	// The remaining cases are in the copying phase. Wait while a truncation, compaction or split is changing
 	// the original. Also do not begin to hold jobs while the controller is out of reach.
-	case p.resetting || t.cleaner.reach(p) > 0 || t.reclaimer.current == p || !t.MetadataRecent(at.Now) && m.caughtUp():
+	case originalChanging, !t.MetadataRecent(at.Now) && m.caughtUp():
 		mv.wakeAt = at.Now.Add(moveRetry)
 	case at.Now < resumeAt:
 		mv.wakeAt = resumeAt
 	// What has been appended since the last read fits into one step, so begin the finishing phase. The result
 	// of Export includes all jobs that were submitted before, and later ones are held.
 	case m.caughtUp() && p.view.Size()-m.view.Size() <= moveStepBytes:
-		m.phase, m.heldSince, mv.wakeAt = finishing, at.Now, at.Now.Add(maxHold)
-		out.Jobs = append(out.Jobs, job.In(p.dir, job.Export{Ticket: mv.ticket(), Log: p.log()}))
+		m.phase = finishing
+		m.heldSince = at.Now
+		mv.wakeAt = at.Now.Add(maxJobHold)
+		out.Jobs = append(out.Jobs, job.In(p.dir, job.Export{Ticket: mv.newTicket(), Log: p.logID()}))
 	default:
-		mv.copyFrom(p.view, at, out)
+		mv.copyStep(p.view, at, out)
 	}
 }
 
@@ -182,73 +193,79 @@ func (mv *mover) throttledUntil(m *move) clock.Instant {
 	return m.stepAt.Add(time.Duration(m.stepBytes*1_000_000/mv.bytesPerSecond) * time.Microsecond)
 }
 
-// obstacle returns why a move cannot be completed, or nil.
-func (mv *mover) obstacle(m *move, now clock.Instant) error {
-	switch p := m.partition; {
-	case p.offline != nil || p.damage() != nil:
+// checkFeasible returns why a move cannot be completed, or nil.
+func (mv *mover) checkFeasible(m *move, now clock.Instant) error {
+	p := m.partition
+	switch {
+	case p.offlineErr != nil || p.corruption() != nil:
 		return errors.New("the log is corrupt")
 	case !m.target.Online():
 		return errors.New("the target directory is offline")
-	case m.target.filesPinned():
+	case m.target.fileRemovalBlocked():
 		return errors.New("the target directory has an unreadable log")
-	case !m.target.Space.Allows(false):
+	case !m.target.Space.AllowsWrite(false):
 		return fmt.Errorf("the target directory: %w", storage.ErrNoSpace)
-	case m.phase > copying && now.Sub(m.heldSince) >= maxHold:
-		return fmt.Errorf("the last step took over %v", maxHold)
+	case m.phase > copying && now.Sub(m.heldSince) >= maxJobHold:
+		return fmt.Errorf("the last step took over %v", maxJobHold)
 	}
 	return nil
 }
 
-// ticket allocates the ticket of the current move's next job.
-func (mv *mover) ticket() job.Ticket {
+// newTicket allocates the ticket of the current move's next job.
+func (mv *mover) newTicket() job.Ticket {
 	mv.table.lastTicket++
 	mv.current.ticket = mv.table.lastTicket
 	return mv.current.ticket
 }
 
-// copyFrom submits the job that brings the copy closer to view, a view of the original.
-func (mv *mover) copyFrom(view storage.View, at Moment, out *Out) {
+// copyStep submits the job that brings the copy closer to view, a view of the original.
+func (mv *mover) copyStep(view storage.View, at Moment, out *Out) {
 	m := mv.current
-	// Begin a step. Start the copy afresh if there is none yet, or if the next records that it needs have
+	m.view = view
+	m.stepAt, m.stepBytes = at.Now, 0
+	// Start the copy afresh if there is none yet, or if the next records that it needs have
 	// been deleted from the original.
-	if m.view, m.stepAt, m.stepBytes = view, at.Now, 0; !m.started || m.next < view.Start() {
-		m.started, m.next, m.copiedBytes = false, view.Start(), 0
+	if !m.started || m.next < view.Start() {
+		m.started = false
+		m.next = view.Start()
+		m.copiedBytes = 0
 	}
 	switch {
 	case m.next < view.End():
 		// A step reads at most a quarter of a second's budget.
 		stepBytes := min(moveStepBytes, max(mv.bytesPerSecond/4, 1))
-		out.Jobs = append(out.Jobs, job.ReadBatches{Ticket: mv.ticket(), View: view, From: m.next, MaxBytes: stepBytes})
+		out.Jobs = append(out.Jobs, job.ReadBatches{Ticket: mv.newTicket(), View: view, From: m.next, MaxBytes: stepBytes})
 	// There is nothing to read. An empty step creates the copy if necessary, and its result calls advance.
 	case !m.started || m.phase == copying:
-		mv.copyIn(nil, at, out)
+		mv.appendToCopy(nil, at, out)
 	// The copy has all batches of the finishing phase. Import adds the log start offset and the snapshots.
 	default:
-		out.Jobs = append(out.Jobs, job.In(m.target.Index, job.Import{Ticket: mv.ticket(), Log: m.partition.log(), From: m.export}))
+		out.Jobs = append(out.Jobs, job.In(m.target.Index, job.Import{Ticket: mv.newTicket(), Log: m.partition.logID(), From: m.export}))
 	}
 }
 
-// copyIn appends batches of the original to the copy. Unless the copy has started, the job first replaces it
+// appendToCopy appends batches of the original to the copy. Unless the copy has started, the job first replaces it
 // with an empty log.
-func (mv *mover) copyIn(batches []record.Batch, at Moment, out *Out) {
+func (mv *mover) appendToCopy(batches []record.Batch, at Moment, out *Out) {
 	m := mv.current
 	cfg := &m.partition.topic.Config
-	j := job.CopyIn{Ticket: mv.ticket(), Restart: !m.started, Start: m.next, Write: storage.Write{
-		Log: m.partition.log(), Batches: batches, Source: m.view.Compaction(), AppendTime: record.NoTimestamp, Now: appendTime(at),
+	j := job.CopyIn{Ticket: mv.newTicket(), Restart: !m.started, Start: m.next, Write: storage.Write{
+		Log: m.partition.logID(), Batches: batches, Source: m.view.Compaction(), AppendTime: record.NoTimestamp, Now: appendTime(at),
 		SegmentBytes: cfg.SegmentBytes, SegmentMillis: cleanup.SegmentMillis(cfg), JitterMillis: cfg.SegmentJitterMillis,
 	}}
 	if len(batches) > 0 {
-		j.Start, m.next = batches[0].BaseOffset(), batches[len(batches)-1].NextOffset()
+		j.Start = batches[0].BaseOffset()
+		m.next = batches[len(batches)-1].NextOffset()
 	}
 	m.stepBytes = diskCost(batches) / 2 // the size of the batches
-	m.target.Space.Issued(diskCost(batches))
+	m.target.Space.WriteSubmitted(diskCost(batches))
 	out.Jobs = append(out.Jobs, job.In(m.target.Index, j))
 }
 
-// done takes the result of a move's job.
-func (mv *mover) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
+// jobDone takes the result of a move's job.
+func (mv *mover) jobDone(ticket job.Ticket, res job.Result, at Moment, out *Out) {
 	if j, ok := res.Job.(job.CopyIn); ok {
-		mv.table.dirs[res.Dir].Space.Completed(diskCost(j.Batches), at.Now)
+		mv.table.dirs[res.Dir].Space.WriteCompleted(diskCost(j.Batches), at.Now)
 	}
 	m := mv.current
 	if m == nil || m.ticket != ticket { // the move was cancelled or restarted meanwhile
@@ -261,14 +278,17 @@ func (mv *mover) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
 	}
 	switch res.Job.(type) {
 	case job.ReadBatches:
-		mv.copyIn(res.Batches, at, out)
+		mv.appendToCopy(res.Batches, at, out)
 		return
 	case job.CopyIn:
-		m.started, m.copiedBytes = true, m.copiedBytes+m.stepBytes
+		m.started = true
+		m.copiedBytes += m.stepBytes
 	case job.Export:
 		m.export = res.Export
 	case job.Import:
-		m.phase, m.imported, m.checkpoint = checkpointing, res.View, m.target.RequestCheckpoint()
+		m.phase = checkpointing
+		m.imported = res.View
+		m.checkpoint = m.target.RequestCheckpoint()
 	}
 	mv.advance(at, out)
 }
@@ -278,28 +298,31 @@ func (mv *mover) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
 func (mv *mover) jobFailed(res job.Result, at Moment, out *Out) {
 	m := mv.current
 	if m.phase == copying && errors.Is(res.Err, storage.ErrGone) { // retention has overtaken the copy
-		m.started, mv.wakeAt = false, at.Now.Add(moveRetry)
+		m.started = false
+		mv.wakeAt = at.Now.Add(moveRetry)
 		return
 	}
 	mv.fail(res.Err, out)
-	if _, read := res.Job.(job.ReadBatches); read {
+	if _, isRead := res.Job.(job.ReadBatches); isRead {
 		mv.table.readFailed(m.partition, res.Err, at, out)
 	}
 }
 
-// checkpointed is called after every checkpoint. Once the copy is durable, it switches reads to the copy and
+// checkpointDone is called after every checkpoint. Once the copy is durable, it switches reads to the copy and
 // asks the controller for the new assignment.
-func (mv *mover) checkpointed(at Moment, out *Out) {
+func (mv *mover) checkpointDone(at Moment, out *Out) {
 	m := mv.current
-	if m == nil || m.phase != checkpointing || m.target.Checkpointed() < m.checkpoint {
+	if m == nil || m.phase != checkpointing || m.target.LastDurableCheckpoint() < m.checkpoint {
 		return
 	}
-	if err := mv.obstacle(m, at.Now); err != nil {
+	if err := mv.checkFeasible(m, at.Now); err != nil {
 		mv.fail(err, out)
 		return
 	}
-	m.phase, m.partition.view, mv.wakeAt = assigning, m.imported, clock.Never
-	m.target.RequestMove(m.partition.log())
+	m.phase = assigning
+	m.partition.view = m.imported
+	mv.wakeAt = clock.Never
+	m.target.RequestMove(m.partition.logID())
 }
 
 // CompleteMove ends the current move if the image has its assignment. It must be called after
@@ -309,8 +332,10 @@ func (t *Table) CompleteMove(out *Out) {
 	if m == nil || m.phase != assigning {
 		return
 	}
-	p, id, source := m.partition, m.partition.log(), t.dirOf(m.partition)
-	if !m.target.Is(t.image.AssignedDir(t.node.Self, id.Topic, id.Partition)) {
+	p := m.partition
+	id := p.logID()
+	source := t.dirOf(p)
+	if !m.target.HasID(t.image.AssignedDir(t.node.Self, id.Topic, id.Partition)) {
 		return
 	}
 	assert.Reached("partition: replica moved to another directory")
@@ -318,7 +343,7 @@ func (t *Table) CompleteMove(out *Out) {
 	t.mover.switchDir(out)
 	source.delete(id, out)
 	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "moved a replica to another directory",
-		Attrs: append(p.attrs(), slog.String("from", source.Path), m.target.Attr(), slog.Int64("bytes", m.copiedBytes))})
+		Attrs: append(p.attrs(), slog.String("from", source.Path), m.target.LogAttr(), slog.Int64("bytes", m.copiedBytes))})
 }
 
 // switchDir ends the current move with its partition in the target.
@@ -329,18 +354,20 @@ func (mv *mover) switchDir(out *Out) {
 	m.target.Replicas++
 	// The partition's next snapshot belongs in the target's checkpoint, and no longer in the source's.
 	source.changed = slices.DeleteFunc(source.changed, func(other *Partition) bool { return other == p })
-	p.dir, p.dirty = m.target.Index, false
+	p.dir = m.target.Index
+	p.dirty = false
 	t.markChanged(p)
-	t.expiries.cancel(p) // a search for expired records may have used the original
-	mv.release(out)
+	t.partialRetention.cancel(p) // a search for expired records may have used the original
+	mv.endMove(out)
 }
 
-// release ends the current move, and submits its held jobs to the partition's directory.
-func (mv *mover) release(out *Out) {
+// endMove ends the current move, and submits its held jobs to the partition's directory.
+func (mv *mover) endMove(out *Out) {
 	m := mv.current
-	mv.current, mv.wakeAt = nil, 0
+	mv.current = nil
+	mv.wakeAt = 0
 	for _, h := range m.held {
-		mv.table.submitUsing(m.partition, h.job, h.use, out)
+		mv.table.submitPinned(m.partition, h.job, h.pin, out)
 	}
 }
 
@@ -354,10 +381,10 @@ func (d *directory) delete(id storage.LogID, out *Out) {
 // must be dropped afterwards.
 func (mv *mover) cancel(p *Partition, out *Out) {
 	p.unqueueMove()
-	if m := mv.current; mv.moves(p) {
-		m.target.EndMove(p.log())
-		m.target.delete(p.log(), out)
-		mv.release(out)
+	if m := mv.current; mv.isMoving(p) {
+		m.target.EndMove(p.logID())
+		m.target.delete(p.logID(), out)
+		mv.endMove(out)
 	}
 }
 
@@ -365,7 +392,7 @@ func (mv *mover) fail(err error, out *Out) {
 	m := mv.current
 	assert.Reached("partition: move between directories abandoned")
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "cannot move a replica to another directory; it stays where it is",
-		Attrs: append(m.partition.attrs(), m.target.Attr(), slog.String("err", err.Error()))})
+		Attrs: append(m.partition.attrs(), m.target.LogAttr(), slog.String("err", err.Error()))})
 	mv.cancel(m.partition, out)
 }
 
@@ -374,10 +401,11 @@ func (mv *mover) fail(err error, out *Out) {
 // switches to the target and goes offline with it. The original is closed but kept (Abandon), in case the
 // controller does not.
 func (mv *mover) dirFailed(d *directory, out *Out) {
-	switch m := mv.current; {
+	m := mv.current
+	switch {
 	case m == nil || m.target != d:
 	case m.phase == assigning:
-		mv.table.dirOf(m.partition).Abandon(m.partition.log())
+		mv.table.dirOf(m.partition).AbandonLog(m.partition.logID())
 		mv.switchDir(out)
 	default:
 		mv.fail(d.Err, out)

@@ -3,7 +3,7 @@ package partition
 // This file decides when a partition with a corrupt log goes offline, that is, rejects all requests.
 //
 //   - At first the partition stays in service while the repairer (repair.go) copies the corrupt ranges from
-//     other replicas. Its state is in p.damage().
+//     other replicas. Its state is in p.corruption().
 //   - If that takes too long, the partition goes offline and reports this to the controller. The controller
 //     removes the replica from the ISR and from the eligible leader replicas (ELR), and elects another leader
 //     if necessary.
@@ -25,7 +25,7 @@ import (
 )
 
 // maxFalseAlarms limits the false alarms in a row: failed reads after which an inspection finds the files
-// intact. Beyond it, a failed read is treated as damage that only a recopy can repair.
+// intact. Beyond it, a failed read is treated as corruption that only a recopy can repair.
 const maxFalseAlarms = 3
 
 // ReadFailed reports that the host could not read the records of a fetch response from their file.
@@ -37,19 +37,20 @@ func (t *Table) ReadFailed(id storage.LogID, err error, at Moment, out *Out) {
 
 // readFailed starts a repair after corruption or an I/O error, and logs other unexpected errors.
 func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
-	corrupt, unreadable := errors.As(err, new(*storage.DamageError)), errors.Is(err, syscall.EIO)
+	corrupt := isCorruption(err)
+	unreadable := errors.Is(err, syscall.EIO)
 	switch {
 	// Repair the log from other replicas while it stays in service.
-	case (corrupt || unreadable) && t.canCopyRanges(p) && p.extra().falseAlarms < maxFalseAlarms:
-		if p.damage() == nil { // other damage is found again by the reads that follow the repair
-			t.repairs.suspect(p, p.suspectOf(err), err, at)
+	case (corrupt || unreadable) && t.canCopyRanges(p) && p.ensureRare().falseAlarms < maxFalseAlarms:
+		if p.corruption() == nil { // other corruption is found again by the reads that follow the repair
+			t.repairer.addSuspect(p, p.suspectRangeOf(err), err, at)
 		}
-		d := p.damage()
-		d.stopsReads = d.stopsReads || corrupt
+		corrupted := p.corruption()
+		corrupted.failsReads = corrupted.failsReads || corrupt
 	// No such repair is possible. Corruption takes the log offline, but an I/O error, which may be temporary,
 	// does so only if another replica is in sync.
-	case corrupt || unreadable && t.inSyncElsewhere(p):
-		t.markOffline(p, err, at, out)
+	case corrupt, unreadable && t.inSyncElsewhere(p):
+		t.takeOfflineForRecopy(p, err, at, out)
 	// These are expected, as when a read races with a deletion or a truncation.
 	case errors.Is(err, storage.ErrOutOfRange), errors.Is(err, storage.ErrGone), errors.Is(err, storage.ErrNoSpace):
 	default:
@@ -61,57 +62,62 @@ func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 // partition epoch. There is no report before the first assignment (partition epoch -1) or once the log is
 // repaired. Nor is there one from the winner of an unclean election; resignIfSalvaged explains that case.
 func (p *Partition) reportOffline(out *Out) {
-	if epoch, d := p.replica.PartitionEpoch(), p.damage(); epoch >= 0 && !d.repaired() && !p.uncleanLeader {
-		d.reportedEpoch = epoch
+	if epoch, corrupted := p.replica.PartitionEpoch(), p.corruption(); epoch >= 0 && !corrupted.repaired() && !p.uncleanLeader {
+		corrupted.reportedEpoch = epoch
 		out.Damaged = append(out.Damaged, wire.DamagedLog{Topic: p.topic.ID, Index: p.index, Epoch: epoch})
 	}
 }
 
-// markOffline gives up repairing ranges of the log, and takes the partition offline until a recopy.
-func (t *Table) markOffline(p *Partition, err error, at Moment, out *Out) {
-	t.repairs.giveUp(p, err, at)
+// takeOfflineForRecopy gives up repairing ranges of the log, and takes the partition offline until a recopy.
+func (t *Table) takeOfflineForRecopy(p *Partition, err error, at Moment, out *Out) {
+	t.repairer.requireRecopy(p, err, at)
 	t.takeOffline(p, err, at, out)
 }
 
-// takeOffline makes a damaged partition reject all requests with err. Unlike markOffline, it lets a repair
+// takeOffline makes a corrupt partition reject all requests with err. Unlike takeOfflineForRecopy, it lets a repair
 // continue.
 func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
-	if p.offline != nil {
+	if p.offlineErr != nil {
 		return
 	}
 	assert.Reached("partition: log corrupt")
-	p.offline = err
-	p.replica.Doubt()  // a follower stops reporting its progress
-	out.unavailable(p) // a coordinator of this partition must stop serving
+	p.offlineErr = err
+	p.replica.ClearMatched() // a follower stops reporting its progress
+	out.unavailable(p)       // a coordinator of this partition must stop serving
 	out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "partition is offline because its log is corrupt",
-		Attrs: append(p.damage().attrs(p), slog.String("advice", offlineAdvice))})
+		Attrs: append(p.corruption().attrs(p), slog.String("advice", offlineAdvice))})
 	p.reportOffline(out)
-	t.fetches.notify(p, false, at, out)
+	t.fetches.notifyAll(p, at, out)
 	t.follower.updatePosition(p, at, out)
 }
 
 // mustGoOffline reports whether a partition that is still being repaired should go offline now. It never does
-// before d.offlineAt. From then on it does if a read has hit the corruption, or if another replica can take
+// before its offlineAt. From then on it does if a read has hit the corruption, or if another replica can take
 // its place.
 func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
-	d := p.damage()
-	if p.offline != nil || d.repaired() || now < d.offlineAt {
+	corrupted := p.corruption()
+	if p.offlineErr != nil || corrupted.repaired() || now < corrupted.offlineAt {
 		return false
 	}
-	if d.stopsReads {
+	if corrupted.failsReads {
 		return true
 	}
 	state, ok := t.image.Partition(p.topic.ID, p.index)
-	mayBeIntact := func(n metadata.NodeID) bool { return n != t.node.Self && !slices.Contains(d.corruptToo, n) }
 	if !ok || !t.MetadataRecent(now) {
 		return false
 	}
+
+	mayBeIntact := func(n metadata.NodeID) bool { return n != t.node.Self && !slices.Contains(corrupted.corruptPeers, n) }
+	hasISRReplacement := slices.ContainsFunc(state.ISR, mayBeIntact)
 	// A running member of the ELR can replace a leader whose repair has stalled. This matters if the corrupt
 	// records are uncommitted and only this leader has them: no other replica can supply them or catch up
 	// past them, but one can lead without them.
-	canTakeOver := func(n metadata.NodeID) bool { b := t.brokerOf(p, n); return mayBeIntact(n) && b != nil && b.Active }
-	// Stay in service unless the ISR or, in that case, the ELR has a replacement.
-	if !slices.ContainsFunc(state.ISR, mayBeIntact) && !(p.replica.Leading() && d.stalled && slices.ContainsFunc(state.ELR, canTakeOver)) {
+	canTakeOver := func(n metadata.NodeID) bool {
+		b := t.brokerOf(p, n)
+		return mayBeIntact(n) && b != nil && b.Active
+	}
+	hasELRReplacement := p.replica.Leading() && corrupted.stalled && slices.ContainsFunc(state.ELR, canTakeOver)
+	if !hasISRReplacement && !hasELRReplacement {
 		return false
 	}
 	if p.replica.Leading() {
@@ -120,10 +126,11 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 		return true
 	}
 	// A corrupt follower does not block replication, so it goes offline only if it needs a recopy and the ISR
-	// can spare it. The ISR can if the follower is in neither the ISR nor the ELR (expendable), if the ISR
+	// can spare it. The ISR can if the follower is in neither the ISR nor the ELR, if the ISR
 	// meets its minimum without it, or if the ISR has all replicas, so that waiting would not enlarge it.
-	spare := p.expendable || len(state.ISR) > int(p.topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
-	return spare && (d.wantsRecopy || d.stalled && !t.canCopyRanges(p))
+	isrCanSpare := p.outsideISRAndELR || len(state.ISR) > int(p.topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
+	needsRecopy := corrupted.wantsRecopy || (corrupted.stalled && !t.canCopyRanges(p))
+	return isrCanSpare && needsRecopy
 }
 
 // awaitsHandover reports whether this leader has reported its log as corrupt and the controller may still
@@ -131,7 +138,7 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 // partition must not serve again until the outcome is known.
 func (t *Table) awaitsHandover(p *Partition) bool {
 	epoch := p.replica.PartitionEpoch()
-	if !p.replica.Leading() || p.damage().reportedEpoch != epoch {
+	if !p.replica.Leading() || p.corruption().reportedEpoch != epoch {
 		return false
 	}
 	state, ok := t.image.Partition(p.topic.ID, p.index)
@@ -144,16 +151,16 @@ func (t *Table) awaitsHandover(p *Partition) bool {
 // it was offline, or nil; the replica is told that it was rejected.
 func (t *Table) bringOnline(p *Partition, withheld *replica.Proposal, at Moment, out *Out) {
 	assert.Reached("partition: repaired log returns to service")
-	p.offline = nil
-	p.replica.Forget() // a follower reports its progress again
+	p.offlineErr = nil
+	p.replica.ResendProgress()
 	if withheld != nil {
-		was := p.observe()
-		var ro replica.Out
-		p.replica.Decided(withheld, replica.Refused, t.nodeFor(p), at.Now, &ro)
-		t.apply(p, was, &ro, at, out)
+		before := p.observeState()
+		var replicaOut replica.Out
+		p.replica.HandleProposalOutcome(withheld, replica.ProposalRejected, t.nodeFor(p), at.Now, &replicaOut)
+		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	}
-	t.isr.review(p, at, out)
-	t.fetches.notify(p, false, at, out)
+	t.isr.wakeReplica(p, at, out)
+	t.fetches.notifyAll(p, at, out)
 	t.follower.updatePosition(p, at, out)
 }
 
@@ -169,5 +176,5 @@ func (c *catalog) recoveryEnabled() bool { return c.image.FeatureLevel() >= meta
 // mayDiscard reports whether a corrupt log may be discarded, because the leader has verified its own copy.
 // Below the recovery feature level the leader cannot be asked, and the result is always true.
 func (t *Table) mayDiscard(p *Partition) bool {
-	return !t.recoveryEnabled() || p.damage().leaderCheck.complete(p.replica.Epoch())
+	return !t.recoveryEnabled() || p.corruption().leaderCheck.complete(p.replica.Epoch())
 }

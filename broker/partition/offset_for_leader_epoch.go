@@ -21,25 +21,25 @@ func (t *Table) OffsetForLeaderEpoch(c wire.Caller, req *wire.Request, out *Out)
 	body := req.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.SetVersion(body.Version)
-	for _, top := range body.Topics {
-		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
-		rt.Topic = top.Topic
-		for _, ask := range top.Partitions {
-			rp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
-			rp.Partition = ask.Partition
-			p, err := t.find(top.Topic, ask.Partition)
+	for _, reqTopic := range body.Topics {
+		respTopic := kmsg.NewOffsetForLeaderEpochResponseTopic()
+		respTopic.Topic = reqTopic.Topic
+		for _, requested := range reqTopic.Partitions {
+			respPartition := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
+			respPartition.Partition = requested.Partition
+			p, err := t.find(reqTopic.Topic, requested.Partition)
 			if err == nil {
-				err = p.replica.CheckLeader(record.LeaderEpoch(ask.CurrentLeaderEpoch))
+				err = p.replica.CheckLeader(record.LeaderEpoch(requested.CurrentLeaderEpoch))
 			}
 			if err != nil {
-				rp.ErrorCode = wire.Code(err)
-			} else if record.LeaderEpoch(ask.LeaderEpoch) != record.NoEpoch {
-				epoch, end := p.replica.EndOffsetFor(record.LeaderEpoch(ask.LeaderEpoch))
-				rp.LeaderEpoch, rp.EndOffset = int32(epoch), int64(end)
+				respPartition.ErrorCode = wire.Code(err)
+			} else if record.LeaderEpoch(requested.LeaderEpoch) != record.NoEpoch {
+				epoch, end := p.replica.EndOffsetFor(record.LeaderEpoch(requested.LeaderEpoch))
+				respPartition.LeaderEpoch, respPartition.EndOffset = int32(epoch), int64(end)
 			}
-			rt.Partitions = append(rt.Partitions, rp)
+			respTopic.Partitions = append(respTopic.Partitions, respPartition)
 		}
-		resp.Topics = append(resp.Topics, rt)
+		resp.Topics = append(resp.Topics, respTopic)
 	}
 	out.reply(c, wire.Response{Body: resp})
 }

@@ -25,7 +25,7 @@ type Topic struct {
 type topic struct {
 	Topic
 	partitions []*Partition // by index; nil where this node has no replica
-	open       int          // how many are not nil
+	openCount  int          // how many are not nil
 	traffic    telemetry.Traffic
 
 	// The partitions that leader.replication.throttled.replicas and its follower counterpart list for this
@@ -41,58 +41,60 @@ type topic struct {
 //
 // replica and producers include appends that are still in flight, so they may be ahead of view.
 type Partition struct {
-	topic         *topic
-	replica       replica.Replica
-	producers     producer.State
-	view          storage.View
-	offline       error         // why the partition is not served, or nil
-	rare          *rareState    // nil in most partitions
-	watch         session.Watch // the fetch session entries for this partition
-	leaderStart   record.Offset // log start offset last reported by a leader
-	reviewAt      clock.Instant // deadline in isrManager.reviews, or clock.Never
-	index         int32
-	listIndex     int32   // position in isrManager.underReplicated, or -1
-	dirty         bool    // changed since the last checkpoint began
-	fetched       bool    // the broker's fetcher is copying it from a leader
-	uncleanLeader bool    // it has won an unclean election, and is still recovering (KIP-704)
-	expendable    bool    // neither leader nor in the ISR or ELR, so its log may be discarded
-	resetting     bool    // a truncation or reset is outstanding
-	dir           job.Dir // holds the log
+	topic                *topic
+	replica              replica.Replica
+	producers            producer.State
+	view                 storage.View
+	offlineErr           error         // why the partition is not served, or nil
+	rare                 *rareState    // nil in most partitions
+	watch                session.Watch // the fetch session entries for this partition
+	leaderLogStart       record.Offset // log start offset last reported by a leader
+	wakeAt               clock.Instant // deadline in isrManager.timers, or clock.Never
+	index                int32
+	underReplicatedIndex int32   // position in isrManager.underReplicated, or -1
+	dirty                bool    // changed since the last checkpoint began
+	isFetching           bool    // the broker's fetcher is copying it from a leader
+	uncleanLeader        bool    // it has won an unclean election, and is still recovering (KIP-704)
+	outsideISRAndELR     bool    // neither leader nor in the ISR or ELR, so its log may be discarded
+	truncating           bool    // a truncation or reset is outstanding
+	dir                  job.Dir // holds the log
 
-	ledISRSize    int16 // the ISR size in the last assignment, for metrics; 0 if another node leads
+	leaderISRSize int16 // the ISR size in the last assignment, for metrics; 0 if another node leads
 	appendedBytes int64 // since the partition was opened
 }
 
 // rareState holds the fields that most partitions never need. It is allocated on first use, which keeps an
 // idle partition small.
 type rareState struct {
-	firstFetch *firstFetch        // a fetch response to append once the log has been reset
-	kept       *keptRange         // committed records that the leader lacks, or nil
-	checks     *leadership        // confirmations by other replicas that this broker leads; see confirm.go
-	copied     storage.Compaction // compaction state once the appends in flight are done
-	unflushed  int64              // records appended since flush.messages was last reached
-	backlogEnd record.Offset      // a rebalance throttles this new replica below this offset; see throttle.go
+	fetchAfterReset   *deferredFetch       // a fetch response to append once the log has been reset
+	retained          *retainedRange       // committed records that the leader lacks, or nil
+	confirmations     *leaderConfirmations // confirmations by other replicas that this broker leads; see confirm.go
+	pendingCompaction storage.Compaction   // compaction state once the appends in flight are done
+	unflushedRecords  int64                // records appended since flush.messages was last reached
+	backlogEnd        record.Offset        // a rebalance throttles this new replica below this offset; see throttle.go
 
 	queuedMove *move // set while the partition is in mover.queue
 
-	damage      *damage // nil unless the log is corrupt or suspected to be
-	falseAlarms int     // read failures in a row for which no damage was found
+	corruption  *corruption // nil unless the log is corrupt or suspected to be
+	falseAlarms int         // read failures in a row for which no corruption was found
 
 	// After compaction ran out of space, it waits for this time or this much free space.
 	compactAfter     clock.Instant
 	compactFreeBytes int64
 }
 
-// extra returns the partition's rareState, and allocates it if necessary.
-func (p *Partition) extra() *rareState {
+// ensureRare returns the partition's rareState, and allocates it if necessary.
+func (p *Partition) ensureRare() *rareState {
 	if p.rare == nil {
 		p.rare = &rareState{}
 	}
 	return p.rare
 }
 
-// log returns the id of the partition's log.
-func (p *Partition) log() storage.LogID { return storage.LogID{Topic: p.topic.ID, Partition: p.index} }
+// logID returns the id of the partition's log.
+func (p *Partition) logID() storage.LogID {
+	return storage.LogID{Topic: p.topic.ID, Partition: p.index}
+}
 
 // attrs identifies the partition in a log message.
 func (p *Partition) attrs() []slog.Attr {
@@ -101,18 +103,27 @@ func (p *Partition) attrs() []slog.Attr {
 
 // observedState is the part of a replica's state that delayed fetches depend on.
 type observedState struct {
-	readable      record.Offset // followers may fetch below this offset, even before the sync
-	logEnd        record.Offset
-	highWatermark record.Offset
-	epoch         record.LeaderEpoch
-	leads         bool
-	inSync        bool
-	settled       bool                    // the high watermark covers all earlier leader epochs
-	state         metadata.PartitionEpoch // changes with the leader, the ISR and the ELR
+	visibleEnd           record.Offset // followers may fetch below this offset, even before the sync
+	logEnd               record.Offset
+	highWatermark        record.Offset
+	leaderEpoch          record.LeaderEpoch
+	activeLeader         bool
+	inSync               bool
+	highWatermarkCurrent bool                    // the high watermark covers all earlier leader epochs
+	partitionEpoch       metadata.PartitionEpoch // changes with the leader, the ISR and the ELR
 }
 
-// observe captures the state before a change to the replica, so that Table.apply can compare.
-func (p *Partition) observe() observedState {
+// observeState captures the state before a change to the replica, so that Table.applyReplicaOutput can compare.
+func (p *Partition) observeState() observedState {
 	r := &p.replica
-	return observedState{r.Shown(), r.LogEnd(), r.HighWatermark(), r.Epoch(), r.Leads(), r.InSync(), r.Settled(), r.PartitionEpoch()}
+	return observedState{
+		visibleEnd:           r.VisibleEnd(),
+		logEnd:               r.LogEnd(),
+		highWatermark:        r.HighWatermark(),
+		leaderEpoch:          r.Epoch(),
+		activeLeader:         r.IsActiveLeader(),
+		inSync:               r.InSync(),
+		highWatermarkCurrent: r.HighWatermarkCurrent(),
+		partitionEpoch:       r.PartitionEpoch(),
+	}
 }

@@ -253,7 +253,7 @@ func (s *story) command(d *datadriven.TestData) {
 		s.table.Drop(storage.LogID{Topic: topicID(topic)}, true, metadata.ErrUnknownTopic, s.at, &out)
 		s.act(out)
 	case "delete":
-		s.table.Deleted(topic)
+		s.table.TopicDeleted(topic)
 		var out Out
 		s.table.Drop(storage.LogID{Topic: topicID(topic)}, true, metadata.ErrUnknownTopic, s.at, &out)
 		s.act(out)

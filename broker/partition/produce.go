@@ -50,14 +50,14 @@ const (
 
 // produceHandler holds the pending Produce requests.
 type produceHandler struct {
-	table   *Table
-	pending []*produce     // oldest first; completed ones may stay until the next sweep
-	sweepAt clock.Instant  // when pending is next checked for timeouts
-	first   firstSequences // decides at which sequence an unknown producer may start
+	table          *Table
+	pending        []*pendingProduce // oldest first; completed ones may stay until the next sweep
+	sweepAt        clock.Instant     // when pending is next checked for timeouts
+	firstSequences firstSequences    // decides at which sequence an unknown producer may start
 }
 
-// produce is a pending Produce request.
-type produce struct {
+// pendingProduce is a pending Produce request.
+type pendingProduce struct {
 	caller          wire.Caller
 	listener        string
 	acks            acks
@@ -67,20 +67,20 @@ type produce struct {
 	failed          bool // some partition has an error
 	inUse           bool // an append may still use the request's memory
 	completed       bool
-	own             bool // it comes from the broker itself
+	internal        bool // it comes from the broker itself
 	transactionalID *string
 	arrived         clock.Instant
 	deadline        clock.Instant
 	resp            kmsg.ProduceResponse
 
 	// These save allocations in the common case of one partition.
-	topic     [1]kmsg.ProduceResponseTopic
-	partition [1]kmsg.ProduceResponseTopicPartition
+	inlineTopic     [1]kmsg.ProduceResponseTopic
+	inlinePartition [1]kmsg.ProduceResponseTopicPartition
 }
 
 // A produceSlot is the place for one partition's result in a pending request.
 type produceSlot struct {
-	request *produce
+	request *pendingProduce
 	topic   string
 	entry   *kmsg.ProduceResponseTopicPartition
 	memory  *reservation // of the batch, if it was recompressed
@@ -96,8 +96,8 @@ func (t *Table) Produce(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 // adds the request to pending. The request starts with one pin, which keeps its bytes until handle returns.
 func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.ProduceRequest)
-	r := &produce{
-		caller: c, listener: req.Listener, acks: acks(body.Acks), own: req.Own, pins: 1, arrived: at.Now,
+	r := &pendingProduce{
+		caller: c, listener: req.Listener, acks: acks(body.Acks), internal: req.Own, pins: 1, arrived: at.Now,
 		deadline:  at.Now.Add(millis(int64(max(body.TimeoutMillis, 0)))),
 		remaining: 1, // holds back the response until every partition was seen
 	}
@@ -107,48 +107,53 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	}
 	r.resp.Default()
 	r.resp.SetVersion(body.Version)
-	r.resp.Topics = r.topic[:0]
+	r.resp.Topics = r.inlineTopic[:0]
+
 	batches := req.Produce // one for each partition of the request, in order
-	for _, top := range body.Topics {
-		rt := kmsg.NewProduceResponseTopic()
-		rt.Topic, rt.TopicID = strings.Clone(top.Topic), top.TopicID
+	for _, reqTopic := range body.Topics {
+		respTopic := kmsg.NewProduceResponseTopic()
+		respTopic.Topic, respTopic.TopicID = strings.Clone(reqTopic.Topic), reqTopic.TopicID
 		if body.Version >= topicIDVersion {
-			rt.Topic = h.table.topicName(top.TopicID)
+			respTopic.Topic = h.table.topicName(reqTopic.TopicID)
 		}
-		if len(body.Topics) == 1 && len(top.Partitions) == 1 {
-			rt.Partitions = r.partition[:1]
+		if len(body.Topics) == 1 && len(reqTopic.Partitions) == 1 {
+			respTopic.Partitions = r.inlinePartition[:1]
 		} else {
-			rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(top.Partitions))
+			respTopic.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(reqTopic.Partitions))
 		}
-		for i := range top.Partitions {
-			slot := produceSlot{request: r, topic: rt.Topic, entry: &rt.Partitions[i]}
+		for i := range reqTopic.Partitions {
+			slot := produceSlot{request: r, topic: respTopic.Topic, entry: &respTopic.Partitions[i]}
 			slot.entry.Default()
-			slot.entry.Partition, slot.entry.BaseOffset = top.Partitions[i].Partition, -1
+			slot.entry.Partition = reqTopic.Partitions[i].Partition
+			slot.entry.BaseOffset = -1
 			r.remaining++
-			if err := h.append(slot, top.TopicID, batches[i], at, out); err != nil {
+			if err := h.append(slot, reqTopic.TopicID, batches[i], at, out); err != nil {
 				h.fail(queuedBatch{slot, batches[i]}, err, out)
 			}
 		}
-		r.resp.Topics, batches = append(r.resp.Topics, rt), batches[len(top.Partitions):]
+		r.resp.Topics = append(r.resp.Topics, respTopic)
+		batches = batches[len(reqTopic.Partitions):]
 	}
+
 	r.remaining--
-	if r.tryComplete(out); !r.completed {
+	r.tryComplete(out)
+	if !r.completed {
 		// Drop the completed requests at the end of the list, so that it stays short between sweeps.
 		for n := len(h.pending); n > 0 && h.pending[n-1].completed; n-- {
 			h.pending = slices.Delete(h.pending, n-1, n)
 		}
 		h.pending = append(h.pending, r)
-		h.sweepAt = min(h.sweepAt, at.Now.Add(sweepEvery))
+		h.sweepAt = min(h.sweepAt, at.Now.Add(sweepInterval))
 	}
 }
 
 // append validates one partition's batch and appends it, or queues it for recompression or verification. If
 // it returns an error, the caller must fail the slot. Otherwise the slot gets its result when the batch is
-// acknowledged or rejected. e.Err is an error that decoding or authorization has already found.
-func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wire.ProduceEntry, at Moment, out *Out) (err error) {
+// acknowledged or rejected. data.Err is an error that decoding or authorization has already found.
+func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data wire.ProduceEntry, at Moment, out *Out) (err error) {
 	t, r := h.table, slot.request
-	if errors.Is(e.Err, wire.ErrTopicAuthorization) || errors.Is(e.Err, wire.ErrTransactionalIDAuthorization) {
-		return e.Err // before any error that reveals whether the topic exists
+	if errors.Is(data.Err, wire.ErrTopicAuthorization) || errors.Is(data.Err, wire.ErrTransactionalIDAuthorization) {
+		return data.Err // before any error that reveals whether the topic exists
 	}
 	var p *Partition
 	if r.resp.Version >= topicIDVersion {
@@ -156,62 +161,68 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wi
 	} else {
 		p, err = t.find(slot.topic, slot.entry.Partition)
 	}
-	t.counters.produced(p)
+	t.counters.countProduce(p)
 	switch {
 	case p == nil:
 		// The partition may be about to be created here. Remember the rejected batch, so that the producer's
 		// later ones cannot overtake it then. The key is the topic's name or, failing that, its id.
-		if e.Err == nil && (r.resp.Version >= topicIDVersion || metadata.ValidateTopicName(slot.topic) == nil) {
-			h.first.rejectedEarly(cmp.Or(slot.topic, string(topicID[:])), slot.entry.Partition, producer.Of(e.Batch), at.Now)
+		validTopic := r.resp.Version >= topicIDVersion || metadata.ValidateTopicName(slot.topic) == nil
+		if data.Err == nil && validTopic {
+			topicKey := cmp.Or(slot.topic, string(topicID[:]))
+			h.firstSequences.recordEarlyBatch(topicKey, slot.entry.Partition, producer.BatchOf(data.Batch), at.Now)
 		}
 		return err
 	// The request does not have exactly one batch of a permitted kind for this partition.
-	case e.Unframed:
-		return e.Err
+	case data.Unframed:
+		return data.Err
 	case r.acks < acksAll || r.acks > acksLeader:
 		return fmt.Errorf("%w: %d", wire.ErrInvalidRequiredAcks, r.acks)
-	case metadata.IsInternal(slot.topic) && !r.own:
-		return errInternal
+	case metadata.IsInternal(slot.topic) && !r.internal:
+		return errInternalTopic
 	}
+
+	slot.entry.LogStartOffset = int64(p.replica.LogStart())
 	// An invalid batch fails with its own error only if the partition would otherwise accept it.
-	if slot.entry.LogStartOffset = int64(p.replica.LogStart()); e.Err != nil {
-		return cmp.Or(p.checkWritable(r.acks), e.Err)
+	if data.Err != nil {
+		return cmp.Or(p.checkWritable(r.acks), data.Err)
 	}
 	// If a batch of this producer was rejected before the partition existed, it must be retried first.
-	h.first.adopt(p, e.Batch.ProducerID(), at.Now)
-	if t.recompressor.enqueue(p, slot, e, at, out) {
+	h.firstSequences.transferEarlyBatch(p, data.Batch.ProducerID(), at.Now)
+	if queued := t.recompressor.enqueue(p, slot, data, at, out); queued {
 		return nil
 	}
-	return h.appendTo(p, slot, e, false, at, out)
+	return h.appendTo(p, slot, data, false, at, out)
 }
 
-// resume appends a batch that was held back for recompression or verification, or fails it.
-func (h *produceHandler) resume(p *Partition, b queuedBatch, verified bool, at Moment, out *Out) {
+// resumeQueued appends a batch that was held back for recompression or verification, or fails it.
+func (h *produceHandler) resumeQueued(p *Partition, b queuedBatch, verified bool, at Moment, out *Out) {
 	if err := h.appendTo(p, b.slot, b.ProduceEntry, verified, at, out); err != nil {
 		h.fail(b, err, out)
 	}
 }
 
-// refuse rejects a batch that was held back. It records the rejection in the producer state, so that the
+// rejectQueued rejects a batch that was held back. It records the rejection in the producer state, so that the
 // producer's pipelined batches cannot overtake it.
-func (h *produceHandler) refuse(p *Partition, b queuedBatch, err error, at Moment, out *Out) {
-	p.producers.Refused(producer.Of(b.Batch), at.Now)
+func (h *produceHandler) rejectQueued(p *Partition, b queuedBatch, err error, at Moment, out *Out) {
+	p.producers.RecordRejection(producer.BatchOf(b.Batch), at.Now)
 	h.fail(b, err, out)
 }
 
 // appendTo checks a well-formed batch against the topic's limits and the producer state, and appends it.
 // verified means that the transaction coordinator has confirmed that it may open a transaction.
-func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.ProduceEntry, verified bool, at Moment, out *Out) error {
-	t, r, info := h.table, slot.request, producer.Of(e.Batch)
+func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.ProduceEntry, verified bool, at Moment, out *Out) error {
+	t, r := h.table, slot.request
+	info := producer.BatchOf(data.Batch)
 	// If an earlier batch of this producer waits for verification, this one queues behind it.
-	if t.verifier.enqueue(p, queuedBatch{slot, e}) {
+	if queued := t.verifier.enqueue(p, queuedBatch{slot, data}); queued {
 		return nil
 	}
-	if err := h.validate(p, r, e, at); err != nil {
+	if err := h.validate(p, r, data, at); err != nil {
 		// Record the rejection, so that the producer's pipelined batches cannot overtake this one.
-		p.producers.Refused(info, at.Now)
+		p.producers.RecordRejection(info, at.Now)
 		return err
 	}
+
 	// base is -1 unless the batch is a duplicate. err is handled below, depending on needsVerification.
 	base, next, err := h.checkSequence(p, r, info)
 	// A transactional batch needs verification unless its producer has an open transaction here in the same
@@ -223,7 +234,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 	}
 	if needsVerification && errors.Is(err, producer.ErrOutOfOrder) {
 		// A fenced producer must learn that, rather than that its sequence is wrong.
-		t.verifier.start(p, queuedBatch{slot, e}, out)
+		t.verifier.start(p, queuedBatch{slot, data}, out)
 		return nil
 	}
 	// As after a failed verification, the response has no log start offset.
@@ -231,7 +242,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 		slot.entry.LogStartOffset = -1
 	}
 	// Without a lease, another leader may have newer producer state, and the error would be wrong.
-	if err != nil && !t.leased(at) {
+	if err != nil && !t.hasLease(at) {
 		assert.Reached("partition: sequence rejected without a lease")
 		h.rejectOnceConfirmed(p, slot, err, at, out)
 		return nil
@@ -239,21 +250,23 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 	if err != nil {
 		return err
 	}
+
 	slot.entry.LogStartOffset = int64(p.replica.LogStart())
 	// The batch is a duplicate of the one at [base, next).
 	if base >= 0 {
 		slot.entry.LogAppendTime = int64(p.producers.AppendTime(info.ID, base))
-		t.writer.awaitOriginal(p, base, next, waiter{slot: slot}, out)
+		t.writer.awaitOriginal(p, base, next, appendWaiter{slot: slot}, out)
 		return nil
 	}
-	if err := t.disk.checkProduce(p, r.own); err != nil {
-		p.producers.Refused(info, at.Now)
+	if err := t.disk.checkProduce(p, r.internal); err != nil {
+		p.producers.RecordRejection(info, at.Now)
 		return err
 	}
 	if needsVerification {
-		t.verifier.start(p, queuedBatch{slot, e}, out)
+		t.verifier.start(p, queuedBatch{slot, data}, out)
 		return nil
 	}
-	slot.entry.LogAppendTime = int64(t.writer.append(p, e.Batch, waiter{slot: slot}, at, out))
+	logAppendTime := t.writer.append(p, data.Batch, appendWaiter{slot: slot}, at, out)
+	slot.entry.LogAppendTime = int64(logAppendTime)
 	return nil
 }

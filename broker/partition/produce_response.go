@@ -17,15 +17,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// sweepEvery is the interval, and so the precision, of the check for timeouts.
-const sweepEvery = 200 * time.Millisecond
+// sweepInterval is the interval, and so the precision, of the check for timeouts.
+const sweepInterval = 200 * time.Millisecond
 
 // minLocalWait is the least time that a request waits for the leader's own work. In Kafka the
 // timeout bounds only the wait for followers, so a timeout of zero is valid.
 const minLocalWait = time.Second
 
-// acknowledged takes the outcome of an append.
-func (h *produceHandler) acknowledged(slot produceSlot, base record.Offset, err error, out *Out) {
+// appendDone takes the outcome of an append.
+func (h *produceHandler) appendDone(slot produceSlot, base record.Offset, err error, out *Out) {
 	r := slot.request
 	switch {
 	case r.completed:
@@ -48,10 +48,10 @@ func (h *produceHandler) acknowledged(slot produceSlot, base record.Offset, err 
 func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err error, at Moment, out *Out) {
 	epoch := p.replica.Epoch()
 	h.table.confirmer.await([]*Partition{p}, at, out, func(_ Moment, out *Out) {
-		if p.replica.CheckLeader(epoch) != nil || !h.table.confirmer.current(p, at.Now) {
+		if p.replica.CheckLeader(epoch) != nil || !h.table.confirmer.confirmedSince(p, at.Now) {
 			err = fmt.Errorf("%w, and %v", errNoLease, err)
 		}
-		h.acknowledged(slot, -1, err, out)
+		h.appendDone(slot, -1, err, out)
 	})
 }
 
@@ -60,14 +60,16 @@ func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err
 // broker is stopping.
 func (h *produceHandler) fail(b queuedBatch, err error, out *Out) {
 	r := b.slot.request
-	switch invalid, ok := errors.AsType[*invalidRecordsError](err); {
-	case r.completed:
-	case ok && r.acks != acksNone && !h.table.recompressor.stopped:
-		h.rejectRecords(b, invalid, out)
-	default:
-		h.reject(b.slot, err)
-		r.tryComplete(out)
+	if r.completed {
+		return
 	}
+	invalid, hasInvalidRecords := errors.AsType[*invalidRecordsError](err)
+	if hasInvalidRecords && r.acks != acksNone && !h.table.recompressor.stopped {
+		h.rejectRecords(b, invalid, out)
+		return
+	}
+	h.reject(b.slot, err)
+	r.tryComplete(out)
 }
 
 // reject sets an error as a partition's result.
@@ -77,10 +79,11 @@ func (h *produceHandler) reject(slot produceSlot, err error) {
 	entry := slot.entry
 	entry.ErrorCode, entry.ErrorMessage = wire.Code(err), kmsg.StringPtr(err.Error())
 	// An error has no base offset or append time, and most have no log start offset either.
-	if entry.BaseOffset, entry.LogAppendTime = -1, -1; !reportsLogStart(entry.ErrorCode) {
+	entry.BaseOffset, entry.LogAppendTime = -1, -1
+	if !reportsLogStart(entry.ErrorCode) {
 		entry.LogStartOffset = -1
 	}
-	h.table.counters.rejected(h.table.topics[slot.topic], entry.ErrorCode)
+	h.table.counters.countProduceError(h.table.topics[slot.topic], entry.ErrorCode)
 	h.addLeader(slot, err) // names the current leader, if the error is about leadership
 }
 
@@ -96,53 +99,56 @@ func reportsLogStart(code int16) bool {
 }
 
 // tryComplete responds once every partition has its result.
-func (p *produce) tryComplete(out *Out) {
-	if p.remaining > 0 || p.completed {
+func (r *pendingProduce) tryComplete(out *Out) {
+	if r.remaining > 0 || r.completed {
 		return
 	}
-	p.completed = true
-	if p.acks == acksNone {
-		out.reply(p.caller, wire.Response{Close: p.failed, InUse: p.inUse})
+	r.completed = true
+	if r.acks == acksNone {
+		out.reply(r.caller, wire.Response{Close: r.failed, InUse: r.inUse})
 		return
 	}
-	out.reply(p.caller, wire.Response{Body: &p.resp, InUse: p.inUse})
+	out.reply(r.caller, wire.Response{Body: &r.resp, InUse: r.inUse})
 }
 
-// A batchUse keeps the memory of a produced batch from being freed. That is the request's bytes and, for a
-// recompressed batch, its reservation in batchJobs. Each use is called a pin.
-type batchUse struct {
-	request *produce
+// A batchPin keeps the memory of a produced batch from being freed. That is the request's bytes and, for a
+// recompressed batch, its reservation in batchJobs.
+type batchPin struct {
+	request *pendingProduce
 	memory  *reservation
 }
 
-func (s produceSlot) use() batchUse { return batchUse{s.request, s.memory} }
+func (s produceSlot) batchPin() batchPin { return batchPin{s.request, s.memory} }
 
-// pin begins a use of the slot's batch.
+// pin pins the slot's batch.
 func (s produceSlot) pin() {
-	if s.request.pins++; s.memory != nil {
+	s.request.pins++
+	if s.memory != nil {
 		s.memory.users++
 	}
 }
 
-// unpin ends a use of a batch.
-func (h *produceHandler) unpin(u batchUse, out *Out) {
-	if u.request.unpin(out); u.memory != nil {
-		h.table.batchJobs.release(u.memory, out)
+// unpin ends a pin of a batch.
+func (h *produceHandler) unpin(pin batchPin, out *Out) {
+	pin.request.unpin(out)
+	if pin.memory != nil {
+		h.table.batchJobs.release(pin.memory, out)
 	}
 }
 
-// unpin ends one use of the request's bytes. After the last the host can free them, so
+// unpin ends one pin of the request's bytes. After the last the host can free them, so
 // that a stalled follower holds up no other client.
-func (p *produce) unpin(out *Out) {
-	if p.pins--; p.pins == 0 && !p.completed {
-		out.Released = append(out.Released, p.caller)
+func (r *pendingProduce) unpin(out *Out) {
+	r.pins--
+	if r.pins == 0 && !r.completed {
+		out.Released = append(out.Released, r.caller)
 	}
 }
 
 // expired reports whether the request has timed out. While it has pins, the leader is still working on its
 // batches, and it gets at least minLocalWait.
-func (p *produce) expired(now clock.Instant) bool {
-	return now >= p.deadline && (p.pins == 0 || now >= p.arrived.Add(minLocalWait))
+func (r *pendingProduce) expired(now clock.Instant) bool {
+	return now >= r.deadline && (r.pins == 0 || now >= r.arrived.Add(minLocalWait))
 }
 
 // expire fails the requests whose deadline has passed and forgets completed ones.
@@ -153,21 +159,22 @@ func (h *produceHandler) expire(at Moment, out *Out) {
 			h.timeOut(r, out)
 		}
 	}
-	completed := func(r *produce) bool { return r.completed }
-	h.table.batchJobs.cancel(completed, wire.ErrTimedOut, at, out) // admission no longer counts their memory
-	h.pending, h.sweepAt = slices.DeleteFunc(h.pending, completed), clock.Never
+	isCompleted := func(r *pendingProduce) bool { return r.completed }
+	h.table.batchJobs.cancel(isCompleted, wire.ErrTimedOut, at, out) // admission no longer counts their memory
+	h.pending = slices.DeleteFunc(h.pending, isCompleted)
+	h.sweepAt = clock.Never
 	if len(h.pending) > 0 {
-		h.sweepAt = at.Now.Add(sweepEvery)
+		h.sweepAt = at.Now.Add(sweepInterval)
 	}
 }
 
 // timeOut fails the partitions of a request that have no result.
-func (h *produceHandler) timeOut(r *produce, out *Out) {
-	for _, top := range r.resp.Topics {
-		for i := range top.Partitions {
+func (h *produceHandler) timeOut(r *pendingProduce, out *Out) {
+	for _, respTopic := range r.resp.Topics {
+		for i := range respTopic.Partitions {
 			// A partition without a result has no error, and still has its initial base offset of -1.
-			if entry := &top.Partitions[i]; entry.ErrorCode == wire.CodeNone && entry.BaseOffset < 0 {
-				h.reject(produceSlot{request: r, topic: top.Topic, entry: entry}, wire.ErrTimedOut)
+			if entry := &respTopic.Partitions[i]; entry.ErrorCode == wire.CodeNone && entry.BaseOffset < 0 {
+				h.reject(produceSlot{request: r, topic: respTopic.Topic, entry: entry}, wire.ErrTimedOut)
 			}
 		}
 	}

@@ -15,10 +15,10 @@ import (
 
 const (
 	defaultSplitStepBytes = 64 << 20
-	// reclaimScanEvery is the pause between two searches for deleted records, and reclaimBackoff
+	// reclaimScanInterval is the pause between two searches for deleted records, and reclaimBackoff
 	// that after a failure.
-	reclaimScanEvery = time.Second
-	reclaimBackoff   = 10 * time.Second
+	reclaimScanInterval = time.Second
+	reclaimBackoff      = 10 * time.Second
 )
 
 // reclaimer frees the deleted records that share a segment with retained ones, while the disk is low on
@@ -33,10 +33,10 @@ type reclaimer struct {
 }
 
 // needsReclaim reports whether the directory is low on space, and its store is able to remove files.
-func (d *directory) needsReclaim() bool { return d.Space.Low() && !d.filesPinned() }
+func (d *directory) needsReclaim() bool { return d.Space.Low() && !d.fileRemovalBlocked() }
 
-// next starts a step if one is due.
-func (r *reclaimer) next(at Moment, out *Out) {
+// maybeStartStep starts a step if one is due.
+func (r *reclaimer) maybeStartStep(at Moment, out *Out) {
 	t := r.table
 	if !slices.ContainsFunc(t.dirs, (*directory).needsReclaim) || t.maintenance.stopped || !t.cleanupEnabled() {
 		r.queue = nil
@@ -50,29 +50,33 @@ func (r *reclaimer) next(at Moment, out *Out) {
 	}
 	for len(r.queue) > 0 {
 		p := r.queue[0]
-		if first, ok := r.partlyDeleted(p); !ok {
+		first, ok := r.partlyDeleted(p)
+		if !ok {
 			r.queue = r.queue[1:]
-		} else if first.Active {
-			// Only a sealed segment can be split. The log stays first in the queue, and rolled continues.
+			continue
+		}
+		if first.Active {
+			// Only a sealed segment can be split. The log stays first in the queue, and rollDone continues.
 			t.cleaner.roll(p, out)
 			return
-		} else {
-			r.current, r.queue = p, r.queue[1:]
-			t.cleaner.abandon(p) // a compaction pass must not continue across a split
-			t.submit(p, job.CopyTail{Log: p.log(), View: p.view, MaxBytes: r.stepBytes(p), Urgent: t.spaceOf(p).Full()}, out)
-			return
 		}
+		r.current = p
+		r.queue = r.queue[1:]
+		t.cleaner.abandonPass(p) // a compaction pass must not continue across a split
+		t.submit(p, job.CopyTail{Log: p.logID(), View: p.view, MaxBytes: r.stepBytes(p), Urgent: t.spaceOf(p).Full()}, out)
+		return
 	}
 }
 
 // scan queues the logs by the share of their first segment's offsets that is deleted.
 func (r *reclaimer) scan(now clock.Instant) {
-	r.scanAt = now.Add(reclaimScanEvery)
+	r.scanAt = now.Add(reclaimScanInterval)
 	share := map[*Partition]uint64{}
-	for _, p := range r.table.sorted() {
+	for _, p := range r.table.sortedPartitions() {
 		if first, ok := r.partlyDeleted(p); ok {
 			// The share is a 64-bit binary fraction, since the core uses no floating point.
-			share[p], _ = bits.Div64(uint64(p.view.Start()-first.Base), 0, uint64(first.Next-first.Base))
+			deleted, total := p.view.Start()-first.Base, first.Next-first.Base
+			share[p], _ = bits.Div64(uint64(deleted), 0, uint64(total))
 			r.queue = append(r.queue, p)
 		}
 	}
@@ -83,7 +87,9 @@ func (r *reclaimer) scan(now clock.Instant) {
 // it. A split needs an open, intact log that is not being truncated or moved, in a directory that needs the
 // space.
 func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
-	if r.table.partition(p.log()) == p && p.offline == nil && !p.resetting && p.damage() == nil && r.table.dirOf(p).needsReclaim() && !r.table.mover.moves(p) {
+	t := r.table
+	intact := p.offlineErr == nil && p.corruption() == nil
+	if t.stillOpen(p) && intact && !p.truncating && t.dirOf(p).needsReclaim() && !t.mover.isMoving(p) {
 		for first := range p.view.Segments() {
 			return first, first.Base < p.view.Start() && p.view.Start() < first.Next
 		}
@@ -94,37 +100,38 @@ func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
 // stepBytes is how much a step may copy. A step can occupy twice that on disk. The limit leaves half of the
 // free space of a full disk for offset commits, and avoids filling a disk that is only low.
 func (r *reclaimer) stepBytes(p *Partition) int64 {
-	d := r.table.spaceOf(p)
-	room := d.Free() / 4
-	if !d.Full() {
-		room = max(d.Usable()/2, d.Reserve()/16)
+	space := r.table.spaceOf(p)
+	room := space.Free() / 4
+	if !space.Full() {
+		room = max(space.Usable()/2, space.Reserve()/16)
 	}
 	return max(min(room, cmp.Or(r.table.cfg.SplitStepBytes, defaultSplitStepBytes)), 1)
 }
 
-// rolled takes the result of any job.Roll.
-func (r *reclaimer) rolled(res job.Result, at Moment, out *Out) {
+// rollDone takes the result of any job.Roll.
+func (r *reclaimer) rollDone(res job.Result, at Moment, out *Out) {
 	if res.Err != nil {
 		r.queue = nil
 	} else if len(r.queue) > 0 {
-		r.next(at, out)
+		r.maybeStartStep(at, out)
 	}
 }
 
-// done takes the result of a CopyTail or a Split.
-func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
+// jobDone takes the result of a CopyTail or a Split.
+func (r *reclaimer) jobDone(res job.Result, at Moment, out *Out) {
 	t, p := r.table, r.current
 	// A CopyTail has made a copy, which a Split must install.
 	if res.Err == nil && res.Progress.Swap {
-		t.submit(p, job.Split{Log: p.log()}, out) // even if p was dropped: it removes the copy then
+		t.submit(p, job.Split{Log: p.logID()}, out) // even if p was dropped: it removes the copy then
 		return
 	}
 	r.current = nil
-	open := t.partition(p.log()) == p
-	switch _, split := res.Job.(job.Split); {
+	open := t.stillOpen(p)
+	_, isSplit := res.Job.(job.Split)
+	switch {
 	// The log was closed or changed meanwhile, or CopyTail found nothing worth copying. Try the next log.
-	case !open || errors.Is(res.Err, storage.ErrGone), res.Err == nil && !split:
-		r.next(at, out)
+	case !open || errors.Is(res.Err, storage.ErrGone), res.Err == nil && !isSplit:
+		r.maybeStartStep(at, out)
 	case res.Err != nil:
 		r.scanAt = at.Now.Add(reclaimBackoff)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "cannot free deleted records; add space, or delete whole segments or topics",
@@ -135,7 +142,8 @@ func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
 		if freed := p.view.Size() - res.View.Size(); freed > 0 {
 			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "freed deleted records", Attrs: append(p.attrs(), slog.Int64("bytes", freed))})
 		}
-		p.view, r.queue, r.scanAt = res.View, nil, at.Now
-		t.spaceOf(p).Remeasure(at.Now)
+		p.view = res.View
+		r.queue, r.scanAt = nil, at.Now
+		t.spaceOf(p).RequestMeasurement(at.Now)
 	}
 }

@@ -48,50 +48,54 @@ func storedCodec(c *metadata.TopicConfig, b record.Batch) int8 {
 
 // enqueue takes a batch that needs another codec or must wait for one that does, and
 // reports whether it did.
-func (rc *recompressor) enqueue(p *Partition, slot produceSlot, e wire.ProduceEntry, at Moment, out *Out) bool {
+func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.ProduceEntry, at Moment, out *Out) bool {
 	t, cfg, r := rc.table, &p.topic.Config, slot.request
-	target := storedCodec(cfg, e.Batch)
+	target := storedCodec(cfg, data.Batch)
 	// The broker's own batches are never converted. A batch with the right codec waits only if the partition
 	// has a queue.
-	if r.own || target == e.Batch.Codec() && (len(rc.queues) == 0 || rc.queues[p] == nil) {
+	hasQueue := len(rc.queues) > 0 && rc.queues[p] != nil
+	if r.internal || (target == data.Batch.Codec() && !hasQueue) {
 		return false
 	}
-	b := &recompression{queuedBatch: queuedBatch{slot, e}}
+	b := &recompression{queuedBatch: queuedBatch{slot, data}}
 	rc.queues[p] = append(rc.queues[p], b)
 	r.pins++ // keeps the request's bytes until advance is done with the batch
 	switch {
-	case target == e.Batch.Codec():
+	case target == data.Batch.Codec():
 		assert.Reached("partition: batch queued behind a recompression")
 	case rc.stopped:
 		b.err = errStopping
 	default:
 		// Validate first, so that no job is spent on a batch that would be rejected anyway.
-		b.err = t.produces.validate(p, r, e, at)
+		b.err = t.produces.validate(p, r, data, at)
 		b.running = b.err == nil
 	}
 	if !b.running {
 		rc.advance(p, at, out)
 		return true
 	}
+
 	t.lastTicket++
 	j := job.Recompress{
-		Ticket: t.lastTicket, Batch: e.Batch, PayloadBytes: e.Sizes.PayloadBytes,
+		Ticket: t.lastTicket, Batch: data.Batch, PayloadBytes: data.Sizes.PayloadBytes,
 		Codec: target, Level: int(cfg.CompressionLevel), MaxBytes: int(cfg.MaxMessageBytes),
 	}
 	// Reserve memory for the output, estimated as the uncompressed size. Incompressible records grow
 	// slightly, so finish corrects the reservation.
 	b.slot.memory = &reservation{bytes: int64(min(record.HeaderSize+j.PayloadBytes, j.MaxBytes)), users: 1}
-	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, memory: b.slot.memory, done: func(res job.Result, at Moment, out *Out) {
+	done := func(res job.Result, at Moment, out *Out) {
 		rc.finish(b, j, res)
 		rc.advance(p, at, out)
-	}}, out)
+	}
+	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, memory: b.slot.memory, done: done}, out)
 	return true
 }
 
 // finish takes the result of a batch's job.
 func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Result) {
 	rc.table.batchJobs.shrink(b.slot.memory, int64(len(res.Batch)))
-	switch b.running = false; {
+	b.running = false
+	switch {
 	case res.Err != nil:
 		b.err = res.Err
 	// The job returns no batch if its output exceeds j.MaxBytes.
@@ -102,7 +106,8 @@ func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Resul
 		assert.Reached("partition: batch recompressed")
 		// max.decompressed.message.bytes applies to the batch as the producer compressed it, and has been
 		// checked. A size of 0 passes the check when the converted batch is validated.
-		b.Batch, b.Sizes.MaxRecordBytes = res.Batch, 0
+		b.Batch = res.Batch
+		b.Sizes.MaxRecordBytes = 0
 	}
 }
 
@@ -112,7 +117,8 @@ func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 	h := &rc.table.produces
 	for queue := rc.queues[p]; len(queue) > 0 && !queue[0].running; queue = rc.queues[p] {
 		b := queue[0]
-		if queue[0] = nil; len(queue) > 1 {
+		queue[0] = nil
+		if len(queue) > 1 {
 			rc.queues[p] = queue[1:]
 		} else {
 			delete(rc.queues, p)
@@ -121,16 +127,16 @@ func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 			b.err = cmp.Or(b.err, errStopping)
 		}
 		if b.err != nil || b.slot.request.completed { // completed means that the request has timed out
-			h.refuse(p, b.queuedBatch, b.err, at, out)
+			h.rejectQueued(p, b.queuedBatch, b.err, at, out)
 		} else {
-			h.resume(p, b.queuedBatch, false, at, out)
+			h.resumeQueued(p, b.queuedBatch, false, at, out)
 		}
-		h.unpin(b.slot.use(), out)
+		h.unpin(b.slot.batchPin(), out)
 	}
 }
 
 // stop rejects the batches that have not been appended, since the store is about to close.
 func (rc *recompressor) stop(at Moment, out *Out) {
 	rc.stopped = true
-	rc.table.batchJobs.cancel(func(*produce) bool { return true }, errStopping, at, out)
+	rc.table.batchJobs.cancel(func(*pendingProduce) bool { return true }, errStopping, at, out)
 }

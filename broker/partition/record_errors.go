@@ -68,7 +68,7 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 	// Keep the request's bytes during the job. The memory reservation of a recompressed batch is not kept,
 	// because jobs ahead of this one in the queue may be waiting for it.
 	r.pins++
-	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, done: func(res job.Result, _ Moment, out *Out) {
+	done := func(res job.Result, _ Moment, out *Out) {
 		defer r.unpin(out)
 		if r.completed {
 			return
@@ -77,7 +77,8 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 		if i := slices.IndexFunc(res.Invalid, func(e job.InvalidRecord) bool { return !e.NullKey }); i >= 0 {
 			err = timestampError(cause.rules, res.Invalid[i].Timestamp)
 		}
-		for _, invalid := range res.Invalid[:min(len(res.Invalid), maxRecordErrors-r.recordErrors)] {
+		reported := min(len(res.Invalid), maxRecordErrors-r.recordErrors)
+		for _, invalid := range res.Invalid[:reported] {
 			reason := errNullKey
 			if !invalid.NullKey {
 				reason = timestampError(cause.rules, invalid.Timestamp)
@@ -88,5 +89,6 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 		}
 		h.reject(b.slot, err)
 		r.tryComplete(out)
-	}}, out)
+	}
+	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, done: done}, out)
 }

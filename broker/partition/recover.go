@@ -17,17 +17,17 @@ import (
 // the batches that were appended after it (rec.After), and replaying those brings the producer state up to
 // date.
 
-// recover initialises p from its recovered log. If the log is corrupt or its snapshot cannot be decoded, the
+// initFromLog initialises p from its recovered log. If the log is corrupt or its snapshot cannot be decoded, the
 // partition starts offline, and so rejects all requests.
-func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
+func (t *Table) initFromLog(p *Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
 	p.view = rec.View
-	state, committed, err := restore(rec.Snapshot, at.Now)
-	p.replica = *replica.New(rec.View.Start(), rec.View.End(), committed, epochsOf(rec.View))
+	state, highWatermark, err := decodeSnapshot(rec.Snapshot, at.Now)
+	p.replica = *replica.New(rec.View.Start(), rec.View.End(), highWatermark, epochsOf(rec.View))
 	if err == nil {
 		p.producers = state
-		replay(&p.producers, rec.View, rec.After, p.replica.HighWatermark(), at.Now)
-		t.settle(p)
-		t.noteUnallocatedProducers(p)
+		replayProducers(&p.producers, rec.View, rec.After, p.replica.HighWatermark(), at.Now)
+		t.propagateHighWatermark(p)
+		t.raiseProducerIDFloor(p)
 	}
 	if err == nil && len(rec.After) > 0 {
 		t.markChanged(p) // a new snapshot keeps the next restart from postponing these producers' expiry
@@ -37,26 +37,26 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "truncated records that were not synced before a crash", Attrs: attrs})
 	}
 	// The log had an I/O error, and may be intact. Until that is resolved, the store removes no file in this
-	// directory; see directory.filesPinned.
+	// directory; see directory.fileRemovalBlocked.
 	if rec.Unread {
 		t.dirOf(p).unreadable = append(t.dirOf(p).unreadable, p)
 	}
 	// A log that `pawl recover logs` has rebuilt may lack committed records, and starts offline; see
 	// salvaged.go.
-	if err == nil && p.holdSalvaged(rec, out) {
-		t.repairs.giveUp(p, p.offline, at) // copying ranges cannot repair it
+	if err == nil && p.keepOfflineIfSalvaged(rec, out) {
+		t.repairer.requireRecopy(p, p.offlineErr, at) // copying ranges cannot repair it
 		return
 	}
 	// A log that only lacks some bytes can be repaired with ranges from other replicas, and is offline until
-	// then. After any other damage it must be copied again whole, which markOffline arranges.
+	// then. After any other corruption it must be copied again whole, which takeOfflineForRecopy arranges.
 	if rec.Incomplete && err == nil {
-		t.repairs.suspect(p, p.wholeLog(), rec.Damage, at)
+		t.repairer.addSuspect(p, p.wholeLog(), rec.Damage, at)
 		t.takeOffline(p, rec.Damage, at, out)
 	} else if rec.Damage != nil {
 		err = rec.Damage
 	}
 	if err != nil {
-		t.markOffline(p, err, at, out)
+		t.takeOfflineForRecopy(p, err, at, out)
 	}
 }
 
@@ -68,8 +68,8 @@ const maxProducerIDSkip = 1 << 20
 // log has ids that the metadata has not allocated, which means that the metadata is from a backup.
 func (t *Table) ProducerIDFloor() record.ProducerID { return t.producerIDFloor }
 
-// noteUnallocatedProducers raises producerIDFloor above the ids in p that the metadata has not allocated.
-func (t *Table) noteUnallocatedProducers(p *Partition) {
+// raiseProducerIDFloor raises producerIDFloor above the ids in p that the metadata has not allocated.
+func (t *Table) raiseProducerIDFloor(p *Partition) {
 	next := t.image.NextProducerID()
 	for _, a := range p.producers.Active() {
 		if a.ID >= next && a.ID-next < maxProducerIDSkip {
@@ -94,33 +94,33 @@ func batchOf(b storage.BatchInfo) producer.Batch {
 	return info
 }
 
-// replay brings a restored producer state up to the log end by applying after, the batches that follow its
-// snapshot. committed is the high watermark.
+// replayProducers brings a restored producer state up to the log end by applying after, the batches that follow its
+// snapshot.
 //
-// The snapshot may include appends that later failed or were truncated, so Cut first undoes everything from
-// the start of after. Compacted then drops the transactions that compaction has resolved. Settled tells the
-// state what is committed; calling it for each batch lets the state discard old batches as it goes.
-func replay(s *producer.State, log storage.View, after []storage.BatchInfo, committed record.Offset, now clock.Instant) {
+// The snapshot may include appends that later failed or were truncated, so everything from the start of after
+// is undone first. The transactions that compaction has resolved are dropped next. The high watermark is
+// advanced before each batch, which lets the state discard old batches as it goes.
+func replayProducers(s *producer.State, log storage.View, after []storage.BatchInfo, highWatermark record.Offset, now clock.Instant) {
 	end := log.End()
 	if len(after) > 0 {
 		end = after[0].BaseOffset
 	}
-	s.Cut(end)
+	s.Truncate(end)
 	s.Compacted(log.Compaction().Clean)
 	for _, b := range after {
-		s.Settled(min(b.BaseOffset, committed))
+		s.SetHighWatermark(min(b.BaseOffset, highWatermark))
 		s.Add(batchOf(b), now)
 	}
-	s.Settled(committed)
+	s.SetHighWatermark(highWatermark)
 }
 
-// Replayed returns the hash of the producer state that recovering rec gives, for
+// ReplayedHash returns the hash of the producer state that recovering rec gives, for
 // comparison with Status.
-func Replayed(rec *storage.RecoveredLog) (uint64, error) {
-	state, committed, err := restore(rec.Snapshot, 0)
+func ReplayedHash(rec *storage.RecoveredLog) (uint64, error) {
+	state, highWatermark, err := decodeSnapshot(rec.Snapshot, 0)
 	if err != nil {
 		return 0, err
 	}
-	replay(&state, rec.View, rec.After, committed, 0)
+	replayProducers(&state, rec.View, rec.After, highWatermark, 0)
 	return state.Hash(rec.View.End()), nil
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// wrongLeader reports whether err means that the client's leader is stale.
-func wrongLeader(err error) bool {
+// isStaleLeaderError reports whether err means that the client's leader is stale.
+func isStaleLeaderError(err error) bool {
 	return errors.Is(err, replica.ErrNotLeader) || errors.Is(err, replica.ErrFencedEpoch)
 }
 
@@ -28,32 +28,32 @@ func (c *catalog) leaderOf(p *Partition, id metadata.TopicID, name string, index
 		return p.replica.Leader(), p.replica.Epoch()
 	}
 	if name != "" {
-		top, ok := c.image.Topic(name)
+		known, ok := c.image.Topic(name)
 		if !ok {
 			return metadata.NoNode, record.NoEpoch
 		}
-		id = top.ID
+		id = known.ID
 	}
-	if q, ok := c.image.Partition(id, index); ok {
-		return q.Leader, q.LeaderEpoch
+	if state, ok := c.image.Partition(id, index); ok {
+		return state.Leader, state.LeaderEpoch
 	}
 	return metadata.NoNode, record.NoEpoch
 }
 
 // addLeader adds the current leader to a failed read.
-func (pr *partitionReader) addLeader(v *readResult, err error, e *session.Entry, version int16) {
-	if version < fetchLeaderVersion || !wrongLeader(err) {
+func (pr *partitionReader) addLeader(res *readResult, err error, e *session.Entry, version int16) {
+	if version < fetchLeaderVersion || !isStaleLeaderError(err) {
 		return
 	}
-	leader, epoch := pr.table.leaderOf(v.part, e.Topic().ID, e.Topic().Name, e.Index())
+	leader, epoch := pr.table.leaderOf(res.partition, e.Topic().ID, e.Topic().Name, e.Index())
 	if leader == metadata.NoNode || leader == pr.table.node.Self {
 		return
 	}
-	v.more = &wire.FetchMore{Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: leader, LeaderEpoch: epoch, ReadReplica: metadata.NoNode}
+	res.more = &wire.FetchMore{Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: leader, LeaderEpoch: epoch, ReadReplica: metadata.NoNode}
 }
 
-// nodesOf returns the addresses of brokers for a client of a listener of broker self.
-func (c *catalog) nodesOf(ids []metadata.NodeID, self metadata.NodeID, listener string) (nodes []wire.Node) {
+// endpointsOf returns the addresses of brokers for a client of a listener of broker self.
+func (c *catalog) endpointsOf(ids []metadata.NodeID, self metadata.NodeID, listener string) (nodes []wire.Node) {
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		if b := c.broker(id); b != nil {
@@ -70,21 +70,21 @@ func (c *catalog) nodesOf(ids []metadata.NodeID, self metadata.NodeID, listener 
 const produceLeaderVersion = 10
 
 // addLeader adds the current leader to a failed partition of a produce.
-func (h *produceHandler) addLeader(w produceSlot, err error) {
-	t, resp := h.table, &w.request.resp
-	if resp.Version < produceLeaderVersion || !wrongLeader(err) {
+func (h *produceHandler) addLeader(slot produceSlot, err error) {
+	t, resp := h.table, &slot.request.resp
+	if resp.Version < produceLeaderVersion || !isStaleLeaderError(err) {
 		return
 	}
-	p, _ := t.find(w.topic, w.entry.Partition)
-	leader, epoch := t.leaderOf(p, metadata.TopicID{}, w.topic, w.entry.Partition)
+	p, _ := t.find(slot.topic, slot.entry.Partition)
+	leader, epoch := t.leaderOf(p, metadata.TopicID{}, slot.topic, slot.entry.Partition)
 	if leader == metadata.NoNode || leader == t.node.Self {
 		return
 	}
-	w.entry.CurrentLeader.LeaderID, w.entry.CurrentLeader.LeaderEpoch = int32(leader), int32(epoch)
+	slot.entry.CurrentLeader.LeaderID, slot.entry.CurrentLeader.LeaderEpoch = int32(leader), int32(epoch)
 	if slices.ContainsFunc(resp.Brokers, func(b kmsg.ProduceResponseBroker) bool { return b.NodeID == int32(leader) }) {
 		return
 	}
-	for _, b := range t.nodesOf([]metadata.NodeID{leader}, t.node.Self, w.request.listener) {
+	for _, b := range t.endpointsOf([]metadata.NodeID{leader}, t.node.Self, slot.request.listener) {
 		n := kmsg.NewProduceResponseBroker()
 		n.NodeID, n.Host, n.Port = int32(leader), b.Host, b.Port
 		if b.Rack != "" {

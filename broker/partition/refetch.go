@@ -17,32 +17,34 @@ const (
 	minRefetches = 3
 )
 
-// refetches notices consumers that do not get past an offset, which is the only sign that their checksums
+// refetchTable notices consumers that do not get past an offset, which is the only sign that their checksums
 // fail: Kafka's protocol has no way to say so. It is a small hash table by partition. Each slot follows one
 // offset of one log, with the time when it was first served and the number of repetitions.
-type refetches [64]struct {
+type refetchTable [64]struct {
 	log    storage.LogID
 	offset record.Offset
 	since  clock.Instant
 	count  int
 }
 
-// served notes that a consumer was sent records from an offset. If that keeps happening, the log is
+// recordServed notes that a consumer was sent records from an offset. If that keeps happening, the log is
 // inspected for corruption at that offset, as it is after a follower's report.
-func (s *repairSource) served(p *Partition, offset record.Offset, now clock.Instant, out *Out) {
-	id := p.log()
+func (s *repairSource) recordServed(p *Partition, offset record.Offset, now clock.Instant, out *Out) {
+	id := p.logID()
 	slot := &s.refetches[(int(id.Topic[0])+int(id.Partition))%len(s.refetches)]
-	same, age := slot.log == id && slot.offset == offset, now.Sub(slot.since)
-	if same {
+	sameOffset := slot.log == id && slot.offset == offset
+	age := now.Sub(slot.since)
+	if sameOffset {
 		slot.count++
 	}
-	suspect := same && slot.count >= minRefetches && age >= refetchAge
+	suspected := sameOffset && slot.count >= minRefetches && age >= refetchAge
 	// Start counting afresh after a suspicion. Another offset takes over the slot only once the present one
 	// has had enough time to become suspect.
-	if suspect || !same && age >= 2*refetchAge {
-		slot.log, slot.offset, slot.since, slot.count = id, offset, now, 0
+	if suspected || (!sameOffset && age >= 2*refetchAge) {
+		slot.log, slot.offset = id, offset
+		slot.since, slot.count = now, 0
 	}
-	if suspect && s.table.canCopyRanges(p) {
+	if suspected && s.table.canCopyRanges(p) {
 		assert.Reached("partition: consumer fetches an offset again and again")
 		s.handle(&wire.Repair{Kind: wire.RepairReport, Log: id, From: offset}, Moment{Now: now}, out)
 	}

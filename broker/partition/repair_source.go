@@ -1,22 +1,20 @@
 package partition
 
 import (
-	"errors"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// verifyReportEvery is the least time between the verifications that followers' reports cause.
+// minReportVerifyInterval is the least time between the verifications that followers' reports cause.
 // Reports in between are dropped; a follower repeats its report with every failed fetch.
-const verifyReportEvery = 250 * time.Millisecond
+const minReportVerifyInterval = 250 * time.Millisecond
 
 // RepairTo is a repair message with its recipient.
 type RepairTo struct {
@@ -36,7 +34,7 @@ type repairSource struct {
 	table     *Table
 	requests  []peerRequest // with an outstanding job
 	reportAt  clock.Instant // when the next report is accepted
-	refetches refetches
+	refetches refetchTable
 }
 
 type peerRequest struct {
@@ -47,52 +45,60 @@ type peerRequest struct {
 
 func init() {
 	handlers.Register(api.Repair, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
-		switch m := r.Body.(*wire.Repair); {
+		m := r.Body.(*wire.Repair)
+		switch {
 		// The three kinds above come first. The others are replies to this broker's own repair.
 		case m.Kind <= wire.RepairVerify:
 			t.repairSource.handle(m, at, out)
-		case t.repairs.turn != nil:
-			t.repairs.turn.replied(m, at, out)
+		case t.repairer.attempt != nil:
+			t.repairer.attempt.handleReply(m, at, out)
 		}
 	})
 }
 
 // handle starts the job for a peer's request or report. It drops the message if the job limit is reached or
 // the log is unavailable; the peer repeats it.
-func (s *repairSource) handle(m *wire.Repair, at Moment, out *Out) {
-	t, p, report := s.table, s.table.partition(m.Log), m.Kind == wire.RepairReport
+func (s *repairSource) handle(msg *wire.Repair, at Moment, out *Out) {
+	t := s.table
+	p := t.partition(msg.Log)
+	isReport := msg.Kind == wire.RepairReport
 	// A report is dropped if another report has a job, and a request if one of the same peer has.
 	for _, other := range s.requests {
-		if (other.Kind == wire.RepairReport) == report && (report || other.Node == m.Node) {
+		otherIsReport := other.Kind == wire.RepairReport
+		if otherIsReport == isReport && (isReport || other.Node == msg.Node) {
 			return
 		}
 	}
-	if t.maintenance.stopped || p == nil || p.resetting || report && at.Now < s.reportAt {
+	tooSoon := isReport && at.Now < s.reportAt
+	if t.maintenance.stopped || p == nil || p.truncating || tooSoon {
 		return
 	}
+
 	// Two cases get RepairCorrupt at once. A salvaged log that is not a plain prefix may have gaps in place
-	// of lost records, which must not spread. And a log with known damage cannot pass a verification,
+	// of lost records, which must not spread. And a log with known corruption cannot pass a verification,
 	// although it may still supply an intact range.
-	if errors.As(p.offline, new(*salvagedError)) && !p.salvageMark().Prefix || m.Kind != wire.RepairRead && p.damage() != nil {
-		s.reply(m, wire.Repair{Kind: wire.RepairCorrupt}, out)
+	mayHaveGaps := p.isSalvaged() && !p.salvageMark().Prefix
+	failsVerification := msg.Kind != wire.RepairRead && p.corruption() != nil
+	if mayHaveGaps || failsVerification {
+		s.reply(msg, wire.Repair{Kind: wire.RepairCorrupt}, out)
 		return
 	}
-	if report {
+	if isReport {
 		assert.Reached("partition: reported offset verified")
-		s.reportAt = at.Now.Add(verifyReportEvery)
+		s.reportAt = at.Now.Add(minReportVerifyInterval)
 	}
 	t.lastTicket++
-	s.requests = append(s.requests, peerRequest{m, t.lastTicket, p})
-	if m.Kind == wire.RepairRead {
-		out.Jobs = append(out.Jobs, job.ReadCopy{Ticket: t.lastTicket, Log: m.Log, View: p.view, From: m.From, To: m.To})
+	s.requests = append(s.requests, peerRequest{msg, t.lastTicket, p})
+	if msg.Kind == wire.RepairRead {
+		out.Jobs = append(out.Jobs, job.ReadCopy{Ticket: t.lastTicket, Log: msg.Log, View: p.view, From: msg.From, To: msg.To})
 	} else {
-		out.Jobs = append(out.Jobs, job.Inspect{Ticket: t.lastTicket, Log: m.Log, View: p.view, From: m.From})
+		out.Jobs = append(out.Jobs, job.Inspect{Ticket: t.lastTicket, Log: msg.Log, View: p.view, From: msg.From})
 	}
 }
 
-// done takes the result of a job, and reports whether it was for a peer. Damage that the job
+// jobDone takes the result of a job, and reports whether it was for a peer. Corruption that the job
 // has found starts a repair here too.
-func (s *repairSource) done(ticket job.Ticket, res job.Result, at Moment, out *Out) bool {
+func (s *repairSource) jobDone(ticket job.Ticket, res job.Result, at Moment, out *Out) bool {
 	for i, req := range s.requests {
 		if req.ticket == ticket {
 			s.requests = append(s.requests[:i:i], s.requests[i+1:]...)
@@ -106,19 +112,19 @@ func (s *repairSource) done(ticket job.Ticket, res job.Result, at Moment, out *O
 // complete replies to a request whose job has finished.
 func (s *repairSource) complete(req peerRequest, res job.Result, at Moment, out *Out) {
 	t, p := s.table, req.partition
-	corrupt := errors.As(res.Err, new(*storage.DamageError))
-	if t.partition(req.Log) != p || p.resetting || res.Err != nil && !corrupt {
+	corrupt := isCorruption(res.Err)
+	if t.partition(req.Log) != p || p.truncating || (res.Err != nil && !corrupt) {
 		return // the requester times out and asks again
 	}
-	// An inspection has located the damage. A read has not, so its whole range is suspect, unless a repair is
-	// already under way.
+	// An inspection has located the corruption. A read has not, so its whole range is suspect, unless a
+	// repair is already under way.
 	if corrupt && req.Kind != wire.RepairRead {
-		t.repairs.suspect(p, suspect{from: res.Repair.From, to: res.Repair.From + 1}, res.Err, at)
-	} else if corrupt && p.damage() == nil {
-		t.repairs.suspect(p, suspect{from: req.From, to: req.To}, res.Err, at)
+		t.repairer.addSuspect(p, suspectRange{from: res.Repair.From, to: res.Repair.From + 1}, res.Err, at)
+	} else if corrupt && p.corruption() == nil {
+		t.repairer.addSuspect(p, suspectRange{from: req.From, to: req.To}, res.Err, at)
 	}
 	switch {
-	// A read that met damage may still have intact batches to send.
+	// A read that met corruption may still have intact batches to send.
 	case corrupt && len(res.Copy.Batches) == 0:
 		s.reply(req.Repair, wire.Repair{Kind: wire.RepairCorrupt}, out)
 	case req.Kind == wire.RepairRead:
@@ -132,7 +138,9 @@ func (s *repairSource) complete(req peerRequest, res job.Result, at Moment, out 
 // reply sends m in reply to req, unless that is a report.
 func (s *repairSource) reply(req *wire.Repair, m wire.Repair, out *Out) {
 	if req.Kind != wire.RepairReport {
-		m.Node, m.ID, m.Log = s.table.node.Self, req.ID, req.Log
+		m.Node = s.table.node.Self
+		m.ID = req.ID
+		m.Log = req.Log
 		out.Repairs = append(out.Repairs, RepairTo{req.Node, &m})
 	}
 }
@@ -151,6 +159,6 @@ func (f *follower) reportCorrupt(p *Partition, from record.Offset, batches []rec
 		}
 		from, next, epoch = next, b.NextOffset(), b.LeaderEpoch()
 	}
-	report := &wire.Repair{Node: f.table.node.Self, Kind: wire.RepairReport, Log: p.log(), From: from}
+	report := &wire.Repair{Node: f.table.node.Self, Kind: wire.RepairReport, Log: p.logID(), From: from}
 	out.Repairs = append(out.Repairs, RepairTo{p.replica.Leader(), report})
 }

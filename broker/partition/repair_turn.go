@@ -20,320 +20,340 @@ const (
 	maxReplyTimeout = 16 * time.Second
 )
 
-// A repairTurn is one step in the repair of a corrupt log. It has one job or request outstanding at a time:
+// A repairAttempt is one step in the repair of a corrupt log. It has one job or request outstanding at a
+// time:
 //
 //   - It inspects the first suspect range of the log (job.Inspect).
-//   - If it finds damage, it asks the other replicas one by one for a copy, that is, for their batches at the
-//     damaged offsets.
-//   - It writes the copy over the damage (job.Patch).
-//   - If the store cannot patch in place, the turn builds a new segment in steps (job.Rewrite), requests a
-//     copy for each damaged range on the way, and installs the result (job.SwapRewrite).
+//   - If it finds corruption, it asks the other replicas one by one for a copy, that is, for their batches at
+//     the corrupt offsets.
+//   - It writes the copy over the corruption (job.Patch).
+//   - If the store cannot patch in place, the attempt builds a new segment in steps (job.Rewrite), requests a
+//     copy for each corrupt range on the way, and installs the result (job.SwapRewrite).
 //
-// A pass gives a turn to each suspect range. A range that no replica can supply waits for the next pass.
+// A pass makes an attempt at each suspect range. A range that no replica can supply waits for the next pass.
 //
-// For a log that is to be discarded, a turn instead has the leader verify one part of its own log.
-type repairTurn struct {
-	repairer  *repairer
-	partition *Partition
-	damage    *damage
+// For a log that is to be discarded, an attempt instead has the leader verify one part of its own log.
+type repairAttempt struct {
+	repairer   *repairer
+	partition  *Partition
+	corruption *corruption
 
-	found     storage.RepairProgress // by the inspection: damage in [From, To), and where to go on (Next)
-	need      storage.RepairProgress // [From, To) are the offsets to request
-	writing   bool                   // a job that changes files is outstanding
-	rewriting bool                   // the store holds an unfinished rewrite
+	inspection  storage.RepairProgress // by the inspection: corruption in [From, To), and where to go on (Next)
+	neededRange storage.RepairProgress // [From, To) are the offsets to request
+	writing     bool                   // a job that changes files is outstanding
+	rewriting   bool                   // the store holds an unfinished rewrite
 
-	// recopyHelps says that if this turn fails, a copy of the leader's whole log may succeed.
+	// recopyHelps says that if this attempt fails, a copy of the leader's whole log may succeed.
 	recopyHelps bool
 
-	sources []metadata.NodeID // not yet asked for need
-	asked   metadata.NodeID   // the replica that got the last request
-	request *wire.Repair      // awaits a reply until replyBy
-	replyBy clock.Instant     // clock.Never without a request
+	sources       []metadata.NodeID // not yet asked for neededRange
+	requestedFrom metadata.NodeID   // the replica that got the last request
+	request       *wire.Repair      // awaits a reply until replyDeadline
+	replyDeadline clock.Instant     // clock.Never without a request
 }
 
 // obsolete reports whether the log was dropped or discarded, or the node is stopping.
-func (rt *repairTurn) obsolete() bool {
-	t, p := rt.repairer.table, rt.partition
-	return t.maintenance.stopped || t.partition(p.log()) != p || p.damage() != rt.damage
+func (ra *repairAttempt) obsolete() bool {
+	t, p := ra.repairer.table, ra.partition
+	return t.maintenance.stopped || !t.stillOpen(p) || p.corruption() != ra.corruption
 }
 
-func (rt *repairTurn) inspect(out *Out) {
-	t, p, s := rt.repairer.table, rt.partition, rt.damage.suspects[0]
+func (ra *repairAttempt) inspect(out *Out) {
+	t, p := ra.repairer.table, ra.partition
+	s := ra.corruption.suspects[0]
 	t.lastTicket++
-	out.Jobs = append(out.Jobs, job.Inspect{Ticket: t.lastTicket, Log: p.log(), View: p.view, From: s.from, Near: s.near})
+	out.Jobs = append(out.Jobs, job.Inspect{Ticket: t.lastTicket, Log: p.logID(), View: p.view, From: s.from, Near: s.readErr})
 }
 
-// write submits a job that changes files.
-func (rt *repairTurn) write(j job.Job, out *Out) {
-	rt.writing = true
-	rt.repairer.table.submit(rt.partition, j, out)
+// submitWrite submits a job that changes files.
+func (ra *repairAttempt) submitWrite(j job.Job, out *Out) {
+	ra.writing = true
+	ra.repairer.table.submit(ra.partition, j, out)
 }
 
-// done takes the result of the turn's job. It first records what the job has changed, which applies even if
-// the turn is obsolete, and then chooses the next step.
-func (rt *repairTurn) done(res job.Result, at Moment, out *Out) {
-	t, p := rt.repairer.table, rt.partition
-	rt.writing = false
+// jobDone takes the result of the attempt's job. It first records what the job has changed, which applies even
+// if the attempt is obsolete, and then chooses the next step.
+func (ra *repairAttempt) jobDone(res job.Result, at Moment, out *Out) {
+	t, p := ra.repairer.table, ra.partition
+	ra.writing = false
 	switch res.Job.(type) {
 	case job.StopRewrite:
-		rt.rewriting = false
-		rt.end(at, out)
+		ra.rewriting = false
+		ra.end(at, out)
 		return
 	case job.Patch, job.SwapRewrite:
-		if rt.rewriting = false; res.Err == nil && t.partition(p.log()) == p {
+		ra.rewriting = false
+		if res.Err == nil && t.stillOpen(p) {
 			p.advanceView(res.View)
 		}
 	case job.Rewrite:
-		rt.rewriting = res.Err == nil
-		t.spaceOf(p).Issued(res.Repair.WrittenBytes)
-		t.spaceOf(p).Completed(res.Repair.WrittenBytes, at.Now)
+		ra.rewriting = res.Err == nil
+		t.spaceOf(p).WriteSubmitted(res.Repair.WrittenBytes)
+		t.spaceOf(p).WriteCompleted(res.Repair.WrittenBytes, at.Now)
 	}
 	t.Stats.RepairedBytes += res.Repair.CopiedBytes
 	if res.Repair.CopiedBytes > 0 {
-		rt.damage.copiedBytes += res.Repair.CopiedBytes
-		rt.damage.source = rt.asked
+		ra.corruption.copiedBytes += res.Repair.CopiedBytes
+		ra.corruption.lastSource = ra.requestedFrom
 	}
-	_, inspection := res.Job.(job.Inspect)
+
+	_, isInspection := res.Job.(job.Inspect)
 	switch {
-	case rt.obsolete():
-		rt.end(at, out)
+	case ra.obsolete():
+		ra.end(at, out)
 	// For an inspection, a DamageError is a finding and not a failure.
-	case inspection && (res.Err == nil || errors.As(res.Err, new(*storage.DamageError))):
-		rt.inspected(res.Repair, res.Err, at, out)
+	case isInspection && (res.Err == nil || isCorruption(res.Err)):
+		ra.inspectionDone(res.Repair, res.Err, at, out)
 	case errors.Is(res.Err, storage.ErrNoSpace):
-		rt.outOfSpace(at, out)
+		ra.outOfSpace(at, out)
 	case res.Err != nil:
 		if !errors.Is(res.Err, storage.ErrGone) {
 			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "repair step failed; retrying", Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 		}
-		rt.damage.retryAt = at.Now.Add(repairTick)
-		rt.end(at, out)
+		ra.corruption.retryAt = at.Now.Add(repairCheckInterval)
+		ra.end(at, out)
 	default:
-		rt.written(res, at, out)
+		ra.writeDone(res, at, out)
 	}
 }
 
-// inspected acts on an inspection, which has found damage unless cause is nil.
-func (rt *repairTurn) inspected(found storage.RepairProgress, cause error, at Moment, out *Out) {
-	t, p, d := rt.repairer.table, rt.partition, rt.damage
+// inspectionDone acts on an inspection, which has found corruption unless cause is nil.
+func (ra *repairAttempt) inspectionDone(found storage.RepairProgress, cause error, at Moment, out *Out) {
+	t, p, corrupted := ra.repairer.table, ra.partition, ra.corruption
 	// It is unknown what the log should hold, so only a copy of the whole log helps.
 	if found.Unrepairable {
-		t.markOffline(p, cause, at, out)
-		rt.end(at, out)
+		t.takeOfflineForRecopy(p, cause, at, out)
+		ra.end(at, out)
 		return
 	}
 	if cause == nil {
 		// This part is intact. The rest of the suspect is inspected by offset, and no longer by file
 		// position.
-		d.suspects[0].near = nil
-		rt.found = found
-		rt.skipPast(at, out)
+		corrupted.suspects[0].readErr = nil
+		ra.inspection = found
+		ra.advanceSuspect(at, out)
 		return
 	}
-	// The suspect now begins at the damage, and covers at least all of it.
-	s := &d.suspects[0]
-	*s = suspect{from: found.From, to: max(s.to, found.To, found.From+1)}
-	// Log messages and health reports describe the first damage of the pass that is not repaired.
-	if len(d.failed) == 0 {
-		d.cause, d.from, d.to = cause, found.From, found.To
+	// The suspect now begins at the corruption, and covers at least all of it.
+	s := &corrupted.suspects[0]
+	*s = suspectRange{from: found.From, to: max(s.to, found.To, found.From+1)}
+	// Log messages and health reports describe the first corruption of the pass that is not repaired.
+	if len(corrupted.failed) == 0 {
+		corrupted.cause = cause
+		corrupted.from = found.From
+		corrupted.to = found.To
 	}
-	if !d.located && t.canCopyRanges(p) {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "log is corrupt; repairing it from other replicas", Attrs: d.attrs(p)})
+	if !corrupted.confirmed && t.canCopyRanges(p) {
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "log is corrupt; repairing it from other replicas", Attrs: corrupted.attrs(p)})
 	}
-	// If damage recurs where the last patch was written, the disk does not keep data there, so the segment
-	// is rewritten to a new file.
-	found.Rewrite = found.Rewrite || found.From == d.patchedAt
-	d.located, rt.found = true, found
-	// An empty range means that only the index is damaged, which needs no copy.
+	// If corruption recurs where the last patch was written, the disk does not keep data there, so the
+	// segment is rewritten to a new file.
+	found.Rewrite = found.Rewrite || found.From == corrupted.patchedAt
+	corrupted.confirmed = true
+	ra.inspection = found
+	// An empty range means that only the index is corrupt, which needs no copy.
 	if found.From == found.To && t.recoveryEnabled() {
-		rt.write(job.Patch{Log: p.log(), Damage: found}, out)
+		ra.submitWrite(job.Patch{Log: p.logID(), Damage: found}, out)
 		return
 	}
-	rt.fetch(found, at, out)
+	ra.requestRange(found, at, out)
 }
 
-// written continues after a Patch, Rewrite or SwapRewrite that has returned no error. The store may still
+// writeDone continues after a Patch, Rewrite or SwapRewrite that has returned no error. The store may still
 // have rejected the copy, in which case it has taken no bytes from it (CopiedBytes is 0).
-func (rt *repairTurn) written(res job.Result, at Moment, out *Out) {
-	t, p, step := rt.repairer.table, rt.partition, res.Repair
+func (ra *repairAttempt) writeDone(res job.Result, at Moment, out *Out) {
+	t, p, step := ra.repairer.table, ra.partition, res.Repair
 	switch j := res.Job.(type) {
 	case job.SwapRewrite:
-		rt.skipPast(at, out)
+		ra.advanceSuspect(at, out)
 	case job.Patch:
 		switch {
 		case step.CopiedBytes > 0:
-			rt.damage.patchedAt = rt.found.From
-			rt.end(at, out) // the next inspection confirms it
+			ra.corruption.patchedAt = ra.inspection.From
+			ra.end(at, out) // the next inspection confirms it
 		// The store has rejected the copy.
 		case !step.Rewrite:
-			rt.unusable(at, out)
+			ra.skipSource(at, out)
 		// The store asks for a rewrite, which may use part of the disk reserve (Allows(true)).
-		case !t.spaceOf(p).Allows(true):
-			rt.outOfSpace(at, out)
+		case !t.spaceOf(p).AllowsWrite(true):
+			ra.outOfSpace(at, out)
 		default:
-			t.cleaner.abandon(p) // the rewrite replaces an input of a running compaction
-			rt.rewriting = true
-			rt.write(job.Rewrite{Log: p.log(), View: res.View, From: rt.found.From}, out)
+			t.cleaner.abandonPass(p) // the rewrite replaces an input of a running compaction
+			ra.rewriting = true
+			ra.submitWrite(job.Rewrite{Log: p.logID(), View: res.View, From: ra.inspection.From}, out)
 		}
 	case job.Rewrite:
 		switch {
 		case step.Swap: // the new segment is complete
-			rt.write(job.SwapRewrite{Log: p.log()}, out)
-		case !t.spaceOf(p).Allows(true):
-			rt.outOfSpace(at, out)
+			ra.submitWrite(job.SwapRewrite{Log: p.logID()}, out)
+		case !t.spaceOf(p).AllowsWrite(true):
+			ra.outOfSpace(at, out)
 		case len(j.Copy.Batches) > 0 && step.CopiedBytes == 0: // the store has rejected the copy
-			rt.unusable(at, out)
+			ra.skipSource(at, out)
 		case step.From < step.To: // the next step needs a copy of these offsets
-			rt.fetch(step, at, out)
+			ra.requestRange(step, at, out)
 		default:
-			rt.write(job.Rewrite{Log: p.log()}, out)
+			ra.submitWrite(job.Rewrite{Log: p.logID()}, out)
 		}
 	}
 }
 
-// fetch asks the running replicas for a range, one at a time: first the one that helped last, then the ISR,
+// requestRange asks the running replicas for a range, one at a time: first the one that helped last, then the ISR,
 // then the others.
-func (rt *repairTurn) fetch(need storage.RepairProgress, at Moment, out *Out) {
-	t, p := rt.repairer.table, rt.partition
-	rt.need, rt.sources = need, nil
+func (ra *repairAttempt) requestRange(need storage.RepairProgress, at Moment, out *Out) {
+	t, p := ra.repairer.table, ra.partition
+	ra.neededRange = need
+	ra.sources = nil
 	if state, ok := t.image.Partition(p.topic.ID, p.index); ok && t.recoveryEnabled() {
-		for _, n := range slices.Concat([]metadata.NodeID{rt.damage.source}, state.ISR, state.Replicas) {
-			if b := t.brokerOf(p, n); b != nil && b.Active && n != t.node.Self && !slices.Contains(rt.sources, n) {
-				rt.sources = append(rt.sources, n)
+		for _, n := range slices.Concat([]metadata.NodeID{ra.corruption.lastSource}, state.ISR, state.Replicas) {
+			if b := t.brokerOf(p, n); b != nil && b.Active && n != t.node.Self && !slices.Contains(ra.sources, n) {
+				ra.sources = append(ra.sources, n)
 			}
 		}
 	}
-	rt.askNext(at, out)
+	ra.requestFromNext(at, out)
 }
 
-// askNext requests the needed range from the next replica, or fails the turn if none is left.
-func (rt *repairTurn) askNext(at Moment, out *Out) {
-	if len(rt.sources) == 0 {
-		rt.fail(at, out)
+// requestFromNext requests the needed range from the next replica, or fails the attempt if none is left.
+func (ra *repairAttempt) requestFromNext(at Moment, out *Out) {
+	if len(ra.sources) == 0 {
+		ra.fail(at, out)
 		return
 	}
-	to := rt.sources[0]
-	rt.sources = rt.sources[1:]
-	rt.ask(to, &wire.Repair{Kind: wire.RepairRead, From: rt.need.From, To: rt.need.To}, at, out)
+	to := ra.sources[0]
+	ra.sources = ra.sources[1:]
+	ra.sendRequest(to, &wire.Repair{Kind: wire.RepairRead, From: ra.neededRange.From, To: ra.neededRange.To}, at, out)
 }
 
 // verifyLeader has the leader verify the next part of its log.
-func (rt *repairTurn) verifyLeader(at Moment, out *Out) {
-	r, check := &rt.partition.replica, &rt.damage.leaderCheck
+func (ra *repairAttempt) verifyLeader(at Moment, out *Out) {
+	r, check := &ra.partition.replica, &ra.corruption.leaderCheck
 	if check.epoch != r.Epoch() {
 		*check = leaderVerification{epoch: r.Epoch()}
 	}
-	rt.ask(r.Leader(), &wire.Repair{Kind: wire.RepairVerify, From: check.next}, at, out)
+	ra.sendRequest(r.Leader(), &wire.Repair{Kind: wire.RepairVerify, From: check.next}, at, out)
 }
 
-func (rt *repairTurn) ask(to metadata.NodeID, req *wire.Repair, at Moment, out *Out) {
-	t := rt.repairer.table
+func (ra *repairAttempt) sendRequest(to metadata.NodeID, req *wire.Repair, at Moment, out *Out) {
+	t := ra.repairer.table
 	t.lastTicket++
-	// The id has the broker epoch above a 40-bit counter, so that a reply to an earlier process of this
-	// broker matches no request.
-	req.Node, req.ID, req.Log = t.node.Self, uint64(t.node.Epoch)<<40^uint64(t.lastTicket), rt.partition.log()
-	rt.asked, rt.request, rt.replyBy = to, req, at.Now.Add(rt.damage.timeout)
-	rt.repairer.wakeAt = min(rt.repairer.wakeAt, rt.replyBy)
+	// The id has the broker epoch above a counter, so that a reply to an earlier process of this broker
+	// matches no request.
+	const counterBits = 40
+	req.ID = (uint64(t.node.Epoch) << counterBits) ^ uint64(t.lastTicket)
+	req.Node = t.node.Self
+	req.Log = ra.partition.logID()
+	ra.requestedFrom, ra.request = to, req
+	ra.replyDeadline = at.Now.Add(ra.corruption.replyTimeout)
+	ra.repairer.wakeAt = min(ra.repairer.wakeAt, ra.replyDeadline)
 	out.Repairs = append(out.Repairs, RepairTo{to, req})
 }
 
 // timedOut handles a request without a reply. A range is requested from the next replica, but only the leader
 // can verify its log.
-func (rt *repairTurn) timedOut(at Moment, out *Out) {
+func (ra *repairAttempt) timedOut(at Moment, out *Out) {
 	assert.Reached("partition: repair request times out")
-	d, req := rt.damage, rt.request
-	rt.request, rt.replyBy, d.timeout = nil, clock.Never, min(2*d.timeout, maxReplyTimeout)
-	if rt.obsolete() || req.Kind == wire.RepairVerify {
-		rt.end(at, out)
+	corrupted, req := ra.corruption, ra.request
+	ra.request, ra.replyDeadline = nil, clock.Never
+	corrupted.replyTimeout = min(2*corrupted.replyTimeout, maxReplyTimeout)
+	if ra.obsolete() || req.Kind == wire.RepairVerify {
+		ra.end(at, out)
 	} else {
-		rt.askNext(at, out)
+		ra.requestFromNext(at, out)
 	}
 }
 
-// replied takes a peer's message, if it is the reply to the outstanding request.
-func (rt *repairTurn) replied(m *wire.Repair, at Moment, out *Out) {
-	p, d, req := rt.partition, rt.damage, rt.request
-	if req == nil || m.Node != rt.asked || m.ID != req.ID || m.Log != req.Log {
+// handleReply takes a peer's message, if it is the reply to the outstanding request.
+func (ra *repairAttempt) handleReply(reply *wire.Repair, at Moment, out *Out) {
+	p, corrupted, req := ra.partition, ra.corruption, ra.request
+	if req == nil || reply.Node != ra.requestedFrom || reply.ID != req.ID || reply.Log != req.Log {
 		return
 	}
-	rt.request, rt.replyBy = nil, clock.Never
-	// corruptToo lists the replicas whose latest reply was that they are damaged.
-	if d.corruptToo = slices.DeleteFunc(d.corruptToo, func(n metadata.NodeID) bool { return n == m.Node }); m.Kind == wire.RepairCorrupt {
+	ra.request, ra.replyDeadline = nil, clock.Never
+	// corruptPeers lists the replicas whose latest reply was that they are corrupt.
+	corrupted.corruptPeers = slices.DeleteFunc(corrupted.corruptPeers, func(n metadata.NodeID) bool { return n == reply.Node })
+	if reply.Kind == wire.RepairCorrupt {
 		assert.Reached("partition: source of a repair is corrupt too")
-		d.corruptToo = append(d.corruptToo, m.Node)
+		corrupted.corruptPeers = append(corrupted.corruptPeers, reply.Node)
 	}
 	switch {
-	case rt.obsolete():
-		rt.end(at, out)
+	case ra.obsolete():
+		ra.end(at, out)
 	case req.Kind == wire.RepairVerify:
-		rt.leaderReplied(m, at, out)
-	case m.Kind != wire.RepairCopy:
-		rt.askNext(at, out)
-	case len(m.Copy.Batches) == 0:
-		rt.unusable(at, out)
-	case rt.rewriting:
-		rt.write(job.Rewrite{Log: p.log(), Copy: m.Copy}, out)
+		ra.handleVerifyReply(reply, at, out)
+	case reply.Kind != wire.RepairCopy:
+		ra.requestFromNext(at, out)
+	case len(reply.Copy.Batches) == 0:
+		ra.skipSource(at, out)
+	case ra.rewriting:
+		ra.submitWrite(job.Rewrite{Log: p.logID(), Copy: reply.Copy}, out)
 	default:
-		rt.write(job.Patch{Log: p.log(), Damage: rt.found, Copy: m.Copy}, out)
+		ra.submitWrite(job.Patch{Log: p.logID(), Damage: ra.inspection, Copy: reply.Copy}, out)
 	}
 }
 
-// leaderReplied records how far the leader has verified its log. A RepairVerified says that the log is intact
-// below m.From and ends at m.To. The first reply fixes the end, so that new records do not prolong the check.
-func (rt *repairTurn) leaderReplied(m *wire.Repair, at Moment, out *Out) {
-	t, p, check := rt.repairer.table, rt.partition, &rt.damage.leaderCheck
-	if m.Kind != wire.RepairVerified {
-		check.retryAt = at.Now.Add(repairTick)
-	} else if check.next = m.From; !check.begun {
-		check.begun, check.end = true, m.To
+// handleVerifyReply records how far the leader has verified its log. A RepairVerified says that the log is intact
+// below reply.From and ends at reply.To. The first reply fixes the end, so that new records do not prolong
+// the check.
+func (ra *repairAttempt) handleVerifyReply(reply *wire.Repair, at Moment, out *Out) {
+	t, p, check := ra.repairer.table, ra.partition, &ra.corruption.leaderCheck
+	if reply.Kind != wire.RepairVerified {
+		check.retryAt = at.Now.Add(repairCheckInterval)
+	} else {
+		check.next = reply.From
+		if !check.hasEnd {
+			check.hasEnd, check.end = true, reply.To
+		}
 	}
 	if t.mayDiscard(p) {
 		assert.Reached("partition: leader verified before a log is discarded")
 		// Fetch again. The leader's response makes the follower discard its log.
 		t.follower.updatePosition(p, at, out)
 	}
-	rt.end(at, out)
+	ra.end(at, out)
 }
 
-// unusable moves on from a source that lacks the range, or has compacted it incompatibly. If that is the
+// skipSource moves on from a source that lacks the range, or has compacted it incompatibly. If that is the
 // leader, its log is no use for this range but could still replace the whole log.
-func (rt *repairTurn) unusable(at Moment, out *Out) {
-	rt.recopyHelps = rt.recopyHelps || rt.asked == rt.partition.replica.Leader()
-	rt.askNext(at, out)
+func (ra *repairAttempt) skipSource(at Moment, out *Out) {
+	ra.recopyHelps = ra.recopyHelps || ra.requestedFrom == ra.partition.replica.Leader()
+	ra.requestFromNext(at, out)
 }
 
 // outOfSpace gives up a rewrite. Discarding the log would make room for its copy.
-func (rt *repairTurn) outOfSpace(at Moment, out *Out) {
-	rt.recopyHelps = true
-	rt.fail(at, out)
+func (ra *repairAttempt) outOfSpace(at Moment, out *Out) {
+	ra.recopyHelps = true
+	ra.fail(at, out)
 }
 
-// fail leaves the damage that the turn has found for the next pass.
-func (rt *repairTurn) fail(at Moment, out *Out) {
-	d := rt.damage
-	d.failed = addSuspect(d.failed, suspect{from: rt.found.From, to: max(rt.found.To, rt.found.From+1)})
-	d.wantsRecopy = d.wantsRecopy || rt.recopyHelps
-	rt.skipPast(at, out)
+// fail leaves the corruption that the attempt has found for the next pass.
+func (ra *repairAttempt) fail(at Moment, out *Out) {
+	corrupted := ra.corruption
+	corrupted.failed = addSuspect(corrupted.failed, suspectRange{from: ra.inspection.From, to: max(ra.inspection.To, ra.inspection.From+1)})
+	corrupted.wantsRecopy = corrupted.wantsRecopy || ra.recopyHelps
+	ra.advanceSuspect(at, out)
 }
 
-// skipPast ends the turn, and continues the pass after the part that it has dealt with.
-func (rt *repairTurn) skipPast(at Moment, out *Out) {
-	p, d := rt.partition, rt.damage
-	s := &d.suspects[0]
-	if s.from = rt.found.Next; s.from >= min(s.to, p.view.End()) {
-		d.suspects = d.suspects[1:]
+// advanceSuspect ends the attempt, and continues the pass after the part that it has dealt with.
+func (ra *repairAttempt) advanceSuspect(at Moment, out *Out) {
+	p, corrupted := ra.partition, ra.corruption
+	s := &corrupted.suspects[0]
+	s.from = ra.inspection.Next
+	if s.from >= min(s.to, p.view.End()) {
+		corrupted.suspects = corrupted.suspects[1:]
 	}
-	rt.repairer.endPass(p, at, out)
-	rt.end(at, out)
+	ra.repairer.endPass(p, at, out)
+	ra.end(at, out)
 }
 
-// end releases the turn. If a rewrite is unfinished, it first submits a job that removes the output, and done
-// calls end again.
-func (rt *repairTurn) end(at Moment, out *Out) {
-	r := rt.repairer
-	if rt.rewriting && !r.table.maintenance.stopped { // closing the store removes it too
-		rt.write(job.StopRewrite{}, out)
+// end releases the attempt. If a rewrite is unfinished, it first submits a job that removes the output, and
+// jobDone calls end again.
+func (ra *repairAttempt) end(at Moment, out *Out) {
+	r := ra.repairer
+	if ra.rewriting && !r.table.maintenance.stopped { // closing the store removes it too
+		ra.submitWrite(job.StopRewrite{}, out)
 		return
 	}
-	r.turn, r.wakeAt = nil, at.Now
+	r.attempt = nil
+	r.wakeAt = at.Now
 }

@@ -12,7 +12,7 @@ import (
 // leads. Followers take the log start offset from their leader, so replicas agree
 // on it although their segments differ.
 func (m *maintenance) enforceRetention(at Moment, out *Out) {
-	m.retentionAt = at.Now.Add(m.retentionEvery)
+	m.retentionAt = at.Now.Add(m.retentionInterval)
 	if !m.table.cleanupEnabled() {
 		return
 	}
@@ -22,27 +22,28 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	}
 	// advanceStart submits one job for each partition whose log start offset advances, so the growth of
 	// out.Jobs counts them.
-	jobs := len(out.Jobs)
-	for _, p := range m.table.sorted() {
-		if p.replica.Leads() {
-			m.table.deletions.advanceStart(p, max(p.cleanupLog().ExpiredBelow(at.Cluster), p.followerStart()), out)
+	jobsBefore := len(out.Jobs)
+	for _, p := range m.table.sortedPartitions() {
+		if p.replica.IsActiveLeader() {
+			expiredBelow := p.cleanupLog().ExpiredBelow(at.Cluster)
+			m.table.deletions.advanceStart(p, max(expiredBelow, p.maxFollowerLogStart()), out)
 		}
 	}
-	if n := len(out.Jobs) - jobs; n > 0 {
+	if n := len(out.Jobs) - jobsBefore; n > 0 {
 		assert.Reached("partition: segments expired")
 		m.table.Stats.RetentionDeletions += int64(n)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "deleting expired segments", Attrs: []slog.Attr{slog.Int("partitions", n)}})
 	}
 	// If space is short, also look for expired records within the first segments.
-	m.table.expiries.search(at, out)
+	m.table.partialRetention.search(at, out)
 }
 
-// followerStart is the highest log start offset of an in-sync follower. It exceeds
+// maxFollowerLogStart is the highest log start offset of an in-sync follower. It exceeds
 // the leader's if a former leader deleted records just before the failover.
-func (p *Partition) followerStart() (start record.Offset) {
-	p.replica.Lags(func(l replica.Lag) {
-		if l.InSync {
-			start = max(start, l.LogStart)
+func (p *Partition) maxFollowerLogStart() (start record.Offset) {
+	p.replica.EachFollower(func(f replica.FollowerStatus) {
+		if f.InSync {
+			start = max(start, f.LogStart)
 		}
 	})
 	return min(start, p.replica.HighWatermark())

@@ -38,23 +38,29 @@ type salvagedError struct {
 func (e *salvagedError) Error() string { return e.damage.What }
 func (e *salvagedError) Unwrap() error { return e.damage }
 
+// isSalvaged reports whether the partition is offline because it was salvaged.
+func (p *Partition) isSalvaged() bool {
+	var salvaged *salvagedError
+	return errors.As(p.offlineErr, &salvaged)
+}
+
 // salvageMark returns the mark of a partition that is offline because it was salvaged. For any other
 // partition it returns the zero value, in which neither flag is set.
 func (p *Partition) salvageMark() storage.SalvageMark {
-	if e := (*salvagedError)(nil); errors.As(p.offline, &e) {
+	if e, ok := errors.AsType[*salvagedError](p.offlineErr); ok {
 		return e.SalvageMark
 	}
 	return storage.SalvageMark{}
 }
 
-// holdSalvaged keeps a newly opened partition offline if its log has a salvage mark, and reports whether it
+// keepOfflineIfSalvaged keeps a newly opened partition offline if its log has a salvage mark, and reports whether it
 // has.
-func (p *Partition) holdSalvaged(rec *storage.RecoveredLog, out *Out) bool {
+func (p *Partition) keepOfflineIfSalvaged(rec *storage.RecoveredLog, out *Out) bool {
 	mark, ok := rec.SalvageMark()
 	if !ok {
 		return false
 	}
-	p.offline = &salvagedError{mark, rec.Damage}
+	p.offlineErr = &salvagedError{mark, rec.Damage}
 	if !mark.Accepted {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "partition is offline because its log may have lost records",
 			Attrs: append(p.attrs(), slog.String("err", rec.Damage.What), slog.String("advice", offlineAdvice))})
@@ -66,50 +72,51 @@ func (p *Partition) holdSalvaged(rec *storage.RecoveredLog, out *Out) bool {
 func (p *Partition) resumeAsLeader(out *Out) {
 	if p.salvageMark().Accepted {
 		assert.Reached("partition: salvaged log leads")
-		p.resume("serving a log that pawl recover logs has rebuilt", out)
+		p.resumeSalvaged("serving a log that pawl recover logs has rebuilt", out)
 	}
 }
 
-// resignEvery paces the elections if every replica's log is salvaged.
-const resignEvery = 2 * time.Second
+// resignInterval paces the elections if every replica's log is salvaged.
+const resignInterval = 2 * time.Second
 
 // resignIfSalvaged handles a salvaged log that has won an unclean election but may not serve, because its
-// loss is not accepted. It reports the log as corrupt every resignEvery, so that the controller elects
+// loss is not accepted. It reports the log as corrupt every resignInterval, so that the controller elects
 // another replica as soon as one is running.
 //
 // An unclean leader with any other kind of corruption makes no such report. The controller would replace it
 // without waiting for its lease to expire. If a repair returned it to service meanwhile, two leaders would
 // serve reads.
 func (p *Partition) resignIfSalvaged(now clock.Instant, out *Out) {
-	d := p.damage()
-	if !p.uncleanLeader || !errors.As(p.offline, new(*salvagedError)) {
-		d.resignAt = 0
+	corrupted := p.corruption()
+	if !p.uncleanLeader || !p.isSalvaged() {
+		corrupted.resignAt = 0
 		return
 	}
 	// The first call only starts the timer.
-	if d.resignAt != 0 && now >= d.resignAt {
+	if corrupted.resignAt != 0 && now >= corrupted.resignAt {
 		out.Damaged = append(out.Damaged, wire.DamagedLog{Topic: p.topic.ID, Index: p.index, Epoch: p.replica.PartitionEpoch()})
 	}
-	if now >= d.resignAt {
-		d.resignAt = now.Add(resignEvery)
+	if now >= corrupted.resignAt {
+		corrupted.resignAt = now.Add(resignInterval)
 	}
 }
 
 // resumeAsFollower returns a salvaged log to service if it can continue from the leader, whose fetch response
-// is got. It reports whether it did.
-func (p *Partition) resumeAsFollower(got *wire.FetchedPartition, out *Out) bool {
-	if !p.salvageMark().Prefix || p.view.Start() > got.LogStart {
+// is resp. It reports whether it did.
+func (p *Partition) resumeAsFollower(resp *wire.FetchedPartition, out *Out) bool {
+	if !p.salvageMark().Prefix || p.view.Start() > resp.LogStart {
 		return false
 	}
 	assert.Reached("partition: salvaged log follows")
-	p.resume("fetching the rest of a salvaged log from the leader", out)
+	p.resumeSalvaged("fetching the rest of a salvaged log from the leader", out)
 	return true
 }
 
-// resume returns the partition to service, logs text, and has the store remove the salvage mark.
-func (p *Partition) resume(text string, out *Out) {
-	p.offline, p.extra().damage = nil, nil
+// resumeSalvaged returns the partition to service, logs text, and has the store remove the salvage mark.
+func (p *Partition) resumeSalvaged(text string, out *Out) {
+	p.offlineErr = nil
+	p.ensureRare().corruption = nil
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text,
 		Attrs: append(p.attrs(), slog.Int64("log_start", int64(p.view.Start())), slog.Int64("log_end", int64(p.view.End())))})
-	out.Jobs = append(out.Jobs, job.In(p.dir, job.Resume{Log: p.log()}))
+	out.Jobs = append(out.Jobs, job.In(p.dir, job.Resume{Log: p.logID()}))
 }

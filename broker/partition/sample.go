@@ -15,32 +15,36 @@ type counters struct {
 	replicas telemetry.Replicas
 }
 
-// produced counts one partition of a produce request. p is nil if it is not local.
-func (c *counters) produced(p *Partition) {
-	if c.traffic.Produces++; p != nil {
+// countProduce counts one partition of a produce request. p is nil if it is not local.
+func (c *counters) countProduce(p *Partition) {
+	c.traffic.Produces++
+	if p != nil {
 		p.topic.traffic.Produces++
 	}
 }
 
-// rejected counts a produce error. tp is nil if the topic has no local replica.
-func (c *counters) rejected(tp *topic, code int16) {
+// countProduceError counts a produce error. tp is nil if the topic has no local replica.
+func (c *counters) countProduceError(tp *topic, code int16) {
 	if !isFailure(code) {
 		return
 	}
-	if c.traffic.FailedProduces++; tp != nil {
+	c.traffic.FailedProduces++
+	if tp != nil {
 		tp.traffic.FailedProduces++
 	}
 }
 
-// fetched counts one partition of a fetch response. p is nil if it is not local.
-func (c *counters) fetched(p *Partition, code int16) {
-	if c.traffic.Fetches++; p != nil {
+// countFetch counts one partition of a fetch response. p is nil if it is not local.
+func (c *counters) countFetch(p *Partition, code int16) {
+	c.traffic.Fetches++
+	if p != nil {
 		p.topic.traffic.Fetches++
 	}
 	if code == wire.CodeNone || !isFailure(code) {
 		return
 	}
-	if c.traffic.FailedFetches++; p != nil {
+	c.traffic.FailedFetches++
+	if p != nil {
 		p.topic.traffic.FailedFetches++
 	}
 }
@@ -56,15 +60,17 @@ func isFailure(code int16) bool {
 	return true
 }
 
-// assigned counts the election or the ISR changes in a partition's next state, if this broker is its leader.
-// It also updates p.ledISRSize, which is 0 while another broker leads.
-func (c *counters) assigned(p *Partition, next *metadata.Partition, self metadata.NodeID) {
-	before := int64(p.ledISRSize)
-	if p.ledISRSize = 0; next.Leader != self {
+// countAssignment counts the election or the ISR changes in a partition's next state, if this broker is its leader.
+// It also updates p.leaderISRSize, which is 0 while another broker leads.
+func (c *counters) countAssignment(p *Partition, next *metadata.Partition, self metadata.NodeID) {
+	before := int64(p.leaderISRSize)
+	p.leaderISRSize = 0
+	if next.Leader != self {
 		return
 	}
-	p.ledISRSize = int16(len(next.ISR))
-	switch after := int64(len(next.ISR)); {
+	p.leaderISRSize = int16(len(next.ISR))
+	after := int64(len(next.ISR))
+	switch {
 	case before > 0: // this broker was already the leader
 		c.replicas.ISRExpands += max(0, after-before)
 		c.replicas.ISRShrinks += max(0, before-after)
@@ -79,16 +85,22 @@ func (c *counters) assigned(p *Partition, next *metadata.Partition, self metadat
 // Sample adds the state of the local replicas and of the disk to s.
 func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	s.Traffic, s.Replicas = t.counters.traffic, t.counters.replicas
-	s.Traffic.RecordsIn, s.Traffic.BytesIn, s.Traffic.BytesOut = t.Stats.RecordsIn, t.Stats.BytesIn, t.Stats.BytesOut
-	s.Replicas.ReplicatedBytesIn, s.Replicas.ReplicatedBytesOut = t.Stats.ReplicatedBytes, t.Stats.ReplicatedBytesOut
-	s.Cleaner = telemetry.Cleaner{Running: t.cleaner.busy, Compactions: t.Stats.Compactions, Failures: t.Stats.CompactionFailures}
+	s.Traffic.RecordsIn = t.Stats.RecordsIn
+	s.Traffic.BytesIn = t.Stats.BytesIn
+	s.Traffic.BytesOut = t.Stats.BytesOut
+	s.Replicas.ReplicatedBytesIn = t.Stats.ReplicatedBytes
+	s.Replicas.ReplicatedBytesOut = t.Stats.ReplicatedBytesOut
+	s.Cleaner = telemetry.Cleaner{Running: t.cleaner.jobInFlight, Compactions: t.Stats.Compactions, Failures: t.Stats.CompactionFailures}
 	d := t.Disk()
-	s.Disk.TotalBytes, s.Disk.FreeBytes, s.Disk.ReserveBytes, s.Disk.Low, s.Disk.Full = d.TotalBytes, d.FreeBytes, d.ReserveBytes, d.Low, d.Full
+	s.Disk.TotalBytes = d.TotalBytes
+	s.Disk.FreeBytes = d.FreeBytes
+	s.Disk.ReserveBytes = d.ReserveBytes
+	s.Disk.Low, s.Disk.Full = d.Low, d.Full
 	s.Dirs = make([]telemetry.Dir, len(t.dirs))
 	for i, d := range t.dirs {
 		s.Dirs[i] = d.sample()
 	}
-	for m := range t.mover.pending {
+	for m := range t.mover.pendingMoves {
 		s.Dirs[m.target.Index].FutureReplicas++
 	}
 
@@ -109,17 +121,18 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	if detail&telemetry.WithPartitions == 0 {
 		return
 	}
-	s.Topics, s.Partitions = make([]telemetry.Topic, 0, len(t.topics)), make([]telemetry.Partition, 0, s.Replicas.Count)
+	s.Topics = make([]telemetry.Topic, 0, len(t.topics))
+	s.Partitions = make([]telemetry.Partition, 0, s.Replicas.Count)
 	for _, name := range sortedKeys(t.topics) {
-		top := telemetry.Topic{Name: name, Traffic: t.topics[name].traffic}
+		topicSample := telemetry.Topic{Name: name, Traffic: t.topics[name].traffic}
 		for _, p := range t.topics[name].partitions {
 			if p != nil {
 				part := p.sample()
-				top.SizeBytes += part.SizeBytes
+				topicSample.SizeBytes += part.SizeBytes
 				s.Partitions = append(s.Partitions, part)
 			}
 		}
-		s.Topics = append(s.Topics, top)
+		s.Topics = append(s.Topics, topicSample)
 	}
 }
 
@@ -143,20 +156,20 @@ func (p *Partition) summarize(sum *telemetry.Replicas) {
 	r := &p.replica
 	sum.Count++
 	sum.SizeBytes += p.view.Size()
-	count(&sum.Offline, p.offline != nil)
-	count(&sum.Corrupt, p.damage() != nil)
-	count(&sum.Diverged, p.kept() != nil)
+	count(&sum.Offline, p.offlineErr != nil)
+	count(&sum.Corrupt, p.corruption() != nil)
+	count(&sum.Diverged, p.retainedRange() != nil)
 	count(&sum.Leaders, r.Leading())
 	count(&sum.AtMinISR, r.AtMinISR())
 	count(&sum.UnderMinISR, r.UnderMinISR())
-	r.Lags(func(l replica.Lag) { sum.MaxFollowerLag = max(sum.MaxFollowerLag, p.followerLag(l)) })
+	r.EachFollower(func(f replica.FollowerStatus) { sum.MaxFollowerLag = max(sum.MaxFollowerLag, p.followerLag(f)) })
 }
 
 // followerLag assumes that a follower that has not reported yet has the committed
 // records if it is in sync, and otherwise none.
-func (p *Partition) followerLag(l replica.Lag) int64 {
-	synced := max(l.Durable, p.replica.LogStart())
-	if l.InSync {
+func (p *Partition) followerLag(f replica.FollowerStatus) int64 {
+	synced := max(f.Durable, p.replica.LogStart())
+	if f.InSync {
 		synced = max(synced, p.replica.HighWatermark())
 	}
 	return int64(max(0, p.replica.LogEnd()-synced))
@@ -169,25 +182,26 @@ func (p *Partition) sample() telemetry.Partition {
 		LogStart: int64(r.LogStart()), LastStable: int64(p.lastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
 		AppendedBytes: p.appendedBytes, RetentionMillis: -1, RetentionBytes: -1, SegmentBytes: cfg.SegmentBytes, Compacted: cfg.Compact,
 	}
-	if d := p.damage(); d != nil {
-		s.Offline = p.offline != nil
+	if d := p.corruption(); d != nil {
+		s.Offline = p.offlineErr != nil
 		s.Corruption, s.Repair = d.describe(p)
 	}
-	if kept := p.kept(); kept != nil {
+	if kept := p.retainedRange(); kept != nil {
 		s.Diverged = kept.String()
 	}
 	if cfg.Delete {
 		s.RetentionMillis, s.RetentionBytes = cfg.RetentionMillis, cfg.RetentionBytes
 	}
 	for segment := range p.view.Segments() {
-		if s.Segments++; s.Segments == 1 {
+		s.Segments++
+		if s.Segments == 1 {
 			s.OldestMillis = int64(segment.First)
 		}
 		s.SizeBytes += segment.Bytes
 		s.NewestMillis = max(s.NewestMillis, int64(segment.Newest))
 	}
-	r.Lags(func(l replica.Lag) {
-		s.Followers = append(s.Followers, telemetry.Follower{Node: l.Node, InSync: l.InSync, Lag: p.followerLag(l)})
+	r.EachFollower(func(f replica.FollowerStatus) {
+		s.Followers = append(s.Followers, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: p.followerLag(f)})
 	})
 	return s
 }

@@ -44,8 +44,8 @@ type scrubRange struct {
 
 // configure applies the settings. The first call schedules the first pass. Later, a longer interval postpones
 // the next pass by the difference. In any case that pass is at most one interval away.
-func (s *scrubber) configure(b metadata.BrokerConfig, now clock.Instant) {
-	rate, interval := b.Int("pawl.scrub.bytes.per.second"), millis(b.Int("pawl.scrub.interval.ms"))
+func (s *scrubber) configure(cfg metadata.BrokerConfig, now clock.Instant) {
+	rate, interval := cfg.Int("pawl.scrub.bytes.per.second"), millis(cfg.Int("pawl.scrub.interval.ms"))
 	if rate == s.bytesPerSecond && interval == s.interval {
 		return
 	}
@@ -54,9 +54,11 @@ func (s *scrubber) configure(b metadata.BrokerConfig, now clock.Instant) {
 	} else if interval > s.interval {
 		s.passAt = s.passAt.Add(interval - s.interval)
 	}
-	s.bytesPerSecond, s.interval, s.passAt = rate, interval, min(s.passAt, now.Add(interval))
+	s.bytesPerSecond, s.interval = rate, interval
+	s.passAt = min(s.passAt, now.Add(interval))
+	s.wakeAt = max(s.passAt, now)
 	// A pass that is under way continues at once, at the new rate.
-	if s.wakeAt = max(s.passAt, now); s.inPass || len(s.queue) > 0 {
+	if s.inPass || len(s.queue) > 0 {
 		s.wakeAt = now
 	}
 }
@@ -89,43 +91,46 @@ func (s *scrubber) wake(at Moment, out *Out) {
 	if s.inPass {
 		t.Stats.ScrubPasses++
 	}
-	s.inPass, s.queue, s.wakeAt = false, nil, max(s.passAt, at.Now.Add(minInterval))
+	s.inPass, s.queue = false, nil
+	s.wakeAt = max(s.passAt, at.Now.Add(minInterval))
 }
 
-func scrubbable(p *Partition) bool { return p != nil && p.offline == nil && !p.resetting }
+func scrubbable(p *Partition) bool { return p != nil && p.offlineErr == nil && !p.truncating }
 
 // startPass queues every log. Progress is not persisted, so the first log varies: a node
 // that restarts often would otherwise never reach the last ones.
 func (s *scrubber) startPass(at Moment) {
-	s.inPass, s.passAt = true, at.Now.Add(s.interval)
-	all := s.table.sorted()
+	s.inPass = true
+	s.passAt = at.Now.Add(s.interval)
+	all := s.table.sortedPartitions()
 	for i := range all {
 		// The wall clock serves as an arbitrary starting index.
 		p := all[(uint64(at.Wall)+uint64(i))%uint64(len(all))]
-		s.queue = append(s.queue, scrubRange{p.log(), p.view.Start(), p.view.End()})
+		s.queue = append(s.queue, scrubRange{p.logID(), p.view.Start(), p.view.End()})
 	}
 }
 
-// done takes the result of a step. The pause starts now, so a busy disk slows the scrub.
-func (s *scrubber) done(j job.Scrub, res job.Result, at Moment, out *Out) {
+// jobDone takes the result of a step. The pause starts now, so a busy disk slows the scrub.
+func (s *scrubber) jobDone(j job.Scrub, res job.Result, at Moment, out *Out) {
 	t, p := s.table, s.reading
 	s.reading = nil
-	s.wakeAt = at.Now.Add(max(time.Duration(res.Bytes)*time.Second/time.Duration(max(s.bytesPerSecond, 1)), minInterval))
+	pause := time.Duration(res.Bytes) * time.Second / time.Duration(max(s.bytesPerSecond, 1))
+	s.wakeAt = at.Now.Add(max(pause, minInterval))
 	t.Stats.ScrubbedBytes += res.Bytes
 	if t.maintenance.stopped || t.partition(j.Log) != p || !scrubbable(p) || errors.Is(res.Err, storage.ErrGone) {
 		return // the next step has the current view
 	}
 	s.queue[0].from = res.Next
 	switch {
-	case errors.As(res.Err, new(*storage.DamageError)), errors.Is(res.Err, syscall.EIO):
-		s.corrupt(p, scrubRange{j.Log, j.From, res.Next}, res.Err, at, out)
+	case isCorruption(res.Err), errors.Is(res.Err, syscall.EIO):
+		s.reportCorruption(p, scrubRange{j.Log, j.From, res.Next}, res.Err, at, out)
 	case res.Err != nil:
 		t.Stats.ScrubFailures++
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "scrub skipped part of a log", Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 	}
 }
 
-func (s *scrubber) corrupt(p *Partition, r scrubRange, err error, at Moment, out *Out) {
+func (s *scrubber) reportCorruption(p *Partition, r scrubRange, err error, at Moment, out *Out) {
 	t := s.table
 	t.Stats.ScrubCorruptions++
 	if state, ok := t.image.Partition(p.topic.ID, p.index); ok && len(state.Replicas) > 1 {
@@ -134,5 +139,5 @@ func (s *scrubber) corrupt(p *Partition, r scrubRange, err error, at Moment, out
 	}
 	out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "scrub found corruption",
 		Attrs: append(p.attrs(), slog.Int64("from_offset", int64(r.from)), slog.Int64("to_offset", int64(r.to)), slog.String("err", err.Error()))})
-	t.repairs.suspect(p, suspect{from: r.from, to: r.to}, err, at)
+	t.repairer.addSuspect(p, suspectRange{from: r.from, to: r.to}, err, at)
 }

@@ -57,7 +57,7 @@ func (s scrubTest) setISR(isr ...metadata.NodeID) {
 
 func (s scrubTest) scrubFor(d time.Duration) Stats {
 	end := s.at.Now.Add(d)
-	scrubber, repairs := &s.table.scrubber, &s.table.repairs
+	scrubber, repairs := &s.table.scrubber, &s.table.repairer
 	for min(scrubber.nextWake(), repairs.nextWake()) <= end {
 		var out Out
 		if s.at.Now = min(scrubber.nextWake(), repairs.nextWake()); s.at.Now == scrubber.nextWake() {
@@ -103,12 +103,12 @@ func TestCorruptLeaderHandsOverIfAnotherReplicaIsInSync(t *testing.T) {
 			}
 			s.setISR(1)
 			got := s.scrubFor(firstScrubDelay + time.Minute)
-			if _, err := s.p.view.Read(1, 20, 1<<20); err != nil || s.p.offline != nil || got.ScrubCorruptions != 1 || got.ScrubPasses != 1 {
-				t.Fatalf("alone in the ISR: read %v, offline %v, %+v", err, s.p.offline, got)
+			if _, err := s.p.view.Read(1, 20, 1<<20); err != nil || s.p.offlineErr != nil || got.ScrubCorruptions != 1 || got.ScrubPasses != 1 {
+				t.Fatalf("alone in the ISR: read %v, offline %v, %+v", err, s.p.offlineErr, got)
 			}
 			s.setISR(1, 2) // below min.insync.replicas without the leader
-			if got := s.scrubFor(time.Second); s.p.offline == nil || got.ScrubRepairs != 1 {
-				t.Errorf("offline %v, %+v", s.p.offline, got)
+			if got := s.scrubFor(time.Second); s.p.offlineErr == nil || got.ScrubRepairs != 1 {
+				t.Errorf("offline %v, %+v", s.p.offlineErr, got)
 			}
 		})
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 // throttles limits the replication traffic of replicas that are catching up (KIP-73). The traffic of a
-// throttled replica that is in sync counts towards the limit, but is never delayed. On a follower,
-// Partition.expendable means that it is in neither the ISR nor the ELR, and so may be delayed.
+// throttled replica that is in sync counts towards the limit, but is never delayed. Only a replica that is in
+// neither the ISR nor the ELR may be delayed.
 //
 // A third limit applies to planned moves, the reassignments that the controller's rebalancing starts. It
 // covers only the new replica's backlog: the records that were committed when it began to fetch.
@@ -29,17 +29,18 @@ type throttles struct {
 // throttle is a rate limit and the partitions that wait for it, oldest first.
 type throttle struct {
 	quota.Bucket
-	waiting []*Partition        // some may have been dropped
-	listed  map[*Partition]bool // the set of those in waiting
+	waiting   []*Partition        // some may have been dropped
+	isWaiting map[*Partition]bool // the set of those in waiting
 }
 
-// delays reports whether the limit is exceeded, and if so adds p to the waiting partitions.
-func (t *throttle) delays(p *Partition) bool {
-	if t.Exceeded() && !t.listed[p] {
-		if t.listed == nil {
-			t.listed = map[*Partition]bool{}
+// enqueueIfExceeded reports whether the limit is exceeded, and if so adds p to the waiting partitions.
+func (t *throttle) enqueueIfExceeded(p *Partition) bool {
+	if t.Exceeded() && !t.isWaiting[p] {
+		if t.isWaiting == nil {
+			t.isWaiting = map[*Partition]bool{}
 		}
-		t.listed[p], t.waiting = true, append(t.waiting, p)
+		t.isWaiting[p] = true
+		t.waiting = append(t.waiting, p)
 	}
 	return t.Exceeded()
 }
@@ -64,16 +65,19 @@ func (t *throttle) nextWake() clock.Instant {
 // release credits the time that has passed. If the limit then allows it, or force is set, it removes and
 // returns all waiting partitions.
 func (t *throttle) release(now clock.Instant, force bool) (released []*Partition) {
-	if t.Refill(now); force || !t.Exceeded() {
-		released, t.waiting, t.listed = t.waiting, nil, nil
+	t.Refill(now)
+	if force || !t.Exceeded() {
+		released = t.waiting
+		t.waiting = nil
+		t.isWaiting = nil
 	}
 	return released
 }
 
-func (t *throttles) configure(b metadata.BrokerConfig, now clock.Instant) {
-	t.leader.SetRate(b.Int("leader.replication.throttled.rate"), now)
-	t.follower.SetRate(b.Int("follower.replication.throttled.rate"), now)
-	t.rebalance.SetRate(b.Int("pawl.rebalance.rate"), now)
+func (t *throttles) configure(cfg metadata.BrokerConfig, now clock.Instant) {
+	t.leader.SetRate(cfg.Int("leader.replication.throttled.rate"), now)
+	t.follower.SetRate(cfg.Int("follower.replication.throttled.rate"), now)
+	t.rebalance.SetRate(cfg.Int("pawl.rebalance.rate"), now)
 }
 
 func (t *throttles) nextWake() clock.Instant {
@@ -86,7 +90,7 @@ func (t *throttles) wake(force bool, at Moment, out *Out) {
 		t.table.fetches.notify(p, true, at, out) // true: wake only the fetches of followers
 	}
 	for _, p := range slices.Concat(t.follower.release(at.Now, force), t.rebalance.release(at.Now, force)) {
-		if t.table.partition(p.log()) == p { // it has not been dropped meanwhile
+		if t.table.stillOpen(p) { // it has not been dropped meanwhile
 			t.table.follower.resume(p, at, out)
 		}
 	}
@@ -97,16 +101,19 @@ func (t *throttles) delaysSend(p *Partition, to metadata.NodeID, now clock.Insta
 	if !p.topic.leaderThrottled.has(p.index) {
 		return false
 	}
-	// Credit the time that has passed. A follower in the ISR or ELR is served whatever the limit.
-	if t.leader.Refill(now); mayLead(p, to) || !t.leader.delays(p) {
+	t.leader.Refill(now)
+	if mayLead(p, to) {
+		return false // a follower in the ISR or ELR is served whatever the limit
+	}
+	if !t.leader.enqueueIfExceeded(p) {
 		return false
 	}
 	assert.Reached("partition: leader throttles a follower")
 	return true
 }
 
-// sent counts records that went to a follower.
-func (t *throttles) sent(p *Partition, to metadata.NodeID, bytes int64) {
+// recordSent counts records that went to a follower.
+func (t *throttles) recordSent(p *Partition, to metadata.NodeID, bytes int64) {
 	if p.topic.leaderThrottled.has(p.index) {
 		t.leader.charge(bytes, mayLead(p, to))
 	}
@@ -114,23 +121,27 @@ func (t *throttles) sent(p *Partition, to metadata.NodeID, bytes int64) {
 
 // mayLead reports whether a follower is in the ISR or ELR, so that commits may wait for it.
 func mayLead(p *Partition, node metadata.NodeID) (may bool) {
-	p.replica.Lags(func(l replica.Lag) { may = may || l.Node == node && l.MayLead })
+	p.replica.EachFollower(func(f replica.FollowerStatus) {
+		if f.Node == node && f.MayLead {
+			may = true
+		}
+	})
 	return may
 }
 
-// received counts records that came from the leader, before they are appended.
-func (t *throttles) received(p *Partition, got *wire.FetchedPartition, now clock.Instant) {
+// recordReceived counts records that came from the leader, before they are appended.
+func (t *throttles) recordReceived(p *Partition, resp *wire.FetchedPartition, now clock.Instant) {
 	var bytes int64
-	for _, b := range got.Batches {
+	for _, b := range resp.Batches {
 		bytes += int64(len(b))
 	}
 	if p.topic.followerThrottled.has(p.index) {
 		t.follower.Refill(now)
-		t.follower.charge(bytes, !p.expendable)
+		t.follower.charge(bytes, !p.outsideISRAndELR)
 	}
-	// The first response of a planned move fixes the end of its backlog. extra allocates p.rare.
-	if t.plannedCopy(p) && p.extra().backlogEnd == 0 {
-		p.rare.backlogEnd = got.HighWatermark
+	// The first response of a planned move fixes the end of its backlog.
+	if t.isPlannedCopy(p) && p.ensureRare().backlogEnd == 0 {
+		p.rare.backlogEnd = resp.HighWatermark
 	}
 	if t.copiesBacklog(p) {
 		t.rebalance.Refill(now)
@@ -141,18 +152,22 @@ func (t *throttles) received(p *Partition, got *wire.FetchedPartition, now clock
 // delaysFetch reports whether a follower must wait before its next fetch, because the follower limit or the
 // rebalance limit applies to it and is exceeded. If so, p waits for wake.
 func (t *throttles) delaysFetch(p *Partition) bool {
-	return p.expendable && p.topic.followerThrottled.has(p.index) && t.follower.delays(p) || t.copiesBacklog(p) && t.rebalance.delays(p)
+	isThrottled := p.outsideISRAndELR && p.topic.followerThrottled.has(p.index)
+	if isThrottled && t.follower.enqueueIfExceeded(p) {
+		return true
+	}
+	return t.copiesBacklog(p) && t.rebalance.enqueueIfExceeded(p)
 }
 
 // copiesBacklog reports whether a replica is copying records that predate its planned
 // move. Later records are not limited, so the move ends however fast producers write.
 func (t *throttles) copiesBacklog(p *Partition) bool {
-	return p.rare != nil && p.replica.LogEnd() < p.rare.backlogEnd && t.plannedCopy(p)
+	return p.rare != nil && p.replica.LogEnd() < p.rare.backlogEnd && t.isPlannedCopy(p)
 }
 
-// plannedCopy reports whether a planned move is adding this replica, and it is not in sync yet.
-func (t *throttles) plannedCopy(p *Partition) bool {
-	if !p.expendable {
+// isPlannedCopy reports whether a planned move is adding this replica, and it is not in sync yet.
+func (t *throttles) isPlannedCopy(p *Partition) bool {
+	if !p.outsideISRAndELR {
 		return false
 	}
 	_, planned := t.table.image.PlannedMove(p.topic.ID, p.index)
@@ -185,7 +200,7 @@ func parseThrottled(list string, self metadata.NodeID) throttledSet {
 	return s
 }
 
-func (tp *topic) readThrottles(self metadata.NodeID) {
+func (tp *topic) parseThrottles(self metadata.NodeID) {
 	tp.leaderThrottled = parseThrottled(tp.Config.LeaderThrottledReplicas, self)
 	tp.followerThrottled = parseThrottled(tp.Config.FollowerThrottledReplicas, self)
 }

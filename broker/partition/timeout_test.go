@@ -31,7 +31,7 @@ func slowDisk(t *testing.T, s *story, request Out, delay time.Duration) *Out {
 
 func TestDeleteRecordsTimeoutExcludesTheLeadersWrite(t *testing.T) {
 	for _, timeout := range []int32{0, -1, math.MinInt32, 1, math.MaxInt32} {
-		for delay, want := range map[time.Duration]string{5 * time.Second: "t:0/1 ", deletionWait + deletionCheck: "t:7/-1 "} {
+		for delay, want := range map[time.Duration]string{5 * time.Second: "t:0/1 ", maxDeletionWait + deletionCheckInterval: "t:7/-1 "} {
 			s := newStory(t)
 			s.open("t", nil, nil)
 			s.produce("t", 1, by(7, 0, 0))

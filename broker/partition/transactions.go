@@ -25,14 +25,16 @@ func (p *Partition) lastStable() record.Offset {
 	return p.replica.HighWatermark()
 }
 
-// settle is called when the high watermark has moved. It passes that to the producer state, trims the index
+// propagateHighWatermark is called when the high watermark has moved. It passes that to the producer state, trims the index
 // of aborted transactions, and notes for measureTransactions whether a transaction still lacks a committed
 // marker.
-func (t *Table) settle(p *Partition) {
-	p.producers.Settled(p.replica.HighWatermark())
+func (t *Table) propagateHighWatermark(p *Partition) {
+	p.producers.SetHighWatermark(p.replica.HighWatermark())
 	// The index needs no entries below the log start offset, or below Clean, where compaction has already
 	// removed the aborted records.
-	p.producers.ShrinkAborted(max(p.view.Start(), p.view.Compaction().Clean), cmp.Or(t.cfg.AbortedIndexEntries, defaultAbortedIndexEntries))
+	indexStart := max(p.view.Start(), p.view.Compaction().Clean)
+	maxEntries := cmp.Or(t.cfg.AbortedIndexEntries, defaultAbortedIndexEntries)
+	p.producers.ShrinkAborted(indexStart, maxEntries)
 	if _, _, ok := p.producers.FirstUnstable(); ok {
 		t.maintenance.unstable[p] = true
 	}
@@ -52,19 +54,20 @@ func (t *Table) CheckMarker(topic string, index int32, b record.Batch) (duplicat
 	if err != nil {
 		return false, err
 	}
-	return p.producers.CheckMarker(producer.Of(b))
+	return p.producers.CheckMarker(producer.BatchOf(b))
 }
 
 // appendMarker appends a transaction marker, and acknowledges it to the waiter. It returns an error for a
 // stale marker. A duplicate is not appended, but acknowledged together with the producer's last marker.
-func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, to waiter, at Moment, out *Out) error {
-	info, status := producer.Of(b), p.producers.Status(b.ProducerID())
-	switch duplicate, err := p.producers.CheckMarker(info); {
+func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, w appendWaiter, at Moment, out *Out) error {
+	info, status := producer.BatchOf(b), p.producers.Status(b.ProducerID())
+	duplicate, err := p.producers.CheckMarker(info)
+	switch {
 	case err != nil:
 		return err
 	case duplicate:
 		assert.Reached("partition: duplicate transaction marker")
-		pw.awaitOriginal(p, status.LastMarker, status.LastMarker+1, to, out)
+		pw.awaitOriginal(p, status.LastMarker, status.LastMarker+1, w, out)
 		return nil
 	}
 	// A marker's Decision is a number that orders a coordinator's markers for one producer. It is 0 if an
@@ -75,7 +78,7 @@ func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, to waiter,
 	}
 	pw.table.verifier.markerAppended(p, info.ID)
 	// The leader's clock dates the marker, because retention goes by timestamps.
-	pw.append(p, record.NewMarker(info.ID, info.Epoch, info.Marker, appendTime(at)), to, at, out)
+	pw.append(p, record.NewMarker(info.ID, info.Epoch, info.Marker, appendTime(at)), w, at, out)
 	return nil
 }
 
@@ -88,7 +91,7 @@ func (t *Table) OldestTransaction() time.Duration { return t.maintenance.oldestT
 func (m *maintenance) measureTransactions(now clock.Instant) {
 	m.oldestTransaction = 0
 	for p := range m.unstable { //pawl:unordered the maximum
-		if _, began, ok := p.producers.FirstUnstable(); ok && m.table.partition(p.log()) == p {
+		if _, began, ok := p.producers.FirstUnstable(); ok && m.table.stillOpen(p) {
 			m.oldestTransaction = max(m.oldestTransaction, now.Sub(began))
 		} else {
 			delete(m.unstable, p)

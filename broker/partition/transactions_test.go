@@ -185,10 +185,10 @@ func TestReadCommittedMatchesModel(t *testing.T) {
 			},
 			"rebuild": func(t *rapid.T) {
 				p := m.partition()
-				j := job.Truncate{Log: p.log(), End: p.view.End(), Replay: producer.Window, Committed: record.Offset(rng.IntN(len(m.keys) + 1))}
+				j := job.Truncate{Log: p.logID(), End: p.view.End(), Replay: producer.MaxCachedBatches, Committed: record.Offset(rng.IntN(len(m.keys) + 1))}
 				before := p.producers.Hash(j.End)
 				m.must(m.table.follower.rollBackProducers(p, j, job.Run(m.jobs, []job.Job{j})[0], m.at))
-				if m.table.settle(p); p.producers.Hash(j.End) != before {
+				if m.table.propagateHighWatermark(p); p.producers.Hash(j.End) != before {
 					t.Fatal("the rebuilt producer state differs")
 				}
 			},

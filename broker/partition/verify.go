@@ -60,7 +60,8 @@ func (v *verifier) start(p *Partition, b queuedBatch, out *Out) {
 	b.slot.pin() // keeps the batch's memory until finish
 	v.lastID++
 	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.replica.Epoch(), queue: []queuedBatch{b}}
-	v.byID[v.lastID], v.byProducer[pending.key] = pending, pending
+	v.byID[v.lastID] = pending
+	v.byProducer[pending.key] = pending
 	out.Verify = append(out.Verify, Verification{
 		ID: v.lastID, TransactionalID: *b.slot.request.transactionalID, Producer: b.Batch.ProducerID(), Epoch: b.Batch.ProducerEpoch(),
 		Topic: p.topic.Name, Partition: p.index, Add: b.slot.request.resp.Version >= implicitAddVersion,
@@ -110,16 +111,16 @@ func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
 		r, covered := b.slot.request, b.Batch.ProducerEpoch() == epoch
 		// Reject the batch if its request has already ended, as by a timeout, or if its verification has
 		// failed.
-		if r.completed || covered && result != nil {
+		if r.completed || (covered && result != nil) {
 			if !r.completed {
 				b.slot.entry.LogStartOffset = -1
 			}
-			t.produces.refuse(p, b, verificationError(result, r.resp.Version), at, out)
+			t.produces.rejectQueued(p, b, verificationError(result, r.resp.Version), at, out)
 		} else {
 			// Without a valid confirmation, resume starts another verification if the batch still needs one.
-			t.produces.resume(p, b, covered && valid, at, out)
+			t.produces.resumeQueued(p, b, covered && valid, at, out)
 		}
-		t.produces.unpin(b.slot.use(), out)
+		t.produces.unpin(b.slot.batchPin(), out)
 	}
 }
 

@@ -21,40 +21,43 @@ const (
 	readBufferBytes = 32 << 10
 	// writeBatchBytes is how much is gathered for one write.
 	writeBatchBytes = 256 << 10
-	// keptBytes is the largest write buffer that is kept for reuse.
-	keptBytes = 64 << 10
+	// maxRetainedBufferBytes is the largest write buffer that is kept for reuse.
+	maxRetainedBufferBytes = 64 << 10
 )
 
 // connect dials and serves one connection until it fails or ctx ends. It calls
 // onUp after the handshake.
 func (l *link) connect(ctx context.Context, onUp func()) error {
-	d := net.Dialer{Timeout: l.c.cfg.DialTimeout, KeepAliveConfig: keepAlive, ControlContext: tune}
-	conn, err := d.DialContext(ctx, "tcp", net.JoinHostPort(l.to.Host, strconv.Itoa(int(l.to.Port))))
+	d := net.Dialer{Timeout: l.client.cfg.DialTimeout, KeepAliveConfig: keepAlive, ControlContext: setUserTimeout}
+	conn, err := d.DialContext(ctx, "tcp", net.JoinHostPort(l.peer.Host, strconv.Itoa(int(l.peer.Port))))
 	if err != nil {
 		return err
 	}
-	if l.c.handshake != nil {
-		limited, cancel := context.WithTimeout(ctx, l.c.cfg.CallTimeout)
-		conn, err = l.c.handshake(limited, conn, l.to.Host)
-		if cancel(); err != nil {
+	if l.client.handshake != nil {
+		handshakeCtx, cancel := context.WithTimeout(ctx, l.client.cfg.CallTimeout)
+		conn, err = l.client.handshake(handshakeCtx, conn, l.peer.Host)
+		cancel()
+		if err != nil {
 			return err
 		}
 	}
 	// Until connect returns, the end of ctx closes the connection, which unblocks the reader and the writer.
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	defer stop()
 	l.mu.Lock()
-	l.conn, l.armed = conn, clock.Never
-	l.state.Connected(l.c.now())
-	l.armDeadline()
+	l.conn = conn
+	l.readDeadline = clock.Never
+	l.state.Connected(l.client.now())
+	l.updateReadDeadline()
 	l.mu.Unlock()
 
 	// This goroutine reads and another writes. Whichever ends first closes the connection, and so stops the
 	// other.
-	written := make(chan error, 1)
+	writeResult := make(chan error, 1)
 	go func() {
 		err := l.write(conn)
 		conn.Close()
-		written <- err
+		writeResult <- err
 	}()
 	err = l.read(bufio.NewReaderSize(conn, readBufferBytes), onUp)
 	conn.Close()
@@ -63,7 +66,7 @@ func (l *link) connect(ctx context.Context, onUp func()) error {
 	l.mu.Unlock()
 	l.writable.Signal() // a waiting writer sees that l.conn is nil, and ends
 	// If the read failed only because the writer closed the connection, the writer's error is the cause.
-	if writeErr := <-written; writeErr != nil && errors.Is(err, net.ErrClosed) {
+	if writeErr := <-writeResult; writeErr != nil && errors.Is(err, net.ErrClosed) {
 		return writeErr
 	}
 	return err
@@ -98,17 +101,17 @@ func (l *link) fill(in *bufio.Reader) error {
 	defer l.mu.Unlock()
 	// Clear the deadline that has passed, and set the next. It may have been for a call that has completed
 	// since, so only Expire can tell whether there is a timeout.
-	l.armed = clock.Never
+	l.readDeadline = clock.Never
 	l.conn.SetReadDeadline(time.Time{})
-	l.armDeadline()
-	_, err = l.state.Expire(l.c.now())
+	l.updateReadDeadline()
+	_, err = l.state.Expire(l.client.now())
 	return err
 }
 
 func (l *link) decode() (err error) {
 	defer func() {
 		if v := recover(); v != nil { // a peer must not be able to stop this node
-			l.c.log.Error("decoder panicked", slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+			l.client.log.Error("decoder panicked", slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 			err = fmt.Errorf("%w: panic", wire.ErrMalformed)
 		}
 	}()
@@ -120,12 +123,12 @@ func (l *link) decode() (err error) {
 func (l *link) step(onUp func()) error {
 	l.mu.Lock()
 	wasUp := l.state.Up()
-	reply, err := l.state.Step(l.c.now())
+	reply, err := l.state.Step(l.client.now())
 	isUp := l.state.Up()
-	l.armDeadline()
+	l.updateReadDeadline()
 	l.mu.Unlock()
 	if reply != nil {
-		l.c.post(reply)
+		l.client.post(reply)
 	} else if isUp && !wasUp {
 		l.writable.Signal()
 		onUp()
@@ -133,15 +136,17 @@ func (l *link) step(onUp func()) error {
 	return err
 }
 
-// take waits for requests to write, and returns them in the memory of its argument. It returns nil once the
+// takeRequests waits for requests to write, and returns them in the memory of its argument. It returns nil once the
 // reader has ended.
-func (l *link) take(requests []transport.Request) []transport.Request {
+func (l *link) takeRequests(requests []transport.Request) []transport.Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for ; l.conn != nil; l.writable.Wait() {
-		if requests = l.state.Take(requests); len(requests) > 0 {
+	for l.conn != nil {
+		requests = l.state.Take(requests)
+		if len(requests) > 0 {
 			return requests
 		}
+		l.writable.Wait()
 	}
 	return nil
 }
@@ -149,19 +154,21 @@ func (l *link) take(requests []transport.Request) []transport.Request {
 // write encodes and sends queued requests until the connection ends.
 func (l *link) write(conn net.Conn) error {
 	var buf []byte
-	for requests := l.take(nil); requests != nil; requests = l.take(requests) {
+	for requests := l.takeRequests(nil); requests != nil; requests = l.takeRequests(requests) {
 		for i, r := range requests {
 			// Gather encoded requests until the buffer is large enough or this is the last one.
-			if buf = r.AppendTo(buf); len(buf) < writeBatchBytes && i < len(requests)-1 {
+			buf = r.AppendTo(buf)
+			if len(buf) < writeBatchBytes && i < len(requests)-1 {
 				continue
 			}
-			if err := conn.SetWriteDeadline(time.Now().Add(l.c.cfg.CallTimeout)); err != nil {
+			if err := conn.SetWriteDeadline(time.Now().Add(l.client.cfg.CallTimeout)); err != nil {
 				return err
 			}
 			if _, err := conn.Write(buf); err != nil {
 				return err
 			}
-			if buf = buf[:0]; cap(buf) > keptBytes {
+			buf = buf[:0]
+			if cap(buf) > maxRetainedBufferBytes {
 				buf = nil
 			}
 		}

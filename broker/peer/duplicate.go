@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// duplicate tracks another process that uses this node's id.
-type duplicate struct {
+// duplicateNode tracks another process that uses this node's id.
+type duplicateNode struct {
 	mu       sync.Mutex
 	address  string          // of the other process; empty if there is none
 	reporter metadata.NodeID // the peer that reported it
@@ -24,18 +24,18 @@ type duplicate struct {
 func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	address := l.state.Duplicate()
 	if address == "" {
-		l.c.duplicate.set(l, "")
+		l.client.duplicate.set(l, "")
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for address != "" && ctx.Err() == nil {
-			sleep(ctx, l.c.cfg.TwinBackoff)
-			probe := newLink(l.c, l.to, l.kind)
+			sleep(ctx, l.client.cfg.TwinBackoff)
+			probe := newLink(l.client, l.peer, l.kind)
 			_ = probe.connect(ctx, func() { // a failed probe is repeated
 				address = probe.state.Duplicate()
-				l.c.duplicate.set(l, address)
+				l.client.duplicate.set(l, address)
 				probe.conn.Close()
 			})
 		}
@@ -48,23 +48,24 @@ func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 
 // set records the duplicate's address that the peer of l reported. An empty address clears the record only if
 // the same peer made it. A duplicate is logged at most once per logRepeatInterval.
-func (d *duplicate) set(l *link, address string) {
+func (d *duplicateNode) set(l *link, address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if address != "" || d.reporter == l.to.ID {
-		d.address, d.reporter = address, l.to.ID
+	if address != "" || d.reporter == l.peer.ID {
+		d.address = address
+		d.reporter = l.peer.ID
 	}
 	if address == "" || time.Since(d.loggedAt) < logRepeatInterval {
 		return
 	}
 	d.loggedAt = time.Now()
-	l.c.log.Error("duplicate node id: stop the other process, or give this one a unique --node-id",
-		slog.Int("node", int(l.c.self.Node)), slog.String("held_by", address), slog.Int("peer", int(l.to.ID)), slog.String("err", "DUPLICATE_BROKER_REGISTRATION"))
+	l.client.log.Error("duplicate node id: stop the other process, or give this one a unique --node-id",
+		slog.Int("node", int(l.client.self.Node)), slog.String("held_by", address), slog.Int("peer", int(l.peer.ID)), slog.String("err", "DUPLICATE_BROKER_REGISTRATION"))
 }
 
-// Twin returns the address of another process that uses this node's id, as last
+// DuplicateAddress returns the address of another process that uses this node's id, as last
 // reported by a peer, or "".
-func (c *Carrier) Twin() string {
+func (c *Client) DuplicateAddress() string {
 	c.duplicate.mu.Lock()
 	defer c.duplicate.mu.Unlock()
 	return c.duplicate.address

@@ -38,15 +38,15 @@ func TestAProcessIsToldThatAnotherHasItsID(t *testing.T) {
 	speak()
 	second := callAs(t, cfg, wire.PeerHello{ClusterID: "cluster", Node: 1, Incarnation: metadata.IncarnationID{2}, Address: "there:2"})
 	second.SetPeers(peers)
-	for second.Twin() == "" {
+	for second.DuplicateAddress() == "" {
 		speak()
 	}
 	second.until("held_by=here:1")
-	if first.Twin() != "" || second.Twin() != "here:1" {
-		t.Errorf("twins %q and %q, want none and here:1", first.Twin(), second.Twin())
+	if first.DuplicateAddress() != "" || second.DuplicateAddress() != "here:1" {
+		t.Errorf("twins %q and %q, want none and here:1", first.DuplicateAddress(), second.DuplicateAddress())
 	}
 	first.Close()
-	for second.Twin() != "" {
+	for second.DuplicateAddress() != "" {
 		runtime.Gosched()
 	}
 	second.Close()

@@ -45,7 +45,7 @@ func (l *lines) count(s string) int {
 
 // caller is node 1: a carrier, and what it posted.
 type caller struct {
-	*Carrier
+	*Client
 	t      testing.TB
 	log    lines
 	events chan broker.Event
@@ -68,7 +68,7 @@ func callAs(t testing.TB, cfg Config, self wire.PeerHello) *caller {
 	t.Helper()
 	c := &caller{t: t, events: make(chan broker.Event, 1<<16)}
 	var err error
-	c.Carrier, err = New(cfg, self, slog.New(slog.NewTextHandler(&c.log, nil)))
+	c.Client, err = New(cfg, self, slog.New(slog.NewTextHandler(&c.log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}

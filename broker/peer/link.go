@@ -23,24 +23,24 @@ const logRepeatInterval = time.Minute
 
 // link drives a transport.Link, the state machine of one connection to a peer, over successive sockets.
 type link struct {
-	c    *Carrier
-	to   wire.Peer
-	kind wire.Link
+	client *Client
+	peer   wire.Peer
+	kind   wire.Link
 
-	mu       sync.Mutex
-	state    *transport.Link
-	conn     net.Conn      // nil while disconnected
-	armed    clock.Instant // conn's read deadline
-	writable sync.Cond     // wakes the writer, or run before the first dial
+	mu           sync.Mutex
+	state        *transport.Link
+	conn         net.Conn      // nil while disconnected
+	readDeadline clock.Instant // conn's read deadline
+	writable     sync.Cond     // wakes the writer, or run before the first dial
 
-	// failure is the last connection error that was logged, at loggedAt. Only run uses them.
-	failure  string
-	loggedAt time.Time
+	// lastLoggedErr is the last connection error that was logged, at loggedAt. Only run uses them.
+	lastLoggedErr string
+	loggedAt      time.Time
 }
 
-func newLink(c *Carrier, to wire.Peer, kind wire.Link) *link {
+func newLink(c *Client, to wire.Peer, kind wire.Link) *link {
 	rng := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	l := &link{c: c, to: to, kind: kind, state: transport.NewLink(transport.LinkConfig(c.cfg), c.self, to, kind, rng)}
+	l := &link{client: c, peer: to, kind: kind, state: transport.NewLink(transport.LinkConfig(c.cfg), c.self, to, kind, rng)}
 	l.writable.L = &l.mu
 	return l
 }
@@ -49,22 +49,22 @@ func newLink(c *Carrier, to wire.Peer, kind wire.Link) *link {
 // instead.
 func (l *link) call(id broker.CallID, req kmsg.Request) {
 	l.mu.Lock()
-	failed := l.state.Call(id, req, l.c.now())
-	l.armDeadline()
+	failure := l.state.Call(id, req, l.client.now())
+	l.updateReadDeadline()
 	l.mu.Unlock()
-	if failed != nil {
-		l.c.post(failed)
+	if failure != nil {
+		l.client.post(failure)
 	} else {
 		l.writable.Signal()
 	}
 }
 
-// armDeadline moves the socket's read deadline earlier, to the state machine's next timeout, so that the
+// updateReadDeadline moves the socket's read deadline earlier, to the state machine's next timeout, so that the
 // reader wakes to check it. The caller holds mu.
-func (l *link) armDeadline() {
-	if at := l.state.Deadline(); l.conn != nil && at < l.armed {
-		l.armed = at
-		l.conn.SetReadDeadline(l.c.start.Add(time.Duration(at))) // if this fails, so does the read
+func (l *link) updateReadDeadline() {
+	if at := l.state.Deadline(); l.conn != nil && at < l.readDeadline {
+		l.readDeadline = at
+		l.conn.SetReadDeadline(l.client.start.Add(time.Duration(at))) // if this fails, so does the read
 	}
 }
 
@@ -77,11 +77,12 @@ func (l *link) connected() bool {
 // run keeps the link connected until ctx ends.
 func (l *link) run(ctx context.Context) {
 	// The end of ctx must wake awaitBackoff.
-	defer context.AfterFunc(ctx, func() {
+	stop := context.AfterFunc(ctx, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.writable.Signal()
-	})()
+	})
+	defer stop()
 	// When run returns, fail any calls that still wait for the first dial.
 	defer l.disconnect(transport.ErrClosed, false)
 	for l.awaitBackoff(ctx) {
@@ -89,15 +90,16 @@ func (l *link) run(ctx context.Context) {
 		err := l.connect(ctx, func() {
 			// The handshake has succeeded, so the next failure is logged afresh. Of the links to one peer,
 			// only the control link logs and watches for a duplicate node id.
-			if l.failure = ""; l.kind == wire.LinkControl {
-				l.c.log.Info("connected to peer", slog.Int("peer", int(l.to.ID)), slog.String("address", l.to.String()))
+			l.lastLoggedErr = ""
+			if l.kind == wire.LinkControl {
+				l.client.log.Info("connected to peer", slog.Int("peer", int(l.peer.ID)), slog.String("address", l.peer.String()))
 				stopWatching = l.watchDuplicate(ctx)
 			}
 		})
 		// These errors come from the peer's machine, and mean that its process has probably ended.
 		reset := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 		if ctx.Err() == nil {
-			l.report(err, l.connected())
+			l.logDisconnect(err, l.connected())
 		}
 		l.disconnect(err, reset && ctx.Err() == nil)
 		stopWatching()
@@ -108,10 +110,10 @@ func (l *link) run(ctx context.Context) {
 // that the peer is down.
 func (l *link) disconnect(cause error, reset bool) {
 	l.mu.Lock()
-	events := l.state.Disconnect(l.c.now(), cause, reset)
+	events := l.state.Disconnect(l.client.now(), cause, reset)
 	l.mu.Unlock()
 	if len(events) > 0 {
-		l.c.post(events...)
+		l.client.post(events...)
 	}
 }
 
@@ -123,13 +125,13 @@ func (l *link) awaitBackoff(ctx context.Context) bool {
 		for l.state.Deadline() == clock.Never && ctx.Err() == nil {
 			l.writable.Wait()
 		}
-		dial, _ := l.state.Expire(l.c.now()) // a link that is down cannot time out
+		dial, _ := l.state.Expire(l.client.now()) // a link that is down cannot time out
 		at := l.state.Deadline()
 		l.mu.Unlock()
 		if dial {
 			return true
 		}
-		sleep(ctx, at.Sub(l.c.now()))
+		sleep(ctx, at.Sub(l.client.now()))
 	}
 	return false
 }
@@ -141,11 +143,11 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// report logs why a connection or an attempt ended. wasUp says that the handshake had completed. Attempts
+// logDisconnect logs why a connection or an attempt ended. wasUp says that the handshake had completed. Attempts
 // that keep failing with the same error are logged once per logRepeatInterval.
-func (l *link) report(err error, wasUp bool) {
-	log := l.c.log.With(slog.Int("peer", int(l.to.ID)), slog.String("link", l.kind.String()), slog.String("address", l.to.String()), slog.Any("err", err))
-	if op := (*net.OpError)(nil); errors.As(err, &op) && op.Err != nil {
+func (l *link) logDisconnect(err error, wasUp bool) {
+	log := l.client.log.With(slog.Int("peer", int(l.peer.ID)), slog.String("link", l.kind.String()), slog.String("address", l.peer.String()), slog.Any("err", err))
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
 		err = op.Err // without the local port, which differs each time
 	}
 	switch {
@@ -155,8 +157,9 @@ func (l *link) report(err error, wasUp bool) {
 		log.Error("invalid response from peer")
 	case wasUp:
 		log.Debug("disconnected from peer")
-	case err.Error() != l.failure || time.Since(l.loggedAt) >= logRepeatInterval:
-		l.failure, l.loggedAt = err.Error(), time.Now()
+	case err.Error() != l.lastLoggedErr || time.Since(l.loggedAt) >= logRepeatInterval:
+		l.lastLoggedErr = err.Error()
+		l.loggedAt = time.Now()
 		level := slog.LevelDebug
 		if l.kind == wire.LinkControl { // one warning per peer
 			level = slog.LevelWarn

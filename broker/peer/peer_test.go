@@ -263,7 +263,7 @@ func TestSilenceEndsCallsAndTellsOfNoDeath(t *testing.T) {
 			}
 		}
 	}
-	if n := c.log.count("request to peer timed out"); n < wire.Links {
+	if n := c.log.count("request to peer timed out"); n < wire.EagerLinkCount {
 		t.Errorf("%d lines: %s", n, c.log.String())
 	}
 	for len(c.events) > 0 {
@@ -409,7 +409,7 @@ func TestWriteThatDoesNotEndBreaksTheLink(t *testing.T) {
 	c := call(t, cfg)
 	c.SetPeers([]wire.Peer{peer})
 	c.until("connected to peer")
-	l := c.find(2, wire.LinkControl)
+	l := c.findLink(2, wire.LinkControl)
 	l.mu.Lock()
 	first := l.conn
 	l.mu.Unlock()
@@ -445,11 +445,11 @@ func TestALinkThatBreaksAnswersItsCallsAndSparesTheOthers(t *testing.T) {
 	id := c.next()
 	c.Call(2, id, long)
 	<-arrived
-	control := c.find(2, wire.LinkControl)
+	control := c.findLink(2, wire.LinkControl)
 	control.mu.Lock()
 	before := control.conn
 	control.mu.Unlock()
-	fetching := c.find(2, wire.LinkFetch)
+	fetching := c.findLink(2, wire.LinkFetch)
 	fetching.mu.Lock()
 	fetching.conn.Close()
 	fetching.mu.Unlock()
@@ -479,7 +479,7 @@ func TestPeersThatAreNotNamedAreHungUp(t *testing.T) {
 		c.ask(2, req)
 	}
 	c.SetPeers([]wire.Peer{elsewhere.peer}) // it moved
-	for range wire.Links {
+	for range wire.EagerLinkCount {
 		<-closed
 	}
 	c.ask(2, heartbeat())

@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// Silence is the time after which a peer connection to an unresponsive machine is closed.
+// UnresponsiveTimeout is the time after which a peer connection to an unresponsive machine is closed.
 // It bounds both the keepalive probes of an idle connection and the retransmissions of a
 // busy one. The system defaults are minutes, which would delay reconnecting after the
 // network recovers.
-const Silence = 5 * time.Second
+const UnresponsiveTimeout = 5 * time.Second
 
-const probes = 4
+const keepAliveProbes = 4
 
 var keepAlive = net.KeepAliveConfig{
 	Enable:   true,
-	Idle:     Silence / (probes + 1),
-	Interval: Silence / (probes + 1),
-	Count:    probes,
+	Idle:     UnresponsiveTimeout / (keepAliveProbes + 1),
+	Interval: UnresponsiveTimeout / (keepAliveProbes + 1),
+	Count:    keepAliveProbes,
 }
 
 // Listen listens for other nodes.
 func Listen(addr string) (*net.TCPListener, error) {
 	cfg := net.ListenConfig{KeepAliveConfig: keepAlive, Control: func(network, addr string, c syscall.RawConn) error {
-		return tune(context.Background(), network, addr, c) // accepted connections inherit the options
+		return setUserTimeout(context.Background(), network, addr, c) // accepted connections inherit the options
 	}}
 	l, err := cfg.Listen(context.Background(), "tcp", addr)
 	if err != nil {

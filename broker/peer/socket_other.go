@@ -7,6 +7,6 @@ import (
 	"syscall"
 )
 
-// tune does nothing, because TCP_USER_TIMEOUT is specific to Linux. Only keepalive probes detect an
+// setUserTimeout does nothing, because TCP_USER_TIMEOUT is specific to Linux. Only keepalive probes detect an
 // unresponsive peer here.
-func tune(context.Context, string, string, syscall.RawConn) error { return nil }
+func setUserTimeout(context.Context, string, string, syscall.RawConn) error { return nil }

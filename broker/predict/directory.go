@@ -32,17 +32,18 @@ func dirsOf(s *telemetry.Sample) []telemetry.Dir {
 }
 
 // matchDirs gives p.dirs the order of dirs, which may have changed in a restart. The first directory keeps
-// its place, and the others are matched by key. It forgets the state of those that are offline or gone, and
+// its place, and the others are matched by key. It drops the state of those that are offline or gone, and
 // so ends their warnings.
 func (p *Predictor) matchDirs(dirs []telemetry.Dir) {
-	known := p.dirs[1:]
+	previous := p.dirs[1:]
 	p.dirs = append(make([]directory, 0, len(dirs)), p.dirs[0])
 	p.dirs[0].path = dirs[0].Path
 	for i := range dirs[1:] {
 		dir := &dirs[i+1]
 		d := directory{key: dirKey(binary.BigEndian.Uint64(dir.ID[8:]) % maxValue)}
-		if j := slices.IndexFunc(known, func(k directory) bool { return k.key == d.key }); j >= 0 && dir.Failure == "" {
-			d = known[j]
+		j := slices.IndexFunc(previous, func(old directory) bool { return old.key == d.key })
+		if j >= 0 && dir.Failure == "" {
+			d = previous[j]
 		}
 		d.path = dir.Path
 		p.dirs = append(p.dirs, d)
@@ -57,9 +58,9 @@ func (d *directory) diskName(node metadata.NodeID) string {
 	return fmt.Sprintf("the disk of %s on node %d", d.path, node)
 }
 
-func (p *Predictor) anyDir(holds func(*directory) bool) bool {
+func (p *Predictor) anyDir(predicate func(*directory) bool) bool {
 	for i := range p.dirs {
-		if holds(&p.dirs[i]) {
+		if predicate(&p.dirs[i]) {
 			return true
 		}
 	}

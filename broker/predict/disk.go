@@ -12,29 +12,30 @@ import (
 //
 // Source: Lu et al., "Perseus", FAST 2023.
 type diskDetector struct {
-	latency      latencyTracker
-	bytes        int64 // cumulative bytes appended, at the end of the last window
-	peersPercent int64 // the peers' median latency in percent of their baselines, or 0
-	trigger      Trigger
-	// trigger fires on a lasting slowdown. slow fires on a large one after only slowHold windows.
-	slow Trigger
+	latency       latencyTracker
+	appendedBytes int64 // cumulative bytes appended, at the end of the last window
+	peersPercent  int64 // the peers' median latency in percent of their baselines, or 0
+	trigger       Trigger
+	// trigger fires on a lasting slowdown. severeTrigger fires on a large one after only severeHoldWindows windows.
+	severeTrigger Trigger
 }
 
 const (
 	// DefaultSlowDiskPercent is the default level of Predictor.SlowDisk. It leaves room for noise
 	// below a tenfold slowdown.
 	DefaultSlowDiskPercent = 800
-	// slowHold is the number of slow windows after which slow fires. With the partial window in which the
-	// slowdown begins, that takes up to five windows.
-	slowHold = 4
+	// severeHoldWindows is the number of slow windows after which severeTrigger fires. With the partial
+	// window in which the slowdown begins, that takes up to five windows.
+	severeHoldWindows = 4
 )
 
 // observe updates both triggers and returns the window's score: the commit latency in percent of its
 // baseline, divided by the slowdown that the peers share. It returns NoScore if the window gave no
 // measurement.
 func (d *diskDetector) observe(w window, disk *telemetry.Dir, peers []Summary, t Threshold, slowLevel int64) int64 {
-	score, load := int64(NoScore), w.perSecond(disk.AppendBytes-d.bytes)
-	d.bytes = disk.AppendBytes
+	score := int64(NoScore)
+	load := w.perSecond(disk.AppendBytes - d.appendedBytes)
+	d.appendedBytes = disk.AppendBytes
 	if d.latency.observe(w, disk.Commits.Count, disk.Commits.SumMicros, load) {
 		percents := make([]int64, 0, 8)
 		for _, peer := range peers {
@@ -43,10 +44,10 @@ func (d *diskDetector) observe(w window, disk *telemetry.Dir, peers []Summary, t
 			}
 		}
 		d.peersPercent = lowerMedian(percents)
-		score = discount(d.latency.percent, d.peersPercent)
+		score = relativeToPeers(d.latency.percent, d.peersPercent)
 	}
 	d.trigger.Observe(score, t)
-	d.slow.Observe(score, Threshold{Level: slowLevel, Hold: slowHold})
+	d.severeTrigger.Observe(score, Threshold{Level: slowLevel, Hold: severeHoldWindows})
 	return score
 }
 
@@ -61,14 +62,18 @@ func (d *directory) describeLatency(node metadata.NodeID) []Forecast {
 func (d *directory) latencyForecast(node metadata.NodeID, t *Trigger) Forecast {
 	latency := &d.disk.latency
 	f := Forecast{
-		Kind: SlowDisk, Node: node, LogDir: d.path, Firing: t.firing, ETAMillis: -1,
-		Cause:    d.diskName(node) + " " + latency.verdict(),
-		NextStep: fmt.Sprintf("check the device, its I/O limits and other processes that use it; before replacing it, run `pawl cluster drain %d`", node),
-		Evidence: latency.evidence(d.disk.peersPercent),
+		Kind:      SlowDisk,
+		Node:      node,
+		LogDir:    d.path,
+		Firing:    t.firing,
+		ETAMillis: -1,
+		Cause:     d.diskName(node) + " " + latency.describeSlowdown(),
+		NextStep:  fmt.Sprintf("check the device, its I/O limits and other processes that use it; before replacing it, run `pawl cluster drain %d`", node),
+		Evidence:  latency.evidence(d.disk.peersPercent),
 	}
 	// The trigger still fires, but the latest window was normal.
 	if t.recovering && latency.percent <= abnormalPercent {
-		f.recovered("a disk was slow", d.diskName(node)+" has recovered from a slowdown")
+		f.markRecovered("a disk was slow", d.diskName(node)+" has recovered from a slowdown")
 	}
 	return f
 }

@@ -66,9 +66,11 @@ type Evidence struct {
 	Value string `json:"value"`
 }
 
-// recovered rewords a warning whose cause has gone but whose trigger has not resolved yet.
-func (f *Forecast) recovered(headline, cause string) {
-	f.Headline, f.Cause, f.NextStep = headline, cause, "none; the warning ends unless the problem returns"
+// markRecovered rewords a warning whose cause has gone but whose trigger has not resolved yet.
+func (f *Forecast) markRecovered(headline, cause string) {
+	f.Headline = headline
+	f.Cause = cause
+	f.NextStep = "none; the warning ends unless the problem returns"
 }
 
 func etaMillis(windows int64, window time.Duration) int64 {
@@ -80,7 +82,8 @@ func etaMillis(windows int64, window time.Duration) int64 {
 
 // formatWindows formats a number of windows as a duration, rounded up to whole seconds.
 func formatWindows(windows int64, window time.Duration) string {
-	switch seconds := (windows*window.Milliseconds() + 999) / 1000; {
+	seconds := (windows*window.Milliseconds() + 999) / 1000
+	switch {
 	case seconds < 120:
 		return fmt.Sprintf("%d s", seconds)
 	case seconds < 120*60:

@@ -11,9 +11,9 @@
 //   - A baseline is the usual latency of a disk or link at a given throughput, learned from the node's own
 //     history. A percent is a latency relative to its baseline, so 100 is normal.
 //   - An eta is the number of windows until a forecast failure, or Never.
-//   - A rate is an amount per window, in fixed point: the constant unit stands for 1. It is not used for
+//   - A rate is an amount per window, in fixed point: fixedPointOne stands for 1. It is not used for
 //     forecasts during its warmup, which is its first few windows.
-//   - A memory, such as slowMemory, is the time constant of a moving average, in windows.
+//   - The time constants of moving averages are in windows.
 //
 // docs/prediction.md has the models.
 package predict
@@ -54,7 +54,7 @@ type Commit struct {
 	Offset       int64
 }
 
-// Summary is what a node tells its peers, so that they can tell a local slowdown from a general one. Each
+// Summary is what a node sends its peers, so that they can tell a local slowdown from a general one. Each
 // value is a latency in percent of the node's baseline, or 0 if there is no recent measurement.
 type Summary struct {
 	Node     metadata.NodeID `json:"node"`
@@ -64,9 +64,9 @@ type Summary struct {
 
 // Predictor runs all detectors of one node.
 type Predictor struct {
-	cfg      Config
-	started  bool          // Observe has ended a window
-	observed time.Duration // uptime at the start of the current window
+	cfg         Config
+	started     bool          // Observe has ended a window
+	windowStart time.Duration // uptime at the start of the current window
 
 	dirs     []directory // at least one; as in Sample.Dirs after the first Observe
 	space    spaceForecaster
@@ -75,15 +75,15 @@ type Predictor struct {
 	ioErrors incidentDetector
 	crashes  incidentDetector
 
-	slowLevel  int64         // the score from which SlowDisk reports a disk
-	errorCount int64         // cumulative I/O and corruption errors at the end of the last window
-	burstEnd   time.Duration // uptime from which an I/O error is a new incident
-	scores     Scores
+	slowDiskPercent int64         // the score from which SlowDisk reports a disk
+	errorCount      int64         // cumulative I/O and corruption errors at the end of the last window
+	burstEnd        time.Duration // uptime from which an I/O error is a new incident
+	scores          Scores
 }
 
 // New returns a Predictor without history.
 func New(cfg Config) *Predictor {
-	p := &Predictor{cfg: cfg, dirs: make([]directory, 1), slowLevel: DefaultSlowDiskPercent}
+	p := &Predictor{cfg: cfg, dirs: make([]directory, 1), slowDiskPercent: DefaultSlowDiskPercent}
 	for kind := range p.scores {
 		p.scores[kind] = NoScore
 	}
@@ -94,7 +94,7 @@ func New(cfg Config) *Predictor {
 func (p *Predictor) SetThresholds(t Thresholds) { p.cfg.Thresholds = t }
 
 // SetSlowDiskPercent replaces the level of SlowDisk from the next window on.
-func (p *Predictor) SetSlowDiskPercent(percent int64) { p.slowLevel = percent }
+func (p *Predictor) SetSlowDiskPercent(percent int64) { p.slowDiskPercent = percent }
 
 // SetDiskFull updates the disk space forecast between two windows with whether the disk is full. It reports
 // whether the forecast has changed. It is for a node with one data directory; see SetFullDirs.
@@ -108,7 +108,9 @@ func (p *Predictor) SetFullDirs(s *telemetry.Sample) (changed bool) {
 		return p.SetDiskFull(s.Disk.Full)
 	}
 	for i := range min(len(s.Dirs), len(p.dirs)) {
-		changed = p.dirs[i].space.setFull(s.Dirs[i].Full) || changed
+		if dirChanged := p.dirs[i].space.setFull(s.Dirs[i].Full); dirChanged {
+			changed = true
+		}
 	}
 	return changed
 }
@@ -116,39 +118,48 @@ func (p *Predictor) SetFullDirs(s *telemetry.Sample) (changed bool) {
 // Due reports whether a window has ended. It tolerates jitter in the caller's timer. A window may be up to
 // 1/32 short.
 func (p *Predictor) Due(uptime time.Duration) bool {
-	return !p.started || uptime-p.observed >= p.cfg.Window-p.cfg.Window/32
+	return !p.started || uptime-p.windowStart >= p.cfg.Window-p.cfg.Window/32
 }
 
 // Observe ends the current window. It does nothing unless that is Due.
 func (p *Predictor) Observe(in Input) {
-	s, t := in.Sample, &p.cfg.Thresholds
-	if !p.Due(s.Uptime) {
+	sample := in.Sample
+	thresholds := &p.cfg.Thresholds
+	if !p.Due(sample.Uptime) {
 		return
 	}
-	w := window{nominal: p.cfg.Window, elapsed: max(s.Uptime-p.observed, 1), wallMillis: s.WallMillis, first: !p.started}
-	p.started, p.observed = true, s.Uptime
+	w := window{
+		nominal:    p.cfg.Window,
+		elapsed:    max(sample.Uptime-p.windowStart, 1),
+		wallMillis: sample.WallMillis,
+		isFirst:    !p.started,
+	}
+	p.started = true
+	p.windowStart = sample.Uptime
 
-	// New errors are one incident, together with all that follow within errorBurst windows.
-	errorCount := s.Disk.IOErrors + s.Disk.CorruptionErrors
-	if errorCount > p.errorCount && s.Uptime >= p.burstEnd {
-		p.burstEnd = s.Uptime + errorBurst*p.cfg.Window
+	// New errors are one incident, together with all that follow within errorBurstWindows windows.
+	errorCount := sample.Disk.IOErrors + sample.Disk.CorruptionErrors
+	if errorCount > p.errorCount && sample.Uptime >= p.burstEnd {
+		p.burstEnd = sample.Uptime + errorBurstWindows*p.cfg.Window
 		p.ioErrors.add()
 	}
 	p.errorCount = errorCount
-	dirs := dirsOf(s)
+
+	dirs := dirsOf(sample)
 	p.matchDirs(dirs)
-	p.scores[DiskFull] = p.space.observe(w, s.Partitions, dirs, p.dirs, t[DiskFull])
-	p.scores[RetentionLoss] = p.lag.observe(w, s, in.Commits, t[RetentionLoss])
+	p.scores[DiskFull] = p.space.observe(w, sample.Partitions, dirs, p.dirs, thresholds[DiskFull])
+	p.scores[RetentionLoss] = p.lag.observe(w, sample, in.Commits, thresholds[RetentionLoss])
 	// The score is that of the slowest directory that is online.
 	p.scores[SlowDisk] = NoScore
 	for i := range dirs {
 		if dirs[i].Failure == "" {
-			p.scores[SlowDisk] = max(p.scores[SlowDisk], p.dirs[i].disk.observe(w, &dirs[i], in.Peers, t[SlowDisk], p.slowLevel))
+			score := p.dirs[i].disk.observe(w, &dirs[i], in.Peers, thresholds[SlowDisk], p.slowDiskPercent)
+			p.scores[SlowDisk] = max(p.scores[SlowDisk], score)
 		}
 	}
-	p.scores[SlowLink] = p.links.observe(w, p.cfg.Node, in, t[SlowLink])
-	p.scores[IOErrors] = p.ioErrors.observe(t[IOErrors])
-	p.scores[Restarts] = p.crashes.observe(t[Restarts])
+	p.scores[SlowLink] = p.links.observe(w, p.cfg.Node, in, thresholds[SlowLink])
+	p.scores[IOErrors] = p.ioErrors.observe(thresholds[IOErrors])
+	p.scores[Restarts] = p.crashes.observe(thresholds[Restarts])
 }
 
 // Crashed records that the previous process did not shut down cleanly.
@@ -157,7 +168,7 @@ func (p *Predictor) Crashed() { p.crashes.add() }
 // Scores returns the scores of the last window.
 func (p *Predictor) Scores() Scores { return p.scores }
 
-// Summary returns what the node tells its peers.
+// Summary returns what the node sends its peers.
 func (p *Predictor) Summary() Summary {
 	var percents []int64
 	for i := range p.dirs {
@@ -165,20 +176,24 @@ func (p *Predictor) Summary() Summary {
 			percents = append(percents, percent)
 		}
 	}
-	return Summary{Node: p.cfg.Node, Disk: lowerMedian(percents), BestLink: p.links.best}
+	return Summary{Node: p.cfg.Node, Disk: lowerMedian(percents), BestLink: p.links.bestPercent}
 }
 
 // Firing reports whether there is a warning of a kind.
 func (p *Predictor) Firing(kind Kind) bool {
-	return [Kinds]bool{
-		DiskFull: p.anyDir(func(d *directory) bool { return d.space.trigger.firing }), RetentionLoss: p.lag.firing,
-		SlowDisk: p.anyDir(func(d *directory) bool { return d.disk.trigger.firing }), SlowLink: p.links.anyLink.firing,
-		IOErrors: p.ioErrors.trigger.firing, Restarts: p.crashes.trigger.firing,
-	}[kind]
+	firing := [Kinds]bool{
+		DiskFull:      p.anyDir(func(d *directory) bool { return d.space.trigger.firing }),
+		RetentionLoss: p.lag.anyFiring,
+		SlowDisk:      p.anyDir(func(d *directory) bool { return d.disk.trigger.firing }),
+		SlowLink:      p.links.anyLink.firing,
+		IOErrors:      p.ioErrors.trigger.firing,
+		Restarts:      p.crashes.trigger.firing,
+	}
+	return firing[kind]
 }
 
 // SlowDisk reports whether the disk has been many times slower than expected for a few windows.
-// That is a measurement and no prediction: the slowdown may be brief, so it does not count as Degraded.
+// That is a measurement, not a prediction: the slowdown may be brief, so it does not count as Degraded.
 func (p *Predictor) SlowDisk() (Forecast, bool) {
 	if slow := p.SlowDisks(); len(slow) > 0 {
 		return slow[0], true
@@ -189,8 +204,8 @@ func (p *Predictor) SlowDisk() (Forecast, bool) {
 // SlowDisks is like SlowDisk, with a forecast for each slow data directory.
 func (p *Predictor) SlowDisks() (slow []Forecast) {
 	for i := range p.dirs {
-		if d := &p.dirs[i]; d.disk.slow.firing {
-			slow = append(slow, d.latencyForecast(p.cfg.Node, &d.disk.slow))
+		if d := &p.dirs[i]; d.disk.severeTrigger.firing {
+			slow = append(slow, d.latencyForecast(p.cfg.Node, &d.disk.severeTrigger))
 		}
 	}
 	return slow
@@ -199,7 +214,8 @@ func (p *Predictor) SlowDisks() (slow []Forecast) {
 // Degraded reports whether another node would be a better leader. A single slow link
 // does not count, because either end may be at fault.
 func (p *Predictor) Degraded() bool {
-	return p.Firing(SlowDisk) || p.Firing(IOErrors) || p.Firing(Restarts) || p.Firing(SlowLink) && p.links.allLinks.firing
+	allLinksSlow := p.Firing(SlowLink) && p.links.allLinks.firing
+	return p.Firing(SlowDisk) || p.Firing(IOErrors) || p.Firing(Restarts) || allLinksSlow
 }
 
 // Forecasts returns what each detector has found, whether or not it is firing.

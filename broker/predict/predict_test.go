@@ -46,7 +46,7 @@ func TestBaselineAndWarningSurviveRestarts(t *testing.T) {
 		t.Fatalf("warnings: %+v", w)
 	}
 	n = n.restart(t)
-	n.run(maxUnmeasured, func() {})
+	n.run(maxUnmeasuredWindows, func() {})
 	n.expect(t, SlowDisk, true)
 	n.run(100, func() {})
 	n.expect(t, SlowDisk, false)
@@ -132,7 +132,7 @@ func TestExpiryFollowsTheWriteHistory(t *testing.T) {
 	for i := range int64(301) {
 		h.add(10 + 20*(i/201)) // the load tripled 100 windows ago
 	}
-	m := logModel{size: 4000, rate: 30 * unit, oldestAge: 200, maxAge: 200, maxSize: -1, history: &h}
+	m := logModel{size: 4000, rate: 30 * fixedPointOne, oldestAge: 200, maxAge: 200, maxSize: -1, history: &h}
 	if got := m.sizeAt(50); got != 5000 {
 		t.Errorf("size %d, want 5000", got)
 	}
@@ -187,14 +187,14 @@ func TestIncidents(t *testing.T) {
 
 func TestStateIsBounded(t *testing.T) {
 	n := newTestNode(1)
-	for range 2 * historyPoints * historyStep {
+	for range 2 * historyPoints * historyStepWindows {
 		n.space.history.add(maxValue)
 	}
 	for i := range 2 * maxSavedLogs {
-		n.space.log(logKey(maxValue - i)).rate = rate{maxValue, maxValue, slowMemory}
-		if l := n.links.link(metadata.NodeID(i)); l != nil {
+		n.space.ensureLogRate(logKey(maxValue - i)).rate = rate{maxValue, maxValue, slowTimeConstant}
+		if l := n.links.ensureLink(metadata.NodeID(i)); l != nil {
 			for class := range l.baseline {
-				l.baseline[class].micros, l.baseline[class].count = maxValue, baselineMemory
+				l.baseline[class].micros, l.baseline[class].count = maxValue, baselineTimeConstant
 			}
 		}
 	}
@@ -218,7 +218,7 @@ func FuzzState(f *testing.F) {
 		write := n.addLog(a, b)
 		n.sample.Disk.TotalBytes, n.sample.Partitions[0].OldestMillis = 1<<40, b
 		n.in.Commits, n.in.Peers = []Commit{{Topic: "orders", Offset: a}}, []Summary{{2, a, b}, {3, b, a}}
-		for i := range int64(2 * warmup) {
+		for i := range int64(2 * warmupWindows) {
 			write()
 			n.in.Pings = []Ping{{2, i, i * a}}
 			n.commit(1, a, b)

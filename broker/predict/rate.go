@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// unit is 1 in fixed-point values.
-	unit = 1 << 16
+	// fixedPointOne is 1 in fixed-point values.
+	fixedPointOne = 1 << 16
 	// maxValue bounds intermediate results, so that a few can be added without overflow.
 	maxValue = 1 << 60
 )
@@ -39,50 +39,50 @@ func lowerMedian(values []int64) int64 {
 type window struct {
 	nominal, elapsed time.Duration // the configured length and the actual one
 	wallMillis       int64         // at its end
-	first            bool          // of this process, so counters have no previous value
+	isFirst          bool          // of this process, so counters have no previous value
 }
 
 // perWindow converts the increase of a counter to a fixed-point rate per nominal window.
 func (w window) perWindow(delta int64) int64 {
-	return mulDiv(delta, unit*int64(w.nominal), int64(w.elapsed))
+	return mulDiv(delta, fixedPointOne*int64(w.nominal), int64(w.elapsed))
 }
 
 func (w window) perSecond(delta int64) int64 {
 	return mulDiv(delta, int64(time.Second), int64(w.elapsed))
 }
 
-// windows converts milliseconds to nominal windows.
-func (w window) windows(millis int64) int64 {
+// toWindows converts milliseconds to nominal windows.
+func (w window) toWindows(millis int64) int64 {
 	return mulDiv(millis, int64(time.Millisecond), int64(w.nominal))
 }
 
 // perSecond converts a fixed-point rate per window to a whole number per second.
 func perSecond(rate int64, window time.Duration) int64 {
-	return mulDiv(rate, int64(time.Second), unit*int64(window))
+	return mulDiv(rate, int64(time.Second), fixedPointOne*int64(window))
 }
 
 // The time constants of a rate and the observations that it needs, in windows.
 const (
-	fastMemory = 20
-	slowMemory = 120
-	warmup     = 10
+	fastTimeConstant = 20
+	slowTimeConstant = 120
+	warmupWindows    = 10
 )
 
 // rate has two exponential moving averages of a fixed-point rate per window, with the time constants
-// fastMemory and slowMemory. count is the number of observations, up to slowMemory. Until it reaches an
+// fastTimeConstant and slowTimeConstant. count is the number of observations, up to slowTimeConstant. Until it reaches an
 // average's time constant, that average is the plain mean.
 type rate struct{ fast, slow, count int64 }
 
 func (r *rate) observe(value int64) {
-	r.count = min(r.count+1, slowMemory)
-	r.fast += (value - r.fast) / min(r.count, fastMemory)
+	r.count = min(r.count+1, slowTimeConstant)
+	r.fast += (value - r.fast) / min(r.count, fastTimeConstant)
 	r.slow += (value - r.slow) / r.count
 }
 
 // sustained returns the rate to extrapolate: the slow average, but at most twice the fast one, which falls
 // sooner when a burst has ended. It is 0 during the warmup, and never negative.
 func (r *rate) sustained() int64 {
-	if r.count < warmup {
+	if r.count < warmupWindows {
 		return 0
 	}
 	return max(0, min(r.slow, 2*r.fast))
@@ -94,15 +94,17 @@ const blockWindows = 10
 // steadyRate is a rate that does not extrapolate a single step, such as a copied file.
 type steadyRate struct {
 	rate
-	blocks  [3]int64 // the mean rates of the latest blocks
-	partial rate     // of the current block
+	blocks       [3]int64 // the mean rates of the latest blocks
+	currentBlock rate     // of the current block
 }
 
 func (r *steadyRate) observe(value int64) {
 	r.rate.observe(value)
 	// When the current block is full, its mean replaces the oldest block.
-	if r.partial.observe(value); r.partial.count == blockWindows {
-		r.blocks, r.partial = [...]int64{r.blocks[1], r.blocks[2], r.partial.slow}, rate{}
+	r.currentBlock.observe(value)
+	if r.currentBlock.count == blockWindows {
+		r.blocks = [...]int64{r.blocks[1], r.blocks[2], r.currentBlock.slow}
+		r.currentBlock = rate{}
 	}
 }
 

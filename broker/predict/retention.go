@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// horizon is how far forecasts look, in windows: 30 days by default.
-	horizon = 30 * 24 * 60
+	// horizonWindows is how far forecasts look, in windows: 30 days by default.
+	horizonWindows = 30 * 24 * 60
 	// Never is the score of a forecast that finds no failure within the horizon.
 	Never = 1 << 40
 )
@@ -26,11 +26,11 @@ type logModel struct {
 func newLogModel(w window, p *telemetry.Partition, size, rate int64) logModel {
 	m := logModel{size: size, rate: rate, maxAge: -1, maxSize: -1}
 	if p.RetentionMillis >= 0 {
-		m.maxAge = w.windows(p.RetentionMillis)
+		m.maxAge = w.toWindows(p.RetentionMillis)
 	}
 	if p.OldestMillis > 0 && p.NewestMillis > 0 {
-		m.newestAge = max(w.windows(w.wallMillis-p.NewestMillis), 0)
-		m.oldestAge = max(w.windows(w.wallMillis-p.OldestMillis), m.newestAge)
+		m.newestAge = max(w.toWindows(w.wallMillis-p.NewestMillis), 0)
+		m.oldestAge = max(w.toWindows(w.wallMillis-p.OldestMillis), m.newestAge)
 	}
 	return m
 }
@@ -38,21 +38,22 @@ func newLogModel(w window, p *telemetry.Partition, size, rate int64) logModel {
 // sizeAt returns the size after t windows: the present records that will not have expired, plus the new ones,
 // within the size limit.
 func (m *logModel) sizeAt(t int64) int64 {
-	kept, growing := m.size, t
+	kept := m.size
+	growthWindows := t
 	if m.maxAge >= 0 {
-		kept -= m.olderThan(m.maxAge - t)
-		growing = min(t, m.maxAge) // after that, new records expire as fast as they arrive
+		kept -= m.sizeOlderThan(m.maxAge - t)
+		growthWindows = min(t, m.maxAge) // after that, new records expire as fast as they arrive
 	}
-	size := kept + mulDiv(m.rate, growing, unit)
+	size := kept + mulDiv(m.rate, growthWindows, fixedPointOne)
 	if m.maxSize >= 0 {
 		return min(size, m.maxSize)
 	}
 	return size
 }
 
-// olderThan estimates how much of the log exceeds an age. It assumes that the log was
+// sizeOlderThan estimates how much of the log exceeds an age. It assumes that the log was
 // written in step with the node's others or, without their history, evenly.
-func (m *logModel) olderThan(age int64) int64 {
+func (m *logModel) sizeOlderThan(age int64) int64 {
 	switch {
 	case age >= m.oldestAge:
 		return 0
@@ -61,21 +62,26 @@ func (m *logModel) olderThan(age int64) int64 {
 	case m.history.covers(m.oldestAge):
 		// Of all that the node wrote during this log's span of ages, take the share that is older than age.
 		before := m.history.totalAt(m.oldestAge)
-		if all := m.history.totalAt(m.newestAge) - before; all > 0 {
-			return mulDiv(m.size, min(max(m.history.totalAt(age)-before, 0), all), all)
+		if total := m.history.totalAt(m.newestAge) - before; total > 0 {
+			older := min(max(m.history.totalAt(age)-before, 0), total)
+			return mulDiv(m.size, older, total)
 		}
 	}
 	return mulDiv(m.size, m.oldestAge-age, m.oldestAge-m.newestAge+1)
 }
 
-// firstWindow returns the first number of windows from now at which a condition holds, or Never. The
+// firstWindowWhere returns the first number of windows from now at which a condition holds, or Never. The
 // condition need not last, so the search probes at doubling distances, and bisects the first interval at
 // whose end it holds.
-func firstWindow(holds func(t int64) bool) int64 {
-	for from, to := int64(0), int64(8); from <= horizon; from, to = to+1, min(2*to, horizon) {
+func firstWindowWhere(holds func(t int64) bool) int64 {
+	from, to := int64(0), int64(8)
+	for from <= horizonWindows {
 		if holds(to) {
-			return from + int64(sort.Search(int(to-from), func(i int) bool { return holds(from + int64(i)) }))
+			offset := sort.Search(int(to-from), func(i int) bool { return holds(from + int64(i)) })
+			return from + int64(offset)
 		}
+		from = to + 1
+		to = min(2*to, horizonWindows)
 	}
 	return Never
 }

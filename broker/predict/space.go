@@ -30,10 +30,10 @@ type spaceForecaster struct {
 
 // dirSpace is the forecast of one directory.
 type dirSpace struct {
-	// other is the growth of everything but the tracked logs: compacted logs and other files.
-	other   steadyRate
-	trigger Trigger
-	full    bool // the disk is full now; setFull updates this between windows
+	// otherGrowth is the growth of everything but the tracked logs: compacted logs and other files.
+	otherGrowth steadyRate
+	trigger     Trigger
+	full        bool // the disk is full now; setFull updates this between windows
 
 	// The latest measurement. totalBytes is 0 before the first.
 	otherBytes, totalBytes   int64
@@ -42,7 +42,7 @@ type dirSpace struct {
 	// The latest forecast. eta is the windows until the disk is full, usableBytes the free space above the
 	// reserve, and writeRate the sum of the rates of the tracked logs.
 	eta, usableBytes, writeRate int64
-	growthBytes                 int64 // the net growth during the next span() windows
+	growthBytes                 int64 // the net growth during the next forecastWindows()
 	wasFull                     bool  // full at the time of the forecast
 	fastestTopic                string
 }
@@ -53,26 +53,31 @@ type dirLogs struct {
 	size, writeRate int64 // sums over models
 
 	// topic is that of the last log added, and fastestTopic the one that grows most so far. topicGrowth and
-	// mostGrowth are the bytes that each will gain in the next slowMemory windows.
-	topic, fastestTopic     string
-	topicGrowth, mostGrowth int64
+	// fastestGrowth are the bytes that each will gain in the next slowTimeConstant windows.
+	topic, fastestTopic        string
+	topicGrowth, fastestGrowth int64
 }
 
 // add includes a log and updates the fastest growing topic. Logs must be added in topic order.
 func (l *dirLogs) add(topic string, m logModel) {
-	l.models, l.writeRate, l.size = append(l.models, m), min(l.writeRate+m.rate, maxValue), l.size+m.size
+	l.models = append(l.models, m)
+	l.writeRate = min(l.writeRate+m.rate, maxValue)
+	l.size += m.size
 	if topic != l.topic {
-		l.topic, l.topicGrowth = topic, 0
+		l.topic = topic
+		l.topicGrowth = 0
 	}
-	if l.topicGrowth += m.sizeAt(slowMemory) - m.size; l.topicGrowth > l.mostGrowth {
-		l.fastestTopic, l.mostGrowth = topic, l.topicGrowth
+	l.topicGrowth += m.sizeAt(slowTimeConstant) - m.size
+	if l.topicGrowth > l.fastestGrowth {
+		l.fastestTopic = topic
+		l.fastestGrowth = l.topicGrowth
 	}
 }
 
 // logKey abbreviates a topic id, which is random, and a partition index.
 type logKey int64
 
-func keyOf(p *telemetry.Partition) logKey {
+func logKeyOf(p *telemetry.Partition) logKey {
 	return logKey((binary.BigEndian.Uint64(p.TopicID[8:]) ^ uint64(p.Index)<<32) % maxValue)
 }
 
@@ -80,7 +85,7 @@ func keyOf(p *telemetry.Partition) logKey {
 type logRate struct {
 	rate
 	appendedBytes int64 // cumulative
-	round         int64 // in which the log was last seen; 0 if it was restored
+	lastSeenRound int64 // in which the log was last seen; 0 if it was restored
 }
 
 // observe updates the forecast and the trigger of each directory; states[i] is the state of dirs[i]. It
@@ -88,66 +93,75 @@ type logRate struct {
 // directory's space is known, which a TotalBytes of 0 indicates.
 func (f *spaceForecaster) observe(w window, partitions []telemetry.Partition, dirs []telemetry.Dir, states []directory, t Threshold) int64 {
 	var logs []dirLogs
-	if slices.ContainsFunc(dirs, func(d telemetry.Dir) bool { return d.TotalBytes > 0 }) {
+	if slices.ContainsFunc(dirs, func(space telemetry.Dir) bool { return space.TotalBytes > 0 }) {
 		logs = f.measureLogs(w, partitions, len(dirs))
 	}
-	score, wasMoving := int64(NoScore), f.moving
+	score := int64(NoScore)
+	wasMoving := f.moving
 	f.moving = false
 	for i := range dirs {
-		dir, d := &dirs[i], &states[i].space
-		d.eta, d.full, d.wasFull = NoScore, dir.Full, dir.Full
-		f.moving = f.moving || dir.FutureReplicas > 0
+		dir := &dirs[i]
+		space := &states[i].space
+		space.eta = NoScore
+		space.full = dir.Full
+		space.wasFull = dir.Full
+		if dir.FutureReplicas > 0 {
+			f.moving = true
+		}
 		if dir.TotalBytes > 0 {
-			d.measure(w, dir, &logs[i], wasMoving)
-			d.eta = firstWindow(func(t int64) bool { return d.growth(logs[i].models, t) >= d.usableBytes })
-			d.growthBytes = d.growth(logs[i].models, d.span())
-			if score == NoScore || d.eta < score {
-				score = d.eta
+			space.measure(w, dir, &logs[i], wasMoving)
+			space.eta = firstWindowWhere(func(t int64) bool { return space.growthAfter(logs[i].models, t) >= space.usableBytes })
+			space.growthBytes = space.growthAfter(logs[i].models, space.forecastWindows())
+			if score == NoScore || space.eta < score {
+				score = space.eta
 			}
 		}
-		d.trigger.Observe(d.eta, t)
+		space.trigger.Observe(space.eta, t)
 	}
 	return score
 }
 
 func (d *dirSpace) setFull(full bool) (changed bool) {
-	changed, d.full = d.full != full, full
+	changed = d.full != full
+	d.full = full
 	return changed
 }
 
-// span is the number of windows that the latest forecast covers.
-func (d *dirSpace) span() int64 { return max(min(d.eta, horizon), 1) }
+// forecastWindows is the number of windows that the latest forecast covers.
+func (d *dirSpace) forecastWindows() int64 { return max(min(d.eta, horizonWindows), 1) }
 
 // minTrackedBytes keeps nearly empty logs from costing memory. They count as other files.
 const minTrackedBytes = 256
 
 // measureLogs updates the write rates and the write history, and returns the tracked logs of each directory.
-func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition, dirs int) []dirLogs {
+func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition, dirCount int) []dirLogs {
 	f.round++
-	logs, written := make([]dirLogs, dirs), int64(0)
+	logs := make([]dirLogs, dirCount)
+	written := int64(0)
 	for i := range partitions {
 		p := &partitions[i]
 		if p.Compacted || max(p.SizeBytes, p.AppendedBytes) < minTrackedBytes {
 			continue
 		}
-		rate, bytes := f.appended(w, p)
-		m := diskModel(w, p, rate)
+		rate, bytes := f.observeAppends(w, p)
+		model := diskModel(w, p, rate)
 		// Every model uses the history, but only the logs with a time limit add to it.
-		if m.history = &f.history; m.maxAge >= 0 {
+		model.history = &f.history
+		if model.maxAge >= 0 {
 			written += bytes
 		}
-		logs[p.Dir].add(p.Topic, m)
+		logs[p.Dir].add(p.Topic, model)
 	}
 	f.history.add(written)
-	// Forget the logs that are gone, except in the first windows after a start. A log whose rate was restored
+	// Drop the logs that are gone, except in the first windows after a start. A log whose rate was restored
 	// from the saved state may not be open yet.
-	if f.round > warmup {
-		maps.DeleteFunc(f.logs, func(_ logKey, l *logRate) bool { return l.round != f.round })
+	if f.round > warmupWindows {
+		maps.DeleteFunc(f.logs, func(_ logKey, l *logRate) bool { return l.lastSeenRound != f.round })
 	}
 	return logs
 }
 
-// measure takes the space of a directory. wasMoving says whether any replica of the node was
+// measure records the space of a directory. wasMoving says whether any replica of the node was
 // moving when the window began.
 func (d *dirSpace) measure(w window, dir *telemetry.Dir, logs *dirLogs, wasMoving bool) {
 	// The size of the other files is the total less the free space and the tracked logs. Only its changes
@@ -158,30 +172,37 @@ func (d *dirSpace) measure(w window, dir *telemetry.Dir, logs *dirLogs, wasMovin
 	enlarged := dir.TotalBytes-d.totalBytes > d.totalBytes/4
 	// The copy of a moving replica and its leftover original are not growth that continues. So skip a window
 	// in which a replica was moving here (a future replica), or one has finished moving away.
-	moved := dir.FutureReplicas+d.futureReplicas > 0 || wasMoving && dir.Replicas < d.replicas
-	if d.totalBytes > 0 && !enlarged && !moved {
-		d.other.observe(w.perWindow(otherBytes - d.otherBytes))
+	hasFutureReplicas := dir.FutureReplicas+d.futureReplicas > 0
+	movedAway := wasMoving && dir.Replicas < d.replicas
+	if d.totalBytes > 0 && !enlarged && !hasFutureReplicas && !movedAway {
+		d.otherGrowth.observe(w.perWindow(otherBytes - d.otherBytes))
 	}
-	d.otherBytes, d.totalBytes, d.replicas, d.futureReplicas = otherBytes, dir.TotalBytes, dir.Replicas, dir.FutureReplicas
-	d.writeRate, d.fastestTopic, d.usableBytes = logs.writeRate, logs.fastestTopic, max(dir.FreeBytes-dir.ReserveBytes, 0)
+	d.otherBytes = otherBytes
+	d.totalBytes = dir.TotalBytes
+	d.replicas = dir.Replicas
+	d.futureReplicas = dir.FutureReplicas
+	d.writeRate = logs.writeRate
+	d.fastestTopic = logs.fastestTopic
+	d.usableBytes = max(dir.FreeBytes-dir.ReserveBytes, 0)
 	if dir.Full { // it takes no writes until it has more space than the reserve
 		d.usableBytes = 0
 	}
 }
 
-// appended returns the rate at which a log is written, and the bytes of this window.
-func (f *spaceForecaster) appended(w window, p *telemetry.Partition) (rate, bytes int64) {
-	l := f.log(keyOf(p))
+// observeAppends returns the rate at which a log is written, and the bytes of this window.
+func (f *spaceForecaster) observeAppends(w window, p *telemetry.Partition) (rate, bytes int64) {
+	l := f.ensureLogRate(logKeyOf(p))
 	// The counter needs a previous value from this process. It restarts when the partition is reopened.
-	if l.round > 0 && p.AppendedBytes >= l.appendedBytes {
+	if l.lastSeenRound > 0 && p.AppendedBytes >= l.appendedBytes {
 		bytes = p.AppendedBytes - l.appendedBytes
 		l.observe(w.perWindow(bytes))
 	}
-	l.appendedBytes, l.round = p.AppendedBytes, f.round
+	l.appendedBytes = p.AppendedBytes
+	l.lastSeenRound = f.round
 	return l.sustained(), bytes
 }
 
-func (f *spaceForecaster) log(key logKey) *logRate {
+func (f *spaceForecaster) ensureLogRate(key logKey) *logRate {
 	if f.logs == nil {
 		f.logs = map[logKey]*logRate{}
 	}
@@ -202,7 +223,7 @@ func diskModel(w window, p *telemetry.Partition, rate int64) logModel {
 	}
 	if m.maxAge >= 0 && rate > 0 {
 		// The windows that it takes to fill a segment.
-		segmentAge := mulDiv(p.SegmentBytes, unit, rate)
+		segmentAge := mulDiv(p.SegmentBytes, fixedPointOne, rate)
 		if p.Segments > 1 { // segment.ms may roll them sooner
 			segmentAge = min(segmentAge, m.oldestAge/int64(p.Segments-1)+1)
 		}
@@ -211,9 +232,9 @@ func diskModel(w window, p *telemetry.Partition, rate int64) logModel {
 	return m
 }
 
-// growth returns how many more bytes are in use after t windows.
-func (d *dirSpace) growth(models []logModel, t int64) int64 {
-	bytes := mulDiv(d.other.sustained(), t, unit)
+// growthAfter returns how many more bytes are in use after t windows.
+func (d *dirSpace) growthAfter(models []logModel, t int64) int64 {
+	bytes := mulDiv(d.otherGrowth.sustained(), t, fixedPointOne)
 	for i := range models {
 		bytes = min(bytes+models[i].sizeAt(t)-models[i].size, maxValue)
 	}
@@ -223,14 +244,15 @@ func (d *dirSpace) growth(models []logModel, t int64) int64 {
 // describe returns the directory's forecast. There is none without a measurement, or during the warmup unless
 // the trigger is firing.
 func (d *dirSpace) describe(diskName string, window time.Duration) []Forecast {
-	if d.totalBytes == 0 || d.eta == NoScore || d.other.count < warmup && !d.trigger.firing {
+	warmingUp := d.otherGrowth.count < warmupWindows && !d.trigger.firing
+	if d.totalBytes == 0 || d.eta == NoScore || warmingUp {
 		return nil
 	}
 	evidence := []Evidence{
 		{"usable space", formatBytes(d.usableBytes) + " of " + formatBytes(d.totalBytes)},
 		{"log writes", formatBytes(perSecond(d.writeRate, window)) + "/s"},
-		{"growth of compacted logs and other files", formatBytes(perSecond(d.other.sustained(), window)) + "/s"},
-		{"net growth after retention", formatBytes(max(d.growthBytes, 0)) + " in " + formatWindows(d.span(), window)},
+		{"growth of compacted logs and other files", formatBytes(perSecond(d.otherGrowth.sustained(), window)) + "/s"},
+		{"net growth after retention", formatBytes(max(d.growthBytes, 0)) + " in " + formatWindows(d.forecastWindows(), window)},
 	}
 	if d.fastestTopic != "" {
 		evidence = append(evidence, Evidence{"fastest growing topic", d.fastestTopic})
@@ -242,18 +264,21 @@ func (d *dirSpace) describe(diskName string, window time.Duration) []Forecast {
 		NextStep: "lower retention.ms or retention.bytes, add space, or add a node and run `pawl cluster rebalance`",
 	}
 	if d.eta == Never {
-		forecast.Cause = subject + "will not fill within " + formatWindows(horizon, window) + " at the current rate"
+		forecast.Cause = subject + "will not fill within " + formatWindows(horizonWindows, window) + " at the current rate"
 	}
 	switch {
 	// The disk is full now, or the forecast found no usable space before the disk was reported as full.
 	case d.full || d.eta == 0 && !d.wasFull:
-		forecast.Headline, forecast.Cause, forecast.ETAMillis = "a disk is full", subject+"is full", 0
+		forecast.Headline = "a disk is full"
+		forecast.Cause = subject + "is full"
+		forecast.ETAMillis = 0
 		evidence[0].Value = "none of " + formatBytes(d.totalBytes)
 	case d.eta == 0: // it was full at the forecast, and no longer is
-		forecast.ETAMillis, forecast.Evidence = -1, evidence[1:]
-		forecast.recovered("a disk was full", subject+"has space again")
+		forecast.ETAMillis = -1
+		forecast.Evidence = evidence[1:]
+		forecast.markRecovered("a disk was full", subject+"has space again")
 	case d.trigger.recovering:
-		forecast.recovered("a disk was filling up", forecast.Cause)
+		forecast.markRecovered("a disk was filling up", forecast.Cause)
 	}
 	return []Forecast{forecast}
 }

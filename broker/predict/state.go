@@ -20,7 +20,7 @@ const (
 	maxSavedDirs = 64
 )
 
-var errState = errors.New("saved prediction state is malformed or of an unknown version")
+var errInvalidState = errors.New("saved prediction state is malformed or of an unknown version")
 
 // MarshalBinary returns what must survive a restart: baselines, incident counts, triggers,
 // the write history and the rates of the busiest logs.
@@ -32,9 +32,11 @@ func (p *Predictor) MarshalBinary() ([]byte, error) {
 
 // UnmarshalBinary restores saved state before the first Observe. An error changes nothing.
 func (p *Predictor) UnmarshalBinary(data []byte) error {
-	c, restored := stateCodec{data: data, reading: true}, New(p.cfg)
-	if c.predictor(restored); c.failed || len(c.data) > 0 {
-		return errState
+	c := stateCodec{data: data, reading: true}
+	restored := New(p.cfg)
+	c.predictor(restored)
+	if c.failed || len(c.data) > 0 {
+		return errInvalidState
 	}
 	*p = *restored
 	return nil
@@ -46,18 +48,18 @@ type stateCodec struct {
 	reading, failed bool
 }
 
-// value writes and returns v. When reading, it ignores v and returns the next value, which must be in [least,
-// most]. So `x = c.value(x, ...)` serves both directions, and so does a loop over c.value(len(list), ...).
-// After a failure it returns least.
-func (c *stateCodec) value(v, least, most int64) int64 {
+// value writes and returns v. When reading, it ignores v and returns the next value, which must be in [lowest,
+// highest]. So `x = c.value(x, ...)` serves both directions, and so does a loop over c.value(len(list), ...).
+// After a failure it returns lowest.
+func (c *stateCodec) value(v, lowest, highest int64) int64 {
 	if !c.reading {
 		c.data = binary.AppendVarint(c.data, v)
 		return v
 	}
 	v, n := binary.Varint(c.data)
-	if n <= 0 || v < least || v > most {
+	if n <= 0 || v < lowest || v > highest {
 		c.failed, c.data = true, nil
-		return least
+		return lowest
 	}
 	c.data = c.data[n:]
 	return v
@@ -72,13 +74,14 @@ func (c *stateCodec) predictor(p *Predictor) {
 		c.trigger(t)
 	}
 	for _, d := range []*incidentDetector{&p.ioErrors, &p.crashes} {
-		d.recent, d.longTerm = c.value(d.recent, 0, maxValue), c.value(d.longTerm, 0, maxValue)
+		d.recent = c.value(d.recent, 0, maxValue)
+		d.longTerm = c.value(d.longTerm, 0, maxValue)
 	}
 	c.baseline(&first.disk.latency.baseline)
 	c.links(&p.links)
-	c.steadyRate(&first.space.other)
+	c.steadyRate(&first.space.otherGrowth)
 	c.space(&p.space)
-	c.furtherDirs(p)
+	c.additionalDirs(p)
 	// The space forecast's rates are per window, so discard them if the window has another length now.
 	if window != int64(p.cfg.Window) {
 		p.space = spaceForecaster{}
@@ -88,10 +91,13 @@ func (c *stateCodec) predictor(p *Predictor) {
 	}
 }
 
-// furtherDirs visits the directories after the first. The state of a node with one directory ends
+// additionalDirs visits the directories after the first. The state of a node with one directory ends
 // before them, so that it is the same in releases that know no others.
-func (c *stateCodec) furtherDirs(p *Predictor) {
-	if c.reading && len(c.data) == 0 || !c.reading && len(p.dirs) == 1 {
+func (c *stateCodec) additionalDirs(p *Predictor) {
+	if c.reading && len(c.data) == 0 {
+		return
+	}
+	if !c.reading && len(p.dirs) == 1 {
 		return
 	}
 	n := c.value(int64(min(len(p.dirs)-1, maxSavedDirs)), 1, maxSavedDirs)
@@ -103,7 +109,7 @@ func (c *stateCodec) furtherDirs(p *Predictor) {
 		d.key = dirKey(c.value(int64(d.key), 0, maxValue))
 		c.trigger(&d.space.trigger)
 		c.trigger(&d.disk.trigger)
-		c.steadyRate(&d.space.other)
+		c.steadyRate(&d.space.otherGrowth)
 		c.baseline(&d.disk.latency.baseline)
 	}
 }
@@ -113,23 +119,27 @@ func (c *stateCodec) trigger(t *Trigger) {
 	if t.firing {
 		firing = 1
 	}
-	t.count, t.firing = c.value(t.count, 0, maxValue), c.value(firing, 0, 1) == 1
+	t.count = c.value(t.count, 0, maxValue)
+	t.firing = c.value(firing, 0, 1) == 1
 }
 
 func (c *stateCodec) baseline(b *baseline) {
 	for i := range b {
-		b[i].micros, b[i].count = c.value(b[i].micros, 0, maxValue), c.value(b[i].count, 0, baselineMemory)
+		b[i].micros = c.value(b[i].micros, 0, maxValue)
+		b[i].count = c.value(b[i].count, 0, baselineTimeConstant)
 	}
 }
 
 func (c *stateCodec) links(d *linkDetector) {
-	for i := range c.value(int64(len(d.links)), 0, maxLinks) {
+	count := c.value(int64(len(d.links)), 0, maxLinks)
+	for i := range count {
 		var peer int64
 		if !c.reading {
 			peer = int64(d.links[i].peer)
 		}
-		// The peer's id precedes its baseline. When reading, d.link adds the link.
-		c.baseline(&d.link(metadata.NodeID(c.value(peer, 0, math.MaxInt32))).baseline)
+		peer = c.value(peer, 0, math.MaxInt32)
+		l := d.ensureLink(metadata.NodeID(peer)) // adds the link when reading
+		c.baseline(&l.baseline)
 	}
 }
 
@@ -142,21 +152,25 @@ func (c *stateCodec) steadyRate(r *steadyRate) {
 
 func (c *stateCodec) space(f *spaceForecaster) {
 	c.history(&f.history)
-	// Save only the busiest logs. When reading, keys is empty and f.log adds each log.
+	// Save only the busiest logs. When reading, keys is empty and ensureLogRate adds each log.
 	keys := slices.Sorted(maps.Keys(f.logs))
 	slices.SortStableFunc(keys, func(a, b logKey) int { return cmp.Compare(f.logs[b].slow, f.logs[a].slow) })
-	for i := range c.value(int64(min(len(keys), maxSavedLogs)), 0, maxSavedLogs) {
+	count := c.value(int64(min(len(keys), maxSavedLogs)), 0, maxSavedLogs)
+	for i := range count {
 		var key int64
 		if !c.reading {
 			key = int64(keys[i])
 		}
-		c.rate(&f.log(logKey(c.value(key, 0, maxValue))).rate)
+		key = c.value(key, 0, maxValue)
+		c.rate(&f.ensureLogRate(logKey(key)).rate)
 	}
 }
 
 func (c *stateCodec) history(h *writeHistory) {
-	h.total, h.windows = c.value(h.total, 0, maxValue), c.value(h.windows, 0, historyStep-1)
-	if n := c.value(int64(len(h.points)), 0, historyPoints); c.reading {
+	h.total = c.value(h.total, 0, maxValue)
+	h.windowsSincePoint = c.value(h.windowsSincePoint, 0, historyStepWindows-1)
+	n := c.value(int64(len(h.points)), 0, historyPoints)
+	if c.reading {
 		h.points = make([]int64, n)
 	}
 	for i, v := range h.points {
@@ -165,5 +179,7 @@ func (c *stateCodec) history(h *writeHistory) {
 }
 
 func (c *stateCodec) rate(r *rate) {
-	r.fast, r.slow, r.count = c.value(r.fast, -maxValue, maxValue), c.value(r.slow, -maxValue, maxValue), c.value(r.count, 0, slowMemory)
+	r.fast = c.value(r.fast, -maxValue, maxValue)
+	r.slow = c.value(r.slow, -maxValue, maxValue)
+	r.count = c.value(r.count, 0, slowTimeConstant)
 }

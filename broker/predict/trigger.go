@@ -31,28 +31,32 @@ func DefaultThresholds() Thresholds {
 	}
 }
 
-// maxUnmeasured is the number of windows for which a Trigger keeps its state without a score.
-const maxUnmeasured = 60
+// maxUnmeasuredWindows is the number of windows for which a Trigger keeps its state without a score.
+const maxUnmeasuredWindows = 60
 
 // Trigger debounces scores. It counts bad windows up and good ones down, fires when the count reaches Hold,
 // and resolves at zero. While it fires, a score must be better than Level by a quarter to count as good.
 type Trigger struct {
-	count      int64
-	unmeasured int64 // consecutive windows without a score
-	firing     bool
+	count             int64
+	unmeasuredWindows int64 // consecutive windows without a score
+	firing            bool
 	// recovering is set while it fires although the last score was good.
 	recovering bool
 }
 
 // Observe takes the score of a window and reports whether the trigger is firing.
 func (t *Trigger) Observe(score int64, threshold Threshold) bool {
-	// A window without a score changes nothing, until there have been more than maxUnmeasured in a row. From
+	// A window without a score changes nothing, until there have been more than maxUnmeasuredWindows in a row. From
 	// then on each lowers the count, so that the warning ends.
 	if score != NoScore {
-		t.unmeasured = 0
-	} else if t.unmeasured++; t.unmeasured <= maxUnmeasured {
-		return t.firing
+		t.unmeasuredWindows = 0
+	} else {
+		t.unmeasuredWindows++
+		if t.unmeasuredWindows <= maxUnmeasuredWindows {
+			return t.firing
+		}
 	}
+
 	margin := int64(0)
 	if t.firing {
 		margin = threshold.Level / 4

@@ -4,43 +4,45 @@ import "slices"
 
 // A writeHistory covers a little more than a week by default.
 const (
-	historyStep   = 20 // windows
-	historyPoints = 540
+	historyStepWindows = 20 // windows
+	historyPoints      = 540
 )
 
 // writeHistory records when the node's logs were written, and so when they will expire.
 // Under a growing load, retention frees less than the mean rate suggests.
 type writeHistory struct {
-	points  []int64 // total after every historyStep windows, oldest first
-	total   int64   // bytes
-	windows int64   // since the last point
+	points            []int64 // total after every historyStepWindows, oldest first
+	total             int64   // bytes
+	windowsSincePoint int64   // since the last point
 }
 
-// add takes the bytes written in one window. It stores a point on the first call and then every historyStep
-// windows.
+// add takes the bytes written in one window. It stores a point on the first call and then every
+// historyStepWindows.
 func (h *writeHistory) add(bytes int64) {
 	h.total = min(h.total+bytes, maxValue)
-	if h.windows++; h.windows < historyStep && len(h.points) > 0 {
+	h.windowsSincePoint++
+	if h.windowsSincePoint < historyStepWindows && len(h.points) > 0 {
 		return
 	}
 	if len(h.points) == historyPoints {
 		h.points = slices.Delete(h.points, 0, 1)
 	}
-	h.points, h.windows = append(h.points, h.total), 0
+	h.points = append(h.points, h.total)
+	h.windowsSincePoint = 0
 }
 
 // covers reports whether totalAt knows an age. A nil history knows none.
 func (h *writeHistory) covers(age int64) bool {
-	return h != nil && age < h.windows+historyStep*int64(len(h.points)-1)
+	return h != nil && age < h.windowsSincePoint+historyStepWindows*int64(len(h.points)-1)
 }
 
 // totalAt returns what total was age windows ago, interpolated between points.
 func (h *writeHistory) totalAt(age int64) int64 {
 	last := int64(len(h.points) - 1)
-	if age < h.windows { // between the last point and now
-		return h.total - (h.total-h.points[last])/h.windows*age
+	if age < h.windowsSincePoint { // between the last point and now
+		return h.total - (h.total-h.points[last])/h.windowsSincePoint*age
 	}
-	age -= h.windows
-	i := last - age/historyStep
-	return h.points[i] - (h.points[i]-h.points[i-1])/historyStep*(age%historyStep)
+	age -= h.windowsSincePoint
+	i := last - age/historyStepWindows
+	return h.points[i] - (h.points[i]-h.points[i-1])/historyStepWindows*(age%historyStepWindows)
 }

@@ -21,9 +21,9 @@ func (s *State) Active() []Active {
 	list := make([]Active, 0, len(s.producers))
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
 		e := s.producers[id]
-		a := Active{id, e.epoch(), -1, e.seen}
-		if last := e.last(); last.epoch == a.Epoch {
-			a.LastSequence = last.last
+		a := Active{ID: id, Epoch: e.epoch(), LastSequence: -1, Seen: e.lastActive}
+		if last := e.lastBatch(); last.epoch == a.Epoch {
+			a.LastSequence = last.lastSequence
 		}
 		list = append(list, a)
 	}
@@ -45,7 +45,7 @@ func (s *State) BaseOffsets() []record.Offset {
 	var offsets []record.Offset
 	for _, e := range s.producers { //pawl:unordered sorted below
 		for _, w := range e.batches {
-			offsets = append(offsets, w.base)
+			offsets = append(offsets, w.baseOffset)
 		}
 		for _, m := range e.markers {
 			offsets = append(offsets, m.offset)

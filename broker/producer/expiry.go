@@ -11,16 +11,20 @@ import (
 // Expire forgets the producers that have not written since before, except those
 // with an open transaction.
 func (s *State) Expire(before clock.Instant) {
-	maps.DeleteFunc(s.producers, func(id record.ProducerID, e *entry) bool { return e.seen < before && s.openTransaction(id) == nil })
-	maps.DeleteFunc(s.refused, func(_ record.ProducerID, r refusal) bool { return r.seen < before })
+	maps.DeleteFunc(s.producers, func(id record.ProducerID, e *producerEntry) bool {
+		return e.lastActive < before && s.openTransaction(id) == nil
+	})
+	maps.DeleteFunc(s.rejected, func(_ record.ProducerID, r rejectedBatch) bool { return r.rejectedAt < before })
 }
 
-// Date stores the wall time of each producer's last write, so that snapshots carry it. now and wall are the
+// StampLastWrites stores the wall time of each producer's last write, so that snapshots carry it. now and wall are the
 // same moment on the monotonic and the wall clock. It reports whether any time was added.
-func (s *State) Date(now clock.Instant, wall record.Timestamp) (changed bool) {
+func (s *State) StampLastWrites(now clock.Instant, wall record.Timestamp) (changed bool) {
 	for _, e := range s.producers { //pawl:unordered each by itself
 		if e.lastWrite == 0 {
-			e.lastWrite, changed = wall-record.Timestamp(now.Sub(e.seen).Milliseconds()), true
+			idleMillis := now.Sub(e.lastActive).Milliseconds()
+			e.lastWrite = wall - record.Timestamp(idleMillis)
+			changed = true
 		}
 	}
 	return changed

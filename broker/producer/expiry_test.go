@@ -11,7 +11,7 @@ func TestExpirySpansRestarts(t *testing.T) {
 	var s State
 	s.Add(Batch{ID: 1, Base: 0, Next: 1}, 0)
 	s.Add(Batch{ID: 2, Base: 1, Next: 2}, 0)
-	s.Date(clock.Instant(time.Second), 5000) // both wrote at 4000
+	s.StampLastWrites(clock.Instant(time.Second), 5000) // both wrote at 4000
 	s, err := Restore(s.Snapshot(), 0)
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ type marker struct {
 }
 
 // lastMarker returns the producer's last marker. If it has none or e is nil, the offset and epochs are -1.
-func (e *entry) lastMarker() marker {
+func (e *producerEntry) lastMarker() marker {
 	if e == nil || len(e.markers) == 0 {
 		return marker{offset: -1, coordinatorEpoch: -1, epoch: -1}
 	}
@@ -47,7 +47,8 @@ func (s *State) Status(id record.ProducerID) Status {
 	m := e.lastMarker()
 	status := Status{Epoch: e.epoch(), First: -1, LastMarker: m.offset, CoordinatorEpoch: m.coordinatorEpoch, Decision: m.decision}
 	if t := s.openTransaction(id); t != nil {
-		status.Open, status.First = true, t.first
+		status.Open = true
+		status.First = t.firstOffset
 	}
 	return status
 }

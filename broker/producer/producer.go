@@ -5,9 +5,9 @@
 //
 // A batch is added when its append begins, so the state includes batches that a truncation may yet remove. A
 // batch is committed once it is below the partition's high watermark, which the caller passes to
-// State.Settled. The state keeps every uncommitted batch, so that it can follow a truncation without reading
-// the log. Of a producer's committed batches it needs only the last Window, and dropping the older ones is
-// called trimming.
+// State.SetHighWatermark. The state keeps every uncommitted batch, so that it can follow a truncation without reading
+// the log. Of a producer's committed batches it needs only the last MaxCachedBatches, and dropping the older
+// ones is called trimming.
 //
 // Sources: KIP-98 (idempotence and transactions), KIP-360 (unknown producers),
 // KAFKA-15591 (first sequence in a new partition).
@@ -22,9 +22,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Window is how many of a producer's last batches are remembered, so that their
+// MaxCachedBatches is how many of a producer's last batches are remembered, so that their
 // retries are recognised. It is the limit of max.in.flight.requests.per.connection.
-const Window = 5
+const MaxCachedBatches = 5
 
 // Batch is what producer state needs to know of a record batch.
 type Batch struct {
@@ -42,8 +42,8 @@ type Batch struct {
 	AppendTime record.Timestamp // the log append time, or 0 if the batch has none
 }
 
-// Of describes a batch. Base and Next are meaningless until offsets are assigned.
-func Of(b record.Batch) Batch {
+// BatchOf describes a batch. Base and Next are meaningless until offsets are assigned.
+func BatchOf(b record.Batch) Batch {
 	m, isMarker := b.Marker()
 	var appendTime record.Timestamp
 	if b.LogAppendTime() {
@@ -56,45 +56,47 @@ func Of(b record.Batch) Batch {
 	}
 }
 
-// written is a data batch that is in the log or in flight.
-type written struct {
-	epoch record.ProducerEpoch
-	first record.Sequence
-	last  record.Sequence
-	base  record.Offset
-	next  record.Offset
+// batchMetadata is a data batch that is in the log or in flight.
+type batchMetadata struct {
+	epoch         record.ProducerEpoch
+	firstSequence record.Sequence
+	lastSequence  record.Sequence
+	baseOffset    record.Offset
+	nextOffset    record.Offset
 
 	appendTime record.Timestamp // as in Batch; snapshots do not keep it
 }
 
-// entry is the state of one producer: its recent data batches and transaction markers.
+// producerEntry is the state of one producer: its recent data batches and transaction markers.
 //
-// Invariant: batches and markers ascend by offset, and are not both empty. They hold at least the last Window
-// committed batches, the last committed marker, and everything uncommitted.
-type entry struct {
-	batches []written
-	markers []marker
-	seen    clock.Instant // monotonic time of the last write, or of the restart if it has not written since
-	trimmed bool          // the log may have older batches of this producer than those above
+// Invariant: batches and markers ascend by offset, and are not both empty. They hold at least the last
+// MaxCachedBatches committed batches, the last committed marker, and everything uncommitted.
+type producerEntry struct {
+	batches    []batchMetadata
+	markers    []marker
+	lastActive clock.Instant // monotonic time of the last write, or of the restart if it has not written since
+	trimmed    bool          // the log may have older batches of this producer than those above
 
 	restored  bool             // lastWrite comes from a snapshot, and the producer has not written since
-	lastWrite record.Timestamp // wall time of the last write, which snapshots keep; 0 until Date sets it
+	lastWrite record.Timestamp // wall time of the last write, which snapshots keep; 0 until StampLastWrites sets it
 }
 
-// last returns the producer's last data batch. If it has none or e is nil, the epoch and sequences are -1.
-func (e *entry) last() written {
+// lastBatch returns the producer's last data batch. If it has none or e is nil, the epoch and sequences are -1.
+func (e *producerEntry) lastBatch() batchMetadata {
 	if e == nil || len(e.batches) == 0 {
-		return written{epoch: -1, first: -1, last: -1}
+		return batchMetadata{epoch: -1, firstSequence: -1, lastSequence: -1}
 	}
 	return e.batches[len(e.batches)-1]
 }
 
-func (e *entry) epoch() record.ProducerEpoch { return max(e.last().epoch, e.lastMarker().epoch) }
+func (e *producerEntry) epoch() record.ProducerEpoch {
+	return max(e.lastBatch().epoch, e.lastMarker().epoch)
+}
 
 // below returns the batches and markers that end at or below end.
-func (e *entry) below(end record.Offset) ([]written, []marker) {
+func (e *producerEntry) below(end record.Offset) ([]batchMetadata, []marker) {
 	batches, markers := e.batches, e.markers
-	for len(batches) > 0 && batches[len(batches)-1].next > end {
+	for len(batches) > 0 && batches[len(batches)-1].nextOffset > end {
 		batches = batches[:len(batches)-1]
 	}
 	for len(markers) > 0 && markers[len(markers)-1].offset >= end {
@@ -104,19 +106,19 @@ func (e *entry) below(end record.Offset) ([]written, []marker) {
 }
 
 // State is the producers of one partition. Those with a batch or marker in the log are in producers. Those
-// whose only batches were rejected are in refused, so that they cannot skip the rejected ones. No producer is
-// in both.
+// whose only batches were rejected are in rejected, so that they cannot skip the rejected ones. No producer
+// is in both.
 type State struct {
-	producers map[record.ProducerID]*entry
-	refused   map[record.ProducerID]refusal // not in snapshots, because no request outlives the process
-	txns      *transactions                 // nil until the first transactional batch
-	settled   record.Offset                 // the high watermark, as last passed to Settled
+	producers     map[record.ProducerID]*producerEntry
+	rejected      map[record.ProducerID]rejectedBatch // not in snapshots, because no request outlives the process
+	txns          *transactions                       // nil until the first transactional batch
+	highWatermark record.Offset                       // the high watermark, as last passed to SetHighWatermark
 }
 
 // Len is how many producers are known.
 func (s *State) Len() int { return len(s.producers) }
 
-// Add records a batch that is being appended. Cut can undo it as long as it is not committed.
+// Add records a batch that is being appended. Truncate can undo it as long as it is not committed.
 func (s *State) Add(b Batch, now clock.Instant) {
 	if b.ID == record.NoProducer {
 		return
@@ -124,23 +126,28 @@ func (s *State) Add(b Batch, now clock.Instant) {
 	e := s.producers[b.ID]
 	if e == nil {
 		if s.producers == nil {
-			s.producers = make(map[record.ProducerID]*entry)
+			s.producers = make(map[record.ProducerID]*producerEntry)
 		}
-		e = &entry{}
+		e = &producerEntry{}
 		s.producers[b.ID] = e
-		delete(s.refused, b.ID)
+		delete(s.rejected, b.ID)
 	}
-	assert.That(e.last().next <= b.Base, "producer: batches added out of offset order")
-	e.seen, e.lastWrite, e.restored = now, 0, false
-	switch {
-	case b.IsMarker:
-		e.markers = append(e.markers, marker{b.Base, b.Marker.Decision, b.Marker.CoordinatorEpoch, b.Epoch})
-	case b.First < 0: // written by the broker, without sequences
-		e.batches = append(e.batches, written{b.Epoch, -1, -1, b.Base, b.Next, b.AppendTime})
-	default:
-		e.batches = append(e.batches, written{b.Epoch, b.First, b.Last, b.Base, b.Next, b.AppendTime})
+	assert.That(e.lastBatch().nextOffset <= b.Base, "producer: batches added out of offset order")
+	e.lastActive = now
+	e.lastWrite = 0
+	e.restored = false
+	if b.IsMarker {
+		e.markers = append(e.markers, marker{
+			offset: b.Base, decision: b.Marker.Decision, coordinatorEpoch: b.Marker.CoordinatorEpoch, epoch: b.Epoch,
+		})
+	} else {
+		batch := batchMetadata{epoch: b.Epoch, firstSequence: b.First, lastSequence: b.Last, baseOffset: b.Base, nextOffset: b.Next, appendTime: b.AppendTime}
+		if b.First < 0 { // written by the broker, without sequences
+			batch.firstSequence, batch.lastSequence = -1, -1
+		}
+		e.batches = append(e.batches, batch)
 	}
-	e.trim(s.settled)
+	e.trim(s.highWatermark)
 	if b.Transactional {
 		if s.txns == nil {
 			s.txns = &transactions{open: map[record.ProducerID]*transaction{}}
@@ -149,10 +156,11 @@ func (s *State) Add(b Batch, now clock.Instant) {
 	}
 }
 
-// Settled sets the high watermark: everything below end is committed. A lower value than before is ignored.
-func (s *State) Settled(end record.Offset) {
-	if s.settled = max(s.settled, end); s.txns != nil {
-		s.txns.settle(s.settled)
+// SetHighWatermark sets the high watermark: everything below end is committed. A lower value than before is ignored.
+func (s *State) SetHighWatermark(end record.Offset) {
+	s.highWatermark = max(s.highWatermark, end)
+	if s.txns != nil {
+		s.txns.stabilize(s.highWatermark)
 	}
 }
 
@@ -160,47 +168,50 @@ func (s *State) Settled(end record.Offset) {
 // been committed since its last write.
 func (s *State) Trim() {
 	for _, e := range s.producers { //pawl:unordered each by itself
-		e.trim(s.settled)
+		e.trim(s.highWatermark)
 	}
 }
 
-// trim drops the committed batches except the last Window, and the committed markers except the last. settled
-// is the high watermark. What remains suffices even if all uncommitted records are truncated.
-func (e *entry) trim(settled record.Offset) {
-	// n counts the committed batches.
-	n := 0
-	for n < len(e.batches) && e.batches[n].next <= settled {
-		n++
+// trim drops the committed batches except the last MaxCachedBatches, and the committed markers except the
+// last. What remains suffices even if all uncommitted records are truncated.
+func (e *producerEntry) trim(highWatermark record.Offset) {
+	committed := 0
+	for committed < len(e.batches) && e.batches[committed].nextOffset <= highWatermark {
+		committed++
 	}
-	if drop := n - Window; drop > 0 {
-		e.batches = e.batches[:copy(e.batches, e.batches[drop:])]
+	if drop := committed - MaxCachedBatches; drop > 0 {
+		kept := copy(e.batches, e.batches[drop:])
+		e.batches = e.batches[:kept]
 		e.trimmed = true
 	}
-	for len(e.markers) > 1 && e.markers[1].offset < settled {
+	for len(e.markers) > 1 && e.markers[1].offset < highWatermark {
 		e.markers = slices.Delete(e.markers, 0, 1)
 	}
 }
 
-// Exact reports whether Cut(end) would give exactly the state of a log that ends at end. It would not if that
-// state needs batches that were already trimmed. The caller must then rebuild the state from the log instead
-// of calling Cut.
-func (s *State) Exact(end record.Offset) bool {
+// CanTruncate reports whether Truncate(end) would give exactly the state of a log that ends at end. It would not if
+// that state needs batches that were already trimmed. The caller must then rebuild the state from the log
+// instead of calling Truncate.
+func (s *State) CanTruncate(end record.Offset) bool {
 	for _, e := range s.producers { //pawl:unordered all are looked at
-		// The producer would be left with fewer than Window batches, although the log may have older ones.
-		if kept, _ := e.below(end); len(kept) < len(e.batches) && e.trimmed && len(kept) < Window {
+		kept, _ := e.below(end)
+		losesBatches := len(kept) < len(e.batches)
+		// The producer would be left with too few batches, although the log may have older ones.
+		if losesBatches && e.trimmed && len(kept) < MaxCachedBatches {
 			return false
 		}
 	}
-	// A transaction is forgotten once its marker is committed, so Cut could not reopen it after a truncation
-	// below the high watermark.
-	return s.txns == nil || end >= s.settled
+	// A transaction is forgotten once its marker is committed, so Truncate could not reopen it after a
+	// truncation below the high watermark.
+	return s.txns == nil || end >= s.highWatermark
 }
 
-// Cut undoes every batch that reaches past end, after a truncation.
-func (s *State) Cut(end record.Offset) {
-	s.settled = min(s.settled, end)
+// Truncate undoes every batch that reaches past end, after a truncation.
+func (s *State) Truncate(end record.Offset) {
+	s.highWatermark = min(s.highWatermark, end)
 	for id, e := range s.producers { //pawl:unordered each by itself
-		if e.batches, e.markers = e.below(end); len(e.batches)+len(e.markers) == 0 {
+		e.batches, e.markers = e.below(end)
+		if len(e.batches)+len(e.markers) == 0 {
 			delete(s.producers, id)
 		}
 	}
@@ -213,11 +224,12 @@ func (s *State) Cut(end record.Offset) {
 // with one rebuilt from the log.
 func (s *State) Hash(end record.Offset) uint64 {
 	// FNV-1a over whole values, with a shift that folds the high bits into the low ones.
-	h := uint64(14695981039346656037)
+	const fnvOffsetBasis, fnvPrime = 14695981039346656037, 1099511628211
+	h := uint64(fnvOffsetBasis)
 	mix := func(values ...int64) {
 		for _, v := range values {
 			h ^= uint64(v)
-			h *= 1099511628211
+			h *= fnvPrime
 			h ^= h >> 29
 		}
 	}
@@ -227,8 +239,8 @@ func (s *State) Hash(end record.Offset) uint64 {
 			mix(int64(id))
 		}
 		// Cover only what trim always keeps, so that the hash does not depend on when it ran.
-		for _, w := range batches[max(0, len(batches)-Window):] {
-			mix(int64(w.epoch), int64(w.first), int64(w.last), int64(w.base), int64(w.next))
+		for _, b := range batches[max(0, len(batches)-MaxCachedBatches):] {
+			mix(int64(b.epoch), int64(b.firstSequence), int64(b.lastSequence), int64(b.baseOffset), int64(b.nextOffset))
 		}
 		for _, m := range markers[max(0, len(markers)-1):] {
 			mix(int64(m.offset), int64(m.decision), int64(m.coordinatorEpoch), int64(m.epoch))

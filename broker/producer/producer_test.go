@@ -43,7 +43,7 @@ func TestStories(t *testing.T) {
 					fmt.Fprintf(&sb, "new at %d\n", b.Base)
 				}
 			case "durable":
-				s.Settled(end)
+				s.SetHighWatermark(end)
 			case "rollback":
 				var to int64
 				d.ScanArgs(t, "end", &to)
@@ -150,7 +150,7 @@ func (m *stateMachine) want(b Batch) (record.Offset, error) {
 			continue
 		}
 		if w.Next <= m.durable {
-			if seen++; seen > Window {
+			if seen++; seen > MaxCachedBatches {
 				break
 			}
 		}
@@ -166,7 +166,7 @@ func (m *stateMachine) want(b Batch) (record.Offset, error) {
 
 func (m *stateMachine) Durable(t *rapid.T) {
 	m.durable = m.end()
-	m.live.Settled(m.durable)
+	m.live.SetHighWatermark(m.durable)
 	m.live.Trim() // the model trims at once
 }
 
@@ -186,7 +186,7 @@ func (m *stateMachine) Cut(t *rapid.T) {
 		t.Skip("nothing to cut")
 	}
 	end := rapid.SampledFrom(m.log).Draw(t, "end").Base
-	if !m.live.Exact(end) {
+	if !m.live.CanTruncate(end) {
 		if end >= m.durable {
 			t.Fatalf("cut at %d is not exact, and nothing there is settled", end)
 		}
@@ -196,7 +196,7 @@ func (m *stateMachine) Cut(t *rapid.T) {
 	m.cut(end)
 	m.refused = refused
 	m.durable = min(m.durable, end)
-	m.live.Cut(end)
+	m.live.Truncate(end)
 	m.live.Trim()
 }
 
@@ -224,7 +224,7 @@ func (m *stateMachine) Restart(t *rapid.T) {
 		t.Fatal(err)
 	}
 	again.Rollback(m.durable)
-	again.Settled(m.durable)
+	again.SetHighWatermark(m.durable)
 	m.refused = nil // known to the old process only
 	m.cut(m.durable)
 	m.live = again
@@ -235,7 +235,7 @@ func (m *stateMachine) Check(t *rapid.T) {
 	var replayed State
 	for _, b := range m.log {
 		replayed.Add(b, 0)
-		replayed.Settled(min(b.Next, m.durable))
+		replayed.SetHighWatermark(min(b.Next, m.durable))
 	}
 	for _, end := range []record.Offset{m.durable, m.end()} {
 		if a, b := m.live.Hash(end), replayed.Hash(end); a != b {
@@ -267,7 +267,7 @@ func FuzzRestore(f *testing.F) {
 	var s State
 	s.Add(Batch{ID: 7, First: 0, Last: 4, Base: 0, Next: 5}, 0)
 	f.Add(s.Snapshot())
-	s.Date(0, 1)
+	s.StampLastWrites(0, 1)
 	f.Add(s.Snapshot())
 	f.Add(twoTransactions().Snapshot())
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -23,8 +23,8 @@ var ErrSnapshot = errors.New("corrupt producer snapshot")
 // It is written in the lowest version that can hold the state. The newer kinds of state arise only once the
 // cluster's feature level allows them, so until then older releases can read every snapshot.
 const (
-	snapshotVersion      = 1
-	datedVersion         = 2 // adds the time of each producer's last write
+	baseVersion          = 1
+	lastWriteVersion     = 2 // adds the time of each producer's last write
 	transactionalVersion = 3 // adds transactions and markers
 )
 
@@ -36,30 +36,33 @@ func (s *State) Snapshot() []byte { return s.encode(math.MaxInt64, s.Aborted()) 
 // the index of aborted transactions, which deleted records do not need.
 func (s *State) SnapshotBelow(end record.Offset) []byte { return s.encode(end, storage.AbortIndex{}) }
 
-func (s *State) version() byte {
+func (s *State) snapshotVersion() byte {
 	if s.txns != nil {
 		return transactionalVersion
 	}
 	for _, e := range s.producers { //pawl:unordered whether there is one
 		if e.lastWrite != 0 {
-			return datedVersion
+			return lastWriteVersion
 		}
 	}
-	return snapshotVersion
+	return baseVersion
 }
 
 // encode writes the version, the transactions, and then one entry for each producer up to the end of the
 // bytes. It leaves out the batches and markers from end on.
 func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
-	version := s.version()
+	version := s.snapshotVersion()
 	out := []byte{version}
 	if version >= transactionalVersion {
 		out = appendOffsets(out, aborted.ScanBelow, aborted.ScanSpan)
 		out = appendList(out, aborted.Entries, func(b []byte, a storage.AbortedTxn) []byte {
-			return appendOffsets(kbin.AppendInt64(b, int64(a.Producer)), a.First, a.Marker)
+			b = kbin.AppendInt64(b, int64(a.Producer))
+			return appendOffsets(b, a.First, a.Marker)
 		})
 		out = appendList(out, s.txns.below(end), func(b []byte, t *transaction) []byte {
-			return kbin.AppendBool(appendOffsets(kbin.AppendInt64(b, int64(t.producer)), t.first, t.next, t.marker), t.commit)
+			b = kbin.AppendInt64(b, int64(t.producer))
+			b = appendOffsets(b, t.firstOffset, t.nextOffset, t.markerOffset)
+			return kbin.AppendBool(b, t.commit)
 		})
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
@@ -67,16 +70,21 @@ func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
 		if len(batches)+len(markers) == 0 {
 			continue
 		}
-		if version >= datedVersion {
+		if version >= lastWriteVersion {
 			out = kbin.AppendInt64(out, int64(s.producers[id].lastWrite))
 		}
-		out = appendList(kbin.AppendInt64(out, int64(id)), batches, func(b []byte, w written) []byte {
-			b = kbin.AppendInt32(kbin.AppendInt32(kbin.AppendInt16(b, int16(w.epoch)), int32(w.first)), int32(w.last))
-			return appendOffsets(b, w.base, w.next)
+		out = kbin.AppendInt64(out, int64(id))
+		out = appendList(out, batches, func(b []byte, batch batchMetadata) []byte {
+			b = kbin.AppendInt16(b, int16(batch.epoch))
+			b = kbin.AppendInt32(b, int32(batch.firstSequence))
+			b = kbin.AppendInt32(b, int32(batch.lastSequence))
+			return appendOffsets(b, batch.baseOffset, batch.nextOffset)
 		})
 		if version >= transactionalVersion {
 			out = appendList(out, markers, func(b []byte, m marker) []byte {
-				return kbin.AppendInt16(kbin.AppendInt32(appendOffsets(b, m.offset, m.decision), m.coordinatorEpoch), int16(m.epoch))
+				b = appendOffsets(b, m.offset, m.decision)
+				b = kbin.AppendInt32(b, m.coordinatorEpoch)
+				return kbin.AppendInt16(b, int16(m.epoch))
 			})
 		}
 	}
@@ -115,39 +123,53 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		return State{}, nil
 	}
 	version, r := snapshot[0], &kbin.Reader{Src: snapshot[1:]}
-	if version < snapshotVersion || version > transactionalVersion {
+	if version < baseVersion || version > transactionalVersion {
 		return State{}, fmt.Errorf("%w: version %d", ErrSnapshot, version)
 	}
-	s := State{producers: make(map[record.ProducerID]*entry)}
+	s := State{producers: make(map[record.ProducerID]*producerEntry)}
 	// The composite literals below read their fields from r in the order in which encode wrote them.
-	offset := func() record.Offset { return record.Offset(r.Int64()) }
+	readOffset := func() record.Offset { return record.Offset(r.Int64()) }
 	if version >= transactionalVersion {
-		s.txns = &transactions{aborted: storage.AbortIndex{ScanBelow: offset(), ScanSpan: offset()}}
+		s.txns = &transactions{aborted: storage.AbortIndex{ScanBelow: readOffset(), ScanSpan: readOffset()}}
 		s.txns.aborted.Entries = readList(r, func() storage.AbortedTxn {
-			return storage.AbortedTxn{Producer: record.ProducerID(r.Int64()), First: offset(), Marker: offset()}
+			return storage.AbortedTxn{Producer: record.ProducerID(r.Int64()), First: readOffset(), Marker: readOffset()}
 		})
-		s.txns.reset(readList(r, func() *transaction {
-			return &transaction{record.ProducerID(r.Int64()), offset(), offset(), offset(), r.Bool(), now}
-		}))
+		unstable := readList(r, func() *transaction {
+			return &transaction{
+				producer: record.ProducerID(r.Int64()), firstOffset: readOffset(), nextOffset: readOffset(), markerOffset: readOffset(),
+				commit: r.Bool(), beganAt: now,
+			}
+		})
+		s.txns.reset(unstable)
 	}
 	for len(r.Src) > 0 {
-		e := &entry{seen: now}
-		if version >= datedVersion {
+		e := &producerEntry{lastActive: now}
+		if version >= lastWriteVersion {
 			e.lastWrite = record.Timestamp(r.Int64())
 		}
 		id := record.ProducerID(r.Int64())
-		e.batches = readList(r, func() written {
-			return written{record.ProducerEpoch(r.Int16()), record.Sequence(r.Int32()), record.Sequence(r.Int32()), offset(), offset(), 0}
+		e.batches = readList(r, func() batchMetadata {
+			return batchMetadata{
+				epoch:         record.ProducerEpoch(r.Int16()),
+				firstSequence: record.Sequence(r.Int32()),
+				lastSequence:  record.Sequence(r.Int32()),
+				baseOffset:    readOffset(),
+				nextOffset:    readOffset(),
+			}
 		})
 		if version >= transactionalVersion {
-			e.markers = readList(r, func() marker { return marker{offset(), offset(), r.Int32(), record.ProducerEpoch(r.Int16())} })
+			e.markers = readList(r, func() marker {
+				return marker{offset: readOffset(), decision: readOffset(), coordinatorEpoch: r.Int32(), epoch: record.ProducerEpoch(r.Int16())}
+			})
 		}
 		if len(e.batches)+len(e.markers) == 0 || s.producers[id] != nil {
 			return State{}, fmt.Errorf("%w: producer %d is empty or repeated", ErrSnapshot, id)
 		}
 		// A snapshot does not say whether older batches were trimmed, so assume that they were if the window
 		// is full.
-		e.trimmed, e.restored, s.producers[id] = len(e.batches) >= Window, e.lastWrite != 0, e
+		e.trimmed = len(e.batches) >= MaxCachedBatches
+		e.restored = e.lastWrite != 0
+		s.producers[id] = e
 	}
 	if !r.Ok() {
 		return State{}, fmt.Errorf("%w: truncated at %d bytes", ErrSnapshot, len(snapshot))

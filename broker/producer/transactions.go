@@ -16,12 +16,12 @@ const noMarker record.Offset = math.MaxInt64
 
 // A transaction is unstable from its first batch until its marker is committed.
 type transaction struct {
-	producer record.ProducerID
-	first    record.Offset // of its first batch
-	next     record.Offset // its data batches are below this offset
-	marker   record.Offset // of its marker, or noMarker
-	commit   bool          // the marker commits it, rather than aborts it
-	began    clock.Instant // or when it was recovered
+	producer     record.ProducerID
+	firstOffset  record.Offset // of its first batch
+	nextOffset   record.Offset // its data batches are below this offset
+	markerOffset record.Offset // of its marker, or noMarker
+	commit       bool          // the marker commits it, rather than aborts it
+	beganAt      clock.Instant // or when it was recovered
 }
 
 // transactions tracks the transactions of one partition. A transaction is open until its marker is appended,
@@ -30,7 +30,7 @@ type transaction struct {
 // Invariant: each unstable transaction is either in open or in decided. aborted has only stable ones, so a
 // truncation above the high watermark leaves it alone.
 type transactions struct {
-	unstable []*transaction // ascending by first
+	unstable []*transaction // ascending by first offset
 	open     map[record.ProducerID]*transaction
 	decided  []*transaction // ascending by marker
 	aborted  storage.AbortIndex
@@ -38,29 +38,31 @@ type transactions struct {
 
 // add records a transactional batch or a marker.
 func (ts *transactions) add(b Batch, now clock.Instant) {
-	switch t := ts.open[b.ID]; {
+	t := ts.open[b.ID]
+	switch {
 	case b.IsMarker && t != nil:
-		t.marker, t.commit = b.Base, b.Marker.Commit
+		t.markerOffset, t.commit = b.Base, b.Marker.Commit
 		ts.decided = append(ts.decided, t)
 		delete(ts.open, b.ID)
 	case b.IsMarker: // the transaction wrote nothing to this partition
 	case t != nil:
-		t.next = b.Next
+		t.nextOffset = b.Next
 	default:
-		t = &transaction{producer: b.ID, first: b.Base, next: b.Next, marker: noMarker, began: now}
-		ts.unstable, ts.open[b.ID] = append(ts.unstable, t), t
+		t = &transaction{producer: b.ID, firstOffset: b.Base, nextOffset: b.Next, markerOffset: noMarker, beganAt: now}
+		ts.unstable = append(ts.unstable, t)
+		ts.open[b.ID] = t
 	}
 }
 
-// settle makes the transactions stable whose markers are below end. It removes them from unstable and
+// stabilize makes the transactions stable whose markers are below end. It removes them from unstable and
 // decided, and adds the aborted ones to the index.
-func (ts *transactions) settle(end record.Offset) {
-	if len(ts.decided) > 0 && ts.decided[0].marker < end {
-		ts.unstable = slices.DeleteFunc(ts.unstable, func(t *transaction) bool { return t.marker < end })
+func (ts *transactions) stabilize(end record.Offset) {
+	if len(ts.decided) > 0 && ts.decided[0].markerOffset < end {
+		ts.unstable = slices.DeleteFunc(ts.unstable, func(t *transaction) bool { return t.markerOffset < end })
 	}
-	for ; len(ts.decided) > 0 && ts.decided[0].marker < end; ts.decided = ts.decided[1:] {
+	for ; len(ts.decided) > 0 && ts.decided[0].markerOffset < end; ts.decided = ts.decided[1:] {
 		if t := ts.decided[0]; !t.commit {
-			ts.aborted.Entries = append(ts.aborted.Entries, storage.AbortedTxn{Producer: t.producer, First: t.first, Marker: t.marker})
+			ts.aborted.Entries = append(ts.aborted.Entries, storage.AbortedTxn{Producer: t.producer, First: t.firstOffset, Marker: t.markerOffset})
 		}
 	}
 }
@@ -69,34 +71,37 @@ func (ts *transactions) settle(end record.Offset) {
 // is at or above end is open again.
 func (ts *transactions) below(end record.Offset) (list []*transaction) {
 	for _, t := range ts.unstable {
-		if t.first >= end {
+		if t.firstOffset >= end {
 			break
 		}
-		c := *t
-		if c.next = min(c.next, end); c.marker >= end {
-			c.marker, c.commit = noMarker, false
+		clone := *t
+		clone.nextOffset = min(clone.nextOffset, end)
+		if clone.markerOffset >= end {
+			clone.markerOffset, clone.commit = noMarker, false
 		}
-		list = append(list, &c)
+		list = append(list, &clone)
 	}
 	return list
 }
 
 // reset replaces the unstable transactions.
 func (ts *transactions) reset(unstable []*transaction) {
-	ts.unstable, ts.open, ts.decided = unstable, map[record.ProducerID]*transaction{}, nil
+	ts.unstable = unstable
+	ts.open = map[record.ProducerID]*transaction{}
+	ts.decided = nil
 	for _, t := range unstable {
-		if t.marker == noMarker {
+		if t.markerOffset == noMarker {
 			ts.open[t.producer] = t
 		} else {
 			ts.decided = append(ts.decided, t)
 		}
 	}
-	slices.SortStableFunc(ts.decided, func(a, b *transaction) int { return cmp.Compare(a.marker, b.marker) })
+	slices.SortStableFunc(ts.decided, func(a, b *transaction) int { return cmp.Compare(a.markerOffset, b.markerOffset) })
 }
 
 // truncate undoes the batches and markers from end on.
 func (ts *transactions) truncate(end record.Offset) {
-	if n := len(ts.decided); n > 0 && ts.decided[n-1].marker >= end {
+	if n := len(ts.decided); n > 0 && ts.decided[n-1].markerOffset >= end {
 		assert.Reached("producer: transaction marker truncated")
 	}
 	ts.reset(ts.below(end))
@@ -115,7 +120,7 @@ func (s *State) FirstUnstable() (first record.Offset, began clock.Instant, ok bo
 	if s.txns == nil || len(s.txns.unstable) == 0 {
 		return 0, 0, false
 	}
-	return s.txns.unstable[0].first, s.txns.unstable[0].began, true
+	return s.txns.unstable[0].firstOffset, s.txns.unstable[0].beganAt, true
 }
 
 // Aborted returns the index of the stable aborted transactions.
@@ -138,6 +143,6 @@ func (s *State) ShrinkAborted(start record.Offset, maxEntries int) {
 // has applied their outcome, and may have removed their markers.
 func (s *State) Compacted(clean record.Offset) {
 	if first, _, ok := s.FirstUnstable(); ok && first < clean {
-		s.txns.reset(slices.DeleteFunc(s.txns.unstable, func(t *transaction) bool { return t.next <= clean }))
+		s.txns.reset(slices.DeleteFunc(s.txns.unstable, func(t *transaction) bool { return t.nextOffset <= clean }))
 	}
 }

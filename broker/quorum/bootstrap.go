@@ -3,7 +3,7 @@ package quorum
 import (
 	"slices"
 
-	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 )
@@ -47,7 +47,7 @@ type bootstrap struct {
 type peer struct {
 	node       NodeID
 	id         uint64 // 0 before its first hello
-	seen       uint64 // this node's id, as the peer last heard it
+	seenID     uint64 // this node's id, as the peer last heard it
 	quorum     uint64 // 0 if it belongs to none
 	sameVoters bool   // it has the same Config.Voters
 	heardAt    clock.Instant
@@ -56,10 +56,13 @@ type peer struct {
 // joinTicks is the interval between join requests.
 const joinTicks = 3
 
-// peer returns nil unless n is another configured controller. The first call creates the list.
-func (b *bootstrap) peer(n NodeID) *peer {
+// voterJoinTimeouts is how many election timeouts a voter goes without a leader before it asks to join.
+const voterJoinTimeouts = 4
+
+// peerOf returns nil unless n is another configured controller. The first call creates the list.
+func (b *bootstrap) peerOf(n NodeID) *peer {
 	if b.peers == nil {
-		for _, v := range b.self.configured {
+		for _, v := range b.self.configuredVoters {
 			if v != b.self.cfg.ID {
 				b.peers = append(b.peers, peer{node: v, heardAt: never})
 			}
@@ -80,8 +83,8 @@ func (b *bootstrap) discover(out *Out) {
 	if !b.self.hasIdentity || b.forks.fork != nil {
 		return
 	}
-	if !b.self.bootstrapped() && slices.Contains(b.self.configured, b.self.cfg.ID) {
-		for _, v := range b.self.configured {
+	if !b.self.bootstrapped() && slices.Contains(b.self.configuredVoters, b.self.cfg.ID) {
+		for _, v := range b.self.configuredVoters {
 			b.sendHello(v, out)
 		}
 	}
@@ -90,11 +93,13 @@ func (b *bootstrap) discover(out *Out) {
 	if b.ticks%joinTicks != 1 {
 		return
 	}
-	// Ask to join if this node has no quorum, or if the leader has been silent, since the node may have been
-	// removed. An observer asks after one election timeout. A voter first relies on its campaigns, and asks
-	// after four.
-	timeout, silence := b.self.cfg.ElectionTicks, b.election.sinceLeader
-	if !b.self.bootstrapped() || silence >= 4*timeout || silence >= timeout && !b.self.isVoter() {
+	// If the leader has been silent, this node may have been removed. An observer then asks to join after one
+	// election timeout. A voter first relies on its campaigns, and asks later.
+	maxSilentTicks := b.self.cfg.ElectionTicks
+	if b.self.isVoter() {
+		maxSilentTicks *= voterJoinTimeouts
+	}
+	if !b.self.bootstrapped() || b.election.ticksSinceLeader >= maxSilentTicks {
 		b.sendJoin(out)
 	}
 }
@@ -102,8 +107,8 @@ func (b *bootstrap) discover(out *Out) {
 // sendHello greets another configured controller. A node that must not help to bootstrap (NoBootstrap) sends
 // no hello until it belongs to a quorum.
 func (b *bootstrap) sendHello(to NodeID, out *Out) {
-	if p := b.peer(to); p != nil && (b.self.bootstrapped() || !b.self.cfg.NoBootstrap) {
-		b.self.sendControl(to, &control{kind: msgHello, id: b.self.id, seen: p.id, voters: b.self.configured}, out)
+	if p := b.peerOf(to); p != nil && (b.self.bootstrapped() || !b.self.cfg.NoBootstrap) {
+		b.self.sendControl(to, &controlMessage{kind: msgHello, id: b.self.id, seenID: p.id, nodes: b.self.configuredVoters}, out)
 	}
 }
 
@@ -116,14 +121,14 @@ func (q *Quorum) AddContact(n NodeID) {
 
 // sendJoin sends a join request to every node that might know the leader.
 func (b *bootstrap) sendJoin(out *Out) {
-	to := slices.Concat(b.self.configured, b.self.contacts)
-	for _, id := range b.self.members.ids(true) {
+	to := slices.Concat(b.self.configuredVoters, b.self.contacts)
+	for _, id := range b.self.members.voterIDs() {
 		to = append(to, nodeOf(id))
 	}
 	slices.Sort(to)
 	for _, n := range slices.Compact(to) {
 		if n != b.self.cfg.ID {
-			b.self.sendControl(n, &control{kind: msgJoin, id: b.self.id, address: b.self.cfg.Address}, out)
+			b.self.sendControl(n, &controlMessage{kind: msgJoin, id: b.self.id, address: b.self.cfg.Address}, out)
 		}
 	}
 }
@@ -131,15 +136,17 @@ func (b *bootstrap) sendJoin(out *Out) {
 // handleHello records a controller's hello. If the sender belongs to no quorum, this node either tries to
 // bootstrap one or, if it has already, sends the initial membership again.
 func (b *bootstrap) handleHello(m Message, out *Out) {
-	hello, p := m.control, b.peer(m.From)
-	if p == nil || !slices.Equal(hello.voters, b.self.configured) {
+	hello := m.control
+	p := b.peerOf(m.From)
+	sameVoters := slices.Equal(hello.nodes, b.self.configuredVoters)
+	if p == nil || !sameVoters {
 		b.self.warn(m.From, warnConfigured, out)
 	}
 	if p == nil {
 		return
 	}
 	changed := p.id != hello.id
-	*p = peer{m.From, hello.id, hello.seen, m.quorum, slices.Equal(hello.voters, b.self.configured), b.self.now}
+	*p = peer{node: m.From, id: hello.id, seenID: hello.seenID, quorum: m.quorum, sameVoters: sameVoters, heardAt: b.self.now}
 	switch {
 	case m.quorum != 0: // the sender already belongs to a quorum
 	case !b.self.bootstrapped():
@@ -149,10 +156,10 @@ func (b *bootstrap) handleHello(m Message, out *Out) {
 		b.maybeBootstrap()
 	default:
 		b.sendHello(m.From, out)
-		// Until the first compaction, history[0] is the initial membership. It is of use only to a node that
+		// Until the first compaction, membershipHistory[0] is the initial membership. It is of use only to a node that
 		// it lists.
-		if b.self.compacted == bootstrapIndex && b.self.history[0].members.voter(hello.id) {
-			b.self.sendControl(m.From, &control{kind: msgBootstrap, id: b.self.id, members: b.self.history[0].members}, out)
+		if b.self.compacted == bootstrapIndex && b.self.membershipHistory[0].members.isVoter(hello.id) {
+			b.self.sendControl(m.From, &controlMessage{kind: msgBootstrap, id: b.self.id, members: b.self.membershipHistory[0].members}, out)
 		}
 	}
 }
@@ -160,15 +167,15 @@ func (b *bootstrap) handleHello(m Message, out *Out) {
 // maybeBootstrap queues the initial membership if this node is the founder and all other
 // controllers are ready.
 func (b *bootstrap) maybeBootstrap() {
-	if b.self.configured[0] != b.self.cfg.ID || b.writer.queuedBootstrap != nil || b.self.cfg.NoBootstrap {
+	if b.self.configuredVoters[0] != b.self.cfg.ID || b.writer.queuedBootstrap != nil || b.self.cfg.NoBootstrap {
 		return
 	}
 	ids := []uint64{b.self.id}
-	for _, v := range b.self.configured[1:] {
-		p := b.peer(v)
+	for _, v := range b.self.configuredVoters[1:] {
+		p := b.peerOf(v)
 		// Each must have sent a hello, belong to no quorum, know the founder's current id and have the same
 		// Config.Voters.
-		if p.id == 0 || p.quorum != 0 || p.seen != b.self.id || !p.sameVoters {
+		if p.id == 0 || p.quorum != 0 || p.seenID != b.self.id || !p.sameVoters {
 			return
 		}
 		ids = append(ids, p.id)
@@ -178,13 +185,16 @@ func (b *bootstrap) maybeBootstrap() {
 }
 
 // handleBootstrap queues the initial membership in c to be saved, if this node may adopt it.
-func (b *bootstrap) handleBootstrap(c *control) {
+func (b *bootstrap) handleBootstrap(c *controlMessage) {
 	if b.self.cfg.JoinOnly {
 		return
 	}
 	ms := c.members
-	// A node adopts only one membership. That must list it as a voter, and have the right founder.
-	if b.self.bootstrapped() || b.writer.queuedBootstrap != nil || !ms.voter(b.self.id) || nodeOf(ms.quorum) != b.self.configured[0] {
+	if b.self.bootstrapped() || b.writer.queuedBootstrap != nil {
+		return // a node adopts only one membership
+	}
+	rightFounder := nodeOf(ms.quorum) == b.self.configuredVoters[0]
+	if !rightFounder || !ms.isVoter(b.self.id) {
 		return
 	}
 	nodes := make([]NodeID, len(ms.members))
@@ -193,12 +203,13 @@ func (b *bootstrap) handleBootstrap(c *control) {
 	}
 	// The members must be exactly the configured controllers, including the sender, without learners or
 	// assigned roles.
-	if !slices.Equal(nodes, b.self.configured) || !ms.voter(c.id) || len(ms.ids(false))+len(ms.roles) > 0 {
+	onlyVoters := len(ms.learnerIDs()) == 0 && len(ms.roles) == 0
+	if !slices.Equal(nodes, b.self.configuredVoters) || !ms.isVoter(c.id) || !onlyVoters {
 		return
 	}
 	// If the founder sent it, the founder must have the id of its latest hello, so that a delayed message
 	// from its earlier data directory does not bind this node.
-	if c.id == ms.quorum && b.peer(nodeOf(c.id)).id != c.id {
+	if c.id == ms.quorum && b.peerOf(nodeOf(c.id)).id != c.id {
 		return
 	}
 	b.writer.queuedBootstrap = &ms
@@ -207,25 +218,26 @@ func (b *bootstrap) handleBootstrap(c *control) {
 // finish starts raft once the initial membership is durable. The founder, which knows
 // that all voters are up, announces it and campaigns early.
 func (b *bootstrap) finish(ms membership, out *Out) {
-	check(b.self.load(savedState{id: b.self.id, snapshot: bootstrapSnapshot(ms), hard: b.writer.savedHard}, out))
+	assertNoError(b.self.load(savedState{id: b.self.id, snapshot: bootstrapSnapshot(ms), hardState: b.writer.savedHardState}, out))
 	if ms.quorum != b.self.id { // this node is not the founder
 		return
 	}
-	for _, v := range b.self.configured[1:] {
-		b.self.sendControl(v, &control{kind: msgBootstrap, id: b.self.id, members: ms}, out)
+	for _, v := range b.self.configuredVoters[1:] {
+		b.self.sendControl(v, &controlMessage{kind: msgBootstrap, id: b.self.id, members: ms}, out)
 	}
-	b.election.founderReady()
+	b.election.scheduleFirstCampaign()
 }
 
 // mayAbandon reports whether m, from another quorum, shows that this node's bootstrap has
 // failed, and this node has neither voted nor stored an entry in it.
 func (b *bootstrap) mayAbandon(m Message) bool {
-	switch m.body.GetType() {
-	// Only a leader sends these. HasReady would mean that raft has a vote or an entry which is not saved yet.
-	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		return b.self.hard.vote == 0 && b.self.hard.term == bootstrapTerm && b.self.lastIndex() == bootstrapIndex && !b.self.raft.HasReady()
+	if !isLeaderMessage(m.raftMessage) {
+		return false
 	}
-	return false
+	neverVoted := b.self.hardState.vote == raft.None && b.self.hardState.term == bootstrapTerm
+	noEntries := b.self.lastIndex() == bootstrapIndex
+	// HasReady would mean that raft has a vote or an entry which is not saved yet.
+	return neverVoted && noEntries && !b.self.raft.HasReady()
 }
 
 // handleReject warns the operator that a join request with this node's id was rejected.
@@ -234,7 +246,7 @@ func (b *bootstrap) handleReject(m Message, out *Out) {
 	// id.
 	mine := m.control.id == b.self.id
 	switch {
-	case nodeOf(m.control.id) != b.self.cfg.ID:
+	case nodeOf(m.control.id) != b.self.cfg.ID: // it is about another node
 	case m.control.reason == rejectedDuplicate && mine:
 		b.self.warn(b.self.cfg.ID, warnDuplicateSelf, out)
 	case m.control.reason == rejectedDuplicate:

@@ -30,36 +30,36 @@ import (
 //   - Add a node that has asked to join, as an observer.
 
 var (
-	// ErrChanging means that another membership change is in progress. It is retriable.
-	ErrChanging = errors.New("another quorum membership change is in progress")
-	// ErrNoMember means that the node is neither a voter nor an observer.
-	ErrNoMember = errors.New("the node is not a member of the quorum")
-	// ErrVotes means that the node is a voter.
-	ErrVotes = errors.New("the node is already a voter")
-	// ErrNoVoter means that the node is not a voter.
-	ErrNoVoter = errors.New("the node is not a voter")
-	// ErrThere means that the node was heard from within an election timeout.
-	ErrThere = errors.New("the node is still active")
-	// ErrTooFew means that the change would leave no voter, or no active majority.
-	ErrTooFew = errors.New("too few voters would be left")
+	// ErrChangeInProgress means that another membership change is in progress. It is retriable.
+	ErrChangeInProgress = errors.New("another quorum membership change is in progress")
+	// ErrNotMember means that the node is neither a voter nor an observer.
+	ErrNotMember = errors.New("the node is not a member of the quorum")
+	// ErrAlreadyVoter means that the node is a voter.
+	ErrAlreadyVoter = errors.New("the node is already a voter")
+	// ErrNotVoter means that the node is not a voter.
+	ErrNotVoter = errors.New("the node is not a voter")
+	// ErrStillActive means that the node was heard from within an election timeout.
+	ErrStillActive = errors.New("the node is still active")
+	// ErrTooFewVoters means that the change would leave no voter, or no active majority.
+	ErrTooFewVoters = errors.New("too few voters would be left")
 )
 
-// caughtUpEntries is how far a learner may lag and still be promoted. A healthy follower lags
+// maxPromotionLag is how far a learner may lag and still be promoted. A healthy follower lags
 // by that much under load.
-const caughtUpEntries = 64
+const maxPromotionLag = 64
 
 // AddVoter assigns the voter role to an observer, even one that is not a configured controller or was removed
 // before. Unless it returns an error, the ticket appears in Out like that of Propose, when the assignment
 // commits. The current leader or a later one promotes the node once it has caught up. KIP-853: AddRaftVoter.
 func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
-	m, ok := q.self.members.newest(node)
+	m, ok := q.self.members.newestIncarnation(node)
 	switch {
 	case !q.Leading():
 		return 0, ErrNotLeader
 	case !ok:
-		return 0, fmt.Errorf("%w: node %d", ErrNoMember, node)
+		return 0, fmt.Errorf("%w: node %d", ErrNotMember, node)
 	case m.voter:
-		return 0, fmt.Errorf("%w: node %d", ErrVotes, node)
+		return 0, fmt.Errorf("%w: node %d", ErrAlreadyVoter, node)
 	}
 	return q.proposeChange(change{kind: keepMembers, id: m.id, role: assignVoter}, out)
 }
@@ -78,17 +78,17 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 			voters = append(voters, m)
 		}
 	}
-	newest, ok := q.self.members.newest(node)
+	newest, ok := q.self.members.newestIncarnation(node)
 	switch {
 	// The node is not a voter yet, but would be promoted. Assigning the role cancels that.
 	case len(voters) == 0 && ok && q.reconfig.shouldVote(newest):
 		return q.proposeChange(change{kind: keepMembers, id: newest.id, role: assignObserver}, out)
 	case len(voters) == 0:
-		return 0, fmt.Errorf("%w: node %d", ErrNoVoter, node)
+		return 0, fmt.Errorf("%w: node %d", ErrNotVoter, node)
 	case len(voters) > 1:
-		return 0, fmt.Errorf("%w: node %d has a new data directory", ErrChanging, node)
+		return 0, fmt.Errorf("%w: node %d has a new data directory", ErrChangeInProgress, node)
 	case !q.liveness.hasMajorityWithout(voters[0].id):
-		return 0, fmt.Errorf("%w: node %d", ErrTooFew, node)
+		return 0, fmt.Errorf("%w: node %d", ErrTooFewVoters, node)
 	case voters[0].id == q.self.id: // the next leader demotes this node
 		return q.proposeChange(change{kind: keepMembers, id: q.self.id, role: assignObserver}, out)
 	// The voter is an old incarnation, and the node's new one is already an observer.
@@ -99,35 +99,35 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 	return q.proposeChange(change{kind: addLearner, id: voters[0].id, role: assignObserver}, out)
 }
 
-// Forget removes an observer that has been silent for an election timeout. If the node is
+// RemoveObserver removes an observer that has been silent for an election timeout. If the node is
 // alive, it joins again.
-func (q *Quorum) Forget(node NodeID, out *Out) (Ticket, error) {
-	m, ok := q.self.members.newest(node)
+func (q *Quorum) RemoveObserver(node NodeID, out *Out) (Ticket, error) {
+	m, ok := q.self.members.newestIncarnation(node)
 	switch {
 	case !q.Leading():
 		return 0, ErrNotLeader
 	case !ok:
-		return 0, fmt.Errorf("%w: node %d", ErrNoMember, node)
+		return 0, fmt.Errorf("%w: node %d", ErrNotMember, node)
 	case m.voter:
-		return 0, fmt.Errorf("%w: node %d", ErrVotes, node)
+		return 0, fmt.Errorf("%w: node %d", ErrAlreadyVoter, node)
 	case q.liveness.isActive(m.id):
-		return 0, fmt.Errorf("%w: node %d", ErrThere, node)
+		return 0, fmt.Errorf("%w: node %d", ErrStillActive, node)
 	}
 	return q.proposeChange(change{kind: removeMember, id: m.id}, out)
 }
 
 // proposeChange proposes a change that the caller has requested.
 func (q *Quorum) proposeChange(c change, out *Out) (Ticket, error) {
-	if q.reconfig.changing {
-		return 0, ErrChanging
+	if q.reconfig.changeInProgress {
+		return 0, ErrChangeInProgress
 	}
 	// This is a dry run: apply returns a new membership and leaves the current one alone.
 	if _, err := q.self.members.apply(c); err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrTooFew, err)
+		return 0, fmt.Errorf("%w: %w", ErrTooFewVoters, err)
 	}
 	ticket := q.proposals.nextTicket()
 	if !q.reconfig.submit(c, ticket) {
-		return 0, fmt.Errorf("%w: leadership transfer in progress", ErrChanging)
+		return 0, fmt.Errorf("%w: leadership transfer in progress", ErrChangeInProgress)
 	}
 	q.run(out)
 	return ticket, nil
@@ -139,22 +139,26 @@ type reconfigurer struct {
 	proposals *proposals
 	liveness  *liveness
 
-	superseded bool // caches membership.hasSuperseded
+	hasSuperseded bool // caches membership.hasSuperseded
 
 	// These are reset when the leader changes.
-	changing     bool       // a change is proposed and not applied yet
-	joinRequests []uint64   // oldest first, at most maxConfigured
-	duplicates   []activity // when each joiner with an active member's node id first asked
+	changeInProgress bool       // a change is proposed and not applied yet
+	joinRequests     []uint64   // oldest first, at most maxConfigured
+	duplicates       []activity // when each joiner with an active member's node id first asked
 }
 
-func (r *reconfigurer) leaderChanged() { r.changing, r.joinRequests, r.duplicates = false, nil, nil }
+func (r *reconfigurer) leaderChanged() {
+	r.changeInProgress = false
+	r.joinRequests = nil
+	r.duplicates = nil
+}
 
-func (r *reconfigurer) membersChanged() { r.superseded = r.self.members.hasSuperseded() }
+func (r *reconfigurer) membersChanged() { r.hasSuperseded = r.self.members.hasSuperseded() }
 
 // submit passes a change to raft, and reports whether raft accepted it. ticket is 0 for a change that no
 // caller waits for.
 func (r *reconfigurer) submit(c change, ticket Ticket) bool {
-	assert.That(!r.changing, "quorum: two changes at once")
+	assert.That(!r.changeInProgress, "quorum: two changes at once")
 	term := r.self.raft.BasicStatus().GetTerm()
 	err := r.self.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &r.self.id, Entries: []*raftpb.Entry{
 		{Type: raftpb.EntryConfChangeV2.Enum(), Data: c.encode()},
@@ -162,16 +166,16 @@ func (r *reconfigurer) submit(c change, ticket Ticket) bool {
 	if err != nil {
 		return false // a leadership transfer is in progress
 	}
-	r.changing = true
+	r.changeInProgress = true
 	r.proposals.add(proposal{term: Term(term), ticket: ticket, isChange: true})
 	return true
 }
 
 // apply applies a committed change. Every node skips an invalid one alike.
 func (r *reconfigurer) apply(e *raftpb.Entry) {
-	r.changing = false
+	r.changeInProgress = false
 	c, cc, err := decodeChange(e.GetData())
-	check(err) // validated when it was received or read
+	assertNoError(err) // validated when it was received or read
 	next, err := r.self.members.apply(c)
 	if err != nil {
 		return
@@ -179,17 +183,18 @@ func (r *reconfigurer) apply(e *raftpb.Entry) {
 	cs := r.self.raft.ApplyConfChange(cc)
 	assert.That(next.matches(cs), "quorum: raft has other members")
 	r.self.members = next
-	r.self.history = append(r.self.history, membershipAt{Index(e.GetIndex()), next})
+	r.self.membershipHistory = append(r.self.membershipHistory, membershipAt{Index(e.GetIndex()), next})
 	r.liveness.prune()
 }
 
 // reconcile proposes the next change that is due, and reports whether it did.
 func (r *reconfigurer) reconcile(out *Out) bool {
-	if !r.self.leading() || r.changing {
+	if !r.self.isLeader() || r.changeInProgress {
 		return false
 	}
-	for _, c := range [...]func(*Out) (change, bool){r.markTerm, r.removeSuperseded, r.demote, r.promote, r.addJoiner} {
-		if c, ok := c(out); ok {
+	steps := [...]func(*Out) (change, bool){r.termMarker, r.removeSuperseded, r.demote, r.promote, r.addJoiner}
+	for _, step := range steps {
+		if c, due := step(out); due {
 			return r.submit(c, 0)
 		}
 	}
@@ -204,31 +209,34 @@ func (r *reconfigurer) reconcile(out *Out) bool {
 // So if the old one is active and the new one is not, the new one is removed. If it is alive after all, it
 // joins again.
 func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
-	if !r.superseded { // this runs after every message
+	if !r.hasSuperseded { // this runs after every message
 		return change{}, false
 	}
 	for _, m := range r.self.members.members {
-		newest, _ := r.self.members.newest(nodeOf(m.id))
+		newest, _ := r.self.members.newestIncarnation(nodeOf(m.id))
 		if newest.id == m.id {
 			continue
 		}
-		oldActive, newActive := r.liveness.isActive(m.id), r.liveness.isActive(newest.id)
-		c := change{kind: removeMember, id: m.id}
+		oldActive := r.liveness.isActive(m.id)
+		newActive := r.liveness.isActive(newest.id)
+		// isActive assumes that every member is active after an election, so it is not enough.
+		newHeardFrom := r.liveness.activityOf(newest.id).everHeard()
 		vote, assigned := r.self.members.assignedRole(nodeOf(m.id))
-		switch h := r.liveness.activityOf(newest.id); {
+		hasObserverRole := assigned && !vote
+		c := change{kind: removeMember, id: m.id}
+		switch {
 		// m is an old incarnation. If it is the one that is alive, the join request was stale.
 		case oldActive && !newActive && !newest.voter:
 			assert.Reached("quorum: stale joiner removed")
 			return change{kind: removeMember, id: newest.id}, true
-		// The leader does not remove itself. And the new incarnation must really have been heard from, since
-		// isActive gives every member the benefit of the doubt after an election.
-		case m.id == r.self.id || !newActive || h == nil || h.heardAt == never:
+		// The leader does not remove itself, and the new incarnation must be known to be alive.
+		case m.id == r.self.id || !newActive || !newHeardFrom:
 			continue
 		// The new incarnation inherits the vote, unless the node was assigned the observer role. That waits
 		// until the old one is silent, the new one has caught up, and the remaining voters have an active
 		// majority.
-		case m.voter && !newest.voter && (!assigned || vote):
-			if oldActive || !r.liveness.caughtUp(newest.id) || !r.liveness.hasMajorityWithout(m.id) {
+		case m.voter && !newest.voter && !hasObserverRole:
+			if oldActive || !r.liveness.isCaughtUp(newest.id) || !r.liveness.hasMajorityWithout(m.id) {
 				continue
 			}
 			c.role = assignVoter
@@ -245,10 +253,12 @@ func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
 func (r *reconfigurer) demote(*Out) (change, bool) {
 	for _, m := range r.self.members.members {
 		vote, assigned := r.self.members.assignedRole(nodeOf(m.id))
+		hasObserverRole := assigned && !vote
 		switch {
-		// Skip all but the voters with the observer role, and those without which no majority would be
-		// active.
-		case !m.voter || !assigned || vote || !r.liveness.hasMajorityWithout(m.id):
+		case !m.voter || !hasObserverRole:
+			continue
+		case !r.liveness.hasMajorityWithout(m.id):
+			continue
 		case m.id == r.self.id:
 			r.transferLeadership()
 		default:
@@ -261,7 +271,7 @@ func (r *reconfigurer) demote(*Out) (change, bool) {
 // promote makes a voter of a learner that should vote and has caught up.
 func (r *reconfigurer) promote(*Out) (change, bool) {
 	for _, m := range r.self.members.members {
-		if !m.voter && r.shouldVote(m) && r.liveness.caughtUp(m.id) && r.liveness.hasMajorityWith(m.id) {
+		if !m.voter && r.shouldVote(m) && r.liveness.isCaughtUp(m.id) && r.liveness.hasMajorityWith(m.id) {
 			return change{kind: addVoter, id: m.id}, true
 		}
 	}
@@ -273,10 +283,14 @@ func (r *reconfigurer) promote(*Out) (change, bool) {
 func (r *reconfigurer) shouldVote(m member) bool {
 	node := nodeOf(m.id)
 	// An assigned role decides. Without one, the configuration does.
-	if vote, assigned := r.self.members.assignedRole(node); !vote && (assigned || !slices.Contains(r.self.configured, node)) {
+	vote, assigned := r.self.members.assignedRole(node)
+	if !assigned {
+		vote = slices.Contains(r.self.configuredVoters, node)
+	}
+	if !vote {
 		return false
 	}
-	if newest, _ := r.self.members.newest(node); newest.id != m.id {
+	if newest, _ := r.self.members.newestIncarnation(node); newest.id != m.id {
 		return false
 	}
 	for _, old := range r.self.members.members {
@@ -287,8 +301,8 @@ func (r *reconfigurer) shouldVote(m member) bool {
 	return true
 }
 
-// Awaited reports whether a member is an observer that will be promoted to voter.
-func (q *Quorum) Awaited(m Member) bool {
+// AwaitsPromotion reports whether a member is an observer that will be promoted to voter.
+func (q *Quorum) AwaitsPromotion(m Member) bool {
 	return !m.Voter && q.reconfig.shouldVote(member{id: raftID(m.Node, m.Incarnation)})
 }
 
@@ -297,7 +311,7 @@ func (r *reconfigurer) addJoiner(out *Out) (change, bool) {
 	for len(r.joinRequests) > 0 {
 		id := r.joinRequests[0]
 		r.joinRequests = r.joinRequests[1:]
-		old, ok := r.self.members.newest(nodeOf(id))
+		old, ok := r.self.members.newestIncarnation(nodeOf(id))
 		switch {
 		case ok && old.id == id: // it is a member already
 		case ok && r.liveness.isActive(old.id):
@@ -315,19 +329,21 @@ func (r *reconfigurer) addJoiner(out *Out) (change, bool) {
 // rejectDuplicate handles a joiner whose node id belongs to an active member. Usually that
 // member is the joiner's own previous incarnation, so no warning is needed. Only if the member
 // is heard from after the joiner's first request are there two nodes with one id.
-func (r *reconfigurer) rejectDuplicate(id, other uint64, out *Out) {
-	at := slices.IndexFunc(r.duplicates, func(t activity) bool { return t.id == id })
+func (r *reconfigurer) rejectDuplicate(joinerID, memberID uint64, out *Out) {
+	i := slices.IndexFunc(r.duplicates, func(a activity) bool { return a.id == joinerID })
 	// Only note the time of the first request. The joiner repeats it.
-	if at < 0 {
+	if i < 0 {
 		if len(r.duplicates) < maxConfigured {
-			r.duplicates = append(r.duplicates, activity{id: id, heardAt: r.self.now})
+			r.duplicates = append(r.duplicates, activity{id: joinerID, heardAt: r.self.now})
 		}
 		return
 	}
-	if h := r.liveness.activityOf(other); other == r.self.id || h != nil && h.heardAt > r.duplicates[at].heardAt {
+	member := r.liveness.activityOf(memberID)
+	heardSinceRequest := member != nil && member.heardAt > r.duplicates[i].heardAt
+	if memberID == r.self.id || heardSinceRequest {
 		assert.Reached("quorum: duplicate node id")
-		r.self.warn(nodeOf(id), warnDuplicate, out)
-		r.rejectJoin(id, rejectedDuplicate, out)
+		r.self.warn(nodeOf(joinerID), warnDuplicate, out)
+		r.rejectJoin(joinerID, rejectedDuplicate, out)
 	}
 }
 
@@ -340,10 +356,12 @@ func (r *reconfigurer) handleJoin(m Message, out *Out) {
 	// This node has no quorum to offer, or the request is its own.
 	case !r.self.bootstrapped() || node == r.self.cfg.ID && join.id == r.self.id:
 		return
-	case !r.self.leading():
+	case !r.self.isLeader():
 		// Relay only a request that came directly from the joiner, so that it cannot circulate. The leader
 		// must be known, and be neither this node nor one with the joiner's node id.
-		if leader := nodeOf(st.Lead); st.Lead != raft.None && m.From == node && leader != r.self.cfg.ID && leader != node {
+		leader := nodeOf(st.Lead)
+		hasRelayTarget := st.Lead != raft.None && leader != r.self.cfg.ID && leader != node
+		if m.From == node && hasRelayTarget {
 			out.Joining = append(out.Joining, Joining{node, join.address})
 			out.Messages = append(out.Messages, Message{From: r.self.cfg.ID, To: leader, quorum: m.quorum, control: join})
 		}
@@ -356,27 +374,28 @@ func (r *reconfigurer) handleJoin(m Message, out *Out) {
 	if node != r.self.cfg.ID {
 		out.Joining = append(out.Joining, Joining{node, join.address})
 	}
-	// Queue the joiner unless it is a member or queued already, or the queue is full.
-	if _, at := r.self.members.find(join.id); at < 0 && !slices.Contains(r.joinRequests, join.id) && len(r.joinRequests) < maxConfigured {
+	known := r.self.members.contains(join.id) || slices.Contains(r.joinRequests, join.id)
+	if !known && len(r.joinRequests) < maxConfigured {
 		r.joinRequests = append(r.joinRequests, join.id)
 	}
 }
 
 func (r *reconfigurer) rejectJoin(id uint64, reason rejectReason, out *Out) {
 	if nodeOf(id) != r.self.cfg.ID {
-		r.self.sendControl(nodeOf(id), &control{kind: msgReject, id: id, reason: reason}, out)
+		r.self.sendControl(nodeOf(id), &controlMessage{kind: msgReject, id: id, reason: reason}, out)
 	}
 }
 
 // transferLeadership starts a transfer to the active voter with the highest match index.
 func (r *reconfigurer) transferLeadership() {
-	var to, match uint64
-	for _, id := range r.self.members.ids(true) {
-		if p, ok := r.self.progress(id); ok && r.liveness.isActive(id) && p.Match > match && nodeOf(id) != r.self.cfg.ID {
-			to, match = id, p.Match
+	var target, bestMatch uint64
+	for _, id := range r.self.members.voterIDs() {
+		p, ok := r.self.progress(id)
+		if ok && r.liveness.isActive(id) && p.Match > bestMatch && nodeOf(id) != r.self.cfg.ID {
+			target, bestMatch = id, p.Match
 		}
 	}
-	if to != 0 && r.self.raft.BasicStatus().LeadTransferee == raft.None {
-		r.self.raft.TransferLeader(to)
+	if target != 0 && r.self.raft.BasicStatus().LeadTransferee == raft.None {
+		r.self.raft.TransferLeader(target)
 	}
 }

@@ -59,7 +59,7 @@ func (w *world) commit(data string) {
 }
 
 func (w *world) votes(l *actor, id NodeID) bool {
-	m, _ := l.q.self.members.newest(id)
+	m, _ := l.q.self.members.newestIncarnation(id)
 	return m.voter
 }
 
@@ -87,7 +87,7 @@ func TestWipedVoterLosesItsVote(t *testing.T) {
 		has.disk = as(has.disk)
 		has.saved = savedState{}
 		for i, r := range has.disk {
-			check(has.saved.add(r, i))
+			assertNoError(has.saved.add(r, i))
 		}
 		has.q, has.save = nil, nil
 		l.cut, lacks.cut = true, false
@@ -144,7 +144,7 @@ func TestTwoNodesWithOneID(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3, others: 1})
 	l := w.leader()
 	twin := raftID(3, 77)
-	join := Message{From: 3, To: l.id, control: &control{kind: msgJoin, id: twin, address: "elsewhere"}}
+	join := Message{From: 3, To: l.id, control: &controlMessage{kind: msgJoin, id: twin, address: "elsewhere"}}
 	var out Out
 	l.q.Received(join, w.now, &out)
 	if len(out.Warnings)+len(out.Messages) != 0 {
@@ -200,7 +200,7 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 	l := w.leader()
 	gone := w.others(l)[2]
 	var out Out
-	if _, err := l.q.AddVoter(gone.id, &out); !errors.Is(err, ErrVotes) {
+	if _, err := l.q.AddVoter(gone.id, &out); !errors.Is(err, ErrAlreadyVoter) {
 		t.Fatalf("add a voter: %v", err)
 	}
 	if _, err := gone.q.RemoveVoter(gone.id, &out); !errors.Is(err, ErrNotLeader) {
@@ -210,7 +210,7 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 	if w.votes(l, gone.id) {
 		t.Fatal("the ticket came back, and it votes")
 	}
-	if _, err := l.q.RemoveVoter(gone.id, &out); !errors.Is(err, ErrNoVoter) {
+	if _, err := l.q.RemoveVoter(gone.id, &out); !errors.Is(err, ErrNotVoter) {
 		t.Fatalf("remove it again: %v", err)
 	}
 	for _, a := range w.nodes {
@@ -227,19 +227,19 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.AddVoter(gone.id, out) })
 	w.until("it votes", func() bool { return w.votes(w.leader(), gone.id) })
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
-	if _, err := w.leader().q.Forget(gone.id, &out); !errors.Is(err, ErrThere) {
+	if _, err := w.leader().q.RemoveObserver(gone.id, &out); !errors.Is(err, ErrStillActive) {
 		t.Fatalf("forget it while it is there: %v", err)
 	}
 	gone.q = nil
 	w.advance(2 * time.Second)
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.Forget(gone.id, out) })
+	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveObserver(gone.id, out) })
 	if m := w.leader().q.Members(); len(m) != 3 {
 		t.Fatalf("it is forgotten, and the members are %v", m)
 	}
-	if _, err := w.leader().q.Forget(gone.id, &out); !errors.Is(err, ErrNoMember) {
+	if _, err := w.leader().q.RemoveObserver(gone.id, &out); !errors.Is(err, ErrNotMember) {
 		t.Fatalf("forget it again: %v", err)
 	}
-	if _, err := w.leader().q.AddVoter(gone.id, &out); !errors.Is(err, ErrNoMember) {
+	if _, err := w.leader().q.AddVoter(gone.id, &out); !errors.Is(err, ErrNotMember) {
 		t.Fatalf("add who is no member: %v", err)
 	}
 }
@@ -255,7 +255,7 @@ func (w *world) change(do func(q *Quorum, out *Out) (Ticket, error)) {
 			w.t.Fatal(err)
 		}
 		l.proposals[mine] = ""
-		if _, err := q.AddVoter(99, out); !errors.Is(err, ErrNoMember) {
+		if _, err := q.AddVoter(99, out); !errors.Is(err, ErrNotMember) {
 			w.t.Fatalf("a node that does not exist: %v", err)
 		}
 	})
@@ -271,7 +271,7 @@ func TestOneChangeAtATime(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.proposals[first] = ""
-		if _, err := q.RemoveVoter(w.others(l)[1].id, out); !errors.Is(err, ErrChanging) {
+		if _, err := q.RemoveVoter(w.others(l)[1].id, out); !errors.Is(err, ErrChangeInProgress) {
 			t.Fatalf("the second at once: %v", err)
 		}
 	})
@@ -284,15 +284,15 @@ func TestVotersThatAreNeededStay(t *testing.T) {
 	dead.q = nil
 	w.advance(1100 * time.Millisecond)
 	var out Out
-	if _, err := l.q.RemoveVoter(alive.id, &out); !errors.Is(err, ErrTooFew) {
+	if _, err := l.q.RemoveVoter(alive.id, &out); !errors.Is(err, ErrTooFewVoters) {
 		t.Fatalf("with one dead of three: %v", err)
 	}
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(dead.id, out) })
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(alive.id, out) })
-	if !l.q.Lone() {
+	if !l.q.IsSoleVoter() {
 		t.Fatalf("it is not the only voter:\n%s", w.show())
 	}
-	if _, err := l.q.RemoveVoter(l.id, &out); !errors.Is(err, ErrTooFew) {
+	if _, err := l.q.RemoveVoter(l.id, &out); !errors.Is(err, ErrTooFewVoters) {
 		t.Fatalf("the last: %v", err)
 	}
 	w.commit("alone")
@@ -309,7 +309,7 @@ func TestANewLeaderKeepsTheVotersThatAreNeeded(t *testing.T) {
 	w.call(old, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { n := w.leader(); return n != nil && n != old })
 	w.call(w.leader(), func(q *Quorum, out *Out) {
-		if _, err := q.RemoveVoter(old.id, out); !errors.Is(err, ErrTooFew) {
+		if _, err := q.RemoveVoter(old.id, out); !errors.Is(err, ErrTooFewVoters) {
 			t.Fatalf("with one dead of three: %v", err)
 		}
 	})
@@ -359,7 +359,7 @@ func TestLearnersAreNotCounted(t *testing.T) {
 	if len(w.acknowledged) > 0 || w.leader() != nil {
 		t.Fatalf("one voter and four learners agreed on something, or think that they can:\n%s", w.show())
 	}
-	if missing := l.q.Missing(w.now); len(missing) != 2 || missing[0].Node == l.id || missing[1].Node == l.id {
+	if missing := l.q.SilentVoters(w.now); len(missing) != 2 || missing[0].Node == l.id || missing[1].Node == l.id {
 		t.Fatalf("missing are %v", missing)
 	}
 }
@@ -367,7 +367,7 @@ func TestLearnersAreNotCounted(t *testing.T) {
 // stuck returns a filter that keeps a node's log from catching up.
 func stuck(id NodeID) func(Message) bool {
 	return func(m Message) bool {
-		return m.To != id || m.body == nil || m.body.GetType() != raftpb.MsgApp && m.body.GetType() != raftpb.MsgSnap
+		return m.To != id || m.raftMessage == nil || m.raftMessage.GetType() != raftpb.MsgApp && m.raftMessage.GetType() != raftpb.MsgSnap
 	}
 }
 
@@ -386,10 +386,10 @@ func TestPromotionWaitsForCatchUp(t *testing.T) {
 		t.Fatalf("members are %v, want %v among them", got, want)
 	}
 	w.filter = func(m Message) bool { // the old one is not dead after all
-		if m.From == a.id && m.body != nil && m.body.GetTo() == w.leader().q.self.id {
+		if m.From == a.id && m.raftMessage != nil && m.raftMessage.GetTo() == w.leader().q.self.id {
 			twin := from(a, w.leader(), &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum()})
 			id := raftID(a.id, old)
-			twin.body.From = &id
+			twin.raftMessage.From = &id
 			w.send(twin)
 		}
 		return true
@@ -403,7 +403,7 @@ func TestPromotionWaitsForCatchUp(t *testing.T) {
 
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(a.id, out) })
 	w.filter = stuck(a.id)
-	for range caughtUpEntries + 1 {
+	for range maxPromotionLag + 1 {
 		w.commit("x")
 		w.acknowledged = nil
 	}
@@ -462,7 +462,7 @@ func TestJoinIsRelayedOnce(t *testing.T) {
 	l := w.leader()
 	a, b := w.others(l)[0], w.others(l)[1]
 	w.until("nobody saves anything", func() bool { return a.save == nil && b.save == nil })
-	join := &control{kind: msgJoin, id: raftID(7, 7), address: "x"}
+	join := &controlMessage{kind: msgJoin, id: raftID(7, 7), address: "x"}
 	for _, c := range []struct {
 		from NodeID
 		to   []NodeID

@@ -84,7 +84,7 @@ func TestClusterScripts(t *testing.T) {
 					fmt.Fprintf(&text, "ticket=%d err=%v\n", ticket, err)
 				})
 			case "read":
-				c.do(nodes()[0], &text, func(q *Quorum, out *Out) { check(q.ReadIndex(7, out)) })
+				c.do(nodes()[0], &text, func(q *Quorum, out *Out) { assertNoError(q.ReadIndex(7, out)) })
 			case "suspect":
 				ids := nodes()
 				c.do(ids[0], &text, func(q *Quorum, out *Out) { q.Suspect(ids[1], c.now, out) })
@@ -187,7 +187,7 @@ func (c *clusterScript) pass(text *strings.Builder) {
 				c.do(id, &news, func(q *Quorum, out *Out) { q.Woken(c.now, out) })
 			}
 		}
-		matters := slices.ContainsFunc(c.way[before:], func(m Message) bool { return m.body != nil })
+		matters := slices.ContainsFunc(c.way[before:], func(m Message) bool { return m.raftMessage != nil })
 		if matters {
 			fmt.Fprintf(text, "at %v\n%s", time.Duration(c.now), news.String())
 			return

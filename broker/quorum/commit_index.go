@@ -21,20 +21,23 @@ import (
 func (n *localNode) sendCommitIndex(m Message, out *Out) {
 	st := n.raft.BasicStatus()
 	commit := min(st.GetCommit(), n.lastIndex())
-	if !n.bootstrapped() || st.Lead != raft.None || m.body.GetIndex() < commit {
+	if !n.bootstrapped() || st.Lead != raft.None || m.raftMessage.GetIndex() < commit {
 		return
 	}
 	term, err := n.store.Term(commit)
-	check(err)
-	n.sendControl(m.From, &control{kind: msgCommit, id: n.id, index: commit, term: term}, out)
+	assertNoError(err)
+	n.sendControl(m.From, &controlMessage{kind: msgCommit, id: n.id, index: commit, term: term}, out)
 }
 
 // handleCommitIndex raises the commit index if there is no leader and this node has the entry.
 func (n *localNode) handleCommitIndex(m Message) {
 	st := n.raft.BasicStatus()
 	c := m.control
-	// The sender must be in this quorum, and its index must be above the commit index and within this log.
-	if m.quorum == 0 || m.quorum != n.members.quorum || st.Lead != raft.None || c.index <= st.GetCommit() || c.index > n.lastIndex() {
+	sameQuorum := m.quorum != 0 && m.quorum == n.members.quorum
+	if !sameQuorum || st.Lead != raft.None {
+		return
+	}
+	if c.index <= st.GetCommit() || c.index > n.lastIndex() {
 		return
 	}
 	// The entry at that index must be the one that the sender has committed.
@@ -47,8 +50,8 @@ func (n *localNode) handleCommitIndex(m Message) {
 	}
 	// Raft has no call to set the commit index. Restarting it loses at most a candidacy.
 	assert.Reached("quorum: commit index learned from a non-leader")
-	n.hard.commit = c.index
-	check(n.startRaft(&n.members))
+	n.hardState.commit = c.index
+	assertNoError(n.startRaft(&n.members))
 }
 
 // resumedStorage makes raft start with the membership at the applied index instead of the

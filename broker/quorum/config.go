@@ -23,7 +23,7 @@ type Config struct {
 	// it to the leader's Out.Joining when this node joins.
 	Address string
 	// Tick is the heartbeat interval and the unit of the election timers. Kafka's
-	// controller.quorum.election.timeout.ms corresponds to ElectionTicks times Tick.
+	// controller.quorum.election.timeoutTicks.ms corresponds to ElectionTicks times Tick.
 	Tick time.Duration
 	// ElectionTicks is the election timeout. A follower campaigns after one to two timeouts
 	// without a leader, and a leader steps down if it has not heard from a majority for one.
@@ -73,8 +73,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("quorum: largest proposal %d bytes, want at least 1", c.MaxProposalBytes)
 	case c.MaxLogBytes < 0 || c.SnapshotChunkBytes < 0:
 		return fmt.Errorf("quorum: log limit %d and snapshot chunk size %d, want at least 0", c.MaxLogBytes, c.SnapshotChunkBytes)
-	case len(c.Address) > maxAddress:
-		return fmt.Errorf("quorum: address of %d bytes, want at most %d", len(c.Address), maxAddress)
+	case len(c.Address) > maxAddressBytes:
+		return fmt.Errorf("quorum: address of %d bytes, want at most %d", len(c.Address), maxAddressBytes)
 	}
 	for i, v := range c.Voters {
 		if v < 0 || slices.Contains(c.Voters[:i], v) {

@@ -17,12 +17,12 @@ type election struct {
 	writer   *writer
 	recovery *recovery
 
-	elapsed     int // ticks since the last leader message, campaign or granted vote
-	timeout     int // the value of elapsed at which this node campaigns
-	sinceLeader int // ticks since the last leader message
+	elapsedTicks     int // ticks since the last leader message, campaign or granted vote
+	timeoutTicks     int // the value of elapsedTicks at which this node campaigns
+	ticksSinceLeader int // ticks since the last leader message
 
-	earlyAt   clock.Instant // when the next early campaign is due, or clock.Never
-	earlyLeft int           // early campaigns that remain
+	earlyCampaignAt    clock.Instant // when the next early campaign is due, or clock.Never
+	earlyCampaignsLeft int           // early campaigns that remain
 
 	// deadLeader is the last leader whose process was reported dead. Its messages are
 	// dropped before ignoreUntil.
@@ -41,22 +41,24 @@ func (e *election) randomTimeout() int {
 }
 
 // tickLeader keeps the timers at zero while this node leads.
-func (e *election) tickLeader() { e.elapsed, e.sinceLeader = 0, 0 }
+func (e *election) tickLeader() { e.elapsedTicks, e.ticksSinceLeader = 0, 0 }
 
 // tickFollower advances the timers of any other node, and campaigns after an election timeout.
 func (e *election) tickFollower() {
 	// TickQuiesced is deprecated, but it ages the leader's lease and, unlike Tick, draws no
 	// random number.
 	e.self.raft.TickQuiesced()
-	e.elapsed++
-	e.sinceLeader++
-	if e.sinceLeader == e.self.cfg.ElectionTicks && e.isSuccessor() {
-		e.timeout = e.sinceLeader + 1 // the other voters' ticks may lag by one
+	e.elapsedTicks++
+	e.ticksSinceLeader++
+	if e.ticksSinceLeader == e.self.cfg.ElectionTicks && e.isSuccessor() {
+		e.timeoutTicks = e.ticksSinceLeader + 1 // the other voters' ticks may lag by one
 	}
 	// A sole voter has no leader to wait for. A restarted voter must not campaign until recovery allows it.
-	if (e.elapsed >= e.timeout || e.self.soleVoter()) && e.recovery.mayCampaign() {
-		e.elapsed, e.timeout = 0, e.randomTimeout()
-		check(e.self.raft.Campaign())
+	due := e.elapsedTicks >= e.timeoutTicks || e.self.isSoleVoter()
+	if due && e.recovery.mayCampaign() {
+		e.elapsedTicks = 0
+		e.timeoutTicks = e.randomTimeout()
+		assertNoError(e.self.raft.Campaign())
 	}
 }
 
@@ -64,7 +66,7 @@ func (e *election) tickFollower() {
 // within an election timeout.
 func (e *election) hasLeaderOtherThan(id uint64) bool {
 	leader := e.self.raft.BasicStatus().Lead
-	return leader != raft.None && leader != id && e.sinceLeader < e.self.cfg.ElectionTicks
+	return leader != raft.None && leader != id && e.ticksSinceLeader < e.self.cfg.ElectionTicks
 }
 
 // isSuccessor reports whether this node has the highest raft id among the voters other than the leader.
@@ -72,7 +74,7 @@ func (e *election) hasLeaderOtherThan(id uint64) bool {
 // lengthen the outage.
 func (e *election) isSuccessor() bool {
 	leader := e.self.raft.BasicStatus().Lead
-	for _, id := range slices.Backward(e.self.members.ids(true)) {
+	for _, id := range slices.Backward(e.self.members.voterIDs()) {
 		if id != leader {
 			return id == e.self.id && leader != raft.None
 		}
@@ -105,10 +107,11 @@ func (q *Quorum) Resign(now clock.Instant, out *Out) {
 func (e *election) suspect(node NodeID) {
 	st := e.self.raft.BasicStatus()
 	if st.RaftState != raft.StateLeader && st.Lead != raft.None && nodeOf(st.Lead) == node {
-		e.deadLeader, e.ignoreUntil = st.Lead, e.self.now.Add(e.self.cfg.Tick)
-		check(e.self.raft.ForgetLeader())
+		e.deadLeader = st.Lead
+		e.ignoreUntil = e.self.now.Add(e.self.cfg.Tick)
+		assertNoError(e.self.raft.ForgetLeader())
 		if e.self.isVoter() {
-			e.earlyLeft = maxEarlyCampaigns
+			e.earlyCampaignsLeft = maxEarlyCampaigns
 			e.scheduleEarlyCampaign(0)
 		}
 	}
@@ -117,7 +120,7 @@ func (e *election) suspect(node NodeID) {
 // scheduleEarlyCampaign schedules a campaign after the given number of ticks, plus one tick for each voter
 // with a lower raft id other than the dead leader, plus jitter.
 func (e *election) scheduleEarlyCampaign(ticks int) {
-	for _, id := range e.self.members.ids(true) {
+	for _, id := range e.self.members.voterIDs() {
 		if id == e.self.id {
 			break
 		}
@@ -125,22 +128,26 @@ func (e *election) scheduleEarlyCampaign(ticks int) {
 			ticks++
 		}
 	}
-	e.earlyAt = e.self.now.Add(time.Duration(ticks)*e.self.cfg.Tick + time.Duration(e.self.rand.Int64N(int64(e.self.cfg.Tick)/2+1)))
+	delay := time.Duration(ticks) * e.self.cfg.Tick
+	jitter := time.Duration(e.self.rand.Int64N(int64(e.self.cfg.Tick)/2 + 1))
+	e.earlyCampaignAt = e.self.now.Add(delay + jitter)
 }
 
-// campaignEarly runs when earlyAt is due.
+// campaignEarly runs when earlyCampaignAt is due.
 func (e *election) campaignEarly() {
-	e.earlyAt = clock.Never
-	switch st := e.self.raft.BasicStatus(); {
+	e.earlyCampaignAt = clock.Never
+	st := e.self.raft.BasicStatus()
+	switch {
 	// A leader has been elected, or this node may not campaign: cancel the remaining campaigns.
 	case st.Lead != raft.None || !e.recovery.mayCampaign():
-		e.earlyLeft = 0
-	case e.writer.saving != nil: // the Save may hold a vote for another candidate
-		e.earlyAt = e.self.now.Add(e.self.cfg.Tick)
+		e.earlyCampaignsLeft = 0
+	case e.writer.inFlight != nil: // the Save may hold a vote for another candidate
+		e.earlyCampaignAt = e.self.now.Add(e.self.cfg.Tick)
 	default:
-		e.elapsed = 0
-		check(e.self.raft.Campaign())
-		if e.earlyLeft--; e.earlyLeft > 0 {
+		e.elapsedTicks = 0
+		assertNoError(e.self.raft.Campaign())
+		e.earlyCampaignsLeft--
+		if e.earlyCampaignsLeft > 0 {
 			e.scheduleEarlyCampaign(1)
 		}
 	}
@@ -149,40 +156,39 @@ func (e *election) campaignEarly() {
 // fromDeadLeader reports whether m was probably in flight when its sender's process died. If
 // that leader is alive after all, its messages are accepted again a tick later.
 func (e *election) fromDeadLeader(m *raftpb.Message) bool {
-	switch m.GetType() {
-	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		return m.GetFrom() == e.deadLeader && e.self.now < e.ignoreUntil
-	}
-	return false
+	return isLeaderMessage(m) && m.GetFrom() == e.deadLeader && e.self.now < e.ignoreUntil
 }
 
 // resetTimers is called for each message of the current leader.
 func (e *election) resetTimers() {
-	e.elapsed, e.sinceLeader, e.earlyLeft, e.earlyAt = 0, 0, 0, clock.Never
+	e.elapsedTicks, e.ticksSinceLeader = 0, 0
+	e.earlyCampaignsLeft = 0
+	e.earlyCampaignAt = clock.Never
 }
 
 // rejoined restarts the timer when recovery lets this node take part again. A voter campaigns
 // early if recovery has found no leader.
 func (e *election) rejoined(hasLeader bool) {
-	if e.elapsed = 0; !hasLeader && e.self.isVoter() {
-		e.earlyLeft = maxEarlyCampaigns
+	e.elapsedTicks = 0
+	if !hasLeader && e.self.isVoter() {
+		e.earlyCampaignsLeft = maxEarlyCampaigns
 		e.scheduleEarlyCampaign(1)
 	}
 }
 
-// founderReady schedules the first campaign of the node that has bootstrapped the quorum.
-func (e *election) founderReady() {
-	e.earlyLeft = maxEarlyCampaigns
-	e.earlyAt = e.self.now.Add(e.self.cfg.Tick / 2) // the others must save the membership first
+// scheduleFirstCampaign schedules the first campaign of the node that has bootstrapped the quorum.
+func (e *election) scheduleFirstCampaign() {
+	e.earlyCampaignsLeft = maxEarlyCampaigns
+	e.earlyCampaignAt = e.self.now.Add(e.self.cfg.Tick / 2) // the others must save the membership first
 }
 
 // preVoteReceived restarts the timer, since on a slow link the vote needs a timeout of its own.
-func (e *election) preVoteReceived() { e.elapsed = 0 }
+func (e *election) preVoteReceived() { e.elapsedTicks = 0 }
 
 // voteGranted delays this node's campaign, so that the candidate it voted for has time to win.
 func (e *election) voteGranted() {
-	// Restart the timer, and postpone an early campaign if one is scheduled.
-	if e.elapsed = 0; e.earlyAt != clock.Never {
+	e.elapsedTicks = 0
+	if e.earlyCampaignAt != clock.Never { // postpone the early campaign too
 		e.scheduleEarlyCampaign(1)
 	}
 }

@@ -43,7 +43,7 @@ func TestLateMessagesOfADeadLeader(t *testing.T) {
 	a := w.others(l)[0]
 	var last []Message
 	w.filter = func(m Message) bool {
-		if m.body != nil && m.body.GetType() == raftpb.MsgHeartbeat && m.To == a.id {
+		if m.raftMessage != nil && m.raftMessage.GetType() == raftpb.MsgHeartbeat && m.To == a.id {
 			last = append(last, m)
 		}
 		return true
@@ -107,11 +107,13 @@ func TestReadsOfADeposedLeaderFail(t *testing.T) {
 func TestReadsOfTheLastVoterAreAnswered(t *testing.T) {
 	w := calmWorld(t, plan{voters: 2})
 	l, other := w.leader(), w.others(w.leader())[0]
-	w.filter = func(m Message) bool { return m.body == nil || m.body.GetType() != raftpb.MsgHeartbeatResp }
+	w.filter = func(m Message) bool {
+		return m.raftMessage == nil || m.raftMessage.GetType() != raftpb.MsgHeartbeatResp
+	}
 	w.read(l)
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(other.id, out) })
-	if !l.q.Lone() || w.reads != 1 || len(l.reads) > 0 {
-		t.Fatalf("it is alone (%t); %d reads are answered, and %d wait for nobody", l.q.Lone(), w.reads, len(l.reads))
+	if !l.q.IsSoleVoter() || w.reads != 1 || len(l.reads) > 0 {
+		t.Fatalf("it is alone (%t); %d reads are answered, and %d wait for nobody", l.q.IsSoleVoter(), w.reads, len(l.reads))
 	}
 }
 
@@ -129,7 +131,7 @@ func TestStatusAndMissing(t *testing.T) {
 			t.Fatalf("member %+v of %+v", m, s)
 		}
 	}
-	if m := l.q.Missing(w.now); m != nil {
+	if m := l.q.SilentVoters(w.now); m != nil {
 		t.Fatalf("%v are missing", m)
 	}
 	a := w.others(l)[0]
@@ -139,13 +141,13 @@ func TestStatusAndMissing(t *testing.T) {
 		w.acknowledged = w.acknowledged[:1]
 	}
 	w.advance(2 * time.Second)
-	if m := l.q.Missing(w.now); len(m) != 1 || m[0].Node != a.id || w.now.Sub(m[0].Since) < time.Second {
+	if m := l.q.SilentVoters(w.now); len(m) != 1 || m[0].Node != a.id || w.now.Sub(m[0].Since) < time.Second {
 		t.Fatalf("%v are missing, not node %d", m, a.id)
 	}
 	if m := l.q.Status(w.now).Members[a.id]; m.Lag < 5 || m.Active {
 		t.Fatalf("it is dead, and %+v", m)
 	}
-	if m := w.others(l)[1].q.Missing(w.now); m != nil {
+	if m := w.others(l)[1].q.SilentVoters(w.now); m != nil {
 		t.Fatalf("to a follower %v are missing", m)
 	}
 }
@@ -156,7 +158,7 @@ func TestMissingFounders(t *testing.T) {
 	w.nodes[2].cut = true
 	w.advance(10 * time.Second)
 	for _, a := range w.nodes[:2] {
-		if m := a.q.Missing(w.now); len(m) != 1 || m[0].Node != 2 {
+		if m := a.q.SilentVoters(w.now); len(m) != 1 || m[0].Node != 2 {
 			t.Fatalf("to node %d %v are missing", a.id, m)
 		}
 		if len(a.q.Members()) > 0 {
@@ -172,7 +174,7 @@ func TestMissingFounders(t *testing.T) {
 func TestSnapshotsAreForThoseFarBehind(t *testing.T) {
 	for _, c := range []struct {
 		entries, restores int
-	}{{300, 0}, {keptEntries + 100, 1}} {
+	}{{300, 0}, {maxCatchUpEntries + 100, 1}} {
 		w := calmWorld(t, plan{voters: 3})
 		l := w.leader()
 		a := w.others(l)[0]

@@ -62,12 +62,13 @@ const maxVerified = 4
 // contradicts reports whether the two logs differ in entries that both nodes have applied, which proves a
 // fork. Applied entries never change, so an old summary is as good as a new one.
 func (f *forkDetector) contradicts(other *logSummary) bool {
-	return !f.self.summary().terms.agrees(other.terms, min(uint64(f.self.applied), other.applied.index))
+	bothApplied := min(uint64(f.self.applied), other.applied.index)
+	return !f.self.summary().terms.agrees(other.terms, bothApplied)
 }
 
-// keepsCommitted reports whether the other log agrees with this node's applied entries, as far as it reaches.
+// agreesWithApplied reports whether the other log agrees with this node's applied entries, as far as it reaches.
 // Unlike contradicts, it also compares the other node's uncommitted entries.
-func (f *forkDetector) keepsCommitted(other *logSummary) bool {
+func (f *forkDetector) agreesWithApplied(other *logSummary) bool {
 	return f.self.summary().terms.agrees(other.terms, min(uint64(f.self.applied), other.last.index))
 }
 
@@ -75,83 +76,90 @@ func (f *forkDetector) keepsCommitted(other *logSummary) bool {
 // an earlier term that does not contradict this log: raft takes no entries from it, and only tells it to
 // step down.
 func (f *forkDetector) verify(leader leaderSession, log *logSummary) {
-	complete := log.last.index >= uint64(f.self.applied) && f.keepsCommitted(log)
-	if complete || leader.term < f.self.hard.term && !f.contradicts(log) {
-		f.trust(leader)
+	hasAllApplied := log.last.index >= uint64(f.self.applied) && f.agreesWithApplied(log)
+	deposed := leader.term < f.self.hardState.term
+	if hasAllApplied || deposed && !f.contradicts(log) {
+		f.markVerified(leader)
 	}
 }
 
-// trust adds a leader to verified, and drops the oldest one beyond maxVerified.
-func (f *forkDetector) trust(leader leaderSession) {
-	if !slices.Contains(f.verified, leader) {
-		f.verified = append(f.verified[max(0, len(f.verified)+1-maxVerified):], leader)
+// markVerified adds a leader to verified, and drops the oldest one beyond maxVerified.
+func (f *forkDetector) markVerified(leader leaderSession) {
+	if slices.Contains(f.verified, leader) {
+		return
 	}
+	if len(f.verified) == maxVerified {
+		f.verified = f.verified[1:]
+	}
+	f.verified = append(f.verified, leader)
 }
 
-// isVerified reports whether this node may follow the leader that sent m, because that leader has every entry
+// verifySender reports whether this node may follow the leader that sent m, because that leader has every entry
 // that this node knows to be committed. It checks a new leader if it can, and remembers one that passes.
-func (f *forkDetector) isVerified(m Message) bool {
-	leader := leaderSession{m.body.GetFrom(), m.body.GetTerm(), m.nonce}
-	switch at := slices.Index(f.verified, leaderSession{leader.id, leader.term, 0}); {
-	case slices.Contains(f.verified, leader):
+func (f *forkDetector) verifySender(m Message) bool {
+	leader := leaderSession{m.raftMessage.GetFrom(), m.raftMessage.GetTerm(), m.nonce}
+	if slices.Contains(f.verified, leader) {
 		return true
+	}
+	at := slices.Index(f.verified, leaderSession{id: leader.id, term: leader.term})
+	switch {
 	// The leader was verified in this term without a nonce, and has enabled recovery since.
 	case at >= 0:
 		f.verified[at] = leader
 	// Below the recovery feature level nothing can be checked, and a log without entries has nothing to
 	// contradict.
 	case !f.self.session.enabled() || f.self.applied <= bootstrapIndex && f.self.lastIndex() <= bootstrapIndex:
-		f.trust(leader)
-	case m.log != nil: // the message carries a summary of the leader's log
-		f.verify(leader, m.log)
+		f.markVerified(leader)
+	case m.logSummary != nil: // the message carries a summary of the leader's log
+		f.verify(leader, m.logSummary)
 	}
 	return slices.Contains(f.verified, leader)
 }
 
-// checkLeader handles a leader's response to a query. If r.forked is not set, it tries to verify the leader.
+// checkLeader handles a leader's response to a query. If resp.forked is not set, it tries to verify the leader.
 // Otherwise the leader's log contradicts this one, and it records a fork unless that leader can be ignored.
-func (f *forkDetector) checkLeader(r *response, out *Out) {
-	if !r.forked {
-		f.verify(leaderSession{r.id, r.term, r.nonce}, r.log)
+func (f *forkDetector) checkLeader(resp *queryResponse, out *Out) {
+	if !resp.forked {
+		f.verify(leaderSession{resp.id, resp.term, resp.nonce}, resp.log)
 		return
 	}
 	// Ignore a forked leader whose membership lacks most of this node's voters. It was restored from before
 	// they were added, and must not stop them.
-	voters := f.self.members.ids(true)
-	// others are this node's voters that are not among the leader's.
-	others := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool {
-		return slices.ContainsFunc(r.voters, func(v uint64) bool { return nodeOf(v) == nodeOf(id) })
+	voters := f.self.members.voterIDs()
+	unknownToLeader := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool {
+		return slices.ContainsFunc(resp.voters, func(v uint64) bool { return nodeOf(v) == nodeOf(id) })
 	})
-	if len(others) > len(voters)/2 {
-		f.self.warn(nodeOf(r.id), warnMinorityFork, out)
+	if len(unknownToLeader) > len(voters)/2 {
+		f.self.warn(nodeOf(resp.id), warnMinorityFork, out)
 		return
 	}
 	// Also ignore it if it has the same voters and this node has another working leader. Two leaders cannot
 	// both keep a majority of the same voters. The one that lacks it steps down within an election timeout,
 	// and its followers then find the fork.
-	if len(others) == 0 && len(r.voters) == len(voters) && f.election.hasLeaderOtherThan(r.id) {
+	sameVoters := len(unknownToLeader) == 0 && len(resp.voters) == len(voters)
+	if sameVoters && f.election.hasLeaderOtherThan(resp.id) {
 		return
 	}
 	assert.Reached("quorum: forked history detected")
-	f.fork = &Fork{f.self.cfg.ID, nodeOf(r.id), f.self.applied, Index(r.log.applied.index)}
-	check(f.self.raft.ForgetLeader())
+	f.fork = &Fork{Node: f.self.cfg.ID, Leader: nodeOf(resp.id), Committed: f.self.applied, LeaderCommitted: Index(resp.log.applied.index)}
+	assertNoError(f.self.raft.ForgetLeader())
 }
 
-// stamp wraps an outgoing raft message. It adds this process's nonce, and the summary of its
+// wrapRaftMessage wraps an outgoing raft message. It adds this process's nonce, and the summary of its
 // log if the receiver is likely to need it.
-func (n *localNode) stamp(body *raftpb.Message) Message {
-	m := Message{From: n.cfg.ID, To: nodeOf(body.GetTo()), quorum: n.members.quorum, body: body}
+func (n *localNode) wrapRaftMessage(body *raftpb.Message) Message {
+	m := Message{From: n.cfg.ID, To: nodeOf(body.GetTo()), quorum: n.members.quorum, raftMessage: body}
 	if !n.session.enabled() {
 		return m
 	}
 	m.nonce = n.session.nonce
-	switch m.body.GetType() {
+	switch m.raftMessage.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
-		m.log = n.summary()
+		m.logSummary = n.summary()
 	case raftpb.MsgApp:
 		// A follower that has acknowledged nothing in this term may still have to verify this leader.
-		if p, _ := n.progress(m.body.GetTo()); p.Match == 0 {
-			m.log = n.summary()
+		if p, _ := n.progress(m.raftMessage.GetTo()); p.Match == 0 {
+			m.logSummary = n.summary()
 		}
 	}
 	return m

@@ -70,7 +70,7 @@ func TestNewerNodeDoesNotFollowARestoredMajority(t *testing.T) {
 		{name: "same term and indexes", newerRestarts: 1, entries: 5},
 		{name: "lower term", newerRestarts: 3, entries: 20},
 		{name: "higher term", restarts: 3, entries: 20},
-		{name: "snapshot far ahead", newerRestarts: 1, restarts: 2, entries: keptEntries + 50, snapshot: true},
+		{name: "snapshot far ahead", newerRestarts: 1, restarts: 2, entries: maxCatchUpEntries + 50, snapshot: true},
 		{name: "newer node kept running", newerRestarts: 1, entries: 20, running: true},
 		{name: "observer of a sole voter", plan: plan{voters: 1, others: 1}, newerRestarts: 1, entries: 20},
 	} {
@@ -175,7 +175,7 @@ func TestTermHistoriesAgreeUpToTheFork(t *testing.T) {
 		add := func(l *log, e *raftpb.Entry) {
 			l.index++
 			e.Term, e.Index = new(l.term), new(l.index)
-			l.terms, _ = l.terms.after(e)
+			l.terms, _ = l.terms.withEntry(e)
 		}
 		data := func(l *log) {
 			for range rapid.IntRange(0, 3).Draw(t, "entries") {
@@ -202,8 +202,8 @@ func TestTermHistoriesAgreeUpToTheFork(t *testing.T) {
 		if end := min(a.index, b.index); a.terms.agrees(b.terms, end) || b.terms.agrees(a.terms, end) {
 			t.Fatal("forked logs agree")
 		}
-		f := decoder{b: a.terms.appendTo(nil)}
-		if got := f.termHistory(); f.bad || !slices.Equal(got, a.terms) {
+		f := decoder{rest: a.terms.appendTo(nil)}
+		if got := f.termHistory(); f.failed || !slices.Equal(got, a.terms) {
 			t.Fatalf("decoded %v, want %v", got, a.terms)
 		}
 	})

@@ -30,7 +30,7 @@ func FuzzReplay(f *testing.F) {
 			return
 		}
 		Describe(a, func(b []byte) string { return string(b) })
-		lone := q.self.soleVoter()
+		lone := q.self.isSoleVoter()
 		q.Woken(0, &out)
 		for q.Saving() {
 			q.Saved(&out)
@@ -47,8 +47,8 @@ func examples(f testing.TB) []Message {
 	seen := map[int]bool{}
 	w := newWorld(f, 3, plan{voters: 3, others: 1, recovery: true}, io.Discard)
 	w.filter = func(m Message) bool {
-		kind := SortOf(m.Marshal())
-		if m.body != nil && len(m.body.GetEntries()) > 0 {
+		kind := KindOf(m.Marshal())
+		if m.raftMessage != nil && len(m.raftMessage.GetEntries()) > 0 {
 			kind += 100
 		}
 		if m.nonce != 0 {
@@ -66,9 +66,9 @@ func examples(f testing.TB) []Message {
 	}
 	id := transferID{term: 2, index: 5, size: 9}
 	list = append(list,
-		Message{From: 1, control: &control{kind: msgChunk, id: raftID(1, 1), chunk: chunk{id: id, data: []byte("abc")}}},
-		Message{From: 1, control: &control{kind: msgChunkAck, id: raftID(1, 1), chunk: chunk{id: id, next: 3}}})
-	return append(list, Message{From: 1, To: 0, quorum: raftID(0, 1), control: &control{kind: msgReject, id: raftID(0, 1), reason: rejectedDuplicate}})
+		Message{From: 1, control: &controlMessage{kind: msgChunk, id: raftID(1, 1), chunk: chunk{id: id, data: []byte("abc")}}},
+		Message{From: 1, control: &controlMessage{kind: msgChunkAck, id: raftID(1, 1), chunk: chunk{id: id, nextOffset: 3}}})
+	return append(list, Message{From: 1, To: 0, quorum: raftID(0, 1), control: &controlMessage{kind: msgReject, id: raftID(0, 1), reason: rejectedDuplicate}})
 }
 
 func FuzzMessage(f *testing.F) {
@@ -104,7 +104,7 @@ func (v *victim) elect(t testing.TB) {
 		v.said = nil
 		v.do(t, func(q *Quorum, out *Out) { q.Woken(v.now, out) })
 		for len(v.said) > 0 && !v.q.Leading() {
-			m := v.said[0].body
+			m := v.said[0].raftMessage
 			if v.said = v.said[1:]; m == nil {
 				continue
 			}
@@ -121,7 +121,7 @@ func (v *victim) elect(t testing.TB) {
 				continue
 			}
 			v.do(t, func(q *Quorum, out *Out) {
-				q.Received(Message{From: nodeOf(m.GetTo()), To: q.self.cfg.ID, quorum: q.self.members.quorum, body: answer}, v.now, out)
+				q.Received(Message{From: nodeOf(m.GetTo()), To: q.self.cfg.ID, quorum: q.self.members.quorum, raftMessage: answer}, v.now, out)
 			})
 		}
 	}
@@ -245,7 +245,7 @@ func feedCorruptMessages(t *testing.T, script []byte, told []Message, disks [][]
 		}
 	}
 	q.Status(v.now)
-	q.Missing(v.now)
+	q.SilentVoters(v.now)
 }
 
 // corruptMessage addresses a message to the victim and changes a few of its numbers.
@@ -261,13 +261,13 @@ func corruptMessage(m Message, q *Quorum, next func() byte) Message {
 		w.index, w.term = uint64(next()), uint64(next())
 		if w.kind == msgResponse {
 			r := *w.response
-			r.quorum, r.term, r.leading = m.quorum, uint64(next()), next()&1 == 0
-			w.response, w.seen, w.nonce = &r, q.self.id, q.self.session.nonce
+			r.quorum, r.term, r.isLeader = m.quorum, uint64(next()), next()&1 == 0
+			w.response, w.seenID, w.nonce = &r, q.self.id, q.self.session.nonce
 		}
 		return m
 	}
-	m.body = proto.Clone(m.body).(*raftpb.Message)
-	b := m.body
+	m.raftMessage = proto.Clone(m.raftMessage).(*raftpb.Message)
+	b := m.raftMessage
 	m.quorum = q.self.members.quorum
 	to, from := q.self.id, someID(q, next())
 	b.To, b.From = &to, &from

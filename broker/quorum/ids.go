@@ -26,7 +26,7 @@ type Ticket uint64
 // that has lost its disk, and with it its votes and acknowledged entries, therefore returns as
 // a different member that no majority counts.
 func raftID(n NodeID, incarnation uint32) uint64 {
-	return uint64(uint32(n)) + 1 | uint64(incarnation)<<32
+	return uint64(incarnation)<<32 | (uint64(uint32(n)) + 1)
 }
 
 func nodeOf(id uint64) NodeID { return NodeID(uint32(id) - 1) }
@@ -39,4 +39,4 @@ func isRaftID(id uint64) bool {
 	return 0 < node && node <= math.MaxInt32+1 && 0 < incarnation && incarnation <= math.MaxInt32
 }
 
-func drawIncarnation(rng *rand.Rand) uint32 { return 1 + rng.Uint32N(math.MaxInt32) }
+func randomIncarnation(rng *rand.Rand) uint32 { return 1 + rng.Uint32N(math.MaxInt32) }

@@ -26,13 +26,16 @@ type activity struct {
 	caughtUpAt clock.Instant // when it last had every committed entry; known only to the leader
 }
 
-// never is the time of an event that has not happened.
+// never is the time of an event that has not happened. Unlike clock.Never, it is before every other time.
 const never clock.Instant = -1
+
+// everHeard reports whether a message of the member has arrived. a may be nil.
+func (a *activity) everHeard() bool { return a != nil && a.heardAt != never }
 
 // recordHeard records that a message of a member has arrived.
 func (l *liveness) recordHeard(id uint64) {
-	if h := l.activityOf(id); h != nil {
-		h.heardAt = l.self.now
+	if a := l.activityOf(id); a != nil {
+		a.heardAt = l.self.now
 	}
 }
 
@@ -40,8 +43,8 @@ func (l *liveness) recordHeard(id uint64) {
 func (l *liveness) recordProgress() {
 	commit := l.self.raft.BasicStatus().GetCommit()
 	l.self.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		if h := l.activityOf(id); h != nil && p.Match >= commit {
-			h.caughtUpAt = l.self.now
+		if a := l.activityOf(id); a != nil && p.Match >= commit {
+			a.caughtUpAt = l.self.now
 		}
 	})
 }
@@ -53,19 +56,16 @@ func (l *liveness) activityOf(id uint64) *activity {
 			return &l.activity[i]
 		}
 	}
-	if _, at := l.self.members.find(id); at < 0 {
+	if !l.self.members.contains(id) {
 		return nil
 	}
-	l.activity = append(l.activity, activity{id, never, never})
+	l.activity = append(l.activity, activity{id: id, heardAt: never, caughtUpAt: never})
 	return &l.activity[len(l.activity)-1]
 }
 
 // prune drops the activity of former members.
 func (l *liveness) prune() {
-	l.activity = slices.DeleteFunc(l.activity, func(h activity) bool {
-		_, at := l.self.members.find(h.id)
-		return at < 0
-	})
+	l.activity = slices.DeleteFunc(l.activity, func(a activity) bool { return !l.self.members.contains(a.id) })
 }
 
 // isActive reports whether a member was heard from within an election timeout. A new leader
@@ -75,17 +75,20 @@ func (l *liveness) isActive(id uint64) bool {
 }
 
 func (l *liveness) recentlyHeard(id uint64) bool {
-	h := l.activityOf(id)
-	return id == l.self.id || h != nil && h.heardAt != never && l.self.now.Sub(h.heardAt) < l.self.cfg.electionTimeout()
+	a := l.activityOf(id)
+	if id == l.self.id {
+		return true
+	}
+	return a.everHeard() && l.self.now.Sub(a.heardAt) < l.self.cfg.electionTimeout()
 }
 
-// caughtUp reports whether a learner could vote without delaying commits: raft is streaming entries to it, it
-// lags by at most caughtUpEntries, and it has been heard from and is active.
-func (l *liveness) caughtUp(id uint64) bool {
+// isCaughtUp reports whether a learner could vote without delaying commits: raft is streaming entries to it, it
+// lags by at most maxPromotionLag, and it has been heard from and is active.
+func (l *liveness) isCaughtUp(id uint64) bool {
 	p, ok := l.self.progress(id)
-	h := l.activityOf(id)
-	return ok && p.State == tracker.StateReplicate && p.Match+caughtUpEntries >= l.self.lastIndex() &&
-		h != nil && h.heardAt != never && l.isActive(id)
+	heard := l.activityOf(id).everHeard()
+	streaming := ok && p.State == tracker.StateReplicate
+	return streaming && p.Match+maxPromotionLag >= l.self.lastIndex() && heard && l.isActive(id)
 }
 
 // hasMajority reports whether a majority of voters was heard from within an election timeout. Unlike
@@ -103,10 +106,10 @@ func (l *liveness) hasMajority(voters []uint64) bool {
 
 // hasMajorityWith reports whether the voters would have an active majority with id.
 func (l *liveness) hasMajorityWith(id uint64) bool {
-	return l.hasMajority(append(l.self.members.ids(true), id))
+	return l.hasMajority(append(l.self.members.voterIDs(), id))
 }
 
 // hasMajorityWithout reports whether the voters would have an active majority without id.
 func (l *liveness) hasMajorityWithout(id uint64) bool {
-	return l.hasMajority(slices.DeleteFunc(l.self.members.ids(true), func(v uint64) bool { return v == id }))
+	return l.hasMajority(slices.DeleteFunc(l.self.members.voterIDs(), func(v uint64) bool { return v == id }))
 }

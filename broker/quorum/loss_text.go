@@ -27,11 +27,11 @@ func (l *Loss) Cause() string {
 
 // NextStep tells an operator how to get a controller again.
 func (l *Loss) NextStep() string {
-	recover := fmt.Sprintf("stop node %d, run pawl recover quorum --data-dir DIR on it, and start it again", l.Survivor)
+	rebuild := fmt.Sprintf("stop node %d, run pawl recover quorum --data-dir DIR on it, and start it again", l.Survivor)
 	if l.Majority {
-		return "unless their old directories can be brought back, " + recover + "; if several nodes have theirs, compare them with --dry-run"
+		return "unless their old directories can be brought back, " + rebuild + "; if several nodes have theirs, compare them with --dry-run"
 	}
-	return "start or reconnect the other voters; if their directories are lost too, " + recover
+	return "start or reconnect the other voters; if their directories are lost too, " + rebuild
 }
 
 func listNodes(nodes []NodeID) string {

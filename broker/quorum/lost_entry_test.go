@@ -10,14 +10,16 @@ import (
 
 // In these scripts the world fails the test if two nodes commit different entries, or one is lost.
 
-func isType(m Message, t raftpb.MessageType) bool { return m.body != nil && m.body.GetType() == t }
+func isType(m Message, t raftpb.MessageType) bool {
+	return m.raftMessage != nil && m.raftMessage.GetType() == t
+}
 
 func acknowledged(w *world, data string) bool { return slices.Contains(w.acknowledged, data) }
 
 func proposeData(w *world, a *actor, data string) {
 	w.call(a, func(q *Quorum, out *Out) {
 		ticket, err := q.Propose([]byte(data), out)
-		check(err)
+		assertNoError(err)
 		a.proposals[ticket] = data
 	})
 }
@@ -34,7 +36,11 @@ func TestRestartWithTwoUncommittedChanges(t *testing.T) {
 			d.cut, e.cut = true, true
 			w.advance(2 * time.Second)
 			for _, x := range []*actor{d, e} {
-				w.call(a, func(q *Quorum, out *Out) { ticket, err := q.AddVoter(x.id, out); check(err); a.proposals[ticket] = "" })
+				w.call(a, func(q *Quorum, out *Out) {
+					ticket, err := q.AddVoter(x.id, out)
+					assertNoError(err)
+					a.proposals[ticket] = ""
+				})
 				w.advance(300 * time.Millisecond)
 			}
 			voters := func() int { return len(a.q.self.members.ids(true)) }
@@ -47,7 +53,7 @@ func TestRestartWithTwoUncommittedChanges(t *testing.T) {
 				return m.To != c.id || voters() == 3
 			}
 			b.cut, d.cut, e.cut = true, false, false
-			w.until("the second promotion is proposed", func() bool { return voters() == 4 && a.q.reconfig.changing })
+			w.until("the second promotion is proposed", func() bool { return voters() == 4 && a.q.reconfig.changeInProgress })
 			w.advance(30 * time.Millisecond)
 			b.cut = false
 			w.until("it commits with B", func() bool { return voters() == 5 })
@@ -81,7 +87,7 @@ func TestLateResponseReplacesAShorterEarlyOne(t *testing.T) {
 	w.filter = func(m Message) bool { return m.From != l.id || m.To == b.id }
 	w.until("it commits", func() bool { return acknowledged(w, "precious") })
 	l.q = nil
-	w.filter = func(m Message) bool { return m.From != b.id || m.body == nil } // B responds to queries, but is slow to campaign
+	w.filter = func(m Message) bool { return m.From != b.id || m.raftMessage == nil } // B responds to queries, but is slow to campaign
 	w.advance(10 * time.Second)
 }
 
@@ -103,7 +109,9 @@ func TestLeaderDoesNotEndRecoveryWhileACandidateHoldsAForgottenVote(t *testing.T
 	w.call(d, func(q *Quorum, out *Out) {
 		q.Received(from(l, d, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}), w.now, out)
 	})
-	w.until("A votes for D", func() bool { return a.saved.hard.vote == d.q.self.id && a.saved.hard.term > l.saved.hard.term })
+	w.until("A votes for D", func() bool {
+		return a.saved.hardState.vote == d.q.self.id && a.saved.hardState.term > l.saved.hardState.term
+	})
 	w.advance(10 * time.Millisecond)
 	w.filter = func(m Message) bool { return m.From != d.id && m.To != d.id }
 	a.restore(before)

@@ -29,15 +29,15 @@ type member struct {
 
 // role is a node's assignment as voter or observer. It overrides Config.Voters.
 type role struct {
-	node NodeID
-	vote bool
+	node  NodeID
+	voter bool
 }
 
 // initialMembership returns a quorum of the given voters, which are sorted by node.
 func initialMembership(founder uint64, ids []uint64) membership {
 	ms := membership{quorum: founder}
 	for _, id := range ids {
-		ms.members = append(ms.members, member{id, true})
+		ms.members = append(ms.members, member{id: id, voter: true})
 	}
 	return ms
 }
@@ -52,10 +52,18 @@ func (ms membership) find(id uint64) (m member, at int) {
 	return member{}, -1
 }
 
-func (ms membership) voter(id uint64) bool { m, _ := ms.find(id); return m.voter }
+func (ms membership) contains(id uint64) bool {
+	_, at := ms.find(id)
+	return at >= 0
+}
 
-// newest returns the latest incarnation of a node.
-func (ms membership) newest(n NodeID) (m member, ok bool) {
+func (ms membership) isVoter(id uint64) bool {
+	m, _ := ms.find(id)
+	return m.voter
+}
+
+// newestIncarnation returns the latest incarnation of a node.
+func (ms membership) newestIncarnation(n NodeID) (m member, ok bool) {
 	for _, m := range slices.Backward(ms.members) {
 		if nodeOf(m.id) == n {
 			return m, true
@@ -67,12 +75,17 @@ func (ms membership) newest(n NodeID) (m member, ok bool) {
 // hasSuperseded reports whether a member has a later incarnation.
 func (ms membership) hasSuperseded() bool {
 	return slices.ContainsFunc(ms.members, func(m member) bool {
-		newest, _ := ms.newest(nodeOf(m.id))
+		newest, _ := ms.newestIncarnation(nodeOf(m.id))
 		return newest.id != m.id
 	})
 }
 
-// ids returns the ids of the voters or of the learners, ascending.
+// voterIDs returns the raft ids of the voters, ascending.
+func (ms membership) voterIDs() []uint64 { return ms.ids(true) }
+
+// learnerIDs returns the raft ids of the learners, ascending.
+func (ms membership) learnerIDs() []uint64 { return ms.ids(false) }
+
 func (ms membership) ids(voters bool) []uint64 {
 	var ids []uint64
 	for _, m := range ms.members {
@@ -84,8 +97,8 @@ func (ms membership) ids(voters bool) []uint64 {
 	return ids
 }
 
-// soleVoter reports whether id is the only voter.
-func (ms membership) soleVoter(id uint64) bool {
+// isSoleVoter reports whether id is the only voter.
+func (ms membership) isSoleVoter(id uint64) bool {
 	for _, m := range ms.members {
 		if m.voter != (m.id == id) {
 			return false
@@ -98,30 +111,31 @@ func (ms membership) soleVoter(id uint64) bool {
 func (ms membership) assignedRole(n NodeID) (vote, ok bool) {
 	for _, r := range ms.roles {
 		if r.node == n {
-			return r.vote, true
+			return r.voter, true
 		}
 	}
 	return false, false
 }
 
 func (ms membership) confState() *raftpb.ConfState {
-	return &raftpb.ConfState{Voters: ms.ids(true), Learners: ms.ids(false)}
+	return &raftpb.ConfState{Voters: ms.voterIDs(), Learners: ms.learnerIDs()}
 }
 
 // matches reports whether cs has the same voters and learners, and is not a joint
 // configuration.
 func (ms membership) matches(cs *raftpb.ConfState) bool {
-	return slices.Equal(ms.ids(true), slices.Sorted(slices.Values(cs.GetVoters()))) &&
-		slices.Equal(ms.ids(false), slices.Sorted(slices.Values(cs.GetLearners()))) &&
-		len(cs.GetVotersOutgoing())+len(cs.GetLearnersNext()) == 0 && !cs.GetAutoLeave()
+	joint := len(cs.GetVotersOutgoing()) > 0 || len(cs.GetLearnersNext()) > 0 || cs.GetAutoLeave()
+	return !joint &&
+		slices.Equal(ms.voterIDs(), slices.Sorted(slices.Values(cs.GetVoters()))) &&
+		slices.Equal(ms.learnerIDs(), slices.Sorted(slices.Values(cs.GetLearners())))
 }
 
 // withLearner returns ms with id added as a learner, unless it is a member.
 func (ms membership) withLearner(id uint64) membership {
-	if _, at := ms.find(id); at >= 0 {
+	if ms.contains(id) {
 		return ms
 	}
-	ms.members = append(slices.Clip(ms.members), member{id, false})
+	ms.members = append(slices.Clip(ms.members), member{id: id})
 	return ms
 }
 
@@ -130,7 +144,7 @@ type change struct {
 	kind  changeKind
 	id    uint64
 	role  roleChange
-	nonce uint64 // set in a term marker; see markTerm
+	nonce uint64 // set in a term marker; see termMarker
 }
 
 type (
@@ -162,7 +176,7 @@ func (ms membership) apply(c change) (membership, error) {
 	ms.members = slices.Clone(ms.members)
 	switch {
 	case c.kind == addLearner && at < 0:
-		ms.members = append(ms.members, member{c.id, false})
+		ms.members = append(ms.members, member{id: c.id})
 	case at < 0:
 		return membership{}, fmt.Errorf("%w: %#x is not a member", errInvalidChange, c.id)
 	case c.kind == addLearner && m.voter:
@@ -176,11 +190,12 @@ func (ms membership) apply(c change) (membership, error) {
 	case c.kind == removeMember:
 		ms.members = slices.Delete(ms.members, at, at+1)
 	}
-	if len(ms.ids(true)) == 0 {
+	if len(ms.voterIDs()) == 0 {
 		return membership{}, fmt.Errorf("%w: no voter would be left", errInvalidChange)
 	}
 	if c.role != keepRole {
-		ms.roles = role{nodeOf(c.id), c.role == assignVoter}.addTo(ms.roles)
+		assigned := role{node: nodeOf(c.id), voter: c.role == assignVoter}
+		ms.roles = assigned.addTo(ms.roles)
 	}
 	return ms, nil
 }
@@ -204,7 +219,7 @@ func (c change) encode() []byte {
 		cc.Context = []byte{byte(c.role)}
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(cc)
-	check(err)
+	assertNoError(err)
 	if c.nonce != 0 {
 		b = appendExtension(b, binary.AppendUvarint(nil, c.nonce))
 	}
@@ -226,10 +241,11 @@ func decodeChange(b []byte) (change, *raftpb.ConfChangeV2, error) {
 	}
 	d, extended := takeExtension(cc)
 	if extended {
-		c.nonce = d.next()
+		c.nonce = d.uvarint()
 	}
 	// addVoter and addLearner are the first and the last of raft's four kinds of change.
-	if d.bad || c.kind < addVoter || c.kind > addLearner || !isRaftID(c.id) || c.role > assignObserver {
+	knownKind := addVoter <= c.kind && c.kind <= addLearner
+	if d.failed || !knownKind || !isRaftID(c.id) || c.role > assignObserver {
 		return change{}, nil, fmt.Errorf("invalid change of kind %d for %#x", c.kind, c.id)
 	}
 	return c, cc, nil
@@ -253,7 +269,7 @@ func formatID(id uint64) string { return fmt.Sprintf("%d/%x", nodeOf(id), incarn
 
 // appendTo appends ms as uvarints: the quorum id; the number of members, and for each its id
 // and 1 if it is a voter; the number of roles, and for each its node and 1 if it is to vote.
-// If there is a term history, it follows, and the number of roles has the bit hasTerms.
+// If there is a term history, it follows, and the number of roles has the bit hasTermsFlag.
 func (ms membership) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, ms.quorum)
 	b = binary.AppendUvarint(b, uint64(len(ms.members)))
@@ -262,11 +278,11 @@ func (ms membership) appendTo(b []byte) []byte {
 	}
 	count := uint64(len(ms.roles))
 	if len(ms.terms) > 0 {
-		count |= hasTerms
+		count |= hasTermsFlag
 	}
 	b = binary.AppendUvarint(b, count)
 	for _, r := range ms.roles {
-		b = appendBool(binary.AppendUvarint(b, uint64(r.node)), r.vote)
+		b = appendBool(binary.AppendUvarint(b, uint64(r.node)), r.voter)
 	}
 	if len(ms.terms) > 0 {
 		b = ms.terms.appendTo(b)
@@ -274,41 +290,42 @@ func (ms membership) appendTo(b []byte) []byte {
 	return b
 }
 
-// hasTerms is a flag in the encoded number of roles. It is above maxMembers, so no valid number has this bit.
-const hasTerms = 1 << 13
+// hasTermsFlag is a flag in the encoded number of roles. It is above maxMembers, so no valid number has this bit.
+const hasTermsFlag = 1 << 13
 
 // maxMembers limits both decoding and joins.
 const maxMembers = 1000
 
 // membership decodes what appendTo wrote, and fails if an invariant does not hold.
 func (d *decoder) membership() membership {
-	ms := membership{quorum: d.next()}
-	n := d.next()
-	for i := uint64(0); i < n && n <= maxMembers && !d.bad; i++ {
-		m := member{d.next(), d.flag()}
-		if _, at := ms.find(m.id); at >= 0 || !isRaftID(m.id) {
+	ms := membership{quorum: d.uvarint()}
+	numMembers := d.uvarint()
+	for i := uint64(0); i < numMembers && numMembers <= maxMembers && !d.failed; i++ {
+		m := member{d.uvarint(), d.flag()}
+		if ms.contains(m.id) || !isRaftID(m.id) {
 			d.fail()
 		}
 		ms.members = append(ms.members, m)
 	}
-	count := d.next()
-	k := count &^ hasTerms
-	for i := uint64(0); i < k && k <= maxMembers && !d.bad; i++ {
+	countAndFlag := d.uvarint()
+	numRoles := countAndFlag &^ hasTermsFlag
+	for i := uint64(0); i < numRoles && numRoles <= maxMembers && !d.failed; i++ {
 		r := role{NodeID(d.node()), d.flag()}
-		if l := len(ms.roles); l > 0 && ms.roles[l-1].node >= r.node {
+		if n := len(ms.roles); n > 0 && ms.roles[n-1].node >= r.node {
 			d.fail()
 		}
 		ms.roles = append(ms.roles, r)
 	}
-	if count&hasTerms != 0 {
-		if ms.terms = d.termHistory(); len(ms.terms) == 0 {
+	if countAndFlag&hasTermsFlag != 0 {
+		ms.terms = d.termHistory()
+		if len(ms.terms) == 0 {
 			d.fail()
 		}
 	}
-	if n > maxMembers || k > maxMembers || !isRaftID(ms.quorum) || len(ms.ids(true)) == 0 {
+	if numMembers > maxMembers || numRoles > maxMembers || !isRaftID(ms.quorum) || len(ms.voterIDs()) == 0 {
 		d.fail()
 	}
-	if d.bad {
+	if d.failed {
 		return membership{}
 	}
 	return ms
@@ -323,13 +340,13 @@ func appendBool(b []byte, v bool) []byte {
 
 func (ms membership) String() string {
 	s := "quorum=" + formatID(ms.quorum) + " voters="
-	for i, id := range ms.ids(true) {
+	for i, id := range ms.voterIDs() {
 		if i > 0 {
 			s += ","
 		}
 		s += formatID(id)
 	}
-	for i, id := range ms.ids(false) {
+	for i, id := range ms.learnerIDs() {
 		if i == 0 {
 			s += " learners="
 		} else {
@@ -338,7 +355,7 @@ func (ms membership) String() string {
 		s += formatID(id)
 	}
 	for _, r := range ms.roles {
-		s += fmt.Sprintf(" wish=%d:%t", r.node, r.vote)
+		s += fmt.Sprintf(" wish=%d:%t", r.node, r.voter)
 	}
 	if len(ms.terms) > 0 {
 		s += fmt.Sprintf(" terms=%d", len(ms.terms))

@@ -18,7 +18,7 @@ func TestMembershipMatchesRaft(t *testing.T) {
 		self := raftID(0, 1)
 		ms := initialMembership(self, []uint64{self, raftID(1, 1), raftID(2, 1)})
 		store := raft.NewMemoryStorage()
-		check(store.ApplySnapshot(bootstrapSnapshot(ms).proto()))
+		assertNoError(store.ApplySnapshot(bootstrapSnapshot(ms).proto()))
 		node, err := raft.NewRawNode(&raft.Config{ID: self, Storage: store, ElectionTick: 10, HeartbeatTick: 1, MaxInflightMsgs: 1, Logger: logger{}})
 		if err != nil {
 			t.Fatal(err)
@@ -47,10 +47,10 @@ func TestMembershipMatchesRaft(t *testing.T) {
 			if v, ok := next.assignedRole(nodeOf(c.id)); c.role != keepRole && (!ok || v != (c.role == assignVoter)) {
 				t.Fatalf("after %v the wish is %t, %t", c, v, ok)
 			}
-			f := decoder{b: append(next.appendTo(nil), "rest"...)}
+			f := decoder{rest: append(next.appendTo(nil), "rest"...)}
 			read := f.membership()
-			if f.bad || string(f.b) != "rest" || !sameMembers(read, next) || !slices.Equal(read.roles, next.roles) {
-				t.Fatalf("%v was read as %v (%t)", next, read, f.bad)
+			if f.failed || string(f.rest) != "rest" || !sameMembers(read, next) || !slices.Equal(read.roles, next.roles) {
+				t.Fatalf("%v was read as %v (%t)", next, read, f.failed)
 			}
 			ms = next
 		}

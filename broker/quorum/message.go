@@ -14,35 +14,35 @@ import (
 // Message is a message between two members. It is immutable, so it may be shared without a
 // copy. Marshal encodes it for the network.
 type Message struct {
-	From, To NodeID
-	quorum   uint64          // the sender's; 0 if it belongs to none
-	body     *raftpb.Message // a raft message, or nil
-	control  *control        // set if body is nil
+	From, To    NodeID
+	quorum      uint64          // the sender's; 0 if it belongs to none
+	raftMessage *raftpb.Message // a raft message, or nil
+	control     *controlMessage // set if raftMessage is nil
 	// nonce is a random number that identifies the sender's process, or 0. It accompanies a raft
-	// message, as may log, a summary of the sender's log. The receiver uses both to detect forks.
-	nonce uint64
-	log   *logSummary
+	// message, as may a summary of the sender's log. The receiver uses both to detect forks.
+	nonce      uint64
+	logSummary *logSummary
 }
 
-// control is a message of pawl's own, which raft never sees. Its kind determines the fields in use.
-type control struct {
+// controlMessage is a message of pawl's own, which raft never sees. Its kind determines the fields in use.
+type controlMessage struct {
 	kind byte
 	// id is the member that the message is about. That is the sender, except in a rejection and
 	// in a relayed join, query or response.
 	id uint64
-	// seen is the receiver's id as the sender last heard it in a hello, and the id of the
+	// seenID is the receiver's id as the sender last heard it in a hello, and the id of the
 	// querying node in a response.
-	seen uint64
-	// voters is the sender's Config.Voters in a hello, and the nodes to relay to in a query.
-	voters   []NodeID
-	members  membership   // msgBootstrap
-	address  string       // msgJoin
-	reason   rejectReason // msgReject
-	index    uint64       // msgCommit
-	term     uint64       // msgCommit: of the entry at index
-	chunk    chunk        // msgChunk, msgChunkAck
-	nonce    uint64       // msgQuery, msgResponse
-	response *response    // msgResponse
+	seenID uint64
+	// nodes is the sender's Config.Voters in a hello, and the nodes to relay to in a query.
+	nodes    []NodeID
+	members  membership     // msgBootstrap
+	address  string         // msgJoin
+	reason   rejectReason   // msgReject
+	index    uint64         // msgCommit
+	term     uint64         // msgCommit: of the entry at index
+	chunk    chunk          // msgChunk, msgChunkAck
+	nonce    uint64         // msgQuery, msgResponse
+	response *queryResponse // msgResponse
 }
 
 const (
@@ -66,23 +66,26 @@ const (
 	rejectedDuplicate   rejectReason = 1
 	rejectedOtherQuorum rejectReason = 2
 	rejectedFull        rejectReason = 3
-	lastReason                       = rejectedFull
-	maxAddress                       = 1000 // bytes of a joiner's address
-	maxConfigured                    = 100  // configured controllers; also bounds other lists that peers can grow
+	maxRejectReason                  = rejectedFull
+)
+
+const (
+	maxAddressBytes = 1000 // of a joiner
+	maxConfigured   = 100  // configured controllers; also bounds other lists that peers can grow
 )
 
 // String describes the message deterministically.
 func (m Message) String() string {
 	head := fmt.Sprintf("%d>%d ", m.From, m.To)
-	if m.body != nil {
-		return head + strings.TrimSpace(raft.DescribeMessage(m.body, nil))
+	if m.raftMessage != nil {
+		return head + strings.TrimSpace(raft.DescribeMessage(m.raftMessage, nil))
 	}
 	c := m.control
 	switch c.kind {
 	case msgHello:
-		head += fmt.Sprintf("hello id=%s voters=%v", formatID(c.id), c.voters)
-		if c.seen != 0 {
-			head += " seen=" + formatID(c.seen)
+		head += fmt.Sprintf("hello id=%s voters=%v", formatID(c.id), c.nodes)
+		if c.seenID != 0 {
+			head += " seen=" + formatID(c.seenID)
 		}
 		if m.quorum != 0 {
 			head += " quorum=" + formatID(m.quorum)
@@ -95,14 +98,13 @@ func (m Message) String() string {
 	case msgChunk:
 		return head + fmt.Sprintf("snapshot chunk %v bytes=%d", c.chunk, len(c.chunk.data))
 	case msgChunkAck:
-		return head + fmt.Sprintf("snapshot ack %v next=%d", c.chunk, c.chunk.next)
+		return head + fmt.Sprintf("snapshot ack %v next=%d", c.chunk, c.chunk.nextOffset)
 	case msgQuery:
-		return head + fmt.Sprintf("query id=%s relay=%v", formatID(c.id), c.voters)
+		return head + fmt.Sprintf("query id=%s relay=%v", formatID(c.id), c.nodes)
 	case msgResponse:
 		r := c.response
 		return head + fmt.Sprintf("response id=%s term=%d applied=%d last=%d/%d", formatID(c.id), r.term, r.log.applied.index, r.log.last.term, r.log.last.index)
-	}
-	if c.kind == msgCommit {
+	case msgCommit:
 		return head + fmt.Sprintf("committed index=%d term=%d", c.index, c.term)
 	}
 	return head + fmt.Sprintf("reject id=%s reason=%d", formatID(c.id), c.reason)
@@ -112,21 +114,21 @@ func (m Message) String() string {
 // uvarints.
 //
 // A raft message continues with the quorum id and raft's protobuf, to which the nonce and the log summary are
-// added as an extension. A control message continues with From, To, the quorum id, control.id and the fields
+// added as an extension. A control message continues with From, To, the quorum id, its id field and the fields
 // of its kind.
 func (m Message) Marshal() []byte {
-	if m.body != nil {
+	if m.raftMessage != nil {
 		b := binary.AppendUvarint([]byte{msgRaft}, m.quorum)
-		b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.body)
-		check(err)
+		b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.raftMessage)
+		assertNoError(err)
 		if m.nonce == 0 {
 			return b
 		}
-		stamp := binary.AppendUvarint(nil, m.nonce)
-		if m.log != nil {
-			stamp = m.log.appendTo(stamp)
+		extension := binary.AppendUvarint(nil, m.nonce)
+		if m.logSummary != nil {
+			extension = m.logSummary.appendTo(extension)
 		}
-		return appendExtension(b, stamp)
+		return appendExtension(b, extension)
 	}
 	c := m.control
 	b := binary.AppendUvarint([]byte{c.kind}, uint64(m.From))
@@ -135,11 +137,11 @@ func (m Message) Marshal() []byte {
 	b = binary.AppendUvarint(b, c.id)
 	switch c.kind {
 	case msgHello:
-		b = appendNodes(binary.AppendUvarint(b, c.seen), c.voters)
+		b = appendNodes(binary.AppendUvarint(b, c.seenID), c.nodes)
 	case msgQuery:
-		b = appendNodes(binary.AppendUvarint(b, c.nonce), c.voters)
+		b = appendNodes(binary.AppendUvarint(b, c.nonce), c.nodes)
 	case msgResponse:
-		b = c.response.appendTo(appendUvarints(b, c.seen, c.nonce))
+		b = c.response.appendTo(appendUvarints(b, c.seenID, c.nonce))
 	case msgBootstrap:
 		b = c.members.appendTo(b)
 	case msgJoin:
@@ -186,18 +188,18 @@ func takeExtension(m proto.Message) (d decoder, ok bool) {
 	if n < 0 || number != extensionField || kind != protowire.BytesType {
 		return d, false
 	}
-	d.b, n = protowire.ConsumeBytes(unknown[n:])
+	d.rest, n = protowire.ConsumeBytes(unknown[n:])
 	return d, n >= 0
 }
 
-// SortOf classifies a marshalled message without decoding it. The result is raft's message
+// KindOf classifies a marshalled message without decoding it. The result is raft's message
 // type, or a negative number for each of pawl's own kinds.
-func SortOf(b []byte) int {
+func KindOf(b []byte) int {
 	switch {
 	case len(b) == 0:
 		return 0
 	case b[0] == msgRaft:
-		return int(typeOf(b))
+		return int(raftTypeOf(b))
 	}
 	return -int(b[0])
 }
@@ -218,28 +220,28 @@ func VoteOf(b []byte) (v Vote, ok bool) {
 	if len(b) == 0 || b[0] != msgRaft {
 		return v, false
 	}
-	t := typeOf(b)
+	t := raftTypeOf(b)
 	if t != raftpb.MsgVote && t != raftpb.MsgVoteResp {
 		return v, false
 	}
 	m, err := UnmarshalMessage(b)
-	if err != nil || m.body.GetReject() {
+	if err != nil || m.raftMessage.GetReject() {
 		return v, false
 	}
-	v = Vote{Voter: m.body.GetFrom(), Candidate: m.body.GetTo(), Term: Term(m.body.GetTerm())}
+	v = Vote{Voter: m.raftMessage.GetFrom(), Candidate: m.raftMessage.GetTo(), Term: Term(m.raftMessage.GetTerm())}
 	if t == raftpb.MsgVote {
 		v.Candidate = v.Voter
 	}
 	return v, true
 }
 
-// typeOf returns the type of a marshalled raft message, which is its first field after the
+// raftTypeOf returns the type of a marshalled raft message, which is its first field after the
 // quorum id.
-func typeOf(b []byte) raftpb.MessageType {
-	d := decoder{b: b[1:]}
-	d.next()
-	d.next() // the protobuf tag
-	return raftpb.MessageType(d.next())
+func raftTypeOf(b []byte) raftpb.MessageType {
+	d := decoder{rest: b[1:]}
+	d.uvarint()
+	d.uvarint() // the protobuf tag
+	return raftpb.MessageType(d.uvarint())
 }
 
 // UnmarshalMessage decodes a message. It returns an error for malformed bytes, and for content
@@ -248,69 +250,85 @@ func UnmarshalMessage(b []byte) (Message, error) {
 	if len(b) == 0 {
 		return Message{}, fmt.Errorf("empty quorum message")
 	}
-	d := decoder{b: b[1:]}
 	if b[0] == msgRaft {
-		m := Message{quorum: d.next(), body: new(raftpb.Message)}
-		if d.bad || m.quorum != 0 && !isRaftID(m.quorum) {
-			return Message{}, fmt.Errorf("quorum message of %d bytes has an invalid quorum id", len(b))
-		}
-		if err := proto.Unmarshal(d.b, m.body); err != nil {
-			return Message{}, fmt.Errorf("quorum message: %w", err)
-		}
-		if err := validBody(m.body); err != nil {
-			return Message{}, fmt.Errorf("quorum message of type %v: %w", m.body.GetType(), err)
-		}
-		// The extension has a nonce that is not 0, and then a log summary if any bytes remain.
-		if stamp, ok := takeExtension(m.body); ok {
-			if m.nonce = stamp.next(); len(stamp.b) > 0 {
-				m.log = stamp.logSummary()
-			}
-			if stamp.bad || len(stamp.b) > 0 || m.nonce == 0 {
-				return Message{}, fmt.Errorf("quorum message of type %v has a malformed extension", m.body.GetType())
-			}
-		}
-		m.From, m.To = nodeOf(m.body.GetFrom()), nodeOf(m.body.GetTo())
-		return m, nil
+		return unmarshalRaftMessage(b)
 	}
-	c := &control{kind: b[0]}
-	m := Message{From: d.node(), To: d.node(), quorum: d.next(), control: c}
-	c.id = d.next()
+	return unmarshalControlMessage(b)
+}
+
+// validQuorumID reports whether id can be in a message. It is 0 if the sender belongs to no quorum.
+func validQuorumID(id uint64) bool { return id == 0 || isRaftID(id) }
+
+func unmarshalRaftMessage(b []byte) (Message, error) {
+	d := decoder{rest: b[1:]}
+	m := Message{quorum: d.uvarint(), raftMessage: new(raftpb.Message)}
+	if d.failed || !validQuorumID(m.quorum) {
+		return Message{}, fmt.Errorf("quorum message of %d bytes has an invalid quorum id", len(b))
+	}
+	if err := proto.Unmarshal(d.rest, m.raftMessage); err != nil {
+		return Message{}, fmt.Errorf("quorum message: %w", err)
+	}
+	if err := validateRaftMessage(m.raftMessage); err != nil {
+		return Message{}, fmt.Errorf("quorum message of type %v: %w", m.raftMessage.GetType(), err)
+	}
+	// The extension has a nonce that is not 0, and then a log summary if any bytes remain.
+	if extension, ok := takeExtension(m.raftMessage); ok {
+		m.nonce = extension.uvarint()
+		if len(extension.rest) > 0 {
+			m.logSummary = extension.logSummary()
+		}
+		if !extension.done() || m.nonce == 0 {
+			return Message{}, fmt.Errorf("quorum message of type %v has a malformed extension", m.raftMessage.GetType())
+		}
+	}
+	m.From, m.To = nodeOf(m.raftMessage.GetFrom()), nodeOf(m.raftMessage.GetTo())
+	return m, nil
+}
+
+func unmarshalControlMessage(b []byte) (Message, error) {
+	d := decoder{rest: b[1:]}
+	c := &controlMessage{kind: b[0]}
+	m := Message{From: d.node(), To: d.node(), quorum: d.uvarint(), control: c}
+	c.id = d.uvarint()
 	switch c.kind {
 	case msgHello:
-		c.seen, c.voters = d.next(), d.nodes(maxConfigured)
-		// seen, if set, must be an id of the receiver.
-		if c.seen != 0 && (!isRaftID(c.seen) || nodeOf(c.seen) != m.To) {
+		c.seenID = d.uvarint()
+		c.nodes = d.nodes(maxConfigured)
+		// seenID, if set, must be an id of the receiver.
+		if c.seenID != 0 && (!isRaftID(c.seenID) || nodeOf(c.seenID) != m.To) {
 			d.fail()
 		}
 	case msgBootstrap:
 		c.members = d.membership()
 	case msgJoin:
-		c.address = string(d.bytes(maxAddress))
+		c.address = string(d.bytes(maxAddressBytes))
 	case msgReject:
-		c.reason = rejectReason(d.next())
-		if c.reason == 0 || c.reason > lastReason {
+		c.reason = rejectReason(d.uvarint())
+		if c.reason == 0 || c.reason > maxRejectReason {
 			d.fail()
 		}
 	case msgCommit:
-		c.index, c.term = d.next(), d.next()
+		c.index, c.term = d.uvarint(), d.uvarint()
 	case msgChunk, msgChunkAck:
 		c.chunk = d.chunk(c.kind == msgChunkAck)
 	case msgQuery:
-		c.nonce, c.voters = d.next(), d.nodes(maxMembers)
+		c.nonce = d.uvarint()
+		c.nodes = d.nodes(maxMembers)
 	case msgResponse:
-		c.seen, c.nonce, c.response = d.next(), d.next(), d.response(c.id)
-		// seen is the querying node, which does not respond to itself.
-		if !isRaftID(c.seen) || nodeOf(c.seen) == nodeOf(c.id) {
+		c.seenID = d.uvarint()
+		c.nonce = d.uvarint()
+		c.response = d.response(c.id)
+		// seenID is the querying node, which does not respond to itself.
+		if !isRaftID(c.seenID) || nodeOf(c.seenID) == nodeOf(c.id) {
 			d.fail()
 		}
 	default:
 		d.fail()
 	}
-	// sender says that c.id must be the sender's own id. The other kinds may be relayed, or are about the
-	// receiver.
-	sender := c.kind != msgJoin && c.kind != msgReject && c.kind != msgQuery && c.kind != msgResponse
-	// All bytes must have been decoded, the ids must be valid, and no node sends to itself.
-	if d.bad || len(d.b) > 0 || !isRaftID(c.id) || m.quorum != 0 && !isRaftID(m.quorum) || m.From == m.To || sender && nodeOf(c.id) != m.From {
+	// In these kinds c.id need not be the sender's id, because they may be relayed or are about the receiver.
+	mayNameOtherNode := c.kind == msgJoin || c.kind == msgReject || c.kind == msgQuery || c.kind == msgResponse
+	validID := isRaftID(c.id) && (mayNameOtherNode || nodeOf(c.id) == m.From)
+	if !d.done() || !validID || !validQuorumID(m.quorum) || m.From == m.To {
 		return Message{}, fmt.Errorf("quorum message of kind %d and %d bytes is malformed", b[0], len(b))
 	}
 	return m, nil

@@ -10,22 +10,22 @@ func TestMarshalledMessagesAreToldApart(t *testing.T) {
 	votes := 0
 	for _, m := range examples(t) {
 		b := m.Marshal()
-		if m.body == nil {
-			if got := SortOf(b); got != -int(m.control.kind) {
+		if m.raftMessage == nil {
+			if got := KindOf(b); got != -int(m.control.kind) {
 				t.Errorf("%v is of sort %d", m, got)
 			}
 			continue
 		}
-		kind := m.body.GetType()
-		if got := SortOf(b); got != int(kind) {
+		kind := m.raftMessage.GetType()
+		if got := KindOf(b); got != int(kind) {
 			t.Errorf("%v is of sort %d", m, got)
 		}
 		var want Vote
-		switch from := m.body.GetFrom(); {
+		switch from := m.raftMessage.GetFrom(); {
 		case kind == raftpb.MsgVote: // a candidate votes for itself
-			want = Vote{from, from, Term(m.body.GetTerm())}
-		case kind == raftpb.MsgVoteResp && !m.body.GetReject():
-			want = Vote{from, m.body.GetTo(), Term(m.body.GetTerm())}
+			want = Vote{from, from, Term(m.raftMessage.GetTerm())}
+		case kind == raftpb.MsgVoteResp && !m.raftMessage.GetReject():
+			want = Vote{from, m.raftMessage.GetTo(), Term(m.raftMessage.GetTerm())}
 		}
 		got, ok := VoteOf(b)
 		if got != want || ok != (want != Vote{}) {

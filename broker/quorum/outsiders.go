@@ -23,7 +23,7 @@ import (
 // otherwise 0.
 type Outsiders struct {
 	quorum     *Quorum
-	seen       []outsider // at most one per node
+	nodes      []outsider // at most one per node
 	successor  *Successor
 	announceAt clock.Instant // when the next notices are due
 }
@@ -31,13 +31,16 @@ type Outsiders struct {
 // outsider describes the latest message of a node outside the quorum: the sender's raft id, its quorum, and
 // the time of arrival.
 type outsider struct {
-	id     uint64
-	quorum ID
-	at     clock.Instant
-	lostAt clock.Instant // of its latest notice of a lost majority, or never
+	id             uint64
+	quorum         ID
+	heardAt        clock.Instant
+	lossReportedAt clock.Instant // of its latest notice of a lost majority, or never
 }
 
 const announceInterval = 500 * time.Millisecond
+
+// noticeMajorityLost is the index of a notice whose sender's quorum has lost its majority.
+const noticeMajorityLost = 1
 
 // NewOutsiders returns the tracker of q.
 func NewOutsiders(q *Quorum) *Outsiders { return &Outsiders{quorum: q} }
@@ -48,8 +51,8 @@ func (q *Quorum) ID() ID { return ID(q.self.members.quorum) }
 // senderID returns the raft id of m's sender, or 0 if m is about another node.
 func (m Message) senderID() uint64 {
 	switch {
-	case m.body != nil:
-		return m.body.GetFrom()
+	case m.raftMessage != nil:
+		return m.raftMessage.GetFrom()
 	case nodeOf(m.control.id) == m.From:
 		return m.control.id
 	}
@@ -62,7 +65,9 @@ func (m Message) isNotice() bool {
 
 // Observe takes a message before the quorum does, and returns the response, if there is one.
 func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
-	q, sender, theirs := o.quorum, m.senderID(), ID(m.quorum)
+	q := o.quorum
+	sender := m.senderID()
+	senderQuorum := ID(m.quorum)
 	// Ignore everything until this node's id is durable, and also relayed and misaddressed messages.
 	if !q.self.hasIdentity || sender == 0 || m.To != q.self.cfg.ID || m.From == q.self.cfg.ID {
 		return nil
@@ -73,18 +78,18 @@ func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 	// This node is joining the sender's rebuilt quorum: it has saved Successor.JoinRecords and restarted, and
 	// has no entries yet. It may no longer know the address of the member that those records name, so it
 	// sends its join requests to the sender too.
-	case theirs == q.ID() && theirs.Generation() > 0 && q.self.lastIndex() == bootstrapIndex:
+	case senderQuorum == q.ID() && senderQuorum.Generation() > 0 && q.self.lastIndex() == bootstrapIndex:
 		o.addContact(m.From)
-	case theirs == q.ID() || theirs == 0: // the sender has no other quorum
+	case senderQuorum == q.ID() || senderQuorum == 0: // the sender has no other quorum
 	// This node must leave its quorum for the sender's.
-	case theirs.Supersedes(q.ID()) && q.self.bootstrapped():
-		o.successor = &Successor{Node: m.From, quorum: theirs, contact: sender, self: q.self.id}
+	case senderQuorum.Supersedes(q.ID()) && q.self.bootstrapped():
+		o.successor = &Successor{Node: m.From, quorum: senderQuorum, contact: sender, self: q.self.id}
 	// This node has no quorum, and asks to join the rebuilt one. Its members need not be configured
 	// controllers.
-	case theirs.Supersedes(q.ID()):
+	case senderQuorum.Supersedes(q.ID()):
 		o.addContact(m.From)
 	// The sender's quorum is superseded, or the sender is looking for a leader: tell it this node's quorum.
-	case q.ID().Supersedes(theirs) || asksToJoin:
+	case q.ID().Supersedes(senderQuorum) || asksToJoin:
 		return []Message{o.notice(m.From, false)}
 	}
 	return nil
@@ -99,25 +104,25 @@ func (o *Outsiders) addContact(n NodeID) {
 
 // record remembers the latest message of a node, or forgets the node if it is a member again.
 func (o *Outsiders) record(m Message, now clock.Instant) {
-	s := outsider{id: m.senderID(), quorum: ID(m.quorum), at: now, lostAt: never}
-	if at := slices.IndexFunc(o.seen, func(old outsider) bool { return nodeOf(old.id) == m.From }); at >= 0 {
-		s.lostAt = o.seen[at].lostAt
-		o.seen = slices.Delete(o.seen, at, at+1)
+	latest := outsider{id: m.senderID(), quorum: ID(m.quorum), heardAt: now, lossReportedAt: never}
+	if at := slices.IndexFunc(o.nodes, func(old outsider) bool { return nodeOf(old.id) == m.From }); at >= 0 {
+		latest.lossReportedAt = o.nodes[at].lossReportedAt
+		o.nodes = slices.Delete(o.nodes, at, at+1)
 	}
-	if m.isNotice() && m.control.index == 1 {
-		s.lostAt = now
+	if m.isNotice() && m.control.index == noticeMajorityLost {
+		latest.lossReportedAt = now
 	}
 	// Only a raft message within this quorum shows that its sender is a member.
-	member := m.body != nil && s.quorum == o.quorum.ID()
-	if !member && len(o.seen) < maxMembers {
-		o.seen = append(o.seen, s)
+	isMember := m.raftMessage != nil && latest.quorum == o.quorum.ID()
+	if !isMember && len(o.nodes) < maxMembers {
+		o.nodes = append(o.nodes, latest)
 	}
 }
 
-func (o *Outsiders) notice(to NodeID, lost bool) Message {
-	c := &control{kind: msgCommit, id: o.quorum.self.id}
-	if lost {
-		c.index = 1
+func (o *Outsiders) notice(to NodeID, majorityLost bool) Message {
+	c := &controlMessage{kind: msgCommit, id: o.quorum.self.id}
+	if majorityLost {
+		c.index = noticeMajorityLost
 	}
 	return Message{From: o.quorum.self.cfg.ID, To: to, quorum: o.quorum.self.members.quorum, control: c}
 }
@@ -141,12 +146,14 @@ func (o *Outsiders) Announce(now clock.Instant, registered func() []NodeID) (not
 	}
 	o.announceAt = now.Add(announceInterval)
 	if o.NextWake() != clock.Never { // this node leads a rebuilt quorum
-		for _, n := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(q.self.configured, q.self.contacts, registered())))) {
-			if _, member := q.self.members.newest(n); !member {
+		nodes := slices.Concat(q.self.configuredVoters, q.self.contacts, registered())
+		slices.Sort(nodes)
+		for _, n := range slices.Compact(nodes) {
+			if _, member := q.self.members.newestIncarnation(n); !member {
 				notices = append(notices, o.notice(n, false))
 			}
 		}
-	} else if loss := o.ownLoss(now); loss != nil && loss.Majority {
+	} else if loss := o.observedLoss(now); loss != nil && loss.Majority {
 		for _, n := range loss.Empty {
 			if n != q.self.cfg.ID {
 				notices = append(notices, o.notice(n, true))
@@ -191,37 +198,44 @@ type Loss struct {
 func (o *Outsiders) Loss(now clock.Instant) *Loss {
 	q := o.quorum
 	var reported *Loss // by the lowest node id, so that the report does not alternate
-	for _, s := range o.seen {
-		// A recent notice of a lost majority counts, unless this node knows better: its quorum supersedes the
-		// sender's, or it is in the sender's quorum and has entries itself.
-		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.self.lastIndex() == bootstrapIndex) &&
-			(reported == nil || nodeOf(s.id) < reported.Survivor) {
+	for _, s := range o.nodes {
+		if !o.isRecent(s.lossReportedAt, now) {
+			continue
+		}
+		// A notice does not count if this node's quorum supersedes the sender's, or if this node is in the
+		// sender's quorum and has entries itself.
+		hasLog := s.quorum == q.ID() && q.self.lastIndex() != bootstrapIndex
+		if q.ID().Supersedes(s.quorum) || hasLog {
+			continue
+		}
+		if reported == nil || nodeOf(s.id) < reported.Survivor {
 			reported = &Loss{Survivor: nodeOf(s.id), Majority: true}
 		}
 	}
 	if reported != nil {
 		return reported
 	}
-	return o.ownLoss(now)
+	return o.observedLoss(now)
 }
 
-// ownLoss returns the loss that this node has observed itself: it has the log, has had no leader for an
+// observedLoss returns the loss that this node has observed itself: it has the log, has had no leader for an
 // election timeout, and some voters have returned under new raft ids.
-func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
+func (o *Outsiders) observedLoss(now clock.Instant) *Loss {
 	q := o.quorum
-	if q.self.lastIndex() <= bootstrapIndex || q.election.sinceLeader < q.self.cfg.ElectionTicks {
+	if q.self.lastIndex() <= bootstrapIndex || q.election.ticksSinceLeader < q.self.cfg.ElectionTicks {
 		return nil
 	}
-	voters := q.self.members.ids(true)
+	voters := q.self.members.voterIDs()
 	loss := &Loss{Survivor: q.self.cfg.ID}
 	for _, id := range voters {
 		node := nodeOf(id)
 		loss.Voters = append(loss.Voters, node)
-		newest, _ := q.self.members.newest(node)
+		newest, _ := q.self.members.newestIncarnation(node)
 		// A voter is empty if its node was recently heard from under another raft id, or if it is an earlier
 		// incarnation of this very node.
-		returned := slices.ContainsFunc(o.seen, func(s outsider) bool { return nodeOf(s.id) == node && s.id != id && o.recent(s.at, now) })
-		if id != q.self.id && (returned || newest.id == q.self.id && node == q.self.cfg.ID) {
+		returned := slices.ContainsFunc(o.nodes, func(s outsider) bool { return nodeOf(s.id) == node && s.id != id && o.isRecent(s.heardAt, now) })
+		replacedBySelf := node == q.self.cfg.ID && newest.id == q.self.id
+		if id != q.self.id && (returned || replacedBySelf) {
 			loss.Empty = append(loss.Empty, node)
 		}
 	}
@@ -234,8 +248,9 @@ func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 	return loss
 }
 
-// recent reports whether a message at that time still counts. The limit is five election timeouts, because
-// a voter starts asking to join only after four.
-func (o *Outsiders) recent(at, now clock.Instant) bool {
-	return at != never && now.Sub(at) < max(5*o.quorum.self.cfg.electionTimeout(), 4*announceInterval)
+// isRecent reports whether a message at that time still counts. The limit is longer than a voter waits before it
+// asks to join, and spans several notices.
+func (o *Outsiders) isRecent(at, now clock.Instant) bool {
+	maxAge := max((voterJoinTimeouts+1)*o.quorum.self.cfg.electionTimeout(), 4*announceInterval)
+	return at != never && now.Sub(at) < maxAge
 }

@@ -22,6 +22,9 @@ import (
 // Older releases cannot read queries. A node therefore sends none until its own log or a peer's message shows
 // that the cluster's feature level allows them.
 
+// lateQueryBit is set in the nonce of a late query.
+const lateQueryBit = 1
+
 // session is what identifies this process to other nodes.
 type session struct {
 	// nonce is a random even number that tells this process from the node's earlier ones. It is 0 until
@@ -50,16 +53,16 @@ func (r *recovery) openSession() {
 	}
 	r.self.session.nonce = 2 + 2*r.self.rand.Uint64N(1<<61)
 	if len(r.forks.verified) > 0 || r.self.raft.BasicStatus().RaftState == raft.StateLeader {
-		r.end() // the node has already taken part in raft, so it is too late to recover
+		r.finish() // the node has already taken part in raft, so it is too late to recover
 	}
 }
 
-// response is a node's state at some time after it received a query.
-type response struct {
+// queryResponse is a node's state at some time after it received a query.
+type queryResponse struct {
 	id, quorum uint64
 	nonce      uint64 // of its session
 	term       uint64
-	leading    bool
+	isLeader   bool
 	voters     []uint64 // as of log.applied
 	log        *logSummary
 
@@ -68,11 +71,11 @@ type response struct {
 	forked bool // its log contradicts the receiver's
 }
 
-// query asks a node, and through it the voters in relayTo if it is the leader.
-func (r *recovery) query(to NodeID, relayTo []NodeID, out *Out) {
-	c := &control{kind: msgQuery, id: r.self.id, nonce: r.self.session.nonce, voters: relayTo}
-	if r.late {
-		c.nonce++
+// sendQuery asks a node, and through it the voters in relayTo if it is the leader.
+func (r *recovery) sendQuery(to NodeID, relayTo []NodeID, out *Out) {
+	c := &controlMessage{kind: msgQuery, id: r.self.id, nonce: r.self.session.nonce, nodes: relayTo}
+	if r.queriesAreLate {
+		c.nonce |= lateQueryBit
 	}
 	r.self.sendControl(to, c, out)
 }
@@ -80,7 +83,8 @@ func (r *recovery) query(to NodeID, relayTo []NodeID, out *Out) {
 // handleQuery responds to a query. A leader also relays it to the voters that the query names. query.id is
 // the querying node, which is not the sender if the query was relayed.
 func (r *recovery) handleQuery(m Message, out *Out) {
-	query, st := m.control, r.self.raft.BasicStatus()
+	query := m.control
+	st := r.self.raft.BasicStatus()
 	if nodeOf(query.id) == r.self.cfg.ID {
 		return
 	}
@@ -88,63 +92,62 @@ func (r *recovery) handleQuery(m Message, out *Out) {
 	if m.quorum == r.self.members.quorum || m.quorum == 0 || !r.self.bootstrapped() {
 		r.openSession()
 	}
-	resp := &response{id: r.self.id, log: &logSummary{}}
+	resp := &queryResponse{id: r.self.id, log: &logSummary{}}
 	// A node that has found a fork will never vote, so it responds like one with an empty disk.
 	if r.forks.fork == nil {
-		resp = &response{
+		resp = &queryResponse{
 			id: r.self.id, quorum: r.self.members.quorum, nonce: r.self.session.nonce, term: st.GetTerm(),
-			leading: st.RaftState == raft.StateLeader, voters: r.self.members.ids(true), log: r.self.summary(),
+			isLeader: st.RaftState == raft.StateLeader, voters: r.self.members.voterIDs(), log: r.self.summary(),
 		}
 	}
-	r.self.sendControl(m.From, &control{kind: msgResponse, id: r.self.id, seen: query.id, nonce: query.nonce, response: resp}, out)
+	r.self.sendControl(m.From, &controlMessage{kind: msgResponse, id: r.self.id, seenID: query.id, nonce: query.nonce, response: resp}, out)
 	for _, id := range resp.voters {
-		if to := nodeOf(id); resp.leading && to != r.self.cfg.ID && slices.Contains(query.voters, to) {
-			r.self.sendControl(to, &control{kind: msgQuery, id: query.id, nonce: query.nonce}, out)
+		if to := nodeOf(id); resp.isLeader && to != r.self.cfg.ID && slices.Contains(query.nodes, to) {
+			r.self.sendControl(to, &controlMessage{kind: msgQuery, id: query.id, nonce: query.nonce}, out)
 		}
 	}
 }
 
-// handleResponse takes the response to a query. c.id is the responding node, and c.seen the querying one.
+// handleResponse takes the response to a query. c.id is the responding node, and c.seenID the querying one.
 func (r *recovery) handleResponse(m Message, out *Out) {
 	c := m.control
 	// The response is to a query that this node has relayed. Pass it back, unless it has been relayed once
 	// already.
-	if to := nodeOf(c.seen); to != r.self.cfg.ID {
+	if to := nodeOf(c.seenID); to != r.self.cfg.ID {
 		if m.From == nodeOf(c.id) {
 			r.self.sendControl(to, c, out)
 		}
 		return
 	}
-	// Accept only responses to this process's own queries, and none after a fork. The nonce's low bit marks a
-	// late query.
-	if c.seen != r.self.id || !r.self.session.enabled() || c.nonce&^1 != r.self.session.nonce || r.forks.fork != nil {
+	toOwnQuery := c.seenID == r.self.id && r.self.session.enabled() && c.nonce&^lateQueryBit == r.self.session.nonce
+	if !toOwnQuery || r.forks.fork != nil {
 		return
 	}
 	resp := *c.response
-	resp.late = c.nonce&1 == 1
-	resp.forked = r.isOurs(&resp) && r.forks.contradicts(resp.log)
-	if resp.leading && r.isOurs(&resp) {
+	resp.late = c.nonce&lateQueryBit != 0
+	resp.forked = r.isOwnQuorum(&resp) && r.forks.contradicts(resp.log)
+	if resp.isLeader && r.isOwnQuorum(&resp) {
 		r.forks.checkLeader(&resp, out)
 	}
-	r.add(resp)
-	r.release = true // try again a leader's message that was held back for this response
+	r.addResponse(resp)
+	r.retryHeld = true // try again a leader's message that was held back for this response
 }
 
-// isOurs reports whether resp is about this node's quorum, or one that it may join.
-func (r *recovery) isOurs(resp *response) bool {
+// isOwnQuorum reports whether resp is about this node's quorum, or one that it may join.
+func (r *recovery) isOwnQuorum(resp *queryResponse) bool {
 	return resp.quorum != 0 && (resp.quorum == r.self.members.quorum || !r.self.bootstrapped())
 }
 
-func (r *response) appendTo(b []byte) []byte {
-	b = appendBool(appendUvarints(b, r.quorum, r.nonce, r.term), r.leading)
+func (r *queryResponse) appendTo(b []byte) []byte {
+	b = appendBool(appendUvarints(b, r.quorum, r.nonce, r.term), r.isLeader)
 	b = appendUvarints(binary.AppendUvarint(b, uint64(len(r.voters))), r.voters...)
 	return r.log.appendTo(b)
 }
 
-func (d *decoder) response(id uint64) *response {
-	r := &response{id: id, quorum: d.next(), nonce: d.next(), term: d.next(), leading: d.flag()}
+func (d *decoder) response(id uint64) *queryResponse {
+	r := &queryResponse{id: id, quorum: d.uvarint(), nonce: d.uvarint(), term: d.uvarint(), isLeader: d.flag()}
 	for range d.count(maxMembers) {
-		r.voters = append(r.voters, d.next())
+		r.voters = append(r.voters, d.uvarint())
 	}
 	r.log = d.logSummary()
 	if r.term > maxTerm || slices.ContainsFunc(r.voters, func(id uint64) bool { return !isRaftID(id) }) {

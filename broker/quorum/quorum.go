@@ -55,8 +55,8 @@ var (
 	ErrNotLeader = errors.New("not the leader of the quorum")
 	// ErrTooLarge rejects a proposal above Config.MaxProposalBytes.
 	ErrTooLarge = errors.New("proposal too large for the quorum")
-	// ErrDamaged means that the saved records are corrupt.
-	ErrDamaged = errors.New("corrupt metadata log")
+	// ErrCorrupt means that the saved records are corrupt.
+	ErrCorrupt = errors.New("corrupt metadata log")
 	// ErrOtherNode means that the records were saved under another node id.
 	ErrOtherNode = errors.New("the data belongs to another node")
 )
@@ -88,7 +88,7 @@ type Quorum struct {
 
 // newQuorum creates and connects the components.
 func newQuorum(cfg Config, rng *rand.Rand) *Quorum {
-	self := &localNode{cfg: cfg, configured: slices.Sorted(slices.Values(cfg.Voters)), rand: rng, leader: Leader{Node: NoNode}}
+	self := &localNode{cfg: cfg, configuredVoters: slices.Sorted(slices.Values(cfg.Voters)), rand: rng, leader: Leader{Node: NoNode}}
 	q := &Quorum{
 		self:      self,
 		writer:    &writer{self: self, retryAt: clock.Never},
@@ -99,7 +99,7 @@ func newQuorum(cfg Config, rng *rand.Rand) *Quorum {
 		forks:     &forkDetector{self: self},
 	}
 	q.recovery = &recovery{self: self, forks: q.forks}
-	q.election = &election{self: self, writer: q.writer, recovery: q.recovery, earlyAt: clock.Never}
+	q.election = &election{self: self, writer: q.writer, recovery: q.recovery, earlyCampaignAt: clock.Never}
 	q.forks.election = q.election
 	q.bootstrap = &bootstrap{self: self, writer: q.writer, forks: q.forks, election: q.election}
 	q.reconfig = &reconfigurer{self: self, proposals: q.proposals, liveness: q.liveness}
@@ -116,43 +116,46 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 		return nil, err
 	}
 	q := newQuorum(cfg, rng)
-	p, err := replay(saved)
+	state, err := replay(saved)
 	if err != nil {
 		return nil, err
 	}
 	// Without saved records this is a new data directory. It draws a new raft id, which the first Save
 	// stores.
-	if q.self.hasIdentity = p.id != 0; !q.self.hasIdentity {
-		p.id = raftID(cfg.ID, drawIncarnation(rng))
-		q.writer.initial = [][]byte{encodeIdentity(p.id)}
+	q.self.hasIdentity = state.id != 0
+	if !q.self.hasIdentity {
+		state.id = raftID(cfg.ID, randomIncarnation(rng))
+		q.writer.initialRecords = [][]byte{encodeIdentity(state.id)}
 	}
-	if nodeOf(p.id) != cfg.ID {
-		return nil, fmt.Errorf("%w: node %d, this is node %d", ErrOtherNode, nodeOf(p.id), cfg.ID)
+	if nodeOf(state.id) != cfg.ID {
+		return nil, fmt.Errorf("%w: node %d, this is node %d", ErrOtherNode, nodeOf(state.id), cfg.ID)
 	}
-	q.self.id = p.id
+	q.self.id = state.id
 	// A restarted node may have lost votes or entries, so it begins by querying the other voters
 	// (recovery.go).
 	if q.self.hasIdentity && cfg.RecoveryWait != 0 {
-		q.recovery.phase, q.recovery.blockedAt = querying, clock.Never
+		q.recovery.phase = querying
+		q.recovery.blockedSince = clock.Never
 	}
-	q.writer.savedHard = p.hard
+	q.writer.savedHardState = state.hardState
 	// The only configured voter creates its quorum by itself. The initial snapshot goes into the first Save,
 	// and must be the second record, after the identity. If only the identity is saved, the snapshot is
 	// appended. If more is saved, all records are replaced.
-	if !p.bootstrapped() && slices.Equal(q.self.configured, []NodeID{cfg.ID}) {
-		p.snapshot = bootstrapSnapshot(initialMembership(q.self.id, []uint64{q.self.id}))
-		p.hard.term, p.hard.commit = max(p.hard.term, bootstrapTerm), bootstrapIndex
+	if !state.bootstrapped() && slices.Equal(q.self.configuredVoters, []NodeID{cfg.ID}) {
+		state.snapshot = bootstrapSnapshot(initialMembership(q.self.id, []uint64{q.self.id}))
+		state.hardState.term = max(state.hardState.term, bootstrapTerm)
+		state.hardState.commit = bootstrapIndex
 		q.writer.initialReplaces = len(saved) > 1
-		q.writer.initial = [][]byte{encodeIdentity(q.self.id), p.snapshot.encode()}
+		q.writer.initialRecords = [][]byte{encodeIdentity(q.self.id), state.snapshot.encode()}
 		if len(saved) == 1 {
-			q.writer.initial = q.writer.initial[1:]
+			q.writer.initialRecords = q.writer.initialRecords[1:]
 		}
-		q.writer.savedHard = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
+		q.writer.savedHardState = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
 	}
-	if err := q.self.load(p, out); err != nil {
+	if err := q.self.load(state, out); err != nil {
 		return nil, err
 	}
-	q.election.timeout = q.election.randomTimeout()
+	q.election.timeoutTicks = q.election.randomTimeout()
 	q.run(out)
 	return q, nil
 }
@@ -162,10 +165,10 @@ func (q *Quorum) NextWake() clock.Instant {
 	switch {
 	case !q.started:
 		return 0
-	case q.self.soleMember():
+	case q.self.isSoleMember():
 		return q.writer.retryAt
 	}
-	return min(q.nextTick, q.writer.retryAt, q.election.earlyAt)
+	return min(q.nextTick, q.writer.retryAt, q.election.earlyCampaignAt)
 }
 
 // Woken runs the timers that are due. Early, late and repeated calls are harmless: a missed
@@ -173,21 +176,20 @@ func (q *Quorum) NextWake() clock.Instant {
 func (q *Quorum) Woken(now clock.Instant, out *Out) {
 	q.self.now = now
 	// Issue again a Save that failed for lack of space.
-	if q.writer.saving != nil && now >= q.writer.retryAt {
+	if q.writer.inFlight != nil && now >= q.writer.retryAt {
 		q.writer.retryAt = clock.Never
-		out.Save = q.writer.saving.save
+		out.Save = q.writer.inFlight.save
 	}
 	if !q.started {
 		q.start(out)
-	} else if !q.self.soleMember() {
-		if now >= q.election.earlyAt {
+	} else if !q.self.isSoleMember() {
+		if now >= q.election.earlyCampaignAt {
 			q.election.campaignEarly()
 		}
 		if now >= q.nextTick {
 			q.tick(out)
-			// Schedule the next tick. If that is already due, this call was late, and the ticks restart from
-			// now.
-			if q.nextTick = q.nextTick.Add(q.self.cfg.Tick); q.nextTick <= now {
+			q.nextTick = q.nextTick.Add(q.self.cfg.Tick)
+			if q.nextTick <= now { // this call was late, so the ticks restart from now
 				q.nextTick = now.Add(q.self.cfg.Tick)
 			}
 		}
@@ -213,13 +215,14 @@ func (q *Quorum) tick(out *Out) {
 
 // start runs at the first Woken.
 func (q *Quorum) start(out *Out) {
-	q.started, q.liveness.listeningSince = true, q.self.now
+	q.started = true
+	q.liveness.listeningSince = q.self.now
 	q.nextTick = q.self.now.Add(q.self.cfg.Tick)
 	q.recovery.start(out)
 	switch {
-	case q.self.soleVoter():
-		check(q.self.raft.Campaign())
-	case len(q.writer.initial) > 0: // a new node must save its id before it sends anything
+	case q.self.isSoleVoter():
+		assertNoError(q.self.raft.Campaign())
+	case len(q.writer.initialRecords) > 0: // a new node must save its id before it sends anything
 		q.writer.saveIdentity(out)
 	default:
 		q.bootstrap.discover(out)
@@ -249,21 +252,23 @@ func (q *Quorum) Propose(data []byte, out *Out) (Ticket, error) {
 
 // Saved reports that the outstanding Save is durable.
 func (q *Quorum) Saved(out *Out) {
-	assert.That(q.writer.saving != nil, "quorum: no save is outstanding")
-	s := q.writer.saving
-	q.writer.saving, q.writer.retryAt, q.self.hasIdentity = nil, clock.Never, true
+	assert.That(q.writer.inFlight != nil, "quorum: no save is outstanding")
+	saved := q.writer.inFlight
+	q.writer.inFlight = nil
+	q.writer.retryAt = clock.Never
+	q.self.hasIdentity = true
 	// Take the step that was waiting for this Save.
 	switch {
-	case s.snapshot != nil:
-		q.self.compact(s.snapshot)
-	case s.bootstrap != nil:
-		q.bootstrap.finish(*s.bootstrap, out)
-	case s.reset: // a failed bootstrap was abandoned, so start again without a quorum
-		check(q.self.load(savedState{id: q.self.id}, out))
+	case saved.snapshot != nil:
+		q.self.compact(saved.snapshot)
+	case saved.bootstrap != nil:
+		q.bootstrap.finish(*saved.bootstrap, out)
+	case saved.reset: // a failed bootstrap was abandoned, so start again without a quorum
+		assertNoError(q.self.load(savedState{id: q.self.id}, out))
 		q.bootstrap.discover(out)
-	case s.ready != nil:
-		q.self.storeReady(s.ready)
-		q.finishReady(s.ready, out)
+	case saved.ready != nil:
+		q.self.storeReady(saved.ready)
+		q.finishReady(saved.ready, out)
 	default: // only the identity was saved
 		q.bootstrap.discover(out)
 	}
@@ -273,7 +278,7 @@ func (q *Quorum) Saved(out *Out) {
 // SaveFailed reports that the outstanding Save wrote nothing, for lack of space. The same Save
 // is issued again after Config.RetryAfter.
 func (q *Quorum) SaveFailed(now clock.Instant) {
-	assert.That(q.writer.saving != nil, "quorum: no save is outstanding")
+	assert.That(q.writer.inFlight != nil, "quorum: no save is outstanding")
 	q.writer.retryAt = now.Add(q.self.cfg.RetryAfter)
 }
 
@@ -290,11 +295,11 @@ func (q *Quorum) Compact(index Index, data []byte, out *Out) {
 }
 
 // Leading reports whether Out.Leader has named this node as the leader.
-func (q *Quorum) Leading() bool { return q.self.leading() }
+func (q *Quorum) Leading() bool { return q.self.isLeader() }
 
-// Deciding reports whether this node is the leader and accepts proposals. It does not during a
+// AcceptsProposals reports whether this node is the leader and accepts proposals. It does not during a
 // leadership transfer, but may again if the transfer fails.
-func (q *Quorum) Deciding() bool {
+func (q *Quorum) AcceptsProposals() bool {
 	return q.Leading() && q.self.raft.BasicStatus().LeadTransferee == raft.None
 }
 
@@ -308,20 +313,20 @@ func (q *Quorum) Applied() Index { return q.self.applied }
 func (q *Quorum) Compacted() Index { return q.self.compacted }
 
 // Saving reports whether a Save is outstanding.
-func (q *Quorum) Saving() bool { return q.writer.saving != nil }
+func (q *Quorum) Saving() bool { return q.writer.inFlight != nil }
 
-// Refused reports whether the outstanding Save failed for lack of space and awaits its retry.
-func (q *Quorum) Refused() bool { return q.writer.retryAt != clock.Never }
+// SaveRetryPending reports whether the outstanding Save failed for lack of space and awaits its retry.
+func (q *Quorum) SaveRetryPending() bool { return q.writer.retryAt != clock.Never }
 
 // Incarnation returns the random number that identifies this node's data directory. It is
 // never 0.
 func (q *Quorum) Incarnation() uint32 { return incarnationOf(q.self.id) }
 
-// Lone reports whether this node is the only voter.
-func (q *Quorum) Lone() bool { return q.self.soleVoter() }
+// IsSoleVoter reports whether this node is the only voter.
+func (q *Quorum) IsSoleVoter() bool { return q.self.isSoleVoter() }
 
-// check panics on an error that only a bug in this package can cause.
-func check(err error) {
+// assertNoError panics on an error that only a bug in this package can cause.
+func assertNoError(err error) {
 	if err != nil {
 		panic(&assert.Failure{What: "quorum: " + err.Error()})
 	}

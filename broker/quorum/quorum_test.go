@@ -14,7 +14,7 @@ func leaderOfThree(t testing.TB) (*Quorum, Out) {
 	w := newWorld(t, 1, plan{voters: 3, reliable: true}, io.Discard)
 	for range 100 {
 		w.advance(100 * time.Millisecond)
-		if l := w.leader(); l != nil && l.q.writer.saving == nil {
+		if l := w.leader(); l != nil && l.q.writer.inFlight == nil {
 			var out Out
 			if _, err := l.q.Propose([]byte("x"), &out); err != nil {
 				t.Fatal(err)
@@ -46,7 +46,7 @@ func TestMessageFromNoVoterIsIgnored(t *testing.T) {
 	q, said := leaderOfThree(t)
 	m := said.Messages[0]
 	var out Out
-	q.Received(Message{From: 9, To: q.self.cfg.ID, quorum: m.quorum, body: m.body}, 0, &out)
+	q.Received(Message{From: 9, To: q.self.cfg.ID, quorum: m.quorum, raftMessage: m.raftMessage}, 0, &out)
 	q.Received(m, 0, &out) // is for another
 	if s := showOut(&out); s != "" {
 		t.Fatalf("it acted on what was not for it: %s", s)

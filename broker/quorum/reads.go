@@ -10,9 +10,9 @@ import (
 type reads struct {
 	self *localNode
 
-	pending   []pendingRead // oldest first
-	context   uint64        // numbers the requests for raft, which must never see one twice
-	requested uint64        // requests passed to raft since the leader last changed
+	pending     []pendingRead // oldest first
+	lastContext uint64        // numbers the requests for raft, which must never see one twice
+	requested   uint64        // requests passed to raft since the leader last changed
 }
 
 type pendingRead struct {
@@ -27,7 +27,7 @@ func (q *Quorum) ReadIndex(ticket Ticket, out *Out) error {
 	if !q.Leading() {
 		return ErrNotLeader
 	}
-	if q.self.soleVoter() {
+	if q.self.isSoleVoter() {
 		out.Reads = append(out.Reads, Read{ticket, Index(q.self.raft.BasicStatus().GetCommit())})
 		return nil
 	}
@@ -37,10 +37,10 @@ func (q *Quorum) ReadIndex(ticket Ticket, out *Out) error {
 }
 
 func (r *reads) request(ticket Ticket) {
-	r.context++
+	r.lastContext++
 	r.requested++
-	r.pending = append(r.pending, pendingRead{r.context, ticket})
-	r.self.raft.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.context))
+	r.pending = append(r.pending, pendingRead{r.lastContext, ticket})
+	r.self.raft.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.lastContext))
 }
 
 // complete completes the reads that raft has confirmed. A confirmation also covers all earlier requests.
@@ -57,20 +57,21 @@ func (r *reads) complete(states []raft.ReadState, out *Out) {
 // completeAsSoleVoter completes the reads that wait for voters which have since been
 // removed.
 func (r *reads) completeAsSoleVoter(out *Out) {
-	if len(r.pending) == 0 || !r.self.soleVoter() || !r.self.leading() {
+	if len(r.pending) == 0 || !r.self.isSoleVoter() || !r.self.isLeader() {
 		return
 	}
 	commit := Index(r.self.raft.BasicStatus().GetCommit())
-	for _, w := range r.pending {
-		out.Reads = append(out.Reads, Read{w.ticket, commit})
+	for _, read := range r.pending {
+		out.Reads = append(out.Reads, Read{read.ticket, commit})
 	}
 	r.pending = r.pending[:0]
 }
 
-// fail fails all pending reads after a change of leader.
-func (r *reads) fail(out *Out) {
-	for _, w := range r.pending {
-		out.LostReads = append(out.LostReads, w.ticket)
+// failAll fails all pending reads after a change of leader.
+func (r *reads) failAll(out *Out) {
+	for _, read := range r.pending {
+		out.LostReads = append(out.LostReads, read.ticket)
 	}
-	r.pending, r.requested = nil, 0
+	r.pending = nil
+	r.requested = 0
 }

@@ -10,22 +10,24 @@ import (
 // run processes queued messages, queued saves and raft's Readys until there is no work left or
 // a Save is outstanding.
 func (q *Quorum) run(out *Out) {
-	for q.writer.saving == nil {
+	for q.writer.inFlight == nil {
 		q.drainInbox(out)
-		switch {
-		case q.writer.processQueued(out): // it has started a Save, or dropped an obsolete one
-		case q.self.raft.HasReady():
+		if q.writer.processQueued(out) {
+			continue
+		}
+		if q.self.raft.HasReady() {
 			q.handleReady(q.self.raft.Ready(), out)
-		default:
-			// Raft is idle. Recovery or the leader's next membership change may give it more work.
-			q.reportChanges(out)
-			if q.advanceRecovery(out) {
-				continue
-			}
-			q.reads.completeAsSoleVoter(out)
-			if !q.reconfig.reconcile(out) {
-				return
-			}
+			continue
+		}
+		// Raft is idle. Recovery or the leader's next membership change may give it more work.
+		q.reportChanges(out)
+		if q.advanceRecovery(out) {
+			continue
+		}
+		q.reads.completeAsSoleVoter(out)
+		proposed := q.reconfig.reconcile(out)
+		if !proposed {
+			return
 		}
 	}
 	q.reportChanges(out)
@@ -35,17 +37,17 @@ func (q *Quorum) run(out *Out) {
 // it.
 func (q *Quorum) handleReady(ready raft.Ready, out *Out) {
 	if !raft.IsEmptyHardState(ready.HardState) {
-		q.self.hard = hardStateOf(ready.HardState)
+		q.self.hardState = hardStateOf(ready.HardState)
 	}
+	// No other node can observe a sole voter's vote for itself before the entry that follows it is saved.
+	voteIsPrivate := q.self.isSoleVoter() && q.self.hardState.vote == q.self.id && len(ready.Messages) == 0
 	switch {
 	case len(ready.Entries) > 0 || !raft.IsEmptySnap(ready.Snapshot):
 		q.writer.saveReady(ready, out)
-	// A new term or vote must be durable before a message reveals it. The exception is described below.
-	case q.writer.voteUnsaved() && !(q.self.soleVoter() && q.self.hard.vote == q.self.id && len(ready.Messages) == 0):
+	// A new term or vote must be durable before a message reveals it.
+	case q.writer.voteUnsaved() && !voteIsPrivate:
 		q.writer.saveReady(ready, out)
 	default:
-		// Either nothing needs saving, or only a sole voter's vote for itself, which no other
-		// node can observe before the entry that follows it is saved.
 		q.finishReady(&ready, out)
 	}
 }
@@ -69,14 +71,14 @@ func (q *Quorum) finishReady(ready *raft.Ready, out *Out) {
 // applySnapshot passes a leader's snapshot to the caller. The outcome of proposals up to the
 // snapshot's term is unknown.
 func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
-	r, err := snapshotRecordOf(s)
-	check(err)
-	q.self.applied, q.self.appliedTerm = Index(r.index), Term(r.term)
-	q.self.members = r.members
-	q.self.history = []membershipAt{{q.self.applied, q.self.members}}
+	record, err := snapshotRecordOf(s)
+	assertNoError(err)
+	q.self.applied, q.self.appliedTerm = Index(record.index), Term(record.term)
+	q.self.members = record.members
+	q.self.membershipHistory = []membershipAt{{q.self.applied, q.self.members}}
 	if q.self.applied > bootstrapIndex { // the bootstrap snapshot has no data to restore
 		assert.That(len(out.Committed) == 0, "quorum: a snapshot after entries in one step")
-		out.Restore = &Snapshot{q.self.applied, r.data}
+		out.Restore = &Snapshot{q.self.applied, record.data}
 	}
 	out.Unknown = q.proposals.dropBefore(q.self.appliedTerm+1, out.Unknown)
 }
@@ -84,7 +86,7 @@ func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
 // applyEntry passes a committed entry to the caller, with the ticket of its proposal.
 func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
 	assert.That(Index(e.GetIndex()) == q.self.applied+1, "quorum: gap in committed entries")
-	first := q.self.appliedTerm != Term(e.GetTerm()) // the entry is the first of its term
+	firstOfTerm := q.self.appliedTerm != Term(e.GetTerm())
 	q.self.applied, q.self.appliedTerm = Index(e.GetIndex()), Term(e.GetTerm())
 	entry := Entry{Index: q.self.applied, Term: q.self.appliedTerm}
 	// A pending proposal of an earlier term can no longer commit.
@@ -98,7 +100,7 @@ func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
 		entry.Data = e.GetData()
 	}
 	// The empty entry that starts a leader's term has no proposal.
-	if isChange || len(entry.Data) > 0 || !first {
+	if isChange || len(entry.Data) > 0 || !firstOfTerm {
 		entry.Ticket = q.proposals.complete(q.self.appliedTerm, isChange)
 	}
 	out.Committed = append(out.Committed, entry)
@@ -113,7 +115,7 @@ func (q *Quorum) reportChanges(out *Out) {
 		leader.Node = nodeOf(st.Lead)
 	}
 	if leader != q.self.leader {
-		q.reads.fail(out) // no read survives a change of leader or term
+		q.reads.failAll(out) // no read survives a change of leader or term
 		q.self.leader = leader
 		q.self.warned = q.self.warned[:0]
 		q.reconfig.leaderChanged()
@@ -140,10 +142,10 @@ func (q *Quorum) advanceRecovery(out *Out) bool {
 		return false
 	}
 	if q.recovery.isQuerying() {
-		f, done := q.recovery.checkResponses(out)
+		summary, done := q.recovery.checkResponses(out)
 		if done {
-			q.recovery.rejoin(f)
-			q.election.rejoined(f.hasLeader)
+			q.recovery.rejoin(summary)
+			q.election.rejoined(summary.hasLeader)
 		}
 		return done
 	}

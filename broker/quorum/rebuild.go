@@ -60,26 +60,26 @@ type SavedLog struct {
 
 // ReadSaved decodes the records that a Quorum has saved.
 func ReadSaved(records [][]byte) (*SavedLog, error) {
-	p, err := replay(records)
+	state, err := replay(records)
 	if err != nil {
 		return nil, err
 	}
-	if !p.bootstrapped() {
+	if !state.bootstrapped() {
 		return nil, ErrNoLog
 	}
-	last, lastTerm := p.last()
+	last, lastTerm := state.last()
 	s := &SavedLog{
-		Node: nodeOf(p.id), Quorum: ID(p.snapshot.members.quorum), Commit: Index(p.hard.commit), Last: Index(last), LastTerm: Term(lastTerm),
-		id: p.id, term: p.hard.term, members: p.snapshot.members,
+		Node: nodeOf(state.id), Quorum: ID(state.snapshot.members.quorum), Commit: Index(state.hardState.commit), Last: Index(last), LastTerm: Term(lastTerm),
+		id: state.id, term: state.hardState.term, members: state.snapshot.members,
 	}
-	if len(p.snapshot.data) > 0 {
-		s.Data = append(s.Data, p.snapshot.data)
+	if len(state.snapshot.data) > 0 {
+		s.Data = append(s.Data, state.snapshot.data)
 	}
-	for _, e := range p.entries {
+	for _, e := range state.entries {
 		// A membership change. An invalid one is skipped, as on a running node.
 		if e.GetType() != raftpb.EntryNormal {
 			c, _, err := decodeChange(e.GetData())
-			check(err) // replay has validated it
+			assertNoError(err) // replay has validated it
 			if next, err := s.members.apply(c); err == nil {
 				s.members = next
 			}
@@ -87,7 +87,7 @@ func ReadSaved(records [][]byte) (*SavedLog, error) {
 			s.Data = append(s.Data, e.GetData())
 		}
 	}
-	for _, id := range s.members.ids(true) {
+	for _, id := range s.members.voterIDs() {
 		s.Voters = append(s.Voters, nodeOf(id))
 	}
 	s.Voters = slices.Compact(slices.Sorted(slices.Values(s.Voters)))
@@ -95,10 +95,10 @@ func ReadSaved(records [][]byte) (*SavedLog, error) {
 }
 
 // SoleVoter reports whether the node is a majority by itself.
-func (s *SavedLog) SoleVoter() bool { return s.members.soleVoter(s.id) }
+func (s *SavedLog) SoleVoter() bool { return s.members.isSoleVoter(s.id) }
 
-// Votes reports whether this data directory is a voter's.
-func (s *SavedLog) Votes() bool { return s.members.voter(s.id) }
+// IsVoter reports whether this data directory is a voter's.
+func (s *SavedLog) IsVoter() bool { return s.members.isVoter(s.id) }
 
 // rebuildGap is added to the index and term of a rebuilt log, so that both exceed anything that the lost
 // voters can be expected to have reached.
@@ -108,13 +108,15 @@ const rebuildGap = 1 << 20
 // snapshot with data. The generation must be greater than that of s.Quorum, and below 2^31.
 // The former voters vote again when they join. A former observer then hands over to them.
 func (s *SavedLog) Rebuild(generation uint32, data []byte) [][]byte {
-	ms := initialMembership(raftID(firstRebuiltNode+s.Node%(math.MaxUint16+1), generation), []uint64{s.id})
+	quorumID := raftID(firstRebuiltNode+s.Node%(math.MaxUint16+1), generation)
+	ms := initialMembership(quorumID, []uint64{s.id})
 	ms.roles = s.members.roles
 	// Give a role to each former voter and to this node, unless it has one. Former voters get the voter role.
 	// If this node was not one it gets the observer role, so that it is demoted once others vote.
 	for _, n := range append([]NodeID{s.Node}, s.Voters...) {
 		if _, assigned := ms.assignedRole(n); !assigned {
-			ms.roles = role{n, slices.Contains(s.Voters, n)}.addTo(ms.roles)
+			r := role{node: n, voter: slices.Contains(s.Voters, n)}
+			ms.roles = r.addTo(ms.roles)
 		}
 	}
 	snapshot := snapshotRecord{index: uint64(s.Last) + rebuildGap, term: s.term + rebuildGap, members: ms, data: data}

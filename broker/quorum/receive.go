@@ -27,9 +27,9 @@ func (q *Quorum) Received(m Message, now clock.Instant, out *Out) {
 	if m.To != q.self.cfg.ID || m.From == q.self.cfg.ID || !q.self.hasIdentity {
 		return
 	}
-	if q.writer.saving != nil {
+	if q.writer.inFlight != nil {
 		// A slow disk must not make this node campaign against a working leader.
-		if m.body != nil && q.self.fromLeader(m.body) && m.body.GetTerm() == q.self.raft.BasicStatus().GetTerm() {
+		if m.raftMessage != nil && q.self.fromLeader(m.raftMessage) && m.raftMessage.GetTerm() == q.self.raft.BasicStatus().GetTerm() {
 			q.election.resetTimers()
 		}
 		q.inbox.add(m)
@@ -42,11 +42,11 @@ func (q *Quorum) Received(m Message, now clock.Instant, out *Out) {
 // add queues a message, or drops it if the inbox is full. A single message may exceed maxInboxBytes.
 func (b *inbox) add(m Message) {
 	size := 0
-	if m.body != nil {
-		for _, e := range m.body.GetEntries() {
+	if m.raftMessage != nil {
+		for _, e := range m.raftMessage.GetEntries() {
 			size += len(e.GetData())
 		}
-		size += len(m.body.GetSnapshot().GetData())
+		size += len(m.raftMessage.GetSnapshot().GetData())
 	} else {
 		size = len(m.control.chunk.data)
 	}
@@ -69,48 +69,56 @@ func (q *Quorum) drainInbox(out *Out) {
 
 // handleMessage handles a control message, or checks a raft message and passes it to raft.
 func (q *Quorum) handleMessage(m Message, out *Out) {
-	if m.body == nil {
+	if m.raftMessage == nil {
 		q.handleControl(m, out)
 		return
 	}
 	// Drop a message for another incarnation of this node or from another quorum, and all messages while this
 	// node is about to abandon its quorum.
-	if m.body.GetTo() != q.self.id || q.writer.queuedReset || !q.sameQuorum(m, out) {
+	if m.raftMessage.GetTo() != q.self.id || q.writer.queuedReset {
 		return
 	}
-	q.liveness.recordHeard(m.body.GetFrom())
-	// Raft does not see a message that comes from a leader known to be dead, that would make it panic, or
-	// that recovery or the fork check holds back. Nor does it see a rejection which shows that a member has
-	// lost acknowledged entries: rewind handles that by resetting the member's progress.
-	if q.election.fromDeadLeader(m.body) || !q.validInState(m.body) || !q.recovery.admit(m, out) || q.self.rewind(m.body, out) {
+	if !q.checkSenderQuorum(m, out) {
 		return
 	}
-	if m.body.GetType() == raftpb.MsgHeartbeat {
-		m.body = q.self.checkHeartbeat(m.body, out) // removes a commit index that this log may not match
+	q.liveness.recordHeard(m.raftMessage.GetFrom())
+
+	if q.election.fromDeadLeader(m.raftMessage) || !q.validInState(m.raftMessage) {
+		return
 	}
-	if err := q.self.raft.Step(m.body); err != nil {
+	if admitted := q.recovery.admit(m, out); !admitted {
+		return // recovery or the fork check has held or dropped it
+	}
+	if rewound := q.self.maybeResetProgress(m.raftMessage, out); rewound {
+		return // the member has lost acknowledged entries, and its progress was reset
+	}
+	if m.raftMessage.GetType() == raftpb.MsgHeartbeat {
+		m.raftMessage = q.self.checkHeartbeat(m.raftMessage, out) // removes a commit index that this log may not match
+	}
+	if err := q.self.raft.Step(m.raftMessage); err != nil {
 		return // raft rejects responses of non-members; treat them as lost
 	}
-	if q.self.fromLeader(m.body) {
+
+	if q.self.fromLeader(m.raftMessage) {
 		q.election.resetTimers()
 	}
-	if m.body.GetType() == raftpb.MsgPreVoteResp && !m.body.GetReject() {
+	if m.raftMessage.GetType() == raftpb.MsgPreVoteResp && !m.raftMessage.GetReject() {
 		q.election.preVoteReceived()
 	}
-	if t := m.body.GetType(); t == raftpb.MsgPreVote || t == raftpb.MsgVote {
+	if t := m.raftMessage.GetType(); t == raftpb.MsgPreVote || t == raftpb.MsgVote {
 		q.self.sendCommitIndex(m, out) // the candidate may not know of a committed membership change
 	}
 }
 
-// sameQuorum reports whether a raft message may cross from the sender's quorum to this node's.
+// checkSenderQuorum reports whether a raft message may cross from the sender's quorum to this node's.
 // A node that belongs to none accepts any leader, and that leader accepts its responses to
 // appends and heartbeats. If this node's bootstrap has failed, sameQuorum queues a reset.
-func (q *Quorum) sameQuorum(m Message, out *Out) bool {
+func (q *Quorum) checkSenderQuorum(m Message, out *Out) bool {
 	switch {
 	case m.quorum == q.self.members.quorum:
 		return m.quorum != 0
 	case m.quorum == 0:
-		return m.body.GetType() == raftpb.MsgAppResp || m.body.GetType() == raftpb.MsgHeartbeatResp
+		return m.raftMessage.GetType() == raftpb.MsgAppResp || m.raftMessage.GetType() == raftpb.MsgHeartbeatResp
 	case !q.self.bootstrapped():
 		return true
 	case q.bootstrap.mayAbandon(m):

@@ -59,8 +59,8 @@ const (
 	maxIndex = math.MaxInt64 / 2
 )
 
-// ErrOldFormat means that the records have a format version that this release cannot read.
-var ErrOldFormat = errors.New("the metadata log was written by another version of pawl")
+// ErrUnsupportedVersion means that the records have a format version that this release cannot read.
+var ErrUnsupportedVersion = errors.New("the metadata log was written by another version of pawl")
 
 type hardState struct{ term, vote, commit uint64 }
 
@@ -112,11 +112,11 @@ func (s snapshotRecord) proto() *raftpb.Snapshot {
 // snapshotRecordOf is the reverse of proto. It shares the bytes of s.
 func snapshotRecordOf(s *raftpb.Snapshot) (snapshotRecord, error) {
 	m := s.GetMetadata()
-	d := decoder{b: s.GetData()}
-	r := snapshotRecord{m.GetIndex(), m.GetTerm(), d.membership(), nil}
-	r.data = d.b
+	d := decoder{rest: s.GetData()}
+	r := snapshotRecord{index: m.GetIndex(), term: m.GetTerm(), members: d.membership()}
+	r.data = d.rest
 	switch {
-	case d.bad:
+	case d.failed:
 		return snapshotRecord{}, fmt.Errorf("a snapshot of %d bytes has no membership", len(s.GetData()))
 	case r.index < bootstrapIndex || r.term < bootstrapTerm || r.index > maxIndex || r.term > maxTerm:
 		return snapshotRecord{}, fmt.Errorf("a snapshot at index %d of term %d", r.index, r.term)
@@ -145,39 +145,39 @@ func (s snapshotRecord) records(id uint64) [][]byte {
 // savedState is the result of replaying a sequence of records.
 //
 // Invariants: entries follow the snapshot without gaps, and there are none without a snapshot;
-// their terms never decrease and are at most hard.term; hard.commit is at most the last index.
+// their terms never decrease and are at most the current term; the commit index is at most the last index.
 type savedState struct {
-	id       uint64 // 0 if there are no records
-	snapshot snapshotRecord
-	hard     hardState
-	entries  []*raftpb.Entry
+	id        uint64 // 0 if there are no records
+	snapshot  snapshotRecord
+	hardState hardState
+	entries   []*raftpb.Entry
 }
 
 // replay decodes and validates saved records. The result shares no bytes with them.
 func replay(records [][]byte) (savedState, error) {
-	var p savedState
-	for i, r := range records {
-		if i == 0 && len(r) > 0 && r[0] == kindSnapshotV1 {
-			return savedState{}, fmt.Errorf("%w: format version 1, want version %d", ErrOldFormat, formatVersion)
+	var state savedState
+	for i, record := range records {
+		if i == 0 && len(record) > 0 && record[0] == kindSnapshotV1 {
+			return savedState{}, fmt.Errorf("%w: format version 1, want version %d", ErrUnsupportedVersion, formatVersion)
 		}
-		if err := p.add(r, i); err != nil {
-			if errors.Is(err, ErrOldFormat) {
+		if err := state.add(record, i); err != nil {
+			if errors.Is(err, ErrUnsupportedVersion) {
 				return savedState{}, err
 			}
-			return savedState{}, fmt.Errorf("%w: record %d of %d: %w", ErrDamaged, i+1, len(records), err)
+			return savedState{}, fmt.Errorf("%w: record %d of %d: %w", ErrCorrupt, i+1, len(records), err)
 		}
 	}
-	p.hard.commit = max(p.hard.commit, p.impliedCommit())
-	return p, nil
+	state.hardState.commit = max(state.hardState.commit, state.impliedCommit())
+	return state, nil
 }
 
 // impliedCommit returns the index of the second to last membership change, or 0. A leader proposes a change
 // only after it has applied all earlier ones, so that entry is committed even if the saved commit index
 // lags. Raft relies on this: a node whose membership is two changes old could be elected by a majority that
 // does not intersect the current one.
-func (p *savedState) impliedCommit() uint64 {
+func (s *savedState) impliedCommit() uint64 {
 	var previous, last uint64
-	for _, e := range p.entries {
+	for _, e := range s.entries {
 		if e.GetType() == raftpb.EntryConfChangeV2 {
 			previous, last = last, e.GetIndex()
 		}
@@ -185,65 +185,67 @@ func (p *savedState) impliedCommit() uint64 {
 	return previous
 }
 
-func (p *savedState) bootstrapped() bool { return p.snapshot.index > 0 }
+func (s *savedState) bootstrapped() bool { return s.snapshot.index > 0 }
 
-func (p *savedState) last() (index, term uint64) {
-	if n := len(p.entries); n > 0 {
-		return p.entries[n-1].GetIndex(), p.entries[n-1].GetTerm()
+func (s *savedState) last() (index, term uint64) {
+	if n := len(s.entries); n > 0 {
+		return s.entries[n-1].GetIndex(), s.entries[n-1].GetTerm()
 	}
-	return p.snapshot.index, p.snapshot.term
+	return s.snapshot.index, s.snapshot.term
 }
 
 // add validates and applies one record. at is its position in the sequence, from 0.
-func (p *savedState) add(r []byte, at int) error {
-	if len(r) == 0 {
+func (s *savedState) add(record []byte, at int) error {
+	if len(record) == 0 {
 		return fmt.Errorf("empty record")
 	}
-	switch kind := r[0]; {
+	kind := record[0]
+	switch {
 	case (kind == kindIdentity) != (at == 0):
 		return fmt.Errorf("unexpected kind %d: the identity must be the first record only", kind)
 	case kind == kindSnapshot && at != 1:
 		return fmt.Errorf("a snapshot must be the second record")
 	}
-	d := decoder{b: r[1:]}
-	switch r[0] {
+	d := decoder{rest: record[1:]}
+	switch kind {
 	case kindHardState:
-		h := hardState{d.next(), d.next(), d.next()}
-		if d.bad || len(d.b) > 0 {
-			return fmt.Errorf("a hard state of %d bytes is malformed", len(r))
+		h := hardState{d.uvarint(), d.uvarint(), d.uvarint()}
+		if !d.done() {
+			return fmt.Errorf("a hard state of %d bytes is malformed", len(record))
 		}
-		return p.addHardState(h)
+		return s.addHardState(h)
 	case kindEntry, kindChange:
-		term, index := d.next(), d.next()
-		if d.bad {
-			return fmt.Errorf("an entry of %d bytes is malformed", len(r))
+		term, index := d.uvarint(), d.uvarint()
+		if d.failed {
+			return fmt.Errorf("an entry of %d bytes is malformed", len(record))
 		}
-		return p.addEntry(r[0], term, index, append([]byte(nil), d.b...))
+		return s.addEntry(kind, term, index, append([]byte(nil), d.rest...))
 	case kindIdentity:
-		version := d.next()
-		if !d.bad && version != formatVersion && version != formatVersionTerms {
-			return fmt.Errorf("%w: format version %d, want version %d", ErrOldFormat, version, formatVersion)
+		version := d.uvarint()
+		if !d.failed && version != formatVersion && version != formatVersionTerms {
+			return fmt.Errorf("%w: format version %d, want version %d", ErrUnsupportedVersion, version, formatVersion)
 		}
-		if p.id = d.next(); d.bad || len(d.b) > 0 || !isRaftID(p.id) {
-			return fmt.Errorf("an identity of %d bytes is malformed", len(r))
+		s.id = d.uvarint()
+		if !d.done() || !isRaftID(s.id) {
+			return fmt.Errorf("an identity of %d bytes is malformed", len(record))
 		}
 		return nil
 	case kindSnapshot:
-		s := snapshotRecord{index: d.next(), term: d.next(), members: d.membership()}
-		if d.bad || s.index == 0 || s.term == 0 || s.index > maxIndex || s.term > maxTerm {
-			return fmt.Errorf("a snapshot of %d bytes is malformed", len(r))
+		snapshot := snapshotRecord{index: d.uvarint(), term: d.uvarint(), members: d.membership()}
+		if d.failed || snapshot.index == 0 || snapshot.term == 0 || snapshot.index > maxIndex || snapshot.term > maxTerm {
+			return fmt.Errorf("a snapshot of %d bytes is malformed", len(record))
 		}
-		s.data = append([]byte(nil), d.b...)
-		p.snapshot = s
-		p.hard = hardState{term: s.term, commit: s.index}
+		snapshot.data = append([]byte(nil), d.rest...)
+		s.snapshot = snapshot
+		s.hardState = hardState{term: snapshot.term, commit: snapshot.index}
 		return nil
 	}
-	return fmt.Errorf("unknown record kind %d", r[0])
+	return fmt.Errorf("unknown record kind %d", kind)
 }
 
-func (p *savedState) addHardState(h hardState) error {
-	old := p.hard
-	last, lastTerm := p.last()
+func (s *savedState) addHardState(h hardState) error {
+	old := s.hardState
+	last, lastTerm := s.last()
 	switch {
 	case h.term < old.term || h.commit < old.commit:
 		return fmt.Errorf("term %d and commit %d go back from %d and %d", h.term, h.commit, old.term, old.commit)
@@ -256,25 +258,25 @@ func (p *savedState) addHardState(h hardState) error {
 	case h.term < lastTerm || h.term == 0 || h.term > maxTerm:
 		return fmt.Errorf("term %d, after an entry of term %d", h.term, lastTerm)
 	}
-	p.hard = h
+	s.hardState = h
 	return nil
 }
 
-func (p *savedState) addEntry(kind byte, term, index uint64, data []byte) error {
-	last, _ := p.last()
+func (s *savedState) addEntry(kind byte, term, index uint64, data []byte) error {
+	last, _ := s.last()
 	switch {
-	case !p.bootstrapped():
+	case !s.bootstrapped():
 		return fmt.Errorf("entry %d precedes the bootstrap snapshot", index)
-	case index <= p.snapshot.index || index > last+1:
-		return fmt.Errorf("entry %d is outside (%d, %d]", index, p.snapshot.index, last)
-	case index <= p.hard.commit:
+	case index <= s.snapshot.index || index > last+1:
+		return fmt.Errorf("entry %d is outside (%d, %d]", index, s.snapshot.index, last)
+	case index <= s.hardState.commit:
 		return fmt.Errorf("entry %d overwrites a committed entry", index)
 	}
 	// Drop the entries from index on. The new entry's term must then lie between that of the entry before it
 	// and the current term.
-	p.entries = p.entries[:index-p.snapshot.index-1]
-	if _, before := p.last(); term < before || term > p.hard.term || term == 0 {
-		return fmt.Errorf("entry %d is of term %d, between terms %d and %d", index, term, before, p.hard.term)
+	s.entries = s.entries[:index-s.snapshot.index-1]
+	if _, prevTerm := s.last(); term < prevTerm || term > s.hardState.term || term == 0 {
+		return fmt.Errorf("entry %d is of term %d, between terms %d and %d", index, term, prevTerm, s.hardState.term)
 	}
 	e := &raftpb.Entry{Term: &term, Index: &index, Data: data}
 	if kind == kindChange {
@@ -283,79 +285,84 @@ func (p *savedState) addEntry(kind byte, term, index uint64, data []byte) error 
 			return fmt.Errorf("entry %d: %w", index, err)
 		}
 	}
-	p.entries = append(p.entries, e)
+	s.entries = append(s.entries, e)
 	return nil
 }
 
-// Describe returns a one-line description of a saved record. The data function describes the
+// Describe returns a one-line description of a saved record. describeData describes the
 // caller's payload in an entry or snapshot.
-func Describe(r []byte, data func([]byte) string) string {
-	if len(r) == 0 {
+func Describe(record []byte, describeData func([]byte) string) string {
+	if len(record) == 0 {
 		return "empty record"
 	}
-	d := decoder{b: r[1:]}
+	d := decoder{rest: record[1:]}
 	var line string
-	switch r[0] {
+	switch record[0] {
 	case kindHardState:
-		line = fmt.Sprintf("hard state term=%d", d.next())
-		if vote := d.next(); vote == 0 {
+		line = fmt.Sprintf("hard state term=%d", d.uvarint())
+		if vote := d.uvarint(); vote == 0 {
 			line += " vote=none"
 		} else {
 			line += " vote=" + formatID(vote)
 		}
-		line += fmt.Sprintf(" commit=%d", d.next())
+		line += fmt.Sprintf(" commit=%d", d.uvarint())
 	case kindEntry, kindChange:
-		line = fmt.Sprintf("entry term=%d index=%d", d.next(), d.next())
+		line = fmt.Sprintf("entry term=%d index=%d", d.uvarint(), d.uvarint())
 		switch {
-		case r[0] == kindChange:
-			c, _, err := decodeChange(d.b)
-			if d.bad = d.bad || err != nil; err == nil {
+		case record[0] == kindChange:
+			c, _, err := decodeChange(d.rest)
+			if err != nil {
+				d.failed = true
+			} else {
 				line += ": " + c.String()
 			}
-		case len(d.b) > 0:
-			line += ": " + data(d.b)
+		case len(d.rest) > 0:
+			line += ": " + describeData(d.rest)
 		}
 	case kindIdentity:
-		line = fmt.Sprintf("identity version=%d", d.next())
-		line += " id=" + formatID(d.next())
+		line = fmt.Sprintf("identity version=%d", d.uvarint())
+		line += " id=" + formatID(d.uvarint())
 	case kindSnapshot:
-		line = fmt.Sprintf("snapshot index=%d term=%d", d.next(), d.next())
+		line = fmt.Sprintf("snapshot index=%d term=%d", d.uvarint(), d.uvarint())
 		line += " " + d.membership().String()
-		if len(d.b) > 0 {
-			line += ": " + data(d.b)
+		if len(d.rest) > 0 {
+			line += ": " + describeData(d.rest)
 		}
 	default:
-		return fmt.Sprintf("record of unknown kind %d", r[0])
+		return fmt.Sprintf("record of unknown kind %d", record[0])
 	}
-	if d.bad {
+	if d.failed {
 		return line + " (malformed)"
 	}
 	return line
 }
 
-// decoder reads uvarints from the front of b. After the first error, bad is set and every read
+// decoder reads uvarints from the front of rest. After the first error, failed is set and every read
 // returns 0.
 type decoder struct {
-	b   []byte
-	bad bool
+	rest   []byte
+	failed bool
 }
 
-func (d *decoder) fail() { d.b, d.bad = nil, true }
+func (d *decoder) fail() { d.rest, d.failed = nil, true }
 
-// next reads a uvarint. One that ends in a needless zero byte is not minimal, and is an error.
-func (d *decoder) next() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || n > 1 && d.b[n-1] == 0 {
+// done reports whether all bytes were decoded without an error.
+func (d *decoder) done() bool { return !d.failed && len(d.rest) == 0 }
+
+// uvarint reads a uvarint. One that ends in a needless zero byte is not minimal, and is an error.
+func (d *decoder) uvarint() uint64 {
+	v, n := binary.Uvarint(d.rest)
+	if n <= 0 || n > 1 && d.rest[n-1] == 0 {
 		d.fail()
 		return 0
 	}
-	d.b = d.b[n:]
+	d.rest = d.rest[n:]
 	return v
 }
 
 // count reads the length of a list.
 func (d *decoder) count(limit uint64) uint64 {
-	n := d.next()
+	n := d.uvarint()
 	if n > limit {
 		d.fail()
 		return 0
@@ -371,7 +378,7 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 }
 
 func (d *decoder) flag() bool {
-	v := d.next()
+	v := d.uvarint()
 	if v > 1 {
 		d.fail()
 	}
@@ -379,7 +386,7 @@ func (d *decoder) flag() bool {
 }
 
 func (d *decoder) node() NodeID {
-	v := d.next()
+	v := d.uvarint()
 	if v > math.MaxInt32 {
 		d.fail()
 		return 0
@@ -388,12 +395,12 @@ func (d *decoder) node() NodeID {
 }
 
 func (d *decoder) bytes(limit uint64) []byte {
-	n := d.next()
-	if n > limit || n > uint64(len(d.b)) {
+	n := d.uvarint()
+	if n > limit || n > uint64(len(d.rest)) {
 		d.fail()
 		return nil
 	}
-	b := d.b[:n:n]
-	d.b = d.b[n:]
+	b := d.rest[:n:n]
+	d.rest = d.rest[n:]
 	return b
 }

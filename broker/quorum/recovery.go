@@ -49,33 +49,37 @@ type recovery struct {
 	self  *localNode
 	forks *forkDetector
 
-	phase     recoveryPhase
-	responses []response // at most one per node
-	ticks     int        // since the start
-	late      bool       // two election timeouts have passed since the start
-	// blockedAt is when this recovery became the only obstacle to forming a majority, or clock.Never.
-	blockedAt clock.Instant
+	phase          recoveryPhase
+	responses      []queryResponse // at most one per node
+	ticks          int             // since the start
+	queriesAreLate bool            // two election timeouts have passed since the start
+	// blockedSince is when this recovery became the only obstacle to forming a majority, or clock.Never.
+	blockedSince clock.Instant
 
-	// held is the latest message of a leader that admit has kept from raft. release is set when a response
+	// held is the latest message of a leader that admit has kept from raft. retryHeld is set when a response
 	// arrives or step 1 ends. The message is then tried again, so that the node need not wait for the next
 	// heartbeat.
-	held      *Message
-	release   bool
-	queryFrom clock.Instant // when a held message may cause the next query
+	held        *Message
+	retryHeld   bool
+	nextQueryAt clock.Instant // when a held message may cause the next query
 }
 
-// add stores a node's latest response.
-func (r *recovery) add(next response) {
-	at := slices.IndexFunc(r.responses, func(old response) bool { return nodeOf(old.id) == nodeOf(next.id) })
+// addResponse stores a node's latest response.
+func (r *recovery) addResponse(next queryResponse) {
+	if r.phase == recovered {
+		return
+	}
+	at := slices.IndexFunc(r.responses, func(old queryResponse) bool { return nodeOf(old.id) == nodeOf(next.id) })
 	switch {
-	case r.phase == recovered:
 	case at >= 0:
 		old := r.responses[at]
 		// Decide which log end to keep, since step 3 must catch up with it. Any late response covers all
 		// entries that this node may have helped to commit, so of two late ones the shorter log suffices. An
 		// early response may lack such an entry, so it never replaces the log end of a late one. Both rules
 		// apply only to responses from the same data directory and quorum.
-		if old.id == next.id && old.quorum == next.quorum && old.late && (!next.late || old.log.last.before(next.log.last)) {
+		sameLog := old.id == next.id && old.quorum == next.quorum
+		keepOldEnd := sameLog && old.late && (!next.late || old.log.last.before(next.log.last))
+		if keepOldEnd {
 			next.log = &logSummary{applied: next.log.applied, last: old.log.last}
 		}
 		next.late = next.late || old.late
@@ -85,7 +89,7 @@ func (r *recovery) add(next response) {
 	}
 }
 
-func (r *recovery) responseOf(n NodeID) *response {
+func (r *recovery) responseOf(n NodeID) *queryResponse {
 	for i := range r.responses {
 		if nodeOf(r.responses[i].id) == n {
 			return &r.responses[i]
@@ -102,67 +106,77 @@ func (q *Quorum) Recovering() bool { return q.recovery.isQuerying() || q.recover
 // responseSummary combines the responses with this node's own state. The newest membership is that of the
 // node that has applied the most entries.
 type responseSummary struct {
-	voters    []uint64 // of the newest membership
-	applied   position // that node's last applied entry
-	term      uint64   // the highest
-	hasLeader bool     // the leader of that term has responded
-	best      position // the last entry of the voters' best log
-	holder    NodeID   // a voter with that log
+	voters      []uint64 // of the newest membership
+	applied     position // that node's last applied entry
+	term        uint64   // the highest
+	hasLeader   bool     // the leader of that term has responded
+	bestLogEnd  position // the last entry of the voters' best log
+	bestLogNode NodeID   // a voter with that log
 
-	absent          []NodeID // the other voters that have not responded
-	responded, late int      // how many have, and how many of them to a late query
+	absent                   []NodeID // the other voters that have not responded
+	responded, respondedLate int      // how many have, and how many of them to a late query
 }
 
 func (r *recovery) summarize() responseSummary {
-	f := responseSummary{voters: r.self.members.ids(true), applied: position{uint64(r.self.appliedTerm), uint64(r.self.applied)}, term: r.self.hard.term}
+	summary := responseSummary{
+		voters:  r.self.members.voterIDs(),
+		applied: position{uint64(r.self.appliedTerm), uint64(r.self.applied)},
+		term:    r.self.hardState.term,
+	}
 	// The terms and logs of a node are of no use if it belongs to another quorum or to none, or if its log
 	// contradicts this one (forked). It still counts as having responded, below.
-	usable := slices.DeleteFunc(slices.Clone(r.responses), func(resp response) bool { return resp.forked || !r.isOurs(&resp) })
+	usable := slices.DeleteFunc(slices.Clone(r.responses), func(resp queryResponse) bool { return resp.forked || !r.isOwnQuorum(&resp) })
 	for _, resp := range usable {
-		// Take the highest term, and the voters from the node that has applied the most.
-		if f.term = max(f.term, resp.term); resp.log.applied.index > f.applied.index {
-			f.voters, f.applied = resp.voters, resp.log.applied
+		summary.term = max(summary.term, resp.term)
+		if resp.log.applied.index > summary.applied.index {
+			summary.voters, summary.applied = resp.voters, resp.log.applied
 		}
 	}
 	for _, resp := range usable {
-		f.hasLeader = f.hasLeader || resp.leading && resp.term == f.term
-		if slices.Contains(f.voters, resp.id) && f.best.before(resp.log.last) {
-			f.best, f.holder = resp.log.last, nodeOf(resp.id)
+		if resp.isLeader && resp.term == summary.term {
+			summary.hasLeader = true
+		}
+		if slices.Contains(summary.voters, resp.id) && summary.bestLogEnd.before(resp.log.last) {
+			summary.bestLogEnd, summary.bestLogNode = resp.log.last, nodeOf(resp.id)
 		}
 	}
-	for _, id := range f.voters {
-		switch resp := r.responseOf(nodeOf(id)); {
-		case nodeOf(id) == r.self.cfg.ID:
-		case resp == nil:
-			f.absent = append(f.absent, nodeOf(id))
-		case resp.late:
-			f.late++
-			fallthrough
-		default:
-			f.responded++
+	for _, id := range summary.voters {
+		node := nodeOf(id)
+		if node == r.self.cfg.ID {
+			continue
+		}
+		resp := r.responseOf(node)
+		if resp == nil {
+			summary.absent = append(summary.absent, node)
+			continue
+		}
+		summary.responded++
+		if resp.late {
+			summary.respondedLate++
 		}
 	}
-	slices.Sort(f.absent)
-	return f
+	slices.Sort(summary.absent)
+	return summary
 }
 
-// complete reports whether enough voters have responded: all the others, or a majority to late queries.
-func (f responseSummary) complete() bool {
-	majority := len(f.voters)/2 + 1
-	return len(f.voters) > 0 && len(f.absent) == 0 || f.late >= majority
+// hasEnoughResponses reports whether enough voters have responded: all the others, or a majority to late queries.
+func (s responseSummary) hasEnoughResponses() bool {
+	majority := len(s.voters)/2 + 1
+	allResponded := len(s.voters) > 0 && len(s.absent) == 0
+	return allResponded || s.respondedLate >= majority
 }
 
 // start is called at the first wake.
 func (r *recovery) start(out *Out) {
-	if r.self.soleVoter() {
-		r.end()
+	if r.self.isSoleVoter() {
+		r.finish()
 	} else if r.isQuerying() {
 		r.queryVoters(true, out)
 	}
 }
 
-// end finishes recovery, or skips it.
-func (r *recovery) end() { r.phase, r.responses = recovered, nil }
+// finish finishes recovery, or skips it.
+func (r *recovery) finish() { r.phase, r.responses = recovered, nil }
 
 // tick repeats the queries: to the absent voters at every tick, and to the others
 // once per election timeout, since their logs may have shrunk.
@@ -171,18 +185,18 @@ func (r *recovery) tick(out *Out) {
 		return
 	}
 	r.ticks++
-	r.late = r.ticks >= 2*r.self.cfg.ElectionTicks
-	again := r.ticks%r.self.cfg.ElectionTicks == 0
+	r.queriesAreLate = r.ticks >= 2*r.self.cfg.ElectionTicks
+	queryAll := r.ticks%r.self.cfg.ElectionTicks == 0
 	switch {
-	case r.forks.fork != nil:
+	case r.forks.fork != nil: // this node takes no part in the quorum
 	case r.isQuerying():
-		r.queryVoters(again, out)
-	case r.phase == catchingUp && again && r.self.leader.Node == NoNode:
+		r.queryVoters(queryAll, out)
+	case r.phase == catchingUp && queryAll && r.self.leader.Node == NoNode:
 		r.queryVoters(true, out)
 		// The voter with the best log must campaign, but may not know that it is a voter. So tell it that the
 		// newest membership is committed.
-		if f := r.summarize(); r.self.lastPosition().before(f.best) {
-			r.self.sendControl(f.holder, &control{kind: msgCommit, id: r.self.id, index: f.applied.index, term: f.applied.term}, out)
+		if summary := r.summarize(); r.self.lastPosition().before(summary.bestLogEnd) {
+			r.self.sendControl(summary.bestLogNode, &controlMessage{kind: msgCommit, id: r.self.id, index: summary.applied.index, term: summary.applied.term}, out)
 		}
 	}
 }
@@ -191,42 +205,43 @@ func (r *recovery) tick(out *Out) {
 // and the contacts, which may know of newer voters. A known leader is always asked, because it relays the
 // query to the absent voters.
 func (r *recovery) queryVoters(all bool, out *Out) {
-	f := r.summarize()
-	nodes := slices.Clone(f.absent)
+	summary := r.summarize()
+	nodes := slices.Clone(summary.absent)
 	if all {
-		nodes = slices.Concat(r.self.configured, r.self.contacts)
-		for _, id := range f.voters {
+		nodes = slices.Concat(r.self.configuredVoters, r.self.contacts)
+		for _, id := range summary.voters {
 			nodes = append(nodes, nodeOf(id))
 		}
 	}
 	for _, resp := range r.responses {
-		if resp.leading {
+		if resp.isLeader {
 			nodes = append(nodes, nodeOf(resp.id))
 		}
 	}
 	slices.Sort(nodes)
 	for _, n := range slices.Compact(nodes) {
 		if n != r.self.cfg.ID {
-			r.query(n, f.absent, out)
+			r.sendQuery(n, summary.absent, out)
 		}
 	}
 }
 
 // checkResponses reports whether step 1 is over, because enough voters have responded or the
 // wait has expired.
-func (r *recovery) checkResponses(out *Out) (f responseSummary, done bool) {
-	f = r.summarize()
-	if f.complete() {
-		return f, true
+func (r *recovery) checkResponses(out *Out) (summary responseSummary, done bool) {
+	summary = r.summarize()
+	if summary.hasEnoughResponses() {
+		return summary, true
 	}
 	// The wait counts only while this node is a voter that would form a majority with those that have
 	// responded.
-	if !r.waitExpired(slices.Contains(f.voters, r.self.id) && f.responded >= len(f.voters)/2) {
-		return f, false
+	blocked := slices.Contains(summary.voters, r.self.id) && summary.responded >= len(summary.voters)/2
+	if expired := r.updateWait(blocked); !expired {
+		return summary, false
 	}
 	assert.Reached("quorum: recovery stopped waiting for absent voters")
-	r.self.warnWith(r.self.cfg.ID, warnWaitExpired, fmt.Sprintf("no response from voters %v", f.absent), out)
-	return f, true
+	r.self.warnWithDetail(r.self.cfg.ID, warnWaitExpired, fmt.Sprintf("no response from voters %v", summary.absent), out)
+	return summary, true
 }
 
 // checkCaughtUp ends step 3 once the log has caught up or the wait has expired.
@@ -234,60 +249,69 @@ func (r *recovery) checkCaughtUp(out *Out) {
 	if r.phase != catchingUp {
 		return
 	}
-	if f := r.summarize(); !r.self.lastPosition().before(f.best) {
-		r.end()
-	} else if r.waitExpired(r.self.leader.Node == NoNode) {
-		// The wait counts only while there is no leader to catch up from.
-		detail := fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", f.holder, f.best.index, r.self.lastIndex())
-		r.self.warnWith(r.self.cfg.ID, warnWaitExpired, detail, out)
-		r.end()
+	summary := r.summarize()
+	if !r.self.lastPosition().before(summary.bestLogEnd) {
+		r.finish()
+		return
+	}
+	// The wait counts only while there is no leader to catch up from.
+	blocked := r.self.leader.Node == NoNode
+	if expired := r.updateWait(blocked); expired {
+		detail := fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", summary.bestLogNode, summary.bestLogEnd.index, r.self.lastIndex())
+		r.self.warnWithDetail(r.self.cfg.ID, warnWaitExpired, detail, out)
+		r.finish()
 	}
 }
 
 // releaseHeld returns the held message if it should be tried again, and otherwise nil.
 func (r *recovery) releaseHeld() *Message {
-	if !r.release {
+	if !r.retryHeld {
 		return nil
 	}
 	held := r.held
-	r.held, r.release = nil, false
+	r.held = nil
+	r.retryHeld = false
 	return held
 }
 
-// waitExpired starts or continues the wait if blocked is set, and otherwise cancels it. It reports whether
+// updateWait starts or continues the wait if blocked is set, and otherwise cancels it. It reports whether
 // the node has been blocked for Config.RecoveryWait without interruption.
-func (r *recovery) waitExpired(blocked bool) bool {
-	if r.blockedAt = min(r.blockedAt, r.self.now); !blocked {
-		r.blockedAt = clock.Never
+func (r *recovery) updateWait(blocked bool) bool {
+	if blocked {
+		r.blockedSince = min(r.blockedSince, r.self.now)
+	} else {
+		r.blockedSince = clock.Never
 	}
 	return r.self.now >= r.waitDeadline()
 }
 
 func (r *recovery) waitDeadline() clock.Instant {
-	if r.blockedAt == clock.Never || r.self.cfg.RecoveryWait < 0 {
+	if r.blockedSince == clock.Never || r.self.cfg.RecoveryWait < 0 {
 		return clock.Never
 	}
-	return r.blockedAt.Add(r.self.cfg.RecoveryWait)
+	return r.blockedSince.Add(r.self.cfg.RecoveryWait)
 }
 
 // rejoin is step 2. The term is saved before raft's next message is sent.
-func (r *recovery) rejoin(f responseSummary) {
+func (r *recovery) rejoin(summary responseSummary) {
 	assert.Reached("quorum: restarted member rejoined")
 	// Record a vote for this node itself, so that it cannot vote for another in a term in which it may have
 	// voted. That is needless in the bootstrap term, which has no election, and if a vote in that term is
 	// already saved.
-	if f.term > bootstrapTerm && (f.term > r.self.hard.term || r.self.hard.vote == raft.None) {
-		r.self.hard.term, r.self.hard.vote = f.term, r.self.id
+	if summary.term > bootstrapTerm && (summary.term > r.self.hardState.term || r.self.hardState.vote == raft.None) {
+		r.self.hardState.term, r.self.hardState.vote = summary.term, r.self.id
 	}
 	// Raft reads its term and vote only when it starts.
-	check(r.self.startRaft(&r.self.members))
-	r.phase, r.blockedAt, r.release = catchingUp, clock.Never, true
+	assertNoError(r.self.startRaft(&r.self.members))
+	r.phase = catchingUp
+	r.blockedSince = clock.Never
+	r.retryHeld = true
 }
 
 // mayElect reports whether this node may help to elect a candidate, itself included,
 // whose log ends at last.
 func (r *recovery) mayElect(last position) bool {
-	if r.phase == catchingUp && last.before(r.summarize().best) {
+	if r.phase == catchingUp && last.before(r.summarize().bestLogEnd) {
 		assert.Reached("quorum: vote withheld from a candidate that may lack entries")
 		return false
 	}
@@ -305,10 +329,11 @@ func (r *recovery) admit(m Message, out *Out) bool {
 	if r.forks.fork != nil {
 		return false
 	}
-	switch m.body.GetType() {
+	switch m.raftMessage.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
 		// A leader's message waits until the leader has passed the fork check and step 1 is over.
-		if r.forks.isVerified(m) && !r.isQuerying() {
+		verified := r.forks.verifySender(m)
+		if verified && !r.isQuerying() {
 			return true
 		}
 		r.hold(m, out)
@@ -316,7 +341,8 @@ func (r *recovery) admit(m Message, out *Out) bool {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
 		// A candidate must be far enough ahead for step 3. If it has sent a summary of its log, that must not
 		// contradict a committed entry.
-		if r.mayElect(position{m.body.GetLogTerm(), m.body.GetIndex()}) && (m.log == nil || r.forks.keepsCommitted(m.log)) {
+		candidateLast := position{term: m.raftMessage.GetLogTerm(), index: m.raftMessage.GetIndex()}
+		if r.mayElect(candidateLast) && (m.logSummary == nil || r.forks.agreesWithApplied(m.logSummary)) {
 			return true
 		}
 		r.self.sendCommitIndex(m, out) // as for every vote request; see commit_index.go
@@ -330,15 +356,16 @@ func (r *recovery) admit(m Message, out *Out) bool {
 // hold keeps a leader's message in place of any earlier one. It also queries that leader, at most once per
 // tick.
 func (r *recovery) hold(m Message, out *Out) {
-	if r.held = &m; r.self.now < r.queryFrom {
+	r.held = &m
+	if r.self.now < r.nextQueryAt {
 		return
 	}
-	r.queryFrom = r.self.now.Add(r.self.cfg.Tick)
+	r.nextQueryAt = r.self.now.Add(r.self.cfg.Tick)
 	var absent []NodeID
 	if r.isQuerying() {
 		absent = r.summarize().absent
 	}
-	r.query(m.From, absent, out)
+	r.sendQuery(m.From, absent, out)
 }
 
 // Wait describes what a restarted member waits for before it votes.
@@ -356,13 +383,13 @@ type Wait struct {
 func (q *Quorum) Wait() *Wait { return q.recovery.wait() }
 
 func (r *recovery) wait() *Wait {
-	if r.forks.fork != nil || r.phase == recovered || r.blockedAt == clock.Never {
+	if r.forks.fork != nil || r.phase == recovered || r.blockedSince == clock.Never {
 		return nil
 	}
-	f := r.summarize()
-	w := &Wait{Voters: f.absent, Behind: r.phase == catchingUp, Since: r.blockedAt, Until: r.waitDeadline()}
+	summary := r.summarize()
+	w := &Wait{Voters: summary.absent, Behind: r.phase == catchingUp, Since: r.blockedSince, Until: r.waitDeadline()}
 	if w.Behind {
-		w.Voters = []NodeID{f.holder}
+		w.Voters = []NodeID{summary.bestLogNode}
 	}
 	return w
 }

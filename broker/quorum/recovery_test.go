@@ -15,7 +15,7 @@ import (
 func (a *actor) restore(disk [][]byte) {
 	a.q, a.save, a.disk, a.saved = nil, nil, slices.Clone(disk), savedState{}
 	for i, r := range disk {
-		check(a.saved.add(r, i))
+		assertNoError(a.saved.add(r, i))
 	}
 }
 
@@ -29,7 +29,7 @@ func (w *world) injectRollback() {
 	w.after(w.upTo(4*time.Second), w.injectRollback)
 	a := w.rollbackNode
 	w.copies = append(w.copies, slices.Clone(a.disk))
-	if slices.ContainsFunc(w.nodes, func(b *actor) bool { return b.saved.hard.commit < levelIndex }) {
+	if slices.ContainsFunc(w.nodes, func(b *actor) bool { return b.saved.hardState.commit < levelIndex }) {
 		return
 	}
 	lagging := w.any()
@@ -145,14 +145,14 @@ func TestRestartedVoterDoesNotVoteTwice(t *testing.T) {
 	a.restore(before)
 	w.start(a)
 	w.until("it has every response", func() bool { return a.q.recovery.phase != querying })
-	term, far := old.q.self.hard.term, uint64(1000)
+	term, far := old.q.self.hardState.term, uint64(1000)
 	for _, m := range w.receive(a, from(old, a, &raftpb.Message{Type: raftpb.MsgVote.Enum(), Term: &term, LogTerm: &term, Index: &far})) {
 		if _, granted := VoteOf(m.Marshal()); granted {
 			t.Fatalf("it votes again: %v", m)
 		}
 	}
-	if a.saved.hard.term != term {
-		t.Fatalf("it has saved term %d, want %d", a.saved.hard.term, term)
+	if a.saved.hardState.term != term {
+		t.Fatalf("it has saved term %d, want %d", a.saved.hardState.term, term)
 	}
 }
 

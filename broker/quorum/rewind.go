@@ -19,7 +19,8 @@ import (
 // index without comparing entries. If this node cannot tell that it has the leader's
 // entry there, it rejects the index and keeps its own commit index.
 func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
-	st, commit := n.raft.BasicStatus(), m.GetCommit()
+	st := n.raft.BasicStatus()
+	commit := m.GetCommit()
 	// The heartbeat is stale, or commits nothing new.
 	if m.GetTerm() < st.GetTerm() || commit <= st.GetCommit() {
 		return m
@@ -29,11 +30,10 @@ func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message 
 		return m
 	}
 	if last := n.lastIndex(); commit > last {
-		n.warnWith(n.cfg.ID, warnLostOwnEntries, fmt.Sprintf("acknowledged entry %d, but the log ends at %d", commit, last), out)
+		n.warnWithDetail(n.cfg.ID, warnLostOwnEntries, fmt.Sprintf("acknowledged entry %d, but the log ends at %d", commit, last), out)
 	}
-	// Respond as if an append at that index had failed, which makes the leader rewind. stamp wraps the raft
-	// message.
-	out.Messages = append(out.Messages, n.stamp(&raftpb.Message{
+	// Respond as if an append at that index had failed, which makes the leader reset this node's progress.
+	out.Messages = append(out.Messages, n.wrapRaftMessage(&raftpb.Message{
 		Type: raftpb.MsgAppResp.Enum(), From: m.To, To: m.From, Term: m.Term,
 		Reject: new(true), Index: &commit, RejectHint: new(min(commit, n.lastIndex())),
 	}))
@@ -42,22 +42,24 @@ func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message 
 	return m
 }
 
-// rewind resets a member's progress if m rejects an index that the member has
+// maybeResetProgress resets a member's progress if m rejects an index that the member has
 // acknowledged, and reports whether it did. A delayed rejection costs one probe.
-func (n *localNode) rewind(m *raftpb.Message, out *Out) bool {
+func (n *localNode) maybeResetProgress(m *raftpb.Message, out *Out) bool {
 	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
 		return false
 	}
-	st, id := n.raft.BasicStatus(), m.GetFrom()
+	st := n.raft.BasicStatus()
+	id := m.GetFrom()
 	p, ok := n.progress(id)
-	// Only the leader of m's term rewinds, and only for a member whose match index covers the rejected one.
-	// Any other rejection is raft's normal probing.
-	if st.RaftState != raft.StateLeader || st.GetTerm() != m.GetTerm() || !ok || p.Match == 0 || m.GetIndex() > p.Match {
+	leadsTerm := st.RaftState == raft.StateLeader && st.GetTerm() == m.GetTerm()
+	// The rejection of an index that was never acknowledged is raft's normal probing.
+	wasAcknowledged := ok && p.Match > 0 && m.GetIndex() <= p.Match
+	if !leadsTerm || !wasAcknowledged {
 		return false
 	}
 	assert.Reached("quorum: match index of a member reset")
 	if m.GetRejectHint() < m.GetIndex() { // the member's log ends before the index
-		n.warnWith(nodeOf(id), warnLostEntries, fmt.Sprintf("acknowledged entry %d, but has at most %d", p.Match, m.GetRejectHint()), out)
+		n.warnWithDetail(nodeOf(id), warnLostEntries, fmt.Sprintf("acknowledged entry %d, but has at most %d", p.Match, m.GetRejectHint()), out)
 	}
 	n.resetProgress(id)
 	return true
@@ -72,7 +74,7 @@ func (n *localNode) resetProgress(id uint64) {
 	apply := func(kind changeKind, id uint64) {
 		n.raft.ApplyConfChange(&raftpb.ConfChange{Type: kind.Enum(), NodeId: &id})
 	}
-	if !n.members.voter(id) {
+	if !n.members.isVoter(id) {
 		apply(removeMember, id)
 		apply(addLearner, id)
 		return

@@ -29,17 +29,17 @@ func (s *sender) send(m *raftpb.Message, out *Out) {
 		}
 	case raftpb.MsgSnap:
 		m.Snapshot = snapshotFor(m.GetSnapshot(), m.GetTo())
-		s.transfers.sendSnapshot(s.self.stamp(m), out)
+		s.transfers.sendSnapshot(s.self.wrapRaftMessage(m), out)
 		return
 	}
-	out.Messages = append(out.Messages, s.self.stamp(m))
+	out.Messages = append(out.Messages, s.self.wrapRaftMessage(m))
 }
 
 // needsHeartbeat limits a learner to one heartbeat per tick. Raft sends one to every member
 // for each read, although only voters confirm it. Since every broker reads several times
 // a second, those messages would grow with the square of the cluster's size.
 func (s *sender) needsHeartbeat(id uint64) bool {
-	if s.self.members.voter(id) {
+	if s.self.members.isVoter(id) {
 		return true
 	}
 	if s.heartbeatSent == nil {
@@ -54,8 +54,8 @@ func (s *sender) needsHeartbeat(id uint64) bool {
 // index. Raft ignores a snapshot that does not list the node restoring it.
 func snapshotFor(s *raftpb.Snapshot, id uint64) *raftpb.Snapshot {
 	r, err := snapshotRecordOf(s)
-	check(err)
-	if _, at := r.members.find(id); at >= 0 {
+	assertNoError(err)
+	if r.members.contains(id) {
 		return s
 	}
 	r.members = r.members.withLearner(id)

@@ -50,8 +50,8 @@ func (q *Quorum) Status(now clock.Instant) Status {
 	for _, m := range q.Members() {
 		ms := MemberStatus{Member: m, Heard: never, CaughtUp: never}
 		id := raftID(m.Node, m.Incarnation)
-		if h := q.liveness.activityOf(id); h != nil {
-			ms.Heard, ms.CaughtUp = h.heardAt, h.caughtUpAt
+		if a := q.liveness.activityOf(id); a != nil {
+			ms.Heard, ms.CaughtUp = a.heardAt, a.caughtUpAt
 		}
 		if id == q.self.id {
 			ms.Match, ms.Heard, ms.CaughtUp = Index(q.self.lastIndex()), now, now
@@ -101,10 +101,10 @@ type Absence struct {
 	Since clock.Instant // its last message, or when this node began to expect one
 }
 
-// Missing returns the silent voters, sorted by node, or before the bootstrap the silent
+// SilentVoters returns the silent voters, sorted by node, or before the bootstrap the silent
 // configured controllers. It explains why there is no leader. On a node that follows a leader
 // it returns nil.
-func (q *Quorum) Missing(now clock.Instant) []Absence {
+func (q *Quorum) SilentVoters(now clock.Instant) []Absence {
 	timeout := q.self.cfg.electionTimeout()
 	if !q.Leading() {
 		if q.self.leader.Node != NoNode {
@@ -112,26 +112,26 @@ func (q *Quorum) Missing(now clock.Instant) []Absence {
 		}
 		timeout *= 3 // without a leader, voters exchange messages only during campaigns
 	}
-	var missing []Absence
-	consider := func(n NodeID, at clock.Instant) {
-		at = max(at, q.liveness.listeningSince)
-		if n != q.self.cfg.ID && now.Sub(at) >= timeout {
-			missing = append(missing, Absence{n, at})
+	var silent []Absence
+	addIfSilent := func(n NodeID, heardAt clock.Instant) {
+		heardAt = max(heardAt, q.liveness.listeningSince)
+		if n != q.self.cfg.ID && now.Sub(heardAt) >= timeout {
+			silent = append(silent, Absence{n, heardAt})
 		}
 	}
 	if !q.self.bootstrapped() {
-		for _, v := range q.self.configured {
-			if p := q.bootstrap.peer(v); p != nil {
-				consider(v, p.heardAt)
+		for _, v := range q.self.configuredVoters {
+			if p := q.bootstrap.peerOf(v); p != nil {
+				addIfSilent(v, p.heardAt)
 			}
 		}
-		return missing
+		return silent
 	}
 	for _, m := range q.Members() {
-		if h := q.liveness.activityOf(raftID(m.Node, m.Incarnation)); m.Voter && h != nil {
-			consider(m.Node, h.heardAt)
+		if a := q.liveness.activityOf(raftID(m.Node, m.Incarnation)); m.Voter && a != nil {
+			addIfSilent(m.Node, a.heardAt)
 		}
 	}
 	// A node may be listed with two incarnations.
-	return slices.CompactFunc(missing, func(a, b Absence) bool { return a.Node == b.Node })
+	return slices.CompactFunc(silent, func(a, b Absence) bool { return a.Node == b.Node })
 }

@@ -11,9 +11,9 @@ import (
 // indexes again, so each leader also writes a term marker: an entry with the random nonce of its process.
 // Two logs whose nonces differ in one term have forked.
 type termStart struct {
-	term  uint64
-	first uint64 // the index of the term's first entry
-	nonce uint64 // from the term marker, or 0 before it
+	term       uint64
+	firstIndex uint64 // the index of the term's first entry
+	nonce      uint64 // from the term marker, or 0 before it
 }
 
 // termHistory lists a log's terms, oldest first, like PostgreSQL's timeline history.
@@ -24,12 +24,12 @@ type termHistory []termStart
 // maxTerms is how many of the latest terms a history keeps.
 const maxTerms = 512
 
-// after returns the history of the log with e appended, and whether it differs.
-func (h termHistory) after(e *raftpb.Entry) (termHistory, bool) {
-	next := termStart{term: e.GetTerm(), first: e.GetIndex()}
+// withEntry returns the history of the log with e appended, and whether it differs.
+func (h termHistory) withEntry(e *raftpb.Entry) (termHistory, bool) {
+	next := termStart{term: e.GetTerm(), firstIndex: e.GetIndex()}
 	if e.GetType() == raftpb.EntryConfChangeV2 {
 		c, _, err := decodeChange(e.GetData())
-		check(err) // validated when it was received or read
+		assertNoError(err) // validated when it was received or read
 		next.nonce = c.nonce
 	}
 	// next.nonce is 0 unless e is a term marker.
@@ -40,15 +40,16 @@ func (h termHistory) after(e *raftpb.Entry) (termHistory, bool) {
 		return h, false
 	// A marker replaces its term's element with one that has the nonce, and the same first index.
 	case sameTerm:
-		h, next.first = h[:len(h)-1], h[len(h)-1].first
+		next.firstIndex = h[len(h)-1].firstIndex
+		h = h[:len(h)-1]
 	case len(h) == maxTerms: // a new term displaces the oldest
 		h = h[1:]
 	}
 	return append(slices.Clip(h), next), true
 }
 
-// marked reports whether the history ends with the marker of term.
-func (h termHistory) marked(term uint64) bool {
+// hasMarker reports whether the history ends with the marker of term.
+func (h termHistory) hasMarker(term uint64) bool {
 	return len(h) > 0 && h[len(h)-1].term == term && h[len(h)-1].nonce != 0
 }
 
@@ -57,7 +58,7 @@ func (h termHistory) knownFrom() uint64 {
 	if len(h) < maxTerms {
 		return 0
 	}
-	return h[0].first
+	return h[0].firstIndex
 }
 
 // agrees reports whether two logs may be equal up to and including index, and no
@@ -66,17 +67,18 @@ func (h termHistory) agrees(other termHistory, index uint64) bool {
 	from := max(h.knownFrom(), other.knownFrom())
 	// Walk both histories in the order of their terms.
 	for len(h) > 0 || len(other) > 0 {
-		var only termStart // a term that one log lacks
+		var unmatched termStart // a term that one log lacks
 		switch {
 		case len(other) == 0 || len(h) > 0 && h[0].term < other[0].term:
-			only, h = h[0], h[1:]
+			unmatched, h = h[0], h[1:]
 		case len(h) == 0 || other[0].term < h[0].term:
-			only, other = other[0], other[1:]
+			unmatched, other = other[0], other[1:]
 		default:
 			// Both logs have this term. It must start at the same index, and have the same nonce if both have
 			// its marker.
 			a, b := h[0], other[0]
-			if a.first != b.first || a.nonce != b.nonce && a.nonce != 0 && b.nonce != 0 {
+			differentLeaders := a.nonce != 0 && b.nonce != 0 && a.nonce != b.nonce
+			if a.firstIndex != b.firstIndex || differentLeaders {
 				return false
 			}
 			h, other = h[1:], other[1:]
@@ -84,7 +86,7 @@ func (h termHistory) agrees(other termHistory, index uint64) bool {
 		}
 		// A term that one log lacks is a difference if it starts within the compared range. Before from, it
 		// may just have been dropped from a full history.
-		if from <= only.first && only.first <= index {
+		if from <= unmatched.firstIndex && unmatched.firstIndex <= index {
 			return false
 		}
 	}
@@ -96,7 +98,7 @@ func (h termHistory) agrees(other termHistory, index uint64) bool {
 func (h termHistory) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(h)))
 	for _, t := range h {
-		b = appendUvarints(b, t.term, t.first, t.nonce)
+		b = appendUvarints(b, t.term, t.firstIndex, t.nonce)
 	}
 	return b
 }
@@ -104,29 +106,30 @@ func (h termHistory) appendTo(b []byte) []byte {
 func (d *decoder) termHistory() (h termHistory) {
 	var previous termStart
 	for range d.count(maxTerms) {
-		t := termStart{d.next(), d.next(), d.next()}
-		if t.term <= previous.term || t.first <= previous.first {
+		t := termStart{d.uvarint(), d.uvarint(), d.uvarint()}
+		if t.term <= previous.term || t.firstIndex <= previous.firstIndex {
 			d.fail()
 			return nil
 		}
-		h, previous = append(h, t), t
+		h = append(h, t)
+		previous = t
 	}
 	return h
 }
 
-// markTerm returns the term marker if it is due: the change by which a leader records its
+// termMarker returns the term marker if it is due: the change by which a leader records its
 // nonce. It changes no member. A sole member needs none, as it has no log to compare its own
 // with.
-func (r *reconfigurer) markTerm(*Out) (change, bool) {
-	due := r.self.session.marksTerms && !r.self.soleMember() && !r.self.members.terms.marked(uint64(r.self.leader.Term))
+func (r *reconfigurer) termMarker(*Out) (change, bool) {
+	due := r.self.session.marksTerms && !r.self.isSoleMember() && !r.self.members.terms.hasMarker(uint64(r.self.leader.Term))
 	return change{kind: keepMembers, id: r.self.id, nonce: r.self.session.nonce}, due
 }
 
 // recordTerm adds a committed entry to the term history.
 func (n *localNode) recordTerm(e *raftpb.Entry) {
-	if terms, changed := n.members.terms.after(e); changed {
+	if terms, changed := n.members.terms.withEntry(e); changed {
 		n.members.terms = terms
-		n.history = append(n.history, membershipAt{Index(e.GetIndex()), n.members})
+		n.membershipHistory = append(n.membershipHistory, membershipAt{Index(e.GetIndex()), n.members})
 	}
 }
 
@@ -146,16 +149,20 @@ type logSummary struct {
 
 func (n *localNode) lastPosition() position {
 	term, err := n.store.Term(n.lastIndex())
-	check(err)
+	assertNoError(err)
 	return position{term, n.lastIndex()}
 }
 
 // summary describes this node's log. The membership has the term history only up to the applied index, so the
 // later entries are added to it.
 func (n *localNode) summary() *logSummary {
-	s := &logSummary{position{uint64(n.appliedTerm), uint64(n.applied)}, n.lastPosition(), n.members.terms}
+	s := &logSummary{
+		applied: position{uint64(n.appliedTerm), uint64(n.applied)},
+		last:    n.lastPosition(),
+		terms:   n.members.terms,
+	}
 	for _, e := range n.unapplied() {
-		s.terms, _ = s.terms.after(e)
+		s.terms, _ = s.terms.withEntry(e)
 	}
 	return s
 }
@@ -165,5 +172,9 @@ func (s *logSummary) appendTo(b []byte) []byte {
 }
 
 func (d *decoder) logSummary() *logSummary {
-	return &logSummary{position{d.next(), d.next()}, position{d.next(), d.next()}, d.termHistory()}
+	return &logSummary{
+		applied: position{term: d.uvarint(), index: d.uvarint()},
+		last:    position{term: d.uvarint(), index: d.uvarint()},
+		terms:   d.termHistory(),
+	}
 }

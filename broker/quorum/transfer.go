@@ -30,10 +30,10 @@ type transferID struct{ term, index, size, checksum uint64 }
 
 // chunk is the body of a msgChunk or a msgChunkAck.
 type chunk struct {
-	id     transferID
-	offset uint64
-	data   []byte // of a chunk
-	next   uint64 // of an acknowledgement: the bytes that the follower has
+	id         transferID
+	offset     uint64
+	data       []byte // of a chunk
+	nextOffset uint64 // of an acknowledgement: the bytes that the follower has
 }
 
 // outgoingSnapshot is the leader's side of a transfer.
@@ -56,21 +56,22 @@ type incomingSnapshot struct {
 type transfers struct {
 	self *localNode
 
-	enabled  bool
-	outgoing []*outgoingSnapshot // at most one per member
-	incoming incomingSnapshot
+	chunksEnabled bool
+	outgoing      []*outgoingSnapshot // at most one per member
+	incoming      incomingSnapshot
 }
 
 // EnableSnapshotChunks lets this node send chunks. Call it once every member
 // can read them.
-func (q *Quorum) EnableSnapshotChunks() { q.transfers.enabled = true }
+func (q *Quorum) EnableSnapshotChunks() { q.transfers.chunksEnabled = true }
 
 // sendSnapshot sends a MsgSnap, in place of any transfer to the same member. It goes as one message if it is
 // small or chunks are not enabled.
 func (t *transfers) sendSnapshot(m Message, out *Out) {
-	to, snapshot := m.body.GetTo(), m.body.GetSnapshot()
+	to, snapshot := m.raftMessage.GetTo(), m.raftMessage.GetSnapshot()
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == to })
-	if limit := t.self.cfg.SnapshotChunkBytes; !t.enabled || limit == 0 || len(snapshot.GetData()) <= limit {
+	chunkBytes := t.self.cfg.SnapshotChunkBytes
+	if !t.chunksEnabled || chunkBytes == 0 || len(snapshot.GetData()) <= chunkBytes {
 		// Tell raft at once that it has arrived. If it is lost, the follower rejects the next append and gets
 		// another.
 		t.self.raft.ReportSnapshot(to, raft.SnapshotFinish)
@@ -78,7 +79,12 @@ func (t *transfers) sendSnapshot(m Message, out *Out) {
 		return
 	}
 	s := &outgoingSnapshot{to: to, data: m.Marshal()}
-	s.id = transferID{m.body.GetTerm(), snapshot.GetMetadata().GetIndex(), uint64(len(s.data)), uint64(crc32.ChecksumIEEE(s.data))}
+	s.id = transferID{
+		term:     m.raftMessage.GetTerm(),
+		index:    snapshot.GetMetadata().GetIndex(),
+		size:     uint64(len(s.data)),
+		checksum: uint64(crc32.ChecksumIEEE(s.data)),
+	}
 	t.outgoing = append(t.outgoing, s)
 	t.sendChunk(s, out)
 }
@@ -87,13 +93,14 @@ func (t *transfers) sendChunk(s *outgoingSnapshot, out *Out) {
 	end := min(s.offset+uint64(t.self.cfg.SnapshotChunkBytes), s.id.size)
 	// Boundary extends the chunk so that it does not split a credential, because the flight recorder redacts
 	// each chunk alone.
-	data := s.data[s.offset:secret.Boundary(s.data, int(end))]
-	t.self.sendControl(nodeOf(s.to), &control{kind: msgChunk, id: t.self.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
+	data := s.data[s.offset:secret.NextBoundary(s.data, int(end))]
+	t.self.sendControl(nodeOf(s.to), &controlMessage{kind: msgChunk, id: t.self.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
 }
 
 // handleChunk stores and acknowledges a chunk. After the last it returns the whole MsgSnap.
 func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
-	c, in := m.control.chunk, &t.incoming
+	c := m.control.chunk
+	in := &t.incoming
 	// Accept chunks only from the current leader, in its term.
 	if st := t.self.raft.BasicStatus(); st.Lead != m.control.id || st.GetTerm() != c.id.term {
 		return Message{}, false
@@ -110,7 +117,7 @@ func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 		in.data = append(in.data, c.data...)
 	}
 	data := in.data
-	t.self.sendControl(m.From, &control{kind: msgChunkAck, id: t.self.id, chunk: chunk{id: c.id, offset: c.offset, next: uint64(len(data))}}, out)
+	t.self.sendControl(m.From, &controlMessage{kind: msgChunkAck, id: t.self.id, chunk: chunk{id: c.id, offset: c.offset, nextOffset: uint64(len(data))}}, out)
 	if uint64(len(data)) < c.id.size {
 		return Message{}, false
 	}
@@ -119,23 +126,26 @@ func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 	if uint64(crc32.ChecksumIEEE(data)) != c.id.checksum {
 		return Message{}, false
 	}
-	if whole, err := UnmarshalMessage(data); err == nil && whole.body.GetType() == raftpb.MsgSnap && whole.body.GetFrom() == m.control.id {
-		assert.Reached("quorum: snapshot received in chunks")
-		return whole, true
+	whole, err := UnmarshalMessage(data)
+	if err != nil || whole.raftMessage.GetType() != raftpb.MsgSnap || whole.raftMessage.GetFrom() != m.control.id {
+		return Message{}, false
 	}
-	return Message{}, false
+	assert.Reached("quorum: snapshot received in chunks")
+	return whole, true
 }
 
 // handleChunkAck continues a transfer at the offset that the follower needs, or finishes it. It ignores an
 // acknowledgement that is not for the chunk in flight.
-func (t *transfers) handleChunkAck(c *control, out *Out) {
+func (t *transfers) handleChunkAck(c *controlMessage, out *Out) {
 	ack := c.chunk
 	i := slices.IndexFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == c.id && s.id == ack.id && s.offset == ack.offset })
 	if i < 0 {
 		return
 	}
 	s := t.outgoing[i]
-	if s.offset, s.idleTicks = ack.next, 0; s.offset < s.id.size {
+	s.offset = ack.nextOffset
+	s.idleTicks = 0
+	if s.offset < s.id.size {
 		t.sendChunk(s, out)
 		return
 	}
@@ -145,11 +155,13 @@ func (t *transfers) handleChunkAck(c *control, out *Out) {
 
 // tick abandons stalled transfers.
 func (t *transfers) tick() {
-	if t.incoming.idleTicks++; t.incoming.idleTicks > partialSnapshotTimeouts*t.self.cfg.ElectionTicks {
+	t.incoming.idleTicks++
+	if t.incoming.idleTicks > partialSnapshotTimeouts*t.self.cfg.ElectionTicks {
 		t.incoming = incomingSnapshot{}
 	}
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool {
-		if s.idleTicks++; s.idleTicks <= t.self.cfg.ElectionTicks {
+		s.idleTicks++
+		if s.idleTicks <= t.self.cfg.ElectionTicks {
 			return false
 		}
 		t.self.raft.ReportSnapshot(s.to, raft.SnapshotFailure)
@@ -162,7 +174,7 @@ func (c chunk) String() string {
 }
 
 func (c chunk) appendTo(b []byte) []byte {
-	for _, v := range [...]uint64{c.id.term, c.id.index, c.id.size, c.id.checksum, c.offset, c.next, uint64(len(c.data))} {
+	for _, v := range [...]uint64{c.id.term, c.id.index, c.id.size, c.id.checksum, c.offset, c.nextOffset, uint64(len(c.data))} {
 		b = binary.AppendUvarint(b, v)
 	}
 	return append(b, c.data...)
@@ -170,12 +182,13 @@ func (c chunk) appendTo(b []byte) []byte {
 
 // chunk decodes a chunk. It copies the data, since messages outlive their frames.
 func (d *decoder) chunk(ack bool) chunk {
-	c := chunk{id: transferID{d.next(), d.next(), d.next(), d.next()}, offset: d.next(), next: d.next()}
-	if c.id.size > math.MaxInt32 || c.offset >= c.id.size || c.next > c.id.size {
+	c := chunk{id: transferID{d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()}, offset: d.uvarint(), nextOffset: d.uvarint()}
+	if c.id.size > math.MaxInt32 || c.offset >= c.id.size || c.nextOffset > c.id.size {
 		d.fail()
 	}
+	c.data = slices.Clone(d.bytes(c.id.size - c.offset))
 	// A chunk must have data, and an acknowledgement must have none.
-	if c.data = slices.Clone(d.bytes(c.id.size - c.offset)); ack != (len(c.data) == 0) {
+	if ack != (len(c.data) == 0) {
 		d.fail()
 	}
 	return c

@@ -13,8 +13,8 @@ import (
 
 var errInvalidMessage = errors.New("invalid raft message")
 
-// validBody makes the checks that need no state.
-func validBody(m *raftpb.Message) error {
+// validateRaftMessage makes the checks that need no state.
+func validateRaftMessage(m *raftpb.Message) error {
 	switch {
 	case !isRaftID(m.GetFrom()) || !isRaftID(m.GetTo()) || nodeOf(m.GetFrom()) == nodeOf(m.GetTo()):
 		return fmt.Errorf("%w: from %#x to %#x", errInvalidMessage, m.GetFrom(), m.GetTo())
@@ -30,7 +30,7 @@ func validBody(m *raftpb.Message) error {
 	}
 	switch m.GetType() {
 	case raftpb.MsgApp:
-		return validEntries(m)
+		return validateEntries(m)
 	case raftpb.MsgSnap:
 		s, err := snapshotRecordOf(m.GetSnapshot())
 		if err == nil && s.term > m.GetTerm() {
@@ -57,8 +57,8 @@ func validBody(m *raftpb.Message) error {
 // campaignTransfer is the context of a vote request during a leadership transfer.
 const campaignTransfer = "CampaignTransfer"
 
-// validEntries checks that a MsgApp's entries can follow its previous entry in one log.
-func validEntries(m *raftpb.Message) error {
+// validateEntries checks that a MsgApp's entries can follow its previous entry in one log.
+func validateEntries(m *raftpb.Message) error {
 	index, term := m.GetIndex(), m.GetLogTerm()
 	if index < bootstrapIndex || term < bootstrapTerm {
 		return fmt.Errorf("%w: entries after index %d of term %d", errInvalidMessage, index, term)
@@ -99,8 +99,12 @@ func (q *Quorum) validInState(m *raftpb.Message) bool {
 	case raftpb.MsgHeartbeatResp:
 		// The context confirms that many of the leader's read requests in this term, so it cannot exceed the
 		// number that were made.
-		c := m.GetContext()
-		return len(c) == 0 || q.Leading() && Term(m.GetTerm()) == q.self.leader.Term && binary.LittleEndian.Uint64(c) <= q.reads.requested
+		context := m.GetContext()
+		if len(context) == 0 {
+			return true
+		}
+		leadsTerm := q.Leading() && Term(m.GetTerm()) == q.self.leader.Term
+		return leadsTerm && binary.LittleEndian.Uint64(context) <= q.reads.requested
 	}
 	return true
 }

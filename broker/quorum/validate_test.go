@@ -17,7 +17,7 @@ func from(a, to *actor, m *raftpb.Message) Message {
 		m.Term = &term
 	}
 	m.From, m.To = &a.q.self.id, &to.q.self.id
-	return Message{From: a.id, To: to.id, quorum: a.q.self.members.quorum, body: m}
+	return Message{From: a.id, To: to.id, quorum: a.q.self.members.quorum, raftMessage: m}
 }
 
 // receive delivers a message, completes the node's saves, and returns what it sends.
@@ -79,8 +79,8 @@ func TestNodeWithoutAQuorumDoesNotVote(t *testing.T) {
 		t.Fatalf("%v is taken for a message", m)
 	}
 	gap := uint64(7)
-	m.body.Index, m.body.LogTerm = &one, &one
-	m.body.Entries[0].Index = &gap
+	m.raftMessage.Index, m.raftMessage.LogTerm = &one, &one
+	m.raftMessage.Entries[0].Index = &gap
 	if m, err := UnmarshalMessage(m.Marshal()); err == nil {
 		t.Fatalf("%v is taken for a message", m)
 	}
@@ -103,7 +103,7 @@ func TestOtherQuorumIsIgnored(t *testing.T) {
 			t.Fatalf("it was told %v, and says %s", m, showOut(&out))
 		}
 	}
-	join := Message{From: 3, To: l.id, quorum: raftID(0, 12345), control: &control{kind: msgJoin, id: raftID(3, 5)}}
+	join := Message{From: 3, To: l.id, quorum: raftID(0, 12345), control: &controlMessage{kind: msgJoin, id: raftID(3, 5)}}
 	if said := w.receive(l, join); len(said) != 1 || said[0].control.reason != rejectedOtherQuorum {
 		t.Fatalf("who belongs to another quorum asks to join, and it says %v", said)
 	}
@@ -122,7 +122,7 @@ func TestLoneVoterSavesItsVoteForAnother(t *testing.T) {
 	m.quorum = a.q.self.members.quorum
 	var out Out
 	a.q.Received(m, w.now, &out)
-	if len(out.Messages) > 0 && out.Messages[0].body != nil || out.Save == nil {
+	if len(out.Messages) > 0 && out.Messages[0].raftMessage != nil || out.Save == nil {
 		t.Fatalf("it was asked for its vote, and says before it has saved it: %s", showOut(&out))
 	}
 	said := slices.Clone(out.Messages)
@@ -133,8 +133,8 @@ func TestLoneVoterSavesItsVoteForAnother(t *testing.T) {
 	for _, m := range append(said, out.Messages...) {
 		w.checkDurable(a, m)
 	}
-	if a.saved.hard.vote != b.q.self.id {
-		t.Fatalf("on disk is %+v", a.saved.hard)
+	if a.saved.hardState.vote != b.q.self.id {
+		t.Fatalf("on disk is %+v", a.saved.hardState)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 		w := newWorld(t, incarnation, plan{voters: 3, reliable: true, idle: true}, io.Discard)
 		var hellos [2]Message
 		w.filter = func(m Message) bool {
-			if m.control != nil && m.control.kind == msgHello && m.To == 0 && m.quorum == 0 && m.control.seen != 0 {
+			if m.control != nil && m.control.kind == msgHello && m.To == 0 && m.quorum == 0 && m.control.seenID != 0 {
 				hellos[m.From-1] = m
 			}
 			return m.control == nil || m.control.kind != msgBootstrap
@@ -170,8 +170,8 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 	old, _ := founder(1)
 	a := w.nodes[1]
 	ms := initialMembership(old.self.id, []uint64{old.self.id, a.q.self.id, w.nodes[2].q.self.id})
-	w.receive(a, Message{From: 0, To: 1, control: &control{kind: msgHello, id: w.nodes[0].q.self.id, voters: []NodeID{0, 1, 2}}})
-	w.receive(a, Message{From: 0, To: 1, quorum: old.self.id, control: &control{kind: msgBootstrap, id: old.self.id, members: ms}})
+	w.receive(a, Message{From: 0, To: 1, control: &controlMessage{kind: msgHello, id: w.nodes[0].q.self.id, nodes: []NodeID{0, 1, 2}}})
+	w.receive(a, Message{From: 0, To: 1, quorum: old.self.id, control: &controlMessage{kind: msgBootstrap, id: old.self.id, members: ms}})
 	if a.q.self.bootstrapped() {
 		t.Fatal("it adopts a quorum of a founder that is no more")
 	}

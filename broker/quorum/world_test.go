@@ -427,21 +427,21 @@ func (w *world) checkDurable(a *actor, m Message) {
 	if m.quorum != past.snapshot.members.quorum && (m.control == nil || m.control.kind != msgJoin) {
 		w.t.Errorf("node %d says %v of quorum %x, and has %x on disk", a.id, m, m.quorum, past.snapshot.members.quorum)
 	}
-	if m.body == nil {
+	if m.raftMessage == nil {
 		return
 	}
 	last, _ := past.last()
-	term, hard := m.body.GetTerm(), past.hard
+	term, hard := m.raftMessage.GetTerm(), past.hardState
 	ok := true
-	switch m.body.GetType() {
+	switch m.raftMessage.GetType() {
 	case raftpb.MsgVote:
 		ok = hard.term > term || hard.term == term && hard.vote == a.q.self.id
 	case raftpb.MsgVoteResp:
-		ok = m.body.GetReject() || hard.term > term || hard.term == term && hard.vote == m.body.GetTo()
+		ok = m.raftMessage.GetReject() || hard.term > term || hard.term == term && hard.vote == m.raftMessage.GetTo()
 	case raftpb.MsgAppResp:
-		ok = m.body.GetReject() || hard.term > term || last >= m.body.GetIndex() && hard.term >= term
+		ok = m.raftMessage.GetReject() || hard.term > term || last >= m.raftMessage.GetIndex() && hard.term >= term
 	case raftpb.MsgApp:
-		ok = hard.term > term || last >= m.body.GetIndex()+uint64(len(m.body.GetEntries())) // a deposed leader may have lost the entries since
+		ok = hard.term > term || last >= m.raftMessage.GetIndex()+uint64(len(m.raftMessage.GetEntries())) // a deposed leader may have lost the entries since
 	}
 	if !ok {
 		w.t.Errorf("node %d says %v, and has %+v and entries up to %d on disk", a.id, m, hard, last)
@@ -522,7 +522,7 @@ func (w *world) operate() {
 	w.call(l, func(q *Quorum, out *Out) {
 		var ticket Ticket
 		var err error
-		if m, ok := q.self.members.newest(a.id); ok && m.voter {
+		if m, ok := q.self.members.newestIncarnation(a.id); ok && m.voter {
 			if len(q.self.members.ids(true)) <= 3 {
 				return
 			}
@@ -532,7 +532,7 @@ func (w *world) operate() {
 		}
 		if err == nil {
 			l.proposals[ticket] = ""
-		} else if !errors.Is(err, ErrChanging) && !errors.Is(err, ErrTooFew) && !errors.Is(err, ErrNoMember) {
+		} else if !errors.Is(err, ErrChangeInProgress) && !errors.Is(err, ErrTooFewVoters) && !errors.Is(err, ErrNotMember) {
 			w.t.Errorf("node %d: %v", a.id, err)
 		}
 	})
@@ -618,7 +618,7 @@ func (w *world) suspect(a *actor, spread time.Duration) {
 // voters, each has its current disk, and no membership change is pending.
 func (w *world) canLoseDisk(a *actor) bool {
 	l := w.leader()
-	if l == nil || l == a || l.q.reconfig.changing || l.q.Applied() < w.top {
+	if l == nil || l == a || l.q.reconfig.changeInProgress || l.q.Applied() < w.top {
 		return false
 	}
 	for _, id := range l.q.self.members.ids(true) {
@@ -723,7 +723,7 @@ func (w *world) show() string {
 		}
 		st := a.q.self.raft.BasicStatus()
 		fmt.Fprintf(&b, "node %d: id=%s %v term=%d lead=%s applied=%d last=%d saving=%t cut=%t %v\n", a.id, formatID(a.q.self.id),
-			st.RaftState, st.GetTerm(), formatID(st.Lead), a.q.self.applied, a.q.self.lastIndex(), a.q.writer.saving != nil, a.cut, a.q.self.members)
+			st.RaftState, st.GetTerm(), formatID(st.Lead), a.q.self.applied, a.q.self.lastIndex(), a.q.writer.inFlight != nil, a.cut, a.q.self.members)
 	}
 	return b.String()
 }

@@ -1,6 +1,8 @@
 package quorum
 
 import (
+	"math"
+
 	"go.etcd.io/raft/v3"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -11,15 +13,15 @@ import (
 type writer struct {
 	self *localNode
 
-	saving  *pendingSave  // nil unless a Save is outstanding
-	retryAt clock.Instant // when to issue saving again after SaveFailed, or clock.Never
+	inFlight *pendingSave  // nil unless a Save is outstanding
+	retryAt  clock.Instant // when to issue it again after SaveFailed, or clock.Never
 
-	// savedHard is the latest hard state in a Save. Its term and vote equal raft's before any
+	// savedHardState is the latest hard state in a Save. Its term and vote equal raft's before any
 	// message that depends on them is sent. Its commit index may lag.
-	savedHard hardState
-	// initial has a new node's identity and a sole voter's bootstrap snapshot until the first
+	savedHardState hardState
+	// initialRecords has a new node's identity and a sole voter's bootstrap snapshot until the first
 	// Save, which starts with them. If initialReplaces, that Save replaces all saved records.
-	initial         [][]byte
+	initialRecords  [][]byte
 	initialReplaces bool
 
 	// These wait for processQueued. Each replaces all saved records.
@@ -40,7 +42,7 @@ type pendingSave struct {
 
 // startSave issues a Save. All other work waits until it is durable.
 func (w *writer) startSave(s *pendingSave, out *Out) {
-	w.saving = s
+	w.inFlight = s
 	out.Save = s.save
 }
 
@@ -56,7 +58,7 @@ func (w *writer) processQueued(out *Out) bool {
 	case w.queuedBootstrap != nil:
 		w.saveBootstrap(out)
 	// A compaction waits until saveReady has saved the vote and the initial records.
-	case w.queuedSnapshot != nil && !w.voteUnsaved() && len(w.initial) == 0:
+	case w.queuedSnapshot != nil && !w.voteUnsaved() && len(w.initialRecords) == 0:
 		w.saveCompaction(out)
 	default:
 		return false
@@ -66,17 +68,17 @@ func (w *writer) processQueued(out *Out) bool {
 
 // voteUnsaved reports whether the term or the vote is not in any Save.
 func (w *writer) voteUnsaved() bool {
-	return w.self.hard.term != w.savedHard.term || w.self.hard.vote != w.savedHard.vote
+	return w.self.hardState.term != w.savedHardState.term || w.self.hardState.vote != w.savedHardState.vote
 }
 
 // saveReady saves a Ready's snapshot, hard state and entries, in that order.
 func (w *writer) saveReady(ready raft.Ready, out *Out) {
-	s := &Save{Records: w.initial, Replace: w.initialReplaces}
-	w.initial, w.initialReplaces = nil, false
+	s := &Save{Records: w.initialRecords, Replace: w.initialReplaces}
+	w.initialRecords, w.initialReplaces = nil, false
 	last := w.self.lastIndex() // the last index that is durable before this Save's entries
 	if !raft.IsEmptySnap(ready.Snapshot) {
 		snapshot, err := snapshotRecordOf(ready.Snapshot)
-		check(err)
+		assertNoError(err)
 		s.Replace = true
 		s.Records = snapshot.records(w.self.id)
 		last = snapshot.index
@@ -84,14 +86,14 @@ func (w *writer) saveReady(ready raft.Ready, out *Out) {
 	// A crash may leave any prefix of the records. So the commit index may cover only entries
 	// that are already durable and that this Save does not overwrite. A later Save records the
 	// rest.
-	hard := w.self.hard
+	hard := w.self.hardState
 	hard.commit = min(hard.commit, last)
 	if len(ready.Entries) > 0 {
 		hard.commit = min(hard.commit, ready.Entries[0].GetIndex()-1)
 	}
-	if hard != w.savedHard || s.Replace {
+	if hard != w.savedHardState || s.Replace {
 		s.Records = append(s.Records, hard.encode())
-		w.savedHard = hard
+		w.savedHardState = hard
 	}
 	for _, e := range ready.Entries {
 		s.Records = append(s.Records, encodeEntry(e))
@@ -101,28 +103,28 @@ func (w *writer) saveReady(ready raft.Ready, out *Out) {
 
 // saveIdentity makes a new node's raft id durable, which must precede its first message.
 func (w *writer) saveIdentity(out *Out) {
-	w.startSave(&pendingSave{save: &Save{Records: w.initial}}, out)
-	w.initial = nil
+	w.startSave(&pendingSave{save: &Save{Records: w.initialRecords}}, out)
+	w.initialRecords = nil
 }
 
 // saveCompaction replaces the saved records with the queued snapshot and the entries after it.
 func (w *writer) saveCompaction(out *Out) {
-	c := w.queuedSnapshot
+	queued := w.queuedSnapshot
 	w.queuedSnapshot = nil
-	term, err := w.self.store.Term(uint64(c.Index))
-	check(err)
-	w.savedHard = w.self.hard
-	w.savedHard.commit = uint64(c.Index) // the hard state precedes the later entries, so it cannot cover them
-	snapshot := snapshotRecord{uint64(c.Index), term, w.self.membersAt(c.Index), c.Data}
-	s := &Save{Replace: true, Records: append(snapshot.records(w.self.id), w.savedHard.encode())}
-	if last := w.self.lastIndex(); last > uint64(c.Index) {
-		entries, err := w.self.store.Entries(uint64(c.Index)+1, last+1, ^uint64(0))
-		check(err)
+	term, err := w.self.store.Term(uint64(queued.Index))
+	assertNoError(err)
+	w.savedHardState = w.self.hardState
+	w.savedHardState.commit = uint64(queued.Index) // the hard state precedes the later entries, so it cannot cover them
+	snapshot := snapshotRecord{uint64(queued.Index), term, w.self.membersAt(queued.Index), queued.Data}
+	s := &Save{Replace: true, Records: append(snapshot.records(w.self.id), w.savedHardState.encode())}
+	if last := w.self.lastIndex(); last > uint64(queued.Index) {
+		entries, err := w.self.store.Entries(uint64(queued.Index)+1, last+1, math.MaxUint64)
+		assertNoError(err)
 		for _, e := range entries {
 			s.Records = append(s.Records, encodeEntry(e))
 		}
 	}
-	w.startSave(&pendingSave{save: s, snapshot: c}, out)
+	w.startSave(&pendingSave{save: s, snapshot: queued}, out)
 }
 
 // saveBootstrap replaces the saved records with the identity and a snapshot of the queued initial membership.
@@ -131,8 +133,8 @@ func (w *writer) saveBootstrap(out *Out) {
 	ms := *w.queuedBootstrap
 	w.queuedBootstrap = nil
 	s := &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id), bootstrapSnapshot(ms).encode()}}
-	hard := hardState{max(w.self.hard.term, bootstrapTerm), w.self.hard.vote, bootstrapIndex}
-	w.savedHard = hard
+	hard := hardState{term: max(w.self.hardState.term, bootstrapTerm), vote: w.self.hardState.vote, commit: bootstrapIndex}
+	w.savedHardState = hard
 	s.Records = append(s.Records, hard.encode())
 	w.startSave(&pendingSave{save: s, bootstrap: &ms}, out)
 }
@@ -141,6 +143,6 @@ func (w *writer) saveBootstrap(out *Out) {
 func (w *writer) saveReset(out *Out) {
 	assert.Reached("quorum: failed bootstrap abandoned")
 	w.queuedReset = false
-	w.savedHard = hardState{}
+	w.savedHardState = hardState{}
 	w.startSave(&pendingSave{save: &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id)}}, reset: true}, out)
 }

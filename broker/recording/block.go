@@ -13,14 +13,14 @@ import (
 // A file stores its items in blocks, so that a truncated file is readable up to its last
 // complete block:
 //
-//	length (4 bytes, big endian) | CRC-32C of what follows the head (4) | CRC-32C of these 8 bytes (4)
-//	items, compressed
+//	length (4 bytes, big endian) | CRC-32C of the body (4) | CRC-32C of these 8 bytes (4)
+//	body: the items, compressed
 //
-// The head has its own checksum, so that a corrupt length is not mistaken for a torn
+// The header has its own checksum, so that a corrupt length is not mistaken for a torn
 // final block.
 const (
-	blockHead = 12
-	maxBlock  = 1 << 30 // limit on the decompressed size of a block
+	blockHeaderBytes = 12
+	maxBlockBytes    = 1 << 30 // limit on the decompressed size of a block
 )
 
 // Suffix is the file name extension of recordings.
@@ -34,13 +34,13 @@ var errTorn = errors.New("torn block")
 
 // AppendBlock appends a block to b. items must consist of whole items.
 func AppendBlock(b, items []byte) []byte {
-	at := len(b)
-	b = append(b, make([]byte, blockHead)...)
+	offset := len(b)
+	b = append(b, make([]byte, blockHeaderBytes)...)
 	b, _ = codec.Compress(codec.Snappy, b, items)
-	head, body := b[at:at+blockHead], b[at+blockHead:]
-	binary.BigEndian.PutUint32(head, uint32(len(body)))
-	binary.BigEndian.PutUint32(head[4:], crc32.Checksum(body, castagnoli))
-	binary.BigEndian.PutUint32(head[8:], crc32.Checksum(head[:8], castagnoli))
+	header, body := b[offset:offset+blockHeaderBytes], b[offset+blockHeaderBytes:]
+	binary.BigEndian.PutUint32(header, uint32(len(body)))
+	binary.BigEndian.PutUint32(header[4:], crc32.Checksum(body, castagnoli))
+	binary.BigEndian.PutUint32(header[8:], crc32.Checksum(header[:8], castagnoli))
 	return b
 }
 
@@ -52,27 +52,28 @@ type blockReader struct {
 }
 
 // next returns the items of the next block, io.EOF after the last, or errTorn.
-func (f *blockReader) next() ([]byte, error) {
-	f.pos = f.end
-	var head [blockHead]byte
-	switch _, err := io.ReadFull(f.r, head[:]); {
+func (br *blockReader) next() ([]byte, error) {
+	br.pos = br.end
+	var header [blockHeaderBytes]byte
+	_, err := io.ReadFull(br.r, header[:])
+	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, errTorn
 	case err != nil:
 		return nil, err
-	case crc32.Checksum(head[:8], castagnoli) != binary.BigEndian.Uint32(head[8:]):
-		return nil, fmt.Errorf("%w: header checksum mismatch in the block at byte %d", ErrDamaged, f.pos)
+	case crc32.Checksum(header[:8], castagnoli) != binary.BigEndian.Uint32(header[8:]):
+		return nil, fmt.Errorf("%w: header checksum mismatch in the block at byte %d", ErrDamaged, br.pos)
 	}
-	size := int64(binary.BigEndian.Uint32(head[:]))
-	body, err := io.ReadAll(io.LimitReader(f.r, size))
+	size := int64(binary.BigEndian.Uint32(header[:]))
+	body, err := io.ReadAll(io.LimitReader(br.r, size))
 	switch {
 	case err != nil:
 		return nil, err
 	case int64(len(body)) < size:
 		return nil, errTorn
-	case crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(head[4:]):
-		return nil, fmt.Errorf("%w: checksum mismatch in the block at byte %d", ErrDamaged, f.pos)
+	case crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(header[4:]):
+		return nil, fmt.Errorf("%w: checksum mismatch in the block at byte %d", ErrDamaged, br.pos)
 	}
-	f.end += blockHead + size
-	return codec.Decompress(codec.Snappy, body, maxBlock)
+	br.end += blockHeaderBytes + size
+	return codec.Decompress(codec.Snappy, body, maxBlockBytes)
 }

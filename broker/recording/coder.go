@@ -13,17 +13,20 @@ import (
 // A coder either encodes the values that are passed to it or decodes into them. One
 // function per type thus defines both directions, which cannot disagree.
 type coder struct {
-	b       []byte // the output so far, or the remaining input
-	reading bool
-	bad     bool // the input was short or malformed; later values decode as zero
+	buf       []byte // the output so far, or the remaining input
+	decoding  bool
+	malformed bool // the input was short or malformed; later values decode as zero
 
-	views   map[storage.LogID]storage.View // the latest view of each log
-	from    origin                         // origin of the previous request
-	jobs    *pendingJobs                   // when decoding, the jobs that await results
-	scratch []byte
+	views      map[storage.LogID]storage.View // the latest view of each log
+	lastOrigin origin                         // origin of the previous request
+	jobs       *pendingJobs                   // when decoding, the jobs that await results
+	scratch    []byte
 }
 
-func (c *coder) fail() { c.b, c.bad = nil, true }
+func (c *coder) fail() {
+	c.buf = nil
+	c.malformed = true
+}
 
 type integer interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64
@@ -31,57 +34,57 @@ type integer interface {
 
 // number codes an integer as a zigzag varint.
 func number[T integer](c *coder, v *T) {
-	if c.reading {
-		*v = T(c.next())
+	if c.decoding {
+		*v = T(c.readVarint())
 		return
 	}
 	n := int64(*v)
-	if small := uint64(n<<1) ^ uint64(n>>63); small < 0x80 { // fast path for the common case
-		c.b = append(c.b, byte(small))
+	if zigzag := uint64(n<<1) ^ uint64(n>>63); zigzag < 0x80 { // fast path for the common case
+		c.buf = append(c.buf, byte(zigzag))
 		return
 	}
-	c.b = binary.AppendVarint(c.b, n)
+	c.buf = binary.AppendVarint(c.buf, n)
 }
 
-// next decodes a varint. It returns zero on failure.
-func (c *coder) next() int64 {
-	n, size := binary.Varint(c.b)
+// readVarint decodes a varint. It returns zero on failure.
+func (c *coder) readVarint() int64 {
+	n, size := binary.Varint(c.buf)
 	if size <= 0 {
 		c.fail()
 		return 0
 	}
-	c.b = c.b[size:]
+	c.buf = c.buf[size:]
 	return n
 }
 
-func (c *coder) flag(v *bool) {
+func (c *coder) boolean(v *bool) {
 	switch {
-	case c.reading:
-		*v = c.next() != 0
+	case c.decoding:
+		*v = c.readVarint() != 0
 	case *v:
-		c.b = append(c.b, 2) // 1 as a zigzag varint
+		c.buf = append(c.buf, 2) // 1 as a zigzag varint
 	default:
-		c.b = append(c.b, 0)
+		c.buf = append(c.buf, 0)
 	}
 }
 
 // take consumes the next n bytes. It returns nil on failure.
 func (c *coder) take(n int) []byte {
-	if n < 0 || n > len(c.b) {
+	if n < 0 || n > len(c.buf) {
 		c.fail()
 		return nil
 	}
-	p := c.b[:n:n]
-	c.b = c.b[n:]
+	p := c.buf[:n:n]
+	c.buf = c.buf[n:]
 	return p
 }
 
 // fixed codes a byte string of known length.
 func (c *coder) fixed(p []byte) {
-	if c.reading {
+	if c.decoding {
 		copy(p, c.take(len(p)))
 	} else {
-		c.b = append(c.b, p...)
+		c.buf = append(c.buf, p...)
 	}
 }
 
@@ -94,8 +97,8 @@ func (c *coder) bytes(p *[]byte) {
 	}
 	number(c, &n)
 	switch {
-	case !c.reading:
-		c.b = append(c.b, *p...)
+	case !c.decoding:
+		c.buf = append(c.buf, *p...)
 	case n >= 0:
 		*p = c.take(n)
 	}
@@ -104,10 +107,10 @@ func (c *coder) bytes(p *[]byte) {
 func (c *coder) text(s *string) {
 	n := len(*s)
 	number(c, &n)
-	if c.reading {
+	if c.decoding {
 		*s = string(c.take(n))
 	} else {
-		c.b = append(c.b, *s...)
+		c.buf = append(c.buf, *s...)
 	}
 }
 
@@ -119,21 +122,22 @@ func list[T any](c *coder, s *[]T, each func(*T)) {
 		n = -1
 	}
 	number(c, &n)
-	if c.reading && n >= 0 {
-		if n > len(c.b) {
+	if c.decoding && n >= 0 {
+		if n > len(c.buf) {
 			c.fail()
 			return
 		}
 		*s = make([]T, n)
 	}
 	for i := range *s {
-		if each(&(*s)[i]); c.bad {
+		each(&(*s)[i])
+		if c.malformed {
 			return
 		}
 	}
 }
 
-func (c *coder) log(id *storage.LogID) {
+func (c *coder) logID(id *storage.LogID) {
 	c.fixed(id.Topic[:])
 	number(c, &id.Partition)
 }
@@ -142,11 +146,11 @@ func (c *coder) log(id *storage.LogID) {
 // only the difference from the log's previous view.
 func (c *coder) view(id storage.LogID, v *storage.View) {
 	before := c.views[id]
-	if !c.reading {
-		c.b = v.AppendOutline(c.b, before)
+	if !c.decoding {
+		c.buf = v.AppendOutline(c.buf, before)
 	} else {
 		var err error
-		if *v, c.b, err = storage.CutOutline(c.b, id, before); err != nil {
+		if *v, c.buf, err = storage.CutOutline(c.buf, id, before); err != nil {
 			c.fail()
 		}
 	}
@@ -156,28 +160,29 @@ func (c *coder) view(id storage.LogID, v *storage.View) {
 }
 
 func (c *coder) region(r *storage.Region) {
-	c.log(&r.Log)
+	c.logID(&r.Log)
 	number(c, &r.Pos)
 	number(c, &r.Len)
 }
 
-// maxBatch is the format's limit on a batch, in bytes.
-const maxBatch = 1<<31 - 1
+// maxBatchBytes is the format's limit on a batch, in bytes.
+const maxBatchBytes = 1<<31 - 1
 
 // batch codes a batch's header and length. The node does not read user records, so they
 // are omitted and decode as zeros.
 func (c *coder) batch(b *record.Batch) {
 	n := len(*b)
 	number(c, &n)
-	if c.reading {
-		if n < record.HeaderSize || n > maxBatch || len(c.b) < record.HeaderSize {
+	if c.decoding {
+		if n < record.HeaderSize || n > maxBatchBytes || len(c.buf) < record.HeaderSize {
 			c.fail()
 			return
 		}
 		*b = make(record.Batch, n)
 	}
 	// Code the header. A control batch is coded in full, because the node reads transaction markers.
-	if c.fixed((*b)[:record.HeaderSize]); b.Control() {
+	c.fixed((*b)[:record.HeaderSize])
+	if b.Control() {
 		c.fixed((*b)[record.HeaderSize:])
 	}
 }
@@ -190,66 +195,70 @@ var sentinels = [...]error{
 
 // recordedError is a decoded error: its message and the errors that it wraps.
 type recordedError struct {
-	text string
-	is   []error
+	text    string
+	wrapped []error
 }
 
 func (e *recordedError) Error() string   { return e.text }
-func (e *recordedError) Unwrap() []error { return e.is }
+func (e *recordedError) Unwrap() []error { return e.wrapped }
 
 // An error is recorded with a list of kinds, one for each error that it matches. A kind is an index into
 // sentinels, or one of these, which are followed by their details.
 const (
-	isCode   = len(sentinels) + iota // a Kafka error code; used if nothing else matches
-	isDamage                         // a *storage.DamageError
-	isRegion                         // a *storage.RegionError
+	errKindCode   = len(sentinels) + iota // a Kafka error code; used if nothing else matches
+	errKindDamage                         // a *storage.DamageError
+	errKindRegion                         // a *storage.RegionError
 )
 
 // err codes an error, which may be nil, as its message and the errors that it matches.
 func (c *coder) err(err *error) {
 	present := *err != nil
-	if c.flag(&present); present {
-		c.someErr(err)
+	c.boolean(&present)
+	if present {
+		c.nonNilErr(err)
 	}
 }
 
-// someErr codes an error that is not nil. Each case serves both directions: when encoding, it takes the
-// details from *err; when decoding, *err is nil and the coder fills them in. Only decoding uses e.is.
-func (c *coder) someErr(err *error) {
-	e := &recordedError{}
+// nonNilErr codes an error that is not nil. Each case serves both directions: when encoding, it takes the
+// details from *err; when decoding, *err is nil and the coder fills them in. Only decoding uses the
+// wrapped errors.
+func (c *coder) nonNilErr(err *error) {
+	decoded := &recordedError{}
 	var kinds []int
-	if !c.reading {
-		e.text, kinds = (*err).Error(), kindsOf(*err)
+	if !c.decoding {
+		decoded.text = (*err).Error()
+		kinds = errorKindsOf(*err)
 	}
-	c.text(&e.text)
+	c.text(&decoded.text)
 	list(c, &kinds, func(kind *int) {
-		switch number(c, kind); {
-		case *kind == isCode:
+		number(c, kind)
+		switch {
+		case *kind == errKindCode:
 			code := wire.Code(*err)
 			number(c, &code)
-			e.is = append(e.is, wire.ErrorOf(code))
-		case *kind == isDamage:
+			decoded.wrapped = append(decoded.wrapped, wire.ErrorOf(code))
+		case *kind == errKindDamage:
 			d := new(storage.DamageError)
 			errors.As(*err, &d)
-			c.damage(d)
-			e.is = append(e.is, d)
-		case *kind == isRegion:
+			c.damageError(d)
+			decoded.wrapped = append(decoded.wrapped, d)
+		case *kind == errKindRegion:
 			r := new(storage.RegionError)
 			errors.As(*err, &r)
 			c.regionError(r)
-			e.is = append(e.is, r)
+			decoded.wrapped = append(decoded.wrapped, r)
 		case *kind >= 0 && *kind < len(sentinels):
-			e.is = append(e.is, sentinels[*kind])
+			decoded.wrapped = append(decoded.wrapped, sentinels[*kind])
 		default:
 			c.fail()
 		}
 	})
-	if c.reading {
-		*err = e
+	if c.decoding {
+		*err = decoded
 	}
 }
 
-func (c *coder) damage(d *storage.DamageError) {
+func (c *coder) damageError(d *storage.DamageError) {
 	c.text(&d.File)
 	number(c, &d.Pos)
 	c.text(&d.What)
@@ -260,20 +269,20 @@ func (c *coder) regionError(e *storage.RegionError) {
 	c.err(&e.Err)
 }
 
-func kindsOf(err error) (kinds []int) {
+func errorKindsOf(err error) (kinds []int) {
 	for i, known := range sentinels {
 		if errors.Is(err, known) {
 			kinds = append(kinds, i)
 		}
 	}
 	if errors.As(err, new(*storage.DamageError)) {
-		kinds = append(kinds, isDamage)
+		kinds = append(kinds, errKindDamage)
 	}
 	if errors.As(err, new(*storage.RegionError)) {
-		kinds = append(kinds, isRegion)
+		kinds = append(kinds, errKindRegion)
 	}
 	if kinds == nil {
-		kinds = []int{isCode}
+		kinds = []int{errKindCode}
 	}
 	return kinds
 }

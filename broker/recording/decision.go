@@ -16,23 +16,25 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// tap sits between a node and its Env. It records a checksum of each output and passes the
+// recordingEnv sits between a node and its Env. It records a checksum of each output and passes the
 // output on.
-type tap struct{ r *Recorder }
+type recordingEnv struct{ recorder *Recorder }
 
-// sum returns the empty coder into which the next output is encoded.
-func (e tap) sum() *coder {
-	e.r.sum.b = e.r.sum.b[:0]
-	return &e.r.sum
+// beginOutput returns the empty coder into which the next output is encoded.
+func (e recordingEnv) beginOutput() *coder {
+	e.recorder.outputCoder.buf = e.recorder.outputCoder.buf[:0]
+	return &e.recorder.outputCoder
 }
 
-func (e tap) finishOutput(k kind) { e.r.appendOutput(k, crc32.Checksum(e.r.sum.b, castagnoli)) }
+func (e recordingEnv) finishOutput(k itemKind) {
+	e.recorder.appendOutput(k, crc32.Checksum(e.recorder.outputCoder.buf, castagnoli))
+}
 
 // Submit implements broker.Disk.
-func (e tap) Submit(j job.Job) {
-	e.sum().job(j)
+func (e recordingEnv) Submit(j job.Job) {
+	e.beginOutput().job(j)
 	e.finishOutput(kindJob)
-	e.r.env.Disk.Submit(j)
+	e.recorder.env.Disk.Submit(j)
 }
 
 // job encodes the fields of a job that its checksum covers. For an append, those are the batch headers and
@@ -45,14 +47,14 @@ func (c *coder) job(j job.Job) {
 	}
 	switch j := inner.(type) {
 	case job.Append:
-		c.log(&j.Log)
+		c.logID(&j.Log)
 		list(c, &j.Batches, func(b *record.Batch) { c.fixed((*b)[:record.HeaderSize]) })
 		number(c, &j.SegmentBytes)
 		number(c, &j.AppendTime)
-		c.flag(&j.PageCache)
-		c.flag(&j.SkipJournal)
-		c.flag(&j.Fetched)
-		c.flag(&j.Early)
+		c.boolean(&j.PageCache)
+		c.boolean(&j.SkipJournal)
+		c.boolean(&j.Fetched)
+		c.boolean(&j.Early)
 		return
 	case job.RaiseStart:
 		c.bytes(&j.Deleted)
@@ -65,38 +67,39 @@ func (c *coder) job(j job.Job) {
 	case job.Load:
 		c.region(&j.Region)
 	}
-	n, text := keyOf(j, false), j.String()
-	c.jobKey(&n)
+	key := keyOf(j, false)
+	text := j.String()
+	c.jobKey(&key)
 	c.text(&text)
 }
 
 func (c *coder) snapshot(s *storage.Snapshot) {
-	c.log(&s.Log)
+	c.logID(&s.Log)
 	c.bytes(&s.Data)
 }
 
 // Release implements broker.Releaser. It affects only the host, so it is not recorded.
-func (e tap) Release(c broker.Caller) {
-	if r, ok := e.r.env.Network.(broker.Releaser); ok {
+func (e recordingEnv) Release(c broker.Caller) {
+	if r, ok := e.recorder.env.Network.(broker.Releaser); ok {
 		r.Release(c)
 	}
 }
 
 // Reply implements broker.Network.
-func (e tap) Reply(to broker.Caller, resp wire.Response) {
-	c := e.sum()
+func (e recordingEnv) Reply(to broker.Caller, resp wire.Response) {
+	c := e.beginOutput()
 	number(c, &to.Conn)
 	number(c, &to.Seq)
-	c.flag(&resp.Close)
-	c.flag(&resp.InUse)
+	c.boolean(&resp.Close)
+	c.boolean(&resp.InUse)
 	c.err(&resp.Err)
 	number(c, &resp.Offset)
 	switch body := resp.Body.(type) {
 	case nil:
 	case kmsg.Response:
-		c.b = body.AppendTo(c.b)
+		c.buf = body.AppendTo(c.buf)
 	default: // a Fetch response, which has file regions
-		f := &e.r.frame
+		f := &e.recorder.frame
 		f.Reset()
 		if err := f.Append(0, body); err != nil {
 			c.err(&err)
@@ -109,33 +112,33 @@ func (e tap) Reply(to broker.Caller, resp wire.Response) {
 		}
 	}
 	e.finishOutput(kindResponse)
-	e.r.env.Network.Reply(to, resp)
+	e.recorder.env.Network.Reply(to, resp)
 }
 
 // SetPeers implements broker.Peers.
-func (e tap) SetPeers(peers []wire.Peer) {
-	c := e.sum()
+func (e recordingEnv) SetPeers(peers []wire.Peer) {
+	c := e.beginOutput()
 	for _, p := range peers {
 		text := p.String()
 		c.text(&text)
 	}
 	e.finishOutput(kindPeers)
-	e.r.env.Peers.SetPeers(peers)
+	e.recorder.env.Peers.SetPeers(peers)
 }
 
 // Call implements broker.Peers.
-func (e tap) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
-	c := e.sum()
+func (e recordingEnv) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
+	c := e.beginOutput()
 	number(c, &to)
 	number(c, &id)
-	c.head(req) // the API key, version and body, without credentials
+	c.message(req) // the API key, version and body, without credentials
 	e.finishOutput(kindCall)
-	e.r.env.Peers.Call(to, id, req)
+	e.recorder.env.Peers.Call(to, id, req)
 }
 
 // Log implements broker.Logger.
-func (e tap) Log(level slog.Level, msg string, attrs ...slog.Attr) {
-	c := e.sum()
+func (e recordingEnv) Log(level slog.Level, msg string, attrs ...slog.Attr) {
+	c := e.beginOutput()
 	number(c, &level)
 	c.text(&msg)
 	for _, a := range attrs {
@@ -143,24 +146,25 @@ func (e tap) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 		c.text(&text)
 	}
 	e.finishOutput(kindLog)
-	e.r.env.Log.Log(level, msg, attrs...)
+	e.recorder.env.Log.Log(level, msg, attrs...)
 }
 
 // stop implements Env.Stop.
 func (r *Recorder) stop(reason error) {
-	tap{r}.sum().err(&reason)
-	tap{r}.finishOutput(kindStop)
+	e := recordingEnv{r}
+	e.beginOutput().err(&reason)
+	e.finishOutput(kindStop)
 	r.stopped = true
 	r.env.Stop(reason)
 }
 
-// stateOf returns a checksum of a node's metadata image, partitions and producer state.
-func stateOf(n *broker.Node) uint32 {
+// stateChecksum returns a checksum of a node's metadata image, partitions and producer state.
+func stateChecksum(n *broker.Node) uint32 {
 	var c coder
 	image := n.Image().Hash()
 	number(&c, &image)
 	for _, s := range n.Table().Status() {
-		c.log(&s.Log)
+		c.logID(&s.Log)
 		number(&c, &s.LeaderEpoch)
 		number(&c, &s.PartitionEpoch)
 		number(&c, &s.LogStart)
@@ -170,5 +174,5 @@ func stateOf(n *broker.Node) uint32 {
 		number(&c, &s.ProducerHash)
 		number(&c, &s.Parked) // the number of delayed fetches
 	}
-	return crc32.Checksum(c.b, castagnoli)
+	return crc32.Checksum(c.buf, castagnoli)
 }

@@ -1,6 +1,6 @@
 package recording
 
-// The encoding of events. Each method of coder both encodes and decodes, depending on coder.reading.
+// The encoding of events. Each method of coder both encodes and decodes, depending on coder.decoding.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,7 +15,7 @@ import (
 )
 
 // kindOf returns the item kind of an event.
-func kindOf(ev broker.Event) kind {
+func kindOf(ev broker.Event) itemKind {
 	switch ev.(type) {
 	case broker.Request:
 		return kindRequest
@@ -37,18 +37,18 @@ func kindOf(ev broker.Event) kind {
 
 // event encodes ev, or decodes an event of kind k into it. When decoding, the type assertions fail and yield
 // a zero event to fill in.
-func (c *coder) event(k kind, ev *broker.Event) {
+func (c *coder) event(k itemKind, ev *broker.Event) {
 	switch k {
 	case kindRequest:
 		e, _ := (*ev).(broker.Request)
 		c.request(&e)
-		if c.reading {
+		if c.decoding {
 			*ev = e
 		}
 	case kindResult:
 		e, _ := (*ev).(broker.JobDone)
 		c.result(&e.Result)
-		if c.reading {
+		if c.decoding {
 			*ev = e
 		}
 	case kindWake:
@@ -60,7 +60,7 @@ func (c *coder) event(k kind, ev *broker.Event) {
 	case kindPeerReply:
 		e, _ := (*ev).(broker.PeerReply)
 		c.peerReply(&e)
-		if c.reading {
+		if c.decoding {
 			*ev = e
 		}
 	case kindPeerDown:
@@ -69,7 +69,7 @@ func (c *coder) event(k kind, ev *broker.Event) {
 		*ev = e
 	case kindReadFailed:
 		e, _ := (*ev).(broker.ReadFailed)
-		if c.reading {
+		if c.decoding {
 			e.RegionError = new(storage.RegionError)
 		}
 		c.regionError(e.RegionError)
@@ -87,10 +87,11 @@ func (c *coder) request(r *broker.Request) {
 	number(c, &r.Correlation)
 	number(c, &r.Size)
 	c.origin(r)
-	c.body(&r.Body)
+	c.requestBody(&r.Body)
 	list(c, &r.Produce, func(e *wire.ProduceEntry) {
 		// An entry has either a valid batch, with what validation found out about it, or an error.
-		if c.err(&e.Err); e.Err == nil {
+		c.err(&e.Err)
+		if e.Err == nil {
 			c.batch(&e.Batch)
 			number(c, &e.Facts.MinTimestamp)
 			number(c, &e.Facts.MaxTimestamp)
@@ -98,7 +99,7 @@ func (c *coder) request(r *broker.Request) {
 			number(c, &e.Sizes.PayloadBytes)
 			number(c, &e.Sizes.MaxRecordBytes)
 		} else {
-			c.flag(&e.Unframed)
+			c.boolean(&e.Unframed)
 		}
 	})
 }
@@ -113,25 +114,32 @@ type origin struct {
 	port      int32
 }
 
-// origin codes a flag that says whether r has the origin of the previous request, c.from, and the fields only
-// if it has not.
+// origin codes a flag that says whether r has the origin of the previous request, and the fields only if it
+// has not.
 func (c *coder) origin(r *broker.Request) {
 	o := origin{r.ClientID, r.Context(), r.Peer, r.Forwarded, r.Host, r.Port}
-	same := o == c.from
-	if c.flag(&same); !same {
+	same := o == c.lastOrigin
+	c.boolean(&same)
+	if !same {
 		c.text(&o.clientID)
 		c.text(&o.context.Listener)
 		c.text(&o.context.ClientHost)
 		c.text((*string)(&o.context.Principal))
 		number(c, &o.peer)
-		c.flag(&o.forwarded)
+		c.boolean(&o.forwarded)
 		c.text(&o.host)
 		number(c, &o.port)
-		c.from = o
+		c.lastOrigin = o
 	}
-	if c.reading {
-		r.Listener, r.ClientHost, r.Principal = c.from.context.Listener, c.from.context.ClientHost, c.from.context.Principal
-		r.ClientID, r.Peer, r.Forwarded, r.Host, r.Port = c.from.clientID, c.from.peer, c.from.forwarded, c.from.host, c.from.port
+	if c.decoding {
+		r.ClientID = c.lastOrigin.clientID
+		r.Listener = c.lastOrigin.context.Listener
+		r.ClientHost = c.lastOrigin.context.ClientHost
+		r.Principal = c.lastOrigin.context.Principal
+		r.Peer = c.lastOrigin.peer
+		r.Forwarded = c.lastOrigin.forwarded
+		r.Host = c.lastOrigin.host
+		r.Port = c.lastOrigin.port
 	}
 }
 
@@ -142,25 +150,25 @@ type message interface {
 	AppendTo([]byte) []byte
 }
 
-// head encodes or decodes a message's API key, version and body, without credentials. It returns them.
-func (c *coder) head(m message) (key, version int16, p []byte) {
-	if !c.reading {
+// message encodes or decodes a message's API key, version and body, without credentials. It returns them.
+func (c *coder) message(m message) (key, version int16, encoded []byte) {
+	if !c.decoding {
 		key, version = m.Key(), m.GetVersion()
 		c.scratch = appendRedacted(c.scratch[:0], m)
-		p = c.scratch
+		encoded = c.scratch
 	}
 	number(c, &key)
 	number(c, &version)
-	c.bytes(&p)
-	return key, version, p
+	c.bytes(&encoded)
+	return key, version, encoded
 }
 
-// body codes a Kafka request.
-func (c *coder) body(body *kmsg.Request) {
-	key, version, p := c.head(*body)
-	if c.reading && !c.bad {
+// requestBody codes a Kafka request.
+func (c *coder) requestBody(body *kmsg.Request) {
+	key, version, encoded := c.message(*body)
+	if c.decoding && !c.malformed {
 		var err error
-		if *body, err = wire.ReadBody(key, version, p); err != nil {
+		if *body, err = wire.ReadBody(key, version, encoded); err != nil {
 			c.fail()
 		}
 	}
@@ -168,48 +176,49 @@ func (c *coder) body(body *kmsg.Request) {
 
 // response codes a Kafka response.
 func (c *coder) response(resp *kmsg.Response) {
-	key, version, p := c.head(*resp)
-	if !c.reading || c.bad {
+	key, version, encoded := c.message(*resp)
+	if !c.decoding || c.malformed {
 		return
 	}
-	if *resp = kmsg.ResponseForKey(key); *resp == nil {
+	*resp = kmsg.ResponseForKey(key)
+	if *resp == nil {
 		c.fail()
 		return
 	}
 	(*resp).SetVersion(version)
-	if (*resp).ReadFrom(p) != nil {
+	if err := (*resp).ReadFrom(encoded); err != nil {
 		c.fail()
 	}
 }
 
 // The kinds of response in a peer's reply.
 const (
-	noResponse = iota
-	aResponse  // a kmsg.Response
-	aFetched   // a *wire.Fetched: a Fetch response, of which only the batch headers are kept
+	responseNone    = iota
+	responseKafka   // a kmsg.Response
+	responseFetched // a *wire.Fetched: a Fetch response, of which only the batch headers are kept
 )
 
 func (c *coder) peerReply(r *broker.PeerReply) {
 	number(c, &r.From)
 	number(c, &r.Call)
 	c.err(&r.Err)
-	what := noResponse
-	resp, ok := r.Response.(kmsg.Response)
+	responseKind := responseNone
+	resp, isKafka := r.Response.(kmsg.Response)
 	fetched, isFetched := r.Response.(*wire.Fetched)
 	switch {
-	case ok:
-		what = aResponse
+	case isKafka:
+		responseKind = responseKafka
 	case isFetched:
-		what = aFetched
+		responseKind = responseFetched
 	}
-	// When decoding, number sets the variable to the recorded kind before the switch tests it.
-	switch number(c, &what); what {
-	case noResponse:
-	case aResponse:
+	number(c, &responseKind) // when decoding, this sets it to the recorded kind
+	switch responseKind {
+	case responseNone:
+	case responseKafka:
 		c.response(&resp)
 		r.Response = resp
-	case aFetched:
-		if c.reading {
+	case responseFetched:
+		if c.decoding {
 			fetched = new(wire.Fetched)
 		}
 		c.fetched(fetched)
@@ -246,9 +255,12 @@ func (c *coder) fetched(f *wire.Fetched) {
 func (c *coder) result(r *job.Result) {
 	key := keyOf(job.In(r.Dir, r.Job), r.Early)
 	c.jobKey(&key)
-	if c.reading {
+	if c.decoding {
 		// Find the job among those that the replayed node has submitted.
-		if r.Job, r.Dir, r.Early = c.jobs.take(key), key.dir, key.early; r.Job == nil {
+		r.Job = c.jobs.take(key)
+		r.Dir = key.dir
+		r.Early = key.early
+		if r.Job == nil {
 			c.fail()
 			return
 		}
@@ -295,8 +307,8 @@ func (c *coder) result(r *job.Result) {
 	case job.Compact, job.CopyTail:
 		number(c, &r.Progress.ReadBytes)
 		number(c, &r.Progress.WrittenBytes)
-		c.flag(&r.Progress.Swap)
-		c.flag(&r.Progress.Done)
+		c.boolean(&r.Progress.Swap)
+		c.boolean(&r.Progress.Done)
 	case job.Scrub:
 		number(c, &r.Next)
 		number(c, &r.Bytes)
@@ -311,14 +323,15 @@ func (c *coder) result(r *job.Result) {
 		c.repairCopy(&r.Copy)
 	case job.Recompress:
 		number(c, &r.Bytes)
-		kept := r.Batch != nil
-		if c.flag(&kept); kept {
+		hasBatch := r.Batch != nil
+		c.boolean(&hasBatch)
+		if hasBatch {
 			c.batch(&r.Batch)
 		}
 	case job.FindInvalid:
 		list(c, &r.Invalid, func(e *job.InvalidRecord) {
 			number(c, &e.Index)
-			c.flag(&e.NullKey)
+			c.boolean(&e.NullKey)
 			number(c, &e.Timestamp)
 		})
 	case job.ReadBatches:
@@ -339,9 +352,9 @@ func (c *coder) repairProgress(p *storage.RepairProgress) {
 	number(c, &p.Next)
 	number(c, &p.From)
 	number(c, &p.To)
-	c.flag(&p.Rewrite)
-	c.flag(&p.Swap)
-	c.flag(&p.Unrepairable)
+	c.boolean(&p.Rewrite)
+	c.boolean(&p.Swap)
+	c.boolean(&p.Unrepairable)
 	number(c, &p.CopiedBytes)
 	number(c, &p.WrittenBytes)
 }
@@ -350,9 +363,10 @@ func (c *coder) repairProgress(p *storage.RepairProgress) {
 // recorded, and they decode as zeros.
 func (c *coder) repairCopy(p *storage.Copy) {
 	n := len(p.Batches)
-	if number(c, &n); c.reading && (n < 0 || n > wire.MaxPlainFrame) {
+	number(c, &n)
+	if c.decoding && (n < 0 || n > wire.MaxPlainFrame) {
 		c.fail()
-	} else if c.reading {
+	} else if c.decoding {
 		p.Batches = make([]byte, n)
 	}
 	number(c, &p.Compaction.Clean)
@@ -363,41 +377,44 @@ func (c *coder) repairCopy(p *storage.Copy) {
 
 // recovered codes the result of storage recovery at startup, which may be nil.
 func (c *coder) recovered(p **storage.Recovered) {
-	there := *p != nil
-	if c.flag(&there); !there {
+	present := *p != nil
+	c.boolean(&present)
+	if !present {
 		return
 	}
-	if c.reading {
+	if c.decoding {
 		*p = new(storage.Recovered)
 	}
 	r := *p
 	list(c, &r.Logs, func(l *storage.RecoveredLog) {
-		c.log(&l.ID)
+		c.logID(&l.ID)
 		c.view(l.ID, &l.View)
 		c.bytes(&l.Snapshot)
 		list(c, &l.After, c.batchInfo)
-		damaged := l.Damage != nil
-		if c.flag(&damaged); damaged {
-			if c.reading {
+		corrupt := l.Damage != nil
+		c.boolean(&corrupt)
+		if corrupt {
+			if c.decoding {
 				l.Damage = new(storage.DamageError)
 			}
-			c.damage(l.Damage)
-			c.flag(&l.Incomplete)
+			c.damageError(l.Damage)
+			c.boolean(&l.Incomplete)
 		}
 	})
 	list(c, &r.Quorum, c.quorumRecord)
-	replaced := r.QuorumDamage != nil
-	if c.flag(&replaced); replaced {
-		if c.reading {
+	quorumCorrupt := r.QuorumDamage != nil
+	c.boolean(&quorumCorrupt)
+	if quorumCorrupt {
+		if c.decoding {
 			r.QuorumDamage = new(storage.DamageError)
 		}
-		c.damage(r.QuorumDamage)
+		c.damageError(r.QuorumDamage)
 		c.text(&r.QuorumBackup)
 	}
-	c.flag(&r.Clean)
+	c.boolean(&r.Clean)
 	number(c, &r.Groups)
 	number(c, &r.Bytes)
-	c.flag(&r.Missing)
+	c.boolean(&r.Missing)
 }
 
 func (c *coder) batchInfo(b *storage.BatchInfo) {
@@ -408,9 +425,10 @@ func (c *coder) batchInfo(b *storage.BatchInfo) {
 	number(c, &b.BaseSequence)
 	number(c, &b.MaxTimestamp)
 	number(c, &b.Attributes)
-	c.flag(&b.Transactional)
-	if c.flag(&b.IsMarker); b.IsMarker {
-		c.flag(&b.Marker.Commit)
+	c.boolean(&b.Transactional)
+	c.boolean(&b.IsMarker)
+	if b.IsMarker {
+		c.boolean(&b.Marker.Commit)
 		number(c, &b.Marker.CoordinatorEpoch)
 		number(c, &b.Marker.Decision)
 	}
@@ -421,7 +439,7 @@ func (c *coder) txnBatch(b *job.TxnBatch) {
 	number(c, &b.Next)
 	number(c, &b.ProducerID)
 	number(c, &b.ProducerEpoch)
-	c.flag(&b.Control)
+	c.boolean(&b.Control)
 }
 
 func (c *coder) entry(e *codec.Entry) {

@@ -20,6 +20,7 @@
 package recording
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"hash/crc32"
 	"io"
@@ -35,11 +36,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// kind is the type of an item in a recording.
-type kind uint8
+// itemKind is the type of an item in a recording.
+type itemKind uint8
 
 const (
-	kindStart kind = 1 + iota // the node is created
+	kindStart itemKind = 1 + iota // the node is created
 	kindRequest
 	kindResult
 	kindWake
@@ -60,14 +61,14 @@ const (
 	kindCrash // has no checksum
 )
 
-func (k kind) String() string {
+func (k itemKind) String() string {
 	return [...]string{"nothing", "start", "request", "result", "wake", "closed connection", "reply", "node down", "failed read", "shutdown",
 		"job", "response", "call", "peer list", "log line", "stop", "state", "crash"}[min(k, kindCrash)]
 }
 
 // Head is the first item of a recording.
 type Head struct {
-	Code   string // the build that made the recording; see Code
+	Code   string // the build that made the recording; see BuildID
 	Config broker.Config
 	Broker []metadata.Config // the explicitly set values of Config.Broker
 	Seed   [2]uint64
@@ -76,9 +77,9 @@ type Head struct {
 	Wall   record.Timestamp // wall time of the node's creation
 }
 
-// Code identifies this build, as far as the build information allows. A recording is only
+// BuildID identifies this build, as far as the build information allows. A recording is only
 // guaranteed to replay on the same build.
-func Code() string {
+func BuildID() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return "unknown"
@@ -95,39 +96,39 @@ func Code() string {
 	return code
 }
 
-// The state is checksummed every stateEvery events, or every stateEveryPartition events
-// per partition of the cluster if that is more. This keeps the cost per event negligible.
+// The number of events between two checksums of the state grows with the cluster's partitions. This keeps the
+// cost per event negligible.
 const (
-	stateEvery          = 1000
-	stateEveryPartition = 100
+	minEventsPerStateChecksum          = 1000
+	eventsPerStateChecksumPerPartition = 100
 )
 
 // Recorder wraps a node and records its events and outputs.
 type Recorder struct {
 	*broker.Node
-	env broker.Env
-	w   io.Writer
-	c   coder // encodes the current event and its outputs
+	env        broker.Env
+	w          io.Writer
+	eventCoder coder // encodes the current event and its outputs
 	// The times of the previous event.
 	now  clock.Instant
 	wall record.Timestamp
 
-	sum     coder      // encodes an output for its checksum
-	frame   wire.Frame // encodes a Fetch response for its checksum
-	left    int        // events until the next checksum of the state
-	stopped bool       // the node has stopped
-	failed  bool       // recording has ended after a write error
+	outputCoder         coder      // encodes an output for its checksum
+	frame               wire.Frame // encodes a Fetch response for its checksum
+	eventsUntilChecksum int        // events until the next checksum of the state
+	stopped             bool       // the node has stopped
+	failed              bool       // recording has ended after a write error
 }
 
 // New is like broker.New, but records the node's events and outputs to w. Each write
 // consists of whole items, and must not block. Recording ends at the first write error.
 func New(w io.Writer, cfg broker.Config, env broker.Env) *Recorder {
 	h := Head{
-		Code: Code(), Config: redactConfig(cfg), Seed: [2]uint64{env.Rand.Uint64(), env.Rand.Uint64()}, Alone: env.Peers == nil,
+		Code: BuildID(), Config: redactConfig(cfg), Seed: [2]uint64{env.Rand.Uint64(), env.Rand.Uint64()}, Alone: env.Peers == nil,
 		Now: env.Clock.Now(), Wall: env.Clock.Wall(),
 	}
 	for _, d := range metadata.BrokerConfigs() {
-		if value, ok := cfg.Broker.Given(d.Name); ok && !d.Sensitive {
+		if value, ok := cfg.Broker.StaticValue(d.Name); ok && !d.Sensitive {
 			h.Broker = append(h.Broker, metadata.Config{Name: d.Name, Value: value})
 		}
 	}
@@ -135,7 +136,7 @@ func New(w io.Writer, cfg broker.Config, env broker.Env) *Recorder {
 	assert.That(err == nil, "recording: config cannot be encoded as JSON")
 	c := coder{}
 	c.bytes(&text)
-	w.Write(c.b)
+	w.Write(c.buf)
 	h.Config = cfg
 	return newRecorder(w, h, env)
 }
@@ -143,12 +144,15 @@ func New(w io.Writer, cfg broker.Config, env broker.Env) *Recorder {
 // newRecorder creates the node that h describes, and records its start.
 func newRecorder(w io.Writer, h Head, env broker.Env) *Recorder {
 	r := &Recorder{env: env, w: w, now: h.Now, wall: h.Wall}
-	r.c.views = map[storage.LogID]storage.View{}
+	r.eventCoder.views = map[storage.LogID]storage.View{}
 	env.Rand = rand.New(rand.NewPCG(h.Seed[0], h.Seed[1]))
-	// The node's outputs pass through tap, which records each and forwards it to the real Env, r.env.
-	env.Disk, env.Network, env.Log, env.Stop = tap{r}, tap{r}, tap{r}, r.stop
+	// The node's outputs pass through recordingEnv, which records each and forwards it to the real Env, r.env.
+	env.Disk = recordingEnv{r}
+	env.Network = recordingEnv{r}
+	env.Log = recordingEnv{r}
+	env.Stop = r.stop
 	if !h.Alone {
-		env.Peers = tap{r}
+		env.Peers = recordingEnv{r}
 	}
 	r.step(kindStart, nil, func() { r.Node = broker.New(h.Config, env) })
 	return r
@@ -160,56 +164,59 @@ func (r *Recorder) Step(ev broker.Event) {
 }
 
 // step records an event, calls handle, and records the outputs. The event is encoded first, because the node
-// may modify it. The outputs are added to r.c while handle runs, and everything is written at once
+// may modify it. The outputs are added to it while handle runs, and everything is written at once
 // afterwards.
-func (r *Recorder) step(k kind, ev broker.Event, handle func()) {
+func (r *Recorder) step(k itemKind, ev broker.Event, handle func()) {
 	if r.failed {
 		handle()
 		return
 	}
-	r.c.b = append(r.c.b[:0], byte(k))
-	r.c.times(&r.now, &r.wall, r.env.Clock)
+	r.eventCoder.buf = append(r.eventCoder.buf[:0], byte(k))
+	r.eventCoder.timeDeltas(&r.now, &r.wall, r.env.Clock)
 	if k != kindStart {
-		r.c.event(k, &ev)
+		r.eventCoder.event(k, &ev)
 	}
 	// The write is deferred so that it also happens if the node panics. The step then ends with kindCrash.
-	done := false
+	returned := false
 	defer func() {
-		if !done {
-			r.c.b = append(r.c.b, byte(kindCrash))
+		if !returned {
+			r.eventCoder.buf = append(r.eventCoder.buf, byte(kindCrash))
 		}
-		_, err := r.w.Write(r.c.b)
+		_, err := r.w.Write(r.eventCoder.buf)
 		r.failed = err != nil
 	}()
 	handle()
 	// Checksum the state when the countdown ends, and once the node has stopped.
-	if r.left--; r.left <= 0 || r.stopped {
-		r.left = max(stateEvery, stateEveryPartition*r.Image().PartitionCount())
-		r.appendOutput(kindState, stateOf(r.Node))
+	r.eventsUntilChecksum--
+	if r.eventsUntilChecksum <= 0 || r.stopped {
+		r.eventsUntilChecksum = max(minEventsPerStateChecksum, eventsPerStateChecksumPerPartition*r.Image().PartitionCount())
+		r.appendOutput(kindState, stateChecksum(r.Node))
 	}
-	done = true
+	returned = true
 }
 
-// times encodes or decodes the time since the previous event, and advances now and wall. at is used only when
-// encoding.
-func (c *coder) times(now *clock.Instant, wall *record.Timestamp, at broker.Clock) {
-	var later clock.Instant
-	var wallLater record.Timestamp
-	if !c.reading {
-		later, wallLater = at.Now()-*now, at.Wall()-*wall
+// timeDeltas encodes or decodes the time since the previous event, and advances now and wall. source is used only
+// when encoding.
+func (c *coder) timeDeltas(now *clock.Instant, wall *record.Timestamp, source broker.Clock) {
+	var elapsed clock.Instant
+	var wallElapsed record.Timestamp
+	if !c.decoding {
+		elapsed = source.Now() - *now
+		wallElapsed = source.Wall() - *wall
 	}
-	number(c, &later)
-	number(c, &wallLater)
-	*now += later
-	*wall += wallLater
+	number(c, &elapsed)
+	number(c, &wallElapsed)
+	*now += elapsed
+	*wall += wallElapsed
 }
 
 // appendOutput records the kind and checksum of one output.
-func (r *Recorder) appendOutput(k kind, sum uint32) {
+func (r *Recorder) appendOutput(k itemKind, sum uint32) {
 	if r.failed {
 		return
 	}
-	r.c.b = append(r.c.b, byte(k), byte(sum>>24), byte(sum>>16), byte(sum>>8), byte(sum))
+	r.eventCoder.buf = append(r.eventCoder.buf, byte(k))
+	r.eventCoder.buf = binary.BigEndian.AppendUint32(r.eventCoder.buf, sum)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

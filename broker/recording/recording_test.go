@@ -267,9 +267,9 @@ func TestErrorsAnswerTheSameQuestions(t *testing.T) {
 	} {
 		w := coder{}
 		w.err(&want)
-		r, got := coder{b: w.b, reading: true}, error(nil)
+		r, got := coder{buf: w.buf, decoding: true}, error(nil)
 		r.err(&got)
-		if r.bad || len(r.b) > 0 || (got == nil) != (want == nil) {
+		if r.malformed || len(r.buf) > 0 || (got == nil) != (want == nil) {
 			t.Fatalf("%v became %v", want, got)
 		}
 		if want == nil {

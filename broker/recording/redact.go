@@ -13,7 +13,8 @@ import (
 )
 
 // Salts, salted passwords and keys are replaced by zeros, both in events and before outputs
-// are checksummed. No decision depends on their content, so a replay gives the same checksums.
+// are checksummed. Nothing that the node does depends on their content, so a replay gives the same
+// checksums.
 
 // appendRedacted encodes a message without its credentials.
 func appendRedacted(b []byte, m message) []byte {
@@ -29,19 +30,20 @@ func appendRedacted(b []byte, m message) []byte {
 		redacted.Upsertions = slices.Clone(m.Upsertions)
 		for i := range redacted.Upsertions {
 			u := &redacted.Upsertions[i]
-			u.Salt, u.SaltedPassword = make([]byte, len(u.Salt)), make([]byte, len(u.SaltedPassword))
+			u.Salt = make([]byte, len(u.Salt))
+			u.SaltedPassword = make([]byte, len(u.SaltedPassword))
 		}
 		return redacted.AppendTo(b)
 	case *kmsg.AlterConfigsRequest:
 		redacted := *m
-		redacted.Resources = edited(m.Resources, func(r *kmsg.AlterConfigsRequestResource) {
-			r.Configs = edited(r.Configs, func(c *kmsg.AlterConfigsRequestResourceConfig) { c.Value = redactSetting(c.Name, c.Value) })
+		redacted.Resources = cloneAndEdit(m.Resources, func(r *kmsg.AlterConfigsRequestResource) {
+			r.Configs = cloneAndEdit(r.Configs, func(c *kmsg.AlterConfigsRequestResourceConfig) { c.Value = redactSetting(c.Name, c.Value) })
 		})
 		return redacted.AppendTo(b)
 	case *kmsg.IncrementalAlterConfigsRequest:
 		redacted := *m
-		redacted.Resources = edited(m.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) {
-			r.Configs = edited(r.Configs, func(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) { c.Value = redactSetting(c.Name, c.Value) })
+		redacted.Resources = cloneAndEdit(m.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) {
+			r.Configs = cloneAndEdit(r.Configs, func(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) { c.Value = redactSetting(c.Name, c.Value) })
 		})
 		return redacted.AppendTo(b)
 	case *kmsg.EnvelopeRequest: // only ever an output
@@ -60,8 +62,8 @@ func mayHaveSecrets(key kmsg.Key) bool {
 	return key == kmsg.AlterUserSCRAMCredentials || key == kmsg.AlterConfigs || key == kmsg.IncrementalAlterConfigs
 }
 
-// edited returns a copy of list with edit applied to each element.
-func edited[T any](list []T, edit func(*T)) []T {
+// cloneAndEdit returns a copy of list with edit applied to each element.
+func cloneAndEdit[T any](list []T, edit func(*T)) []T {
 	list = slices.Clone(list)
 	for i := range list {
 		edit(&list[i])
@@ -82,7 +84,7 @@ func redactSetting(name string, value *string) *string {
 
 // quorumRecord encodes a record of the metadata log without its credentials, or decodes one.
 func (c *coder) quorumRecord(p *[]byte) {
-	if !c.reading {
+	if !c.decoding {
 		p = new(secret.Redact(*p))
 	}
 	c.bytes(p)

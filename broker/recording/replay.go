@@ -45,10 +45,11 @@ type Outcome struct {
 // recorded ones. The error matches ErrDiffers, ErrDamaged or ErrMalformed, or comes from
 // r. If trace is not nil, it is called with a description of every event and output.
 func Replay(r io.Reader, trace func(h Head, at clock.Instant, text string)) (Outcome, error) {
-	p := &player{trace: trace}
-	p.c = coder{reading: true, views: map[storage.LogID]storage.View{}, jobs: &p.pending}
+	p := &replayer{trace: trace}
+	p.decoder = coder{decoding: true, views: map[storage.LogID]storage.View{}, jobs: &p.pending}
 	p.End = "the node was killed or is still running"
-	for file := (blockReader{r: r}); ; {
+	file := blockReader{r: r}
+	for {
 		items, err := file.next()
 		switch {
 		case err == io.EOF:
@@ -59,18 +60,18 @@ func Replay(r io.Reader, trace func(h Head, at clock.Instant, text string)) (Out
 		case err != nil:
 			return p.Outcome, err
 		}
-		if err := p.play(items, file.pos == 0); err != nil {
+		if err := p.replayBlock(items, file.pos == 0); err != nil {
 			return p.Outcome, fmt.Errorf("%w (block at byte %d)", err, file.pos)
 		}
 	}
 }
 
-// player is the host of a replayed node. It records the node again, as the Recorder's
+// replayer is the host of a replayed node. It records the node again, as the Recorder's
 // writer, and compares the two recordings.
-type player struct {
+type replayer struct {
 	Outcome
 	node       *Recorder
-	c          coder            // reads the recording
+	decoder    coder            // reads the recording
 	wall       record.Timestamp // of the current event
 	pending    pendingJobs      // submitted by the replayed node, and awaiting their recorded results
 	rerecorded []byte           // the Recorder's output for the current event
@@ -78,82 +79,85 @@ type player struct {
 	trace      func(h Head, at clock.Instant, text string)
 }
 
-// play replays the events of a block. The first block starts with the Head.
-func (p *player) play(items []byte, first bool) error {
-	p.c.b = items
+// replayBlock replays the events of a block. The first block starts with the Head.
+func (p *replayer) replayBlock(items []byte, first bool) error {
+	p.decoder.buf = items
 	if first {
-		if err := p.head(); err != nil {
+		if err := p.readHead(); err != nil {
 			return fmt.Errorf("%w: missing header: %w", ErrMalformed, err)
 		}
 	}
-	for len(p.c.b) > 0 {
-		if err := p.step(); err != nil {
+	for len(p.decoder.buf) > 0 {
+		if err := p.replayEvent(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// head decodes the recording's Head.
-func (p *player) head() error {
+// readHead decodes the recording's Head.
+func (p *replayer) readHead() error {
 	var text []byte
-	p.c.bytes(&text)
+	p.decoder.bytes(&text)
 	h := &p.Head
 	err := json.Unmarshal(text, h)
 	if err == nil {
 		h.Config.Broker, err = metadata.NewBrokerConfig(h.Broker)
 	}
-	p.Last, p.wall = h.Now, h.Wall
+	p.Last = h.Now
+	p.wall = h.Wall
 	return err
 }
 
-// step replays one event. It decodes the event and passes it to the node, whose Recorder writes the event and
+// replayEvent replays one event. It decodes the event and passes it to the node, whose Recorder writes the event and
 // the node's outputs to p.rerecorded. Both must equal the recorded bytes.
-func (p *player) step() error {
-	recorded := p.c.b
-	k := kind(p.c.take(1)[0])
-	p.c.times(&p.Last, &p.wall, nil)
-	var ev broker.Event = start{}
+func (p *replayer) replayEvent() error {
+	recorded := p.decoder.buf
+	k := itemKind(p.decoder.take(1)[0])
+	p.decoder.timeDeltas(&p.Last, &p.wall, nil)
+	var ev broker.Event = startEvent{}
 	if k != kindStart {
-		p.c.event(k, &ev)
+		p.decoder.event(k, &ev)
 	}
-	// The first event, and no other, must be the start.
-	if p.c.bad || (k == kindStart) != (p.node == nil) {
+	isFirst := p.node == nil
+	if p.decoder.malformed || isFirst != (k == kindStart) { // the first event, and no other, must be the start
 		return fmt.Errorf("%w: event %d", ErrMalformed, p.Events)
 	}
-	p.emit(ev.String())
-	event := recorded[:len(recorded)-len(p.c.b)] // the bytes that were just decoded
+	p.traceLine(ev.String())
+	event := recorded[:len(recorded)-len(p.decoder.buf)] // the bytes that were just decoded
+
 	p.outputs = p.outputs[:0]
 	p.handle(ev)
 	for _, text := range p.outputs {
-		p.emit("  " + text())
+		p.traceLine("  " + text())
 	}
+
 	got, same := bytes.CutPrefix(p.rerecorded, event)
 	if !same {
 		return fmt.Errorf("%w: event %d differs when re-encoded: %s", ErrMalformed, p.Events, ev)
 	}
-	want := leadingOutputs(p.c.b)
+	want := leadingOutputs(p.decoder.buf)
 	if !bytes.Equal(want, got) {
-		return fmt.Errorf("%w: event %d at %v, %s: %s", ErrDiffers, p.Events, time.Duration(p.Last), ev, p.difference(want, got))
+		return fmt.Errorf("%w: event %d at %v, %s: %s", ErrDiffers, p.Events, time.Duration(p.Last), ev, p.describeDifference(want, got))
 	}
 	p.count(want)
-	p.c.b = p.c.b[len(want):]
+	p.decoder.buf = p.decoder.buf[len(want):]
 	return nil
 }
 
-// start is the event that creates the node.
-type start struct{ broker.Event }
+// startEvent is the event that creates the node.
+type startEvent struct{ broker.Event }
 
-func (start) String() string { return "start" }
+func (startEvent) String() string { return "start" }
 
-func (p *player) emit(text string) {
+func (p *replayer) traceLine(text string) {
 	if p.trace != nil {
 		p.trace(p.Head, p.Last, text)
 	}
 }
 
 // handle creates the node or passes an event to it. It reports a panic as a crash.
-func (p *player) handle(ev broker.Event) {
+func (p *replayer) handle(ev broker.Event) {
 	defer func() {
 		if v := recover(); v != nil { //pawl:allow recover this is a host: it ends the replay
 			p.End = fmt.Sprintf("the node crashed: %v", v)
@@ -179,95 +183,97 @@ const outputSize = 5
 // kindCrash has no checksum, and ends them.
 func leadingOutputs(b []byte) []byte {
 	n := 0
-	for n < len(b) && kind(b[n]) >= kindJob && kind(b[n]) < kindCrash && len(b)-n >= outputSize {
+	for n < len(b) && itemKind(b[n]) >= kindJob && itemKind(b[n]) < kindCrash && len(b)-n >= outputSize {
 		n += outputSize
 	}
-	if n < len(b) && kind(b[n]) == kindCrash {
+	if n < len(b) && itemKind(b[n]) == kindCrash {
 		n++
 	}
 	return b[:n]
 }
 
 // count adds an event and its matching outputs to the Outcome.
-func (p *player) count(outputs []byte) {
+func (p *replayer) count(outputs []byte) {
 	p.Events++
 	for ; len(outputs) >= outputSize; outputs = outputs[outputSize:] {
 		p.Decisions++
-		if kind(outputs[0]) == kindState {
+		if itemKind(outputs[0]) == kindState {
 			p.States++
 			p.State = binary.BigEndian.Uint32(outputs[1:])
 		}
 	}
 }
 
-// difference describes the first output of a step that differs from the recording. want and got must differ.
+// describeDifference describes the first output of a step that differs from the recording. want and got must differ.
 // Kind 0, which prints as "nothing", stands for an output that one of them lacks.
-func (p *player) difference(want, got []byte) string {
-	first := func(b []byte) (kind, []byte) {
+func (p *replayer) describeDifference(want, got []byte) string {
+	firstOutput := func(b []byte) (itemKind, []byte) {
 		if len(b) == 0 {
 			return 0, nil
 		}
-		return kind(b[0]), b[:min(len(b), outputSize)]
+		return itemKind(b[0]), b[:min(len(b), outputSize)]
 	}
 	for i := 0; ; i++ {
-		k, one := first(want)
-		l, other := first(got)
-		if bytes.Equal(one, other) {
-			want, got = want[len(one):], got[len(other):]
+		wantKind, wantOutput := firstOutput(want)
+		gotKind, gotOutput := firstOutput(got)
+		if bytes.Equal(wantOutput, gotOutput) {
+			want, got = want[len(wantOutput):], got[len(gotOutput):]
 			continue
 		}
 		text := ""
 		if i < len(p.outputs) {
 			text = ": " + p.outputs[i]()
 		}
-		if k == l {
-			return fmt.Sprintf("decision %d is a different %v%s", i, k, text)
+		if wantKind == gotKind {
+			return fmt.Sprintf("decision %d is a different %v%s", i, wantKind, text)
 		}
-		return fmt.Sprintf("decision %d was %v, is %v%s", i, k, l, text)
+		return fmt.Sprintf("decision %d was %v, is %v%s", i, wantKind, gotKind, text)
 	}
 }
 
 // Write receives the items from the node's Recorder.
-func (p *player) Write(items []byte) (int, error) {
+func (p *replayer) Write(items []byte) (int, error) {
 	p.rerecorded = append(p.rerecorded[:0], items...)
 	return len(items), nil
 }
 
 // Now implements broker.Clock.
-func (p *player) Now() clock.Instant { return p.Last }
+func (p *replayer) Now() clock.Instant { return p.Last }
 
 // Wall implements broker.Clock.
-func (p *player) Wall() record.Timestamp { return p.wall }
+func (p *replayer) Wall() record.Timestamp { return p.wall }
 
 // Submit implements broker.Disk.
-func (p *player) Submit(j job.Job) {
+func (p *replayer) Submit(j job.Job) {
 	p.pending.add(j)
 	p.outputs = append(p.outputs, func() string { return "job " + j.String() })
 }
 
 // Reply implements broker.Network.
-func (p *player) Reply(to broker.Caller, resp wire.Response) {
+func (p *replayer) Reply(to broker.Caller, resp wire.Response) {
 	p.outputs = append(p.outputs, func() string {
-		return fmt.Sprintf("response conn=%d seq=%d close=%t err=%v %s", to.Conn, int64(to.Seq), resp.Close, resp.Err, content(resp.Body))
+		return fmt.Sprintf("response conn=%d seq=%d close=%t err=%v %s", to.Conn, int64(to.Seq), resp.Close, resp.Err, formatMessage(resp.Body))
 	})
 }
 
 // SetPeers implements broker.Peers.
-func (p *player) SetPeers(peers []wire.Peer) {
+func (p *replayer) SetPeers(peers []wire.Peer) {
 	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("peer list %v", peers) })
 }
 
 // Call implements broker.Peers.
-func (p *player) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
-	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("call %d to node %d, key=%d %s", id, to, req.Key(), content(req)) })
+func (p *replayer) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
+	p.outputs = append(p.outputs, func() string {
+		return fmt.Sprintf("call %d to node %d, key=%d %s", id, to, req.Key(), formatMessage(req))
+	})
 }
 
 // Log implements broker.Logger.
-func (p *player) Log(level slog.Level, msg string, attrs ...slog.Attr) {
+func (p *replayer) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("log %s %s %v", level, msg, attrs) })
 }
 
-func (p *player) stop(reason error) {
+func (p *replayer) stop(reason error) {
 	p.End = "the node shut down cleanly"
 	if reason != nil {
 		p.End = "the node failed: " + reason.Error()
@@ -275,8 +281,8 @@ func (p *player) stop(reason error) {
 	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("stop: %v", reason) })
 }
 
-// content formats a request or response for the trace.
-func content(message any) string {
+// formatMessage formats a request or response for the trace.
+func formatMessage(message any) string {
 	text, err := json.Marshal(message)
 	if err != nil {
 		return err.Error()

@@ -20,7 +20,7 @@ type jobKey struct {
 	from   record.Offset
 	next   record.Offset
 	ticket job.Ticket
-	loads  bool // it is a job.Load, whose tickets are numbered separately
+	isLoad bool // it is a job.Load, whose tickets are numbered separately
 }
 
 // keyOf returns the key of a job's early or final result. j is nil while a result is being decoded.
@@ -29,51 +29,56 @@ func keyOf(j job.Job, early bool) jobKey {
 		return jobKey{}
 	}
 	dir, j := job.Unwrap(j)
-	n := jobKey{dir: dir, lane: j.Lane(), early: early}
+	key := jobKey{dir: dir, lane: j.Lane(), early: early}
 	switch j := j.(type) {
 	case job.Append:
 		if early {
-			n.log, n.from, n.next = j.Log, j.Batches[0].BaseOffset(), j.Batches[len(j.Batches)-1].NextOffset()
+			key.log = j.Log
+			key.from = j.Batches[0].BaseOffset()
+			key.next = j.Batches[len(j.Batches)-1].NextOffset()
 		}
 	case job.Read:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.Lookup:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.FindExpired:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.Scrub:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.Inspect:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.ReadCopy:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.Recompress:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.FindInvalid:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.ReadBatches:
-		n.ticket = j.Ticket
+		key.ticket = j.Ticket
 	case job.Load:
-		n.ticket, n.loads = j.Ticket, true
+		key.ticket = j.Ticket
+		key.isLoad = true
 	}
-	return n
+	return key
 }
 
 // jobKey encodes or decodes the fields of a key that its queue uses. The directory and the queue share one
 // number.
-func (c *coder) jobKey(n *jobKey) {
-	queue := uint8(n.dir)*job.Lanes + uint8(n.lane)
+func (c *coder) jobKey(key *jobKey) {
+	queue := uint8(key.dir)*job.Lanes + uint8(key.lane)
 	number(c, &queue)
-	n.dir, n.lane = job.Dir(queue/job.Lanes), job.Lane(queue%job.Lanes)
+	key.dir = job.Dir(queue / job.Lanes)
+	key.lane = job.Lane(queue % job.Lanes)
 	switch {
-	case n.lane == job.Reads:
-		number(c, &n.ticket)
-		c.flag(&n.loads)
-	case n.lane == job.Logs:
-		if c.flag(&n.early); n.early {
-			c.log(&n.log)
-			number(c, &n.from)
-			number(c, &n.next)
+	case key.lane == job.Reads:
+		number(c, &key.ticket)
+		c.boolean(&key.isLoad)
+	case key.lane == job.Logs:
+		c.boolean(&key.early)
+		if key.early {
+			c.logID(&key.log)
+			number(c, &key.from)
+			number(c, &key.next)
 		}
 	}
 }
@@ -81,23 +86,23 @@ func (c *coder) jobKey(n *jobKey) {
 // pendingJobs holds the jobs that await results, by I/O queue and in order of submission.
 type pendingJobs [job.Lanes][]job.Job
 
-func (w *pendingJobs) add(j job.Job) { w[j.Lane()] = append(w[j.Lane()], j) }
+func (p *pendingJobs) add(j job.Job) { p[j.Lane()] = append(p[j.Lane()], j) }
 
 // take returns the pending job with the given key, or nil. It removes the job unless the
 // result is an early one.
-func (w *pendingJobs) take(n jobKey) job.Job {
-	lane := w[n.lane]
+func (p *pendingJobs) take(key jobKey) job.Job {
+	lane := p[key.lane]
 	i := slices.IndexFunc(lane, func(j job.Job) bool {
 		_, inner := job.Unwrap(j)
-		_, appends := inner.(job.Append)
-		return (appends || !n.early) && keyOf(j, n.early) == n
+		_, isAppend := inner.(job.Append)
+		return (isAppend || !key.early) && keyOf(j, key.early) == key
 	})
 	if i < 0 {
 		return nil
 	}
 	_, j := job.Unwrap(lane[i])
-	if !n.early {
-		w[n.lane] = slices.Delete(lane, i, i+1)
+	if !key.early {
+		p[key.lane] = slices.Delete(lane, i, i+1)
 	}
 	return j
 }

@@ -17,20 +17,20 @@ type pendingAppend struct {
 }
 
 // Produce assigns offsets to a client's batch, in place, and returns its base offset. The caller must submit
-// the batches to the disk at once and in order, and report each result with Written or Rejected.
+// the batches to the disk at once and in order, and report each result with AppendSynced or AppendFailed.
 //
 // ticket is the caller's id for this produce. Unless Produce returns an error, it comes back in exactly one
-// entry of Out.Done. If committed is set (acks=all), that happens when the batch is committed; otherwise when
+// entry of Out.Done. If acksAll is set, that happens when the batch is committed; otherwise when
 // it is synced locally.
-func (r *Replica) Produce(b record.Batch, committed bool, ticket Ticket) (record.Offset, error) {
-	if !r.Leads() {
+func (r *Replica) Produce(b record.Batch, acksAll bool, ticket Ticket) (record.Offset, error) {
+	if !r.IsActiveLeader() {
 		return 0, ErrNotLeader
 	}
 	base := r.logEnd
-	b.Assign(base, r.epoch)
+	b.Assign(base, r.leaderEpoch)
 	r.beginAppend(b, b.NextOffset())
-	r.addPending(base, r.logEnd, committed, ticket)
-	r.check()
+	r.addPending(base, r.logEnd, acksAll, ticket)
+	r.checkInvariants()
 	return base, nil
 }
 
@@ -49,53 +49,53 @@ func (r *Replica) recordEpoch(b record.Batch) {
 	}
 }
 
-// Extend accepts the batches that the leader returned for a fetch from the log end
+// AppendFetched accepts the batches that the leader returned for a fetch from the log end
 // offset. The caller must submit them to the disk at once as one append, and report the
-// result with Written or Rejected. If the batches do not continue the log, Extend returns
+// result with AppendSynced or AppendFailed. If the batches do not continue the log, AppendFetched returns
 // an error and changes nothing.
-func (r *Replica) Extend(batches []record.Batch) error {
+func (r *Replica) AppendFetched(batches []record.Batch) error {
 	assert.That(r.role == following && !r.truncating && len(batches) > 0, "replica: fetched batches for a replica that is not fetching")
 	end, epoch := r.logEnd, r.lastEpoch()
 	for _, b := range batches {
-		switch e := b.LeaderEpoch(); {
-		case b.BaseOffset() != end:
+		batchEpoch := b.LeaderEpoch()
+		if b.BaseOffset() != end {
 			return fmt.Errorf("batch at offset %d, want %d", b.BaseOffset(), end)
-		case e < epoch || e > r.epoch:
-			return fmt.Errorf("batch at offset %d of leader epoch %d, want %d to %d", end, e, epoch, r.epoch)
-		default:
-			end, epoch = b.NextOffset(), e
 		}
+		if batchEpoch < epoch || batchEpoch > r.leaderEpoch {
+			return fmt.Errorf("batch at offset %d of leader epoch %d, want %d to %d", end, batchEpoch, epoch, r.leaderEpoch)
+		}
+		end, epoch = b.NextOffset(), batchEpoch
 	}
 	r.beginAppend(batches[0], end)
 	for _, b := range batches[1:] {
 		r.recordEpoch(b)
 	}
-	r.check()
+	r.checkInvariants()
 	return nil
 }
 
-// Show makes the in-flight append that ends at next, and all earlier ones, visible to
+// MakeVisible makes the in-flight append that ends at next, and all earlier ones, visible to
 // followers. The caller guarantees that they are readable and will not be rejected. They
 // are not synced yet, so they do not advance the high watermark.
 //
 // A crash can lose records that followers have already fetched. After a restart the
 // broker must therefore not lead in the same leader epoch: it would write different
 // records at those offsets.
-func (r *Replica) Show(next record.Offset) {
+func (r *Replica) MakeVisible(next record.Offset) {
 	found := false
-	for _, f := range r.appends {
-		if f.willFail || f.next > next {
+	for _, inFlight := range r.appends {
+		if inFlight.willFail || inFlight.next > next {
 			continue // not part of the log, or later in it
 		}
-		found = f.next == next
-		r.visible = max(r.visible, f.next)
+		found = inFlight.next == next
+		r.visible = max(r.visible, inFlight.next)
 	}
 	assert.That(found, "replica: append visible to followers is not in flight or will be rejected")
-	r.check()
+	r.checkInvariants()
 }
 
-// Written reports that the oldest in-flight append is synced.
-func (r *Replica) Written(now clock.Instant, out *Out) {
+// AppendSynced reports that the oldest in-flight append is synced.
+func (r *Replica) AppendSynced(now clock.Instant, out *Out) {
 	assert.That(len(r.appends) > 0 && !r.appends[0].willFail, "replica: synced append was not in flight")
 	if r.leaderState != nil {
 		// Followers that have reached the old synced offset were caught up until this moment.
@@ -105,16 +105,16 @@ func (r *Replica) Written(now clock.Instant, out *Out) {
 	r.visible = max(r.visible, r.synced)
 	r.popAppend()
 	r.advanceHighWatermark(out)
-	r.check()
+	r.checkInvariants()
 }
 
-// Rejected reports that the oldest in-flight append failed with err and left the log
+// AppendFailed reports that the oldest in-flight append failed with err and left the log
 // unchanged. The appends after it no longer continue the log and will be rejected too.
 //
-// Rejected returns the log end offset, rolled back to before those appends. The caller
+// AppendFailed returns the log end offset, rolled back to before those appends. The caller
 // must discard any state derived from records at or above it. A follower does not fetch
 // again before retryAt.
-func (r *Replica) Rejected(err error, retryAt clock.Instant, out *Out) record.Offset {
+func (r *Replica) AppendFailed(err error, retryAt clock.Instant, out *Out) record.Offset {
 	assert.That(len(r.appends) > 0, "replica: rejected append was not in flight")
 	// Only the first failure rolls back. The appends that it marks are just removed when their results
 	// arrive.
@@ -129,7 +129,7 @@ func (r *Replica) Rejected(err error, retryAt clock.Instant, out *Out) record.Of
 		r.Pause(retryAt)
 	}
 	r.popAppend()
-	r.check()
+	r.checkInvariants()
 	return r.logEnd
 }
 

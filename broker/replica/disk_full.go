@@ -14,11 +14,11 @@ func (ls *leaderState) excludedForFullDisk(f *followerProgress, n *Node) bool {
 	if !n.diskFull(f.node) || n.diskFull(n.Self) {
 		return false
 	}
-	healthy := 1
+	inSyncWithSpace := 1
 	for i := range ls.followers {
 		if other := &ls.followers[i]; other.inSync && !n.diskFull(other.node) {
-			healthy++
+			inSyncWithSpace++
 		}
 	}
-	return healthy >= ls.minISR
+	return inSyncWithSpace >= ls.minISR
 }

@@ -28,20 +28,20 @@ type Divergence struct {
 //
 // Source: KIP-279.
 func (r *Replica) EndOffsetFor(epoch record.LeaderEpoch) (record.LeaderEpoch, record.Offset) {
-	if epoch == r.epoch {
+	if epoch == r.leaderEpoch {
 		return epoch, r.synced // the current epoch, even if it has no records
 	}
-	if epoch > r.epoch {
+	if epoch > r.leaderEpoch {
 		return record.NoEpoch, -1
 	}
-	epoch, end := r.endOf(epoch, r.synced)
+	epoch, end := r.epochEnd(epoch, r.synced)
 	return epoch, max(end, r.logStart)
 }
 
-// endOf returns the largest epoch that is at most the given one, and its end offset, in a
+// epochEnd returns the largest epoch that is at most the given one, and its end offset, in a
 // log that ends at end. An epoch older than all cached epochs ends where the first of
 // them starts.
-func (r *Replica) endOf(epoch record.LeaderEpoch, end record.Offset) (record.LeaderEpoch, record.Offset) {
+func (r *Replica) epochEnd(epoch record.LeaderEpoch, end record.Offset) (record.LeaderEpoch, record.Offset) {
 	for i := len(r.epochs) - 1; i >= 0; i-- {
 		if r.epochs[i].Epoch <= epoch {
 			if i+1 < len(r.epochs) {
@@ -56,11 +56,14 @@ func (r *Replica) endOf(epoch record.LeaderEpoch, end record.Offset) (record.Lea
 	return epoch, end
 }
 
-// Forgot reports whether the leader's log starts too late to validate a follower's log
-// whose last record has epoch last: the log start offset is above zero, and the leader
+// EpochDeleted reports whether the leader's log starts too late to validate a follower's log
+// whose last record has epoch lastFetchedEpoch: the log start offset is above zero, and the leader
 // knows no record of that epoch or an earlier one.
-func (r *Replica) Forgot(last record.LeaderEpoch) bool {
-	return last != record.NoEpoch && last < r.epoch && r.logStart > 0 && (len(r.epochs) == 0 || r.epochs[0].Epoch > last)
+func (r *Replica) EpochDeleted(lastFetchedEpoch record.LeaderEpoch) bool {
+	if lastFetchedEpoch == record.NoEpoch || lastFetchedEpoch >= r.leaderEpoch || r.logStart <= 0 {
+		return false
+	}
+	return len(r.epochs) == 0 || r.epochs[0].Epoch > lastFetchedEpoch
 }
 
 // EpochOf returns the leader epoch of the record at offset, or NoEpoch.
@@ -81,48 +84,48 @@ func (r *Replica) lastEpoch() record.LeaderEpoch {
 	return record.NoEpoch
 }
 
-// Judgement is the result of the leader's divergence check of a follower's log.
-type Judgement uint8
+// LogMatch is the result of the leader's divergence check of a follower's log.
+type LogMatch uint8
 
 const (
-	// Agrees means that the follower's log is a prefix of the leader's.
-	Agrees Judgement = iota
-	// Diverges means that the follower must truncate its log.
-	Diverges
-	// Unsure means that the fetch offset is within the leader's in-flight appends. The
+	// LogMatches means that the follower's log is a prefix of the leader's.
+	LogMatches LogMatch = iota
+	// LogDiverges means that the follower must truncate its log.
+	LogDiverges
+	// LogMatchUnknown means that the fetch offset is within the leader's in-flight appends. The
 	// check must be repeated later.
-	Unsure
+	LogMatchUnknown
 )
 
-// Judge runs the leader's divergence check for a follower that fetches from offset and
-// whose last record has epoch last. It ignores records that are not yet visible to
+// CheckDivergence runs the leader's divergence check for a follower that fetches from offset and
+// whose last record has epoch lastFetchedEpoch. It ignores records that are not yet visible to
 // followers, because their append may still be rejected.
 //
-// Agrees does not imply that the leader can serve the offset, which may be below the log
+// LogMatches does not imply that the leader can serve the offset, which may be below the log
 // start offset.
-func (r *Replica) Judge(offset record.Offset, last record.LeaderEpoch) (Judgement, Divergence) {
-	assert.That(r.Leads(), "replica: divergence check on a replica that is not the leader")
+func (r *Replica) CheckDivergence(offset record.Offset, lastFetchedEpoch record.LeaderEpoch) (LogMatch, Divergence) {
+	assert.That(r.IsActiveLeader(), "replica: divergence check on a replica that is not the leader")
 	if offset > r.visible && offset <= r.logEnd {
-		return Unsure, Divergence{}
+		return LogMatchUnknown, Divergence{}
 	}
-	// Find the leader's largest epoch that is at most last, and where it ends in the leader's log.
-	epoch, end := r.epoch, r.visible
-	switch {
-	case last == record.NoEpoch: // an empty log is a prefix of every log
-	case last < r.epoch:
-		epoch, end = r.endOf(last, r.visible)
+	// Find the leader's largest epoch that is at most lastFetchedEpoch, and where it ends in the leader's
+	// log.
+	epoch, end := r.leaderEpoch, r.visible
+	// An empty log, which has NoEpoch, is a prefix of every log.
+	if lastFetchedEpoch != record.NoEpoch && lastFetchedEpoch < r.leaderEpoch {
+		epoch, end = r.epochEnd(lastFetchedEpoch, r.visible)
 	}
 	// The logs diverge if the leader lacks the follower's last epoch, or the follower has more records of it.
-	if last > epoch || end < offset {
-		return Diverges, Divergence{epoch, end}
+	if lastFetchedEpoch > epoch || end < offset {
+		return LogDiverges, Divergence{epoch, end}
 	}
-	return Agrees, Divergence{}
+	return LogMatches, Divergence{}
 }
 
 // CommonEnd returns the offset from which this log differs from the leader's: where the diverging epoch ends
 // in this log or in the leader's, whichever is lower.
 func (r *Replica) CommonEnd(d Divergence) record.Offset {
-	_, end := r.endOf(d.Epoch, r.logEnd)
+	_, end := r.epochEnd(d.Epoch, r.logEnd)
 	return min(end, d.End)
 }
 
@@ -135,7 +138,8 @@ func (r *Replica) CommonEnd(d Divergence) record.Offset {
 // leader election. An error means that d is invalid for this log.
 func (r *Replica) Diverged(d Divergence) (end record.Offset, losesCommitted bool, err error) {
 	assert.That(r.role == following && !r.truncating, "replica: diverging epoch on a replica that is not following")
-	if end = r.CommonEnd(d); end >= r.logEnd || d.End < 0 {
+	end = r.CommonEnd(d)
+	if end >= r.logEnd || d.End < 0 {
 		return 0, false, fmt.Errorf("leader's epoch %d ends at offset %d, which leaves nothing to truncate at log end offset %d, epoch %d", d.Epoch, d.End, r.logEnd, r.lastEpoch())
 	}
 	losesCommitted = end < r.highWatermark
@@ -149,11 +153,13 @@ func (r *Replica) Diverged(d Divergence) (end record.Offset, losesCommitted bool
 func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *Out) {
 	assert.That(r.truncating && len(r.appends) == 0, "replica: unexpected truncation completed")
 	r.truncating = false
-	r.logStart, r.logEnd, r.visible, r.synced, r.epochs = start, end, end, end, epochs
+	r.logStart = start
+	r.logEnd, r.visible, r.synced = end, end, end
+	r.epochs = epochs
 	r.highWatermark = max(start, min(r.highWatermark, end))
 	r.epochStartOffset = min(r.epochStartOffset, end)
 	r.advanceHighWatermark(out)
-	r.check()
+	r.checkInvariants()
 }
 
 // TruncateFailed reports that a truncation or reset failed for lack of disk space and
@@ -163,7 +169,7 @@ func (r *Replica) TruncateFailed(retryAt clock.Instant, out *Out) {
 	r.truncating = false
 	r.Pause(retryAt)
 	r.advanceHighWatermark(out)
-	r.check()
+	r.checkInvariants()
 }
 
 // Reset begins to discard a follower's whole log, because it ends below the leader's log

@@ -22,8 +22,8 @@ type followerState struct {
 	// firstLeaderHW is the first high watermark received in this epoch. The follower had sent no report by
 	// then, so only a higher value can show that the leader has received one.
 	firstLeaderHW record.Offset
-	// reported is the synced offset in the last progress report, or nothingReported.
-	reported record.Offset
+	// reportedOffset is the synced offset in the last progress report, or nothingReported.
+	reportedOffset record.Offset
 	// sendCount is how many times that offset has been sent.
 	sendCount int
 	// resendAt is when to send it again, or clock.Never if no resend is needed.
@@ -34,12 +34,15 @@ type followerState struct {
 
 const nothingReported record.Offset = -2
 
+// maxReportBackoffSteps is how often the interval between repeated reports may grow.
+const maxReportBackoffSteps = 8
+
 func newFollowerState() *followerState {
-	return &followerState{leaderHW: -1, reported: nothingReported, resendAt: clock.Never}
+	return &followerState{leaderHW: -1, reportedOffset: nothingReported, resendAt: clock.Never}
 }
 
-// reviewAt returns when the follower's next timer is due: a report to resend, or the end of a pause.
-func (f *followerState) reviewAt(truncating bool) clock.Instant {
+// nextWake returns when the follower's next timer is due: a report to resend, or the end of a pause.
+func (f *followerState) nextWake(truncating bool) clock.Instant {
 	at := clock.Never
 	if f.matched && !truncating {
 		at = f.resendAt
@@ -68,28 +71,28 @@ func (r *Replica) Position(now clock.Instant) Position {
 	}
 }
 
-// Fetches reports whether the replica is fetching from this leader in this epoch. If not,
+// FetchesFrom reports whether the replica is fetching from this leader in this epoch. If not,
 // the caller must ignore the fetch response: a late response must not truncate a log that
 // the replica has since come to lead (KAFKA-13207).
-func (r *Replica) Fetches(from metadata.NodeID, epoch record.LeaderEpoch) bool {
-	return r.role == following && !r.truncating && r.leader == from && r.epoch == epoch
+func (r *Replica) FetchesFrom(from metadata.NodeID, epoch record.LeaderEpoch) bool {
+	return r.role == following && !r.truncating && r.leader == from && r.leaderEpoch == epoch
 }
 
-// Agreed handles the response to a fetch from the log end offset that has no diverging
+// MarkMatched handles the response to a fetch from the log end offset that has no diverging
 // epoch. This log is then a prefix of the leader's, so its records below the leader's
 // high watermark are committed.
 //
 // The caller must not pass the high watermark of a response with a diverging epoch,
 // because it does not apply to the records that will be truncated (KAFKA-14704).
-func (r *Replica) Agreed(highWatermark record.Offset, out *Out) {
+func (r *Replica) MarkMatched(highWatermark record.Offset, out *Out) {
 	f := r.followerState
-	// Mark the logs as matching, and remember the first high watermark of this epoch.
-	if f.matched = true; f.leaderHW < 0 {
+	f.matched = true
+	if f.leaderHW < 0 {
 		f.firstLeaderHW = highWatermark
 	}
 	f.leaderHW = max(f.leaderHW, highWatermark)
 	r.advanceHighWatermark(out)
-	r.check()
+	r.checkInvariants()
 }
 
 // Pause stops a follower from fetching until the given time.
@@ -113,42 +116,47 @@ func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, o
 	if f == nil || !f.matched || r.truncating {
 		return 0, false
 	}
-	committed, wait := r.inSync && f.leaderHW >= r.synced, n.Retry
-	if r.synced != f.reported {
+	isNewOffset := r.synced != f.reportedOffset
+	if isNewOffset {
 		f.sendCount = 0
 	}
-	// committed means that the follower is in the ISR and all its synced records are committed. The leader
-	// then appears to need no report, so each repetition waits four times as long, up to 4^8 times
-	// Node.Retry.
-	if committed {
-		wait <<= 2 * min(f.sendCount, 8)
+
+	// If the follower is in the ISR and all its synced records are committed, the leader appears to need no
+	// report. Each repetition then waits four times as long as the last.
+	allCommitted := r.inSync && f.leaderHW >= r.synced
+	wait := n.Retry
+	if allCommitted {
+		wait <<= 2 * min(f.sendCount, maxReportBackoffSteps)
 	}
-	switch {
-	case r.synced != f.reported: // a new offset is reported at once
-	// The leader has received a report, or the backoff has reached its limit: stop repeating.
-	case committed && (f.leaderHW > f.firstLeaderHW || wait >= n.MaxLag):
-		f.resendAt = clock.Never
-		return 0, false
-	case f.resendAt != clock.Never && now < f.resendAt: // the repetition is not due yet
-		return 0, false
+
+	if !isNewOffset {
+		leaderHasReport := f.leaderHW > f.firstLeaderHW
+		if allCommitted && (leaderHasReport || wait >= n.MaxLag) {
+			f.resendAt = clock.Never
+			return 0, false
+		}
+		if f.resendAt != clock.Never && now < f.resendAt {
+			return 0, false // the repetition is not due yet
+		}
 	}
-	f.reported, f.resendAt = r.synced, now.Add(wait)
+	f.reportedOffset = r.synced
+	f.resendAt = now.Add(wait)
 	f.sendCount++
 	return r.synced, true
 }
 
-// Doubt suspends the progress reports of a follower whose log is corrupt, until the
+// ClearMatched suspends the progress reports of a follower whose log is corrupt, until the
 // leader confirms again that the logs match.
-func (r *Replica) Doubt() {
+func (r *Replica) ClearMatched() {
 	if r.followerState != nil {
 		r.followerState.matched = false
 	}
 }
 
-// Forget makes a follower report its progress again, as it must after its broker epoch has changed or its
+// ResendProgress makes a follower report its progress again, as it must after its broker epoch has changed or its
 // log was repaired.
-func (r *Replica) Forget() {
+func (r *Replica) ResendProgress() {
 	if r.followerState != nil {
-		r.followerState.reported, r.followerState.resendAt = nothingReported, clock.Never
+		r.followerState.reportedOffset, r.followerState.resendAt = nothingReported, clock.Never
 	}
 }

@@ -25,7 +25,7 @@ type Member struct {
 }
 
 // Proposal is an ISR change that the leader sends to the controller in an AlterPartition
-// request. The caller reports the outcome with Decided.
+// request. The caller reports the outcome with HandleProposalOutcome.
 //
 // Source: KIP-497.
 type Proposal struct {
@@ -34,17 +34,17 @@ type Proposal struct {
 	ISR         []Member                // in assignment order
 }
 
-// Decision is the outcome of a Proposal.
-type Decision uint8
+// ProposalOutcome is the outcome of a Proposal.
+type ProposalOutcome uint8
 
 const (
-	// Refused means that the controller rejected the proposal and changed nothing.
-	Refused Decision = iota
-	// Outdated means that the controller has a newer partition state, which will arrive with the metadata.
+	// ProposalRejected means that the controller rejected the proposal and changed nothing.
+	ProposalRejected ProposalOutcome = iota
+	// ProposalSuperseded means that the controller has a newer partition state, which will arrive with the metadata.
 	// That state may be the proposed one, so this is also the outcome of an accepted proposal.
-	Outdated
-	// Unanswered means that no response arrived. The proposal may have been accepted.
-	Unanswered
+	ProposalSuperseded
+	// ProposalUnanswered means that no response arrived. The proposal may have been accepted.
+	ProposalUnanswered
 )
 
 // maybeProposeISR proposes an ISR without the followers that have lagged for too long and
@@ -60,43 +60,52 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 	}
 	// If an earlier proposal may have been accepted, propose even an unchanged ISR. Any accepted proposal
 	// raises the partition epoch, which ends the uncertainty.
-	change := ls.outcomeUnknown
+	needsProposal := ls.outcomeUnknown
 	for i := range ls.followers {
 		f := &ls.followers[i]
-		change = change || f.inSync && r.shouldRemove(f, n, now) || !f.inSync && r.canJoin(f, n, now)
+		needsProposal = needsProposal || r.belongsInISR(f, n, now) != f.inSync
 	}
-	if !change {
+	if !needsProposal {
 		return
 	}
-	p := &Proposal{LeaderEpoch: r.epoch, Epoch: r.partitionEpoch, ISR: make([]Member, 0, len(ls.followers)+1)}
+
+	proposal := &Proposal{LeaderEpoch: r.leaderEpoch, Epoch: r.partitionEpoch, ISR: make([]Member, 0, len(ls.followers)+1)}
 	// The ISR is listed in assignment order. followers omits the leader, which goes before the first follower
 	// whose position in the assignment exceeds its index in followers.
 	self := Member{n.Self, n.Epoch}
-	placed := false
+	selfAdded := false
 	for i := range ls.followers {
 		f := &ls.followers[i]
-		if !placed && int(f.position) > i {
-			p.ISR, placed = append(p.ISR, self), true
+		if !selfAdded && int(f.assignmentIndex) > i {
+			proposal.ISR = append(proposal.ISR, self)
+			selfAdded = true
 		}
-		// Leave out the members that are being removed, and the others that cannot join.
-		if f.inSync && r.shouldRemove(f, n, now) || !f.inSync && !r.canJoin(f, n, now) {
+		if !r.belongsInISR(f, n, now) {
 			continue
 		}
 		f.proposedAdd = f.proposedAdd || !f.inSync // the high watermark waits for it from now on
-		p.ISR = append(p.ISR, Member{f.node, r.brokerEpochOf(f, n)})
+		proposal.ISR = append(proposal.ISR, Member{f.node, r.brokerEpochOf(f, n)})
 	}
-	if !placed {
-		p.ISR = append(p.ISR, self)
+	if !selfAdded {
+		proposal.ISR = append(proposal.ISR, self)
 	}
 	ls.proposalInFlight = true
-	out.Propose = p
+	out.Propose = proposal
+}
+
+// belongsInISR reports whether a proposal made now should include the follower.
+func (r *Replica) belongsInISR(f *followerProgress, n *Node, now clock.Instant) bool {
+	if f.inSync {
+		return !r.shouldRemove(f, n, now)
+	}
+	return r.canJoin(f, n, now)
 }
 
 // brokerEpochOf returns the broker epoch to propose for a follower: that of its last
 // report, or that of its registration if it has not reported.
 func (r *Replica) brokerEpochOf(f *followerProgress, n *Node) metadata.BrokerEpoch {
-	if f.epoch != noBrokerEpoch {
-		return f.epoch
+	if f.brokerEpoch != noBrokerEpoch {
+		return f.brokerEpoch
 	}
 	b, _ := n.broker(f.node)
 	return b.Epoch
@@ -110,13 +119,16 @@ func (r *Replica) shouldRemove(f *followerProgress, n *Node, now clock.Instant) 
 
 // removeAt returns the time from which a follower that stays behind may be removed from the ISR. That is
 // MaxLag after it was last caught up or this replica became leader, whichever is later. For a follower with a
-// corrupt log (lost) or a full disk, MaxLag does not apply. None is removed within electionGrace of the
+// corrupt log or a full disk, MaxLag does not apply. None is removed within electionGrace of the
 // election, while the former leader may still serve reads under its lease.
 func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
-	if f.lost || r.leaderState.excludedForFullDisk(f, n) {
-		return r.leaderState.since.Add(electionGrace)
+	ls := r.leaderState
+	graceEnd := ls.electedAt.Add(electionGrace)
+	if f.corrupt || ls.excludedForFullDisk(f, n) {
+		return graceEnd
 	}
-	return max(max(f.caughtUpAt, r.leaderState.since).Add(n.MaxLag), r.leaderState.since.Add(electionGrace))
+	lagLimit := max(f.caughtUpAt, ls.electedAt).Add(n.MaxLag)
+	return max(lagLimit, graceEnd)
 }
 
 // canJoin reports whether a follower outside the ISR may be added. Its broker must be active and not be
@@ -133,20 +145,22 @@ func (r *Replica) canJoin(f *followerProgress, n *Node, now clock.Instant) bool 
 	if r.leaderState.excludedForFullDisk(f, n) {
 		return false
 	}
-	return !f.removedFromISR && f.logStart >= r.logStart && f.durable >= r.highWatermark && f.durable >= r.epochStartOffset && n.active(f.node, f.epoch) &&
-		(f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag))
+	hasCommitted := f.durable >= r.highWatermark && f.durable >= r.epochStartOffset
+	recentlyCaughtUp := f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag)
+	reachedLogStart := f.logStart >= r.logStart
+	return hasCommitted && recentlyCaughtUp && !f.removedFromISR && reachedLogStart && n.isActive(f.node, f.brokerEpoch)
 }
 
-// Decided reports the outcome of a proposal. It never changes the ISR: an accepted proposal takes effect when
-// the new partition state arrives, through Assigned. Only the epochs of p are used.
-func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, out *Out) {
+// HandleProposalOutcome reports the outcome of a proposal. It never changes the ISR: an accepted proposal
+// takes effect when the new partition state arrives, through Assigned. Only the epochs of proposal are used.
+func (r *Replica) HandleProposalOutcome(proposal *Proposal, outcome ProposalOutcome, n *Node, now clock.Instant, out *Out) {
 	ls := r.leaderState
-	if ls == nil || !ls.proposalInFlight || p.LeaderEpoch != r.epoch || p.Epoch != r.partitionEpoch {
+	if ls == nil || !ls.proposalInFlight || proposal.LeaderEpoch != r.leaderEpoch || proposal.Epoch != r.partitionEpoch {
 		return // newer metadata has superseded the proposal
 	}
 	ls.proposalInFlight = false
-	switch d {
-	case Refused:
+	switch outcome {
+	case ProposalRejected:
 		// The followers that this proposal added no longer hold back the high watermark, unless an earlier
 		// proposal has an unknown outcome and may still add them. In that case the leader proposes again, if
 		// only the current ISR, to raise the partition epoch.
@@ -155,18 +169,20 @@ func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, o
 			ls.followers[i].proposedAdd = ls.followers[i].proposedAdd && ls.outcomeUnknown
 		}
 		ls.retryAt = now.Add(n.Retry)
-	case Outdated: // wait longer, since the newer state should arrive and make a retry needless
-		ls.outcomeUnknown, ls.retryAt = true, now.Add(4*n.Retry)
-	case Unanswered:
+	case ProposalSuperseded: // wait longer, since the newer state should arrive and make a retry needless
+		ls.outcomeUnknown = true
+		ls.retryAt = now.Add(4 * n.Retry)
+	case ProposalUnanswered:
 		assert.Reached("replica: no response to an ISR change")
-		ls.outcomeUnknown, ls.retryAt = true, now.Add(n.Retry)
+		ls.outcomeUnknown = true
+		ls.retryAt = now.Add(n.Retry)
 	}
 	r.isrChanged(n, now, out)
-	r.check()
+	r.checkInvariants()
 }
 
-// leaderReviewAt returns when the leader's next timer is due, or clock.Never.
-func (r *Replica) leaderReviewAt(n *Node) clock.Instant {
+// leaderNextWake returns when the leader's next timer is due, or clock.Never.
+func (r *Replica) leaderNextWake(n *Node) clock.Instant {
 	ls := r.leaderState
 	if ls == nil || r.truncating {
 		return clock.Never
@@ -178,9 +194,9 @@ func (r *Replica) leaderReviewAt(n *Node) clock.Instant {
 		if f.inSync && (f.durable < r.synced || ls.excludedForFullDisk(f, n)) && !ls.proposalInFlight {
 			at = min(at, max(r.removeAt(f, n), ls.retryAt))
 		}
-		// A follower outside the ISR holds back the high watermark while it keeps up (holdsHW), so that it
+		// A follower outside the ISR holds back the high watermark while it keeps up (holdsBackHW), so that it
 		// can reach it and join. That ends once it has lagged for MaxLag.
-		if f.holdsHW && !f.inSync && f.durable < r.synced {
+		if f.holdsBackHW && !f.inSync && f.durable < r.synced {
 			at = min(at, f.caughtUpAt.Add(n.MaxLag))
 		}
 		// A follower can be added as soon as the backoff after a failed proposal ends.

@@ -18,7 +18,7 @@ import (
 //   - The members of the maximal ISR (KIP-497). That is the ISR in the metadata, plus the followers that a
 //     proposal adds if the controller may have accepted it. A proposal is the leader's request to change the
 //     ISR; see isr.go.
-//   - The followers outside the ISR that keep up with the leader (holdsHW). A follower must reach the high
+//   - The followers outside the ISR that keep up with the leader (holdsBackHW). A follower must reach the high
 //     watermark to join the ISR, and under steady load it never would unless the high watermark waited for
 //     it.
 
@@ -46,8 +46,8 @@ type Broker struct {
 	DiskFull bool
 }
 
-// active reports whether a broker is active and registered with the given epoch.
-func (n *Node) active(id metadata.NodeID, epoch metadata.BrokerEpoch) bool {
+// isActive reports whether a broker is active and registered with the given epoch.
+func (n *Node) isActive(id metadata.NodeID, epoch metadata.BrokerEpoch) bool {
 	b, ok := n.broker(id)
 	return ok && b.Active && b.Epoch == epoch
 }
@@ -68,8 +68,8 @@ const electionGrace = 550 * time.Millisecond
 
 // leaderState is the state of a leader that has followers, in one leader epoch.
 type leaderState struct {
-	// since is when this replica became leader in the epoch.
-	since clock.Instant
+	// electedAt is when this replica became leader in the epoch.
+	electedAt clock.Instant
 	// followers are all other replicas, in assignment order.
 	followers []followerProgress
 	// isrSize is the size of the ISR in the metadata: the leader plus the followers with
@@ -91,8 +91,8 @@ type leaderState struct {
 // followerProgress is the leader's view of one follower.
 type followerProgress struct {
 	node metadata.NodeID
-	// position is the follower's index in the assignment, which includes the leader.
-	position int16
+	// assignmentIndex is the follower's index in the assignment, which includes the leader.
+	assignmentIndex int16
 	// inSync is true if the metadata has the follower in the ISR.
 	inSync bool
 	// inELR is true if it is an eligible leader replica (KIP-966).
@@ -102,16 +102,16 @@ type followerProgress struct {
 	// removedFromISR is true if the controller has removed it from the ISR and it has not
 	// reported since. It may be dead, which the controller learns first.
 	removedFromISR bool
-	// holdsHW is true if the follower keeps up, so that the high watermark waits for it even while it is
+	// holdsBackHW is true if the follower keeps up, so that the high watermark waits for it even while it is
 	// outside the ISR.
-	holdsHW bool
+	holdsBackHW bool
 
-	// epoch is the broker epoch of the follower's last report in this leader epoch, or
+	// brokerEpoch is the broker epoch of the follower's last report in this leader epoch, or
 	// noBrokerEpoch. The fields below describe only that process, because a restart may
 	// lose records.
-	epoch metadata.BrokerEpoch
-	// lost is true if its log is corrupt, so that it counts as having no records.
-	lost bool
+	brokerEpoch metadata.BrokerEpoch
+	// corrupt is true if its log is corrupt, so that it counts as having no records.
+	corrupt bool
 	// durable is the follower's synced offset: its log is on disk and matches the leader's up to there. It is
 	// -1 if unknown, and at most Replica.visible, the offset below which followers may fetch.
 	durable record.Offset
@@ -126,42 +126,45 @@ type followerProgress struct {
 	syncedAtReport record.Offset
 }
 
-func newLeaderState(now clock.Instant) *leaderState { return &leaderState{since: now} }
+func newLeaderState(now clock.Instant) *leaderState { return &leaderState{electedAt: now} }
 
 const (
 	noBrokerEpoch metadata.BrokerEpoch = -1       // the follower has not reported; below every real epoch
-	longAgo       clock.Instant        = -1 << 62 // caughtUpAt of a follower that has not caught up yet
+	neverCaughtUp clock.Instant        = -1 << 62 // caughtUpAt of a follower that has not caught up yet
 )
 
-// updateLeaderState applies t, the partition's new state in the metadata, on the leader. It rebuilds the list
-// of followers from the assignment, and keeps the progress of those that were already in it.
-func (r *Replica) updateLeaderState(t *Term, n *Node, now clock.Instant, out *Out) {
+// updateLeaderState applies state, the partition's new state in the metadata, on the leader. It rebuilds the
+// list of followers from the assignment, and keeps the progress of those that were already in it.
+func (r *Replica) updateLeaderState(state *PartitionState, n *Node, now clock.Instant, out *Out) {
 	if r.leaderState == nil {
 		r.leaderState = newLeaderState(now)
 	}
 	ls := r.leaderState
-	followers := make([]followerProgress, 0, len(t.Replicas))
-	for i, id := range t.Replicas {
+	followers := make([]followerProgress, 0, len(state.Replicas))
+	for i, id := range state.Replicas {
 		if id == n.Self {
 			continue
 		}
 		f, ok := ls.follower(id)
 		if !ok {
-			f = &followerProgress{node: id, epoch: noBrokerEpoch, durable: -1, syncedAtReport: -1, caughtUpAt: longAgo}
+			f = &followerProgress{node: id, brokerEpoch: noBrokerEpoch, durable: -1, syncedAtReport: -1, caughtUpAt: neverCaughtUp}
 		}
-		f.position = int16(i)
-		member := slices.Contains(t.ISR, id)
-		if member && !f.inSync && f.durable < 0 {
+		f.assignmentIndex = int16(i)
+		inISR := slices.Contains(state.ISR, id)
+		if inISR && !f.inSync && f.durable < 0 {
 			f.caughtUpAt = now // allow MaxLag for its first report
 		}
 		// f.inSync still has the previous state here, so this detects a removal. removedFromISR stays set
 		// until the follower reports or is back in the ISR.
-		f.removedFromISR = !member && (f.removedFromISR || f.inSync)
-		f.inSync, f.inELR, f.proposedAdd = member, slices.Contains(t.ELR, id), false
-		f.holdsHW = f.holdsHW && !f.removedFromISR && n.active(id, f.epoch)
+		f.removedFromISR = !inISR && (f.removedFromISR || f.inSync)
+		f.inSync = inISR
+		f.inELR = slices.Contains(state.ELR, id)
+		f.proposedAdd = false
+		f.holdsBackHW = f.holdsBackHW && !f.removedFromISR && n.isActive(id, f.brokerEpoch)
 		followers = append(followers, *f)
 	}
-	ls.followers, ls.isrSize, ls.minISR = followers, len(t.ISR), t.MinISR
+	ls.followers = followers
+	ls.isrSize, ls.minISR = len(state.ISR), state.MinISR
 	// The new partition epoch settles all earlier proposals: the controller rejects any that it has not
 	// applied yet.
 	ls.proposalInFlight, ls.outcomeUnknown, ls.retryAt = false, false, 0
@@ -225,7 +228,7 @@ func (ls *leaderState) highWatermark(synced, highWatermark record.Offset) record
 	}
 	end := synced
 	for i := range ls.followers {
-		if f := &ls.followers[i]; f.inSync || f.proposedAdd || f.holdsHW {
+		if f := &ls.followers[i]; f.inSync || f.proposedAdd || f.holdsBackHW {
 			end = min(end, f.durable)
 		}
 	}
@@ -251,69 +254,93 @@ type Report struct {
 	LogStart    record.Offset
 }
 
-// Reported handles a follower's progress report and returns whether it was accepted. It
+// HandleProgress handles a follower's progress report and returns whether it was accepted. It
 // ignores a report with a stale broker epoch or another leader epoch, because the
 // follower's log may have been truncated since (KIP-903, KIP-320).
-func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool {
+func (r *Replica) HandleProgress(report Report, n *Node, now clock.Instant, out *Out) bool {
+	if !r.IsActiveLeader() || r.leaderState == nil || report.LeaderEpoch != r.leaderEpoch {
+		return false
+	}
 	// A follower can have fetched only the records below r.visible, so a higher offset is invalid.
-	if !r.Leads() || r.leaderState == nil || p.LeaderEpoch != r.epoch || p.Durable < 0 || p.Durable > r.visible {
+	if report.Durable < 0 || report.Durable > r.visible {
 		return false
 	}
-	f, ok := r.leaderState.follower(p.Node)
-	// The report is stale if this leader or the metadata already knows a later process of the broker.
-	if b, known := n.broker(p.Node); !ok || p.BrokerEpoch < f.epoch || known && p.BrokerEpoch < b.Epoch {
+	f, ok := r.leaderState.follower(report.Node)
+	if !ok || f.isStaleEpoch(report.BrokerEpoch, n) {
 		return false
 	}
+
 	// On the first report of a process, forget the progress of its predecessor.
-	if p.BrokerEpoch > f.epoch {
-		f.epoch, f.durable, f.holdsHW, f.lost, f.syncedAtReport, f.logStart = p.BrokerEpoch, -1, false, false, -1, 0
+	if report.BrokerEpoch > f.brokerEpoch {
+		f.resetProgress(report.BrokerEpoch)
 		if !f.inSync {
-			f.caughtUpAt = longAgo
+			f.caughtUpAt = neverCaughtUp
 		}
 	}
-	if p.Durable > r.synced {
+	if report.Durable > r.synced {
 		assert.Reached("replica: follower synced ahead of its leader")
 	}
-	f.lost, f.removedFromISR = false, false
+	f.corrupt, f.removedFromISR = false, false
+
 	// As in Kafka, a follower keeps up if it has all that the leader has synced now, or all that the leader
 	// had synced at the previous report. In the second case it counts as caught up at the time of that
 	// report.
 	keepsUp := true
 	switch {
-	case p.Durable >= r.synced:
+	case report.Durable >= r.synced:
 		f.caughtUpAt = now
-	case f.syncedAtReport >= 0 && p.Durable >= f.syncedAtReport:
+	case f.syncedAtReport >= 0 && report.Durable >= f.syncedAtReport:
 		f.caughtUpAt = max(f.caughtUpAt, f.reportAt)
 	default:
 		keepsUp = false
 	}
-	f.durable, f.reportAt, f.syncedAtReport, f.logStart = max(f.durable, p.Durable), now, r.synced, p.LogStart
+	f.durable = max(f.durable, report.Durable)
+	f.logStart = report.LogStart
+	f.reportAt, f.syncedAtReport = now, r.synced
+
 	// A follower starts to hold back the high watermark when it keeps up. It stops when it has not been
 	// caught up for MaxLag, or cannot join the ISR because its broker is inactive or its disk is full.
-	f.holdsHW = n.active(f.node, f.epoch) && (keepsUp || f.holdsHW && now < f.caughtUpAt.Add(n.MaxLag))
-	f.holdsHW = f.holdsHW && !n.diskFull(f.node)
+	stillHolds := f.holdsBackHW && now < f.caughtUpAt.Add(n.MaxLag)
+	f.holdsBackHW = (keepsUp || stillHolds) && n.isActive(f.node, f.brokerEpoch) && !n.diskFull(f.node)
+
 	r.advanceHighWatermark(out)
 	r.maybeProposeISR(n, now, out)
-	r.check()
+	r.checkInvariants()
 	return true
 }
 
-// Lost handles a follower's report that its log is corrupt, and proposes its removal from the ISR. It returns
+// isStaleEpoch reports whether this leader or the metadata knows a later broker epoch of the follower.
+func (f *followerProgress) isStaleEpoch(epoch metadata.BrokerEpoch, n *Node) bool {
+	b, registered := n.broker(f.node)
+	return epoch < f.brokerEpoch || (registered && epoch < b.Epoch)
+}
+
+// resetProgress discards what the follower has reported, and sets its broker epoch.
+func (f *followerProgress) resetProgress(epoch metadata.BrokerEpoch) {
+	f.brokerEpoch = epoch
+	f.durable, f.syncedAtReport = -1, -1
+	f.logStart = 0
+	f.holdsBackHW = false
+}
+
+// HandleCorruptFollower handles a follower's report that its log is corrupt, and proposes its removal from the ISR. It returns
 // whether the follower may discard the log: it is in neither the ISR nor the ELR, and no proposal of this
-// leader can still add it. node must be a follower of this leader (see Knows).
-func (r *Replica) Lost(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
+// leader can still add it. node must be a follower of this leader (see IsCurrentFollower).
+func (r *Replica) HandleCorruptFollower(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
 	f, ok := r.leaderState.follower(node)
 	assert.That(ok, "replica: lost log reported by a node that is not a follower")
-	f.epoch, f.durable, f.lost, f.holdsHW, f.syncedAtReport, f.caughtUpAt, f.logStart = brokerEpoch, -1, true, false, -1, longAgo, 0
+	f.resetProgress(brokerEpoch)
+	f.corrupt = true
+	f.caughtUpAt = neverCaughtUp
 	r.maybeProposeISR(n, now, out)
-	r.check()
+	r.checkInvariants()
 	return !f.inSync && !f.proposedAdd && !f.inELR
 }
 
-// Review runs the timers that are due, and acts on changes of Node.Brokers. On a follower it ends an expired
+// Wake runs the timers that are due, and acts on changes of Node.Brokers. On a follower it ends an expired
 // pause in fetching, and reports whether it did. On a leader it ends the backoff between ISR proposals, and
 // reevaluates the high watermark and the ISR.
-func (r *Replica) Review(n *Node, now clock.Instant, out *Out) (resumed bool) {
+func (r *Replica) Wake(n *Node, now clock.Instant, out *Out) (resumed bool) {
 	if f := r.followerState; f != nil && f.pausedUntil > 0 && now >= f.pausedUntil {
 		f.pausedUntil, resumed = 0, true
 	}
@@ -327,21 +354,22 @@ func (r *Replica) Review(n *Node, now clock.Instant, out *Out) (resumed bool) {
 	// behind and has not been caught up for MaxLag.
 	for i := range r.leaderState.followers {
 		f := &r.leaderState.followers[i]
-		f.holdsHW = f.holdsHW && !n.diskFull(f.node) && n.active(f.node, f.epoch) && (f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag))
+		recentlyCaughtUp := f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag)
+		f.holdsBackHW = f.holdsBackHW && !n.diskFull(f.node) && n.isActive(f.node, f.brokerEpoch) && recentlyCaughtUp
 	}
 	r.advanceHighWatermark(out)
 	r.maybeProposeISR(n, now, out)
-	r.check()
+	r.checkInvariants()
 	return resumed
 }
 
-// Short reports whether the replica leads a partition with a replica outside the ISR.
-func (r *Replica) Short() bool {
+// UnderReplicated reports whether the replica leads a partition with a replica outside the ISR.
+func (r *Replica) UnderReplicated() bool {
 	return r.leaderState != nil && r.leaderState.isrSize <= len(r.leaderState.followers)
 }
 
-// Lag is the leader's view of one follower's progress.
-type Lag struct {
+// FollowerStatus is the leader's view of one follower's progress.
+type FollowerStatus struct {
 	Node     metadata.NodeID
 	InSync   bool
 	MayLead  bool          // it is in the maximal ISR or in the ELR
@@ -349,26 +377,26 @@ type Lag struct {
 	LogStart record.Offset // a lower bound of its log start offset
 }
 
-// Lags calls f for each follower. It does nothing unless the replica is the leader.
-func (r *Replica) Lags(f func(Lag)) {
+// EachFollower calls visit for each follower. It does nothing unless the replica is the leader.
+func (r *Replica) EachFollower(visit func(FollowerStatus)) {
 	if r.leaderState == nil {
 		return
 	}
 	for i := range r.leaderState.followers {
-		l := &r.leaderState.followers[i]
-		f(Lag{l.node, l.inSync, l.inSync || l.proposedAdd || l.inELR, l.durable, l.logStart})
+		f := &r.leaderState.followers[i]
+		mayLead := f.inSync || f.proposedAdd || f.inELR
+		visit(FollowerStatus{Node: f.node, InSync: f.inSync, MayLead: mayLead, Durable: f.durable, LogStart: f.logStart})
 	}
 }
 
-// Knows reports whether node is a follower of this leader and epoch is not a stale broker
+// IsCurrentFollower reports whether node is a follower of this leader and epoch is not a stale broker
 // epoch of that node.
-func (r *Replica) Knows(node metadata.NodeID, epoch metadata.BrokerEpoch, n *Node) bool {
+func (r *Replica) IsCurrentFollower(node metadata.NodeID, epoch metadata.BrokerEpoch, n *Node) bool {
 	if r.leaderState == nil {
 		return false
 	}
 	f, ok := r.leaderState.follower(node)
-	b, known := n.broker(node)
-	return ok && epoch >= f.epoch && !(known && epoch < b.Epoch)
+	return ok && !f.isStaleEpoch(epoch, n)
 }
 
 func (r *Replica) checkLeaderState() {

@@ -8,11 +8,11 @@ import (
 // Empty reports whether the log has no records, counting in-flight appends.
 func (r *Replica) Empty() bool { return r.logStart == r.logEnd }
 
-// Raised tells the replica that the disk has deleted the records below start, which becomes the log start
+// LogStartAdvanced tells the replica that the disk has deleted the records below start, which becomes the log start
 // offset. It takes ownership of epochs, the leader epoch cache on disk after the deletion. It does nothing
 // and returns false if the log start offset is already that high, or if a truncation is in flight, whose
 // result will carry the log start offset.
-func (r *Replica) Raised(start record.Offset, epochs []EpochStart) bool {
+func (r *Replica) LogStartAdvanced(start record.Offset, epochs []EpochStart) bool {
 	if start <= r.logStart || r.truncating {
 		return false
 	}
@@ -26,6 +26,6 @@ func (r *Replica) Raised(start record.Offset, epochs []EpochStart) bool {
 		}
 	}
 	r.epochs = epochs
-	r.check()
+	r.checkInvariants()
 	return true
 }

@@ -100,7 +100,7 @@ type (
 	discardAllowed struct{ epoch record.LeaderEpoch } // the leader allows the follower to discard its log
 	decided        struct {
 		Proposal
-		Decision
+		ProposalOutcome
 	}
 )
 
@@ -228,10 +228,10 @@ func (w *world) apply(s *modelNode) {
 	s.known++
 	s.node.Brokers, s.node.Epoch = st.brokers, st.broker(s.node.Self).Epoch
 	var out Out
-	s.r.Review(&s.node, w.now, &out)
+	s.r.Wake(&s.node, w.now, &out)
 	w.act(s, &out)
 	out = Out{}
-	s.r.Assigned(&Term{
+	s.r.Assigned(&PartitionState{
 		Leader: st.leader, LeaderEpoch: st.epoch, Epoch: st.version, Replicas: everyone, ISR: st.isr, ELR: st.elr, MinISR: w.min,
 	}, &s.node, w.now, &out)
 	w.act(s, &out)
@@ -269,7 +269,7 @@ func (w *world) commit(s *modelNode) {
 			if string(w.committed[i]) != string(b) {
 				w.t.Fatalf("node %d has another record at %d than was committed", s.node.Self, i)
 			}
-		case !s.r.Leads():
+		case !s.r.IsActiveLeader():
 			w.t.Fatalf("follower %d takes %d for committed, which no leader did", s.node.Self, i)
 		default:
 			w.committed = append(w.committed, b)
@@ -288,7 +288,7 @@ func (w *world) Produce(t *rapid.T) {
 	w.t = t
 	for _, id := range everyone {
 		s := w.sites[id]
-		if s.r == nil || !s.r.Leads() || s.r.UnderMinISR() || s.corrupt {
+		if s.r == nil || !s.r.IsActiveLeader() || s.r.UnderMinISR() || s.corrupt {
 			continue
 		}
 		w.unique++
@@ -299,7 +299,7 @@ func (w *world) Produce(t *rapid.T) {
 		if _, err := s.r.Produce(b, all, Ticket(w.unique)); err != nil {
 			w.t.Fatal(err)
 		}
-		s.jobs = append(s.jobs, task{batches: []record.Batch{b}, early: s.r.Followed()})
+		s.jobs = append(s.jobs, task{batches: []record.Batch{b}, early: s.r.HasFollowers()})
 	}
 }
 
@@ -325,7 +325,7 @@ func (w *world) tell(s *modelNode) {
 	j := s.jobs[s.cache-s.unreported]
 	s.unreported--
 	if j.early {
-		s.r.Show(j.batches[len(j.batches)-1].NextOffset())
+		s.r.MakeVisible(j.batches[len(j.batches)-1].NextOffset())
 	}
 }
 
@@ -379,9 +379,9 @@ func (w *world) seeDone(s *modelNode) {
 		s.corrupt = s.corrupt && j.end > 0
 		s.r.Truncated(0, j.end, epochs, &out)
 	case j.refused:
-		s.r.Rejected(errFull, w.now.Add(time.Millisecond), &out)
+		s.r.AppendFailed(errFull, w.now.Add(time.Millisecond), &out)
 	default:
-		s.r.Written(w.now, &out)
+		s.r.AppendSynced(w.now, &out)
 	}
 	w.act(s, &out)
 }
@@ -434,20 +434,20 @@ func (w *world) deliver(i int) {
 	case fetchResponse:
 		w.answered(s, p.from, m, &out)
 	case lost:
-		if !s.corrupt && s.r.CheckLeader(m.epoch) == nil && s.r.Knows(p.from, m.process, &s.node) && s.r.Lost(p.from, m.process, &s.node, w.now, &out) {
+		if !s.corrupt && s.r.CheckLeader(m.epoch) == nil && s.r.IsCurrentFollower(p.from, m.process, &s.node) && s.r.HandleCorruptFollower(p.from, m.process, &s.node, w.now, &out) {
 			w.net = append(w.net, packet{p.from, p.to, discardAllowed{m.epoch}})
 		}
 	case discardAllowed:
 		st := &w.history[max(0, s.known-1)]
 		counted := slices.Contains(st.isr, p.to) || slices.Contains(st.elr, p.to)
-		if s.corrupt && !counted && s.r.Fetches(p.from, m.epoch) {
+		if s.corrupt && !counted && s.r.FetchesFrom(p.from, m.epoch) {
 			s.r.Reset()
 			s.jobs = append(s.jobs, task{cut: true})
 		}
 	case Report:
-		s.r.Reported(m, &s.node, w.now, &out)
+		s.r.HandleProgress(m, &s.node, w.now, &out)
 	case decided:
-		s.r.Decided(&m.Proposal, m.Decision, &s.node, w.now, &out)
+		s.r.HandleProposalOutcome(&m.Proposal, m.ProposalOutcome, &s.node, w.now, &out)
 	}
 	w.act(s, &out)
 }
@@ -457,17 +457,17 @@ func (w *world) judge(s *modelNode, from metadata.NodeID, m fetchRequest) {
 	if s.r.CheckLeader(m.epoch) != nil || s.corrupt {
 		return
 	}
-	j, at := s.r.Judge(m.offset, m.last)
-	a := fetchResponse{fetchRequest: m, highWatermark: s.r.HighWatermark(), diverges: j == Diverges, at: at}
-	if j == Unsure {
+	j, at := s.r.CheckDivergence(m.offset, m.last)
+	a := fetchResponse{fetchRequest: m, highWatermark: s.r.HighWatermark(), diverges: j == LogDiverges, at: at}
+	if j == LogMatchUnknown {
 		return
 	}
-	if j == Agrees {
+	if j == LogMatches {
 		most := record.Offset(3)
 		if !w.healing {
 			most = record.Offset(rapid.IntRange(0, 3).Draw(w.t, "batches"))
 		}
-		end := min(s.r.Shown(), m.offset+most)
+		end := min(s.r.VisibleEnd(), m.offset+most)
 		for _, b := range s.log()[min(m.offset, end):end] {
 			a.batches = append(a.batches, slices.Clone(b))
 		}
@@ -477,7 +477,7 @@ func (w *world) judge(s *modelNode, from metadata.NodeID, m fetchRequest) {
 
 // answered handles a fetch response, if it matches the follower's current position.
 func (w *world) answered(s *modelNode, from metadata.NodeID, a fetchResponse, out *Out) {
-	if !s.r.Fetches(from, a.epoch) || s.corrupt {
+	if !s.r.FetchesFrom(from, a.epoch) || s.corrupt {
 		return
 	}
 	if p := s.r.Position(w.now); p.Offset != a.offset || p.Last != a.last {
@@ -491,9 +491,9 @@ func (w *world) answered(s *modelNode, from metadata.NodeID, a fetchResponse, ou
 		s.jobs = append(s.jobs, task{cut: true, end: end})
 		return
 	}
-	s.r.Agreed(a.highWatermark, out)
+	s.r.MarkMatched(a.highWatermark, out)
 	if len(a.batches) > 0 {
-		if err := s.r.Extend(a.batches); err != nil {
+		if err := s.r.AppendFetched(a.batches); err != nil {
 			w.t.Fatal(err)
 		}
 		s.jobs = append(s.jobs, task{batches: a.batches})
@@ -503,14 +503,14 @@ func (w *world) answered(s *modelNode, from metadata.NodeID, a fetchResponse, ou
 // decide is the controller's handling of a proposal.
 func (w *world) decide(from metadata.NodeID, p Proposal) {
 	st := w.controller()
-	d := Outdated
+	d := ProposalSuperseded
 	switch {
 	case p.LeaderEpoch != st.epoch || p.Epoch != st.version || from != st.leader:
 	case slices.ContainsFunc(p.ISR, func(m Member) bool {
 		b := st.broker(m.Node)
 		return !b.Active || b.Epoch != m.Epoch
 	}):
-		d = Refused
+		d = ProposalRejected
 	default:
 		w.change(func(st *state) {
 			old := st.isr
@@ -530,7 +530,7 @@ func (w *world) decide(from metadata.NodeID, p Proposal) {
 	}
 	w.net = append(w.net, packet{from, 0, decided{p, d}})
 	if !w.healing && w.odds(4) { // the response is lost, and the leader times out
-		w.net[len(w.net)-1].what = decided{p, Unanswered}
+		w.net[len(w.net)-1].what = decided{p, ProposalUnanswered}
 	}
 }
 
@@ -546,7 +546,7 @@ func (w *world) Lose(t *rapid.T) {
 		w.net = slices.Delete(w.net, i, i+1)
 	}
 	if q, ok := p.what.(Proposal); ok {
-		w.net = append(w.net, packet{p.from, 0, decided{q, Unanswered}})
+		w.net = append(w.net, packet{p.from, 0, decided{q, ProposalUnanswered}})
 	}
 }
 
@@ -581,7 +581,7 @@ func (w *world) Rot(t *rapid.T) {
 		t.Skip("not now")
 	}
 	s.corrupt, w.corrupted = true, true
-	s.r.Doubt()
+	s.r.ClearMatched()
 }
 
 // hasOtherIntactReplica reports whether the controller may elect a node other than s
@@ -693,11 +693,11 @@ func (w *world) Pass(t *rapid.T) {
 func (w *world) pass(d time.Duration) {
 	w.now = w.now.Add(d)
 	for _, id := range everyone {
-		if s := w.sites[id]; s.r != nil && s.r.ReviewAt(&s.node) <= w.now {
+		if s := w.sites[id]; s.r != nil && s.r.NextWake(&s.node) <= w.now {
 			var out Out
-			s.r.Review(&s.node, w.now, &out)
+			s.r.Wake(&s.node, w.now, &out)
 			w.act(s, &out)
-			if at := s.r.ReviewAt(&s.node); at <= w.now {
+			if at := s.r.NextWake(&s.node); at <= w.now {
 				w.t.Fatalf("node %d was reviewed at %d, and is to be again at %d", id, w.now, at)
 			}
 		}
@@ -730,7 +730,7 @@ func (w *world) Check(t *rapid.T) {
 			}
 			w.leaders[s.r.Epoch()] = n
 		}
-		if s.r.Leads() && s.r.Settled() && !s.corrupt && w.now < s.lease && s.r.HighWatermark() < w.acked {
+		if s.r.IsActiveLeader() && s.r.HighWatermarkCurrent() && !s.corrupt && w.now < s.lease && s.r.HighWatermark() < w.acked {
 			t.Fatalf("node %d tells consumers that the log ends at %d, acknowledged was %d", n, s.r.HighWatermark(), w.acked)
 		}
 	}
@@ -785,7 +785,7 @@ func (w *world) heal(t *rapid.T) {
 		for _, p := range everyone { // report lost proposals as unanswered
 			s := w.sites[p]
 			if s.r != nil && s.r.leaderState != nil && s.r.leaderState.proposalInFlight {
-				w.net = append(w.net, packet{p, 0, decided{Proposal{LeaderEpoch: s.r.epoch, Epoch: s.r.partitionEpoch}, Unanswered}})
+				w.net = append(w.net, packet{p, 0, decided{Proposal{LeaderEpoch: s.r.leaderEpoch, Epoch: s.r.partitionEpoch}, ProposalUnanswered}})
 			}
 		}
 	}
@@ -817,7 +817,7 @@ func (w *world) heal(t *rapid.T) {
 	}
 	for _, id := range everyone {
 		r := w.sites[id].r
-		if leader := w.sites[st.leader].r; r.HighWatermark() != leader.LogEnd() || r.OnDisk() != leader.LogEnd() || !r.Settled() {
+		if leader := w.sites[st.leader].r; r.HighWatermark() != leader.LogEnd() || r.OnDisk() != leader.LogEnd() || !r.HighWatermarkCurrent() {
 			t.Fatalf("in the end node %d has its high watermark at %d and %d on disk, and leader %d ends at %d", id, r.HighWatermark(), r.OnDisk(), st.leader, leader.LogEnd())
 		}
 	}

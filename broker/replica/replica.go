@@ -61,8 +61,8 @@ const (
 	following              // another replica is the leader
 )
 
-// Term is the state of a partition at one offset of the metadata log.
-type Term struct {
+// PartitionState is the state of a partition at one offset of the metadata log.
+type PartitionState struct {
 	Leader      metadata.NodeID // NoNode if the partition has no leader
 	LeaderEpoch record.LeaderEpoch
 	Epoch       metadata.PartitionEpoch
@@ -84,7 +84,7 @@ type Replica struct {
 	// inSync is true if the metadata has this replica in the ISR.
 	inSync bool
 
-	epoch          record.LeaderEpoch
+	leaderEpoch    record.LeaderEpoch
 	partitionEpoch metadata.PartitionEpoch
 	leader         metadata.NodeID
 
@@ -112,8 +112,8 @@ type Replica struct {
 	appends []pendingAppend
 	// pending are the unacknowledged produces, sorted by end offset.
 	pending []pendingProduce
-	// pendingLocal counts the entries of pending that have local set.
-	pendingLocal int
+	// pendingAcksOne counts the entries of pending that have acks=1.
+	pendingAcksOne int
 	// leaderState is nil unless the replica is a leader with followers.
 	leaderState *leaderState
 	// followerState is nil unless the replica is a follower.
@@ -125,14 +125,14 @@ type Replica struct {
 // takes ownership of epochs.
 func New(start, end, highWatermark record.Offset, epochs []EpochStart) *Replica {
 	return &Replica{
-		epoch: record.NoEpoch, partitionEpoch: -1, leader: metadata.NoNode,
+		leaderEpoch: record.NoEpoch, partitionEpoch: -1, leader: metadata.NoNode,
 		logStart: start, logEnd: end, visible: end, synced: end, highWatermark: max(start, min(highWatermark, end)),
 		epochs: epochs,
 	}
 }
 
 // Epoch returns the current leader epoch.
-func (r *Replica) Epoch() record.LeaderEpoch { return r.epoch }
+func (r *Replica) Epoch() record.LeaderEpoch { return r.leaderEpoch }
 
 // PartitionEpoch returns the newest partition epoch that the replica has applied.
 func (r *Replica) PartitionEpoch() metadata.PartitionEpoch { return r.partitionEpoch }
@@ -140,9 +140,9 @@ func (r *Replica) PartitionEpoch() metadata.PartitionEpoch { return r.partitionE
 // Leader returns the leader of the current epoch, or NoNode.
 func (r *Replica) Leader() metadata.NodeID { return r.leader }
 
-// Leads reports whether the replica is the leader and has no truncation in flight, so
+// IsActiveLeader reports whether the replica is the leader and has no truncation in flight, so
 // that it can serve requests.
-func (r *Replica) Leads() bool { return r.role == leading && !r.truncating }
+func (r *Replica) IsActiveLeader() bool { return r.role == leading && !r.truncating }
 
 // Leading reports whether the replica is the leader.
 func (r *Replica) Leading() bool { return r.role == leading }
@@ -153,12 +153,12 @@ func (r *Replica) Following() bool { return r.role == following }
 // InSync reports whether the metadata has the replica in the ISR.
 func (r *Replica) InSync() bool { return r.inSync }
 
-// Settled reports whether a leader's high watermark has reached its epoch start offset,
+// HighWatermarkCurrent reports whether a leader's high watermark has reached its epoch start offset,
 // and so is at least as high as any that an earlier leader exposed.
-func (r *Replica) Settled() bool { return r.highWatermark >= r.epochStartOffset }
+func (r *Replica) HighWatermarkCurrent() bool { return r.highWatermark >= r.epochStartOffset }
 
-// Followed reports whether the replica is a leader with followers.
-func (r *Replica) Followed() bool { return r.leaderState != nil }
+// HasFollowers reports whether the replica is a leader with followers.
+func (r *Replica) HasFollowers() bool { return r.leaderState != nil }
 
 // LogStart returns the offset of the oldest record.
 func (r *Replica) LogStart() record.Offset { return r.logStart }
@@ -169,9 +169,9 @@ func (r *Replica) LogEnd() record.Offset { return r.logEnd }
 // OnDisk returns the offset below which the log is synced.
 func (r *Replica) OnDisk() record.Offset { return r.synced }
 
-// Shown returns the offset below which followers may fetch. Appends below it may not be
+// VisibleEnd returns the offset below which followers may fetch. Appends below it may not be
 // synced yet, but can no longer be rejected.
-func (r *Replica) Shown() record.Offset { return r.visible }
+func (r *Replica) VisibleEnd() record.Offset { return r.visible }
 
 // HighWatermark returns the first offset that is not known to be committed.
 func (r *Replica) HighWatermark() record.Offset { return r.highWatermark }
@@ -185,31 +185,32 @@ func (r *Replica) Epochs() []EpochStart { return r.epochs }
 // A new leader epoch fails all pending produces, since their records may or may not
 // survive and the client must retry. The exception is a leader that stays leader in the
 // next epoch, as when a replica is removed.
-func (r *Replica) Assigned(t *Term, n *Node, now clock.Instant, out *Out) {
-	if t.LeaderEpoch < r.epoch || t.LeaderEpoch == r.epoch && t.Epoch <= r.partitionEpoch {
+func (r *Replica) Assigned(state *PartitionState, n *Node, now clock.Instant, out *Out) {
+	stale := state.LeaderEpoch < r.leaderEpoch || (state.LeaderEpoch == r.leaderEpoch && state.Epoch <= r.partitionEpoch)
+	if stale {
 		return
 	}
-	if t.LeaderEpoch > r.epoch || t.Leader != r.leader {
-		r.beginEpoch(t, n, now, out)
+	if state.LeaderEpoch > r.leaderEpoch || state.Leader != r.leader {
+		r.beginEpoch(state, n, now, out)
 	}
-	r.partitionEpoch = t.Epoch
-	r.inSync = slices.Contains(t.ISR, n.Self)
+	r.partitionEpoch = state.Epoch
+	r.inSync = slices.Contains(state.ISR, n.Self)
 	if r.role == leading {
-		r.updateLeaderState(t, n, now, out)
+		r.updateLeaderState(state, n, now, out)
 	}
-	r.check()
+	r.checkInvariants()
 }
 
-// beginEpoch starts a leader epoch and takes the role that t assigns.
-func (r *Replica) beginEpoch(t *Term, n *Node, now clock.Instant, out *Out) {
+// beginEpoch starts a leader epoch and takes the role that state assigns.
+func (r *Replica) beginEpoch(state *PartitionState, n *Node, now clock.Instant, out *Out) {
 	// Pending produces fail unless this replica has led without interruption. If an epoch was skipped,
 	// another replica may have led in it.
-	if r.role != leading || t.Leader != r.leader || t.LeaderEpoch > r.epoch+1 {
+	if r.role != leading || state.Leader != r.leader || state.LeaderEpoch > r.leaderEpoch+1 {
 		r.failPending(0, ErrNotLeader, out)
 	}
-	r.epoch, r.leader = t.LeaderEpoch, t.Leader
+	r.leaderEpoch, r.leader = state.LeaderEpoch, state.Leader
 	r.leaderState, r.followerState = nil, nil
-	switch t.Leader {
+	switch state.Leader {
 	case n.Self:
 		r.role, r.epochStartOffset = leading, r.logEnd
 		r.leaderState = newLeaderState(now)
@@ -224,7 +225,8 @@ func (r *Replica) beginEpoch(t *Term, n *Node, now clock.Instant, out *Out) {
 // Resign makes the replica neither leader nor follower, and fails its pending produces
 // with err.
 func (r *Replica) Resign(err error, out *Out) {
-	r.role, r.leader, r.leaderState, r.followerState = leaderless, metadata.NoNode, nil, nil
+	r.role, r.leader = leaderless, metadata.NoNode
+	r.leaderState, r.followerState = nil, nil
 	r.failPending(0, err, out)
 }
 
@@ -245,7 +247,7 @@ func (r *Replica) CheckLeader(current record.LeaderEpoch) error {
 	if err := r.CheckEpoch(current); err != nil {
 		return err
 	}
-	if !r.Leads() {
+	if !r.IsActiveLeader() {
 		return ErrNotLeader
 	}
 	return nil
@@ -255,27 +257,27 @@ func (r *Replica) CheckLeader(current record.LeaderEpoch) error {
 func (r *Replica) CheckEpoch(current record.LeaderEpoch) error {
 	switch {
 	case current == record.NoEpoch:
-	case current < r.epoch:
-		return fmt.Errorf("%w: request has %d, partition has %d", ErrFencedEpoch, current, r.epoch)
-	case current > r.epoch:
-		return fmt.Errorf("%w: request has %d, partition has %d", ErrUnknownEpoch, current, r.epoch)
+	case current < r.leaderEpoch:
+		return fmt.Errorf("%w: request has %d, partition has %d", ErrFencedEpoch, current, r.leaderEpoch)
+	case current > r.leaderEpoch:
+		return fmt.Errorf("%w: request has %d, partition has %d", ErrUnknownEpoch, current, r.leaderEpoch)
 	}
 	return nil
 }
 
-// ReviewAt returns when the replica's next timer expires, or clock.Never. The caller must then call Review.
-func (r *Replica) ReviewAt(n *Node) clock.Instant {
+// NextWake returns when the replica's next timer expires, or clock.Never. The caller must then call Wake.
+func (r *Replica) NextWake(n *Node) clock.Instant {
 	switch r.role {
 	case leading:
-		return r.leaderReviewAt(n)
+		return r.leaderNextWake(n)
 	case following:
-		return r.followerState.reviewAt(r.truncating)
+		return r.followerState.nextWake(r.truncating)
 	}
 	return clock.Never
 }
 
-// check asserts the invariants of the fields.
-func (r *Replica) check() {
+// checkInvariants asserts the invariants of the fields.
+func (r *Replica) checkInvariants() {
 	assert.That(r.logStart <= r.highWatermark, "replica: high watermark below log start")
 	assert.That(r.highWatermark <= r.synced, "replica: high watermark above the synced offset")
 	assert.That(r.synced <= r.visible, "replica: synced offset above the offset visible to followers")
@@ -284,22 +286,22 @@ func (r *Replica) check() {
 		return
 	}
 	// The remaining checks take linear time, so they run only in builds that set assert.Slow.
-	at := r.synced
-	for _, f := range r.appends {
-		if !f.willFail {
-			assert.That(f.base == at, "replica: appends in flight leave a gap")
-			at = f.next
+	end := r.synced
+	for _, inFlight := range r.appends {
+		if !inFlight.willFail {
+			assert.That(inFlight.base == end, "replica: appends in flight leave a gap")
+			end = inFlight.next
 		}
 	}
-	assert.That(at == r.logEnd, "replica: appends in flight do not reach the log end")
-	local := 0
-	for i, w := range r.pending {
-		assert.That(i == 0 || r.pending[i-1].next() <= w.next(), "replica: pending produces out of order")
-		if w.local {
-			local++
+	assert.That(end == r.logEnd, "replica: appends in flight do not reach the log end")
+	acksOne := 0
+	for i, p := range r.pending {
+		assert.That(i == 0 || r.pending[i-1].next() <= p.next(), "replica: pending produces out of order")
+		if p.acksOne {
+			acksOne++
 		}
 	}
-	assert.That(local == r.pendingLocal, "replica: pending produces miscounted")
+	assert.That(acksOne == r.pendingAcksOne, "replica: pending produces miscounted")
 	for i := 1; i < len(r.epochs); i++ {
 		assert.That(r.epochs[i-1].Epoch < r.epochs[i].Epoch && r.epochs[i-1].Start <= r.epochs[i].Start, "replica: epochs out of order")
 	}

@@ -64,10 +64,10 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 	case "new":
 		s.r = New(record.Offset(s.num(d, "start", 0)), record.Offset(s.num(d, "end", 0)), record.Offset(s.num(d, "hw", 0)), nil)
 	case "lead":
-		r.Assigned(&Term{Leader: 1, LeaderEpoch: record.LeaderEpoch(s.num(d, "epoch", 0)), Replicas: []metadata.NodeID{1}, ISR: []metadata.NodeID{1}, MinISR: 1}, &s.node, s.now, out)
+		r.Assigned(&PartitionState{Leader: 1, LeaderEpoch: record.LeaderEpoch(s.num(d, "epoch", 0)), Replicas: []metadata.NodeID{1}, ISR: []metadata.NodeID{1}, MinISR: 1}, &s.node, s.now, out)
 	case "assign":
-		t := &Term{
-			Leader: metadata.NodeID(s.num(d, "leader", -1)), LeaderEpoch: record.LeaderEpoch(s.num(d, "epoch", int64(r.epoch))),
+		t := &PartitionState{
+			Leader: metadata.NodeID(s.num(d, "leader", -1)), LeaderEpoch: record.LeaderEpoch(s.num(d, "epoch", int64(r.leaderEpoch))),
 			Epoch: metadata.PartitionEpoch(s.num(d, "state", int64(r.partitionEpoch)+1)), MinISR: int(s.num(d, "min", 2)),
 			Replicas: s.nodes(d, "replicas", "1,2,3"), Recovering: d.HasArg("recovering"),
 		}
@@ -76,7 +76,7 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 	case "broker":
 		b := &s.node.Brokers[s.num(d, "id", 0)-1]
 		b.Epoch, b.Active = metadata.BrokerEpoch(s.num(d, "epoch", int64(b.Epoch))), !d.HasArg("fenced")
-		r.Review(&s.node, s.now, out)
+		r.Wake(&s.node, s.now, out)
 	case "resign":
 		r.Resign(ErrNotLeader, out)
 	case "produce":
@@ -93,11 +93,11 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 		r.Await(record.Offset(s.num(d, "base", 0)), record.Offset(s.num(d, "next", 0)), s.num(d, "acks", -1) < 0, s.ticket, out)
 		fmt.Fprintf(&s.sb, "ticket=%d\n", s.ticket)
 	case "show":
-		r.Show(record.Offset(s.num(d, "to", int64(r.logEnd))))
+		r.MakeVisible(record.Offset(s.num(d, "to", int64(r.logEnd))))
 	case "written":
-		r.Written(s.now, out)
+		r.AppendSynced(s.now, out)
 	case "rejected":
-		end := r.Rejected(errors.New("disk full"), s.now.Add(time.Second), out)
+		end := r.AppendFailed(errors.New("disk full"), s.now.Add(time.Second), out)
 		fmt.Fprintf(&s.sb, "forget from %d\n", end)
 	case "check-epoch":
 		fmt.Fprintf(&s.sb, "%v\n", r.CheckLeader(record.LeaderEpoch(s.num(d, "current", -1))))
@@ -106,11 +106,11 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 		fmt.Fprintf(&s.sb, "epoch=%d end=%d\n", e, o)
 	case "pass":
 		s.now = s.now.Add(time.Duration(s.num(d, "ms", 0)) * time.Millisecond)
-		if at := r.ReviewAt(&s.node); at <= s.now {
-			r.Review(&s.node, s.now, out)
+		if at := r.NextWake(&s.node); at <= s.now {
+			r.Wake(&s.node, s.now, out)
 			s.progress()
 		}
-		if at := r.ReviewAt(&s.node); at != clock.Never {
+		if at := r.NextWake(&s.node); at != clock.Never {
 			fmt.Fprintf(&s.sb, "review in %d ms\n", at.Sub(s.now).Milliseconds())
 		}
 	default:
@@ -124,21 +124,21 @@ func (s *script) replication(d *datadriven.TestData, out *Out) {
 	switch d.Cmd {
 	case "report":
 		from := s.num(d, "from", 2)
-		counts := r.Reported(Report{
+		counts := r.HandleProgress(Report{
 			Node: metadata.NodeID(from), BrokerEpoch: metadata.BrokerEpoch(s.num(d, "process", from+10)),
-			LeaderEpoch: record.LeaderEpoch(s.num(d, "epoch", int64(r.epoch))), Durable: record.Offset(s.num(d, "durable", 0)),
+			LeaderEpoch: record.LeaderEpoch(s.num(d, "epoch", int64(r.leaderEpoch))), Durable: record.Offset(s.num(d, "durable", 0)),
 			LogStart: record.Offset(s.num(d, "start", 0)),
 		}, &s.node, s.now, out)
 		if !counts {
 			fmt.Fprintf(&s.sb, "does not count\n")
 		}
 	case "decided":
-		what := map[string]Decision{"refused": Refused, "outdated": Outdated, "unanswered": Unanswered}
-		r.Decided(s.asked, what[d.CmdArgs[0].Key], &s.node, s.now, out)
+		what := map[string]ProposalOutcome{"refused": ProposalRejected, "outdated": ProposalSuperseded, "unanswered": ProposalUnanswered}
+		r.HandleProposalOutcome(s.asked, what[d.CmdArgs[0].Key], &s.node, s.now, out)
 	case "judge":
-		j, div := r.Judge(record.Offset(s.num(d, "offset", 0)), record.LeaderEpoch(s.num(d, "last", -1)))
+		j, div := r.CheckDivergence(record.Offset(s.num(d, "offset", 0)), record.LeaderEpoch(s.num(d, "last", -1)))
 		fmt.Fprintf(&s.sb, "%s", [...]string{"agrees", "diverges", "unsure"}[j])
-		if j == Diverges {
+		if j == LogDiverges {
 			fmt.Fprintf(&s.sb, ": epoch %d ends at %d", div.Epoch, div.End)
 		}
 		s.sb.WriteByte('\n')
@@ -147,15 +147,15 @@ func (s *script) replication(d *datadriven.TestData, out *Out) {
 		base := record.Offset(s.num(d, "base", int64(r.logEnd)))
 		for _, n := range s.nodes(d, "records", "1") {
 			b := batch(int32(n))
-			b.Assign(base, record.LeaderEpoch(s.num(d, "epoch", int64(r.epoch))))
+			b.Assign(base, record.LeaderEpoch(s.num(d, "epoch", int64(r.leaderEpoch))))
 			base = b.NextOffset()
 			batches = append(batches, b)
 		}
-		if err := r.Extend(batches); err != nil {
+		if err := r.AppendFetched(batches); err != nil {
 			fmt.Fprintf(&s.sb, "error: %v\n", err)
 		}
 	case "agreed":
-		r.Agreed(record.Offset(s.num(d, "hw", 0)), out)
+		r.MarkMatched(record.Offset(s.num(d, "hw", 0)), out)
 		s.progress()
 	case "progress":
 		s.progress()
@@ -166,7 +166,7 @@ func (s *script) replication(d *datadriven.TestData, out *Out) {
 		r.Reset()
 	case "raised": // on disk there is one epoch
 		start := record.Offset(s.num(d, "start", 0))
-		if !r.Raised(start, []EpochStart{{Epoch: record.LeaderEpoch(s.num(d, "epoch", 0)), Start: record.Offset(s.num(d, "since", 0))}}) {
+		if !r.LogStartAdvanced(start, []EpochStart{{Epoch: record.LeaderEpoch(s.num(d, "epoch", 0)), Start: record.Offset(s.num(d, "since", 0))}}) {
 			fmt.Fprintf(&s.sb, "does nothing\n")
 		}
 	case "truncated":
@@ -185,11 +185,11 @@ func (s *script) replication(d *datadriven.TestData, out *Out) {
 		p := r.Position(s.now)
 		fmt.Fprintf(&s.sb, "fetch from %d behind epoch %d, paused=%t, knows hw=%d\n", p.Offset, p.Last, p.Paused, p.HighWatermark)
 	case "lags":
-		r.Lags(func(l Lag) {
+		r.EachFollower(func(l FollowerStatus) {
 			fmt.Fprintf(&s.sb, "node %d in-sync=%t may-lead=%t durable=%d start=%d\n", l.Node, l.InSync, l.MayLead, l.Durable, l.LogStart)
 		})
 	case "settled":
-		fmt.Fprintf(&s.sb, "%t\n", r.Settled())
+		fmt.Fprintf(&s.sb, "%t\n", r.HighWatermarkCurrent())
 	default:
 		s.t.Fatalf("unknown command %s", d.Cmd)
 	}
@@ -231,7 +231,7 @@ func TestRejectingAVisibleAppendPanics(t *testing.T) {
 		}()
 		r, out := New(0, 0, 0, nil), Out{}
 		n := Node{Self: 1}
-		r.Assigned(&Term{Leader: 1, Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{1, 2}, MinISR: 1}, &n, 0, &out)
+		r.Assigned(&PartitionState{Leader: 1, Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{1, 2}, MinISR: 1}, &n, 0, &out)
 		for range 2 {
 			if _, err := r.Produce(batch(1), true, 1); err != nil {
 				t.Fatal(err)
@@ -241,12 +241,12 @@ func TestRejectingAVisibleAppendPanics(t *testing.T) {
 	}
 	refused := errors.New("disk full")
 	fails("replica: rejected append was already visible to followers", func(r *Replica, out *Out) {
-		r.Show(1)
-		r.Rejected(refused, 0, out)
+		r.MakeVisible(1)
+		r.AppendFailed(refused, 0, out)
 	})
 	fails("replica: append visible to followers is not in flight or will be rejected", func(r *Replica, out *Out) {
-		r.Rejected(refused, 0, out)
-		r.Show(2)
+		r.AppendFailed(refused, 0, out)
+		r.MakeVisible(2)
 	})
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// login is the credentials with which a client or node authenticates.
-type login struct{ user, password string }
+// userPassword is the credentials with which a client or node authenticates.
+type userPassword struct{ user, password string }
 
 // Client returns the TLS configuration and SASL mechanism for a Kafka client's properties. Either is nil if
 // the protocol does not use it. The caller passes the TLS configuration to ForHost for each connection.
@@ -23,7 +23,8 @@ type login struct{ user, password string }
 // Client reads the Java client's keys, librdkafka's keys for passwords and PEM files, and
 // sasl.oauthbearer.token for a literal token. It ignores all others.
 func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
-	s, log := settings{props: props}, slog.New(slog.DiscardHandler)
+	s := settings{props: props}
+	log := slog.New(slog.DiscardHandler)
 	protocol := Protocol(strings.ToUpper(cmp.Or(s.get("security.protocol"), string(Plaintext))))
 	if err := oneOf(protocols...)(string(protocol)); err != nil {
 		return nil, nil, s.errorf("security.protocol", "%w", err)
@@ -57,29 +58,33 @@ func ClientOptions(props Properties) (options []kgo.Opt, err error) {
 // newClientMechanism returns the client side of the SASL mechanism s.mechanism, and its user name and
 // password, which are empty for OAUTHBEARER. key is the setting that selected the mechanism, for error
 // messages.
-func newClientMechanism(s settings, key string, log *slog.Logger) (sasl.Mechanism, login, error) {
+func newClientMechanism(s settings, key string, log *slog.Logger) (sasl.Mechanism, userPassword, error) {
 	if err := oneOf(mechanisms...)(s.mechanism); err != nil {
-		return nil, login{}, s.errorf(key, "%w", err)
+		return nil, userPassword{}, s.errorf(key, "%w", err)
 	}
 	options, err := s.jaasOptions()
 	if err != nil {
-		return nil, login{}, err
+		return nil, userPassword{}, err
 	}
 	if s.mechanism == oauthMechanism {
 		source, err := newTokenSource(s, options, log)
-		return oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
+		mechanism := oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
 			token, err := source.token(ctx)
 			return oauth.Auth{Token: token}, err
-		}), login{}, err
+		})
+		return mechanism, userPassword{}, err
 	}
-	l := login{cmp.Or(s.props["sasl.username"], options["username"]), cmp.Or(s.props["sasl.password"], options["password"])}
+	creds := userPassword{
+		user:     cmp.Or(s.props["sasl.username"], options["username"]),
+		password: cmp.Or(s.props["sasl.password"], options["password"]),
+	}
 	switch {
-	case l.user == "" || l.password == "":
-		return nil, l, s.errorf(s.scoped("sasl.jaas.config"), "%s needs a username and a password", s.mechanism)
+	case creds.user == "" || creds.password == "":
+		return nil, creds, s.errorf(s.scopedKey("sasl.jaas.config"), "%s needs a username and a password", s.mechanism)
 	case s.mechanism == plainMechanism:
-		return plain.Auth{User: l.user, Pass: l.password}.AsMechanism(), l, nil
+		return plain.Auth{User: creds.user, Pass: creds.password}.AsMechanism(), creds, nil
 	case s.mechanism == scram256Mechanism:
-		return scram.Auth{User: l.user, Pass: l.password}.AsSha256Mechanism(), l, nil
+		return scram.Auth{User: creds.user, Pass: creds.password}.AsSha256Mechanism(), creds, nil
 	}
-	return scram.Auth{User: l.user, Pass: l.password}.AsSha512Mechanism(), l, nil
+	return scram.Auth{User: creds.user, Pass: creds.password}.AsSha512Mechanism(), creds, nil
 }

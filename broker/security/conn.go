@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	recordBytes = 16 << 10 // the largest TLS record
+	maxRecordBytes = 16 << 10 // the largest TLS record
 	// batchBytes is the size of a ciphertext buffer. It fits 16 full records with their headers and tags.
-	batchBytes = 17 * recordBytes
+	batchBytes = 17 * maxRecordBytes
 )
 
-var batches = sync.Pool{New: func() any { return new([batchBytes]byte) }}
+var batchPool = sync.Pool{New: func() any { return new([batchBytes]byte) }}
 
 // tlsConn is a TLS connection that moves many records per system call, where crypto/tls
 // alone makes one call for each. It allows one reader and one writer at a time.
@@ -32,7 +32,7 @@ func handshake(ctx context.Context, raw net.Conn, wrap func(net.Conn, *tls.Confi
 // Read returns either bytes or an error, like a socket. An error that comes with bytes can be dropped,
 // because crypto/tls returns it again on the next call. Large reads turn on read-ahead.
 func (c *tlsConn) Read(p []byte) (int, error) {
-	c.socket.readAhead = len(p) > 4*recordBytes
+	c.socket.readAhead = len(p) > 4*maxRecordBytes
 	n, err := c.Conn.Read(p)
 	if n > 0 {
 		return n, nil
@@ -43,16 +43,16 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 // Write collects the records of a large write in a pooled buffer, and sends them with one system call each
 // time the buffer fills. Nothing remains buffered when it returns.
 func (c *tlsConn) Write(p []byte) (int, error) {
-	if len(p) <= recordBytes {
+	if len(p) <= maxRecordBytes {
 		return c.Conn.Write(p)
 	}
-	batch := batches.Get().(*[batchBytes]byte)
-	defer batches.Put(batch)
-	if err := c.socket.collectIn(batch[:0]); err != nil {
+	batch := batchPool.Get().(*[batchBytes]byte)
+	defer batchPool.Put(batch)
+	if err := c.socket.setWriteBuffer(batch[:0]); err != nil {
 		return 0, err
 	}
 	n, err := c.Conn.Write(p)
-	if flushErr := c.socket.collectIn(nil); flushErr != nil {
+	if flushErr := c.socket.setWriteBuffer(nil); flushErr != nil {
 		return 0, flushErr
 	}
 	return n, err
@@ -69,26 +69,27 @@ type batchedSocket struct {
 
 	// These fields belong to the reader.
 	readAhead bool              // fill a whole buffer, instead of reading only what is asked for
-	in        *[batchBytes]byte // the read-ahead buffer, or nil if it would be empty
-	unread    []byte            // the part of in that Read has not returned yet
+	readBuf   *[batchBytes]byte // the read-ahead buffer, or nil if it would be empty
+	unread    []byte            // the part of readBuf that Read has not returned yet
 
-	mu  sync.Mutex // guards out, because crypto/tls also writes alerts and key updates during a Read
-	out []byte     // nil unless writes are being collected
+	mu       sync.Mutex // guards writeBuf, because crypto/tls also writes alerts and key updates during a Read
+	writeBuf []byte     // nil unless writes are being collected
 }
 
 func (s *batchedSocket) Read(p []byte) (n int, err error) {
-	if s.in == nil {
+	if s.readBuf == nil {
 		if !s.readAhead {
 			return s.Conn.Read(p)
 		}
-		s.in = batches.Get().(*[batchBytes]byte)
-		n, err = s.Conn.Read(s.in[:])
-		s.unread = s.in[:n]
+		s.readBuf = batchPool.Get().(*[batchBytes]byte)
+		n, err = s.Conn.Read(s.readBuf[:])
+		s.unread = s.readBuf[:n]
 	}
 	n = copy(p, s.unread)
-	if s.unread = s.unread[n:]; len(s.unread) == 0 {
-		batches.Put(s.in)
-		s.in, s.unread = nil, nil
+	s.unread = s.unread[n:]
+	if len(s.unread) == 0 {
+		batchPool.Put(s.readBuf)
+		s.readBuf, s.unread = nil, nil
 	}
 	return n, err
 }
@@ -96,31 +97,31 @@ func (s *batchedSocket) Read(p []byte) (n int, err error) {
 func (s *batchedSocket) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.out == nil {
+	if s.writeBuf == nil {
 		return s.Conn.Write(p)
 	}
-	if len(s.out)+len(p) > cap(s.out) {
+	if len(s.writeBuf)+len(p) > cap(s.writeBuf) {
 		if err := s.flush(); err != nil {
 			return 0, err
 		}
 	}
-	s.out = append(s.out, p...)
+	s.writeBuf = append(s.writeBuf, p...)
 	return len(p), nil
 }
 
-// collectIn sends what was collected, and collects further writes in buf unless it is nil.
-func (s *batchedSocket) collectIn(buf []byte) error {
+// setWriteBuffer sends what was collected, and collects further writes in buf unless it is nil.
+func (s *batchedSocket) setWriteBuffer(buf []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.flush()
-	s.out = buf
+	s.writeBuf = buf
 	return err
 }
 
 func (s *batchedSocket) flush() (err error) {
-	if len(s.out) > 0 {
-		_, err = s.Conn.Write(s.out)
-		s.out = s.out[:0]
+	if len(s.writeBuf) > 0 {
+		_, err = s.Conn.Write(s.writeBuf)
+		s.writeBuf = s.writeBuf[:0]
 	}
 	return err
 }

@@ -16,13 +16,13 @@ import (
 // httpListeners returns the listeners whose users may log in over HTTP: the client listeners,
 // and on a dedicated controller the peer listener.
 func (n *Node) httpListeners() []*Listener {
-	if n.dedicatedController() {
+	if n.isDedicatedController() {
 		return append(slices.Clip(n.Listeners), n.Peer.Listener)
 	}
 	return n.Listeners
 }
 
-func (n *Node) dedicatedController() bool { return n.options.Controller || len(n.Listeners) == 0 }
+func (n *Node) isDedicatedController() bool { return n.options.Controller || len(n.Listeners) == 0 }
 
 // HTTPLogins reports which credentials can identify an HTTP client. sasl is true if some listener uses SASL,
 // so that its passwords or tokens can.
@@ -35,11 +35,14 @@ func (n *Node) HTTPLogins() (sasl, certificate bool) {
 	const key = "ssl.client.auth"
 	props, listeners := n.options.Properties, n.httpListeners()
 	sasl = slices.ContainsFunc(listeners, func(l *Listener) bool { return l.Protocol.SASL() })
-	mutual := slices.ContainsFunc(listeners, func(l *Listener) bool {
+	hasMutualTLSListener := slices.ContainsFunc(listeners, func(l *Listener) bool {
 		return !l.Protocol.SASL() && l.tls != nil && l.tls.base.ClientAuth != tls.NoClientCert
 	})
-	requested := !strings.EqualFold(settings{props: props, listener: httpListener}.get(key), "none")
-	return sasl, requested && (!sasl || mutual || props["listener.name.http."+key] != "")
+	httpSettings := settings{props: props, listener: httpListener}
+	requested := !strings.EqualFold(httpSettings.get(key), "none")
+	hasHTTPOverride := props["listener.name.http."+key] != ""
+	certificate = requested && (!sasl || hasMutualTLSListener || hasHTTPOverride)
+	return sasl, certificate
 }
 
 // CheckPassword accepts a password that suffices for a client to log in by PLAIN or SCRAM.
@@ -72,7 +75,8 @@ func (n *Node) CheckToken(token string) (Identity, error) {
 //
 // If an attempt named an existing user, ClaimedPrincipal returns that user from the error.
 func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, error) {
-	failure, claimed := ErrCredentials, ""
+	failure := ErrCredentials
+	claimed := ""
 	for _, l := range n.httpListeners() {
 		if l.needsCertificate() {
 			continue
@@ -86,7 +90,7 @@ func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, err
 			if err == nil {
 				return id, nil
 			}
-			if errors.Is(err, gate.ErrUnavailable) || verified && !errors.Is(failure, gate.ErrUnavailable) {
+			if errors.Is(err, gate.ErrUnavailable) || (verified && !errors.Is(failure, gate.ErrUnavailable)) {
 				failure = err
 			}
 			if principal := ClaimedPrincipal(err); principal != "" {
@@ -112,10 +116,10 @@ func (n *Node) AdmitCertificate(principal string) error {
 // identity that only a node may use (NotClient) is rejected.
 func (n *Node) admitHTTP(verified Identity) (Identity, error) {
 	listener := n.Peer.Listener
-	if !n.dedicatedController() {
+	if !n.isDedicatedController() {
 		listener = n.Listeners[0]
 	}
-	id, err := listener.admit(verified, 0) // 0: no limit on the session's lifetime
+	id, err := listener.admit(verified, noSessionLimit)
 	if err == nil && id.NotClient != nil {
 		return Identity{}, &loginError{id.Principal, id.NotClient}
 	}

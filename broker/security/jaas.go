@@ -39,22 +39,32 @@ func (s settings) jaasOptions() (Properties, error) {
 	key := "sasl.jaas.config"
 	modules, err := parseJAAS(s.get(key))
 	// The file's section replaces the modules parsed above, unless they had the mechanism's prefix.
-	if path := s.get(JAASFileKey); path != "" && s.listener != "" && s.get(s.scoped(key)) == "" {
-		if section, found, fileErr := readJAASFile(path, s.listener); found || fileErr != nil {
-			key, modules, err = JAASFileKey, section, fileErr
+	path := s.get(JAASFileKey)
+	if path != "" && s.listener != "" && s.get(s.scopedKey(key)) == "" {
+		section, found, fileErr := readJAASFile(path, s.listener)
+		if found || fileErr != nil {
+			key = JAASFileKey
+			modules = section
+			err = fileErr
 		}
 	}
 	if err != nil {
 		return nil, s.errorf(key, "%w", err)
 	}
+
+	class := moduleClass(s.mechanism)
+	hasMechanismPrefix := s.listener != "" && s.effectiveKey(key) == s.scopedKey(key)
 	var options Properties
 	for _, m := range modules {
-		switch class := moduleClass(s.mechanism); {
-		case m.class == class && options == nil:
+		if m.class == class && options == nil {
 			options = m.options
+			continue
+		}
 		// Reject a repeated module, a custom one, and another mechanism's under this mechanism's prefix.
 		// Other modules of Kafka are skipped, because a shared section has one for each mechanism.
-		case m.class == class, !strings.HasPrefix(m.class, kafkaPackage), s.listener != "" && s.effective(key) == s.scoped(key):
+		isRepeated := m.class == class
+		isCustom := !strings.HasPrefix(m.class, kafkaPackage)
+		if isRepeated || isCustom || hasMechanismPrefix {
 			return nil, s.errorf(key, "%s needs exactly one %s; pawl loads no other login modules", s.mechanism, class)
 		}
 	}
@@ -69,7 +79,7 @@ var systemProperty = regexp.MustCompile(`\$\{(?:[^{}][^}]*)?\}`)
 
 // readJAASFile returns the section that applies to a listener: LISTENER.KafkaServer, or else KafkaServer.
 func readJAASFile(path, listener string) (section []loginModule, found bool, err error) {
-	text, err := readFile(path)
+	text, err := readRegularFile(path)
 	if err != nil {
 		return nil, false, err
 	}
@@ -99,7 +109,8 @@ func parseJAAS(text string) ([]loginModule, error) {
 
 // parseJAASFile reads sections of the form `name { entries };`.
 func parseJAASFile(text string) (map[string][]loginModule, error) {
-	p, sections := newJAASParser(text), map[string][]loginModule{}
+	p := newJAASParser(text)
+	sections := map[string][]loginModule{}
 	for p.token != "" {
 		name := p.word("a section name")
 		p.expect("{")
@@ -132,10 +143,10 @@ func unescapeJAAS(escape string) string {
 // jaasParser is a recursive descent parser. After the first error it sees no more tokens, so its loops end
 // and the caller checks err once. Errors report positions rather than text, which may be a password.
 type jaasParser struct {
-	text  string
-	at    int    // the offset of token in text
-	token string // the current token; empty at the end and after an error
-	err   error
+	text   string
+	offset int    // the offset of token in text
+	token  string // the current token; empty at the end and after an error
+	err    error
 }
 
 func newJAASParser(text string) *jaasParser {
@@ -148,16 +159,18 @@ func (p *jaasParser) next() {
 	if p.err != nil {
 		return
 	}
-	p.at += len(p.token)
-	p.at += len(jaasSpace.FindString(p.text[p.at:]))
-	if p.token = jaasToken.FindString(p.text[p.at:]); p.token == "" && p.at < len(p.text) {
+	p.offset += len(p.token)
+	p.offset += len(jaasSpace.FindString(p.text[p.offset:]))
+	p.token = jaasToken.FindString(p.text[p.offset:])
+	if p.token == "" && p.offset < len(p.text) {
 		p.err = errors.New("invalid JAAS syntax: a quotation mark is not closed")
 	}
 }
 
 func (p *jaasParser) fail(want string) {
-	if p.token = ""; p.err == nil {
-		p.err = fmt.Errorf("invalid JAAS syntax at byte %d: want %s", p.at, want)
+	p.token = ""
+	if p.err == nil {
+		p.err = fmt.Errorf("invalid JAAS syntax at byte %d: want %s", p.offset, want)
 	}
 }
 
@@ -185,11 +198,12 @@ func (p *jaasParser) word(what string) string {
 // checked and then ignored.
 func (p *jaasParser) modules(end string) (modules []loginModule) {
 	for p.token != end && p.token != "" {
-		m := loginModule{p.word("a login module"), Properties{}}
+		m := loginModule{class: p.word("a login module"), options: Properties{}}
 		if oneOf("required", "requisite", "sufficient", "optional")(p.token) != nil {
 			p.fail("a control flag such as required")
 		}
-		for p.next(); p.token != ";" && p.token != ""; {
+		p.next()
+		for p.token != ";" && p.token != "" {
 			name := p.word("an option")
 			p.expect("=")
 			m.options[name] = p.word("a value")

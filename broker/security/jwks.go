@@ -22,10 +22,10 @@ type keySet struct {
 	maxAge time.Duration // after which the keys are fetched again
 	log    *slog.Logger
 
-	keys               atomic.Pointer[[]jose.JSONWebKey]
-	mu                 sync.Mutex // held during a fetch; guards the fields below
-	attempted, fetched time.Time  // when the latest fetch ended, and the latest successful one
-	failed             bool       // the latest fetch failed
+	keys                     atomic.Pointer[[]jose.JSONWebKey]
+	mu                       sync.Mutex // held during a fetch; guards the fields below
+	lastAttempt, lastSuccess time.Time  // when the latest fetch ended, and the latest successful one
+	lastFetchFailed          bool       // the latest fetch failed
 }
 
 // newKeySet returns the key set at the configured URL. It reads a file at once, but contacts a server only on
@@ -36,7 +36,7 @@ func newKeySet(s settings, options Properties, log *slog.Logger) (*keySet, error
 	if err != nil {
 		return nil, err
 	}
-	k := &keySet{source: source, log: log, maxAge: time.Duration(s.int("sasl.oauthbearer.jwks.endpoint.refresh.ms")) * time.Millisecond}
+	k := &keySet{source: source, log: log, maxAge: time.Duration(s.getInt("sasl.oauthbearer.jwks.endpoint.refresh.ms")) * time.Millisecond}
 	k.keys.Store(new([]jose.JSONWebKey))
 	if source.path != "" {
 		k.maxAge = reloadInterval
@@ -59,14 +59,17 @@ func (k *keySet) find(id string) ([]jose.JSONWebKey, error) {
 	defer k.mu.Unlock()
 	// Fetch at most once per reloadInterval, so that tokens with unknown key ids cannot flood the provider.
 	// The cache is read again, because another caller may have fetched while this one waited.
-	if time.Since(k.attempted) >= reloadInterval && (len(k.cached(id)) == 0 || time.Since(k.fetched) >= k.maxAge) {
+	mayFetch := time.Since(k.lastAttempt) >= reloadInterval
+	if mayFetch && (len(k.cached(id)) == 0 || time.Since(k.lastSuccess) >= k.maxAge) {
 		err := k.fetch()
-		if k.attempted, k.failed = time.Now(), err != nil; k.failed {
+		k.lastAttempt = time.Now()
+		k.lastFetchFailed = err != nil
+		if k.lastFetchFailed {
 			k.log.Warn("cannot fetch sasl.oauthbearer.jwks.endpoint.url", slog.Any("err", err))
 		}
 	}
 	found := k.cached(id)
-	if len(found) == 0 && k.failed {
+	if len(found) == 0 && k.lastFetchFailed {
 		return nil, fmt.Errorf("%w: the token's signing key cannot be fetched", gate.ErrUnavailable)
 	}
 	return found, nil
@@ -83,18 +86,19 @@ func (k *keySet) cached(id string) (found []jose.JSONWebKey) {
 
 // fetch reads the key set and replaces the cached keys with its public signing keys.
 func (k *keySet) fetch() error {
-	data, err := k.source.read(context.Background(), nil, login{})
+	data, err := k.source.read(context.Background(), nil, userPassword{})
 	if err != nil {
 		return err
 	}
 	var set struct{ Keys []json.RawMessage }
-	if json.Unmarshal(data, &set) != nil {
+	if err := json.Unmarshal(data, &set); err != nil {
 		return errors.New("not a JSON Web Key Set")
 	}
 	var keys []jose.JSONWebKey
 	for _, raw := range set.Keys { // RFC 7517 requires ignoring keys of unknown types
 		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) == nil && key.Use != "enc" && key.Public().Key != nil {
+		err := key.UnmarshalJSON(raw)
+		if err == nil && key.Use != "enc" && key.Public().Key != nil {
 			keys = append(keys, key.Public())
 		}
 	}
@@ -102,6 +106,6 @@ func (k *keySet) fetch() error {
 		return errors.New("the key set has no public signing key")
 	}
 	k.keys.Store(&keys)
-	k.fetched = time.Now()
+	k.lastSuccess = time.Now()
 	return nil
 }

@@ -19,8 +19,8 @@ type Key struct {
 	// selects what pawl does anyway.
 	Doc string
 
-	check  func(value string) error // validates a value; nil accepts any
-	global bool                     // it has no listener.name form
+	check      func(value string) error // validates a value; nil accepts any
+	globalOnly bool                     // it has no listener.name form
 }
 
 const kafkaPackage = "org.apache.kafka.common.security."
@@ -34,19 +34,19 @@ func Keys() []Key { return keys }
 var keys = []Key{
 	{Name: "connection.failed.authentication.delay.ms", Default: "100", check: between(0, 10_000), Doc: "Delay before the response to a failed SASL authentication."},
 	{Name: "connections.max.reauth.ms", Default: "0", check: between(0, 1<<42), Doc: "Time within which a SASL client must re-authenticate. With 0 only a token's expiry ends a session."},
-	{Name: JAASFileKey, global: true, Doc: "JAAS file whose `KafkaServer` or `name.KafkaServer` section applies unless `sasl.jaas.config` has the mechanism's prefix. Also read from `-D` in `KAFKA_OPTS`."},
+	{Name: JAASFileKey, globalOnly: true, Doc: "JAAS file whose `KafkaServer` or `name.KafkaServer` section applies unless `sasl.jaas.config` has the mechanism's prefix. Also read from `-D` in `KAFKA_OPTS`."},
 	{Name: "pawl.authentication.max.pending", Default: "512", check: between(1, math.MaxInt32), Doc: "Connections per listener that may be authenticating. Further ones wait, and replace those that have taken over a second."},
 	{Name: "pawl.authentication.timeout.ms", Default: "10000", check: between(1, 30_000), Doc: "Time for the TLS handshake and SASL authentication of a new connection."},
-	{Name: "pawl.peer.plaintext.controllers", Default: "false", global: true, check: oneOf("true", "false"),
+	{Name: "pawl.peer.plaintext.controllers", Default: "false", globalOnly: true, check: oneOf("true", "false"),
 		Doc: "On a node with `process.roles=broker`, connect to dedicated controllers in plaintext and trust plaintext peers at their addresses; see [Security](security.md)."},
-	{Name: plaintextSourcesKey, global: true, Doc: "IP addresses and CIDR ranges from which plaintext controllers connect, if not from their listed addresses."},
-	{Name: "pawl.peer.principals", global: true, Doc: "Principals of the other nodes, separated by semicolons. The node's own certificate or user name is always accepted."},
-	{Name: "pawl.peer.security.mode", Default: "require", global: true, check: oneOf("accept", "connect", "require"),
+	{Name: plaintextSourcesKey, globalOnly: true, Doc: "IP addresses and CIDR ranges from which plaintext controllers connect, if not from their listed addresses."},
+	{Name: "pawl.peer.principals", globalOnly: true, Doc: "Principals of the other nodes, separated by semicolons. The node's own certificate or user name is always accepted."},
+	{Name: "pawl.peer.security.mode", Default: "require", globalOnly: true, check: oneOf("accept", "connect", "require"),
 		Doc: "Step in securing a running cluster. `accept` takes secure and plaintext peer connections and opens plaintext ones, `connect` opens secure ones, and `require` rejects plaintext."},
 	{Name: "sasl.enabled.mechanisms", Doc: "Any of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER."},
 	{Name: "sasl.jaas.config", Doc: "JAAS entry of a mechanism. `user_NAME` options are the PLAIN users; `username` and `password` are the node's credentials as a peer."},
-	{Name: "sasl.mechanism.controller.protocol", global: true, Doc: "Mechanism between nodes, if they use the controller listener's settings."},
-	{Name: "sasl.mechanism.inter.broker.protocol", global: true, Doc: "Mechanism between nodes, if they use the inter-broker listener's settings."},
+	{Name: "sasl.mechanism.controller.protocol", globalOnly: true, Doc: "Mechanism between nodes, if they use the controller listener's settings."},
+	{Name: "sasl.mechanism.inter.broker.protocol", globalOnly: true, Doc: "Mechanism between nodes, if they use the inter-broker listener's settings."},
 	{Name: "sasl.oauthbearer.allow.unverified.audience", Default: "false", check: oneOf("true", "false"), Doc: "Whether the expected audience may be unset."},
 	{Name: "sasl.oauthbearer.allow.unverified.issuer", Default: "false", check: oneOf("true", "false"), Doc: "Whether the expected issuer may be unset."},
 	{Name: "sasl.oauthbearer.client.credentials.client.id", Doc: "The node's client id at the token endpoint. Defaults to the JAAS option `clientId`."},
@@ -61,7 +61,7 @@ var keys = []Key{
 	{Name: "sasl.oauthbearer.sub.claim.name", Default: "sub", Doc: "Claim that holds the user name."},
 	{Name: "sasl.oauthbearer.token.endpoint.url", Doc: "Source of the node's token as a peer: an OAuth token endpoint or a `file:` URL."},
 	{Name: "sasl.server.max.receive.size", Default: "65536", check: between(256, math.MaxInt32), Doc: "Largest request during SASL authentication, in bytes."},
-	{Name: "security.inter.broker.protocol", Default: "PLAINTEXT", global: true, check: oneOf(protocols...), Doc: "Alternative to `inter.broker.listener.name` for a listener that is named after its protocol."},
+	{Name: "security.inter.broker.protocol", Default: "PLAINTEXT", globalOnly: true, check: oneOf(protocols...), Doc: "Alternative to `inter.broker.listener.name` for a listener that is named after its protocol."},
 	{Name: "ssl.cipher.suites", Doc: "Allowed cipher suites, of those that Go considers secure. A list with TLS 1.3 suites must include TLS_AES_128_GCM_SHA256."},
 	{Name: "ssl.client.auth", Default: "none", check: oneOf("none", "requested", "required"), Doc: "Whether client certificates are `required`, `requested` or `none`. A SASL_SSL listener needs the `listener.name` form."},
 	{Name: "ssl.enabled.protocols", Default: "TLSv1.2,TLSv1.3", Doc: "Allowed TLS versions. Older ones than these are never used."},
@@ -80,12 +80,12 @@ var keys = []Key{
 
 	// The keys below have no Doc and no effect. They are accepted so that a Kafka configuration loads, and
 	// their checks reject values that ask for behaviour that pawl lacks.
-	{Name: "principal.builder.class", check: builtIn("authenticator.DefaultKafkaPrincipalBuilder")},
-	{Name: "sasl.client.callback.handler.class", check: noClasses}, {Name: "sasl.login.class", check: noClasses}, {Name: "ssl.provider", check: noClasses},
+	{Name: "principal.builder.class", check: builtInClasses("authenticator.DefaultKafkaPrincipalBuilder")},
+	{Name: "sasl.client.callback.handler.class", check: rejectClass}, {Name: "sasl.login.class", check: rejectClass}, {Name: "ssl.provider", check: rejectClass},
 	{Name: "sasl.kerberos.kinit.cmd"}, {Name: "sasl.kerberos.min.time.before.relogin"},
 	{Name: "sasl.kerberos.principal.to.local.rules"}, {Name: "sasl.kerberos.service.name"},
 	{Name: "sasl.kerberos.ticket.renew.jitter"}, {Name: "sasl.kerberos.ticket.renew.window.factor"},
-	{Name: "sasl.login.callback.handler.class", check: builtIn("oauthbearer.OAuthBearerLoginCallbackHandler", "oauthbearer.secured.OAuthBearerLoginCallbackHandler")},
+	{Name: "sasl.login.callback.handler.class", check: builtInClasses("oauthbearer.OAuthBearerLoginCallbackHandler", "oauthbearer.secured.OAuthBearerLoginCallbackHandler")},
 	{Name: "sasl.login.connect.timeout.ms"}, {Name: "sasl.login.read.timeout.ms"},
 	{Name: "sasl.login.refresh.buffer.seconds"}, {Name: "sasl.login.refresh.min.period.seconds"},
 	{Name: "sasl.login.refresh.window.factor"}, {Name: "sasl.login.refresh.window.jitter"},
@@ -94,16 +94,16 @@ var keys = []Key{
 	{Name: "sasl.oauthbearer.assertion.claim.exp.seconds"}, {Name: "sasl.oauthbearer.assertion.claim.iss"},
 	{Name: "sasl.oauthbearer.assertion.claim.jti.include"}, {Name: "sasl.oauthbearer.assertion.claim.nbf.seconds"},
 	{Name: "sasl.oauthbearer.assertion.claim.sub"}, {Name: "sasl.oauthbearer.assertion.template.file"},
-	{Name: "sasl.oauthbearer.assertion.file", check: noAssertions}, {Name: "sasl.oauthbearer.assertion.private.key.file", check: noAssertions},
+	{Name: "sasl.oauthbearer.assertion.file", check: rejectAssertion}, {Name: "sasl.oauthbearer.assertion.private.key.file", check: rejectAssertion},
 	{Name: "sasl.oauthbearer.assertion.private.key.passphrase"},
 	{Name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"}, {Name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"},
-	{Name: "sasl.oauthbearer.jwt.retriever.class", check: builtIn("oauthbearer.DefaultJwtRetriever", "oauthbearer.ClientCredentialsJwtRetriever", "oauthbearer.FileJwtRetriever")},
-	{Name: "sasl.oauthbearer.jwt.validator.class", check: builtIn("oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator")},
+	{Name: "sasl.oauthbearer.jwt.retriever.class", check: builtInClasses("oauthbearer.DefaultJwtRetriever", "oauthbearer.ClientCredentialsJwtRetriever", "oauthbearer.FileJwtRetriever")},
+	{Name: "sasl.oauthbearer.jwt.validator.class", check: builtInClasses("oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator")},
 	{Name: "sasl.oauthbearer.scope.claim.name"},
-	{Name: "sasl.server.callback.handler.class", check: builtIn("oauthbearer.OAuthBearerValidatorCallbackHandler", "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+	{Name: "sasl.server.callback.handler.class", check: builtInClasses("oauthbearer.OAuthBearerValidatorCallbackHandler", "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
 		"plain.internals.PlainServerCallbackHandler", "scram.internals.ScramServerCallbackHandler")},
 	{Name: "ssl.allow.dn.changes", check: oneOf("true")}, {Name: "ssl.allow.san.changes", check: oneOf("true")},
-	{Name: "ssl.engine.factory.class", check: builtIn("ssl.DefaultSslEngineFactory")},
+	{Name: "ssl.engine.factory.class", check: builtInClasses("ssl.DefaultSslEngineFactory")},
 	{Name: "ssl.keymanager.algorithm", check: oneOf("SunX509", "PKIX")},
 	{Name: "ssl.protocol", check: oneOf("TLS", "TLSv1.2", "TLSv1.3")},
 	{Name: "ssl.secure.random.implementation"},
@@ -128,8 +128,11 @@ func findKey(name string) (Key, bool) {
 // keys with a listener's prefix, except two that only tune networking.
 func Owns(key string) bool {
 	_, known := findKey(key)
-	return known || strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.") ||
-		strings.HasPrefix(key, listenerPrefix) && !strings.HasSuffix(key, ".num.network.threads") && !strings.HasSuffix(key, ".connections.max.idle.ms")
+	if known || strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.") {
+		return true
+	}
+	tunesNetworking := strings.HasSuffix(key, ".num.network.threads") || strings.HasSuffix(key, ".connections.max.idle.ms")
+	return strings.HasPrefix(key, listenerPrefix) && !tunesNetworking
 }
 
 // Reads reports whether New needs a key.
@@ -168,13 +171,15 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 	value := strings.TrimSpace(props[key])
 	k, known := findKey(base)
 	if slices.Contains(limitKeys, base) {
-		k, known = Key{check: between(1, math.MaxInt32)}, true
+		k = Key{check: between(1, math.MaxInt32)}
+		known = true
 	}
-	// perMechanism is whether the key may have a mechanism's prefix. A key with a Name and no Doc is one that
-	// pawl accepts and ignores.
-	perMechanism := base == "connections.max.reauth.ms" || base == "sasl.jaas.config" || strings.HasPrefix(base, "sasl.oauthbearer.") || k.Doc == "" && k.Name != ""
-	// First check the key and the value. The cases that return nil ask for no protection, and so skip the
-	// check for an effect below.
+	isIgnored := k.Doc == "" && k.Name != "" // pawl accepts the key, but it has no effect
+	allowsMechanismPrefix := isIgnored || base == "connections.max.reauth.ms" || base == "sasl.jaas.config" ||
+		strings.HasPrefix(base, "sasl.oauthbearer.")
+	isKafkaDefault := value == "GSSAPI" || (key == "sasl.server.max.receive.size" && value == "524288")
+
+	// The cases that return nil ask for no protection, and so skip checkKeyHasEffect.
 	switch {
 	case value == "":
 		return nil
@@ -182,27 +187,33 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 		return errors.New("write the key in lower case")
 	case !known:
 		return errors.New("pawl has no such security setting; see docs/configuration.md")
-	case listener != "" && k.global, mechanism != "" && !perMechanism:
+	case listener != "" && k.globalOnly, mechanism != "" && !allowsMechanismPrefix:
 		return errors.New("this setting cannot have that prefix")
 	case strings.HasPrefix(base, "ssl.allow.") && !slices.ContainsFunc(slices.Collect(maps.Values(inUse)), Protocol.TLS):
 		return nil // there is no certificate that could change
 	case k.check != nil && k.check(value) != nil:
 		return k.check(value)
-	case value == "GSSAPI", key == "sasl.server.max.receive.size" && value == "524288": // Kafka's defaults
+	case isIgnored, isKafkaDefault, strings.EqualFold(value, k.Default):
 		return nil
-	case k.Doc == "" && k.Name != "", strings.EqualFold(value, k.Default): // ignored, or pawl's default
-		return nil
-	case listener != "" && !knownListener(props, strings.ToUpper(listener), base, inUse):
+	case listener != "" && !isKnownListener(props, strings.ToUpper(listener), base, inUse):
 		return fmt.Errorf("there is no listener %s with this setting; the prefix takes a listener's name, not its protocol", strings.ToUpper(listener))
 	}
+	return checkKeyHasEffect(props, listener, base, inUse)
+}
+
+// checkKeyHasEffect rejects a TLS or SASL setting if no listener that it applies to uses that protocol.
+// listener is the name in the key's prefix, or empty, and base is the key without its prefix.
+func checkKeyHasEffect(props Properties, listener, base string, inUse map[string]Protocol) error {
 	// candidates are the protocols of the listeners that the key applies to: all, or the one in its prefix.
-	candidates, subject := slices.Collect(maps.Values(inUse)), "no listener uses"
+	candidates := slices.Collect(maps.Values(inUse))
+	subject := "no listener uses"
 	if name := strings.ToUpper(listener); name != "" {
 		protocol, ok := inUse[name]
 		if !ok {
 			protocol, _ = props.Protocol(name)
 		}
-		candidates, subject = []Protocol{protocol}, "listener "+name+" does not use"
+		candidates = []Protocol{protocol}
+		subject = "listener " + name + " does not use"
 	}
 	switch {
 	case strings.HasPrefix(base, "ssl.") && !slices.ContainsFunc(candidates, Protocol.TLS):
@@ -213,20 +224,21 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 	return nil
 }
 
-// knownListener reports whether a key's prefix names a listener of this node, or of
+// isKnownListener reports whether a key's prefix names a listener of this node, or of
 // another node that shares the file. The HTTP server has only TLS settings.
-func knownListener(props Properties, name, base string, inUse map[string]Protocol) bool {
-	_, own := inUse[name]
-	mapped := slices.ContainsFunc(splitList(props["listener.security.protocol.map"], ","), func(pair string) bool {
+func isKnownListener(props Properties, name, base string, inUse map[string]Protocol) bool {
+	_, isInUse := inUse[name]
+	isMapped := slices.ContainsFunc(splitList(props["listener.security.protocol.map"], ","), func(pair string) bool {
 		listener, _, _ := strings.Cut(pair, ":")
 		return strings.EqualFold(strings.TrimSpace(listener), name)
 	})
 	if name == httpListener {
-		return mapped || strings.HasPrefix(base, "ssl.")
+		return isMapped || strings.HasPrefix(base, "ssl.")
 	}
 	// Kafka's default map has entries such as SSL:SSL. They must not make a prefix valid that names
 	// a listener's protocol instead of the listener.
-	return own || mapped && !slices.Contains(slices.Collect(maps.Values(inUse)), Protocol(name))
+	namesProtocolInUse := slices.Contains(slices.Collect(maps.Values(inUse)), Protocol(name))
+	return isInUse || (isMapped && !namesProtocolInUse)
 }
 
 func oneOf(allowed ...string) func(string) error {
@@ -238,13 +250,13 @@ func oneOf(allowed ...string) func(string) error {
 	}
 }
 
-func noClasses(string) error { return errors.New("pawl loads no Java classes") }
+func rejectClass(string) error { return errors.New("pawl loads no Java classes") }
 
-func noAssertions(string) error {
+func rejectAssertion(string) error {
 	return errors.New("pawl obtains tokens with client credentials or from a file, not with assertions")
 }
 
-func builtIn(classes ...string) func(string) error {
+func builtInClasses(classes ...string) func(string) error {
 	return func(value string) error {
 		if !slices.Contains(classes, strings.TrimPrefix(value, kafkaPackage)) {
 			return fmt.Errorf("pawl loads no Java classes; it implements %s%s", kafkaPackage, classes[0])

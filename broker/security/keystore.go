@@ -23,7 +23,7 @@ import (
 // keys and certs.
 type store struct {
 	password, keyPassword string // of the store and of its private key
-	wantKeys              bool   // it is read as a key store, not as a trust store
+	isKeyStore            bool   // it is read as a key store, not as a trust store
 	path                  string // for the commands that errors suggest; empty for inline text
 
 	keys  []any
@@ -42,7 +42,7 @@ func (s *store) decode(data []byte) (err error) {
 	case bytes.HasPrefix(data, jksMagic):
 		err = s.decodeJKS(data)
 	case bytes.HasPrefix(data, jceksMagic):
-		err = s.convertStore(errors.New("pawl does not read JCEKS stores"), "")
+		err = s.withKeytoolHint(errors.New("pawl does not read JCEKS stores"), "")
 	case bytes.Contains(data, []byte("-----BEGIN ")):
 		err = s.decodePEM(string(data))
 	case bytes.HasPrefix(data, asn1Sequence):
@@ -57,22 +57,26 @@ func (s *store) decode(data []byte) (err error) {
 }
 
 // The first bytes of JKS, JCEKS and PKCS12 stores.
-var jksMagic, jceksMagic, asn1Sequence = []byte{0xfe, 0xed, 0xfe, 0xed}, []byte{0xce, 0xce, 0xce, 0xce}, []byte{0x30}
+var (
+	jksMagic     = []byte{0xfe, 0xed, 0xfe, 0xed}
+	jceksMagic   = []byte{0xce, 0xce, 0xce, 0xce}
+	asn1Sequence = []byte{0x30}
+)
 
 // shellPath returns the store's path with a suffix, quoted for a shell.
 func (s *store) shellPath(suffix string) string {
 	return "'" + strings.ReplaceAll(cmp.Or(s.path, "FILE")+suffix, "'", `'\''`) + "'"
 }
 
-// convertStore converts nothing itself. It adds to err the keytool command, ending in options, that writes a
+// withKeytoolHint adds to err the keytool command, ending in options, that writes a
 // binary store in a form that pawl reads.
-func (s *store) convertStore(err error, options string) error {
+func (s *store) withKeytoolHint(err error, options string) error {
 	return fmt.Errorf("%w; convert it, with the same passwords: keytool -importkeystore -srckeystore %s -destkeystore %s -deststoretype JKS%s",
 		err, s.shellPath(""), s.shellPath(".new"), options)
 }
 
-// convertKey returns an error with the command that converts a PEM key whose encryption is unsupported.
-func (s *store) convertKey() error {
+// unsupportedKeyError returns an error with the command that converts a PEM key whose encryption is unsupported.
+func (s *store) unsupportedKeyError() error {
 	return fmt.Errorf("the encryption of the private key is not supported; replace the key with the output of: openssl pkey -provider default -provider legacy -aes256 -in %s", s.shellPath(""))
 }
 
@@ -82,22 +86,25 @@ var pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END [
 func (s *store) decodePEM(text string) error {
 	blocks := pemBlock.FindAllStringSubmatch(text, -1)
 	if strings.Contains(text, "Proc-Type: 4,ENCRYPTED") { // OpenSSL's legacy encryption of a key
-		return s.convertKey()
+		return s.unsupportedKeyError()
 	}
 	if len(blocks) != strings.Count(text, "-----BEGIN ") {
 		return errors.New("a PEM block is incomplete")
 	}
 	for _, block := range blocks {
-		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block[2]), ""))
-		switch kind := block[1]; {
-		case err != nil:
+		kind, body := block[1], block[2]
+		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(body), ""))
+		if err != nil {
+			return fmt.Errorf("%s: %w", kind, err)
+		}
+		switch {
 		case kind == "CERTIFICATE":
 			err = s.addCertificate(der)
-		case s.wantKeys && strings.HasSuffix(kind, "PRIVATE KEY"):
+		case s.isKeyStore && strings.HasSuffix(kind, "PRIVATE KEY"):
 			err = s.addKey(kind, der)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", block[1], err)
+			return fmt.Errorf("%s: %w", kind, err)
 		}
 	}
 	return nil
@@ -128,7 +135,7 @@ func (s *store) addKey(kind string, der []byte) (err error) {
 		if der, err = decryptKey(der, s.keyPassword); err == nil {
 			key, err = x509.ParsePKCS8PrivateKey(der)
 		} else if !errors.Is(err, errKeyPassword) {
-			err = s.convertKey()
+			err = s.unsupportedKeyError()
 		}
 	default:
 		key, err = x509.ParsePKCS8PrivateKey(der)
@@ -138,14 +145,14 @@ func (s *store) addKey(kind string, der []byte) (err error) {
 }
 
 // decodePKCS12 reads a PKCS12 store. The library needs a MAC, and one password for both the store and its
-// key, while Java needs neither. If the library fails for such a reason, reseal rewrites the store in memory
-// with the key decrypted and a new MAC, for a second attempt.
+// key, while Java needs neither. If the library fails for such a reason, reencodeWithMAC rewrites the store in
+// memory with the key decrypted and a new MAC, for a second attempt.
 func (s *store) decodePKCS12(data []byte) error {
-	err := s.decodeSealed(data)
+	err := s.decodePKCS12WithMAC(data)
 	if err != nil && !errors.Is(err, pkcs12.ErrIncorrectPassword) && !errors.As(err, new(pkcs12.NotImplementedError)) {
-		// The library has not rejected the MAC, so it is valid or absent, and reseal may replace it.
-		if data, err = reseal(data, s.password, cmp.Or(s.keyPassword, s.password)); err == nil {
-			err = s.decodeSealed(data)
+		// The library has not rejected the MAC, so it is valid or absent, and may be replaced.
+		if data, err = reencodeWithMAC(data, s.password, cmp.Or(s.keyPassword, s.password)); err == nil {
+			err = s.decodePKCS12WithMAC(data)
 		}
 	}
 	// Report a wrong password as such, and suggest a conversion for any other failure. That includes a trust
@@ -153,21 +160,22 @@ func (s *store) decodePKCS12(data []byte) error {
 	switch {
 	case errors.Is(err, pkcs12.ErrDecryption):
 		return pkcs12.ErrIncorrectPassword
-	case err == nil, errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, errKeyPassword) && s.wantKeys:
+	case err == nil, errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, errKeyPassword) && s.isKeyStore:
 		return err
 	}
-	return s.convertStore(fmt.Errorf("the PKCS12 store is corrupt or has an unsupported form: %w", err), "")
+	return s.withKeytoolHint(fmt.Errorf("the PKCS12 store is corrupt or has an unsupported form: %w", err), "")
 }
 
-// decodeSealed reads a PKCS12 store that has a MAC and one password for everything. The store holds either
+// decodePKCS12WithMAC reads a PKCS12 store that has a MAC and one password for everything. The store holds either
 // only trusted certificates, or one key with its certificates.
-func (s *store) decodeSealed(data []byte) (err error) {
+func (s *store) decodePKCS12WithMAC(data []byte) (err error) {
 	if s.certs, err = pkcs12.DecodeTrustStore(data, s.password); err == nil {
 		return nil
 	}
 	key, first, rest, err := pkcs12.DecodeChain(data, s.password)
-	s.keys, s.certs = []any{key}, append([]*x509.Certificate{first}, rest...)
-	if err != nil || s.wantKeys {
+	s.keys = []any{key}
+	s.certs = append([]*x509.Certificate{first}, rest...)
+	if err != nil || s.isKeyStore {
 		return err
 	}
 	// A store with a key is being used as a trust store. As in Java, the key's certificate (chain[0]) is
@@ -191,6 +199,7 @@ func (s *store) decodeJKS(data []byte) error {
 	if err := jks.Load(bytes.NewReader(data), []byte(s.password)); err != nil {
 		return fmt.Errorf("wrong password or corrupt JKS store: %w", err)
 	}
+
 	var errs []error
 	for _, alias := range jks.Aliases() {
 		if trusted, err := jks.GetTrustedCertificateEntry(alias); err == nil {
@@ -201,7 +210,8 @@ func (s *store) decodeJKS(data []byte) error {
 		}
 		// The entry is a private key with its chain. A trust store takes only the key's certificate from it.
 		chain, err := jks.GetPrivateKeyEntryCertificateChain(alias)
-		if errs = append(errs, err); s.wantKeys {
+		errs = append(errs, err)
+		if s.isKeyStore {
 			entry, err := jks.GetPrivateKeyEntry(alias, []byte(cmp.Or(s.keyPassword, s.password)))
 			if err != nil {
 				return errKeyPassword
@@ -215,7 +225,7 @@ func (s *store) decodeJKS(data []byte) error {
 		}
 	}
 	if len(s.keys) > 1 {
-		errs = append(errs, s.convertStore(fmt.Errorf("the store has %d private keys, want one", len(s.keys)), " -srcalias ALIAS"))
+		errs = append(errs, s.withKeytoolHint(fmt.Errorf("the store has %d private keys, want one", len(s.keys)), " -srcalias ALIAS"))
 	}
 	return cmp.Or(errs...)
 }
@@ -227,10 +237,10 @@ func (s *store) keyPair() (pair *tls.Certificate, chain []*x509.Certificate, err
 		return nil, nil, fmt.Errorf("the store has %d private keys, want one", len(s.keys))
 	}
 	// The leaf is the certificate that has the key's public key.
-	signer, ok := s.keys[0].(crypto.Signer)
+	signer, isSigner := s.keys[0].(crypto.Signer)
 	i := slices.IndexFunc(s.certs, func(c *x509.Certificate) bool {
-		public, known := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
-		return ok && known && public.Equal(signer.Public())
+		public, hasEqual := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
+		return isSigner && hasEqual && public.Equal(signer.Public())
 	})
 	if i < 0 {
 		return nil, nil, errors.New("no certificate matches the private key")
@@ -240,7 +250,8 @@ func (s *store) keyPair() (pair *tls.Certificate, chain []*x509.Certificate, err
 	// ends the chain.
 	for i >= 0 {
 		last := s.certs[i]
-		chain, pair.Certificate = append(chain, last), append(pair.Certificate, last.Raw)
+		chain = append(chain, last)
+		pair.Certificate = append(pair.Certificate, last.Raw)
 		i = slices.IndexFunc(s.certs, func(c *x509.Certificate) bool {
 			return !slices.ContainsFunc(chain, c.Equal) && last.CheckSignatureFrom(c) == nil
 		})

@@ -177,7 +177,7 @@ func FuzzReseal(f *testing.F) {
 	ca := securitytest.NewCA()
 	f.Add(must(pkcs12.Passwordless.EncodeTrustStore([]*x509.Certificate{ca.Cert}, "")))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		resealed, err := reseal(data, storePassword, storePassword)
+		resealed, err := reencodeWithMAC(data, storePassword, storePassword)
 		want, wantErr := pkcs12.DecodeTrustStore(data, "")
 		if err != nil || wantErr != nil {
 			return

@@ -78,10 +78,15 @@ type Listener struct {
 
 func newListener(s settings, protocol Protocol) *Listener {
 	return &Listener{
-		Name: s.listener, Protocol: protocol, settings: s, verifiers: map[string]verifier{},
-		Timeout:    time.Duration(s.int("pawl.authentication.timeout.ms")) * time.Millisecond,
-		MaxPending: int(s.int("pawl.authentication.max.pending")), MaxFrameBytes: int(s.int("sasl.server.max.receive.size")),
-		MaxConnections: int(s.int(s.scoped("max.connections"))), ConnectionsPerSecond: int(s.int(s.scoped("max.connection.creation.rate"))),
+		Name:                 s.listener,
+		Protocol:             protocol,
+		settings:             s,
+		verifiers:            map[string]verifier{},
+		Timeout:              time.Duration(s.getInt("pawl.authentication.timeout.ms")) * time.Millisecond,
+		MaxPending:           int(s.getInt("pawl.authentication.max.pending")),
+		MaxFrameBytes:        int(s.getInt("sasl.server.max.receive.size")),
+		MaxConnections:       int(s.getInt(s.scopedKey("max.connections"))),
+		ConnectionsPerSecond: int(s.getInt(s.scopedKey("max.connection.creation.rate"))),
 	}
 }
 
@@ -93,7 +98,7 @@ func newClientListener(s settings, protocol Protocol, o Options) (l *Listener, e
 		}
 	}
 	if protocol.SASL() {
-		err = l.enable(s.list("sasl.enabled.mechanisms"), nodeLogin{}, o)
+		err = l.enableMechanisms(s.getList("sasl.enabled.mechanisms"), nodeLogin{}, o)
 	}
 	return l, err
 }
@@ -103,32 +108,36 @@ func newClientListener(s settings, protocol Protocol, o Options) (l *Listener, e
 func (l *Listener) clientAuth(log *slog.Logger) string {
 	const key = "ssl.client.auth"
 	value := l.settings.get(key)
-	if l.Protocol.SASL() && l.settings.effective(key) == key && !strings.EqualFold(value, "none") {
-		log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", slog.String("key", l.settings.scoped(key)))
+	if l.Protocol.SASL() && l.settings.effectiveKey(key) == key && !strings.EqualFold(value, "none") {
+		log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", slog.String("key", l.settings.scopedKey(key)))
 		return "none"
 	}
 	return value
 }
 
-// enable creates the verifiers of the named SASL mechanisms. On the peer listener they also accept self,
+// enableMechanisms creates the verifiers of the named SASL mechanisms. On the peer listener they also accept self,
 // the nodes' own login.
-func (l *Listener) enable(names []string, self nodeLogin, o Options) error {
+func (l *Listener) enableMechanisms(names []string, self nodeLogin, o Options) error {
 	if len(names) == 0 {
 		return l.settings.errorf("sasl.enabled.mechanisms", "required, because listener %s uses SASL", l.Name)
 	}
 	for _, name := range names {
-		if name = strings.ToUpper(name); l.verifiers[name] != nil {
+		name = strings.ToUpper(name)
+		if l.verifiers[name] != nil {
 			continue
 		}
 		s := l.settings.withMechanism(name)
 		options, err := s.jaasOptions()
-		switch {
-		case !slices.Contains(mechanisms, name):
-			err = s.errorf("sasl.enabled.mechanisms", "pawl has no mechanism %s; want %s", name, strings.Join(mechanisms, ", "))
-		case err != nil:
-		case name == plainMechanism:
+		if !slices.Contains(mechanisms, name) {
+			return s.errorf("sasl.enabled.mechanisms", "pawl has no mechanism %s; want %s", name, strings.Join(mechanisms, ", "))
+		}
+		if err != nil {
+			return err
+		}
+		switch name {
+		case plainMechanism:
 			l.verifiers[name], err = newPlainVerifier(s, options, self, o.Log)
-		case name == oauthMechanism:
+		case oauthMechanism:
 			l.verifiers[name], err = newTokenVerifier(s, options, o.Log)
 		default:
 			l.verifiers[name] = newSCRAMVerifier(name, self, o)
@@ -143,7 +152,8 @@ func (l *Listener) enable(names []string, self nodeLogin, o Options) error {
 
 // Open reports whether the listener serves connections that have not authenticated.
 func (l *Listener) Open() bool {
-	return l.AllowPlaintext || !l.Protocol.SASL() && !l.needsCertificate()
+	authenticates := l.Protocol.SASL() || l.needsCertificate()
+	return l.AllowPlaintext || !authenticates
 }
 
 // NeedsMetadata reports whether some of the listener's users are kept in the metadata log.
@@ -164,17 +174,19 @@ type Accepted struct {
 
 // Handshake runs the server side of TLS. Unless SASL follows, it also derives the principal from the client's
 // certificate and has the gate admit it. The caller limits its time by closing raw.
-func (l *Listener) Handshake(raw net.Conn) (a Accepted, err error) {
+func (l *Listener) Handshake(raw net.Conn) (accepted Accepted, err error) {
 	conn, err := handshake(context.Background(), raw, tls.Server, l.tls.ServerConfig())
 	if err != nil {
-		return a, err
+		return accepted, err
 	}
 	state := conn.ConnectionState()
-	if a.Conn, a.ServerName = conn, state.ServerName; l.Protocol.SASL() {
-		return a, nil
+	accepted.Conn = conn
+	accepted.ServerName = state.ServerName
+	if l.Protocol.SASL() {
+		return accepted, nil
 	}
-	if a.Principal, err = l.tls.Principal(state); err == nil {
-		_, err = l.admit(Identity{Principal: a.Principal}, 0) // 0: no limit on the session's lifetime
+	if accepted.Principal, err = l.tls.Principal(state); err == nil {
+		_, err = l.admit(Identity{Principal: accepted.Principal}, noSessionLimit)
 	}
-	return a, err
+	return accepted, err
 }

@@ -19,7 +19,7 @@ var ErrCredentials = errors.New("invalid credentials")
 //
 // Nodes must log in to each other before they can read the metadata log, which holds the SCRAM credentials. A
 // node therefore also accepts two kinds of login that are too weak for a client. The verifier marks them with
-// stale and nodePassword, from which the gate derives NotClient and Provisional.
+// staleMetadata and usedNodePassword, from which the gate derives NotClient and Provisional.
 type Identity struct {
 	Principal string    // such as "User:alice"
 	Expires   time.Time // zero for never
@@ -30,15 +30,17 @@ type Identity struct {
 	// it, a node's connection stays open past Expires.
 	Provisional bool
 
-	// stale means that the password was checked before this node had caught up with the metadata log, so the
-	// stored credential may be out of date. nodePassword means that the password is one of those in this
-	// node's own JAAS entry, and is not known to be the user's current one.
-	stale, nodePassword bool
+	// staleMetadata means that the password was checked before this node had caught up with the metadata log, so
+	// the stored credential may be out of date.
+	staleMetadata bool
+	// usedNodePassword means that the password is one of those in this node's own JAAS entry, and is not known
+	// to be the user's current one.
+	usedNodePassword bool
 }
 
-// identify returns the identity of an authenticated user. As in Kafka, it rejects an authorization id that
+// newIdentity returns the identity of an authenticated user. As in Kafka, it rejects an authorization id that
 // names another user.
-func identify(user, authorizationID string) (Identity, error) {
+func newIdentity(user, authorizationID string) (Identity, error) {
 	if authorizationID != "" && authorizationID != user {
 		return Identity{}, errors.New("the authorization id differs from the user name")
 	}
@@ -84,20 +86,26 @@ func ClaimedPrincipal(err error) string {
 	return ""
 }
 
+// noSessionLimit is the limit for admit that does not shorten the session.
+const noSessionLimit time.Duration = 0
+
 // admit asks the listener's gate whether a verified identity may log in. It returns the identity with
 // NotClient, Provisional and Expires as the gate has decided them. Every login on every port ends here. limit
-// is the longest session to grant, or zero for no limit.
+// is the longest session to grant, or noSessionLimit.
 func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
-	now, login := time.Now(), gate.Login{Principal: id.Principal, Stale: id.stale, NodePassword: id.nodePassword}
+	now := time.Now()
+	attempt := gate.Login{Principal: id.Principal, Stale: id.staleMetadata, NodePassword: id.usedNodePassword}
 	if !id.Expires.IsZero() {
 		// The gate takes a zero lifetime as unlimited, so a credential that has just expired gets 1 ns.
-		login.Lifetime = max(id.Expires.Sub(now), time.Nanosecond)
+		attempt.Lifetime = max(id.Expires.Sub(now), time.Nanosecond)
 	}
-	session, err := l.gate.Admit(login, limit)
+	session, err := l.gate.Admit(attempt, limit)
 	if err != nil {
 		return Identity{}, &loginError{id.Principal, err}
 	}
-	if id.NotClient, id.Provisional = session.NotClient, session.Provisional; session.Lifetime != 0 {
+	id.NotClient = session.ClientErr
+	id.Provisional = session.Provisional
+	if session.Lifetime != 0 {
 		id.Expires = now.Add(session.Lifetime)
 	}
 	return id, nil
@@ -110,21 +118,24 @@ func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
 // failure is returned only once connection.failed.authentication.delay.ms has passed since the message
 // arrived, so that the response time does not reveal the cause.
 func (l *Listener) Begin(mechanism, previous string) Exchange {
-	exchange, s := l.verifiers[mechanism].begin(), l.settings.withMechanism(mechanism)
+	exchange := l.verifiers[mechanism].begin()
+	s := l.settings.withMechanism(mechanism)
 	return func(message []byte) ([]byte, Identity, error) {
 		start := time.Now()
 		challenge, id, err := exchange(message)
 		switch {
-		case err != nil:
+		case err != nil: // returned below, after the delay
 		case id.Principal == "": // the exchange needs another message
 			return challenge, id, nil
 		case previous != "" && id.Principal != previous:
 			err = fmt.Errorf("%s cannot re-authenticate as %s", previous, id.Principal)
 		default:
-			id, err = l.admit(id, time.Duration(s.int("connections.max.reauth.ms"))*time.Millisecond)
+			maxSession := time.Duration(s.getInt("connections.max.reauth.ms")) * time.Millisecond
+			id, err = l.admit(id, maxSession)
 		}
 		if err != nil {
-			time.Sleep(time.Duration(s.int("connection.failed.authentication.delay.ms"))*time.Millisecond - time.Since(start))
+			delay := time.Duration(s.getInt("connection.failed.authentication.delay.ms")) * time.Millisecond
+			time.Sleep(delay - time.Since(start))
 			return nil, Identity{}, err
 		}
 		return challenge, id, nil

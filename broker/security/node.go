@@ -45,7 +45,7 @@ type Node struct {
 	Peer      *Peer
 
 	options Options
-	http    *TLS // nil unless pawl.http.tls is set
+	httpTLS *TLS // nil unless pawl.http.tls is set
 }
 
 const httpListener = "HTTP"
@@ -60,15 +60,20 @@ func New(o Options) (*Node, error) {
 		k, _ := findKey(base)
 		return strings.TrimSpace(value) == "" && k.Default != "" && base != hostCheckKey
 	})
-	s, n := settings{props: o.Properties}, &Node{options: o}
-	// These are the names of Kafka's controller listener (the first listed, by default CONTROLLER) and
-	// inter-broker listener.
-	controller := strings.ToUpper(append(s.list("controller.listener.names"), "CONTROLLER")[0])
+	s := settings{props: o.Properties}
+	n := &Node{options: o}
+
+	// These are the names of Kafka's controller listener and inter-broker listener.
+	controller := "CONTROLLER"
+	if names := s.getList("controller.listener.names"); len(names) > 0 {
+		controller = strings.ToUpper(names[0])
+	}
 	interBroker := strings.ToUpper(cmp.Or(s.get("inter.broker.listener.name"), s.get("security.inter.broker.protocol")))
 	inUse, err := protocolsInUse(s, o.Listeners, controller, interBroker)
 	if err = cmp.Or(err, checkKeys(o.Properties, inUse)); err != nil {
 		return nil, err
 	}
+
 	for _, name := range o.Listeners {
 		l, err := newClientListener(settings{props: o.Properties, listener: name}, inUse[name], o)
 		if err != nil {
@@ -76,6 +81,7 @@ func New(o Options) (*Node, error) {
 		}
 		n.Listeners = append(n.Listeners, l)
 	}
+
 	// name is whichever of the two listeners gives its settings to the peer listener.
 	name, mechanismKey := peerListenerOf(controller, interBroker, inUse)
 	if n.Peer, err = newPeer(settings{props: o.Properties, listener: name}, inUse[name], mechanismKey, o); err != nil {
@@ -84,16 +90,20 @@ func New(o Options) (*Node, error) {
 	// If the peer listener has the inter-broker listener's settings while the controller listener is
 	// explicitly PLAINTEXT, dedicated controllers may accept only plaintext.
 	declared, _ := o.Properties.Protocol(controller)
-	if err := n.Peer.configurePlaintextControllers(s, name != controller && declared == Plaintext, o); err != nil {
+	hasMixedListeners := name != controller && declared == Plaintext
+	if err := n.Peer.configurePlaintextControllers(s, hasMixedListeners, o); err != nil {
 		return nil, err
 	}
 	// The peer listener bypasses ACLs. If clients authenticate and ACLs are enforced, it may be plaintext
 	// only because the configuration says so, and not by default.
-	if _, explicit := o.Properties.Protocol(name); !explicit && o.Clustered && n.Authenticates() && s.get("authorizer.class.name") != "" {
+	_, hasExplicitProtocol := o.Properties.Protocol(name)
+	enforcesACLs := n.Authenticates() && s.get("authorizer.class.name") != ""
+	if o.Clustered && enforcesACLs && !hasExplicitProtocol {
 		return nil, s.errorf("listener.security.protocol.map", "an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
 	}
+
 	if inUse[httpListener].TLS() {
-		n.http, err = n.HTTPTLS()
+		n.httpTLS, err = n.HTTPTLS()
 	}
 	return n, err
 }
@@ -102,8 +112,9 @@ func New(o Options) (*Node, error) {
 // and of the inter-broker, controller and HTTP listeners, by name.
 func protocolsInUse(s settings, clients []string, controller, interBroker string) (map[string]Protocol, error) {
 	const mapKey, interBrokerKey = "listener.security.protocol.map", "security.inter.broker.protocol"
-	mapped, secure := map[string]bool{}, false
-	for _, pair := range s.list(mapKey) {
+	mapped := map[string]bool{}
+	anySecure := false
+	for _, pair := range s.getList(mapKey) {
 		name, _, _ := strings.Cut(strings.ToUpper(pair), ":")
 		name = strings.TrimSpace(name)
 		if _, ok := s.props.Protocol(name); !ok || mapped[name] {
@@ -111,24 +122,29 @@ func protocolsInUse(s settings, clients []string, controller, interBroker string
 		}
 		mapped[name] = true
 	}
+
 	inUse := map[string]Protocol{httpListener: Plaintext}
 	if strings.EqualFold(s.get("pawl.http.tls"), "true") {
 		inUse[httpListener] = "SSL"
 	}
 	for i, name := range slices.Concat(clients, []string{interBroker, controller}) {
 		protocol, ok := s.props.Protocol(name)
-		// ok is false if the listener has no protocol. That is always an error for a client listener. The
-		// inter-broker and controller listeners default to PLAINTEXT, but not once an earlier listener in
-		// this loop is secure, because a misspelled name would then leave the peer listener open. A
-		// controller listener that no setting names (implicit) cannot be misspelled, so it always gets the
-		// default.
-		implicit := name == controller && s.get("controller.listener.names") == ""
-		if !ok && (i < len(clients) || secure && !implicit) {
-			return nil, s.errorf(mapKey, "listener %s has no protocol", name)
-		} else if !ok {
+		if !ok {
+			// A client listener must have a protocol. The inter-broker and controller listeners default to
+			// PLAINTEXT, but not once an earlier listener in this loop is secure, because a misspelled name would
+			// then leave the peer listener open. A controller listener that no setting names cannot be
+			// misspelled, so it always gets the default.
+			isClientListener := i < len(clients)
+			isUnnamedController := name == controller && s.get("controller.listener.names") == ""
+			if isClientListener || (anySecure && !isUnnamedController) {
+				return nil, s.errorf(mapKey, "listener %s has no protocol", name)
+			}
 			protocol = Plaintext
 		}
-		inUse[name], secure = protocol, secure || protocol != Plaintext
+		inUse[name] = protocol
+		if protocol != Plaintext {
+			anySecure = true
+		}
 	}
 	if given := s.props[interBrokerKey]; given != "" && !strings.EqualFold(s.get(interBrokerKey), string(inUse[interBroker])) {
 		return nil, s.errorf(interBrokerKey, "the inter-broker listener %s uses %s", interBroker, inUse[interBroker])
@@ -139,8 +155,8 @@ func protocolsInUse(s settings, clients []string, controller, interBroker string
 // HTTPTLS returns the TLS configuration of the HTTP server: the ssl settings with the
 // overrides of the listener named HTTP.
 func (n *Node) HTTPTLS() (*TLS, error) {
-	if n.http != nil {
-		return n.http, nil
+	if n.httpTLS != nil {
+		return n.httpTLS, nil
 	}
 	s := settings{props: n.options.Properties, listener: httpListener}
 	return newServerTLS(s, s.get("ssl.client.auth"), n.options.Log)
@@ -149,7 +165,7 @@ func (n *Node) HTTPTLS() (*TLS, error) {
 // Authenticates reports whether any client listener authenticates users.
 func (n *Node) Authenticates() bool {
 	return slices.ContainsFunc(n.Listeners, func(l *Listener) bool {
-		return l.Protocol.SASL() || l.tls != nil && l.tls.base.ClientAuth != tls.NoClientCert
+		return l.Protocol.SASL() || (l.tls != nil && l.tls.base.ClientAuth != tls.NoClientCert)
 	})
 }
 
@@ -159,7 +175,7 @@ func (n *Node) Certificates() (all []Certificate) {
 		if t == nil || slices.ContainsFunc(all, func(c Certificate) bool { return c.Listener == name }) {
 			return
 		}
-		for _, r := range []*reloader{t.keys, t.trust} {
+		for _, r := range []*reloader{t.keyStore, t.trustStore} {
 			if r != nil {
 				c := r.get().Certificate
 				c.Listener = name
@@ -173,7 +189,7 @@ func (n *Node) Certificates() (all []Certificate) {
 	if n.options.Clustered {
 		add(PeerLabel, n.Peer.Listener.tls)
 	}
-	add(httpListener, n.http)
+	add(httpListener, n.httpTLS)
 	return all
 }
 

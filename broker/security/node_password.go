@@ -44,11 +44,11 @@ type nodeCredentials struct {
 	login      nodeLogin
 	mechanisms []sasl.Mechanism // one for each of login.passwords, or a single one for OAUTHBEARER
 
-	mu   sync.Mutex
-	next map[string]int // by remote address, the index in mechanisms for the next login; 0 if absent
+	mu            sync.Mutex
+	nextMechanism map[string]int // by remote address, the index in mechanisms for the next login; 0 if absent
 }
 
-// maxRotatingPeers bounds nodeCredentials.next.
+// maxRotatingPeers bounds nodeCredentials.nextMechanism.
 const maxRotatingPeers = 4096
 
 // newNodeCredentials reads the node's login from its JAAS entry. mechanismKey is the setting that selected
@@ -58,29 +58,32 @@ func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nod
 	if err != nil {
 		return nil, err
 	}
-	c := &nodeCredentials{login: nodeLogin{mechanism: s.mechanism, user: self.user}, mechanisms: []sasl.Mechanism{current}, next: map[string]int{}}
+	c := &nodeCredentials{login: nodeLogin{mechanism: s.mechanism, user: self.user}, mechanisms: []sasl.Mechanism{current}, nextMechanism: map[string]int{}}
 	if self.user != "" {
 		c.login.passwords = []string{self.password}
 	}
+
 	options, _ := s.jaasOptions() // parsed above
 	// Reject a misspelling of previous_password, which would otherwise be ignored.
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		if name != previousPasswordOption && strings.HasPrefix(strings.ToLower(name), "previous") {
-			return nil, s.errorf(s.scoped("sasl.jaas.config"), "unknown option %s; want %s", name, previousPasswordOption)
+			return nil, s.errorf(s.scopedKey("sasl.jaas.config"), "unknown option %s; want %s", name, previousPasswordOption)
 		}
 	}
 	password, rotating := options[previousPasswordOption]
-	switch {
-	case !rotating:
+	if !rotating {
 		return c, nil
-	case self.user == "" || password == "":
-		return nil, s.errorf(s.scoped("sasl.jaas.config"), "%s needs PLAIN or SCRAM, and must not be empty", previousPasswordOption)
 	}
+	if self.user == "" || password == "" {
+		return nil, s.errorf(s.scopedKey("sasl.jaas.config"), "%s needs PLAIN or SCRAM, and must not be empty", previousPasswordOption)
+	}
+
 	// Build a second mechanism with the previous password. sasl.password overrides the JAAS entry.
 	s.props = maps.Clone(s.props)
 	s.props["sasl.password"] = password
 	previous, _, err := newClientMechanism(s, mechanismKey, log)
-	c.login.passwords, c.mechanisms = append(c.login.passwords, password), append(c.mechanisms, previous)
+	c.login.passwords = append(c.login.passwords, password)
+	c.mechanisms = append(c.mechanisms, previous)
 	log.Warn("the nodes' previous password still admits peers; remove " + previousPasswordOption + " once every node has the new one")
 	return c, err
 }
@@ -90,7 +93,7 @@ func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nod
 func (c *nodeCredentials) authenticate(ctx context.Context, conn net.Conn, host string) error {
 	addr := conn.RemoteAddr().String()
 	c.mu.Lock()
-	i := c.next[addr]
+	i := c.nextMechanism[addr]
 	c.mu.Unlock()
 	err := authenticateSASL(ctx, conn, c.mechanisms[i], host)
 	if err == nil || c.login.user == "" {
@@ -98,10 +101,10 @@ func (c *nodeCredentials) authenticate(ctx context.Context, conn net.Conn, host 
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.next) == maxRotatingPeers {
-		clear(c.next)
+	if len(c.nextMechanism) == maxRotatingPeers {
+		clear(c.nextMechanism)
 	}
-	c.next[addr] = (i + 1) % len(c.mechanisms)
+	c.nextMechanism[addr] = (i + 1) % len(c.mechanisms)
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return fmt.Errorf("the peer rejects the password of %s; %s", c.login.user, rotationAdvice)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -35,14 +34,17 @@ func newTokenVerifier(s settings, options Properties, log *slog.Logger) (*tokenV
 		return nil, err
 	}
 	for _, claim := range []string{"audience", "issuer"} {
-		key, waiver := prefix+"expected."+claim, prefix+"allow.unverified."+claim
-		if len(s.list(key)) == 0 && !strings.EqualFold(s.get(waiver), "true") {
-			return nil, s.errorf(key, "required for OAUTHBEARER, unless %s=true", waiver)
+		key := prefix + "expected." + claim
+		allowKey := prefix + "allow.unverified." + claim
+		if len(s.getList(key)) == 0 && !strings.EqualFold(s.get(allowKey), "true") {
+			return nil, s.errorf(key, "required for OAUTHBEARER, unless %s=true", allowKey)
 		}
 	}
 	return &tokenVerifier{
-		keys: keys, skew: time.Duration(s.int(prefix+"clock.skew.seconds")) * time.Second, userClaim: s.get(prefix + "sub.claim.name"),
-		expected: jwt.Expected{Issuer: s.get(prefix + "expected.issuer"), AnyAudience: s.list(prefix + "expected.audience")},
+		keys:      keys,
+		skew:      time.Duration(s.getInt(prefix+"clock.skew.seconds")) * time.Second,
+		userClaim: s.get(prefix + "sub.claim.name"),
+		expected:  jwt.Expected{Issuer: s.get(prefix + "expected.issuer"), AnyAudience: s.getList(prefix + "expected.audience")},
 	}, nil
 }
 
@@ -54,33 +56,43 @@ func (v *tokenVerifier) verify(text, authorizationID string) (Identity, error) {
 		return Identity{}, errors.New("the token is not a JWT with a public-key signature")
 	}
 	var claims jwt.Claims
-	var all map[string]any
+	var allClaims map[string]any
 	header := token.Headers[0]
 	keys, err := v.keys.find(header.KeyID)
 	if err != nil {
 		return Identity{}, err
 	}
-	// token.Claims verifies the signature with a key. If that succeeds, it also fills in claims and all.
-	if !slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool {
-		return (k.Algorithm == "" || k.Algorithm == header.Algorithm) && token.Claims(k.Key, &claims, &all) == nil
-	}) {
+	verified := false
+	for _, key := range keys {
+		if key.Algorithm != "" && key.Algorithm != header.Algorithm {
+			continue
+		}
+		// Claims verifies the signature. If that succeeds, it also fills in claims and allClaims.
+		if err := token.Claims(key.Key, &claims, &allClaims); err == nil {
+			verified = true
+			break
+		}
+	}
+	if !verified {
 		return Identity{}, errors.New("no key of the key set verifies the token")
 	}
+
 	// The signature is valid, so from here on errors may name the user (failedLogin).
-	user, _ := all[v.userClaim].(string)
+	user, _ := allClaims[v.userClaim].(string)
 	if claims.Expiry == nil {
 		return Identity{}, failedLogin(user, user != "", errors.New("the token has no expiry"))
 	}
 	if err := claims.ValidateWithLeeway(v.expected, v.skew); err != nil {
 		return Identity{}, failedLogin(user, user != "", err)
 	}
-	id, err := identify(user, authorizationID)
+	id, err := newIdentity(user, authorizationID)
 	if err != nil {
 		return Identity{}, fmt.Errorf("claim %s: %w", v.userClaim, err)
 	}
 	// The session ends when the token expires. A token that was accepted only thanks to the tolerated skew
 	// lasts until that has passed too.
-	if id.Expires = claims.Expiry.Time(); time.Now().After(id.Expires) {
+	id.Expires = claims.Expiry.Time()
+	if time.Now().After(id.Expires) {
 		id.Expires = id.Expires.Add(v.skew)
 	}
 	return id, nil
@@ -88,9 +100,9 @@ func (v *tokenVerifier) verify(text, authorizationID string) (Identity, error) {
 
 var (
 	// bearerMessage matches the client's initial response (RFC 7628, section 3.1). Group 1 is the optional
-	// authorization id, whose escapes saslName resolves, and group 2 is the token.
-	bearerMessage = regexp.MustCompile(`^[ny],(?:a=([^,]*))?,\x01(?:[^\x01]+\x01)*?auth=(?i:bearer) +([^\x01]+)\x01(?:[^\x01]+\x01)*\x01$`)
-	saslName      = strings.NewReplacer("=2C", ",", "=3D", "=")
+	// authorization id, whose escapes saslNameUnescaper resolves, and group 2 is the token.
+	bearerMessage     = regexp.MustCompile(`^[ny],(?:a=([^,]*))?,\x01(?:[^\x01]+\x01)*?auth=(?i:bearer) +([^\x01]+)\x01(?:[^\x01]+\x01)*\x01$`)
+	saslNameUnescaper = strings.NewReplacer("=2C", ",", "=3D", "=")
 )
 
 // begin returns an exchange of a single message. It fails at once for an invalid token, without the error
@@ -101,7 +113,9 @@ func (v *tokenVerifier) begin() Exchange {
 		if m == nil {
 			return nil, Identity{}, errors.New("malformed message")
 		}
-		id, err := v.verify(string(m[2]), saslName.Replace(string(m[1])))
+		authorizationID := saslNameUnescaper.Replace(string(m[1]))
+		token := string(m[2])
+		id, err := v.verify(token, authorizationID)
 		return nil, id, err
 	}
 }

@@ -39,7 +39,7 @@ type Peer struct {
 	credentials   *nodeCredentials // nil without SASL
 
 	// These fields exempt dedicated controllers from the listener's security; see plaintext_controllers.go.
-	plaintextControllerListener bool           // the configuration allows for such controllers
+	mayHavePlaintextControllers bool           // the configuration allows for such controllers
 	plaintextAddrs              []string       // their host:port addresses
 	plaintextSources            []netip.Prefix // other addresses from which they may connect
 }
@@ -49,7 +49,10 @@ type Peer struct {
 // listeners, so the stronger one applies. That is the controller listener, unless it lacks TLS and the
 // inter-broker listener has TLS or is the only one with SASL.
 func peerListenerOf(controller, interBroker string, inUse map[string]Protocol) (name, mechanismKey string) {
-	if c, b := inUse[controller], inUse[interBroker]; !c.TLS() && (b.TLS() || b.SASL() && !c.SASL()) {
+	controllerProtocol := inUse[controller]
+	brokerProtocol := inUse[interBroker]
+	onlyBrokerHasSASL := brokerProtocol.SASL() && !controllerProtocol.SASL()
+	if !controllerProtocol.TLS() && (brokerProtocol.TLS() || onlyBrokerHasSASL) {
 		return interBroker, "sasl.mechanism.inter.broker.protocol"
 	}
 	return controller, "sasl.mechanism.controller.protocol"
@@ -61,15 +64,18 @@ func peerListenerOf(controller, interBroker string, inUse map[string]Protocol) (
 // both plaintext and secure connections, and opens plaintext ones. With connect it opens secure ones, and
 // with require it also stops admitting plaintext.
 func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *Peer, err error) {
-	l, mode := newListener(s, protocol), strings.ToLower(s.get("pawl.peer.security.mode"))
+	l := newListener(s, protocol)
+	mode := strings.ToLower(s.get("pawl.peer.security.mode"))
 	p = &Peer{Listener: l, dialPlaintext: mode == "accept"}
 	// A principal that is not in Nodes may log in here as a client, but only if ACLs deny by default and so
 	// limit what it can do.
 	l.gate = gate.Gate{NodesOnly: !o.DeniesByDefault && protocol != Plaintext, Nodes: splitList(s.get("pawl.peer.principals"), ";"), SuperUsers: o.SuperUsers}
-	if l.AllowPlaintext = mode != "require"; protocol != Plaintext {
+	l.AllowPlaintext = mode != "require"
+	if protocol != Plaintext {
 		l.CheckPeer = l.gate.CheckNode
 	}
 	l.MaxConnections, l.ConnectionsPerSecond = 0, 0 // as in Kafka, client limits must not stall replication
+
 	for _, key := range []string{"pawl.peer.principals", "pawl.peer.security.mode"} {
 		if protocol == Plaintext && s.props[key] != "" {
 			return nil, s.errorf(key, "nodes do not authenticate, because listener %s is PLAINTEXT in listener.security.protocol.map", l.Name)
@@ -80,6 +86,7 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 			return nil, s.errorf("pawl.peer.principals", "want User:NAME, not %q", principal)
 		}
 	}
+
 	if protocol.TLS() {
 		err = p.useTLS(o)
 	}
@@ -96,27 +103,29 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 // node never uses one that its peers would reject. Without SASL, the certificate is what identifies a node,
 // so every peer must present one.
 func (p *Peer) useTLS(o Options) (err error) {
-	l, clientAuth := p.Listener, "required"
+	l := p.Listener
+	clientAuth := "required"
 	if l.Protocol.SASL() || !o.Clustered {
 		clientAuth = l.clientAuth(o.Log)
 	}
-	if l.tls, err = newServerTLS(l.settings, clientAuth, o.Log); err != nil || !o.Clustered {
+	l.tls, err = newServerTLS(l.settings, clientAuth, o.Log)
+	if err != nil || !o.Clustered {
 		return err
 	}
-	// A reloaded key store or trust store replaces the current one only if its usable function accepts it.
-	l.tls.keys.usable = func(m *material) error { return p.checkKeyPair(m.pair) }
-	if l.tls.trust != nil {
-		l.tls.trust.usable = p.checkTrust
+	// A reloaded key store or trust store replaces the current one only if its validate function accepts it.
+	l.tls.keyStore.validate = func(m *loadedStore) error { return p.checkKeyPair(m.pair) }
+	if l.tls.trustStore != nil {
+		l.tls.trustStore.validate = p.checkTrust
 	}
-	pair := l.tls.keys.get().pair
+	pair := l.tls.keyStore.get().pair
 	if err = p.checkKeyPair(pair); err != nil {
-		return l.settings.errorf(l.tls.keys.key, "%w", err)
+		return l.settings.errorf(l.tls.keyStore.settingKey, "%w", err)
 	}
 	if !l.Protocol.SASL() {
 		own, _ := l.tls.rules.principal(subjectOf(pair.Leaf)) // checked above
 		l.gate.Nodes = append(l.gate.Nodes, own)
 		// A new certificate must also map to a principal that the nodes accept.
-		l.tls.keys.usable = func(m *material) error {
+		l.tls.keyStore.validate = func(m *loadedStore) error {
 			principal, _ := l.tls.rules.principal(subjectOf(m.pair.Leaf))
 			return cmp.Or(p.checkKeyPair(m.pair), p.Listener.gate.CheckNode(principal))
 		}
@@ -126,8 +135,8 @@ func (p *Peer) useTLS(o Options) (err error) {
 
 // checkTrust checks a reloaded trust store. It must verify either the node's current certificate or the one
 // now in the key store's file, because both files may change together.
-func (p *Peer) checkTrust(trust *material) error {
-	keys := p.Listener.tls.keys
+func (p *Peer) checkTrust(trust *loadedStore) error {
+	keys := p.Listener.tls.keyStore
 	current := keys.current.Load()
 	if next, err := keys.load(current); err == nil && verifyKeyPair(next.pair, trust.pool) == nil {
 		return nil
@@ -149,7 +158,7 @@ func verifyKeyPair(pair *tls.Certificate, roots *x509.CertPool) error {
 // checkKeyPair rejects a certificate that a node with the same settings would reject.
 func (p *Peer) checkKeyPair(pair *tls.Certificate) error {
 	t := p.Listener.tls
-	err := verifyKeyPair(pair, t.trust.get().pool)
+	err := verifyKeyPair(pair, t.trustStore.get().pool)
 	if err == nil && t.base.ClientAuth != tls.NoClientCert {
 		err = checkUsage(pair.Leaf, x509.ExtKeyUsageClientAuth, "clientAuth")
 	}
@@ -169,7 +178,9 @@ func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 	// A single node never connects to a peer, so it needs no credentials and returns here. It goes on only to
 	// report a mistake: an unknown mechanism, or no mechanism although the settings are not those of a client
 	// listener.
-	if !o.Clustered && (slices.Contains(mechanisms, name) || name == "" && slices.Contains(o.Listeners, s.listener)) {
+	isClientListener := slices.Contains(o.Listeners, s.listener)
+	mechanismOK := slices.Contains(mechanisms, name) || (name == "" && isClientListener)
+	if !o.Clustered && mechanismOK {
 		return nil
 	}
 	if p.credentials, err = newNodeCredentials(s.withMechanism(name), mechanismKey, o.Log); err != nil {
@@ -183,7 +194,7 @@ func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 		return s.errorf("pawl.peer.principals", "required, because nodes authenticate by %s", name)
 	}
 	// Accept the nodes' own mechanism, and any that are enabled with this listener's prefix.
-	return l.enable(append(s.list(s.scoped("sasl.enabled.mechanisms")), name), self, o)
+	return l.enableMechanisms(append(s.getList(s.scopedKey("sasl.enabled.mechanisms")), name), self, o)
 }
 
 // Connect runs the client side of TLS and SASL on a new connection to a node on host.
@@ -193,8 +204,8 @@ func (p *Peer) Connect(ctx context.Context, raw net.Conn, host string) (conn net
 		return raw, nil
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	// stop reports false if ctx has already ended and closed the connection.
-	if conn, err = p.authenticate(ctx, raw, host); !stop() {
+	conn, err = p.authenticate(ctx, raw, host)
+	if stopped := stop(); !stopped { // ctx has already ended and closed the connection
 		err = ctx.Err()
 	}
 	if err != nil {
@@ -221,7 +232,8 @@ func (p *Peer) authenticate(ctx context.Context, conn net.Conn, host string) (ne
 		if err != nil {
 			return nil, err
 		}
-		if conn = secured; p.credentials == nil {
+		conn = secured
+		if p.credentials == nil {
 			principal, err := t.Principal(secured.ConnectionState())
 			return conn, cmp.Or(err, p.Listener.gate.CheckNode(principal))
 		}
@@ -235,20 +247,27 @@ func (p *Peer) authenticate(ctx context.Context, conn net.Conn, host string) (ne
 // authenticateSASL runs the client side of SASL: one SaslHandshake request, and then SaslAuthenticate
 // requests until the mechanism is done.
 func authenticateSASL(ctx context.Context, conn net.Conn, mechanism sasl.Mechanism, host string) error {
-	selected := kmsg.SASLHandshakeResponse{Version: 1}
-	err := roundTrip(conn, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()}, &selected)
-	if err = cmp.Or(err, kerr.ErrorForCode(selected.ErrorCode)); err != nil {
+	handshakeResp := kmsg.SASLHandshakeResponse{Version: 1}
+	err := roundTrip(conn, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()}, &handshakeResp)
+	if err = cmp.Or(err, kerr.ErrorForCode(handshakeResp.ErrorCode)); err != nil {
 		return err
 	}
 	session, message, err := mechanism.Authenticate(ctx, host)
-	for done := false; !done && err == nil; {
+	if err != nil {
+		return err
+	}
+	for {
 		var resp kmsg.SASLAuthenticateResponse
-		err = roundTrip(conn, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}, &resp)
-		if err = cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode)); err == nil {
-			done, message, err = session.Challenge(resp.SASLAuthBytes)
+		err := roundTrip(conn, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}, &resp)
+		if err = cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode)); err != nil {
+			return err
+		}
+		var done bool
+		done, message, err = session.Challenge(resp.SASLAuthBytes)
+		if done || err != nil {
+			return err
 		}
 	}
-	return err
 }
 
 // roundTrip exchanges a small request and response of a version without tagged fields.

@@ -48,8 +48,8 @@ type typedValue struct {
 	Attributes asn1.RawValue `asn1:"optional"`
 }
 
-// typed returns a typedValue of the type oid, whose value has the DER encoding der.
-func typed(oid asn1.ObjectIdentifier, der []byte) typedValue {
+// newTypedValue returns a typedValue of the type oid, whose value has the DER encoding der.
+func newTypedValue(oid asn1.ObjectIdentifier, der []byte) typedValue {
 	return typedValue{Type: oid, Value: asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: der}}
 }
 
@@ -62,7 +62,7 @@ func marshal(v any) []byte {
 
 // pack returns an unencrypted ContentInfo that holds a list of safes or bags. The list is encoded twice,
 // because the content is an OCTET STRING that contains its encoding.
-func pack(list []typedValue) typedValue { return typed(oidData, marshal(marshal(list))) }
+func pack(list []typedValue) typedValue { return newTypedValue(oidData, marshal(marshal(list))) }
 
 // unpack is the inverse of pack.
 func (v typedValue) unpack() (list []typedValue, err error) {
@@ -73,16 +73,17 @@ func (v typedValue) unpack() (list []typedValue, err error) {
 	return list, err
 }
 
-// seal returns an encoded store that holds safes and has a MAC for password. The MAC is PBMAC1: HMAC-SHA256
+// encodeWithMAC returns an encoded store that holds safes and has a MAC for password. The MAC is PBMAC1: HMAC-SHA256
 // with a key from PBKDF2. The store never leaves memory, so the MAC protects nothing, and a zero salt and one
 // iteration suffice.
-func seal(safes []typedValue, password string) []byte {
+func encodeWithMAC(safes []typedValue, password string) []byte {
 	type algorithm = pkix.AlgorithmIdentifier
-	with := func(oid asn1.ObjectIdentifier, parameters any) algorithm {
+	newAlgorithm := func(oid asn1.ObjectIdentifier, parameters any) algorithm {
 		return algorithm{Algorithm: oid, Parameters: asn1.RawValue{FullBytes: marshal(parameters)}}
 	}
-	salt, hash := make([]byte, 16), with(oidHMACSHA256, asn1.NullRawValue)
-	derivation := with(oidPBKDF2, struct {
+	salt := make([]byte, 16)
+	hash := newAlgorithm(oidHMACSHA256, asn1.NullRawValue)
+	derivation := newAlgorithm(oidPBKDF2, struct {
 		Salt                 []byte
 		Iterations, KeyBytes int
 		Function             algorithm
@@ -90,20 +91,23 @@ func seal(safes []typedValue, password string) []byte {
 	key, _ := pbkdf2.Key(sha256.New, password, salt, 1, sha256.Size) // the sizes are valid
 	mac := hmac.New(sha256.New, key)
 	mac.Write(marshal(safes))
-	// digest is DigestInfo, and the unnamed struct around it is MacData.
-	type digest struct {
+
+	type digestInfo struct {
 		Algorithm algorithm
 		Sum       []byte
 	}
-	return marshal(pfx{Version: 3, Safes: pack(safes), MAC: asn1.RawValue{FullBytes: marshal(struct {
-		Digest digest
+	type macData struct {
+		Digest digestInfo
 		Salt   []byte
-	}{digest{with(oidPBMAC1, []algorithm{derivation, hash}), mac.Sum(nil)}, salt})}})
+	}
+	digest := digestInfo{Algorithm: newAlgorithm(oidPBMAC1, []algorithm{derivation, hash}), Sum: mac.Sum(nil)}
+	encodedMAC := marshal(macData{Digest: digest, Salt: salt})
+	return marshal(pfx{Version: 3, Safes: pack(safes), MAC: asn1.RawValue{FullBytes: encodedMAC}})
 }
 
-// reseal returns the store with its key decrypted and a MAC for password. It does not
+// reencodeWithMAC returns the store with its key decrypted and a MAC for password. It does not
 // verify the store's own MAC.
-func reseal(data []byte, password, keyPassword string) ([]byte, error) {
+func reencodeWithMAC(data []byte, password, keyPassword string) ([]byte, error) {
 	var store pfx
 	if _, err := asn1.Unmarshal(data, &store); err != nil {
 		return nil, err
@@ -117,19 +121,22 @@ func reseal(data []byte, password, keyPassword string) ([]byte, error) {
 			continue // encrypted certificates
 		}
 		bags, err := safe.unpack()
-		for j := 0; j < len(bags) && err == nil; j++ {
-			if bags[j].Type.Equal(oidShroudedKeyBag) {
-				var der []byte
-				der, err = decryptKey(bags[j].Value.Bytes, keyPassword)
-				bags[j] = typed(oidKeyBag, der)
-			}
-		}
 		if err != nil {
 			return nil, err
 		}
+		for j, bag := range bags {
+			if !bag.Type.Equal(oidShroudedKeyBag) {
+				continue
+			}
+			der, err := decryptKey(bag.Value.Bytes, keyPassword)
+			if err != nil {
+				return nil, err
+			}
+			bags[j] = newTypedValue(oidKeyBag, der)
+		}
 		safes[i] = pack(bags)
 	}
-	return seal(safes, password), nil
+	return encodeWithMAC(safes, password), nil
 }
 
 // decryptKey decrypts a PKCS8 key with any scheme of the library, such as PBE-SHA1-3DES, and returns it as
@@ -137,13 +144,16 @@ func reseal(data []byte, password, keyPassword string) ([]byte, error) {
 func decryptKey(encrypted []byte, password string) ([]byte, error) {
 	// The library decrypts a key only as part of a store that also has a certificate, so build such a store
 	// with a placeholder certificate.
-	signer, template := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), &x509.Certificate{}
+	signer := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{}
 	placeholder, err := x509.CreateCertificate(rand.Reader, template, template, signer.Public(), signer)
 	if err != nil {
 		return nil, err
 	}
-	bags := []typedValue{typed(oidShroudedKeyBag, encrypted), typed(oidCertBag, marshal(typed(oidX509, marshal(placeholder))))}
-	key, _, _, err := pkcs12.DecodeChain(seal([]typedValue{pack(bags)}, password), password)
+	keyBag := newTypedValue(oidShroudedKeyBag, encrypted)
+	certBag := newTypedValue(oidCertBag, marshal(newTypedValue(oidX509, marshal(placeholder))))
+	safe := pack([]typedValue{keyBag, certBag})
+	key, _, _, err := pkcs12.DecodeChain(encodeWithMAC([]typedValue{safe}, password), password)
 	switch {
 	case err == nil:
 		return x509.MarshalPKCS8PrivateKey(key)

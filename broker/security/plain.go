@@ -34,13 +34,13 @@ func newPlainVerifier(s settings, options Properties, node nodeLogin, log *slog.
 		log.Warn("the JAAS options password and user_" + node.user + " differ, and both admit peers; change them together")
 	}
 	if len(v.users) == 0 && node.user == "" {
-		return nil, s.errorf(s.scoped("sasl.jaas.config"), `PLAIN needs users, as in: %s required user_alice="password";`, moduleClass(plainMechanism))
+		return nil, s.errorf(s.scopedKey("sasl.jaas.config"), `PLAIN needs users, as in: %s required user_alice="password";`, moduleClass(plainMechanism))
 	}
 	return v, nil
 }
 
 // verifyPassword accepts the user's password in v.users. For the nodes' user it also accepts the passwords in
-// the node's own JAAS entry, but marks such a login with nodePassword, so that it is valid only for a node.
+// the node's own JAAS entry, but marks such a login with usedNodePassword, so that it is valid only for a node.
 func (v *plainVerifier) verifyPassword(user, password string) (Identity, error) {
 	// Digests compare in a time that does not depend on the passwords' lengths.
 	got := sha256.Sum256([]byte(password))
@@ -49,12 +49,12 @@ func (v *plainVerifier) verifyPassword(user, password string) (Identity, error) 
 		return subtle.ConstantTimeCompare(want[:], got[:]) == 1 && password != ""
 	}
 	want, exists := v.users[user]
-	current := matches(want)
-	if !current && !slices.ContainsFunc(v.node.passwordsOf(user), matches) {
+	isCurrent := matches(want)
+	if !isCurrent && !slices.ContainsFunc(v.node.passwordsOf(user), matches) {
 		return Identity{}, failedLogin(user, exists, ErrCredentials)
 	}
-	id, err := identify(user, "")
-	id.nodePassword = !current
+	id, err := newIdentity(user, "")
+	id.usedNodePassword = !isCurrent
 	return id, err
 }
 
@@ -65,9 +65,12 @@ func (v *plainVerifier) begin() Exchange {
 		if len(fields) != 3 {
 			return nil, Identity{}, errors.New("malformed message")
 		}
-		id, err := v.verifyPassword(fields[1], fields[2])
+		authorizationID := fields[0]
+		user := fields[1]
+		password := fields[2]
+		id, err := v.verifyPassword(user, password)
 		if err == nil {
-			_, err = identify(fields[1], fields[0]) // checks the authorization id
+			_, err = newIdentity(user, authorizationID) // checks the authorization id
 		}
 		return nil, id, err
 	}

@@ -30,14 +30,14 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 	choice := strings.ToLower(strings.TrimSpace(s.props[plaintextControllersKey]))
 	// The setting applies only to a node that is just a broker and has mixed listeners. There it is required,
 	// unless pawl.peer.security.mode is set.
-	p.plaintextControllerListener = mixed && o.BrokerOnly && len(o.Controllers) > 0
+	p.mayHavePlaintextControllers = mixed && o.BrokerOnly && len(o.Controllers) > 0
 	switch {
-	case choice == "true" && !p.plaintextControllerListener:
+	case choice == "true" && !p.mayHavePlaintextControllers:
 		if p.Listener.Protocol == Plaintext && !o.BrokerOnly {
 			return nil // a dedicated controller that shares its brokers' settings
 		}
 		return s.errorf(plaintextControllersKey, "needs process.roles=broker, a secure inter-broker listener, and a controller listener that is mapped to PLAINTEXT")
-	case choice == "" && p.plaintextControllerListener && s.props["pawl.peer.security.mode"] == "":
+	case choice == "" && p.mayHavePlaintextControllers && s.props["pawl.peer.security.mode"] == "":
 		return s.errorf(plaintextControllersKey, "required, because the inter-broker listener is secure and the controller listener is PLAINTEXT. "+
 			"Set it to false if the controllers are brokers too. Set it to true for dedicated plaintext controllers, at this risk: %s", plaintextRisk)
 	case choice == "true" && strings.EqualFold(strings.TrimSpace(s.props["pawl.peer.security.mode"]), "require"):
@@ -48,7 +48,7 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 		return nil
 	}
 	// A single address becomes a range of one.
-	for _, source := range s.list(plaintextSourcesKey) {
+	for _, source := range s.getList(plaintextSourcesKey) {
 		prefix, err := netip.ParsePrefix(source)
 		if addr, addrErr := netip.ParseAddr(source); addrErr == nil {
 			prefix, err = addr.Prefix(addr.BitLen())
@@ -65,7 +65,7 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 
 // MayHavePlaintextControllers reports whether the node is only a broker, its inter-broker
 // listener is secure, and its controller listener is declared PLAINTEXT.
-func (p *Peer) MayHavePlaintextControllers() bool { return p.plaintextControllerListener }
+func (p *Peer) MayHavePlaintextControllers() bool { return p.mayHavePlaintextControllers }
 
 // UsePlaintextWith exempts the controllers at these host:port addresses from the peer
 // listener's security: connections to them, and from their hosts, are plaintext. It must be

@@ -29,9 +29,9 @@ func principalOf(user string) (string, error) {
 type mappingRules []mappingRule
 
 type mappingRule struct {
-	// As in Kafka, a rule applies if whole matches, and then replaces every match of pattern.
+	// As in Kafka, a rule applies if anchored matches, and then replaces every match of pattern.
 	// Both are nil for DEFAULT.
-	whole, pattern *regexp.Regexp
+	anchored, pattern *regexp.Regexp
 
 	template string // the replacement, in the syntax of Regexp.Expand
 	toCase   string // "L" for lower case, "U" for upper case, or empty
@@ -51,13 +51,16 @@ func parseMappingRules(text string) (rules mappingRules, err error) {
 		if m == nil {
 			return nil, fmt.Errorf("rule %d: want DEFAULT or RULE:pattern/replacement/[LU]", len(rules)+1)
 		}
+		isDefault := m[1] != ""
+		pattern, replacement := m[2], m[3]
 		rule := mappingRule{toCase: m[4]}
-		if m[1] == "" {
-			if err := rule.compile(m[2], m[3]); err != nil {
+		if !isDefault {
+			if err := rule.compile(pattern, replacement); err != nil {
 				return nil, fmt.Errorf("rule %d: %w", len(rules)+1, err)
 			}
 		}
-		rules, text = append(rules, rule), text[len(m[0]):]
+		rules = append(rules, rule)
+		text = text[len(m[0]):]
 	}
 	return rules, nil
 }
@@ -68,10 +71,10 @@ func (r *mappingRule) compile(pattern, replacement string) (err error) {
 	if r.pattern, err = regexp.Compile(pattern); err != nil { // first unwrapped, to catch a stray ")"
 		return err
 	}
-	if construct := javaOnly(pattern); construct != "" {
+	if construct := findIncompatibleConstruct(pattern); construct != "" {
 		return fmt.Errorf("%s has another meaning in RE2 than in Java; list the characters instead", construct)
 	}
-	if r.whole, err = regexp.Compile(`^(?:` + pattern + `)$`); err != nil {
+	if r.anchored, err = regexp.Compile(`^(?:` + pattern + `)$`); err != nil {
 		return err
 	}
 	r.template = goTemplate(replacement, r.pattern.NumSubexp())
@@ -88,17 +91,18 @@ func (r *mappingRule) compile(pattern, replacement string) (err error) {
 // patternToken splits a pattern into quoted text, escapes, flags, class openings and characters.
 var patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pP]\{[^}]*\}|\\.|\(\?[a-zA-Z-]+[:)]|\[\^?\]?|&&|.`)
 
-// javaOnly returns the first construct of a pattern that both Java and RE2 accept, but with different
+// findIncompatibleConstruct returns the first construct of a pattern that both Java and RE2 accept, but with different
 // meanings, or "". Those are a nested class or an intersection (&&) within a character class, \v, the classes
 // \p{Punct}, \p{Digit} and \p{Cntrl}, and the flag U.
-func javaOnly(pattern string) string {
+func findIncompatibleConstruct(pattern string) string {
 	inClass := false
 	for _, token := range patternToken.FindAllString(pattern, -1) {
 		name := strings.TrimPrefix(strings.ToLower(token), `\p`)
+		isClassOperation := inClass && (token[0] == '[' || token == "&&")
+		isNamedClass := name == "{punct}" || name == "{digit}" || name == "{cntrl}"
+		hasFlagU := !inClass && strings.HasPrefix(token, "(?") && strings.Contains(token, "U")
 		switch {
-		case inClass && (token[0] == '[' || token == "&&"), token == `\v`,
-			name == "{punct}", name == "{digit}", name == "{cntrl}",
-			!inClass && strings.HasPrefix(token, "(?") && strings.Contains(token, "U"):
+		case isClassOperation, token == `\v`, isNamedClass, hasFlagU:
 			return token
 		case token[0] == '[':
 			inClass = true
@@ -131,7 +135,7 @@ func (rules mappingRules) principal(subject string) (string, error) {
 		if r.pattern == nil {
 			return principalOf(subject)
 		}
-		if !r.whole.MatchString(subject) {
+		if !r.anchored.MatchString(subject) {
 			continue
 		}
 		user := r.pattern.ReplaceAllString(subject, r.template)

@@ -27,10 +27,12 @@ type endpoint struct {
 // options, as Kafka does.
 func newEndpoint(s settings, key string, options Properties, log *slog.Logger) (e *endpoint, err error) {
 	e = &endpoint{}
-	if e.url, err = url.Parse(s.get(key)); err == nil && e.url.Scheme == "file" {
+	e.url, err = url.Parse(s.get(key))
+	if err == nil && e.url.Scheme == "file" {
 		e.path = cmp.Or(e.url.Path, e.url.Opaque)
 	}
-	if err != nil || e.path == "" && (e.url.Host == "" || e.url.Scheme != "http" && e.url.Scheme != "https") {
+	isHTTP := err == nil && e.url.Host != "" && (e.url.Scheme == "http" || e.url.Scheme == "https")
+	if e.path == "" && !isHTTP {
 		return nil, s.errorf(key, "OAUTHBEARER needs an https:, http: or file: URL here; unsigned tokens are not supported")
 	}
 	if e.tls, err = newTLS(settings{props: options}, log); err != nil {
@@ -41,9 +43,9 @@ func newEndpoint(s settings, key string, options Properties, log *slog.Logger) (
 
 // read returns the endpoint's document. If form is not nil, it posts it with the client's credentials. It
 // follows no redirect.
-func (e *endpoint) read(ctx context.Context, form url.Values, client login) ([]byte, error) {
+func (e *endpoint) read(ctx context.Context, form url.Values, client userPassword) ([]byte, error) {
 	if e.path != "" {
-		return readFile(e.path)
+		return readRegularFile(e.path)
 	}
 	ctx, cancel := context.WithTimeout(ctx, providerTimeout)
 	defer cancel()
@@ -71,9 +73,9 @@ func (e *endpoint) read(ctx context.Context, form url.Values, client login) ([]b
 // tokenSource gets a client's tokens. A token is either given literally, read from a file at every use, or
 // requested by the OAuth client credentials grant and cached for half its lifetime.
 type tokenSource struct {
-	source *endpoint  // nil for a literal token, which is in cached
-	client login      // the client id and secret
-	form   url.Values // the body of a token request
+	source *endpoint    // nil for a literal token, which is in cached
+	client userPassword // the client id and secret
+	form   url.Values   // the body of a token request
 
 	mu      sync.Mutex
 	cached  string
@@ -89,15 +91,16 @@ func newTokenSource(s settings, options Properties, log *slog.Logger) (*tokenSou
 	if err != nil {
 		return nil, err
 	}
-	t := &tokenSource{source: source, form: url.Values{"grant_type": {"client_credentials"}}, client: login{
-		cmp.Or(s.get(prefix+"client.credentials.client.id"), s.get(prefix+"client.id"), options["clientId"]),
-		cmp.Or(s.get(prefix+"client.credentials.client.secret"), s.get(prefix+"client.secret"), options["clientSecret"]),
-	}}
+	client := userPassword{
+		user:     cmp.Or(s.get(prefix+"client.credentials.client.id"), s.get(prefix+"client.id"), options["clientId"]),
+		password: cmp.Or(s.get(prefix+"client.credentials.client.secret"), s.get(prefix+"client.secret"), options["clientSecret"]),
+	}
+	t := &tokenSource{source: source, form: url.Values{"grant_type": {"client_credentials"}}, client: client}
 	if source.path == "" && (t.client.user == "" || t.client.password == "") {
 		return nil, s.errorf(prefix+"client.credentials.client.id", "the token endpoint needs a client id and secret")
 	}
 	if strings.EqualFold(s.get(prefix+"header.urlencode"), "true") {
-		t.client = login{url.QueryEscape(t.client.user), url.QueryEscape(t.client.password)}
+		t.client = userPassword{url.QueryEscape(t.client.user), url.QueryEscape(t.client.password)}
 	}
 	if scope := cmp.Or(s.get(prefix+"scope"), options["scope"]); scope != "" {
 		t.form.Set("scope", scope)
@@ -123,10 +126,11 @@ func (t *tokenSource) token(ctx context.Context) (string, error) {
 		Token   string      `json:"access_token"`
 		Seconds json.Number `json:"expires_in"`
 	}
-	if json.Unmarshal(data, &grant) != nil || grant.Token == "" {
+	if err := json.Unmarshal(data, &grant); err != nil || grant.Token == "" {
 		return "", errors.New("sasl.oauthbearer.token.endpoint.url: the response has no access token")
 	}
 	seconds, _ := grant.Seconds.Int64() // a token without a lifetime is not reused
-	t.cached, t.renewAt = grant.Token, time.Now().Add(time.Duration(seconds)*time.Second/2)
+	t.cached = grant.Token
+	t.renewAt = time.Now().Add(time.Duration(seconds) * time.Second / 2)
 	return t.cached, nil
 }

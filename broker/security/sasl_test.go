@@ -122,7 +122,7 @@ func TestProviderOutageAndKeyRotation(t *testing.T) {
 		ok                bool
 	}{{nil, first, false}, {first, first, true}, {nil, second, false}, {nil, first, true}, {second, second, true}, {second, first, false}} {
 		current.Store(c.published)
-		n.Listeners[0].verifiers[oauthMechanism].(*tokenVerifier).keys.attempted = time.Time{}
+		n.Listeners[0].verifiers[oauthMechanism].(*tokenVerifier).keys.lastAttempt = time.Time{}
 		if _, err := n.CheckToken(c.signer.Token("alice", nil)); (err == nil) != c.ok {
 			t.Errorf("step %d: got %v", i, err)
 		}

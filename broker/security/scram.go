@@ -42,7 +42,7 @@ type SCRAMStore interface {
 	Lookup(mechanism, user string) (SCRAMCredential, bool)
 	// Decoy returns what is needed to invent credentials for unknown users: a secret that
 	// is the same on all nodes, and any real credential to resemble.
-	Decoy(mechanism string) (secret []byte, like SCRAMCredential)
+	Decoy(mechanism string) (secret []byte, sample SCRAMCredential)
 }
 
 // scramVerifier is the server side of one SCRAM mechanism. Like Kafka, it does not
@@ -72,41 +72,46 @@ func newSCRAMVerifier(mechanism string, node nodeLogin, o Options) *scramVerifie
 
 // derive computes the credential of a password (RFC 5802, section 3).
 func (v *scramVerifier) derive(password string, salt []byte, iterations int) (SCRAMCredential, error) {
-	stored := v.hash()
-	salted, err := pbkdf2.Key(v.hash, password, salt, iterations, stored.Size())
+	storedKeyHash := v.hash()
+	salted, err := pbkdf2.Key(v.hash, password, salt, iterations, storedKeyHash.Size())
 	key := func(label string) []byte {
 		mac := hmac.New(v.hash, salted)
 		mac.Write([]byte(label))
 		return mac.Sum(nil)
 	}
-	stored.Write(key("Client Key"))
-	return SCRAMCredential{salt, stored.Sum(nil), key("Server Key"), iterations}, err
+	storedKeyHash.Write(key("Client Key"))
+	return SCRAMCredential{
+		Salt:       salt,
+		StoredKey:  storedKeyHash.Sum(nil),
+		ServerKey:  key("Server Key"),
+		Iterations: iterations,
+	}, err
 }
 
 // decoy invents a credential for an unknown user. It has no keys, and the same salt at every attempt, as a
 // real one would.
 func (v *scramVerifier) decoy(user string) SCRAMCredential {
-	secret, like := v.store.Decoy(v.mechanism)
-	salt := sha3.SumSHAKE256(slices.Concat(secret, []byte(v.mechanism+user)), cmp.Or(len(like.Salt), scramSaltBytes))
+	secret, sample := v.store.Decoy(v.mechanism)
+	salt := sha3.SumSHAKE256(slices.Concat(secret, []byte(v.mechanism+user)), cmp.Or(len(sample.Salt), scramSaltBytes))
 	// Kafka's tools generate salts from these characters. If a real salt has that form, so must the decoy's.
 	const base36 = "0123456789abcdefghijklmnopqrstuvwxyz"
-	if len(like.Salt) > 0 && len(bytes.Trim(like.Salt, base36)) == 0 {
+	if len(sample.Salt) > 0 && len(bytes.Trim(sample.Salt, base36)) == 0 {
 		for i, b := range salt {
 			salt[i] = base36[int(b)%len(base36)]
 		}
 	}
-	return SCRAMCredential{Salt: salt, Iterations: cmp.Or(like.Iterations, scramIterations)}
+	return SCRAMCredential{Salt: salt, Iterations: cmp.Or(sample.Iterations, scramIterations)}
 }
 
 // nodeCredentials returns a credential for each of the node's own passwords, with the salt and the iteration
-// count of like.
-func (v *scramVerifier) nodeCredentials(like SCRAMCredential) []SCRAMCredential {
+// count of template.
+func (v *scramVerifier) nodeCredentials(template SCRAMCredential) []SCRAMCredential {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(v.derived) == 0 || !bytes.Equal(v.derived[0].Salt, like.Salt) || v.derived[0].Iterations != like.Iterations {
+	if len(v.derived) == 0 || !bytes.Equal(v.derived[0].Salt, template.Salt) || v.derived[0].Iterations != template.Iterations {
 		v.derived = nil
 		for _, password := range v.node.passwords {
-			if c, err := v.derive(password, like.Salt, like.Iterations); err == nil {
+			if c, err := v.derive(password, template.Salt, template.Iterations); err == nil {
 				v.derived = append(v.derived, c)
 			}
 		}
@@ -115,60 +120,64 @@ func (v *scramVerifier) nodeCredentials(like SCRAMCredential) []SCRAMCredential 
 }
 
 // scramUser is a snapshot of the credentials that a user may log in with. exists is false if there is only a
-// decoy. stale means that the node had not caught up with the metadata log, so the stored credential may be
-// out of date.
+// decoy. staleMetadata means that the node had not caught up with the metadata log, so the stored credential
+// may be out of date.
 type scramUser struct {
-	name          string
-	exists, stale bool
+	name                  string
+	exists, staleMetadata bool
 	// credentials share their salt. The first is the stored one or a decoy, and any others
 	// are the node's own passwords.
 	credentials []SCRAMCredential
 }
 
-// lookUp returns the credentials of the named user. It computes a decoy even for a known user, so that both
+// lookUpUser returns the credentials of the named user. It computes a decoy even for a known user, so that both
 // cases take about the same time.
-func (v *scramVerifier) lookUp(name string) scramUser {
+func (v *scramVerifier) lookUpUser(name string) scramUser {
 	// Test caughtUp before reading the store, or an old credential could be taken for a current one.
-	u := scramUser{name: name, stale: v.caughtUp != nil && !v.caughtUp()}
+	u := scramUser{name: name, staleMetadata: v.caughtUp != nil && !v.caughtUp()}
 	first := v.decoy(name)
 	if stored, ok := v.store.Lookup(v.mechanism, name); ok {
-		first, u.exists = stored, true
+		first = stored
+		u.exists = true
 	}
-	if u.credentials = []SCRAMCredential{first}; len(v.node.passwordsOf(name)) > 0 {
-		u.credentials, u.exists = append(u.credentials, v.nodeCredentials(first)...), true
+	u.credentials = []SCRAMCredential{first}
+	if len(v.node.passwordsOf(name)) > 0 {
+		u.credentials = append(u.credentials, v.nodeCredentials(first)...)
+		u.exists = true
 	}
 	return u
 }
 
-// identify returns the result of a login. matches reports whether the client has proved that
+// authenticate returns the result of a login. matches reports whether the client has proved that
 // it knows the password of u.credentials[i].
-func (u *scramUser) identify(authorizationID string, matches func(i int) bool) (Identity, error) {
-	// stored is whether the stored credential matches, and own whether one of the node's passwords does.
-	stored, own := matches(0), false
-	for i := 1; i < len(u.credentials); i++ {
-		own = own || matches(i)
+func (u *scramUser) authenticate(authorizationID string, matches func(i int) bool) (Identity, error) {
+	storedMatches := matches(0)
+	nodePasswordMatches := false
+	for i := 1; i < len(u.credentials) && !nodePasswordMatches; i++ {
+		nodePasswordMatches = matches(i)
 	}
-	if !stored && !own {
+	if !storedMatches && !nodePasswordMatches {
 		err := ErrCredentials
-		if u.stale { // the password may be in a record that the node has not read, so the client must retry
+		if u.staleMetadata { // the password may be in a record that the node has not read, so the client must retry
 			err = gate.ErrStarting
 		}
-		if u.stale && len(u.credentials) > 1 {
+		if u.staleMetadata && len(u.credentials) > 1 {
 			err = fmt.Errorf("%w, and the password is not the one in its JAAS entry; %s", err, rotationAdvice)
 		}
 		return Identity{}, failedLogin(u.name, u.exists, err)
 	}
-	id, err := identify(u.name, authorizationID)
-	// A login with one of the node's own passwords is valid only for a node (nodePassword), unless the stored
+	id, err := newIdentity(u.name, authorizationID)
+	// A login with one of the node's own passwords is valid only for a node (usedNodePassword), unless the stored
 	// credential matches too and is known to be current.
-	id.stale, id.nodePassword = u.stale, own && (u.stale || !stored)
+	id.staleMetadata = u.staleMetadata
+	id.usedNodePassword = nodePasswordMatches && (u.staleMetadata || !storedMatches)
 	return id, err
 }
 
 func (v *scramVerifier) verifyPassword(user, password string) (Identity, error) {
-	u := v.lookUp(user)
+	u := v.lookUpUser(user)
 	got, err := v.derive(password, u.credentials[0].Salt, u.credentials[0].Iterations)
-	return u.identify("", func(i int) bool { return err == nil && hmac.Equal(got.StoredKey, u.credentials[i].StoredKey) })
+	return u.authenticate("", func(i int) bool { return err == nil && hmac.Equal(got.StoredKey, u.credentials[i].StoredKey) })
 }
 
 // begin returns an exchange of two messages: client-first, which names the user, and client-final, which has
@@ -186,7 +195,7 @@ func (v *scramVerifier) begin() Exchange {
 	open := func(i int, first string) (string, error) {
 		server, _ := v.hash.NewServer(func(name string) (scram.StoredCredentials, error) { // never fails
 			if i == 0 {
-				user = v.lookUp(name)
+				user = v.lookUpUser(name)
 			}
 			c := user.credentials[i]
 			return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
@@ -197,17 +206,18 @@ func (v *scramVerifier) begin() Exchange {
 	return func(message []byte) (challenge []byte, id Identity, err error) {
 		var response string
 		if conversations == nil {
-			// This is the client-first message. The user's credentials are unknown until open(0) has parsed
-			// it, so the loop's bound starts at 1 and then rises to their number.
-			for i := 0; i < max(len(user.credentials), 1); i++ {
-				if response, err = open(i, string(message)); err != nil {
-					return nil, id, ErrCredentials // the library's errors quote the message
-				}
+			// This is the client-first message. The first conversation looks up the user's credentials.
+			response, err = open(0, string(message))
+			for i := 1; i < len(user.credentials) && err == nil; i++ {
+				response, err = open(i, string(message))
+			}
+			if err != nil {
+				return nil, id, ErrCredentials // the library's errors quote the message
 			}
 			return []byte(response), id, nil
 		}
 		// This is the client-final message. The response comes from a conversation that accepts its proof.
-		id, err = user.identify(conversations[0].AuthzID(), func(i int) bool {
+		id, err = user.authenticate(conversations[0].AuthzID(), func(i int) bool {
 			final, err := conversations[i].Step(string(message))
 			if err != nil || !conversations[i].Valid() {
 				return false

@@ -35,8 +35,8 @@ type settings struct {
 	listener, mechanism string
 }
 
-// scoped returns the most specific form of a key: listener.name.LISTENER[.MECHANISM].KEY.
-func (s settings) scoped(key string) string {
+// scopedKey returns the most specific form of a key: listener.name.LISTENER[.MECHANISM].KEY.
+func (s settings) scopedKey(key string) string {
 	if s.listener == "" {
 		return key
 	}
@@ -46,10 +46,10 @@ func (s settings) scoped(key string) string {
 	return listenerPrefix + strings.ToLower(s.listener) + "." + key
 }
 
-// effective returns the most specific form of a key that is set: with the prefix of the listener and the
+// effectiveKey returns the most specific form of a key that is set: with the prefix of the listener and the
 // mechanism, with that of the listener alone, or else the key itself.
-func (s settings) effective(key string) string {
-	for _, name := range []string{s.scoped(key), s.withMechanism("").scoped(key)} {
+func (s settings) effectiveKey(key string) string {
+	for _, name := range []string{s.scopedKey(key), s.withMechanism("").scopedKey(key)} {
 		if _, ok := s.props[name]; ok {
 			return name
 		}
@@ -64,28 +64,29 @@ func (s settings) withMechanism(mechanism string) settings {
 
 // get returns a key's value, or its default if it is not set.
 func (s settings) get(key string) string {
-	if value, ok := s.props[s.effective(key)]; ok {
+	if value, ok := s.props[s.effectiveKey(key)]; ok {
 		return strings.TrimSpace(value)
 	}
 	k, _ := findKey(key)
 	return k.Default
 }
 
-func (s settings) list(key string) []string { return splitList(s.get(key), ",") }
+func (s settings) getList(key string) []string { return splitList(s.get(key), ",") }
 
-// int returns a number that checkKeys has validated.
-func (s settings) int(key string) int64 {
+// getInt returns a number that checkKeys has validated.
+func (s settings) getInt(key string) int64 {
 	n, _ := strconv.ParseInt(s.get(key), 10, 64)
 	return n
 }
 
 func (s settings) errorf(key, format string, args ...any) error {
-	return &KeyError{s.effective(key), fmt.Errorf(format, args...)}
+	return &KeyError{s.effectiveKey(key), fmt.Errorf(format, args...)}
 }
 
 func splitList(list, separator string) (items []string) {
 	for item := range strings.SplitSeq(list, separator) {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			items = append(items, item)
 		}
 	}
@@ -95,25 +96,26 @@ func splitList(list, separator string) (items []string) {
 // maxDocumentBytes bounds key stores, key sets and tokens.
 const maxDocumentBytes = 4 << 20
 
-// readFile is readOnce for regular files only. It rejects pipes and devices, which could block a node or be
+// readRegularFile is readFileOrPipe for regular files only. It rejects pipes and devices, which could block a node or be
 // empty on reload.
-func readFile(path string) ([]byte, error) {
+func readRegularFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	return readOnce(path)
+	return readFileOrPipe(path)
 }
 
-// readOnce reads a file that may be a pipe, and so may be readable only once. It returns a binary store
+// readFileOrPipe reads a file that may be a pipe, and so may be readable only once. It returns a binary store
 // unchanged, and any other file as normalized text.
-func readOnce(path string) ([]byte, error) {
+func readFileOrPipe(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 	data, err := readDocument(f)
-	if err != nil || bytes.HasPrefix(data, jksMagic) || bytes.HasPrefix(data, jceksMagic) || bytes.HasPrefix(data, asn1Sequence) {
+	isBinaryStore := bytes.HasPrefix(data, jksMagic) || bytes.HasPrefix(data, jceksMagic) || bytes.HasPrefix(data, asn1Sequence)
+	if err != nil || isBinaryStore {
 		return data, err
 	}
 	return textfile.Normalize(data)

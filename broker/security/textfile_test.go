@@ -17,7 +17,7 @@ func TestOnlyTextFilesAreNormalized(t *testing.T) {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readFile(path); err != nil || string(got) != want {
+		if got, err := readRegularFile(path); err != nil || string(got) != want {
 			t.Errorf("%q: got %q, %v; want %q", content, got, err, want)
 		}
 	}

@@ -103,7 +103,7 @@ func TestStoreFormats(t *testing.T) {
 func FuzzPEM(f *testing.F) {
 	f.Add(string(securitytest.NewCA().PEM()))
 	f.Fuzz(func(t *testing.T, text string) {
-		if s := (store{wantKeys: true}); s.decodePEM(text) == nil {
+		if s := (store{isKeyStore: true}); s.decodePEM(text) == nil {
 			if pair, chain, err := s.keyPair(); err == nil && (pair.Leaf != chain[0] || len(chain) > len(s.certs)) {
 				t.Error("invalid chain")
 			}
@@ -150,7 +150,7 @@ func TestReloadKeepsTheLastGoodCertificate(t *testing.T) {
 		{next.PEM(), "new"},
 	} {
 		must(0, os.WriteFile(path, c.content, 0o600))
-		n.Listeners[0].tls.keys.checked = time.Time{}
+		n.Listeners[0].tls.keyStore.lastCheck = time.Time{}
 		conn, _, err := connect(t, n, "localhost", Properties{"ssl.truststore.certificates": string(ca.CertPEM())})
 		status := n.Certificates()[0]
 		if err != nil || conn.ConnectionState().PeerCertificates[0].Subject.CommonName != c.want || (status.ReloadError != "") != (c.want == "old") {
@@ -171,7 +171,7 @@ func TestPeerStoresReloadOnlyIfTheyMatch(t *testing.T) {
 	}{{first.Issue("node"), second, "truststore"}, {second.Issue("node"), first, "keystore"}, {first.Issue("alice"), first, "keystore"}, {second.Issue("node"), second, ""}} {
 		must(0, os.WriteFile(keys, c.pair.PEM(), 0o600))
 		must(0, os.WriteFile(trust, c.ca.CertPEM(), 0o600))
-		n.Peer.Listener.tls.keys.checked, n.Peer.Listener.tls.trust.checked = time.Time{}, time.Time{}
+		n.Peer.Listener.tls.keyStore.lastCheck, n.Peer.Listener.tls.trustStore.lastCheck = time.Time{}, time.Time{}
 		for _, status := range n.Certificates() {
 			if (status.ReloadError != "") != (status.Store == c.rejected) {
 				t.Errorf("case %d: %+v", i, status)
@@ -192,7 +192,7 @@ func TestLargeWritesAreBatched(t *testing.T) {
 	writes.Store(0)
 	rand.Read(sent)
 	go client.Write(sent)
-	if _, err := io.ReadFull(server, got); err != nil || !bytes.Equal(got, sent) || writes.Load() != 4 || server.socket.in != nil {
+	if _, err := io.ReadFull(server, got); err != nil || !bytes.Equal(got, sent) || writes.Load() != 4 || server.socket.readBuf != nil {
 		t.Errorf("%d writes, %v", writes.Load(), err)
 	}
 }

@@ -18,7 +18,8 @@ import (
 func ForHost(base *tls.Config, host string) *tls.Config {
 	cfg := base.Clone()
 	// The configuration needs no change if the host name check is off, or if it uses the system's roots.
-	if cfg.ServerName = host; cfg.InsecureSkipVerify || cfg.RootCAs == nil {
+	cfg.ServerName = host
+	if cfg.InsecureSkipVerify || cfg.RootCAs == nil {
 		return cfg
 	}
 	cfg.InsecureSkipVerify = true // replaced by the same check of the chain, and by matchHost
@@ -41,23 +42,23 @@ func ForHost(base *tls.Config, host string) *tls.Config {
 // matchHost checks that a verified chain is valid for host. Beyond crypto/x509, Java accepts
 // the common name of a certificate without DNS names, and a wildcard in any label but the last.
 func matchHost(chain []*x509.Certificate, host string) error {
-	// strict is the verdict of crypto/x509: nil if it accepts the host.
-	strict, names := chain[0].VerifyHostname(host), chain[0].DNSNames
+	strictErr := chain[0].VerifyHostname(host)
+	names := chain[0].DNSNames
 	// crypto/x509 does not check name constraints against those extra forms, so a constrained chain
 	// gets only the strict match.
 	constrained := slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return len(c.PermittedDNSDomains)+len(c.ExcludedDNSDomains) > 0 })
-	if strict == nil || constrained || net.ParseIP(host) != nil {
-		return strict
+	if strictErr == nil || constrained || net.ParseIP(host) != nil {
+		return strictErr
 	}
 	if len(names) == 0 {
 		names = []string{chain[0].Subject.CommonName}
 	}
 	// Dots become slashes, so that a wildcard in path.Match stays within one label.
-	labels := func(name string) string { return strings.ReplaceAll(strings.ToLower(name), ".", "/") }
+	asPath := func(name string) string { return strings.ReplaceAll(strings.ToLower(name), ".", "/") }
 	for _, name := range names {
 		// Only * may act as a wildcard, and not in the last label.
-		valid := name != "" && !strings.ContainsAny(name, `?[\/`) && !strings.Contains(path.Base(labels(name)), "*")
-		if matches, _ := path.Match(labels(name), labels(strings.TrimSuffix(host, "."))); matches && valid {
+		valid := name != "" && !strings.ContainsAny(name, `?[\/`) && !strings.Contains(path.Base(asPath(name)), "*")
+		if matches, _ := path.Match(asPath(name), asPath(strings.TrimSuffix(host, "."))); matches && valid {
 			return nil
 		}
 	}
@@ -78,7 +79,7 @@ func buildChain(certs []*x509.Certificate, roots *x509.CertPool, usage x509.ExtK
 	}
 	chains, err := certs[0].Verify(options)
 	if err != nil {
-		return nil, cmp.Or(checkSignatures(certs), err)
+		return nil, cmp.Or(rejectSHA1Signatures(certs), err)
 	}
 	return chains[0], nil
 }
@@ -86,11 +87,13 @@ func buildChain(certs []*x509.Certificate, roots *x509.CertPool, usage x509.ExtK
 const signCommand = "openssl x509 -x509toreq -copy_extensions copy -in CERT -key KEY | " +
 	"openssl x509 -req -copy_extensions copy -sha256 -days 365 -CA CA_CERT -CAkey CA_KEY"
 
-// checkSignatures returns an error if a certificate other than a self-signed one is signed with SHA-1. Java
+// rejectSHA1Signatures returns an error if a certificate other than a self-signed one is signed with SHA-1. Java
 // accepts those, and crypto/x509 would report only that it finds no issuer.
-func checkSignatures(certs []*x509.Certificate) error {
+func rejectSHA1Signatures(certs []*x509.Certificate) error {
 	for _, c := range certs {
-		if (c.SignatureAlgorithm == x509.SHA1WithRSA || c.SignatureAlgorithm == x509.ECDSAWithSHA1) && !bytes.Equal(c.RawIssuer, c.RawSubject) {
+		usesSHA1 := c.SignatureAlgorithm == x509.SHA1WithRSA || c.SignatureAlgorithm == x509.ECDSAWithSHA1
+		selfSigned := bytes.Equal(c.RawIssuer, c.RawSubject)
+		if usesSHA1 && !selfSigned {
 			return fmt.Errorf("the certificate of %.200s is signed with SHA-1, which can be forged; sign it again with: %s", subjectOf(c), signCommand)
 		}
 	}
@@ -106,9 +109,9 @@ func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error)
 			continue
 		}
 		certs := l.tls.ownCertificates()
-		err := checkSignatures(certs)
-		if l.tls.trust != nil {
-			err = verifyChain(certs, l.tls.trust.get().pool)
+		err := rejectSHA1Signatures(certs)
+		if l.tls.trustStore != nil {
+			err = verifyChain(certs, l.tls.trustStore.get().pool)
 		}
 		// An unknown authority is no reason to warn, because clients may trust another one than this node
 		// does.
@@ -116,15 +119,17 @@ func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error)
 			warnings = append(warnings, fmt.Sprintf("pawl's commands and other Go clients will reject the certificate of listener %s: %v", l.Name, err))
 		}
 	}
+
 	l := n.Peer.Listener
 	if l.tls == nil || !n.options.Clustered {
 		return warnings, nil
 	}
-	certs, roots := l.tls.ownCertificates(), l.tls.trust.get().pool
+	certs := l.tls.ownCertificates()
+	roots := l.tls.trustStore.get().pool
 	// The node presents the same certificate as a TLS client. New has verified the chain for server use and
 	// the leaf's usages, so a failure here is due to an issuer's usages.
 	if _, err := buildChain(certs, roots, x509.ExtKeyUsageClientAuth); err != nil && l.tls.base.ClientAuth != tls.NoClientCert {
-		return nil, l.settings.errorf(l.tls.keys.key, "other nodes would reject the certificate, because an issuer's extended key usage lacks clientAuth; use another issuer: %w", err)
+		return nil, l.settings.errorf(l.tls.keyStore.settingKey, "other nodes would reject the certificate, because an issuer's extended key usage lacks clientAuth; use another issuer: %w", err)
 	}
 	if chain, err := buildChain(certs, roots, x509.ExtKeyUsageServerAuth); err == nil && l.tls.verifyHost && peerHost != "" {
 		if err := matchHost(chain, peerHost); err != nil {
@@ -135,6 +140,6 @@ func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error)
 }
 
 func (t *TLS) ownCertificates() []*x509.Certificate {
-	certs, _ := x509.ParseCertificates(bytes.Join(t.keys.get().pair.Certificate, nil)) // the store has parsed them
+	certs, _ := x509.ParseCertificates(bytes.Join(t.keyStore.get().pair.Certificate, nil)) // the store has parsed them
 	return certs
 }

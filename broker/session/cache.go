@@ -18,8 +18,8 @@ import (
 
 const noPeer = wire.NoPeer
 
-// topicIDs is the first version of Fetch with topic ids.
-const topicIDs = 13
+// topicIDVersion is the first version of Fetch with topic ids.
+const topicIDVersion = 13
 
 // Config configures a Cache.
 type Config struct {
@@ -27,7 +27,7 @@ type Config struct {
 	// max.incremental.fetch.session.cache.slots.
 	Slots int
 	// Weight bounds the memory of all sessions, in units of one partition. Each partition and each topic of a
-	// session weighs 1, and long names weigh more (see nameWeight). Kafka has no such bound.
+	// session weighs 1, and long names weigh more (see nameBytesPerWeight). Kafka has no such bound.
 	Weight int
 	// EvictAfter is how long a session must be idle before any other may evict it. It is also the age from
 	// which a larger session may evict it; see Cache. Kafka: two minutes.
@@ -76,29 +76,30 @@ type Stats struct {
 //
 // If no session can be evicted, the fetch is served without a session.
 //
-// The first rule takes its victim from lru. The others take it from byPeers if the new session is a
-// follower's, and otherwise from byAny. Both trees are ordered by rank: consumers' sessions first, and then
+// The first rule takes its victim from lru. The others take it from evictableByPrivileged if the new session is a
+// follower's, and otherwise from evictableByAll. Both trees are ordered by rank: consumers' sessions first, and then
 // by size.
 type Cache struct {
-	cfg      Config
-	rng      *rand.Rand
-	sessions map[int32]*Session
-	weight   int                     // the sum of the sessions' peakWeight
-	lru      list.List[Session]      // least recently used first
-	byAny    *btree.BTreeG[*Session] // sessions that any session may evict
-	byPeers  *btree.BTreeG[*Session] // sessions that privileged sessions may evict
-	stats    Stats
+	cfg                   Config
+	rng                   *rand.Rand
+	sessions              map[int32]*Session
+	weight                int                     // the sum of the sessions' peakWeight
+	lru                   list.List[Session]      // least recently used first
+	evictableByAll        *btree.BTreeG[*Session] // sessions that any session may evict
+	evictableByPrivileged *btree.BTreeG[*Session] // sessions that privileged sessions may evict
+	stats                 Stats
 }
 
 // New returns an empty cache. Session ids are drawn from rng, so that a client's id from
 // before a restart does not match another client's session.
 func New(cfg Config, rng *rand.Rand) *Cache {
+	const degree = 16
 	less := func(a, b *Session) bool { return a.rank.compare(b.rank) < 0 }
 	return &Cache{
 		cfg: cfg, rng: rng,
-		sessions: make(map[int32]*Session),
-		byAny:    btree.NewG(16, less),
-		byPeers:  btree.NewG(16, less),
+		sessions:              make(map[int32]*Session),
+		evictableByAll:        btree.NewG(degree, less),
+		evictableByPrivileged: btree.NewG(degree, less),
 	}
 }
 
@@ -112,42 +113,43 @@ func (c *Cache) Stats() Stats { return c.stats }
 // An error means that the request matches no session, and is the response:
 // wire.ErrFetchSessionNotFound, wire.ErrInvalidSessionEpoch or wire.ErrSessionTopicID.
 func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) (*Session, error) {
-	if req.SessionEpoch != fullEpoch && req.SessionEpoch != finalEpoch {
-		return c.next(req, peer, now, out)
+	if req.SessionEpoch != initialEpoch && req.SessionEpoch != finalEpoch {
+		return c.applyIncremental(req, peer, now, out)
 	}
 	// This is a full fetch. It closes the session that it names, if any.
-	if s := c.Ending(req, peer); s != nil {
-		c.end(s, out)
+	if s := c.ClosedBy(req, peer); s != nil {
+		c.remove(s, out)
 	}
-	s := &Session{peer: peer, full: true, byID: req.Version >= topicIDs, isolation: req.IsolationLevel, rack: req.Rack}
-	// The session stays temporary if the fetcher wants none (finalEpoch), or if admit cannot make room for it
-	// in the cache.
-	if req.SessionEpoch == finalEpoch || !c.admit(req, peer, now, out) {
-		s.fill(req)
+	s := &Session{peer: peer, full: true, usesTopicIDs: req.Version >= topicIDVersion, isolation: req.IsolationLevel, rack: req.Rack}
+	// The session stays temporary if the fetcher wants none (finalEpoch), or if there is no room for it in
+	// the cache.
+	if req.SessionEpoch == finalEpoch || !c.makeRoom(req, peer, now, out) {
+		s.addUncached(req)
 		return s, nil
 	}
 	c.create(s, req, now)
 	return s, nil
 }
 
-// Ending returns the session that Begin would close for the request, or nil. A full fetch closes the session
+// ClosedBy returns the session that Begin would close for the request, or nil. A full fetch closes the session
 // whose id it carries.
-func (c *Cache) Ending(req *kmsg.FetchRequest, peer metadata.NodeID) *Session {
-	if s := c.sessions[req.SessionID]; s != nil && s.peer == peer && (req.SessionEpoch == fullEpoch || req.SessionEpoch == finalEpoch) {
+func (c *Cache) ClosedBy(req *kmsg.FetchRequest, peer metadata.NodeID) *Session {
+	isFullFetch := req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch
+	if s := c.sessions[req.SessionID]; s != nil && s.peer == peer && isFullFetch {
 		return s
 	}
 	return nil
 }
 
-// Foreign reports whether a session exists and belongs to another principal.
-func (c *Cache) Foreign(id int32, p wire.Principal) bool {
+// OwnedByOther reports whether a session exists and belongs to another principal.
+func (c *Cache) OwnedByOther(id int32, p wire.Principal) bool {
 	s := c.sessions[id]
 	return s != nil && s.Owner != p
 }
 
-// fill adds all partitions of a request to an uncached session. It allocates the entries together and does
+// addUncached adds all partitions of a request to an uncached session. It allocates the entries together and does
 // not index them, because no later request updates them.
-func (s *Session) fill(req *kmsg.FetchRequest) {
+func (s *Session) addUncached(req *kmsg.FetchRequest) {
 	n := 0
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
@@ -157,14 +159,14 @@ func (s *Session) fill(req *kmsg.FetchRequest) {
 		t := &req.Topics[i]
 		topics[i].topicKey = keyOf(req.Version, t.TopicID, t.Topic)
 		for j := range t.Partitions {
-			s.add(&entries[0], &topics[i], t.Partitions[j].Partition, askOf(&t.Partitions[j]))
+			s.add(&entries[0], &topics[i], t.Partitions[j].Partition, fetchParamsOf(&t.Partitions[j]))
 			entries = entries[1:]
 		}
 	}
 }
 
-// askOf returns the fetch parameters of a requested partition.
-func askOf(p *kmsg.FetchRequestTopicPartition) Ask {
+// fetchParamsOf returns the fetch parameters of a requested partition.
+func fetchParamsOf(p *kmsg.FetchRequestTopicPartition) Ask {
 	return Ask{
 		Offset: record.Offset(p.FetchOffset), LogStart: record.Offset(p.LogStartOffset), MaxBytes: p.PartitionMaxBytes,
 		// As in Kafka, any negative epoch means none.
@@ -178,47 +180,49 @@ func (c *Cache) create(s *Session, req *kmsg.FetchRequest, now clock.Instant) {
 	for s.id == 0 || c.sessions[s.id] != nil {
 		s.id = c.rng.Int32()
 	}
-	s.epoch, s.created, s.topics = firstEpoch, now, make(map[topicKey]*Topic)
+	s.epoch = firstEpoch
+	s.createdAt = now
+	s.topics = make(map[topicKey]*Topic)
 	c.sessions[s.id] = s
 	c.lru.PushBack(s, &s.lruLink)
 	c.stats.Sessions++
 	c.update(s, req)
-	c.use(s, now)
+	c.touch(s, now)
 }
 
-// next applies an incremental fetch to its session.
-func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) (*Session, error) {
+// applyIncremental applies an incremental fetch to its session.
+func (c *Cache) applyIncremental(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) (*Session, error) {
 	s := c.sessions[req.SessionID]
 	switch {
 	case s == nil || s.peer != peer:
 		return nil, wire.ErrFetchSessionNotFound
 	case s.epoch != req.SessionEpoch:
 		return nil, fmt.Errorf("%w: %d, want %d", wire.ErrInvalidSessionEpoch, req.SessionEpoch, s.epoch)
-	case s.byID != (req.Version >= topicIDs):
+	case s.usesTopicIDs != (req.Version >= topicIDVersion):
 		return nil, wire.ErrSessionTopicID
 	}
 	c.update(s, req)
-	c.forget(s, req)
+	c.removeForgotten(s, req)
 	if s.size == 0 { // as in Kafka, an empty session is closed and the fetch is sessionless
-		c.end(s, out)
+		c.remove(s, out)
 		s = &Session{peer: peer, full: true, isolation: req.IsolationLevel, rack: req.Rack}
-		s.fill(req)
+		s.addUncached(req)
 		return s, nil
 	}
-	c.use(s, now)
+	c.touch(s, now)
 	// The request may have added partitions. While the cache is too heavy, evict other sessions, and close
 	// this one if there is none to evict. The rank passed to evict has id 0, which puts it just below this
 	// session's own, so the session cannot evict itself by rank.
 	for c.weight > c.cfg.Weight {
-		if !c.evict(rank{peer != noPeer, s.size, 0}, now, out) {
-			c.end(s, out)
+		if !c.evict(rank{privileged: peer != noPeer, size: s.size}, now, out) {
+			c.remove(s, out)
 			return nil, fmt.Errorf("%w: session exceeds the cache capacity", wire.ErrFetchSessionNotFound)
 		}
 	}
 	// These two settings affect the result of every partition, so all must be read again.
 	if s.isolation != req.IsolationLevel || s.rack != req.Rack {
 		s.isolation, s.rack = req.IsolationLevel, req.Rack
-		s.wakeAll()
+		s.markAllReady()
 	}
 	s.full, s.delayed = false, false
 	if s.epoch == lastEpoch {
@@ -240,22 +244,22 @@ func (c *Cache) update(s *Session, req *kmsg.FetchRequest) {
 		}
 		topic := s.topic(keyOf(req.Version, t.TopicID, t.Topic), len(t.Partitions))
 		for j := range t.Partitions {
-			index, ask := t.Partitions[j].Partition, askOf(&t.Partitions[j])
+			index, params := t.Partitions[j].Partition, fetchParamsOf(&t.Partitions[j])
 			if e := topic.entries[index]; e != nil {
-				e.update(ask)
+				e.update(params)
 				continue
 			}
 			e := new(Entry)
-			s.add(e, topic, index, ask)
+			s.add(e, topic, index, params)
 			topic.entries[index] = e
 		}
 	}
 	c.stats.Partitions += s.size - before
-	// now is the session's current weight. The cache is charged its highest weight so far, because the
+	// The cache is charged its highest weight so far, because the
 	// session's maps do not shrink.
-	now := s.size + s.topicsWeight + len(req.Rack)/nameWeight
-	c.weight += max(now-s.peakWeight, 0)
-	s.peakWeight = max(now, s.peakWeight)
+	weight := s.size + s.topicsWeight + len(req.Rack)/nameBytesPerWeight
+	c.weight += max(weight-s.peakWeight, 0)
+	s.peakWeight = max(weight, s.peakWeight)
 }
 
 // topic returns the session's topic for key. If there is none, it adds one with capacity
@@ -270,8 +274,8 @@ func (s *Session) topic(key topicKey, partitions int) *Topic {
 	return t
 }
 
-// forget removes the request's forgotten partitions from the session.
-func (c *Cache) forget(s *Session, req *kmsg.FetchRequest) {
+// removeForgotten removes the request's forgotten partitions from the session.
+func (c *Cache) removeForgotten(s *Session, req *kmsg.FetchRequest) {
 	before := s.size
 	for i := range req.ForgottenTopics {
 		t := &req.ForgottenTopics[i]
@@ -293,39 +297,39 @@ func (c *Cache) forget(s *Session, req *kmsg.FetchRequest) {
 	c.stats.Partitions += s.size - before
 }
 
-// nameWeight is the number of name bytes that weigh as much as one partition.
-const nameWeight = 128
+// nameBytesPerWeight is the number of name bytes that weigh as much as one partition.
+const nameBytesPerWeight = 128
 
-func (k topicKey) weight() int { return 1 + len(k.Name)/nameWeight }
+func (k topicKey) weight() int { return 1 + len(k.Name)/nameBytesPerWeight }
 
-// weigh returns the weight of the session that a request would create.
-func weigh(req *kmsg.FetchRequest) int {
-	n := len(req.Rack) / nameWeight
+// requestWeight returns the weight of the session that a request would create.
+func requestWeight(req *kmsg.FetchRequest) int {
+	weight := len(req.Rack) / nameBytesPerWeight
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		n += keyOf(req.Version, t.TopicID, t.Topic).weight() + len(t.Partitions)
+		weight += keyOf(req.Version, t.TopicID, t.Topic).weight() + len(t.Partitions)
 	}
-	return n
+	return weight
 }
 
 // Close closes a session that was temporary (id 0), or a cached one whose id never reached the fetcher.
 func (c *Cache) Close(s *Session, out *Out) {
 	if s.id != 0 {
-		c.end(s, out)
+		c.remove(s, out)
 		return
 	}
-	s.end()
+	s.close()
 }
 
-// end removes a session from the cache.
-func (c *Cache) end(s *Session, out *Out) {
+// remove removes a session from the cache.
+func (c *Cache) remove(s *Session, out *Out) {
 	assert.That(c.sessions[s.id] == s, "session: closed session is not in the cache")
 	c.stats.Sessions--
 	c.stats.Partitions -= s.size
 	c.weight -= s.peakWeight
-	c.unrank(s)
+	c.removeFromTrees(s)
 	c.lru.Remove(&s.lruLink)
 	delete(c.sessions, s.id)
-	s.end()
+	s.close()
 	out.Ended = append(out.Ended, s)
 }

@@ -20,7 +20,7 @@ type topicKey struct {
 }
 
 func keyOf(version int16, id metadata.TopicID, name string) topicKey {
-	if version >= topicIDs {
+	if version >= topicIDVersion {
 		return topicKey{ID: id}
 	}
 	return topicKey{Name: name}
@@ -50,7 +50,7 @@ type sentOffsets struct {
 func (t *sentOffsets) invalidate() { t.highWatermark, t.logStart = -2, -2 }
 
 // Entry is one partition of a session. It is ready if it may have changed, so that the next response must
-// examine it, and otherwise settled.
+// examine it, and otherwise idle.
 type Entry struct {
 	Ask
 	// Found is the number of bytes available for the entry while its fetch is delayed. The
@@ -59,7 +59,7 @@ type Entry struct {
 
 	session   *Session // nil after removal
 	topic     *Topic
-	queueLink list.Link[Entry] // in the session's ready or settled list
+	queueLink list.Link[Entry] // in the session's ready or idle list
 	watch     *Watch           // of the partition, or nil if the entry is not subscribed
 	watchLink list.Link[Entry] // in watch.entries
 	sent      sentOffsets
@@ -79,35 +79,36 @@ func (e *Entry) Session() *Session { return e.session }
 // Watched reports whether the entry is in a partition's Watch.
 func (e *Entry) Watched() bool { return e.watch != nil }
 
-// News reports whether the offsets differ from those last sent to the fetcher.
-func (e *Entry) News(highWatermark, logStart record.Offset) bool {
+// OffsetsChanged reports whether the offsets differ from those last sent to the fetcher.
+func (e *Entry) OffsetsChanged(highWatermark, logStart record.Offset) bool {
 	return e.sent.highWatermark != highWatermark || e.sent.logStart != logStart
 }
 
-// Tell records that the current response includes the partition with these offsets and no error. An entry
+// MarkSent records that the current response includes the partition with these offsets and no error. An entry
 // that returned records moves to the back of the session's ready queue, so that the other partitions get
 // their turn when responses are full.
-func (e *Entry) Tell(highWatermark, logStart record.Offset, records bool) {
+func (e *Entry) MarkSent(highWatermark, logStart record.Offset, hasRecords bool) {
 	assert.That(e.ready, "session: response includes an entry that is not ready")
 	e.sent.highWatermark, e.sent.logStart = highWatermark, logStart
-	if records {
+	if hasRecords {
 		e.session.ready.MoveToBack(&e.queueLink)
 	}
 }
 
-// Fail records that the current response has an error for the partition. The entry stays
+// MarkFailed records that the current response has an error for the partition. The entry stays
 // ready, and is included in the next response.
-func (e *Entry) Fail() { e.sent.invalidate() }
+func (e *Entry) MarkFailed() { e.sent.invalidate() }
 
 // update replaces the fetch parameters and makes the entry ready. If a follower's offset did not advance, or
 // its leader epoch changed, it has discarded the last response, so the offsets are sent again.
-func (e *Entry) update(a Ask) {
-	if e.session.peer != noPeer && (a.LeaderEpoch != e.LeaderEpoch || a.Offset <= e.Offset) {
+func (e *Entry) update(params Ask) {
+	isFollower := e.session.peer != noPeer
+	if isFollower && (params.LeaderEpoch != e.LeaderEpoch || params.Offset <= e.Offset) {
 		e.sent.invalidate()
 	}
-	e.session.capacity += a.capacity() - e.capacity()
-	e.Ask = a
-	e.session.wake(e)
+	e.session.capacity += params.capacity() - e.capacity()
+	e.Ask = params
+	e.session.markReady(e)
 }
 
 // Watch is the set of entries that fetch one partition. The partition owns it. The zero
@@ -131,16 +132,16 @@ func (e *Entry) unwatch() {
 	}
 }
 
-// News signals that the partition has changed, which makes its entries ready. It appends those whose fetch is
+// Notify signals that the partition has changed, which makes its entries ready. It appends those whose fetch is
 // waiting for data to woken, and returns that slice. followersOnly is for uncommitted appends, which
 // consumers cannot see.
-func (w *Watch) News(followersOnly bool, woken []*Entry) []*Entry {
+func (w *Watch) Notify(followersOnly bool, woken []*Entry) []*Entry {
 	for e := w.entries.Front(); e != nil; e = e.watchLink.Next() {
 		s := e.session
 		if followersOnly && s.peer == noPeer {
 			continue
 		}
-		s.wake(e)
+		s.markReady(e)
 		if s.delayed {
 			woken = append(woken, e)
 		}

@@ -12,9 +12,9 @@ import (
 // This file implements the eviction rules that are listed on Cache. A session that has been idle for
 // EvictAfter is evicted first. Otherwise the victim is the lowest ranked session in one of two trees of
 // candidates:
-//   - Cache.byAny has those that any session may evict: the sessions that were older than EvictAfter at their
+//   - Cache.evictableByAll has those that any session may evict: the sessions that were older than EvictAfter at their
 //     last use.
-//   - Cache.byPeers has those that a follower's session may evict: the same ones, and all consumers'
+//   - Cache.evictableByPrivileged has those that a follower's session may evict: the same ones, and all consumers'
 //     sessions.
 
 // rank orders sessions for eviction, lowest first: consumers' sessions before followers', and then smaller
@@ -35,10 +35,10 @@ func (r rank) compare(q rank) int {
 	return cmp.Or(cmp.Compare(r.size, q.size), cmp.Compare(r.id, q.id))
 }
 
-// admit reports whether the session that a request would create fits in the cache. It
+// makeRoom reports whether the session that a request would create fits in the cache. It
 // evicts other sessions where that is needed and allowed.
-func (c *Cache) admit(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) bool {
-	weight, size := weigh(req), 0
+func (c *Cache) makeRoom(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) bool {
+	weight, size := requestWeight(req), 0
 	for i := range req.Topics {
 		size += len(req.Topics[i].Partitions)
 	}
@@ -47,7 +47,7 @@ func (c *Cache) admit(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 	}
 	// Real ids are positive, so with id 0 the new session loses a tie in privilege and size.
 	for len(c.sessions) >= c.cfg.Slots || c.weight+weight > c.cfg.Weight {
-		if !c.evict(rank{peer != noPeer, size, 0}, now, out) {
+		if !c.evict(rank{privileged: peer != noPeer, size: size}, now, out) {
 			return false
 		}
 	}
@@ -61,11 +61,11 @@ func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 	if victim == nil {
 		return false
 	}
-	if now.Sub(victim.used) <= c.cfg.EvictAfter {
+	if now.Sub(victim.lastUsedAt) <= c.cfg.EvictAfter {
 		// No session has been idle long enough. Take the lowest ranked candidate, unless it outranks r.
-		tree := c.byAny
+		tree := c.evictableByAll
 		if r.privileged {
-			tree = c.byPeers
+			tree = c.evictableByPrivileged
 		}
 		least, ok := tree.Min()
 		if !ok || r.compare(least.rank) < 0 {
@@ -74,37 +74,38 @@ func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 		victim = least
 	}
 	c.stats.Evictions++
-	c.end(victim, out)
+	c.remove(victim, out)
 	return true
 }
 
-// use records a use of the session: it moves it to the end of the LRU list, updates its rank, and adds it to
+// touch records a use of the session: it moves it to the end of the LRU list, updates its rank, and adds it to
 // the trees for which it now qualifies.
-func (c *Cache) use(s *Session, now clock.Instant) {
+func (c *Cache) touch(s *Session, now clock.Instant) {
 	c.lru.MoveToBack(&s.lruLink)
-	s.used = now
-	if r := (rank{s.peer != noPeer, s.size, s.id}); r != s.rank {
-		c.unrank(s) // the rank is the trees' key, so it must not change while s is in them
+	s.lastUsedAt = now
+	r := rank{privileged: s.peer != noPeer, size: s.size, id: s.id}
+	if r != s.rank {
+		c.removeFromTrees(s) // the rank is the trees' key, so it must not change while s is in them
 		s.rank = r
 	}
-	aged := now.Sub(s.created) > c.cfg.EvictAfter
-	if !s.inByAny && aged {
-		c.byAny.ReplaceOrInsert(s)
-		s.inByAny = true
+	aged := now.Sub(s.createdAt) > c.cfg.EvictAfter
+	if !s.evictableByAll && aged {
+		c.evictableByAll.ReplaceOrInsert(s)
+		s.evictableByAll = true
 	}
-	if !s.inByPeers && (aged || !s.rank.privileged) {
-		c.byPeers.ReplaceOrInsert(s)
-		s.inByPeers = true
+	if !s.evictableByPrivileged && (aged || !s.rank.privileged) {
+		c.evictableByPrivileged.ReplaceOrInsert(s)
+		s.evictableByPrivileged = true
 	}
 }
 
-// unrank removes a session from the eviction trees.
-func (c *Cache) unrank(s *Session) {
-	if s.inByAny {
-		c.byAny.Delete(s)
+// removeFromTrees removes a session from the eviction trees.
+func (c *Cache) removeFromTrees(s *Session) {
+	if s.evictableByAll {
+		c.evictableByAll.Delete(s)
 	}
-	if s.inByPeers {
-		c.byPeers.Delete(s)
+	if s.evictableByPrivileged {
+		c.evictableByPrivileged.Delete(s)
 	}
-	s.inByAny, s.inByPeers = false, false
+	s.evictableByAll, s.evictableByPrivileged = false, false
 }

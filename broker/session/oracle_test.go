@@ -261,7 +261,7 @@ func (m *machine) wake(t *rapid.T, must bool) {
 		got, done := m.answer(s, must)
 		m.compare(t, m.twins[s], got, done, must || m.twins[s].ends(m.parts))
 		if done {
-			s.Wait(false)
+			s.SetDelayed(false)
 			if s.ID() == 0 {
 				m.cache.Close(s, &Out{})
 			}
@@ -324,7 +324,7 @@ func (m *machine) Check(t *rapid.T) {
 // check panics unless the session's lists are what they ought to be.
 func (s *Session) check() {
 	n, room := 0, int64(0)
-	for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
+	for _, l := range []*list.List[Entry]{&s.ready, &s.idle} {
 		var last *Entry
 		for e := l.Front(); e != nil; e = e.queueLink.Next() {
 			assert.That(e.session == s && e.ready == (l == &s.ready), "session: an entry is not where it is")

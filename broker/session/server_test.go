@@ -80,7 +80,7 @@ func (v *server) begin(req *kmsg.FetchRequest, peer metadata.NodeID) (s *Session
 	if answers, ok := v.answer(s, false); ok {
 		return s, answers, true, nil
 	}
-	s.Wait(true)
+	s.SetDelayed(true)
 	v.waiting = append(v.waiting, s)
 	return s, nil, false, nil
 }
@@ -95,8 +95,8 @@ func (v *server) look(e *Entry) {
 	if !e.Watched() {
 		p.watch.Add(e)
 	}
-	if !p.failed && e.Offset >= v.limit(e, p) && !e.News(p.highWatermark, p.start) {
-		e.Session().Settle(e)
+	if !p.failed && e.Offset >= v.limit(e, p) && !e.OffsetsChanged(p.highWatermark, p.start) {
+		e.Session().MarkIdle(e)
 	}
 }
 
@@ -123,15 +123,15 @@ func (v *server) answer(s *Session, must bool) (answers []answer, done bool) {
 		v.looked++
 		p := v.parts[nameOf(e)]
 		if p == nil || p.failed {
-			e.Fail()
+			e.MarkFailed()
 			answers = append(answers, answer{name: nameOf(e), err: true})
 			continue
 		}
 		n := min(max(int(v.limit(e, p)-e.Offset), 0), left)
 		left -= n
-		if n > 0 || s.Full() || e.News(p.highWatermark, p.start) {
+		if n > 0 || s.Full() || e.OffsetsChanged(p.highWatermark, p.start) {
 			answers = append(answers, answer{nameOf(e), false, p.highWatermark, p.start, n})
-			e.Tell(p.highWatermark, p.start, n > 0)
+			e.MarkSent(p.highWatermark, p.start, n > 0)
 		}
 	}
 	return answers, true
@@ -146,7 +146,7 @@ func (v *server) change(name string, followersOnly bool, f func(*part)) []*Sessi
 	}
 	f(p)
 	var woken []*Session
-	for _, e := range p.watch.News(followersOnly, nil) {
+	for _, e := range p.watch.Notify(followersOnly, nil) {
 		woken = append(woken, e.Session())
 	}
 	if v.parts[name] == nil {

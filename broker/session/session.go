@@ -4,7 +4,7 @@
 // A fetch costs O(changed partitions), where Kafka's costs O(partitions). A Session has an Entry for each of
 // its partitions, and a response examines only the entries that are ready, which means that they may have
 // changed. An entry becomes ready when its fetch parameters change, or when its partition signals a change
-// through a Watch. It becomes settled again once the fetcher is up to date with it. The ready entries form a
+// through a Watch. It becomes idle again once the fetcher is up to date with it. The ready entries form a
 // queue, and one that returned records moves to the back, so that no partition starves.
 //
 // A sessionless fetch uses a temporary, uncached Session, so that all fetches wait for data in the same way.
@@ -28,27 +28,27 @@ import (
 // Fetch session epochs. Those of one session count up from firstEpoch and wrap around
 // after lastEpoch.
 const (
-	fullEpoch  int32 = 0  // a full fetch that creates a session
-	finalEpoch int32 = -1 // a full fetch without a session
-	firstEpoch int32 = 1
-	lastEpoch  int32 = 1<<31 - 1
+	initialEpoch int32 = 0  // a full fetch that creates a session
+	finalEpoch   int32 = -1 // a full fetch without a session
+	firstEpoch   int32 = 1
+	lastEpoch    int32 = 1<<31 - 1
 )
 
 // Session is the set of partitions that one consumer or follower fetches.
 //
-// Invariants: size is the number of entries in ready and settled together, and capacity is
+// Invariants: size is the number of entries in ready and idle together, and capacity is
 // the sum of their capacities. A cached session has an id and topics; an uncached one has
 // neither.
 type Session struct {
 	// Owner is the principal that created the session. The caller of Begin sets it.
 	Owner wire.Principal
 
-	id      int32
-	epoch   int32           // expected in the next request
-	peer    metadata.NodeID // the follower, or wire.NoPeer for a consumer
-	byID    bool            // topics are identified by id rather than by name
-	full    bool            // the current fetch is a full fetch
-	delayed bool            // the current fetch is delayed, waiting for data
+	id           int32
+	epoch        int32           // expected in the next request
+	peer         metadata.NodeID // the follower, or wire.NoPeer for a consumer
+	usesTopicIDs bool            // topics are identified by id rather than by name
+	full         bool            // the current fetch is a full fetch
+	delayed      bool            // the current fetch is delayed, waiting for data
 
 	// The isolation level and the rack of the latest request.
 	isolation int8
@@ -56,18 +56,18 @@ type Session struct {
 
 	topics       map[topicKey]*Topic
 	ready        list.List[Entry] // entries that may have changed, in the order in which they are served
-	settled      list.List[Entry] // all other entries
+	idle         list.List[Entry] // all other entries
 	size         int
 	capacity     int64 // sum of the entries' byte limits
 	topicsWeight int   // the topics' part of the session's weight; see Config.Weight
 	peakWeight   int   // highest weight so far; it is what counts, because maps do not shrink
 
-	created   clock.Instant
-	used      clock.Instant
-	rank      rank // eviction rank at the time of the last use
-	inByAny   bool // whether the session is in Cache.byAny
-	inByPeers bool // whether the session is in Cache.byPeers
-	lruLink   list.Link[Session]
+	createdAt             clock.Instant
+	lastUsedAt            clock.Instant
+	rank                  rank // eviction rank at the time of the last use
+	evictableByAll        bool // whether the session is in Cache.evictableByAll
+	evictableByPrivileged bool // whether the session is in Cache.evictableByPrivileged
+	lruLink               list.Link[Session]
 }
 
 // ID returns the session id, or 0 if the session is not cached.
@@ -76,19 +76,19 @@ func (s *Session) ID() int32 { return s.id }
 // Size returns the number of partitions in the session.
 func (s *Session) Size() int { return s.size }
 
-// Room returns the sum of the partitions' limits on record bytes.
-func (s *Session) Room() int64 { return s.capacity }
+// MaxBytes returns the sum of the partitions' limits on record bytes.
+func (s *Session) MaxBytes() int64 { return s.capacity }
 
 // Full reports whether the current fetch is a full fetch, whose response must list every
 // partition.
 func (s *Session) Full() bool { return s.full }
 
-// Wait records whether the session's current fetch is delayed.
-func (s *Session) Wait(delayed bool) { s.delayed = delayed }
+// SetDelayed records whether the session's current fetch is delayed.
+func (s *Session) SetDelayed(delayed bool) { s.delayed = delayed }
 
-// Ready iterates over the ready entries, in the order in which they are served. The caller may call Settle on
-// the current entry, or Entry.Tell to record that the response includes it. Tell may move the entry to the
-// back of the queue, so the iteration stops at the entry that was last when it began.
+// Ready iterates over the ready entries, in the order in which they are served. The caller may call MarkIdle
+// on the current entry, or Entry.MarkSent to record that the response includes it. MarkSent may move the entry to
+// the back of the queue, so the iteration stops at the entry that was last when it began.
 func (s *Session) Ready() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		last := s.ready.Back()
@@ -106,7 +106,7 @@ func (s *Session) Ready() iter.Seq[*Entry] {
 // session meanwhile.
 func (s *Session) Entries() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
-		for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
+		for _, l := range []*list.List[Entry]{&s.ready, &s.idle} {
 			for e := l.Front(); e != nil; e = e.queueLink.Next() {
 				if !yield(e) {
 					return
@@ -116,38 +116,38 @@ func (s *Session) Entries() iter.Seq[*Entry] {
 	}
 }
 
-// Settle removes an entry from the ready queue, once the fetcher is up to date with it.
-func (s *Session) Settle(e *Entry) {
+// MarkIdle removes an entry from the ready queue, once the fetcher is up to date with it.
+func (s *Session) MarkIdle(e *Entry) {
 	assert.That(e.session == s && e.ready, "session: settled entry was not ready")
 	s.ready.Remove(&e.queueLink)
-	s.settled.PushBack(e, &e.queueLink)
+	s.idle.PushBack(e, &e.queueLink)
 	e.ready = false
 }
 
-// wake adds an entry to the ready queue.
-func (s *Session) wake(e *Entry) {
+// markReady adds an entry to the ready queue.
+func (s *Session) markReady(e *Entry) {
 	if e.ready {
 		return
 	}
-	s.settled.Remove(&e.queueLink)
+	s.idle.Remove(&e.queueLink)
 	s.ready.PushBack(e, &e.queueLink)
 	e.ready = true
 }
 
-// wakeAll adds every entry to the ready queue.
-func (s *Session) wakeAll() {
-	for s.settled.Front() != nil {
-		s.wake(s.settled.Front())
+// markAllReady adds every entry to the ready queue.
+func (s *Session) markAllReady() {
+	for s.idle.Front() != nil {
+		s.markReady(s.idle.Front())
 	}
 }
 
 // add initializes e and adds it to the session as ready.
-func (s *Session) add(e *Entry, topic *Topic, index int32, ask Ask) {
-	*e = Entry{session: s, topic: topic, index: index, Ask: ask, ready: true}
+func (s *Session) add(e *Entry, topic *Topic, index int32, params Ask) {
+	*e = Entry{session: s, topic: topic, index: index, Ask: params, ready: true}
 	e.sent.invalidate()
 	s.ready.PushBack(e, &e.queueLink)
 	s.size++
-	s.capacity += ask.capacity()
+	s.capacity += params.capacity()
 }
 
 // remove removes an entry from the session.
@@ -155,7 +155,7 @@ func (s *Session) remove(e *Entry) {
 	if e.ready {
 		s.ready.Remove(&e.queueLink)
 	} else {
-		s.settled.Remove(&e.queueLink)
+		s.idle.Remove(&e.queueLink)
 	}
 	e.unwatch()
 	e.session = nil
@@ -163,12 +163,14 @@ func (s *Session) remove(e *Entry) {
 	s.capacity -= e.capacity()
 }
 
-// end empties the session and marks it as uncached.
-func (s *Session) end() {
-	for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
+// close empties the session and marks it as uncached.
+func (s *Session) close() {
+	for _, l := range []*list.List[Entry]{&s.ready, &s.idle} {
 		for l.Front() != nil {
 			s.remove(l.Front())
 		}
 	}
-	s.id, s.topics, s.delayed = 0, nil, false
+	s.id = 0
+	s.topics = nil
+	s.delayed = false
 }

@@ -126,7 +126,7 @@ func (s *story) tell(w *Session, must bool) {
 		return
 	}
 	if answers, ok := s.answer(w, must); ok {
-		w.Wait(false)
+		w.SetDelayed(false)
 		s.print(w, answers)
 	}
 }

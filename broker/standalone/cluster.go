@@ -35,8 +35,8 @@ type Cluster struct {
 	Port int32
 }
 
-// singleNode reports whether the node is the only controller and has no peer listener.
-func (c *Cluster) singleNode(self metadata.NodeID) bool {
+// isSingleNode reports whether the node is the only controller and has no peer listener.
+func (c *Cluster) isSingleNode(self metadata.NodeID) bool {
 	switch len(c.Controllers) {
 	case 0:
 		return c.Listen == "" && len(c.BootstrapServers) == 0
@@ -46,8 +46,8 @@ func (c *Cluster) singleNode(self metadata.NodeID) bool {
 	return false
 }
 
-// controller returns a node's entry in Controllers.
-func (c *Cluster) controller(self metadata.NodeID) (wire.Peer, bool) {
+// controllerEntry returns a node's entry in Controllers.
+func (c *Cluster) controllerEntry(self metadata.NodeID) (wire.Peer, bool) {
 	i := slices.IndexFunc(c.Controllers, func(p wire.Peer) bool { return p.ID == self })
 	if i < 0 {
 		return wire.Peer{}, false
@@ -55,9 +55,9 @@ func (c *Cluster) controller(self metadata.NodeID) (wire.Peer, bool) {
 	return c.Controllers[i], true
 }
 
-// clusterID returns the default cluster id, on which all nodes with these controllers agree.
+// defaultClusterID returns the default cluster id, on which all nodes with these controllers agree.
 // It returns "" if there are fewer than two controllers.
-func (c *Cluster) clusterID() string {
+func (c *Cluster) defaultClusterID() string {
 	if len(c.Controllers) < 2 {
 		return ""
 	}
@@ -70,7 +70,7 @@ func (c *Cluster) clusterID() string {
 
 // listen opens the peer listener, and sets Host and Port to the address to advertise.
 func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
-	entry, isController := c.controller(self)
+	entry, isController := c.controllerEntry(self)
 	addr := c.Listen
 	if addr == "" {
 		if !isController {
@@ -95,7 +95,8 @@ func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
 		c.Port = int32(l.Addr().(*net.TCPAddr).Port)
 		return l, nil
 	}
-	if c.Host, c.Port, err = routableAddress(addr, l.Addr()); err != nil {
+	c.Host, c.Port, err = routableAddress(addr, l.Addr())
+	if err != nil {
 		l.Close()
 		return nil, fmt.Errorf("cannot advertise %s to peers: %w; set --peer-advertise", addr, err)
 	}
@@ -115,8 +116,8 @@ func routableAddress(configured string, bound net.Addr) (host string, port int32
 	return host, int32(bound.(*net.TCPAddr).Port), nil
 }
 
-// attr describes the peer configuration for the log.
-func (c *Cluster) attr(l net.Listener) slog.Attr {
+// logAttr describes the peer configuration for the log.
+func (c *Cluster) logAttr(l net.Listener) slog.Attr {
 	controllers := make([]string, len(c.Controllers))
 	for i, p := range c.Controllers {
 		controllers[i] = p.String()

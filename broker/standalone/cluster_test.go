@@ -93,7 +93,7 @@ func TestThreeBrokersAreOneClusterAndHandOver(t *testing.T) {
 	ctx := t.Context()
 	controllers, dirs := places(t, 3), []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	brokers := startAll(t, controllers, dirs)
-	if a, b := brokers[0].dir.ClusterID, brokers[2].dir.ClusterID; a != b {
+	if a, b := brokers[0].metadataDir.ClusterID, brokers[2].metadataDir.ClusterID; a != b {
 		t.Errorf("clusters %s and %s", a, b)
 	}
 	var seeds []string
@@ -194,7 +194,7 @@ func TestWhatOthersAreToldToConnectTo(t *testing.T) {
 
 func TestControllersInAnyOrderAreOneCluster(t *testing.T) {
 	a, b, c := wire.Peer{ID: 1, Host: "a", Port: 1}, wire.Peer{ID: 2, Host: "b", Port: 1}, wire.Peer{ID: 2, Host: "c", Port: 1}
-	id := func(list ...wire.Peer) string { return (&Cluster{Controllers: list}).clusterID() }
+	id := func(list ...wire.Peer) string { return (&Cluster{Controllers: list}).defaultClusterID() }
 	if id(a, b) != id(b, a) || id(a, b) == id(a, c) || id() != "" || id(a) != "" {
 		t.Errorf("%s %s %s %s %s", id(a, b), id(b, a), id(a, c), id(), id(a))
 	}
@@ -205,7 +205,7 @@ func TestControllersInAnyOrderAreOneCluster(t *testing.T) {
 		{Cluster{}, true}, {Cluster{Controllers: []wire.Peer{a}}, true}, {Cluster{Controllers: []wire.Peer{b}}, false},
 		{Cluster{Controllers: []wire.Peer{a, b}}, false}, {Cluster{Listen: ":1"}, false}, {Cluster{Controllers: []wire.Peer{a}, Listen: ":1"}, false},
 	} {
-		if got := x.cluster.singleNode(1); got != x.want {
+		if got := x.cluster.isSingleNode(1); got != x.want {
 			t.Errorf("%+v: alone %t", x.cluster, got)
 		}
 	}

@@ -24,23 +24,25 @@ type connectionLimits struct {
 	log    *slog.Logger
 	// initial is max.connections at startup, and ceiling the most that the descriptors allow.
 	initial, ceiling int
-	warnedOf         atomic.Int64 // the last max.connections that exceeded the ceiling
+	lastWarnedValue  atomic.Int64 // the last max.connections that exceeded the ceiling
 
-	mu        sync.Mutex
-	text      string         // the latest value of overridesKey
-	overrides map[string]int // text resolved to a limit for each IP address
+	mu            sync.Mutex
+	overridesText string         // the latest value of overridesKey
+	overrides     map[string]int // overridesText resolved to a limit for each IP address
 }
 
-// total returns max.connections: this broker's or the cluster's dynamic value, capped by the available file
+// maxConnections returns max.connections: this broker's or the cluster's dynamic value, capped by the available file
 // descriptors, or else the value at startup.
-func (l *connectionLimits) total() int {
+func (l *connectionLimits) maxConnections() int {
 	_, image, _ := l.node.snapshot()
 	for _, node := range [...]metadata.NodeID{l.node.self, metadata.EveryBroker} {
 		if value, ok := image.BrokerConfig(node, "max.connections"); ok {
 			n, _ := strconv.Atoi(strings.TrimSpace(value)) // the controller has validated it
-			if n > l.ceiling && l.warnedOf.Swap(int64(n)) != int64(n) {
-				l.log.Warn("max.connections exceeds the free file descriptors; raise ulimit -n and restart to allow more",
-					slog.Int("clients", l.ceiling), slog.Int("max_connections", n))
+			if n > l.ceiling {
+				if previous := l.lastWarnedValue.Swap(int64(n)); previous != int64(n) {
+					l.log.Warn("max.connections exceeds the free file descriptors; raise ulimit -n and restart to allow more",
+						slog.Int("clients", l.ceiling), slog.Int("max_connections", n))
+				}
 			}
 			return min(n, l.ceiling)
 		}
@@ -48,16 +50,18 @@ func (l *connectionLimits) total() int {
 	return l.initial
 }
 
-// of returns the connection limit of an IP address and the limit on new connections per second. It may wait
+// forAddress returns the connection limit of an IP address and the limit on new connections per second. It may wait
 // for DNS if the overrides have changed.
-func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
+func (l *connectionLimits) forAddress(address string) (perAddress, perSecond int) {
 	_, image, _ := l.node.snapshot()
-	cfg := l.static.On(image, l.node.self) // with the dynamic settings applied
+	cfg := l.static.WithDynamic(image, l.node.self) // with the dynamic settings applied
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if text := cfg.Text(overridesKey); text != l.text {
+	if text := cfg.Text(overridesKey); text != l.overridesText {
 		overrides, err := parseOverrides(text)
-		if l.text, l.overrides = text, overrides; err != nil {
+		l.overridesText = text
+		l.overrides = overrides
+		if err != nil {
 			l.log.Error("ignoring a connection limit", slog.Any("err", err))
 		}
 	}
@@ -74,15 +78,15 @@ func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
 	return perAddress, max(int(cfg.Int("max.connection.creation.rate")), 1)
 }
 
-// Bars reports whether the connection limit of an IP address is zero.
-func (b *Broker) Bars(address string) bool {
-	perAddress, _ := b.limits.of(address)
+// IsAddressBlocked reports whether the connection limit of an IP address is zero.
+func (b *Broker) IsAddressBlocked(address string) bool {
+	perAddress, _ := b.limits.forAddress(address)
 	return perAddress == 0
 }
 
 // parseOverrides resolves a list of host:count that package metadata has validated. If some hosts do not
 // resolve, it returns an error together with the limits of the others.
-func parseOverrides(text string) (byAddress map[string]int, failed error) {
+func parseOverrides(text string) (byAddress map[string]int, lookupErr error) {
 	ctx, cancel := context.WithTimeout(context.Background(), addressCheckTimeout)
 	defer cancel()
 	byAddress = map[string]int{}
@@ -93,11 +97,11 @@ func parseOverrides(text string) (byAddress map[string]int, failed error) {
 		}
 		addrs, err := net.DefaultResolver.LookupIPAddr(ctx, strings.Trim(item[:colon], " \t[]"))
 		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", overridesKey, err))
+			lookupErr = errors.Join(lookupErr, fmt.Errorf("%s: %w", overridesKey, err))
 		}
 		for _, addr := range addrs {
 			byAddress[addr.IP.String()], _ = strconv.Atoi(strings.TrimSpace(item[colon+1:]))
 		}
 	}
-	return byAddress, failed
+	return byAddress, lookupErr
 }

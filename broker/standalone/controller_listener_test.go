@@ -113,7 +113,7 @@ func TestMetaPropertiesHasTheVoterDirectoryID(t *testing.T) {
 			text, _ := os.ReadFile(filepath.Join(cfg.DataDir, "meta.properties"))
 			return strings.Contains(string(text), want)
 		})
-		ownIDs = append(ownIDs, b.dir.DirectoryID)
+		ownIDs = append(ownIDs, b.metadataDir.DirectoryID)
 		if err := b.Shutdown(); err != nil {
 			t.Fatal(err)
 		}

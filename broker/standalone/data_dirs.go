@@ -31,7 +31,7 @@ func (c *Config) dirPaths() []string { return append([]string{c.DataDir}, c.More
 // openDirs opens the data directories, and sets their paths, ids and failures and the cluster id in c.Node.
 // observeSync receives the duration of every sync.
 func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
-	opened, err := host.OpenDirectories(c.dirPaths(), c.Node.ID, c.ClusterID, c.Cluster.clusterID())
+	opened, err := host.OpenDirectories(c.dirPaths(), c.Node.ID, c.ClusterID, c.Cluster.defaultClusterID())
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,9 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	// open lowers the sizes in a Config to suit one disk. The first directory does so in c itself, and each
 	// further one in its own copy of the original.
 	unscaled := *c
-	c.Node.ClusterID, c.Node.MetadataOnly, c.Node.MoreDirs = opened[0].ClusterID, c.MetadataOnly, nil
+	c.Node.ClusterID = opened[0].ClusterID
+	c.Node.MetadataOnly = c.MetadataOnly
+	c.Node.MoreDirs = nil
 	for i := range dirs.all {
 		d := &dirs.all[i]
 		path, err := filepath.Abs(d.Path) // Kafka's tools accept only absolute log directories
@@ -53,13 +55,15 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 			return nil, errors.Join(err, dirs.close())
 		}
 		if i == 0 {
-			c.Node.DataDir, c.Node.DataDirID = path, d.Bytes() // Bytes is the directory's id
+			c.Node.DataDir = path
+			c.Node.DataDirID = d.Identity.Bytes()
 			continue
 		}
-		if own := unscaled; d.Failure == nil {
-			d.Failure = d.open(&own, observeSync)
+		if d.Failure == nil {
+			dirConfig := unscaled
+			d.Failure = d.open(&dirConfig, observeSync)
 		}
-		c.Node.MoreDirs = append(c.Node.MoreDirs, d.describe(path))
+		c.Node.MoreDirs = append(c.Node.MoreDirs, d.nodeDirConfig(path))
 	}
 	return dirs, nil
 }
@@ -67,7 +71,7 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 // open creates the directory's descriptor cache and job runner. It lowers the journal and metadata log sizes
 // in c if the disk is small.
 func (d *dataDir) open(c *Config, observeSync func(time.Duration)) (err error) {
-	if d.files, d.uncached, err = c.openFiles(d.FS); err != nil {
+	if d.files, d.uncached, err = c.openFileCache(d.FS); err != nil {
 		return fmt.Errorf("%s: %w", d.Path, err)
 	}
 	vfs.ObserveSyncs(d.FS, observeSync)
@@ -75,11 +79,11 @@ func (d *dataDir) open(c *Config, observeSync func(time.Duration)) (err error) {
 	return nil
 }
 
-// describe returns the directory's entry for the node's configuration.
-func (d *dataDir) describe(path string) broker.Dir {
+// nodeDirConfig returns the directory's entry for the node's configuration.
+func (d *dataDir) nodeDirConfig(path string) broker.Dir {
 	dir := broker.Dir{Path: path}
 	if d.DirectoryID != "" {
-		dir.ID = d.Bytes()
+		dir.ID = d.Identity.Bytes()
 	}
 	if d.Failure != nil {
 		dir.Failure = d.Failure.Error()
@@ -106,14 +110,15 @@ func (s *dataDirs) logRepairs(log *slog.Logger) {
 
 // setRunners gives the host the runner of each directory.
 func (s *dataDirs) setRunners(cfg *host.Config) {
-	cfg.Run, cfg.Begin = s.all[0].runner.Run, s.all[0].runner.Begin
+	cfg.Run = s.all[0].runner.Run
+	cfg.Begin = s.all[0].runner.Begin
 	for _, d := range s.all[1:] {
 		cfg.MoreDirs = append(cfg.MoreDirs, d.runner)
 	}
 }
 
-// openFiles returns the number of open files in all directories.
-func (s *dataDirs) openFiles() (n int) {
+// openFileCache returns the number of open files in all directories.
+func (s *dataDirs) openFileCount() (n int) {
 	for _, d := range s.all {
 		if d.files != nil {
 			n += d.files.OpenFiles()
@@ -122,8 +127,8 @@ func (s *dataDirs) openFiles() (n int) {
 	return n
 }
 
-// counts returns the I/O totals of all directories.
-func (s *dataDirs) counts() (total vfs.Counts) {
+// ioCounts returns the I/O totals of all directories.
+func (s *dataDirs) ioCounts() (total vfs.Counts) {
 	for _, d := range s.all {
 		if c, ok := d.FS.(vfs.Counted); ok {
 			counts := c.Counts()

@@ -3,11 +3,11 @@ package standalone
 // How the process's file descriptor limit is divided between log files, clients and everything else.
 
 const (
-	// otherDescriptors is left for listeners, peers, the admin server and the runtime.
-	otherDescriptors = 48
-	// Under a high limit that reserve grows to 1/32 of the limit, up to maxOtherDescriptors, because each
+	// minReservedDescriptors is left for listeners, peers, the admin server and the runtime.
+	minReservedDescriptors = 48
+	// Under a high limit that reserve grows to 1/32 of the limit, up to maxReservedDescriptors, because each
 	// peer takes up to ten descriptors.
-	maxOtherDescriptors = 2048
+	maxReservedDescriptors = 2048
 	// minCachedFiles keeps the I/O goroutines from waiting for each other.
 	minCachedFiles = 8
 	// maxCachedFiles bounds kernel memory when the limit is very high.
@@ -24,18 +24,20 @@ func (c *Config) maxOpenFiles(limit int) int {
 		return c.MaxOpenFiles
 	}
 	clients := min(c.TCP.MaxConnections, limit/2)
-	other := min(max(limit/32, otherDescriptors), maxOtherDescriptors)
-	return min(max(limit-clients-other, minCachedFiles), maxCachedFiles)
+	reserved := min(max(limit/32, minReservedDescriptors), maxReservedDescriptors)
+	return min(max(limit-clients-reserved, minCachedFiles), maxCachedFiles)
 }
 
 // maxOpenFilesPerDir divides maxOpenFiles among the data directories. The lock of each further
 // directory takes one descriptor too.
 func (c *Config) maxOpenFilesPerDir(limit int) int {
-	total, more := c.maxOpenFiles(limit), len(c.MoreDirs)
-	return max((total-more)/(1+more), min(total, minCachedFiles))
+	total := c.maxOpenFiles(limit)
+	moreDirs := len(c.MoreDirs)
+	perDir := (total - moreDirs) / (1 + moreDirs)
+	return max(perDir, min(total, minCachedFiles))
 }
 
 // maxClients is how far max.connections can be raised while the descriptor cache keeps its size.
 func (c *Config) maxClients(limit int) int {
-	return max(c.TCP.MaxConnections, min(limit/2, limit-c.maxOpenFiles(limit)-otherDescriptors))
+	return max(c.TCP.MaxConnections, min(limit/2, limit-c.maxOpenFiles(limit)-minReservedDescriptors))
 }

@@ -15,7 +15,7 @@ func (b *Broker) publishDirectoryID(ctx context.Context, log *slog.Logger) {
 	case <-ctx.Done():
 		return
 	}
-	if err := b.dir.WriteQuorumID(b.node.directoryID); err != nil {
+	if err := b.metadataDir.WriteQuorumID(b.node.directoryID); err != nil {
 		log.Warn("cannot update directory.id in meta.properties; kafka-metadata-quorum add-controller will not find this node", slog.Any("err", err))
 	}
 }

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	probeTimeout    = 3 * time.Second
-	minProbeBackoff = 50 * time.Millisecond
-	maxProbeBackoff = 2 * time.Second
-	probeWarnEvery  = 30 * time.Second
+	probeTimeout      = 3 * time.Second
+	minProbeBackoff   = 50 * time.Millisecond
+	maxProbeBackoff   = 2 * time.Second
+	probeWarnInterval = 30 * time.Second
 )
 
 // needsDiscovery reports whether only the bootstrap servers can tell the cluster id.
@@ -42,7 +42,8 @@ func (c *Config) lacksClusterID() bool {
 // the id is derived from their list instead.
 func (c *Config) WaitsForControllers() bool {
 	voters := c.Cluster.Controllers
-	return c.needsDiscovery() || len(voters) == 1 && voters[0].ID != c.Node.ID && c.lacksClusterID()
+	joinsSingleVoter := len(voters) == 1 && voters[0].ID != c.Node.ID
+	return c.needsDiscovery() || (joinsSingleVoter && c.lacksClusterID())
 }
 
 // Discover learns the ClusterID of a new node that has bootstrap servers or joins a single
@@ -51,13 +52,14 @@ func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
 	if !c.WaitsForControllers() {
 		return nil
 	}
-	secured, err := c.loadSecurity(nil, log) // outbound connections need no SCRAM store
+	securityCfg, err := c.loadSecurity(nil, log) // outbound connections need no SCRAM store
 	if err != nil {
 		return err
 	}
-	for found := range probeRounds(ctx, c.Cluster.controllerAddrs(), secured.Peer, log) {
-		for _, server := range found {
-			switch first := found[0]; {
+	for hellos := range probeRounds(ctx, c.Cluster.controllerAddrs(), securityCfg.Peer, log) {
+		first := hellos[0]
+		for _, server := range hellos {
+			switch {
 			case server.ClusterID != first.ClusterID:
 				return fmt.Errorf("controller.quorum.bootstrap.servers names two clusters: %s is in %s and %s is in %s",
 					first.Address, first.ClusterID, server.Address, server.ClusterID)
@@ -65,7 +67,7 @@ func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
 				return fmt.Errorf("the bootstrap server %s is node %d too: every node needs a unique --node-id", server.Address, server.Node)
 			}
 		}
-		c.ClusterID = found[0].ClusterID
+		c.ClusterID = first.ClusterID
 		return nil
 	}
 	return ctx.Err()
@@ -77,7 +79,8 @@ func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
 func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string, log *slog.Logger) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	self, warned := b.peers.self, false
+	self := b.peers.self
+	warned := false
 	go func() {
 		select {
 		case <-b.Ready():
@@ -86,8 +89,8 @@ func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string
 		case <-ctx.Done():
 		}
 	}()
-	for found := range probeRounds(ctx, servers, b.security.Peer, log) {
-		for _, server := range found {
+	for hellos := range probeRounds(ctx, servers, b.security.Peer, log) {
+		for _, server := range hellos {
 			switch {
 			case server.ClusterID != self.ClusterID && !warned:
 				warned = true
@@ -106,17 +109,21 @@ func probeRounds(ctx context.Context, servers []string, peer *security.Peer, log
 	return func(yield func([]*wire.PeerHello) bool) {
 		var warnedAt time.Time
 		for backoff := minProbeBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxProbeBackoff) {
-			found, errs := make([]*wire.PeerHello, len(servers)), make([]error, len(servers))
+			hellos := make([]*wire.PeerHello, len(servers))
+			errs := make([]error, len(servers))
 			var probes sync.WaitGroup
 			for i, addr := range servers {
-				probes.Go(func() { found[i], errs[i] = probe(ctx, addr, peer) })
+				probes.Go(func() { hellos[i], errs[i] = probe(ctx, addr, peer) })
 			}
 			probes.Wait()
-			found = slices.DeleteFunc(found, func(h *wire.PeerHello) bool { return h == nil })
-			if ctx.Err() != nil || len(found) > 0 && !yield(found) {
+			hellos = slices.DeleteFunc(hellos, func(h *wire.PeerHello) bool { return h == nil })
+			if ctx.Err() != nil {
 				return
 			}
-			if len(found) == 0 && time.Since(warnedAt) > probeWarnEvery {
+			if len(hellos) > 0 && !yield(hellos) {
+				return
+			}
+			if len(hellos) == 0 && time.Since(warnedAt) > probeWarnInterval {
 				warnedAt = time.Now()
 				log.Warn("no bootstrap server responds; retrying (a new cluster needs controller.quorum.voters)", slog.Any("err", errors.Join(errs...)))
 			}

@@ -12,12 +12,12 @@ const (
 	maxExtraJournals = 8
 )
 
-// openFiles wraps disk in the limit pawl.disk.max.bytes and then in the file descriptor cache, and returns
+// openFileCache wraps disk in the limit pawl.disk.max.bytes and then in the file descriptor cache, and returns
 // the cache and the file system below it. The monitoring history uses the latter, because a failure to close
 // a file on eviction from the cache stops the broker.
 //
 // It also changes c: it scales the sizes of the metadata log and the journal to that of the disk.
-func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
+func (c *Config) openFileCache(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 	if budget := c.Node.Broker.Int("pawl.disk.max.bytes"); budget >= 0 {
 		var err error
 		if disk, err = vfs.WithBudget(disk, budget); err != nil {

@@ -32,7 +32,7 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 	defer cancel()
 	switch {
 	case b.peers.listener == nil || addr == b.peers.self.Address || addr == joinAddress(localHost, localPort):
-		conn, err = b.server.ConnectLocal(wire.PeerHello{ClusterID: b.dir.ClusterID, Node: b.node.self}, localHost, localPort, b.host.Post)
+		conn, err = b.server.ConnectLocal(wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: b.node.self}, localHost, localPort, b.host.Post)
 	case b.isPeerAddress(addr):
 		conn, err = dialPeer(ctx, addr, b.security.Peer)
 	default:
@@ -44,9 +44,10 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	hello, err := sendHello(conn, &wire.PeerHello{ClusterID: b.dir.ClusterID, Node: transport.InternalClient})
+	hello, err := sendHello(conn, &wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: transport.InternalClient})
+	stillOpen := stop()
 	switch {
-	case !stop(): // ctx has ended and closed the connection
+	case !stillOpen: // ctx has ended and closed the connection
 		err = ctx.Err()
 	case err == nil && hello.Refused != "":
 		err = errors.New(hello.Refused)

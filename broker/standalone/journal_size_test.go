@@ -26,7 +26,7 @@ func TestJournalFilesFitTheDisk(t *testing.T) {
 		if cfg.Node.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: "pawl.disk.max.bytes", Value: tc.maxBytes}}); err != nil {
 			t.Fatal(err)
 		}
-		files, _, err := cfg.openFiles(largeDisk{vfs.OS(t.TempDir())})
+		files, _, err := cfg.openFileCache(largeDisk{vfs.OS(t.TempDir())})
 		if err != nil {
 			t.Fatal(err)
 		}

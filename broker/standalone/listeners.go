@@ -45,48 +45,62 @@ func joinAddress(host string, port int32) string {
 // listen opens the client listeners, and sets in cfg.Node the addresses that the node registers. After an
 // error the caller closes the sockets in b.listeners.
 func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
-	singleNode, limits := cfg.Cluster.singleNode(cfg.Node.ID), &connectionLimits{node: b.node, static: cfg.Node.Broker, log: log}
+	singleNode := cfg.Cluster.isSingleNode(cfg.Node.ID)
+	limits := &connectionLimits{
+		node:    b.node,
+		static:  cfg.Node.Broker,
+		log:     log,
+		initial: cfg.TCP.MaxConnections,
+		ceiling: cfg.maxClients(descriptorLimit()),
+	}
 	b.limits = limits
-	limits.initial, limits.ceiling = cfg.TCP.MaxConnections, cfg.maxClients(descriptorLimit())
 	// Fail at startup if a host in the per-IP limits does not resolve.
 	_, err := parseOverrides(cfg.Node.Broker.Text(overridesKey))
 	if err = cmp.Or(err, cfg.Node.Broker.CheckConnectionLimits()); err != nil {
 		return err
 	}
+
 	var endpoints []listeners.Endpoint
 	for i, l := range cfg.clientListeners() {
 		addr, err := net.ResolveTCPAddr("tcp", l.Listen)
 		if err != nil {
 			return fmt.Errorf("listen on %s: %w", l.Listen, err)
 		}
-		open := tcp.Listener{Security: b.security.Listeners[i], Limits: limits.of, MaxConnections: limits.total}
-		if open.Socket, err = net.ListenTCP("tcp", addr); err != nil {
+		bound := tcp.Listener{Security: b.security.Listeners[i], Limits: limits.forAddress, MaxConnections: limits.maxConnections}
+		if bound.Socket, err = net.ListenTCP("tcp", addr); err != nil {
 			return fmt.Errorf("listen on %s: %w; is another broker running there?", l.Listen, err)
 		}
-		open.Host, open.Port, err = l.advertised(open.Socket.Addr(), singleNode, len(cfg.Listeners) > 0)
-		if *b.listeners = append(*b.listeners, open); err != nil {
+		bound.Host, bound.Port, err = l.advertisedAddress(bound.Socket.Addr(), singleNode, len(cfg.Listeners) > 0)
+		*b.listeners = append(*b.listeners, bound) // also after an error, so that the caller closes it
+		if err != nil {
 			return fmt.Errorf("cannot advertise %s to clients: %w; set --advertise", l.Listen, err)
 		}
-		endpoints = append(endpoints, listeners.Endpoint{Name: open.Security.Name, Host: open.Host, Port: open.Port, Plaintext: open.Security.Protocol == security.Plaintext})
+		endpoints = append(endpoints, listeners.Endpoint{Name: bound.Security.Name, Host: bound.Host, Port: bound.Port, Plaintext: bound.Security.Protocol == security.Plaintext})
 	}
+
 	// A single node with several listeners registers no address. Its Metadata responses have the
 	// address of the listener that the client connected to.
-	if cfg.Node.Host, cfg.Node.Port = "", 0; len(endpoints) == 0 || singleNode && len(endpoints) > 1 {
+	if len(endpoints) == 0 || (singleNode && len(endpoints) > 1) {
+		cfg.Node.Host, cfg.Node.Port = "", 0
 		return nil
 	}
 	// The registration has one main address, and in a cluster also the list of all listeners. Nodes of older
 	// releases give the main one to their plaintext clients, so prefer a plaintext listener to the first.
-	registered := endpoints[max(slices.IndexFunc(endpoints, func(e listeners.Endpoint) bool { return e.Plaintext }), 0)]
-	if cfg.Node.Host, cfg.Node.Port = registered.Host, registered.Port; !singleNode {
+	registered := endpoints[0]
+	if i := slices.IndexFunc(endpoints, func(e listeners.Endpoint) bool { return e.Plaintext }); i >= 0 {
+		registered = endpoints[i]
+	}
+	cfg.Node.Host, cfg.Node.Port = registered.Host, registered.Port
+	if !singleNode {
 		cfg.Node.Membership.Listeners = listeners.Encode(endpoints)
 	}
 	return nil
 }
 
-// advertised returns the address to advertise to the listener's clients. For a single node without
+// advertisedAddress returns the address to advertise to the listener's clients. For a single node without
 // Advertise it is empty, which means the address that each client connected to. named means that the
 // listener comes from Config.Listeners.
-func (l Listener) advertised(bound net.Addr, singleNode, named bool) (host string, port int32, err error) {
+func (l Listener) advertisedAddress(bound net.Addr, singleNode, named bool) (host string, port int32, err error) {
 	switch {
 	case l.Advertise != "":
 		host, text, err := net.SplitHostPort(l.Advertise)
@@ -106,26 +120,27 @@ func (b *Broker) allListeners() []tcp.Listener {
 	if b.peers.listener == nil {
 		return *b.listeners
 	}
-	return append(slices.Clip(*b.listeners), tcp.Listener{Socket: b.peers.listener, Security: b.security.Peer.Listener, Self: &b.peers.self, Limits: b.limits.of})
+	return append(slices.Clip(*b.listeners), tcp.Listener{Socket: b.peers.listener, Security: b.security.Peer.Listener, Self: &b.peers.self, Limits: b.limits.forAddress})
 }
 
-// logListeners describes named and secure listeners, and warns once about open ones.
+// logListeners describes named and secure listeners, and warns once about unauthenticated ones.
 func logListeners(all []tcp.Listener, log *slog.Logger) {
 	var bound []boundListener
 	for _, l := range all {
-		name, addr := l.Security.Name, l.Socket.Addr().(*net.TCPAddr)
-		if l.Self != nil {
+		name := l.Security.Name
+		addr := l.Socket.Addr().(*net.TCPAddr)
+		isPeer := l.Self != nil
+		if isPeer {
 			name = security.PeerLabel
 		}
-		// Skip the default client listener and a plaintext peer listener. Self is set only on the peer
-		// listener.
-		if l.Security.Protocol != security.Plaintext || l.Self == nil && name != string(security.Plaintext) {
+		isNamed := !isPeer && name != string(security.Plaintext)
+		if isNamed || l.Security.Protocol != security.Plaintext {
 			log.Info("listening", slog.String("name", name), slog.String("address", addr.String()), slog.String("protocol", string(l.Security.Protocol)),
 				slog.String("settings", l.Security.Name), slog.String("mechanisms", strings.Join(l.Security.Mechanisms, ",")))
 		}
 		bound = append(bound, boundListener{name, addr, l.Security})
 	}
-	warnIfOpen(bound, log)
+	warnIfUnauthenticated(bound, log)
 }
 
 type boundListener struct {
@@ -134,20 +149,20 @@ type boundListener struct {
 	security *security.Listener
 }
 
-// warnIfOpen logs one warning that lists the listeners that other hosts can use without authentication.
-func warnIfOpen(all []boundListener, log *slog.Logger) {
-	var open []string
+// warnIfUnauthenticated logs one warning that lists the listeners that other hosts can use without authentication.
+func warnIfUnauthenticated(all []boundListener, log *slog.Logger) {
+	var unauthenticated []string
 	var attrs []any
 	for _, l := range all {
 		if l.security.Open() && !l.addr.IP.IsLoopback() {
-			open = append(open, l.name+"://"+l.addr.String())
+			unauthenticated = append(unauthenticated, l.name+"://"+l.addr.String())
 			if l.name == security.PeerLabel {
 				attrs = append(attrs, slog.String("risk", "the peer listener gives full access and bypasses ACLs"))
 			}
 		}
 	}
-	if len(open) > 0 {
-		log.Warn("listeners beyond loopback accept unauthenticated connections; see docs/security.md", append(attrs, slog.String("open", strings.Join(open, ",")))...)
+	if len(unauthenticated) > 0 {
+		log.Warn("listeners beyond loopback accept unauthenticated connections; see docs/security.md", append(attrs, slog.String("open", strings.Join(unauthenticated, ",")))...)
 	}
 }
 

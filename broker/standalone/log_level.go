@@ -26,7 +26,7 @@ func (l *logLevel) set(name string) {
 func withLogLevel(log *slog.Logger, cfg metadata.BrokerConfig) (*slog.Logger, *logLevel) {
 	const key = "pawl.log.level"
 	level := new(logLevel)
-	if _, ok := cfg.Given(key); ok {
+	if _, ok := cfg.StaticValue(key); ok {
 		level.set(cfg.Text(key))
 	}
 	return slog.New(levelHandler{log.Handler(), level}), level
@@ -46,19 +46,26 @@ type levelHandler struct {
 // It also defers for a line of INFO or above that is below the override, because the line may belong to the
 // audit log. Handle drops those that do not.
 func (h levelHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	least := h.override.level.Load()
-	return least != nil && level >= *least || (least == nil || level >= slog.LevelInfo) && h.Handler.Enabled(ctx, level)
+	minLevel := h.override.level.Load()
+	switch {
+	case minLevel != nil && level >= *minLevel:
+		return true
+	case minLevel == nil || level >= slog.LevelInfo:
+		return h.Handler.Enabled(ctx, level)
+	}
+	return false
 }
 
 // Handle applies the level to all lines but those of the audit log.
 func (h levelHandler) Handle(ctx context.Context, r slog.Record) error {
-	least, audited := h.override.level.Load(), false
+	minLevel := h.override.level.Load()
+	isAudit := false
 	// An audit line has audit.Key as its first attribute.
 	r.Attrs(func(first slog.Attr) bool {
-		audited = first.Key == audit.Key
+		isAudit = first.Key == audit.Key
 		return false
 	})
-	if least != nil && r.Level < *least && !audited {
+	if minLevel != nil && r.Level < *minLevel && !isAudit {
 		return nil
 	}
 	return h.Handler.Handle(ctx, r)

@@ -32,12 +32,12 @@ import (
 //     accepted.
 
 const (
-	// maxUnsaved is how many evaluations may wait for a slow disk before history is dropped.
-	maxUnsaved = 64
-	// historyErrorMemory is how long a failed write of the history stays reported. Saving an evaluation
+	// maxUnsavedOutputs is how many evaluations may wait for a slow disk before history is dropped.
+	maxUnsavedOutputs = 64
+	// historyErrorReportPeriod is how long a failed write of the history stays reported. Saving an evaluation
 	// mostly writes nothing and so succeeds, which must not clear the error.
-	historyErrorMemory = time.Minute
-	maxAlertmanagers   = 8
+	historyErrorReportPeriod = time.Minute
+	maxAlertmanagers         = 8
 )
 
 // monitorHost holds the senders, the history and the latest evaluation.
@@ -76,7 +76,7 @@ func newMonitorHost(cfg *broker.Config, files vfs.FS, log *slog.Logger) (*monito
 	if space, err := vfs.SpaceOf(files); err == nil {
 		maxBytes = min(maxBytes, space.Total/128) // a small share of a small disk
 	}
-	m := &monitorHost{node: cfg.ID, log: log, history: history.New(files, maxBytes), unsaved: make(chan *health.Output, maxUnsaved)}
+	m := &monitorHost{node: cfg.ID, log: log, history: history.New(files, maxBytes), unsaved: make(chan *health.Output, maxUnsavedOutputs)}
 	m.latest.Store(&monitorSnapshot{status: &health.Status{
 		Node: int32(cfg.ID), Controller: -1, Notifier: -1, Nodes: []health.Node{}, Problems: []health.Problem{}, Notices: []health.Problem{},
 		Alerts: []health.Alert{}, Silences: []health.Silence{}, Rules: []health.Rule{},
@@ -84,27 +84,27 @@ func newMonitorHost(cfg *broker.Config, files vfs.FS, log *slog.Logger) (*monito
 	if err := m.addSenders(cfg); err != nil {
 		return nil, err
 	}
-	cfg.Monitor = health.Options{Enabled: true, HasReceivers: len(m.senders) > 0, State: m.history.State()}
+	cfg.Monitor = health.Options{Enabled: true, HasReceivers: len(m.senders) > 0, State: m.history.LoadState()}
 	return m, nil
 }
 
 func (m *monitorHost) addSenders(cfg *broker.Config) error {
-	const webhook, alertmanagers = "pawl.alert.webhook.url", "pawl.alert.alertmanager.urls"
-	if text := cfg.Broker.Text(webhook); text != "" {
+	const webhookKey, alertmanagersKey = "pawl.alert.webhook.url", "pawl.alert.alertmanager.urls"
+	if text := cfg.Broker.Text(webhookKey); text != "" {
 		u, err := notify.ParseURL(text)
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w", metadata.ErrInvalidConfig, webhook, err)
+			return fmt.Errorf("%w: %s: %w", metadata.ErrInvalidConfig, webhookKey, err)
 		}
 		m.webhook = notify.Webhook(u, cfg.ClusterID, int32(cfg.ID), m.log)
 		m.senders = append(m.senders, m.webhook)
 	}
-	for i, text := range strings.Fields(strings.ReplaceAll(cfg.Broker.Text(alertmanagers), ",", " ")) {
+	for i, text := range strings.Fields(strings.ReplaceAll(cfg.Broker.Text(alertmanagersKey), ",", " ")) {
 		u, err := notify.ParseURL(text)
 		if i == maxAlertmanagers {
 			err = fmt.Errorf("want at most %d URLs", maxAlertmanagers)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w", metadata.ErrInvalidConfig, alertmanagers, err)
+			return fmt.Errorf("%w: %s: %w", metadata.ErrInvalidConfig, alertmanagersKey, err)
 		}
 		m.senders = append(m.senders, notify.Alertmanager(u, cfg.ClusterID, m.log))
 	}
@@ -138,7 +138,7 @@ func (m *monitorHost) run(ctx context.Context, post func(...broker.Event), inspe
 		// regularly instead, and needs no confirmation.
 		var delivered func([]string)
 		if s == m.webhook {
-			delivered = func(ids []string) { m.post(post, func(r *health.HostReport) { r.Delivered = ids }) }
+			delivered = func(ids []string) { m.updateReport(post, func(r *health.HostReport) { r.Delivered = ids }) }
 		}
 		senders.Go(func() { s.Run(ctx, delivered) })
 	}
@@ -150,13 +150,14 @@ func (m *monitorHost) run(ctx context.Context, post func(...broker.Event), inspe
 			if historyErr == nil {
 				m.log.Warn("cannot write the monitoring history", slog.Any("err", err))
 			}
-			historyErr, failedAt = err, time.Now()
-		} else if time.Since(failedAt) > historyErrorMemory {
+			historyErr = err
+			failedAt = time.Now()
+		} else if time.Since(failedAt) > historyErrorReportPeriod {
 			historyErr = nil
 		}
 		next := inspect()
 		next.Problems = append(next.Problems, m.failures(historyErr)...)
-		m.post(post, func(r *health.HostReport) { *r = next })
+		m.updateReport(post, func(r *health.HostReport) { *r = next })
 	}
 	m.history.Flush() // an error loses the last 10 s of the series
 }
@@ -185,13 +186,14 @@ func (m *monitorHost) failures(historyErr error) (problems []health.Problem) {
 	return problems
 }
 
-// post applies change to the HostReport, and sends the report to the node if it differs from the previous
+// updateReport applies change to the HostReport, and sends the report to the node if it differs from the previous
 // one. It is sent as an event, so that a recording of the node's events includes it.
-func (m *monitorHost) post(post func(...broker.Event), change func(*health.HostReport)) {
+func (m *monitorHost) updateReport(post func(...broker.Event), change func(*health.HostReport)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := m.report
-	if change(&next); reflect.DeepEqual(next, m.report) {
+	change(&next)
+	if reflect.DeepEqual(next, m.report) {
 		return
 	}
 	// The report takes the form of a request that the node receives from itself.

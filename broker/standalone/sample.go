@@ -21,7 +21,7 @@ func (b *Broker) Sample(ctx context.Context, detail telemetry.Detail) (telemetry
 		return telemetry.Sample{}, fmt.Errorf("sample node %d: %w", b.node.self, err)
 	}
 	s.Host.Syncs = b.syncs.snapshot()
-	s.Host.WrittenBytes = b.dirs.counts().BytesWritten
+	s.Host.WrittenBytes = b.dirs.ioCounts().BytesWritten
 	return s, nil
 }
 

@@ -14,21 +14,26 @@ import (
 // loadSecurity reads the TLS and SASL settings. With a nil store, the result cannot verify SCRAM logins.
 func (c *Config) loadSecurity(store *scramStore, log *slog.Logger) (*security.Node, error) {
 	settings := c.Node.Broker
-	o := security.Options{
-		Properties: c.Security, Log: log, Clustered: !c.Cluster.singleNode(c.Node.ID), Controllers: c.Cluster.controllerAddrs(),
-		BrokerOnly: c.Node.Role == metadata.BrokerRole, Controller: c.Node.Role == metadata.ControllerRole,
+	opts := security.Options{
+		Properties:      c.Security,
+		Log:             log,
+		Clustered:       !c.Cluster.isSingleNode(c.Node.ID),
+		Controllers:     c.Cluster.controllerAddrs(),
+		BrokerOnly:      c.Node.Role == metadata.BrokerRole,
+		Controller:      c.Node.Role == metadata.ControllerRole,
 		DeniesByDefault: settings.Text("authorizer.class.name") != "" && !settings.Bool("allow.everyone.if.no.acl.found"),
 	}
 	if store != nil {
-		o.SCRAM, o.CaughtUp = store, store.node.caughtUp
+		opts.SCRAM = store
+		opts.CaughtUp = store.node.caughtUp
 	}
 	for user := range strings.SplitSeq(settings.Text("super.users"), ";") {
-		o.SuperUsers = append(o.SuperUsers, strings.TrimSpace(user))
+		opts.SuperUsers = append(opts.SuperUsers, strings.TrimSpace(user))
 	}
 	for _, l := range c.clientListeners() {
-		o.Listeners = append(o.Listeners, strings.ToUpper(l.Name))
+		opts.Listeners = append(opts.Listeners, strings.ToUpper(l.Name))
 	}
-	return security.New(o)
+	return security.New(opts)
 }
 
 // HTTPTLS returns the TLS configuration of the HTTP server of a broker that has not started.
@@ -44,22 +49,24 @@ func (c *Config) HTTPTLS() (*security.TLS, error) {
 // SCRAM credential, or that credential was deleted. The JAAS password still admits peers until the nodes
 // restart without it.
 func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
-	const checkEvery, warnEvery = time.Second, time.Hour
-	var stored bool // the credential has matched before, so its absence means that it was deleted
+	const checkInterval, warnInterval = time.Second, time.Hour
+	var matchedBefore bool // if so, a missing credential was deleted
 	var warnedAt time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(checkEvery):
+		case <-time.After(checkInterval):
 		}
 		if !b.node.caughtUp() {
 			continue
 		}
-		switch state := b.security.Peer.PasswordState(); {
+		state := b.security.Peer.PasswordState()
+		switch {
 		case state == security.PasswordCurrent:
-			stored, warnedAt = true, time.Time{}
-		case (stored || state == security.PasswordOutdated) && time.Since(warnedAt) >= warnEvery:
+			matchedBefore = true
+			warnedAt = time.Time{}
+		case (matchedBefore || state == security.PasswordOutdated) && time.Since(warnedAt) >= warnInterval:
 			warnedAt = time.Now()
 			log.Warn("the password in this node's JAAS entry is not the stored one of its SCRAM user, and both admit peers. " +
 				"If the stored one is the old one, run pawl user update. Otherwise restart each node with the new password and previous_password, " +
@@ -75,7 +82,7 @@ func (b *Broker) checkBootstrapUsers(ctx context.Context, text string, log *slog
 	case <-ctx.Done():
 	case <-b.Ready():
 		_, image, _ := b.node.snapshot()
-		if users := scram.Differing(text, image); len(users) > 0 {
+		if users := scram.UsersWithDifferentPassword(text, image); len(users) > 0 {
 			log.Warn("pawl.bootstrap.scram.users and KAFKA_CLIENT_PASSWORDS do not change stored SCRAM passwords; run pawl user update, or remove the outdated entries",
 				slog.String("users", strings.Join(users, ",")))
 		}
@@ -106,10 +113,11 @@ func (s scramStore) Lookup(mechanism, user string) (security.SCRAMCredential, bo
 // users, and a real credential for them to resemble. The secret is made of directory ids, which are random,
 // survive restarts and are hidden from unauthenticated clients. A registered id has only 31 random bits, so
 // up to three are joined, and a single node adds its full id.
-func (s scramStore) Decoy(mechanism string) (secret []byte, like security.SCRAMCredential) {
+func (s scramStore) Decoy(mechanism string) (secret []byte, template security.SCRAMCredential) {
 	_, image, _ := s.node.snapshot()
 	for b := range image.Brokers() {
-		if secret = append(secret, b.Directory[:]...); len(secret) == 3*len(b.Directory) {
+		secret = append(secret, b.Directory[:]...)
+		if len(secret) == 3*len(b.Directory) {
 			break
 		}
 	}
@@ -121,5 +129,5 @@ func (s scramStore) Decoy(mechanism string) (secret []byte, like security.SCRAMC
 			return secret, security.SCRAMCredential{Salt: c.Salt, Iterations: int(c.Iterations)}
 		}
 	}
-	return secret, like
+	return secret, template
 }

@@ -169,7 +169,7 @@ func TestEveryProtocolAndMechanism(t *testing.T) {
 			t.Errorf("%s: served", name)
 		}
 	}
-	if secret, _ := (scramStore{b.node, b.dir.DirectoryID}).Decoy(""); len(bytes.ReplaceAll(secret, []byte{0}, nil)) < 16 {
+	if secret, _ := (scramStore{b.node, b.metadataDir.DirectoryID}).Decoy(""); len(bytes.ReplaceAll(secret, []byte{0}, nil)) < 16 {
 		t.Errorf("the decoy secret %x can be guessed", secret)
 	}
 	for _, user := range []string{"alice", "bob"} {
@@ -265,7 +265,7 @@ func TestOpenListenersGetOneWarning(t *testing.T) {
 			all = append(all, boundListener{l.Name, &net.TCPAddr{IP: net.ParseIP(ip), Port: 1}, l})
 		}
 		var out strings.Builder
-		warnIfOpen(all, slog.New(slog.NewTextHandler(&out, nil)))
+		warnIfUnauthenticated(all, slog.New(slog.NewTextHandler(&out, nil)))
 		if got := out.String(); !strings.HasSuffix(got, want) || strings.Count(got, "\n") != strings.Count(want, "\n") {
 			t.Errorf("%s: logged %q", ip, got)
 		}

@@ -90,29 +90,29 @@ func DefaultConfig(id metadata.NodeID) Config {
 
 // Broker is a running broker.
 type Broker struct {
-	identity  *Identity // the node's static description
-	log       *slog.Logger
-	logLevel  *logLevel
-	dirs      *dataDirs
-	dir       *host.Directory // the first of dirs
-	syncs     syncMeter       // latencies of disk syncs
-	server    *tcp.Server     // inbound connections
-	host      *host.Host      // the event loop and the I/O goroutines
-	listeners *[]tcp.Listener // for clients; a pointer keeps Broker comparable
-	limits    *connectionLimits
-	security  *security.Node
-	peers     peers
-	node      *observedNode // the state machine, and its latest status for other goroutines
-	monitor   *monitorHost  // stores the monitoring history and delivers alerts
-	tape      *host.Tape    // the flight recorder's file, or nil
-	stopped   chan struct{} // closed once all goroutines have ended and the directories are released
-	err       error         // why it stopped; set before stopped is closed
+	identity        *Identity // the node's static description
+	log             *slog.Logger
+	logLevel        *logLevel
+	dirs            *dataDirs
+	metadataDir     *host.Directory // the first of dirs
+	syncs           syncMeter       // latencies of disk syncs
+	server          *tcp.Server     // inbound connections
+	host            *host.Host      // the event loop and the I/O goroutines
+	listeners       *[]tcp.Listener // for clients; a pointer keeps Broker comparable
+	limits          *connectionLimits
+	security        *security.Node
+	peers           peers
+	node            *observedNode         // the state machine, and its latest status for other goroutines
+	monitor         *monitorHost          // stores the monitoring history and delivers alerts
+	recordingWriter *host.RecordingWriter // the flight recorder's file, or nil
+	stopped         chan struct{}         // closed once all goroutines have ended and the directories are released
+	err             error                 // why it stopped; set before stopped is closed
 }
 
 // peers holds the broker's connections to other nodes. It is zero for a single node without a
 // peer listener.
 type peers struct {
-	carrier  *peer.Carrier // outbound connections
+	client   *peer.Client // outbound connections
 	listener *net.TCPListener
 	self     wire.PeerHello // how this node identifies itself in a peer handshake
 }
@@ -132,7 +132,7 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	if b.dirs, err = cfg.openDirs(b.syncs.observe); err != nil {
 		return nil, err
 	}
-	b.dir = b.dirs.all[0].Directory
+	b.metadataDir = b.dirs.all[0].Directory
 	b.log, b.logLevel = withLogLevel(log, cfg.Node.Broker)
 	if err := b.start(cfg, b.log); err != nil {
 		for _, l := range b.allListeners() {
@@ -151,7 +151,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		return err
 	}
 	b.node = newObservedNode(cfg.Node.ID)
-	if b.security, err = cfg.loadSecurity(&scramStore{b.node, b.dir.DirectoryID}, log); err != nil {
+	if b.security, err = cfg.loadSecurity(&scramStore{b.node, b.metadataDir.DirectoryID}, log); err != nil {
 		return err
 	}
 	if b.server, err = tcp.New(cfg.TCP, log); err != nil {
@@ -160,15 +160,16 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	if err := b.listen(&cfg, log); err != nil {
 		return err
 	}
-	if !cfg.Cluster.singleNode(cfg.Node.ID) {
+	if !cfg.Cluster.isSingleNode(cfg.Node.ID) {
 		if err := b.startPeers(&cfg, log); err != nil {
 			return err
 		}
 	}
-	attrs := []any{slog.Int("node", int(cfg.Node.ID)), slog.String("cluster", b.dir.ClusterID),
-		slog.String("listener", b.Addr()), slog.String("data_dir", strings.Join(cfg.dirPaths(), ",")), slog.Bool("first_start", b.dir.First)}
-	if b.peers.carrier != nil {
-		attrs = append(attrs, cfg.Cluster.attr(b.peers.listener))
+
+	attrs := []any{slog.Int("node", int(cfg.Node.ID)), slog.String("cluster", b.metadataDir.ClusterID),
+		slog.String("listener", b.Addr()), slog.String("data_dir", strings.Join(cfg.dirPaths(), ",")), slog.Bool("first_start", b.metadataDir.First)}
+	if b.peers.client != nil {
+		attrs = append(attrs, cfg.Cluster.logAttr(b.peers.listener))
 	}
 	log.Info("starting", attrs...)
 	b.dirs.logRepairs(log)
@@ -176,21 +177,22 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		return err
 	}
 	logListeners(b.allListeners(), log)
-	b.identity = &Identity{cfg.Node.ID, cfg.Node.ClusterID, cfg.Node.Host, cfg.Node.Role, cfg.Node.Broker}
-	hosted := host.Config{Readers: cfg.Readers, Network: b.server, Logger: log}
-	b.dirs.setRunners(&hosted)
-	if b.peers.carrier != nil {
-		hosted.Peers = b.peers.carrier // otherwise it must stay a nil interface
+	b.identity = &Identity{Node: cfg.Node.ID, ClusterID: cfg.Node.ClusterID, Host: cfg.Node.Host, Role: cfg.Node.Role, Config: cfg.Node.Broker}
+
+	hostCfg := host.Config{Readers: cfg.Readers, Network: b.server, Logger: log}
+	b.dirs.setRunners(&hostCfg)
+	if b.peers.client != nil {
+		hostCfg.Peers = b.peers.client // otherwise it must stay a nil interface
 	}
 	if cfg.Record.Dir != "" {
-		if b.tape, err = host.NewTape(cfg.Record.Dir, cfg.Node.ID, cfg.Record.MaxBytes, log); err != nil {
+		if b.recordingWriter, err = host.NewRecordingWriter(cfg.Record.Dir, cfg.Node.ID, cfg.Record.MaxBytes, log); err != nil {
 			return err
 		}
 	}
-	b.host = host.Start(hosted, func(env broker.Env) host.Node {
+	b.host = host.Start(hostCfg, func(env broker.Env) host.Node {
 		env.Monitored = func(out *health.Output) { b.monitor.publish(out, b.node.Forecasts()) }
 		env.SetLogLevel = b.logLevel.set
-		b.node.create(cfg.Node, env, b.tape)
+		b.node.create(cfg.Node, env, b.recordingWriter)
 		return b.node
 	})
 	go b.run(cfg, log)
@@ -202,55 +204,58 @@ func (b *Broker) startPeers(cfg *Config, log *slog.Logger) (err error) {
 	if b.peers.listener, err = cfg.Cluster.listen(cfg.Node.ID); err != nil {
 		return err
 	}
-	cfg.Node.Controllers, cfg.Node.PeerHost, cfg.Node.PeerPort = cfg.Cluster.Controllers, cfg.Cluster.Host, cfg.Cluster.Port
-	b.peers.self = wire.PeerHello{ClusterID: b.dir.ClusterID, Node: cfg.Node.ID, Version: cfg.Version,
+	cfg.Node.Controllers = cfg.Cluster.Controllers
+	cfg.Node.PeerHost, cfg.Node.PeerPort = cfg.Cluster.Host, cfg.Cluster.Port
+	b.peers.self = wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: cfg.Node.ID, Version: cfg.Version,
 		Address: net.JoinHostPort(cfg.Cluster.Host, strconv.Itoa(int(cfg.Cluster.Port)))}
 	// The incarnation tells this process from others with the same node id.
 	rand.Read(b.peers.self.Incarnation[:]) // never fails
-	if b.peers.carrier, err = peer.New(cfg.Peer, b.peers.self, log); err == nil {
-		b.peers.carrier.Secure(b.security.Peer.Connect)
+	if b.peers.client, err = peer.New(cfg.Peer, b.peers.self, log); err != nil {
+		return err
 	}
-	return err
+	b.peers.client.Secure(b.security.Peer.Connect)
+	return nil
 }
 
 // run serves the listeners and runs the background tasks until the node stops. It then closes the
 // connections, the recording and the data directories.
 func (b *Broker) run(cfg Config, log *slog.Logger) {
 	defer close(b.stopped)
-	var served sync.WaitGroup
+	var tasks sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
 	for _, l := range b.allListeners() {
-		served.Go(func() { b.serve(ctx, l, log) })
+		tasks.Go(func() { b.serve(ctx, l, log) })
 	}
 	if b.peers.listener != nil {
-		served.Go(func() { b.publishDirectoryID(ctx, log) })
+		tasks.Go(func() { b.publishDirectoryID(ctx, log) })
 	}
 	if b.peers.listener != nil && b.security.Peer.Listener.NeedsMetadata() {
-		served.Go(func() { b.watchNodePassword(ctx, log) })
+		tasks.Go(func() { b.watchNodePassword(ctx, log) })
 	}
-	served.Go(func() { b.checkBootstrapUsers(ctx, cfg.Node.Broker.Text("pawl.bootstrap.scram.users"), log) })
+	tasks.Go(func() { b.checkBootstrapUsers(ctx, cfg.Node.Broker.Text("pawl.bootstrap.scram.users"), log) })
 	if servers := cfg.Cluster.BootstrapServers; len(servers) > 0 {
-		served.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })
+		tasks.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })
 	}
-	if advertised := cfg.advertised(); len(advertised) > 0 {
-		served.Go(func() { checkReachability(ctx, log, advertised, cfg.Cluster.Controllers) })
+	if advertised := cfg.advertisedAddresses(); len(advertised) > 0 {
+		tasks.Go(func() { checkReachability(ctx, log, advertised, cfg.Cluster.Controllers) })
 	}
-	served.Go(func() { b.monitor.run(ctx, b.host.Post, b.hostReport) })
+	tasks.Go(func() { b.monitor.run(ctx, b.host.Post, b.hostReport) })
+
 	b.err = b.host.Wait()
 	cancel()
 	b.server.Close()
-	if b.peers.carrier != nil {
-		b.peers.carrier.Close()
+	if b.peers.client != nil {
+		b.peers.client.Close()
 	}
-	served.Wait()
-	if b.tape != nil {
-		b.err = errors.Join(b.err, b.tape.Close())
+	tasks.Wait()
+	if b.recordingWriter != nil {
+		b.err = errors.Join(b.err, b.recordingWriter.Close())
 	}
 	b.err = errors.Join(b.err, b.dirs.close())
 }
 
-// advertised returns the addresses that are advertised to "clients" and to "peers".
-func (c *Config) advertised() map[string]string {
+// advertisedAddresses returns the addresses that are advertised to "clients" and to "peers".
+func (c *Config) advertisedAddresses() map[string]string {
 	addrs := map[string]string{}
 	if c.Node.Port != 0 && len(c.Listeners) < 2 { // further listeners serve other networks
 		addrs["clients"] = net.JoinHostPort(c.Node.Host, strconv.Itoa(int(c.Node.Port)))
@@ -299,7 +304,7 @@ const drainTimeout = 5 * time.Second
 func (b *Broker) Shutdown() error {
 	b.host.Shutdown()
 	select {
-	case <-b.node.handedOver: // the controller has moved the leaderships
+	case <-b.node.leadershipMoved: // the controller has moved the leaderships
 	case <-b.stopped:
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)

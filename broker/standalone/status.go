@@ -47,7 +47,8 @@ type Health struct {
 // Status returns the node's status without waiting for the event loop.
 func (b *Broker) Status() Status {
 	s, _, _ := b.node.snapshot()
-	s.OpenFiles, s.Disk = b.dirs.openFiles(), b.dirs.counts()
+	s.OpenFiles = b.dirs.openFileCount()
+	s.Disk = b.dirs.ioCounts()
 	return s
 }
 
@@ -59,18 +60,18 @@ func (b *Broker) NotReady() string {
 		return ""
 	}
 	duplicateAddr := ""
-	if b.peers.carrier != nil {
-		duplicateAddr = b.peers.carrier.Twin() // another process with this node's id, or ""
+	if b.peers.client != nil {
+		duplicateAddr = b.peers.client.DuplicateAddress() // another process with this node's id, or ""
 	}
-	return notReady(s, duplicateAddr)
+	return notReadyReason(s, duplicateAddr)
 }
 
-// notReady returns the reason that a status gives for not being ready, or "" if it gives none.
-func notReady(s Status, duplicateAddr string) string {
-	leaderless := "no active controller is known: a majority of the voters must be connected"
+// notReadyReason returns the reason that a status gives for not being ready, or "" if it gives none.
+func notReadyReason(s Status, duplicateAddr string) string {
+	noController := "no active controller is known: a majority of the voters must be connected"
 	switch {
 	case s.Ready && s.Leader == metadata.NoNode:
-		return leaderless
+		return noController
 	case s.Ready && s.Fenced:
 		return "fenced: the controller is not receiving this broker's heartbeats"
 	case s.Ready && !s.Leased && !s.Connected:
@@ -80,7 +81,7 @@ func notReady(s Status, duplicateAddr string) string {
 	case s.Phase == "joining" && duplicateAddr != "":
 		return "joining: duplicate node id, also used by the process at " + duplicateAddr
 	case s.Phase == "joining" && s.Leader == metadata.NoNode:
-		return "joining: " + leaderless
+		return "joining: " + noController
 	case s.Phase == "joining":
 		return fmt.Sprintf("joining: the active controller, node %d, has not registered this node yet", s.Leader)
 	case s.Phase == "":
@@ -124,16 +125,17 @@ func restartRisks(self metadata.NodeID, status Status, image metadata.Image, vot
 	} else if status.Leader == metadata.NoNode {
 		reasons = append(reasons, "there is no active controller, so this node could neither hand over its partitions nor rejoin")
 	}
-	isVoter, others := false, 0 // others counts the other voters that are active
+	isVoter := false
+	otherActiveVoters := 0
 	for _, v := range voters {
 		if v == self {
 			isVoter = true
 		} else if r, ok := image.Broker(v); ok && r.Active() {
-			others++
+			otherActiveVoters++
 		}
 	}
-	if isVoter && len(voters) > 1 && others < len(voters)/2+1 {
-		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which is not a majority", others, len(voters)))
+	if isVoter && len(voters) > 1 && otherActiveVoters < len(voters)/2+1 {
+		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which is not a majority", otherActiveVoters, len(voters)))
 	}
 	for p := range image.PartitionsOf(self) {
 		if len(reasons) >= limit {
@@ -150,7 +152,8 @@ func restartRisks(self metadata.NodeID, status Status, image metadata.Image, vot
 // otherwise "". The minimum is capped at the number of other replicas, since waiting cannot
 // bring more than those into the ISR.
 func minISRRisk(self metadata.NodeID, image metadata.Image, p *metadata.Partition) string {
-	othersInISR, inISR := 0, false
+	othersInISR := 0
+	inISR := false
 	for _, n := range p.ISR {
 		if n == self {
 			inISR = true
@@ -169,30 +172,31 @@ func minISRRisk(self metadata.NodeID, image metadata.Image, p *metadata.Partitio
 // observedNode wraps a node, and publishes its state to other goroutines after each step.
 type observedNode struct {
 	*broker.Node
-	step       func(broker.Event) // Node.Step, or the recorder's wrapper of it
-	self       metadata.NodeID
-	ready      chan struct{} // closed once the node serves
-	handedOver chan struct{} // closed once the node has handed over its leaderships, or has stopped
+	step            func(broker.Event) // Node.Step, or the recorder's wrapper of it
+	self            metadata.NodeID
+	ready           chan struct{} // closed once the node serves
+	leadershipMoved chan struct{} // closed once the node has handed over its leaderships, or has stopped
 
 	directoryID [16]byte // set before ready is closed
 
 	// mu guards the fields below. The event loop is their only writer, and so may read them
 	// without it.
 	mu     sync.Mutex
-	last   Status
+	status Status
 	image  metadata.Image
 	voters []metadata.NodeID
 }
 
 func newObservedNode(self metadata.NodeID) *observedNode {
-	return &observedNode{self: self, ready: make(chan struct{}), handedOver: make(chan struct{})}
+	return &observedNode{self: self, ready: make(chan struct{}), leadershipMoved: make(chan struct{})}
 }
 
-// create creates the node. Its events are recorded if tape is not nil.
-func (o *observedNode) create(cfg broker.Config, env broker.Env, tape *host.Tape) {
-	if tape != nil {
-		r := recording.New(tape, cfg, env)
-		o.Node, o.step = r.Node, r.Step
+// create creates the node. Its events are recorded to out, unless that is nil.
+func (o *observedNode) create(cfg broker.Config, env broker.Env, out *host.RecordingWriter) {
+	if out != nil {
+		r := recording.New(out, cfg, env)
+		o.Node = r.Node
+		o.step = r.Step
 		return
 	}
 	o.Node = broker.New(cfg, env)
@@ -202,22 +206,34 @@ func (o *observedNode) create(cfg broker.Config, env broker.Env, tape *host.Tape
 // Step implements host.Node.
 func (o *observedNode) Step(ev broker.Event) {
 	o.step(ev)
-	phase, ok := o.Node.Ready()
+	phase, ready := o.Node.Ready()
 	image := o.Node.Image()
-	now := Status{
-		Phase: phase, Ready: ok, Stats: o.Node.Stats(), Brokers: image.BrokerCount(), Topics: image.TopicCount(),
-		Partitions: image.PartitionCount(), Leaderless: image.LeaderlessCount(), Moving: image.ReassigningCount(),
-		Fenced: o.last.Fenced, Leader: o.Node.Leader(), Leased: o.Node.Leased(), Connected: o.Node.Connected(),
-		Space: o.Node.Table().Disk(), FeatureLevel: image.FeatureLevel(), OldestTransaction: o.Node.Table().OldestTransaction(),
+	status := Status{
+		Phase:             phase,
+		Ready:             ready,
+		Stats:             o.Node.Stats(),
+		Brokers:           image.BrokerCount(),
+		Topics:            image.TopicCount(),
+		Partitions:        image.PartitionCount(),
+		Leaderless:        image.LeaderlessCount(),
+		Moving:            image.ReassigningCount(),
+		Fenced:            o.status.Fenced,
+		Leader:            o.Node.Leader(),
+		Leased:            o.Node.Leased(),
+		Connected:         o.Node.Connected(),
+		Space:             o.Node.Table().Disk(),
+		FeatureLevel:      image.FeatureLevel(),
+		OldestTransaction: o.Node.Table().OldestTransaction(),
 	}
 	q := o.Node.Quorum()
-	now.Controller = q != nil && q.Leading()
+	status.Controller = q != nil && q.Leading()
+
 	// Fenced and the voters are recomputed only when the metadata has advanced.
-	changed := image.Offset() != o.image.Offset()
+	metadataAdvanced := image.Offset() != o.image.Offset()
 	var voters []metadata.NodeID
-	if changed {
-		r, known := image.Broker(o.self)
-		now.Fenced = known && r.Fenced
+	if metadataAdvanced {
+		registration, registered := image.Broker(o.self)
+		status.Fenced = registered && registration.Fenced
 		if q != nil {
 			for _, m := range q.Members() {
 				if m.Voter {
@@ -226,14 +242,17 @@ func (o *observedNode) Step(ev broker.Event) {
 			}
 		}
 	}
+
 	o.mu.Lock()
-	before := o.last.Phase
-	if o.last = now; changed {
-		o.image, o.voters = image, voters
+	previousPhase := o.status.Phase
+	o.status = status
+	if metadataAdvanced {
+		o.image = image
+		o.voters = voters
 	}
 	o.mu.Unlock()
-	if phase != before {
-		o.phaseChanged(phase, ok)
+	if phase != previousPhase {
+		o.phaseChanged(phase, ready)
 	}
 }
 
@@ -245,9 +264,9 @@ func (o *observedNode) phaseChanged(phase string, ready bool) {
 		close(o.ready)
 	case phase == "stopping" || phase == "closing" || phase == "stopped":
 		select {
-		case <-o.handedOver:
+		case <-o.leadershipMoved:
 		default:
-			close(o.handedOver)
+			close(o.leadershipMoved)
 		}
 	}
 }
@@ -256,7 +275,7 @@ func (o *observedNode) phaseChanged(phase string, ready bool) {
 func (o *observedNode) snapshot() (Status, metadata.Image, []metadata.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.last, o.image, o.voters
+	return o.status, o.image, o.voters
 }
 
 // caughtUp reports whether the node has replayed the metadata log. Until then its image may

@@ -83,7 +83,7 @@ func TestWhyANodeIsNotReady(t *testing.T) {
 		{Status{Phase: "stopping", Leader: 2}, "", "stopping"},
 		{Status{}, "", "starting"},
 	} {
-		if got := notReady(x.status, x.twin); got != x.want {
+		if got := notReadyReason(x.status, x.twin); got != x.want {
 			t.Errorf("%+v: %q, want %q", x.status, got, x.want)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 //
 // The survivor's image may be out of date. The lost voters may have issued leader epochs, partition epochs,
 // broker epochs and producer ids that it never saw, and that clients and other nodes still hold. To avoid
-// issuing them again, skip advances each of these counters by a large gap.
+// issuing them again, advanceCounter raises each of these counters by a large gap.
 //
 // The gap alone would let two recoveries from different survivors arrive at the same numbers. Each recovery
 // therefore has a generation, a number that grows with the wall clock, and every counter also advances at
@@ -36,11 +36,12 @@ const (
 )
 
 func generationAt(now record.Timestamp) uint32 {
-	return uint32(min(max((int64(now)-generationOriginMillis)/1000, 1), maxGeneration))
+	seconds := (int64(now) - generationOriginMillis) / 1000
+	return uint32(min(max(seconds, 1), maxGeneration))
 }
 
-// skip advances a counter by counterGap*scale, and at least to generation*scale.
-func skip(counter int64, generation uint32, scale int64) int64 {
+// advanceCounter advances a counter by counterGap*scale, and at least to generation*scale.
+func advanceCounter(counter int64, generation uint32, scale int64) int64 {
 	return max(counter+counterGap*scale, int64(generation)*scale)
 }
 
@@ -59,17 +60,19 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 		return image, err
 	}
 	records := []metadata.Record{
-		&metadata.BrokerEpochs{Next: metadata.BrokerEpoch(skip(int64(image.NextBrokerEpoch()), generation, brokerEpochScale))},
-		&metadata.ProducerIDs{Next: record.ProducerID(skip(int64(image.NextProducerID()), generation, producerIDScale))},
+		&metadata.BrokerEpochs{Next: metadata.BrokerEpoch(advanceCounter(int64(image.NextBrokerEpoch()), generation, brokerEpochScale))},
+		&metadata.ProducerIDs{Next: record.ProducerID(advanceCounter(int64(image.NextProducerID()), generation, producerIDScale))},
 	}
 	for t := range image.Topics() {
 		for p := range image.Partitions(t.ID) {
-			leaderEpoch, epoch := skip(int64(p.LeaderEpoch), generation, 1), skip(int64(p.Epoch), generation, 1)
+			leaderEpoch := advanceCounter(int64(p.LeaderEpoch), generation, 1)
+			epoch := advanceCounter(int64(p.Epoch), generation, 1)
 			if max(leaderEpoch, epoch) > math.MaxInt32-counterGap {
 				return image, fmt.Errorf("the epochs of %s-%d are exhausted", t.Name, p.Index)
 			}
 			next := d.preferOwnReplica(*p)
-			next.LeaderEpoch, next.Epoch = record.LeaderEpoch(leaderEpoch), metadata.PartitionEpoch(epoch)
+			next.LeaderEpoch = record.LeaderEpoch(leaderEpoch)
+			next.Epoch = metadata.PartitionEpoch(epoch)
 			records = append(records, &next)
 		}
 	}
@@ -81,12 +84,13 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 // records, so that the election waits for no other node. In any case its replica, if it has one, becomes the
 // last known ELR. That is the first choice of an unclean election, ahead of nodes that return empty.
 func (d *Directory) preferOwnReplica(p metadata.Partition) metadata.Partition {
-	own := []metadata.NodeID{d.Node()}
+	onlySurvivor := []metadata.NodeID{d.Node()}
 	if slices.Contains(p.Replicas, d.Node()) {
-		p.LastKnownELR = own
+		p.LastKnownELR = onlySurvivor
 	}
-	if d.Complete(&p) {
-		p.ELR, p.Restarted = own, nil // Restarted lists ELR members that may have lost records
+	if d.HasAllCommitted(&p) {
+		p.ELR = onlySurvivor
+		p.Restarted = nil // the ELR members that may have lost records
 	}
 	return p
 }

@@ -53,8 +53,8 @@ func Read(fsys vfs.FS) (*Directory, error) {
 // Node returns the id of the directory's node.
 func (d *Directory) Node() metadata.NodeID { return metadata.NodeID(d.Log.Node) }
 
-// Backup is the subdirectory in which Recover and Discard keep the old metadata log.
-func (d *Directory) Backup() string {
+// BackupDir is the subdirectory in which Recover and DiscardMetadataLog keep the old metadata log.
+func (d *Directory) BackupDir() string {
 	return fmt.Sprintf("quorum.replaced-%x-%d", uint64(d.Log.Quorum), d.Log.Last)
 }
 
@@ -71,9 +71,10 @@ func (d *Directory) CheckRecoverable() error {
 	return nil
 }
 
-// Complete reports whether the node has all committed records of p, as far as it knows.
-func (d *Directory) Complete(p *metadata.Partition) bool {
-	return (slices.Contains(p.ISR, d.Node()) || slices.Contains(p.ELR, d.Node())) && !d.Image.Offline(d.Node(), p)
+// HasAllCommitted reports whether the node has all committed records of p, as far as it knows.
+func (d *Directory) HasAllCommitted(p *metadata.Partition) bool {
+	eligible := slices.Contains(p.ISR, d.Node()) || slices.Contains(p.ELR, d.Node())
+	return eligible && !d.Image.Offline(d.Node(), p)
 }
 
 // Recover makes the node the only voter of a new quorum, which supersedes the old one and
@@ -89,9 +90,11 @@ func (d *Directory) Recover(now record.Timestamp) error {
 	if err != nil {
 		return err
 	}
-	return storage.ReplaceQuorum(d.fs, d.Log.Rebuild(generation, metadata.Encode(image.Records())), d.Backup())
+	return storage.ReplaceQuorum(d.fs, d.Log.Rebuild(generation, metadata.Encode(image.Records())), d.BackupDir())
 }
 
-// Discard removes the node's metadata log, so that it can join a quorum that was recovered on
+// DiscardMetadataLog removes the node's metadata log, so that it can join a quorum that was recovered on
 // another node. It keeps the partitions.
-func (d *Directory) Discard() error { return storage.ReplaceQuorum(d.fs, d.Log.Discard(), d.Backup()) }
+func (d *Directory) DiscardMetadataLog() error {
+	return storage.ReplaceQuorum(d.fs, d.Log.Discard(), d.BackupDir())
+}

@@ -108,10 +108,10 @@ func TestPowerCutAtEveryCall(t *testing.T) {
 			disk := stoppedNode(t)
 			before := read(t, disk)
 			original, _ := disk.Peek("quorum/00000000000000000001.journal")
-			disk.SetFuse(call, seed)
+			disk.CutPowerAt(call, seed)
 			finished = before.Recover(now) == nil && !disk.Crashed()
 			disk = disk.Crash(rand.New(rand.NewPCG(seed, 0)))
-			disk.Calm()
+			disk.ClearFaults()
 
 			if err := read(t, disk).Recover(now); !errors.Is(err, ErrNotNeeded) && (err != nil || finished) {
 				t.Fatalf("call %d, seed %d: the second attempt returns %v", call, seed, err)
@@ -119,7 +119,7 @@ func TestPowerCutAtEveryCall(t *testing.T) {
 			if d := read(t, disk); !d.Log.SoleVoter() || d.Image.PartitionCount() != 3 {
 				t.Fatalf("call %d, seed %d: voters %v, %d partitions", call, seed, d.Log.Voters, d.Image.PartitionCount())
 			}
-			if kept, _ := disk.Peek(before.Backup() + "/00000000000000000001.journal"); len(kept) == 0 || !slices.Equal(kept, original) {
+			if kept, _ := disk.Peek(before.BackupDir() + "/00000000000000000001.journal"); len(kept) == 0 || !slices.Equal(kept, original) {
 				t.Fatalf("call %d, seed %d: the backup differs from the original", call, seed)
 			}
 			if found, err := storage.Check(disk); err != nil || len(found) > 0 {

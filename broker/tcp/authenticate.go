@@ -20,8 +20,8 @@ import (
 )
 
 // This file authenticates a connection. Package security runs TLS and verifies SASL credentials, and the
-// connection's state machine (c.state) reads and answers the SASL requests. secure and beginSASL connect the
-// two.
+// connection's state machine (c.state) reads and answers the SASL requests. setUpSecurity and beginSASL
+// connect the two.
 //
 // A new connection on a secure listener is pending until it has completed its handshakes. It is in
 // listener.pending meanwhile, and is closed if it takes too long, or if the listener needs its place for a
@@ -54,11 +54,15 @@ func (c *conn) endAuthentication() bool {
 	return true
 }
 
-// noteEstablished ends the authentication once the connection has completed all handshakes. It counts a
+// endAuthenticationIfEstablished ends the authentication once the connection has completed all handshakes. It counts a
 // success, unless the connection is that of a peer that was allowed to use plaintext. The reader calls it
 // with Server.mu held.
-func (c *conn) noteEstablished() {
-	if c.state.Established() && c.endAuthentication() && !c.unsecured {
+func (c *conn) endAuthenticationIfEstablished() {
+	if !c.state.Established() {
+		return
+	}
+	wasPending := c.endAuthentication()
+	if wasPending && !c.plaintextPeer {
 		c.listener.stats.Authenticated++
 	}
 }
@@ -66,10 +70,10 @@ func (c *conn) noteEstablished() {
 // abortAuthentication closes the connection if it is still authenticating. It is called at the timeout, or
 // earlier to make room for a new connection.
 func (c *conn) abortAuthentication() {
-	c.s.mu.Lock()
+	c.server.mu.Lock()
 	pending := c.endAuthentication()
 	c.auth.aborted = c.auth.aborted || pending
-	c.s.mu.Unlock()
+	c.server.mu.Unlock()
 	if pending {
 		c.close()
 	}
@@ -78,8 +82,8 @@ func (c *conn) abortAuthentication() {
 // closeReason returns why the connection was closed: the reader's error err, or a timeout if the
 // authentication was aborted. It also counts a failed authentication.
 func (c *conn) closeReason(err error) error {
-	c.s.mu.Lock()
-	defer c.s.mu.Unlock()
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
 	if c.auth.aborted {
 		err = fmt.Errorf("%w: %w", transport.ErrAuthentication, transport.ErrTimeout)
 	}
@@ -92,25 +96,28 @@ func (c *conn) closeReason(err error) error {
 // auditFailedLogin logs a connection that ended with transport.ErrAuthentication.
 func (c *conn) auditFailedLogin(err error) {
 	client := c.state.Client()
-	client.Listener, client.Principal = c.listener.stats.Name, cmp.Or(client.Principal, wire.Principal(c.claimed))
-	c.s.mu.Lock()
-	line, ok := c.s.audit.Line(c.s.now(), audit.LoginFailed, client, slog.String("err", err.Error()))
-	c.s.mu.Unlock()
+	client.Listener = c.listener.stats.Name
+	client.Principal = cmp.Or(client.Principal, wire.Principal(c.claimedPrincipal))
+	c.server.mu.Lock()
+	line, ok := c.server.audit.Line(c.server.now(), audit.LoginFailed, client, slog.String("err", err.Error()))
+	c.server.mu.Unlock()
 	if ok {
-		c.s.log.LogAttrs(context.Background(), line.Level, line.Message, line.Attrs...)
+		c.server.log.LogAttrs(context.Background(), line.Level, line.Message, line.Attrs...)
 	}
 }
 
-// secure runs the TLS handshake and sets up SASL, as the listener requires. host is the host name to
+// setUpSecurity runs the TLS handshake and sets up SASL, as the listener requires. host is the host name to
 // advertise to this client.
-func (c *conn) secure(host string) error {
-	cfg, raw := c.listener.Security, c.socket
+func (c *conn) setUpSecurity(host string) error {
+	cfg := c.listener.Security
+	raw := c.socket
 	// Kafka clients may also connect to the peer listener, and the connection limit of their address then
 	// applies. The lookup may wait for DNS, so it is done here, where it cannot hold up the accept loop and
 	// thereby other nodes.
 	if c.isPeer {
-		c.perAddress, _ = c.listener.limitsOf(c.address)
+		c.addressLimit, _ = c.listener.limitsOf(c.address)
 	}
+
 	// A secure peer listener may also admit plaintext, from all nodes or from some addresses. Peek at the
 	// frame length and the two bytes of the API key to tell which this connection uses.
 	if cfg.AllowPlaintext || cfg.PlaintextFrom != nil {
@@ -121,41 +128,49 @@ func (c *conn) secure(host string) error {
 		// A plaintext peer begins with a PeerHello frame, whose length starts with a zero byte. A TLS record
 		// never does, and SASL begins with another key.
 		plaintext := start[0] == 0 && int16(binary.BigEndian.Uint16(start[wire.PrefixSize:])) == new(wire.PeerHello).Key()
-		if c.unsecured = plaintext && (cfg.AllowPlaintext || cfg.PlaintextFrom(c.address)); c.unsecured {
-			return nil
-		} else if plaintext {
+		if plaintext {
+			c.plaintextPeer = cfg.AllowPlaintext || cfg.PlaintextFrom(c.address)
+			if c.plaintextPeer {
+				return nil
+			}
 			return fmt.Errorf("%w: a node connects in plaintext from an address that is neither a controller's nor in pawl.peer.plaintext.sources", transport.ErrAuthentication)
 		}
 		raw = peekedConn{raw, c.in}
 	}
+
 	var principal wire.Principal
 	if cfg.Protocol.TLS() {
 		accepted, err := cfg.Handshake(raw)
-		// A client that only tests the port and disconnects, or a shutdown of the listener (c.end), does not
-		// count as a failed login.
-		if errors.Is(err, io.EOF) || err != nil && c.end.Load() {
-			return err
-		} else if err != nil {
-			c.claimed = security.ClaimedPrincipal(err)
+		// A client that only tests the port and disconnects, or a shutdown of the listener, does not count as
+		// a failed login.
+		if err != nil {
+			if errors.Is(err, io.EOF) || c.stopping.Load() {
+				return err
+			}
+			c.claimedPrincipal = security.ClaimedPrincipal(err)
 			return fmt.Errorf("%w: TLS: %w", transport.ErrAuthentication, err)
 		}
-		// From here on all I/O goes through TLS. A nil c.tcp keeps the writer from using sendfile.
-		c.stream, c.tcp, c.in = accepted.Conn, nil, bufio.NewReaderSize(accepted.Conn, readBufferBytes)
+		// From here on all I/O goes through TLS.
+		c.stream = accepted.Conn
+		c.in = bufio.NewReaderSize(accepted.Conn, readBufferBytes)
+		c.tcp = nil // keeps the writer from using sendfile
+		principal = wire.Principal(accepted.Principal)
 		// Without a configured address, advertise the name that the client asked for (SNI) instead of the
 		// local IP address, which the certificate may not list.
-		if principal = wire.Principal(accepted.Principal); c.listener.Port == 0 && accepted.ServerName != "" && len(accepted.ServerName) <= maxHostBytes {
+		if c.listener.Port == 0 && accepted.ServerName != "" && len(accepted.ServerName) <= maxHostBytes {
 			host = accepted.ServerName
 		}
 	}
+
 	var sasl *transport.SASL
 	if cfg.Protocol.SASL() {
 		sasl = &transport.SASL{Mechanisms: cfg.Mechanisms, MaxFrameBytes: cfg.MaxFrameBytes, Begin: c.beginSASL}
 	}
-	c.s.mu.Lock()
-	defer c.s.mu.Unlock()
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
 	c.state.Secure(principal, host, sasl)
 	c.state.RestrictPeers(cfg.CheckPeer) // only a node's principal may complete the peer handshake
-	c.noteEstablished()
+	c.endAuthenticationIfEstablished()
 	return nil
 }
 
@@ -167,16 +182,17 @@ func (c *conn) beginSASL(mechanism string, previous wire.Principal) transport.SA
 	exchange := c.listener.Security.Begin(mechanism, string(previous))
 	return func(message []byte) (transport.SASLStep, error) {
 		challenge, id, err := exchange(message)
-		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), NotClient: id.NotClient, Provisional: id.Provisional}
-		c.claimed = cmp.Or(id.Principal, security.ClaimedPrincipal(err))
+		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), ClientErr: id.NotClient, Provisional: id.Provisional}
+		c.claimedPrincipal = cmp.Or(id.Principal, security.ClaimedPrincipal(err))
 		// The state machine counts the session's lifetime from lastRead, which is out of date if the exchange
 		// has blocked. The lifetime is at least 1 ms, because zero would mean unlimited.
-		if c.lastRead = c.s.now(); !id.Expires.IsZero() {
+		c.lastRead = c.server.now()
+		if !id.Expires.IsZero() {
 			step.Lifetime = max(time.Until(id.Expires).Round(time.Millisecond), time.Millisecond)
 		}
 		if previous != wire.Anonymous && step.Principal != wire.Anonymous {
-			c.s.mu.Lock()
-			defer c.s.mu.Unlock()
+			c.server.mu.Lock()
+			defer c.server.mu.Unlock()
 			c.listener.stats.Reauthenticated++
 		}
 		return step, err

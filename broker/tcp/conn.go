@@ -30,23 +30,23 @@ const (
 // state machine asks for, and posts the resulting requests to the node's event loop. The writer goroutine
 // (writer.go) sends the responses.
 type conn struct {
-	s          *Server
+	server     *Server
 	id         uint64
 	listener   *listener
 	socket     net.Conn
 	address    string // of the other side, without the port
 	acceptedAt clock.Instant
-	end        *atomic.Bool // set when its listener stops reading requests
+	stopping   *atomic.Bool // set when its listener stops reading requests
 	isPeer     bool         // accepted on the peer listener
 
 	// The reader sets these before the first request.
-	stream    net.Conn        // the socket, or TLS over it
-	tcp       *net.TCPConn    // the stream, if it is a plain TCP socket
-	raw       syscall.RawConn // of tcp, for sendfile and sendmsg
-	unsecured bool            // a plaintext peer on a secure listener
-	// perAddress is the connection limit of the remote address. It is set on accept for a client, and by
+	stream        net.Conn        // the socket, or TLS over it
+	tcp           *net.TCPConn    // the stream, if it is a plain TCP socket
+	raw           syscall.RawConn // of tcp, for sendfile and sendmsg
+	plaintextPeer bool            // a plaintext peer on a secure listener
+	// addressLimit is the connection limit of the remote address. It is set on accept for a client, and by
 	// the reader on the peer listener.
-	perAddress int
+	addressLimit int
 
 	// These fields are guarded by Server.mu.
 	state    *transport.Conn
@@ -57,39 +57,40 @@ type conn struct {
 	resumed  sync.Cond // wakes the reader
 
 	// These fields belong to the reader.
-	in       *bufio.Reader
-	claimed  string         // the principal of the latest login, even if that failed
-	lastRead clock.Instant  // when the reader last stopped waiting; the state machine's current time
-	armed    clock.Instant  // the socket's read deadline, or clock.Never
-	events   []broker.Event // not posted yet
+	in               *bufio.Reader
+	claimedPrincipal string         // the principal of the latest login, even if that failed
+	lastRead         clock.Instant  // when the reader last stopped waiting; the state machine's current time
+	readDeadline     clock.Instant  // the socket's read deadline, or clock.Never
+	events           []broker.Event // not posted yet
 }
 
 // close closes the connection and wakes its goroutines. Any goroutine may call it, and only the first call
 // has an effect.
 func (c *conn) close() {
-	c.s.mu.Lock()
-	first := c.state.Close()
-	if c.closed = true; first {
+	c.server.mu.Lock()
+	wasOpen := c.state.Close()
+	c.closed = true
+	if wasOpen {
 		c.endAuthentication()
-		c.s.uncount(c) // release its share of the connection limits
+		c.server.releaseConnCounts(c) // release its share of the connection limits
 	}
-	delete(c.s.conns, c.id)
-	c.s.unlock() // also wakes the readers that waited for this connection's memory
-	if first {
+	delete(c.server.conns, c.id)
+	c.server.wakeReadersAndUnlock() // also wakes the readers that waited for this connection's memory
+	if wasOpen {
 		c.socket.Close()
 		c.writable.Signal()
 		c.resumed.Signal()
-		c.s.changed.Broadcast()
+		c.server.closedCond.Broadcast()
 	}
 }
 
-// interrupt makes a blocked read return, by setting a deadline in the past. The caller has set end.
+// interrupt makes a blocked read return, by setting a deadline in the past. The caller has set c.stopping.
 func (c *conn) interrupt() { c.socket.SetReadDeadline(time.Unix(1, 0)) }
 
 // read is the reader goroutine. host is the host name to advertise to this client.
 func (c *conn) read(host string) {
-	defer c.s.workers.Done()
-	err := c.secure(host) // TLS handshake and SASL setup
+	defer c.server.workers.Done()
+	err := c.setUpSecurity(host) // TLS handshake and SASL setup
 	for err == nil {
 		switch c.state.Need() {
 		case transport.NeedInput:
@@ -100,13 +101,13 @@ func (c *conn) read(host string) {
 			err = c.step()
 		}
 	}
-	if c.end.Load() { // a shutdown still responds to the requests that were read
+	if c.stopping.Load() { // a shutdown still responds to the requests that were read
 		c.drain()
 	}
 	c.close()
 	c.events = append(c.events, broker.ConnClosed{Conn: c.id})
 	c.postAll()
-	c.report(c.closeReason(err))
+	c.logClose(c.closeReason(err))
 }
 
 // fill reads once into the state machine's buffer. If the read deadline passes, it lets the state machine
@@ -117,17 +118,17 @@ func (c *conn) fill() error {
 		c.postAll()
 		// Setting a deadline costs as much as decoding a small request, so it is only ever moved earlier. If
 		// an outdated one fires, Expire below finds no timeout, and the next call sets the right one.
-		if at := c.state.Deadline(c.s.now()); at < c.armed {
-			c.armed = at
-			c.socket.SetReadDeadline(c.s.start.Add(time.Duration(at))) // the read reports a failure
+		if at := c.state.Deadline(c.server.now()); at < c.readDeadline {
+			c.readDeadline = at
+			c.socket.SetReadDeadline(c.server.start.Add(time.Duration(at))) // the read reports a failure
 		}
-		if c.end.Load() { // checked last, since a new deadline undoes interrupt
+		if c.stopping.Load() { // checked last, since a new deadline undoes interrupt
 			return ErrClosed
 		}
 	}
 	n, err := c.in.Read(c.state.Buffer())
 	if mayBlock {
-		c.lastRead = c.s.now()
+		c.lastRead = c.server.now()
 	}
 	switch {
 	case err == nil:
@@ -135,25 +136,25 @@ func (c *conn) fill() error {
 	case !errors.Is(err, os.ErrDeadlineExceeded):
 		return err
 	}
-	c.armed = clock.Never
+	c.readDeadline = clock.Never
 	c.socket.SetReadDeadline(time.Time{})
-	c.s.mu.Lock()
-	defer c.s.mu.Unlock()
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
 	return c.state.Expire(c.lastRead)
 }
 
 // decode has the state machine decode a complete frame. A Produce request first takes a slot in
-// Server.decoders, which bounds the memory for decompression.
+// Server.decodeSlots, which bounds the memory for decompression.
 func (c *conn) decode() (err error) {
 	defer func() {
 		if v := recover(); v != nil { // a request must not be able to stop the node
-			c.s.log.Error("decoder panicked", slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+			c.server.log.Error("decoder panicked", slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 			err = fmt.Errorf("%w: panic", wire.ErrMalformed)
 		}
 	}()
 	if c.state.IsProduce() {
-		c.s.decoders <- struct{}{}
-		defer func() { <-c.s.decoders }()
+		c.server.decodeSlots <- struct{}{}
+		defer func() { <-c.server.decodeSlots }()
 	}
 	return c.state.Decode()
 }
@@ -168,15 +169,15 @@ func (c *conn) step() error {
 		c.postAll()
 	}
 	var req broker.Request
-	c.s.mu.Lock()
-	ok, err := c.state.Step(c.lastRead, &req)
-	c.noteEstablished()
+	c.server.mu.Lock()
+	hasRequest, err := c.state.Step(c.lastRead, &req)
+	c.endAuthenticationIfEstablished()
 	if blocked && err == nil && c.state.Need() == transport.NeedResume {
 		c.awaitResume()
 	}
 	writable := c.state.Writable()
-	c.s.unlock()
-	if ok {
+	c.server.wakeReadersAndUnlock()
+	if hasRequest {
 		c.events = append(c.events, req)
 	} else if writable {
 		c.writable.Signal()
@@ -188,21 +189,22 @@ func (c *conn) step() error {
 // the mute, and a timer signals it then. The caller holds Server.mu.
 func (c *conn) awaitResume() {
 	if at := c.state.Deadline(c.lastRead); at != clock.Never {
-		defer time.AfterFunc(at.Sub(c.s.now()), func() {
-			c.s.mu.Lock()
-			defer c.s.mu.Unlock()
+		timer := time.AfterFunc(at.Sub(c.server.now()), func() {
+			c.server.mu.Lock()
+			defer c.server.mu.Unlock()
 			c.resumed.Signal()
-		}).Stop()
+		})
+		defer timer.Stop()
 	}
 	c.resumed.Wait()
-	c.lastRead = c.s.now()
+	c.lastRead = c.server.now()
 }
 
 // drain waits until every response was sent.
 func (c *conn) drain() {
 	c.postAll()
-	c.s.mu.Lock()
-	defer c.s.mu.Unlock()
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
 	for c.state.InFlight() > 0 && !c.closed {
 		c.resumed.Wait()
 	}
@@ -211,23 +213,24 @@ func (c *conn) drain() {
 // postAll posts the decoded requests. The reader calls it before it waits.
 func (c *conn) postAll() {
 	if len(c.events) > 0 {
-		c.s.post(c.events...)
+		c.server.post(c.events...)
 		clear(c.events)
 		c.events = c.events[:0]
 	}
 }
 
-// report logs why the connection was closed: a failed login in the audit log, a fault of the other side as a
+// logClose logs why the connection was closed: a failed login in the audit log, a fault of the other side as a
 // rate-limited warning, and anything else at debug level.
-func (c *conn) report(err error) {
+func (c *conn) logClose(err error) {
 	attrs := []any{slog.String("address", c.socket.RemoteAddr().String()), slog.Any("err", err)}
 	peer := c.state.Peer()
 	if peer != wire.NoPeer {
 		attrs = append(attrs, slog.Int("peer", int(peer)))
 	}
-	invalid := errors.Is(err, wire.ErrForeign) || errors.Is(err, wire.ErrFrameSize) || errors.Is(err, wire.ErrMalformed) ||
+	invalid := errors.Is(err, wire.ErrNotKafka) || errors.Is(err, wire.ErrFrameSize) || errors.Is(err, wire.ErrMalformed) ||
 		errors.Is(err, wire.ErrUnsupportedVersion) || errors.Is(err, transport.ErrLimit)
-	switch warn := c.s.limited.warn; {
+	warn := c.server.limitedLog.warn
+	switch {
 	case errors.Is(err, transport.ErrAuthentication):
 		c.auditFailedLogin(err)
 	case errors.Is(err, transport.ErrLimit) && peer == wire.NoPeer:
@@ -238,13 +241,13 @@ func (c *conn) report(err error) {
 		warn("closing peer connection after an invalid request", attrs...)
 	case invalid && c.isPeer:
 		warn("invalid handshake on the peer listener", attrs...)
-	case errors.Is(err, wire.ErrForeign):
+	case errors.Is(err, wire.ErrNotKafka):
 		warn("closing connection that does not use the Kafka protocol", attrs...)
 	case invalid:
 		warn("closing connection after an invalid request", attrs...)
 	case errors.Is(err, transport.ErrTimeout) && !c.isPeer:
 		warn("closing connection after an incomplete request", attrs...)
 	default:
-		c.s.log.Debug("connection closed", attrs...)
+		c.server.log.Debug("connection closed", attrs...)
 	}
 }

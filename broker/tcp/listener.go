@@ -44,13 +44,13 @@ type ListenerStats struct {
 // listener is a Listener that is being served.
 type listener struct {
 	Listener
-	// end is set when the listener must stop reading requests.
-	end *atomic.Bool // Server.closing for a client listener, Server.ended for the peer listener
+	// stopping is set when the listener must stop reading requests.
+	stopping *atomic.Bool // Server.clientsStopping for a client listener, Server.peersStopping for the peer listener
 
 	// These fields are guarded by Server.mu.
-	stats   ListenerStats
-	pending list.List // of the *conn that have yet to authenticate, oldest first
-	pacer   pacer     // for the listener's own limit on new connections per second
+	stats      ListenerStats
+	pending    list.List   // of the *conn that have yet to authenticate, oldest first
+	acceptRate rateLimiter // for the listener's own limit on new connections per second
 }
 
 func (s *Server) newListener(cfg Listener) *listener {
@@ -58,9 +58,9 @@ func (s *Server) newListener(cfg Listener) *listener {
 		cfg.Security = &security.Listener{Name: string(security.Plaintext), Protocol: security.Plaintext}
 	}
 	if cfg.Self != nil {
-		return &listener{Listener: cfg, end: &s.ended, stats: ListenerStats{Name: security.PeerLabel}}
+		return &listener{Listener: cfg, stopping: &s.peersStopping, stats: ListenerStats{Name: security.PeerLabel}}
 	}
-	return &listener{Listener: cfg, end: &s.closing, stats: ListenerStats{Name: cfg.Security.Name}}
+	return &listener{Listener: cfg, stopping: &s.clientsStopping, stats: ListenerStats{Name: cfg.Security.Name}}
 }
 
 // ListenerStats returns the counters of the listeners that are served, in any order.
@@ -73,13 +73,13 @@ func (s *Server) ListenerStats() (all []ListenerStats) {
 	return all
 }
 
-// pacer limits the rate of events, and allows a burst of one second's worth. due is when the events so far
+// rateLimiter limits the rate of events, and allows a burst of one second's worth. due is when the events so far
 // would have ended if they had been evenly spaced.
-type pacer struct{ due clock.Instant }
+type rateLimiter struct{ due clock.Instant }
 
-// delay records an event and returns how long it must wait, which is zero or negative within the burst. A
+// reserve records an event and returns how long it must wait, which is zero or negative within the burst. A
 // rate of zero is unlimited.
-func (p *pacer) delay(now clock.Instant, perSecond int) time.Duration {
+func (p *rateLimiter) reserve(now clock.Instant, perSecond int) time.Duration {
 	if perSecond == 0 {
 		return 0
 	}
@@ -92,11 +92,11 @@ func (p *pacer) delay(now clock.Instant, perSecond int) time.Duration {
 // only queues.
 const evictAfter = time.Second
 
-// awaitTurn delays a new connection for the rate limits, and until its listener has room for another
+// throttleAccept delays a new connection for the rate limits, and until its listener has room for another
 // unauthenticated one. To make room it closes the oldest that has taken longer than evictAfter. perSecond is
 // the rate that all client listeners share. It blocks the accept loop, so later connections wait in the
 // kernel's backlog.
-func (s *Server) awaitTurn(c *conn, perSecond int) {
+func (s *Server) throttleAccept(c *conn, perSecond int) {
 	l := c.listener
 	s.mu.Lock()
 	// A client above the connection limits is about to be rejected, and must not delay or replace others.
@@ -104,12 +104,14 @@ func (s *Server) awaitTurn(c *conn, perSecond int) {
 		s.mu.Unlock()
 		return
 	}
-	delay := max(s.pacer.delay(s.now(), perSecond), l.pacer.delay(s.now(), l.Security.ConnectionsPerSecond))
+	sharedDelay := s.acceptRate.reserve(s.now(), perSecond)
+	listenerDelay := l.acceptRate.reserve(s.now(), l.Security.ConnectionsPerSecond)
 	s.mu.Unlock()
-	time.Sleep(delay)
+	time.Sleep(max(sharedDelay, listenerDelay))
+
 	for oldest := s.oldestIfFull(l); oldest != nil; oldest = s.oldestIfFull(l) {
 		if s.now().Sub(oldest.acceptedAt) < evictAfter {
-			time.Sleep(acceptPause)
+			time.Sleep(acceptRetryDelay)
 		} else {
 			oldest.abortAuthentication()
 		}
@@ -136,11 +138,12 @@ func (l *listener) limitsOf(address string) (perAddress, perSecond int) {
 
 // checkLimits rejects a client above the connection limits. The caller holds mu.
 func (s *Server) checkLimits(c *conn) error {
-	switch own := c.listener.Security.MaxConnections; {
-	case s.byAddress[c.address] >= c.perAddress:
-		return fmt.Errorf("%w: max.connections.per.ip is %d for this address", transport.ErrLimit, c.perAddress)
-	case own > 0 && c.listener.stats.Open >= int64(own):
-		return fmt.Errorf("%w: max.connections is %d for this listener", transport.ErrLimit, own)
+	listenerLimit := c.listener.Security.MaxConnections
+	switch {
+	case s.byAddress[c.address] >= c.addressLimit:
+		return fmt.Errorf("%w: max.connections.per.ip is %d for this address", transport.ErrLimit, c.addressLimit)
+	case listenerLimit > 0 && c.listener.stats.Open >= int64(listenerLimit):
+		return fmt.Errorf("%w: max.connections is %d for this listener", transport.ErrLimit, listenerLimit)
 	}
 	return nil
 }
@@ -148,11 +151,11 @@ func (s *Server) checkLimits(c *conn) error {
 // admitClient applies the client connection limits to a connection on the peer listener that turns out to
 // be a client's, and reports whether its principal is a node or a super user. The caller holds Server.mu.
 func (c *conn) admitClient(principal wire.Principal) (privileged bool, err error) {
-	if err := c.s.checkLimits(c); err != nil {
+	if err := c.server.checkLimits(c); err != nil {
 		c.listener.stats.Rejected++
 		return false, err
 	}
-	c.s.countClient(c)
+	c.server.countClient(c)
 	return c.listener.Security.Privileged(principal.String()), nil
 }
 
@@ -162,13 +165,15 @@ func (s *Server) countClient(c *conn) {
 	s.byAddress[c.address]++
 }
 
-// uncount removes a closed connection from its listener's count and, if countClient has charged it, from that
+// releaseConnCounts removes a closed connection from its listener's count and, if countClient has charged it, from that
 // of its address. The caller holds mu.
-func (s *Server) uncount(c *conn) {
-	if c.listener.stats.Open--; !c.counted {
+func (s *Server) releaseConnCounts(c *conn) {
+	c.listener.stats.Open--
+	if !c.counted {
 		return
 	}
-	if s.byAddress[c.address]--; s.byAddress[c.address] == 0 {
+	s.byAddress[c.address]--
+	if s.byAddress[c.address] == 0 {
 		delete(s.byAddress, c.address)
 	}
 }

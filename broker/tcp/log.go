@@ -13,36 +13,37 @@ const logInterval = time.Second
 type limitedLog struct {
 	log *slog.Logger
 
-	mu    sync.Mutex
-	kinds map[string]*kind // by message, of which there are a few constants
+	mu       sync.Mutex
+	messages map[string]*messageState // by message, of which there are a few constants
 }
 
-type kind struct {
-	last time.Time
-	more int // lines suppressed since last
+type messageState struct {
+	loggedAt   time.Time
+	suppressed int // lines since loggedAt
 }
 
-func (c *limitedLog) warn(msg string, attrs ...any) {
-	c.mu.Lock()
-	k := c.kinds[msg]
-	if k == nil {
-		k = &kind{}
-		if c.kinds == nil {
-			c.kinds = map[string]*kind{}
+func (l *limitedLog) warn(msg string, attrs ...any) {
+	l.mu.Lock()
+	state := l.messages[msg]
+	if state == nil {
+		state = &messageState{}
+		if l.messages == nil {
+			l.messages = map[string]*messageState{}
 		}
-		c.kinds[msg] = k
+		l.messages[msg] = state
 	}
 	now := time.Now()
-	if now.Sub(k.last) < logInterval {
-		k.more++
-		c.mu.Unlock()
+	if now.Sub(state.loggedAt) < logInterval {
+		state.suppressed++
+		l.mu.Unlock()
 		return
 	}
-	more := k.more
-	k.last, k.more = now, 0
-	c.mu.Unlock()
-	if more > 0 {
-		attrs = append(attrs, slog.Int("suppressed", more))
+	suppressed := state.suppressed
+	state.loggedAt = now
+	state.suppressed = 0
+	l.mu.Unlock()
+	if suppressed > 0 {
+		attrs = append(attrs, slog.Int("suppressed", suppressed))
 	}
-	c.log.Warn(msg, attrs...)
+	l.log.Warn(msg, attrs...)
 }

@@ -28,11 +28,11 @@ func (p *framePool) classOf(size int) (class *sync.Pool, capacity int) {
 		return nil, size
 	}
 	shift := bits.Len(uint(size-1)) - 1 // size is in (2^shift, 2^(shift+1)]
-	// That range is divided into classesPerDoubling classes, each step bytes wide. steps counts from zero
-	// bytes, so it is at least classesPerDoubling, which the -1 in the index cancels.
-	step := 1 << shift / classesPerDoubling
-	steps := (size - 1) / step
-	return &p.classes[(shift-minPooledShift-1)*classesPerDoubling+steps], (steps + 1) * step
+	// That range is divided into classesPerDoubling classes of equal width.
+	width := (1 << shift) / classesPerDoubling
+	inRange := (size - 1 - (1 << shift)) / width
+	index := (shift-minPooledShift)*classesPerDoubling + inRange
+	return &p.classes[index], (1 << shift) + (inRange+1)*width
 }
 
 func (p *framePool) get(size int) []byte {

@@ -20,37 +20,37 @@ import (
 // stalled client pins neither a descriptor nor the space of a deleted file.
 func sendFile(tcp *net.TCPConn, sock syscall.RawConn, f vfs.File, pos, n int64) error {
 	// sock.Write calls the function again each time the socket becomes writable, until it returns true. The
-	// function cannot return an error, so it leaves it in failed.
-	var failed error
-	err := sock.Write(func(to uintptr) (done bool) {
+	// function cannot return an error, so it leaves it in sendErr.
+	var sendErr error
+	err := sock.Write(func(socketFD uintptr) (done bool) {
 		err := vfs.WithOSFile(f, func(file *os.File) error {
 			raw, err := file.SyscallConn()
 			if err != nil {
 				return err
 			}
-			return raw.Control(func(from uintptr) {
-				done, failed = sendSome(int(to), int(from), &pos, &n)
+			return raw.Control(func(fileFD uintptr) {
+				done, sendErr = sendSome(int(socketFD), int(fileFD), &pos, &n)
 			})
 		})
 		if err != nil {
-			done, failed = true, err
+			done, sendErr = true, err
 		}
 		return done
 	})
 	if err != nil {
 		return err
 	}
-	if errors.Is(failed, unix.EINVAL) || errors.Is(failed, unix.ENOSYS) { // the file system lacks sendfile
+	if errors.Is(sendErr, unix.EINVAL) || errors.Is(sendErr, unix.ENOSYS) { // the file system lacks sendfile
 		return copyFile(tcp, f, pos, n)
 	}
-	return failed
+	return sendErr
 }
 
 // sendSome calls sendfile until all bytes are sent, an error occurs or the socket is full. It advances pos
 // and n, and done is false only if the socket is full.
-func sendSome(to, from int, pos, n *int64) (done bool, err error) {
+func sendSome(socketFD, fileFD int, pos, n *int64) (done bool, err error) {
 	for *n > 0 {
-		sent, err := unix.Sendfile(to, from, pos, int(*n))
+		sent, err := unix.Sendfile(socketFD, fileFD, pos, int(*n))
 		*n -= int64(max(sent, 0))
 		switch {
 		case errors.Is(err, unix.EAGAIN):
@@ -72,16 +72,16 @@ func writeAll(tcp *net.TCPConn, sock syscall.RawConn, p []byte, more bool) error
 		_, err := tcp.Write(p)
 		return err
 	}
-	var failed error
-	err := sock.Write(func(to uintptr) (done bool) {
+	var sendErr error
+	err := sock.Write(func(socketFD uintptr) (done bool) {
 		for len(p) > 0 {
-			n, err := unix.SendmsgN(int(to), p, nil, nil, unix.MSG_MORE|unix.MSG_NOSIGNAL)
+			n, err := unix.SendmsgN(int(socketFD), p, nil, nil, unix.MSG_MORE|unix.MSG_NOSIGNAL)
 			switch {
 			case errors.Is(err, unix.EAGAIN):
 				return false
 			case errors.Is(err, unix.EINTR):
 			case err != nil:
-				failed = os.NewSyscallError("sendmsg", err)
+				sendErr = os.NewSyscallError("sendmsg", err)
 				return true
 			default:
 				p = p[n:]
@@ -89,5 +89,5 @@ func writeAll(tcp *net.TCPConn, sock syscall.RawConn, p []byte, more bool) error
 		}
 		return true
 	})
-	return errors.Join(err, failed)
+	return errors.Join(err, sendErr)
 }

@@ -32,27 +32,27 @@ var ErrClosed = errors.New("server closed")
 
 // Server manages the inbound connections of one node, and implements its Network.
 type Server struct {
-	cfg      Config
-	log      *slog.Logger
-	limited  limitedLog            // log with a rate limit, for warnings that clients can cause
-	start    time.Time             // the time of clock.Instant 0
-	post     func(...broker.Event) // passes events to the node's event loop
-	pool     framePool             // reusable request buffers
-	decoders chan struct{}         // one slot per processor; bounds decompression memory
-	closing  atomic.Bool           // client requests are no longer read
-	ended    atomic.Bool           // peer requests are no longer read
-	workers  sync.WaitGroup        // the readers and writers of all connections
+	cfg             Config
+	log             *slog.Logger
+	limitedLog      limitedLog            // log with a rate limit, for warnings that clients can cause
+	start           time.Time             // the time of clock.Instant 0
+	post            func(...broker.Event) // passes events to the node's event loop
+	pool            framePool             // reusable request buffers
+	decodeSlots     chan struct{}         // one slot per processor; bounds decompression memory
+	clientsStopping atomic.Bool           // client requests are no longer read
+	peersStopping   atomic.Bool           // peer requests are no longer read
+	workers         sync.WaitGroup        // the readers and writers of all connections
 
 	// mu guards this group of fields. It is never held during I/O, decoding or copying.
-	mu        sync.Mutex
-	state     *transport.Server // the state machine: admission control and response order
-	listeners map[*listener]struct{}
-	byAddress map[string]int   // number of open client connections by IP address
-	pacer     pacer            // limits the rate of new connections on all client listeners
-	conns     map[uint64]*conn // open connections
-	lastConn  uint64           // the latest connection id
-	audit     audit.Log        // builds the audit lines of failed logins
-	changed   sync.Cond        // a connection or listener was closed
+	mu         sync.Mutex
+	state      *transport.Server // the state machine: admission control and response order
+	listeners  map[*listener]struct{}
+	byAddress  map[string]int   // number of open client connections by IP address
+	acceptRate rateLimiter      // limits the rate of new connections on all client listeners
+	conns      map[uint64]*conn // open connections
+	lastConnID uint64           // the latest connection id
+	audit      audit.Log        // builds the audit lines of failed logins
+	closedCond sync.Cond        // a connection or listener was closed
 
 	// These fields belong to the event loop, and each Flush empties them.
 	released []wire.Caller // arguments of Release
@@ -62,9 +62,9 @@ type Server struct {
 
 func (s *Server) now() clock.Instant { return clock.Instant(time.Since(s.start)) }
 
-// unlock releases mu, after waking the readers that the state machine has resumed. It replaces mu.Unlock
+// wakeReadersAndUnlock releases mu, after waking the readers that the state machine has resumed. It replaces mu.Unlock
 // after any call that may have freed request memory or completed a request.
-func (s *Server) unlock() {
+func (s *Server) wakeReadersAndUnlock() {
 	for id, ok := s.state.Resumed(); ok; id, ok = s.state.Resumed() {
 		if c := s.conns[id]; c != nil {
 			c.resumed.Signal()
@@ -84,14 +84,14 @@ func New(cfg Config, log *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, log: log, limited: limitedLog{log: log}, start: time.Now(),
-		state:     transport.NewServer(transport.Config(cfg)),
-		decoders:  make(chan struct{}, runtime.GOMAXPROCS(0)),
-		listeners: map[*listener]struct{}{},
-		byAddress: map[string]int{},
-		conns:     map[uint64]*conn{},
+		cfg: cfg, log: log, limitedLog: limitedLog{log: log}, start: time.Now(),
+		state:       transport.NewServer(transport.Config(cfg)),
+		decodeSlots: make(chan struct{}, runtime.GOMAXPROCS(0)),
+		listeners:   map[*listener]struct{}{},
+		byAddress:   map[string]int{},
+		conns:       map[uint64]*conn{},
 	}
-	s.changed.L = &s.mu
+	s.closedCond.L = &s.mu
 	return s, nil
 }
 
@@ -134,7 +134,7 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 	defer l.Socket.Close()
 	s.setPost(post)
 	s.mu.Lock()
-	if l.end.Load() {
+	if l.stopping.Load() {
 		s.mu.Unlock()
 		return ErrClosed
 	}
@@ -144,12 +144,12 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 		s.mu.Lock()
 		delete(s.listeners, l)
 		s.mu.Unlock()
-		s.changed.Broadcast()
+		s.closedCond.Broadcast()
 	}()
 	for {
 		c, err := l.Socket.AcceptTCP()
 		switch {
-		case l.end.Load():
+		case l.stopping.Load():
 			if err == nil {
 				c.Close()
 			}
@@ -157,83 +157,89 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 		case errors.Is(err, net.ErrClosed):
 			return err
 		case err != nil: // too many open files, or the client has already disconnected
-			s.limited.warn("accept failed", slog.Any("err", err))
-			time.Sleep(acceptPause)
+			s.limitedLog.warn("accept failed", slog.Any("err", err))
+			time.Sleep(acceptRetryDelay)
 		default:
 			if err := s.accept(c, l); err != nil {
 				c.Close()
-				s.limited.warn("rejected connection", slog.Any("address", c.RemoteAddr()), slog.Any("err", err))
+				s.limitedLog.warn("rejected connection", slog.Any("address", c.RemoteAddr()), slog.Any("err", err))
 			}
 		}
 	}
 }
 
-// acceptPause is the delay before Accept is retried, so that descriptors can be freed.
-const acceptPause = 10 * time.Millisecond
+// acceptRetryDelay is the delay before Accept is retried, so that descriptors can be freed.
+const acceptRetryDelay = 10 * time.Millisecond
 
 // newConn returns a connection for socket, and the description of it that the state machine needs.
-func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, e transport.Endpoint, err error) {
+func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, endpoint transport.Endpoint, err error) {
 	c = &conn{
-		s: s, listener: l, socket: socket, stream: socket, end: l.end, isPeer: l.Self != nil,
-		in: bufio.NewReaderSize(socket, readBufferBytes), armed: clock.Never,
+		server: s, listener: l, socket: socket, stream: socket, stopping: l.stopping, isPeer: l.Self != nil,
+		in: bufio.NewReaderSize(socket, readBufferBytes), readDeadline: clock.Never,
 	}
 	c.writable.L, c.resumed.L = &s.mu, &s.mu
-	if c.tcp, _ = socket.(*net.TCPConn); c.tcp != nil {
-		c.raw, err = c.tcp.SyscallConn()
+	if tcp, ok := socket.(*net.TCPConn); ok {
+		c.tcp = tcp
+		c.raw, err = tcp.SyscallConn()
 	}
 	if addr, ok := socket.RemoteAddr().(*net.TCPAddr); ok {
 		c.address = addr.IP.String()
 	}
-	e = transport.Endpoint{Self: l.Self, Listener: l.Security.Name, Host: l.Host, Port: l.Port, RemoteHost: c.address, Alloc: s.pool.get, AdmitClient: c.admitClient}
+	endpoint = transport.Endpoint{Self: l.Self, Listener: l.Security.Name, Host: l.Host, Port: l.Port, RemoteHost: c.address, Alloc: s.pool.get, AdmitClient: c.admitClient}
 	// Without an advertised address, use the one that the client connected to.
 	if addr, ok := socket.LocalAddr().(*net.TCPAddr); ok && l.Port == 0 {
-		e.Host, e.Port = addr.IP.String(), int32(addr.Port)
+		endpoint.Host, endpoint.Port = addr.IP.String(), int32(addr.Port)
 	}
-	return c, e, err
+	return c, endpoint, err
 }
 
 // accept applies the limits to a new connection and starts its reader and writer. It may block for the rate
 // limits. A connection on the peer listener is exempt from the client limits until it turns out to be a
 // client's (admitClient).
 func (s *Server) accept(socket net.Conn, l *listener) error {
-	c, e, err := s.newConn(socket, l)
+	c, endpoint, err := s.newConn(socket, l)
 	if err != nil {
 		return err
 	}
 	var perSecond int
 	if !c.isPeer {
-		c.perAddress, perSecond = l.limitsOf(c.address)
+		c.addressLimit, perSecond = l.limitsOf(c.address)
 	}
-	s.awaitTurn(c, perSecond)
+	s.throttleAccept(c, perSecond)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.MaxConnections != nil {
 		s.state.SetMaxConnections(l.MaxConnections())
 	}
-	if l.end.Load() {
+	if l.stopping.Load() {
 		return ErrClosed
 	}
-	s.lastConn++
-	c.id, c.acceptedAt = s.lastConn, s.now()
+	s.lastConnID++
+	c.id = s.lastConnID
+	c.acceptedAt = s.now()
 	if !c.isPeer {
 		err = s.checkLimits(c)
 	}
 	if err == nil {
-		c.state, err = s.state.Accept(c.id, e)
+		c.state, err = s.state.Accept(c.id, endpoint)
 	}
 	if err != nil {
 		l.stats.Rejected++
 		return err
 	}
+
 	l.stats.Accepted++
-	if l.stats.Open++; !c.isPeer {
+	l.stats.Open++
+	if !c.isPeer {
 		s.countClient(c)
 	}
-	if s.conns[c.id] = c; l.Security.Protocol != security.Plaintext {
+	s.conns[c.id] = c
+	if l.Security.Protocol != security.Plaintext {
 		c.beginAuthentication()
 	}
 	s.workers.Add(2)
-	go c.read(e.Host)
+	go c.read(endpoint.Host)
 	go c.write()
 	return nil
 }
@@ -265,7 +271,7 @@ func (s *Server) Flush() {
 // connections that now have a response to send.
 func (s *Server) deliver() {
 	s.mu.Lock()
-	defer s.unlock()
+	defer s.wakeReadersAndUnlock()
 	for _, c := range s.released {
 		s.pool.put(s.state.Release(c))
 	}
@@ -274,7 +280,8 @@ func (s *Server) deliver() {
 		if r.resp.Mute > 0 { // a quota suspends the connection's further requests (KIP-219)
 			s.state.Mute(r.caller, r.resp.Mute, s.now())
 		}
-		if s.state.Reply(r.caller, r.resp) {
+		writable := s.state.Reply(r.caller, r.resp)
+		if writable {
 			s.writable = append(s.writable, s.conns[r.caller.Conn])
 		}
 	}
@@ -284,24 +291,24 @@ func (s *Server) deliver() {
 // requests already read, and closes the connections. If ctx ends first, it closes the
 // remaining ones and returns ctx's error. The node must keep handling requests meanwhile.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.stopReading(&s.closing)
+	s.stopReading(&s.clientsStopping)
 	stop := context.AfterFunc(ctx, func() {
 		s.mu.Lock() // so that the wait below cannot miss it
 		defer s.mu.Unlock()
-		s.changed.Broadcast()
+		s.closedCond.Broadcast()
 	})
 	defer stop()
 	s.mu.Lock()
 	for s.state.Usage().Clients > 0 && ctx.Err() == nil {
-		s.changed.Wait()
+		s.closedCond.Wait()
 	}
-	left := s.state.Usage().Clients
+	remaining := s.state.Usage().Clients
 	s.mu.Unlock()
 	// This second call only lists the client connections that are still open.
-	for _, c := range s.stopReading(&s.closing) {
+	for _, c := range s.stopReading(&s.clientsStopping) {
 		c.close()
 	}
-	if left > 0 {
+	if remaining > 0 {
 		return ctx.Err()
 	}
 	return nil
@@ -310,27 +317,27 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // Close stops listening, closes every connection at once and waits for their
 // goroutines.
 func (s *Server) Close() {
-	for _, end := range []*atomic.Bool{&s.closing, &s.ended} {
-		for _, c := range s.stopReading(end) {
+	for _, stopping := range []*atomic.Bool{&s.clientsStopping, &s.peersStopping} {
+		for _, c := range s.stopReading(stopping) {
 			c.close()
 		}
 	}
 	s.workers.Wait()
 }
 
-// stopReading sets end, which is s.closing for the client listeners or s.ended for the peer listener. It
-// closes those listeners, stops the readers of their connections, and returns the connections.
-func (s *Server) stopReading(end *atomic.Bool) []*conn {
+// stopReading sets stopping, which is s.clientsStopping or s.peersStopping. It closes the listeners of that
+// kind, stops the readers of their connections, and returns the connections.
+func (s *Server) stopReading(stopping *atomic.Bool) []*conn {
 	s.mu.Lock()
-	end.Store(true)
+	stopping.Store(true)
 	conns := make([]*conn, 0, len(s.conns))
 	for l := range s.listeners {
-		if l.end == end {
+		if l.stopping == stopping {
 			l.Socket.Close()
 		}
 	}
 	for _, c := range s.conns {
-		if c.end == end {
+		if c.stopping == stopping {
 			conns = append(conns, c)
 		}
 	}

@@ -380,7 +380,7 @@ func fetched(f vfs.File, pos int64, lengths ...int64) wire.Response {
 
 func TestRegionsOfOneFileReachManyConnections(t *testing.T) {
 	const conns, rounds = 8, 4
-	lengths := []int64{3 << 20, 100, 20 << 10, 0, sendfileFrom - 1, sendfileFrom, 5}
+	lengths := []int64{3 << 20, 100, 20 << 10, 0, minSendfileBytes - 1, minSendfileBytes, 5}
 	var all int64
 	for _, n := range lengths {
 		all += n

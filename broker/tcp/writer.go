@@ -20,50 +20,50 @@ import (
 // for a region of a log file (the records of a Fetch response), which is read only when it is sent.
 
 const (
-	// sendfileFrom is the region size from which sendfile is cheaper than a read and a copy.
-	sendfileFrom = 16 << 10 // bytes
-	// pieceBytes is the most that is written under one deadline.
-	pieceBytes = 1 << 20
+	// minSendfileBytes is the region size from which sendfile is cheaper than a read and a copy.
+	minSendfileBytes = 16 << 10 // bytes
+	// maxChunkBytes is the most that is written under one deadline.
+	maxChunkBytes = 1 << 20
 	// gatherBytes is the number of buffered bytes that triggers a write.
 	gatherBytes = 256 << 10
-	// keptBytes is the size of the largest buffer that is kept for the next responses.
-	keptBytes = 64 << 10
+	// maxRetainedBufferBytes is the size of the largest buffer that is kept for the next responses.
+	maxRetainedBufferBytes = 64 << 10
 )
 
 // gatherPool has the buffers in which responses are joined with the regions that are copied.
-var gatherPool = sync.Pool{New: func() any { return new([gatherBytes + keptBytes]byte) }}
+var gatherPool = sync.Pool{New: func() any { return new([gatherBytes + maxRetainedBufferBytes]byte) }}
 
 // write is the writer goroutine.
 func (c *conn) write() {
-	defer c.s.workers.Done()
+	defer c.server.workers.Done()
 	defer c.close()
-	w := writer{c: c}
-	for responses := c.take(nil); len(responses) > 0; responses = c.take(responses) {
+	w := writer{conn: c}
+	for responses := c.takeResponses(nil); len(responses) > 0; responses = c.takeResponses(responses) {
 		err := w.send(responses)
-		c.s.mu.Lock()
-		last := c.state.Sent(responses) // last means that a response asks to close the connection
-		c.s.unlock()
-		if c.end.Load() {
+		c.server.mu.Lock()
+		mustClose := c.state.Sent(responses) // a response may ask to close the connection
+		c.server.wakeReadersAndUnlock()
+		if c.stopping.Load() {
 			c.resumed.Signal() // during a shutdown, the reader waits in drain for the responses to be sent
 		}
 		if err != nil {
-			c.s.log.Debug("failed to send response", slog.String("address", c.socket.RemoteAddr().String()), slog.Any("err", err))
+			c.server.log.Debug("failed to send response", slog.String("address", c.socket.RemoteAddr().String()), slog.Any("err", err))
 			// The disk failed to read a region, which the node must learn.
-			if e := (*storage.RegionError)(nil); errors.As(err, &e) {
-				c.s.post(broker.ReadFailed{RegionError: e})
+			if e, ok := errors.AsType[*storage.RegionError](err); ok {
+				c.server.post(broker.ReadFailed{RegionError: e})
 			}
 		}
-		if err != nil || last {
+		if err != nil || mustClose {
 			return
 		}
 	}
 }
 
-// take waits for responses to send, and returns them in the memory of spare. It returns none once the
+// takeResponses waits for responses to send, and returns them in the memory of spare. It returns none once the
 // connection is closed.
-func (c *conn) take(spare []transport.Response) []transport.Response {
-	c.s.mu.Lock()
-	defer c.s.mu.Unlock()
+func (c *conn) takeResponses(spare []transport.Response) []transport.Response {
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
 	for !c.state.Writable() && !c.closed {
 		c.writable.Wait()
 	}
@@ -72,7 +72,7 @@ func (c *conn) take(spare []transport.Response) []transport.Response {
 
 // writer sends the responses of one connection.
 type writer struct {
-	c        *conn
+	conn     *conn
 	frame    wire.Frame // encoded responses that have not been sent
 	gathered []byte     // frame bytes joined with copied regions, to be written next; set only in flush
 	deadline time.Time  // the socket's write deadline
@@ -91,7 +91,7 @@ func (w *writer) send(responses []transport.Response) error {
 		}
 	}
 	for i := range responses {
-		w.c.s.pool.put(responses[i].Reusable())
+		w.conn.server.pool.put(responses[i].Reusable())
 	}
 	return nil
 }
@@ -99,13 +99,13 @@ func (w *writer) send(responses []transport.Response) error {
 // flush sends the frame and empties it.
 func (w *writer) flush() error {
 	if len(w.frame.Holes) > 0 {
-		buf := gatherPool.Get().(*[gatherBytes + keptBytes]byte)
+		buf := gatherPool.Get().(*[gatherBytes + maxRetainedBufferBytes]byte)
 		defer gatherPool.Put(buf)
 		w.gathered = buf[:0]
 	}
 	err := w.sendFrame()
 	w.frame.Reset()
-	if cap(w.frame.Bytes) > keptBytes {
+	if cap(w.frame.Bytes) > maxRetainedBufferBytes {
 		w.frame.Bytes = nil
 	}
 	w.gathered = nil
@@ -115,12 +115,13 @@ func (w *writer) flush() error {
 // sendFrame writes the frame's bytes with its holes filled. Large regions are sent with sendfile where
 // possible, and the others are copied into w.gathered.
 func (w *writer) sendFrame() error {
-	f, at := &w.frame, 0
+	f := &w.frame
+	pos := 0
 	for _, h := range f.Holes {
-		head := f.Bytes[at:h.At] // the bytes between the previous hole and this one
-		at = h.At
+		head := f.Bytes[pos:h.At] // the bytes between the previous hole and this one
+		pos = h.At
 		// sendfile needs a plain TCP socket, without TLS, and a file of the operating system.
-		if w.c.tcp == nil || h.Region.Len < sendfileFrom || !hasDescriptor(h.Region.File) {
+		if w.conn.tcp == nil || h.Region.Len < minSendfileBytes || !hasDescriptor(h.Region.File) {
 			w.gathered = append(w.gathered, head...)
 			if err := w.copyRegion(h.Region); err != nil {
 				return err
@@ -132,7 +133,7 @@ func (w *writer) sendFrame() error {
 			w.gathered = append(w.gathered, head...)
 			head = w.gathered
 		}
-		if err := w.writePieces(head, true); err != nil {
+		if err := w.writeChunks(head, true); err != nil {
 			return err
 		}
 		w.gathered = w.gathered[:0]
@@ -140,12 +141,12 @@ func (w *writer) sendFrame() error {
 			return err
 		}
 	}
-	tail := f.Bytes[at:]
+	tail := f.Bytes[pos:]
 	if len(w.gathered) > 0 {
 		tail = append(w.gathered, tail...)
 		w.gathered = tail
 	}
-	return w.writePieces(tail, false)
+	return w.writeChunks(tail, false)
 }
 
 // hasDescriptor reports whether sendFile can send f. If f cannot be opened,
@@ -158,16 +159,17 @@ func hasDescriptor(f vfs.File) bool {
 // full.
 func (w *writer) copyRegion(r storage.Region) error {
 	for r.Len > 0 {
-		piece := r
+		chunk := r
 		// Fill the buffer, but read at least one byte if the frame's own bytes have already filled it.
-		piece.Len = min(r.Len, int64(max(gatherBytes-len(w.gathered), 1)))
+		chunk.Len = min(r.Len, int64(max(gatherBytes-len(w.gathered), 1)))
 		var err error
-		if w.gathered, err = transport.AppendRegion(w.gathered, piece); err != nil {
+		if w.gathered, err = transport.AppendRegion(w.gathered, chunk); err != nil {
 			return err
 		}
-		r.Pos, r.Len = r.Pos+piece.Len, r.Len-piece.Len
+		r.Pos += chunk.Len
+		r.Len -= chunk.Len
 		if len(w.gathered) >= gatherBytes {
-			if err := w.writePieces(w.gathered, true); err != nil {
+			if err := w.writeChunks(w.gathered, true); err != nil {
 				return err
 			}
 			w.gathered = w.gathered[:0]
@@ -176,15 +178,15 @@ func (w *writer) copyRegion(r storage.Region) error {
 	return nil
 }
 
-// writePieces writes p. more tells the kernel that further data follows at once, so that
+// writeChunks writes p. more tells the kernel that further data follows at once, so that
 // it can delay a partial packet.
-func (w *writer) writePieces(p []byte, more bool) error {
+func (w *writer) writeChunks(p []byte, more bool) error {
 	for len(p) > 0 {
-		n := min(len(p), pieceBytes)
-		if err := w.extend(); err != nil {
+		n := min(len(p), maxChunkBytes)
+		if err := w.extendDeadline(); err != nil {
 			return err
 		}
-		if err := w.writePiece(p[:n], more || n < len(p)); err != nil {
+		if err := w.writeChunk(p[:n], more || n < len(p)); err != nil {
 			return err
 		}
 		p = p[n:]
@@ -192,40 +194,42 @@ func (w *writer) writePieces(p []byte, more bool) error {
 	return nil
 }
 
-func (w *writer) writePiece(p []byte, more bool) error {
-	if w.c.tcp != nil {
-		return writeAll(w.c.tcp, w.c.raw, p, more)
+func (w *writer) writeChunk(p []byte, more bool) error {
+	if w.conn.tcp != nil {
+		return writeAll(w.conn.tcp, w.conn.raw, p, more)
 	}
-	_, err := w.c.stream.Write(p)
+	_, err := w.conn.stream.Write(p)
 	return err
 }
 
 // sendRegion sends a region with sendfile.
 func (w *writer) sendRegion(r storage.Region) error {
 	for r.Len > 0 {
-		piece := min(r.Len, pieceBytes)
-		if err := w.extend(); err != nil {
+		chunkBytes := min(r.Len, maxChunkBytes)
+		if err := w.extendDeadline(); err != nil {
 			return err
 		}
-		switch err := sendFile(w.c.tcp, w.c.raw, r.File, r.Pos, piece); {
+		err := sendFile(w.conn.tcp, w.conn.raw, r.File, r.Pos, chunkBytes)
+		switch {
 		case errors.Is(err, syscall.EIO): // from the file; sockets return other errors
 			return &storage.RegionError{Region: r, Err: err}
 		case err != nil:
 			return fmt.Errorf("send %s at %d: %w", r.File.Name(), r.Pos, err)
 		}
-		r.Pos, r.Len = r.Pos+piece, r.Len-piece
+		r.Pos += chunkBytes
+		r.Len -= chunkBytes
 	}
 	return nil
 }
 
-// extend extends the write deadline for one more piece. Setting a deadline has a cost, so
+// extendDeadline extends the write deadline for one more chunk. Setting a deadline has a cost, so
 // it does so only after a quarter of the timeout has passed.
-func (w *writer) extend() error {
-	timeout := w.c.s.cfg.WriteTimeout
+func (w *writer) extendDeadline() error {
+	timeout := w.conn.server.cfg.WriteTimeout
 	now := time.Now()
 	if w.deadline.Sub(now) >= timeout-timeout/4 {
 		return nil
 	}
 	w.deadline = now.Add(timeout)
-	return w.c.socket.SetWriteDeadline(w.deadline)
+	return w.conn.socket.SetWriteDeadline(w.deadline)
 }

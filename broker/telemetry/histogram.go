@@ -29,7 +29,9 @@ func Bound(bucket int) time.Duration { return firstBound << bucket }
 func (h *Histogram) Observe(d time.Duration) {
 	// Bucket i ends at firstBound<<i, so the index is the bit length of d in units of firstBound. Subtracting
 	// 1 ns puts a duration that equals a bound into the bucket that it ends.
-	h.Counts[min(bits.Len64(uint64((max(d, 1)-1)/firstBound)), Buckets-1)]++
+	units := (max(d, 1) - 1) / firstBound
+	bucket := min(bits.Len64(uint64(units)), Buckets-1)
+	h.Counts[bucket]++
 	h.Count++
 	h.SumMicros += max(d, 0).Microseconds()
 }
@@ -65,12 +67,14 @@ func (h Histogram) Quantile(permille int) time.Duration {
 	}
 	// rank is the position of the wanted observation among those not yet passed, in thousandths of an
 	// observation. lower is the lower bound of the current bucket.
-	rank, lower := h.Count*int64(permille), time.Duration(0)
+	rank := h.Count * int64(permille)
+	lower := time.Duration(0)
 	for i, n := range h.Counts[:Buckets-1] {
 		if n > 0 && rank <= 1000*n {
 			return lower + (Bound(i)-lower)*time.Duration(rank/n)/1000
 		}
-		rank, lower = rank-1000*n, Bound(i)
+		rank -= 1000 * n
+		lower = Bound(i)
 	}
 	return lower // the last bucket has no upper bound to interpolate to
 }

@@ -51,7 +51,8 @@ func (r *reader) convertLineEndings(p []byte) (n int) {
 	}
 	for _, b := range p {
 		endsCRLF := r.afterCR && b == '\n'
-		if r.afterCR = b == '\r'; r.afterCR {
+		r.afterCR = b == '\r'
+		if r.afterCR {
 			b = '\n'
 		}
 		if !endsCRLF {
@@ -74,7 +75,8 @@ func decode(in *bufio.Reader) (io.Reader, error) {
 	if err != nil && (err != io.EOF || len(peeked) == 0) {
 		return nil, err
 	}
-	switch head := string(peeked); {
+	head := string(peeked)
+	switch {
 	case head == "\xff\xfe\x00\x00" || head == "\x00\x00\xfe\xff":
 		return nil, fmt.Errorf("%w: UTF-32; save the file as UTF-8", ErrEncoding)
 	case looksLikeUTF16(head):
@@ -93,8 +95,13 @@ func decode(in *bufio.Reader) (io.Reader, error) {
 
 // looksLikeUTF16 reports whether head is two printable ASCII characters in UTF-16.
 func looksLikeUTF16(head string) bool {
-	ascii := func(high, low int) bool { return head[high] == 0 && head[low] >= ' ' && head[low] <= '~' }
-	return len(head) == 4 && (ascii(0, 1) && ascii(2, 3) || ascii(1, 0) && ascii(3, 2))
+	if len(head) != 4 {
+		return false
+	}
+	isASCII := func(high, low int) bool { return head[high] == 0 && head[low] >= ' ' && head[low] <= '~' }
+	bigEndian := isASCII(0, 1) && isASCII(2, 3)
+	littleEndian := isASCII(1, 0) && isASCII(3, 2)
+	return bigEndian || littleEndian
 }
 
 // utf16Reader converts to UTF-8. Unlike golang.org/x/text, it rejects malformed input
@@ -144,6 +151,7 @@ func (u *utf16Reader) readUnit() (rune, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer u.in.Discard(2)
-	return rune(u.order.Uint16(unit)), nil
+	r := rune(u.order.Uint16(unit))
+	u.in.Discard(2)
+	return r, nil
 }

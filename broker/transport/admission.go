@@ -32,16 +32,16 @@ const (
 
 const maxSmallCost = 256 << 10 // bytes
 
-// charge is the bytes that a request holds in each pool.
-type charge [poolCount]int64
+// reservation is the bytes that a request holds in each pool.
+type reservation [poolCount]int64
 
 // pool grants memory first come, first served, so large requests do not starve.
 type pool struct {
 	size, used int64
-	waiting    []waiter
+	waiting    []memoryWaiter
 }
 
-type waiter struct {
+type memoryWaiter struct {
 	conn  *Conn
 	bytes int64
 }
@@ -78,14 +78,19 @@ func (a *admission) poolFor(cost int64, produce bool) poolID {
 // that. It reports whether c now holds the reservation. If not, c joins the pool's queue. A later release
 // grants the reservation and resumes c, and the caller then repeats the call, which returns true.
 func (a *admission) acquire(c *Conn, id poolID, bytes int64) bool {
-	if c.reserved[id] > 0 || c.queued { // a repeated call
-		return !c.queued
+	// In a repeated call, c is still queued or has been granted the reservation.
+	if c.waitsForMemory {
+		return false
+	}
+	if c.reserved[id] > 0 {
+		return true
 	}
 	p := &a.pools[id]
 	bytes = min(bytes, p.size)
 	if len(p.waiting) > 0 || bytes > p.size-p.used {
 		assert.Reached("transport: request waits for memory")
-		p.waiting, c.queued = append(p.waiting, waiter{c, bytes}), true
+		p.waiting = append(p.waiting, memoryWaiter{c, bytes})
+		c.waitsForMemory = true
 		return false
 	}
 	p.used += bytes
@@ -94,40 +99,45 @@ func (a *admission) acquire(c *Conn, id poolID, bytes int64) bool {
 }
 
 // release returns memory to the pools, and grants it to queued connections in order.
-func (a *admission) release(held charge) {
+func (a *admission) release(held reservation) {
 	for id := range a.pools {
 		p := &a.pools[id]
 		p.used -= held[id]
 		assert.That(p.used >= 0, "transport: request memory released twice")
 		for len(p.waiting) > 0 && p.waiting[0].bytes <= p.size-p.used {
 			w := p.waiting[0]
-			p.waiting[0], p.waiting = waiter{}, p.waiting[1:]
+			p.waiting[0] = memoryWaiter{}
+			p.waiting = p.waiting[1:]
 			p.used += w.bytes
-			w.conn.reserved[id], w.conn.queued = w.bytes, false
+			w.conn.reserved[id] = w.bytes
+			w.conn.waitsForMemory = false
 			a.resumed = append(a.resumed, w.conn)
 		}
 	}
 }
 
-// settle shrinks c's reservation to the cost and growth that the decoded request still needs, and releases
-// the rest. It returns what remains as the request's charge, which the caller must release later.
-func (a *admission) settle(c *Conn, cost, growth int64) charge {
+// shrinkReservation shrinks c's reservation to the cost and growth that the decoded request still needs, and releases
+// the rest. It returns what remains as the request's reservation, which the caller must release later.
+func (a *admission) shrinkReservation(c *Conn, cost, growth int64) reservation {
 	// cost is offered to all three pools. c has reserved from only one, so the minimum is zero in the others.
-	held, surplus := charge{smallPool: cost, smallProducePool: cost, framePool: cost, decodePool: growth}, c.reserved
+	held := reservation{smallPool: cost, smallProducePool: cost, framePool: cost, decodePool: growth}
+	surplus := c.reserved
 	for id := range held {
 		held[id] = min(held[id], surplus[id])
 		surplus[id] -= held[id]
 	}
-	c.reserved = charge{}
+	c.reserved = reservation{}
 	a.release(surplus)
 	return held
 }
 
 // cancel gives up the request that c is reading.
 func (a *admission) cancel(c *Conn) {
-	for id := 0; c.queued && id < len(a.pools); id++ {
-		p := &a.pools[id]
-		p.waiting = slices.DeleteFunc(p.waiting, func(w waiter) bool { return w.conn == c })
+	if c.waitsForMemory {
+		for id := range a.pools {
+			p := &a.pools[id]
+			p.waiting = slices.DeleteFunc(p.waiting, func(w memoryWaiter) bool { return w.conn == c })
+		}
 	}
-	a.settle(c, 0, 0)
+	a.shrinkReservation(c, 0, 0)
 }

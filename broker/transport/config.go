@@ -63,9 +63,9 @@ type LinkConfig struct {
 	MinBackoff, MaxBackoff time.Duration
 	// RefusedBackoff is the delay after a failed handshake.
 	RefusedBackoff time.Duration
-	// TwinBackoff is how long a host waits before it confirms a peer's report that another process uses this
-	// node's id. It exceeds the time for which a peer still takes a dead process for live, so that a node's
-	// own predecessor is not reported.
+	// TwinBackoff applies to duplicate node ids. It is how long a host waits before it confirms a peer's
+	// report that another process uses this node's id. It exceeds the time for which a peer still takes a
+	// dead process for live, so that a node's own predecessor is not reported.
 	TwinBackoff time.Duration
 	// MaxOpen is how many calls may await a response; more fail at once.
 	MaxOpen int

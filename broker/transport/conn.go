@@ -32,7 +32,7 @@ const (
 	phasePeer                // serves another node, without admission control
 )
 
-func (p phase) handshake() bool { return p < phaseClient }
+func (p phase) isHandshake() bool { return p < phaseClient }
 
 // Conn is one inbound connection. The host, which owns the socket, calls Close after any error.
 //
@@ -52,31 +52,31 @@ type Conn struct {
 	endpoint Endpoint
 
 	// These fields belong to the reader.
-	input     // the frame that is arriving: need, header, received, size and frame
-	phase     phase
-	peer      metadata.NodeID     // wire.NoPeer before phasePeer
-	context   wire.RequestContext // the listener, host and principal that each request carries
-	cost      int64               // bytes to reserve before the next step: reading the frame, or decoding it
-	decoded   bool                // the current frame is decoded into request or response
-	request   broker.Request
-	response  *wire.Response // set if decoding has produced the response, as for SASL or a rejection
-	deadline  clock.Instant  // zero until the reader waits
-	rejected  error          // why the connection closes once the current response is sent
-	sasl      saslSession
-	unmuteAt  clock.Instant                // mutedUntil while the reader waits for that time, and otherwise 0
-	checkPeer func(principal string) error // nil if any principal may be a peer
+	input        // the frame that is arriving: need, header, received, size and frame
+	phase        phase
+	peer         metadata.NodeID     // wire.NoPeer before phasePeer
+	context      wire.RequestContext // the listener, host and principal that each request carries
+	reserveBytes int64               // bytes to reserve before the next step: reading the frame, or decoding it
+	decoded      bool                // the current frame is decoded into request or response
+	request      broker.Request
+	response     *wire.Response // set if decoding has produced the response, as for SASL or a rejection
+	deadline     clock.Instant  // zero until the reader waits
+	closeErr     error          // why the connection closes once the current response is sent
+	sasl         saslSession
+	unmuteAt     clock.Instant                // mutedUntil while the reader waits for that time, and otherwise 0
+	checkPeer    func(principal string) error // nil if any principal may be a peer
 
 	// These fields are shared between goroutines, under the host's mutex.
-	controller controllerClient // state of a Kafka client on the peer listener
-	reserved   charge           // memory held by the request being read
-	queued     bool             // waiting in a pool's queue for memory
-	throttled  bool             // the reader has stopped at the in-flight limit
-	pending    pendingRequests  // requests whose responses have not been taken
-	sending    int              // responses between Take and Sent
-	finished   bool             // a response that closes the connection was taken
-	closed     bool
-	lastHeard  clock.Instant // when the last frame was handled
-	mutedUntil clock.Instant // when the connection's latest mute ends
+	controller         controllerClient // state of a Kafka client on the peer listener
+	reserved           reservation      // memory held by the request being read
+	waitsForMemory     bool             // waiting in a pool's queue for memory
+	atInFlightLimit    bool             // the reader has stopped at the in-flight limit
+	pending            pendingRequests  // requests whose responses have not been taken
+	sending            int              // responses between Take and Sent
+	finalResponseTaken bool             // a response that closes the connection was taken
+	closed             bool
+	lastFrameAt        clock.Instant // when the last frame was handled
+	mutedUntil         clock.Instant // when the connection's latest mute ends
 }
 
 // Peer returns the node at the other end, or wire.NoPeer.
@@ -84,9 +84,11 @@ func (c *Conn) Peer() metadata.NodeID { return c.peer }
 
 // IsProduce reports whether the frame to be decoded is a Produce request, which
 // may take Config.MaxDecompressed bytes to validate.
-func (c *Conn) IsProduce() bool { return c.key() == kmsg.Produce && !c.phase.handshake() }
+func (c *Conn) IsProduce() bool { return c.apiKey() == kmsg.Produce && !c.phase.isHandshake() }
 
-func (c *Conn) key() kmsg.Key { return kmsg.Key(binary.BigEndian.Uint16(c.header[wire.PrefixSize:])) }
+func (c *Conn) apiKey() kmsg.Key {
+	return kmsg.Key(binary.BigEndian.Uint16(c.header[wire.PrefixSize:]))
+}
 
 // Filled reports that n bytes were read into Buffer.
 func (c *Conn) Filled(n int) (err error) {
@@ -98,11 +100,12 @@ func (c *Conn) Filled(n int) (err error) {
 	case n == 0 || c.received < wire.PrefixSize: // the frame's length has not arrived
 	case c.received <= headerSize:
 		return c.checkHeader()
-	case c.complete():
+	case c.frameComplete():
 		c.need = NeedDecode
 		if c.phase == phaseClient {
 			// Growth is the memory that decoding may add. If there is any, Step must reserve it first.
-			if c.cost, err = wire.Growth(c.frame); c.cost > 0 {
+			c.reserveBytes, err = wire.Growth(c.frame)
+			if c.reserveBytes > 0 {
 				c.need = NeedStep
 			}
 		}
@@ -122,15 +125,16 @@ func (c *Conn) checkHeader() (err error) {
 	}
 	// Before the first request, recognize a client that speaks TLS or HTTP to this port.
 	if c.pending.total == 0 {
-		if err := wire.Hello(c.header[:]); err != nil {
+		if err := wire.CheckProtocol(c.header[:]); err != nil {
 			return err
 		}
 	}
-	sizeOf := wire.FrameSize
-	if c.sasl.raw { // after SaslHandshake version 0, tokens come without a Kafka header
-		sizeOf = rawTokenSize
+	decodeSize := wire.FrameSize
+	if c.sasl.rawTokens { // after SaslHandshake version 0, tokens come without a Kafka header
+		decodeSize = rawTokenSize
 	}
-	if c.size, err = sizeOf(c.header[:], limit); err != nil || c.received < headerSize {
+	c.size, err = decodeSize(c.header[:], limit)
+	if err != nil || c.received < headerSize {
 		return err
 	}
 	// On the peer listener, the API key tells a Kafka client from a node, and restricts the client's APIs.
@@ -142,10 +146,10 @@ func (c *Conn) checkHeader() (err error) {
 	c.restartTimer()
 	switch c.phase {
 	case phaseSASL:
-		err = c.sasl.admit(c.key()) // only the APIs of authentication are allowed
+		err = c.sasl.checkFrame(c.apiKey()) // only the APIs of authentication are allowed
 	case phaseClient:
 		c.need = NeedStep
-		c.cost, err = wire.CostWithin(c.header[wire.PrefixSize:], c.size, c.server.cfg.RequestMemory)
+		c.reserveBytes, err = wire.CostWithin(c.header[wire.PrefixSize:], c.size, c.server.cfg.RequestMemory)
 	}
 	return err
 }
@@ -162,7 +166,8 @@ func (c *Conn) Decode() (err error) {
 		*r, c.response, err = wire.DecodePeer(c.frame, c.peer, limit)
 	}
 	r.SetContext(c.context)
-	c.need, c.decoded = NeedStep, true
+	c.need = NeedStep
+	c.decoded = true
 	return err
 }
 
@@ -171,55 +176,62 @@ func (c *Conn) Decode() (err error) {
 func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error) {
 	switch {
 	case c.closed:
-		return false, cmp.Or(c.rejected, ErrClosed)
-	case c.rejected != nil && !c.decoded: // the rejection is being sent, and nothing more is read
+		return false, cmp.Or(c.closeErr, ErrClosed)
+	case c.closeErr != nil && !c.decoded: // the rejection is being sent, and nothing more is read
 		return false, nil
-	case c.awaitsClientLimits(): // a Kafka client on the peer listener has not been counted yet
+	case c.needsClientLimitCheck(): // a Kafka client on the peer listener has not been counted yet
 		return false, c.admitControllerClient()
 	case !c.decoded:
-		c.need = c.admit(now)
+		c.need = c.reserveMemory(now)
 		return false, nil
 	}
-	if err := c.checkExpiry(now); err != nil { // of the SASL session
+	if err := c.checkSessionExpiry(now); err != nil { // of the SASL session
 		return false, err
 	}
 	if c.phase == phaseHello {
 		c.acceptHello(now)
 	} else {
 		ok, err = c.dispatch(out)
-		// advanceSASL changes the phase if this frame has begun or completed an authentication. A Kafka
-		// client on the peer listener is counted against the connection limits as soon as it has
+		c.advanceSASL(now)
+		// A Kafka client on the peer listener is counted against the connection limits as soon as it has
 		// authenticated, because it could otherwise stay idle and never be counted.
-		if c.advanceSASL(now); err == nil && c.awaitsClientLimits() {
+		if err == nil && c.needsClientLimitCheck() {
 			err = c.admitControllerClient()
 		}
 	}
-	c.lastHeard, c.decoded, c.request, c.response = now, false, broker.Request{}, nil
+
+	// Prepare for the next frame.
+	c.lastFrameAt = now
+	c.decoded = false
+	c.request, c.response = broker.Request{}, nil
 	c.restartTimer()
-	if c.nextFrame(); c.rejected != nil {
+	c.nextFrame()
+	if c.closeErr != nil {
 		c.need = NeedResume // until the host has sent the reason and closed
 	}
 	return ok, err
 }
 
-// admit reserves the memory for the next step of the current frame. It returns NeedResume if the
+// reserveMemory reserves the memory for the next step of the current frame. It returns NeedResume if the
 // connection must wait: for memory, for a quota mute to end, or for in-flight requests to complete.
-func (c *Conn) admit(now clock.Instant) Need {
+func (c *Conn) reserveMemory(now clock.Instant) Need {
 	a := &c.server.admission
-	switch c.unmuteAt = 0; {
-	case c.complete(): // the body has arrived, and needs memory for decoding
-		if a.acquire(c, decodePool, c.cost) {
+	c.unmuteAt = 0
+	askedForMemory := c.waitsForMemory || c.reserved != reservation{}
+	switch {
+	case c.frameComplete(): // the body has arrived, and needs memory for decoding
+		if a.acquire(c, decodePool, c.reserveBytes) {
 			return NeedDecode
 		}
 	// In the remaining cases only the header has arrived. A mute and the in-flight limit hold back a request
 	// only before it asks for memory. Once it has queued for memory or been granted some, it goes ahead,
 	// because memory that it held unused would block other connections.
-	case now < c.mutedUntil && !c.queued && c.reserved == charge{}:
+	case !askedForMemory && now < c.mutedUntil:
 		c.unmuteAt = c.mutedUntil
-	case !c.queued && c.reserved == charge{} && c.pending.len() >= c.server.inFlightLimit():
+	case !askedForMemory && c.pending.len() >= c.server.inFlightLimit():
 		assert.Reached("transport: connection at its in-flight limit")
-		c.throttled = true
-	case a.acquire(c, a.poolFor(c.cost, c.IsProduce()), c.cost):
+		c.atInFlightLimit = true
+	case a.acquire(c, a.poolFor(c.reserveBytes, c.IsProduce()), c.reserveBytes):
 		return NeedInput
 	}
 	return NeedResume
@@ -229,18 +241,22 @@ func (c *Conn) admit(now clock.Instant) Need {
 // already produced the response.
 func (c *Conn) dispatch(out *broker.Request) (ok bool, err error) {
 	r := &c.request
-	r.Caller, r.Host, r.Port = wire.Caller{Conn: c.id, Seq: math.MaxUint64}, c.endpoint.Host, c.endpoint.Port
+	r.Caller = wire.Caller{Conn: c.id, Seq: math.MaxUint64}
+	r.Host, r.Port = c.endpoint.Host, c.endpoint.Port
 	// A one-way request gets no response, so it is not pending and keeps the placeholder Seq.
 	if c.response != nil || !wire.OneWay(r.Body) {
 		p := pendingRequest{correlation: r.Correlation, forwarded: r.Forwarded}
 		if c.phase == phaseClient {
 			// The reservation covered the worst case. Held returns what the decoded request really needs of
-			// each of the two steps, and settle releases the rest. The frame of a Produce may be freed while
+			// each of the two steps, and the rest is released. The frame of a Produce may be freed while
 			// the request waits for replication, so stateBytes is what it needs without the frame.
 			cost, growth := r.Held()
 			p.stateBytes = cost + growth
-			if p.held = c.server.admission.settle(c, cost, growth); c.IsProduce() {
-				p.isProduce, p.produce, p.stateBytes = true, c.frame, p.stateBytes-r.Size
+			p.reserved = c.server.admission.shrinkReservation(c, cost, growth)
+			if c.IsProduce() {
+				p.isProduce = true
+				p.produceFrame = c.frame
+				p.stateBytes -= r.Size
 			}
 		} else if c.pending.len() >= maxPeerInFlight {
 			// Waiting could deadlock: pending requests may depend on later ones.
@@ -269,7 +285,8 @@ func (c *Conn) Next(now clock.Instant, out *broker.Request) (ok bool, err error)
 		case NeedDecode:
 			err = c.Decode()
 		default:
-			if ok, err = c.Step(now, out); c.need == NeedResume {
+			ok, err = c.Step(now, out)
+			if c.need == NeedResume {
 				return false, err
 			}
 		}
@@ -279,7 +296,7 @@ func (c *Conn) Next(now clock.Instant, out *broker.Request) (ok bool, err error)
 
 // restartTimer lets the next call of Deadline start a new timeout. A handshake keeps its one deadline.
 func (c *Conn) restartTimer() {
-	if !c.phase.handshake() {
+	if !c.phase.isHandshake() {
 		c.deadline = 0
 	}
 }
@@ -287,7 +304,8 @@ func (c *Conn) restartTimer() {
 // Deadline returns when to call Expire, or clock.Never. The host calls it
 // whenever it starts to wait; a timeout runs from the first such call.
 func (c *Conn) Deadline(now clock.Instant) clock.Instant {
-	switch cfg := &c.server.cfg; {
+	cfg := &c.server.cfg
+	switch {
 	case c.unmuteAt != 0:
 		return c.unmuteAt
 	// No timeout runs while the connection waits for this node, or between the requests of a peer.
@@ -295,15 +313,16 @@ func (c *Conn) Deadline(now clock.Instant) clock.Instant {
 		return clock.Never
 	case c.deadline != 0: // a timeout is already running
 	case c.phase == phaseClient && c.received == 0:
-		c.deadline = after(now, cfg.IdleTimeout)
+		c.deadline = addSaturating(now, cfg.IdleTimeout)
 	default:
-		c.deadline = after(after(now, cfg.FrameTimeout), time.Duration(int64(c.size)/cfg.MinBytesPerSecond)*time.Second)
+		transferTime := time.Duration(int64(c.size)/cfg.MinBytesPerSecond) * time.Second
+		c.deadline = addSaturating(addSaturating(now, cfg.FrameTimeout), transferTime)
 	}
 	return c.deadline
 }
 
-// after is now plus d, or clock.Never if that overflows.
-func after(now clock.Instant, d time.Duration) clock.Instant {
+// addSaturating is now plus d, or clock.Never if that overflows.
+func addSaturating(now clock.Instant, d time.Duration) clock.Instant {
 	return now.Add(min(d, clock.Never.Sub(now)))
 }
 
@@ -315,10 +334,11 @@ func (c *Conn) Expire(now clock.Instant) error {
 		return nil
 	case c.unmuteAt != 0:
 		a := &c.server.admission
-		c.unmuteAt, a.resumed = 0, append(a.resumed, c)
-	case c.phase == phaseSASL && c.sasl.expires != 0 && c.InFlight() > 0:
+		c.unmuteAt = 0
+		a.resumed = append(a.resumed, c)
+	case c.phase == phaseSASL && c.sasl.expiresAt != 0 && c.InFlight() > 0:
 		c.deadline = 0 // a re-authentication waits behind an earlier request
-	case c.received > 0 || c.phase.handshake():
+	case c.received > 0 || c.phase.isHandshake():
 		return fmt.Errorf("%w after %d bytes of a request", ErrTimeout, c.received)
 	case c.Idle():
 		return ErrIdle
@@ -335,15 +355,16 @@ func (c *Conn) Close() bool {
 		return false
 	}
 	s := c.server
-	if c.closed = true; c.endpoint.Self == nil { // Self is set only on the peer listener
-		s.clients--
+	c.closed = true
+	if c.endpoint.Self == nil { // Self is set only on the peer listener
+		s.clientCount--
 	} else {
-		s.peers--
-		s.known.remove(c)
+		s.peerCount--
+		s.knownPeers.remove(c)
 		s.controllerClients.remove(c.controller)
 	}
 	s.admission.cancel(c)
-	s.admission.release(c.pending.abandon())
-	s.forgetIfDrained(c) // the server keeps c while a Produce is pending
+	s.admission.release(c.pending.dropAll())
+	s.removeIfDrained(c) // the server keeps c while a Produce is pending
 	return true
 }

@@ -37,30 +37,31 @@ type controllerClients struct {
 }
 
 // add counts a client, or returns ErrLimit if that would exceed a limit.
-func (n *controllerClients) add(c controllerClient) error {
+func (cc *controllerClients) add(client controllerClient) error {
 	switch {
-	case c.privileged && n.privileged < maxControllerClients:
-		n.privileged++
-	case c.privileged || n.others == maxControllerClients:
+	case client.privileged && cc.privileged < maxControllerClients:
+		cc.privileged++
+	case client.privileged || cc.others == maxControllerClients:
 		return fmt.Errorf("%w: %d clients on the controller listener", ErrLimit, maxControllerClients)
-	case c.principal != wire.Anonymous && n.byUser[c.principal] == maxControllerClientsPerUser:
-		return fmt.Errorf("%w: %s has %d connections to the controller listener", ErrLimit, c.principal, maxControllerClientsPerUser)
+	case client.principal != wire.Anonymous && cc.byUser[client.principal] == maxControllerClientsPerUser:
+		return fmt.Errorf("%w: %s has %d connections to the controller listener", ErrLimit, client.principal, maxControllerClientsPerUser)
 	default:
-		n.others++
-		n.byUser[c.principal]++
+		cc.others++
+		cc.byUser[client.principal]++
 	}
 	return nil
 }
 
-func (n *controllerClients) remove(c controllerClient) {
+func (cc *controllerClients) remove(client controllerClient) {
 	switch {
-	case !c.counted:
-	case c.privileged:
-		n.privileged--
+	case !client.counted:
+	case client.privileged:
+		cc.privileged--
 	default:
-		n.others--
-		if n.byUser[c.principal]--; n.byUser[c.principal] == 0 {
-			delete(n.byUser, c.principal)
+		cc.others--
+		cc.byUser[client.principal]--
+		if cc.byUser[client.principal] == 0 {
+			delete(cc.byUser, client.principal)
 		}
 	}
 }
@@ -69,14 +70,17 @@ func (n *controllerClients) remove(c controllerClient) {
 // not completed a peer handshake. ApiVersions marks the connection as a Kafka client's, which is then
 // limited to the controller's APIs.
 func (c *Conn) checkPeerListenerKey() error {
-	switch key := c.key(); {
-	case c.sasl.raw: // a SASL token without a Kafka header has no API key
+	key := c.apiKey()
+	switch {
+	case c.sasl.rawTokens: // a SASL token without a Kafka header has no API key
 	case c.controller.detected && !api.OnControllerListener(key):
 		return fmt.Errorf("%w: %s (key %d) is not served on the controller listener; use a client listener", wire.ErrUnsupportedVersion, key.Name(), key)
-	case key == kmsg.ApiVersions && c.phase.handshake():
-		c.controller.detected, c.sasl.client, c.context.Listener = true, true, wire.ControllerListener
+	case key == kmsg.ApiVersions && c.phase.isHandshake():
+		c.controller.detected = true
+		c.sasl.isClient = true
+		c.context.Listener = wire.ControllerListener
 		// The connection may already have logged in with a credential that is valid only for nodes.
-		if err := c.sasl.granted.NotClient; err != nil {
+		if err := c.sasl.granted.ClientErr; err != nil {
 			return fmt.Errorf("%w: %w", ErrAuthentication, err)
 		}
 		if c.phase == phaseHello { // a client sends no hello
@@ -86,9 +90,9 @@ func (c *Conn) checkPeerListenerKey() error {
 	return nil
 }
 
-// awaitsClientLimits reports whether the connection is an authenticated client of the peer listener to
+// needsClientLimitCheck reports whether the connection is an authenticated client of the peer listener to
 // which the connection limits have not been applied yet.
-func (c *Conn) awaitsClientLimits() bool {
+func (c *Conn) needsClientLimitCheck() bool {
 	return c.controller.detected && !c.controller.counted && c.phase == phaseClient
 }
 
@@ -120,7 +124,7 @@ func (c *Conn) rejectNonPeer() bool {
 	if err == nil {
 		return false
 	}
-	c.rejected = fmt.Errorf("%w: %w", ErrAuthentication, err)
+	c.closeErr = fmt.Errorf("%w: %w", ErrAuthentication, err)
 	c.respondToHello(wire.PeerHello{Node: wire.NoPeer, Refused: err.Error()})
 	return true
 }

@@ -23,7 +23,7 @@ const livePeerWindow = 3 * time.Second
 const InternalClient metadata.NodeID = -2
 
 // acceptHello responds to a hello with this node's own. The connection then becomes a peer's or, for
-// InternalClient, a client's. If the hello is rejected, c.rejected is set and the connection closes after
+// InternalClient, a client's. If the hello is rejected, c.closeErr is set and the connection closes after
 // the response.
 func (c *Conn) acceptHello(now clock.Instant) {
 	// rejectNonPeer sends the rejection itself if the authenticated principal is not a node's.
@@ -31,19 +31,22 @@ func (c *Conn) acceptHello(now clock.Instant) {
 		return
 	}
 	hello, reply := c.request.Body.(*wire.PeerHello), *c.endpoint.Self
-	if reply.Refused = checkHello(c.endpoint.Self, hello); reply.Refused != "" {
-		c.rejected = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
+	reply.Refused = checkHello(c.endpoint.Self, hello)
+	if reply.Refused != "" {
+		c.closeErr = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
 		// A joining node sends a hello without an identity to learn this node's from the response. That is a
 		// normal close, not a failed handshake.
 		if hello.ClusterID == "" && hello.Node == wire.NoPeer {
-			c.rejected = ErrClosed
+			c.closeErr = ErrClosed
 		}
 	} else if hello.Node == InternalClient {
-		c.phase, c.context.Listener, c.context.Principal = phaseClient, wire.InternalListener, wire.NodePrincipal
+		c.phase = phaseClient
+		c.context.Listener, c.context.Principal = wire.InternalListener, wire.NodePrincipal
 	} else {
 		// Twin tells the peer the address of another process that uses its node id.
-		reply.Twin = c.server.known.add(c, hello, now)
-		c.phase, c.peer = phasePeer, hello.Node
+		reply.Twin = c.server.knownPeers.add(c, hello, now)
+		c.phase = phasePeer
+		c.peer = hello.Node
 	}
 	c.respondToHello(reply)
 }
@@ -51,7 +54,7 @@ func (c *Conn) acceptHello(now clock.Instant) {
 // respondToHello queues the response to a hello, as a request that completes without reaching the node.
 func (c *Conn) respondToHello(reply wire.PeerHello) {
 	seq := c.pending.add(pendingRequest{correlation: c.request.Correlation}, false)
-	c.pending.complete(seq, wire.Response{Body: &wire.PeerHelloResponse{PeerHello: reply}, Close: c.rejected != nil})
+	c.pending.complete(seq, wire.Response{Body: &wire.PeerHelloResponse{PeerHello: reply}, Close: c.closeErr != nil})
 }
 
 // checkHello returns the reason to reject a peer, if there is one.
@@ -97,7 +100,8 @@ type knownPeer struct {
 func (k *knownPeers) add(c *Conn, hello *wire.PeerHello, now clock.Instant) (duplicate string) {
 	*k = append(*k, knownPeer{c, hello})
 	for _, p := range *k {
-		if p.hello.Node == hello.Node && p.hello.Incarnation != hello.Incarnation && now.Sub(p.conn.lastHeard) < livePeerWindow {
+		isDuplicate := p.hello.Node == hello.Node && p.hello.Incarnation != hello.Incarnation
+		if isDuplicate && now.Sub(p.conn.lastFrameAt) < livePeerWindow {
 			return cmp.Or(p.hello.Address, p.conn.endpoint.RemoteHost)
 		}
 	}

@@ -24,9 +24,9 @@ const (
 	// headerSize covers the length and the first four bytes of a frame: the API
 	// key and version of a request, or the correlation id of a response.
 	headerSize = wire.PrefixSize + 4
-	// eagerBytes is the most that is allocated for a frame before it arrives,
+	// maxPreallocBytes is the most that is allocated for a frame before it arrives,
 	// unless admission control has accounted for it.
-	eagerBytes = 16 << 20
+	maxPreallocBytes = 16 << 20
 )
 
 // input assembles one frame at a time. It belongs to the reader. The first headerSize bytes are read into
@@ -64,31 +64,36 @@ func (in *input) Buffer() []byte {
 		if in.alloc != nil {
 			in.frame = in.alloc(in.size)
 		} else {
-			in.frame = make([]byte, min(in.size, eagerBytes))
+			in.frame = make([]byte, min(in.size, maxPreallocBytes))
 		}
 		copy(in.frame, in.header[wire.PrefixSize:])
 	}
-	have := in.received - wire.PrefixSize
+	filled := in.received - wire.PrefixSize
 	// The buffer is full. Double it, up to the frame's size, so that a false length cannot force an
 	// allocation far beyond the bytes that were sent.
-	if have == len(in.frame) {
-		in.frame = append(in.frame, make([]byte, min(in.size-have, have))...)
+	if filled == len(in.frame) {
+		in.frame = append(in.frame, make([]byte, min(in.size-filled, filled))...)
 	}
-	return in.frame[have:]
+	return in.frame[filled:]
 }
 
-// complete reports whether the whole frame has arrived.
-func (in *input) complete() bool {
+// frameComplete reports whether the whole frame has arrived.
+func (in *input) frameComplete() bool {
 	return in.received >= headerSize && in.received == wire.PrefixSize+in.size
 }
 
 // consume moves bytes from the backlog to Buffer, and returns their number for Filled.
 func (in *input) consume() int {
 	n := copy(in.Buffer(), in.backlog)
-	if in.backlog = in.backlog[n:]; len(in.backlog) == 0 {
+	in.backlog = in.backlog[n:]
+	if len(in.backlog) == 0 {
 		in.backlog = nil
 	}
 	return n
 }
 
-func (in *input) nextFrame() { in.need, in.received, in.size, in.frame = NeedInput, 0, 0, nil }
+func (in *input) nextFrame() {
+	in.need = NeedInput
+	in.received, in.size = 0, 0
+	in.frame = nil
+}

@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// stableAfter is how long a connection must last to reset the backoff.
-const stableAfter = time.Second
+// minStableUptime is how long a connection must last to reset the backoff.
+const minStableUptime = time.Second
 
 type linkState uint8
 
@@ -43,37 +43,38 @@ type Link struct {
 
 	// These fields belong to the reader.
 	input
-	current  call // whose response is being read
-	response any  // once decoded
+	current  pendingCall // whose response is being read
+	response any         // once decoded
 
 	// These fields are shared between goroutines, under the host's mutex. Only the reader changes state.
-	state       linkState
-	deadline    clock.Instant // when the backoff ends (linkDown) or the dial times out (linkDialing)
-	upSince     clock.Instant
-	backoff     time.Duration // delay after the next failed dial
-	flapBackoff time.Duration // delay if the next connection fails within stableAfter
-	helloDue    bool          // the handshake request has yet to be written
-	onDemand    bool          // dial on the first Call and queue calls meanwhile; cleared by Disconnect
-	queue       sendQueue
-	calls       []call // awaiting a response, oldest first
-	correlation int32  // the last correlation id that was assigned
-	duplicate   string // see Duplicate
+	state            linkState
+	deadline         clock.Instant // when the backoff ends (linkDown) or the dial times out (linkDialing)
+	upSince          clock.Instant
+	backoff          time.Duration // delay after the next failed dial
+	flapBackoff      time.Duration // delay if the next connection fails within minStableUptime
+	helloDue         bool          // the handshake request has yet to be written
+	onDemand         bool          // dial on the first Call and queue calls meanwhile; cleared by Disconnect
+	queue            sendQueue
+	calls            []pendingCall // awaiting a response, oldest first
+	lastCorrelation  int32         // the last correlation id that was assigned
+	duplicateAddress string        // see Duplicate
 }
 
-// call is a request that awaits its response.
-type call struct {
+// pendingCall is a request that awaits its response.
+type pendingCall struct {
 	Request
 	id       broker.CallID
 	deadline clock.Instant
 }
 
 // NewLink returns a link that is not connected yet. A node has one link to each peer for each kind of
-// traffic. The kinds that every cluster uses, which are numbered below wire.Links, dial at once. The others
+// traffic. The kinds that every cluster uses, which are numbered below wire.EagerLinkCount, dial at once. The others
 // dial on the first Call. rng supplies the jitter of the backoff.
 func NewLink(cfg LinkConfig, self wire.PeerHello, to wire.Peer, kind wire.Link, rng *rand.Rand) *Link {
 	l := &Link{cfg: cfg, self: self, to: to, kind: kind, rand: rng}
-	if kind >= wire.Links {
-		l.onDemand, l.deadline = true, clock.Never
+	if kind >= wire.EagerLinkCount {
+		l.onDemand = true
+		l.deadline = clock.Never
 	}
 	return l
 }
@@ -86,30 +87,31 @@ func (l *Link) InFlight() int { return len(l.calls) }
 
 // Duplicate returns the address of another process with this node's id, if the
 // peer reported one in the last handshake.
-func (l *Link) Duplicate() string { return l.duplicate }
+func (l *Link) Duplicate() string { return l.duplicateAddress }
 
 // Call queues a request and returns nil. If the link is down or full, it instead returns the failed
 // broker.PeerReply, which the host passes to the node. One-way requests never fail: they wait for a
 // connection and may be lost.
 func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (failed broker.Event) {
-	r := Request{Body: body, correlation: l.correlation + 1, size: estimateSize(body)}
+	r := Request{Body: body, correlation: l.lastCorrelation + 1, size: estimateSize(body)}
 	if l.onDemand && l.state == linkDown {
 		l.deadline = now // the next Expire dials
 	}
 	usable := l.Up() || l.onDemand
 	if !wire.OneWay(body) {
-		// The link is full if too many calls await a response, or if the request would overfill the send
-		// queue. An empty queue takes a request of any size.
-		if !usable || len(l.calls) >= l.cfg.MaxOpen || l.queue.bytes > 0 && l.queue.bytes+r.size > l.cfg.MaxQueued {
+		tooManyCalls := len(l.calls) >= l.cfg.MaxOpen
+		// An empty queue takes a request of any size.
+		queueFull := l.queue.bytes > 0 && l.queue.bytes+r.size > l.cfg.MaxQueued
+		if !usable || tooManyCalls || queueFull {
 			return broker.PeerReply{From: l.to.ID, Call: id, Err: wire.ErrNotSent}
 		}
 		// The peer may hold a Fetch for MaxWaitMillis, so its timeout starts after that.
 		if f, ok := body.(*kmsg.FetchRequest); ok {
 			now = now.Add(time.Duration(max(f.MaxWaitMillis, 0)) * time.Millisecond)
 		}
-		l.calls = append(l.calls, call{r, id, after(now, l.cfg.CallTimeout)})
+		l.calls = append(l.calls, pendingCall{r, id, addSaturating(now, l.cfg.CallTimeout)})
 	}
-	l.correlation++
+	l.lastCorrelation++
 	l.queue.push(r, l.cfg.MaxQueued)
 	if !usable {
 		l.queue.keepForReconnect() // bounds the one-way requests that wait while the link is down
@@ -124,8 +126,10 @@ func (l *Link) Take(spare []Request) []Request {
 	taken := spare[:0]
 	switch {
 	case l.helloDue:
-		l.helloDue, taken = false, append(taken, l.calls[0].Request)
+		l.helloDue = false
+		taken = append(taken, l.calls[0].Request)
 	case l.Up():
+		// Swap the queue's slice with the empty spare one.
 		taken, l.queue = l.queue.requests, sendQueue{requests: taken}
 	}
 	return taken
@@ -149,7 +153,8 @@ func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
 	case now < l.Deadline():
 		return false, nil
 	case l.state == linkDown:
-		l.state, l.deadline = linkDialing, after(now, l.cfg.DialTimeout)
+		l.state = linkDialing
+		l.deadline = addSaturating(now, l.cfg.DialTimeout)
 		return true, nil
 	case l.Up():
 		return false, fmt.Errorf("%s request %w", kmsg.NameForKey(l.calls[0].Body.Key()), ErrTimeout)
@@ -160,8 +165,9 @@ func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
 // Connected starts the handshake after a successful dial. The hello becomes the first call, with correlation
 // id 0, ahead of any that were queued on demand.
 func (l *Link) Connected(now clock.Instant) {
-	l.state, l.helloDue = linkHandshake, true
-	l.calls = slices.Insert(l.calls, 0, call{Request: Request{Body: &l.self}, deadline: after(now, l.cfg.DialTimeout)})
+	l.state = linkHandshake
+	l.helloDue = true
+	l.calls = slices.Insert(l.calls, 0, pendingCall{Request: Request{Body: &l.self}, deadline: addSaturating(now, l.cfg.DialTimeout)})
 }
 
 // Disconnect fails the outstanding calls, schedules the next dial and returns
@@ -174,13 +180,15 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 	case linkHandshake:
 		l.calls = l.calls[1:] // the hello is not one of the node's calls
 	case linkUp:
-		if err = wire.ErrPeerGone; now.Sub(l.upSince) >= stableAfter {
+		err = wire.ErrPeerGone
+		if now.Sub(l.upSince) >= minStableUptime {
 			l.flapBackoff = 0
 		}
 		// flapBackoff is zero after a stable connection, so the link redials at once. It doubles while
 		// connections keep failing early. It replaces the backoff of the dials that failed before this
 		// connection, because the controller fences a broker that is slow to reconnect.
-		l.backoff, l.flapBackoff = l.flapBackoff, l.doubled(l.flapBackoff)
+		l.backoff = l.flapBackoff
+		l.flapBackoff = l.nextBackoff(l.flapBackoff)
 	}
 	for _, c := range l.calls {
 		events = append(events, broker.PeerReply{From: l.to.ID, Call: c.id, Err: err})
@@ -190,18 +198,26 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 	if reset && (l.Up() || l.kind == wire.LinkControl) {
 		events = append(events, broker.PeerDown{Peer: l.to.ID})
 	}
+
+	// Schedule the next dial.
 	delay := l.backoff
-	l.backoff = l.doubled(l.backoff)
+	l.backoff = l.nextBackoff(l.backoff)
 	if errors.Is(cause, ErrHandshake) {
 		delay = l.cfg.RefusedBackoff
 	}
 	// The jitter picks a time between half of the delay and all of it.
-	l.state, l.deadline = linkDown, after(now, delay/2+time.Duration(l.rand.Int64N(int64(delay/2)+1)))
-	l.input, l.current, l.response, l.calls, l.helloDue, l.onDemand = input{}, call{}, nil, nil, false, false
+	jitter := time.Duration(l.rand.Int64N(int64(delay/2) + 1))
+	l.state = linkDown
+	l.deadline = addSaturating(now, delay/2+jitter)
+
+	l.input = input{}
+	l.current, l.response = pendingCall{}, nil
+	l.calls = nil
+	l.helloDue, l.onDemand = false, false
 	l.queue.keepForReconnect()
 	return events
 }
 
-func (l *Link) doubled(backoff time.Duration) time.Duration {
+func (l *Link) nextBackoff(backoff time.Duration) time.Duration {
 	return min(max(2*backoff, l.cfg.MinBackoff), l.cfg.MaxBackoff)
 }

@@ -50,7 +50,9 @@ func (q *sendQueue) push(r Request, maxBytes int) {
 // has already failed the requests that expect a response.
 func (q *sendQueue) keepForReconnect() {
 	q.requests = slices.DeleteFunc(q.requests, func(r Request) bool { return !r.oneWay() })
-	q.requests, q.bytes = slices.Delete(q.requests, 0, max(len(q.requests)-maxQueuedWhileDown, 0)), 0
+	excess := max(len(q.requests)-maxQueuedWhileDown, 0)
+	q.requests = slices.Delete(q.requests, 0, excess)
+	q.bytes = 0
 	for _, r := range q.requests {
 		q.bytes += r.size
 	}
@@ -59,28 +61,33 @@ func (q *sendQueue) keepForReconnect() {
 // estimateSize approximates the encoded size of a request in bytes, without encoding it: a fixed amount,
 // plus the payload or a rough size for each topic and partition.
 func estimateSize(req kmsg.Request) int {
-	const plain = 256
+	const (
+		baseBytes              = 256
+		progressPartitionBytes = 32
+		fetchTopicBytes        = 32
+		fetchPartitionBytes    = 48
+	)
 	switch r := req.(type) {
 	case *kmsg.EnvelopeRequest:
-		return plain + len(r.RequestData)
+		return baseBytes + len(r.RequestData)
 	case *wire.QuorumMessages:
-		n := plain
+		n := baseBytes
 		for _, m := range r.Messages {
 			n += len(m)
 		}
 		return n
 	case *wire.HealthReport:
-		return plain + len(r.Payload)
+		return baseBytes + len(r.Payload)
 	case *wire.Repair:
-		return plain + len(r.Copy.Batches)
+		return baseBytes + len(r.Copy.Batches)
 	case *wire.Progress:
-		return plain + 32*len(r.Partitions)
+		return baseBytes + progressPartitionBytes*len(r.Partitions)
 	case *kmsg.FetchRequest:
-		n := plain
+		n := baseBytes
 		for i := range r.Topics {
-			n += 32 + 48*len(r.Topics[i].Partitions)
+			n += fetchTopicBytes + fetchPartitionBytes*len(r.Topics[i].Partitions)
 		}
 		return n
 	}
-	return plain
+	return baseBytes
 }

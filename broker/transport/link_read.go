@@ -26,27 +26,28 @@ func (l *Link) Filled(n int) (err error) {
 		if !l.Up() {
 			limit = wire.MaxHelloFrame
 		}
-		if l.size, err = wire.ResponseSize(l.header[:], limit); l.received == headerSize {
+		l.size, err = wire.ResponseSize(l.header[:], limit)
+		if l.received == headerSize {
 			l.need = NeedStep
 		}
-	case l.complete():
+	case l.frameComplete():
 		l.need = NeedDecode
 	case l.received/progressBytes > before/progressBytes: // Step extends the call's deadline
 		l.need = NeedStep
 	}
-	return l.invalid(err)
+	return l.wrapHandshakeError(err)
 }
 
 // Decode decodes and validates the frame.
 func (l *Link) Decode() (err error) {
 	l.response, err = wire.DecodeResponse(l.current.Body, l.frame)
 	l.need = NeedStep
-	return l.invalid(err)
+	return l.wrapHandshakeError(err)
 }
 
-// invalid turns a decoding error during the handshake into ErrHandshake. It returns any other err, including
+// wrapHandshakeError turns a decoding error during the handshake into ErrHandshake. It returns any other err, including
 // nil, unchanged.
-func (l *Link) invalid(err error) error {
+func (l *Link) wrapHandshakeError(err error) error {
 	if err != nil && !l.Up() {
 		return fmt.Errorf("%w: %s is not a pawl peer listener: %w", ErrHandshake, l.to, err)
 	}
@@ -58,7 +59,7 @@ func (l *Link) invalid(err error) error {
 // return the requests that were queued meanwhile.
 func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 	if l.response == nil {
-		return nil, l.invalid(l.match(now))
+		return nil, l.wrapHandshakeError(l.matchCall(now))
 	}
 	if l.Up() {
 		reply = broker.PeerReply{From: l.to.ID, Call: l.current.id, Response: l.response}
@@ -67,26 +68,32 @@ func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 		if err := checkHelloResponse(&l.self, l.to, hello); err != nil {
 			return nil, err
 		}
-		l.state, l.upSince, l.duplicate, l.helloDue = linkUp, now, hello.Twin, false
+		l.state, l.upSince = linkUp, now
+		l.duplicateAddress = hello.Twin
+		l.helloDue = false
 	}
-	l.calls[0], l.calls = call{}, l.calls[1:]
-	l.current.Body, l.response = nil, nil
+	l.calls[0] = pendingCall{}
+	l.calls = l.calls[1:]
+	l.current.Body = nil
+	l.response = nil
 	l.nextFrame()
 	return reply, nil
 }
 
-// match checks that the arriving frame responds to the oldest call, and extends that call's deadline. It
+// matchCall checks that the arriving frame responds to the oldest call, and extends that call's deadline. It
 // runs after the header, and again after every progressBytes of a large response.
-func (l *Link) match(now clock.Instant) error {
-	switch id := wire.Correlation(l.header[wire.PrefixSize:]); {
+func (l *Link) matchCall(now clock.Instant) error {
+	id := wire.Correlation(l.header[wire.PrefixSize:])
+	switch {
 	case len(l.calls) == 0 || l.calls[0].correlation != id:
 		return fmt.Errorf("%w: response with unexpected correlation id %d", wire.ErrMalformed, id)
-	case l.complete(): // the frame ends with its correlation id
+	case l.frameComplete(): // the frame ends with its correlation id
 		return fmt.Errorf("%w: empty response", wire.ErrMalformed)
 	case l.Up(): // the handshake keeps its original deadline
-		l.calls[0].deadline = after(now, l.cfg.CallTimeout)
+		l.calls[0].deadline = addSaturating(now, l.cfg.CallTimeout)
 	}
-	l.current, l.need = l.calls[0], NeedInput
+	l.current = l.calls[0]
+	l.need = NeedInput
 	return nil
 }
 

@@ -39,7 +39,7 @@ func connect(t *testing.T, l *Link) *Link {
 
 func TestLinkOnDemand(t *testing.T) {
 	for _, reachable := range []bool{true, false} {
-		l := newLink(wire.Links)
+		l := newLink(wire.EagerLinkCount)
 		if l.Deadline() != clock.Never || l.Call(7, heartbeat(), 0) != nil {
 			t.Fatal("an unused link dials, or rejects its first call")
 		}

@@ -4,20 +4,20 @@ import "github.com/pawlbroker/pawl/broker/wire"
 
 // pendingRequest is what is kept of a request until its response is sent.
 type pendingRequest struct {
-	held        charge // bytes reserved in each of admission control's pools
-	produce     []byte // the frame of a Produce; nil once it was freed early (release.go)
-	stateBytes  int64  // the memory that the request needs once its frame is freed
-	isProduce   bool   // stays set after produce is cleared
-	correlation int32
-	complete    bool // the response is ready
-	forwarded   bool // it came in an Envelope (KIP-590), so its response needs one too
+	reserved     reservation // bytes reserved in each of admission control's pools
+	produceFrame []byte      // the frame of a Produce; nil once it was freed early (release.go)
+	stateBytes   int64       // the memory that the request needs once its frame is freed
+	isProduce    bool        // stays set after produceFrame is cleared
+	correlation  int32
+	complete     bool // the response is ready
+	forwarded    bool // it came in an Envelope (KIP-590), so its response needs one too
 }
 
 // pendingRequests tracks the requests of a connection until the host takes their responses to send them. A
 // request is complete once the node has responded to it.
 //
 // Every response leaves through ordered, a FIFO queue that stores the pendingRequest as the tag of each
-// entry. Expect adds an entry and returns its sequence number, and Answer stores its response. The queue
+// entry. Expect adds an entry and returns its sequence number, and Complete stores its response. The queue
 // serves two kinds of connection:
 //   - On an ordered connection, as Kafka requires, a request joins the queue on arrival.
 //   - On an unordered connection (Endpoint.Unordered), a request waits in the map unordered and joins the
@@ -28,7 +28,7 @@ type pendingRequests struct {
 	// firstIncomplete is the sequence in ordered below which all requests are complete.
 	firstIncomplete uint64
 	// unordered has the incomplete requests of an unordered connection, by sequence number. Once a connection
-	// of either kind is closed, it has the incomplete produces instead; see abandon.
+	// of either kind is closed, it has the incomplete produces instead; see dropAll.
 	unordered map[uint64]pendingRequest
 }
 
@@ -40,18 +40,18 @@ func (p *pendingRequests) add(r pendingRequest, unordered bool) (seq uint64) {
 	if !unordered {
 		return p.ordered.Expect(r.correlation, r)
 	}
-	p.put(p.total, r)
+	p.putUnordered(p.total, r)
 	return p.total
 }
 
-func (p *pendingRequests) put(seq uint64, r pendingRequest) {
+func (p *pendingRequests) putUnordered(seq uint64, r pendingRequest) {
 	if p.unordered == nil {
 		p.unordered = map[uint64]pendingRequest{}
 	}
 	p.unordered[seq] = r
 }
 
-func (p *pendingRequests) remove(seq uint64) pendingRequest {
+func (p *pendingRequests) removeUnordered(seq uint64) pendingRequest {
 	r := p.unordered[seq]
 	delete(p.unordered, seq)
 	return r
@@ -61,10 +61,10 @@ func (p *pendingRequests) remove(seq uint64) pendingRequest {
 // connection moves to the end of ordered, where it gets a new sequence number.
 func (p *pendingRequests) complete(seq uint64, resp wire.Response) {
 	if _, ok := p.unordered[seq]; ok {
-		r := p.remove(seq)
+		r := p.removeUnordered(seq)
 		seq = p.ordered.Expect(r.correlation, r)
 	}
-	p.ordered.Answer(seq, resp)
+	p.ordered.Complete(seq, resp)
 	p.ordered.Tag(seq).complete = true
 	for r := p.ordered.Tag(p.firstIncomplete); r != nil && r.complete; r = p.ordered.Tag(p.firstIncomplete) {
 		p.firstIncomplete++
@@ -82,29 +82,29 @@ func (p *pendingRequests) update(seq uint64, change func(*pendingRequest)) {
 	}
 }
 
-// blocked reports whether a complete request of an ordered connection waits behind an
+// isBlocked reports whether a complete request of an ordered connection waits behind an
 // incomplete one.
-func (p *pendingRequests) blocked(seq uint64) bool { return seq >= p.firstIncomplete }
+func (p *pendingRequests) isBlocked(seq uint64) bool { return seq >= p.firstIncomplete }
 
-// abandon is called when the connection closes. It drops the pending requests and returns their memory.
+// dropAll is called when the connection closes. It drops the pending requests and returns their memory.
 // Incomplete produces are kept in unordered, because the node may still be writing their batches;
 // Server.Reply releases them.
-func (p *pendingRequests) abandon() (freed charge) {
+func (p *pendingRequests) dropAll() (freed reservation) {
 	free := func(r pendingRequest) {
-		for id, bytes := range r.held {
+		for id, bytes := range r.reserved {
 			freed[id] += bytes
 		}
 	}
 	for seq, r := range p.unordered { //pawl:unordered only sums
 		if !r.isProduce {
-			free(p.remove(seq))
+			free(p.removeUnordered(seq))
 		}
 	}
 	p.ordered.All(func(seq uint64, r pendingRequest, completed bool) {
 		if completed || !r.isProduce {
 			free(r)
 		} else {
-			p.put(seq, r)
+			p.putUnordered(seq, r)
 		}
 	})
 	p.ordered = wire.Order[pendingRequest]{}

@@ -7,11 +7,10 @@ import (
 
 // This file keeps slow followers from using up the memory for reading new requests. A Produce that waits for
 // replication no longer needs its frame once its batches are written, and neither does a request whose
-// response is queued behind it. Such a request is parked: it returns its reservations to the pools of
+// response is queued behind it. Such a request returns its reservations to the pools of
 // admission control (admission.go), and the little memory that it still needs (stateBytes) is charged to
 // waitPool.
-//
-// Parking never waits, so waitPool may be overdrawn. inFlightLimit bounds the excess.
+// That never waits for memory, so waitPool may be overdrawn. inFlightLimit bounds the excess.
 
 // maxOverdraftBytes is the most that one request may add to a full waitPool. It suffices
 // for a produce to about 300 partitions.
@@ -19,38 +18,42 @@ const maxOverdraftBytes = 64 << 10
 
 // Release takes the node's notice that a pending Produce no longer needs its frame (see
 // broker.Releaser). It returns the frame, if any, which the host may overwrite.
-func (s *Server) Release(of wire.Caller) (frame []byte) {
-	if c := s.conns[of.Conn]; c != nil {
-		c.pending.update(of.Seq, func(r *pendingRequest) {
-			frame = r.produce
-			s.admission.park(r)
+func (s *Server) Release(caller wire.Caller) (frame []byte) {
+	if c := s.conns[caller.Conn]; c != nil {
+		c.pending.update(caller.Seq, func(r *pendingRequest) {
+			frame = r.produceFrame
+			s.admission.releaseFrame(r)
 		})
 	}
 	return frame
 }
 
-// park frees a request's frame and moves the rest of its memory to waitPool. If that does not fit, it stays
+// releaseFrame frees a request's frame and moves the rest of its memory to waitPool. If that does not fit, it stays
 // charged to the pools that it came from.
-func (a *admission) park(r *pendingRequest) {
+func (a *admission) releaseFrame(r *pendingRequest) {
 	// Nothing is to be done for a request that holds no memory, such as a peer's, or that is already in
 	// waitPool.
-	if r.held == (charge{}) || r.held[waitPool] > 0 {
+	if r.reserved == (reservation{}) || r.reserved[waitPool] > 0 {
 		return
 	}
 	assert.Reached("transport: waiting request gives up its frame")
-	freed, kept := r.held, charge{}
+	freed, kept := r.reserved, reservation{}
 	// A request fits if waitPool has room for it, or if it is small enough to overdraw the pool.
-	if wait := &a.pools[waitPool]; r.stateBytes <= max(wait.size-wait.used, maxOverdraftBytes) {
+	wait := &a.pools[waitPool]
+	if r.stateBytes <= max(wait.size-wait.used, maxOverdraftBytes) {
 		kept[waitPool] = r.stateBytes
 		wait.used += r.stateBytes
 	} else {
 		// Keep stateBytes of the present reservations, taking from each pool in turn, and free the rest.
-		for id, rest := 0, r.stateBytes; id < len(kept); id++ {
+		rest := r.stateBytes
+		for id := range kept {
 			kept[id] = min(freed[id], rest)
-			freed[id], rest = freed[id]-kept[id], rest-kept[id]
+			freed[id] -= kept[id]
+			rest -= kept[id]
 		}
 	}
-	r.held, r.produce = kept, nil
+	r.reserved = kept
+	r.produceFrame = nil
 	a.release(freed)
 }
 

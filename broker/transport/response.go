@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// maxTake bounds the responses that one Take returns.
-const maxTake = 64
+// maxResponsesPerTake bounds the responses that one Take returns.
+const maxResponsesPerTake = 64
 
 // Response is a response that is due to be sent.
 type Response struct {
@@ -23,7 +23,8 @@ type Response struct {
 
 // AppendTo encodes the response. It adds nothing for a request that gets none.
 func (r *Response) AppendTo(f *wire.Frame) error {
-	switch token, raw := r.response.Body.(rawToken); {
+	token, raw := r.response.Body.(rawToken)
+	switch {
 	case raw: // a SASL challenge after SaslHandshake version 0: a length, but no Kafka header
 		f.Bytes = append(binary.BigEndian.AppendUint32(f.Bytes, uint32(len(token))), token...)
 	case r.request.forwarded: // wrapped in an Envelope response (KIP-590)
@@ -40,7 +41,7 @@ func (r *Response) Reusable() []byte {
 	if r.response.InUse {
 		return nil
 	}
-	return r.request.produce
+	return r.request.produceFrame
 }
 
 // InFlight returns the number of requests whose responses were not yet sent.
@@ -50,15 +51,16 @@ func (c *Conn) InFlight() int { return c.pending.len() + c.sending }
 func (c *Conn) Idle() bool { return c.received == 0 && c.InFlight() == 0 }
 
 // Writable reports whether Take would return a response.
-func (c *Conn) Writable() bool { return !c.finished && c.pending.ordered.Ready() }
+func (c *Conn) Writable() bool { return !c.finalResponseTaken && c.pending.ordered.Ready() }
 
 // Take returns responses to send, reusing spare. The host passes them to Sent. A response that closes the
 // connection is the last that Take ever returns.
 func (c *Conn) Take(spare []Response) []Response {
 	taken := spare[:0]
-	for c.Writable() && len(taken) < maxTake {
+	for c.Writable() && len(taken) < maxResponsesPerTake {
 		r, _ := c.pending.ordered.Pop()
-		taken, c.finished = append(taken, Response{r.Tag, r.Response}), r.Response.Close
+		taken = append(taken, Response{request: r.Tag, response: r.Response})
+		c.finalResponseTaken = r.Response.Close
 	}
 	c.sending += len(taken)
 	return taken
@@ -69,15 +71,16 @@ func (c *Conn) Take(spare []Response) []Response {
 func (c *Conn) Sent(responses []Response) (last bool) {
 	a := &c.server.admission
 	for i := range responses {
-		a.release(responses[i].request.held)
+		a.release(responses[i].request.reserved)
 	}
 	c.sending -= len(responses)
 	clear(responses)
 	// The reader stopped at the in-flight limit. Let it check the limit again.
-	if c.throttled {
-		c.throttled, a.resumed = false, append(a.resumed, c)
+	if c.atInFlightLimit {
+		c.atInFlightLimit = false
+		a.resumed = append(a.resumed, c)
 	}
-	return c.finished && c.sending == 0
+	return c.finalResponseTaken && c.sending == 0
 }
 
 // AppendRegion appends the bytes of a region to p. The error is a
@@ -105,12 +108,14 @@ func Flatten(f *wire.Frame) (p []byte, err error) {
 		return f.Bytes, nil
 	}
 	p = make([]byte, 0, f.Size())
-	at := 0
-	for _, h := range f.Holes {
-		if p, err = AppendRegion(append(p, f.Bytes[at:h.At]...), h.Region); err != nil {
+	copied := 0
+	for _, hole := range f.Holes {
+		p = append(p, f.Bytes[copied:hole.At]...)
+		p, err = AppendRegion(p, hole.Region)
+		if err != nil {
 			return nil, err
 		}
-		at = h.At
+		copied = hole.At
 	}
-	return append(p, f.Bytes[at:]...), nil
+	return append(p, f.Bytes[copied:]...), nil
 }

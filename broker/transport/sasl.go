@@ -52,9 +52,9 @@ type SASLStep struct {
 	Principal wire.Principal
 	// Lifetime is the time within which the client must re-authenticate, or zero for no limit.
 	Lifetime time.Duration
-	// NotClient is nil if a client may use the credential. Otherwise only a node may, and a client's
+	// ClientErr is nil if a client may use the credential. Otherwise only a node may, and a client's
 	// connection is rejected with this error.
-	NotClient error
+	ClientErr error
 	// Provisional closes a node's connection after Lifetime, because its credential may be out of date.
 	// Without it, a node's connection stays open past Lifetime.
 	Provisional bool
@@ -67,11 +67,11 @@ type saslSession struct {
 	cfg       *SASL // nil if the listener has no SASL
 	mechanism string
 	exchange  SASLExchange  // nil unless one is in progress
-	raw       bool          // messages have no Kafka header, as after SaslHandshake version 0
+	rawTokens bool          // messages have no Kafka header, as after SaslHandshake version 0
 	frames    int           // received since the last successful exchange; see maxSASLFrames
-	client    bool          // the connection is known not to be a node's
+	isClient  bool          // the connection is known not to be a node's
 	granted   SASLStep      // of the last successful exchange
-	expires   clock.Instant // zero if the session does not expire
+	expiresAt clock.Instant // zero if the session does not expire
 }
 
 // rawToken is a challenge without a Kafka header.
@@ -90,32 +90,32 @@ func rawTokenSize(prefix []byte, limit int) (int, error) {
 	return wire.FrameSize(prefix, limit)
 }
 
-// admit counts a frame that arrives during authentication, and checks that its API is allowed at this point.
+// checkFrame counts a frame that arrives during authentication, and checks that its API is allowed at this point.
 // A raw message has no API key, so key is ignored for it.
-func (s *saslSession) admit(key kmsg.Key) error {
-	switch s.frames++; {
+func (s *saslSession) checkFrame(key kmsg.Key) error {
+	s.frames++
+	switch {
 	case s.frames > maxSASLFrames:
 		return fmt.Errorf("%w: more than %d requests", ErrAuthentication, maxSASLFrames)
-	case s.raw, key == kmsg.SASLHandshake:
-	case key == kmsg.SASLAuthenticate && s.exchange != nil:
-	case key == kmsg.ApiVersions && s.exchange == nil:
-	default:
-		return fmt.Errorf("%w: %s request (key %d) before SASL authentication", ErrAuthentication, key.Name(), key)
+	case s.rawTokens,
+		key == kmsg.SASLHandshake,
+		key == kmsg.SASLAuthenticate && s.exchange != nil,
+		key == kmsg.ApiVersions && s.exchange == nil:
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w: %s request (key %d) before SASL authentication", ErrAuthentication, key.Name(), key)
 }
 
 // handshake selects the mechanism. An error closes the connection after the response.
 func (s *saslSession) handshake(req *kmsg.SASLHandshakeRequest) (wire.Body, error) {
 	resp := &kmsg.SASLHandshakeResponse{Version: req.Version, ErrorCode: kerr.IllegalSaslState.Code}
-	again := s.granted.Principal != wire.Anonymous // this is a re-authentication
+	isReauthentication := s.granted.Principal != wire.Anonymous
+	mayReauthenticate := s.expiresAt != 0 && req.Version != 0 && s.isClient
 	switch {
 	case s.exchange != nil:
 		return resp, fmt.Errorf("%w: repeated SaslHandshake", ErrAuthentication)
-	// Respond with ILLEGAL_SASL_STATE if the listener has no SASL, or if re-authentication is not
-	// possible: it needs an expiring session, SaslHandshake version 1 and a client's connection.
-	case s.cfg == nil, again && (s.expires == 0 || req.Version == 0 || !s.client):
-		return resp, nil
+	case s.cfg == nil, isReauthentication && !mayReauthenticate:
+		return resp, nil // with ILLEGAL_SASL_STATE
 	}
 	resp.SupportedMechanisms = s.cfg.Mechanisms
 	switch {
@@ -124,14 +124,16 @@ func (s *saslSession) handshake(req *kmsg.SASLHandshakeRequest) (wire.Body, erro
 		return resp, fmt.Errorf("%w: mechanism %.32q is not enabled", ErrAuthentication, req.Mechanism)
 	// A re-authentication cannot change the mechanism. The handshake succeeds, and the SaslAuthenticate that
 	// follows fails.
-	case again && req.Mechanism != s.mechanism:
+	case isReauthentication && req.Mechanism != s.mechanism:
 		s.exchange = func([]byte) (SASLStep, error) {
 			return SASLStep{}, fmt.Errorf("cannot re-authenticate with %s", req.Mechanism)
 		}
 	default:
-		s.mechanism, s.exchange = req.Mechanism, s.cfg.Begin(req.Mechanism, s.granted.Principal)
+		s.mechanism = req.Mechanism
+		s.exchange = s.cfg.Begin(req.Mechanism, s.granted.Principal)
 	}
-	resp.ErrorCode, s.raw = 0, req.Version == 0
+	resp.ErrorCode = 0
+	s.rawTokens = req.Version == 0
 	return resp, nil
 }
 
@@ -155,14 +157,17 @@ func (s *saslSession) authenticate(req *kmsg.SASLAuthenticateRequest) (wire.Body
 // result becomes s.granted; Conn.advanceSASL then applies it to the connection.
 func (s *saslSession) step(message []byte) (SASLStep, error) {
 	step, err := s.exchange(message)
-	if err == nil && s.client {
-		err = step.NotClient // nil unless the credential is for nodes only
+	if err == nil && s.isClient {
+		err = step.ClientErr // nil unless the credential is for nodes only
 	}
 	if err != nil {
 		return SASLStep{}, fmt.Errorf("%w: %s: %w", ErrAuthentication, s.mechanism, err)
 	}
 	if step.Principal != wire.Anonymous {
-		s.granted, s.exchange, s.raw, s.frames = step, nil, false, 0
+		s.granted = step
+		s.exchange = nil
+		s.rawTokens = false
+		s.frames = 0
 	}
 	return step, nil
 }
@@ -171,10 +176,13 @@ func (s *saslSession) step(message []byte) (SASLStep, error) {
 // authentication, if any, that must follow. The reader calls it before any input.
 // host replaces Endpoint.Host.
 func (c *Conn) Secure(principal wire.Principal, host string, sasl *SASL) {
-	c.context.Principal, c.endpoint.Host = principal, host
+	c.context.Principal = principal
+	c.endpoint.Host = host
 	if sasl != nil {
+		c.sasl.cfg = sasl
 		// Self is nil on a client listener, where every connection is a client's.
-		c.sasl.cfg, c.sasl.client, c.phase = sasl, c.endpoint.Self == nil, phaseSASL
+		c.sasl.isClient = c.endpoint.Self == nil
+		c.phase = phaseSASL
 	}
 }
 
@@ -182,13 +190,13 @@ func (c *Conn) Secure(principal wire.Principal, host string, sasl *SASL) {
 func (c *Conn) Client() wire.RequestContext { return c.context }
 
 // Established reports whether no handshake is in progress. Only the reader may call it.
-func (c *Conn) Established() bool { return !c.phase.handshake() }
+func (c *Conn) Established() bool { return !c.phase.isHandshake() }
 
 // decodeClient decodes a client's frame, and answers a SASL request by setting c.response. An error that it
-// returns closes the connection without a response. One that it stores in c.rejected closes the connection
+// returns closes the connection without a response. One that it stores in c.closeErr closes the connection
 // after the response.
 func (c *Conn) decodeClient() (err error) {
-	if c.sasl.raw {
+	if c.sasl.rawTokens {
 		step, err := c.sasl.step(c.frame)
 		c.response = &wire.Response{Body: rawToken(step.Challenge)}
 		return err
@@ -197,32 +205,34 @@ func (c *Conn) decodeClient() (err error) {
 	var body wire.Body
 	switch req := c.request.Body.(type) {
 	case *kmsg.SASLHandshakeRequest:
-		body, c.rejected = c.sasl.handshake(req)
+		body, c.closeErr = c.sasl.handshake(req)
 	case *kmsg.SASLAuthenticateRequest:
-		if body, c.rejected = c.sasl.authenticate(req); errors.Is(c.rejected, gate.ErrUnavailable) {
-			return c.rejected
+		body, c.closeErr = c.sasl.authenticate(req)
+		if errors.Is(c.closeErr, gate.ErrUnavailable) {
+			return c.closeErr
 		}
 	default:
 		return err
 	}
-	c.response = &wire.Response{Body: body, Close: c.rejected != nil}
+	c.response = &wire.Response{Body: body, Close: c.closeErr != nil}
 	return nil
 }
 
-// checkExpiry returns an error once the session has ended without a re-authentication.
+// checkSessionExpiry returns an error once the session has ended without a re-authentication.
 //
 // A node's connection outlives its session. Closing it would lose requests, and an outage of the
 // token provider would partition the cluster. It would protect little, since a peer has full access.
-func (c *Conn) checkExpiry(now clock.Instant) error {
-	switch s := &c.sasl; {
+func (c *Conn) checkSessionExpiry(now clock.Instant) error {
+	s := &c.sasl
+	switch {
 	// The session never expires, has not expired yet, or is being renewed.
-	case s.expires == 0 || now <= s.expires || s.exchange != nil || c.phase == phaseSASL:
+	case s.expiresAt == 0 || now <= s.expiresAt || s.exchange != nil || c.phase == phaseSASL:
 		return nil
 	case c.phase == phasePeer && !s.granted.Provisional:
 		return nil
 	// The connection may be a node's, but its session is provisional or it has not completed the peer
 	// handshake. Closing it does not count as a failed authentication.
-	case !s.client:
+	case !s.isClient:
 		return fmt.Errorf("%w: the node's SASL session has expired", ErrClosed)
 	}
 	assert.Reached("transport: SASL session expired")
@@ -231,18 +241,22 @@ func (c *Conn) checkExpiry(now clock.Instant) error {
 
 // advanceSASL enters or leaves phaseSASL after a frame.
 func (c *Conn) advanceSASL(now clock.Instant) {
-	switch s := &c.sasl; {
+	s := &c.sasl
+	switch {
 	// A re-authentication has begun. Clearing the deadline gives it a timeout of its own.
 	case c.phase == phaseClient && s.exchange != nil:
-		c.phase, c.deadline = phaseSASL, 0
+		c.phase = phaseSASL
+		c.deadline = 0
 	// The exchange has succeeded. A connection that may be a node's continues with the peer handshake.
 	case c.phase == phaseSASL && s.exchange == nil && s.granted.Principal != wire.Anonymous:
-		c.phase, c.context.Principal, s.expires = phaseClient, s.granted.Principal, 0
-		if !s.client {
+		c.context.Principal = s.granted.Principal
+		s.expiresAt = 0
+		c.phase = phaseClient
+		if !s.isClient {
 			c.phase = phaseHello
 		}
 		if s.granted.Lifetime > 0 {
-			s.expires = after(now, s.granted.Lifetime)
+			s.expiresAt = addSaturating(now, s.granted.Lifetime)
 		}
 	}
 }

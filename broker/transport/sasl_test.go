@@ -20,7 +20,7 @@ import (
 var testSASL = &SASL{Mechanisms: []string{"A", "B"}, MaxFrameBytes: 256, Begin: func(string, wire.Principal) SASLExchange {
 	return func(message []byte) (SASLStep, error) {
 		if string(message) == "stale" {
-			return SASLStep{Principal: "User:a", Lifetime: time.Minute, NotClient: errors.New("starting"), Provisional: true}, nil
+			return SASLStep{Principal: "User:a", Lifetime: time.Minute, ClientErr: errors.New("starting"), Provisional: true}, nil
 		}
 		if string(message) != "secret" {
 			return SASLStep{}, errors.New("wrong")

@@ -43,10 +43,10 @@ type Server struct {
 	cfg       Config
 	admission admission
 	// conns has the open connections, and closed ones with pending produces.
-	conns             map[uint64]*Conn
-	clients, peers    int               // open connections
-	controllerClients controllerClients // Kafka clients on the peer listener; included in peers
-	known             knownPeers        // detects duplicate node ids
+	conns                  map[uint64]*Conn
+	clientCount, peerCount int               // open connections
+	controllerClients      controllerClients // Kafka clients on the peer listener; included in peers
+	knownPeers             knownPeers        // detects duplicate node ids
 }
 
 // NewServer returns a server without connections.
@@ -66,17 +66,18 @@ func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
 	assert.That(s.conns[id] == nil, "transport: connection id reused")
 	c := &Conn{server: s, id: id, endpoint: e, peer: wire.NoPeer}
 	if e.Self == nil {
-		if s.clients >= s.cfg.MaxConnections {
+		if s.clientCount >= s.cfg.MaxConnections {
 			return nil, fmt.Errorf("%w: max.connections is %d", ErrLimit, s.cfg.MaxConnections)
 		}
-		s.clients++
-		c.phase, c.alloc = phaseClient, e.Alloc
+		s.clientCount++
+		c.phase = phaseClient
+		c.alloc = e.Alloc
 		c.context = wire.RequestContext{Listener: cmp.Or(e.Listener, "PLAINTEXT"), ClientHost: e.RemoteHost, Principal: e.Principal}
 	} else {
-		if s.peers >= maxPeerConns {
+		if s.peerCount >= maxPeerConns {
 			return nil, fmt.Errorf("%w: %d peer connections", ErrLimit, maxPeerConns)
 		}
-		s.peers++
+		s.peerCount++
 		c.phase = phaseHello
 		c.context = wire.RequestContext{Listener: "CONTROLLER", ClientHost: e.RemoteHost}
 	}
@@ -86,29 +87,29 @@ func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
 
 // Reply takes the node's response to a request, even if its connection is
 // closed. It reports whether the connection has thereby become Writable.
-func (s *Server) Reply(to wire.Caller, resp wire.Response) bool {
-	c := s.conns[to.Conn]
+func (s *Server) Reply(caller wire.Caller, resp wire.Response) bool {
+	c := s.conns[caller.Conn]
 	switch {
 	case c == nil:
 		return false
 	// The response is dropped. If the request is a Produce, it has held its memory until now.
 	case c.closed:
-		s.admission.release(c.pending.remove(to.Seq).held)
-		s.forgetIfDrained(c)
+		s.admission.release(c.pending.removeUnordered(caller.Seq).reserved)
+		s.removeIfDrained(c)
 		return false
 	}
-	before := c.Writable()
-	c.pending.complete(to.Seq, resp)
+	wasWritable := c.Writable()
+	c.pending.complete(caller.Seq, resp)
 	// If the response must wait behind an earlier request and nothing reads its request's frame any more,
 	// give up that frame's reservation now, so that new requests can be read.
-	if !resp.InUse && !c.endpoint.Unordered && c.pending.blocked(to.Seq) {
-		s.admission.park(c.pending.ordered.Tag(to.Seq))
+	if !resp.InUse && !c.endpoint.Unordered && c.pending.isBlocked(caller.Seq) {
+		s.admission.releaseFrame(c.pending.ordered.Tag(caller.Seq))
 	}
-	return !before && c.Writable()
+	return !wasWritable && c.Writable()
 }
 
-// forgetIfDrained removes a closed connection once it has no pending request.
-func (s *Server) forgetIfDrained(c *Conn) {
+// removeIfDrained removes a closed connection once it has no pending request.
+func (s *Server) removeIfDrained(c *Conn) {
 	if c.pending.len() == 0 {
 		delete(s.conns, c.id)
 	}
@@ -122,7 +123,8 @@ func (s *Server) Resumed() (id uint64, ok bool) {
 		return 0, false
 	}
 	id = a.resumed[0].id
-	a.resumed[0], a.resumed = nil, a.resumed[1:]
+	a.resumed[0] = nil
+	a.resumed = a.resumed[1:]
 	return id, true
 }
 
@@ -137,7 +139,7 @@ type Usage struct {
 
 // Usage returns what the server holds now.
 func (s *Server) Usage() Usage {
-	u := Usage{Clients: s.clients, Draining: len(s.conns) - s.clients - s.peers}
+	u := Usage{Clients: s.clientCount, Draining: len(s.conns) - s.clientCount - s.peerCount}
 	for i := range s.admission.pools {
 		u.MemoryBytes += s.admission.pools[i].used
 	}

@@ -27,9 +27,9 @@ func APIs() []Range {
 }
 
 // Served returns the versions of an API that clients may use at the newest feature level.
-func Served(key int16) (Range, bool) { return servedAt(api.Lookup(key), metadata.NewestLevel) }
+func Served(key int16) (Range, bool) { return servedAtLevel(api.Lookup(key), metadata.NewestLevel) }
 
-func servedAt(a *api.API, level metadata.FeatureLevel) (Range, bool) {
+func servedAtLevel(a *api.API, level metadata.FeatureLevel) (Range, bool) {
 	v, ok := a.ClientVersions(level)
 	if !ok {
 		return Range{}, false
@@ -58,26 +58,28 @@ func APIVersionsAt(version int16, level metadata.FeatureLevel) *kmsg.ApiVersions
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = version
 	for a := range api.All() {
-		if r, ok := servedAt(a, level); ok {
-			resp.ApiKeys = append(resp.ApiKeys, advertise(r))
+		if r, ok := servedAtLevel(a, level); ok {
+			resp.ApiKeys = append(resp.ApiKeys, apiVersionsEntry(r))
 		}
 	}
 	return resp
 }
 
-// unknownAPIVersions is the response to an ApiVersions request of a version that pawl does not know
+// unsupportedAPIVersionsResponse is the response to an ApiVersions request of a version that pawl does not know
 // (KIP-511). It uses version 0, which every client reads, and lists only the versions of ApiVersions with
 // which to retry.
-func unknownAPIVersions() *kmsg.ApiVersionsResponse {
+func unsupportedAPIVersionsResponse() *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = kerr.UnsupportedVersion.Code
 	own, _ := Served(kmsg.ApiVersions.Int16())
-	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{advertise(own)}
+	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{apiVersionsEntry(own)}
 	return resp
 }
 
-func advertise(r Range) kmsg.ApiVersionsResponseApiKey {
+func apiVersionsEntry(r Range) kmsg.ApiVersionsResponseApiKey {
 	k := kmsg.NewApiVersionsResponseApiKey()
-	k.ApiKey, k.MinVersion, k.MaxVersion = r.Key.Int16(), r.Advertised, r.Max
+	k.ApiKey = r.Key.Int16()
+	k.MinVersion = r.Advertised
+	k.MaxVersion = r.Max
 	return k
 }

@@ -30,8 +30,8 @@ const (
 	// CostHeader is the number of leading bytes of a frame that Cost needs.
 	CostHeader = 2
 
-	// smallFrame is the largest frame whose Cost includes its Growth.
-	smallFrame = 4 << 10 // bytes
+	// smallFrameBytes is the largest frame whose Cost includes its Growth.
+	smallFrameBytes = 4 << 10 // bytes
 	// requestCost covers a request's fixed overhead: its structs, its slot in the Order and
 	// its response.
 	requestCost = 1 << 10 // bytes
@@ -40,17 +40,17 @@ const (
 	plainGrowth = 32
 	// plainHeld is the decoded bytes per byte of a well-formed plain frame. Held keeps that much.
 	plainHeld = 2
-	// elementBytes is the minimum number of frame bytes per topic or partition of a Produce.
+	// minElementBytes is the minimum number of frame bytes per topic or partition of a Produce.
 	// A partition carries at least one batch with one record.
-	elementBytes = 40
+	minElementBytes = 40
 	// elementCost is the decoded size of one topic or partition.
 	elementCost = 104 // bytes
-	// freeElements is the number of topics and partitions that a Produce of any size may
+	// baseElements is the number of topics and partitions that a Produce of any size may
 	// have.
-	freeElements = 16
-	// produceGrowth bounds the decoded bytes per byte of a Produce that passed countProduce, not counting
-	// freeElements. It is elementCost / elementBytes, rounded up.
-	produceGrowth = (elementCost + elementBytes - 1) / elementBytes
+	baseElements = 16
+	// produceGrowth bounds the decoded bytes per byte of a Produce that passed countProduceElements, not counting
+	// baseElements. It is elementCost / minElementBytes, rounded up.
+	produceGrowth = (elementCost + minElementBytes - 1) / minElementBytes
 )
 
 // Cost returns the bytes of memory to reserve for a frame of the given size, from before
@@ -61,38 +61,41 @@ func Cost(header []byte, size int) (int64, error) { return CostWithin(header, si
 // CostWithin is Cost for a node with memoryBytes of request memory. It also allows a frame
 // above MaxPlainFrame if decoding cannot take more than half of that memory.
 func CostWithin(header []byte, size int, memoryBytes int64) (int64, error) {
-	key, limit := kmsg.Key(binary.BigEndian.Uint16(header)), max(MaxPlainFrame, memoryBytes/2/plainGrowth)
+	key := kmsg.Key(binary.BigEndian.Uint16(header))
+	limit := max(MaxPlainFrame, memoryBytes/2/plainGrowth)
 	plain := key != kmsg.Produce
 	switch {
 	case plain && key != kmsg.SyncGroup && int64(size) > limit:
 		return 0, fmt.Errorf("%w: %d bytes; requests other than Produce and SyncGroup are limited to %d, or to 1/%d of pawl.memory.max",
 			ErrFrameSize, size, MaxPlainFrame, 2*plainGrowth)
-	case size > smallFrame: // only the frame; Growth is reserved later
+	case size > smallFrameBytes: // only the frame; Growth is reserved later
 		return requestCost + int64(size), nil
 	case plain:
 		return requestCost + (1+plainGrowth)*int64(size), nil
 	}
-	// A small Produce: the frame, and the most elements that countProduce allows for its size.
-	return requestCost + freeElements*elementCost + (1+produceGrowth)*int64(size), nil
+	// A small Produce: the frame, and the most elements that countProduceElements allows for its size.
+	return requestCost + baseElements*elementCost + (1+produceGrowth)*int64(size), nil
 }
 
 // Growth returns the bytes of memory that decoding the frame may need in addition to its
 // Cost. It returns ErrMalformed for a Produce with more topics and partitions than its
 // size allows, and for a SyncGroup with too many assignments.
 func Growth(frame []byte) (int64, error) {
-	if len(frame) <= smallFrame {
+	if len(frame) <= smallFrameBytes {
 		return 0, nil
 	}
 	key := kmsg.Key(binary.BigEndian.Uint16(frame))
-	// Elements are counted only for a Produce and for a SyncGroup above MaxPlainFrame.
-	if key != kmsg.Produce && (key != kmsg.SyncGroup || len(frame) <= MaxPlainFrame) {
+	largeSyncGroup := key == kmsg.SyncGroup && len(frame) > MaxPlainFrame
+	if key != kmsg.Produce && !largeSyncGroup {
 		return plainGrowth * int64(len(frame)), nil
 	}
+
+	// Skip the header, and count the elements of the body.
 	r := newReader(frame)
 	r.Span(2) // API key; Span skips that many bytes
 	version := r.Int16()
-	r.Span(4)                // correlation id
-	r.Span(r.size(false, 2)) // client id
+	r.Span(4)                      // correlation id
+	r.Span(r.readLength(false, 2)) // client id
 	if key == kmsg.SyncGroup {
 		growth, err := syncGroupGrowth(r, version)
 		if err != nil {
@@ -100,10 +103,10 @@ func Growth(frame []byte) (int64, error) {
 		}
 		return growth + plainHeld*int64(len(frame)), nil
 	}
-	if version >= produceFlexible {
+	if version >= produceFlexibleVersion {
 		r.skipTags()
 	}
-	elements, err := countProduce(r.Src, version)
+	elements, err := countProduceElements(r.Src, version)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
@@ -115,52 +118,53 @@ func Growth(frame []byte) (int64, error) {
 func (r *Request) Held() (cost, growth int64) {
 	// r.Produce has an entry per partition. Count two elements for each, since it may have its own topic.
 	elements := int64(2 * len(r.Produce))
-	switch produce := r.Produce != nil; {
-	case r.Size > smallFrame && produce:
+	isProduce := r.Produce != nil
+	switch {
+	case r.Size > smallFrameBytes && isProduce:
 		return requestCost + r.Size, elementCost * elements
-	case r.Size > smallFrame:
+	case r.Size > smallFrameBytes:
 		return requestCost + r.Size, plainHeld * r.Size
-	case produce:
+	case isProduce:
 		return requestCost + r.Size + elementCost*elements, 0
 	}
 	return requestCost + (1+plainHeld)*r.Size, 0
 }
 
-// produceFlexible is the first version of Produce with compact lengths and tags.
-const produceFlexible = 9
+// produceFlexibleVersion is the first version of Produce with compact lengths and tags.
+const produceFlexibleVersion = 9
 
-// produceTopicID is the first version of Produce that names topics by id.
-const produceTopicID = 13
+// produceTopicIDVersion is the first version of Produce that names topics by id.
+const produceTopicIDVersion = 13
 
-// countProduce counts the topics and partitions of a Produce body without decoding it. It
+// countProduceElements counts the topics and partitions of a Produce body without decoding it. It
 // rejects a body with too many for its size, before memory is allocated for them.
-func countProduce(p []byte, version int16) (elements int, err error) {
-	flexible := version >= produceFlexible
-	r := newReader(p)
+func countProduceElements(body []byte, version int16) (elements int, err error) {
+	flexible := version >= produceFlexibleVersion
+	r := newReader(body)
 	if version >= 3 {
-		r.Span(r.size(flexible, 2)) // transactional id
+		r.Span(r.readLength(flexible, 2)) // transactional id
 	}
 	r.Span(2 + 4) // acks, timeout
-	limit := freeElements + len(p)/elementBytes
-	topics := r.size(flexible, 4)
+	limit := baseElements + len(body)/minElementBytes
+	topics := r.readLength(flexible, 4)
 	elements = topics
 	for range topics {
 		if elements > limit || !r.Ok() {
 			break
 		}
-		if version >= produceTopicID {
+		if version >= produceTopicIDVersion {
 			r.Span(16) // topic id
 		} else {
-			r.Span(r.size(flexible, 2)) // name
+			r.Span(r.readLength(flexible, 2)) // name
 		}
-		partitions := r.size(flexible, 4)
+		partitions := r.readLength(flexible, 4)
 		elements += partitions
 		for range partitions {
 			if elements > limit || !r.Ok() {
 				break
 			}
-			r.Span(4)                   // partition index
-			r.Span(r.size(flexible, 4)) // records
+			r.Span(4)                         // partition index
+			r.Span(r.readLength(flexible, 4)) // records
 			if flexible {
 				r.skipTags()
 			}
@@ -170,7 +174,7 @@ func countProduce(p []byte, version int16) (elements int, err error) {
 		}
 	}
 	if elements > limit {
-		return 0, fmt.Errorf("more topics and partitions than %d bytes can hold", len(p))
+		return 0, fmt.Errorf("more topics and partitions than %d bytes can hold", len(body))
 	}
 	return elements, nil // kmsg detects any other malformation
 }

@@ -37,7 +37,11 @@ func DecodeDamaged(b []byte) ([]DamagedLog, bool) {
 	}
 	logs := make([]DamagedLog, 0, len(b)/damagedSize)
 	for ; len(b) > 0; b = b[damagedSize:] {
-		logs = append(logs, DamagedLog{metadata.TopicID(b[:16]), int32(binary.BigEndian.Uint32(b[16:])), metadata.PartitionEpoch(binary.BigEndian.Uint32(b[20:]))})
+		logs = append(logs, DamagedLog{
+			Topic: metadata.TopicID(b[:16]),
+			Index: int32(binary.BigEndian.Uint32(b[16:])),
+			Epoch: metadata.PartitionEpoch(binary.BigEndian.Uint32(b[20:])),
+		})
 	}
 	return logs, true
 }

@@ -86,9 +86,9 @@ var (
 // CodeNone is the code of success.
 const CodeNone int16 = 0
 
-// codes maps errors to Kafka's error codes and back. The first match wins in both
+// errorCodes maps errors to Kafka's error codes and back. The first match wins in both
 // directions, so an error comes before any that it wraps.
-var codes = [...]struct {
+var errorCodes = [...]struct {
 	err   error
 	kafka *kerr.Error
 }{
@@ -221,14 +221,14 @@ func Code(err error) int16 {
 	if err == nil {
 		return CodeNone
 	}
-	for i := range codes {
-		if errors.Is(err, codes[i].err) {
-			return codes[i].kafka.Code
+	for i := range errorCodes {
+		if errors.Is(err, errorCodes[i].err) {
+			return errorCodes[i].kafka.Code
 		}
 	}
-	var damage *storage.DamageError
-	var disk syscall.Errno
-	if errors.As(err, &damage) || errors.As(err, &disk) {
+	var corruption *storage.DamageError
+	var errno syscall.Errno
+	if errors.As(err, &corruption) || errors.As(err, &errno) {
 		return kerr.KafkaStorageError.Code
 	}
 	return kerr.UnknownServerError.Code
@@ -240,9 +240,9 @@ func ErrorOf(code int16) error {
 	if code == CodeNone {
 		return nil
 	}
-	for i := range codes {
-		if codes[i].kafka.Code == code {
-			return codes[i].err
+	for i := range errorCodes {
+		if errorCodes[i].kafka.Code == code {
+			return errorCodes[i].err
 		}
 	}
 	return fmt.Errorf("%w: code %d", ErrUnknown, code)

@@ -7,8 +7,8 @@ import (
 )
 
 var (
-	// ErrForeign means that the peer speaks a protocol other than Kafka's.
-	ErrForeign = errors.New("not the Kafka protocol")
+	// ErrNotKafka means that the peer speaks a protocol other than Kafka's.
+	ErrNotKafka = errors.New("not the Kafka protocol")
 	// ErrFrameSize means that a frame's length is negative, too short for a request header
 	// or above the limit.
 	ErrFrameSize = errors.New("invalid frame size")
@@ -17,36 +17,38 @@ var (
 // PrefixSize is the size in bytes of a frame's length prefix.
 const PrefixSize = 4
 
-// minFrame is the shortest request header: key, version, correlation id.
-const minFrame = 8 // bytes
+// minRequestBytes is the shortest request header: key, version, correlation id.
+const minRequestBytes = 8 // bytes
 
 // httpMethods holds the possible first four bytes of an HTTP request.
 var httpMethods = [...]string{"GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC", "PRI "}
 
-// Hello inspects the first PrefixSize bytes of a connection. If they are TLS or HTTP, it
-// returns an ErrForeign that names the protocol. Either would otherwise look like a frame
+// CheckProtocol inspects the first PrefixSize bytes of a connection. If they are TLS or HTTP, it
+// returns an ErrNotKafka that names the protocol. Either would otherwise look like a frame
 // of hundreds of megabytes.
-func Hello(prefix []byte) error {
+func CheckProtocol(prefix []byte) error {
 	// A TLS record starts with its content type, 0x16 for a handshake, and the major version 3.
 	if prefix[0] == 0x16 && prefix[1] == 0x03 {
-		return fmt.Errorf("%w: a TLS handshake on a plaintext listener", ErrForeign)
+		return fmt.Errorf("%w: a TLS handshake on a plaintext listener", ErrNotKafka)
 	}
 	for _, m := range httpMethods {
 		if string(prefix[:PrefixSize]) == m {
-			return fmt.Errorf("%w: an HTTP request", ErrForeign)
+			return fmt.Errorf("%w: an HTTP request", ErrNotKafka)
 		}
 	}
 	return nil
 }
 
-// FrameSize decodes a length prefix. It returns ErrFrameSize if the length exceeds max, so
+// FrameSize decodes a length prefix. It returns ErrFrameSize if the length exceeds maxBytes, so
 // that a peer cannot force a large allocation.
-func FrameSize(prefix []byte, max int) (int, error) { return frameSize(prefix, minFrame, max) }
+func FrameSize(prefix []byte, maxBytes int) (int, error) {
+	return frameSize(prefix, minRequestBytes, maxBytes)
+}
 
-func frameSize(prefix []byte, min, max int) (int, error) {
+func frameSize(prefix []byte, minBytes, maxBytes int) (int, error) {
 	size := int32(binary.BigEndian.Uint32(prefix))
-	if int64(size) < int64(min) || int64(size) > int64(max) {
-		return 0, fmt.Errorf("%w: %d, must be from %d to %d", ErrFrameSize, size, min, max)
+	if int64(size) < int64(minBytes) || int64(size) > int64(maxBytes) {
+		return 0, fmt.Errorf("%w: %d, must be from %d to %d", ErrFrameSize, size, minBytes, maxBytes)
 	}
 	return int(size), nil
 }
@@ -66,13 +68,13 @@ func NewSplitter(max int) *Splitter { return &Splitter{max: max} }
 func (s *Splitter) Feed(p []byte) { s.buf = append(s.buf, p...) }
 
 // Next returns the next complete frame without its length prefix, or nil if there is none
-// yet. The caller owns the frame. The errors, ErrForeign and ErrFrameSize, are permanent.
+// yet. The caller owns the frame. The errors, ErrNotKafka and ErrFrameSize, are permanent.
 func (s *Splitter) Next() ([]byte, error) {
 	if len(s.buf) < PrefixSize {
 		return nil, nil
 	}
 	if !s.started {
-		if err := Hello(s.buf); err != nil {
+		if err := CheckProtocol(s.buf); err != nil {
 			return nil, err
 		}
 		s.started = true

@@ -13,7 +13,7 @@ import (
 // the payload, which measures the round trip. A host posts one with its node's own id to
 // report what only the host knows.
 type HealthReport struct {
-	private
+	privateAPI
 	Node    metadata.NodeID // the sender
 	Reply   bool
 	SentAt  int64  // by the monotonic clock of the original sender
@@ -31,13 +31,18 @@ func (h *HealthReport) sender() metadata.NodeID { return h.Node }
 
 // AppendTo implements kmsg.Request.
 func (h *HealthReport) AppendTo(b []byte) []byte {
-	b = kbin.AppendBool(kbin.AppendInt32(b, int32(h.Node)), h.Reply)
-	return kbin.AppendBytes(kbin.AppendInt64(b, h.SentAt), h.Payload)
+	b = kbin.AppendInt32(b, int32(h.Node))
+	b = kbin.AppendBool(b, h.Reply)
+	b = kbin.AppendInt64(b, h.SentAt)
+	return kbin.AppendBytes(b, h.Payload)
 }
 
 // ReadFrom implements kmsg.Request. The payload shares src's bytes.
 func (h *HealthReport) ReadFrom(src []byte) error {
 	r := kbin.Reader{Src: src}
-	h.Node, h.Reply, h.SentAt, h.Payload = metadata.NodeID(r.Int32()), r.Bool(), r.Int64(), r.Bytes()
+	h.Node = metadata.NodeID(r.Int32())
+	h.Reply = r.Bool()
+	h.SentAt = r.Int64()
+	h.Payload = r.Bytes()
 	return r.Complete()
 }

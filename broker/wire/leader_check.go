@@ -15,7 +15,7 @@ import (
 // partitions for which it knows of none. Both directions are one-way messages, so that they never wait
 // behind a heartbeat.
 type LeaderCheck struct {
-	private
+	privateAPI
 	Node  metadata.NodeID // the sender
 	Reply bool
 	// BrokerEpoch identifies the leader's process, whose monotonic clock gave SentAt.
@@ -41,11 +41,15 @@ func (c *LeaderCheck) sender() metadata.NodeID { return c.Node }
 
 // AppendTo implements kmsg.Request.
 func (c *LeaderCheck) AppendTo(b []byte) []byte {
-	b = kbin.AppendBool(kbin.AppendInt32(b, int32(c.Node)), c.Reply)
-	b = kbin.AppendInt64(kbin.AppendInt64(b, int64(c.BrokerEpoch)), c.SentAt)
+	b = kbin.AppendInt32(b, int32(c.Node))
+	b = kbin.AppendBool(b, c.Reply)
+	b = kbin.AppendInt64(b, int64(c.BrokerEpoch))
+	b = kbin.AppendInt64(b, c.SentAt)
 	b = kbin.AppendArrayLen(b, len(c.Partitions))
 	for _, p := range c.Partitions {
-		b = kbin.AppendInt32(kbin.AppendInt32(kbin.AppendUuid(b, p.Log.Topic), p.Log.Partition), int32(p.LeaderEpoch))
+		b = kbin.AppendUuid(b, p.Log.Topic)
+		b = kbin.AppendInt32(b, p.Log.Partition)
+		b = kbin.AppendInt32(b, int32(p.LeaderEpoch))
 	}
 	return b
 }
@@ -53,7 +57,10 @@ func (c *LeaderCheck) AppendTo(b []byte) []byte {
 // ReadFrom implements kmsg.Request.
 func (c *LeaderCheck) ReadFrom(src []byte) error {
 	r := kbin.Reader{Src: src}
-	c.Node, c.Reply, c.BrokerEpoch, c.SentAt = metadata.NodeID(r.Int32()), r.Bool(), metadata.BrokerEpoch(r.Int64()), r.Int64()
+	c.Node = metadata.NodeID(r.Int32())
+	c.Reply = r.Bool()
+	c.BrokerEpoch = metadata.BrokerEpoch(r.Int64())
+	c.SentAt = r.Int64()
 	n := r.ArrayLen()
 	// Each element is a topic id, a partition index and a leader epoch.
 	if err := checkArrayLen(&r, n, 16+4+4); err != nil {
@@ -61,7 +68,10 @@ func (c *LeaderCheck) ReadFrom(src []byte) error {
 	}
 	c.Partitions = make([]LeaderCheckPartition, n)
 	for i := range c.Partitions {
-		c.Partitions[i] = LeaderCheckPartition{storage.LogID{Topic: r.Uuid(), Partition: r.Int32()}, record.LeaderEpoch(r.Int32())}
+		p := &c.Partitions[i]
+		p.Log.Topic = r.Uuid()
+		p.Log.Partition = r.Int32()
+		p.LeaderEpoch = record.LeaderEpoch(r.Int32())
 	}
 	return r.Complete()
 }

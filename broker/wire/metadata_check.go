@@ -11,7 +11,10 @@ import (
 // ValidateMetadata rejects topic ids before version 12. Versions 10 and 11 can encode them,
 // but Kafka never served them.
 func ValidateMetadata(req *kmsg.MetadataRequest) error {
-	for i := 0; req.Version < 12 && i < len(req.Topics); i++ {
+	if req.Version >= 12 {
+		return nil
+	}
+	for i := range req.Topics {
 		if t := &req.Topics[i]; t.Topic == nil || t.TopicID != [16]byte{} {
 			return fmt.Errorf("%w: topic ids need Metadata version 12", metadata.ErrInvalidRequest)
 		}

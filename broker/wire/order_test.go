@@ -35,7 +35,7 @@ func TestOrderGivesOutAnswersInTheOrderOfRequests(t *testing.T) {
 					}
 				}
 				seq := rapid.SampledFrom(seqs).Draw(t, "seq")
-				o.Answer(seq, Response{Close: seq%2 == 1})
+				o.Complete(seq, Response{Close: seq%2 == 1})
 				delete(open, seq)
 				answered[seq] = true
 			},
@@ -70,9 +70,9 @@ func TestOrderGivesOutAnswersInTheOrderOfRequests(t *testing.T) {
 
 func TestSecondAnswerIsABug(t *testing.T) {
 	for name, answer := range map[string]func(*Order[int64]){ // any order
-		"twice":     func(o *Order[int64]) { o.Answer(0, Response{}); o.Answer(0, Response{}) },
-		"never put": func(o *Order[int64]) { o.Answer(1, Response{}) },
-		"after pop": func(o *Order[int64]) { o.Answer(0, Response{}); o.Pop(); o.Answer(0, Response{}) },
+		"twice":     func(o *Order[int64]) { o.Complete(0, Response{}); o.Complete(0, Response{}) },
+		"never put": func(o *Order[int64]) { o.Complete(1, Response{}) },
+		"after pop": func(o *Order[int64]) { o.Complete(0, Response{}); o.Pop(); o.Complete(0, Response{}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {

@@ -50,10 +50,10 @@ const (
 	LinkMarker = Link(api.MarkerLink)
 )
 
-// Links is the number of links that are always connected.
-const Links = 3
+// EagerLinkCount is the number of links that are always connected.
+const EagerLinkCount = 3
 
-// LinkCount is the number of all links. Those numbered Links or higher connect on first use.
+// LinkCount is the number of all links. Those numbered EagerLinkCount or higher connect on first use.
 const LinkCount = 5
 
 func (l Link) String() string {

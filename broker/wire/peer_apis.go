@@ -41,17 +41,17 @@ func newPeerRequest(key kmsg.Key) kmsg.Request {
 	return kmsg.RequestForKey(key.Int16())
 }
 
-// nameOf returns the name of an API.
-func nameOf(key kmsg.Key) string {
+// apiName returns the name of an API.
+func apiName(key kmsg.Key) string {
 	if p, ok := newPeerRequest(key).(privateRequest); ok {
 		return p.name()
 	}
 	return key.Name()
 }
 
-// sender returns the node id that a request between nodes names as its sender, if it has such a field. The
+// senderOf returns the node id that a request between nodes names as its sender, if it has such a field. The
 // request's API must be one of ServedToPeers.
-func sender(body kmsg.Request) (metadata.NodeID, bool) {
+func senderOf(body kmsg.Request) (metadata.NodeID, bool) {
 	if p, ok := body.(privateRequest); ok {
 		return p.sender(), true
 	}

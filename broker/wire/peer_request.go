@@ -27,17 +27,16 @@ func AppendRequest(frame []byte, correlation int32, clientID string, req kmsg.Re
 }
 
 // appendRequest appends the header and the body.
-func appendRequest(p []byte, correlation int32, clientID string, req kmsg.Request) []byte {
-	be := binary.BigEndian
-	p = be.AppendUint16(p, uint16(req.Key()))
-	p = be.AppendUint16(p, uint16(req.GetVersion()))
-	p = be.AppendUint32(p, uint32(correlation))
+func appendRequest(b []byte, correlation int32, clientID string, req kmsg.Request) []byte {
+	b = binary.BigEndian.AppendUint16(b, uint16(req.Key()))
+	b = binary.BigEndian.AppendUint16(b, uint16(req.GetVersion()))
+	b = binary.BigEndian.AppendUint32(b, uint32(correlation))
 	// The client id is never a compact string, so that a broker of any version can read it.
-	p = kbin.AppendString(p, clientID[:min(len(clientID), math.MaxInt16)])
+	b = kbin.AppendString(b, clientID[:min(len(clientID), math.MaxInt16)])
 	if req.IsFlexible() {
-		p = append(p, 0) // no tags
+		b = append(b, 0) // no tags
 	}
-	return req.AppendTo(p)
+	return req.AppendTo(b)
 }
 
 // DecodeHello decodes the peer handshake frame. An error matches ErrMalformed.
@@ -63,7 +62,7 @@ func DecodeHello(frame []byte) (hello *PeerHello, correlation int32, err error) 
 // one, must be encoded with Frame.AppendForwarded.
 func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Request, early *Response, err error) {
 	h, r := readHeader(frame)
-	req = h.request(frame, peer)
+	req = h.newRequest(frame, peer)
 	if !r.Ok() {
 		return req, nil, fmt.Errorf("%w: header of %d bytes", ErrMalformed, len(frame))
 	}
@@ -72,19 +71,19 @@ func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Re
 		return req, nil, fmt.Errorf("%w: api key %d on the peer listener", ErrUnsupportedVersion, h.key)
 	}
 	if h.version < served.Min || h.version > served.Max {
-		return req, nil, wrongVersion(served, h.version)
+		return req, nil, unsupportedVersionError(served, h.version)
 	}
 	body := newPeerRequest(served.Key)
 	if err := readRequest(&r, body, served, h.version, &req); err != nil {
 		return req, nil, err
 	}
-	if from, named := sender(body); named && from != peer {
-		return req, nil, fmt.Errorf("%w: %s names node %d but was sent by node %d", ErrMalformed, nameOf(served.Key), from, peer)
+	if from, named := senderOf(body); named && from != peer {
+		return req, nil, fmt.Errorf("%w: %s names node %d but was sent by node %d", ErrMalformed, apiName(served.Key), from, peer)
 	}
 	// A request sent on behalf of a client has that client's principal and listener in tagged fields.
 	req.SetContext(AttachedContext(body))
-	if e, ok := body.(*kmsg.EnvelopeRequest); ok {
-		return unwrapRequest(req, e, maxDecompressed)
+	if envelope, ok := body.(*kmsg.EnvelopeRequest); ok {
+		return unwrapRequest(req, envelope, maxDecompressed)
 	}
 	req.Body = body
 	return req, nil, nil
@@ -97,21 +96,21 @@ const tagOffset = FirstTag
 //
 // Source: KIP-590.
 func Envelope(r *Request) *kmsg.EnvelopeRequest {
-	e := kmsg.NewPtrEnvelopeRequest()
-	e.RequestData = appendRequest(nil, r.Correlation, r.ClientID, r.Body)
-	r.Context().Attach(&e.UnknownTags)
-	return e
+	envelope := kmsg.NewPtrEnvelopeRequest()
+	envelope.RequestData = appendRequest(nil, r.Correlation, r.ClientID, r.Body)
+	r.Context().Attach(&envelope.UnknownTags)
+	return envelope
 }
 
 // unwrapRequest decodes the request inside an Envelope into req. If that request is
 // invalid, the forwarding node gets an error response and the connection stays open.
-func unwrapRequest(req Request, e *kmsg.EnvelopeRequest, maxDecompressed int) (Request, *Response, error) {
+func unwrapRequest(req Request, envelope *kmsg.EnvelopeRequest, maxDecompressed int) (Request, *Response, error) {
 	req.Forwarded = true
-	h, _ := readHeader(e.RequestData)
+	h, _ := readHeader(envelope.RequestData)
 	if k := kmsg.Key(h.key); k == kmsg.Produce || k == kmsg.Fetch {
-		return req, &Response{Err: fmt.Errorf("%w: %s in an envelope", metadata.ErrInvalidRequest, nameOf(k))}, nil
+		return req, &Response{Err: fmt.Errorf("%w: %s in an envelope", metadata.ErrInvalidRequest, apiName(k))}, nil
 	}
-	inner, early, err := Decode(e.RequestData, maxDecompressed)
+	inner, early, err := Decode(envelope.RequestData, maxDecompressed)
 	if errors.Is(err, ErrMalformed) {
 		err = fmt.Errorf("%w: %w", metadata.ErrInvalidRequest, err)
 	}
@@ -125,46 +124,46 @@ func unwrapRequest(req Request, e *kmsg.EnvelopeRequest, maxDecompressed int) (R
 // AppendForwarded is like Append, but wraps the response in an Envelope response. The
 // inner header has correlation id 0, because only the outer one is used.
 func (f *Frame) AppendForwarded(correlation int32, resp Response) error {
-	e := kmsg.NewPtrEnvelopeResponse()
-	e.ErrorCode = Code(resp.Err)
+	envelope := kmsg.NewPtrEnvelopeResponse()
+	envelope.ErrorCode = Code(resp.Err)
 	if resp.Err == nil {
 		body, ok := resp.Body.(kmsg.Response)
 		if !ok {
-			e.ErrorCode = kerr.UnknownServerError.Code // forwarded APIs always have a response, and never file regions
+			envelope.ErrorCode = kerr.UnknownServerError.Code // forwarded APIs always have a response, and never file regions
 		} else {
-			e.ResponseData = appendResponse(nil, 0, body)
+			envelope.ResponseData = appendResponse(nil, 0, body)
 		}
 	}
-	SetTag(&e.UnknownTags, tagOffset, int64(resp.Offset))
-	return f.Append(correlation, e)
+	SetTag(&envelope.UnknownTags, tagOffset, int64(resp.Offset))
+	return f.Append(correlation, envelope)
 }
 
 // appendResponse appends the header and the body.
-func appendResponse(p []byte, correlation int32, body kmsg.Response) []byte {
-	p = binary.BigEndian.AppendUint32(p, uint32(correlation))
-	if flexibleHeader(body) {
-		p = append(p, 0) // no tags
+func appendResponse(b []byte, correlation int32, body kmsg.Response) []byte {
+	b = binary.BigEndian.AppendUint32(b, uint32(correlation))
+	if hasFlexibleHeader(body) {
+		b = append(b, 0) // no tags
 	}
-	return body.AppendTo(p)
+	return body.AppendTo(b)
 }
 
-// flexibleHeader reports whether a response's header has tagged fields. That of
+// hasFlexibleHeader reports whether a response's header has tagged fields. That of
 // ApiVersions never has, so that a client can read it before it knows the version.
-func flexibleHeader(body kmsg.Response) bool {
+func hasFlexibleHeader(body kmsg.Response) bool {
 	return body.IsFlexible() && body.Key() != kmsg.ApiVersions.Int16()
 }
 
 // Unwrap extracts the response to inner from an Envelope response, and the metadata log
 // offset that it reflects. The error is the other node's rejection, such as
 // metadata.ErrNotController, or ErrMalformed.
-func Unwrap(e *kmsg.EnvelopeResponse, inner kmsg.Request) (resp kmsg.Response, offset metadata.Offset, err error) {
-	at, _ := GetTag(&e.UnknownTags, tagOffset)
-	if err := ErrorOf(e.ErrorCode); err != nil {
-		return nil, metadata.Offset(at), err
+func Unwrap(envelope *kmsg.EnvelopeResponse, inner kmsg.Request) (resp kmsg.Response, offset metadata.Offset, err error) {
+	taggedOffset, _ := GetTag(&envelope.UnknownTags, tagOffset)
+	if err := ErrorOf(envelope.ErrorCode); err != nil {
+		return nil, metadata.Offset(taggedOffset), err
 	}
 	resp = inner.ResponseKind()
-	if err := readResponse(resp, e.ResponseData); err != nil {
-		return nil, metadata.Offset(at), err
+	if err := readResponse(resp, envelope.ResponseData); err != nil {
+		return nil, metadata.Offset(taggedOffset), err
 	}
-	return resp, metadata.Offset(at), nil
+	return resp, metadata.Offset(taggedOffset), nil
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// minResponse is the size of the shortest response, which is only a correlation id.
-const minResponse = 4 // bytes
+// minResponseBytes is the size of the shortest response, which is only a correlation id.
+const minResponseBytes = 4 // bytes
 
 // ResponseSize is like FrameSize, for a response from another node.
 func ResponseSize(prefix []byte, max int) (int, error) {
-	return frameSize(prefix, minResponse, max)
+	return frameSize(prefix, minResponseBytes, max)
 }
 
 // Correlation returns the correlation id of a response frame without its length prefix.
@@ -33,7 +33,7 @@ func DecodeResponse(req kmsg.Request, frame []byte) (any, error) {
 		return nil, err
 	}
 	if f, ok := resp.(*kmsg.FetchResponse); ok {
-		return fetched(f, len(frame)), nil
+		return newFetched(f, len(frame)), nil
 	}
 	return resp, nil
 }
@@ -42,39 +42,39 @@ func DecodeResponse(req kmsg.Request, frame []byte) (any, error) {
 func readResponse(resp kmsg.Response, frame []byte) error {
 	r := newReader(frame)
 	r.Int32() // correlation id
-	if flexibleHeader(resp) {
+	if hasFlexibleHeader(resp) {
 		r.skipTags()
 	}
 	key := kmsg.Key(resp.Key())
 	if !r.Ok() {
-		return fmt.Errorf("%w: response to %s: header", ErrMalformed, nameOf(key))
+		return fmt.Errorf("%w: response to %s: header", ErrMalformed, apiName(key))
 	}
 	if err := resp.ReadFrom(r.Src); err != nil {
-		return fmt.Errorf("%w: response to %s: %w", ErrMalformed, nameOf(key), err)
+		return fmt.Errorf("%w: response to %s: %w", ErrMalformed, apiName(key), err)
 	}
 	return nil
 }
 
-// fetched splits the records of a Fetch response into batches and verifies them.
-func fetched(r *kmsg.FetchResponse, size int) *Fetched {
-	f := &Fetched{ErrorCode: r.ErrorCode, SessionID: r.SessionID, Size: int64(size)}
-	n := 0
-	for i := range r.Topics {
-		n += len(r.Topics[i].Partitions)
+// newFetched splits the records of a Fetch response into batches and verifies them.
+func newFetched(resp *kmsg.FetchResponse, size int) *Fetched {
+	f := &Fetched{ErrorCode: resp.ErrorCode, SessionID: resp.SessionID, Size: int64(size)}
+	partitions := 0
+	for i := range resp.Topics {
+		partitions += len(resp.Topics[i].Partitions)
 	}
-	f.Partitions = make([]FetchedPartition, 0, n)
-	for i := range r.Topics {
-		t := &r.Topics[i]
+	f.Partitions = make([]FetchedPartition, 0, partitions)
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
 		for j := range t.Partitions {
-			f.Partitions = append(f.Partitions, fetchedPartition(t.TopicID, &t.Partitions[j]))
+			f.Partitions = append(f.Partitions, newFetchedPartition(t.TopicID, &t.Partitions[j]))
 		}
 	}
 	return f
 }
 
-// fetchedPartition converts one partition of a Fetch response. It keeps the batches up to the first that is
+// newFetchedPartition converts one partition of a Fetch response. It keeps the batches up to the first that is
 // corrupt or incomplete, and reports that one in Bad.
-func fetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicPartition) FetchedPartition {
+func newFetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicPartition) FetchedPartition {
 	f := FetchedPartition{
 		Topic:         topic,
 		Index:         p.Partition,
@@ -90,8 +90,10 @@ func fetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicPartitio
 		if tag != tagCompaction {
 			return
 		}
-		r, c := kbin.Reader{Src: value}, &f.Compaction
-		c.Clean, c.Purged, c.Reach = record.Offset(r.Int64()), record.Offset(r.Int64()), record.Offset(r.Int64())
+		r := kbin.Reader{Src: value}
+		f.Compaction.Clean = record.Offset(r.Int64())
+		f.Compaction.Purged = record.Offset(r.Int64())
+		f.Compaction.Reach = record.Offset(r.Int64())
 		if !r.Ok() {
 			f.Bad = fmt.Errorf("%w: compaction state of %d bytes", ErrMalformed, len(value))
 		}

@@ -56,8 +56,8 @@ func TestWhatNodesSayToEachOtherIsReadAsItWasMeant(t *testing.T) {
 		if got.Peer != 2 || got.Forwarded || got.Correlation != 7 || got.ClientID != "node" || !bytes.Equal(peerFrame(got.Body), peerFrame(sent)) {
 			t.Errorf("%T: got %+v", sent, got)
 		}
-		_, named := sender(sent)
-		if anonymous := LinkOf(sent) >= Links || sent.Key() == kmsg.CreateTopics.Int16() || sent.Key() == kmsg.DescribeLogDirs.Int16(); anonymous == named {
+		_, named := senderOf(sent)
+		if anonymous := LinkOf(sent) >= EagerLinkCount || sent.Key() == kmsg.CreateTopics.Int16() || sent.Key() == kmsg.DescribeLogDirs.Int16(); anonymous == named {
 			t.Errorf("%T says who sent it: %t", sent, named)
 		}
 		// A client that says it is a node is a client.
@@ -90,13 +90,13 @@ func TestOneTableSaysWhatNodesSpeak(t *testing.T) {
 		if OneWay(sent) != (sent.ResponseKind() == nil) {
 			t.Errorf("%T: one-way %t, response %v", sent, OneWay(sent), sent.ResponseKind())
 		}
-		if want := strings.TrimSuffix(nameOf(kmsg.Key(sent.Key())), " "); want == "Unknown" || want == "" {
+		if want := strings.TrimSuffix(apiName(kmsg.Key(sent.Key())), " "); want == "Unknown" || want == "" {
 			t.Errorf("%T has the name %q", sent, want)
 		}
 	}
 	for r := range api.All() {
 		if r.Peer != nil && !served[r.Key.Int16()] {
-			t.Errorf("%s is served and not tested", nameOf(r.Key))
+			t.Errorf("%s is served and not tested", apiName(r.Key))
 		}
 	}
 	metadataRequest := kmsg.NewPtrMetadataRequest()
@@ -304,9 +304,9 @@ func TestFollowerReadsWhatALeaderSends(t *testing.T) {
 }
 
 func TestEveryCodeIsReadAsAnErrorOfThatCode(t *testing.T) {
-	for i := range codes {
-		if got := Code(ErrorOf(codes[i].kafka.Code)); got != codes[i].kafka.Code {
-			t.Errorf("%v: code %d is read as one of code %d", codes[i].err, codes[i].kafka.Code, got)
+	for i := range errorCodes {
+		if got := Code(ErrorOf(errorCodes[i].kafka.Code)); got != errorCodes[i].kafka.Code {
+			t.Errorf("%v: code %d is read as one of code %d", errorCodes[i].err, errorCodes[i].kafka.Code, got)
 		}
 	}
 	if ErrorOf(0) != nil {

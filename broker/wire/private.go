@@ -22,21 +22,21 @@ type (
 	// PeerHello is the handshake, the first frame on every connection between nodes. The
 	// other node responds with its own.
 	PeerHello struct {
-		private
+		privateAPI
 		ClusterID   string
 		Node        metadata.NodeID
 		Incarnation metadata.IncarnationID // identifies the process; changes with each restart
 		Version     string                 // pawl's version
 		Address     string                 // the node's peer listener as host:port, or empty
 		Refused     string                 // in a response: why the connection is rejected, or empty
-		// Twin is set in a response if the node id is a duplicate. It is the address of
-		// another process that recently connected with the same id.
+		// Twin reports a duplicate node id. In a response, it is the address of another process that recently
+		// connected with the same id, or empty.
 		Twin string
 	}
 
 	// QuorumMessages carries messages of the metadata quorum.
 	QuorumMessages struct {
-		private
+		privateAPI
 		From metadata.NodeID
 		// Address is the sender's peer listener as host:port. A node that has just joined
 		// needs it, because it knows only the configured controllers.
@@ -46,7 +46,7 @@ type (
 
 	// Progress reports a follower's durable log end and log start offsets to a leader.
 	Progress struct {
-		private
+		privateAPI
 		Node        metadata.NodeID
 		BrokerEpoch metadata.BrokerEpoch
 		Partitions  []ProgressPartition
@@ -62,16 +62,16 @@ type (
 	}
 )
 
-// private implements the kmsg.Request methods that all private APIs share.
-type private struct{}
+// privateAPI implements the kmsg.Request methods that all private APIs share.
+type privateAPI struct{}
 
-func (private) MaxVersion() int16  { return 0 }
-func (private) SetVersion(int16)   {}
-func (private) GetVersion() int16  { return 0 }
-func (private) IsFlexible() bool   { return false }
-func (p *PeerHello) Key() int16    { return keyPeerHello.Int16() }
-func (*QuorumMessages) Key() int16 { return keyQuorumMessages.Int16() }
-func (*Progress) Key() int16       { return keyProgress.Int16() }
+func (privateAPI) MaxVersion() int16 { return 0 }
+func (privateAPI) SetVersion(int16)  {}
+func (privateAPI) GetVersion() int16 { return 0 }
+func (privateAPI) IsFlexible() bool  { return false }
+func (p *PeerHello) Key() int16      { return keyPeerHello.Int16() }
+func (*QuorumMessages) Key() int16   { return keyQuorumMessages.Int16() }
+func (*Progress) Key() int16         { return keyProgress.Int16() }
 
 // ResponseKind implements kmsg.Request.
 func (*PeerHello) ResponseKind() kmsg.Response { return &PeerHelloResponse{} }
@@ -105,8 +105,10 @@ func (p *PeerHello) ReadFrom(src []byte) error {
 	p.ClusterID = r.String()
 	p.Node = metadata.NodeID(r.Int32())
 	p.Incarnation = r.Uuid()
-	p.Version, p.Address = r.String(), r.String()
-	p.Refused, p.Twin = r.String(), r.String()
+	p.Version = r.String()
+	p.Address = r.String()
+	p.Refused = r.String()
+	p.Twin = r.String()
 	return r.Complete()
 }
 
@@ -146,12 +148,12 @@ func (p *Progress) AppendTo(b []byte) []byte {
 	b = kbin.AppendInt64(b, int64(p.BrokerEpoch))
 	b = kbin.AppendArrayLen(b, len(p.Partitions))
 	for i := range p.Partitions {
-		q := &p.Partitions[i]
-		b = append(b, q.Topic[:]...)
-		b = kbin.AppendInt32(b, q.Index)
-		b = kbin.AppendInt32(b, int32(q.LeaderEpoch))
-		b = kbin.AppendInt64(b, int64(q.Durable))
-		b = kbin.AppendInt64(b, int64(q.LogStart))
+		part := &p.Partitions[i]
+		b = append(b, part.Topic[:]...)
+		b = kbin.AppendInt32(b, part.Index)
+		b = kbin.AppendInt32(b, int32(part.LeaderEpoch))
+		b = kbin.AppendInt64(b, int64(part.Durable))
+		b = kbin.AppendInt64(b, int64(part.LogStart))
 	}
 	return b
 }
@@ -167,12 +169,12 @@ func (p *Progress) ReadFrom(src []byte) error {
 	}
 	p.Partitions = make([]ProgressPartition, n)
 	for i := range p.Partitions {
-		q := &p.Partitions[i]
-		q.Topic = r.Uuid()
-		q.Index = r.Int32()
-		q.LeaderEpoch = record.LeaderEpoch(r.Int32())
-		q.Durable = record.Offset(r.Int64())
-		q.LogStart = record.Offset(r.Int64())
+		part := &p.Partitions[i]
+		part.Topic = r.Uuid()
+		part.Index = r.Int32()
+		part.LeaderEpoch = record.LeaderEpoch(r.Int32())
+		part.Durable = record.Offset(r.Int64())
+		part.LogStart = record.Offset(r.Int64())
 	}
 	return r.Complete()
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// zstdSince is the first Produce version with zstd.
+// produceZstdVersion is the first Produce version with zstd.
 //
 // Source: KIP-110.
-const zstdSince = 7
+const produceZstdVersion = 7
 
 // checkProduce validates the batch of each partition and moves it out of the request.
 func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry {
@@ -35,11 +35,11 @@ func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry 
 // checkRecords validates the records of one partition of a Produce: that they are exactly one batch, then
 // its CRC, then the decompressed records. codec.Validate also corrects a wrong max timestamp in the batch
 // header, in place.
-func checkRecords(p []byte, version int16, maxDecompressed int) ProduceEntry {
-	if err := checkFraming(p, version); err != nil {
+func checkRecords(records []byte, version int16, maxDecompressed int) ProduceEntry {
+	if err := checkFraming(records, version); err != nil {
 		return ProduceEntry{Err: err, Unframed: true}
 	}
-	b, _, err := record.Cut(p)
+	batch, _, err := record.Cut(records)
 	// ErrInvalidRecord is not retriable, unlike the CORRUPT_MESSAGE that a failed CRC check yields.
 	if errors.Is(err, record.ErrOffsetRange) { // the CRC is right, so a retry cannot help
 		err = fmt.Errorf("%w: %w", ErrInvalidRecord, err)
@@ -47,35 +47,35 @@ func checkRecords(p []byte, version int16, maxDecompressed int) ProduceEntry {
 	if err != nil {
 		return ProduceEntry{Err: err}
 	}
-	facts, sizes, err := codec.Validate(b, maxDecompressed)
+	facts, sizes, err := codec.Validate(batch, maxDecompressed)
 	if errors.Is(err, codec.ErrTooLarge) {
 		err = fmt.Errorf("%w; the broker's socket.request.max.bytes raises this limit", err)
 	}
 	if err != nil {
 		return ProduceEntry{Err: err}
 	}
-	return ProduceEntry{Batch: b, Facts: facts, Sizes: sizes}
+	return ProduceEntry{Batch: batch, Facts: facts, Sizes: sizes}
 }
 
-// magicAt is the position of the format version, in batches and in older message sets.
-const magicAt = 16
+// magicOffset is the position of the format version, in batches and in older message sets.
+const magicOffset = 16
 
-// checkFraming returns an error unless p is exactly one batch that the version allows.
-func checkFraming(p []byte, version int16) error {
-	if len(p) == 0 {
+// checkFraming returns an error unless records is exactly one batch that the version allows.
+func checkFraming(records []byte, version int16) error {
+	if len(records) == 0 {
 		return fmt.Errorf("%w: no record batch", ErrInvalidRecord)
 	}
-	if len(p) > magicAt && p[magicAt] != 2 { // only record batches (format 2) are stored
-		return fmt.Errorf("%w: magic %d", record.ErrMagic, p[magicAt])
+	if len(records) > magicOffset && records[magicOffset] != 2 { // only record batches (format 2) are stored
+		return fmt.Errorf("%w: magic %d", record.ErrMagic, records[magicOffset])
 	}
-	b, rest, err := record.Peek(p)
+	batch, rest, err := record.Peek(records)
 	switch {
 	case errors.Is(err, record.ErrShort): // the frame was whole, so a retry cannot help
 		return fmt.Errorf("%w: %w", ErrInvalidRecord, err)
 	case err != nil:
 		return err
-	case b.Codec() == codec.Zstd && version < zstdSince:
-		return fmt.Errorf("%w: zstd in Produce version %d, needs %d", ErrUnsupportedCompression, version, zstdSince)
+	case batch.Codec() == codec.Zstd && version < produceZstdVersion:
+		return fmt.Errorf("%w: zstd in Produce version %d, needs %d", ErrUnsupportedCompression, version, produceZstdVersion)
 	case len(rest) > 0:
 		return fmt.Errorf("%w: %d bytes after the record batch", ErrInvalidRecord, len(rest))
 	}

@@ -16,7 +16,7 @@ import (
 // Repair is a one-way message between two replicas of a partition, one of which is or may be corrupt.
 // Requests and replies are both Repairs, told apart by Kind. It needs metadata.LevelRecovery.
 type Repair struct {
-	private
+	privateAPI
 	Node     metadata.NodeID // the sender
 	Kind     RepairKind
 	ID       uint64 // chosen by the requester, and repeated in the reply
@@ -58,27 +58,35 @@ func (m *Repair) sender() metadata.NodeID { return m.Node }
 
 // AppendTo implements kmsg.Request.
 func (m *Repair) AppendTo(b []byte) []byte {
-	b = kbin.AppendInt64(kbin.AppendInt8(kbin.AppendInt32(b, int32(m.Node)), int8(m.Kind)), int64(m.ID))
-	b = kbin.AppendInt32(kbin.AppendUuid(b, m.Log.Topic), m.Log.Partition)
+	b = kbin.AppendInt32(b, int32(m.Node))
+	b = kbin.AppendInt8(b, int8(m.Kind))
+	b = kbin.AppendInt64(b, int64(m.ID))
+	b = kbin.AppendUuid(b, m.Log.Topic)
+	b = kbin.AppendInt32(b, m.Log.Partition)
 	c := m.Copy.Compaction
 	for _, offset := range [...]record.Offset{m.From, m.To, c.Clean, c.Purged, c.Reach} {
 		b = kbin.AppendInt64(b, int64(offset))
 	}
-	return kbin.AppendBytes(kbin.AppendInt32(b, int32(m.Copy.ReachEpoch)), m.Copy.Batches)
+	b = kbin.AppendInt32(b, int32(m.Copy.ReachEpoch))
+	return kbin.AppendBytes(b, m.Copy.Batches)
 }
 
 // ReadFrom implements kmsg.Request. The batches are copied, because a disk job outlives src.
 func (m *Repair) ReadFrom(src []byte) error {
 	r := kbin.Reader{Src: src}
-	m.Node, m.Kind, m.ID = metadata.NodeID(r.Int32()), RepairKind(r.Int8()), uint64(r.Int64())
+	m.Node = metadata.NodeID(r.Int32())
+	m.Kind = RepairKind(r.Int8())
+	m.ID = uint64(r.Int64())
 	m.Log = storage.LogID{Topic: r.Uuid(), Partition: r.Int32()}
 	c := &m.Copy.Compaction
 	for _, offset := range [...]*record.Offset{&m.From, &m.To, &c.Clean, &c.Purged, &c.Reach} {
-		if *offset = record.Offset(r.Int64()); *offset < 0 {
+		*offset = record.Offset(r.Int64())
+		if *offset < 0 {
 			return fmt.Errorf("offset %d", *offset)
 		}
 	}
-	m.Copy.ReachEpoch, m.Copy.Batches = record.LeaderEpoch(r.Int32()), nil
+	m.Copy.ReachEpoch = record.LeaderEpoch(r.Int32())
+	m.Copy.Batches = nil
 	if batches := r.Bytes(); len(batches) > 0 {
 		m.Copy.Batches = slices.Clone(batches)
 	}

@@ -23,7 +23,7 @@ var ErrMalformed = errors.New("malformed request")
 // or ErrUnsupportedVersion, and the host must close the connection.
 func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, err error) {
 	h, r := readHeader(frame)
-	req = h.request(frame, NoPeer)
+	req = h.newRequest(frame, NoPeer)
 	if !r.Ok() {
 		return req, nil, fmt.Errorf("%w: header of %d bytes", ErrMalformed, len(frame))
 	}
@@ -35,9 +35,9 @@ func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, er
 	// respond with an error. An unknown version of ApiVersions also gets a response (KIP-511).
 	if h.version < served.Advertised || h.version > served.Max {
 		if served.Key == kmsg.ApiVersions {
-			return req, &Response{Body: unknownAPIVersions()}, nil
+			return req, &Response{Body: unsupportedAPIVersionsResponse()}, nil
 		}
-		return req, nil, wrongVersion(served, h.version)
+		return req, nil, unsupportedVersionError(served, h.version)
 	}
 	body := newRequest(served.Key)
 	if err := readRequest(&r, body, served, h.version, &req); err != nil {
@@ -53,41 +53,41 @@ func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, er
 	return req, nil, nil
 }
 
-// header holds the fields that all request header versions have.
-type header struct {
+// requestHeader holds the fields that all request header versions have.
+type requestHeader struct {
 	key, version int16
 	correlation  int32
 }
 
 // readHeader reads a frame's header and returns a reader positioned at the client id. The caller checks the
 // reader's Ok, which is false if the frame is too short.
-func readHeader(frame []byte) (header, reader) {
+func readHeader(frame []byte) (requestHeader, frameReader) {
 	r := newReader(frame)
-	return header{r.Int16(), r.Int16(), r.Int32()}, r
+	return requestHeader{r.Int16(), r.Int16(), r.Int32()}, r
 }
 
-// request returns a Request with the fields that the header determines.
-func (h header) request(frame []byte, peer metadata.NodeID) Request {
+// newRequest returns a Request with the fields that the header determines.
+func (h requestHeader) newRequest(frame []byte, peer metadata.NodeID) Request {
 	return Request{Correlation: h.correlation, Size: int64(len(frame)), Peer: peer}
 }
 
-func wrongVersion(served Range, version int16) error {
+func unsupportedVersionError(served Range, version int16) error {
 	return fmt.Errorf("%w: %s version %d, supported versions are %d to %d",
-		ErrUnsupportedVersion, nameOf(served.Key), version, served.Min, served.Max)
+		ErrUnsupportedVersion, apiName(served.Key), version, served.Min, served.Max)
 }
 
 // readRequest reads the client id into req, and then the body.
-func readRequest(r *reader, body kmsg.Request, served Range, version int16, req *Request) error {
+func readRequest(r *frameReader, body kmsg.Request, served Range, version int16, req *Request) error {
 	body.SetVersion(version)
 	req.ClientID = r.nullableString()
 	if body.IsFlexible() {
 		r.skipTags()
 	}
 	if !r.Ok() {
-		return fmt.Errorf("%w: %s version %d: header", ErrMalformed, nameOf(served.Key), version)
+		return fmt.Errorf("%w: %s version %d: header", ErrMalformed, apiName(served.Key), version)
 	}
-	if err := read(body, r.Src); err != nil {
-		return fmt.Errorf("%w: %s version %d: %w", ErrMalformed, nameOf(served.Key), version, err)
+	if err := decodeBody(body, r.Src); err != nil {
+		return fmt.Errorf("%w: %s version %d: %w", ErrMalformed, apiName(served.Key), version, err)
 	}
 	return nil
 }
@@ -99,20 +99,20 @@ func newRequest(key kmsg.Key) kmsg.Request {
 	return kmsg.RequestForKey(key.Int16())
 }
 
-// read decodes a body whose version is set. Like Kafka, it ignores trailing bytes.
-func read(body kmsg.Request, p []byte) error {
-	switch b := body.(type) {
+// decodeBody decodes a body whose version is set. Like Kafka, it ignores trailing bytes.
+func decodeBody(body kmsg.Request, p []byte) error {
+	switch req := body.(type) {
 	case *kmsg.ProduceRequest:
 		// Reject a body that claims more partitions than it can hold, before kmsg allocates them.
-		if _, err := countProduce(p, b.Version); err != nil {
+		if _, err := countProduceElements(p, req.Version); err != nil {
 			return err
 		}
 		// Topic names are only looked up, not retained, so they need not be copied.
-		return b.UnsafeReadFrom(p)
+		return req.UnsafeReadFrom(p)
 	case *kmsg.MetadataRequest:
-		err := b.ReadFrom(p)
+		err := req.ReadFrom(p)
 		// Before version 4 the field is absent and means true, but kmsg decodes it as false.
-		b.AllowAutoTopicCreation = b.AllowAutoTopicCreation || b.Version < 4
+		req.AllowAutoTopicCreation = req.AllowAutoTopicCreation || req.Version < 4
 		return err
 	}
 	return body.ReadFrom(p)
@@ -126,13 +126,13 @@ func ReadBody(key, version int16, p []byte) (kmsg.Request, error) {
 		return nil, fmt.Errorf("%w: api key %d", ErrMalformed, key)
 	}
 	body.SetVersion(version)
-	decode := read
+	decode := decodeBody
 	if key == kmsg.Produce.Int16() {
-		// A decoded Produce has had its batches moved out, so it would fail countProduce.
+		// A decoded Produce has had its batches moved out, so it would fail countProduceElements.
 		decode = kmsg.Request.ReadFrom
 	}
 	if err := decode(body, p); err != nil {
-		return nil, fmt.Errorf("%w: %s version %d: %w", ErrMalformed, nameOf(kmsg.Key(key)), version, err)
+		return nil, fmt.Errorf("%w: %s version %d: %w", ErrMalformed, apiName(kmsg.Key(key)), version, err)
 	}
 	return body, nil
 }
@@ -140,17 +140,18 @@ func ReadBody(key, version int16, p []byte) (kmsg.Request, error) {
 // rejectEarly returns the error response to a request that is invalid regardless of the
 // node's state, or nil.
 func rejectEarly(body kmsg.Request, served Range) *Response {
-	switch b := body.(type) {
+	switch req := body.(type) {
 	case *kmsg.ProduceRequest:
-		if b.Version < served.Min {
-			return rejectOldProduce(b)
+		if req.Version < served.Min {
+			return rejectOldProduce(req)
 		}
 	case *kmsg.ApiVersionsRequest:
 		// From version 5 a client may name the cluster and the node that it expects to reach, but it must
 		// give both or neither (KIP-1242). From version 3 it must give a valid software name and version.
-		halfTarget := b.Version >= 5 && (b.ClusterID == nil) != (b.NodeID == -1)
-		if halfTarget || b.Version >= 3 && !(isSoftwareName(b.ClientSoftwareName) && isSoftwareName(b.ClientSoftwareVersion)) {
-			return &Response{Body: ErrorResponse(b, metadata.ErrInvalidRequest)}
+		incompleteTarget := req.Version >= 5 && (req.ClusterID == nil) != (req.NodeID == -1)
+		validSoftware := isSoftwareName(req.ClientSoftwareName) && isSoftwareName(req.ClientSoftwareVersion)
+		if incompleteTarget || (req.Version >= 3 && !validSoftware) {
+			return &Response{Body: ErrorResponse(req, metadata.ErrInvalidRequest)}
 		}
 	}
 	return nil
@@ -158,11 +159,11 @@ func rejectEarly(body kmsg.Request, served Range) *Response {
 
 // rejectOldProduce rejects a Produce version with message formats that pawl does not
 // store. With acks=0 there is no response, so the connection is closed.
-func rejectOldProduce(b *kmsg.ProduceRequest) *Response {
-	if b.Acks == 0 {
+func rejectOldProduce(req *kmsg.ProduceRequest) *Response {
+	if req.Acks == 0 {
 		return &Response{Close: true}
 	}
-	return &Response{Body: ErrorResponse(b, ErrUnsupportedVersion)}
+	return &Response{Body: ErrorResponse(req, ErrUnsupportedVersion)}
 }
 
 // isSoftwareName reports whether s has only letters, digits, '-' and '.', and
@@ -185,12 +186,12 @@ func isAlphanumeric(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 }
 
-// reader extends kbin.Reader for walking a frame without decoding it.
-type reader struct{ kbin.Reader }
+// frameReader extends kbin.Reader for walking a frame without decoding it.
+type frameReader struct{ kbin.Reader }
 
-func newReader(p []byte) reader { return reader{kbin.Reader{Src: p}} }
+func newReader(p []byte) frameReader { return frameReader{kbin.Reader{Src: p}} }
 
-func (r *reader) nullableString() string {
+func (r *frameReader) nullableString() string {
 	n := int(r.Int16())
 	if n < 0 {
 		return ""
@@ -199,16 +200,16 @@ func (r *reader) nullableString() string {
 }
 
 // skipTags skips a section of tagged fields: a count, then the tag, size and value of each.
-func (r *reader) skipTags() {
+func (r *frameReader) skipTags() {
 	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
 		r.Uvarint()
 		r.Span(int(r.Uvarint()))
 	}
 }
 
-// size reads the length of an array, string or byte string, whose length field
+// readLength reads the length of an array, string or byte string, whose length field
 // has width bytes when it is not flexible. Null is 0.
-func (r *reader) size(flexible bool, width int) int {
+func (r *frameReader) readLength(flexible bool, width int) int {
 	n := 0
 	switch {
 	case flexible:

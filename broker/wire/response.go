@@ -34,7 +34,9 @@ type Hole struct {
 // Reset empties the frame and keeps its memory.
 func (f *Frame) Reset() {
 	clear(f.Holes)
-	f.Bytes, f.Holes, f.size = f.Bytes[:0], f.Holes[:0], 0
+	f.Bytes = f.Bytes[:0]
+	f.Holes = f.Holes[:0]
+	f.size = 0
 }
 
 // Size returns the length of the frame in bytes, including the holes.
@@ -47,19 +49,19 @@ func (f *Frame) Append(correlation int32, body Body) error {
 	start, holes := len(f.Bytes), len(f.Holes)
 	f.Bytes = append(f.Bytes, 0, 0, 0, 0) // the length, set below
 	f.Bytes = binary.BigEndian.AppendUint32(f.Bytes, uint32(correlation))
-	var regions int64 // bytes in the new holes
+	var regionBytes int64 // bytes in the new holes
 	switch b := body.(type) {
 	case *FetchResponse:
-		regions = f.appendFetch(b)
+		regionBytes = f.appendFetch(b)
 	case kmsg.Response:
-		if flexibleHeader(b) {
+		if hasFlexibleHeader(b) {
 			f.Bytes = append(f.Bytes, 0) // no tags
 		}
 		f.Bytes = b.AppendTo(f.Bytes)
 	default:
 		assert.That(false, "wire: unknown response type")
 	}
-	size := int64(len(f.Bytes)-start) + regions
+	size := int64(len(f.Bytes)-start) + regionBytes
 	if size-PrefixSize > math.MaxInt32 {
 		f.Bytes, f.Holes = f.Bytes[:start], f.Holes[:holes]
 		return fmt.Errorf("%w: response of %d bytes", ErrFrameSize, size)
@@ -71,107 +73,109 @@ func (f *Frame) Append(correlation int32, body Body) error {
 
 // The Fetch versions that introduced each feature, and encoding constants.
 const (
-	fetchFlexible     = 12
-	fetchError        = 7  // error code and session id
-	fetchLogStart     = 5  // log start offset
-	fetchReadReplica  = 11 // preferred read replica
-	fetchTopicID      = 13 // topic ids in place of names
-	fetchNodes        = 16 // endpoints of the current leaders
-	noReadReplica     = ^uint32(0)
-	nullArray         = ^uint32(0)
-	nullCompactArray  = 0
-	compactLengthBias = 1 // a compact length is encoded as the length plus one
+	fetchFlexibleVersion    = 12
+	fetchSessionVersion     = 7  // error code and session id
+	fetchLogStartVersion    = 5  // log start offset
+	fetchReadReplicaVersion = 11 // preferred read replica
+	fetchTopicIDVersion     = 13 // topic ids in place of names
+	fetchNodesVersion       = 16 // endpoints of the current leaders
+	noReadReplica           = ^uint32(0)
+	nullArray               = ^uint32(0)
+	nullCompactArray        = 0
+	compactLengthBias       = 1 // a compact length is encoded as the length plus one
 )
 
-// appendFetch appends r's header and body, with holes for its regions, and returns the
+// appendFetch appends resp's header and body, with holes for its regions, and returns the
 // total length of those regions. Records are never null, because librdkafka treats null as
 // a malformed message set.
 //
 // Sources: KIP-74 (one batch whatever its size), KIP-227 (sessions), KIP-392
 // (read replica), KIP-516 (topic ids).
-func (f *Frame) appendFetch(r *FetchResponse) (regions int64) {
-	p, be, v := f.Bytes, binary.BigEndian, r.Version
-	flexible := v >= fetchFlexible
+func (f *Frame) appendFetch(resp *FetchResponse) (regionBytes int64) {
+	buf, version := f.Bytes, resp.Version
+	flexible := version >= fetchFlexibleVersion
 	if flexible {
-		p = append(p, 0) // header: no tags
+		buf = append(buf, 0) // header: no tags
 	}
-	p = be.AppendUint32(p, uint32(r.ThrottleMillis))
-	if v >= fetchError {
-		p = be.AppendUint16(p, uint16(r.ErrorCode))
-		p = be.AppendUint32(p, uint32(r.SessionID))
+	buf = binary.BigEndian.AppendUint32(buf, uint32(resp.ThrottleMillis))
+	if version >= fetchSessionVersion {
+		buf = binary.BigEndian.AppendUint16(buf, uint16(resp.ErrorCode))
+		buf = binary.BigEndian.AppendUint32(buf, uint32(resp.SessionID))
 	}
-	p = appendLength(p, len(r.Topics), flexible)
-	for i := range r.Topics {
-		t := &r.Topics[i]
+	buf = appendLength(buf, len(resp.Topics), flexible)
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
 		switch {
-		case v >= fetchTopicID:
-			p = append(p, t.TopicID[:]...)
+		case version >= fetchTopicIDVersion:
+			buf = append(buf, t.TopicID[:]...)
 		case flexible:
-			p = appendLength(p, len(t.Topic), true)
-			p = append(p, t.Topic...)
+			buf = appendLength(buf, len(t.Topic), true)
+			buf = append(buf, t.Topic...)
 		default:
-			p = be.AppendUint16(p, uint16(len(t.Topic)))
-			p = append(p, t.Topic...)
+			buf = binary.BigEndian.AppendUint16(buf, uint16(len(t.Topic)))
+			buf = append(buf, t.Topic...)
 		}
-		p = appendLength(p, len(t.Partitions), flexible)
+		buf = appendLength(buf, len(t.Partitions), flexible)
 		for j := range t.Partitions {
 			part := &t.Partitions[j]
-			p = appendFetchPartition(p, part, v)
+			buf = appendFetchPartition(buf, part, version)
 			if n := part.Records.Len; n > 0 {
-				f.Holes = append(f.Holes, Hole{len(p), part.Records})
-				regions += n
+				f.Holes = append(f.Holes, Hole{len(buf), part.Records})
+				regionBytes += n
 			}
 			if flexible {
-				p = appendPartitionTags(p, part)
+				buf = appendPartitionTags(buf, part)
 			}
 		}
 		if flexible {
-			p = append(p, 0) // topic: no tags
+			buf = append(buf, 0) // topic: no tags
 		}
 	}
 	if flexible {
-		p = appendNodes(p, r.Nodes, v)
+		buf = appendNodes(buf, resp.Nodes, version)
 	}
-	f.Bytes = p
-	return regions
+	f.Bytes = buf
+	return regionBytes
 }
 
 // appendFetchPartition appends the fields that precede a partition's records.
-func appendFetchPartition(p []byte, part *FetchPartition, v int16) []byte {
-	be, flexible := binary.BigEndian, v >= fetchFlexible
-	p = be.AppendUint32(p, uint32(part.Partition))
-	p = be.AppendUint16(p, uint16(part.ErrorCode))
-	p = be.AppendUint64(p, uint64(part.HighWatermark))
-	p = be.AppendUint64(p, uint64(part.LastStableOffset))
-	if v >= fetchLogStart {
-		p = be.AppendUint64(p, uint64(part.LogStartOffset))
+func appendFetchPartition(buf []byte, part *FetchPartition, version int16) []byte {
+	flexible := version >= fetchFlexibleVersion
+	buf = binary.BigEndian.AppendUint32(buf, uint32(part.Partition))
+	buf = binary.BigEndian.AppendUint16(buf, uint16(part.ErrorCode))
+	buf = binary.BigEndian.AppendUint64(buf, uint64(part.HighWatermark))
+	buf = binary.BigEndian.AppendUint64(buf, uint64(part.LastStableOffset))
+	if version >= fetchLogStartVersion {
+		buf = binary.BigEndian.AppendUint64(buf, uint64(part.LogStartOffset))
 	}
-	p = appendAborted(p, part.Aborted, flexible)
-	if v >= fetchReadReplica {
+	buf = appendAborted(buf, part.Aborted, flexible)
+	if version >= fetchReadReplicaVersion {
 		replica := noReadReplica
 		if part.More != nil {
 			replica = uint32(part.More.ReadReplica)
 		}
-		p = be.AppendUint32(p, replica)
+		buf = binary.BigEndian.AppendUint32(buf, replica)
 	}
-	return appendLength(p, int(part.Records.Len), flexible)
+	return appendLength(buf, int(part.Records.Len), flexible)
 }
 
 // appendAborted adds the aborted transactions, which are null for read_uncommitted.
-func appendAborted(p []byte, list *[]storage.AbortedTxn, flexible bool) []byte {
+func appendAborted(buf []byte, list *[]storage.AbortedTxn, flexible bool) []byte {
 	switch {
 	case list == nil && flexible:
-		return append(p, nullCompactArray)
+		return append(buf, nullCompactArray)
 	case list == nil:
-		return binary.BigEndian.AppendUint32(p, nullArray)
+		return binary.BigEndian.AppendUint32(buf, nullArray)
 	}
-	p = appendLength(p, len(*list), flexible)
+	buf = appendLength(buf, len(*list), flexible)
 	for _, a := range *list {
-		if p = kbin.AppendInt64(kbin.AppendInt64(p, int64(a.Producer)), int64(a.First)); flexible {
-			p = append(p, 0) // no tags
+		buf = kbin.AppendInt64(buf, int64(a.Producer))
+		buf = kbin.AppendInt64(buf, int64(a.First))
+		if flexible {
+			buf = append(buf, 0) // no tags
 		}
 	}
-	return p
+	return buf
 }
 
 // Tagged fields of a Fetch response, and the sizes of their values in bytes. The last byte of each of
@@ -189,61 +193,61 @@ const (
 )
 
 // appendPartitionTags appends the tag section of one partition: Kafka's tags, then pawl's.
-func appendPartitionTags(p []byte, part *FetchPartition) []byte {
-	count := len(p) // position of the section's one-byte tag count, which appendMore writes
-	p = appendMore(p, part.More)
+func appendPartitionTags(buf []byte, part *FetchPartition) []byte {
+	countPos := len(buf) // position of the section's one-byte tag count, which appendKafkaTags writes
+	buf = appendKafkaTags(buf, part.More)
 	if c := part.Compaction; c != (storage.Compaction{}) {
-		p[count]++
-		p = append(binary.AppendUvarint(p, tagCompaction), tagCompactionSize)
+		buf[countPos]++
+		buf = binary.AppendUvarint(buf, tagCompaction)
+		buf = append(buf, tagCompactionSize)
 		for _, offset := range [...]record.Offset{c.Clean, c.Purged, c.Reach} {
-			p = binary.BigEndian.AppendUint64(p, uint64(offset))
+			buf = binary.BigEndian.AppendUint64(buf, uint64(offset))
 		}
 	}
-	return p
+	return buf
 }
 
-// appendMore starts the tag section of one partition and appends Kafka's tags. The section begins with the
+// appendKafkaTags starts the tag section of one partition and appends Kafka's tags. The section begins with the
 // number of tags, which starts at 0 and is incremented in place for each.
 //
 // Sources: KIP-595 (diverging epoch), KIP-951 (current leader).
-func appendMore(p []byte, m *FetchMore) []byte {
-	if m == nil {
-		return append(p, 0)
+func appendKafkaTags(buf []byte, more *FetchMore) []byte {
+	if more == nil {
+		return append(buf, 0)
 	}
-	be, count := binary.BigEndian, len(p)
-	p = append(p, 0)
-	if m.Diverging.Epoch != record.NoEpoch {
-		p[count]++
-		p = append(p, tagDiverging, tagDivergingSize)
-		p = be.AppendUint32(p, uint32(m.Diverging.Epoch))
-		p = be.AppendUint64(p, uint64(m.Diverging.End))
-		p = append(p, 0)
+	countPos := len(buf)
+	buf = append(buf, 0)
+	if more.Diverging.Epoch != record.NoEpoch {
+		buf[countPos]++
+		buf = append(buf, tagDiverging, tagDivergingSize)
+		buf = binary.BigEndian.AppendUint32(buf, uint32(more.Diverging.Epoch))
+		buf = binary.BigEndian.AppendUint64(buf, uint64(more.Diverging.End))
+		buf = append(buf, 0)
 	}
-	if m.Leader != metadata.NoNode {
-		p[count]++
-		p = append(p, tagLeader, tagLeaderSize)
-		p = be.AppendUint32(p, uint32(m.Leader))
-		p = be.AppendUint32(p, uint32(m.LeaderEpoch))
-		p = append(p, 0)
+	if more.Leader != metadata.NoNode {
+		buf[countPos]++
+		buf = append(buf, tagLeader, tagLeaderSize)
+		buf = binary.BigEndian.AppendUint32(buf, uint32(more.Leader))
+		buf = binary.BigEndian.AppendUint32(buf, uint32(more.LeaderEpoch))
+		buf = append(buf, 0)
 	}
-	return p
+	return buf
 }
 
 // appendNodes appends the response's top-level tags: the endpoints of the leaders that its
 // partitions name.
 //
 // Source: KIP-951.
-func appendNodes(p []byte, nodes []Node, version int16) []byte {
-	if len(nodes) == 0 || version < fetchNodes {
-		return append(p, 0)
+func appendNodes(buf []byte, nodes []Node, version int16) []byte {
+	if len(nodes) == 0 || version < fetchNodesVersion {
+		return append(buf, 0)
 	}
-	be := binary.BigEndian
 	value := appendLength(nil, len(nodes), true)
 	for i := range nodes {
 		n := &nodes[i]
-		value = be.AppendUint32(value, uint32(n.ID))
+		value = binary.BigEndian.AppendUint32(value, uint32(n.ID))
 		value = kbin.AppendCompactString(value, n.Host)
-		value = be.AppendUint32(value, uint32(n.Port))
+		value = binary.BigEndian.AppendUint32(value, uint32(n.Port))
 		if n.Rack == "" {
 			value = append(value, nullCompactArray)
 		} else {
@@ -251,15 +255,15 @@ func appendNodes(p []byte, nodes []Node, version int16) []byte {
 		}
 		value = append(value, 0) // no tags
 	}
-	p = append(p, 1, tagNodes) // the tag count, and the one tag
-	p = binary.AppendUvarint(p, uint64(len(value)))
-	return append(p, value...)
+	buf = append(buf, 1, tagNodes) // the tag count, and the one tag
+	buf = binary.AppendUvarint(buf, uint64(len(value)))
+	return append(buf, value...)
 }
 
 // appendLength adds the length of an array or byte string.
-func appendLength(p []byte, n int, compact bool) []byte {
+func appendLength(buf []byte, n int, compact bool) []byte {
 	if compact {
-		return binary.AppendUvarint(p, uint64(n)+compactLengthBias)
+		return binary.AppendUvarint(buf, uint64(n)+compactLengthBias)
 	}
-	return binary.BigEndian.AppendUint32(p, uint32(n))
+	return binary.BigEndian.AppendUint32(buf, uint32(n))
 }

@@ -19,9 +19,9 @@ const (
 // syncGroupGrowth returns the memory that decoding a large SyncGroup allocates for its elements, the
 // assignments and tagged fields. It counts them by skipping through the frame. r must be positioned after
 // the header's client id.
-func syncGroupGrowth(r reader, version int16) (int64, error) {
+func syncGroupGrowth(r frameReader, version int16) (int64, error) {
 	flexible := (&kmsg.SyncGroupRequest{Version: version}).IsFlexible()
-	skipString := func() { r.Span(r.size(flexible, 2)) }
+	skipString := func() { r.Span(r.readLength(flexible, 2)) }
 	elements := int64(0)
 	// countTags skips a section of tagged fields and adds their number to elements.
 	countTags := func() {
@@ -44,14 +44,16 @@ func syncGroupGrowth(r reader, version int16) (int64, error) {
 		skipString() // protocol type
 		skipString() // protocol
 	}
-	assignments := r.size(flexible, 4)
-	for elements += int64(assignments); assignments > 0 && elements <= maxSyncElements && r.Ok(); assignments-- {
-		skipString()                // member id
-		r.Span(r.size(flexible, 4)) // assignment
+	assignments := r.readLength(flexible, 4)
+	elements += int64(assignments)
+	for ; assignments > 0 && elements <= maxSyncElements && r.Ok(); assignments-- {
+		skipString()                      // member id
+		r.Span(r.readLength(flexible, 4)) // assignment
 		countTags()
 	}
 	// The last tagged fields are those of the request itself.
-	if countTags(); elements > maxSyncElements || !r.Ok() {
+	countTags()
+	if elements > maxSyncElements || !r.Ok() {
 		return 0, fmt.Errorf("%w: SyncGroup is truncated, or has more than %d assignments and tagged fields", ErrMalformed, maxSyncElements)
 	}
 	return syncElementCost * elements, nil

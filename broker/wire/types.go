@@ -40,7 +40,8 @@ type Request struct {
 	// Forwarded is set if Peer forwarded a client's request to the active controller
 	// (KIP-590).
 	Forwarded bool
-	// Own is set on a request that the node sends to itself, other than as a replica.
+	// Own marks an internal request. It is set on a request that the node sends to itself, other than as a
+	// replica.
 	Own bool
 	// Throttled is set by the node on a Fetch that is far over its quota and gets no records.
 	Throttled bool

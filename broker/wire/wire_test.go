@@ -202,7 +202,7 @@ func TestProduceEntries(t *testing.T) {
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-1] ^= 1
 	old := make([]byte, 30)
-	old[magicAt] = 1
+	old[magicOffset] = 1
 	idempotent := record.Producer{ID: 5, Epoch: 0, BaseSequence: 0}
 	noSequence := record.Producer{ID: 5, Epoch: 0, BaseSequence: -1}
 	for _, c := range []struct {
@@ -380,7 +380,7 @@ func TestErrorsHaveOneCode(t *testing.T) {
 			t.Errorf("%v: message %v", c.err, m)
 		}
 	}
-	for _, c := range codes {
+	for _, c := range errorCodes {
 		if got := Code(c.err); got != c.kafka.Code {
 			t.Errorf("%v: %d, the table says %d", c.err, got, c.kafka.Code)
 		}
@@ -392,7 +392,7 @@ func TestSplitterCutsAnyStreamIntoItsFrames(t *testing.T) {
 	var stream []byte
 	var want [][]byte
 	for i := range 200 {
-		frame := make([]byte, minFrame+rng.IntN(300))
+		frame := make([]byte, minRequestBytes+rng.IntN(300))
 		frame[0] = byte(i)
 		want = append(want, frame)
 		stream = append(stream, 0, 0, byte(len(frame)>>8), byte(len(frame)))
@@ -430,10 +430,10 @@ func TestSplitterRefusesWhatIsNotKafka(t *testing.T) {
 		hello string
 		want  error
 	}{
-		{"\x16\x03\x01\x02\x00\x01", ErrForeign},
-		{"GET / HTTP/1.1\r\n", ErrForeign},
-		{"POST /topics", ErrForeign},
-		{"PRI * HTTP/2.0", ErrForeign},
+		{"\x16\x03\x01\x02\x00\x01", ErrNotKafka},
+		{"GET / HTTP/1.1\r\n", ErrNotKafka},
+		{"POST /topics", ErrNotKafka},
+		{"PRI * HTTP/2.0", ErrNotKafka},
 		{"\x00\x00\x04\x01\x00", ErrFrameSize},
 		{"\x00\x00\x00\x07\x00", ErrFrameSize},
 		{"\xff\xff\xff\xff\x00", ErrFrameSize},

@@ -66,12 +66,12 @@ func vet(patterns []string) (int, error) {
 	}
 	// The import rules are checked for the whole module, whatever the patterns. An error from Load
 	// is returned after the report.
-	placed, err := layers.Load(root)
-	broken := layers.Check(placed)
-	for _, finding := range broken {
+	modulePkgs, err := layers.Load(root)
+	violations := layers.Check(modulePkgs)
+	for _, finding := range violations {
 		fmt.Println("layers:", finding)
 	}
 	fmt.Printf("determinism: %d packages, %d waivers\n", len(core), waivers)
 	fmt.Print(size.Of(pkgs[0].Fset, files, root, 10))
-	return findings + len(broken), err
+	return findings + len(violations), err
 }

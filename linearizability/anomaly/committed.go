@@ -29,7 +29,7 @@ import (
 // unknown outcome that no fetch returned is assumed not to have happened.
 func Committed(group string, p history.Partition, ops []*history.Operation) []Finding {
 	c := &registerCheck{report: report{partition: p, group: group}}
-	c.gather(ops)
+	c.buildClusters(ops)
 	zones := c.zones()
 	c.checkForward(zones)
 	c.checkBackward(zones)
@@ -39,13 +39,13 @@ func Committed(group string, p history.Partition, ops []*history.Operation) []Fi
 // registerCheck is the state of one call of Committed. Its report collects the findings.
 type registerCheck struct {
 	report
-	clusters []*cluster // the initial state, then one per commit in the order of ops
+	clusters []*commitCluster // the initial state, then one per commit in the order of ops
 }
 
-// cluster is a commit and the fetches that returned it.
-type cluster struct {
-	write       *history.Operation // nil for the initial state, before any commit
-	reads       int                // number of fetches
+// commitCluster is a commit and the fetches that returned it.
+type commitCluster struct {
+	commit      *history.Operation // nil for the initial state, before any commit
+	fetches     int                // number of fetches
 	firstReturn history.Time       // f, the earliest return of the commit and its fetches
 	firstOp     *history.Operation // the operation with that return; nil for the initial state
 	lastCall    history.Time       // s, the latest call of the commit and its fetches
@@ -54,22 +54,22 @@ type cluster struct {
 
 const minTime = history.Time(-1 << 63)
 
-// gather builds the clusters. The initial state counts as a commit of token 0 that returned before
+// buildClusters builds the clusters. The initial state counts as a commit of token 0 that returned before
 // all operations. A commit that is not OK has no return time, so only its fetches bound f.
-func (c *registerCheck) gather(ops []*history.Operation) {
-	none := &cluster{firstReturn: minTime, lastCall: minTime}
-	c.clusters = []*cluster{none}
-	byToken := map[history.Value]*cluster{0: none}
+func (c *registerCheck) buildClusters(ops []*history.Operation) {
+	initial := &commitCluster{firstReturn: minTime, lastCall: minTime}
+	c.clusters = []*commitCluster{initial}
+	byToken := map[history.Value]*commitCluster{0: initial}
 	for _, o := range ops {
 		if o.Kind != history.Commit {
 			continue
 		}
-		k := &cluster{write: o, firstReturn: history.Never, firstOp: o, lastCall: o.Call, lastOp: o}
+		cl := &commitCluster{commit: o, firstReturn: history.Never, firstOp: o, lastCall: o.Call, lastOp: o}
 		if o.Outcome == history.OK {
-			k.firstReturn = o.Return
+			cl.firstReturn = o.Return
 		}
-		c.clusters = append(c.clusters, k)
-		byToken[o.Token] = k
+		c.clusters = append(c.clusters, cl)
+		byToken[o.Token] = cl
 	}
 	for _, o := range ops {
 		if o.Kind == history.FetchCommitted && o.Outcome == history.OK {
@@ -78,65 +78,70 @@ func (c *registerCheck) gather(ops []*history.Operation) {
 	}
 }
 
-// addFetch adds a fetch to its cluster, or reports it if it is wrong in any order. k is nil
+// addFetch adds a fetch to its cluster, or reports it if it is wrong in any order. cl is nil
 // if no commit has the fetched token.
-func (c *registerCheck) addFetch(o *history.Operation, k *cluster) {
-	f := Finding{Operations: []int{o.ID}, Offsets: []history.Offset{o.Committed}, Values: []history.Value{o.Token}}
+func (c *registerCheck) addFetch(fetch *history.Operation, cl *commitCluster) {
+	f := Finding{Operations: []int{fetch.ID}, Offsets: []history.Offset{fetch.Committed}, Values: []history.Value{fetch.Token}}
 	switch {
-	case k == nil:
-		f.Kind, f.Text = Unwritten, fmt.Sprintf("token %#x belongs to no commit", uint64(o.Token))
-	case k.write == nil: // token 0: the fetch found no commit
-		if o.Committed == history.NoOffset {
-			k.add(o)
+	case cl == nil:
+		f.Kind, f.Text = Unwritten, fmt.Sprintf("token %#x belongs to no commit", uint64(fetch.Token))
+	case cl.commit == nil: // token 0: the fetch found no commit
+		if fetch.Committed == history.NoOffset {
+			cl.add(fetch)
 			return
 		}
-		f.Kind, f.Text = CommitMismatch, fmt.Sprintf("offset %d without a commit's token", o.Committed)
-	case k.write.Outcome == history.Failed:
-		f.Kind, f.Operations = AbortedRead, append(f.Operations, k.write.ID)
-		f.Text = fmt.Sprintf("token %#x belongs to a failed commit", uint64(o.Token))
-	case k.write.Committed != o.Committed:
-		f.Kind, f.Operations = CommitMismatch, append(f.Operations, k.write.ID)
-		f.Offsets = append(f.Offsets, k.write.Committed)
-		f.Text = fmt.Sprintf("offset %d with the token of the commit of %d", o.Committed, k.write.Committed)
-	case o.Return < k.write.Call:
-		f.Kind, f.Operations = FutureRead, append(f.Operations, k.write.ID)
-		f.Text = fmt.Sprintf("fetch returned at %d, but the commit began at %d", o.Return, k.write.Call)
+		f.Kind, f.Text = CommitMismatch, fmt.Sprintf("offset %d without a commit's token", fetch.Committed)
+	case cl.commit.Outcome == history.Failed:
+		f.Kind, f.Operations = AbortedRead, append(f.Operations, cl.commit.ID)
+		f.Text = fmt.Sprintf("token %#x belongs to a failed commit", uint64(fetch.Token))
+	case cl.commit.Committed != fetch.Committed:
+		f.Kind, f.Operations = CommitMismatch, append(f.Operations, cl.commit.ID)
+		f.Offsets = append(f.Offsets, cl.commit.Committed)
+		f.Text = fmt.Sprintf("offset %d with the token of the commit of %d", fetch.Committed, cl.commit.Committed)
+	case fetch.Return < cl.commit.Call:
+		f.Kind, f.Operations = FutureRead, append(f.Operations, cl.commit.ID)
+		f.Text = fmt.Sprintf("fetch returned at %d, but the commit began at %d", fetch.Return, cl.commit.Call)
 	default:
-		k.add(o)
+		cl.add(fetch)
 		return
 	}
 	c.report.add(f)
 }
 
-func (k *cluster) add(o *history.Operation) {
-	k.reads++
-	if o.Return < k.firstReturn {
-		k.firstReturn, k.firstOp = o.Return, o
+func (cl *commitCluster) add(fetch *history.Operation) {
+	cl.fetches++
+	if fetch.Return < cl.firstReturn {
+		cl.firstReturn, cl.firstOp = fetch.Return, fetch
 	}
-	if o.Call > k.lastCall {
-		k.lastCall, k.lastOp = o.Call, o
+	if fetch.Call > cl.lastCall {
+		cl.lastCall, cl.lastOp = fetch.Call, fetch
 	}
 }
 
 // zones returns the initial state and the clusters whose commit is known to have taken effect,
 // because it was acknowledged or fetched. It reuses the memory of c.clusters.
-func (c *registerCheck) zones() []*cluster {
-	return slices.DeleteFunc(c.clusters, func(k *cluster) bool {
-		return k.write != nil && k.reads == 0 && k.write.Outcome != history.OK
+func (c *registerCheck) zones() []*commitCluster {
+	return slices.DeleteFunc(c.clusters, func(cl *commitCluster) bool {
+		return cl.commit != nil && cl.fetches == 0 && cl.commit.Outcome != history.OK
 	})
 }
 
-func (k *cluster) forward() bool { return k.firstReturn < k.lastCall }
+func (cl *commitCluster) isForward() bool { return cl.firstReturn < cl.lastCall }
+
+// endsWithFetch reports whether the last call in the cluster is a fetch.
+func (cl *commitCluster) endsWithFetch() bool {
+	return cl.lastOp != nil && cl.lastOp.Kind == history.FetchCommitted
+}
 
 // checkForward looks for forward zones that overlap.
-func (c *registerCheck) checkForward(zones []*cluster) {
-	var open *cluster // of the zones begun so far, the one that ends last
-	for _, k := range sortedForward(zones) {
-		if open != nil && k.firstReturn < open.lastCall {
-			c.conflict(open, k)
+func (c *registerCheck) checkForward(zones []*commitCluster) {
+	var latest *commitCluster // of the zones begun so far, the one that ends last
+	for _, zone := range sortedForward(zones) {
+		if latest != nil && zone.firstReturn < latest.lastCall {
+			c.reportConflict(latest, zone)
 		}
-		if open == nil || k.lastCall > open.lastCall {
-			open = k
+		if latest == nil || zone.lastCall > latest.lastCall {
+			latest = zone
 		}
 	}
 }
@@ -144,73 +149,69 @@ func (c *registerCheck) checkForward(zones []*cluster) {
 // checkBackward looks for backward zones inside forward ones. checkForward reports
 // overlapping forward zones, so each backward zone is compared only with the forward zone
 // that began before it and ends last.
-func (c *registerCheck) checkBackward(zones []*cluster) {
+func (c *registerCheck) checkBackward(zones []*commitCluster) {
 	forward := sortedForward(zones)
-	backward := slices.DeleteFunc(slices.Clone(zones), (*cluster).forward)
-	slices.SortFunc(backward, func(a, b *cluster) int {
+	backward := slices.DeleteFunc(slices.Clone(zones), (*commitCluster).isForward)
+	slices.SortFunc(backward, func(a, b *commitCluster) int {
 		return cmp.Or(cmp.Compare(a.lastCall, b.lastCall), cmp.Compare(a.firstReturn, b.firstReturn))
 	})
-	var open *cluster
+	var latest *commitCluster
 	next := 0
-	for _, k := range backward {
-		// Of the forward zones that begin before k does, open is the one that ends last. k is
-		// inside it if k also ends first.
-		for next < len(forward) && forward[next].firstReturn < k.lastCall {
-			if open == nil || forward[next].lastCall > open.lastCall {
-				open = forward[next]
+	for _, zone := range backward {
+		// Of the forward zones that begin before this zone does, find the one that ends last. This zone is
+		// inside it if it also ends first.
+		for next < len(forward) && forward[next].firstReturn < zone.lastCall {
+			if latest == nil || forward[next].lastCall > latest.lastCall {
+				latest = forward[next]
 			}
 			next++
 		}
-		if open != nil && k.firstReturn < open.lastCall {
-			c.conflict(open, k)
+		if latest != nil && zone.firstReturn < latest.lastCall {
+			c.reportConflict(latest, zone)
 		}
 	}
 }
 
-func sortedForward(zones []*cluster) []*cluster {
-	forward := slices.DeleteFunc(slices.Clone(zones), func(k *cluster) bool { return !k.forward() })
-	slices.SortFunc(forward, func(a, b *cluster) int {
+func sortedForward(zones []*commitCluster) []*commitCluster {
+	forward := slices.DeleteFunc(slices.Clone(zones), func(zone *commitCluster) bool { return !zone.isForward() })
+	slices.SortFunc(forward, func(a, b *commitCluster) int {
 		return cmp.Or(cmp.Compare(a.firstReturn, b.firstReturn), cmp.Compare(a.lastCall, b.lastCall))
 	})
 	return forward
 }
 
-// conflict reports two clusters that must each precede the other. Where possible, it describes this as a
+// reportConflict reports two clusters that must each precede the other. Where possible, it describes this as a
 // stale read: the last call in one cluster (older) is a fetch, and it came after the commit of the other
 // cluster (newer) had taken effect. If neither cluster ends with a fetch, or newer is the initial state, the
 // finding is a CommitOrder.
-func (c *registerCheck) conflict(a, b *cluster) {
-	older := a
-	if older.lastOp == nil || older.lastOp.Kind != history.FetchCommitted {
-		older = b
-	}
-	newer := a
-	if older == a {
-		newer = b
+func (c *registerCheck) reportConflict(a, b *commitCluster) {
+	older, newer := a, b
+	if !a.endsWithFetch() {
+		older, newer = b, a
 	}
 	f := Finding{Kind: CommitOrder, Text: "two commits must each come before the other"}
-	if older.lastOp != nil && older.lastOp.Kind == history.FetchCommitted && newer.firstOp != nil {
+	if older.endsWithFetch() && newer.firstOp != nil {
 		f.Kind = StaleRead
 		f.Text = fmt.Sprintf("fetched %s at %d or later, though %s was in force by %d",
-			describe(older), older.lastCall, describe(newer), newer.firstReturn)
+			describeCommit(older), older.lastCall, describeCommit(newer), newer.firstReturn)
 	}
 	for _, o := range []*history.Operation{older.lastOp, newer.firstOp, older.firstOp, newer.lastOp} {
 		if o != nil && !slices.Contains(f.Operations, o.ID) {
 			f.Operations = append(f.Operations, o.ID)
 		}
 	}
-	for _, k := range []*cluster{older, newer} {
-		if k.write != nil {
-			f.Offsets = append(f.Offsets, k.write.Committed)
-			f.Values = append(f.Values, k.write.Token)
+	for _, cl := range []*commitCluster{older, newer} {
+		if cl.commit != nil {
+			f.Offsets = append(f.Offsets, cl.commit.Committed)
+			f.Values = append(f.Values, cl.commit.Token)
 		}
 	}
 	c.report.add(f)
 }
 
-func describe(k *cluster) string {
-	if k.write == nil {
+func describeCommit(cl *commitCluster) string {
+	if cl.commit == nil {
 		return "no commit"
 	}
-	return fmt.Sprintf("offset %d (token %#x)", k.write.Committed, uint64(k.write.Token))
+	return fmt.Sprintf("offset %d (token %#x)", cl.commit.Committed, uint64(cl.commit.Token))
 }

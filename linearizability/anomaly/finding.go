@@ -142,7 +142,8 @@ func (r *report) add(f Finding) {
 	if r.count == nil {
 		r.count = make(map[Kind]int)
 	}
-	if r.count[f.Kind]++; r.count[f.Kind] > PerKind {
+	r.count[f.Kind]++
+	if r.count[f.Kind] > PerKind {
 		return
 	}
 	f.Partition, f.Group = r.partition, r.group

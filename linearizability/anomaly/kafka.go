@@ -43,25 +43,25 @@ type KafkaPoll struct {
 // Source: jepsen.tests.kafka (Jepsen 0.3.7), documentation of each anomaly.
 func Kafka(ops []KafkaOp) []Finding {
 	c := &kafkaCheck{ops: ops, keys: make(map[string]*kafkaKey)}
-	c.gather()
-	for _, name := range c.names {
+	c.collectRecords()
+	for _, name := range c.keyNames {
 		c.keys[name].buildOrder()
 	}
-	for _, name := range c.names {
+	for _, name := range c.keyNames {
 		c.checkKey(c.keys[name])
 	}
 	c.checkProcesses()
 	var all []Finding
-	for _, name := range c.names {
+	for _, name := range c.keyNames {
 		all = append(all, c.keys[name].report.sorted()...)
 	}
 	return all
 }
 
 type kafkaCheck struct {
-	ops   []KafkaOp
-	keys  map[string]*kafkaKey
-	names []string // the keys; sorted by gather
+	ops      []KafkaOp
+	keys     map[string]*kafkaKey
+	keyNames []string // the keys; sorted by collectRecords
 }
 
 // kafkaKey is what is known about one key.
@@ -69,13 +69,13 @@ type kafkaKey struct {
 	report
 	writers map[history.Value]int // index of the operation that sent each value
 	polled  map[history.Value]int // the first OK operation that returned it
-	pairs   []history.Record      // every (offset, value) known to be in the log
+	records []history.Record      // every (offset, value) known to be in the log
 	// The fields below number the occupied offsets from 0, so that a gap in the offsets does not
 	// look like a skipped record. This number is called the record's index. A value has several
 	// indexes only if it was duplicated.
-	order []history.Record      // one record for each index
-	first map[history.Value]int // the lowest index of each value
-	last  map[history.Value]int // the highest index of each value
+	order      []history.Record      // one record for each index
+	firstIndex map[history.Value]int // the lowest index of each value
+	lastIndex  map[history.Value]int // the highest index of each value
 }
 
 // key returns the state of a key, which it creates on first use.
@@ -85,17 +85,17 @@ func (c *kafkaCheck) key(name string) *kafkaKey {
 		k = &kafkaKey{
 			report:  report{partition: history.Partition{Topic: name}},
 			writers: make(map[history.Value]int), polled: make(map[history.Value]int),
-			first: make(map[history.Value]int), last: make(map[history.Value]int),
+			firstIndex: make(map[history.Value]int), lastIndex: make(map[history.Value]int),
 		}
 		c.keys[name] = k
-		c.names = append(c.names, name)
+		c.keyNames = append(c.keyNames, name)
 	}
 	return k
 }
 
-// gather fills writers, polled and pairs for every key. It adds the offsets of sends in a second
+// collectRecords fills writers, polled and records for every key. It adds the offsets of sends in a second
 // loop, because tookEffect needs all polls.
-func (c *kafkaCheck) gather() {
+func (c *kafkaCheck) collectRecords() {
 	for i := range c.ops {
 		for _, s := range c.ops[i].Sends {
 			c.key(s.Key).writers[s.Value] = i
@@ -105,7 +105,7 @@ func (c *kafkaCheck) gather() {
 			for _, r := range p.Records {
 				// Records returned by a poll are in the log even if its operation is not
 				// OK.
-				k.pairs = append(k.pairs, r)
+				k.records = append(k.records, r)
 				if _, duplicate := k.polled[r.Value]; !duplicate && c.ops[i].Outcome == history.OK {
 					k.polled[r.Value] = i
 				}
@@ -119,11 +119,11 @@ func (c *kafkaCheck) gather() {
 		for _, s := range c.ops[i].Sends {
 			if s.Offset != history.NoOffset {
 				k := c.key(s.Key)
-				k.pairs = append(k.pairs, history.Record{Offset: s.Offset, Value: s.Value})
+				k.records = append(k.records, history.Record{Offset: s.Offset, Value: s.Value})
 			}
 		}
 	}
-	slices.Sort(c.names)
+	slices.Sort(c.keyNames)
 }
 
 // tookEffect reports whether an operation's sends are known to be in the log: it is OK, or
@@ -141,58 +141,58 @@ func (c *kafkaCheck) tookEffect(i int) bool {
 	})
 }
 
-// buildOrder sorts pairs, removes repeated ones, and fills order, first and last. If one offset has
-// several values, order holds the least.
+// buildOrder sorts records, removes repeated ones, and fills order, firstIndex and lastIndex. If one
+// offset has several values, order holds the least.
 func (k *kafkaKey) buildOrder() {
-	slices.SortFunc(k.pairs, func(a, b history.Record) int {
+	slices.SortFunc(k.records, func(a, b history.Record) int {
 		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Value, b.Value))
 	})
-	k.pairs = slices.Compact(k.pairs)
-	for _, r := range k.pairs {
+	k.records = slices.Compact(k.records)
+	for _, r := range k.records {
 		if n := len(k.order); n == 0 || k.order[n-1].Offset != r.Offset {
 			k.order = append(k.order, r)
 		}
 		i := len(k.order) - 1
-		if _, duplicate := k.first[r.Value]; !duplicate {
-			k.first[r.Value] = i
+		if _, duplicate := k.firstIndex[r.Value]; !duplicate {
+			k.firstIndex[r.Value] = i
 		}
-		k.last[r.Value] = i
+		k.lastIndex[r.Value] = i
 	}
 }
 
 // checkKey reports the anomalies of one key that do not depend on the order of operations:
 // conflicting offsets, polled values without a valid send, and sent values that were never polled.
 func (c *kafkaCheck) checkKey(k *kafkaKey) {
-	k.checkPairs()
-	bound := -1 // highest polled index; all lower ones must have been polled too
+	k.checkConflicts()
+	maxPolled := -1 // highest polled index; all lower ones must have been polled too
 	for _, v := range slices.Sorted(maps.Keys(k.polled)) {
-		if i, ok := k.first[v]; ok {
-			bound = max(bound, i)
+		if i, ok := k.firstIndex[v]; ok {
+			maxPolled = max(maxPolled, i)
 		}
 		f := Finding{Operations: []int{k.polled[v]}, Values: []history.Value{v}}
-		w, ok := k.writers[v]
+		sender, ok := k.writers[v]
 		switch {
 		case !ok:
 			f.Kind, f.Text = Unwritten, fmt.Sprintf("%d was polled but never sent", v)
-		case c.ops[w].Outcome == history.Failed:
-			f.Kind, f.Operations = AbortedRead, append(f.Operations, w)
+		case c.ops[sender].Outcome == history.Failed:
+			f.Kind, f.Operations = AbortedRead, append(f.Operations, sender)
 			f.Text = fmt.Sprintf("%d was polled, but its send failed", v)
 		default:
 			continue
 		}
 		k.add(f)
 	}
-	c.checkUnpolled(k, bound)
+	c.checkUnpolled(k, maxPolled)
 }
 
-// checkPairs reports offsets with two values and values at two offsets. pairs must be sorted.
-func (k *kafkaKey) checkPairs() {
+// checkConflicts reports offsets with two values and values at two offsets. k.records must be sorted.
+func (k *kafkaKey) checkConflicts() {
 	offsetOf := make(map[history.Value]history.Offset)
-	for i, r := range k.pairs {
-		if i > 0 && k.pairs[i-1].Offset == r.Offset {
-			k.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset}, Values: []history.Value{k.pairs[i-1].Value, r.Value},
-				Operations: k.writersOf(k.pairs[i-1].Value, r.Value),
-				Text:       fmt.Sprintf("offset %d is both %d and %d", r.Offset, k.pairs[i-1].Value, r.Value)})
+	for i, r := range k.records {
+		if i > 0 && k.records[i-1].Offset == r.Offset {
+			k.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset}, Values: []history.Value{k.records[i-1].Value, r.Value},
+				Operations: k.writersOf(k.records[i-1].Value, r.Value),
+				Text:       fmt.Sprintf("offset %d is both %d and %d", r.Offset, k.records[i-1].Value, r.Value)})
 		}
 		if before, duplicate := offsetOf[r.Value]; duplicate {
 			k.add(Finding{Kind: Duplicate, Offsets: []history.Offset{before, r.Offset}, Values: []history.Value{r.Value},
@@ -213,21 +213,21 @@ func (k *kafkaKey) writersOf(values ...history.Value) []int {
 	return ops
 }
 
-// checkUnpolled reports values that were sent and never polled. bound is the highest polled index.
+// checkUnpolled reports values that were sent and never polled. maxPolled is the highest polled index.
 // A value is lost if its send took effect and a poll got as far as its index. It is unseen if its
 // send was acknowledged. One value can be both.
-func (c *kafkaCheck) checkUnpolled(k *kafkaKey, bound int) {
+func (c *kafkaCheck) checkUnpolled(k *kafkaKey, maxPolled int) {
 	for _, v := range slices.Sorted(maps.Keys(k.writers)) {
 		if _, polled := k.polled[v]; polled {
 			continue
 		}
-		w := k.writers[v]
-		if i, ok := k.last[v]; ok && i <= bound && c.tookEffect(w) {
-			k.add(Finding{Kind: LostWrite, Operations: []int{w}, Offsets: []history.Offset{k.order[i].Offset}, Values: []history.Value{v},
-				Text: fmt.Sprintf("%d was sent to offset %d and never polled, though offset %d was", v, k.order[i].Offset, k.order[bound].Offset)})
+		sender := k.writers[v]
+		if i, ok := k.lastIndex[v]; ok && i <= maxPolled && c.tookEffect(sender) {
+			k.add(Finding{Kind: LostWrite, Operations: []int{sender}, Offsets: []history.Offset{k.order[i].Offset}, Values: []history.Value{v},
+				Text: fmt.Sprintf("%d was sent to offset %d and never polled, though offset %d was", v, k.order[i].Offset, k.order[maxPolled].Offset)})
 		}
-		if c.ops[w].Outcome == history.OK {
-			k.add(Finding{Kind: Unseen, Operations: []int{w}, Values: []history.Value{v}, Text: fmt.Sprintf("%d was sent and never polled", v)})
+		if c.ops[sender].Outcome == history.OK {
+			k.add(Finding{Kind: Unseen, Operations: []int{sender}, Values: []history.Value{v}, Text: fmt.Sprintf("%d was sent and never polled", v)})
 		}
 	}
 }
@@ -302,39 +302,39 @@ func (c *kafkaCheck) checkSends(p *kafkaProcess, i int) {
 	if c.ops[i].Outcome == history.Failed {
 		return
 	}
-	begun := make(map[string]bool) // keys this operation has sent to
+	sentTo := make(map[string]bool) // keys this operation has sent to
 	for _, s := range c.ops[i].Sends {
-		back := NonmonotonicSend
-		if begun[s.Key] {
-			back = IntNonmonotonicSend
+		backwards := NonmonotonicSend
+		if sentTo[s.Key] {
+			backwards = IntNonmonotonicSend
 		}
 		if before, ok := p.sent[s.Key]; ok {
-			c.key(s.Key).checkAdvance(before, kafkaPosition{s.Value, i}, "", back)
+			c.key(s.Key).checkAdvance(before, kafkaPosition{s.Value, i}, "", backwards)
 		}
-		begun[s.Key] = true
+		sentTo[s.Key] = true
 		p.sent[s.Key] = kafkaPosition{s.Value, i}
 	}
 }
 
-// checkAdvance checks two successive positions. It reports kind back if to is not after from, and
+// checkAdvance checks two successive positions. It reports kind backwards if to is not after from, and
 // kind skip, unless that is empty, if to is more than one index after it. A value whose offset is
 // unknown is not checked.
-func (k *kafkaKey) checkAdvance(from, to kafkaPosition, skip, back Kind) {
-	i, okFrom := k.last[from.value]
-	j, okTo := k.last[to.value]
+func (k *kafkaKey) checkAdvance(from, to kafkaPosition, skip, backwards Kind) {
+	fromIndex, okFrom := k.lastIndex[from.value]
+	toIndex, okTo := k.lastIndex[to.value]
 	if !okFrom || !okTo {
 		return
 	}
 	f := Finding{Operations: []int{to.op}, Values: []history.Value{from.value, to.value},
-		Offsets: []history.Offset{k.order[i].Offset, k.order[j].Offset}}
+		Offsets: []history.Offset{k.order[fromIndex].Offset, k.order[toIndex].Offset}}
 	if from.op != to.op {
 		f.Operations = append(f.Operations, from.op)
 	}
 	switch {
-	case j < i+1:
-		f.Kind, f.Text = back, fmt.Sprintf("after %d at %d came %d at %d", from.value, k.order[i].Offset, to.value, k.order[j].Offset)
-	case j > i+1 && skip != "":
-		f.Kind, f.Text = skip, fmt.Sprintf("after %d at %d came %d at %d, past offset %d", from.value, k.order[i].Offset, to.value, k.order[j].Offset, k.order[i+1].Offset)
+	case toIndex <= fromIndex:
+		f.Kind, f.Text = backwards, fmt.Sprintf("after %d at %d came %d at %d", from.value, k.order[fromIndex].Offset, to.value, k.order[toIndex].Offset)
+	case toIndex > fromIndex+1 && skip != "":
+		f.Kind, f.Text = skip, fmt.Sprintf("after %d at %d came %d at %d, past offset %d", from.value, k.order[fromIndex].Offset, to.value, k.order[toIndex].Offset, k.order[fromIndex+1].Offset)
 	default:
 		return
 	}

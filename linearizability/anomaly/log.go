@@ -1,7 +1,9 @@
 package anomaly
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 
@@ -92,7 +94,7 @@ func (c *logCheck) findWriters() {
 // buildSlots fills slots and slotOf, and reports conflicting and duplicate records.
 func (c *logCheck) buildSlots() {
 	var seen []history.Record
-	limit := history.Offset(1<<63 - 1) // records below it come from reads and acknowledgements
+	limit := history.Offset(math.MaxInt64) // records below it come from reads and acknowledgements
 	if c.final != nil {
 		limit = c.final.Start
 	}
@@ -112,6 +114,7 @@ func (c *logCheck) buildSlots() {
 			}
 		}
 	}
+
 	sort.Slice(seen, func(i, j int) bool {
 		if seen[i].Offset != seen[j].Offset {
 			return seen[i].Offset < seen[j].Offset
@@ -123,7 +126,7 @@ func (c *logCheck) buildSlots() {
 		if n := len(c.slots); n > 0 && c.slots[n-1].Offset == r.Offset {
 			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset},
 				Values:     []history.Value{c.slots[n-1].Value, r.Value},
-				Operations: append(c.firstWitness(r.Offset, c.slots[n-1].Value), c.firstWitness(r.Offset, r.Value)...),
+				Operations: append(c.firstOpShowing(r.Offset, c.slots[n-1].Value), c.firstOpShowing(r.Offset, r.Value)...),
 				Text:       fmt.Sprintf("offset %d is both %#x and %#x", r.Offset, uint64(c.slots[n-1].Value), uint64(r.Value))})
 			continue
 		}
@@ -132,6 +135,7 @@ func (c *logCheck) buildSlots() {
 	if c.final != nil {
 		c.slots = append(c.slots, c.final.Records...)
 	}
+
 	c.slotOf = make(map[history.Value]int, len(c.slots))
 	for i, r := range c.slots {
 		first, duplicate := c.slotOf[r.Value]
@@ -145,14 +149,16 @@ func (c *logCheck) buildSlots() {
 	}
 }
 
-// firstWitness returns the ID of the first operation that shows v at an offset. It scans
+// firstOpShowing returns the ID of the first operation that shows v at an offset. It scans
 // the whole history, so call it only to report a finding.
-func (c *logCheck) firstWitness(at history.Offset, v history.Value) []int {
+func (c *logCheck) firstOpShowing(at history.Offset, v history.Value) []int {
 	for _, o := range c.ops {
-		switch {
-		case o.Outcome != history.OK:
-		case o.Kind == history.Read && slices.Contains(o.Records, history.Record{Offset: at, Value: v}),
-			o.Kind == history.Append && at >= o.Base && at < o.Base+history.Offset(len(o.Values)) && o.Values[at-o.Base] == v:
+		if o.Outcome != history.OK {
+			continue
+		}
+		read := o.Kind == history.Read && slices.Contains(o.Records, history.Record{Offset: at, Value: v})
+		appended := o.Kind == history.Append && at >= o.Base && at < o.Base+history.Offset(len(o.Values)) && o.Values[at-o.Base] == v
+		if read || appended {
 			return []int{o.ID}
 		}
 	}
@@ -168,8 +174,8 @@ func (c *logCheck) writerOf(v history.Value) []int {
 	return nil
 }
 
-// slot returns the index of the first slot at or after an offset, or len(c.slots) if there is none.
-func (c *logCheck) slot(at history.Offset) int {
+// slotAtOrAfter returns the index of the first slot at or after an offset, or len(c.slots) if there is none.
+func (c *logCheck) slotAtOrAfter(at history.Offset) int {
 	n := len(c.slots)
 	if n == 0 || at <= c.slots[0].Offset {
 		return 0
@@ -182,7 +188,7 @@ func (c *logCheck) slot(at history.Offset) int {
 }
 
 func (c *logCheck) valueAt(offset history.Offset) (history.Value, bool) {
-	if i := c.slot(offset); i < len(c.slots) && c.slots[i].Offset == offset {
+	if i := c.slotAtOrAfter(offset); i < len(c.slots) && c.slots[i].Offset == offset {
 		return c.slots[i].Value, true
 	}
 	return 0, false
@@ -201,10 +207,12 @@ func (c *logCheck) checkFinal() {
 	if c.final == nil {
 		return
 	}
-	if n := len(c.final.Records); n > 0 && (c.final.Records[0].Offset < c.final.Start || c.final.Records[n-1].Offset >= c.final.End) {
-		c.add(Finding{Kind: ReadPastEnd, Offsets: []history.Offset{c.final.Records[0].Offset, c.final.Records[n-1].Offset},
-			Text: fmt.Sprintf("the final log holds %d to %d, but reports the range [%d, %d)",
-				c.final.Records[0].Offset, c.final.Records[n-1].Offset, c.final.Start, c.final.End)})
+	if n := len(c.final.Records); n > 0 {
+		first, last := c.final.Records[0].Offset, c.final.Records[n-1].Offset
+		if first < c.final.Start || last >= c.final.End {
+			c.add(Finding{Kind: ReadPastEnd, Offsets: []history.Offset{first, last},
+				Text: fmt.Sprintf("the final log holds %d to %d, but reports the range [%d, %d)", first, last, c.final.Start, c.final.End)})
+		}
 	}
 	if c.opt.Dense {
 		next := c.final.Start
@@ -266,8 +274,8 @@ func (c *logCheck) checkAppends() {
 //   - LostWrite if the value is missing, and the final log extends beyond its offset.
 //   - Unseen if the value is missing, and the final log ends at or before its offset.
 func (c *logCheck) checkAckedRecord(o *history.Operation, want history.Record) {
-	actual, taken := c.valueAt(want.Offset)
-	if taken && actual == want.Value {
+	actual, occupied := c.valueAt(want.Offset)
+	if occupied && actual == want.Value {
 		return
 	}
 	f := Finding{Operations: []int{o.ID}, Offsets: []history.Offset{want.Offset}, Values: []history.Value{want.Value}}
@@ -278,12 +286,12 @@ func (c *logCheck) checkAckedRecord(o *history.Operation, want history.Record) {
 		c.add(f)
 		return
 	}
-	if taken {
-		g := f
-		g.Kind, g.Values = InconsistentOffsets, []history.Value{want.Value, actual}
-		g.Operations = append([]int{o.ID}, c.writerOf(actual)...)
-		g.Text = fmt.Sprintf("%#x was acknowledged at %d, which holds %#x", uint64(want.Value), want.Offset, uint64(actual))
-		c.add(g)
+	if occupied {
+		conflict := f
+		conflict.Kind, conflict.Values = InconsistentOffsets, []history.Value{want.Value, actual}
+		conflict.Operations = append([]int{o.ID}, c.writerOf(actual)...)
+		conflict.Text = fmt.Sprintf("%#x was acknowledged at %d, which holds %#x", uint64(want.Value), want.Offset, uint64(actual))
+		c.add(conflict)
 	}
 	f.Kind = Unseen
 	if want.Offset < c.final.End {
@@ -312,12 +320,12 @@ func (c *logCheck) checkReads() {
 // checkRead compares the records of a non-empty read with the reference log, and with the high
 // watermark in the same response.
 func (c *logCheck) checkRead(o *history.Operation) {
-	next := c.slot(o.From) // the slot expected next
+	next := c.slotAtOrAfter(o.From) // the slot expected next
 	for i, r := range o.Records {
 		if !c.checkReadOffset(o, i, next) {
 			return
 		}
-		next = c.slot(r.Offset)
+		next = c.slotAtOrAfter(r.Offset)
 		actual, ok := c.valueAt(r.Offset)
 		switch {
 		case ok && actual == r.Value:
@@ -348,27 +356,27 @@ func (c *logCheck) checkRead(o *history.Operation) {
 // and must not skip next, the slot that the read should return at this point. The result is false if the
 // offset did not increase, which makes the rest of the read meaningless to compare.
 func (c *logCheck) checkReadOffset(o *history.Operation, i, next int) bool {
-	// skip and back are the kinds to report for a skipped record and for an offset that does not
+	// skip and backwards are the kinds to report for a skipped record and for an offset that does not
 	// increase. Jepsen has separate names for them at the start of a response and inside it
 	// ("Int").
-	at, skip, back := o.Records[i].Offset, IntPollSkip, IntNonmonotonicPoll
+	skip, backwards := PollSkip, NonmonotonicPoll
 	previous := o.From - 1
 	if i > 0 {
+		skip, backwards = IntPollSkip, IntNonmonotonicPoll
 		previous = o.Records[i-1].Offset
-	} else {
-		skip, back = PollSkip, NonmonotonicPoll
 	}
-	if at <= previous {
-		c.add(Finding{Kind: back, Operations: []int{o.ID}, Offsets: []history.Offset{previous, at},
-			Text: fmt.Sprintf("a read from %d returned %d, want an offset above %d", o.From, at, previous)})
+	offset := o.Records[i].Offset
+	if offset <= previous {
+		c.add(Finding{Kind: backwards, Operations: []int{o.ID}, Offsets: []history.Offset{previous, offset},
+			Text: fmt.Sprintf("a read from %d returned %d, want an offset above %d", o.From, offset, previous)})
 		return false
 	}
 	// The read skipped the expected slot if it returned a higher offset. A slot below the final
 	// start offset is exempt, because it may have been deleted before the read.
-	if next < len(c.slots) && c.slots[next].Offset < at && (c.final == nil || c.slots[next].Offset >= c.final.Start) {
-		c.add(Finding{Kind: skip, Operations: []int{o.ID}, Offsets: []history.Offset{c.slots[next].Offset, at},
+	if next < len(c.slots) && c.slots[next].Offset < offset && (c.final == nil || c.slots[next].Offset >= c.final.Start) {
+		c.add(Finding{Kind: skip, Operations: []int{o.ID}, Offsets: []history.Offset{c.slots[next].Offset, offset},
 			Values: []history.Value{c.slots[next].Value},
-			Text:   fmt.Sprintf("a read from %d returned %d but skipped %d", o.From, at, c.slots[next].Offset)})
+			Text:   fmt.Sprintf("a read from %d returned %d but skipped %d", o.From, offset, c.slots[next].Offset)})
 	}
 	return true
 }
@@ -376,7 +384,7 @@ func (c *logCheck) checkReadOffset(o *history.Operation, i, next int) bool {
 // checkSends checks that the offsets of each client's acknowledged appends increase.
 func (c *logCheck) checkSends() {
 	last := make(map[history.Client]*history.Operation)
-	for _, o := range c.byCall() {
+	for _, o := range c.opsByCall() {
 		if o.Kind != history.Append || !acked(o) || len(o.Values) == 0 {
 			continue
 		}
@@ -393,19 +401,13 @@ func (c *logCheck) checkSends() {
 	}
 }
 
-// byCall returns the operations in call order.
-func (c *logCheck) byCall() []*history.Operation {
-	less := func(a, b *history.Operation) int {
-		switch {
-		case a.Call < b.Call:
-			return -1
-		case a.Call > b.Call:
-			return 1
-		}
-		return a.ID - b.ID
+// opsByCall returns the operations in call order.
+func (c *logCheck) opsByCall() []*history.Operation {
+	compare := func(a, b *history.Operation) int {
+		return cmp.Or(cmp.Compare(a.Call, b.Call), a.ID-b.ID)
 	}
-	if slices.IsSortedFunc(c.ops, less) {
+	if slices.IsSortedFunc(c.ops, compare) {
 		return c.ops
 	}
-	return slices.SortedFunc(slices.Values(c.ops), less)
+	return slices.SortedFunc(slices.Values(c.ops), compare)
 }

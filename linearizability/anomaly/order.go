@@ -63,10 +63,9 @@ func (c *logCheck) checkOrder() {
 			c.boundAppend(&b, o)
 		case o.Outcome != history.OK: // observed nothing
 		default:
-			// c.slot returns the first slot at or after an offset. The slot before the log start
-			// offset in a response was deleted, so it had been appended.
+			// The slot before the log start offset in a response was deleted, so it had been appended.
 			if reportsStart(o) {
-				b.reduceUpper(c.slot(o.Start)-1, o)
+				b.reduceUpper(c.slotAtOrAfter(o.Start)-1, o)
 			}
 			if o.Kind == history.Read && !o.OutOfRange || o.Kind == history.ListEnd {
 				present, absent := c.observedSlots(o)
@@ -103,7 +102,7 @@ func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
 	present, absent = -1, len(c.slots)
 	// A high watermark gives the exact length of the log.
 	if o.End != history.NoOffset {
-		absent = c.slot(o.End)
+		absent = c.slotAtOrAfter(o.End)
 		present = absent - 1
 	}
 	if o.Kind == history.ListEnd {
@@ -112,12 +111,12 @@ func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
 	// A read also shows that its last record exists, if the reference log has that offset. An empty
 	// read without a high watermark shows that nothing exists from its fetch offset on.
 	if n := len(o.Records); n > 0 {
-		seen := c.slot(o.Records[n-1].Offset)
+		seen := c.slotAtOrAfter(o.Records[n-1].Offset)
 		if seen < len(c.slots) && c.slots[seen].Offset == o.Records[n-1].Offset {
 			present = max(present, seen)
 		}
 	} else if o.End == history.NoOffset {
-		absent = c.slot(o.From)
+		absent = c.slotAtOrAfter(o.From)
 	}
 	return present, absent
 }
@@ -125,47 +124,47 @@ func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
 // compareBounds reports each slot whose upper bound is earlier than a lower bound of it or of an earlier
 // slot. An operation is reported at most once.
 func (c *logCheck) compareBounds(b *bounds) {
-	var low bound // the greatest lower bound of the slots up to k, which belongs to lowSlot
-	lowSlot := 0
+	var lower bound // the greatest lower bound of the slots so far, which belongs to lowerSlot
+	lowerSlot := 0
 	reported := make(map[*history.Operation]bool)
-	for k := range c.slots {
-		if l := b.lower[k]; l.op != nil && (low.op == nil || l.at > low.at) {
-			low, lowSlot = l, k
+	for slot := range c.slots {
+		if candidate := b.lower[slot]; candidate.op != nil && (lower.op == nil || candidate.at > lower.at) {
+			lower, lowerSlot = candidate, slot
 		}
-		up := b.upper[k]
-		if low.op == nil || up.op == nil || low.at <= up.at {
+		upper := b.upper[slot]
+		if lower.op == nil || upper.op == nil || lower.at <= upper.at {
 			continue
 		}
-		if !reported[low.op] && !reported[up.op] {
-			reported[low.op], reported[up.op] = true, true
-			c.reportOrder(low, up, lowSlot, k)
+		if !reported[lower.op] && !reported[upper.op] {
+			reported[lower.op], reported[upper.op] = true, true
+			c.reportOrder(lower, upper, lowerSlot, slot)
 		}
 	}
 }
 
-// reportOrder reports two bounds that conflict: slot k existed by up.at, but lowSlot, which is k or an
-// earlier slot, did not exist before the later time low.at. The kind of finding depends on the operations
-// behind the bounds:
+// reportOrder reports two bounds that conflict: upperSlot existed by upper.at, but lowerSlot, which is the
+// same or an earlier slot, did not exist before the later time lower.at. The kind of finding depends on the
+// operations behind the bounds:
 //
-//   - low.op is a read: it missed a record that existed (StaleRead).
-//   - low.op is an append and up.op a read: the read saw a record too early (FutureRead).
+//   - lower.op is a read: it missed a record that existed (StaleRead).
+//   - lower.op is an append and upper.op a read: the read saw a record too early (FutureRead).
 //   - Both are appends: the earlier one got the higher offset (RealtimeOrder).
-func (c *logCheck) reportOrder(low, up bound, lowSlot, k int) {
+func (c *logCheck) reportOrder(lower, upper bound, lowerSlot, upperSlot int) {
 	f := Finding{
-		Operations: []int{low.op.ID, up.op.ID},
-		Offsets:    []history.Offset{c.slots[lowSlot].Offset, c.slots[k].Offset},
+		Operations: []int{lower.op.ID, upper.op.ID},
+		Offsets:    []history.Offset{c.slots[lowerSlot].Offset, c.slots[upperSlot].Offset},
 	}
-	proof := fmt.Sprintf("operation #%d had shown by time %d that offset %d exists", up.op.ID, up.at, c.slots[k].Offset)
+	proof := fmt.Sprintf("operation #%d had shown by time %d that offset %d exists", upper.op.ID, upper.at, c.slots[upperSlot].Offset)
 	switch {
-	case low.op.Kind != history.Append:
+	case lower.op.Kind != history.Append:
 		f.Kind = StaleRead
-		f.Text = fmt.Sprintf("an operation called at time %d did not see offset %d, but %s", low.at, c.slots[lowSlot].Offset, proof)
-	case up.op.Kind != history.Append:
-		f.Kind, f.Operations = FutureRead, []int{up.op.ID, low.op.ID}
-		f.Text = fmt.Sprintf("the append of offset %d was called only at %d, but %s", c.slots[lowSlot].Offset, low.at, proof)
+		f.Text = fmt.Sprintf("an operation called at time %d did not see offset %d, but %s", lower.at, c.slots[lowerSlot].Offset, proof)
+	case upper.op.Kind != history.Append:
+		f.Kind, f.Operations = FutureRead, []int{upper.op.ID, lower.op.ID}
+		f.Text = fmt.Sprintf("the append of offset %d was called only at %d, but %s", c.slots[lowerSlot].Offset, lower.at, proof)
 	default:
 		f.Kind = RealtimeOrder
-		f.Text = fmt.Sprintf("the append of offset %d was called only at %d, but %s", c.slots[lowSlot].Offset, low.at, proof)
+		f.Text = fmt.Sprintf("the append of offset %d was called only at %d, but %s", c.slots[lowerSlot].Offset, lower.at, proof)
 	}
 	c.add(f)
 }
@@ -178,8 +177,9 @@ func (c *logCheck) batchStarts() []int {
 		if i == 0 {
 			continue
 		}
-		before, ok := c.writers[c.slots[i-1].Value]
-		if now, alsoOK := c.writers[c.slots[i].Value]; ok && alsoOK && before.op == now.op {
+		previous, previousKnown := c.writers[c.slots[i-1].Value]
+		current, currentKnown := c.writers[c.slots[i].Value]
+		if previousKnown && currentKnown && previous.op == current.op {
 			first[i] = first[i-1]
 		}
 	}
@@ -208,11 +208,12 @@ func (c *logCheck) checkTorn() {
 	}
 	first := c.batchStarts()
 	for _, o := range c.ops {
-		if o.Outcome != history.OK || o.Kind != history.Read && o.Kind != history.ListEnd || o.End == history.NoOffset {
+		isQuery := o.Kind == history.Read || o.Kind == history.ListEnd
+		if o.Outcome != history.OK || !isQuery || o.End == history.NoOffset {
 			continue
 		}
 		// The first slot at or after a high watermark must begin a batch.
-		if i := c.slot(o.End); i < len(c.slots) && first[i] != i {
+		if i := c.slotAtOrAfter(o.End); i < len(c.slots) && first[i] != i {
 			c.add(Finding{Kind: TornAppend, Operations: append([]int{o.ID}, c.writerOf(c.slots[i].Value)...), Offsets: []history.Offset{o.End},
 				Text: fmt.Sprintf("end offset %d is inside the batch at %d", o.End, c.slots[first[i]].Offset)})
 		}
@@ -227,16 +228,17 @@ func (c *logCheck) checkContiguous(o *history.Operation) {
 	}
 	// lowest is the append's first slot, and contiguous counts its records that are in consecutive
 	// slots from there.
-	contiguous, lowest := 0, len(c.slots)
+	lowest := len(c.slots)
+	contiguous := 0
 	for _, v := range o.Values {
-		at, ok := c.slotOf[v]
+		slot, ok := c.slotOf[v]
 		if !ok {
 			continue
 		}
-		if contiguous == 0 || at == lowest+contiguous {
+		if contiguous == 0 || slot == lowest+contiguous {
 			contiguous++
 		}
-		lowest = min(lowest, at)
+		lowest = min(lowest, slot)
 	}
 	if contiguous == 0 || contiguous == len(o.Values) {
 		return

@@ -54,9 +54,9 @@ func (s deletions) sort() {
 	}
 }
 
-// before returns the highest deletion strictly before t. If there is none, it returns the zero
+// highestBefore returns the highest deletion strictly before t. If there is none, it returns the zero
 // value, with offset 0 and a nil op. s must be sorted.
-func (s deletions) before(t history.Time) deletion {
+func (s deletions) highestBefore(t history.Time) deletion {
 	if i := sort.Search(len(s), func(i int) bool { return s[i].at >= t }); i > 0 {
 		return s[i-1]
 	}
@@ -71,13 +71,13 @@ func (c *logCheck) checkStart() {
 		if o.Kind != history.DeleteRecords || o.Outcome == history.Failed {
 			continue
 		}
-		to := o.From
+		below := o.From
 		// A deletion up to the high watermark names no offset, so it lifts the ceiling entirely. checkOrder
 		// still checks that the deleted records had been appended.
-		if to == history.NoOffset {
-			to = math.MaxInt64
+		if below == history.NoOffset {
+			below = math.MaxInt64
 		}
-		requested = append(requested, deletion{o.Call, to, o})
+		requested = append(requested, deletion{o.Call, below, o})
 		if o.Outcome == history.OK {
 			acknowledged = append(acknowledged, deletion{o.Return, o.Start, o})
 		}
@@ -88,14 +88,15 @@ func (c *logCheck) checkStart() {
 		if o.Outcome != history.OK {
 			continue
 		}
-		floor := acknowledged.before(o.Call)
+		floor := acknowledged.highestBefore(o.Call)
 		// The ceiling uses o.Return+1, so that a deletion called at the instant of the return
 		// counts.
+		ceiling := requested.highestBefore(o.Return + 1)
 		if reportsStart(o) {
-			c.checkStartBounds(o, o.Start, floor, requested.before(o.Return+1))
+			c.checkStartBounds(o, o.Start, floor, ceiling)
 		}
 		if o.Kind == history.Read {
-			c.checkReadStart(o, floor, requested.before(o.Return+1))
+			c.checkReadStart(o, floor, ceiling)
 		}
 		// A successful deletion must report a start offset at least as high as it requested.
 		if o.Kind == history.DeleteRecords && o.Start < o.From {
@@ -104,7 +105,7 @@ func (c *logCheck) checkStart() {
 		}
 	}
 	if c.final != nil {
-		c.checkStartBounds(nil, c.final.Start, acknowledged.before(history.Never), requested.before(history.Never))
+		c.checkStartBounds(nil, c.final.Start, acknowledged.highestBefore(history.Never), requested.highestBefore(history.Never))
 	}
 }
 

@@ -13,46 +13,46 @@ import (
 // ErrMalformed means that a line is neither an operation nor a final log.
 var ErrMalformed = errors.New("malformed history")
 
-// maxLine bounds one line in bytes; a final log of a million records fits.
-const maxLine = 64 << 20
+// maxLineBytes bounds one line in bytes; a final log of a million records fits.
+const maxLineBytes = 64 << 20
 
-// line is one line of a history file: an operation, or a final log if Final is true. An
+// jsonLine is one line of a history file: an operation, or a final log if Final is true. An
 // absent "return" means Never, and other absent fields are zero.
-type line struct {
-	Final      bool    `json:"final,omitempty"`
-	ID         int     `json:"id"`
-	Client     Client  `json:"client"`
-	Kind       string  `json:"kind,omitempty"`
-	Outcome    string  `json:"outcome,omitempty"`
-	Topic      string  `json:"topic"`
-	Index      int32   `json:"partition"`
-	Call       Time    `json:"call"`
-	Return     *Time   `json:"return,omitempty"`
-	Values     []Value `json:"values,omitempty"`
-	Base       Offset  `json:"base,omitempty"`
-	Idempotent bool    `json:"idempotent,omitempty"`
-	Weak       bool    `json:"weak,omitempty"`
-	From       Offset  `json:"from,omitempty"`
-	Records    []pair  `json:"records,omitempty"`
-	Start      Offset  `json:"start,omitempty"`
-	OutOfRange bool    `json:"outOfRange,omitempty"`
-	End        Offset  `json:"end,omitempty"`
-	Group      string  `json:"group,omitempty"`
-	Committed  Offset  `json:"committed,omitempty"`
-	Token      Value   `json:"token,omitempty"`
-	There      bool    `json:"there,omitempty"`
-	Via        int32   `json:"via,omitempty"`
-	Note       string  `json:"note,omitempty"`
+type jsonLine struct {
+	Final      bool         `json:"final,omitempty"`
+	ID         int          `json:"id"`
+	Client     Client       `json:"client"`
+	Kind       string       `json:"kind,omitempty"`
+	Outcome    string       `json:"outcome,omitempty"`
+	Topic      string       `json:"topic"`
+	Index      int32        `json:"partition"`
+	Call       Time         `json:"call"`
+	Return     *Time        `json:"return,omitempty"`
+	Values     []Value      `json:"values,omitempty"`
+	Base       Offset       `json:"base,omitempty"`
+	Idempotent bool         `json:"idempotent,omitempty"`
+	Weak       bool         `json:"weak,omitempty"`
+	From       Offset       `json:"from,omitempty"`
+	Records    []jsonRecord `json:"records,omitempty"`
+	Start      Offset       `json:"start,omitempty"`
+	OutOfRange bool         `json:"outOfRange,omitempty"`
+	End        Offset       `json:"end,omitempty"`
+	Group      string       `json:"group,omitempty"`
+	Committed  Offset       `json:"committed,omitempty"`
+	Token      Value        `json:"token,omitempty"`
+	There      bool         `json:"there,omitempty"`
+	Via        int32        `json:"via,omitempty"`
+	Note       string       `json:"note,omitempty"`
 }
 
-// pair is a Record as [offset, value].
-type pair Record
+// jsonRecord is a Record as [offset, value].
+type jsonRecord Record
 
-func (p pair) MarshalJSON() ([]byte, error) {
+func (p jsonRecord) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "[%d,%d]", p.Offset, uint64(p.Value)), nil
 }
 
-func (p *pair) UnmarshalJSON(b []byte) error {
+func (p *jsonRecord) UnmarshalJSON(b []byte) error {
 	var raw []json.RawMessage
 	if err := json.Unmarshal(b, &raw); err != nil {
 		return err
@@ -78,11 +78,11 @@ func NewEncoder(w io.Writer) *Encoder {
 
 // Operation writes one operation.
 func (e *Encoder) Operation(o *Operation) error {
-	l := line{
+	l := jsonLine{
 		ID: o.ID, Client: o.Client, Kind: o.Kind.String(), Outcome: o.Outcome.String(),
 		Topic: o.Partition.Topic, Index: o.Partition.Index, Call: o.Call,
 		Values: o.Values, Base: o.Base, Idempotent: o.Idempotent, Weak: o.Weak,
-		From: o.From, Records: toPairs(o.Records), End: o.End, Start: o.Start, OutOfRange: o.OutOfRange,
+		From: o.From, Records: toJSONRecords(o.Records), End: o.End, Start: o.Start, OutOfRange: o.OutOfRange,
 		Group: o.Group, Committed: o.Committed, Token: o.Token, There: o.There, Via: o.Via, Note: o.Note,
 	}
 	if o.Return != Never {
@@ -92,10 +92,10 @@ func (e *Encoder) Operation(o *Operation) error {
 }
 
 // Log writes one final log.
-func (e *Encoder) Log(g *Log) error {
-	return e.w.Encode(&line{
-		Final: true, Topic: g.Partition.Topic, Index: g.Partition.Index,
-		Start: g.Start, End: g.End, Records: toPairs(g.Records),
+func (e *Encoder) Log(final *Log) error {
+	return e.w.Encode(&jsonLine{
+		Final: true, Topic: final.Partition.Topic, Index: final.Partition.Index,
+		Start: final.Start, End: final.End, Records: toJSONRecords(final.Records),
 	})
 }
 
@@ -121,23 +121,23 @@ func (h *History) Write(w io.Writer) error {
 func ReadFrom(r io.Reader) (*History, error) {
 	h := &History{}
 	names := make(map[string]string)
-	s := bufio.NewScanner(r)
-	s.Buffer(make([]byte, 0, 64<<10), maxLine)
-	for n := 1; s.Scan(); n++ {
-		b := bytes.TrimSpace(s.Bytes())
+	scanner := bufio.NewScanner(r)
+	scanner.Buffer(make([]byte, 0, 64<<10), maxLineBytes)
+	for lineNumber := 1; scanner.Scan(); lineNumber++ {
+		b := bytes.TrimSpace(scanner.Bytes())
 		if len(b) == 0 {
 			continue
 		}
 		if err := h.addLine(b, names); err != nil {
-			return nil, fmt.Errorf("line %d: %w", n, err)
+			return nil, fmt.Errorf("line %d: %w", lineNumber, err)
 		}
 	}
-	return h, s.Err()
+	return h, scanner.Err()
 }
 
 // addLine parses b into h. It interns repeated strings in names.
 func (h *History) addLine(b []byte, names map[string]string) error {
-	var l line
+	var l jsonLine
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&l); err != nil {
@@ -148,7 +148,7 @@ func (h *History) addLine(b []byte, names map[string]string) error {
 	}
 	p := Partition{Topic: intern(names, l.Topic), Index: l.Index}
 	if l.Final {
-		h.Final = append(h.Final, Log{Partition: p, Start: l.Start, End: l.End, Records: fromPairs(l.Records)})
+		h.Final = append(h.Final, Log{Partition: p, Start: l.Start, End: l.End, Records: fromJSONRecords(l.Records)})
 		return nil
 	}
 	kind, err := parseName(kindNames[:], l.Kind)
@@ -163,7 +163,7 @@ func (h *History) addLine(b []byte, names map[string]string) error {
 		Client: l.Client, Kind: Kind(kind), Outcome: Outcome(outcome), Partition: p,
 		Call: l.Call, Return: Never,
 		Values: l.Values, Base: l.Base, Idempotent: l.Idempotent, Weak: l.Weak,
-		From: l.From, Records: fromPairs(l.Records), End: l.End, Start: l.Start, OutOfRange: l.OutOfRange,
+		From: l.From, Records: fromJSONRecords(l.Records), End: l.End, Start: l.Start, OutOfRange: l.OutOfRange,
 		Group: intern(names, l.Group), Committed: l.Committed, Token: l.Token, There: l.There, Via: l.Via, Note: intern(names, l.Note),
 	}
 	if len(o.Values) == 0 {
@@ -196,18 +196,18 @@ func intern(names map[string]string, s string) string {
 	return s
 }
 
-func toPairs(rs []Record) []pair {
+func toJSONRecords(rs []Record) []jsonRecord {
 	if len(rs) == 0 {
 		return nil
 	}
-	ps := make([]pair, len(rs))
+	ps := make([]jsonRecord, len(rs))
 	for i, r := range rs {
-		ps[i] = pair(r)
+		ps[i] = jsonRecord(r)
 	}
 	return ps
 }
 
-func fromPairs(ps []pair) []Record {
+func fromJSONRecords(ps []jsonRecord) []Record {
 	if len(ps) == 0 {
 		return nil
 	}

@@ -21,10 +21,10 @@ import (
 // register is a commit or a fetch of a committed offset. It is also the model's state, in
 // which only token and offset are set.
 type register struct {
-	id     int  // history ID of the operation
-	commit bool // false for a fetch
-	token  history.Value
-	offset history.Offset
+	id       int  // history ID of the operation
+	isCommit bool // false for a fetch
+	token    history.Value
+	offset   history.Offset
 }
 
 // committedModel is a register that holds the token of the last commit, 0 for
@@ -33,18 +33,18 @@ func committedModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return register{offset: history.NoOffset} },
 		Step: func(state, input, _ any) (bool, any) {
-			now, r := state.(register), input.(register)
-			if r.commit {
-				return true, register{token: r.token, offset: r.offset}
+			current, op := state.(register), input.(register)
+			if op.isCommit {
+				return true, register{token: op.token, offset: op.offset}
 			}
-			return now.token == r.token && now.offset == r.offset, now
+			return current.token == op.token && current.offset == op.offset, current
 		},
 		DescribeOperation: func(input, _ any) string {
-			r := input.(register)
-			if r.commit {
-				return fmt.Sprintf("commit %d", r.offset)
+			op := input.(register)
+			if op.isCommit {
+				return fmt.Sprintf("commit %d", op.offset)
 			}
-			return fmt.Sprintf("fetch %d", r.offset)
+			return fmt.Sprintf("fetch %d", op.offset)
 		},
 		DescribeState:             func(state any) string { return fmt.Sprintf("committed %d", state.(register).offset) },
 		DescribeOperationMetadata: func(m any) string { return fmt.Sprint(m) },
@@ -55,17 +55,18 @@ func committedModel() porcupine.Model {
 // unknown outcome must have taken effect by the time that a fetch first returned it, so that becomes its
 // return time. If no fetch returned it, it is assumed not to have happened.
 func Committed(group string, p history.Partition, ops []*history.Operation, limits Limits) []*Window {
-	deadline := make(map[history.Value]history.Time) // first return of a fetch, by token
+	firstFetched := make(map[history.Value]history.Time) // first return of a fetch, by token
 	for _, o := range ops {
 		if o.Kind == history.FetchCommitted && o.Outcome == history.OK {
-			if at, ok := deadline[o.Token]; !ok || o.Return < at {
-				deadline[o.Token] = o.Return
+			if at, ok := firstFetched[o.Token]; !ok || o.Return < at {
+				firstFetched[o.Token] = o.Return
 			}
 		}
 	}
-	// cluster numbers the tokens from 1, in the call order of their commits. A lookup gives 0 for a
+
+	// clusterOf numbers the tokens from 1, in the call order of their commits. A lookup gives 0 for a
 	// token without a commit.
-	cluster := make(map[history.Value]int)
+	clusterOf := make(map[history.Value]int)
 	var all []porcupine.Operation
 	commits := make([]*history.Operation, 0, len(ops))
 	for _, o := range ops {
@@ -77,27 +78,28 @@ func Committed(group string, p history.Partition, ops []*history.Operation, limi
 	for _, o := range commits {
 		ret := o.Return
 		if o.Outcome == history.Unknown {
-			first, seen := deadline[o.Token]
+			first, seen := firstFetched[o.Token]
 			if !seen {
 				continue
 			}
 			ret = max(o.Call, first)
 		}
-		cluster[o.Token] = len(cluster) + 1
-		all = append(all, operation(o, register{o.ID, true, o.Token, o.Committed}, ret))
+		clusterOf[o.Token] = len(clusterOf) + 1
+		all = append(all, toPorcupine(o, register{o.ID, true, o.Token, o.Committed}, ret))
 	}
 	for _, o := range ops {
 		if o.Kind == history.FetchCommitted && o.Outcome == history.OK {
-			all = append(all, operation(o, register{o.ID, false, o.Token, o.Committed}, o.Return))
+			all = append(all, toPorcupine(o, register{o.ID, false, o.Token, o.Committed}, o.Return))
 		}
 	}
+
 	// Group the operations by cluster. The sort is stable and the commits were added first, so each commit
 	// precedes its fetches.
 	//
 	// Fetches that match no commit have cluster 0 and come first. That suits a fetch that found no offset,
 	// which is legal only before all commits. A fetch of an unknown token is illegal wherever it is put.
 	sort.SliceStable(all, func(i, j int) bool {
-		return cluster[all[i].Input.(register).token] < cluster[all[j].Input.(register).token]
+		return clusterOf[all[i].Input.(register).token] < clusterOf[all[j].Input.(register).token]
 	})
 	return splitClusters(fmt.Sprintf("%s group %s", p, group), all, limits)
 }
@@ -117,25 +119,25 @@ func splitClusters(name string, all []porcupine.Operation, limits Limits) []*Win
 	for len(all) > 0 {
 		// Take the next cluster, which ends before the next commit.
 		n := 1
-		for n < len(all) && !all[n].Input.(register).commit {
+		for n < len(all) && !all[n].Input.(register).isCommit {
 			n++
 		}
-		next := all[:n]
+		cluster := all[:n]
 		all = all[n:]
-		if len(current)+len(next) > limits.Operations {
+		if len(current)+len(cluster) > limits.Operations {
 			flush()
 		}
 		// A window needs room for the repeated commit and one fetch, or the loop would not advance.
-		for len(next) > max(2, limits.Operations) {
-			size := max(2, limits.Operations)
-			windows = append(windows, committedWindow(name, next[:size], limits))
-			rest := next[size:]
-			if next[0].Input.(register).commit {
-				rest = append([]porcupine.Operation{next[0]}, rest...)
+		size := max(2, limits.Operations)
+		for len(cluster) > size {
+			windows = append(windows, committedWindow(name, cluster[:size], limits))
+			rest := cluster[size:]
+			if cluster[0].Input.(register).isCommit {
+				rest = append([]porcupine.Operation{cluster[0]}, rest...)
 			}
-			next = rest
+			cluster = rest
 		}
-		current = append(current, next...)
+		current = append(current, cluster...)
 	}
 	flush()
 	if len(windows) == 1 {
@@ -161,13 +163,13 @@ func limitClusterConcurrency(ops []porcupine.Operation, limit int) (kept []porcu
 	limited, _ := limitConcurrency(ops, anyOperation, limit)
 	keptTokens := map[history.Value]bool{0: true}
 	for _, o := range limited {
-		if r := o.Input.(register); r.commit {
+		if r := o.Input.(register); r.isCommit {
 			keptTokens[r.token] = true
 		}
 	}
 	written := make(map[history.Value]bool)
 	for _, o := range ops {
-		if r := o.Input.(register); r.commit {
+		if r := o.Input.(register); r.isCommit {
 			written[r.token] = true
 		}
 	}

@@ -44,18 +44,20 @@ func deletableModel(deletions []history.Time) porcupine.Model {
 		return deletableState{register: register{offset: history.NoOffset}, lastDeletionCall: minTime}
 	}
 	m.Step = func(state, input, _ any) (bool, any) {
-		now, l := state.(deletableState), input.(deletableOp)
+		current, op := state.(deletableState), input.(deletableOp)
 		// An operation that returned before a deletion was called cannot be ordered after it.
-		if l.returned < now.lastDeletionCall {
-			return false, now
+		if op.returned < current.lastDeletionCall {
+			return false, current
 		}
-		ok, next := registerStep(now.register, l.register, nil)
+		ok, next := registerStep(current.register, op.register, nil)
 		// The fetch found no offset although the register has one. The next unused topic deletion
 		// explains that if it was called before the fetch returned.
-		if !ok && l.token == 0 && l.offset == history.NoOffset && now.deletionsApplied < len(deletions) && deletions[now.deletionsApplied] <= l.returned {
-			return true, deletableState{register{offset: history.NoOffset}, now.deletionsApplied + 1, deletions[now.deletionsApplied]}
+		foundNothing := !ok && op.token == 0 && op.offset == history.NoOffset
+		unused := deletions[current.deletionsApplied:]
+		if foundNothing && len(unused) > 0 && unused[0] <= op.returned {
+			return true, deletableState{register{offset: history.NoOffset}, current.deletionsApplied + 1, unused[0]}
 		}
-		return ok, deletableState{next.(register), now.deletionsApplied, now.lastDeletionCall}
+		return ok, deletableState{next.(register), current.deletionsApplied, current.lastDeletionCall}
 	}
 	m.DescribeState = func(state any) string {
 		return fmt.Sprintf("committed %d, cleared by %d topic deletions", state.(deletableState).offset, state.(deletableState).deletionsApplied)
@@ -67,7 +69,7 @@ func deletableModel(deletions []history.Time) porcupine.Model {
 
 const minTime = history.Time(math.MinInt64)
 
-// Forgotten returns the window for one group's committed offset in one partition, when deletions may have
+// DeletableOffset returns the window for one group's committed offset in one partition, when deletions may have
 // cleared it. ops holds the commits, fetches and offset deletions. deletions holds the call times of the
 // topic deletions, in ascending order.
 //
@@ -76,36 +78,39 @@ const minTime = history.Time(math.MinInt64)
 //
 // A commit of unknown outcome that no fetch returned is assumed not to have happened. The same goes for an
 // offset deletion of unknown outcome, if no fetch came back empty after its call.
-func Forgotten(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, limits Limits) *Window {
+func DeletableOffset(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, limits Limits) *Window {
 	w := &Window{Name: fmt.Sprintf("%s group %s", p, group), model: deletableModel(deletions), maxSteps: limits.Steps}
-	last := make(map[history.Value]history.Time) // latest return of a fetch, by token
+	lastFetched := make(map[history.Value]history.Time) // latest return of a fetch, by token
 	for _, o := range ops {
 		if o.Kind == history.FetchCommitted && o.Outcome == history.OK {
-			last[o.Token] = max(last[o.Token], o.Return)
+			lastFetched[o.Token] = max(lastFetched[o.Token], o.Return)
 		}
 	}
 	var all []porcupine.Operation
 	for _, o := range ops {
-		unknown, write := o.Outcome == history.Unknown, o.Kind != history.FetchCommitted
-		r := register{id: o.ID, commit: write, token: o.Token, offset: o.Committed}
+		unknown := o.Outcome == history.Unknown
+		isWrite := o.Kind != history.FetchCommitted
+		r := register{id: o.ID, isCommit: isWrite, token: o.Token, offset: o.Committed}
 		if o.Kind == history.DeleteCommitted {
 			r.token, r.offset = 0, history.NoOffset
 		}
 		// Skip an operation that failed. Skip one of unknown outcome too, unless it is a write
 		// whose token some fetch returned after the write's call. For an offset deletion, that
 		// token is 0.
-		seen, ok := last[r.token]
-		if o.Outcome == history.Failed || unknown && (!write || !ok || seen < o.Call) {
+		fetchedAt, ok := lastFetched[r.token]
+		observed := isWrite && ok && fetchedAt >= o.Call
+		if o.Outcome == history.Failed || unknown && !observed {
 			continue
 		}
 		ret := o.Return
 		if unknown {
 			ret = history.Never
 		}
-		all = append(all, operation(o, deletableOp{r, ret}, ret))
+		all = append(all, toPorcupine(o, deletableOp{r, ret}, ret))
 	}
 	// Only fetches may be dropped to limit concurrency.
-	w.history, w.Left = limitConcurrency(all, func(o porcupine.Operation) bool { return !o.Input.(deletableOp).commit }, limits.Concurrency)
+	isFetch := func(o porcupine.Operation) bool { return !o.Input.(deletableOp).isCommit }
+	w.history, w.Left = limitConcurrency(all, isFetch, limits.Concurrency)
 	w.Whole = w.Left == 0
 	for _, o := range w.history {
 		w.IDs = append(w.IDs, o.Input.(deletableOp).id)
@@ -113,12 +118,12 @@ func Forgotten(group string, p history.Partition, ops []*history.Operation, dele
 	return w
 }
 
-// AccusedFetch returns the fetch that makes a window from Forgotten illegal: the one whose
+// FirstIllegalFetch returns the fetch that makes a window from DeletableOffset illegal: the one whose
 // response ends the shortest illegal prefix.
-func AccusedFetch(ops []*history.Operation, w *Window) *history.Operation {
+func FirstIllegalFetch(ops []*history.Operation, w *Window) *history.Operation {
 	var fetches []porcupine.Operation
 	for _, o := range w.history {
-		if !o.Input.(deletableOp).commit {
+		if !o.Input.(deletableOp).isCommit {
 			fetches = append(fetches, o)
 		}
 	}
@@ -130,22 +135,22 @@ func AccusedFetch(ops []*history.Operation, w *Window) *history.Operation {
 	return ops[slices.IndexFunc(ops, func(o *history.Operation) bool { return o.ID == id })]
 }
 
-// offsetPrefix returns a window from Forgotten as it was at an instant. Fetches that were
+// offsetPrefix returns a window from DeletableOffset as it was at an instant. Fetches that were
 // in progress are dropped, and writes in progress never return.
 func (w *Window) offsetPrefix(now int64) *Window {
-	past := *w
-	past.history = nil
+	prefix := *w
+	prefix.history = nil
 	for _, o := range w.history {
 		switch {
-		case o.Call > now, o.Return > now && !o.Input.(deletableOp).commit:
+		case o.Call > now, o.Return > now && !o.Input.(deletableOp).isCommit:
 			continue
 		case o.Return > now:
 			o.Return = int64(history.Never)
-			l := o.Input.(deletableOp)
-			l.returned = history.Never
-			o.Input = l
+			op := o.Input.(deletableOp)
+			op.returned = history.Never
+			o.Input = op
 		}
-		past.history = append(past.history, o)
+		prefix.history = append(prefix.history, o)
 	}
-	return &past
+	return &prefix
 }

@@ -13,11 +13,11 @@ import (
 //
 // The final log already suggests an order: by length, with the reads of each length before the append that
 // extends it. Porcupine cannot be given an order, but it tries operations in the order of their calls. So
-// hint delays the calls until they are in the suggested order, as far as the returns allow.
+// the calls are delayed until they are in the suggested order, as far as the returns allow.
 
-// hint returns a copy of ops in the suggested order, with delayed calls. Delaying a call only removes
+// delayCallsToLogOrder returns a copy of ops in the suggested order, with delayed calls. Delaying a call only removes
 // possible orders, so if the copy is legal, ops is legal too. The converse does not hold.
-func hint(ops []porcupine.Operation) []porcupine.Operation {
+func delayCallsToLogOrder(ops []porcupine.Operation) []porcupine.Operation {
 	order := slices.Clone(ops)
 	slices.SortStableFunc(order, func(a, b porcupine.Operation) int {
 		s, t := a.Input.(logStep), b.Input.(logStep)
@@ -42,16 +42,16 @@ func hint(ops []porcupine.Operation) []porcupine.Operation {
 	latest := int64(0)
 	for i := range order {
 		o := &order[i]
-		call, last := rescale(o.Call), rescale(o.Return)
+		call, ret := rescale(o.Call), rescale(o.Return)
 		if o.Input.(logStep).kind != lengthAtLeast {
 			latest = max(latest, call)
 		}
 		if o.Input.(logStep).kind != lengthAtMost {
-			call = max(call, min(latest, last))
+			call = max(call, min(latest, ret))
 		}
 		// Adding i keeps calls of equal rank in the likely order. A return takes the last instant
 		// of its rank, so it still follows all calls of that rank.
-		o.Call, o.Return = call+int64(i), last+spacing-1
+		o.Call, o.Return = call+int64(i), ret+spacing-1
 	}
 	return order
 }

@@ -19,7 +19,7 @@ import (
 //   - The resolver looks up each operation's records in the final log, and turns the operation into a
 //     logStep. An append grows the length from one value to another, and a read observes the length. An
 //     operation that disagrees with the final log is a contradiction, which needs no search.
-//   - resolver.split divides the slots into consecutive ranges. The steps of one range form a window, which
+//   - resolver.splitIntoWindows divides the slots into consecutive ranges. The steps of one range form a window, which
 //     Porcupine searches on its own.
 
 // logStep is an operation on the model.
@@ -94,6 +94,7 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, atom
 	if len(r.slotOf) != len(final.Records) {
 		return nil, fmt.Errorf("%w: %d values in %d records", ErrContradiction, len(r.slotOf), len(final.Records))
 	}
+
 	// Reads come first. An unacknowledged append has no return time that bounds it, so it gets a deadline
 	// instead: the earliest return of a read that saw its records.
 	for _, o := range ops {
@@ -107,7 +108,7 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, atom
 			r.addAppend(o, atomic)
 		}
 	}
-	for i, written := range r.written() {
+	for i, written := range r.filledSlots() {
 		if !written {
 			r.reject(fmt.Sprintf("no append explains offset %d", final.Records[i].Offset))
 		}
@@ -115,7 +116,7 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, atom
 	if r.err != nil {
 		return nil, r.err
 	}
-	return r.split(p, limits), nil
+	return r.splitIntoWindows(p, limits), nil
 }
 
 // resolver converts operations to logSteps by locating their records in the final log.
@@ -135,8 +136,8 @@ func (r *resolver) reject(what string) {
 	}
 }
 
-// length returns the number of records of the final log below offset.
-func (r *resolver) length(offset history.Offset) int {
+// lengthBelow returns the number of records of the final log below offset.
+func (r *resolver) lengthBelow(offset history.Offset) int {
 	return sort.Search(len(r.final.Records), func(i int) bool { return r.final.Records[i].Offset >= offset })
 }
 
@@ -154,21 +155,21 @@ func (r *resolver) addRead(o *history.Operation) {
 			r.reject(o.String())
 			return
 		}
-		s.kind, s.to = lengthIs, r.length(o.End)
+		s.kind, s.to = lengthIs, r.lengthBelow(o.End)
 	case o.Kind == history.ListEnd: // without a high watermark, it shows nothing
 		return
 	case len(o.Records) == 0:
-		s.kind, s.to = lengthAtMost, r.length(o.From)
+		s.kind, s.to = lengthAtMost, r.lengthBelow(o.From)
 	default:
-		s.kind, s.to = lengthAtLeast, r.length(o.Next()) // Next is one past the last offset read
+		s.kind, s.to = lengthAtLeast, r.lengthBelow(o.Next()) // Next is one past the last offset read
 	}
-	r.reads = append(r.reads, operation(o, s, o.Return))
+	r.reads = append(r.reads, toPorcupine(o, s, o.Return))
 }
 
 // matchesFinal reports whether a read returned consecutive records of the final log,
 // starting at its fetch offset. Records below the final start offset cannot be compared.
 func (r *resolver) matchesFinal(o *history.Operation) bool {
-	slot := r.length(max(o.From, r.final.Start))
+	slot := r.lengthBelow(max(o.From, r.final.Start))
 	previous := o.From - 1
 	for _, rec := range o.Records {
 		// Offsets must increase, and stay below the high watermark if the response has one.
@@ -258,64 +259,47 @@ func (r *resolver) addGrowth(o *history.Operation, from, to int, acked bool) {
 	if acked {
 		deadline = o.Return
 	}
-	r.appends = append(r.appends, operation(o, logStep{o.ID, lengthGrows, from, to}, deadline))
+	r.appends = append(r.appends, toPorcupine(o, logStep{o.ID, lengthGrows, from, to}, deadline))
 }
 
-// written reports for each slot whether some append filled it.
-func (r *resolver) written() []bool {
-	w := make([]bool, len(r.final.Records))
+// filledSlots reports for each slot whether some append filled it.
+func (r *resolver) filledSlots() []bool {
+	filled := make([]bool, len(r.final.Records))
 	for _, o := range r.appends {
 		s := o.Input.(logStep)
 		for i := s.from; i < s.to; i++ {
-			w[i] = true
+			filled[i] = true
 		}
 	}
-	return w
+	return filled
 }
 
-// split divides the slots into ranges and returns their windows. A window has the appends that fill its
+// splitIntoWindows divides the slots into ranges and returns their windows. A window has the appends that fill its
 // range, and the reads whose observed length lies in that range. A read of the length at a boundary belongs
 // to the windows on both sides.
-func (r *resolver) split(p history.Partition, limits Limits) []*Window {
+func (r *resolver) splitIntoWindows(p history.Partition, limits Limits) []*Window {
 	sort.SliceStable(r.appends, func(i, j int) bool {
 		return r.appends[i].Input.(logStep).from < r.appends[j].Input.(logStep).from
 	})
 	sort.SliceStable(r.reads, func(i, j int) bool { return r.reads[i].Input.(logStep).to < r.reads[j].Input.(logStep).to })
+
 	var windows []*Window
-	reads := r.reads
-	// Each iteration takes r.appends[a:b], which grow the log from length first to length end, and
-	// reads[:n]. Without appends it runs once, for the reads of the empty log.
-	for a := 0; ; {
+	appends, reads := r.appends, r.reads
+	// Without appends the loop runs once, for the reads of the empty log.
+	for {
+		// The window's appends grow the log from length first to length end.
 		first := 0
-		if a < len(r.appends) {
-			first = r.appends[a].Input.(logStep).from
-		} else if a > 0 {
-			break
+		if len(appends) > 0 {
+			first = appends[0].Input.(logStep).from
 		}
-		// Take appends while they fit in limits.Operations together with the reads up to their end.
-		// The first append is always taken.
-		b, end, n := a, first, 0
-		for b < len(r.appends) {
-			to := r.appends[b].Input.(logStep).to
-			for n < len(reads) && reads[n].Input.(logStep).to <= to {
-				n++
-			}
-			if b > a && b+1-a+n > limits.Operations {
-				break
-			}
-			end = to
-			b++
-		}
-		// Count the reads again: n may include those of an append that did not fit.
-		for n = 0; n < len(reads) && reads[n].Input.(logStep).to <= end; {
-			n++
-		}
-		windows = append(windows, r.rangeWindows(p, first, end, r.appends[a:b], reads[:n], limits)...)
+		numAppends, end := appendsThatFit(appends, reads, first, limits.Operations)
+		numReads := countReadsUpTo(reads, end)
+		windows = append(windows, r.rangeWindows(p, first, end, appends[:numAppends], reads[:numReads], limits)...)
+
 		// Reads of the boundary length belong to the next window too.
-		for len(reads) > 0 && reads[0].Input.(logStep).to < end {
-			reads = reads[1:]
-		}
-		if a = b; a >= len(r.appends) {
+		reads = reads[countReadsUpTo(reads, end-1):]
+		appends = appends[numAppends:]
+		if len(appends) == 0 {
 			break
 		}
 	}
@@ -325,13 +309,39 @@ func (r *resolver) split(p history.Partition, limits Limits) []*Window {
 	return windows
 }
 
+// appendsThatFit returns how many leading appends fit in maxOps operations together with the reads up to their
+// end, and the log's length after them. first is the length before them. The first append is always taken.
+func appendsThatFit(appends, reads []porcupine.Operation, first, maxOps int) (count, end int) {
+	end = first
+	numReads := 0
+	for _, o := range appends {
+		to := o.Input.(logStep).to
+		numReads += countReadsUpTo(reads[numReads:], to)
+		if count > 0 && count+1+numReads > maxOps {
+			break
+		}
+		end = to
+		count++
+	}
+	return count, end
+}
+
+// countReadsUpTo returns the number of leading reads that observe at most the given length.
+func countReadsUpTo(reads []porcupine.Operation, length int) int {
+	n := 0
+	for n < len(reads) && reads[n].Input.(logStep).to <= length {
+		n++
+	}
+	return n
+}
+
 // rangeWindows returns the window of the slots [first, end). If the reads do not fit, it returns
 // several windows with the same appends.
 func (r *resolver) rangeWindows(p history.Partition, first, end int, appends, reads []porcupine.Operation, limits Limits) []*Window {
 	var out []*Window
-	room := max(1, limits.Operations-len(appends))
+	maxReads := max(1, limits.Operations-len(appends))
 	for {
-		n := min(room, len(reads))
+		n := min(maxReads, len(reads))
 		kept, dropped := limitConcurrency(reads[:n], func(porcupine.Operation) bool { return true }, limits.Concurrency)
 		w := &Window{
 			Name: fmt.Sprintf("%s [%d, %d)", p, first, end), Left: dropped,
@@ -340,12 +350,13 @@ func (r *resolver) rangeWindows(p history.Partition, first, end int, appends, re
 		}
 		// Window.Check first tries this copy, whose call times lead the search to the order of the
 		// final log.
-		w.hinted = hint(w.history)
+		w.inLogOrder = delayCallsToLogOrder(w.history)
 		for _, o := range w.history {
 			w.IDs = append(w.IDs, o.Input.(logStep).id)
 		}
 		out = append(out, w)
-		if reads = reads[n:]; len(reads) == 0 {
+		reads = reads[n:]
+		if len(reads) == 0 {
 			return out
 		}
 	}

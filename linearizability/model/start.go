@@ -23,15 +23,15 @@ func startModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return history.Offset(0) },
 		Step: func(state, input, _ any) (bool, any) {
-			start, b := state.(history.Offset), input.(startOp)
-			if b.raises {
-				return start <= b.offset, b.offset
+			start, op := state.(history.Offset), input.(startOp)
+			if op.raises {
+				return start <= op.offset, op.offset
 			}
-			return start <= b.offset, start
+			return start <= op.offset, start
 		},
 		DescribeOperation: func(input, _ any) string {
-			if b := input.(startOp); b.raises {
-				return fmt.Sprintf("delete below %d", b.offset)
+			if op := input.(startOp); op.raises {
+				return fmt.Sprintf("delete below %d", op.offset)
 			}
 			return fmt.Sprintf("start <= %d", input.(startOp).offset)
 		},
@@ -52,9 +52,9 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 		}
 		switch {
 		case o.Kind == history.DeleteRecords:
-			all = append(all, operation(o, startOp{o.ID, o.Start, true}, o.Return))
+			all = append(all, toPorcupine(o, startOp{o.ID, o.Start, true}, o.Return))
 		case o.Kind == history.ListStart, o.Kind == history.Read && o.OutOfRange && o.Start != history.NoOffset:
-			all = append(all, operation(o, startOp{o.ID, o.Start, false}, o.Return))
+			all = append(all, toPorcupine(o, startOp{o.ID, o.Start, false}, o.Return))
 		case o.Kind == history.Read && !o.OutOfRange:
 			// A successful read shows that its fetch offset had not been deleted. The start offset
 			// in its response, if there is one, may be a tighter bound.
@@ -62,14 +62,16 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 			if o.Start != history.NoOffset {
 				offset = min(offset, o.Start)
 			}
-			all = append(all, operation(o, startOp{o.ID, offset, false}, o.Return))
+			all = append(all, toPorcupine(o, startOp{o.ID, offset, false}, o.Return))
 		}
 	}
 	// Deletions are never dropped to limit concurrency.
-	all, dropped := limitConcurrency(all, func(o porcupine.Operation) bool { return !o.Input.(startOp).raises }, limits.Concurrency)
+	isRead := func(o porcupine.Operation) bool { return !o.Input.(startOp).raises }
+	all, dropped := limitConcurrency(all, isRead, limits.Concurrency)
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Call < all[j].Call })
 	// The final log's start offset counts as a read that follows all other operations.
 	all = append(all, porcupine.Operation{Input: startOp{id: -1, offset: final.Start}, Call: int64(never) - 1, Return: int64(never), Metadata: "the final log"})
+
 	var windows []*Window
 	for first := 0; first < len(all); first += limits.Operations {
 		part := all[first:min(first+limits.Operations, len(all))]

@@ -29,26 +29,26 @@ func topicModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return topicState(0) },
 		Step: func(state, input, _ any) (bool, any) {
-			now, c := state.(topicState), input.(topicOp)
-			exists := now != 0
-			if c.kind == history.GetConfig {
-				return now == topicState(c.token), now
+			current, op := state.(topicState), input.(topicOp)
+			exists := current != 0
+			if op.kind == history.GetConfig {
+				return current == topicState(op.token), current
 			}
-			if c.acked && exists != c.existed {
-				return false, now
+			if op.acked && exists != op.existed {
+				return false, current
 			}
 			switch {
-			case c.kind == history.CreateTopic && !exists, c.kind == history.SetConfig && exists:
-				return true, topicState(c.token)
-			case c.kind == history.DeleteTopic:
+			case op.kind == history.CreateTopic && !exists, op.kind == history.SetConfig && exists:
+				return true, topicState(op.token)
+			case op.kind == history.DeleteTopic:
 				return true, topicState(0)
 			}
 			// CreateTopic of an existing topic and SetConfig of a missing one change nothing.
-			return true, now
+			return true, current
 		},
 		DescribeOperation: func(input, _ any) string {
-			c := input.(topicOp)
-			return fmt.Sprintf("%s %#x exists=%t", c.kind, uint64(c.token), c.existed)
+			op := input.(topicOp)
+			return fmt.Sprintf("%s %#x exists=%t", op.kind, uint64(op.token), op.existed)
 		},
 		DescribeState:             func(state any) string { return fmt.Sprintf("token %#x", uint64(state.(topicState))) },
 		DescribeOperationMetadata: func(m any) string { return fmt.Sprint(m) },
@@ -63,30 +63,30 @@ func topicModel() porcupine.Model {
 // therefore moved back to the latest call time, itself adjusted, of those earlier operations.
 func Topic(name string, ops []*history.Operation, limits Limits) *Window {
 	w := &Window{Name: "topic " + name, Whole: true, model: topicModel(), maxSteps: limits.Steps}
-	since := make([]history.Time, len(ops)) // earliest possible linearization point of each operation
+	earliest := make([]history.Time, len(ops)) // earliest possible linearization point of each operation
 	for i, o := range ops {
-		since[i] = o.Call
+		earliest[i] = o.Call
 		// A failed operation, and a read without a response, constrain nothing.
 		if o.Outcome == history.Failed || o.Outcome == history.Unknown && o.Kind == history.GetConfig {
 			continue
 		}
-		c := topicOp{id: o.ID, kind: o.Kind, token: o.Token, existed: o.There, acked: o.Outcome == history.OK}
+		input := topicOp{id: o.ID, kind: o.Kind, token: o.Token, existed: o.There, acked: o.Outcome == history.OK}
 		ret := o.Return
-		if !c.acked {
+		if !input.acked {
 			ret = history.Never
 		}
-		op := operation(o, c, ret)
+		op := toPorcupine(o, input, ret)
 		// Unless Via is AsOfNow, the read was served from the local metadata of node o.Via. It
 		// reflects at least the state behind each response that this node gave before the read was
 		// called. Without such a response, it may reflect any earlier state.
-		if c.acked && o.Kind == history.GetConfig && o.Via != history.AsOfNow {
-			since[i] = 0
-			for j, b := range ops[:i] {
-				if b.Via == o.Via && b.Outcome == history.OK && b.Return < o.Call {
-					since[i] = max(since[i], since[j])
+		if input.acked && o.Kind == history.GetConfig && o.Via != history.AsOfNow {
+			earliest[i] = 0
+			for j, earlier := range ops[:i] {
+				if earlier.Via == o.Via && earlier.Outcome == history.OK && earlier.Return < o.Call {
+					earliest[i] = max(earliest[i], earliest[j])
 				}
 			}
-			op.Call = int64(since[i])
+			op.Call = int64(earliest[i])
 		}
 		w.history = append(w.history, op)
 		w.IDs = append(w.IDs, o.ID)
@@ -94,9 +94,9 @@ func Topic(name string, ops []*history.Operation, limits Limits) *Window {
 	return w
 }
 
-// Accused returns the operation that makes a window from Topic illegal: the one whose
+// FirstIllegalTopicOp returns the operation that makes a window from Topic illegal: the one whose
 // response ends the shortest illegal prefix.
-func Accused(ops []*history.Operation, w *Window) *history.Operation {
+func FirstIllegalTopicOp(ops []*history.Operation, w *Window) *history.Operation {
 	var acked []porcupine.Operation
 	for _, o := range w.history {
 		if o.Input.(topicOp).acked {
@@ -114,18 +114,18 @@ func Accused(ops []*history.Operation, w *Window) *history.Operation {
 // topicPrefix returns a window from Topic as it was at an instant. Reads that were in
 // progress are dropped, and the outcome of writes in progress is unknown.
 func (w *Window) topicPrefix(now int64) *Window {
-	past := *w
-	past.history = nil
+	prefix := *w
+	prefix.history = nil
 	for _, o := range w.history {
-		c := o.Input.(topicOp)
+		op := o.Input.(topicOp)
 		switch {
-		case o.Call > now, o.Return > now && c.kind == history.GetConfig:
+		case o.Call > now, o.Return > now && op.kind == history.GetConfig:
 			continue
 		case o.Return > now:
-			c.acked = false
-			o.Input, o.Return = c, int64(history.Never)
+			op.acked = false
+			o.Input, o.Return = op, int64(history.Never)
 		}
-		past.history = append(past.history, o)
+		prefix.history = append(prefix.history, o)
 	}
-	return &past
+	return &prefix
 }

@@ -57,20 +57,23 @@ type Window struct {
 	Whole   bool  // the window holds every operation on its object
 	model   porcupine.Model
 	history []porcupine.Operation
-	// hinted is a reordered copy of history whose calls are delayed, so that the search tries the
+	// inLogOrder is a reordered copy of history whose calls are delayed, so that the search tries the
 	// order of the final log first. Only the windows of Log have one, so its inputs are logSteps.
-	hinted   []porcupine.Operation
-	maxSteps int // Limits.Steps
+	inLogOrder []porcupine.Operation
+	maxSteps   int // Limits.Steps
 }
 
-// Check searches for a linearization of the window. It first searches hinted, which is faster. The
+// Check searches for a linearization of the window. It first searches inLogOrder, which is faster. The
 // delayed calls rule out some legal orders, so a failure there proves nothing, and the search is
 // repeated with the real times.
 func (w *Window) Check() Verdict {
-	if m, _ := bounded(w.model, w.maxSteps); w.hinted != nil && porcupine.CheckOperations(m, w.hinted) {
-		return Legal
+	if w.inLogOrder != nil {
+		m, _ := withStepLimit(w.model, w.maxSteps)
+		if porcupine.CheckOperations(m, w.inLogOrder) {
+			return Legal
+		}
 	}
-	m, exceeded := bounded(w.model, w.maxSteps)
+	m, exceeded := withStepLimit(w.model, w.maxSteps)
 	switch {
 	case porcupine.CheckOperations(m, w.history):
 		return Legal
@@ -87,26 +90,26 @@ func (w *Window) Order() []int {
 	if len(w.IDs) != len(w.history) || len(w.IDs) == 0 {
 		return nil
 	}
-	// As in Check, use the result for hinted only if it orders every operation.
-	if order := w.longest(w.hinted); len(order) == len(w.IDs) {
+	// As in Check, use the result for inLogOrder only if it orders every operation.
+	if order := w.longestLinearization(w.inLogOrder); len(order) == len(w.IDs) {
 		for i, index := range order {
-			order[i] = w.hinted[index].Input.(logStep).id
+			order[i] = w.inLogOrder[index].Input.(logStep).id
 		}
 		return order
 	}
-	order := w.longest(w.history)
+	order := w.longestLinearization(w.history)
 	for i, index := range order {
 		order[i] = w.IDs[index]
 	}
 	return order
 }
 
-// longest returns the longest partial linearization, as indexes in history.
-func (w *Window) longest(history []porcupine.Operation) (longest []int) {
+// longestLinearization returns the longest partial linearization, as indexes in history.
+func (w *Window) longestLinearization(history []porcupine.Operation) (longest []int) {
 	if history == nil {
 		return nil
 	}
-	m, _ := bounded(w.model, w.maxSteps)
+	m, _ := withStepLimit(w.model, w.maxSteps)
 	_, info := porcupine.CheckOperationsVerbose(m, history, 0)
 	// The models do not partition a history, so index 0 has all results. They come in no fixed
 	// order, so ties are broken to keep the choice deterministic.
@@ -121,7 +124,7 @@ func (w *Window) longest(history []porcupine.Operation) (longest []int) {
 // Visualize writes an HTML page that shows the window and its longest partial
 // linearizations.
 func (w *Window) Visualize(out io.Writer) error {
-	m, _ := bounded(w.model, w.maxSteps)
+	m, _ := withStepLimit(w.model, w.maxSteps)
 	_, info := porcupine.CheckOperationsVerbose(m, w.history, 0)
 	// Rendering replays steps, so it gets the unbounded model.
 	if err := porcupine.Visualize(w.model, info, out); err != nil {
@@ -130,13 +133,16 @@ func (w *Window) Visualize(out io.Writer) error {
 	return nil
 }
 
-// bounded returns a copy of m that rejects every step after the first limit steps, and a flag that
+// withStepLimit returns a copy of m that rejects every step after the first limit steps, and a flag that
 // is set when that happens. The search then fails quickly. The copy counts steps, so it serves only
 // one search.
-func bounded(m porcupine.Model, limit int) (porcupine.Model, *bool) {
-	exceeded, steps, inner := new(bool), 0, m.Step
+func withStepLimit(m porcupine.Model, limit int) (porcupine.Model, *bool) {
+	exceeded := new(bool)
+	steps := 0
+	inner := m.Step
 	m.Step = func(state, input, output any) (bool, any) {
-		if steps++; steps > limit {
+		steps++
+		if steps > limit {
 			*exceeded = true
 			return false, state
 		}
@@ -159,13 +165,13 @@ func limitConcurrency(ops []porcupine.Operation, isRead func(porcupine.Operation
 		if !isRead(ops[i]) {
 			continue
 		}
-		still := open[:0]
+		stillOpen := open[:0]
 		for _, ret := range open {
 			if ret >= ops[i].Call {
-				still = append(still, ret)
+				stillOpen = append(stillOpen, ret)
 			}
 		}
-		open = still
+		open = stillOpen
 		if len(open) >= limit {
 			drop[i] = true
 			dropped++
@@ -181,8 +187,8 @@ func limitConcurrency(ops []porcupine.Operation, isRead func(porcupine.Operation
 	return kept, dropped
 }
 
-// operation converts o to a Porcupine operation that must take effect by deadline.
-func operation(o *history.Operation, input any, deadline history.Time) porcupine.Operation {
+// toPorcupine converts o to a Porcupine operation that must take effect by deadline.
+func toPorcupine(o *history.Operation, input any, deadline history.Time) porcupine.Operation {
 	return porcupine.Operation{
 		ClientId: int(o.Client), Input: input, Call: int64(o.Call), Return: int64(deadline), Metadata: o.String(),
 	}

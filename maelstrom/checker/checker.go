@@ -31,11 +31,11 @@ type Verdict struct {
 	OKFraction float64 // of all operations, including crashes as in Maelstrom
 }
 
-// Maelstrom reports whether Maelstrom would accept the history with the given
+// PassesMaelstrom reports whether Maelstrom would accept the history with the given
 // --availability.
-func (v Verdict) Maelstrom(availability float64) bool {
-	for a := range v.Found {
-		if !slices.Contains(extraAnomalies, a) {
+func (v Verdict) PassesMaelstrom(availability float64) bool {
+	for kind := range v.Found {
+		if !slices.Contains(extraAnomalies, kind) {
 			return false
 		}
 	}
@@ -49,97 +49,98 @@ func (v Verdict) Valid(availability float64) bool {
 
 // String lists at most three cases of each anomaly.
 func (v Verdict) String() string {
+	const maxCases = 3
 	var b strings.Builder
 	fmt.Fprintf(&b, "ok-fraction %.4f", v.OKFraction)
 	for _, k := range []Kind{Send, Poll, Assign, Crash} {
 		fmt.Fprintf(&b, ", %s %d/%d/%d", k, v.Counts[k][OK], v.Counts[k][Fail], v.Counts[k][Info])
 	}
 	b.WriteString(" (ok/fail/info)")
-	for _, a := range slices.Sorted(maps.Keys(v.Found)) {
-		cases := v.Found[a]
-		for _, c := range cases[:min(3, len(cases))] {
-			fmt.Fprintf(&b, "\n%s: %s", a, c)
+	for _, kind := range slices.Sorted(maps.Keys(v.Found)) {
+		cases := v.Found[kind]
+		for _, c := range cases[:min(maxCases, len(cases))] {
+			fmt.Fprintf(&b, "\n%s: %s", kind, c)
 		}
-		if len(cases) > 3 {
-			fmt.Fprintf(&b, "\n%s: and %d more", a, len(cases)-3)
+		if len(cases) > maxCases {
+			fmt.Fprintf(&b, "\n%s: and %d more", kind, len(cases)-maxCases)
 		}
 	}
 	return b.String()
 }
 
-type check struct {
-	h History
-	v Verdict
+type historyChecker struct {
+	history History
+	verdict Verdict
 }
 
 // Check looks for all anomalies in a history.
 func Check(h History) Verdict {
-	c := &check{h: h}
-	c.v.Found = map[anomaly.Kind][]string{}
-	c.count()
+	c := &historyChecker{history: h}
+	c.verdict.Found = map[anomaly.Kind][]string{}
+	c.countOutcomes()
 	c.checkJepsen()
 	c.checkRequested()
 	c.checkRecency()
 	c.checkCommits()
-	return c.v
+	return c.verdict
 }
 
-func (c *check) report(a anomaly.Kind, format string, args ...any) {
-	c.v.Found[a] = append(c.v.Found[a], fmt.Sprintf(format, args...))
+func (c *historyChecker) report(kind anomaly.Kind, format string, args ...any) {
+	c.verdict.Found[kind] = append(c.verdict.Found[kind], fmt.Sprintf(format, args...))
 }
 
-// count fills Counts and OKFraction, and reports the kinds of operation that never succeeded.
-func (c *check) count() {
-	c.v.Counts = map[Kind]map[Outcome]int{}
+// countOutcomes fills Counts and OKFraction, and reports the kinds of operation that never succeeded.
+func (c *historyChecker) countOutcomes() {
+	c.verdict.Counts = map[Kind]map[Outcome]int{}
 	for _, k := range []Kind{Send, Poll, Assign, Crash} {
-		c.v.Counts[k] = map[Outcome]int{}
+		c.verdict.Counts[k] = map[Outcome]int{}
 	}
 	ok := 0
-	for _, op := range c.h.Ops {
-		c.v.Counts[op.Kind][op.Outcome]++
+	for _, op := range c.history.Ops {
+		c.verdict.Counts[op.Kind][op.Outcome]++
 		if op.Outcome == OK {
 			ok++
 		}
 	}
-	if len(c.h.Ops) > 0 {
-		c.v.OKFraction = float64(ok) / float64(len(c.h.Ops))
+	if len(c.history.Ops) > 0 {
+		c.verdict.OKFraction = float64(ok) / float64(len(c.history.Ops))
 	}
 	for _, k := range []Kind{Send, Poll, Assign} {
-		counts := c.v.Counts[k]
+		counts := c.verdict.Counts[k]
 		if counts[OK] == 0 && counts[Fail]+counts[Info] > 0 {
 			c.report(NeverOK, "%s: 0 of %d", k, counts[Fail]+counts[Info])
 		}
 	}
 }
 
-var outcomes = map[Outcome]history.Outcome{OK: history.OK, Fail: history.Failed, Info: history.Unknown}
+var historyOutcomes = map[Outcome]history.Outcome{OK: history.OK, Fail: history.Failed, Info: history.Unknown}
 
 // checkJepsen converts the history for anomaly.Kafka and reports its findings.
-func (c *check) checkJepsen() {
+func (c *historyChecker) checkJepsen() {
 	var ops []anomaly.KafkaOp
-	for _, op := range c.h.Ops {
-		k := anomaly.KafkaOp{Process: op.Process, Outcome: outcomes[op.Outcome]}
+	for _, op := range c.history.Ops {
+		kafkaOp := anomaly.KafkaOp{Process: op.Process, Outcome: historyOutcomes[op.Outcome]}
 		switch op.Kind {
 		case Crash:
 			continue
 		case Assign:
-			k.Assign = append([]string{}, op.Keys...) // never nil, which would mean no assign
+			kafkaOp.Assign = append([]string{}, op.Keys...) // never nil, which would mean no assign
 		case Send:
 			s := anomaly.KafkaSend{Key: op.Key, Value: history.Value(op.Value), Offset: history.NoOffset}
 			if op.Outcome == OK {
 				s.Offset = history.Offset(op.Offset)
 			}
-			k.Sends = []anomaly.KafkaSend{s}
+			kafkaOp.Sends = []anomaly.KafkaSend{s}
 		case Poll:
 			for _, key := range slices.Sorted(maps.Keys(op.Reads)) {
 				poll := anomaly.KafkaPoll{Key: key}
 				for _, r := range op.Reads[key] {
 					poll.Records = append(poll.Records, history.Record{Offset: history.Offset(r.Offset), Value: history.Value(r.Value)})
 				}
-				k.Polls = append(k.Polls, poll)
+				kafkaOp.Polls = append(kafkaOp.Polls, poll)
 			}
 		}
-		ops = append(ops, k)
+		ops = append(ops, kafkaOp)
 	}
 	for _, f := range anomaly.Kafka(ops) {
 		c.report(f.Kind, "key %s: %s", f.Partition.Topic, f.Text)
@@ -147,8 +148,8 @@ func (c *check) checkJepsen() {
 }
 
 // checkRequested checks that polls return only the requested keys and offsets.
-func (c *check) checkRequested() {
-	for i, op := range c.h.Ops {
+func (c *historyChecker) checkRequested() {
+	for i, op := range c.history.Ops {
 		for _, key := range slices.Sorted(maps.Keys(op.Reads)) {
 			from, requested := op.Asked[key]
 			if !requested {

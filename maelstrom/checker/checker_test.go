@@ -80,7 +80,7 @@ func TestPollReturnsOnlyRequestedMessages(t *testing.T) {
 	read := map[string][]checker.Read{"7": {{Offset: 0, Value: 1}}}
 	for name, asked := range map[string]map[string]int64{"another key": {"8": 0}, "a higher offset": {"7": 1}} {
 		v := checker.Check(checker.History{Ops: []checker.Op{send, {Process: 1, Kind: checker.Poll, Outcome: checker.OK, Asked: asked, Reads: read}}})
-		if len(v.Found[checker.NotAsked]) != 1 || v.Maelstrom(0) != true || v.Valid(0) {
+		if len(v.Found[checker.NotAsked]) != 1 || v.PassesMaelstrom(0) != true || v.Valid(0) {
 			t.Errorf("%s: found %v, want one %s, which Maelstrom does not see", name, v.Found, checker.NotAsked)
 		}
 	}

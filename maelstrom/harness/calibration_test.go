@@ -19,7 +19,7 @@ func runFake(t *testing.T, cfg Config, f faults) (result Result, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &fakeCluster{faults: f, states: map[string]*fakeState{}}
-		result, err = Run(cfg, Inside(cluster.serve))
+		result, err = Run(cfg, InProcess(cluster.serve))
 	})
 	return result, err
 }
@@ -100,7 +100,7 @@ func TestCalibration(t *testing.T) {
 			}
 			v := result.Verdict
 			t.Log(result)
-			if got := v.Maelstrom(row.least); got != row.valid {
+			if got := v.PassesMaelstrom(row.least); got != row.valid {
 				t.Errorf("Maelstrom's verdict %t, want %t", got, row.valid)
 			}
 			if got, want := result.Valid(), row.valid && !row.stricter; got != want {
@@ -127,8 +127,8 @@ func TestTotalAvailabilityCannotBeReached(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := result.Verdict; v.Maelstrom(1) || !v.Maelstrom(0.95) {
-		t.Errorf("valid with total availability %t and with 0.95 %t, want false and true: %s", v.Maelstrom(1), v.Maelstrom(0.95), v)
+	if v := result.Verdict; v.PassesMaelstrom(1) || !v.PassesMaelstrom(0.95) {
+		t.Errorf("valid with total availability %t and with 0.95 %t, want false and true: %s", v.PassesMaelstrom(1), v.PassesMaelstrom(0.95), v)
 	}
 }
 

@@ -29,16 +29,16 @@ type client struct {
 	inbox       <-chan protocol.Message
 	msgID       int
 	lastRequest time.Time        // when the latest request was sent
-	next        map[string]int64 // the next offset to poll, by assigned key
+	positions   map[string]int64 // the next offset to poll, by assigned key
 }
 
 func (r *run) newClient(process int, node string) *client {
 	name := "c" + strconv.Itoa(int(r.clientNumber.Add(1)))
 	return &client{run: r, name: name, process: process, node: node,
-		inbox: r.net.join(name), next: map[string]int64{}}
+		inbox: r.net.addClient(name), positions: map[string]int64{}}
 }
 
-func (c *client) close() { c.run.net.leave(c.name, c.lastRequest) }
+func (c *client) close() { c.run.net.removeClient(c.name, c.lastRequest) }
 
 // call sends a request and decodes its response, which must be of type want. header must point into
 // request, and call sets its message id. An error matches errDefinite or errUnknown, unless the
@@ -73,8 +73,8 @@ func (c *client) call(request any, header *protocol.Header, want string, respons
 func (c *client) decode(h protocol.Header, body []byte, want string, response any) error {
 	if h.Type == protocol.ErrorType {
 		var e protocol.ErrorResponse
-		if err := protocol.Strict(body, &e); err != nil {
-			return c.malformed(body, err)
+		if err := protocol.DecodeStrict(body, &e); err != nil {
+			return c.reportMalformed(body, err)
 		}
 		if e.Code.Definite() {
 			return fmt.Errorf("%w: code %d: %s", errDefinite, e.Code, e.Text)
@@ -82,23 +82,23 @@ func (c *client) decode(h protocol.Header, body []byte, want string, response an
 		return fmt.Errorf("%w: code %d: %s", errUnknown, e.Code, e.Text)
 	}
 	if h.Type != want {
-		return c.malformed(body, fmt.Errorf("type %s, want %s", h.Type, want))
+		return c.reportMalformed(body, fmt.Errorf("type %s, want %s", h.Type, want))
 	}
-	if err := protocol.Strict(body, response); err != nil {
-		return c.malformed(body, err)
+	if err := protocol.DecodeStrict(body, response); err != nil {
+		return c.reportMalformed(body, err)
 	}
 	return nil
 }
 
-// malformed records a response that breaks the schema. The outcome is unknown.
-func (c *client) malformed(body []byte, err error) error {
+// reportMalformed records a response that breaks the schema. The outcome is unknown.
+func (c *client) reportMalformed(body []byte, err error) error {
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
 	c.run.malformed = append(c.run.malformed, fmt.Sprintf("%s: %v", body, err))
 	return fmt.Errorf("%w: malformed response: %v", errUnknown, err)
 }
 
-func outcome(err error) checker.Outcome {
+func outcomeOf(err error) checker.Outcome {
 	switch {
 	case err == nil:
 		return checker.OK
@@ -108,14 +108,14 @@ func outcome(err error) checker.Outcome {
 	return checker.Info
 }
 
-// begin starts an operation, which end adds to the history.
-func (c *client) begin(kind checker.Kind) checker.Op {
+// beginOp starts an operation, which endOp adds to the history.
+func (c *client) beginOp(kind checker.Kind) checker.Op {
 	return checker.Op{Process: c.process, Kind: kind, Invoked: c.run.now()}
 }
 
-func (c *client) end(op checker.Op, err error) checker.Outcome {
+func (c *client) endOp(op checker.Op, err error) checker.Outcome {
 	op.Ended = c.run.now()
-	op.Outcome = outcome(err)
+	op.Outcome = outcomeOf(err)
 	if err != nil {
 		op.Error = err.Error()
 	}
@@ -128,29 +128,29 @@ func (c *client) end(op checker.Op, err error) checker.Outcome {
 // send sends the next value of a random key. It tells run.keys the acknowledged offset, which the
 // final polls must reach.
 func (c *client) send() checker.Outcome {
-	op := c.begin(checker.Send)
-	op.Key, op.Value = c.run.keys.write()
+	op := c.beginOp(checker.Send)
+	op.Key, op.Value = c.run.keys.nextWrite()
 	var response protocol.SendResponse
 	request := protocol.SendRequest{Header: protocol.Header{Type: protocol.Send}, Key: op.Key,
 		Msg: strconv.AppendInt(nil, op.Value, 10)}
 	err := c.call(&request, &request.Header, protocol.SendOK, &response, c.run.cfg.RPCTimeout)
 	if err == nil {
 		op.Offset = response.Offset
-		c.run.keys.written(op.Key, op.Offset)
+		c.run.keys.recordAcked(op.Key, op.Offset)
 	}
-	return c.end(op, err)
+	return c.endOp(op, err)
 }
 
 // poll polls the assigned keys and commits any messages returned. The client's position
 // advances even if the commit fails.
 func (c *client) poll() checker.Outcome {
-	op := c.begin(checker.Poll)
-	op.Asked = maps.Clone(c.next)
+	op := c.beginOp(checker.Poll)
+	op.Asked = maps.Clone(c.positions)
 	var response protocol.PollResponse
 	request := protocol.PollRequest{Header: protocol.Header{Type: protocol.Poll}, Offsets: op.Asked}
 	err := c.call(&request, &request.Header, protocol.PollOK, &response, c.run.cfg.RPCTimeout)
 	if err != nil {
-		return c.end(op, err)
+		return c.endOp(op, err)
 	}
 	op.Reads = map[string][]checker.Read{}
 	processed := map[string]int64{}
@@ -158,26 +158,26 @@ func (c *client) poll() checker.Outcome {
 		for _, e := range entries {
 			value, err := strconv.ParseInt(string(e.Msg), 10, 64)
 			if err != nil {
-				return c.end(op, c.malformed(e.Msg, err))
+				return c.endOp(op, c.reportMalformed(e.Msg, err))
 			}
 			op.Reads[key] = append(op.Reads[key], checker.Read{Offset: e.Offset, Value: value})
 			processed[key] = e.Offset
 		}
 	}
 	for key, last := range processed {
-		c.next[key] = last + 1
+		c.positions[key] = last + 1
 	}
 	if len(processed) > 0 {
 		err = c.commit(processed)
 	}
 	if err == nil {
 		for key, last := range processed {
-			c.run.keys.polled(key, last)
+			c.run.keys.recordPolled(key, last)
 		}
 	} else {
 		op.Reads = nil // reads count only if the whole operation is ok
 	}
-	return c.end(op, err)
+	return c.endOp(op, err)
 }
 
 func (c *client) commit(offsets map[string]int64) error {
@@ -185,7 +185,8 @@ func (c *client) commit(offsets map[string]int64) error {
 	var response protocol.Header
 	request := protocol.CommitRequest{Header: protocol.Header{Type: protocol.Commit}, Offsets: offsets}
 	err := c.call(&request, &request.Header, protocol.CommitOK, &response, c.run.cfg.RPCTimeout)
-	commit.Ended, commit.OK = c.run.now(), err == nil
+	commit.Ended = c.run.now()
+	commit.OK = err == nil
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
 	c.run.history.Commits = append(c.run.history.Commits, commit)
@@ -200,7 +201,8 @@ func (c *client) list(keys []string) error {
 	if err := c.call(&request, &request.Header, protocol.ListOK, &response, c.run.cfg.RPCTimeout); err != nil {
 		return err
 	}
-	list.Ended, list.Offsets = c.run.now(), response.Offsets
+	list.Ended = c.run.now()
+	list.Offsets = response.Offsets
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
 	c.run.history.Lists = append(c.run.history.Lists, list)
@@ -211,34 +213,34 @@ func (c *client) list(keys []string) error {
 // keys. Keys that the client already had keep their positions, and new ones start at offset 0, as
 // in Maelstrom's client. It changes nothing on the nodes, so every failure is definite.
 func (c *client) assign(keys []string) checker.Outcome {
-	op := c.begin(checker.Assign)
+	op := c.beginOp(checker.Assign)
 	op.Keys = keys
 	err := c.list(keys)
 	if err == nil {
 		next := map[string]int64{}
 		for _, key := range keys {
-			next[key] = c.next[key]
+			next[key] = c.positions[key]
 		}
-		c.next = next
+		c.positions = next
 	} else if !errors.Is(err, errDefinite) {
 		err = fmt.Errorf("%w: %v", errDefinite, err)
 	}
-	return c.end(op, err)
+	return c.endOp(op, err)
 }
 
 // rewind assigns keys at offset 0 without sending a request.
 func (c *client) rewind(keys []string) {
-	op := c.begin(checker.Assign)
+	op := c.beginOp(checker.Assign)
 	op.Keys = slices.Clone(keys)
-	c.next = map[string]int64{}
+	c.positions = map[string]int64{}
 	for _, key := range keys {
-		c.next[key] = 0
+		c.positions[key] = 0
 	}
-	c.end(op, nil)
+	c.endOp(op, nil)
 }
 
 // crash records a client crash and closes the client.
 func (c *client) crash() {
-	c.end(c.begin(checker.Crash), errUnknown)
+	c.endOp(c.beginOp(checker.Crash), errUnknown)
 	c.close()
 }

@@ -102,18 +102,18 @@ func (r Result) String() string {
 type run struct {
 	cfg          Config
 	net          *network
-	keys         *keys
-	began        time.Time
+	keys         *keyGenerator
+	start        time.Time
 	stop         chan struct{} // closed when a node has failed unexpectedly
 	clientNumber atomic.Int64
 	mu           sync.Mutex
 	history      checker.History
 	malformed    []string
 	faults       map[Fault]int
-	dead         int // number of nodes, from the first, killed permanently
+	deadCount    int // number of nodes, from the first, killed permanently
 }
 
-func (r *run) now() time.Duration { return time.Since(r.began) }
+func (r *run) now() time.Duration { return time.Since(r.start) }
 
 // Run runs the workload on nodes started by launch. It returns an error, and no verdict, if
 // a node fails to start or exits unexpectedly.
@@ -123,21 +123,23 @@ func Run(cfg Config, launch Launcher) (Result, error) {
 		names = append(names, "n"+strconv.Itoa(i))
 	}
 	r := &run{
-		cfg: cfg, began: time.Now(), stop: make(chan struct{}), faults: map[Fault]int{},
+		cfg: cfg, start: time.Now(), stop: make(chan struct{}), faults: map[Fault]int{},
 		net:  newNetwork(launch, names, cfg.Latency, cfg.Seed),
-		keys: newKeys(cfg.KeyCount, cfg.MaxWrites, cfg.Seed),
+		keys: newKeyGenerator(cfg.KeyCount, cfg.MaxWrites, cfg.Seed),
 	}
 	defer r.net.close()
 	if err := r.bootAll(); err != nil {
 		return Result{}, err
 	}
-	r.began = time.Now()
+
+	// Main phase: the workers run while the nemesis injects faults.
+	r.start = time.Now()
 	var clients, nemesis sync.WaitGroup
 	mainPhaseDone := make(chan struct{}) // closed when the main phase ends
-	nemesis.Go(func() { r.nemesis(mainPhaseDone) })
+	nemesis.Go(func() { r.runNemesis(mainPhaseDone) })
 	clients.Go(r.stopOnNodeExit)
 	for i := range cfg.Concurrency {
-		clients.Go(func() { r.work(i) })
+		clients.Go(func() { r.runWorker(i) })
 	}
 	clients.Wait()
 	close(mainPhaseDone)
@@ -145,6 +147,8 @@ func Run(cfg Config, launch Launcher) (Result, error) {
 	if err := r.net.failure(); err != nil {
 		return Result{}, err
 	}
+
+	// Final phase: with the faults healed, read everything back.
 	time.Sleep(cfg.Settle)
 	for i := range cfg.Concurrency {
 		clients.Go(func() { r.finalPolls(i) })
@@ -154,6 +158,7 @@ func Run(cfg Config, launch Launcher) (Result, error) {
 	if err := r.net.failure(); err != nil {
 		return Result{}, err
 	}
+
 	r.net.mu.Lock()
 	defer r.net.mu.Unlock()
 	return Result{
@@ -203,7 +208,7 @@ func (r *run) stopOnNodeExit() {
 	}
 }
 
-func (r *run) stopped() bool {
+func (r *run) isStopped() bool {
 	select {
 	case <-r.stop:
 		return true
@@ -212,63 +217,65 @@ func (r *run) stopped() bool {
 	}
 }
 
-// work runs worker i's main phase. A worker performs one operation at a time through a client. As
+// runWorker runs a worker's main phase. A worker performs one operation at a time through a client. As
 // in Jepsen, a new client with a new process number replaces one that crashed or whose operation
 // has an unknown outcome.
-func (r *run) work(i int) {
-	rnd := rand.New(rand.NewPCG(r.cfg.Seed, 100+uint64(i)))
-	process := i
-	c := r.newClient(process, r.nodeOf(i))
+func (r *run) runWorker(worker int) {
+	rnd := rand.New(rand.NewPCG(r.cfg.Seed, 100+uint64(worker)))
+	process := worker
+	c := r.newClient(process, r.nodeOf(worker))
 	defer func() { c.close() }()
-	// next replaces the client. Steps of Concurrency keep the workers' process numbers distinct.
-	next := func() {
+	// replaceClient replaces the client. Steps of Concurrency keep the workers' process numbers distinct.
+	replaceClient := func() {
 		c.close()
 		process += r.cfg.Concurrency
-		c = r.newClient(process, r.nodeOf(i))
+		c = r.newClient(process, r.nodeOf(worker))
 	}
 	crashAt := r.randomDuration(rnd, r.cfg.CrashEvery)
 	for {
 		// The mean delay is Concurrency/Rate seconds, so that all workers together reach Rate.
-		time.Sleep(time.Duration(rnd.Int64N(2*int64(time.Second)*int64(r.cfg.Concurrency)/int64(r.cfg.Rate) + 1)))
-		if r.now() >= r.cfg.TimeLimit || r.stopped() {
+		maxDelay := 2 * int64(time.Second) * int64(r.cfg.Concurrency) / int64(r.cfg.Rate)
+		time.Sleep(time.Duration(rnd.Int64N(maxDelay + 1)))
+		if r.now() >= r.cfg.TimeLimit || r.isStopped() {
 			return
 		}
-		if c.node != r.nodeOf(i) { // the client's node was killed permanently
-			next()
+		if c.node != r.nodeOf(worker) { // the client's node was killed permanently
+			replaceClient()
 		}
 		var outcome checker.Outcome
 		switch {
 		case r.now() > crashAt:
 			c.crash()
-			next()
+			replaceClient()
 			crashAt = r.now() + r.randomDuration(rnd, r.cfg.CrashEvery)
 			continue
 		// A client without assigned keys polls nothing, so it assigns more often.
-		case rnd.IntN(r.cfg.AssignEvery) == 0 || len(c.next) == 0 && rnd.IntN(4) == 0:
-			outcome = c.assign(r.keys.assignment())
+		case rnd.IntN(r.cfg.AssignEvery) == 0 || len(c.positions) == 0 && rnd.IntN(4) == 0:
+			outcome = c.assign(r.keys.nextAssignment())
 		case rnd.IntN(2) == 0:
 			outcome = c.send()
 		default:
 			outcome = c.poll()
 		}
 		if outcome == checker.Info {
-			next()
+			replaceClient()
 		}
 	}
 }
 
-// living returns the nodes that have not been killed permanently.
-func (r *run) living() []string {
+// liveNodes returns the nodes that have not been killed permanently.
+func (r *run) liveNodes() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.net.names[r.dead:]
+	return r.net.names[r.deadCount:]
 }
 
 // nodeOf returns worker i's node, or a substitute if that was killed permanently.
 func (r *run) nodeOf(i int) string {
-	living, at := r.living(), i%len(r.net.names)
-	if dead := len(r.net.names) - len(living); at >= dead {
-		return r.net.names[at]
+	living := r.liveNodes()
+	dead := len(r.net.names) - len(living)
+	if index := i % len(r.net.names); index >= dead {
+		return r.net.names[index]
 	}
 	return living[i%len(living)]
 }
@@ -285,15 +292,15 @@ const finalPollInterval = 200 * time.Millisecond
 func (r *run) finalPolls(i int) {
 	process := 1_000_000 + i // above the process numbers of the main phase
 	end := r.now() + r.cfg.FinalTime
-	for r.now() < end && !r.stopped() {
+	for r.now() < end && !r.isStopped() {
 		c := r.newClient(process, r.nodeOf(i))
 		process += r.cfg.Concurrency
 		c.rewind(r.keys.all())
-		for r.now() < end && !r.stopped() {
+		for r.now() < end && !r.isStopped() {
 			if c.poll() == checker.Info {
 				break
 			}
-			if r.keys.reached(c.next) {
+			if r.keys.isCaughtUp(c.positions) {
 				c.close()
 				return
 			}
@@ -306,9 +313,12 @@ func (r *run) finalPolls(i int) {
 // finalLists lists every key's committed offset on each living node, with up to three attempts.
 // client.list adds the result to the history.
 func (r *run) finalLists() {
-	for _, node := range r.living() {
+	for _, node := range r.liveNodes() {
 		c := r.newClient(-1, node)
-		for attempt := 0; attempt < 3 && c.list(r.keys.all()) != nil; attempt++ {
+		for range 3 {
+			if err := c.list(r.keys.all()); err == nil {
+				break
+			}
 		}
 		c.close()
 	}

@@ -8,23 +8,23 @@ import (
 	"sync"
 )
 
-// keys chooses keys and values as Jepsen's generator does. There is a fixed number of live
+// keyGenerator chooses keys and values as Jepsen's generator does. There is a fixed number of live
 // keys. The first is picked half of the time, the second a quarter, and so on. After
 // maxWrites sends, a key's slot goes to a new key.
-type keys struct {
-	mu        sync.Mutex
-	rand      *rand.Rand
-	maxWrites int
-	slots     []int            // the live keys, most likely first
-	writes    map[int]int64    // number of sends, by key
-	nextKey   int              // the lowest key that has not been used
-	highest   map[string]int64 // highest acknowledged offset, by key
-	seen      map[string]int64 // highest polled offset, by key
+type keyGenerator struct {
+	mu            sync.Mutex
+	rand          *rand.Rand
+	maxWrites     int
+	slots         []int            // the live keys, most likely first
+	writes        map[int]int64    // number of sends, by key
+	nextKey       int              // the lowest key that has not been used
+	highestAcked  map[string]int64 // highest acknowledged offset, by key
+	highestPolled map[string]int64 // highest polled offset, by key
 }
 
-func newKeys(count, maxWrites int, seed uint64) *keys {
-	k := &keys{rand: rand.New(rand.NewPCG(seed, 2)), maxWrites: maxWrites,
-		writes: map[int]int64{}, highest: map[string]int64{}, seen: map[string]int64{}}
+func newKeyGenerator(count, maxWrites int, seed uint64) *keyGenerator {
+	k := &keyGenerator{rand: rand.New(rand.NewPCG(seed, 2)), maxWrites: maxWrites,
+		writes: map[int]int64{}, highestAcked: map[string]int64{}, highestPolled: map[string]int64{}}
 	for range count {
 		k.slots = append(k.slots, k.nextKey)
 		k.nextKey++
@@ -32,8 +32,8 @@ func newKeys(count, maxWrites int, seed uint64) *keys {
 	return k
 }
 
-// slot draws the index of a live key, each half as likely as the one before.
-func (k *keys) slot() int {
+// randomSlot draws the index of a live key, each half as likely as the one before.
+func (k *keyGenerator) randomSlot() int {
 	i := 0
 	for i < len(k.slots)-1 && k.rand.IntN(2) == 0 {
 		i++
@@ -41,11 +41,11 @@ func (k *keys) slot() int {
 	return i
 }
 
-// write chooses the next key and value to send. A key's values count up from 1.
-func (k *keys) write() (key string, value int64) {
+// nextWrite chooses the next key and value to send. A key's values count up from 1.
+func (k *keyGenerator) nextWrite() (key string, value int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	slot := k.slot()
+	slot := k.randomSlot()
 	n := k.slots[slot]
 	k.writes[n]++
 	if k.writes[n] == int64(k.maxWrites) {
@@ -55,31 +55,31 @@ func (k *keys) write() (key string, value int64) {
 	return strconv.Itoa(n), k.writes[n]
 }
 
-// written records the offset of an acknowledged send.
-func (k *keys) written(key string, offset int64) {
+// recordAcked records the offset of an acknowledged send.
+func (k *keyGenerator) recordAcked(key string, offset int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.highest[key] = max(k.highest[key], offset)
+	k.highestAcked[key] = max(k.highestAcked[key], offset)
 }
 
-// polled records the last offset of a successful poll.
-func (k *keys) polled(key string, offset int64) {
+// recordPolled records the last offset of a successful poll.
+func (k *keyGenerator) recordPolled(key string, offset int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if seen, ok := k.seen[key]; !ok || offset > seen {
-		k.seen[key] = offset
+	if seen, ok := k.highestPolled[key]; !ok || offset > seen {
+		k.highestPolled[key] = offset
 	}
 }
 
-// assignment chooses the keys to assign: one live key and, a third of the time, all keys
+// nextAssignment chooses the keys to assign: one live key and, a third of the time, all keys
 // with acknowledged messages that have not been polled.
-func (k *keys) assignment() []string {
+func (k *keyGenerator) nextAssignment() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	chosen := map[string]bool{strconv.Itoa(k.slots[k.slot()]): true}
+	chosen := map[string]bool{strconv.Itoa(k.slots[k.randomSlot()]): true}
 	if k.rand.IntN(3) == 0 {
-		for key, offset := range k.highest {
-			if seen, ok := k.seen[key]; !ok || seen < offset {
+		for key, offset := range k.highestAcked {
+			if seen, ok := k.highestPolled[key]; !ok || seen < offset {
 				chosen[key] = true
 			}
 		}
@@ -88,7 +88,7 @@ func (k *keys) assignment() []string {
 }
 
 // all lists every key that a send may have reached.
-func (k *keys) all() []string {
+func (k *keyGenerator) all() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var names []string
@@ -99,13 +99,13 @@ func (k *keys) all() []string {
 	return names
 }
 
-// reached reports whether a client's next poll offsets are past every acknowledged or polled
+// isCaughtUp reports whether a client's next poll offsets are past every acknowledged or polled
 // offset.
-func (k *keys) reached(next map[string]int64) bool {
+func (k *keyGenerator) isCaughtUp(next map[string]int64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for key, offset := range k.highest {
-		if next[key] <= max(offset, k.seen[key]) {
+	for key, offset := range k.highestAcked {
+		if next[key] <= max(offset, k.highestPolled[key]) {
 			return false
 		}
 	}

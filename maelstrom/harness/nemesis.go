@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// nemesis injects one fault at a time until done is closed, with a random interval between faults.
+// runNemesis injects one fault at a time until done is closed, with a random interval between faults.
 // Once half of the time limit has passed, it also kills Config.Deaths nodes for good. When it
 // returns, all faults are healed except those kills.
-func (r *run) nemesis(done <-chan struct{}) {
+func (r *run) runNemesis(done <-chan struct{}) {
 	if len(r.cfg.Faults) == 0 && r.cfg.Deaths == 0 {
 		<-done
 		return
 	}
 	rnd := rand.New(rand.NewPCG(r.cfg.Seed, 3))
-	for r.sleep(rnd, done) {
+	for r.sleepRandom(rnd, done) {
 		if r.now() >= r.cfg.TimeLimit/2 {
 			r.killPermanently()
 		}
@@ -22,9 +22,9 @@ func (r *run) nemesis(done <-chan struct{}) {
 			continue
 		}
 		heal := r.injectFault(rnd)
-		more := r.sleep(rnd, done)
+		continues := r.sleepRandom(rnd, done)
 		heal()
-		if !more {
+		if !continues {
 			break
 		}
 	}
@@ -33,17 +33,17 @@ func (r *run) nemesis(done <-chan struct{}) {
 
 // killPermanently kills the first Config.Deaths nodes, unless they are already dead.
 func (r *run) killPermanently() {
-	for len(r.net.names)-len(r.living()) < r.cfg.Deaths {
+	for len(r.net.names)-len(r.liveNodes()) < r.cfg.Deaths {
 		r.mu.Lock()
-		victim := r.net.names[r.dead]
-		r.dead++
+		victim := r.net.names[r.deadCount]
+		r.deadCount++
 		r.mu.Unlock()
 		r.net.kill(victim)
 	}
 }
 
-// sleep waits for a random interval and reports whether the main phase continues.
-func (r *run) sleep(rnd *rand.Rand, done <-chan struct{}) bool {
+// sleepRandom waits for a random interval and reports whether the main phase continues.
+func (r *run) sleepRandom(rnd *rand.Rand, done <-chan struct{}) bool {
 	timer := time.NewTimer(r.randomDuration(rnd, r.cfg.FaultEvery))
 	defer timer.Stop()
 	select {
@@ -57,7 +57,7 @@ func (r *run) sleep(rnd *rand.Rand, done <-chan struct{}) bool {
 // injectFault starts a random fault and returns the function that heals it.
 func (r *run) injectFault(rnd *rand.Rand) (heal func()) {
 	fault := r.cfg.Faults[rnd.IntN(len(r.cfg.Faults))]
-	living := r.living()
+	living := r.liveNodes()
 	victims := living
 	if fault != KillAll {
 		victims = []string{living[rnd.IntN(len(living))]}
@@ -89,8 +89,8 @@ func (r *run) reboot(names []string) {
 		if err := r.boot(name); err != nil {
 			r.net.mu.Lock()
 			defer r.net.mu.Unlock()
-			if r.net.exited == nil {
-				r.net.exited = err
+			if r.net.exitErr == nil {
+				r.net.exitErr = err
 			}
 			return
 		}

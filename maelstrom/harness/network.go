@@ -27,19 +27,19 @@ type network struct {
 	launch  Launcher
 	latency time.Duration // mean; exponentially distributed, so messages are reordered
 
-	mu           sync.Mutex
-	rand         *rand.Rand
-	nodes        map[string]*node
-	names        []string
-	clients      map[string]chan protocol.Message
-	departed     map[string]time.Time // closed clients, with the time until which a response is tolerated
-	blocked      map[[2]string]bool   // {from, to} pairs whose messages are dropped
-	muted        []string             // the reason for each muted process
-	exited       error                // the first unexpected exit or failed restart of a node
-	closed       bool
-	messages     int // number routed
-	peerMessages int // those of them between nodes
-	running      sync.WaitGroup
+	mu            sync.Mutex
+	rand          *rand.Rand
+	nodes         map[string]*node
+	names         []string
+	clients       map[string]chan protocol.Message
+	closedClients map[string]time.Time // closed clients, with the time until which a response is tolerated
+	blocked       map[[2]string]bool   // {from, to} pairs whose messages are dropped
+	muted         []string             // the reason for each muted process
+	exitErr       error                // the first unexpected exit or failed restart of a node
+	closed        bool
+	messages      int // number routed
+	peerMessages  int // those of them between nodes
+	running       sync.WaitGroup
 }
 
 // node is a network address and its current process.
@@ -58,18 +58,18 @@ type incarnation struct {
 	inbox   [][]byte
 	exited  bool
 	killed  bool          // by the harness
-	mute    bool          // its output is ignored; used only by listen
+	muted   bool          // its output is ignored; used only by routeOutput
 	done    chan struct{} // closed when the process has been reaped
 }
 
 func newNetwork(launch Launcher, names []string, latency time.Duration, seed uint64) *network {
 	n := &network{
 		launch: launch, latency: latency, names: names,
-		rand:     rand.New(rand.NewPCG(seed, 1)),
-		nodes:    map[string]*node{},
-		clients:  map[string]chan protocol.Message{},
-		departed: map[string]time.Time{},
-		blocked:  map[[2]string]bool{},
+		rand:          rand.New(rand.NewPCG(seed, 1)),
+		nodes:         map[string]*node{},
+		clients:       map[string]chan protocol.Message{},
+		closedClients: map[string]time.Time{},
+		blocked:       map[[2]string]bool{},
 	}
 	for _, name := range names {
 		n.nodes[name] = &node{name: name}
@@ -83,13 +83,13 @@ func (n *network) start(name string) error {
 	if err != nil {
 		return fmt.Errorf("start %s: %w", name, err)
 	}
-	l := &incarnation{proc: proc, done: make(chan struct{})}
-	l.changed = sync.NewCond(&l.mu)
+	inc := &incarnation{proc: proc, done: make(chan struct{})}
+	inc.changed = sync.NewCond(&inc.mu)
 	n.mu.Lock()
-	n.nodes[name].started, n.nodes[name].current = true, l
+	n.nodes[name].started, n.nodes[name].current = true, inc
 	n.mu.Unlock()
-	n.running.Go(func() { l.write() })
-	n.running.Go(func() { n.listen(name, l) })
+	n.running.Go(func() { inc.writeInput() })
+	n.running.Go(func() { n.routeOutput(name, inc) })
 	return nil
 }
 
@@ -97,25 +97,25 @@ func (n *network) start(name string) error {
 // messages to it are dropped.
 func (n *network) kill(name string) {
 	n.mu.Lock()
-	l := n.nodes[name].current
+	inc := n.nodes[name].current
 	n.nodes[name].current = nil
 	n.mu.Unlock()
-	if l == nil {
+	if inc == nil {
 		return
 	}
-	l.mu.Lock()
-	l.killed = true
-	l.mu.Unlock()
-	l.proc.Kill()
-	<-l.done
+	inc.mu.Lock()
+	inc.killed = true
+	inc.mu.Unlock()
+	inc.proc.Kill()
+	<-inc.done
 }
 
 // signal pauses or resumes a node that is up.
 func (n *network) signal(name string, send func(Process) error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l := n.nodes[name].current; l != nil {
-		send(l.proc)
+	if inc := n.nodes[name].current; inc != nil {
+		send(inc.proc)
 	}
 }
 
@@ -130,47 +130,47 @@ func (n *network) close() {
 	n.running.Wait()
 }
 
-// write copies the inbox to the process's standard input.
-func (l *incarnation) write() {
+// writeInput copies the inbox to the process's standard input.
+func (inc *incarnation) writeInput() {
 	for {
-		l.mu.Lock()
-		for len(l.inbox) == 0 && !l.exited {
-			l.changed.Wait()
+		inc.mu.Lock()
+		for len(inc.inbox) == 0 && !inc.exited {
+			inc.changed.Wait()
 		}
-		if l.exited {
-			l.mu.Unlock()
+		if inc.exited {
+			inc.mu.Unlock()
 			return
 		}
-		lines := l.inbox
-		l.inbox = nil
-		l.mu.Unlock()
+		lines := inc.inbox
+		inc.inbox = nil
+		inc.mu.Unlock()
 		for _, line := range lines {
-			if _, err := l.proc.Stdin().Write(line); err != nil {
-				return // the process is exiting, which listen will see
+			if _, err := inc.proc.Stdin().Write(line); err != nil {
+				return // the process is exiting, which routeOutput will see
 			}
 		}
 	}
 }
 
-func (l *incarnation) push(line []byte) {
-	l.mu.Lock()
-	l.inbox = append(l.inbox, line)
-	l.mu.Unlock()
-	l.changed.Signal()
+func (inc *incarnation) push(line []byte) {
+	inc.mu.Lock()
+	inc.inbox = append(inc.inbox, line)
+	inc.mu.Unlock()
+	inc.changed.Signal()
 }
 
-// listen routes a process's output until it exits.
-func (n *network) listen(name string, l *incarnation) {
-	defer close(l.done)
-	r := bufio.NewReader(l.proc.Stdout())
+// routeOutput routes a process's output until it exits.
+func (n *network) routeOutput(name string, inc *incarnation) {
+	defer close(inc.done)
+	r := bufio.NewReader(inc.proc.Stdout())
 	for {
 		line, err := r.ReadBytes('\n')
 		if err != nil {
 			break
 		}
-		if !l.mute {
+		if !inc.muted {
 			if err := n.route(name, line); err != nil {
-				l.mute = true
+				inc.muted = true
 				n.mu.Lock()
 				n.muted = append(n.muted, fmt.Sprintf("%s: %v", name, err))
 				n.mu.Unlock()
@@ -178,17 +178,17 @@ func (n *network) listen(name string, l *incarnation) {
 		}
 	}
 	io.Copy(io.Discard, r)
-	err := l.proc.Wait()
-	l.mu.Lock()
-	l.exited = true
-	killed := l.killed
-	l.mu.Unlock()
-	l.changed.Signal()
+	err := inc.proc.Wait()
+	inc.mu.Lock()
+	inc.exited = true
+	killed := inc.killed
+	inc.mu.Unlock()
+	inc.changed.Signal()
 	if !killed {
 		n.mu.Lock()
 		n.nodes[name].current = nil
-		if n.exited == nil {
-			n.exited = fmt.Errorf("%w: %s: %v", ErrNodeExited, name, err)
+		if n.exitErr == nil {
+			n.exitErr = fmt.Errorf("%w: %s: %v", ErrNodeExited, name, err)
 		}
 		n.mu.Unlock()
 	}
@@ -212,7 +212,7 @@ func (n *network) route(from string, line []byte) error {
 	}
 	// A slightly late response to a closed client is dropped. A later one is rejected below, as
 	// having an invalid destination.
-	if until, ok := n.departed[m.Dest]; ok && time.Now().Before(until) {
+	if until, ok := n.closedClients[m.Dest]; ok && time.Now().Before(until) {
 		return nil
 	}
 	if to := n.nodes[m.Dest]; to == nil || !to.started {
@@ -238,12 +238,12 @@ func (n *network) route(from string, line []byte) error {
 // deliver queues a message for the destination's process, if it has one. It must be called with mu
 // held.
 func (n *network) deliver(m protocol.Message) {
-	if l := n.nodes[m.Dest].current; l != nil {
+	if inc := n.nodes[m.Dest].current; inc != nil {
 		line, err := json.Marshal(m)
 		if err != nil {
 			panic(err) // the body was decoded from JSON
 		}
-		l.push(append(line, '\n'))
+		inc.push(append(line, '\n'))
 	}
 }
 
@@ -255,8 +255,8 @@ func (n *network) send(m protocol.Message) {
 	n.deliver(m)
 }
 
-// join registers a client and returns its inbox.
-func (n *network) join(name string) <-chan protocol.Message {
+// addClient registers a client and returns its inbox.
+func (n *network) addClient(name string) <-chan protocol.Message {
 	inbox := make(chan protocol.Message, 16)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -269,12 +269,12 @@ func (n *network) join(name string) <-chan protocol.Message {
 // deliver a response that was written in time.
 const lateResponseWindow = 6 * time.Second
 
-// leave unregisters a client whose latest request was sent at lastRequest.
-func (n *network) leave(name string, lastRequest time.Time) {
+// removeClient unregisters a client whose latest request was sent at lastRequest.
+func (n *network) removeClient(name string, lastRequest time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.clients, name)
-	n.departed[name] = lastRequest.Add(lateResponseWindow)
+	n.closedClients[name] = lastRequest.Add(lateResponseWindow)
 }
 
 // isBlocked must be called with mu held.
@@ -304,27 +304,16 @@ func (n *network) partition(r *rand.Rand) string {
 	names := append([]string(nil), n.names...)
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	size := 1 // isolate one node
-	what := "one node isolated"
+	description := "one node isolated"
 	if r.IntN(2) == 0 {
-		size, what = (len(names)-1)/2, "minority and majority"
+		size, description = (len(names)-1)/2, "minority and majority"
 	}
 	ring := len(names) > 2 && r.IntN(3) == 0
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if ring {
-		// The shuffled nodes form a ring in which each reaches only those at most reach steps away,
-		// and at least its neighbours. With five nodes, that gives overlapping majorities. With
-		// three, all are neighbours, so the first and the last are disconnected instead.
-		what = "ring"
-		reach := (len(names) - 1) / 4
-		for i := range names {
-			for k := range i {
-				distance := min(i-k, len(names)-i+k)
-				if len(names) == 3 && i-k == 2 || len(names) > 3 && distance > max(1, reach) {
-					n.blockBoth(names[i], names[k])
-				}
-			}
-		}
+		description = "ring"
+		n.blockRing(names)
 	} else {
 		for _, a := range names[:size] {
 			for _, b := range names[size:] {
@@ -332,7 +321,25 @@ func (n *network) partition(r *rand.Rand) string {
 			}
 		}
 	}
-	return fmt.Sprintf("%s %v", what, names)
+	return fmt.Sprintf("%s %v", description, names)
+}
+
+// blockRing arranges nodes in a ring in which each reaches only its neighbours, or those up to a quarter of
+// the ring away. With five nodes, that gives overlapping majorities. With three, all are neighbours, so the
+// first and the last are disconnected instead. It must be called with mu held.
+func (n *network) blockRing(names []string) {
+	if len(names) == 3 {
+		n.blockBoth(names[2], names[0])
+		return
+	}
+	reach := max(1, (len(names)-1)/4)
+	for i := range names {
+		for k := range i {
+			if distance := min(i-k, len(names)-i+k); distance > reach {
+				n.blockBoth(names[i], names[k])
+			}
+		}
+	}
 }
 
 func (n *network) heal() {
@@ -345,5 +352,5 @@ func (n *network) heal() {
 func (n *network) failure() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.exited
+	return n.exitErr
 }

@@ -34,11 +34,11 @@ type command struct {
 	stdout io.Reader
 }
 
-// Command returns a Launcher of child processes. It calls make for each start. The
+// Command returns a Launcher of child processes. It calls newCmd for each start. The
 // command's Stdin and Stdout must be unset.
-func Command(make func(name string) *exec.Cmd) Launcher {
+func Command(newCmd func(name string) *exec.Cmd) Launcher {
 	return func(name string) (Process, error) {
-		cmd := make(name)
+		cmd := newCmd(name)
 		stdin, err := cmd.StdinPipe()
 		if err != nil {
 			return nil, err
@@ -68,8 +68,8 @@ func (c *command) Wait() error {
 	return err
 }
 
-// inProcess is a node that runs in a goroutine. Pause has no effect on it.
-type inProcess struct {
+// goroutineProcess is a node that runs in a goroutine. Pause has no effect on it.
+type goroutineProcess struct {
 	stdin   *io.PipeWriter
 	stdout  *io.PipeReader
 	closers []io.Closer
@@ -77,13 +77,13 @@ type inProcess struct {
 	ended   chan struct{}
 }
 
-// Inside returns a Launcher of nodes that run in this process. It calls serve for each
+// InProcess returns a Launcher of nodes that run in this process. It calls serve for each
 // start, and serve must return when its input ends.
-func Inside(serve func(name string, in io.Reader, out io.Writer)) Launcher {
+func InProcess(serve func(name string, in io.Reader, out io.Writer)) Launcher {
 	return func(name string) (Process, error) {
 		inR, inW := io.Pipe()
 		outR, outW := io.Pipe()
-		p := &inProcess{stdin: inW, stdout: outR, closers: []io.Closer{inR, inW, outW}, ended: make(chan struct{})}
+		p := &goroutineProcess{stdin: inW, stdout: outR, closers: []io.Closer{inR, inW, outW}, ended: make(chan struct{})}
 		go func() {
 			defer close(p.ended)
 			serve(name, inR, outW)
@@ -93,12 +93,12 @@ func Inside(serve func(name string, in io.Reader, out io.Writer)) Launcher {
 	}
 }
 
-func (p *inProcess) Stdin() io.Writer  { return p.stdin }
-func (p *inProcess) Stdout() io.Reader { return p.stdout }
-func (p *inProcess) Pause() error      { return nil }
-func (p *inProcess) Resume() error     { return nil }
+func (p *goroutineProcess) Stdin() io.Writer  { return p.stdin }
+func (p *goroutineProcess) Stdout() io.Reader { return p.stdout }
+func (p *goroutineProcess) Pause() error      { return nil }
+func (p *goroutineProcess) Resume() error     { return nil }
 
-func (p *inProcess) Kill() error {
+func (p *goroutineProcess) Kill() error {
 	p.once.Do(func() {
 		for _, c := range p.closers {
 			c.Close()
@@ -107,7 +107,7 @@ func (p *inProcess) Kill() error {
 	return nil
 }
 
-func (p *inProcess) Wait() error {
+func (p *goroutineProcess) Wait() error {
 	<-p.ended
 	return nil
 }

@@ -17,22 +17,22 @@ import (
 // Type is the "type" field of every Frame.
 const Type = "pawl_conn"
 
-// What is the kind of a Frame.
-type What string
+// FrameKind is the kind of a Frame.
+type FrameKind string
 
 // The kinds of frame.
 const (
-	Open   What = "open"   // requests a connection
-	Opened What = "opened" // accepts it
-	Data   What = "data"
-	Alive  What = "alive" // a heartbeat, with the number of Data frames sent
-	Close  What = "close" // the connection is closed or unknown
+	Open   FrameKind = "open"   // requests a connection
+	Opened FrameKind = "opened" // accepts it
+	Data   FrameKind = "data"
+	Alive  FrameKind = "alive" // a heartbeat, with the number of Data frames sent
+	Close  FrameKind = "close" // the connection is closed or unknown
 )
 
 // Frame is the body of one message.
 type Frame struct {
-	Type string `json:"type"`
-	What What   `json:"what"`
+	Type string    `json:"type"`
+	What FrameKind `json:"what"`
 	// Life is the incarnation (see New) of the process that opened the connection, and Conn numbers
 	// that process's connections. The pair is unique.
 	Life string `json:"life"`
@@ -52,8 +52,8 @@ var (
 	ErrClosed = errors.New("connection closed by the peer")
 	// ErrGap means that a Data frame did not arrive.
 	ErrGap = errors.New("message lost")
-	// ErrSilent means that nothing arrived within OpenTime or SilentTime.
-	ErrSilent = errors.New("peer timed out")
+	// ErrTimeout means that nothing arrived within OpenTime or SilentTime.
+	ErrTimeout = errors.New("peer timed out")
 )
 
 // Config holds the timeouts and limits of connections.
@@ -109,7 +109,7 @@ type Conn struct {
 	Peer string
 	Kind int
 
-	m               *Mesh
+	mesh            *Mesh
 	incarnation     string // of the process that dialed; Frame.Life
 	number          uint64 // assigned by the process that dialed; Frame.Conn
 	dialed          bool   // this end dialed
@@ -138,7 +138,9 @@ func (m *Mesh) Dial(now time.Time, to string, kind int, h Handler) *Conn {
 }
 
 func (m *Mesh) add(c *Conn) *Conn {
-	c.m, c.lastReceived, c.outOfOrder = m, m.now, map[uint64][]byte{}
+	c.mesh = m
+	c.lastReceived = m.now
+	c.outOfOrder = map[uint64][]byte{}
 	m.conns = append(m.conns, c)
 	return c
 }
@@ -184,7 +186,7 @@ func (m *Mesh) isNewest(from string, f Frame) bool {
 func (m *Mesh) acceptOpen(from string, f Frame) {
 	for _, c := range slices.Clone(m.conns) {
 		if !c.closed && !c.dialed && c.Peer == from && c.Kind == f.Kind {
-			c.end(ErrClosed)
+			c.closeLocally(ErrClosed)
 		}
 	}
 	c := m.add(&Conn{Peer: from, Kind: f.Kind, incarnation: f.Life, number: f.Conn, peerIncarnation: f.By})
@@ -197,15 +199,14 @@ func (m *Mesh) Tick(now time.Time) {
 	m.now = now
 	for _, c := range slices.Clone(m.conns) {
 		idle := now.Sub(c.lastReceived)
-		// The connection has failed if the peer has not accepted it within OpenTime, or has been
-		// silent for SilentTime, or a frame has been missing for GapTime.
+		accepted := c.peerIncarnation != ""
 		switch {
 		case c.closed:
-		case c.peerIncarnation == "" && idle > m.cfg.OpenTime, idle > m.cfg.SilentTime:
-			c.fail(ErrSilent)
+		case !accepted && idle > m.cfg.OpenTime, idle > m.cfg.SilentTime:
+			c.fail(ErrTimeout)
 		case !c.gapSince.IsZero() && now.Sub(c.gapSince) > m.cfg.GapTime:
 			c.fail(ErrGap)
-		case c.peerIncarnation != "" && now.Sub(c.lastSent) >= m.cfg.AliveEvery:
+		case accepted && now.Sub(c.lastSent) >= m.cfg.AliveEvery:
 			c.write(Frame{What: Alive, Seq: c.sent})
 		}
 	}
@@ -216,11 +217,11 @@ func (c *Conn) receive(f Frame) {
 	// Close, the peer has restarted and does not know the connection.
 	if c.peerIncarnation != "" && f.By != c.peerIncarnation {
 		if f.What == Close {
-			c.end(ErrReset)
+			c.closeLocally(ErrReset)
 		}
 		return
 	}
-	c.lastReceived = c.m.now
+	c.lastReceived = c.mesh.now
 	switch f.What {
 	case Opened:
 		if c.peerIncarnation == "" {
@@ -228,7 +229,7 @@ func (c *Conn) receive(f Frame) {
 			c.handler.Opened()
 		}
 	case Close:
-		c.end(ErrClosed)
+		c.closeLocally(ErrClosed)
 	case Alive:
 		c.announced = max(c.announced, f.Seq)
 	case Data:
@@ -242,12 +243,12 @@ func (c *Conn) receive(f Frame) {
 	// timer for it, or fail at once if too many frames wait behind it.
 	switch {
 	case c.closed:
-	case len(c.outOfOrder) > c.m.cfg.MaxEarly:
+	case len(c.outOfOrder) > c.mesh.cfg.MaxEarly:
 		c.fail(ErrGap)
 	case c.received == c.announced:
 		c.gapSince = time.Time{}
 	case c.gapSince.IsZero():
-		c.gapSince = c.m.now
+		c.gapSince = c.mesh.now
 	}
 }
 
@@ -268,7 +269,7 @@ func (c *Conn) deliver() {
 // Send sends p in frames of at most MaxData bytes. It does nothing on a closed connection.
 func (c *Conn) Send(p []byte) {
 	for len(p) > 0 && !c.closed {
-		n := min(len(p), c.m.cfg.MaxData)
+		n := min(len(p), c.mesh.cfg.MaxData)
 		c.write(Frame{What: Data, Seq: c.sent, Data: p[:n:n]})
 		c.sent++
 		p = p[n:]
@@ -286,22 +287,26 @@ func (c *Conn) Close() {
 // fail closes the connection at both ends and notifies the handler.
 func (c *Conn) fail(err error) {
 	c.write(Frame{What: Close})
-	c.end(err)
+	c.closeLocally(err)
 }
 
-// end closes this end and notifies the handler, without telling the peer.
-func (c *Conn) end(err error) {
+// closeLocally closes this end and notifies the handler, without telling the peer.
+func (c *Conn) closeLocally(err error) {
 	c.remove()
 	c.handler.Closed(err)
 }
 
 func (c *Conn) remove() {
 	c.closed, c.outOfOrder = true, nil
-	c.m.conns = slices.DeleteFunc(c.m.conns, func(o *Conn) bool { return o == c })
+	c.mesh.conns = slices.DeleteFunc(c.mesh.conns, func(o *Conn) bool { return o == c })
 }
 
 func (c *Conn) write(f Frame) {
-	f.Type, f.Life, f.Conn, f.Back, f.By = Type, c.incarnation, c.number, !c.dialed, c.m.incarnation
-	c.lastSent = c.m.now
-	c.m.send(c.Peer, f)
+	f.Type = Type
+	f.Life = c.incarnation
+	f.Conn = c.number
+	f.Back = !c.dialed
+	f.By = c.mesh.incarnation
+	c.lastSent = c.mesh.now
+	c.mesh.send(c.Peer, f)
 }

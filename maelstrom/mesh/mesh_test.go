@@ -155,13 +155,13 @@ func TestPartitionTimesOutBothEnds(t *testing.T) {
 	w := newWorld()
 	d, a := w.connected(t)
 	w.advance(5*time.Second, true)
-	if !errors.Is(d.err, ErrSilent) || !errors.Is(a.err, ErrSilent) {
-		t.Errorf("%v and %v, want %v", d.err, a.err, ErrSilent)
+	if !errors.Is(d.err, ErrTimeout) || !errors.Is(a.err, ErrTimeout) {
+		t.Errorf("%v and %v, want %v", d.err, a.err, ErrTimeout)
 	}
 	late := w.dial()
 	w.advance(5*time.Second, true)
-	if !errors.Is(late.err, ErrSilent) || late.opened {
-		t.Errorf("%v, want %v", late.err, ErrSilent)
+	if !errors.Is(late.err, ErrTimeout) || late.opened {
+		t.Errorf("%v, want %v", late.err, ErrTimeout)
 	}
 	w.connected(t)
 }

@@ -144,8 +144,8 @@ type Message struct {
 	Body json.RawMessage `json:"body"`
 }
 
-// Strict decodes a body and rejects unknown fields.
-func Strict(data []byte, into any) error {
+// DecodeStrict decodes a body and rejects unknown fields.
+func DecodeStrict(data []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	return dec.Decode(into)

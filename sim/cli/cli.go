@@ -39,7 +39,11 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.SetErr(stderr)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fmt.Errorf("%w: %w", errUsage, err) })
 	root.CompletionOptions.DisableDefaultCmd = true
-	root.AddCommand(runCommand(), sweepCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(), tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand())
+	root.AddCommand(
+		runCommand(), sweepCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
+		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
+	)
+
 	err := root.Execute()
 	switch {
 	case err == nil:
@@ -57,7 +61,8 @@ func Main(args []string, stdout, stderr io.Writer) int {
 // isCobraUsage recognises cobra's error for an unknown command, which has no type.
 func isCobraUsage(err error) bool {
 	const unknown = "unknown command"
-	return len(err.Error()) > len(unknown) && err.Error()[:len(unknown)] == unknown
+	rest, ok := strings.CutPrefix(err.Error(), unknown)
+	return ok && rest != ""
 }
 
 // noArgs is like cobra.NoArgs, but returns errUsage.
@@ -68,8 +73,8 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// options holds the flags that configure a run.
-type options struct {
+// runOptions holds the flags that configure a run.
+type runOptions struct {
 	nodes    int
 	workload string
 	duration time.Duration
@@ -77,7 +82,7 @@ type options struct {
 	set      string
 }
 
-func (o *options) flags(cmd *cobra.Command) {
+func (o *runOptions) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 1, "number of nodes, up to 7; 0 lets the seed choose")
 	f.StringVar(&o.workload, "workload", "all", "client workload: all or appendlog")
@@ -89,10 +94,10 @@ func (o *options) flags(cmd *cobra.Command) {
 // config validates the options and returns the configuration of a seed under them. swarm.Draw
 // derives the run's settings and a subset of the allowed faults from the seed, and --set then
 // overrides them.
-func (o *options) config(seed uint64) (swarm.Config, error) {
+func (o *runOptions) config(seed uint64) (swarm.Config, error) {
 	switch {
-	case o.nodes < 0 || o.nodes > swarm.MostNodes:
-		return swarm.Config{}, fmt.Errorf("%w: --nodes %d: want 0 to %d", errUsage, o.nodes, swarm.MostNodes)
+	case o.nodes < 0 || o.nodes > swarm.MaxNodes:
+		return swarm.Config{}, fmt.Errorf("%w: --nodes %d: want 0 to %d", errUsage, o.nodes, swarm.MaxNodes)
 	case o.workload != "all" && o.workload != "appendlog":
 		return swarm.Config{}, fmt.Errorf("%w: --workload %q: want all or appendlog", errUsage, o.workload)
 	case o.duration != 0 && o.duration < time.Millisecond:
@@ -110,7 +115,7 @@ func (o *options) config(seed uint64) (swarm.Config, error) {
 }
 
 // args formats the options as flags, for a command line that repeats the run.
-func (o *options) args() string {
+func (o *runOptions) args() string {
 	s := ""
 	if o.nodes != 1 {
 		s += fmt.Sprintf(" --nodes %d", o.nodes)

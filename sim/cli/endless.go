@@ -47,8 +47,8 @@ const endlessCheck = "the run ends"
 
 // endlessReport is the report of a run that exceeded its CPU limit. The simulated time of the
 // violation is unknown, and is given as "?".
-func endlessReport(p plan.Plan, o *options, limit time.Duration) report {
-	rep := reportOf(&sim.Result{Plan: p, Verdict: sim.Stuck}, o, limit)
+func endlessReport(p plan.Plan, o *runOptions, limit time.Duration) runReport {
+	rep := newRunReport(&sim.Result{Plan: p, Verdict: sim.Stuck}, o, limit)
 	rep.CPUMS = limit.Milliseconds()
 	rep.Violation = &violation{endlessCheck, fmt.Sprintf("still running after %v of CPU time", limit), "?"}
 	return rep
@@ -57,7 +57,8 @@ func endlessReport(p plan.Plan, o *options, limit time.Duration) report {
 // exceedsLimits blocks until done is closed, and then returns false. It returns true earlier if
 // the process uses more than limit of further CPU time, or more than maxBytes of memory.
 func exceedsLimits(limit time.Duration, maxBytes uint64, done <-chan struct{}) bool {
-	start, tick := cpu(), time.NewTicker(50*time.Millisecond)
+	start := cpu()
+	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
 	for {
@@ -66,7 +67,8 @@ func exceedsLimits(limit time.Duration, maxBytes uint64, done <-chan struct{}) b
 			return false
 		case <-tick.C:
 		}
-		if metrics.Read(memory); cpu()-start > limit || memory[0].Value.Uint64() > maxBytes {
+		metrics.Read(memory)
+		if cpu()-start > limit || memory[0].Value.Uint64() > maxBytes {
 			return true
 		}
 	}

@@ -21,30 +21,30 @@ import (
 // enumerate these runs and execute a share each. A worker prints one JSON trial for each run, and finally a
 // summary. The parent adds up the trials, and stops at the first run that fails.
 
-// exhaust holds the flags of pawlsim exhaust.
-type exhaust struct {
-	options
-	seed       uint64
-	operations int
-	states     uint64
-	pairs      int
-	every      uint64
-	twice      bool
-	jobs       int
-	out        string
-	asJSON     bool
+// exhaustFlags holds the flags of pawlsim exhaust.
+type exhaustFlags struct {
+	runOptions
+	seed           uint64
+	operations     int
+	states         uint64
+	pairs          int
+	callStride     uint64
+	secondPowerCut bool
+	jobs           int
+	out            string
+	asJSON         bool
 }
 
-// flags registers the flags that the parent and its workers share.
-func (e *exhaust) flags(cmd *cobra.Command) {
+// addFlags registers the flags that the parent and its workers share.
+func (e *exhaustFlags) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	e.options.flags(cmd)
+	e.runOptions.addFlags(cmd)
 	f.Uint64Var(&e.seed, "seed", 1, "random seed")
 	f.IntVar(&e.operations, "operations", 200, "maximum number of client operations")
 	f.Uint64Var(&e.states, "states", 4, "number of disk states to try after each power cut")
 	f.IntVar(&e.pairs, "pairs", 1, "number of later packets to pair with each lost packet, one run per pair")
-	f.Uint64Var(&e.every, "every", 1, "try only every Nth call")
-	f.BoolVar(&e.twice, "twice", false, "after each power cut, try a second one at each call during recovery")
+	f.Uint64Var(&e.callStride, "every", 1, "try only every Nth call")
+	f.BoolVar(&e.secondPowerCut, "twice", false, "after each power cut, try a second one at each call during recovery")
 	// Adapt the help texts and defaults of the shared flags to this command.
 	f.Lookup("faults").Usage = "all, or names from: power, sync-error, sync-full, read-error, write-error, disk-full, reset"
 	f.Lookup("duration").Usage = "maximum simulated time under load"
@@ -54,7 +54,7 @@ func (e *exhaust) flags(cmd *cobra.Command) {
 }
 
 func exhaustCommand() *cobra.Command {
-	var e exhaust
+	var e exhaustFlags
 	cmd := &cobra.Command{
 		Use:   "exhaust",
 		Short: "Inject a fault at every file system call and packet of one run",
@@ -71,7 +71,7 @@ func exhaustCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return e.run(cmd.OutOrStdout(), cmd.ErrOrStderr()) },
 	}
-	e.flags(cmd)
+	e.addFlags(cmd)
 	f := cmd.Flags()
 	f.IntVar(&e.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.StringVar(&e.out, "out", "", "write the first failing run to this file, for replay and shrink")
@@ -81,65 +81,77 @@ func exhaustCommand() *cobra.Command {
 
 // exhaustSummary is the result of pawlsim exhaust, and its JSON output.
 type exhaustSummary struct {
-	Seed   uint64         `json:"seed"`
-	Turns  int            `json:"operations"`    // client operations in the fault-free run
-	Runs   map[string]int `json:"runs"`          // by fault
-	Known  int            `json:"known"`         // runs that ended early, in a disk state already tried
-	Pairs  int            `json:"pairs"`         // pairs of packets that could have been lost
-	Red    *trial         `json:"red,omitempty"` // the first failing run
-	WallMS int64          `json:"wall_ms"`
-	CPUMS  int64          `json:"cpu_ms"`
+	Seed         uint64         `json:"seed"`
+	Operations   int            `json:"operations"`    // client operations in the fault-free run
+	Runs         map[string]int `json:"runs"`          // by fault
+	Duplicates   int            `json:"known"`         // runs that ended early, in a disk state already tried
+	Pairs        int            `json:"pairs"`         // pairs of packets that could have been lost
+	FirstFailure *trial         `json:"red,omitempty"` // the first failing run
+	WallMS       int64          `json:"wall_ms"`
+	CPUMS        int64          `json:"cpu_ms"`
 }
 
 // run starts the workers and reads their results in rotation, until all have finished or a run
 // fails.
-func (e *exhaust) run(stdout, stderr io.Writer) error {
+func (e *exhaustFlags) run(stdout, stderr io.Writer) error {
 	start := time.Now()
 	// Reject an invalid --faults before any worker starts.
-	if _, err := e.kinds(); err != nil {
+	if _, err := e.faultKinds(); err != nil {
 		return err
 	}
 	sum := exhaustSummary{Seed: e.seed, Runs: map[string]int{}}
 	jobs := max(e.jobs, 1)
-	var next []func(any) error // for each unfinished worker, the function that reads its next result
+	var readers []func(any) error // for each unfinished worker, the function that reads its next result
 	for i := range jobs {
-		one, stop, err := spawn([]string{"try", "--seed", fmt.Sprint(e.seed), "--part", strconv.Itoa(i), "--parts", strconv.Itoa(jobs),
-			"--operations", strconv.Itoa(e.operations), "--states", fmt.Sprint(e.states), "--pairs", strconv.Itoa(e.pairs), "--every", fmt.Sprint(e.every), "--twice=" + strconv.FormatBool(e.twice), "--nodes", strconv.Itoa(e.nodes), "--workload", e.workload,
-			"--duration", e.duration.String(), "--faults", e.faults, "--set", e.set}, stderr)
+		read, stop, err := spawn(e.workerArgs(i, jobs), stderr)
 		if err != nil {
 			return err
 		}
 		defer stop()
-		next = append(next, one)
+		readers = append(readers, read)
 	}
-	for i := 0; sum.Red == nil && len(next) > 0; i++ {
+
+	for i := 0; sum.FirstFailure == nil && len(readers) > 0; i++ {
+		current := i % len(readers)
 		var t trial
-		if err := next[i%len(next)](&t); err != nil {
+		if err := readers[current](&t); err != nil {
 			return err
 		}
 		if t.Fault == "" { // the worker's final summary
-			sum.Turns, sum.CPUMS = t.Turns, sum.CPUMS+t.CPUMS
-			next = slices.Delete(next, i%len(next), i%len(next)+1)
+			sum.Operations = t.Operations
+			sum.CPUMS += t.CPUMS
+			readers = slices.Delete(readers, current, current+1)
 			continue
 		}
 		sum.Runs[t.Fault]++
 		sum.Pairs += t.Pairs
-		if t.Known {
-			sum.Known++
+		if t.Duplicate {
+			sum.Duplicates++
 		}
 		if t.Verdict != sim.OK {
-			sum.Red = &t
+			sum.FirstFailure = &t
 		}
 	}
 	sum.WallMS = time.Since(start).Milliseconds()
 	return e.print(&sum, stdout)
 }
 
+// workerArgs returns the command line of the worker for one of the parts.
+func (e *exhaustFlags) workerArgs(part, parts int) []string {
+	return []string{
+		"try", "--seed", fmt.Sprint(e.seed), "--part", strconv.Itoa(part), "--parts", strconv.Itoa(parts),
+		"--operations", strconv.Itoa(e.operations), "--states", fmt.Sprint(e.states), "--pairs", strconv.Itoa(e.pairs),
+		"--every", fmt.Sprint(e.callStride), "--twice=" + strconv.FormatBool(e.secondPowerCut),
+		"--nodes", strconv.Itoa(e.nodes), "--workload", e.workload,
+		"--duration", e.duration.String(), "--faults", e.faults, "--set", e.set,
+	}
+}
+
 // print prints the summary, and writes the plan of a failing run to the --out file.
-func (e *exhaust) print(sum *exhaustSummary, stdout io.Writer) error {
-	red := sum.Red
-	if red != nil && e.out != "" {
-		if err := os.WriteFile(e.out, []byte(red.Plan), 0o644); err != nil {
+func (e *exhaustFlags) print(sum *exhaustSummary, stdout io.Writer) error {
+	failure := sum.FirstFailure
+	if failure != nil && e.out != "" {
+		if err := os.WriteFile(e.out, []byte(failure.Plan), 0o644); err != nil {
 			return err
 		}
 	}
@@ -148,10 +160,10 @@ func (e *exhaust) print(sum *exhaustSummary, stdout io.Writer) error {
 		if err := json.NewEncoder(stdout).Encode(sum); err != nil {
 			return err
 		}
-	case red != nil:
-		fmt.Fprintf(stdout, "%s: %s\n  %s", red.Verdict, red.Violation.Text, red.Line)
+	case failure != nil:
+		fmt.Fprintf(stdout, "%s: %s\n  %s", failure.Verdict, failure.Violation.Text, failure.FaultLines)
 	default:
-		fmt.Fprintf(stdout, "seed %d, %d operations: no failure in", sum.Seed, sum.Turns)
+		fmt.Fprintf(stdout, "seed %d, %d operations: no failure in", sum.Seed, sum.Operations)
 		sep := " "
 		for kind := range swarm.FaultKinds {
 			if n := sum.Runs[kind.String()]; n > 0 {
@@ -159,16 +171,15 @@ func (e *exhaust) print(sum *exhaustSummary, stdout io.Writer) error {
 				sep = ", "
 			}
 		}
-		if sum.Known > 0 {
-			fmt.Fprintf(stdout, "; %d duplicate states", sum.Known)
+		if sum.Duplicates > 0 {
+			fmt.Fprintf(stdout, "; %d duplicate states", sum.Duplicates)
 		}
-		// The constant pairs is the key in Runs of the runs that lost two packets.
 		if sum.Pairs > 0 {
-			fmt.Fprintf(stdout, "; %d of %d %s", sum.Runs[pairs], sum.Pairs, pairs)
+			fmt.Fprintf(stdout, "; %d of %d %s", sum.Runs[resetPairsLabel], sum.Pairs, resetPairsLabel)
 		}
 		fmt.Fprintf(stdout, "; %.1f s, %.1f of CPU\n", float64(sum.WallMS)/1000, float64(sum.CPUMS)/1000)
 	}
-	if red != nil {
+	if failure != nil {
 		return errRunFailed
 	}
 	return nil

@@ -11,13 +11,13 @@ import (
 )
 
 // whole is a sweep in which everything has happened.
-func whole(seeds int) (s summary, wanted map[swarm.Fault]bool) {
+func whole(seeds int) (s sweepSummary, wanted map[swarm.Fault]bool) {
 	wanted = map[swarm.Fault]bool{}
-	s = summary{Seeds: seeds, Faults: map[string]int64{}, Reached: map[string]int64{}}
+	s = sweepSummary{Seeds: seeds, Faults: map[string]int64{}, Reached: map[string]int64{}}
 	for kind := range swarm.Faults() {
 		wanted[kind] = true
-		s.Faults[sim.Happened(kind)] = 1
-		for _, mark := range sim.Strikes(kind) {
+		s.Faults[sim.FaultCounter(kind)] = 1
+		for _, mark := range sim.FaultCoveragePoints(kind) {
 			s.Reached[mark] = 1
 		}
 	}
@@ -36,18 +36,18 @@ func TestWhatNeverHappenedIsMissedOnceThereAreSeedsEnough(t *testing.T) {
 		faults, marks bool // missed
 	}{{499, false, false}, {500, true, false}, {999, true, false}, {1000, true, true}} {
 		s, wanted := whole(c.seeds)
-		if got := s.missing(wanted); len(got) > 0 {
+		if got := s.coverageGaps(wanted); len(got) > 0 {
 			t.Errorf("%d seeds: %q", c.seeds, got)
 		}
 		delete(s.Faults, power)
 		delete(s.Reached, mark)
 		delete(s.Reached, strike)
-		got := strings.Join(s.missing(wanted), "\n")
+		got := strings.Join(s.coverageGaps(wanted), "\n")
 		if strings.Contains(got, "fault power") != c.faults || strings.Contains(got, mark) != c.marks || strings.Contains(got, strike) != c.marks {
 			t.Errorf("%d seeds: %q", c.seeds, got)
 		}
 		wanted[swarm.Power] = false
-		if got := strings.Join(s.missing(wanted), "\n"); strings.Contains(got, "power") {
+		if got := strings.Join(s.coverageGaps(wanted), "\n"); strings.Contains(got, "power") {
 			t.Errorf("%d seeds, none with power cuts: %q", c.seeds, got)
 		}
 	}
@@ -58,14 +58,14 @@ func TestAMarkThatCannotBeReachedMustNotBe(t *testing.T) {
 	marks := sim.Marks()
 	i := slices.IndexFunc(marks, func(m sim.Mark) bool { return m.Beyond != "" })
 	s.Reached[marks[i].Name] = 1
-	if got := s.missing(wanted); len(got) != 1 || !strings.Contains(got[0], marks[i].Name) {
+	if got := s.coverageGaps(wanted); len(got) != 1 || !strings.Contains(got[0], marks[i].Name) {
 		t.Errorf("%q", got)
 	}
 }
 
 func TestEveryKindOfFaultHasANameInTheTally(t *testing.T) {
 	for kind := range swarm.Faults() {
-		if sim.Happened(kind) == "" {
+		if sim.FaultCounter(kind) == "" {
 			t.Errorf("%s has none", kind)
 		}
 	}
@@ -81,16 +81,16 @@ func TestTheConfigurationsSayWhichFaultsWereWanted(t *testing.T) {
 }
 
 func TestShareOfWaivedRunsIsBounded(t *testing.T) {
-	const limit = seedsForMarks * maxWaivedPercent / 100
+	const limit = minSeedsForCoverage * maxWaivedPercent / 100
 	for _, c := range []struct {
 		seeds, waived int
 		fails         bool
-	}{{seedsForMarks, limit, false}, {seedsForMarks, limit + 1, true}, {seedsForMarks - 1, seedsForMarks - 1, false}} {
+	}{{minSeedsForCoverage, limit, false}, {minSeedsForCoverage, limit + 1, true}, {minSeedsForCoverage - 1, minSeedsForCoverage - 1, false}} {
 		s, wanted := whole(0)
 		for i := range c.seeds {
-			s.add(&report{Verdict: sim.OK, Waived: i < c.waived})
+			s.add(&runReport{Verdict: sim.OK, Waived: i < c.waived})
 		}
-		if got := s.missing(wanted); (len(got) > 0) != c.fails {
+		if got := s.coverageGaps(wanted); (len(got) > 0) != c.fails {
 			t.Errorf("%d of %d runs waived: %q", c.waived, c.seeds, got)
 		}
 		var text strings.Builder

@@ -31,23 +31,23 @@ import (
 // with it fails, either in a checker of the simulator or in an assertion of the broker. The command has four
 // steps:
 //
-//   - begin builds one simulator binary that contains every mutant, each behind a switch.
+//   - prepare builds one simulator binary that contains every mutant, each behind a switch.
 //   - runBaseline runs seeds with all switches off, and notes which mutants each seed reaches.
-//   - try runs each mutant with a few of the seeds that reach it.
+//   - tryMutants runs each mutant with a few of the seeds that reach it.
 //   - print lists the mutants that survived, and the percentage that was killed.
 //
 // Worker processes execute the runs. A probe (probe.go) is the request for one run, and then its result.
 
 // mutateFlags holds the flags of pawlsim mutate.
 type mutateFlags struct {
-	packages []string
-	seeds    int
-	limit    time.Duration
-	changes  int
-	least    int
-	jobs     int
-	root     string
-	dir      string
+	packages   []string
+	seeds      int
+	timeLimit  time.Duration
+	maxMutants int
+	minScore   int
+	jobs       int
+	root       string
+	dir        string
 }
 
 func mutateCommand() *cobra.Command {
@@ -65,9 +65,9 @@ func mutateCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringSliceVar(&m.packages, "packages", mutate.Packages(), "packages to mutate")
 	f.IntVar(&m.seeds, "seeds", 5, "number of seeds to try per mutant")
-	f.DurationVar(&m.limit, "time", 0, "start no new mutant after this time; 0 is no limit")
-	f.IntVar(&m.changes, "changes", 0, "number of reached mutants to try; 0 is all")
-	f.IntVar(&m.least, "least", 0, "exit with status 1 if the mutation score is below this percentage")
+	f.DurationVar(&m.timeLimit, "time", 0, "start no new mutant after this time; 0 is no limit")
+	f.IntVar(&m.maxMutants, "changes", 0, "number of reached mutants to try; 0 is all")
+	f.IntVar(&m.minScore, "least", 0, "exit with status 1 if the mutation score is below this percentage")
 	f.IntVar(&m.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.StringVar(&m.root, "root", ".", "module root directory")
 	f.StringVar(&m.dir, "dir", "bin/mutate", "directory for cached results")
@@ -82,20 +82,21 @@ func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 			return fmt.Errorf("%w: --packages %s: want some of %s", errUsage, p, strings.Join(mutate.Packages(), ", "))
 		}
 	}
-	h := mutationRun{mutateFlags: *m, start: time.Now(), progress: newProgress(stderr)}
-	if err := h.begin(); err != nil {
+	r := mutationRun{mutateFlags: *m, start: time.Now(), progress: newProgress(stderr)}
+	if err := r.prepare(); err != nil {
 		return err
 	}
-	defer h.close()
-	err := h.runBaseline()
+	defer r.close()
+	err := r.runBaseline()
 	if err == nil {
-		err = h.try()
+		err = r.tryMutants()
 	}
-	if h.progress.clear(); err != nil {
+	r.progress.clear()
+	if err != nil {
 		return err
 	}
-	if score := h.print(stdout); score < m.least {
-		fmt.Fprintf(stderr, "pawlsim: mutation score is %d%%, want %d%%\n", score, m.least)
+	if score := r.print(stdout); score < m.minScore {
+		fmt.Fprintf(stderr, "pawlsim: mutation score is %d%%, want %d%%\n", score, m.minScore)
 		return errRunFailed
 	}
 	return nil
@@ -107,11 +108,11 @@ type mutationRun struct {
 	mutateFlags
 	start    time.Time
 	mutants  []mutantState // indexed by mutant number minus 1
-	probers  []*prober     // the worker processes
+	workers  []*probeWorker
 	progress *progress
 
 	mu       sync.Mutex
-	file     *os.File // the result cache
+	cache    *os.File // the result cache
 	baseline []probe  // runs without a mutant
 }
 
@@ -119,20 +120,20 @@ type mutationRun struct {
 type mutantState struct {
 	mutate.Mutant
 	number      int
-	seeds       []uint64 // seeds that were tried
+	triedSeeds  []uint64 // seeds that were tried
 	byChecker   string   // the checker that killed it
 	byAssertion string   // the assertion or panic that detected it
 }
 
-// begin builds the simulator with all mutants, and loads the cached results.
-func (h *mutationRun) begin() (err error) {
-	if h.root, err = filepath.Abs(h.root); err != nil {
+// prepare builds the simulator with all mutants, and loads the cached results.
+func (r *mutationRun) prepare() (err error) {
+	if r.root, err = filepath.Abs(r.root); err != nil {
 		return err
 	}
-	if h.dir, err = filepath.Abs(h.dir); err != nil {
+	if r.dir, err = filepath.Abs(r.dir); err != nil {
 		return err
 	}
-	rewritten := filepath.Join(h.dir, "_overlay") // go ignores directories that begin with _
+	rewritten := filepath.Join(r.dir, "_overlay") // go ignores directories that begin with _
 	if err := os.MkdirAll(rewritten, 0o755); err != nil {
 		return err
 	}
@@ -140,206 +141,213 @@ func (h *mutationRun) begin() (err error) {
 	// Instrument every package, not only the selected ones, so that the binary and its cached
 	// results do not depend on --packages. The rewritten sources reach the build through the
 	// overlay.
-	mutants, overlay, err := mutate.Rewrite(h.root, rewritten, mutate.Packages())
+	mutants, overlay, err := mutate.Rewrite(r.root, rewritten, mutate.Packages())
 	if err != nil {
 		return err
 	}
 	for i, m := range mutants {
-		h.mutants = append(h.mutants, mutantState{Mutant: m, number: i + 1})
+		r.mutants = append(r.mutants, mutantState{Mutant: m, number: i + 1})
 	}
-	binary := filepath.Join(h.dir, "pawlsim.exe")
-	if err := build(h.root, binary, "-trimpath", "-buildvcs=false", "-overlay", overlay); err != nil {
+	binary := filepath.Join(r.dir, "pawlsim.exe")
+	if err := buildSimulator(r.root, binary, "-trimpath", "-buildvcs=false", "-overlay", overlay); err != nil {
 		return err
 	}
-	for range max(1, h.jobs) {
-		h.probers = append(h.probers, &prober{binary: binary})
+	for range max(1, r.jobs) {
+		r.workers = append(r.workers, &probeWorker{binary: binary})
 	}
-	return h.open(binary)
+	return r.openCache(binary)
 }
 
-// open opens and loads the result cache, which is named after the binary's hash.
-func (h *mutationRun) open(binary string) error {
+// openCache opens and loads the result cache, which is named after the binary's hash.
+func (r *mutationRun) openCache(binary string) error {
 	code, err := os.ReadFile(binary)
 	if err != nil {
 		return err
 	}
-	name := filepath.Join(h.dir, fmt.Sprintf("%.8x.probes", sha256.Sum256(code)))
-	if h.file, err = os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644); err != nil {
+	name := filepath.Join(r.dir, fmt.Sprintf("%.8x.probes", sha256.Sum256(code)))
+	if r.cache, err = os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644); err != nil {
 		return err
 	}
-	for in := json.NewDecoder(h.file); ; {
+	in := json.NewDecoder(r.cache)
+	for {
 		var p probe
 		if err := in.Decode(&p); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
-			return h.file.Truncate(in.InputOffset()) // drop a torn last entry
+			return r.cache.Truncate(in.InputOffset()) // drop a torn last entry
 		}
-		h.record(&p)
+		r.record(&p)
 	}
 }
 
-func (h *mutationRun) close() {
-	for _, r := range h.probers {
-		r.close()
+func (r *mutationRun) close() {
+	for _, worker := range r.workers {
+		worker.close()
 	}
-	_ = h.file.Close() // every result is already written
+	_ = r.cache.Close() // every result is already written
 }
 
 // record applies the result of a probe. Mutant 0 means a baseline run.
-func (h *mutationRun) record(p *probe) {
+func (r *mutationRun) record(p *probe) {
 	if p.Mutant == 0 {
-		h.baseline = append(h.baseline, *p)
+		r.baseline = append(r.baseline, *p)
 		return
 	}
-	f := &h.mutants[p.Mutant-1]
-	f.seeds = append(f.seeds, p.Seed)
-	f.byAssertion = cmp.Or(f.byAssertion, p.Assertion)
-	// p.Check names the check that failed, and is empty if the run passed. zoo.Inside reports whether that
-	// name stands for an assertion or panic in the broker, as opposed to a checker.
-	if zoo.Inside(p.Check) {
-		f.byAssertion = cmp.Or(f.byAssertion, p.Check)
+	m := &r.mutants[p.Mutant-1]
+	m.triedSeeds = append(m.triedSeeds, p.Seed)
+	m.byAssertion = cmp.Or(m.byAssertion, p.Assertion)
+	// p.Check is empty if the run passed.
+	if zoo.IsInternalCheck(p.Check) {
+		m.byAssertion = cmp.Or(m.byAssertion, p.Check)
 	} else {
-		f.byChecker = cmp.Or(f.byChecker, p.Check)
+		m.byChecker = cmp.Or(m.byChecker, p.Check)
 	}
 }
 
-// send runs a probe on a worker, and records and caches its result.
-func (h *mutationRun) send(r *prober, p probe) error {
-	if err := r.try(&p); err != nil {
+// runProbe runs a probe on a worker, and records and caches its result.
+func (r *mutationRun) runProbe(worker *probeWorker, p probe) error {
+	if err := worker.run(&p); err != nil {
 		return err
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.record(&p)
-	return json.NewEncoder(h.file).Encode(&p)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.record(&p)
+	return json.NewEncoder(r.cache).Encode(&p)
 }
 
 // parallel calls do for each index below n, on the next free worker. It stops after an
 // error.
-func (h *mutationRun) parallel(n int, what string, do func(r *prober, i int) error) error {
+func (r *mutationRun) parallel(n int, unit string, do func(worker *probeWorker, i int) error) error {
 	var next atomic.Int64
 	var group sync.WaitGroup
-	failed := make([]error, len(h.probers))
-	for k, r := range h.probers {
+	errs := make([]error, len(r.workers))
+	for k, worker := range r.workers {
 		group.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
-				if failed[k] = do(r, i); failed[k] != nil {
-					next.Store(int64(n))
+			for {
+				i := int(next.Add(1)) - 1
+				if i >= n {
+					return
 				}
-				h.mu.Lock()
-				h.progress.show("%d of %d %s", i, n, what)
-				h.mu.Unlock()
+				errs[k] = do(worker, i)
+				if errs[k] != nil {
+					next.Store(int64(n)) // stops all workers
+				}
+				r.mu.Lock()
+				r.progress.show("%d of %d %s", i, n, unit)
+				r.mu.Unlock()
 			}
 		})
 	}
 	group.Wait()
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }
 
 // Seeds 1 to baselineSeeds are run without a mutant, to find those that pass and the
 // mutants that they reach. baselineLimitMS is the time limit of each.
-const baselineSeeds, baselineLimitMS = 100, 600_000
+const (
+	baselineSeeds   = 100
+	baselineLimitMS = 600_000
+)
 
 // runBaseline runs the baseline seeds that are not cached yet. It keeps only the runs that pass,
 // since the failure of another would say nothing about a mutant.
-func (h *mutationRun) runBaseline() error {
+func (r *mutationRun) runBaseline() error {
 	done := map[uint64]bool{}
-	for _, s := range h.baseline {
-		done[s.Seed] = true
+	for _, run := range r.baseline {
+		done[run.Seed] = true
 	}
-	err := h.parallel(baselineSeeds, "seeds", func(r *prober, i int) error {
+	err := r.parallel(baselineSeeds, "seeds", func(worker *probeWorker, i int) error {
 		if seed := uint64(i) + 1; !done[seed] {
-			return h.send(r, probe{Seed: seed, LimitMS: baselineLimitMS})
+			return r.runProbe(worker, probe{Seed: seed, LimitMS: baselineLimitMS})
 		}
 		return nil
 	})
-	h.baseline = slices.DeleteFunc(h.baseline, func(p probe) bool { return p.Check != "" })
-	slices.SortFunc(h.baseline, func(a, b probe) int { return cmp.Compare(a.Seed, b.Seed) })
+	r.baseline = slices.DeleteFunc(r.baseline, func(p probe) bool { return p.Check != "" })
+	slices.SortFunc(r.baseline, func(a, b probe) int { return cmp.Compare(a.Seed, b.Seed) })
 	return err
 }
 
-// try tries the reached mutants in pseudo-random order, so that those tried within a time
+// tryMutants tries the reached mutants in pseudo-random order, so that those tried within a time
 // limit are a representative sample.
-func (h *mutationRun) try() error {
-	rank := func(f *mutantState) uint64 {
+func (r *mutationRun) tryMutants() error {
+	rank := func(m *mutantState) uint64 {
 		sum := fnv.New64a()
-		_, _ = io.WriteString(sum, f.Key())
+		_, _ = io.WriteString(sum, m.Key())
 		return sum.Sum64()
 	}
-	chosen := slices.DeleteFunc(h.wanted(), func(f *mutantState) bool { return len(h.reach(f)) == 0 })
+	chosen := slices.DeleteFunc(r.selectedMutants(), func(m *mutantState) bool { return len(r.reachingRuns(m)) == 0 })
 	slices.SortFunc(chosen, func(a, b *mutantState) int { return cmp.Compare(rank(a), rank(b)) })
-	if h.changes > 0 {
-		chosen = chosen[:min(h.changes, len(chosen))]
+	if r.maxMutants > 0 {
+		chosen = chosen[:min(r.maxMutants, len(chosen))]
 	}
-	return h.parallel(len(chosen), "changes", func(r *prober, i int) error {
-		if h.limit > 0 && time.Since(h.start) > h.limit {
+	return r.parallel(len(chosen), "changes", func(worker *probeWorker, i int) error {
+		if r.timeLimit > 0 && time.Since(r.start) > r.timeLimit {
 			return nil
 		}
-		return h.tryOne(r, chosen[i])
+		return r.tryMutant(worker, chosen[i])
 	})
 }
 
-// wanted returns the mutants of the selected packages.
-func (h *mutationRun) wanted() []*mutantState {
+// selectedMutants returns the mutants of the selected packages.
+func (r *mutationRun) selectedMutants() []*mutantState {
 	var out []*mutantState
-	for i := range h.mutants {
-		if f := &h.mutants[i]; slices.Contains(h.packages, f.Package()) {
-			out = append(out, f)
+	for i := range r.mutants {
+		if m := &r.mutants[i]; slices.Contains(r.packages, m.Package()) {
+			out = append(out, m)
 		}
 	}
 	return out
 }
 
-// tryOne tries seeds on a mutant until a checker kills it. It prefers short runs that
+// tryMutant tries seeds on a mutant until a checker kills it. It prefers short runs that
 // reach the mutant often.
-func (h *mutationRun) tryOne(r *prober, f *mutantState) error {
-	reach := h.reach(f)
-	// Sort by ascending Events/Asked, cross-multiplied to stay in integers. Events is the length of the run,
-	// and Asked grows with how often the run reaches the mutant.
-	slices.SortStableFunc(reach, func(a, b *probe) int {
-		return cmp.Compare(a.Events*int64(b.Asked[f.number]), b.Events*int64(a.Asked[f.number]))
+func (r *mutationRun) tryMutant(worker *probeWorker, m *mutantState) error {
+	runs := r.reachingRuns(m)
+	// Sort by ascending Events/ReachCounts, cross-multiplied to stay in integers.
+	slices.SortStableFunc(runs, func(a, b *probe) int {
+		return cmp.Compare(a.Events*int64(b.ReachCounts[m.number]), b.Events*int64(a.ReachCounts[m.number]))
 	})
-	for _, s := range reach {
-		if f.byChecker != "" || len(f.seeds) >= h.seeds {
+	for _, run := range runs {
+		if m.byChecker != "" || len(m.triedSeeds) >= r.seeds {
 			break
 		}
-		if slices.Contains(f.seeds, s.Seed) {
+		if slices.Contains(m.triedSeeds, run.Seed) {
 			continue
 		}
 		// The limit, two seconds plus five times the baseline's CPU time, stops a mutant that
 		// loops.
-		if err := h.send(r, probe{Mutant: f.number, Seed: s.Seed, LimitMS: 2000 + 5*s.CPUMS}); err != nil {
+		if err := r.runProbe(worker, probe{Mutant: m.number, Seed: run.Seed, LimitMS: 2000 + 5*run.CPUMS}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// reach returns the baseline runs in which the mutant would change the result of its expression.
-func (h *mutationRun) reach(f *mutantState) []*probe {
+// reachingRuns returns the baseline runs in which the mutant would change the result of its expression.
+func (r *mutationRun) reachingRuns(m *mutantState) []*probe {
 	var out []*probe
-	for i := range h.baseline {
-		if s := &h.baseline[i]; s.Asked[f.number] > 0 {
-			out = append(out, s)
+	for i := range r.baseline {
+		if run := &r.baseline[i]; run.ReachCounts[m.number] > 0 {
+			out = append(out, run)
 		}
 	}
 	return out
 }
 
-// tally counts mutants by outcome.
-type tally struct{ all, reached, tried, byChecker, byAssertion, survived int }
+// mutantCounts counts mutants by outcome.
+type mutantCounts struct{ all, reached, tried, byChecker, byAssertion, survived int }
 
-func (t *tally) count(f *mutantState, reached bool) {
+func (t *mutantCounts) add(m *mutantState, reached bool) {
 	t.all++
 	if reached {
 		t.reached++
 	}
 	switch {
-	case len(f.seeds) == 0:
+	case len(m.triedSeeds) == 0:
 		return
-	case f.byChecker != "":
+	case m.byChecker != "":
 		t.byChecker++
-	case f.byAssertion != "":
+	case m.byAssertion != "":
 		t.byAssertion++
 	default:
 		t.survived++
@@ -348,42 +356,42 @@ func (t *tally) count(f *mutantState, reached bool) {
 }
 
 // score returns the percentage of tried mutants that a checker or an assertion killed.
-func (t *tally) score() int { return 100 * (t.tried - t.survived) / max(1, t.tried) }
+func (t *mutantCounts) score() int { return 100 * (t.tried - t.survived) / max(1, t.tried) }
 
 // print lists the survivors and each package's totals. It returns the overall score.
-func (h *mutationRun) print(w io.Writer) int {
-	of := map[string]*tally{"all": {}}
-	for _, f := range h.wanted() {
-		if of[f.Package()] == nil {
-			of[f.Package()] = &tally{}
+func (r *mutationRun) print(w io.Writer) int {
+	byPackage := map[string]*mutantCounts{"all": {}}
+	for _, m := range r.selectedMutants() {
+		if byPackage[m.Package()] == nil {
+			byPackage[m.Package()] = &mutantCounts{}
 		}
-		reached := len(h.reach(f)) > 0
-		of[f.Package()].count(f, reached)
-		of["all"].count(f, reached)
-		if len(f.seeds) > 0 && f.byChecker == "" && f.byAssertion == "" {
-			fmt.Fprintf(w, "%s:%d: %s: %s; %d seeds\n", f.File, f.Line, f.Func, f.Change, len(f.seeds))
+		reached := len(r.reachingRuns(m)) > 0
+		byPackage[m.Package()].add(m, reached)
+		byPackage["all"].add(m, reached)
+		if len(m.triedSeeds) > 0 && m.byChecker == "" && m.byAssertion == "" {
+			fmt.Fprintf(w, "%s:%d: %s: %s; %d seeds\n", m.File, m.Line, m.Func, m.Change, len(m.triedSeeds))
 		}
 	}
-	h.printUnreached(w)
+	r.printUnreached(w)
 	fmt.Fprintf(w, "%-22s %8s %8s %8s %8s %8s %8s %8s\n", "", "mutants", "reached", "tried", "checker", "assert", "survived", "score")
-	for _, name := range slices.Sorted(maps.Keys(of)) {
-		t := of[name]
+	for _, name := range slices.Sorted(maps.Keys(byPackage)) {
+		t := byPackage[name]
 		fmt.Fprintf(w, "%-22s %8d %8d %8d %8d %8d %8d %7d%%\n", name, t.all, t.reached, t.tried, t.byChecker, t.byAssertion, t.survived, t.score())
 	}
-	return of["all"].score()
+	return byPackage["all"].score()
 }
 
 // printUnreached lists the functions in which no run reaches any mutant.
-func (h *mutationRun) printUnreached(w io.Writer) {
-	changes, reached := map[string]int{}, map[string]bool{}
-	for _, f := range h.wanted() {
-		name := f.File + ": " + f.Func
-		changes[name]++
-		reached[name] = reached[name] || len(h.reach(f)) > 0
+func (r *mutationRun) printUnreached(w io.Writer) {
+	mutants, reached := map[string]int{}, map[string]bool{}
+	for _, m := range r.selectedMutants() {
+		name := m.File + ": " + m.Func
+		mutants[name]++
+		reached[name] = reached[name] || len(r.reachingRuns(m)) > 0
 	}
-	for _, name := range slices.Sorted(maps.Keys(changes)) {
+	for _, name := range slices.Sorted(maps.Keys(mutants)) {
 		if !reached[name] {
-			fmt.Fprintf(w, "%s: not reached by any run; %d mutants\n", name, changes[name])
+			fmt.Fprintf(w, "%s: not reached by any run; %d mutants\n", name, mutants[name])
 		}
 	}
 }

@@ -25,10 +25,10 @@ import (
 
 // predictBackend is a way to turn a scenario into a trace, with its default flags.
 type predictBackend struct {
-	run          func(*evaluation.Scenario) (*evaluation.Trace, error)
-	minute       time.Duration // simulated time that stands for one minute of a scenario
-	days         int           // default length of a scenario
-	tune, report string        // default seed ranges for tuning and for reporting
+	run                    func(*evaluation.Scenario) (*evaluation.Trace, error)
+	minute                 time.Duration // simulated time that stands for one minute of a scenario
+	days                   int           // default length of a scenario
+	tuneSeeds, reportSeeds string        // default seed ranges for tuning and for reporting
 }
 
 // predictBackends holds the values of --backend. "cluster" simulates the brokers, and "model" only computes
@@ -39,9 +39,9 @@ var predictBackends = map[string]predictBackend{
 }
 
 type predictOptions struct {
-	backend, tune, report, load string
-	days                        int
-	json                        bool
+	backend, tuneSeeds, reportSeeds, load string
+	days                                  int
+	asJSON                                bool
 }
 
 func predictCommand() *cobra.Command {
@@ -58,7 +58,7 @@ func predictCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if o.json {
+			if o.asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(result)
 			}
 			return result.print(cmd.OutOrStdout())
@@ -66,32 +66,39 @@ func predictCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.backend, "backend", "cluster", "cluster (simulated brokers, a minute per second) or model (computed telemetry, much faster)")
-	f.StringVar(&o.tune, "tune-seeds", "", "seeds that select the thresholds, as A-B; the default depends on the backend")
-	f.StringVar(&o.report, "seeds", "", "seeds to report on, as A-B; the default depends on the backend")
+	f.StringVar(&o.tuneSeeds, "tune-seeds", "", "seeds that select the thresholds, as A-B; the default depends on the backend")
+	f.StringVar(&o.reportSeeds, "seeds", "", "seeds to report on, as A-B; the default depends on the backend")
 	f.IntVar(&o.days, "days", 0, "length of a scenario, up to 60; 0 is 1 for the cluster and 7 for the model")
 	f.StringVar(&o.load, "load", "", "CSV file of timestamp,value rows to use as the load shape")
-	f.BoolVar(&o.json, "json", false, "print JSON")
+	f.BoolVar(&o.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
 // validate fills in the backend's defaults and returns the seed ranges.
-func (o *predictOptions) validate() (tune, report seeds, err error) {
+func (o *predictOptions) validate() (tune, report seedRange, err error) {
 	b, ok := predictBackends[o.backend]
 	if !ok {
 		return tune, report, fmt.Errorf("%w: --backend %q: want cluster or model", errUsage, o.backend)
 	}
-	o.days, o.tune, o.report = cmp.Or(o.days, b.days), cmp.Or(o.tune, b.tune), cmp.Or(o.report, b.report)
+	o.days = cmp.Or(o.days, b.days)
+	o.tuneSeeds = cmp.Or(o.tuneSeeds, b.tuneSeeds)
+	o.reportSeeds = cmp.Or(o.reportSeeds, b.reportSeeds)
+
 	// Consecutive seeds cycle through the predict.Kinds kinds of fault and a scenario without one.
 	// The range is inclusive, so this requires one full cycle.
-	if tune, err = parseSeeds(o.tune); err != nil || tune.to-tune.from < uint64(predict.Kinds) {
-		return tune, report, fmt.Errorf("%w: --tune-seeds %q: want A-B with at least %d seeds, to cover every fault", errUsage, o.tune, predict.Kinds+1)
+	tune, err = parseSeeds(o.tuneSeeds)
+	if err != nil || tune.to-tune.from < uint64(predict.Kinds) {
+		return tune, report, fmt.Errorf("%w: --tune-seeds %q: want A-B with at least %d seeds, to cover every fault", errUsage, o.tuneSeeds, predict.Kinds+1)
 	}
-	switch report, err = parseSeeds(o.report); {
-	case err != nil:
+	report, err = parseSeeds(o.reportSeeds)
+	if err != nil {
+		return tune, report, err
+	}
+	switch {
 	case o.days < 1 || o.days > 60:
 		err = fmt.Errorf("%w: --days %d: want 1 to 60", errUsage, o.days)
 	case tune.from <= report.to && report.from <= tune.to:
-		err = fmt.Errorf("%w: --seeds %s overlaps --tune-seeds %s", errUsage, o.report, o.tune)
+		err = fmt.Errorf("%w: --seeds %s overlaps --tune-seeds %s", errUsage, o.reportSeeds, o.tuneSeeds)
 	}
 	return tune, report, err
 }
@@ -107,25 +114,26 @@ func (o *predictOptions) evaluate(progress io.Writer) (*predictResult, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: --load %s: %w", errUsage, o.load, err)
 	}
-	// each runs the scenario of every seed in r, and passes its trace to add.
-	each := func(phase string, r seeds, add func(*evaluation.Trace)) error {
+	// runSeeds runs the scenario of every seed in r, and passes its trace to add.
+	runSeeds := func(phase string, r seedRange, add func(*evaluation.Trace)) error {
 		fmt.Fprintf(progress, "%s on seeds %d-%d\n", phase, r.from, r.to)
 		for seed := r.from; ; seed++ {
 			trace, err := predictBackends[o.backend].run(evaluation.NewScenario(seed, o.days, shape))
 			if err != nil {
 				return fmt.Errorf("seed %d: %w", seed, err)
 			}
-			if add(trace); seed == r.to {
+			add(trace)
+			if seed == r.to {
 				return nil
 			}
 		}
 	}
 	var tuner evaluation.Tuner
-	if err := each("tuning", tune, tuner.Add); err != nil {
+	if err := runSeeds("tuning", tune, tuner.Add); err != nil {
 		return nil, err
 	}
 	report := tuner.NewReport()
-	if err := each("reporting", reported, report.Add); err != nil {
+	if err := runSeeds("reporting", reported, report.Add); err != nil {
 		return nil, err
 	}
 	return newPredictResult(o, report), nil

@@ -48,7 +48,7 @@ type predictRow struct {
 // newPredictResult returns a row for each kind of failure and prediction method, followed by each
 // method's totals.
 func newPredictResult(o *predictOptions, report *evaluation.Report) *predictResult {
-	r := &predictResult{Backend: o.backend, TuneSeeds: o.tune, Seeds: o.report, Load: o.load, NodeDays: float64(report.NodeMinutes) / evaluation.Day}
+	r := &predictResult{Backend: o.backend, TuneSeeds: o.tuneSeeds, Seeds: o.reportSeeds, Load: o.load, NodeDays: float64(report.NodeMinutes) / evaluation.Day}
 	r.SimulatedNodeDays = r.NodeDays * predictBackends[o.backend].minute.Minutes()
 	r.BenignSlowDisks = report.BenignSlowDisks
 	var totals [evaluation.Methods]evaluation.Tally

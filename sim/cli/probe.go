@@ -19,7 +19,7 @@ import (
 )
 
 // This file has both ends of the worker protocol of pawlsim mutate. The worker is a simulator binary that
-// contains many mutants: small changes to the broker, each behind a numbered switch. The parent (prober)
+// contains many mutants: small changes to the broker, each behind a numbered switch. The parent (probeWorker)
 // writes a probe to the worker's standard input as JSON. The worker (probeCommand) runs it and writes it back
 // with the result.
 //
@@ -37,14 +37,14 @@ type probe struct {
 	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
 	CPUMS     int64  `json:"cpu_ms"`
 	Events    int64  `json:"events"`
-	// Asked says, by mutant number, how often this run reached each mutant, meaning that the mutant
+	// ReachCounts says, by mutant number, how often this run reached each mutant, meaning that the mutant
 	// would have changed the result of its expression. Each entry is the bit length of that count.
 	// It is set only in a run without a mutant.
-	Asked []byte `json:"asked,omitempty"`
+	ReachCounts []byte `json:"asked,omitempty"`
 }
 
 func (p *probe) run() error {
-	o := options{workload: "all", faults: "all"}
+	o := runOptions{workload: "all", faults: "all"}
 	cfg, err := o.config(p.Seed)
 	if err != nil {
 		return err
@@ -57,13 +57,15 @@ func (p *probe) run() error {
 	if err != nil {
 		return err
 	}
-	p.CPUMS, p.Events, p.Assertion = (cpu() - start).Milliseconds(), r.Events, lever.Failed()
+	p.CPUMS = (cpu() - start).Milliseconds()
+	p.Events = r.Events
+	p.Assertion = lever.Failed()
 	if r.Violation != nil {
 		p.Check = r.Violation.Check
 	}
 	if p.Mutant == 0 {
 		for _, n := range lever.Asked() {
-			p.Asked = append(p.Asked, byte(bits.Len32(n)))
+			p.ReachCounts = append(p.ReachCounts, byte(bits.Len32(n)))
 		}
 	}
 	return nil
@@ -72,8 +74,8 @@ func (p *probe) run() error {
 // probeMemoryLimit is the memory limit of a probe process, in bytes.
 const probeMemoryLimit = 2 << 30
 
-// guard exits the process if a probe exceeds its CPU time or memory limit.
-func guard(limit time.Duration, done <-chan struct{}) {
+// exitIfOverLimits exits the process if a probe exceeds its CPU time or memory limit.
+func exitIfOverLimits(limit time.Duration, done <-chan struct{}) {
 	if exceedsLimits(limit, probeMemoryLimit, done) {
 		os.Exit(1)
 	}
@@ -96,13 +98,13 @@ func probeCommand() *cobra.Command {
 					return err
 				}
 				done := make(chan struct{})
-				go guard(time.Duration(p.LimitMS)*time.Millisecond, done)
+				go exitIfOverLimits(time.Duration(p.LimitMS)*time.Millisecond, done)
 				err := p.run()
 				close(done)
-				if err == nil {
-					err = out.Encode(p)
-				}
 				if err != nil {
+					return err
+				}
+				if err := out.Encode(p); err != nil {
 					return err
 				}
 			}
@@ -110,58 +112,65 @@ func probeCommand() *cobra.Command {
 	}
 }
 
-// prober manages a worker process that runs one probe at a time.
-type prober struct {
-	binary string
-	cmd    *exec.Cmd // nil while no process is running
-	to     io.Closer
-	in     *json.Encoder
-	out    *json.Decoder
+// probeWorker manages a worker process that runs one probe at a time.
+type probeWorker struct {
+	binary    string
+	cmd       *exec.Cmd // nil while no process is running
+	stdin     io.Closer
+	requests  *json.Encoder
+	responses *json.Decoder
 }
 
-// noEnd names the failure of a run that exceeds its limit on time, memory or stack.
-const noEnd = "every run ends"
+// overLimitCheck names the failure of a run that exceeds its limit on time, memory or stack.
+const overLimitCheck = "every run ends"
 
-// try runs a probe and stores the result in it. It starts a worker if there is none. A worker that
+// run runs a probe and stores the result in it. It starts a worker if there is none. A worker that
 // exits by itself instead of responding is assumed to have exceeded a limit, which becomes the
-// probe's result. If a signal killed the worker, try returns an error.
-func (r *prober) try(p *probe) error {
-	if r.cmd == nil {
-		if err := r.open(); err != nil {
+// probe's result. If a signal killed the worker, run returns an error.
+func (w *probeWorker) run(p *probe) error {
+	if w.cmd == nil {
+		if err := w.start(); err != nil {
 			return err
 		}
 	}
-	if r.in.Encode(p) == nil && r.out.Decode(p) == nil {
+	err := w.requests.Encode(p)
+	if err == nil {
+		err = w.responses.Decode(p)
+	}
+	if err == nil {
 		return nil
 	}
-	_ = r.cmd.Wait() // ProcessState has the details
-	state := r.cmd.ProcessState
-	r.cmd = nil
+	_ = w.cmd.Wait() // ProcessState has the details
+	state := w.cmd.ProcessState
+	w.cmd = nil
 	if !state.Exited() {
 		return fmt.Errorf("seed %d with mutant %d: %v", p.Seed, p.Mutant, state)
 	}
-	p.Check = noEnd
+	p.Check = overLimitCheck
 	return nil
 }
 
-func (r *prober) open() error {
-	cmd := exec.Command(r.binary, "probe")
-	to, err := cmd.StdinPipe()
+func (w *probeWorker) start() error {
+	cmd := exec.Command(w.binary, "probe")
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return err
 	}
-	out, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
 	}
-	r.cmd, r.to, r.in, r.out = cmd, to, json.NewEncoder(to), json.NewDecoder(out)
+	w.cmd = cmd
+	w.stdin = stdin
+	w.requests = json.NewEncoder(stdin)
+	w.responses = json.NewDecoder(stdout)
 	return cmd.Start()
 }
 
 // close ends the worker process.
-func (r *prober) close() {
-	if r.cmd != nil {
-		_ = r.to.Close()
-		_ = r.cmd.Wait()
+func (w *probeWorker) close() {
+	if w.cmd != nil {
+		_ = w.stdin.Close()
+		_ = w.cmd.Wait()
 	}
 }

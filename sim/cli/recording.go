@@ -13,10 +13,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/recording"
 )
 
-// recordings returns the recording files that the --bundle argument names: one file or a
+// recordingFiles returns the recording files that the --bundle argument names: one file or a
 // directory written by `pawl serve --record`. It returns none if the bundle is something else,
 // such as a plan.
-func recordings(bundle string) ([]string, error) {
+func recordingFiles(bundle string) ([]string, error) {
 	if bundle == "" {
 		return nil, nil
 	}
@@ -50,23 +50,23 @@ func (t *traceFlags) replay(names []string, stdout io.Writer) error {
 	}
 	var result error
 	for _, name := range names {
-		o, err := t.replayOne(name, trace)
+		outcome, err := t.replayOne(name, trace)
 		if err := trace.Flush(); err != nil {
 			return err
 		}
-		// The outcome describes the part that matched, even after an error. o.Now is the time at
-		// which the recorded node was created, and o.Last that of the last event.
+		// The outcome describes the part that matched, even after an error. Its Now is the time at
+		// which the recorded node was created, and its Last that of the last event.
 		fmt.Fprintf(stdout, "%s: node %d, %v: replay matches %d events, %d decisions and %d state checksums, the last %08x\n",
-			name, o.Config.ID, time.Duration(o.Last-o.Now), o.Events, o.Decisions, o.States, o.State)
-		if code := recording.Code(); o.Code != code && o.Code != "" {
-			fmt.Fprintf(stdout, "  recorded by a different build, so the replay may diverge: %s; this is %s\n", o.Code, code)
+			name, outcome.Config.ID, time.Duration(outcome.Last-outcome.Now), outcome.Events, outcome.Decisions, outcome.States, outcome.State)
+		if code := recording.BuildID(); outcome.Code != code && outcome.Code != "" {
+			fmt.Fprintf(stdout, "  recorded by a different build, so the replay may diverge: %s; this is %s\n", outcome.Code, code)
 		}
 		if err != nil {
 			fmt.Fprintf(stdout, "  replay stopped: %v\n", err)
 			result = errRunFailed
 			continue
 		}
-		fmt.Fprintf(stdout, "  recording ends: %s\n", o.End)
+		fmt.Fprintf(stdout, "  recording ends: %s\n", outcome.End)
 	}
 	return result
 }
@@ -78,14 +78,14 @@ func (t *traceFlags) replayOne(name string, trace io.Writer) (recording.Outcome,
 		return recording.Outcome{}, err
 	}
 	defer f.Close()
-	// tell prints one line of the trace, unless --only excludes the node.
-	var tell func(recording.Head, clock.Instant, string)
+	// printEvent prints one line of the trace, unless --only excludes the node.
+	var printEvent func(recording.Head, clock.Instant, string)
 	if t.file != "" {
-		tell = func(h recording.Head, at clock.Instant, text string) {
-			if who := fmt.Sprintf("n%d", h.Config.ID); len(t.only) == 0 || slices.Contains(t.only, who) {
-				fmt.Fprintf(trace, "%4d.%09d %-8s %s\n", at/1e9, at%1e9, who, text)
+		printEvent = func(h recording.Head, at clock.Instant, text string) {
+			if node := fmt.Sprintf("n%d", h.Config.ID); len(t.only) == 0 || slices.Contains(t.only, node) {
+				fmt.Fprintf(trace, "%4d.%09d %-8s %s\n", at/1e9, at%1e9, node, text)
 			}
 		}
 	}
-	return recording.Replay(bufio.NewReader(f), tell)
+	return recording.Replay(bufio.NewReader(f), printEvent)
 }

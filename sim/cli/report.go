@@ -13,8 +13,8 @@ import (
 )
 
 func reportCommand() *cobra.Command {
-	var o options
-	var from source
+	var o runOptions
+	var from runSource
 	var out string
 	cmd := &cobra.Command{
 		Use:   "report",
@@ -25,7 +25,7 @@ func reportCommand() *cobra.Command {
 		Example: "  pawlsim report --seed 42 --nodes 3 --out run.html",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, _, err := from.plan(&o)
+			p, _, err := from.loadPlan(&o)
 			if err != nil {
 				return err
 			}
@@ -43,8 +43,8 @@ func reportCommand() *cobra.Command {
 			return errors.Join(pages.HTML(page, &f), page.Close())
 		},
 	}
-	o.flags(cmd)
-	from.flags(cmd)
+	o.addFlags(cmd)
+	from.addFlags(cmd)
 	cmd.Flags().StringVar(&out, "out", "", "write an HTML report to this file")
 	return cmd
 }

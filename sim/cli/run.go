@@ -21,8 +21,8 @@ import (
 // configuration, and optionally each fault and client operation. A bundle is a file from which a
 // run can be repeated. The trace hash covers all events of a run, so equal runs have equal hashes.
 
-// report is the result of one run, as --json prints it. The JSON names are a stable interface.
-type report struct {
+// runReport is the result of one run, as --json prints it. The JSON names are a stable interface.
+type runReport struct {
 	Seed        uint64           `json:"seed"`
 	Verdict     string           `json:"verdict"`
 	Violation   *violation       `json:"violation,omitempty"`
@@ -33,7 +33,7 @@ type report struct {
 	WallMS      int64            `json:"wall_ms"`
 	CPUMS       int64            `json:"cpu_ms,omitempty"` // set by sweep; includes the repeat run
 	Events      int64            `json:"events"`
-	Ops         ops              `json:"ops"`
+	Ops         operationCounts  `json:"ops"`
 	Faults      map[string]int64 `json:"faults"`          // counts of fault effects and other notable events
 	Reached     map[string]int64 `json:"reached"`         // counts of coverage points
 	Repro       string           `json:"repro"`           // the command that repeats the run
@@ -46,17 +46,17 @@ type violation struct {
 	At    string `json:"at"` // simulated time
 }
 
-type ops struct {
+type operationCounts struct {
 	OK      int `json:"ok"`
 	Failed  int `json:"failed"`
 	Unknown int `json:"unknown"`
 }
 
-func reportOf(r *sim.Result, o *options, wall time.Duration) report {
-	out := report{
+func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
+	out := runReport{
 		Seed: r.Plan.Seed, Verdict: r.Verdict, TraceHash: fmt.Sprintf("%016x", r.Hash), Config: r.Plan.Config.String(),
 		SimulatedMS: r.Simulated.Milliseconds(), HealedMS: r.AfterHealing.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
-		Ops: ops{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
+		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("pawlsim run --seed %d%s", r.Plan.Seed, o.args()),
 	}
 	if v := r.Violation; v != nil {
@@ -65,8 +65,8 @@ func reportOf(r *sim.Result, o *options, wall time.Duration) report {
 	return out
 }
 
-// explain prints the result of a run in a few lines, with the command that reproduces it.
-func (r *report) explain(w io.Writer) {
+// print prints the result of a run in a few lines, with the command that reproduces it.
+func (r *runReport) print(w io.Writer) {
 	fmt.Fprintf(w, "seed %d: %s", r.Seed, r.Verdict)
 	if r.Violation != nil {
 		fmt.Fprintf(w, " at %s\n  check: %s\n  found: %s", r.Violation.At, r.Violation.Check, r.Violation.Text)
@@ -76,9 +76,9 @@ func (r *report) explain(w io.Writer) {
 }
 
 func runCommand() *cobra.Command {
-	var o options
+	var o runOptions
 	var seed uint64
-	var hist string
+	var historyFile string
 	var trace traceFlags
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -96,31 +96,31 @@ func runCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if hist != "" {
-				if err := writeHistory(&r, hist); err != nil {
+			if historyFile != "" {
+				if err := writeHistory(&r, historyFile); err != nil {
 					return err
 				}
 			}
-			return finish(cmd.OutOrStdout(), reportOf(&r, &o, time.Since(start)), asJSON)
+			return printReport(cmd.OutOrStdout(), newRunReport(&r, &o, time.Since(start)), asJSON)
 		},
 	}
-	o.flags(cmd)
+	o.addFlags(cmd)
 	f := cmd.Flags()
 	f.Uint64Var(&seed, "seed", 1, "random seed")
-	trace.flags(cmd, "")
-	f.StringVar(&hist, "history", "", "write the clients' operations to this file, as JSON lines")
+	trace.addFlags(cmd, "")
+	f.StringVar(&historyFile, "history", "", "write the clients' operations to this file, as JSON lines")
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
 	return cmd
 }
 
-// finish prints a report; a run that is not ok is an error.
-func finish(w io.Writer, rep report, asJSON bool) error {
+// printReport prints a report; a run that is not ok is an error.
+func printReport(w io.Writer, rep runReport, asJSON bool) error {
 	if asJSON {
 		if err := json.NewEncoder(w).Encode(rep); err != nil {
 			return err
 		}
 	} else {
-		rep.explain(w)
+		rep.print(w)
 	}
 	if rep.Verdict != sim.OK {
 		return errRunFailed
@@ -135,9 +135,9 @@ type traceFlags struct {
 	only []string
 }
 
-func (t *traceFlags) flags(cmd *cobra.Command, file string) {
+func (t *traceFlags) addFlags(cmd *cobra.Command, defaultFile string) {
 	f := cmd.Flags()
-	f.StringVar(&t.file, "trace", file, "write the event trace to this file; - is standard output")
+	f.StringVar(&t.file, "trace", defaultFile, "write the event trace to this file; - is standard output")
 	f.StringSliceVar(&t.only, "only", nil, "trace only these sources: a node (n1), a client (c0), net, image, fault, world")
 }
 
@@ -176,9 +176,9 @@ func writeHistory(r *sim.Result, name string) error {
 }
 
 func replayCommand() *cobra.Command {
-	var o options
-	var from source
-	var want string
+	var o runOptions
+	var from runSource
+	var wantHash string
 	var trace traceFlags
 	cmd := &cobra.Command{
 		Use:   "replay",
@@ -193,56 +193,56 @@ func replayCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// A recording of a real node is replayed without the simulator.
-			names, err := recordings(from.bundle)
+			names, err := recordingFiles(from.bundle)
 			if err != nil {
 				return err
 			}
 			if len(names) > 0 {
 				return trace.replay(names, cmd.OutOrStdout())
 			}
-			p, hash, err := from.plan(&o)
+			p, hash, err := from.loadPlan(&o)
 			if err != nil {
 				return err
 			}
-			want = cmp.Or(hash, want) // the bundle's hash overrides --hash
+			wantHash = cmp.Or(hash, wantHash) // the bundle's hash overrides --hash
 			start := time.Now()
 			r, err := trace.run(p, cmd.OutOrStdout())
 			if err != nil {
 				return err
 			}
-			rep := reportOf(&r, &o, time.Since(start))
+			rep := newRunReport(&r, &o, time.Since(start))
 			if from.bundle != "" {
 				rep.Repro = "pawlsim replay --bundle " + from.bundle
 			}
-			if want != "" && want != rep.TraceHash {
-				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, want)
+			if wantHash != "" && wantHash != rep.TraceHash {
+				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, wantHash)
 			}
-			return finish(cmd.OutOrStdout(), rep, false)
+			return printReport(cmd.OutOrStdout(), rep, false)
 		},
 	}
-	o.flags(cmd)
-	from.flags(cmd)
+	o.addFlags(cmd)
+	from.addFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&want, "hash", "", "expected trace hash")
-	trace.flags(cmd, "-")
+	f.StringVar(&wantHash, "hash", "", "expected trace hash")
+	trace.addFlags(cmd, "-")
 	return cmd
 }
 
-// source holds the flags that select a run: a bundle file or, if there is none, a seed.
-type source struct {
+// runSource holds the flags that select a run: a bundle file or, if there is none, a seed.
+type runSource struct {
 	seed   uint64
 	bundle string
 }
 
-func (s *source) flags(cmd *cobra.Command) {
+func (s *runSource) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.Uint64Var(&s.seed, "seed", 1, "random seed")
 	f.StringVar(&s.bundle, "bundle", "", "file written by run --json or shrink")
 }
 
-// plan returns the plan of the selected run, and its trace hash if the bundle has one. A bundle
+// loadPlan returns the plan of the selected run, and its trace hash if the bundle has one. A bundle
 // is either a JSON report or a plan in text form.
-func (s *source) plan(o *options) (p plan.Plan, hash string, err error) {
+func (s *runSource) loadPlan(o *runOptions) (p plan.Plan, hash string, err error) {
 	if s.bundle == "" {
 		cfg, err := o.config(s.seed)
 		return plan.Of(s.seed, cfg), "", err
@@ -254,8 +254,8 @@ func (s *source) plan(o *options) (p plan.Plan, hash string, err error) {
 	if text, err = textfile.Normalize(text); err != nil {
 		return p, "", fmt.Errorf("--bundle %s: %w", s.bundle, err)
 	}
-	var rep report
-	if json.Unmarshal(text, &rep) != nil {
+	var rep runReport
+	if jsonErr := json.Unmarshal(text, &rep); jsonErr != nil {
 		p, err = plan.Read(bytes.NewReader(text))
 	} else {
 		p.Seed = rep.Seed

@@ -71,9 +71,11 @@ func (o *scaleOptions) run(out io.Writer) error {
 	}
 	// A garbage collection of the heap that all nodes share would be charged to one Node.Step.
 	// Collect between the phases of the scenario instead, and within one only at the memory limit.
-	// The inner calls apply the settings now, and the deferred ones restore them.
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(o.memoryMiB << 20))
+	oldGCPercent := debug.SetGCPercent(-1)
+	defer debug.SetGCPercent(oldGCPercent)
+	oldMemoryLimit := debug.SetMemoryLimit(o.memoryMiB << 20)
+	defer debug.SetMemoryLimit(oldMemoryLimit)
+
 	// threadCPU measures the current thread, so the run must stay on it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -93,7 +95,8 @@ func (o *scaleOptions) measure(size scale.Size, out io.Writer) error {
 	var before runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	began, peakBytes := threadCPU(), uint64(0)
+	startCPU := threadCPU()
+	var peakBytes uint64
 	var profileErr error
 	label := func(phase string) {
 		pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("size", size.String(), "phase", phase)))
@@ -101,7 +104,7 @@ func (o *scaleOptions) measure(size scale.Size, out io.Writer) error {
 	// Run calls Begin before each phase and Done after it. Done reads the CPU time before it
 	// collects garbage and restarts the measurement last, so that its own work is not counted.
 	err := scale.Run(o.seed, size, scale.Options{CPU: threadCPU, Begin: label, Done: func(p scale.Phase) {
-		used := threadCPU() - began
+		used := threadCPU() - startCPU
 		var after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&after)
@@ -109,9 +112,11 @@ func (o *scaleOptions) measure(size scale.Size, out io.Writer) error {
 			p.Steps, p.Messages, p.Bytes>>10, (after.TotalAlloc-before.TotalAlloc)>>20, after.HeapAlloc>>20,
 			p.LongestStep.Milliseconds(), p.LongestEvent)
 		if o.heapProfile != "" && after.HeapAlloc > peakBytes {
-			peakBytes, profileErr = after.HeapAlloc, writeHeapProfile(o.heapProfile)
+			peakBytes = after.HeapAlloc
+			profileErr = writeHeapProfile(o.heapProfile)
 		}
-		before, began = after, threadCPU()
+		before = after
+		startCPU = threadCPU()
 	}})
 	fmt.Fprintln(out)
 	return cmp.Or(err, profileErr)

@@ -15,8 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/shrink"
 )
 
-// size holds the measures of a run that shrinking reduces.
-type size struct {
+// runSize holds the measures of a run that shrinking reduces.
+type runSize struct {
 	Nodes       int64 `json:"nodes"`
 	Operations  int   `json:"operations"` // scheduled client actions
 	Faults      int   `json:"faults"`
@@ -24,28 +24,28 @@ type size struct {
 	Events      int64 `json:"events"`
 }
 
-func sizeOf(r *sim.Result) size {
-	return size{r.Plan.Config.Nodes, len(r.Plan.Turns), len(r.Plan.Faults), r.Simulated.Milliseconds(), r.Events}
+func sizeOf(r *sim.Result) runSize {
+	return runSize{r.Plan.Config.Nodes, len(r.Plan.Turns), len(r.Plan.Faults), r.Simulated.Milliseconds(), r.Events}
 }
 
 // shrinkSummary describes how far a failing run was minimized.
 type shrinkSummary struct {
-	Class  string `json:"class"` // Violation.Class, which shrinking preserves
-	Before size   `json:"before"`
-	After  size   `json:"after"`
-	Runs   int    `json:"runs"` // candidate runs executed
-	WallMS int64  `json:"wall_ms"`
+	Class  string  `json:"class"` // Violation.Class, which shrinking preserves
+	Before runSize `json:"before"`
+	After  runSize `json:"after"`
+	Runs   int     `json:"runs"` // candidate runs executed
+	WallMS int64   `json:"wall_ms"`
 }
 
 func (s *shrinkSummary) String() string {
-	a, b := &s.Before, &s.After
+	before, after := &s.Before, &s.After
 	return fmt.Sprintf("nodes %d -> %d, operations %d -> %d, faults %d -> %d, %d ms -> %d ms simulated, events %d -> %d; %d runs in %.1f s",
-		a.Nodes, b.Nodes, a.Operations, b.Operations, a.Faults, b.Faults, a.SimulatedMS, b.SimulatedMS, a.Events, b.Events, s.Runs, float64(s.WallMS)/1000)
+		before.Nodes, after.Nodes, before.Operations, after.Operations, before.Faults, after.Faults, before.SimulatedMS, after.SimulatedMS, before.Events, after.Events, s.Runs, float64(s.WallMS)/1000)
 }
 
 func shrinkCommand() *cobra.Command {
-	var o options
-	var from source
+	var o runOptions
+	var from runSource
 	var out string
 	var runs int
 	var asJSON bool
@@ -58,7 +58,7 @@ func shrinkCommand() *cobra.Command {
 		Example: "  pawlsim shrink --seed 42 --nodes 3 --out 42.plan; pawlsim replay --bundle 42.plan",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, _, err := from.plan(&o)
+			p, _, err := from.loadPlan(&o)
 			if err != nil {
 				return err
 			}
@@ -84,8 +84,8 @@ func shrinkCommand() *cobra.Command {
 			return err
 		},
 	}
-	o.flags(cmd)
-	from.flags(cmd)
+	o.addFlags(cmd)
+	from.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "", "write the plan to this file instead of standard output")
 	f.IntVar(&runs, "runs", 1000, "maximum number of candidate runs; 0 writes the plan without shrinking")
@@ -114,13 +114,15 @@ func shrinkPlan(p plan.Plan, runs int) (sim.Result, shrinkSummary, error) {
 		}
 		s.Runs++
 		var r sim.Result
-		if r, err = sim.Run(p, sim.Options{}); err != nil || r.Verdict == sim.OK || r.Violation.Class() != s.Class {
+		r, err = sim.Run(p, sim.Options{})
+		if err != nil || r.Verdict == sim.OK || r.Violation.Class() != s.Class {
 			return p, false
 		}
 		best = r
 		return r.Plan, true
 	})
-	s.After, s.WallMS = sizeOf(&best), time.Since(start).Milliseconds()
+	s.After = sizeOf(&best)
+	s.WallMS = time.Since(start).Milliseconds()
 	return best, s, err
 }
 

@@ -30,36 +30,36 @@ import (
 // With --require-marks, the sweep also fails if its runs tested too little. A mark is a coverage point: a
 // named situation that the simulator counts whenever a run reaches it. sim/marks.txt lists them.
 
-// seeds is a range, both ends inclusive.
-type seeds struct{ from, to uint64 }
+// seedRange is a range, both ends inclusive.
+type seedRange struct{ from, to uint64 }
 
-func parseSeeds(text string) (seeds, error) {
-	a, b, two := strings.Cut(text, "-")
-	if !two {
-		b = a
+func parseSeeds(text string) (seedRange, error) {
+	fromText, toText, isRange := strings.Cut(text, "-")
+	if !isRange {
+		toText = fromText
 	}
-	from, errA := strconv.ParseUint(a, 10, 63)
-	to, errB := strconv.ParseUint(b, 10, 63)
-	if errA != nil || errB != nil || from > to {
-		return seeds{}, fmt.Errorf("%w: --seeds %q: want FROM-TO", errUsage, text)
+	from, fromErr := strconv.ParseUint(fromText, 10, 63)
+	to, toErr := strconv.ParseUint(toText, 10, 63)
+	if fromErr != nil || toErr != nil || from > to {
+		return seedRange{}, fmt.Errorf("%w: --seeds %q: want FROM-TO", errUsage, text)
 	}
-	return seeds{from, to}, nil
+	return seedRange{from, to}, nil
 }
 
-// sweep holds the flags of pawlsim sweep, which runs a range of seeds on worker processes.
-type sweep struct {
-	options
-	seeds     string
-	jobs      int
-	keepGoing bool
-	once      bool
-	asJSON    bool
-	marks     bool // --require-marks
-	cpuLimit  time.Duration
+// sweepFlags holds the flags of pawlsim sweep, which runs a range of seeds on worker processes.
+type sweepFlags struct {
+	runOptions
+	seeds           string
+	jobs            int
+	keepGoing       bool
+	once            bool
+	asJSON          bool
+	requireCoverage bool // --require-marks
+	cpuLimit        time.Duration
 }
 
-func (s *sweep) flags(cmd *cobra.Command) {
-	s.options.flags(cmd)
+func (s *sweepFlags) addFlags(cmd *cobra.Command) {
+	s.runOptions.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&s.seeds, "seeds", "1-100", "the seeds to run, FROM-TO")
 	f.BoolVar(&s.once, "once", false, "run each seed once and skip the determinism check")
@@ -67,7 +67,7 @@ func (s *sweep) flags(cmd *cobra.Command) {
 }
 
 func sweepCommand() *cobra.Command {
-	var s sweep
+	var s sweepFlags
 	cmd := &cobra.Command{
 		Use:   "sweep",
 		Short: "Run a range of seeds, each twice, until one fails",
@@ -76,45 +76,45 @@ func sweepCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return s.run(cmd.OutOrStdout(), cmd.ErrOrStderr()) },
 	}
-	s.flags(cmd)
+	s.addFlags(cmd)
 	f := cmd.Flags()
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
 	f.BoolVar(&s.asJSON, "json", false, "print one JSON object for each seed, and a summary")
-	f.BoolVar(&s.marks, "require-marks", false, fmt.Sprintf("fail if an enabled fault never took effect (from %d seeds), or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds)", seedsForFaults, maxWaivedPercent, seedsForMarks))
+	f.BoolVar(&s.requireCoverage, "require-marks", false, fmt.Sprintf("fail if an enabled fault never took effect (from %d seeds), or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds)", minSeedsForFaults, maxWaivedPercent, minSeedsForCoverage))
 	return cmd
 }
 
-// hashCheck names the failure of a seed whose two runs have different trace hashes.
-const hashCheck = "runs are deterministic"
+// determinismCheck names the failure of a seed whose two runs have different trace hashes.
+const determinismCheck = "runs are deterministic"
 
-// twice runs a seed twice, or once with --once, and compares the trace hashes. If a run exceeds
+// runSeed runs a seed twice, or once with --once, and compares the trace hashes. If a run exceeds
 // the CPU limit, abandon receives its report and the process exits.
-func (s *sweep) twice(seed uint64, abandon func(report)) (rep report, err error) {
+func (s *sweepFlags) runSeed(seed uint64, abandon func(runReport)) (rep runReport, err error) {
 	before := cpu()
 	defer func() { rep.CPUMS = (cpu() - before).Milliseconds() }()
 	cfg, err := s.config(seed)
 	if err != nil {
-		return report{}, err
+		return runReport{}, err
 	}
 	p := plan.Of(seed, cfg)
-	beforeExit := func() { abandon(endlessReport(p, &s.options, s.cpuLimit)) }
+	beforeExit := func() { abandon(endlessReport(p, &s.runOptions, s.cpuLimit)) }
 	start := time.Now()
 	r, err := simulateWithin(s.cpuLimit, beforeExit, p, sim.Options{})
 	if err != nil {
-		return report{}, err
+		return runReport{}, err
 	}
-	rep = reportOf(&r, &s.options, time.Since(start))
+	rep = newRunReport(&r, &s.runOptions, time.Since(start))
 	if s.once {
 		return rep, nil
 	}
 	again, err := simulateWithin(s.cpuLimit, beforeExit, p, sim.Options{})
 	if err != nil {
-		return report{}, err
+		return runReport{}, err
 	}
 	if again.Hash != r.Hash {
 		rep.Verdict = sim.Violation
-		rep.Violation = &violation{hashCheck, fmt.Sprintf("trace hash %016x, then %016x", r.Hash, again.Hash), "?"}
+		rep.Violation = &violation{determinismCheck, fmt.Sprintf("trace hash %016x, then %016x", r.Hash, again.Hash), "?"}
 	}
 	return rep, nil
 }
@@ -122,7 +122,7 @@ func (s *sweep) twice(seed uint64, abandon func(report)) (rep report, err error)
 // workCommand is the worker process of a sweep. It runs every step-th seed of the range, and
 // prints one JSON report per line.
 func workCommand() *cobra.Command {
-	var s sweep
+	var s sweepFlags
 	var first, step uint64
 	cmd := &cobra.Command{
 		Use: "work", Hidden: true, Args: noArgs,
@@ -133,7 +133,7 @@ func workCommand() *cobra.Command {
 			}
 			enc := json.NewEncoder(cmd.OutOrStdout())
 			for seed := r.from + first; seed <= r.to; seed += max(step, 1) {
-				rep, err := s.twice(seed, func(rep report) { _ = enc.Encode(rep) }) // the parent notices a missing report
+				rep, err := s.runSeed(seed, func(rep runReport) { _ = enc.Encode(rep) }) // the parent notices a missing report
 				if err != nil {
 					return err
 				}
@@ -144,7 +144,7 @@ func workCommand() *cobra.Command {
 			return nil
 		},
 	}
-	s.flags(cmd)
+	s.addFlags(cmd)
 	cmd.Flags().Uint64Var(&first, "first", 0, "")
 	cmd.Flags().Uint64Var(&step, "step", 1, "")
 	return cmd
@@ -153,40 +153,48 @@ func workCommand() *cobra.Command {
 // worker yields the reports of one share of a sweep's seeds. It runs them in a child process or
 // in this one.
 type worker struct {
-	next func() (report, error)
+	next func() (runReport, error)
 	stop func()
 }
 
-// start starts worker number index of n, which runs the seeds r.from+index, r.from+index+n and so on.
+// startWorker starts worker number index of n, which runs the seeds r.from+index, r.from+index+n and so on.
 //
 // A sole worker normally runs in this process. With --keep-going it is a child process too, because the only
 // way to stop a run that does not end is to exit its process, and the sweep must survive that.
-func (s *sweep) start(index uint64, n int, r seeds, stderr io.Writer) (worker, error) {
+func (s *sweepFlags) startWorker(index uint64, n int, r seedRange, stderr io.Writer) (worker, error) {
 	if n == 1 && !s.keepGoing {
-		seed := r.from
-		return worker{func() (report, error) { seed++; return s.twice(seed-1, func(report) {}) }, func() {}}, nil
+		nextSeed := r.from
+		runNext := func() (runReport, error) {
+			seed := nextSeed
+			nextSeed++
+			return s.runSeed(seed, func(runReport) {})
+		}
+		return worker{next: runNext, stop: func() {}}, nil
 	}
-	next, stop, err := spawn(s.workerArgs(index, n), stderr)
+
+	read, stop, err := spawn(s.workerArgs(index, n), stderr)
 	// A child exits after it has reported a run that does not end. index is kept at the position of the
 	// worker's next seed, so that a new child can continue from there.
 	exited := false
-	return worker{func() (rep report, err error) {
+	readNext := func() (rep runReport, err error) {
 		if exited {
 			stop()
-			newNext, newStop, err := spawn(s.workerArgs(index, n), stderr)
+			newRead, newStop, err := spawn(s.workerArgs(index, n), stderr)
 			if err != nil {
 				return rep, err
 			}
-			next, stop = newNext, newStop
+			read, stop = newRead, newStop
 		}
 		index += uint64(n)
-		err = next(&rep)
+		err = read(&rep)
 		exited = rep.Violation != nil && rep.Violation.Check == endlessCheck
 		return rep, err
-	}, func() { stop() }}, err
+	}
+	stopCurrent := func() { stop() }
+	return worker{next: readNext, stop: stopCurrent}, err
 }
 
-func (s *sweep) workerArgs(first uint64, step int) []string {
+func (s *sweepFlags) workerArgs(first uint64, step int) []string {
 	args := []string{"work", "--seeds", s.seeds, "--first", strconv.FormatUint(first, 10), "--step", strconv.Itoa(step), "--cpu-limit", s.cpuLimit.String(),
 		"--nodes", strconv.Itoa(s.nodes), "--workload", s.workload, "--duration", s.duration.String(), "--faults", s.faults, "--set", s.set}
 	if s.once {
@@ -227,7 +235,7 @@ func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), 
 
 // run divides the seeds among the workers in rotation, and reads their reports in seed order, so
 // that the order of the output does not depend on the number of workers.
-func (s *sweep) run(stdout, stderr io.Writer) error {
+func (s *sweepFlags) run(stdout, stderr io.Writer) error {
 	r, err := parseSeeds(s.seeds)
 	if err != nil {
 		return err
@@ -238,89 +246,93 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 	if s.cpuLimit <= 0 {
 		return fmt.Errorf("%w: --cpu-limit %v: want a positive duration", errUsage, s.cpuLimit)
 	}
-	n := max(1, s.jobs)
-	if width := r.to - r.from + 1; uint64(n) > width {
-		n = int(width)
+
+	numWorkers := max(1, s.jobs)
+	if numSeeds := r.to - r.from + 1; uint64(numWorkers) > numSeeds {
+		numWorkers = int(numSeeds)
 	}
-	workers := make([]worker, n)
+	workers := make([]worker, numWorkers)
 	for i := range workers {
-		if workers[i], err = s.start(uint64(i), n, r, stderr); err != nil {
+		if workers[i], err = s.startWorker(uint64(i), numWorkers, r, stderr); err != nil {
 			return err
 		}
 		defer workers[i].stop()
 	}
-	sum := summary{Faults: map[string]int64{}, Reached: map[string]int64{}}
-	wanted := map[swarm.Fault]bool{} // the faults that some run has enabled
+
+	sum := sweepSummary{Faults: map[string]int64{}, Reached: map[string]int64{}}
+	enabled := map[swarm.Fault]bool{} // the faults that some run has enabled
 	start := time.Now()
 	enc := json.NewEncoder(stdout)
 	progress := newProgress(stderr)
 	for seed := r.from; seed <= r.to; seed++ {
-		rep, err := workers[(seed-r.from)%uint64(n)].next()
+		rep, err := workers[(seed-r.from)%uint64(numWorkers)].next()
 		if err != nil {
 			return err
 		}
 		sum.add(&rep)
-		if s.marks {
-			if err := addEnabledFaults(wanted, rep.Config); err != nil {
+		if s.requireCoverage {
+			if err := addEnabledFaults(enabled, rep.Config); err != nil {
 				return err
 			}
 		}
-		progress.show("%d of %d seeds, %d failed", seed-r.from+1, r.to-r.from+1, sum.Red)
+		progress.show("%d of %d seeds, %d failed", seed-r.from+1, r.to-r.from+1, sum.Failed)
 		if s.asJSON {
 			if err := enc.Encode(rep); err != nil {
 				return err
 			}
 		} else if rep.Verdict != sim.OK {
 			progress.clear()
-			rep.explain(stdout)
+			rep.print(stdout)
 		}
 		if rep.Verdict != sim.OK && !s.keepGoing {
 			break
 		}
 	}
 	progress.clear()
+
 	sum.WallMS = time.Since(start).Milliseconds()
-	if s.marks {
-		sum.Missing = sum.missing(wanted)
+	if s.requireCoverage {
+		sum.Missing = sum.coverageGaps(enabled)
 	}
 	if s.asJSON {
-		if err := enc.Encode(struct {
-			Summary summary `json:"summary"`
-		}{sum}); err != nil {
+		lastLine := struct {
+			Summary sweepSummary `json:"summary"`
+		}{sum}
+		if err := enc.Encode(lastLine); err != nil {
 			return err
 		}
 	} else {
 		sum.print(stdout)
 	}
-	if sum.Red > 0 || len(sum.Missing) > 0 {
+	if sum.Failed > 0 || len(sum.Missing) > 0 {
 		return errRunFailed
 	}
 	return nil
 }
 
-// summary holds the totals of a sweep. Red counts the failed seeds, and Waived the runs that
+// sweepSummary holds the totals of a sweep. Waived counts the runs that
 // skipped liveness checks because faults may have destroyed too much.
-type summary struct {
+type sweepSummary struct {
 	Seeds         int              `json:"seeds"`
-	Red           int              `json:"red"`
+	Failed        int              `json:"red"`
 	SimulatedMS   int64            `json:"simulated_ms"`
 	WallMS        int64            `json:"wall_ms"`
 	CPUMS         int64            `json:"cpu_ms"`
 	Events        int64            `json:"events"`
-	Ops           ops              `json:"ops"`
+	Ops           operationCounts  `json:"ops"`
 	Faults        map[string]int64 `json:"faults"`
 	Reached       map[string]int64 `json:"reached"`
-	RedSeeds      []uint64         `json:"red_seeds"`
+	FailedSeeds   []uint64         `json:"red_seeds"`
 	Waived        int              `json:"liveness_waived"`         // runs
 	WaivedPercent int              `json:"liveness_waived_percent"` // of Seeds, rounded up
 	Missing       []string         `json:"missing,omitempty"`       // what --require-marks has not seen
 }
 
-func (s *summary) add(r *report) {
+func (s *sweepSummary) add(r *runReport) {
 	s.Seeds++
 	if r.Verdict != sim.OK {
-		s.Red++
-		s.RedSeeds = append(s.RedSeeds, r.Seed)
+		s.Failed++
+		s.FailedSeeds = append(s.FailedSeeds, r.Seed)
 	}
 	if r.Waived {
 		s.Waived++
@@ -341,82 +353,83 @@ func (s *summary) add(r *report) {
 }
 
 // A short sweep may miss a fault or a coverage point by chance. So --require-marks demands that every enabled
-// fault took effect only in a sweep of at least seedsForFaults seeds, and that every coverage point was
-// reached only in one of at least seedsForMarks.
+// fault took effect only in a sweep of at least minSeedsForFaults seeds, and that every coverage point was
+// reached only in one of at least minSeedsForCoverage.
 const (
-	seedsForFaults = 500
-	seedsForMarks  = 1000
+	minSeedsForFaults   = 500
+	minSeedsForCoverage = 1000
 )
 
 // maxWaivedPercent is the highest percentage of runs that may skip (waive) their liveness checks, in a sweep
-// of at least seedsForMarks seeds. sim/CHECKS.md gives the measured percentage.
+// of at least minSeedsForCoverage seeds. sim/CHECKS.md gives the measured percentage.
 const maxWaivedPercent = 20
 
-// addEnabledFaults adds the faults that a run's configuration enables to wanted.
-func addEnabledFaults(wanted map[swarm.Fault]bool, config string) error {
+// addEnabledFaults adds the faults that a run's configuration enables to the set.
+func addEnabledFaults(enabled map[swarm.Fault]bool, config string) error {
 	cfg, err := swarm.Parse(config)
 	for kind := range swarm.Faults() {
-		wanted[kind] = wanted[kind] || cfg.IntervalMillis(kind) > 0
+		enabled[kind] = enabled[kind] || cfg.IntervalMillis(kind) > 0
 	}
 	return err
 }
 
-// missing returns the failures of --require-marks: enabled faults that never took effect,
+// coverageGaps returns the failures of --require-marks: enabled faults that never took effect,
 // coverage points that contradict sim/marks.txt, and too many runs without liveness checks.
-func (s *summary) missing(wanted map[swarm.Fault]bool) []string {
+func (s *sweepSummary) coverageGaps(enabled map[swarm.Fault]bool) []string {
 	var out []string
 	for kind := range swarm.Faults() {
-		// sim.Happened names the counter of a fault's effects. sim.Strikes names its coverage
-		// points, one for each role that its target can have.
-		if s.Seeds >= seedsForFaults && wanted[kind] && s.Faults[sim.Happened(kind)] == 0 {
-			out = append(out, fmt.Sprintf("fault %s never took effect: no %q", kind, sim.Happened(kind)))
+		if s.Seeds >= minSeedsForFaults && enabled[kind] && s.Faults[sim.FaultCounter(kind)] == 0 {
+			out = append(out, fmt.Sprintf("fault %s never took effect: no %q", kind, sim.FaultCounter(kind)))
 		}
-		for _, mark := range sim.Strikes(kind) {
-			if s.Seeds >= seedsForMarks && wanted[kind] && s.Reached[mark] == 0 {
-				out = append(out, "never injected: "+mark)
+		for _, point := range sim.FaultCoveragePoints(kind) {
+			if s.Seeds >= minSeedsForCoverage && enabled[kind] && s.Reached[point] == 0 {
+				out = append(out, "never injected: "+point)
 			}
 		}
 	}
 	// In sim/marks.txt, Beyond is the reason why a point is unreachable, and Rare the reason why a
 	// long sweep may miss it. A point with neither must be reached.
 	for _, m := range sim.Marks() {
-		switch n := s.Reached[m.Name]; {
+		n := s.Reached[m.Name]
+		switch {
 		case m.Beyond != "" && n > 0:
 			out = append(out, fmt.Sprintf("coverage point %q was reached, but sim/marks.txt lists it as unreachable", m.Name))
-		case m.Beyond == "" && m.Rare == "" && n == 0 && s.Seeds >= seedsForMarks:
+		case m.Beyond == "" && m.Rare == "" && n == 0 && s.Seeds >= minSeedsForCoverage:
 			out = append(out, fmt.Sprintf("coverage point %q was never reached", m.Name))
 		}
 	}
-	if s.Seeds >= seedsForMarks && s.WaivedPercent > maxWaivedPercent {
+	if s.Seeds >= minSeedsForCoverage && s.WaivedPercent > maxWaivedPercent {
 		out = append(out, fmt.Sprintf("liveness checks in %d%% of runs; at most %d%% may waive them", s.WaivedPercent, maxWaivedPercent))
 	}
 	return out
 }
 
-func (s *summary) print(w io.Writer) {
+func (s *sweepSummary) print(w io.Writer) {
 	fmt.Fprintf(w, "%d seeds, %d failed; %.1f s simulated, %d events, operations: %d ok, %d failed, %d unknown; %.1f s\n",
-		s.Seeds, s.Red, float64(s.SimulatedMS)/1000, s.Events, s.Ops.OK, s.Ops.Failed, s.Ops.Unknown, float64(s.WallMS)/1000)
-	simulated, cpu, all := float64(s.SimulatedMS), float64(max(s.CPUMS, 1)), float64(s.Ops.OK+s.Ops.Failed+s.Ops.Unknown)
-	fmt.Fprintf(w, "per CPU second: %.0f s simulated at %.0f operations/s, %.1f seeds\n", simulated/cpu, 1000*all/max(simulated, 1), 1000*float64(s.Seeds)/cpu)
+		s.Seeds, s.Failed, float64(s.SimulatedMS)/1000, s.Events, s.Ops.OK, s.Ops.Failed, s.Ops.Unknown, float64(s.WallMS)/1000)
+	simulatedMS := float64(s.SimulatedMS)
+	cpuMS := float64(max(s.CPUMS, 1))
+	operations := float64(s.Ops.OK + s.Ops.Failed + s.Ops.Unknown)
+	fmt.Fprintf(w, "per CPU second: %.0f s simulated at %.0f operations/s, %.1f seeds\n", simulatedMS/cpuMS, 1000*operations/max(simulatedMS, 1), 1000*float64(s.Seeds)/cpuMS)
 	fmt.Fprintf(w, "liveness waived in %d of %d runs (%d%%)\n", s.Waived, s.Seeds, s.WaivedPercent)
-	for _, part := range []struct {
-		title string
-		m     map[string]int64
-	}{{"fault effects and events", s.Faults}, {"coverage points", s.Reached}} {
-		fmt.Fprintf(w, "%s:\n", part.title)
-		for _, name := range slices.Sorted(maps.Keys(part.m)) {
-			fmt.Fprintf(w, "  %8d  %s\n", part.m[name], name)
-		}
-	}
+	printCounts(w, "fault effects and events", s.Faults)
+	printCounts(w, "coverage points", s.Reached)
 	for _, what := range s.Missing {
 		fmt.Fprintln(w, "missing:", what)
 	}
 }
 
+func printCounts(w io.Writer, title string, counts map[string]int64) {
+	fmt.Fprintf(w, "%s:\n", title)
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(w, "  %8d  %s\n", counts[name], name)
+	}
+}
+
 // progress shows a status line on a terminal. It prints nothing to a pipe or file.
 type progress struct {
-	w     io.Writer
-	shown time.Time
+	w         io.Writer
+	lastShown time.Time
 }
 
 func newProgress(w io.Writer) *progress {
@@ -427,10 +440,10 @@ func newProgress(w io.Writer) *progress {
 }
 
 func (p *progress) show(format string, args ...any) {
-	if p.w == nil || time.Since(p.shown) < 100*time.Millisecond {
+	if p.w == nil || time.Since(p.lastShown) < 100*time.Millisecond {
 		return
 	}
-	p.shown = time.Now()
+	p.lastShown = time.Now()
 	fmt.Fprintf(p.w, "\r\033[K"+format, args...)
 }
 

@@ -19,9 +19,9 @@ import (
 // client operations and faults. Runs are deterministic, so adding a fault to a plan changes nothing before
 // that fault. The worker proceeds in three steps:
 //
-//   - It runs the seed without faults (scenario). That yields the base plan, and the number of file system
+//   - It runs the seed without faults (runWithoutFaults). That yields the base plan, and the number of file system
 //     calls and packets in the run.
-//   - It lists the injection points (points): each kind of fault at each of those calls or packets.
+//   - It lists the injection points (injectionPoints): each kind of fault at each of those calls or packets.
 //   - For its share of the points, it runs the base plan with that one fault. It may then add a second fault
 //     (followUps): another lost packet, or another power cut during recovery.
 //
@@ -30,46 +30,46 @@ import (
 
 // trial is the result of one run, which the worker prints as JSON for the parent process.
 type trial struct {
-	Fault     string     `json:"fault,omitempty"` // empty in the worker's final summary
-	Line      string     `json:"line,omitempty"`  // the injected faults, as in a plan
-	Verdict   string     `json:"verdict,omitempty"`
-	Violation *violation `json:"violation,omitempty"`
-	Plan      string     `json:"plan,omitempty"`  // set if the run failed
-	Known     bool       `json:"known,omitempty"` // ended early, because it reached an earlier run's state
-	Pairs     int        `json:"pairs,omitempty"` // number of later packets that could also be lost
-	Turns     int        `json:"turns,omitempty"` // number of client operations; only in the final summary
-	CPUMS     int64      `json:"cpu_ms,omitempty"`
+	Fault      string     `json:"fault,omitempty"` // empty in the worker's final summary
+	FaultLines string     `json:"line,omitempty"`  // the injected faults, as in a plan
+	Verdict    string     `json:"verdict,omitempty"`
+	Violation  *violation `json:"violation,omitempty"`
+	Plan       string     `json:"plan,omitempty"`  // set if the run failed
+	Duplicate  bool       `json:"known,omitempty"` // ended early, because it reached an earlier run's state
+	Pairs      int        `json:"pairs,omitempty"` // number of later packets that could also be lost
+	Operations int        `json:"turns,omitempty"` // number of client operations; only in the final summary
+	CPUMS      int64      `json:"cpu_ms,omitempty"`
 }
 
-// pairs is the label of the runs in which two packets are lost.
-const pairs = "pairs of resets"
+// resetPairsLabel is the label of the runs in which two packets are lost.
+const resetPairsLabel = "pairs of resets"
 
 // tryCommand is the worker of pawlsim exhaust. It executes one share of the runs.
 func tryCommand() *cobra.Command {
-	var e exhaust
+	var e exhaustFlags
 	var part, parts int
 	cmd := &cobra.Command{
 		Use: "try", Hidden: true, Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			base, points, err := e.points()
+			base, points, err := e.injectionPoints()
 			if err != nil {
 				return err
 			}
-			t := trier{e: &e, base: base, enc: json.NewEncoder(cmd.OutOrStdout()), seen: map[cut]bool{}}
+			t := trialRunner{flags: &e, base: base, enc: json.NewEncoder(cmd.OutOrStdout()), seen: map[powerCutState]bool{}}
 			// This worker takes every parts-th chunk of injection points. Adjacent power cuts often
 			// leave the same disk state, and keeping them in one worker lets it skip the
 			// duplicates.
 			for chunk := part; chunk*chunkSize < len(points); chunk += parts {
 				for _, f := range points[chunk*chunkSize : min((chunk+1)*chunkSize, len(points))] {
-					if err := t.all(f); err != nil {
+					if err := t.runWithFollowUps(f); err != nil {
 						return err
 					}
 				}
 			}
-			return t.enc.Encode(trial{Turns: len(base.Turns), CPUMS: cpu().Milliseconds()})
+			return t.enc.Encode(trial{Operations: len(base.Turns), CPUMS: cpu().Milliseconds()})
 		},
 	}
-	e.flags(cmd)
+	e.addFlags(cmd)
 	cmd.Flags().IntVar(&part, "part", 0, "")
 	cmd.Flags().IntVar(&parts, "parts", 1, "")
 	return cmd
@@ -78,9 +78,9 @@ func tryCommand() *cobra.Command {
 // chunkSize is the number of consecutive injection points that go to one worker.
 const chunkSize = 16
 
-// kinds returns the fault kinds to inject. Only those qualify that can be injected at a chosen file
+// faultKinds returns the fault kinds to inject. Only those qualify that can be injected at a chosen file
 // system call or packet (Fault.AtCalls).
-func (e *exhaust) kinds() ([]swarm.Fault, error) {
+func (e *exhaustFlags) faultKinds() ([]swarm.Fault, error) {
 	kinds, err := swarm.ParseFaults(e.faults)
 	if e.faults == "all" {
 		return slices.DeleteFunc(kinds, func(f swarm.Fault) bool { return !f.AtCalls() }), err
@@ -97,7 +97,7 @@ func (e *exhaust) kinds() ([]swarm.Fault, error) {
 // concurrent clients make the batches of each sync large, so the operations need few file system calls. Files
 // are small, so that the run creates several of each kind. In a cluster, min_isr puts each acknowledged
 // record on two disks.
-func (e *exhaust) loadSettings() string {
+func (e *exhaustFlags) loadSettings() string {
 	const load = "producers=80 idempotent=80 readers=25 deleters=2 admins=2 committers=5 members=0 passers=0 sessions=2 partitions=2 acks=-1 " +
 		"think_us=1000 net_us=5000 disk_us=20000 split_percent=0 restart_percent=0 journal_file_bytes=8192 checkpoint_bytes=8192 "
 	if e.nodes == 0 {
@@ -109,10 +109,11 @@ func (e *exhaust) loadSettings() string {
 // tailDuration is how long faults are still injected after the last operation starts.
 const tailDuration = 30 * time.Millisecond
 
-// scenario runs the seed without faults, up to the requested number of operations.
-func (e *exhaust) scenario() (sim.Result, error) {
-	o := e.options
-	o.faults, o.set = "none", e.loadSettings()+o.set
+// runWithoutFaults runs the seed without faults, up to the requested number of operations.
+func (e *exhaustFlags) runWithoutFaults() (sim.Result, error) {
+	o := e.runOptions
+	o.faults = "none"
+	o.set = e.loadSettings() + o.set
 	cfg, err := o.config(e.seed)
 	if err != nil {
 		return sim.Result{}, err
@@ -131,14 +132,14 @@ func (e *exhaust) scenario() (sim.Result, error) {
 	return r, err
 }
 
-// points runs the seed without faults, and returns its plan and every fault that can be
+// injectionPoints runs the seed without faults, and returns its plan and every fault that can be
 // injected into it.
-func (e *exhaust) points() (plan.Plan, []plan.Fault, error) {
-	kinds, err := e.kinds()
+func (e *exhaustFlags) injectionPoints() (plan.Plan, []plan.Fault, error) {
+	kinds, err := e.faultKinds()
 	if err != nil {
 		return plan.Plan{}, nil, err
 	}
-	r, err := e.scenario()
+	r, err := e.runWithoutFaults()
 	if err != nil {
 		return plan.Plan{}, nil, err
 	}
@@ -148,8 +149,8 @@ func (e *exhaust) points() (plan.Plan, []plan.Fault, error) {
 	// each N gives another disk state after a power cut.
 	for node, calls := range r.Calls {
 		for _, kind := range kinds {
-			for call := int64(1); call <= calls[kind]; call += int64(max(e.every, 1)) {
-				for state := range e.statesAfter(kind) {
+			for call := int64(1); call <= calls[kind]; call += int64(max(e.callStride, 1)) {
+				for state := range e.variantsPerCall(kind) {
 					out = append(out, plan.Fault{Kind: kind, N: state, On: int64(node + 1), Call: call})
 				}
 			}
@@ -158,32 +159,32 @@ func (e *exhaust) points() (plan.Plan, []plan.Fault, error) {
 	return r.Plan, out, nil
 }
 
-// statesAfter returns the number of variants of a fault to try at each call.
-func (e *exhaust) statesAfter(kind swarm.Fault) uint64 {
+// variantsPerCall returns the number of variants of a fault to try at each call.
+func (e *exhaustFlags) variantsPerCall(kind swarm.Fault) uint64 {
 	if kind == swarm.Power {
 		return max(e.states, 1)
 	}
 	return 1
 }
 
-// trier executes the runs of one worker.
-type trier struct {
-	e    *exhaust
-	base plan.Plan // the fault-free run
-	enc  *json.Encoder
-	seen map[cut]bool // the states that this worker has tried
+// trialRunner executes the runs of one worker.
+type trialRunner struct {
+	flags *exhaustFlags
+	base  plan.Plan // the fault-free run
+	enc   *json.Encoder
+	seen  map[powerCutState]bool // the states that this worker has tried
 }
 
-// cut identifies the state after a power cut: the same run up to the same event, and the
-// same disk contents. Runs with equal cuts continue identically.
-type cut struct {
-	before plan.Fault // the earlier fault of the run, if any
-	event  int64      // number of the event at which the power was cut
-	left   uint64     // digest of the disk contents after the cut
+// powerCutState identifies the state after a power cut: the same run up to the same event, and the
+// same disk contents. Runs in equal states continue identically.
+type powerCutState struct {
+	earlierFault plan.Fault // the earlier fault of the run, if any
+	event        int64      // number of the event at which the power was cut
+	diskDigest   uint64     // digest of the disk contents after the cut
 }
 
-// all runs the plan with fault f, and then with f and each of its follow-up faults.
-func (t *trier) all(f plan.Fault) error {
+// runWithFollowUps runs the plan with fault f, and then with f and each of its follow-up faults.
+func (t *trialRunner) runWithFollowUps(f plan.Fault) error {
 	r, err := t.run(f)
 	for _, second := range t.followUps(f, &r) {
 		if err == nil {
@@ -194,38 +195,39 @@ func (t *trier) all(f plan.Fault) error {
 }
 
 // run runs the plan with the given faults and prints the result.
-func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
+func (t *trialRunner) run(faults ...plan.Fault) (sim.Result, error) {
 	p := t.base
 	p.Faults = faults
-	last := cut{}
+	state := powerCutState{}
 	if len(faults) > 1 {
-		last.before = faults[0]
+		state.earlierFault = faults[0]
 	}
 	cuts := 0
 	// The simulator calls Cut at each power cut, and ends the run if it returns false. Only the cut of the
 	// last fault is compared with those of earlier runs: if one of them reached the same state, the rest of
 	// this run would repeat it.
-	r, err := sim.Run(p, sim.Options{Cut: func(event int64, left uint64) bool {
-		if cuts++; cuts < len(faults) {
+	r, err := sim.Run(p, sim.Options{Cut: func(event int64, diskDigest uint64) bool {
+		cuts++
+		if cuts < len(faults) {
 			return true
 		}
-		last.event, last.left = event, left
-		known := t.seen[last]
-		t.seen[last] = true
-		return !known
+		state.event, state.diskDigest = event, diskDigest
+		duplicate := t.seen[state]
+		t.seen[state] = true
+		return !duplicate
 	}})
-	out := trial{Fault: faults[0].Kind.String(), Verdict: r.Verdict, Known: r.Known}
+	out := trial{Fault: faults[0].Kind.String(), Verdict: r.Verdict, Duplicate: r.Known}
 	// A run that loses one packet reports how many later packets could be lost with it. Runs that
 	// lose two are counted under their own label.
-	switch {
-	case faults[0].Kind != swarm.Reset:
-	case len(faults) == 1:
-		out.Pairs = len(r.Followed)
-	default:
-		out.Fault = pairs
+	if faults[0].Kind == swarm.Reset {
+		if len(faults) == 1 {
+			out.Pairs = len(r.Followed)
+		} else {
+			out.Fault = resetPairsLabel
+		}
 	}
 	for _, f := range faults {
-		out.Line += f.String()
+		out.FaultLines += f.String()
 	}
 	if r.Verdict != sim.OK {
 		out.Plan = p.String()
@@ -238,15 +240,18 @@ func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
 
 // followUps returns the second faults to try after f: further lost packets, or power cuts
 // during recovery.
-func (t *trier) followUps(f plan.Fault, r *sim.Result) (second []plan.Fault) {
+func (t *trialRunner) followUps(f plan.Fault, r *sim.Result) (second []plan.Fault) {
 	if f.Kind == swarm.Reset {
-		return t.pairs(f, r.Followed)
+		return t.secondResets(f, r.Followed)
+	}
+	if !t.flags.secondPowerCut {
+		return nil
 	}
 	// With --twice, cut the power again at each file system call of the node's recovery, or at
 	// every Nth with --every. Calls are counted from At, which is just after the first cut.
 	for _, cut := range r.Cuts {
-		for call := int64(1); t.e.twice && call <= cut.Calls; call++ {
-			if call%int64(max(t.e.every, 1)) == 0 {
+		for call := int64(1); call <= cut.Calls; call++ {
+			if call%int64(max(t.flags.callStride, 1)) == 0 {
 				second = append(second, plan.Fault{Kind: swarm.Power, N: 1, At: cut.At + 1, On: cut.On, Call: call})
 			}
 		}
@@ -254,25 +259,25 @@ func (t *trier) followUps(f plan.Fault, r *sim.Result) (second []plan.Fault) {
 	return second
 }
 
-// pairs samples up to --pairs packets to lose after f. followed has an entry for each later packet,
+// secondResets samples up to --pairs packets to lose after f. sameHosts has an entry for each later packet,
 // which is true if the packet is between the same two hosts as the lost one. If possible, half of
 // the sample is of those, because the retry happens there.
-func (t *trier) pairs(f plan.Fault, followed []bool) []plan.Fault {
-	var near, far []plan.Fault
-	for i, same := range followed {
+func (t *trialRunner) secondResets(f plan.Fault, sameHosts []bool) []plan.Fault {
+	var retries, others []plan.Fault
+	for i, same := range sameHosts {
 		next := plan.Fault{Kind: swarm.Reset, N: 1, On: f.On, Call: f.Call + int64(i) + 1}
 		if same {
-			near = append(near, next)
+			retries = append(retries, next)
 		} else {
-			far = append(far, next)
+			others = append(others, next)
 		}
 	}
-	rng := rand.New(rand.NewPCG(t.e.seed, uint64(f.Call)))
-	for _, list := range [][]plan.Fault{near, far} {
+	rng := rand.New(rand.NewPCG(t.flags.seed, uint64(f.Call)))
+	for _, list := range [][]plan.Fault{retries, others} {
 		rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	}
-	total := min(max(t.e.pairs, 0), len(followed))
-	// Take half from near, rounded up, and more if far has too few.
-	nearCount := min(len(near), max(total-total/2, total-len(far)))
-	return slices.Concat(near[:nearCount], far[:total-nearCount])
+	total := min(max(t.flags.pairs, 0), len(sameHosts))
+	// Take half from retries, rounded up, and more if there are too few others.
+	retryCount := min(len(retries), max(total-total/2, total-len(others)))
+	return slices.Concat(retries[:retryCount], others[:total-retryCount])
 }

@@ -27,8 +27,8 @@ import (
 // The broker's own assertions often notice the bug first. They do not count, because the checkers are what is
 // being tested, so the command then searches again with assertions disabled.
 //
-// A mutant's pace is the number of seeds that a kill takes on average. The pace saved in sim/zoo/pace.txt is
-// its baseline. The baseline limits the number of seeds, so the command also fails if the simulator has
+// A mutant's baseline is the number of seeds that a kill takes on average, as saved in
+// sim/zoo/pace.txt. The baseline limits the number of seeds, so the command also fails if the simulator has
 // become much slower at finding bugs.
 
 // detection records which check detected a mutant, and the effort that it took.
@@ -40,39 +40,39 @@ type detection struct {
 	WallMS      int64  `json:"wall_ms"`
 }
 
-func (s *detection) String() string {
-	return fmt.Sprintf("seed %d, after %d seeds, %.1f s simulated and %d ms, by %q", s.Seed, s.Seeds, float64(s.SimulatedMS)/1000, s.WallMS, s.Check)
+func (d *detection) String() string {
+	return fmt.Sprintf("seed %d, after %d seeds, %.1f s simulated and %d ms, by %q", d.Seed, d.Seeds, float64(d.SimulatedMS)/1000, d.WallMS, d.Check)
 }
 
-// kill is the result of the attempt to kill one mutant, successful or not.
-type kill struct {
-	ID     string         `json:"id"`
-	Title  string         `json:"title"`
-	Killed bool           `json:"killed"`
-	Want   []string       `json:"want"`            // the expected checkers
-	First  *detection     `json:"first,omitempty"` // the first failure of any check
-	By     *detection     `json:"by,omitempty"`    // the first failure of an expected checker
-	Deaf   bool           `json:"deaf,omitempty"`  // By was found with assertions disabled
-	Pace   int            `json:"pace,omitempty"`  // mean seeds per kill, over one kill or, with --save, three
-	Shrunk *shrinkSummary `json:"shrunk,omitempty"`
-	Seeds  int            `json:"seeds"` // total number of seeds run
-	WallMS int64          `json:"wall_ms"`
-	Error  string         `json:"error,omitempty"` // why it could not be built or run
+// killResult is the result of the attempt to kill one mutant, successful or not.
+type killResult struct {
+	ID                string         `json:"id"`
+	Title             string         `json:"title"`
+	Killed            bool           `json:"killed"`
+	ExpectedCheckers  []string       `json:"want"`            // the expected checkers
+	FirstFailure      *detection     `json:"first,omitempty"` // the first failure of any check
+	ExpectedFailure   *detection     `json:"by,omitempty"`    // the first failure of an expected checker
+	WithoutAssertions bool           `json:"deaf,omitempty"`  // ExpectedFailure was found with assertions disabled
+	SeedsPerKill      int            `json:"pace,omitempty"`  // mean seeds per kill, over one kill or, with --save, three
+	Shrunk            *shrinkSummary `json:"shrunk,omitempty"`
+	Seeds             int            `json:"seeds"` // total number of seeds run
+	WallMS            int64          `json:"wall_ms"`
+	Error             string         `json:"error,omitempty"` // why it could not be built or run
 }
 
 type zooFlags struct {
-	ids     string
-	seeds   int
-	root    string
-	overlay string
-	shrink  int
-	save    bool
-	asJSON  bool
+	ids        string
+	seeds      int
+	root       string
+	overlay    string
+	shrinkRuns int
+	save       bool
+	asJSON     bool
 
-	swarm      time.Duration // CPU budget per mutant
-	set        string
-	sample     int
-	sampleSeed uint64
+	swarmBudget time.Duration // CPU budget per mutant
+	set         string
+	sample      int
+	sampleSeed  uint64
 }
 
 func zooCommand() *cobra.Command {
@@ -98,8 +98,8 @@ func zooCommand() *cobra.Command {
 	f.StringVar(&z.root, "root", ".", "module root directory")
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
 	f.BoolVar(&z.save, "save", false, "kill each mutant three times within --seeds and save the mean as its baseline")
-	f.IntVar(&z.shrink, "shrink", 0, "shrink each failing run with up to this many attempts")
-	f.DurationVar(&z.swarm, "swarm", 0, "run the default swarm for this much CPU time per mutant")
+	f.IntVar(&z.shrinkRuns, "shrink", 0, "shrink each failing run with up to this many attempts")
+	f.DurationVar(&z.swarmBudget, "swarm", 0, "run the default swarm for this much CPU time per mutant")
 	f.Var((*settingsFlag)(&z.set), "set", "with --swarm, name=value pairs that override every seed's settings")
 	f.IntVar(&z.sample, "sample", 0, "run a random sample of this many mutants")
 	f.Uint64Var(&z.sampleSeed, "sample-seed", 1, "random seed of --sample")
@@ -109,14 +109,15 @@ func zooCommand() *cobra.Command {
 
 func (z *zooFlags) validate() error {
 	switch {
-	case z.swarm < 0 || z.sample < 0:
+	case z.swarmBudget < 0 || z.sample < 0:
 		return fmt.Errorf("%w: --swarm and --sample must not be negative", errUsage)
-	case z.swarm > 0 && (z.save || z.shrink > 0):
+	case z.swarmBudget > 0 && (z.save || z.shrinkRuns > 0):
 		return fmt.Errorf("%w: --swarm excludes --save and --shrink", errUsage)
-	case z.swarm == 0 && z.set != "":
+	case z.swarmBudget == 0 && z.set != "":
 		return fmt.Errorf("%w: --set needs --swarm", errUsage)
 	}
-	_, err := (&options{workload: "all", faults: "all", set: z.set}).config(1)
+	o := runOptions{workload: "all", faults: "all", set: z.set}
+	_, err := o.config(1) // validates --set
 	return err
 }
 
@@ -128,6 +129,7 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	mutants, err := zoo.Load(filepath.Join(root, "sim", "zoo"))
 	if err != nil {
 		return err
@@ -140,8 +142,9 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		}
 	}
 	if z.sample > 0 {
-		mutants = sampleOf(mutants, z.sample, z.sampleSeed)
+		mutants = sampleMutants(mutants, z.sample, z.sampleSeed)
 	}
+
 	if z.overlay != "" {
 		if err := os.MkdirAll(z.overlay, 0o755); err != nil {
 			return err
@@ -153,16 +156,17 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		}
 		return nil
 	}
+
 	dir, err := os.MkdirTemp("", "pawlsim-zoo")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	unmutated := filepath.Join(dir, "sound.exe")
-	if err := build(root, unmutated); err != nil {
+	if err := buildSimulator(root, unmutated); err != nil {
 		return err
 	}
-	if z.swarm > 0 {
+	if z.swarmBudget > 0 {
 		return z.runSwarm(stdout, mutants, root, dir, unmutated)
 	}
 	return z.runDirected(stdout, mutants, root, dir, unmutated)
@@ -172,43 +176,44 @@ func (z *zooFlags) run(stdout io.Writer) error {
 // or if the mutants on average need far more seeds than their baselines. root is the module's root, dir is a
 // temporary directory, and unmutated is the path of a simulator binary without any mutant.
 func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
-	pace, err := zoo.Pace(filepath.Join(root, "sim", "zoo"))
+	baselines, err := zoo.LoadBaselines(filepath.Join(root, "sim", "zoo"))
 	if err != nil {
 		return err
 	}
-	bad, all := 0, slowdown{}
+	survivors := 0
+	var overall slowdown
 	for _, m := range mutants {
 		maxSeeds := z.seeds
-		took, known := pace[m.ID]
-		if known && !z.save {
-			maxSeeds = min(maxSeeds, seedBudget(took))
+		baseline, hasBaseline := baselines[m.ID]
+		if hasBaseline && !z.save {
+			maxSeeds = min(maxSeeds, seedBudget(baseline))
 		}
-		k := z.hunt(m, root, dir, maxSeeds)
-		if k.Killed {
-			k.retractIfUnrelated(m, unmutated)
+		result := z.tryToKill(m, root, dir, maxSeeds)
+		if result.Killed {
+			result.retractIfUnrelated(m, unmutated)
 		}
 		// A mutant that no expected checker detected counts with all the seeds that it was allowed.
-		if known {
-			all.add(cmp.Or(k.Pace, maxSeeds), took)
+		if hasBaseline {
+			overall.add(cmp.Or(result.SeedsPerKill, maxSeeds), baseline)
 		}
-		if k.Killed {
-			pace[m.ID] = k.Pace
+		if result.Killed {
+			baselines[m.ID] = result.SeedsPerKill
 		} else {
-			bad++
+			survivors++
 		}
-		if err := k.print(stdout, z.asJSON); err != nil {
+		if err := result.print(stdout, z.asJSON); err != nil {
 			return err
 		}
 	}
 	if !z.asJSON {
-		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times the baseline number of seeds on average\n", len(mutants)-bad, len(mutants), all.mean())
+		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times the baseline number of seeds on average\n", len(mutants)-survivors, len(mutants), overall.mean())
 	}
 	if z.save {
-		if err := zoo.SavePace(filepath.Join(root, "sim", "zoo"), pace); err != nil {
+		if err := zoo.SaveBaselines(filepath.Join(root, "sim", "zoo"), baselines); err != nil {
 			return err
 		}
 	}
-	if bad > 0 || all.tooLong() {
+	if survivors > 0 || overall.exceedsLimit() {
 		return errRunFailed
 	}
 	return nil
@@ -226,39 +231,40 @@ func seedBudget(baseline int) int {
 // slowdown averages, over many mutants, the ratio of the seeds that a kill took to the baseline. One mutant's
 // ratio says little, because it reaches 3 by chance about once in 20 attempts.
 type slowdown struct {
-	mutants int
-	times   float64 // sum of the ratios
+	mutants  int
+	ratioSum float64 // sum of the ratios
 }
 
 func (d *slowdown) add(seeds, baseline int) {
 	d.mutants++
-	d.times += float64(seeds) / float64(baseline)
+	d.ratioSum += float64(seeds) / float64(baseline)
 }
 
-func (d *slowdown) mean() float64 { return d.times / float64(max(d.mutants, 1)) }
+func (d *slowdown) mean() float64 { return d.ratioSum / float64(max(d.mutants, 1)) }
 
-func (d *slowdown) tooLong() bool { return d.mutants >= 10 && d.mean() > 3 }
+func (d *slowdown) exceedsLimit() bool { return d.mutants >= 10 && d.mean() > 3 }
 
-// hunt tries to kill a mutant within maxSeeds seeds. If an assertion fails first, it tries
+// tryToKill tries to kill a mutant within maxSeeds seeds. If an assertion fails first, it tries
 // again without assertions.
-func (z *zooFlags) hunt(m zoo.Mutant, root, dir string, maxSeeds int) kill {
-	k := kill{ID: m.ID, Title: m.Title, Want: m.Checkers}
-	err := z.seek(m, root, dir, maxSeeds, &k)
-	// zoo.Inside matches the broker's own assertions and panics, which do not count as kills.
-	if err == nil && k.By == nil && k.First != nil && zoo.Inside(k.First.Check) {
-		k.Deaf = true
-		err = z.seek(m.WithoutAssertions(), root, dir, maxSeeds, &k)
+func (z *zooFlags) tryToKill(m zoo.Mutant, root, dir string, maxSeeds int) killResult {
+	k := killResult{ID: m.ID, Title: m.Title, ExpectedCheckers: m.Checkers}
+	err := z.buildAndSweep(m, root, dir, maxSeeds, &k)
+	// The broker's own assertions and panics do not count as kills.
+	if err == nil && k.ExpectedFailure == nil && k.FirstFailure != nil && zoo.IsInternalCheck(k.FirstFailure.Check) {
+		k.WithoutAssertions = true
+		err = z.buildAndSweep(m.WithoutAssertions(), root, dir, maxSeeds, &k)
 	}
 	if err != nil {
 		k.Error = err.Error()
 	}
-	k.Killed = k.By != nil
+	k.Killed = k.ExpectedFailure != nil
 	return k
 }
 
-// build builds the simulator.
-func build(root, binary string, flags ...string) error {
-	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-s -w"}, flags...), "-o", binary, "./cmd/pawlsim")...)
+// buildSimulator builds the simulator.
+func buildSimulator(root, binary string, flags ...string) error {
+	args := slices.Concat([]string{"build", "-ldflags=-s -w"}, flags, []string{"-o", binary, "./cmd/pawlsim"})
+	cmd := exec.Command("go", args...)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build: %w: %s", err, out)
@@ -266,19 +272,19 @@ func build(root, binary string, flags ...string) error {
 	return nil
 }
 
-// command returns a simulator command with the mutant's run settings.
-func command(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
+// mutantCommand returns a simulator command with the mutant's run settings.
+func mutantCommand(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
 	return exec.Command(binary, append(args, "--json", "--nodes", m.Nodes, "--duration", m.Duration, "--faults", m.Faults, "--set", m.Set)...)
 }
 
-// sweepOf returns the command that runs a range of seeds.
-func sweepOf(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
-	return command(binary, m, "sweep", "--once", "--keep-going", "--seeds", seeds)
+// mutantSweepCommand returns the command that runs a range of seeds.
+func mutantSweepCommand(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
+	return mutantCommand(binary, m, "sweep", "--once", "--keep-going", "--seeds", seeds)
 }
 
-// shrunkBy shrinks a failing run with the mutant's binary.
-func (z *zooFlags) shrunkBy(binary string, m zoo.Mutant, seed uint64) (*shrinkSummary, error) {
-	out, err := command(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrink)).Output()
+// shrinkFailure shrinks a failing run with the mutant's binary.
+func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, seed uint64) (*shrinkSummary, error) {
+	out, err := mutantCommand(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrinkRuns)).Output()
 	if err != nil {
 		return nil, fmt.Errorf("shrink seed %d: %w", seed, err)
 	}
@@ -288,100 +294,106 @@ func (z *zooFlags) shrunkBy(binary string, m zoo.Mutant, seed uint64) (*shrinkSu
 
 // retractIfUnrelated retracts a kill if its seed also fails without the mutant, since the checker
 // then detected a different bug.
-func (k *kill) retractIfUnrelated(m zoo.Mutant, unmutated string) {
-	out, err := sweepOf(unmutated, m, fmt.Sprintf("%d-%[1]d", k.By.Seed)).Output()
+func (k *killResult) retractIfUnrelated(m zoo.Mutant, unmutated string) {
+	out, err := mutantSweepCommand(unmutated, m, fmt.Sprintf("%d-%[1]d", k.ExpectedFailure.Seed)).Output()
 	if err != nil {
 		k.Killed = false
-		k.Error = fmt.Sprintf("seed %d also fails without the mutant: %v: %.300s", k.By.Seed, err, out)
+		k.Error = fmt.Sprintf("seed %d also fails without the mutant: %v: %.300s", k.ExpectedFailure.Seed, err, out)
 	}
 }
 
-// seek builds the simulator with a mutant and runs up to maxSeeds seeds, recording the results in
+// buildAndSweep builds the simulator with a mutant and runs up to maxSeeds seeds, recording the results in
 // k. It stops when an expected checker fails, or with --save when that has happened three times. It
-// also stops if an assertion fails before any kill, so that hunt can retry without assertions.
-func (z *zooFlags) seek(m zoo.Mutant, root, dir string, maxSeeds int, k *kill) error {
+// also stops if an assertion fails before any kill, so that tryToKill can retry without assertions.
+func (z *zooFlags) buildAndSweep(m zoo.Mutant, root, dir string, maxSeeds int, k *killResult) error {
 	overlay, err := m.Overlay(root, dir)
 	if err != nil {
 		return err
 	}
 	binary := filepath.Join(dir, m.ID+".exe")
-	if err := build(root, binary, "-overlay", overlay); err != nil {
+	if err := buildSimulator(root, binary, "-overlay", overlay); err != nil {
 		return err
 	}
 	defer os.Remove(binary)
-	// seeds counts the reports that were read, and times the kills among them.
-	start, seeds, times, simulated := time.Now(), 0, 0, int64(0)
+
+	start := time.Now()
+	var seeds, kills int // the reports that were read, and the kills among them
+	var simulatedMS int64
 	var stderr strings.Builder
-	run := sweepOf(binary, m, fmt.Sprintf("1-%d", maxSeeds))
-	run.Stderr = &stderr
-	out, err := run.StdoutPipe()
-	if err == nil {
-		err = run.Start()
-	}
+	cmd := mutantSweepCommand(binary, m, fmt.Sprintf("1-%d", maxSeeds))
+	cmd.Stderr = &stderr
+	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
 	}
-	defer func() { k.Seeds += seeds; k.WallMS += time.Since(start).Milliseconds() }()
-	for dec := json.NewDecoder(out); ; {
-		var rep report
-		switch err := dec.Decode(&rep); {
-		case err != nil || rep.Verdict == "": // the end of the output, or the final summary
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	defer func() {
+		k.Seeds += seeds
+		k.WallMS += time.Since(start).Milliseconds()
+	}()
+
+	dec := json.NewDecoder(out)
+	for {
+		var rep runReport
+		if err := dec.Decode(&rep); err != nil || rep.Verdict == "" { // the end of the output, or the final summary
 			// A sweep with failing seeds exits with status 1, so that is an error only if it ended
 			// early.
-			if err := run.Wait(); err != nil && seeds < maxSeeds {
+			if err := cmd.Wait(); err != nil && seeds < maxSeeds {
 				return fmt.Errorf("%w: %s", err, stderr.String())
 			}
-			if times > 0 {
-				k.Pace = seeds / times
+			if kills > 0 {
+				k.SeedsPerKill = seeds / kills
 			}
 			return nil
 		}
 		seeds++
-		simulated += rep.SimulatedMS
+		simulatedMS += rep.SimulatedMS
 		if rep.Violation == nil {
 			continue
 		}
-		s := &detection{rep.Violation.Check, rep.Seed, seeds, simulated, time.Since(start).Milliseconds()}
-		k.First = cmp.Or(k.First, s)
-		switch expected := m.Expected(s.Check); {
-		case expected:
-			k.By = cmp.Or(k.By, s)
-			times++
-			k.Pace = seeds / times
-			if z.save && times < 3 {
+		failure := &detection{rep.Violation.Check, rep.Seed, seeds, simulatedMS, time.Since(start).Milliseconds()}
+		k.FirstFailure = cmp.Or(k.FirstFailure, failure)
+		switch {
+		case m.Expected(failure.Check):
+			k.ExpectedFailure = cmp.Or(k.ExpectedFailure, failure)
+			kills++
+			k.SeedsPerKill = seeds / kills
+			if z.save && kills < 3 {
 				continue
 			}
 		// An unexpected check failed, so go on to the next seed. The exception is an assertion or panic
-		// before any kill, while assertions are enabled: then stop, so that hunt retries without them.
-		case k.By != nil || k.Deaf || !zoo.Inside(s.Check):
+		// before any kill, while assertions are enabled: then stop, so that tryToKill retries without them.
+		case k.ExpectedFailure != nil || k.WithoutAssertions || !zoo.IsInternalCheck(failure.Check):
 			continue
 		}
-		_ = run.Process.Kill()
-		_ = run.Wait()
-		if k.By != nil && z.shrink > 0 {
-			k.Shrunk, err = z.shrunkBy(binary, m, k.By.Seed)
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+		if k.ExpectedFailure != nil && z.shrinkRuns > 0 {
+			k.Shrunk, err = z.shrinkFailure(binary, m, k.ExpectedFailure.Seed)
 		}
 		return err
 	}
 }
 
-func (k *kill) print(w io.Writer, asJSON bool) error {
+func (k *killResult) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(k)
 	}
 	switch {
 	case k.Error != "":
 		fmt.Fprintf(w, "%-6s NOT RUN   %s: %s\n", k.ID, k.Title, k.Error)
-	case k.First == nil:
+	case k.FirstFailure == nil:
 		fmt.Fprintf(w, "%-6s SURVIVED  %s: %d seeds in %d ms\n", k.ID, k.Title, k.Seeds, k.WallMS)
-	case k.By == nil:
-		fmt.Fprintf(w, "%-6s MISSED    %s: %s; no expected checker in %d seeds\n", k.ID, k.Title, k.First, k.Seeds)
-	case k.Deaf:
-		fmt.Fprintf(w, "%-6s killed    %s: %s; without assertions: %s\n", k.ID, k.Title, k.First, k.By)
-	case *k.First != *k.By:
-		fmt.Fprintf(w, "%-6s killed    %s: %s; before that by %q\n", k.ID, k.Title, k.By, k.First.Check)
+	case k.ExpectedFailure == nil:
+		fmt.Fprintf(w, "%-6s MISSED    %s: %s; no expected checker in %d seeds\n", k.ID, k.Title, k.FirstFailure, k.Seeds)
+	case k.WithoutAssertions:
+		fmt.Fprintf(w, "%-6s killed    %s: %s; without assertions: %s\n", k.ID, k.Title, k.FirstFailure, k.ExpectedFailure)
+	case *k.FirstFailure != *k.ExpectedFailure:
+		fmt.Fprintf(w, "%-6s killed    %s: %s; before that by %q\n", k.ID, k.Title, k.ExpectedFailure, k.FirstFailure.Check)
 	default:
-		fmt.Fprintf(w, "%-6s killed    %s: %s\n", k.ID, k.Title, k.By)
+		fmt.Fprintf(w, "%-6s killed    %s: %s\n", k.ID, k.Title, k.ExpectedFailure)
 	}
 	if k.Shrunk != nil {
 		fmt.Fprintf(w, "       shrunk    %s\n", k.Shrunk)

@@ -20,9 +20,9 @@ import (
 // which every seed draws its own random settings and faults, instead of the settings that the
 // mutant's file names.
 
-// sampleOf draws n mutants. A mutant's rank depends only on the seed and its id, so the
+// sampleMutants draws n mutants. A mutant's rank depends only on the seed and its id, so the
 // sample changes little when the zoo grows.
-func sampleOf(mutants []zoo.Mutant, n int, seed uint64) []zoo.Mutant {
+func sampleMutants(mutants []zoo.Mutant, n int, seed uint64) []zoo.Mutant {
 	rank := func(m zoo.Mutant) uint64 { return kernel.Stream(seed, m.ID).Uint64() }
 	ranked := slices.SortedFunc(slices.Values(mutants), func(a, b zoo.Mutant) int { return cmp.Compare(rank(a), rank(b)) })
 	return ranked[:min(n, len(ranked))]
@@ -49,15 +49,17 @@ func (r swarmResult) String() string {
 // spent, or when a seed fails that passes without the mutant. The seed that exhausts the budget
 // does not count.
 func (r *swarmResult) consume(reports io.Reader, budget time.Duration, passesUnmutated func(seed uint64) bool) error {
-	for dec := json.NewDecoder(reports); ; {
-		var rep report
+	dec := json.NewDecoder(reports)
+	for {
+		var rep runReport
 		if err := dec.Decode(&rep); err != nil {
 			return fmt.Errorf("%s: seed %d: %w", r.ID, r.Seeds+1, err)
 		}
 		if r.CPUMS+rep.CPUMS >= budget.Milliseconds() {
 			return nil
 		}
-		r.Seeds, r.CPUMS = rep.Seed, r.CPUMS+rep.CPUMS
+		r.Seeds = rep.Seed
+		r.CPUMS += rep.CPUMS
 		if rep.Violation != nil && passesUnmutated(rep.Seed) {
 			r.Killed, r.Check = true, rep.Violation.Check
 			return nil
@@ -69,7 +71,7 @@ func (r *swarmResult) consume(reports io.Reader, budget time.Duration, passesUnm
 func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
 	killed := 0
 	for _, m := range mutants {
-		r, err := z.swarmAgainst(m, root, dir, unmutated)
+		r, err := z.runSwarmOn(m, root, dir, unmutated)
 		if err != nil {
 			return err
 		}
@@ -83,27 +85,28 @@ func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, u
 		}
 	}
 	if !z.asJSON {
-		fmt.Fprintf(stdout, "%d of %d killed by the default swarm within %v of CPU time each\n", killed, len(mutants), z.swarm)
+		fmt.Fprintf(stdout, "%d of %d killed by the default swarm within %v of CPU time each\n", killed, len(mutants), z.swarmBudget)
 	}
 	return nil
 }
 
-// swarmAgainst builds the simulator with one mutant and runs seeds until one kills it or the CPU
+// runSwarmOn builds the simulator with one mutant and runs seeds until one kills it or the CPU
 // budget is spent. unmutated is the path of a binary without mutants.
-func (z *zooFlags) swarmAgainst(m zoo.Mutant, root, dir, unmutated string) (swarmResult, error) {
-	r, binary := swarmResult{ID: m.ID, Title: m.Title}, filepath.Join(dir, m.ID+".exe")
+func (z *zooFlags) runSwarmOn(m zoo.Mutant, root, dir, unmutated string) (swarmResult, error) {
+	r := swarmResult{ID: m.ID, Title: m.Title}
+	binary := filepath.Join(dir, m.ID+".exe")
 	m.Blind = nil // keep every checker enabled
 	overlay, err := m.Overlay(root, dir)
 	if err != nil {
 		return r, err
 	}
-	if err := build(root, binary, "-overlay", overlay); err != nil {
+	if err := buildSimulator(root, binary, "-overlay", overlay); err != nil {
 		return r, fmt.Errorf("%s: %w", m.ID, err)
 	}
 	defer os.Remove(binary)
 	// "work" is the worker of pawlsim sweep. With --nodes 0, each seed chooses the cluster size.
 	// The seed range is effectively endless, so the worker is killed below.
-	worker := exec.Command(binary, "work", "--once", "--nodes", "0", "--seeds", "1-1000000000", "--cpu-limit", z.swarm.String(), "--set", z.set)
+	worker := exec.Command(binary, "work", "--once", "--nodes", "0", "--seeds", "1-1000000000", "--cpu-limit", z.swarmBudget.String(), "--set", z.set)
 	reports, err := worker.StdoutPipe()
 	if err != nil {
 		return r, err
@@ -111,12 +114,13 @@ func (z *zooFlags) swarmAgainst(m zoo.Mutant, root, dir, unmutated string) (swar
 	if err := worker.Start(); err != nil {
 		return r, err
 	}
-	err = r.consume(reports, z.swarm, func(seed uint64) bool {
+	err = r.consume(reports, z.swarmBudget, func(seed uint64) bool {
 		return exec.Command(unmutated, "run", "--nodes", "0", "--seed", fmt.Sprint(seed), "--set", z.set).Run() == nil
 	})
 	_ = worker.Process.Kill() // it may have exited
-	if exit := worker.Wait(); err != nil {
-		return r, errors.Join(err, exit)
+	exitErr := worker.Wait()
+	if err != nil {
+		return r, errors.Join(err, exitErr)
 	}
 	return r, nil
 }

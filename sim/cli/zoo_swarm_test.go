@@ -16,12 +16,12 @@ func TestSampleDependsOnlyOnSeedAndIDs(t *testing.T) {
 	for i := range 50 {
 		all = append(all, zoo.Mutant{ID: fmt.Sprint(i)})
 	}
-	first := sampleOf(all, 5, 1)
+	first := sampleMutants(all, 5, 1)
 	slices.Reverse(all)
-	if again := sampleOf(all, 5, 1); len(first) != 5 || !reflect.DeepEqual(first, again) {
+	if again := sampleMutants(all, 5, 1); len(first) != 5 || !reflect.DeepEqual(first, again) {
 		t.Errorf("sample %v, then %v", first, again)
 	}
-	if reflect.DeepEqual(first, sampleOf(all, 5, 2)) {
+	if reflect.DeepEqual(first, sampleMutants(all, 5, 2)) {
 		t.Error("two seeds give the same sample")
 	}
 }

@@ -19,8 +19,8 @@ func TestASimulatorThatHasBecomeWeakerShowsInManyMutants(t *testing.T) {
 		for range c.mutants {
 			d.add(c.seeds, 10)
 		}
-		if d.tooLong() != c.want {
-			t.Errorf("%d mutants that take %d seeds and not 10: %t", c.mutants, c.seeds, d.tooLong())
+		if d.exceedsLimit() != c.want {
+			t.Errorf("%d mutants that take %d seeds and not 10: %t", c.mutants, c.seeds, d.exceedsLimit())
 		}
 	}
 }

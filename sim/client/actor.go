@@ -14,26 +14,26 @@ import (
 type Actor actor.Actor
 
 // NewActor starts the client that has the given id in a workload. turns decides when it starts each
-// operation, and watch checks what it observes.
-func NewActor(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, load workloads.Workload, watch Watcher, cfg Config) *Actor {
-	return (*Actor)(actor.New(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, load, watch, cfg.internal()))
+// operation, and watcher checks what it observes.
+func NewActor(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, workload workloads.Workload, watcher Watcher, cfg Config) *Actor {
+	return (*Actor)(actor.New(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, workload, watcher, cfg.internal()))
 }
 
 // Busy returns the operation in progress, if any.
-func (a *Actor) Busy() (workloads.Op, bool) { return (*actor.Actor)(a).Busy() }
+func (a *Actor) Busy() (workloads.Op, bool) { return (*actor.Actor)(a).CurrentOp() }
 
 // Began returns when the operation in progress began.
-func (a *Actor) Began() clock.Instant { return (*actor.Actor)(a).Began() }
+func (a *Actor) Began() clock.Instant { return (*actor.Actor)(a).OpStart() }
 
 // Retire makes the actor start no more operations.
 func (a *Actor) Retire() { (*actor.Actor)(a).Retire() }
 
-// Rest pauses or resumes the start of new operations.
-func (a *Actor) Rest(resting bool) { (*actor.Actor)(a).SetPaused(resting) }
+// SetPaused pauses or resumes the start of new operations.
+func (a *Actor) SetPaused(paused bool) { (*actor.Actor)(a).SetPaused(paused) }
 
 // GiveUp ends the operation in progress as unknown.
-func (a *Actor) GiveUp() { (*actor.Actor)(a).GiveUp() }
+func (a *Actor) GiveUp() { (*actor.Actor)(a).Abandon() }
 
 // Happen implements kernel.Handler. The simulation kernel calls it for the actor's scheduled
 // events.
-func (a *Actor) Happen(what kernel.What, arg uint64) { (*actor.Actor)(a).Happen(what, arg) }
+func (a *Actor) Happen(what kernel.EventType, arg uint64) { (*actor.Actor)(a).Happen(what, arg) }

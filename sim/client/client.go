@@ -19,43 +19,43 @@ import (
 
 // The special timestamps of ListOffsets. Greatest selects the record with the highest timestamp.
 const (
-	Latest   = kafka.Latest
-	Earliest = kafka.Earliest
-	Greatest = kafka.Greatest
+	Latest   = kafka.LatestTimestamp
+	Earliest = kafka.EarliestTimestamp
+	Greatest = kafka.MaxTimestamp
 )
 
 // Dead is the state of a group that does not exist.
-const Dead = kafka.Dead
+const Dead = kafka.GroupStateDead
 
 // The errors that an Answer can receive.
 var (
 	ErrNotSent  = kafka.ErrNotSent
-	ErrNoAnswer = kafka.ErrNoAnswer
+	ErrNoAnswer = kafka.ErrNoResponse
 	ErrProtocol = kafka.ErrProtocol
 )
 
 // Session is a connection to one node that reconnects on demand.
 type Session kafka.Session
 
-// NewSession returns a session that has not connected. patience is the timeout for a connection or
-// a response, and broken is called with a description of each protocol violation.
-func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.Host, patience time.Duration, broken func(string)) *Session {
-	return (*Session)(kafka.NewSession(k, net, client, from, to, patience, broken))
+// NewSession returns a session that has not connected. timeout bounds the wait for a connection or
+// a response, and violate is called with a description of each protocol violation.
+func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.Host, timeout time.Duration, violate func(string)) *Session {
+	return (*Session)(kafka.NewSession(k, net, client, from, to, timeout, violate))
 }
 
 // Ask sends a request in a version that both ends support.
-func (s *Session) Ask(req kmsg.Request, answer Answer) {
-	(*kafka.Session)(s).Ask(req, kafka.Answer(answer))
+func (s *Session) Ask(req kmsg.Request, callback Answer) {
+	(*kafka.Session)(s).Send(req, kafka.Callback(callback))
 }
 
 // AskUnless is Ask for a request that is dropped if stale returns true before it is sent.
-func (s *Session) AskUnless(stale func() bool, req kmsg.Request, answer Answer) {
-	(*kafka.Session)(s).AskUnless(stale, req, kafka.Answer(answer))
+func (s *Session) AskUnless(stale func() bool, req kmsg.Request, callback Answer) {
+	(*kafka.Session)(s).SendUnlessStale(stale, req, kafka.Callback(callback))
 }
 
 // Happen implements kernel.Handler. The simulation kernel calls it for the session's scheduled
 // events.
-func (s *Session) Happen(what kernel.What, arg uint64) { (*kafka.Session)(s).Happen(what, arg) }
+func (s *Session) Happen(what kernel.EventType, arg uint64) { (*kafka.Session)(s).Happen(what, arg) }
 
 // Opened implements simnet.Peer.
 func (s *Session) Opened(c simnet.ConnID) { (*kafka.Session)(s).Opened(c) }
@@ -69,63 +69,67 @@ func (s *Session) Closed(c simnet.ConnID, why simnet.Reason) { (*kafka.Session)(
 // Cluster is a client's metadata cache and its connections, one per node, opened on demand.
 type Cluster kafka.Cluster
 
-// NewCluster returns a client that knows only the nodes' addresses. patience is the timeout for a
-// connection, a response or a leader, and broken is as in NewSession.
-func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, patience time.Duration, broken func(string)) *Cluster {
-	return (*Cluster)(kafka.NewCluster(k, net, client, from, nodes, patience, broken))
+// NewCluster returns a client that knows only the nodes' addresses. timeout bounds the wait for a
+// connection, a response or a leader, and violate is as in NewSession.
+func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, timeout time.Duration, violate func(string)) *Cluster {
+	return (*Cluster)(kafka.NewCluster(k, net, client, from, nodes, timeout, violate))
 }
 
 // Inspect describes a group and fetches its offsets for the first partitions of a topic. It passes
 // the result to done, with ok false if a request failed.
-func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(found Census, ok bool)) {
-	(*kafka.Cluster)(c).Inspect(group, topic, partitions, (*kafka.Catalogue)(catalogue), func(d kafka.GroupDescription, ok bool) { done(newCensus(d), ok) })
+func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(description GroupDescription, ok bool)) {
+	(*kafka.Cluster)(c).DescribeGroup(group, topic, partitions, (*kafka.PartitionNumbering)(catalogue), func(d kafka.GroupDescription, ok bool) {
+		done(newGroupDescription(d), ok)
+	})
 }
 
 // Nodes returns the number of nodes.
 func (c *Cluster) Nodes() int { return (*kafka.Cluster)(c).Nodes() }
 
-// Fickle makes requests fail as soon as a connection attempt does, as in the Java consumer, so
+// FailFast makes requests fail as soon as a connection attempt does, as in the Java consumer, so
 // that the caller can try another node.
-func (c *Cluster) Fickle() { (*kafka.Cluster)(c).FailFast() }
+func (c *Cluster) FailFast() { (*kafka.Cluster)(c).FailFast() }
 
 // Ask sends a request to any node.
-func (c *Cluster) Ask(req kmsg.Request, answer Answer) {
-	(*kafka.Cluster)(c).Ask(req, kafka.Answer(answer))
+func (c *Cluster) Ask(req kmsg.Request, callback Answer) {
+	(*kafka.Cluster)(c).Send(req, kafka.Callback(callback))
 }
 
 // AskNode sends a request to one node, numbered from 0.
-func (c *Cluster) AskNode(node int, req kmsg.Request, answer Answer) {
-	(*kafka.Cluster)(c).AskNode(node, req, kafka.Answer(answer))
+func (c *Cluster) AskNode(node int, req kmsg.Request, callback Answer) {
+	(*kafka.Cluster)(c).SendToNode(node, req, kafka.Callback(callback))
 }
 
-// AskLeader sends a request to a partition's leader. stale is as in Session.AskUnless, and may be
+// AskLeader sends a request to a partition's leader. stale is as in Session.SendUnlessStale, and may be
 // nil.
-func (c *Cluster) AskLeader(p history.Partition, stale func() bool, req kmsg.Request, answer Answer) {
-	(*kafka.Cluster)(c).AskLeader(p, stale, req, kafka.Answer(answer))
+func (c *Cluster) AskLeader(p history.Partition, stale func() bool, req kmsg.Request, callback Answer) {
+	(*kafka.Cluster)(c).SendToLeader(p, stale, req, kafka.Callback(callback))
 }
 
 // Leader returns the cached leader of a partition, or -1.
 func (c *Cluster) Leader(p history.Partition) int { return (*kafka.Cluster)(c).Leader(p) }
 
 // Epoch returns the epoch of the cached leader, or -1.
-func (c *Cluster) Epoch(p history.Partition) int32 { return (*kafka.Cluster)(c).Epoch(p) }
+func (c *Cluster) Epoch(p history.Partition) int32 { return (*kafka.Cluster)(c).LeaderEpoch(p) }
 
-// Moved invalidates the cached leader of a partition and the id of its topic.
-func (c *Cluster) Moved(p history.Partition) { (*kafka.Cluster)(c).Moved(p) }
+// InvalidateLeader invalidates the cached leader of a partition and the id of its topic.
+func (c *Cluster) InvalidateLeader(p history.Partition) { (*kafka.Cluster)(c).InvalidateLeader(p) }
 
-// Learn starts a lookup of a partition's leader.
-func (c *Cluster) Learn(p history.Partition) { (*kafka.Cluster)(c).Learn(p) }
+// LookUpLeader starts a lookup of a partition's leader.
+func (c *Cluster) LookUpLeader(p history.Partition) { (*kafka.Cluster)(c).LookUpLeader(p) }
 
 // Happen implements kernel.Handler.
-func (c *Cluster) Happen(what kernel.What, arg uint64) { (*kafka.Cluster)(c).Happen(what, arg) }
+func (c *Cluster) Happen(what kernel.EventType, arg uint64) { (*kafka.Cluster)(c).Happen(what, arg) }
 
 // AskCoordinator sends a request to a group's coordinator, which it looks up if necessary.
-func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) {
-	(*kafka.Cluster)(c).AskCoordinator(group, req, kafka.Answer(answer))
+func (c *Cluster) AskCoordinator(group string, req kmsg.Request, callback Answer) {
+	(*kafka.Cluster)(c).SendToCoordinator(group, req, kafka.Callback(callback))
 }
 
-// Uncoordinated invalidates the cached coordinator of a group.
-func (c *Cluster) Uncoordinated(group string) { (*kafka.Cluster)(c).ForgetCoordinator(group) }
+// InvalidateCoordinator invalidates the cached coordinator of a group.
+func (c *Cluster) InvalidateCoordinator(group string) {
+	(*kafka.Cluster)(c).InvalidateCoordinator(group)
+}
 
 // DeleteGroup deletes a group.
 func (c *Cluster) DeleteGroup(group string, done func(code int16)) {
@@ -133,7 +137,7 @@ func (c *Cluster) DeleteGroup(group string, done func(code int16)) {
 }
 
 // Answer is a callback that receives a response, or ErrNotSent, ErrNoAnswer or ErrProtocol.
-type Answer kafka.Answer
+type Answer kafka.Callback
 
 // NewTopic describes a topic to create.
 type NewTopic kafka.NewTopic
@@ -145,20 +149,20 @@ func (t *NewTopic) Request() *kmsg.CreateTopicsRequest { return (*kafka.NewTopic
 type Watcher kafka.Watcher
 
 // Catalogue gives each partition that a group member can own a single number across all topics.
-type Catalogue kafka.Catalogue
+type Catalogue kafka.PartitionNumbering
 
 // NewCatalogue returns a catalogue with the id of its first topic. name resolves topic ids.
 func NewCatalogue(first [16]byte, name func(id [16]byte) string) *Catalogue {
-	return (*Catalogue)(kafka.NewCatalogue(first, name))
+	return (*Catalogue)(kafka.NewPartitionNumbering(first, name))
 }
 
 // Number returns the number of a partition.
 func (c *Catalogue) Number(topic [16]byte, index int32) int32 {
-	return (*kafka.Catalogue)(c).Number(topic, index)
+	return (*kafka.PartitionNumbering)(c).Number(topic, index)
 }
 
-// Portrait is the description of a consumer group member, including its assignment.
-type Portrait kafka.MemberDescription
+// MemberDescription is the description of a consumer group member, including its assignment.
+type MemberDescription kafka.MemberDescription
 
 // CreateTopic retries until the topic exists, and then calls done.
 func CreateTopic(k *kernel.Kernel, cluster *Cluster, topic NewTopic, done func()) {
@@ -166,29 +170,29 @@ func CreateTopic(k *kernel.Kernel, cluster *Cluster, topic NewTopic, done func()
 }
 
 // AnswerMark returns the coverage point of an error code in an API's response.
-func AnswerMark(api kmsg.Key, code int16) string { return kafka.AnswerMark(api, code) }
+func AnswerMark(api kmsg.Key, code int16) string { return kafka.ResponseCoveragePoint(api, code) }
 
 // Errors returns the non-zero error codes of a response, in order.
-func Errors(resp kmsg.Response) (codes []int16) { return kafka.Errors(resp) }
+func Errors(resp kmsg.Response) (codes []int16) { return kafka.ErrorCodes(resp) }
 
-// FetchOffset returns the OffsetFetch request for one partition. of is the name of the group.
-func FetchOffset(of string, p history.Partition) *kmsg.OffsetFetchRequest {
-	return kafka.FetchOffset(of, p)
+// FetchOffset returns the OffsetFetch request for one partition.
+func FetchOffset(group string, p history.Partition) *kmsg.OffsetFetchRequest {
+	return kafka.OffsetFetchRequest(group, p)
 }
 
 // CommittedIn decodes a response to FetchOffset into the committed offset, its metadata string and
 // the error code. ok is false if the response is not about one partition.
-func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16, ok bool) {
-	return kafka.CommittedIn(r)
+func CommittedIn(r *kmsg.OffsetFetchResponse) (offset int64, metadata string, code int16, ok bool) {
+	return kafka.DecodeOffsetFetch(r)
 }
 
 // ListOffset returns a ListOffsets request for one partition.
-func ListOffset(p history.Partition, at record.Timestamp, epoch int32) *kmsg.ListOffsetsRequest {
-	return kafka.ListOffset(p, at, epoch)
+func ListOffset(p history.Partition, timestamp record.Timestamp, epoch int32) *kmsg.ListOffsetsRequest {
+	return kafka.ListOffsetsRequest(p, timestamp, epoch)
 }
 
 // DescribeQuorum returns the request that describes the metadata quorum.
-func DescribeQuorum() kmsg.Request { return kafka.DescribeQuorum() }
+func DescribeQuorum() kmsg.Request { return kafka.DescribeQuorumRequest() }
 
 // Rack returns the rack of a node, numbered from 0.
 func Rack(node int) string { return kafka.Rack(node) }
@@ -200,31 +204,32 @@ type Config struct {
 	RestartPercent int           // percentage of retries at which an idempotent producer restarts with a new id
 	CompressedIn10 int           // how many of 10 batches are compressed
 	Topic          NewTopic      // template for created topics
-	Wall           func() record.Timestamp
+	// Wall returns the time of day, for record timestamps.
+	Wall func() record.Timestamp
 }
 
 func (c Config) internal() kafka.Config {
 	return kafka.Config{
-		Think: c.Think, MaxWait: c.MaxWait, RestartPercent: c.RestartPercent, CompressedIn10: c.CompressedIn10,
-		Topic: kafka.NewTopic(c.Topic), Wall: c.Wall,
+		MaxPause: c.Think, MaxWait: c.MaxWait, RestartPercent: c.RestartPercent, CompressedIn10: c.CompressedIn10,
+		Topic: kafka.NewTopic(c.Topic), WallClock: c.Wall,
 	}
 }
 
-// Census is the description of a group, combined from the admin APIs.
-type Census struct {
-	State    string              // Dead if the group does not exist
-	Members  map[string]Portrait // by id
-	Listed   bool                // in ListGroups
-	As       string              // the state in ListGroups, if its version has one
-	Offsets  map[int32]int64     // committed, of the first topic
-	Assignor string              // KIP-848 only
-	Moving   string              // describes a KIP-848 member that has not reconciled, if any
+// GroupDescription is the description of a group, combined from the admin APIs.
+type GroupDescription struct {
+	State    string                       // Dead if the group does not exist
+	Members  map[string]MemberDescription // by id
+	Listed   bool                         // in ListGroups
+	As       string                       // the state in ListGroups, if its version has one
+	Offsets  map[int32]int64              // committed, of the first topic
+	Assignor string                       // KIP-848 only
+	Moving   string                       // describes a KIP-848 member that has not reconciled, if any
 }
 
-func newCensus(d kafka.GroupDescription) Census {
-	members := map[string]Portrait{}
+func newGroupDescription(d kafka.GroupDescription) GroupDescription {
+	members := map[string]MemberDescription{}
 	for id, m := range d.Members { //pawl:unordered copied into a map
-		members[id] = Portrait(m)
+		members[id] = MemberDescription(m)
 	}
-	return Census{State: d.State, Members: members, Listed: d.Listed, As: d.As, Offsets: d.Offsets, Assignor: d.Assignor, Moving: d.Moving}
+	return GroupDescription{State: d.State, Members: members, Listed: d.Listed, As: d.ListedState, Offsets: d.Offsets, Assignor: d.Assignor, Moving: d.Unreconciled}
 }

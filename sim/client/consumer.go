@@ -11,28 +11,28 @@ import (
 type Tail consumer.Tail
 
 // NewTail starts a consumer.
-func NewTail(k *kernel.Kernel, c *Cluster, turns *Turns, topic string, partitions int, watch Watcher, cfg Config) *Tail {
-	return (*Tail)(consumer.NewTail(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), topic, partitions, watch, cfg.internal()))
+func NewTail(k *kernel.Kernel, c *Cluster, turns *Turns, topic string, partitions int, watcher Watcher, cfg Config) *Tail {
+	return (*Tail)(consumer.NewTail(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), topic, partitions, watcher, cfg.internal()))
 }
 
-// Forget discards the known high watermarks, so that Done is false until a fetch returns new
+// ClearHighWatermarks discards the known high watermarks, so that Done is false until a fetch returns new
 // ones.
-func (t *Tail) Forget() { (*consumer.Tail)(t).ForgetEnds() }
+func (t *Tail) ClearHighWatermarks() { (*consumer.Tail)(t).ClearHighWatermarks() }
 
-// Steady stops the consumer from rewinding.
-func (t *Tail) Steady() { (*consumer.Tail)(t).StopRewinding() }
+// StopRewinding stops the consumer from rewinding.
+func (t *Tail) StopRewinding() { (*consumer.Tail)(t).StopRewinding() }
 
 // Retire makes the consumer send no more requests.
 func (t *Tail) Retire() { (*consumer.Tail)(t).Retire() }
 
 // Done reports whether a partition is read to its end.
-func (t *Tail) Done(partition int) bool { return (*consumer.Tail)(t).Done(partition) }
+func (t *Tail) Done(partition int) bool { return (*consumer.Tail)(t).ReachedEnd(partition) }
 
-// Lasts reports whether the fetch sessions with all leaders are established.
-func (t *Tail) Lasts() bool { return (*consumer.Tail)(t).SessionsEstablished() }
+// SessionsEstablished reports whether the fetch sessions with all leaders are established.
+func (t *Tail) SessionsEstablished() bool { return (*consumer.Tail)(t).SessionsEstablished() }
 
 // Read returns the sum of the consumer's positions in all partitions.
-func (t *Tail) Read() (n int64) { return (*consumer.Tail)(t).Read() }
+func (t *Tail) Read() (n int64) { return (*consumer.Tail)(t).TotalPosition() }
 
 // Happen implements kernel.Handler.
-func (t *Tail) Happen(what kernel.What, arg uint64) { (*consumer.Tail)(t).Happen(what, arg) }
+func (t *Tail) Happen(what kernel.EventType, arg uint64) { (*consumer.Tail)(t).Happen(what, arg) }

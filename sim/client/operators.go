@@ -11,7 +11,7 @@ import (
 )
 
 // This file exports the simulated clients that administer the cluster. They forward to
-// sim/internal/client/ops, where Passer is called TopicChurn and Hasty is called VoterChurn.
+// sim/internal/client/ops.
 //
 // All of them work in the same way. A constructor starts the client on the simulation's event loop k, with
 // the connections c. The client then acts whenever turns, its schedule, lets it: the event loop calls Happen.
@@ -32,43 +32,47 @@ func (o *Operator) Retire() { (*ops.Operator)(o).Retire() }
 func (o *Operator) Idle() bool { return (*ops.Operator)(o).Idle() }
 
 // Happen implements kernel.Handler.
-func (o *Operator) Happen(what kernel.What, arg uint64) { (*ops.Operator)(o).Happen(what, arg) }
+func (o *Operator) Happen(what kernel.EventType, arg uint64) { (*ops.Operator)(o).Happen(what, arg) }
 
 // OperatorConfig configures an Operator.
 type OperatorConfig ops.OperatorConfig
 
-// Passer repeatedly creates, writes, reads and deletes a topic of the same name. It checks that nothing of a
+// TopicChurn repeatedly creates, writes, reads and deletes a topic of the same name. It checks that nothing of a
 // deleted topic shows in its successor.
-type Passer ops.TopicChurn
+type TopicChurn ops.TopicChurn
 
-// NewPasser starts a Passer. It calls wrong with a description of each violation that it finds.
-func NewPasser(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, topics NewTopic, watch Watcher, cfg Config, wrong func(string)) *Passer {
-	return (*Passer)(ops.NewTopicChurn(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, kafka.NewTopic(topics), watch, cfg.internal(), wrong))
+// NewTopicChurn starts a TopicChurn. It calls violate with a description of each violation that it finds.
+func NewTopicChurn(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, template NewTopic, watcher Watcher, cfg Config, violate func(string)) *TopicChurn {
+	return (*TopicChurn)(ops.NewTopicChurn(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, kafka.NewTopic(template), watcher, cfg.internal(), violate))
 }
 
 // Retire makes the client create no more topics.
-func (p *Passer) Retire() { (*ops.TopicChurn)(p).Retire() }
+func (tc *TopicChurn) Retire() { (*ops.TopicChurn)(tc).Retire() }
 
 // Idle reports whether the client has finished.
-func (p *Passer) Idle() bool { return (*ops.TopicChurn)(p).Idle() }
+func (tc *TopicChurn) Idle() bool { return (*ops.TopicChurn)(tc).Idle() }
 
 // Happen implements kernel.Handler.
-func (p *Passer) Happen(what kernel.What, arg uint64) { (*ops.TopicChurn)(p).Happen(what, arg) }
+func (tc *TopicChurn) Happen(what kernel.EventType, arg uint64) {
+	(*ops.TopicChurn)(tc).Happen(what, arg)
+}
 
-// Hasty changes the voters of the metadata quorum as operators do during an outage: through any node, without
+// VoterChurn changes the voters of the metadata quorum as operators do during an outage: through any node, without
 // waiting for responses, with early retries, and from stale information.
-type Hasty ops.VoterChurn
+type VoterChurn ops.VoterChurn
 
-// NewHasty starts a Hasty. The argument every is its longest pause between two actions.
-func NewHasty(k *kernel.Kernel, c *Cluster, turns *Turns, every time.Duration) *Hasty {
-	return (*Hasty)(ops.NewVoterChurn(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), every))
+// NewVoterChurn starts a VoterChurn that pauses for up to maxPause between two actions.
+func NewVoterChurn(k *kernel.Kernel, c *Cluster, turns *Turns, maxPause time.Duration) *VoterChurn {
+	return (*VoterChurn)(ops.NewVoterChurn(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), maxPause))
 }
 
 // Retire makes the client begin no more operations.
-func (h *Hasty) Retire() { (*ops.VoterChurn)(h).Retire() }
+func (vc *VoterChurn) Retire() { (*ops.VoterChurn)(vc).Retire() }
 
 // Idle reports whether no request is in flight.
-func (h *Hasty) Idle() bool { return (*ops.VoterChurn)(h).Idle() }
+func (vc *VoterChurn) Idle() bool { return (*ops.VoterChurn)(vc).Idle() }
 
 // Happen implements kernel.Handler.
-func (h *Hasty) Happen(what kernel.What, arg uint64) { (*ops.VoterChurn)(h).Happen(what, arg) }
+func (vc *VoterChurn) Happen(what kernel.EventType, arg uint64) {
+	(*ops.VoterChurn)(vc).Happen(what, arg)
+}

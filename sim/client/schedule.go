@@ -6,16 +6,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// Rota is the schedule of client actions during a run's workload. A turn is one opportunity for
+// Schedule is the schedule of client actions during a run's workload. A turn is one opportunity for
 // a client to act. It comes after the client's random pause or, when a recorded plan is
 // replayed, exactly when the plan says.
-type Rota schedule.Schedule
+type Schedule schedule.Schedule
 
-// NewRota returns the schedule of a load that begins now.
-func NewRota(k *kernel.Kernel, p *plan.Plan) *Rota { return (*Rota)(schedule.New(k, p)) }
+// NewSchedule returns the schedule of a load that begins now.
+func NewSchedule(k *kernel.Kernel, p *plan.Plan) *Schedule { return (*Schedule)(schedule.New(k, p)) }
 
 // Of returns the part of the schedule that belongs to the named client.
-func (r *Rota) Of(who string) *Turns { return (*Turns)((*schedule.Schedule)(r).Of(who)) }
+func (s *Schedule) Of(name string) *Turns { return (*Turns)((*schedule.Schedule)(s).ForClient(name)) }
 
-// Turns is one client's part of a Rota.
+// Turns is one client's part of a Schedule.
 type Turns schedule.Turns

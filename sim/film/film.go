@@ -1,7 +1,6 @@
 // Package film records the timeline of a simulated run: node and replica states, messages,
-// disk jobs, faults and client operations. Film is the timeline, Camera is the recorder
-// that appends to it during the run, and Reel streams it in increments. Package report
-// renders it.
+// disk jobs, faults and client operations. Film is the timeline, a Recorder appends to it
+// during the run, and a Streamer sends it in increments. Package report renders it.
 //
 // Entries refer to messages and jobs by a Cause: n+1 stands for Messages[n], -(n+1) for Jobs[n], and 0
 // for neither. Nodes are identified by their host index, which is the node id minus 1.
@@ -22,25 +21,25 @@ type Film struct {
 	Hosts []string `json:"hosts"`
 	// Partitions holds the partition names. The first is the metadata log, whose leader is
 	// the controller and whose leader epoch is the Raft term.
-	Partitions []string    `json:"partitions"`
-	Lives      []Life      `json:"lives"`
-	Metadata   []Metadata  `json:"metadata"`
-	Replicas   []Replica   `json:"replicas"`
-	Disks      []Disk      `json:"disks"`
-	Jobs       []Job       `json:"jobs"`
-	Messages   []Message   `json:"messages"`
-	Faults     []Fault     `json:"faults"`
-	Operations []Operation `json:"operations"`
-	Lines      []Line      `json:"lines"`
-	Verdict    Verdict     `json:"verdict"`
+	Partitions []string        `json:"partitions"`
+	Lives      []ProcessChange `json:"lives"`
+	Metadata   []Metadata      `json:"metadata"`
+	Replicas   []Replica       `json:"replicas"`
+	Disks      []Disk          `json:"disks"`
+	Jobs       []Job           `json:"jobs"`
+	Messages   []Message       `json:"messages"`
+	Faults     []Fault         `json:"faults"`
+	Operations []Operation     `json:"operations"`
+	Lines      []Line          `json:"lines"`
+	Verdict    Verdict         `json:"verdict"`
 }
 
 // Cause identifies the event that a node was handling when it acted: n > 0 is
 // Messages[n-1], -n is the result of Jobs[n-1], and 0 is neither, such as a timer.
 type Cause int
 
-// Life is a state change of a node's process.
-type Life struct {
+// ProcessChange is a state change of a node's process.
+type ProcessChange struct {
 	Node  int           `json:"node"`
 	At    clock.Instant `json:"at"`
 	State State         `json:"state"`
@@ -117,7 +116,7 @@ type Message struct {
 	To         int           `json:"to"`
 	At         clock.Instant `json:"at"`
 	Until      clock.Instant `json:"until,omitempty"` // when it arrived or was lost
-	Fate       Fate          `json:"fate,omitempty"`
+	Fate       Delivery      `json:"fate,omitempty"`
 	Kind       string        `json:"kind"`              // Kafka's name of the API
 	Answers    int           `json:"answers,omitempty"` // for a response, the request is Messages[Answers-1]
 	Partitions []int         `json:"partitions,omitempty"`
@@ -126,14 +125,14 @@ type Message struct {
 	Cause      Cause         `json:"cause,omitempty"`
 }
 
-// Fate is the delivery outcome of a message. It is empty while the message is in transit.
-type Fate string
+// Delivery is the delivery outcome of a message. It is empty while the message is in transit.
+type Delivery string
 
 // The delivery outcomes.
 const (
-	Arrived Fate = "arrived"
-	Late    Fate = "late" // arrived after more than Config.MaxDelay
-	Lost    Fate = "lost"
+	Arrived Delivery = "arrived"
+	Late    Delivery = "late" // arrived after more than Config.MaxDelay
+	Lost    Delivery = "lost"
 )
 
 // Fault is a fault that the simulator injected.

@@ -13,13 +13,13 @@ import (
 // conn is the recorder's state for one connection. Its arrays are indexed by simnet.Side.
 type conn struct {
 	hosts     [2]int
-	inTransit [2][]transit
+	inTransit [2][]messageInTransit
 	requests  []exchange // without a response yet, oldest first
 	responses []exchange // sent to a node that has not handled them yet
 }
 
-// transit is a message that has not arrived completely.
-type transit struct {
+// messageInTransit is a message that has not arrived completely.
+type messageInTransit struct {
 	message        int // index in Film.Messages
 	remainingBytes int
 }
@@ -37,33 +37,36 @@ type exchange struct {
 }
 
 // Dialed implements simnet.Watcher. It records a new connection.
-func (c *Camera) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port) {
+func (c *Recorder) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port) {
 	c.conns[id] = &conn{hosts: [2]int{c.cfg.Host(from), c.cfg.Host(to)}}
 }
 
 // Sent implements simnet.Watcher. It records a message; p must be exactly one frame. The side that dialed
 // sends the requests, and the other side the responses. A response takes its kind and its cause from the
 // request with the same correlation id.
-func (c *Camera) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
-	n, at := c.conns[id], len(c.film.Messages)
-	m := Message{From: n.hosts[from], To: n.hosts[1-from], At: c.k.Now(), Bytes: len(p)}
+func (c *Recorder) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
+	conn := c.conns[id]
+	index := len(c.film.Messages)
+	m := Message{From: conn.hosts[from], To: conn.hosts[1-from], At: c.kernel.Now(), Bytes: len(p)}
 	frame := p[wire.PrefixSize:]
 	if from == simnet.Dialer {
 		// The request itself is the cause of its response, unless Reply names a later event.
-		e := exchange{message: at, replyCause: Cause(at + 1)}
+		e := exchange{message: index, replyCause: Cause(index + 1)}
 		e.req, m.Kind, e.correlation = readRequest(frame)
 		m.Partitions, m.Text = c.summarize(e.req)
 		// Only a request that a node sends while it handles an event has a known cause.
 		if m.From == c.steppingNode {
 			m.Cause = c.cause
 		}
-		n.requests = append(n.requests, e)
-	} else if i := slices.IndexFunc(n.requests, func(e exchange) bool { return e.correlation == correlationID(frame) }); i >= 0 {
-		e := n.requests[i]
+		conn.requests = append(conn.requests, e)
+	} else if i := slices.IndexFunc(conn.requests, func(e exchange) bool { return e.correlation == correlationID(frame) }); i >= 0 {
+		e := conn.requests[i]
 		// Responses are sent in order, so the earlier requests (such as acks=0) will get none.
-		n.requests = n.requests[i+1:]
+		conn.requests = conn.requests[i+1:]
 		request := &c.film.Messages[e.message]
-		m.Kind, m.Answers, m.Cause = request.Kind, e.message+1, e.replyCause
+		m.Kind = request.Kind
+		m.Answers = e.message + 1
+		m.Cause = e.replyCause
 		m.Partitions, m.Text = c.summarize(readResponse(e.req, frame))
 		if len(request.Partitions) == 0 {
 			request.Partitions = m.Partitions // an incremental fetch names only the partitions that changed
@@ -73,29 +76,30 @@ func (c *Camera) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 				m.Partitions = append(m.Partitions, p)
 			}
 		}
-		// The receiver is a node and not a client. Keep the response until Hear asks for it.
+		// The receiver is a node and not a client. Keep the response until ReceivePeerReply looks it up.
 		if m.To < c.film.Nodes {
-			e.message = at
-			n.responses = append(n.responses, e)
+			e.message = index
+			conn.responses = append(conn.responses, e)
 		}
 	}
 	c.film.Messages = append(c.film.Messages, m)
-	n.inTransit[from] = append(n.inTransit[from], transit{at, len(p)})
+	conn.inTransit[from] = append(conn.inTransit[from], messageInTransit{index, len(p)})
 }
 
 // Arrived implements simnet.Watcher. It subtracts the bytes from the messages in transit, oldest first,
 // and marks those whose last byte has arrived.
-func (c *Camera) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
+func (c *Recorder) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
 	queue := &c.conns[id].inTransit[from]
 	for bytes > 0 {
 		first := &(*queue)[0]
 		n := min(bytes, first.remainingBytes)
 		bytes -= n
-		if first.remainingBytes -= n; first.remainingBytes > 0 {
+		first.remainingBytes -= n
+		if first.remainingBytes > 0 {
 			return
 		}
 		m := &c.film.Messages[first.message]
-		m.Until, m.Fate = c.k.Now(), Arrived
+		m.Until, m.Fate = c.kernel.Now(), Arrived
 		if m.Until.Sub(m.At) > c.cfg.MaxDelay {
 			m.Fate = Late
 		}
@@ -105,61 +109,61 @@ func (c *Camera) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
 }
 
 // Lost implements simnet.Watcher. It marks all messages in transit from one side as lost.
-func (c *Camera) Lost(id simnet.ConnID, from simnet.Side) {
+func (c *Recorder) Lost(id simnet.ConnID, from simnet.Side) {
 	queue := &c.conns[id].inTransit[from]
-	for _, f := range *queue {
-		m := &c.film.Messages[f.message]
-		m.Until, m.Fate = c.k.Now(), Lost
+	for _, pending := range *queue {
+		m := &c.film.Messages[pending.message]
+		m.Until, m.Fate = c.kernel.Now(), Lost
 	}
 	*queue = nil
 }
 
 // requestCause returns the message that carried a request, and marks it delivered. It returns 0 if there
 // is no such message: the simulator also passes some requests to a node directly.
-func (c *Camera) requestCause(r broker.Request) Cause {
+func (c *Recorder) requestCause(r broker.Request) Cause {
 	if e, ok := r.Body.(*wire.QuorumMessages); ok && len(e.Messages) == 0 {
 		return 0 // the host introduces a bootstrap server, without a connection
 	}
 	if _, ok := r.Body.(*wire.HealthReport); ok && r.Size == 0 {
 		return 0 // the host's own report
 	}
-	n := c.conns[simnet.ConnID(r.Caller.Conn)]
-	i := slices.IndexFunc(n.requests, func(e exchange) bool { return e.correlation == r.Correlation })
+	conn := c.conns[simnet.ConnID(r.Caller.Conn)]
+	i := slices.IndexFunc(conn.requests, func(e exchange) bool { return e.correlation == r.Correlation })
 	if i < 0 {
 		return 0
 	}
-	e := &n.requests[i]
+	e := &conn.requests[i]
 	e.delivered, e.seq = true, r.Caller.Seq
 	message := Cause(e.message + 1)
 	// Some requests between nodes have no response, so there is nothing left to match.
 	if wire.OneWay(e.req) {
-		n.requests = slices.Delete(n.requests, i, i+1)
+		conn.requests = slices.Delete(conn.requests, i, i+1)
 	}
 	return message
 }
 
 // Reply records the event being handled as the cause of a response, which is sent later.
-func (c *Camera) Reply(to broker.Caller) {
+func (c *Recorder) Reply(to broker.Caller) {
 	if c == nil || c.steppingNode < 0 {
 		return
 	}
-	n := c.conns[simnet.ConnID(to.Conn)]
-	for i := range n.requests {
-		if e := &n.requests[i]; e.seq == to.Seq && e.delivered {
+	conn := c.conns[simnet.ConnID(to.Conn)]
+	for i := range conn.requests {
+		if e := &conn.requests[i]; e.seq == to.Seq && e.delivered {
 			e.replyCause = c.cause
 		}
 	}
 }
 
-// Hear must be called just before a node handles a broker.PeerReply event. It finds the response with the
+// ReceivePeerReply must be called just before a node handles a broker.PeerReply event. It finds the response with the
 // given connection and correlation id, which the next Step uses as the event's Cause.
-func (c *Camera) Hear(id simnet.ConnID, correlation int32) {
+func (c *Recorder) ReceivePeerReply(id simnet.ConnID, correlation int32) {
 	if c == nil {
 		return
 	}
-	n := c.conns[id]
-	if i := slices.IndexFunc(n.responses, func(e exchange) bool { return e.correlation == correlation }); i >= 0 {
-		c.nextReplyCause = Cause(n.responses[i].message + 1)
-		n.responses = n.responses[i+1:]
+	conn := c.conns[id]
+	if i := slices.IndexFunc(conn.responses, func(e exchange) bool { return e.correlation == correlation }); i >= 0 {
+		c.nextReplyCause = Cause(conn.responses[i].message + 1)
+		conn.responses = conn.responses[i+1:]
 	}
 }

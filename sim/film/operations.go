@@ -15,9 +15,9 @@ import (
 // This file records client operations in the timeline (Film), and links them to their messages
 // and to the results of the linearizability checker.
 
-// Watch wraps a workload so that its operations are recorded. Its clients are numbered from
+// WrapWorkload wraps a workload so that its operations are recorded. Its clients are numbered from
 // first, and host maps such a number to a host index.
-func (c *Camera) Watch(load workloads.Workload, first int, host func(client int) int) workloads.Workload {
+func (c *Recorder) WrapWorkload(load workloads.Workload, first int, host func(client int) int) workloads.Workload {
 	if c == nil {
 		return load
 	}
@@ -27,19 +27,19 @@ func (c *Camera) Watch(load workloads.Workload, first int, host func(client int)
 // recordedWorkload forwards to a workload, and records each operation when it begins and ends.
 type recordedWorkload struct {
 	workloads.Workload
-	c       *Camera
-	first   int
-	host    func(int) int
-	current map[history.Client]int // each client's latest operation, as an index in Film.Operations
+	recorder    *Recorder
+	firstClient int
+	hostOf      func(int) int
+	current     map[history.Client]int // each client's latest operation, as an index in Film.Operations
 }
 
 // Next implements workloads.Workload.
 func (w *recordedWorkload) Next(client history.Client, now history.Time, rng *rand.Rand) (workloads.Op, bool) {
 	op, ok := w.Workload.Next(client, now, rng)
 	if ok {
-		number := w.first + int(client)
-		w.current[client] = len(w.c.film.Operations)
-		w.c.film.Operations = append(w.c.film.Operations, Operation{Host: w.host(number), Client: number, At: clock.Instant(now)})
+		number := w.firstClient + int(client)
+		w.current[client] = len(w.recorder.film.Operations)
+		w.recorder.film.Operations = append(w.recorder.film.Operations, Operation{Host: w.hostOf(number), Client: number, At: clock.Instant(now)})
 		w.record(client, op, now, history.Never, workloads.Result{Outcome: history.Unknown})
 	}
 	return op, ok
@@ -49,9 +49,9 @@ func (w *recordedWorkload) Next(client history.Client, now history.Time, rng *ra
 func (w *recordedWorkload) Done(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	w.Workload.Done(client, op, call, ret, r)
 	w.record(client, op, call, ret, r)
-	o := &w.c.film.Operations[w.current[client]]
-	o.Until = w.c.k.Now()
-	w.c.linkMessages(o)
+	o := &w.recorder.film.Operations[w.current[client]]
+	o.Until = w.recorder.kernel.Now()
+	w.recorder.linkMessages(o)
 }
 
 // record updates the client's current operation with what is known of it so far. The timeline must later be
@@ -62,8 +62,8 @@ func (w *recordedWorkload) record(client history.Client, op workloads.Op, call, 
 	var h history.History
 	workloads.Record(&h, client, op, call, ret, r)
 	index := w.current[client]
-	w.c.operationIndex[keyOf(&h.Operations[0])] = index
-	w.c.describeOperation(&w.c.film.Operations[index], &h.Operations[0])
+	w.recorder.operationIndex[keyOf(&h.Operations[0])] = index
+	w.recorder.describeOperation(&w.recorder.film.Operations[index], &h.Operations[0])
 }
 
 // apisByKind lists the Kafka APIs that implement each kind of operation.
@@ -77,12 +77,14 @@ var apisByKind = map[string][]string{
 
 // linkMessages sets o.Messages to the requests from its host, and the responses to it, that
 // match its API and partition. Clients on the same host may get each other's messages.
-func (c *Camera) linkMessages(o *Operation) {
+func (c *Recorder) linkMessages(o *Operation) {
 	for i := len(c.film.Messages) - 1; i >= 0 && c.film.Messages[i].At >= o.At; i-- {
 		m := &c.film.Messages[i]
 		// The host sent the message, or received it as a response.
 		sameHost := m.From == o.Host || m.To == o.Host && m.Answers > 0
-		if sameHost && slices.Contains(apisByKind[o.Kind], m.Kind) && (o.Partition < 0 || slices.Contains(m.Partitions, o.Partition)) {
+		sameAPI := slices.Contains(apisByKind[o.Kind], m.Kind)
+		samePartition := o.Partition < 0 || slices.Contains(m.Partitions, o.Partition)
+		if sameHost && sameAPI && samePartition {
 			o.Messages = append(o.Messages, i)
 		}
 	}
@@ -91,7 +93,7 @@ func (c *Camera) linkMessages(o *Operation) {
 
 // operationPartition returns the index of the partition that stores an operation's data, or
 // -1 for an operation on a topic.
-func (c *Camera) operationPartition(h *history.Operation) int {
+func (c *Recorder) operationPartition(h *history.Operation) int {
 	switch {
 	case h.Kind.OnTopic():
 		return -1
@@ -102,8 +104,10 @@ func (c *Camera) operationPartition(h *history.Operation) int {
 }
 
 // describeOperation fills in the kind, outcome, partition and text of o.
-func (c *Camera) describeOperation(o *Operation, h *history.Operation) {
-	o.Kind, o.Outcome, o.Partition = h.Kind.String(), h.Outcome.String(), c.operationPartition(h)
+func (c *Recorder) describeOperation(o *Operation, h *history.Operation) {
+	o.Kind = h.Kind.String()
+	o.Outcome = h.Outcome.String()
+	o.Partition = c.operationPartition(h)
 	subject := h.Partition.Topic
 	if !h.Kind.OnTopic() {
 		subject = h.Partition.String()
@@ -158,11 +162,11 @@ func keyOf(o *history.Operation) operationKey {
 	return operationKey{o.Call, o.Kind, o.Partition.Topic, o.Group}
 }
 
-// Judged records the linearizability checker's result in the operations of the timeline. The checker splits
+// RecordLinearization records the linearizability checker's result in the operations of the timeline. The checker splits
 // the history into windows (v.Judged), and finds a linearization for each. Every operation gets the number
 // of its window (Order), its position in that linearization (Place), and a time at which it can have taken
-// effect (Point). Judged must be called before End, which needs operationByID to locate a finding.
-func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
+// effect (Point). It must be called before End, which needs operationByID to locate a finding.
+func (c *Recorder) RecordLinearization(h *history.History, v *linearizability.Verdict) {
 	if c == nil {
 		return
 	}
@@ -170,14 +174,14 @@ func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
 	for i := range h.Operations {
 		c.operationByID = append(c.operationByID, c.operationIndex[keyOf(&h.Operations[i])])
 	}
-	for i, w := range v.Judged {
-		for _, id := range w.IDs {
+	for i, window := range v.Judged {
+		for _, id := range window.IDs {
 			c.film.Operations[c.operationByID[id]].Order = i + 1
 		}
 		// Choose the earliest possible linearization points: each is at or after the operation's call,
 		// and at or after the previous point.
 		at := clock.Instant(0)
-		for position, id := range w.Order() {
+		for position, id := range window.Order() {
 			o := &c.film.Operations[c.operationByID[id]]
 			at = max(at, o.At)
 			o.Place, o.Point = position+1, at
@@ -188,8 +192,9 @@ func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
 // applyFinding points the verdict at the operations of a finding, which is an anomaly that the
 // linearizability checker reported. It marks them as part of a violation (Place is -1). The time of the
 // failure is when the last of them returned.
-func (c *Camera) applyFinding(v *Verdict, f anomaly.Finding) {
-	v.Partition, v.Cause, v.At = c.Partition(f.Partition.String()), 0, 0
+func (c *Recorder) applyFinding(v *Verdict, f anomaly.Finding) {
+	v.Partition = c.Partition(f.Partition.String())
+	v.Cause, v.At = 0, 0
 	if f.Group != "" {
 		v.Partition = c.groupPartition(f.Group)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// Thing is an entry of a timeline: a *Message, *Job, *Replica or *Operation.
-type Thing interface{ When() clock.Instant }
+// Entry is an entry of a timeline: a *Message, *Job, *Replica or *Operation.
+type Entry interface{ When() clock.Instant }
 
 // When returns the time at which the message was sent.
 func (m *Message) When() clock.Instant { return m.At }
@@ -23,93 +23,93 @@ func (r *Replica) When() clock.Instant { return r.At }
 // When returns the time at which the operation was called.
 func (o *Operation) When() clock.Instant { return o.At }
 
-// Past returns the causal history of the verdict, that is, the entries that led to the run's failure. It
+// CausalHistory returns the causal history of the verdict, that is, the entries that led to the run's failure. It
 // returns at most the latest limit of them, oldest first.
 //
 // An entry depends on its Cause. A message about the verdict's partition also depends on the sender's
 // replica state, and a replica state on the previous one. This is Lamport's happened-before relation
 // without the events that are merely earlier on the same node.
-func (f *Film) Past(limit int) []Thing {
-	p := causalSearch{Film: f, seen: map[Thing]bool{}, previous: map[*Replica]*Replica{}, replicas: map[[2]int][]*Replica{}}
+func (f *Film) CausalHistory(limit int) []Entry {
+	search := causalSearch{Film: f, seen: map[Entry]bool{}, previous: map[*Replica]*Replica{}, replicas: map[[2]int][]*Replica{}}
 	for i := range f.Replicas {
 		r := &f.Replicas[i]
-		list := p.replicas[[2]int{r.Node, r.Partition}]
+		list := search.replicas[[2]int{r.Node, r.Partition}]
 		if len(list) > 0 {
-			p.previous[r] = list[len(list)-1]
+			search.previous[r] = list[len(list)-1]
 		}
-		p.replicas[[2]int{r.Node, r.Partition}] = append(list, r)
+		search.replicas[[2]int{r.Node, r.Partition}] = append(list, r)
 	}
 	// Start from the verdict's event and operations, and from the replicas of its partition on the nodes
 	// that it names, or on all nodes if it names none.
-	p.addCause(f.Verdict.Cause)
+	search.addCause(f.Verdict.Cause)
 	for _, o := range f.Verdict.Operations {
-		p.add(&f.Operations[o])
+		search.add(&f.Operations[o])
 	}
 	for node := range f.Nodes {
 		if len(f.Verdict.Hosts) == 0 || slices.Contains(f.Verdict.Hosts, node) {
-			p.addReplica(node, f.Verdict.Partition, f.Verdict.At)
+			search.addReplica(node, f.Verdict.Partition, f.Verdict.At)
 		}
 	}
 	// Always expand the latest entry of the frontier, so that the limit cuts off the oldest history.
-	var found []Thing
-	for len(p.frontier) > 0 && len(found) < limit {
+	var found []Entry
+	for len(search.frontier) > 0 && len(found) < limit {
 		latest := 0
-		for i, t := range p.frontier {
-			if t.When() > p.frontier[latest].When() {
+		for i, entry := range search.frontier {
+			if entry.When() > search.frontier[latest].When() {
 				latest = i
 			}
 		}
-		t := p.frontier[latest]
-		p.frontier = slices.Delete(p.frontier, latest, latest+1)
-		found = append(found, t)
-		p.addCauses(t)
+		entry := search.frontier[latest]
+		search.frontier = slices.Delete(search.frontier, latest, latest+1)
+		found = append(found, entry)
+		search.addCauses(entry)
 	}
-	slices.SortStableFunc(found, func(a, b Thing) int { return cmp.Compare(a.When(), b.When()) })
+	slices.SortStableFunc(found, func(a, b Entry) int { return cmp.Compare(a.When(), b.When()) })
 	return found
 }
 
 // causalSearch is the state of a backward search from the verdict.
 type causalSearch struct {
 	*Film
-	frontier []Thing // found, but their causes have not been added yet
-	seen     map[Thing]bool
+	frontier []Entry // found, but their causes have not been added yet
+	seen     map[Entry]bool
 	previous map[*Replica]*Replica
 	replicas map[[2]int][]*Replica // by node and partition, in time order
 }
 
-func (p *causalSearch) add(t Thing) {
-	if !p.seen[t] {
-		p.seen[t] = true
-		p.frontier = append(p.frontier, t)
+func (p *causalSearch) add(entry Entry) {
+	if !p.seen[entry] {
+		p.seen[entry] = true
+		p.frontier = append(p.frontier, entry)
 	}
 }
 
-// addCauses adds the entries on which t directly depends.
-func (p *causalSearch) addCauses(t Thing) {
-	switch t := t.(type) {
+// addCauses adds the entries on which an entry directly depends.
+func (p *causalSearch) addCauses(entry Entry) {
+	switch entry := entry.(type) {
 	case *Message:
-		p.addCause(t.Cause)
+		p.addCause(entry.Cause)
 		// A response depends on its request.
-		if t.Answers > 0 {
-			p.add(&p.Messages[t.Answers-1])
+		if entry.Answers > 0 {
+			p.add(&p.Messages[entry.Answers-1])
 		}
-		if about := p.Verdict.Partition; slices.Contains(t.Partitions, about) {
-			p.addReplica(t.From, about, t.At)
+		if partition := p.Verdict.Partition; slices.Contains(entry.Partitions, partition) {
+			p.addReplica(entry.From, partition, entry.At)
 		}
 	case *Job:
-		p.addCause(t.Cause)
+		p.addCause(entry.Cause)
 	case *Replica:
-		p.addCause(t.Cause)
-		if before := p.previous[t]; before != nil {
+		p.addCause(entry.Cause)
+		if before := p.previous[entry]; before != nil {
 			p.add(before)
 		}
 	case *Operation:
-		for _, m := range t.Messages {
+		for _, m := range entry.Messages {
 			p.add(&p.Messages[m])
 		}
 		// The operation is part of a linearizability violation.
-		if t.Place < 0 {
-			p.addPredecessor(t)
+		if entry.Place < 0 {
+			p.addPredecessor(entry)
 		}
 	}
 }
@@ -121,7 +121,8 @@ func (p *causalSearch) addPredecessor(o *Operation) {
 	var last *Operation
 	for i := range p.Operations {
 		other := &p.Operations[i]
-		if other.Order == o.Order && other.Place > 0 && other.Point <= o.Until && (last == nil || other.Place > last.Place) {
+		isCandidate := other.Order == o.Order && other.Place > 0 && other.Point <= o.Until
+		if isCandidate && (last == nil || other.Place > last.Place) {
 			last = other
 		}
 	}

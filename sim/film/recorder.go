@@ -16,15 +16,15 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// Camera records a run into a Film. It only observes: a run is the same with and without
+// Recorder records a run into a Film. It only observes: a run is the same with and without
 // it.
 //
-// A nil Camera records nothing, so callers need not check whether recording is on. The
+// A nil Recorder records nothing, so callers need not check whether recording is on. The
 // exceptions are Partition, Host and the simnet.Watcher methods, which need a real one.
-type Camera struct {
-	film *Film
-	k    *kernel.Kernel
-	cfg  Config
+type Recorder struct {
+	film   *Film
+	kernel *kernel.Kernel
+	cfg    Config
 
 	partitionIndex map[string]int              // index in film.Partitions, by name
 	topics         map[metadata.TopicID]string // every topic that any node has known
@@ -34,14 +34,14 @@ type Camera struct {
 
 	steppingNode   int   // the node between Step and Stepped, or -1
 	cause          Cause // the event that steppingNode is handling
-	nextReplyCause Cause // the message behind the next PeerReply; see Hear
+	nextReplyCause Cause // the message behind the next PeerReply; see ReceivePeerReply
 	lastCause      Cause // the latest event on any host
 
 	operationIndex map[operationKey]int // index in film.Operations
-	operationByID  []int                // the same, by history ID; set by Judged
+	operationByID  []int                // the same, by history ID; set by RecordLinearization
 }
 
-// Config describes the simulated cluster to a Camera.
+// Config describes the simulated cluster to a Recorder.
 type Config struct {
 	Nodes, Clients int                   // numbers of broker hosts and client hosts
 	Host           func(simnet.Host) int // returns a host's index in Film.Hosts
@@ -57,8 +57,8 @@ type nodeState struct {
 	jobs     []pendingJob    // incomplete disk jobs, oldest first
 }
 
-// Mind is the part of *broker.Node from which a Camera reads the node's state.
-type Mind interface {
+// NodeView is the part of *broker.Node from which a Recorder reads the node's state.
+type NodeView interface {
 	Ready() (missing string, ok bool)
 	Table() *partition.Table
 	Image() metadata.Image
@@ -68,10 +68,10 @@ type Mind interface {
 // metadataLog is the index of the metadata log in Film.Partitions.
 const metadataLog = 0
 
-// New resets f and returns a Camera that records into it.
-func New(f *Film, k *kernel.Kernel, cfg Config) *Camera {
-	c := &Camera{
-		film: f, k: k, cfg: cfg, partitionIndex: map[string]int{}, topics: map[metadata.TopicID]string{},
+// New resets f and returns a Recorder that records into it.
+func New(f *Film, k *kernel.Kernel, cfg Config) *Recorder {
+	c := &Recorder{
+		film: f, kernel: k, cfg: cfg, partitionIndex: map[string]int{}, topics: map[metadata.TopicID]string{},
 		nodes: make([]nodeState, cfg.Nodes), conns: map[simnet.ConnID]*conn{}, operationIndex: map[operationKey]int{}, steppingNode: -1,
 	}
 	*f = Film{Seed: k.Seed(), Nodes: cfg.Nodes}
@@ -86,19 +86,19 @@ func New(f *Film, k *kernel.Kernel, cfg Config) *Camera {
 }
 
 // Partition returns the index of a partition in Film.Partitions, adding it if it is new.
-func (c *Camera) Partition(name string) int {
-	at, ok := c.partitionIndex[name]
+func (c *Recorder) Partition(name string) int {
+	index, ok := c.partitionIndex[name]
 	if !ok {
-		at = len(c.film.Partitions)
-		c.partitionIndex[name] = at
+		index = len(c.film.Partitions)
+		c.partitionIndex[name] = index
 		c.film.Partitions = append(c.film.Partitions, name)
 	}
-	return at
+	return index
 }
 
 // groupPartition returns the index of a group's partition of __consumer_offsets, or -1 if
 // that topic does not exist yet.
-func (c *Camera) groupPartition(name string) int {
+func (c *Recorder) groupPartition(name string) int {
 	t, ok := c.image.Topic(metadata.ConsumerOffsets)
 	if !ok {
 		return -1
@@ -107,15 +107,15 @@ func (c *Camera) groupPartition(name string) int {
 }
 
 // Host returns the name of host i.
-func (c *Camera) Host(i int) string { return c.film.Hosts[i] }
+func (c *Recorder) Host(i int) string { return c.film.Hosts[i] }
 
 // Process records a state change of node i's process, with the reason.
-func (c *Camera) Process(i int, s State, why string) {
+func (c *Recorder) Process(i int, s State, reason string) {
 	if c == nil || c.nodes[i].state == s {
 		return
 	}
 	n := &c.nodes[i]
-	c.film.Lives = append(c.film.Lives, Life{i, c.k.Now(), s, why})
+	c.film.Lives = append(c.film.Lives, ProcessChange{i, c.kernel.Now(), s, reason})
 	n.state, n.stopping = s, s == Stopping
 	if s == Down {
 		c.abandonJobs(n)
@@ -124,27 +124,27 @@ func (c *Camera) Process(i int, s State, why string) {
 }
 
 // Disk records the bytes used on node i's disk, and how many of them are not synced.
-func (c *Camera) Disk(i int, used, pending int64) {
+func (c *Recorder) Disk(i int, used, pending int64) {
 	if c == nil {
 		return
 	}
 	d := Disk{Node: i, Durable: max(0, used-pending), Pending: pending}
 	if n := &c.nodes[i]; n.disk != d {
 		n.disk = d
-		d.At = c.k.Now()
+		d.At = c.kernel.Now()
 		c.film.Disks = append(c.film.Disks, d)
 	}
 }
 
 // Log records a log line of node i.
-func (c *Camera) Log(i int, level, text string) {
+func (c *Recorder) Log(i int, level, text string) {
 	if c != nil {
-		c.film.Lines = append(c.film.Lines, Line{i, c.k.Now(), level, text})
+		c.film.Lines = append(c.film.Lines, Line{i, c.kernel.Now(), level, text})
 	}
 }
 
 // Reached records a coverage point for the node that is handling an event.
-func (c *Camera) Reached(point string) {
+func (c *Recorder) Reached(point string) {
 	if c != nil {
 		c.Log(c.steppingNode, "mark", point)
 	}
@@ -152,7 +152,7 @@ func (c *Camera) Reached(point string) {
 
 // Step must be called before node i handles ev. The event is the Cause of what is recorded
 // until Stepped.
-func (c *Camera) Step(i int, ev broker.Event) {
+func (c *Recorder) Step(i int, ev broker.Event) {
 	if c == nil {
 		return
 	}
@@ -169,29 +169,28 @@ func (c *Camera) Step(i int, ev broker.Event) {
 }
 
 // Stepped records the changes in node i's state after it has handled an event.
-func (c *Camera) Stepped(i int, m Mind) {
+func (c *Recorder) Stepped(i int, node NodeView) {
 	if c == nil {
 		return
 	}
 	state := Recovering
-	// missing is the name of the node's current phase, which is recorded as the reason.
-	missing, ready := m.Ready()
+	phase, ready := node.Ready()
 	switch {
 	case c.nodes[i].stopping:
 		state = Stopping
 	case ready:
 		state = Serving
 	}
-	c.Process(i, state, missing)
-	c.recordQuorum(i, m)
-	c.recordImage(m.Image())
-	m.Table().Glances(func(g partition.Glance) { // the status of each replica
+	c.Process(i, state, phase)
+	c.recordQuorum(i, node)
+	c.recordImage(node.Image())
+	node.Table().Glances(func(status partition.Glance) {
 		r := Replica{
-			Partition: c.Partition(fmt.Sprintf("%s-%d", g.Topic, g.Log.Partition)), Leads: g.Leads, Epoch: int64(g.LeaderEpoch),
-			LogStart: int64(g.LogStart), HighWatermark: int64(g.HighWatermark), OnDisk: int64(g.OnDisk), LogEnd: int64(g.LogEnd),
+			Partition: c.Partition(fmt.Sprintf("%s-%d", status.Topic, status.Log.Partition)), Leads: status.Leads, Epoch: int64(status.LeaderEpoch),
+			LogStart: int64(status.LogStart), HighWatermark: int64(status.HighWatermark), OnDisk: int64(status.OnDisk), LogEnd: int64(status.LogEnd),
 		}
-		if g.Damage != nil {
-			r.Damage = g.Damage.Error()
+		if status.Damage != nil {
+			r.Damage = status.Damage.Error()
 		}
 		c.recordReplica(i, r)
 	})
@@ -200,29 +199,30 @@ func (c *Camera) Stepped(i int, m Mind) {
 
 // recordQuorum records a node's replica of the metadata log. The Raft leader's view of the
 // voters is also recorded as that partition's Metadata.
-func (c *Camera) recordQuorum(i int, m Mind) {
-	q := m.Quorum()
+func (c *Recorder) recordQuorum(i int, node NodeView) {
+	q := node.Quorum()
 	if q == nil {
 		return
 	}
-	applied := int64(m.Image().Offset())
+	applied := int64(node.Image().Offset())
 	r := Replica{Partition: metadataLog, Leads: q.Leading(), Epoch: int64(q.Leader().Term), HighWatermark: applied, OnDisk: applied, LogEnd: applied}
 	// The replica is recorded on every node, but the Metadata only when the leader's replica has changed.
 	// The voters stand in for the replicas and the ISR.
-	if c.recordReplica(i, r) && r.Leads {
-		now := Metadata{At: c.k.Now(), Leader: i, Epoch: r.Epoch}
+	changed := c.recordReplica(i, r)
+	if changed && r.Leads {
+		entry := Metadata{At: c.kernel.Now(), Leader: i, Epoch: r.Epoch}
 		for _, v := range q.Members() {
 			if v.Voter {
-				now.Replicas = append(now.Replicas, int(v.Node)-1)
+				entry.Replicas = append(entry.Replicas, int(v.Node)-1)
 			}
 		}
-		now.ISR = now.Replicas
-		c.recordMetadata(now)
+		entry.ISR = entry.Replicas
+		c.recordMetadata(entry)
 	}
 }
 
 // recordReplica records a replica's state if it has changed, and reports whether it has.
-func (c *Camera) recordReplica(i int, r Replica) bool {
+func (c *Recorder) recordReplica(i int, r Replica) bool {
 	n := &c.nodes[i]
 	r.Node = i
 	previous, known := n.replicas[r.Partition]
@@ -233,34 +233,34 @@ func (c *Camera) recordReplica(i int, r Replica) bool {
 		n.replicas = map[int]Replica{}
 	}
 	n.replicas[r.Partition] = r
-	r.At, r.Cause = c.k.Now(), c.cause
+	r.At, r.Cause = c.kernel.Now(), c.cause
 	c.film.Replicas = append(c.film.Replicas, r)
 	return true
 }
 
 // recordImage records the partition changes in an image that is newer than any before.
-func (c *Camera) recordImage(m metadata.Image) {
+func (c *Recorder) recordImage(image metadata.Image) {
 	before := c.image
-	if m.Offset() <= before.Offset() {
+	if image.Offset() <= before.Offset() {
 		return
 	}
-	c.image = m
+	c.image = image
 	// A partition of a deleted topic gets a last entry without a leader and replicas.
 	for t := range before.Topics() {
-		if _, ok := m.TopicByID(t.ID); !ok {
+		if _, ok := image.TopicByID(t.ID); !ok {
 			for p := range before.Partitions(t.ID) {
-				c.recordMetadata(Metadata{Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.k.Now(), Leader: -1})
+				c.recordMetadata(Metadata{Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.kernel.Now(), Leader: -1})
 			}
 		}
 	}
-	for t := range m.Topics() {
+	for t := range image.Topics() {
 		c.topics[t.ID] = t.Name
-		for p := range m.Partitions(t.ID) {
+		for p := range image.Partitions(t.ID) {
 			if old, ok := before.Partition(t.ID, p.Index); ok && old == p {
 				continue // images share unchanged partitions
 			}
 			c.recordMetadata(Metadata{
-				Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.k.Now(),
+				Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.kernel.Now(),
 				Leader: int(max(p.Leader, 0)) - 1, Epoch: int64(p.LeaderEpoch), Replicas: hostIndexes(p.Replicas), ISR: hostIndexes(p.ISR),
 			})
 		}
@@ -268,11 +268,12 @@ func (c *Camera) recordImage(m metadata.Image) {
 }
 
 // recordMetadata appends m unless it equals the partition's last entry.
-func (c *Camera) recordMetadata(m Metadata) {
+func (c *Recorder) recordMetadata(m Metadata) {
 	list := c.film.Metadata
 	for i := len(list) - 1; i >= 0; i-- {
 		if previous := list[i]; previous.Partition == m.Partition {
-			if previous.Leader == m.Leader && previous.Epoch == m.Epoch && slices.Equal(previous.Replicas, m.Replicas) && slices.Equal(previous.ISR, m.ISR) {
+			sameLeader := previous.Leader == m.Leader && previous.Epoch == m.Epoch
+			if sameLeader && slices.Equal(previous.Replicas, m.Replicas) && slices.Equal(previous.ISR, m.ISR) {
 				return
 			}
 			break
@@ -291,45 +292,46 @@ func hostIndexes(nodes []metadata.NodeID) []int {
 	return out
 }
 
-// Fault records the start of a fault, the nth of its name. Strikes, Lasts and Says add
-// details to it.
-func (c *Camera) Fault(name string, n uint64, text string) {
+// Fault records the start of a fault, the nth of its name. AddFaultHosts, SetFaultEnd and
+// SetFaultText add details to it.
+func (c *Recorder) Fault(name string, n uint64, text string) {
 	if c != nil {
-		c.film.Faults = append(c.film.Faults, Fault{Name: name, N: n, At: c.k.Now(), Text: text})
+		c.film.Faults = append(c.film.Faults, Fault{Name: name, N: n, At: c.kernel.Now(), Text: text})
 	}
 }
 
-// Strikes adds hosts to those that the latest fault affects.
-func (c *Camera) Strikes(hosts ...int) {
+// AddFaultHosts adds hosts to those that the latest fault affects.
+func (c *Recorder) AddFaultHosts(hosts ...int) {
 	if c == nil {
 		return
 	}
 	f := &c.film.Faults[len(c.film.Faults)-1]
-	f.Hosts = slices.Compact(slices.Sorted(slices.Values(append(f.Hosts, hosts...))))
+	sorted := slices.Sorted(slices.Values(append(f.Hosts, hosts...)))
+	f.Hosts = slices.Compact(sorted)
 }
 
-// Lasts sets the end time of the latest fault.
-func (c *Camera) Lasts(until clock.Instant) {
+// SetFaultEnd sets the end time of the latest fault.
+func (c *Recorder) SetFaultEnd(until clock.Instant) {
 	if c != nil {
 		c.film.Faults[len(c.film.Faults)-1].Until = until
 	}
 }
 
-// Says sets the description of the latest fault.
-func (c *Camera) Says(text string) {
+// SetFaultText sets the description of the latest fault.
+func (c *Recorder) SetFaultText(text string) {
 	if c != nil {
 		c.film.Faults[len(c.film.Faults)-1].Text = text
 	}
 }
 
-// Calm records that all active faults end now.
-func (c *Camera) Calm() {
+// EndFaults records that all active faults end now.
+func (c *Recorder) EndFaults() {
 	if c == nil {
 		return
 	}
 	for i := range c.film.Faults {
 		f := &c.film.Faults[i]
-		f.Until = min(f.Until, c.k.Now())
+		f.Until = min(f.Until, c.kernel.Now())
 	}
 	c.Log(-1, "info", "faults end")
 }
@@ -337,7 +339,7 @@ func (c *Camera) Calm() {
 // End records the verdict of the run and, for a failure, the check and its message. Values
 // in about locate the failure if they are a history.Partition, a metadata.NodeID or an
 // anomaly.Finding; others are ignored.
-func (c *Camera) End(verdict, check, text string, about ...any) {
+func (c *Recorder) End(verdict, check, text string, about ...any) {
 	if c == nil {
 		return
 	}
@@ -349,9 +351,9 @@ func (c *Camera) End(verdict, check, text string, about ...any) {
 	}
 	// The verdict's partition is the best available guess: one that about names, else for a failure the
 	// first one of the latest event, else the busiest.
-	v := Verdict{Verdict: verdict, At: c.k.Now(), Check: check, Text: text, Partition: c.busiestPartition(), Cause: c.lastCause}
-	if of := c.partitionsOf(c.lastCause); check != "" && len(of) > 0 {
-		v.Partition = of[0]
+	v := Verdict{Verdict: verdict, At: c.kernel.Now(), Check: check, Text: text, Partition: c.busiestPartition(), Cause: c.lastCause}
+	if partitions := c.partitionsOf(c.lastCause); check != "" && len(partitions) > 0 {
+		v.Partition = partitions[0]
 	}
 	for _, about := range about {
 		switch about := about.(type) {
@@ -367,7 +369,7 @@ func (c *Camera) End(verdict, check, text string, about ...any) {
 }
 
 // partitionsOf returns the partitions that a message or job concerns.
-func (c *Camera) partitionsOf(cause Cause) []int {
+func (c *Recorder) partitionsOf(cause Cause) []int {
 	switch {
 	case cause > 0:
 		return c.film.Messages[cause-1].Partitions
@@ -378,7 +380,7 @@ func (c *Camera) partitionsOf(cause Cause) []int {
 }
 
 // busiestPartition returns the partition with the most client appends and reads.
-func (c *Camera) busiestPartition() int {
+func (c *Recorder) busiestPartition() int {
 	counts := make([]int, len(c.film.Partitions))
 	for i := range c.film.Operations {
 		o := &c.film.Operations[i]

@@ -2,68 +2,68 @@ package film
 
 import "github.com/pawlbroker/pawl/broker/clock"
 
-// Reel streams a timeline in increments while a Camera records into its Film. The Film's lists only grow,
+// Streamer streams a timeline in increments while a Recorder records into its Film. The Film's lists only grow,
 // so an increment mostly consists of their new tails. But messages, jobs and operations are open when they
-// are added, and change when they end. A Reel remembers the open ones, and sends each again once it has
+// are added, and change when they end. A Streamer remembers the open ones, and sends each again once it has
 // ended.
-type Reel struct {
+type Streamer struct {
 	Film Film
-	sent Film // Film as of the previous Part; gives the lengths of its lists
-	// The indexes of the entries that were open as of the previous Part.
-	messages, jobs, operations []int
+	sent Film // Film as of the previous Increment; gives the lengths of its lists
+	// The indexes of the entries that were open as of the previous Increment.
+	openMessages, openJobs, openOperations []int
 }
 
-// Part is an increment of a timeline: the entries added or changed since the previous Part.
+// Increment holds the entries of a timeline that were added or changed since the previous Increment.
 // It shares memory with the Film. film.js in package report reads its JSON form.
-type Part struct {
+type Increment struct {
 	Film
 	Now     clock.Instant `json:"now"`
-	Again   []Again       `json:"again,omitempty"`
+	Again   []Update      `json:"again,omitempty"`
 	Verdict *Verdict      `json:"verdict,omitempty"` // set once the run has ended
 }
 
-// Again is an update to an entry of an earlier Part: the JSON name of its list, its index,
+// Update replaces an entry of an earlier Increment. It holds the JSON name of its list, its index,
 // and its new value.
-type Again [3]any
+type Update [3]any
 
 // Next returns the changes since the previous call. now is the current simulated time.
-func (r *Reel) Next(now clock.Instant) Part {
+func (r *Streamer) Next(now clock.Instant) Increment {
 	f, sent := &r.Film, &r.sent
-	p := Part{Now: now, Film: Film{
+	p := Increment{Now: now, Film: Film{
 		Seed: f.Seed, Nodes: f.Nodes, Hosts: f.Hosts[len(sent.Hosts):], Partitions: f.Partitions[len(sent.Partitions):],
 		Lives: f.Lives[len(sent.Lives):], Metadata: f.Metadata[len(sent.Metadata):], Replicas: f.Replicas[len(sent.Replicas):],
 		Disks: f.Disks[len(sent.Disks):], Jobs: f.Jobs[len(sent.Jobs):], Messages: f.Messages[len(sent.Messages):],
 		Faults: f.Faults[len(sent.Faults):], Operations: f.Operations[len(sent.Operations):], Lines: f.Lines[len(sent.Lines):],
 	}}
-	r.messages = updateEnded(&p, "messages", f.Messages, len(sent.Messages), r.messages, func(m *Message) bool { return m.Until > 0 })
-	r.jobs = updateEnded(&p, "jobs", f.Jobs, len(sent.Jobs), r.jobs, func(j *Job) bool { return j.Until > 0 })
-	r.operations = updateEnded(&p, "operations", f.Operations, len(sent.Operations), r.operations, func(o *Operation) bool { return o.Until > 0 })
+	r.openMessages = updateEnded(&p, "messages", f.Messages, len(sent.Messages), r.openMessages, func(m *Message) bool { return m.Until > 0 })
+	r.openJobs = updateEnded(&p, "jobs", f.Jobs, len(sent.Jobs), r.openJobs, func(j *Job) bool { return j.Until > 0 })
+	r.openOperations = updateEnded(&p, "operations", f.Operations, len(sent.Operations), r.openOperations, func(o *Operation) bool { return o.Until > 0 })
 	for _, m := range p.Messages {
-		if q := m.Answers - 1; q >= 0 && q < len(sent.Messages) {
-			p.addUpdate("messages", q, f.Messages[q]) // the response may have set its partitions
+		if request := m.Answers - 1; request >= 0 && request < len(sent.Messages) {
+			p.addUpdate("messages", request, f.Messages[request]) // the response may have set its partitions
 		}
 	}
 	if f.Verdict.Verdict != "" {
 		p.Verdict = &f.Verdict
 		for i := range sent.Operations {
-			p.addUpdate("operations", i, f.Operations[i]) // Judged has set their order
+			p.addUpdate("operations", i, f.Operations[i]) // RecordLinearization has set their order
 		}
 		for i := range sent.Faults {
-			p.addUpdate("faults", i, f.Faults[i]) // Calm may have shortened them
+			p.addUpdate("faults", i, f.Faults[i]) // EndFaults may have shortened them
 		}
 	}
 	r.sent = *f
 	return p
 }
 
-func (p *Part) addUpdate(list string, index int, value any) {
-	p.Again = append(p.Again, Again{list, index, value})
+func (p *Increment) addUpdate(list string, index int, value any) {
+	p.Again = append(p.Again, Update{list, index, value})
 }
 
 // updateEnded sends again, as updates in p, the entries of list that were open and have now ended. name is
-// the list's JSON name, sent its length as of the previous Part, and open the indexes that were open then.
+// the list's JSON name, sent its length as of the previous Increment, and open the indexes that were open then.
 // It returns the indexes that are open now, old and new.
-func updateEnded[T any](p *Part, name string, list []T, sent int, open []int, hasEnded func(*T) bool) []int {
+func updateEnded[T any](p *Increment, name string, list []T, sent int, open []int, hasEnded func(*T) bool) []int {
 	stillOpen := open[:0]
 	for _, i := range open {
 		if hasEnded(&list[i]) {

@@ -13,7 +13,7 @@ import (
 )
 
 // add applies a Part to a timeline, as film.js does.
-func add(f *film.Film, p film.Part) {
+func add(f *film.Film, p film.Increment) {
 	whole, part := reflect.ValueOf(f).Elem(), reflect.ValueOf(p.Film)
 	places := map[string]reflect.Value{"messages": whole.FieldByName("Messages"), "jobs": whole.FieldByName("Jobs"),
 		"operations": whole.FieldByName("Operations"), "faults": whole.FieldByName("Faults")}
@@ -37,7 +37,7 @@ func TestPartsAddUpToTheTimeline(t *testing.T) {
 		t.Fatal(err)
 	}
 	for seed := range uint64(4) {
-		var reel film.Reel
+		var reel film.Streamer
 		var got film.Film
 		events, parts := 0, 0
 		r, err := sim.Run(plan.Of(seed, swarm.Draw(seed, 3, time.Second, all)), sim.Options{Film: &reel.Film, Visit: func(next clock.Instant) []plan.Fault {

@@ -45,7 +45,8 @@ func readRequest(frame []byte) (req kmsg.Request, kind string, correlation int32
 	key, version := r.Int16(), r.Int16()
 	correlation = r.Int32()
 	r.NullableString() // client id
-	if req, kind = peerRequest(key); req == nil {
+	req, kind = peerRequest(key)
+	if req == nil {
 		req, kind = kmsg.RequestForKey(key), kmsg.NameForKey(key)
 	}
 	if req == nil {
@@ -60,8 +61,8 @@ func readRequest(frame []byte) (req kmsg.Request, kind string, correlation int32
 }
 
 // readResponse decodes the response to a request from a frame without its length prefix.
-func readResponse(to kmsg.Request, frame []byte) kmsg.Response {
-	resp := to.ResponseKind()
+func readResponse(req kmsg.Request, frame []byte) kmsg.Response {
+	resp := req.ResponseKind()
 	r := kbin.Reader{Src: frame}
 	r.Int32() // correlation id
 	// The header of an ApiVersions response has no tagged fields, even in flexible versions.
@@ -85,11 +86,11 @@ var fieldFormats = map[string]string{
 // While it walks the message, topic is the name of the last topic seen, to which the partition numbers
 // that follow belong. partitions collects their indexes in Film.Partitions.
 type summary struct {
-	c          *Camera
-	byTime     bool // the message is a ListOffsets request
-	topic      string
-	partitions []int
-	phrases    []string
+	recorder      *Recorder
+	isListOffsets bool // the message is a ListOffsets request
+	topic         string
+	partitions    []int
+	phrases       []string
 }
 
 // maxPhrases limits a summary's length. Messages about many partitions are repetitive.
@@ -116,7 +117,7 @@ func (s *summary) addPartition(index int32) {
 	if len(s.partitions) > 0 {
 		s.phrases[len(s.phrases)-1] += ","
 	}
-	s.include(s.c.Partition(name))
+	s.include(s.recorder.Partition(name))
 	s.addf("%s", name)
 }
 
@@ -151,7 +152,7 @@ func (s *summary) addValue(name string, v reflect.Value) {
 			s.addf(fieldFormats[name], v.String())
 		}
 		if name == "Group" {
-			s.include(s.c.groupPartition(v.String()))
+			s.include(s.recorder.groupPartition(v.String()))
 		}
 	case reflect.Bool:
 		if v.Bool() && fieldFormats[name] != "" {
@@ -169,7 +170,7 @@ func (s *summary) addNumber(name string, n int64) {
 		s.addPartition(int32(n))
 	case name == "ErrorCode" && n != 0:
 		s.addf("(%v)", wire.ErrorOf(int16(n)))
-	case name == "Timestamp" && s.byTime:
+	case name == "Timestamp" && s.isListOffsets:
 		s.addf("%s", map[int64]string{-1: "latest", -2: "earliest", -3: "max timestamp"}[n])
 	case strings.HasPrefix(name, "Leader") && n == 0 && name != "LeaderEpoch": // unset; the response has an error
 	case fieldFormats[name] != "" && n >= 0 && n < math.MaxInt64:
@@ -212,7 +213,7 @@ func (s *summary) addList(name string, v reflect.Value) {
 }
 
 func (s *summary) setTopicByID(topic metadata.TopicID) {
-	if name := s.c.topics[topic]; name != "" {
+	if name := s.recorder.topics[topic]; name != "" {
 		s.topic = name
 	}
 }
@@ -229,7 +230,9 @@ func (s *summary) addRecords(rest []byte) {
 		if from < 0 {
 			from = b.BaseOffset()
 		}
-		count, next, rest = count+b.Count(), b.NextOffset(), after
+		count += b.Count()
+		next = b.NextOffset()
+		rest = after
 	}
 	switch {
 	// Batches in a Produce request have no offsets yet, so show only the count.
@@ -242,11 +245,11 @@ func (s *summary) addRecords(rest []byte) {
 
 // summarize returns the partitions that a request or response concerns, and its
 // description.
-func (c *Camera) summarize(body any) (partitions []int, text string) {
-	s := &summary{c: c}
+func (c *Recorder) summarize(body any) (partitions []int, text string) {
+	s := &summary{recorder: c}
 	switch m := body.(type) {
 	case *kmsg.ListOffsetsRequest:
-		s.byTime = true
+		s.isListOffsets = true
 	case *wire.QuorumMessages:
 		// Shorten the text of each Raft message: replace the list of its entries by their number.
 		for _, raw := range m.Messages {

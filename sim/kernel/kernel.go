@@ -10,13 +10,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// What is the type of an event. Each Handler defines its own values.
-type What uint32
+// EventType is the type of an event. Each Handler defines its own values.
+type EventType uint32
 
-// A Handler receives scheduled events, with the what and arg that were passed to At or
+// A Handler receives scheduled events, with the type and argument that were passed to At or
 // After.
 type Handler interface {
-	Happen(what What, arg uint64)
+	// Happen handles one event, at the time for which it was scheduled.
+	Happen(eventType EventType, arg uint64)
 }
 
 // Kernel runs one simulation. Its instants are global simulated time, from which the
@@ -32,9 +33,9 @@ type Kernel struct {
 
 // event is a scheduled call of a Handler. Plain fields avoid allocating a closure.
 type event struct {
-	to   Handler
-	arg  uint64
-	what What
+	handler   Handler
+	arg       uint64
+	eventType EventType
 }
 
 // New returns a kernel at instant 0.
@@ -54,13 +55,13 @@ func (k *Kernel) Seed() uint64 { return k.seed }
 func (k *Kernel) Events() int64 { return k.events }
 
 // After schedules an event d from now. A negative d means now.
-func (k *Kernel) After(d time.Duration, to Handler, what What, arg uint64) {
-	k.At(k.now.Add(max(d, 0)), to, what, arg)
+func (k *Kernel) After(d time.Duration, handler Handler, eventType EventType, arg uint64) {
+	k.At(k.now.Add(max(d, 0)), handler, eventType, arg)
 }
 
 // At schedules an event at an instant. An instant in the past means now.
-func (k *Kernel) At(at clock.Instant, to Handler, what What, arg uint64) {
-	k.queue.Add(max(at, k.now), event{to, arg, what})
+func (k *Kernel) At(at clock.Instant, handler Handler, eventType EventType, arg uint64) {
+	k.queue.Add(max(at, k.now), event{handler, arg, eventType})
 }
 
 // Next returns the time of the next event, or clock.Never.
@@ -69,9 +70,9 @@ func (k *Kernel) Next() clock.Instant { return k.queue.Next() }
 // Step advances to the next event and handles it. The queue must not be empty.
 func (k *Kernel) Step() {
 	k.now = k.queue.Next()
-	e, _ := k.queue.Due(k.now)
+	e, _ := k.queue.PopDue(k.now)
 	k.events++
-	e.to.Happen(e.what, e.arg)
+	e.handler.Happen(e.eventType, e.arg)
 }
 
 // Run handles all events that are due at or before until, and advances the time to until.

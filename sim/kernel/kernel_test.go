@@ -19,7 +19,7 @@ type diary struct {
 	at   []clock.Instant
 }
 
-func (d *diary) Happen(what kernel.What, arg uint64) {
+func (d *diary) Happen(what kernel.EventType, arg uint64) {
 	d.args = append(d.args, arg)
 	d.at = append(d.at, d.k.Now())
 }
@@ -58,7 +58,7 @@ type fountain struct {
 	back bool
 }
 
-func (f *fountain) Happen(kernel.What, uint64) {
+func (f *fountain) Happen(kernel.EventType, uint64) {
 	f.back = f.back || f.k.Now() < f.last
 	f.last = f.k.Now()
 	for range f.rng.IntN(4) {
@@ -107,7 +107,7 @@ func TestTheDigestIsTheSameWithAndWithoutText(t *testing.T) {
 	run := func(k *kernel.Kernel) *kernel.Kernel {
 		k.Trace.Event("node", "did", 1, 2, 3)
 		k.Trace.Bytes([]byte("content"))
-		k.Trace.Say("node", "something")
+		k.Trace.Line("node", "something")
 		return k
 	}
 	var text strings.Builder
@@ -140,4 +140,4 @@ func BenchmarkPopAndPush(b *testing.B) {
 
 type sink struct{}
 
-func (*sink) Happen(kernel.What, uint64) {}
+func (*sink) Happen(kernel.EventType, uint64) {}

@@ -37,6 +37,7 @@ func Between(rng *rand.Rand, lo, hi time.Duration) time.Duration {
 // Skewed draws a long-tailed duration in [lo, hi), as for network and disk delays. About
 // half of the draws are in the lowest sixteenth of the range.
 func Skewed(rng *rand.Rand, lo, hi time.Duration) time.Duration {
+	// Halve the range up to four times. Each step stops with a probability of one in six.
 	for range 4 {
 		if rng.IntN(6) == 0 {
 			break

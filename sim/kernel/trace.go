@@ -13,32 +13,32 @@ import (
 // Trace records the events of a run. It always updates a digest, and optionally prints the
 // same events as text.
 type Trace struct {
-	now  *clock.Instant
-	sum  digest.Digest
-	text *bufio.Writer
-	only []string // sources whose lines are printed; empty means all
+	now     *clock.Instant
+	sum     digest.Digest
+	out     *bufio.Writer
+	sources []string // sources whose lines are printed; empty means all
 }
 
 // Print makes the trace also write its lines to w.
-func (t *Trace) Print(w io.Writer) { t.text = bufio.NewWriterSize(w, 1<<16) }
+func (t *Trace) Print(w io.Writer) { t.out = bufio.NewWriterSize(w, 1<<16) }
 
 // Only restricts the printed lines to those of the given sources.
-func (t *Trace) Only(source []string) { t.only = source }
+func (t *Trace) Only(sources []string) { t.sources = sources }
 
 func (t *Trace) prints(source string) bool {
-	return t.text != nil && (len(t.only) == 0 || slices.Contains(t.only, source))
+	return t.out != nil && (len(t.sources) == 0 || slices.Contains(t.sources, source))
 }
 
 // Flush writes the buffered lines.
 func (t *Trace) Flush() error {
-	if t.text == nil {
+	if t.out == nil {
 		return nil
 	}
-	return t.text.Flush()
+	return t.out.Flush()
 }
 
-// Wanted reports whether text is printed, so that callers can skip formatting otherwise.
-func (t *Trace) Wanted() bool { return t.text != nil }
+// Printing reports whether text is printed, so that callers can skip formatting otherwise.
+func (t *Trace) Printing() bool { return t.out != nil }
 
 // Sum returns the digest of all events so far.
 func (t *Trace) Sum() digest.Digest { return t.sum }
@@ -53,8 +53,8 @@ func (t *Trace) Event(source string, event string, a, b, c uint64) {
 	t.sum.Word(b)
 	t.sum.Word(c)
 	if t.prints(source) {
-		t.line(source)
-		fmt.Fprintf(t.text, " %s %d %d %d\n", event, a, b, c)
+		t.writePrefix(source)
+		fmt.Fprintf(t.out, " %s %d %d %d\n", event, a, b, c)
 	}
 }
 
@@ -68,20 +68,20 @@ func (t *Trace) Word(w uint64) { t.sum.Word(w) }
 // other calls have added.
 func (t *Trace) Text(source string, text fmt.Stringer) {
 	if t.prints(source) {
-		t.line(source)
-		fmt.Fprintf(t.text, " %s\n", text)
+		t.writePrefix(source)
+		fmt.Fprintf(t.out, " %s\n", text)
 	}
 }
 
-// Say is like Text, for a string.
-func (t *Trace) Say(source, text string) {
+// Line is like Text, for a string.
+func (t *Trace) Line(source, text string) {
 	if t.prints(source) {
-		t.line(source)
-		fmt.Fprintf(t.text, " %s\n", text)
+		t.writePrefix(source)
+		fmt.Fprintf(t.out, " %s\n", text)
 	}
 }
 
-func (t *Trace) line(source string) {
+func (t *Trace) writePrefix(source string) {
 	ns := int64(*t.now)
-	fmt.Fprintf(t.text, "%4d.%09d %-8s", ns/1e9, ns%1e9, source)
+	fmt.Fprintf(t.out, "%4d.%09d %-8s", ns/1e9, ns%1e9, source)
 }

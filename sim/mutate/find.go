@@ -17,29 +17,29 @@ import (
 
 // finder finds the mutation sites of one file, and the insertions that implement them.
 type finder struct {
-	pkg     *packages.Package
-	text    []byte
-	name    string            // file name, relative to the module
-	fn      string            // name of the function being visited
-	stack   []ast.Node        // ancestors of the current node
-	ends    map[ast.Stmt]bool // statements that end their function
-	before  int               // number of mutants in earlier files
-	found   []Mutant          // mutants in this file
-	inserts []insert          // text that implements them
+	pkg            *packages.Package
+	text           []byte
+	fileName       string            // file name, relative to the module
+	funcName       string            // name of the function being visited
+	stack          []ast.Node        // ancestors of the current node
+	terminating    map[ast.Stmt]bool // statements that end their function
+	earlierMutants int               // number of mutants in earlier files
+	found          []Mutant          // mutants in this file
+	insertions     []insertion       // text that implements them
 }
 
-// file visits every function of a file.
-func (f *finder) file(file *ast.File) {
-	f.ends = map[ast.Stmt]bool{}
+// visitFile visits every function of a file.
+func (f *finder) visitFile(file *ast.File) {
+	f.terminating = map[ast.Stmt]bool{}
 	for _, d := range file.Decls {
 		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && !isDiagnosticFunc(fn) {
-			f.fn = nameOf(fn)
+			f.funcName = qualifiedName(fn)
 			ast.Inspect(fn, f.visit)
 		}
 	}
 }
 
-func nameOf(fn *ast.FuncDecl) string {
+func qualifiedName(fn *ast.FuncDecl) string {
 	if fn.Recv == nil {
 		return fn.Name.Name
 	}
@@ -64,7 +64,7 @@ func (f *finder) visit(n ast.Node) bool {
 		f.stack = f.stack[:len(f.stack)-1]
 		return true
 	}
-	if !f.node(n) {
+	if !f.mutateNode(n) {
 		return false
 	}
 	f.stack = append(f.stack, n)
@@ -80,8 +80,8 @@ func (f *finder) ancestor(levels int) ast.Node {
 	return f.stack[len(f.stack)-levels]
 }
 
-// node adds the mutants of one node, and reports whether to visit its children.
-func (f *finder) node(n ast.Node) bool {
+// mutateNode adds the mutants of one node, and reports whether to visit its children.
+func (f *finder) mutateNode(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.FuncDecl:
 		f.markTerminating(n.Body.List)
@@ -91,48 +91,48 @@ func (f *finder) node(n ast.Node) bool {
 		if f.isDiagnostic(n.Cond) {
 			return false
 		}
-		f.condition(n.Cond)
+		f.negateCondition(n.Cond)
 	case *ast.CaseClause:
 		// The cases of a switch without a tag are conditions. ancestor(1) is the switch's body.
 		if s, ok := f.ancestor(2).(*ast.SwitchStmt); ok && s.Tag == nil {
 			for _, cond := range n.List {
-				f.condition(cond)
+				f.negateCondition(cond)
 			}
 		}
 	case *ast.ExprStmt:
 		if f.isDiagnostic(n.X) {
 			return false
 		}
-		f.statement(n)
+		f.deleteStatement(n)
 	case *ast.AssignStmt:
 		if slices.ContainsFunc(n.Lhs, f.isDiagnostic) {
 			return false
 		}
 		if n.Tok != token.DEFINE { // deleting a declaration would not compile
-			f.statement(n)
+			f.deleteStatement(n)
 		}
 	case *ast.IncDecStmt:
 		if f.isDiagnostic(n.X) {
 			return false
 		}
-		f.statement(n)
+		f.deleteStatement(n)
 	case *ast.BranchStmt:
 		if n.Tok == token.BREAK || n.Tok == token.CONTINUE {
-			f.statement(n)
+			f.deleteStatement(n)
 		}
 	case *ast.ReturnStmt:
-		if !f.ends[n] {
-			f.statement(n)
+		if !f.terminating[n] {
+			f.deleteStatement(n)
 		}
 	case *ast.BinaryExpr:
 		if f.pkg.TypesInfo.Types[n].Value == nil { // constant expressions must stay constant
-			f.binary(n)
+			f.mutateBinary(n)
 		}
 	case *ast.CallExpr:
 		if s, ok := n.Fun.(*ast.SelectorExpr); ok && declaredIn(f.pkg.TypesInfo.Uses[s.Sel], "fmt", "slog") {
 			return false // only builds a message
 		}
-		f.call(n)
+		f.mutateCall(n)
 	}
 	return true
 }
@@ -144,7 +144,7 @@ func (f *finder) markTerminating(list []ast.Stmt) {
 		return
 	}
 	s := list[len(list)-1]
-	f.ends[s] = true
+	f.terminating[s] = true
 	switch s := s.(type) {
 	case *ast.BlockStmt:
 		f.markTerminating(s.List)
@@ -173,24 +173,30 @@ func (f *finder) markTerminating(list []ast.Stmt) {
 func (f *finder) isDiagnostic(e ast.Expr) bool {
 	found := false
 	ast.Inspect(e, func(n ast.Node) bool {
-		i, ok := n.(*ast.Ident)
+		ident, ok := n.(*ast.Ident)
 		if !ok {
-			_, function := n.(*ast.FuncLit)
-			return !function
+			_, isFuncLit := n.(*ast.FuncLit)
+			return !isFuncLit
 		}
-		switch obj := f.pkg.TypesInfo.Uses[i].(type) {
-		case *types.Builtin:
-			found = found || i.Name == "panic"
-		case *types.Func:
-			found = found || i.Name == "check" && obj.Signature().Params().Len() == 0 || declaredIn(obj, "assert", "sync")
-		case *types.Const:
-			found = found || declaredIn(obj, "assert")
-		case *types.Var:
-			found = found || strings.EqualFold(i.Name, "stats") || isLogType(obj.Type())
-		}
+		found = found || f.isDiagnosticIdent(ident)
 		return true
 	})
 	return found
+}
+
+func (f *finder) isDiagnosticIdent(ident *ast.Ident) bool {
+	switch obj := f.pkg.TypesInfo.Uses[ident].(type) {
+	case *types.Builtin:
+		return ident.Name == "panic"
+	case *types.Func:
+		isInvariantCheck := ident.Name == "check" && obj.Signature().Params().Len() == 0
+		return isInvariantCheck || declaredIn(obj, "assert", "sync")
+	case *types.Const:
+		return declaredIn(obj, "assert")
+	case *types.Var:
+		return strings.EqualFold(ident.Name, "stats") || isLogType(obj.Type())
+	}
+	return false
 }
 
 // declaredIn reports whether obj belongs to a package with one of these names.
@@ -207,58 +213,67 @@ func isLogType(t types.Type) bool {
 	return ok && (declaredIn(n.Obj(), "slog") || n.Obj().Name() == "Line")
 }
 
-// statement adds the mutant that deletes s. It skips statements in other positions than a block or a case,
+// deleteStatement adds the mutant that deletes s. It skips statements in other positions than a block or a case,
 // such as the initializer of an if, where they cannot be wrapped.
-func (f *finder) statement(s ast.Stmt) {
+func (f *finder) deleteStatement(s ast.Stmt) {
 	switch f.ancestor(1).(type) {
 	case *ast.BlockStmt, *ast.CaseClause:
-		n := f.mutant(s, "without %s", f.quote(s))
+		n := f.addMutant(s, "without %s", f.quote(s))
 		f.wrap(s.Pos(), s.End(), "if !lever.On("+n+") { ", " }")
 	}
 }
 
-// condition adds the mutant that negates e. It skips chains of && or ||, whose operands
+// negateCondition adds the mutant that negates e. It skips chains of && or ||, whose operands
 // are deleted instead.
-func (f *finder) condition(e ast.Expr) {
-	if b, ok := ast.Unparen(e).(*ast.BinaryExpr); ok && logical(b.Op) || !f.boolean(e) {
+func (f *finder) negateCondition(e ast.Expr) {
+	if b, ok := ast.Unparen(e).(*ast.BinaryExpr); ok && isLogical(b.Op) {
 		return
 	}
-	n := f.mutant(e, "%s negated", f.quote(e))
+	if !f.isBoolean(e) {
+		return
+	}
+	n := f.addMutant(e, "%s negated", f.quote(e))
 	f.wrap(e.Pos(), e.End(), "((", ") != lever.On("+n+"))")
 }
 
-func logical(op token.Token) bool { return op == token.LAND || op == token.LOR }
+func isLogical(op token.Token) bool { return op == token.LAND || op == token.LOR }
 
-// boolean reports whether e is a non-constant expression of type bool.
-func (f *finder) boolean(e ast.Expr) bool {
+// isBoolean reports whether e is a non-constant expression of type bool.
+func (f *finder) isBoolean(e ast.Expr) bool {
 	t := f.pkg.TypesInfo.Types[e]
 	b, ok := t.Type.(*types.Basic)
 	return ok && t.Value == nil && b.Info()&types.IsBoolean != 0
 }
 
-// binary adds the mutants of a binary expression.
-func (f *finder) binary(b *ast.BinaryExpr) {
+// mutateBinary adds the mutants of a binary expression.
+func (f *finder) mutateBinary(b *ast.BinaryExpr) {
 	switch b.Op {
 	case token.LAND, token.LOR:
-		f.operand(b, b.X)
-		f.operand(b, b.Y)
+		f.deleteOperand(b, b.X)
+		f.deleteOperand(b, b.Y)
 	case token.LSS, token.LEQ, token.GTR, token.GEQ:
-		f.bound(b)
+		f.shiftBound(b)
 	case token.EQL, token.NEQ:
-		f.equality(b)
+		f.negateEquality(b)
 	case token.ADD, token.SUB:
-		f.sum(b)
+		f.shiftSum(b)
 	}
 }
 
-// operand adds the mutant that deletes one operand of a chain of && or ||, by making it true or false
+// deleteOperand adds the mutant that deletes one operand of a chain of && or ||, by making it true or false
 // respectively. It skips an operand that continues the chain, which is visited later, and nil checks of
 // pointers, whose deletion would only panic. It also skips constants.
-func (f *finder) operand(chain *ast.BinaryExpr, e ast.Expr) {
-	if b, ok := e.(*ast.BinaryExpr); ok && (b.Op == chain.Op || f.pointer(b.X) && f.pkg.TypesInfo.Types[b.Y].IsNil()) || !f.boolean(e) {
+func (f *finder) deleteOperand(chain *ast.BinaryExpr, e ast.Expr) {
+	if b, ok := e.(*ast.BinaryExpr); ok {
+		continuesChain := b.Op == chain.Op
+		if continuesChain || f.isPointer(b.X) && f.pkg.TypesInfo.Types[b.Y].IsNil() {
+			return
+		}
+	}
+	if !f.isBoolean(e) {
 		return
 	}
-	n := f.mutant(e, "%s without %s", f.quote(chain), f.quote(e))
+	n := f.addMutant(e, "%s without %s", f.quote(chain), f.quote(e))
 	if chain.Op == token.LAND {
 		f.wrap(e.Pos(), e.End(), "(", " || lever.On("+n+"))")
 	} else {
@@ -266,67 +281,69 @@ func (f *finder) operand(chain *ast.BinaryExpr, e ast.Expr) {
 	}
 }
 
-func (f *finder) pointer(e ast.Expr) bool {
+func (f *finder) isPointer(e ast.Expr) bool {
 	_, ok := f.pkg.TypesInfo.TypeOf(e).Underlying().(*types.Pointer)
 	return ok
 }
 
-// bounds describes the mutants of each comparison: the function of package lever that implements them,
+// comparisons describes the mutants of each comparison: the function of package lever that implements them,
 // the operator of the first mutant, and how the second shifts the bound.
-var bounds = map[token.Token]struct{ name, other, off string }{
+var comparisons = map[token.Token]struct{ leverFunc, otherOp, shift string }{
 	token.LSS: {"Less", "<=", "- 1"}, token.LEQ: {"AtMost", "<", "+ 1"},
 	token.GTR: {"More", ">=", "+ 1"}, token.GEQ: {"AtLeast", ">", "- 1"},
 }
 
-// bound adds the two off-by-one mutants of an integer comparison.
-func (f *finder) bound(b *ast.BinaryExpr) {
-	if !f.integer(b.X) || !f.integer(b.Y) {
+// shiftBound adds the two off-by-one mutants of an integer comparison.
+func (f *finder) shiftBound(b *ast.BinaryExpr) {
+	if !f.isInteger(b.X) || !f.isInteger(b.Y) {
 		return
 	}
-	form := bounds[b.Op]
+	form := comparisons[b.Op]
 	// The two mutants get consecutive numbers, so the call needs only the first. `a < b` becomes a call of
 	// lever.Less with n, a and b: text can only be inserted, so the operator is put in a comment.
-	n := f.mutant(b, "%s uses %s", f.quote(b), form.other)
-	f.mutant(b, "%s has its bound %s", f.quote(b), form.off)
-	f.wrap(b.Pos(), b.End(), "lever."+form.name+"("+n+", ", ")")
+	n := f.addMutant(b, "%s uses %s", f.quote(b), form.otherOp)
+	f.addMutant(b, "%s has its bound %s", f.quote(b), form.shift)
+	f.wrap(b.Pos(), b.End(), "lever."+form.leverFunc+"("+n+", ", ")")
 	f.wrap(b.OpPos, b.OpPos+token.Pos(len(b.Op.String())), ", /*", "*/")
 }
 
-// equality adds the mutant that negates an == or != comparison. It skips conditions and
+// negateEquality adds the mutant that negates an == or != comparison. It skips conditions and
 // operands of && or ||, which have their own mutants.
-func (f *finder) equality(b *ast.BinaryExpr) {
-	switch above := f.ancestor(1).(type) {
+func (f *finder) negateEquality(b *ast.BinaryExpr) {
+	switch parent := f.ancestor(1).(type) {
 	case *ast.IfStmt, *ast.ForStmt, *ast.CaseClause:
 		return
 	case *ast.BinaryExpr:
-		if logical(above.Op) {
+		if isLogical(parent.Op) {
 			return
 		}
 	}
-	f.condition(b)
+	f.negateCondition(b)
 }
 
-// sum adds the off-by-one mutant of an integer addition or subtraction, unless it is part of a longer sum. It
+// shiftSum adds the off-by-one mutant of an integer addition or subtraction, unless it is part of a longer sum. It
 // skips times, which are in nanoseconds, and capacity hints, since neither would have an effect.
-func (f *finder) sum(b *ast.BinaryExpr) {
-	if above, ok := f.ancestor(1).(*ast.BinaryExpr); ok && (above.Op == token.ADD || above.Op == token.SUB) || !f.integer(b) || f.time(b) || f.isCapacityHint(b) {
+func (f *finder) shiftSum(b *ast.BinaryExpr) {
+	parent, ok := f.ancestor(1).(*ast.BinaryExpr)
+	inLongerSum := ok && (parent.Op == token.ADD || parent.Op == token.SUB)
+	if inLongerSum || !f.isInteger(b) || f.isTime(b) || f.isCapacityHint(b) {
 		return
 	}
 	// The mutant adds one, except that it takes one from x+1, as if the +1 had been forgotten.
-	by, words := "Up", "more"
+	leverFunc, direction := "Up", "more"
 	if v := f.pkg.TypesInfo.Types[b.Y].Value; b.Op == token.ADD && v != nil && constant.Compare(v, token.EQL, constant.MakeInt64(1)) {
-		by, words = "Down", "less"
+		leverFunc, direction = "Down", "less"
 	}
-	n := f.mutant(b, "%s is one %s", f.quote(b), words)
-	f.wrap(b.Pos(), b.End(), "lever."+by+"("+n+", ", ")")
+	n := f.addMutant(b, "%s is one %s", f.quote(b), direction)
+	f.wrap(b.Pos(), b.End(), "lever."+leverFunc+"("+n+", ", ")")
 }
 
-func (f *finder) integer(e ast.Expr) bool {
+func (f *finder) isInteger(e ast.Expr) bool {
 	b, ok := f.pkg.TypesInfo.TypeOf(e).Underlying().(*types.Basic)
 	return ok && b.Info()&types.IsInteger != 0
 }
 
-func (f *finder) time(e ast.Expr) bool {
+func (f *finder) isTime(e ast.Expr) bool {
 	n, ok := types.Unalias(f.pkg.TypesInfo.TypeOf(e)).(*types.Named)
 	return ok && (n.Obj().Name() == "Duration" || n.Obj().Name() == "Instant")
 }
@@ -334,69 +351,73 @@ func (f *finder) time(e ast.Expr) bool {
 // isCapacityHint reports whether e is an argument of make other than the length of a slice.
 func (f *finder) isCapacityHint(e ast.Expr) bool {
 	c, ok := f.ancestor(1).(*ast.CallExpr)
-	if !ok || f.builtin(c) != "make" {
+	if !ok || f.builtinName(c) != "make" {
 		return false
 	}
-	_, slice := f.pkg.TypesInfo.TypeOf(c).Underlying().(*types.Slice)
-	return !slice || len(c.Args) == 3 && c.Args[2] == e
+	_, isSlice := f.pkg.TypesInfo.TypeOf(c).Underlying().(*types.Slice)
+	return !isSlice || len(c.Args) == 3 && c.Args[2] == e
 }
 
-// builtin returns the name of the builtin function that c calls, or "".
-func (f *finder) builtin(c *ast.CallExpr) string {
+// builtinName returns the name of the builtin function that c calls, or "".
+func (f *finder) builtinName(c *ast.CallExpr) string {
 	if i, ok := c.Fun.(*ast.Ident); ok && f.pkg.TypesInfo.Types[i].IsBuiltin() {
 		return i.Name
 	}
 	return ""
 }
 
-// call adds the mutants of a call: min and max are exchanged, and other calls have
+// mutateCall adds the mutants of a call: min and max are exchanged, and other calls have
 // adjacent arguments swapped.
-func (f *finder) call(c *ast.CallExpr) {
+func (f *finder) mutateCall(c *ast.CallExpr) {
 	t := f.pkg.TypesInfo.Types[c.Fun]
-	switch name := f.builtin(c); {
+	name := f.builtinName(c)
+	switch {
 	case (name == "min" || name == "max") && len(c.Args) == 2 && f.pkg.TypesInfo.Types[c].Value == nil:
 		other := map[string]string{"min": "max", "max": "min"}[name]
-		n := f.mutant(c, "%s replaced by %s", f.quote(c), other)
+		n := f.addMutant(c, "%s replaced by %s", f.quote(c), other)
 		// Insert a call of lever.Min or lever.Max, and put the original "min(" or "max(" in a comment.
 		f.wrap(c.Pos(), c.Lparen+1, "lever."+strings.ToUpper(name[:1])+name[1:]+"("+n+", /*", "*/")
 	case name == "" && !t.IsType():
 		for i := 1; i < len(c.Args); i++ {
-			f.swap(c, c.Args[i-1], c.Args[i])
+			f.swapArguments(c, c.Args[i-1], c.Args[i])
 		}
 	}
 }
 
-// swap adds the mutant that swaps two adjacent arguments. They must be different variables, because the
+// swapArguments adds the mutant that swaps two adjacent arguments. They must be different variables, because the
 // rewritten code evaluates each twice, and of one comparable type that is no interface, because lever.Other
 // compares them.
-func (f *finder) swap(c *ast.CallExpr, a, b ast.Expr) {
+func (f *finder) swapArguments(c *ast.CallExpr, a, b ast.Expr) {
 	t := f.pkg.TypesInfo.TypeOf(a)
-	if !f.variable(a) || !f.variable(b) || !types.Identical(t, f.pkg.TypesInfo.TypeOf(b)) || !types.Comparable(t) || types.IsInterface(t) || f.quote(a) == f.quote(b) {
+	if !f.isVariable(a) || !f.isVariable(b) || f.quote(a) == f.quote(b) {
 		return
 	}
-	n := f.mutant(c, "%s with %s and %s swapped", f.quote(c), f.quote(a), f.quote(b))
+	if !types.Identical(t, f.pkg.TypesInfo.TypeOf(b)) || !types.Comparable(t) || types.IsInterface(t) {
+		return
+	}
+	n := f.addMutant(c, "%s with %s and %s swapped", f.quote(c), f.quote(a), f.quote(b))
 	f.wrap(a.Pos(), a.End(), "lever.Other("+n+", ", ", "+f.source(b)+")")
 	f.wrap(b.Pos(), b.End(), "lever.Other("+n+", ", ", "+f.source(a)+")")
 }
 
-// variable reports whether e is a variable or a field of one.
-func (f *finder) variable(e ast.Expr) bool {
+// isVariable reports whether e is a variable or a field of one.
+func (f *finder) isVariable(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.Ident:
 		_, ok := f.pkg.TypesInfo.Uses[e].(*types.Var)
 		return ok
 	case *ast.SelectorExpr:
-		return f.variable(e.X) && f.variable(e.Sel)
+		return f.isVariable(e.X) && f.isVariable(e.Sel)
 	}
 	return false
 }
 
-// mutant registers a mutant and returns its number, as text for the inserted code. Numbers start at 1 and run
+// addMutant registers a mutant and returns its number, as text for the inserted code. Numbers start at 1 and run
 // through all files.
-func (f *finder) mutant(n ast.Node, format string, args ...any) string {
-	m := Mutant{File: f.name, Line: f.pkg.Fset.Position(n.Pos()).Line, Func: f.fn, Change: fmt.Sprintf(format, args...)}
+func (f *finder) addMutant(n ast.Node, format string, args ...any) string {
+	m := Mutant{File: f.fileName, Line: f.pkg.Fset.Position(n.Pos()).Line, Func: f.funcName, Change: fmt.Sprintf(format, args...)}
 	f.found = append(f.found, m)
-	return fmt.Sprint(f.before + len(f.found))
+	return fmt.Sprint(f.earlierMutants + len(f.found))
 }
 
 func (f *finder) offset(p token.Pos) int { return f.pkg.Fset.Position(p).Offset }

@@ -37,8 +37,8 @@ func Packages() []string {
 	}
 }
 
-// tools lists the files that only offline commands use. They are not mutated.
-var tools = []string{"storage/check.go", "storage/dump.go"}
+// offlineToolFiles lists the files that only offline commands use. They are not mutated.
+var offlineToolFiles = []string{"storage/check.go", "storage/dump.go"}
 
 // Mutant is one change to the code.
 type Mutant struct {
@@ -54,8 +54,8 @@ func (m *Mutant) Package() string { return filepath.ToSlash(filepath.Dir(m.File)
 // Key identifies a mutant independently of its line number.
 func (m *Mutant) Key() string { return m.File + " " + m.Func + ": " + m.Change }
 
-// insert is text to insert at a byte offset of a file.
-type insert struct {
+// insertion is text to insert at a byte offset of a file.
+type insertion struct {
 	at    int
 	order int // at one offset: closing text first, innermost first, then opening text
 	text  string
@@ -64,20 +64,21 @@ type insert struct {
 // wrap inserts text around a range of the file. Later calls nest inside earlier ones: the nth insertion has
 // the order n for its opening text and -n for its closing text, and rewritten sorts by that.
 func (f *finder) wrap(from, to token.Pos, before, after string) {
-	n := len(f.inserts) + 1
-	f.inserts = append(f.inserts, insert{f.offset(from), n, before}, insert{f.offset(to), -n, after})
+	n := len(f.insertions) + 1
+	f.insertions = append(f.insertions, insertion{f.offset(from), n, before}, insertion{f.offset(to), -n, after})
 }
 
 // rewritten returns the file's text with all insertions applied.
 func (f *finder) rewritten() []byte {
-	slices.SortFunc(f.inserts, func(a, b insert) int { return cmp.Or(a.at-b.at, a.order-b.order) })
+	slices.SortFunc(f.insertions, func(a, b insertion) int { return cmp.Or(a.at-b.at, a.order-b.order) })
 	var out []byte
-	last := 0
-	for _, i := range f.inserts {
-		out = append(append(out, f.text[last:i.at]...), i.text...)
-		last = i.at
+	copied := 0
+	for _, ins := range f.insertions {
+		out = append(out, f.text[copied:ins.at]...)
+		out = append(out, ins.text...)
+		copied = ins.at
 	}
-	return append(out, f.text[last:]...)
+	return append(out, f.text[copied:]...)
 }
 
 // overlay is the file for go build's -overlay. Replace maps each source file to its rewritten copy in dir.
@@ -106,24 +107,26 @@ func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
+
 	for _, p := range loaded {
 		if len(p.Errors) > 0 {
 			return nil, "", p.Errors[0]
 		}
 		for i, file := range p.Syntax {
-			f := finder{pkg: p, before: len(all)}
+			f := finder{pkg: p, earlierMutants: len(all)}
 			path := p.CompiledGoFiles[i]
 			rel, err := filepath.Rel(root, path)
 			if err != nil {
 				return nil, "", err
 			}
-			if f.name = filepath.ToSlash(rel); slices.Contains(tools, f.name) {
+			f.fileName = filepath.ToSlash(rel)
+			if slices.Contains(offlineToolFiles, f.fileName) {
 				continue
 			}
 			if f.text, err = os.ReadFile(path); err != nil {
 				return nil, "", err
 			}
-			f.file(file)
+			f.visitFile(file)
 			if len(f.found) == 0 {
 				continue
 			}
@@ -139,6 +142,7 @@ func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
 		return nil, "", fmt.Errorf("%d mutants exceed lever.Most (%d)", len(all), lever.Most)
 	}
 	disambiguate(all)
+
 	if err := o.disableAssertions(root); err != nil {
 		return nil, "", err
 	}
@@ -156,7 +160,8 @@ func disambiguate(all []Mutant) {
 	for i := range all {
 		m := &all[i]
 		key := m.Key()
-		if seen[key]++; seen[key] > 1 {
+		seen[key]++
+		if seen[key] > 1 {
 			m.Change += fmt.Sprintf(" (%d)", seen[key])
 		}
 	}
@@ -176,5 +181,6 @@ func (o *overlay) disableAssertions(root string) error {
 		return errAssert
 	}
 	s := strings.Replace(string(text), old, "	if !ok && !lever.Silent(what) {\n", 1)
-	return o.add(name, []byte(strings.Replace(s, "package assert\n", "package assert; import \""+module+"sim/mutate/lever\"\n", 1)))
+	s = strings.Replace(s, "package assert\n", "package assert; import \""+module+"sim/mutate/lever\"\n", 1)
+	return o.add(name, []byte(s))
 }

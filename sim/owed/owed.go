@@ -7,12 +7,12 @@ import "github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 
 type (
 	// Customer is the probe client that calls each API on a healed cluster.
-	Customer = liveness.Customer
+	Customer = liveness.Prober
 	// Inquirer calls the describe APIs while faults are active.
-	Inquirer = liveness.Inquirer
+	Inquirer = liveness.DescribeProbe
 	// Truth is the state with which responses of the describe APIs are compared.
-	Truth = liveness.Truth
+	Truth = liveness.ActualState
 )
 
 // Patience is the request timeout of the probe client.
-const Patience = liveness.Patience
+const Patience = liveness.ClientTimeout

@@ -15,7 +15,10 @@ import (
 // ErrPlan means that a plan is malformed or invalid.
 var ErrPlan = errors.New("plan")
 
-const header = "pawlsim plan 1"
+const (
+	header       = "pawlsim plan 1"
+	maxLineBytes = 1 << 20
+)
 
 // String formats the plan as text, with one decision per line in order of time.
 func (p *Plan) String() string {
@@ -66,23 +69,24 @@ func (t Turn) String() string {
 func Read(r io.Reader) (Plan, error) {
 	p := Plan{Config: swarm.Plain()}
 	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, 1<<20) // allows long lines
+	lines.Buffer(nil, maxLineBytes)
 	// A "decisions" line gives the number of faults and turns, so that missing lines are noticed.
 	decisions := 0
-	for n, first := 1, true; lines.Scan(); n++ {
+	wantHeader := true
+	for lineNumber := 1; lines.Scan(); lineNumber++ {
 		line, _, _ := strings.Cut(lines.Text(), "#")
 		words := strings.Fields(line)
 		switch {
 		case len(words) == 0:
 			continue
-		case first && strings.Join(words, " ") != header:
-			return p, fmt.Errorf("%w: line %d: got %q, want %q", ErrPlan, n, line, header)
-		case first:
-			first = false
+		case wantHeader && strings.Join(words, " ") != header:
+			return p, fmt.Errorf("%w: line %d: got %q, want %q", ErrPlan, lineNumber, line, header)
+		case wantHeader:
+			wantHeader = false
 			continue
 		}
-		if err := p.line(words, &decisions); err != nil {
-			return p, fmt.Errorf("%w: line %d: %w", ErrPlan, n, err)
+		if err := p.parseLine(words, &decisions); err != nil {
+			return p, fmt.Errorf("%w: line %d: %w", ErrPlan, lineNumber, err)
 		}
 	}
 	switch {
@@ -94,8 +98,8 @@ func Read(r io.Reader) (Plan, error) {
 	return p, p.Validate()
 }
 
-// line parses one line into p. It stores the count of a "decisions" line in decisions.
-func (p *Plan) line(words []string, decisions *int) (err error) {
+// parseLine parses one line into p. It stores the count of a "decisions" line in decisions.
+func (p *Plan) parseLine(words []string, decisions *int) (err error) {
 	rest := words[1:]
 	switch words[0] {
 	case "seed":
@@ -155,8 +159,9 @@ func parseTurn(words []string) (t Turn, err error) {
 		return t, fmt.Errorf("%q: want CLIENT N at TIME", words)
 	}
 	t.Client = words[0]
-	if t.N, err = strconv.ParseUint(words[1], 10, 64); err == nil {
-		t.At, err = time.ParseDuration(words[3])
+	if t.N, err = strconv.ParseUint(words[1], 10, 64); err != nil {
+		return t, err
 	}
+	t.At, err = time.ParseDuration(words[3])
 	return t, err
 }

@@ -36,7 +36,7 @@ type wish struct {
 // news is a message to the page: the next part of the timeline. The last one also has the run's summary,
 // plan and trace hash.
 type news struct {
-	Film  film.Part        `json:"film"`
+	Film  film.Increment        `json:"film"`
 	Story []report.Chapter `json:"story,omitempty"`
 	Plan  string           `json:"plan,omitempty"`
 	Hash  string           `json:"hash,omitempty"`
@@ -55,45 +55,44 @@ func play(text string) error {
 	if err != nil {
 		return err
 	}
-	wishes := make(chan wish, 1)
+	requests := make(chan wish, 1)
 	js.Global().Set("onmessage", js.FuncOf(func(_ js.Value, args []js.Value) any {
-		var w wish
-		if err := json.Unmarshal([]byte(args[0].Get("data").String()), &w); err != nil {
+		var received wish
+		if err := json.Unmarshal([]byte(args[0].Get("data").String()), &received); err != nil {
 			panic(err)
 		}
-		wishes <- w
+		requests <- received
 		return nil
 	}))
-	// reel holds the timeline, and its Next method returns what was added since the previous call. now is the
-	// latest message from the page.
-	var reel film.Reel
-	var now wish
-	r, err := sim.Run(p, sim.Options{Film: &reel.Film, Visit: func(next clock.Instant) (asked []plan.Fault) {
-		if now.Until == 0 {
-			now.Until = next - 1 // the first update covers the setup before the load
+
+	var streamer film.Streamer
+	var request wish // the latest one
+	r, err := sim.Run(p, sim.Options{Film: &streamer.Film, Visit: func(next clock.Instant) (faults []plan.Fault) {
+		if request.Until == 0 {
+			request.Until = next - 1 // the first update covers the setup before the load
 		}
-		for next > now.Until {
-			send(news{Film: reel.Next(now.Until)})
-			now = <-wishes
-			for _, f := range now.Faults {
+		for next > request.Until {
+			send(news{Film: streamer.Next(request.Until)})
+			request = <-requests
+			for _, f := range request.Faults {
 				kinds, err := swarm.ParseFaults(f.Kind)
 				if err != nil {
 					panic(err)
 				}
-				asked = append(asked, plan.Fault{Kind: kinds[0], On: f.On, For: f.For})
+				faults = append(faults, plan.Fault{Kind: kinds[0], On: f.On, For: f.For})
 			}
 		}
-		return asked
+		return faults
 	}})
 	if err != nil {
 		return err
 	}
-	send(news{Film: reel.Next(r.At), Story: report.Story(&reel.Film), Plan: r.Plan.String(), Hash: fmt.Sprintf("%016x", r.Hash)})
+	send(news{Film: streamer.Next(r.At), Story: report.Story(&streamer.Film), Plan: r.Plan.String(), Hash: fmt.Sprintf("%016x", r.Hash)})
 	return nil
 }
 
-func send(n news) {
-	text, err := json.Marshal(n)
+func send(update news) {
+	text, err := json.Marshal(update)
 	if err != nil {
 		panic(err)
 	}

@@ -24,21 +24,21 @@ var scripts = []string{"film.js", "frame.js", "lanes.js", "svg.js", "picture.js"
 
 // HTML writes a timeline as a self-contained HTML page.
 func HTML(w io.Writer, f *film.Film) error {
-	packed, err := pack(f)
+	packed, err := encodeTimeline(f)
 	if err != nil {
 		return err
 	}
 	var code strings.Builder
 	for _, name := range scripts {
-		fmt.Fprintf(&code, "<script>\n%s</script>\n", read(name))
+		fmt.Fprintf(&code, "<script>\n%s</script>\n", readEmbedded(name))
 	}
-	page := strings.NewReplacer("{title}", fmt.Sprintf("pawl: seed %d", f.Seed), "{style}", read("page.css"), "{film}", packed, "{scripts}", code.String())
-	_, err = page.WriteString(w, read("page.html"))
+	page := strings.NewReplacer("{title}", fmt.Sprintf("pawl: seed %d", f.Seed), "{style}", readEmbedded("page.css"), "{film}", packed, "{scripts}", code.String())
+	_, err = page.WriteString(w, readEmbedded("page.html"))
 	return err
 }
 
-// read returns an embedded file. It panics if the file does not exist.
-func read(name string) string {
+// readEmbedded returns an embedded file. It panics if the file does not exist.
+func readEmbedded(name string) string {
 	text, err := files.ReadFile(name)
 	if err != nil {
 		panic(err)
@@ -46,14 +46,14 @@ func read(name string) string {
 	return string(text)
 }
 
-// pack encodes a timeline and its summary as gzipped JSON in base64.
-func pack(f *film.Film) (string, error) {
-	told := struct {
+// encodeTimeline encodes a timeline and its summary as gzipped JSON in base64.
+func encodeTimeline(f *film.Film) (string, error) {
+	payload := struct {
 		Film  *film.Film `json:"film"`
 		Story []Chapter  `json:"story"`
 	}{f, Story(f)}
 	var b bytes.Buffer
-	z := gzip.NewWriter(&b)
-	err := errors.Join(json.NewEncoder(z).Encode(told), z.Close())
+	compressor := gzip.NewWriter(&b)
+	err := errors.Join(json.NewEncoder(compressor).Encode(payload), compressor.Close())
 	return base64.StdEncoding.EncodeToString(b.Bytes()), err
 }

@@ -15,7 +15,7 @@ import (
 // lost is a run in which a follower has cut off what was committed.
 var lost = film.Film{
 	Seed: 9, Nodes: 2, Hosts: []string{"n1", "n2", "c0"}, Partitions: []string{"__cluster_metadata-0", "log-0"},
-	Lives: []film.Life{{Node: 0, At: 1e6, State: film.Serving}, {Node: 1, At: 2e6, State: film.Serving}},
+	Lives: []film.ProcessChange{{Node: 0, At: 1e6, State: film.Serving}, {Node: 1, At: 2e6, State: film.Serving}},
 	Metadata: []film.Metadata{
 		{Partition: 1, At: 3e6, Leader: 0, Epoch: 4, Replicas: []int{0, 1}, ISR: []int{0, 1}},
 	},

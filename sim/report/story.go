@@ -25,30 +25,30 @@ type Line struct {
 
 // Limits on the length of the chapters.
 const (
-	maxEvents  = 20 // lines of the partition's history
-	maxReasons = 30 // lines of the causal chain
-	maxOrdered = 8  // operations listed before one that is not linearizable
-	// recent is how long before the failure a fault may have been injected and still be
+	maxEvents     = 20 // lines of the partition's history
+	maxCauses     = 30 // lines of the causal chain
+	maxLinearized = 8  // operations listed before one that is not linearizable
+	// recentFaultWindow is how long before the failure a fault may have been injected and still be
 	// listed as active.
-	recent = 500 * time.Millisecond
+	recentFaultWindow = 500 * time.Millisecond
 )
 
 // Story summarizes a run. For a failure, it lists the active faults, the history of the
 // affected partition, the linearizability result and the causal chain. For a run that
 // passed, it has only the history of one partition.
 func Story(f *film.Film) []Chapter {
-	t := summarizer{f, f.Verdict.Partition, map[int]bool{}}
+	s := summarizer{f, f.Verdict.Partition, map[int]bool{}}
 	for _, m := range f.Metadata {
-		if m.Partition == t.partition {
+		if m.Partition == s.partition {
 			for _, n := range m.Replicas {
-				t.nodes[n] = true
+				s.nodes[n] = true
 			}
 		}
 	}
-	chapters := []Chapter{t.history()}
+	chapters := []Chapter{s.partitionHistory()}
 	if f.Verdict.Check != "" {
-		chapters = append([]Chapter{t.faults()}, chapters...)
-		chapters = append(chapters, t.order(), t.reasons())
+		chapters = append([]Chapter{s.activeFaults()}, chapters...)
+		chapters = append(chapters, s.linearizability(), s.causalChain())
 	}
 	return slices.DeleteFunc(chapters, func(c Chapter) bool { return len(c.Lines) == 0 })
 }
@@ -60,22 +60,22 @@ type summarizer struct {
 	nodes     map[int]bool // nodes that have held a replica of it
 }
 
-func (t *summarizer) names(hosts []int) string {
+func (s *summarizer) hostNames(hosts []int) string {
 	var names []string
 	for _, h := range hosts {
-		names = append(names, t.Hosts[h])
+		names = append(names, s.Hosts[h])
 	}
 	return strings.Join(names, " ")
 }
 
 // affects reports whether a fault is global or involves a node with a replica of the
 // partition.
-func (t *summarizer) affects(f film.Fault) bool {
-	return len(f.Hosts) == 0 || slices.ContainsFunc(f.Hosts, func(h int) bool { return t.nodes[h] })
+func (s *summarizer) affects(f film.Fault) bool {
+	return len(f.Hosts) == 0 || slices.ContainsFunc(f.Hosts, func(h int) bool { return s.nodes[h] })
 }
 
-func (t *summarizer) fault(f film.Fault) Line {
-	text := fmt.Sprintf("fault %s %d: %s", f.Name, f.N, t.names(f.Hosts))
+func (s *summarizer) faultLine(f film.Fault) Line {
+	text := fmt.Sprintf("fault %s %d: %s", f.Name, f.N, s.hostNames(f.Hosts))
 	if len(f.Hosts) > 1 {
 		text = fmt.Sprintf("fault %s %d: %s", f.Name, f.N, f.Text)
 	}
@@ -85,84 +85,87 @@ func (t *summarizer) fault(f film.Fault) Line {
 	return Line{At: f.At, Text: text}
 }
 
-// faults lists the faults that were active at the failure.
-func (t *summarizer) faults() Chapter {
+// activeFaults lists the faults that were active at the failure.
+func (s *summarizer) activeFaults() Chapter {
 	c := Chapter{Title: "Active faults"}
-	at := t.Verdict.At
-	for _, f := range t.Faults {
-		if f.At <= at && max(f.Until, f.At.Add(recent)) >= at && t.affects(f) {
-			c.Lines = append(c.Lines, t.fault(f))
+	at := s.Verdict.At
+	for _, f := range s.Faults {
+		if f.At <= at && max(f.Until, f.At.Add(recentFaultWindow)) >= at && s.affects(f) {
+			c.Lines = append(c.Lines, s.faultLine(f))
 		}
 	}
 	return c
 }
 
-// history lists the partition's events up to the verdict.
-func (t *summarizer) history() Chapter {
+// partitionHistory lists the partition's events up to the verdict.
+func (s *summarizer) partitionHistory() Chapter {
 	var lines []Line
 	add := func(at clock.Instant, format string, args ...any) {
 		lines = append(lines, Line{at, fmt.Sprintf(format, args...)})
 	}
-	for _, m := range t.Metadata {
+	for _, m := range s.Metadata {
 		switch {
-		case m.Partition == t.partition:
-			add(m.At, "%s", t.describeMetadata(m))
+		case m.Partition == s.partition:
+			add(m.At, "%s", s.describeMetadata(m))
 		// Partition 0 of a timeline is the metadata log.
 		case m.Partition == 0:
-			add(m.At, "%s is the controller, term %d", t.Hosts[m.Leader], m.Epoch)
+			add(m.At, "%s is the controller, term %d", s.Hosts[m.Leader], m.Epoch)
 		}
 	}
-	// Lives holds the state changes of the nodes' processes.
+
+	// Report the state changes of the nodes' processes.
 	state := map[int]film.State{}
-	for _, l := range t.Lives {
-		was := state[l.Node]
+	for _, l := range s.Lives {
+		previous := state[l.Node]
 		text := map[film.State]string{film.Down: l.Text, film.Serving: "is serving", film.Paused: "is paused"}[l.State]
-		if text == "" || was == l.State || !t.nodes[l.Node] {
+		if text == "" || previous == l.State || !s.nodes[l.Node] {
 			continue // skip transient states and unrelated nodes
 		}
 		state[l.Node] = l.State
-		add(l.At, "%s %s", t.Hosts[l.Node], text)
+		add(l.At, "%s %s", s.Hosts[l.Node], text)
 	}
+
 	// Report each truncation, which shows as a fall of a node's log end offset.
-	ends := map[int]int64{}
-	for _, r := range t.Replicas {
-		if r.Partition != t.partition || r.Partition == 0 {
+	logEnds := map[int]int64{}
+	for _, r := range s.Replicas {
+		if r.Partition != s.partition || r.Partition == 0 {
 			continue
 		}
-		if was := ends[r.Node]; r.LogEnd < was {
-			add(r.At, "%s log end offset fell to %d from %d", t.Hosts[r.Node], r.LogEnd, was)
+		if previous := logEnds[r.Node]; r.LogEnd < previous {
+			add(r.At, "%s log end offset fell to %d from %d", s.Hosts[r.Node], r.LogEnd, previous)
 		}
-		ends[r.Node] = r.LogEnd
+		logEnds[r.Node] = r.LogEnd
 	}
-	for _, f := range t.Faults {
-		if t.Verdict.Check != "" && t.affects(f) {
-			lines = append(lines, t.fault(f))
+	for _, f := range s.Faults {
+		if s.Verdict.Check != "" && s.affects(f) {
+			lines = append(lines, s.faultLine(f))
 		}
 	}
-	lines = slices.DeleteFunc(lines, func(l Line) bool { return l.At > t.Verdict.At })
+
+	lines = slices.DeleteFunc(lines, func(l Line) bool { return l.At > s.Verdict.At })
 	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.At, b.At) })
-	c := Chapter{Title: "History of " + t.Partitions[t.partition], Lines: lines}
-	if n := len(lines) - maxEvents; n > 0 {
-		c.Title += fmt.Sprintf(" (%d earlier events omitted)", n)
-		c.Lines = lines[n:]
+	c := Chapter{Title: "History of " + s.Partitions[s.partition], Lines: lines}
+	if omitted := len(lines) - maxEvents; omitted > 0 {
+		c.Title += fmt.Sprintf(" (%d earlier events omitted)", omitted)
+		c.Lines = lines[omitted:]
 	}
 	return c
 }
 
-func (t *summarizer) describeMetadata(m film.Metadata) string {
+func (s *summarizer) describeMetadata(m film.Metadata) string {
 	if len(m.Replicas) == 0 {
 		return "partition deleted"
 	}
 	leader := "none"
 	if m.Leader >= 0 {
-		leader = t.Hosts[m.Leader]
+		leader = s.Hosts[m.Leader]
 	}
-	return fmt.Sprintf("leader %s, epoch %d, ISR: %s", leader, m.Epoch, cmp.Or(t.names(m.ISR), "none"))
+	return fmt.Sprintf("leader %s, epoch %d, ISR: %s", leader, m.Epoch, cmp.Or(s.hostNames(m.ISR), "none"))
 }
 
-// order reports the result of the linearizability check: the last operations that could be
+// linearizability reports the result of the linearizability check: the last operations that could be
 // ordered, and the one that could not.
-func (t *summarizer) order() Chapter {
+func (s *summarizer) linearizability() Chapter {
 	c := Chapter{Title: "Linearizability (Porcupine)"}
 	add := func(at clock.Instant, format string, args ...any) {
 		c.Lines = append(c.Lines, Line{at, fmt.Sprintf(format, args...)})
@@ -170,83 +173,83 @@ func (t *summarizer) order() Chapter {
 	// No operation is at fault, so only count. An operation's Order numbers the window of the history in
 	// which it was checked, and its Place is its position in that window's linearization. Both count from 1,
 	// and are 0 if it has none.
-	if len(t.Verdict.Operations) == 0 {
+	if len(s.Verdict.Operations) == 0 {
 		ordered, total := 0, 0
-		for _, o := range t.Operations {
-			if o.Partition == t.partition && o.Order > 0 {
+		for _, o := range s.Operations {
+			if o.Partition == s.partition && o.Order > 0 {
 				total++
 				ordered += min(o.Place, 1)
 			}
 		}
 		if total == 0 {
-			add(t.Verdict.At, "no operation on %s was checked", t.Partitions[t.partition])
+			add(s.Verdict.At, "no operation on %s was checked", s.Partitions[s.partition])
 		} else {
-			add(t.Verdict.At, "linearized %d of %d operations on %s", ordered, total, t.Partitions[t.partition])
+			add(s.Verdict.At, "linearized %d of %d operations on %s", ordered, total, s.Partitions[s.partition])
 		}
 		return c
 	}
-	for _, offending := range t.Verdict.Operations {
-		a := &t.Operations[offending]
+	for _, index := range s.Verdict.Operations {
+		offending := &s.Operations[index]
 		// Collect the operations of the same window that were linearized (at Point) before the offending one
 		// returned.
 		var before []film.Operation
-		for _, o := range t.Operations {
-			if o.Order == a.Order && o.Place > 0 && o.Point <= a.Until {
+		for _, o := range s.Operations {
+			if o.Order == offending.Order && o.Place > 0 && o.Point <= offending.Until {
 				before = append(before, o)
 			}
 		}
 		slices.SortStableFunc(before, func(a, b film.Operation) int { return cmp.Compare(a.Place, b.Place) })
-		for _, o := range before[max(0, len(before)-maxOrdered):] {
+		for _, o := range before[max(0, len(before)-maxLinearized):] {
 			add(o.Point, "%d. client %d  %s", o.Place, o.Client, o.Text)
 		}
-		add(a.Until, "not linearizable: client %d  %s", a.Client, a.Text)
+		add(offending.Until, "not linearizable: client %d  %s", offending.Client, offending.Text)
 	}
 	return c
 }
 
-// reasons lists the events that led to the verdict.
-func (t *summarizer) reasons() Chapter {
+// causalChain lists the events that led to the verdict.
+func (s *summarizer) causalChain() Chapter {
 	c := Chapter{Title: "Causal chain"}
-	for _, thing := range t.Past(maxReasons) {
-		c.Lines = append(c.Lines, Line{At: thing.When(), Text: t.thing(thing)})
+	for _, entry := range s.CausalHistory(maxCauses) {
+		c.Lines = append(c.Lines, Line{At: entry.When(), Text: s.describeEntry(entry)})
 	}
 	return c
 }
 
-// relevant returns the part of a message's text that names the partition, or all of it if
+// relevantText returns the part of a message's text that names the partition, or all of it if
 // there is none.
-func (t *summarizer) relevant(text string) string {
+func (s *summarizer) relevantText(text string) string {
 	for part := range strings.SplitSeq(text, ", ") {
-		if strings.HasPrefix(part, t.Partitions[t.partition]) {
+		if strings.HasPrefix(part, s.Partitions[s.partition]) {
 			return part
 		}
 	}
 	return text
 }
 
-// thing describes one event of the causal chain: a message, a disk job, a replica's state or a client
+// describeEntry describes one event of the causal chain: a message, a disk job, a replica's state or a client
 // operation.
-func (t *summarizer) thing(thing film.Thing) string {
-	switch x := thing.(type) {
+func (s *summarizer) describeEntry(entry film.Entry) string {
+	switch e := entry.(type) {
 	case *film.Message:
-		what := x.Kind
-		if x.Answers > 0 { // it refers to a request
+		what := e.Kind
+		if e.Answers > 0 { // it refers to a request
 			what += " response"
 		}
-		if x.Fate != film.Arrived {
-			what += fmt.Sprintf(" (%s)", cmp.Or(x.Fate, "in flight"))
+		if e.Fate != film.Arrived {
+			what += fmt.Sprintf(" (%s)", cmp.Or(e.Fate, "in flight"))
 		}
-		return strings.TrimSpace(fmt.Sprintf("%s → %s  %s  %s", t.Hosts[x.From], t.Hosts[x.To], what, t.relevant(x.Text)))
+		return strings.TrimSpace(fmt.Sprintf("%s → %s  %s  %s", s.Hosts[e.From], s.Hosts[e.To], what, s.relevantText(e.Text)))
 	case *film.Job:
-		return strings.TrimSpace(fmt.Sprintf("%s disk  %s %s %s", t.Hosts[x.Node], x.Kind, x.Text, x.Error))
+		return strings.TrimSpace(fmt.Sprintf("%s disk  %s %s %s", s.Hosts[e.Node], e.Kind, e.Text, e.Error))
 	case *film.Replica:
 		role := "follows"
-		if x.Leads {
+		if e.Leads {
 			role = "leads"
 		}
-		return fmt.Sprintf("%s %s %s, epoch %d: high watermark %d, synced %d, log end %d", t.Hosts[x.Node], role, t.Partitions[x.Partition], x.Epoch, x.HighWatermark, x.OnDisk, x.LogEnd)
+		return fmt.Sprintf("%s %s %s, epoch %d: high watermark %d, synced %d, log end %d", s.Hosts[e.Node], role, s.Partitions[e.Partition], e.Epoch, e.HighWatermark, e.OnDisk, e.LogEnd)
 	case *film.Operation:
-		return fmt.Sprintf("client %d  %s", x.Client, x.Text)
+		return fmt.Sprintf("client %d  %s", e.Client, e.Text)
 	}
 	return ""
 }

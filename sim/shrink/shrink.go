@@ -22,17 +22,17 @@ type Try func(plan.Plan) (plan.Plan, bool)
 func Shrink(p plan.Plan, try Try) plan.Plan {
 	s := &shrinker{best: p, run: try}
 	// After the first step, repeat all kinds of simplification until none changes the plan.
-	s.shorten()
+	s.shortenLoad()
 	for {
-		was := s.best.String()
-		s.faults()
-		s.clients()
-		s.cluster()
-		s.config()
-		s.turns()
-		s.durations()
-		s.gaps()
-		if s.best.String() == was {
+		before := s.best.String()
+		s.removeFaults()
+		s.removeClients()
+		s.removeNodes()
+		s.resetSettings()
+		s.removeTurns()
+		s.shortenFaults()
+		s.shortenGaps()
+		if s.best.String() == before {
 			return s.best
 		}
 	}
@@ -46,7 +46,8 @@ type shrinker struct {
 // try runs p, and keeps it as the best plan if it fails. It skips invalid plans, and those
 // with a fault that their configuration is not expected to tolerate.
 func (s *shrinker) try(p plan.Plan) bool {
-	if p.Validate() != nil || slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return !p.Config.Bears(f.Kind, f.On) }) {
+	intolerable := func(f plan.Fault) bool { return !p.Config.Tolerates(f.Kind, f.On) }
+	if p.Validate() != nil || slices.ContainsFunc(p.Faults, intolerable) {
 		return false
 	}
 	got, fails := s.run(p)
@@ -57,60 +58,60 @@ func (s *shrinker) try(p plan.Plan) bool {
 }
 
 // minimize removes as many of count() items as possible. It tries to remove all, then halves, quarters and so
-// on, down to single items. without returns the best plan without the items in [from, next). Each size is
+// on, down to single items. without returns the best plan without the items in [from, end). Each size is
 // tried from the end of the list, so a removal does not shift the items that are yet to be tried.
-func (s *shrinker) minimize(count func() int, without func(from, next int) plan.Plan) {
+func (s *shrinker) minimize(count func() int, without func(from, end int) plan.Plan) {
 	for size := count(); size > 0; size /= 2 {
-		for next := count(); next > 0; {
-			from := max(next-size, 0)
-			s.try(without(from, next))
-			next = min(from, count()) // a successful run may have dropped further items
+		for end := count(); end > 0; {
+			from := max(end-size, 0)
+			s.try(without(from, end))
+			end = min(from, count()) // a successful run may have dropped further items
 		}
 	}
 }
 
-func (s *shrinker) faults() {
-	s.minimize(func() int { return len(s.best.Faults) }, func(from, next int) plan.Plan {
+func (s *shrinker) removeFaults() {
+	s.minimize(func() int { return len(s.best.Faults) }, func(from, end int) plan.Plan {
 		p := s.best
-		p.Faults = slices.Delete(slices.Clone(p.Faults), from, next)
+		p.Faults = slices.Delete(slices.Clone(p.Faults), from, end)
 		return p
 	})
 }
 
-func (s *shrinker) turns() {
-	s.minimize(func() int { return len(s.best.Turns) }, func(from, next int) plan.Plan {
+func (s *shrinker) removeTurns() {
+	s.minimize(func() int { return len(s.best.Turns) }, func(from, end int) plan.Plan {
 		p := s.best
-		p.Turns = slices.Delete(slices.Clone(p.Turns), from, next)
+		p.Turns = slices.Delete(slices.Clone(p.Turns), from, end)
 		return p
 	})
 }
 
-// clients tries to remove all turns of some clients.
-func (s *shrinker) clients() {
-	s.minimize(func() int { return len(s.best.Clients()) }, func(from, next int) plan.Plan {
+// removeClients tries to remove all turns of some clients.
+func (s *shrinker) removeClients() {
+	s.minimize(func() int { return len(s.best.Clients()) }, func(from, end int) plan.Plan {
 		p := s.best
-		gone := p.Clients()[from:next]
-		p.Turns = slices.DeleteFunc(slices.Clone(p.Turns), func(t plan.Turn) bool { return slices.Contains(gone, t.Client) })
+		removed := p.Clients()[from:end]
+		p.Turns = slices.DeleteFunc(slices.Clone(p.Turns), func(t plan.Turn) bool { return slices.Contains(removed, t.Client) })
 		return p
 	})
 }
 
-// config tries to reset settings to their values in swarm.Plain, the simplest configuration. Unlike names the
-// settings that differ, and Like copies the named ones. The duration is left to shorten and gaps.
-func (s *shrinker) config() {
+// resetSettings tries to reset settings to their values in swarm.Plain, the simplest configuration.
+// The duration is left to shortenLoad and shortenGaps.
+func (s *shrinker) resetSettings() {
 	plain := swarm.Plain()
-	unlike := func() []string {
-		return slices.DeleteFunc(s.best.Config.Unlike(plain), func(name string) bool { return name == "duration_ms" })
+	differing := func() []string {
+		return slices.DeleteFunc(s.best.Config.DifferingSettings(plain), func(name string) bool { return name == "duration_ms" })
 	}
-	s.minimize(func() int { return len(unlike()) }, func(from, next int) plan.Plan {
+	s.minimize(func() int { return len(differing()) }, func(from, end int) plan.Plan {
 		p := s.best
-		p.Config = p.Config.Like(plain, unlike()[from:next])
+		p.Config = p.Config.WithSettingsFrom(plain, differing()[from:end])
 		return p
 	})
 }
 
-// cluster tries to remove the nodes with the highest ids, and keeps the smallest cluster that fails.
-func (s *shrinker) cluster() {
+// removeNodes tries to remove the nodes with the highest ids, and keeps the smallest cluster that fails.
+func (s *shrinker) removeNodes() {
 	for n := int64(1); n < s.best.Config.Nodes; n++ {
 		p := s.best
 		c := &p.Config
@@ -129,8 +130,8 @@ func (s *shrinker) cluster() {
 	}
 }
 
-// shorten halves the load phase for as long as the run still fails.
-func (s *shrinker) shorten() {
+// shortenLoad halves the load phase for as long as the run still fails.
+func (s *shrinker) shortenLoad() {
 	for {
 		p := s.best
 		p.Config.DurationMillis /= 2
@@ -143,9 +144,9 @@ func (s *shrinker) shorten() {
 	}
 }
 
-// durations tries to shorten each fault, to 10 ms and then to four times as much until the run fails. A
+// shortenFaults tries to shorten each fault, to 10 ms and then to four times as much until the run fails. A
 // successful try replaces the best plan, which may then have fewer faults.
-func (s *shrinker) durations() {
+func (s *shrinker) shortenFaults() {
 	for i := 0; i < len(s.best.Faults); i++ {
 		for d := 10 * time.Millisecond; i < len(s.best.Faults) && d < s.best.Faults[i].For; d *= 4 {
 			p := s.best
@@ -158,20 +159,23 @@ func (s *shrinker) durations() {
 	}
 }
 
-// gaps tries to shorten the idle time before each decision and before the end of the load phase: to 1 ms, an
+// shortenGaps tries to shorten the idle time before each decision and before the end of the load phase: to 1 ms, an
 // eighth or a half, whichever first keeps the failure.
-func (s *shrinker) gaps() {
+func (s *shrinker) shortenGaps() {
 	for i := 0; ; i++ {
-		at := times(&s.best)
-		if i >= len(at) {
+		instants := decisionTimes(&s.best)
+		if i >= len(instants) {
 			return
 		}
-		gap := at[i]
+		gap := instants[i]
 		if i > 0 {
-			gap -= at[i-1]
+			gap -= instants[i-1]
 		}
-		for _, left := range [...]time.Duration{time.Millisecond, gap / 8, gap / 2} {
-			if left >= time.Millisecond && left < gap && s.try(shiftEarlier(s.best, at[i], gap-left)) {
+		for _, shorter := range [...]time.Duration{time.Millisecond, gap / 8, gap / 2} {
+			if shorter < time.Millisecond || shorter >= gap {
+				continue
+			}
+			if s.try(shiftEarlier(s.best, instants[i], gap-shorter)) {
 				break
 			}
 		}
@@ -183,8 +187,8 @@ func loadDuration(p *plan.Plan) time.Duration {
 	return time.Duration(p.Config.DurationMillis) * time.Millisecond
 }
 
-// times returns the sorted times of all decisions and of the end of the load phase.
-func times(p *plan.Plan) []time.Duration {
+// decisionTimes returns the sorted times of all decisions and of the end of the load phase.
+func decisionTimes(p *plan.Plan) []time.Duration {
 	out := []time.Duration{loadDuration(p)}
 	for _, f := range p.Faults {
 		out = append(out, f.At)

@@ -14,8 +14,9 @@ func (d *Disk) Contents() Contents {
 	c := Contents{}
 	var walk func(dir string, n *inode)
 	walk = func(dir string, n *inode) {
-		for _, base := range n.sorted() {
-			if name, child := path.Join(dir, base), n.entries[base]; child.dir {
+		for _, base := range n.sortedNames() {
+			name := path.Join(dir, base)
+			if child := n.entries[base]; child.isDir {
 				c[name] = nil
 				walk(name, child)
 			} else {
@@ -30,29 +31,29 @@ func (d *Disk) Contents() Contents {
 // Restore returns a disk that replaces d and durably holds a copy of c. Missing directories are created.
 // Afterwards, d and its files return only ErrCrashed.
 func (d *Disk) Restore(c Contents) *Disk {
-	after := d.next()
-	var directory func(name string) *inode
-	directory = func(name string) *inode {
+	restored := d.successor()
+	var mkdirAll func(name string) *inode
+	mkdirAll = func(name string) *inode {
 		if name == "." {
-			return after.root
+			return restored.root
 		}
-		parent, base := directory(path.Dir(name)), path.Base(name)
+		parent, base := mkdirAll(path.Dir(name)), path.Base(name)
 		if parent.entries[base] == nil {
 			parent.entries[base] = newDir()
-			parent.durable[base] = parent.entries[base]
+			parent.durableEntries[base] = parent.entries[base]
 		}
 		return parent.entries[base]
 	}
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if c[name] == nil {
-			directory(name)
+			mkdirAll(name)
 			continue
 		}
 		file := &inode{links: 1, data: slices.Clone(c[name]), durableSize: int64(len(c[name]))}
-		parent, base := directory(path.Dir(name)), path.Base(name)
-		parent.entries[base], parent.durable[base] = file, file
+		parent, base := mkdirAll(path.Dir(name)), path.Base(name)
+		parent.entries[base], parent.durableEntries[base] = file, file
 	}
-	after.used = after.root.bytes()
-	after.sum.Word(uint64(after.Image()))
-	return after
+	restored.used = restored.root.totalBytes()
+	restored.sum.Word(uint64(restored.Image()))
+	return restored
 }

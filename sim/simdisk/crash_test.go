@@ -159,7 +159,7 @@ func do(disk *simdisk.Disk, line string) error {
 	case "rename":
 		return disk.Rename(name, words[2])
 	case "fuse":
-		disk.SetFuse(num(1), uint64(num(2)))
+		disk.CutPowerAt(num(1), uint64(num(2)))
 	case "failsync":
 		disk.FailSync(num(1), uint64(num(2)), len(words) > 3)
 	case "failwrite":
@@ -177,7 +177,7 @@ func do(disk *simdisk.Disk, line string) error {
 	case "lose":
 		return fmt.Errorf("%t", disk.LoseWrite(name, num(2)))
 	case "stray":
-		return fmt.Errorf("%t", disk.Stray(name, num(2), words[3], num(4)))
+		return fmt.Errorf("%t", disk.MisdirectWrite(name, num(2), words[3], num(4)))
 	case "capacity":
 		disk.SetCapacity(num(1))
 	case "flip":
@@ -276,7 +276,7 @@ func judge(t *rapid.T, got, now, synced []byte) {
 func TestACrashedDiskOnlySaysSo(t *testing.T) {
 	disk := simdisk.New()
 	f, _ := disk.Create("f")
-	disk.SetFuse(1, 0)
+	disk.CutPowerAt(1, 0)
 	if _, err := f.WriteAt([]byte("x"), 0); err != nil {
 		t.Fatal(err)
 	}
@@ -337,7 +337,7 @@ func TestOnlyAFailedSyncThatDropsPagesCountsAsADrop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := disk.Kill().Drops(); n != 1 {
+	if n := disk.Kill().Evictions(); n != 1 {
 		t.Fatalf("%d drops", n)
 	}
 }

@@ -16,7 +16,7 @@ import (
 type Fault uint8
 
 const (
-	PowerCut     Fault = iota // scheduled by SetFuse
+	PowerCut     Fault = iota // scheduled by CutPowerAt
 	ReadError                 // EIO
 	WriteError                // EIO after a partial write
 	SyncError                 // EIO; the unwritten pages are marked clean
@@ -45,38 +45,40 @@ func (f Fault) String() string { return faultNames[f] }
 // Hits returns the number of times that f has occurred, including before restarts.
 func (d *Disk) Hits(f Fault) int64 { return d.hits[f] }
 
-// SetFuse schedules a power cut at the nth call from now, counting from 0. An interrupted write leaves a
-// prefix. tear is a random number that determines the length of that prefix and the order of SyncFiles. A
+// CutPowerAt schedules a power cut at the nth call from now, counting from 0. An interrupted write leaves a
+// prefix. seed is a random number that determines the length of that prefix and the order of SyncFiles. A
 // negative n cancels the power cut.
-func (d *Disk) SetFuse(n int64, tear uint64) { d.fuse, d.tear = n, tear }
+func (d *Disk) CutPowerAt(n int64, seed uint64) { d.callsUntilPowerCut, d.powerCutSeed = n, seed }
 
 // FailRead makes the nth read from now fail, counting from 1.
-func (d *Disk) FailRead(n int64) { d.faults[ReadError] = countdown{left: n} }
+func (d *Disk) FailRead(n int64) { d.faults[ReadError] = countdown{callsLeft: n} }
 
-// FailWrite makes the nth write from now fail, counting from 1. tear determines the length
+// FailWrite makes the nth write from now fail, counting from 1. seed determines the length
 // of the prefix that is written.
-func (d *Disk) FailWrite(n int64, tear uint64) { d.faults[WriteError] = countdown{left: n, tear: tear} }
+func (d *Disk) FailWrite(n int64, seed uint64) {
+	d.faults[WriteError] = countdown{callsLeft: n, seed: seed}
+}
 
 // FillAt makes the disk full from the nth write from now, counting from 1, until
 // SetCapacity is called.
-func (d *Disk) FillAt(n int64) { d.faults[NoSpace] = countdown{left: n} }
+func (d *Disk) FillAt(n int64) { d.faults[NoSpace] = countdown{callsLeft: n} }
 
-// FailSync makes the nth Sync or SyncDir from now fail, counting from 1. tear determines
-// which sectors are still written. If drop is set, the others are evicted from the page
+// FailSync makes the nth Sync or SyncDir from now fail, counting from 1. seed determines
+// which sectors are still written. If evict is set, the others are evicted from the page
 // cache, so that reads return the old contents.
-func (d *Disk) FailSync(n int64, tear uint64, drop bool) {
-	d.faults[SyncError] = countdown{left: n, tear: tear, drop: drop}
+func (d *Disk) FailSync(n int64, seed uint64, evict bool) {
+	d.faults[SyncError] = countdown{callsLeft: n, seed: seed, evict: evict}
 }
 
 // FillSync is like FailSync, but the error is a lack of space, as on file systems that do
 // not reserve space at the time of a write.
-func (d *Disk) FillSync(n int64, tear uint64) {
-	d.faults[SyncError] = countdown{left: n, tear: tear, full: true}
+func (d *Disk) FillSync(n int64, seed uint64) {
+	d.faults[SyncError] = countdown{callsLeft: n, seed: seed, noSpace: true}
 }
 
 // FailName makes the nth create, remove, rename or list from now fail without effect,
 // counting from 1.
-func (d *Disk) FailName(n int64) { d.faults[NameError] = countdown{left: n} }
+func (d *Disk) FailName(n int64) { d.faults[NameError] = countdown{callsLeft: n} }
 
 // SetReadOnly sets whether all modifications fail with EROFS. Syncs of earlier writes then
 // fail too.
@@ -85,37 +87,37 @@ func (d *Disk) SetReadOnly(on bool) { d.readOnly = on }
 // SetNoFiles sets whether opening a file fails with EMFILE.
 func (d *Disk) SetNoFiles(on bool) { d.noFiles = on }
 
-// Drops returns the number of failed syncs that evicted pages, including before restarts.
-func (d *Disk) Drops() int64 { return d.drops }
+// Evictions returns the number of failed syncs that evicted pages, including before restarts.
+func (d *Disk) Evictions() int64 { return d.evictions }
 
-// Calm cancels all scheduled faults, and undoes SetReadOnly and SetNoFiles.
-func (d *Disk) Calm() {
-	d.fuse = -1
+// ClearFaults cancels all scheduled faults, and undoes SetReadOnly and SetNoFiles.
+func (d *Disk) ClearFaults() {
+	d.callsUntilPowerCut = -1
 	d.faults = [Faults]countdown{}
 	d.readOnly, d.noFiles = false, false
 }
 
-// inject is like due, but also counts the fault in Hits.
-func (d *Disk) inject(f Fault) bool {
-	due := d.due(f)
+// injectIfDue is like countDown, but also counts the fault in Hits.
+func (d *Disk) injectIfDue(f Fault) bool {
+	due := d.countDown(f)
 	if due {
 		d.hits[f]++
 	}
 	return due
 }
 
-// due counts one call towards fault f, and reports whether f is scheduled for this call.
-func (d *Disk) due(f Fault) bool {
+// countDown counts one call towards fault f, and reports whether f is scheduled for this call.
+func (d *Disk) countDown(f Fault) bool {
 	c := &d.faults[f]
-	if c.left == 0 {
+	if c.callsLeft == 0 {
 		return false
 	}
-	c.left--
-	return c.left == 0
+	c.callsLeft--
+	return c.callsLeft == 0
 }
 
-// newTear returns the generator that selects the sectors that a failed sync still writes.
-func newTear(tear uint64) *rand.Rand { return rand.New(rand.NewPCG(tear, 1)) }
+// newSectorRand returns the generator that selects the sectors that a failed sync still writes.
+func newSectorRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }
 
 // SetCapacity limits the total size of all files. A negative value means no limit. The
 // limit may be below the current usage.
@@ -136,19 +138,19 @@ func (d *Disk) checkEntrySpace(op, name string) error {
 // Image returns a digest of all names and contents, as the running system sees them.
 func (d *Disk) Image() digest.Digest {
 	var sum digest.Digest
-	d.root.image(&sum)
+	d.root.addToDigest(&sum)
 	return sum
 }
 
-func (n *inode) image(sum *digest.Digest) {
-	if !n.dir {
+func (n *inode) addToDigest(sum *digest.Digest) {
+	if !n.isDir {
 		sum.Bytes(n.data)
 		return
 	}
 	sum.Word(uint64(len(n.entries)))
-	for _, name := range n.sorted() {
+	for _, name := range n.sortedNames() {
 		sum.String(name)
-		n.entries[name].image(sum)
+		n.entries[name].addToDigest(sum)
 	}
 }
 
@@ -164,9 +166,9 @@ func (d *Disk) Files() []FileInfo {
 	var out []FileInfo
 	var walk func(prefix string, n *inode)
 	walk = func(prefix string, n *inode) {
-		for _, base := range n.sorted() {
+		for _, base := range n.sortedNames() {
 			child, name := n.entries[base], path.Join(prefix, base)
-			if child.dir {
+			if child.isDir {
 				walk(name, child)
 				continue
 			}
@@ -180,11 +182,11 @@ func (d *Disk) Files() []FileInfo {
 	return out
 }
 
-// clean returns the file if the byte at pos is durable and has no pending overwrite, and nil otherwise. Its
+// fileIfDurable returns the file if the byte at pos is durable and has no pending overwrite, and nil otherwise. Its
 // sector must be neither dirty nor stale (left unwritten by a failed sync).
-func (d *Disk) clean(name string, pos int64) *inode {
+func (d *Disk) fileIfDurable(name string, pos int64) *inode {
 	n := d.find(name)
-	if n == nil || n.dir || pos < 0 || pos >= int64(len(n.data)) || pos >= n.durableSize {
+	if n == nil || n.isDir || pos < 0 || pos >= int64(len(n.data)) || pos >= n.durableSize {
 		return nil
 	}
 	if s := sectorOf(pos); n.dirty.has(s) || n.stale.has(s) {
@@ -196,7 +198,7 @@ func (d *Disk) clean(name string, pos int64) *inode {
 // FlipBit flips a durable bit, on disk and in the page cache. It does nothing and returns
 // false if the byte is not durable or has a pending overwrite.
 func (d *Disk) FlipBit(name string, pos int64, bit uint) bool {
-	n := d.clean(name, pos)
+	n := d.fileIfDurable(name, pos)
 	if n == nil {
 		return false
 	}
@@ -208,7 +210,7 @@ func (d *Disk) FlipBit(name string, pos int64, bit uint) bool {
 // BreakSector makes the sector at pos unreadable until it is rewritten. It returns false
 // under the same conditions as FlipBit.
 func (d *Disk) BreakSector(name string, pos int64) bool {
-	n := d.clean(name, pos)
+	n := d.fileIfDurable(name, pos)
 	if n == nil {
 		return false
 	}
@@ -225,42 +227,42 @@ func (d *Disk) LoseWrite(name string, pos int64) bool {
 	return d.overwrite(LostWrite, name, pos, make([]byte, SectorSize))
 }
 
-// Stray simulates a misdirected write: it copies the sector at position at of file from
+// MisdirectWrite simulates a misdirected write: it copies the sector at fromPos of file from
 // over the sector at pos of file name. It returns false under the same conditions as
 // LoseWrite.
-func (d *Disk) Stray(name string, pos int64, from string, at int64) bool {
-	n := d.clean(from, at)
+func (d *Disk) MisdirectWrite(name string, pos int64, from string, fromPos int64) bool {
+	n := d.fileIfDurable(from, fromPos)
 	if n == nil {
 		return false
 	}
 	sector := make([]byte, SectorSize)
-	copy(sector, n.data[sectorOf(at)*SectorSize:])
+	copy(sector, n.data[sectorOf(fromPos)*SectorSize:])
 	return d.overwrite(StrayWrite, name, pos, sector)
 }
 
 // overwrite replaces a durable sector, and reports whether its contents changed.
 func (d *Disk) overwrite(f Fault, name string, pos int64, sector []byte) bool {
-	n := d.clean(name, pos)
+	n := d.fileIfDurable(name, pos)
 	if n == nil {
 		return false
 	}
-	there := n.data[sectorOf(pos)*SectorSize:]
-	there = there[:min(len(there), SectorSize)]
-	if bytes.Equal(there, sector[:len(there)]) {
+	current := n.data[sectorOf(pos)*SectorSize:]
+	current = current[:min(len(current), SectorSize)]
+	if bytes.Equal(current, sector[:len(current)]) {
 		return false
 	}
-	copy(there, sector)
+	copy(current, sector)
 	d.hits[f]++
 	return true
 }
 
 // checkMutable fails if the disk is read-only or a NameError is due.
 func (d *Disk) checkMutable(op, name string) error {
-	switch {
-	case d.readOnly:
+	if d.readOnly {
 		d.hits[ReadOnly]++
 		return pathError(op, name, errReadOnly)
-	case d.inject(NameError):
+	}
+	if d.injectIfDue(NameError) {
 		return pathError(op, name, ErrIO)
 	}
 	return nil
@@ -271,29 +273,28 @@ func (d *Disk) checkOpenable(op, name string) error {
 	if d.noFiles {
 		return d.tooManyFiles(op, name)
 	}
-	return d.belowLimit(op, name)
+	return d.checkOpenLimit(op, name)
 }
 
 func (d *Disk) tooManyFiles(op, name string) error {
 	d.hits[NoFiles]++
-	return pathError(op, name, failure{syscall.EMFILE, "too many open files"})
+	return pathError(op, name, errnoError{syscall.EMFILE, "too many open files"})
 }
 
-// Followed reports whether the byte at pos was already durable before the file's last sync
+// SyncedBeforeLast reports whether the byte at pos was already durable before the file's last sync
 // of new data. Corruption of the data of that last sync is indistinguishable from a torn
 // write.
-func (d *Disk) Followed(name string, pos int64) bool {
-	n := d.clean(name, pos)
+func (d *Disk) SyncedBeforeLast(name string, pos int64) bool {
+	n := d.fileIfDurable(name, pos)
 	s := sectorOf(pos)
-	// synced[s] is the number of the sync that last wrote the sector, and syncs that of the latest.
-	return n != nil && s < int64(len(n.synced)) && n.synced[s] < n.syncs
+	return n != nil && s < int64(len(n.lastSyncOf)) && n.lastSyncOf[s] < n.syncs
 }
 
 // Peek reads a file without counting as a call, and works on a crashed disk
 // too. It is for checkers.
 func (d *Disk) Peek(name string) ([]byte, bool) {
 	n := d.find(name)
-	if n == nil || n.dir {
+	if n == nil || n.isDir {
 		return nil, false
 	}
 	return n.data, true

@@ -11,23 +11,23 @@ import (
 
 // file is an open file of a Disk. It implements vfs.File.
 type file struct {
-	d      *Disk
-	n      *inode
+	disk   *Disk
+	inode  *inode
 	name   string // the path with which it was opened
 	closed bool
 }
 
-// handle opens n and counts the descriptor.
-func (d *Disk) handle(n *inode, name string) vfs.File {
+// openFile opens n and counts the descriptor.
+func (d *Disk) openFile(n *inode, name string) vfs.File {
 	n.handles++
-	d.open++
-	d.peakOpen = max(d.peakOpen, d.open)
-	return &file{d: d, n: n, name: name}
+	d.openFiles++
+	d.peakOpenFiles = max(d.peakOpenFiles, d.openFiles)
+	return &file{disk: d, inode: n, name: name}
 }
 
-// call counts one file system call. It fails if the power is cut or the file is closed.
-func (f *file) call(op string) error {
-	if err := f.d.call(); err != nil {
+// beginCall counts one file system call. It fails if the power is cut or the file is closed.
+func (f *file) beginCall(op string) error {
+	if err := f.disk.beginCall(); err != nil {
 		return err
 	}
 	if f.closed {
@@ -40,28 +40,28 @@ func (f *file) call(op string) error {
 func (f *file) Name() string { return f.name }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.call("read"); err != nil {
+	if err := f.beginCall("read"); err != nil {
 		return 0, err
 	}
 	if off < 0 {
 		return 0, pathError("read", f.name, fs.ErrInvalid)
 	}
-	f.d.stats.Reads++
-	f.d.stats.BytesRead += int64(len(p))
-	if f.d.inject(ReadError) {
+	f.disk.stats.Reads++
+	f.disk.stats.BytesRead += int64(len(p))
+	if f.disk.injectIfDue(ReadError) {
 		return 0, pathError("read", f.name, ErrIO)
 	}
 	if len(p) == 0 {
 		return 0, nil
 	}
-	if off >= int64(len(f.n.data)) {
+	if off >= int64(len(f.inode.data)) {
 		return 0, io.EOF
 	}
-	n := copy(p, f.n.data[off:])
-	if len(f.n.broken) > 0 {
-		for s := sectorOf(off); s < sectors(off+int64(n)); s++ {
-			if f.n.broken[s] {
-				f.d.hits[BrokenSector]++
+	n := copy(p, f.inode.data[off:])
+	if len(f.inode.broken) > 0 {
+		for s := sectorOf(off); s < sectorCount(off+int64(n)); s++ {
+			if f.inode.broken[s] {
+				f.disk.hits[BrokenSector]++
 				return int(max(s*SectorSize-off, 0)), pathError("read", f.name, ErrIO)
 			}
 		}
@@ -73,51 +73,55 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	before := f.d.crashed
-	if err := f.call("write"); err != nil {
+	wasCrashed := f.disk.crashed
+	if err := f.beginCall("write"); err != nil {
 		// If the power failed during this very write, a prefix of it reaches the page cache.
-		if f.d.crashed && !before && off >= 0 && off <= int64(len(f.n.data)) {
-			f.d.put(f.n, p[:f.d.tear%uint64(len(p)+1)], off)
+		interrupted := f.disk.crashed && !wasCrashed
+		if interrupted && off >= 0 && off <= int64(len(f.inode.data)) {
+			f.disk.writeFitting(f.inode, randomPrefix(p, f.disk.powerCutSeed), off)
 		}
 		return 0, err
 	}
-	if off < 0 || off > int64(len(f.n.data)) {
-		return 0, pathError("write", f.name, fmt.Errorf("at %d of %d bytes: %w", off, len(f.n.data), fs.ErrInvalid))
+	if off < 0 || off > int64(len(f.inode.data)) {
+		return 0, pathError("write", f.name, fmt.Errorf("at %d of %d bytes: %w", off, len(f.inode.data), fs.ErrInvalid))
 	}
-	if f.d.readOnly {
-		f.d.hits[ReadOnly]++
+	if f.disk.readOnly {
+		f.disk.hits[ReadOnly]++
 		return 0, pathError("write", f.name, errReadOnly)
 	}
-	f.d.stats.Writes++
-	f.d.stats.BytesWritten += int64(len(p))
-	if f.d.inject(WriteError) {
-		// The fault's random number, tear, selects the prefix that is still written.
-		n := f.d.put(f.n, p[:f.d.faults[WriteError].tear%uint64(len(p)+1)], off)
+	f.disk.stats.Writes++
+	f.disk.stats.BytesWritten += int64(len(p))
+	if f.disk.injectIfDue(WriteError) {
+		n := f.disk.writeFitting(f.inode, randomPrefix(p, f.disk.faults[WriteError].seed), off)
 		return n, pathError("write", f.name, ErrIO)
 	}
 	// If FillAt has scheduled it for this write, the disk is full from now on.
-	if f.d.due(NoSpace) {
-		f.d.capacity = f.d.used
+	if f.disk.countDown(NoSpace) {
+		f.disk.capacity = f.disk.used
 	}
-	if n := f.d.put(f.n, p, off); n < len(p) {
-		f.d.hits[NoSpace]++
+	if n := f.disk.writeFitting(f.inode, p, off); n < len(p) {
+		f.disk.hits[NoSpace]++
 		return n, pathError("write", f.name, vfs.ErrNoSpace)
 	}
 	return len(p), nil
 }
 
-// put writes as much of p as the disk's capacity allows, adds the write to the disk's digest, and
+// randomPrefix returns the prefix of p that seed selects. It may be empty, or all of p.
+func randomPrefix(p []byte, seed uint64) []byte { return p[:seed%uint64(len(p)+1)] }
+
+// writeFitting writes as much of p as the disk's capacity allows, adds the write to the disk's digest, and
 // returns the number of bytes written.
-func (d *Disk) put(n *inode, p []byte, off int64) int {
-	grow := off + int64(len(p)) - int64(len(n.data))
-	if grow > 0 {
-		if d.capacity >= 0 && d.used+grow > d.capacity {
-			over := d.used + grow - d.capacity
+func (d *Disk) writeFitting(n *inode, p []byte, off int64) int {
+	growth := off + int64(len(p)) - int64(len(n.data))
+	if growth > 0 {
+		if d.capacity >= 0 && d.used+growth > d.capacity {
+			excess := d.used + growth - d.capacity
 			// Drop the bytes that do not fit, but keep those that only overwrite existing data.
-			p = p[:max(int64(len(p))-over, min(int64(len(p)), int64(len(n.data))-off))]
-			grow = max(off+int64(len(p))-int64(len(n.data)), 0)
+			overwriting := min(int64(len(p)), int64(len(n.data))-off)
+			p = p[:max(int64(len(p))-excess, overwriting)]
+			growth = max(off+int64(len(p))-int64(len(n.data)), 0)
 		}
-		d.used += grow
+		d.used += growth
 	}
 	n.write(p, off)
 	d.sum.Word(sumWrite)
@@ -127,19 +131,19 @@ func (d *Disk) put(n *inode, p []byte, off int64) int {
 }
 
 func (f *file) Truncate(size int64) error {
-	if err := f.call("truncate"); err != nil {
+	if err := f.beginCall("truncate"); err != nil {
 		return err
 	}
-	if size < 0 || size > int64(len(f.n.data)) {
-		return pathError("truncate", f.name, fmt.Errorf("to %d of %d bytes: %w", size, len(f.n.data), fs.ErrInvalid))
+	if size < 0 || size > int64(len(f.inode.data)) {
+		return pathError("truncate", f.name, fmt.Errorf("to %d of %d bytes: %w", size, len(f.inode.data), fs.ErrInvalid))
 	}
-	d := f.d
+	d := f.disk
 	if d.readOnly {
 		d.hits[ReadOnly]++
 		return pathError("truncate", f.name, errReadOnly)
 	}
-	d.used -= int64(len(f.n.data)) - size
-	f.n.truncate(size)
+	d.used -= int64(len(f.inode.data)) - size
+	f.inode.truncate(size)
 	d.sum.Word(sumTruncate)
 	d.sum.Word(uint64(size))
 	return nil
@@ -150,56 +154,58 @@ func (f *file) Truncate(size int64) error {
 func (f *file) WriteBack() error { return nil }
 
 func (f *file) Sync() error {
-	if err := f.call("sync"); err != nil {
+	if err := f.beginCall("sync"); err != nil {
 		return err
 	}
-	f.d.stats.Syncs++
-	if err := f.d.syncable(f.name); err != nil {
-		// An injected failure writes only some sectors, and with drop evicts the others from the page cache.
+	f.disk.stats.Syncs++
+	if err := f.disk.injectSyncError(f.name); err != nil {
+		// An injected failure writes only some sectors, and may evict the others from the page cache.
 		// On a read-only disk all of them stay dirty.
-		if c := f.d.faults[SyncError]; !f.d.readOnly {
-			f.n.failSync(newTear(c.tear), c.drop)
-			if c.drop {
-				f.d.drops++
+		if !f.disk.readOnly {
+			fault := f.disk.faults[SyncError]
+			f.inode.failSync(newSectorRand(fault.seed), fault.evict)
+			if fault.evict {
+				f.disk.evictions++
 			}
 		}
 		return err
 	}
-	f.d.sum.Word(sumSync)
-	f.d.stats.BytesSynced += f.n.sync()
+	f.disk.sum.Word(sumSync)
+	f.disk.stats.BytesSynced += f.inode.sync()
 	return nil
 }
 
-// syncable returns the injected error with which a sync must fail now, or nil. It advances the countdown of
+// injectSyncError returns the injected error with which a sync must fail now, or nil. It advances the countdown of
 // FailSync or FillSync, so it must be called once per sync.
-func (d *Disk) syncable(name string) error {
-	switch {
-	case d.readOnly:
+func (d *Disk) injectSyncError(name string) error {
+	if d.readOnly {
 		d.hits[ReadOnly]++
 		return pathError("sync", name, errReadOnly)
-	case !d.inject(SyncError):
+	}
+	if !d.injectIfDue(SyncError) {
 		return nil
-	case d.faults[SyncError].full:
+	}
+	if d.faults[SyncError].noSpace {
 		d.hits[FullSync]++
-		return pathError("sync", name, failure{syscall.ENOSPC, "no space left on device"})
+		return pathError("sync", name, errnoError{syscall.ENOSPC, "no space left on device"})
 	}
 	return pathError("sync", name, ErrIO)
 }
 
 func (f *file) Size() (int64, error) {
-	if err := f.call("size"); err != nil {
+	if err := f.beginCall("size"); err != nil {
 		return 0, err
 	}
-	return int64(len(f.n.data)), nil
+	return int64(len(f.inode.data)), nil
 }
 
 func (f *file) Close() error {
-	if err := f.call("close"); err != nil {
+	if err := f.beginCall("close"); err != nil {
 		return err
 	}
 	f.closed = true
-	f.n.handles--
-	f.d.open--
-	f.d.release(f.n)
+	f.inode.handles--
+	f.disk.openFiles--
+	f.disk.release(f.inode)
 	return nil
 }

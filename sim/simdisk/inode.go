@@ -11,47 +11,46 @@ import (
 //
 // A file's data is what the page cache holds. A sector of it is dirty if it was written since the last sync,
 // and stale if a failed sync skipped it, so that no later sync writes it unless it is changed again. The
-// on-disk contents of a sector are old[sector] if that exists, otherwise zeros if the sector is dirty or
+// on-disk contents of a sector are onDisk[sector] if that exists, otherwise zeros if the sector is dirty or
 // stale, and otherwise the same as in data.
 type inode struct {
-	dir     bool
-	entries map[string]*inode // a directory's entries as the running system sees them
-	durable map[string]*inode // a directory's entries that are synced
+	isDir          bool
+	entries        map[string]*inode // a directory's entries as the running system sees them
+	durableEntries map[string]*inode // a directory's entries that are synced
 
-	data        []byte           // a file's contents as the running system sees them
-	durableSize int64            // the size as of the last sync
-	sizes       []int64          // sizes since durableSize was set, oldest first
-	old         map[int64][]byte // on-disk contents of the sectors that differ from data
-	dirty       bitset           // sectors that the next sync writes
-	stale       bitset           // sectors that a failed sync marked clean
-	broken      map[int64]bool   // sectors that cannot be read
-	syncs       uint32           // number of syncs that wrote data
-	synced      []uint32         // by sector: the number of the sync that last wrote it
-	links       int              // directory entries that name the file
-	handles     int              // open descriptors
+	data          []byte           // a file's contents as the running system sees them
+	durableSize   int64            // the size as of the last sync
+	unsyncedSizes []int64          // sizes since durableSize was set, oldest first
+	onDisk        map[int64][]byte // on-disk contents of the sectors that differ from data
+	dirty         bitset           // sectors that the next sync writes
+	stale         bitset           // sectors that a failed sync marked clean
+	broken        map[int64]bool   // sectors that cannot be read
+	syncs         uint32           // number of syncs that wrote data
+	lastSyncOf    []uint32         // by sector: the number of the sync that last wrote it
+	links         int              // directory entries that name the file
+	handles       int              // open descriptors
 }
 
 func newDir() *inode {
-	return &inode{dir: true, entries: map[string]*inode{}, durable: map[string]*inode{}}
+	return &inode{isDir: true, entries: map[string]*inode{}, durableEntries: map[string]*inode{}}
 }
 
-func (n *inode) sorted() []string { return slices.Sorted(maps.Keys(n.entries)) }
+func (n *inode) sortedNames() []string { return slices.Sorted(maps.Keys(n.entries)) }
 
-// bytes returns the total size of n and its descendants.
-func (n *inode) bytes() int64 {
+// totalBytes returns the total size of n and its descendants.
+func (n *inode) totalBytes() int64 {
 	total := int64(len(n.data))
 	for _, child := range n.entries { //pawl:unordered sums
-		total += child.bytes()
+		total += child.totalBytes()
 	}
 	return total
 }
 
-// pending returns the number of unsynced bytes in n and its descendants.
-func (n *inode) pending() int64 {
-	total := n.dirty.len() + n.stale.len()
-	total *= SectorSize
+// unsyncedBytes returns the number of unsynced bytes in n and its descendants.
+func (n *inode) unsyncedBytes() int64 {
+	total := (n.dirty.len() + n.stale.len()) * SectorSize
 	for _, child := range n.entries { //pawl:unordered sums
-		total += child.pending()
+		total += child.unsyncedBytes()
 	}
 	return total
 }
@@ -66,18 +65,18 @@ func (n *inode) closeAll() {
 
 func sectorOf(pos int64) int64 { return pos / SectorSize }
 
-// sectors returns the number of sectors that size bytes occupy.
-func sectors(size int64) int64 { return (size + SectorSize - 1) / SectorSize }
+// sectorCount returns the number of sectors that size bytes occupy.
+func sectorCount(size int64) int64 { return (size + SectorSize - 1) / SectorSize }
 
-// markDirty marks sectors [from, next) as dirty, and saves their on-disk contents.
-func (n *inode) markDirty(from, next int64) {
-	for s := from; s < next; s++ {
+// markDirty marks sectors [from, end) as dirty, and saves their on-disk contents.
+func (n *inode) markDirty(from, end int64) {
+	for s := from; s < end; s++ {
 		if n.dirty.has(s) {
 			continue
 		}
 		// Only a clean, durable sector has the same contents on disk as in data.
-		if !n.stale.has(s) && s < sectors(n.durableSize) && n.old[s] == nil {
-			n.keepOld(s)
+		if !n.stale.has(s) && s < sectorCount(n.durableSize) && n.onDisk[s] == nil {
+			n.saveOnDisk(s)
 		}
 		n.stale.clear(s)
 		n.dirty.set(s)
@@ -85,28 +84,28 @@ func (n *inode) markDirty(from, next int64) {
 	}
 }
 
-// keepOld saves the current contents of a sector as its on-disk contents.
-func (n *inode) keepOld(s int64) {
-	if n.old == nil {
-		n.old = map[int64][]byte{}
+// saveOnDisk saves the current contents of a sector as its on-disk contents.
+func (n *inode) saveOnDisk(sector int64) {
+	if n.onDisk == nil {
+		n.onDisk = map[int64][]byte{}
 	}
-	was := make([]byte, SectorSize)
-	if at := s * SectorSize; at < int64(len(n.data)) {
-		copy(was, n.data[at:])
+	contents := make([]byte, SectorSize)
+	if at := sector * SectorSize; at < int64(len(n.data)) {
+		copy(contents, n.data[at:])
 	}
-	n.old[s] = was
+	n.onDisk[sector] = contents
 }
 
 // write changes the page cache. at must not be beyond the end of the file.
 func (n *inode) write(p []byte, at int64) {
-	next := at + int64(len(p))
+	end := at + int64(len(p))
 	if len(p) == 0 {
 		return
 	}
-	n.markDirty(sectorOf(at), sectors(next))
-	if next > int64(len(n.data)) {
+	n.markDirty(sectorOf(at), sectorCount(end))
+	if end > int64(len(n.data)) {
 		n.data = append(n.data[:at], p...)
-		n.sizes = append(n.sizes, next)
+		n.unsyncedSizes = append(n.unsyncedSizes, end)
 		return
 	}
 	copy(n.data[at:], p)
@@ -117,27 +116,27 @@ func (n *inode) truncate(size int64) {
 		return
 	}
 	// Save the truncated sectors: they reappear if a crash loses the truncation.
-	n.markDirty(sectorOf(size), sectors(int64(len(n.data))))
+	n.markDirty(sectorOf(size), sectorCount(int64(len(n.data))))
 	n.data = n.data[:size]
-	n.sizes = append(n.sizes, size)
+	n.unsyncedSizes = append(n.unsyncedSizes, size)
 }
 
 // sync makes all sectors durable except the stale ones. It returns the number of bytes
 // written.
 func (n *inode) sync() int64 {
 	written := int64(0)
-	end := sectors(int64(len(n.data)))
-	if int64(len(n.synced)) < end {
-		n.synced = append(n.synced, make([]uint32, end-int64(len(n.synced)))...)
+	end := sectorCount(int64(len(n.data)))
+	if int64(len(n.lastSyncOf)) < end {
+		n.lastSyncOf = append(n.lastSyncOf, make([]uint32, end-int64(len(n.lastSyncOf)))...)
 	}
 	if !n.dirty.empty() {
 		n.syncs++
 	}
 	n.dirty.each(func(s int64) {
-		delete(n.old, s)
+		delete(n.onDisk, s)
 		if s < end { // sectors beyond the end were truncated
 			written += SectorSize
-			n.synced[s] = n.syncs
+			n.lastSyncOf[s] = n.syncs
 		}
 	})
 	n.dirty.reset()
@@ -148,30 +147,30 @@ func (n *inode) sync() int64 {
 // syncSize makes the current size durable, and forgets the sectors beyond it.
 func (n *inode) syncSize() {
 	n.durableSize = int64(len(n.data))
-	n.sizes = n.sizes[:0]
-	end := sectors(n.durableSize)
+	n.unsyncedSizes = n.unsyncedSizes[:0]
+	end := sectorCount(n.durableSize)
 	//pawl:unordered deletes only
-	for s := range n.old {
+	for s := range n.onDisk {
 		if s >= end {
-			delete(n.old, s)
+			delete(n.onDisk, s)
 		}
 	}
 	n.stale.truncate(end)
 }
 
-// failSync writes a random subset of the dirty sectors and marks the others as stale. If drop is set, the
+// failSync writes a random subset of the dirty sectors and marks the others as stale. If evict is set, the
 // stale sectors revert to their on-disk contents in data too. Half the time the size becomes durable.
-func (n *inode) failSync(rng *rand.Rand, drop bool) {
+func (n *inode) failSync(rng *rand.Rand, evict bool) {
 	n.dirty.each(func(s int64) {
 		if rng.IntN(2) == 0 {
-			delete(n.old, s)
+			delete(n.onDisk, s)
 			return
 		}
 		n.stale.set(s)
-		if at := s * SectorSize; drop && at < int64(len(n.data)) {
+		if at := s * SectorSize; evict && at < int64(len(n.data)) {
 			end := min(at+SectorSize, int64(len(n.data)))
 			clear(n.data[at:end])
-			copy(n.data[at:end], n.old[s])
+			copy(n.data[at:end], n.onDisk[s])
 		}
 	})
 	n.dirty.reset()
@@ -183,17 +182,17 @@ func (n *inode) failSync(rng *rand.Rand, drop bool) {
 // afterCrash returns the state of n and its descendants after a crash. n must not be used
 // afterwards.
 func (n *inode) afterCrash(rng *rand.Rand) *inode {
-	if n.dir {
+	if n.isDir {
 		after := newDir()
-		for _, name := range slices.Sorted(maps.Keys(n.durable)) {
-			child := n.durable[name].afterCrash(rng)
-			after.entries[name], after.durable[name] = child, child
+		for _, name := range slices.Sorted(maps.Keys(n.durableEntries)) {
+			child := n.durableEntries[name].afterCrash(rng)
+			after.entries[name], after.durableEntries[name] = child, child
 		}
 		return after
 	}
-	after := &inode{links: 1, broken: n.broken, syncs: n.syncs, synced: n.synced}
+	after := &inode{links: 1, broken: n.broken, syncs: n.syncs, lastSyncOf: n.lastSyncOf}
 	// A file without unsynced changes survives as it is.
-	if len(n.sizes) == 0 && n.dirty.empty() && n.stale.empty() {
+	if len(n.unsyncedSizes) == 0 && n.dirty.empty() && n.stale.empty() {
 		after.data = n.data
 		after.durableSize = int64(len(n.data))
 		return after
@@ -204,25 +203,25 @@ func (n *inode) afterCrash(rng *rand.Rand) *inode {
 	for int64(len(data)) < size {
 		data = append(data, make([]byte, size-int64(len(data)))...)
 	}
-	// lose reverts a sector to its on-disk contents.
-	lose := func(s int64) {
+	// revert sets a sector back to its on-disk contents.
+	revert := func(s int64) {
 		at := s * SectorSize
 		end := min(at+SectorSize, int64(len(data)))
 		if at >= end {
 			return
 		}
 		clear(data[at:end])
-		copy(data[at:end], n.old[s])
+		copy(data[at:end], n.onDisk[s])
 	}
 	// Stale sectors are always lost. A dirty one is lost half the time, and otherwise sometimes keeps only
 	// the appends up to an earlier size of the file.
-	n.stale.each(lose)
+	n.stale.each(revert)
 	n.dirty.each(func(s int64) {
 		switch {
 		case rng.IntN(2) == 0:
-			lose(s)
-		case len(n.sizes) > 0 && rng.IntN(4) == 0:
-			n.keepUpTo(s, n.sizes[rng.IntN(len(n.sizes))], data)
+			revert(s)
+		case len(n.unsyncedSizes) > 0 && rng.IntN(4) == 0:
+			n.revertToSize(s, n.unsyncedSizes[rng.IntN(len(n.unsyncedSizes))], data)
 		}
 	})
 	after.data = data[:size:size]
@@ -233,27 +232,27 @@ func (n *inode) afterCrash(rng *rand.Rand) *inode {
 // sizeAfterCrash chooses one of the file sizes that a crash may leave, with equal probability: the synced
 // size, the current one, any size since the sync, or a sector boundary that the file grew past.
 func (n *inode) sizeAfterCrash(rng *rand.Rand) int64 {
-	now := int64(len(n.data))
-	if len(n.sizes) == 0 {
-		return now
+	current := int64(len(n.data))
+	if len(n.unsyncedSizes) == 0 {
+		return current
 	}
 	switch rng.IntN(4) {
 	case 0:
 		return n.durableSize
 	case 1:
-		return now
+		return current
 	case 2:
-		return n.sizes[rng.IntN(len(n.sizes))]
+		return n.unsyncedSizes[rng.IntN(len(n.unsyncedSizes))]
 	}
-	if grown := sectors(now) - sectors(n.durableSize); grown > 0 {
-		return min(now, (sectors(n.durableSize)+rng.Int64N(grown+1))*SectorSize)
+	if grown := sectorCount(current) - sectorCount(n.durableSize); grown > 0 {
+		return min(current, (sectorCount(n.durableSize)+rng.Int64N(grown+1))*SectorSize)
 	}
-	return now
+	return current
 }
 
-// keepUpTo reverts sector s to its state when the growing file had the given size, by
+// revertToSize reverts sector s to its state when the growing file had the given size, by
 // zeroing the rest. It does nothing if that would erase durable bytes.
-func (n *inode) keepUpTo(s, size int64, data []byte) {
+func (n *inode) revertToSize(s, size int64, data []byte) {
 	at := s * SectorSize
 	end := min(at+SectorSize, int64(len(data)))
 	if size > at && size < end && n.durableSize <= size {

@@ -25,7 +25,7 @@ type dirOp struct {
 	dir      *inode
 	name     string
 	node     *inode
-	from     *inode // source directory of an opRename
+	fromDir  *inode // source directory of an opRename
 	fromName string
 }
 
@@ -35,8 +35,8 @@ type entry struct {
 	name string
 }
 
-func (o dirOp) to() entry     { return entry{o.dir, o.name} }
-func (o dirOp) source() entry { return entry{o.from, o.fromName} }
+func (o dirOp) target() entry { return entry{o.dir, o.name} }
+func (o dirOp) source() entry { return entry{o.fromDir, o.fromName} }
 
 func isRoot(name string) bool { return name == "." || name == "" }
 
@@ -49,7 +49,7 @@ func (d *Disk) find(name string) *inode {
 	for more := true; more; {
 		var part string
 		part, name, more = strings.Cut(name, "/")
-		if n == nil || !n.dir {
+		if n == nil || !n.isDir {
 			return nil
 		}
 		n = n.entries[part]
@@ -57,12 +57,12 @@ func (d *Disk) find(name string) *inode {
 	return n
 }
 
-// locate returns a path's parent directory, or nil if it does not exist, and the path's
+// findParent returns a path's parent directory, or nil if it does not exist, and the path's
 // last element.
-func (d *Disk) locate(name string) (*inode, string) {
+func (d *Disk) findParent(name string) (*inode, string) {
 	dir, base := path.Split(name)
 	n := d.find(strings.TrimSuffix(dir, "/"))
-	if n == nil || !n.dir {
+	if n == nil || !n.isDir {
 		return nil, base
 	}
 	return n, base
@@ -71,7 +71,7 @@ func (d *Disk) locate(name string) (*inode, string) {
 // applyDirOp applies a directory operation to the running system's view, and queues it for
 // the next sync.
 func (d *Disk) applyDirOp(o dirOp) {
-	d.pending = append(d.pending, o)
+	d.pendingDirOps = append(d.pendingDirOps, o)
 	d.sum.Word(uint64(o.kind))
 	d.sum.String(o.name)
 	switch o.kind {
@@ -80,7 +80,7 @@ func (d *Disk) applyDirOp(o dirOp) {
 	case opUnlink:
 		delete(o.dir.entries, o.name)
 	case opRename:
-		delete(o.from.entries, o.fromName)
+		delete(o.fromDir.entries, o.fromName)
 		o.dir.entries[o.name] = o.node
 	}
 }
@@ -89,76 +89,78 @@ func (d *Disk) applyDirOp(o dirOp) {
 func (o dirOp) persist() {
 	switch o.kind {
 	case opLink:
-		o.dir.durable[o.name] = o.node
+		o.dir.durableEntries[o.name] = o.node
 	case opUnlink:
-		delete(o.dir.durable, o.name)
+		delete(o.dir.durableEntries, o.name)
 	case opRename:
-		delete(o.from.durable, o.fromName)
-		o.dir.durable[o.name] = o.node
+		delete(o.fromDir.durableEntries, o.fromName)
+		o.dir.durableEntries[o.name] = o.node
 	}
 }
 
-// syncNames makes the pending operations in dir durable, and the earlier operations on the
+// syncDirOps makes the pending operations in dir durable, and the earlier operations on the
 // same entries.
-func (d *Disk) syncNames(dir *inode) {
-	if len(d.pending) == 0 {
+func (d *Disk) syncDirOps(dir *inode) {
+	if len(d.pendingDirOps) == 0 {
 		return
 	}
 	// Go from the newest operation to the oldest. Choose one if it touches dir, or an entry that a later
 	// chosen operation touches; needed holds those entries. A rename touches two entries.
 	needed := map[entry]bool{}
-	chosen := make([]bool, len(d.pending))
-	for i, o := range slices.Backward(d.pending) {
-		rename := o.kind == opRename
-		chosen[i] = o.dir == dir || needed[o.to()] || rename && (o.from == dir || needed[o.source()])
+	chosen := make([]bool, len(d.pendingDirOps))
+	for i, op := range slices.Backward(d.pendingDirOps) {
+		isRename := op.kind == opRename
+		targetNeeded := op.dir == dir || needed[op.target()]
+		sourceNeeded := isRename && (op.fromDir == dir || needed[op.source()])
+		chosen[i] = targetNeeded || sourceNeeded
 		if chosen[i] {
-			needed[o.to()] = true
-			if rename {
-				needed[o.source()] = true
+			needed[op.target()] = true
+			if isRename {
+				needed[op.source()] = true
 			}
 		}
 	}
-	rest := d.pending[:0]
-	for i, o := range d.pending {
+	rest := d.pendingDirOps[:0]
+	for i, op := range d.pendingDirOps {
 		if chosen[i] {
-			o.persist()
+			op.persist()
 		} else {
-			rest = append(rest, o)
+			rest = append(rest, op)
 		}
 	}
-	clear(d.pending[len(rest):])
-	d.pending = rest
+	clear(d.pendingDirOps[len(rest):])
+	d.pendingDirOps = rest
 }
 
-// crashNames persists a random prefix of each entry's pending operations, and discards the
+// crashDirOps persists a random prefix of each entry's pending operations, and discards the
 // rest.
-func (d *Disk) crashNames(rng *rand.Rand) {
+func (d *Disk) crashDirOps(rng *rand.Rand) {
 	// lost holds the entries of which an operation was lost. All their later operations are lost too.
 	lost := map[entry]bool{}
-	for _, o := range d.pending {
-		rename := o.kind == opRename
+	for _, op := range d.pendingDirOps {
+		isRename := op.kind == opRename
 		keep := rng.IntN(2) == 0
-		if lost[o.to()] || rename && lost[o.source()] {
+		if lost[op.target()] || isRename && lost[op.source()] {
 			keep = false
 		}
-		if o.kind == opUnlink && o.node.dir && len(o.node.durable) > 0 {
+		if op.kind == opUnlink && op.node.isDir && len(op.node.durableEntries) > 0 {
 			keep = false // the removal of one of its entries was lost
 		}
 		if keep {
-			o.persist()
+			op.persist()
 			continue
 		}
-		lost[o.to()] = true
-		if rename {
-			lost[o.source()] = true
+		lost[op.target()] = true
+		if isRename {
+			lost[op.source()] = true
 		}
 	}
-	d.pending = nil
+	d.pendingDirOps = nil
 }
 
 // unlink removes one link to n. Its space is freed when it has no links or handles.
 func (d *Disk) unlink(n *inode) {
-	if n.dir {
+	if n.isDir {
 		return
 	}
 	n.links--

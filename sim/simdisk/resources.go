@@ -23,18 +23,18 @@ func (d *Disk) Space() (vfs.Space, error) {
 func (d *Disk) SetMaxOpen(n int) { d.maxOpen = n }
 
 // OpenFiles returns the number of descriptors that this process has open.
-func (d *Disk) OpenFiles() int { return d.open }
+func (d *Disk) OpenFiles() int { return d.openFiles }
 
 // PeakOpenFiles returns the highest value of OpenFiles in this process.
-func (d *Disk) PeakOpenFiles() int { return d.peakOpen }
+func (d *Disk) PeakOpenFiles() int { return d.peakOpenFiles }
 
 // UnlinkedBytes returns the size of the files that were removed but are still
 // open. It is part of Used, and takes time proportional to the number of files.
-func (d *Disk) UnlinkedBytes() int64 { return d.used - d.root.bytes() }
+func (d *Disk) UnlinkedBytes() int64 { return d.used - d.root.totalBytes() }
 
-// belowLimit fails with EMFILE if the process has as many descriptors open as SetMaxOpen allows.
-func (d *Disk) belowLimit(op, name string) error {
-	if d.maxOpen > 0 && d.open >= d.maxOpen {
+// checkOpenLimit fails with EMFILE if the process has as many descriptors open as SetMaxOpen allows.
+func (d *Disk) checkOpenLimit(op, name string) error {
+	if d.maxOpen > 0 && d.openFiles >= d.maxOpen {
 		return d.tooManyFiles(op, name)
 	}
 	return nil

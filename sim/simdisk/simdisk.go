@@ -19,7 +19,7 @@
 //
 // # Faults
 //
-// Power can fail at any call (SetFuse). An interrupted write leaves a prefix in
+// Power can fail at any call (CutPowerAt). An interrupted write leaves a prefix in
 // the page cache.
 //
 // A failed sync (FailSync) writes some sectors and marks the rest clean, as Linux
@@ -33,7 +33,7 @@
 // all opens for the life of a process (SetNoFiles).
 //
 // Durable data can suffer bit flips (FlipBit), lost writes (LoseWrite) and
-// misdirected writes (Stray).
+// misdirected writes (MisdirectWrite).
 //
 // # Open files
 //
@@ -63,45 +63,45 @@ var (
 	// ErrCrashed is returned by every call after a power cut.
 	ErrCrashed = errors.New("the simulated machine has crashed")
 	// ErrIO matches injected read, write and sync errors. It wraps syscall.EIO.
-	ErrIO error = failure{syscall.EIO, "input/output error"}
+	ErrIO error = errnoError{syscall.EIO, "input/output error"}
 
-	errReadOnly = failure{syscall.EROFS, "read-only file system"}
+	errReadOnly = errnoError{syscall.EROFS, "read-only file system"}
 )
 
-// failure is an errno with a fixed message. Messages appear in traces, so they must not
+// errnoError is an errno with a fixed message. Messages appear in traces, so they must not
 // depend on the platform.
-type failure struct {
-	number syscall.Errno
-	text   string
+type errnoError struct {
+	errno syscall.Errno
+	text  string
 }
 
-func (f failure) Error() string { return f.text }
-func (f failure) Unwrap() error { return f.number }
+func (f errnoError) Error() string { return f.text }
+func (f errnoError) Unwrap() error { return f.errno }
 
 // Disk implements vfs.FS.
 type Disk struct {
-	root    *inode
-	pending []dirOp // unsynced directory operations, oldest first
+	root          *inode
+	pendingDirOps []dirOp // unsynced directory operations, oldest first
 
 	capacity int64 // bytes; -1 means no limit
 	used     int64 // total size of the files that are linked or open
 
-	open     int // descriptors of this process
-	peakOpen int
-	maxOpen  int // 0 means no limit
+	openFiles     int // descriptors of this process
+	peakOpenFiles int
+	maxOpen       int // 0 means no limit
 
-	crashed bool
-	fuse    int64             // calls until the power cut that SetFuse has scheduled, or -1
-	tear    uint64            // random; selects how much of the interrupted call takes effect
-	faults  [Faults]countdown // the scheduled faults, by kind
+	crashed            bool
+	callsUntilPowerCut int64             // calls until the power cut that CutPowerAt has scheduled, or -1
+	powerCutSeed       uint64            // random; selects how much of the interrupted call takes effect
+	faults             [Faults]countdown // the scheduled faults, by kind
 
 	readOnly bool // see SetReadOnly
 	noFiles  bool // see SetNoFiles
 
-	hits  [Faults]int64 // see Hits
-	drops int64         // failed syncs that evicted pages
-	stats Stats
-	sum   digest.Digest // see Sum
+	hits      [Faults]int64 // see Hits
+	evictions int64         // failed syncs that evicted pages
+	stats     Stats
+	sum       digest.Digest // see Sum
 }
 
 // Operation codes in a disk's digest, in addition to the kinds of dirOp.
@@ -114,10 +114,10 @@ const (
 
 // countdown is a fault that is scheduled for the nth call of its kind.
 type countdown struct {
-	left int64  // calls until the fault; 0 if none is set
-	tear uint64 // random; selects the part of the write or sync that takes effect
-	drop bool   // for a sync: also evict the pages
-	full bool   // for a sync: fail for lack of space
+	callsLeft int64  // calls until the fault; 0 if none is set
+	seed      uint64 // random; selects the part of the write or sync that takes effect
+	evict     bool   // for a sync: also evict the pages
+	noSpace   bool   // for a sync: fail for lack of space
 }
 
 // Stats counts a disk's operations, including those before restarts.
@@ -130,7 +130,7 @@ type Stats struct {
 
 // New returns an empty disk.
 func New() *Disk {
-	return &Disk{root: newDir(), capacity: -1, fuse: -1}
+	return &Disk{root: newDir(), capacity: -1, callsUntilPowerCut: -1}
 }
 
 // Sum returns a digest of all writes, truncations, syncs and directory operations,
@@ -141,26 +141,26 @@ func (d *Disk) Sum() digest.Digest { return d.sum }
 func (d *Disk) Stats() Stats { return d.stats }
 
 // Pending returns the number of unsynced bytes, in whole sectors.
-func (d *Disk) Pending() int64 { return d.root.pending() }
+func (d *Disk) Pending() int64 { return d.root.unsyncedBytes() }
 
 // Crashed reports whether calls fail with ErrCrashed.
 func (d *Disk) Crashed() bool { return d.crashed }
 
-// call counts one call and cuts the power if that is due. The interrupted call has no
+// beginCall counts one call and cuts the power if that is due. The interrupted call has no
 // effect, unless its documentation says otherwise.
-func (d *Disk) call() error {
+func (d *Disk) beginCall() error {
 	if d.crashed {
 		return ErrCrashed
 	}
 	d.stats.Calls++
-	if d.fuse >= 0 {
-		if d.fuse == 0 {
+	if d.callsUntilPowerCut >= 0 {
+		if d.callsUntilPowerCut == 0 {
 			d.crashed = true
-			d.fuse = -1
+			d.callsUntilPowerCut = -1
 			d.hits[PowerCut]++
 			return ErrCrashed
 		}
-		d.fuse--
+		d.callsUntilPowerCut--
 	}
 	return nil
 }
@@ -175,10 +175,10 @@ func pathError(op, name string, err error) error {
 
 // Create implements vfs.FS.
 func (d *Disk) Create(name string) (vfs.File, error) {
-	if err := d.call(); err != nil {
+	if err := d.beginCall(); err != nil {
 		return nil, err
 	}
-	dir, base := d.locate(name)
+	dir, base := d.findParent(name)
 	if dir == nil {
 		return nil, notExist("create", name)
 	}
@@ -196,39 +196,39 @@ func (d *Disk) Create(name string) (vfs.File, error) {
 	}
 	n := &inode{links: 1}
 	d.applyDirOp(dirOp{kind: opLink, dir: dir, name: base, node: n})
-	return d.handle(n, name), nil
+	return d.openFile(n, name), nil
 }
 
 // Open implements vfs.FS.
 func (d *Disk) Open(name string) (vfs.File, error) {
-	if err := d.call(); err != nil {
+	if err := d.beginCall(); err != nil {
 		return nil, err
 	}
 	n := d.find(name)
 	switch {
 	case n == nil:
 		return nil, notExist("open", name)
-	case n.dir:
-		return nil, pathError("open", name, failure{syscall.EISDIR, "is a directory"})
+	case n.isDir:
+		return nil, pathError("open", name, errnoError{syscall.EISDIR, "is a directory"})
 	}
 	if err := d.checkOpenable("open", name); err != nil {
 		return nil, err
 	}
-	return d.handle(n, name), nil
+	return d.openFile(n, name), nil
 }
 
 // Remove implements vfs.FS.
 func (d *Disk) Remove(name string) error {
-	if err := d.call(); err != nil {
+	if err := d.beginCall(); err != nil {
 		return err
 	}
-	dir, base := d.locate(name)
+	dir, base := d.findParent(name)
 	if dir == nil || dir.entries[base] == nil {
 		return notExist("remove", name)
 	}
 	n := dir.entries[base]
-	if n.dir && len(n.entries) > 0 {
-		return pathError("remove", name, failure{syscall.ENOTEMPTY, "directory not empty"})
+	if n.isDir && len(n.entries) > 0 {
+		return pathError("remove", name, errnoError{syscall.ENOTEMPTY, "directory not empty"})
 	}
 	if err := d.checkMutable("remove", name); err != nil {
 		return err
@@ -240,11 +240,11 @@ func (d *Disk) Remove(name string) error {
 
 // Rename implements vfs.FS.
 func (d *Disk) Rename(from, to string) error {
-	if err := d.call(); err != nil {
+	if err := d.beginCall(); err != nil {
 		return err
 	}
-	fromDir, fromBase := d.locate(from)
-	toDir, toBase := d.locate(to)
+	fromDir, fromBase := d.findParent(from)
+	toDir, toBase := d.findParent(to)
 	if fromDir == nil || toDir == nil || fromDir.entries[fromBase] == nil {
 		return notExist("rename", from)
 	}
@@ -254,16 +254,16 @@ func (d *Disk) Rename(from, to string) error {
 	}
 	if replaced != nil {
 		switch {
-		case replaced.dir:
+		case replaced.isDir:
 			return pathError("rename", to, fs.ErrExist)
-		case n.dir:
-			return pathError("rename", to, failure{syscall.ENOTDIR, "not a directory"})
+		case n.isDir:
+			return pathError("rename", to, errnoError{syscall.ENOTDIR, "not a directory"})
 		}
 	}
 	if err := d.checkMutable("rename", from); err != nil {
 		return err
 	}
-	d.applyDirOp(dirOp{kind: opRename, dir: toDir, name: toBase, node: n, from: fromDir, fromName: fromBase})
+	d.applyDirOp(dirOp{kind: opRename, dir: toDir, name: toBase, node: n, fromDir: fromDir, fromName: fromBase})
 	if replaced != nil {
 		d.unlink(replaced)
 	}
@@ -272,16 +272,16 @@ func (d *Disk) Rename(from, to string) error {
 
 // Mkdir implements vfs.FS.
 func (d *Disk) Mkdir(name string) error {
-	if err := d.call(); err != nil {
+	if err := d.beginCall(); err != nil {
 		return err
 	}
-	dir, base := d.locate(name)
+	dir, base := d.findParent(name)
 	switch {
 	case isRoot(name):
 		return nil
 	case dir == nil:
 		return notExist("mkdir", name)
-	case dir.entries[base] != nil && dir.entries[base].dir:
+	case dir.entries[base] != nil && dir.entries[base].isDir:
 		return nil
 	case dir.entries[base] != nil:
 		return pathError("mkdir", name, fs.ErrExist)
@@ -299,96 +299,103 @@ func (d *Disk) Mkdir(name string) error {
 // List implements vfs.FS. A missing directory has no entries. Listing needs a descriptor, as does SyncDir, so
 // both fail at the limit of SetMaxOpen.
 func (d *Disk) List(dir string) ([]string, error) {
-	if err := d.call(); err != nil {
+	if err := d.beginCall(); err != nil {
 		return nil, err
 	}
 	n := d.find(dir)
 	switch {
 	case n == nil:
 		return nil, nil
-	case !n.dir:
-		return nil, pathError("list", dir, failure{syscall.ENOTDIR, "not a directory"})
-	case d.inject(NameError):
+	case !n.isDir:
+		return nil, pathError("list", dir, errnoError{syscall.ENOTDIR, "not a directory"})
+	}
+	if d.injectIfDue(NameError) {
 		return nil, pathError("list", dir, ErrIO)
 	}
-	if err := d.belowLimit("list", dir); err != nil {
+	if err := d.checkOpenLimit("list", dir); err != nil {
 		return nil, err
 	}
-	return n.sorted(), nil
+	return n.sortedNames(), nil
 }
 
 // SyncDir implements vfs.FS.
 func (d *Disk) SyncDir(dir string) error {
-	if err := d.call(); err != nil {
+	if err := d.beginCall(); err != nil {
 		return err
 	}
 	n := d.find(dir)
 	if n == nil {
 		return notExist("sync", dir)
 	}
-	if err := d.belowLimit("sync", dir); err != nil {
+	if err := d.checkOpenLimit("sync", dir); err != nil {
 		return err
 	}
-	if err := d.syncable(dir); err != nil {
+	if err := d.injectSyncError(dir); err != nil {
 		return err // the changes stay pending, and so may be lost
 	}
 	d.stats.Syncs++
 	d.sum.Word(sumSyncDir)
-	d.syncNames(n) // makes the directory's pending operations durable
+	d.syncDirOps(n)
 	return nil
 }
 
 // SyncFiles implements vfs.FS. Each file counts as a call, so the power can fail between
-// two files. The tear argument of SetFuse determines their order.
+// two files. The seed argument of CutPowerAt determines their order.
 func (d *Disk) SyncFiles(files []vfs.File) error {
 	start := 0
 	if len(files) > 0 {
-		start = int(d.tear % uint64(len(files)))
+		start = int(d.powerCutSeed % uint64(len(files)))
 	}
-	var first error
+	var firstErr error
 	for i := range files {
 		err := files[(start+i)%len(files)].Sync()
 		if errors.Is(err, ErrCrashed) {
 			return err
 		}
-		if err != nil && first == nil {
-			first = err
+		if err != nil && firstErr == nil {
+			firstErr = err
 		}
 	}
-	return first
+	return firstErr
 }
 
 // Crash cuts the power and returns the disk as it is after the reboot. rng chooses which
 // unsynced changes survive, within the rules of the package. Afterwards, d and its files
 // return only ErrCrashed.
 func (d *Disk) Crash(rng *rand.Rand) *Disk {
-	after := d.next()
-	d.crashNames(rng) // decides which pending directory operations survive
+	after := d.successor()
+	d.crashDirOps(rng) // decides which pending directory operations survive
 	after.root = d.root.afterCrash(rng)
-	after.used = after.root.bytes()
+	after.used = after.root.totalBytes()
 	return after
 }
 
 // Kill ends the process but not the machine, so the page cache survives. It returns the
 // disk for the next process. Afterwards, d and its files return only ErrCrashed.
 func (d *Disk) Kill() *Disk {
-	after := d.next()
-	after.root, after.pending, after.readOnly = d.root, d.pending, d.readOnly
+	after := d.successor()
+	after.root = d.root
+	after.pendingDirOps = d.pendingDirOps
+	after.readOnly = d.readOnly
 	after.root.closeAll()
-	after.used = after.root.bytes()
+	after.used = after.root.totalBytes()
 	return after
 }
 
 // Wipe returns an empty disk that replaces d. Afterwards, d and its files return only
 // ErrCrashed.
-func (d *Disk) Wipe() *Disk { return d.next() }
+func (d *Disk) Wipe() *Disk { return d.successor() }
 
-// next invalidates d and returns an empty disk with the same limits and counters.
+// successor invalidates d and returns an empty disk with the same limits and counters.
 // Scheduled faults are not carried over.
-func (d *Disk) next() *Disk {
+func (d *Disk) successor() *Disk {
 	d.crashed = true
 	after := New()
 	after.maxOpen = d.maxOpen
-	after.capacity, after.stats, after.hits, after.drops, after.sum = d.capacity, d.stats, d.hits, d.drops, d.sum
+	after.capacity = d.capacity
+	after.stats = d.stats
+	after.hits = d.hits
+	after.evictions = d.evictions
+	after.sum = d.sum
 	return after
 }

@@ -13,10 +13,10 @@ const (
 	Reset                     // a connection was reset
 	LostResponse              // a response was lost with its connection
 
-	faults
+	numFaults
 )
 
-var faultNames = [faults]string{"split send", "connection reset", "lost response"}
+var faultNames = [numFaults]string{"split send", "connection reset", "lost response"}
 
 // String returns the fault's name.
 func (f Fault) String() string { return faultNames[f] }
@@ -24,12 +24,12 @@ func (f Fault) String() string { return faultNames[f] }
 // Hits returns the number of times that f has occurred.
 func (n *Net) Hits(f Fault) int64 { return n.hits[f] }
 
-// Mute blocks the link from one host to another. Its packets wait until every Mute is
-// undone by Unmute.
-func (n *Net) Mute(from, to Host) { n.path(from, to).blocked++ }
+// Block blocks the link from one host to another. Its packets wait until every Block is
+// undone by Unblock.
+func (n *Net) Block(from, to Host) { n.path(from, to).blocked++ }
 
-// Unmute undoes one Mute.
-func (n *Net) Unmute(from, to Host) {
+// Unblock undoes one Block.
+func (n *Net) Unblock(from, to Host) {
 	p := n.path(from, to)
 	if p.blocked > 0 {
 		p.blocked--
@@ -37,30 +37,31 @@ func (n *Net) Unmute(from, to Host) {
 	}
 }
 
-// Slow adds extra latency to the link from one host to another. A negative value removes
+// AddLatency adds extra latency to the link from one host to another. A negative value removes
 // latency that was added.
-func (n *Net) Slow(from, to Host, extra time.Duration) {
+func (n *Net) AddLatency(from, to Host, extra time.Duration) {
 	p := n.path(from, to)
-	p.extra = max(0, p.extra+extra)
+	p.extraLatency = max(0, p.extraLatency+extra)
 }
 
-// Swallow makes the link from one host to another drop large packets, until every Swallow
-// is undone by Spit.
-func (n *Net) Swallow(from, to Host) { n.path(from, to).blackHoles++ }
+// DropLargePackets makes the link from one host to another drop large packets, until every call
+// is undone by PassLargePackets.
+func (n *Net) DropLargePackets(from, to Host) { n.path(from, to).blackHoles++ }
 
-// Spit undoes one Swallow.
-func (n *Net) Spit(from, to Host) {
+// PassLargePackets undoes one DropLargePackets.
+func (n *Net) PassLargePackets(from, to Host) {
 	if p := n.path(from, to); p.blackHoles > 0 {
 		p.blackHoles--
 		n.resume(p)
 	}
 }
 
-// Narrow limits the bandwidth from one host to another, by adding perKB to the
+// LimitBandwidth limits the bandwidth from one host to another, by adding perKB to the
 // transmission time of 1,000 bytes. A negative value removes time that was added.
-func (n *Net) Narrow(from, to Host, perKB time.Duration) {
+func (n *Net) LimitBandwidth(from, to Host, perKB time.Duration) {
 	p := n.path(from, to)
-	if p.perKB = max(0, p.perKB+perKB); p.perKB == 0 {
+	p.timePerKB = max(0, p.timePerKB+perKB)
+	if p.timePerKB == 0 {
 		n.resume(p)
 	}
 }
@@ -106,28 +107,28 @@ func (n *Net) ResetAll(at Host) {
 // resets that connection. Several resets may be scheduled.
 func (n *Net) ResetAt(packet int64) { n.resetAt = append(n.resetAt, n.delivered+packet) }
 
-// Followed has one element for each packet that was delivered between the first reset by
+// RetryCandidates has one element for each packet that was delivered between the first reset by
 // ResetAt and Heal. The element is true if the packet belongs to another connection with
 // the same hosts and port, where a retry would be sent.
-func (n *Net) Followed() []bool { return n.followed }
+func (n *Net) RetryCandidates() []bool { return n.retryCandidates }
 
 // Delivered returns the number of packets that have been delivered.
 func (n *Net) Delivered() int64 { return n.delivered }
 
 func (n *Net) reset(c *conn) {
-	c.loseNext = false
+	c.loseNextResponse = false
 	for side := range c.streams {
-		n.drop(c, Side(side))
+		n.discardInFlight(c, Side(side))
 	}
 	// Each end receives a reset from the other.
-	n.post(c, Dialer, packet{kind: fin, why: WasReset})
-	n.post(c, Acceptor, packet{kind: fin, why: WasReset})
+	n.enqueue(c, Dialer, packet{kind: fin, reason: WasReset})
+	n.enqueue(c, Acceptor, packet{kind: fin, reason: WasReset})
 }
 
 // LoseNextResponse discards the acceptor's next send and resets the connection.
 func (n *Net) LoseNextResponse(id ConnID) {
 	if c := n.conns[id]; c != nil {
-		c.loseNext = true
+		c.loseNextResponse = true
 	}
 }
 
@@ -135,14 +136,14 @@ func (n *Net) LoseNextResponse(id ConnID) {
 func (n *Net) Hold(id ConnID, from Side, d time.Duration) {
 	if c := n.conns[id]; c != nil {
 		// Packets keep their order, so none that is sent later is due before lastDue.
-		c.streams[from].lastDue = max(c.streams[from].lastDue, n.k.Now().Add(d))
-		n.held = append(n.held, held{c, from})
+		c.streams[from].lastDue = max(c.streams[from].lastDue, n.kernel.Now().Add(d))
+		n.heldStreams = append(n.heldStreams, heldStream{c, from})
 	}
 }
 
-// held is one direction of a connection that Hold has delayed.
-type held struct {
-	c    *conn
+// heldStream is one direction of a connection that Hold has delayed.
+type heldStream struct {
+	conn *conn
 	from Side
 }
 
@@ -152,15 +153,15 @@ func (n *Net) Heal() {
 	for _, h := range n.hosts { //pawl:unordered each by itself
 		h.rejecting = 0
 	}
-	for _, p := range n.order {
-		healthy := p.blocked+p.blackHoles == 0 && p.perKB == 0
-		p.blocked, p.blackHoles, p.extra, p.perKB = 0, 0, 0, 0
+	for _, p := range n.pathsInOrder {
+		healthy := p.blocked+p.blackHoles == 0 && p.timePerKB == 0
+		p.blocked, p.blackHoles, p.extraLatency, p.timePerKB = 0, 0, 0, 0
 		if !healthy {
 			n.resume(p) // delivers the packets that were waiting
 		}
 	}
-	for _, h := range n.held {
-		n.expedite(h.c, h.from) // delivers the delayed packets soon
+	for _, h := range n.heldStreams {
+		n.expedite(h.conn, h.from) // delivers the delayed packets soon
 	}
-	n.held = nil
+	n.heldStreams = nil
 }

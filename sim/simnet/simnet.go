@@ -5,12 +5,12 @@
 // Bytes arrive in order, once and unchanged, or the connection ends. A send may
 // be split into segments with separate delays.
 //
-// Each direction of a link can be blocked (Mute). Data then waits, as with TCP
+// Each direction of a link can be blocked (Block). Data then waits, as with TCP
 // retransmission, and arrives when the link heals unless the connection has
 // been closed. Half-open links and network partitions are built from this.
 //
-// A direction can drop large packets (Swallow), which stalls the data behind
-// them, or have limited bandwidth (Narrow).
+// A direction can drop large packets (DropLargePackets), which stalls the data
+// behind them, or have limited bandwidth (LimitBandwidth).
 //
 // A reset discards data in flight and reaches each end after a delay. A request
 // may thus take effect while its response is lost; LoseNextResponse forces
@@ -35,7 +35,7 @@ type Host int
 // Port identifies a listener of a host.
 type Port uint8
 
-// The ports of a node.
+// The numPorts of a node.
 const (
 	ClientPort Port = iota
 	PeerPort
@@ -44,7 +44,7 @@ const (
 	// ControllerPort is the peer listener as clients reach it.
 	ControllerPort
 
-	ports
+	numPorts
 )
 
 // ConnID identifies a connection. Ids start at 1 and are not reused within a run.
@@ -104,64 +104,64 @@ type Watcher interface {
 type Net struct {
 	Watch Watcher // may be nil
 
-	k     *kernel.Kernel
-	cfg   Config
-	hosts map[Host]*host
-	paths map[[2]Host]*path // by source and destination
-	order []*path           // in order of creation
-	conns map[ConnID]*conn
-	last  ConnID        // the latest id issued
-	hits  [faults]int64 // see Hits
+	kernel       *kernel.Kernel
+	cfg          Config
+	hosts        map[Host]*host
+	paths        map[[2]Host]*path // by source and destination
+	pathsInOrder []*path           // in order of creation
+	conns        map[ConnID]*conn
+	lastConnID   ConnID           // the latest id issued
+	hits         [numFaults]int64 // see Hits
 
-	delivered  int64   // number of packets delivered
-	resetAt    []int64 // numbers of the packets at which ResetAt resets the connection
-	firstReset *conn   // the first connection that ResetAt reset
-	followed   []bool  // see Followed
-	held       []held  // directions delayed by Hold since the last Heal
+	delivered       int64        // number of packets delivered
+	resetAt         []int64      // numbers of the packets at which ResetAt resets the connection
+	firstReset      *conn        // the first connection that ResetAt reset
+	retryCandidates []bool       // see RetryCandidates
+	heldStreams     []heldStream // directions delayed by Hold since the last Heal
 }
 
 // host is a machine. It rejects connections to ports without a listener.
 type host struct {
-	peers     [ports]Peer // the listeners, by port
-	on        bool        // powered on
-	rejecting int         // number of active faults that make it reject connections
-	conns     []*conn     // connections with an end here, oldest first; some may have ended
-	prune     int         // length of conns at which ended connections are removed
+	listeners [numPorts]Peer // the listeners, by port
+	poweredOn bool           // powered on
+	rejecting int            // number of active faults that make it reject connections
+	conns     []*conn        // connections with an end here, oldest first; some may have ended
+	pruneAt   int            // length of conns at which ended connections are removed
 }
 
 // path is the one-way link from one host to another.
 type path struct {
-	to         *host
-	blocked    int           // number of active faults that block it
-	blackHoles int           // number of active faults that drop its large packets
-	extra      time.Duration // added to every delay
-	perKB      time.Duration // transmission time of 1,000 bytes
-	conns      []*conn       // connections that use it, oldest first; some may have ended
-	prune      int           // as in host
-	dials      [ports]uint64 // connection attempts so far; keys each connection's random stream
+	to           *host
+	blocked      int              // number of active faults that block it
+	blackHoles   int              // number of active faults that drop its large packets
+	extraLatency time.Duration    // added to every delay
+	timePerKB    time.Duration    // transmission time of 1,000 bytes
+	conns        []*conn          // connections that use it, oldest first; some may have ended
+	pruneAt      int              // as in host
+	dials        [numPorts]uint64 // connection attempts so far; keys each connection's random stream
 }
 
-// open reports whether the link is unblocked and its destination has power.
-func (p *path) open() bool { return p.blocked == 0 && p.to.on }
+// isOpen reports whether the link is unblocked and its destination has power.
+func (p *path) isOpen() bool { return p.blocked == 0 && p.to.poweredOn }
 
-// passes reports whether a packet can be delivered now.
-func (p *path) passes(q *packet) bool {
-	return p.open() && (p.blackHoles == 0 || len(q.data) <= smallPacket)
+// canDeliver reports whether a packet can be delivered now.
+func (p *path) canDeliver(q *packet) bool {
+	return p.isOpen() && (p.blackHoles == 0 || len(q.data) <= maxSmallPacketBytes)
 }
 
-// smallPacket is the largest payload that passes a path MTU black hole: the minimum IPv6
+// maxSmallPacketBytes is the largest payload that passes a path MTU black hole: the minimum IPv6
 // MTU minus the headers.
-const smallPacket = 1220
+const maxSmallPacketBytes = 1220
 
 // conn is a connection. Its arrays are indexed by Side, and a stream starts at its side.
 type conn struct {
-	id       ConnID
-	hosts    [2]*host
-	port     Port
-	peers    [2]Peer // nil once the end is closed
-	streams  [2]stream
-	loseNext bool // set by LoseNextResponse
-	ended    bool // removed from Net.conns
+	id               ConnID
+	hosts            [2]*host
+	port             Port
+	peers            [2]Peer // nil once the end is closed
+	streams          [2]stream
+	loseNextResponse bool // set by LoseNextResponse
+	ended            bool // removed from Net.conns
 }
 
 // stream is one direction of a connection.
@@ -173,45 +173,46 @@ type stream struct {
 	lastDue clock.Instant // when the latest packet is due; no later one is due before it
 }
 
-func (w *stream) empty() bool { return w.head == len(w.queue) }
+func (s *stream) empty() bool { return s.head == len(s.queue) }
 
-func (w *stream) front() *packet { return &w.queue[w.head] }
+func (s *stream) front() *packet { return &s.queue[s.head] }
 
-func (w *stream) pop() packet {
-	p := w.queue[w.head]
-	w.queue[w.head] = packet{}
-	if w.head++; w.head == len(w.queue) {
-		w.queue, w.head = w.queue[:0], 0
+func (s *stream) pop() packet {
+	p := s.queue[s.head]
+	s.queue[s.head] = packet{}
+	s.head++
+	if s.head == len(s.queue) {
+		s.queue, s.head = s.queue[:0], 0
 	}
 	return p
 }
 
 // packet is a TCP segment in flight. It is delivered at due, or later if its path is blocked.
 type packet struct {
-	due  clock.Instant
-	kind kind
-	data []byte
-	why  Reason // of a fin
+	due    clock.Instant
+	kind   packetKind
+	data   []byte
+	reason Reason // of a fin
 }
 
-type kind uint8
+type packetKind uint8
 
 const (
-	syn    kind = iota // connection request
-	synAck             // connection accepted
+	syn    packetKind = iota // connection request
+	synAck                   // connection accepted
 	data
 	fin // delivered as Closed
 )
 
 // New returns a network without hosts.
 func New(k *kernel.Kernel, cfg Config) *Net {
-	return &Net{k: k, cfg: cfg, hosts: map[Host]*host{}, paths: map[[2]Host]*path{}, conns: map[ConnID]*conn{}}
+	return &Net{kernel: k, cfg: cfg, hosts: map[Host]*host{}, paths: map[[2]Host]*path{}, conns: map[ConnID]*conn{}}
 }
 
 // Listen powers a host on and makes p accept its connections at a port.
 func (n *Net) Listen(at Host, port Port, p Peer) {
 	h := n.host(at)
-	h.peers[port] = p
+	h.listeners[port] = p
 	n.powerOn(h)
 }
 
@@ -219,7 +220,7 @@ func (n *Net) Listen(at Host, port Port, p Peer) {
 // reset. The process itself receives no events.
 func (n *Net) Exit(at Host) {
 	h := n.host(at)
-	n.closeAll(h, func(c *conn, side Side) { n.post(c, side, packet{kind: fin, why: WasReset}) })
+	n.closeAll(h, func(c *conn, side Side) { n.enqueue(c, side, packet{kind: fin, reason: WasReset}) })
 	n.powerOn(h)
 }
 
@@ -227,7 +228,7 @@ func (n *Net) Exit(at Host) {
 func (n *Net) PowerOff(at Host) {
 	h := n.host(at)
 	n.closeAll(h, func(*conn, Side) {})
-	h.on = false
+	h.poweredOn = false
 }
 
 // closeAll closes a host's listeners and its ends of all connections, and discards what they have in flight.
@@ -237,23 +238,23 @@ func (n *Net) closeAll(h *host, notify func(*conn, Side)) {
 		for side := range c.peers {
 			if c.hosts[side] == h && c.peers[side] != nil {
 				c.peers[side] = nil
-				n.drop(c, Side(side))
+				n.discardInFlight(c, Side(side))
 				notify(c, Side(side))
 			}
 		}
 	}
-	h.peers, h.conns = [ports]Peer{}, nil
+	h.listeners, h.conns = [numPorts]Peer{}, nil
 }
 
 // PowerOn restores a host's power, without starting any listener.
 func (n *Net) PowerOn(at Host) { n.powerOn(n.host(at)) }
 
 func (n *Net) powerOn(h *host) {
-	if h.on {
+	if h.poweredOn {
 		return
 	}
-	h.on = true
-	for _, p := range n.order {
+	h.poweredOn = true
+	for _, p := range n.pathsInOrder {
 		if p.to == h {
 			n.resume(p)
 		}
@@ -263,27 +264,29 @@ func (n *Net) powerOn(h *host) {
 // Dial opens a connection from one host to a port of another. p then receives Opened or
 // Closed, unless the link is blocked or the other host is powered off.
 func (n *Net) Dial(from, to Host, port Port, p Peer) ConnID {
-	n.last++
-	c := &conn{id: n.last, port: port, hosts: [2]*host{n.host(from), n.host(to)}, peers: [2]Peer{Dialer: p}}
+	n.lastConnID++
+	dialer, acceptor := n.host(from), n.host(to)
+	c := &conn{id: n.lastConnID, port: port, hosts: [2]*host{dialer, acceptor}, peers: [2]Peer{Dialer: p}}
 	forward := n.path(from, to)
 	forward.dials[port]++
 	for side, path := range [2]*path{forward, n.path(to, from)} {
-		c.streams[side] = stream{path: path, rng: n.k.Stream("link", uint64(from), uint64(to), uint64(port), forward.dials[port], uint64(side))}
-		path.conns = appendConn(path.conns, &path.prune, c)
+		rng := n.kernel.Stream("link", uint64(from), uint64(to), uint64(port), forward.dials[port], uint64(side))
+		c.streams[side] = stream{path: path, rng: rng}
+		path.conns = appendConn(path.conns, &path.pruneAt, c)
 	}
-	c.hosts[Dialer].conns = appendConn(c.hosts[Dialer].conns, &c.hosts[Dialer].prune, c)
+	dialer.conns = appendConn(dialer.conns, &dialer.pruneAt, c)
 	n.conns[c.id] = c
 	if n.Watch != nil {
 		n.Watch.Dialed(c.id, from, to, port)
 	}
-	n.post(c, Dialer, packet{kind: syn})
+	n.enqueue(c, Dialer, packet{kind: syn})
 	return c.id
 }
 
 // appendConn appends a connection to a list. Whenever the list has doubled, it first
 // removes the connections that have ended.
-func appendConn(list []*conn, prune *int, c *conn) []*conn {
-	if len(list) >= max(*prune, 16) {
+func appendConn(list []*conn, pruneAt *int, c *conn) []*conn {
+	if len(list) >= max(*pruneAt, 16) {
 		alive := list[:0]
 		for _, old := range list {
 			if !old.ended {
@@ -292,7 +295,7 @@ func appendConn(list []*conn, prune *int, c *conn) []*conn {
 		}
 		clear(list[len(alive):])
 		list = alive
-		*prune = 2 * len(list)
+		*pruneAt = 2 * len(list)
 	}
 	return append(list, c)
 }
@@ -307,7 +310,7 @@ func (n *Net) Send(id ConnID, from Side, p []byte) {
 		n.Watch.Sent(id, from, p)
 	}
 	// LoseNextResponse was called: this response is lost with the connection.
-	if from == Acceptor && c.loseNext {
+	if from == Acceptor && c.loseNextResponse {
 		n.hits[LostResponse]++
 		n.reset(c)
 		return
@@ -321,11 +324,11 @@ func (n *Net) Send(id ConnID, from Side, p []byte) {
 				break
 			}
 			at := 1 + rng.IntN(len(p)-1)
-			n.post(c, from, packet{kind: data, data: p[:at]})
+			n.enqueue(c, from, packet{kind: data, data: p[:at]})
 			p = p[at:]
 		}
 	}
-	n.post(c, from, packet{kind: data, data: p})
+	n.enqueue(c, from, packet{kind: data, data: p})
 }
 
 // Close closes one end of a connection. The other end receives the data that was already
@@ -336,37 +339,38 @@ func (n *Net) Close(id ConnID, from Side) {
 		return
 	}
 	c.peers[from] = nil
-	n.post(c, from, packet{kind: fin, why: PeerClosed})
-	n.forget(c)
+	n.enqueue(c, from, packet{kind: fin, reason: PeerClosed})
+	n.removeIfEnded(c)
 }
 
-// drop discards the packets in flight from one end.
-func (n *Net) drop(c *conn, from Side) {
+// discardInFlight discards the packets in flight from one end.
+func (n *Net) discardInFlight(c *conn, from Side) {
 	if n.Watch != nil {
 		n.Watch.Lost(c.id, from)
 	}
 	c.streams[from].queue, c.streams[from].head = nil, 0
 }
 
-// post queues a packet and schedules its delivery. The packet is due after a random delay but not before its
+// enqueue queues a packet and schedules its delivery. The packet is due after a random delay but not before its
 // predecessor, plus its transmission time on a link with limited bandwidth.
-func (n *Net) post(c *conn, from Side, p packet) {
-	w := &c.streams[from]
-	delay := kernel.Skewed(w.rng, n.cfg.MinDelay, n.cfg.MaxDelay) + w.path.extra
-	p.due = max(w.lastDue, n.k.Now().Add(delay)).Add(time.Duration(len(p.data)) * w.path.perKB / 1000)
-	w.lastDue = p.due
-	w.queue = append(w.queue, p)
-	n.k.At(p.due, n, kernel.What(from), uint64(c.id)) // calls Happen
+func (n *Net) enqueue(c *conn, from Side, p packet) {
+	s := &c.streams[from]
+	delay := kernel.Skewed(s.rng, n.cfg.MinDelay, n.cfg.MaxDelay) + s.path.extraLatency
+	transmission := time.Duration(len(p.data)) * s.path.timePerKB / 1000
+	p.due = max(s.lastDue, n.kernel.Now().Add(delay)).Add(transmission)
+	s.lastDue = p.due
+	s.queue = append(s.queue, p)
+	n.kernel.At(p.due, n, kernel.EventType(from), uint64(c.id)) // calls Happen
 }
 
 // resume schedules the packets that were waiting for a fault on the path to end.
 func (n *Net) resume(p *path) {
-	if !p.open() {
+	if !p.isOpen() {
 		return
 	}
 	for _, c := range p.conns {
 		for side := range c.streams {
-			if w := &c.streams[side]; w.path == p && !w.empty() {
+			if s := &c.streams[side]; s.path == p && !s.empty() {
 				n.expedite(c, Side(side))
 			}
 		}
@@ -376,42 +380,43 @@ func (n *Net) resume(p *path) {
 // expedite schedules the packets in flight from one end for delivery within MaxDelay,
 // unless the path's bandwidth is limited.
 func (n *Net) expedite(c *conn, from Side) {
-	w, soon := &c.streams[from], n.k.Now().Add(n.cfg.MaxDelay)
-	if w.path.perKB == 0 {
-		w.capDue(soon)
+	s := &c.streams[from]
+	soon := n.kernel.Now().Add(n.cfg.MaxDelay)
+	if s.path.timePerKB == 0 {
+		s.capDue(soon)
 	}
-	n.k.At(soon, n, kernel.What(from), uint64(c.id))
+	n.kernel.At(soon, n, kernel.EventType(from), uint64(c.id))
 }
 
 // capDue makes all packets in flight due at or before the given instant.
-func (w *stream) capDue(by clock.Instant) {
-	for i := range w.queue[w.head:] {
-		w.queue[w.head+i].due = min(w.queue[w.head+i].due, by)
+func (s *stream) capDue(by clock.Instant) {
+	for i := range s.queue[s.head:] {
+		s.queue[s.head+i].due = min(s.queue[s.head+i].due, by)
 	}
-	w.lastDue = min(w.lastDue, by)
+	s.lastDue = min(s.lastDue, by)
 }
 
 // Happen implements kernel.Handler. It delivers the packets that are due in one direction of one connection:
 // from is the sending Side, and id the ConnID. A packet that cannot pass stays queued, with all those behind
 // it, until resume schedules another event.
-func (n *Net) Happen(from kernel.What, id uint64) {
+func (n *Net) Happen(from kernel.EventType, id uint64) {
 	c := n.conns[ConnID(id)]
 	if c == nil {
 		return
 	}
-	w := &c.streams[from]
-	for !w.empty() && w.front().due <= n.k.Now() && w.path.passes(w.front()) {
-		n.deliver(c, Side(from), w.pop())
+	s := &c.streams[from]
+	for !s.empty() && s.front().due <= n.kernel.Now() && s.path.canDeliver(s.front()) {
+		n.deliver(c, Side(from), s.pop())
 	}
-	n.forget(c)
+	n.removeIfEnded(c)
 }
 
 // deliver hands a packet to the other end of its connection, unless ResetAt has selected it to be lost.
 func (n *Net) deliver(c *conn, from Side, p packet) {
 	n.delivered++
-	// Record whether a retry after the first such reset could be in this packet; see Followed.
-	if n.firstReset != nil {
-		n.followed = append(n.followed, c != n.firstReset && c.port == n.firstReset.port && c.hosts == n.firstReset.hosts)
+	if first := n.firstReset; first != nil {
+		mayBeRetry := c != first && c.port == first.port && c.hosts == first.hosts
+		n.retryCandidates = append(n.retryCandidates, mayBeRetry)
 	}
 	if slices.Contains(n.resetAt, n.delivered) {
 		if n.firstReset == nil {
@@ -421,31 +426,31 @@ func (n *Net) deliver(c *conn, from Side, p packet) {
 		return
 	}
 	side := from.other()
-	to := c.peers[side]
-	n.k.Trace.Event("net", packetNames[p.kind], uint64(c.id), uint64(from), uint64(len(p.data)))
+	receiver := c.peers[side]
+	n.kernel.Trace.Event("net", packetNames[p.kind], uint64(c.id), uint64(from), uint64(len(p.data)))
 	switch p.kind {
 	case syn:
 		h := c.hosts[Acceptor]
-		l := h.peers[c.port]
-		if l == nil || h.rejecting > 0 {
-			n.post(c, Acceptor, packet{kind: fin, why: Refused})
+		listener := h.listeners[c.port]
+		if listener == nil || h.rejecting > 0 {
+			n.enqueue(c, Acceptor, packet{kind: fin, reason: Refused})
 			return
 		}
-		c.peers[Acceptor] = l
-		h.conns = appendConn(h.conns, &h.prune, c)
-		l.Opened(c.id)
-		n.post(c, Acceptor, packet{kind: synAck})
+		c.peers[Acceptor] = listener
+		h.conns = appendConn(h.conns, &h.pruneAt, c)
+		listener.Opened(c.id)
+		n.enqueue(c, Acceptor, packet{kind: synAck})
 	case synAck:
-		if to != nil {
-			to.Opened(c.id)
+		if receiver != nil {
+			receiver.Opened(c.id)
 		}
 	case data:
-		n.k.Trace.Bytes(p.data)
-		if to != nil {
+		n.kernel.Trace.Bytes(p.data)
+		if receiver != nil {
 			if n.Watch != nil {
 				n.Watch.Arrived(c.id, from, len(p.data))
 			}
-			to.Received(c.id, p.data)
+			receiver.Received(c.id, p.data)
 			return
 		}
 		// The receiving end is closed. The data is lost, and the sender is told if it is still open.
@@ -453,20 +458,20 @@ func (n *Net) deliver(c *conn, from Side, p packet) {
 			n.Watch.Lost(c.id, from)
 		}
 		if c.peers[from] != nil {
-			n.post(c, side, packet{kind: fin, why: PeerIsGone})
+			n.enqueue(c, side, packet{kind: fin, reason: PeerIsGone})
 		}
 	case fin:
-		if to != nil {
+		if receiver != nil {
 			c.peers[side] = nil
-			to.Closed(c.id, p.why)
+			receiver.Closed(c.id, p.reason)
 		}
 	}
 }
 
 var packetNames = [...]string{"syn", "syn-ack", "data", "fin"}
 
-// forget removes a connection once both ends are closed and no packet is in flight.
-func (n *Net) forget(c *conn) {
+// removeIfEnded removes a connection once both ends are closed and no packet is in flight.
+func (n *Net) removeIfEnded(c *conn) {
 	for _, p := range c.peers {
 		if p != nil {
 			return
@@ -478,8 +483,8 @@ func (n *Net) forget(c *conn) {
 	}
 }
 
-// Carries reports whether any connection to a port has packets in flight.
-func (n *Net) Carries(port Port) bool {
+// HasPacketsInFlight reports whether any connection to a port has packets in flight.
+func (n *Net) HasPacketsInFlight(port Port) bool {
 	for _, c := range n.conns { //pawl:unordered whether there is one
 		if c.port == port && !(c.streams[Dialer].empty() && c.streams[Acceptor].empty()) {
 			return true
@@ -491,7 +496,7 @@ func (n *Net) Carries(port Port) bool {
 func (n *Net) host(at Host) *host {
 	h := n.hosts[at]
 	if h == nil {
-		h = &host{on: true}
+		h = &host{poweredOn: true}
 		n.hosts[at] = h
 	}
 	return h
@@ -503,7 +508,7 @@ func (n *Net) path(from, to Host) *path {
 	if p == nil {
 		p = &path{to: n.host(to)}
 		n.paths[key] = p
-		n.order = append(n.order, p)
+		n.pathsInOrder = append(n.pathsInOrder, p)
 	}
 	return p
 }

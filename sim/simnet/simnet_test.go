@@ -100,14 +100,14 @@ func TestCloseComesAfterWhatWasSent(t *testing.T) {
 
 func TestASilentDirectionHoldsBytesBackUntilItIsHeard(t *testing.T) {
 	w := connected(3)
-	w.net.Mute(0, 3)
+	w.net.Block(0, 3)
 	w.net.Send(w.conn, simnet.Dialer, []byte("ask"))
 	w.net.Send(w.conn, simnet.Acceptor, []byte("answer"))
 	w.run(time.Second)
 	if string(w.node.got) != "ask" || len(w.client.got) != 0 {
 		t.Fatalf("%q %q", w.node.got, w.client.got)
 	}
-	w.net.Unmute(0, 3)
+	w.net.Unblock(0, 3)
 	w.run(time.Second)
 	if string(w.client.got) != "answer" {
 		t.Fatalf("%q", w.client.got)
@@ -158,9 +158,9 @@ func TestADeadProcessResetsAndADeadMachineSaysNothing(t *testing.T) {
 
 func TestASlowLinkIsLate(t *testing.T) {
 	w := connected(7)
-	w.net.Slow(3, 0, time.Second)
-	w.net.Slow(3, 0, time.Second)
-	w.net.Slow(3, 0, -time.Second)
+	w.net.AddLatency(3, 0, time.Second)
+	w.net.AddLatency(3, 0, time.Second)
+	w.net.AddLatency(3, 0, -time.Second)
 	w.net.Send(w.conn, simnet.Dialer, []byte("x"))
 	w.run(900 * time.Millisecond)
 	if len(w.node.got) != 0 {
@@ -195,15 +195,15 @@ func TestAHostThatDiesEndsWhatItHasDialledToo(t *testing.T) {
 
 func TestAWayIsSilentUntilTheLastWhoMutedItLetsGo(t *testing.T) {
 	w := connected(9)
-	w.net.Mute(3, 0)
-	w.net.Mute(3, 0)
+	w.net.Block(3, 0)
+	w.net.Block(3, 0)
 	w.net.Send(w.conn, simnet.Dialer, []byte("x"))
-	w.net.Unmute(3, 0)
+	w.net.Unblock(3, 0)
 	w.run(time.Second)
 	if len(w.node.got) != 0 {
 		t.Fatal("it was heard")
 	}
-	w.net.Unmute(3, 0)
+	w.net.Unblock(3, 0)
 	w.run(time.Second)
 	if string(w.node.got) != "x" {
 		t.Fatalf("%q", w.node.got)
@@ -226,7 +226,7 @@ func TestASwallowedPacketHoldsUpWhatIsBehindItAndNothingElse(t *testing.T) {
 	other := &end{}
 	second := w.net.Dial(3, 0, simnet.ClientPort, other)
 	w.run(time.Second)
-	w.net.Swallow(0, 3)
+	w.net.DropLargePackets(0, 3)
 	large := bytes.Repeat([]byte("x"), 100_000) // whatever the pieces
 	w.net.Send(w.conn, simnet.Acceptor, large)
 	w.net.Send(w.conn, simnet.Acceptor, []byte("behind"))
@@ -235,7 +235,7 @@ func TestASwallowedPacketHoldsUpWhatIsBehindItAndNothingElse(t *testing.T) {
 	if len(w.client.got) >= len(large) || string(other.got) != "beside" {
 		t.Fatalf("%d bytes, and %q", len(w.client.got), other.got)
 	}
-	w.net.Spit(0, 3)
+	w.net.PassLargePackets(0, 3)
 	w.run(time.Second)
 	if string(w.client.got) != string(large)+"behind" {
 		t.Fatalf("%d bytes", len(w.client.got))
@@ -244,7 +244,7 @@ func TestASwallowedPacketHoldsUpWhatIsBehindItAndNothingElse(t *testing.T) {
 
 func TestANarrowLinkTakesTimeForEachByte(t *testing.T) {
 	w := connected(12)
-	w.net.Narrow(3, 0, time.Second)
+	w.net.LimitBandwidth(3, 0, time.Second)
 	for range 5 {
 		w.net.Send(w.conn, simnet.Dialer, make([]byte, 1000))
 	}
@@ -260,7 +260,7 @@ func TestANarrowLinkTakesTimeForEachByte(t *testing.T) {
 	}
 	w.net.Send(w.conn, simnet.Dialer, make([]byte, 60_000))
 	w.run(time.Second)
-	w.net.Narrow(3, 0, -time.Second)
+	w.net.LimitBandwidth(3, 0, -time.Second)
 	w.run(time.Second)
 	if len(w.node.got) != 65_000 {
 		t.Fatalf("%d bytes once the link is wide", len(w.node.got))
@@ -300,7 +300,7 @@ func TestEachPacketCanBeLostWithItsConnection(t *testing.T) {
 	if again.String() != "opened reset" || len(w.node.got) != 0 {
 		t.Fatalf("was told %q, and %q arrived", again, w.node.got)
 	}
-	if got := w.net.Followed(); !slices.Equal(got, []bool{false, false, true, true, true, true, true}) {
+	if got := w.net.RetryCandidates(); !slices.Equal(got, []bool{false, false, true, true, true, true, true}) {
 		t.Fatalf("after the first: %v", got)
 	}
 }

@@ -25,9 +25,12 @@ func (a *Access) fields() []field {
 // drawAccess enables access control in a quarter of the runs.
 func (c *Config) drawAccess(seed uint64) {
 	rng := kernel.Stream(seed, "swarm access")
-	// With Lax 3 the run tests a topic that is not synced. The tenants' writes would sync it as a side
-	// effect.
-	if rng.IntN(4) == 0 && c.Lax != 3 {
-		c.Access = Access{Tenants: 2 + rng.Int64N(2), AllowIfNoACL: rng.Int64N(3) / 2, Quotas: rng.Int64N(2)}
+	// The tenants' writes would sync the topic with pawl.flush=os as a side effect.
+	if rng.IntN(4) == 0 && c.Lax != laxOSFlush {
+		c.Access = Access{
+			Tenants:      2 + rng.Int64N(2),
+			AllowIfNoACL: rng.Int64N(3) / 2, // 1 in a third of these runs
+			Quotas:       rng.Int64N(2),
+		}
 	}
 }

@@ -15,10 +15,9 @@ type Admission struct {
 
 func drawAdmission(seed uint64) Admission {
 	rng := kernel.Stream(seed, "swarm admission")
-	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
-	a := Admission{MemoryBytes: one(0, 0, 128<<10, 256<<10), InFlight: one(0, 0, 2, 4)}
+	a := Admission{MemoryBytes: pick(rng, 0, 0, 128<<10, 256<<10), InFlight: pick(rng, 0, 0, 2, 4)}
 	if a.MemoryBytes > 0 {
-		a.FrameMillis = one(500, 2000) // an abandoned request holds its memory that long
+		a.FrameMillis = pick(rng, 500, 2000) // an abandoned request holds its memory that long
 	}
 	return a
 }

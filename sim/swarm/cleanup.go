@@ -69,27 +69,37 @@ func (c *Cleanup) fields() []field {
 	}
 }
 
-// drawCleanup draws Cleanup. one picks uniformly from its arguments, so a repeated value is more likely.
+// drawCleanup draws Cleanup, and removes the workloads that conflict with it.
 func (c *Config) drawCleanup(seed uint64) {
 	rng := kernel.Stream(seed, "swarm cleanup")
-	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
 	c.Cleanup = Cleanup{
-		Topics: one(0, 0, 1, 1, 2, 3), Policy: one(0, 1, 1, 2), Unclean: one(0, 0, 0, 1), Keys: one(2, 15, 60, 300),
-		AlterMillis: one(0, 200, 1000), CheckMillis: one(50, 200, 700),
-		DedupeBytes: one(0, 150, 1000), BufferBytes: one(0, 32, 500), BytesPerSecond: one(0, 0, 200_000),
-		OffsetsSegmentBytes: one(0, 500, 4000), ProducerExpiryMillis: one(0, 0, 0, 0, 0, 0, 0, 0, 1000, 3000),
-		FlushMillis: one(0, 0, 5, 30), FlushMessages: one(0, 0, 0, 6),
-		OneWrongClock: one(0, 1, 1), Upgrade: one(0, 0, 0, 0, 0, 0, 0, 1, 1, 2),
-		OpenFiles: one(0, 1, 4, 32), ReserveBytes: one(0, 0, 256<<10),
-		SnapshotBytes: one(0, 0, 500, 5000), ChunkBytes: one(0, 256, 1024),
-		ExtraJournals: one(0, 0, 0, 8),
+		Topics:               pick(rng, 0, 0, 1, 1, 2, 3),
+		Policy:               pick(rng, 0, 1, 1, 2),
+		Unclean:              pick(rng, 0, 0, 0, 1),
+		Keys:                 pick(rng, 2, 15, 60, 300),
+		AlterMillis:          pick(rng, 0, 200, 1000),
+		CheckMillis:          pick(rng, 50, 200, 700),
+		DedupeBytes:          pick(rng, 0, 150, 1000),
+		BufferBytes:          pick(rng, 0, 32, 500),
+		BytesPerSecond:       pick(rng, 0, 0, 200_000),
+		OffsetsSegmentBytes:  pick(rng, 0, 500, 4000),
+		ProducerExpiryMillis: pick(rng, 0, 0, 0, 0, 0, 0, 0, 0, 1000, 3000),
+		FlushMillis:          pick(rng, 0, 0, 5, 30),
+		FlushMessages:        pick(rng, 0, 0, 0, 6),
+		OneWrongClock:        pick(rng, 0, 1, 1),
+		Upgrade:              pick(rng, 0, 0, 0, 0, 0, 0, 0, 1, 1, 2),
+		OpenFiles:            pick(rng, 0, 1, 4, 32),
+		ReserveBytes:         pick(rng, 0, 0, 256<<10),
+		SnapshotBytes:        pick(rng, 0, 0, 500, 5000),
+		ChunkBytes:           pick(rng, 0, 256, 1024),
+		ExtraJournals:        pick(rng, 0, 0, 0, 8),
 	}
-	if c.Cleanup.ReserveBytes > 0 && one(0, 1) == 1 {
-		c.Cleanup.LowSpace, c.Cleanup.ReserveBytes = 1, 64<<20 // the writes in flight never reach such a reserve
+	if c.Cleanup.ReserveBytes > 0 && pick(rng, 0, 1) == 1 {
+		c.Cleanup.LowSpace = 1
+		c.Cleanup.ReserveBytes = 64 << 20 // the writes in flight never reach such a reserve
 	}
-	// With Lax 3 the run tests a topic that is not synced. Writes to the keyed topics would sync it as a
-	// side effect.
-	if c.Lax == 3 {
+	// Writes to the keyed topics would sync the topic with pawl.flush=os as a side effect.
+	if c.Lax == laxOSFlush {
 		c.Cleanup.Topics = 0
 	}
 	if c.Cleanup.Topics == 0 {

@@ -39,6 +39,6 @@ func (c *Config) drawDegradation(seed uint64) {
 	}
 	// Demotion is left off in runs that start at the base feature level.
 	if c.Cleanup.Upgrade == 0 {
-		c.Degradation.DemotionMillis = []int64{100, 100, 400}[rng.IntN(3)]
+		c.Degradation.DemotionMillis = pick(rng, 100, 100, 400)
 	}
 }

@@ -33,12 +33,17 @@ func (c *Config) drawDisks(seed uint64) {
 	rng := kernel.Stream(seed, "swarm disks")
 	several := rng.IntN(4) == 0
 	for f := range Faults() {
-		several = several || c.IntervalMillis(f) > 0 && f.spec().NeedsDisks
+		if c.IntervalMillis(f) > 0 && f.spec().NeedsDisks {
+			several = true
+		}
 	}
-	if one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }; several {
+	if several {
 		c.Disks = Disks{
-			More: one(1, 1, 2), MetadataOnly: one(0, 0, 0, 1), Late: one(0, 0, 1),
-			MoveMillis: one(0, 100, 300, 1500), MoveBytesPerSecond: one(0, 0, 64<<10),
+			More:               pick(rng, 1, 1, 2),
+			MetadataOnly:       pick(rng, 0, 0, 0, 1),
+			Late:               pick(rng, 0, 0, 1),
+			MoveMillis:         pick(rng, 0, 100, 300, 1500),
+			MoveBytesPerSecond: pick(rng, 0, 0, 64<<10),
 		}
 	}
 }

@@ -39,9 +39,9 @@ const (
 	Drift     // a clock changes its rate, within the bound that leases assume
 	Wipe      // a node restarts with an empty disk
 
-	Beyond   // a clock drifts beyond the bound that leases assume
-	Blackout // all nodes lose power at once
-	KillAll  // all processes are killed at once
+	ExcessiveDrift // a clock drifts beyond the bound that leases assume
+	Blackout       // all nodes lose power at once
+	KillAll        // all processes are killed at once
 
 	// The remaining faults also apply to a single node, except Late, Absence, Rollback and
 	// FileDamage.
@@ -62,7 +62,7 @@ const (
 	Refuse     // a node temporarily rejects new connections
 	ResetAll   // all connections of a node are reset
 
-	Respite // all faults are healed until the clients' pending operations complete
+	HealPeriod // all faults are healed until the clients' pending operations complete
 
 	Late // one message between nodes is delayed, with all those behind it
 
@@ -74,55 +74,55 @@ const (
 	FaultKinds // the number of enumerated faults
 )
 
-var enumerated = [FaultKinds]faultspec.Spec{
-	Kill:       {Name: "kill", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
-	Power:      {Name: "power", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
-	Restart:    {Name: "restart", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
-	SyncError:  {Name: "sync-error", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}},
-	ReadError:  {Name: "read-error", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}},
-	WriteError: {Name: "write-error", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}},
-	DiskFull:   {Name: "disk-full", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
-	SlowDisk:   {Name: "slow-disk", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
-	BitRot:     {Name: "bit-rot", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
-	BadSector:  {Name: "bad-sector", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
-	Reset:      {Name: "reset", OneIn: 3, IntervalsMillis: []int64{50, 150, 500}},
-	HalfOpen:   {Name: "half-open", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}, OfLinks: true},
-	Cut:        {Name: "cut", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}, OfLinks: true},
-	SlowLink:   {Name: "slow-link", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}, OfLinks: true},
-	LostReply:  {Name: "lost-reply", OneIn: 3, IntervalsMillis: []int64{50, 150, 500}},
-	Pause:      {Name: "pause", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
-	WallStep:   {Name: "wall-step", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
-	Isolate:    {Name: "isolate", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
-	Partition:  {Name: "partition", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
-	Bridge:     {Name: "bridge", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
-	OneWay:     {Name: "one-way", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
-	PeerReset:  {Name: "peer-reset", OneIn: 3, IntervalsMillis: []int64{100, 300, 1000}, NeedsPeers: true},
-	SlowPeer:   {Name: "slow-peer", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
-	Rolling:    {Name: "rolling", OneIn: 3, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
-	LongPause:  {Name: "long-pause", OneIn: 3, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
-	Drift:      {Name: "drift", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true},
-	Wipe:       {Name: "wipe", OneIn: 3, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true, Destroys: true},
-	Beyond:     {Name: "clock-beyond", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, OptIn: true, NeedsPeers: true},
-	Blackout:   {Name: "blackout", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
-	KillAll:    {Name: "kill-all", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
-	KillAgain:  {Name: "kill-again", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
-	Throttle:   {Name: "throttle", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}},
-	Suspend:    {Name: "suspend", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, OptIn: true},
-	HungDisk:   {Name: "hung-disk", OneIn: 6, IntervalsMillis: []int64{2000, 5000}},
-	SyncFull:   {Name: "sync-full", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
-	NameError:  {Name: "name-error", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
-	ReadOnly:   {Name: "read-only", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
-	NoFiles:    {Name: "no-files", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
-	LostWrite:  {Name: "lost-write", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
-	StrayWrite: {Name: "stray-write", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
-	BlackHole:  {Name: "black-hole", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}, OfLinks: true},
-	NarrowLink: {Name: "narrow-link", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}, OfLinks: true},
-	Flap:       {Name: "flap", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}, OfLinks: true},
-	Refuse:     {Name: "refuse", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}},
-	ResetAll:   {Name: "reset-all", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}},
-	Respite:    {Name: "respite", OneIn: 3, IntervalsMillis: []int64{500, 2000, 5000}},
-	Late:       {Name: "late", OneIn: 6, IntervalsMillis: []int64{50, 150, 500}, NeedsPeers: true},
-	Absence:    {Name: "absence", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
-	Rollback:   {Name: "rollback", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, NeedsPeers: true, Destroys: true, AltersFiles: true},
-	FileDamage: {Name: "file-damage", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, NeedsPeers: true, Destroys: true, AltersFiles: true},
+var enumeratedSpecs = [FaultKinds]faultspec.Spec{
+	Kill:           {Name: "kill", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
+	Power:          {Name: "power", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
+	Restart:        {Name: "restart", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
+	SyncError:      {Name: "sync-error", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}},
+	ReadError:      {Name: "read-error", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}},
+	WriteError:     {Name: "write-error", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}},
+	DiskFull:       {Name: "disk-full", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
+	SlowDisk:       {Name: "slow-disk", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
+	BitRot:         {Name: "bit-rot", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
+	BadSector:      {Name: "bad-sector", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
+	Reset:          {Name: "reset", OneIn: 3, IntervalsMillis: []int64{50, 150, 500}},
+	HalfOpen:       {Name: "half-open", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}, OfLinks: true},
+	Cut:            {Name: "cut", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}, OfLinks: true},
+	SlowLink:       {Name: "slow-link", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}, OfLinks: true},
+	LostReply:      {Name: "lost-reply", OneIn: 3, IntervalsMillis: []int64{50, 150, 500}},
+	Pause:          {Name: "pause", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
+	WallStep:       {Name: "wall-step", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
+	Isolate:        {Name: "isolate", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
+	Partition:      {Name: "partition", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
+	Bridge:         {Name: "bridge", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
+	OneWay:         {Name: "one-way", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
+	PeerReset:      {Name: "peer-reset", OneIn: 3, IntervalsMillis: []int64{100, 300, 1000}, NeedsPeers: true},
+	SlowPeer:       {Name: "slow-peer", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true, OfLinks: true},
+	Rolling:        {Name: "rolling", OneIn: 3, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
+	LongPause:      {Name: "long-pause", OneIn: 3, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
+	Drift:          {Name: "drift", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, NeedsPeers: true},
+	Wipe:           {Name: "wipe", OneIn: 3, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true, Destroys: true},
+	ExcessiveDrift: {Name: "clock-beyond", OneIn: 3, IntervalsMillis: []int64{300, 1000, 3000}, OptIn: true, NeedsPeers: true},
+	Blackout:       {Name: "blackout", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
+	KillAll:        {Name: "kill-all", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
+	KillAgain:      {Name: "kill-again", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
+	Throttle:       {Name: "throttle", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}},
+	Suspend:        {Name: "suspend", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, OptIn: true},
+	HungDisk:       {Name: "hung-disk", OneIn: 6, IntervalsMillis: []int64{2000, 5000}},
+	SyncFull:       {Name: "sync-full", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
+	NameError:      {Name: "name-error", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
+	ReadOnly:       {Name: "read-only", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
+	NoFiles:        {Name: "no-files", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}},
+	LostWrite:      {Name: "lost-write", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
+	StrayWrite:     {Name: "stray-write", OneIn: 6, IntervalsMillis: []int64{600, 1500, 4000}, Destroys: true},
+	BlackHole:      {Name: "black-hole", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}, OfLinks: true},
+	NarrowLink:     {Name: "narrow-link", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}, OfLinks: true},
+	Flap:           {Name: "flap", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}, OfLinks: true},
+	Refuse:         {Name: "refuse", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}},
+	ResetAll:       {Name: "reset-all", OneIn: 6, IntervalsMillis: []int64{300, 1000, 3000}},
+	HealPeriod:     {Name: "respite", OneIn: 3, IntervalsMillis: []int64{500, 2000, 5000}},
+	Late:           {Name: "late", OneIn: 6, IntervalsMillis: []int64{50, 150, 500}, NeedsPeers: true},
+	Absence:        {Name: "absence", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
+	Rollback:       {Name: "rollback", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, NeedsPeers: true, Destroys: true, AltersFiles: true},
+	FileDamage:     {Name: "file-damage", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, NeedsPeers: true, Destroys: true, AltersFiles: true},
 }

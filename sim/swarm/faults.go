@@ -34,7 +34,7 @@ func (f Fault) namedIndex() int {
 
 func (f Fault) spec() faultspec.Spec {
 	if f < FaultKinds {
-		return enumerated[f]
+		return enumeratedSpecs[f]
 	}
 	return faultspec.All()[f.namedIndex()].Spec
 }

@@ -15,24 +15,24 @@ func Plain() Config {
 	}
 }
 
-// Unlike returns the names of the settings in which c differs from d.
-func (c Config) Unlike(d Config) []string {
+// DifferingSettings returns the names of the settings in which c differs from other.
+func (c Config) DifferingSettings(other Config) []string {
 	var names []string
-	others := d.fields()
+	otherFields := other.fields()
 	for i, f := range c.fields() {
-		if *f.value != *others[i].value {
+		if *f.value != *otherFields[i].value {
 			names = append(names, f.name)
 		}
 	}
 	return names
 }
 
-// Like returns c with the named settings copied from d.
-func (c Config) Like(d Config, names []string) Config {
-	others := d.fields()
+// WithSettingsFrom returns c with the named settings copied from other.
+func (c Config) WithSettingsFrom(other Config, names []string) Config {
+	otherFields := other.fields()
 	for i, f := range c.fields() {
 		if slices.Contains(names, f.name) {
-			*f.value = *others[i].value
+			*f.value = *otherFields[i].value
 		}
 	}
 	return c

@@ -23,5 +23,5 @@ func (s *Scaling) fields() []field {
 
 func drawScaling(seed uint64) Scaling {
 	rng := kernel.Stream(seed, "swarm scaling")
-	return Scaling{PlanMillis: []int64{0, 300, 1000}[rng.IntN(3)], Continuous: rng.Int64N(2), Discovery: rng.Int64N(2)}
+	return Scaling{PlanMillis: pick(rng, 0, 300, 1000), Continuous: rng.Int64N(2), Discovery: rng.Int64N(2)}
 }

@@ -31,15 +31,15 @@ type Timing struct {
 	HeartbeatMillis  int64 // broker.heartbeat.interval.ms
 	MinSessionMillis int64 // pawl.session.min.timeout.ms
 	ConfirmMillis    int64 // pawl.read.confirm.timeout.ms
-	ElectionMillis   int64 // controller.quorum.election.timeout.ms
+	ElectionMillis   int64 // controller.quorum.election.timeoutTicks.ms
 	// RecoveryWaitMillis is pawl.recovery.wait.ms; -1 is no limit. A run whose faults alter a node's files
 	// ignores any other value.
 	RecoveryWaitMillis int64
 }
 
 const (
-	// conditions is the highest value of Search.Condition.
-	conditions = 8
+	// maxCondition is the highest value of Search.Condition.
+	maxCondition = 8
 	// manyFaults is the number of enabled kinds of fault from which they must be spaced out, so that
 	// clients get work done between them.
 	manyFaults = 6
@@ -53,7 +53,7 @@ func (c *Config) searchFields() []field {
 		{"aim_percent", &s.AimPercent, 0, 100},
 		{"fetch_wait_ms", &s.FetchWaitMillis, 0, 500},
 		{"skip_percent", &s.SkipPercent, 0, 100},
-		{"condition", &s.Condition, 0, conditions},
+		{"condition", &s.Condition, 0, maxCondition},
 		{"reconfigure_ms", &s.ReconfigureMillis, 0, 1 << 30},
 		{"lease_ms", &t.LeaseMillis, -1, 500},
 		{"heartbeat_ms", &t.HeartbeatMillis, 0, 2000},
@@ -71,33 +71,39 @@ func (c *Config) drawSearch(seed uint64) {
 	// Count the enabled faults, which are those with an interval above 0. The faults that are registered by
 	// name are left out, so that registering one changes no other setting of a seed.
 	enabled := int64(0)
-	for _, every := range c.Faults {
-		enabled += min(every, 1)
+	for _, intervalMillis := range c.Faults {
+		enabled += min(intervalMillis, 1)
 	}
 	if c.Nodes == 1 || enabled < manyFaults {
 		return
 	}
 	rng := kernel.Stream(seed, "swarm search")
-	// one picks one of the choices. Repeating a value makes it more likely.
-	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
 	c.Search = Search{
-		Burst: one(0, 1, 2, 2, 3, 5), MaxFaultMillis: one(0, 700, 2000, 2000, 3500), AimPercent: one(0, 20, 60),
-		FetchWaitMillis: one(0, 20, 20, 60), SkipPercent: 70, ReconfigureMillis: one(0, 0, 0, 200),
+		Burst:             pick(rng, 0, 1, 2, 2, 3, 5),
+		MaxFaultMillis:    pick(rng, 0, 700, 2000, 2000, 3500),
+		AimPercent:        pick(rng, 0, 20, 60),
+		FetchWaitMillis:   pick(rng, 0, 20, 20, 60),
+		SkipPercent:       70,
+		ReconfigureMillis: pick(rng, 0, 0, 0, 200),
 	}
 	c.Timing = Timing{
-		LeaseMillis: one(0, 0, 0, 0, -1, 150), HeartbeatMillis: one(0, 0, 0, 250), MinSessionMillis: one(0, 0, 600, 9000),
-		ConfirmMillis: one(0, 0, 1000), ElectionMillis: one(0, 0, 500),
+		LeaseMillis:      pick(rng, 0, 0, 0, 0, -1, 150),
+		HeartbeatMillis:  pick(rng, 0, 0, 0, 250),
+		MinSessionMillis: pick(rng, 0, 0, 600, 9000),
+		ConfirmMillis:    pick(rng, 0, 0, 1000),
+		ElectionMillis:   pick(rng, 0, 0, 500),
 	}
-	c.Timing.RecoveryWaitMillis = []int64{0, 500, -1}[kernel.Stream(seed, "swarm recovery wait").IntN(3)]
+	c.Timing.RecoveryWaitMillis = pick(kernel.Stream(seed, "swarm recovery wait"), 0, 500, -1)
 	if c.Search.FetchWaitMillis > 0 || c.Search.Burst > 0 { // otherwise a few runs would take most of the CPU time
 		c.ThinkMicros = max(c.ThinkMicros, 20_000)
 	}
 	// A latency check needs the default timeouts, on which its bounds are based. It also needs producer
 	// state not to expire, because its client retries batches.
 	if rng.IntN(4) == 0 && c.Cleanup.ProducerExpiryMillis == 0 {
-		c.Search.Condition = 1 + rng.Int64N(conditions)
+		c.Search.Condition = 1 + rng.Int64N(maxCondition)
 		c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}
-		c.SessionMillis, c.LagMillis = Plain().SessionMillis, max(c.LagMillis, 5000)
+		c.SessionMillis = Plain().SessionMillis
+		c.LagMillis = max(c.LagMillis, 5000)
 	}
 	// A run with Upgrade starts at the base feature level, where a read without a valid lease waits for the
 	// next heartbeat. With a short or no lease, the clients' request timeout (PatienceMillis) must allow

@@ -8,6 +8,7 @@ package swarm
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,15 +50,22 @@ type Config struct {
 	// Committers is the number of clients that commit and fetch group offsets.
 	Committers int64
 	// Fleeting is 1 if committers also commit offsets for the admins' topics, which may be deleted at any
-	// time. ForgetPerMille is the number of a committer's operations per thousand that delete offsets.
-	// ExpiryMillis is offsets.retention.check.interval.ms. OperateOffsets is the number of an operator's
-	// operations in ten that concern __consumer_offsets.
-	Fleeting, ForgetPerMille, ExpiryMillis, OperateOffsets int64
-	// Members is the size of the consumer group. MemberKind selects its protocol: classic
-	// (0), KIP-848 (1) or a mix (2). MemberSessionMillis and MemberRebalanceMillis are the
-	// members' session and rebalance timeouts. MemberDelayMillis is
-	// group.initial.rebalance.delay.ms.
-	Members, MemberKind, MemberSessionMillis, MemberRebalanceMillis, MemberDelayMillis int64
+	// time.
+	Fleeting int64
+	// ForgetPerMille is the number of a committer's operations per thousand that delete offsets.
+	ForgetPerMille int64
+	// ExpiryMillis is offsets.retention.check.interval.ms.
+	ExpiryMillis int64
+	// OperateOffsets is the number of an operator's operations in ten that concern __consumer_offsets.
+	OperateOffsets int64
+	// Members is the size of the consumer group.
+	Members int64
+	// MemberKind selects the group's protocol: classic (0), KIP-848 (1) or a mix (2).
+	MemberKind int64
+	// MemberSessionMillis and MemberRebalanceMillis are the members' session and rebalance timeouts.
+	MemberSessionMillis, MemberRebalanceMillis int64
+	// MemberDelayMillis is group.initial.rebalance.delay.ms.
+	MemberDelayMillis int64
 	// MemberTopics is the number of additional topics. KIP-848 members subscribe to
 	// different subsets of them, by name or by regular expression.
 	MemberTopics int64
@@ -85,7 +93,7 @@ type Config struct {
 	// MaxBatch is the maximum number of records in a batch. MaxRecord is the maximum size of
 	// a record's value, in bytes.
 	MaxBatch, MaxRecord int64
-	// ReadBytes is the consumers' max.partition.fetch.bytes.
+	// ReadBytes is the consumers' max.partition.pendingFetch.bytes.
 	ReadBytes int64
 	// ThinkMicros is the longest pause between a client's operations.
 	ThinkMicros int64
@@ -147,8 +155,11 @@ type Config struct {
 	namedFaults [faultspec.MaxNamed]int64
 }
 
-// MostNodes is the maximum cluster size.
-const MostNodes = 7
+// MaxNodes is the maximum cluster size.
+const MaxNodes = 7
+
+// laxOSFlush is the value of Config.Lax that adds a topic with pawl.flush=os.
+const laxOSFlush = 3
 
 // ErrConfig means that a configuration is malformed or invalid.
 var ErrConfig = errors.New("run configuration")
@@ -164,10 +175,10 @@ type field struct {
 func (c *Config) fields() []field {
 	out := []field{
 		{"duration_ms", &c.DurationMillis, 1, 1 << 40},
-		{"nodes", &c.Nodes, 1, MostNodes},
-		{"voters", &c.Voters, 1, MostNodes},
-		{"replication", &c.Replication, 1, MostNodes},
-		{"min_isr", &c.MinISR, 1, MostNodes},
+		{"nodes", &c.Nodes, 1, MaxNodes},
+		{"voters", &c.Voters, 1, MaxNodes},
+		{"replication", &c.Replication, 1, MaxNodes},
+		{"min_isr", &c.MinISR, 1, MaxNodes},
 		{"lag_ms", &c.LagMillis, 1000, 1 << 30},
 		{"session_ms", &c.SessionMillis, 1, 1 << 30},
 		{"rebalance_s", &c.RebalanceSeconds, 1, 1 << 20},
@@ -193,7 +204,7 @@ func (c *Config) fields() []field {
 		{"operate_ms", &c.OperateMillis, 1, 1 << 30},
 		{"growth", &c.Growth, 0, 100},
 		{"lax", &c.Lax, 0, 3},
-		{"lax_replicas", &c.LaxReplicas, 1, MostNodes},
+		{"lax_replicas", &c.LaxReplicas, 1, MaxNodes},
 		{"hasty", &c.Hasty, 0, 10},
 		{"ruin", &c.Ruin, 0, 1},
 		{"sessions", &c.Sessions, 1, 1000},
@@ -307,13 +318,19 @@ func (c Config) Validate() error {
 // Base returns the configuration of a small run without faults.
 func Base() Config {
 	return Config{
-		DurationMillis: 2000, Nodes: 1, Voters: 1, Replication: 1, MinISR: 1, LagMillis: 30_000, SessionMillis: 9000, RebalanceSeconds: 300, Producers: 2, Idempotent: 2, Readers: 2, Deleters: 1, Pipelines: 1, Passers: 1, Admins: 1, Committers: 2, ExpiryMillis: 600_000, MemberSessionMillis: 1000, MemberRebalanceMillis: 1000, OperateMillis: 500, LaxReplicas: 2, Sessions: 6, Partitions: 3, Acks: -1,
+		DurationMillis: 2000, Nodes: 1, Voters: 1, Replication: 1, MinISR: 1, LagMillis: 30_000, SessionMillis: 9000,
+		RebalanceSeconds: 300, Producers: 2, Idempotent: 2, Readers: 2, Deleters: 1, Pipelines: 1, Passers: 1,
+		Admins: 1, Committers: 2, ExpiryMillis: 600_000, MemberSessionMillis: 1000, MemberRebalanceMillis: 1000,
+		OperateMillis: 500, LaxReplicas: 2, Sessions: 6, Partitions: 3, Acks: -1,
 		MaxBatch: 4, MaxRecord: 300, ReadBytes: 16 << 10, ThinkMicros: 40_000, PatienceMillis: 1000, Compressed: 1,
 		SegmentBytes: 16 << 10, LargeAppend: 4 << 10, JournalFileBytes: 32 << 10, JournalGrowBytes: 4 << 10,
 		IndexIntervalBytes: 1 << 10, CheckpointBytes: 24 << 10, FreeMillis: 60_000, SnapshotEntries: 20,
 		NetMicros: 2000, DiskMicros: 2000, SplitPercent: 10, RestartPercent: 5,
 	}
 }
+
+// pick draws one of the choices. Repeating a value makes it more likely.
+func pick(rng *rand.Rand, choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
 
 // Draw derives a configuration from a seed. It enables a random subset of faults. If nodes is 0, the
 // cluster size is drawn too. If duration is 0, it is two seconds for a single node and ten for a cluster.
@@ -323,38 +340,44 @@ func Base() Config {
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
 	c := Base()
 	c.DurationMillis = duration.Milliseconds()
+
 	rng := kernel.Stream(seed, "swarm")
-	// one picks one of the choices. Repeating a value makes it more likely.
-	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
-	c.Producers, c.Idempotent, c.Readers = one(0, 1, 2, 3), one(1, 2, 3), one(1, 2, 3)
-	c.Sessions = one(1, 2, c.Producers+c.Idempotent+c.Readers)
-	c.Partitions = one(1, 2, 3, 8)
-	c.Acks = one(-1, -1, -1, -1, 0, 1)
-	c.MaxBatch, c.MaxRecord = one(1, 4, 16), one(12, 100, 300, 3000)
-	c.ReadBytes = one(1, 1000, 16<<10, 64<<10)
-	c.ThinkMicros = one(2_000, 20_000, 60_000, 200_000)
-	c.PatienceMillis = one(100, 500, 1000)
-	c.Compressed = one(0, 0, 2)
-	c.SegmentBytes = one(1000, 4000, 16<<10, 64<<10)
-	c.LargeAppend = one(1, 500, 4<<10, 128<<10)
-	c.JournalFileBytes = one(1<<10, 8<<10, 32<<10, 128<<10)
-	c.JournalGrowBytes = one(0, 512, 4<<10, 64<<10)
-	c.IndexIntervalBytes = one(1, 300, 1<<10, 4<<10)
-	c.CheckpointBytes = one(1, 2<<10, 8<<10, 64<<10, 1<<20)
-	c.NetMicros = one(200, 1000, 3000, 20_000)
-	c.DiskMicros = one(100, 1000, 5000, 20_000)
-	c.SplitPercent = one(0, 10, 60)
-	c.RestartPercent = one(0, 5, 30)
-	c.Pipelines = one(0, 1, 1, 2)
-	c.SnapshotEntries = one(1, 5, 20, 10_000)
-	c.Passers = one(0, 1)
-	c.Admins = one(0, 1, 2, 3)
-	c.Deleters = []int64{0, 0, 1, 2}[kernel.Stream(seed, "swarm deletions").IntN(4)]
-	c.FreeMillis = []int64{0, 1000, 60_000}[kernel.Stream(seed, "swarm space").IntN(3)]
-	c.Committers = []int64{0, 2, 3, 5}[kernel.Stream(seed, "swarm commits").IntN(4)]
-	forget := kernel.Stream(seed, "swarm forgotten offsets")
-	c.ForgetPerMille, c.ExpiryMillis = []int64{0, 50, 150}[forget.IntN(3)], []int64{100, 1000, 600_000}[forget.IntN(3)]
-	c.OperateOffsets, c.Fleeting = []int64{0, 2, 5}[forget.IntN(3)], min(1, forget.Int64N(3))
+	c.Producers = pick(rng, 0, 1, 2, 3)
+	c.Idempotent = pick(rng, 1, 2, 3)
+	c.Readers = pick(rng, 1, 2, 3)
+	c.Sessions = pick(rng, 1, 2, c.Producers+c.Idempotent+c.Readers)
+	c.Partitions = pick(rng, 1, 2, 3, 8)
+	c.Acks = pick(rng, -1, -1, -1, -1, 0, 1)
+	c.MaxBatch = pick(rng, 1, 4, 16)
+	c.MaxRecord = pick(rng, 12, 100, 300, 3000)
+	c.ReadBytes = pick(rng, 1, 1000, 16<<10, 64<<10)
+	c.ThinkMicros = pick(rng, 2_000, 20_000, 60_000, 200_000)
+	c.PatienceMillis = pick(rng, 100, 500, 1000)
+	c.Compressed = pick(rng, 0, 0, 2)
+	c.SegmentBytes = pick(rng, 1000, 4000, 16<<10, 64<<10)
+	c.LargeAppend = pick(rng, 1, 500, 4<<10, 128<<10)
+	c.JournalFileBytes = pick(rng, 1<<10, 8<<10, 32<<10, 128<<10)
+	c.JournalGrowBytes = pick(rng, 0, 512, 4<<10, 64<<10)
+	c.IndexIntervalBytes = pick(rng, 1, 300, 1<<10, 4<<10)
+	c.CheckpointBytes = pick(rng, 1, 2<<10, 8<<10, 64<<10, 1<<20)
+	c.NetMicros = pick(rng, 200, 1000, 3000, 20_000)
+	c.DiskMicros = pick(rng, 100, 1000, 5000, 20_000)
+	c.SplitPercent = pick(rng, 0, 10, 60)
+	c.RestartPercent = pick(rng, 0, 5, 30)
+	c.Pipelines = pick(rng, 0, 1, 1, 2)
+	c.SnapshotEntries = pick(rng, 1, 5, 20, 10_000)
+	c.Passers = pick(rng, 0, 1)
+	c.Admins = pick(rng, 0, 1, 2, 3)
+
+	c.Deleters = pick(kernel.Stream(seed, "swarm deletions"), 0, 0, 1, 2)
+	c.FreeMillis = pick(kernel.Stream(seed, "swarm space"), 0, 1000, 60_000)
+	c.Committers = pick(kernel.Stream(seed, "swarm commits"), 0, 2, 3, 5)
+	offsetsRand := kernel.Stream(seed, "swarm forgotten offsets")
+	c.ForgetPerMille = pick(offsetsRand, 0, 50, 150)
+	c.ExpiryMillis = pick(offsetsRand, 100, 1000, 600_000)
+	c.OperateOffsets = pick(offsetsRand, 0, 2, 5)
+	c.Fleeting = min(1, offsetsRand.Int64N(3))
+
 	c.drawCluster(seed, int64(nodes))
 	c.drawMembers(seed)
 	c.Admission = drawAdmission(seed)
@@ -374,6 +397,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	if c.Nodes > 1 {
 		c.drawReplication(seed)
 	}
+
 	// The order matters from here on: some of these read or adjust settings that were drawn before.
 	c.drawFlush(seed)
 	c.drawCleanup(seed)
@@ -389,11 +413,12 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 // drawCluster draws the numbers of nodes and voters.
 func (c *Config) drawCluster(seed uint64, nodes int64) {
 	rng := kernel.Stream(seed, "swarm cluster")
-	drawn := []int64{1, 2, 3, 3, 3, 3, 4, 5, 7}[rng.IntN(9)]
-	if c.Nodes = nodes; nodes == 0 {
+	drawn := pick(rng, 1, 2, 3, 3, 3, 3, 4, 5, 7)
+	c.Nodes = nodes
+	if nodes == 0 {
 		c.Nodes = drawn
 	}
-	voters := []int64{3, 3, 3, 5, 1}[rng.IntN(5)]
+	voters := pick(rng, 3, 3, 3, 5, 1)
 	// Keep the number of voters odd.
 	for voters > c.Nodes {
 		voters -= 2
@@ -404,17 +429,18 @@ func (c *Config) drawCluster(seed uint64, nodes int64) {
 // drawMembers draws the size and settings of the consumer group.
 func (c *Config) drawMembers(seed uint64) {
 	rng := kernel.Stream(seed, "swarm members")
-	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
-	c.Members, c.MemberKind = one(0, 0, 2, 3, 5, 7), rng.Int64N(3)
-	c.MemberSessionMillis = one(300, 600, 1500)
-	c.MemberRebalanceMillis = c.MemberSessionMillis * one(1, 1, 3)
-	c.MemberDelayMillis = one(0, 0, 200)
+	c.Members = pick(rng, 0, 0, 2, 3, 5, 7)
+	c.MemberKind = rng.Int64N(3)
+	c.MemberSessionMillis = pick(rng, 300, 600, 1500)
+	c.MemberRebalanceMillis = c.MemberSessionMillis * pick(rng, 1, 1, 3)
+	c.MemberDelayMillis = pick(rng, 0, 0, 200)
 	rng = kernel.Stream(seed, "swarm members' patience")
 	if rng.IntN(4) == 0 {
 		c.MemberRebalanceMillis = 20_000 // long enough to notice a rebalance that waits for the timeout
 	}
-	if rng = kernel.Stream(seed, "swarm members' choice"); c.MemberKind == 1 {
-		c.MemberTopics = []int64{0, 2, 3}[rng.IntN(3)]
+	if c.MemberKind == 1 {
+		rng = kernel.Stream(seed, "swarm members' choice")
+		c.MemberTopics = pick(rng, 0, 2, 3)
 	}
 }
 
@@ -423,15 +449,17 @@ func (c *Config) drawMembers(seed uint64) {
 // survive.
 func (c *Config) drawReplication(seed uint64) {
 	rng := kernel.Stream(seed, "swarm replication")
-	c.Replication = min(c.Nodes, []int64{3, 3, 3, 2, 1}[rng.IntN(5)])
+	c.Replication = min(c.Nodes, pick(rng, 3, 3, 3, 2, 1))
 	c.MinISR = 1 + rng.Int64N(c.Replication)
-	c.Operators, c.OperateMillis = rng.Int64N(2), []int64{100, 500, 2000}[rng.IntN(3)]
-	c.Growth = []int64{0, 1, 3}[kernel.Stream(seed, "swarm growth").IntN(3)]
-	c.LagMillis = []int64{1000, 1500, 5000, 30_000}[rng.IntN(4)]
-	c.SessionMillis = []int64{600, 1000, 3000, 9000}[rng.IntN(4)]
-	c.RebalanceSeconds = []int64{1, 5, 300}[rng.IntN(3)]
+	c.Operators = rng.Int64N(2)
+	c.OperateMillis = pick(rng, 100, 500, 2000)
+	c.Growth = pick(kernel.Stream(seed, "swarm growth"), 0, 1, 3)
+	c.LagMillis = pick(rng, 1000, 1500, 5000, 30_000)
+	c.SessionMillis = pick(rng, 600, 1000, 3000, 9000)
+	c.RebalanceSeconds = pick(rng, 1, 5, 300)
 	rng = kernel.Stream(seed, "swarm lax")
-	c.Lax, c.LaxReplicas = []int64{0, 0, 0, 1, 2}[rng.IntN(5)], []int64{2, 2, 3}[rng.IntN(3)]
+	c.Lax = pick(rng, 0, 0, 0, 1, 2)
+	c.LaxReplicas = pick(rng, 2, 2, 3)
 	if c.Destroys() {
 		c.Replication = max(c.Replication, 2)
 		c.MinISR = max(c.MinISR, 2)
@@ -446,20 +474,21 @@ func (c *Config) drawReplication(seed uint64) {
 	}
 }
 
-// drawFlush gives one run in eight a topic with pawl.flush=os (Lax 3). It then reduces the other load,
+// drawFlush gives one run in eight a topic with pawl.flush=os. It then reduces the other load,
 // whose syncs would make that topic durable too. Clusters with destructive faults are excluded, since those
 // could remove every copy of its records.
 func (c *Config) drawFlush(seed uint64) {
 	if c.Nodes > 1 && c.Destroys() || kernel.Stream(seed, "swarm flush").IntN(8) != 0 {
 		return
 	}
-	c.Lax, c.ThinkMicros = 3, 200_000
+	c.Lax = laxOSFlush
+	c.ThinkMicros = 200_000
 	c.Producers, c.Pipelines, c.Passers, c.Committers, c.Members = 0, 0, 0, 0, 0
 }
 
-// Bears reports whether a cluster with this configuration is expected to survive fault f on a node.
+// Tolerates reports whether a cluster with this configuration is expected to survive fault f on a node.
 // Nodes are numbered from 1.
-func (c *Config) Bears(f Fault, node int64) bool {
+func (c *Config) Tolerates(f Fault, node int64) bool {
 	switch {
 	case f.spec().NeedsDisks && c.Disks.More == 0:
 		return false
@@ -468,7 +497,8 @@ func (c *Config) Bears(f Fault, node int64) bool {
 	case f.Destroys():
 		// Acknowledged records need a second copy, and so does the metadata log: the node must not be the
 		// only voter, and no concurrent voter changes (Hasty) may shrink the quorum.
-		return min(c.Replication, c.MinISR) > 1 && c.Hasty == 0 && (c.Voters > 1 || node != 1)
+		isOnlyVoter := c.Voters <= 1 && node == 1
+		return min(c.Replication, c.MinISR) > 1 && c.Hasty == 0 && !isOnlyVoter
 	}
 	return true
 }

@@ -38,15 +38,18 @@ func (t *Transactions) fields() []field {
 
 func (c *Config) drawTransactions(seed uint64) {
 	rng := kernel.Stream(seed, "swarm transactions")
-	// one picks one of the choices. Repeating a value makes it more likely.
-	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
 	c.Transactions = Transactions{
-		Writers: one(0, 0, 0, 0, 0, 0, 0, 0, 1, 3, 3), Processors: one(0, 2, 3), Protocol: one(0, 1, 2), LatePercent: one(0, 5, 25),
-		TimeoutMillis: one(300, 1000, 3000), ExpiryMillis: one(0, 0, 1000), MaxEpoch: one(0, 1, 5), AbortedEntries: one(0, 2, 4, 8),
+		Writers:        pick(rng, 0, 0, 0, 0, 0, 0, 0, 0, 1, 3, 3),
+		Processors:     pick(rng, 0, 2, 3),
+		Protocol:       pick(rng, 0, 1, 2),
+		LatePercent:    pick(rng, 0, 5, 25),
+		TimeoutMillis:  pick(rng, 300, 1000, 3000),
+		ExpiryMillis:   pick(rng, 0, 0, 1000),
+		MaxEpoch:       pick(rng, 0, 1, 5),
+		AbortedEntries: pick(rng, 0, 2, 4, 8),
 	}
-	// With Lax 3 the run tests a topic that is not synced. Transactional writes would sync it as a side
-	// effect.
-	if c.Lax == 3 {
+	// Transactional writes would sync the topic with pawl.flush=os as a side effect.
+	if c.Lax == laxOSFlush {
 		c.Transactions.Writers = 0
 	}
 }

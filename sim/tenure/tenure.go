@@ -7,11 +7,11 @@ import "github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 
 type (
 	// Judge checks partition ownership from the responses that members receive.
-	Judge = ownership.Judge
+	Judge = ownership.Checker
 	// Member identifies a member of a group.
 	Member = ownership.Member
 	// Told describes a response that a member received.
-	Told = ownership.Told
+	Told = ownership.Confirmation
 )
 
 // New returns a checker that reports through violate. loose reports whether clocks have drifted beyond

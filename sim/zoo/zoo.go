@@ -59,15 +59,22 @@ type Edit struct {
 func Parse(name, text string) (Mutant, error) {
 	var m Mutant
 	var file string
+	// singleValued holds where the value of each key is stored, except for the repeatable checker and blind.
+	singleValued := map[string]*string{
+		"id": &m.ID, "title": &m.Title, "source": &m.Source, "mechanism": &m.Mechanism,
+		"faults": &m.Faults, "set": &m.Set, "nodes": &m.Nodes, "duration": &m.Duration, "file": &file,
+	}
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
 		if line == "--- old" {
 			e := Edit{File: file}
-			if e.Old, i = block(lines, i+1); i >= len(lines) || lines[i] != "--- new" {
+			e.Old, i = readBlock(lines, i+1)
+			if i >= len(lines) || lines[i] != "--- new" {
 				return m, fmt.Errorf("%w: %s:%d: want --- new after --- old", ErrMutant, name, i+1)
 			}
-			if e.New, i = block(lines, i+1); i >= len(lines) {
+			e.New, i = readBlock(lines, i+1)
+			if i >= len(lines) {
 				return m, fmt.Errorf("%w: %s:%d: want --- after --- new", ErrMutant, name, i+1)
 			}
 			m.Edits = append(m.Edits, e)
@@ -77,14 +84,10 @@ func Parse(name, text string) (Mutant, error) {
 			continue
 		}
 		key, value, ok := strings.Cut(line, ": ")
-		// into is where a key with a single value is stored. It is nil for the repeatable keys checker and
-		// blind, and for an unknown key.
-		into := map[string]*string{
-			"id": &m.ID, "title": &m.Title, "source": &m.Source, "mechanism": &m.Mechanism,
-			"faults": &m.Faults, "set": &m.Set, "nodes": &m.Nodes, "duration": &m.Duration, "file": &file,
-		}[key]
+		field := singleValued[key]
+		knownKey := field != nil || key == "checker" || key == "blind"
 		switch {
-		case !ok || into == nil && key != "checker" && key != "blind":
+		case !ok || !knownKey:
 			return m, fmt.Errorf("%w: %s:%d: %q", ErrMutant, name, i+1, line)
 		case key == "checker":
 			// A mutant file may still use a checker's name from an earlier release.
@@ -92,7 +95,7 @@ func Parse(name, text string) (Mutant, error) {
 		case key == "blind":
 			m.Blind = append(m.Blind, cmp.Or(renamedCheckers[value], value))
 		default:
-			*into = value
+			*field = value
 		}
 	}
 	switch {
@@ -101,13 +104,15 @@ func Parse(name, text string) (Mutant, error) {
 	case len(m.Edits) == 0:
 		return m, fmt.Errorf("%w: %s: changes nothing", ErrMutant, name)
 	}
-	m.Faults, m.Nodes, m.Duration = cmp.Or(m.Faults, "all"), cmp.Or(m.Nodes, "1"), cmp.Or(m.Duration, "0s")
+	m.Faults = cmp.Or(m.Faults, "all")
+	m.Nodes = cmp.Or(m.Nodes, "1")
+	m.Duration = cmp.Or(m.Duration, "0s")
 	return m, nil
 }
 
-// block returns the text from line i up to the next line that begins with ---, and the
+// readBlock returns the text from line i up to the next line that begins with ---, and the
 // index of that line.
-func block(lines []string, i int) (string, int) {
+func readBlock(lines []string, i int) (string, int) {
 	start := i
 	for i < len(lines) && !strings.HasPrefix(lines[i], "---") {
 		i++
@@ -140,9 +145,9 @@ func Load(dir string) ([]Mutant, error) {
 	return out, nil
 }
 
-// Inside reports whether a check is internal to the broker: an assertion or a panic. Those
+// IsInternalCheck reports whether a check is internal to the broker: an assertion or a panic. Those
 // do not count as kills, because the zoo tests the external checkers.
-func Inside(check string) bool { return check == "assertion" || check == "no panic" }
+func IsInternalCheck(check string) bool { return check == "assertion" || check == "no panic" }
 
 // disableAssertions is the edit that turns assertions off.
 var disableAssertions = Edit{File: "storage/assert/assert.go", Old: "	if !ok {\n", New: "	if false && !ok {\n"}
@@ -204,13 +209,13 @@ func (m Mutant) Overlay(root, dir string) (string, error) {
 // Expected reports whether check is one of the checkers that should kill the mutant.
 func (m Mutant) Expected(check string) bool { return slices.Contains(m.Checkers, check) }
 
-// baselineFile holds the baselines that Pace returns.
+// baselineFile holds the baselines that LoadBaselines returns.
 const baselineFile = "pace.txt"
 
-// Pace returns the baselines that are saved in dir, by mutant id, or none if there is no such file. A
+// LoadBaselines returns the baselines that are saved in dir, by mutant id, or none if there is no such file. A
 // baseline is the mean number of seeds needed to kill the mutant, over three kills. A seed kills a mutant
 // if a checker fails in its run.
-func Pace(dir string) (map[string]int, error) {
+func LoadBaselines(dir string) (map[string]int, error) {
 	text, err := os.ReadFile(filepath.Join(dir, baselineFile))
 	out := map[string]int{}
 	if errors.Is(err, os.ErrNotExist) {
@@ -230,8 +235,8 @@ func Pace(dir string) (map[string]int, error) {
 	return out, err
 }
 
-// SavePace saves the baselines in dir.
-func SavePace(dir string, seeds map[string]int) error {
+// SaveBaselines saves the baselines in dir.
+func SaveBaselines(dir string, seeds map[string]int) error {
 	var b strings.Builder
 	b.WriteString("# Mean number of seeds to kill each mutant. Written by `pawlsim zoo --save`.\n")
 	for _, id := range slices.Sorted(maps.Keys(seeds)) {

@@ -136,7 +136,7 @@ func TestEveryMutantApplies(t *testing.T) {
 			t.Error(err)
 		}
 		for _, check := range m.Checkers {
-			if zoo.Inside(check) {
+			if zoo.IsInternalCheck(check) {
 				t.Errorf("%s: %q does not count", m.ID, check)
 			}
 		}
@@ -149,20 +149,20 @@ func TestEveryMutantApplies(t *testing.T) {
 
 func TestThePaceIsReadAsItIsWritten(t *testing.T) {
 	dir := t.TempDir()
-	if got, err := zoo.Pace(dir); len(got) > 0 || err != nil {
+	if got, err := zoo.LoadBaselines(dir); len(got) > 0 || err != nil {
 		t.Fatal(got, err)
 	}
 	want := map[string]int{"S01": 3, "L-lease": 41}
-	if err := zoo.SavePace(dir, want); err != nil {
+	if err := zoo.SaveBaselines(dir, want); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := zoo.Pace(dir); err != nil || !maps.Equal(got, want) {
+	if got, err := zoo.LoadBaselines(dir); err != nil || !maps.Equal(got, want) {
 		t.Fatal(got, err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "pace.txt"), []byte("S01 soon\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := zoo.Pace(dir); !errors.Is(err, zoo.ErrMutant) {
+	if got, err := zoo.LoadBaselines(dir); !errors.Is(err, zoo.ErrMutant) {
 		t.Fatal(got, err)
 	}
 }

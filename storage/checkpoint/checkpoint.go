@@ -50,7 +50,7 @@ func Write(fsys vfs.FS, name string, payload []byte) error {
 	if err := fsys.Rename(tmp, name); err != nil {
 		return fmt.Errorf("rename %s: %w", tmp, err)
 	}
-	if err := fsys.SyncDir(dir(name)); err != nil {
+	if err := fsys.SyncDir(parentDir(name)); err != nil {
 		return fmt.Errorf("sync the directory of %s: %w", name, err)
 	}
 	return nil
@@ -79,8 +79,8 @@ func Read(fsys vfs.FS, name string) ([]byte, error) {
 	return payload, nil
 }
 
-// dir returns the directory of a file. A vfs.FS names its root "".
-func dir(name string) string {
+// parentDir returns the directory of a file. A vfs.FS names its root "".
+func parentDir(name string) string {
 	if d := path.Dir(name); d != "." {
 		return d
 	}
@@ -100,8 +100,9 @@ func encode(payload []byte) []byte {
 func Decode(b []byte) ([]byte, error) {
 	// The last byte of the magic is the format version. If only that differs, another release wrote the
 	// file.
-	if n := len(magic) - 1; len(b) >= headerSize && string(b[:n]) == magic[:n] && b[n] != magic[n] {
-		return nil, fmt.Errorf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], magic[n:])
+	const versionAt = len(magic) - 1
+	if len(b) >= headerSize && string(b[:versionAt]) == magic[:versionAt] && b[versionAt] != magic[versionAt] {
+		return nil, fmt.Errorf("unsupported format version %q, want %q: run the release that wrote it", b[versionAt:versionAt+1], magic[versionAt:])
 	}
 	if len(b) < headerSize || string(b[:len(magic)]) != magic {
 		return nil, errors.New("no checkpoint header")

@@ -38,10 +38,10 @@ func Check(b record.Batch, maxBytes int) (record.Facts, error) {
 	return facts, err
 }
 
-// concurrentBytes is the decompressed size up to which batches are validated concurrently.
+// maxConcurrentBytes is the decompressed size up to which batches are validated concurrently.
 // Larger batches hold oversizedMu, so that peak memory is not maxBytes times the number of
 // processors.
-const concurrentBytes = 64 << 20
+const maxConcurrentBytes = 64 << 20
 
 var oversizedMu sync.Mutex
 
@@ -56,8 +56,8 @@ func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Si
 	}
 	// decompressPortable also rejects data that some clients cannot read. The decompressed size is not
 	// known beforehand, so try with the lower limit first, and repeat under the lock if that is exceeded.
-	err = withPayload(decompressPortable, b, min(maxBytes, concurrentBytes), measure)
-	if maxBytes > concurrentBytes && errors.Is(err, ErrTooLarge) {
+	err = withPayload(decompressPortable, b, min(maxBytes, maxConcurrentBytes), measure)
+	if maxBytes > maxConcurrentBytes && errors.Is(err, ErrTooLarge) {
 		oversizedMu.Lock()
 		defer oversizedMu.Unlock()
 		err = withPayload(decompressPortable, b, maxBytes, measure)
@@ -72,11 +72,12 @@ func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Si
 }
 
 func checkHeader(b record.Batch) error {
-	switch count, last := b.Count(), b.LastOffsetDelta(); {
+	count, lastDelta := b.Count(), b.LastOffsetDelta()
+	switch {
 	case count <= 0:
 		return fmt.Errorf("%w: count %d", record.ErrInvalid, count)
-	case int64(last)+1 != int64(count):
-		return fmt.Errorf("%w: last offset delta %d for %d records", record.ErrInvalid, last, count)
+	case int64(lastDelta)+1 != int64(count):
+		return fmt.Errorf("%w: last offset delta %d for %d records", record.ErrInvalid, lastDelta, count)
 	case b.BaseOffset() != 0:
 		return fmt.Errorf("%w: base offset %d from a client", record.ErrInvalid, b.BaseOffset())
 	case b.Control():
@@ -111,10 +112,10 @@ func WithPayload(b record.Batch, maxBytes int, use func([]byte) error) error {
 	return withPayload(decompress, b, maxBytes, use)
 }
 
-// A decoder decompresses src into dst, or into a larger buffer.
-type decoder func(id int8, dst, src []byte, maxBytes int) ([]byte, error)
+// A decompressFunc decompresses src into dst, or into a larger buffer.
+type decompressFunc func(id int8, dst, src []byte, maxBytes int) ([]byte, error)
 
-func withPayload(decode decoder, b record.Batch, maxBytes int, use func([]byte) error) error {
+func withPayload(decode decompressFunc, b record.Batch, maxBytes int, use func([]byte) error) error {
 	if b.Codec() == None {
 		payload, err := decode(None, nil, b.Payload(), maxBytes)
 		if err != nil {

@@ -100,7 +100,7 @@ func decompress(id int8, dst, src []byte, maxBytes int) ([]byte, error) {
 	switch id {
 	case None:
 		if len(src) > maxBytes {
-			return nil, tooLarge(maxBytes)
+			return nil, tooLargeError(maxBytes)
 		}
 		return src, nil
 	case Gzip:
@@ -115,10 +115,10 @@ func decompress(id int8, dst, src []byte, maxBytes int) ([]byte, error) {
 	return nil, fmt.Errorf("%w: %d", ErrUnknownCodec, id)
 }
 
-func tooLarge(maxBytes int) error {
+func tooLargeError(maxBytes int) error {
 	return fmt.Errorf("%w: more than %d bytes", ErrTooLarge, maxBytes)
 }
 
-func corrupt(id int8, cause any) error {
+func corruptError(id int8, cause any) error {
 	return fmt.Errorf("%w: %s: %v", ErrCorrupt, names[id], cause)
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-var gzipReaders = sync.Pool{New: func() any { return new(reader[gzip.Reader]) }}
+var gzipReaders = sync.Pool{New: func() any { return new(pooledReader[gzip.Reader]) }}
 
 // gzipWriters has a pool for each level, and at index 0 for the default.
 var gzipWriters [gzip.BestCompression + 1]sync.Pool
 
 func decompressGzip(dst, src []byte, maxBytes int) ([]byte, error) {
-	r := gzipReaders.Get().(*reader[gzip.Reader])
+	r := gzipReaders.Get().(*pooledReader[gzip.Reader])
 	defer gzipReaders.Put(r)
 	defer r.src.Reset(nil)
 	r.src.Reset(src)
 	if err := r.dec.Reset(&r.src); err != nil {
-		return nil, corrupt(Gzip, err)
+		return nil, corruptError(Gzip, err)
 	}
 	// The trailer has the decompressed size of the last member, modulo 2^32. It sizes the buffer.
 	declared := uint64(binary.LittleEndian.Uint32(src[len(src)-4:]))
@@ -35,16 +35,16 @@ func decodeError(id int8, err error) error {
 	if err == nil || errors.Is(err, ErrTooLarge) {
 		return err
 	}
-	return corrupt(id, err)
+	return corruptError(id, err)
 }
 
 func compressGzip(dst, src []byte, level int) []byte {
 	level = min(max(level, 0), gzip.BestCompression)
-	w, ok := gzipWriters[level].Get().(*writer[*gzip.Writer])
+	w, ok := gzipWriters[level].Get().(*pooledWriter[*gzip.Writer])
 	if !ok {
 		enc, err := gzip.NewWriterLevel(io.Discard, cmp.Or(level, gzip.DefaultCompression))
 		mustSucceed(err)
-		w = &writer[*gzip.Writer]{enc: enc}
+		w = &pooledWriter[*gzip.Writer]{enc: enc}
 	}
 	defer gzipWriters[level].Put(w)
 	w.dst.p = dst

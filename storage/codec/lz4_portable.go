@@ -20,6 +20,9 @@ const (
 	lz4LastMatch    = 12 // no match starts closer to the end of the output buffer
 )
 
+// lz4LongLength in a field of a token means that the length continues in further bytes.
+const lz4LongLength = 15
+
 // lz4CommonHeader is the frame header that the Java producer and librdkafka write:
 // independent blocks of lz4CommonBlockBytes, without checksums.
 const (
@@ -35,11 +38,13 @@ var lz4Blocks = sync.Pool{New: func() any { return new([lz4CommonBlockBytes]byte
 // functions.
 func decompressCommonLZ4(dst, src []byte, maxBytes int) (out []byte, ok bool) {
 	src, ok = bytes.CutPrefix(src, []byte(lz4CommonHeader))
+	out = dst[:0]
 	// Each block starts with its length in four bytes. A zero is the end mark, which nothing may follow.
-	for out = dst[:0]; ok && len(src) >= 4; {
+	for ok && len(src) >= 4 {
 		header := binary.LittleEndian.Uint32(src)
 		n := int(header &^ lz4StoredBit)
-		if src = src[4:]; header == 0 {
+		src = src[4:]
+		if header == 0 {
 			return out, len(src) == 0
 		}
 		// Give up on a block that is empty, truncated or too large, or that could take the output beyond
@@ -74,9 +79,12 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 	dst = slices.Grow(dst, lz4CommonBlockBytes)
 	out := dst[len(dst):][:lz4CommonBlockBytes]
 	size, err := lz4.UncompressBlock(scratch[:len(block)], out)
+	if err != nil || size < lz4LastLiterals {
+		return nil, false
+	}
 	// The position of the last match is the one rule left. Only if it is in doubt does lz4BlockSize check
 	// it.
-	if err != nil || size < lz4LastLiterals || mayMatchLate(block, size) && lz4BlockSize(block, lz4CommonBlockBytes) < 0 {
+	if mayMatchLate(block, size) && lz4BlockSize(block, lz4CommonBlockBytes) < 0 {
 		return nil, false
 	}
 	copy(out[size-lz4LastLiterals:], block[tail:])
@@ -100,7 +108,7 @@ func mayMatchLate(block []byte, size int) bool {
 // decompressed src to size bytes. src must be exactly one frame: Java ignores trailing bytes, and
 // librdkafka fails on them.
 func lz4Violation(src []byte, size int) string {
-	flags, descriptor := src[4], src[5]
+	flags, descriptor := src[lz4FlagsAt], src[lz4DescriptorAt]
 	switch {
 	case flags&lz4IndependentBit == 0:
 		return "linked blocks"
@@ -111,85 +119,94 @@ func lz4Violation(src []byte, size int) string {
 	}
 	// The codes 4 to 7 stand for 64 KiB, 256 KiB, 1 MiB and 4 MiB.
 	maxBlockBytes := 1 << (8 + 2*(descriptor>>4))
-	at := lz4HeaderBytes + 8*bit(flags, lz4SizeBit)
+	pos := lz4HeaderBytes + 8*flagBit(flags, lz4SizeBit)
 	// Walk the blocks, each of which starts with its length in four bytes. size counts down the output that
 	// they have not yet accounted for.
-	for at <= len(src)-4 {
-		header := binary.LittleEndian.Uint32(src[at:])
+	for pos <= len(src)-4 {
+		header := binary.LittleEndian.Uint32(src[pos:])
 		n := int(header &^ lz4StoredBit)
-		if at += 4; n == 0 {
+		pos += 4
+		if n == 0 {
 			// A length of 0 ends the frame. Output that is left over came from a later one.
 			if size != 0 {
 				return "data after the first end mark"
 			}
-			at += 4 * bit(flags, lz4ContentChecksumBit)
-			if at == len(src) {
+			pos += 4 * flagBit(flags, lz4ContentChecksumBit)
+			if pos == len(src) {
 				return ""
-			} else if at < len(src) {
+			} else if pos < len(src) {
 				return "bytes after the first frame"
 			}
 		}
-		if n == 0 || n > len(src)-at {
+		if n == 0 || n > len(src)-pos {
 			break
 		}
 		decoded := n
 		if header&lz4StoredBit == 0 {
-			decoded = lz4BlockSize(src[at:at+n], maxBlockBytes)
+			decoded = lz4BlockSize(src[pos:pos+n], maxBlockBytes)
 		}
 		if decoded <= 0 || n > maxBlockBytes {
 			return "a block that is empty or too large, refers to another or does not end in five literals"
 		}
-		at, size = at+n+4*bit(flags, lz4BlockChecksumBit), size-decoded
+		pos += n + 4*flagBit(flags, lz4BlockChecksumBit)
+		size -= decoded
 	}
 	return "a truncated frame"
 }
 
-// bit returns 1 if flags has a bit of mask, and otherwise 0.
-func bit(flags, mask byte) int { return int(min(flags&mask, 1)) }
+// flagBit returns 1 if flags has a bit of mask, and otherwise 0.
+func flagBit(flags, mask byte) int { return int(min(flags&mask, 1)) }
 
 // lz4BlockSize returns the decompressed size of a block, or -1 if it is not
 // independent or breaks the reference decoder's rules for the end of a block.
 func lz4BlockSize(block []byte, maxBytes int) (size int) {
-	for at := 0; at < len(block); {
-		// Read one sequence; size is the output so far. A length of 15 in the token continues in further
-		// bytes.
-		literals, match := int(block[at]>>4), int(block[at]&15)
-		if at++; literals == 15 {
-			literals, at = lz4Length(block, at)
+	for pos := 0; pos < len(block); {
+		// Read one sequence; size is the output so far.
+		literals, match := int(block[pos]>>4), int(block[pos]&0xf)
+		pos++
+		if literals == lz4LongLength {
+			literals, pos = lz4Length(block, pos)
 		}
 		// Skip the literals. The last sequence ends with them, and has no match.
-		if at, size = at+literals, size+literals; at == len(block) && size <= maxBytes {
+		pos += literals
+		size += literals
+		if pos == len(block) && size <= maxBytes {
 			return size
 		}
 		// Skip the match offset. At least a token and the final literals must follow it, and the match must
 		// not start too close to the end of the output buffer.
-		if at += 2; at+1+lz4LastLiterals > len(block) || size > maxBytes-lz4LastMatch {
+		pos += 2
+		if pos+1+lz4LastLiterals > len(block) || size > maxBytes-lz4LastMatch {
 			break
 		}
 		// A match that reaches back beyond the block's own output would depend on an earlier block.
-		if offset := int(binary.LittleEndian.Uint16(block[at-2:])); offset == 0 || offset > size {
+		if offset := int(binary.LittleEndian.Uint16(block[pos-2:])); offset == 0 || offset > size {
 			break
 		}
-		if match == 15 {
-			if match, at = lz4Length(block, at); at+lz4LastLiterals > len(block) {
+		if match == lz4LongLength {
+			match, pos = lz4Length(block, pos)
+			if pos+lz4LastLiterals > len(block) {
 				break
 			}
 		}
 		// The match must leave room for the final literals.
-		if size += lz4MinMatch + match; size > maxBytes-lz4LastLiterals {
+		size += lz4MinMatch + match
+		if size > maxBytes-lz4LastLiterals {
 			break
 		}
 	}
 	return -1
 }
 
-// lz4Length reads the extension bytes of a length whose token field is 15. It returns the
+// lz4Length reads the extension bytes of a length whose token field is lz4LongLength. It returns the
 // length and the position after those bytes.
-func lz4Length(block []byte, at int) (length, next int) {
-	for length = 15; at < len(block); at++ {
-		if length += int(block[at]); block[at] != 255 {
+func lz4Length(block []byte, pos int) (length, next int) {
+	length = lz4LongLength
+	for ; pos < len(block); pos++ {
+		length += int(block[pos])
+		if block[pos] != 255 {
 			break
 		}
 	}
-	return length, at + 1
+	return length, pos + 1
 }

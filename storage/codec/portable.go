@@ -39,7 +39,7 @@ func checkPortable(id int8, src []byte, size int) error {
 		violation = lz4Violation(src, size)
 	}
 	if violation != "" {
-		return corrupt(id, violation+", which some Kafka consumers cannot read")
+		return corruptError(id, violation+", which some Kafka consumers cannot read")
 	}
 	return nil
 }
@@ -54,16 +54,23 @@ func gzipViolation(src []byte) string {
 	if bytes.Count(src, []byte("\x1f\x8b\x08")) <= maxEmptyGzipMembers {
 		return ""
 	}
-	r := gzipReaders.Get().(*reader[gzip.Reader])
+	r := gzipReaders.Get().(*pooledReader[gzip.Reader])
 	defer gzipReaders.Put(r)
 	defer r.src.Reset(nil)
 	r.src.Reset(src)
 	// Decode one member at a time, and count the consecutive empty ones.
-	for empty := 0; r.dec.Reset(&r.src) == nil; {
+	empty := 0
+	for {
+		if err := r.dec.Reset(&r.src); err != nil {
+			break
+		}
 		r.dec.Multistream(false)
 		if n, _ := r.dec.WriteTo(io.Discard); n > 0 {
 			empty = 0
-		} else if empty++; empty > maxEmptyGzipMembers {
+			continue
+		}
+		empty++
+		if empty > maxEmptyGzipMembers {
 			return "a long run of empty members"
 		}
 	}
@@ -102,26 +109,26 @@ func snappyViolation(src []byte) string {
 // A block is its decompressed length as a varint, followed by elements. Each is a literal or a copy, and
 // starts with a tag byte.
 func snappyBlockViolation(block []byte) string {
-	_, at := binary.Uvarint(block)
-	if at > binary.MaxVarintLen32 {
+	_, pos := binary.Uvarint(block)
+	if pos > binary.MaxVarintLen32 {
 		return "a length of more than five bytes"
 	}
-	for at < len(block)-1 {
-		tag := int(block[at])
+	for pos < len(block)-1 {
+		tag := int(block[pos])
 		// This is a two-byte copy (the tag's low bits are 01) whose offset is zero. The offset is the tag's
 		// top three bits and the next byte.
-		if tag&0xe3|int(block[at+1])<<8 == 1 {
+		if tag&0xe3|int(block[pos+1])<<8 == 1 {
 			return "an S2 repeat"
 		}
 		if size := snappyElementBytes[tag]; size > 0 {
-			at += int(size)
+			pos += int(size)
 			continue
 		}
 		// A long literal: the values 60 to 63 in the tag's upper six bits mean that 1 to 4 bytes follow,
 		// which hold the length minus one.
 		var length [4]byte
-		width := copy(length[:tag>>2-59], block[at+1:])
-		at += 1 + width + int(binary.LittleEndian.Uint32(length[:])) + 1
+		width := copy(length[:tag>>2-59], block[pos+1:])
+		pos += 1 + width + int(binary.LittleEndian.Uint32(length[:])) + 1
 	}
 	return ""
 }

@@ -55,12 +55,12 @@ func foldChunks[T any](src []byte, sum T, step func(T, []byte) (T, error)) (T, e
 			continue
 		}
 		if len(src) < 4 {
-			return sum, corrupt(Snappy, "truncated chunk length")
+			return sum, corruptError(Snappy, "truncated chunk length")
 		}
 		n := binary.BigEndian.Uint32(src)
 		src = src[4:]
 		if uint64(n) > uint64(len(src)) {
-			return sum, corrupt(Snappy, "chunk length exceeds the remaining input")
+			return sum, corruptError(Snappy, "chunk length exceeds the remaining input")
 		}
 		var err error
 		if sum, err = step(sum, src[:n]); err != nil {
@@ -77,11 +77,11 @@ func snappyBlockSize(block []byte, maxBytes int) (int, error) {
 	n, err := s2.DecodedLen(block)
 	switch {
 	case err != nil:
-		return 0, corrupt(Snappy, err)
+		return 0, corruptError(Snappy, err)
 	case n > snappyMaxRatio*len(block):
-		return 0, corrupt(Snappy, "declared decompressed length is impossible for the block size")
+		return 0, corruptError(Snappy, "declared decompressed length is impossible for the block size")
 	case n > maxBytes:
-		return 0, tooLarge(maxBytes)
+		return 0, tooLargeError(maxBytes)
 	}
 	return n, nil
 }
@@ -100,7 +100,7 @@ func appendSnappyBlock(dst, block []byte, maxBytes int) ([]byte, error) {
 		dst = grown
 	}
 	if _, err := s2.Decode(dst[len(dst):end:end], block); err != nil {
-		return nil, corrupt(Snappy, err)
+		return nil, corruptError(Snappy, err)
 	}
 	return dst[:end], nil
 }
@@ -111,5 +111,6 @@ func compressSnappy(dst, src []byte) []byte {
 	if cap(dst)-start < maxLen {
 		dst = append(make([]byte, 0, start+maxLen), dst...)
 	}
-	return dst[:start+len(s2.EncodeSnappy(dst[start:start+maxLen], src))]
+	encoded := s2.EncodeSnappy(dst[start:start+maxLen], src)
+	return dst[:start+len(encoded)]
 }

@@ -11,8 +11,8 @@ import (
 // Encoders and decoders are large, so they are pooled. None starts a goroutine. Reset
 // makes a decoder reusable even after malformed input.
 
-// A reader pairs a decoder with its source.
-type reader[D any] struct {
+// A pooledReader pairs a decoder with its source.
+type pooledReader[D any] struct {
 	src bytes.Reader
 	dec D
 }
@@ -20,17 +20,20 @@ type reader[D any] struct {
 // A sliceWriter is an io.Writer that appends to a slice.
 type sliceWriter struct{ p []byte }
 
-func (s *sliceWriter) Write(p []byte) (int, error) { s.p = append(s.p, p...); return len(p), nil }
+func (s *sliceWriter) Write(p []byte) (int, error) {
+	s.p = append(s.p, p...)
+	return len(p), nil
+}
 
-// A writer pairs an encoder with its output.
-type writer[E any] struct {
+// A pooledWriter pairs an encoder with its output.
+type pooledWriter[E any] struct {
 	dst sliceWriter
 	enc E
 }
 
 // finish returns the output and drops the writer's reference to it. errs must all be nil:
 // an encoder fails only if its destination does, and a sliceWriter cannot.
-func (w *writer[E]) finish(errs ...error) []byte {
+func (w *pooledWriter[E]) finish(errs ...error) []byte {
 	mustSucceed(errors.Join(errs...))
 	p := w.dst.p
 	w.dst.p = nil
@@ -90,7 +93,7 @@ func expectEOF(r io.Reader, maxBytes int) error {
 		n, err := r.Read(one[:])
 		switch {
 		case n > 0:
-			return tooLarge(maxBytes)
+			return tooLargeError(maxBytes)
 		case err == io.EOF:
 			return nil
 		case err != nil:

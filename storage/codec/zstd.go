@@ -38,7 +38,7 @@ func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
 	var header zstd.Header
 	if err := header.Decode(src); err == nil && header.HasFCS {
 		if header.FrameContentSize > uint64(maxBytes) {
-			return nil, tooLarge(maxBytes)
+			return nil, tooLargeError(maxBytes)
 		}
 		size = initialSize(header.FrameContentSize, len(src), maxBytes)
 	}
@@ -49,22 +49,22 @@ func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
 	defer zstdDecoders.Put(d)
 	for {
 		out, err := d.DecodeAll(src, dst)
-		// DecodeAll never grows dst. After an error, done is how much it had decoded.
-		done, size := len(out), cap(dst)
+		decoded := len(out)  // after an error, how much it had decoded
+		capacity := cap(dst) // DecodeAll never grows dst
 		switch {
-		case done > maxBytes:
-			return nil, tooLarge(maxBytes)
+		case decoded > maxBytes:
+			return nil, tooLargeError(maxBytes)
 		case err == nil:
 			return out, nil
-		case size < limit && (errors.Is(err, zstd.ErrDecoderSizeExceeded) || size-done < zstdMaxBlockBytes):
+		case capacity < limit && (errors.Is(err, zstd.ErrDecoderSizeExceeded) || capacity-decoded < zstdMaxBlockBytes):
 			// The decoder has reported that the buffer is too small, or has failed with less than a block
 			// of space left, which may mean the same. Decoding cannot resume, so start again with a larger
 			// buffer. Geometric growth bounds the total cost of the retries.
-			dst = make([]byte, 0, min(max(4*size, done+2*zstdMaxBlockBytes), limit))
+			dst = make([]byte, 0, min(max(4*capacity, decoded+2*zstdMaxBlockBytes), limit))
 		case errors.Is(err, zstd.ErrDecoderSizeExceeded):
-			return nil, tooLarge(maxBytes)
+			return nil, tooLargeError(maxBytes)
 		default:
-			return nil, corrupt(Zstd, err)
+			return nil, corruptError(Zstd, err)
 		}
 	}
 }

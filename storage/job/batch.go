@@ -74,7 +74,8 @@ func (j Recompress) run() (record.Batch, int64, error) {
 func (j FindInvalid) run() (invalid []InvalidRecord, err error) {
 	err = codec.WithPayload(j.Batch, j.PayloadBytes, func(payload []byte) error {
 		return record.Walk(payload, j.Batch.Count(), func(r record.Record) error {
-			t, nullKey := j.Batch.BaseTimestamp()+record.Timestamp(r.TimestampDelta), j.Rules.RequireKey && r.Key == nil
+			t := j.Batch.BaseTimestamp() + record.Timestamp(r.TimestampDelta)
+			nullKey := j.Rules.RequireKey && r.Key == nil
 			if len(invalid) < j.MaxRecords && (nullKey || !j.Rules.Allows(t)) {
 				invalid = append(invalid, InvalidRecord{r.OffsetDelta, nullKey, t})
 			}

@@ -6,81 +6,81 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// Each kind of job declares two things here. Lane is its I/O queue. survives is the set of errors
+// Each kind of job declares two things here. Lane is its I/O queue. nonFatalErrors is the set of errors
 // after which the store is still usable; every other error is fatal (see Result.Fatal). Errors in
 // the lane Reads are never fatal.
 
 func (Recover) Lane() Lane { return Logs }
 
-func (Append) Lane() Lane         { return Logs }
-func (Append) survives() errorSet { return logErrors }
+func (Append) Lane() Lane               { return Logs }
+func (Append) nonFatalErrors() errorSet { return logErrors }
 
-func (Truncate) Lane() Lane         { return Logs }
-func (Truncate) survives() errorSet { return logErrors }
+func (Truncate) Lane() Lane               { return Logs }
+func (Truncate) nonFatalErrors() errorSet { return logErrors }
 
-func (Reset) Lane() Lane         { return Logs }
-func (Reset) survives() errorSet { return logErrors }
+func (Reset) Lane() Lane               { return Logs }
+func (Reset) nonFatalErrors() errorSet { return logErrors }
 
-func (RaiseStart) Lane() Lane         { return Logs }
-func (RaiseStart) survives() errorSet { return logErrors }
+func (RaiseStart) Lane() Lane               { return Logs }
+func (RaiseStart) nonFatalErrors() errorSet { return logErrors }
 
-func (Roll) Lane() Lane         { return Logs }
-func (Roll) survives() errorSet { return logErrors }
+func (Roll) Lane() Lane               { return Logs }
+func (Roll) nonFatalErrors() errorSet { return logErrors }
 
-func (Resume) Lane() Lane         { return Logs }
-func (Resume) survives() errorSet { return logErrors }
+func (Resume) Lane() Lane               { return Logs }
+func (Resume) nonFatalErrors() errorSet { return logErrors }
 
-func (Delete) Lane() Lane         { return Logs }
-func (Delete) survives() errorSet { return noSpace | unknownLog }
+func (Delete) Lane() Lane               { return Logs }
+func (Delete) nonFatalErrors() errorSet { return noSpace | unknownLog }
 
 func (Flush) Lane() Lane { return Logs }
 
 func (Upgrade) Lane() Lane { return Logs }
 
-func (BeginCheckpoint) Lane() Lane         { return Logs }
-func (BeginCheckpoint) survives() errorSet { return noSpace }
+func (BeginCheckpoint) Lane() Lane               { return Logs }
+func (BeginCheckpoint) nonFatalErrors() errorSet { return noSpace }
 
-func (FinishCheckpoint) Lane() Lane         { return Background }
-func (FinishCheckpoint) survives() errorSet { return noSpace }
+func (FinishCheckpoint) Lane() Lane               { return Background }
+func (FinishCheckpoint) nonFatalErrors() errorSet { return noSpace }
 
-func (Close) Lane() Lane         { return Logs }
-func (Close) survives() errorSet { return noSpace }
+func (Close) Lane() Lane               { return Logs }
+func (Close) nonFatalErrors() errorSet { return noSpace }
 
-func (SaveQuorum) Lane() Lane         { return Quorum }
-func (SaveQuorum) survives() errorSet { return noSpace }
+func (SaveQuorum) Lane() Lane               { return Quorum }
+func (SaveQuorum) nonFatalErrors() errorSet { return noSpace }
 
-func (Compact) Lane() Lane         { return Background }
-func (Compact) survives() errorSet { return logErrors }
+func (Compact) Lane() Lane               { return Background }
+func (Compact) nonFatalErrors() errorSet { return logErrors }
 
-func (Swap) Lane() Lane         { return Logs }
-func (Swap) survives() errorSet { return noSpace | gone }
+func (Swap) Lane() Lane               { return Logs }
+func (Swap) nonFatalErrors() errorSet { return noSpace | gone }
 
 func (StopCompaction) Lane() Lane { return Background }
 
-func (CopyTail) Lane() Lane         { return Background }
-func (CopyTail) survives() errorSet { return rewriteErrors | corrupt }
+func (CopyTail) Lane() Lane               { return Background }
+func (CopyTail) nonFatalErrors() errorSet { return rewriteErrors | corrupt }
 
-func (Split) Lane() Lane         { return Logs }
-func (Split) survives() errorSet { return rewriteErrors }
+func (Split) Lane() Lane               { return Logs }
+func (Split) nonFatalErrors() errorSet { return rewriteErrors }
 
-func (Patch) Lane() Lane         { return Logs }
-func (Patch) survives() errorSet { return rewriteErrors }
+func (Patch) Lane() Lane               { return Logs }
+func (Patch) nonFatalErrors() errorSet { return rewriteErrors }
 
-func (Rewrite) Lane() Lane         { return Background }
-func (Rewrite) survives() errorSet { return rewriteErrors }
+func (Rewrite) Lane() Lane               { return Background }
+func (Rewrite) nonFatalErrors() errorSet { return rewriteErrors }
 
-func (SwapRewrite) Lane() Lane         { return Logs }
-func (SwapRewrite) survives() errorSet { return rewriteErrors }
+func (SwapRewrite) Lane() Lane               { return Logs }
+func (SwapRewrite) nonFatalErrors() errorSet { return rewriteErrors }
 
 func (StopRewrite) Lane() Lane { return Background }
 
 func (Export) Lane() Lane { return Logs }
 
-func (CopyIn) Lane() Lane         { return Logs }
-func (CopyIn) survives() errorSet { return logErrors }
+func (CopyIn) Lane() Lane               { return Logs }
+func (CopyIn) nonFatalErrors() errorSet { return logErrors }
 
-func (Import) Lane() Lane         { return Logs }
-func (Import) survives() errorSet { return logErrors }
+func (Import) Lane() Lane               { return Logs }
+func (Import) nonFatalErrors() errorSet { return logErrors }
 
 func (ReadBatches) Lane() Lane { return Reads }
 func (Read) Lane() Lane        { return Reads }
@@ -112,10 +112,14 @@ const (
 	rewriteErrors = noSpace | unread | gone
 )
 
-func (s errorSet) has(err error) bool {
+func (s errorSet) contains(err error) bool {
 	is := func(member errorSet, target error) bool { return s&member != 0 && errors.Is(err, target) }
-	return is(noSpace, storage.ErrNoSpace) || is(notNext, storage.ErrNotNext) || is(unread, storage.ErrUnread) ||
-		is(gone, storage.ErrGone) || is(unknownLog, storage.ErrUnknownLog) || s&corrupt != 0 && errors.As(err, new(*storage.DamageError))
+	return is(noSpace, storage.ErrNoSpace) ||
+		is(notNext, storage.ErrNotNext) ||
+		is(unread, storage.ErrUnread) ||
+		is(gone, storage.ErrGone) ||
+		is(unknownLog, storage.ErrUnknownLog) ||
+		s&corrupt != 0 && errors.As(err, new(*storage.DamageError))
 }
 
 // Fatal reports whether the job has failed in a way that leaves the state of its directory
@@ -124,8 +128,8 @@ func (r *Result) Fatal() bool {
 	if r.Err == nil || r.Job.Lane() == Reads {
 		return false
 	}
-	j, ok := r.Job.(interface{ survives() errorSet })
-	return !ok || !j.survives().has(r.Err)
+	j, ok := r.Job.(interface{ nonFatalErrors() errorSet })
+	return !ok || !j.nonFatalErrors().contains(r.Err)
 }
 
 // DropsSegments reports whether a job may leave obsolete files for the next checkpoint to remove, and

@@ -32,20 +32,23 @@ func (j Load) run() Result {
 	for rest := buf; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
 		// Only the region's first batch may start before the expected offset.
-		if err == nil && !hasExpectedOffset(b, res.Next, len(rest) == len(buf)) {
+		isFirst := len(rest) == len(buf)
+		if err == nil && !hasExpectedOffset(b, res.Next, isFirst) {
 			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, res.Next)
 		}
 		if err == nil {
-			res.Records, err = j.records(res.Records, b)
+			res.Records, err = j.appendRecords(res.Records, b)
 		}
 		if err != nil {
 			pos := j.Region.Pos + int64(len(buf)-len(rest))
-			return Result{Job: j, Err: &storage.RegionError{Region: j.Region, Err: &storage.DamageError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}}}
+			damage := &storage.DamageError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}
+			return Result{Job: j, Err: &storage.RegionError{Region: j.Region, Err: damage}}
 		}
 		if b.Transactional() {
 			res.TxnBatches = append(res.TxnBatches, TxnBatch{b.BaseOffset(), b.NextOffset(), b.ProducerID(), b.ProducerEpoch(), b.Control()})
 		}
-		res.Next, rest = b.NextOffset(), after
+		res.Next = b.NextOffset()
+		rest = after
 	}
 	return res
 }
@@ -61,8 +64,8 @@ func hasExpectedOffset(b record.Batch, offset record.Offset, mayStartEarlier boo
 	return b.BaseOffset() == offset || mayStartEarlier && b.BaseOffset() < offset && offset < b.NextOffset()
 }
 
-// records adds a batch's records to out.
-func (j Load) records(out []codec.Entry, b record.Batch) ([]codec.Entry, error) {
+// appendRecords adds a batch's records to out.
+func (j Load) appendRecords(out []codec.Entry, b record.Batch) ([]codec.Entry, error) {
 	if b.Control() && !j.Markers {
 		return out, nil
 	}

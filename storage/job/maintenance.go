@@ -54,7 +54,7 @@ func (Flush) String() string          { return "flush" }
 func (Upgrade) String() string        { return "upgrade" }
 func (Space) String() string          { return "measure space" }
 
-func measure(fs vfs.FS) (vfs.Space, error) {
+func measureSpace(fs vfs.FS) (vfs.Space, error) {
 	space, err := vfs.SpaceOf(fs)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return vfs.Space{}, nil
@@ -79,16 +79,18 @@ func (j Delete) addTo(e *storage.Edits)     { e.Delete(j.Log) }
 func (j Roll) addTo(e *storage.Edits)       { e.Roll(j.Log) }
 func (j Resume) addTo(e *storage.Edits)     { e.Resume(j.Log) }
 
-// edit commits the longest prefix of jobs that are editJobs of distinct logs with one sync, and returns
+// commitEdits commits the longest prefix of jobs that are editJobs of distinct logs with one sync, and returns
 // their results. It returns nil if the first job is not an editJob, or if the store is not open.
-func edit(st *storage.Store, jobs []Job) []Result {
-	if _, ok := jobs[0].(editJob); !ok || st == nil {
+func commitEdits(store *storage.Store, jobs []Job) []Result {
+	if _, ok := jobs[0].(editJob); !ok || store == nil {
 		return nil
 	}
-	edits, seen, bytes := st.Edit(), map[storage.LogID]bool{}, 0
+	edits := store.Edit()
+	seen := map[storage.LogID]bool{}
+	bytes := 0
 	for _, j := range jobs {
 		e, ok := j.(editJob)
-		if !ok || seen[e.logID()] || bytes >= groupBytes {
+		if !ok || seen[e.logID()] || bytes >= maxGroupBytes {
 			break
 		}
 		// Only a RaiseStart has a journal record of significant size, because of its partition snapshot.
@@ -104,7 +106,7 @@ func edit(st *storage.Store, jobs []Job) []Result {
 		results[i] = Result{Job: jobs[i], View: c.View, Err: c.Err}
 		if errors.Is(c.Err, storage.ErrNoSpace) && len(committed) > 1 {
 			// Retry the edit by itself. It may still fit, and deleting is what frees a full disk.
-			results[i] = edit(st, jobs[i:i+1])[0]
+			results[i] = commitEdits(store, jobs[i:i+1])[0]
 		}
 	}
 	return results

@@ -4,14 +4,14 @@ import "slices"
 
 // A commit group is a series of appends that become durable with one sync of the journal. It is in flight
 // from when its segments are written until that sync. Several groups may be in flight, within these limits.
-// MaxFlights is high because the groups in flight can share a sync, whereas an append that is still queued
+// MaxInFlightCommits is high because the groups in flight can share a sync, whereas an append that is still queued
 // must wait for a later one.
 const (
-	// MaxFlights is how many commit groups may be in flight.
-	MaxFlights = 32
-	// MaxLargeFlights is how many large groups may be in flight when another group begins. A large
+	// MaxInFlightCommits is how many commit groups may be in flight.
+	MaxInFlightCommits = 32
+	// MaxLargeInFlightCommits is how many large groups may be in flight when another group begins. A large
 	// group syncs its segment files as well as the journal.
-	MaxLargeFlights = 4
+	MaxLargeInFlightCommits = 4
 )
 
 // Queue schedules the jobs of one ordered I/O queue. Commit groups overlap within the limits above, and any
@@ -24,7 +24,7 @@ const (
 type Queue struct {
 	jobs     []Job
 	inFlight []bool // whether each commit group is large, oldest first
-	large    int    // how many of them are
+	numLarge int    // how many of them are
 	waitsFor waitReason
 }
 
@@ -32,7 +32,7 @@ type Queue struct {
 type waitReason uint8
 
 const (
-	nothing waitReason = iota
+	notWaiting waitReason = iota
 	oneCommit
 	allCommits
 )
@@ -41,7 +41,7 @@ const (
 func (q *Queue) Add(jobs ...Job) { q.jobs = append(q.jobs, jobs...) }
 
 // Runnable reports whether a worker should call Take.
-func (q *Queue) Runnable() bool { return len(q.jobs) > 0 && q.waitsFor == nothing }
+func (q *Queue) Runnable() bool { return len(q.jobs) > 0 && q.waitsFor == notWaiting }
 
 // Idle reports whether no job is queued and no commit group is in flight.
 func (q *Queue) Idle() bool { return len(q.jobs)+len(q.inFlight) == 0 }
@@ -49,7 +49,7 @@ func (q *Queue) Idle() bool { return len(q.jobs)+len(q.inFlight) == 0 }
 // Take removes and returns all queued jobs. If too many commit groups are in flight, it returns none, and
 // the queue is not runnable until one has finished.
 func (q *Queue) Take() []Job {
-	if len(q.jobs) > 0 && (len(q.inFlight) == MaxFlights || q.large > MaxLargeFlights) {
+	if len(q.jobs) > 0 && (len(q.inFlight) == MaxInFlightCommits || q.numLarge > MaxLargeInFlightCommits) {
 		q.waitsFor = oneCommit
 		return nil
 	}
@@ -61,8 +61,9 @@ func (q *Queue) Take() []Job {
 // Began records that a prefix of the taken jobs is in flight as a commit group, and puts the rest
 // back.
 func (q *Queue) Began(large bool, rest []Job) {
-	if q.inFlight = append(q.inFlight, large); large {
-		q.large++
+	q.inFlight = append(q.inFlight, large)
+	if large {
+		q.numLarge++
 	}
 	q.putBack(rest)
 }
@@ -82,10 +83,11 @@ func (q *Queue) RunsAlone(jobs []Job) bool {
 // the last, a wait for all.
 func (q *Queue) Finished() {
 	if q.inFlight[0] {
-		q.large--
+		q.numLarge--
 	}
-	if q.inFlight = slices.Delete(q.inFlight, 0, 1); q.waitsFor == oneCommit || len(q.inFlight) == 0 {
-		q.waitsFor = nothing
+	q.inFlight = slices.Delete(q.inFlight, 0, 1)
+	if q.waitsFor == oneCommit || len(q.inFlight) == 0 {
+		q.waitsFor = notWaiting
 	}
 }
 

@@ -17,7 +17,7 @@ func TestQueueOverlapsOnlyCommitGroups(t *testing.T) {
 }
 
 func TestQueueLimitsCommitGroups(t *testing.T) {
-	for large, limit := range map[bool]int{false: MaxFlights, true: MaxLargeFlights + 1} {
+	for large, limit := range map[bool]int{false: MaxInFlightCommits, true: MaxLargeInFlightCommits + 1} {
 		var q Queue
 		begun := 0
 		for q.Add(Flush{}); q.Take() != nil; q.Add(Flush{}) {

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -23,23 +22,24 @@ func NewHolder(fs vfs.FS, cfg storage.Config) *Holder { return &Holder{fs: fs, c
 
 var errNoStore = errors.New("store is not open")
 
-// groupBytes is the approximate maximum size of a commit group's batches.
-const groupBytes = 8 << 20
+// maxGroupBytes is the approximate maximum size of a commit group's batches.
+const maxGroupBytes = 8 << 20
 
 // Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one commit
 // group, with one sync. Consecutive small changes to different logs, such as deletions and rolls, share a
-// sync too; see edit. Different lanes may run concurrently, and so may several calls for Reads. Recover
+// sync too; see commitEdits. Different lanes may run concurrently, and so may several calls for Reads. Recover
 // must run alone, before all other jobs.
 func Run(h *Holder, jobs []Job) []Result {
 	var out []Result
 	for len(jobs) > 0 {
 		if n := leadingAppends(jobs); n > 0 {
-			out = commit(h, jobs[:n], out)
+			out = commitAppends(h, jobs[:n], out)
 			jobs = jobs[n:]
 			continue
 		}
-		if results := edit(h.store.Load(), jobs); len(results) > 0 {
-			out, jobs = append(out, results...), jobs[len(results):]
+		if results := commitEdits(h.store.Load(), jobs); len(results) > 0 {
+			out = append(out, results...)
+			jobs = jobs[len(results):]
 			continue
 		}
 		out = append(out, runOne(h, jobs[0]))
@@ -53,7 +53,7 @@ func leadingAppends(jobs []Job) int {
 	bytes := 0
 	for i, j := range jobs {
 		a, ok := j.(Append)
-		if !ok || bytes >= groupBytes {
+		if !ok || bytes >= maxGroupBytes {
 			return i
 		}
 		for _, b := range a.Batches {
@@ -63,9 +63,9 @@ func leadingAppends(jobs []Job) int {
 	return len(jobs)
 }
 
-// commit runs appends as one commit group and adds their results to out.
-func commit(h *Holder, jobs []Job, out []Result) []Result {
-	f := begin(h, jobs)
+// commitAppends runs appends as one commit group and adds their results to out.
+func commitAppends(h *Holder, jobs []Job, out []Result) []Result {
+	f := beginCommit(h, jobs)
 	f.SyncSegments()
 	if len(out) == 0 {
 		return f.Finish()
@@ -73,22 +73,23 @@ func commit(h *Holder, jobs []Job, out []Result) []Result {
 	return append(out, f.Finish()...)
 }
 
-// A Flight is a commit group in flight: its segments are written, but its journal group is not.
-// Every flight must be finished, in the order of the Begin calls.
-type Flight struct {
+// An InFlightCommit is a commit group whose segments are written, but whose journal group is not.
+// Each must be finished, in the order of the Begin calls.
+type InFlightCommit struct {
 	jobs  []Job
 	group *storage.Group // nil if there is no store
 }
 
 // Begin lets a host overlap commit groups. It begins a group with the leading appends, and returns the
-// remaining jobs. The host then calls the flight's Early, SyncSegments and Finish.
+// remaining jobs. The host then calls the result's Early, SyncSegments and Finish.
 //
 // Overlapping pays only if the group is large, or if other replicas wait for it: on a leader the append
 // then has Early, and on a follower Fetched. Otherwise Begin returns nil and all the jobs, which the host
-// must pass to Run once every flight has finished. Begin does not retain the slice.
-func Begin(h *Holder, jobs []Job) (*Flight, []Job) {
+// must pass to Run once every in-flight commit has finished. Begin does not retain the slice.
+func Begin(h *Holder, jobs []Job) (*InFlightCommit, []Job) {
 	n := leadingAppends(jobs)
-	bytes, replicated := int64(0), false
+	bytes := int64(0)
+	replicated := false
 	for _, j := range jobs[:n] {
 		a := j.(Append)
 		replicated = replicated || a.Early || a.Fetched
@@ -99,11 +100,11 @@ func Begin(h *Holder, jobs []Job) (*Flight, []Job) {
 	if bytes < h.cfg.LargeAppend && !replicated {
 		return nil, jobs
 	}
-	return begin(h, append([]Job(nil), jobs[:n]...)), jobs[n:]
+	return beginCommit(h, append([]Job(nil), jobs[:n]...)), jobs[n:]
 }
 
-func begin(h *Holder, jobs []Job) *Flight {
-	f := &Flight{jobs: jobs}
+func beginCommit(h *Holder, jobs []Job) *InFlightCommit {
+	f := &InFlightCommit{jobs: jobs}
 	if st := h.store.Load(); st != nil {
 		writes := make([]storage.Write, len(jobs))
 		for i, j := range jobs {
@@ -116,7 +117,7 @@ func begin(h *Holder, jobs []Job) *Flight {
 
 // Early returns an early result (readable, not yet durable; see Result) for each append that asks for
 // one, if the group can have any. It must be called before Finish.
-func (f *Flight) Early() []Result {
+func (f *InFlightCommit) Early() []Result {
 	if f.group == nil {
 		return nil
 	}
@@ -130,17 +131,17 @@ func (f *Flight) Early() []Result {
 }
 
 // Large reports whether SyncSegments has any files to sync.
-func (f *Flight) Large() bool { return f.group != nil && f.group.Large() }
+func (f *InFlightCommit) Large() bool { return f.group != nil && f.group.Large() }
 
-// SyncSegments syncs the segments of large appends. It may run concurrently with other flights.
-func (f *Flight) SyncSegments() {
+// SyncSegments syncs the segments of large appends. It may run concurrently with other commits.
+func (f *InFlightCommit) SyncSegments() {
 	if f.group != nil {
 		f.group.SyncSegments()
 	}
 }
 
 // Finish commits the group and returns a result for each of its jobs.
-func (f *Flight) Finish() []Result {
+func (f *InFlightCommit) Finish() []Result {
 	out := make([]Result, len(f.jobs))
 	for i, j := range f.jobs {
 		out[i] = Result{Job: j, Err: errNoStore}
@@ -157,8 +158,8 @@ func (f *Flight) Finish() []Result {
 // runOne runs a job that shares no sync with others. Appends and edits are handled by Run.
 func runOne(h *Holder, j Job) Result {
 	r := Result{Job: j}
-	st := h.store.Load()
-	if _, first := j.(Recover); st == nil && !first {
+	store := h.store.Load()
+	if _, isRecover := j.(Recover); store == nil && !isRecover {
 		r.Err = errNoStore
 		return r
 	}
@@ -166,28 +167,29 @@ func runOne(h *Holder, j Job) Result {
 	case Recover:
 		r.Recovered, r.Err = h.open(j)
 	case Truncate:
-		if r.View, r.Err = st.Truncate(j.Log, j.End); r.Err == nil && j.Replay > 0 {
-			r.Snapshot, r.After, r.Err = st.ProducerHistory(j.Log, j.Replay, j.Committed)
+		r.View, r.Err = store.Truncate(j.Log, j.End)
+		if r.Err == nil && j.Replay > 0 {
+			r.Snapshot, r.After, r.Err = store.ProducerHistory(j.Log, j.Replay, j.Committed)
 		}
 	case Reset:
-		r.View, r.Err = st.Reset(j.Log, j.Start)
+		r.View, r.Err = store.Reset(j.Log, j.Start)
 	case Compact:
-		r.Progress, r.Err = st.Compact(j.Plan)
+		r.Progress, r.Err = store.Compact(j.Plan)
 	case Swap:
-		r.View, r.Err = st.Swap()
+		r.View, r.Err = store.Swap()
 	case StopCompaction:
-		r.Err = st.StopCompaction()
+		r.Err = store.StopCompaction()
 	case Flush:
-		r.Err = st.Flush()
+		r.Err = store.Flush()
 	case Upgrade:
-		st.Upgrade()
+		store.Upgrade()
 	case Space:
-		r.Space, r.Err = measure(h.fs)
+		r.Space, r.Err = measureSpace(h.fs)
 	case BeginCheckpoint:
-		r.Err = st.BeginCheckpoint(j.Snapshots)
-		r.Bytes = st.CheckpointBytes()
+		r.Err = store.BeginCheckpoint(j.Snapshots)
+		r.Bytes = store.CheckpointBytes()
 	case FinishCheckpoint:
-		r.Err = st.FinishCheckpoint()
+		r.Err = store.FinishCheckpoint()
 	case Read:
 		r.Region, r.Aborted, r.Err = j.run()
 	case Scrub:
@@ -197,19 +199,19 @@ func runOne(h *Holder, j Job) Result {
 	case ReadCopy:
 		r.Copy, r.Err = j.View.ReadCopy(j.From, j.To)
 	case Patch:
-		r.View, r.Repair, r.Err = st.Patch(j.Log, j.Damage, j.Copy)
+		r.View, r.Repair, r.Err = store.Patch(j.Log, j.Damage, j.Copy)
 	case Rewrite:
-		r.Repair, r.Err = st.Rewrite(j.View, j.From, j.Copy)
+		r.Repair, r.Err = store.Rewrite(j.View, j.From, j.Copy)
 	case SwapRewrite:
-		r.View, r.Err = st.SwapRewrite()
+		r.View, r.Err = store.SwapRewrite()
 	case StopRewrite:
-		r.Err = st.StopRewrite()
+		r.Err = store.StopRewrite()
 	case FindExpired:
 		r.Next, r.Err = j.View.ExpiredBelow(j.Before, j.RetainBytes)
 	case CopyTail:
-		r.Progress, r.Err = st.CopyTail(j.View, j.MaxBytes, j.Urgent)
+		r.Progress, r.Err = store.CopyTail(j.View, j.MaxBytes, j.Urgent)
 	case Split:
-		r.View, r.Err = st.Split()
+		r.View, r.Err = store.Split()
 	case Lookup:
 		r.Found, r.Err = j.run()
 	case Recompress:
@@ -221,15 +223,15 @@ func runOne(h *Holder, j Job) Result {
 	case ReadBatches:
 		r.Batches, r.Err = j.View.ReadBatches(j.From, j.MaxBytes)
 	case CopyIn:
-		r.Err = j.run(st)
+		r.Err = j.run(store)
 	case Export:
-		r.Export, r.Err = st.Export(j.Log)
+		r.Export, r.Err = store.Export(j.Log)
 	case Import:
-		r.View, r.Err = st.Import(j.Log, j.From)
+		r.View, r.Err = store.Import(j.Log, j.From)
 	case SaveQuorum:
-		r.Err = st.SaveQuorum(j.Records, j.Replace)
+		r.Err = store.SaveQuorum(j.Records, j.Replace)
 	case Close:
-		r.Err = st.Close(j.Snapshots)
+		r.Err = store.Close(j.Snapshots)
 	default:
 		r.Err = fmt.Errorf("job %s: unknown kind", j)
 	}
@@ -238,7 +240,11 @@ func runOne(h *Holder, j Job) Result {
 
 func (j Read) run() (storage.Region, []storage.AbortedTxn, error) {
 	if j.Consumer {
-		return j.View.ReadForConsumer(j.From, j.Limit, j.MaxBytes, *cmp.Or(j.Aborted, &storage.AbortIndex{}))
+		var aborted storage.AbortIndex
+		if j.Aborted != nil {
+			aborted = *j.Aborted
+		}
+		return j.View.ReadForConsumer(j.From, j.Limit, j.MaxBytes, aborted)
 	}
 	region, err := j.View.Read(j.From, j.Limit, j.MaxBytes)
 	return region, nil, err

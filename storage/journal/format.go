@@ -26,18 +26,18 @@ const (
 // Layout of a group's header. The records follow it, then the list of escaped sectors (see escape),
 // and then padding to a sector boundary.
 const (
-	groupMagic     = 0x50574c47 // "PWLG": no byte of it is zero, see escape
-	magicAt        = 0          // uint32
-	crcAt          = 4          // uint32, CRC-32C of everything from lengthAt to the end of the escapes
-	lengthAt       = 8          // uint32, bytes of records
-	countAt        = 12         // uint32, records
-	flagsAt        = 16         // uint32
-	escapesAt      = 20         // uint32, sectors escaped
-	seqAt          = 24         // uint64, the file's Seq, which exposes stale groups in a recycled file
-	numberAt       = 32         // uint64, counted across files
-	durableAt      = 40         // uint64, the last group known to be synced when this one was written
-	groupHeader    = 48
-	recordOverhead = 4 // uint32, bytes of the record that follows
+	groupMagic      = 0x50574c47 // "PWLG": no byte of it is zero, see escape
+	magicAt         = 0          // uint32
+	crcAt           = 4          // uint32, CRC-32C of everything from lengthAt to the end of the escapes
+	lengthAt        = 8          // uint32, bytes of records
+	countAt         = 12         // uint32, records
+	flagsAt         = 16         // uint32
+	escapesAt       = 20         // uint32, sectors escaped
+	seqAt           = 24         // uint64, the file's Seq, which exposes stale groups in a recycled file
+	numberAt        = 32         // uint64, counted across files
+	durableAt       = 40         // uint64, the last group known to be synced when this one was written
+	groupHeaderSize = 48
+	recordOverhead  = 4 // uint32, bytes of the record that follows
 )
 
 const flagReset = 1 // the group replaces all earlier ones
@@ -62,10 +62,10 @@ type Group struct {
 	Records [][]byte
 }
 
-func name(dir string, seq Seq) string { return fmt.Sprintf("%s/%020d.journal", dir, uint64(seq)) }
+func filePath(dir string, seq Seq) string { return fmt.Sprintf("%s/%020d.journal", dir, uint64(seq)) }
 
-// parseName is the inverse of name, without the directory.
-func parseName(base string) (Seq, bool) {
+// parseFileName is the inverse of filePath, without the directory.
+func parseFileName(base string) (Seq, bool) {
 	digits, ok := strings.CutSuffix(base, ".journal")
 	if !ok || len(digits) != 20 {
 		return 0, false
@@ -84,36 +84,39 @@ func encodeFileHeader(seq Seq, first uint64) []byte {
 }
 
 func decodeFileHeader(b []byte) (seq Seq, first uint64, ok bool) {
-	if len(b) < sectorSize || string(b[:len(fileMagic)]) != fileMagic ||
-		binary.BigEndian.Uint32(b[fileReservedAt:]) != 0 ||
-		binary.BigEndian.Uint32(b[fileCRCAt:]) != crc32.Checksum(b[fileSeqAt:fileHeaderSize], castagnoli) {
+	if len(b) < sectorSize || string(b[:len(fileMagic)]) != fileMagic {
+		return 0, 0, false
+	}
+	crc := crc32.Checksum(b[fileSeqAt:fileHeaderSize], castagnoli)
+	if binary.BigEndian.Uint32(b[fileReservedAt:]) != 0 || binary.BigEndian.Uint32(b[fileCRCAt:]) != crc {
 		return 0, 0, false
 	}
 	return Seq(binary.BigEndian.Uint64(b[fileSeqAt:])), binary.BigEndian.Uint64(b[fileFirstAt:]), true
 }
 
-// headerFault describes why a file's header is invalid.
-func headerFault(b []byte) string {
+// describeBadHeader describes why a file's header is invalid.
+func describeBadHeader(b []byte) string {
 	// The last byte of the magic is the format version. If only that differs, another release wrote the
 	// file.
-	if n := len(fileMagic) - 1; len(b) >= sectorSize && string(b[:n]) == fileMagic[:n] && b[n] != fileMagic[n] {
-		return fmt.Sprintf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], fileMagic[n:])
+	const versionAt = len(fileMagic) - 1
+	if len(b) >= sectorSize && string(b[:versionAt]) == fileMagic[:versionAt] && b[versionAt] != fileMagic[versionAt] {
+		return fmt.Sprintf("unsupported format version %q, want %q: run the release that wrote it", b[versionAt:versionAt+1], fileMagic[versionAt:])
 	}
 	return "journal file header is corrupt"
 }
 
 // startsGroup reports whether a sector looks like the start of a group of seq.
 func startsGroup(sector []byte, seq Seq) bool {
-	return len(sector) >= groupHeader && binary.BigEndian.Uint32(sector) == groupMagic &&
+	return len(sector) >= groupHeaderSize && binary.BigEndian.Uint32(sector) == groupMagic &&
 		Seq(binary.BigEndian.Uint64(sector[seqAt:])) == seq
 }
 
-// seal completes a group for writing. buf holds room for the header, followed by the records. seal
+// sealGroup completes a group for writing. buf holds room for the header, followed by the records. It
 // fills in the header and appends the escape list and the padding.
-func seal(buf []byte, count int, flags uint32, seq Seq, number, durable uint64) []byte {
-	length := len(buf) - groupHeader
+func sealGroup(buf []byte, count int, flags uint32, seq Seq, number, durable uint64) []byte {
+	length := len(buf) - groupHeaderSize
 	buf, escapes := escape(buf)
-	h := buf[:groupHeader]
+	h := buf[:groupHeaderSize]
 	binary.BigEndian.PutUint32(h[magicAt:], groupMagic)
 	binary.BigEndian.PutUint32(h[lengthAt:], uint32(length))
 	binary.BigEndian.PutUint32(h[countAt:], uint32(count))
@@ -126,12 +129,13 @@ func seal(buf []byte, count int, flags uint32, seq Seq, number, durable uint64) 
 	return pad(buf)
 }
 
-// unseal reverses seal, so that a group whose write failed can be appended again.
-func unseal(buf []byte) []byte {
-	body := groupHeader + int(binary.BigEndian.Uint32(buf[lengthAt:]))
+// unsealGroup reverses sealGroup, so that a group whose write failed can be appended again.
+func unsealGroup(buf []byte) []byte {
+	body := groupHeaderSize + int(binary.BigEndian.Uint32(buf[lengthAt:]))
 	escapes := int(binary.BigEndian.Uint32(buf[escapesAt:]))
 	for list := buf[body : body+4*escapes]; len(list) > 0; list = list[4:] {
-		binary.BigEndian.PutUint32(buf[binary.BigEndian.Uint32(list)*sectorSize:], groupMagic)
+		sector := binary.BigEndian.Uint32(list)
+		binary.BigEndian.PutUint32(buf[sector*sectorSize:], groupMagic)
 	}
 	return buf[:body]
 }
@@ -143,10 +147,10 @@ func unseal(buf []byte) []byte {
 // magic has none.
 func escape(buf []byte) ([]byte, int) {
 	end, n := len(buf), 0
-	for at := sectorSize; at+4 <= end; at += sectorSize {
-		if binary.BigEndian.Uint32(buf[at:]) == groupMagic {
-			binary.BigEndian.PutUint32(buf[at:], 0)
-			buf = binary.BigEndian.AppendUint32(buf, uint32(at/sectorSize))
+	for pos := sectorSize; pos+4 <= end; pos += sectorSize {
+		if binary.BigEndian.Uint32(buf[pos:]) == groupMagic {
+			binary.BigEndian.PutUint32(buf[pos:], 0)
+			buf = binary.BigEndian.AppendUint32(buf, uint32(pos/sectorSize))
 			n++
 		}
 	}
@@ -170,10 +174,12 @@ func decodeGroup(buf []byte, seq Seq) (Group, error) {
 	}
 	length := int64(binary.BigEndian.Uint32(buf[lengthAt:]))
 	escapes := int64(binary.BigEndian.Uint32(buf[escapesAt:]))
-	whole := groupHeader + length + 4*escapes
-	size := (whole + sectorSize - 1) / sectorSize * sectorSize
-	if size > int64(len(buf)) || // a group that lacks its padding was never synced
-		crc32.Checksum(buf[lengthAt:whole], castagnoli) != binary.BigEndian.Uint32(buf[crcAt:]) {
+	unpadded := groupHeaderSize + length + 4*escapes
+	size := (unpadded + sectorSize - 1) / sectorSize * sectorSize
+	if size > int64(len(buf)) { // a group that lacks its padding was never synced
+		return Group{}, errInvalidGroup
+	}
+	if crc32.Checksum(buf[lengthAt:unpadded], castagnoli) != binary.BigEndian.Uint32(buf[crcAt:]) {
 		return Group{}, errInvalidGroup
 	}
 	flags := binary.BigEndian.Uint32(buf[flagsAt:])
@@ -184,19 +190,19 @@ func decodeGroup(buf []byte, seq Seq) (Group, error) {
 		Durable: binary.BigEndian.Uint64(buf[durableAt:]),
 		Reset:   flags&flagReset != 0,
 	}
-	body := buf[:groupHeader+length]
+	body := buf[:groupHeaderSize+length]
 	if escapes > 0 {
 		// Undo escape in a copy: put the magic back at the start of each listed sector.
 		body = append([]byte(nil), body...)
-		for list := buf[groupHeader+length : whole]; len(list) > 0; list = list[4:] {
-			at := int64(binary.BigEndian.Uint32(list)) * sectorSize
-			if at < sectorSize || at+4 > int64(len(body)) {
+		for list := buf[groupHeaderSize+length : unpadded]; len(list) > 0; list = list[4:] {
+			pos := int64(binary.BigEndian.Uint32(list)) * sectorSize
+			if pos < sectorSize || pos+4 > int64(len(body)) {
 				return Group{}, errInvalidGroup
 			}
-			binary.BigEndian.PutUint32(body[at:], groupMagic)
+			binary.BigEndian.PutUint32(body[pos:], groupMagic)
 		}
 	}
-	rest := body[groupHeader:]
+	rest := body[groupHeaderSize:]
 	for n := binary.BigEndian.Uint32(buf[countAt:]); n > 0; n-- {
 		if len(rest) < recordOverhead {
 			return Group{}, errInvalidGroup

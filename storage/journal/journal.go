@@ -36,7 +36,7 @@ type Config struct {
 // and Room, which may run concurrently with the others.
 //
 // Invariants:
-//   - durable < next.
+//   - durableGroup < nextGroup.
 //   - pos is a multiple of the sector size, and at most size.
 //   - Between calls, room is max(0, min(size, FileBytes) - pos).
 //   - Every file before the current one is completely synced.
@@ -45,21 +45,21 @@ type Journal struct {
 	dir string
 	cfg Config
 
-	file    vfs.File
-	seq     Seq
-	pos     int64        // position of the next group
-	size    int64        // of the file
-	next    uint64       // number of the next group
-	durable uint64       // every group up to this one is synced
-	full    bool         // preallocation hit a full disk, and is not retried in this file
-	room    atomic.Int64 // see Room
-	err     error        // the first fatal error; Append, Sync and Rotate return it from then on
+	file           vfs.File
+	seq            Seq
+	pos            int64        // position of the next group
+	size           int64        // of the file
+	nextGroup      uint64       // number of the next group
+	durableGroup   uint64       // every group up to this one is synced
+	preallocFailed bool         // preallocation hit a full disk, and is not retried in this file
+	room           atomic.Int64 // see Room
+	err            error        // the first fatal error; Append, Sync and Rotate return it from then on
 
 	syncedSize int64 // a size that the file is known to have durably, as written in its header sector
 
-	mu     sync.Mutex
-	old    []Seq // earlier files that recovery may need, ascending; guarded by mu
-	spares []Seq // obsolete files kept for reuse; guarded by mu
+	mu       sync.Mutex
+	oldFiles []Seq // earlier files that recovery may need, ascending; guarded by mu
+	spares   []Seq // obsolete files kept for reuse; guarded by mu
 }
 
 // A Draft is a group under construction. It may be reused once it has been appended. The zero Draft
@@ -71,12 +71,15 @@ type Draft struct {
 
 // Begin empties the draft. sizeBytes is an estimate of its final size.
 func (d *Draft) Begin(sizeBytes int) {
-	const keep = 16 << 20 // a larger buffer is released when groups are small again
-	if need := groupHeader + sizeBytes; cap(d.buf) < need || cap(d.buf) > keep && sizeBytes < keep/4 {
+	const maxKeptBytes = 16 << 20 // a larger buffer is released when groups are small again
+	need := groupHeaderSize + sizeBytes
+	oversized := cap(d.buf) > maxKeptBytes && sizeBytes < maxKeptBytes/4
+	if cap(d.buf) < need || oversized {
 		// Leave a quarter more for the next groups, and two sectors for padding and escapes.
-		d.buf = make([]byte, groupHeader, need*5/4+2*sectorSize)
+		d.buf = make([]byte, groupHeaderSize, need*5/4+2*sectorSize)
 	}
-	d.buf, d.count = d.buf[:groupHeader], 0
+	d.buf = d.buf[:groupHeaderSize]
+	d.count = 0
 }
 
 // Add adds a record of n bytes and returns the slice for the caller to fill. If Begin's estimate
@@ -84,21 +87,21 @@ func (d *Draft) Begin(sizeBytes int) {
 // next Add.
 func (d *Draft) Add(n int) []byte {
 	d.buf = binary.BigEndian.AppendUint32(d.buf, uint32(n))
-	at := len(d.buf)
-	d.buf = slices.Grow(d.buf, n)[:at+n]
+	start := len(d.buf)
+	d.buf = slices.Grow(d.buf, n)[:start+n]
 	d.count++
-	return d.buf[at : at+n : at+n]
+	return d.buf[start : start+n : start+n]
 }
 
 // Room returns an upper bound of the group's size in a journal file. Besides padding, the group grows by a
 // 4-byte escape for each of its sectors that happens to start like a group header.
 func (d *Draft) Room() int64 {
 	n := int64(len(d.buf))
-	return n + n/sectorSize*4 + slack
+	return n + n/sectorSize*4 + paddingAllowance
 }
 
-// slack is the allowance for a group's padding and a few escapes.
-const slack = 2 * sectorSize
+// paddingAllowance is the allowance for a group's padding and a few escapes.
+const paddingAllowance = 2 * sectorSize
 
 // RecordOverhead is the size of a record's length prefix.
 const RecordOverhead = recordOverhead
@@ -112,22 +115,22 @@ func (j *Journal) append(d *Draft, flags uint32) error {
 		return j.err
 	}
 	// Start a new file if the group does not fit, unless this one has nothing but its header sector.
-	if j.pos > sectorSize && j.pos+int64(len(d.buf))+slack > j.cfg.FileBytes {
+	if j.pos > sectorSize && j.pos+int64(len(d.buf))+paddingAllowance > j.cfg.FileBytes {
 		if err := j.Rotate(); err != nil {
 			return err
 		}
 	}
-	// seal adds the header, escapes and padding in place. unseal removes them, so that the caller can
+	// sealGroup adds the header, escapes and padding in place. unsealGroup removes them, so that the caller can
 	// retry.
-	d.buf = seal(d.buf, d.count, flags, j.seq, j.next, j.durable)
+	d.buf = sealGroup(d.buf, d.count, flags, j.seq, j.nextGroup, j.durableGroup)
 	if _, err := j.file.WriteAt(d.buf, j.pos); err != nil {
 		if errors.Is(err, vfs.ErrNoSpace) {
-			d.buf = unseal(d.buf)
+			d.buf = unsealGroup(d.buf)
 			return j.rollBack(err)
 		}
 		return j.fail(err)
 	}
-	j.next++
+	j.nextGroup++
 	j.pos += int64(len(d.buf))
 	j.size = max(j.size, j.pos)
 	err := j.preallocate(int64(len(d.buf)))
@@ -153,7 +156,7 @@ func (j *Journal) rollBack(cause error) error {
 	if err := j.Sync(); err != nil {
 		return err
 	}
-	return fmt.Errorf("append to %s: %w", name(j.dir, j.seq), cause)
+	return fmt.Errorf("append to %s: %w", filePath(j.dir, j.seq), cause)
 }
 
 // preallocate extends the file with zeros to the next multiple of GrowBytes, after a group of groupBytes
@@ -161,20 +164,20 @@ func (j *Journal) rollBack(cause error) error {
 // has its final size, or if another such group would outgrow the new space anyway. A full disk is not an
 // error.
 func (j *Journal) preallocate(groupBytes int64) error {
-	if j.full || j.size-j.pos >= j.cfg.GrowBytes/4 || j.size >= j.cfg.FileBytes || groupBytes > j.cfg.GrowBytes {
+	if j.preallocFailed || j.size-j.pos >= j.cfg.GrowBytes/4 || j.size >= j.cfg.FileBytes || groupBytes > j.cfg.GrowBytes {
 		return nil
 	}
-	to := min((j.size/j.cfg.GrowBytes+1)*j.cfg.GrowBytes, j.cfg.FileBytes)
-	_, err := j.file.WriteAt(make([]byte, to-j.size), j.size)
+	newSize := min((j.size/j.cfg.GrowBytes+1)*j.cfg.GrowBytes, j.cfg.FileBytes)
+	_, err := j.file.WriteAt(make([]byte, newSize-j.size), j.size)
 	switch {
 	case err == nil:
-		j.size = to
+		j.size = newSize
 		return nil
 	case !errors.Is(err, vfs.ErrNoSpace):
 		return j.fail(err)
 	}
 	assert.Reached("journal: no space to preallocate")
-	j.full = true
+	j.preallocFailed = true
 	// The failed write may have extended the file partly.
 	if j.size, err = j.file.Size(); err != nil {
 		return j.fail(err)
@@ -188,11 +191,11 @@ func (j *Journal) Sync() error {
 	if j.err != nil {
 		return j.err
 	}
-	through := j.next - 1
+	through := j.nextGroup - 1
 	if err := j.file.Sync(); err != nil {
 		return j.fail(err)
 	}
-	j.durable = through
+	j.durableGroup = through
 	// Record the size that is now durable, so that recovery can detect a file that has lost its end.
 	// Without preallocation the size changes with every group, so it is not recorded.
 	if j.size != j.syncedSize && j.cfg.GrowBytes > 0 {
@@ -213,12 +216,12 @@ func (j *Journal) Rotate() error {
 	if j.err != nil || j.pos == sectorSize && spares == 0 {
 		return j.err
 	}
-	if j.durable < j.next-1 {
+	if j.durableGroup < j.nextGroup-1 {
 		if err := j.Sync(); err != nil {
 			return err
 		}
 	}
-	file, size, err := j.nextFile(j.seq+1, j.next)
+	file, size, err := j.nextFile(j.seq+1, j.nextGroup)
 	if err != nil {
 		if errors.Is(err, vfs.ErrNoSpace) {
 			return err
@@ -229,9 +232,14 @@ func (j *Journal) Rotate() error {
 		return j.fail(err)
 	}
 	j.mu.Lock()
-	j.old = append(j.old, j.seq)
+	j.oldFiles = append(j.oldFiles, j.seq)
 	j.mu.Unlock()
-	j.file, j.seq, j.pos, j.size, j.syncedSize, j.full = file, j.seq+1, sectorSize, size, 0, false
+	j.file = file
+	j.seq++
+	j.pos = sectorSize
+	j.size = size
+	j.syncedSize = 0
+	j.preallocFailed = false
 	j.updateRoom()
 	return nil
 }
@@ -263,13 +271,14 @@ func (j *Journal) nextFile(seq Seq, first uint64) (vfs.File, int64, error) {
 // reuse turns a spare file into the file seq. The new header is synced before the rename. The old groups
 // stay in the file, but recovery ignores them, because they carry the old file number.
 func (j *Journal) reuse(spare, seq Seq, first uint64) (vfs.File, int64, error) {
-	file, err := j.fs.Open(name(j.dir, spare))
+	file, err := j.fs.Open(filePath(j.dir, spare))
 	if err != nil {
 		return nil, 0, err
 	}
 	size, err := file.Size()
 	if err == nil && size > j.cfg.FileBytes { // release the space of an oversized group
-		size, err = j.cfg.FileBytes, file.Truncate(j.cfg.FileBytes)
+		size = j.cfg.FileBytes
+		err = file.Truncate(size)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -280,7 +289,7 @@ func (j *Journal) reuse(spare, seq Seq, first uint64) (vfs.File, int64, error) {
 	if err := file.Sync(); err != nil {
 		return nil, 0, err
 	}
-	if err := j.fs.Rename(name(j.dir, spare), name(j.dir, seq)); err != nil {
+	if err := j.fs.Rename(filePath(j.dir, spare), filePath(j.dir, seq)); err != nil {
 		return nil, 0, err
 	}
 	assert.Reached("journal: file recycled")
@@ -288,13 +297,13 @@ func (j *Journal) reuse(spare, seq Seq, first uint64) (vfs.File, int64, error) {
 }
 
 func (j *Journal) create(seq Seq, first uint64) (vfs.File, error) {
-	file, err := j.fs.Create(name(j.dir, seq))
+	file, err := j.fs.Create(filePath(j.dir, seq))
 	if err != nil {
 		return nil, err
 	}
 	if _, err := file.WriteAt(encodeFileHeader(seq, first), 0); err != nil {
 		if errors.Is(err, vfs.ErrNoSpace) {
-			err = errors.Join(err, j.fs.Remove(name(j.dir, seq)))
+			err = errors.Join(err, j.fs.Remove(filePath(j.dir, seq)))
 		}
 		return nil, err
 	}
@@ -329,17 +338,17 @@ func (j *Journal) Replace(d *Draft) error {
 func (j *Journal) Recycle(before Seq) error {
 	j.mu.Lock()
 	var drop []Seq
-	for len(j.old) > 0 && j.old[0] < before {
+	for len(j.oldFiles) > 0 && j.oldFiles[0] < before {
 		if len(j.spares) < j.cfg.Spares {
-			j.spares = append(j.spares, j.old[0])
+			j.spares = append(j.spares, j.oldFiles[0])
 		} else {
-			drop = append(drop, j.old[0])
+			drop = append(drop, j.oldFiles[0])
 		}
-		j.old = j.old[1:]
+		j.oldFiles = j.oldFiles[1:]
 	}
 	j.mu.Unlock()
 	for _, seq := range drop {
-		if err := j.fs.Remove(name(j.dir, seq)); err != nil {
+		if err := j.fs.Remove(filePath(j.dir, seq)); err != nil {
 			return err
 		}
 	}
@@ -358,7 +367,7 @@ func (j *Journal) Close() error {
 func (j *Journal) Seq() Seq { return j.seq }
 
 // Last returns the number of the last group appended.
-func (j *Journal) Last() uint64 { return j.next - 1 }
+func (j *Journal) Last() uint64 { return j.nextGroup - 1 }
 
 // Pos returns the position of the next group in the current file.
 func (j *Journal) Pos() int64 { return j.pos }
@@ -366,7 +375,7 @@ func (j *Journal) Pos() int64 { return j.pos }
 // fail makes err the journal's permanent error, unless it already has one, and returns that error.
 func (j *Journal) fail(err error) error {
 	if j.err == nil {
-		j.err = fmt.Errorf("journal %s: %w", name(j.dir, j.seq), err)
+		j.err = fmt.Errorf("journal %s: %w", filePath(j.dir, j.seq), err)
 	}
 	return j.err
 }

@@ -174,7 +174,7 @@ func TestAnEmptiedLastFileIsDamage(t *testing.T) {
 		must(t, j.Rotate())
 		must(t, j.put("two"))
 		must(t, j.Sync())
-		file, err := d.Open(name("j", 2))
+		file, err := d.Open(filePath("j", 2))
 		must(t, err)
 		must(t, file.Truncate(0))
 		if _, _, err := tryOpen(d.Kill(), small, From{Seq: 1, Durable: durable}); damageAt(err) != want {
@@ -439,7 +439,7 @@ func (m *journalMachine) settle() {
 
 func (m *journalMachine) fused(t *rapid.T, op func() error) {
 	if rapid.IntRange(0, 3).Draw(t, "crash?") == 0 {
-		m.d.SetFuse(rapid.Int64Range(0, 10).Draw(t, "fuse"), m.rng.Uint64())
+		m.d.CutPowerAt(rapid.Int64Range(0, 10).Draw(t, "fuse"), m.rng.Uint64())
 	}
 	if err := op(); err != nil {
 		if !errors.Is(err, simdisk.ErrCrashed) {
@@ -447,7 +447,7 @@ func (m *journalMachine) fused(t *rapid.T, op func() error) {
 		}
 		m.reopen(t, nil)
 	}
-	m.d.Calm()
+	m.d.ClearFaults()
 }
 
 func (m *journalMachine) Crash(t *rapid.T) { m.reopen(t, nil) }
@@ -455,7 +455,7 @@ func (m *journalMachine) Crash(t *rapid.T) { m.reopen(t, nil) }
 func (m *journalMachine) reopen(t *rapid.T, replacement []string) {
 	m.d = m.d.Crash(m.rng)
 	for range rapid.IntRange(0, 2).Draw(t, "crashes at open") {
-		m.d.SetFuse(rapid.Int64Range(0, 15).Draw(t, "fuse"), m.rng.Uint64())
+		m.d.CutPowerAt(rapid.Int64Range(0, 15).Draw(t, "fuse"), m.rng.Uint64())
 		if _, _, err := tryOpen(m.d, m.cfg, From{}); err != nil && !errors.Is(err, simdisk.ErrCrashed) {
 			t.Fatal(err)
 		}
@@ -498,12 +498,12 @@ func TestJournalMatchesList(t *testing.T) {
 }
 
 func FuzzGroup(f *testing.F) {
-	seed := append(make([]byte, groupHeader), 0, 0, 0, 1, 'x')
-	f.Add(seal(seed, 1, 0, 1, 1, 0))
+	seed := append(make([]byte, groupHeaderSize), 0, 0, 0, 1, 'x')
+	f.Add(sealGroup(seed, 1, 0, 1, 1, 0))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if len(b) >= groupHeader { // most bytes die at the checksum: give some a right one
+		if len(b) >= groupHeaderSize { // most bytes die at the checksum: give some a right one
 			if g, err := decodeGroup(b, 1); err == nil {
-				again := make([]byte, groupHeader)
+				again := make([]byte, groupHeaderSize)
 				for _, r := range g.Records {
 					again = append(binary.BigEndian.AppendUint32(again, uint32(len(r))), r...)
 				}
@@ -511,14 +511,14 @@ func FuzzGroup(f *testing.F) {
 				if g.Reset {
 					flags = flagReset
 				}
-				got, err := decodeGroup(seal(again, len(g.Records), flags, 1, g.Number, g.Durable), 1)
+				got, err := decodeGroup(sealGroup(again, len(g.Records), flags, 1, g.Number, g.Durable), 1)
 				if err != nil || !slices.EqualFunc(got.Records, g.Records, bytes.Equal) {
 					t.Fatalf("a group does not survive: %v", err)
 				}
 			}
 		}
-		body := append(make([]byte, groupHeader), b...)
-		_, _ = decodeGroup(seal(body, len(b)%7, 0, 1, 1, 0), 1)
+		body := append(make([]byte, groupHeaderSize), b...)
+		_, _ = decodeGroup(sealGroup(body, len(b)%7, 0, 1, 1, 0), 1)
 		_, _, _ = DecodeFile(append(encodeFileHeader(1, 1), b...), func(Group) error { return nil })
 	})
 }

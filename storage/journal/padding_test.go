@@ -41,7 +41,7 @@ func TestAFileHeaderWithoutItsPaddingIsAFileInTheMaking(t *testing.T) {
 		j, _ := open(t, d, small, From{})
 		must(t, j.put("one"))
 		must(t, j.Rotate())
-		file, err := d.Open(name("j", 2))
+		file, err := d.Open(filePath("j", 2))
 		must(t, err)
 		must(t, file.Truncate(sectorSize-cut))
 		d = d.Kill()

@@ -19,7 +19,7 @@ func TestAGroupTakesNoMoreRoomThanItsDraftSays(t *testing.T) {
 	magic := binary.BigEndian.AppendUint32(nil, groupMagic)
 	for i := range 100 {
 		n := 1 + rng.IntN(400<<10)
-		shift := (sectorSize - groupHeader - 4 + i%4) % 4 // the magic is found at four bytes' distances only
+		shift := (sectorSize - groupHeaderSize - 4 + i%4) % 4 // the magic is found at four bytes' distances only
 		record := append(make([]byte, shift), bytes.Repeat(magic, n/4)...)
 		var d Draft
 		d.Begin(len(record))

@@ -10,12 +10,12 @@ import (
 // This file has the functions for salvage: recovering what is still readable from a corrupt journal.
 
 // Files returns the numbers of a journal's files in ascending order.
-func Files(fsys vfs.FS, dir string) ([]Seq, error) { return list(fsys, dir) }
+func Files(fsys vfs.FS, dir string) ([]Seq, error) { return listFiles(fsys, dir) }
 
 // ScanIntact gives f every intact group in the files from first on, including those
 // after a corrupt group or header. The caller finds missing groups by their numbers.
 func ScanIntact(fsys vfs.FS, dir string, first Seq, f func(Group) error) error {
-	seqs, err := list(fsys, dir)
+	seqs, err := listFiles(fsys, dir)
 	if err != nil {
 		return err
 	}
@@ -23,7 +23,7 @@ func ScanIntact(fsys vfs.FS, dir string, first Seq, f func(Group) error) error {
 		if seq < first {
 			continue
 		}
-		buf, err := readFile(fsys, name(dir, seq))
+		buf, err := readFile(fsys, filePath(dir, seq))
 		if err != nil {
 			return err
 		}
@@ -33,7 +33,8 @@ func ScanIntact(fsys vfs.FS, dir string, first Seq, f func(Group) error) error {
 				pos += sectorSize
 				continue
 			}
-			g.Pos, pos = pos, pos+g.Size
+			g.Pos = pos
+			pos += g.Size
 			if err := f(g); err != nil {
 				return err
 			}
@@ -49,7 +50,7 @@ func CreateEmpty(fsys vfs.FS, dir string, seq Seq, first uint64) error {
 		err = errors.Join(err, file.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("create %s: %w", name(dir, seq), err)
+		return fmt.Errorf("create %s: %w", filePath(dir, seq), err)
 	}
 	return nil
 }

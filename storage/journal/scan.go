@@ -36,6 +36,9 @@ type From struct {
 	Begun bool
 }
 
+// mayBeNew reports whether nothing proves that the journal, whose first scanned file is seq, was ever created.
+func (from From) mayBeNew(seq Seq) bool { return seq == 1 && from.Durable == 0 && !from.Begun }
+
 // End describes the end of a scanned journal.
 type End struct {
 	Seq     Seq    // the last file
@@ -45,18 +48,18 @@ type End struct {
 	Torn    bool   // the remains of an incomplete group lie at or after Pos
 	Suspect int64  // the bytes in [Suspect, Pos) are not known to be synced
 
-	tail           []byte // the bytes in [Suspect, Pos)
+	unsyncedTail   []byte // the bytes in [Suspect, Pos)
 	syncedSize     int64  // according to the file's header sector
 	incompleteFile Seq    // a file whose creation was interrupted, or 0
-	old            []Seq  // the scanned files before the last one
-	unneeded       []Seq  // the files before the first scanned one
+	oldFiles       []Seq  // the scanned files before the last one
+	unneededFiles  []Seq  // the files before the first scanned one
 }
 
 // Scan calls f with every group of a journal in order, without changing any file. A group's records
 // are valid until f returns. End.Seq is 0 for a journal without files. Corruption is reported as a
 // *vfs.DamageError.
 func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) {
-	seqs, err := list(fsys, dir)
+	seqs, err := listFiles(fsys, dir)
 	if err != nil {
 		return End{}, err
 	}
@@ -68,31 +71,33 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 		durableFile = 0
 	}
 	if from.Seq == 0 {
-		if from.Seq, err = newestReset(fsys, dir, seqs); err != nil {
+		if from.Seq, err = findStartFile(fsys, dir, seqs); err != nil {
 			return End{}, err
 		}
 	}
 	n, _ := slices.BinarySearch(seqs, from.Seq)
-	end := End{unneeded: seqs[:n:n]}
+	end := End{unneededFiles: seqs[:n:n]}
 	seqs = seqs[n:]
 	// from.Seq is still 0 only if the directory has no files.
 	if from.Seq == 0 {
 		if from.Durable > 0 {
-			return End{}, damage(dir, 1, 0, fmt.Sprintf("journal is missing, though group %d was durable", from.Durable))
+			return End{}, damageError(dir, 1, 0, fmt.Sprintf("journal is missing, though group %d was durable", from.Durable))
 		}
 		return end, nil
 	}
 	s := scanner{fs: fsys, dir: dir, from: from, emit: f, end: end, durableFile: durableFile}
-	if len(seqs) == 0 && len(end.unneeded) == 0 && from.Seq == 1 && from.Durable == 0 && !from.Begun {
-		return end, nil // the first file was never created
-	}
-	// The files must be numbered consecutively from from.Seq. The loop runs once even without files, to
-	// report the first as missing.
-	for i, want := 0, from.Seq; i < len(seqs) || i == 0; i, want = i+1, want+1 {
-		if i == len(seqs) || seqs[i] != want {
-			return End{}, damage(dir, want, 0, "journal file is missing")
+	if len(seqs) == 0 {
+		if len(end.unneededFiles) == 0 && from.mayBeNew(from.Seq) {
+			return end, nil // the first file was never created
 		}
-		more, err := s.file(want, i == 0, i == len(seqs)-1)
+		return End{}, damageError(dir, from.Seq, 0, "journal file is missing")
+	}
+	for i, seq := range seqs {
+		// The files must be numbered consecutively from from.Seq.
+		if want := from.Seq + Seq(i); seq != want {
+			return End{}, damageError(dir, want, 0, "journal file is missing")
+		}
+		more, err := s.scanFile(seq, i == 0, i == len(seqs)-1)
 		if err != nil {
 			return End{}, err
 		}
@@ -103,32 +108,32 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	return s.end, nil
 }
 
-func damage(dir string, seq Seq, pos int64, what string) error {
-	return &vfs.DamageError{File: name(dir, seq), Pos: pos, What: what}
+func damageError(dir string, seq Seq, pos int64, what string) error {
+	return &vfs.DamageError{File: filePath(dir, seq), Pos: pos, What: what}
 }
 
-func list(fsys vfs.FS, dir string) ([]Seq, error) {
+func listFiles(fsys vfs.FS, dir string) ([]Seq, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
 	var seqs []Seq
 	for _, base := range names {
-		if seq, ok := parseName(base); ok {
+		if seq, ok := parseFileName(base); ok {
 			seqs = append(seqs, seq)
 		}
 	}
 	return seqs, nil
 }
 
-// newestReset returns the newest file that holds the logical start of the journal: group 1, or a group
+// findStartFile returns the newest file that holds the logical start of the journal: group 1, or a group
 // that replaces all earlier ones. It returns 0 if there are no files.
-func newestReset(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
+func findStartFile(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 	if len(seqs) == 0 {
 		return 0, nil
 	}
 	for _, seq := range slices.Backward(seqs) {
-		buf, err := readFile(fsys, name(dir, seq))
+		buf, err := readFile(fsys, filePath(dir, seq))
 		if err != nil {
 			return 0, err
 		}
@@ -147,13 +152,13 @@ func newestReset(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 	if _, ok, _ := readHeader(fsys, dir, seqs[0]); !ok && len(seqs) == 1 && seqs[0] == 1 {
 		return seqs[0], nil // the creation of the first file was interrupted
 	}
-	return 0, damage(dir, seqs[0], 0, "no file holds the start of the journal")
+	return 0, damageError(dir, seqs[0], 0, "no file holds the start of the journal")
 }
 
 // readHeader returns the number of a file's first group. ok is false if the header is invalid or
 // belongs to another file.
 func readHeader(fsys vfs.FS, dir string, seq Seq) (first uint64, ok bool, err error) {
-	file, err := fsys.Open(name(dir, seq))
+	file, err := fsys.Open(filePath(dir, seq))
 	if err != nil {
 		return 0, false, err
 	}
@@ -195,54 +200,59 @@ type scanner struct {
 	durableFile Seq // a file that the caller knows to exist durably, or 0
 }
 
-// file scans the groups of one file. first and last give its place among the scanned files. It reports
+// scanFile scans the groups of one file. isFirst and isLast give its place among the scanned files. It reports
 // false if a crash interrupted the file's creation, in which case the journal ends in the previous file.
-func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
-	buf, err := readFile(s.fs, name(s.dir, seq))
+func (s *scanner) scanFile(seq Seq, isFirst, isLast bool) (more bool, err error) {
+	buf, err := readFile(s.fs, filePath(s.dir, seq))
 	if err != nil {
 		return false, err
 	}
-	got, number, ok := decodeFileHeader(buf)
-	ok = ok && got == seq
+	got, firstGroup, ok := decodeFileHeader(buf)
+	if !ok || got != seq {
+		// A bad header is corruption, unless a crash has interrupted the file's creation. That is possible
+		// only in the last file, and only if it has no valid group. Nothing that the caller knows to be
+		// durable may be missing either.
+		nothingMissing := s.from.Durable < s.end.Next
+		if isFirst {
+			nothingMissing = s.from.mayBeNew(seq)
+		}
+		if isLast && !provesSynced(buf, seq, 0) && nothingMissing {
+			s.end.incompleteFile = seq
+			return false, nil
+		}
+		return false, damageError(s.dir, seq, 0, describeBadHeader(buf))
+	}
 	switch {
-	// A bad header is corruption, unless a crash has interrupted the file's creation. That is possible only
-	// in the last file, and only if it has no valid group. Nothing that the caller knows to be durable may
-	// be missing either:
-	//   - If it is also the first scanned file, the journal must be new. That means file 1, no durable
-	//     group, and no evidence that the file was created (Begun).
-	//   - Otherwise the earlier files must have held every durable group.
-	case !ok && last && !provesSynced(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 && !s.from.Begun || !first && s.from.Durable < s.end.Next):
-		s.end.incompleteFile = seq
-		return false, nil
-	case !ok:
-		return false, damage(s.dir, seq, 0, headerFault(buf))
-	case first:
-		s.end.Next = number
-	case s.end.Next != number:
-		return false, damage(s.dir, seq, 0, fmt.Sprintf("file starts with group %d, want %d", number, s.end.Next))
+	case isFirst:
+		s.end.Next = firstGroup
+	case s.end.Next != firstGroup:
+		return false, damageError(s.dir, seq, 0, fmt.Sprintf("file starts with group %d, want %d", firstGroup, s.end.Next))
 	default:
-		s.end.old = append(s.end.old, s.end.Seq)
+		s.end.oldFiles = append(s.end.oldFiles, s.end.Seq)
 	}
 	durable := s.from.Durable
-	if !last {
+	if !isLast {
 		// A file is created only after the previous one is synced, so the next header proves which
 		// groups are durable. The caller's knowledge applies only to the last file.
 		durable = 0
-		if next, ok, err := readHeader(s.fs, s.dir, seq+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		next, ok, err := readHeader(s.fs, s.dir, seq+1)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
-		} else if ok {
+		}
+		if ok {
 			durable = next - 1
 		}
 	}
-	return true, s.groups(buf, seq, durable, last)
+	return true, s.scanGroups(buf, seq, durable, isLast)
 }
 
-// groups emits the consecutive valid groups in buf, the contents of the file seq, and sets s.end. durable
+// scanGroups emits the consecutive valid groups in buf, the contents of the file seq, and sets s.end. durable
 // is the last group known to be synced. An unreadable group is corruption if it was synced, and otherwise a
 // torn write.
-func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
-	pos, first := int64(sectorSize), s.end.Next
-	known := durable // the last group proven synced, also by the headers of later groups
+func (s *scanner) scanGroups(buf []byte, seq Seq, durable uint64, isLast bool) error {
+	pos := int64(sectorSize)
+	firstGroup := s.end.Next
+	lastSynced := durable // the last group proven synced, also by the headers of later groups
 	type start struct {
 		number uint64
 		pos    int64
@@ -254,7 +264,7 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 			break
 		}
 		g.Pos = pos
-		known = max(known, g.Durable)
+		lastSynced = max(lastSynced, g.Durable)
 		starts = append(starts, start{g.Number, pos})
 		if err := s.emit(g); err != nil {
 			return err
@@ -262,37 +272,44 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 		s.end.Next++
 		pos += g.Size
 	}
+
 	// The next group, s.end.Next, could not be read at pos. Report corruption if anything proves that it
 	// was synced: durable, the header of a later group, or the size recorded in the file's header.
 	if s.end.Next <= durable {
-		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
+		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
 	// If the scan has reached the group that the caller knows to be the last, any later bytes are
 	// ignored.
 	exact := s.from.Exact && s.end.Next == s.from.Durable+1
 	if !exact && provesSynced(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
-		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
+		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
-	if last && !exact {
+	if isLast && !exact {
 		if err := checkSize(buf, s.dir, seq, pos); err != nil {
 			return err
 		}
 	}
-	// suspect is the position of the first group that was readable but is not known to be synced. It may be
+
+	// unsyncedPos is that of the first group that was readable but is not known to be synced. It may be
 	// only in the page cache, so Open writes everything from there again.
-	suspect := pos
+	unsyncedPos := pos
 	for _, st := range starts {
-		if st.number > known {
-			suspect = st.pos
+		if st.number > lastSynced {
+			unsyncedPos = st.pos
 			break
 		}
 	}
 	// No group of this file is known to be synced, and no checkpoint names the file.
-	if known < first && s.durableFile != seq {
-		suspect = 0 // even the file's creation is not known to be durable
+	if lastSynced < firstGroup && s.durableFile != seq {
+		unsyncedPos = 0 // even the file's creation is not known to be durable
 	}
-	s.end.Seq, s.end.Pos, s.end.Size, s.end.syncedSize = seq, pos, int64(len(buf)), decodeSyncedSize(buf)
-	s.end.Suspect, s.end.tail = suspect, buf[min(suspect, int64(len(buf))):min(pos, int64(len(buf)))]
+	size := int64(len(buf))
+	s.end.Seq = seq
+	s.end.Pos = pos
+	s.end.Size = size
+	s.end.syncedSize = decodeSyncedSize(buf)
+	s.end.Suspect = unsyncedPos
+	s.end.unsyncedTail = buf[min(unsyncedPos, size):min(pos, size)]
 	s.end.Torn = !exact && hasGroupRemains(buf, pos, seq)
 	return nil
 }
@@ -301,11 +318,11 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 // before it was written. For number 0, any valid group does. The first sector of buf is skipped: it is the
 // file's header or the start of the unreadable group.
 func provesSynced(buf []byte, seq Seq, number uint64) bool {
-	for at := sectorSize; at+groupHeader <= len(buf); at += sectorSize {
-		if !startsGroup(buf[at:], seq) {
+	for pos := sectorSize; pos+groupHeaderSize <= len(buf); pos += sectorSize {
+		if !startsGroup(buf[pos:], seq) {
 			continue
 		}
-		if g, err := decodeGroup(buf[at:], seq); err == nil && g.Durable >= number {
+		if g, err := decodeGroup(buf[pos:], seq); err == nil && g.Durable >= number {
 			return true
 		}
 	}
@@ -315,7 +332,7 @@ func provesSynced(buf []byte, seq Seq, number uint64) bool {
 // hasGroupRemains reports whether any sector from pos on could be mistaken for a group of seq once
 // new groups are written before it.
 func hasGroupRemains(buf []byte, pos int64, seq Seq) bool {
-	for at := pos; at+groupHeader <= int64(len(buf)); at += sectorSize {
+	for at := pos; at+groupHeaderSize <= int64(len(buf)); at += sectorSize {
 		if startsGroup(buf[at:], seq) {
 			return true
 		}
@@ -330,32 +347,36 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	if err != nil {
 		return nil, err
 	}
-	j := &Journal{fs: fsys, dir: dir, cfg: cfg, old: end.old}
+	j := &Journal{fs: fsys, dir: dir, cfg: cfg, oldFiles: end.oldFiles}
 	if end.incompleteFile != 0 {
 		assert.Reached("journal: incomplete file removed")
-		if err := fsys.Remove(name(dir, end.incompleteFile)); err != nil {
-			return nil, fmt.Errorf("remove %s: %w", name(dir, end.incompleteFile), err)
+		if err := fsys.Remove(filePath(dir, end.incompleteFile)); err != nil {
+			return nil, fmt.Errorf("remove %s: %w", filePath(dir, end.incompleteFile), err)
 		}
 	}
 	// The journal has no files.
 	if end.Seq == 0 {
-		j.seq, j.pos, j.size, j.next = max(from.Seq, 1), sectorSize, sectorSize, max(end.Next, 1)
-		j.durable = j.next - 1
-		j.file, err = j.create(j.seq, j.next)
+		j.seq = max(from.Seq, 1)
+		j.pos, j.size = sectorSize, sectorSize
+		j.nextGroup = max(end.Next, 1)
+		j.durableGroup = j.nextGroup - 1
+		j.file, err = j.create(j.seq, j.nextGroup)
 		return j, err
 	}
-	if j.file, err = fsys.Open(name(dir, end.Seq)); err != nil {
+
+	if j.file, err = fsys.Open(filePath(dir, end.Seq)); err != nil {
 		return nil, err
 	}
-	j.seq, j.pos, j.size, j.next = end.Seq, end.Pos, end.Size, end.Next
-	if len(end.tail) > 0 {
+	j.seq, j.pos, j.size, j.nextGroup = end.Seq, end.Pos, end.Size, end.Next
+	if len(end.unsyncedTail) > 0 {
 		// These groups may exist only in the page cache, if the last process died before its sync
 		// or that sync failed. Writing them again ensures that the next sync reaches the disk.
 		assert.Reached("journal: unsynced tail rewritten")
-		if _, err := j.file.WriteAt(end.tail, end.Suspect); err != nil {
-			return nil, fmt.Errorf("rewrite %s: %w", name(dir, j.seq), err)
+		if _, err := j.file.WriteAt(end.unsyncedTail, end.Suspect); err != nil {
+			return nil, fmt.Errorf("rewrite %s: %w", filePath(dir, j.seq), err)
 		}
 	}
+
 	j.syncedSize = end.syncedSize
 	if end.Torn {
 		assert.Reached("journal: torn tail truncated")
@@ -365,13 +386,13 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	// header.
 	if end.Torn || j.size < j.syncedSize {
 		if err := j.truncate(); err != nil {
-			return nil, fmt.Errorf("truncate %s: %w", name(dir, j.seq), err)
+			return nil, fmt.Errorf("truncate %s: %w", filePath(dir, j.seq), err)
 		}
 	}
-	j.durable = j.next - 1
-	if end.Torn || len(end.tail) > 0 {
+	j.durableGroup = j.nextGroup - 1
+	if end.Torn || len(end.unsyncedTail) > 0 {
 		if err := j.file.Sync(); err != nil {
-			return nil, fmt.Errorf("sync %s: %w", name(dir, j.seq), err)
+			return nil, fmt.Errorf("sync %s: %w", filePath(dir, j.seq), err)
 		}
 	}
 	// The file's directory entry may not be durable either.
@@ -382,7 +403,7 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	}
 	j.updateRoom()
 	// Older files may be released only now that the groups that supersede them are durable.
-	return j, j.collectSpares(end.unneeded)
+	return j, j.collectSpares(end.unneededFiles)
 }
 
 // collectSpares keeps some obsolete files for reuse, and removes the others. It never keeps an
@@ -394,8 +415,8 @@ func (j *Journal) collectSpares(unneeded []Seq) error {
 			j.spares = append(j.spares, seq)
 			continue
 		}
-		if err := j.fs.Remove(name(j.dir, seq)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove %s: %w", name(j.dir, seq), err)
+		if err := j.fs.Remove(filePath(j.dir, seq)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove %s: %w", filePath(j.dir, seq), err)
 		}
 	}
 	if j.cfg.Spares == 0 && len(unneeded) > 0 {

@@ -67,8 +67,9 @@ func (j *Journal) truncate() error {
 // group, the journal ended at pos, so nothing after it was in use.
 func checkSize(file []byte, dir string, seq Seq, pos int64) error {
 	size, synced := int64(len(file)), decodeSyncedSize(file)
-	if size >= synced || pos+sectorSize <= size && !startsGroup(file[pos:], seq) {
+	lostOnlyUnusedSpace := pos+sectorSize <= size && !startsGroup(file[pos:], seq)
+	if size >= synced || lostOnlyUnusedSpace {
 		return nil
 	}
-	return damage(dir, seq, size, fmt.Sprintf("journal file is truncated; %d bytes were synced", synced))
+	return damageError(dir, seq, size, fmt.Sprintf("journal file is truncated; %d bytes were synced", synced))
 }

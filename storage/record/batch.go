@@ -167,13 +167,13 @@ func (b Batch) Assign(base Offset, epoch LeaderEpoch) {
 func (b Batch) SetLogAppendTime(t Timestamp) {
 	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(t))
 	binary.BigEndian.PutUint16(b[attributesAt:], uint16(b.Attributes()|logAppendTimeBit))
-	b.seal()
+	b.updateCRC()
 }
 
 // SetMaxTimestamp sets the header's max timestamp, in place, and recomputes the CRC.
 func (b Batch) SetMaxTimestamp(t Timestamp) {
 	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(t))
-	b.seal()
+	b.updateCRC()
 }
 
 // WithRecords returns a batch with b's header and the given payload, which is b's
@@ -184,11 +184,11 @@ func (b Batch) WithRecords(codec int8, payload []byte) Batch {
 	copy(out[HeaderSize:], payload)
 	binary.BigEndian.PutUint32(out[batchLengthAt:], uint32(len(out)-lengthOverhead))
 	binary.BigEndian.PutUint16(out[attributesAt:], uint16(b.Attributes()&^codecMask|int16(codec)&codecMask))
-	out.seal()
+	out.updateCRC()
 	return out
 }
 
-func (b Batch) seal() {
+func (b Batch) updateCRC() {
 	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
 }
 

@@ -29,7 +29,7 @@ func TestCutRefusesWhatIsNotAnIntactBatch(t *testing.T) {
 		{"another crc", func(b Batch) []byte { b[crcAt]++; return b }, ErrCorrupt},
 		{"a changed attribute", func(b Batch) []byte { b[attributesAt+1] ^= 1; return b }, ErrCorrupt},
 		{"a changed record", func(b Batch) []byte { b[len(b)-1] ^= 1; return b }, ErrCorrupt},
-		{"last offset delta negative", func(b Batch) []byte { put32(b, lastOffsetDeltaAt, -1); b.seal(); return b }, ErrCorrupt},
+		{"last offset delta negative", func(b Batch) []byte { put32(b, lastOffsetDeltaAt, -1); b.updateCRC(); return b }, ErrCorrupt},
 	} {
 		in := c.spoil(slices.Clone(good))
 		b, rest, err := Cut(in)

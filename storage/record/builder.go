@@ -28,36 +28,36 @@ type Compressor func(codec int8, dst, src []byte) ([]byte, error)
 // A Builder encodes records as one batch, as a producer does: with base offset 0, no leader epoch,
 // and offset deltas from 0. The batch must stay below 2 GiB.
 type Builder struct {
-	records   []byte // in wire form, not compressed
-	body      []byte // scratch
-	count     int32
-	base, max Timestamp
+	records                     []byte // in wire form, not compressed
+	body                        []byte // scratch
+	count                       int32
+	baseTimestamp, maxTimestamp Timestamp
 }
 
 // NewBuilder returns a builder without records.
-func NewBuilder() *Builder { return &Builder{base: NoTimestamp, max: NoTimestamp} }
+func NewBuilder() *Builder { return &Builder{baseTimestamp: NoTimestamp, maxTimestamp: NoTimestamp} }
 
 // Append adds a record and returns b. A nil key or value is null. The first
 // record's timestamp is the base of the others.
-func (b *Builder) Append(at Timestamp, key, value []byte, headers ...Header) *Builder {
+func (b *Builder) Append(timestamp Timestamp, key, value []byte, headers ...Header) *Builder {
 	if b.count == 0 {
-		b.base = at
+		b.baseTimestamp = timestamp
 	}
-	b.max = max(b.max, at)
-	p := append(b.body[:0], 0) // attributes
-	p = AppendVarlong(p, int64(at-b.base))
-	p = AppendVarint(p, b.count)
-	p = appendField(p, key)
-	p = appendField(p, value)
-	p = AppendVarint(p, int32(len(headers)))
+	b.maxTimestamp = max(b.maxTimestamp, timestamp)
+	body := append(b.body[:0], 0) // attributes
+	body = AppendVarlong(body, int64(timestamp-b.baseTimestamp))
+	body = AppendVarint(body, b.count)
+	body = appendField(body, key)
+	body = appendField(body, value)
+	body = AppendVarint(body, int32(len(headers)))
 	for _, h := range headers {
-		p = AppendVarint(p, int32(len(h.Key)))
-		p = append(p, h.Key...)
-		p = appendField(p, h.Value)
+		body = AppendVarint(body, int32(len(h.Key)))
+		body = append(body, h.Key...)
+		body = appendField(body, h.Value)
 	}
-	b.records = AppendVarint(b.records, int32(len(p)))
-	b.records = append(b.records, p...)
-	b.body = p
+	b.records = AppendVarint(b.records, int32(len(body)))
+	b.records = append(b.records, body...)
+	b.body = body
 	b.count++
 	return b
 }
@@ -107,12 +107,12 @@ func (b *Builder) finish(batch Batch, codec int8, o Options) Batch {
 	binary.BigEndian.PutUint32(batch[batchLengthAt:], uint32(len(batch)-lengthOverhead))
 	binary.BigEndian.PutUint16(batch[attributesAt:], uint16(attributes))
 	binary.BigEndian.PutUint32(batch[lastOffsetDeltaAt:], uint32(max(b.count-1, 0)))
-	binary.BigEndian.PutUint64(batch[baseTimestampAt:], uint64(b.base))
-	binary.BigEndian.PutUint64(batch[maxTimestampAt:], uint64(b.max))
+	binary.BigEndian.PutUint64(batch[baseTimestampAt:], uint64(b.baseTimestamp))
+	binary.BigEndian.PutUint64(batch[maxTimestampAt:], uint64(b.maxTimestamp))
 	binary.BigEndian.PutUint64(batch[producerIDAt:], uint64(p.ID))
 	binary.BigEndian.PutUint16(batch[producerEpochAt:], uint16(p.Epoch))
 	binary.BigEndian.PutUint32(batch[baseSequenceAt:], uint32(p.BaseSequence))
 	binary.BigEndian.PutUint32(batch[recordCountAt:], uint32(b.count))
-	batch.seal()
+	batch.updateCRC()
 	return batch
 }

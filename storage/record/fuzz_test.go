@@ -19,7 +19,7 @@ func FuzzCut(f *testing.F) {
 			t.Fatal("batch and rest are not the input")
 		}
 		b.Assign(b.BaseOffset(), b.LeaderEpoch())
-		b.seal()
+		b.updateCRC()
 		if !bytes.Equal(in, before) {
 			t.Fatal("writing what was read changed the batch")
 		}

@@ -21,14 +21,15 @@ const (
 )
 
 // NewMarker returns the control batch of a marker.
-func NewMarker(id ProducerID, epoch ProducerEpoch, m Marker, at Timestamp) Batch {
+func NewMarker(id ProducerID, epoch ProducerEpoch, m Marker, timestamp Timestamp) Batch {
 	var key [markerKeySize]byte
 	if m.Commit {
 		key[3] = 1
 	}
 	value := binary.BigEndian.AppendUint32(make([]byte, 2, markerValueSize), uint32(m.CoordinatorEpoch))
-	return NewBuilder().Append(at, key[:], value, Header{Key: decisionHeader, Value: AppendVarlong(nil, int64(m.Decision))}).
-		Build(Options{Producer: &Producer{ID: id, Epoch: epoch, BaseSequence: -1}, Transactional: true, Control: true})
+	decision := Header{Key: decisionHeader, Value: AppendVarlong(nil, int64(m.Decision))}
+	opts := Options{Producer: &Producer{ID: id, Epoch: epoch, BaseSequence: NoSequence}, Transactional: true, Control: true}
+	return NewBuilder().Append(timestamp, key[:], value, decision).Build(opts)
 }
 
 // Marker decodes a transaction marker. It reports false for any other batch.
@@ -55,5 +56,5 @@ func (b Batch) Marker() (m Marker, ok bool) {
 // ClearTransactional turns a batch of a finished transaction into a plain one.
 func (b Batch) ClearTransactional() {
 	binary.BigEndian.PutUint16(b[attributesAt:], uint16(b.Attributes()&^transactionalBit))
-	b.seal()
+	b.updateCRC()
 }

@@ -28,8 +28,8 @@ func (r Record) Headers() iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		p := r.RawHeaders
 		for range r.HeaderCount {
-			key, n := field(p)
-			value, m := field(p[n:])
+			key, n := decodeField(p)
+			value, m := decodeField(p[n:])
 			if !yield(key, value) {
 				return
 			}
@@ -47,22 +47,23 @@ func Walk(payload []byte, count int32, fn func(Record) error) error {
 	if count < 0 {
 		return fmt.Errorf("%w: count %d", ErrInvalid, count)
 	}
-	last := int32(-1)
+	lastDelta := int32(-1)
 	var r Record
 	for i := range count {
-		rest, flaw := next(payload, &r)
-		if flaw != "" {
-			return fmt.Errorf("%w: record %d of %d: %s", ErrInvalid, i, count, flaw)
+		rest, problem := decodeRecord(payload, &r)
+		if problem != "" {
+			return fmt.Errorf("%w: record %d of %d: %s", ErrInvalid, i, count, problem)
 		}
-		if r.OffsetDelta <= last {
-			return fmt.Errorf("%w: record %d of %d: offset delta %d after %d", ErrInvalid, i, count, r.OffsetDelta, last)
+		if r.OffsetDelta <= lastDelta {
+			return fmt.Errorf("%w: record %d of %d: offset delta %d after %d", ErrInvalid, i, count, r.OffsetDelta, lastDelta)
 		}
 		if err := fn(r); err != nil {
 			return err
 		}
-		last, payload = r.OffsetDelta, rest
+		lastDelta = r.OffsetDelta
+		payload = rest
 	}
-	return nothingLeft(payload, count)
+	return checkNoTrailingBytes(payload, count)
 }
 
 // Inspect validates the records that a producer sent. It returns ErrInvalid unless the uncompressed
@@ -79,18 +80,20 @@ func Measure(payload []byte, count int32, base Timestamp) (Facts, Sizes, error) 
 		return Facts{}, Sizes{}, fmt.Errorf("%w: count %d", ErrInvalid, count)
 	}
 	facts := Facts{MinTimestamp: math.MaxInt64, MaxTimestamp: NoTimestamp, NullKey: -1}
-	sizes, largest, stamped := Sizes{PayloadBytes: len(payload)}, 0, false
+	sizes := Sizes{PayloadBytes: len(payload)}
+	largest := 0
+	hasTimestamp := false
 	var r Record
 	for i := range count {
-		rest, flaw := next(payload, &r)
-		if flaw != "" {
-			return Facts{}, Sizes{}, fmt.Errorf("%w: record %d of %d: %s", ErrInvalid, i, count, flaw)
+		rest, problem := decodeRecord(payload, &r)
+		if problem != "" {
+			return Facts{}, Sizes{}, fmt.Errorf("%w: record %d of %d: %s", ErrInvalid, i, count, problem)
 		}
 		if r.OffsetDelta != i {
 			return Facts{}, Sizes{}, fmt.Errorf("%w: record %d of %d: offset delta %d", ErrInvalid, i, count, r.OffsetDelta)
 		}
 		if t := base + Timestamp(r.TimestampDelta); t != NoTimestamp {
-			stamped = true
+			hasTimestamp = true
 			facts.MinTimestamp = min(facts.MinTimestamp, t)
 			facts.MaxTimestamp = max(facts.MaxTimestamp, t)
 		}
@@ -100,31 +103,32 @@ func Measure(payload []byte, count int32, base Timestamp) (Facts, Sizes, error) 
 		// largest includes the record's length field, and MaxRecordBytes does not.
 		if total := len(payload) - len(rest); total > largest {
 			size, _ := Varint(payload)
-			largest, sizes.MaxRecordBytes = total, int(size)
+			largest = total
+			sizes.MaxRecordBytes = int(size)
 		}
 		payload = rest
 	}
-	if !stamped {
+	if !hasTimestamp {
 		facts.MinTimestamp = NoTimestamp
 	}
-	return facts, sizes, nothingLeft(payload, count)
+	return facts, sizes, checkNoTrailingBytes(payload, count)
 }
 
-func nothingLeft(payload []byte, count int32) error {
+func checkNoTrailingBytes(payload []byte, count int32) error {
 	if len(payload) > 0 {
 		return fmt.Errorf("%w: %d bytes after record %d", ErrInvalid, len(payload), count)
 	}
 	return nil
 }
 
-// next decodes the record at the start of p into r. flaw describes why the record is malformed, and is
-// empty if it is valid. This is a hot path, so it calls oneByte and longUvarint instead of uvarint.
-func next(p []byte, r *Record) (rest []byte, flaw string) {
-	u, n := oneByte(p)
+// decodeRecord decodes the record at the start of p into r. problem describes why the record is malformed, and is
+// empty if it is valid. This is a hot path, so it calls oneByteUvarint and longUvarint instead of uvarint.
+func decodeRecord(p []byte, r *Record) (rest []byte, problem string) {
+	u, n := oneByteUvarint(p)
 	if n == 0 {
 		u, n = longUvarint(p)
 	}
-	size, n := signed32(u, n)
+	size, n := unzigzag32(u, n)
 	if n == 0 || size < 0 || int(size) > len(p)-n {
 		return nil, "length is too large or exceeds the remaining bytes"
 	}
@@ -134,25 +138,25 @@ func next(p []byte, r *Record) (rest []byte, flaw string) {
 	}
 	r.Attributes = int8(p[0])
 	p = p[1:]
-	if u, n = oneByte(p); n == 0 {
+	if u, n = oneByteUvarint(p); n == 0 {
 		u, n = longUvarint(p)
 	}
-	if r.TimestampDelta, n = signed64(u, n); n == 0 {
+	if r.TimestampDelta, n = unzigzag64(u, n); n == 0 {
 		return nil, "timestamp delta is truncated or too large"
 	}
 	p = p[n:]
-	if u, n = oneByte(p); n == 0 {
+	if u, n = oneByteUvarint(p); n == 0 {
 		u, n = longUvarint(p)
 	}
-	if r.OffsetDelta, n = signed32(u, n); n == 0 {
+	if r.OffsetDelta, n = unzigzag32(u, n); n == 0 {
 		return nil, "offset delta is truncated or too large"
 	}
 	p = p[n:]
-	if r.Key, n = field(p); n == 0 {
+	if r.Key, n = decodeField(p); n == 0 {
 		return nil, "key exceeds the record length"
 	}
 	p = p[n:]
-	if r.Value, n = field(p); n == 0 {
+	if r.Value, n = decodeField(p); n == 0 {
 		return nil, "value exceeds the record length"
 	}
 	p = p[n:]
@@ -165,18 +169,18 @@ func next(p []byte, r *Record) (rest []byte, flaw string) {
 		return nil, "header count is truncated, negative or too large"
 	}
 	r.RawHeaders = p[n:]
-	return rest, headerFlaw(r.RawHeaders, r.HeaderCount)
+	return rest, checkHeaders(r.RawHeaders, r.HeaderCount)
 }
 
-// headerFlaw describes why p is not exactly count well-formed headers, or returns "".
-func headerFlaw(p []byte, count int32) string {
+// checkHeaders describes why p is not exactly count well-formed headers, or returns "".
+func checkHeaders(p []byte, count int32) string {
 	for range count {
-		key, n := field(p)
+		key, n := decodeField(p)
 		if n == 0 || key == nil {
 			return "header key is null or exceeds the record length"
 		}
 		p = p[n:]
-		if _, n = field(p); n == 0 {
+		if _, n = decodeField(p); n == 0 {
 			return "header value exceeds the record length"
 		}
 		p = p[n:]
@@ -187,14 +191,14 @@ func headerFlaw(p []byte, count int32) string {
 	return ""
 }
 
-// field decodes the length-prefixed bytes at the start of p. n is the number of bytes consumed, or
+// decodeField decodes the length-prefixed bytes at the start of p. n is the number of bytes consumed, or
 // 0 if the field is malformed. A null field (length -1) is nil; an empty one is not.
-func field(p []byte) (f []byte, n int) {
-	u, n := oneByte(p)
+func decodeField(p []byte) (f []byte, n int) {
+	u, n := oneByteUvarint(p)
 	if n == 0 {
 		u, n = longUvarint(p)
 	}
-	size, n := signed32(u, n)
+	size, n := unzigzag32(u, n)
 	if n == 0 || size < 0 || int(size) > len(p)-n {
 		if n > 0 && size == -1 {
 			return nil, n

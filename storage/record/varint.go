@@ -5,33 +5,33 @@ package record
 // decoders accept encodings that are longer than necessary.
 
 // Varint reads an int32 from the front of p.
-func Varint(p []byte) (v int32, n int) { return signed32(uvarint(p)) }
+func Varint(p []byte) (v int32, n int) { return unzigzag32(uvarint(p)) }
 
 // Varlong reads an int64 from the front of p.
-func Varlong(p []byte) (v int64, n int) { return signed64(uvarint(p)) }
+func Varlong(p []byte) (v int64, n int) { return unzigzag64(uvarint(p)) }
 
-// signed32 undoes the zig-zag encoding of u, a varint of n bytes, and passes n through. It returns 0 for n
+// unzigzag32 undoes the zig-zag encoding of u, a varint of n bytes, and passes n through. It returns 0 for n
 // if the value or its encoding is too long for 32 bits.
-func signed32(u uint64, n int) (int32, int) {
+func unzigzag32(u uint64, n int) (int32, int) {
 	if u >= 1<<32 || n > maxVarintBytes {
 		return 0, 0
 	}
 	return int32(uint32(u)>>1) ^ -int32(u&1), n
 }
 
-func signed64(u uint64, n int) (int64, int) { return int64(u>>1) ^ -int64(u&1), n }
+func unzigzag64(u uint64, n int) (int64, int) { return int64(u>>1) ^ -int64(u&1), n }
 
 // uvarint reads a varint without undoing the zig-zag encoding.
 func uvarint(p []byte) (u uint64, n int) {
-	if u, n = oneByte(p); n == 0 {
+	if u, n = oneByteUvarint(p); n == 0 {
 		return longUvarint(p)
 	}
 	return u, n
 }
 
-// oneByte is the fast path of uvarint, small enough to be inlined. It returns 0 for n unless p starts with
+// oneByteUvarint is the fast path of uvarint, small enough to be inlined. It returns 0 for n unless p starts with
 // a varint of one byte. The record decoder calls it directly, which makes a record a third cheaper.
-func oneByte(p []byte) (u uint64, n int) {
+func oneByteUvarint(p []byte) (u uint64, n int) {
 	if len(p) > 0 && p[0] < 0x80 {
 		return uint64(p[0]), 1
 	}
@@ -45,7 +45,7 @@ const (
 
 //go:noinline
 func longUvarint(p []byte) (u uint64, n int) {
-	// This is called only after oneByte has failed, so the first byte has its continuation bit.
+	// This is called only after oneByteUvarint has failed, so the first byte has its continuation bit.
 	if len(p) > 1 && p[1] < 0x80 {
 		return uint64(p[0]&0x7f) | uint64(p[1])<<7, 2
 	}

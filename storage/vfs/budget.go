@@ -19,16 +19,16 @@ type budgetFS struct {
 	FS
 	maxBytes int64
 
-	// mu guards the fields below and every usage. It is not held during I/O.
+	// mu guards the fields below and every fileUsage. It is not held during I/O.
 	mu    sync.Mutex
-	files map[string]*usage
+	files map[string]*fileUsage
 	used  int64
 	// limit is where writes fail: maxBytes, or more during an overdraft.
 	limit int64
 }
 
-// usage is the space charged for one file.
-type usage struct {
+// fileUsage is the space charged for one file.
+type fileUsage struct {
 	bytes int64
 	// refs counts the file's open descriptors, plus one while it has a name. As on a real disk, the space
 	// is freed only when that reaches zero.
@@ -43,7 +43,7 @@ type usage struct {
 // Files must change only through the result, directories must not be renamed,
 // and calls on one name must not overlap; a Cache on top ensures the last.
 func WithBudget(fsys FS, maxBytes int64) (FS, error) {
-	b := &budgetFS{FS: fsys, maxBytes: maxBytes, limit: maxBytes, files: map[string]*usage{}}
+	b := &budgetFS{FS: fsys, maxBytes: maxBytes, limit: maxBytes, files: map[string]*fileUsage{}}
 	if err := b.scan("."); err != nil {
 		return nil, fmt.Errorf("measure disk usage: %w", err)
 	}
@@ -104,7 +104,7 @@ func (b *budgetFS) open(name string, open func(string) (File, error)) (File, err
 	defer b.mu.Unlock()
 	u := b.files[name]
 	if u == nil {
-		u = &usage{refs: 1}
+		u = &fileUsage{refs: 1}
 		b.files[name] = u
 	}
 	// If only the name refers to the file, no write is in progress, and the measured size is current.
@@ -161,15 +161,16 @@ func (b *budgetFS) unlink(name string) {
 	}
 }
 
-func (b *budgetFS) unref(u *usage) {
-	if u.refs--; u.refs == 0 {
+func (b *budgetFS) unref(u *fileUsage) {
+	u.refs--
+	if u.refs == 0 {
 		b.charge(u, 0)
 	}
 }
 
 // charge accounts for a file's new length. It also ends an overdraft, but only once there is room to work
 // without one: a tenth of the budget must be free, or overdraftBytes if that is less. The caller holds mu.
-func (b *budgetFS) charge(u *usage, bytes int64) {
+func (b *budgetFS) charge(u *fileUsage, bytes int64) {
 	b.used += bytes - u.bytes
 	u.bytes = bytes
 	if b.used <= b.maxBytes-min(b.maxBytes/10, overdraftBytes) {
@@ -181,7 +182,7 @@ func (b *budgetFS) charge(u *usage, bytes int64) {
 type budgetFile struct {
 	File
 	fs    *budgetFS
-	usage *usage // nil once closed
+	usage *fileUsage // nil once closed
 }
 
 func (f *budgetFile) WriteAt(p []byte, off int64) (int, error) {
@@ -205,7 +206,8 @@ func (f *budgetFile) reserve(end int64) (before int64, ok bool) {
 	if f.usage == nil {
 		return 0, true // the write reports that the file is closed
 	}
-	if before = f.usage.bytes; end > before {
+	before = f.usage.bytes
+	if end > before {
 		if end-before > b.limit-b.used {
 			return before, false
 		}

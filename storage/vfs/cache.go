@@ -33,28 +33,28 @@ type Cache struct {
 	// entries holds the files that have both a name and a handle. An entry is the state that all handles
 	// of one file share.
 	entries map[string]*entry
-	// dirs counts the entries below each directory, so that Rename can reject a directory that has any.
-	dirs map[string]int
-	// locked holds the names being opened, removed or renamed.
-	locked map[string]bool
+	// entriesPerDir counts the entries below each directory, so that Rename can reject a directory that has any.
+	entriesPerDir map[string]int
+	// lockedNames holds the names being opened, removed or renamed.
+	lockedNames map[string]bool
 	// idle is the sentinel of the ring of entries that are open but not pinned, that is, not in use by
 	// a call. idle.next is the least recently used.
 	idle entry
-	// slots counts the descriptors in use, including those being opened or closed: each takes one slot.
+	// usedSlots counts the descriptors in use, including those being opened or closed: each takes one slot.
 	// It is at most maxOpen.
-	slots int
-	// closes counts the descriptors closed so far.
-	closes uint64
-	// failed is the first error from evicting a file with unsynced writes.
-	failed error
-	closed bool
+	usedSlots int
+	// numCloses counts the descriptors closed so far.
+	numCloses uint64
+	// writeBackErr is the first error from evicting a file with unsynced writes.
+	writeBackErr error
+	closed       bool
 }
 
 // NewCache returns a Cache that keeps at most maxOpen descriptors of fs open.
 // maxOpen must be positive. The Cache owns fs: see Close.
 func NewCache(fs FS, maxOpen int) *Cache {
 	assert.That(maxOpen > 0, "vfs: cache without descriptors")
-	c := &Cache{fs: fs, maxOpen: maxOpen, entries: map[string]*entry{}, dirs: map[string]int{}, locked: map[string]bool{}}
+	c := &Cache{fs: fs, maxOpen: maxOpen, entries: map[string]*entry{}, entriesPerDir: map[string]int{}, lockedNames: map[string]bool{}}
 	c.changed.L = &c.mu
 	c.idle.prev, c.idle.next = &c.idle, &c.idle
 	return c
@@ -64,7 +64,7 @@ func NewCache(fs FS, maxOpen int) *Cache {
 func (c *Cache) OpenFiles() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.slots
+	return c.usedSlots
 }
 
 // Close waits for calls in progress and closes every descriptor, and then the
@@ -77,7 +77,7 @@ func (c *Cache) Close() (err error) {
 		return nil
 	}
 	c.closed = true
-	for c.slots > 0 {
+	for c.usedSlots > 0 {
 		if e := c.idle.next; e != &c.idle {
 			err = errors.Join(err, c.closeFile(e, false))
 		} else {
@@ -125,7 +125,7 @@ func (c *Cache) newEntry(name string, open func(string) (File, error)) (File, er
 // Remove implements FS.
 func (c *Cache) Remove(name string) error {
 	defer c.lockNames(name, name)()
-	err := c.unlocked(func() error { return c.fs.Remove(name) })
+	err := c.withoutLock(func() error { return c.fs.Remove(name) })
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		c.dropName(name)
 	}
@@ -136,10 +136,10 @@ func (c *Cache) Remove(name string) error {
 // with errors.ErrUnsupported.
 func (c *Cache) Rename(from, to string) error {
 	defer c.lockNames(from, to)()
-	if c.dirs[from] > 0 {
+	if c.entriesPerDir[from] > 0 {
 		return &fs.PathError{Op: "rename directory with open files", Path: from, Err: errors.ErrUnsupported}
 	}
-	if err := c.unlocked(func() error { return c.fs.Rename(from, to) }); err != nil || from == to {
+	if err := c.withoutLock(func() error { return c.fs.Rename(from, to) }); err != nil || from == to {
 		return err
 	}
 	c.dropName(to)
@@ -169,13 +169,13 @@ func (c *Cache) List(dir string) (names []string, err error) {
 // changing.
 func (c *Cache) lockNames(a, b string) (unlock func()) {
 	c.mu.Lock()
-	for c.locked[a] || c.locked[b] {
+	for c.lockedNames[a] || c.lockedNames[b] {
 		c.changed.Wait()
 	}
-	c.locked[a], c.locked[b] = true, true
+	c.lockedNames[a], c.lockedNames[b] = true, true
 	return func() {
-		delete(c.locked, a)
-		delete(c.locked, b)
+		delete(c.lockedNames, a)
+		delete(c.lockedNames, b)
 		c.changed.Broadcast()
 		c.mu.Unlock()
 	}
@@ -183,7 +183,8 @@ func (c *Cache) lockNames(a, b string) (unlock func()) {
 
 // bind registers e under name, and unbind reverses that.
 func (c *Cache) bind(e *entry, name string) {
-	e.name, c.entries[name] = name, e
+	e.name = name
+	c.entries[name] = e
 	c.countInParents(name, 1)
 }
 
@@ -194,8 +195,9 @@ func (c *Cache) unbind(e *entry) {
 
 func (c *Cache) countInParents(name string, delta int) {
 	for dir := path.Dir(name); dir != "." && dir != "/"; dir = path.Dir(dir) {
-		if c.dirs[dir] += delta; c.dirs[dir] == 0 {
-			delete(c.dirs, dir)
+		c.entriesPerDir[dir] += delta
+		if c.entriesPerDir[dir] == 0 {
+			delete(c.entriesPerDir, dir)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func (h *handle) use(modifies bool, call func(File) error) error {
 	if err := c.pin(h, true); err != nil {
 		return err
 	}
-	err := c.unlocked(func() error { return call(e.file) })
+	err := c.withoutLock(func() error { return call(e.file) })
 	if modifies {
 		e.writes++
 	}
@@ -89,7 +89,8 @@ func (h *handle) Close() error {
 		return &fs.PathError{Op: "close", Path: e.name, Err: fs.ErrClosed}
 	}
 	h.closed = true
-	if e.handles--; e.handles > 0 || e.dropped {
+	e.handles--
+	if e.handles > 0 || e.dropped {
 		return nil
 	}
 	return c.drop(e)

@@ -19,10 +19,10 @@ type entry struct {
 	file File
 	// prev and next link the entry into Cache.idle while it is open and unpinned.
 	prev, next *entry
-	// writes counts completed writes and truncations. clean is its value at the
+	// writes counts completed writes and truncations. cleanWrites is its value at the
 	// start of the last successful sync, or at the last eviction. No file of a store is
 	// written 2^32 times.
-	writes, clean uint32
+	writes, cleanWrites uint32
 
 	handles int32  // handles that are not closed
 	pins    uint16 // calls using file; small, because every segment file has an entry
@@ -46,9 +46,8 @@ func (e *entry) unlink() {
 // pin opens h's file if necessary and keeps it open until unpin. To avoid deadlock, a caller that already
 // holds a pin must not wait for other callers. It passes false for wait, and gets errWouldWait instead.
 func (c *Cache) pin(h *handle, wait bool) error {
-	// No case applies while another call opens, closes, removes or renames the file, or pins is at its
-	// maximum. The loop then waits for a change and tries again.
-	for e := h.entry; ; c.changed.Wait() {
+	e := h.entry
+	for {
 		switch {
 		case h.closed || c.closed:
 			return &fs.PathError{Op: "use", Path: e.name, Err: fs.ErrClosed}
@@ -58,22 +57,25 @@ func (c *Cache) pin(h *handle, wait bool) error {
 			e.unlink()
 			e.pins++
 			return nil
-		case e.file == nil && !e.closing && !c.locked[e.name]:
-			c.locked[e.name] = true
+		case e.file == nil && !e.closing && !c.lockedNames[e.name]:
+			c.lockedNames[e.name] = true
 			err := c.openFile(e, e.name, c.fs.Open, wait)
-			delete(c.locked, e.name)
+			delete(c.lockedNames, e.name)
 			c.changed.Broadcast()
 			return err
 		case !wait:
 			return errWouldWait
 		}
+		// Another call is opening, closing, removing or renaming the file, or pins is at its maximum.
+		c.changed.Wait()
 	}
 }
 
 // unpin releases a pin. After the last one, e becomes the most recently used idle entry, or is closed if
 // it was dropped.
 func (c *Cache) unpin(e *entry) {
-	if e.pins--; e.pins > 0 {
+	e.pins--
+	if e.pins > 0 {
 		return
 	}
 	if e.dropped {
@@ -93,7 +95,8 @@ func (c *Cache) openFile(e *entry, name string, open func(string) (File, error),
 		return err
 	})
 	if err == nil {
-		e.file, e.pins = f, 1
+		e.file = f
+		e.pins = 1
 	}
 	return err
 }
@@ -103,28 +106,29 @@ func (c *Cache) openFile(e *entry, name string, open func(string) (File, error),
 // least recently used idle descriptor and retries. If none is idle, it waits, or returns errWouldWait.
 func (c *Cache) takeSlot(wait bool, open func() error) error {
 	for !c.closed {
-		if c.slots < c.maxOpen {
-			c.slots++
-			closes := c.closes
-			err := c.unlocked(open)
+		if c.usedSlots < c.maxOpen {
+			c.usedSlots++
+			closes := c.numCloses
+			err := c.withoutLock(open)
 			if err == nil {
 				return nil
 			}
-			c.slots--
+			c.usedSlots--
 			c.changed.Broadcast()
 			switch {
 			case !OutOfDescriptors(err):
 				return err
-			case c.closes != closes:
+			case c.numCloses != closes:
 				// Another descriptor was closed during the attempt, so a retry may succeed.
 				continue
-			case c.slots == 0: // the Cache has no descriptor to give up
+			case c.usedSlots == 0: // the Cache has no descriptor to give up
 				return err
 			}
 		}
-		switch e := c.idle.next; {
-		case e != &c.idle:
-			c.evict(e)
+		oldest := c.idle.next
+		switch {
+		case oldest != &c.idle:
+			c.evict(oldest)
 		case wait:
 			c.changed.Wait()
 		default:
@@ -150,18 +154,18 @@ func (c *Cache) borrowSlot(call func() error) error {
 }
 
 func (c *Cache) releaseSlot() {
-	c.slots--
-	c.closes++
+	c.usedSlots--
+	c.numCloses++
 	c.changed.Broadcast()
 }
 
 // evict closes an idle descriptor. It first writes back unsynced data, since a write error could be
 // lost after the close (see WriteBacker). If that fails, every later sync of the Cache fails.
 func (c *Cache) evict(e *entry) {
-	dirty := e.writes > e.clean
-	e.clean = e.writes
-	if err := c.closeFile(e, dirty); err != nil && dirty && c.failed == nil {
-		c.failed = fmt.Errorf("write back %s: %w", e.name, err)
+	dirty := e.writes > e.cleanWrites
+	e.cleanWrites = e.writes
+	if err := c.closeFile(e, dirty); err != nil && dirty && c.writeBackErr == nil {
+		c.writeBackErr = fmt.Errorf("write back %s: %w", e.name, err)
 	}
 }
 
@@ -169,8 +173,9 @@ func (c *Cache) evict(e *entry) {
 func (c *Cache) closeFile(e *entry, dirty bool) error {
 	f := e.file
 	e.unlink()
-	e.file, e.closing = nil, true
-	err := c.unlocked(func() (err error) {
+	e.file = nil
+	e.closing = true
+	err := c.withoutLock(func() (err error) {
 		if dirty {
 			err = writeBack(f)
 		}
@@ -181,8 +186,8 @@ func (c *Cache) closeFile(e *entry, dirty bool) error {
 	return err
 }
 
-// unlocked runs call with c.mu released.
-func (c *Cache) unlocked(call func() error) error {
+// withoutLock runs call with c.mu released.
+func (c *Cache) withoutLock(call func() error) error {
 	c.mu.Unlock()
 	defer c.mu.Lock()
 	return call()

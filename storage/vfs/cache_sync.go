@@ -21,7 +21,7 @@ func (c *Cache) SyncFiles(files []File) error {
 	defer c.mu.Unlock()
 	// Syncs are slow, so each leaves most descriptors to other callers.
 	maxPinned := max(c.maxOpen/4, 1)
-	for len(files) > 0 && c.failed == nil {
+	for len(files) > 0 && c.writeBackErr == nil {
 		pinned, n, err := c.pinPrefix(files[:min(len(files), maxPinned)])
 		if err == nil {
 			err = c.syncPinned(pinned)
@@ -34,7 +34,7 @@ func (c *Cache) SyncFiles(files []File) error {
 		}
 		files = files[n:]
 	}
-	return c.failed
+	return c.writeBackErr
 }
 
 // pinPrefix opens and pins as many of the leading files as it can without waiting while it holds a
@@ -43,8 +43,9 @@ func (c *Cache) SyncFiles(files []File) error {
 func (c *Cache) pinPrefix(files []File) (pinned []syncTarget, n int, err error) {
 	for i, f := range files {
 		h := f.(*handle)
-		// The second argument lets pin wait for a descriptor only while this call holds none.
-		switch err := c.pin(h, len(pinned) == 0); err {
+		mayWait := len(pinned) == 0
+		err := c.pin(h, mayWait)
+		switch err {
 		case nil:
 			pinned = append(pinned, syncTarget{h.entry, h.entry.writes})
 		case errRemoved:
@@ -63,12 +64,12 @@ func (c *Cache) syncPinned(targets []syncTarget) error {
 	for i, t := range targets {
 		files[i] = t.entry.file
 	}
-	err := c.unlocked(func() error { return c.fs.SyncFiles(files) })
-	if err := cmp.Or(err, c.failed); err != nil {
+	err := c.withoutLock(func() error { return c.fs.SyncFiles(files) })
+	if err := cmp.Or(err, c.writeBackErr); err != nil {
 		return err
 	}
 	for _, t := range targets {
-		t.entry.clean = max(t.entry.clean, t.writes)
+		t.entry.cleanWrites = max(t.entry.cleanWrites, t.writes)
 	}
 	return nil
 }

@@ -56,14 +56,14 @@ func LockReadOnly(root string) (io.Closer, error) {
 
 // lockError adds the holder of the lock file to an error of lockFile.
 func lockError(name string, err error) error {
-	held, readErr := os.ReadFile(name)
+	holder, readErr := os.ReadFile(name)
 	if !errors.Is(err, ErrLocked) || readErr != nil {
 		return fmt.Errorf("lock %s: %w", name, err)
 	}
-	if len(held) == 0 { // pawl writes its pid there
+	if len(holder) == 0 { // pawl writes its pid there
 		return fmt.Errorf("%w: %s is held by another program, possibly Apache Kafka", ErrLocked, name)
 	}
-	return fmt.Errorf("%w: %s is held by process %s", ErrLocked, name, strings.TrimSpace(string(held)))
+	return fmt.Errorf("%w: %s is held by process %s", ErrLocked, name, strings.TrimSpace(string(holder)))
 }
 
 // makeAll durably creates a directory and its parents, by syncing the parent of each new one.
@@ -77,14 +77,14 @@ func makeAll(dir string) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	above := filepath.Dir(dir)
-	if err := makeAll(above); err != nil {
+	parent := filepath.Dir(dir)
+	if err := makeAll(parent); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	f, err := os.Open(above)
+	f, err := os.Open(parent)
 	if err != nil {
 		return err
 	}

@@ -54,14 +54,14 @@ type Counted interface{ Counts() Counts }
 type osFS struct {
 	root string
 
-	syncs   atomic.Int64
-	written atomic.Int64
-	onSync  func(time.Duration) // or nil
+	syncs        atomic.Int64
+	bytesWritten atomic.Int64
+	onSync       func(time.Duration) // or nil
 
-	// failed is the error of the first failed sync, or nil. The kernel reports a failed write only
+	// syncErr is the error of the first failed sync, or nil. The kernel reports a failed write only
 	// once per open file, so every later sync returns this error instead: the contents of the disk
 	// are unknown.
-	failed atomic.Pointer[error]
+	syncErr atomic.Pointer[error]
 }
 
 // ObserveSyncs makes a file system from OS call f, concurrently, with the duration of
@@ -73,7 +73,7 @@ func ObserveSyncs(fsys FS, f func(time.Duration)) {
 }
 
 // Counts implements Counted.
-func (s *osFS) Counts() Counts { return Counts{s.syncs.Load(), s.written.Load()} }
+func (s *osFS) Counts() Counts { return Counts{s.syncs.Load(), s.bytesWritten.Load()} }
 
 func (s *osFS) path(name string) string { return filepath.Join(s.root, filepath.FromSlash(name)) }
 
@@ -125,8 +125,8 @@ type osFile struct {
 	fs *osFS
 	f  *os.File
 
-	syncing sync.Mutex    // one sync runs at a time; see osFS.failed
-	begun   atomic.Uint64 // counts syncs; changed under syncing
+	syncMu     sync.Mutex    // one sync runs at a time; see osFS.syncErr
+	syncsBegun atomic.Uint64 // counts syncs; changed under syncMu
 
 	// The backlog is the bytes written since the last sync began. It is taken to end at
 	// writeEnd. Both only pace write-back, so they need not be exact.
@@ -155,19 +155,19 @@ func (o *osFile) withPath(err error) error {
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := o.f.WriteAt(p, off)
-	o.fs.written.Add(int64(n))
+	o.fs.bytesWritten.Add(int64(n))
 	o.writeEnd.Store(off + int64(n))
 	o.backlog.Add(int64(n))
 	return n, spaceError(o.withPath(err))
 }
 
 func (o *osFile) Truncate(size int64) error {
-	now, err := o.Size()
+	current, err := o.Size()
 	if err != nil {
 		return err
 	}
-	if size > now {
-		return fmt.Errorf("truncate %s to %d: it has only %d bytes: %w", nameOf(o.f), size, now, fs.ErrInvalid)
+	if size > current {
+		return fmt.Errorf("truncate %s to %d: it has only %d bytes: %w", nameOf(o.f), size, current, fs.ErrInvalid)
 	}
 	return o.withPath(o.f.Truncate(size))
 }

@@ -21,8 +21,8 @@ const (
 	// written back in steps. The limit exceeds what concurrent appends have in flight, so they are not
 	// slowed.
 	maxBacklogBytes = 40 << 20
-	// stepBytes is how much is written back in one step. Two steps are in flight.
-	stepBytes = 2 << 20
+	// writeBackStepBytes is how much is written back in one step. Two steps are in flight.
+	writeBackStepBytes = 2 << 20
 	// maxPacedFiles bounds the files that are synced one by one. With more, a checkpoint
 	// would fall behind the appends.
 	maxPacedFiles = 64
@@ -31,7 +31,7 @@ const (
 // sync runs do, which is a sync, and counts and times it. After one sync has failed, it returns that
 // error without running do.
 func (s *osFS) sync(do func() error) error {
-	if failed := s.failed.Load(); failed != nil {
+	if failed := s.syncErr.Load(); failed != nil {
 		return *failed
 	}
 	s.syncs.Add(1)
@@ -41,7 +41,7 @@ func (s *osFS) sync(do func() error) error {
 		s.onSync(time.Since(start))
 	}
 	if err != nil {
-		s.failed.CompareAndSwap(nil, &err)
+		s.syncErr.CompareAndSwap(nil, &err)
 	}
 	return err
 }
@@ -110,21 +110,21 @@ func writeBackAll(files []File) error {
 
 func (o *osFile) Sync() error { return o.sync(syncData) }
 
-// sync syncs the file by calling data. Callers that arrive during a running sync share the next one.
-func (o *osFile) sync(data func(*os.File) error) error {
-	before := o.begun.Load()
-	if !o.syncing.TryLock() {
+// sync syncs the file by calling syncFile. Callers that arrive during a running sync share the next one.
+func (o *osFile) sync(syncFile func(*os.File) error) error {
+	begunBefore := o.syncsBegun.Load()
+	if !o.syncMu.TryLock() {
 		startWriteBack(o.f, 0, 0) // keeps the device busy meanwhile
-		o.syncing.Lock()
+		o.syncMu.Lock()
 	}
-	defer o.syncing.Unlock()
+	defer o.syncMu.Unlock()
 	// A sync that began after this call has succeeded, and it covers the caller's writes.
-	if o.begun.Load() != before && o.fs.failed.Load() == nil {
+	if o.syncsBegun.Load() != begunBefore && o.fs.syncErr.Load() == nil {
 		return nil
 	}
-	o.begun.Add(1)
+	o.syncsBegun.Add(1)
 	o.backlog.Store(0)
-	return o.fs.sync(func() error { return o.withPath(data(o.f)) })
+	return o.fs.sync(func() error { return o.withPath(syncFile(o.f)) })
 }
 
 // WriteBack implements WriteBacker.
@@ -132,11 +132,11 @@ func (o *osFile) WriteBack() error { return o.writeBackRange(0, 0) }
 
 // writeBackRange is WriteBack for n bytes from pos, or for all of them if n is 0.
 func (o *osFile) writeBackRange(pos, n int64) error {
-	o.syncing.Lock()
-	defer o.syncing.Unlock()
+	o.syncMu.Lock()
+	defer o.syncMu.Unlock()
 	err := o.withPath(writePages(o.f, pos, n))
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		o.fs.failed.CompareAndSwap(nil, &err)
+		o.fs.syncErr.CompareAndSwap(nil, &err)
 	}
 	return err
 }
@@ -155,11 +155,11 @@ func syncBacklogs(files []File) (rest []File, err error) {
 	for _, f := range files {
 		// Leave a file to the caller if its backlog is at most one step, or a small share of the total.
 		// Fewer than maxPacedFiles files can have a larger share.
-		if backlogOf(f) <= max(stepBytes, total/maxPacedFiles) {
+		if backlogOf(f) <= max(writeBackStepBytes, total/maxPacedFiles) {
 			rest = append(rest, f)
 			continue
 		}
-		if err := f.(*osFile).drain(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		if err := f.(*osFile).writeBackBacklog(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 			return nil, err
 		}
 		if err := f.Sync(); err != nil {
@@ -176,21 +176,22 @@ func backlogOf(f File) int64 {
 	return 0
 }
 
-// drain writes the backlog back in steps of stepBytes, so that the following sync has little left to do.
+// writeBackBacklog writes the backlog back in steps of writeBackStepBytes, so that the following sync has little left to do.
 // It repeats that for what was appended meanwhile, until at most one step remains or a round fails to
 // halve the backlog.
-func (o *osFile) drain() error {
+func (o *osFile) writeBackBacklog() error {
 	// limit is the largest backlog that is worth another round. Its initial value admits the first round.
-	for limit := o.backlog.Load() * 2; ; {
+	limit := o.backlog.Load() * 2
+	for {
 		size := o.backlog.Swap(0)
-		if size <= stepBytes || size > limit {
+		if size <= writeBackStepBytes || size > limit {
 			return nil
 		}
 		end := o.writeEnd.Load()
-		for pos := max(end-size, 0); pos < end; pos += stepBytes {
+		for pos := max(end-size, 0); pos < end; pos += writeBackStepBytes {
 			// Start this step and the next, but wait only for this one, so that the device stays busy.
-			startWriteBack(o.f, pos, 2*stepBytes)
-			if err := o.writeBackRange(pos, stepBytes); err != nil {
+			startWriteBack(o.f, pos, 2*writeBackStepBytes)
+			if err := o.writeBackRange(pos, writeBackStepBytes); err != nil {
 				return err
 			}
 		}

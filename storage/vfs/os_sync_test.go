@@ -28,12 +28,12 @@ func writtenFiles(t *testing.T, sizes ...int) (*osFS, []File) {
 }
 
 func TestPacedSyncCoversEveryFileWhileOneGrows(t *testing.T) {
-	fsys, files := writtenFiles(t, 1, maxBacklogBytes, stepBytes, stepBytes+1)
+	fsys, files := writtenFiles(t, 1, maxBacklogBytes, writeBackStepBytes, writeBackStepBytes+1)
 	var appender sync.WaitGroup
 	defer appender.Wait()
 	appender.Go(func() {
 		for i := range int64(4) {
-			if _, err := files[1].WriteAt(make([]byte, stepBytes), maxBacklogBytes+i*stepBytes); err != nil {
+			if _, err := files[1].WriteAt(make([]byte, writeBackStepBytes), maxBacklogBytes+i*writeBackStepBytes); err != nil {
 				t.Error(err)
 			}
 		}
@@ -42,7 +42,7 @@ func TestPacedSyncCoversEveryFileWhileOneGrows(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, f := range files {
-		if n := f.(*osFile).begun.Load(); n != 1 {
+		if n := f.(*osFile).syncsBegun.Load(); n != 1 {
 			t.Errorf("file %d was synced %d times, want once", i, n)
 		}
 	}
@@ -72,7 +72,7 @@ func TestFailedPacedSyncFailsLaterSyncs(t *testing.T) {
 func TestManyEqualBacklogsAreNotPaced(t *testing.T) {
 	_, files := writtenFiles(t, make([]int, maxPacedFiles+1)...)
 	for _, f := range files {
-		f.(*osFile).backlog.Store(2 * stepBytes)
+		f.(*osFile).backlog.Store(2 * writeBackStepBytes)
 	}
 	if rest, err := syncBacklogs(files); err != nil || len(rest) != len(files) {
 		t.Errorf("%d of %d files are left, want all: %v", len(rest), len(files), err)

@@ -17,10 +17,11 @@ const directAlignment = 4096
 func readDirect(f *os.File, p []byte, off int64) (int, error) {
 	// Reopen the file through /proc, since setting O_DIRECT on f would affect its other users.
 	var direct int
-	if control(f, func(fd int) (err error) {
+	err := control(f, func(fd int) (err error) {
 		direct, err = unix.Open("/proc/self/fd/"+strconv.Itoa(fd), unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
 		return err
-	}) != nil {
+	})
+	if err != nil {
 		return 0, errors.ErrUnsupported
 	}
 	defer unix.Close(direct)
@@ -34,7 +35,8 @@ func readDirect(f *os.File, p []byte, off int64) (int, error) {
 	}
 	defer unix.Munmap(aligned)
 	for got := 0; got < skip+len(p); {
-		switch n, err := unix.Pread(direct, aligned[got:], off-int64(skip)+int64(got)); {
+		n, err := unix.Pread(direct, aligned[got:], off-int64(skip)+int64(got))
+		switch {
 		case err == unix.EINTR:
 		case err == unix.EINVAL: // the device has larger blocks, or a short read has left got unaligned
 			return 0, errors.ErrUnsupported

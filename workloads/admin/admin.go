@@ -60,21 +60,23 @@ type Workload struct {
 	// may return one node's stale state. The default always returns false, and the host may replace it.
 	Apart func() bool
 
-	config   Config
-	clients  []client
-	history  history.History
-	inFlight int         // operations in flight, not counting final reads
-	final    []finalRead // by topic; nil until Finish
+	config     Config
+	clients    []client
+	history    history.History
+	inFlight   int         // operations in flight, not counting final reads
+	finalReads []finalRead // by topic; nil until Finish
 }
 
 type client struct {
-	operations int
-	tokens     uint64 // number of unique config values generated
+	operationCount int
+	tokenCount     uint64 // number of unique config values generated
 }
+
+const noOwner history.Client = -1
 
 // finalRead is the state of the GetConfig that reads one topic after Finish.
 type finalRead struct {
-	owner history.Client // the client with the read in flight, or -1
+	owner history.Client // the client with the read in flight, or noOwner
 	done  bool
 }
 
@@ -93,28 +95,28 @@ func (w *Workload) Clients() int { return len(w.clients) }
 
 // Next draws the client's next operation.
 func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (workloads.Op, bool) {
-	if w.final != nil {
+	if w.finalReads != nil {
 		return w.nextFinalRead(id)
 	}
 	c := &w.clients[id]
-	if limit := w.config.OperationsPerClient; limit > 0 && c.operations >= limit {
+	if limit := w.config.OperationsPerClient; limit > 0 && c.operationCount >= limit {
 		return nil, false
 	}
-	c.operations++
+	c.operationCount++
 	w.inFlight++
-	// Choose the operation by subtracting each kind's share from dice, until dice is negative. A creation
-	// or a change writes a token, which is a config value that no other operation writes.
-	name, dice := w.config.Topics[rng.IntN(len(w.config.Topics))], rng.IntN(1000)
-	if dice -= w.config.DeletePerMille; dice < 0 {
+
+	name := w.config.Topics[rng.IntN(len(w.config.Topics))]
+	roll := rng.IntN(1000)
+	// A creation or a change writes a token, which is a config value that no other operation writes.
+	token := workloads.MakeValue(id, c.tokenCount)
+	switch {
+	case roll < w.config.DeletePerMille:
 		return workloads.DeleteTopic{Topic: name}, true
-	}
-	token := workloads.MakeValue(id, c.tokens)
-	if dice -= w.config.CreatePerMille; dice < 0 {
-		c.tokens++
+	case roll < w.config.DeletePerMille+w.config.CreatePerMille:
+		c.tokenCount++
 		return workloads.CreateTopic{Topic: name, Token: token}, true
-	}
-	if dice -= w.config.SetPerMille; dice < 0 {
-		c.tokens++
+	case roll < w.config.DeletePerMille+w.config.CreatePerMille+w.config.SetPerMille:
+		c.tokenCount++
 		return workloads.SetConfig{Topic: name, Token: token}, true
 	}
 	return workloads.GetConfig{Topic: name}, true
@@ -126,9 +128,9 @@ func (w *Workload) nextFinalRead(id history.Client) (workloads.Op, bool) {
 	if w.inFlight > 0 {
 		return nil, false
 	}
-	for i := range w.final {
-		if l := &w.final[i]; !l.done && l.owner < 0 {
-			l.owner = id
+	for i := range w.finalReads {
+		if read := &w.finalReads[i]; !read.done && read.owner < 0 {
+			read.owner = id
 			return workloads.GetConfig{Topic: w.config.Topics[i], Now: !w.Apart()}, true
 		}
 	}
@@ -138,9 +140,10 @@ func (w *Workload) nextFinalRead(id history.Client) (workloads.Op, bool) {
 // Done records how the client's operation ended.
 func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	workloads.Record(&w.history, id, op, call, ret, r)
-	for i := range w.final {
-		if l := &w.final[i]; l.owner == id {
-			l.owner, l.done = -1, r.Outcome == history.OK
+	for i := range w.finalReads {
+		if read := &w.finalReads[i]; read.owner == id {
+			read.owner = noOwner
+			read.done = r.Outcome == history.OK
 			return
 		}
 	}
@@ -149,22 +152,22 @@ func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Ti
 
 // Finish starts the final read of every topic.
 func (w *Workload) Finish() {
-	if w.final == nil {
-		w.final = make([]finalRead, len(w.config.Topics))
-		for i := range w.final {
-			w.final[i].owner = -1
+	if w.finalReads == nil {
+		w.finalReads = make([]finalRead, len(w.config.Topics))
+		for i := range w.finalReads {
+			w.finalReads[i].owner = noOwner
 		}
 	}
 }
 
 // Finished reports whether every final read has succeeded.
 func (w *Workload) Finished() bool {
-	for _, l := range w.final {
-		if !l.done {
+	for _, read := range w.finalReads {
+		if !read.done {
 			return false
 		}
 	}
-	return w.final != nil
+	return w.finalReads != nil
 }
 
 // History returns the operations recorded so far.

@@ -40,7 +40,7 @@ type Config struct {
 	// DeleteAllPerMille how many delete up to the high watermark. The others list the log start
 	// offset.
 	DeletePerMille, DeleteAllPerMille int
-	// ReadMaxBytes bounds what one read asks for. Kafka: max.partition.fetch.bytes.
+	// ReadMaxBytes bounds what one read asks for. Kafka: max.partition.pendingFetch.bytes.
 	ReadMaxBytes int32
 	// Acks is the setting of non-idempotent producers. Idempotent ones always use AcksAll.
 	Acks workloads.Acks
@@ -82,7 +82,7 @@ func (c Config) Validate() error {
 		return fmt.Errorf("%w: no partitions", ErrConfig)
 	case c.Producers < 0, c.IdempotentProducers < 0, c.Readers < 0, c.Deleters < 0, c.OperationsPerClient < 0:
 		return fmt.Errorf("%w: negative count", ErrConfig)
-	case c.clients() == 0:
+	case c.clientCount() == 0:
 		return fmt.Errorf("%w: no clients", ErrConfig)
 	case c.MaxBatch < 1:
 		return fmt.Errorf("%w: max batch %d, want at least 1", ErrConfig, c.MaxBatch)
@@ -98,26 +98,28 @@ func (c Config) Validate() error {
 	return nil
 }
 
-func (c Config) clients() int { return c.Producers + c.IdempotentProducers + c.Readers + c.Deleters }
+func (c Config) clientCount() int {
+	return c.Producers + c.IdempotentProducers + c.Readers + c.Deleters
+}
 
 // Workload implements workloads.Workload.
 type Workload struct {
-	config   Config
-	clients  []client
-	history  history.History
-	inFlight int                  // operations in flight, not counting the final read
-	readEnds []history.Offset     // by partition, the highest offset that a reader has reached
-	starts   []history.Offset     // by partition, the highest log start offset that a client has seen
-	final    *workloads.FinalRead // nil until Finish
+	config    Config
+	clients   []client
+	history   history.History
+	inFlight  int                  // operations in flight, not counting the final read
+	readEnds  []history.Offset     // by partition, the highest offset that a reader has reached
+	logStarts []history.Offset     // by partition, the highest log start offset that a client has seen
+	finalRead *workloads.FinalRead // nil until Finish
 }
 
 // A client is a producer, a reader or a deleter; readers have positions.
 type client struct {
-	operations int
-	values     uint64           // number of record values generated
-	positions  []history.Offset // by partition, the next offset to read; nil except for readers
-	outOfRange bool             // the last read was out of range, so the reader lists the log start next
-	partition  int              // index of the partition of the current operation; unused by producers
+	operationCount int
+	valueCount     uint64           // number of record values generated
+	positions      []history.Offset // by partition, the next offset to read; nil except for readers
+	outOfRange     bool             // the last read was out of range, so the reader lists the log start next
+	partition      int              // index of the partition of the current operation; unused by producers
 }
 
 var _ workloads.Workload = (*Workload)(nil)
@@ -130,8 +132,8 @@ func New(c Config) (*Workload, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	w := &Workload{config: c, clients: make([]client, c.clients()),
-		readEnds: make([]history.Offset, len(c.Partitions)), starts: make([]history.Offset, len(c.Partitions))}
+	w := &Workload{config: c, clients: make([]client, c.clientCount()),
+		readEnds: make([]history.Offset, len(c.Partitions)), logStarts: make([]history.Offset, len(c.Partitions))}
 	for i := c.Producers + c.IdempotentProducers; i < len(w.clients)-c.Deleters; i++ {
 		w.clients[i].positions = make([]history.Offset, len(c.Partitions))
 	}
@@ -143,19 +145,19 @@ func (w *Workload) Clients() int { return len(w.clients) }
 
 // Next draws the client's next operation.
 func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (workloads.Op, bool) {
-	if w.final != nil {
+	if w.finalRead != nil {
 		if w.inFlight > 0 {
 			// The final read waits, because an append in flight could land above the end offset that
 			// it lists.
 			return nil, false
 		}
-		return w.final.Next(id)
+		return w.finalRead.Next(id)
 	}
 	c := &w.clients[id]
-	if limit := w.config.OperationsPerClient; limit > 0 && c.operations >= limit {
+	if limit := w.config.OperationsPerClient; limit > 0 && c.operationCount >= limit {
 		return nil, false
 	}
-	c.operations++
+	c.operationCount++
 	w.inFlight++
 	switch {
 	case c.positions != nil:
@@ -171,15 +173,18 @@ func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (work
 func (w *Workload) drawDeletion(c *client, rng *rand.Rand) workloads.Op {
 	c.partition = rng.IntN(len(w.config.Partitions))
 	p := w.config.Partitions[c.partition]
-	switch dice := rng.IntN(1000); {
-	case dice < w.config.DeleteAllPerMille:
+	roll := rng.IntN(1000)
+	switch {
+	case roll < w.config.DeleteAllPerMille:
 		return workloads.DeleteRecords{Partition: p, Below: history.NoOffset} // up to the high watermark
-	case dice < w.config.DeleteAllPerMille+w.config.DeletePerMille:
-		start := w.starts[c.partition]
+	case roll < w.config.DeleteAllPerMille+w.config.DeletePerMille:
+		start := w.logStarts[c.partition]
 		// Choose an offset from the log start to one past the highest that was read, so that some
 		// deletions may be out of range. The minimum of two draws favours short prefixes.
-		room := max(w.readEnds[c.partition]-start, 0) + 2
-		return workloads.DeleteRecords{Partition: p, Below: start + min(history.Offset(rng.Int64N(int64(room))), history.Offset(rng.Int64N(int64(room))))}
+		span := int64(max(w.readEnds[c.partition]-start, 0) + 2)
+		first := rng.Int64N(span)
+		second := rng.Int64N(span)
+		return workloads.DeleteRecords{Partition: p, Below: start + history.Offset(min(first, second))}
 	}
 	return workloads.ListStart{Partition: p}
 }
@@ -196,8 +201,8 @@ func (w *Workload) drawAppend(id history.Client, c *client, rng *rand.Rand) work
 		op.Acks = workloads.AcksAll
 	}
 	for i := range op.Values {
-		op.Values[i] = workloads.MakeValue(id, c.values)
-		c.values++
+		op.Values[i] = workloads.MakeValue(id, c.valueCount)
+		c.valueCount++
 	}
 	return op
 }
@@ -211,10 +216,11 @@ func (w *Workload) drawRead(c *client, rng *rand.Rand) workloads.Op {
 	}
 	c.partition = rng.IntN(len(w.config.Partitions))
 	p := w.config.Partitions[c.partition]
-	switch dice := rng.IntN(1000); {
-	case dice < w.config.ListEndPerMille:
+	roll := rng.IntN(1000)
+	switch {
+	case roll < w.config.ListEndPerMille:
 		return workloads.ListEnd{Partition: p}
-	case dice < w.config.ListEndPerMille+w.config.SeekPerMille:
+	case roll < w.config.ListEndPerMille+w.config.SeekPerMille:
 		c.positions[c.partition] = history.Offset(rng.Int64N(int64(c.positions[c.partition]) + 1))
 	}
 	return workloads.Read{Partition: p, From: c.positions[c.partition], MaxBytes: w.config.ReadMaxBytes}
@@ -223,10 +229,13 @@ func (w *Workload) drawRead(c *client, rng *rand.Rand) workloads.Op {
 // Done records how the client's operation ended.
 func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	workloads.Record(&w.history, id, op, call, ret, r)
-	// final.Done takes the result, and reports true, if the operation was part of the final read.
-	if w.final != nil && w.final.Done(id, op, r) {
-		if w.final.Finished() {
-			w.history.Final = w.final.Logs()
+	wasFinalRead := false
+	if w.finalRead != nil {
+		wasFinalRead = w.finalRead.Done(id, op, r)
+	}
+	if wasFinalRead {
+		if w.finalRead.Finished() {
+			w.history.Final = w.finalRead.Logs()
 		}
 		return
 	}
@@ -241,15 +250,17 @@ func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Ti
 func (w *Workload) updateOffsets(c *client, op workloads.Op, r workloads.Result) {
 	switch op.(type) {
 	case workloads.Read:
-		if c.outOfRange = r.OutOfRange; c.outOfRange {
+		c.outOfRange = r.OutOfRange
+		if c.outOfRange {
 			return
 		}
 		c.positions[c.partition] = max(c.positions[c.partition], r.Next)
 		w.readEnds[c.partition] = max(w.readEnds[c.partition], r.Next)
 	case workloads.ListStart, workloads.DeleteRecords:
-		w.starts[c.partition] = max(w.starts[c.partition], r.Start)
+		w.logStarts[c.partition] = max(w.logStarts[c.partition], r.Start)
 		if c.positions != nil {
-			c.positions[c.partition], c.outOfRange = max(c.positions[c.partition], r.Start), false
+			c.positions[c.partition] = max(c.positions[c.partition], r.Start)
+			c.outOfRange = false
 		}
 	}
 }
@@ -260,14 +271,14 @@ const finalMaxBytes = 64 << 10
 
 // Finish starts the final read of every partition.
 func (w *Workload) Finish() {
-	if w.final == nil {
-		w.final = workloads.NewFinalRead(w.config.Partitions, max(w.config.ReadMaxBytes, finalMaxBytes))
+	if w.finalRead == nil {
+		w.finalRead = workloads.NewFinalRead(w.config.Partitions, max(w.config.ReadMaxBytes, finalMaxBytes))
 	}
 }
 
 // Finished reports whether everything is read; then History has the final
 // logs.
-func (w *Workload) Finished() bool { return w.final != nil && w.final.Finished() }
+func (w *Workload) Finished() bool { return w.finalRead != nil && w.finalRead.Finished() }
 
 // History returns the operations recorded so far.
 func (w *Workload) History() *history.History { return &w.history }

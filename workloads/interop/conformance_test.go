@@ -78,7 +78,7 @@ func compareWithKafka(t *testing.T, c suites.Configuration) {
 	t.Logf("\n%v", report)
 	failures := report.Failures()
 	if c.Exhaustive && config.Only == nil && config.Requests >= fullConformanceRun {
-		failures = append(failures, report.Gaps()...)
+		failures = append(failures, report.CoverageGaps()...)
 	}
 	for _, failure := range failures {
 		t.Error(failure)

@@ -22,18 +22,18 @@ type producerKind struct {
 
 // producers holds the franz-go producers of one workload client. They are created on demand.
 type producers struct {
-	config Config
-	open   map[producerKind]*kgo.Client
+	config  Config
+	clients map[producerKind]*kgo.Client
 }
 
 func (p *producers) close() {
-	for _, c := range p.open {
+	for _, c := range p.clients {
 		c.Close()
 	}
 }
 
 func (p *producers) get(kind producerKind) (*kgo.Client, error) {
-	if c := p.open[kind]; c != nil {
+	if c := p.clients[kind]; c != nil {
 		return c, nil
 	}
 	acks := kgo.AllISRAcks()
@@ -58,16 +58,16 @@ func (p *producers) get(kind producerKind) (*kgo.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("producer: %w", err)
 	}
-	if p.open == nil {
-		p.open = make(map[producerKind]*kgo.Client)
+	if p.clients == nil {
+		p.clients = make(map[producerKind]*kgo.Client)
 	}
-	p.open[kind] = c
+	p.clients[kind] = c
 	return c, nil
 }
 
-// produced is the result of producing record i of an Append.
-type produced struct {
-	i      int
+// produceResult is the result of producing one record of an Append.
+type produceResult struct {
+	index  int
 	offset int64
 	err    error
 }
@@ -77,14 +77,14 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 	kind := producerKind{op.Idempotent, op.Acks}
 	c, err := p.get(kind)
 	if err != nil {
-		return failed(err)
+		return failedResult(err)
 	}
-	ended := make(chan produced, len(op.Values))
+	results := make(chan produceResult, len(op.Values))
 	for i, v := range op.Values {
 		c.Produce(ctx, &kgo.Record{
 			Topic: op.Partition.Topic, Partition: op.Partition.Index,
 			Key: workloads.RecordKey(v), Value: workloads.AppendPayload(nil, v, op.Size),
-		}, func(r *kgo.Record, err error) { ended <- produced{i, r.Offset, err} })
+		}, func(r *kgo.Record, err error) { results <- produceResult{i, r.Offset, err} })
 	}
 	if err := c.Flush(ctx); err != nil {
 		return p.abandon(kind, err)
@@ -93,11 +93,11 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 	offsets := make([]int64, len(op.Values))
 	for range op.Values {
 		select {
-		case e := <-ended:
-			if e.err != nil {
-				return p.failureResult(kind, e.err)
+		case result := <-results:
+			if result.err != nil {
+				return p.failureResult(kind, result.err)
 			}
-			offsets[e.i] = e.offset
+			offsets[result.index] = result.offset
 		case <-ctx.Done():
 			return p.abandon(kind, ctx.Err())
 		}
@@ -105,7 +105,7 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 	// The history describes an append by its base offset alone, so the offsets must be consecutive.
 	for i, o := range offsets {
 		if o != offsets[0]+int64(i) {
-			return unknown(fmt.Errorf("%d records went in more than one batch: offsets %v", len(offsets), offsets))
+			return unknownResult(fmt.Errorf("%d records went in more than one batch: offsets %v", len(offsets), offsets))
 		}
 	}
 	return workloads.Result{Base: history.Offset(offsets[0])}
@@ -114,9 +114,9 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 // abandon closes the producer, so that it cannot send the batch later, and returns the outcome
 // Unknown.
 func (p *producers) abandon(kind producerKind, err error) workloads.Result {
-	p.open[kind].Close()
-	delete(p.open, kind)
-	return unknown(err)
+	p.clients[kind].Close()
+	delete(p.clients, kind)
+	return unknownResult(err)
 }
 
 // definiteErrors are the errors that prove that nothing was appended. NOT_LEADER_OR_FOLLOWER is not
@@ -136,16 +136,16 @@ func (p *producers) failureResult(kind producerKind, err error) workloads.Result
 	}
 	for _, definite := range definiteErrors {
 		if errors.Is(err, definite) {
-			return failed(err)
+			return failedResult(err)
 		}
 	}
 	return p.abandon(kind, err)
 }
 
-func failed(err error) workloads.Result {
+func failedResult(err error) workloads.Result {
 	return workloads.Result{Outcome: history.Failed, Note: err.Error()}
 }
 
-func unknown(err error) workloads.Result {
+func unknownResult(err error) workloads.Result {
 	return workloads.Result{Outcome: history.Unknown, Note: err.Error()}
 }

@@ -29,9 +29,9 @@ type requester struct {
 
 // route is the cached metadata of a partition.
 type route struct {
-	leader  int32
-	epoch   int32
-	topicID [16]byte
+	leader      int32
+	leaderEpoch int32
+	topicID     [16]byte
 }
 
 // do executes a Read, ListEnd, ListStart, FetchCommitted or Commit. Any other operation fails. After an
@@ -43,32 +43,32 @@ func (q *requester) do(ctx context.Context, op workloads.Op) workloads.Result {
 	switch op := op.(type) {
 	case workloads.Read:
 		r, err = q.read(ctx, op)
-		q.forgetRouteOnError(op.Partition, err)
+		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.ListEnd:
-		r.End, err = q.list(ctx, op.Partition, latest)
-		q.forgetRouteOnError(op.Partition, err)
+		r.End, err = q.listOffset(ctx, op.Partition, latestTimestamp)
+		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.ListStart:
-		r.Start, err = q.list(ctx, op.Partition, earliest)
-		q.forgetRouteOnError(op.Partition, err)
+		r.Start, err = q.listOffset(ctx, op.Partition, earliestTimestamp)
+		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.FetchCommitted:
 		r, err = q.fetchCommitted(ctx, op)
-		q.forgetRouteOnError(op.Partition, err)
+		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.Commit:
 		if err = q.commit(ctx, op); err != nil {
-			q.forgetRouteOnError(op.Partition, err)
-			return unknown(err)
+			q.invalidateRouteOnError(op.Partition, err)
+			return unknownResult(err)
 		}
 	default:
 		err = fmt.Errorf("%w: no request for %s", errBadResponse, op)
 	}
 	if err != nil {
-		return failed(err)
+		return failedResult(err)
 	}
 	return r
 }
 
-// route returns the partition's cached route, or sends a Metadata request for it.
-func (q *requester) route(ctx context.Context, p history.Partition) (route, error) {
+// lookupRoute returns the partition's cached route, or sends a Metadata request for it.
+func (q *requester) lookupRoute(ctx context.Context, p history.Partition) (route, error) {
 	q.mu.Lock()
 	r, ok := q.routes[p]
 	q.mu.Unlock()
@@ -101,9 +101,9 @@ func (q *requester) route(ctx context.Context, p history.Partition) (route, erro
 	return route{}, fmt.Errorf("metadata of %s: %w", p, kerr.UnknownTopicOrPartition)
 }
 
-// forgetRouteOnError drops the partition's cached route if err is not nil, since the leader may have
+// invalidateRouteOnError drops the partition's cached route if err is not nil, since the leader may have
 // changed.
-func (q *requester) forgetRouteOnError(p history.Partition, err error) {
+func (q *requester) invalidateRouteOnError(p history.Partition, err error) {
 	if err == nil {
 		return
 	}
@@ -113,20 +113,25 @@ func (q *requester) forgetRouteOnError(p history.Partition, err error) {
 }
 
 func (q *requester) read(ctx context.Context, op workloads.Read) (workloads.Result, error) {
-	where, err := q.route(ctx, op.Partition)
+	route, err := q.lookupRoute(ctx, op.Partition)
 	if err != nil {
 		return workloads.Result{}, err
 	}
 	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.CurrentLeaderEpoch = op.Partition.Index, where.epoch
-	part.FetchOffset, part.PartitionMaxBytes = int64(op.From), op.MaxBytes
+	part.Partition = op.Partition.Index
+	part.CurrentLeaderEpoch = route.leaderEpoch
+	part.FetchOffset = int64(op.From)
+	part.PartitionMaxBytes = op.MaxBytes
 	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = op.Partition.Topic, where.topicID
+	topic.Topic = op.Partition.Topic
+	topic.TopicID = route.topicID
 	topic.Partitions = append(topic.Partitions, part)
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(q.maxWait.Milliseconds()), 1, op.MaxBytes
+	req.MaxWaitMillis = int32(q.maxWait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = op.MaxBytes
 	req.Topics = append(req.Topics, topic)
-	resp, err := q.client.Broker(int(where.leader)).Request(ctx, req)
+	resp, err := q.client.Broker(int(route.leader)).Request(ctx, req)
 	if err != nil {
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, err)
 	}
@@ -142,10 +147,10 @@ func (q *requester) read(ctx context.Context, op workloads.Read) (workloads.Resu
 
 // parseFetch decodes the records of a fetched partition. A corrupt record gets the value 0, which no
 // client writes, so the checker reports it.
-func parseFetch(op workloads.Read, answer *kmsg.FetchResponseTopicPartition) (workloads.Result, error) {
+func parseFetch(op workloads.Read, partitionResp *kmsg.FetchResponseTopicPartition) (workloads.Result, error) {
 	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
 		Offset: int64(op.From), Topic: op.Partition.Topic, Partition: op.Partition.Index,
-	}, answer, kgo.DefaultDecompressor(), nil)
+	}, partitionResp, kgo.DefaultDecompressor(), nil)
 	if fetched.Err != nil {
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, fetched.Err)
 	}
@@ -164,27 +169,29 @@ func parseFetch(op workloads.Read, answer *kmsg.FetchResponseTopicPartition) (wo
 	return r, nil
 }
 
-// latest and earliest are ListOffsets' timestamps for the end of the log, and for
+// latestTimestamp and earliest are ListOffsets' timestamps for the end of the log, and for
 // its start.
 const (
-	latest   = -1
-	earliest = -2
+	latestTimestamp   = -1
+	earliestTimestamp = -2
 )
 
-func (q *requester) list(ctx context.Context, p history.Partition, timestamp int64) (history.Offset, error) {
-	where, err := q.route(ctx, p)
+func (q *requester) listOffset(ctx context.Context, p history.Partition, timestamp int64) (history.Offset, error) {
+	route, err := q.lookupRoute(ctx, p)
 	if err != nil {
 		return 0, err
 	}
 	part := kmsg.NewListOffsetsRequestTopicPartition()
-	part.Partition, part.CurrentLeaderEpoch, part.Timestamp = p.Index, where.epoch, timestamp
+	part.Partition = p.Index
+	part.CurrentLeaderEpoch = route.leaderEpoch
+	part.Timestamp = timestamp
 	topic := kmsg.NewListOffsetsRequestTopic()
 	topic.Topic = p.Topic
 	topic.Partitions = append(topic.Partitions, part)
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
 	req.Topics = append(req.Topics, topic)
-	resp, err := q.client.Broker(int(where.leader)).Request(ctx, req)
+	resp, err := q.client.Broker(int(route.leader)).Request(ctx, req)
 	if err != nil {
 		return 0, fmt.Errorf("list offsets of %s: %w", p, err)
 	}
@@ -192,27 +199,30 @@ func (q *requester) list(ctx context.Context, p history.Partition, timestamp int
 	if len(listed.Topics) != 1 || len(listed.Topics[0].Partitions) != 1 {
 		return 0, fmt.Errorf("list offsets of %s: %w: want exactly one partition", p, errBadResponse)
 	}
-	answer := listed.Topics[0].Partitions[0]
-	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
+	partitionResp := listed.Topics[0].Partitions[0]
+	if err := kerr.ErrorForCode(partitionResp.ErrorCode); err != nil {
 		return 0, fmt.Errorf("list offsets of %s: %w", p, err)
 	}
-	return history.Offset(answer.Offset), nil
+	return history.Offset(partitionResp.Offset), nil
 }
 
 func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
-	where, err := q.route(ctx, op.Partition)
+	route, err := q.lookupRoute(ctx, op.Partition)
 	if err != nil {
 		return err
 	}
 	part := kmsg.NewOffsetCommitRequestTopicPartition()
-	part.Partition, part.Offset = op.Partition.Index, int64(op.Offset)
+	part.Partition = op.Partition.Index
+	part.Offset = int64(op.Offset)
 	part.Metadata = kmsg.StringPtr(workloads.FormatToken(op.Token))
 	topic := kmsg.NewOffsetCommitRequestTopic()
-	topic.Topic, topic.TopicID = op.Partition.Topic, where.topicID
+	topic.Topic = op.Partition.Topic
+	topic.TopicID = route.topicID
 	topic.Partitions = append(topic.Partitions, part)
 	req := kmsg.NewPtrOffsetCommitRequest()
 	// Generation -1 commits without being a member of the group.
-	req.Group, req.Generation = op.Group, -1
+	req.Group = op.Group
+	req.Generation = -1
 	req.Topics = append(req.Topics, topic)
 	resp, err := req.RequestWith(ctx, q.client)
 	if err != nil {
@@ -225,12 +235,13 @@ func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
 }
 
 func (q *requester) fetchCommitted(ctx context.Context, op workloads.FetchCommitted) (workloads.Result, error) {
-	where, err := q.route(ctx, op.Partition)
+	route, err := q.lookupRoute(ctx, op.Partition)
 	if err != nil {
 		return workloads.Result{}, err
 	}
 	topic := kmsg.NewOffsetFetchRequestGroupTopic()
-	topic.Topic, topic.TopicID = op.Partition.Topic, where.topicID
+	topic.Topic = op.Partition.Topic
+	topic.TopicID = route.topicID
 	topic.Partitions = append(topic.Partitions, op.Partition.Index)
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = op.Group
@@ -253,7 +264,8 @@ func (q *requester) fetchCommitted(ctx context.Context, op workloads.FetchCommit
 // parseCommitted decodes the committed offset in a response. GROUP_ID_NOT_FOUND counts as no committed
 // offset.
 func parseCommitted(op workloads.FetchCommitted, g *kmsg.OffsetFetchResponseGroup) (workloads.Result, error) {
-	switch err := kerr.ErrorForCode(g.ErrorCode); {
+	err := kerr.ErrorForCode(g.ErrorCode)
+	switch {
 	case errors.Is(err, kerr.GroupIDNotFound):
 		return workloads.Result{Committed: history.NoOffset}, nil
 	case err != nil:
@@ -261,16 +273,17 @@ func parseCommitted(op workloads.FetchCommitted, g *kmsg.OffsetFetchResponseGrou
 	case len(g.Topics) != 1 || len(g.Topics[0].Partitions) != 1:
 		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: want exactly one partition", op.Partition, errBadResponse)
 	}
-	answer := g.Topics[0].Partitions[0]
-	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
+	partitionResp := g.Topics[0].Partitions[0]
+	if err := kerr.ErrorForCode(partitionResp.ErrorCode); err != nil {
 		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w", op.Partition, err)
 	}
-	r := workloads.Result{Committed: history.Offset(answer.Offset)}
-	if answer.Metadata != nil {
+	r := workloads.Result{Committed: history.Offset(partitionResp.Offset)}
+	if partitionResp.Metadata != nil {
 		var err error
-		if r.Token, err = workloads.ParseToken(*answer.Metadata); err != nil {
+		if r.Token, err = workloads.ParseToken(*partitionResp.Metadata); err != nil {
 			// The fetch succeeds with a token that no client writes, so that the checker reports it.
-			r.Token, r.Note = ^history.Value(0), err.Error()
+			r.Token = ^history.Value(0)
+			r.Note = err.Error()
 		}
 	}
 	return r, nil

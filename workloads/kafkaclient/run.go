@@ -86,27 +86,29 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 		running.Wait()
 		close(done)
 	}()
-	stop := context.AfterFunc(ctx, r.wake)
+	stop := context.AfterFunc(ctx, r.wakeClients)
 	defer stop()
+
 	// When the main phase is over, start the final reads and wake the idle clients to execute them.
-	r.awaitLoad(ctx)
+	r.awaitMainPhase(ctx)
 	r.mu.Lock()
 	w.Finish()
 	r.mu.Unlock()
-	r.wake()
+	r.wakeClients()
 	select {
 	case <-done:
 	case <-time.After(c.FinalWithin):
 	}
+
 	// Note whether the caller's context has ended, before cancel stops the remaining clients.
-	outer := context.Cause(ctx)
+	callerErr := context.Cause(ctx)
 	cancel()
 	<-done
 	switch {
 	case w.Finished():
 		return nil
-	case outer != nil:
-		return outer
+	case callerErr != nil:
+		return callerErr
 	}
 	return fmt.Errorf("%w within %s", ErrUnfinished, c.FinalWithin)
 }
@@ -118,30 +120,30 @@ type runner struct {
 	start    time.Time
 	allIdle  chan struct{} // signalled when no client has an operation
 
-	mu       sync.Mutex // guards what follows
-	changed  sync.Cond  // broadcast when an idle client may have an operation again
-	workload workloads.Workload
-	idle     int // number of clients waiting on changed
+	mu          sync.Mutex // guards what follows
+	changed     sync.Cond  // broadcast when an idle client may have an operation again
+	workload    workloads.Workload
+	idleClients int // number of clients waiting on changed
 }
 
 func (r *runner) now() history.Time { return history.Time(time.Since(r.start)) }
 
-func (r *runner) wake() {
+func (r *runner) wakeClients() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.changed.Broadcast()
 }
 
-// awaitLoad waits for the end of the main phase: until Duration has passed, all clients are idle, or ctx
+// awaitMainPhase waits for the end of the main phase: until Duration has passed, all clients are idle, or ctx
 // ends.
-func (r *runner) awaitLoad(ctx context.Context) {
-	var over <-chan time.Time
+func (r *runner) awaitMainPhase(ctx context.Context) {
+	var elapsed <-chan time.Time
 	if r.config.Duration > 0 {
-		over = time.After(r.config.Duration)
+		elapsed = time.After(r.config.Duration)
 	}
 	select {
 	case <-ctx.Done():
-	case <-over:
+	case <-elapsed:
 	case <-r.allIdle:
 	}
 }
@@ -168,7 +170,7 @@ func (r *runner) runClient(ctx context.Context, id history.Client) {
 		r.changed.Broadcast()
 		r.mu.Unlock()
 		if result.Outcome != history.OK {
-			pause(ctx, r.config.Backoff)
+			sleep(ctx, r.config.Backoff)
 		}
 	}
 }
@@ -182,15 +184,16 @@ func (r *runner) next(ctx context.Context, id history.Client, rng *rand.Rand) (w
 			return op, true
 		}
 		// The client is idle until another operation completes or the last phase starts. If all clients are
-		// idle, tell awaitLoad.
-		if r.idle++; r.idle == r.workload.Clients() {
+		// idle, tell awaitMainPhase.
+		r.idleClients++
+		if r.idleClients == r.workload.Clients() {
 			select {
 			case r.allIdle <- struct{}{}:
 			default:
 			}
 		}
 		r.changed.Wait()
-		r.idle--
+		r.idleClients--
 	}
 	// Wake the idle clients, so that they also see that the run is over.
 	r.changed.Broadcast()
@@ -206,7 +209,7 @@ func (r *runner) do(ctx context.Context, p *producers, op workloads.Op) workload
 	return r.requests.do(ctx, op)
 }
 
-func pause(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):

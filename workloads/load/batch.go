@@ -12,11 +12,11 @@ import (
 
 // Positions in a record batch of magic 2, big endian.
 const (
-	batchHeader       = 61
-	batchLengthAt     = 8
-	crcAt             = 17
-	attributesAt      = 21
-	lastOffsetDeltaAt = 23
+	batchHeaderBytes   = 61
+	batchLengthPos     = 8
+	crcPos             = 17
+	attributesPos      = 21
+	lastOffsetDeltaPos = 23
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -29,18 +29,21 @@ const codecLZ4 = 3
 func encodeBatch(records, size int, millis int64) []byte {
 	source := rand.NewChaCha8([32]byte{})
 	payload := encodeRecords(records, size, func(value []byte) { source.Read(value) })
-	return sealBatch(payload, records, 0, millis)
+	return addBatchHeader(payload, records, 0, millis)
 }
 
 // encodeLZ4Batch returns a compressed batch. Its values are drawn from a small
 // vocabulary, so that they shrink to about half.
 func encodeLZ4Batch(records, size int, millis int64) ([]byte, error) {
 	const words, wordBytes = 256, 8
-	vocabulary, source := randomBytes(words*wordBytes), rand.New(rand.NewPCG(0, 0))
+	vocabulary := randomBytes(words * wordBytes)
+	source := rand.New(rand.NewPCG(0, 0))
 	payload := encodeRecords(records, size, func(value []byte) {
 		// Fill the value with random words. The last one may be truncated.
 		for len(value) > 0 {
-			value = value[copy(value, vocabulary[source.IntN(words)*wordBytes:][:wordBytes]):]
+			start := source.IntN(words) * wordBytes
+			n := copy(value, vocabulary[start:start+wordBytes])
+			value = value[n:]
 		}
 	})
 	var compressed bytes.Buffer
@@ -54,7 +57,7 @@ func encodeLZ4Batch(records, size int, millis int64) ([]byte, error) {
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
-	return sealBatch(compressed.Bytes(), records, codecLZ4, millis), nil
+	return addBatchHeader(compressed.Bytes(), records, codecLZ4, millis), nil
 }
 
 // encodeRecords returns the records section of a batch. fill sets each value of size bytes.
@@ -71,18 +74,18 @@ func encodeRecords(records, size int, fill func(value []byte)) (payload []byte) 
 	return payload
 }
 
-// sealBatch puts a header with a CRC before the encoded records.
-func sealBatch(payload []byte, records int, attributes int16, millis int64) []byte {
+// addBatchHeader puts a header with a CRC before the encoded records.
+func addBatchHeader(payload []byte, records int, attributes int16, millis int64) []byte {
 	batch := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1, Magic: 2, Attributes: attributes,
 		// Length counts the bytes after its own four.
-		Length:          int32(batchHeader - batchLengthAt - 4 + len(payload)),
+		Length:          int32(batchHeaderBytes - batchLengthPos - 4 + len(payload)),
 		LastOffsetDelta: int32(records - 1),
 		FirstTimestamp:  millis, MaxTimestamp: millis,
 		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
 		NumRecords: int32(records), Records: payload,
 	}
 	encoded := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(encoded[crcAt:], crc32.Checksum(encoded[attributesAt:], castagnoli))
+	binary.BigEndian.PutUint32(encoded[crcPos:], crc32.Checksum(encoded[attributesPos:], castagnoli))
 	return encoded
 }

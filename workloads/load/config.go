@@ -42,7 +42,7 @@ type Config struct {
 	// Acks is how many replicas must have a record: 0, 1, or -1 for all in sync.
 	Acks int16
 	// FetchBytes is the most that one fetch may return of a partition; default 1
-	// MiB. Kafka: max.partition.fetch.bytes.
+	// MiB. Kafka: max.partition.pendingFetch.bytes.
 	FetchBytes int32
 	// Verify makes Fetch check the CRC and the offsets of every batch. It costs
 	// the client as much as reading does.
@@ -68,28 +68,30 @@ type Config struct {
 // ErrConfig means that a Config is invalid.
 var ErrConfig = errors.New("invalid load configuration")
 
-// maxTopic is the longest topic name whose length fits in one byte of a compact string. The raw
+// maxTopicNameBytes is the longest topic name whose length fits in one byte of a compact string. The raw
 // producer relies on that to find the error code in a response.
-const maxTopic = 126
+const maxTopicNameBytes = 126
 
 func (c Config) withDefaults() (Config, error) {
-	set := func(field *int, value int) {
+	setDefault := func(field *int, value int) {
 		if *field <= 0 {
 			*field = value
 		}
 	}
-	set(&c.Partitions, 1)
-	set(&c.Replication, 1)
-	set(&c.Connections, 4)
-	set(&c.Depth, 1)
-	set(&c.Records, 1000)
-	set(&c.RecordSize, 1024)
+	setDefault(&c.Partitions, 1)
+	setDefault(&c.Replication, 1)
+	setDefault(&c.Connections, 4)
+	setDefault(&c.Depth, 1)
+	setDefault(&c.Records, 1000)
+	setDefault(&c.RecordSize, 1024)
 	if c.FetchBytes <= 0 {
 		c.FetchBytes = 1 << 20
 	}
 	// No count limits such a run: each connection stops at the end of its partition.
 	if c.Once {
-		c.Connections, c.Depth, c.Count = c.Partitions, 1, math.MaxInt64
+		c.Connections = c.Partitions
+		c.Depth = 1
+		c.Count = math.MaxInt64
 	}
 	if c.Begin == nil {
 		c.Begin = func() {}
@@ -100,8 +102,8 @@ func (c Config) withDefaults() (Config, error) {
 	switch {
 	case len(c.Brokers) == 0:
 		return c, fmt.Errorf("%w: no brokers", ErrConfig)
-	case c.Topic == "" || len(c.Topic) > maxTopic:
-		return c, fmt.Errorf("%w: topic of %d characters, want 1 to %d", ErrConfig, len(c.Topic), maxTopic)
+	case c.Topic == "" || len(c.Topic) > maxTopicNameBytes:
+		return c, fmt.Errorf("%w: topic of %d characters, want 1 to %d", ErrConfig, len(c.Topic), maxTopicNameBytes)
 	case c.Count <= 0 && c.Duration <= 0:
 		return c, fmt.Errorf("%w: neither a duration nor a count", ErrConfig)
 	}
@@ -132,15 +134,17 @@ func (c Config) window() window {
 
 // includes reports whether a response that arrives at t is measured.
 func (w window) includes(t time.Time) bool {
-	return w.end.IsZero() || w.drain || !t.Before(w.begin) && t.Before(w.end)
+	return w.end.IsZero() || w.drain || (!t.Before(w.begin) && t.Before(w.end))
 }
 
-// over reports whether the window has ended at t.
-func (w window) over(t time.Time) bool { return !w.end.IsZero() && !t.Before(w.end) }
+// hasEnded reports whether the window has ended at t.
+func (w window) hasEnded(t time.Time) bool { return !w.end.IsZero() && !t.Before(w.end) }
 
-// admits reports whether the time t still allows a sender to send a request. sent is the number that it has
+// allowsSend reports whether the time t still allows a sender to send a request. sent is the number that it has
 // sent: with drain, its first request is always allowed. The caller checks count itself.
-func (w window) admits(t time.Time, sent int64) bool { return !w.over(t) || w.drain && sent == 0 }
+func (w window) allowsSend(t time.Time, sent int64) bool {
+	return !w.hasEnded(t) || (w.drain && sent == 0)
+}
 
 // measure calls begin and end at the boundaries of the window and returns the time between them. It
 // returns once done is closed, which signals that the workers have finished and may end the window

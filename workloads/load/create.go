@@ -17,13 +17,13 @@ const partitionStep = 5000
 // leader. A topic that exists already is left as it is. One that is too large for a
 // single request is grown in steps.
 func CreateTopic(ctx context.Context, cfg Config) error {
-	err := create(ctx, cfg, max(cfg.Partitions, 1))
+	err := createTopic(ctx, cfg, max(cfg.Partitions, 1))
 	grown := false
 	// The controller rejects too many partitions in one request with POLICY_VIOLATION.
 	if errors.Is(err, kerr.PolicyViolation) && cfg.Partitions > partitionStep {
-		err = create(ctx, cfg, partitionStep)
+		err = createTopic(ctx, cfg, partitionStep)
 		for n := partitionStep; n < cfg.Partitions && err == nil; n += partitionStep {
-			err = grow(ctx, cfg, min(n+partitionStep, cfg.Partitions))
+			err = addPartitions(ctx, cfg, min(n+partitionStep, cfg.Partitions))
 		}
 		grown = err == nil
 	}
@@ -31,36 +31,39 @@ func CreateTopic(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("create topic %s: %w", cfg.Topic, err)
 	}
 	for {
-		// leaders waits until every partition has a leader, and returns ErrConfig if the topic has too few
+		// awaitLeaders waits until every partition has a leader, and returns ErrConfig if the topic has too few
 		// partitions. After growing the topic, that only shows that the broker's metadata is behind, so
 		// retry. Any other result is final.
-		if _, err := leaders(ctx, cfg); !grown || !errors.Is(err, ErrConfig) {
+		if _, err := awaitLeaders(ctx, cfg); !grown || !errors.Is(err, ErrConfig) {
 			return err
 		}
-		if err := pause(ctx); err != nil {
+		if err := backOff(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-func create(ctx context.Context, cfg Config, partitions int) error {
+func createTopic(ctx context.Context, cfg Config, partitions int) error {
 	request := kmsg.NewPtrCreateTopicsRequest()
-	request.Version, request.TimeoutMillis = createVersion, 30_000
+	request.Version = createVersion
+	request.TimeoutMillis = 30_000
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = cfg.Topic, int32(partitions), int16(max(cfg.Replication, 1))
+	topic.Topic = cfg.Topic
+	topic.NumPartitions = int32(partitions)
+	topic.ReplicationFactor = int16(max(cfg.Replication, 1))
 	request.Topics = append(request.Topics, topic)
-	return retry(ctx, cfg, request, func(r kmsg.Response) int16 { return r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode })
+	return retryRequest(ctx, cfg, request, func(r kmsg.Response) int16 { return r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode })
 }
 
-func grow(ctx context.Context, cfg Config, partitions int) error {
+func addPartitions(ctx context.Context, cfg Config, partitions int) error {
 	request := kmsg.NewPtrCreatePartitionsRequest()
 	request.TimeoutMillis = 30_000
 	request.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: cfg.Topic, Count: int32(partitions)}}
-	return retry(ctx, cfg, request, func(r kmsg.Response) int16 { return r.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode })
+	return retryRequest(ctx, cfg, request, func(r kmsg.Response) int16 { return r.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode })
 }
 
-// retry repeats a request while its response has a retriable error. code extracts the error code.
-func retry(ctx context.Context, cfg Config, request kmsg.Request, code func(kmsg.Response) int16) error {
+// retryRequest repeats a request while its response has a retriable error. code extracts the error code.
+func retryRequest(ctx context.Context, cfg Config, request kmsg.Request, code func(kmsg.Response) int16) error {
 	for {
 		response, err := roundTripAny(ctx, cfg, request)
 		if err != nil {
@@ -69,7 +72,7 @@ func retry(ctx context.Context, cfg Config, request kmsg.Request, code func(kmsg
 		if err := kerr.ErrorForCode(code(response)); !kerr.IsRetriable(err) {
 			return err
 		}
-		if err := pause(ctx); err != nil {
+		if err := backOff(ctx); err != nil {
 			return err
 		}
 	}

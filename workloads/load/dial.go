@@ -13,7 +13,7 @@ import (
 )
 
 // dial connects to a broker, with TLS and SASL if cfg has them. The connection never re-authenticates.
-func dial(ctx context.Context, cfg Config, addr string) (*link, error) {
+func dial(ctx context.Context, cfg Config, addr string) (*brokerConn, error) {
 	connect := new(net.Dialer).DialContext
 	if cfg.TLS != nil {
 		connect = (&tls.Dialer{Config: cfg.TLS}).DialContext
@@ -22,20 +22,21 @@ func dial(ctx context.Context, cfg Config, addr string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{sock: sock, in: bufio.NewReaderSize(sock, readBuffer)}
+	conn := &brokerConn{sock: sock, reader: bufio.NewReaderSize(sock, readBufferBytes)}
 	if cfg.SASL != nil {
 		// Until dial returns, the end of ctx closes the connection and so interrupts the login.
-		defer l.closeOnCancel(ctx)()
-		if err := l.authenticate(ctx, cfg.SASL, addr); err != nil {
+		release := conn.closeOnCancel(ctx)
+		defer release()
+		if err := conn.authenticate(ctx, cfg.SASL, addr); err != nil {
 			sock.Close()
 			return nil, fmt.Errorf("authenticate to %s: %w", addr, err)
 		}
 	}
-	return l, nil
+	return conn, nil
 }
 
-func (l *link) authenticate(ctx context.Context, mechanism sasl.Mechanism, addr string) error {
-	resp, err := l.roundTrip(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()})
+func (c *brokerConn) authenticate(ctx context.Context, mechanism sasl.Mechanism, addr string) error {
+	resp, err := c.roundTrip(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()})
 	if err != nil {
 		return err
 	}
@@ -44,7 +45,7 @@ func (l *link) authenticate(ctx context.Context, mechanism sasl.Mechanism, addr 
 	}
 	session, message, err := mechanism.Authenticate(ctx, addr)
 	for done := false; !done && err == nil; {
-		if resp, err = l.roundTrip(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message}); err != nil {
+		if resp, err = c.roundTrip(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message}); err != nil {
 			return err
 		}
 		challenge := resp.(*kmsg.SASLAuthenticateResponse)

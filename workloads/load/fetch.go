@@ -30,23 +30,22 @@ func Fetch(ctx context.Context, cfg Config) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	// run opens the connections, and keeps cfg.Depth requests of a driver in flight on each.
-	return run(ctx, cfg, func(l *link, conn int, partitions []int32) driver {
-		return newFetcher(l, cfg, partitions, conn)
+	return runRaw(ctx, cfg, func(conn *brokerConn, connIndex int, partitions []int32) driver {
+		return newFetcher(conn, cfg, partitions, connIndex)
 	})
 }
 
 // fetcher sends the Fetch requests of one connection and reads their responses. A cursor can have only one
 // request in flight, because its next offset is known only from the response.
 type fetcher struct {
-	link                  *link
-	topic                 string
-	verify, once          bool
-	frame                 []byte // the encoded request
-	partitionAt, offsetAt int    // positions of those fields in frame
-	cursors               []cursor
-	sent, answered        int    // counts that also serve as correlation ids and select the cursor
-	records               []byte // the batches of the last response
+	conn                    *brokerConn
+	topic                   string
+	verify, once            bool
+	frame                   []byte // the encoded request
+	partitionPos, offsetPos int    // positions of those fields in frame
+	cursors                 []cursor
+	sent, received          int    // counts that also serve as correlation ids and select the cursor
+	records                 []byte // the batches of the last response
 }
 
 // cursor is a read position in a partition.
@@ -68,27 +67,29 @@ func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest 
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic = cfg.Topic
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, cfg.FetchBytes
+	p.Partition = partition
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = cfg.FetchBytes
 	p.CurrentLeaderEpoch, p.LogStartOffset = -1, -1
 	topic.Partitions = append(topic.Partitions, p)
 	request.Topics = append(request.Topics, topic)
 	return request
 }
 
-// newFetcher returns the fetcher of connection number conn, whose broker leads the given partitions. Those
-// are dealt out in turn to the cursors of all connections.
+// newFetcher returns the fetcher of connection number connIndex, whose broker leads the given partitions.
+// Those are assigned round-robin to the cursors of all connections.
 //
 // To find the position of a field in the encoded request, it encodes the request again with that field set
 // to -1, and looks for the first byte that differs.
-func newFetcher(l *link, cfg Config, partitions []int32, conn int) *fetcher {
+func newFetcher(conn *brokerConn, cfg Config, partitions []int32, connIndex int) *fetcher {
 	frame := formatter.AppendRequest(nil, fetchRequest(cfg, 0, 0), 0)
 	f := &fetcher{
-		link: l, topic: cfg.Topic, verify: cfg.Verify, once: cfg.Once, frame: frame,
-		partitionAt: firstDifference(frame, formatter.AppendRequest(nil, fetchRequest(cfg, -1, 0), 0)),
-		offsetAt:    firstDifference(frame, formatter.AppendRequest(nil, fetchRequest(cfg, 0, -1), 0)),
+		conn: conn, topic: cfg.Topic, verify: cfg.Verify, once: cfg.Once, frame: frame,
+		partitionPos: firstDifference(frame, formatter.AppendRequest(nil, fetchRequest(cfg, -1, 0), 0)),
+		offsetPos:    firstDifference(frame, formatter.AppendRequest(nil, fetchRequest(cfg, 0, -1), 0)),
 	}
 	for i := range cfg.Depth {
-		f.cursors = append(f.cursors, cursor{partition: partitions[(conn*cfg.Depth+i)%len(partitions)]})
+		f.cursors = append(f.cursors, cursor{partition: partitions[(connIndex*cfg.Depth+i)%len(partitions)]})
 	}
 	return f
 }
@@ -101,36 +102,36 @@ func (f *fetcher) send(buf []byte) ([]byte, error) {
 		return buf, errFinished
 	}
 	f.sent++
-	binary.BigEndian.PutUint32(f.frame[correlationAt:], uint32(f.sent))
-	binary.BigEndian.PutUint32(f.frame[f.partitionAt:], uint32(c.partition))
-	binary.BigEndian.PutUint64(f.frame[f.offsetAt:], uint64(c.offset))
+	binary.BigEndian.PutUint32(f.frame[correlationIDPos:], uint32(f.sent))
+	binary.BigEndian.PutUint32(f.frame[f.partitionPos:], uint32(c.partition))
+	binary.BigEndian.PutUint64(f.frame[f.offsetPos:], uint64(c.offset))
 	return append(buf, f.frame...), nil
 }
 
 // receive reads the response to the oldest request, advances its cursor past the complete batches, and
 // returns their record count and size. A cursor that reaches the high watermark starts again at offset 0.
 func (f *fetcher) receive() (records, bytes int64, err error) {
-	c := &f.cursors[f.answered%len(f.cursors)]
-	f.answered++
-	highWatermark, err := f.read(int32(f.answered), c)
+	c := &f.cursors[f.received%len(f.cursors)]
+	f.received++
+	highWatermark, err := f.readResponse(int32(f.received), c)
 	if err != nil {
 		return 0, 0, err
 	}
-	for rest := f.records; len(rest) >= batchHeader; {
+	for rest := f.records; len(rest) >= batchHeaderBytes; {
 		// A batch's length field counts only the bytes after its own four.
-		size := int64(int32(binary.BigEndian.Uint32(rest[batchLengthAt:]))) + batchLengthAt + 4
-		if size < batchHeader {
-			return 0, 0, fmt.Errorf("%w: batch of %d bytes", ErrAnswer, size)
+		size := int64(int32(binary.BigEndian.Uint32(rest[batchLengthPos:]))) + batchLengthPos + 4
+		if size < batchHeaderBytes {
+			return 0, 0, fmt.Errorf("%w: batch of %d bytes", ErrBadResponse, size)
 		}
 		if size > int64(len(rest)) {
-			break // a last batch may be cut short
+			break // a last batch may be truncated
 		}
 		batch := rest[:size]
 		rest = rest[size:]
 		base := int64(binary.BigEndian.Uint64(batch))
-		next := base + int64(int32(binary.BigEndian.Uint32(batch[lastOffsetDeltaAt:]))) + 1
+		next := base + int64(int32(binary.BigEndian.Uint32(batch[lastOffsetDeltaPos:]))) + 1
 		if f.verify {
-			if err := verify(batch, base, next, *c); err != nil {
+			if err := verifyBatch(batch, base, next, *c); err != nil {
 				return 0, 0, err
 			}
 		}
@@ -145,69 +146,74 @@ func (f *fetcher) receive() (records, bytes int64, err error) {
 	return records, bytes, nil
 }
 
-// read reads one response and leaves its record batches in f.records. It decodes the response in place to
+// readResponse reads one response and leaves its record batches in f.records. It decodes the response in place to
 // keep the client cheap, and so relies on the layout of version 11 with one topic and one partition.
-func (f *fetcher) read(correlation int32, c *cursor) (highWatermark int64, err error) {
-	// before covers the size, correlation id, throttle time, error code, session id and topic count.
-	// fixed adds the topic name, partition count, partition, error code, high watermark, last stable
-	// offset, log start offset and number of aborted transactions.
-	const before = 4 + 4 + 4 + 2 + 4 + 4
-	fixed := before + 2 + len(f.topic) + 4 + 4 + 2 + 8 + 8 + 8 + 4
-	head, err := f.link.in.Peek(before)
+func (f *fetcher) readResponse(correlation int32, c *cursor) (highWatermark int64, err error) {
+	// prefixBytes covers the size, correlation id, throttle time, error code, session id and topic count.
+	// fixedBytes adds the topic name, partition count, partition, error code, high watermark, last stable
+	// offset, log start offset and number of aborted transactions. tailBytes follows the aborted
+	// transactions, and covers the preferred read replica and the length of the records.
+	const prefixBytes = 4 + 4 + 4 + 2 + 4 + 4
+	const abortedTxnBytes, tailBytes = 16, 4 + 4
+	fixedBytes := prefixBytes + 2 + len(f.topic) + 4 + 4 + 2 + 8 + 8 + 8 + 4
+
+	head, err := f.conn.reader.Peek(prefixBytes)
 	if err != nil {
 		return 0, err
 	}
 	size := int(int32(binary.BigEndian.Uint32(head)))
 	if got := int32(binary.BigEndian.Uint32(head[4:])); got != correlation {
-		return 0, fmt.Errorf("%w: correlation id %d, want %d", ErrAnswer, got, correlation)
+		return 0, fmt.Errorf("%w: correlation id %d, want %d", ErrBadResponse, got, correlation)
 	}
 	if err := kerr.ErrorForCode(int16(binary.BigEndian.Uint16(head[12:]))); err != nil {
 		return 0, fmt.Errorf("fetch: %w", err)
 	}
-	// size excludes its own 4 bytes. At least 8 bytes follow the fixed part; see tail below.
-	if size+4 < fixed+8 {
-		return 0, fmt.Errorf("%w: frame of %d bytes, want %d or more", ErrAnswer, size+4, fixed+8)
+
+	// size excludes its own 4 bytes.
+	if size+4 < fixedBytes+tailBytes {
+		return 0, fmt.Errorf("%w: frame of %d bytes, want %d or more", ErrBadResponse, size+4, fixedBytes+tailBytes)
 	}
-	if head, err = f.link.in.Peek(fixed); err != nil {
+	if head, err = f.conn.reader.Peek(fixedBytes); err != nil {
 		return 0, err
 	}
-	// at is the position of the partition index, which the error code and the high watermark follow.
-	at := before + 2 + len(f.topic) + 4
-	if partition := int32(binary.BigEndian.Uint32(head[at:])); partition != c.partition {
-		return 0, fmt.Errorf("%w: partition %d, want %d", ErrAnswer, partition, c.partition)
+	// The error code and the high watermark follow the partition index.
+	partitionPos := prefixBytes + 2 + len(f.topic) + 4
+	if partition := int32(binary.BigEndian.Uint32(head[partitionPos:])); partition != c.partition {
+		return 0, fmt.Errorf("%w: partition %d, want %d", ErrBadResponse, partition, c.partition)
 	}
-	if err := kerr.ErrorForCode(int16(binary.BigEndian.Uint16(head[at+4:]))); err != nil {
+	if err := kerr.ErrorForCode(int16(binary.BigEndian.Uint16(head[partitionPos+4:]))); err != nil {
 		return 0, fmt.Errorf("fetch %s partition %d at offset %d: %w", f.topic, c.partition, c.offset, err)
 	}
-	highWatermark = int64(binary.BigEndian.Uint64(head[at+6:]))
-	// Skip the aborted transactions, which take 16 bytes each. A null list has the length -1.
-	aborted := int(max(int32(binary.BigEndian.Uint32(head[fixed-4:])), 0))
-	f.link.in.Discard(fixed + 16*aborted)
-	tail, err := f.link.in.Peek(8) // preferred read replica, length of records
+	highWatermark = int64(binary.BigEndian.Uint64(head[partitionPos+6:]))
+
+	// Skip the aborted transactions. A null list has the length -1.
+	aborted := int(max(int32(binary.BigEndian.Uint32(head[fixedBytes-4:])), 0))
+	f.conn.reader.Discard(fixedBytes + abortedTxnBytes*aborted)
+	tail, err := f.conn.reader.Peek(tailBytes)
 	if err != nil {
 		return 0, err
 	}
 	length := max(int(int32(binary.BigEndian.Uint32(tail[4:]))), 0)
-	f.link.in.Discard(8)
-	if want := fixed + 16*aborted + 8 + length; size+4 != want {
-		return 0, fmt.Errorf("%w: frame of %d bytes, want %d", ErrAnswer, size+4, want)
+	f.conn.reader.Discard(tailBytes)
+	if want := fixedBytes + abortedTxnBytes*aborted + tailBytes + length; size+4 != want {
+		return 0, fmt.Errorf("%w: frame of %d bytes, want %d", ErrBadResponse, size+4, want)
 	}
 	if cap(f.records) < length {
 		f.records = make([]byte, length)
 	}
 	f.records = f.records[:length]
-	_, err = io.ReadFull(f.link.in, f.records)
+	_, err = io.ReadFull(f.conn.reader, f.records)
 	return highWatermark, err
 }
 
-// verify checks the CRC of a batch with the offsets [base, next), and that it contains the cursor's
+// verifyBatch checks the CRC of a batch with the offsets [base, next), and that it contains the cursor's
 // offset.
-func verify(batch []byte, base, next int64, c cursor) error {
-	if got, want := crc32.Checksum(batch[attributesAt:], castagnoli), binary.BigEndian.Uint32(batch[crcAt:]); got != want {
-		return fmt.Errorf("%w: partition %d offset %d: crc %#08x, header says %#08x", ErrAnswer, c.partition, base, got, want)
+func verifyBatch(batch []byte, base, next int64, c cursor) error {
+	if got, want := crc32.Checksum(batch[attributesPos:], castagnoli), binary.BigEndian.Uint32(batch[crcPos:]); got != want {
+		return fmt.Errorf("%w: partition %d offset %d: crc %#08x, header says %#08x", ErrBadResponse, c.partition, base, got, want)
 	}
 	if c.offset < base || c.offset >= next {
-		return fmt.Errorf("%w: partition %d: batch [%d,%d) at offset %d", ErrAnswer, c.partition, base, next, c.offset)
+		return fmt.Errorf("%w: partition %d: batch [%d,%d) at offset %d", ErrBadResponse, c.partition, base, next, c.offset)
 	}
 	return nil
 }

@@ -16,10 +16,10 @@ import (
 )
 
 // This file has the drivers that use franz-go. They share one structure. A goroutine runs the load, adds
-// the results to a tally, and closes the channel done when it has finished. Meanwhile the caller's
+// the results to a loadStats, and closes the channel done when it has finished. Meanwhile the caller's
 // goroutine waits for done in window.measure, which times the run.
 //
-// The window is the measured period. window.admits says whether another record may be sent, and
+// The window is the measured period. window.allowsSend says whether another record may be sent, and
 // window.includes whether a result counts. If window.count is not 0, the run ends after that many records
 // instead of after a time.
 
@@ -41,7 +41,8 @@ func (c Config) options(extra []kgo.Opt) []kgo.Opt {
 	if c.Acks != -1 {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
-	return append(append(opts, kgo.RequiredAcks(acks)), extra...)
+	opts = append(opts, kgo.RequiredAcks(acks))
+	return append(opts, extra...)
 }
 
 // randomBytes returns pseudo-random bytes that are the same in every run.
@@ -69,12 +70,16 @@ func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 	}
 	value := randomBytes(cfg.RecordSize)
 	win := cfg.window()
-	var tally tally
+	var stats loadStats
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		var sent int64
-		for now := time.Now(); tally.failed.Load() == nil && ctx.Err() == nil && win.admits(now, sent); now = time.Now() {
+		for {
+			now := time.Now()
+			if stats.firstErr.Load() != nil || ctx.Err() != nil || !win.allowsSend(now, sent) {
+				break
+			}
 			if win.count > 0 && sent == win.count {
 				break
 			}
@@ -84,20 +89,20 @@ func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 				record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent))
 			}
 			client.Produce(ctx, record, func(r *kgo.Record, err error) {
-				tally.add(win, now, int64(len(r.Value)), err)
+				stats.add(win, now, int64(len(r.Value)), err)
 			})
 		}
 		if err := client.Flush(ctx); err != nil {
-			tally.failed.CompareAndSwap(nil, &err)
+			stats.firstErr.CompareAndSwap(nil, &err)
 		}
 	}()
 	elapsed := win.measure(cfg.Begin, cfg.End, done)
-	return tally.result(ctx, elapsed, "produce to "+cfg.Topic)
+	return stats.result(ctx, elapsed, "produce to "+cfg.Topic)
 }
 
-// FranzLatency produces one record at a time, with a linger of 0, and waits for its acknowledgement. every
-// is the interval between records; a slow acknowledgement delays the next one.
-func FranzLatency(ctx context.Context, cfg Config, every time.Duration, extra ...kgo.Opt) (Result, error) {
+// FranzLatency produces one record at a time, with a linger of 0, and waits for its acknowledgement.
+// interval is the time between records; a slow acknowledgement delays the next one.
+func FranzLatency(ctx context.Context, cfg Config, interval time.Duration, extra ...kgo.Opt) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return Result{}, err
@@ -112,31 +117,31 @@ func FranzLatency(ctx context.Context, cfg Config, every time.Duration, extra ..
 	}
 	value := randomBytes(cfg.RecordSize)
 	win := cfg.window()
-	var tally tally
+	var stats loadStats
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		next := time.NewTicker(every)
-		defer next.Stop()
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
 		for sent := int64(0); ; sent++ {
 			select {
 			case <-ctx.Done():
 				return
-			case <-next.C:
+			case <-ticker.C:
 			}
 			now := time.Now()
-			if !win.admits(now, sent) || win.count > 0 && sent == win.count {
+			if !win.allowsSend(now, sent) || (win.count > 0 && sent == win.count) {
 				return
 			}
 			err := client.ProduceSync(ctx, &kgo.Record{Value: value}).FirstErr()
-			tally.add(win, now, int64(len(value)), err)
+			stats.add(win, now, int64(len(value)), err)
 			if err != nil {
 				return
 			}
 		}
 	}()
 	elapsed := win.measure(cfg.Begin, cfg.End, done)
-	r, err := tally.result(ctx, elapsed, "produce to "+cfg.Topic)
+	r, err := stats.result(ctx, elapsed, "produce to "+cfg.Topic)
 	r.Requests = r.Records // each request has one record
 	return r, err
 }
@@ -147,7 +152,7 @@ func FranzConsume(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 	if err != nil {
 		return Result{}, err
 	}
-	end, err := topicLength(ctx, cfg, extra)
+	end, err := countOffsets(ctx, cfg, extra)
 	if err != nil {
 		return Result{}, err
 	}
@@ -155,27 +160,27 @@ func FranzConsume(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 		return Result{}, fmt.Errorf("consume %s: %w: the topic is empty", cfg.Topic, io.EOF)
 	}
 	win := cfg.window()
-	var tally tally
+	var stats loadStats
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for !win.over(time.Now()) && ctx.Err() == nil && tally.failed.Load() == nil {
-			if !consumeOnce(ctx, cfg, win, end, &tally, extra) {
+		for !win.hasEnded(time.Now()) && ctx.Err() == nil && stats.firstErr.Load() == nil {
+			if more := consumeOnce(ctx, cfg, win, end, &stats, extra); !more {
 				return
 			}
 		}
 	}()
 	elapsed := win.measure(cfg.Begin, cfg.End, done)
-	return tally.result(ctx, elapsed, "consume "+cfg.Topic)
+	return stats.result(ctx, elapsed, "consume "+cfg.Topic)
 }
 
 // consumeOnce reads the whole topic with a new client, and reports whether the run continues. end is the
-// number of records in the topic. It updates tally without the lock, since it is the only writer.
-func consumeOnce(ctx context.Context, cfg Config, win window, end int64, tally *tally, extra []kgo.Opt) bool {
+// number of records in the topic. It updates stats without the lock, since it is the only writer.
+func consumeOnce(ctx context.Context, cfg Config, win window, end int64, stats *loadStats, extra []kgo.Opt) bool {
 	client, err := kgo.NewClient(append(cfg.options(extra),
 		kgo.ConsumeTopics(cfg.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	if err != nil {
-		tally.failed.CompareAndSwap(nil, &err)
+		stats.firstErr.CompareAndSwap(nil, &err)
 		return false
 	}
 	defer client.Close()
@@ -183,7 +188,7 @@ func consumeOnce(ctx context.Context, cfg Config, win window, end int64, tally *
 		fetches := client.PollFetches(ctx)
 		for _, e := range fetches.Errors() {
 			err := fmt.Errorf("partition %d: %w", e.Partition, e.Err)
-			tally.failed.CompareAndSwap(nil, &err)
+			stats.firstErr.CompareAndSwap(nil, &err)
 			return false
 		}
 		now := time.Now()
@@ -194,18 +199,18 @@ func consumeOnce(ctx context.Context, cfg Config, win window, end int64, tally *
 		})
 		read += records
 		if win.includes(now) {
-			tally.records += records
-			tally.bytes += bytes
+			stats.records += records
+			stats.bytes += bytes
 		}
-		if win.over(now) || win.count > 0 && tally.records >= win.count {
+		if win.hasEnded(now) || (win.count > 0 && stats.records >= win.count) {
 			return false
 		}
 	}
 	return true
 }
 
-// topicLength returns the number of offsets in a topic, which is its record count unless it has gaps.
-func topicLength(ctx context.Context, cfg Config, extra []kgo.Opt) (int64, error) {
+// countOffsets returns the number of offsets in a topic, which is its record count unless it has gaps.
+func countOffsets(ctx context.Context, cfg Config, extra []kgo.Opt) (int64, error) {
 	client, err := kgo.NewClient(cfg.options(extra)...)
 	if err != nil {
 		return 0, err
@@ -222,20 +227,20 @@ func ping(ctx context.Context, client *kgo.Client) error {
 	return nil
 }
 
-// tally accumulates the results of a franz-go driver. add is safe for concurrent use.
-type tally struct {
-	failed    atomic.Pointer[error] // the first error, which ends the run
+// loadStats accumulates the results of a franz-go driver. add is safe for concurrent use.
+type loadStats struct {
+	firstErr  atomic.Pointer[error] // the first error, which ends the run
 	mu        sync.Mutex
 	latencies []time.Duration
 
 	records, bytes int64
 }
 
-// add records the result of one record that was sent at the time since.
-func (t *tally) add(win window, since time.Time, bytes int64, err error) {
+// add records the result of one record that was sent at sentAt.
+func (t *loadStats) add(win window, sentAt time.Time, bytes int64, err error) {
 	now := time.Now()
 	if err != nil {
-		t.failed.CompareAndSwap(nil, &err)
+		t.firstErr.CompareAndSwap(nil, &err)
 		return
 	}
 	if !win.includes(now) {
@@ -244,14 +249,14 @@ func (t *tally) add(win window, since time.Time, bytes int64, err error) {
 	t.mu.Lock()
 	t.records++
 	t.bytes += bytes
-	t.latencies = append(t.latencies, now.Sub(since))
+	t.latencies = append(t.latencies, now.Sub(sentAt))
 	t.mu.Unlock()
 }
 
 // result returns the totals or the first error, with what as its prefix. An expired deadline of ctx is not
 // in itself an error.
-func (t *tally) result(ctx context.Context, elapsed time.Duration, what string) (Result, error) {
-	if err := t.failed.Load(); err != nil {
+func (t *loadStats) result(ctx context.Context, elapsed time.Duration, what string) (Result, error) {
+	if err := t.firstErr.Load(); err != nil {
 		return Result{}, fmt.Errorf("%s: %w", what, *err)
 	}
 	if err := ctx.Err(); err != nil && !errors.Is(err, context.DeadlineExceeded) {

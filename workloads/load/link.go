@@ -25,35 +25,35 @@ const (
 )
 
 const (
-	readBuffer    = 64 << 10
-	correlationAt = 8 // position of the correlation id in a request, counting the length prefix
-	setupPause    = 20 * time.Millisecond
+	readBufferBytes  = 64 << 10
+	correlationIDPos = 8 // position of the correlation id in a request, counting the length prefix
+	retryBackoff     = 20 * time.Millisecond
 )
 
-// ErrAnswer means that a response is malformed or does not match its request.
-var ErrAnswer = errors.New("unexpected response")
+// ErrBadResponse means that a response is malformed or does not match its request.
+var ErrBadResponse = errors.New("unexpected response")
 
 var formatter = kmsg.NewRequestFormatter(kmsg.FormatterClientID("pawl-load"))
 
-// link is one connection to one broker.
-type link struct {
-	sock        net.Conn
-	in          *bufio.Reader
-	correlation int32 // correlation id of the last request
+// brokerConn is one connection to one broker.
+type brokerConn struct {
+	sock          net.Conn
+	reader        *bufio.Reader
+	correlationID int32 // correlation id of the last request
 }
 
 // closeOnCancel closes the connection when ctx ends, unless release is called first.
-func (l *link) closeOnCancel(ctx context.Context) (release func() bool) {
-	return context.AfterFunc(ctx, func() { l.sock.Close() })
+func (c *brokerConn) closeOnCancel(ctx context.Context) (release func() bool) {
+	return context.AfterFunc(ctx, func() { c.sock.Close() })
 }
 
 // roundTrip sends a request and waits for its response.
-func (l *link) roundTrip(request kmsg.Request) (kmsg.Response, error) {
-	l.correlation++
-	if _, err := l.sock.Write(formatter.AppendRequest(nil, request, l.correlation)); err != nil {
+func (c *brokerConn) roundTrip(request kmsg.Request) (kmsg.Response, error) {
+	c.correlationID++
+	if _, err := c.sock.Write(formatter.AppendRequest(nil, request, c.correlationID)); err != nil {
 		return nil, err
 	}
-	frame, err := l.readResponse(l.correlation)
+	frame, err := c.readResponse(c.correlationID)
 	if err != nil {
 		return nil, err
 	}
@@ -69,51 +69,51 @@ func (l *link) roundTrip(request kmsg.Request) (kmsg.Response, error) {
 
 // readResponse reads the next response, checks its correlation id and returns the bytes after it. They
 // are valid until the next read.
-func (l *link) readResponse(correlation int32) ([]byte, error) {
-	head, err := l.in.Peek(8)
+func (c *brokerConn) readResponse(correlation int32) ([]byte, error) {
+	head, err := c.reader.Peek(8)
 	if err != nil {
 		return nil, err
 	}
 	size := int(int32(binary.BigEndian.Uint32(head)))
 	if got := int32(binary.BigEndian.Uint32(head[4:])); got != correlation || size < 4 {
-		return nil, fmt.Errorf("%w: correlation id %d of %d bytes, want %d", ErrAnswer, got, size, correlation)
+		return nil, fmt.Errorf("%w: correlation id %d of %d bytes, want %d", ErrBadResponse, got, size, correlation)
 	}
 	// size excludes its own 4 bytes. A response that fits the read buffer is returned without a copy.
-	if size+4 <= readBuffer {
-		frame, err := l.in.Peek(size + 4)
+	if size+4 <= readBufferBytes {
+		frame, err := c.reader.Peek(size + 4)
 		if err != nil {
 			return nil, err
 		}
-		l.in.Discard(size + 4)
+		c.reader.Discard(size + 4)
 		return frame[8:], nil
 	}
 	frame := make([]byte, size+4)
-	if _, err := io.ReadFull(l.in, frame); err != nil {
+	if _, err := io.ReadFull(c.reader, frame); err != nil {
 		return nil, err
 	}
 	return frame[8:], nil
 }
 
-// ready reports whether a whole response can be read without waiting.
-func (l *link) ready() bool {
-	if l.in.Buffered() < 4 {
+// hasResponse reports whether a whole response can be read without waiting.
+func (c *brokerConn) hasResponse() bool {
+	if c.reader.Buffered() < 4 {
 		return false
 	}
-	head, _ := l.in.Peek(4)
-	return l.in.Buffered()-4 >= int(int32(binary.BigEndian.Uint32(head)))
+	head, _ := c.reader.Peek(4)
+	return c.reader.Buffered()-4 >= int(int32(binary.BigEndian.Uint32(head)))
 }
 
 // roundTripAny tries the brokers in order and returns the first response.
 func roundTripAny(ctx context.Context, cfg Config, request kmsg.Request) (response kmsg.Response, err error) {
 	for _, addr := range cfg.Brokers {
-		var l *link
-		if l, err = dial(ctx, cfg, addr); err != nil {
+		var conn *brokerConn
+		if conn, err = dial(ctx, cfg, addr); err != nil {
 			continue
 		}
-		release := l.closeOnCancel(ctx)
-		response, err = l.roundTrip(request)
+		release := conn.closeOnCancel(ctx)
+		response, err = conn.roundTrip(request)
 		release()
-		l.sock.Close()
+		conn.sock.Close()
 		if err == nil {
 			return response, nil
 		}
@@ -121,9 +121,9 @@ func roundTripAny(ctx context.Context, cfg Config, request kmsg.Request) (respon
 	return nil, err
 }
 
-// leaders returns the partitions by the address of their leader. It waits until
+// awaitLeaders returns the partitions by the address of their leader. It waits until
 // every partition has one.
-func leaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
+func awaitLeaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Version = metadataVersion
 	topic := kmsg.NewMetadataRequestTopic()
@@ -134,14 +134,14 @@ func leaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
 		if err != nil {
 			return nil, fmt.Errorf("metadata of topic %s: %w", cfg.Topic, err)
 		}
-		led, err := partitionsByLeader(response.(*kmsg.MetadataResponse), cfg.Partitions)
+		byLeader, err := partitionsByLeader(response.(*kmsg.MetadataResponse), cfg.Partitions)
 		if err == nil {
-			return led, nil
+			return byLeader, nil
 		}
 		if !kerr.IsRetriable(err) {
 			return nil, fmt.Errorf("metadata of topic %s: %w", cfg.Topic, err)
 		}
-		if err := pause(ctx); err != nil {
+		if err := backOff(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -150,9 +150,9 @@ func leaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
 // partitionsByLeader groups the first partitions of the response's only topic by their leader's address. It
 // returns ErrConfig if the topic has fewer, and a retriable error if one has no leader.
 func partitionsByLeader(response *kmsg.MetadataResponse, partitions int) (map[string][]int32, error) {
-	addr := addressesOf(response)
+	addrs := addressesOf(response)
 	if len(response.Topics) != 1 {
-		return nil, fmt.Errorf("%w: %d topics, want 1", ErrAnswer, len(response.Topics))
+		return nil, fmt.Errorf("%w: %d topics, want 1", ErrBadResponse, len(response.Topics))
 	}
 	topic := response.Topics[0]
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
@@ -161,15 +161,15 @@ func partitionsByLeader(response *kmsg.MetadataResponse, partitions int) (map[st
 	if len(topic.Partitions) < partitions {
 		return nil, fmt.Errorf("%w: %d partitions, want %d", ErrConfig, len(topic.Partitions), partitions)
 	}
-	led := map[string][]int32{}
+	byLeader := map[string][]int32{}
 	for _, p := range topic.Partitions[:partitions] {
-		leader, ok := addr[p.Leader]
+		leader, ok := addrs[p.Leader]
 		if !ok || p.ErrorCode != 0 {
 			return nil, kerr.LeaderNotAvailable
 		}
-		led[leader] = append(led[leader], p.Partition)
+		byLeader[leader] = append(byLeader[leader], p.Partition)
 	}
-	return led, nil
+	return byLeader, nil
 }
 
 // Leaders counts the partitions of a cluster by leader.
@@ -179,31 +179,31 @@ type Leaders struct {
 	Nobody     int            // partitions without a leader
 }
 
-// Led returns the leader counts of all topics, according to the broker at addr.
-func Led(ctx context.Context, addr string) (Leaders, error) {
+// CountLeaders returns the leader counts of all topics, according to the broker at addr.
+func CountLeaders(ctx context.Context, addr string) (Leaders, error) {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Version = metadataVersion
-	all, err := roundTripAny(ctx, Config{Brokers: []string{addr}}, request)
+	raw, err := roundTripAny(ctx, Config{Brokers: []string{addr}}, request)
 	if err != nil {
 		return Leaders{}, fmt.Errorf("metadata of all topics: %w", err)
 	}
-	response := all.(*kmsg.MetadataResponse)
+	response := raw.(*kmsg.MetadataResponse)
 	addrs := addressesOf(response)
-	led := Leaders{By: map[string]int{}}
+	counts := Leaders{By: map[string]int{}}
 	for _, t := range response.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return Leaders{}, fmt.Errorf("metadata of topic %s: %w", *t.Topic, err)
 		}
 		for _, p := range t.Partitions {
-			led.Partitions++
+			counts.Partitions++
 			if leader, ok := addrs[p.Leader]; ok && p.ErrorCode == 0 {
-				led.By[leader]++
+				counts.By[leader]++
 			} else {
-				led.Nobody++
+				counts.Nobody++
 			}
 		}
 	}
-	return led, nil
+	return counts, nil
 }
 
 // addressesOf returns each broker's host:port by node id.
@@ -215,9 +215,9 @@ func addressesOf(response *kmsg.MetadataResponse) map[int32]string {
 	return addrs
 }
 
-// pause waits before a retry, or returns the error of ctx if that ends first.
-func pause(ctx context.Context) error {
-	timer := time.NewTimer(setupPause)
+// backOff waits before a retry, or returns the error of ctx if that ends first.
+func backOff(ctx context.Context) error {
+	timer := time.NewTimer(retryBackoff)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():

@@ -84,13 +84,13 @@ func TestEveryBrokerOfAClusterHasWhatOneTakes(t *testing.T) {
 		Brokers: addrs[:1], Topic: "orders", Partitions: 4, Replication: brokers,
 		Connections: 2, Depth: 3, Records: 10, RecordSize: 100, Acks: -1, Count: 40,
 	}
-	if err := Reach(t.Context(), addrs[0], brokers); err != nil {
+	if err := AwaitBrokers(t.Context(), addrs[0], brokers); err != nil {
 		t.Fatal(err)
 	}
 	if err := CreateTopic(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	led, err := leaders(t.Context(), cfg)
+	led, err := awaitLeaders(t.Context(), cfg)
 	if err != nil || len(led) != brokers {
 		t.Fatalf("leaders %v, %v", led, err)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// joinBelow is the size in bytes up to which requests are copied into one buffer and written together.
+// maxCoalescedBytes is the size in bytes up to which requests are copied into one buffer and written together.
 // Larger ones are written directly.
-const joinBelow = 64 << 10
+const maxCoalescedBytes = 64 << 10
 
 // Produce sends one pre-encoded batch per request, to the partitions in round-robin order.
 func Produce(ctx context.Context, cfg Config) (Result, error) {
@@ -30,22 +30,21 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 			return Result{}, err
 		}
 	}
-	// run opens the connections, and keeps cfg.Depth requests of a driver in flight on each.
-	return run(ctx, cfg, func(l *link, conn int, partitions []int32) driver {
-		return newProducer(l, cfg, batch, newRoundRobin(partitions, conn, cfg.Connections))
+	return runRaw(ctx, cfg, func(conn *brokerConn, connIndex int, partitions []int32) driver {
+		return newProducer(conn, cfg, batch, newRoundRobin(partitions, connIndex, cfg.Connections))
 	})
 }
 
 // producer is the driver for Produce requests.
 type producer struct {
-	link        *link
-	roundRobin  roundRobin
-	frame       []byte // one request; only correlation id and partition change
-	partitionAt int    // position of the partition in frame
-	errorAt     int    // position of the error code in a response
-	answered    int32  // correlation id of the last response
-	records     int64  // records per request
-	bytes       int64  // bytes of record values per request
+	conn           *brokerConn
+	roundRobin     roundRobin
+	frame          []byte // one request; only correlation id and partition change
+	partitionPos   int    // position of the partition in frame
+	errorCodePos   int    // position of the error code in a response
+	lastResponseID int32  // correlation id of the last response
+	records        int64  // records per request
+	bytes          int64  // bytes of record values per request
 }
 
 func produceRequest(cfg Config, batch []byte, partition int32) *kmsg.ProduceRequest {
@@ -56,56 +55,57 @@ func produceRequest(cfg Config, batch []byte, partition int32) *kmsg.ProduceRequ
 	topic := kmsg.NewProduceRequestTopic()
 	topic.Topic = cfg.Topic
 	data := kmsg.NewProduceRequestTopicPartition()
-	data.Partition, data.Records = partition, batch
+	data.Partition = partition
+	data.Records = batch
 	topic.Partitions = append(topic.Partitions, data)
 	request.Topics = append(request.Topics, topic)
 	return request
 }
 
-func newProducer(l *link, cfg Config, batch []byte, roundRobin roundRobin) *producer {
+func newProducer(conn *brokerConn, cfg Config, batch []byte, roundRobin roundRobin) *producer {
 	frame := formatter.AppendRequest(nil, produceRequest(cfg, batch, 0), 0)
 	other := formatter.AppendRequest(nil, produceRequest(cfg, batch, -1), 0)
 	return &producer{
-		link: l, answered: l.correlation, roundRobin: roundRobin, frame: frame, partitionAt: firstDifference(frame, other),
+		conn: conn, lastResponseID: conn.correlationID, roundRobin: roundRobin, frame: frame, partitionPos: firstDifference(frame, other),
 		// The error code follows the header's tagged fields, the topic count, the name with its
 		// length, the partition count and the partition.
-		errorAt: 1 + 1 + 1 + len(cfg.Topic) + 1 + 4,
-		records: int64(cfg.Records), bytes: int64(cfg.Records) * int64(cfg.RecordSize),
+		errorCodePos: 1 + 1 + 1 + len(cfg.Topic) + 1 + 4,
+		records:      int64(cfg.Records), bytes: int64(cfg.Records) * int64(cfg.RecordSize),
 	}
 }
 
 // firstDifference returns the index of the first byte in which a and b differ. Applied to two
 // encodings of a request, with a field set to 0 and to -1, it locates that field.
 func firstDifference(a, b []byte) int {
-	at := 0
-	for at < len(a) && a[at] == b[at] {
-		at++
+	i := 0
+	for i < len(a) && a[i] == b[i] {
+		i++
 	}
-	return at
+	return i
 }
 
 // send patches the next correlation id and partition into the request. It appends a small request to buf,
 // which the caller writes, and writes a large one itself.
 func (p *producer) send(buf []byte) ([]byte, error) {
-	p.link.correlation++
-	binary.BigEndian.PutUint32(p.frame[correlationAt:], uint32(p.link.correlation))
-	binary.BigEndian.PutUint32(p.frame[p.partitionAt:], uint32(p.roundRobin.next()))
-	if len(p.frame) <= joinBelow {
+	p.conn.correlationID++
+	binary.BigEndian.PutUint32(p.frame[correlationIDPos:], uint32(p.conn.correlationID))
+	binary.BigEndian.PutUint32(p.frame[p.partitionPos:], uint32(p.roundRobin.next()))
+	if len(p.frame) <= maxCoalescedBytes {
 		return append(buf, p.frame...), nil
 	}
-	_, err := p.link.sock.Write(p.frame)
+	_, err := p.conn.sock.Write(p.frame)
 	return buf, err
 }
 
 // receive reads the next response. On success it looks only at the two bytes of the error code, without
 // decoding the rest.
 func (p *producer) receive() (records, bytes int64, err error) {
-	p.answered++
-	frame, err := p.link.readResponse(p.answered)
+	p.lastResponseID++
+	frame, err := p.conn.readResponse(p.lastResponseID)
 	if err != nil {
 		return 0, 0, err
 	}
-	if len(frame) < p.errorAt+2 || frame[p.errorAt] != 0 || frame[p.errorAt+1] != 0 {
+	if len(frame) < p.errorCodePos+2 || frame[p.errorCodePos] != 0 || frame[p.errorCodePos+1] != 0 {
 		return 0, 0, p.responseError(frame)
 	}
 	return p.records, p.bytes, nil
@@ -118,7 +118,7 @@ func (p *producer) responseError(frame []byte) error {
 	r := kbin.Reader{Src: frame}
 	kmsg.SkipTags(&r)
 	if err := response.ReadFrom(r.Src); err != nil {
-		return fmt.Errorf("%w to produce: %w", ErrAnswer, err)
+		return fmt.Errorf("%w to produce: %w", ErrBadResponse, err)
 	}
 	for _, t := range response.Topics {
 		for _, data := range t.Partitions {
@@ -127,5 +127,5 @@ func (p *producer) responseError(frame []byte) error {
 			}
 		}
 	}
-	return fmt.Errorf("%w to produce: %d bytes", ErrAnswer, len(frame))
+	return fmt.Errorf("%w to produce: %d bytes", ErrBadResponse, len(frame))
 }

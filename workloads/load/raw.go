@@ -26,105 +26,114 @@ var errFinished = errors.New("no more requests")
 
 // worker keeps depth requests in flight on one connection.
 type worker struct {
-	link      *link
-	drive     driver
-	depth     int
-	left      int64  // requests that may still be sent, if the window has a count
-	tally     Result // totals of the measured responses
-	latencies []time.Duration
+	conn              *brokerConn
+	driver            driver
+	depth             int
+	remainingRequests int64  // requests that may still be sent, if the window has a count
+	totals            Result // totals of the measured responses
+	latencies         []time.Duration
 }
 
 // run returns when the window has ended and every request has its response. It alternates between
 // reading all available responses and refilling the pipeline with one write.
 func (w *worker) run(win window) error {
 	sentAt := make([]time.Time, w.depth) // ring buffer of the send times of the requests in flight
-	var sent, done int
+	var sent, received int
 	var buf []byte
 	now := time.Now()
 	for {
 		buf = buf[:0]
 		// Add requests while the pipeline has room, the window is open, and this worker has not used up its
 		// share of the count, if there is one.
-		for ; sent-done < w.depth && win.admits(now, int64(sent)) && (win.count == 0 || w.left > 0); sent++ {
+		for sent-received < w.depth && win.allowsSend(now, int64(sent)) && (win.count == 0 || w.remainingRequests > 0) {
 			var err error
-			if buf, err = w.drive.send(buf); err == errFinished {
+			buf, err = w.driver.send(buf)
+			if err == errFinished {
 				break
-			} else if err != nil {
+			}
+			if err != nil {
 				return err
 			}
 			sentAt[sent%w.depth] = now
-			w.left--
+			sent++
+			w.remainingRequests--
 		}
 		if len(buf) > 0 {
-			if _, err := w.link.sock.Write(buf); err != nil {
+			if _, err := w.conn.sock.Write(buf); err != nil {
 				return err
 			}
 		}
 		// Nothing is in flight and nothing more could be sent, so the worker has finished.
-		if sent == done {
+		if sent == received {
 			return nil
 		}
 		// Wait for one response, and then read those that have already arrived in full.
-		for first := true; first || sent > done && w.link.ready(); first = false {
-			records, bytes, err := w.drive.receive()
+		for {
+			records, bytes, err := w.driver.receive()
 			if err != nil {
 				return err
 			}
 			now = time.Now()
 			if win.includes(now) {
-				w.tally.Requests++
-				w.tally.Records += records
-				w.tally.Bytes += bytes
-				w.latencies = append(w.latencies, now.Sub(sentAt[done%w.depth]))
+				w.totals.Requests++
+				w.totals.Records += records
+				w.totals.Bytes += bytes
+				w.latencies = append(w.latencies, now.Sub(sentAt[received%w.depth]))
 			}
-			done++
+			received++
+			if received == sent || !w.conn.hasResponse() {
+				break
+			}
 		}
 	}
 }
 
-// run connects, drives every connection, and adds up what they measured. drivers creates the driver of
-// connection number conn, given the partitions that it may use.
-func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partitions []int32) driver) (Result, error) {
-	led, err := leaders(ctx, cfg)
+// runRaw opens the connections, keeps cfg.Depth requests in flight on each, and adds up what they measured.
+// newDriver creates the driver of connection number connIndex, given the partitions that it may use.
+func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, connIndex int, partitions []int32) driver) (Result, error) {
+	byLeader, err := awaitLeaders(ctx, cfg)
 	if err != nil {
 		return Result{}, err
 	}
 	// Connections are assigned to these entries in turn. There is one for each leader, with all of its
 	// partitions or, with cfg.Once, one for each partition.
-	type broker struct {
+	type target struct {
 		addr       string
 		partitions []int32
 	}
-	var brokers []broker
-	for addr, partitions := range led {
+	var targets []target
+	for addr, partitions := range byLeader {
 		size := len(partitions)
 		if cfg.Once {
 			size = 1
 		}
 		for share := range slices.Chunk(partitions, size) {
-			brokers = append(brokers, broker{addr, share})
+			targets = append(targets, target{addr, share})
 		}
 	}
-	slices.SortFunc(brokers, func(a, b broker) int { return cmp.Compare(a.addr, b.addr) })
+	slices.SortFunc(targets, func(a, b target) int { return cmp.Compare(a.addr, b.addr) })
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	workers := make([]*worker, cfg.Connections)
 	for i := range workers {
-		b := brokers[i%len(brokers)]
-		l, err := dial(ctx, cfg, b.addr)
+		b := targets[i%len(targets)]
+		conn, err := dial(ctx, cfg, b.addr)
 		if err != nil {
 			return Result{}, fmt.Errorf("connect: %w", err)
 		}
-		defer l.sock.Close()
-		// Until run returns, the end of ctx closes the connection and so interrupts its worker.
-		defer l.closeOnCancel(ctx)()
+		defer conn.sock.Close()
+		// Until this function returns, the end of ctx closes the connection and so interrupts its worker.
+		release := conn.closeOnCancel(ctx)
+		defer release()
 		// Divide the count evenly. The first connections take the remainder.
 		share := cfg.Count / int64(cfg.Connections)
 		if int64(i) < cfg.Count%int64(cfg.Connections) {
 			share++
 		}
-		workers[i] = &worker{link: l, drive: drivers(l, i, b.partitions), depth: cfg.Depth, left: share}
+		workers[i] = &worker{conn: conn, driver: newDriver(conn, i, b.partitions), depth: cfg.Depth, remainingRequests: share}
 	}
+
 	win := cfg.window()
 	var group sync.WaitGroup
 	for _, w := range workers {
@@ -135,19 +144,24 @@ func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partit
 		})
 	}
 	done := make(chan struct{})
-	go func() { group.Wait(); close(done) }()
+	go func() {
+		group.Wait()
+		close(done)
+	}()
 	// measure blocks until all workers have finished.
 	total := Result{Elapsed: win.measure(cfg.Begin, cfg.End, done)}
-	if err := context.Cause(ctx); err != nil && !errors.Is(err, io.EOF) {
+	if err := context.Cause(ctx); err != nil {
+		if errors.Is(err, io.EOF) {
+			return Result{}, fmt.Errorf("the broker closed the connection: %w", err)
+		}
 		return Result{}, err
-	} else if err != nil {
-		return Result{}, fmt.Errorf("the broker closed the connection: %w", err)
 	}
+
 	var latencies []time.Duration
 	for _, w := range workers {
-		total.Requests += w.tally.Requests
-		total.Records += w.tally.Records
-		total.Bytes += w.tally.Bytes
+		total.Requests += w.totals.Requests
+		total.Records += w.totals.Records
+		total.Bytes += w.totals.Bytes
 		latencies = append(latencies, w.latencies...)
 	}
 	total.Latency = latencyOf(latencies)
@@ -158,16 +172,17 @@ func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partit
 // partitions, so that they do not all write to the same one at once.
 type roundRobin struct {
 	partitions []int32
-	at         int
+	index      int
 }
 
 // newRoundRobin spaces the starting points of the connections evenly over the partitions.
-func newRoundRobin(partitions []int32, conn, connections int) roundRobin {
-	return roundRobin{partitions, conn * max(len(partitions)/connections, 1) % len(partitions)}
+func newRoundRobin(partitions []int32, connIndex, connections int) roundRobin {
+	step := max(len(partitions)/connections, 1)
+	return roundRobin{partitions: partitions, index: connIndex * step % len(partitions)}
 }
 
-func (t *roundRobin) next() int32 {
-	p := t.partitions[t.at]
-	t.at = (t.at + 1) % len(t.partitions)
+func (r *roundRobin) next() int32 {
+	p := r.partitions[r.index]
+	r.index = (r.index + 1) % len(r.partitions)
 	return p
 }

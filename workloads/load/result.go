@@ -63,13 +63,13 @@ func latencyOf(samples []time.Duration) Latency {
 	slices.Sort(samples)
 	return Latency{
 		Samples: len(samples),
-		P50:     rank(samples, 500), P90: rank(samples, 900), P99: rank(samples, 990), P999: rank(samples, 999),
+		P50:     quantile(samples, 500), P90: quantile(samples, 900), P99: quantile(samples, 990), P999: quantile(samples, 999),
 		Max: samples[len(samples)-1],
 	}
 }
 
-// rank returns the nearest-rank quantile of the sorted samples, given in thousandths.
-func rank(sorted []time.Duration, perMille int) time.Duration {
+// quantile returns the nearest-rank quantile of the sorted samples, given in thousandths.
+func quantile(sorted []time.Duration, perMille int) time.Duration {
 	n := (len(sorted)*perMille + 999) / 1000
 	return sorted[max(n, 1)-1]
 }

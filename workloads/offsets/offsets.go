@@ -65,13 +65,13 @@ type Workload struct {
 	history      history.History
 	inFlight     int                        // operations in flight, not counting final fetches
 	finalFetches []workloads.FetchCommitted // one per group and partition; nil until Finish
-	done         []bool                     // whether each final fetch has succeeded
+	finalDone    []bool                     // whether each final fetch has succeeded
 	assigned     []int                      // by client, the index of its final fetch in flight, or -1
 }
 
 type client struct {
-	operations int
-	tokens     uint64 // number of commit tokens generated
+	operationCount int
+	tokenCount     uint64 // number of commit tokens generated
 }
 
 var _ workloads.Workload = (*Workload)(nil)
@@ -93,31 +93,27 @@ func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (work
 		return w.nextFinalFetch(id)
 	}
 	c := &w.clients[id]
-	if limit := w.config.OperationsPerClient; limit > 0 && c.operations >= limit {
+	if limit := w.config.OperationsPerClient; limit > 0 && c.operationCount >= limit {
 		return nil, false
 	}
-	c.operations++
+	c.operationCount++
 	w.inFlight++
 	group := w.config.Groups[rng.IntN(len(w.config.Groups))]
 	p := w.config.Partitions[rng.IntN(len(w.config.Partitions))]
-	// A negative dice selects a commit, the next DeletePerMille values a deletion, and the rest a fetch.
-	dice := rng.IntN(1000) - w.config.CommitPerMille
+	roll := rng.IntN(1000)
 	// A quarter of the operations go to partitions whose topic may be deleted.
 	if n := len(w.config.Fleeting); n > 0 && rng.IntN(4) == 0 {
 		p = w.config.Fleeting[rng.IntN(n)]
 	}
 	switch {
-	case dice >= 0 && dice < w.config.DeletePerMille:
+	case roll < w.config.CommitPerMille:
+		c.tokenCount++
+		offset := history.Offset(rng.Int64N(int64(w.config.MaxOffset) + 1))
+		return workloads.Commit{Group: group, Partition: p, Offset: offset, Token: workloads.MakeValue(id, c.tokenCount)}, true
+	case roll < w.config.CommitPerMille+w.config.DeletePerMille:
 		return workloads.DeleteCommitted{Group: group, Partition: p, Whole: rng.IntN(3) == 0}, true
-	case dice >= 0:
-		return workloads.FetchCommitted{Group: group, Partition: p}, true
 	}
-	c.tokens++
-	return workloads.Commit{
-		Group: group, Partition: p,
-		Offset: history.Offset(rng.Int64N(int64(w.config.MaxOffset) + 1)),
-		Token:  workloads.MakeValue(id, c.tokens),
-	}, true
+	return workloads.FetchCommitted{Group: group, Partition: p}, true
 }
 
 // nextFinalFetch assigns the client a final fetch that is neither done nor in flight. Final fetches
@@ -133,7 +129,7 @@ func (w *Workload) nextFinalFetch(id history.Client) (workloads.Op, bool) {
 		}
 	}
 	for i := range w.finalFetches {
-		if !w.done[i] && !taken[i] {
+		if !w.finalDone[i] && !taken[i] {
 			w.assigned[id] = i
 			return w.finalFetches[i], true
 		}
@@ -143,10 +139,11 @@ func (w *Workload) nextFinalFetch(id history.Client) (workloads.Op, bool) {
 
 // Done records how the client's operation ended.
 func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
-	if d, ok := op.(workloads.DeleteCommitted); ok && d.Whole {
+	if deletion, ok := op.(workloads.DeleteCommitted); ok && deletion.Whole {
 		// The history is kept per partition, so a group deletion is recorded once for each.
-		for _, d.Partition = range slices.Concat(w.config.Partitions, w.config.Fleeting) {
-			workloads.Record(&w.history, id, d, call, ret, r)
+		for _, p := range slices.Concat(w.config.Partitions, w.config.Fleeting) {
+			deletion.Partition = p
+			workloads.Record(&w.history, id, deletion, call, ret, r)
 		}
 	} else {
 		workloads.Record(&w.history, id, op, call, ret, r)
@@ -157,7 +154,7 @@ func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Ti
 		return
 	}
 	// It was a final fetch. If it failed, nextFinalFetch assigns it again.
-	w.done[w.assigned[id]] = r.Outcome == history.OK
+	w.finalDone[w.assigned[id]] = r.Outcome == history.OK
 	w.assigned[id] = -1
 }
 
@@ -171,7 +168,7 @@ func (w *Workload) Finish() {
 			w.finalFetches = append(w.finalFetches, workloads.FetchCommitted{Group: group, Partition: p})
 		}
 	}
-	w.done = make([]bool, len(w.finalFetches))
+	w.finalDone = make([]bool, len(w.finalFetches))
 	w.assigned = make([]int, len(w.clients))
 	for i := range w.assigned {
 		w.assigned[i] = -1
@@ -180,7 +177,7 @@ func (w *Workload) Finish() {
 
 // Finished reports whether every final fetch has succeeded.
 func (w *Workload) Finished() bool {
-	for _, done := range w.done {
+	for _, done := range w.finalDone {
 		if !done {
 			return false
 		}

@@ -74,7 +74,7 @@ func Assign(name string, g Group) []Assignment {
 	case len(g.Members) == 0:
 	case name == Range:
 		w.assignRanges()
-	case w.homogeneous():
+	case w.isHomogeneous():
 		// This case and the next are the uniform assignor, which starts from the previous assignment.
 		w.retainOwned()
 		w.assignHomogeneous()
@@ -92,31 +92,31 @@ const unassigned = -1
 // consecutively.
 type workspace struct {
 	Group
-	first []int32 // the number of each topic's partition 0, followed by the total
-	owner []int32 // for each partition, an index into Members, or unassigned
-	load  []int32 // the number of partitions that each member owns
+	topicStart []int32 // the number of each topic's partition 0, followed by the total
+	owner      []int32 // for each partition, an index into Members, or unassigned
+	load       []int32 // the number of partitions that each member owns
 }
 
 func newWorkspace(g Group) *workspace {
-	w := &workspace{Group: g, first: make([]int32, len(g.Topics)+1), load: make([]int32, len(g.Members))}
+	w := &workspace{Group: g, topicStart: make([]int32, len(g.Topics)+1), load: make([]int32, len(g.Members))}
 	for i, t := range g.Topics {
-		w.first[i+1] = w.first[i] + t.Partitions
+		w.topicStart[i+1] = w.topicStart[i] + t.Partitions
 	}
-	w.owner = make([]int32, w.first[len(g.Topics)])
+	w.owner = make([]int32, w.topicStart[len(g.Topics)])
 	for p := range w.owner {
 		w.owner[p] = unassigned
 	}
 	return w
 }
 
-// homogeneous reports whether every member subscribes to every topic.
-func (w *workspace) homogeneous() bool {
+// isHomogeneous reports whether every member subscribes to every topic.
+func (w *workspace) isHomogeneous() bool {
 	first := w.Members[0].Topics
-	for i := range w.Members[1:] {
-		other := w.Members[i+1].Topics
-		// Members with the same subscription usually share one slice. Comparing addresses first then avoids
-		// comparing the elements.
-		if len(first) != len(other) || len(first) > 0 && &first[0] != &other[0] && !slices.Equal(first, other) {
+	for i := 1; i < len(w.Members); i++ {
+		other := w.Members[i].Topics
+		// Members with the same subscription usually share one slice, which saves comparing the elements.
+		shared := len(first) > 0 && len(first) == len(other) && &first[0] == &other[0]
+		if !shared && !slices.Equal(first, other) {
 			return false
 		}
 	}
@@ -147,9 +147,9 @@ func (w *workspace) retainOwned() {
 	}
 }
 
-// eachOwned calls do with the number of each of a member's previous partitions that still exists and that
-// the member still subscribes to, until do returns false.
-func (w *workspace) eachOwned(member int32, do func(p int32) bool) {
+// eachOwned calls yield with the number of each of a member's previous partitions that still exists and that
+// the member still subscribes to, until yield returns false.
+func (w *workspace) eachOwned(member int32, yield func(p int32) bool) {
 	m := &w.Members[member]
 	// The subscribed topics and the owned ones are both sorted by id, so one pass over the two matches
 	// them.
@@ -169,7 +169,7 @@ func (w *workspace) eachOwned(member int32, do func(p int32) bool) {
 			if index < 0 || index >= w.Topics[t].Partitions {
 				continue
 			}
-			if !do(w.first[t] + index) {
+			if !yield(w.topicStart[t] + index) {
 				return
 			}
 		}
@@ -179,32 +179,37 @@ func (w *workspace) eachOwned(member int32, do func(p int32) bool) {
 // assignments converts the owners to one Assignment per member. It costs O(partitions +
 // members).
 func (w *workspace) assignments() []Assignment {
-	// First count each member's topics, so that all results can share two allocations. last is the latest
-	// topic that was counted for each member.
-	topicCounts, last := make([]int32, len(w.Members)), make([]int32, len(w.Members))
-	for m := range last {
-		last[m] = -1
+	// First count each member's topics, so that all results can share two allocations.
+	topicCounts := make([]int32, len(w.Members))
+	lastCounted := make([]int32, len(w.Members)) // the latest topic counted for each member
+	for m := range lastCounted {
+		lastCounted[m] = -1
 	}
 	total := int32(0)
 	for t := range w.Topics {
-		for p := w.first[t]; p < w.first[t+1]; p++ {
-			if m := w.owner[p]; m != unassigned && last[m] != int32(t) {
-				last[m] = int32(t)
+		for p := w.topicStart[t]; p < w.topicStart[t+1]; p++ {
+			if m := w.owner[p]; m != unassigned && lastCounted[m] != int32(t) {
+				lastCounted[m] = int32(t)
 				topicCounts[m]++
 				total++
 			}
 		}
 	}
+
 	// Give each member an empty slice of both allocations, with exactly the capacity that it needs.
-	all, topics := make([]int32, len(w.owner)), make([]TopicPartitions, total)
+	partitionBuf := make([]int32, len(w.owner))
+	topicBuf := make([]TopicPartitions, total)
 	result := make([]Assignment, len(w.Members))
 	partitions := make([][]int32, len(w.Members))
 	for m := range result {
-		partitions[m], all = all[:0:w.load[m]], all[w.load[m]:]
-		result[m], topics = topics[:0:topicCounts[m]], topics[topicCounts[m]:]
+		partitions[m] = partitionBuf[:0:w.load[m]]
+		partitionBuf = partitionBuf[w.load[m]:]
+		result[m] = topicBuf[:0:topicCounts[m]]
+		topicBuf = topicBuf[topicCounts[m]:]
 	}
+
 	for t := range w.Topics {
-		for p := w.first[t]; p < w.first[t+1]; p++ {
+		for p := w.topicStart[t]; p < w.topicStart[t+1]; p++ {
 			m := w.owner[p]
 			if m == unassigned {
 				continue
@@ -216,11 +221,12 @@ func (w *workspace) assignments() []Assignment {
 				used := len(partitions[m])
 				*a = append(*a, TopicPartitions{w.Topics[t].ID, partitions[m][used:used]})
 			}
-			partitions[m] = append(partitions[m], p-w.first[t])
+			partitions[m] = append(partitions[m], p-w.topicStart[t])
 			last := &(*a)[len(*a)-1]
 			last.Partitions = last.Partitions[:len(last.Partitions)+1]
 		}
 	}
+
 	// Clip each window, so that a caller's append cannot overwrite the next one.
 	for m := range result {
 		for i := range result[m] {

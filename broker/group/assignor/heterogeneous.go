@@ -6,8 +6,8 @@ import (
 )
 
 // In this file, members and topics are indexes into w.Members and w.Topics. Partitions are numbered across
-// all topics: those of topic t run from w.first[t] up to w.first[t+1]. A member's load is the number of
-// partitions that it owns.
+// all topics: those of topic t run from w.topicStart[t] up to w.topicStart[t+1]. A member's load is the
+// number of partitions that it owns.
 
 // maxBalancePasses bounds the passes over all topics. When subscriptions overlap in a chain,
 // balancing one topic unbalances the next, and each pass roughly halves the remaining
@@ -30,7 +30,8 @@ func (w *workspace) assignHeterogeneous() {
 	for range maxBalancePasses {
 		moved := false
 		for _, t := range order {
-			moved = w.balanceTopic(t, subscribers[t], head, next) || moved
+			topicMoved := w.balanceTopic(t, subscribers[t], head, next)
+			moved = moved || topicMoved
 		}
 		if !moved {
 			return
@@ -59,30 +60,28 @@ func (w *workspace) topicOrder(subscribers [][]int32) []int32 {
 		}
 	}
 	slices.SortStableFunc(order, func(a, b int32) int {
-		// Compare pa/na with pb/nb by cross-multiplying. In a tie, the topic with fewer subscribers is
-		// first.
-		na, nb := int64(len(subscribers[a])), int64(len(subscribers[b]))
-		pa, pb := int64(w.Topics[a].Partitions), int64(w.Topics[b].Partitions)
-		return cmp.Or(cmp.Compare(pb*na, pa*nb), cmp.Compare(na, nb))
+		// Compare the two ratios by cross-multiplying. In a tie, the topic with fewer subscribers is first.
+		subscribersA, subscribersB := int64(len(subscribers[a])), int64(len(subscribers[b]))
+		partitionsA, partitionsB := int64(w.Topics[a].Partitions), int64(w.Topics[b].Partitions)
+		return cmp.Or(cmp.Compare(partitionsB*subscribersA, partitionsA*subscribersB), cmp.Compare(subscribersA, subscribersB))
 	})
 	return order
 }
 
 // assignUnowned gives each unassigned partition of a topic to its least loaded subscriber.
 func (w *workspace) assignUnowned(t int32, subscribers []int32) {
-	// least has the least loaded subscriber on top. It is built only if a partition needs it.
-	var least heap
-	for p := w.first[t]; p < w.first[t+1]; p++ {
+	var leastLoaded loadHeap // built only if a partition needs it
+	for p := w.topicStart[t]; p < w.topicStart[t+1]; p++ {
 		if w.owner[p] != unassigned {
 			continue
 		}
-		if least == nil {
-			least = w.byLoad(subscribers, 1)
+		if leastLoaded == nil {
+			leastLoaded = w.newLoadHeap(subscribers, leastLoadedFirst)
 		}
-		m := least[0].member
+		m := leastLoaded[0].member
 		w.assign(p, m)
-		least[0].key++
-		least.down(0)
+		leastLoaded[0].key++
+		leastLoaded.siftDown(0)
 	}
 }
 
@@ -98,27 +97,30 @@ func (w *workspace) balanceTopic(t int32, subscribers, head, next []int32) (move
 	if high-low < 2 {
 		return false
 	}
+
 	// Build the lists, backwards so that they ascend, and collect the members that own a partition.
 	var owners []int32
-	for p := w.first[t+1] - 1; p >= w.first[t]; p-- {
+	for p := w.topicStart[t+1] - 1; p >= w.topicStart[t]; p-- {
 		m := w.owner[p]
 		if head[m] == unassigned {
 			owners = append(owners, m)
 		}
-		next[p], head[m] = head[m], p
+		next[p] = head[m]
+		head[m] = p
 	}
-	// least has the least loaded subscriber on top. most is keyed by negated loads, so it has the most
-	// loaded owner on top. An entry whose key no longer matches its member's load is stale.
-	least, most := w.byLoad(subscribers, 1), w.byLoad(owners, -1)
-	for len(most) > 0 {
-		if most[0].key != -w.load[most[0].member] {
-			most.pop() // a stale entry
+
+	// An entry whose key no longer matches its member's load is stale.
+	leastLoaded := w.newLoadHeap(subscribers, leastLoadedFirst)
+	mostLoaded := w.newLoadHeap(owners, mostLoadedFirst)
+	for len(mostLoaded) > 0 {
+		if mostLoaded[0].key != -w.load[mostLoaded[0].member] {
+			mostLoaded.pop() // a stale entry
 			continue
 		}
-		for least[0].key != w.load[least[0].member] {
-			least.pop() // a stale entry
+		for leastLoaded[0].key != w.load[leastLoaded[0].member] {
+			leastLoaded.pop() // a stale entry
 		}
-		from, to := most[0].member, least[0].member
+		from, to := mostLoaded[0].member, leastLoaded[0].member
 		if w.load[from]-w.load[to] < 2 {
 			return moved
 		}
@@ -127,64 +129,75 @@ func (w *workspace) balanceTopic(t int32, subscribers, head, next []int32) (move
 		w.unassign(p)
 		w.assign(p, to)
 		moved = true
-		// Update the heaps. In least, the receiver's entry sinks and the donor gets a new one. In most, the
-		// donor's entry sinks, or is removed if the donor has no partition of this topic left to give.
-		least[0].key++
-		least.down(0)
-		least.push(entry{w.load[from], from})
+		// Update the heaps. In leastLoaded, the receiver's entry sinks and the donor gets a new one. In
+		// mostLoaded, the donor's entry sinks, or is removed if the donor has no partition of this topic left to give.
+		leastLoaded[0].key++
+		leastLoaded.siftDown(0)
+		leastLoaded.push(heapEntry{w.load[from], from})
 		if head[from] == unassigned {
-			most.pop()
+			mostLoaded.pop()
 		} else {
-			most[0].key++
-			most.down(0)
+			mostLoaded[0].key++
+			mostLoaded.siftDown(0)
 		}
 	}
 	return moved
 }
 
-// entry is a member in a heap.
-type entry struct{ key, member int32 }
+// heapEntry is a member in a heap.
+type heapEntry struct{ key, member int32 }
 
-func (e entry) before(f entry) bool { return e.key < f.key || e.key == f.key && e.member < f.member }
+func (e heapEntry) less(other heapEntry) bool {
+	if e.key != other.key {
+		return e.key < other.key
+	}
+	return e.member < other.member
+}
 
-// heap is a min-heap. A member may have several entries, of which only the one with its current
+// loadHeap is a min-heap. A member may have several entries, of which only the one with its current
 // load is valid.
-type heap []entry
+type loadHeap []heapEntry
 
-// byLoad returns a heap of members, keyed by sign times their load.
-func (w *workspace) byLoad(members []int32, sign int32) heap {
-	h := make(heap, len(members))
+// The signs by which a heap multiplies the loads to get its keys.
+const (
+	leastLoadedFirst = 1
+	mostLoadedFirst  = -1
+)
+
+// newLoadHeap returns a heap of members, keyed by sign times their load.
+func (w *workspace) newLoadHeap(members []int32, sign int32) loadHeap {
+	h := make(loadHeap, len(members))
 	for i, m := range members {
-		h[i] = entry{sign * w.load[m], m}
+		h[i] = heapEntry{sign * w.load[m], m}
 	}
 	for i := len(h)/2 - 1; i >= 0; i-- {
-		h.down(i)
+		h.siftDown(i)
 	}
 	return h
 }
 
-// down moves the entry at i towards the leaves until the heap is in order.
-func (h heap) down(i int) {
+// siftDown moves the entry at i towards the leaves until the heap is in order.
+func (h loadHeap) siftDown(i int) {
 	for {
-		least := i
+		smallest := i
 		for child := 2*i + 1; child <= 2*i+2 && child < len(h); child++ {
-			if h[child].before(h[least]) {
-				least = child
+			if h[child].less(h[smallest]) {
+				smallest = child
 			}
 		}
-		if least == i {
+		if smallest == i {
 			return
 		}
-		h[i], h[least] = h[least], h[i]
-		i = least
+		h[i], h[smallest] = h[smallest], h[i]
+		i = smallest
 	}
 }
 
-func (h *heap) push(e entry) {
+func (h *loadHeap) push(e heapEntry) {
 	*h = append(*h, e)
 	for i := len(*h) - 1; i > 0; {
 		parent := (i - 1) / 2
-		if !(*h)[i].before((*h)[parent]) {
+		if !(*h)[i].less((*h)[parent]) {
 			return
 		}
 		(*h)[i], (*h)[parent] = (*h)[parent], (*h)[i]
@@ -192,9 +205,9 @@ func (h *heap) push(e entry) {
 	}
 }
 
-func (h *heap) pop() {
+func (h *loadHeap) pop() {
 	last := len(*h) - 1
 	(*h)[0] = (*h)[last]
 	*h = (*h)[:last]
-	h.down(0)
+	h.siftDown(0)
 }

@@ -7,13 +7,15 @@ package assignor
 //
 // It costs O(partitions + members).
 func (w *workspace) assignHomogeneous() {
-	n := int32(len(w.Members))
+	numMembers := int32(len(w.Members))
 	// w.owner has one entry per partition. Every member gets quota partitions, and extra of them get one
 	// more.
-	quota, extra := int32(len(w.owner))/n, int32(len(w.owner))%n
+	quota := int32(len(w.owner)) / numMembers
+	extra := int32(len(w.owner)) % numMembers
+
 	// limit is each member's final load. The larger limits go first to members that already have more
 	// than the quota, so that fewer partitions move.
-	limit := make([]int32, n)
+	limit := make([]int32, numMembers)
 	for m := range limit {
 		limit[m] = quota
 		if w.load[m] > quota && extra > 0 {
@@ -28,8 +30,9 @@ func (w *workspace) assignHomogeneous() {
 		}
 	}
 	w.revokeSurplus(limit)
+
 	// Deal the unassigned partitions in rounds to the members that are below their limits.
-	unfilled := make([]int32, 0, n)
+	unfilled := make([]int32, 0, numMembers)
 	for m := range limit {
 		if w.load[m] < limit[m] {
 			unfilled = append(unfilled, int32(m))
@@ -59,19 +62,20 @@ func (w *workspace) assignHomogeneous() {
 // revokeSurplus unassigns the partitions that each member has beyond its limit.
 func (w *workspace) revokeSurplus(limit []int32) {
 	for m := range limit {
-		if surplus := w.load[m] - limit[m]; surplus > 0 {
-			kept := int32(0)
-			w.eachOwned(int32(m), func(p int32) bool {
-				// eachOwned lists the member's previous partitions. If two members list one, only the first
-				// has retained it.
-				if w.owner[p] != int32(m) {
-					return true
-				}
-				if kept++; kept > limit[m] {
-					w.unassign(p)
-				}
-				return true
-			})
+		if w.load[m] <= limit[m] {
+			continue
 		}
+		seen := int32(0)
+		w.eachOwned(int32(m), func(p int32) bool {
+			// If two members list the same previous partition, only the first has retained it.
+			if w.owner[p] != int32(m) {
+				return true
+			}
+			seen++
+			if seen > limit[m] {
+				w.unassign(p)
+			}
+			return true
+		})
 	}
 }

@@ -26,17 +26,17 @@ func (w *workspace) assignRanges() {
 		return cmp.Or(staticFirst(x.Instance, y.Instance), cmp.Compare(x.Instance, y.Instance), cmp.Compare(x.ID, y.ID))
 	})
 	// For each topic, next is its first unassigned partition, and served is how many subscribers have their
-	// range. w.first[t] converts a partition of topic t to the workspace's numbering across all topics.
+	// range. w.topicStart[t] converts a partition of topic t to the numbering across all topics.
 	next, served := make([]int32, len(w.Topics)), make([]int32, len(w.Topics))
 	for _, m := range members {
 		for _, t := range w.Members[m].Topics {
-			n := w.Topics[t].Partitions / subscribers[t]
+			rangeSize := w.Topics[t].Partitions / subscribers[t]
 			if served[t] < w.Topics[t].Partitions%subscribers[t] {
-				n++
+				rangeSize++
 			}
 			served[t]++
-			for range n {
-				w.assign(w.first[t]+next[t], m)
+			for range rangeSize {
+				w.assign(w.topicStart[t]+next[t], m)
 				next[t]++
 			}
 		}

@@ -9,52 +9,53 @@ type Link[T any] struct {
 }
 
 // Next returns the following value, or nil at the end of the list.
-func (k *Link[T]) Next() *T { return k.next.get() }
+func (link *Link[T]) Next() *T { return link.next.valueOrNil() }
 
-func (k *Link[T]) get() *T {
-	if k == nil {
+func (link *Link[T]) valueOrNil() *T {
+	if link == nil {
 		return nil
 	}
-	return k.value
+	return link.value
 }
 
 // List is a sequence of values. The zero value is empty.
 type List[T any] struct{ front, back *Link[T] }
 
 // Front returns the first value, or nil if the list is empty.
-func (l *List[T]) Front() *T { return l.front.get() }
+func (l *List[T]) Front() *T { return l.front.valueOrNil() }
 
 // Back returns the last value, or nil if the list is empty.
-func (l *List[T]) Back() *T { return l.back.get() }
+func (l *List[T]) Back() *T { return l.back.valueOrNil() }
 
-// PushBack appends v through its link k, which must not be in a list.
-func (l *List[T]) PushBack(v *T, k *Link[T]) {
-	k.prev, k.value = l.back, v
+// PushBack appends value through its link, which must not be in a list.
+func (l *List[T]) PushBack(value *T, link *Link[T]) {
+	link.prev = l.back
+	link.value = value
 	if l.back == nil {
-		l.front = k
+		l.front = link
 	} else {
-		l.back.next = k
+		l.back.next = link
 	}
-	l.back = k
+	l.back = link
 }
 
-// Remove unlinks k, which must be in l.
-func (l *List[T]) Remove(k *Link[T]) {
-	if k.prev == nil {
-		l.front = k.next
+// Remove removes link, which must be in l.
+func (l *List[T]) Remove(link *Link[T]) {
+	if link.prev == nil {
+		l.front = link.next
 	} else {
-		k.prev.next = k.next
+		link.prev.next = link.next
 	}
-	if k.next == nil {
-		l.back = k.prev
+	if link.next == nil {
+		l.back = link.prev
 	} else {
-		k.next.prev = k.prev
+		link.next.prev = link.prev
 	}
-	k.prev, k.next = nil, nil
+	link.prev, link.next = nil, nil
 }
 
-// MoveToBack makes k, which must be in l, the last link.
-func (l *List[T]) MoveToBack(k *Link[T]) {
-	l.Remove(k)
-	l.PushBack(k.value, k)
+// MoveToBack makes link, which must be in l, the last link.
+func (l *List[T]) MoveToBack(link *Link[T]) {
+	l.Remove(link)
+	l.PushBack(link.value, link)
 }

@@ -45,23 +45,31 @@ type KeyPair struct {
 
 // NewCA returns a self-signed certificate authority.
 func NewCA() *KeyPair {
-	return (*KeyPair)(nil).Issue("ca", func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true })
+	var noIssuer *KeyPair
+	return noIssuer.Issue("ca", func(c *x509.Certificate) {
+		c.IsCA = true
+		c.BasicConstraintsValid = true
+	})
 }
 
 // Issue returns a key pair with the subject CN=name, valid for loopback for a year. edits change the
 // certificate before it is signed by ca, or by its own key if ca is nil.
 func (ca *KeyPair) Issue(name string, edits ...func(*x509.Certificate)) *KeyPair {
-	p := &KeyPair{must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
-		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}}
+	p := &KeyPair{
+		Key: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)),
+		Cert: &x509.Certificate{
+			Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
+			DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		},
+	}
 	for _, edit := range edits {
 		edit(p.Cert)
 	}
 	if ca == nil {
 		ca = p
 	}
-	p.Cert = must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, p.Cert, ca.Cert, p.Key.Public(), ca.Key))))
+	der := must(x509.CreateCertificate(rand.Reader, p.Cert, ca.Cert, p.Key.Public(), ca.Key))
+	p.Cert = must(x509.ParseCertificate(der))
 	return p
 }
 
@@ -72,7 +80,9 @@ func (ca *KeyPair) CertPEM() []byte {
 
 // PEM returns a key store with the key and the certificate.
 func (ca *KeyPair) PEM() []byte {
-	return append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(ca.Key))}), ca.CertPEM()...)
+	der := must(x509.MarshalPKCS8PrivateKey(ca.Key))
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
+	return append(keyPEM, ca.CertPEM()...)
 }
 
 // Issuer signs tokens with the issuer "issuer" and the audience "kafka".
@@ -93,5 +103,6 @@ func (i *Issuer) Token(user string, replaced map[string]any) string {
 	now := time.Now().Unix()
 	claims := map[string]any{"sub": user, "iss": "issuer", "aud": "kafka", "iat": now, "exp": now + 3600}
 	maps.Copy(claims, replaced)
-	return must(jwt.Signed(must(jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: i.key}, nil))).Claims(claims).Serialize())
+	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: i.key}, nil))
+	return must(jwt.Signed(signer).Claims(claims).Serialize())
 }

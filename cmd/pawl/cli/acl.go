@@ -22,7 +22,7 @@ func aclCommand(a *App) *cobra.Command {
 		Example: `  pawl acl create --principal alice --producer --topic orders
   pawl acl list`,
 	}
-	Within(cmd)
+	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
 	cmd.AddCommand(aclCreate(a), aclList(a), aclDelete(a))
 	return cmd
@@ -38,7 +38,7 @@ the operation from every host. An ACL that denies overrides all that allow.`,
   pawl acl create --principal streams --operation all --pattern prefixed --topic wordcount- --group wordcount
   pawl acl create --principal '*' --deny --operation delete --topic orders`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			acls, err := f.creations()
+			acls, err := f.aclsToCreate()
 			if err != nil {
 				return err
 			}
@@ -101,8 +101,8 @@ func runACLs(ctx context.Context, a *App, action func(context.Context, *kgo.Clie
 		acls = sortACLs(acls)
 		return a.Print(acls, func(w io.Writer) {
 			Row(w, "PRINCIPAL", "HOST", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME")
-			for _, c := range acls {
-				Row(w, c.Principal, c.Host, c.Permission, c.Operation, c.ResourceType, c.Pattern, c.Name)
+			for _, entry := range acls {
+				Row(w, entry.Principal, entry.Host, entry.Permission, entry.Operation, entry.ResourceType, entry.Pattern, entry.Name)
 			}
 		})
 	})
@@ -114,10 +114,10 @@ func createACLs(ctx context.Context, client *kgo.Client, acls []acl) ([]acl, err
 		return nil, err
 	}
 	req := kmsg.NewPtrCreateACLsRequest()
-	for _, c := range acls {
+	for _, entry := range acls {
 		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
-			Principal: c.Principal, Host: c.Host, PermissionType: c.Permission, Operation: c.Operation,
-			ResourceType: c.ResourceType, ResourcePatternType: c.Pattern, ResourceName: c.Name,
+			Principal: entry.Principal, Host: entry.Host, PermissionType: entry.Permission, Operation: entry.Operation,
+			ResourceType: entry.ResourceType, ResourcePatternType: entry.Pattern, ResourceName: entry.Name,
 		})
 	}
 	resp, err := req.RequestWith(ctx, client)
@@ -152,9 +152,9 @@ func describeACLs(ctx context.Context, client *kgo.Client, filters []acl) ([]acl
 		if err != nil {
 			return nil, err
 		}
-		for _, r := range resp.Resources {
-			for _, c := range r.ACLs {
-				acls = append(acls, acl{c.Principal, c.Host, c.PermissionType, c.Operation, r.ResourceType, r.ResourcePatternType, r.ResourceName})
+		for _, resource := range resp.Resources {
+			for _, entry := range resource.ACLs {
+				acls = append(acls, acl{entry.Principal, entry.Host, entry.PermissionType, entry.Operation, resource.ResourceType, resource.ResourcePatternType, resource.ResourceName})
 			}
 		}
 	}
@@ -180,11 +180,11 @@ func deleteACLs(ctx context.Context, client *kgo.Client, filters []acl) (acls []
 		if err := responseError(result.ErrorCode, result.ErrorMessage); err != nil {
 			return nil, err
 		}
-		for _, c := range result.MatchingACLs {
-			if err := responseError(c.ErrorCode, c.ErrorMessage); err != nil {
+		for _, entry := range result.MatchingACLs {
+			if err := responseError(entry.ErrorCode, entry.ErrorMessage); err != nil {
 				return nil, err
 			}
-			acls = append(acls, acl{c.Principal, c.Host, c.PermissionType, c.Operation, c.ResourceType, c.ResourcePatternType, c.ResourceName})
+			acls = append(acls, acl{entry.Principal, entry.Host, entry.PermissionType, entry.Operation, entry.ResourceType, entry.ResourcePatternType, entry.ResourceName})
 		}
 	}
 	if len(acls) == 0 {
@@ -199,7 +199,7 @@ func responseError(code int16, message *string) error {
 	if err == nil || message == nil {
 		return err
 	}
-	return Because(err, *message)
+	return WithMessage(err, *message)
 }
 
 func nilIfEmpty(s string) *string {

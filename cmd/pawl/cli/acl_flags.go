@@ -26,8 +26,15 @@ type acl struct {
 // sortACLs sorts acls in place and returns them without duplicates.
 func sortACLs(acls []acl) []acl {
 	slices.SortFunc(acls, func(a, b acl) int {
-		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.ResourceType, b.ResourceType), cmp.Compare(a.Name, b.Name),
-			cmp.Compare(a.Pattern, b.Pattern), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission), cmp.Compare(a.Host, b.Host))
+		return cmp.Or(
+			cmp.Compare(a.Principal, b.Principal),
+			cmp.Compare(a.ResourceType, b.ResourceType),
+			cmp.Compare(a.Name, b.Name),
+			cmp.Compare(a.Pattern, b.Pattern),
+			cmp.Compare(a.Operation, b.Operation),
+			cmp.Compare(a.Permission, b.Permission),
+			cmp.Compare(a.Host, b.Host),
+		)
 	})
 	return slices.Compact(acls)
 }
@@ -70,7 +77,9 @@ func (f *aclFlags) register(flags *pflag.FlagSet, patternHelp string) {
 func (f *aclFlags) filters() (filters []acl, err error) {
 	// Reject empty values, because an unset shell variable must not widen a filter. --operation "" yields an
 	// empty list that is not nil.
-	if slices.Contains(slices.Concat(f.principals, f.hosts, f.topics, f.groups, f.transactionalIDs), "") || f.operations != nil && len(f.operations) == 0 {
+	hasEmptyName := slices.Contains(slices.Concat(f.principals, f.hosts, f.topics, f.groups, f.transactionalIDs), "")
+	hasEmptyOperation := f.operations != nil && len(f.operations) == 0
+	if hasEmptyName || hasEmptyOperation {
 		return nil, Usage("a principal, host, operation or resource name is empty")
 	}
 	resources, err := f.resources()
@@ -82,13 +91,13 @@ func (f *aclFlags) filters() (filters []acl, err error) {
 		if err != nil {
 			return nil, err
 		}
-		// The nested loops assign directly to the fields of filter, and the innermost appends a copy of it.
-		for _, filter.Principal = range orDefault(f.principals, "") {
-			if filter.Principal != "" && !strings.Contains(filter.Principal, ":") {
-				filter.Principal = "User:" + filter.Principal
+		for _, principal := range orDefault(f.principals, "") {
+			if principal != "" && !strings.Contains(principal, ":") {
+				principal = "User:" + principal
 			}
-			for _, filter.Host = range orDefault(f.hosts, "") {
-				for _, filter.Operation = range operations {
+			for _, host := range orDefault(f.hosts, "") {
+				for _, operation := range operations {
+					filter.Principal, filter.Host, filter.Operation = principal, host, operation
 					filters = append(filters, filter)
 				}
 			}
@@ -151,34 +160,38 @@ func (f *aclFlags) operationsOn(kind kmsg.ACLResourceType) (operations []kmsg.AC
 	return orDefault(operations, kmsg.ACLOperationAny), nil
 }
 
-// creations returns the combinations as complete ACLs. It rejects those that could
+// aclsToCreate returns the combinations as complete ACLs. It rejects those that could
 // never apply, which a broker would store without complaint.
-func (f aclFlags) creations() ([]acl, error) {
+func (f aclFlags) aclsToCreate() ([]acl, error) {
 	// Apply the defaults of a new ACL, to this copy of the flags. Any wildcard that is left in the filters
 	// then stands for a missing flag.
-	f.pattern, f.hosts, f.allow = cmp.Or(f.pattern, "literal"), orDefault(f.hosts, "*"), f.allow || !f.deny
+	f.pattern = cmp.Or(f.pattern, "literal")
+	f.hosts = orDefault(f.hosts, "*")
+	f.allow = f.allow || !f.deny
 	acls, err := f.filters()
-	for _, c := range acls {
-		valid := strings.Fields(aclOperations[c.ResourceType].valid)
-		_, addrErr := netip.ParseAddr(c.Host)
-		_, rangeErr := netip.ParsePrefix(c.Host)
-		switch {
-		case c.Principal == "":
-			return nil, Usage("--principal is missing")
-		case c.ResourceType == kmsg.ACLResourceTypeAny:
-			return nil, Usage("name a resource with --topic, --group, --transactional-id or --cluster")
-		case c.Operation == kmsg.ACLOperationAny:
-			return nil, Usage("name the operations with --operation, --producer or --consumer")
+	for _, entry := range acls {
+		valid := strings.Fields(aclOperations[entry.ResourceType].valid)
+		_, addrErr := netip.ParseAddr(entry.Host)
+		_, rangeErr := netip.ParsePrefix(entry.Host)
 		// kmsg spells an operation DESCRIBE_CONFIGS, and aclOperations describe-configs.
-		case !slices.Contains(valid, strings.ReplaceAll(strings.ToLower(c.Operation.String()), "_", "-")):
-			return nil, Usage("%v does not apply to a %v: want one of %s", c.Operation, c.ResourceType, strings.Join(valid, ", "))
-		case c.Pattern != kmsg.ACLResourcePatternTypeLiteral && c.Pattern != kmsg.ACLResourcePatternTypePrefixed:
-			return nil, Usage("--pattern %s: want literal or prefixed", f.pattern)
+		operation := strings.ReplaceAll(strings.ToLower(entry.Operation.String()), "_", "-")
 		// No topic name contains '*', and it is a wildcard only as the whole name of a literal pattern.
-		case c.ResourceType == kmsg.ACLResourceTypeTopic && strings.Contains(c.Name, "*") && (c.Name != "*" || c.Pattern == kmsg.ACLResourcePatternTypePrefixed):
-			return nil, Usage("--topic %s matches no topic: use '*' alone, or --pattern prefixed without a '*'", c.Name)
-		case c.Host != "*" && addrErr != nil && rangeErr != nil:
-			return nil, Usage("--host %s: want an IP address, a CIDR range or '*'", c.Host)
+		isWildcard := entry.Name == "*" && entry.Pattern != kmsg.ACLResourcePatternTypePrefixed
+		switch {
+		case entry.Principal == "":
+			return nil, Usage("--principal is missing")
+		case entry.ResourceType == kmsg.ACLResourceTypeAny:
+			return nil, Usage("name a resource with --topic, --group, --transactional-id or --cluster")
+		case entry.Operation == kmsg.ACLOperationAny:
+			return nil, Usage("name the operations with --operation, --producer or --consumer")
+		case !slices.Contains(valid, operation):
+			return nil, Usage("%v does not apply to a %v: want one of %s", entry.Operation, entry.ResourceType, strings.Join(valid, ", "))
+		case entry.Pattern != kmsg.ACLResourcePatternTypeLiteral && entry.Pattern != kmsg.ACLResourcePatternTypePrefixed:
+			return nil, Usage("--pattern %s: want literal or prefixed", f.pattern)
+		case entry.ResourceType == kmsg.ACLResourceTypeTopic && strings.Contains(entry.Name, "*") && !isWildcard:
+			return nil, Usage("--topic %s matches no topic: use '*' alone, or --pattern prefixed without a '*'", entry.Name)
+		case entry.Host != "*" && addrErr != nil && rangeErr != nil:
+			return nil, Usage("--host %s: want an IP address, a CIDR range or '*'", entry.Host)
 		}
 	}
 	return acls, err

@@ -45,7 +45,7 @@ type App struct {
 // New returns an App on these streams and environment. Control characters that it writes to a
 // terminal are escaped.
 func New(in io.Reader, out, err io.Writer, getenv func(string) string) *App {
-	return &App{In: in, Out: terminal.Guard(out), Err: terminal.Guard(err), Getenv: getenv}
+	return &App{In: in, Out: terminal.Escaped(out), Err: terminal.Escaped(err), Getenv: getenv}
 }
 
 // Root returns the pawl command with the client subcommands. The caller adds the others.
@@ -59,27 +59,27 @@ func (a *App) Root() *cobra.Command {
   pawl consume orders --from start --count 1`,
 		SilenceErrors: true, SilenceUsage: true,
 	}
-	Within(root)
+	RequireSubcommand(root)
 	acceptKafkaFlags(root)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return Usage("%v", err) })
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(a.topic(), a.produce(), a.consume(), a.group(), txnCommand(a), a.bench(), a.version(), a.nullBroker())
+	root.AddCommand(a.topicCommand(), a.produceCommand(), a.consumeCommand(), a.groupCommand(), txnCommand(a), a.benchCommand(), a.versionCommand(), a.nullBrokerCommand())
 	root.AddCommand(userCommand(a), aclCommand(a), quotaCommand(a))
 	return root
 }
 
-// Within makes cmd a parent command that requires a subcommand.
-func Within(cmd *cobra.Command) {
+// RequireSubcommand makes cmd a parent command that requires a subcommand.
+func RequireSubcommand(cmd *cobra.Command) {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return Usage("missing subcommand of %s", cmd.CommandPath())
 		}
-		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-			return Usage("unknown command %q: did you mean %s?", args[0], strings.Join(near, " or "))
+		if suggestions := cmd.SuggestionsFor(args[0]); len(suggestions) > 0 {
+			return Usage("unknown command %q: did you mean %s?", args[0], strings.Join(suggestions, " or "))
 		}
 		return Usage("unknown command %q", args[0])
 	}

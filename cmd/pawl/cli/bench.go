@@ -16,18 +16,18 @@ import (
 
 // This file implements `pawl bench produce`, `consume` and `both`.
 
-func (a *App) bench() *cobra.Command {
+func (a *App) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "bench", Short: "Benchmark a cluster, or run the benchmark suite",
 		Example: `  pawl bench produce --record-size 100 --duration 10s
   pawl bench both --driver raw --connections 4 --partitions 8
   pawl bench table`,
 	}
-	Within(cmd)
+	RequireSubcommand(cmd)
 	cmd.AddCommand(
-		a.benchOne("produce", "Benchmark producing", []string{"produce"}),
-		a.benchOne("consume", "Benchmark consuming an existing topic", []string{"consume"}),
-		a.benchOne("both", "Benchmark producing, then consuming", []string{"produce", "consume"}),
+		a.benchPhasesCommand("produce", "Benchmark producing", []string{"produce"}),
+		a.benchPhasesCommand("consume", "Benchmark consuming an existing topic", []string{"consume"}),
+		a.benchPhasesCommand("both", "Benchmark producing, then consuming", []string{"produce", "consume"}),
 		benchTxn(a),
 		a.benchTable(),
 	)
@@ -36,13 +36,13 @@ func (a *App) bench() *cobra.Command {
 
 type benchFlags struct {
 	load.Config
-	acks, driver string
-	every        time.Duration // --one-at-a-time
+	acks, driver   string
+	recordInterval time.Duration // --one-at-a-time
 }
 
 // benchResult is the result of one phase of a benchmark.
 type benchResult struct {
-	What              string  `json:"what"`
+	Phase             string  `json:"what"`
 	Driver            string  `json:"driver"`
 	MBPerSecond       float64 `json:"mb_per_second"`
 	RecordsPerSecond  float64 `json:"records_per_second"`
@@ -50,8 +50,8 @@ type benchResult struct {
 	load.Result
 }
 
-// benchOne returns a command that runs the phases in parts, each "produce" or "consume", in order.
-func (a *App) benchOne(name, short string, parts []string) *cobra.Command {
+// benchPhasesCommand returns a command that runs the given phases, each "produce" or "consume", in order.
+func (a *App) benchPhasesCommand(name, short string, phases []string) *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use: name, Short: short, Args: Positional(),
@@ -74,7 +74,7 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 			if f.TLS, f.SASL, err = a.config.credentials(); err != nil {
 				return err
 			}
-			return a.runBench(cmd.Context(), f, parts)
+			return a.runBench(cmd.Context(), f, phases)
 		},
 	}
 	a.ClientFlags(cmd)
@@ -91,11 +91,11 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 	flags.IntVar(&f.Connections, "connections", 4, "raw: connections")
 	flags.IntVar(&f.Depth, "depth", 1, "raw: in-flight requests per connection")
 	flags.IntVar(&f.Records, "batch", 1000, "raw: records per batch")
-	flags.DurationVar(&f.every, "one-at-a-time", 0, "franz: produce one record at this interval, to measure latency")
+	flags.DurationVar(&f.recordInterval, "one-at-a-time", 0, "franz: produce one record at this interval, to measure latency")
 	return cmd
 }
 
-func (a *App) runBench(ctx context.Context, f benchFlags, parts []string) error {
+func (a *App) runBench(ctx context.Context, f benchFlags, phases []string) error {
 	// Only the address of a responsive broker is needed; the drivers open their own connections.
 	client, seed, err := a.bootstrap(ctx)
 	if err != nil {
@@ -103,72 +103,72 @@ func (a *App) runBench(ctx context.Context, f benchFlags, parts []string) error 
 	}
 	client.Close()
 	f.Brokers = []string{seed}
-	if err := a.benchTopic(ctx, f); err != nil {
+	if err := a.ensureBenchTopic(ctx, f); err != nil {
 		return err
 	}
 	results := []benchResult{}
-	for _, part := range parts {
-		r, err := f.run(ctx, part, a)
+	for _, phase := range phases {
+		r, err := f.run(ctx, phase, a)
 		if err != nil {
 			if errors.Is(err, load.ErrConfig) {
 				return Usage("%v", err)
 			}
 			return a.explain(err, f.Topic)
 		}
-		results = append(results, benchResult{part, f.driver, r.MBPerSecond(), r.RecordsPerSecond(), r.RequestsPerSecond(), r})
+		results = append(results, benchResult{phase, f.driver, r.MBPerSecond(), r.RecordsPerSecond(), r.RequestsPerSecond(), r})
 	}
 	return a.Print(results, func(w io.Writer) {
 		Row(w, "", "MB/s", "records/s", "requests/s", "p50", "p99", "max")
 		for _, r := range results {
-			l := r.Latency
-			Row(w, r.What, fmt.Sprintf("%.1f", r.MBPerSecond), fmt.Sprintf("%.0f", r.RecordsPerSecond),
-				measured(r.Requests > 0, fmt.Sprintf("%.0f", r.RequestsPerSecond)),
-				latencyText(l, l.P50), latencyText(l, l.P99), latencyText(l, l.Max))
+			latency := r.Latency
+			Row(w, r.Phase, fmt.Sprintf("%.1f", r.MBPerSecond), fmt.Sprintf("%.0f", r.RecordsPerSecond),
+				orDash(r.Requests > 0, fmt.Sprintf("%.0f", r.RequestsPerSecond)),
+				formatLatency(latency, latency.P50), formatLatency(latency, latency.P99), formatLatency(latency, latency.Max))
 		}
 	})
 }
 
-// measured returns text, or a dash if the driver did not measure the value.
-func measured(known bool, text string) string {
+// orDash returns text, or a dash if the driver did not measure the value.
+func orDash(known bool, text string) string {
 	if !known {
 		return "-"
 	}
 	return text
 }
 
-func latencyText(l load.Latency, value time.Duration) string {
-	return measured(l.Samples > 0, value.Round(time.Microsecond).String())
+func formatLatency(l load.Latency, value time.Duration) string {
+	return orDash(l.Samples > 0, value.Round(time.Microsecond).String())
 }
 
-// benchTopic creates the topic if there is none.
-func (a *App) benchTopic(ctx context.Context, f benchFlags) error {
+// ensureBenchTopic creates the topic if there is none.
+func (a *App) ensureBenchTopic(ctx context.Context, f benchFlags) error {
 	if f.driver == "raw" {
 		ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 		defer cancel()
 		return a.explain(load.CreateTopic(ctx, f.Config), f.Topic)
 	}
 	return a.WithAdmin(ctx, f.Topic, func(ctx context.Context, admin *kadm.Client) error {
-		made, err := admin.CreateTopic(ctx, int32(f.Partitions), int16(f.Replication), nil, f.Topic)
+		created, err := admin.CreateTopic(ctx, int32(f.Partitions), int16(f.Replication), nil, f.Topic)
 		// The broker limits the partitions that one request may create.
 		if errors.Is(err, kerr.PolicyViolation) {
 			return load.CreateTopic(ctx, f.Config) // which adds the partitions in steps
 		}
 		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			return Because(err, made.ErrMessage)
+			return WithMessage(err, created.ErrMessage)
 		}
 		return nil
 	})
 }
 
 // run runs one phase, "produce" or "consume", with the selected driver.
-func (f benchFlags) run(ctx context.Context, part string, a *App) (load.Result, error) {
+func (f benchFlags) run(ctx context.Context, phase string, a *App) (load.Result, error) {
 	cfg := f.Config
 	if f.driver == "raw" {
 		if cfg.Count > 0 {
 			// The raw driver counts batches, of cfg.Records records each.
 			cfg.Count = (cfg.Count + int64(cfg.Records) - 1) / int64(cfg.Records)
 		}
-		if part == "produce" {
+		if phase == "produce" {
 			return load.Produce(ctx, cfg)
 		}
 		return load.Fetch(ctx, cfg)
@@ -178,10 +178,10 @@ func (f benchFlags) run(ctx context.Context, part string, a *App) (load.Result, 
 		return load.Result{}, err
 	}
 	switch {
-	case part == "consume":
+	case phase == "consume":
 		return load.FranzConsume(ctx, cfg, opts...)
-	case f.every > 0:
-		return load.FranzLatency(ctx, cfg, f.every, opts...)
+	case f.recordInterval > 0:
+		return load.FranzLatency(ctx, cfg, f.recordInterval, opts...)
 	}
 	return load.FranzProduce(ctx, cfg, opts...)
 }

@@ -62,7 +62,7 @@ func runBenchTxn(ctx context.Context, a *App, cfg txnbench.Config, replication i
 	cfg.Topic = "pawl-bench-txn-" + rand.Text()[:8]
 	err := a.WithAdmin(ctx, cfg.Topic, func(ctx context.Context, admin *kadm.Client) error {
 		if created, err := admin.CreateTopic(ctx, cfg.Partitions, replication, nil, cfg.Topic); err != nil {
-			return Because(err, created.ErrMessage)
+			return WithMessage(err, created.ErrMessage)
 		}
 		return nil
 	})
@@ -70,9 +70,9 @@ func runBenchTxn(ctx context.Context, a *App, cfg txnbench.Config, replication i
 		return txnbench.Result{}, err
 	}
 	// A producer retries forever, so each of the five measurements gets the timeout.
-	bounded, cancel := context.WithTimeout(ctx, 5*(cfg.Warmup+cfg.Duration+a.timeout.Duration))
+	runCtx, cancel := context.WithTimeout(ctx, 5*(cfg.Warmup+cfg.Duration+a.timeout.Duration))
 	defer cancel()
-	result, err := txnbench.Run(bounded, cfg)
+	result, err := txnbench.Run(runCtx, cfg)
 	deleteErr := a.WithAdmin(context.WithoutCancel(ctx), cfg.Topic, func(ctx context.Context, admin *kadm.Client) error {
 		_, err := admin.DeleteTopic(ctx, cfg.Topic)
 		return err

@@ -118,8 +118,8 @@ func TestProduceReadsFilesKeysAndHeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := p.ok("", "produce", "orders", "--file", file, "--key-separator", ":", "--header", "h=x", "--partition", "1", "--json")
-	var result produced
-	if err := json.Unmarshal([]byte(out), &result); err != nil || result.Records != 2 || *result.Partitions[1] != (span{0, 1}) {
+	var result produceResult
+	if err := json.Unmarshal([]byte(out), &result); err != nil || result.Records != 2 || *result.Partitions[1] != (offsetRange{0, 1}) {
 		t.Errorf("%s: %v", out, err)
 	}
 	if got, want := p.ok("", "consume", "orders", "--partition", "1", "--until-end", "--format", `%k %s %h %K %S;`),
@@ -225,7 +225,7 @@ func TestTopicsAreCreatedChangedAndDeleted(t *testing.T) {
 	p.ok("a\nb\n", "produce", "orders", "--partition", "4")
 	p.ok("", "topic", "trim", "orders", "--partition", "4", "--before", "1")
 	p.refused(ExitFailure, "there is no partition 5", "topic", "trim", "orders", "--partition", "5", "--before", "1")
-	var d described
+	var d describedTopic
 	out := p.ok("", "topic", "describe", "orders", "--json")
 	if err := json.Unmarshal([]byte(out), &d); err != nil || len(d.Partitions) != 5 {
 		t.Fatalf("%s: %v", out, err)
@@ -338,7 +338,7 @@ func TestBenchMeasuresBothDrivers(t *testing.T) {
 		}
 		for _, r := range results {
 			if r.Result.Records < 300 || r.MBPerSecond <= 0 {
-				t.Errorf("%s %s: %+v", driver, r.What, r)
+				t.Errorf("%s %s: %+v", driver, r.Phase, r)
 			}
 		}
 	}

@@ -23,7 +23,7 @@ const (
 // timeoutFlag is the value of --timeout, and whether it was set explicitly.
 type timeoutFlag struct {
 	time.Duration
-	given bool
+	explicit bool
 }
 
 // ClientFlags adds the connection and output flags to a command and its subcommands.
@@ -36,13 +36,14 @@ func (a *App) ClientFlags(cmd *cobra.Command) {
 	flags.StringArrayVarP(&a.properties, "property", "X", nil, "security property as key=value, such as sasl.username=alice; overrides --command-config")
 	flags.StringVar(&a.configFile, "command-config", "", "Kafka client properties file with TLS and SASL settings (default PAWL_COMMAND_CONFIG)")
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
-		a.timeout.given = cmd.Flags().Changed("timeout")
+		a.timeout.explicit = cmd.Flags().Changed("timeout")
 		if a.timeout.Duration <= 0 {
 			return Usage("--timeout %v: want a positive duration such as 10s", a.timeout.Duration)
 		}
 		config, err := loadClientConfig(cmp.Or(a.configFile, a.Getenv("PAWL_COMMAND_CONFIG")), a.properties)
 		a.config = config
-		a.brokers, a.dialer = a.seeds(), dialer.New(a.timeout.Duration)
+		a.brokers = a.seeds()
+		a.dialer = dialer.New(a.timeout.Duration)
 		return err
 	}
 }
@@ -55,14 +56,15 @@ func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client
 	if err != nil {
 		return err
 	}
-	client, err := a.newClient(a.brokers, dial, healthClient())
+	client, err := a.newClient(a.brokers, dial, healthCheckOption())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
-	return a.explainFirstContact(strings.Join(a.brokers, ","), f(ctx, client))
+	err = f(ctx, client)
+	return a.explainFirstRequest(strings.Join(a.brokers, ","), err)
 }
 
 // WithAdmin calls f with a connected admin client and a context that expires after --timeout. topic, which
@@ -75,12 +77,12 @@ func (a *App) WithAdmin(ctx context.Context, topic string, f func(context.Contex
 // client, so that the broker can report the cause.
 func (a *App) Admin(client *kgo.Client) *kadm.Client {
 	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(a.LimitMillis())
+	admin.SetTimeoutMillis(a.BrokerTimeoutMillis())
 	return admin
 }
 
-// LimitMillis returns the broker-side timeout of a request: three quarters of --timeout.
-func (a *App) LimitMillis() int32 { return int32(max(a.timeout.Milliseconds()*3/4, 1)) }
+// BrokerTimeoutMillis returns the broker-side timeout of a request: three quarters of --timeout.
+func (a *App) BrokerTimeoutMillis() int32 { return int32(max(a.timeout.Milliseconds()*3/4, 1)) }
 
 // WithClient is WithAdmin for requests that kadm lacks.
 func (a *App) WithClient(ctx context.Context, topic string, f func(context.Context, *kgo.Client) error) error {
@@ -91,8 +93,8 @@ func (a *App) WithClient(ctx context.Context, topic string, f func(context.Conte
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
-	// explain adds the location and a remedy to an error, and passes nil through.
-	return a.explain(f(ctx, client), topic)
+	err = f(ctx, client)
+	return a.explain(err, topic)
 }
 
 // WithController is WithClient for changes that any broker forwards to the controller. It first waits
@@ -115,9 +117,9 @@ func (a *App) Watch(ctx context.Context, topic string, f func(context.Context, *
 		return err
 	}
 	defer client.Close()
-	for pause := watchFirst; ; pause = min(2*pause, watchLast) {
-		once, cancel := context.WithTimeout(ctx, a.timeout.Duration)
-		done, err := f(once, a.Admin(client))
+	for pause := minPollInterval; ; pause = min(2*pause, maxPollInterval) {
+		callCtx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+		done, err := f(callCtx, a.Admin(client))
 		cancel()
 		if err != nil || done {
 			return a.explain(err, topic)
@@ -130,16 +132,16 @@ func (a *App) Watch(ctx context.Context, topic string, f func(context.Context, *
 	}
 }
 
-// watchFirst and watchLast are the initial and the maximum pause of Watch.
+// minPollInterval and maxPollInterval are the initial and the maximum pause of Watch.
 const (
-	watchFirst = 50 * time.Millisecond
-	watchLast  = time.Second
+	minPollInterval = 50 * time.Millisecond
+	maxPollInterval = time.Second
 )
 
 // Progress replaces the progress line on standard error, if that is a terminal. An empty
 // text erases the line.
 func (a *App) Progress(text string) {
-	if terminal.Is(a.Err) {
+	if terminal.IsTerminal(a.Err) {
 		fmt.Fprintf(terminal.Raw(a.Err), "\r\033[K%s", terminal.Quote(text))
 	}
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/properties"
 )
 
-// clientKeys are the properties that have an effect, in the spellings of the Java client and of
+// clientPropertyKeys are the properties that have an effect, in the spellings of the Java client and of
 // librdkafka. Other keys are ignored in a file, which applications may share, and rejected in -X.
-var clientKeys = strings.Fields(`bootstrap.servers client.id security.protocol
+var clientPropertyKeys = strings.Fields(`bootstrap.servers client.id security.protocol
 	sasl.mechanism sasl.jaas.config sasl.username sasl.password
 	sasl.oauthbearer.token sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.scope sasl.oauthbearer.header.urlencode
 	sasl.oauthbearer.client.id sasl.oauthbearer.client.secret
@@ -59,7 +59,8 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 		if !ok {
 			return nil, Usage("-X: want key=value")
 		}
-		if key = canonical(key); !slices.Contains(clientKeys, key) {
+		key = canonical(key)
+		if !slices.Contains(clientPropertyKeys, key) {
 			return nil, Usage("-X %s: want a key such as security.protocol, sasl.mechanism, sasl.username, sasl.password or ssl.ca.location (docs/security.md)", key)
 		}
 		config[key] = value
@@ -85,7 +86,7 @@ func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
 	tlsConfig, mechanism, err := security.Client(props)
 	// An invalid property is a usage error, except for the ssl keys: an unusable key store or trust store is
 	// a failure rather than a mistake in the command line.
-	if bad, ok := errors.AsType[*security.KeyError](err); ok && !strings.HasPrefix(bad.Key, "ssl.") {
+	if keyErr, ok := errors.AsType[*security.KeyError](err); ok && !strings.HasPrefix(keyErr.Key, "ssl.") {
 		err = Usage("%v", err)
 	}
 	return tlsConfig, mechanism, err

@@ -31,7 +31,7 @@ const (
 	seedDelay = 250 * time.Millisecond
 	// Retries are frequent, so that a command continues soon after a failover.
 	retryStep, maxRetryBackoff = 100 * time.Millisecond, 500 * time.Millisecond
-	// hungRefreshInterval is the least time between two metadata refreshes by hungHook. franz-go tries a
+	// hungRefreshInterval is the least time between two metadata refreshes by hungBrokerHook. franz-go tries a
 	// metadata lookup four times, on one broker after another, but each refresh shuffles their order. The
 	// interval is longer than those attempts take, or they could all go to the hung broker.
 	hungRefreshInterval = 8 * retryStep
@@ -41,21 +41,22 @@ const (
 // requests in flight to a hung broker fail too, so the client may repeat one that has taken effect.
 func (a *App) dialOptions(abortRequests bool) ([]kgo.Opt, error) {
 	opts, tlsConfig, err := a.config.options()
-	return append(opts, kgo.Dialer(a.dialer.Func(dialer.Options{TLS: tlsConfig, AbortRequests: abortRequests}))), err
+	dial := a.dialer.Func(dialer.Options{TLS: tlsConfig, AbortRequests: abortRequests})
+	return append(opts, kgo.Dialer(dial)), err
 }
 
-// hungHook refreshes a client's metadata when it meets a hung broker. Otherwise the client would
+// hungBrokerHook refreshes a client's metadata when it meets a hung broker. Otherwise the client would
 // keep that broker as a coordinator after the cluster has fenced it.
-type hungHook struct {
+type hungBrokerHook struct {
 	client *kgo.Client
 
 	mu          sync.Mutex
 	lastRefresh time.Time
 }
 
-func (h *hungHook) OnNewClient(client *kgo.Client) { h.client = client }
+func (h *hungBrokerHook) OnNewClient(client *kgo.Client) { h.client = client }
 
-func (h *hungHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+func (h *hungBrokerHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if broker.NodeID < 0 || !errors.Is(err, dialer.ErrHung) { // seeds have negative ids
 		return
 	}
@@ -67,17 +68,18 @@ func (h *hungHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _
 	}
 }
 
-func (a *App) newClient(seeds []string, dial []kgo.Opt, extra ...kgo.Opt) (*kgo.Client, error) {
-	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{
+func (a *App) newClient(seeds []string, dialOpts []kgo.Opt, extra ...kgo.Opt) (*kgo.Client, error) {
+	common := []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.DisableClientMetrics(),
-		kgo.WithHooks(new(hungHook)),
+		kgo.WithHooks(new(hungBrokerHook)),
 		kgo.MetadataMinAge(100 * time.Millisecond),
 		// The retries end before the command does, so that it can report the broker's error.
 		kgo.RetryTimeout(a.timeout.Duration - a.timeout.Duration/10),
 		kgo.RequestRetries(math.MaxInt32),
 		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Duration(max(tries, 1))*retryStep, maxRetryBackoff) }),
-	}, dial, extra)...)
+	}
+	client, err := kgo.NewClient(slices.Concat(common, dialOpts, extra)...)
 	if err != nil {
 		return nil, Usage("%v", err)
 	}
@@ -93,7 +95,7 @@ type seedFailure struct {
 // bootstrap returns the first bootstrap broker that responds, and a client with it as its only seed. The
 // attempts start in order and overlap, beginning with the broker that responded to the previous call.
 func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
-	dial, err := a.dialOptions(false)
+	dialOpts, err := a.dialOptions(false)
 	if err != nil {
 		return nil, "", err
 	}
@@ -107,67 +109,72 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 		}
 	}()
 	for i := range clients {
-		if clients[i], err = a.newClient(a.brokers[i:i+1], dial); err != nil {
+		if clients[i], err = a.newClient(a.brokers[i:i+1], dialOpts); err != nil {
 			return nil, "", err
 		}
 	}
-	// If no broker responds, the nodes' health reports may say why. diagnose starts to fetch them shortly
-	// before the timeout, but not in its first half, so that the error does not have to wait long for them.
-	// Calling diagnosis waits for the reports and returns them.
+
+	// If no broker responds, the nodes' health reports may say why. Start to fetch them shortly before the
+	// timeout, but not in its first half, so that the error does not have to wait long for them.
+	diagnosisDelay := max(a.timeout.Duration-diagnosisTimeout*3/4, a.timeout.Duration/2)
 	diagnosisCtx, stopDiagnosis := context.WithCancel(ctx)
-	diagnosis := a.diagnose(diagnosisCtx, max(a.timeout.Duration-diagnosisTime*3/4, a.timeout.Duration/2))
-	defer diagnosis() // runs after stopDiagnosis, and waits for the goroutine to end
+	waitDiagnosis := a.diagnose(diagnosisCtx, diagnosisDelay)
+	defer waitDiagnosis() // runs after stopDiagnosis, and waits for the goroutine to end
 	defer stopDiagnosis()
+
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
 	type attempt struct {
 		seed int
 		err  error
 	}
-	attempts, first := make(chan attempt, len(clients)), int(a.lastSeed.Load())
+	attempts := make(chan attempt, len(clients))
+	first := int(a.lastSeed.Load())
 	var failures []seedFailure
 	// Each iteration starts the next attempt, if one is left, and waits for a result or for the time to
 	// start another. That time is shortened so that all attempts start in the first half of the timeout.
 	for started := 0; len(failures) < len(clients); {
-		var next <-chan time.Time
+		var startNext <-chan time.Time
 		if started < len(clients) {
 			seed := (first + started) % len(clients)
 			go func(client *kgo.Client) { attempts <- attempt{seed, client.Ping(ctx)} }(clients[seed])
-			started, next = started+1, time.After(min(seedDelay, a.timeout.Duration/time.Duration(2*len(clients))))
+			started++
+			startNext = time.After(min(seedDelay, a.timeout.Duration/time.Duration(2*len(clients))))
 		}
 		select {
-		case <-next:
-		case done := <-attempts:
-			if done.err != nil {
-				failures = append(failures, seedFailure{a.brokers[done.seed], done.err})
+		case <-startNext:
+		case result := <-attempts:
+			if result.err != nil {
+				failures = append(failures, seedFailure{a.brokers[result.seed], result.err})
 				continue
 			}
-			client := clients[done.seed]
-			clients[done.seed] = nil
-			a.lastSeed.Store(int32(done.seed))
-			return client, a.brokers[done.seed], nil
+			client := clients[result.seed]
+			clients[result.seed] = nil
+			a.lastSeed.Store(int32(result.seed))
+			return client, a.brokers[result.seed], nil
 		}
 	}
+
 	// If all attempts failed before the timeout, diagnose now instead of waiting for the scheduled start.
 	if ctx.Err() == nil {
-		return nil, "", a.explainBootstrap(failures, func() []NodeReport { return a.diagnose(diagnosisCtx, 0)() })
+		return nil, "", a.explainBootstrap(failures, func() []NodeReport { return a.diagnoseNow(diagnosisCtx) })
 	}
-	return nil, "", a.explainBootstrap(failures, diagnosis)
+	return nil, "", a.explainBootstrap(failures, waitDiagnosis)
 }
 
 // connect returns a client for a command that runs long enough for a broker to hang meanwhile. Requests in
 // flight to a hung broker are aborted and retried, so they must be safe to repeat.
 func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error) {
-	first, seed, err := a.bootstrap(ctx)
+	seedClient, seed, err := a.bootstrap(ctx)
 	if err != nil {
 		return nil, err
 	}
-	first.Close()
-	dial, err := a.dialOptions(true)
+	seedClient.Close()
+	dialOpts, err := a.dialOptions(true)
 	if err != nil {
 		return nil, err
 	}
-	return a.newClient([]string{seed}, dial, extra...)
+	return a.newClient([]string{seed}, dialOpts, extra...)
 }
 
 // isFailover reports whether err comes from a hung broker or from a change of leader or coordinator.
@@ -189,8 +196,8 @@ func retryFailover(ctx context.Context, f func() error) error {
 		case <-time.After(retryStep):
 		}
 		// Keep the failover error if the retry only timed out, since it is more informative.
-		if next := f(); !errors.Is(next, context.DeadlineExceeded) {
-			err = next
+		if retryErr := f(); !errors.Is(retryErr, context.DeadlineExceeded) {
+			err = retryErr
 		}
 	}
 	return err
@@ -210,8 +217,8 @@ func awaitController(ctx context.Context, client *kgo.Client) error {
 // awaitNodes pings the brokers that needed selects, and retries until none of them is hung.
 func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *kmsg.MetadataResponse, node int32) bool) error {
 	return retryFailover(ctx, func() error {
-		// An empty topic list, unlike a nil one, asks for no topics.
-		cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
+		req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}} // empty, unlike nil, asks for no topics
+		cluster, err := req.RequestWith(ctx, client)
 		if err != nil {
 			return err
 		}
@@ -224,8 +231,8 @@ func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *km
 		newRequest := func() kmsg.Request {
 			return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown", NodeID: -1}
 		}
-		// probe.Each sends the request to the nodes concurrently. Errors other than a hang are ignored.
-		for _, r := range probe.Each[*kmsg.ApiVersionsResponse](ctx, client, nodes, newRequest) {
+		// probe.RequestEach sends the request to the nodes concurrently. Errors other than a hang are ignored.
+		for _, r := range probe.RequestEach[*kmsg.ApiVersionsResponse](ctx, client, nodes, newRequest) {
 			if errors.Is(r.Err, dialer.ErrHung) {
 				return r.Err
 			}

@@ -18,9 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
-// This file implements `pawl consume`. consumeTopic validates the flags and creates the client, assign finds
-// the offset at which each partition starts and, with --until-end, ends, and a printer polls and prints the
-// records until the command is done.
+// This file implements `pawl consume`. consumeTopic validates the flags and creates the client, resolveRange
+// finds the offset at which each partition starts and, with --until-end, ends, and a printer polls and prints
+// the records until the command is done.
 
 type consumeFlags struct {
 	partitions []int32
@@ -28,11 +28,11 @@ type consumeFlags struct {
 	group      string
 	count      int64
 	untilEnd   bool
-	layout     string // --format
+	format     string
 	isolation  string
 }
 
-func (a *App) consume() *cobra.Command {
+func (a *App) consumeCommand() *cobra.Command {
 	var f consumeFlags
 	cmd := &cobra.Command{
 		Use: "consume TOPIC", Short: "Consume and print records", Args: Positional("TOPIC"),
@@ -58,7 +58,7 @@ Format verbs: ` + formatHelp + `.`,
 	flags.StringVar(&f.group, "group", "", "consume as a member of this group; --from applies to partitions without a committed offset")
 	flags.Int64Var(&f.count, "count", 0, "stop after this many records (default unlimited)")
 	flags.BoolVar(&f.untilEnd, "until-end", false, "stop at the end offsets as of the start of the command")
-	flags.StringVar(&f.layout, "format", `%v\n`, "output format of each record")
+	flags.StringVar(&f.format, "format", `%v\n`, "output format of each record")
 	flags.StringVar(&f.isolation, "isolation", "read_committed", "read_committed or read_uncommitted")
 	return cmd
 }
@@ -67,20 +67,20 @@ Format verbs: ` + formatHelp + `.`,
 // expresses any of them for franz-go.
 type position struct {
 	kgo.Offset
-	millis int64 // the time in milliseconds since the Unix epoch, or -1 if the position is not a time
-	end    bool  // --from end
+	timestampMillis int64 // the time in milliseconds since the Unix epoch, or -1 if the position is not a time
+	atEnd           bool  // --from end
 }
 
-// parseFrom reads --from.
-func parseFrom(from string, now time.Time) (position, error) {
+// parsePosition parses the value of --from or --to.
+func parsePosition(from string, now time.Time) (position, error) {
 	switch from {
 	case "start", "earliest", "beginning":
-		return position{kgo.NewOffset().AtStart(), -1, false}, nil
+		return position{Offset: kgo.NewOffset().AtStart(), timestampMillis: -1}, nil
 	case "end", "latest":
-		return position{kgo.NewOffset().AtEnd(), -1, true}, nil
+		return position{Offset: kgo.NewOffset().AtEnd(), timestampMillis: -1, atEnd: true}, nil
 	}
 	if offset, err := strconv.ParseInt(from, 10, 64); err == nil && offset >= 0 {
-		return position{kgo.NewOffset().At(offset), -1, false}, nil
+		return position{Offset: kgo.NewOffset().At(offset), timestampMillis: -1}, nil
 	}
 	if ago, err := time.ParseDuration(from); err == nil && ago > 0 {
 		return atTime(now.Add(-ago)), nil
@@ -94,12 +94,12 @@ func parseFrom(from string, now time.Time) (position, error) {
 }
 
 func atTime(t time.Time) position {
-	return position{kgo.NewOffset().AfterMilli(t.UnixMilli()), t.UnixMilli(), false}
+	return position{Offset: kgo.NewOffset().AfterMilli(t.UnixMilli()), timestampMillis: t.UnixMilli()}
 }
 
 func (f consumeFlags) readCommitted() bool { return f.isolation == "read_committed" }
 
-func (f consumeFlags) check() error {
+func (f consumeFlags) validate() error {
 	switch {
 	case f.count < 0:
 		return Usage("--count %d: want 1 or more", f.count)
@@ -112,36 +112,35 @@ func (f consumeFlags) check() error {
 }
 
 func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) error {
-	if err := f.check(); err != nil {
+	if err := f.validate(); err != nil {
 		return err
 	}
-	from, err := parseFrom(f.from, time.Now())
+	from, err := parsePosition(f.from, time.Now())
 	if err != nil {
 		return err
 	}
-	layout, err := parseFormat(f.layout)
+	parsedFormat, err := parseFormat(f.format)
 	if err != nil {
 		return err
 	}
+
 	opts := []kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.BrokerMaxReadBytes(maxFrameBytes)}
 	if f.readCommitted() {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	// remaining is empty without --until-end. With it, it has the end offset of each partition that has
-	// something to read.
-	remaining, starts, err := a.assign(ctx, topic, f, from)
+	ends, starts, err := a.resolveRange(ctx, topic, f, from)
 	if err != nil {
 		return err
 	}
 	if f.untilEnd {
-		if len(remaining) == 0 {
+		if len(ends) == 0 {
 			return nil
 		}
 		// The last offset before the end may be a transaction marker, which must be delivered for the end to
 		// be noticed.
 		opts = append(opts, kgo.KeepControlRecords())
-		// Do not fetch the partitions that are absent from remaining.
-		maps.DeleteFunc(starts, func(p int32, _ kgo.Offset) bool { return remaining[p] == 0 })
+		// Do not fetch the partitions that have nothing to read.
+		maps.DeleteFunc(starts, func(p int32, _ kgo.Offset) bool { return ends[p] == 0 })
 	}
 	if f.group != "" {
 		// Only the offsets of printed records are committed, and rebalances wait until printer.run allows
@@ -151,6 +150,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	} else {
 		opts = append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}))
 	}
+
 	client, err := a.connect(ctx, opts...)
 	if err != nil {
 		return err
@@ -160,17 +160,17 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	if !a.json { // records and --format are the user's own bytes
 		out = terminal.Raw(out)
 	}
-	p := &printer{app: a, client: client, topic: topic, flags: f, layout: layout, ends: remaining, next: map[int32]int64{},
+	p := &printer{app: a, client: client, topic: topic, flags: f, format: parsedFormat, endOffsets: ends, nextOffsets: map[int32]int64{},
 		out: bufio.NewWriterSize(out, 64<<10)}
-	for partition := range remaining {
-		p.next[partition] = starts[partition].EpochOffset().Offset
+	for partition := range ends {
+		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
 	return p.run(ctx)
 }
 
-// assign returns the start offset of each partition to read. With --until-end it also returns ends, the end
+// resolveRange returns the start offset of each partition to read. With --until-end it also returns ends, the end
 // offset of each of those that has something to read.
-func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
+func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
 	starts = map[int32]kgo.Offset{}
 	err = a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
 		set, err := selectPartitions(ctx, client, topic, f.partitions)
@@ -183,21 +183,24 @@ func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from pos
 		// The client can resolve most positions itself. The start offsets are looked up here for an absolute
 		// offset, which must be checked against each partition's range. Without a group, they are also looked
 		// up for a time, and for --until-end, which compares them with the end offsets.
-		if _, absolute := from.absolute(); !absolute && (f.group != "" || !f.untilEnd && from.millis < 0) {
+		_, isAbsolute := from.absolute()
+		isTime := from.timestampMillis >= 0
+		needsLookup := isAbsolute || f.group == "" && (isTime || f.untilEnd)
+		if !needsLookup {
 			return nil
 		}
-		first, err := set.resolve(ctx, from)
+		resolved, err := set.resolve(ctx, from)
 		if err != nil {
 			return err
 		}
-		for p, offset := range first {
+		for p, offset := range resolved {
 			starts[p] = kgo.NewOffset().At(offset)
 		}
-		if !f.untilEnd || from.end { // from the end, no partition has anything to read
+		if !f.untilEnd || from.atEnd { // from the end, no partition has anything to read
 			return nil
 		}
-		ends, err = set.list(ctx, latestTimestamp, f.readCommitted())
-		maps.DeleteFunc(ends, func(p int32, end int64) bool { return first[p] >= end })
+		ends, err = set.listOffsets(ctx, latestTimestamp, f.readCommitted())
+		maps.DeleteFunc(ends, func(p int32, end int64) bool { return resolved[p] >= end })
 		return err
 	})
 	return ends, starts, err
@@ -205,35 +208,37 @@ func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from pos
 
 // printer prints what a client consumes.
 type printer struct {
-	app     *App
-	client  *kgo.Client
-	topic   string
-	flags   consumeFlags
-	layout  format
-	ends    map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
-	next    map[int32]int64 // next offset to consume in each partition of ends
-	out     *bufio.Writer
-	printed int64
-	line    []byte // reused buffer for one formatted record
+	app         *App
+	client      *kgo.Client
+	topic       string
+	flags       consumeFlags
+	format      recordFormat
+	endOffsets  map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
+	nextOffsets map[int32]int64 // next offset to consume in each partition of endOffsets
+	out         *bufio.Writer
+	printed     int64
+	line        []byte // reused buffer for one formatted record
 }
 
 // run polls and prints until the command is done, fails or is interrupted. In a group, it commits the
 // printed records after each poll, even after an interrupt.
 func (p *printer) run(ctx context.Context) error {
 	for {
-		poll, cancel := ctx, context.CancelFunc(func() {})
-		if p.app.timeout.given {
-			poll, cancel = context.WithTimeout(ctx, p.app.timeout.Duration)
+		pollCtx, cancel := ctx, context.CancelFunc(func() {})
+		if p.app.timeout.explicit {
+			pollCtx, cancel = context.WithTimeout(ctx, p.app.timeout.Duration)
 		}
-		fetches := p.poll(ctx, poll)
+		fetches := p.poll(ctx, pollCtx)
 		cancel()
 		done, err := p.print(fetches)
-		if flushErr := p.out.Flush(); err == nil {
+		flushErr := p.out.Flush()
+		if err == nil {
 			err = flushErr
 		}
 		if p.flags.group != "" {
 			p.client.AllowRebalance()
-			if commitErr := p.client.CommitMarkedOffsets(context.WithoutCancel(ctx)); err == nil && commitErr != nil {
+			commitErr := p.client.CommitMarkedOffsets(context.WithoutCancel(ctx))
+			if err == nil && commitErr != nil {
 				err = fmt.Errorf("group %s: commit: %w", p.flags.group, commitErr)
 			}
 		}
@@ -244,19 +249,19 @@ func (p *printer) run(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil: // interrupted
 			return p.errIfIncomplete("interrupted")
-		case poll.Err() != nil && fetches.NumRecords() == 0:
+		case pollCtx.Err() != nil && fetches.NumRecords() == 0:
 			return p.errIfIncomplete(fmt.Sprintf("no records for %v", p.app.timeout.Duration))
 		}
 	}
 }
 
 // errIfIncomplete returns an error if the command stops before --count or --until-end is satisfied.
-func (p *printer) errIfIncomplete(why string) error {
+func (p *printer) errIfIncomplete(reason string) error {
 	switch {
 	case p.flags.count > 0:
-		return fmt.Errorf("topic %s: %s: %d of %d records were printed", p.topic, why, p.printed, p.flags.count)
+		return fmt.Errorf("topic %s: %s: %d of %d records were printed", p.topic, reason, p.printed, p.flags.count)
 	case p.flags.untilEnd:
-		return fmt.Errorf("topic %s: %s: %d partitions have not reached their end", p.topic, why, len(p.ends))
+		return fmt.Errorf("topic %s: %s: %d partitions have not reached their end", p.topic, reason, len(p.endOffsets))
 	}
 	return nil
 }
@@ -274,13 +279,13 @@ func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 		// Track the partition's position, and stop it at its end. Records written after the command started
 		// and transaction markers are not printed.
 		if p.flags.untilEnd {
-			end, ok := p.ends[r.Partition]
+			end, ok := p.endOffsets[r.Partition]
 			if !ok {
 				continue
 			}
-			p.next[r.Partition] = r.Offset + 1
+			p.nextOffsets[r.Partition] = r.Offset + 1
 			if r.Offset+1 >= end {
-				p.finish(r.Partition)
+				p.finishPartition(r.Partition)
 			}
 			if r.Offset >= end || r.Attrs.IsControl() {
 				continue
@@ -297,28 +302,28 @@ func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 			return true, nil
 		}
 	}
-	return p.flags.untilEnd && len(p.ends) == 0, nil
+	return p.flags.untilEnd && len(p.endOffsets) == 0, nil
 }
 
 func (p *printer) printRecord(r *kgo.Record) error {
-	r.Timestamp = undoOverflow(r.Timestamp)
+	r.Timestamp = fixTimestampOverflow(r.Timestamp)
 	if p.app.json {
 		encoder := json.NewEncoder(p.out)
 		encoder.SetEscapeHTML(false)
 		return encoder.Encode(recordjson.From(r))
 	}
-	p.line = p.layout.append(p.line[:0], r)
+	p.line = p.format.append(p.line[:0], r)
 	_, err := p.out.Write(p.line)
 	return err
 }
 
-// undoOverflow restores a record's timestamp if it is after the year 2262, as when a producer wrote
+// fixTimestampOverflow restores a record's timestamp if it is after the year 2262, as when a producer wrote
 // microseconds. It leaves other timestamps unchanged.
 //
 // franz-go multiplies the milliseconds by 10^6 to get int64 nanoseconds, which overflows for such a time. The
 // product modulo 2^64 still determines the low 58 bits of the milliseconds, because 10^6 is 2^6 * 15625 and
 // 15625 is odd. Multiplying by the modular inverse of 15625 and shifting right by 6 recovers them.
-func undoOverflow(t time.Time) time.Time {
+func fixTimestampOverflow(t time.Time) time.Time {
 	const inverse = 0x790fb65668c26139 // of 15625, modulo 2^64
 	return time.UnixMilli(int64(uint64(t.UnixNano())*inverse) >> 6)
 }

@@ -24,30 +24,30 @@ const (
 	endCheckBytes = 64 << 10
 )
 
-// poll waits for records until wait, which derives from ctx, is done. With
+// poll waits for records until pollCtx, which derives from ctx, is done. With
 // --until-end it also returns once no records are left.
-func (p *printer) poll(ctx, wait context.Context) kgo.Fetches {
+func (p *printer) poll(ctx, pollCtx context.Context) kgo.Fetches {
 	if !p.flags.untilEnd {
-		return p.client.PollFetches(wait)
+		return p.client.PollFetches(pollCtx)
 	}
 	for {
-		brief, cancel := context.WithTimeout(wait, endCheckAfter)
-		fetches := p.client.PollFetches(brief)
+		shortCtx, cancel := context.WithTimeout(pollCtx, endCheckAfter)
+		fetches := p.client.PollFetches(shortCtx)
 		cancel()
-		// Return if there are records, or an error other than the expiry of the brief wait.
-		if fetches.NumRecords() > 0 || len(fetches) > 0 && !errors.Is(fetches.Err0(), context.DeadlineExceeded) {
+		failed := len(fetches) > 0 && !errors.Is(fetches.Err0(), context.DeadlineExceeded)
+		if fetches.NumRecords() > 0 || failed {
 			return fetches
 		}
 		p.finishEmptyTails(ctx)
-		if len(p.ends) == 0 || wait.Err() != nil {
+		if len(p.endOffsets) == 0 || pollCtx.Err() != nil {
 			return p.client.PollFetches(nil) //lint:ignore SA1012 a nil context returns what arrived during the check
 		}
 	}
 }
 
-// finish stops consuming a partition that has reached its end.
-func (p *printer) finish(partition int32) {
-	delete(p.ends, partition)
+// finishPartition stops consuming a partition that has reached its end.
+func (p *printer) finishPartition(partition int32) {
+	delete(p.endOffsets, partition)
 	p.client.PauseFetchPartitions(map[string][]int32{p.topic: {partition}})
 }
 
@@ -58,18 +58,18 @@ func (p *printer) finish(partition int32) {
 func (p *printer) finishEmptyTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
 	defer cancel()
-	topic, err := lookup(ctx, p.app.Admin(p.client), p.topic)
+	topic, err := lookupTopic(ctx, p.app.Admin(p.client), p.topic)
 	if err != nil {
 		return
 	}
-	unfinished := partitionSet{client: p.client, topic: p.topic, partitions: slices.Sorted(maps.Keys(p.ends))}
+	unfinished := partitionSet{client: p.client, topic: p.topic, partitions: slices.Sorted(maps.Keys(p.endOffsets))}
 	// Retention may have moved the log start offsets past the consumer's positions.
-	starts, err := unfinished.list(ctx, earliestTimestamp, false)
+	starts, err := unfinished.listOffsets(ctx, earliestTimestamp, false)
 	if err != nil {
 		return
 	}
-	for partition, end := range p.ends {
-		offset := max(p.next[partition], starts[partition])
+	for partition, end := range p.endOffsets {
+		offset := max(p.nextOffsets[partition], starts[partition])
 		for offset < end {
 			next, err := p.skipEmpty(ctx, topic, partition, offset)
 			// No progress means that a record may still be waiting for the consumer, so the command is not
@@ -79,7 +79,7 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 			}
 			offset = next
 		}
-		p.finish(partition)
+		p.finishPartition(partition)
 	}
 }
 
@@ -92,7 +92,8 @@ func (p *printer) skipEmpty(ctx context.Context, topic kadm.TopicDetail, partiti
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic.Topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	opts := kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: topic.Topic, Partition: partition}
 	if p.flags.readCommitted() {
-		req.IsolationLevel, opts.IsolationLevel = 1, kgo.ReadCommitted()
+		req.IsolationLevel = readCommittedLevel
+		opts.IsolationLevel = kgo.ReadCommitted()
 	}
 	resp, err := req.RequestWith(ctx, p.client.Broker(int(topic.Partitions[partition].Leader)))
 	if err != nil {

@@ -13,12 +13,12 @@ const formatHelp = `%t topic, %p partition, %o offset, %k key, %v or %s value, %
 %h headers, %K and %S length of key and value in bytes (-1: null), %% a percent sign;
 \n, \t, \r, \0, \\ and \xHH as in C`
 
-// format is a parsed --format. Each element appends literal text or one field of the record.
-type format []func(out []byte, r *kgo.Record) []byte
+// recordFormat is a parsed --format. Each element appends literal text or one field of the record.
+type recordFormat []func(out []byte, r *kgo.Record) []byte
 
 // parseFormat parses a format string with kcat's syntax.
-func parseFormat(layout string) (format, error) {
-	var f format
+func parseFormat(layout string) (recordFormat, error) {
+	var f recordFormat
 	var text []byte
 	flush := func() {
 		if len(text) > 0 {
@@ -33,7 +33,8 @@ func parseFormat(layout string) (format, error) {
 			text = append(text, c)
 			continue
 		}
-		if i++; i == len(layout) {
+		i++
+		if i == len(layout) {
 			return nil, Usage("--format ends with %q", c)
 		}
 		switch {
@@ -47,7 +48,7 @@ func parseFormat(layout string) (format, error) {
 		case layout[i] == '%':
 			text = append(text, '%')
 		default:
-			field, ok := fields[layout[i]]
+			field, ok := formatVerbs[layout[i]]
 			if !ok {
 				return nil, Usage("--format %%%c: unknown verb; valid verbs: %s", layout[i], strings.ReplaceAll(formatHelp, "\n", " "))
 			}
@@ -82,7 +83,7 @@ func unescape(s string) (literal byte, used int, err error) {
 	return 0, 0, Usage(`--format \%c: want \n, \t, \r, \0, \\ or \xHH`, s[0])
 }
 
-var fields = map[byte]func([]byte, *kgo.Record) []byte{
+var formatVerbs = map[byte]func([]byte, *kgo.Record) []byte{
 	't': func(out []byte, r *kgo.Record) []byte { return append(out, r.Topic...) },
 	'p': func(out []byte, r *kgo.Record) []byte { return strconv.AppendInt(out, int64(r.Partition), 10) },
 	'o': func(out []byte, r *kgo.Record) []byte { return strconv.AppendInt(out, r.Offset, 10) },
@@ -114,7 +115,7 @@ func appendHeaders(out []byte, r *kgo.Record) []byte {
 	return out
 }
 
-func (f format) append(out []byte, r *kgo.Record) []byte {
+func (f recordFormat) append(out []byte, r *kgo.Record) []byte {
 	for _, part := range f {
 		out = part(out, r)
 	}

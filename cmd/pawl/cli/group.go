@@ -18,13 +18,13 @@ import (
 
 // This file implements `pawl group list`, `seek` and `delete`.
 
-func (a *App) group() *cobra.Command {
+func (a *App) groupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "group", Short: "List, describe and delete consumer groups, and reset their offsets",
 		Example: `  pawl group list
   pawl group seek billing --topic orders --to start`,
 	}
-	Within(cmd)
+	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
 	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupSeek(), a.groupDelete())
 	return cmd
@@ -65,7 +65,7 @@ func (a *App) groupList() *cobra.Command {
 func (a *App) groupSeek() *cobra.Command {
 	var topic, to string
 	var partitions []int32
-	var dry bool
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "seek GROUP --topic T --to POSITION", Short: "Reset the committed offsets of an empty group",
 		Args: Positional("GROUP"),
@@ -75,7 +75,7 @@ func (a *App) groupSeek() *cobra.Command {
 			if topic == "" || to == "" {
 				return Usage("--topic and --to are required")
 			}
-			where, err := parseFrom(to, time.Now())
+			target, err := parsePosition(to, time.Now())
 			if err != nil {
 				return Usage("--to %s: want start, end, an offset, a time, or an age", to)
 			}
@@ -84,38 +84,38 @@ func (a *App) groupSeek() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return retryFailover(ctx, func() error { return a.seek(ctx, client, args[0], set, where, dry) })
+				return retryFailover(ctx, func() error { return a.seek(ctx, client, args[0], set, target, dryRun) })
 			})
 		},
 	}
 	cmd.Flags().StringVar(&topic, "topic", "", "the topic")
 	cmd.Flags().Int32SliceVar(&partitions, "partition", nil, "only these partitions (default all)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a time, or an age (15m)")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the new offsets without committing them")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the new offsets without committing them")
 	return cmd
 }
 
 // requireEmptyGroup describes a group, and returns an error if it has members.
 func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*describedGroup, error) {
-	d, _, err := describeMembers(ctx, client, group)
-	if err == nil && len(d.Members) > 0 {
-		err = fmt.Errorf("group %s: has %s: stop its consumers first, and see them with: pawl group describe %s", group, plural.Count(len(d.Members), "member"), group)
+	description, _, err := describeMembers(ctx, client, group)
+	if err == nil && len(description.Members) > 0 {
+		err = fmt.Errorf("group %s: has %s: stop its consumers first, and see them with: pawl group describe %s", group, plural.Count(len(description.Members), "member"), group)
 	}
-	return d, err
+	return description, err
 }
 
-// seek commits the offsets that where stands for in the partitions of set, unless dry is set, and prints the
+// seek commits the offsets that target stands for in the partitions of set, unless dryRun is set, and prints the
 // old and new offsets. The group must have no members.
-func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, where position, dry bool) error {
+func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, target position, dryRun bool) error {
 	admin := a.Admin(client)
 	if _, err := requireEmptyGroup(ctx, client, group); err != nil {
 		return err
 	}
-	before, err := admin.FetchOffsets(ctx, group)
-	if err = errors.Join(err, before.Error()); err != nil {
+	committed, err := admin.FetchOffsets(ctx, group)
+	if err = errors.Join(err, committed.Error()); err != nil {
 		return fmt.Errorf("group %s: %w", group, err)
 	}
-	resolved, err := set.resolve(ctx, where)
+	resolved, err := set.resolve(ctx, target)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	for partition, offset := range resolved {
 		offsets.AddOffset(set.topic, partition, offset, -1) // -1: no leader epoch
 	}
-	if !dry {
+	if !dryRun {
 		if err := admin.CommitAllOffsets(ctx, group, offsets); err != nil {
 			return fmt.Errorf("group %s: %w", group, err)
 		}
@@ -136,9 +136,9 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	}
 	lines := []line{}
 	for _, o := range offsets.Sorted() {
-		l := line{o.Partition, -1, o.At, !dry}
-		if was, ok := before.Lookup(set.topic, o.Partition); ok {
-			l.Before = was.At
+		l := line{Partition: o.Partition, Before: -1, Offset: o.At, Done: !dryRun}
+		if old, ok := committed.Lookup(set.topic, o.Partition); ok {
+			l.Before = old.At
 		}
 		lines = append(lines, l)
 	}
@@ -147,24 +147,24 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 		for _, l := range lines {
 			Row(w, l.Partition, l.Before, l.Offset)
 		}
-		if dry {
+		if dryRun {
 			Row(w, "dry run: no offsets were changed")
 		}
 	})
 }
 
 func (a *App) groupDelete() *cobra.Command {
-	var dry bool
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "delete GROUP", Short: "Delete an empty group and its committed offsets",
 		Args: Positional("GROUP"), Example: "  pawl group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return retryFailover(ctx, func() error { return a.deleteGroup(ctx, client, args[0], dry) })
+				return retryFailover(ctx, func() error { return a.deleteGroup(ctx, client, args[0], dryRun) })
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "print what would be deleted without deleting it")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be deleted without deleting it")
 	return cmd
 }
 
@@ -172,23 +172,26 @@ func errUnknownGroup(group string) error {
 	return fmt.Errorf("group %s: unknown: see pawl group list", group)
 }
 
-func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string, dry bool) error {
-	d, err := requireEmptyGroup(ctx, client, group)
+func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string, dryRun bool) error {
+	description, err := requireEmptyGroup(ctx, client, group)
 	if err != nil {
 		return err
 	}
 	admin := a.Admin(client)
 	commits, err := admin.FetchOffsets(ctx, group)
-	switch {
-	// A group that does not exist may also be described as Dead, without an error.
-	case errors.Is(err, kerr.GroupIDNotFound), err == nil && d.State == "Dead" && len(commits.Sorted()) == 0:
+	if errors.Is(err, kerr.GroupIDNotFound) {
 		return errUnknownGroup(group)
-	case err != nil:
+	}
+	if err != nil {
 		return fmt.Errorf("group %s: %w", group, err)
 	}
-	done := "deleted"
-	if dry {
-		done = "would delete"
+	// A group that does not exist may also be described as Dead, without an error.
+	if description.State == "Dead" && len(commits.Sorted()) == 0 {
+		return errUnknownGroup(group)
+	}
+	outcome := "deleted"
+	if dryRun {
+		outcome = "would delete"
 	} else if _, err := admin.DeleteGroup(ctx, group); err != nil {
 		return fmt.Errorf("group %s: %w", group, err)
 	}
@@ -196,8 +199,8 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 		Group   string `json:"group"`
 		Offsets int    `json:"offsets"` // that were committed
 		Done    string `json:"done"`
-	}{group, len(commits.Sorted()), done}
+	}{group, len(commits.Sorted()), outcome}
 	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "%s group %s and its %s\n", done, terminal.Quote(group), plural.Count(result.Offsets, "committed offset"))
+		fmt.Fprintf(w, "%s group %s and its %s\n", outcome, terminal.Quote(group), plural.Count(result.Offsets, "committed offset"))
 	})
 }

@@ -34,11 +34,11 @@ type describedGroup struct {
 }
 
 type describedMember struct {
-	Member   string `json:"member"`
-	Instance string `json:"instance,omitempty"`
-	Client   string `json:"client"`
-	Host     string `json:"host"`
-	Has      int    `json:"partitions"` // number of assigned partitions
+	Member         string `json:"member"`
+	Instance       string `json:"instance,omitempty"`
+	Client         string `json:"client"`
+	Host           string `json:"host"`
+	PartitionCount int    `json:"partitions"`
 }
 
 type describedCommit struct {
@@ -82,7 +82,7 @@ func (d *describedGroup) write(w io.Writer) {
 		Row(w, "MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS")
 	}
 	for _, m := range d.Members {
-		Row(w, m.Member, m.Instance, m.Client, m.Host, m.Has)
+		Row(w, m.Member, m.Instance, m.Client, m.Host, m.PartitionCount)
 	}
 	if len(d.Rebalances) > 0 {
 		Row(w)
@@ -96,12 +96,12 @@ func (d *describedGroup) write(w io.Writer) {
 // partitionOwners maps a topic and partition to the member that it is assigned to.
 type partitionOwners map[string]map[int32]string
 
-func (h partitionOwners) add(topic, member string, partitions []int32) {
-	if h[topic] == nil {
-		h[topic] = map[int32]string{}
+func (o partitionOwners) add(topic, member string, partitions []int32) {
+	if o[topic] == nil {
+		o[topic] = map[int32]string{}
 	}
 	for _, p := range partitions {
-		h[topic][p] = member
+		o[topic][p] = member
 	}
 }
 
@@ -109,19 +109,19 @@ func (h partitionOwners) add(topic, member string, partitions []int32) {
 // The state of a group that does not exist is Dead.
 func describeMembers(ctx context.Context, client *kgo.Client, group string) (*describedGroup, partitionOwners, error) {
 	d := &describedGroup{Group: group, Members: []describedMember{}, Partitions: []describedCommit{}, Rebalances: []wire.Rebalance{}}
-	has, err := d.askConsumer(ctx, client)
-	if errors.Is(err, kerr.GroupIDNotFound) || Unserved(err) {
-		has, err = d.askClassic(ctx, client)
+	owners, err := d.describeConsumerGroup(ctx, client)
+	if errors.Is(err, kerr.GroupIDNotFound) || IsUnsupported(err) {
+		owners, err = d.describeClassicGroup(ctx, client)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("group %s: %w", group, err)
 	}
-	return d, has, nil
+	return d, owners, nil
 }
 
 // describeGroup returns a group's members, committed offsets and lag.
 func describeGroup(ctx context.Context, client *kgo.Client, admin *kadm.Client, group string) (*describedGroup, error) {
-	d, has, err := describeMembers(ctx, client, group)
+	d, owners, err := describeMembers(ctx, client, group)
 	if err != nil {
 		return nil, err
 	}
@@ -133,28 +133,31 @@ func describeGroup(ctx context.Context, client *kgo.Client, admin *kadm.Client, 
 		return nil, errUnknownGroup(group)
 	}
 	// Also list the partitions that are assigned to a member but have no committed offset.
-	for topic, partitions := range has {
+	for topic, partitions := range owners {
 		for p := range partitions {
 			if _, ok := commits.Lookup(topic, p); !ok {
 				commits.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic, Partition: p, At: -1}})
 			}
 		}
 	}
-	return d, errors.Join(d.addExpiry(ctx, client), d.addLag(ctx, admin, commits, has))
+	expiryErr := d.addExpiry(ctx, client)
+	lagErr := d.addLag(ctx, admin, commits, owners)
+	return d, errors.Join(expiryErr, lagErr)
 }
 
 // addExpiry adds the expiry time of the committed offsets, if the broker reports it. pawl does so in a
 // tagged field of the response to an OffsetFetch for all of a group's offsets.
 func (d *describedGroup) addExpiry(ctx context.Context, client *kgo.Client) error {
-	req, all := kmsg.NewPtrOffsetFetchRequest(), kmsg.NewOffsetFetchRequestGroup()
-	all.Group = d.Group
-	req.Groups = append(req.Groups, all)
+	req := kmsg.NewPtrOffsetFetchRequest()
+	group := kmsg.NewOffsetFetchRequestGroup()
+	group.Group = d.Group
+	req.Groups = append(req.Groups, group)
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil || len(resp.Groups) == 0 {
 		return err
 	}
-	if at, ok := wire.GetTag(&resp.Groups[0].UnknownTags, wire.TagExpiry); ok {
-		expires := time.UnixMilli(at).UTC()
+	if millis, ok := wire.GetTag(&resp.Groups[0].UnknownTags, wire.TagExpiry); ok {
+		expires := time.UnixMilli(millis).UTC()
 		d.Expires = &expires
 	}
 	return nil
@@ -162,7 +165,7 @@ func (d *describedGroup) addExpiry(ctx context.Context, client *kgo.Client) erro
 
 // addLag adds the committed offsets and their lag. Without a committed offset, the lag is
 // the whole log.
-func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits kadm.OffsetResponses, has partitionOwners) error {
+func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits kadm.OffsetResponses, owners partitionOwners) error {
 	if len(commits) == 0 {
 		return nil
 	}
@@ -180,10 +183,12 @@ func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits
 		return err
 	}
 	for _, o := range commits.Sorted() {
-		c := describedCommit{Topic: o.Topic, Partition: o.Partition, Committed: o.At, End: -1, Lag: -1, Member: has[o.Topic][o.Partition]}
+		c := describedCommit{Topic: o.Topic, Partition: o.Partition, Committed: o.At, End: -1, Lag: -1, Member: owners[o.Topic][o.Partition]}
 		start, _ := starts.Lookup(o.Topic, o.Partition)
 		if end, ok := ends.Lookup(o.Topic, o.Partition); ok && end.Err == nil {
-			c.End, c.Lag = end.Offset, max(0, end.Offset-max(o.At, start.Offset))
+			next := max(o.At, start.Offset) // the next offset that the group will read
+			c.End = end.Offset
+			c.Lag = max(0, end.Offset-next)
 			d.Lag += c.Lag
 		}
 		d.Partitions = append(d.Partitions, c)
@@ -191,8 +196,8 @@ func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits
 	return nil
 }
 
-// askConsumer fills in d from ConsumerGroupDescribe (KIP-848).
-func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (partitionOwners, error) {
+// describeConsumerGroup fills in d from ConsumerGroupDescribe (KIP-848).
+func (d *describedGroup) describeConsumerGroup(ctx context.Context, client *kgo.Client) (partitionOwners, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{d.Group}
 	shard := client.RequestSharded(ctx, req)[0]
@@ -204,20 +209,20 @@ func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (p
 		return nil, err
 	}
 	d.Type, d.State, d.Protocol, d.Coordinator = "consumer", g.State, g.AssignorName, shard.Meta.NodeID
-	has := partitionOwners{}
+	owners := partitionOwners{}
 	for _, m := range g.Members {
-		n := 0
+		assigned := 0
 		for _, t := range m.Assignment.TopicPartitions {
-			n += len(t.Partitions)
-			has.add(t.Topic, m.MemberID, t.Partitions)
+			assigned += len(t.Partitions)
+			owners.add(t.Topic, m.MemberID, t.Partitions)
 		}
-		d.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, n)
+		d.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, assigned)
 	}
-	return has, d.addRebalances(&g.UnknownTags)
+	return owners, d.addRebalances(&g.UnknownTags)
 }
 
-// askClassic fills in d from DescribeGroups.
-func (d *describedGroup) askClassic(ctx context.Context, client *kgo.Client) (partitionOwners, error) {
+// describeClassicGroup fills in d from DescribeGroups.
+func (d *describedGroup) describeClassicGroup(ctx context.Context, client *kgo.Client) (partitionOwners, error) {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{d.Group}
 	shard := client.RequestSharded(ctx, req)[0]
@@ -229,23 +234,24 @@ func (d *describedGroup) askClassic(ctx context.Context, client *kgo.Client) (pa
 		return nil, err
 	}
 	d.Type, d.State, d.Protocol, d.Coordinator = "classic", g.State, g.Protocol, shard.Meta.NodeID
-	has := partitionOwners{}
+	owners := partitionOwners{}
 	for _, m := range g.Members {
-		n := 0
-		var a kmsg.ConsumerMemberAssignment
-		if g.ProtocolType == "consumer" && len(m.MemberAssignment) > 0 && a.ReadFrom(m.MemberAssignment) == nil {
-			for _, t := range a.Topics {
-				n += len(t.Partitions)
-				has.add(t.Topic, m.MemberID, t.Partitions)
+		assigned := 0
+		var assignment kmsg.ConsumerMemberAssignment
+		hasAssignment := g.ProtocolType == "consumer" && len(m.MemberAssignment) > 0
+		if hasAssignment && assignment.ReadFrom(m.MemberAssignment) == nil {
+			for _, t := range assignment.Topics {
+				assigned += len(t.Partitions)
+				owners.add(t.Topic, m.MemberID, t.Partitions)
 			}
 		}
-		d.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, n)
+		d.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, assigned)
 	}
-	return has, d.addRebalances(&g.UnknownTags)
+	return owners, d.addRebalances(&g.UnknownTags)
 }
 
-func (d *describedGroup) addMember(id string, instance *string, client, host string, has int) {
-	m := describedMember{Member: id, Client: client, Host: host, Has: has}
+func (d *describedGroup) addMember(id string, instance *string, client, host string, partitionCount int) {
+	m := describedMember{Member: id, Client: client, Host: host, PartitionCount: partitionCount}
 	if instance != nil {
 		m.Instance = *instance
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load/nullbroker"
 )
 
-// nullBroker is the hidden command that runs the null broker: a minimal Kafka-protocol server that pawl
+// nullBrokerCommand is the hidden command that runs the null broker: a minimal Kafka-protocol server that pawl
 // bench uses as its baseline.
-func (a *App) nullBroker() *cobra.Command {
-	var listen, mode, web string
+func (a *App) nullBrokerCommand() *cobra.Command {
+	var listen, mode, httpAddr string
 	var cfg nullbroker.Config
 	cmd := &cobra.Command{
 		Use: "null-broker", Short: "Serve the null broker that pawl bench compares with", Hidden: true,
@@ -29,8 +29,8 @@ func (a *App) nullBroker() *cobra.Command {
 				return err
 			}
 			defer b.Close()
-			if web != "" {
-				server := &http.Server{Addr: web, Handler: b}
+			if httpAddr != "" {
+				server := &http.Server{Addr: httpAddr, Handler: b}
 				go server.ListenAndServe() // ends with Close
 				defer server.Close()
 			}
@@ -46,6 +46,6 @@ func (a *App) nullBroker() *cobra.Command {
 	flags.IntVar(&cfg.Partitions, "partitions", 1, "partition count of auto-created topics")
 	flags.StringSliceVar(&cfg.Cluster, "cluster", nil, "addresses of all brokers; each replicates its writes to the others")
 	flags.IntVar(&cfg.Self, "self", 0, "index of this broker in --cluster, from 0")
-	flags.StringVar(&web, "http", "", "serve /metrics here, host:port")
+	flags.StringVar(&httpAddr, "http", "", "serve /metrics here, host:port")
 	return cmd
 }

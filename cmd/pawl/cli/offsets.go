@@ -20,45 +20,50 @@ const (
 	latestTimestamp   = -1
 )
 
+// readCommittedLevel is read_committed as the isolation level of a Fetch or ListOffsets request.
+const readCommittedLevel = 1
+
 // partitionSet selects partitions of one topic for offset lookups. Unlike kadm, it queries only their
 // leaders, so lookups work while other partitions are offline.
 type partitionSet struct {
 	client     *kgo.Client
 	topic      string
 	partitions []int32 // in order
-	named      bool    // the user listed the partitions with --partition
+	explicit   bool    // the user listed the partitions with --partition
 }
 
 // selectPartitions returns the partitions that --partition names, or all if it names none.
-func selectPartitions(ctx context.Context, client *kgo.Client, topic string, named []int32) (partitionSet, error) {
-	detail, err := lookup(ctx, kadm.NewClient(client), topic)
+func selectPartitions(ctx context.Context, client *kgo.Client, topic string, requested []int32) (partitionSet, error) {
+	detail, err := lookupTopic(ctx, kadm.NewClient(client), topic)
 	if err != nil {
 		return partitionSet{}, err
 	}
-	for _, p := range named {
+	for _, p := range requested {
 		if _, ok := detail.Partitions[p]; !ok {
 			return partitionSet{}, Usage("--partition %d: topic %s has %s", p, topic, plural.Count(len(detail.Partitions), "partition"))
 		}
 	}
-	partitions := named
-	if len(named) == 0 {
+	partitions := requested
+	if len(requested) == 0 {
 		partitions = detail.Partitions.Numbers()
 	}
-	return partitionSet{client, topic, slices.Compact(slices.Sorted(slices.Values(partitions))), len(named) > 0}, nil
+	partitions = slices.Compact(slices.Sorted(slices.Values(partitions)))
+	return partitionSet{client: client, topic: topic, partitions: partitions, explicit: len(requested) > 0}, nil
 }
 
-// list returns the offset of a timestamp in each partition, or -1 if no record is that late.
+// listOffsets returns the offset of a timestamp in each partition, or -1 if no record is that late.
 // With an error, it still returns the offsets that it got.
-func (s partitionSet) list(ctx context.Context, timestamp int64, readCommitted bool) (offsets map[int32]int64, err error) {
+func (s partitionSet) listOffsets(ctx context.Context, timestamp int64, readCommitted bool) (offsets map[int32]int64, err error) {
 	offsets = map[int32]int64{}
-	return offsets, retryFailover(ctx, func() error { return s.listOnce(ctx, timestamp, readCommitted, offsets) })
+	err = retryFailover(ctx, func() error { return s.listOffsetsOnce(ctx, timestamp, readCommitted, offsets) })
+	return offsets, err
 }
 
-// listOnce sends one round of ListOffsets, adds the results to offsets and returns the first error.
-func (s partitionSet) listOnce(ctx context.Context, timestamp int64, readCommitted bool, offsets map[int32]int64) (err error) {
+// listOffsetsOnce sends one round of ListOffsets, adds the results to offsets and returns the first error.
+func (s partitionSet) listOffsetsOnce(ctx context.Context, timestamp int64, readCommitted bool, offsets map[int32]int64) (err error) {
 	req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
 	if readCommitted {
-		req.IsolationLevel = 1
+		req.IsolationLevel = readCommittedLevel
 	}
 	for _, partition := range s.partitions {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
@@ -86,29 +91,29 @@ func (s partitionSet) listOnce(ctx context.Context, timestamp int64, readCommitt
 }
 
 // resolve returns the offset that a position means in each partition. A position is the start, the end, a
-// time (millis is not negative) or an absolute offset. An absolute offset is clamped to the partition's
+// time or an absolute offset. An absolute offset is clamped to the partition's
 // range, because a consumer silently resets an invalid one. It is an error if the offset is past the end of
 // a partition that the user listed, or past the ends of all partitions.
-func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64, error) {
-	if at.end {
-		return s.list(ctx, latestTimestamp, false)
+func (s partitionSet) resolve(ctx context.Context, pos position) (map[int32]int64, error) {
+	if pos.atEnd {
+		return s.listOffsets(ctx, latestTimestamp, false)
 	}
 	timestamp := int64(earliestTimestamp)
-	if at.millis >= 0 {
-		timestamp = at.millis
+	if pos.timestampMillis >= 0 {
+		timestamp = pos.timestampMillis
 	}
-	wanted, absolute := at.absolute()
-	if !absolute && at.millis < 0 { // the start
-		return s.list(ctx, timestamp, false)
+	wanted, absolute := pos.absolute()
+	if !absolute && pos.timestampMillis < 0 { // the start
+		return s.listOffsets(ctx, timestamp, false)
 	}
 	// A partition with no record at or after the timestamp starts at its end. Read the ends first, so that
 	// a record that arrives between the two lookups is not skipped.
-	ends, err := s.list(ctx, latestTimestamp, false)
+	ends, err := s.listOffsets(ctx, latestTimestamp, false)
 	if err != nil {
 		return nil, err
 	}
 	// For an absolute position, these are the log start offsets.
-	offsets, err := s.list(ctx, timestamp, false)
+	offsets, err := s.listOffsets(ctx, timestamp, false)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +121,7 @@ func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64
 	longest := slices.MaxFunc(s.partitions, func(p, q int32) int { return cmp.Compare(ends[p], ends[q]) })
 	for _, p := range s.partitions {
 		switch {
-		case absolute && wanted > ends[p] && (s.named || p == longest):
+		case absolute && wanted > ends[p] && (s.explicit || p == longest):
 			return nil, fmt.Errorf("offset %d is out of range: partition %d starts at %d and ends at %d", wanted, p, offsets[p], ends[p])
 		case absolute:
 			offsets[p] = max(min(wanted, ends[p]), offsets[p])
@@ -130,5 +135,5 @@ func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64
 // absolute returns the position's offset, if it was given as a number.
 func (p position) absolute() (offset int64, ok bool) {
 	offset = p.EpochOffset().Offset
-	return offset, p.millis < 0 && offset >= 0
+	return offset, p.timestampMillis < 0 && offset >= 0
 }

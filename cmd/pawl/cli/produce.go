@@ -20,15 +20,15 @@ import (
 
 type produceFlags struct {
 	key, separator    string
-	keyed             bool // --key was given
+	hasKey            bool // --key was given
 	acks, compression string
 	file              string
 	partition         int32
 	headers           []string
 	raw               bool // split at LF only, without any text conversion
 	whole             bool // the input is one record
-	records           bool // every line is a record in JSON
-	exported          bool // lines exported by pawl consume --json or pawl dump --records are parsed as records
+	allJSON           bool // --records: every line is a record in JSON
+	parseExported     bool // lines exported by pawl consume --json or pawl dump --records are parsed as records
 }
 
 func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }
@@ -36,16 +36,19 @@ func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }
 // mayBeJSON reports whether a line with this start can be a record in JSON: any line with --records, and
 // with --json one that begins an object, unless lines are split into key and value.
 func (f produceFlags) mayBeJSON(start []byte) bool {
-	return f.records || f.exported && f.separator == "" && bytes.HasPrefix(bytes.TrimSpace(start), []byte("{"))
+	if f.allJSON {
+		return true
+	}
+	return f.parseExported && f.separator == "" && bytes.HasPrefix(bytes.TrimSpace(start), []byte("{"))
 }
 
 // isJSON reports whether a line is a record in JSON. Without --records, it must have the pawl_record field
 // that marks exported records, so that a value that happens to be JSON is produced unchanged.
 func (f produceFlags) isJSON(line []byte) bool {
-	return f.records || f.mayBeJSON(line) && recordjson.Tagged(line)
+	return f.allJSON || f.mayBeJSON(line) && recordjson.HasTag(line)
 }
 
-func (a *App) produce() *cobra.Command {
+func (a *App) produceCommand() *cobra.Command {
 	var f produceFlags
 	cmd := &cobra.Command{
 		Use: "produce TOPIC", Short: "Produce lines as records", Args: Positional("TOPIC"),
@@ -63,7 +66,8 @@ headers and timestamp. Their topic, partition and offset are ignored. With --rec
   pawl produce images --whole --file logo.png --key logo
   pawl consume orders --until-end --json | pawl produce orders-copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.keyed, f.exported = cmd.Flags().Changed("key"), a.json && !f.raw && !f.whole
+			f.hasKey = cmd.Flags().Changed("key")
+			f.parseExported = a.json && !f.raw && !f.whole
 			opts, err := f.options(args[0])
 			if err != nil {
 				return err
@@ -89,7 +93,7 @@ headers and timestamp. Their topic, partition and offset are ignored. With --rec
 	flags.StringVar(&f.file, "file", "-", "read lines from this file; - is the standard input")
 	flags.BoolVar(&f.raw, "raw", false, "split the input at LF only, and keep every other byte and blank lines")
 	flags.BoolVar(&f.whole, "whole", false, "produce the whole input as one record, unchanged")
-	flags.BoolVar(&f.records, "records", false, "read each line as a record in JSON")
+	flags.BoolVar(&f.allJSON, "records", false, "read each line as a record in JSON")
 	flags.Int32Var(&f.partition, "partition", -1, "write to this partition (default by key)")
 	flags.StringArrayVar(&f.headers, "header", nil, "header of every record, key=value")
 	return cmd
@@ -120,20 +124,20 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 		return nil, Usage("--compression %s: want one of %s", f.compression,
 			strings.Join(slices.Sorted(maps.Keys(codecs)), ", "))
 	}
-	if f.keyed && f.separator != "" {
+	if f.hasKey && f.separator != "" {
 		return nil, Usage("--key and --key-separator are mutually exclusive")
 	}
-	if f.records && (f.raw || f.separator != "") {
+	if f.allJSON && (f.raw || f.separator != "") {
 		return nil, Usage("--records excludes --raw and --key-separator")
 	}
-	if f.whole && (f.records || f.separator != "") {
+	if f.whole && (f.allJSON || f.separator != "") {
 		return nil, Usage("--whole excludes --records and --key-separator")
 	}
 	acks, err := parseAcks(f.acks)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := pairs("--header", f.headers); err != nil {
+	if _, err := parseKeyValues("--header", f.headers); err != nil {
 		return nil, err
 	}
 	opts := []kgo.Opt{
@@ -151,23 +155,23 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 	return append(opts, kgo.RequiredAcks(kgo.AllISRAcks())), nil
 }
 
-// record makes a record of one line.
-func (f produceFlags) record(line []byte, number int64) (*kgo.Record, error) {
+// parseRecord makes a record of one line.
+func (f produceFlags) parseRecord(line []byte, lineNumber int64) (*kgo.Record, error) {
 	r := &kgo.Record{Value: line}
 	if f.isJSON(line) {
 		var err error
 		if r, err = recordjson.Parse(line); err != nil {
-			return nil, fmt.Errorf("line %d: invalid JSON record: %w", number, err)
+			return nil, fmt.Errorf("line %d: invalid JSON record: %w", lineNumber, err)
 		}
 	}
 	r.Partition = f.partition
-	if f.keyed {
+	if f.hasKey {
 		r.Key = []byte(f.key)
 	}
 	if f.separator != "" {
 		key, value, ok := bytes.Cut(line, []byte(f.separator))
 		if !ok {
-			return nil, fmt.Errorf("line %d: no key separator %q in it: add one, or change --key-separator", number, f.separator)
+			return nil, fmt.Errorf("line %d: no key separator %q in it: add one, or change --key-separator", lineNumber, f.separator)
 		}
 		r.Key, r.Value = key, value
 	}
@@ -187,8 +191,8 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 	}
 	defer p.close()
 	lines := newLineReader(in, f, func() int { return p.maxRecordBytes(ctx) })
-	readErr := lines.each(func(line []byte, number int64) error {
-		r, err := f.record(line, number)
+	readErr := lines.forEach(func(line []byte, lineNumber int64) error {
+		r, err := f.parseRecord(line, lineNumber)
 		if err != nil {
 			return err
 		}
@@ -196,10 +200,10 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 	})
 	flushErr := p.flush(ctx)
 	// A failed record comes first, because it also ends the reading and is explained in more detail.
-	if err := cmp.Or(p.failure(ctx), readErr, flushErr); err != nil {
+	if err := cmp.Or(p.explainFailure(ctx), readErr, flushErr); err != nil {
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
-	lines.warn(a.Err)
+	lines.printWarnings(a.Err)
 	return a.Print(&p.result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})

@@ -31,27 +31,18 @@ func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lin
 	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
 	if !f.raw && !f.whole {
 		in = textfile.NewReader(in) // normalizes the encoding and the line endings
-		r.skipBlank, r.checkUTF8 = f.fromFile() || f.separator != "" || f.records, f.fromFile()
+		r.skipBlank = f.fromFile() || f.separator != "" || f.allJSON
+		r.checkUTF8 = f.fromFile()
 	}
 	r.in = bufio.NewReaderSize(in, 64<<10)
 	return r
 }
 
-// each calls f with every line, without its ending, numbered from 1. f may keep the line.
+// forEach calls f with every line, without its ending, numbered from 1. f may keep the line.
 // With --whole, the input is the only line.
-func (r *lineReader) each(f func(line []byte, number int64) error) error {
+func (r *lineReader) forEach(f func(line []byte, number int64) error) error {
 	if r.flags.whole {
-		// Read in two steps, so that the topic's limit is looked up only for input above maxBatchBytes. Each
-		// step reads one byte more than its limit, to detect that the input exceeds it.
-		all, err := io.ReadAll(io.LimitReader(r.in, maxBatchBytes+1))
-		if err == nil && len(all) > maxBatchBytes {
-			var rest []byte
-			rest, err = io.ReadAll(io.LimitReader(r.in, int64(r.maxRecordBytes()+1-len(all))))
-			all = append(all, rest...)
-		}
-		if !r.fits(len(all)) {
-			err = r.tooLong()
-		}
+		all, err := r.readAll()
 		if err != nil {
 			return fmt.Errorf("read the input: %w", err)
 		}
@@ -60,7 +51,8 @@ func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	for number, last := int64(1), false; !last; number++ {
 		line, err := r.readLine()
 		// A last line without a newline arrives together with io.EOF, and is still a record.
-		switch last = err == io.EOF; {
+		last = err == io.EOF
+		switch {
 		case last && len(line) == 0:
 			return nil
 		case errors.Is(err, textfile.ErrEncoding):
@@ -80,6 +72,22 @@ func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	return nil
 }
 
+// readAll returns the whole input, or an error if it exceeds the record size limit.
+func (r *lineReader) readAll() ([]byte, error) {
+	// Read in two steps, so that the topic's limit is looked up only for input above maxBatchBytes. Each
+	// step reads one byte more than its limit, to detect that the input exceeds it.
+	all, err := io.ReadAll(io.LimitReader(r.in, maxBatchBytes+1))
+	if err == nil && len(all) > maxBatchBytes {
+		var rest []byte
+		rest, err = io.ReadAll(io.LimitReader(r.in, int64(r.maxRecordBytes()+1-len(all))))
+		all = append(all, rest...)
+	}
+	if !r.fits(len(all)) {
+		return nil, r.errTooLong()
+	}
+	return all, err
+}
+
 // readLine returns the next line without its newline, with io.EOF if the input ends there. A JSON record may
 // exceed the record size limit, since escaping expands it.
 func (r *lineReader) readLine() (line []byte, err error) {
@@ -87,27 +95,30 @@ func (r *lineReader) readLine() (line []byte, err error) {
 	// record within it. A complete line above the limit is accepted only if it is indeed a JSON record.
 	for r.fits(len(line)) || r.flags.mayBeJSON(line) && r.fits(len(line)/jsonExpansion) {
 		part, err := r.in.ReadSlice('\n')
-		if line = append(line, part...); err != bufio.ErrBufferFull {
-			if line = bytes.TrimSuffix(line, []byte("\n")); r.fits(len(line)) || r.flags.isJSON(line) {
-				return line, err
-			}
-			break
+		line = append(line, part...)
+		if err == bufio.ErrBufferFull {
+			continue
 		}
+		line = bytes.TrimSuffix(line, []byte("\n"))
+		if !r.fits(len(line)) && !r.flags.isJSON(line) {
+			return nil, r.errTooLong()
+		}
+		return line, err
 	}
-	return nil, r.tooLong()
+	return nil, r.errTooLong()
 }
 
 // fits reports whether a record of this size is allowed. It calls maxRecordBytes, which may send a
 // request, only for a very large record.
 func (r *lineReader) fits(size int) bool { return size <= maxBatchBytes || size <= r.maxRecordBytes() }
 
-func (r *lineReader) tooLong() error {
+func (r *lineReader) errTooLong() error {
 	return fmt.Errorf("longer than the maximum record size of %d MiB; a larger max.message.bytes of the topic raises it, up to %d MiB",
 		r.maxRecordBytes()>>20, maxFrameBytes>>20)
 }
 
-// warn reports input that the user may not have expected.
-func (r *lineReader) warn(w io.Writer) {
+// printWarnings reports input that the user may not have expected.
+func (r *lineReader) printWarnings(w io.Writer) {
 	if r.skipped > 0 {
 		fmt.Fprintf(w, "skipped %s\n", plural.Count(r.skipped, "blank line"))
 	}

@@ -27,8 +27,8 @@ import (
 // each combination that it needs.
 
 const (
-	// defaultBatchBytes is the default of max.message.bytes.
-	defaultBatchBytes = 1_048_588
+	// defaultMaxMessageBytes is the default of max.message.bytes.
+	defaultMaxMessageBytes = 1_048_588
 	// minBatchBytes and maxBatchBytes bound the size of a batch of several records.
 	minBatchBytes = 512
 	maxBatchBytes = 64 << 20
@@ -36,33 +36,33 @@ const (
 	maxFrameBytes = 1 << 30
 )
 
-// produced is the command's result: the acknowledged records, and the first failure.
-type produced struct {
+// produceResult is the command's result: the acknowledged records, and the first failure.
+type produceResult struct {
 	Topic   string `json:"topic"`
 	Records int64  `json:"records"`
 	Bytes   int64  `json:"bytes"` // of keys and values
 	// Partitions has the offsets by partition; records of other producers may lie
 	// between them.
-	Partitions map[int32]*span `json:"partitions"`
+	Partitions map[int32]*offsetRange `json:"partitions"`
 
 	mu           sync.Mutex
-	failed       error // the first failure
+	firstErr     error // the first failure
 	failedRecord *kgo.Record
 }
 
-// span is an inclusive range of offsets.
-type span struct {
+// offsetRange is an inclusive range of offsets.
+type offsetRange struct {
 	First int64 `json:"first"`
 	Last  int64 `json:"last"`
 }
 
-// acknowledge records the outcome of one record. franz-go calls it from its own goroutines.
-func (p *produced) acknowledge(r *kgo.Record, err error) {
+// recordOutcome records the outcome of one record. franz-go calls it from its own goroutines.
+func (p *produceResult) recordOutcome(r *kgo.Record, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {
-		if p.failed == nil {
-			p.failed, p.failedRecord = err, r
+		if p.firstErr == nil {
+			p.firstErr, p.failedRecord = err, r
 		}
 		return
 	}
@@ -71,20 +71,20 @@ func (p *produced) acknowledge(r *kgo.Record, err error) {
 	if s := p.Partitions[r.Partition]; s != nil {
 		s.First, s.Last = min(s.First, r.Offset), max(s.Last, r.Offset)
 	} else {
-		p.Partitions[r.Partition] = &span{r.Offset, r.Offset}
+		p.Partitions[r.Partition] = &offsetRange{r.Offset, r.Offset}
 	}
 }
 
-func (p *produced) acknowledged() int64 {
+func (p *produceResult) acknowledged() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.Records
 }
 
-func (p *produced) err() error {
+func (p *produceResult) err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.failed
+	return p.firstErr
 }
 
 // A producer sends records to one topic, in order. To keep the order, only one of its clients at a time has
@@ -99,8 +99,8 @@ type producer struct {
 	maxMessageBytes int
 	limitLoaded     bool
 	sentBytes       int  // total sent before limitLoaded, and so a bound on any batch so far
-	dated           bool // some record of the input had an explicit timestamp
-	result          produced
+	sawTimestamp    bool // some record of the input had an explicit timestamp
+	result          produceResult
 }
 
 // clientKey holds the options in which a producer's clients differ.
@@ -114,12 +114,12 @@ type sendMode int
 const (
 	// sendPlain batches records, and relies on franz-go's delivery timeout.
 	sendPlain sendMode = iota
-	// sendDated is for records with explicit timestamps. Each gets its own timeout, because franz-go
+	// sendTimestamped is for records with explicit timestamps. Each gets its own timeout, because franz-go
 	// measures its delivery timeout from the record's timestamp.
-	sendDated
-	// sendAlone is for a record above the batch limit. It is sent in its own batch, and the broker decides
+	sendTimestamped
+	// sendOversized is for a record above the batch limit. It is sent in its own batch, and the broker decides
 	// whether it fits after compression.
-	sendAlone
+	sendOversized
 )
 
 func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*producer, error) {
@@ -128,15 +128,16 @@ func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*p
 		return nil, err
 	}
 	return &producer{
-		app: a, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: defaultBatchBytes,
-		result: produced{Topic: topic, Partitions: map[int32]*span{}},
+		app: a, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: defaultMaxMessageBytes,
+		result: produceResult{Topic: topic, Partitions: map[int32]*offsetRange{}},
 	}, nil
 }
 
 // loadLimit looks up the topic's max.message.bytes, once.
 func (p *producer) loadLimit(ctx context.Context) {
 	if !p.limitLoaded {
-		p.maxMessageBytes, p.limitLoaded = p.app.maxMessageBytes(ctx, p.admin, p.result.Topic), true
+		p.maxMessageBytes = p.app.maxMessageBytes(ctx, p.admin, p.result.Topic)
+		p.limitLoaded = true
 	}
 }
 
@@ -147,8 +148,9 @@ func mayDescribeConfigs(ctx context.Context, client *kgo.Client, topic string) b
 	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
 		return false
 	}
-	operations := resp.Topics[0].AuthorizedOperations
-	return operations == math.MinInt32 || operations&(1<<kmsg.ACLOperationDescribeConfigs) != 0 // MinInt32 is unknown
+	const unknown = math.MinInt32
+	operations := resp.Topics[0].AuthorizedOperations // a bit for each operation
+	return operations == unknown || operations&(1<<kmsg.ACLOperationDescribeConfigs) != 0
 }
 
 // maxMessageBytes returns a topic's max.message.bytes, or its default if that cannot be read.
@@ -156,7 +158,7 @@ func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic str
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
 	if !mayDescribeConfigs(ctx, client, topic) {
-		return defaultBatchBytes
+		return defaultMaxMessageBytes
 	}
 	configs, _ := a.Admin(client).DescribeTopicConfigs(ctx, topic)
 	for _, resource := range configs {
@@ -166,7 +168,7 @@ func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic str
 			}
 		}
 	}
-	return defaultBatchBytes
+	return defaultMaxMessageBytes
 }
 
 func (p *producer) close() {
@@ -188,8 +190,8 @@ func (p *producer) batchBytes() int {
 	return min(max(p.maxMessageBytes, minBatchBytes), maxBatchBytes)
 }
 
-// batchBytesOf is an upper bound on the size of an uncompressed batch that has only r.
-func batchBytesOf(r *kgo.Record) int {
+// singleBatchBytes is an upper bound on the size of an uncompressed batch that has only r.
+func singleBatchBytes(r *kgo.Record) int {
 	const batchOverhead, headerOverhead = 128, 10
 	size := batchOverhead + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
@@ -203,38 +205,46 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 	// The batch limit is never below minBatchBytes, so the topic's limit does not matter until more than
 	// that has been sent. A short input thus avoids the lookup.
 	if !p.limitLoaded {
-		if p.sentBytes += batchBytesOf(r); p.sentBytes > minBatchBytes {
+		p.sentBytes += singleBatchBytes(r)
+		if p.sentBytes > minBatchBytes {
 			p.loadLimit(ctx)
 		}
 	}
-	mode := sendPlain
-	// Once one record has had a timestamp, later ones stay in sendDated, since each change of client waits
+
+	// Once one record has had a timestamp, later ones stay in sendTimestamped, since each change of client waits
 	// for a flush.
-	if p.dated = p.dated || !r.Timestamp.IsZero(); batchBytesOf(r) > p.batchBytes() {
-		mode = sendAlone
-	} else if p.dated {
-		mode = sendDated
+	if !r.Timestamp.IsZero() {
+		p.sawTimestamp = true
+	}
+	mode := sendPlain
+	if singleBatchBytes(r) > p.batchBytes() {
+		mode = sendOversized
+	} else if p.sawTimestamp {
+		mode = sendTimestamped
 	}
 	client, err := p.client(ctx, mode)
 	if err != nil {
 		return err
 	}
 	// Wait for all earlier records before changing clients, and before a record that needs its own batch.
-	if client != p.current || mode == sendAlone {
-		if err := errors.Join(p.flush(ctx), p.result.err()); err != nil {
+	if client != p.current || mode == sendOversized {
+		flushErr := p.flush(ctx)
+		if err := errors.Join(flushErr, p.result.err()); err != nil {
 			return err
 		}
 		p.current = client
 	}
+
 	if mode == sendPlain {
-		client.Produce(ctx, r, p.result.acknowledge)
+		client.Produce(ctx, r, p.result.recordOutcome)
 	} else {
 		ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
 		client.Produce(ctx, r, func(r *kgo.Record, err error) {
-			if cancel(); errors.Is(err, context.DeadlineExceeded) {
+			cancel()
+			if errors.Is(err, context.DeadlineExceeded) {
 				err = kgo.ErrRecordTimeout
 			}
-			p.result.acknowledge(r, err)
+			p.result.recordOutcome(r, err)
 		})
 	}
 	return errors.Join(p.result.err(), ctx.Err())
@@ -248,7 +258,7 @@ func (p *producer) client(ctx context.Context, mode sendMode) (client *kgo.Clien
 	}
 	// Without cancellation, a record whose response is lost would never time out.
 	opts := append(slices.Clone(p.opts), kgo.AllowIdempotentProduceCancellation())
-	if mode == sendAlone {
+	if mode == sendOversized {
 		opts = append(opts, kgo.ProducerBatchMaxBytes(maxFrameBytes), kgo.BrokerMaxWriteBytes(maxFrameBytes), kgo.ProducerLinger(0))
 	} else {
 		opts = append(opts, kgo.ProducerBatchMaxBytes(int32(p.batchBytes())), kgo.MaxBufferedBytes(2*maxBatchBytes))
@@ -269,10 +279,10 @@ func (p *producer) flush(ctx context.Context) error {
 	return p.current.Flush(ctx)
 }
 
-// failure explains the first record that failed, or returns nil. franz-go retries a storage error until the
-// record times out, and drops the broker's message. failure therefore asks the partition's replicas for the
-// cause.
-func (p *producer) failure(ctx context.Context) error {
+// explainFailure explains the first record that failed, or returns nil. franz-go retries a storage error until the
+// record times out, and drops the broker's message. explainFailure therefore asks the partition's replicas
+// for the cause.
+func (p *producer) explainFailure(ctx context.Context) error {
 	err := p.result.err()
 	if err == nil {
 		return nil
@@ -280,17 +290,17 @@ func (p *producer) failure(ctx context.Context) error {
 	topic, r := p.result.Topic, p.result.failedRecord
 	if errors.Is(err, kerr.MessageTooLarge) {
 		p.loadLimit(ctx)
-	}
-	// The suggested limit has a margin of 1%.
-	if size := batchBytesOf(r); errors.Is(err, kerr.MessageTooLarge) && size > p.maxMessageBytes {
-		return fmt.Errorf("topic %s: a record of about %d bytes is too large (%s): allow it with: pawl topic config %[1]s --set max.message.bytes=%[4]d",
-			topic, size, kerr.MessageTooLarge.Message, min(size+size/100, math.MaxInt32))
+		if size := singleBatchBytes(r); size > p.maxMessageBytes {
+			suggested := min(size+size/100, math.MaxInt32) // a margin of 1%
+			return fmt.Errorf("topic %s: a record of about %d bytes is too large (%s): allow it with: pawl topic config %[1]s --set max.message.bytes=%[4]d",
+				topic, size, kerr.MessageTooLarge.Message, suggested)
+		}
 	}
 	// Look for a full disk in the ISR, then for a health problem that a replica reports for the partition.
 	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) {
 		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 		defer cancel()
-		if detail, err := lookup(ctx, p.app.Admin(p.admin), topic); err == nil {
+		if detail, err := lookupTopic(ctx, p.app.Admin(p.admin), topic); err == nil {
 			disks := probe.DescribeDisks(ctx, p.admin, detail.Partitions[r.Partition].ISR, kadm.TopicsSet{topic: {r.Partition: {}}})
 			if full := disks.FullFor(topic, r.Partition); len(full) > 0 {
 				return fmt.Errorf("topic %s: partition %d: %v", topic, r.Partition, full[0])

@@ -30,7 +30,7 @@ func quotaCommand(a *App) *cobra.Command {
 		Example: `  pawl quota set --user alice producer_byte_rate=1048576
   pawl quota list`,
 	}
-	Within(cmd)
+	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
 	for _, kind := range quotaEntityTypes {
 		cmd.PersistentFlags().String(kind, "", "the quotas of this "+kind)
@@ -46,7 +46,11 @@ type quotaEntity map[string]*string
 func (e quotaEntity) String() string {
 	var parts []string
 	for _, kind := range slices.Backward(slices.Sorted(maps.Keys(e))) { // user first
-		parts = append(parts, kind+"="+terminal.Quote(*cmp.Or(e[kind], new("<default>"))))
+		name := "<default>"
+		if e[kind] != nil {
+			name = *e[kind]
+		}
+		parts = append(parts, kind+"="+terminal.Quote(name))
 	}
 	return strings.Join(parts, ",")
 }
@@ -55,14 +59,15 @@ func (e quotaEntity) String() string {
 func parseQuotaEntity(cmd *cobra.Command, required bool) (quotaEntity, error) {
 	entity := quotaEntity{}
 	for _, kind := range quotaEntityTypes {
-		named, isDefault := cmd.Flag(kind), cmd.Flag("default-"+kind).Value.String() == "true"
+		nameFlag := cmd.Flag(kind)
+		isDefault := cmd.Flag("default-"+kind).Value.String() == "true"
 		switch {
-		case named.Changed && isDefault:
+		case nameFlag.Changed && isDefault:
 			return nil, Usage("--%s and --default-%[1]s cannot be combined", kind)
-		case named.Changed && named.Value.String() == "":
+		case nameFlag.Changed && nameFlag.Value.String() == "":
 			return nil, Usage("--%s is empty", kind)
-		case named.Changed || isDefault:
-			entity[kind] = nilIfEmpty(named.Value.String()) // nil for the default entity
+		case nameFlag.Changed || isDefault:
+			entity[kind] = nilIfEmpty(nameFlag.Value.String()) // nil for the default entity
 		}
 	}
 	if required && len(entity) == 0 {

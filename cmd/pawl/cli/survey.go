@@ -29,12 +29,12 @@ type NodeReport struct {
 	Err       error
 }
 
-// Survey asks the node at each address for its health, concurrently and within a few seconds.
+// FetchHealthReports asks the node at each address for its health, concurrently and within a few seconds.
 // A node responds even without a controller.
-func (a *App) Survey(ctx context.Context, addresses []string) []NodeReport {
+func (a *App) FetchHealthReports(ctx context.Context, addresses []string) []NodeReport {
 	// The limit is short by default. An explicit --timeout can raise it, up to defaultTimeout.
 	limit := min(a.timeout.Duration, probe.Timeout)
-	if a.timeout.given {
+	if a.timeout.explicit {
 		limit = min(a.timeout.Duration, defaultTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -49,8 +49,8 @@ func (a *App) Survey(ctx context.Context, addresses []string) []NodeReport {
 	return reports
 }
 
-// healthClient marks a client as a health check, which a node serves even if it cannot finish starting.
-func healthClient() kgo.Opt { return kgo.SoftwareNameAndVersion(health.ClientSoftware, "1") }
+// healthCheckOption marks a client as a health check, which a node serves even if it cannot finish starting.
+func healthCheckOption() kgo.Opt { return kgo.SoftwareNameAndVersion(health.ClientSoftware, "1") }
 
 // fillReport sets r.Status and r.ClusterID from the node at r.Address.
 func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
@@ -62,7 +62,7 @@ func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	opts = append(opts, kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return dialer.Connect(ctx, new(net.Dialer), addr, tlsConfig)
 	}))
-	client, err := a.newClient([]string{r.Address}, opts, healthClient())
+	client, err := a.newClient([]string{r.Address}, opts, healthCheckOption())
 	if err != nil {
 		return err
 	}
@@ -77,21 +77,26 @@ func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	if err := kerr.ErrorForCode(dirs.ErrorCode); err != nil {
 		return err
 	}
-	// A node without a controller may not respond to Metadata, so it is not asked for the cluster id.
-	if r.Status, err = health.StatusOf(dirs); err != nil || r.Status != nil && r.Status.Controller < 0 {
+	if r.Status, err = health.StatusOf(dirs); err != nil {
 		return err
 	}
-	if resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, node); err == nil && resp.ClusterID != nil {
+	// A node without a controller may not respond to Metadata, so it is not asked for the cluster id.
+	if r.Status != nil && r.Status.Controller < 0 {
+		return nil
+	}
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	if resp, err := req.RequestWith(ctx, node); err == nil && resp.ClusterID != nil {
 		r.ClusterID = *resp.ClusterID
 	}
 	return nil
 }
 
-// diagnosisTime limits the survey that explains a timeout, which a hung node would prolong.
-const diagnosisTime = time.Second
+// diagnosisTimeout limits the wait for the health reports that explain a timeout, since a node may be hung.
+const diagnosisTimeout = time.Second
 
-// diagnose surveys the bootstrap brokers in the background after delay. wait blocks until the reports are
-// ready and returns them, or nil if ctx ended during the delay. It may be called more than once.
+// diagnose fetches the bootstrap brokers' health reports in the background after delay. wait blocks until
+// the reports are ready and returns them, or nil if ctx ended during the delay. It may be called more than
+// once.
 func (a *App) diagnose(ctx context.Context, delay time.Duration) (wait func() []NodeReport) {
 	reports := make(chan []NodeReport, 1)
 	go func() {
@@ -99,12 +104,18 @@ func (a *App) diagnose(ctx context.Context, delay time.Duration) (wait func() []
 		select {
 		case <-ctx.Done():
 		case <-time.After(delay):
-			ctx, cancel := context.WithTimeout(ctx, diagnosisTime)
+			ctx, cancel := context.WithTimeout(ctx, diagnosisTimeout)
 			defer cancel()
-			reports <- a.Survey(ctx, a.brokers)
+			reports <- a.FetchHealthReports(ctx, a.brokers)
 		}
 	}()
 	return sync.OnceValue(func() []NodeReport { return <-reports })
+}
+
+// diagnoseNow fetches the bootstrap brokers' health reports and waits for them.
+func (a *App) diagnoseNow(ctx context.Context) []NodeReport {
+	wait := a.diagnose(ctx, 0)
+	return wait()
 }
 
 // explainNoController explains the timeout err with a missing controller if every node that returned a
@@ -116,14 +127,14 @@ func explainNoController(err error, reports []NodeReport) error {
 		if r.Status == nil {
 			continue
 		}
-		at := slices.IndexFunc(r.Status.Problems, func(p health.Problem) bool { return p.Kind == health.NoController })
-		if at < 0 {
+		i := slices.IndexFunc(r.Status.Problems, func(p health.Problem) bool { return p.Kind == health.NoController })
+		if i < 0 {
 			return nil
 		}
 		// Prefer the report that lists the most nodes: a node with an empty data directory knows little
 		// about the cluster.
 		if best == nil || len(r.Status.Nodes) > len(best.Nodes) {
-			best, problem = r.Status, r.Status.Problems[at]
+			best, problem = r.Status, r.Status.Problems[i]
 		}
 	}
 	if best == nil {

@@ -17,8 +17,8 @@ import (
 // This file implements `pawl bench table`, which runs the benchmark suite against pawl and the null
 // broker.
 
-// errMissed is returned if a benchmark misses its target.
-var errMissed = errors.New("not every target was met: see the lines marked missed or unknown")
+// errTargetMissed is returned if a benchmark misses its target.
+var errTargetMissed = errors.New("not every target was met: see the lines marked missed or unknown")
 
 func (a *App) benchTable() *cobra.Command {
 	cfg := contest.DefaultConfig("")
@@ -74,28 +74,28 @@ func benchmarkSystems(options []string) (contest.Systems, error) {
 		Pawl: func(nodes int) contest.System {
 			return contest.System{Name: "pawl", Nodes: nodes, Command: func(places []contest.Place, i int) []string {
 				p := places[i]
-				line := []string{self, "serve", "--data-dir", p.Dir, "--listen", p.Listen, "--http", p.Web, "--node-id", strconv.Itoa(i + 1)}
+				argv := []string{self, "serve", "--data-dir", p.Dir, "--listen", p.Listen, "--http", p.Web, "--node-id", strconv.Itoa(i + 1)}
 				if len(places) > 1 {
-					line = append(line, "--peer-listen", p.Peers, "--controllers", controllersOf(places))
+					argv = append(argv, "--peer-listen", p.Peers, "--controllers", controllersFlag(places))
 				}
-				return append(line, options...)
+				return append(argv, options...)
 			}}
 		},
 		Null: func(mode string, nodes int) contest.System {
 			return contest.System{Name: "null-" + mode, Nodes: nodes, Command: func(places []contest.Place, i int) []string {
 				p := places[i]
-				line := []string{self, "null-broker", "--mode", mode, "--dir", p.Dir, "--listen", p.Listen, "--http", p.Web}
+				argv := []string{self, "null-broker", "--mode", mode, "--dir", p.Dir, "--listen", p.Listen, "--http", p.Web}
 				if len(places) > 1 {
-					line = append(line, "--cluster", clusterOf(places), "--self", strconv.Itoa(i))
+					argv = append(argv, "--cluster", clusterFlag(places), "--self", strconv.Itoa(i))
 				}
-				return line
+				return argv
 			}}
 		},
 	}, nil
 }
 
-// controllersOf is the --controllers of a cluster in which every node votes.
-func controllersOf(places []contest.Place) string {
+// controllersFlag is the --controllers of a cluster in which every node votes.
+func controllersFlag(places []contest.Place) string {
 	var all []string
 	for i, p := range places {
 		all = append(all, fmt.Sprintf("%d@%s", i+1, p.Peers))
@@ -103,8 +103,8 @@ func controllersOf(places []contest.Place) string {
 	return strings.Join(all, ",")
 }
 
-// clusterOf is the --cluster of null brokers.
-func clusterOf(places []contest.Place) string {
+// clusterFlag is the --cluster of null brokers.
+func clusterFlag(places []contest.Place) string {
 	var all []string
 	for _, p := range places {
 		all = append(all, p.Listen)
@@ -148,20 +148,20 @@ func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Con
 	}
 	defer os.RemoveAll(dir)
 	cfg.Dir = dir
-	met := true
+	allMet := true
 	outcomes := []contest.Outcome{}
-	for _, g := range goals {
-		o, err := contest.Run(cmd.Context(), g, cfg)
+	for _, goal := range goals {
+		outcome, err := contest.Run(cmd.Context(), goal, cfg)
 		a.Progress("")
 		if err != nil {
 			return err
 		}
-		outcomes = append(outcomes, o)
-		for _, v := range o.Verdicts {
-			met = met && v.Met
+		outcomes = append(outcomes, outcome)
+		for _, v := range outcome.Verdicts {
+			allMet = allMet && v.Met
 		}
 		if !a.json {
-			if err := o.Write(a.Out); err != nil {
+			if err := outcome.Write(a.Out); err != nil {
 				return err
 			}
 		}
@@ -171,8 +171,8 @@ func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Con
 			return err
 		}
 	}
-	if !met {
-		return errMissed
+	if !allMet {
+		return errTargetMissed
 	}
 	return nil
 }

@@ -25,13 +25,13 @@ import (
 
 // This file implements `pawl topic`.
 
-func (a *App) topic() *cobra.Command {
+func (a *App) topicCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "topic", Short: "Create, list, describe, alter and delete topics",
 		Example: `  pawl topic create orders --partitions 3
   pawl topic list`,
 	}
-	Within(cmd)
+	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
 	cmd.AddCommand(a.topicCreate(), a.topicList(), a.topicDescribe(), a.topicDelete(),
 		a.topicAddPartitions(), a.topicConfig(), a.topicTrim())
@@ -52,31 +52,31 @@ func (a *App) topicCreate() *cobra.Command {
 		Use: "create NAME", Short: "Create a topic", Args: Positional("NAME"),
 		Example: "  pawl topic create orders --partitions 3 --replication 3 --config min.insync.replicas=2",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			set, err := pairs("--config", configs)
+			parsed, err := parseKeyValues("--config", configs)
 			if err != nil {
 				return err
 			}
 			values := map[string]*string{}
-			for key, value := range set {
+			for key, value := range parsed {
 				values[key] = &value
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				made, err := admin.CreateTopic(ctx, partitions, replication, values, args[0])
+				created, err := admin.CreateTopic(ctx, partitions, replication, values, args[0])
 				if err != nil {
-					return Because(err, made.ErrMessage)
+					return WithMessage(err, created.ErrMessage)
 				}
 				if values["min.insync.replicas"] != nil {
-					a.warnOfMinISR(ctx, admin, args[0])
+					a.printMinISRWarning(ctx, admin, args[0])
 				}
 				result := struct {
 					Topic       string `json:"topic"`
 					ID          string `json:"id"`
 					Partitions  int32  `json:"partitions"`
 					Replication int16  `json:"replication"`
-				}{args[0], idText(made.ID), made.NumPartitions, made.ReplicationFactor}
+				}{args[0], formatTopicID(created.ID), created.NumPartitions, created.ReplicationFactor}
 				return a.Print(result, func(w io.Writer) {
 					fmt.Fprintf(w, "created topic %s: partitions %s, replication %s\n",
-						args[0], numberOrDefault(int64(made.NumPartitions)), numberOrDefault(int64(made.ReplicationFactor)))
+						args[0], numberOrDefault(int64(created.NumPartitions)), numberOrDefault(int64(created.ReplicationFactor)))
 				})
 			})
 		},
@@ -95,11 +95,11 @@ func numberOrDefault(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// idText formats a topic id as Kafka's tools do.
-func idText(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+// formatTopicID formats a topic id as Kafka's tools do.
+func formatTopicID(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// Because adds the broker's error message to the error for its code.
-func Because(err error, message string) error {
+// WithMessage adds the broker's error message to the error for its code.
+func WithMessage(err error, message string) error {
 	if message == "" {
 		return err
 	}
@@ -115,9 +115,9 @@ type invalidRequest string
 func (e invalidRequest) Error() string { return kerr.InvalidRequest.Message + " (" + string(e) + ")" }
 func (invalidRequest) Unwrap() error   { return kerr.InvalidRequest }
 
-// OfPartition explains an error about one partition. Brokers return the same error for an
+// ExplainPartitionError explains an error about one partition. Brokers return the same error for an
 // unknown partition as for an unknown topic.
-func OfPartition(ctx context.Context, admin *kadm.Client, topic string, partition int32, err error) error {
+func ExplainPartitionError(ctx context.Context, admin *kadm.Client, topic string, partition int32, err error) error {
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return err
 	}
@@ -127,17 +127,17 @@ func OfPartition(ctx context.Context, admin *kadm.Client, topic string, partitio
 	return err
 }
 
-// pairs parses the key=value arguments of a flag.
-func pairs(flag string, list []string) (map[string]string, error) {
-	set := map[string]string{}
+// parseKeyValues parses the key=value arguments of a flag.
+func parseKeyValues(flag string, list []string) (map[string]string, error) {
+	values := map[string]string{}
 	for _, pair := range list {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || key == "" {
 			return nil, Usage("%s %s: want key=value", flag, pair)
 		}
-		set[key] = value
+		values[key] = value
 	}
-	return set, nil
+	return values, nil
 }
 
 func (a *App) topicList() *cobra.Command {
@@ -181,8 +181,8 @@ func (a *App) topicList() *cobra.Command {
 	return cmd
 }
 
-// described is what topic describe prints.
-type described struct {
+// describedTopic is what topic describe prints.
+type describedTopic struct {
 	Topic      string               `json:"topic"`
 	ID         string               `json:"id"`
 	Partitions []describedPartition `json:"partitions"`
@@ -207,11 +207,11 @@ func (a *App) topicDescribe() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
 				admin := a.Admin(client)
-				topic, err := lookup(ctx, admin, args[0])
+				topic, err := lookupTopic(ctx, admin, args[0])
 				if err != nil {
 					return err
 				}
-				d := describe(ctx, admin, topic)
+				d := describeTopic(ctx, admin, topic)
 				d.addOffsets(ctx, client)
 				return a.Print(d, func(w io.Writer) { d.write(w) })
 			})
@@ -219,8 +219,8 @@ func (a *App) topicDescribe() *cobra.Command {
 	}
 }
 
-// lookup returns a topic's metadata, or an error if it does not exist.
-func lookup(ctx context.Context, admin *kadm.Client, name string) (kadm.TopicDetail, error) {
+// lookupTopic returns a topic's metadata, or an error if it does not exist.
+func lookupTopic(ctx context.Context, admin *kadm.Client, name string) (kadm.TopicDetail, error) {
 	var topics kadm.TopicDetails
 	err := retryFailover(ctx, func() (err error) {
 		topics, err = admin.ListTopicsWithInternal(ctx, name)
@@ -233,12 +233,14 @@ func lookup(ctx context.Context, admin *kadm.Client, name string) (kadm.TopicDet
 	return topic, topic.Err
 }
 
-// describe combines a topic's metadata with its configuration. The configuration is
+// describeTopic combines a topic's metadata with its configuration. The configuration is
 // omitted if the broker does not return it.
-func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) described {
-	d := described{Topic: topic.Topic, ID: idText(topic.ID)}
+func describeTopic(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) describedTopic {
+	d := describedTopic{Topic: topic.Topic, ID: formatTopicID(topic.ID)}
 	for _, p := range topic.Partitions.Sorted() {
-		d.Partitions = append(d.Partitions, describedPartition{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, -1, -1})
+		d.Partitions = append(d.Partitions, describedPartition{
+			Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, Start: -1, End: -1,
+		})
 	}
 	if configs, err := admin.DescribeTopicConfigs(ctx, topic.Topic); err == nil {
 		d.Config = map[string]string{}
@@ -248,8 +250,8 @@ func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) d
 					d.Config[c.Key] = c.MaybeValue()
 				}
 				if c.Key == "min.insync.replicas" {
-					least, _ := strconv.Atoi(c.MaybeValue())
-					d.Warning = minISRWarning(least, d.Partitions)
+					minISR, _ := strconv.Atoi(c.MaybeValue())
+					d.Warning = minISRWarning(minISR, d.Partitions)
 				}
 			}
 		}
@@ -258,20 +260,20 @@ func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) d
 }
 
 // addOffsets adds the offsets of the partitions whose leaders report them.
-func (d *described) addOffsets(ctx context.Context, client *kgo.Client) {
-	led := partitionSet{client: client, topic: d.Topic}
+func (d *describedTopic) addOffsets(ctx context.Context, client *kgo.Client) {
+	withLeader := partitionSet{client: client, topic: d.Topic}
 	for _, p := range d.Partitions {
 		if p.Leader >= 0 {
-			led.partitions = append(led.partitions, p.Partition)
+			withLeader.partitions = append(withLeader.partitions, p.Partition)
 		}
 	}
-	if len(led.partitions) == 0 {
+	if len(withLeader.partitions) == 0 {
 		return
 	}
 	var starts map[int32]int64
 	var listing sync.WaitGroup
-	listing.Go(func() { starts, _ = led.list(ctx, earliestTimestamp, false) })
-	ends, _ := led.list(ctx, latestTimestamp, false)
+	listing.Go(func() { starts, _ = withLeader.listOffsets(ctx, earliestTimestamp, false) })
+	ends, _ := withLeader.listOffsets(ctx, latestTimestamp, false)
 	listing.Wait()
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
@@ -284,28 +286,28 @@ func (d *described) addOffsets(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// minISRWarning returns a warning if min.insync.replicas, given as least, exceeds a partition's replica
+// minISRWarning returns a warning if min.insync.replicas exceeds a partition's replica
 // count, or "". Like Kafka, pawl allows that: acks=all then needs every replica in sync.
-func minISRWarning(least int, partitions []describedPartition) string {
+func minISRWarning(minISR int, partitions []describedPartition) string {
 	for _, p := range partitions {
-		if n := len(p.Replicas); n < least {
+		if n := len(p.Replicas); n < minISR {
 			return fmt.Sprintf("min.insync.replicas is %d, but partition %d has %s: acks=all needs all of them, and is rejected while one is out of sync; set it to at most %d, or add replicas",
-				least, p.Partition, plural.Count(int64(n), "replica"), max(1, n-1))
+				minISR, p.Partition, plural.Count(int64(n), "replica"), max(1, n-1))
 		}
 	}
 	return ""
 }
 
-// warnOfMinISR prints the minISRWarning of a topic, if it has one and can be looked up.
-func (a *App) warnOfMinISR(ctx context.Context, admin *kadm.Client, name string) {
-	if topic, err := lookup(ctx, admin, name); err == nil {
-		if text := describe(ctx, admin, topic).Warning; text != "" {
+// printMinISRWarning prints the minISRWarning of a topic, if it has one and can be looked up.
+func (a *App) printMinISRWarning(ctx context.Context, admin *kadm.Client, name string) {
+	if topic, err := lookupTopic(ctx, admin, name); err == nil {
+		if text := describeTopic(ctx, admin, topic).Warning; text != "" {
 			fmt.Fprintln(a.Err, "warning: "+text)
 		}
 	}
 }
 
-func (d described) write(w io.Writer) {
+func (d describedTopic) write(w io.Writer) {
 	fmt.Fprintf(w, "topic %s, id %s, %s\n", d.Topic, d.ID, plural.Count(int64(len(d.Partitions)), "partition"))
 	for _, key := range slices.Sorted(maps.Keys(d.Config)) {
 		fmt.Fprintf(w, "config %s=%s\n", key, terminal.Quote(d.Config[key]))
@@ -327,7 +329,7 @@ func (a *App) topicDelete() *cobra.Command {
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 				deleted, err := admin.DeleteTopic(ctx, args[0])
 				if err != nil {
-					return Because(err, deleted.ErrMessage)
+					return WithMessage(err, deleted.ErrMessage)
 				}
 				return a.Print(topicOutcome{args[0], "deleted"}, func(w io.Writer) {
 					fmt.Fprintf(w, "deleted topic %s\n", args[0])
@@ -352,7 +354,7 @@ func (a *App) topicAddPartitions() *cobra.Command {
 					return err
 				}
 				if r := responses[args[0]]; r.Err != nil {
-					return Because(r.Err, r.ErrMessage)
+					return WithMessage(r.Err, r.ErrMessage)
 				}
 				return a.Print(topicOutcome{args[0], "added " + plural.Count(int64(add), "partition")}, func(w io.Writer) {
 					fmt.Fprintf(w, "added %s to topic %s\n", plural.Count(int64(add), "partition"), args[0])
@@ -370,28 +372,28 @@ func (a *App) topicConfig() *cobra.Command {
 		Example: `  pawl topic config orders
   pawl topic config orders --set retention.ms=86400000 --unset cleanup.policy`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			alter, err := alterations(set, unset)
+			changes, err := parseConfigChanges(set, unset)
 			if err != nil {
 				return err
 			}
-			if len(alter) == 0 {
+			if len(changes) == 0 {
 				return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 					return a.showConfig(ctx, admin, args[0])
 				})
 			}
 			return a.WithController(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
 				admin := a.Admin(client)
-				responses, err := admin.AlterTopicConfigs(ctx, alter, args[0])
+				responses, err := admin.AlterTopicConfigs(ctx, changes, args[0])
 				if err != nil {
 					return err
 				}
 				for _, r := range responses {
 					if r.Err != nil {
-						return Because(r.Err, r.ErrMessage)
+						return WithMessage(r.Err, r.ErrMessage)
 					}
 				}
-				if slices.ContainsFunc(alter, func(c kadm.AlterConfig) bool { return c.Name == "min.insync.replicas" }) {
-					a.warnOfMinISR(ctx, admin, args[0])
+				if slices.ContainsFunc(changes, func(c kadm.AlterConfig) bool { return c.Name == "min.insync.replicas" }) {
+					a.printMinISRWarning(ctx, admin, args[0])
 				}
 				return a.Print(topicOutcome{args[0], "changed"}, func(w io.Writer) {
 					fmt.Fprintf(w, "changed the configuration of topic %s\n", args[0])
@@ -405,20 +407,20 @@ func (a *App) topicConfig() *cobra.Command {
 	return cmd
 }
 
-// alterations turns the arguments of --set and --unset into configuration changes.
-func alterations(set, unset []string) (alter []kadm.AlterConfig, err error) {
-	values, err := pairs("--set", set)
+// parseConfigChanges turns the arguments of --set and --unset into configuration changes.
+func parseConfigChanges(set, unset []string) (changes []kadm.AlterConfig, err error) {
+	values, err := parseKeyValues("--set", set)
 	if err != nil {
 		return nil, err
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		value := values[key]
-		alter = append(alter, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value})
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value})
 	}
 	for _, key := range unset {
-		alter = append(alter, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
 	}
-	return alter, nil
+	return changes, nil
 }
 
 func (a *App) showConfig(ctx context.Context, admin *kadm.Client, topic string) error {
@@ -434,7 +436,7 @@ func (a *App) showConfig(ctx context.Context, admin *kadm.Client, topic string) 
 	lines := []line{}
 	for _, resource := range configs {
 		if resource.Err != nil {
-			return Because(resource.Err, resource.ErrMessage)
+			return WithMessage(resource.Err, resource.ErrMessage)
 		}
 		for _, c := range resource.Configs {
 			lines = append(lines, line{c.Key, c.MaybeValue(), strings.ToLower(c.Source.String())})
@@ -460,45 +462,52 @@ func (a *App) topicTrim() *cobra.Command {
 				return Usage("--partition and --before are required and must not be negative")
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				// Measure the replicas first, so that sizes.Freed can report the disk space that the trim
-				// frees.
-				sizes := probe.MeasureReplicas(ctx, admin, args[0], partition)
-				offsets := kadm.Offsets{}
-				offsets.AddOffset(args[0], partition, before, -1) // -1: no leader epoch
-				var responses kadm.DeleteRecordsResponses
-				err := retryFailover(ctx, func() (err error) {
-					// A change of leader appears as the partition's error. Return it so that it is retried.
-					if responses, err = admin.DeleteRecords(ctx, offsets); err == nil && isFailover(responses.Error()) {
-						return responses.Error()
-					}
-					return err
-				})
-				if err != nil {
-					return OfPartition(ctx, admin, args[0], partition, err)
-				}
-				r, ok := responses.Lookup(args[0], partition)
-				if !ok {
-					return errors.New("the response lacks the partition")
-				}
-				if r.Err != nil {
-					return fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)
-				}
-				result := struct {
-					Topic     string `json:"topic"`
-					Partition int32  `json:"partition"`
-					Start     int64  `json:"start"`
-					*probe.Freed
-				}{args[0], partition, r.LowWatermark, sizes.Freed(ctx, admin)}
-				return a.Print(result, func(w io.Writer) {
-					fmt.Fprintf(w, "topic %s partition %d begins at offset %d\n", args[0], partition, r.LowWatermark)
-					if result.Freed != nil {
-						fmt.Fprintln(w, result.Freed)
-					}
-				})
+				return a.trimPartition(ctx, admin, args[0], partition, before)
 			})
 		},
 	}
 	cmd.Flags().Int32Var(&partition, "partition", -1, "the partition")
 	cmd.Flags().Int64Var(&before, "before", -1, "the first offset to keep")
 	return cmd
+}
+
+// trimPartition deletes the records before an offset, and prints the new log start offset.
+func (a *App) trimPartition(ctx context.Context, admin *kadm.Client, topic string, partition int32, before int64) error {
+	// Measure the replicas first, so that sizes.Freed can report the disk space that the trim frees.
+	sizes := probe.MeasureReplicas(ctx, admin, topic, partition)
+
+	offsets := kadm.Offsets{}
+	offsets.AddOffset(topic, partition, before, -1) // -1: no leader epoch
+	var responses kadm.DeleteRecordsResponses
+	err := retryFailover(ctx, func() (err error) {
+		responses, err = admin.DeleteRecords(ctx, offsets)
+		// A change of leader appears as the partition's error. Return it so that it is retried.
+		if err == nil && isFailover(responses.Error()) {
+			return responses.Error()
+		}
+		return err
+	})
+	if err != nil {
+		return ExplainPartitionError(ctx, admin, topic, partition, err)
+	}
+	r, ok := responses.Lookup(topic, partition)
+	if !ok {
+		return errors.New("the response lacks the partition")
+	}
+	if r.Err != nil {
+		return fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)
+	}
+
+	result := struct {
+		Topic     string `json:"topic"`
+		Partition int32  `json:"partition"`
+		Start     int64  `json:"start"`
+		*probe.Freed
+	}{topic, partition, r.LowWatermark, sizes.Freed(ctx, admin)}
+	return a.Print(result, func(w io.Writer) {
+		fmt.Fprintf(w, "topic %s partition %d begins at offset %d\n", topic, partition, r.LowWatermark)
+		if result.Freed != nil {
+			fmt.Fprintln(w, result.Freed)
+		}
+	})
 }

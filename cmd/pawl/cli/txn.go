@@ -23,7 +23,7 @@ func txnCommand(a *App) *cobra.Command {
 		Example: `  pawl txn list --state Ongoing
   pawl txn find-hanging`,
 	}
-	Within(cmd)
+	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
 	cmd.AddCommand(txnList(a), txnDescribe(a), txnFindHanging(a), txnAbort(a))
 	return cmd
@@ -120,7 +120,13 @@ func describeTxn(ctx context.Context, admin *kadm.Client, id string) (describedT
 	if !ok || errors.Is(d.Err, kerr.TransactionalIDNotFound) {
 		return describedTxn{}, fmt.Errorf("transactional id %q does not exist: see pawl txn list", id)
 	}
-	txn := describedTxn{listedTxn{id, d.State, d.ProducerID, d.Coordinator}, d.ProducerEpoch, d.TimeoutMillis, d.StartTimestamp, []topicPartition{}}
+	txn := describedTxn{
+		listedTxn:     listedTxn{ID: id, State: d.State, ProducerID: d.ProducerID, Coordinator: d.Coordinator},
+		ProducerEpoch: d.ProducerEpoch,
+		TimeoutMillis: d.TimeoutMillis,
+		StartMillis:   d.StartTimestamp,
+		Partitions:    []topicPartition{},
+	}
 	for _, topic := range d.Topics.Sorted() {
 		for _, p := range topic.Partitions {
 			txn.Partitions = append(txn.Partitions, topicPartition{topic.Topic, p})
@@ -136,13 +142,13 @@ func (txn describedTxn) write(w io.Writer) {
 	Row(w, "producer id", txn.ProducerID)
 	Row(w, "producer epoch", txn.ProducerEpoch)
 	Row(w, "timeout", time.Duration(txn.TimeoutMillis)*time.Millisecond)
-	Row(w, "started", timestampText(txn.StartMillis))
+	Row(w, "started", formatTimestamp(txn.StartMillis))
 	for _, p := range txn.Partitions {
 		Row(w, "partition", p)
 	}
 }
 
-func timestampText(millis int64) string {
+func formatTimestamp(millis int64) string {
 	if millis < 0 {
 		return "-"
 	}

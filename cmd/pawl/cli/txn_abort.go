@@ -53,9 +53,10 @@ time out, and block read_committed consumers and compaction. Exits with 1 if the
 
 func findHanging(ctx context.Context, client *kgo.Client, partitions kadm.TopicsSet) (found []kadm.DescribedProducer, err error) {
 	err = retryFailover(ctx, func() (err error) {
-		if err = awaitBrokers(ctx, client); err == nil {
-			found, err = hanging.Find(ctx, client, partitions)
+		if err := awaitBrokers(ctx, client); err != nil {
+			return err
 		}
+		found, err = hanging.Find(ctx, client, partitions)
 		return err
 	})
 	return found, err
@@ -87,7 +88,7 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 		}
 		Row(w, "TOPIC", "PARTITION", "START-OFFSET", "PRODUCER-ID", "EPOCH", "LAST-WRITE")
 		for _, txn := range txns {
-			Row(w, txn.Topic, txn.Partition, txn.StartOffset, txn.ProducerID, txn.ProducerEpoch, timestampText(txn.LastWriteMillis))
+			Row(w, txn.Topic, txn.Partition, txn.StartOffset, txn.ProducerID, txn.ProducerEpoch, formatTimestamp(txn.LastWriteMillis))
 		}
 	})
 	if err != nil || len(txns) == 0 {
@@ -98,8 +99,8 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 }
 
 func txnAbort(a *App) *cobra.Command {
-	var where topicPartition
-	var start int64
+	var target topicPartition
+	var startOffset int64
 	cmd := &cobra.Command{
 		Use: "abort {ID | --topic T --partition P --start-offset O}", Short: "Abort an open or a hanging transaction",
 		Long: `With a transactional id, fence its producer, which aborts its open transaction on all partitions.
@@ -110,21 +111,21 @@ if a coordinator tracks the transaction, because its other partitions could stil
   pawl txn abort --topic orders --partition 0 --start-offset 1200`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			byID := len(args) == 1 && !slices.ContainsFunc([]string{"topic", "partition", "start-offset"}, cmd.Flags().Changed)
-			byPosition := len(args) == 0 && where.Topic != "" && where.Partition >= 0 && start >= 0
+			byPosition := len(args) == 0 && target.Topic != "" && target.Partition >= 0 && startOffset >= 0
 			if !byID && !byPosition {
 				return Usage("give either one transactional id, or --topic, --partition and --start-offset")
 			}
-			return a.WithClient(cmd.Context(), where.Topic, func(ctx context.Context, client *kgo.Client) error {
+			return a.WithClient(cmd.Context(), target.Topic, func(ctx context.Context, client *kgo.Client) error {
 				if byID {
 					return abortOngoing(ctx, a, client, args[0])
 				}
-				return abortHanging(ctx, a, client, where, start)
+				return abortHanging(ctx, a, client, target, startOffset)
 			})
 		},
 	}
-	cmd.Flags().StringVar(&where.Topic, "topic", "", "the topic of a hanging transaction")
-	cmd.Flags().Int32Var(&where.Partition, "partition", -1, "its partition")
-	cmd.Flags().Int64Var(&start, "start-offset", -1, "its first offset")
+	cmd.Flags().StringVar(&target.Topic, "topic", "", "the topic of a hanging transaction")
+	cmd.Flags().Int32Var(&target.Partition, "partition", -1, "its partition")
+	cmd.Flags().Int64Var(&startOffset, "start-offset", -1, "its first offset")
 	return cmd
 }
 
@@ -164,32 +165,32 @@ func fenceProducer(ctx context.Context, client *kgo.Client, txn describedTxn) er
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(watchFirst):
+		case <-time.After(minPollInterval):
 		}
 	}
 }
 
-func abortHanging(ctx context.Context, a *App, client *kgo.Client, where topicPartition, start int64) error {
-	topic, err := lookup(ctx, a.Admin(client), where.Topic)
+func abortHanging(ctx context.Context, a *App, client *kgo.Client, target topicPartition, startOffset int64) error {
+	topic, err := lookupTopic(ctx, a.Admin(client), target.Topic)
 	if err != nil {
 		return err
 	}
-	if _, ok := topic.Partitions[where.Partition]; !ok {
-		return Usage("--partition %d: topic %s has %s", where.Partition, where.Topic, plural.Count(len(topic.Partitions), "partition"))
+	if _, ok := topic.Partitions[target.Partition]; !ok {
+		return Usage("--partition %d: topic %s has %s", target.Partition, target.Topic, plural.Count(len(topic.Partitions), "partition"))
 	}
-	found, err := findHanging(ctx, client, kadm.TopicsSet{where.Topic: {where.Partition: {}}})
+	found, err := findHanging(ctx, client, kadm.TopicsSet{target.Topic: {target.Partition: {}}})
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(found, func(p kadm.DescribedProducer) bool { return p.CurrentTxnStartOffset == start })
+	i := slices.IndexFunc(found, func(p kadm.DescribedProducer) bool { return p.CurrentTxnStartOffset == startOffset })
 	if i < 0 {
 		return fmt.Errorf("no hanging transaction starts at offset %d of partition %d: see pawl txn find-hanging, "+
-			"or abort an ongoing transaction by its transactional id", start, where.Partition)
+			"or abort an ongoing transaction by its transactional id", startOffset, target.Partition)
 	}
 	if err := hanging.Abort(ctx, client, found[i]); err != nil {
 		return err
 	}
 	return a.Print(newHangingTxn(found[i]), func(w io.Writer) {
-		fmt.Fprintf(w, "aborted the transaction of producer %d at offset %d of %v\n", found[i].ProducerID, start, where)
+		fmt.Fprintf(w, "aborted the transaction of producer %d at offset %d of %v\n", found[i].ProducerID, startOffset, target)
 	})
 }

@@ -33,7 +33,7 @@ func userCommand(a *App) *cobra.Command {
 		Example: `  pawl user create alice
   pawl user list`,
 	}
-	Within(cmd)
+	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
 	cmd.AddCommand(userUpsert(a, "create", "Create a user"), userUpsert(a, "update", "Change a user's password"), userList(a), userDelete(a))
 	return cmd
@@ -69,7 +69,7 @@ func describeCredentials(ctx context.Context, admin *kadm.Client, users ...strin
 	credentials := []credential{}
 	for _, user := range described.Sorted() {
 		if user.Err != nil && !errors.Is(user.Err, kerr.ResourceNotFound) {
-			return nil, Because(user.Err, user.ErrMessage)
+			return nil, WithMessage(user.Err, user.ErrMessage)
 		}
 		slices.SortFunc(user.CredInfos, func(a, b kadm.CredInfo) int { return cmp.Compare(a.Mechanism, b.Mechanism) })
 		for _, info := range user.CredInfos {
@@ -89,7 +89,7 @@ func alterCredential(ctx context.Context, admin *kadm.Client, c credential, pass
 		altered, err = admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: c.User, Mechanism: c.mechanism, Iterations: c.Iterations, Password: password}})
 	}
 	if err = cmp.Or(err, altered[c.User].Err); err != nil {
-		return Because(err, altered[c.User].ErrMessage)
+		return WithMessage(err, altered[c.User].ErrMessage)
 	}
 	return nil
 }
@@ -144,10 +144,11 @@ input, so that it stays out of the shell's history and the process list.`,
 				}
 				var written []credential
 				for _, m := range mechanisms {
-					written = append(written, newCredential(user, m, iterations))
-					if err := alterCredential(ctx, admin, written[len(written)-1], password); err != nil {
+					c := newCredential(user, m, iterations)
+					if err := alterCredential(ctx, admin, c, password); err != nil {
 						return err
 					}
+					written = append(written, c)
 				}
 				return printCredentials(a, written)
 			})
@@ -159,11 +160,12 @@ input, so that it stays out of the shell's history and the process list.`,
 }
 
 func readPassword(a *App) (password string, err error) {
-	if terminal.Is(a.In) {
+	if terminal.IsTerminal(a.In) {
 		password, err = promptPassword(a.In.(*os.File), a.Err)
 	} else {
 		// The two extra bytes leave room for a line ending, and reveal a password that is too long.
-		password, err = bufio.NewReader(io.LimitReader(textfile.NewReader(a.In), maxPasswordBytes+2)).ReadString('\n')
+		in := io.LimitReader(textfile.NewReader(a.In), maxPasswordBytes+2)
+		password, err = bufio.NewReader(in).ReadString('\n')
 		password = strings.TrimRight(password, "\r\n")
 	}
 	switch {

@@ -52,7 +52,7 @@ func (v Version) String() string {
 	return s + " " + v.Go
 }
 
-func (a *App) version() *cobra.Command {
+func (a *App) versionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "version", Short: "Print version and build information",
 		Example: "  pawl version --json", Args: Positional(),

@@ -15,9 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// alertRules is `pawl cluster alerts rules`. Changes to rules are stored as RULE.FIELD=VALUE entries in a
+// alertRulesCommand is `pawl cluster alerts rules`. Changes to rules are stored as RULE.FIELD=VALUE entries in a
 // cluster-wide list setting.
-func alertRules(a *cli.App) *cobra.Command {
+func alertRulesCommand(a *cli.App) *cobra.Command {
 	var set, reset []string
 	cmd := &cobra.Command{
 		Use: "rules", Short: "List or change the alert rules", Args: cli.Positional(),
@@ -36,11 +36,11 @@ The fields are enabled, severity, for, keep and threshold. The rule * stands for
 			if len(set)+len(reset) > 0 {
 				err := a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 					admin := a.Admin(client)
-					entries, err := clusterList(ctx, admin, health.RulesSetting)
+					entries, err := getListSetting(ctx, admin, health.RulesSetting)
 					if err != nil {
 						return err
 					}
-					return alterClusterList(ctx, admin, health.RulesSetting, kadm.SetConfig, changeRules(entries, set, reset))
+					return alterListSetting(ctx, admin, health.RulesSetting, kadm.SetConfig, changeRules(entries, set, reset))
 				})
 				if err != nil {
 					return err
@@ -58,14 +58,16 @@ The fields are enabled, severity, for, keep and threshold. The rule * stands for
 
 // changeRules returns entries without those that reset removes or set replaces, followed by set.
 func changeRules(entries, set, reset []string) []string {
-	before := func(entry, separator string) string {
+	prefix := func(entry, separator string) string {
 		name, _, _ := strings.Cut(entry, separator)
 		return strings.TrimSpace(name)
 	}
-	return append(slices.DeleteFunc(entries, func(old string) bool {
-		return slices.Contains(reset, "*") || slices.Contains(reset, before(old, ".")) ||
-			slices.ContainsFunc(set, func(entry string) bool { return before(entry, "=") == before(old, "=") })
-	}), set...)
+	kept := slices.DeleteFunc(entries, func(old string) bool {
+		isReset := slices.Contains(reset, "*") || slices.Contains(reset, prefix(old, "."))
+		isReplaced := slices.ContainsFunc(set, func(entry string) bool { return prefix(entry, "=") == prefix(old, "=") })
+		return isReset || isReplaced
+	})
+	return append(kept, set...)
 }
 
 func printRules(w io.Writer, rules []health.Rule) {
@@ -75,6 +77,6 @@ func printRules(w io.Writer, rules []health.Rule) {
 		if r.Unit != "" {
 			threshold = fmt.Sprint(r.Threshold, " ", r.Unit)
 		}
-		cli.Row(w, r.Kind, r.Enabled, r.Severity, millis(r.ForMs), millis(r.KeepMs), threshold, r.Doc)
+		cli.Row(w, r.Kind, r.Enabled, r.Severity, durationFromMillis(r.ForMs), durationFromMillis(r.KeepMs), threshold, r.Doc)
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// silence is `pawl cluster alerts silence`. Silences are stored in a cluster-wide list setting; adding one
+// silenceCommand is `pawl cluster alerts silence`. Silences are stored in a cluster-wide list setting; adding one
 // also removes those that have expired.
-func silence(a *cli.App) *cobra.Command {
+func silenceCommand(a *cli.App) *cobra.Command {
 	var (
 		s        health.Silence
 		node     int32
@@ -35,9 +35,9 @@ func silence(a *cli.App) *cobra.Command {
 			if cmd.Flags().Changed("node") {
 				s.Node = &node
 			}
+			hasMatcher := s.Kind != "" || s.Node != nil || s.Group != ""
 			switch {
-			// Exactly one of --all and a matcher must be given.
-			case all == (s.Kind != "" || s.Node != nil || s.Group != ""):
+			case all == hasMatcher: // neither or both
 				return cli.Usage("give --rule, --node or --group, or else --all")
 			case s.Node != nil && s.Group != "":
 				return cli.Usage("no alert has both a node and a group")
@@ -45,19 +45,21 @@ func silence(a *cli.App) *cobra.Command {
 				return cli.Usage("--for %v: want a positive duration", duration)
 			}
 			now := time.Now()
-			s.ID, s.EndsAt = strings.ToLower(rand.Text()[:8]), now.Add(duration).UnixMilli()
+			s.ID = strings.ToLower(rand.Text()[:8])
+			s.EndsAt = now.Add(duration).UnixMilli()
 			if _, err := health.ParseSilences(s.Encode()); err != nil {
 				return cli.Usage("%v", err)
 			}
 			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				admin := a.Admin(client)
-				if _, err := removeSilences(ctx, admin, func(old health.Silence) bool { return old.EndsAt <= now.UnixMilli() }); err != nil {
+				expired := func(old health.Silence) bool { return old.EndsAt <= now.UnixMilli() }
+				if _, err := removeSilences(ctx, admin, expired); err != nil {
 					return err
 				}
-				if err := alterClusterList(ctx, admin, health.SilencesSetting, kadm.AppendConfig, []string{s.Encode()}); err != nil {
+				if err := alterListSetting(ctx, admin, health.SilencesSetting, kadm.AppendConfig, []string{s.Encode()}); err != nil {
 					return err
 				}
-				return a.Print(s, func(w io.Writer) { fmt.Fprintf(w, "silence %s: %s for %v\n", s.ID, matchers(s), duration) })
+				return a.Print(s, func(w io.Writer) { fmt.Fprintf(w, "silence %s: %s for %v\n", s.ID, describeMatchers(s), duration) })
 			})
 		},
 	}
@@ -71,7 +73,7 @@ func silence(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func unsilence(a *cli.App) *cobra.Command {
+func unsilenceCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "unsilence ID", Short: "End a silence", Args: cli.Positional("ID"),
 		Example: "  pawl cluster alerts unsilence k3x7q2ma",
@@ -94,7 +96,7 @@ func unsilence(a *cli.App) *cobra.Command {
 // removeSilences subtracts entries rather than setting the list, which would lose a
 // concurrent addition.
 func removeSilences(ctx context.Context, admin *kadm.Client, match func(health.Silence) bool) (found bool, err error) {
-	entries, err := clusterList(ctx, admin, health.SilencesSetting)
+	entries, err := getListSetting(ctx, admin, health.SilencesSetting)
 	entries = slices.DeleteFunc(entries, func(entry string) bool {
 		parsed, _ := health.ParseSilences(entry) // an entry that this release cannot parse is kept
 		return !slices.ContainsFunc(parsed, match)
@@ -102,11 +104,11 @@ func removeSilences(ctx context.Context, admin *kadm.Client, match func(health.S
 	if err != nil || len(entries) == 0 {
 		return false, err
 	}
-	return true, alterClusterList(ctx, admin, health.SilencesSetting, kadm.SubtractConfig, entries)
+	return true, alterListSetting(ctx, admin, health.SilencesSetting, kadm.SubtractConfig, entries)
 }
 
-// matchers describes the alerts that a silence matches.
-func matchers(s health.Silence) string {
+// describeMatchers describes the alerts that a silence matches.
+func describeMatchers(s health.Silence) string {
 	text := cmp.Or(string(s.Kind), "all alerts")
 	if s.Node != nil || s.Group != "" {
 		text += " of " + health.Resource{Node: s.Node, Group: s.Group}.Name()

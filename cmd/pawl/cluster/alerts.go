@@ -18,7 +18,7 @@ import (
 
 var errNoMonitor = errors.New("the brokers do not evaluate alerts: upgrade them, or set pawl.monitor.interval.ms above 0")
 
-func alerts(a *cli.App) *cobra.Command {
+func alertsCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "alerts", Short: "List alerts, and manage their rules and silences", Args: cli.Positional(),
 		Long: `List the firing, pending and recently resolved alerts, and the silences. The exit code does not depend on them.`,
@@ -35,7 +35,7 @@ func alerts(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.AddCommand(alertRules(a), silence(a), unsilence(a))
+	cmd.AddCommand(alertRulesCommand(a), silenceCommand(a), unsilenceCommand(a))
 	return cmd
 }
 
@@ -60,38 +60,39 @@ func printAlerts(w io.Writer, s *health.Status) {
 		cli.Row(w, "ALERT", "RESOURCE", "STATE", "SEVERITY", "AGE", "DETAIL")
 	}
 	var firing []problem // neither silenced nor inhibited; their causes and next steps are printed
-	for _, a := range s.Alerts {
-		detail := a.Text
+	for _, alert := range s.Alerts {
+		detail := alert.Text
 		switch {
-		case a.SilencedBy != "":
-			detail += "; silenced by " + a.SilencedBy
-		case a.InhibitedBy != "":
-			detail += "; inhibited by " + a.InhibitedBy
-		case a.State == health.Firing:
-			firing = append(firing, a.Problem)
+		case alert.SilencedBy != "":
+			detail += "; silenced by " + alert.SilencedBy
+		case alert.InhibitedBy != "":
+			detail += "; inhibited by " + alert.InhibitedBy
+		case alert.State == health.Firing:
+			firing = append(firing, alert.Problem)
 		}
 		// The age counts from the alert's start or, once it is resolved, from its end.
-		cli.Row(w, a.Kind, a.Name(), a.State, a.Severity, millis(s.At-max(a.StartsAt, a.EndsAt)).Round(time.Second), detail)
+		age := durationFromMillis(s.At - max(alert.StartsAt, alert.EndsAt)).Round(time.Second)
+		cli.Row(w, alert.Kind, alert.Name(), alert.State, alert.Severity, age, detail)
 	}
 	printAdvice(w, firing)
 	if len(s.Silences) > 0 {
 		cli.Row(w)
 		cli.Row(w, "SILENCE", "MATCHES", "ENDS IN", "COMMENT")
 	}
-	for _, one := range s.Silences {
-		cli.Row(w, one.ID, matchers(one), millis(one.EndsAt-s.At).Round(time.Second), one.Comment)
+	for _, entry := range s.Silences {
+		cli.Row(w, entry.ID, describeMatchers(entry), durationFromMillis(entry.EndsAt-s.At).Round(time.Second), entry.Comment)
 	}
 }
 
-// millis converts milliseconds to a duration, treating a negative number as 0.
-func millis(n int64) time.Duration { return time.Duration(max(n, 0)) * time.Millisecond }
+// durationFromMillis converts milliseconds to a duration, treating a negative number as 0.
+func durationFromMillis(n int64) time.Duration { return time.Duration(max(n, 0)) * time.Millisecond }
 
-// clusterList returns the entries of a cluster-wide list setting.
-func clusterList(ctx context.Context, admin *kadm.Client, setting string) (entries []string, err error) {
+// getListSetting returns the entries of a cluster-wide list setting.
+func getListSetting(ctx context.Context, admin *kadm.Client, setting string) (entries []string, err error) {
 	described, err := admin.DescribeBrokerConfigs(ctx)
 	for _, r := range described {
 		if r.Err != nil {
-			return nil, cli.Because(r.Err, r.ErrMessage)
+			return nil, cli.WithMessage(r.Err, r.ErrMessage)
 		}
 		for _, c := range r.Configs {
 			if c.Key == setting && c.MaybeValue() != "" {
@@ -102,11 +103,11 @@ func clusterList(ctx context.Context, admin *kadm.Client, setting string) (entri
 	return entries, err
 }
 
-func alterClusterList(ctx context.Context, admin *kadm.Client, setting string, op kadm.IncrementalOp, entries []string) error {
+func alterListSetting(ctx context.Context, admin *kadm.Client, setting string, op kadm.IncrementalOp, entries []string) error {
 	altered, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: setting, Value: new(strings.Join(entries, ","))}})
 	for _, r := range altered {
 		if r.Err != nil {
-			return cli.Because(r.Err, r.ErrMessage)
+			return cli.WithMessage(r.Err, r.ErrMessage)
 		}
 	}
 	return err

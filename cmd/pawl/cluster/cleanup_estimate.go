@@ -52,10 +52,10 @@ type topicPartition struct {
 }
 
 // Timestamps with a special meaning in ListOffsets.
-const latestOffset, earliestOffset = -1, -2
+const latestTimestamp, earliestTimestamp = -1, -2
 
 // estimateCleanup lists the partitions that may lose records once cleanup starts.
-func (s *state) estimateCleanup(ctx context.Context, client *kgo.Client, now time.Time) ([]cleanupEstimate, error) {
+func (s *clusterState) estimateCleanup(ctx context.Context, client *kgo.Client, now time.Time) ([]cleanupEstimate, error) {
 	policies, err := s.cleanupPolicies(ctx, client)
 	if err != nil {
 		return nil, err
@@ -64,15 +64,15 @@ func (s *state) estimateCleanup(ctx context.Context, client *kgo.Client, now tim
 	if err != nil {
 		return nil, err
 	}
-	starts := s.listOffsets(ctx, client, func(string) int64 { return earliestOffset })
-	ends := s.listOffsets(ctx, client, func(string) int64 { return latestOffset })
+	starts := s.listOffsets(ctx, client, func(string) int64 { return earliestTimestamp })
+	ends := s.listOffsets(ctx, client, func(string) int64 { return latestTimestamp })
 	// retained has the offset of each partition's first record within retention.ms. If retention is
 	// unlimited or reaches back before 1970, that is the log start offset.
 	retained := s.listOffsets(ctx, client, func(topic string) int64 {
-		if millis := policies[topic].RetentionMillis; millis != unlimited && millis <= now.UnixMilli() {
-			return now.UnixMilli() - millis
+		if retention := policies[topic].RetentionMillis; retention != unlimited && retention <= now.UnixMilli() {
+			return now.UnixMilli() - retention
 		}
-		return earliestOffset
+		return earliestTimestamp
 	})
 	estimates := []cleanupEstimate{}
 	for _, p := range s.partitions {
@@ -83,18 +83,20 @@ func (s *state) estimateCleanup(ctx context.Context, client *kgo.Client, now tim
 		}
 		start, hasStart := starts[key]
 		end, hasEnd := ends[key]
-		first, hasFirst := retained[key]
-		if first < 0 { // no record is recent enough
-			first = end
+		firstRetained, hasFirst := retained[key]
+		if firstRetained < 0 { // no record is recent enough
+			firstRetained = end
 		}
-		if e.Unknown = !hasStart || !hasEnd || !hasFirst; !e.Unknown {
-			e.Records, e.ExpiredRecords = end-start, max(first-start, 0)
+		e.Unknown = !hasStart || !hasEnd || !hasFirst
+		if !e.Unknown {
+			e.Records = end - start
+			e.ExpiredRecords = max(firstRetained-start, 0)
 		}
 		if e.RetentionBytes != unlimited {
 			e.ExcessBytes = max(e.Bytes-e.RetentionBytes, 0)
 		}
-		// List only the partitions that may lose something.
-		if e.Unknown || e.ExpiredRecords > 0 || e.ExcessBytes > 0 || e.Compact && e.Records > 0 {
+		mayLoseRecords := e.Unknown || e.ExpiredRecords > 0 || e.ExcessBytes > 0 || e.Compact && e.Records > 0
+		if mayLoseRecords {
 			estimates = append(estimates, e)
 		}
 	}
@@ -103,7 +105,7 @@ func (s *state) estimateCleanup(ctx context.Context, client *kgo.Client, now tim
 
 // cleanupPolicies returns each topic's strictest policy on any broker. Brokers may
 // have different defaults, and leadership may move.
-func (s *state) cleanupPolicies(ctx context.Context, client *kgo.Client) (map[string]cleanupPolicy, error) {
+func (s *clusterState) cleanupPolicies(ctx context.Context, client *kgo.Client) (map[string]cleanupPolicy, error) {
 	policies := map[string]cleanupPolicy{}
 	var resources []kmsg.DescribeConfigsRequestResource
 	for _, p := range s.partitions {
@@ -120,7 +122,7 @@ func (s *state) cleanupPolicies(ctx context.Context, client *kgo.Client) (map[st
 		policies[p.Topic] = policy
 	}
 	request := func() kmsg.Request { return &kmsg.DescribeConfigsRequest{Resources: resources} }
-	for _, r := range probe.Each[*kmsg.DescribeConfigsResponse](ctx, client, s.unfenced(), request) {
+	for _, r := range probe.RequestEach[*kmsg.DescribeConfigsResponse](ctx, client, s.unfencedBrokers(), request) {
 		if r.Err != nil {
 			return nil, fmt.Errorf("topic configs of node %d: %w", r.Node, r.Err)
 		}
@@ -164,10 +166,10 @@ func (p *cleanupPolicy) tighten(topic kmsg.DescribeConfigsResponseResource) erro
 }
 
 // logSizes returns the size of each partition's largest replica, in bytes.
-func (s *state) logSizes(ctx context.Context, client *kgo.Client) (map[topicPartition]int64, error) {
+func (s *clusterState) logSizes(ctx context.Context, client *kgo.Client) (map[topicPartition]int64, error) {
 	sizes := map[topicPartition]int64{}
 	request := func() kmsg.Request { return kmsg.NewPtrDescribeLogDirsRequest() }
-	for _, r := range probe.Each[*kmsg.DescribeLogDirsResponse](ctx, client, s.unfenced(), request) {
+	for _, r := range probe.RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, s.unfencedBrokers(), request) {
 		if r.Err == nil {
 			r.Err = kerr.ErrorForCode(r.Response.ErrorCode)
 		}
@@ -178,7 +180,8 @@ func (s *state) logSizes(ctx context.Context, client *kgo.Client) (map[topicPart
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {
 					// A future replica is the incomplete copy of a move between data directories.
-					if key := (topicPartition{t.Topic, p.Partition}); !p.IsFuture {
+					if !p.IsFuture {
+						key := topicPartition{t.Topic, p.Partition}
 						sizes[key] = max(sizes[key], p.Size)
 					}
 				}
@@ -190,7 +193,7 @@ func (s *state) logSizes(ctx context.Context, client *kgo.Client) (map[topicPart
 
 // listOffsets looks up a timestamp in every partition. The result lacks the
 // partitions that have no leader or return an error.
-func (s *state) listOffsets(ctx context.Context, client *kgo.Client, timestamp func(topic string) int64) map[topicPartition]int64 {
+func (s *clusterState) listOffsets(ctx context.Context, client *kgo.Client, timestamp func(topic string) int64) map[topicPartition]int64 {
 	req := kmsg.NewPtrListOffsetsRequest()
 	for _, p := range s.partitions {
 		if p.Leader < 0 {
@@ -250,7 +253,7 @@ func printCleanup(w io.Writer, estimates []cleanupEstimate) {
 		if e.Unknown {
 			records = "-"
 		}
-		cli.Row(w, name(e.Topic, e.Partition), records, e.Bytes, e.effects())
+		cli.Row(w, partitionName(e.Topic, e.Partition), records, e.Bytes, e.effects())
 	}
 	fmt.Fprintln(w)
 	if slices.ContainsFunc(estimates, func(e cleanupEstimate) bool { return e.Topic == metadata.ConsumerOffsets }) {

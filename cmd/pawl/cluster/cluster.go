@@ -18,9 +18,9 @@ func Command(a *cli.App) *cobra.Command {
   pawl cluster rebalance --wait
   pawl cluster drain 3`,
 	}
-	cli.Within(cmd)
+	cli.RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
-	cmd.AddCommand(info(a), healthCommand(a), alerts(a), nodes(a), move(a), moves(a), drain(a), leaders(a), elect(a), voters(a), unregister(a), upgrade(a))
-	cmd.AddCommand(rebalance.Command(a), cordon(a), uncordon(a), config(a), dirs(a))
+	cmd.AddCommand(infoCommand(a), healthCommand(a), alertsCommand(a), nodesCommand(a), moveCommand(a), movesCommand(a), drainCommand(a), leadersCommand(a), electCommand(a), votersCommand(a), unregisterCommand(a), upgradeCommand(a))
+	cmd.AddCommand(rebalance.Command(a), cordonCommand(a), uncordonCommand(a), configCommand(a), dirsCommand(a))
 	return cmd
 }

@@ -85,10 +85,10 @@ func TestInfoNodesAndHealth(t *testing.T) {
 	if got := p.ok("info"); !strings.Contains(got, "partitions  4 (0 without leader") {
 		t.Errorf("%s", got)
 	}
-	lines := decode[[]nodeLine](t, p.ok("nodes", "--json"))
+	lines := decode[[]nodeRow](t, p.ok("nodes", "--json"))
 	leads := 0
 	for _, l := range lines {
-		leads += l.Leads
+		leads += l.Leaders
 	}
 	if len(lines) != 5 || leads != 4 {
 		t.Errorf("%+v", lines)
@@ -130,7 +130,7 @@ func TestUnhealthyIsAnExitCode(t *testing.T) {
 func TestPartitionsAreMoved(t *testing.T) {
 	p := fake(t)
 	done := decode[reassignResult](t, p.ok("move", "orders", "0", "--to", "2,1", "--json"))
-	if !done.Done || len(done.Moves) != 1 || list(done.Moves[0].To) != "2,1" || len(done.Moves[0].From) == 0 {
+	if !done.Done || len(done.Moves) != 1 || formatIDs(done.Moves[0].To) != "2,1" || len(done.Moves[0].From) == 0 {
 		t.Errorf("%+v", done)
 	}
 	p.ok("move", "orders", "1", "--to", "0", "--no-wait")
@@ -215,7 +215,7 @@ func TestVotersAreAddedAndRemoved(t *testing.T) {
 		resp.ErrorCode, resp.ErrorMessage = 127, kmsg.StringPtr("in so many words")
 		return resp, nil, true
 	})
-	lines := decode[[]memberLine](t, p.ok("voters", "--json"))
+	lines := decode[[]memberRow](t, p.ok("voters", "--json"))
 	if len(lines) != 3 || lines[1].Role != "leader" || lines[2].Role != "observer" || lines[2].Address != "h:9093" {
 		t.Errorf("%+v", lines)
 	}

@@ -36,8 +36,8 @@ func (s configScope) String() string {
 
 type configChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
 
-// configLine is one setting in cluster config.
-type configLine struct {
+// configRow is one setting in cluster config.
+type configRow struct {
 	Key    string  `json:"key"`
 	Value  *string `json:"value"` // nil if it is unset or secret
 	Source string  `json:"source"`
@@ -45,7 +45,7 @@ type configLine struct {
 	secret bool
 }
 
-func config(a *cli.App) *cobra.Command {
+func configCommand(a *cli.App) *cobra.Command {
 	var node int32
 	var set, remove []string
 	cmd := &cobra.Command{
@@ -60,9 +60,10 @@ Without --set and --delete, the command lists what is set for the whole cluster,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			scope := wholeCluster
 			if cmd.Flags().Changed("node") {
-				if scope = configScope(node); node < 0 {
+				if node < 0 {
 					return cli.Usage("--node %d: want a node id", node)
 				}
+				scope = configScope(node)
 			}
 			changes, err := parseConfigChanges(set, remove)
 			if err != nil {
@@ -108,36 +109,36 @@ func parseConfigChanges(set, remove []string) (changes []configChange, err error
 }
 
 func showConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope configScope) error {
-	lines, err := describeConfig(ctx, client, scope)
+	rows, err := describeConfig(ctx, client, scope)
 	if err != nil {
 		return err
 	}
-	return a.Print(lines, func(w io.Writer) {
-		if len(lines) == 0 {
+	return a.Print(rows, func(w io.Writer) {
+		if len(rows) == 0 {
 			fmt.Fprintf(w, "nothing is set for %v; --node N lists the settings of a node\n", scope)
 			return
 		}
 		cli.Row(w, "KEY", "VALUE", "SOURCE")
-		for _, l := range lines {
+		for _, row := range rows {
 			value := ""
-			if l.Value != nil {
-				value = *l.Value
-			} else if l.secret {
+			if row.Value != nil {
+				value = *row.Value
+			} else if row.secret {
 				value = "(secret)"
 			}
-			cli.Row(w, l.Key, value, l.Source)
+			cli.Row(w, row.Key, value, row.Source)
 		}
 	})
 }
 
-func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) ([]configLine, error) {
+func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) ([]configRow, error) {
 	if scope != wholeCluster { // only the node knows its configuration file
-		var s state
+		var s clusterState
 		// List the brokers, to check that the node is able to respond.
-		if err := s.describe(ctx, client); err != nil {
+		if err := s.fetchBrokers(ctx, client); err != nil {
 			return nil, err
 		}
-		if !slices.Contains(s.unfenced(), int32(scope)) {
+		if !slices.Contains(s.unfencedBrokers(), int32(scope)) {
 			return nil, fmt.Errorf("%v is not a serving broker: see pawl cluster nodes", scope)
 		}
 	}
@@ -148,17 +149,17 @@ func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) 
 	if err != nil {
 		return nil, err
 	}
-	lines := []configLine{}
+	rows := []configRow{}
 	for _, r := range resp.Resources {
 		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, err
 		}
 		for _, c := range r.Configs {
-			lines = append(lines, configLine{c.Name, c.Value, strings.ToLower(c.Source.String()), c.IsSensitive})
+			rows = append(rows, configRow{c.Name, c.Value, strings.ToLower(c.Source.String()), c.IsSensitive})
 		}
 	}
-	slices.SortFunc(lines, func(a, b configLine) int { return strings.Compare(a.Key, b.Key) })
-	return lines, nil
+	slices.SortFunc(rows, func(a, b configRow) int { return strings.Compare(a.Key, b.Key) })
+	return rows, nil
 }
 
 func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope configScope, changes []configChange) error {
@@ -190,13 +191,13 @@ func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope con
 // this program knows it as a dynamic setting. It also passes if it has a dynamic value in the scope, since
 // the cluster may be newer than this program.
 func checkDeletable(ctx context.Context, client *kgo.Client, scope configScope, key string) error {
-	for _, d := range metadata.BrokerConfigs() {
-		if d.Name == key && !d.ReadOnly {
+	for _, def := range metadata.BrokerConfigs() {
+		if def.Name == key && !def.ReadOnly {
 			return nil
 		}
 	}
-	lines, err := describeConfig(ctx, client, scope)
-	if err == nil && !slices.ContainsFunc(lines, func(l configLine) bool { return l.Key == key && strings.HasPrefix(l.Source, "dynamic") }) {
+	rows, err := describeConfig(ctx, client, scope)
+	if err == nil && !slices.ContainsFunc(rows, func(row configRow) bool { return row.Key == key && strings.HasPrefix(row.Source, "dynamic") }) {
 		return cli.Usage("--delete %s: not a dynamic broker setting", key)
 	}
 	return err

@@ -18,8 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// dirLine is one data directory in cluster dirs. The byte counts of its disk are -1 if unknown.
-type dirLine struct {
+// dirRow is one data directory in cluster dirs. The byte counts of its disk are -1 if unknown.
+type dirRow struct {
 	Node        int32        `json:"node"`
 	Dir         string       `json:"dir"`
 	State       string       `json:"state"` // online, full or offline
@@ -39,7 +39,7 @@ type dirReplica struct {
 	OffsetLag int64  `json:"offset_lag"`
 }
 
-func dirs(a *cli.App) *cobra.Command {
+func dirsCommand(a *cli.App) *cobra.Command {
 	var node int32
 	var replicas bool
 	cmd := &cobra.Command{
@@ -52,65 +52,66 @@ of log.dirs is listed only while it still has replicas, and is marked "metadata 
   pawl cluster dirs move orders 0 --node 2 --to /mnt/disk2/pawl`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				s := &state{}
-				if err := s.describe(ctx, client); err != nil {
+				s := &clusterState{}
+				if err := s.fetchBrokers(ctx, client); err != nil {
 					return err
 				}
-				ids := s.unfenced()
+				ids := s.unfencedBrokers()
 				if cmd.Flags().Changed("node") {
 					if !slices.Contains(ids, node) {
 						return fmt.Errorf("node %d is down or unknown; see pawl cluster nodes", node)
 					}
 					ids = []int32{node}
 				}
-				lines, failed := describeDirs(ctx, client, ids, nil)
-				markMetadataOnly(ctx, kadm.NewClient(client), lines)
-				print := printDirs
+				rows, nodesErr := describeDirs(ctx, client, ids, nil)
+				markMetadataOnly(ctx, kadm.NewClient(client), rows)
+				printRows := printDirs
 				if replicas {
-					print = printDirReplicas
+					printRows = printDirReplicas
 				}
-				return errors.Join(a.Print(lines, func(w io.Writer) { print(w, lines) }), failed)
+				return errors.Join(a.Print(rows, func(w io.Writer) { printRows(w, rows) }), nodesErr)
 			})
 		},
 	}
 	cmd.Flags().Int32Var(&node, "node", 0, "only this node")
 	cmd.Flags().BoolVar(&replicas, "replicas", false, "list each replica with its directory")
-	cmd.AddCommand(moveToDir(a))
+	cmd.AddCommand(dirsMoveCommand(a))
 	return cmd
 }
 
 // describeDirs returns the directories of the nodes that respond, and the errors of the others. If
 // topics is nil, it lists all replicas.
-func describeDirs(ctx context.Context, client *kgo.Client, nodes []int32, topics []kmsg.DescribeLogDirsRequestTopic) (lines []dirLine, failed error) {
-	lines = []dirLine{}
+func describeDirs(ctx context.Context, client *kgo.Client, nodes []int32, topics []kmsg.DescribeLogDirsRequestTopic) (rows []dirRow, err error) {
+	rows = []dirRow{}
 	request := func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} }
-	for _, r := range probe.Each[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, request) {
+	for _, r := range probe.RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, request) {
 		if r.Err == nil {
 			r.Err = kerr.ErrorForCode(r.Response.ErrorCode)
 		}
 		if r.Err != nil {
-			failed = errors.Join(failed, fmt.Errorf("directories of node %d: %w", r.Node, r.Err))
+			err = errors.Join(err, fmt.Errorf("directories of node %d: %w", r.Node, r.Err))
 			continue
 		}
 		for i := range r.Response.Dirs {
-			lines = append(lines, newDirLine(r.Node, &r.Response.Dirs[i]))
+			rows = append(rows, newDirRow(r.Node, &r.Response.Dirs[i]))
 		}
 	}
-	return lines, failed
+	return rows, err
 }
 
 // markMetadataOnly sets MetadataOnly, for the nodes whose configuration the user may read. A node lists such
 // a directory first, in addition to its log.dirs. It is therefore recognized by the node listing one
 // directory more than log.dirs has. The paths cannot be compared, because the configured ones may be
 // relative.
-func markMetadataOnly(ctx context.Context, admin *kadm.Client, lines []dirLine) {
-	listed, first := map[int32]int{}, map[int32]*dirLine{}
-	for i, l := range lines {
-		if listed[l.Node]++; listed[l.Node] == 1 {
-			first[l.Node] = &lines[i]
+func markMetadataOnly(ctx context.Context, admin *kadm.Client, rows []dirRow) {
+	dirCount, first := map[int32]int{}, map[int32]*dirRow{}
+	for i, row := range rows {
+		dirCount[row.Node]++
+		if dirCount[row.Node] == 1 {
+			first[row.Node] = &rows[i]
 		}
 	}
-	for node, count := range listed {
+	for node, count := range dirCount {
 		if count == 1 {
 			continue
 		}
@@ -127,57 +128,61 @@ func markMetadataOnly(ctx context.Context, admin *kadm.Client, lines []dirLine) 
 	}
 }
 
-func newDirLine(node int32, d *kmsg.DescribeLogDirsResponseDir) dirLine {
-	l := dirLine{node, d.Dir, "online", d.TotalBytes, d.UsableBytes, []dirReplica{}, []dirReplica{}, false}
+func newDirRow(node int32, d *kmsg.DescribeLogDirsResponseDir) dirRow {
+	row := dirRow{
+		Node: node, Dir: d.Dir, State: "online", TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes,
+		Replicas: []dirReplica{}, Incoming: []dirReplica{},
+	}
 	if d.ErrorCode != 0 {
-		l.State = "offline"
+		row.State = "offline"
 	} else if d.UsableBytes == 0 {
-		l.State = "full"
+		row.State = "full"
 	}
 	for _, t := range d.Topics {
 		for _, p := range t.Partitions {
-			if r := (dirReplica{t.Topic, p.Partition, p.Size, p.OffsetLag}); p.IsFuture {
-				l.Incoming = append(l.Incoming, r)
+			r := dirReplica{t.Topic, p.Partition, p.Size, p.OffsetLag}
+			if p.IsFuture {
+				row.Incoming = append(row.Incoming, r)
 			} else {
-				l.Replicas = append(l.Replicas, r)
+				row.Replicas = append(row.Replicas, r)
 			}
 		}
 	}
-	return l
+	return row
 }
 
-func printDirs(w io.Writer, lines []dirLine) {
+func printDirs(w io.Writer, rows []dirRow) {
 	cli.Row(w, "NODE", "DIRECTORY", "STATE", "FREE", "TOTAL", "REPLICAS", "SIZE", "MOVING IN")
-	for _, l := range lines {
-		if l.State == "offline" {
-			cli.Row(w, l.Node, l.Dir, l.State, "-", "-", "-", "-", "-")
+	for _, row := range rows {
+		if row.State == "offline" {
+			cli.Row(w, row.Node, row.Dir, row.State, "-", "-", "-", "-", "-")
 			continue
 		}
 		var size int64
-		for _, r := range l.Replicas {
+		for _, r := range row.Replicas {
 			size += r.Bytes
 		}
-		if l.MetadataOnly {
-			l.State += " (metadata only)"
+		if row.MetadataOnly {
+			row.State += " (metadata only)"
 		}
-		cli.Row(w, l.Node, l.Dir, l.State, sizeText(l.UsableBytes), sizeText(l.TotalBytes), len(l.Replicas), sizeText(size), len(l.Incoming))
+		cli.Row(w, row.Node, row.Dir, row.State, formatSize(row.UsableBytes), formatSize(row.TotalBytes), len(row.Replicas), formatSize(size), len(row.Incoming))
 	}
 }
 
-func printDirReplicas(w io.Writer, lines []dirLine) {
+func printDirReplicas(w io.Writer, rows []dirRow) {
 	cli.Row(w, "NODE", "DIRECTORY", "PARTITION", "SIZE", "MOVE")
-	for _, l := range lines {
-		for _, r := range l.Replicas {
-			cli.Row(w, l.Node, l.Dir, name(r.Topic, r.Partition), sizeText(r.Bytes), "-")
+	for _, row := range rows {
+		for _, r := range row.Replicas {
+			cli.Row(w, row.Node, row.Dir, partitionName(r.Topic, r.Partition), formatSize(r.Bytes), "-")
 		}
-		for _, r := range l.Incoming {
-			cli.Row(w, l.Node, l.Dir, name(r.Topic, r.Partition), sizeText(r.Bytes), fmt.Sprintf("moving in, offset lag %d", r.OffsetLag))
+		for _, r := range row.Incoming {
+			cli.Row(w, row.Node, row.Dir, partitionName(r.Topic, r.Partition), formatSize(r.Bytes), fmt.Sprintf("moving in, offset lag %d", r.OffsetLag))
 		}
 	}
 }
 
-// sizeText formats a number of bytes, which is negative if it is unknown.
-func sizeText(bytes int64) string {
+// formatSize formats a number of bytes, which is negative if it is unknown.
+func formatSize(bytes int64) string {
 	switch {
 	case bytes < 0:
 		return "-"

@@ -25,13 +25,13 @@ type dirMove struct {
 	Partition int32  `json:"partition"`
 	Node      int32  `json:"node"` // negative until it is known
 	From      string `json:"from"`
-	To        string `json:"to"`   // with --cancel, empty until begin sets it to From
+	To        string `json:"to"`   // with --cancel, empty until start sets it to From
 	Done      bool   `json:"done"` // false if the move continues in the background
 
-	bytes int64 // of the replica when the move began
+	sizeBytes int64 // of the replica when the move began
 }
 
-func moveToDir(a *cli.App) *cobra.Command {
+func dirsMoveCommand(a *cli.App) *cobra.Command {
 	var m dirMove
 	var cancel, noWait bool
 	cmd := &cobra.Command{
@@ -46,8 +46,7 @@ for completion. If it is interrupted, the move continues; see pawl cluster dirs.
 			switch {
 			case err != nil || partition < 0:
 				return cli.Usage("PARTITION %s: want a number", args[1])
-			// Exactly one of --to and --cancel must be given.
-			case (m.To == "") != cancel:
+			case (m.To != "") == cancel: // neither or both
 				return cli.Usage("want either --to or --cancel")
 			case m.Node < 0:
 				return cli.Usage("--node %d: want a node id", m.Node)
@@ -55,10 +54,11 @@ for completion. If it is interrupted, the move continues; see pawl cluster dirs.
 				m.Node = -1
 			}
 			m.Topic, m.Partition = args[0], int32(partition)
-			if err := a.WithClient(cmd.Context(), m.Topic, m.begin); err != nil {
+			if err := a.WithClient(cmd.Context(), m.Topic, m.start); err != nil {
 				return err
 			}
-			if m.Done = !noWait; m.Done {
+			m.Done = !noWait
+			if !noWait {
 				if err := m.await(cmd.Context(), a); err != nil {
 					return err
 				}
@@ -80,25 +80,27 @@ for completion. If it is interrupted, the move continues; see pawl cluster dirs.
 	return cmd
 }
 
-func (m *dirMove) name() string { return name(m.Topic, m.Partition) }
+func (m *dirMove) name() string { return partitionName(m.Topic, m.Partition) }
 
-// begin fills in the node and the present directory, and asks the node for the move. An empty m.To means
+// start fills in the node and the present directory, and asks the node for the move. An empty m.To means
 // --cancel, which is requested as a move to the directory that the replica is already in.
-func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
+func (m *dirMove) start(ctx context.Context, client *kgo.Client) error {
 	if err := m.findNode(ctx, kadm.NewClient(client)); err != nil {
 		return err
 	}
-	lines, err := describeDirs(ctx, client, []int32{m.Node}, []kmsg.DescribeLogDirsRequestTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}})
+	// rows has every directory of the node, but only this partition's replicas.
+	topics := []kmsg.DescribeLogDirsRequestTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}}
+	rows, err := describeDirs(ctx, client, []int32{m.Node}, topics)
 	if err != nil {
 		return err
 	}
 	var paths []string
 	moving := false
-	for _, l := range lines {
-		// lines has every directory of the node, but only this partition's replicas. Collect the paths,
-		// whether a move is in progress, and the directory that holds the replica.
-		if paths, moving = append(paths, l.Dir), moving || len(l.Incoming) > 0; len(l.Replicas) > 0 {
-			m.From, m.bytes = l.Dir, l.Replicas[0].Bytes
+	for _, row := range rows {
+		paths = append(paths, row.Dir)
+		moving = moving || len(row.Incoming) > 0
+		if len(row.Replicas) > 0 {
+			m.From, m.sizeBytes = row.Dir, row.Replicas[0].Bytes
 		}
 	}
 	switch {
@@ -114,25 +116,28 @@ func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
 	}
 	i := slices.Index(paths, m.To)
 	if i < 0 {
-		markMetadataOnly(ctx, kadm.NewClient(client), lines)
-		return m.notInLogDirs(lines)
+		markMetadataOnly(ctx, kadm.NewClient(client), rows)
+		return m.errNotInLogDirs(rows)
 	}
+
+	err = m.sendRequest(ctx, client)
 	// If the node lists the directory but rejects it as unknown, it is its metadata.log.dir.
-	if err := m.request(ctx, client); errors.Is(err, kerr.LogDirNotFound) {
-		lines[i].MetadataOnly = true
-		return fmt.Errorf("%w; it is only for the metadata log", m.notInLogDirs(lines))
-	} else if err != nil {
-		return fmt.Errorf("cannot move %s to %s on node %d: %w", m.name(), m.To, m.Node, m.explain(err, &lines[i]))
+	if errors.Is(err, kerr.LogDirNotFound) {
+		rows[i].MetadataOnly = true
+		return fmt.Errorf("%w; it is only for the metadata log", m.errNotInLogDirs(rows))
+	}
+	if err != nil {
+		return fmt.Errorf("cannot move %s to %s on node %d: %w", m.name(), m.To, m.Node, m.explain(err, &rows[i]))
 	}
 	return nil
 }
 
-// notInLogDirs returns the error for a target that cannot take replicas.
-func (m *dirMove) notInLogDirs(lines []dirLine) error {
+// errNotInLogDirs returns the error for a target that cannot take replicas.
+func (m *dirMove) errNotInLogDirs(rows []dirRow) error {
 	var paths []string
-	for _, l := range lines {
-		if !l.MetadataOnly {
-			paths = append(paths, l.Dir)
+	for _, row := range rows {
+		if !row.MetadataOnly {
+			paths = append(paths, row.Dir)
 		}
 	}
 	return fmt.Errorf("%s is not one of the log.dirs of node %d, which are %s", m.To, m.Node, strings.Join(paths, ", "))
@@ -147,20 +152,21 @@ func (m *dirMove) findNode(ctx context.Context, admin *kadm.Client) error {
 	if err != nil {
 		return err
 	}
-	switch p, ok := topics[m.Topic].Partitions[m.Partition]; {
+	p, ok := topics[m.Topic].Partitions[m.Partition]
+	switch {
 	case !ok:
 		return fmt.Errorf("%s: no such partition: the topic has %d", m.name(), len(topics[m.Topic].Partitions))
 	case m.Node < 0 && len(p.Replicas) == 1:
 		m.Node = p.Replicas[0]
 	case m.Node < 0:
-		return fmt.Errorf("%s has replicas on nodes %s; choose one with --node", m.name(), list(p.Replicas))
+		return fmt.Errorf("%s has replicas on nodes %s; choose one with --node", m.name(), formatIDs(p.Replicas))
 	case !slices.Contains(p.Replicas, m.Node):
-		return fmt.Errorf("%s has no replica on node %d, only on %s", m.name(), m.Node, list(p.Replicas))
+		return fmt.Errorf("%s has no replica on node %d, only on %s", m.name(), m.Node, formatIDs(p.Replicas))
 	}
 	return nil
 }
 
-func (m *dirMove) request(ctx context.Context, client *kgo.Client) error {
+func (m *dirMove) sendRequest(ctx context.Context, client *kgo.Client) error {
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
 		Dir: m.To, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}},
@@ -176,14 +182,14 @@ func (m *dirMove) request(ctx context.Context, client *kgo.Client) error {
 }
 
 // explain adds the cause of a rejection, since the response has no error message.
-func (m *dirMove) explain(err error, target *dirLine) error {
+func (m *dirMove) explain(err error, target *dirRow) error {
 	switch {
 	case !errors.Is(err, kerr.KafkaStorageError):
 		return err
 	case target.State == "offline":
 		return errors.New("the directory is offline")
-	case target.UsableBytes >= 0 && m.bytes >= target.UsableBytes:
-		return fmt.Errorf("the replica has %s, and the directory %s free", sizeText(m.bytes), sizeText(target.UsableBytes))
+	case target.UsableBytes >= 0 && m.sizeBytes >= target.UsableBytes:
+		return fmt.Errorf("the replica has %s, and the directory %s free", formatSize(m.sizeBytes), formatSize(target.UsableBytes))
 	}
 	return fmt.Errorf("%w; see pawl cluster health", err)
 }
@@ -204,7 +210,7 @@ func (m *dirMove) await(ctx context.Context, a *cli.App) error {
 				return
 			}
 			moving = true
-			a.Progress(fmt.Sprintf("%s of %s copied", sizeText(p.Size), sizeText(max(m.bytes, p.Size))))
+			a.Progress(fmt.Sprintf("%s of %s copied", formatSize(p.Size), formatSize(max(m.sizeBytes, p.Size))))
 		})
 		return !moving, err
 	})

@@ -17,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 )
 
-func drain(a *cli.App) *cobra.Command {
+func drainCommand(a *cli.App) *cobra.Command {
 	req := wire.BalanceRequest{Action: wire.BalanceDrain}
 	var noWait bool
 	cmd := &cobra.Command{
@@ -53,15 +53,15 @@ many racks. Before pawl cluster upgrade, it drains one node at a time without th
 	return cmd
 }
 
-func cordon(a *cli.App) *cobra.Command {
-	return cordonCommand(a, "cordon", "Stop assigning new replicas to a node", true)
+func cordonCommand(a *cli.App) *cobra.Command {
+	return newCordonCommand(a, "cordon", "Stop assigning new replicas to a node", true)
 }
 
-func uncordon(a *cli.App) *cobra.Command {
-	return cordonCommand(a, "uncordon", "Let a cordoned or drained node take replicas again", false)
+func uncordonCommand(a *cli.App) *cobra.Command {
+	return newCordonCommand(a, "uncordon", "Let a cordoned or drained node take replicas again", false)
 }
 
-func cordonCommand(a *cli.App, verb, short string, cordoned bool) *cobra.Command {
+func newCordonCommand(a *cli.App, verb, short string, cordoned bool) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NODE", Short: short, Args: cli.Positional("NODE"), Example: "  pawl cluster " + verb + " 3",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -13,14 +13,14 @@ import (
 )
 
 // drainByReassignment drains a node of a cluster whose controller does not plan moves.
-func drainByReassignment(ctx context.Context, a *cli.App, n int32, dryRun, noWait bool) error {
+func drainByReassignment(ctx context.Context, a *cli.App, node int32, dryRun, noWait bool) error {
 	var plan []reassignment
 	err := a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		s, err := fetchState(ctx, client)
 		if err != nil {
 			return err
 		}
-		plan, err = s.planDrain(n)
+		plan, err = s.planDrain(node)
 		return err
 	})
 	switch {
@@ -28,14 +28,15 @@ func drainByReassignment(ctx context.Context, a *cli.App, n int32, dryRun, noWai
 		return err
 	// Only print the plan. The result counts as done if there is nothing to move.
 	case len(plan) == 0 || dryRun:
-		return a.Print(reassignResult{append([]reassignment{}, plan...), len(plan) == 0}, func(w io.Writer) {
+		result := reassignResult{Moves: append([]reassignment{}, plan...), Done: len(plan) == 0}
+		return a.Print(result, func(w io.Writer) {
 			if len(plan) == 0 {
-				fmt.Fprintf(w, "node %d has no replicas\n", n)
+				fmt.Fprintf(w, "node %d has no replicas\n", node)
 				return
 			}
 			cli.Row(w, "PARTITION", "FROM", "TO")
 			for _, m := range plan {
-				cli.Row(w, name(m.Topic, m.Partition), list(m.From), list(m.To))
+				cli.Row(w, partitionName(m.Topic, m.Partition), formatIDs(m.From), formatIDs(m.To))
 			}
 		})
 	}
@@ -43,33 +44,33 @@ func drainByReassignment(ctx context.Context, a *cli.App, n int32, dryRun, noWai
 }
 
 // planDrain returns the reassignments that move every replica off a node.
-func (s *state) planDrain(node int32) (plan []reassignment, err error) {
-	if _, ok := s.find(node); !ok {
+func (s *clusterState) planDrain(node int32) (plan []reassignment, err error) {
+	if _, ok := s.findBroker(node); !ok {
 		return nil, fmt.Errorf("node %d: no such node: see pawl cluster nodes", node)
 	}
-	has := map[int32]int{} // how many replicas each node has, planned ones included
+	replicaCount := map[int32]int{} // how many replicas each node has, planned ones included
 	for i := range s.partitions {
 		for _, r := range s.partitions[i].Replicas {
-			has[r]++
+			replicaCount[r]++
 		}
 	}
 	var stuck []string // partitions for which no other node is available
 	for i := range s.partitions {
 		p := &s.partitions[i]
-		at := slices.Index(p.Replicas, node)
+		index := slices.Index(p.Replicas, node)
 		// Skip a partition that has no replica on the node, or whose ongoing reassignment removes it.
-		if at < 0 || slices.Contains(s.moving[p.Topic][p.Partition].RemovingReplicas, node) {
+		if index < 0 || slices.Contains(s.reassignments[p.Topic][p.Partition].RemovingReplicas, node) {
 			continue
 		}
-		target, ok := s.replacementFor(p.Replicas, node, has)
+		target, ok := s.replacementFor(p.Replicas, node, replicaCount)
 		if !ok {
-			stuck = append(stuck, name(p.Topic, p.Partition))
+			stuck = append(stuck, partitionName(p.Topic, p.Partition))
 			continue
 		}
-		has[node]--
-		has[target]++
+		replicaCount[node]--
+		replicaCount[target]++
 		to := slices.Clone(p.Replicas)
-		to[at] = target
+		to[index] = target
 		plan = append(plan, reassignment{p.Topic, p.Partition, p.Replicas, to})
 	}
 	if len(stuck) > 0 {
@@ -88,30 +89,35 @@ func andMore(n int) string {
 
 // replacementFor chooses the node that takes over the replica on from. It is unfenced and has no replica
 // of the partition. A rack that the partition does not use is preferred, and then the node with the fewest
-// replicas according to has.
-func (s *state) replacementFor(replicas []int32, from int32, has map[int32]int) (int32, bool) {
-	racks := map[string]bool{}
+// replicas according to replicaCount.
+func (s *clusterState) replacementFor(replicas []int32, from int32, replicaCount map[int32]int) (int32, bool) {
+	usedRacks := map[string]bool{}
 	for _, r := range replicas {
-		if b, ok := s.find(r); ok && r != from && b.rack != "" {
-			racks[b.rack] = true
+		if b, ok := s.findBroker(r); ok && r != from && b.rack != "" {
+			usedRacks[b.rack] = true
 		}
 	}
-	var free []broker
+	var candidates []broker
 	for _, b := range s.brokers {
 		if !b.fenced && !slices.Contains(replicas, b.id) {
-			free = append(free, b)
+			candidates = append(candidates, b)
 		}
 	}
-	if len(free) == 0 {
+	if len(candidates) == 0 {
 		return -1, false
 	}
-	crowded := func(b broker) int {
-		if racks[b.rack] {
+	rackPenalty := func(b broker) int {
+		if usedRacks[b.rack] {
 			return 1
 		}
 		return 0
 	}
-	return slices.MinFunc(free, func(x, y broker) int {
-		return cmp.Or(cmp.Compare(crowded(x), crowded(y)), cmp.Compare(has[x.id], has[y.id]), cmp.Compare(x.id, y.id))
-	}).id, true
+	best := slices.MinFunc(candidates, func(x, y broker) int {
+		return cmp.Or(
+			cmp.Compare(rackPenalty(x), rackPenalty(y)),
+			cmp.Compare(replicaCount[x.id], replicaCount[y.id]),
+			cmp.Compare(x.id, y.id),
+		)
+	})
+	return best.id, true
 }

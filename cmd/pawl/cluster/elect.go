@@ -21,7 +21,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
-func elect(a *cli.App) *cobra.Command {
+func electCommand(a *cli.App) *cobra.Command {
 	var unclean, all bool
 	var replica int32
 	cmd := &cobra.Command{
@@ -57,23 +57,23 @@ settles a replica-diverged problem of pawl cluster health.`,
 			if unclean {
 				req.ElectionType = int8(kadm.ElectLiveReplica)
 			}
-			chosen := cmd.Flags().Changed("replica")
+			hasReplica := cmd.Flags().Changed("replica")
 			switch {
-			case chosen && !unclean:
+			case hasReplica && !unclean:
 				return cli.Usage("--replica may lose acknowledged records, so it needs --unclean")
-			case chosen && replica < 0:
+			case hasReplica && replica < 0:
 				return cli.Usage("--replica %d: want a node id", replica)
-			case chosen:
+			case hasReplica:
 				// Kafka's ElectLeaders cannot name a replica, so pawl carries it in a tagged field.
 				wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(replica))
 			}
 			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
-				if chosen {
-					if err := checkChoiceSupported(ctx, client); err != nil {
+				if hasReplica {
+					if err := checkReplicaFlagSupported(ctx, client); err != nil {
 						return err
 					}
 				}
-				req.TimeoutMillis = a.LimitMillis()
+				req.TimeoutMillis = a.BrokerTimeoutMillis()
 				return runElection(ctx, a, client, req)
 			})
 		},
@@ -94,25 +94,27 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 	for _, topic := range slices.Sorted(maps.Keys(results)) {
 		for _, partition := range slices.Sorted(maps.Keys(results[topic])) {
 			if r := results[topic][partition]; r.Err == nil {
-				elected = append(elected, name(topic, partition))
+				elected = append(elected, partitionName(topic, partition))
 			} else if !errors.Is(r.Err, kerr.ElectionNotNeeded) {
-				failed = append(failed, fmt.Sprintf("%s: %v", name(topic, partition), cli.Because(r.Err, r.ErrMessage)))
+				failed = append(failed, fmt.Sprintf("%s: %v", partitionName(topic, partition), cli.WithMessage(r.Err, r.ErrMessage)))
 			}
 		}
 	}
-	if err := a.Print(struct {
+	result := struct {
 		Elected []string `json:"elected"`
 		Failed  []string `json:"failed"`
-	}{elected, failed}, func(w io.Writer) {
+	}{elected, failed}
+	err = a.Print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "elected a leader for %s\n", plural.Count(len(elected), "partition"))
-	}); err != nil || len(failed) == 0 {
+	})
+	if err != nil || len(failed) == 0 {
 		return err
 	}
 	return fmt.Errorf("%s failed, first %s", plural.Count(len(failed), "election"), failed[0])
 }
 
-// checkChoiceSupported rejects a cluster that would ignore wire.TagReplica.
-func checkChoiceSupported(ctx context.Context, client *kgo.Client) error {
+// checkReplicaFlagSupported rejects a cluster that would ignore wire.TagReplica.
+func checkReplicaFlagSupported(ctx context.Context, client *kgo.Client) error {
 	s, err := fetchState(ctx, client)
 	if err == nil && s.featureLevels(ctx, client).finalized < metadata.LevelRecovery {
 		err = fmt.Errorf("--replica needs %s %d; see pawl cluster upgrade", metadata.FeatureName, metadata.LevelRecovery)
@@ -131,23 +133,24 @@ func runElection(ctx context.Context, a *cli.App, client *kgo.Client, req *kmsg.
 		return err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("the response has no result for %s", name(topic, partition))
+		return fmt.Errorf("the response has no result for %s", partitionName(topic, partition))
 	}
 	result := resp.Topics[0].Partitions[0]
-	done, err := "elected a leader for", kerr.ErrorForCode(result.ErrorCode)
+	outcome := "elected a leader for"
+	err = kerr.ErrorForCode(result.ErrorCode)
 	switch {
 	case errors.Is(err, kerr.ElectionNotNeeded):
-		done = "nothing to do for"
+		outcome = "nothing to do for"
 	case err != nil:
 		message := ""
 		if result.ErrorMessage != nil {
 			message = *result.ErrorMessage
 		}
-		return cli.OfPartition(ctx, a.Admin(client), topic, partition, cli.Because(err, message))
+		return cli.ExplainPartitionError(ctx, a.Admin(client), topic, partition, cli.WithMessage(err, message))
 	}
 	return a.Print(struct {
 		Topic     string `json:"topic"`
 		Partition int32  `json:"partition"`
 		Elected   bool   `json:"elected"`
-	}{topic, partition, err == nil}, func(w io.Writer) { fmt.Fprintln(w, done, name(topic, partition)) })
+	}{topic, partition, err == nil}, func(w io.Writer) { fmt.Fprintln(w, outcome, partitionName(topic, partition)) })
 }

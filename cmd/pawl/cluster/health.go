@@ -41,16 +41,16 @@ Exits with 1 if there are any. Notices, such as low disk space, predictions and 
 One responsive broker in --brokers is enough, even without a quorum.`,
 		Example: "  pawl cluster health --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var r *healthReport
+			var report *healthReport
 			err := a.WithSeeds(cmd.Context(), func(ctx context.Context, client *kgo.Client) (err error) {
-				if r, err = checkHealth(ctx, a, client); err != nil {
+				if report, err = checkHealth(ctx, a, client); err != nil {
 					return err
 				}
-				r.Healthy = len(r.Problems) == 0
-				return a.Print(r, r.print)
+				report.Healthy = len(report.Problems) == 0
+				return a.Print(report, report.print)
 			})
-			if err == nil && !r.Healthy {
-				err = fmt.Errorf("%w: %s", errUnhealthy, plural.Count(len(r.Problems), "problem"))
+			if err == nil && !report.Healthy {
+				err = fmt.Errorf("%w: %s", errUnhealthy, plural.Count(len(report.Problems), "problem"))
 			}
 			return err
 		},
@@ -69,18 +69,19 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	if status == nil || status.Partial && len(status.Nodes) > 1 && status.Controller >= 0 {
 		return deriveHealth(ctx, client, a.Admin(client))
 	}
-	r := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}
+	report := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}
 	// s holds only the brokers, so that featureLevels can ask those that are reachable.
-	var s state
+	var s clusterState
 	for _, n := range status.Nodes {
 		if !n.ControllerOnly {
 			s.brokers = append(s.brokers, broker{id: n.ID, fenced: n.Fenced || !n.Reachable})
 		}
 	}
+	report.brokers = len(s.brokers)
 	// Add a notice if the brokers support a higher feature level than the cluster has finalized.
-	if r.brokers = len(s.brokers); status.Controller >= 0 {
+	if status.Controller >= 0 {
 		severalDirs := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return len(n.LogDirs) > 1 })
-		r.Notices = append(r.Notices, s.featureLevels(ctx, client).notices(severalDirs)...)
+		report.Notices = append(report.Notices, s.featureLevels(ctx, client).notices(severalDirs)...)
 	}
-	return r, nil
+	return report, nil
 }

@@ -20,7 +20,7 @@ func TestUpgradeNoticeMentionsUnusedDirectories(t *testing.T) {
 }
 
 func TestDerivedHealthHasOfflineDirectories(t *testing.T) {
-	s := state{offlineDirs: []probe.OfflineDir{{Node: 2, Dir: "/b"}}}
+	s := clusterState{offlineDirs: []probe.OfflineDir{{Node: 2, Dir: "/b"}}}
 	found := s.problems(nil, time.Now())
 	if p := found[len(found)-1]; p.Kind != health.LogDirOffline || *p.Node != 2 || p.LogDir != "/b" {
 		t.Errorf("%+v", found)

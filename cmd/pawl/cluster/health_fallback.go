@@ -16,11 +16,11 @@ import (
 )
 
 // This file is the fallback of `pawl cluster health`. Normally the brokers' monitors report the cluster's
-// problems. Without that report, the command derives them from a state: the brokers, partitions, ongoing
-// reassignments (s.moving) and metadata quorum as Kafka's APIs describe them.
+// problems. Without that report, the command derives them from a clusterState: the brokers, partitions, ongoing
+// reassignments (s.reassignments) and metadata quorum as Kafka's APIs describe them.
 
-// silentAfter is how long a voter may go without contacting the leader before it counts as unreachable.
-const silentAfter = 5 * time.Second
+// voterUnreachableAfter is how long a voter may go without contacting the leader before it counts as unreachable.
+const voterUnreachableAfter = 5 * time.Second
 
 // deriveHealth finds the problems that Kafka's APIs reveal. It is for clusters that cannot
 // report their own: older releases, those in mid-upgrade and those with the monitor off.
@@ -29,28 +29,28 @@ func deriveHealth(ctx context.Context, client *kgo.Client, admin *kadm.Client) (
 	if err != nil {
 		return nil, err
 	}
-	least, err := s.minISR(ctx, admin)
+	minISRs, err := s.fetchMinISR(ctx, admin)
 	if err != nil {
 		return nil, err
 	}
-	s.fullDisks, s.offlineDirs = probe.FaultyDirs(ctx, client, s.unfenced())
+	s.fullDisks, s.offlineDirs = probe.FaultyDirs(ctx, client, s.unfencedBrokers())
 	return &healthReport{
-		Problems: append([]problem{}, s.problems(least, time.Now())...), Notices: s.featureLevels(ctx, client).notices(false),
+		Problems: append([]problem{}, s.problems(minISRs, time.Now())...), Notices: s.featureLevels(ctx, client).notices(false),
 		brokers: len(s.brokers), partitions: len(s.partitions),
 	}, nil
 }
 
-// minISR returns min.insync.replicas of each topic that has an under-replicated partition.
-func (s *state) minISR(ctx context.Context, admin *kadm.Client) (map[string]int, error) {
+// fetchMinISR returns min.insync.replicas of each topic that has an under-replicated partition.
+func (s *clusterState) fetchMinISR(ctx context.Context, admin *kadm.Client) (map[string]int, error) {
 	topics := map[string]bool{}
 	for i := range s.partitions {
 		if p := &s.partitions[i]; len(p.ISR) < len(p.Replicas) {
 			topics[p.Topic] = true
 		}
 	}
-	least := map[string]int{}
+	minISRs := map[string]int{}
 	if len(topics) == 0 {
-		return least, nil
+		return minISRs, nil
 	}
 	described, err := admin.DescribeTopicConfigs(ctx, slices.Sorted(maps.Keys(topics))...)
 	if err != nil {
@@ -62,56 +62,55 @@ func (s *state) minISR(ctx context.Context, admin *kadm.Client) (map[string]int,
 		}
 		for _, c := range r.Configs {
 			if c.Key == "min.insync.replicas" && c.Value != nil {
-				least[r.Name], _ = strconv.Atoi(*c.Value)
+				minISRs[r.Name], _ = strconv.Atoi(*c.Value)
 			}
 		}
 	}
-	return least, nil
+	return minISRs, nil
 }
 
 // describeNoController explains why the cluster has no active controller.
-func (s *state) describeNoController(now time.Time) string {
+func (s *clusterState) describeNoController(now time.Time) string {
 	text := "no active controller: the metadata quorum has no majority"
 	if s.quorum != nil {
-		var silent int
+		var unreachable int
 		for _, m := range s.quorum.voters {
-			// silence describes an unreachable voter, and returns "" for any other.
-			if s.quorum.silence(m, now) != "" {
-				silent++
+			if s.quorum.describeUnreachable(m, now) != "" {
+				unreachable++
 			}
 		}
 		n := len(s.quorum.voters)
-		text += fmt.Sprintf(", %d of %d voters are unreachable and %d are needed", silent, n, n/2+1)
+		text += fmt.Sprintf(", %d of %d voters are unreachable and %d are needed", unreachable, n, n/2+1)
 	}
 	return text + "; the rest of this report may be stale"
 }
 
-// problems returns the cluster's problems, with one pass for each kind, most severe first. least is the
-// result of minISR. A topic that it lacks has all replicas in sync, so its minimum of 0 reports nothing.
-func (s *state) problems(least map[string]int, now time.Time) (found []problem) {
+// problems returns the cluster's problems, with one pass for each kind, most severe first. minISRs is the
+// result of fetchMinISR. A topic that it lacks has all replicas in sync, so its minimum of 0 reports nothing.
+func (s *clusterState) problems(minISRs map[string]int, now time.Time) (found []problem) {
 	// No controller is known, or the metadata quorum has no leader.
-	if s.controller < 0 || s.leaderless() {
+	if s.controller < 0 || s.quorumLeaderless() {
 		found = append(found, problem{Kind: health.NoController, Text: s.describeNoController(now)})
 	}
-	about := func(kind health.Kind, p *kadm.PartitionDetail, text string) {
+	addForPartition := func(kind health.Kind, p *kadm.PartitionDetail, text string) {
 		found = append(found, problem{Kind: kind, Resource: health.Resource{Topic: p.Topic, Partition: &p.Partition}, Text: text})
 	}
 	for i := range s.partitions {
 		if p := &s.partitions[i]; p.Leader < 0 {
-			text := fmt.Sprintf("replicas %s, last ISR %s: start one of those", list(p.Replicas), list(p.ISR))
+			text := fmt.Sprintf("replicas %s, last ISR %s: start one of those", formatIDs(p.Replicas), formatIDs(p.ISR))
 			if len(p.ISR) == 0 {
-				text = fmt.Sprintf("replicas %s: start the last members of the ISR", list(p.Replicas))
+				text = fmt.Sprintf("replicas %s: start the last members of the ISR", formatIDs(p.Replicas))
 			}
-			about(health.NoLeader, p, text)
+			addForPartition(health.NoLeader, p, text)
 		}
 	}
 	for i := range s.partitions {
-		// The effective min ISR is capped by s.want: the partition's replica count, without the replicas
-		// that a reassignment is adding.
-		if p := &s.partitions[i]; p.Leader >= 0 && len(p.ISR) < min(least[p.Topic], s.want(p)) {
-			about(health.UnderMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), list(p.ISR), least[p.Topic]))
+		// The effective min ISR is capped by the expected ISR size.
+		if p := &s.partitions[i]; p.Leader >= 0 && len(p.ISR) < min(minISRs[p.Topic], s.expectedISRSize(p)) {
+			addForPartition(health.UnderMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), formatIDs(p.ISR), minISRs[p.Topic]))
 		}
 	}
+
 	for _, d := range s.fullDisks {
 		found = append(found, problem{Kind: health.DiskFull, Resource: health.Resource{Node: &d.Node}, Text: d.String()})
 	}
@@ -120,7 +119,7 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 	}
 	if s.quorum != nil {
 		for _, m := range s.quorum.voters {
-			if text := s.quorum.silence(m, now); text != "" {
+			if text := s.quorum.describeUnreachable(m, now); text != "" {
 				found = append(found, problem{Kind: health.VoterSilent, Resource: health.Resource{Node: &m.id}, Text: text})
 			}
 		}
@@ -130,17 +129,17 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 			found = append(found, problem{Kind: health.NodeFenced, Resource: health.Resource{Node: &b.id}, Text: "the broker is down or cannot reach the controller"})
 		}
 	}
+
 	for i := range s.partitions {
-		// lagging reports whether the ISR is smaller than s.want. Replicas that a reassignment is adding are
-		// not expected to be in sync yet.
-		if p := &s.partitions[i]; p.Leader >= 0 && s.lagging(p) {
+		if p := &s.partitions[i]; p.Leader >= 0 && s.isUnderReplicated(p) {
+			// Replicas that a reassignment is adding are not expected to be in sync yet.
 			var missing []int32
 			for _, r := range p.Replicas {
-				if !slices.Contains(p.ISR, r) && !slices.Contains(s.moving[p.Topic][p.Partition].AddingReplicas, r) {
+				if !slices.Contains(p.ISR, r) && !slices.Contains(s.reassignments[p.Topic][p.Partition].AddingReplicas, r) {
 					missing = append(missing, r)
 				}
 			}
-			about(health.UnderReplicated, p, fmt.Sprintf("not in sync: %s", list(missing)))
+			addForPartition(health.UnderReplicated, p, fmt.Sprintf("not in sync: %s", formatIDs(missing)))
 		}
 	}
 	return found

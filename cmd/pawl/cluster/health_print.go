@@ -25,8 +25,9 @@ func (r *healthReport) print(w io.Writer) {
 	} else {
 		// Print the causes of node and cluster problems first, since partition problems usually follow
 		// from them.
-		effects := slices.DeleteFunc(slices.Clone(r.Problems), func(p problem) bool { return !isPartitionProblem(p) })
-		for _, p := range distinctCauses(append(slices.DeleteFunc(slices.Clone(r.Problems), isPartitionProblem), effects...)) {
+		nodeProblems := slices.DeleteFunc(slices.Clone(r.Problems), isPartitionProblem)
+		partitionProblems := slices.DeleteFunc(slices.Clone(r.Problems), func(p problem) bool { return !isPartitionProblem(p) })
+		for _, p := range distinctCauses(append(nodeProblems, partitionProblems...)) {
 			printCause(w, p)
 			fmt.Fprintln(w)
 		}
@@ -59,10 +60,12 @@ func isPartitionProblem(p problem) bool { return p.Topic != "" && p.Node == nil 
 // distinctCauses returns the first problem for each distinct pair of cause and next step. It skips problems
 // without a next step, and those of topics once their kind has maxCausesPerKind causes.
 func distinctCauses(problems []problem) (first []problem) {
-	seen, counts := map[[2]string]bool{}, map[health.Kind]int{}
+	seen := map[[2]string]bool{}
+	counts := map[health.Kind]int{}
 	for _, p := range problems {
 		key := [2]string{p.Cause, p.NextStep}
-		if p.NextStep == "" || seen[key] || p.Topic != "" && counts[p.Kind] >= maxCausesPerKind {
+		overLimit := p.Topic != "" && counts[p.Kind] >= maxCausesPerKind
+		if p.NextStep == "" || seen[key] || overLimit {
 			continue
 		}
 		seen[key] = true

@@ -32,13 +32,14 @@ func requestStatus(ctx context.Context, b *kgo.Broker) statusResult {
 	r := statusResult{broker: b}
 	resp, err := b.Request(ctx, health.NewRequest())
 	if err != nil {
-		if !cli.Unserved(err) {
+		if !cli.IsUnsupported(err) {
 			r.err = err
 		}
 		return r
 	}
 	dirs := resp.(*kmsg.DescribeLogDirsResponse)
-	if r.err = kerr.ErrorForCode(dirs.ErrorCode); r.err == nil {
+	r.err = kerr.ErrorForCode(dirs.ErrorCode)
+	if r.err == nil {
 		r.status, r.err = health.StatusOf(dirs)
 	}
 	return r
@@ -71,28 +72,28 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	seeds := client.SeedBrokers()
-	// pending counts the requests whose results have not been received. ask raises it, and each iteration of
-	// the loop below lowers it.
-	results, pending := make(chan statusResult, len(seeds)+1), 0
-	ask := func(b *kgo.Broker) {
+	results := make(chan statusResult, len(seeds)+1)
+	pending := 0 // requests whose results have not been received
+	request := func(b *kgo.Broker) {
 		pending++
 		go func() { results <- requestStatus(ctx, b) }()
 	}
 	for _, b := range seeds {
-		ask(b)
+		request(b)
 	}
+
 	var best *statusResult
 	// hungErr is set once the dialer has found a broker hung: it does not respond while others do. firstErr
 	// is the first error of any other kind.
 	var firstErr, hungErr error
-	// patience fires probe.Timeout after best last improved. If a broker is hung, the loop waits for it even
+	// slowTimer fires probe.Timeout after best last improved. If a broker is hung, the loop waits for it even
 	// when no request is pending.
-	var patience <-chan time.Time
+	var slowTimer <-chan time.Time
 	for ; pending > 0 || hungErr != nil && best != nil; pending-- {
 		select {
-		case <-patience:
-			again, cancel := context.WithTimeout(ctx, probe.Timeout)
-			status := requestStatus(again, best.broker).status
+		case <-slowTimer:
+			retryCtx, cancel := context.WithTimeout(ctx, probe.Timeout)
+			status := requestStatus(retryCtx, best.broker).status
 			cancel()
 			return cmp.Or(status, best.status), nil
 		case r := <-results:
@@ -100,16 +101,22 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 				hungErr = r.err
 				continue
 			}
-			// Remember the first error. Skip a result that failed or is no better than best.
-			if firstErr = cmp.Or(firstErr, r.err); r.err != nil || best != nil && r.quality() <= best.quality() {
+			if r.err != nil {
+				firstErr = cmp.Or(firstErr, r.err)
 				continue
 			}
-			best, patience = &r, time.After(probe.Timeout)
+			if best != nil && r.quality() <= best.quality() {
+				continue
+			}
+			best = &r
+			slowTimer = time.After(probe.Timeout)
 			// The controller's own status is final. If another node names the controller, ask that too.
-			if s := r.status; s != nil && s.Controller == s.Node {
+			s := r.status
+			if s != nil && s.Controller == s.Node {
 				return s, nil
-			} else if s != nil && s.Controller >= 0 {
-				ask(client.Broker(int(s.Controller)))
+			}
+			if s != nil && s.Controller >= 0 {
+				request(client.Broker(int(s.Controller)))
 			}
 		}
 	}

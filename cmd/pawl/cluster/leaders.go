@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// leaderLine is one partition in cluster leaders.
-type leaderLine struct {
+// leaderRow is one partition in cluster leaders.
+type leaderRow struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Leader    int32  `json:"leader"`
@@ -23,7 +23,7 @@ type leaderLine struct {
 	Error     string `json:"error,omitempty"` // of --rebalance
 }
 
-func leaders(a *cli.App) *cobra.Command {
+func leadersCommand(a *cli.App) *cobra.Command {
 	var rebalance bool
 	cmd := &cobra.Command{
 		Use: "leaders", Short: "List or rebalance partitions that are not led by their preferred replica", Args: cli.Positional(),
@@ -57,44 +57,44 @@ leader election for each, and exits with 1 if any fails, for example because the
 	return cmd
 }
 
-func printLeaders(w io.Writer, partitions []leaderLine, rebalance bool) {
+func printLeaders(w io.Writer, partitions []leaderRow, rebalance bool) {
 	if len(partitions) == 0 {
 		fmt.Fprintln(w, "every partition is led by its preferred replica")
 		return
 	}
 	if !rebalance {
 		cli.Row(w, "PARTITION", "LEADER", "PREFERRED")
-		for _, l := range partitions {
-			cli.Row(w, name(l.Topic, l.Partition), l.Leader, l.Preferred)
+		for _, row := range partitions {
+			cli.Row(w, partitionName(row.Topic, row.Partition), row.Leader, row.Preferred)
 		}
 		return
 	}
 	cli.Row(w, "PARTITION", "FROM", "TO", "RESULT")
-	for _, l := range partitions {
-		result := l.Error
+	for _, row := range partitions {
+		result := row.Error
 		if result == "" {
 			result = "done"
 		}
-		cli.Row(w, name(l.Topic, l.Partition), l.Leader, l.Preferred, result)
+		cli.Row(w, partitionName(row.Topic, row.Partition), row.Leader, row.Preferred, result)
 	}
 }
 
 // nonPreferredLeaders returns the partitions that their preferred replica does not lead.
-func (s *state) nonPreferredLeaders() []leaderLine {
-	partitions := []leaderLine{}
+func (s *clusterState) nonPreferredLeaders() []leaderRow {
+	partitions := []leaderRow{}
 	for i := range s.partitions {
 		if p := &s.partitions[i]; len(p.Replicas) > 0 && p.Leader != p.Replicas[0] {
-			partitions = append(partitions, leaderLine{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Preferred: p.Replicas[0]})
+			partitions = append(partitions, leaderRow{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Preferred: p.Replicas[0]})
 		}
 	}
 	return partitions
 }
 
 // electPreferred runs preferred leader elections, and stores each failure in its element of partitions.
-func electPreferred(ctx context.Context, admin *kadm.Client, partitions []leaderLine) (failed int, err error) {
+func electPreferred(ctx context.Context, admin *kadm.Client, partitions []leaderRow) (failed int, err error) {
 	var set kadm.TopicsSet
-	for _, l := range partitions {
-		set.Add(l.Topic, l.Partition)
+	for _, row := range partitions {
+		set.Add(row.Topic, row.Partition)
 	}
 	results, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set)
 	if err != nil {
@@ -104,7 +104,7 @@ func electPreferred(ctx context.Context, admin *kadm.Client, partitions []leader
 		r := results[partitions[i].Topic][partitions[i].Partition]
 		// ELECTION_NOT_NEEDED is a success: the preferred replica has become the leader meanwhile.
 		if r.Err != nil && !errors.Is(r.Err, kerr.ElectionNotNeeded) {
-			partitions[i].Error = cli.Because(r.Err, r.ErrMessage).Error()
+			partitions[i].Error = cli.WithMessage(r.Err, r.ErrMessage).Error()
 			failed++
 		}
 	}

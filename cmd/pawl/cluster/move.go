@@ -34,7 +34,7 @@ type reassignResult struct {
 	Done  bool           `json:"done"` // false if the reassignments continue in the background
 }
 
-func move(a *cli.App) *cobra.Command {
+func moveCommand(a *cli.App) *cobra.Command {
 	var to string
 	var cancel, noWait bool
 	cmd := &cobra.Command{
@@ -50,8 +50,7 @@ blocks it. If it is interrupted, the reassignment continues; see pawl cluster mo
 			if err != nil || partition < 0 {
 				return cli.Usage("PARTITION %s: want a number", args[1])
 			}
-			// Exactly one of --to and --cancel must be given.
-			if (to == "") != cancel {
+			if (to != "") == cancel { // neither or both
 				return cli.Usage("want either --to or --cancel")
 			}
 			if cancel {
@@ -73,8 +72,8 @@ blocks it. If it is interrupted, the reassignment continues; see pawl cluster mo
 
 // parseNodeIDs parses a comma-separated list of node ids.
 func parseNodeIDs(text string) (ids []int32, err error) {
-	for _, one := range strings.Split(text, ",") {
-		n, err := strconv.ParseInt(strings.TrimSpace(one), 10, 32)
+	for _, field := range strings.Split(text, ",") {
+		n, err := strconv.ParseInt(strings.TrimSpace(field), 10, 32)
 		if err != nil || n < 0 {
 			return nil, cli.Usage("--to %s: want node ids, such as 1,2,3", text)
 		}
@@ -88,26 +87,29 @@ func parseNodeIDs(text string) (ids []int32, err error) {
 
 // runReassignments starts reassignments, waits for them unless noWait is set, and prints them.
 func runReassignments(ctx context.Context, a *cli.App, moves []reassignment, noWait bool) error {
-	if err := a.WithAdmin(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) error { return submitReassignments(ctx, admin, moves) }); err != nil {
+	err := a.WithAdmin(ctx, commonTopic(moves), func(ctx context.Context, admin *kadm.Client) error {
+		return submitReassignments(ctx, admin, moves)
+	})
+	if err != nil {
 		return err
 	}
 	if !noWait {
-		if err := await(ctx, a, moves); err != nil {
+		if err := awaitReassignments(ctx, a, moves); err != nil {
 			return fmt.Errorf("%w; the reassignment continues: see pawl cluster moves", err)
 		}
 	}
-	result := reassignResult{moves, !noWait}
+	result := reassignResult{Moves: moves, Done: !noWait}
 	return a.Print(result, func(w io.Writer) {
 		cli.Row(w, "PARTITION", "FROM", "TO")
 		for _, m := range moves {
-			cli.Row(w, name(m.Topic, m.Partition), list(m.From), list(m.To))
+			cli.Row(w, partitionName(m.Topic, m.Partition), formatIDs(m.From), formatIDs(m.To))
 		}
 	})
 }
 
-// topicOf returns the topic of all the moves, for error messages, or "" if there are
+// commonTopic returns the topic of all the moves, for error messages, or "" if there are
 // several.
-func topicOf(moves []reassignment) string {
+func commonTopic(moves []reassignment) string {
 	if len(moves) > 0 && !slices.ContainsFunc(moves, func(m reassignment) bool { return m.Topic != moves[0].Topic }) {
 		return moves[0].Topic
 	}
@@ -122,9 +124,9 @@ func submitReassignments(ctx context.Context, admin *kadm.Client, moves []reassi
 			topics = append(topics, m.Topic)
 		}
 	}
-	now, err := admin.ListTopics(ctx, topics...)
+	current, err := admin.ListTopics(ctx, topics...)
 	if err == nil {
-		err = now.Error()
+		err = current.Error()
 	}
 	if err != nil {
 		return err
@@ -132,9 +134,9 @@ func submitReassignments(ctx context.Context, admin *kadm.Client, moves []reassi
 	var req kadm.AlterPartitionAssignmentsReq
 	for i := range moves {
 		m := &moves[i]
-		p, ok := now[m.Topic].Partitions[m.Partition]
+		p, ok := current[m.Topic].Partitions[m.Partition]
 		if !ok {
-			return fmt.Errorf("%s: no such partition: the topic has %d", name(m.Topic, m.Partition), len(now[m.Topic].Partitions))
+			return fmt.Errorf("%s: no such partition: the topic has %d", partitionName(m.Topic, m.Partition), len(current[m.Topic].Partitions))
 		}
 		m.From = p.Replicas
 		req.Assign(m.Topic, m.Partition, m.To)
@@ -146,41 +148,43 @@ func submitReassignments(ctx context.Context, admin *kadm.Client, moves []reassi
 	var failed error
 	for _, r := range responses.Sorted() {
 		if r.Err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", name(r.Topic, r.Partition), cli.Because(r.Err, r.ErrMessage)))
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", partitionName(r.Topic, r.Partition), cli.WithMessage(r.Err, r.ErrMessage)))
 		}
 	}
 	return failed
 }
 
-// blockedCheckEvery is the shortest pause between two searches for blocked moves.
-const blockedCheckEvery = time.Second
+// blockedCheckInterval is the shortest pause between two searches for blocked moves.
+const blockedCheckInterval = time.Second
 
-// await polls the controller until none of the reassignments is in progress. Meanwhile it shows progress,
+// awaitReassignments polls the controller until none of the reassignments is in progress. Meanwhile it shows progress,
 // and prints each cause that blocks a reassignment, such as a node that is down, once.
-func await(ctx context.Context, a *cli.App, moves []reassignment) error {
+func awaitReassignments(ctx context.Context, a *cli.App, moves []reassignment) error {
 	var set kadm.TopicsSet
 	for _, m := range moves {
 		set.Add(m.Topic, m.Partition)
 	}
 	// Erase the progress line at the end.
 	defer a.Progress("")
-	notices, begun := newBlockedNotices(a), time.Now()
-	checkAt := begun.Add(blockedCheckEvery)
-	return a.Watch(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) (bool, error) {
+	notices := newBlockedNotices(a)
+	start := time.Now()
+	nextCheck := start.Add(blockedCheckInterval)
+	return a.Watch(ctx, commonTopic(moves), func(ctx context.Context, admin *kadm.Client) (bool, error) {
 		ongoing, err := admin.ListPartitionReassignments(ctx, set)
-		left := len(ongoing.Sorted())
-		if err == nil && left > 0 && time.Now().After(checkAt) {
+		remaining := len(ongoing.Sorted())
+		if err == nil && remaining > 0 && time.Now().After(nextCheck) {
 			// The search only adds detail, so its failure does not end the wait.
 			_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 				printBlocked(ctx, client, ongoing, notices)
 				return nil
 			})
 			// A search queries every broker, so it becomes rarer as the wait grows: the pause is a quarter
-			// of the time waited so far, within 1 to 10 times blockedCheckEvery.
-			checkAt = time.Now().Add(max(blockedCheckEvery, min(time.Since(begun)/4, 10*blockedCheckEvery)))
+			// of the time waited so far, within 1 to 10 times blockedCheckInterval.
+			pause := max(blockedCheckInterval, min(time.Since(start)/4, 10*blockedCheckInterval))
+			nextCheck = time.Now().Add(pause)
 		}
-		a.Progress(fmt.Sprintf("%d of %d partitions reassigned", len(moves)-left, len(moves)))
-		return left == 0, err
+		a.Progress(fmt.Sprintf("%d of %d partitions reassigned", len(moves)-remaining, len(moves)))
+		return remaining == 0, err
 	})
 }
 
@@ -194,21 +198,23 @@ func cancelMove(ctx context.Context, a *cli.App, topic string, partition int32) 
 		}
 		r := responses[topic][partition]
 		if errors.Is(r.Err, kerr.NoReassignmentInProgress) {
-			return fmt.Errorf("%s: nothing to cancel: %w", name(topic, partition), r.Err)
+			return fmt.Errorf("%s: nothing to cancel: %w", partitionName(topic, partition), r.Err)
 		}
 		if r.Err != nil {
-			return cli.Because(r.Err, r.ErrMessage)
+			return cli.WithMessage(r.Err, r.ErrMessage)
 		}
 		return a.Print(struct {
 			Topic     string `json:"topic"`
 			Partition int32  `json:"partition"`
 			Done      string `json:"done"`
-		}{topic, partition, "cancelled"}, func(w io.Writer) { fmt.Fprintf(w, "cancelled the reassignment of %s\n", name(topic, partition)) })
+		}{topic, partition, "cancelled"}, func(w io.Writer) {
+			fmt.Fprintf(w, "cancelled the reassignment of %s\n", partitionName(topic, partition))
+		})
 	})
 }
 
-// movesLine is one move in cluster moves.
-type movesLine struct {
+// moveRow is one move in cluster moves.
+type moveRow struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
 	Replicas  []int32 `json:"replicas"`
@@ -217,7 +223,7 @@ type movesLine struct {
 	Blocked   string  `json:"blocked,omitempty"` // why it cannot finish at present
 }
 
-func moves(a *cli.App) *cobra.Command {
+func movesCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "moves", Short: "List partition reassignments in progress", Args: cli.Positional(), Example: "  pawl cluster moves",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -226,16 +232,16 @@ func moves(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				lines := []movesLine{}
-				// blockers has one entry for each reassignment, in the order of s.moving.Sorted.
-				blockers := s.blockers(ctx, client)
-				for i, m := range s.moving.Sorted() {
-					lines = append(lines, movesLine{m.Topic, m.Partition, m.Replicas, m.AddingReplicas, m.RemovingReplicas, blockers[i]})
+				rows := []moveRow{}
+				// causes has one entry for each reassignment, in the order of s.reassignments.Sorted.
+				causes := s.blockedCauses(ctx, client)
+				for i, m := range s.reassignments.Sorted() {
+					rows = append(rows, moveRow{m.Topic, m.Partition, m.Replicas, m.AddingReplicas, m.RemovingReplicas, causes[i]})
 				}
-				return a.Print(lines, func(w io.Writer) {
+				return a.Print(rows, func(w io.Writer) {
 					cli.Row(w, "PARTITION", "REPLICAS", "ADDING", "REMOVING", "BLOCKED")
-					for _, l := range lines {
-						cli.Row(w, name(l.Topic, l.Partition), list(l.Replicas), orDash(list(l.Adding)), orDash(list(l.Removing)), orDash(l.Blocked))
+					for _, row := range rows {
+						cli.Row(w, partitionName(row.Topic, row.Partition), formatIDs(row.Replicas), orDash(formatIDs(row.Adding)), orDash(formatIDs(row.Removing)), orDash(row.Blocked))
 					}
 				})
 			})

@@ -13,10 +13,10 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 )
 
-// blockers returns one entry for each reassignment in s.moving.Sorted: why it cannot finish at present, or
-// "" if no cause is known. It asks the brokers whether their disks are full.
-func (s *state) blockers(ctx context.Context, client *kgo.Client) (causes []string) {
-	moving := s.moving.Sorted()
+// blockedCauses returns one entry for each reassignment in s.reassignments.Sorted: why it cannot finish at
+// present, or "" if no cause is known. It asks the brokers whether their disks are full.
+func (s *clusterState) blockedCauses(ctx context.Context, client *kgo.Client) (causes []string) {
+	moving := s.reassignments.Sorted()
 	if len(moving) == 0 {
 		return nil
 	}
@@ -24,22 +24,24 @@ func (s *state) blockers(ctx context.Context, client *kgo.Client) (causes []stri
 	for _, m := range moving {
 		set.Add(m.Topic, m.Partition)
 	}
-	disks := probe.DescribeDisks(ctx, client, s.unfenced(), set)
+	disks := probe.DescribeDisks(ctx, client, s.unfencedBrokers(), set)
 	partitions := map[string]*kadm.PartitionDetail{}
 	for i := range s.partitions {
-		partitions[name(s.partitions[i].Topic, s.partitions[i].Partition)] = &s.partitions[i]
+		p := &s.partitions[i]
+		partitions[partitionName(p.Topic, p.Partition)] = p
 	}
 	for _, m := range moving {
-		causes = append(causes, s.blocker(partitions[name(m.Topic, m.Partition)], m.RemovingReplicas, disks.FullFor(m.Topic, m.Partition)))
+		p := partitions[partitionName(m.Topic, m.Partition)]
+		causes = append(causes, s.blockedCause(p, m.RemovingReplicas, disks.FullFor(m.Topic, m.Partition)))
 	}
 	return causes
 }
 
-// blocker returns why the reassignment of p cannot finish, or "". A reassignment ends when all target
+// blockedCause returns why the reassignment of p cannot finish, or "". A reassignment ends when all target
 // replicas are in sync, so it is blocked if the partition has no leader, or if a target replica outside the
 // ISR is down or has a full disk. removing lists the replicas that are not targets, and full the full disks
 // that affect p. p is nil if the metadata lacks the partition.
-func (s *state) blocker(p *kadm.PartitionDetail, removing []int32, full []probe.FullDisk) string {
+func (s *clusterState) blockedCause(p *kadm.PartitionDetail, removing []int32, full []probe.FullDisk) string {
 	if p == nil {
 		return ""
 	}
@@ -47,8 +49,11 @@ func (s *state) blocker(p *kadm.PartitionDetail, removing []int32, full []probe.
 		return "no leader"
 	}
 	for _, node := range p.Replicas {
-		switch b, registered := s.find(node); {
-		case slices.Contains(p.ISR, node) || slices.Contains(removing, node):
+		if slices.Contains(p.ISR, node) || slices.Contains(removing, node) {
+			continue
+		}
+		b, registered := s.findBroker(node)
+		switch {
 		case !registered || b.fenced:
 			return fmt.Sprintf("node %d is down", node)
 		case slices.ContainsFunc(full, func(d probe.FullDisk) bool { return d.Node == node }):
@@ -60,7 +65,7 @@ func (s *state) blocker(p *kadm.PartitionDetail, removing []int32, full []probe.
 
 // newBlockedNotices returns the printer of blocked reassignments for `pawl cluster move`.
 func newBlockedNotices(a *cli.App) *rebalance.BlockedNotices {
-	return &rebalance.BlockedNotices{App: a, Cancel: func(topic string, partition int32) string {
+	return &rebalance.BlockedNotices{App: a, CancelCommand: func(topic string, partition int32) string {
 		return fmt.Sprintf("pawl cluster move %s %d --cancel", topic, partition)
 	}}
 }
@@ -68,11 +73,15 @@ func newBlockedNotices(a *cli.App) *rebalance.BlockedNotices {
 // printBlocked prints the cause of each blocked reassignment in moving. It only adds detail to a command,
 // so it ignores errors.
 func printBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListPartitionReassignmentsResponses, notices *rebalance.BlockedNotices) {
-	// Build only the part of the state that blockers needs: the brokers, which describe fetches, and the
+	// Build only the part of the state that blockedCauses needs: the brokers, from fetchBrokers, and the
 	// partitions of the topics being reassigned.
-	s, set := &state{moving: moving}, kadm.TopicsSet{}
+	s := &clusterState{reassignments: moving}
+	set := kadm.TopicsSet{}
 	moving.Each(func(m kadm.ListPartitionReassignmentsResponse) { set.Add(m.Topic, m.Partition) })
-	if len(set) == 0 || s.describe(ctx, client) != nil {
+	if len(set) == 0 {
+		return
+	}
+	if err := s.fetchBrokers(ctx, client); err != nil {
 		return
 	}
 	topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, set.Topics()...)
@@ -80,8 +89,8 @@ func printBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListParti
 		return
 	}
 	topics.EachPartition(func(p kadm.PartitionDetail) { s.partitions = append(s.partitions, p) })
-	causes := s.blockers(ctx, client)
+	causes := s.blockedCauses(ctx, client)
 	for i, m := range moving.Sorted() {
-		notices.Tell(m.Topic, m.Partition, causes[i])
+		notices.Print(m.Topic, m.Partition, causes[i])
 	}
 }

@@ -20,18 +20,18 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// state is a cluster's description. It is assembled from several requests, so it may be
+// clusterState is a cluster's description. It is assembled from several requests, so it may be
 // inconsistent if the cluster changed meanwhile.
-type state struct {
-	id          string
-	controller  int32 // -1 if there is none
-	brokers     []broker
-	partitions  []kadm.PartitionDetail // sorted by topic and index
-	topics      int
-	moving      kadm.ListPartitionReassignmentsResponses
-	quorum      *quorum            // nil if the broker does not serve DescribeQuorum
-	fullDisks   []probe.FullDisk   // set by health only
-	offlineDirs []probe.OfflineDir // likewise
+type clusterState struct {
+	clusterID     string
+	controller    int32 // -1 if there is none
+	brokers       []broker
+	partitions    []kadm.PartitionDetail // sorted by topic and index
+	topicCount    int
+	reassignments kadm.ListPartitionReassignmentsResponses
+	quorum        *quorum            // nil if the broker does not serve DescribeQuorum
+	fullDisks     []probe.FullDisk   // set by health only
+	offlineDirs   []probe.OfflineDir // likewise
 }
 
 // broker is a node as clients see it.
@@ -45,30 +45,30 @@ type broker struct {
 
 // quorum describes the metadata quorum.
 type quorum struct {
-	leader    int32 // -1 if there is none
-	epoch     int32
-	committed int64 // high watermark of the metadata log
-	voters    []member
-	observers []member
+	leader        int32 // -1 if there is none
+	epoch         int32
+	highWatermark int64 // high watermark of the metadata log
+	voters        []quorumMember
+	observers     []quorumMember
 }
 
-// member is a voter or an observer of the metadata quorum.
-type member struct {
-	id           int32
-	directory    [16]byte // directory id (KIP-853)
-	end          int64    // log end offset, or -1 if unknown
-	fetched      int64    // last contact with the leader, in Unix ms; -1 for the leader itself, or never
-	leader       bool
-	addr         string // peer listener, or empty if unknown
-	host         string // host, port and listenerName are the same listener, for AddRaftVoter
-	port         uint16
-	listenerName string
+// quorumMember is a voter or an observer of the metadata quorum.
+type quorumMember struct {
+	id              int32
+	directoryID     [16]byte // directory id (KIP-853)
+	logEndOffset    int64    // log end offset, or -1 if unknown
+	lastFetchMillis int64    // last contact with the leader, in Unix ms; -1 for the leader itself, or never
+	isLeader        bool
+	addr            string // peer listener, or empty if unknown
+	host            string // host, port and listenerName are the same listener, for AddRaftVoter
+	port            uint16
+	listenerName    string
 }
 
 // fetchState queries a cluster's brokers, partitions, quorum and reassignments.
-func fetchState(ctx context.Context, client *kgo.Client) (*state, error) {
-	s := &state{}
-	if err := s.describe(ctx, client); err != nil {
+func fetchState(ctx context.Context, client *kgo.Client) (*clusterState, error) {
+	s := &clusterState{}
+	if err := s.fetchBrokers(ctx, client); err != nil {
 		return nil, err
 	}
 	admin := kadm.NewClient(client)
@@ -76,7 +76,7 @@ func fetchState(ctx context.Context, client *kgo.Client) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.topics = len(listed)
+	s.topicCount = len(listed)
 	var all kadm.TopicsSet
 	for _, t := range listed.Sorted() {
 		if t.Err != nil {
@@ -93,41 +93,41 @@ func fetchState(ctx context.Context, client *kgo.Client) (*state, error) {
 	if s.quorum != nil {
 		s.controller = s.quorum.leader // DescribeCluster may name any broker that forwards to it
 	}
-	if s.moving, err = admin.ListPartitionReassignments(ctx, all); err != nil {
+	if s.reassignments, err = admin.ListPartitionReassignments(ctx, all); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// leaderless reports whether the quorum is known to have no leader.
-func (s *state) leaderless() bool { return s.quorum != nil && s.quorum.leader < 0 }
+// quorumLeaderless reports whether the quorum is known to have no leader.
+func (s *clusterState) quorumLeaderless() bool { return s.quorum != nil && s.quorum.leader < 0 }
 
-// silence describes a voter that has never made contact, or none for longer than silentAfter. It returns ""
+// describeUnreachable describes a voter that has never made contact, or none for longer than voterUnreachableAfter. It returns ""
 // for any other voter, and for the leader. Without a leader, the contact times are those of the node that
 // answered DescribeQuorum.
-func (q *quorum) silence(m member, now time.Time) string {
-	where := "the voter"
+func (q *quorum) describeUnreachable(m quorumMember, now time.Time) string {
+	subject := "the voter"
 	if m.addr != "" {
-		where = "the voter at " + m.addr
+		subject = "the voter at " + m.addr
 	}
-	by := "the leader of the metadata quorum"
+	contacted := "the leader of the metadata quorum"
 	if q.leader < 0 {
-		by = "the queried node"
+		contacted = "the queried node"
 	}
-	ago := now.Sub(time.UnixMilli(m.fetched))
+	ago := now.Sub(time.UnixMilli(m.lastFetchMillis))
 	switch {
-	case m.leader:
+	case m.isLeader:
 		return ""
-	case m.fetched < 0:
-		return fmt.Sprintf("%s has not contacted %s", where, by)
-	case ago > silentAfter:
-		return fmt.Sprintf("%s was last seen %v ago by %s", where, ago.Round(time.Second), by)
+	case m.lastFetchMillis < 0:
+		return fmt.Sprintf("%s has not contacted %s", subject, contacted)
+	case ago > voterUnreachableAfter:
+		return fmt.Sprintf("%s was last seen %v ago by %s", subject, ago.Round(time.Second), contacted)
 	}
 	return ""
 }
 
-// describe sets the cluster id, the controller and the brokers from DescribeCluster.
-func (s *state) describe(ctx context.Context, client *kgo.Client) error {
+// fetchBrokers sets the cluster id, the controller and the brokers from DescribeCluster.
+func (s *clusterState) fetchBrokers(ctx context.Context, client *kgo.Client) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
 	resp, err := req.RequestWith(ctx, client)
@@ -137,14 +137,14 @@ func (s *state) describe(ctx context.Context, client *kgo.Client) error {
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return err
 	}
-	s.id, s.controller = resp.ClusterID, resp.ControllerID
+	s.clusterID, s.controller = resp.ClusterID, resp.ControllerID
 	for _, b := range resp.Brokers {
-		one := broker{id: b.NodeID, addr: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), fenced: b.IsFenced}
-		_, one.cordoned = wire.GetTag(&b.UnknownTags, wire.TagCordoned)
+		entry := broker{id: b.NodeID, addr: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), fenced: b.IsFenced}
+		_, entry.cordoned = wire.GetTag(&b.UnknownTags, wire.TagCordoned)
 		if b.Rack != nil {
-			one.rack = *b.Rack
+			entry.rack = *b.Rack
 		}
-		s.brokers = append(s.brokers, one)
+		s.brokers = append(s.brokers, entry)
 	}
 	slices.SortFunc(s.brokers, func(a, b broker) int { return cmp.Compare(a.id, b.id) })
 	return nil
@@ -157,12 +157,13 @@ const metadataTopic = "__cluster_metadata"
 // does not serve DescribeQuorum.
 func fetchQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
-	topic.Topic, topic.Partitions = metadataTopic, append(topic.Partitions, partition)
+	topic := kmsg.NewDescribeQuorumRequestTopic()
+	topic.Topic = metadataTopic
+	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
 	resp, err := req.RequestWith(ctx, client)
 	switch {
-	case cli.Unserved(err):
+	case cli.IsUnsupported(err):
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -177,16 +178,16 @@ func fetchQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 		return nil, err
 	}
-	q := &quorum{leader: p.LeaderID, epoch: p.LeaderEpoch, committed: p.HighWatermark}
+	q := &quorum{leader: p.LeaderID, epoch: p.LeaderEpoch, highWatermark: p.HighWatermark}
 	q.voters, q.observers = q.members(resp, p.CurrentVoters), q.members(resp, p.Observers)
 	return q, nil
 }
 
 // members converts the voters or the observers of a response, adds their addresses, and sorts them by id.
-func (q *quorum) members(resp *kmsg.DescribeQuorumResponse, replicas []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) []member {
-	list := make([]member, 0, len(replicas))
+func (q *quorum) members(resp *kmsg.DescribeQuorumResponse, replicas []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) []quorumMember {
+	members := make([]quorumMember, 0, len(replicas))
 	for _, r := range replicas {
-		m := member{id: r.ReplicaID, directory: r.ReplicaDirectoryID, end: r.LogEndOffset, fetched: r.LastFetchTimestamp, leader: r.ReplicaID == q.leader}
+		m := quorumMember{id: r.ReplicaID, directoryID: r.ReplicaDirectoryID, logEndOffset: r.LogEndOffset, lastFetchMillis: r.LastFetchTimestamp, isLeader: r.ReplicaID == q.leader}
 		for _, n := range resp.Nodes {
 			if n.NodeID == m.id && len(n.Listeners) > 0 {
 				l := n.Listeners[0]
@@ -194,14 +195,14 @@ func (q *quorum) members(resp *kmsg.DescribeQuorumResponse, replicas []kmsg.Desc
 				m.host, m.port, m.listenerName = l.Host, l.Port, l.Name
 			}
 		}
-		list = append(list, m)
+		members = append(members, m)
 	}
-	slices.SortFunc(list, func(a, b member) int { return cmp.Compare(a.id, b.id) })
-	return list
+	slices.SortFunc(members, func(a, b quorumMember) int { return cmp.Compare(a.id, b.id) })
+	return members
 }
 
-// find returns the broker with the given id.
-func (s *state) find(id int32) (broker, bool) {
+// findBroker returns the broker with the given id.
+func (s *clusterState) findBroker(id int32) (broker, bool) {
 	i := slices.IndexFunc(s.brokers, func(b broker) bool { return b.id == id })
 	if i < 0 {
 		return broker{}, false
@@ -209,8 +210,8 @@ func (s *state) find(id int32) (broker, bool) {
 	return s.brokers[i], true
 }
 
-// unfenced returns the ids of the brokers that serve clients.
-func (s *state) unfenced() []int32 {
+// unfencedBrokers returns the ids of the brokers that serve clients.
+func (s *clusterState) unfencedBrokers() []int32 {
 	var ids []int32
 	for _, b := range s.brokers {
 		if !b.fenced {
@@ -221,33 +222,37 @@ func (s *state) unfenced() []int32 {
 }
 
 // role returns a node's role in the metadata quorum.
-func (s *state) role(id int32) string {
-	is := func(m member) bool { return m.id == id }
+func (s *clusterState) role(id int32) string {
+	hasID := func(m quorumMember) bool { return m.id == id }
 	switch {
 	case id == s.controller:
 		return "controller"
 	case s.quorum == nil:
 		return "-"
-	case slices.ContainsFunc(s.quorum.voters, is):
+	case slices.ContainsFunc(s.quorum.voters, hasID):
 		return "voter"
 	}
 	return "follower"
 }
 
-// want returns the expected ISR size of a partition. It excludes the replicas that a
+// expectedISRSize returns the expected ISR size of a partition. It excludes the replicas that a
 // reassignment is adding.
-func (s *state) want(p *kadm.PartitionDetail) int {
-	return len(p.Replicas) - len(s.moving[p.Topic][p.Partition].AddingReplicas)
+func (s *clusterState) expectedISRSize(p *kadm.PartitionDetail) int {
+	return len(p.Replicas) - len(s.reassignments[p.Topic][p.Partition].AddingReplicas)
 }
 
-// lagging reports whether a partition's ISR is smaller than expected.
-func (s *state) lagging(p *kadm.PartitionDetail) bool { return len(p.ISR) < s.want(p) }
+// isUnderReplicated reports whether a partition's ISR is smaller than expected.
+func (s *clusterState) isUnderReplicated(p *kadm.PartitionDetail) bool {
+	return len(p.ISR) < s.expectedISRSize(p)
+}
 
-// name formats a partition as topic/index.
-func name(topic string, partition int32) string { return fmt.Sprintf("%s/%d", topic, partition) }
+// partitionName formats a partition as topic/index.
+func partitionName(topic string, partition int32) string {
+	return fmt.Sprintf("%s/%d", topic, partition)
+}
 
-// list formats ids as a comma-separated list.
-func list(ids []int32) string {
+// formatIDs formats ids as a comma-separated list.
+func formatIDs(ids []int32) string {
 	text := ""
 	for i, id := range ids {
 		if i > 0 {

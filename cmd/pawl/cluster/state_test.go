@@ -21,7 +21,7 @@ func ids(n ...int32) []int32 { return n }
 
 func TestProblemsAreToldTheWorstFirst(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
-	s := &state{
+	s := &clusterState{
 		controller: 1,
 		brokers:    []broker{{id: 1}, {id: 2, fenced: true}, {id: 3}},
 		partitions: []kadm.PartitionDetail{
@@ -32,14 +32,14 @@ func TestProblemsAreToldTheWorstFirst(t *testing.T) {
 			detail("b", 1, 1, ids(1, 2, 3), ids(1, 2)), // 3 is being brought in
 			detail("c", 0, 3, ids(3), ids(3)),          // fewer replicas than are asked for, all of them in sync
 		},
-		moving: kadm.ListPartitionReassignmentsResponses{"b": {1: {Topic: "b", Partition: 1, AddingReplicas: ids(3)}}},
-		quorum: &quorum{leader: 1, voters: []member{{id: 1, leader: true, fetched: -1}, {id: 2, fetched: 988_000, addr: "h:9"}, {id: 3, fetched: 999_000}, {id: 4, fetched: -1}}},
+		reassignments: kadm.ListPartitionReassignmentsResponses{"b": {1: {Topic: "b", Partition: 1, AddingReplicas: ids(3)}}},
+		quorum:        &quorum{leader: 1, voters: []quorumMember{{id: 1, isLeader: true, lastFetchMillis: -1}, {id: 2, lastFetchMillis: 988_000, addr: "h:9"}, {id: 3, lastFetchMillis: 999_000}, {id: 4, lastFetchMillis: -1}}},
 	}
 	var got []string
 	for _, p := range s.problems(map[string]int{"a": 2, "b": 2, "c": 2}, now) {
 		where := ""
 		if p.Partition != nil {
-			where = name(p.Topic, *p.Partition)
+			where = partitionName(p.Topic, *p.Partition)
 		}
 		if p.Node != nil {
 			where = fmt.Sprint("node ", *p.Node)
@@ -58,11 +58,11 @@ func TestProblemsAreToldTheWorstFirst(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	s = &state{controller: -1}
+	s = &clusterState{controller: -1}
 	if found := s.problems(nil, now); len(found) != 1 || found[0].Kind != health.NoController {
 		t.Errorf("%+v", found)
 	}
-	s = &state{controller: 2, quorum: &quorum{leader: -1, voters: []member{{id: 1, fetched: -1}}}}
+	s = &clusterState{controller: 2, quorum: &quorum{leader: -1, voters: []quorumMember{{id: 1, lastFetchMillis: -1}}}}
 	if found := s.problems(nil, now); len(found) != 2 || found[0].Kind != health.NoController || found[1].Kind != health.VoterSilent ||
 		!strings.Contains(found[0].Text, "1 of 1 voters are unreachable and 1 are needed") || found[1].Text != "the voter has not contacted the queried node" {
 		t.Errorf("%+v", found)
@@ -70,8 +70,8 @@ func TestProblemsAreToldTheWorstFirst(t *testing.T) {
 }
 
 // drawState draws a cluster whose replicas are where they may be.
-func drawState(t *rapid.T) *state {
-	s := &state{moving: kadm.ListPartitionReassignmentsResponses{}}
+func drawState(t *rapid.T) *clusterState {
+	s := &clusterState{reassignments: kadm.ListPartitionReassignmentsResponses{}}
 	for id := range int32(rapid.IntRange(1, 7).Draw(t, "nodes")) {
 		s.brokers = append(s.brokers, broker{
 			id: id, fenced: rapid.IntRange(0, 5).Draw(t, "fenced") == 0, rack: rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "rack"),
@@ -122,7 +122,7 @@ func TestADrainedNodeHasNothingAndNobodyHasTwice(t *testing.T) {
 				t.Fatalf("%+v", m)
 			}
 			for i, id := range m.To {
-				if b, ok := s.find(id); id != m.From[i] && (!ok || b.fenced || m.From[i] != node) {
+				if b, ok := s.findBroker(id); id != m.From[i] && (!ok || b.fenced || m.From[i] != node) {
 					t.Fatalf("%+v", m)
 				}
 			}
@@ -131,7 +131,7 @@ func TestADrainedNodeHasNothingAndNobodyHasTwice(t *testing.T) {
 }
 
 func TestADrainKeepsRacksApartAndSpreads(t *testing.T) {
-	s := &state{brokers: []broker{{id: 1, rack: "x"}, {id: 2, rack: "y"}, {id: 3, rack: "z"}, {id: 4, rack: "y"}, {id: 5, rack: "z"}, {id: 6, rack: "z"}}}
+	s := &clusterState{brokers: []broker{{id: 1, rack: "x"}, {id: 2, rack: "y"}, {id: 3, rack: "z"}, {id: 4, rack: "y"}, {id: 5, rack: "z"}, {id: 6, rack: "z"}}}
 	for p := range int32(4) {
 		s.partitions = append(s.partitions, detail("t", p, 1, ids(1, 2, 3), ids(1, 2, 3)))
 	}
@@ -150,26 +150,26 @@ func TestADrainKeepsRacksApartAndSpreads(t *testing.T) {
 		t.Error("a node that is not there can be drained")
 	}
 	// What leaves already is left alone.
-	s.moving = kadm.ListPartitionReassignmentsResponses{"t": {0: {RemovingReplicas: ids(3)}}}
+	s.reassignments = kadm.ListPartitionReassignmentsResponses{"t": {0: {RemovingReplicas: ids(3)}}}
 	if plan, err := s.planDrain(3); err != nil || len(plan) != 3 {
 		t.Errorf("%d moves, %v", len(plan), err)
 	}
 }
 
 func TestStraysAreLedByAnotherThanThePreferred(t *testing.T) {
-	s := &state{partitions: []kadm.PartitionDetail{
+	s := &clusterState{partitions: []kadm.PartitionDetail{
 		detail("a", 0, 1, ids(1, 2), ids(1, 2)), detail("a", 1, 1, ids(2, 1), ids(1)), detail("a", 2, -1, ids(2, 1), ids(1)),
 	}}
-	if got, want := s.nonPreferredLeaders(), []leaderLine{{Topic: "a", Partition: 1, Leader: 1, Preferred: 2}, {Topic: "a", Partition: 2, Leader: -1, Preferred: 2}}; !slices.Equal(got, want) {
+	if got, want := s.nonPreferredLeaders(), []leaderRow{{Topic: "a", Partition: 1, Leader: 1, Preferred: 2}, {Topic: "a", Partition: 2, Leader: -1, Preferred: 2}}; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
 func TestVotersLag(t *testing.T) {
-	q := &quorum{leader: 2, voters: []member{{id: 1, end: 90, fetched: 900}, {id: 2, end: 100, fetched: -1, leader: true}}, observers: []member{{id: 3, end: -1, fetched: -1}}}
+	q := &quorum{leader: 2, voters: []quorumMember{{id: 1, logEndOffset: 90, lastFetchMillis: 900}, {id: 2, logEndOffset: 100, lastFetchMillis: -1, isLeader: true}}, observers: []quorumMember{{id: 3, logEndOffset: -1, lastFetchMillis: -1}}}
 	var got []string
-	for _, l := range q.lines(time.UnixMilli(1000)) {
-		got = append(got, fmt.Sprintf("%d %s %d %d %d", l.Node, l.Role, l.End, l.Lag, l.HeardMs))
+	for _, l := range q.rows(time.UnixMilli(1000)) {
+		got = append(got, fmt.Sprintf("%d %s %d %d %d", l.Node, l.Role, l.End, l.Lag, l.LastSeenMillisAgo))
 	}
 	if want := []string{"1 voter 90 10 100", "2 leader 100 0 -1", "3 observer -1 -1 -1"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-func unregister(a *cli.App) *cobra.Command {
+func unregisterCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "unregister NODE", Short: "Unregister a decommissioned broker", Args: cli.Positional("NODE"),
 		Long: `Unregister a decommissioned broker. Drain and stop it first. If it is started again, it registers again. The command warns if
@@ -61,7 +61,7 @@ func remainingRoles(ctx context.Context, client *kgo.Client, node int32) (warnin
 	if replicas > 0 {
 		warnings = append(warnings, fmt.Sprintf("node %d is still a replica of %s; add a node if the others are too few, and run pawl cluster drain %[1]d", node, plural.Count(replicas, "partition")))
 	}
-	if s.quorum != nil && slices.ContainsFunc(s.quorum.voters, func(m member) bool { return m.id == node }) {
+	if s.quorum != nil && slices.ContainsFunc(s.quorum.voters, func(m quorumMember) bool { return m.id == node }) {
 		warnings = append(warnings, fmt.Sprintf("node %d is still a voter, so the quorum tolerates one failure less; run pawl cluster voters remove %[1]d", node))
 	}
 	return warnings

@@ -18,8 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// errBlocked is returned if a node or the controller prevents the upgrade.
-var errBlocked = errors.New("the upgrade is blocked")
+// errUpgradeBlocked is returned if a node or the controller prevents the upgrade.
+var errUpgradeBlocked = errors.New("the upgrade is blocked")
 
 // upgradeResult is the output of cluster upgrade.
 type upgradeResult struct {
@@ -28,17 +28,17 @@ type upgradeResult struct {
 	To       metadata.FeatureLevel `json:"to"`
 	DryRun   bool                  `json:"dry_run"`
 	Upgraded bool                  `json:"upgraded"`
-	Blockers []blocker             `json:"blockers"`
+	Blockers []upgradeBlocker      `json:"blockers"`
 	Cleanup  []cleanupEstimate     `json:"cleanup,omitzero"` // in a dry run
 }
 
-// blocker is a reason why the level cannot be raised.
-type blocker struct {
+// upgradeBlocker is a reason why the level cannot be raised.
+type upgradeBlocker struct {
 	Node *int32 `json:"node,omitempty"` // nil if Text is the controller's message
 	Text string `json:"text"`
 }
 
-func upgrade(a *cli.App) *cobra.Command {
+func upgradeCommand(a *cli.App) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "upgrade", Short: "Raise the cluster's feature level after a rolling upgrade", Args: cli.Positional(),
@@ -50,9 +50,9 @@ and changes nothing. Exits with 1 if a node blocks the upgrade.`,
 		Example: `  pawl cluster upgrade --dry-run
   pawl cluster upgrade`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r := &upgradeResult{Feature: metadata.FeatureName, DryRun: dryRun, Blockers: []blocker{}}
+			r := &upgradeResult{Feature: metadata.FeatureName, DryRun: dryRun, Blockers: []upgradeBlocker{}}
 			err := a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				if err := r.run(ctx, client, a.LimitMillis()); err != nil {
+				if err := r.run(ctx, client, a.BrokerTimeoutMillis()); err != nil {
 					return err
 				}
 				return a.Print(r, r.print)
@@ -64,7 +64,7 @@ and changes nothing. Exits with 1 if a node blocks the upgrade.`,
 			for _, b := range r.Blockers {
 				reasons = append(reasons, b.Text)
 			}
-			return fmt.Errorf("%w: %s", errBlocked, strings.Join(reasons, "; "))
+			return fmt.Errorf("%w: %s", errUpgradeBlocked, strings.Join(reasons, "; "))
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the nodes and list what would be deleted, without changing anything")
@@ -88,11 +88,12 @@ func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMill
 	// The controller checks the nodes too, but one of an old release does not support UpdateFeatures. A node
 	// that is not fenced and did not respond is left to the controller's check.
 	for _, b := range s.brokers {
-		switch level, responded := levels.supported[b.id]; {
+		level, responded := levels.supported[b.id]
+		switch {
 		case b.fenced:
-			r.Blockers = append(r.Blockers, blocker{&b.id, fmt.Sprintf("node %d is down (start it, or remove it with pawl cluster unregister)", b.id)})
+			r.Blockers = append(r.Blockers, upgradeBlocker{&b.id, fmt.Sprintf("node %d is down (start it, or remove it with pawl cluster unregister)", b.id)})
 		case responded && level < r.To:
-			r.Blockers = append(r.Blockers, blocker{&b.id, fmt.Sprintf("node %d supports at most level %d (restart it with this release)", b.id, level)})
+			r.Blockers = append(r.Blockers, upgradeBlocker{&b.id, fmt.Sprintf("node %d supports at most level %d (restart it with this release)", b.id, level)})
 		}
 	}
 	if len(r.Blockers) == 0 {
@@ -118,13 +119,14 @@ func (r *upgradeResult) updateFeatures(ctx context.Context, client *kgo.Client, 
 	if err != nil {
 		return err
 	}
-	switch err := kerr.ErrorForCode(resp.ErrorCode); {
+	err = kerr.ErrorForCode(resp.ErrorCode)
+	switch {
 	case err == nil:
 		r.Upgraded = !r.DryRun
 	case resp.ErrorMessage == nil:
 		return err
 	case errors.Is(err, kerr.InvalidUpdateVersion):
-		r.Blockers = append(r.Blockers, blocker{Text: *resp.ErrorMessage})
+		r.Blockers = append(r.Blockers, upgradeBlocker{Text: *resp.ErrorMessage})
 	default:
 		return fmt.Errorf("%w (%s)", err, *resp.ErrorMessage)
 	}
@@ -155,10 +157,10 @@ type featureLevels struct {
 
 // featureLevels asks the unfenced brokers for their levels, and omits those that do not respond in time. A
 // broker that does not list the feature supports only LevelBase.
-func (s *state) featureLevels(ctx context.Context, client *kgo.Client) featureLevels {
+func (s *clusterState) featureLevels(ctx context.Context, client *kgo.Client) featureLevels {
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
-	results := probe.Each[*kmsg.ApiVersionsResponse](ctx, client, s.unfenced(), func() kmsg.Request {
+	results := probe.RequestEach[*kmsg.ApiVersionsResponse](ctx, client, s.unfencedBrokers(), func() kmsg.Request {
 		return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown", NodeID: -1}
 	})
 	levels := featureLevels{supported: map[int32]metadata.FeatureLevel{}}

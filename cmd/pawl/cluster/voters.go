@@ -21,18 +21,18 @@ import (
 // errNoQuorum means that the cluster does not serve DescribeQuorum.
 var errNoQuorum = errors.New("this cluster did not describe its metadata quorum")
 
-// memberLine is one node in cluster voters.
-type memberLine struct {
-	Node      int32  `json:"node"`
-	Role      string `json:"role"` // leader, voter or observer
-	Directory string `json:"directory"`
-	Address   string `json:"address"`
-	End       int64  `json:"end"`            // log end offset, or -1 if unknown
-	Lag       int64  `json:"lag"`            // -1 if unknown
-	HeardMs   int64  `json:"heardMillisAgo"` // time since its last contact; -1 for the leader, or never
+// memberRow is one node in cluster voters.
+type memberRow struct {
+	Node              int32  `json:"node"`
+	Role              string `json:"role"` // leader, voter or observer
+	Directory         string `json:"directory"`
+	Address           string `json:"address"`
+	End               int64  `json:"end"`            // log end offset, or -1 if unknown
+	Lag               int64  `json:"lag"`            // -1 if unknown
+	LastSeenMillisAgo int64  `json:"heardMillisAgo"` // time since its last contact; -1 for the leader, or never
 }
 
-func voters(a *cli.App) *cobra.Command {
+func votersCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "voters", Short: "List, add and remove voters of the metadata quorum", Args: cli.Positional(),
 		Example: `  pawl cluster voters
@@ -40,25 +40,25 @@ func voters(a *cli.App) *cobra.Command {
   pawl cluster voters remove 2`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				q, err := needQuorum(ctx, client)
+				q, err := requireQuorum(ctx, client)
 				if err != nil {
 					return err
 				}
-				lines := q.lines(time.Now())
-				return a.Print(lines, func(w io.Writer) {
+				rows := q.rows(time.Now())
+				return a.Print(rows, func(w io.Writer) {
 					cli.Row(w, "NODE", "ROLE", "LOG END", "LAG", "LAST SEEN", "ADDRESS", "DIRECTORY")
-					for _, l := range lines {
-						heard := "-"
-						if l.HeardMs >= 0 {
-							heard = (time.Duration(l.HeardMs) * time.Millisecond).String() + " ago"
+					for _, row := range rows {
+						lastSeen := "-"
+						if row.LastSeenMillisAgo >= 0 {
+							lastSeen = (time.Duration(row.LastSeenMillisAgo) * time.Millisecond).String() + " ago"
 						}
-						cli.Row(w, l.Node, l.Role, orUnknown(l.End), orUnknown(l.Lag), heard, orDash(l.Address), l.Directory)
+						cli.Row(w, row.Node, row.Role, orUnknown(row.End), orUnknown(row.Lag), lastSeen, orDash(row.Address), row.Directory)
 					}
 				})
 			})
 		},
 	}
-	cmd.AddCommand(addVoter(a), removeVoter(a))
+	cmd.AddCommand(addVoterCommand(a), removeVoterCommand(a))
 	return cmd
 }
 
@@ -69,7 +69,7 @@ func orUnknown(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-func needQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
+func requireQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 	q, err := fetchQuorum(ctx, client)
 	if err == nil && q == nil {
 		err = errNoQuorum
@@ -77,39 +77,39 @@ func needQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 	return q, err
 }
 
-// lines returns the voters and then the observers. Lag is measured from the leader's log end offset.
-func (q *quorum) lines(now time.Time) []memberLine {
-	lines := []memberLine{}
-	end := int64(-1) // the leader's log end offset, if known
+// rows returns the voters and then the observers. Lag is measured from the leader's log end offset.
+func (q *quorum) rows(now time.Time) []memberRow {
+	rows := []memberRow{}
+	leaderEnd := int64(-1) // the leader's log end offset, if known
 	for _, m := range q.voters {
-		if m.leader {
-			end = m.end
+		if m.isLeader {
+			leaderEnd = m.logEndOffset
 		}
 	}
-	add := func(members []member, role string) {
+	add := func(members []quorumMember, role string) {
 		for _, m := range members {
-			l := memberLine{
-				Node: m.id, Role: role, Directory: base64.RawURLEncoding.EncodeToString(m.directory[:]), Address: m.addr,
-				End: m.end, Lag: -1, HeardMs: -1,
+			row := memberRow{
+				Node: m.id, Role: role, Directory: base64.RawURLEncoding.EncodeToString(m.directoryID[:]), Address: m.addr,
+				End: m.logEndOffset, Lag: -1, LastSeenMillisAgo: -1,
 			}
-			if m.leader {
-				l.Role = "leader"
+			if m.isLeader {
+				row.Role = "leader"
 			}
-			if m.end >= 0 && end >= 0 {
-				l.Lag = max(end-m.end, 0)
+			if m.logEndOffset >= 0 && leaderEnd >= 0 {
+				row.Lag = max(leaderEnd-m.logEndOffset, 0)
 			}
-			if m.fetched >= 0 {
-				l.HeardMs = max(now.UnixMilli()-m.fetched, 0)
+			if m.lastFetchMillis >= 0 {
+				row.LastSeenMillisAgo = max(now.UnixMilli()-m.lastFetchMillis, 0)
 			}
-			lines = append(lines, l)
+			rows = append(rows, row)
 		}
 	}
 	add(q.voters, "voter")
 	add(q.observers, "observer")
-	return lines
+	return rows
 }
 
-func addVoter(a *cli.App) *cobra.Command {
+func addVoterCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "add NODE", Short: "Promote an observer to a voter of the metadata quorum", Args: cli.Positional("NODE"),
 		Example: "  pawl cluster voters add 4",
@@ -120,7 +120,8 @@ func addVoter(a *cli.App) *cobra.Command {
 					return err
 				}
 				req := kmsg.NewPtrAddRaftVoterRequest()
-				req.VoterID, req.VoterDirectoryID, req.TimeoutMillis = node, m.directory, int32(time.Minute/time.Millisecond)
+				req.VoterID, req.VoterDirectoryID = node, m.directoryID
+				req.TimeoutMillis = int32(time.Minute.Milliseconds())
 				if m.host != "" {
 					l := kmsg.NewAddRaftVoterRequestListener()
 					l.Name, l.Host, l.Port = m.listenerName, m.host, m.port
@@ -136,30 +137,30 @@ func addVoter(a *cli.App) *cobra.Command {
 	}
 }
 
-func removeVoter(a *cli.App) *cobra.Command {
+func removeVoterCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NODE", Short: "Remove a voter from the metadata quorum; it becomes an observer", Args: cli.Positional("NODE"),
 		Example: "  pawl cluster voters remove 2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeVoters(cmd.Context(), a, args[0], "removed", func(ctx context.Context, client *kgo.Client, q *quorum, node int32) error {
 				// A node that is still an observer may have a promotion in progress, so the request is sent
-				// for it too. notVoter is returned only if the controller confirms that the node is not a
+				// for it too. errNotVoter is returned only if the controller confirms that the node is not a
 				// voter.
-				m, notVoter := findMember(q.voters, node, q.observers, "is not a voter")
-				if notVoter != nil {
+				m, errNotVoter := findMember(q.voters, node, q.observers, "is not a voter")
+				if errNotVoter != nil {
 					var err error
 					if m, err = findMember(q.observers, node, nil, ""); err != nil {
 						return err
 					}
 				}
 				req := kmsg.NewPtrRemoveRaftVoterRequest()
-				req.VoterID, req.VoterDirectoryID = node, m.directory
+				req.VoterID, req.VoterDirectoryID = node, m.directoryID
 				resp, err := req.RequestWith(ctx, client)
 				switch {
 				case err != nil:
 					return err
-				case notVoter != nil && resp.ErrorCode == kerr.VoterNotFound.Code:
-					return notVoter
+				case errNotVoter != nil && resp.ErrorCode == kerr.VoterNotFound.Code:
+					return errNotVoter
 				}
 				return responseError(resp.ErrorCode, resp.ErrorMessage)
 			})
@@ -168,53 +169,54 @@ func removeVoter(a *cli.App) *cobra.Command {
 }
 
 // findMember returns node's entry in candidates. If the node is in others instead, the error reads "node
-// N" followed by complaint.
-func findMember(candidates []member, node int32, others []member, complaint string) (member, error) {
-	is := func(m member) bool { return m.id == node }
-	if i := slices.IndexFunc(candidates, is); i >= 0 {
+// N" followed by reason.
+func findMember(candidates []quorumMember, node int32, others []quorumMember, reason string) (quorumMember, error) {
+	hasID := func(m quorumMember) bool { return m.id == node }
+	if i := slices.IndexFunc(candidates, hasID); i >= 0 {
 		return candidates[i], nil
 	}
-	if slices.ContainsFunc(others, is) {
-		return member{}, fmt.Errorf("node %d %s: see pawl cluster voters", node, complaint)
+	if slices.ContainsFunc(others, hasID) {
+		return quorumMember{}, fmt.Errorf("node %d %s: see pawl cluster voters", node, reason)
 	}
-	return member{}, fmt.Errorf("node %d: no such node in the metadata quorum: see pawl cluster voters", node)
+	return quorumMember{}, fmt.Errorf("node %d: no such node in the metadata quorum: see pawl cluster voters", node)
 }
 
 // responseError returns the error for a code, with the broker's message if there is one.
 func responseError(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err != nil && message != nil {
-		err = cli.Because(err, *message)
+		err = cli.WithMessage(err, *message)
 	}
 	return err
 }
 
-// changeVoters parses the node argument, applies change to the current quorum, and prints the result. done
-// is the verb for the output, such as "added".
-func changeVoters(ctx context.Context, a *cli.App, node, done string, change func(context.Context, *kgo.Client, *quorum, int32) error) error {
+// changeVoters parses the node argument, applies change to the current quorum, and prints the result. verb
+// is the word for the output, such as "added".
+func changeVoters(ctx context.Context, a *cli.App, node, verb string, change func(context.Context, *kgo.Client, *quorum, int32) error) error {
 	n, err := strconv.ParseInt(node, 10, 32)
 	if err != nil || n < 0 {
 		return cli.Usage("NODE %s: want a number", node)
 	}
 	return a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		q, err := needQuorum(ctx, client)
+		q, err := requireQuorum(ctx, client)
 		if err != nil {
 			return err
 		}
 		if err := change(ctx, client, q, int32(n)); err != nil {
 			return err
 		}
-		return printDone(a, int32(n), done, "the voters")
+		return printDone(a, int32(n), verb, "the voters")
 	})
 }
 
-// printDone prints a result such as "added node 4 to the voters". done is the verb and where its object.
-func printDone(a *cli.App, node int32, done, where string) error {
+// printDone prints a result such as "added node 4 to the voters". verb is "added" there, and object is "the
+// voters".
+func printDone(a *cli.App, node int32, verb, object string) error {
 	return a.Print(struct {
 		Node int32  `json:"node"`
 		Done string `json:"done"`
-	}{node, done}, func(w io.Writer) {
-		preposition := map[string]string{"added": "to", "removed": "from", "unregistered": "from"}[done]
-		fmt.Fprintf(w, "%s node %d %s %s\n", done, node, preposition, where)
+	}{node, verb}, func(w io.Writer) {
+		preposition := map[string]string{"added": "to", "removed": "from", "unregistered": "from"}[verb]
+		fmt.Fprintf(w, "%s node %d %s %s\n", verb, node, preposition, object)
 	})
 }

@@ -19,8 +19,8 @@ import (
 //   - Dedicated variables, such as KAFKA_TLS_TYPE, set particular keys and override the generic ones.
 //   - Credential variables hold SASL users and passwords.
 //
-// takeBitnami translates the first two kinds to configuration keys. The keys for credentials and certificates
-// depend on the listeners, so secureBitnami derives them later, when all sources have been read.
+// applyBitnamiVariables translates the first two kinds to configuration keys. The keys for credentials and certificates
+// depend on the listeners, so deriveBitnamiSecurity derives them later, when all sources have been read.
 
 // bitnamiPrefix begins the variables that Bitnami's image turns into keys.
 const bitnamiPrefix = "KAFKA_CFG_"
@@ -28,15 +28,15 @@ const bitnamiPrefix = "KAFKA_CFG_"
 // imageDataDir is the default of pawl's container image.
 const imageDataDir = "/var/lib/pawl/data"
 
-// bitnami holds what takeBitnami has read and secureBitnami needs later.
-type bitnami struct {
+// bitnamiEnv holds what applyBitnamiVariables has read and deriveBitnamiSecurity needs later.
+type bitnamiEnv struct {
 	// credentials holds the values of the credential variables that are set, by name.
 	credentials map[string]string
 	// certDirs are searched, in order, for the TLS key store and trust store.
 	certDirs []string
-	// secured is set if the environment configures TLS, SASL or listeners in the image's way. The image's
+	// securityDefaults is set if the environment configures TLS, SASL or listeners in the image's way. The image's
 	// security defaults then apply.
-	secured bool
+	securityDefaults bool
 }
 
 // tlsVariables maps variables of Bitnami's image to the keys that they set.
@@ -57,21 +57,23 @@ var (
 	protocolInKey = strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.")
 )
 
-// takeBitnami applies the variables of Bitnami's image, and removes them from variables. If the environment
+// applyBitnamiVariables applies the variables of Bitnami's image, and removes them from variables. If the environment
 // turns out to be for that image, it also sets l.bitnami, reads the server.properties that is mounted at
 // Bitnami's path, and makes Bitnami's volume the default data directory.
-func (l *loader) takeBitnami(variables map[string]string) error {
+func (l *loader) applyBitnamiVariables(variables map[string]string) error {
 	if err := readVariableFiles(variables); err != nil {
 		return err
 	}
-	count := len(variables) // before Bitnami's variables are removed
+	countBefore := len(variables)
 	pop := func(name string) string {
-		defer delete(variables, name)
-		return variables[name]
+		value := variables[name]
+		delete(variables, name)
+		return value
 	}
 	volume := cmp.Or(pop("KAFKA_VOLUME_DIR"), "/bitnami/kafka")
-	mounted := cmp.Or(pop("KAFKA_MOUNTED_CONF_DIR"), filepath.Join(volume, "config"))
-	b := &bitnami{credentials: map[string]string{}, certDirs: []string{filepath.Join(mounted, "certs"), cmp.Or(pop("KAFKA_CERTS_DIR"), "/opt/bitnami/kafka/config/certs")}}
+	mountedDir := cmp.Or(pop("KAFKA_MOUNTED_CONF_DIR"), filepath.Join(volume, "config"))
+	certDir := cmp.Or(pop("KAFKA_CERTS_DIR"), "/opt/bitnami/kafka/config/certs")
+	b := &bitnamiEnv{credentials: map[string]string{}, certDirs: []string{filepath.Join(mountedDir, "certs"), certDir}}
 	l.imageClusterID = cmp.Or(pop("KAFKA_KRAFT_CLUSTER_ID"), l.imageClusterID)
 	pop("KAFKA_CLIENT_LISTENER_NAME") // these two configure only the image's own client scripts
 	pop("KAFKA_CLIENT_SASL_MECHANISM")
@@ -80,73 +82,80 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 	inImage := variables[configDirVariable] != "" // pawl's container image sets this variable
 	// The environment is for Bitnami's image if one of its variables was removed above, or if pawl runs in
 	// its own image and finds a server.properties at Bitnami's path. Otherwise there is nothing to do.
-	if len(variables) == count && (!inImage || !exists(filepath.Join(mounted, "server.properties"))) {
+	isBitnami := len(variables) != countBefore || inImage && exists(filepath.Join(mountedDir, "server.properties"))
+	if !isBitnami {
 		return nil
 	}
 	l.bitnami = b
-	// Put the data in Bitnami's volume if that exists and the operator has not chosen a directory. before
+
+	// Put the data in Bitnami's volume if that exists and the operator has not chosen a directory. previous
 	// remembers the value of log.dirs up to here, because the node may already have data there.
-	_, given := l.values["log.dirs"]
-	before := setting{"log.dirs", l.text("log.dirs"), cmp.Or(l.values["log.dirs"].from, "default")}
-	if exists(volume) && (!given || before.value == imageDataDir) {
+	_, hasLogDirs := l.values["log.dirs"]
+	previous := setting{"log.dirs", l.value("log.dirs"), cmp.Or(l.values["log.dirs"].source, "default")}
+	if exists(volume) && (!hasLogDirs || previous.value == imageDataDir) {
 		l.values["log.dirs"] = setting{"log.dirs", filepath.Join(volume, "data"), "the volume " + volume}
 	}
-	if err := l.takeMountedFile(mounted); err != nil {
+	if err := l.applyMountedFile(mountedDir); err != nil {
 		return err
 	}
 	for _, s := range settings {
-		if err := l.takeVariable(s); err != nil {
+		if err := l.applyVariable(s); err != nil {
 			return err
 		}
 	}
-	l.keepUsedDataDir(before)
+	l.keepUsedDataDir(previous)
 	return nil
 }
 
 // extract removes the generic, dedicated and credential variables from variables. It stores the credentials
 // in b, and returns the other settings in ascending precedence: generic ones first, then dedicated ones. A
 // dedicated variable that is empty sets nothing.
-func (b *bitnami) extract(variables map[string]string) []setting {
-	var keys, overrides []setting
+func (b *bitnamiEnv) extract(variables map[string]string) []setting {
+	var generic, dedicated []setting
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		// targets are the keys that a dedicated variable sets.
-		value, targets := variables[name], tlsVariables[name]
+		value := variables[name]
+		targets := tlsVariables[name] // the keys that a dedicated variable sets
 		if m := listenerAuthVariable.FindStringSubmatch(name); m != nil {
 			targets = []string{"listener.name." + strings.ToLower(m[1]) + ".ssl.client.auth"}
 		}
-		switch rest, isKey := strings.CutPrefix(name, bitnamiPrefix); {
-		case isKey:
-			keys = append(keys, setting{protocolInKey.Replace(keyOfVariable(rest)), value, fromEnvironment + name})
+		rest, isGeneric := strings.CutPrefix(name, bitnamiPrefix)
+		switch {
+		case isGeneric:
+			generic = append(generic, setting{protocolInKey.Replace(keyOfVariable(rest)), value, environmentSource + name})
 		case name == "KAFKA_INITIAL_CONTROLLERS":
-			targets, value = []string{votersKey}, voterDirectory.ReplaceAllString(value, "$1")
+			targets = []string{votersKey}
+			value = voterDirectory.ReplaceAllString(value, "$1")
 		case targets != nil: // a TLS variable
-			b.secured = b.secured || value != ""
+			b.securityDefaults = b.securityDefaults || value != ""
 		case !slices.Contains(credentialVariables, name):
 			continue // not one of Bitnami's, so it stays in variables
 		case value != "":
-			b.credentials[name], b.secured = value, true
+			b.credentials[name] = value
+			b.securityDefaults = true
 		}
-		for i := 0; i < len(targets) && value != ""; i++ {
-			overrides = append(overrides, setting{targets[i], value, fromEnvironment + name})
+		if value != "" {
+			for _, key := range targets {
+				dedicated = append(dedicated, setting{key, value, environmentSource + name})
+			}
 		}
 		delete(variables, name)
 	}
-	return slices.Concat(keys, overrides)
+	return slices.Concat(generic, dedicated)
 }
 
 // keepUsedDataDir keeps a node from starting with an empty directory after an upgrade. Releases that ignored
-// Bitnami's variables wrote the node's data to before, the log.dirs that applies without them. If the data is
-// there and not in the new directory, keepUsedDataDir sets log.dirs back to before.
-func (l *loader) keepUsedDataDir(before setting) {
-	dir := l.text("log.dirs")
+// Bitnami's variables wrote the node's data to previous, the log.dirs that applies without them. If the data is
+// there and not in the new directory, keepUsedDataDir sets log.dirs back to previous.
+func (l *loader) keepUsedDataDir(previous setting) {
+	dir := l.value("log.dirs")
 	// Keep the new value if the earlier directory has no data, or if a different new one has data too.
-	if !anyFormatted(before.value) || dir != before.value && anyFormatted(dir) {
+	if !anyFormatted(previous.value) || dir != previous.value && anyFormatted(dir) {
 		return
 	}
-	if dir != before.value {
-		l.warnings = append(l.warnings, fmt.Sprintf("%s: not using %s, because the node's data is in %s", l.values["log.dirs"].from, dir, before.value))
+	if dir != previous.value {
+		l.warnings = append(l.warnings, fmt.Sprintf("%s: not using %s, because the node's data is in %s", l.values["log.dirs"].source, dir, previous.value))
 	}
-	l.values["log.dirs"] = before
+	l.values["log.dirs"] = previous
 }
 
 // readVariableFiles replaces NAME_FILE by NAME with the file's content, as for Docker secrets.
@@ -155,7 +164,7 @@ func readVariableFiles(variables map[string]string) error {
 		if path := variables[name+"_FILE"]; path != "" {
 			content, err := os.ReadFile(path)
 			if err != nil { // without the path, which may be a password given by mistake
-				return fmt.Errorf("%s%s_FILE: %w: want a readable file: %w", fromEnvironment, name, ErrValue, errors.Unwrap(err))
+				return fmt.Errorf("%s%s_FILE: %w: want a readable file: %w", environmentSource, name, ErrValue, errors.Unwrap(err))
 			}
 			variables[name] = strings.TrimRight(string(content), "\r\n")
 			delete(variables, name+"_FILE")

@@ -32,84 +32,95 @@ const (
 // listener and for the controller listener. checkCredentialsAreUsed relies on this order.
 var credentialVariables = []string{clientUsers, clientPasswords, interBrokerUser, interBrokerPassword, controllerUser, controllerPassword}
 
-// account is a SASL user. from names the variable that holds the password, for use in messages.
-type account struct{ user, password, from string }
+// account is a SASL user. passwordVariable names the password's source in messages.
+type account struct{ user, password, passwordVariable string }
 
-// secureBitnami derives the TLS and SASL keys. It does nothing unless the environment configures TLS, SASL or
+// deriveBitnamiSecurity derives the TLS and SASL keys. It does nothing unless the environment configures TLS, SASL or
 // listeners through the image's variables. The image's default passwords are public, so pawl does not use
 // them.
-func (l *loader) secureBitnami() error {
+func (l *loader) deriveBitnamiSecurity() error {
 	b := l.bitnami
 	if b == nil {
 		return nil
 	}
 	// Listeners that are configured by KAFKA_CFG_ variables also turn on the image's security defaults.
 	for _, key := range []string{"listeners", "listener.security.protocol.map"} {
-		b.secured = b.secured || strings.HasPrefix(l.values[key].from, fromEnvironment+bitnamiPrefix)
+		b.securityDefaults = b.securityDefaults || strings.HasPrefix(l.values[key].source, environmentSource+bitnamiPrefix)
 	}
-	if !b.secured {
+	if !b.securityDefaults {
 		return nil
 	}
 	const interBrokerKey = "inter.broker.listener.name"
 	// The image's inter-broker listener is INTERNAL by default. That is applied only if INTERNAL has TLS or
 	// SASL.
 	if _, given := l.values["security.inter.broker.protocol"]; !given && isSecure(l.protocol("INTERNAL")) {
-		l.fill(setting{interBrokerKey, "INTERNAL", bitnamiDefault})
+		l.setIfAbsent(setting{interBrokerKey, "INTERNAL", bitnamiDefault})
 	}
-	// interBroker and controller are listener names. The controller listener is the first of
-	// controller.listener.names, or CONTROLLER if that list is empty.
-	interBroker := strings.ToUpper(cmp.Or(l.text(interBrokerKey), l.text("security.inter.broker.protocol")))
-	controller := strings.ToUpper(append(splitList(l.text("controller.listener.names")), "CONTROLLER")[0])
+	// interBroker and controller are listener names.
+	interBroker := strings.ToUpper(cmp.Or(l.value(interBrokerKey), l.value("security.inter.broker.protocol")))
+	controller := "CONTROLLER"
+	if names := splitList(l.value("controller.listener.names")); len(names) > 0 {
+		controller = strings.ToUpper(names[0])
+	}
 	listeners := []string{interBroker, controller}
-	for _, e := range endpoints(l.text("listeners") + "," + l.text("advertised.listeners")) {
+	for _, e := range parseEndpoints(l.value("listeners") + "," + l.value("advertised.listeners")) {
 		listeners = append(listeners, strings.ToUpper(e.name))
 	}
 	listeners = slices.Compact(slices.Sorted(slices.Values(listeners)))
-	if err := l.fillStores(listeners); err != nil {
+	if err := l.deriveStores(listeners); err != nil {
 		return err
 	}
-	return l.fillUsers(slices.DeleteFunc(listeners, func(name string) bool { return !l.protocol(name).SASL() }), interBroker, controller)
+	saslListeners := slices.DeleteFunc(listeners, func(name string) bool { return !l.protocol(name).SASL() })
+	return l.deriveUsers(saslListeners, interBroker, controller)
 }
 
-// fill applies s unless its key is already set. In that case it warns that the operator's variable has no
+// setIfAbsent applies s unless its key is already set. In that case it warns that the operator's variable has no
 // effect, unless s is only a default of the image.
-func (l *loader) fill(s setting) {
+func (l *loader) setIfAbsent(s setting) {
 	if old, set := l.values[s.key]; !set {
 		l.values[s.key] = s
-	} else if s.from != bitnamiDefault {
-		l.warnings = append(l.warnings, fmt.Sprintf("%s does not apply to %s, which %s sets", s.from, s.key, old.from))
+	} else if s.source != bitnamiDefault {
+		l.warnings = append(l.warnings, fmt.Sprintf("%s does not apply to %s, which %s sets", s.source, s.key, old.source))
 	}
 }
 
-// fillStores sets the TLS key store and trust store, if any of the named listeners uses TLS. It looks in the
+// deriveStores sets the TLS key store and trust store, if any of the named listeners uses TLS. It looks in the
 // certificate directories for the file names that the image expects. As in the image, a listener with the
 // protocol SSL makes client certificates required by default.
-func (l *loader) fillStores(listeners []string) error {
+func (l *loader) deriveStores(listeners []string) error {
 	if !slices.ContainsFunc(listeners, func(name string) bool { return l.protocol(name).TLS() }) {
 		return nil
 	}
 	if slices.ContainsFunc(listeners, func(name string) bool { return l.protocol(name) == "SSL" }) {
-		l.fill(setting{"ssl.client.auth", "required", bitnamiDefault})
+		l.setIfAbsent(setting{"ssl.client.auth", "required", bitnamiDefault})
 	}
-	// Each entry is a key and the name of the file that supplies it.
-	files := [][2]string{{"ssl.keystore.location", "kafka.keystore.jks"}, {"ssl.truststore.location", "kafka.truststore.jks"}}
-	if strings.EqualFold(l.text("ssl.keystore.type"), "PEM") {
-		files = [][2]string{{"ssl.keystore.key", "kafka.keystore.key"}, {"ssl.keystore.certificate.chain", "kafka.keystore.pem"}, {"ssl.truststore.location", "kafka.truststore.pem"}}
+	type storeFile struct{ key, name string } // a key, and the name of the file that supplies it
+	files := []storeFile{
+		{"ssl.keystore.location", "kafka.keystore.jks"},
+		{"ssl.truststore.location", "kafka.truststore.jks"},
 	}
-	// Leave a store alone if the operator has configured it: given[true] says so for the key store, and
-	// given[false] for the trust store. ssl.truststore.location needs no test here, because fill does not
-	// replace a key that is set.
-	given := map[bool]bool{
-		true:  l.values["ssl.keystore.location"].value+l.values["ssl.keystore.key"].value != "",
-		false: l.values["ssl.truststore.certificates"].value != "",
+	if strings.EqualFold(l.value("ssl.keystore.type"), "PEM") {
+		files = []storeFile{
+			{"ssl.keystore.key", "kafka.keystore.key"},
+			{"ssl.keystore.certificate.chain", "kafka.keystore.pem"},
+			{"ssl.truststore.location", "kafka.truststore.pem"},
+		}
 	}
+	// Leave a store alone if the operator has configured it. ssl.truststore.location needs no test here,
+	// because setIfAbsent does not replace a key that is set.
+	hasKeyStore := l.values["ssl.keystore.location"].value != "" || l.values["ssl.keystore.key"].value != ""
+	hasTrustStore := l.values["ssl.truststore.certificates"].value != ""
 	for _, file := range files {
-		key, name := file[0], file[1]
-		i := slices.IndexFunc(l.bitnami.certDirs, func(dir string) bool { return exists(filepath.Join(dir, name)) })
-		if i < 0 || given[strings.HasPrefix(key, "ssl.keystore.")] {
+		key := file.key
+		configured := hasTrustStore
+		if strings.HasPrefix(key, "ssl.keystore.") {
+			configured = hasKeyStore
+		}
+		i := slices.IndexFunc(l.bitnami.certDirs, func(dir string) bool { return exists(filepath.Join(dir, file.name)) })
+		if i < 0 || configured {
 			continue
 		}
-		value := filepath.Join(l.bitnami.certDirs[i], name)
+		value := filepath.Join(l.bitnami.certDirs[i], file.name)
 		// The PEM keys take the file's content instead of its path.
 		if !strings.HasSuffix(key, ".location") {
 			text, err := os.ReadFile(value)
@@ -118,45 +129,48 @@ func (l *loader) fillStores(listeners []string) error {
 			}
 			value = string(text)
 		}
-		l.fill(setting{key, value, bitnamiDefault})
+		l.setIfAbsent(setting{key, value, bitnamiDefault})
 	}
 	return nil
 }
 
-// fillUsers turns the credential variables into settings: a JAAS entry for each SASL listener and mechanism,
+// deriveUsers turns the credential variables into settings: a JAAS entry for each SASL listener and mechanism,
 // and pawl.bootstrap.scram.users, the SCRAM users that a new cluster creates. listeners names the listeners
 // that use SASL. interBroker and controller name the listeners with those roles.
-func (l *loader) fillUsers(listeners []string, interBroker, controller string) error {
+func (l *loader) deriveUsers(listeners []string, interBroker, controller string) error {
 	b := l.bitnami
-	clients, err := b.clients()
+	clients, err := b.clientAccounts()
 	if err != nil {
 		return err
 	}
 	// A dedicated controller is exempt from the check: it needs the credentials of listeners that only the
 	// brokers have, because it creates their SCRAM users.
-	if l.text("process.roles") != "controller" {
+	if l.value("process.roles") != "controller" {
 		if err := l.checkCredentialsAreUsed(listeners, interBroker, controller); err != nil {
 			return err
 		}
 	}
 	mechanisms := cmp.Or(l.values[mechanismsKey].value, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512")
 	if len(listeners) > 0 {
-		l.fill(setting{mechanismsKey, mechanisms, bitnamiDefault})
+		l.setIfAbsent(setting{mechanismsKey, mechanisms, bitnamiDefault})
 	}
-	interBrokerMechanism, controllerMechanism := l.text("sasl.mechanism.inter.broker.protocol"), l.text("sasl.mechanism.controller.protocol")
+
+	interBrokerMechanism := l.value("sasl.mechanism.inter.broker.protocol")
+	controllerMechanism := l.value("sasl.mechanism.controller.protocol")
 	// broker is the account with which nodes log in on the inter-broker listener, and voter the one for the
 	// controller listener. Each is a list, which is empty if the password is not set.
-	broker, voter := b.node(interBrokerUser, interBrokerPassword, "user"), b.node(controllerUser, controllerPassword, "controller_user")
+	broker := b.nodeAccount(interBrokerUser, interBrokerPassword, "user")
+	voter := b.nodeAccount(controllerUser, controllerPassword, "controller_user")
 	for _, name := range listeners {
 		prefix := "listener.name." + strings.ToLower(name) + "."
 		enabled := cmp.Or(l.values[prefix+mechanismsKey].value, mechanisms)
 		switch name {
 		case controller:
-			l.fillJAAS(prefix, controllerMechanism, nil, voter)
+			l.deriveJAAS(prefix, controllerMechanism, nil, voter)
 		case interBroker:
-			l.fillJAAS(prefix, enabled+","+interBrokerMechanism, clients, broker)
+			l.deriveJAAS(prefix, enabled+","+interBrokerMechanism, clients, broker)
 		default:
-			l.fillJAAS(prefix, enabled, clients, nil)
+			l.deriveJAAS(prefix, enabled, clients, nil)
 		}
 		// Collect the mechanisms of all client listeners: clients need a SCRAM user for each SCRAM
 		// mechanism.
@@ -164,13 +178,22 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 			mechanisms += "," + enabled
 		}
 	}
+
 	users := scramUsers{}
-	if err := cmp.Or(users.add(mechanisms, clients), users.add(interBrokerMechanism, broker), users.add(controllerMechanism, voter)); err != nil {
+	if err := users.add(mechanisms, clients); err != nil {
 		return err
 	}
-	// Messages attribute the setting to the password variable of the first account.
+	if err := users.add(interBrokerMechanism, broker); err != nil {
+		return err
+	}
+	if err := users.add(controllerMechanism, voter); err != nil {
+		return err
+	}
 	if len(users) > 0 {
-		l.fill(setting{"pawl.bootstrap.scram.users", strings.Join(slices.Sorted(maps.Values(users)), ";"), fromEnvironment + slices.Concat(clients, broker, voter)[0].from})
+		// Messages attribute the setting to the password variable of the first account.
+		first := slices.Concat(clients, broker, voter)[0]
+		entries := slices.Sorted(maps.Values(users))
+		l.setIfAbsent(setting{"pawl.bootstrap.scram.users", strings.Join(entries, ";"), environmentSource + first.passwordVariable})
 	}
 	return nil
 }
@@ -180,17 +203,20 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 // credentials are an error. Unused inter-broker or controller credentials are an error if no listener uses
 // SASL, and otherwise a warning.
 func (l *loader) checkCredentialsAreUsed(listeners []string, interBroker, controller string) error {
-	used := []bool{ // client, inter-broker and controller: one for each pair of credentialVariables
-		slices.ContainsFunc(listeners, func(name string) bool { return name != controller }),
-		slices.Contains(listeners, interBroker), slices.Contains(listeners, controller),
+	clientsUseSASL := slices.ContainsFunc(listeners, func(name string) bool { return name != controller })
+	used := []bool{ // one entry for each pair of credentialVariables
+		clientsUseSASL,
+		slices.Contains(listeners, interBroker),
+		slices.Contains(listeners, controller),
 	}
+	const clientPair = 0
 	for i, name := range credentialVariables {
-		if l.bitnami.credentials[name] == "" || used[i/2] {
+		pair := i / 2
+		if l.bitnami.credentials[name] == "" || used[pair] {
 			continue
 		}
-		problem := fmt.Sprintf("%s%s has no effect, because its listener does not use SASL in listener.security.protocol.map", fromEnvironment, name)
-		// i/2 is the index of the variable's pair, and pair 0 is the clients'.
-		if !used[0] && (i/2 == 0 || len(listeners) == 0) {
+		problem := fmt.Sprintf("%s%s has no effect, because its listener does not use SASL in listener.security.protocol.map", environmentSource, name)
+		if pair == clientPair || len(listeners) == 0 {
 			return fmt.Errorf("%w: %s; remove the variable to accept that", ErrUnsupported, problem)
 		}
 		l.warnings = append(l.warnings, problem)
@@ -198,8 +224,8 @@ func (l *loader) checkCredentialsAreUsed(listeners []string, interBroker, contro
 	return nil
 }
 
-// clients pairs the client users with their passwords.
-func (b *bitnami) clients() (accounts []account, err error) {
+// clientAccounts pairs the client users with their passwords.
+func (b *bitnamiEnv) clientAccounts() (accounts []account, err error) {
 	split := func(list string) []string {
 		return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) })
 	}
@@ -216,9 +242,9 @@ func (b *bitnami) clients() (accounts []account, err error) {
 	return accounts, nil
 }
 
-// node returns the account with which nodes log in to each other, as a list of one. It returns nil if the
+// nodeAccount returns the account with which nodes log in to each other, as a list of one. It returns nil if the
 // password variable is not set.
-func (b *bitnami) node(userVariable, passwordVariable, defaultUser string) []account {
+func (b *bitnamiEnv) nodeAccount(userVariable, passwordVariable, defaultUser string) []account {
 	if b.credentials[passwordVariable] == "" {
 		return nil
 	}
@@ -232,31 +258,33 @@ func mechanismSet(list string) []string {
 
 var jaasEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
-// fillJAAS sets sasl.jaas.config of the listener with the given key prefix, for each PLAIN or SCRAM
+// deriveJAAS sets sasl.jaas.config of the listener with the given key prefix, for each PLAIN or SCRAM
 // mechanism that needs it. clients are the users that PLAIN accepts; node is the account, if any, with
 // which this node logs in.
-func (l *loader) fillJAAS(prefix, mechanisms string, clients, node []account) {
+func (l *loader) deriveJAAS(prefix, mechanisms string, clients, node []account) {
 	for _, mechanism := range mechanismSet(mechanisms) {
 		// A SCRAM entry has only this node's login, since SCRAM users are stored in the metadata. A PLAIN
 		// entry also lists every user that it accepts. An entry without any account is not written.
-		entry, accounts := "scram.ScramLoginModule required", node
-		option := func(name, value string) {
+		entry := "scram.ScramLoginModule required"
+		accounts := node
+		addOption := func(name, value string) {
 			entry += ` "` + jaasEscaper.Replace(name) + `"="` + jaasEscaper.Replace(value) + `"`
 		}
 		if mechanism == "PLAIN" {
-			entry, accounts = "plain.PlainLoginModule required", slices.Concat(clients, node)
+			entry = "plain.PlainLoginModule required"
+			accounts = slices.Concat(clients, node)
 			for _, a := range accounts {
-				option("user_"+a.user, a.password)
+				addOption("user_"+a.user, a.password)
 			}
 		} else if !strings.HasPrefix(mechanism, "SCRAM-SHA-") {
 			continue
 		}
 		for _, a := range node {
-			option("username", a.user)
-			option("password", a.password)
+			addOption("username", a.user)
+			addOption("password", a.password)
 		}
 		if len(accounts) > 0 {
-			l.fill(setting{prefix + strings.ToLower(mechanism) + ".sasl.jaas.config", "org.apache.kafka.common.security." + entry + ";", fromEnvironment + accounts[0].from})
+			l.setIfAbsent(setting{prefix + strings.ToLower(mechanism) + ".sasl.jaas.config", "org.apache.kafka.common.security." + entry + ";", environmentSource + accounts[0].passwordVariable})
 		}
 	}
 }
@@ -268,14 +296,17 @@ type scramUsers map[[2]string]string
 // other mechanisms.
 func (u scramUsers) add(mechanisms string, accounts []account) error {
 	for _, mechanism := range mechanismSet(mechanisms) {
-		for i := 0; i < len(accounts) && strings.HasPrefix(mechanism, "SCRAM-SHA-"); i++ {
-			a := accounts[i]
-			id, entry := [2]string{mechanism, a.user}, mechanism+`=[name="`+a.user+`",password="`+a.password+`"]`
+		if !strings.HasPrefix(mechanism, "SCRAM-SHA-") {
+			continue
+		}
+		for _, a := range accounts {
+			id := [2]string{mechanism, a.user}
+			entry := mechanism + `=[name="` + a.user + `",password="` + a.password + `"]`
 			switch {
 			case strings.Contains(a.user+a.password, `"`):
-				return fmt.Errorf("%s%s: %w: a SCRAM user that is created at startup cannot have a quotation mark in its name or password", fromEnvironment, a.from, ErrValue)
+				return fmt.Errorf("%s%s: %w: a SCRAM user that is created at startup cannot have a quotation mark in its name or password", environmentSource, a.passwordVariable, ErrValue)
 			case u[id] != "" && u[id] != entry:
-				return fmt.Errorf("%s%s: %w: the SCRAM user %q has two passwords", fromEnvironment, a.from, ErrValue, a.user)
+				return fmt.Errorf("%s%s: %w: the SCRAM user %q has two passwords", environmentSource, a.passwordVariable, ErrValue, a.user)
 			}
 			u[id] = entry
 		}
@@ -283,12 +314,13 @@ func (u scramUsers) add(mechanisms string, accounts []account) error {
 	return nil
 }
 
-// hint returns a suffix for the error about a missing security key, which names the variables or files from
+// missingKeyHint returns a suffix for the error about a missing security key, which names the variables or files from
 // which Bitnami's image would take it. It returns "" if there are none, or if the image's security defaults
 // do not apply. b may be nil.
-func (b *bitnami) hint(key string) string {
+func (b *bitnamiEnv) missingKeyHint(key string) string {
 	switch {
-	case b == nil || !b.secured:
+	case b == nil || !b.securityDefaults:
+		return ""
 	case strings.HasSuffix(key, ".sasl.jaas.config"):
 		return fmt.Sprintf("; or set %s, %s or %s, which have no defaults in pawl", clientPasswords, interBrokerPassword, controllerPassword)
 	case strings.HasSuffix(key, "store.location"):

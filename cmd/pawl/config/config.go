@@ -126,7 +126,7 @@ func (f *Flags) Register(flags *pflag.FlagSet) {
 	f.flags = flags
 	f.values = map[string]*string{}
 	for _, k := range flagKeys {
-		def, _ := find(k.key)
+		def, _ := lookupKey(k.key)
 		f.values[k.flag] = flags.String(k.flag, strings.TrimPrefix(def.Default, k.prefix), k.usage)
 	}
 	flags.StringVar(&f.file, "config", "", "a server.properties file")
@@ -139,14 +139,14 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 	l := &loader{values: map[string]setting{}, imageClusterID: variables["CLUSTER_ID"]}
 	// The sources are read in ascending order of precedence.
 	if f.file != "" {
-		if err := l.takeFile("--config", f.file); err != nil {
+		if err := l.applyFile("--config", f.file); err != nil {
 			return Serve{}, err
 		}
 	}
-	if err := l.takeMountedFile(variables[configDirVariable]); err != nil {
+	if err := l.applyMountedFile(variables[configDirVariable]); err != nil {
 		return Serve{}, err
 	}
-	if err := l.takeEnvironment(variables); err != nil {
+	if err := l.applyEnvironment(variables); err != nil {
 		return Serve{}, err
 	}
 	for _, pair := range f.set {
@@ -154,7 +154,7 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 		if !ok {
 			return Serve{}, fmt.Errorf("%w: --set %s: want key=value", ErrValue, pair)
 		}
-		if err := l.take([]setting{{key, value, "--set"}}); err != nil {
+		if err := l.apply([]setting{{key, value, "--set"}}); err != nil {
 			return Serve{}, err
 		}
 	}
@@ -164,42 +164,42 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 			if value != "" && !strings.Contains(value, "://") {
 				value = k.prefix + value
 			}
-			if err := l.take([]setting{{k.key, value, "--" + k.flag}}); err != nil {
+			if err := l.apply([]setting{{k.key, value, "--" + k.flag}}); err != nil {
 				return Serve{}, err
 			}
 		}
 	}
 	// Derive defaults last, since they depend on which keys are set.
-	if err := l.secureBitnami(); err != nil {
+	if err := l.deriveBitnamiSecurity(); err != nil {
 		return Serve{}, err
 	}
 	l.fitMemoryDefaults(f.MemoryLimitBytes)
-	return l.serve(f.MemoryLimitBytes)
+	return l.build(f.MemoryLimitBytes)
 }
 
-// loader collects settings from all sources. A later setting of a key replaces an earlier one. Its take
+// loader collects settings from all sources. A later setting of a key replaces an earlier one. Its apply
 // methods read a source, and its read methods fill in a Serve from the result.
 type loader struct {
-	values   map[string]setting // by key; a key that is left at its default is absent
-	ignored  []string           // keys of Kafka that have no meaning in pawl
-	warnings []string
-	// misleading describes settings that pawl cannot honor. They stop a new node, and are warnings on a
+	values      map[string]setting // by key; a key that is left at its default is absent
+	ignoredKeys []string           // keys of Kafka that have no meaning in pawl
+	warnings    []string
+	// unsafeSettings describes settings that pawl cannot honor. They stop a new node, and are warnings on a
 	// node that has data.
-	misleading []string
-	// unprotected lists the ignored variables that ask for TLS or SASL. They are checked once the
+	unsafeSettings []string
+	// securityRequests lists the ignored variables that ask for TLS or SASL. They are checked once the
 	// listeners are known.
-	unprotected []securityRequest
+	securityRequests []securityRequest
 
 	// listenerSettings is every value given for listeners and advertised.listeners,
 	// including overridden ones.
 	listenerSettings []setting
-	imageClusterID   string   // the variable CLUSTER_ID
-	bitnami          *bitnami // nil unless the environment is for Bitnami's image
-	forbidsPlaintext bool     // the variable ALLOW_PLAINTEXT_LISTENER is no
+	imageClusterID   string      // the variable CLUSTER_ID
+	bitnami          *bitnamiEnv // nil unless the environment is for Bitnami's image
+	forbidsPlaintext bool        // the variable ALLOW_PLAINTEXT_LISTENER is no
 }
 
-// takeFile reads a properties file that a flag or a variable names.
-func (l *loader) takeFile(namedBy, path string) error {
+// applyFile reads a properties file that a flag or a variable names.
+func (l *loader) applyFile(namedBy, path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return fmt.Errorf("%s: %w: want a readable server.properties file", namedBy, err)
@@ -209,11 +209,11 @@ func (l *loader) takeFile(namedBy, path string) error {
 	if err != nil {
 		return err
 	}
-	return l.take(settings)
+	return l.apply(settings)
 }
 
-// take validates settings and stores them, replacing earlier values of their keys.
-func (l *loader) take(settings []setting) error {
+// apply validates settings and stores them, replacing earlier values of their keys.
+func (l *loader) apply(settings []setting) error {
 	for _, s := range settings {
 		if s.key == "broker.id" {
 			s.key = "node.id"
@@ -222,24 +222,24 @@ func (l *loader) take(settings []setting) error {
 			continue
 		}
 		// def is nil for a key that is known only to package security or by its prefix.
-		def, known := find(s.key)
+		def, known := lookupKey(s.key)
 		switch {
 		case !known:
-			return fmt.Errorf("%s: %w %q: %s", s.from, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/configuration.md"))
+			return fmt.Errorf("%s: %w %q: %s", s.source, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/configuration.md"))
 		case security.Owns(s.key): // not ignored: readSecurity validates and applies it
 		case def == nil || def.Inert:
-			l.ignored = append(l.ignored, s.key)
+			l.ignoredKeys = append(l.ignoredKeys, s.key)
 		}
 		if def != nil {
 			// Expand a unit, as in 64MiB.
-			if takesSize(def) {
-				s.value = bytesOf(s.value)
+			if acceptsSizeUnit(def) {
+				s.value = expandSizeUnit(s.value)
 			}
 			if s.value == "" && def.Default == "" {
 				continue // an empty value stands for the missing default
 			}
 			if err := def.Validate(s.value); err != nil {
-				return fmt.Errorf("%s: %w", s.from, err)
+				return fmt.Errorf("%s: %w", s.source, err)
 			}
 		}
 		l.values[s.key] = s
@@ -250,80 +250,97 @@ func (l *loader) take(settings []setting) error {
 	return nil
 }
 
-// text is a key's value, or its default.
-func (l *loader) text(key string) string {
+// value returns a key's value, or its default.
+func (l *loader) value(key string) string {
 	if s, ok := l.values[key]; ok {
 		return strings.TrimSpace(s.value)
 	}
-	if def, _ := find(key); def != nil {
+	if def, _ := lookupKey(key); def != nil {
 		return def.Default
 	}
 	return "" // a key of package security
 }
 
-func (l *loader) int(key string) int64 {
-	n, _ := strconv.ParseInt(l.text(key), 10, 64) // take has validated it
+func (l *loader) intValue(key string) int64 {
+	n, _ := strconv.ParseInt(l.value(key), 10, 64) // apply has validated it
 	return n
 }
 
-// serve builds the final configuration from the collected settings, and checks it as a whole.
-func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
+// build builds the final configuration from the collected settings, and checks it as a whole.
+func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 	if err := cmp.Or(l.checkProviders(), l.readDataDirs(&s)); err != nil {
 		return Serve{}, err
 	}
 	// The broker core gets the keys that it defines, except for passwords, private keys and certificates.
-	var set []metadata.Config
+	var brokerKeys []metadata.Config
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {
-		if def, _ := find(key); def != nil && !isHostKey(key) && !isSecret(def) {
-			set = append(set, metadata.Config{Name: key, Value: l.values[key].value})
+		if def, _ := lookupKey(key); def != nil && !isHostKey(key) && !isSecret(def) {
+			brokerKeys = append(brokerKeys, metadata.Config{Name: key, Value: l.values[key].value})
 		}
 	}
-	if s.Broker, err = metadata.NewBrokerConfig(set); err != nil {
+	if s.Broker, err = metadata.NewBrokerConfig(brokerKeys); err != nil {
 		return Serve{}, err
 	}
 	if err := l.readListeners(&s); err != nil {
 		return Serve{}, err
 	}
-	// take has validated the list.
-	s.Controllers, _ = parseControllers(l.text("controller.quorum.voters"))
-	s.PeerListen, s.PeerAdvertise, s.HTTP = l.text("pawl.peer.listen"), l.text("pawl.peer.advertise"), l.text("pawl.http.listen")
+
+	s.Controllers, _ = parseControllers(l.value("controller.quorum.voters")) // apply has validated the list
+	s.NodeID = metadata.NodeID(l.intValue("node.id"))
+	s.Rack = l.value("broker.rack")
+	s.ClusterID = l.value("cluster.id")
+	s.PeerListen = l.value("pawl.peer.listen")
+	s.PeerAdvertise = l.value("pawl.peer.advertise")
+	s.HTTP = l.value("pawl.http.listen")
 	s.HTTPServer = l.httpServer()
-	s.NodeID, s.Rack, s.ClusterID = metadata.NodeID(l.int("node.id")), l.text("broker.rack"), l.text("cluster.id")
 	_, explicitHTTP := l.values["pawl.http.listen"]
 	// process.roles being set is the sign of a configuration that was written for Kafka.
-	s.HTTPFallback = !explicitHTTP && l.text(metadata.RoleConfig) != ""
+	s.HTTPFallback = !explicitHTTP && l.value(metadata.RoleConfig) != ""
 	l.readImageClusterID(&s)
-	// All of these run, in order, and the first error is returned. rejectMisleading must come last, because
-	// the earlier steps add to l.misleading.
-	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.checkCordon(), l.rejectMisleading(&s)); err != nil {
+
+	// All of these run, in order, and the first error is returned. rejectUnsafeSettings must come last, because
+	// the earlier steps add to l.unsafeSettings.
+	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.checkCordon(), l.rejectUnsafeSettings(&s)); err != nil {
 		return Serve{}, err
 	}
 	if err := l.readSecurity(&s); err != nil {
 		return Serve{}, err
 	}
-	s.MemoryMax, s.CheckpointBytes = l.int("pawl.memory.max"), l.int("pawl.checkpoint.bytes")
-	s.RecordDir, s.RecordMaxBytes = l.text("pawl.record.dir"), l.int("pawl.record.max.bytes")
-	s.MaxConnections, s.ConnectionsMaxIdle = int(l.int("max.connections")), l.millis("connections.max.idle.ms")
-	s.SocketRequestMaxBytes, s.MaxDecompressedBytes = int(l.int(requestKey)), l.maxDecompressedBytes(memoryLimitBytes)
-	s.MessageMaxBytes = int32(l.int("message.max.bytes"))
-	s.NumPartitions, s.DefaultReplicationFactor = s.Broker.NumPartitions(), s.Broker.DefaultReplicationFactor()
-	s.AutoCreateTopics = s.Broker.AutoCreateTopics()
-	s.LogSegmentBytes, s.FetchMaxBytes = l.int("log.segment.bytes"), l.int("fetch.max.bytes")
+
+	l.readScalars(&s, memoryLimitBytes)
 	if s.MemoryMax/2 < int64(s.SocketRequestMaxBytes) {
 		return Serve{}, fmt.Errorf("%w: pawl.memory.max is %d, but must be at least twice socket.request.max.bytes (%d)",
 			ErrValue, s.MemoryMax, s.SocketRequestMaxBytes)
 	}
 	s.Warnings = append(l.warnings, s.sanityWarnings()...)
-	if ignored := slices.Compact(slices.Sorted(slices.Values(l.ignored))); len(ignored) > 0 {
+	if ignored := slices.Compact(slices.Sorted(slices.Values(l.ignoredKeys))); len(ignored) > 0 {
 		s.Warnings = append(s.Warnings, "ignoring Kafka settings that have no effect in pawl: "+strings.Join(ignored, ", "))
 	}
 	return s, nil
 }
 
-// millis returns the value of a key in milliseconds as a duration. A negative value, which means never, and
+// readScalars reads the limits, topic defaults and recorder settings.
+func (l *loader) readScalars(s *Serve, memoryLimitBytes int64) {
+	s.MemoryMax = l.intValue("pawl.memory.max")
+	s.CheckpointBytes = l.intValue("pawl.checkpoint.bytes")
+	s.RecordDir = l.value("pawl.record.dir")
+	s.RecordMaxBytes = l.intValue("pawl.record.max.bytes")
+	s.MaxConnections = int(l.intValue("max.connections"))
+	s.ConnectionsMaxIdle = l.durationValue("connections.max.idle.ms")
+	s.SocketRequestMaxBytes = int(l.intValue(requestMaxKey))
+	s.MaxDecompressedBytes = l.maxDecompressedBytes(memoryLimitBytes)
+	s.MessageMaxBytes = int32(l.intValue("message.max.bytes"))
+	s.NumPartitions = s.Broker.NumPartitions()
+	s.DefaultReplicationFactor = s.Broker.DefaultReplicationFactor()
+	s.AutoCreateTopics = s.Broker.AutoCreateTopics()
+	s.LogSegmentBytes = l.intValue("log.segment.bytes")
+	s.FetchMaxBytes = l.intValue("fetch.max.bytes")
+}
+
+// durationValue returns the value of a key in milliseconds as a duration. A negative value, which means never, and
 // one that would overflow yield the longest duration.
-func (l *loader) millis(key string) time.Duration {
-	if n := l.int(key); n >= 0 && n <= math.MaxInt64/int64(time.Millisecond) {
+func (l *loader) durationValue(key string) time.Duration {
+	if n := l.intValue(key); n >= 0 && n <= math.MaxInt64/int64(time.Millisecond) {
 		return time.Duration(n) * time.Millisecond
 	}
 	return math.MaxInt64
@@ -331,10 +348,10 @@ func (l *loader) millis(key string) time.Duration {
 
 // checkProviders rejects a reference to a config provider (KIP-421), which would be taken literally.
 func (l *loader) checkProviders() error {
-	for _, provider := range splitList(l.text("config.providers")) {
+	for _, provider := range splitList(l.value("config.providers")) {
 		for _, key := range slices.Sorted(maps.Keys(l.values)) {
 			if s := l.values[key]; strings.Contains(s.value, "${"+provider+":") {
-				return fmt.Errorf("%s: %w: %s refers to the config provider %s; set its value directly or in the environment", s.from, ErrUnsupported, key, provider)
+				return fmt.Errorf("%s: %w: %s refers to the config provider %s; set its value directly or in the environment", s.source, ErrUnsupported, key, provider)
 			}
 		}
 	}

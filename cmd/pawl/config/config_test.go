@@ -182,7 +182,7 @@ func TestPropertiesAreReadAsJavaReadsThem(t *testing.T) {
 	}
 	var got []string
 	for _, s := range settings {
-		got = append(got, fmt.Sprintf("%s|%s|%s", s.from, s.key, s.value))
+		got = append(got, fmt.Sprintf("%s|%s|%s", s.source, s.key, s.value))
 	}
 	want := []string{"f:3|a|1", "f:4|b|2", "f:5|c|3", "f:6|d|xy", "f:8|e f|A\tb=", "f:9|empty|", "f:10|alone|", `f:11|path|C:\dir`}
 	if !reflect.DeepEqual(got, want) {

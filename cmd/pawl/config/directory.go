@@ -17,43 +17,47 @@ import (
 
 // readDataDirs sets s.DataDir to the directory for the metadata log, and s.MoreDirs to the others.
 func (l *loader) readDataDirs(s *Serve) error {
-	dirs, hasDirs := l.values["log.dirs"]
+	logDirs, hasLogDirs := l.values["log.dirs"]
 	// As in Kafka, log.dirs takes precedence over log.dir. The exception is a node whose data is only in
 	// log.dir.
-	if dir, ok := l.values["log.dir"]; ok && !slices.EqualFunc(SplitDirs(dir.value), SplitDirs(dirs.value), samePath) {
-		used := dirs
-		if !hasDirs || anyFormatted(dir.value) && !anyFormatted(dirs.value) {
-			used = dir
+	if logDir, ok := l.values["log.dir"]; ok && !slices.EqualFunc(SplitDirs(logDir.value), SplitDirs(logDirs.value), samePath) {
+		used := logDirs
+		if !hasLogDirs || anyFormatted(logDir.value) && !anyFormatted(logDirs.value) {
+			used = logDir
 		}
-		if hasDirs {
-			l.warnings = append(l.warnings, fmt.Sprintf("log.dir and log.dirs differ; using %s from %s", used.value, used.from))
+		if hasLogDirs {
+			l.warnings = append(l.warnings, fmt.Sprintf("log.dir and log.dirs differ; using %s from %s", used.value, used.source))
 		}
 		l.values["log.dirs"] = used
 	}
 	const key = "metadata.log.dir"
-	paths := SplitDirs(l.text("log.dirs"))
-	// first is the directory for the metadata log. The switch puts it at the front of paths.
-	first := cmp.Or(l.text(key), paths[0])
-	switch i := slices.IndexFunc(paths, func(path string) bool { return samePath(path, first) }); {
+	paths := SplitDirs(l.value("log.dirs"))
+	// The switch puts metadataDir at the front of paths.
+	metadataDir := cmp.Or(l.value(key), paths[0])
+	i := slices.IndexFunc(paths, func(path string) bool { return samePath(path, metadataDir) })
+	switch {
 	case i >= 0: // it is one of log.dirs
 		paths = slices.Concat(paths[i:i+1], paths[:i], paths[i+1:])
 	// A dedicated controller has no partitions, so it uses only metadata.log.dir, unless log.dirs has
 	// data.
-	case l.text("process.roles") == "controller" && !slices.ContainsFunc(paths, host.Formatted):
-		paths, l.values["log.dirs"] = []string{first}, l.values[key]
-	case len(paths) == 1 && host.HoldsMetadataLog(paths[0]) && !host.HoldsMetadataLog(first):
+	case l.value("process.roles") == "controller" && !slices.ContainsFunc(paths, host.Formatted):
+		paths = []string{metadataDir}
+		l.values["log.dirs"] = l.values[key]
+	case len(paths) == 1 && host.HoldsMetadataLog(paths[0]) && !host.HoldsMetadataLog(metadataDir):
 		// The metadata log is in the only entry of log.dirs, where it was put by a release that ignored
 		// metadata.log.dir. Go on ignoring the key, or the node would lose that log.
 		l.warnings = append(l.warnings, fmt.Sprintf("%s: %s is not used, because the metadata log is already in %s; remove it; "+
-			"to put the metadata log on another disk, move that whole directory there while the node is stopped, and change its path in log.dirs", l.values[key].from, key, paths[0]))
+			"to put the metadata log on another disk, move that whole directory there while the node is stopped, and change its path in log.dirs", l.values[key].source, key, paths[0]))
 	default: // a separate directory, which gets no partitions
-		paths, s.MetadataOnly = slices.Insert(paths, 0, first), true
+		paths = slices.Insert(paths, 0, metadataDir)
+		s.MetadataOnly = true
 	}
-	if s.DataDir = paths[0]; len(paths) > 1 {
+	s.DataDir = paths[0]
+	if len(paths) > 1 {
 		s.MoreDirs = paths[1:]
 	}
 	if err := host.CheckDistinct(paths); err != nil {
-		return fmt.Errorf("%s: %w: %w", cmp.Or(l.values["log.dirs"].from, l.values[key].from), ErrValue, err)
+		return fmt.Errorf("%s: %w: %w", cmp.Or(l.values["log.dirs"].source, l.values[key].source), ErrValue, err)
 	}
 	return nil
 }
@@ -81,18 +85,18 @@ func samePath(a, b string) bool {
 // anyFormatted reports whether a node has used any directory in a value of log.dirs.
 func anyFormatted(list string) bool { return slices.ContainsFunc(SplitDirs(list), host.Formatted) }
 
-// formatted reports whether the node has used any of its data directories.
-func (s *Serve) formatted() bool {
+// isFormatted reports whether the node has used any of its data directories.
+func (s *Serve) isFormatted() bool {
 	return host.Formatted(s.DataDir) || slices.ContainsFunc(s.MoreDirs, host.Formatted)
 }
 
-// rejectMisleading handles l.misleading, the settings that pawl cannot honor although the operator probably
+// rejectUnsafeSettings handles l.unsafeSettings, the settings that pawl cannot honor although the operator probably
 // relies on them. For a new node, the first is an error. A node with a formatted directory has already run
 // with them, so it gets only warnings and still starts after an upgrade.
-func (l *loader) rejectMisleading(s *Serve) error {
-	if len(l.misleading) > 0 && !s.formatted() {
-		return fmt.Errorf("%w: %s", ErrUnsupported, l.misleading[0])
+func (l *loader) rejectUnsafeSettings(s *Serve) error {
+	if len(l.unsafeSettings) > 0 && !s.isFormatted() {
+		return fmt.Errorf("%w: %s", ErrUnsupported, l.unsafeSettings[0])
 	}
-	l.warnings = append(l.warnings, l.misleading...)
+	l.warnings = append(l.warnings, l.unsafeSettings...)
 	return nil
 }

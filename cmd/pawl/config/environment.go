@@ -34,8 +34,8 @@ var secretVariables = map[string]string{
 	"KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "ssl.truststore.password",
 }
 
-// fromEnvironment precedes a variable's name in setting.from.
-const fromEnvironment = "environment "
+// environmentSource precedes a variable's name in setting.source.
+const environmentSource = "environment "
 
 // keyOfVariable converts the part of a variable's name after its prefix to a key. As in Kafka's image, "_"
 // stands for ".", "__" for "_" and "___" for "-".
@@ -48,28 +48,29 @@ func keyOfVariable(rest string) string {
 func parseEnvironment(environ []string) map[string]string {
 	variables := map[string]string{}
 	for _, variable := range environ {
-		if name, value, _ := strings.Cut(variable, "="); !serviceLink.MatchString(variable) {
+		if !serviceLink.MatchString(variable) {
+			name, value, _ := strings.Cut(variable, "=")
 			variables[name] = value
 		}
 	}
 	return variables
 }
 
-// takeMountedFile reads the server.properties in a directory, if there is one.
-func (l *loader) takeMountedFile(dir string) error {
+// applyMountedFile reads the server.properties in a directory, if there is one.
+func (l *loader) applyMountedFile(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	if err := l.takeFile(configDirVariable, filepath.Join(dir, "server.properties")); !errors.Is(err, fs.ErrNotExist) {
+	if err := l.applyFile(configDirVariable, filepath.Join(dir, "server.properties")); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// takeEnvironment reads PAWL_FOO_BAR and KAFKA_FOO_BAR as foo.bar, as Kafka's image does.
+// applyEnvironment reads PAWL_FOO_BAR and KAFKA_FOO_BAR as foo.bar, as Kafka's image does.
 // They override the variables of Bitnami's image.
-func (l *loader) takeEnvironment(variables map[string]string) error {
-	if err := l.takeBitnami(variables); err != nil {
+func (l *loader) applyEnvironment(variables map[string]string) error {
+	if err := l.applyBitnamiVariables(variables); err != nil {
 		return err
 	}
 	l.forbidsPlaintext = slices.Contains([]string{"no", "false"}, strings.ToLower(variables["ALLOW_PLAINTEXT_LISTENER"]))
@@ -78,34 +79,35 @@ func (l *loader) takeEnvironment(variables map[string]string) error {
 		if prefix != "KAFKA" && prefix != "PAWL" || rest == "" || slices.Contains(otherVariables, name) {
 			continue
 		}
-		s := setting{keyOfVariable(rest), variables[name], fromEnvironment + name}
+		s := setting{keyOfVariable(rest), variables[name], environmentSource + name}
 		if err := s.applyImageConventions(name); err != nil {
 			return err
 		}
 		// The prefix can double as the start of the key: PAWL_MEMORY_MAX sets pawl.memory.max.
-		if _, known := find("pawl." + s.key); known && prefix == "PAWL" {
+		if _, known := lookupKey("pawl." + s.key); known && prefix == "PAWL" {
 			s.key = "pawl." + s.key
 		}
-		if err := l.takeVariable(s); err != nil {
+		if err := l.applyVariable(s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// takeVariable applies a setting from the environment. An unknown KAFKA_ variable is usually only a warning
+// applyVariable applies a setting from the environment. An unknown KAFKA_ variable is usually only a warning
 // (see ignoreVariable), since container images also use that prefix for their scripts.
-func (l *loader) takeVariable(s setting) error {
-	if _, known := find(s.key); !known && strings.HasPrefix(s.from, fromEnvironment+"KAFKA_") {
+func (l *loader) applyVariable(s setting) error {
+	if _, known := lookupKey(s.key); !known && strings.HasPrefix(s.source, environmentSource+"KAFKA_") {
 		return l.ignoreVariable(s)
 	}
-	return l.take([]setting{s})
+	return l.apply([]setting{s})
 }
 
 // applyImageConventions rewrites the key and value of s if name is a variable that the scripts of Kafka's
 // image treat specially: the JAAS file in KAFKA_OPTS, the log level, and secretVariables.
 func (s *setting) applyImageConventions(name string) error {
-	switch key := secretVariables[name]; {
+	key := secretVariables[name]
+	switch {
 	case name == "KAFKA_OPTS" && jaasFileOption(s.value) != "":
 		s.key, s.value = security.JAASFileKey, jaasFileOption(s.value)
 	case name == "KAFKA_LOG4J_ROOT_LOGLEVEL":
@@ -113,13 +115,14 @@ func (s *setting) applyImageConventions(name string) error {
 			s.key, s.value = "pawl.log.level", level
 		}
 	case key != "" && s.value != "":
-		if s.key = key; !filepath.IsAbs(s.value) {
+		s.key = key
+		if !filepath.IsAbs(s.value) {
 			s.value = filepath.Join(secretsDir, s.value)
 		}
 		if strings.HasSuffix(key, ".password") {
 			password, err := os.ReadFile(s.value)
 			if err != nil { // without the path, which may be a password given by mistake
-				return fmt.Errorf("%s: %w: want a readable file in %s: %w", s.from, ErrValue, secretsDir, errors.Unwrap(err))
+				return fmt.Errorf("%s: %w: want a readable file in %s: %w", s.source, ErrValue, secretsDir, errors.Unwrap(err))
 			}
 			s.value = strings.TrimRight(string(password), "\r\n")
 		}
@@ -129,10 +132,10 @@ func (s *setting) applyImageConventions(name string) error {
 
 // readImageClusterID applies CLUSTER_ID as Kafka's image does: to a new data directory only.
 func (l *loader) readImageClusterID(s *Serve) {
-	if s.ClusterID != "" || s.formatted() {
+	if s.ClusterID != "" || s.isFormatted() {
 		return
 	}
-	if err := clusterID(l.imageClusterID); err != nil {
+	if err := checkClusterID(l.imageClusterID); err != nil {
 		l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable CLUSTER_ID: %v", err))
 		return
 	}

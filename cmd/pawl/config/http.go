@@ -11,27 +11,27 @@ import (
 
 // httpServer returns the pawl.http settings, except for the address.
 func (l *loader) httpServer() admin.Config {
-	enabled := func(key string) bool { return strings.EqualFold(l.text(key), "true") }
+	enabled := func(key string) bool { return strings.EqualFold(l.value(key), "true") }
 	return admin.Config{
 		TLS:            enabled("pawl.http.tls"),
-		RequireLogin:   l.text("pawl.http.auth") == "required",
+		RequireLogin:   l.value("pawl.http.auth") == "required",
 		PublicMetrics:  enabled("pawl.http.metrics.public"),
 		DisableConsole: !enabled("pawl.http.console"),
 		DisablePprof:   !enabled("pawl.http.pprof"),
-		AllowedHosts:   slices.Collect(strings.FieldsSeq(strings.ReplaceAll(l.text("pawl.http.allowed.hosts"), ",", " "))),
+		AllowedHosts:   slices.Collect(strings.FieldsSeq(strings.ReplaceAll(l.value("pawl.http.allowed.hosts"), ",", " "))),
 	}
 }
 
-// httpAuthMode validates pawl.http.auth.
-func httpAuthMode(value string) error {
+// checkHTTPAuthMode validates pawl.http.auth.
+func checkHTTPAuthMode(value string) error {
 	if value != "auto" && value != "required" {
 		return errors.New("want auto or required")
 	}
 	return nil
 }
 
-// hostNames validates pawl.http.allowed.hosts.
-func hostNames(value string) error {
+// checkHostNames validates pawl.http.allowed.hosts.
+func checkHostNames(value string) error {
 	for name := range strings.SplitSeq(value, ",") {
 		if name = strings.TrimSpace(name); name != "*" && strings.ContainsAny(name, ":/* ") {
 			return fmt.Errorf("%q: want a DNS name without scheme or port, or *", name)

@@ -12,7 +12,7 @@ func TestHTTPSettings(t *testing.T) {
 	read := func(pair string) (admin.Config, error) {
 		key, value, _ := strings.Cut(pair, "=")
 		l := &loader{values: map[string]setting{}}
-		err := l.take([]setting{{"pawl.http." + key, value, "--set"}})
+		err := l.apply([]setting{{"pawl.http." + key, value, "--set"}})
 		return l.httpServer(), err
 	}
 	for pair, want := range map[string]admin.Config{

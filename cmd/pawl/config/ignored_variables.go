@@ -14,15 +14,15 @@ import (
 // unsecured or outside its cluster. The outcome depends on what the variable seems to mean:
 //
 //   - A misspelled security key is an error.
-//   - Any other request for TLS or SASL is kept in l.unprotected. checkIgnoredSecurity decides on it later,
+//   - Any other request for TLS or SASL is kept in l.securityRequests. checkIgnoredSecurity decides on it later,
 //     when the listeners are known.
 //   - A misspelled quorum key, or a shell command that computes the node's id or voters, is kept in
-//     l.misleading. Entries there stop a new node, and are warnings on a node that has data.
+//     l.unsafeSettings. Entries there stop a new node, and are warnings on a node that has data.
 //   - Anything else is a warning.
 
-// criticalKeys are the keys without which a node would form a separate cluster, so a misspelling is
+// quorumKeys are the keys without which a node would form a separate cluster, so a misspelling is
 // serious.
-var criticalKeys = []string{bootstrapKey, votersKey}
+var quorumKeys = []string{bootstrapKey, votersKey}
 
 var (
 	// securityName and securityValue recognize a variable that asks for TLS or SASL.
@@ -43,27 +43,29 @@ type securityRequest struct{ problem, value string }
 // ignoreVariable sorts a variable into one of the outcomes above. Its messages omit the value, which may be a
 // password.
 func (l *loader) ignoreVariable(s setting) error {
-	// near is the key that the variable probably misspells, or "".
-	name, near := strings.TrimPrefix(s.from, fromEnvironment), suggest(s.key)
+	name := strings.TrimPrefix(s.source, environmentSource)
+	suggestion := suggestKey(s.key) // the key that the variable probably misspells, or ""
 	problem := fmt.Sprintf("environment variable %s is no configuration key", name)
-	if prefix := "KAFKA_"; near != "" {
+	if suggestion != "" {
+		prefix := "KAFKA_"
 		if strings.HasPrefix(name, bitnamiPrefix) {
 			prefix = bitnamiPrefix
 		}
-		problem += fmt.Sprintf("; did you mean %s%s?", prefix, strings.ToUpper(strings.ReplaceAll(near, ".", "_")))
+		problem += fmt.Sprintf("; did you mean %s%s?", prefix, strings.ToUpper(strings.ReplaceAll(suggestion, ".", "_")))
 	}
-	// asks is false if the variable cannot be a request to secure this node: its value turns protection off,
-	// or it concerns another component.
-	switch asks := !insecureValue.MatchString(s.value) && !otherComponent.MatchString(name); {
-	case asks && (security.Owns(near) || near == "authorizer.class.name"):
+	// A variable does not ask to secure this node if its value turns protection off, or if it concerns
+	// another component.
+	mayRequestSecurity := !insecureValue.MatchString(s.value) && !otherComponent.MatchString(name)
+	switch {
+	case mayRequestSecurity && (security.Owns(suggestion) || suggestion == "authorizer.class.name"):
 		return fmt.Errorf("%w: %s", ErrUnsupported, problem)
-	case asks && (securityName.MatchString(name) || securityValue.MatchString(s.value)):
-		l.unprotected = append(l.unprotected, securityRequest{"TLS or SASL is requested, but " + problem, s.value})
+	case mayRequestSecurity && (securityName.MatchString(name) || securityValue.MatchString(s.value)):
+		l.securityRequests = append(l.securityRequests, securityRequest{"TLS or SASL is requested, but " + problem, s.value})
 	case commandVariable.MatchString(name):
-		l.misleading = append(l.misleading, fmt.Sprintf("environment variable %s: pawl runs no commands; set %s", name, strings.TrimSuffix(name, "_COMMAND")))
-	case slices.Contains(criticalKeys, near):
-		l.misleading = append(l.misleading, problem)
-	case near != "":
+		l.unsafeSettings = append(l.unsafeSettings, fmt.Sprintf("environment variable %s: pawl runs no commands; set %s", name, strings.TrimSuffix(name, "_COMMAND")))
+	case slices.Contains(quorumKeys, suggestion):
+		l.unsafeSettings = append(l.unsafeSettings, problem)
+	case suggestion != "":
 		l.warnings = append(l.warnings, problem)
 	default:
 		l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable %s: no such configuration key", name))
@@ -71,23 +73,24 @@ func (l *loader) ignoreVariable(s setting) error {
 	return nil
 }
 
-// checkIgnoredSecurity decides on the requests in l.unprotected. A request is satisfied if its value is the
-// protocol of a client listener. Otherwise it goes to l.misleading if other settings secure some client
+// checkIgnoredSecurity decides on the requests in l.securityRequests. A request is satisfied if its value is the
+// protocol of a client listener. Otherwise it goes to l.unsafeSettings if other settings secure some client
 // listener, and is an error if none is secured. The function also enforces ALLOW_PLAINTEXT_LISTENER=no.
 func (l *loader) checkIgnoredSecurity(s *Serve) error {
 	secure := func(c Listener) bool { return isSecure(l.protocol(c.Name)) }
 	listeners := s.clientListeners()
 	// A node without a client listener has an empty s.Listen. clientListeners returns a PLAINTEXT entry even
 	// then, which must not count.
-	if i := slices.IndexFunc(listeners, func(c Listener) bool { return !secure(c) }); l.forbidsPlaintext && i >= 0 && s.Listen != "" {
-		return fmt.Errorf("%w: listener %s is PLAINTEXT, which the variable ALLOW_PLAINTEXT_LISTENER forbids", ErrUnsupported, listeners[i].Name)
+	plaintext := slices.IndexFunc(listeners, func(c Listener) bool { return !secure(c) })
+	if l.forbidsPlaintext && plaintext >= 0 && s.Listen != "" {
+		return fmt.Errorf("%w: listener %s is PLAINTEXT, which the variable ALLOW_PLAINTEXT_LISTENER forbids", ErrUnsupported, listeners[plaintext].Name)
 	}
-	for _, r := range l.unprotected {
+	for _, r := range l.securityRequests {
 		switch {
 		case slices.ContainsFunc(listeners, func(c Listener) bool { return strings.EqualFold(string(l.protocol(c.Name)), r.value) }):
 			// Kafka's own examples have KAFKA_SECURITY_PROTOCOL beside a listener of that protocol.
 		case slices.ContainsFunc(listeners, secure):
-			l.misleading = append(l.misleading, r.problem)
+			l.unsafeSettings = append(l.unsafeSettings, r.problem)
 		default:
 			return fmt.Errorf("%w: %s; remove the variable to accept that", ErrUnsupported, r.problem)
 		}

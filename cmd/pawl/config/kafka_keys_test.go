@@ -30,7 +30,7 @@ func TestEveryKeyOfKafkaIsKnownAndItsDefaultAccepted(t *testing.T) {
 		switch resource {
 		case "broker":
 			// Package security owns whole prefixes, and rejects the keys that it does not list.
-			_, known = find(key)
+			_, known = lookupKey(key)
 			if security.Owns(key) {
 				known = slices.ContainsFunc(security.Keys(), func(k security.Key) bool { return k.Name == key })
 			}

@@ -13,21 +13,21 @@ import (
 // hostKeys are the keys that the host process reads rather than the node: pawl's own, and
 // some of Kafka's. An entry here overrides one with the same name in the node's table.
 var hostKeys = []*metadata.ConfigDef{
-	{Name: "cluster.id", Type: metadata.StringConfig, Check: clusterID,
+	{Name: "cluster.id", Type: metadata.StringConfig, Check: checkClusterID,
 		Doc: "Cluster id, 22 characters of URL-safe base64. Defaults to the id in the data directory, then to the variable CLUSTER_ID. Otherwise a new cluster derives it from controller.quorum.voters; a single node generates it."},
 	{Name: "config.providers", Type: metadata.ListConfig, Inert: true,
 		Doc: "A value that refers to a config provider is rejected."},
 	{Name: "controller.quorum.voters", Type: metadata.ListConfig, Check: func(s string) error { _, err := parseControllers(s); return err },
 		Doc: "Voters of the metadata quorum, as id@host:port with the port of the peer listener. Use the same list, usually three or five nodes, on every node. Unlisted nodes are observers. Empty means a single-node cluster."},
-	{Name: "pawl.checkpoint.bytes", Type: metadata.LongConfig, Default: "67108864", Check: positive,
+	{Name: "pawl.checkpoint.bytes", Type: metadata.LongConfig, Default: "67108864", Check: checkPositive,
 		Doc: "Bytes appended between checkpoints, which is roughly how much is replayed after a crash. The interval grows up to eightfold with many written partitions or large batches."},
-	{Name: "pawl.http.allowed.hosts", Type: metadata.ListConfig, Check: hostNames,
+	{Name: "pawl.http.allowed.hosts", Type: metadata.ListConfig, Check: checkHostNames,
 		Doc: "DNS names under which the console works without login, besides localhost and the advertised host. `*` allows any."},
-	{Name: "pawl.http.auth", Type: metadata.StringConfig, Default: "auto", Check: httpAuthMode,
+	{Name: "pawl.http.auth", Type: metadata.StringConfig, Default: "auto", Check: checkHTTPAuthMode,
 		Doc: "With auto, the HTTP server requires login if any client listener uses SASL or client certificates. With required, it always does."},
 	{Name: "pawl.http.console", Type: metadata.BooleanConfig, Default: "true",
 		Doc: "Serve the web console and its JSON API."},
-	{Name: "pawl.http.listen", Type: metadata.StringConfig, Default: "127.0.0.1:9644", Check: hostPort,
+	{Name: "pawl.http.listen", Type: metadata.StringConfig, Default: "127.0.0.1:9644", Check: checkHostPort,
 		Doc: "Address of the HTTP server for the console, metrics, health checks and profiles, as host:port. Empty disables it. With process.roles, a free port replaces a default that is taken."},
 	{Name: "pawl.http.metrics.public", Type: metadata.BooleanConfig, Default: "false",
 		Doc: "Serve /metrics and /safe-to-restart without login and ACLs. They show the names of topics and groups."},
@@ -35,15 +35,15 @@ var hostKeys = []*metadata.ConfigDef{
 		Doc: "Serve /debug/pprof/ to super users and to clients on localhost."},
 	{Name: "pawl.http.tls", Type: metadata.BooleanConfig, Default: "false",
 		Doc: "Serve HTTPS, with the ssl settings and their overrides under listener.name.http."},
-	{Name: "pawl.memory.max", Type: metadata.LongConfig, Default: "268435456", Check: positive,
+	{Name: "pawl.memory.max", Type: metadata.LongConfig, Default: "268435456", Check: checkPositive,
 		Doc: "Maximum memory held by in-flight requests, in bytes. It must be at least twice socket.request.max.bytes, and the default grows to that."},
 	{Name: "pawl.peer.advertise", Type: metadata.StringConfig, Check: checkDialable,
 		Doc: "Address published to other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, else to the advertised controller listener or pawl.peer.listen."},
-	{Name: "pawl.peer.listen", Type: metadata.StringConfig, Check: hostPort,
+	{Name: "pawl.peer.listen", Type: metadata.StringConfig, Check: checkHostPort,
 		Doc: "Listener for other nodes, as host:port. It has [a default](#running-kafkas-configurations) in a cluster. Unless it is [secured](security.md), only the cluster's nodes should be able to reach it."},
 	{Name: "pawl.record.dir", Type: metadata.StringConfig,
 		Doc: "Directory where the flight recorder writes the node's input events, for `pawlsim replay --bundle`. Recordings hold topic, group and client names and committed offsets, but no record data. Empty disables recording."},
-	{Name: "pawl.record.max.bytes", Type: metadata.LongConfig, Default: "1073741824", Check: positive,
+	{Name: "pawl.record.max.bytes", Type: metadata.LongConfig, Default: "1073741824", Check: checkPositive,
 		Doc: "Maximum total size of the recordings, in bytes. Those of earlier runs are deleted first, oldest first; then recording stops."},
 }
 
@@ -56,9 +56,9 @@ var ignoredPrefixes = []string{
 	"rlmm.config.", "rsm.config.", "share.coordinator.", "share.fetch.", "telemetry.", "zookeeper.",
 }
 
-// find returns a key's definition. def is nil for a known key without one, such as a security key or one
+// lookupKey returns a key's definition. def is nil for a known key without one, such as a security key or one
 // with an ignored prefix.
-func find(name string) (def *metadata.ConfigDef, known bool) {
+func lookupKey(name string) (def *metadata.ConfigDef, known bool) {
 	for _, table := range [][]*metadata.ConfigDef{hostKeys, metadata.BrokerConfigs()} {
 		for _, d := range table {
 			if d.Name == name {
@@ -68,7 +68,11 @@ func find(name string) (def *metadata.ConfigDef, known bool) {
 	}
 	// missingProtection recognizes Kafka's security keys that pawl lacks. They count as known, so that
 	// checkSecurity can reject them with an explanation.
-	return nil, security.Owns(name) || strings.HasPrefix(name, "listener.name.") || missingProtection(name) != "" || slices.ContainsFunc(ignoredPrefixes, func(f string) bool { return strings.HasPrefix(name, f) })
+	known = security.Owns(name) ||
+		strings.HasPrefix(name, "listener.name.") ||
+		missingProtection(name) != "" ||
+		slices.ContainsFunc(ignoredPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	return nil, known
 }
 
 // isHostKey reports whether a key is absent from the broker core's table, metadata.BrokerConfigs. Unlike
@@ -77,8 +81,8 @@ func isHostKey(name string) bool {
 	return !slices.ContainsFunc(metadata.BrokerConfigs(), func(d *metadata.ConfigDef) bool { return d.Name == name })
 }
 
-// suggest returns the key that an unknown name probably means, or "".
-func suggest(name string) string {
+// suggestKey returns the key that an unknown name probably means, or "".
+func suggestKey(name string) string {
 	keys := slices.Concat(hostKeys, metadata.BrokerConfigs())
 	for _, k := range security.Keys() {
 		keys = append(keys, &metadata.ConfigDef{Name: k.Name})
@@ -86,41 +90,45 @@ func suggest(name string) string {
 	return metadata.SuggestConfig(name, keys)
 }
 
-// didYouMean formats the result of suggest for an error message. It returns "" if there is
+// didYouMean formats the result of suggestKey for an error message. It returns "" if there is
 // no suggestion or the key is known.
 func didYouMean(name string) string {
-	if near := suggest(name); near != "" && near != name {
-		return "did you mean " + near + "?"
+	if suggestion := suggestKey(name); suggestion != "" && suggestion != name {
+		return "did you mean " + suggestion + "?"
 	}
 	return ""
 }
 
-func positive(value string) error {
+func checkPositive(value string) error {
 	if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < 1 {
 		return fmt.Errorf("want 1 or more")
 	}
 	return nil
 }
 
-var units = []struct {
+var sizeUnits = []struct {
 	suffix string
 	shift  int
 }{
 	{"KiB", 10}, {"MiB", 20}, {"GiB", 30}, {"TiB", 40}, {"K", 10}, {"M", 20}, {"G", 30}, {"T", 40},
 }
 
-// takesSize reports whether a key's value may have a unit such as MiB. Times may not.
-func takesSize(def *metadata.ConfigDef) bool {
+// acceptsSizeUnit reports whether a key's value may have a unit such as MiB. Times may not.
+func acceptsSizeUnit(def *metadata.ConfigDef) bool {
 	isTime := strings.HasSuffix(def.Name, ".ms") || strings.HasSuffix(def.Name, ".seconds")
 	return def.Type == metadata.LongConfig && !isTime || def.Type == metadata.IntConfig && strings.HasSuffix(def.Name, ".bytes")
 }
 
-// bytesOf turns 64MiB into 67108864 and leaves everything else as it is.
-func bytesOf(value string) string {
-	for _, u := range units {
-		// The bound on n keeps the shift from overflowing.
+// expandSizeUnit turns 64MiB into 67108864 and leaves everything else as it is.
+func expandSizeUnit(value string) string {
+	for _, u := range sizeUnits {
 		digits, ok := strings.CutSuffix(value, u.suffix)
-		if n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64); ok && err == nil && n >= 0 && n < 1<<(62-u.shift) {
+		if !ok {
+			continue
+		}
+		n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64)
+		// The bound on n keeps the shift from overflowing.
+		if err == nil && n >= 0 && n < 1<<(62-u.shift) {
 			return strconv.FormatInt(n<<u.shift, 10)
 		}
 	}

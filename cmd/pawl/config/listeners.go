@@ -14,8 +14,8 @@ import (
 // endpoint is one NAME://host:port of a listener list.
 type endpoint struct{ name, addr string }
 
-// endpoints splits a listener list without validating it.
-func endpoints(list string) (all []endpoint) {
+// parseEndpoints splits a listener list without validating it.
+func parseEndpoints(list string) (all []endpoint) {
 	for _, item := range splitList(list) {
 		name, addr, _ := strings.Cut(item, "://")
 		all = append(all, endpoint{name, addr})
@@ -31,12 +31,12 @@ func splitList(list string) []string {
 // protocol with the listener's name.
 func (l *loader) protocol(listener string) security.Protocol {
 	const key = "listener.security.protocol.map"
-	protocol, _ := security.Properties{key: l.text(key)}.Protocol(listener)
+	protocol, _ := security.Properties{key: l.value(key)}.Protocol(listener)
 	return protocol
 }
 
-// hostPort checks host:port; the host may be empty.
-func hostPort(addr string) error {
+// checkHostPort checks host:port; the host may be empty.
+func checkHostPort(addr string) error {
 	if addr == "" {
 		return nil
 	}
@@ -61,7 +61,7 @@ func checkDialable(addr string) error {
 
 // splitDialable splits an address that can be dialed into its host and port.
 func splitDialable(addr string) (host string, port int32, err error) {
-	if err := hostPort(addr); err != nil {
+	if err := checkHostPort(addr); err != nil {
 		return "", 0, err
 	}
 	host, text, err := net.SplitHostPort(addr)
@@ -69,7 +69,9 @@ func splitDialable(addr string) (host string, port int32, err error) {
 		return "", 0, fmt.Errorf("%q, want host:port", addr)
 	}
 	n, err := strconv.ParseUint(text, 10, 16)
-	if ip := net.ParseIP(host); err != nil || n == 0 || host == "" || ip != nil && ip.IsUnspecified() {
+	ip := net.ParseIP(host)
+	wildcard := host == "" || ip != nil && ip.IsUnspecified()
+	if err != nil || n == 0 || wildcard {
 		return "", 0, fmt.Errorf("%q, want a routable host:port", addr)
 	}
 	return host, int32(n), nil
@@ -80,11 +82,11 @@ func parseControllers(text string) (controllers []Controller, err error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, nil
 	}
-	for _, one := range strings.Split(text, ",") {
-		id, addr, ok := strings.Cut(strings.TrimSpace(one), "@")
+	for _, entry := range strings.Split(text, ",") {
+		id, addr, ok := strings.Cut(strings.TrimSpace(entry), "@")
 		n, err := strconv.ParseInt(id, 10, 32)
 		if !ok || err != nil || n < 0 || addr == "" {
-			return nil, fmt.Errorf("%q, want id@host:port, separated by commas", one)
+			return nil, fmt.Errorf("%q, want id@host:port, separated by commas", entry)
 		}
 		host, port, err := splitDialable(addr)
 		if err != nil {
@@ -109,9 +111,12 @@ func parseControllers(text string) (controllers []Controller, err error) {
 // maxControllers is the maximum size of the metadata quorum.
 const maxControllers = 9
 
-// clusterID validates a cluster id, which may be empty.
-func clusterID(id string) error {
-	if p, err := base64.RawURLEncoding.DecodeString(id); id != "" && (err != nil || len(p) != 16) {
+// checkClusterID validates a cluster id, which may be empty.
+func checkClusterID(id string) error {
+	if id == "" {
+		return nil
+	}
+	if uuid, err := base64.RawURLEncoding.DecodeString(id); err != nil || len(uuid) != 16 {
 		return fmt.Errorf("%q, want 22 characters of URL-safe base64, such as %s", id, "MkU3OEVBNTcwNTJENDM2Qg")
 	}
 	return nil
@@ -135,9 +140,9 @@ func (s *Serve) sanityWarnings() (lines []string) {
 	if n := len(s.Controllers); n > 0 && n%2 == 0 {
 		lines = append(lines, fmt.Sprintf("%d controllers tolerate no more failures than %d: use an odd number", n, n-1))
 	}
-	if least := s.Broker.Int("min.insync.replicas"); least > int64(s.DefaultReplicationFactor) && least > 1 {
+	if minISR := s.Broker.Int("min.insync.replicas"); minISR > int64(s.DefaultReplicationFactor) && minISR > 1 {
 		lines = append(lines, fmt.Sprintf("min.insync.replicas (%d) exceeds default.replication.factor (%d): for such topics acks=all needs every replica in the ISR",
-			least, s.DefaultReplicationFactor))
+			minISR, s.DefaultReplicationFactor))
 	}
 	return lines
 }

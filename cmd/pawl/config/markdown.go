@@ -12,47 +12,47 @@ import (
 )
 
 //go:embed page.md.tmpl
-var page string
+var pageTemplate string
 
 // Markdown generates docs/configuration.md from the tables of keys.
 func Markdown() string {
 	flags := map[string]string{}
 	for _, k := range flagKeys {
-		flags[k.key] = code("--" + k.flag)
+		flags[k.key] = markdownCode("--" + k.flag)
 	}
 	var broker, rejected, prefixes []string
-	for _, d := range all() {
+	for _, d := range allBrokerKeys() {
 		if !d.Inert && !d.Unsupported && !security.Owns(d.Name) { // the others have their own sections
-			broker = append(broker, row(d, flags[d.Name], typeName(d.Type), code(d.Default), dynamic(d)))
+			broker = append(broker, markdownRow(d, flags[d.Name], typeName(d.Type), markdownCode(d.Default), dynamicCell(d)))
 		}
 	}
-	defs := slices.Concat(all(), metadata.TopicConfigs(), metadata.GroupConfigs())
+	defs := slices.Concat(allBrokerKeys(), metadata.TopicConfigs(), metadata.GroupConfigs())
 	for _, d := range defs {
 		if d.Unsupported {
 			rejected = append(rejected, fmt.Sprintf("| `%s`, except at its default | %s. |", d.Name, d.Doc))
 		}
 	}
 	for _, prefix := range ignoredPrefixes {
-		prefixes = append(prefixes, code(prefix))
+		prefixes = append(prefixes, markdownCode(prefix))
 	}
 	// A security key without a description applies only to Java, so the page lists just its name.
 	var secure, javaOnly []string
 	for _, k := range security.Keys() {
 		if k.Doc == "" {
-			javaOnly = append(javaOnly, code(k.Name))
+			javaOnly = append(javaOnly, markdownCode(k.Name))
 		} else {
-			secure = append(secure, fmt.Sprintf("| `%s` | %s | %s |", k.Name, code(k.Default), k.Doc))
+			secure = append(secure, fmt.Sprintf("| `%s` | %s | %s |", k.Name, markdownCode(k.Default), k.Doc))
 		}
 	}
 	return strings.NewReplacer(
 		"{security}", strings.Join(secure, "\n"), "{java security}", strings.Join(javaOnly, ", "),
 		"{broker}", strings.Join(broker, "\n"), "{topic}", overrideRows(metadata.TopicConfigs()), "{group}", overrideRows(metadata.GroupConfigs()),
 		"{rejected}", strings.Join(rejected, "\n"), "{ignored}", ignoredRows(defs), "{prefixes}", strings.Join(prefixes, ", "),
-	).Replace(page)
+	).Replace(pageTemplate)
 }
 
-// dynamic returns the table cell that says whether a key can be changed while the broker runs.
-func dynamic(d *metadata.ConfigDef) string {
+// dynamicCell returns the table cell that says whether a key can be changed while the broker runs.
+func dynamicCell(d *metadata.ConfigDef) string {
 	if d.ReadOnly || slices.Contains(hostKeys, d) {
 		return ""
 	}
@@ -64,7 +64,7 @@ func overrideRows(defs []*metadata.ConfigDef) string {
 	var rows []string
 	for _, d := range defs {
 		if !d.Inert && !d.Unsupported {
-			rows = append(rows, row(d, typeName(d.Type), code(d.Default)))
+			rows = append(rows, markdownRow(d, typeName(d.Type), markdownCode(d.Default)))
 		}
 	}
 	return strings.Join(rows, "\n")
@@ -75,7 +75,7 @@ func ignoredRows(defs []*metadata.ConfigDef) string {
 	names := map[string][]string{}
 	for _, d := range defs {
 		if d.Inert {
-			names[d.Doc] = append(names[d.Doc], code(d.Name))
+			names[d.Doc] = append(names[d.Doc], markdownCode(d.Name))
 		}
 	}
 	var rows []string
@@ -85,17 +85,17 @@ func ignoredRows(defs []*metadata.ConfigDef) string {
 	return strings.Join(rows, "\n")
 }
 
-// row is a table row with cells between the key's name and its description.
-func row(d *metadata.ConfigDef, cells ...string) string {
+// markdownRow is a table row with cells between the key's name and its description.
+func markdownRow(d *metadata.ConfigDef, cells ...string) string {
 	return fmt.Sprintf("| `%s` | %s | %s |", d.Name, strings.Join(cells, " | "), d.Doc)
 }
 
-// all returns the broker keys, sorted by name. Where hostKeys and the broker core define the same key, it
+// allBrokerKeys returns the broker keys, sorted by name. Where hostKeys and the broker core define the same key, it
 // returns the definition in hostKeys.
-func all() []*metadata.ConfigDef {
+func allBrokerKeys() []*metadata.ConfigDef {
 	keys := slices.Clone(hostKeys)
 	for _, d := range metadata.BrokerConfigs() {
-		if own, _ := find(d.Name); own == d {
+		if own, _ := lookupKey(d.Name); own == d {
 			keys = append(keys, d)
 		}
 	}
@@ -112,7 +112,7 @@ func typeName(t metadata.ConfigType) string {
 	return names[t]
 }
 
-func code(text string) string {
+func markdownCode(text string) string {
 	if text == "" {
 		return ""
 	}

@@ -13,8 +13,8 @@ import (
 // explicitly is never changed.
 
 const (
-	// budgetKey and requestKey are the keys of the budget and of the request size limit.
-	budgetKey, requestKey = "pawl.memory.max", "socket.request.max.bytes"
+	// memoryMaxKey and requestMaxKey are the keys of the budget and of the request size limit.
+	memoryMaxKey, requestMaxKey = "pawl.memory.max", "socket.request.max.bytes"
 
 	// minRequestMemoryBytes is the lowest default of pawl.memory.max. It leaves room
 	// for the largest requests that nodes send each other.
@@ -30,7 +30,7 @@ func (l *loader) explicitInt(key string) int64 {
 	if _, explicit := l.values[key]; !explicit {
 		return 0
 	}
-	return l.int(key)
+	return l.intValue(key)
 }
 
 // fitMemoryDefaults derives the memory settings that are not set from those that are, and
@@ -38,15 +38,15 @@ func (l *loader) explicitInt(key string) int64 {
 func (l *loader) fitMemoryDefaults(limitBytes int64) {
 	const cleanerKey = "log.cleaner.dedupe.buffer.size"
 	// Raise the default budget if the request size limit needs it.
-	if _, explicit := l.values[budgetKey]; !explicit && 2*l.int(requestKey) > l.int(budgetKey) {
-		l.values[budgetKey] = setting{budgetKey, strconv.FormatInt(2*l.int(requestKey), 10), requestKey}
+	if _, explicit := l.values[memoryMaxKey]; !explicit && 2*l.intValue(requestMaxKey) > l.intValue(memoryMaxKey) {
+		l.values[memoryMaxKey] = setting{memoryMaxKey, strconv.FormatInt(2*l.intValue(requestMaxKey), 10), requestMaxKey}
 	}
 	if limitBytes <= 0 {
 		return
 	}
 	// lower reduces a key to bytes, with a warning. It never raises a value.
 	lower := func(key string, bytes int64) {
-		if bytes < l.int(key) {
+		if bytes < l.intValue(key) {
 			l.values[key] = setting{key, strconv.FormatInt(bytes, 10), "the memory limit"}
 			l.warnings = append(l.warnings, fmt.Sprintf("%s defaults to %d because the process is limited to %d bytes of memory", key, bytes, limitBytes))
 		}
@@ -54,17 +54,17 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 	// Unless it was set or raised above, limit the budget to a quarter of the process's memory. It must
 	// still hold two requests of the size that has to be accepted: an explicit socket.request.max.bytes, or
 	// else the largest batch with its headers.
-	if _, set := l.values[budgetKey]; !set {
-		request := max(l.explicitInt(requestKey), min(l.int("message.max.bytes")+envelopeBytes, l.int(requestKey)))
+	if _, set := l.values[memoryMaxKey]; !set {
+		request := max(l.explicitInt(requestMaxKey), min(l.intValue("message.max.bytes")+envelopeBytes, l.intValue(requestMaxKey)))
 		budget := max(limitBytes/4, minRequestMemoryBytes, 2*request)
-		lower(budgetKey, budget)
-		lower(requestKey, budget/2)
+		lower(memoryMaxKey, budget)
+		lower(requestMaxKey, budget/2)
 	}
 	if _, explicit := l.values[cleanerKey]; !explicit {
 		lower(cleanerKey, limitBytes/8)
 	}
-	if budget := l.int(budgetKey); budget > limitBytes/2 {
-		l.warnings = append(l.warnings, fmt.Sprintf("%s is %d, more than half of the memory limit of %d bytes: the process may be killed under load", budgetKey, budget, limitBytes))
+	if budget := l.intValue(memoryMaxKey); budget > limitBytes/2 {
+		l.warnings = append(l.warnings, fmt.Sprintf("%s is %d, more than half of the memory limit of %d bytes: the process may be killed under load", memoryMaxKey, budget, limitBytes))
 	}
 }
 
@@ -72,17 +72,17 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 // enough for any batch that could be sent uncompressed. If memory permits, it is also high enough for the
 // batch and record sizes that the operator has configured.
 func (l *loader) maxDecompressedBytes(limitBytes int64) int {
-	// allowed applies regardless of the memory limit. wanted is what the batch and record size settings ask
-	// for; beyond allowed, it is granted only up to a quarter of the memory limit.
-	allowed := max(minDecompressedBytes, l.int(requestKey))
-	wanted := l.int("message.max.bytes")
+	// floor applies regardless of the memory limit. wanted is what the batch and record size settings ask
+	// for; beyond floor, it is granted only up to a quarter of the memory limit.
+	floor := max(minDecompressedBytes, l.intValue(requestMaxKey))
+	wanted := l.intValue("message.max.bytes")
 	const recordKey = "max.decompressed.message.bytes"
-	if def, _ := find(recordKey); l.text(recordKey) != def.Default { // the default means no limit on a record
-		wanted = max(wanted, l.int(recordKey)+envelopeBytes)
+	if def, _ := lookupKey(recordKey); l.value(recordKey) != def.Default { // the default means no limit on a record
+		wanted = max(wanted, l.intValue(recordKey)+envelopeBytes)
 	}
-	if limitBytes > 0 && wanted > max(allowed, limitBytes/4) {
-		wanted = max(allowed, limitBytes/4)
-		l.warnings = append(l.warnings, fmt.Sprintf("a batch may decompress to only %d bytes because the process is limited to %d bytes of memory; %s raises that", wanted, limitBytes, requestKey))
+	if limitBytes > 0 && wanted > max(floor, limitBytes/4) {
+		wanted = max(floor, limitBytes/4)
+		l.warnings = append(l.warnings, fmt.Sprintf("a batch may decompress to only %d bytes because the process is limited to %d bytes of memory; %s raises that", wanted, limitBytes, requestMaxKey))
 	}
-	return int(min(max(allowed, wanted), math.MaxInt32))
+	return int(min(max(floor, wanted), math.MaxInt32))
 }

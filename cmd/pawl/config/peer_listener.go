@@ -23,48 +23,53 @@ import (
 // also supplies defaults for the client listener that depend on the node's place in the cluster. The role,
 // voters and client listeners in s must have been read.
 func (l *loader) readPeerListener(s *Serve) {
-	// bound and advertised are the addresses of the controller listener, or empty if there is none. dedicated
-	// means that the node is only a controller, and has no other listener.
-	bound, advertised := l.controllerAddress("listeners"), l.controllerAddress("advertised.listeners")
+	// bound and advertised are the addresses of the controller listener, or empty if there is none.
+	bound := l.controllerAddress("listeners")
+	advertised := l.controllerAddress("advertised.listeners")
+	// A dedicated controller has no other role and no other listener.
 	dedicated := s.Role == metadata.ControllerRole && s.Listen == "" && bound != ""
 	if dedicated {
 		s.Listen = "127.0.0.1:0" // Kafka's dedicated controllers have no client listener
 	}
-	// own is this node's index among the voters, or -1. alone means that no other voter is configured.
-	own := slices.IndexFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
-	alone := len(l.otherBootstrapServers(s)) == 0 && !s.hasOtherVoters()
+
+	voterIndex := slices.IndexFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
+	isVoter := voterIndex >= 0
+	singleNode := len(l.otherBootstrapServers(s)) == 0 && !s.hasOtherVoters()
 	switch {
 	case s.PeerListen != "": // set explicitly
 	// Without a controller listener, only a broker that joins other nodes needs a port chosen for it.
 	case bound == "":
-		if s.Role == metadata.BrokerRole && own < 0 && !alone {
+		if s.Role == metadata.BrokerRole && !isVoter && !singleNode {
 			l.useFreePeerPort(s)
 		}
 	case dedicated:
 		s.PeerListen = bound
 	// The node is a voter, and its entry in the voter list has another port than its controller listener. The
 	// other nodes dial that entry, so PeerListen stays empty and the node listens there.
-	case own >= 0 && portOf(bound) != strconv.Itoa(int(s.Controllers[own].Port)):
+	case isVoter && portOf(bound) != strconv.Itoa(int(s.Controllers[voterIndex].Port)):
 	// Otherwise a node with peers opens its controller listener; a sole voter does only if that is safe.
-	case !alone || l.soleVoterListens(s):
+	case !singleNode || l.soleVoterListens(s):
 		s.PeerListen = bound
 	}
+
 	// A node that is not in the voter list has no address there, so it advertises its controller listener.
-	if own < 0 && bound != "" && s.PeerListen == bound && s.PeerAdvertise == "" {
-		s.PeerAdvertise = l.routable(s, cmp.Or(advertised, bound))
+	if !isVoter && bound != "" && s.PeerListen == bound && s.PeerAdvertise == "" {
+		s.PeerAdvertise = l.routableAddress(s, cmp.Or(advertised, bound))
 	}
 	// As in Kafka, a node of a cluster advertises a client listener without a host under the machine's name.
 	// This applies to a sole PLAINTEXT listener (s.Listeners is nil) with a fixed port and no advertised
 	// address, unless it was given with --listen.
-	if !alone && s.Listeners == nil && s.Advertise == "" && strings.HasPrefix(s.Listen, ":") && portOf(s.Listen) != "0" && l.values["listeners"].from != "--listen" {
+	onlyFixedPort := strings.HasPrefix(s.Listen, ":") && portOf(s.Listen) != "0"
+	fromFlag := l.values["listeners"].source == "--listen"
+	if !singleNode && s.Listeners == nil && s.Advertise == "" && onlyFixedPort && !fromFlag {
 		s.Advertise = hostname() + s.Listen
 	}
 }
 
 // controllerAddress returns the address of the first controller listener in a list, or "".
 func (l *loader) controllerAddress(key string) string {
-	for _, name := range splitList(l.text("controller.listener.names")) {
-		for _, e := range endpoints(l.text(key)) {
+	for _, name := range splitList(l.value("controller.listener.names")) {
+		for _, e := range parseEndpoints(l.value(key)) {
 			if strings.EqualFold(e.name, name) {
 				return e.addr
 			}
@@ -77,13 +82,13 @@ func (l *loader) controllerAddress(key string) string {
 // protocol. pawl has one peer port, and the first of controller.listener.names secures it.
 func (l *loader) checkControllerListeners() error {
 	const key = "controller.listener.names"
-	names := splitList(strings.ToUpper(l.text(key)))
+	names := splitList(strings.ToUpper(l.value(key)))
 	// bound are the controller listener names that appear in listeners. The first supplies the address.
 	bound := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return !slices.ContainsFunc(endpoints(l.text("listeners")), func(e endpoint) bool { return strings.EqualFold(e.name, name) })
+		return !slices.ContainsFunc(parseEndpoints(l.value("listeners")), func(e endpoint) bool { return strings.EqualFold(e.name, name) })
 	})
 	if len(bound) > 0 && bound[0] != names[0] && (isSecure(l.protocol(bound[0])) || isSecure(l.protocol(names[0]))) {
-		return fmt.Errorf("%s: %w: %s: listeners has %s but not %s, whose settings would apply to it; name %[4]s first", l.values[key].from, ErrValue, key, bound[0], names[0])
+		return fmt.Errorf("%s: %w: %s: listeners has %s but not %s, whose settings would apply to it; name %[4]s first", l.values[key].source, ErrValue, key, bound[0], names[0])
 	}
 	if len(bound) > 1 {
 		l.warnings = append(l.warnings, fmt.Sprintf("pawl has one peer port: it serves the controller listener %s, and not %s", bound[0], strings.Join(bound[1:], ", ")))
@@ -92,39 +97,41 @@ func (l *loader) checkControllerListeners() error {
 }
 
 // soleVoterListens reports whether the only voter of a cluster should open its controller listener, so that
-// brokers can join. It does so if all of these hold:
-//
-//   - The configuration names voters or bootstrap servers.
-//   - The node has no authorizer and no listener with TLS or SASL, which the peer listener would bypass.
-//   - Each client listener has a specific address to advertise, and not a wildcard.
+// brokers can join. It does not if the peer listener would bypass the node's authorizer, TLS or SASL, or if a
+// client listener has no specific address to advertise.
 func (l *loader) soleVoterListens(s *Serve) bool {
-	return l.text(votersKey)+l.text(bootstrapKey) != "" && l.text("authorizer.class.name") == "" &&
-		!slices.ContainsFunc(endpoints(l.text("listeners")), func(e endpoint) bool { return isSecure(l.protocol(e.name)) }) &&
-		!slices.ContainsFunc(s.clientListeners(), func(c Listener) bool { return isWildcard(cmp.Or(c.Advertise, c.Listen)) })
+	namesQuorum := l.value(votersKey) != "" || l.value(bootstrapKey) != ""
+	hasAuthorizer := l.value("authorizer.class.name") != ""
+	hasSecureListener := slices.ContainsFunc(parseEndpoints(l.value("listeners")), func(e endpoint) bool { return isSecure(l.protocol(e.name)) })
+	hasWildcard := slices.ContainsFunc(s.clientListeners(), func(c Listener) bool { return isWildcard(cmp.Or(c.Advertise, c.Listen)) })
+	return namesQuorum && !hasAuthorizer && !hasSecureListener && !hasWildcard
 }
 
 // useFreePeerPort gives a broker-only node, which in Kafka has no controller listener, a peer listener on
 // a free port of the inter-broker listener's host.
 func (l *loader) useFreePeerPort(s *Serve) {
 	clients := s.clientListeners()
-	name := cmp.Or(l.text("inter.broker.listener.name"), l.values["security.inter.broker.protocol"].value, "PLAINTEXT")
-	// If no listener has that name, use the first.
-	inter := clients[max(slices.IndexFunc(clients, func(c Listener) bool { return strings.EqualFold(c.Name, name) }), 0)]
+	name := cmp.Or(l.value("inter.broker.listener.name"), l.values["security.inter.broker.protocol"].value, "PLAINTEXT")
+	interBroker := clients[0] // unless a listener has that name
+	if i := slices.IndexFunc(clients, func(c Listener) bool { return strings.EqualFold(c.Name, name) }); i >= 0 {
+		interBroker = clients[i]
+	}
 	host := hostname()
-	if addr := cmp.Or(inter.Advertise, inter.Listen); !isWildcard(addr) {
+	if addr := cmp.Or(interBroker.Advertise, interBroker.Listen); !isWildcard(addr) {
 		host = hostOf(addr)
 	}
-	s.PeerListen, s.PeerAdvertise = net.JoinHostPort(hostOf(inter.Listen), "0"), cmp.Or(s.PeerAdvertise, net.JoinHostPort(host, "0"))
+	s.PeerListen = net.JoinHostPort(hostOf(interBroker.Listen), "0")
+	s.PeerAdvertise = cmp.Or(s.PeerAdvertise, net.JoinHostPort(host, "0"))
 }
 
-// routable returns an address at which other nodes can reach a listener on addr. That is addr itself unless
+// routableAddress returns an address at which other nodes can reach a listener on addr. That is addr itself unless
 // its host is a wildcard. For a wildcard it is this node's entry among the bootstrap servers, or else the
 // machine's name with the port of addr.
-func (l *loader) routable(s *Serve, addr string) string {
+func (l *loader) routableAddress(s *Serve, addr string) string {
 	if !isWildcard(addr) {
 		return addr
 	}
-	for _, server := range splitList(l.text(bootstrapKey)) {
+	for _, server := range splitList(l.value(bootstrapKey)) {
 		if l.isOwnAddress(s, server) {
 			return server
 		}

@@ -9,7 +9,7 @@ import (
 // setting is one configured value.
 type setting struct {
 	key, value string
-	from       string // its origin, for messages: file:line, a flag or a variable
+	source     string // its origin, for messages: file:line, a flag or a variable
 }
 
 func parseProperties(r io.Reader, name string) (settings []setting, err error) {

@@ -16,7 +16,7 @@ import (
 // cluster.
 //
 // The danger is a node that was meant to join others but silently forms a cluster of its own. Settings that
-// suggest this are described in l.misleading. An entry there stops a new node, and is only a warning on a
+// suggest this are described in l.unsafeSettings. An entry there stops a new node, and is only a warning on a
 // node that already has data.
 
 const (
@@ -40,10 +40,10 @@ func (l *loader) readQuorum(s *Serve) error {
 // readRole reads process.roles. s.Role stays empty, which means both roles, unless exactly one is named.
 func (l *loader) readRole(s *Serve) error {
 	const key = metadata.RoleConfig
-	roles := slices.Compact(slices.Sorted(slices.Values(splitList(l.text(key)))))
+	roles := slices.Compact(slices.Sorted(slices.Values(splitList(l.value(key)))))
 	for _, role := range roles {
 		if role != "broker" && role != "controller" {
-			return fmt.Errorf("%s: %w: %s: unknown role %q; want broker, controller or both", l.values[key].from, ErrValue, key, role)
+			return fmt.Errorf("%s: %w: %s: unknown role %q; want broker, controller or both", l.values[key].source, ErrValue, key, role)
 		}
 	}
 	if len(roles) == 1 {
@@ -56,11 +56,10 @@ func (l *loader) readRole(s *Serve) error {
 // then has both roles. This is not an error, because such a node ran under releases that ignored
 // process.roles and must still start.
 func (l *loader) dropUnusableRole(s *Serve) {
-	// A node votes if it is in the voter list, or if it has no quorum settings and so is a single-node
-	// cluster.
-	voter := len(s.Controllers)+len(s.BootstrapServers) == 0 || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
+	singleNode := len(s.Controllers) == 0 && len(s.BootstrapServers) == 0
+	isVoter := singleNode || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
 	switch {
-	case s.Role == metadata.BrokerRole && voter:
+	case s.Role == metadata.BrokerRole && isVoter:
 		l.warnings = append(l.warnings, "process.roles=broker does not apply to a voter, so this node is also a controller; list only other nodes in controller.quorum.voters")
 	case s.Role == metadata.ControllerRole && len(s.Controllers) < 2 && s.PeerListen == "":
 		l.warnings = append(l.warnings, "process.roles=controller does not apply to a node that no broker can join, so it is also a broker; set --peer-listen")
@@ -76,13 +75,13 @@ func (s *Serve) hasOtherVoters() bool {
 
 // otherBootstrapServers returns the bootstrap servers without this node's own address.
 func (l *loader) otherBootstrapServers(s *Serve) []string {
-	return slices.DeleteFunc(splitList(l.text(bootstrapKey)), func(server string) bool { return l.isOwnAddress(s, server) })
+	return slices.DeleteFunc(splitList(l.value(bootstrapKey)), func(server string) bool { return l.isOwnAddress(s, server) })
 }
 
 // readBootstrapServers sets s.BootstrapServers from Kafka's quorum discovery setting (KIP-853). It does
 // nothing if the voter list names other nodes, because that list takes precedence, or if this node is the
 // only bootstrap server and so the only voter. If another setting keeps the node from joining through the
-// servers, it adds the remedy to l.misleading.
+// servers, it adds the remedy to l.unsafeSettings.
 func (l *loader) readBootstrapServers(s *Serve) {
 	others := l.otherBootstrapServers(s)
 	if len(others) == 0 || s.hasOtherVoters() {
@@ -100,8 +99,8 @@ func (l *loader) readBootstrapServers(s *Serve) {
 		s.BootstrapServers = others
 		return
 	}
-	l.misleading = append(l.misleading, fmt.Sprintf("%s: %s names %s, but this node is a separate cluster; to join, %s",
-		l.values[bootstrapKey].from, bootstrapKey, strings.Join(others, ","), remedy))
+	l.unsafeSettings = append(l.unsafeSettings, fmt.Sprintf("%s: %s names %s, but this node is a separate cluster; to join, %s",
+		l.values[bootstrapKey].source, bootstrapKey, strings.Join(others, ","), remedy))
 }
 
 // checkZooKeeper handles a configuration that has zookeeper.connect and no quorum settings. pawl ignores
@@ -109,16 +108,17 @@ func (l *loader) readBootstrapServers(s *Serve) {
 // the configuration seems to be for a single broker.
 func (l *loader) checkZooKeeper(s *Serve) {
 	connect := l.values["zookeeper.connect"]
-	if connect.value == "" || l.text(votersKey)+l.text(bootstrapKey) != "" {
+	if connect.value == "" || l.value(votersKey) != "" || l.value(bootstrapKey) != "" {
 		return
 	}
-	problem := connect.from + ": pawl does not use zookeeper.connect, so this node is a cluster of its own; set controller.quorum.voters for several nodes, or remove zookeeper.connect"
+	problem := connect.source + ": pawl does not use zookeeper.connect, so this node is a cluster of its own; set controller.quorum.voters for several nodes, or remove zookeeper.connect"
 	// A single broker has id 0 or 1, no replication and one ZooKeeper server. It gets a warning. Any other
 	// configuration stops a new node.
-	if s.NodeID <= 1 && l.int("offsets.topic.replication.factor") == 1 && l.int("default.replication.factor") == 1 && !strings.Contains(connect.value, ",") {
+	unreplicated := l.intValue("offsets.topic.replication.factor") == 1 && l.intValue("default.replication.factor") == 1
+	if s.NodeID <= 1 && unreplicated && !strings.Contains(connect.value, ",") {
 		l.warnings = append(l.warnings, problem)
 	} else {
-		l.misleading = append(l.misleading, problem)
+		l.unsafeSettings = append(l.unsafeSettings, problem)
 	}
 }
 
@@ -126,7 +126,7 @@ func (l *loader) checkZooKeeper(s *Serve) {
 // the controller would not know of it.
 func (l *loader) checkCordon() error {
 	if s, ok := l.values[metadata.CordonConfig]; ok {
-		return fmt.Errorf("%s: %w: %s can only be set dynamically; use pawl cluster cordon", s.from, ErrUnsupported, s.key)
+		return fmt.Errorf("%s: %w: %s can only be set dynamically; use pawl cluster cordon", s.source, ErrUnsupported, s.key)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (l *loader) isOwnAddress(s *Serve, addr string) bool {
 		}
 	}
 	for _, listeners := range l.listenerSettings {
-		for _, e := range endpoints(listeners.value) {
+		for _, e := range parseEndpoints(listeners.value) {
 			own = append(own, e.addr)
 		}
 	}
@@ -154,7 +154,10 @@ func (l *loader) isOwnAddress(s *Serve, addr string) bool {
 	// name of this machine.
 	thisMachine := sameHost(host, "localhost") || sameHost(host, hostname()) || sameHost(host, hostOf(s.Advertise))
 	return slices.ContainsFunc(own, func(listener string) bool {
-		return listener != "" && portOf(listener) == port && (sameHost(hostOf(listener), host) || isWildcard(listener) && thisMachine)
+		if listener == "" || portOf(listener) != port {
+			return false
+		}
+		return sameHost(hostOf(listener), host) || isWildcard(listener) && thisMachine
 	})
 }
 

@@ -43,18 +43,20 @@ func (l *loader) checkSecurity() error {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {
-		if missing := missingProtection(key); missing != "" && l.text(key) != "" {
-			return fmt.Errorf("%s: %w: %s: %s; remove the setting to accept that", l.values[key].from, ErrUnsupported, key, missing)
+		if missing := missingProtection(key); missing != "" && l.value(key) != "" {
+			return fmt.Errorf("%s: %w: %s: %s; remove the setting to accept that", l.values[key].source, ErrUnsupported, key, missing)
 		}
 	}
 	// An override such as --listen host:port must not silently turn a secure listener into a plaintext one.
 	// l.listenerSettings has the listener lists of all sources, including those that a later source has
 	// overridden. Compare each overridden list that has a secure listener with the list that is in effect.
 	for _, s := range l.listenerSettings {
-		for _, e := range endpoints(s.value) {
-			if protocol, effective := l.protocol(e.name), l.values[s.key]; isSecure(protocol) && s != effective && l.downgrades(s, effective) {
+		effective := l.values[s.key]
+		for _, e := range parseEndpoints(s.value) {
+			protocol := l.protocol(e.name)
+			if isSecure(protocol) && s != effective && l.downgrades(s, effective) {
 				return fmt.Errorf("%s: %w: %s: listener %s uses %s, and %s would replace it with PLAINTEXT; remove the listener to accept that",
-					s.from, ErrUnsupported, s.key, e.name, protocol, effective.from)
+					s.source, ErrUnsupported, s.key, e.name, protocol, effective.source)
 			}
 		}
 	}
@@ -64,10 +66,10 @@ func (l *loader) checkSecurity() error {
 // downgrades reports whether replacing the overridden listener list by the effective one loses security: the
 // effective list has no secure listener, or has a plaintext listener with a new name.
 func (l *loader) downgrades(overridden, effective setting) bool {
-	was, is := endpoints(overridden.value), endpoints(effective.value)
+	oldEndpoints, newEndpoints := parseEndpoints(overridden.value), parseEndpoints(effective.value)
 	secure := func(e endpoint) bool { return isSecure(l.protocol(e.name)) }
-	return !slices.ContainsFunc(is, secure) || slices.ContainsFunc(is, func(e endpoint) bool {
-		return !secure(e) && !slices.ContainsFunc(was, func(old endpoint) bool { return strings.EqualFold(old.name, e.name) })
+	return !slices.ContainsFunc(newEndpoints, secure) || slices.ContainsFunc(newEndpoints, func(e endpoint) bool {
+		return !secure(e) && !slices.ContainsFunc(oldEndpoints, func(old endpoint) bool { return strings.EqualFold(old.name, e.name) })
 	})
 }
 
@@ -92,33 +94,35 @@ func jaasFileOption(options string) (path string) {
 // readSecurity collects the TLS and SASL settings in s.Security. To validate them and the files that they
 // name, it builds the node's security configuration once and discards it.
 func (l *loader) readSecurity(s *Serve) error {
-	o := security.Options{
+	opts := security.Options{
 		Properties: security.Properties{}, Log: slog.New(slog.DiscardHandler),
 		Clustered:  s.PeerListen != "" || len(s.Controllers) > 1,
 		BrokerOnly: s.Role == metadata.BrokerRole, Controller: s.Role == metadata.ControllerRole, Controllers: l.otherBootstrapServers(s),
 	}
 	for _, c := range s.Controllers {
-		o.Controllers = append(o.Controllers, net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))))
+		opts.Controllers = append(opts.Controllers, net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))))
 	}
 	if err := l.checkControllerListeners(); err != nil {
 		return err
 	}
-	// Copy the keys that package security reads. s.Security becomes the same map as o.Properties, or stays
+	// Copy the keys that package security reads. s.Security becomes the same map as opts.Properties, or stays
 	// nil if there is no such key.
 	for key := range l.values {
 		if security.Reads(key) {
-			o.Properties[key], s.Security = l.text(key), o.Properties
+			opts.Properties[key] = l.value(key)
+			s.Security = opts.Properties
 		}
 	}
 	clients, _ := l.clientEndpoints("listeners") // readListeners has checked them
 	for _, listener := range s.Listeners {
-		o.Listeners = append(o.Listeners, listener.Name)
+		opts.Listeners = append(opts.Listeners, listener.Name)
 	}
 	// s.Listeners is nil if the only client listener is named PLAINTEXT.
-	if len(o.Listeners) == 0 && len(clients) > 0 {
-		o.Listeners = []string{string(security.Plaintext)}
+	if len(opts.Listeners) == 0 && len(clients) > 0 {
+		opts.Listeners = []string{string(security.Plaintext)}
 	}
-	node, err := security.New(o)
+
+	node, err := security.New(opts)
 	if err != nil {
 		return l.securityError(err)
 	}
@@ -128,11 +132,13 @@ func (l *loader) readSecurity(s *Serve) error {
 	}
 	l.warnings = append(l.warnings, warnings...)
 	l.warnOfUnprefixedJAAS()
+
 	// If the peer listener is secure and no client listener is configured, a default plaintext client
 	// listener would bypass that security. So the node gets no client listener, which is an error unless it
 	// is only a controller.
-	if len(o.Listeners) == 0 && isSecure(node.Peer.Listener.Protocol) {
-		if s.Listen = ""; s.Role != metadata.ControllerRole {
+	if len(opts.Listeners) == 0 && isSecure(node.Peer.Listener.Protocol) {
+		s.Listen = ""
+		if s.Role != metadata.ControllerRole {
 			return fmt.Errorf("%w: listeners has no client listener", ErrValue)
 		}
 	}
@@ -146,12 +152,12 @@ func (l *loader) securityError(err error) error {
 	switch {
 	case !ok:
 		return fmt.Errorf("%w: %w", ErrValue, err)
-	case l.values[e.Key].from == "":
-		return fmt.Errorf("%w: %w%s", ErrValue, err, l.bitnami.hint(e.Key))
+	case l.values[e.Key].source == "":
+		return fmt.Errorf("%w: %w%s", ErrValue, err, l.bitnami.missingKeyHint(e.Key))
 	case didYouMean(e.Key) != "":
 		err = fmt.Errorf("%w; %s", err, didYouMean(e.Key))
 	}
-	return fmt.Errorf("%s: %w: %w", l.values[e.Key].from, ErrValue, err)
+	return fmt.Errorf("%s: %w: %w", l.values[e.Key].source, ErrValue, err)
 }
 
 // peerHost returns the host at which other nodes reach this one, or "" if it is not known yet.
@@ -172,7 +178,7 @@ var unprefixedJAAS = regexp.MustCompile(`^(listener\.name\.[^.]+\.)?sasl\.jaas\.
 func (l *loader) warnOfUnprefixedJAAS() {
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {
 		if s := l.values[key]; s.value != "" && unprefixedJAAS.MatchString(key) && l.values[security.JAASFileKey].value != "" {
-			l.warnings = append(l.warnings, fmt.Sprintf("%s: as in Kafka, the JAAS file's KafkaServer sections override %s; to prefer it, name it listener.name.NAME.MECHANISM.sasl.jaas.config", s.from, key))
+			l.warnings = append(l.warnings, fmt.Sprintf("%s: as in Kafka, the JAAS file's KafkaServer sections override %s; to prefer it, name it listener.name.NAME.MECHANISM.sasl.jaas.config", s.source, key))
 		}
 	}
 }

@@ -45,13 +45,13 @@ func writeCertificates(caFile, keyStore string, hosts []string) error {
 	if err := errors.Join(caErr, err); err != nil {
 		return err
 	}
-	from, until := time.Now().Add(-time.Hour), time.Now().Add(certificateLifetime)
+	notBefore, notAfter := time.Now().Add(-time.Hour), time.Now().Add(certificateLifetime)
 	ca := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "pawl-dev-ca"}, NotBefore: from, NotAfter: until,
+		Subject: pkix.Name{CommonName: "pawl-dev-ca"}, NotBefore: notBefore, NotAfter: notAfter,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign, SubjectKeyId: []byte(rand.Text()),
 	}
 	leaf := &x509.Certificate{
-		Subject: pkix.Name{CommonName: nodeCommonName}, NotBefore: from, NotAfter: until,
+		Subject: pkix.Name{CommonName: nodeCommonName}, NotBefore: notBefore, NotAfter: notAfter,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	for _, host := range hosts {

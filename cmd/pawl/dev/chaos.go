@@ -43,25 +43,28 @@ func (ch *chaos) advance(c *cluster, launch func(node int)) {
 	target := c.running[ch.fault.node]
 	switch {
 	case c.stopping: // a paused or partitioned node must be able to shut down
-		ch.release(target)
+		ch.endFault(target)
 	case ch.timer != nil: // the delay or the fault is not over yet
 	case ch.phase == awaitingFault && target != nil:
-		c.log.say("chaos: %v", ch.fault)
+		c.log.printf("chaos: %v", ch.fault)
 		ch.inject(target)
-		ch.phase, ch.timer = faultActive, time.After(ch.fault.duration)
+		ch.phase = faultActive
+		ch.timer = time.After(ch.fault.duration)
 	case ch.phase == awaitingFault: // the node has exited for another reason
 		ch.phase = awaitingNodes
 	// The fault's duration has passed. A node that was killed or stopped is restarted only after its process
-	// has exited. release returns the phase to awaitingNodes.
+	// has exited. endFault returns the phase to awaitingNodes.
 	case ch.phase == faultActive && (target == nil || !ch.fault.endsProcess()):
-		c.log.say("chaos: restore node %d", ch.fault.node+1)
-		if ch.release(target); ch.fault.endsProcess() {
+		c.log.printf("chaos: restore node %d", ch.fault.node+1)
+		ch.endFault(target)
+		if ch.fault.endsProcess() {
 			launch(ch.fault.node)
 		}
 	}
 	if ch.phase == awaitingNodes && !c.stopping && c.allReady() {
 		ch.fault = ch.schedule.next()
-		ch.phase, ch.timer = awaitingFault, time.After(ch.fault.delay)
+		ch.phase = awaitingFault
+		ch.timer = time.After(ch.fault.delay)
 	}
 }
 
@@ -78,9 +81,9 @@ func (ch *chaos) inject(target *process) {
 	}
 }
 
-// release ends a pause or a partition, and returns to the phase awaitingNodes. target is nil if the node is
+// endFault ends a pause or a partition, and returns to the phase awaitingNodes. target is nil if the node is
 // down.
-func (ch *chaos) release(target *process) {
+func (ch *chaos) endFault(target *process) {
 	if ch.fault.kind == pauseFault && target != nil {
 		target.cmd.Process.Signal(resumeSignal)
 	}
@@ -91,11 +94,14 @@ func (ch *chaos) release(target *process) {
 // willRestart reports whether a node is down, or going down, only for the current fault.
 func (ch *chaos) willRestart() bool { return ch.phase == faultActive && ch.fault.endsProcess() }
 
-// caused reports whether the exit d is the result of a fault, and so is not an error. That is so if a fault
+// causedExit reports whether exit is the result of a fault, and so is not an error. That is so if a fault
 // is killing or stopping that node. It is also so if the cluster is stopping and that node dies of a signal:
 // a process that is just restarting or exiting may have no handler for the request to stop.
-func (ch *chaos) caused(d processExit, stopping bool) bool {
-	var exit *exec.ExitError
-	signalled := errors.As(d.err, &exit) && !exit.Exited()
-	return d.node == ch.fault.node && (ch.willRestart() || stopping && ch.fault.endsProcess() && signalled)
+func (ch *chaos) causedExit(exit processExit, stopping bool) bool {
+	if exit.node != ch.fault.node {
+		return false
+	}
+	exitErr, ok := errors.AsType[*exec.ExitError](exit.err)
+	signalled := ok && !exitErr.Exited()
+	return ch.willRestart() || stopping && ch.fault.endsProcess() && signalled
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
 )
 
-// proxiedPorts is the offset from a node's client port to its real peer listener while a proxy, which
+// proxiedPortOffset is the offset from a node's client port to its real peer listener while a proxy, which
 // injects network partitions, holds the usual peer port. The advertised addresses stay the same, so a data
 // directory works with and without --chaos.
-const proxiedPorts = 150
+const proxiedPortOffset = 150
 
 type chaosFlags struct {
 	flags    *pflag.FlagSet
@@ -54,7 +54,7 @@ func (f *chaosFlags) attach(c *cluster, network *peerproxy.Network) error {
 			return err
 		}
 	}
-	c.log.say("chaos: faults %v; repeat this schedule with --seed %d", kinds, f.seed)
+	c.log.printf("chaos: faults %v; repeat this schedule with --seed %d", kinds, f.seed)
 	c.chaos = chaos{schedule: newSchedule(f.seed, len(c.nodes), f.interval, kinds), network: network}
 	return nil
 }
@@ -64,10 +64,10 @@ func (f *chaosFlags) attach(c *cluster, network *peerproxy.Network) error {
 func proxyPeers(nodes []node, network *peerproxy.Network) error {
 	for i := range nodes {
 		n := &nodes[i]
-		host, text, _ := net.SplitHostPort(n.Listen) // plan has checked it
-		port, _ := strconv.Atoi(text)
-		n.proxied = net.JoinHostPort(host, strconv.Itoa(port+proxiedPorts))
-		if err := network.Proxy(n.ID, n.Peers, n.proxied); err != nil {
+		host, portText, _ := net.SplitHostPort(n.Listen) // planNodes has checked it
+		port, _ := strconv.Atoi(portText)
+		n.proxyTarget = net.JoinHostPort(host, strconv.Itoa(port+proxiedPortOffset))
+		if err := network.Proxy(n.ID, n.Peers, n.proxyTarget); err != nil {
 			return fmt.Errorf("node %d: %w", n.ID, err)
 		}
 	}

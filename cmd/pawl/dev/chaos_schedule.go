@@ -19,7 +19,7 @@ const (
 // fault is one entry of a schedule.
 type fault struct {
 	kind     faultKind
-	node     int           // index in cluster.nodes
+	node     int           // index in cluster.nodesCommand
 	delay    time.Duration // since all nodes became ready
 	duration time.Duration
 }
@@ -47,12 +47,12 @@ func (s *schedule) next() fault {
 		s.round = slices.Clone(s.kinds)
 	}
 	i := s.rng.IntN(len(s.round))
-	f := fault{kind: s.round[i], node: s.rng.IntN(s.nodes), delay: s.duration(), duration: s.duration()}
+	f := fault{kind: s.round[i], node: s.rng.IntN(s.nodes), delay: s.randomDuration(), duration: s.randomDuration()}
 	s.round = slices.Delete(s.round, i, i+1)
 	return f
 }
 
-// duration draws 50 to 150 percent of the interval.
-func (s *schedule) duration() time.Duration {
+// randomDuration draws 50 to 150 percent of the interval.
+func (s *schedule) randomDuration() time.Duration {
 	return s.interval / 100 * time.Duration(50+s.rng.IntN(101))
 }

@@ -49,7 +49,7 @@ func TestInterruptDuringChaosIsClean(t *testing.T) {
 	}
 	for _, kind := range allFaults {
 		for _, event := range []string{string(kind), "restore"} {
-			nodes, _ := plan(1, "127.0.0.1:9092", t.TempDir())
+			nodes, _ := planNodes(1, "127.0.0.1:9092", t.TempDir())
 			ctx, interrupt := context.WithCancel(t.Context())
 			var log string
 			c := &cluster{program: self, nodes: nodes, out: io.Discard, log: &prefixedLog{w: lineFunc(func(line string) {

@@ -19,8 +19,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
 )
 
-// graceTime is how long nodes may take to stop before they are killed.
-const graceTime = 30 * time.Second
+// shutdownTimeout is how long nodes may take to stop before they are killed.
+const shutdownTimeout = 30 * time.Second
 
 // Command is `pawl dev`.
 func Command(a *cli.App) *cobra.Command {
@@ -39,7 +39,7 @@ Node n listens for clients on the port of --listen plus n-1. Its peer port is %d
 Topics have up to three replicas. Data is kept in --data-dir and reused by the next run.
 
 --secure turns on TLS, SCRAM and ACLs. It generates certificates and two super users in DATA-DIR/security: admin, with
-client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLAIN, with kcat.conf for kcat -F.`, peerPorts, httpPorts),
+client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLAIN, with kcat.conf for kcat -F.`, peerPortOffset, httpPortOffset),
 		Example: `  pawl dev
   pawl dev --secure
   pawl dev --nodes 5 --listen 127.0.0.1:19092 --data-dir /tmp/five
@@ -47,7 +47,7 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
   pawl dev --set auto.create.topics.enable=false`,
 		Args: cli.Positional(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			nodes, err := plan(count, listen, dataDir)
+			nodes, err := planNodes(count, listen, dataDir)
 			if err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 			if err != nil {
 				return fmt.Errorf("locate the pawl executable: %w", err)
 			}
-			c := &cluster{program: self, nodes: nodes, set: set, log: &prefixedLog{w: a.Err}, out: a.Out, json: asJSON}
+			c := &cluster{program: self, nodes: nodes, settings: set, log: &prefixedLog{w: a.Err}, out: a.Out, json: asJSON}
 			if secure {
 				if c.security, err = secureNodes(nodes, dataDir); err != nil {
 					return fmt.Errorf("--secure: %w", err)
@@ -84,17 +84,17 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 type cluster struct {
 	program  string // path of the pawl executable
 	nodes    []node
-	set      []string // --set, passed to every node
+	settings []string // --set, passed to every node
 	log      *prefixedLog
 	out      io.Writer
 	json     bool
 	security *securityFiles // nil without --secure
 
-	running  map[int]*process // by index in nodes
-	told     bool             // the addresses have been printed
-	stopping bool
-	failed   error // what run returns
-	chaos    chaos
+	running   map[int]*process // by index in nodes
+	announced bool             // the addresses have been printed
+	stopping  bool
+	err       error // what run returns
+	chaos     chaos
 }
 
 // run starts the nodes and waits until all have exited. It is an error if they exit before
@@ -107,80 +107,85 @@ func (c *cluster) run(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	c.running = map[int]*process{}
-	ready, ended := make(chan int), make(chan processExit)
+	ready, exited := make(chan int), make(chan processExit)
 	launch := func(i int) {
-		p, err := start(c.program, arguments(c.nodes, i, c.set), i, c.log)
+		p, err := startProcess(c.program, serveArgs(c.nodes, i, c.settings), i, c.log)
 		if err != nil {
 			c.stop(fmt.Errorf("node %d: %w", i+1, err))
 			return
 		}
-		c.running[i], c.nodes[i].PID = p, p.cmd.Process.Pid
-		watchers.Go(func() { p.watch(ready, ended) })
+		c.running[i] = p
+		c.nodes[i].PID = p.cmd.Process.Pid
+		watchers.Go(func() { p.watch(ready, exited) })
 	}
 	for i := 0; i < len(c.nodes) && !c.stopping; i++ {
 		launch(i)
 	}
-	// asked signals the request to stop, and is set to nil so that it is handled once. grace is reset at
-	// that point; an earlier expiry has no effect unless the cluster is already stopping.
-	asked, grace := ctx.Done(), time.NewTimer(graceTime)
-	defer grace.Stop()
+
+	// stopRequested is set to nil once it fires, so that it is handled once. killTimer is reset at that
+	// point; an earlier expiry has no effect unless the cluster is already stopping.
+	stopRequested := ctx.Done()
+	killTimer := time.NewTimer(shutdownTimeout)
+	defer killTimer.Stop()
 	// Keep going even with no node running if --chaos is about to restart one.
 	for len(c.running) > 0 || c.chaos.willRestart() {
 		select {
 		case i := <-ready:
 			c.running[i].ready = true
 			c.announceIfReady()
-		case d := <-ended:
-			c.died(d)
-		case <-asked:
-			asked = nil
-			c.log.say("stopping %d nodes", len(c.running))
+		case exit := <-exited:
+			c.handleExit(exit)
+		case <-stopRequested:
+			stopRequested = nil
+			c.log.printf("stopping %d nodes", len(c.running))
 			c.stop(nil)
-			grace.Reset(graceTime)
-		case <-grace.C:
-			c.killLate()
+			killTimer.Reset(shutdownTimeout)
+		case <-killTimer.C:
+			c.killRemaining()
 		case <-c.chaos.timer:
 			c.chaos.timer = nil
 		}
 		// Inject or end a fault if one is due. Without --chaos this does nothing.
 		c.chaos.advance(c, launch)
 	}
-	return c.failed
+	return c.err
 }
 
 // stop signals every node to shut down. err, if not nil, is the reason.
 func (c *cluster) stop(err error) {
-	c.stopping, c.failed = true, errors.Join(c.failed, err)
+	c.stopping = true
+	c.err = errors.Join(c.err, err)
 	for _, p := range c.running {
 		p.stop()
 	}
 }
 
-// killLate kills the nodes that did not shut down in time. It does nothing unless the cluster is stopping.
-func (c *cluster) killLate() {
+// killRemaining kills the nodes that did not shut down in time. It does nothing unless the cluster is stopping.
+func (c *cluster) killRemaining() {
+	if !c.stopping {
+		return
+	}
 	for i, p := range c.running {
-		if c.stopping {
-			c.log.say("node %d did not shut down in time; killing it", i+1)
-			p.kill()
-		}
+		c.log.printf("node %d did not shut down in time; killing it", i+1)
+		p.kill()
 	}
 }
 
-// died handles the exit of a node. An exit that --chaos caused is expected. Otherwise it fails the command
+// handleExit handles the exit of a node. An exit that --chaos caused is expected. Otherwise it fails the command
 // if it is an unclean exit during shutdown, or if the last node exits before shutdown.
-func (c *cluster) died(d processExit) {
-	delete(c.running, d.node)
-	if c.chaos.caused(d, c.stopping) {
-		c.log.say("chaos: node %d exited (%v)", d.node+1, d.why())
+func (c *cluster) handleExit(exit processExit) {
+	delete(c.running, exit.node)
+	if c.chaos.causedExit(exit, c.stopping) {
+		c.log.printf("chaos: node %d exited (%v)", exit.node+1, exit.reason())
 		return
 	}
 	if c.stopping {
-		c.failed = errors.Join(c.failed, d.err)
+		c.err = errors.Join(c.err, exit.err)
 		return
 	}
-	c.log.say("node %d exited (%v) and will not be restarted; start it with: %s", d.node+1, d.why(), c.commandLine(d.node))
+	c.log.printf("node %d exited (%v) and will not be restarted; start it with: %s", exit.node+1, exit.reason(), c.commandLine(exit.node))
 	if len(c.running) == 0 {
-		c.failed = errors.New("all nodes have exited; see the log above")
+		c.err = errors.New("all nodes have exited; see the log above")
 		return
 	}
 	c.announceIfReady() // it may have been the last one that was not ready
@@ -188,25 +193,25 @@ func (c *cluster) died(d processExit) {
 
 // commandLine returns the command that starts a node manually.
 func (c *cluster) commandLine(i int) string {
-	return strings.Join(append([]string{"pawl"}, arguments(c.nodes, i, c.set)...), " ")
+	return strings.Join(append([]string{"pawl"}, serveArgs(c.nodes, i, c.settings)...), " ")
 }
 
 // announceIfReady prints the addresses once, when all running nodes are ready.
 func (c *cluster) announceIfReady() {
-	if c.told || c.stopping || !c.allReady() {
+	if c.announced || c.stopping || !c.allReady() {
 		return
 	}
-	c.told = true
+	c.announced = true
 	if c.security != nil {
 		var addrs []string
 		for i := range c.running {
 			addrs = append(addrs, c.nodes[i].Listen)
 		}
 		if err := c.security.awaitLogin(addrs); err != nil {
-			c.log.say("admin cannot log in (%v); the user is created only at feature level 5, in a cluster that never had one", err)
+			c.log.printf("admin cannot log in (%v); the user is created only at feature level 5, in a cluster that never had one", err)
 		}
 	}
-	if err := c.print(); err != nil {
+	if err := c.printAddresses(); err != nil {
 		c.stop(err)
 	}
 }
@@ -220,22 +225,22 @@ func (c *cluster) allReady() bool {
 	return true
 }
 
-func (c *cluster) print() error {
-	told := struct {
+func (c *cluster) printAddresses() error {
+	summary := struct {
 		Brokers  []string       `json:"brokers"`
 		Nodes    []node         `json:"nodes"`
 		Security *securityFiles `json:"security,omitempty"`
 	}{Security: c.security}
 	for i := range c.nodes {
 		if c.running[i] != nil {
-			told.Brokers = append(told.Brokers, c.nodes[i].Listen)
-			told.Nodes = append(told.Nodes, c.nodes[i])
+			summary.Brokers = append(summary.Brokers, c.nodes[i].Listen)
+			summary.Nodes = append(summary.Nodes, c.nodes[i])
 		}
 	}
 	if c.json {
-		return json.NewEncoder(c.out).Encode(told)
+		return json.NewEncoder(c.out).Encode(summary)
 	}
-	fmt.Fprintf(c.out, "ready: connect to %s\n", strings.Join(told.Brokers, ","))
+	fmt.Fprintf(c.out, "ready: connect to %s\n", strings.Join(summary.Brokers, ","))
 	scheme := "http"
 	if c.security != nil {
 		scheme = "https"
@@ -243,7 +248,7 @@ func (c *cluster) print() error {
 	}
 	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NODE\tPID\tCLIENTS\tCONSOLE\tDATA")
-	for _, n := range told.Nodes {
+	for _, n := range summary.Nodes {
 		fmt.Fprintf(w, "%d\t%d\t%s\t%s://%s/\t%s\n", n.ID, n.PID, n.Listen, scheme, n.HTTP, n.DataDir)
 	}
 	return w.Flush()

@@ -70,7 +70,7 @@ func (s *screen) Write(p []byte) (int, error) {
 func run(t *testing.T, how string, asJSON bool) (out, log string, err error) {
 	t.Helper()
 	t.Setenv(behaviour, how)
-	nodes, err := plan(3, "127.0.0.1:9092", t.TempDir())
+	nodes, err := planNodes(3, "127.0.0.1:9092", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestNodeThatStopsBadlyIsAnError(t *testing.T) {
 }
 
 func TestProgramThatIsNotThereIsAnError(t *testing.T) {
-	nodes, err := plan(2, "127.0.0.1:9092", t.TempDir())
+	nodes, err := planNodes(2, "127.0.0.1:9092", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,11 +159,11 @@ func TestArgumentsOfNodes(t *testing.T) {
 		4: "serve --node-id 4 --data-dir d/4 --listen h:9095 --http h:9295 --peer-listen h:9195 --controllers 1@h:9192,2@h:9193,3@h:9194" +
 			" --set default.replication.factor=3 --set min.insync.replicas=2 --set a=b",
 	} {
-		nodes, err := plan(n, "h:9092", "d")
+		nodes, err := planNodes(n, "h:9092", "d")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(arguments(nodes, n-1, []string{"a=b"}), " "); got != want {
+		if got := strings.Join(serveArgs(nodes, n-1, []string{"a=b"}), " "); got != want {
 			t.Errorf("%d nodes:\n got %s\nwant %s", n, got, want)
 		}
 	}
@@ -199,14 +199,14 @@ func TestCommandLineThatMakesNoSense(t *testing.T) {
 func TestLinesOfProcessesStayWhole(t *testing.T) {
 	var out bytes.Buffer
 	p := &prefixedLog{w: &out}
-	one, two := p.of(1), p.of(2)
+	one, two := p.nodeWriter(1), p.nodeWriter(2)
 	fmt.Fprint(one, "a")
 	fmt.Fprint(two, "x\ny\n")
 	fmt.Fprint(one, "b\n\nc")
 	two.flush()
 	one.flush()
-	fmt.Fprint(two, strings.Repeat("z", maxLine))
-	want := "node 2 | x\nnode 2 | y\nnode 1 | ab\nnode 1 | \nnode 1 | c\nnode 2 | " + strings.Repeat("z", maxLine) + "\n"
+	fmt.Fprint(two, strings.Repeat("z", maxLineBytes))
+	want := "node 2 | x\nnode 2 | y\nnode 1 | ab\nnode 1 | \nnode 1 | c\nnode 2 | " + strings.Repeat("z", maxLineBytes) + "\n"
 	if out.String() != want {
 		t.Errorf("%.200s", out.String())
 	}

@@ -5,6 +5,7 @@ package dev
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net"
 	"path/filepath"
 	"strconv"
@@ -18,8 +19,8 @@ const maxNodes = 9
 
 // Node n's client port is that of --listen plus n-1. Its other ports add these offsets.
 const (
-	peerPorts = 100 // peer listener
-	httpPorts = 200 // metrics and health
+	peerPortOffset = 100 // peer listener
+	httpPortOffset = 200 // metrics and health
 )
 
 // maxVoters is the maximum size of the metadata quorum.
@@ -34,28 +35,29 @@ type node struct {
 	HTTP    string `json:"http"`
 	DataDir string `json:"dataDir"`
 
-	config  string // path of a server.properties, if any
-	proxied string // the peer listener, if a proxy listens on Peers
+	configFile  string // path of a server.properties, if any
+	proxyTarget string // the peer listener, if a proxy listens on Peers
 }
 
-// plan assigns ports and directories to n nodes. The first listens on listen.
-func plan(n int, listen, dataDir string) ([]node, error) {
+// planNodes assigns ports and directories to n nodes. The first listens on listen.
+func planNodes(n int, listen, dataDir string) ([]node, error) {
 	if n < 1 || n > maxNodes {
 		return nil, cli.Usage("--nodes %d: want 1 to %d", n, maxNodes)
 	}
-	host, text, err := net.SplitHostPort(listen)
-	port, bad := strconv.ParseUint(text, 10, 16)
-	if err != nil || bad != nil || host == "" {
+	host, portText, err := net.SplitHostPort(listen)
+	port, portErr := strconv.ParseUint(portText, 10, 16)
+	if err != nil || portErr != nil || host == "" {
 		return nil, cli.Usage("--listen %s: want host:port, such as 127.0.0.1:9092", listen)
 	}
-	if last := int(port) + httpPorts + n - 1; port == 0 || last > 1<<16-1 {
-		return nil, cli.Usage("--listen %s: the ports up to %d are needed, want a port from 1 to %d", listen, last, 1<<16-httpPorts-n)
+	lastPort := int(port) + httpPortOffset + n - 1
+	if port == 0 || lastPort > math.MaxUint16 {
+		return nil, cli.Usage("--listen %s: the ports up to %d are needed, want a port from 1 to %d", listen, lastPort, math.MaxUint16+1-httpPortOffset-n)
 	}
 	nodes := make([]node, n)
 	for i := range nodes {
-		at := func(offset int) string { return net.JoinHostPort(host, strconv.Itoa(int(port)+offset+i)) }
+		addr := func(offset int) string { return net.JoinHostPort(host, strconv.Itoa(int(port)+offset+i)) }
 		nodes[i] = node{
-			ID: i + 1, Listen: at(0), Peers: at(peerPorts), HTTP: at(httpPorts),
+			ID: i + 1, Listen: addr(0), Peers: addr(peerPortOffset), HTTP: addr(httpPortOffset),
 			DataDir: filepath.Join(dataDir, strconv.Itoa(i+1)),
 		}
 	}
@@ -66,27 +68,29 @@ func plan(n int, listen, dataDir string) ([]node, error) {
 // number tolerates no more failures.
 func voters(nodes []node) []node {
 	n := min(len(nodes), maxVoters)
-	// Round n down to an odd number.
-	return nodes[:n-(n+1)%2]
+	if n%2 == 0 {
+		n--
+	}
+	return nodes[:n]
 }
 
-// arguments returns the command line of node i.
-func arguments(nodes []node, i int, set []string) []string {
+// serveArgs returns the command line of node i.
+func serveArgs(nodes []node, i int, set []string) []string {
 	n := &nodes[i]
 	args := []string{"serve", "--node-id", strconv.Itoa(n.ID), "--data-dir", n.DataDir, "--listen", n.Listen, "--http", n.HTTP}
-	if n.config != "" {
-		args = append(args, "--config", n.config)
+	if n.configFile != "" {
+		args = append(args, "--config", n.configFile)
 	}
 	if len(nodes) > 1 {
 		var controllers []string
 		for _, v := range voters(nodes) {
 			controllers = append(controllers, fmt.Sprintf("%d@%s", v.ID, v.Peers))
 		}
-		args = append(args, "--peer-listen", cmp.Or(n.proxied, n.Peers), "--controllers", strings.Join(controllers, ","))
-		if n.proxied != "" {
+		args = append(args, "--peer-listen", cmp.Or(n.proxyTarget, n.Peers), "--controllers", strings.Join(controllers, ","))
+		if n.proxyTarget != "" {
 			args = append(args, "--peer-advertise", n.Peers)
 		}
-		for _, d := range defaults(len(nodes)) {
+		for _, d := range replicationDefaults(len(nodes)) {
 			args = append(args, "--set", d)
 		}
 	}
@@ -96,9 +100,9 @@ func arguments(nodes []node, i int, set []string) []string {
 	return args
 }
 
-// defaults returns the replication settings for a cluster of the given size: up to three replicas, of which
+// replicationDefaults returns the replication settings for a cluster of the given size: up to three replicas, of which
 // half, rounded up, must be in sync.
-func defaults(nodes int) []string {
+func replicationDefaults(nodes int) []string {
 	replicas := min(nodes, 3)
 	return []string{
 		fmt.Sprintf("default.replication.factor=%d", replicas),

@@ -13,11 +13,11 @@ import (
 
 // process is a node that was started.
 type process struct {
-	index int
-	cmd   *exec.Cmd
-	out   io.Reader
-	lines *line
-	ready bool // it has printed "ready"
+	index  int
+	cmd    *exec.Cmd
+	stdout io.Reader
+	stderr *lineWriter
+	ready  bool // it has printed "ready"
 }
 
 // processExit reports the exit of a process.
@@ -26,38 +26,38 @@ type processExit struct {
 	err  error // nil if clean shutdown
 }
 
-func (d processExit) why() string {
-	if d.err == nil {
+func (e processExit) reason() string {
+	if e.err == nil {
 		return "clean shutdown"
 	}
-	return d.err.Error()
+	return e.err.Error()
 }
 
-func start(program string, args []string, index int, log *prefixedLog) (*process, error) {
-	p := &process{index: index, cmd: exec.Command(program, args...), lines: log.of(index + 1)}
+func startProcess(program string, args []string, index int, log *prefixedLog) (*process, error) {
+	p := &process{index: index, cmd: exec.Command(program, args...), stderr: log.nodeWriter(index + 1)}
 	p.cmd.SysProcAttr = attributes()
-	p.cmd.Stderr = p.lines
+	p.cmd.Stderr = p.stderr
 	out, err := p.cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	p.out = out
+	p.stdout = out
 	return p, p.cmd.Start()
 }
 
 // watch reports when the process becomes ready and when it exits.
-func (p *process) watch(ready chan<- int, ended chan<- processExit) {
-	for s := bufio.NewScanner(p.out); s.Scan(); {
+func (p *process) watch(ready chan<- int, exited chan<- processExit) {
+	for s := bufio.NewScanner(p.stdout); s.Scan(); {
 		if s.Text() == "ready" {
 			ready <- p.index
 		}
 	}
 	err := p.cmd.Wait()
-	p.lines.flush()
+	p.stderr.flush()
 	if err != nil {
 		err = fmt.Errorf("node %d: %w", p.index+1, err)
 	}
-	ended <- processExit{p.index, err}
+	exited <- processExit{p.index, err}
 }
 
 // stop requests a clean shutdown.
@@ -71,54 +71,54 @@ type prefixedLog struct {
 	w  io.Writer
 }
 
-// say logs a line from pawl dev itself.
-func (p *prefixedLog) say(format string, args ...any) {
+// printf logs a line from pawl dev itself.
+func (p *prefixedLog) printf(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	fmt.Fprintf(p.w, "dev    | "+format+"\n", args...)
 }
 
-func (p *prefixedLog) of(node int) *line {
-	return &line{to: p, prefix: fmt.Sprintf("node %d | ", node)}
+func (p *prefixedLog) nodeWriter(node int) *lineWriter {
+	return &lineWriter{log: p, prefix: fmt.Sprintf("node %d | ", node)}
 }
 
-// line is the line-buffered writer of one process.
-type line struct {
-	to     *prefixedLog
-	prefix string
-	begun  []byte // the incomplete last line
+// lineWriter is the line-buffered writer of one process.
+type lineWriter struct {
+	log     *prefixedLog
+	prefix  string
+	partial []byte // the incomplete last line
 }
 
-// maxLine is the size at which an incomplete line is flushed.
-const maxLine = 64 << 10 // bytes
+// maxLineBytes is the size at which an incomplete line is flushed.
+const maxLineBytes = 64 << 10 // bytes
 
 // Write implements io.Writer.
-func (l *line) Write(p []byte) (int, error) {
-	l.begun = append(l.begun, p...)
+func (l *lineWriter) Write(p []byte) (int, error) {
+	l.partial = append(l.partial, p...)
 	for {
-		i := bytes.IndexByte(l.begun, '\n')
-		if i < 0 && len(l.begun) < maxLine {
+		i := bytes.IndexByte(l.partial, '\n')
+		if i < 0 && len(l.partial) < maxLineBytes {
 			return len(p), nil
 		}
 		if i < 0 {
 			l.flush()
 			return len(p), nil
 		}
-		l.write(l.begun[:i])
-		l.begun = append(l.begun[:0], l.begun[i+1:]...)
+		l.writeLine(l.partial[:i])
+		l.partial = append(l.partial[:0], l.partial[i+1:]...)
 	}
 }
 
 // flush writes the incomplete last line.
-func (l *line) flush() {
-	if len(l.begun) > 0 {
-		l.write(l.begun)
-		l.begun = l.begun[:0]
+func (l *lineWriter) flush() {
+	if len(l.partial) > 0 {
+		l.writeLine(l.partial)
+		l.partial = l.partial[:0]
 	}
 }
 
-func (l *line) write(text []byte) {
-	l.to.mu.Lock()
-	defer l.to.mu.Unlock()
-	fmt.Fprintf(l.to.w, "%s%s\n", l.prefix, text)
+func (l *lineWriter) writeLine(text []byte) {
+	l.log.mu.Lock()
+	defer l.log.mu.Unlock()
+	fmt.Fprintf(l.log.w, "%s%s\n", l.prefix, text)
 }

@@ -81,7 +81,7 @@ func secureNodes(nodes []node, dataDir string) (*securityFiles, error) {
 	files := &securityFiles{path("client.properties"), path("kcat.conf"), path("ca.pem"), path("admin.password")}
 	keyStore, serverConfig := path("node.pem"), path("server.properties")
 
-	host, _, _ := net.SplitHostPort(nodes[0].Listen) // plan has checked it
+	host, _, _ := net.SplitHostPort(nodes[0].Listen) // planNodes has checked it
 	hosts := []string{"localhost", "127.0.0.1", host}
 	if !certificatesValid(files.CA, keyStore, hosts) {
 		if err := writeCertificates(files.CA, keyStore, hosts); err != nil {
@@ -98,7 +98,8 @@ func secureNodes(nodes []node, dataDir string) (*securityFiles, error) {
 	}
 	var brokers []string
 	for i := range nodes {
-		nodes[i].config, brokers = serverConfig, append(brokers, nodes[i].Listen)
+		nodes[i].configFile = serverConfig
+		brokers = append(brokers, nodes[i].Listen)
 	}
 	return files, errors.Join(
 		os.WriteFile(serverConfig, fmt.Appendf(nil, serverProperties, keyStore, files.CA, password, kcatPassword), 0o600),

@@ -30,7 +30,7 @@ type catalog struct {
 func readCatalog(fsys vfs.FS) catalog {
 	// survivor.Read replays the metadata log. The identity is the content of meta.properties; if it is
 	// unreadable, the zero value is used.
-	d, err := survivor.Read(fsys)
+	stopped, err := survivor.Read(fsys)
 	identity, _, _ := host.CheckIdentity(fsys)
 	// A quorum id in the identity shows that the node has been in a cluster. Only the directory with the
 	// metadata log records one. If this directory lacks that log, nothing proves that the node was alone, so
@@ -39,15 +39,15 @@ func readCatalog(fsys vfs.FS) catalog {
 	if err != nil {
 		return catalog{err: err, inCluster: inCluster}
 	}
-	return catalog{image: d.Image, node: d.Node(), inCluster: inCluster}
+	return catalog{image: stopped.Image, node: stopped.Node(), inCluster: inCluster}
 }
 
-// assigned reports whether the metadata places the log id in the data directory with the identity dir. A log
-// for which the metadata names no directory belongs in the one that holds the metadata log; first says that
-// dir is that one.
-func (c catalog) assigned(id storage.LogID, dir host.Identity, first bool) bool {
-	assigned := c.image.AssignedDir(c.node, id.Topic, id.Partition)
-	return assigned == dir.Bytes() || first && assigned == metadata.DirID{}
+// isAssignedTo reports whether the metadata places the log id in the data directory with the given identity. A log
+// for which the metadata names no directory belongs in the one that holds the metadata log; isMetadataDir
+// says that this is that directory.
+func (c catalog) isAssignedTo(id storage.LogID, identity host.Identity, isMetadataDir bool) bool {
+	dir := c.image.AssignedDir(c.node, id.Topic, id.Partition)
+	return dir == identity.Bytes() || isMetadataDir && dir == metadata.DirID{}
 }
 
 // topicName returns the name of a log's topic or, if that is unknown, its id as in file names.
@@ -62,10 +62,10 @@ func (c catalog) partitionName(id storage.LogID) string {
 	return fmt.Sprintf("%s-%d", c.topicName(id), id.Partition)
 }
 
-// foreign reports whether a log seems to come from another cluster: its topic neither exists nor is among
+// isForeign reports whether a log seems to come from another cluster: its topic neither exists nor is among
 // the recently deleted ones. It is false if the image has no brokers, as when the metadata log is
 // unreadable.
-func (c catalog) foreign(id storage.LogID) bool {
+func (c catalog) isForeign(id storage.LogID) bool {
 	_, exists := c.image.TopicByID(id.Topic)
 	return c.image.BrokerCount() > 0 && !exists && !c.image.Deleted(id.Topic)
 }

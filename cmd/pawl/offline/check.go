@@ -40,15 +40,15 @@ file is named with its directory.`,
 			if asJSON {
 				text = io.Discard
 			}
-			found, corrupt, err := checkAll(paths, text)
+			findings, corrupt, err := checkAll(paths, text)
 			if err == nil && asJSON {
 				err = json.NewEncoder(a.Out).Encode(struct {
 					OK       bool              `json:"ok"`
 					Findings []storage.Finding `json:"findings"`
-				}{len(found) == 0, append([]storage.Finding{}, found...)})
+				}{len(findings) == 0, append([]storage.Finding{}, findings...)})
 			}
-			if err == nil && len(found) > 0 {
-				err = fmt.Errorf("%s: %w (findings: %d)", strings.Join(corrupt, ", "), errCorrupt, len(found))
+			if err == nil && len(findings) > 0 {
+				err = fmt.Errorf("%s: %w (findings: %d)", strings.Join(corrupt, ", "), errCorrupt, len(findings))
 			}
 			return err
 		},
@@ -63,25 +63,27 @@ file is named with its directory.`,
 // checked. A directory that a running broker has locked is always an error.
 func checkAll(paths []string, w io.Writer) (all []storage.Finding, corrupt []string, err error) {
 	for _, dir := range paths {
-		found, err := checkDirectory(dir)
-		if err != nil && (len(paths) == 1 || errors.Is(err, vfs.ErrLocked)) {
-			return nil, nil, err
-		} else if err != nil {
-			found = []storage.Finding{{What: strings.TrimPrefix(err.Error(), dir+": ")}}
+		findings, err := checkDirectory(dir)
+		if err != nil {
+			if len(paths) == 1 || errors.Is(err, vfs.ErrLocked) {
+				return nil, nil, err
+			}
+			findings = []storage.Finding{{What: strings.TrimPrefix(err.Error(), dir+": ")}}
 		}
-		ok := "ok"
+		okLine := "ok"
 		if len(paths) > 1 {
-			ok = dir + ": ok"
-			for i := range found {
-				found[i].File = filepath.Join(dir, found[i].File)
+			okLine = dir + ": ok"
+			for i := range findings {
+				findings[i].File = filepath.Join(dir, findings[i].File)
 			}
 		}
-		for i := range found {
-			fmt.Fprintln(w, &found[i])
+		for i := range findings {
+			fmt.Fprintln(w, &findings[i])
 		}
-		if len(found) > 0 {
-			all, corrupt = append(all, found...), append(corrupt, dir)
-		} else if _, err := fmt.Fprintln(w, ok); err != nil {
+		if len(findings) > 0 {
+			all = append(all, findings...)
+			corrupt = append(corrupt, dir)
+		} else if _, err := fmt.Fprintln(w, okLine); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -94,15 +96,15 @@ func checkDirectory(dir string) ([]storage.Finding, error) {
 		return nil, err
 	}
 	defer unlock()
-	found, err := storage.Check(files)
+	findings, err := storage.Check(files)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
-	// damage describes a corrupt or missing meta.properties whose checksummed copy is intact.
-	if _, damage, err := host.CheckIdentity(files); err != nil {
-		found = append(found, storage.Finding{File: metaName, What: err.Error()})
-	} else if damage != "" {
-		found = append(found, storage.Finding{File: metaName, What: damage + "; the next start restores it"})
+	// problem describes a corrupt or missing meta.properties whose checksummed copy is intact.
+	if _, problem, err := host.CheckIdentity(files); err != nil {
+		findings = append(findings, storage.Finding{File: metaFileName, What: err.Error()})
+	} else if problem != "" {
+		findings = append(findings, storage.Finding{File: metaFileName, What: problem + "; the next start restores it"})
 	}
-	return found, nil
+	return findings, nil
 }

@@ -30,7 +30,7 @@ func lockDirectory(dir string) (files vfs.FS, unlock func(), err error) {
 	case err != nil:
 		return nil, nil, err
 	}
-	files, unlock = cached(vfs.OS(dir), lock)
+	files, unlock = withFileCache(vfs.OS(dir), lock)
 	return files, unlock, nil
 }
 
@@ -40,7 +40,7 @@ func openForReading(dir string) (files vfs.FS, unlock func(), err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	files, unlock = cached(host.ReadOnly(dir), lock)
+	files, unlock = withFileCache(host.ReadOnly(dir), lock)
 	return files, unlock, nil
 }
 
@@ -61,8 +61,8 @@ func lockForReading(dir, advice string) (io.Closer, error) {
 	return lock, nil
 }
 
-// cached limits the open files of fsys. unlock closes them, and releases the lock.
-func cached(fsys vfs.FS, lock io.Closer) (files vfs.FS, unlock func()) {
+// withFileCache limits the open files of fsys. unlock closes them, and releases the lock.
+func withFileCache(fsys vfs.FS, lock io.Closer) (files vfs.FS, unlock func()) {
 	cache := vfs.NewCache(fsys, maxOpenFiles)
 	return cache, func() {
 		cache.Close()
@@ -73,7 +73,7 @@ func cached(fsys vfs.FS, lock io.Closer) (files vfs.FS, unlock func()) {
 // requireDataDirectory returns an error unless a node has used dir. Any one of the
 // directory's files may be missing, including meta.properties.
 func requireDataDirectory(dir string) error {
-	_, err := os.Stat(filepath.Join(dir, metaName))
+	_, err := os.Stat(filepath.Join(dir, metaFileName))
 	if err == nil {
 		return nil
 	}
@@ -82,5 +82,5 @@ func requireDataDirectory(dir string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s: not a data directory: %w", dir, reason(err))
+	return fmt.Errorf("%s: not a data directory: %w", dir, withoutPath(err))
 }

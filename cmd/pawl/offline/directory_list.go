@@ -78,7 +78,8 @@ func openAll(paths []string, open func(string) (vfs.FS, func(), error)) (dirs []
 			unlock()
 			return nil, nil, err
 		}
-		dirs, unlocks = append(dirs, directory{path, files}), append(unlocks, unlockOne)
+		dirs = append(dirs, directory{path, files})
+		unlocks = append(unlocks, unlockOne)
 	}
 	if len(dirs) == 1 {
 		return dirs, unlock, nil
@@ -86,20 +87,23 @@ func openAll(paths []string, open func(string) (vfs.FS, func(), error)) (dirs []
 	if i := slices.IndexFunc(paths, host.HoldsMetadataLog); i > 0 {
 		dirs = slices.Concat(dirs[i:i+1], dirs[:i], dirs[i+1:])
 	}
-	if err := requireOneOwner(dirs); err != nil {
+	if err := requireSameNode(dirs); err != nil {
 		unlock()
 		return nil, nil, err
 	}
 	return dirs, unlock, nil
 }
 
-// requireOneOwner returns an error if the readable identities name different nodes or clusters.
-func requireOneOwner(dirs []directory) error {
+// requireSameNode returns an error if the readable identities name different nodes or clusters.
+func requireSameNode(dirs []directory) error {
 	var first host.Identity
 	var firstPath string
 	for _, d := range dirs {
-		switch id, _, err := host.CheckIdentity(d.files); {
-		case err != nil:
+		id, _, err := host.CheckIdentity(d.files)
+		if err != nil {
+			continue
+		}
+		switch {
 		case firstPath == "":
 			first, firstPath = id, d.path
 		case id.Node != first.Node || id.ClusterID != first.ClusterID:

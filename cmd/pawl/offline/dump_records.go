@@ -35,9 +35,9 @@ var errIncomplete = errors.New("the export is incomplete, because corrupt or mis
 
 // recordFlags are the flags of `pawl dump --records`.
 type recordFlags struct {
-	topic     string
-	partition int32 // negative for all
-	undecided bool  // include transactions whose outcome is unknown
+	topic            string
+	partition        int32 // negative for all
+	includeUndecided bool  // include transactions whose outcome is unknown
 }
 
 // An exporter prints records as JSON lines, and reports on stderr what it leaves out.
@@ -56,7 +56,7 @@ func dumpRecords(a *cli.App, path string, flags recordFlags) error {
 	}
 	info, err := os.Stat(paths[0])
 	if err != nil {
-		return fmt.Errorf("%s: %w", paths[0], reason(err))
+		return fmt.Errorf("%s: %w", paths[0], withoutPath(err))
 	}
 	out := bufio.NewWriter(a.Out)
 	e := &exporter{recordFlags: flags, out: json.NewEncoder(out), warnings: a.Err}
@@ -69,7 +69,8 @@ func dumpRecords(a *cli.App, path string, flags recordFlags) error {
 	default:
 		err = e.exportSegment(path)
 	}
-	if err = errors.Join(err, out.Flush()); err == nil && e.incomplete {
+	err = errors.Join(err, out.Flush())
+	if err == nil && e.incomplete {
 		return errIncomplete
 	}
 	return err
@@ -82,7 +83,8 @@ func (e *exporter) exportDirectories(paths []string) error {
 		return err
 	}
 	defer unlock()
-	if e.catalog = readCatalog(dirs[0].files); e.catalog.err != nil {
+	e.catalog = readCatalog(dirs[0].files)
+	if e.catalog.err != nil {
 		fmt.Fprintf(e.warnings, "topics are named by their ids, because the metadata log is unreadable: %v\n", e.catalog.err)
 	}
 	if errors.Is(e.catalog.err, quorum.ErrNoLog) {
@@ -100,7 +102,8 @@ func (e *exporter) exportDirectories(paths []string) error {
 		if _, err := e.exportLog(l.plan, l.SalvagedLog, ""); err != nil {
 			return err
 		}
-		if e.reportLost(l.SalvagedLog, l.Start, l.End); l.EndUnknown {
+		e.reportLost(l.SalvagedLog, l.Start, l.End)
+		if l.EndUnknown {
 			fmt.Fprintf(e.warnings, "%s: the end is unknown: records from offset %d on may be lost\n", e.catalog.partitionName(l.ID), l.End)
 		}
 	}
@@ -119,7 +122,7 @@ type foundLog struct {
 func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
 	positions := map[storage.LogID]int{} // index in logs
 	for i, d := range dirs {
-		plan, err := e.plan(d.files, e.selected)
+		plan, err := e.planSalvage(d.files, e.isSelected)
 		if err != nil && len(dirs) > 1 {
 			err = fmt.Errorf("%s: %w", d.path, err)
 		}
@@ -127,21 +130,24 @@ func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
 			return nil, err
 		}
 		identity, _, _ := host.CheckIdentity(d.files) // records are exported without it too
+		isMetadataDir := i == 0                       // openAll has put that directory first
 		for j := range plan.Logs {
-			// openAll has put the directory with the metadata log first.
-			l := foundLog{&plan.Logs[j], plan, e.catalog.err == nil && e.catalog.assigned(plan.Logs[j].ID, identity, i == 0)}
-			if at, ok := positions[l.ID]; !ok {
-				positions[l.ID], logs = len(logs), append(logs, l)
-			} else if l.assigned || !logs[at].assigned && l.End > logs[at].End {
-				logs[at] = l
+			l := foundLog{SalvagedLog: &plan.Logs[j], plan: plan}
+			l.assigned = e.catalog.err == nil && e.catalog.isAssignedTo(l.ID, identity, isMetadataDir)
+			index, seen := positions[l.ID]
+			if !seen {
+				positions[l.ID] = len(logs)
+				logs = append(logs, l)
+			} else if l.assigned || !logs[index].assigned && l.End > logs[index].End {
+				logs[index] = l
 			}
 		}
 	}
 	return logs, nil
 }
 
-// selected applies the filters. Internal and deleted topics are exported only if they are named.
-func (e *exporter) selected(id storage.LogID) bool {
+// isSelected applies the filters. Internal and deleted topics are exported only if they are named.
+func (e *exporter) isSelected(id storage.LogID) bool {
 	name := e.catalog.topicName(id)
 	switch {
 	case e.partition >= 0 && id.Partition != e.partition:
@@ -152,9 +158,9 @@ func (e *exporter) selected(id storage.LogID) bool {
 	return e.topic == name || e.topic == hex.EncodeToString(id.Topic[:])
 }
 
-// plan locates the intact batches of the selected logs in one directory. It warns if the directory's
+// planSalvage locates the intact batches of the selected logs in one directory. It warns if the directory's
 // checkpoint or journal is corrupt.
-func (e *exporter) plan(fsys vfs.FS, selected func(storage.LogID) bool) (*storage.Salvage, error) {
+func (e *exporter) planSalvage(fsys vfs.FS, selected func(storage.LogID) bool) (*storage.Salvage, error) {
 	plan, err := storage.PlanSalvage(fsys, storage.DefaultConfig(), selected)
 	switch {
 	case err != nil:
@@ -192,9 +198,10 @@ func (e *exporter) exportSegment(path string) error {
 	}
 	l := &plan.Logs[0]
 	exported, err := e.exportLog(plan, l, "")
-	// Report the lost offsets. Corruption at the end of the file leaves no gap between intact batches, so it
-	// shows only as bytes that were not read.
-	if e.reportLost(l, l.Start, l.End); exported.bytes < single.size && len(l.Lost) == 0 {
+	e.reportLost(l, l.Start, l.End)
+	// Corruption at the end of the file leaves no gap between intact batches, so it shows only as bytes that
+	// were not read.
+	if exported.bytes < single.size && len(l.Lost) == 0 {
 		e.incomplete = true
 		fmt.Fprintf(e.warnings, "%s: skipped %d corrupt bytes at its end, from offset %d on\n", path, single.size-exported.bytes, l.End)
 	}
@@ -211,31 +218,32 @@ func (e *exporter) exportSegmentOf(dir string, segment *singleSegmentFS) (found 
 	}
 	defer unlock()
 	e.catalog = readCatalog(fsys)
-	plan, err := e.plan(fsys, func(id storage.LogID) bool { return id.String() == segment.log() })
+	plan, err := e.planSalvage(fsys, func(id storage.LogID) bool { return id.String() == segment.logID() })
 	if err != nil || len(plan.Logs) == 0 {
 		return false, err
 	}
 	l := &plan.Logs[0]
 	exported, err := e.exportLog(plan, l, "logs/"+segment.name)
 	if exported.bytes > 0 {
-		e.reportLost(l, segment.base, exported.next)
+		e.reportLost(l, segment.baseOffset, exported.endOffset)
 	}
 	return exported.bytes > 0, err
 }
 
 // exportedBatches describes the batches that exportLog has read.
 type exportedBatches struct {
-	bytes int64         // their total size, including batches that were not printed
-	next  record.Offset // the first offset of a later segment, or the log end
+	bytes     int64         // their total size, including batches that were not printed
+	endOffset record.Offset // the first offset of a later segment, or the log end
 }
 
 // exportLog prints the records of a log. If segment is not empty, it prints only those of that file, which
 // is named relative to the data directory. It leaves out control batches, records below the log start
 // offset, aborted transactions and, without --undecided, transactions whose outcome is unknown.
 func (e *exporter) exportLog(plan *storage.Salvage, l *storage.SalvagedLog, segment string) (exportedBatches, error) {
-	exported, name := exportedBatches{next: l.End}, e.catalog.partitionName(l.ID)
+	exported := exportedBatches{endOffset: l.End}
+	name := e.catalog.partitionName(l.ID)
 	// A first pass over the whole log finds the aborted and undecided transactions.
-	txns, err := readOutcomes(plan, l)
+	txns, err := readTxnOutcomes(plan, l)
 	if err != nil {
 		return exported, err
 	}
@@ -244,16 +252,19 @@ func (e *exporter) exportLog(plan *storage.Salvage, l *storage.SalvagedLog, segm
 		// Skip other segments. The first batch after the wanted segment marks the end of its offsets.
 		if segment != "" && file != segment {
 			if exported.bytes > 0 {
-				exported.next = min(exported.next, b.BaseOffset())
+				exported.endOffset = min(exported.endOffset, b.BaseOffset())
 			}
 			return nil
 		}
-		// Count the batch and reset next to the log end, then decide whether to print the batch.
-		switch exported.bytes, exported.next = exported.bytes+int64(len(b)), l.End; {
-		case b.Control() || b.NextOffset() <= l.Start:
-		case inRanges(txns.aborted, b):
+		exported.bytes += int64(len(b))
+		exported.endOffset = l.End
+		if b.Control() || b.NextOffset() <= l.Start {
+			return nil
+		}
+		switch {
+		case inTransactions(txns.aborted, b):
 			aborted += int64(b.Count())
-		case !e.undecided && inRanges(txns.undecided, b):
+		case !e.includeUndecided && inTransactions(txns.undecided, b):
 			undecided += int64(b.Count())
 		default:
 			return e.exportBatch(l, b)

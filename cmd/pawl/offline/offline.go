@@ -21,11 +21,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// metaName is the file that makes a directory a data directory.
-const metaName = "meta.properties"
+// metaFileName is the file that makes a directory a data directory.
+const metaFileName = "meta.properties"
 
-// identityName is the checksummed copy of meta.properties.
-const identityName = "identity"
+// identityFileName is the checksummed copy of meta.properties.
+const identityFileName = "identity"
 
 // maxOpenFiles is small because these commands read one segment at a time.
 const maxOpenFiles = 8
@@ -54,26 +54,25 @@ For a node with several directories, separate them by commas; topic names come f
 			if records {
 				return dumpRecords(a, path, flags)
 			}
-			// The flags differ from their defaults.
-			if flags != (recordFlags{partition: -1}) {
+			if flags.topic != "" || flags.partition != -1 || flags.includeUndecided {
 				return cli.Usage("--topic, --partition and --undecided need --records")
 			}
 			if _, err := os.Stat(path); err != nil {
-				return fmt.Errorf("%s: %w", path, reason(err))
+				return fmt.Errorf("%s: %w", path, withoutPath(err))
 			}
-			root, name, err := locate(path)
+			root, name, err := findDataDir(path)
 			if err != nil {
 				return err
 			}
 			// This file has the checksummed framing of a checkpoint, around plain text.
-			if name == identityName {
+			if name == identityFileName {
 				text, err := checkpoint.Read(vfs.OS(root), name)
 				if err == nil {
 					_, err = a.Out.Write(text)
 				}
 				return err
 			}
-			if name == metaName {
+			if name == metaFileName {
 				text, err := os.ReadFile(path)
 				if err == nil {
 					_, err = a.Out.Write(text)
@@ -88,23 +87,23 @@ For a node with several directories, separate them by commas; topic names come f
 	cmd.Flags().BoolVar(&records, "records", false, "print keys, values, headers and timestamps as JSON lines")
 	cmd.Flags().StringVar(&flags.topic, "topic", "", "only this topic, by name or by the id in its file names (default all but internal topics)")
 	cmd.Flags().Int32Var(&flags.partition, "partition", -1, "only this partition")
-	cmd.Flags().BoolVar(&flags.undecided, "undecided", false, "include transactions whose outcome is unknown")
+	cmd.Flags().BoolVar(&flags.includeUndecided, "undecided", false, "include transactions whose outcome is unknown")
 	return cmd
 }
 
-// locate returns the data directory that contains path, and path relative to it.
-func locate(path string) (root, name string, err error) {
+// findDataDir returns the data directory that contains path, and path relative to it.
+func findDataDir(path string) (root, name string, err error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return "", "", err
 	}
 	for dir := filepath.Dir(abs); ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, metaName)); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, metaFileName)); err == nil {
 			name, err := filepath.Rel(dir, abs)
 			return dir, filepath.ToSlash(name), err
 		}
 		if dir == filepath.Dir(dir) {
-			return "", "", fmt.Errorf("%s: not in a data directory: there is no %s above it", path, metaName)
+			return "", "", fmt.Errorf("%s: not in a data directory: there is no %s above it", path, metaFileName)
 		}
 	}
 }
@@ -124,11 +123,11 @@ func describeQuorum(b []byte) string {
 	})
 }
 
-// reason strips the path from a file system error, for messages that already name it.
-func reason(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
-		return path.Err
+// withoutPath strips the path from a file system error, for messages that already name it.
+func withoutPath(err error) error {
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) {
+		return pathErr.Err
 	}
 	return err
 }

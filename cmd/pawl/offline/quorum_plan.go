@@ -41,7 +41,7 @@ func describeLog(dir string, node *survivor.Directory, running *runningNodes) me
 	log := node.Log
 	return metadataLog{
 		ClusterID: running.clusterID, Node: log.Node, Voters: log.Voters, LastTerm: log.LastTerm, LastEntry: log.Last, Committed: log.Commit,
-		Topics: node.Image.TopicCount(), Backup: filepath.Join(dir, node.Backup()), Unknown: running.unknown, node: node,
+		Topics: node.Image.TopicCount(), Backup: filepath.Join(dir, node.BackupDir()), Unknown: running.unknown, node: node,
 	}
 }
 
@@ -65,8 +65,8 @@ type quorumPlan struct {
 type offlinePartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// Replica says that the node has a replica, which may lack committed records.
-	Replica bool `json:"hasReplica"`
+	// HasReplica says that the node has a replica, which may lack committed records.
+	HasReplica bool `json:"hasReplica"`
 	// CompleteOn are the nodes that had all committed records.
 	CompleteOn []metadata.NodeID `json:"completeOn"`
 }
@@ -77,13 +77,15 @@ func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) 
 	plan := &quorumPlan{metadataLog: describeLog(dir, node, running), Offline: []offlinePartition{}}
 	for t := range node.Image.Topics() {
 		for p := range node.Image.Partitions(t.ID) {
-			if node.Complete(p) {
+			if node.HasAllCommitted(p) {
 				plan.Complete++
 				continue
 			}
 			// The in-sync replicas and the eligible leader replicas (KIP-966) have all committed records.
 			completeOn := append([]metadata.NodeID{}, slices.Sorted(slices.Values(slices.Concat(p.ISR, p.ELR)))...)
-			plan.Offline = append(plan.Offline, offlinePartition{t.Name, p.Index, slices.Contains(p.Replicas, node.Node()), completeOn})
+			plan.Offline = append(plan.Offline, offlinePartition{
+				Topic: t.Name, Partition: p.Index, HasReplica: slices.Contains(p.Replicas, node.Node()), CompleteOn: completeOn,
+			})
 		}
 	}
 	return plan
@@ -111,7 +113,7 @@ pawl cluster elect TOPIC PARTITION --unclean brings one online with the loss sho
 	cli.Row(table, "TOPIC", "PARTITION", "COMPLETE ON", "LOSS")
 	for _, o := range p.Offline {
 		loss := "all records, unless another replica rejoins: this node has none"
-		if o.Replica {
+		if o.HasReplica {
 			loss = "the latest records: this node's replica is not in sync"
 		}
 		cli.Row(table, o.Topic, o.Partition, o.CompleteOn, loss)
@@ -131,16 +133,15 @@ func (p *quorumPlan) apply() (string, error) {
 type rejoinPlan struct{ metadataLog }
 
 // newRejoinPlan returns the plan of --rejoin. That requires a running node of a quorum that was recovered
-// later than this node's (a successor). Without one, the error says whether the node's own quorum still has
+// later than this node's. Without one, the error says whether the node's own quorum still has
 // a controller.
 func newRejoinPlan(dir string, node *survivor.Directory, running *runningNodes) (recoveryPlan, error) {
-	if running.successor() == nil {
+	if running.recoveredQuorumNode() == nil {
 		if err := running.checkNoController(); err != nil {
 			return nil, err
 		}
-		return nil, errors.New(strings.Join(append([]string{
-			"found no recovered quorum to join; start the recovered node, and name it with --brokers if it has moved",
-		}, running.unknown...), "; "))
+		const message = "found no recovered quorum to join; start the recovered node, and name it with --brokers if it has moved"
+		return nil, errors.New(strings.Join(append([]string{message}, running.unknown...), "; "))
 	}
 	return &rejoinPlan{describeLog(dir, node, running)}, nil
 }
@@ -154,5 +155,6 @@ The node keeps its partitions. Those of topics that the recovered quorum does no
 }
 
 func (p *rejoinPlan) apply() (string, error) {
-	return fmt.Sprintf("Done. Start node %d with its usual flags.", p.Node), p.node.Discard()
+	err := p.node.DiscardMetadataLog()
+	return fmt.Sprintf("Done. Start node %d with its usual flags.", p.Node), err
 }

@@ -32,10 +32,10 @@ func openReadOnly(path string) (vfs.File, error) {
 // supports only Open and List.
 type singleSegmentFS struct {
 	vfs.FS
-	path string
-	name string // the file name under which it appears in logs/
-	base record.Offset
-	size int64
+	path       string
+	name       string // the file name under which it appears in logs/
+	baseOffset record.Offset
+	size       int64
 }
 
 // segmentName matches the file name of a segment, TOPICID-PARTITION.BASEOFFSET.GENERATION.log, and captures
@@ -47,13 +47,14 @@ var segmentName = regexp.MustCompile(`^[0-9a-f]{32}-(?:0|[1-9]\d{0,8})\.(0\d{19}
 func newSingleSegmentFS(path string) (*singleSegmentFS, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, reason(err)
+		return nil, withoutPath(err)
 	}
 	s := &singleSegmentFS{path: path, name: filepath.Base(path), size: info.Size()}
 	if match := segmentName.FindStringSubmatch(s.name); match != nil {
 		base, baseErr := strconv.ParseInt(match[1], 10, 64)
-		if _, err := strconv.ParseUint(match[2], 10, 32); err == nil && baseErr == nil {
-			s.base = record.Offset(base)
+		_, generationErr := strconv.ParseUint(match[2], 10, 32)
+		if baseErr == nil && generationErr == nil {
+			s.baseOffset = record.Offset(base)
 			return s, nil
 		}
 	}
@@ -63,21 +64,21 @@ func newSingleSegmentFS(path string) (*singleSegmentFS, error) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, reason(err)
+		return nil, withoutPath(err)
 	}
 	defer f.Close()
 	header := make(record.Batch, record.HeaderSize)
 	if _, err := f.ReadAt(header, 0); err != nil || header.Magic() != 2 || header.BaseOffset() < 0 {
 		return nil, errNoSegment
 	}
-	s.base = header.BaseOffset()
+	s.baseOffset = header.BaseOffset()
 	// Make up a valid name, with zeros for the topic id, the partition and the generation.
-	s.name = fmt.Sprintf("%032d-0.%020d.0.log", 0, s.base)
+	s.name = fmt.Sprintf("%032d-0.%020d.0.log", 0, s.baseOffset)
 	return s, nil
 }
 
-// log returns the id of the segment's log, as in file names.
-func (s *singleSegmentFS) log() string {
+// logID returns the id of the segment's log, as in file names.
+func (s *singleSegmentFS) logID() string {
 	id, _, _ := strings.Cut(s.name, ".")
 	return id
 }

@@ -23,7 +23,7 @@ func Recover(a *cli.App) *cobra.Command {
 files that it replaces. It can be run again after an interruption.`,
 		Example: "  pawl recover logs --data-dir /var/lib/pawl --dry-run",
 	}
-	cli.Within(cmd)
+	cli.RequireSubcommand(cmd)
 	cmd.AddCommand(recoverQuorum(a), recoverLogs(a))
 	return cmd
 }
@@ -72,20 +72,22 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 		if err != nil {
 			return err
 		}
-		ask := !dryRun && !yes
+
+		needsConfirmation := !dryRun && !yes
 		// With --json, standard output must be only JSON, so a plan that needs confirmation goes to standard
 		// error.
 		if !asJSON {
 			plan.describe(a.Out)
-		} else if ask {
+		} else if needsConfirmation {
 			plan.describe(a.Err)
 		}
-		if ask && !confirm(cmd.Context(), a) {
+		if needsConfirmation && !confirm(cmd.Context(), a) {
 			return errNotConfirmed
 		}
-		next := "Nothing was changed. Run the command without --dry-run to apply this plan."
+
+		nextStep := "Nothing was changed. Run the command without --dry-run to apply this plan."
 		if !dryRun {
-			if next, err = plan.apply(); err != nil {
+			if nextStep, err = plan.apply(); err != nil {
 				return fmt.Errorf("%s: %w; correct the cause and run the command again", strings.Join(paths, ","), err)
 			}
 		}
@@ -94,9 +96,9 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 				Applied bool         `json:"applied"`
 				Plan    recoveryPlan `json:"plan"`
 				Next    string       `json:"next"`
-			}{!dryRun, plan, next})
+			}{!dryRun, plan, nextStep})
 		}
-		_, err = fmt.Fprintln(a.Out, next)
+		_, err = fmt.Fprintln(a.Out, nextStep)
 		return err
 	}
 	return cmd

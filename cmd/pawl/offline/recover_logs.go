@@ -26,7 +26,7 @@ import (
 // directory from those batches.
 //
 // This file checks that the directory's files belong together, describes the losses to the operator, and
-// makes one decision for each damaged log. Either the log is rebuilt: its lost offsets are given up, and the
+// makes one decision for each corrupt log. Either the log is rebuilt: its lost offsets are given up, and the
 // node serves the rest. Or it is left to replication: it stays offline until it has been copied from the
 // partition's leader.
 
@@ -69,7 +69,7 @@ type logsPlan struct {
 	salvage *storage.Salvage
 }
 
-// partitionLoss describes a partition that is damaged or may have lost records.
+// partitionLoss describes a partition that is corrupt or may have lost records.
 type partitionLoss struct {
 	Topic     string        `json:"topic"`
 	Partition int32         `json:"partition"`
@@ -94,10 +94,10 @@ type offsetRange struct {
 	Last  record.Offset `json:"last"`
 }
 
-// planLogs plans the recovery of the directory d. c is the cluster metadata from the node's metadata log, and
-// first says that d is the directory with that log. lastCopy is the flag --last-copy. If there is nothing to
-// do, the error matches errLogsHealthy, or errReplicated if all damage is left to replication.
-func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
+// planLogs plans the recovery of the directory d. cat is the cluster metadata from the node's metadata log, and
+// isMetadataDir says that d is the directory with that log. lastCopy is the flag --last-copy. If there is
+// nothing to do, the error matches errLogsHealthy, or errReplicated if all corruption is left to replication.
+func planLogs(d directory, cat catalog, isMetadataDir, lastCopy bool) (*logsPlan, error) {
 	dir, fsys := d.path, d.files
 	identity, err := host.ReadIdentity(fsys)
 	if err != nil {
@@ -114,31 +114,33 @@ func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 	if salvage.Cause != nil {
 		p.Cause = salvage.Cause.Error()
 	}
-	if err := rejectForeignFiles(c, identity, salvage); err != nil {
+	if err := rejectForeignFiles(cat, identity, salvage); err != nil {
 		return nil, err
 	}
 	for i := range salvage.Logs {
-		if err := p.addLog(c, &salvage.Logs[i], lastCopy); err != nil {
+		if err := p.addLog(cat, &salvage.Logs[i], lastCopy); err != nil {
 			return nil, err
 		}
 	}
+
 	// If whole logs may have vanished, list the partitions that could be affected. Otherwise, if the salvage
-	// has found no damage, there may still be corruption that cost no records, which takes a full check to
+	// has found no loss, there may still be corruption that cost no records, which takes a full check to
 	// find.
 	if salvage.LogsMayBeMissing {
-		p.listPartitionsWithoutFiles(c, identity, first)
+		p.listPartitionsWithoutFiles(cat, identity, isMetadataDir)
 	} else if p.Cause == "" && len(p.Partitions) == 0 {
-		return p, p.findOtherDamage(fsys)
+		return p, p.findOtherCorruption(fsys)
 	}
-	// If the only damage is in logs that are left to replication, applying the plan would achieve nothing.
-	// p.Partitions[0] exists, because a plan without any damage was returned above.
-	if p.Cause == "" && !salvage.LogsMayBeMissing && !slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt }) {
-		if errors.Is(c.err, quorum.ErrNoLog) {
+	// If the only corruption is in logs that are left to replication, applying the plan would achieve nothing.
+	// p.Partitions[0] exists, because a plan without any corruption was returned above.
+	rebuildsAny := slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt })
+	if p.Cause == "" && !salvage.LogsMayBeMissing && !rebuildsAny {
+		if errors.Is(cat.err, quorum.ErrNoLog) {
 			return nil, fmt.Errorf("only the metadata log tells whether a damaged partition such as %s %w: list all of the node's directories in --data-dir, "+
-				"or add --last-copy if no other replica is intact", c.partitionName(p.Partitions[0].id), errReplicated)
+				"or add --last-copy if no other replica is intact", cat.partitionName(p.Partitions[0].id), errReplicated)
 		}
 		return nil, fmt.Errorf("every damaged partition, such as %s, %w: start the node, which copies it from the leader, "+
-			"or add --last-copy if all of them are lost or corrupt", c.partitionName(p.Partitions[0].id), errReplicated)
+			"or add --last-copy if all of them are lost or corrupt", cat.partitionName(p.Partitions[0].id), errReplicated)
 	}
 	return p, nil
 }
@@ -146,29 +148,29 @@ func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 // rejectForeignFiles returns an error if the logs, the metadata log and meta.properties seem to come from
 // different nodes or clusters, as after files were copied to the wrong place. The sign of that is a foreign
 // log: one whose topic the metadata knows neither as existing nor as deleted.
-func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salvage) error {
+func rejectForeignFiles(cat catalog, identity host.Identity, salvage *storage.Salvage) error {
 	const mixed = "the directory mixes files of different nodes or clusters"
 	unknownTopic := func(id storage.LogID) error {
 		return fmt.Errorf("the metadata has no topic for logs/%s.*. %s. Otherwise %s: move away the files that were copied here", id, olderMetadataAdvice(id), mixed)
 	}
-	if c.err == nil && c.node != identity.Node {
-		return fmt.Errorf("%s: meta.properties belongs to node %d, and quorum to node %d", mixed, identity.Node, c.node)
+	if cat.err == nil && cat.node != identity.Node {
+		return fmt.Errorf("%s: meta.properties belongs to node %d, and quorum to node %d", mixed, identity.Node, cat.node)
 	}
 	// UnusedLogs are those that have files, although storage records them as deleted or never created.
 	for _, id := range salvage.UnusedLogs {
-		if c.foreign(id) {
+		if cat.isForeign(id) {
 			return unknownTopic(id)
 		}
 	}
 	// The checkpoint and the journal also list logs. They are taken to be this node's if they are intact and
 	// list at least one log that is not foreign. Foreign logs that appear only in them are then tolerated.
-	ownCheckpoint := salvage.Cause == nil && slices.ContainsFunc(salvage.Logs, func(l storage.SalvagedLog) bool { return !c.foreign(l.ID) })
+	ownCheckpoint := salvage.Cause == nil && slices.ContainsFunc(salvage.Logs, func(l storage.SalvagedLog) bool { return !cat.isForeign(l.ID) })
 	for _, l := range salvage.Logs {
-		if c.foreign(l.ID) && l.HasFiles {
+		if cat.isForeign(l.ID) && l.HasFiles {
 			return unknownTopic(l.ID)
 		}
 		// This foreign log has no files, so its offsets come from the checkpoint or the journal.
-		if c.foreign(l.ID) && l.End > l.Start && !ownCheckpoint {
+		if cat.isForeign(l.ID) && l.End > l.Start && !ownCheckpoint {
 			return fmt.Errorf("the metadata has no topic for the log %s in the checkpoint or journal. %s. Otherwise %s: move away whichever of the two was copied here",
 				l.ID, olderMetadataAdvice(l.ID), mixed)
 		}
@@ -182,21 +184,22 @@ func olderMetadataAdvice(id storage.LogID) string {
 }
 
 // addLog counts a log as intact, or adds it to p.Partitions with what it has lost.
-func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) error {
+func (p *logsPlan) addLog(cat catalog, l *storage.SalvagedLog, lastCopy bool) error {
+	intact := !l.Damaged && !l.EndUnknown && !l.StartUnknown
 	// A log whose loss the operator accepted in an earlier recovery also counts as intact.
-	if !l.Damaged && !l.EndUnknown && !l.StartUnknown || l.Accepted {
+	if intact || l.Accepted {
 		p.IntactPartitions++
 		return nil
 	}
-	if c.image.Deleted(l.ID.Topic) {
+	if cat.image.Deleted(l.ID.Topic) {
 		return nil // the node deletes this log when it starts
 	}
 	// If the metadata lacks the partition, assume other replicas unless the node is known to have been
 	// alone.
-	loss := partitionLoss{id: l.ID, Topic: c.topicName(l.ID), Partition: l.ID.Partition, Start: l.Start, End: l.End,
-		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: c.inCluster}
-	if state, ok := c.image.Partition(l.ID.Topic, l.ID.Partition); ok {
-		loss.Replicated = !slices.Equal(state.Replicas, []metadata.NodeID{c.node})
+	loss := partitionLoss{id: l.ID, Topic: cat.topicName(l.ID), Partition: l.ID.Partition, Start: l.Start, End: l.End,
+		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: cat.inCluster}
+	if state, ok := cat.image.Partition(l.ID.Topic, l.ID.Partition); ok {
+		loss.Replicated = !slices.Equal(state.Replicas, []metadata.NodeID{cat.node})
 	}
 	// Rebuilding fills lost offsets with gap batches, which cover a range of offsets and have no records. If
 	// another replica still has those records, the two would diverge, so such a log is left to be copied
@@ -207,45 +210,46 @@ func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) erro
 	}
 	// The missing offsets may have held the markers of transactions that were open there.
 	if len(l.Lost) > 0 || l.EndUnknown {
-		o, err := readOutcomes(p.salvage, l)
+		txns, err := readTxnOutcomes(p.salvage, l)
 		if err != nil {
 			return err
 		}
-		loss.Transactions = o.interrupted
+		loss.Transactions = txns.interrupted
 	}
 	p.Partitions = append(p.Partitions, loss)
 	return nil
 }
 
 // listPartitionsWithoutFiles fills p.WithoutFiles with the replicas that the metadata assigns to the
-// directory dir, but that have no log in it. first is as in planLogs.
-func (p *logsPlan) listPartitionsWithoutFiles(c catalog, dir host.Identity, first bool) {
+// directory dir, but that have no log in it. isMetadataDir is as in planLogs.
+func (p *logsPlan) listPartitionsWithoutFiles(cat catalog, dir host.Identity, isMetadataDir bool) {
 	found := map[storage.LogID]bool{}
 	for _, l := range p.salvage.Logs {
 		found[l.ID] = true
 	}
-	for state := range c.image.PartitionsOf(c.node) {
-		if id := (storage.LogID{Topic: state.Topic, Partition: state.Index}); !found[id] && c.assigned(id, dir, first) {
-			p.WithoutFiles = append(p.WithoutFiles, c.partitionName(id))
+	for state := range cat.image.PartitionsOf(cat.node) {
+		id := storage.LogID{Topic: state.Topic, Partition: state.Index}
+		if !found[id] && cat.isAssignedTo(id, dir, isMetadataDir) {
+			p.WithoutFiles = append(p.WithoutFiles, cat.partitionName(id))
 		}
 	}
 }
 
-// findOtherDamage looks for corruption that has cost no record, such as that of an index, and stores the
+// findOtherCorruption looks for corruption that has cost no record, such as that of an index, and stores the
 // first in p.Cause. It returns errLogsHealthy if it finds nothing that this command can repair.
-func (p *logsPlan) findOtherDamage(fsys vfs.FS) error {
-	found, err := storage.Check(fsys)
+func (p *logsPlan) findOtherCorruption(fsys vfs.FS) error {
+	findings, err := storage.Check(fsys)
 	if err != nil {
 		return err
 	}
-	for i := range found {
-		if storage.Salvageable(&found[i]) {
-			p.Cause = found[i].Error()
+	for i := range findings {
+		if storage.Salvageable(&findings[i]) {
+			p.Cause = findings[i].Error()
 			return nil
 		}
 	}
-	if len(found) > 0 {
-		return fmt.Errorf("%w; only the metadata log is corrupt: %v", errLogsHealthy, &found[0])
+	if len(findings) > 0 {
+		return fmt.Errorf("%w; only the metadata log is corrupt: %v", errLogsHealthy, &findings[0])
 	}
 	return errLogsHealthy
 }
@@ -297,10 +301,12 @@ func (p *logsPlan) apply() (string, error) {
 	for _, l := range p.Partitions {
 		rebuilt[l.id] = l.Rebuilt
 	}
-	// The salvage calls Accept to ask whether a log may be served without its lost records. The answer is
-	// yes, except for the logs that the plan leaves to replication.
-	return stepsAfter(p.Partitions), p.salvage.Apply(storage.SalvageOptions{Report: report.String(), Accept: func(l *storage.SalvagedLog) bool {
-		accepted, listed := rebuilt[l.ID]
-		return accepted || !listed
-	}})
+	// accept reports whether a log may be served without its lost records. All may, except those that the
+	// plan leaves to replication.
+	accept := func(l *storage.SalvagedLog) bool {
+		isRebuilt, listed := rebuilt[l.ID]
+		return isRebuilt || !listed
+	}
+	err := p.salvage.Apply(storage.SalvageOptions{Report: report.String(), Accept: accept})
+	return nextSteps(p.Partitions), err
 }

@@ -22,11 +22,11 @@ type directoryPlan struct {
 // planNodeLogs plans the recovery of each directory. It fails if none needs one. dirs[0] must be the
 // directory with the metadata log, if any. The result for a single directory is its logsPlan.
 func planNodeLogs(dirs []directory, lastCopy bool) (recoveryPlan, error) {
-	c := readCatalog(dirs[0].files)
+	cat := readCatalog(dirs[0].files)
 	var node nodeLogsPlan
 	var unchanged []error
 	for i, d := range dirs {
-		plan, err := planLogs(d, c, i == 0, lastCopy)
+		plan, err := planLogs(d, cat, i == 0, lastCopy)
 		switch {
 		case err == nil && len(dirs) == 1:
 			return plan, nil
@@ -68,11 +68,11 @@ func (p *nodeLogsPlan) apply() (string, error) {
 		}
 		losses = append(losses, d.Plan.Partitions...)
 	}
-	return stepsAfter(losses), nil
+	return nextSteps(losses), nil
 }
 
-// stepsAfter returns what the operator has to do after a recovery with these losses.
-func stepsAfter(losses []partitionLoss) string {
+// nextSteps returns what the operator has to do after a recovery with these losses.
+func nextSteps(losses []partitionLoss) string {
 	next := "Recovered. Start the node."
 	if slices.ContainsFunc(losses, func(l partitionLoss) bool { return l.Replicated && l.Rebuilt }) {
 		next += " For each replicated partition that no other replica has intact, run pawl cluster elect TOPIC PARTITION --unclean --replica NODE."

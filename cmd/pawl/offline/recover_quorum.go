@@ -57,10 +57,10 @@ with TLS or SASL needs --command-config for that.`,
 		addresses := registeredAddresses(node)
 		// Add --brokers only if the operator has set it, not its default address.
 		if cmd.Flags().Changed("brokers") || a.Getenv("PAWL_BROKERS") != "" {
-			given, _ := cmd.Flags().GetStringSlice("brokers") // the flag exists
-			addresses = append(addresses, given...)
+			extra, _ := cmd.Flags().GetStringSlice("brokers") // the flag exists
+			addresses = append(addresses, extra...)
 		}
-		running := surveyNodes(cmd.Context(), a, addresses, node, identity.ClusterID)
+		running := queryRunningNodes(cmd.Context(), a, addresses, node, identity.ClusterID)
 		if rejoin {
 			return newRejoinPlan(dir, node, running)
 		}
@@ -89,10 +89,10 @@ func readSurvivor(fsys vfs.FS) (host.Identity, *survivor.Directory, error) {
 	switch {
 	case errors.Is(err, quorum.ErrNoLog):
 		err = fmt.Errorf("%w; it joins a recovered quorum as it is, and cannot be the source of one; if it has several data directories, list all of them", err)
-	case errors.Is(err, quorum.ErrDamaged), errors.As(err, new(*storage.DamageError)):
+	case errors.Is(err, quorum.ErrCorrupt), errors.As(err, new(*storage.DamageError)):
 		err = fmt.Errorf("%w; recover the quorum on another node or from a backup", err)
 	case err == nil && node.Node() != identity.Node:
-		err = fmt.Errorf("%s belongs to node %d, but the metadata log to node %d", metaName, identity.Node, node.Node())
+		err = fmt.Errorf("%s belongs to node %d, but the metadata log to node %d", metaFileName, identity.Node, node.Node())
 	}
 	return identity, node, err
 }

@@ -79,7 +79,8 @@ func (c *Cluster) addNodes(o options, dir string, ports *portReservations) error
 		n := &Node{cluster: c, id: id, addr: client}
 		n.settings = append(o.allSettings(), fmt.Sprint("node.id=", id), "listeners=PLAINTEXT://"+client)
 		n.dataDir = fmt.Sprintf("%s/%d", dir, id)
-		if c.nodes = append(c.nodes, n); o.nodes == 1 {
+		c.nodes = append(c.nodes, n)
+		if o.nodes == 1 {
 			return nil
 		}
 		if err := c.network.Proxy(id, proxy, peer); err != nil {
@@ -145,11 +146,12 @@ func (c *Cluster) Partition(side ...*Node) {
 		c.t.Fatalf("pawltest: a partition needs nodes on both sides; use Pause to make a node unreachable for clients")
 	}
 	c.network.Partition(ids...)
-	// inMajority[true] says that the given side has a majority, and inMajority[false] that the other side
-	// has. After an even split neither has.
-	inMajority := map[bool]bool{true: 2*len(ids) > len(c.nodes), false: 2*len(ids) < len(c.nodes)}
 	for _, n := range c.nodes {
-		n.inMinority = !inMajority[slices.Contains(ids, n.id)]
+		sideSize := len(ids)
+		if !slices.Contains(ids, n.id) {
+			sideSize = len(c.nodes) - len(ids)
+		}
+		n.inMinority = 2*sideSize <= len(c.nodes) // after an even split, neither side has a majority
 	}
 }
 
@@ -175,7 +177,7 @@ func (c *Cluster) await(condition func() error) {
 	start := time.Now()
 	for err := condition(); err != nil; err = condition() {
 		for _, n := range c.nodes {
-			c.must(n.failure())
+			c.must(n.checkRunning())
 		}
 		waited := time.Since(start)
 		if waited > timeout {

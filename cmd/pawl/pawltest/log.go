@@ -16,7 +16,8 @@ type logTail struct {
 func (l *logTail) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lines = append(l.lines, string(line)); len(l.lines) > maxLogLines {
+	l.lines = append(l.lines, string(line))
+	if len(l.lines) > maxLogLines {
 		l.lines = l.lines[1:]
 	}
 	return len(line), nil

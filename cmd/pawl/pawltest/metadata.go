@@ -31,7 +31,8 @@ func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) 
 		resp, err := c.availableNodes()[0].request(req)
 		c.must(err)
 		result := resp.(*kmsg.CreateTopicsResponse).Topics[0]
-		switch err = kerr.ErrorForCode(result.ErrorCode); {
+		err = kerr.ErrorForCode(result.ErrorCode)
+		switch {
 		case kerr.IsRetriable(err):
 			retried = true
 			return fmt.Errorf("create topic %s: %w", name, err)
@@ -54,15 +55,15 @@ func (c *Cluster) Leader(topic string, partition int32) (leader *Node) {
 	c.await(func() error {
 		leader = nil
 		for _, n := range c.availableNodes() {
-			known, err := n.leaderOf(topic, partition)
+			reported, err := n.leaderOf(topic, partition)
 			if err != nil {
 				return err
 			}
 			// All available nodes must name the same leader, and it must be available itself.
-			if !known.available() || leader != nil && known != leader {
-				return fmt.Errorf("%s/%d has not failed over: node %d reports leader %d", topic, partition, n.id, known.id)
+			if !reported.available() || leader != nil && reported != leader {
+				return fmt.Errorf("%s/%d has not failed over: node %d reports leader %d", topic, partition, n.id, reported.id)
 			}
-			leader = known
+			leader = reported
 		}
 		return nil
 	})
@@ -80,7 +81,7 @@ func (c *Cluster) AwaitHealthy() {
 	}
 	c.await(func() (err error) {
 		for _, n := range c.nodes {
-			err = errors.Join(err, n.healthy())
+			err = errors.Join(err, n.checkHealthy())
 		}
 		return err
 	})
@@ -96,8 +97,8 @@ func (c *Cluster) availableNodes() []*Node {
 	return nodes
 }
 
-func (n *Node) healthy() error {
-	if err := n.ready(); err != nil {
+func (n *Node) checkHealthy() error {
+	if err := n.checkReady(); err != nil {
 		return err
 	}
 	metadata, err := n.metadata()

@@ -16,7 +16,7 @@ type Node struct {
 	settings []string // key=value
 
 	broker     *standalone.Broker // nil while the node is down
-	release    func(kill bool)    // non-nil while it is paused
+	unpause    func(kill bool)    // non-nil while it is paused
 	inMinority bool               // a partition separates it from the quorum
 }
 
@@ -31,9 +31,8 @@ func (n *Node) Addr() string { return n.addr }
 func (n *Node) Kill() {
 	if n.broker != nil {
 		n.Pause()
-		// Releasing a paused broker with kill set stops it as in a crash.
-		n.release(true)
-		n.stopped(n.broker.Wait())
+		n.unpause(true) // kill the paused broker, as in a crash
+		n.markStopped(n.broker.Wait())
 	}
 }
 
@@ -42,7 +41,7 @@ func (n *Node) Kill() {
 func (n *Node) Stop() {
 	if n.broker != nil {
 		n.Resume()
-		n.stopped(n.broker.Shutdown())
+		n.markStopped(n.broker.Shutdown())
 	}
 }
 
@@ -54,23 +53,23 @@ func (n *Node) Restart() {
 	n.Kill()
 	c.must(n.start())
 	if n.available() && 2*len(c.availableNodes()) > len(c.nodes) {
-		c.await(n.ready)
+		c.await(n.checkReady)
 	}
 }
 
 // Pause freezes the node like SIGSTOP: it accepts connections but responds to nothing.
 // It does nothing if the node is down or paused.
 func (n *Node) Pause() {
-	if n.broker != nil && n.release == nil {
-		n.release = n.broker.Pause()
+	if n.broker != nil && n.unpause == nil {
+		n.unpause = n.broker.Pause()
 	}
 }
 
 // Resume continues the node if it is paused.
 func (n *Node) Resume() {
-	if n.release != nil {
-		n.release(false)
-		n.release = nil
+	if n.unpause != nil {
+		n.unpause(false)
+		n.unpause = nil
 	}
 }
 
@@ -85,15 +84,15 @@ func (n *Node) start() error {
 	return err
 }
 
-func (n *Node) stopped(err error) {
-	n.broker, n.release = nil, nil
+func (n *Node) markStopped(err error) {
+	n.broker, n.unpause = nil, nil
 	if err != nil {
 		n.cluster.t.Errorf("pawltest: node %d failed: %v", n.id, err)
 	}
 }
 
-// failure returns an error if the node has stopped on its own.
-func (n *Node) failure() error {
+// checkRunning returns an error if the node has stopped on its own.
+func (n *Node) checkRunning() error {
 	if n.broker == nil {
 		return nil
 	}
@@ -106,9 +105,9 @@ func (n *Node) failure() error {
 }
 
 // available reports whether the node is free of injected faults.
-func (n *Node) available() bool { return n.broker != nil && n.release == nil && !n.inMinority }
+func (n *Node) available() bool { return n.broker != nil && n.unpause == nil && !n.inMinority }
 
-func (n *Node) ready() error {
+func (n *Node) checkReady() error {
 	if reason := n.broker.NotReady(); reason != "" {
 		return fmt.Errorf("node %d is not ready: %s", n.id, reason)
 	}

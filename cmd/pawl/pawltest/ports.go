@@ -13,12 +13,14 @@ type portReservations []net.PacketConn
 
 // reserve returns count free loopback addresses.
 func (r *portReservations) reserve(count int) (addrs []string, err error) {
-	for range 1000 {
-		addr := fmt.Sprintf("127.0.0.1:%d", 20000+rand.IntN(10000))
+	const maxAttempts, firstPort, portCount = 1000, 20000, 10000
+	for range maxAttempts {
+		addr := fmt.Sprintf("127.0.0.1:%d", firstPort+rand.IntN(portCount))
 		if err = r.claim(addr); err != nil {
 			continue
 		}
-		if addrs = append(addrs, addr); len(addrs) == count {
+		addrs = append(addrs, addr)
+		if len(addrs) == count {
 			return addrs, nil
 		}
 	}

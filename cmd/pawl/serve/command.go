@@ -43,20 +43,20 @@ Configuration keys have Kafka's names (docs/configuration.md). In order of prece
 			if flags.MemoryLimitBytes, err = cgroup.MemoryLimit(os.DirFS("/")); err != nil {
 				log.Warn("cannot read the cgroup memory limit; set GOMEMLIMIT and pawl.memory.max if there is one", slog.Any("err", err))
 			}
-			c, err := flags.Load(os.Environ())
+			cfg, err := flags.Load(os.Environ())
 			if err != nil {
 				return cli.Usage("%v", err)
 			}
-			o, err := optionsOf(c)
+			opts, err := newOptions(cfg)
 			if err != nil {
 				return cli.Usage("%v", err)
 			}
-			o.cgroupBytes = flags.MemoryLimitBytes
+			opts.cgroupLimitBytes = flags.MemoryLimitBytes
 			log.Info("starting", slog.String("version", cli.BuildVersion().String()))
-			for _, w := range c.Warnings {
+			for _, w := range cfg.Warnings {
 				log.Warn(w)
 			}
-			err = run(cmd.Context(), o, out.stdout, log)
+			err = run(cmd.Context(), opts, out.stdout, log)
 			if errors.Is(err, broker.ErrMetadataLogElsewhere) || errors.Is(err, host.ErrDirectoryList) {
 				return cli.Usage("%v", err)
 			}
@@ -68,14 +68,14 @@ Configuration keys have Kafka's names (docs/configuration.md). In order of prece
 	return cmd
 }
 
-func optionsOf(c config.Serve) (options, error) {
+func newOptions(c config.Serve) (options, error) {
 	b, err := brokerconfig.From(c)
 	b.Version = cli.BuildVersion().String()
-	return options{broker: b, http: c.HTTP, httpFallback: c.HTTPFallback, admin: c.HTTPServer}, err
+	return options{broker: b, httpAddr: c.HTTP, httpFallback: c.HTTPFallback, admin: c.HTTPServer}, err
 }
 
-// logger writes lines of the given format.
-func logger(w io.Writer, format string) (*slog.Logger, error) {
+// newLogger writes lines of the given format.
+func newLogger(w io.Writer, format string) (*slog.Logger, error) {
 	switch format {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, nil)), nil

@@ -21,9 +21,10 @@ import (
 //   - It returns memory to the operating system when the broker has had no work for a while.
 
 const (
-	// ballastBytes is the size of the ballast.
-	ballastBytes = 32 << 20
-	minGCPercent = 25 // the lowest GOGC that gcPercent returns
+	// ballastBytes is the size of the ballast, which is allocated in pieces of ballastPieceBytes.
+	ballastBytes, ballastPieceBytes = 32 << 20, 1 << 20
+	// minGCPercent is the lowest GOGC that gcPercent returns.
+	minGCPercent = 25
 	// busyBytes is how much the process must allocate in one tuneInterval to count as busy and get a ballast.
 	busyBytes = 4 << 20
 	// headroomBytes is how far the soft memory limit lies above the request memory.
@@ -46,17 +47,17 @@ func softLimit(requestBytes, cgroupBytes, liveBytes int64) int64 {
 }
 
 // limitMemory applies softLimit, unless GOMEMLIMIT is set.
-func limitMemory(o options) {
+func limitMemory(opts options) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	debug.SetMemoryLimit(softLimit(o.broker.TCP.RequestMemory, o.cgroupBytes, int64(runtimeBytes("/gc/heap/live:bytes"))))
+	debug.SetMemoryLimit(softLimit(opts.broker.TCP.RequestMemory, opts.cgroupLimitBytes, int64(readRuntimeMetric("/gc/heap/live:bytes"))))
 }
 
 // ballast holds the unused allocation of ballastBytes. It is allocated when the broker becomes busy, and
 // dropped once the broker has not been busy for idleAfter.
 type ballast struct {
-	memory    []byte
+	memory    [][]byte
 	allocated uint64        // by the process, at the last update
 	sinceBusy time.Duration // time since the broker was last busy
 }
@@ -64,11 +65,17 @@ type ballast struct {
 // update is called every tuneInterval with the total bytes that the process has allocated.
 func (b *ballast) update(allocated uint64) {
 	busy := allocated >= b.allocated+busyBytes
-	b.allocated, b.sinceBusy = allocated, b.sinceBusy+tuneInterval
+	b.allocated = allocated
+	b.sinceBusy += tuneInterval
 	switch {
-	// The ballast's own allocation is added to b.allocated, so that it does not count as activity next time.
 	case busy && b.memory == nil:
-		b.memory, b.allocated, b.sinceBusy = make([]byte, ballastBytes), allocated+ballastBytes, 0
+		// The runtime clears all of an allocation that overlaps memory which was used before, and that makes
+		// it resident. Small pieces leave most of the ballast untouched.
+		for range ballastBytes / ballastPieceBytes {
+			b.memory = append(b.memory, make([]byte, ballastPieceBytes))
+		}
+		b.allocated += ballastBytes // so that the ballast itself does not count as activity next time
+		b.sinceBusy = 0
 	case busy:
 		b.sinceBusy = 0
 	case b.sinceBusy >= idleAfter:
@@ -81,54 +88,59 @@ func (b *ballast) update(allocated uint64) {
 // that has pointers. The rest of liveBytes is mostly request frames, which are not scanned and so need no
 // room to grow.
 func gcPercent(scannableBytes, liveBytes uint64) int {
-	return int(min(max(100*(scannableBytes+ballastBytes)/max(liveBytes, 1), minGCPercent), 100))
+	percent := 100 * (scannableBytes + ballastBytes) / max(liveBytes, 1)
+	return int(min(max(percent, minGCPercent), 100))
 }
 
 // tuneMemory runs until ctx ends. It adjusts the memory limit and GOGC, unless the environment sets them,
 // and returns memory to the operating system whenever the broker becomes idle.
-func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
+func tuneMemory(ctx context.Context, b *standalone.Broker, opts options) {
 	tick := time.NewTicker(tuneInterval)
 	defer tick.Stop()
-	// pace enables the ballast and the adjustment of GOGC. It is off if the operator has set GOGC, or if the
+	// tuneGC enables the ballast and the adjustment of GOGC. It is off if the operator has set GOGC, or if the
 	// ballast would take more than an eighth of the cgroup's limit.
-	pace := os.Getenv("GOGC") == "" && (o.cgroupBytes == 0 || o.cgroupBytes >= 8*ballastBytes)
-	percent, heapBallast := 100, &ballast{allocated: runtimeBytes("/gc/heap/allocs:bytes")}
-	last, idle := b.Status(), time.Duration(0)
+	tuneGC := os.Getenv("GOGC") == "" && (opts.cgroupLimitBytes == 0 || opts.cgroupLimitBytes >= 8*ballastBytes)
+	percent := 100
+	heapBallast := &ballast{allocated: readRuntimeMetric("/gc/heap/allocs:bytes")}
+	lastStatus := b.Status()
+	var idle time.Duration // since the broker last did work
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		limitMemory(o)
-		if pace {
-			heapBallast.update(runtimeBytes("/gc/heap/allocs:bytes"))
-			if want := gcPercent(runtimeBytes("/gc/scan/heap:bytes"), runtimeBytes("/gc/heap/live:bytes")); want != percent {
+		limitMemory(opts)
+		if tuneGC {
+			heapBallast.update(readRuntimeMetric("/gc/heap/allocs:bytes"))
+			if want := gcPercent(readRuntimeMetric("/gc/scan/heap:bytes"), readRuntimeMetric("/gc/heap/live:bytes")); want != percent {
 				percent = want
 				debug.SetGCPercent(percent)
 			}
 		}
-		now := b.Status()
-		// idle is the time since the broker last worked. Memory is returned once, when it reaches idleAfter.
-		if worked(last, now) {
+		status := b.Status()
+		if didWork(lastStatus, status) {
 			idle = 0
-		} else if idle += tuneInterval; idle == idleAfter {
+		} else {
+			idle += tuneInterval
+		}
+		if idle == idleAfter { // once in each idle period
 			heapBallast.memory = nil
 			debug.FreeOSMemory()
 		}
-		last = now
+		lastStatus = status
 	}
 }
 
-func runtimeBytes(metric string) uint64 {
+func readRuntimeMetric(metric string) uint64 {
 	sample := []metrics.Sample{{Name: metric}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-// worked reports whether the broker did more between two statuses than it does while idle.
+// didWork reports whether the broker did more between two statuses than it does while idle.
 // An idle broker still writes its history, scrubs, and serves empty fetches.
-func worked(before, after standalone.Status) bool {
+func didWork(before, after standalone.Status) bool {
 	bytes := func(s standalone.Status) int64 {
 		return s.Stats.BytesIn + s.Stats.BytesOut + s.Stats.ReplicatedBytes + s.Stats.ReplicatedBytesOut + s.Stats.CleanerReadBytes
 	}

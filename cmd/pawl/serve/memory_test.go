@@ -26,7 +26,7 @@ func TestGOMEMLIMITOverridesTheCgroup(t *testing.T) {
 	for value, want := range map[string]int64{"": 300 << 20, "1GiB": 1 << 30} {
 		t.Setenv("GOMEMLIMIT", value)
 		debug.SetMemoryLimit(1 << 30)
-		limitMemory(options{cgroupBytes: 400 << 20})
+		limitMemory(options{cgroupLimitBytes: 400 << 20})
 		if got := debug.SetMemoryLimit(-1); got != want {
 			t.Errorf("GOMEMLIMIT=%s: the limit is %d, want %d", value, got, want)
 		}
@@ -64,10 +64,10 @@ func TestGCPercent(t *testing.T) {
 func TestBackgroundWorkCountsAsIdle(t *testing.T) {
 	var before, after standalone.Status
 	after.Disk.BytesWritten, after.Stats.FetchRequests, after.Stats.ScrubbedBytes = 100, 2, 1<<20
-	if worked(before, after) {
+	if didWork(before, after) {
 		t.Error("background work keeps the broker from releasing memory")
 	}
-	if after.Stats.ReplicatedBytes++; !worked(before, after) {
+	if after.Stats.ReplicatedBytes++; !didWork(before, after) {
 		t.Error("a replicating follower counts as idle")
 	}
 }

@@ -21,7 +21,7 @@ type output struct {
 }
 
 func newOutput(stdout, stderr io.Writer, format string) (o output, err error) {
-	direct, err := logger(stderr, format)
+	direct, err := newLogger(stderr, format)
 	if err != nil {
 		return o, err
 	}
@@ -29,8 +29,8 @@ func newOutput(stdout, stderr io.Writer, format string) (o output, err error) {
 		direct.Warn("log lines dropped because the output was blocked", slog.Int64("lines", dropped))
 	}
 	o.stderr = logqueue.New(stderr, logQueueBytes, report)
-	o.stdout = logqueue.New(afterLog{o.stderr, stdout}, logQueueBytes, report)
-	o.log, err = logger(o.stderr, format)
+	o.stdout = logqueue.New(flushLogWriter{o.stderr, stdout}, logQueueBytes, report)
+	o.log, err = newLogger(o.stderr, format)
 	return o, err
 }
 
@@ -39,14 +39,14 @@ func (o output) flush() {
 	o.stdout.Flush(flushTimeout)
 }
 
-// afterLog is a writer that flushes the log before each write, so that "ready" appears after the log lines
+// flushLogWriter is a writer that flushes the log before each write, so that "ready" appears after the log lines
 // that name the listeners.
-type afterLog struct {
+type flushLogWriter struct {
 	log *logqueue.Queue
 	out io.Writer
 }
 
-func (w afterLog) Write(p []byte) (int, error) {
+func (w flushLogWriter) Write(p []byte) (int, error) {
 	w.log.Flush(flushTimeout)
 	return w.out.Write(p)
 }

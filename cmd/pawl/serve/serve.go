@@ -21,20 +21,20 @@ import (
 
 // options is what `pawl serve` was asked to do.
 type options struct {
-	broker standalone.Config
-	http   string // address of the HTTP server, or empty for none
-	admin  admin.Config
+	broker   standalone.Config
+	httpAddr string // address of the HTTP server, or empty for none
+	admin    admin.Config
 
 	httpFallback bool // see config.Serve.HTTPFallback
 
-	cgroupBytes int64 // the cgroup memory limit, or 0 for none
+	cgroupLimitBytes int64 // the cgroup memory limit, or 0 for none
 }
 
 // run serves until ctx ends, and then shuts down gracefully. It starts the broker again if that stops with
 // broker.ErrRestart. It prints "ready" to out once the broker serves clients.
-func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error {
+func run(ctx context.Context, opts options, out io.Writer, log *slog.Logger) error {
 	for {
-		if err := runBroker(ctx, o, out, log); !errors.Is(err, broker.ErrRestart) {
+		if err := runBroker(ctx, opts, out, log); !errors.Is(err, broker.ErrRestart) {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -44,67 +44,72 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 }
 
 // runBroker starts a broker and returns when it has stopped.
-func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) error {
-	begun := time.Now()
-	limitMemory(o)
+func runBroker(ctx context.Context, opts options, out io.Writer, log *slog.Logger) error {
+	start := time.Now()
+	limitMemory(opts)
 	// Lower max.connections if the open file limit cannot accommodate it.
-	o.broker.TCP.MaxConnections = limitClients(o.broker.TCP.MaxConnections, openFiles(), log)
-	for _, dir := range append([]string{o.broker.DataDir}, o.broker.MoreDirs...) {
-		// systemd sets SYSTEMD_EXEC_PID to the process that it starts for a service.
-		warnIfTemporary(dir, os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()), log)
+	opts.broker.TCP.MaxConnections = limitClients(opts.broker.TCP.MaxConnections, openFiles(), log)
+	// systemd sets SYSTEMD_EXEC_PID to the process that it starts for a service.
+	isService := os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid())
+	for _, dir := range append([]string{opts.broker.DataDir}, opts.broker.MoreDirs...) {
+		warnIfTemporary(dir, isService, log)
 	}
-	if err := discover(ctx, &o, log); errors.Is(err, context.Canceled) {
-		return nil
-	} else if err != nil {
+
+	if err := discoverControllers(ctx, &opts, log); err != nil {
+		if errors.Is(err, context.Canceled) {
+			return nil
+		}
 		return err
 	}
-	b, err := standalone.Start(o.broker, log)
+	b, err := standalone.Start(opts.broker, log)
 	if err != nil {
 		return err
 	}
 	log = b.Logger()
-	if o.http != "" {
-		server, err := admin.Serve(b, o.http, o.admin, log)
-		if o.httpFallback && errors.Is(err, syscall.EADDRINUSE) {
-			log.Warn("the default HTTP address is in use; taking a free port unless pawl.http.listen is set", slog.String("address", o.http))
-			server, err = admin.Serve(b, "127.0.0.1:0", o.admin, log)
+	if opts.httpAddr != "" {
+		server, err := admin.Serve(b, opts.httpAddr, opts.admin, log)
+		if opts.httpFallback && errors.Is(err, syscall.EADDRINUSE) {
+			log.Warn("the default HTTP address is in use; taking a free port unless pawl.http.listen is set", slog.String("address", opts.httpAddr))
+			server, err = admin.Serve(b, "127.0.0.1:0", opts.admin, log)
 		}
 		if err != nil {
 			return errors.Join(err, b.Shutdown())
 		}
 		defer server.Close()
 	}
+
 	select {
 	case <-b.Ready():
-		log.Info("ready", slog.Duration("after", time.Since(begun)))
+		log.Info("ready", slog.Duration("after", time.Since(start)))
 		fmt.Fprintln(out, "ready")
 	case <-b.Done():
 	case <-ctx.Done():
 	}
 	tuneCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	go tuneMemory(tuneCtx, b, o)
+	go tuneMemory(tuneCtx, b, opts)
 	select {
 	case <-b.Done():
 		return b.Wait()
 	case <-ctx.Done():
 	}
+
 	log.Info("shutting down")
 	err = b.Shutdown()
 	log.Info("stopped", slog.Bool("clean", err == nil))
 	return err
 }
 
-// discover waits for the controllers, if the node needs them to start. A temporary HTTP server responds to
+// discoverControllers waits for the controllers, if the node needs them to start. A temporary HTTP server responds to
 // liveness probes meanwhile.
-func discover(ctx context.Context, o *options, log *slog.Logger) error {
-	if o.http != "" && o.broker.WaitsForControllers() {
+func discoverControllers(ctx context.Context, opts *options, log *slog.Logger) error {
+	if opts.httpAddr != "" && opts.broker.WaitsForControllers() {
 		// An error here recurs, and is reported, when the broker's own server starts.
-		if server, err := admin.ServeWaiting(&o.broker, o.http, o.admin, log); err == nil {
+		if server, err := admin.ServeWaiting(&opts.broker, opts.httpAddr, opts.admin, log); err == nil {
 			defer server.Close()
 		}
 	}
-	return o.broker.Discover(ctx, log)
+	return opts.broker.Discover(ctx, log)
 }
 
 // warnIfTemporary warns about a service whose data is where Kafka's sample configurations put it.

@@ -58,7 +58,7 @@ func TestHTTPServerFallsBackToAFreePort(t *testing.T) {
 	}
 	defer taken.Close()
 	for _, fallback := range []bool{false, true} {
-		o := options{broker: standalone.DefaultConfig(1), http: taken.Addr().String(), httpFallback: fallback}
+		o := options{broker: standalone.DefaultConfig(1), httpAddr: taken.Addr().String(), httpFallback: fallback}
 		o.broker.DataDir, o.broker.Listen = t.TempDir(), "127.0.0.1:0"
 		ctx, stop := context.WithCancel(t.Context())
 		stop()
@@ -69,7 +69,7 @@ func TestHTTPServerFallsBackToAFreePort(t *testing.T) {
 }
 
 func TestServeSaysReadyAndStopsWhenAsked(t *testing.T) {
-	o := options{broker: standalone.DefaultConfig(1), http: "127.0.0.1:0"}
+	o := options{broker: standalone.DefaultConfig(1), httpAddr: "127.0.0.1:0"}
 	o.broker.DataDir, o.broker.Listen = t.TempDir(), "127.0.0.1:0"
 	ctx, stop := context.WithCancel(context.Background())
 	out := &notice{written: make(chan struct{})}

@@ -26,7 +26,7 @@ func TestLiveWhileWaitingForControllers(t *testing.T) {
 			l.Close()
 		}
 	}
-	o := options{broker: standalone.DefaultConfig(2), http: addrs[0]}
+	o := options{broker: standalone.DefaultConfig(2), httpAddr: addrs[0]}
 	o.broker.DataDir, o.broker.Cluster = t.TempDir(), standalone.Cluster{Listen: "127.0.0.1:0", BootstrapServers: addrs[1:]}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	stopped := make(chan error)

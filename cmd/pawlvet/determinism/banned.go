@@ -3,6 +3,7 @@ package determinism
 import (
 	"go/ast"
 	"go/types"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -58,11 +59,11 @@ var bans = map[string]ban{
 // fmtStdio lists the functions of fmt that use the standard streams.
 var fmtStdio = []string{"Print", "Printf", "Println", "Scan", "Scanf", "Scanln"}
 
-// floatFree lists the functions of math that do no floating-point arithmetic.
-var floatFree = []string{"Float32bits", "Float32frombits", "Float64bits", "Float64frombits"}
+// floatBitFuncs lists the functions of math that do no floating-point arithmetic.
+var floatBitFuncs = []string{"Float32bits", "Float32frombits", "Float64bits", "Float64frombits"}
 
-// banOf finds the entry for the longest path that covers the package.
-func banOf(path string) (ban, bool) {
+// findBan finds the entry for the longest path that covers the package.
+func findBan(path string) (ban, bool) {
 	for {
 		if b, ok := bans[path]; ok {
 			return b, b.rule != ""
@@ -75,19 +76,19 @@ func banOf(path string) (ban, bool) {
 	}
 }
 
-// imported reports the import of a package that is banned entirely.
-func (c *checker) imported(spec *ast.ImportSpec) {
+// checkImport reports the import of a package that is banned entirely.
+func (c *checker) checkImport(spec *ast.ImportSpec) {
 	path, err := strconv.Unquote(spec.Path.Value)
 	if err != nil {
 		return
 	}
-	if b, ok := banOf(path); ok && len(b.allowed) == 0 {
+	if b, ok := findBan(path); ok && len(b.allowed) == 0 {
 		c.report(spec, b.rule, "import of %s: %s", path, b.advice)
 	}
 }
 
-// use reports a use of a banned name from a package that is partly allowed.
-func (c *checker) use(id *ast.Ident) {
+// checkUse reports a use of a banned name from a package that is partly allowed.
+func (c *checker) checkUse(id *ast.Ident) {
 	obj := c.pass.TypesInfo.Uses[id]
 	// Only package-level names are restricted, not methods, fields, local names or builtins.
 	if obj == nil || obj.Pkg() == nil || obj.Parent() != obj.Pkg().Scope() {
@@ -98,16 +99,16 @@ func (c *checker) use(id *ast.Ident) {
 	if _, isConst := obj.(*types.Const); isConst && path == "syscall" && name[0] == 'E' {
 		return
 	}
-	if b, ok := banOf(path); ok && len(b.allowed) > 0 && !has(b.allowed, name) {
+	if b, ok := findBan(path); ok && len(b.allowed) > 0 && !slices.Contains(b.allowed, name) {
 		c.report(id, b.rule, "%s.%s: %s", path, name, b.advice)
 	}
 	switch path {
 	case "fmt":
-		if has(fmtStdio, name) {
+		if slices.Contains(fmtStdio, name) {
 			c.report(id, "os", "fmt.%s uses the process's own streams: use Env.Log, or return a string", name)
 		}
 	case "math":
-		if _, fn := obj.(*types.Func); fn && !has(floatFree, name) {
+		if _, isFunc := obj.(*types.Func); isFunc && !slices.Contains(floatBitFuncs, name) {
 			c.report(id, "float", "math.%s: floating point differs between machines; use integers (nanoseconds, parts per million)", name)
 		}
 	case "reflect":
@@ -115,13 +116,4 @@ func (c *checker) use(id *ast.Ident) {
 			c.report(id, "channel", "channel: results arrive as events, through Step")
 		}
 	}
-}
-
-func has(names []string, name string) bool {
-	for _, n := range names {
-		if n == name {
-			return true
-		}
-	}
-	return false
 }

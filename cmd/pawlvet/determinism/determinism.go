@@ -36,14 +36,14 @@ var Analyzer = &analysis.Analyzer{
 	ResultType: reflect.TypeFor[int](),
 }
 
-// exempt lists the packages under broker and sim that may be nondeterministic, because
+// exemptPackages lists the packages under broker and sim that may be nondeterministic, because
 // they do real I/O.
-var exempt = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
+var exemptPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
 
 // Covers reports whether the package, named relative to the module, must be
 // deterministic.
 func Covers(pkg string) bool {
-	for _, root := range exempt {
+	for _, root := range exemptPackages {
 		if within(pkg, root) {
 			return false
 		}
@@ -61,22 +61,19 @@ type checker struct {
 
 func run(pass *analysis.Pass) (any, error) {
 	c := &checker{pass: pass, waivers: collectWaivers(pass)}
-	c.files()
+	c.checkFiles()
 	ins := pass.ResultOf[inspect.Analyzer].(*inspector.Inspector)
 	ins.WithStack(nil, func(n ast.Node, push bool, stack []ast.Node) bool {
 		if push && !c.inTest(n) {
-			c.node(n, stack)
+			c.checkNode(n, stack)
 		}
 		return true
 	})
 	return c.waivers.reportInvalid(pass), nil
 }
 
-// node checks one syntax node, which is the last element of stack. The methods that it calls each apply one
-// rule and report their own findings: written and assigned look for changes to package-level variables, use
-// and imported for banned packages, rangeOver for map iteration, and arithmetic and floatOp for floating
-// point.
-func (c *checker) node(n ast.Node, stack []ast.Node) {
+// checkNode checks one syntax node, which is the last element of stack.
+func (c *checker) checkNode(n ast.Node, stack []ast.Node) {
 	switch n := n.(type) {
 	case *ast.GoStmt:
 		c.report(n, "goroutine", "goroutine: the scheduler decides its order; submit a job to Env.Disk, or do it in the host")
@@ -88,36 +85,36 @@ func (c *checker) node(n ast.Node, stack []ast.Node) {
 			c.report(n, "channel", "channel: results arrive as events, through Step")
 		// Taking the address of a variable counts as writing it.
 		case token.AND:
-			c.written(n.X, stack)
+			c.checkWrite(n.X, stack)
 		}
 	case *ast.RangeStmt:
-		c.rangeOver(n)
-		c.assigned(n.Key, n.Tok, stack)
-		c.assigned(n.Value, n.Tok, stack)
+		c.checkRange(n)
+		c.checkAssignment(n.Key, n.Tok, stack)
+		c.checkAssignment(n.Value, n.Tok, stack)
 	case *ast.Ident:
-		c.use(n)
+		c.checkUse(n)
 	case *ast.ImportSpec:
-		c.imported(n)
+		c.checkImport(n)
 	case *ast.CallExpr:
-		c.call(n, stack)
+		c.checkCall(n, stack)
 	case *ast.BinaryExpr:
-		c.arithmetic(n, n.Op)
+		c.checkArithmetic(n, n.Op)
 	case *ast.AssignStmt:
 		for _, left := range n.Lhs {
-			c.assigned(left, n.Tok, stack)
+			c.checkAssignment(left, n.Tok, stack)
 			// A compound assignment such as += does arithmetic.
 			if n.Tok != token.ASSIGN && n.Tok != token.DEFINE {
-				c.floatOp(left, n)
+				c.checkFloat(left, n)
 			}
 		}
 	case *ast.IncDecStmt:
-		c.written(n.X, stack)
-		c.floatOp(n.X, n)
+		c.checkWrite(n.X, stack)
+		c.checkFloat(n.X, n)
 	}
 }
 
-// call checks calls of builtins and of the functions that have their own rule.
-func (c *checker) call(n *ast.CallExpr, stack []ast.Node) {
+// checkCall checks calls of builtins and of the functions that have their own rule.
+func (c *checker) checkCall(n *ast.CallExpr, stack []ast.Node) {
 	switch obj := c.callee(n).(type) {
 	case *types.Builtin:
 		switch obj.Name() {
@@ -126,15 +123,13 @@ func (c *checker) call(n *ast.CallExpr, stack []ast.Node) {
 		case "print", "println":
 			c.report(n, "os", "%s writes to the process's stderr: use Env.Log", obj.Name())
 		case "delete", "clear", "copy":
-			c.written(n.Args[0], stack)
+			c.checkWrite(n.Args[0], stack)
 		}
 	case *types.Func:
-		// These report, in order: map order and unstable sorts, printed addresses, protobuf text, and
-		// methods that can change a package-level variable.
-		c.ordered(n, obj, stack)
-		c.formatted(n, obj)
-		c.protobuf(n, obj)
-		c.pointerReceiver(n, obj, stack)
+		c.checkOrder(n, obj, stack)
+		c.checkFormat(n, obj)
+		c.checkProtobufString(n, obj)
+		c.checkPointerReceiver(n, obj, stack)
 	}
 }
 
@@ -151,8 +146,8 @@ func (c *checker) callee(n *ast.CallExpr) types.Object {
 	return nil
 }
 
-// files reports platform-specific files, build constraints and linkname directives.
-func (c *checker) files() {
+// checkFiles reports platform-specific files, build constraints and linkname directives.
+func (c *checker) checkFiles() {
 	for _, f := range c.pass.Files {
 		if c.inTest(f) {
 			continue
@@ -184,8 +179,8 @@ func (c *checker) files() {
 // architecture.
 func hasPlatformSuffix(file string) bool {
 	base := strings.TrimSuffix(filepath.Base(file), ".go")
-	for _, host := range []string{"linux", "darwin", "windows", "freebsd", "unix", "wasm", "js", "amd64", "arm64", "386"} {
-		if strings.HasSuffix(base, "_"+host) {
+	for _, platform := range []string{"linux", "darwin", "windows", "freebsd", "unix", "wasm", "js", "amd64", "arm64", "386"} {
+		if strings.HasSuffix(base, "_"+platform) {
 			return true
 		}
 	}

@@ -11,9 +11,9 @@ import (
 // This file reports formatting whose output differs between runs (addresses and protobuf text), and
 // floating-point arithmetic.
 
-// formatted reports a call n of the function f if it is a print function of fmt and would print an address
+// checkFormat reports a call n of the function f if it is a print function of fmt and would print an address
 // or a protobuf message.
-func (c *checker) formatted(n *ast.CallExpr, f *types.Func) {
+func (c *checker) checkFormat(n *ast.CallExpr, f *types.Func) {
 	if f.Pkg() == nil || f.Pkg().Path() != "fmt" || strings.Contains(strings.ToLower(f.Name()), "scan") {
 		return
 	}
@@ -22,12 +22,12 @@ func (c *checker) formatted(n *ast.CallExpr, f *types.Func) {
 	if !sig.Variadic() || n.Ellipsis.IsValid() {
 		return
 	}
-	// first is the index of the first operand. In Printf and its relatives the format precedes it. verbs
+	// In Printf and its relatives, the format precedes the first operand. verbs
 	// stays empty unless the format is a constant.
-	first := sig.Params().Len() - 1
+	firstOperand := sig.Params().Len() - 1
 	var verbs []byte
-	if strings.HasSuffix(f.Name(), "f") && first > 0 && len(n.Args) >= first {
-		format, ok := c.constant(n.Args[first-1])
+	if strings.HasSuffix(f.Name(), "f") && firstOperand > 0 && len(n.Args) >= firstOperand {
+		format, ok := c.constantString(n.Args[firstOperand-1])
 		if ok {
 			if strings.Contains(format, "%p") {
 				c.report(n, "address", "%%p prints an address: print an id")
@@ -36,9 +36,9 @@ func (c *checker) formatted(n *ast.CallExpr, f *types.Func) {
 			verbs = verbsOf(format)
 		}
 	}
-	for i := first; i < len(n.Args); i++ {
+	for i := firstOperand; i < len(n.Args); i++ {
 		// %T prints only the type.
-		if k := i - first; k < len(verbs) && verbs[k] == 'T' {
+		if k := i - firstOperand; k < len(verbs) && verbs[k] == 'T' {
 			continue
 		}
 		t := c.pass.TypesInfo.TypeOf(n.Args[i])
@@ -53,7 +53,7 @@ func (c *checker) formatted(n *ast.CallExpr, f *types.Func) {
 	}
 }
 
-func (c *checker) constant(e ast.Expr) (string, bool) {
+func (c *checker) constantString(e ast.Expr) (string, bool) {
 	v := c.pass.TypesInfo.Types[e].Value
 	if v == nil || v.Kind() != constant.String {
 		return "", false
@@ -70,7 +70,9 @@ func verbsOf(format string) []byte {
 			continue
 		}
 		// Skip the flags, the width and the precision.
-		for i++; i < len(format) && strings.IndexByte("+-# 0123456789.", format[i]) >= 0; i++ {
+		i++
+		for i < len(format) && strings.IndexByte("+-# 0123456789.", format[i]) >= 0 {
+			i++
 		}
 		if i == len(format) || format[i] == '*' || format[i] == '[' {
 			return nil
@@ -139,8 +141,8 @@ func isProto(t types.Type) bool {
 	return hasMethod(t, "ProtoReflect") || hasMethod(types.NewPointer(t), "ProtoReflect")
 }
 
-// protobuf reports a call of a protobuf message's String method.
-func (c *checker) protobuf(n *ast.CallExpr, f *types.Func) {
+// checkProtobufString reports a call of a protobuf message's String method.
+func (c *checker) checkProtobufString(n *ast.CallExpr, f *types.Func) {
 	if f.Name() != "String" || f.Signature().Recv() == nil {
 		return
 	}
@@ -149,23 +151,23 @@ func (c *checker) protobuf(n *ast.CallExpr, f *types.Func) {
 	}
 }
 
-// arithmetic reports floating-point arithmetic, except in constant expressions.
-func (c *checker) arithmetic(n *ast.BinaryExpr, op token.Token) {
+// checkArithmetic reports floating-point arithmetic, except in constant expressions.
+func (c *checker) checkArithmetic(n *ast.BinaryExpr, op token.Token) {
 	switch op {
 	case token.ADD, token.SUB, token.MUL, token.QUO:
 		if c.pass.TypesInfo.Types[n].Value == nil {
-			c.floatOp(n, n)
+			c.checkFloat(n, n)
 		}
 	}
 }
 
-// floatOp reports a finding at the node at if operand has a floating-point or complex type.
-func (c *checker) floatOp(operand ast.Expr, at ast.Node) {
+// checkFloat reports a finding at node if operand has a floating-point or complex type.
+func (c *checker) checkFloat(operand ast.Expr, node ast.Node) {
 	t := c.pass.TypesInfo.TypeOf(operand)
 	if t == nil {
 		return
 	}
-	if b, ok := core(t).(*types.Basic); ok && b.Info()&(types.IsFloat|types.IsComplex) != 0 {
-		c.report(at, "float", "floating point differs between machines: use integers (nanoseconds, parts per million)")
+	if b, ok := coreType(t).(*types.Basic); ok && b.Info()&(types.IsFloat|types.IsComplex) != 0 {
+		c.report(node, "float", "floating point differs between machines: use integers (nanoseconds, parts per million)")
 	}
 }

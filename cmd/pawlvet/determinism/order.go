@@ -7,17 +7,17 @@ import (
 
 const mapAdvice = "map order differs in every run: range over slices.Sorted(maps.Keys(m)), or add //pawl:unordered and why the order is unobservable"
 
-// rangeOver reports a range loop over a map.
-func (c *checker) rangeOver(n *ast.RangeStmt) {
+// checkRange reports a range loop over a map.
+func (c *checker) checkRange(n *ast.RangeStmt) {
 	if t := c.pass.TypesInfo.TypeOf(n.X); t != nil {
-		if _, ok := core(t).(*types.Map); ok {
+		if _, ok := coreType(t).(*types.Map); ok {
 			c.report(n, "unordered", "%s", mapAdvice)
 		}
 	}
 }
 
-// core returns the underlying type of t or, for a type parameter, that of its constraint.
-func core(t types.Type) types.Type {
+// coreType returns the underlying type of t or, for a type parameter, that of its constraint.
+func coreType(t types.Type) types.Type {
 	if p, ok := t.(*types.TypeParam); ok {
 		if i, ok := p.Constraint().Underlying().(*types.Interface); ok && i.NumEmbeddeds() == 1 {
 			switch e := i.EmbeddedType(0).(type) {
@@ -31,11 +31,11 @@ func core(t types.Type) types.Type {
 	return t.Underlying()
 }
 
-// ordered reports calls that expose map order, and unstable sorts.
-func (c *checker) ordered(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
+// checkOrder reports calls that expose map order, and unstable sorts.
+func (c *checker) checkOrder(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
 	switch f.FullName() {
 	case "maps.Keys", "maps.Values", "maps.All":
-		if !c.directlySorted(stack) {
+		if !c.isDirectlySorted(stack) {
 			c.report(n, "unordered", "maps.%s: %s", f.Name(), mapAdvice)
 		}
 	case "(reflect.Value).MapRange", "(reflect.Value).MapKeys":
@@ -49,9 +49,9 @@ func (c *checker) ordered(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
 	}
 }
 
-// directlySorted reports whether the call at the end of the stack is the argument of a
+// isDirectlySorted reports whether the call at the end of the stack is the argument of a
 // sort whose result does not depend on the input order.
-func (c *checker) directlySorted(stack []ast.Node) bool {
+func (c *checker) isDirectlySorted(stack []ast.Node) bool {
 	if len(stack) < 2 {
 		return false
 	}
@@ -64,10 +64,10 @@ func (c *checker) directlySorted(stack []ast.Node) bool {
 		return false
 	}
 	switch f.FullName() {
-	case "slices.Sorted", "slices.SortedFunc", "slices.SortedStableFunc":
-		// A stable sort leaves equal elements in map order. SortedFunc has its own finding,
-		// unless a waiver states that its order is total.
-		return f.Name() != "SortedStableFunc"
+	// SortedStableFunc would leave equal elements in map order. SortedFunc has its own finding, unless a
+	// waiver states that its order is total.
+	case "slices.Sorted", "slices.SortedFunc":
+		return true
 	}
 	return false
 }

@@ -9,40 +9,40 @@ import (
 // This file reports writes to package-level variables, which would carry state from one simulation run
 // into the next.
 
-// assigned reports an assignment to package-level state.
-func (c *checker) assigned(left ast.Expr, tok token.Token, stack []ast.Node) {
+// checkAssignment reports an assignment to package-level state.
+func (c *checker) checkAssignment(left ast.Expr, tok token.Token, stack []ast.Node) {
 	if left != nil && tok != token.DEFINE {
-		c.written(left, stack)
+		c.checkWrite(left, stack)
 	}
 }
 
-// written reports a write to, or the address of, package-level state outside
+// checkWrite reports a write to, or the address of, package-level state outside
 // init.
-func (c *checker) written(e ast.Expr, stack []ast.Node) {
-	v := c.global(e)
+func (c *checker) checkWrite(e ast.Expr, stack []ast.Node) {
+	v := c.rootPackageVar(e)
 	if v == nil || inInit(stack) {
 		return
 	}
 	c.report(e, "global", "package-level variable %s is written: it would carry state from one run into the next; make it a field of the node", v.Name())
 }
 
-// pointerReceiver reports a call of a pointer method on a package-level variable, which implicitly takes the
+// checkPointerReceiver reports a call of a pointer method on a package-level variable, which implicitly takes the
 // variable's address. It does not report a variable that is already a pointer.
-func (c *checker) pointerReceiver(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
+func (c *checker) checkPointerReceiver(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
 	recv := f.Signature().Recv()
 	sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr)
 	if recv == nil || !ok {
 		return
 	}
-	if _, pointer := recv.Type().(*types.Pointer); !pointer {
+	if _, isPointerMethod := recv.Type().(*types.Pointer); !isPointerMethod {
 		return
 	}
-	if _, already := c.typeOf(sel.X).(*types.Pointer); !already {
-		c.written(sel.X, stack)
+	if _, isPointer := c.underlyingType(sel.X).(*types.Pointer); !isPointer {
+		c.checkWrite(sel.X, stack)
 	}
 }
 
-func (c *checker) typeOf(e ast.Expr) types.Type {
+func (c *checker) underlyingType(e ast.Expr) types.Type {
 	t := c.pass.TypesInfo.TypeOf(e)
 	if t == nil {
 		return nil
@@ -50,8 +50,8 @@ func (c *checker) typeOf(e ast.Expr) types.Type {
 	return t.Underlying()
 }
 
-// global returns the package-level variable that e is a part of, or nil.
-func (c *checker) global(e ast.Expr) *types.Var {
+// rootPackageVar returns the package-level variable that e is a part of, or nil.
+func (c *checker) rootPackageVar(e ast.Expr) *types.Var {
 	for {
 		switch x := ast.Unparen(e).(type) {
 		case *ast.IndexExpr:

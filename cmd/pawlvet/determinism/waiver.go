@@ -22,23 +22,23 @@ type waivers map[string]map[int][]*waiver
 func collectWaivers(pass *analysis.Pass) waivers {
 	found := waivers{}
 	for _, f := range pass.Files {
-		for _, g := range f.Comments {
-			for _, c := range g.List {
+		for _, group := range f.Comments {
+			for _, c := range group.List {
 				w := parseWaiver(c.Text)
 				if w == nil {
 					continue
 				}
 				w.pos = c.Pos()
-				at := pass.Fset.Position(c.Pos())
-				if strings.HasSuffix(at.Filename, "_test.go") {
+				position := pass.Fset.Position(c.Pos())
+				if strings.HasSuffix(position.Filename, "_test.go") {
 					continue
 				}
-				if found[at.Filename] == nil {
-					found[at.Filename] = map[int][]*waiver{}
+				if found[position.Filename] == nil {
+					found[position.Filename] = map[int][]*waiver{}
 				}
-				next := pass.Fset.Position(g.End()).Line + 1
-				for _, line := range []int{at.Line, next} {
-					found[at.Filename][line] = append(found[at.Filename][line], w)
+				lineAfter := pass.Fset.Position(group.End()).Line + 1
+				for _, line := range []int{position.Line, lineAfter} {
+					found[position.Filename][line] = append(found[position.Filename][line], w)
 				}
 			}
 		}

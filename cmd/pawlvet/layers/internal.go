@@ -3,27 +3,28 @@ package layers
 import "strings"
 
 // allowedImports returns the entry of importTable that applies to a package: a space-separated list of
-// packages, or the wildcard anything. ok is false if the package needs an entry and has none.
+// packages, or the wildcard anyImport. ok is false if the package needs an entry and has none.
 //
 // A package under X/internal with no entry of its own may import X and whatever X may. Those under
 // broker/internal must have an entry, since broker imports nearly everything.
-func allowedImports(name string) (line string, ok bool) {
-	if line, ok = importTable[name]; ok {
-		return line, true
+func allowedImports(name string) (entry string, ok bool) {
+	if entry, ok = importTable[name]; ok {
+		return entry, true
 	}
 	parent, ok := internalParent(name)
 	if !ok || parent == "broker" {
 		return "", false
 	}
-	if line, _ = allowedImports(parent); line == anything {
-		return line, true
+	entry, _ = allowedImports(parent)
+	if entry == anyImport {
+		return entry, true
 	}
-	return line + " " + parent, true
+	return entry + " " + parent, true
 }
 
-// internalTo reports whether imp is under X/internal, has no table entry, and
+// isInternalTo reports whether imp is under X/internal, has no table entry, and
 // importer is X or below X.
-func internalTo(imp, importer string) bool {
+func isInternalTo(imp, importer string) bool {
 	_, listed := importTable[imp]
 	parent, ok := internalParent(imp)
 	return !listed && ok && within(importer, parent)

@@ -29,50 +29,50 @@ func Check(pkgs []Package) []string {
 	for _, p := range pkgs {
 		name := Name(p.Path)
 		found[name] = true
-		line, ok := allowedImports(name)
+		entry, ok := allowedImports(name)
 		if !ok {
 			findings = append(findings, fmt.Sprintf(
 				"%s: not in the import table: add the line %q to cmd/pawlvet/layers/table.go, or put the code in a listed package",
-				name, name+": "+strings.Join(own(p.Imports), " ")))
-		} else if line != anything {
-			allowed := strings.Fields(line)
-			for _, imp := range own(p.Imports) {
-				if !slices.Contains(allowed, imp) && !internalTo(imp, name) {
+				name, name+": "+strings.Join(moduleImports(p.Imports), " ")))
+		} else if entry != anyImport {
+			allowed := strings.Fields(entry)
+			for _, imp := range moduleImports(p.Imports) {
+				if !slices.Contains(allowed, imp) && !isInternalTo(imp, name) {
 					findings = append(findings, fmt.Sprintf(
 						"%s imports %s: not allowed by the import table; move the shared code to a lower layer, use an interface, or (if the design changes) edit cmd/pawlvet/layers/table.go",
 						name, imp))
 				}
 			}
 		}
-		findings = append(findings, forbidden(name, p)...)
+		findings = append(findings, checkForbidden(name, p)...)
 	}
-	return append(findings, unused(found)...)
+	return append(findings, checkUnusedEntries(found)...)
 }
 
-// forbidden applies the rules that override the table: those in the list never, some of which also apply to
-// tests, and the limit on third-party imports of the core (coreTrees, except for hosts).
-func forbidden(name string, p Package) (findings []string) {
-	for _, n := range never {
-		if !within(name, n.tree) {
+// checkForbidden applies the rules that override the table: those in forbiddenImports, some of which also apply to
+// tests, and the limit on third-party imports of the core (coreTrees, except for hostPackages).
+func checkForbidden(name string, p Package) (findings []string) {
+	for _, r := range forbiddenImports {
+		if !within(name, r.tree) {
 			continue
 		}
-		for _, imp := range own(p.Imports) {
-			if within(imp, n.target) {
-				findings = append(findings, fmt.Sprintf("%s imports %s: forbidden: %s", name, imp, n.why))
+		for _, imp := range moduleImports(p.Imports) {
+			if within(imp, r.target) {
+				findings = append(findings, fmt.Sprintf("%s imports %s: forbidden: %s", name, imp, r.reason))
 			}
 		}
-		for _, imp := range own(p.TestImports) {
-			if n.tests && within(imp, n.target) {
-				findings = append(findings, fmt.Sprintf("a test of %s imports %s: forbidden: %s", name, imp, n.why))
+		for _, imp := range moduleImports(p.TestImports) {
+			if r.includeTests && within(imp, r.target) {
+				findings = append(findings, fmt.Sprintf("a test of %s imports %s: forbidden: %s", name, imp, r.reason))
 			}
 		}
 	}
 	for _, tree := range coreTrees {
-		if !within(name, tree) || slices.ContainsFunc(hosts, func(host string) bool { return within(name, host) }) {
+		if !within(name, tree) || slices.ContainsFunc(hostPackages, func(host string) bool { return within(name, host) }) {
 			continue
 		}
 		for _, imp := range p.Imports {
-			if foreign(imp) && !slices.ContainsFunc(coreDependencies, func(d string) bool { return within(imp, d) }) {
+			if isThirdParty(imp) && !slices.ContainsFunc(coreDependencies, func(d string) bool { return within(imp, d) }) {
 				findings = append(findings, fmt.Sprintf(
 					"%s imports %s: not a dependency of the core; use it in a host, in workloads or in cmd", name, imp))
 			}
@@ -81,9 +81,9 @@ func forbidden(name string, p Package) (findings []string) {
 	return findings
 }
 
-// unused reports table entries for packages that no longer exist. It does nothing unless
+// checkUnusedEntries reports table entries for packages that no longer exist. It does nothing unless
 // the whole module was loaded.
-func unused(found map[string]bool) (findings []string) {
+func checkUnusedEntries(found map[string]bool) (findings []string) {
 	if !found["broker"] || !found["storage"] || !found["sim"] {
 		return nil
 	}
@@ -96,8 +96,8 @@ func unused(found map[string]bool) (findings []string) {
 	return findings
 }
 
-// own returns the sorted names of the imports that belong to this module.
-func own(imports []string) (names []string) {
+// moduleImports returns the sorted names of the imports that belong to this module.
+func moduleImports(imports []string) (names []string) {
 	for _, imp := range imports {
 		if within(imp, Module) {
 			names = append(names, Name(imp))
@@ -107,8 +107,8 @@ func own(imports []string) (names []string) {
 	return slices.Compact(names)
 }
 
-// foreign reports whether an import is a third-party package.
-func foreign(imp string) bool {
+// isThirdParty reports whether an import is a third-party package.
+func isThirdParty(imp string) bool {
 	first, _, _ := strings.Cut(imp, "/")
 	return strings.Contains(first, ".") && !within(imp, Module)
 }

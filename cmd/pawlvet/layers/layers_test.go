@@ -71,7 +71,7 @@ func TestLoadTellsTestsFromTheRest(t *testing.T) {
 func pkg(name string, imports ...string) Package {
 	p := Package{Path: Module + "/" + name}
 	for _, imp := range imports {
-		if !foreign(imp) && imp != "fmt" {
+		if !isThirdParty(imp) && imp != "fmt" {
 			imp = Module + "/" + imp
 		}
 		p.Imports = append(p.Imports, imp)

@@ -53,11 +53,11 @@ func addFile(found map[string]*Package, root, name string) error {
 	if err != nil {
 		return err
 	}
-	at := path.Join(Module, path.Dir(name))
-	p := found[at]
+	pkgPath := path.Join(Module, path.Dir(name))
+	p := found[pkgPath]
 	if p == nil {
-		p = &Package{Path: at}
-		found[at] = p
+		p = &Package{Path: pkgPath}
+		found[pkgPath] = p
 	}
 	imports := &p.Imports
 	if strings.HasSuffix(name, "_test.go") {
@@ -79,11 +79,11 @@ func Root(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for up := dir; ; up = filepath.Dir(up) {
-		if isModule(up) {
-			return up, nil
+	for ancestor := dir; ; ancestor = filepath.Dir(ancestor) {
+		if isModule(ancestor) {
+			return ancestor, nil
 		}
-		if up == filepath.Dir(up) {
+		if ancestor == filepath.Dir(ancestor) {
 			return "", fmt.Errorf("%s: in no module", dir)
 		}
 	}

@@ -1,7 +1,7 @@
 package layers
 
-// anything marks a package that may import every package of ours.
-const anything = "*"
+// anyImport marks a package that may import every package of ours.
+const anyImport = "*"
 
 // importTable lists the packages of this module that each package may import, by their paths
 // below the module. See allowedImports for internal packages without an entry.
@@ -146,14 +146,14 @@ var importTable = map[string]string{
 	"broker/textfile": "",
 
 	// Programs.
-	"cmd/pawl":                anything,
-	"cmd/pawl/cli":            anything,
+	"cmd/pawl":                anyImport,
+	"cmd/pawl/cli":            anyImport,
 	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli broker/health",
 	"cmd/pawl/config":         "broker/admin broker/host broker/metadata broker/security",
 	"cmd/pawl/dev":            "broker/security cmd/pawl/cli",
-	"cmd/pawl/offline":        anything,
+	"cmd/pawl/offline":        anyImport,
 	"cmd/pawl/pawltest":       "broker/standalone cmd/pawl/config",
-	"cmd/pawl/serve":          anything,
+	"cmd/pawl/serve":          anyImport,
 	"cmd/pawlmaelstrom":       "maelstrom",
 	"cmd/pawlsim":             "sim/cli",
 	"cmd/pawlvet":             "cmd/pawlvet/determinism cmd/pawlvet/layers cmd/pawlvet/size",
@@ -164,13 +164,13 @@ var importTable = map[string]string{
 
 // rule forbids the packages under tree to import those under target, even if importTable allows it.
 type rule struct {
-	tree   string
-	target string
-	tests  bool // the rule applies to tests too
-	why    string
+	tree         string
+	target       string
+	includeTests bool // the rule applies to tests too
+	reason       string
 }
 
-var never = []rule{
+var forbiddenImports = []rule{
 	{"storage", "broker", true, "storage is below the broker; pass it plain values"},
 	{"storage", "linearizability", false, "storage must not depend on its checkers"},
 	{"linearizability", "broker", true, "a checker must be independent of the system under test"},
@@ -199,8 +199,8 @@ var never = []rule{
 // Packages under coreTrees may import only the standard library and coreDependencies from outside this
 // module. The hosts, which do the real I/O, are exempt.
 var (
-	coreTrees = []string{"storage", "broker"}
-	hosts     = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/security"}
+	coreTrees    = []string{"storage", "broker"}
+	hostPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/security"}
 
 	coreDependencies = []string{
 		"github.com/twmb/franz-go/pkg/kbin", // for the requests of pawl's own

@@ -39,7 +39,7 @@ func Of(fset *token.FileSet, files []*ast.File, root string, top int) Report {
 		for _, d := range f.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok {
 				lines := fset.Position(fn.End()).Line - fset.Position(fn.Pos()).Line + 1
-				r.Functions = append(r.Functions, Entry{name + ": " + function(fn), lines})
+				r.Functions = append(r.Functions, Entry{name + ": " + funcName(fn), lines})
 			}
 		}
 	}
@@ -48,7 +48,7 @@ func Of(fset *token.FileSet, files []*ast.File, root string, top int) Report {
 	return r
 }
 
-func function(fn *ast.FuncDecl) string {
+func funcName(fn *ast.FuncDecl) string {
 	if fn.Recv == nil || len(fn.Recv.List) == 0 {
 		return fn.Name.Name
 	}

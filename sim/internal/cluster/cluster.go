@@ -40,8 +40,8 @@ type Cluster struct {
 	// Check is the replication checker, a model of what the nodes must hold. All parts of the simulator
 	// report violations to it, and it keeps the first.
 	Check *replication.Checker
-	// Camera records the timeline. It may be nil, which most of its methods accept.
-	Camera *film.Camera
+	// Recorder records the timeline. It may be nil, which most of its methods accept.
+	Recorder *film.Recorder
 
 	// The fields of this block are set before Boot.
 
@@ -70,27 +70,31 @@ type Cluster struct {
 	LoadStart, LoadEnd clock.Instant
 	// SyncDelay is added on every disk to each commit and each batch of other writes.
 	SyncDelay time.Duration
-	// FaultsActive says that faults can occur now, and FaultsEnded that none will again.
-	FaultsActive, FaultsEnded bool
-	// Stuck describes a liveness failure, if there was one.
-	Stuck string
+	// FaultsActive says that faults can occur now.
+	FaultsActive bool
+	// FaultsEnded says that no fault will occur again.
+	FaultsEnded bool
+	// LivenessFailure describes a liveness failure, if there was one.
+	LivenessFailure string
 	// Aborted says that OnPowerCut ended the run.
 	Aborted bool
-	// Counts and Reached count events and coverage points by name.
-	Counts, Reached map[string]int64
-	PowerCuts       []PowerCut
+	// Counts counts events by name.
+	Counts map[string]int64
+	// Reached counts the hits of each coverage point.
+	Reached   map[string]int64
+	PowerCuts []PowerCut
 
-	brokerConfig    metadata.BrokerConfig // the same on every node
-	steps           int64                 // of all nodes
-	sweepEvery      int64                 // steps between a node's full checks; 0 without CheckIncrementally
-	quorumRecovered bool                  // Machine.RecoverQuorum was called
-	livenessWaived  bool                  // LivenessWaived has returned true because of a fault
-	lastCopyWiped   bool                  // a replaced disk held the only copy of a partition
+	brokerConfig      metadata.BrokerConfig // the same on every node
+	steps             int64                 // of all nodes
+	fullCheckInterval int64                 // steps between a node's full checks; 0 without CheckIncrementally
+	quorumRecovered   bool                  // Machine.RecoverQuorum was called
+	livenessWaived    bool                  // LivenessWaived has returned true because of a fault
+	lastCopyWiped     bool                  // a replaced disk held the only copy of a partition
 }
 
 // PowerCut describes a power cut and the recovery from it.
 type PowerCut struct {
-	On    int64         // node id
+	On    int64         // the id of the node that lost power
 	At    time.Duration // since LoadStart
 	Calls int64         // file-system calls until the node served again, or 0
 }
@@ -98,16 +102,23 @@ type PowerCut struct {
 // New returns a cluster whose machines are not started.
 func New(seed uint64, cfg swarm.Config) *Cluster {
 	c := &Cluster{
-		Config: cfg, Kernel: kernel.New(seed), Check: replication.New(int(cfg.Nodes)),
+		Config:         cfg,
+		Kernel:         kernel.New(seed),
+		Check:          replication.New(int(cfg.Nodes)),
 		NewNode:        func(cfg broker.Config, env broker.Env) Node { return broker.New(cfg, env) },
 		BeforePeerSend: func(simnet.ConnID, kmsg.Request) {},
-		LossyTopics:    map[string]bool{}, CleanupTopics: map[string]bool{metadata.ConsumerOffsets: true, metadata.TransactionState: true},
-		Counts: map[string]int64{}, Reached: map[string]int64{},
+		LossyTopics:    map[string]bool{},
+		CleanupTopics:  map[string]bool{metadata.ConsumerOffsets: true, metadata.TransactionState: true},
+		Counts:         map[string]int64{},
+		Reached:        map[string]int64{},
 	}
 	c.Net = simnet.New(c.Kernel, simnet.Config{
-		MinDelay: 20 * time.Microsecond, MaxDelay: time.Duration(cfg.NetMicros) * time.Microsecond, SplitPercent: int(cfg.SplitPercent),
+		MinDelay:     20 * time.Microsecond,
+		MaxDelay:     time.Duration(cfg.NetMicros) * time.Microsecond,
+		SplitPercent: int(cfg.SplitPercent),
 	})
-	c.Clocks, c.Check.Host = WallClocks{cluster: c, ahead: make([]int64, cfg.Nodes)}, checkerHost(c)
+	c.Clocks = WallClocks{cluster: c, maxAheadMillis: make([]int64, cfg.Nodes)}
+	c.Check.Host = checkerHost(c)
 	for i := range int(cfg.Nodes) {
 		c.Machines = append(c.Machines, &Machine{cluster: c, Index: i, Name: nodeName(metadata.NodeID(i + 1)), Disk: simdisk.New()})
 		c.Machines[i].initDrives()
@@ -136,20 +147,20 @@ func (c *Cluster) NodeIDs() (ids []metadata.NodeID) {
 // Count records that an event has happened.
 func (c *Cluster) Count(event string) { c.Counts[event]++ }
 
-// Disturb records that every node may be unreachable or slow for a while. It injects nothing; checkers use
+// MarkDisturbed records that every node may be unreachable or slow for a while. It injects nothing; checkers use
 // Machine.DisturbedUntil to excuse such behaviour.
-func (c *Cluster) Disturb(d time.Duration) {
+func (c *Cluster) MarkDisturbed(d time.Duration) {
 	for _, m := range c.Machines {
 		m.DisturbedUntil = max(m.DisturbedUntil, c.Kernel.Now().Add(d))
 	}
 }
 
 // ClientHost returns the network address of the i-th client host.
-func ClientHost(i int) simnet.Host { return simnet.Host(swarm.MostNodes + i) }
+func ClientHost(i int) simnet.Host { return simnet.Host(swarm.MaxNodes + i) }
 
 // TimelineRow returns a host's index in the timeline, where clients follow the nodes.
 func (c *Cluster) TimelineRow(h simnet.Host) int {
-	if h < swarm.MostNodes {
+	if h < swarm.MaxNodes {
 		return int(h)
 	}
 	return len(c.Machines) + int(h-ClientHost(0))

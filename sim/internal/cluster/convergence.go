@@ -10,25 +10,31 @@ import (
 )
 
 // AwaitConvergence runs the simulation until all nodes agree on the metadata, the quorum and every log. If
-// that takes longer than HealLimit, it sets Stuck, unless the run has ended or the last copy of a partition
-// is corrupt.
+// that takes longer than HealLimit, it sets LivenessFailure, unless the run has ended or the last copy of a
+// partition is corrupt.
 func (c *Cluster) AwaitConvergence() {
 	if c.DataLost() || c.Failed() {
 		return
 	}
 	difference := ""
-	// The condition leaves the first difference that it finds in difference. Check.Apart compares the nodes'
-	// metadata and logs.
-	if !c.RunUntil(HealLimit, func() bool {
-		if !c.AllServing() {
-			difference = "a node is fenced or not ready"
-		} else if difference = c.Check.Apart(); difference == "" {
-			difference = c.quorumDifference()
-		}
+	converged := c.RunUntil(HealLimit, func() bool {
+		difference = c.firstDifference()
 		return difference == ""
-	}) && !c.Ended() && !c.LastCopyCorrupt() {
-		c.Stuck = "the nodes do not converge: " + difference
+	})
+	if !converged && !c.Ended() && !c.LastCopyCorrupt() {
+		c.LivenessFailure = "the nodes do not converge: " + difference
 	}
+}
+
+// firstDifference describes a way in which the nodes have not converged, or returns "".
+func (c *Cluster) firstDifference() string {
+	if !c.AllServing() {
+		return "a node is fenced or not ready"
+	}
+	if difference := c.Check.DescribeDivergence(); difference != "" {
+		return difference
+	}
+	return c.quorumDifference()
 }
 
 // maxEntriesPerStep bounds what one step adds to the metadata log.
@@ -39,16 +45,17 @@ const maxEntriesPerStep = 50
 // member exactly once, with its current incarnation.
 func (c *Cluster) quorumDifference() string {
 	members := c.Machines[0].Node.Quorum().Members()
-	// The number of voters must be the configured one, unless the run has clients that change the voters
-	// (Operators or Hasty).
-	if c.Config.Operators == 0 && c.Config.Hasty == 0 && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
+	// The number of voters must be the configured one, unless the run has clients that change the voters.
+	votersMayChange := c.Config.Operators != 0 || c.Config.Hasty != 0
+	if !votersMayChange && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
 		return fmt.Sprintf("the quorum is %v, want %d voters", members, c.Config.Voters)
 	}
 	for _, m := range c.Machines {
 		q := m.Node.Quorum()
 		// A run with a shortened lease may be without one between heartbeats. A connection then
 		// suffices.
-		if shortLease := c.Config.Timing.LeaseMillis != 0; !m.Node.Leased() && (!shortLease || !m.Node.Connected()) {
+		shortLease := c.Config.Timing.LeaseMillis != 0
+		if !m.Node.Leased() && (!shortLease || !m.Node.Connected()) {
 			return m.Name + " has no lease"
 		}
 		if entries := int64(q.Applied() - q.Compacted()); entries > 3*c.Config.SnapshotEntries+maxEntriesPerStep {
@@ -59,8 +66,9 @@ func (c *Cluster) quorumDifference() string {
 		}
 		// An incarnation identifies a node's data directory. After a disk replacement the quorum lists the
 		// node twice for a while.
-		self := func(x quorum.Member) bool { return metadata.NodeID(x.Node) == m.NodeID() }
-		if i := slices.IndexFunc(members, self); i < 0 || members[i].Incarnation != q.Incarnation() || slices.ContainsFunc(members[i+1:], self) {
+		isSelf := func(member quorum.Member) bool { return metadata.NodeID(member.Node) == m.NodeID() }
+		i := slices.IndexFunc(members, isSelf)
+		if i < 0 || members[i].Incarnation != q.Incarnation() || slices.ContainsFunc(members[i+1:], isSelf) {
 			return fmt.Sprintf("the quorum is %v, but %s is incarnation %d", members, m.Name, q.Incarnation())
 		}
 	}
@@ -70,7 +78,12 @@ func (c *Cluster) quorumDifference() string {
 // Quiescent reports whether no client request is in flight or being processed, including
 // those that their clients have given up.
 func (c *Cluster) Quiescent() bool {
-	return !slices.ContainsFunc(c.Machines, func(m *Machine) bool { return !m.Serving() || m.busy() }) && !c.Net.Carries(simnet.ClientPort)
+	for _, m := range c.Machines {
+		if !m.Serving() || m.busy() {
+			return false
+		}
+	}
+	return !c.Net.HasPacketsInFlight(simnet.ClientPort)
 }
 
 // busy reports whether the node has disk work, client requests, or outstanding peer calls

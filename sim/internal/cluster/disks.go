@@ -6,7 +6,7 @@ package cluster
 // restarts the node with all its disks (scheduleDiskRepair).
 //
 // A *simdisk.Disk serves only one process. Its methods Kill, Crash and Wipe return the disk for the next
-// one, which must replace the old value (see slot).
+// one, which must replace the old value (see diskField).
 
 import (
 	"encoding/binary"
@@ -32,9 +32,8 @@ type drive struct {
 	closed       bool // the latest process has closed the store
 	wasClosed    bool // the value of closed for the previous process
 
-	// next is the state in which the next process will find the disk, and found that in which the latest
-	// one found it.
-	next, found  Presence
+	nextPresence Presence      // the state in which the next process will find the disk
+	presence     Presence      // the state in which the latest process found it
 	failed       bool          // the running process has had a fatal error from it
 	syncFailedAt clock.Instant // the first failed sync that the node has not reacted to, or 0
 	errorsAtBoot int64         // the result of diskErrors when the latest process started
@@ -59,8 +58,8 @@ func (m *Machine) initDrives() {
 		m.drives[dir].id = m.newDirID(job.Dir(dir))
 	}
 	// With Disks.Late the first process has only the first disk. The others are added at the next start.
-	if cfg := &m.cluster.Config; len(m.drives) > 1 && cfg.Disks.Late == 1 && !m.cluster.MetadataOnly() {
-		m.drives[1].next = Unconfigured
+	if len(m.drives) > 1 && m.cluster.Config.Disks.Late == 1 && !m.cluster.MetadataOnly() {
+		m.drives[1].nextPresence = Unconfigured
 	}
 }
 
@@ -84,10 +83,10 @@ func DirPath(dir job.Dir) string { return fmt.Sprintf("/disk%d", dir) }
 func (m *Machine) DiskCount() int { return len(m.drives) }
 
 // DiskAt returns one of the machine's disks. Like Disk, it is valid until the process ends.
-func (m *Machine) DiskAt(dir job.Dir) *simdisk.Disk { return *m.slot(dir) }
+func (m *Machine) DiskAt(dir job.Dir) *simdisk.Disk { return *m.diskField(dir) }
 
-// slot returns the field that holds a disk, so that the caller can replace the disk.
-func (m *Machine) slot(dir job.Dir) **simdisk.Disk {
+// diskField returns the field that holds a disk, so that the caller can replace the disk.
+func (m *Machine) diskField(dir job.Dir) **simdisk.Disk {
 	if dir == 0 {
 		return &m.Disk
 	}
@@ -124,7 +123,7 @@ func (m *Machine) powerLost() bool {
 // killDisks ends a process's use of the disks, which keep their page caches.
 func (m *Machine) killDisks() {
 	for dir, disk := range m.Disks {
-		*m.slot(dir) = disk.Kill()
+		*m.diskField(dir) = disk.Kill()
 	}
 }
 
@@ -132,15 +131,15 @@ func (m *Machine) killDisks() {
 // random stream depends on CrashVariant, so that a fault can select one of many outcomes.
 func (m *Machine) crashDisks() {
 	m.cluster.Check.Unsynced(m.Index)
-	rng := m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+m.CrashVariant<<32)
+	rng := m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+(m.CrashVariant<<32))
 	for dir, disk := range m.Disks {
-		*m.slot(dir) = disk.Crash(rng)
+		*m.diskField(dir) = disk.Crash(rng)
 	}
 }
 
 // wipe replaces a disk with an empty one.
 func (m *Machine) wipe(dir job.Dir) {
-	*m.slot(dir) = m.DiskAt(dir).Wipe()
+	*m.diskField(dir) = m.DiskAt(dir).Wipe()
 	d := &m.drives[dir]
 	*d = drive{disk: d.disk, id: m.newDirID(dir)}
 	if dir == 0 {
@@ -156,14 +155,15 @@ func (m *Machine) ReplaceOneDisk(dir job.Dir) {
 	c.Net.Exit(m.Host())
 	m.killDisks()
 	m.wipe(dir)
-	m.wiped, m.stoppedCleanly = true, false
+	m.wiped = true
+	m.stoppedCleanly = false
 	c.Check.DirWiped(m.Index, dir)
 	m.scheduleBoot()
 }
 
 // SetPresence sets how the next process finds a disk other than the first. The one after it finds
 // the disk usable again.
-func (m *Machine) SetPresence(dir job.Dir, p Presence) { m.drives[dir].next = p }
+func (m *Machine) SetPresence(dir job.Dir, p Presence) { m.drives[dir].nextPresence = p }
 
 // configureDirs adds the disks to the configuration of a process that starts, resets their per-process
 // state, and returns how many the process has. A machine with one disk, or with an old release, gets a
@@ -172,29 +172,36 @@ func (m *Machine) SetPresence(dir job.Dir, p Presence) { m.drives[dir].next = p 
 func (m *Machine) configureDirs(cfg *broker.Config) int {
 	configured := len(m.drives) > 1 && !m.OldRelease
 	if configured {
-		cfg.DataDir, cfg.DataDirID, cfg.MetadataOnly = DirPath(0), m.drives[0].id, m.cluster.MetadataOnly()
+		cfg.DataDir, cfg.DataDirID = DirPath(0), m.drives[0].id
+		cfg.MetadataOnly = m.cluster.MetadataOnly()
 	}
 	for dir, disk := range m.Disks {
 		d := &m.drives[dir]
 		// Once one disk is left out of log.dirs, so are all later ones. The first is always used.
-		if configured = configured && d.next != Unconfigured; !configured && dir > 0 {
-			d.next = Unconfigured
+		configured = configured && d.nextPresence != Unconfigured
+		if !configured && dir > 0 {
+			d.nextPresence = Unconfigured
 		}
 		// Start the new process's state: it finds the disk as planned, and by default its successor will
 		// find it usable.
-		d.found, d.next, d.wasClosed, d.closed = d.next, Usable, d.closed, false
-		d.failed, d.syncFailedAt, d.errorsAtBoot = d.found == Unusable || d.found == Unidentified, 0, diskErrors(disk)
+		d.presence = d.nextPresence
+		d.nextPresence = Usable
+		d.wasClosed = d.closed
+		d.closed = false
+		d.failed = d.presence == Unusable || d.presence == Unidentified
+		d.syncFailedAt = 0
+		d.errorsAtBoot = diskErrors(disk)
 		if dir == 0 || !configured {
 			continue
 		}
-		more := broker.Dir{Path: DirPath(dir), ID: d.id}
+		extraDir := broker.Dir{Path: DirPath(dir), ID: d.id}
 		if d.failed {
-			more.Failure = "input/output error"
+			extraDir.Failure = "input/output error"
 		}
-		if d.found == Unidentified {
-			more.ID = metadata.DirID{}
+		if d.presence == Unidentified {
+			extraDir.ID = metadata.DirID{}
 		}
-		cfg.MoreDirs = append(cfg.MoreDirs, more)
+		cfg.MoreDirs = append(cfg.MoreDirs, extraDir)
 	}
 	if m.lacksDisk() {
 		m.scheduleDiskRepair()
@@ -206,25 +213,27 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 // log.dirs after the machine's first start.
 func (m *Machine) lacksDisk() bool {
 	return slices.ContainsFunc(m.drives, func(d drive) bool {
-		return d.failed || d.found == Unconfigured && m.Generation > 1 && !m.OldRelease
+		return d.failed || d.presence == Unconfigured && m.Generation > 1 && !m.OldRelease
 	})
 }
 
 // scheduleDiskRepair has an operator restart the node soon, which brings its directories back.
 func (m *Machine) scheduleDiskRepair() {
 	if m.HoldDiskRepair {
-		m.cluster.Disturb(SettleTime)
+		m.cluster.MarkDisturbed(SettleTime)
 		return
 	}
 	delay := kernel.Skewed(m.stream("disk repair"), 100*time.Millisecond, 4*time.Second)
-	m.cluster.Disturb(delay)
-	m.after(delay, whatDiskRepair, 0)
+	m.cluster.MarkDisturbed(delay)
+	m.setTimer(delay, timerDiskRepair, 0)
 }
 
 // restartForDisks restarts the node, cleanly or by a kill, so that it opens its offline directories
 // again.
 func (m *Machine) restartForDisks() {
-	if m.cluster.Count("restart to bring a directory back"); m.stream("repair by").IntN(2) == 0 && m.Serving() {
+	m.cluster.Count("restart to bring a directory back")
+	cleanly := m.stream("repair by").IntN(2) == 0
+	if cleanly && m.Serving() {
 		m.Shutdown()
 	} else {
 		m.Kill()
@@ -249,9 +258,9 @@ func (m *Machine) AssignedDir(image metadata.Image, id storage.LogID) (job.Dir, 
 
 // DiskOf returns the disk that holds a log of the running node.
 func (m *Machine) DiskOf(id storage.LogID) *simdisk.Disk {
-	g, _ := m.Node.Table().Glance(id)
-	return m.DiskAt(g.Dir)
+	status, _ := m.Node.Table().Glance(id)
+	return m.DiskAt(status.Dir)
 }
 
-// Closed reports whether the latest process has closed the store on a disk.
-func (m *Machine) Closed(dir job.Dir) bool { return m.drives[dir].closed }
+// StoreClosed reports whether the latest process has closed the store on a disk.
+func (m *Machine) StoreClosed(dir job.Dir) bool { return m.drives[dir].closed }

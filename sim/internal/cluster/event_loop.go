@@ -21,111 +21,113 @@ import (
 // The timers of a machine. The low half of a timer's argument is the machine's
 // Generation, and the high half is a parameter.
 const (
-	whatBoot kernel.What = iota
-	whatRunQueue
-	whatSync
-	whatFinish
-	whatResults
-	whatRead
-	whatReadDone
-	whatWake
-	whatServe
-	whatServerTimer
-	whatResume
-	whatPeerTimer
-	whatPeerEvents
-	whatWebhookResponse
-	whatDiskRepair
+	timerBoot kernel.EventType = iota
+	timerRunQueue
+	timerSyncCommit
+	timerFinishCommit
+	timerDeliverResults
+	timerRunRead
+	timerDeliverRead
+	timerWake
+	timerServe
+	timerServerDeadline
+	timerResume
+	timerPeerDeadline
+	timerPeerEvents
+	timerWebhookResponse
+	timerDiskRepair
 )
 
-type timer struct {
-	what kernel.What
+// heldTimer is a timer that fired while the process was paused.
+type heldTimer struct {
+	what kernel.EventType
 	arg  uint64
 }
 
-// after sets a timer with the parameter n. The timer is ignored if a process starts or ends before it
+// setTimer sets a timer with a parameter. The timer is ignored if a process starts or ends before it
 // fires.
-func (m *Machine) after(d time.Duration, what kernel.What, n uint64) {
-	m.cluster.Kernel.After(d, m, what, n<<32|m.Generation)
+func (m *Machine) setTimer(d time.Duration, what kernel.EventType, param uint64) {
+	m.cluster.Kernel.After(d, m, what, param<<32|m.Generation)
 }
 
 // Happen implements kernel.Handler.
-func (m *Machine) Happen(what kernel.What, arg uint64) {
-	switch generation := arg & (1<<32 - 1); {
+func (m *Machine) Happen(what kernel.EventType, arg uint64) {
+	generation := arg & (1<<32 - 1)
+	switch {
 	case generation != m.Generation: // set for an earlier process
-	case what == whatBoot:
+	case what == timerBoot:
 		m.boot()
-	case what == whatResume:
+	case what == timerResume:
 		m.resume()
 	case m.Node == nil: // no process runs
 	case m.Paused():
-		m.heldTimers = append(m.heldTimers, timer{what, arg})
+		m.heldTimers = append(m.heldTimers, heldTimer{what, arg})
 	default:
-		m.fire(what, arg>>32)
+		m.handleTimer(what, arg>>32)
 	}
 }
 
-// fire handles a timer of the running process. n is the parameter that was passed to after: the id of a
+// handleTimer handles a timer of the running process. param is what was passed to setTimer: the id of a
 // queue, a commit group, a read, a connection or a peer link.
-func (m *Machine) fire(what kernel.What, n uint64) {
+func (m *Machine) handleTimer(what kernel.EventType, param uint64) {
 	switch what {
-	case whatRunQueue:
-		m.io.runQueue(m.io.queue(n))
-	case whatSync:
-		m.io.syncCommit(n)
-	case whatFinish:
-		m.io.finishCommit(m.io.queue(n))
-	case whatResults:
-		m.io.deliver(m.io.queue(n))
-	case whatRead:
+	case timerRunQueue:
+		m.io.runQueue(m.io.queue(param))
+	case timerSyncCommit:
+		m.io.syncCommit(param)
+	case timerFinishCommit:
+		m.io.finishCommit(m.io.queue(param))
+	case timerDeliverResults:
+		m.io.deliver(m.io.queue(param))
+	case timerRunRead:
 		m.io.runRead()
-	case whatReadDone:
-		m.io.deliverRead(n)
-	case whatWake:
+	case timerDeliverRead:
+		m.io.deliverRead(param)
+	case timerWake:
 		// Timers cannot be cancelled, so one that a later m.wakeAt has replaced is ignored here.
 		if m.wakeAt <= m.cluster.Kernel.Now() {
 			m.wake()
 		}
-	case whatServe:
-		m.server.serve(simnet.ConnID(n))
-	case whatServerTimer:
-		m.server.expire()
-	case whatPeerTimer:
-		m.peers.links[n].expire()
-	case whatPeerEvents:
-		m.peers.events()
-	case whatDiskRepair:
+	case timerServe:
+		m.server.serve(simnet.ConnID(param))
+	case timerServerDeadline:
+		m.server.handleTimer()
+	case timerPeerDeadline:
+		m.peers.links[param].handleTimer()
+	case timerPeerEvents:
+		m.peers.deliverPending()
+	case timerDiskRepair:
 		m.restartForDisks()
-	case whatWebhookResponse:
+	case timerWebhookResponse:
 		m.webhookResponded()
 	}
 }
 
-// arrival is a network event for a process.
-type arrival struct {
-	to   interface{ handle(arrival) }
-	conn simnet.ConnID
-	kind arrivalKind
-	why  simnet.Reason
-	data []byte
+// netEvent is a network event for a process.
+type netEvent struct {
+	handler interface{ handle(netEvent) }
+	conn    simnet.ConnID
+	kind    netEventKind
+	reason  simnet.Reason
+	data    []byte
 }
 
-type arrivalKind uint8
+type netEventKind uint8
 
 const (
-	opened arrivalKind = iota
-	received
-	closed
+	connOpened netEventKind = iota
+	connReceived
+	connClosed
 )
 
-// arrive handles a network event. It holds the event while the process is paused, and also while earlier
+// handleNetEvent handles a network event. It holds the event while the process is paused, and also while earlier
 // events are still held, to keep their order.
-func (m *Machine) arrive(a arrival) {
-	if m.Paused() || len(m.heldArrivals) > 0 {
-		m.heldArrivals = append(m.heldArrivals, a)
+func (m *Machine) handleNetEvent(event netEvent) {
+	if m.Paused() || len(m.heldNetEvents) > 0 {
+		m.heldNetEvents = append(m.heldNetEvents, event)
 		return
 	}
-	a.to.handle(a)
+	event.handler.handle(event)
 }
 
 // Paused reports whether the process is paused.
@@ -133,9 +135,10 @@ func (m *Machine) Paused() bool { return m.PausedUntil > m.cluster.Kernel.Now() 
 
 // Pause keeps the process from running until an instant. Its clocks go on.
 func (m *Machine) Pause(until clock.Instant) {
-	m.PausedAt, m.PausedUntil = m.cluster.Kernel.Now(), until
-	m.cluster.Camera.Process(m.Index, film.Paused, "")
-	m.after(until.Sub(m.PausedAt), whatResume, 0)
+	m.PausedAt = m.cluster.Kernel.Now()
+	m.PausedUntil = until
+	m.cluster.Recorder.Process(m.Index, film.Paused, "")
+	m.setTimer(until.Sub(m.PausedAt), timerResume, 0)
 }
 
 // resume handles what a pause held back. Half of the time the node's timers fire before
@@ -149,42 +152,45 @@ func (m *Machine) resume() {
 		k.After(0, m, t.what, t.arg)
 	}
 	m.heldTimers = nil
-	if m.Node != nil && m.wakeAt <= k.Now() && k.Stream("resume", uint64(m.Index), uint64(k.Now())).IntN(2) == 0 {
+	wakeIsDue := m.Node != nil && m.wakeAt <= k.Now()
+	if wakeIsDue && k.Stream("resume", uint64(m.Index), uint64(k.Now())).IntN(2) == 0 {
 		m.wake()
 	}
-	held := m.heldArrivals
-	m.heldArrivals = nil
-	for _, a := range held {
+	held := m.heldNetEvents
+	m.heldNetEvents = nil
+	for _, event := range held {
 		if m.Node == nil {
 			return
 		}
-		a.to.handle(a)
+		event.handler.handle(event)
 	}
 }
 
-// maxWakes bounds how often a node may ask to be woken at one instant.
-const maxWakes = 1000
+// maxWakeupsPerInstant bounds how often a node may ask to be woken at one instant.
+const maxWakeupsPerInstant = 1000
 
 func (m *Machine) wake() {
 	m.wakeAt = clock.Never
 	if now := m.cluster.Kernel.Now(); now != m.lastWake {
-		m.lastWake, m.wakes = now, 0
+		m.lastWake = now
+		m.wakeups = 0
 	}
-	if m.wakes++; m.wakes > maxWakes {
-		m.cluster.Check.Violate("nodes do not spin", "%s asked for an immediate wake-up %d times in a row", m.Name, m.wakes)
+	m.wakeups++
+	if m.wakeups > maxWakeupsPerInstant {
+		m.cluster.Check.Violate("nodes do not spin", "%s asked for an immediate wake-up %d times in a row", m.Name, m.wakeups)
 		return
 	}
 	m.step(broker.Wake{})
 }
 
-// Offer gives the node an event unless its process is paused or down.
-func (m *Machine) Offer(ev broker.Event) {
+// StepIfRunning gives the node an event unless its process is paused or down.
+func (m *Machine) StepIfRunning(ev broker.Event) {
 	if !m.Paused() {
 		m.step(ev)
 	}
 }
 
-// step gives the node an event and checks it afterwards. The checker, the taps and the timeline (Camera) see
+// step gives the node an event and checks it afterwards. The checker, the taps and the timeline recorder see
 // the event first. The process may have ended when step returns.
 func (m *Machine) step(ev broker.Event) {
 	if m.Node == nil {
@@ -194,19 +200,19 @@ func (m *Machine) step(ev broker.Event) {
 	traceEvent(&c.Kernel.Trace, m.Name, ev)
 	if done, ok := ev.(broker.JobDone); ok {
 		m.jobDone(&done.Result)
-		c.Check.Done(m.Index, done.Result)
+		c.Check.JobDone(m.Index, done.Result)
 	}
 	for _, tap := range c.Taps {
 		tap.Stepping(m, ev)
 	}
-	c.Camera.Step(m.Index, ev)
+	c.Recorder.Step(m.Index, ev)
 	m.repliedToClient = false
-	m.guard(func() { m.Node.Step(ev) })
+	m.runCatchingPanics(func() { m.Node.Step(ev) })
 	if m.Node != nil {
-		c.Camera.Stepped(m.Index, m.Node)
+		c.Recorder.Stepped(m.Index, m.Node)
 	}
 	m.afterStep()
-	c.inspect(m, ev)
+	c.checkAfterStep(m, ev)
 }
 
 // jobDone updates the state of a disk from the result of a job. A fatal error on any disk but the first
@@ -218,7 +224,8 @@ func (m *Machine) jobDone(r *job.Result) {
 		d.closed = r.Err == nil // otherwise there is no clean-shutdown marker
 	}
 	if r.Dir > 0 && r.Fatal() && !d.failed {
-		d.failed, d.syncFailedAt = true, 0
+		d.failed = true
+		d.syncFailedAt = 0
 		m.checkDiskFailure(r.Dir, fmt.Errorf("disk: %v: %w", r.Job, r.Err))
 		m.scheduleDiskRepair()
 	}
@@ -239,8 +246,10 @@ func (m *Machine) afterStep() {
 	}
 	c := m.cluster
 	for dir := range m.drives {
+		failedAt := m.drives[dir].syncFailedAt
 		// The limit runs from the failed sync, or from the end of a fault that delays the node's reaction.
-		if at := m.drives[dir].syncFailedAt; at > 0 && c.Kernel.Now().Sub(max(at, m.DiskHungUntil, m.DiskSlowUntil, m.PausedUntil)) > syncFailureLimit {
+		limitStart := max(failedAt, m.DiskHungUntil, m.DiskSlowUntil, m.PausedUntil)
+		if failedAt > 0 && c.Kernel.Now().Sub(limitStart) > syncFailureLimit {
 			c.Check.Violate("a node whose sync failed stops", "%s still uses disk %d after %v", m.Name, dir, syncFailureLimit)
 		}
 	}
@@ -252,31 +261,31 @@ func (m *Machine) afterStep() {
 			m.recoveringFrom = 0
 		}
 	}
-	// NextWake is a reading of the node's own clock, which m.clock.due converts to simulated time.
+	// NextWake is a reading of the node's own clock, which must be converted to simulated time.
 	if at := m.Node.NextWake(); at != clock.Never {
-		if due := max(m.clock.due(at), c.Kernel.Now()); due < m.wakeAt {
+		if due := max(m.clock.simulatedTimeOf(at), c.Kernel.Now()); due < m.wakeAt {
 			m.wakeAt = due
-			c.Kernel.At(due, m, whatWake, m.Generation)
+			c.Kernel.At(due, m, timerWake, m.Generation)
 		}
 	}
 }
 
-// guard runs production code. A panic becomes a violation and ends the process.
-func (m *Machine) guard(f func()) {
+// runCatchingPanics runs production code. A panic becomes a violation and ends the process.
+func (m *Machine) runCatchingPanics(f func()) {
 	defer func() {
-		v := recover() //pawl:allow recover this is the host: it ends the run
-		if v == nil {
+		panicValue := recover() //pawl:allow recover this is the host: it ends the run
+		if panicValue == nil {
 			return
 		}
-		name, text := "no panic", fmt.Sprint(v)
+		check, text := "no panic", fmt.Sprint(panicValue)
 		var failure *assert.Failure
-		if err, ok := v.(error); ok && errors.As(err, &failure) {
-			name, text = "assertion", failure.What
+		if err, ok := panicValue.(error); ok && errors.As(err, &failure) {
+			check, text = "assertion", failure.What
 		}
-		if t := &m.cluster.Kernel.Trace; t.Wanted() {
-			t.Say(m.Name, text+"\n"+string(debug.Stack()))
+		if t := &m.cluster.Kernel.Trace; t.Printing() {
+			t.Line(m.Name, text+"\n"+string(debug.Stack()))
 		}
-		m.cluster.Check.Violate(name, "%s", text)
+		m.cluster.Check.Violate(check, "%s", text)
 		m.Node = nil
 	}()
 	f()

@@ -34,7 +34,8 @@ func (c *Cluster) Controller() (leader *Machine) {
 			continue
 		}
 		if q := m.Node.Quorum(); q != nil && q.Leading() && q.Leader().Term > term {
-			leader, term = m, q.Leader().Term
+			leader = m
+			term = q.Leader().Term
 		}
 	}
 	return leader
@@ -56,29 +57,30 @@ func (c *Cluster) QuorumSurvives(without ...metadata.NodeID) bool {
 	if controller == nil {
 		return false
 	}
-	voters, left := controller.Voters(), 0
+	voters := controller.Voters()
+	remaining := 0
 	for _, node := range voters {
-		if c.Machine(node).votes() && !slices.Contains(without, node) {
-			left++
+		if c.Machine(node).isSoleVoterWithID() && !slices.Contains(without, node) {
+			remaining++
 		}
 	}
-	return 2*left > len(voters)
+	return 2*remaining > len(voters)
 }
 
-// votes reports whether the node is a voter and the only member with its id. After a
+// isSoleVoterWithID reports whether the node is a voter and the only member with its id. After a
 // disk replacement the previous incarnation keeps the vote for a while.
-func (m *Machine) votes() bool {
-	n := 0
+func (m *Machine) isSoleVoterWithID() bool {
+	entries := 0
 	for _, v := range m.Node.Quorum().Members() {
-		switch {
-		case metadata.NodeID(v.Node) != m.NodeID():
-		case !v.Voter:
-			return false
-		default:
-			n++
+		if metadata.NodeID(v.Node) != m.NodeID() {
+			continue
 		}
+		if !v.Voter {
+			return false
+		}
+		entries++
 	}
-	return n == 1
+	return entries == 1
 }
 
 // LivenessWaived reports whether progress can no longer be required: the run has failed,
@@ -100,8 +102,13 @@ func (c *Cluster) LivenessEverWaived() bool { return c.livenessWaived }
 // copy was wiped or destroyed, if corruption may hit every node (Config.Ruin) and has occurred, or if a
 // disk of an unreplicated cluster was corrupted or wiped.
 func (c *Cluster) DataLost() bool {
-	return c.lastCopyWiped || c.Check.Gone || c.Config.Ruin > 0 && c.Check.Rotten ||
-		c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })
+	if c.lastCopyWiped || c.Check.Gone {
+		return true
+	}
+	if c.Config.Ruin > 0 && c.Check.Rotten {
+		return true
+	}
+	return c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })
 }
 
 // AnyDead reports whether some node can no longer be started.
@@ -138,11 +145,12 @@ func (m *Machine) HoldsLastCopy() bool {
 		if t, ok := c.Check.Newest().TopicByID(p.Topic); ok && c.LossyTopics[t.Name] {
 			continue
 		}
-		intact := func(n metadata.NodeID) bool {
-			_, hasDisk := c.Machine(n).AssignedDir(c.Check.Newest(), storage.LogID{Topic: p.Topic, Partition: p.Index})
-			return n != m.NodeID() && hasDisk && !c.Machine(n).logOffline(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		log := storage.LogID{Topic: p.Topic, Partition: p.Index}
+		isIntactCopy := func(n metadata.NodeID) bool {
+			_, hasDisk := c.Machine(n).AssignedDir(c.Check.Newest(), log)
+			return n != m.NodeID() && hasDisk && !c.Machine(n).logOffline(log)
 		}
-		if !slices.ContainsFunc(p.ISR, intact) && !slices.ContainsFunc(p.ELR, intact) {
+		if !slices.ContainsFunc(p.ISR, isIntactCopy) && !slices.ContainsFunc(p.ELR, isIntactCopy) {
 			return true
 		}
 	}
@@ -153,7 +161,7 @@ func (m *Machine) logOffline(id storage.LogID) bool {
 	return m.Node != nil && slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool { return s.Log == id && s.Damage != nil })
 }
 
-// AnyReplicaOffline reports whether a running node's log of a partition is damaged.
+// AnyReplicaOffline reports whether a running node's log of a partition is corrupt.
 func (c *Cluster) AnyReplicaOffline(p *metadata.Partition) bool {
 	return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool {
 		return c.Machine(n).logOffline(storage.LogID{Topic: p.Topic, Partition: p.Index})
@@ -162,27 +170,28 @@ func (c *Cluster) AnyReplicaOffline(p *metadata.Partition) bool {
 
 // TraceState writes the metadata and the state of every replica to the trace.
 func (c *Cluster) TraceState() {
-	t, image := &c.Kernel.Trace, c.Check.Newest()
-	if !t.Wanted() {
+	trace := &c.Kernel.Trace
+	image := c.Check.Newest()
+	if !trace.Printing() {
 		return
 	}
 	for b := range image.Brokers() {
-		t.Text("image", b)
+		trace.Text("image", b)
 	}
 	for topic := range image.Topics() {
 		for p := range image.Partitions(topic.ID) {
-			t.Say("image", fmt.Sprintf("%s: %v", topic.Name, p))
+			trace.Line("image", fmt.Sprintf("%s: %v", topic.Name, p))
 		}
 	}
 	for _, m := range c.Machines {
 		if m.Node == nil {
-			t.Say(m.Name, "is not running")
+			trace.Line(m.Name, "is not running")
 			continue
 		}
-		missing, _ := m.Node.Ready()
-		t.Say(m.Name, fmt.Sprintf("is %s; metadata offset %d", missing, m.Node.Image().Offset()))
+		phase, _ := m.Node.Ready()
+		trace.Line(m.Name, fmt.Sprintf("is %s; metadata offset %d", phase, m.Node.Image().Offset()))
 		for _, s := range m.Node.Table().Status() {
-			t.Say(m.Name, fmt.Sprintf("%s-%d leads=%t settled=%t in_sync=%t leader=%d epoch=%d start=%d hw=%d disk=%d end=%d corruption=%v lags=%v",
+			trace.Line(m.Name, fmt.Sprintf("%s-%d leads=%t settled=%t in_sync=%t leader=%d epoch=%d start=%d hw=%d disk=%d end=%d corruption=%v lags=%v",
 				s.Topic, s.Log.Partition, s.Leads, s.Settled, s.InSync, s.Leader, s.LeaderEpoch, s.LogStart, s.HighWatermark, s.OnDisk, s.LogEnd, s.Damage, s.Lags))
 		}
 	}

@@ -43,25 +43,39 @@ func (m *Machine) boot() {
 	c := m.cluster
 	// Tell the checkers that the cluster was disturbed until now, and that the new process may believe its
 	// wall clock, since it cannot detect a jump from before its start.
-	c.Disturb(0)
-	c.Clocks.trust(m)
+	c.MarkDisturbed(0)
+	c.Clocks.acceptOffset(m)
 	m.Generation++
 	m.process = process{
-		clock: monotonicClock{world: c.Kernel.Now(), ppm: m.driftPPM}, wakeAt: clock.Never, delays: m.stream("disk"),
-		afterCleanStop: m.stoppedCleanly, dropsAtBoot: m.sumDisks((*simdisk.Disk).Drops),
+		clock:          monotonicClock{simulated: c.Kernel.Now(), ppm: m.driftPPM},
+		wakeAt:         clock.Never,
+		latencyRand:    m.stream("disk"),
+		afterCleanStop: m.stoppedCleanly,
+		dropsAtBoot:    m.sumDisks((*simdisk.Disk).Evictions),
 	}
 	m.Stopping, m.stoppedCleanly = false, false
-	m.io, m.server = &diskIO{m: m, reads: map[uint64]job.Result{}}, newServer(m)
+	m.io = &diskIO{machine: m, reads: map[uint64]job.Result{}}
+	m.server = newServer(m)
 	c.Kernel.Trace.Event(m.Name, "boot", m.Generation, 0, 0)
-	c.Camera.Process(m.Index, film.Recovering, "")
+	c.Recorder.Process(m.Index, film.Recovering, "")
+
 	env := broker.Env{
-		Clock: m, Disk: m.io, Network: m.server, Log: m, Applied: c.Check.Applied, Rand: m.stream("node"), Monitored: m.monitored,
-		Stop: func(reason error) { m.exiting, m.exitReason = true, reason },
+		Clock:     m,
+		Disk:      m.io,
+		Network:   m.server,
+		Log:       m,
+		Applied:   c.Check.Applied,
+		Rand:      m.stream("node"),
+		Monitored: m.handleMonitorOutput,
+		Stop: func(reason error) {
+			m.exiting = true
+			m.exitReason = reason
+		},
 	}
 	m.server.listen(simnet.ClientPort)
 	if len(c.Machines) > 1 {
 		m.clock.local = clock.Instant(m.stream("clock").Int64N(int64(time.Hour))) // so that nodes' readings differ
-		m.peers = &peers{m: m, rng: m.stream("peers")}
+		m.peers = &peerLinks{machine: m, rng: m.stream("peers")}
 		env.Peers = m.peers
 		m.server.listen(simnet.PeerPort)
 	}
@@ -69,9 +83,11 @@ func (m *Machine) boot() {
 		m.server.listen(simnet.SASLPort)
 		m.server.listen(simnet.ControllerPort)
 	}
-	m.guard(func() {
+
+	m.runCatchingPanics(func() {
 		cfg := c.nodeConfig(m)
-		m.io.open(m.configureDirs(&cfg))
+		disks := m.configureDirs(&cfg)
+		m.io.open(disks)
 		m.Node = c.NewNode(cfg, env)
 	})
 	if m.Node != nil && c.Check.Incremental {
@@ -93,7 +109,8 @@ func diskErrors(disk *simdisk.Disk) (n int64) {
 // checkExit checks that a request or an injected fault explains why the node stopped. A case without a body
 // is an allowed reason.
 func (m *Machine) checkExit(reason error) {
-	switch c := m.cluster; {
+	c := m.cluster
+	switch {
 	case reason == nil && m.Stopping:
 		c.Count("clean stop")
 	case reason == nil:
@@ -104,7 +121,8 @@ func (m *Machine) checkExit(reason error) {
 	case strings.HasPrefix(reason.Error(), "disk: all of log.dirs are offline"):
 		// This is right only if the first disk takes no replicas and every other one has failed or is not
 		// configured.
-		if !c.MetadataOnly() || slices.ContainsFunc(m.drives[1:], func(d drive) bool { return !d.failed && d.found != Unconfigured }) {
+		isOnline := func(d drive) bool { return !d.failed && d.presence != Unconfigured }
+		if !c.MetadataOnly() || slices.ContainsFunc(m.drives[1:], isOnline) {
 			c.Check.Violate("a failed disk affects only its replicas", "%s stopped: %v", m.Name, reason)
 		}
 	default:
@@ -116,7 +134,8 @@ func (m *Machine) checkExit(reason error) {
 // is not one that the node must survive.
 func (m *Machine) checkDiskFailure(dir job.Dir, reason error) {
 	var pathErr *fs.PathError
-	switch c := m.cluster; {
+	c := m.cluster
+	switch {
 	case errors.As(reason, new(*storage.DamageError)):
 		c.Count("stopped over damage")
 		// Corruption may stop a node only if it was injected and the cluster cannot repair it.
@@ -141,15 +160,16 @@ func (m *Machine) checkDiskFailure(dir job.Dir, reason error) {
 
 // exit ends a process whose node has stopped.
 func (m *Machine) exit(reason error) {
-	c, why := m.cluster, "stopped on request"
+	c := m.cluster
+	description := "stopped on request"
 	m.checkExit(reason)
 	m.stoppedCleanly = reason == nil && m.canStopCleanly
 	if reason != nil {
 		m.failedStarts++
-		why = "stopped: " + reason.Error()
+		description = "stopped: " + reason.Error()
 	}
-	c.Kernel.Trace.Say(m.Name, why)
-	m.endProcess(why)
+	c.Kernel.Trace.Line(m.Name, description)
+	m.endProcess(description)
 	c.Net.Exit(m.Host())
 	// After a disk error either the machine reboots, or only the process restarts and
 	// reads unsynced data from the page cache.
@@ -160,7 +180,7 @@ func (m *Machine) exit(reason error) {
 	}
 	if errors.Is(reason, broker.ErrSuperseded) {
 		// The quorum was recovered without this node, so the operator discards its metadata log.
-		m.rejoin()
+		m.discardMetadataLog()
 	}
 	// A node that keeps failing on a corrupted disk gets a new disk if other nodes can refill it.
 	// Otherwise it is never started again.
@@ -171,35 +191,37 @@ func (m *Machine) exit(reason error) {
 	case len(c.Machines) > 1 && c.Config.Ruin == 0:
 		c.Count(DiskReplaced)
 		c.lastCopyWiped = c.lastCopyWiped || m.HoldsLastCopy()
-		m.ReplaceDisk()
+		m.ReplaceAllDisks()
 	default:
 		m.dead = true
-		c.Kernel.Trace.Say(m.Name, "cannot be started any more")
+		c.Kernel.Trace.Line(m.Name, "cannot be started any more")
 	}
 }
 
 // endProcess checks the process a last time and discards it.
-func (m *Machine) endProcess(why string) {
+func (m *Machine) endProcess(description string) {
 	c := m.cluster
 	if m.Node != nil {
 		// Run the full check of all its partitions.
-		c.Check.Table(m.Index, m.Node.Table())
+		c.Check.CheckAllPartitions(m.Index, m.Node.Table())
 	}
 	for _, o := range c.Observers {
 		o.Exiting(m)
 	}
-	c.Check.Ended(m.Index)
+	c.Check.ProcessExited(m.Index)
 	if m.Corrupted && len(c.Machines) > 1 { // the next process may find shorter logs
-		c.Check.Altered(m.Index)
+		c.Check.FilesAltered(m.Index)
 	}
-	c.Camera.Process(m.Index, film.Down, why)
+	c.Recorder.Process(m.Index, film.Down, description)
 	m.Node, m.io, m.server, m.peers = nil, nil, nil, nil
-	m.heldArrivals, m.heldTimers, m.PausedUntil = nil, nil, 0
+	m.heldNetEvents, m.heldTimers = nil, nil
+	m.PausedUntil = 0
 	m.Generation++
 }
 
 func (m *Machine) scheduleBoot() {
-	m.after(max(m.MinDowntime, kernel.Skewed(m.stream("reboot"), 5*time.Millisecond, 400*time.Millisecond)), whatBoot, 0)
+	downtime := kernel.Skewed(m.stream("reboot"), 5*time.Millisecond, 400*time.Millisecond)
+	m.setTimer(max(m.MinDowntime, downtime), timerBoot, 0)
 	m.MinDowntime = 0
 }
 
@@ -217,8 +239,12 @@ func (m *Machine) PowerOff() {
 	c.Net.PowerOff(m.Host())
 	m.crashDisks()
 	c.PowerCuts = append(c.PowerCuts, PowerCut{On: int64(m.NodeID()), At: c.Kernel.Now().Sub(c.LoadStart)})
-	m.recoveringFrom, m.callsAtPowerCut = len(c.PowerCuts), m.Disk.Stats().Calls
-	c.Aborted = c.Aborted || c.OnPowerCut != nil && !c.OnPowerCut(c.Kernel.Events(), uint64(m.Disk.Image()))
+	m.recoveringFrom = len(c.PowerCuts)
+	m.callsAtPowerCut = m.Disk.Stats().Calls
+	if !c.Aborted && c.OnPowerCut != nil {
+		keepRunning := c.OnPowerCut(c.Kernel.Events(), uint64(m.Disk.Image()))
+		c.Aborted = !keepRunning
+	}
 	m.scheduleBoot()
 }
 
@@ -236,8 +262,8 @@ func (m *Machine) Kill() {
 	m.scheduleBoot()
 }
 
-// ReplaceDisk ends the process, if any. Another starts on empty disks after a while.
-func (m *Machine) ReplaceDisk() {
+// ReplaceAllDisks ends the process, if any. Another starts on empty disks after a while.
+func (m *Machine) ReplaceAllDisks() {
 	c := m.cluster
 	c.Kernel.Trace.Event(m.Name, "disk replaced", 0, 0, 0)
 	m.endProcess("disk replaced")
@@ -245,17 +271,20 @@ func (m *Machine) ReplaceDisk() {
 	for dir := range m.Disks {
 		m.wipe(dir)
 	}
-	m.stoppedCleanly, m.failedStarts = false, 0
-	m.wiped, m.Corrupted = true, false
+	m.stoppedCleanly = false
+	m.failedStarts = 0
+	m.wiped = true
+	m.Corrupted = false
 	c.Check.Wiped(m.Index)
 	m.scheduleBoot()
 }
 
 // ReplaceFiles changes the files on a disk of a machine on which no process runs.
 func (m *Machine) ReplaceFiles(dir job.Dir, files simdisk.Contents) {
-	*m.slot(dir) = m.DiskAt(dir).Restore(files)
-	m.stoppedCleanly, m.drives[dir].storeClosing = false, true // a copy may have a clean-shutdown marker
-	m.cluster.Check.Altered(m.Index)
+	*m.diskField(dir) = m.DiskAt(dir).Restore(files)
+	m.stoppedCleanly = false
+	m.drives[dir].storeClosing = true // a copy may have a clean-shutdown marker
+	m.cluster.Check.FilesAltered(m.Index)
 }
 
 // Shutdown asks the process to stop. Another starts a while after it has.
@@ -264,23 +293,25 @@ func (m *Machine) Shutdown() {
 		return
 	}
 	m.cluster.Count("restart")
-	m.Stopping, m.canStopCleanly = true, m.Serving()
-	m.cluster.Camera.Process(m.Index, film.Stopping, "")
+	m.Stopping = true
+	m.canStopCleanly = m.Serving()
+	m.cluster.Recorder.Process(m.Index, film.Stopping, "")
 	m.step(broker.Shutdown{})
 }
 
-// Release boots a machine that was held down.
-func (m *Machine) Release() {
+// ReleaseHold boots a machine that was held down.
+func (m *Machine) ReleaseHold() {
 	if m.HeldDown {
 		m.HeldDown = false
 		m.boot()
 	}
 }
 
-// RestartCleanly shuts the node down and runs the simulation until it serves again. It sets Cluster.Stuck if
-// either takes too long, and checks that the new process finds no leftover files. Faults must be off.
+// RestartCleanly shuts the node down and runs the simulation until it serves again. It sets
+// Cluster.LivenessFailure if either takes too long, and checks that the new process finds no leftover files.
+// Faults must be off.
 func (m *Machine) RestartCleanly() {
-	const leftover = "storage: leftover file removed" // a coverage point of recovery
+	const leftoverRemoved = "storage: leftover file removed" // a coverage point of recovery
 	c := m.cluster
 	if c.Failed() || c.AnyDead() {
 		return
@@ -290,22 +321,26 @@ func (m *Machine) RestartCleanly() {
 	if c.DataLost() || c.LastCopyCorrupt() {
 		limit = HealLimit // no replica may be able to take over
 	}
-	if !c.RunUntil(limit, func() bool { return !m.Stopping || m.Node == nil }) {
-		c.Stuck = m.Name + " did not shut down"
+	stopped := c.RunUntil(limit, func() bool { return !m.Stopping || m.Node == nil })
+	if !stopped {
+		c.LivenessFailure = m.Name + " did not shut down"
 		return
 	}
 	for _, o := range c.Observers {
 		o.StoppedCleanly(m)
 	}
-	leftovers, next := c.Reached[leftover], m.Generation+1
-	if !c.RunUntil(HealLimit, func() bool { return m.dead || m.Serving() }) && !c.Ended() {
-		c.Stuck = m.Name + " did not start after a clean shutdown"
+
+	leftoversBefore := c.Reached[leftoverRemoved]
+	nextGeneration := m.Generation + 1
+	started := c.RunUntil(HealLimit, func() bool { return m.dead || m.Serving() })
+	if !started && !c.Ended() {
+		c.LivenessFailure = m.Name + " did not start after a clean shutdown"
 	}
 	// Only the first start after the shutdown is checked, since a failed start may leave files.
-	if c.Reached[leftover] > leftovers && m.Generation == next {
+	if c.Reached[leftoverRemoved] > leftoversBefore && m.Generation == nextGeneration {
 		c.Check.Violate("clean shutdown leaves no orphaned files", "%s removed some when it started", m.Name)
 	}
 	if m.Node != nil {
-		c.Check.Table(m.Index, m.Node.Table())
+		c.Check.CheckAllPartitions(m.Index, m.Node.Table())
 	}
 }

@@ -65,10 +65,10 @@ type Machine struct {
 	Corrupted                    bool          // durable bytes were changed or made unreadable
 	OldRelease                   bool          // the latest process supports only the base feature level
 	HoldDiskRepair               bool          // no restart is scheduled when a directory goes offline
-	HeldDown                     bool          // no process starts until Release
-	// Moves is how often the machine's peer address has changed. It may change only while no process
+	HeldDown                     bool          // no process starts until ReleaseHold
+	// PeerAddressChanges is how often the machine's peer address has changed. It may change only while no process
 	// runs on any machine.
-	Moves int32
+	PeerAddressChanges int32
 
 	cluster          *Cluster
 	driftPPM         int64
@@ -88,22 +88,22 @@ type Machine struct {
 
 // process is the state of a machine's latest process.
 type process struct {
-	clock  monotonicClock
-	io     *diskIO
-	delays *rand.Rand // draws the latencies of disk jobs and responses
-	server *server
-	peers  *peers
+	clock       monotonicClock
+	io          *diskIO
+	latencyRand *rand.Rand // draws the latencies of disk jobs and responses
+	server      *server
+	peers       *peerLinks
 
-	Monitor  *health.Output // the health monitor's latest output, or nil
-	accepted []string       // ids of the notifications in the pending webhook request
+	Monitor         *health.Output // the health monitor's latest output, or nil
+	webhookInFlight []string       // ids of the notifications in the pending webhook request
 
 	steps           int64         // counted only with Cluster.CheckIncrementally
 	wakeAt          clock.Instant // when the node's timer is due, or clock.Never
 	lastWake        clock.Instant
-	wakes           int       // at the instant lastWake
-	repliedToClient bool      // in the latest step
-	heldArrivals    []arrival // while paused
-	heldTimers      []timer   // while paused
+	wakeups         int         // at the instant lastWake
+	repliedToClient bool        // in the latest step
+	heldNetEvents   []netEvent  // while paused
+	heldTimers      []heldTimer // while paused
 
 	afterCleanStop bool  // the previous process stopped cleanly
 	canStopCleanly bool  // it was serving when asked to stop
@@ -120,7 +120,7 @@ func (m *Machine) Host() simnet.Host { return hostOf(m.NodeID()) }
 
 // peerAddress returns the address at which the machine listens for other nodes.
 func (m *Machine) peerAddress() wire.Peer {
-	return wire.Peer{ID: m.NodeID(), Host: m.Name, Port: peerPort + m.Moves}
+	return wire.Peer{ID: m.NodeID(), Host: m.Name, Port: peerPort + m.PeerAddressChanges}
 }
 
 func hostOf(node metadata.NodeID) simnet.Host { return simnet.Host(node - 1) }
@@ -138,16 +138,16 @@ func (m *Machine) Serving() bool {
 
 // View returns the running node's view of a log, or the zero view if the log is not open.
 func (m *Machine) View(id storage.LogID) (view storage.View) {
-	m.Node.Table().Glances(func(g partition.Glance) {
-		if g.Log == id {
-			view = g.View
+	m.Node.Table().Glances(func(status partition.Glance) {
+		if status.Log == id {
+			view = status.View
 		}
 	})
 	return view
 }
 
 // Now implements broker.Clock.
-func (m *Machine) Now() clock.Instant { return m.clock.now(m.cluster.Kernel.Now()) }
+func (m *Machine) Now() clock.Instant { return m.clock.readingAt(m.cluster.Kernel.Now()) }
 
 // Wall implements broker.Clock.
 func (m *Machine) Wall() record.Timestamp {
@@ -156,8 +156,9 @@ func (m *Machine) Wall() record.Timestamp {
 
 // SetDrift sets the error in the monotonic clock's rate, in millionths.
 func (m *Machine) SetDrift(ppm int64) {
-	m.driftPPM, m.cluster.Clocks.drifted = ppm, true
-	m.clock.set(m.cluster.Kernel.Now(), ppm)
+	m.driftPPM = ppm
+	m.cluster.Clocks.drifted = true
+	m.clock.setDrift(m.cluster.Kernel.Now(), ppm)
 	// The node's timer was computed at the old rate. afterStep sets it again.
 	m.wakeAt = clock.Never
 	m.afterStep()
@@ -166,15 +167,17 @@ func (m *Machine) SetDrift(ppm int64) {
 // Heal ends the faults of the machine's disk, clocks and process. Corruption stays.
 func (m *Machine) Heal() {
 	for _, disk := range m.Disks {
-		disk.Calm()          // cancel scheduled faults
+		disk.ClearFaults()   // cancel scheduled faults
 		disk.SetCapacity(-1) // no limit
 	}
-	m.DiskSlowUntil, m.DiskHungUntil, m.CommitDelay, m.wallOffsetMillis = 0, 0, 0, 0
+	m.DiskSlowUntil, m.DiskHungUntil = 0, 0
+	m.CommitDelay = 0
+	m.wallOffsetMillis = 0
 	if m.driftPPM != 0 {
 		m.SetDrift(0)
 	}
 	if m.Paused() {
 		m.PausedUntil = m.cluster.Kernel.Now()
-		m.after(0, whatResume, 0)
+		m.setTimer(0, timerResume, 0)
 	}
 }

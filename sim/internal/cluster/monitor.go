@@ -19,28 +19,30 @@ func monitorSettings() []metadata.Config {
 	return []metadata.Config{Setting("pawl.monitor.interval.ms", 650), {Name: health.RulesSetting, Value: "*.for=1s,*.keep=1s"}}
 }
 
-// monitored receives the output of the node's monitor (broker.Env.Monitored), and posts undelivered
+// handleMonitorOutput receives the output of the node's monitor (broker.Env.Monitored), and posts undelivered
 // notifications to the webhook. The webhook always accepts them, but the process may end before the
 // response arrives, and then they are sent again.
-func (m *Machine) monitored(out *health.Output) {
+func (m *Machine) handleMonitorOutput(out *health.Output) {
 	c := m.cluster
-	if m.Monitor = out; out.State != nil {
+	m.Monitor = out
+	if out.State != nil {
 		m.monitorState = out.State
 	}
-	if len(m.accepted) > 0 || len(out.Undelivered) == 0 {
+	if len(m.webhookInFlight) > 0 || len(out.Undelivered) == 0 {
 		return
 	}
 	for _, n := range out.Undelivered {
 		c.Count("alert notification")
-		c.Kernel.Trace.Say(m.Name, "webhook: "+n.Key()+" "+string(n.State))
-		c.Notifications, m.accepted = append(c.Notifications, n), append(m.accepted, n.ID)
+		c.Kernel.Trace.Line(m.Name, "webhook: "+n.Key()+" "+string(n.State))
+		c.Notifications = append(c.Notifications, n)
+		m.webhookInFlight = append(m.webhookInFlight, n.ID)
 	}
-	m.after(webhookLatency, whatWebhookResponse, 0)
+	m.setTimer(webhookLatency, timerWebhookResponse, 0)
 }
 
 // webhookResponded tells the node which notifications were delivered.
 func (m *Machine) webhookResponded() {
-	payload, _ := json.Marshal(health.HostReport{Delivered: m.accepted}) // cannot fail for this type
-	m.accepted = nil
+	payload, _ := json.Marshal(health.HostReport{Delivered: m.webhookInFlight}) // cannot fail for this type
+	m.webhookInFlight = nil
 	m.step(broker.Request{Request: wire.Request{Peer: m.NodeID(), Body: &wire.HealthReport{Node: m.NodeID(), Payload: payload}}})
 }

@@ -13,15 +13,15 @@ func TestClockIsMonotonicAndDueInvertsNow(t *testing.T) {
 		p := monotonicClock{local: clock.Instant(rapid.Int64Range(0, 1<<42).Draw(t, "start"))}
 		world, shown := clock.Instant(0), p.local
 		for range rapid.IntRange(1, 20).Draw(t, "changes") {
-			p.set(world, rapid.Int64Range(-900_000, 4_000_000).Draw(t, "ppm"))
+			p.setDrift(world, rapid.Int64Range(-900_000, 4_000_000).Draw(t, "ppm"))
 			world += clock.Instant(rapid.Int64Range(0, 1<<40).Draw(t, "time"))
-			if now := p.now(world); now < shown {
+			if now := p.readingAt(world); now < shown {
 				t.Fatalf("went back from %d to %d", shown, now)
 			}
-			shown = p.now(world)
+			shown = p.readingAt(world)
 			want := shown + clock.Instant(rapid.Int64Range(1, 1<<38).Draw(t, "alarm"))
-			if at := p.due(want); p.now(at) < want || at > world && p.now(at-1) >= want {
-				t.Fatalf("due at %d for %d; shows %d then and %d just before", at, want, p.now(at), p.now(at-1))
+			if at := p.simulatedTimeOf(want); p.readingAt(at) < want || at > world && p.readingAt(at-1) >= want {
+				t.Fatalf("due at %d for %d; shows %d then and %d just before", at, want, p.readingAt(at), p.readingAt(at-1))
 			}
 		}
 	})
@@ -29,8 +29,8 @@ func TestClockIsMonotonicAndDueInvertsNow(t *testing.T) {
 
 func TestFrozenClockIsNeverDue(t *testing.T) {
 	var p monotonicClock
-	p.set(5, -million)
-	if p.due(6) != clock.Never || p.now(1<<40) != 5 {
+	p.setDrift(5, -million)
+	if p.simulatedTimeOf(6) != clock.Never || p.readingAt(1<<40) != 5 {
 		t.Fatal("the clock advances")
 	}
 }

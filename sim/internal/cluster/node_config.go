@@ -42,7 +42,8 @@ func (c *Cluster) OffsetsRetention() time.Duration {
 
 // nodeConfig returns the configuration of a process that starts.
 func (c *Cluster) nodeConfig(m *Machine) broker.Config {
-	run, cfg := &c.Config, broker.DefaultConfig(m.NodeID(), clusterID)
+	run := &c.Config
+	cfg := broker.DefaultConfig(m.NodeID(), clusterID)
 	settings := append(slices.Concat(monitorSettings(), c.Settings),
 		Setting("log.segment.delete.delay.ms", run.FreeMillis),
 		metadata.Config{Name: "compression.type", Value: run.CompressionType()},
@@ -71,6 +72,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			cfg.Controllers = append(cfg.Controllers, v.peerAddress())
 		}
 	}
+
 	var err error
 	if cfg.Broker, err = metadata.NewBrokerConfig(settings); err != nil {
 		panic(err) // the run's configuration was validated
@@ -79,8 +81,10 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	cfg.Monitor = health.Options{Enabled: true, HasReceivers: true, State: m.monitorState}
 	cfg.Quorum.MaxLogBytes = cmp.Or(run.Cleanup.SnapshotBytes, cfg.Quorum.MaxLogBytes)
 	cfg.Quorum.SnapshotChunkBytes = cmp.Or(int(run.Cleanup.ChunkBytes), cfg.Quorum.SnapshotChunkBytes)
-	cfg.Partition.MaxLag, cfg.Partition.SplitStepBytes = Millis(run.LagMillis), 4*run.Cleanup.BufferBytes
-	cfg.CheckpointBytes, cfg.SnapshotEntries = run.CheckpointBytes, uint64(run.SnapshotEntries)
+	cfg.Partition.MaxLag = Millis(run.LagMillis)
+	cfg.Partition.SplitStepBytes = 4 * run.Cleanup.BufferBytes
+	cfg.CheckpointBytes = run.CheckpointBytes
+	cfg.SnapshotEntries = uint64(run.SnapshotEntries)
 	for _, o := range c.Observers {
 		o.Starting(m, &cfg)
 	}
@@ -91,9 +95,9 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 // here. A LeaseMillis of -1 thus sets the lease to 0. If faults alter files, pawl.recovery.wait.ms may be
 // made unlimited (-1) but is never shortened.
 func timingSettings(t swarm.Timing, altersFiles bool) (settings []metadata.Config) {
-	add := func(name string, value, least int64) {
+	add := func(name string, value, minValue int64) {
 		if value != 0 {
-			settings = append(settings, Setting(name, max(value, least)))
+			settings = append(settings, Setting(name, max(value, minValue)))
 		}
 	}
 	add("pawl.lease.ms", t.LeaseMillis, 0)
@@ -109,8 +113,10 @@ func timingSettings(t swarm.Timing, altersFiles bool) (settings []metadata.Confi
 
 func storageConfig(run *swarm.Config) storage.Config {
 	cfg := storage.DefaultConfig()
-	cfg.LargeAppend, cfg.JournalFileBytes = run.LargeAppend, run.JournalFileBytes
-	cfg.JournalGrowBytes, cfg.IndexIntervalBytes = run.JournalGrowBytes, run.IndexIntervalBytes
+	cfg.LargeAppend = run.LargeAppend
+	cfg.JournalFileBytes = run.JournalFileBytes
+	cfg.JournalGrowBytes = run.JournalGrowBytes
+	cfg.IndexIntervalBytes = run.IndexIntervalBytes
 	cfg.ExtraJournals = run.Cleanup.ExtraJournals
 	return cfg
 }

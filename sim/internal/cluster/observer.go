@@ -52,56 +52,59 @@ const fullCheckEvery = 64
 // checked when a process ends, and at intervals that grow with replicasPerNode.
 // It must be called before Boot.
 func (c *Cluster) CheckIncrementally(replicasPerNode int) {
-	c.sweepEvery, c.Check.Incremental = int64(max(fullCheckEvery, 8*replicasPerNode)), true
+	c.fullCheckInterval = int64(max(fullCheckEvery, 8*replicasPerNode))
+	c.Check.Incremental = true
 }
 
-// SweepEvery returns the least number of a node's steps between checks that visit all its replicas.
-func (c *Cluster) SweepEvery() int64 { return c.sweepEvery }
+// FullCheckInterval returns the least number of a node's steps between checks that visit all its replicas.
+func (c *Cluster) FullCheckInterval() int64 { return c.fullCheckInterval }
 
-// inspect runs after every step. It shows the node to the observers, and has the replication checker
+// checkAfterStep runs after every step. It shows the node to the observers, and has the replication checker
 // (c.Check) verify its role in the quorum, its metadata, its partitions and its consumer groups.
-func (c *Cluster) inspect(m *Machine, ev broker.Event) {
-	if c.steps++; m.Node == nil {
+func (c *Cluster) checkAfterStep(m *Machine, ev broker.Event) {
+	c.steps++
+	if m.Node == nil {
 		return
 	}
 	for _, o := range c.Observers {
 		o.Stepped(m, ev)
 	}
 	if m.Serving() {
-		c.Check.Serves(m.Index)
+		c.Check.NodeServing(m.Index)
 	}
 	if q := m.Node.Quorum(); q != nil && q.Leading() {
 		c.Check.Leading(m.Index, q.Leader().Term)
 	}
-	imageChanged := c.Check.Image(m.Index, m.Node.Image())
+	imageChanged := c.Check.CheckImage(m.Index, m.Node.Image())
 	if imageChanged {
 		for _, o := range c.Observers {
 			o.ImageChanged(m)
 		}
 	}
-	full := c.steps%fullCheckEvery == 0
-	if c.sweepEvery > 0 {
+
+	checkAll := c.steps%fullCheckEvery == 0
+	if c.fullCheckInterval > 0 {
 		m.steps++
-		full = m.steps%c.sweepEvery == 0
+		checkAll = m.steps%c.fullCheckInterval == 0
 	}
-	// Check as little as the step requires. At intervals, Table runs all checks on all partitions. Otherwise
+	// Check as little as the step requires. At intervals, all checks run on all partitions. Otherwise
 	// the cheap checks run: with CheckIncrementally on the partitions that the step has touched, and without
 	// it on those that have changed, provided that the step can have changed any.
 	switch {
-	case full:
-		c.Check.Table(m.Index, m.Node.Table())
-	case c.sweepEvery > 0:
+	case checkAll:
+		c.Check.CheckAllPartitions(m.Index, m.Node.Table())
+	case c.fullCheckInterval > 0:
 		c.Check.Touched(m.Index, m.Node.Table())
-	case imageChanged || m.repliedToClient || !controlPlane(ev):
+	case imageChanged || m.repliedToClient || !isControlPlane(ev):
 		c.Check.Step(m.Index, m.Node.Table())
 	default:
 		return
 	}
-	c.Check.Groups(m.Index, m.Node.Coordinator(), full)
+	c.Check.CheckGroups(m.Index, m.Node.Coordinator(), checkAll)
 }
 
-// controlPlane reports whether an event affects partitions only through the metadata.
-func controlPlane(ev broker.Event) bool {
+// isControlPlane reports whether an event affects partitions only through the metadata.
+func isControlPlane(ev broker.Event) bool {
 	switch ev := ev.(type) {
 	case broker.Request:
 		switch ev.Body.(type) {
@@ -127,7 +130,7 @@ func checkerHost(c *Cluster) replication.Host {
 		TopicConfig: func(node int, id metadata.TopicID) (config metadata.TopicConfig) {
 			m := c.Machines[node]
 			if t, ok := m.Node.Image().TopicByID(id); ok {
-				config = t.Config(c.brokerConfig.On(m.Node.Image(), m.NodeID()))
+				config = t.Config(c.brokerConfig.WithDynamic(m.Node.Image(), m.NodeID()))
 			}
 			return config
 		},

@@ -24,40 +24,44 @@ func (m *Machine) RecoverQuorum(rng *rand.Rand) (found *survivor.Directory) {
 	return found
 }
 
-// rejoin discards the node's metadata log, as the operator is told to when a node stops with
+// discardMetadataLog discards the node's metadata log, as the operator is told to when a node stops with
 // broker.ErrSuperseded. The node can then join the recovered quorum.
-func (m *Machine) rejoin() {
+func (m *Machine) discardMetadataLog() {
 	m.cluster.Count("node rejoined a recovered quorum")
-	m.runOffline(m.stream("rejoin"), quorum.ErrNoLog, (*survivor.Directory).Discard)
+	m.runOffline(m.stream("rejoin"), quorum.ErrNoLog, (*survivor.Directory).DiscardMetadataLog)
 }
 
 // runOffline applies change to the metadata log of a stopped node. It cuts the power during up to three
-// attempts and retries. After an interrupted attempt the error done is accepted, since it means that the
+// attempts and retries. After an interrupted attempt errAlreadyDone is accepted, since it means that the
 // change was already made.
-func (m *Machine) runOffline(rng *rand.Rand, done error, change func(*survivor.Directory) error) {
+func (m *Machine) runOffline(rng *rand.Rand, errAlreadyDone error, change func(*survivor.Directory) error) {
 	c := m.cluster
-	for cuts, interrupted := rng.IntN(4), false; ; cuts-- {
-		if cuts > 0 {
-			m.Disk.SetFuse(rng.Int64N(maxRecoveryCalls), rng.Uint64()) // cut the power at a random file-system call
+	interrupted := false
+	for cutsLeft := rng.IntN(4); ; cutsLeft-- {
+		if cutsLeft > 0 {
+			m.Disk.CutPowerAt(rng.Int64N(maxRecoveryCalls), rng.Uint64()) // cut the power at a random file-system call
 		}
 		files := m.NewFileSystem(0)
-		d, err := survivor.Read(files)
+		dir, err := survivor.Read(files)
 		if err == nil {
-			err = change(d)
+			err = change(dir)
 		}
 		files.Close()
 		if m.Disk.Crashed() {
 			c.Count("power cut during an offline recovery")
 			c.Check.Unsynced(m.Index)
 			// Reboot. A clean-shutdown marker may or may not have survived, so the checker must allow both.
-			m.Disk, interrupted, m.stoppedCleanly, m.drives[0].storeClosing = m.Disk.Crash(rng), true, false, true
+			m.Disk = m.Disk.Crash(rng)
+			m.stoppedCleanly = false
+			m.drives[0].storeClosing = true
+			interrupted = true
 			continue
 		}
-		if err != nil && !(interrupted && errors.Is(err, done)) {
+		if err != nil && !(interrupted && errors.Is(err, errAlreadyDone)) {
 			c.Check.Violate("an offline recovery survives power cuts", "%s: %v", m.Name, err)
 		}
 		// Cancel a power cut that was not reached, and end the command's use of the disk.
-		m.Disk.Calm()
+		m.Disk.ClearFaults()
 		m.Disk = m.Disk.Kill()
 		return
 	}

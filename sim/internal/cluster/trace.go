@@ -18,7 +18,7 @@ func (m *Machine) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	for _, tap := range c.Taps {
 		tap.Logged(m, attrs)
 	}
-	if !c.Kernel.Trace.Wanted() && c.Camera == nil {
+	if !c.Kernel.Trace.Printing() && c.Recorder == nil {
 		return
 	}
 	var b strings.Builder
@@ -26,8 +26,8 @@ func (m *Machine) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	for _, a := range attrs {
 		fmt.Fprintf(&b, " %s=%s", a.Key, a.Value)
 	}
-	c.Kernel.Trace.Say(m.Name, fmt.Sprintf("log %s %s", level, b.String()))
-	c.Camera.Log(m.Index, level.String(), b.String())
+	c.Kernel.Trace.Line(m.Name, fmt.Sprintf("log %s %s", level, b.String()))
+	c.Recorder.Log(m.Index, level.String(), b.String())
 }
 
 // traceEvent adds a node's event to the trace and its hash. The trace takes three numbers per event, so some
@@ -49,11 +49,11 @@ func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
 			failed = 1
 			t.Word(uint64(len(ev.Err.Error())))
 		}
-		what := "done"
+		event := "done"
 		if ev.Early {
-			what = "shown" // an append is readable but not yet durable
+			event = "shown" // an append is readable but not yet durable
 		}
-		t.Event(node, what, uint64(ev.Job.Lane()), uint64(ev.View.End())<<1|failed, uint64(ev.Region.Pos)^uint64(ev.Region.Len)<<32)
+		t.Event(node, event, uint64(ev.Job.Lane()), uint64(ev.View.End())<<1|failed, uint64(ev.Region.Pos)^uint64(ev.Region.Len)<<32)
 	case broker.Wake:
 		t.Event(node, "wake", 0, 0, 0)
 	case broker.ConnClosed:
@@ -61,7 +61,7 @@ func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
 	case broker.Shutdown:
 		t.Event(node, "shutdown", 0, 0, 0)
 	}
-	if t.Wanted() {
+	if t.Printing() {
 		t.Text(node, ev)
 	}
 }

@@ -10,8 +10,8 @@ import (
 // Ended reports whether the run has a violation or was aborted. Time then stands still.
 func (c *Cluster) Ended() bool { return c.Aborted || c.Check.First() != nil }
 
-// Failed reports whether the run has ended or is stuck.
-func (c *Cluster) Failed() bool { return c.Ended() || c.Stuck != "" }
+// Failed reports whether the run has ended or has had a liveness failure.
+func (c *Cluster) Failed() bool { return c.Ended() || c.LivenessFailure != "" }
 
 // RunUntil processes events until done returns true, and reports whether that happened
 // within the limit. It must not be called from an event.
@@ -36,17 +36,20 @@ func (c *Cluster) RunFor(d time.Duration) { c.RunUntil(d, c.Ended) }
 // Poll runs until pending returns "" or liveness is waived, and then returns "". After
 // the limit it returns what is still pending.
 func (c *Cluster) Poll(limit time.Duration, pending func() string) string {
-	for deadline := c.Kernel.Now().Add(limit); !c.LivenessWaived(); c.RunFor(100 * time.Millisecond) {
-		if what := pending(); what == "" || c.Kernel.Now() > deadline {
-			return what
+	deadline := c.Kernel.Now().Add(limit)
+	for !c.LivenessWaived() {
+		remaining := pending()
+		if remaining == "" || c.Kernel.Now() > deadline {
+			return remaining
 		}
+		c.RunFor(100 * time.Millisecond)
 	}
 	return ""
 }
 
-// Sampled wraps a costly condition so that RunUntil evaluates it every 10 ms rather
+// RateLimited wraps a costly condition so that RunUntil evaluates it every 10 ms rather
 // than after every event.
-func (c *Cluster) Sampled(condition func() bool) func() bool {
+func (c *Cluster) RateLimited(condition func() bool) func() bool {
 	next := c.Kernel.Now()
 	return func() bool {
 		if c.Kernel.Now() < next {
@@ -65,4 +68,4 @@ func (c *Cluster) TickAt(at clock.Instant) { c.Kernel.At(at, tick{}, 0, 0) }
 type tick struct{}
 
 // Happen implements kernel.Handler.
-func (tick) Happen(kernel.What, uint64) {}
+func (tick) Happen(kernel.EventType, uint64) {}

@@ -18,12 +18,12 @@ import (
 // if the node may have come to believe it, and in a cluster only if a second node is ahead too.
 type WallClocks struct {
 	cluster *Cluster
-	// ahead has, for each node, the greatest forward error that it may have believed so far. behind is the
-	// greatest backward error that any node has had. Both are in milliseconds.
-	ahead   []int64
-	behind  int64
-	stepped bool // some wall clock has been moved
-	drifted bool // the rate of some monotonic clock has been changed
+	// maxAheadMillis has, for each node, the greatest forward error that it may have believed so far.
+	maxAheadMillis []int64
+	// maxBehindMillis is the greatest backward error that any node has had.
+	maxBehindMillis int64
+	stepped         bool // some wall clock has been moved
+	drifted         bool // the rate of some monotonic clock has been changed
 }
 
 // undetectableMillis is the largest jump of a wall clock that a node may mistake for drift, and so believe
@@ -52,14 +52,17 @@ func (c *WallClocks) Now() record.Timestamp { return WallTime(c.cluster.Kernel.N
 // is short. A single node may believe only one that is too small to detect.
 func (c *WallClocks) Step(m *Machine, millis int64) {
 	m.wallOffsetMillis += millis
-	c.stepped, c.behind = true, max(c.behind, -m.wallOffsetMillis)
-	if len(c.cluster.Machines) > 1 || m.wallOffsetMillis <= c.ahead[m.Index]+undetectableMillis {
-		c.trust(m)
+	c.stepped = true
+	c.maxBehindMillis = max(c.maxBehindMillis, -m.wallOffsetMillis)
+	if len(c.cluster.Machines) > 1 || m.wallOffsetMillis <= c.maxAheadMillis[m.Index]+undetectableMillis {
+		c.acceptOffset(m)
 	}
 }
 
-// trust records that the node may believe its wall clock's current error.
-func (c *WallClocks) trust(m *Machine) { c.ahead[m.Index] = max(c.ahead[m.Index], m.wallOffsetMillis) }
+// acceptOffset records that the node may believe its wall clock's current error.
+func (c *WallClocks) acceptOffset(m *Machine) {
+	c.maxAheadMillis[m.Index] = max(c.maxAheadMillis[m.Index], m.wallOffsetMillis)
+}
 
 // bounds returns the earliest and the latest time that a correct node may take for the present when it
 // expires data. It implements cleanup.Clock.
@@ -68,11 +71,11 @@ func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	if c.cluster.Check.Beyond {
 		return 0, math.MaxInt64 / 2
 	}
-	ahead := slices.Clone(c.ahead)
+	ahead := slices.Clone(c.maxAheadMillis)
 	slices.Sort(ahead)
-	// lead is how far ahead the cluster time can be. One wrong clock of several cannot move the median
+	// leadMillis is how far ahead the cluster time can be. One wrong clock of several cannot move the median
 	// forward, so that is the second greatest error, or a single node's own.
-	lead := ahead[len(ahead)-min(2, len(c.cluster.Machines))]
+	leadMillis := ahead[len(ahead)-min(2, len(c.cluster.Machines))]
 	if c.drifted {
 		// A node advances the cluster time with its monotonic clock, so drift adds to the error. It does so
 		// for a few seconds at a time, or possibly for the whole run if a wall clock has jumped.
@@ -80,11 +83,11 @@ func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 		if c.stepped {
 			span += time.Duration(c.cluster.Kernel.Now())
 		}
-		lead += span.Milliseconds() * MaxDriftPPM / million
+		leadMillis += span.Milliseconds() * MaxDriftPPM / million
 	}
 	const roundingMillis = 2
 	now := c.Now()
-	return now - record.Timestamp(c.behind), now + record.Timestamp(lead+roundingMillis)
+	return now - record.Timestamp(c.maxBehindMillis), now + record.Timestamp(leadMillis+roundingMillis)
 }
 
 // Reliable reports whether data must expire on time. A wrong clock may delay it.

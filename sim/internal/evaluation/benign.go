@@ -6,20 +6,22 @@ import "math/rand/v2"
 
 // episode describes benign events that resemble the start of a failure.
 type episode struct {
-	every             int   // mean minutes between two starts
-	shortest, longest int64 // minutes
-	least, most       int64 // strength in percent
+	meanGapMinutes         int   // between two starts
+	minMinutes, maxMinutes int64 // duration
+	minPercent, maxPercent int64 // strength
 }
 
-// episodes draws non-overlapping episodes of the kind e, and calls apply for each of their minutes with the
+// drawEpisodes draws non-overlapping episodes of the kind e, and calls apply for each of their minutes with the
 // episode's strength.
-func (s *Scenario) episodes(rng *rand.Rand, e episode, apply func(m *minute, percent int64)) {
+func (s *Scenario) drawEpisodes(rng *rand.Rand, e episode, apply func(m *minute, percent int64)) {
 	for i := 0; i < len(s.minutes); i++ {
-		if rng.IntN(e.every) != 0 {
+		if rng.IntN(e.meanGapMinutes) != 0 {
 			continue
 		}
-		percent := between(rng, e.least, e.most)
-		for end := min(i+int(logUniform(rng, e.shortest, e.longest)), len(s.minutes)); i < end; i++ {
+		percent := between(rng, e.minPercent, e.maxPercent)
+		length := int(logUniform(rng, e.minMinutes, e.maxMinutes))
+		end := min(i+length, len(s.minutes))
+		for ; i < end; i++ {
 			apply(&s.minutes[i], percent)
 		}
 	}
@@ -28,14 +30,14 @@ func (s *Scenario) episodes(rng *rand.Rand, e episode, apply func(m *minute, per
 // drawSlowdowns adds temporary increases of disk and network latency: short strong ones and long mild
 // ones on single nodes, and some on all nodes at once.
 func (s *Scenario) drawSlowdowns(rng *rand.Rand) {
-	local := episode{every: Day, shortest: 1, longest: 30, least: 200, most: 1000}
-	lasting := episode{every: 14 * Day, shortest: Day, longest: 7 * Day, least: 120, most: 180}
-	shared := episode{every: 3 * Day, shortest: 30, longest: 240, least: 200, most: 800}
+	local := episode{meanGapMinutes: Day, minMinutes: 1, maxMinutes: 30, minPercent: 200, maxPercent: 1000}
+	lasting := episode{meanGapMinutes: 14 * Day, minMinutes: Day, maxMinutes: 7 * Day, minPercent: 120, maxPercent: 180}
+	shared := episode{meanGapMinutes: 3 * Day, minMinutes: 30, maxMinutes: 240, minPercent: 200, maxPercent: 800}
 	// Draw the episodes once for the disks and once for the links. slow scales the latencies with indexes in
 	// [from, to).
-	for _, latencies := range []func(*minute) *[nodes]int64{
-		func(m *minute) *[nodes]int64 { return &m.commitMicros },
-		func(m *minute) *[nodes]int64 { return &m.rttMicros },
+	for _, latencies := range []func(*minute) *[numNodes]int64{
+		func(m *minute) *[numNodes]int64 { return &m.commitMicros },
+		func(m *minute) *[numNodes]int64 { return &m.rttMicros },
 	} {
 		slow := func(from, to int) func(*minute, int64) {
 			return func(m *minute, percent int64) {
@@ -44,10 +46,10 @@ func (s *Scenario) drawSlowdowns(rng *rand.Rand) {
 				}
 			}
 		}
-		s.episodes(rng, shared, slow(0, nodes))
-		for n := range nodes {
-			s.episodes(rng, local, slow(n, n+1))
-			s.episodes(rng, lasting, slow(n, n+1))
+		s.drawEpisodes(rng, shared, slow(0, numNodes))
+		for n := range numNodes {
+			s.drawEpisodes(rng, local, slow(n, n+1))
+			s.drawEpisodes(rng, lasting, slow(n, n+1))
 		}
 	}
 }
@@ -55,18 +57,21 @@ func (s *Scenario) drawSlowdowns(rng *rand.Rand) {
 // drawIncidents adds consumer pauses, temporary files, isolated read errors and crashes, and rolling
 // restarts.
 func (s *Scenario) drawIncidents(rng *rand.Rand) {
-	s.episodes(rng, episode{every: Day, shortest: 5, longest: 90}, func(m *minute, _ int64) { m.consumerPercent = 0 })
-	for n := range nodes {
-		s.episodes(rng, episode{every: 3 * Day, shortest: 20, longest: 240, least: 10, most: 50}, func(m *minute, percent int64) {
-			m.otherFiles[n] += s.headroom[n] * percent / 100
-		})
-		s.episodes(rng, episode{every: 5 * Day, shortest: 1, longest: 2}, func(m *minute, _ int64) { m.readError[n] = true })
-		s.episodes(rng, episode{every: 10 * Day, shortest: 1, longest: 1}, func(m *minute, _ int64) { m.crash[n] = true })
+	consumerPause := episode{meanGapMinutes: Day, minMinutes: 5, maxMinutes: 90}
+	temporaryFiles := episode{meanGapMinutes: 3 * Day, minMinutes: 20, maxMinutes: 240, minPercent: 10, maxPercent: 50}
+	readErrors := episode{meanGapMinutes: 5 * Day, minMinutes: 1, maxMinutes: 2}
+	crash := episode{meanGapMinutes: 10 * Day, minMinutes: 1, maxMinutes: 1}
+
+	s.drawEpisodes(rng, consumerPause, func(m *minute, _ int64) { m.consumerPercent = 0 })
+	for n := range numNodes {
+		s.drawEpisodes(rng, temporaryFiles, func(m *minute, percent int64) { m.otherFiles[n] += s.headroom[n] * percent / 100 })
+		s.drawEpisodes(rng, readErrors, func(m *minute, _ int64) { m.readError[n] = true })
+		s.drawEpisodes(rng, crash, func(m *minute, _ int64) { m.crash[n] = true })
 	}
 	const restartGap = 5 // minutes between the nodes of a rolling restart
-	for i := range len(s.minutes) - nodes*restartGap {
+	for i := range len(s.minutes) - numNodes*restartGap {
 		if rng.IntN(3*Day) == 0 {
-			for n := range nodes {
+			for n := range numNodes {
 				s.minutes[i+n*restartGap].restart[n] = true
 			}
 		}

@@ -24,7 +24,7 @@ type clusterRun struct {
 	*cluster.Cluster
 	scenario  *Scenario
 	clients   *clients
-	rttMicros [nodes]int64 // in effect
+	rttMicros [numNodes]int64 // in effect
 }
 
 // RunCluster runs a scenario on three simulated brokers, with their storage, replication,
@@ -32,33 +32,39 @@ type clusterRun struct {
 func RunCluster(s *Scenario) (*Trace, error) {
 	r := &clusterRun{Cluster: newCluster(s.seed), scenario: s}
 	r.clients = newClients(r.Cluster, s)
-	if r.Boot(); !r.RunUntil(cluster.HealLimit, r.AllServing) || !r.clients.createTopic() {
+	r.Boot()
+	if !r.RunUntil(cluster.HealLimit, r.AllServing) || !r.clients.createTopic() {
 		return nil, errors.New("the cluster did not start")
 	}
 	r.FaultsActive = true
 	trace := &Trace{scenario: s}
-	var all [nodes]observation
-	// Each iteration runs one minute. The post statement adds it to the trace, which advances trace.minutes
-	// and ends the loop at the first failure or after the last minute.
-	for more := true; more; more = trace.record(&all) {
+	var observations [numNodes]observation
+	for {
 		m := &s.minutes[trace.minutes]
 		r.apply(m)
 		r.clients.runMinute(m)
 		if v := r.Check.First(); v != nil {
 			return nil, fmt.Errorf("minute %d: %s: %s", trace.minutes, v.Check, v.Text)
 		}
-		for n := range all {
-			all[n] = r.observe(n)
+		for n := range observations {
+			observations[n] = r.observe(n)
+		}
+		if more := trace.record(&observations); !more {
+			return trace, nil
 		}
 	}
-	return trace, nil
 }
 
 func newCluster(seed uint64) *cluster.Cluster {
 	cfg := swarm.Plain()
-	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = nodes, nodes, nodes, 2
-	cfg.NetMicros, cfg.DiskMicros, cfg.RebalanceSeconds, cfg.Timing.HeartbeatMillis = 100, 100, 5, 250
-	cfg.JournalFileBytes, cfg.CheckpointBytes, cfg.FreeMillis = 16<<10, 32<<10, ClusterMinute.Milliseconds()
+	cfg.Nodes, cfg.Voters, cfg.Replication = numNodes, numNodes, numNodes
+	cfg.MinISR = 2
+	cfg.NetMicros, cfg.DiskMicros = 100, 100
+	cfg.RebalanceSeconds = 5
+	cfg.Timing.HeartbeatMillis = 250
+	cfg.JournalFileBytes = 16 << 10
+	cfg.CheckpointBytes = 32 << 10
+	cfg.FreeMillis = ClusterMinute.Milliseconds()
 	cfg.Cleanup.ReserveBytes = reserveBytes
 	c := cluster.New(seed, cfg)
 	c.CleanupTopics[topicName] = true
@@ -72,21 +78,21 @@ func newCluster(seed uint64) *cluster.Cluster {
 
 // usableBytes returns the capacity of node n's disk without the reserve.
 func (r *clusterRun) usableBytes(n int) int64 {
-	return overheadBytes + r.clients.bytes(r.scenario.capacity[n])
+	return overheadBytes + r.clients.toBytes(r.scenario.capacity[n])
 }
 
 // apply sets the disk latency, disk capacity and link latency of a minute, and injects its faults.
 func (r *clusterRun) apply(m *minute) {
 	for n, machine := range r.Machines {
-		// DiskWasFull makes the checker accept out-of-space errors.
-		machine.CommitDelay, machine.DiskWasFull = time.Duration(m.commitMicros[n])*time.Microsecond, true
-		machine.Disk.SetCapacity(reserveBytes + max(r.usableBytes(n)-r.clients.bytes(m.otherFiles[n]), 0))
-		// Link n is the one between the other two nodes. Net.Slow adds to the current latency, so each
-		// direction gets half of the change in round-trip time.
-		a, b := r.Machines[(n+1)%nodes].Host(), r.Machines[(n+2)%nodes].Host()
+		machine.CommitDelay = time.Duration(m.commitMicros[n]) * time.Microsecond
+		machine.DiskWasFull = true // makes the checker accept out-of-space errors
+		machine.Disk.SetCapacity(reserveBytes + max(r.usableBytes(n)-r.clients.toBytes(m.otherFiles[n]), 0))
+		// Link n is the one between the other two nodes. Each direction gets half of the change in
+		// round-trip time.
+		a, b := r.Machines[(n+1)%numNodes].Host(), r.Machines[(n+2)%numNodes].Host()
 		change := time.Duration(m.rttMicros[n]-r.rttMicros[n]) * time.Microsecond / 2
-		r.Net.Slow(a, b, change)
-		r.Net.Slow(b, a, change)
+		r.Net.AddLatency(a, b, change)
+		r.Net.AddLatency(b, a, change)
 		switch {
 		case m.crash[n]:
 			machine.Kill()
@@ -109,11 +115,13 @@ func (r *clusterRun) observe(n int) observation {
 	if sample.Disk.TotalBytes == 0 { // not measured yet
 		return observation{}
 	}
-	o := observation{predictor: node.Predictor(), disk: &sample.Disk, usedPermille: 1000 - 1000*(sample.Disk.FreeBytes-reserveBytes)/r.usableBytes(n)}
+	freePermille := 1000 * (sample.Disk.FreeBytes - reserveBytes) / r.usableBytes(n)
+	o := observation{predictor: node.Predictor(), disk: &sample.Disk, usedPermille: 1000 - freePermille}
 	for _, p := range sample.Partitions {
 		if p.Topic == topicName && p.Leader {
-			position := r.clients.position[p.Index]
-			o.lag, o.lostRecords = max(o.lag, p.HighWatermark-position), o.lostRecords || position < p.LogStart
+			position := r.clients.groupOffset[p.Index]
+			o.lag = max(o.lag, p.HighWatermark-position)
+			o.lostRecords = o.lostRecords || position < p.LogStart
 		}
 	}
 	return o

@@ -19,7 +19,7 @@ func TestTally(t *testing.T) {
 		"before the onset": {0, []int{10, 11, 99}, Tally{Failures: 1, FalseAlarms: 2}},
 		"wrong node":       {1, []int{120}, Tally{Failures: 1, FalseAlarms: 1}},
 	} {
-		trace, series := &Trace{failure: &failure{kind: predict.SlowDisk, affected: [nodes]bool{true}, onset: 100}}, make([]int64, 201)
+		trace, series := &Trace{failure: &failure{kind: predict.SlowDisk, affected: [numNodes]bool{true}, onset: 100}}, make([]int64, 201)
 		for _, at := range c.warnings {
 			series[at] = 1
 		}
@@ -39,8 +39,8 @@ func runPredicted(t *testing.T, run func(*Scenario) (*Trace, error), s *Scenario
 		t.Fatal(err)
 	}
 	r := new(Tuner).NewReport()
-	if r.Add(trace); r.Tallies[Shipped][s.kind].Predicted() != 1 {
-		t.Errorf("%v was not predicted: %+v", s.kind, r.Tallies[Shipped])
+	if r.Add(trace); r.Tallies[Shipped][s.faultKind].Predicted() != 1 {
+		t.Errorf("%v was not predicted: %+v", s.faultKind, r.Tallies[Shipped])
 	}
 	return trace
 }
@@ -57,6 +57,6 @@ func TestModelPredictsEveryKindDeterministically(t *testing.T) {
 // The coordinator's commits must reach the leaders, whose retention then deletes the records.
 func TestClusterPredictsRetentionLoss(t *testing.T) {
 	s := NewScenario(uint64(predict.RetentionLoss), 1, []int64{1000})
-	s.minutes, s.onset, s.retention = s.minutes[s.onset:], 0, 120
+	s.minutes, s.onset, s.retentionMinutes = s.minutes[s.onset:], 0, 120
 	runPredicted(t, RunCluster, s)
 }

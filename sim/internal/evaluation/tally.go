@@ -21,7 +21,8 @@ type Tally struct {
 // on an affected node after the onset of the failure. The earliest correct warning predicts the failure
 // if it comes at least MinLead minutes before it. Each start of an incorrect warning is a false alarm.
 func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold predict.Threshold) {
-	f, lead := trace.failure, 0
+	f := trace.failure
+	lead := 0
 	failed := f != nil && f.kind == kind
 	for n, series := range trace.series[method][kind] {
 		// series has one score per minute. The run ends at its failure, so that is in the last minute. On a
@@ -31,11 +32,12 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 			correctFrom = f.onset
 		}
 		var trigger predict.Trigger
-		was := false
+		wasFiring := false
 		for now, score := range series {
 			// A score on the safe side of the level leaves an idle trigger as it is. Skipping this common
 			// case saves most of the cost of tuning.
-			if good := score != threshold.Level && (score > threshold.Level) == threshold.Below; good && trigger == (predict.Trigger{}) {
+			onSafeSide := score != threshold.Level && (score > threshold.Level) == threshold.Below
+			if onSafeSide && trigger == (predict.Trigger{}) {
 				continue
 			}
 			firing := trigger.Observe(score, threshold)
@@ -43,10 +45,10 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 				lead = max(lead, len(series)-1-now)
 				break
 			}
-			if firing && !was {
+			if firing && !wasFiring {
 				t.FalseAlarms++
 			}
-			was = firing
+			wasFiring = firing
 		}
 	}
 	if failed {
@@ -59,7 +61,9 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 
 // Merge adds the counts of another tally.
 func (t *Tally) Merge(other Tally) {
-	t.Failures, t.FalseAlarms, t.Leads = t.Failures+other.Failures, t.FalseAlarms+other.FalseAlarms, append(t.Leads, other.Leads...)
+	t.Failures += other.Failures
+	t.FalseAlarms += other.FalseAlarms
+	t.Leads = append(t.Leads, other.Leads...)
 }
 
 // Predicted returns the number of failures with a timely warning.

@@ -13,19 +13,19 @@ type Trace struct {
 	minutes  int // recorded so far
 	// series has a value for each minute, by method, kind of failure and node. For Tuned it is the
 	// predictor's score, for Fixed the raw metric, and for Shipped 1 while the node warns and otherwise 0.
-	series  [Methods][predict.Kinds][nodes][]int64
-	meters  [nodes]baselineMeter
+	series  [Methods][predict.Kinds][numNodes][]int64
+	meters  [numNodes]baselineMeter
 	failure *failure
 	// benignSlowDisks counts the disk-slow alerts about disks without a fault.
 	benignSlowDisks int64
-	diskSlow        [nodes]bool // the alert was active in the previous minute
+	diskSlow        [numNodes]bool // the alert was active in the previous minute
 }
 
 // failure is the ground truth of a run. Warnings of its kind are correct on the affected
 // nodes from onset on.
 type failure struct {
 	kind     predict.Kind
-	affected [nodes]bool
+	affected [numNodes]bool
 	onset    int
 }
 
@@ -40,15 +40,17 @@ type observation struct {
 
 // record adds a minute's observations and reports whether the run continues. It ends after the last minute,
 // or at a failure: lost records, a full disk, or the scenario's fault reaching its full strength.
-func (t *Trace) record(all *[nodes]observation) bool {
+func (t *Trace) record(observations *[numNodes]observation) bool {
 	s := t.scenario
-	for n := range all {
-		o := &all[n]
+	for n := range observations {
+		o := &observations[n]
 		measured := t.meters[n].measure(t.minutes, &s.minutes[t.minutes], n, o)
 		for kind := range predict.Kinds {
 			values := [Methods]int64{Shipped: predict.NoScore, Tuned: predict.NoScore, Fixed: measured[kind]}
 			if o.predictor != nil {
-				if values[Shipped], values[Tuned] = 0, o.predictor.Scores()[kind]; o.predictor.Firing(kind) {
+				values[Tuned] = o.predictor.Scores()[kind]
+				values[Shipped] = 0
+				if o.predictor.Firing(kind) {
 					values[Shipped] = 1
 				}
 			}
@@ -64,8 +66,9 @@ func (t *Trace) record(all *[nodes]observation) bool {
 			t.fail(predict.DiskFull, n)
 		}
 	}
-	if t.minutes++; t.minutes == s.failsAt {
-		t.fail(s.kind, s.victim)
+	t.minutes++
+	if t.minutes == s.failsAt {
+		t.fail(s.faultKind, s.faultyNode)
 	}
 	return t.failure == nil && t.minutes < len(s.minutes)
 }
@@ -73,30 +76,32 @@ func (t *Trace) record(all *[nodes]observation) bool {
 // recordSlowDisk counts the start of a disk-slow alert as benign, unless the scenario's fault is slowing
 // that disk.
 func (t *Trace) recordSlowDisk(node int, o *observation) {
-	s, slow := t.scenario, false
+	s := t.scenario
+	slow := false
 	if o.predictor != nil {
 		_, slow = o.predictor.SlowDisk()
 	}
-	if faulty := s.kind == predict.SlowDisk && node == s.victim && t.minutes >= s.onset; slow && !t.diskSlow[node] && !faulty {
+	faulty := s.faultKind == predict.SlowDisk && node == s.faultyNode && t.minutes >= s.onset
+	if slow && !t.diskSlow[node] && !faulty {
 		t.benignSlowDisks++
 	}
 	t.diskSlow[node] = slow
 }
 
-// unplannedOnset is for how many minutes a warning may precede a failure that the load
+// unplannedOnsetMinutes is for how many minutes a warning may precede a failure that the load
 // alone has caused.
-const unplannedOnset = 6 * 60
+const unplannedOnsetMinutes = 6 * 60
 
 // fail ends the run with a failure on a node, and determines which warnings count as correct.
 func (t *Trace) fail(kind predict.Kind, node int) {
 	s := t.scenario
-	t.failure = &failure{kind: kind, onset: t.minutes - unplannedOnset}
-	if kind == s.kind && t.minutes > s.onset {
+	t.failure = &failure{kind: kind, onset: t.minutes - unplannedOnsetMinutes}
+	if kind == s.faultKind && t.minutes > s.onset {
 		t.failure.onset = s.onset
 	}
 	// Both ends see a link, any leader sees a group, and logs grow on all replicas.
 	shared := kind == predict.SlowLink || kind == predict.RetentionLoss || kind == predict.DiskFull && s.logsGrow
-	for n := range nodes {
+	for n := range numNodes {
 		t.failure.affected[n] = n == node || shared
 	}
 }
@@ -104,10 +109,10 @@ func (t *Trace) fail(kind predict.Kind, node int) {
 // baselineMeter computes the metrics on which conventional alerts set fixed thresholds.
 // Round-trip times and crashes come from the scenario, as if from a perfect external probe.
 type baselineMeter struct {
-	process               *predict.Predictor // identifies the process of the counters
-	commits, commitMicros int64              // the disk's cumulative counters in the previous minute
-	errors                int64              // likewise
-	errorsAt, crashesAt   []int              // the minutes of recent error bursts and crashes
+	process                  *predict.Predictor // identifies the process of the counters
+	commits, commitMicros    int64              // the disk's cumulative counters in the previous minute
+	errors                   int64              // likewise
+	errorBurstsAt, crashesAt []int              // the minutes of recent error bursts and crashes
 }
 
 // Errors and crashes are counted over the same period as in the predictors, and a burst of
@@ -123,7 +128,7 @@ const (
 func (b *baselineMeter) measure(now int, m *minute, node int, o *observation) predict.Scores {
 	scores := predict.Scores{
 		predict.DiskFull: predict.NoScore, predict.SlowDisk: predict.NoScore, predict.RetentionLoss: o.lag,
-		predict.SlowLink: max(m.rttMicros[(node+1)%nodes], m.rttMicros[(node+2)%nodes]),
+		predict.SlowLink: max(m.rttMicros[(node+1)%numNodes], m.rttMicros[(node+2)%numNodes]),
 	}
 	if m.crash[node] {
 		b.crashesAt = append(b.crashesAt, now)
@@ -131,20 +136,26 @@ func (b *baselineMeter) measure(now int, m *minute, node int, o *observation) pr
 	if o.predictor != nil {
 		// The counters restart with each process.
 		if b.process != o.predictor {
-			b.process, b.commits, b.commitMicros, b.errors = o.predictor, 0, 0, 0
+			b.process = o.predictor
+			b.commits, b.commitMicros, b.errors = 0, 0, 0
 		}
 		if n := o.disk.Commits.Count - b.commits; n > 0 {
 			scores[predict.SlowDisk] = (o.disk.Commits.SumMicros - b.commitMicros) / n
 		}
 		errors := o.disk.IOErrors + o.disk.CorruptionErrors
-		if errors > b.errors && (len(b.errorsAt) == 0 || now-b.errorsAt[len(b.errorsAt)-1] >= burstMinutes) {
-			b.errorsAt = append(b.errorsAt, now)
+		previousBurstEnded := len(b.errorBurstsAt) == 0 || now-b.errorBurstsAt[len(b.errorBurstsAt)-1] >= burstMinutes
+		if errors > b.errors && previousBurstEnded {
+			b.errorBurstsAt = append(b.errorBurstsAt, now)
 		}
-		b.commits, b.commitMicros, b.errors = o.disk.Commits.Count, o.disk.Commits.SumMicros, errors
+		b.commits = o.disk.Commits.Count
+		b.commitMicros = o.disk.Commits.SumMicros
+		b.errors = errors
 		scores[predict.DiskFull] = o.usedPermille
 	}
 	old := func(at int) bool { return now-at >= countedMinutes }
-	b.errorsAt, b.crashesAt = slices.DeleteFunc(b.errorsAt, old), slices.DeleteFunc(b.crashesAt, old)
-	scores[predict.IOErrors], scores[predict.Restarts] = int64(len(b.errorsAt)), int64(len(b.crashesAt))
+	b.errorBurstsAt = slices.DeleteFunc(b.errorBurstsAt, old)
+	b.crashesAt = slices.DeleteFunc(b.crashesAt, old)
+	scores[predict.IOErrors] = int64(len(b.errorBurstsAt))
+	scores[predict.Restarts] = int64(len(b.crashesAt))
 	return scores
 }

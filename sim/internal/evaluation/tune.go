@@ -21,7 +21,7 @@ const gridLevels = 12
 // The grid of candidate thresholds. Tuned and Fixed choose among the same number of levels and the same
 // holds (see candidate), so that neither has an advantage.
 var (
-	holds = [...]int64{1, 5, 10, 20, 30, 35, 40, 45, 60}
+	holdMinutes = [...]int64{1, 5, 10, 20, 30, 35, 40, 45, 60}
 
 	// The levels for the predictors' scores: minutes until the failure, percent of the expected latency, and
 	// hundredths of an incident more than usual.
@@ -48,14 +48,14 @@ var (
 // The hold is the number of minutes for which the level must be passed before a warning fires.
 func candidate(method Method, kind predict.Kind, i int) predict.Threshold {
 	return predict.Threshold{
-		Level: levels[method][kind][i/len(holds)], Hold: holds[i%len(holds)],
+		Level: levels[method][kind][i/len(holdMinutes)], Hold: holdMinutes[i%len(holdMinutes)],
 		Below: method == Tuned && predict.DefaultThresholds()[kind].Below,
 	}
 }
 
 // Tuner searches a grid of thresholds.
 type Tuner struct {
-	tallies [Methods][predict.Kinds][gridLevels * len(holds)]Tally
+	tallies [Methods][predict.Kinds][gridLevels * len(holdMinutes)]Tally
 }
 
 // Add scores every candidate on a tuning run.
@@ -76,9 +76,11 @@ func (t *Tuner) NewReport() *Report {
 	r.Thresholds[Shipped] = predict.DefaultThresholds()
 	for method := Tuned; method < Methods; method++ {
 		for kind := range predict.Kinds {
-			tallies, best := &t.tallies[method][kind], 0
+			tallies := &t.tallies[method][kind]
+			best := 0
 			for i := range tallies {
-				if a, b := &tallies[i], &tallies[best]; a.f1() > b.f1() || a.f1() == b.f1() && a.Lead(50) > b.Lead(50) {
+				a, b := &tallies[i], &tallies[best]
+				if a.f1() > b.f1() || a.f1() == b.f1() && a.Lead(50) > b.Lead(50) {
 					best = i
 				}
 			}
@@ -99,7 +101,7 @@ type Report struct {
 
 // Add scores a reporting run.
 func (r *Report) Add(trace *Trace) {
-	r.NodeMinutes += nodes * int64(trace.minutes)
+	r.NodeMinutes += numNodes * int64(trace.minutes)
 	r.BenignSlowDisks += trace.benignSlowDisks
 	for method := range Methods {
 		for kind, threshold := range r.Thresholds[method] {

@@ -16,29 +16,30 @@ const frozenPPM = -1_000_000
 func stepWallClock(f *occurrence) {
 	const hourMillis = 3_600_000
 	f.count()
-	f.c.Clocks.Step(f.m, f.rng.Int64N(2*hourMillis)-hourMillis)
+	f.cluster.Clocks.Step(f.target, f.rng.Int64N(2*hourMillis)-hourMillis)
 }
 
 // drift changes the rate of the target's monotonic clock, within the bound that leases tolerate.
 func drift(f *occurrence) {
 	f.count()
-	f.m.SetDrift(f.rng.Int64N(2*cluster.MaxDriftPPM+1) - cluster.MaxDriftPPM)
+	f.target.SetDrift(f.rng.Int64N(2*cluster.MaxDriftPPM+1) - cluster.MaxDriftPPM)
 }
 
 // driftBeyondBound breaks the assumption of leases, so reads may be stale afterwards.
 func driftBeyondBound(f *occurrence) {
 	f.count()
-	f.c.Check.Beyond = true
-	f.m.SetDrift([]int64{frozenPPM, -900_000, -500_000, 500_000, 4_000_000}[f.rng.IntN(5)])
+	f.cluster.Check.Beyond = true
+	driftsPPM := []int64{frozenPPM, -900_000, -500_000, 500_000, 4_000_000}
+	f.target.SetDrift(driftsPPM[f.rng.IntN(len(driftsPPM))])
 }
 
 // suspend is a pause during which the monotonic clock stands still.
 func suspend(f *occurrence) {
-	if !running(f.m) {
+	if !isRunning(f.target) {
 		return
 	}
-	f.c.Check.Beyond = true
+	f.cluster.Check.Beyond = true
 	pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 14*time.Second))
-	f.m.SetDrift(frozenPPM)
-	f.undoAt(f.m.PausedUntil, func() { f.m.SetDrift(0) })
+	f.target.SetDrift(frozenPPM)
+	f.undoAt(f.target.PausedUntil, func() { f.target.SetDrift(0) })
 }

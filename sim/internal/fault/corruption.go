@@ -13,18 +13,21 @@ import (
 
 // corrupt implements four faults: BitRot flips a bit, BadSector makes a sector unreadable, LostWrite zeroes
 // one, and StrayWrite overwrites one with a sector of another file. It picks a random synced position in a
-// random file on a disk of the target machine, f.m. It does nothing if that position turns out to be
+// random file on a disk of the target machine, f.target. It does nothing if that position turns out to be
 // unsuitable.
 func corrupt(f *occurrence) {
-	disk, rng, files := f.disk(), f.rng, f.disk().Files()
+	rng := f.rng
+	disk := f.disk()
+	files := disk.Files()
 	if len(files) == 0 {
 		return
 	}
 	file := files[rng.IntN(len(files))]
 	// Prefer the clean-shutdown marker half the time. It exists only between two processes, and would
 	// otherwise rarely be hit.
-	if i := slices.IndexFunc(files, func(f simdisk.FileInfo) bool { return f.Name == "clean" }); i >= 0 && rng.IntN(2) == 0 {
-		file = files[i]
+	marker := slices.IndexFunc(files, func(info simdisk.FileInfo) bool { return info.Name == "clean" })
+	if marker >= 0 && rng.IntN(2) == 0 {
+		file = files[marker]
 	}
 	if file.Synced == 0 {
 		return
@@ -33,43 +36,48 @@ func corrupt(f *occurrence) {
 	// A node cannot tell corruption in the last synced write of its journal from a torn write, so it
 	// silently drops that write. That loses acknowledged data, so inject it only if the cluster promises to
 	// restore the data from other nodes.
-	lastGroup := strings.HasSuffix(file.Name, ".journal") && !disk.Followed(file.Name, pos)
-	if lastGroup && !(f.c.HealsFiles() && f.tolerated()) {
+	inLastJournalWrite := strings.HasSuffix(file.Name, ".journal") && !disk.SyncedBeforeLast(file.Name, pos)
+	if inLastJournalWrite && !(f.cluster.HealsFiles() && f.corruptionIsTolerated()) {
 		return
 	}
-	kind, done := f.planned().Kind, false
+
+	kind := f.planned().Kind
+	applied := false
 	switch kind {
 	case swarm.BitRot:
-		done = disk.FlipBit(file.Name, pos, uint(rng.IntN(8)))
+		applied = disk.FlipBit(file.Name, pos, uint(rng.IntN(8)))
 	case swarm.BadSector:
-		done = disk.BreakSector(file.Name, pos)
+		applied = disk.BreakSector(file.Name, pos)
 	case swarm.LostWrite:
-		done = disk.LoseWrite(file.Name, pos)
+		applied = disk.LoseWrite(file.Name, pos)
 	case swarm.StrayWrite:
 		// The source is another type of file, because a whole batch of another log at the
 		// same offset cannot be detected.
-		if source := files[rng.IntN(len(files))]; source.Synced > 0 && path.Ext(source.Name) != path.Ext(file.Name) {
-			done = disk.Stray(file.Name, pos, source.Name, rng.Int64N(source.Synced))
+		source := files[rng.IntN(len(files))]
+		if source.Synced > 0 && path.Ext(source.Name) != path.Ext(file.Name) {
+			applied = disk.MisdirectWrite(file.Name, pos, source.Name, rng.Int64N(source.Synced))
 		}
 	}
-	if !done {
+	if !applied {
 		return
 	}
+
 	// Tell the checkers that corruption is now to be expected. The disk counts changed bytes itself. It
 	// counts a broken sector only when a read fails, so breaking one is counted here.
-	f.m.Corrupted, f.c.Check.Rotten = true, true
+	f.target.Corrupted = true
+	f.cluster.Check.Rotten = true
 	if kind == swarm.BadSector {
 		f.count()
 	} else {
-		f.c.Check.Changed = append(f.c.Check.Changed, file.Name)
+		f.cluster.Check.Changed = append(f.cluster.Check.Changed, file.Name)
 	}
-	f.c.Kernel.Trace.Say("fault", kind.String()+" in "+file.Name)
+	f.cluster.Kernel.Trace.Line("fault", kind.String()+" in "+file.Name)
 }
 
 // wipe replaces the target's disks with empty ones, unless it holds the last copy of a partition.
 func wipe(f *occurrence) {
-	if !f.m.HoldsLastCopy() {
+	if !f.target.HoldsLastCopy() {
 		f.count()
-		f.m.ReplaceDisk()
+		f.target.ReplaceAllDisks()
 	}
 }

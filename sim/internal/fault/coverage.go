@@ -7,10 +7,10 @@ import (
 
 // The roles that a fault's target can have.
 const (
-	notServing = "a node that does not serve"
-	controller = "the controller"
-	leader     = "a leader"
-	follower   = "a follower"
+	roleNotServing = "a node that does not serve"
+	roleController = "the controller"
+	roleLeader     = "a leader"
+	roleFollower   = "a follower"
 )
 
 func coveragePoint(f swarm.Fault, role string) string { return "fault: " + f.String() + " at " + role }
@@ -20,7 +20,7 @@ func CoveragePoints(f swarm.Fault) (points []string) {
 	if kindOf(f).clusterWide {
 		return nil
 	}
-	for _, role := range []string{notServing, controller, leader, follower} {
+	for _, role := range []string{roleNotServing, roleController, roleLeader, roleFollower} {
 		points = append(points, coveragePoint(f, role))
 	}
 	return points
@@ -28,15 +28,15 @@ func CoveragePoints(f swarm.Fault) (points []string) {
 
 func roleOf(c *cluster.Cluster, m *cluster.Machine) string {
 	if !m.Serving() {
-		return notServing
+		return roleNotServing
 	}
 	if c.Controller() == m {
-		return controller
+		return roleController
 	}
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
 		if p.Leader == m.NodeID() {
-			return leader
+			return roleLeader
 		}
 	}
-	return follower
+	return roleFollower
 }

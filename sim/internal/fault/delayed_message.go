@@ -17,18 +17,23 @@ const messageDelayed = "net: message late"
 // messageDelayer delays one message between nodes. It draws the message's type first, so
 // that rare types are delayed as often as common ones.
 type messageDelayer struct {
-	c      *cluster.Cluster
-	types  []int         // the values of messageType seen so far
-	target int           // the type whose next message is delayed
-	delay  time.Duration // 0 if no message is to be delayed
-	side   simnet.Side   // selects the request or its response
+	cluster    *cluster.Cluster
+	types      []int         // the values of messageType seen so far
+	targetType int           // the type whose next message is delayed
+	delay      time.Duration // 0 if no message is to be delayed
+	side       simnet.Side   // selects the request or its response
 }
 
 // delayMessage implements swarm.Late. It only selects a message type; beforeSend applies the delay.
 func delayMessage(f *occurrence) {
-	if d, delay := &f.delayer, f.duration(peerFaultDuration(f)); len(d.types) > 0 {
-		d.target, d.delay, d.side = d.types[f.rng.IntN(len(d.types))], delay, simnet.Side(f.rng.IntN(2))
+	delay := f.duration(peerFaultDuration(f))
+	d := &f.delayer
+	if len(d.types) == 0 {
+		return
 	}
+	d.targetType = d.types[f.rng.IntN(len(d.types))]
+	d.delay = delay
+	d.side = simnet.Side(f.rng.IntN(2))
 }
 
 // beforeSend is called for every request between nodes. It learns the request's type, and if that is the
@@ -38,16 +43,16 @@ func (d *messageDelayer) beforeSend(conn simnet.ConnID, req kmsg.Request) {
 	if !slices.Contains(d.types, t) {
 		d.types = append(d.types, t)
 	}
-	if d.delay == 0 || t != d.target {
+	if d.delay == 0 || t != d.targetType {
 		return
 	}
 	if wire.OneWay(req) {
 		d.side = simnet.Dialer // there is no response, so delay the request
 	}
-	d.c.Count(messageDelayed)
+	d.cluster.Count(messageDelayed)
 	// Tell the checkers that any node may appear slow for that long.
-	d.c.Disturb(d.delay)
-	d.c.Net.Hold(conn, d.side, d.delay)
+	d.cluster.MarkDisturbed(d.delay)
+	d.cluster.Net.Hold(conn, d.side, d.delay)
 	d.delay = 0
 }
 
@@ -58,7 +63,7 @@ func messageType(req kmsg.Request) int {
 	switch r := req.(type) {
 	case *wire.QuorumMessages:
 		if len(r.Messages) > 0 {
-			t += quorum.SortOf(r.Messages[0])
+			t += quorum.KindOf(r.Messages[0])
 		}
 	case *kmsg.EnvelopeRequest:
 		if len(r.RequestData) > 1 {

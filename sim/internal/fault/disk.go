@@ -1,6 +1,6 @@
 package fault
 
-// This file has the faults that make a disk of the target machine, f.m, fail, fill up or slow down. Some
+// This file has the faults that make a disk of the target machine, f.target, fail, fill up or slow down. Some
 // last for a random time: f.until gives their end, and f.undoAt repairs them then. The others make a single
 // later call fail. Their first random number says which of the next calls of that kind it is.
 
@@ -30,31 +30,36 @@ func failDirectoryCall(f *occurrence) { f.disk().FailName(1 + f.rng.Int64N(4)) }
 // fillDisk leaves the disk less than 4,000 free bytes for a while. In a run with a disk reserve, it leaves
 // the reserve free as well half the time.
 func fillDisk(f *occurrence) {
-	free, d := f.rng.Int64N(4000), kernel.Between(f.rng, 50*time.Millisecond, 600*time.Millisecond)
-	if reserve := f.c.Config.Cleanup.ReserveBytes; reserve > 0 && f.rng.IntN(2) == 0 {
-		free, d = free+reserve, 6*d // writes reach the reserve, and the node has time to react
+	freeBytes := f.rng.Int64N(4000)
+	duration := kernel.Between(f.rng, 50*time.Millisecond, 600*time.Millisecond)
+	if reserve := f.cluster.Config.Cleanup.ReserveBytes; reserve > 0 && f.rng.IntN(2) == 0 {
+		// Writes reach the reserve, and the node has time to react.
+		freeBytes += reserve
+		duration *= 6
 	}
-	f.m.DiskWasFull = true // allows the node to stop for lack of space
-	f.disk().SetCapacity(f.disk().Used() + free)
-	f.undoAt(f.until(d), func() { f.disk().SetCapacity(-1) }) // -1 is unlimited
+	f.target.DiskWasFull = true // allows the node to stop for lack of space
+	f.disk().SetCapacity(f.disk().Used() + freeBytes)
+	f.undoAt(f.until(duration), func() { f.disk().SetCapacity(-1) }) // -1 is unlimited
 }
 
 func remountReadOnly(f *occurrence) {
 	f.disk().SetReadOnly(true)
-	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.disk().SetReadOnly(false) })
+	end := f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second))
+	f.undoAt(end, func() { f.disk().SetReadOnly(false) })
 }
 
 func exhaustDescriptors(f *occurrence) {
 	f.disk().SetNoFiles(true)
-	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.disk().SetNoFiles(false) })
+	end := f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second))
+	f.undoAt(end, func() { f.disk().SetNoFiles(false) })
 }
 
 func slowDisk(f *occurrence) {
 	f.count()
-	f.m.DiskSlowUntil = f.until(kernel.Between(f.rng, 50*time.Millisecond, 500*time.Millisecond))
+	f.target.DiskSlowUntil = f.until(kernel.Between(f.rng, 50*time.Millisecond, 500*time.Millisecond))
 }
 
 func hangDisk(f *occurrence) {
 	f.count()
-	f.m.DiskHungUntil = f.until(kernel.Skewed(f.rng, 100*time.Millisecond, 12*time.Second))
+	f.target.DiskHungUntil = f.until(kernel.Skewed(f.rng, 100*time.Millisecond, 12*time.Second))
 }

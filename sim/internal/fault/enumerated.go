@@ -9,17 +9,17 @@ var enumerated = [swarm.FaultKinds]kind{
 	swarm.KillAgain: {inject: killWhileStarting, counter: "kill soon after a kill"},
 	swarm.KillAll:   {inject: killAll, counter: "kill everywhere", clusterWide: true},
 	swarm.Power:     {inject: cutPower, counter: "power cut"},
-	swarm.Blackout:  {inject: blackout, counter: "power cut everywhere", clusterWide: true},
+	swarm.Blackout:  {inject: cutPowerEverywhere, counter: "power cut everywhere", clusterWide: true},
 	swarm.Restart:   {inject: restart, counter: "restart"},
 	swarm.Rolling:   {inject: restartRolling, counter: "rolling restart", clusterWide: true},
 	swarm.Pause:     {inject: pause, counter: "pause", disturbs: targetNode},
 	swarm.LongPause: {inject: pauseLong, counter: "pause longer than a session", disturbs: targetNode},
 	swarm.Throttle:  {inject: throttle, counter: "process throttled", disturbs: targetNode},
 
-	swarm.WallStep: {inject: stepWallClock, counter: "wall clock step", unpaced: true},
-	swarm.Drift:    {inject: drift, counter: "clock drifts", unpaced: true},
-	swarm.Beyond:   {inject: driftBeyondBound, counter: "clock beyond the bound", unpaced: true},
-	swarm.Suspend:  {inject: suspend, counter: "machine suspended"},
+	swarm.WallStep:       {inject: stepWallClock, counter: "wall clock step", unpaced: true},
+	swarm.Drift:          {inject: drift, counter: "clock drifts", unpaced: true},
+	swarm.ExcessiveDrift: {inject: driftBeyondBound, counter: "clock beyond the bound", unpaced: true},
+	swarm.Suspend:        {inject: suspend, counter: "machine suspended"},
 
 	swarm.SyncError:  {inject: failSync, counter: "disk: sync error"},
 	swarm.SyncFull:   {inject: fillAtSync, counter: "disk: full at a sync"},
@@ -38,7 +38,7 @@ var enumerated = [swarm.FaultKinds]kind{
 	swarm.StrayWrite: {inject: corrupt, counter: "disk: stray write"},
 	swarm.Wipe:       {inject: wipe, counter: "disk wiped"},
 	swarm.Rollback:   {inject: rollBack, counter: "files rolled back"},
-	swarm.FileDamage: {inject: damageFile, counter: "file damaged"},
+	swarm.FileDamage: {inject: corruptFile, counter: "file damaged"},
 
 	swarm.Reset:     {inject: resetClientConnection, counter: "net: connection reset", unpaced: true},
 	swarm.PeerReset: {inject: resetPeerConnection, counter: "connection between nodes reset", unpaced: true},
@@ -60,6 +60,6 @@ var enumerated = [swarm.FaultKinds]kind{
 	swarm.Partition: {inject: split, counter: "nodes in two parts", clusterWide: true},
 	swarm.Bridge:    {inject: bridge, counter: "nodes with a bridge", clusterWide: true},
 
-	swarm.Respite: {inject: healForAWhile, counter: "respite", clusterWide: true, disturbs: noNode, unpaced: true},
-	swarm.Absence: {inject: healBeforeOutage, counter: "one node away, and nothing else wrong", disturbs: noNode, unpaced: true},
+	swarm.HealPeriod: {inject: startHealPeriod, counter: "respite", clusterWide: true, disturbs: noNode, unpaced: true},
+	swarm.Absence:    {inject: healBeforeOutage, counter: "one node away, and nothing else wrong", disturbs: noNode, unpaced: true},
 }

@@ -18,35 +18,38 @@ import (
 // The faults of this file change the files of a node while it is down. Nothing tells the
 // node, and no operator helps it.
 
-// maxStagger is the longest time that a node stays down after all nodes were stopped. It is meant to
+// maxExtraDowntime is the longest time that a node stays down after all nodes were stopped. It is meant to
 // outlast a broker session, so that the others recover without that node.
-const maxStagger = 6 * time.Second
+const maxExtraDowntime = 6 * time.Second
 
-// tolerated reports whether the cluster promises to survive damage to the target's files. It does if no node
-// is being kept down, and the target is running at a feature level that can repair a node from its peers.
-func (f *occurrence) tolerated() bool {
-	return !slices.ContainsFunc(f.c.Machines, func(m *cluster.Machine) bool { return m.HeldDown }) &&
-		f.m.Node != nil && f.m.Node.Image().FeatureLevel() >= metadata.LevelRecovery
+// corruptionIsTolerated reports whether the cluster promises to survive corruption of the target's files. It
+// does if no node is being kept down, and the target is running at a feature level that can repair a node
+// from its peers.
+func (f *occurrence) corruptionIsTolerated() bool {
+	anyHeldDown := slices.ContainsFunc(f.cluster.Machines, func(m *cluster.Machine) bool { return m.HeldDown })
+	return !anyHeldDown && f.target.Node != nil && f.target.Node.Image().FeatureLevel() >= metadata.LevelRecovery
 }
 
 // rollBack copies a data directory, and later puts the copy or one file of it back. A single file is drawn
 // from those that have been changed or removed since the copy.
 func rollBack(f *occurrence) {
-	if !f.tolerated() {
+	if !f.corruptionIsTolerated() {
 		return
 	}
 	if f.rng.IntN(3) == 0 { // a copy of a stopped node rather than a volume snapshot
-		f.m.Kill()
+		f.target.Kill()
 	}
 	earlier := f.disk().Contents()
-	f.after(f.duration(kernel.Skewed(f.rng, 50*time.Millisecond, 4*time.Second)), func() {
+	delay := f.duration(kernel.Skewed(f.rng, 50*time.Millisecond, 4*time.Second))
+	f.after(delay, func() {
 		f.changeFiles(func(files simdisk.Contents) string {
 			if f.rng.IntN(2) == 0 {
 				clear(files)
 				maps.Copy(files, earlier)
 				return "directory rolled back"
 			}
-			name := pickFile(f.rng, earlier, func(name string) bool { return files[name] == nil || !bytes.Equal(files[name], earlier[name]) })
+			hasChanged := func(name string) bool { return files[name] == nil || !bytes.Equal(files[name], earlier[name]) }
+			name := pickFile(f.rng, earlier, hasChanged)
 			if name == "" {
 				return ""
 			}
@@ -56,9 +59,9 @@ func rollBack(f *occurrence) {
 	})
 }
 
-// damageFile truncates, empties, removes or corrupts one file, or removes its directory.
-func damageFile(f *occurrence) {
-	if !f.tolerated() {
+// corruptFile truncates, empties, removes or corrupts one file, or removes its directory.
+func corruptFile(f *occurrence) {
+	if !f.corruptionIsTolerated() {
 		return
 	}
 	f.changeFiles(func(files simdisk.Contents) string {
@@ -91,7 +94,7 @@ func damageFile(f *occurrence) {
 		}
 		data[pos] ^= byte(1 + f.rng.IntN(255))
 		// The checker must know the file, because no checksum covers a batch's base offset.
-		f.c.Check.Changed = append(f.c.Check.Changed, name)
+		f.cluster.Check.Changed = append(f.cluster.Check.Changed, name)
 		return name + " changed"
 	})
 }
@@ -102,14 +105,17 @@ func damageFile(f *occurrence) {
 func pickFile(rng *rand.Rand, files simdisk.Contents, suitable func(name string) bool) string {
 	byKind := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if dir, _, _ := strings.Cut(name, "/"); files[name] != nil && suitable(name) {
-			byKind[dir+path.Ext(name)] = append(byKind[dir+path.Ext(name)], name)
+		if files[name] != nil && suitable(name) {
+			dir, _, _ := strings.Cut(name, "/")
+			fileKind := dir + path.Ext(name)
+			byKind[fileKind] = append(byKind[fileKind], name)
 		}
 	}
 	if len(byKind) == 0 {
 		return ""
 	}
-	names := byKind[slices.Sorted(maps.Keys(byKind))[rng.IntN(len(byKind))]]
+	kinds := slices.Sorted(maps.Keys(byKind))
+	names := byKind[kinds[rng.IntN(len(kinds))]]
 	return names[rng.IntN(len(names))]
 }
 
@@ -125,7 +131,8 @@ func pickPosition(rng *rand.Rand, data []byte) int {
 // changeFiles stops the target, and half the time all nodes, which then return in any
 // order. change edits the target's files and describes what it did, or returns "".
 func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
-	c, stop := f.c, (*cluster.Machine).Kill
+	c := f.cluster
+	stop := (*cluster.Machine).Kill
 	if f.rng.IntN(3) == 0 {
 		stop = (*cluster.Machine).PowerOff
 	}
@@ -133,17 +140,18 @@ func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
 		c.Count("files changed while all nodes were down")
 		for _, m := range c.Machines {
 			if f.rng.IntN(2) == 0 {
-				m.MinDowntime = kernel.Skewed(f.rng, 100*time.Millisecond, maxStagger)
+				m.MinDowntime = kernel.Skewed(f.rng, 100*time.Millisecond, maxExtraDowntime)
 			}
 			stop(m)
 		}
 	}
-	stop(f.m)
+	stop(f.target)
 	files := f.disk().Contents()
-	if what := change(files); what != "" {
+	description := change(files)
+	if description != "" {
 		f.count()
-		c.Kernel.Trace.Say("fault", f.m.Name+": "+what)
-		f.m.ReplaceFiles(f.dir(), files)
+		c.Kernel.Trace.Line("fault", f.target.Name+": "+description)
+		f.target.ReplaceFiles(f.dir(), files)
 	}
-	c.Disturb(0) // tells the checkers that the cluster was disturbed just now
+	c.MarkDisturbed(0) // tells the checkers that the cluster was disturbed just now
 }

@@ -2,7 +2,7 @@
 // and sim/README.md explains how to add one.
 //
 // A kind of fault is implemented by a function that takes an occurrence: one injection, with its target
-// machine (f.m), its random stream (f.rng) and the cluster (f.c). The package uses these terms:
+// machine (f.target), its random stream (f.rng) and the cluster (f.cluster). The package uses these terms:
 //   - The load phase is the part of a run in which clients work and faults are injected.
 //   - The plan lists the faults of a run with their times, targets and durations. A first run draws them
 //     from the seed and records them. A replay reads them from the plan.
@@ -12,7 +12,7 @@
 //   - The victim is the one machine on which faults may destroy durable data, so that other copies survive.
 //     Only a run with Config.Ruin corrupts others too.
 //   - The checkers (Cluster.Check) verify the run. They are told of faults that excuse a loss or a delay.
-//   - The timeline is the optional record of a run from which reports are drawn. Cluster.Camera writes it.
+//   - The timeline is the optional record of a run from which reports are drawn. Cluster.Recorder writes it.
 package fault
 
 import (
@@ -50,31 +50,32 @@ type Injector struct {
 	// fault could have been injected. It is valid after Stop.
 	Calls [][swarm.FaultKinds]int64
 
-	c         *cluster.Cluster
-	clients   Clients
-	drawn     map[swarm.Fault]uint64 // the number of occurrences of each kind so far
-	requested []plan.Fault           // queued by Request, and not injected yet
-	victim    *cluster.Machine       // the only machine that may lose durable data
-	repairs   []repair               // the pending ends of lasting faults
-	heals     int                    // calls of heal, each of which cancels the repeating faults
+	cluster     *cluster.Cluster
+	clients     Clients
+	occurrences map[swarm.Fault]uint64 // the number of occurrences of each kind so far
+	requested   []plan.Fault           // queued by Request, and not injected yet
+	victim      *cluster.Machine       // the only machine that may lose durable data
+	undos       []pendingUndo          // the pending ends of lasting faults
+	healCount   int                    // calls of heal, each of which cancels the repeating faults
 
 	pacer      pacer          // groups disruptive faults into bursts
 	rolling    rollingRestart // the rolling restart in progress
 	delayer    messageDelayer // delays single messages between nodes
-	healing    healPeriod     // the latest pause in the faults
-	technician technician     // the operator who makes manual repairs
+	healPeriod healPeriod     // the latest pause in the faults
+	operator   operator       // makes the manual repairs
 }
 
-// repair undoes a fault at an instant.
-type repair struct {
+// pendingUndo undoes a fault at an instant.
+type pendingUndo struct {
 	at   clock.Instant
 	undo func()
 }
 
 // NewInjector returns an injector for a cluster that has not booted.
 func NewInjector(c *cluster.Cluster, clients Clients) *Injector {
-	in := &Injector{c: c, clients: clients, drawn: map[swarm.Fault]uint64{}}
-	in.delayer.c, in.technician = c, technician{c: c, clients: clients}
+	in := &Injector{cluster: c, clients: clients, occurrences: map[swarm.Fault]uint64{}}
+	in.delayer.cluster = c
+	in.operator = operator{cluster: c, clients: clients}
 	c.BeforePeerSend = in.delayer.beforeSend
 	return in
 }
@@ -83,12 +84,12 @@ func NewInjector(c *cluster.Cluster, clients Clients) *Injector {
 type callback func()
 
 // Happen implements kernel.Handler.
-func (f callback) Happen(kernel.What, uint64) { f() }
+func (f callback) Happen(kernel.EventType, uint64) { f() }
 
 // after calls f after a delay, if faults are active then.
 func (in *Injector) after(d time.Duration, f func()) {
-	in.c.Kernel.After(d, callback(func() {
-		if in.c.FaultsActive {
+	in.cluster.Kernel.After(d, callback(func() {
+		if in.cluster.FaultsActive {
 			f()
 		}
 	}), 0, 0)
@@ -96,8 +97,9 @@ func (in *Injector) after(d time.Duration, f func()) {
 
 // Start begins to inject the faults of a plan, or those drawn from its seed.
 func (in *Injector) Start(p *plan.Plan) {
-	c := in.c
-	c.FaultsActive, c.LoadStart = true, c.Kernel.Now()
+	c := in.cluster
+	c.FaultsActive = true
+	c.LoadStart = c.Kernel.Now()
 	in.victim = c.Machines[c.Kernel.Stream("victim").IntN(len(c.Machines))]
 	if c.Config.Voters == 1 && in.victim.Index == 0 && len(c.Machines) > 1 {
 		in.victim = c.Machines[1] // the first has the only copy of the metadata
@@ -114,7 +116,7 @@ func (in *Injector) Start(p *plan.Plan) {
 		return
 	}
 	in.pacer.start(in)
-	aimAtTransitions(in)
+	attachTransitionTrigger(in)
 	for kind := range swarm.Faults() {
 		in.schedule(kind)
 	}
@@ -122,7 +124,8 @@ func (in *Injector) Start(p *plan.Plan) {
 
 // Stop ends all faults for the rest of the run.
 func (in *Injector) Stop() {
-	in.c.FaultsEnded, in.c.LoadEnd = true, in.c.Kernel.Now()
+	in.cluster.FaultsEnded = true
+	in.cluster.LoadEnd = in.cluster.Kernel.Now()
 	in.addCalls(1)
 	in.heal()
 }
@@ -133,8 +136,9 @@ func (in *Injector) Stop() {
 // plan orders it the same way.
 func (in *Injector) Request(faults []plan.Fault) {
 	in.requested = append(in.requested, faults...)
-	if k := in.c.Kernel; len(in.requested) > 0 && k.Now()+1 < k.Next() {
-		in.after(1, func() {
+	k := in.cluster.Kernel
+	if len(in.requested) > 0 && k.Now()+1 < k.Next() {
+		in.after(time.Nanosecond, func() {
 			in.injectNext(in.requested[0])
 			in.requested = in.requested[1:]
 		})
@@ -143,7 +147,7 @@ func (in *Injector) Request(faults []plan.Fault) {
 
 // stream returns the random stream of the nth occurrence of a kind of fault.
 func (in *Injector) stream(kind swarm.Fault, n uint64) *rand.Rand {
-	return in.c.Kernel.Stream("fault", uint64(kind), n)
+	return in.cluster.Kernel.Stream("fault", uint64(kind), n)
 }
 
 // schedule draws the time of the next fault of a kind, if the run has that kind. When it is due, the fault is
@@ -151,16 +155,18 @@ func (in *Injector) stream(kind swarm.Fault, n uint64) *rand.Rand {
 // scheduled again when the period ends. A disruptive fault may also be queued by the pacer, which then
 // injects and reschedules it.
 func (in *Injector) schedule(kind swarm.Fault) {
-	every := cluster.Millis(in.c.Config.IntervalMillis(kind))
-	if every == 0 {
+	meanInterval := cluster.Millis(in.cluster.Config.IntervalMillis(kind))
+	if meanInterval == 0 {
 		return
 	}
-	in.c.Kernel.After(kernel.Between(in.stream(kind, in.drawn[kind]), 0, 2*every), callback(func() {
-		if !in.c.FaultsActive {
-			in.healing.skipped = append(in.healing.skipped, kind)
+	delay := kernel.Between(in.stream(kind, in.occurrences[kind]), 0, 2*meanInterval)
+	in.cluster.Kernel.After(delay, callback(func() {
+		if !in.cluster.FaultsActive {
+			in.healPeriod.skipped = append(in.healPeriod.skipped, kind)
 			return
 		}
-		if !in.pacer.hold(kind) {
+		queued := in.pacer.enqueue(kind)
+		if !queued {
 			in.injectNext(plan.Fault{Kind: kind})
 			in.schedule(kind)
 		}
@@ -169,28 +175,31 @@ func (in *Injector) schedule(kind swarm.Fault) {
 
 // injectNext injects a fault as the next occurrence of its kind.
 func (in *Injector) injectNext(p plan.Fault) {
-	p.N = in.drawn[p.Kind]
-	in.drawn[p.Kind]++
+	p.N = in.occurrences[p.Kind]
+	in.occurrences[p.Kind]++
 	in.inject(p)
 }
 
-// inject injects one fault, and records it in Injected, the trace and the timeline (Camera). The recorded
+// inject injects one fault, and records it in Injected, the trace and the timeline. The recorded
 // entry has the actual time and target, and the fault's implementation adds the duration.
 func (in *Injector) inject(p plan.Fault) {
-	c, kind := in.c, kindOf(p.Kind)
+	c := in.cluster
+	kind := kindOf(p.Kind)
 	f := &occurrence{Injector: in, index: len(in.Injected), counter: kind.counter, rng: in.stream(p.Kind, p.N)}
 	f.rng.Uint64() // schedule has used the first number
-	f.m = in.target(p, f.rng)
+	f.target = in.drawTarget(p, f.rng)
 	p.At = c.Kernel.Now().Sub(c.LoadStart)
 	if !kind.clusterWide {
 		// Record the target, and count the coverage point for its role if it is running.
-		if p.On = int64(f.m.NodeID()); f.m.Node != nil {
-			c.Reached[coveragePoint(p.Kind, roleOf(c, f.m))]++
+		p.On = int64(f.target.NodeID())
+		if f.target.Node != nil {
+			c.Reached[coveragePoint(p.Kind, roleOf(c, f.target))]++
 		}
 	}
 	in.Injected = append(in.Injected, p)
 	c.Kernel.Trace.Event("fault", p.Kind.String(), p.N, 0, 0)
-	c.Camera.Fault(p.Kind.String(), p.N, kind.counter)
+	c.Recorder.Fault(p.Kind.String(), p.N, kind.counter)
+
 	// The plan may tie the fault to one file-system call or packet, rather than to this instant.
 	if p.Call > 0 {
 		injectAtCall(f)
@@ -198,57 +207,71 @@ func (in *Injector) inject(p plan.Fault) {
 	}
 	// Mark the target in the timeline. Link faults mark the ends of their links themselves.
 	if !kind.clusterWide && !p.Kind.OfLinks() && kind.disturbs != noNode {
-		c.Camera.Strikes(f.m.Index)
+		c.Recorder.AddFaultHosts(f.target.Index)
 	}
 	kind.inject(f)
 	// Tell the checkers which nodes may be unreachable or slow while the fault lasts.
-	switch d := f.planned().For; kind.disturbs {
+	duration := f.planned().For
+	switch kind.disturbs {
 	case allNodes:
-		c.Disturb(d)
+		c.MarkDisturbed(duration)
 	case targetNode:
-		f.m.DisturbedUntil = max(f.m.DisturbedUntil, c.Kernel.Now().Add(d))
+		f.target.DisturbedUntil = max(f.target.DisturbedUntil, c.Kernel.Now().Add(duration))
 	}
 }
 
-// target draws the machine of a fault, unless the plan names it. It draws a random machine in every case, so
+// drawTarget draws the machine of a fault, unless the plan names it. It draws a random machine in every case, so
 // that the fault's later draws are the same in a replay.
-func (in *Injector) target(p plan.Fault, rng *rand.Rand) *cluster.Machine {
-	c := in.c
+func (in *Injector) drawTarget(p plan.Fault, rng *rand.Rand) *cluster.Machine {
+	c := in.cluster
 	m := c.Machines[rng.IntN(len(c.Machines))]
 	switch {
 	case p.On > 0:
 		return c.Machines[p.On-1]
-	// Faults that destroy data hit only the victim, so that other copies survive. A run with Config.Ruin
-	// lets corruption hit any node, but still confines wipes, kinds with oneVictim and faults that alter
-	// files to the victim. A run with OneWrongClock confines wall-clock steps to it too.
-	case p.Kind == swarm.Wipe, kindOf(p.Kind).oneVictim, p.Kind.AltersFiles(), p.Kind.Destroys() && c.Config.Ruin == 0, p.Kind == swarm.WallStep && c.Config.Cleanup.OneWrongClock > 0:
-		return in.victim
-	case p.Kind == swarm.ReadError && c.Config.AltersFiles(): // it makes a log count as corrupt
+	case hitsOnlyVictim(p.Kind, &c.Config):
 		return in.victim
 	case p.Kind == swarm.Isolate:
-		return cmp.Or(anyLeader(c, c.Kernel.Stream("leader", p.N)), m)
+		return cmp.Or(drawLeader(c, c.Kernel.Stream("leader", p.N)), m)
 	}
 	return m
 }
 
+// hitsOnlyVictim reports whether a kind of fault is confined to the victim, so that other copies of the data
+// survive.
+func hitsOnlyVictim(fault swarm.Fault, cfg *swarm.Config) bool {
+	switch {
+	case fault == swarm.Wipe, kindOf(fault).oneVictim, fault.AltersFiles():
+		return true
+	case fault.Destroys() && cfg.Ruin == 0: // with Config.Ruin, corruption may hit any node
+		return true
+	case fault == swarm.WallStep:
+		return cfg.Cleanup.OneWrongClock > 0
+	case fault == swarm.ReadError: // it makes a log count as corrupt
+		return cfg.AltersFiles()
+	}
+	return false
+}
+
 // heal suspends injection and undoes every fault that can be undone.
 func (in *Injector) heal() {
-	c := in.c
+	c := in.cluster
 	c.FaultsActive = false
 	for _, m := range c.Machines {
 		m.Heal()
 	}
 	c.Net.Heal()
-	in.repairs, in.rolling.active, in.delayer.delay = nil, false, 0
-	in.heals++
+	in.undos = nil
+	in.rolling.active = false
+	in.delayer.delay = 0
+	in.healCount++
 	in.pacer.endsAt = c.Kernel.Now()
 	c.Kernel.Trace.Event("world", "healed", 0, 0, 0)
-	c.Camera.Calm()
+	c.Recorder.EndFaults()
 }
 
 // AddCounts adds how often the disks and the network have failed a call.
 func (in *Injector) AddCounts(counts map[string]int64) {
-	for _, m := range in.c.Machines {
+	for _, m := range in.cluster.Machines {
 		for _, disk := range m.Disks {
 			for kind := range simdisk.Faults {
 				if n := disk.Hits(kind); n > 0 {
@@ -258,7 +281,7 @@ func (in *Injector) AddCounts(counts map[string]int64) {
 		}
 	}
 	for kind := simnet.Split; kind <= simnet.LostResponse; kind++ {
-		if n := in.c.Net.Hits(kind); n > 0 {
+		if n := in.cluster.Net.Hits(kind); n > 0 {
 			counts["net: "+kind.String()] = n
 		}
 	}

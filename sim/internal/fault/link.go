@@ -24,7 +24,8 @@ type linkFault func(f *occurrence, l link, d time.Duration)
 func onClientLink(inject linkFault) func(*occurrence) {
 	return func(f *occurrence) {
 		f.count()
-		inject(f, clientLink(f), kernel.Skewed(f.rng, 10*time.Millisecond, 2*time.Second))
+		l := clientLink(f)
+		inject(f, l, kernel.Skewed(f.rng, 10*time.Millisecond, 2*time.Second))
 	}
 }
 
@@ -42,7 +43,8 @@ func onPeerLink(inject linkFault) func(*occurrence) {
 func onAnyLink(inject linkFault) func(*occurrence) {
 	return func(f *occurrence) {
 		l := clientLink(f)
-		if peer, ok := peerLink(f); ok && f.rng.IntN(3) > 0 {
+		peer, ok := peerLink(f)
+		if ok && f.rng.IntN(3) > 0 {
 			l = peer
 		}
 		f.count()
@@ -52,17 +54,18 @@ func onAnyLink(inject linkFault) func(*occurrence) {
 
 // clientLink draws a link from one of the shared client hosts to the target.
 func clientLink(f *occurrence) link {
-	return link{cluster.ClientHost(f.rng.IntN(int(f.c.Config.Sessions))), f.m.Host()}
+	return link{cluster.ClientHost(f.rng.IntN(int(f.cluster.Config.Sessions))), f.target.Host()}
 }
 
 // peerLink draws a link from the target to another node, if there is one.
 func peerLink(f *occurrence) (link, bool) {
-	n := len(f.c.Machines)
+	n := len(f.cluster.Machines)
 	if n == 1 {
 		return link{}, false
 	}
-	// An offset from 1 to n-1 selects any machine but the target.
-	return link{f.m.Host(), f.c.Machines[(f.m.Index+1+f.rng.IntN(n-1))%n].Host()}, true
+	offset := 1 + f.rng.IntN(n-1) // selects any machine but the target
+	other := f.cluster.Machines[(f.target.Index+offset)%n]
+	return link{f.target.Host(), other.Host()}, true
 }
 
 func peerFaultDuration(f *occurrence) time.Duration {
@@ -83,31 +86,32 @@ func blockEitherWay(f *occurrence, l link, d time.Duration) {
 func addLatency(f *occurrence, l link, d time.Duration) {
 	extra := kernel.Between(f.rng, 5*time.Millisecond, 600*time.Millisecond)
 	degrade(f, d, fmt.Sprintf("%v slower", extra.Round(time.Millisecond)), []link{l, l.reverse()},
-		func(from, to simnet.Host) { f.c.Net.Slow(from, to, extra) },
-		func(from, to simnet.Host) { f.c.Net.Slow(from, to, -extra) })
+		func(from, to simnet.Host) { f.cluster.Net.AddLatency(from, to, extra) },
+		func(from, to simnet.Host) { f.cluster.Net.AddLatency(from, to, -extra) })
 }
 
 func limitBandwidth(f *occurrence, l link, d time.Duration) {
 	perKB := kernel.Skewed(f.rng, time.Millisecond, 300*time.Millisecond)
 	degrade(f, d, fmt.Sprintf("limited to 1,000 bytes per %v", perKB.Round(time.Millisecond)), []link{l, l.reverse()},
-		func(from, to simnet.Host) { f.c.Net.Narrow(from, to, perKB) },
-		func(from, to simnet.Host) { f.c.Net.Narrow(from, to, -perKB) })
+		func(from, to simnet.Host) { f.cluster.Net.LimitBandwidth(from, to, perKB) },
+		func(from, to simnet.Host) { f.cluster.Net.LimitBandwidth(from, to, -perKB) })
 }
 
-// dropLargePackets simulates a path MTU black hole, which Net.Swallow begins and Net.Spit ends.
+// dropLargePackets simulates a path MTU black hole.
 func dropLargePackets(f *occurrence, l link, d time.Duration) {
-	degrade(f, d, "dropping large packets", []link{l}, f.c.Net.Swallow, f.c.Net.Spit)
+	degrade(f, d, "dropping large packets", []link{l}, f.cluster.Net.DropLargePackets, f.cluster.Net.PassLargePackets)
 }
 
 // flap blocks and unblocks both directions of a link at random intervals.
 func flap(f *occurrence, l link, d time.Duration) {
-	until, blocked := f.until(d), false
-	showLinks(f.c, "flapping", []link{l, l.reverse()})
-	// toggle inverts blocked and applies it. Net.Mute blocks one direction, and Net.Unmute undoes that.
+	until := f.until(d)
+	blocked := false
+	showLinks(f.cluster, "flapping", []link{l, l.reverse()})
 	toggle := func() {
-		change := f.c.Net.Unmute
-		if blocked = !blocked; blocked {
-			change = f.c.Net.Mute
+		blocked = !blocked
+		change := f.cluster.Net.Unblock
+		if blocked {
+			change = f.cluster.Net.Block
 		}
 		change(l.from, l.to)
 		change(l.to, l.from)
@@ -125,7 +129,7 @@ func flap(f *occurrence, l link, d time.Duration) {
 
 // block holds back everything that is sent on the links until the fault ends.
 func block(f *occurrence, d time.Duration, links ...link) {
-	degrade(f, d, "blocked", links, f.c.Net.Mute, f.c.Net.Unmute)
+	degrade(f, d, "blocked", links, f.cluster.Net.Block, f.cluster.Net.Unblock)
 }
 
 // degrade calls apply for each link now, and undo when the fault ends. state describes it in the
@@ -139,19 +143,19 @@ func degrade(f *occurrence, d time.Duration, state string, links []link, apply, 
 			undo(l.from, l.to)
 		}
 	})
-	showLinks(f.c, state, links)
+	showLinks(f.cluster, state, links)
 }
 
 // showLinks adds the affected links to the timeline.
 func showLinks(c *cluster.Cluster, state string, links []link) {
-	if c.Camera == nil {
+	if c.Recorder == nil {
 		return
 	}
 	var names []string
 	for _, l := range links {
 		from, to := c.TimelineRow(l.from), c.TimelineRow(l.to)
-		c.Camera.Strikes(from, to)
-		names = append(names, c.Camera.Host(from)+"→"+c.Camera.Host(to))
+		c.Recorder.AddFaultHosts(from, to)
+		names = append(names, c.Recorder.Host(from)+"→"+c.Recorder.Host(to))
 	}
-	c.Camera.Says(strings.Join(names, " ") + " " + state)
+	c.Recorder.SetFaultText(strings.Join(names, " ") + " " + state)
 }

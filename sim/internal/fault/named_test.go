@@ -48,7 +48,7 @@ func TestNamedFaultLeavesOtherDrawsUnchanged(t *testing.T) {
 			enabled++
 		}
 		if with.SetIntervalMillis(stall, 0); with != without {
-			t.Fatalf("seed %d differs in %v", seed, with.Unlike(without))
+			t.Fatalf("seed %d differs in %v", seed, with.DifferingSettings(without))
 		}
 	}
 	if enabled < 70 || enabled > 130 {

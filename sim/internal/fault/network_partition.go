@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// anyLeader draws the controller or the leader of a partition. It may return nil.
-func anyLeader(c *cluster.Cluster, rng *rand.Rand) *cluster.Machine {
+// drawLeader draws the controller or the leader of a partition. It may return nil.
+func drawLeader(c *cluster.Cluster, rng *rand.Rand) *cluster.Machine {
 	if m := c.Controller(); m != nil && rng.IntN(2) == 0 {
 		return m
 	}
@@ -31,39 +31,43 @@ func isolate(f *occurrence) {
 	// The other two of the four values of direction block both directions.
 	const inboundOnly, outboundOnly = 0, 1
 	f.count()
-	d, direction := peerFaultDuration(f), f.rng.IntN(4)
+	duration := peerFaultDuration(f)
+	direction := f.rng.IntN(4)
 	var links []link
 	separate := func(other simnet.Host) {
 		if direction != outboundOnly {
-			links = append(links, link{other, f.m.Host()})
+			links = append(links, link{other, f.target.Host()})
 		}
 		if direction != inboundOnly {
-			links = append(links, link{f.m.Host(), other})
+			links = append(links, link{f.target.Host(), other})
 		}
 	}
-	for _, other := range f.c.Machines {
-		if other != f.m {
+	for _, other := range f.cluster.Machines {
+		if other != f.target {
 			separate(other.Host())
 		}
 	}
 	if f.rng.IntN(3) == 0 {
-		for i := range int(f.c.Config.Sessions) {
+		for i := range int(f.cluster.Config.Sessions) {
 			separate(cluster.ClientHost(i))
 		}
 	}
-	block(f, d, links...)
+	block(f, duration, links...)
 }
 
 // split divides the nodes into two non-empty sides, and blocks the links between them. Half the time it also
 // puts each shared client host on a random side. A quarter of the splits block only one direction.
 func split(f *occurrence) {
-	d, n := peerFaultDuration(f), len(f.c.Machines)
-	if n == 1 {
+	duration := peerFaultDuration(f)
+	nodes := len(f.cluster.Machines)
+	if nodes == 1 {
 		return
 	}
 	f.count()
-	side := make([]bool, n)
-	for _, i := range f.rng.Perm(n)[:1+f.rng.IntN(n-1)] {
+	side := make([]bool, nodes)
+	shuffled := f.rng.Perm(nodes)
+	sideSize := 1 + f.rng.IntN(nodes-1)
+	for _, i := range shuffled[:sideSize] {
 		side[i] = true
 	}
 	oneWay := f.rng.IntN(4) == 0
@@ -72,10 +76,13 @@ func split(f *occurrence) {
 	// A node's index is its host number.
 	separate := func(host simnet.Host, hostSide bool) {
 		for i := range side {
-			if l := (link{host, simnet.Host(i)}); side[i] != hostSide {
-				if links = append(links, l); !oneWay {
-					links = append(links, l.reverse())
-				}
+			if side[i] == hostSide {
+				continue
+			}
+			l := link{host, simnet.Host(i)}
+			links = append(links, l)
+			if !oneWay {
+				links = append(links, l.reverse())
 			}
 		}
 	}
@@ -85,33 +92,35 @@ func split(f *occurrence) {
 		}
 	}
 	if f.rng.IntN(2) == 0 {
-		for i := range int(f.c.Config.Sessions) {
+		for i := range int(f.cluster.Config.Sessions) {
 			separate(cluster.ClientHost(i), f.rng.IntN(2) == 0)
 		}
 	}
-	block(f, d, links...)
+	block(f, duration, links...)
 }
 
 // bridge partitions the nodes partially: either all can reach only one hub node, or each can reach only
 // its two neighbours in a ring.
 func bridge(f *occurrence) {
-	d, n := peerFaultDuration(f), len(f.c.Machines)
-	if n < 3 {
+	duration := peerFaultDuration(f)
+	nodes := len(f.cluster.Machines)
+	if nodes < 3 {
 		return
 	}
 	f.count()
-	hub, ring := f.rng.IntN(n), n > 3 && f.rng.IntN(2) == 0
+	hub := f.rng.IntN(nodes)
+	ring := nodes > 3 && f.rng.IntN(2) == 0
 	var links []link
-	for i := range n {
-		for j := range n {
-			apart := i != hub && j != hub
+	for i := range nodes {
+		for j := range nodes {
+			blocked := i != hub && j != hub
 			if ring {
-				apart = (i+1)%n != j && (j+1)%n != i
+				blocked = (i+1)%nodes != j && (j+1)%nodes != i
 			}
-			if i != j && apart {
+			if i != j && blocked {
 				links = append(links, link{simnet.Host(i), simnet.Host(j)})
 			}
 		}
 	}
-	block(f, d, links...)
+	block(f, duration, links...)
 }

@@ -24,28 +24,32 @@ func init() {
 // loseAccessToDisk implements disk-missing. SetPresence determines what the next process finds: a disk of
 // which only the id can be read (Unusable), or nothing at all (Unidentified).
 func loseAccessToDisk(f *occurrence) {
-	if f.m.DiskCount() == 1 { // in a plan that was shrunk
+	if f.target.DiskCount() == 1 { // in a plan that was shrunk
 		return
 	}
 	f.count()
 	// Disk 0 holds the metadata log, without which the node cannot start.
-	f.m.SetPresence(max(f.dir(), 1), []cluster.Presence{cluster.Unusable, cluster.Unidentified}[f.rng.IntN(2)])
-	f.m.Kill()
+	dir := max(f.dir(), 1)
+	presences := []cluster.Presence{cluster.Unusable, cluster.Unidentified}
+	f.target.SetPresence(dir, presences[f.rng.IntN(len(presences))])
+	f.target.Kill()
 }
 
 // swapDisk implements disk-swap. It spares a node that has the last copy of a partition.
 func swapDisk(f *occurrence) {
-	if f.m.DiskCount() == 1 || f.m.HoldsLastCopy() {
+	if f.target.DiskCount() == 1 || f.target.HoldsLastCopy() {
 		return
 	}
 	f.count()
 	// A third of the time, leave the last disk out of log.dirs, unless it is the only one that may hold
 	// replicas. The checker counts that as a loss of durable data.
-	if last := job.Dir(f.m.DiskCount() - 1); f.rng.IntN(3) == 0 && !(last == 1 && f.c.MetadataOnly()) {
-		f.m.SetPresence(last, cluster.Unconfigured)
-		f.c.Check.Losses++
-		f.m.Kill()
+	last := job.Dir(f.target.DiskCount() - 1)
+	isOnlyDataDisk := last == 1 && f.cluster.MetadataOnly()
+	if f.rng.IntN(3) == 0 && !isOnlyDataDisk {
+		f.target.SetPresence(last, cluster.Unconfigured)
+		f.cluster.Check.Losses++
+		f.target.Kill()
 	} else {
-		f.m.ReplaceOneDisk(f.dir())
+		f.target.ReplaceOneDisk(f.dir())
 	}
 }

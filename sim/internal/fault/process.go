@@ -12,17 +12,18 @@ import (
 // kill kills the target's process. The machine starts another by itself, but not before the duration that the
 // plan gives, if any.
 func kill(f *occurrence) {
-	f.m.MinDowntime = f.planned().For
-	f.m.Kill()
+	f.target.MinDowntime = f.planned().For
+	f.target.Kill()
 }
 
 // killWhileStarting kills a process, and then its successors before they serve.
 func killWhileStarting(f *occurrence) {
-	f.m.Kill()
-	f.repeat(f.until(kernel.Between(f.rng, 300*time.Millisecond, 3*time.Second)), func() time.Duration {
-		if f.m.Node != nil && !f.m.Serving() {
+	f.target.Kill()
+	end := f.until(kernel.Between(f.rng, 300*time.Millisecond, 3*time.Second))
+	f.repeat(end, func() time.Duration {
+		if f.target.Node != nil && !f.target.Serving() {
 			f.count()
-			f.m.Kill()
+			f.target.Kill()
 		}
 		return kernel.Skewed(f.rng, time.Millisecond, 200*time.Millisecond)
 	})
@@ -30,30 +31,30 @@ func killWhileStarting(f *occurrence) {
 
 func killAll(f *occurrence) {
 	f.count()
-	for _, m := range f.c.Machines {
+	for _, m := range f.cluster.Machines {
 		m.Kill()
 	}
 }
 
 // cutPower cuts the power between two jobs, or at one of the next file-system calls.
 func cutPower(f *occurrence) {
-	f.m.MinDowntime = f.planned().For
+	f.target.MinDowntime = f.planned().For
 	if f.rng.IntN(4) == 0 {
-		f.m.PowerOff()
+		f.target.PowerOff()
 	} else {
 		// SetFuse schedules the power cut. Its second argument selects how much of a write survives.
-		f.disk().SetFuse(f.rng.Int64N(40), f.rng.Uint64())
+		f.disk().CutPowerAt(f.rng.Int64N(40), f.rng.Uint64())
 	}
 }
 
-func blackout(f *occurrence) {
+func cutPowerEverywhere(f *occurrence) {
 	f.count()
-	for _, m := range f.c.Machines {
+	for _, m := range f.cluster.Machines {
 		m.PowerOff()
 	}
 }
 
-func restart(f *occurrence) { f.m.Shutdown() }
+func restart(f *occurrence) { f.target.Shutdown() }
 
 // rollingRestart is the state of the one rolling restart that can be in progress.
 type rollingRestart struct {
@@ -75,16 +76,17 @@ func restartRolling(f *occurrence) {
 func restartNext(in *Injector) {
 	r := &in.rolling
 	// The rolling restart ends after the last machine, or when healing has cleared active.
-	if r.active = r.active && r.next < len(in.c.Machines); !r.active {
+	r.active = r.active && r.next < len(in.cluster.Machines)
+	if !r.active {
 		return
 	}
-	in.c.Machines[r.next].Shutdown()
+	in.cluster.Machines[r.next].Shutdown()
 	r.next++
-	rng := in.c.Kernel.Stream("rolling", r.stream, uint64(r.next))
+	rng := in.cluster.Kernel.Stream("rolling", r.stream, uint64(r.next))
 	in.after(kernel.Between(rng, 300*time.Millisecond, 3*time.Second), func() { restartNext(in) })
 }
 
-func running(m *cluster.Machine) bool { return m.Node != nil && !m.Paused() }
+func isRunning(m *cluster.Machine) bool { return m.Node != nil && !m.Paused() }
 
 func pause(f *occurrence) { pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 3*time.Second)) }
 
@@ -92,29 +94,30 @@ func pause(f *occurrence) { pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 3
 // faults, it outlasts only the shorter timeouts.
 func pauseLong(f *occurrence) {
 	// A duration in the plan overrides the one passed to pauseFor, and is not capped.
-	if p := f.planned(); p.For == 0 && f.c.Config.Search.MaxFaultMillis > 0 {
+	if p := f.planned(); p.For == 0 && f.cluster.Config.Search.MaxFaultMillis > 0 {
 		p.For = kernel.Between(f.rng, 1500*time.Millisecond, 3500*time.Millisecond)
 	}
 	pauseFor(f, kernel.Between(f.rng, 9*time.Second, 14*time.Second))
 }
 
 func pauseFor(f *occurrence, d time.Duration) {
-	if running(f.m) {
+	if isRunning(f.target) {
 		f.count()
-		f.m.Pause(f.until(d))
+		f.target.Pause(f.until(d))
 	}
 }
 
 // throttle lets a process run for a fifth of the time, as a CPU quota does.
 func throttle(f *occurrence) {
 	const period = 100 * time.Millisecond // the default of Linux's cpu.max
-	if !running(f.m) {
+	if !isRunning(f.target) {
 		return
 	}
 	f.count()
-	f.repeat(f.until(kernel.Skewed(f.rng, 200*time.Millisecond, 10*time.Second)), func() time.Duration {
-		if running(f.m) {
-			f.m.Pause(f.c.Kernel.Now().Add(period * 4 / 5))
+	end := f.until(kernel.Skewed(f.rng, 200*time.Millisecond, 10*time.Second))
+	f.repeat(end, func() time.Duration {
+		if isRunning(f.target) {
+			f.target.Pause(f.cluster.Kernel.Now().Add(period * 4 / 5))
 		}
 		return period
 	})

@@ -35,8 +35,8 @@ const (
 	noNode
 )
 
-// named holds the faults that were added by register.
-var named = map[swarm.Fault]kind{}
+// registered holds the faults that were added by register.
+var registered = map[swarm.Fault]kind{}
 
 // register adds a fault to the command line, to plans and to the swarm. It must be called
 // from an init function.
@@ -45,14 +45,14 @@ func register(spec faultspec.Spec, k kind) {
 		panic(fmt.Sprintf("register fault %q: it needs an inject function and an unused name", spec.Name))
 	}
 	k.counter = cmp.Or(k.counter, spec.Name)
-	named[swarm.Fault(faultspec.Register(spec))] = k //pawl:global called only from init functions
+	registered[swarm.Fault(faultspec.Register(spec))] = k //pawl:global called only from init functions
 }
 
 func kindOf(f swarm.Fault) kind {
 	if f < swarm.FaultKinds {
 		return enumerated[f]
 	}
-	return named[f]
+	return registered[f]
 }
 
 // Counter returns the name under which a fault's effect is counted.

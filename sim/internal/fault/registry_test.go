@@ -20,7 +20,7 @@ func init() {
 
 func stallDisk(f *occurrence) {
 	f.count()
-	f.m.DiskHungUntil = f.until(kernel.Between(f.rng, time.Millisecond, 200*time.Millisecond))
+	f.target.DiskHungUntil = f.until(kernel.Between(f.rng, time.Millisecond, 200*time.Millisecond))
 }
 
 func TestRegisterRejectsInvalidFaults(t *testing.T) {

@@ -12,79 +12,89 @@ import (
 
 const repairInterval = time.Second
 
-// technician simulates the operator who makes manual repairs while faults are off. It replaces a
+// operator simulates the person who makes manual repairs while faults are off. It replaces a
 // corrupted disk once other nodes have its data. It also restarts a node whose log went offline after a
 // read error and cannot be copied from another replica.
-type technician struct {
-	c       *cluster.Cluster
+type operator struct {
+	cluster *cluster.Cluster
 	clients Clients
 	started bool // the timer of the periodic repairs is running
-	// verified is set by ReplaceDisks. A cluster that can repair corrupted files from other replicas
+	// selfRepairChecked is set by ReplaceDisks. A cluster that can repair corrupted files from other replicas
 	// (Cluster.HealsFiles) must first show that it does, and a new disk would hide a failure of that. So
-	// its disks are not replaced until verified is set.
-	verified bool
+	// its disks are not replaced until this is set.
+	selfRepairChecked bool
 }
 
 // ReplaceDisks lets the operator replace corrupted disks from now on, even in a cluster that repairs its
 // files by itself. It is called once the run has waited for those repairs.
 func (in *Injector) ReplaceDisks() {
-	in.technician.verified = true
-	in.technician.repair()
+	in.operator.selfRepairChecked = true
+	in.operator.repair()
 }
 
 // StartRepairs makes the repairs that need an operator: now, and then every repairInterval while faults are
 // off.
 func (in *Injector) StartRepairs() {
-	t := &in.technician
-	if t.repair(); !t.started {
-		t.started = true
-		t.c.Kernel.After(repairInterval, t, 0, 0)
+	op := &in.operator
+	op.repair()
+	if !op.started {
+		op.started = true
+		op.cluster.Kernel.After(repairInterval, op, 0, 0)
 	}
 }
 
 // Happen implements kernel.Handler.
-func (t *technician) Happen(kernel.What, uint64) {
-	if !t.c.FaultsActive {
-		t.repair()
+func (op *operator) Happen(kernel.EventType, uint64) {
+	if !op.cluster.FaultsActive {
+		op.repair()
 	}
-	t.c.Kernel.After(repairInterval, t, 0, 0)
+	op.cluster.Kernel.After(repairInterval, op, 0, 0)
 }
 
 // repair replaces disks and restarts nodes as needed, and then has the workloads make their own repairs.
-func (t *technician) repair() {
-	c := t.c
+func (op *operator) repair() {
+	c := op.cluster
 	if c.Ended() {
 		return
 	}
 	// A node with a new disk cannot vote at first, so the quorum needs all the others.
-	anyDown := slices.ContainsFunc(c.Machines, func(m *cluster.Machine) bool { return m.HeldDown })
+	anyHeldDown := slices.ContainsFunc(c.Machines, func(m *cluster.Machine) bool { return m.HeldDown })
 	for _, m := range c.Machines {
 		switch {
 		case m.Stopping: // let the shutdown finish
-		// Replace a corrupted disk, but not before the cluster has had its chance to repair the files
-		// itself. The replacement loses everything on the disk, so other nodes must have all of its data,
-		// and none of them may be kept down.
-		case m.Corrupted && (t.verified || !c.HealsFiles()) && len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy() && !anyDown:
+		case m.Corrupted && op.mayReplaceDisk(m) && !anyHeldDown:
 			c.Count(cluster.DiskReplaced)
-			m.ReplaceDisk()
+			m.ReplaceAllDisks()
 		// The disk is intact, so an offline log is due to a transient read error during recovery. The next
 		// start reads the log again.
-		case m.Node != nil && !m.Corrupted && t.needsRestart(m):
+		case m.Node != nil && !m.Corrupted && op.needsRestart(m):
 			c.Count("started again after a read error")
 			m.Kill()
 		}
 	}
-	t.clients.Repair()
+	op.clients.Repair()
+}
+
+// mayReplaceDisk reports whether a machine's corrupted disk may be replaced now. The cluster must first have
+// had its chance to repair the files itself. The replacement loses everything on the disk, so other nodes
+// must have all of its data.
+func (op *operator) mayReplaceDisk(m *cluster.Machine) bool {
+	c := op.cluster
+	if !op.selfRepairChecked && c.HealsFiles() {
+		return false
+	}
+	return len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy()
 }
 
 // needsRestart reports whether a node has an offline log (Damage is set) that it cannot copy, because the
 // partition has no other in-sync replica. There is one exception: a topic that allows unclean elections, on
 // a node whose files a fault has altered. That topic's workload elects another replica instead.
-func (t *technician) needsRestart(m *cluster.Machine) bool {
-	other := func(n metadata.NodeID) bool { return n != m.NodeID() }
+func (op *operator) needsRestart(m *cluster.Machine) bool {
+	isOtherNode := func(n metadata.NodeID) bool { return n != m.NodeID() }
 	return slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool {
-		p, ok := t.c.Check.Newest().Partition(s.Log.Topic, s.Log.Partition)
-		lossy := t.c.LossyTopics[s.Topic] && t.c.Check.WasAltered(m.Index) // its operator elects another replica
-		return s.Damage != nil && !lossy && !(ok && slices.ContainsFunc(p.ISR, other))
+		p, ok := op.cluster.Check.Newest().Partition(s.Log.Topic, s.Log.Partition)
+		lossy := op.cluster.LossyTopics[s.Topic] && op.cluster.Check.WasAltered(m.Index) // its operator elects another replica
+		canBeCopied := ok && slices.ContainsFunc(p.ISR, isOtherNode)
+		return s.Damage != nil && !lossy && !canBeCopied
 	})
 }

@@ -14,56 +14,57 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// maxAimed is the number of aimed faults by which a burst of the pacer may be extended.
-const maxAimed = 2
+// maxTriggeredPerBurst is the number of triggered faults by which a burst of the pacer may be extended.
+const maxTriggeredPerBurst = 2
 
-// aimer injects a fault into a node just after a transition: the node has become the controller or a
-// partition's leader, or a partition that it leads has changed replicas or ISR. Such an aimed fault often
+// transitionTrigger injects a fault into a node just after a transition: the node has become the controller or a
+// partition's leader, or a partition that it leads has changed replicas or ISR. Such a triggered fault often
 // causes the next transition, which gives quick successive elections.
-type aimer struct {
+type transitionTrigger struct {
 	cluster.NopObserver
-	in      *Injector
-	rng     *rand.Rand
-	kinds   []swarm.Fault  // the run's kinds of fault that take a node out at once
-	image   metadata.Image // the newest seen
-	term    quorum.Term    // of the latest controller
-	pending bool           // a fault is scheduled
+	injector *Injector
+	rng      *rand.Rand
+	kinds    []swarm.Fault  // the run's kinds of fault that take a node out at once
+	image    metadata.Image // the newest seen
+	term     quorum.Term    // of the latest controller
+	pending  bool           // a fault is scheduled
 }
 
-// aimAtTransitions attaches an aimer to the cluster, if the run enables aiming and has a suitable kind of
-// fault.
-func aimAtTransitions(in *Injector) {
-	c := in.c
+// attachTransitionTrigger attaches a transitionTrigger to the cluster, if the run enables it and has a
+// suitable kind of fault.
+func attachTransitionTrigger(in *Injector) {
+	c := in.cluster
 	kinds := slices.DeleteFunc(
 		[]swarm.Fault{swarm.Kill, swarm.Power, swarm.Restart, swarm.Pause, swarm.Isolate, swarm.OneWay, swarm.HungDisk, swarm.SyncError},
 		func(kind swarm.Fault) bool { return c.Config.Faults[kind] == 0 })
 	if c.Config.Search.AimPercent == 0 || len(kinds) == 0 {
 		return
 	}
-	a := &aimer{in: in, rng: c.Kernel.Stream("aim"), kinds: kinds, image: c.Check.Newest()}
+	trigger := &transitionTrigger{injector: in, rng: c.Kernel.Stream("aim"), kinds: kinds, image: c.Check.Newest()}
 	if m := c.Controller(); m != nil {
-		a.term = m.Node.Quorum().Leader().Term
+		trigger.term = m.Node.Quorum().Leader().Term
 	}
-	c.Observers = append(c.Observers, a)
+	c.Observers = append(c.Observers, trigger)
 }
 
 // Stepped implements cluster.Observer. It detects a new controller by its higher term.
-func (a *aimer) Stepped(m *cluster.Machine, _ broker.Event) {
-	if q := m.Node.Quorum(); q != nil && q.Leading() && q.Leader().Term > a.term {
-		a.term = q.Leader().Term
-		a.aim(transition{"a new controller", m.NodeID()})
+func (trigger *transitionTrigger) Stepped(m *cluster.Machine, _ broker.Event) {
+	if q := m.Node.Quorum(); q != nil && q.Leading() && q.Leader().Term > trigger.term {
+		trigger.term = q.Leader().Term
+		trigger.maybeInject(transition{"a new controller", m.NodeID()})
 	}
 }
 
 // ImageChanged implements cluster.Observer. It compares the newest metadata of any node with what it saw
-// last, and aims at one of the changes.
-func (a *aimer) ImageChanged(*cluster.Machine) {
-	before := a.image
-	if a.image = a.in.c.Check.Newest(); a.image.Offset() == before.Offset() || !a.in.c.FaultsActive {
+// last, and may inject a fault after one of the changes.
+func (trigger *transitionTrigger) ImageChanged(*cluster.Machine) {
+	before := trigger.image
+	trigger.image = trigger.injector.cluster.Check.Newest()
+	if trigger.image.Offset() == before.Offset() || !trigger.injector.cluster.FaultsActive {
 		return
 	}
-	if all := transitions(before, a.image); len(all) > 0 {
-		a.aim(all[a.rng.IntN(len(all))])
+	if all := listTransitions(before, trigger.image); len(all) > 0 {
+		trigger.maybeInject(all[trigger.rng.IntN(len(all))])
 	}
 }
 
@@ -73,11 +74,12 @@ type transition struct {
 	node metadata.NodeID
 }
 
-// transitions lists the leader, replica and ISR changes between two metadata images.
-func transitions(before, after metadata.Image) (all []transition) {
+// listTransitions lists the leader, replica and ISR changes between two metadata images.
+func listTransitions(before, after metadata.Image) (all []transition) {
 	for t := range after.Topics() {
 		for p := range after.Partitions(t.ID) {
-			switch old, ok := before.Partition(t.ID, p.Index); {
+			old, ok := before.Partition(t.ID, p.Index)
+			switch {
 			case !ok || p.Leader == metadata.NoNode:
 			case p.Leader != old.Leader:
 				all = append(all, transition{"a new leader", p.Leader})
@@ -91,22 +93,29 @@ func transitions(before, after metadata.Image) (all []transition) {
 	return all
 }
 
-// aim schedules, with the probability Search.AimPercent, a fault for the node of a transition. It does
-// nothing while another aimed fault is scheduled, faults are off, or the current burst is already extended by
-// maxAimed.
-func (a *aimer) aim(t transition) {
-	c, pacer := a.in.c, &a.in.pacer
-	if a.pending || !c.FaultsActive || pacer.enabled() && pacer.left <= -maxAimed || !kernel.Percent(a.rng, int(c.Config.Search.AimPercent)) {
+// maybeInject schedules, with the probability Search.AimPercent, a fault for the node of a transition. It does
+// nothing while another triggered fault is scheduled, faults are off, or the current burst is already
+// extended by maxTriggeredPerBurst.
+func (trigger *transitionTrigger) maybeInject(t transition) {
+	c := trigger.injector.cluster
+	pacer := &trigger.injector.pacer
+	burstIsFull := pacer.enabled() && pacer.burstRemaining <= -maxTriggeredPerBurst
+	if trigger.pending || !c.FaultsActive || burstIsFull {
 		return
 	}
-	f := plan.Fault{Kind: a.kinds[a.rng.IntN(len(a.kinds))], On: int64(t.node)}
-	// Give half of the faults a set duration. Restarts and sync errors have none.
-	if f.Kind != swarm.Restart && f.Kind != swarm.SyncError && a.rng.IntN(2) == 0 {
-		f.For = kernel.Between(a.rng, 600*time.Millisecond, 2*time.Second) // long enough for a failover
+	if !kernel.Percent(trigger.rng, int(c.Config.Search.AimPercent)) {
+		return
 	}
-	a.pending = true
-	c.Kernel.After(kernel.Skewed(a.rng, time.Microsecond, 300*time.Millisecond), callback(func() {
-		if a.pending = false; c.FaultsActive {
+	f := plan.Fault{Kind: trigger.kinds[trigger.rng.IntN(len(trigger.kinds))], On: int64(t.node)}
+	// Give half of the faults a set duration. Restarts and sync errors have none.
+	if f.Kind != swarm.Restart && f.Kind != swarm.SyncError && trigger.rng.IntN(2) == 0 {
+		f.For = kernel.Between(trigger.rng, 600*time.Millisecond, 2*time.Second) // long enough for a failover
+	}
+	trigger.pending = true
+	delay := kernel.Skewed(trigger.rng, time.Microsecond, 300*time.Millisecond)
+	c.Kernel.After(delay, callback(func() {
+		trigger.pending = false
+		if c.FaultsActive {
 			c.Count("fault aimed at " + t.name)
 			pacer.inject(f)
 		}

@@ -51,10 +51,10 @@ const MaxNamed = 64
 // minID is above every value of swarm's enumeration.
 const minID = 1 << 30
 
-var named []Named
+var registered []Named
 
 // All returns the registered faults, sorted by name. The caller must not modify them.
-func All() []Named { return named }
+func All() []Named { return registered }
 
 // Register adds a fault and returns its ID. It must be called from an init function, and
 // panics if the fault is incomplete or its name is taken.
@@ -70,15 +70,15 @@ func Register(s Spec) int {
 		problem = "it needs a Description, and positive OneIn and IntervalsMillis"
 	case s.AltersFiles && !s.Destroys:
 		problem = "AltersFiles needs Destroys"
-	case slices.ContainsFunc(named, func(n Named) bool { return n.ID == id }):
+	case slices.ContainsFunc(registered, func(n Named) bool { return n.ID == id }):
 		problem = "the name or its hash is already registered"
-	case len(named) == MaxNamed:
+	case len(registered) == MaxNamed:
 		problem = "too many faults; raise faultspec.MaxNamed"
 	}
 	if problem != "" {
 		panic(fmt.Sprintf("register fault %q: %s", s.Name, problem))
 	}
-	at, _ := slices.BinarySearchFunc(named, s.Name, func(n Named, name string) int { return strings.Compare(n.Name, name) })
-	named = slices.Insert(named, at, Named{s, id}) //pawl:global called only from init functions
+	position, _ := slices.BinarySearchFunc(registered, s.Name, func(n Named, name string) int { return strings.Compare(n.Name, name) })
+	registered = slices.Insert(registered, position, Named{s, id}) //pawl:global called only from init functions
 	return id
 }

@@ -38,7 +38,7 @@ type partitionState struct {
 	leader  int          // the index of the leader's machine, or negative
 	acked   int32        // acknowledged records, each in a batch of its own
 	pending record.Batch // sent and not acknowledged; a retry sends it again
-	done    bool         // the current exchange has succeeded for this partition
+	done    bool         // the current operation has succeeded for this partition
 }
 
 func newClient(c *cluster.Cluster) *client {
@@ -48,8 +48,8 @@ func newClient(c *cluster.Cluster) *client {
 	}
 	violate := func(what string) { c.Check.Violate("protocol conformance", "%s", what) }
 	conns := kafka.NewCluster(c.Kernel, c.Net, 0, simnet.Host(len(hosts)), hosts, requestTimeout, violate)
-	conns.Unchecked() // the default checks of responses assume one topic per request
-	conns.FailFast()  // a request to a killed node fails at once
+	conns.DisableChecks() // the default checks of responses assume one topic per request
+	conns.FailFast()      // a request to a killed node fails at once
 	// Fix the API versions. Produce and Fetch 12 are the last that identify topics by name.
 	conns.Require(kmsg.Produce, 12, 12)
 	conns.Require(kmsg.Fetch, 12, 12)
@@ -58,11 +58,12 @@ func newClient(c *cluster.Cluster) *client {
 	return &client{cluster: c, conns: conns, byName: map[history.Partition]*partitionState{}}
 }
 
-// ask sends a request to the first broker that does not vote, and waits for the response. That broker's index
+// send sends a request to the first broker that does not vote, and waits for the response. That broker's index
 // equals the number of voters.
-func (c *client) ask(req kmsg.Request) (resp kmsg.Response, err error) {
-	done, err := false, kafka.ErrNoAnswer
-	c.conns.AskNode(voters, req, func(r kmsg.Response, e error) { resp, err, done = r, e, true })
+func (c *client) send(req kmsg.Request) (resp kmsg.Response, err error) {
+	done := false
+	err = kafka.ErrNoResponse
+	c.conns.SendToNode(numVoters, req, func(r kmsg.Response, e error) { resp, err, done = r, e, true })
 	c.cluster.RunUntil(cluster.HealLimit, func() bool { return done })
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), err)
@@ -70,20 +71,20 @@ func (c *client) ask(req kmsg.Request) (resp kmsg.Response, err error) {
 	return resp, nil
 }
 
-// call is ask for a request whose response must have no error code.
-func (c *client) call(req kmsg.Request) (kmsg.Response, error) {
-	resp, err := c.ask(req)
+// sendAndCheck is like send, but also fails if the response has an error code.
+func (c *client) sendAndCheck(req kmsg.Request) (kmsg.Response, error) {
+	resp, err := c.send(req)
 	if err != nil {
 		return nil, err
 	}
-	if codes := kafka.Errors(resp); len(codes) > 0 {
+	if codes := kafka.ErrorCodes(resp); len(codes) > 0 {
 		return nil, fmt.Errorf("%s: %s", kmsg.NameForKey(req.Key()), kafka.CodeName(codes[0]))
 	}
 	return resp, nil
 }
 
 func (c *client) initProducer() error {
-	resp, err := c.call(kmsg.NewPtrInitProducerIDRequest())
+	resp, err := c.sendAndCheck(kmsg.NewPtrInitProducerIDRequest())
 	if err != nil {
 		return err
 	}
@@ -92,9 +93,9 @@ func (c *client) initProducer() error {
 	return nil
 }
 
-// refresh looks up all partitions and their leaders.
-func (c *client) refresh() error {
-	resp, err := c.ask(kmsg.NewPtrMetadataRequest())
+// refreshMetadata looks up all partitions and their leaders.
+func (c *client) refreshMetadata() error {
+	resp, err := c.send(kmsg.NewPtrMetadataRequest())
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,8 @@ func (c *client) refresh() error {
 			state := c.byName[name]
 			if state == nil {
 				state = &partitionState{Partition: name}
-				c.byName[name], c.partitions = state, append(c.partitions, state)
+				c.byName[name] = state
+				c.partitions = append(c.partitions, state)
 			}
 			state.leader = int(p.Leader) - 1
 		}
@@ -112,48 +114,51 @@ func (c *client) refresh() error {
 	return nil
 }
 
-// exchange sends requests of up to perRequest partitions to their leaders, one at a time to each. build makes
+// sendToLeaders sends requests of up to perRequest partitions to their leaders, one at a time to each. build makes
 // a request, and handle must set done for each partition that succeeded. The other partitions are tried again
 // after a metadata refresh, up to maxAttempts times.
-func (c *client) exchange(parts []*partitionState, perRequest int, build func([]*partitionState) kmsg.Request, handle func(kmsg.Response)) error {
+func (c *client) sendToLeaders(parts []*partitionState, perRequest int, build func([]*partitionState) kmsg.Request, handle func(kmsg.Response)) error {
 	for _, p := range parts {
 		p.done = false
 	}
 	for range maxAttempts {
-		// queues holds the partitions yet to be sent, by leader. busy counts the requests in flight.
-		queues, busy := make([][]*partitionState, len(c.cluster.Machines)), 0
+		queues := make([][]*partitionState, len(c.cluster.Machines)) // the partitions yet to be sent, by leader
+		inFlight := 0
 		for _, p := range parts {
 			if p.leader >= 0 {
 				queues[p.leader] = append(queues[p.leader], p)
 			}
 		}
-		// send sends a node its next request, and continues from the response unless that failed.
-		var send func(node int)
-		send = func(node int) {
+		// sendNext sends a node its next request, and continues from the response unless that failed.
+		var sendNext func(node int)
+		sendNext = func(node int) {
 			n := min(perRequest, len(queues[node]))
 			if n == 0 {
 				return
 			}
 			req := build(queues[node][:n])
 			queues[node] = queues[node][n:]
-			busy++
-			c.conns.AskNode(node, req, func(resp kmsg.Response, err error) {
-				if busy--; err == nil {
+			inFlight++
+			c.conns.SendToNode(node, req, func(resp kmsg.Response, err error) {
+				inFlight--
+				if err == nil {
 					handle(resp)
-					send(node)
+					sendNext(node)
 				}
 			})
 		}
 		for node := range queues {
-			send(node)
+			sendNext(node)
 		}
-		c.cluster.RunUntil(time.Hour, func() bool { return busy == 0 }) // requests time out long before
+		c.cluster.RunUntil(time.Hour, func() bool { return inFlight == 0 }) // requests time out long before
+
 		// Keep only the partitions that have failed.
-		if parts = slices.DeleteFunc(slices.Clone(parts), func(p *partitionState) bool { return p.done }); len(parts) == 0 || c.cluster.Ended() {
+		parts = slices.DeleteFunc(slices.Clone(parts), func(p *partitionState) bool { return p.done })
+		if len(parts) == 0 || c.cluster.Ended() {
 			return nil
 		}
-		c.cluster.RunFor(pollEvery)
-		if err := c.refresh(); err != nil {
+		c.cluster.RunFor(pollInterval)
+		if err := c.refreshMetadata(); err != nil {
 			return err
 		}
 	}
@@ -162,12 +167,15 @@ func (c *client) exchange(parts []*partitionState, perRequest int, build func([]
 
 // produce appends one record to each partition with acks=all.
 func (c *client) produce(parts []*partitionState, perRequest int) error {
-	return c.exchange(parts, perRequest, c.produceRequest, func(resp kmsg.Response) {
+	return c.sendToLeaders(parts, perRequest, c.produceRequest, func(resp kmsg.Response) {
 		for _, t := range resp.(*kmsg.ProduceResponse).Topics {
 			for _, result := range t.Partitions {
-				if p := c.byName[history.Partition{Topic: t.Topic, Index: result.Partition}]; result.ErrorCode == 0 {
+				if result.ErrorCode == 0 {
+					p := c.byName[history.Partition{Topic: t.Topic, Index: result.Partition}]
 					c.cluster.Check.Acked(p.Partition, record.Offset(result.BaseOffset), p.pending)
-					p.acked, p.pending, p.done = p.acked+1, nil, true
+					p.acked++
+					p.pending = nil
+					p.done = true
 				}
 			}
 		}
@@ -177,11 +185,13 @@ func (c *client) produce(parts []*partitionState, perRequest int) error {
 // produceRequest builds a request, and a new batch for each partition without a pending one.
 func (c *client) produceRequest(parts []*partitionState) kmsg.Request {
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(requestTimeout.Milliseconds()/2)
+	req.Acks = -1
+	req.TimeoutMillis = int32(requestTimeout.Milliseconds() / 2)
 	for i, p := range parts {
 		if p.pending == nil {
-			b, producer := record.NewBuilder(), c.producer
+			producer := c.producer
 			producer.BaseSequence = record.Sequence(p.acked)
+			b := record.NewBuilder()
 			b.Append(c.cluster.Clocks.Now(), nil, []byte(p.String()))
 			p.pending = b.Build(record.Options{Producer: &producer})
 		}
@@ -196,10 +206,11 @@ func (c *client) produceRequest(parts []*partitionState) kmsg.Request {
 
 // consume reads every partition from its start, and requires all acknowledged records.
 func (c *client) consume() error {
-	return c.exchange(c.partitions, requestPartitions, fetchRequest, func(resp kmsg.Response) {
+	return c.sendToLeaders(c.partitions, requestPartitions, fetchRequest, func(resp kmsg.Response) {
 		for _, t := range resp.(*kmsg.FetchResponse).Topics {
 			for _, result := range t.Partitions {
-				p, next := c.byName[history.Partition{Topic: t.Topic, Index: result.Partition}], record.Offset(0)
+				p := c.byName[history.Partition{Topic: t.Topic, Index: result.Partition}]
+				next := record.Offset(0)
 				for rest := result.RecordBatches; len(rest) > 0; {
 					batch, after, err := record.Cut(rest)
 					if err != nil || batch.BaseOffset() != next {
@@ -221,8 +232,10 @@ func fetchRequest(parts []*partitionState) kmsg.Request {
 		if i == 0 || parts[i-1].Topic != p.Topic {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic})
 		}
-		t, fetch := &req.Topics[len(req.Topics)-1], kmsg.NewFetchRequestTopicPartition()
-		fetch.Partition, fetch.PartitionMaxBytes = p.Index, 1<<20
+		fetch := kmsg.NewFetchRequestTopicPartition()
+		fetch.Partition = p.Index
+		fetch.PartitionMaxBytes = 1 << 20
+		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, fetch)
 	}
 	return req

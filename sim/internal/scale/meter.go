@@ -45,16 +45,17 @@ type meteredNode struct {
 func (n meteredNode) Step(ev broker.Event) {
 	began := n.meter.cpu()
 	n.Node.Step(ev)
-	took, p := n.meter.cpu()-began, &n.meter.phase
+	took := n.meter.cpu() - began
+	p := &n.meter.phase
 	p.Steps++
 	p.StepCPU += took
 	if took > p.LongestStep {
-		p.LongestStep, p.LongestEvent = took, describe(ev)
+		p.LongestStep, p.LongestEvent = took, describeEvent(ev)
 	}
 }
 
-// describe returns the name of an event's request, response or job.
-func describe(ev broker.Event) string {
+// describeEvent returns the name of an event's request, response or job.
+func describeEvent(ev broker.Event) string {
 	var subject any = ev
 	switch ev := ev.(type) {
 	case broker.Request:

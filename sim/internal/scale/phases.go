@@ -17,8 +17,8 @@ const (
 	// singleProduces is the number of requests in the phase whose work is the same at every size.
 	singleProduces = 500
 	idleTime       = 10 * time.Second
-	// pollEvery is the time between two evaluations of a condition that visits all partitions.
-	pollEvery = 250 * time.Millisecond
+	// pollInterval is the time between two evaluations of a condition that visits all partitions.
+	pollInterval = 250 * time.Millisecond
 )
 
 // phases lists the steps of the scenario in order. Each is measured separately.
@@ -28,7 +28,7 @@ var phases = []struct {
 }{
 	{"boot", (*scenario).boot},
 	{"create", (*scenario).createTopics},
-	{"metadata", func(s *scenario) error { return s.client.refresh() }},
+	{"metadata", func(s *scenario) error { return s.client.refreshMetadata() }},
 	{"produce", (*scenario).produceToAll},
 	{"consume", func(s *scenario) error { return s.client.consume() }},
 	{"single produces", (*scenario).produceSingly},
@@ -50,35 +50,39 @@ type scenario struct {
 	size   Size
 	client *client
 	topics []string
-	down   *cluster.Machine // the machine that was killed last
+	killed *cluster.Machine // the machine that was killed last
 }
 
 // await runs until pending returns "", and fails after twice HealLimit. It also returns nil if a checker has
 // ended the run, which Run then reports.
 func (s *scenario) await(pending func() string) error {
-	for deadline := s.Kernel.Now().Add(2 * cluster.HealLimit); !s.Ended(); s.RunFor(pollEvery) {
-		if what := pending(); what == "" {
+	deadline := s.Kernel.Now().Add(2 * cluster.HealLimit)
+	for !s.Ended() {
+		what := pending()
+		if what == "" {
 			break
-		} else if s.Kernel.Now() > deadline {
+		}
+		if s.Kernel.Now() > deadline {
 			return errors.New("timed out: " + what)
 		}
+		s.RunFor(pollInterval)
 	}
 	return nil
 }
 
-// converge waits until all nodes serve and agree on the metadata and on every log.
-func (s *scenario) converge() error {
+// awaitConvergence waits until all nodes serve and agree on the metadata and on every log.
+func (s *scenario) awaitConvergence() error {
 	return s.await(func() string {
 		if !s.AllServing() {
 			return "a node is fenced or not ready"
 		}
-		return s.Check.Apart() // "" once they agree
+		return s.Check.DescribeDivergence() // "" once they agree
 	})
 }
 
 func (s *scenario) boot() error {
 	s.Boot()
-	if err := s.converge(); err != nil {
+	if err := s.awaitConvergence(); err != nil {
 		return err
 	}
 	return s.client.initProducer()
@@ -89,7 +93,7 @@ func (s *scenario) createTopics() error {
 		topic := kafka.NewTopic{
 			Name: fmt.Sprintf("topic-%d", len(s.topics)), Partitions: int32(min(left, s.size.TopicPartitions)), Replication: replicationFactor,
 		}
-		if _, err := s.client.call(topic.Request()); err != nil {
+		if _, err := s.client.sendAndCheck(topic.Request()); err != nil {
 			return err
 		}
 		s.topics = append(s.topics, topic.Name)
@@ -97,7 +101,7 @@ func (s *scenario) createTopics() error {
 	if n := s.Check.Newest().PartitionCount(); n != s.size.Partitions {
 		return fmt.Errorf("the cluster has %d partitions, want %d", n, s.size.Partitions)
 	}
-	return s.converge()
+	return s.awaitConvergence()
 }
 
 func (s *scenario) produceToAll() error {
@@ -120,7 +124,8 @@ func (s *scenario) produceSingly() error {
 // kill ends a process and keeps it down. It waits until the broker is fenced, every partition has a leader,
 // and all other nodes have that metadata.
 func (s *scenario) kill(m *cluster.Machine) error {
-	s.down, m.HeldDown = m, true
+	s.killed = m
+	m.HeldDown = true
 	m.Kill()
 	return s.await(func() string {
 		image := s.Check.Newest()
@@ -137,14 +142,14 @@ func (s *scenario) kill(m *cluster.Machine) error {
 }
 
 func (s *scenario) restart() error {
-	s.down.Release()
-	return s.converge()
+	s.killed.ReleaseHold()
+	return s.awaitConvergence()
 }
 
 // electLeaders returns leadership to the nodes that were restarted.
 func (s *scenario) electLeaders() error {
 	req := kmsg.NewPtrElectLeadersRequest()
-	if _, err := s.client.ask(req); err != nil {
+	if _, err := s.client.send(req); err != nil {
 		return err
 	}
 	image := s.Check.Newest()
@@ -155,19 +160,20 @@ func (s *scenario) electLeaders() error {
 			}
 		}
 	}
-	return s.converge()
+	return s.awaitConvergence()
 }
 
 // planDrain has the controller plan, but not execute, a drain of a fifth of the brokers.
 func (s *scenario) planDrain() error {
-	req, replicas := wire.BalanceRequest{Action: wire.BalanceDrain, DryRun: true, FewerRacks: true}, 0
+	req := wire.BalanceRequest{Action: wire.BalanceDrain, DryRun: true, FewerRacks: true}
+	replicas := 0
 	for _, m := range s.Machines[len(s.Machines)-len(s.Machines)/5:] {
 		req.Nodes = append(req.Nodes, m.NodeID())
 		for range s.Check.Newest().PartitionsOf(m.NodeID()) {
 			replicas++
 		}
 	}
-	resp, err := s.client.call(req.Request())
+	resp, err := s.client.sendAndCheck(req.Request())
 	if err != nil {
 		return err
 	}
@@ -191,11 +197,11 @@ func (s *scenario) deleteTopics() error {
 	for _, name := range s.topics {
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.TopicNames, req.Topics = []string{name}, []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}
-		if _, err := s.client.call(req); err != nil {
+		if _, err := s.client.sendAndCheck(req); err != nil {
 			return err
 		}
 	}
-	if err := s.converge(); err != nil {
+	if err := s.awaitConvergence(); err != nil {
 		return err
 	}
 	s.RunFor(cluster.Millis(s.Config.FreeMillis)) // log.segment.delete.delay.ms

@@ -19,7 +19,7 @@ import (
 
 const (
 	replicationFactor = 3
-	voters            = 3
+	numVoters         = 3
 	// minBrokers leaves a broker that does not vote, and room to drain one.
 	minBrokers = 5
 	// maxTopicPartitions is below the controller's limit for one request.
@@ -94,8 +94,8 @@ func Run(seed uint64, size Size, o Options) error {
 		err := phase.run(s)
 		if v := c.Check.First(); v != nil {
 			err = fmt.Errorf("%s: %s", v.Check, v.Text)
-		} else if c.Stuck != "" {
-			err = errors.New(c.Stuck)
+		} else if c.LivenessFailure != "" {
+			err = errors.New(c.LivenessFailure)
 		}
 		if err != nil {
 			return fmt.Errorf("phase %q: %w", phase.name, err)
@@ -109,11 +109,18 @@ func Run(seed uint64, size Size, o Options) error {
 // runConfig returns a run without faults in which the nodes have their default settings.
 // The exceptions are that journals are not preallocated and files are deleted sooner.
 func runConfig(size Size) swarm.Config {
-	run, node, store := swarm.Plain(), broker.DefaultConfig(0, ""), storage.DefaultConfig()
-	run.Nodes, run.Voters, run.Replication, run.MinISR = int64(size.Brokers), voters, replicationFactor, replicationFactor-1
+	nodeDefaults := broker.DefaultConfig(0, "")
+	run := swarm.Plain()
+	run.Nodes = int64(size.Brokers)
+	run.Voters = numVoters
+	run.Replication = replicationFactor
+	run.MinISR = replicationFactor - 1
 	run.LagMillis = partition.DefaultConfig().MaxLag.Milliseconds()
-	run.CheckpointBytes, run.SnapshotEntries = node.CheckpointBytes, int64(node.SnapshotEntries)
-	run.JournalFileBytes = store.JournalFileBytes
-	run.NetMicros, run.DiskMicros, run.FreeMillis = 500, 2000, 1000
+	run.CheckpointBytes = nodeDefaults.CheckpointBytes
+	run.SnapshotEntries = int64(nodeDefaults.SnapshotEntries)
+	run.JournalFileBytes = storage.DefaultConfig().JournalFileBytes
+	run.NetMicros = 500
+	run.DiskMicros = 2000
+	run.FreeMillis = 1000
 	return run
 }

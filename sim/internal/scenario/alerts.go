@@ -14,56 +14,77 @@ import (
 func notifierOutage(e *env) {
 	const check = "a node's outage is one alert"
 	// Run in a quarter of the runs whose cluster is healthy and keeps its quorum without one node.
-	if e.Ended() || e.Failed() || e.LivenessWaived() || e.LastCopyCorrupt() || !e.AllServing() || len(e.Machines[0].Voters()) < 3 ||
-		e.Check.Newest().FeatureLevel() < metadata.LevelOperations || !kernel.Percent(e.Kernel.Stream("notifier outage"), 25) {
+	if e.Ended() || e.Failed() || e.LivenessWaived() || e.LastCopyCorrupt() || !e.AllServing() {
 		return
 	}
+	if len(e.Machines[0].Voters()) < 3 || e.Check.Newest().FeatureLevel() < metadata.LevelOperations {
+		return
+	}
+	if !kernel.Percent(e.Kernel.Stream("notifier outage"), 25) {
+		return
+	}
+
 	// await reports a violation if done does not come true in time, and returns whether to continue.
 	await := func(what string, done func() bool) bool {
-		if !e.RunUntil(cluster.HealLimit, done) && !e.Ended() && !e.LivenessWaived() {
+		inTime := e.RunUntil(cluster.HealLimit, done)
+		if !inTime && !e.Ended() && !e.LivenessWaived() {
 			e.Check.Violate(check, "%s", what)
 		}
 		return !e.Ended() && !e.LivenessWaived()
 	}
-	if !await("alerts about nodes remain after the faults, or there is no notifier", func() bool { return alertsQuiet(e) }) {
+	quiet := func() bool { return alertsQuiet(e) }
+	if !await("alerts about nodes remain after the faults, or there is no notifier", quiet) {
 		return
 	}
-	m, from := e.Machine(metadata.NodeID(e.Machines[0].Monitor.Status.Notifier)), len(e.Notifications)
-	// sent counts the webhook's notifications since the outage began that are about m or about no node.
+
+	notifier := e.Machine(metadata.NodeID(e.Machines[0].Monitor.Status.Notifier))
+	firstNotification := len(e.Notifications)
+	// sent counts the webhook's notifications since the outage began that are about the notifier or no node.
 	sent := func(kind health.Kind, state health.State) (count int) {
-		for _, n := range e.Notifications[from:] {
-			if n.Kind == kind && n.State == state && (n.Node == nil || *n.Node == int32(m.NodeID())) {
+		for _, n := range e.Notifications[firstNotification:] {
+			if n.Kind == kind && n.State == state && (n.Node == nil || *n.Node == int32(notifier.NodeID())) {
 				count++
 			}
 		}
 		return count
 	}
 	e.Count("notifier stopped")
-	m.HeldDown = true // no new process starts until Release
-	m.Shutdown()
-	fired := await("no alert about "+m.Name, func() bool { return m.Node == nil && sent(health.NodeFenced, health.Firing) > 0 })
+	notifier.HeldDown = true // no new process starts until Release
+	notifier.Shutdown()
+	fired := await("no alert about "+notifier.Name, func() bool { return notifier.Node == nil && sent(health.NodeFenced, health.Firing) > 0 })
 	if n := sent(health.VoterSilent, health.Firing); fired && n > 0 {
-		e.Check.Violate(check, "%s was also reported as a silent voter", m.Name)
+		e.Check.Violate(check, "%s was also reported as a silent voter", notifier.Name)
 	}
-	m.Release()
+
+	notifier.ReleaseHold()
 	e.AwaitConvergence()
-	if !fired || !await("the alert about "+m.Name+" is not resolved", func() bool { return alertsQuiet(e) }) {
+	if !fired || !await("the alert about "+notifier.Name+" is not resolved", quiet) {
 		return
 	}
-	if firing, resolved := sent(health.NodeFenced, health.Firing), sent(health.NodeFenced, health.Resolved); firing != 1 || resolved != 1 {
-		e.Check.Violate(check, "the alert about %s fired %d times and was resolved %d times", m.Name, firing, resolved)
+	firing := sent(health.NodeFenced, health.Firing)
+	resolved := sent(health.NodeFenced, health.Resolved)
+	if firing != 1 || resolved != 1 {
+		e.Check.Violate(check, "the alert about %s fired %d times and was resolved %d times", notifier.Name, firing, resolved)
 	}
 }
 
 // alertsQuiet reports whether all nodes run and agree on a notifier, no alert about an outage is open, and no
 // notification is undelivered. Machine.Monitor is the latest output of a node's health monitor.
 func alertsQuiet(e *env) bool {
-	open := func(a health.Alert) bool {
+	isOpenOutage := func(a health.Alert) bool {
 		return a.State != health.Resolved && (a.Kind == health.NoController || a.Kind == health.NodeFenced || a.Kind == health.VoterSilent)
 	}
-	return !slices.ContainsFunc(e.Machines, func(m *cluster.Machine) bool {
-		out := m.Monitor
-		return m.Node == nil || out == nil || out.Status.Notifier < 0 || out.Status.Notifier != e.Machines[0].Monitor.Status.Notifier ||
-			len(out.Undelivered) > 0 || slices.ContainsFunc(out.Status.Alerts, open)
-	})
+	for _, m := range e.Machines {
+		if m.Node == nil || m.Monitor == nil {
+			return false
+		}
+		status := m.Monitor.Status
+		if status.Notifier < 0 || status.Notifier != e.Machines[0].Monitor.Status.Notifier {
+			return false
+		}
+		if len(m.Monitor.Undelivered) > 0 || slices.ContainsFunc(status.Alerts, isOpenOutage) {
+			return false
+		}
+	}
+	return true
 }

@@ -16,20 +16,20 @@ func changeAddresses(e *env) {
 	e.Count("all addresses changed")
 	for _, m := range e.Machines {
 		takeDown(e, m, killed)
-		m.Moves++ // gives the machine another peer port
+		m.PeerAddressChanges++ // gives the machine another peer port
 	}
 	for _, i := range rng.Perm(len(e.Machines)) {
-		e.Machines[i].Release()
+		e.Machines[i].ReleaseHold()
 	}
 	if !e.RunUntil(cluster.HealLimit, func() bool { return e.Controller() != nil }) {
-		e.Stuck = "no controller is elected at the new addresses"
+		e.LivenessFailure = "no controller is elected at the new addresses"
 		return
 	}
 	// The first controller must keep leading until all nodes serve.
 	first := e.Controller()
 	e.RunUntil(cluster.HealLimit, func() bool { return e.Controller() != first || e.AllServing() })
 	if e.Controller() != first && !e.Ended() {
-		e.Stuck = first.Name + " was elected at the new addresses, and then lost its quorum"
+		e.LivenessFailure = first.Name + " was elected at the new addresses, and then lost its quorum"
 	}
 	e.AwaitConvergence()
 }

@@ -17,22 +17,27 @@ import (
 func failedDisk(e *env) {
 	rng := e.Kernel.Stream("failed disk")
 	m := e.Machines[rng.IntN(len(e.Machines))]
-	if e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() || e.HasOperators() || e.Check.Newest().FeatureLevel() < metadata.LevelLogDirs {
+	if e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() || e.HasOperators() {
+		return
+	}
+	if e.Check.Newest().FeatureLevel() < metadata.LevelLogDirs {
 		return
 	}
 	// The node needs two directories that may hold replicas, and must not be short of space. Sample(0)
 	// returns its statistics without the details.
 	dirs := m.Node.Sample(0).Dirs
-	if len(dirs) < 2 || len(dirs) == 2 && e.MetadataOnly() || e.Config.Cleanup.LowSpace == 1 {
+	tooFewDirs := len(dirs) < 2 || len(dirs) == 2 && e.MetadataOnly()
+	if tooFewDirs || e.Config.Cleanup.LowSpace == 1 {
 		return
 	}
-	// dir is the disk that will fail. Generation changes if the process ends.
-	dir, process := job.Dir(len(dirs)-1), m.Generation
-	// elsewhere lists the node's intact replicas on other disks. A Glance is the status of one replica.
+
+	failingDir := job.Dir(len(dirs) - 1)
+	generation := m.Generation // changes if the process ends
+	// elsewhere lists the node's intact replicas on other disks.
 	var elsewhere []partition.Glance
-	m.Node.Table().Glances(func(g partition.Glance) {
-		if g.Dir != dir && g.Damage == nil {
-			elsewhere = append(elsewhere, g)
+	m.Node.Table().Glances(func(replica partition.Glance) {
+		if replica.Dir != failingDir && replica.Damage == nil {
+			elsewhere = append(elsewhere, replica)
 		}
 	})
 	if len(elsewhere) < 2 {
@@ -41,56 +46,67 @@ func failedDisk(e *env) {
 	rng.Shuffle(len(elsewhere), func(i, j int) { elsewhere[i], elsewhere[j] = elsewhere[j], elsewhere[i] })
 	e.Count("failed disk")
 	moved := elsewhere[0]
-	requestMove(e, m, moved, dir)
+	requestMove(e, m, moved, failingDir)
 	e.AwaitMoves()
-	if now, _ := m.Node.Table().Glance(moved.Log); now.Dir != dir && !e.Failed() {
+	if now, _ := m.Node.Table().Glance(moved.Log); now.Dir != failingDir && !e.Failed() {
 		e.Check.Violate("a requested move completes", "%s-%d on %s", moved.Topic, moved.Log.Partition, m.Name)
 	}
 
-	m.DiskAt(dir).SetReadOnly(true)
+	m.DiskAt(failingDir).SetReadOnly(true)
 	m.HoldDiskRepair = true // keeps the simulated operator from restarting the node
-	requestMove(e, m, elsewhere[1], dir)
-	state := func(g partition.Glance) *metadata.Partition {
-		p, _ := e.Check.Newest().Partition(g.Log.Topic, g.Log.Partition)
+	requestMove(e, m, elsewhere[1], failingDir)
+	state := func(replica partition.Glance) *metadata.Partition {
+		p, _ := e.Check.Newest().Partition(replica.Log.Topic, replica.Log.Partition)
 		return p
 	}
-	if !e.RunUntil(cluster.HealLimit, func() bool { return e.Check.Newest().Offline(m.NodeID(), state(moved)) }) && !e.Failed() {
-		e.Stuck = "the controller does not learn of a failed disk"
+	markedOffline := e.RunUntil(cluster.HealLimit, func() bool { return e.Check.Newest().Offline(m.NodeID(), state(moved)) })
+	if !markedOffline && !e.Failed() {
+		e.LivenessFailure = "the controller does not learn of a failed disk"
 	}
 	e.RunFor(cluster.SettleTime)
+
 	// The partition on the failed disk must have a leader, unless that was its only replica.
 	if p := state(moved); !e.Failed() && (p.Leader == metadata.NoNode) != (len(p.Replicas) == 1) {
 		e.Check.Violate("replicas on other nodes take over from a failed disk", "%v", p)
 	}
 	// The same process must still run, with its other replicas open and in sync.
-	for _, g := range elsewhere[1:] {
-		if p := state(g); !e.Failed() && (m.Generation != process || !slices.Contains(p.ISR, m.NodeID()) || !m.Node.Table().IsOpen(g.Log)) {
+	for _, replica := range elsewhere[1:] {
+		if e.Failed() {
+			break
+		}
+		p := state(replica)
+		unaffected := m.Generation == generation && slices.Contains(p.ISR, m.NodeID()) && m.Node.Table().IsOpen(replica.Log)
+		if !unaffected {
 			e.Check.Violate("a failed disk affects only its replicas", "%s: %v", m.Name, p)
 		}
 	}
+
 	// Only a restart brings the directory back.
 	m.HoldDiskRepair = false
-	m.DiskAt(dir).SetReadOnly(false)
+	m.DiskAt(failingDir).SetReadOnly(false)
 	m.Kill()
 	e.AwaitConvergence()
 }
 
 // requestMove asks a node to move a replica, until it responds.
-func requestMove(e *env, m *cluster.Machine, g partition.Glance, to job.Dir) {
+func requestMove(e *env, m *cluster.Machine, replica partition.Glance, to job.Dir) {
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
-		Dir: cluster.DirPath(to), Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: g.Topic, Partitions: []int32{g.Log.Partition}}},
+		Dir: cluster.DirPath(to), Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: replica.Topic, Partitions: []int32{replica.Log.Partition}}},
 	}}
 	responded := false
-	var ask func()
-	ask = func() {
-		e.Probe.AskNode(m.Index, req, func(_ kmsg.Response, err error) {
-			if responded = err == nil; !responded {
-				ask()
+	var send func()
+	send = func() {
+		e.Probe.SendToNode(m.Index, req, func(_ kmsg.Response, err error) {
+			responded = err == nil
+			if !responded {
+				send()
 			}
 		})
 	}
-	if ask(); !e.RunUntil(cluster.HealLimit, func() bool { return responded }) && !e.Failed() {
-		e.Stuck = "AlterReplicaLogDirs gets no response"
+	send()
+	inTime := e.RunUntil(cluster.HealLimit, func() bool { return responded })
+	if !inTime && !e.Failed() {
+		e.LivenessFailure = "AlterReplicaLogDirs gets no response"
 	}
 }

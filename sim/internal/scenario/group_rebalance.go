@@ -12,23 +12,23 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
 
-// group scripts changes to the workload's consumer group. Under load its members stall and crash at random;
+// groupScenario scripts changes to the workload's consumer group. Under load its members stall and crash at random;
 // by now they behave correctly. Each step changes something, waits for the group to stabilize, and reports
 // whether the scenario can continue.
 //
 // All members subscribe to the main topic, unless the run has extra topics (TopicsRequested > 0). They then
 // have different subscriptions, some of them by regular expression.
-type group struct {
+type groupScenario struct {
 	*env
 	*workload.Group
-	session time.Duration // the members' session timeout
+	sessionTimeout time.Duration // the members' session timeout
 	// rebalanceLimit bounds a rebalance in which every member takes part.
 	rebalanceLimit time.Duration
 }
 
-func newGroup(e *env) group {
+func newGroup(e *env) groupScenario {
 	session := cluster.Millis(e.Config.MemberSessionMillis)
-	return group{env: e, Group: e.Group, session: session, rebalanceLimit: cluster.SettleTime + 10*session}
+	return groupScenario{env: e, Group: e.Group, sessionTimeout: session, rebalanceLimit: cluster.SettleTime + 10*session}
 }
 
 // groupLifecycle checks that the group stabilizes after each kind of change, rebalances
@@ -41,7 +41,7 @@ func groupLifecycle(e *env) {
 	if !g.awaitStable(cluster.HealLimit) {
 		return
 	}
-	if e.skips("group changes") {
+	if e.shouldSkip("group changes") {
 		g.stopCommits() // later scenarios need idle logs
 		return
 	}
@@ -50,30 +50,38 @@ func groupLifecycle(e *env) {
 	}
 	// The coordinator may resolve regular expressions again for another ten seconds, which causes valid
 	// rebalances. So a group with extra topics is not required to stay unchanged.
-	if g.TopicsRequested > 0 || g.staysStable() && g.survivesRestarts() {
-		g.remove()
+	if g.TopicsRequested == 0 {
+		if !g.staysStable() || !g.survivesRestarts() {
+			return
+		}
 	}
+	g.checkRemoval()
 }
 
 // awaitStable waits until the assignment is valid, all requested topics exist, and nothing has changed for
 // two session timeouts. A timeout is a violation, unless corruption has hit the last copy of a partition.
-func (g group) awaitStable(limit time.Duration) bool {
-	var last []int32
-	// since is when the members' state or the problem last changed.
-	problem, since, lastImage := "no member has reported", clock.Instant(0), metadata.Offset(0)
-	if g.RunUntil(limit, g.Sampled(func() bool {
+func (g groupScenario) awaitStable(limit time.Duration) bool {
+	var lastState []int32
+	var lastMetadataOffset metadata.Offset
+	var since clock.Instant // when the members' state or the problem last changed
+	problem := "no member has reported"
+	isStable := func() bool {
 		g.ResumeStalled()
-		now, image := g.snapshot(), g.Check.Newest().Offset()
+		state := g.snapshot()
+		metadataOffset := g.Check.Newest().Offset()
+		changed := !slices.Equal(state, lastState)
 		// Validate the assignment again only if the members or the metadata have changed.
-		if changed := !slices.Equal(now, last); changed || image != lastImage {
+		if changed || metadataOffset != lastMetadataOffset {
 			previous := problem
-			if problem = g.assignmentProblem(); changed || problem != previous {
+			problem = g.assignmentProblem()
+			if changed || problem != previous {
 				since = g.Kernel.Now()
 			}
-			last, lastImage = now, image
+			lastState, lastMetadataOffset = state, metadataOffset
 		}
-		return problem == "" && g.TopicsCreated == g.TopicsRequested && g.Kernel.Now().Sub(since) >= 2*g.session
-	})) {
+		return problem == "" && g.TopicsCreated == g.TopicsRequested && g.Kernel.Now().Sub(since) >= 2*g.sessionTimeout
+	}
+	if g.RunUntil(limit, g.RateLimited(isStable)) {
 		return true
 	}
 	if !g.Ended() && !g.LastCopyCorrupt() {
@@ -84,41 +92,57 @@ func (g group) awaitStable(limit time.Duration) bool {
 
 // changeSubscriptions adds a topic, and then has one member drop the regular expression from its
 // subscription. It applies only to groups with extra topics.
-func (g group) changeSubscriptions() bool {
+func (g groupScenario) changeSubscriptions() bool {
 	if g.TopicsRequested == 0 {
 		return true
 	}
 	g.AddTopic()
-	// DropPattern reports whether it has changed the member, so ContainsFunc stops after the first that has
-	// a pattern. Later steps apply Rejoin and Restart to one member in the same way.
-	return g.awaitStable(cluster.HealLimit) && (!slices.ContainsFunc(g.Members, (*member.Member).DropPattern) || g.awaitStable(g.rebalanceLimit))
+	if !g.awaitStable(cluster.HealLimit) {
+		return false
+	}
+	if !g.changeOneMember((*member.Member).DropPattern) {
+		return true
+	}
+	return g.awaitStable(g.rebalanceLimit)
+}
+
+// changeOneMember calls change on each member until it returns true, which means that it has changed that
+// member. It reports whether a member was changed.
+func (g groupScenario) changeOneMember(change func(*member.Member) bool) bool {
+	for _, m := range g.Members {
+		if change(m) {
+			return true
+		}
+	}
+	return false
 }
 
 // shrinkAndGrow has some dynamic members leave, and return after the rebalance. Usually one member leaves,
 // and in a third of the runs up to one more than half of the group. The first member always stays. It
 // compares the assignments of the other members before, during and after the absence.
-func (g group) shrinkAndGrow() bool {
-	most := 1
+func (g groupScenario) shrinkAndGrow() bool {
+	maxLeaving := 1
 	if g.Kernel.Stream("some leave").IntN(3) == 0 {
-		most += len(g.Members) / 2
+		maxLeaving += len(g.Members) / 2
 	}
-	var left []*member.Member
+	var absent []*member.Member
 	for _, m := range g.Members[1:] {
-		if len(left) < most && !m.Ended() && !m.Static() {
-			m.End()
-			left = append(left, m)
+		if len(absent) < maxLeaving && !m.Ended() && !m.IsStatic() {
+			m.LeaveForGood()
+			absent = append(absent, m)
 		}
 	}
-	if len(left) == 0 {
+	if len(absent) == 0 {
 		return true
 	}
 	g.Count("some leave a group at rest, and come back")
-	before := g.assignmentsExcept(left)
+	before := g.assignmentsExcept(absent)
 	if !g.awaitStable(g.rebalanceLimit) {
 		return false
 	}
-	during, sticky := g.assignmentsExcept(left), g.sticky()
-	for _, m := range left {
+	during := g.assignmentsExcept(absent)
+	stickyDuring := g.mustBeSticky()
+	for _, m := range absent {
 		m.Revive()
 	}
 	if !g.awaitStable(g.rebalanceLimit) || !g.checkRangeAssignment() {
@@ -127,15 +151,15 @@ func (g group) shrinkAndGrow() bool {
 	// Neither rebalance may have moved a partition between the other members. That is checked only if a
 	// single member left, and only if the group had to be sticky both with and without it. The members
 	// choose the assignor by vote, so the absence may have changed it.
-	if len(left) > 1 || !sticky || !g.sticky() {
+	if len(absent) > 1 || !stickyDuring || !g.mustBeSticky() {
 		return true
 	}
-	return g.checkSticky(before, during) && g.checkSticky(g.assignmentsExcept(left), during)
+	return g.checkSticky(before, during) && g.checkSticky(g.assignmentsExcept(absent), during)
 }
 
 // rejoinOne has a member leave and join at once. The rebalance must not wait for its timeout.
-func (g group) rejoinOne() bool {
-	if !slices.ContainsFunc(g.Members, (*member.Member).Rejoin) {
+func (g groupScenario) rejoinOne() bool {
+	if !g.changeOneMember((*member.Member).Rejoin) {
 		return true
 	}
 	g.Count("member: joins again once all is done")
@@ -144,9 +168,10 @@ func (g group) rejoinOne() bool {
 
 // staysStable checks that the assignment does not change for two session timeouts. If a coordinator moves
 // meanwhile, it returns false without a violation.
-func (g group) staysStable() bool {
-	before, coordinators := g.snapshot(), g.coordinators()
-	changed := g.RunUntil(2*g.session, g.Sampled(func() bool {
+func (g groupScenario) staysStable() bool {
+	before := g.snapshot()
+	coordinators := g.coordinators()
+	changed := g.RunUntil(2*g.sessionTimeout, g.RateLimited(func() bool {
 		return !slices.Equal(g.snapshot(), before) || !slices.Equal(g.coordinators(), coordinators)
 	}))
 	if changed && slices.Equal(g.coordinators(), coordinators) {
@@ -157,32 +182,39 @@ func (g group) staysStable() bool {
 
 // survivesRestarts checks that restarting a static member or the coordinator causes no rebalance. It tries
 // the former in two thirds of the runs and the latter in one third.
-func (g group) survivesRestarts() bool {
+func (g groupScenario) survivesRestarts() bool {
 	rng := g.Kernel.Stream("unmoved")
-	restartStatic := func() bool { return slices.ContainsFunc(g.Members, (*member.Member).Restart) }
-	return (rng.IntN(3) == 0 || g.unaffectedBy("a static member is started anew", restartStatic)) &&
-		(rng.IntN(3) > 0 || g.unaffectedBy("a coordinator stops and hands over", g.restartCoordinator))
+	if rng.IntN(3) != 0 {
+		restartStatic := func() bool { return g.changeOneMember((*member.Member).Restart) }
+		if !g.unaffectedBy("a static member is started anew", restartStatic) {
+			return false
+		}
+	}
+	if rng.IntN(3) != 0 {
+		return true
+	}
+	return g.unaffectedBy("a coordinator stops and hands over", g.restartCoordinator)
 }
 
 // restartCoordinator restarts the coordinator's node, if that is known and the quorum survives it. It returns
 // true only if the restart took less than a session timeout, since members may otherwise have expired.
-func (g group) restartCoordinator() bool {
+func (g groupScenario) restartCoordinator() bool {
 	node := g.Members[0].Coordinator()
 	if node < 0 || !g.QuorumSurvives(g.Machines[node].NodeID()) {
 		return false
 	}
 	since := g.Kernel.Now()
 	g.Machines[node].RestartCleanly()
-	if g.Kernel.Now().Sub(since) >= g.session {
+	if g.Kernel.Now().Sub(since) >= g.sessionTimeout {
 		g.awaitStable(g.rebalanceLimit)
 		return false
 	}
-	return g.Stuck == ""
+	return g.LivenessFailure == ""
 }
 
 // unaffectedBy runs action and checks that the assignment is the same afterwards. If action returns
 // false, it did not apply, and the check is skipped.
-func (g group) unaffectedBy(name string, action func() bool) bool {
+func (g groupScenario) unaffectedBy(name string, action func() bool) bool {
 	before := g.snapshot()
 	if !action() {
 		return !g.Failed()
@@ -199,15 +231,15 @@ func (g group) unaffectedBy(name string, action func() bool) bool {
 }
 
 // violate reports a violation and traces the state of the members.
-func (g group) violate(check, format string, args ...any) {
+func (g groupScenario) violate(check, format string, args ...any) {
 	g.Check.Violate(check, format, args...)
 	for _, m := range g.Members {
-		g.Kernel.Trace.Say("world", m.Describe())
+		g.Kernel.Trace.Line("world", m.Describe())
 	}
 }
 
 // coordinators lists the leader and leader epoch of each partition of __consumer_offsets.
-func (g group) coordinators() (leaders []int64) {
+func (g groupScenario) coordinators() (leaders []int64) {
 	if t, ok := g.Check.Newest().Topic(metadata.ConsumerOffsets); ok {
 		for p := range g.Check.Newest().Partitions(t.ID) {
 			leaders = append(leaders, int64(p.Leader), int64(p.LeaderEpoch))

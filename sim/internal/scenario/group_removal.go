@@ -17,75 +17,81 @@ import (
 // adminLimit bounds the time until the admin APIs reflect the state of a group.
 const adminLimit = cluster.SettleTime
 
-// remove scripts the end of a stable group. It checks what the admin APIs report, and has all members
+// checkRemoval scripts the end of a stable group. It checks what the admin APIs report, and has all members
 // leave. The offsets must then stay until the group is deleted or, in runs with frequent expiry checks,
 // until they expire.
-func (g group) remove() {
+func (g groupScenario) checkRemoval() {
 	g.stopCommits()
 	if !g.awaitStable(cluster.HealLimit) { // commits in flight complete meanwhile
 		return
 	}
 	stable := g.stableDescription()
-	if !g.awaitDescription("a stable group", adminLimit, stable) || !g.delete("with members", kerr.NonEmptyGroup.Code) {
+	if !g.awaitDescription("a stable group", adminLimit, stable) || !g.expectDeleteResult("with members", kerr.NonEmptyGroup.Code) {
 		return
 	}
+
 	// Offsets can expire within the run only if expiry is checked often, which single nodes never configure.
-	expires := len(g.Machines) > 1 && g.Config.ExpiryMillis <= 1000
+	canExpire := len(g.Machines) > 1 && g.Config.ExpiryMillis <= 1000
 	// The offsets of a subscribed topic must outlive their retention time. With extra topics, the main topic
 	// may have no subscriber.
-	if expires && g.TopicsRequested == 0 {
-		if g.skipTime(2 * g.OffsetsRetention()); !g.awaitDescription("a group with old commits", adminLimit, stable) {
+	if canExpire && g.TopicsRequested == 0 {
+		g.advanceWallClocks(2 * g.OffsetsRetention())
+		if !g.awaitDescription("a group with old commits", adminLimit, stable) {
 			return
 		}
 	}
+
 	for _, m := range g.Members {
-		m.End()
+		m.LeaveForGood()
 	}
 	g.Count("everybody leaves a group")
-	leaveLimit := adminLimit + 3*g.session // some members only time out
-	isEmpty := func(what string, limit time.Duration) bool {
+	leaveLimit := adminLimit + 3*g.sessionTimeout // some members only time out
+	awaitEmpty := func(what string, limit time.Duration) bool {
 		// A group without offsets may be removed at any time.
-		return len(stable.offsets) == 0 || g.awaitDescription(what, limit, description{state: "Empty", offsets: stable.offsets})
+		return len(stable.offsets) == 0 || g.awaitDescription(what, limit, expectedDescription{state: "Empty", offsets: stable.offsets})
 	}
-	if !isEmpty("an empty group", leaveLimit) {
+	if !awaitEmpty("an empty group", leaveLimit) {
 		return
 	}
-	if !expires {
-		if g.delete("without members", 0) {
-			g.awaitDescription("a deleted group", adminLimit, description{state: kafka.Dead})
+	if !canExpire {
+		if g.expectDeleteResult("without members", 0) {
+			g.awaitDescription("a deleted group", adminLimit, expectedDescription{state: kafka.GroupStateDead})
 		}
 		return
 	}
+
 	// The offsets must still exist halfway through the retention time, and be gone after it.
-	if g.skipTime(g.OffsetsRetention() / 2); !isEmpty("an empty group within retention", adminLimit) {
+	g.advanceWallClocks(g.OffsetsRetention() / 2)
+	if !awaitEmpty("an empty group within retention", adminLimit) {
 		return
 	}
 	// A new coordinator may count the retention time from when it loaded the group. So wait until the group
 	// is empty and skip the whole time, and repeat that if a coordinator has moved meanwhile.
-	for before := []int64(nil); !slices.Equal(before, g.coordinators()) && !g.Ended(); {
+	var before []int64
+	for !slices.Equal(before, g.coordinators()) && !g.Ended() {
 		before = g.coordinators()
 		g.describeUntil(leaveLimit, func(got kafka.GroupDescription) bool { return len(got.Members) == 0 })
-		g.skipTime(g.OffsetsRetention())
+		g.advanceWallClocks(g.OffsetsRetention())
 	}
-	g.awaitDescription("an expired group", leaveLimit+3*time.Second, description{state: kafka.Dead})
+	g.awaitDescription("an expired group", leaveLimit+3*time.Second, expectedDescription{state: kafka.GroupStateDead})
 }
 
-func (g group) stopCommits() {
+func (g groupScenario) stopCommits() {
 	for _, m := range g.Members {
 		m.StopConsuming()
 	}
 }
 
-// skipTime steps all wall clocks forward and waits for two expiry checks.
-func (g group) skipTime(d time.Duration) {
+// advanceWallClocks steps all wall clocks forward and waits for two expiry checks.
+func (g groupScenario) advanceWallClocks(d time.Duration) {
 	for _, m := range g.Machines {
 		g.Clocks.Step(m, d.Milliseconds())
 	}
 	g.RunFor(cluster.ClockSettleTime + 2*cluster.Millis(g.Config.ExpiryMillis))
 }
 
-// description is what the admin APIs must report of a group.
-type description struct {
+// expectedDescription is what the admin APIs must report of a group.
+type expectedDescription struct {
 	state    string
 	members  map[string]kafka.MemberDescription // by member id
 	offsets  map[int32]int64                    // committed, by partition; a live group may have more
@@ -93,14 +99,19 @@ type description struct {
 }
 
 // stableDescription returns the description that follows from the members' own state.
-func (g group) stableDescription() description {
-	want := description{"Stable", map[string]kafka.MemberDescription{}, map[int32]int64{}, g.assignor()}
+func (g groupScenario) stableDescription() expectedDescription {
+	want := expectedDescription{
+		state:    "Stable",
+		members:  map[string]kafka.MemberDescription{},
+		offsets:  map[int32]int64{},
+		assignor: g.preferredAssignor(),
+	}
 	for _, m := range g.Members {
 		if m.Ended() {
 			continue
 		}
-		want.members[m.ID()] = kafka.MemberDescription{Has: owned(m), Says: m.Metadata()}
-		for _, p := range owned(m) {
+		want.members[m.ID()] = kafka.MemberDescription{Has: ownedPartitions(m), Says: m.Metadata()}
+		for _, p := range ownedPartitions(m) {
 			if offset, ok := m.Committed(p); ok {
 				want.offsets[p] = offset
 			}
@@ -116,17 +127,18 @@ func sameMember(got, want kafka.MemberDescription) bool {
 }
 
 // difference says how a reported description differs, or returns "".
-func (want description) difference(got kafka.GroupDescription) string {
-	switch dead := want.state == kafka.Dead; {
+func (want expectedDescription) difference(got kafka.GroupDescription) string {
+	dead := want.state == kafka.GroupStateDead
+	switch {
 	case got.State != want.state:
 		return fmt.Sprintf("state %s, want %s", got.State, want.state)
-	// ListGroups must list the group unless it is dead, and in the right state (As) if it reports one.
-	case got.Listed == dead || !dead && got.As != "" && got.As != want.state:
-		return fmt.Sprintf("ListGroups has it: %t, in state %q, want %s", got.Listed, got.As, want.state)
+	// ListGroups must list the group unless it is dead, and in the right state if it reports one.
+	case got.Listed == dead || !dead && got.ListedState != "" && got.ListedState != want.state:
+		return fmt.Sprintf("ListGroups has it: %t, in state %q, want %s", got.Listed, got.ListedState, want.state)
 	case !maps.EqualFunc(got.Members, want.members, sameMember):
 		return fmt.Sprintf("members %v, want %v", got.Members, want.members)
-	case got.Moving != "": // a KIP-848 member has not reached its target assignment
-		return got.Moving
+	case got.Unreconciled != "": // a KIP-848 member has not reached its target assignment
+		return got.Unreconciled
 	case got.Assignor != "" && want.assignor != "" && got.Assignor != want.assignor:
 		return fmt.Sprintf("assignor %s, want %s", got.Assignor, want.assignor)
 	case dead && len(got.Offsets) > 0:
@@ -142,7 +154,7 @@ func (want description) difference(got kafka.GroupDescription) string {
 
 // awaitDescription waits until the admin APIs report want. A timeout is a violation, unless corruption has
 // hit the last copy of a partition.
-func (g group) awaitDescription(what string, limit time.Duration, want description) bool {
+func (g groupScenario) awaitDescription(what string, limit time.Duration, want expectedDescription) bool {
 	difference := "no response"
 	ok := g.describeUntil(limit, func(got kafka.GroupDescription) bool {
 		difference = want.difference(got)
@@ -156,24 +168,27 @@ func (g group) awaitDescription(what string, limit time.Duration, want descripti
 
 // describeUntil describes the group and fetches its offsets until accept returns true, and reports whether
 // that happened within the limit.
-func (g group) describeUntil(limit time.Duration, accept func(kafka.GroupDescription) bool) bool {
+func (g groupScenario) describeUntil(limit time.Duration, accept func(kafka.GroupDescription) bool) bool {
 	return g.retry(limit, func(result func(bool)) {
-		g.Shared[0].Inspect(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Catalogue, func(got kafka.GroupDescription, ok bool) {
+		g.Shared[0].DescribeGroup(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Numbering, func(got kafka.GroupDescription, ok bool) {
 			result(ok && accept(got))
 		})
 	})
 }
 
-// delete sends DeleteGroups until it returns the wanted error code.
-func (g group) delete(what string, want int16) bool {
-	got, responseLost := int16(0), false
+// expectDeleteResult sends DeleteGroups until it returns the wanted error code.
+func (g groupScenario) expectDeleteResult(what string, want int16) bool {
+	var got int16
+	responseLost := false
 	ok := g.retry(adminLimit, func(result func(bool)) {
 		g.Shared[0].DeleteGroup(workload.GroupID, func(code int16) {
 			if responseLost && code == kerr.GroupIDNotFound.Code {
 				code = 0 // an earlier attempt succeeded
 			}
-			// A negative code means that there was no response.
-			got, responseLost = code, responseLost || code < 0
+			got = code
+			if code < 0 { // there was no response
+				responseLost = true
+			}
 			result(code == want)
 		})
 	})
@@ -186,13 +201,15 @@ func (g group) delete(what string, want int16) bool {
 // retry repeats an asynchronous attempt, and reports whether one succeeded within the limit. Each attempt
 // must call result once, and the next begins 50 ms after a failure.
 func (e *env) retry(limit time.Duration, attempt func(result func(ok bool))) bool {
-	done, next := false, e.Kernel.Now()
+	done := false
+	nextAttemptAt := e.Kernel.Now()
 	return e.RunUntil(limit, func() bool {
-		if e.Kernel.Now() >= next && !done {
-			next = clock.Never // no other attempt while this one is in flight
+		if e.Kernel.Now() >= nextAttemptAt && !done {
+			nextAttemptAt = clock.Never // no other attempt while this one is in flight
 			attempt(func(ok bool) {
-				done, next = ok, e.Kernel.Now().Add(50*time.Millisecond)
-				e.TickAt(next) // makes RunUntil evaluate the condition then
+				done = ok
+				nextAttemptAt = e.Kernel.Now().Add(50 * time.Millisecond)
+				e.TickAt(nextAttemptAt) // makes RunUntil evaluate the condition then
 			})
 		}
 		return done

@@ -3,13 +3,12 @@ package scenario
 // This file checks latency and failover time under one lasting condition, such as slow links or a hung
 // disk. Each condition is a function that drives a latencyProbe, the measuring client, through these steps:
 //   - p.open creates a partition on the given nodes, led by the first.
-//   - The function applies the condition, and sets p.extra to the latency that this may add.
+//   - The function applies the condition, and sets p.extraLatency to the latency that this may add.
 //   - p.measure produces, fetches and commits offsets for a time, and reports any operation that is too
 //     slow.
 //   - The function undoes the condition.
 //
-// p.watch waits for a condition up to a time limit; with p.Ended as the condition it just lets the time
-// pass. During every wait, the nodes in p.healthy must not be fenced.
+// During every wait, the nodes in p.healthy must not be fenced.
 
 import (
 	"slices"
@@ -53,15 +52,17 @@ func boundedLatency(e *env) {
 	if e.Config.Search.Condition == 0 {
 		return
 	}
-	if e.AwaitConvergence(); e.Failed() {
+	e.AwaitConvergence()
+	if e.Failed() {
 		return
 	}
 	condition := conditions[e.Config.Search.Condition-1]
-	p := &latencyProbe{env: e, rng: e.Kernel.Stream("latency"), condition: condition.name, healthy: e.NodeIDs(), commits: true}
+	p := &latencyProbe{env: e, rng: e.Kernel.Stream("latency"), condition: condition.name, healthy: e.NodeIDs(), canCommit: true}
 	// The first node leads the probe's partition, and is the one that fails.
 	p.rng.Shuffle(len(p.healthy), func(i, j int) { p.healthy[i], p.healthy[j] = p.healthy[j], p.healthy[i] })
+	condition.run(p)
 	// Only p.open sets p.client. If it is still nil, the condition does not apply to this cluster.
-	if condition.run(p); p.client == nil {
+	if p.client == nil {
 		p.condition = conditions[0].name
 		sparseTraffic(p)
 	}
@@ -77,28 +78,29 @@ func sparseTraffic(p *latencyProbe) {
 // delayed.
 func slowLinks(p *latencyProbe) {
 	const roundTrip = 600 * time.Millisecond
-	slow := func(d time.Duration) {
+	addLatency := func(d time.Duration) {
 		for _, from := range p.Machines {
 			for _, to := range without(p.NodeIDs(), from.NodeID()) {
-				p.Net.Slow(from.Host(), p.Machine(to).Host(), d)
+				p.Net.AddLatency(from.Host(), p.Machine(to).Host(), d)
 			}
 		}
 	}
 	p.open(p.healthy)
-	slow(roundTrip / 2)
-	p.extra = 3 * roundTrip
+	addLatency(roundTrip / 2)
+	p.extraLatency = 3 * roundTrip
 	p.measure(5 * time.Second)
-	slow(-roundTrip / 2)
-	p.watch(roundTrip, p.Ended)
+	addLatency(-roundTrip / 2)
+	p.sleep(roundTrip)
 }
 
 func slowSyncs(p *latencyProbe) {
-	const sync = 300 * time.Millisecond
+	const syncDelay = 300 * time.Millisecond
 	p.open(p.healthy)
-	p.SyncDelay, p.extra = sync, 6*sync // leader and follower may each wait for a checkpoint
+	p.SyncDelay = syncDelay
+	p.extraLatency = 6 * syncDelay // leader and follower may each wait for a checkpoint
 	p.measure(4 * time.Second)
 	p.SyncDelay = 0
-	p.watch(sync, p.Ended)
+	p.sleep(syncDelay)
 }
 
 func pausedNode(p *latencyProbe) {
@@ -131,15 +133,15 @@ func deposedLeader(p *latencyProbe) {
 			change(m.Host(), controller.Host())
 			change(controller.Host(), m.Host())
 		}
-		bothWays(p.Net.Mute)
+		bothWays(p.Net.Block)
 		// This function runs after the failover. It reads from the former leader before reconnecting it.
 		return func() {
-			p.extra = confirmTimeout
+			p.extraLatency = confirmTimeout
 			p.client.Violate = func(_, format string, args ...any) {
 				p.Check.Violate("a former leader rejects reads", format, args...)
 			}
 			p.client.CheckFormerLeader(m.NodeID())
-			bothWays(p.Net.Unmute)
+			bothWays(p.Net.Unblock)
 		}
 	})
 }
@@ -148,33 +150,38 @@ func deposedLeader(p *latencyProbe) {
 // them. The leader must be fenced soon after the detection time, and latency must then return to normal.
 // inject returns the function that ends the fault. failOver does nothing if the cluster cannot spare the
 // node.
-func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Duration, inject func(*cluster.Machine) (end func())) {
+func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Duration, inject func(*cluster.Machine) (endFault func())) {
 	const slack = 500 * time.Millisecond
 	if len(replicas) < 2 || !p.QuorumSurvives(replicas[0]) {
 		return
 	}
 	p.open(replicas)
 	p.measure(slack) // the controller needs a heartbeat history
-	m, limit := p.Machine(replicas[0]), detection+slack+p.limit()
-	if m == p.Controller() {
+
+	leader := p.Machine(replicas[0])
+	limit := detection + slack + p.latencyBound()
+	if leader == p.Controller() {
 		limit += 3 * electionTimeout // votes may split
 	}
+	p.healthy = without(p.healthy, leader.NodeID())
 	// Offset commits remain possible only if __consumer_offsets can spare a replica.
-	p.healthy, p.commits = without(p.healthy, m.NodeID()), p.Config.Replication > p.Config.MinISR
-	end := inject(m)
-	m.DisturbedUntil = clock.Never // tells the checkers that the node may be unreachable
-	p.client.BeginWrite()          // a produce request is in flight during the failover
-	if !p.watch(limit, func() bool { return p.fenced(m.NodeID()) }) {
-		p.Check.Violate("failover is timely", "with %s, %s is not fenced after %v", p.condition, m.Name, limit)
+	p.canCommit = p.Config.Replication > p.Config.MinISR
+	endFault := inject(leader)
+	leader.DisturbedUntil = clock.Never // tells the checkers that the node may be unreachable
+	p.client.BeginWrite()               // a produce request is in flight during the failover
+	if !p.runCheckingFencing(limit, func() bool { return p.isFenced(leader.NodeID()) }) {
+		p.Check.Violate("failover is timely", "with %s, %s is not fenced after %v", p.condition, leader.Name, limit)
 	}
-	p.watch(slack, p.Ended)
+	p.sleep(slack)
+
 	// The first round of operations runs on new connections, and may take longer.
-	p.client.Cluster, p.extra = p.connect(), slack
-	p.operate()
-	p.extra = 0
+	p.client.Cluster = p.connect()
+	p.extraLatency = slack
+	p.runOperations()
+	p.extraLatency = 0
 	p.measure(time.Second)
-	end()
-	m.DisturbedUntil = p.Kernel.Now()
+	endFault()
+	leader.DisturbedUntil = p.Kernel.Now()
 }
 
 // lostQuorum checks a partition on the nodes that remain without a majority of the voters.
@@ -192,9 +199,9 @@ func lostQuorum(p *latencyProbe) {
 		how = killed
 	}
 	for _, n := range down {
-		// The node goes down now. Only the returned function, which restores it, is deferred.
-		defer takeDown(p.env, p.Machine(n), how)()
+		restore := takeDown(p.env, p.Machine(n), how)
+		defer restore()
 	}
-	p.commits = false
+	p.canCommit = false
 	p.measure(confirmTimeout + time.Second)
 }

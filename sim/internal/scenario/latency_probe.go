@@ -19,21 +19,21 @@ import (
 // waiting one.
 type latencyProbe struct {
 	*env
-	client    *liveness.Customer // sends the requests and checks the responses; nil before open
+	client    *liveness.Prober // sends the requests and checks the responses; nil before open
 	rng       *rand.Rand
 	condition string // the name of the condition, for messages
 	// healthy lists the nodes that must not be fenced. The first serves metadata.
 	healthy []metadata.NodeID
-	// extra is what the condition may add to the latency of an operation.
-	extra time.Duration
-	// commits says that __consumer_offsets is available.
-	commits bool
+	// extraLatency is what the condition may add to the latency of an operation.
+	extraLatency time.Duration
+	// canCommit says that __consumer_offsets is available.
+	canCommit bool
 }
 
 // connect returns new connections that do not time out before the bound.
 func (p *latencyProbe) connect() *client.Cluster {
 	conns := p.ConnectProbe(cluster.HealLimit)
-	conns.Prefer(p.Machine(p.healthy[0]).Index)
+	conns.SetDefaultNode(p.Machine(p.healthy[0]).Index)
 	return (*client.Cluster)(conns)
 }
 
@@ -42,33 +42,39 @@ func (p *latencyProbe) connect() *client.Cluster {
 func (p *latencyProbe) open(nodes []metadata.NodeID) {
 	p.Count("latency checked with " + p.condition)
 	c := p.newProbe()
-	c.Nodes, c.Topic.Partitions, c.Topic.Replication = nodes, 1, int16(min(len(nodes), 3))
+	c.Nodes = nodes
+	c.Topic.Partitions = 1
+	c.Topic.Replication = int16(min(len(nodes), 3))
 	c.Topic.Configs["min.insync.replicas"] = "1"
 	c.Cluster = p.connect()
-	c.Open()
+	c.CreateTopic()
 	c.Write()
 	c.Commit()
 	p.AwaitConvergence()
-	p.client, c.Wait = c, p.wait
+
+	p.client = c
+	c.Wait = p.wait
 	c.Violate = func(_, format string, args ...any) {
-		p.Check.Violate("latency is bounded", "with %s, no success within %v: %s", p.condition, p.limit(), fmt.Sprintf(format, args...))
+		p.Check.Violate("latency is bounded", "with %s, no success within %v: %s", p.condition, p.latencyBound(), fmt.Sprintf(format, args...))
 	}
 }
 
 // close deletes the topic once the cluster has recovered. The latency bound does not apply to that.
 func (p *latencyProbe) close() {
-	p.Disturb(0) // tells the checkers that the nodes were disturbed until now
+	p.MarkDisturbed(0) // tells the checkers that the nodes were disturbed until now
 	p.AwaitConvergence()
 	if c := p.client; !p.Failed() {
-		c.Cluster, c.Wait, c.Violate = (*client.Cluster)(p.Probe), p.RunUntil, p.Check.Violate
-		c.Close()
+		c.Cluster = (*client.Cluster)(p.Probe)
+		c.Wait = p.RunUntil
+		c.Violate = p.Check.Violate
+		c.DeleteTopic()
 	}
 }
 
-// limit returns the latency bound, which allows for the messages and disk jobs of a replicated write. Without
-// extra it is below the 500 ms after which a follower would fetch again without a wake-up.
-func (p *latencyProbe) limit() time.Duration {
-	limit := 30*time.Millisecond + time.Duration(10*p.Config.NetMicros+10*p.Config.DiskMicros)*time.Microsecond + p.extra
+// latencyBound returns the latency bound, which allows for the messages and disk jobs of a replicated write. Without
+// extraLatency it is below the 500 ms after which a follower would fetch again without a wake-up.
+func (p *latencyProbe) latencyBound() time.Duration {
+	limit := 30*time.Millisecond + time.Duration(10*p.Config.NetMicros+10*p.Config.DiskMicros)*time.Microsecond + p.extraLatency
 	// With a short or no lease, a read at an old feature level waits until its leader is confirmed.
 	if p.Config.Timing.LeaseMillis != 0 && p.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
 		limit += heartbeatInterval // only the next heartbeat can do that
@@ -79,30 +85,34 @@ func (p *latencyProbe) limit() time.Duration {
 // wait is the client's Wait function. It lets the cluster idle for a random time, and then waits for
 // done up to the latency bound, ignoring the limit that the client passes.
 func (p *latencyProbe) wait(_ time.Duration, done func() bool) bool {
-	p.watch(kernel.Skewed(p.rng, 0, 600*time.Millisecond), p.Ended)
-	return p.watch(p.limit(), done)
+	p.sleep(kernel.Skewed(p.rng, 0, 600*time.Millisecond))
+	return p.runCheckingFencing(p.latencyBound(), done)
 }
 
-// watch is RunUntil with a check that no healthy node is fenced. It also keeps the client's metadata requests
-// on a healthy node. With p.Ended as the condition, it just lets the time pass.
-func (p *latencyProbe) watch(limit time.Duration, done func() bool) bool {
+// sleep lets time pass, while checking that no healthy node is fenced.
+func (p *latencyProbe) sleep(d time.Duration) { p.runCheckingFencing(d, p.Ended) }
+
+// runCheckingFencing is RunUntil with a check that no healthy node is fenced. It also keeps the client's metadata requests
+// on a healthy node.
+func (p *latencyProbe) runCheckingFencing(limit time.Duration, done func() bool) bool {
 	return p.RunUntil(limit, func() bool {
-		if i := slices.IndexFunc(p.healthy, p.fenced); i >= 0 {
+		if i := slices.IndexFunc(p.healthy, p.isFenced); i >= 0 {
 			p.Check.Violate("live brokers are not fenced", "node %d, with %s", p.healthy[i], p.condition)
 		}
-		(*kafka.Cluster)(p.client.Cluster).Prefer(p.Machine(p.healthy[0]).Index)
+		(*kafka.Cluster)(p.client.Cluster).SetDefaultNode(p.Machine(p.healthy[0]).Index)
 		return done()
 	})
 }
 
-func (p *latencyProbe) fenced(n metadata.NodeID) bool {
+func (p *latencyProbe) isFenced(n metadata.NodeID) bool {
 	b, ok := p.Check.Newest().Broker(n)
 	return !ok || b.Fenced
 }
 
-// operate produces, fetches, lists offsets, and commits and fetches a group's offset.
-func (p *latencyProbe) operate() {
-	if p.client.Write(); p.commits {
+// runOperations produces, fetches, lists offsets, and commits and fetches a group's offset.
+func (p *latencyProbe) runOperations() {
+	p.client.Write()
+	if p.canCommit {
 		p.client.Commit()
 	}
 }
@@ -112,7 +122,7 @@ func (p *latencyProbe) operate() {
 func (p *latencyProbe) measure(d time.Duration) {
 	consumer := p.connect()
 	for end := p.Kernel.Now().Add(d); p.Kernel.Now() < end && !p.Ended(); {
-		p.operate()
+		p.runOperations()
 		p.client.WakeConsumer(consumer)
 	}
 }

@@ -31,43 +31,50 @@ func lostMajority(e *env) {
 	}
 	if e.Group != nil { // the group's partition of __consumer_offsets may be lost
 		for _, m := range e.Group.Members {
-			m.End()
+			m.LeaveForGood()
 		}
-		e.RunFor(adminLimit + 3*newGroup(e).session)
+		e.RunFor(adminLimit + 3*newGroup(e).sessionTimeout)
 	}
-	if e.AwaitConvergence(); e.LivenessWaived() {
+	e.AwaitConvergence()
+	if e.LivenessWaived() {
 		return
 	}
-	voters, survivor := e.Machines[0].Voters(), e.Machines[rng.IntN(len(e.Machines))]
+
+	voters := e.Machines[0].Voters()
+	survivor := e.Machines[rng.IntN(len(e.Machines))]
 	lost := without(voters, survivor.NodeID())
 	if len(lost) == 0 {
 		return
 	}
 	rng.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
 	// Lose at least enough voters that the rest are no majority, and at most all but the survivor.
-	least := (len(voters) + 1) / 2
-	lost = lost[:least+rng.IntN(len(lost)-least+1)]
+	minLost := (len(voters) + 1) / 2
+	lost = lost[:minLost+rng.IntN(len(lost)-minLost+1)]
 
-	held := highWatermarks(survivor)
+	committed := highWatermarks(survivor)
 	// Half the time, keep the survivor down while the metadata changes. If records are appended meanwhile,
 	// it no longer has them all, and the scenario is abandoned.
-	if rng.IntN(2) == 0 && e.QuorumSurvives(survivor.NodeID()) && !missMetadata(e, survivor) {
-		return
+	if rng.IntN(2) == 0 && e.QuorumSurvives(survivor.NodeID()) {
+		if !makeMetadataStale(e, survivor) {
+			return
+		}
 	}
+
 	e.Count("a majority of the voters is lost")
 	before := e.Check.Newest()
 	for _, node := range lost {
 		e.Machine(node).HeldDown = true // no new process starts until Release
-		e.Machine(node).ReplaceDisk()
+		e.Machine(node).ReplaceAllDisks()
 	}
 	e.Check.QuorumLost()
 	// Sometimes check the health report first. That needs a remaining voter and a running survivor.
 	if len(lost) < len(voters) && !survivor.HeldDown && rng.IntN(2) == 0 {
 		awaitDiagnosis(e, survivor, lost)
 	}
+
 	takeDown(e, survivor, killed)
-	// Run `pawl recover quorum`. found is what it read from the survivor's disk.
-	found := survivor.RecoverQuorum(rng)
+	// Run `pawl recover quorum`, which returns what it read from the survivor's disk.
+	recovered := survivor.RecoverQuorum(rng)
 	if e.Failed() {
 		return
 	}
@@ -75,21 +82,23 @@ func lostMajority(e *env) {
 
 	// Wait until the recovered quorum has passed the old metadata offset and has the old voters, and each
 	// partition of which the survivor had all committed records (Complete) is fully replicated again.
-	if pending := pollRecovery(e, func() string {
+	pending := pollRecovery(e, func() string {
 		if !e.AllServing() || e.Controller() == nil || e.Check.Newest().Offset() <= before.Offset() {
 			return "a node is fenced or not ready"
 		}
-		if now := e.Controller().Voters(); !slices.Equal(now, voters) {
-			return fmt.Sprintf("the voters are %v, want %v", now, voters)
+		if current := e.Controller().Voters(); !slices.Equal(current, voters) {
+			return fmt.Sprintf("the voters are %v, want %v", current, voters)
 		}
-		for p := range found.Image.PartitionsOf(survivor.NodeID()) {
-			if id := (storage.LogID{Topic: p.Topic, Partition: p.Index}); found.Complete(p) && !replicatedUpTo(e, id, held[id]) {
-				return fmt.Sprintf("%s is not replicated up to offset %d", id, held[id])
+		for p := range recovered.Image.PartitionsOf(survivor.NodeID()) {
+			id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+			if recovered.HasAllCommitted(p) && !replicatedUpTo(e, id, committed[id]) {
+				return fmt.Sprintf("%s is not replicated up to offset %d", id, committed[id])
 			}
 		}
 		return ""
-	}); pending != "" && !e.Failed() {
-		e.Stuck = "after pawl recover quorum: " + pending
+	})
+	if pending != "" && !e.Failed() {
+		e.LivenessFailure = "after pawl recover quorum: " + pending
 	}
 	checkCountersSkipped(e, before)
 }
@@ -97,7 +106,7 @@ func lostMajority(e *env) {
 // pollRecovery runs until pending returns "" or HealLimit has passed, and returns what is still pending.
 // It replaces Cluster.Poll, which gives up at once when data may be lost.
 func pollRecovery(e *env, pending func() string) (what string) {
-	e.RunUntil(cluster.HealLimit, e.Sampled(func() bool {
+	e.RunUntil(cluster.HealLimit, e.RateLimited(func() bool {
 		what = pending()
 		return what == ""
 	}))
@@ -112,22 +121,26 @@ func highWatermarks(m *cluster.Machine) map[storage.LogID]record.Offset {
 	return offsets
 }
 
-// missMetadata makes a node's metadata stale: it keeps the node down while the others elect leaders and issue
+// makeMetadataStale makes a node's metadata stale: it keeps the node down while the others elect leaders and issue
 // a new broker epoch. It then returns true and leaves the node down. If the others also append records that
 // the node lacks, it restarts the node and returns false.
-func missMetadata(e *env, m *cluster.Machine) bool {
-	held := highWatermarks(m)
+func makeMetadataStale(e *env, m *cluster.Machine) bool {
+	committed := highWatermarks(m)
 	restore := takeDown(e, m, killed)
-	fenced := func() bool { b, _ := e.Check.Newest().Broker(m.NodeID()); return b.Fenced }
-	e.RunUntil(cluster.HealLimit, fenced)
+	e.RunUntil(cluster.HealLimit, func() bool {
+		b, _ := e.Check.Newest().Broker(m.NodeID())
+		return b.Fenced
+	})
 	other := e.Machines[(m.Index+1)%len(e.Machines)]
 	other.Kill() // it restarts and registers with a new broker epoch
 	e.RunFor(3 * time.Second)
+
+	hasGrown := func(s partition.Status) bool {
+		end, ok := committed[s.Log]
+		return ok && s.LogEnd > end
+	}
 	for _, other := range e.Machines {
-		if other.Node != nil && slices.ContainsFunc(other.Node.Table().Status(), func(s partition.Status) bool {
-			end, ok := held[s.Log]
-			return ok && s.LogEnd > end
-		}) {
+		if other.Node != nil && slices.ContainsFunc(other.Node.Table().Status(), hasGrown) {
 			restore()
 			e.AwaitConvergence()
 			return false
@@ -141,28 +154,29 @@ func missMetadata(e *env, m *cluster.Machine) bool {
 // quorum as a health problem, and advise `pawl recover quorum`.
 func awaitDiagnosis(e *env, survivor *cluster.Machine, lost []metadata.NodeID) {
 	for _, node := range lost {
-		e.Machine(node).Release()
+		e.Machine(node).ReleaseHold()
 	}
-	if pending := pollRecovery(e, func() string {
+	pending := pollRecovery(e, func() string {
 		for _, node := range append(slices.Clone(lost), survivor.NodeID()) {
-			if m := e.Machine(node); m.Monitor == nil || !slices.ContainsFunc(m.Monitor.Status.Problems, namesLostQuorum) {
+			if m := e.Machine(node); m.Monitor == nil || !slices.ContainsFunc(m.Monitor.Status.Problems, reportsLostQuorum) {
 				return m.Name + " does not report the lost quorum"
 			}
 		}
 		return ""
-	}); pending != "" && !e.Failed() {
-		e.Stuck = pending
+	})
+	if pending != "" && !e.Failed() {
+		e.LivenessFailure = pending
 	}
 }
 
-func namesLostQuorum(p health.Problem) bool {
+func reportsLostQuorum(p health.Problem) bool {
 	return strings.HasPrefix(p.Cause, "a majority of the voters") && strings.Contains(p.NextStep, "pawl recover quorum")
 }
 
 func releaseInAnyOrder(e *env, rng *rand.Rand) {
 	for _, i := range rng.Perm(len(e.Machines)) {
 		if m := e.Machines[i]; m.HeldDown {
-			m.Release()
+			m.ReleaseHold()
 			e.RunFor(time.Duration(rng.IntN(1500)) * time.Millisecond)
 		}
 	}
@@ -172,8 +186,11 @@ func releaseInAnyOrder(e *env, rng *rand.Rand) {
 // that the records below offset are committed.
 func replicatedUpTo(e *env, id storage.LogID, offset record.Offset) bool {
 	p, ok := e.Check.Newest().Partition(id.Topic, id.Partition)
-	return ok && p.Leader != metadata.NoNode && len(p.ISR) == len(p.Replicas) &&
-		!slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return highWatermarks(e.Machine(n))[id] < offset })
+	if !ok || p.Leader == metadata.NoNode || len(p.ISR) != len(p.Replicas) {
+		return false
+	}
+	isBehind := func(n metadata.NodeID) bool { return highWatermarks(e.Machine(n))[id] < offset }
+	return !slices.ContainsFunc(p.Replicas, isBehind)
 }
 
 // checkCountersSkipped checks that the recovered quorum reuses no broker epoch or producer id that the
@@ -182,11 +199,11 @@ func checkCountersSkipped(e *env, before metadata.Image) {
 	if e.Failed() {
 		return
 	}
-	now := e.Check.Newest()
-	for b := range now.Brokers() {
-		if b.Epoch < before.NextBrokerEpoch() || now.NextProducerID() < before.NextProducerID() {
+	after := e.Check.Newest()
+	for b := range after.Brokers() {
+		if b.Epoch < before.NextBrokerEpoch() || after.NextProducerID() < before.NextProducerID() {
 			e.Check.Violate("a recovered quorum repeats no epoch or id", "%v and producer ids from %d, after broker epochs below %d and producer ids below %d",
-				b, now.NextProducerID(), before.NextBrokerEpoch(), before.NextProducerID())
+				b, after.NextProducerID(), before.NextBrokerEpoch(), before.NextProducerID())
 		}
 	}
 }

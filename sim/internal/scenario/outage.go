@@ -19,27 +19,27 @@ import (
 // failoverLimit bounds the time until other nodes lead in place of a process that has ended.
 const failoverLimit = 1500 * time.Millisecond
 
-// outage is a way in which a node is down.
-type outage int
+// outageKind is a way in which a node is down.
+type outageKind int
 
 const (
-	killed      outage = iota // the process is killed
-	stopped                   // the process shuts down cleanly
-	unreachable               // the process runs, but all its links are blocked
-	outages                   // the number of ways
+	killed         outageKind = iota // the process is killed
+	stopped                          // the process shuts down cleanly
+	unreachable                      // the process runs, but all its links are blocked
+	numOutageKinds                   // the number of ways
 )
 
 // takeDown keeps a node down until the returned function is called.
-func takeDown(e *env, m *cluster.Machine, how outage) (restore func()) {
+func takeDown(e *env, m *cluster.Machine, how outageKind) (restore func()) {
 	switch how {
 	case killed:
 		m.HeldDown = true
 		m.Kill()
-		return m.Release
+		return m.ReleaseHold
 	case stopped:
 		m.HeldDown = true
 		m.Shutdown()
-		return m.Release
+		return m.ReleaseHold
 	}
 	eachLink := func(change func(from, to simnet.Host)) {
 		// Hosts are numbered with the nodes first, so this covers all nodes and all clients.
@@ -50,11 +50,11 @@ func takeDown(e *env, m *cluster.Machine, how outage) (restore func()) {
 			}
 		}
 	}
-	eachLink(e.Net.Mute)
+	eachLink(e.Net.Block)
 	m.DisturbedUntil = clock.Never // tells the checkers that the node may be unreachable
 	return func() {
 		m.DisturbedUntil = e.Kernel.Now()
-		eachLink(e.Net.Unmute)
+		eachLink(e.Net.Unblock)
 	}
 }
 
@@ -67,14 +67,15 @@ func without(nodes []metadata.NodeID, node metadata.NodeID) []metadata.NodeID {
 // topic from before the outage, and another creates a topic during it. The scenario runs both during the load
 // (swarm.Absence) and after the faults have ended.
 func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
-	if e.LivenessWaived() || !tolerates(e, m.NodeID()) {
+	if e.LivenessWaived() || !toleratesOutage(e, m.NodeID()) {
 		return
 	}
 	e.Count(fault.Counter(swarm.Absence))
 	probe := e.newProbe()
-	probe.Open()
+	probe.CreateTopic()
 	probe.Write()
-	how, since := outage(rng.IntN(int(outages))), e.Kernel.Now()
+	how := outageKind(rng.IntN(int(numOutageKinds)))
+	outageStart := e.Kernel.Now()
 	restore := takeDown(e, m, how)
 	awaitFailover(e, m, how)
 	probe.Nodes = without(probe.Nodes, m.NodeID())
@@ -85,39 +86,46 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	other := e.newProbe()
 	other.Nodes = probe.Nodes
 	other.Topic.Replication = min(other.Topic.Replication, int16(len(probe.Nodes)))
-	other.Open()
+	other.CreateTopic()
 	// Start a reassignment to the node that is down, which cannot complete, and cancel it.
-	other.MoveInVain(m.NodeID())
-	other.Close()
+	other.CheckCancelledReassignment(m.NodeID())
+	other.DeleteTopic()
 
 	// The workloads' earlier operations must complete too. After the faults, the consumer group must also
 	// reach a valid assignment. A member may have to time out both JoinGroup and FindCoordinator on the node.
-	limit, assignment := cluster.HealLimit+3*cluster.Millis(e.Config.MemberRebalanceMillis), ""
-	if !e.RunUntil(limit, func() bool {
-		if assignment = ""; e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
+	limit := cluster.HealLimit + 3*cluster.Millis(e.Config.MemberRebalanceMillis)
+	var groupProblem string
+	completed := e.RunUntil(limit, func() bool {
+		groupProblem = ""
+		if e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
 			e.Group.ResumeStalled()
-			assignment = newGroup(e).assignmentProblem()
+			groupProblem = newGroup(e).assignmentProblem()
 		}
-		return e.CompletedSince(since) && assignment == ""
-	}) && !e.LivenessWaived() {
-		e.Check.Violate("operations complete", "while only %s is down: %s; %s", m.Name, e.DescribePending(), assignment)
+		return e.CompletedSince(outageStart) && groupProblem == ""
+	})
+	if !completed && !e.LivenessWaived() {
+		e.Check.Violate("operations complete", "while only %s is down: %s; %s", m.Name, e.DescribePending(), groupProblem)
 	}
+
 	// After the faults, also unregister the broker once it is fenced. That requires a process that has ended,
 	// and is left out in runs with the lossy topic.
 	if e.FaultsEnded && m.Node == nil && e.Lossy == nil && !e.LivenessWaived() {
-		e.RunUntil(cluster.HealLimit, func() bool { b, ok := e.Check.Newest().Broker(m.NodeID()); return ok && b.Fenced })
+		e.RunUntil(cluster.HealLimit, func() bool {
+			b, ok := e.Check.Newest().Broker(m.NodeID())
+			return ok && b.Fenced
+		})
 		probe.Unregister(m.NodeID())
 	}
 	restore()
 	if e.awaitServing(m.Name + " did not rejoin the cluster") {
 		probe.Nodes = e.NodeIDs()
-		probe.Close()
+		probe.DeleteTopic()
 	}
 }
 
-// tolerates reports whether enough voters and in-sync replicas remain without a node, and neither an operator
+// toleratesOutage reports whether enough voters and in-sync replicas remain without a node, and neither an operator
 // nor the replacement of a corrupted disk is about to change that.
-func tolerates(e *env, node metadata.NodeID) bool {
+func toleratesOutage(e *env, node metadata.NodeID) bool {
 	changing := !e.FaultsEnded && e.HasOperators() || e.AnyCorrupted()
 	if e.Config.Replication <= e.Config.MinISR || changing || !e.AllServing() || !e.QuorumSurvives(node) {
 		return false
@@ -134,12 +142,12 @@ func tolerates(e *env, node metadata.NodeID) bool {
 // awaitFailover waits until a node that is down is neither the controller nor a partition's leader. Closed
 // connections reveal an ended process at once. An unreachable node is replaced only when its session expires,
 // and if it was the controller, the session timer starts again after the election.
-func awaitFailover(e *env, m *cluster.Machine, how outage) {
+func awaitFailover(e *env, m *cluster.Machine, how outageKind) {
 	limit := failoverLimit
 	if how == unreachable {
 		limit = 2*failoverLimit + cluster.Millis(e.Config.SessionMillis)
 	}
-	if !e.RunUntil(limit, func() bool {
+	replaced := e.RunUntil(limit, func() bool {
 		if controller := e.Controller(); controller == nil || controller == m {
 			return false
 		}
@@ -149,7 +157,8 @@ func awaitFailover(e *env, m *cluster.Machine, how outage) {
 			}
 		}
 		return true
-	}) && !e.LivenessWaived() {
+	})
+	if !replaced && !e.LivenessWaived() {
 		e.Check.Violate("failover is timely", "%s is down and still leads after %s", m.Name, limit)
 	}
 }
@@ -165,23 +174,27 @@ func majorityDown(e *env, rng *rand.Rand) {
 	}
 	e.Count("a majority is away")
 	probe := e.newProbe()
-	probe.Open()
+	probe.CreateTopic()
 	probe.Write()
 	rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
-	how, up := []outage{killed, unreachable}[rng.IntN(2)], e.NodeIDs()
+	how := []outageKind{killed, unreachable}[rng.IntN(2)]
+	up := e.NodeIDs()
 	var restores []func()
 	// Take down the fewest voters that leave no majority.
 	for _, node := range voters[:(len(voters)+1)/2] {
-		restores, up = append(restores, takeDown(e, e.Machine(node), how)), without(up, node)
+		restore := takeDown(e, e.Machine(node), how)
+		restores = append(restores, restore)
+		up = without(up, node)
 	}
+
 	probe.Cluster = (*client.Cluster)(e.ConnectProbe(cluster.HealLimit)) // the client must not time out first
 	// Every request to a node without a quorum must get a response in time, even if it is an error.
-	probe.Alone(up[rng.IntN(len(up))])
+	probe.CheckWithoutQuorum(up[rng.IntN(len(up))])
 	for _, restore := range restores {
 		restore()
 	}
 	if e.awaitServing("the cluster did not recover after a majority was down") {
 		probe.Cluster = (*client.Cluster)(e.Probe)
-		probe.Close()
+		probe.DeleteTopic()
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// probeAvailability runs a random subset of the scenarios that use a probe client (liveness.Customer), which
+// probeAvailability runs a random subset of the scenarios that use a probe client (liveness.Prober), which
 // has a topic of its own and checks every response. Running all of them every time would dominate the cost of
 // a run.
 func probeAvailability(e *env) {
@@ -32,13 +32,13 @@ func probeAvailability(e *env) {
 	if rng.IntN(2) == 0 {
 		exerciseAPIs(e, rng)
 	}
-	if rng.IntN(3) == 0 && !e.skips("one node down") {
+	if rng.IntN(3) == 0 && !e.shouldSkip("one node down") {
 		oneNodeDown(e, m, rng)
 	}
-	if rng.IntN(4) == 0 && !e.skips("majority down") {
+	if rng.IntN(4) == 0 && !e.shouldSkip("majority down") {
 		majorityDown(e, rng)
 	}
-	if rng.IntN(4) == 0 && !e.skips("leaks") {
+	if rng.IntN(4) == 0 && !e.shouldSkip("leaks") {
 		findLeaks(e)
 	}
 }
@@ -46,41 +46,43 @@ func probeAvailability(e *env) {
 // exerciseAPIs checks that requests take effect and that the describe APIs are accurate.
 func exerciseAPIs(e *env, rng *rand.Rand) {
 	probe := e.newProbe()
-	probe.Open()
-	probe.Deeds() // add a partition, write, and call a random half of the APIs
+	probe.CreateTopic()
+	probe.RunRandomProbes() // add a partition, write, and call a random half of the APIs
 	resetPeerConnections(e, probe)
 	fillFollowerDisk(e, probe)
-	probe.Close()
-	e.newProbe().Touch() // auto-create a topic
-	switch other := e.newProbe(); rng.IntN(4) {
+	probe.DeleteTopic()
+	e.newProbe().CheckAutoCreate() // auto-create a topic
+	other := e.newProbe()
+	switch rng.IntN(4) {
 	case 0:
-		e.AwaitConvergence() // placement skips fenced brokers
-		other.Spread()       // one topic's leaders must be balanced
+		e.AwaitConvergence()           // placement skips fenced brokers
+		other.CheckBalancedPlacement() // one topic's leaders must be balanced
 	case 1:
-		other.Scatter() // small topics must not all land on one broker
+		other.CheckSmallTopicPlacement() // small topics must not all land on one broker
 	case 2:
-		other.Revote() // remove a voter and add it again
+		other.RemoveAndAddVoter() // remove a voter and add it again
 	}
-	if e.AwaitConvergence(); !e.LivenessWaived() {
-		probe.ElectAll(actualState(e))
-		probe.Describe(actualState(e))
+	e.AwaitConvergence()
+	if !e.LivenessWaived() {
+		probe.ElectPreferredLeaders(actualState(e))
+		probe.CheckDescribeAPIs(actualState(e))
 	}
 }
 
 // resetPeerConnections checks that replication resumes on new connections.
-func resetPeerConnections(e *env, probe *liveness.Customer) {
+func resetPeerConnections(e *env, probe *liveness.Prober) {
 	for _, m := range e.Machines {
 		for _, id := range e.Net.Open(m.Host(), simnet.PeerPort) {
 			e.Net.Reset(id)
 		}
 	}
 	probe.Write()
-	probe.SeePlaced() // all replicas must be in sync
+	probe.AwaitAssignment() // all replicas must be in sync
 }
 
 // fillFollowerDisk checks that a follower resumes after a briefly full disk, without
 // having to leave the ISR first.
-func fillFollowerDisk(e *env, probe *liveness.Customer) {
+func fillFollowerDisk(e *env, probe *liveness.Prober) {
 	const duration = 300 * time.Millisecond
 	// The probe's produce may time out. Its retry is deduplicated only if the producer's
 	// state outlasts that.
@@ -88,10 +90,11 @@ func fillFollowerDisk(e *env, probe *liveness.Customer) {
 		return
 	}
 	// The second node, or the only one, gets no free space.
-	m, until := e.Machines[min(1, len(e.Machines)-1)], e.Kernel.Now().Add(duration)
+	m := e.Machines[min(1, len(e.Machines)-1)]
+	until := e.Kernel.Now().Add(duration)
 	m.DiskWasFull = true // allows the node to stop for lack of space
 	m.Disk.SetCapacity(m.Disk.Used())
-	e.Disturb(duration)
+	e.MarkDisturbed(duration)
 	// The write blocks while the disk is full, so the probe's wait function must lift the limit (-1).
 	probe.Wait = func(limit time.Duration, done func() bool) bool {
 		return e.RunUntil(limit, func() bool {
@@ -108,8 +111,8 @@ func fillFollowerDisk(e *env, probe *liveness.Customer) {
 }
 
 // actualState is what the describe APIs must report.
-func actualState(e *env) liveness.Truth {
-	return liveness.Truth{
+func actualState(e *env) liveness.ActualState {
+	return liveness.ActualState{
 		Image:  e.Check.Newest,
 		Voters: e.Machines[0].Voters,
 		Controller: func() metadata.NodeID {

@@ -12,16 +12,18 @@ func tryIntrusiveSettings(e *env) {
 	if e.Config.Search.ReconfigureMillis == 0 || e.Failed() {
 		return
 	}
-	for _, i := range e.Kernel.Stream("intrusive settings").Perm(len(workload.IntrusiveSettings))[:perRun] {
-		setting, probe := workload.IntrusiveSettings[i], e.newProbe()
+	order := e.Kernel.Stream("intrusive settings").Perm(len(workload.IntrusiveSettings))
+	for _, i := range order[:perRun] {
+		setting := workload.IntrusiveSettings[i]
+		probe := e.newProbe()
 		probe.Topic.Partitions = 1
 		probe.Wall += setting.Skew
-		probe.Open()
+		probe.CreateTopic()
 		probe.Write()
 		for _, key := range setting.Keys() {
-			probe.WriteWith(key.Resource, key.Name, setting.Value, setting.Rejection)
+			probe.WriteWithConfig(key.Resource, key.Name, setting.Value, setting.Rejection)
 			e.Count("intrusive setting changed")
 		}
-		probe.Close()
+		probe.DeleteTopic()
 	}
 }

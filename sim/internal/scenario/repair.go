@@ -19,13 +19,15 @@ func scatteredCorruption(e *env) {
 	if e.Config.Scrub.BytesPerSecond == 0 || e.Failed() || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
 		return
 	}
-	image, rng := e.Check.Newest(), e.Kernel.Stream("scattered corruption")
+	image := e.Check.Newest()
+	rng := e.Kernel.Stream("scattered corruption")
 	topic, ok := image.Topic(cluster.MainTopic)
-	if !ok || image.FeatureLevel() < metadata.LevelRecovery || e.skips("scattered corruption") {
+	if !ok || image.FeatureLevel() < metadata.LevelRecovery || e.shouldSkip("scattered corruption") {
 		return
 	}
 	id := storage.LogID{Topic: topic.ID, Partition: rng.Int32N(topic.Partitions)}
 	state, _ := image.Partition(id.Topic, id.Partition)
+
 	// Choose among the batches that every replica still has. Each replica needs a batch of its own.
 	start := record.Offset(0)
 	for _, n := range state.Replicas {
@@ -36,26 +38,31 @@ func scatteredCorruption(e *env) {
 		return
 	}
 	e.Count("scattered corruption")
-	// While Rotten is set, the model allows bytes to become corrupt after a node has verified them.
-	defer func(rotten bool) { e.Check.Rotten = rotten }(e.Check.Rotten)
-	e.Check.Rotten = true
-	for i, k := range rng.Perm(len(originals))[:len(state.Replicas)] {
-		damageBatch(e.Machine(state.Replicas[i]), id, originals[k].BaseOffset(), rng)
+	restoreChecker := e.allowCorruption()
+	defer restoreChecker()
+	for i, batchIndex := range rng.Perm(len(originals))[:len(state.Replicas)] {
+		damageBatch(e.Machine(state.Replicas[i]), id, originals[batchIndex].BaseOffset(), rng)
 	}
 
 	// incomplete reports whether a replica is down, is still being repaired or differs from the originals.
 	incomplete := func(n metadata.NodeID) bool {
-		m, repairing := e.Machine(n), false
+		m := e.Machine(n)
 		if m.Node == nil {
 			return true
 		}
-		m.Node.Table().Glances(func(g partition.Glance) { repairing = repairing || g.Log == id && g.Repairing })
+		repairing := false
+		m.Node.Table().Glances(func(replica partition.Glance) {
+			if replica.Log == id && replica.Repairing {
+				repairing = true
+			}
+		})
 		return repairing || slices.ContainsFunc(originals, func(b record.Batch) bool {
-			_, now := storedBatch(m.View(id), b.BaseOffset())
-			return !bytes.Equal(now, b)
+			_, stored := storedBatch(m.View(id), b.BaseOffset())
+			return !bytes.Equal(stored, b)
 		})
 	}
-	if !e.RunUntil(scrubLimit, e.Sampled(func() bool { return !slices.ContainsFunc(state.Replicas, incomplete) })) && !e.Failed() {
+	repaired := e.RunUntil(scrubLimit, e.RateLimited(func() bool { return !slices.ContainsFunc(state.Replicas, incomplete) }))
+	if !repaired && !e.Failed() {
 		e.Check.Violate("replicas damaged in different places make a whole log", "%s-%d on node %d",
 			cluster.MainTopic, id.Partition, state.Replicas[slices.IndexFunc(state.Replicas, incomplete)])
 	}
@@ -69,7 +76,8 @@ func storedBatches(v storage.View, start record.Offset) (batches []record.Batch)
 		if b == nil {
 			return nil
 		}
-		if offset = record.Batch(b).NextOffset(); record.Batch(b).BaseOffset() >= start {
+		offset = record.Batch(b).NextOffset()
+		if record.Batch(b).BaseOffset() >= start {
 			batches = append(batches, b)
 		}
 	}

@@ -17,10 +17,11 @@ func reclaimSpace(e *env) {
 		return
 	}
 	obsolete := ""
-	var old observer.FileSet
-	clean := e.Sampled(func() bool {
+	var earlierFiles observer.FileSet
+	noObsoleteFiles := e.RateLimited(func() bool {
 		for _, m := range e.Machines {
-			if obsolete = observer.ObsoleteFileAmong(e.Cluster, m, old); obsolete != "" {
+			obsolete = observer.ObsoleteFileAmong(e.Cluster, m, earlierFiles)
+			if obsolete != "" {
 				return false
 			}
 		}
@@ -28,8 +29,13 @@ func reclaimSpace(e *env) {
 	})
 	// The output of a compaction in progress also looks obsolete, but it keeps changing. So fail only if
 	// the same file is reported twice in a row, or at the time limit.
-	period, previous := cluster.SettleTime+cluster.Millis(e.Config.FreeMillis), ""
-	for waited := period; !e.RunUntil(period, clean) && !e.LivenessWaived(); waited += period {
+	period := cluster.SettleTime + cluster.Millis(e.Config.FreeMillis)
+	previous := ""
+	for waited := period; ; waited += period {
+		reclaimed := e.RunUntil(period, noObsoleteFiles)
+		if reclaimed || e.LivenessWaived() {
+			return
+		}
 		if obsolete == previous || waited >= cluster.HealLimit {
 			e.Check.Violate("deletion frees disk space", "%s", obsolete)
 			return
@@ -38,7 +44,7 @@ func reclaimSpace(e *env) {
 		// A cleaner with a tiny buffer can run pass after pass beyond the limit, so that some output
 		// always exists. In the last period it is enough that the files from before it are in use or gone.
 		if waited+period >= cluster.HealLimit {
-			old = observer.ListFiles(e.Cluster)
+			earlierFiles = observer.ListFiles(e.Cluster)
 		}
 	}
 }
@@ -47,7 +53,7 @@ func reclaimSpace(e *env) {
 // of each node. One that grows in every round after the warm-up, which fills pools and caches, is a
 // leak.
 func findLeaks(e *env) {
-	const warmUp, measured = 3, 5
+	const warmUpRounds, measuredRounds = 3, 5
 	// Some memory is held until the checkpoint that deletes the files.
 	if e.LivenessWaived() || len(e.Machines) == 1 || !e.AllServing() || e.Config.FreeMillis > maxDeleteDelayMillis {
 		return
@@ -55,29 +61,30 @@ func findLeaks(e *env) {
 	e.Count("the same again and again")
 	sizes := make([]map[string]int, len(e.Machines))
 	growth := make([]map[string]int, len(e.Machines)) // consecutive rounds
-	for round := range warmUp + measured {
+	for round := range warmUpRounds + measuredRounds {
 		probe := e.newProbe()
-		probe.Open()
+		probe.CreateTopic()
 		probe.Write()
-		probe.Share() // commit offsets for a group, and delete the group
-		probe.Close()
+		probe.CheckGroupOffsets() // commit offsets for a group, and delete the group
+		probe.DeleteTopic()
 		e.RunFor(cluster.SettleTime) // request timeouts expire
 		if e.LivenessWaived() {
 			return
 		}
 		for i, m := range e.Machines {
-			now, grown := observer.Footprint(m.Node), map[string]int{}
-			for field, n := range now { //pawl:unordered the fields are independent
-				if round >= warmUp && n > sizes[i][field] {
+			footprint := observer.Footprint(m.Node)
+			grown := map[string]int{}
+			for field, n := range footprint { //pawl:unordered the fields are independent
+				if round >= warmUpRounds && n > sizes[i][field] {
 					grown[field] = growth[i][field] + 1
 				}
 			}
-			sizes[i], growth[i] = now, grown
+			sizes[i], growth[i] = footprint, grown
 		}
 	}
 	for i, m := range e.Machines {
 		for _, field := range slices.Sorted(maps.Keys(growth[i])) {
-			if growth[i][field] == measured {
+			if growth[i][field] == measuredRounds {
 				e.Check.Violate("no memory leak", "%s: %s has grown to %d elements", m.Name, field, sizes[i][field])
 			}
 		}

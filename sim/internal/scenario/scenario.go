@@ -13,7 +13,7 @@
 //   - cluster.HealLimit is the time that anything gets to complete without faults.
 //   - AwaitConvergence waits until all nodes agree on the metadata and on every log.
 //   - Count only adds to the run's statistics.
-//   - A probe is a scripted client (liveness.Customer) with a topic and a group of its own. Each of its
+//   - A probe is a scripted client (liveness.Prober) with a topic and a group of its own. Each of its
 //     methods sends requests, waits for the responses and checks them.
 //   - Operators are the clients that reassign partitions, elect leaders, or change the voters or dynamic
 //     settings.
@@ -54,7 +54,7 @@ var afterFaults = []func(*env){
 // env is what scenarios act on.
 type env struct {
 	*workload.Set
-	probes int // the number of probe clients created so far
+	numProbes int // the number of probe clients created so far
 }
 
 // Run runs a plan. visit, if not nil, is called before each event under load and may
@@ -66,12 +66,16 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	}
 	// Two scenarios need a cluster without load, and run before it.
 	boundedLatency(e)
-	if tryIntrusiveSettings(e); e.Failed() {
+	tryIntrusiveSettings(e)
+	if e.Failed() {
 		return
 	}
-	if runLoad(e, p, faults, visit); e.Ended() {
+
+	runLoad(e, p, faults, visit)
+	if e.Ended() {
 		return
 	}
+
 	// The faults have ended, but the clients still run, as the unclean elections require. Drain stops them.
 	limit := e.DrainLimit()
 	faults.StartRepairs()
@@ -80,6 +84,7 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	if e.Failed() || !e.Drain(limit) {
 		return
 	}
+
 	// The cluster must first repair corruption by itself. Only then does the operator replace the disks.
 	e.AwaitConvergence()
 	faults.ReplaceDisks()
@@ -93,10 +98,11 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 func setUp(e *env) bool {
 	e.Boot()
 	if len(e.Machines) > 1 && !e.RunUntil(cluster.HealLimit, e.AllServing) {
-		e.Stuck = "the cluster did not form in time"
+		e.LivenessFailure = "the cluster did not form in time"
 		return false
 	}
-	topics, created := e.Topics(), 0
+	topics := e.Topics()
+	created := 0
 	for _, t := range topics {
 		kafka.CreateTopic(e.Kernel, e.Shared[0], t, func() { created++ })
 	}
@@ -106,8 +112,9 @@ func setUp(e *env) bool {
 			return !ok
 		})
 	}
-	if !e.RunUntil(cluster.HealLimit, func() bool { return created == len(topics) && !slices.ContainsFunc(e.Machines, lacksTopic) }) {
-		e.Stuck = "the topics were not created in time"
+	allCreated := func() bool { return created == len(topics) && !slices.ContainsFunc(e.Machines, lacksTopic) }
+	if !e.RunUntil(cluster.HealLimit, allCreated) {
+		e.LivenessFailure = "the topics were not created in time"
 		return false
 	}
 	return true
@@ -135,8 +142,8 @@ func runLoad(e *env, p *plan.Plan, faults *fault.Injector, visit func(clock.Inst
 	faults.Stop()
 }
 
-// skips reports whether this run leaves out a long scenario.
-func (e *env) skips(scenario string) bool {
+// shouldSkip reports whether this run leaves out a long scenario.
+func (e *env) shouldSkip(scenario string) bool {
 	return kernel.Percent(e.Kernel.Stream("skip "+scenario), int(e.Config.Search.SkipPercent))
 }
 
@@ -149,13 +156,13 @@ func restartAll(e *env) {
 
 // newProbe returns a probe client with a topic and a group of its own. The client sends one request at a time
 // and checks every response.
-func (e *env) newProbe() *liveness.Customer {
-	e.probes++
-	topic := e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2)
+func (e *env) newProbe() *liveness.Prober {
+	e.numProbes++
+	topic := e.NewTopic(fmt.Sprintf("owed.%d", e.numProbes), 2)
 	if e.Config.Compression > 0 {
 		topic.Configs["compression.type"] = "producer" // the probe predicts the sizes of responses
 	}
-	return &liveness.Customer{
+	return &liveness.Prober{
 		Kernel: e.Kernel, Cluster: (*client.Cluster)(e.Probe), Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
 		Topic: client.NewTopic(topic), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(), MayRoll: e.Config.Cleanup.LowSpace == 1,
 	}
@@ -164,7 +171,7 @@ func (e *env) newProbe() *liveness.Customer {
 // awaitServing waits until every node serves. It returns false if the run is stuck.
 func (e *env) awaitServing(failure string) bool {
 	if !e.RunUntil(cluster.HealLimit, e.AllServing) && !e.LivenessWaived() {
-		e.Stuck = failure
+		e.LivenessFailure = failure
 		return false
 	}
 	return true

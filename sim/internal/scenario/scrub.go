@@ -18,61 +18,71 @@ const scrubLimit = 10 * time.Minute
 // scrub must find it. A replicated log must get its bytes back, and a sole replica must
 // stay in service.
 func silentCorruption(e *env) {
-	if e.Config.Scrub.BytesPerSecond == 0 || e.skips("scrub") || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
+	if e.Config.Scrub.BytesPerSecond == 0 || e.shouldSkip("scrub") || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
 		return
 	}
 	rng := e.Kernel.Stream("silent corruption")
 	m := e.Machines[rng.IntN(len(e.Machines))]
-	// Choose among the node's intact, non-empty replicas of the main topic. A Glance is a replica's status.
-	var logs []partition.Glance
+	// Choose among the node's intact, non-empty replicas of the main topic.
+	var candidates []partition.Glance
 	table := m.Node.Table()
-	table.Glances(func(g partition.Glance) {
-		if g.Topic == cluster.MainTopic && g.Damage == nil && g.LogStart < g.HighWatermark {
-			logs = append(logs, g)
+	table.Glances(func(replica partition.Glance) {
+		if replica.Topic == cluster.MainTopic && replica.Damage == nil && replica.LogStart < replica.HighWatermark {
+			candidates = append(candidates, replica)
 		}
 	})
-	if len(logs) == 0 {
+	if len(candidates) == 0 {
 		return
 	}
-	g := logs[rng.IntN(len(logs))]
-	offset := g.LogStart + record.Offset(rng.Int64N(int64(g.HighWatermark-g.LogStart)))
-	region, original := storedBatch(g.View, offset)
+	replica := candidates[rng.IntN(len(candidates))]
+	offset := replica.LogStart + record.Offset(rng.Int64N(int64(replica.HighWatermark-replica.LogStart)))
+	region, original := storedBatch(replica.View, offset)
 	if original == nil {
 		return
 	}
-	// before is a copy of the counters.
-	pos, before := region.Pos+rng.Int64N(region.Len), table.Stats
-	if !m.DiskAt(g.Dir).FlipBit(region.File.Name(), pos, 0) {
+	pos := region.Pos + rng.Int64N(region.Len)
+	statsBefore := table.Stats
+	flipped := m.DiskAt(replica.Dir).FlipBit(region.File.Name(), pos, 0)
+	if !flipped {
 		return
 	}
 	e.Count("silent corruption")
-	// While Rotten is set, the model allows bytes to become corrupt after a node has verified them.
-	defer func(rotten bool) { e.Check.Rotten = rotten }(e.Check.Rotten)
-	e.Check.Rotten = true
+	restoreChecker := e.allowCorruption()
+	defer restoreChecker()
 
-	found := func() bool { return table.Stats.ScrubCorruptions > before.ScrubCorruptions }
+	found := func() bool { return table.Stats.ScrubCorruptions > statsBefore.ScrubCorruptions }
 	// The pass in progress may be past the batch already, so allow for the end of a second one.
-	e.RunUntil(scrubLimit, func() bool { return found() || table.Stats.ScrubPasses >= before.ScrubPasses+2 })
-	switch state, _ := e.Check.Newest().Partition(g.Log.Topic, g.Log.Partition); {
+	e.RunUntil(scrubLimit, func() bool { return found() || table.Stats.ScrubPasses >= statsBefore.ScrubPasses+2 })
+	state, _ := e.Check.Newest().Partition(replica.Log.Topic, replica.Log.Partition)
+	switch {
 	case e.Failed():
 	case !found():
 		e.Check.Violate("the scrub finds corruption", "%s: %s at %d", m.Name, region.File.Name(), pos)
 	case len(state.Replicas) == 1:
-		table.Glances(func(now partition.Glance) {
-			if now.Log == g.Log && now.Damage != nil {
-				e.Check.Violate("the scrub leaves a sole replica in service", "%s: %v", m.Name, now.Damage)
+		table.Glances(func(current partition.Glance) {
+			if current.Log == replica.Log && current.Damage != nil {
+				e.Check.Violate("the scrub leaves a sole replica in service", "%s: %v", m.Name, current.Damage)
 			}
 		})
-		m.DiskAt(g.Dir).FlipBit(region.File.Name(), pos, 0) // restores the bit, since no replica can
+		m.DiskAt(replica.Dir).FlipBit(region.File.Name(), pos, 0) // restores the bit, since no replica can
 	default:
-		if !e.RunUntil(scrubLimit, e.Sampled(func() bool {
-			_, now := storedBatch(m.View(g.Log), offset)
-			return bytes.Equal(now, original)
-		})) && !e.Failed() {
+		repaired := e.RunUntil(scrubLimit, e.RateLimited(func() bool {
+			_, current := storedBatch(m.View(replica.Log), offset)
+			return bytes.Equal(current, original)
+		}))
+		if !repaired && !e.Failed() {
 			e.Check.Violate("the scrub repairs a replica", "%s: %s at %d", m.Name, region.File.Name(), pos)
 		}
 		e.AwaitConvergence()
 	}
+}
+
+// allowCorruption lets the checker accept bytes that become corrupt after a node has verified them, until
+// the returned function is called.
+func (e *env) allowCorruption() (restore func()) {
+	previous := e.Check.Rotten
+	e.Check.Rotten = true
+	return func() { e.Check.Rotten = previous }
 }
 
 // storedBatch returns the batch that holds an offset, or no bytes if it cannot be read.

@@ -26,25 +26,30 @@ func uncleanCompactedFailover(e *env) {
 	if !e.RunUntil(cluster.HealLimit, func() bool { return e.AllServing() && state().Leader != metadata.NoNode }) {
 		return // AwaitConvergence reports it
 	}
-	leader, lagging := e.Machine(state().Leader), e.Machine(without(state().Replicas, state().Leader)[0])
+	leader := e.Machine(state().Leader)
+	lagging := e.Machine(without(state().Replicas, state().Leader)[0])
 	if !e.QuorumSurvives(leader.NodeID()) || !e.QuorumSurvives(lagging.NodeID()) {
 		return
 	}
+
 	end := leader.View(id).End()
 	restoreLagging := takeDown(e, lagging, killed)
 	// Wait until the leader has compacted beyond the end of the lagging replica. Give up if it does not: the
 	// topic's drawn settings may not call for compaction so soon.
-	if !e.RunUntil(compactionLimit, e.Sampled(func() bool { return leader.Serving() && leader.View(id).Compaction().Clean > end })) {
+	compacted := func() bool { return leader.Serving() && leader.View(id).Compaction().Clean > end }
+	if !e.RunUntil(compactionLimit, e.RateLimited(compacted)) {
 		restoreLagging()
 		return
 	}
+
 	e.Count("cleanup: unclean election after compaction")
 	// Bring the lagging node back, and kill the leader before the replica can catch up.
 	restoreLagging()
 	awaitQuorumRecovery(e, lagging)
 	restoreLeader := takeDown(e, leader, killed)
-	if !e.RunUntil(cluster.HealLimit, func() bool { return state().Leader == lagging.NodeID() }) && !e.LivenessWaived() {
-		e.Stuck = "a compacted partition that allows unclean elections has no leader"
+	elected := e.RunUntil(cluster.HealLimit, func() bool { return state().Leader == lagging.NodeID() })
+	if !elected && !e.LivenessWaived() {
+		e.LivenessFailure = "a compacted partition that allows unclean elections has no leader"
 	}
 	restoreLeader()
 	e.RunFor(time.Second) // new records take the truncated offsets

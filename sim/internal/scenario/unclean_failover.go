@@ -17,12 +17,13 @@ func uncleanFailover(e *env) {
 	if !e.LossyTopics[workload.LossyTopic] || e.Ended() || e.DataLost() || e.HasOperators() {
 		return
 	}
-	if !e.RunUntil(cluster.HealLimit, func() bool {
+	ready := e.RunUntil(cluster.HealLimit, func() bool {
 		p, ok := e.LossyPartition(index)
 		return ok && p.Leader != metadata.NoNode && e.AllServing()
-	}) {
+	})
+	if !ready {
 		if !e.Ended() && !e.LastCopyCorrupt() {
-			e.Stuck = "a node did not rejoin, or a partition that allows unclean elections has no leader"
+			e.LivenessFailure = "a node did not rejoin, or a partition that allows unclean elections has no leader"
 		}
 		return
 	}
@@ -36,8 +37,9 @@ func uncleanFailover(e *env) {
 	if !e.QuorumSurvives(lagging) || !e.QuorumSurvives(others...) {
 		return
 	}
+
 	e.Count("last replicas in sync gone")
-	e.Lossy.Restrict(index) // the topic's client now writes only to this partition
+	e.Lossy.RestrictToPartition(index) // the topic's client now writes only to this partition
 	restoreLagging := takeDown(e, e.Machine(lagging), killed)
 	if awaitWrites(e, index, "while one replica is down", lagging) {
 		restoreLagging()
@@ -48,9 +50,9 @@ func uncleanFailover(e *env) {
 		awaitWrites(e, index, "while the last in-sync replicas are down", others...)
 	}
 	for _, node := range p.Replicas {
-		e.Machine(node).Release()
+		e.Machine(node).ReleaseHold()
 	}
-	e.Lossy.Restrict(-1) // all partitions again
+	e.Lossy.RestrictToPartition(-1) // all partitions again
 }
 
 // awaitWrites waits until the nodes have left the ISR and later batches are acknowledged.
@@ -68,7 +70,7 @@ func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool
 		return e.Lossy.Acked[index] > before+1
 	})
 	if !written {
-		e.Stuck = "no produce request succeeds " + when
+		e.LivenessFailure = "no produce request succeeds " + when
 	}
 	return written
 }
@@ -77,6 +79,10 @@ func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool
 // voters can be taken down. That happens before its first replica fetch, so its logs still lag.
 func awaitQuorumRecovery(e *env, m *cluster.Machine) {
 	e.RunUntil(cluster.HealLimit, func() bool {
-		return m.Node != nil && m.Node.Quorum() != nil && m.Node.Quorum().Leader().Node != quorum.NoNode && !m.Node.Quorum().Recovering()
+		if m.Node == nil {
+			return false
+		}
+		q := m.Node.Quorum()
+		return q != nil && q.Leader().Node != quorum.NoNode && !q.Recovering()
 	})
 }

@@ -18,42 +18,50 @@ func accessControl(s *Set) hooks {
 	}
 	access.Attach(s.Cluster) // the checker of logins, ACLs and quotas
 	// ACLs on shared resources would lock out the other clients, unless those are super users.
-	admin := &tenant.Admin{Tenants: int(cfg.Tenants), Quotas: cfg.Quotas == 1, SharedResources: cfg.AllowIfNoACL == 0, Passwords: tenant.Passwords{}}
+	admin := &tenant.Admin{
+		Tenants:         int(cfg.Tenants),
+		Quotas:          cfg.Quotas == 1,
+		SharedResources: cfg.AllowIfNoACL == 0,
+		Passwords:       tenant.Passwords{},
+	}
+
 	// The clients of other workloads are anonymous. They keep their access as super users, or because
 	// resources without ACLs are open to all.
-	others := metadata.Config{Name: "super.users", Value: wire.Anonymous.String()}
+	anonymousAccess := metadata.Config{Name: "super.users", Value: wire.Anonymous.String()}
 	if cfg.AllowIfNoACL == 1 {
-		others = metadata.Config{Name: "allow.everyone.if.no.acl.found", Value: "true"}
+		anonymousAccess = metadata.Config{Name: "allow.everyone.if.no.acl.found", Value: "true"}
 	}
 	h := hooks{settings: []metadata.Config{
 		{Name: "authorizer.class.name", Value: "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
-		cluster.Setting("controller.quota.window.num", 1), others,
+		cluster.Setting("controller.quota.window.num", 1), anonymousAccess,
 	}}
-	for _, name := range tenant.Names {
+	for _, name := range tenant.ResourceNames {
 		h.topics = append(h.topics, s.NewTopic(name, 1))
 	}
-	client := func(i int, name string) tenant.Client {
-		conns := s.connect(i%len(s.Shared), tenant.FirstConnection+i, s.timeout())
-		return tenant.Client{Config: s.clientConfig(), Conns: conns, Turns: s.schedule.Of(name), Image: s.Check.Newest}
+
+	newClient := func(i int, name string) tenant.Client {
+		conns := s.connect(i%len(s.Shared), tenant.FirstConnection+i, s.requestTimeout())
+		return tenant.Client{Config: s.clientConfig(), Conns: conns, Turns: s.schedule.ForClient(name), Image: s.Check.Newest}
 	}
 	h.start = func() {
 		for i := range admin.Tenants {
-			t := &tenant.Tenant{Client: client(i, tenant.User(i)), Passwords: admin.Passwords}
+			t := &tenant.Tenant{Client: newClient(i, tenant.User(i)), Passwords: admin.Passwords}
 			// A tenant has a second set of connections, to the nodes' peer listeners.
-			t.Controller = s.connect(i%len(s.Shared), tenant.FirstControllerConnection+i, s.timeout())
+			t.Controller = s.connect(i%len(s.Shared), tenant.FirstControllerConnection+i, s.requestTimeout())
 			t.Start(i)
 			s.background = append(s.background, t)
 		}
-		admin.Client = client(admin.Tenants, "tenant-admin")
+		admin.Client = newClient(admin.Tenants, "tenant-admin")
 		admin.Turns.Schedule(0, admin, 0)
 		s.background = append(s.background, admin)
 	}
+
 	h.verify = func() {
 		for _, m := range s.Machines {
 			if s.LivenessWaived() || !m.Serving() {
 				continue
 			}
-			if change := admin.Lost(m.Node.Image().ACLs()); change != "" {
+			if change := admin.DescribeLostChange(m.Node.Image().ACLs()); change != "" {
 				s.Check.Violate("acknowledged ACL changes are durable", "%s lacks: %s", m.Name, change)
 			}
 		}

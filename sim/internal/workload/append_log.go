@@ -14,19 +14,26 @@ import (
 
 // appendLog produces to, reads and trims all partitions of the main topic but the last.
 func appendLog(s *Set) hooks {
-	run, cfg := &s.Config, appendlog.DefaultConfig()
+	run := &s.Config
+	cfg := appendlog.DefaultConfig()
 	for i := range run.Partitions {
 		cfg.Partitions = append(cfg.Partitions, mainPartition(i))
 	}
-	cfg.Producers, cfg.IdempotentProducers = int(run.Producers), int(run.Idempotent)
-	cfg.Readers, cfg.Deleters = int(run.Readers), int(run.Deleters)
-	cfg.MaxBatch, cfg.MaxSize = int(run.MaxBatch), int(run.MaxRecord)
-	cfg.ReadMaxBytes, cfg.Acks = int32(run.ReadBytes), workloads.Acks(run.Acks)
+	cfg.Producers = int(run.Producers)
+	cfg.IdempotentProducers = int(run.Idempotent)
+	cfg.Readers = int(run.Readers)
+	cfg.Deleters = int(run.Deleters)
+	cfg.MaxBatch = int(run.MaxBatch)
+	cfg.MaxSize = int(run.MaxRecord)
+	cfg.ReadMaxBytes = int32(run.ReadBytes)
+	cfg.Acks = workloads.Acks(run.Acks)
 	return hooks{
 		topics: []kafka.NewTopic{s.NewTopic(cluster.MainTopic, s.initialPartitions())},
 		start: func() {
-			s.startRecorded(must(appendlog.New(cfg)), slices.Concat(numbered("producer", run.Producers),
-				numbered("idempotent", run.Idempotent), numbered("reader", run.Readers), numbered("deleter", run.Deleters)))
+			names := slices.Concat(
+				numberedNames("producer", run.Producers), numberedNames("idempotent", run.Idempotent),
+				numberedNames("reader", run.Readers), numberedNames("deleter", run.Deleters))
+			s.startRecorded(must(appendlog.New(cfg)), names)
 		},
 	}
 }
@@ -34,9 +41,9 @@ func appendLog(s *Set) hooks {
 // pipelinedProducers keep several batches in flight to the main topic's last partition.
 func pipelinedProducers(s *Set) hooks {
 	return hooks{start: func() {
-		for _, name := range numbered("pipeline", s.Config.Pipelines) {
+		for _, name := range numberedNames("pipeline", s.Config.Pipelines) {
 			id, conns := s.newClient()
-			p := producer.NewPipeline(s.Kernel, conns, s.schedule.Of(name), id, mainPartition(s.Config.Partitions), s.Check, s.clientConfig())
+			p := producer.NewPipeline(s.Kernel, conns, s.schedule.ForClient(name), id, mainPartition(s.Config.Partitions), s.Check, s.clientConfig())
 			s.background = append(s.background, p)
 		}
 	}}
@@ -47,7 +54,7 @@ func tailConsumer(s *Set) hooks {
 	return hooks{
 		start: func() {
 			_, conns := s.newClient()
-			s.Tail = consumer.NewTail(s.Kernel, conns, s.schedule.Of("tail"), cluster.MainTopic, s.initialPartitions(), s.Check, s.clientConfig())
+			s.Tail = consumer.NewTail(s.Kernel, conns, s.schedule.ForClient("tail"), cluster.MainTopic, s.initialPartitions(), s.Check, s.clientConfig())
 		},
 		count: func(counts map[string]int64) { counts["record sought by its time"] = s.Tail.Sought },
 	}

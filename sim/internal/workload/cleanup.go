@@ -14,6 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// minSegmentBytes is the smallest valid segment size.
+const minSegmentBytes = 14
+
 const (
 	keyedPrefix = "keyed-"
 	// UncleanCompactedTopic is a compacted topic of two replicas that allows unclean elections.
@@ -22,52 +25,53 @@ const (
 
 // cleanupWorkload writes keyed topics that expire or are compacted.
 type cleanupWorkload struct {
-	s    *Set
+	set  *Set
 	load keyed.Workload
 }
 
 // logCleanup is the workload for retention and compaction. It also supplies the brokers' cleaner
 // settings.
 func logCleanup(s *Set) hooks {
-	c, cfg := &cleanupWorkload{s: s}, s.Config.Cleanup
+	cfg := s.Config.Cleanup
+	c := &cleanupWorkload{set: s}
 	c.load = c.newLoad()
 	for i := range cfg.Topics {
 		policy := []string{"delete", "compact", "compact,delete"}[(cfg.Policy+i)%3]
 		c.load.Topics = append(c.load.Topics, keyed.Topic{Name: fmt.Sprint(keyedPrefix, i), Policy: policy})
 	}
 	if cfg.Topics > 0 && cfg.Unclean > 0 && s.Config.Replication > 1 {
-		t := keyed.Topic{Name: UncleanCompactedTopic, Policy: "compact", Unclean: true}
+		t := keyed.Topic{Name: UncleanCompactedTopic, Policy: "compact", UncleanElections: true}
 		c.load.Topics = append(c.load.Topics, t)
 		s.LossyTopics[t.Name] = true
-		s.Check.Lax(t.Partition()) // the checker must allow unclean elections
+		s.Check.AllowUncleanElection(t.Partition()) // the checker must allow unclean elections
 	}
 	for _, t := range c.load.Topics {
 		s.CleanupTopics[t.Name] = true
 	}
-	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.finish, count: c.tally}
+	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.verify, count: c.addCounts}
 }
 
 // newLoad returns a keyed workload without topics. Its Timeout is the one within requests, and is half of the
 // time that the clients wait.
 func (c *cleanupWorkload) newLoad() keyed.Workload {
-	s := c.s
+	s := c.set
 	return keyed.Workload{
-		Kernel: s.Kernel, Watcher: s.Check, Found: c.found, Skipped: c.skipped, Wall: s.Clocks.Now,
-		Keys: int(s.Config.Cleanup.Keys) + 1, Replication: int(s.Config.Replication), Reassign: s.Config.Operators > 0,
-		Timeout: s.timeout() / 2, Recompress: s.Config.Compression > 0,
+		Kernel: s.Kernel, Watcher: s.Check, OnTimestampLookup: c.checkLookup, OnSkippedOffsets: c.checkSkipped, WallClock: s.Clocks.Now,
+		Keys: int(s.Config.Cleanup.Keys) + 1, Replication: int(s.Config.Replication), MayReassign: s.Config.Operators > 0,
+		Timeout: s.requestTimeout() / 2, MayRecompress: s.Config.Compression > 0,
 	}
 }
 
 // brokerConfigs returns the broker settings of the run.
 func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
-	cfg := c.s.Config.Cleanup
-	set := []metadata.Config{
+	cfg := c.set.Config.Cleanup
+	settings := []metadata.Config{
 		{Name: "log.retention.ms", Value: "-1"}, // scenarios move the clocks by days
 	}
 	// add sets a value, raised to the least that the broker accepts. Zero leaves the default in place.
-	add := func(name string, value, least int64) {
+	add := func(name string, value, minimum int64) {
 		if value > 0 {
-			set = append(set, metadata.Config{Name: name, Value: fmt.Sprint(max(value, least))})
+			settings = append(settings, metadata.Config{Name: name, Value: fmt.Sprint(max(value, minimum))})
 		}
 	}
 	add("log.retention.check.interval.ms", cfg.CheckMillis, 1)
@@ -76,7 +80,7 @@ func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
 	add("log.cleaner.dedupe.buffer.size", cfg.DedupeBytes, 1)
 	add("log.cleaner.io.buffer.size", cfg.BufferBytes, 1)
 	add("log.cleaner.io.max.bytes.per.second", cfg.BytesPerSecond, 1)
-	add("offsets.topic.segment.bytes", cfg.OffsetsSegmentBytes, 14)
+	add("offsets.topic.segment.bytes", cfg.OffsetsSegmentBytes, minSegmentBytes)
 	if cfg.ProducerExpiryMillis > 0 {
 		add("producer.id.expiration.ms", cfg.ProducerExpiryMillis, 1000)
 		add("producer.id.expiration.check.interval.ms", cfg.CheckMillis, 1)
@@ -84,19 +88,19 @@ func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
 		// Producer state must never expire, even when the clocks are moved.
 		add("producer.id.expiration.ms", math.MaxInt32, 1)
 	}
-	return set
+	return settings
 }
 
 // topics returns the topics to create.
 func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
 	for _, t := range c.load.Topics {
-		topic := c.s.NewTopic(t.Name, 1)
-		if t.Unclean {
+		topic := c.set.NewTopic(t.Name, 1)
+		if t.UncleanElections {
 			topic.Replication = 2
 			// Tell the checker that one replica may hold the only copy of committed records.
-			c.s.Check.SingleCopy(history.Partition{Topic: t.Name})
+			c.set.Check.AllowSingleCopy(history.Partition{Topic: t.Name})
 		}
-		maps.Copy(topic.Configs, t.DrawConfigs(c.s.Kernel.Stream(t.Name)))
+		maps.Copy(topic.Configs, t.DrawConfigs(c.set.Kernel.Stream(t.Name)))
 		list = append(list, topic)
 	}
 	return list
@@ -109,48 +113,48 @@ func (c *cleanupWorkload) start() {
 		return
 	}
 	const pause = 50 * time.Millisecond
-	s := c.s
+	s := c.set
 	connect := func(i int) *kafka.Cluster { return s.connect(i%len(s.Shared), keyedConnections+i, 2*c.load.Timeout) }
 	s.background = append(s.background,
-		c.load.StartProducer(connect(0), s.schedule.Of("keyed-producer"), pause, false),
-		c.load.StartProducer(connect(1), s.schedule.Of("keyed-idempotent"), pause, true),
-		c.load.StartConsumer(connect(2), s.schedule.Of("keyed-consumer"), 2*pause))
-	if every := time.Duration(s.Config.Cleanup.AlterMillis) * time.Millisecond; every > 0 {
-		s.background = append(s.background, c.load.StartAdmin(connect(3), s.schedule.Of("keyed-admin"), every))
+		c.load.StartProducer(connect(0), s.schedule.ForClient("keyed-producer"), pause, false),
+		c.load.StartProducer(connect(1), s.schedule.ForClient("keyed-idempotent"), pause, true),
+		c.load.StartConsumer(connect(2), s.schedule.ForClient("keyed-consumer"), 2*pause))
+	if maxPause := time.Duration(s.Config.Cleanup.AlterMillis) * time.Millisecond; maxPause > 0 {
+		s.background = append(s.background, c.load.StartAdmin(connect(3), s.schedule.ForClient("keyed-admin"), maxPause))
 	}
 }
 
-// found checks the result of a client's timestamp lookup against the model, the checker's own copy of the
+// checkLookup checks the result of a client's timestamp lookup against the model, the checker's own copy of the
 // log. known is the offset below which clients had seen records before the lookup. The check is skipped after
-// disk corruption (Rotten) or excessive clock drift (Beyond).
-func (c *cleanupWorkload) found(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.Found) {
-	if checker := c.s.Check; !checker.Rotten && !checker.Beyond {
-		c.report(p, checker.Model(p).VerifyLookup(target, known, f))
+// disk corruption or excessive clock drift.
+func (c *cleanupWorkload) checkLookup(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.LookupResult) {
+	if checker := c.set.Check; !checker.Rotten && !checker.Beyond {
+		c.reportFailure(p, checker.Model(p).VerifyLookup(target, known, f))
 	}
 }
 
-// skipped checks that the offsets [from, to), which a consumer was not served, may have been removed.
-func (c *cleanupWorkload) skipped(p history.Partition, from, to record.Offset) {
-	c.report(p, c.s.Check.Model(p).VerifySkipped(from, to))
+// checkSkipped checks that the offsets [from, to), which a consumer was not served, may have been removed.
+func (c *cleanupWorkload) checkSkipped(p history.Partition, from, to record.Offset) {
+	c.reportFailure(p, c.set.Check.Model(p).VerifySkipped(from, to))
 }
 
-func (c *cleanupWorkload) report(p history.Partition, f *cleanup.Failure) {
+func (c *cleanupWorkload) reportFailure(p history.Partition, f *cleanup.Failure) {
 	if f != nil {
-		c.s.Check.Violate(f.Check, "%s; %s as served", f.Text, p)
+		c.set.Check.Violate(f.Check, "%s; %s as served", f.Text, p)
 	}
 }
 
-// tally adds what retention and compaction have removed to the counts of a run.
-func (c *cleanupWorkload) tally(counts map[string]int64) {
-	for t := range c.s.Check.Newest().Topics() {
+// addCounts adds what retention and compaction have removed to the counts of a run.
+func (c *cleanupWorkload) addCounts(counts map[string]int64) {
+	for t := range c.set.Check.Newest().Topics() {
 		prefix := "cleanup: "
 		if t.Name == metadata.ConsumerOffsets {
 			prefix = "cleanup of offsets: "
 		}
 		for i := range t.Partitions {
-			if m := c.s.Check.Model(history.Partition{Topic: t.Name, Index: i}); m != nil {
+			if m := c.set.Check.Model(history.Partition{Topic: t.Name, Index: i}); m != nil {
 				counts[prefix+"superseded record removed"] += m.Superseded
-				counts[prefix+"tombstone purged"] += m.Purged
+				counts[prefix+"tombstone purged"] += m.PurgedTombstones
 				counts["cleanup: offset expired"] += m.Expired
 			}
 		}

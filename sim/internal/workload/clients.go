@@ -46,8 +46,8 @@ func (s *Set) ClientHosts() int { return s.probeHost() + 1 }
 // (Config.Sessions), those of the voter-churn clients (Config.Hasty) and those of the group members.
 func (s *Set) probeHost() int { return int(s.Config.Sessions + s.Config.Hasty + s.Config.Members) }
 
-// timeout is how long ordinary clients wait for a response.
-func (s *Set) timeout() time.Duration { return cluster.Millis(s.Config.PatienceMillis) }
+// requestTimeout is how long ordinary clients wait for a response.
+func (s *Set) requestTimeout() time.Duration { return cluster.Millis(s.Config.PatienceMillis) }
 
 // connect returns new connections to every node, from the client host with that index. number must be unique;
 // see memberConnections.
@@ -68,16 +68,16 @@ func (s *Set) protocolViolation(what string) { s.Check.Violate("protocol conform
 
 // newClient returns an id and shared connections for a new client.
 func (s *Set) newClient() (history.Client, *kafka.Cluster) {
-	id := s.clients
-	s.clients++
+	id := s.nextClientID
+	s.nextClientID++
 	return history.Client(id), s.Shared[id%len(s.Shared)]
 }
 
 func (s *Set) clientConfig() kafka.Config {
 	return kafka.Config{
-		Think: time.Duration(s.Config.ThinkMicros) * time.Microsecond, MaxWait: cluster.Millis(cmp.Or(s.Config.Search.FetchWaitMillis, 500)),
+		MaxPause: time.Duration(s.Config.ThinkMicros) * time.Microsecond, MaxWait: cluster.Millis(cmp.Or(s.Config.Search.FetchWaitMillis, 500)),
 		RestartPercent: int(s.Config.RestartPercent), CompressedIn10: int(s.Config.Compressed),
-		Wall: s.Clocks.Now, Topic: s.NewTopic("", 1),
+		WallClock: s.Clocks.Now, Topic: s.NewTopic("", 1),
 	}
 }
 
@@ -93,8 +93,8 @@ func (s *Set) NewTopic(name string, partitions int) kafka.NewTopic {
 	return t
 }
 
-// numbered returns the names of n clients of a kind.
-func numbered(kind string, n int64) (names []string) {
+// numberedNames returns the names of n clients of a kind.
+func numberedNames(kind string, n int64) (names []string) {
 	for i := range n {
 		names = append(names, fmt.Sprintf("%s-%d", kind, i))
 	}
@@ -114,10 +114,11 @@ func must[T any](v T, err error) T {
 func (s *Set) startRecorded(load workloads.Workload, names []string) {
 	s.recorded = append(s.recorded, load)
 	// Wrap the workload, so that its operations appear in the timeline if the run has one.
-	load = s.Camera.Watch(load, s.clients, func(id int) int { return s.TimelineRow(cluster.ClientHost(id % len(s.Shared))) })
+	hostOf := func(id int) int { return s.TimelineRow(cluster.ClientHost(id % len(s.Shared))) }
+	load = s.Recorder.WrapWorkload(load, s.nextClientID, hostOf)
 	for i, name := range names {
 		_, conns := s.newClient()
-		s.actors = append(s.actors, actor.New(s.Kernel, conns, s.schedule.Of(name), history.Client(i), load, s.Check, s.clientConfig()))
+		s.actors = append(s.actors, actor.New(s.Kernel, conns, s.schedule.ForClient(name), history.Client(i), load, s.Check, s.clientConfig()))
 	}
 }
 
@@ -132,15 +133,16 @@ func (s *Set) Appends() (n int64) {
 // History merges the operations of all recorded workloads. Each workload numbers its clients from 0, so they
 // are renumbered.
 func (s *Set) History() *history.History {
-	h, firstClient := &history.History{}, 0
+	merged := &history.History{}
+	firstClient := 0
 	for _, load := range s.recorded {
-		own := load.History()
-		for _, o := range own.Operations {
+		part := load.History()
+		for _, o := range part.Operations {
 			o.Client += history.Client(firstClient)
-			h.Add(o)
+			merged.Add(o)
 		}
-		h.Final = append(h.Final, own.Final...)
+		merged.Final = append(merged.Final, part.Final...)
 		firstClient += load.Clients()
 	}
-	return h
+	return merged
 }

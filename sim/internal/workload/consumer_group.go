@@ -27,13 +27,13 @@ const (
 // Group is a consumer group whose members stall, crash, leave and return.
 type Group struct {
 	Members []*member.Member
-	// Catalogue numbers the partitions that members can own.
-	Catalogue *kafka.Catalogue
+	// Numbering numbers the partitions that members can own.
+	Numbering *kafka.PartitionNumbering
 	// TopicsRequested and TopicsCreated count the calls of AddTopic, and their completions.
 	TopicsRequested, TopicsCreated int
 
 	set       *Set
-	ownership *ownership.Judge // checks that a partition has one owner at a time
+	ownership *ownership.Checker // checks that a partition has one owner at a time
 }
 
 // consumerGroup is the workload that runs a Group.
@@ -43,13 +43,14 @@ func consumerGroup(s *Set) hooks {
 		return hooks{}
 	}
 	s.Group = &Group{set: s}
-	return hooks{settings: s.groupSettings(), prepare: s.configureGroups, start: s.Group.start, count: s.Group.count}
+	return hooks{settings: s.groupSettings(), prepare: s.setGroupConfigs, start: s.Group.start, count: s.Group.addCounts}
 }
 
 // groupSettings returns the broker settings that group members need.
 func (s *Set) groupSettings() []metadata.Config {
-	run, session := &s.Config, s.Config.MemberSessionMillis
-	if s.overridesGroups() {
+	run := &s.Config
+	session := run.MemberSessionMillis
+	if s.usesGroupConfigs() {
 		// Make the broker default too short, so that members are expelled if the group config is
 		// ignored.
 		session /= 3
@@ -68,24 +69,27 @@ func (s *Set) groupSettings() []metadata.Config {
 
 func heartbeatMillis(sessionMillis int64) int64 { return max(sessionMillis/6, 1) }
 
-// overridesGroups reports whether KIP-848 groups get their timing from group configs rather than from the
+// usesGroupConfigs reports whether KIP-848 groups get their timing from group configs rather than from the
 // brokers' defaults. They do not in runs that start at the base feature level.
-func (s *Set) overridesGroups() bool {
+func (s *Set) usesGroupConfigs() bool {
 	run := &s.Config
 	return run.Members > 0 && run.MemberKind != ClassicProtocol && run.Cleanup.Upgrade == noUpgrade && run.MemberSessionMillis > 1
 }
 
-// configureGroups sets the group configs before the members start.
-func (s *Set) configureGroups() {
-	if !s.overridesGroups() {
+// setGroupConfigs sets the group configs before the members start.
+func (s *Set) setGroupConfigs() {
+	if !s.usesGroupConfigs() {
 		return
 	}
-	req, session := kmsg.NewPtrIncrementalAlterConfigsRequest(), s.Config.MemberSessionMillis
+	session := s.Config.MemberSessionMillis
+	sessionKey := SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.session.timeout.ms"}
+	heartbeatKey := SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.heartbeat.interval.ms"}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	for _, group := range []string{GroupID, txn.Group} {
-		settingTarget{SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.session.timeout.ms"}, group}.addTo(req, fmt.Sprint(session))
-		settingTarget{SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.heartbeat.interval.ms"}, group}.addTo(req, fmt.Sprint(heartbeatMillis(session)))
+		settingTarget{sessionKey, group}.addTo(req, fmt.Sprint(session))
+		settingTarget{heartbeatKey, group}.addTo(req, fmt.Sprint(heartbeatMillis(session)))
 	}
-	if s.request(nil, req) != nil {
+	if resp := s.requestWithRetries(nil, req); resp != nil {
 		s.Count("group configs set")
 		s.AwaitConvergence()
 	}
@@ -93,45 +97,51 @@ func (s *Set) configureGroups() {
 
 // start starts the members. Some are static, and two of those may share an instance id.
 func (g *Group) start() {
-	s, run := g.set, &g.set.Config
-	// Violations are ignored once __consumer_offsets is corrupt. The second function relaxes the checker when
-	// clocks have drifted beyond their bound, which makes timeouts unpredictable.
-	g.ownership = ownership.New(func(check, format string, args ...any) {
+	s := g.set
+	run := &s.Config
+	violate := func(check, format string, args ...any) {
 		if !s.OffsetsCorrupt() {
 			s.Check.Violate(check, format, args...)
 		}
-	}, func() bool { return s.Check.Beyond })
-	first, _ := s.Check.Newest().Topic(cluster.MainTopic)
-	g.Catalogue = kafka.NewCatalogue(first.ID, func(id [16]byte) string {
+	}
+	// Clocks that have drifted beyond their bound make timeouts unpredictable, which relaxes the checker.
+	clocksDrifted := func() bool { return s.Check.Beyond }
+	g.ownership = ownership.New(violate, clocksDrifted)
+
+	mainTopic, _ := s.Check.Newest().Topic(cluster.MainTopic)
+	g.Numbering = kafka.NewPartitionNumbering(mainTopic.ID, func(id [16]byte) string {
 		if t, ok := s.Check.Newest().TopicByID(id); ok {
 			return t.Name
 		}
 		return ""
 	})
-	rng, choices := s.Kernel.Stream("members"), g.subscriptions()
-	// Unless statics is 0, members 0 to statics are static. With duplicates, the first two share an id.
-	cooperative, statics, duplicates := rng.IntN(2) == 0, rng.IntN(3), rng.IntN(2) == 0
-	for i, name := range numbered("member", run.Members) {
+
+	rng := s.Kernel.Stream("members")
+	choices := g.subscriptions()
+	cooperative := rng.IntN(2) == 0
+	lastStatic := rng.IntN(3)      // unless it is 0, the members up to this index are static
+	duplicates := rng.IntN(2) == 0 // the first two static members share an instance id
+	for i, name := range numberedNames("member", run.Members) {
 		cfg := member.Config{
-			Group: GroupID, Topic: cluster.MainTopic, Partitions: s.MainPartitions, Catalogue: g.Catalogue, Choices: choices, Cooperative: cooperative,
-			Consumer: run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
-			Mixed:    run.MemberKind == MixedProtocols,
-			Session:  cluster.Millis(run.MemberSessionMillis), Rebalance: cluster.Millis(run.MemberRebalanceMillis),
-			Heartbeat: cluster.Millis(heartbeatMillis(run.MemberSessionMillis)),
+			Group: GroupID, Topic: cluster.MainTopic, Partitions: s.MainPartitions, Numbering: g.Numbering, Subscriptions: choices, Cooperative: cooperative,
+			ConsumerProtocol: run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
+			MixedProtocols:   run.MemberKind == MixedProtocols,
+			SessionTimeout:   cluster.Millis(run.MemberSessionMillis), RebalanceTimeout: cluster.Millis(run.MemberRebalanceMillis),
+			HeartbeatInterval: cluster.Millis(heartbeatMillis(run.MemberSessionMillis)),
 		}
 		switch {
-		case statics > 0 && duplicates && i < 2:
-			cfg.Instance, cfg.Twin = "twin", true
-		case statics > 0 && i <= statics:
-			cfg.Instance = fmt.Sprintf("static-%d", i)
+		case lastStatic > 0 && duplicates && i < 2:
+			cfg.InstanceID, cfg.SharesInstanceID = "twin", true
+		case lastStatic > 0 && i <= lastStatic:
+			cfg.InstanceID = fmt.Sprintf("static-%d", i)
 		}
 		// Each member has its own host, after the shared ones and those of the voter-churn clients.
 		host := int(run.Sessions+run.Hasty) + i
 		// JoinGroup and SyncGroup can block for a whole rebalance, so there is a second set of
 		// connections with a longer timeout.
-		fast := s.connect(host, memberConnections+2*i, cfg.Session)
-		slow := s.connect(host, memberConnections+2*i+1, cfg.Rebalance+2*time.Second)
-		g.Members = append(g.Members, member.New(s.Kernel, fast, slow, s.schedule.Of(name), i, cfg, g.ownership))
+		conns := s.connect(host, memberConnections+2*i, cfg.SessionTimeout)
+		joinConns := s.connect(host, memberConnections+2*i+1, cfg.RebalanceTimeout+2*time.Second)
+		g.Members = append(g.Members, member.New(s.Kernel, conns, joinConns, s.schedule.ForClient(name), i, cfg, g.ownership))
 	}
 }
 
@@ -156,21 +166,23 @@ func (g *Group) subscriptions() []member.Subscription {
 // AddTopic begins to create another topic that members may subscribe to. Successive topics have 1, 4, 2, 5
 // and 3 partitions, except that the first may be large.
 func (g *Group) AddTopic() {
-	s, partitions := g.set, 1+3*g.TopicsRequested%5
+	s := g.set
+	partitions := 1 + (3*g.TopicsRequested)%5
 	if g.TopicsRequested == 0 && s.Kernel.Stream("large topic").IntN(3) == 0 {
 		partitions = 50
 	}
-	kafka.CreateTopic(s.Kernel, s.Shared[0], s.NewTopic(fmt.Sprint("choice-", g.TopicsRequested), partitions), func() { g.TopicsCreated++ })
+	topic := s.NewTopic(fmt.Sprint("choice-", g.TopicsRequested), partitions)
+	kafka.CreateTopic(s.Kernel, s.Shared[0], topic, func() { g.TopicsCreated++ })
 	g.TopicsRequested++
 }
 
 // stopMisbehaving makes all members behave correctly from now on. It also ends the second of two processes
 // with one instance id.
 func (g *Group) stopMisbehaving() {
-	duplicate := false
+	seenShared := false
 	for _, m := range g.Members {
-		m.StopMisbehaving(duplicate && m.SharesInstance())
-		duplicate = duplicate || m.SharesInstance()
+		m.StopMisbehaving(seenShared && m.SharesInstance())
+		seenShared = seenShared || m.SharesInstance()
 	}
 }
 
@@ -190,7 +202,7 @@ func (g *Group) ResumeStalled() {
 	}
 }
 
-func (g *Group) count(counts map[string]int64) {
+func (g *Group) addCounts(counts map[string]int64) {
 	for _, m := range g.Members {
 		addCounts(counts, "", m.Done)
 	}

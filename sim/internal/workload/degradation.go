@@ -17,14 +17,14 @@ var demotionSwitch = settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTyp
 // node. After the load it checks that demotion has completed, and disables it, because the later
 // scenarios expect preferred leaders.
 func degradation(s *Set) hooks {
-	interval := s.Config.Degradation.DemotionMillis
-	if interval == 0 || s.Config.Cleanup.Upgrade != noUpgrade {
+	intervalMillis := s.Config.Degradation.DemotionMillis
+	if intervalMillis == 0 || s.Config.Cleanup.Upgrade != noUpgrade {
 		return hooks{}
 	}
-	enable := func(value string) {
+	setEnabled := func(value string) {
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		demotionSwitch.addTo(req, value)
-		s.request(nil, req)
+		s.requestWithRetries(nil, req)
 	}
 	await := func(pending func() string) {
 		if what := s.Poll(cluster.HealLimit, pending); what != "" {
@@ -33,15 +33,15 @@ func degradation(s *Set) hooks {
 	}
 	return hooks{
 		settings: []metadata.Config{
-			cluster.Setting("pawl.demotion.interval.ms", max(interval, 100)),
+			cluster.Setting("pawl.demotion.interval.ms", max(intervalMillis, 100)),
 			cluster.Setting("pawl.demotion.partitions", 1),
 			cluster.Setting("pawl.predict.window.ms", 100),
 			cluster.Setting("pawl.monitor.interval.ms", 100),
 		},
-		prepare: func() { enable("true") },
+		prepare: func() { setEnabled("true") },
 		verify: func() {
 			await(func() string { return pendingDemotion(s) })
-			enable("false")
+			setEnabled("false")
 			await(func() string {
 				if node := s.Check.Newest().Demoted(); node != metadata.NoNode {
 					return fmt.Sprintf("node %d is demoted although demotion is disabled", node)
@@ -70,7 +70,8 @@ func pendingDemotion(s *Set) string {
 	for p := range image.PartitionsOf(node) {
 		// Leadership must move if the partition has its minimum ISR, is not being reassigned, and has a
 		// healthy in-sync replica.
-		if p.Leader == node && len(p.ISR) >= image.EffectiveMinISR(p) && len(p.Adding)+len(p.Removing) == 0 && slices.ContainsFunc(p.ISR, healthy) {
+		reassigning := len(p.Adding)+len(p.Removing) > 0
+		if p.Leader == node && len(p.ISR) >= image.EffectiveMinISR(p) && !reassigning && slices.ContainsFunc(p.ISR, healthy) {
 			return fmt.Sprintf("the demoted node still leads %v", p)
 		}
 	}

@@ -15,7 +15,8 @@ func diskMoves(s *Set) hooks {
 	var mover *ops.DirMover
 	h := hooks{
 		start: func() {
-			mover = ops.NewDirMover(s.connect(0, diskMoveConnections, s.timeout()), s.schedule.Of("disk-mover"), cluster.Millis(cfg.MoveMillis))
+			conns := s.connect(0, diskMoveConnections, s.requestTimeout())
+			mover = ops.NewDirMover(conns, s.schedule.ForClient("disk-mover"), cluster.Millis(cfg.MoveMillis))
 			s.background = append(s.background, mover)
 		},
 		verify: s.AwaitMoves,
@@ -45,8 +46,9 @@ func (s *Set) AwaitMoves() {
 		return moves
 	}
 	for before := pending(); before > 0 && !s.LivenessWaived(); before = pending() {
-		if !s.RunUntil(cluster.HealLimit, s.Sampled(func() bool { return pending() < before })) && !s.LivenessWaived() {
-			s.Stuck = "moves between disks do not end"
+		progressed := s.RunUntil(cluster.HealLimit, s.RateLimited(func() bool { return pending() < before }))
+		if !progressed && !s.LivenessWaived() {
+			s.LivenessFailure = "moves between disks do not end"
 			return
 		}
 	}

@@ -33,25 +33,28 @@ func (s *Set) Drain(limit time.Duration) bool {
 	if s.Group != nil {
 		s.Group.stopMisbehaving()
 	}
+
 	// Waiting is pointless once a node is dead, which means that it can no longer be started.
 	done := s.RunUntil(limit, func() bool { return s.idle() || s.AnyDead() })
 	if done && !s.AnyDead() {
 		// A request that its client has given up must not commit during the final reads.
-		if !s.RunUntil(limit, s.Quiescent) && !s.LivenessWaived() {
-			s.Stuck = "nodes still have requests in progress after all clients are idle"
+		quiescent := s.RunUntil(limit, s.Quiescent)
+		if !quiescent && !s.LivenessWaived() {
+			s.LivenessFailure = "nodes still have requests in progress after all clients are idle"
 			return false
 		}
 		s.AwaitConvergence()
 		// AwaitConvergence does not wait after data loss, but a returning replica would still commit records.
-		// So wait here, without requiring success. Apart is "" once the nodes agree.
+		// So wait here, without requiring success.
 		if s.DataLost() {
-			s.RunUntil(limit, func() bool { return s.AllServing() && s.Check.Apart() == "" })
+			s.RunUntil(limit, func() bool { return s.AllServing() && s.Check.DescribeDivergence() == "" })
 		}
 		done = s.finalReads(limit)
 	}
 	if s.Ended() {
 		return false
 	}
+
 	for _, a := range s.actors {
 		a.Retire()
 	}
@@ -59,13 +62,14 @@ func (s *Set) Drain(limit time.Duration) bool {
 	if done && !s.AnyDead() {
 		return true
 	}
+
 	// The clients have not finished. That is a failure unless faults have destroyed the last copy of some
 	// data. Either way, their operations end with an unknown outcome.
-	if !s.DataLost() && !s.LastCopyCorrupt() && s.Stuck == "" {
-		s.Stuck = s.DescribePending()
+	if !s.DataLost() && !s.LastCopyCorrupt() && s.LivenessFailure == "" {
+		s.LivenessFailure = s.DescribePending()
 	}
 	for _, a := range s.actors {
-		a.GiveUp()
+		a.Abandon()
 	}
 	return false
 }
@@ -78,19 +82,23 @@ func (s *Set) finalReads(limit time.Duration) bool {
 	}
 	s.pauseActors(false)
 	s.Tail.StopRewinding()
-	s.Tail.ForgetEnds() // high watermarks from before now do not count
+	s.Tail.ClearHighWatermarks() // high watermarks from before now do not count
 	done := func() bool {
 		finished := !slices.ContainsFunc(s.recorded, func(load workloads.Workload) bool { return !load.Finished() })
 		// The tail consumer must finish the pipelined producers' partition, whose index is Config.Partitions.
 		// The recorded workloads read the partitions before it.
-		return finished && s.idle() && s.Tail.Done(int(s.Config.Partitions)) && s.Tail.SessionsEstablished() || s.AnyDead()
+		allRead := finished && s.idle() && s.Tail.ReachedEnd(int(s.Config.Partitions)) && s.Tail.SessionsEstablished()
+		return allRead || s.AnyDead()
 	}
-	for before := s.Tail.Read(); !s.RunUntil(limit, done); before = s.Tail.Read() {
-		if s.Ended() || s.Tail.Read() == before {
+	for {
+		before := s.Tail.TotalPosition()
+		if s.RunUntil(limit, done) {
+			return true
+		}
+		if s.Ended() || s.Tail.TotalPosition() == before {
 			return false
 		}
 	}
-	return true
 }
 
 func (s *Set) pauseActors(paused bool) {
@@ -100,14 +108,23 @@ func (s *Set) pauseActors(paused bool) {
 }
 
 func (s *Set) idle() bool {
-	return s.CompletedSince(clock.Never) && !slices.ContainsFunc(s.background, func(c backgroundClient) bool { return !c.Idle() })
+	return s.CompletedSince(clock.Never) && allIdle(s.background)
+}
+
+func allIdle(clients []backgroundClient) bool {
+	for _, c := range clients {
+		if !c.Idle() {
+			return false
+		}
+	}
+	return true
 }
 
 // CompletedSince reports whether every recorded operation begun before an instant has ended.
 func (s *Set) CompletedSince(at clock.Instant) bool {
 	return !slices.ContainsFunc(s.actors, func(a *actor.Actor) bool {
-		_, busy := a.Busy()
-		return busy && a.Began() < at
+		_, busy := a.CurrentOp()
+		return busy && a.OpStart() < at
 	})
 }
 
@@ -117,12 +134,12 @@ func (s *Set) DescribePending() string {
 	for _, m := range s.Machines {
 		if m.Node == nil {
 			nodes = m.Name + " is not running"
-		} else if missing, ok := m.Node.Ready(); !ok {
-			nodes = m.Name + " is " + missing
+		} else if phase, ok := m.Node.Ready(); !ok {
+			nodes = m.Name + " is " + phase
 		}
 	}
 	for i, a := range s.actors {
-		if op, busy := a.Busy(); busy {
+		if op, busy := a.CurrentOp(); busy {
 			return fmt.Sprintf("%s; client %d is waiting for %s", nodes, i, op)
 		}
 	}

@@ -37,8 +37,8 @@ type liveSetting struct {
 	values []string
 }
 
-// live returns a liveSetting from its broker name, its topic name ("" if it has none) and its values.
-func live(broker, topic string, values ...any) liveSetting {
+// newLiveSetting returns a liveSetting from its broker name, its topic name ("" if it has none) and its values.
+func newLiveSetting(broker, topic string, values ...any) liveSetting {
 	s := liveSetting{settingNames: settingNames{broker, topic}}
 	for _, v := range values {
 		s.values = append(s.values, fmt.Sprint(v))
@@ -47,57 +47,57 @@ func live(broker, topic string, values ...any) liveSetting {
 }
 
 const (
-	minISR       = "min.insync.replicas"
-	dedupeBuffer = "log.cleaner.dedupe.buffer.size"
+	minISRSetting       = "min.insync.replicas"
+	dedupeBufferSetting = "log.cleaner.dedupe.buffer.size"
 )
 
 // liveSettings returns the settings that are changed under load. min.insync.replicas must stay first,
 // because the reconfigurer favours the first. Other workloads cover short retention, throttles and
 // cordons.
 func liveSettings(run *swarm.Config) []liveSetting {
-	const huge = int64(1) << 50 // a limit that is never reached
+	const unlimited = int64(1) << 50 // a limit that is never reached
 	return []liveSetting{
-		live(minISR, minISR, run.MinISR, run.Replication),
-		live("compression.gzip.level", "compression.gzip.level", 1, 6),
-		live("compression.lz4.level", "compression.lz4.level", 1, 9),
-		live("compression.zstd.level", "compression.zstd.level", 1, 3),
-		live("default.replication.factor", "", 1, run.Replication),
-		live("log.cleaner.backoff.ms", "", 50, 500),
-		live(dedupeBuffer, "", 150, 100_000),
-		live("log.cleaner.delete.retention.ms", "delete.retention.ms", 50, 1000),
-		live("log.cleaner.io.buffer.size", "", 32, 10_000),
-		live("log.cleaner.io.max.bytes.per.second", "", 200_000, huge),
-		live("log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", 500, huge),
-		live("log.cleaner.min.cleanable.ratio", "min.cleanable.dirty.ratio", "0", "0.9"),
-		live("log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", 0, 300),
-		live("log.cleaner.threads", "", 0, 2),
-		live("log.flush.interval.messages", "flush.messages", 1, 10),
-		live("log.flush.interval.ms", "flush.ms", 0, 100),
-		live("log.index.interval.bytes", "", 1, 2000),
-		live("log.retention.bytes", "retention.bytes", -1, huge),
-		live("log.retention.ms", "retention.ms", -1, huge),
-		live("log.roll.jitter.ms", "segment.jitter.ms", 0, 200),
-		live("log.roll.ms", "segment.ms", 300, huge),
-		live("log.segment.bytes", "segment.bytes", 1000, 1<<20),
-		live("log.segment.delete.delay.ms", "file.delete.delay.ms", 0, run.FreeMillis),
-		live("max.connection.creation.rate", "", 100_000, math.MaxInt32),
-		live("max.connections", "", 100_000, math.MaxInt32),
-		live("max.connections.per.ip", "", 100_000, math.MaxInt32),
-		live("max.connections.per.ip.overrides", "", "127.0.0.2:0", "127.0.0.2:10"),
-		live("max.decompressed.message.bytes", "max.decompressed.message.bytes", 1<<24, 1<<25),
-		live("num.partitions", "", 1, 3),
-		live("pawl.alert.rules", "", "consumer-lag.threshold=0", "*.for=0s,under-replicated.enabled=false"),
-		live("pawl.alert.silences", "", "id=a&endsAt=1", fmt.Sprint("id=b&node=1&endsAt=", huge)),
-		live("pawl.disk.reserve.bytes", "", run.Cleanup.ReserveBytes, run.Cleanup.ReserveBytes+2000),
-		live("pawl.metrics.max.groups", "", 1, 1000),
-		live("pawl.metrics.max.offsets", "", 1, 1000),
-		live("pawl.metrics.max.partitions", "", 1, 1000),
-		live("pawl.metrics.max.topics", "", 1, 1000),
-		live("pawl.rebalance.percent.per.second", "", 50, 1000),
-		live("pawl.scrub.bytes.per.second", "", 0, 1<<20),
-		live("pawl.scrub.interval.ms", "", 1000, 5000),
-		live("producer.id.expiration.ms", "", math.MaxInt32-1, math.MaxInt32),
-		live("replica.alter.log.dirs.io.max.bytes.per.second", "", 200_000, huge),
+		newLiveSetting(minISRSetting, minISRSetting, run.MinISR, run.Replication),
+		newLiveSetting("compression.gzip.level", "compression.gzip.level", 1, 6),
+		newLiveSetting("compression.lz4.level", "compression.lz4.level", 1, 9),
+		newLiveSetting("compression.zstd.level", "compression.zstd.level", 1, 3),
+		newLiveSetting("default.replication.factor", "", 1, run.Replication),
+		newLiveSetting("log.cleaner.backoff.ms", "", 50, 500),
+		newLiveSetting(dedupeBufferSetting, "", 150, 100_000),
+		newLiveSetting("log.cleaner.delete.retention.ms", "delete.retention.ms", 50, 1000),
+		newLiveSetting("log.cleaner.io.buffer.size", "", 32, 10_000),
+		newLiveSetting("log.cleaner.io.max.bytes.per.second", "", 200_000, unlimited),
+		newLiveSetting("log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", 500, unlimited),
+		newLiveSetting("log.cleaner.min.cleanable.ratio", "min.cleanable.dirty.ratio", "0", "0.9"),
+		newLiveSetting("log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", 0, 300),
+		newLiveSetting("log.cleaner.threads", "", 0, 2),
+		newLiveSetting("log.flush.interval.messages", "flush.messages", 1, 10),
+		newLiveSetting("log.flush.interval.ms", "flush.ms", 0, 100),
+		newLiveSetting("log.index.interval.bytes", "", 1, 2000),
+		newLiveSetting("log.retention.bytes", "retention.bytes", -1, unlimited),
+		newLiveSetting("log.retention.ms", "retention.ms", -1, unlimited),
+		newLiveSetting("log.roll.jitter.ms", "segment.jitter.ms", 0, 200),
+		newLiveSetting("log.roll.ms", "segment.ms", 300, unlimited),
+		newLiveSetting("log.segment.bytes", "segment.bytes", 1000, 1<<20),
+		newLiveSetting("log.segment.delete.delay.ms", "file.delete.delay.ms", 0, run.FreeMillis),
+		newLiveSetting("max.connection.creation.rate", "", 100_000, math.MaxInt32),
+		newLiveSetting("max.connections", "", 100_000, math.MaxInt32),
+		newLiveSetting("max.connections.per.ip", "", 100_000, math.MaxInt32),
+		newLiveSetting("max.connections.per.ip.overrides", "", "127.0.0.2:0", "127.0.0.2:10"),
+		newLiveSetting("max.decompressed.message.bytes", "max.decompressed.message.bytes", 1<<24, 1<<25),
+		newLiveSetting("num.partitions", "", 1, 3),
+		newLiveSetting("pawl.alert.rules", "", "consumer-lag.threshold=0", "*.for=0s,under-replicated.enabled=false"),
+		newLiveSetting("pawl.alert.silences", "", "id=a&endsAt=1", fmt.Sprint("id=b&node=1&endsAt=", unlimited)),
+		newLiveSetting("pawl.disk.reserve.bytes", "", run.Cleanup.ReserveBytes, run.Cleanup.ReserveBytes+2000),
+		newLiveSetting("pawl.metrics.max.groups", "", 1, 1000),
+		newLiveSetting("pawl.metrics.max.offsets", "", 1, 1000),
+		newLiveSetting("pawl.metrics.max.partitions", "", 1, 1000),
+		newLiveSetting("pawl.metrics.max.topics", "", 1, 1000),
+		newLiveSetting("pawl.rebalance.percent.per.second", "", 50, 1000),
+		newLiveSetting("pawl.scrub.bytes.per.second", "", 0, 1<<20),
+		newLiveSetting("pawl.scrub.interval.ms", "", 1000, 5000),
+		newLiveSetting("producer.id.expiration.ms", "", math.MaxInt32-1, math.MaxInt32),
+		newLiveSetting("replica.alter.log.dirs.io.max.bytes.per.second", "", 200_000, unlimited),
 	}
 }
 

@@ -15,9 +15,9 @@ import (
 func rebalancerSettings() map[SettingKey][]string {
 	c := &cluster.Cluster{FaultsActive: true}
 	c.Config.Scaling.Continuous = 1
-	r, rng, keys := rebalancer{s: &Set{Cluster: c}}, kernel.Stream(1, "test"), map[SettingKey][]string{}
+	r, rng, keys := rebalancer{set: &Set{Cluster: c}}, kernel.Stream(1, "test"), map[SettingKey][]string{}
 	for range 200 {
-		_, req := r.draw(rng)
+		_, req := r.drawRequest(rng)
 		if alter, ok := req.(*kmsg.IncrementalAlterConfigsRequest); ok {
 			for _, resource := range alter.Resources {
 				for _, config := range resource.Configs {

@@ -36,16 +36,15 @@ func lossyTopic(s *Set) hooks {
 	for i := range int32(lossyPartitions) {
 		p := history.Partition{Topic: LossyTopic, Index: i}
 		if mode != unsynced {
-			s.Check.SingleCopy(p) // one replica may hold the only copy of committed records
+			s.Check.AllowSingleCopy(p) // one replica may hold the only copy of committed records
 		}
-		// Check.Lax allows a partition to lose records in unclean elections, and Check.Loose allows it to
-		// lose unsynced appends. With uncleanByCommand, no loss is allowed until the client requests an
-		// election, so the client calls Check.Lax itself at that moment.
+		// Tell the checker which loss to allow. With uncleanByCommand, none is allowed until the client
+		// requests an election, so the client tells the checker itself at that moment.
 		switch mode {
 		case uncleanByConfig:
-			s.Check.Lax(p)
+			s.Check.AllowUncleanElection(p)
 		case unsynced:
-			s.Check.Loose(p)
+			s.Check.AllowUnsyncedAppends(p)
 		}
 	}
 	return hooks{
@@ -57,7 +56,7 @@ func lossyTopic(s *Set) hooks {
 					s.Lossy.Elect(i)
 				}
 			}
-			chooseHistories(s)
+			electLossyReplicas(s)
 		},
 		count: func(counts map[string]int64) {
 			counts["unclean election"] = s.Check.Unclean
@@ -69,7 +68,8 @@ func lossyTopic(s *Set) hooks {
 }
 
 func newLossyTopic(s *Set) kafka.NewTopic {
-	run, t := &s.Config, s.NewTopic(LossyTopic, lossyPartitions)
+	run := &s.Config
+	t := s.NewTopic(LossyTopic, lossyPartitions)
 	if run.Lax == unsynced {
 		t.Configs["pawl.flush"] = "os"
 		if run.Cleanup.FlushMillis > 0 {
@@ -91,42 +91,45 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 func startLossyClient(s *Set) {
 	cfg := s.clientConfig()
 	if s.Config.Lax == unsynced {
-		cfg.Think = 0
+		cfg.MaxPause = 0
 	}
 	id, conns := s.newClient()
-	topic := producer.LossyTopic{Name: LossyTopic, Partitions: lossyPartitions, Force: s.Config.Lax == uncleanByCommand, Forcing: s.Check.Lax}
-	s.Lossy = producer.NewLossy(s.Kernel, conns, s.schedule.Of("gambler"), id, topic, s.Check, cfg)
+	topic := producer.LossyTopic{Name: LossyTopic, Partitions: lossyPartitions, Force: s.Config.Lax == uncleanByCommand, Forcing: s.Check.AllowUncleanElection}
+	s.Lossy = producer.NewLossy(s.Kernel, conns, s.schedule.ForClient("gambler"), id, topic, s.Check, cfg)
 	s.background = append(s.background, s.Lossy)
 }
 
-// chooseHistories acts as an operator who follows the health report's advice for the lossy topic, in runs
+// electLossyReplicas acts as an operator who follows the health report's advice for the lossy topic, in runs
 // whose faults destroy data. The cluster cannot resolve two situations by itself, so the operator requests
 // the unclean election of a specific replica:
 //   - A follower has committed records that its leader lacks (Diverged). The operator picks either of the
 //     two.
 //   - The only in-sync replica is offline. The operator picks another replica.
-func chooseHistories(s *Set) {
+func electLossyReplicas(s *Set) {
 	for _, m := range s.Machines {
 		if !s.Config.Destroys() || !m.Serving() {
 			continue
 		}
-		for _, r := range m.Node.Sample(telemetry.WithPartitions).Partitions {
-			p, ok := s.LossyPartition(r.Index)
-			if !ok || r.Topic != LossyTopic || p.Leader == metadata.NoNode {
+		for _, replica := range m.Node.Sample(telemetry.WithPartitions).Partitions {
+			p, ok := s.LossyPartition(replica.Index)
+			if !ok || replica.Topic != LossyTopic || p.Leader == metadata.NoNode {
 				continue
 			}
 			// The stream depends on the partition epoch, so repeated calls make the same choice.
 			rng := s.Kernel.Stream("history", uint64(p.Epoch))
-			switch others := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return n == p.Leader }); {
-			case r.Diverged != "":
+			followers := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return n == p.Leader })
+			isOfflineSoleISR := replica.Offline && replica.Leader && len(p.ISR) == 1
+			switch {
+			case replica.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
-				s.Lossy.ElectReplica(r.Index, [...]metadata.NodeID{m.NodeID(), p.Leader}[rng.IntN(2)])
+				candidates := [...]metadata.NodeID{m.NodeID(), p.Leader}
+				s.Lossy.ElectReplica(replica.Index, candidates[rng.IntN(2)])
 			// This node is the leader and the whole ISR, and its log is offline after a fault has altered
 			// its files. Package fault restarts other nodes with an offline log, but leaves this case to an
 			// election.
-			case r.Offline && r.Leader && len(p.ISR) == 1 && len(others) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
+			case isOfflineSoleISR && len(followers) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
 				s.Count("operator: replaced an offline leader")
-				s.Lossy.ElectReplica(r.Index, others[rng.IntN(len(others))])
+				s.Lossy.ElectReplica(replica.Index, followers[rng.IntN(len(followers))])
 			}
 		}
 	}

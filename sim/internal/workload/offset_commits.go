@@ -12,11 +12,13 @@ func offsetCommits(s *Set) hooks {
 		return hooks{}
 	}
 	cfg := offsets.DefaultConfig("g", mainPartition(0), mainPartition(run.Partitions))
-	cfg.Groups, cfg.DeletePerMille = append(cfg.Groups, "other"), int(run.ForgetPerMille)
-	cfg.Clients, cfg.OperationsPerClient = int(run.Committers), maxSearchedOperations
+	cfg.Groups = append(cfg.Groups, "other")
+	cfg.DeletePerMille = int(run.ForgetPerMille)
+	cfg.Clients = int(run.Committers)
+	cfg.OperationsPerClient = maxSearchedOperations
 	// Also commit offsets for the topics that the admin clients keep creating and deleting.
 	if run.Admins > 0 && run.Fleeting > 0 {
 		cfg.Fleeting = []history.Partition{{Topic: adminTopic0}, {Topic: adminTopic1}}
 	}
-	return hooks{start: func() { s.startRecorded(must(offsets.New(cfg)), numbered("committer", run.Committers)) }}
+	return hooks{start: func() { s.startRecorded(must(offsets.New(cfg)), numberedNames("committer", run.Committers)) }}
 }

@@ -11,12 +11,16 @@ func operator(s *Set) hooks {
 	if run.Operators == 0 {
 		return hooks{}
 	}
-	// Grown returns the current partition count and Most bounds it. Offsets is the number of operations in
-	// ten that target __consumer_offsets. Hasty says that other clients change the voters too.
 	cfg := ops.OperatorConfig{
-		Every: cluster.Millis(run.OperateMillis), Topic: cluster.MainTopic, Replication: int(run.Replication),
-		Partitions: s.initialPartitions(), Grown: s.MainPartitions, Most: s.initialPartitions() + int(run.Growth),
-		Offsets: int(run.OperateOffsets), OffsetParts: cluster.OffsetsPartitions, Hasty: run.Hasty > 0,
+		Every:       cluster.Millis(run.OperateMillis),
+		Topic:       cluster.MainTopic,
+		Replication: int(run.Replication),
+		Partitions:  s.initialPartitions(),
+		Grown:       s.MainPartitions,
+		Most:        s.initialPartitions() + int(run.Growth),
+		Offsets:     int(run.OperateOffsets), // operations in ten that target __consumer_offsets
+		OffsetParts: cluster.OffsetsPartitions,
+		Hasty:       run.Hasty > 0, // other clients change the voters too
 	}
 	// Changing the voters can leave a quorum of two, which does not survive the loss of a disk. So a
 	// small quorum is left alone in runs that destroy data.
@@ -27,7 +31,7 @@ func operator(s *Set) hooks {
 	return hooks{
 		start: func() {
 			_, conns := s.newClient()
-			o = ops.NewOperator(s.Kernel, conns, s.schedule.Of("operator"), cfg)
+			o = ops.NewOperator(s.Kernel, conns, s.schedule.ForClient("operator"), cfg)
 			s.background = append(s.background, o)
 		},
 		count: func(counts map[string]int64) { addCounts(counts, "operator: ", o.Done) },

@@ -25,14 +25,15 @@ var throttleRates = [...]string{"leader.replication.throttled.rate", "follower.r
 // without waiting for earlier moves. A plan is the list of replica moves that the controller computes for
 // such a request.
 type rebalancer struct {
-	s     *Set
+	set   *Set
 	conns *kafka.Cluster
 	turns *schedule.Turns
-	// drained is the only node that is ever drained, which cordons it: it gets no new replicas. Topics can
+	// drainedNode is the only node that is ever drained, which cordons it: it gets no new replicas. Topics can
 	// still be created on the others.
-	drained metadata.NodeID
+	drainedNode metadata.NodeID
 
-	busy, retired bool // a request is in flight; Retire was called
+	inFlight bool // a request has no response yet
+	retired  bool // Retire was called
 }
 
 // rebalance is the workload that runs a rebalancer.
@@ -40,10 +41,11 @@ func rebalance(s *Set) hooks {
 	if s.Config.Operators == 0 || s.Config.Scaling.PlanMillis == 0 || len(s.Machines) == 1 {
 		return hooks{}
 	}
-	r := &rebalancer{s: s, drained: s.Machines[s.Kernel.Stream("drained node").IntN(len(s.Machines))].NodeID()}
+	drained := s.Machines[s.Kernel.Stream("drained node").IntN(len(s.Machines))]
+	r := &rebalancer{set: s, drainedNode: drained.NodeID()}
 	pace := cluster.Setting("pawl.rebalance.percent.per.second", 50) // runs are short
 	s.Observers = append(s.Observers, slicedPlanner{})
-	return hooks{settings: []metadata.Config{pace}, start: r.start, repair: r.reset, verify: r.verify}
+	return hooks{settings: []metadata.Config{pace}, start: r.start, repair: r.removeTemporaryConfigs, verify: r.verify}
 }
 
 // slicedPlanner makes every other node spread even a small plan over several events.
@@ -56,108 +58,124 @@ func (slicedPlanner) Starting(m *cluster.Machine, cfg *broker.Config) {
 }
 
 func (r *rebalancer) start() {
-	_, r.conns = r.s.newClient()
-	r.turns, r.s.background = r.s.schedule.Of("rebalancer"), append(r.s.background, r)
+	_, r.conns = r.set.newClient()
+	r.turns = r.set.schedule.ForClient("rebalancer")
+	r.set.background = append(r.set.background, r)
 	r.turns.Schedule(0, r, 0)
 }
 
 // Retire implements backgroundClient.
 func (r *rebalancer) Retire() {
 	r.retired = true
-	r.reset()
+	r.removeTemporaryConfigs()
 }
 
 // Idle implements backgroundClient. No request may be in flight. Unless progress is no longer required, every
 // plan must also be complete and the temporary settings removed.
 func (r *rebalancer) Idle() bool {
-	return !r.busy && (r.s.Check.Newest().PlannedMoveCount() == 0 && !r.configured() || r.s.LivenessWaived())
+	if r.inFlight {
+		return false
+	}
+	finished := r.set.Check.Newest().PlannedMoveCount() == 0 && !r.hasTemporaryConfigs()
+	return finished || r.set.LivenessWaived()
 }
 
 // Happen implements kernel.Handler. It is one turn: it sends a random request, and schedules the next turn
 // after the response.
-func (r *rebalancer) Happen(kernel.What, uint64) {
+func (r *rebalancer) Happen(kernel.EventType, uint64) {
 	if r.retired {
 		return
 	}
 	rng := r.turns.Begin()
-	pause := kernel.Between(rng, 0, cluster.Millis(r.s.Config.Scaling.PlanMillis))
-	what, req := r.draw(rng)
-	r.turns.Describe(what)
-	r.busy = true
-	r.conns.Ask(req, func(resp kmsg.Response, err error) {
-		if err == nil && len(kafka.Errors(resp)) == 0 {
-			r.s.Count("rebalancer: " + what)
+	pause := kernel.Between(rng, 0, cluster.Millis(r.set.Config.Scaling.PlanMillis))
+	description, req := r.drawRequest(rng)
+	r.turns.Describe(description)
+	r.inFlight = true
+	r.conns.Send(req, func(resp kmsg.Response, err error) {
+		if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
+			r.set.Count("rebalancer: " + description)
 		}
-		r.busy = false
+		r.inFlight = false
 		r.turns.Schedule(pause, r, 0)
 	})
 }
 
-// draw returns a random request and its description. The default is a plain rebalance, which also replaces a
+// drawRequest returns a random request and its description. The default is a plain rebalance, which also replaces a
 // case that does not apply.
-func (r *rebalancer) draw(rng *rand.Rand) (what string, req kmsg.Request) {
+func (r *rebalancer) drawRequest(rng *rand.Rand) (description string, req kmsg.Request) {
 	plan := wire.BalanceRequest{Action: wire.BalanceEven}
-	switch dice := rng.IntN(10); {
-	case dice < 2:
-		plan = wire.BalanceRequest{Action: wire.BalanceDrain, Nodes: []metadata.NodeID{r.drained}, FewerRacks: dice == 0}
-	case dice == 2:
-		plan = wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: cluster.MainTopic, Factor: int16(r.s.Config.Replication + rng.Int64N(2))}
-	case dice == 3:
+	choice := rng.IntN(10)
+	switch {
+	case choice < 2:
+		plan = wire.BalanceRequest{Action: wire.BalanceDrain, Nodes: []metadata.NodeID{r.drainedNode}, FewerRacks: choice == 0}
+	case choice == 2:
+		plan = wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: cluster.MainTopic, Factor: int16(r.set.Config.Replication + rng.Int64N(2))}
+	case choice == 3:
 		plan.Action = wire.BalanceCancel
-	case dice == 4:
+	case choice == 4:
 		return "reset", r.resetRequest()
 	// Set one of the rates to between 500 and 64,000 bytes per second, but only while faults are on.
-	case dice < 7 && r.s.FaultsActive:
+	case choice < 7 && r.set.FaultsActive:
+		rateSetting := throttleRates[rng.IntN(len(throttleRates))]
+		bytesPerSecond := 500 << rng.IntN(8)
 		return "throttle", alterConfigs(
 			configChanges(kmsg.ConfigResourceTypeTopic, cluster.MainTopic, "leader.replication.throttled.replicas=*", "follower.replication.throttled.replicas=*"),
-			configChanges(kmsg.ConfigResourceTypeBroker, "", fmt.Sprint(throttleRates[rng.IntN(len(throttleRates))], "=", 500<<rng.IntN(8))))
-	case dice == 7 && r.s.Config.Scaling.Continuous > 0:
-		return "continuous", alterConfigs(configChanges(kmsg.ConfigResourceTypeBroker, "", "pawl.rebalance.continuous=true", "pawl.rebalance.interval.ms=500",
-			fmt.Sprint("pawl.rebalance.dead.node.timeout.ms=", rng.IntN(2000)), fmt.Sprint("pawl.rebalance.concurrent.copies=", 1+rng.IntN(4))))
+			configChanges(kmsg.ConfigResourceTypeBroker, "", fmt.Sprint(rateSetting, "=", bytesPerSecond)))
+	case choice == 7 && r.set.Config.Scaling.Continuous > 0:
+		deadNodeMillis := rng.IntN(2000)
+		copies := 1 + rng.IntN(4)
+		return "continuous", alterConfigs(configChanges(kmsg.ConfigResourceTypeBroker, "",
+			"pawl.rebalance.continuous=true",
+			"pawl.rebalance.interval.ms=500",
+			fmt.Sprint("pawl.rebalance.dead.node.timeout.ms=", deadNodeMillis),
+			fmt.Sprint("pawl.rebalance.concurrent.copies=", copies)))
 	}
 	return string(plan.Action), planRequest(plan)
 }
 
-// temporaryConfigs lists the cluster-wide settings that reset removes.
+// temporaryConfigs lists the cluster-wide settings that the rebalancer sets and later removes.
 func temporaryConfigs() []string {
 	return slices.Concat(throttleRates[:], []string{"pawl.rebalance.continuous"})
 }
 
-// configured reports whether a cordon, a throttle or continuous mode is in force.
-func (r *rebalancer) configured() bool {
-	m := r.s.Check.Newest()
-	return m.Cordoned(r.drained) || slices.ContainsFunc(m.BrokerConfigs(metadata.EveryBroker), func(c metadata.Config) bool {
+// hasTemporaryConfigs reports whether a cordon, a throttle or continuous mode is in force.
+func (r *rebalancer) hasTemporaryConfigs() bool {
+	image := r.set.Check.Newest()
+	return image.Cordoned(r.drainedNode) || slices.ContainsFunc(image.BrokerConfigs(metadata.EveryBroker), func(c metadata.Config) bool {
 		return slices.Contains(temporaryConfigs(), c.Name)
 	})
 }
 
-// reset removes any cordon, throttle and continuous mode, because the time limits of the liveness checks
+// removeTemporaryConfigs removes any cordon, throttle and continuous mode, because the time limits of the liveness checks
 // do not allow for them.
-func (r *rebalancer) reset() {
-	if r.configured() {
-		r.s.Probe.Ask(r.resetRequest(), func(kmsg.Response, error) {})
+func (r *rebalancer) removeTemporaryConfigs() {
+	if r.hasTemporaryConfigs() {
+		r.set.Probe.Send(r.resetRequest(), func(kmsg.Response, error) {})
 	}
 }
 
 func (r *rebalancer) resetRequest() kmsg.Request {
 	return alterConfigs(configChanges(kmsg.ConfigResourceTypeBroker, "", temporaryConfigs()...),
-		configChanges(kmsg.ConfigResourceTypeBroker, fmt.Sprint(r.drained), metadata.CordonConfig))
+		configChanges(kmsg.ConfigResourceTypeBroker, fmt.Sprint(r.drainedNode), metadata.CordonConfig))
 }
 
 // verify rebalances the healed cluster. The replica counts of nodes in one rack must then differ by at
 // most one.
 func (r *rebalancer) verify() {
-	s := r.s
-	if s.Check.Newest().FeatureLevel() < metadata.LevelAvailability || s.request(nil, r.resetRequest()) == nil {
+	s := r.set
+	if s.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
+		return
+	}
+	if resp := s.requestWithRetries(nil, r.resetRequest()); resp == nil {
 		return
 	}
 	problem := s.Poll(cluster.HealLimit, func() string {
-		if m := s.Check.Newest(); m.PlannedMoveCount()+m.ReassigningCount() > 0 {
+		if image := s.Check.Newest(); image.PlannedMoveCount()+image.ReassigningCount() > 0 {
 			return "moves do not complete"
 		}
-		uneven := unevenRack(s.Check.Newest())
+		uneven := describeUnevenRack(s.Check.Newest())
 		if uneven != "" {
-			s.request(nil, planRequest(wire.BalanceRequest{Action: wire.BalanceEven}))
+			s.requestWithRetries(nil, planRequest(wire.BalanceRequest{Action: wire.BalanceEven}))
 		}
 		return uneven
 	})
@@ -167,11 +185,11 @@ func (r *rebalancer) verify() {
 	s.AwaitConvergence()
 }
 
-// unevenRack describes two nodes of one rack whose replica counts differ by more than one, or returns "".
-func unevenRack(m metadata.Image) string {
-	count := func(b *metadata.Broker) int { return len(slices.Collect(m.PartitionsOf(b.Node))) }
-	for a := range m.Brokers() {
-		for b := range m.Brokers() {
+// describeUnevenRack describes two nodes of one rack whose replica counts differ by more than one, or returns "".
+func describeUnevenRack(image metadata.Image) string {
+	count := func(b *metadata.Broker) int { return len(slices.Collect(image.PartitionsOf(b.Node))) }
+	for a := range image.Brokers() {
+		for b := range image.Brokers() {
 			if a.Rack == b.Rack && count(a) > count(b)+1 {
 				return fmt.Sprintf("node %d has %d replicas and node %d has %d", a.Node, count(a), b.Node, count(b))
 			}
@@ -194,9 +212,9 @@ func alterConfigs(resources ...kmsg.IncrementalAlterConfigsRequestResource) kmsg
 func configChanges(kind kmsg.ConfigResourceType, name string, changes ...string) kmsg.IncrementalAlterConfigsRequestResource {
 	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 	for _, change := range changes {
-		key, value, set := strings.Cut(change, "=")
+		key, value, hasValue := strings.Cut(change, "=")
 		c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}
-		if set {
+		if hasValue {
 			c.Op, c.Value = kmsg.IncrementalAlterConfigOpSet, &value
 		}
 		r.Configs = append(r.Configs, c)

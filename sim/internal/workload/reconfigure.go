@@ -14,12 +14,13 @@ import (
 
 // reconfigurer changes the live settings of one broker, all brokers or the main topic.
 type reconfigurer struct {
-	s             *Set
-	conns         *kafka.Cluster
-	turns         *schedule.Turns
-	settings      []liveSetting
-	changed       []settingTarget // what restore must reset
-	busy, retired bool            // a request is in flight; Retire was called
+	set      *Set
+	conns    *kafka.Cluster
+	turns    *schedule.Turns
+	settings []liveSetting
+	changed  []settingTarget // what restore must reset
+	inFlight bool            // a request has no response yet
+	retired  bool            // Retire was called
 }
 
 // settingTarget is a setting of one resource.
@@ -36,52 +37,58 @@ func reconfigure(s *Set) hooks {
 	if s.Config.Search.ReconfigureMillis == 0 {
 		return hooks{}
 	}
-	r := &reconfigurer{s: s, settings: liveSettings(&s.Config)}
+	r := &reconfigurer{set: s, settings: liveSettings(&s.Config)}
 	return hooks{verify: r.restore, start: func() {
-		r.conns, r.turns = s.connect(0, reconfigureConnections, s.timeout()), s.schedule.Of("reconfigurer")
+		r.conns = s.connect(0, reconfigureConnections, s.requestTimeout())
+		r.turns = s.schedule.ForClient("reconfigurer")
 		r.turns.Schedule(cluster.Millis(s.Config.Search.ReconfigureMillis), r, 0)
 		s.background = append(s.background, r)
 	}}
 }
 
 func (r *reconfigurer) Retire()    { r.retired = true }
-func (r *reconfigurer) Idle() bool { return !r.busy }
+func (r *reconfigurer) Idle() bool { return !r.inFlight }
 
 // Happen implements kernel.Handler. It is one turn: it changes a random setting, and schedules the next turn
 // after the response.
-func (r *reconfigurer) Happen(kernel.What, uint64) {
+func (r *reconfigurer) Happen(kernel.EventType, uint64) {
 	if r.retired {
 		return
 	}
-	rng, setting := r.turns.Begin(), r.settings[0]
+	rng := r.turns.Begin()
+	setting := r.settings[0]
 	// The first setting, min.insync.replicas, is favoured because it interacts most with faults.
 	if rng.IntN(4) > 0 {
 		setting = r.settings[rng.IntN(len(r.settings))]
 	}
 	keys := setting.Keys()
-	target, value := settingTarget{SettingKey: keys[rng.IntN(len(keys))]}, setting.values[rng.IntN(len(setting.values))]
+	target := settingTarget{SettingKey: keys[rng.IntN(len(keys))]}
+	value := setting.values[rng.IntN(len(setting.values))]
 	switch {
 	// Sometimes change a group config instead.
-	case r.s.overridesGroups() && rng.IntN(8) == 0:
+	case r.set.usesGroupConfigs() && rng.IntN(8) == 0:
 		target, value = idleGroupSession, fmt.Sprint(50_000+rng.IntN(10_000))
 	case target.Resource == kmsg.ConfigResourceTypeTopic:
 		target.resourceName = cluster.MainTopic
 	// Half of the broker settings go to one node, but min.insync.replicas is always cluster-wide.
-	case target.Name != minISR && rng.IntN(2) == 0:
-		target.resourceName = fmt.Sprint(1 + rng.IntN(len(r.s.Machines)))
+	case target.Name != minISRSetting && rng.IntN(2) == 0:
+		target.resourceName = fmt.Sprint(1 + rng.IntN(len(r.set.Machines)))
 	}
 	if !slices.Contains(r.changed, target) {
 		r.changed = append(r.changed, target)
 	}
+
 	r.turns.Describe(fmt.Sprintf("set %s=%s on %v %q", target.Name, value, target.Resource, target.resourceName))
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	target.addTo(req, value)
-	r.busy = true
-	r.conns.Ask(req, func(resp kmsg.Response, err error) {
-		if r.busy = false; err == nil && len(kafka.Errors(resp)) == 0 {
-			r.s.Count("live setting changed")
+	r.inFlight = true
+	r.conns.Send(req, func(resp kmsg.Response, err error) {
+		r.inFlight = false
+		if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
+			r.set.Count("live setting changed")
 		}
-		r.turns.Schedule(kernel.Between(rng, 0, cluster.Millis(r.s.Config.Search.ReconfigureMillis)), r, 0)
+		pause := kernel.Between(rng, 0, cluster.Millis(r.set.Config.Search.ReconfigureMillis))
+		r.turns.Schedule(pause, r, 0)
 	})
 }
 
@@ -91,17 +98,18 @@ func (r *reconfigurer) restore() {
 	if len(r.changed) == 0 {
 		return
 	}
-	req, initial := kmsg.NewPtrIncrementalAlterConfigsRequest(), r.s.NewTopic(cluster.MainTopic, 1).Configs
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	initial := r.set.NewTopic(cluster.MainTopic, 1).Configs
 	// A cleaner that was off has a backlog, which takes minutes with a tiny buffer.
-	buffer := settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, dedupeBuffer}}
+	buffer := settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, dedupeBufferSetting}}
 	buffer.addTo(req, "100000")
 	for _, target := range r.changed {
 		if target != buffer {
 			target.addTo(req, initial[target.Name])
 		}
 	}
-	r.s.request(nil, req)
-	r.s.AwaitConvergence()
+	r.set.requestWithRetries(nil, req)
+	r.set.AwaitConvergence()
 }
 
 // addTo adds a change to a request. An empty value deletes the setting. Resources are matched by name alone,

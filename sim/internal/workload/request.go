@@ -13,46 +13,48 @@ import (
 // Blocking requests for the verify hooks.
 
 // requestOnce sends a request to the leader of p, or to any node if p is nil, and runs the simulation until
-// it completes. If it never does, the error is kafka.ErrNoAnswer.
+// it completes. If it never does, the error is kafka.ErrNoResponse.
 func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Response, err error) {
-	done, err := false, kafka.ErrNoAnswer
+	done := false
+	err = kafka.ErrNoResponse
 	handle := func(r kmsg.Response, e error) { resp, err, done = r, e, true }
 	if p == nil {
-		s.Probe.Ask(req, handle)
+		s.Probe.Send(req, handle)
 	} else {
-		s.Probe.AskLeader(*p, nil, req, handle)
+		s.Probe.SendToLeader(*p, nil, req, handle)
 	}
 	s.RunUntil(cluster.HealLimit, func() bool { return done })
-	if p != nil && err == nil && len(kafka.Errors(resp)) > 0 {
-		s.Probe.Moved(*p) // forget the cached leader
+	if p != nil && err == nil && len(kafka.ErrorCodes(resp)) > 0 {
+		s.Probe.InvalidateLeader(*p) // forget the cached leader
 	}
 	return resp, err
 }
 
-// request sends req to the leader of p, or to any node if p is nil, until a response has no error. It
+// requestWithRetries sends req to the leader of p, or to any node if p is nil, until a response has no error. It
 // returns nil if the run has failed or progress is no longer required.
-func (s *Set) request(p *history.Partition, req kmsg.Request) kmsg.Response {
+func (s *Set) requestWithRetries(p *history.Partition, req kmsg.Request) kmsg.Response {
 	return s.requestUntil(s.LivenessWaived, p, req)
 }
 
-// requestUntil is request with a further reason to give up, in which case it returns nil. If the request
-// still fails after HealLimit, it marks the run as stuck.
+// requestUntil is like requestWithRetries, but gives up and returns nil when giveUp returns true.
+// If the request still fails after HealLimit, it marks the run as stuck.
 func (s *Set) requestUntil(giveUp func() bool, p *history.Partition, req kmsg.Request) (success kmsg.Response) {
 	failure := s.Poll(cluster.HealLimit, func() string {
 		// Returning "" ends the polling, and any other text causes a retry.
-		switch resp, err := s.requestOnce(p, req); {
+		resp, err := s.requestOnce(p, req)
+		switch {
 		case giveUp():
 		case err != nil:
 			return err.Error()
-		case len(kafka.Errors(resp)) > 0:
-			return fmt.Sprint("error codes ", kafka.Errors(resp))
+		case len(kafka.ErrorCodes(resp)) > 0:
+			return fmt.Sprint("error codes ", kafka.ErrorCodes(resp))
 		default:
 			success = resp
 		}
 		return ""
 	})
 	if failure != "" {
-		s.Stuck = fmt.Sprintf("%s keeps failing: %s", kmsg.NameForKey(req.Key()), failure)
+		s.LivenessFailure = fmt.Sprintf("%s keeps failing: %s", kmsg.NameForKey(req.Key()), failure)
 	}
 	return success
 }

@@ -10,8 +10,9 @@ func topicAdmins(s *Set) hooks {
 		return hooks{}
 	}
 	cfg := admin.DefaultConfig(adminTopic0, adminTopic1)
-	cfg.Clients, cfg.OperationsPerClient = int(s.Config.Admins), maxSearchedOperations
+	cfg.Clients = int(s.Config.Admins)
+	cfg.OperationsPerClient = maxSearchedOperations
 	load := must(admin.New(cfg))
 	load.Apart = s.DataLost // the run then does not wait for the nodes to converge
-	return hooks{start: func() { s.startRecorded(load, numbered("admin", s.Config.Admins)) }}
+	return hooks{start: func() { s.startRecorded(load, numberedNames("admin", s.Config.Admins)) }}
 }

@@ -12,12 +12,13 @@ func topicChurn(s *Set) hooks {
 	return hooks{
 		start: func() {
 			id, conns := s.newClient()
-			churn = ops.NewTopicChurn(s.Kernel, conns, s.schedule.Of("passer"), id, s.NewTopic("", 1), s.Check, s.clientConfig(),
-				func(what string) { s.Check.Violate("a re-created topic starts empty", "%s", what) })
+			violate := func(what string) { s.Check.Violate("a re-created topic starts empty", "%s", what) }
+			churn = ops.NewTopicChurn(s.Kernel, conns, s.schedule.ForClient("passer"), id, s.NewTopic("", 1), s.Check, s.clientConfig(), violate)
 			s.background = append(s.background, churn)
 		},
 		count: func(counts map[string]int64) {
-			counts["topic deleted"], counts["topic created again"] = churn.Passed, churn.Again
+			counts["topic deleted"] = churn.Passed
+			counts["topic created again"] = churn.Again
 		},
 	}
 }

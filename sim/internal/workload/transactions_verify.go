@@ -2,7 +2,6 @@ package workload
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -16,31 +15,35 @@ import (
 // verify checks that abandoned transactions end without a client's help, that every id can
 // commit again, and that consumers and processors have exactly the committed records.
 func (w *txnWorkload) verify() {
-	s, cfg := w.s, w.s.Config.Transactions
+	s := w.set
+	cfg := s.Config.Transactions
 	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
 		return
 	}
 	// The timeout within requests must be shorter than that of the new connections.
-	w.load.Timeout = liveness.Patience / 2
-	w.await(transactions.CheckEnds, w.openTransaction)
+	w.load.Timeout = liveness.ClientTimeout / 2
+	w.await(transactions.CheckEnds, w.describeOpenTransaction)
 	w.runWithoutFaults()
+
 	var writers []*txn.Client
-	for i, id := range w.ids {
-		writers = append(writers, w.load.CommitOnce(w.producer("final-"+id, id, i)))
+	for i, id := range w.transactionalIDs {
+		writers = append(writers, w.load.CommitOnce(w.producerConfig("final-"+id, id, i)))
 	}
 	for i, c := range writers {
-		w.awaitClient(transactions.CheckIDsAvailable, "no transaction commits: "+w.ids[i], c)
+		w.awaitClient(transactions.CheckIDsAvailable, "no transaction commits: "+w.transactionalIDs[i], c)
 	}
-	w.await(transactions.CheckEnds, w.openTransaction)
+	w.await(transactions.CheckEnds, w.describeOpenTransaction)
+
 	if cfg.Processors > 0 {
-		w.awaitClient(transactions.CheckOffsets, "the offsets do not become stable", w.load.AuditOutputs())
+		w.awaitClient(transactions.CheckOffsets, "the offsets do not become stable", w.load.StartOutputAuditor())
 	}
 	if !s.Check.Rotten { // corruption may make a log unreadable
-		w.awaitClient(transactions.CheckLastStable, "a consumer does not reach the end", w.load.Scan())
+		w.awaitClient(transactions.CheckLastStable, "a consumer does not reach the end", w.load.StartScanner())
 	}
 	// All ids are idle now, so all must expire, unless a clock fault may delay that.
 	if cfg.ExpiryMillis > 0 && s.Clocks.Reliable() {
-		w.await(transactions.CheckIDsExpire, func() string { return w.findID(func(string) bool { return true }) })
+		anyState := func(string) bool { return true }
+		w.await(transactions.CheckIDsExpire, func() string { return w.describeIDInState(anyState) })
 	}
 	s.AwaitConvergence()
 }
@@ -49,16 +52,16 @@ func (w *txnWorkload) verify() {
 // of the load, and the checks of late requests and of zombie producers need a cluster that responds.
 func (w *txnWorkload) runWithoutFaults() {
 	clients := w.startClients()
-	w.s.RunFor(min(time.Second, cluster.Millis(w.s.Config.DurationMillis)))
+	w.set.RunFor(min(time.Second, cluster.Millis(w.set.Config.DurationMillis)))
 	for _, c := range clients {
 		c.Retire()
 	}
-	w.s.RunUntil(cluster.HealLimit, func() bool { return !slices.ContainsFunc(clients, func(c backgroundClient) bool { return !c.Idle() }) })
+	w.set.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
 }
 
 // await reports a violation of check if pending does not return "" in time.
 func (w *txnWorkload) await(check string, pending func() string) {
-	if what := w.s.Poll(cluster.HealLimit, pending); what != "" {
+	if what := w.set.Poll(cluster.HealLimit, pending); what != "" {
 		w.violate(check, "%s", what)
 	}
 }
@@ -74,25 +77,25 @@ func (w *txnWorkload) awaitClient(check, failure string, c *txn.Client) {
 	c.Retire()
 }
 
-// openTransaction describes a transaction that a log or a coordinator has not ended, or returns "".
-func (w *txnWorkload) openTransaction() string {
-	for t := range w.s.Check.Newest().Topics() {
+// describeOpenTransaction describes a transaction that a log or a coordinator has not ended, or returns "".
+func (w *txnWorkload) describeOpenTransaction() string {
+	for t := range w.set.Check.Newest().Topics() {
 		for i := range t.Partitions {
 			p := history.Partition{Topic: t.Name, Index: i}
 			// Model is the checker's copy of the log. LastStable(0) is its first undecided offset.
-			if log := w.s.Check.Model(p); log != nil && log.LastStable(0) < log.End() {
+			if log := w.set.Check.Model(p); log != nil && log.LastStable(0) < log.HighWatermark() {
 				return fmt.Sprintf("a transaction hangs: %s offset %d has no marker", p, log.LastStable(0))
 			}
 		}
 	}
-	return w.findID(func(state string) bool {
+	return w.describeIDInState(func(state string) bool {
 		return state == "Ongoing" || state == "PrepareCommit" || state == "PrepareAbort"
 	})
 }
 
-// findID describes a transactional id in a matching state, or returns "".
-func (w *txnWorkload) findID(match func(state string) bool) string {
-	for _, m := range w.s.Machines {
+// describeIDInState describes a transactional id in a matching state, or returns "".
+func (w *txnWorkload) describeIDInState(match func(state string) bool) string {
+	for _, m := range w.set.Machines {
 		if m.Node == nil {
 			continue
 		}

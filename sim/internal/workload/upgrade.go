@@ -30,7 +30,7 @@ const (
 // node that supports only the base level.
 type upgrader struct {
 	cluster.NopObserver
-	s     *Set
+	set   *Set
 	turns *schedule.Turns
 
 	oldEpochs []metadata.BrokerEpoch // the broker epochs of processes of the old release
@@ -38,20 +38,21 @@ type upgrader struct {
 	rolling   bool                   // the operator has begun to deploy the new release
 	requested bool                   // UpdateFeatures has been sent
 
-	busy, retired bool // a request is in flight; Retire was called
+	inFlight bool // a request has no response yet
+	retired  bool // Retire was called
 }
 
 // upgrade is the workload that runs an upgrader. Its checks also apply to runs without an upgrade.
 func upgrade(s *Set) hooks {
-	u := &upgrader{s: s}
+	u := &upgrader{set: s}
 	s.Observers = append(s.Observers, u)
-	return hooks{start: u.start, verify: u.finish}
+	return hooks{start: u.start, verify: u.verify}
 }
 
 // Starting chooses the release of a process that starts. Until the level is raised a
 // node may go back to the old one, even while UpdateFeatures is in flight.
 func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
-	s := u.s
+	s := u.set
 	m.OldRelease = false
 	if s.Config.Cleanup.Upgrade == noUpgrade {
 		return
@@ -66,69 +67,81 @@ func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
 		oldPercent = 15
 	}
 	if kernel.Percent(s.Kernel.Stream("release", uint64(m.Index), m.Generation), oldPercent) {
-		m.OldRelease, c.MaxLevel = true, metadata.LevelBase
+		m.OldRelease = true
+		c.MaxLevel = metadata.LevelBase
 		s.Count("upgrade: old release started")
 	}
 }
 
 func (u *upgrader) start() {
-	if s := u.s; s.Config.Cleanup.Upgrade == raiseLevel {
-		u.turns, s.background = s.schedule.Of("upgrade"), append(s.background, u)
-		u.turns.Schedule(kernel.Between(s.Kernel.Stream("upgrade begins"), 0, time.Duration(s.Config.DurationMillis)*time.Millisecond/2), u, 0)
+	s := u.set
+	if s.Config.Cleanup.Upgrade != raiseLevel {
+		return
 	}
+	u.turns = s.schedule.ForClient("upgrade")
+	s.background = append(s.background, u)
+	halfOfLoad := time.Duration(s.Config.DurationMillis) * time.Millisecond / 2
+	delay := kernel.Between(s.Kernel.Stream("upgrade begins"), 0, halfOfLoad)
+	u.turns.Schedule(delay, u, 0)
 }
 
 // Retire implements backgroundClient.
 func (u *upgrader) Retire() { u.retired = true }
 
 // Idle implements backgroundClient.
-func (u *upgrader) Idle() bool { return !u.busy }
+func (u *upgrader) Idle() bool { return !u.inFlight }
 
 // Happen is a turn of the operator. While faults are on and an old process remains, it restarts that node two
 // times in three. Otherwise it asks for the new level, without waiting for the rollout to end.
-func (u *upgrader) Happen(kernel.What, uint64) {
+func (u *upgrader) Happen(kernel.EventType, uint64) {
 	if u.retired || u.raisedAt > 0 {
 		return
 	}
-	s, rng := u.s, u.turns.Begin()
+	s := u.set
+	rng := u.turns.Begin()
 	u.rolling = true
 	pause := kernel.Between(rng, 0, 400*time.Millisecond)
-	if i := slices.IndexFunc(s.Machines, func(m *cluster.Machine) bool { return m.OldRelease }); i >= 0 && s.FaultsActive && rng.IntN(3) > 0 {
-		u.turns.Describe("restart " + s.Machines[i].Name)
-		s.Disturb(0) // tells the checkers that the cluster is disturbed now
-		s.Machines[i].Shutdown()
+	oldIndex := slices.IndexFunc(s.Machines, func(m *cluster.Machine) bool { return m.OldRelease })
+	if oldIndex >= 0 && s.FaultsActive && rng.IntN(3) > 0 {
+		u.turns.Describe("restart " + s.Machines[oldIndex].Name)
+		s.MarkDisturbed(0) // tells the checkers that the cluster is disturbed now
+		s.Machines[oldIndex].Shutdown()
 		u.turns.Schedule(pause, u, 0)
 		return
 	}
 	u.turns.Describe("raise the feature level")
-	u.busy = true
-	s.Probe.Ask(u.request(metadata.NewestLevel), func(resp kmsg.Response, err error) {
-		if err == nil && len(kafka.Errors(resp)) == 0 && u.raisedAt == 0 {
+	u.inFlight = true
+	s.Probe.Send(u.updateFeaturesRequest(metadata.NewestLevel), func(resp kmsg.Response, err error) {
+		if err == nil && len(kafka.ErrorCodes(resp)) == 0 && u.raisedAt == 0 {
 			s.Check.Violate(checkLevelMonotonic, "UpdateFeatures succeeded, and the level is unchanged")
 		}
-		u.busy = false
+		u.inFlight = false
 		u.turns.Schedule(pause, u, 0)
 	})
 }
 
-// request returns an UpdateFeatures request for a level, and records that the level may now change.
-func (u *upgrader) request(level metadata.FeatureLevel) kmsg.Request {
+// updateFeaturesRequest returns an UpdateFeatures request for a level, and records that the level may now change.
+func (u *upgrader) updateFeaturesRequest(level metadata.FeatureLevel) kmsg.Request {
 	u.requested = true
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	// UpgradeType 1 is an upgrade.
-	update.Feature, update.MaxVersionLevel, update.UpgradeType = metadata.FeatureName, int16(level), 1
+	update.Feature = metadata.FeatureName
+	update.MaxVersionLevel = int16(level)
+	update.UpgradeType = 1 // upgrade
 	if level < metadata.NewestLevel {
-		update.AllowDowngrade, update.UpgradeType = true, 3 // unsafe downgrade
+		update.AllowDowngrade = true
+		update.UpgradeType = 3 // unsafe downgrade
 	}
 	req := kmsg.NewPtrUpdateFeaturesRequest()
-	req.TimeoutMillis, req.FeatureUpdates = 1000, append(req.FeatureUpdates, update)
+	req.TimeoutMillis = 1000
+	req.FeatureUpdates = append(req.FeatureUpdates, update)
 	return req
 }
 
 // ImageChanged checks the feature level in a node's new metadata image: it never falls, rises only on
 // request, and is not raised while a process of the old release is registered.
 func (u *upgrader) ImageChanged(m *cluster.Machine) {
-	s, image := u.s, m.Node.Image()
+	s := u.set
+	image := m.Node.Image()
 	// After the quorum was lost, ignore metadata that is not that of the recovered quorum. Its level may
 	// differ.
 	if s.Check.BeforeRecovery(image.Offset()) {
@@ -147,7 +160,8 @@ func (u *upgrader) ImageChanged(m *cluster.Machine) {
 		s.Check.Violate(checkLevelMonotonic, "the level rose without UpdateFeatures: %s", m.Name)
 	}
 	if u.raisedAt == 0 {
-		if u.raisedAt = image.Offset(); s.FaultsActive {
+		u.raisedAt = image.Offset()
+		if s.FaultsActive {
 			s.Count("upgrade: level raised under load")
 		}
 	}
@@ -158,9 +172,9 @@ func (u *upgrader) ImageChanged(m *cluster.Machine) {
 	}
 }
 
-// finish completes the upgrade once faults have ended, and then asks for a downgrade, which must be rejected.
-func (u *upgrader) finish() {
-	s := u.s
+// verify completes the upgrade once faults have ended, and then asks for a downgrade, which must be rejected.
+func (u *upgrader) verify() {
+	s := u.set
 	if s.Config.Cleanup.Upgrade == noUpgrade && u.raisedAt == 0 && !s.LivenessWaived() {
 		s.Check.Violate(checkLevelMonotonic, "a new cluster did not start at the newest level")
 	}
@@ -173,10 +187,11 @@ func (u *upgrader) finish() {
 			s.AwaitConvergence()
 		}
 	}
-	if s.request(nil, u.request(metadata.NewestLevel)) == nil {
+	if resp := s.requestWithRetries(nil, u.updateFeaturesRequest(metadata.NewestLevel)); resp == nil {
 		return
 	}
-	if resp, err := s.requestOnce(nil, u.request(metadata.LevelBase)); err == nil && len(kafka.Errors(resp)) == 0 {
+	resp, err := s.requestOnce(nil, u.updateFeaturesRequest(metadata.LevelBase))
+	if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
 		s.Check.Violate(checkLevelMonotonic, "a downgrade was accepted")
 	}
 	s.AwaitConvergence()

@@ -12,10 +12,12 @@ func voterChurn(s *Set) hooks {
 	return hooks{
 		start: func() {
 			// Config.Hasty is the number of these clients.
-			for i, name := range numbered("hasty", s.Config.Hasty) {
+			for i, name := range numberedNames("hasty", s.Config.Hasty) {
 				host := len(s.Shared) + i
-				c := ops.NewVoterChurn(s.Kernel, s.connect(host, host, s.timeout()), s.schedule.Of(name), cluster.Millis(s.Config.OperateMillis))
-				clients, s.background = append(clients, c), append(s.background, c)
+				conns := s.connect(host, host, s.requestTimeout())
+				c := ops.NewVoterChurn(s.Kernel, conns, s.schedule.ForClient(name), cluster.Millis(s.Config.OperateMillis))
+				clients = append(clients, c)
+				s.background = append(s.background, c)
 			}
 		},
 		count: func(counts map[string]int64) {

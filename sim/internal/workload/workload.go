@@ -49,7 +49,7 @@ type hooks struct {
 	// repair is called every second while faults are off.
 	repair func()
 	// verify is called once the faults and the load have ended and the nodes have
-	// converged. It may block, for example in Set.request.
+	// converged. It may block, for example in Set.requestWithRetries.
 	verify func()
 	// count adds what the clients have done to the run's counters.
 	count func(counts map[string]int64)
@@ -93,24 +93,25 @@ type Set struct {
 	// Probe holds the connections of checks and scenarios.
 	Probe *kafka.Cluster
 
-	hooks      []hooks
-	schedule   *schedule.Schedule   // decides when clients act; nil before Start
-	clients    int                  // ids issued by newClient
-	recorded   []workloads.Workload // the workloads whose operations form the history
-	actors     []*actor.Actor       // the clients of the recorded workloads
-	background []backgroundClient   // the clients that Drain stops besides those
+	hooks        []hooks
+	schedule     *schedule.Schedule   // decides when clients act; nil before Start
+	nextClientID int                  // ids issued by newClient
+	recorded     []workloads.Workload // the workloads whose operations form the history
+	actors       []*actor.Actor       // the clients of the recorded workloads
+	background   []backgroundClient   // the clients that Drain stops besides those
 }
 
 // New configures a cluster that has not booted for the workloads of its run.
 func New(c *cluster.Cluster) *Set {
 	s := &Set{Cluster: c}
 	for i := range int(c.Config.Sessions) {
-		s.Shared = append(s.Shared, s.connect(i, i, s.timeout()))
+		s.Shared = append(s.Shared, s.connect(i, i, s.requestTimeout()))
 	}
-	s.Probe = s.connect(s.probeHost(), probeConnections, liveness.Patience)
+	s.Probe = s.connect(s.probeHost(), probeConnections, liveness.ClientTimeout)
 	for _, newWorkload := range registry {
 		h := newWorkload(s)
-		s.hooks, c.Settings = append(s.hooks, h), append(c.Settings, h.settings...)
+		s.hooks = append(s.hooks, h)
+		c.Settings = append(c.Settings, h.settings...)
 	}
 	return s
 }

@@ -12,31 +12,31 @@ import "cmp"
 const Most = 1 << 15
 
 var (
-	active int          // the active mutant, or 0
-	asked  [Most]uint32 // how often each mutant was queried while none was active
-	failed string       // the first assertion that failed
+	active          int          // the active mutant, or 0
+	queries         [Most]uint32 // how often each mutant was queried while none was active
+	failedAssertion string       // the first assertion that failed
 )
 
 // Set activates mutant n, or none if n is 0, and resets Asked and Failed. Mutants are
 // numbered from 1.
-func Set(n int) { active, asked, failed = n, [Most]uint32{}, "" }
+func Set(n int) { active, queries, failedAssertion = n, [Most]uint32{}, "" }
 
 // Asked returns how often each mutant would have changed a result since Set(0).
-func Asked() []uint32 { return asked[:] }
+func Asked() []uint32 { return queries[:] }
 
 // Failed returns the first assertion that failed, or "".
-func Failed() string { return failed }
+func Failed() string { return failedAssertion }
 
 // Silent records a failed assertion and returns true, which suppresses its panic.
 func Silent(what string) bool {
-	failed = cmp.Or(failed, what)
+	failedAssertion = cmp.Or(failedAssertion, what)
 	return true
 }
 
 // On reports whether mutant n is active. While none is, it counts the query for Asked.
 func On(n int) bool {
 	if active == 0 {
-		asked[n]++
+		queries[n]++
 	}
 	return n == active
 }
@@ -46,15 +46,17 @@ type Integer interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
 
-// Less is a < b, or a <= b with mutant n, or a < b-1 with mutant n+1. The != inverts the result for the one
-// value of a at which the active mutant differs, and On is queried only there.
+// Less is a < b, or a <= b with mutant n, or a < b-1 with mutant n+1. On is queried only for the one
+// value of a at which the mutant has another result.
 func Less[T Integer](n int, a, b T) bool {
-	return a < b != (a == b && On(n) || a < b && a+1 == b && On(n+1))
+	inverted := a == b && On(n) || a < b && a+1 == b && On(n+1)
+	return (a < b) != inverted
 }
 
 // AtMost is a <= b, or a < b with mutant n, or a <= b+1 with mutant n+1.
 func AtMost[T Integer](n int, a, b T) bool {
-	return a <= b != (a == b && On(n) || a > b && a-1 == b && On(n+1))
+	inverted := a == b && On(n) || a > b && a-1 == b && On(n+1)
+	return (a <= b) != inverted
 }
 
 // More is a > b, or a >= b with mutant n, or a > b+1 with mutant n+1.

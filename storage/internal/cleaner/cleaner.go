@@ -44,35 +44,39 @@ type Options struct {
 
 // A Cleaner runs one pass at a time and reuses its memory between passes.
 type Cleaner struct {
-	opts       Options
-	latest     offsetMap     // the latest offset of each key in the dirty part
-	end        record.Offset // see End
-	purged     record.Offset // see Purged
-	indexed    bool          // Index has seen a record
-	tombstones bool          // Index has seen a tombstone
-	pending    []slot        // hashed keys waiting for a batched lookup
-	verdicts   []verdict     // one for each record of the batch being filtered
-	rewriter   record.Rewriter
-	plain      record.Batch // copy of a transactional batch
+	opts         Options
+	latest       offsetMap      // the latest offset of each key in the dirty part
+	end          record.Offset  // see End
+	purged       record.Offset  // see Purged
+	sawRecord    bool           // Index has seen a record
+	sawTombstone bool           // Index has seen a tombstone
+	pendingKeys  []slot         // hashed keys waiting for a batched lookup
+	actions      []recordAction // one for each record of the batch being filtered
+	rewriter     record.Rewriter
+	plainCopy    record.Batch // copy of a transactional batch
 }
 
-// verdict is the decision on one record. rewrite relies on the order of the values.
-type verdict uint8
+// recordAction is what compaction does with one record. rewrite relies on the order of the values.
+type recordAction uint8
 
 const (
-	remove verdict = iota
+	remove recordAction = iota
 	keep
 	keepTombstone
 )
 
-// lookupBatch is how many keys are looked up together, so that their cache misses overlap.
-const lookupBatch = 32
+// keysPerLookup is how many keys are looked up together, so that their cache misses overlap.
+const keysPerLookup = 32
 
-var errFull = errors.New("offset map is full")
+var errMapFull = errors.New("offset map is full")
 
 // Reset starts a pass.
 func (c *Cleaner) Reset(opts Options) {
-	c.opts, c.end, c.purged, c.indexed, c.tombstones, c.pending = opts, opts.Limit, 0, false, false, c.pending[:0]
+	c.opts = opts
+	c.end = opts.Limit
+	c.purged = 0
+	c.sawRecord, c.sawTombstone = false, false
+	c.pendingKeys = c.pendingKeys[:0]
 	c.latest.reset(opts.Dirty, opts.Limit, opts.MaxBytes)
 }
 
@@ -92,24 +96,27 @@ func (c *Cleaner) Index(b record.Batch, aborted bool) error {
 	}
 	base := b.BaseOffset()
 	// Start the map's range at the first record. The offsets before it may be more than the map can cover.
-	if !c.indexed {
-		c.indexed, c.latest.base = true, max(base, c.opts.Dirty)
+	if !c.sawRecord {
+		c.sawRecord = true
+		c.latest.base = max(base, c.opts.Dirty)
 	}
 	err := codec.WithPayload(b, c.opts.MaxBatchBytes, func(payload []byte) error {
 		return record.Walk(payload, b.Count(), func(r record.Record) error {
-			switch offset := base + record.Offset(r.OffsetDelta); {
+			offset := base + record.Offset(r.OffsetDelta)
+			switch {
 			case offset < c.latest.base: // before the dirty part
-			case offset >= c.end || !c.latest.covers(offset): // the pass ends here; errFull only stops the walk
+			case offset >= c.end || !c.latest.covers(offset): // the pass ends here; errMapFull only stops the walk
 				c.end = min(c.end, offset)
-				return errFull
+				return errMapFull
 			case r.Key == nil:
 				// A record without a key was written before the topic was compacted, and is removed.
 				c.latest.setObsolete(offset)
 			default:
-				c.tombstones = c.tombstones || r.Value == nil
+				c.sawTombstone = c.sawTombstone || r.Value == nil
 				// Queue the key for insertion. A slot holds the relative offset plus one, since 0 means
 				// empty.
-				if c.pending = append(c.pending, c.latest.hash(r.Key, uint32(offset-c.latest.base)+1)); len(c.pending) == lookupBatch {
+				c.pendingKeys = append(c.pendingKeys, c.latest.hash(r.Key, uint32(offset-c.latest.base)+1))
+				if len(c.pendingKeys) == keysPerLookup {
 					c.putPending()
 				}
 			}
@@ -117,7 +124,7 @@ func (c *Cleaner) Index(b record.Batch, aborted bool) error {
 		})
 	})
 	c.putPending()
-	if err != nil && err != errFull {
+	if err != nil && err != errMapFull {
 		return fmt.Errorf("batch at offset %d: %w", base, err)
 	}
 	return nil
@@ -126,14 +133,14 @@ func (c *Cleaner) Index(b record.Batch, aborted bool) error {
 // putPending inserts the pending keys into the map. If the map fills up, the pass ends at the first
 // key that does not fit.
 func (c *Cleaner) putPending() {
-	c.latest.prefetch(c.pending)
-	for _, key := range c.pending {
+	c.latest.prefetch(c.pendingKeys)
+	for _, key := range c.pendingKeys {
 		if !c.latest.put(key) {
-			c.end = c.latest.base + record.Offset(key.at-1)
+			c.end = c.latest.base + record.Offset(key.value-1)
 			break
 		}
 	}
-	c.pending = c.pending[:0]
+	c.pendingKeys = c.pendingKeys[:0]
 }
 
 // Filter returns what remains of a batch: b itself, a changed copy that is valid until the next call, or
@@ -145,21 +152,22 @@ func (c *Cleaner) Filter(b record.Batch, aborted bool) (kept record.Batch, err e
 	case b.Control():
 		return c.filterMarker(b)
 	case b.Transactional():
-		c.plain = append(c.plain[:0], b...)
-		c.plain.ClearTransactional()
-		b = c.plain
+		c.plainCopy = append(c.plainCopy[:0], b...)
+		c.plainCopy.ClearTransactional()
+		b = c.plainCopy
 	}
 	switch {
 	case aborted || b.Count() == 0:
-		return c.emptied(b)
-	case c.indexed && b.BaseOffset() >= c.latest.base && b.NextOffset() <= c.end:
+		return c.withoutRecords(b)
+	case c.sawRecord && b.BaseOffset() >= c.latest.base && b.NextOffset() <= c.end:
 		// The map has a bitmap of the superseded offsets in the dirty part. The batch need not be
 		// decompressed if all of its records are superseded, or if none is and no tombstone may need a
 		// delete horizon.
-		switch n := c.latest.countObsolete(b.BaseOffset(), b.NextOffset()); {
-		case n == b.Count():
-			return c.emptied(b)
-		case n == 0 && !c.tombstones:
+		superseded := c.latest.countObsolete(b.BaseOffset(), b.NextOffset())
+		switch {
+		case superseded == b.Count():
+			return c.withoutRecords(b)
+		case superseded == 0 && !c.sawTombstone:
 			return b, nil
 		}
 	}
@@ -178,26 +186,27 @@ func (c *Cleaner) Filter(b record.Batch, aborted bool) (kept record.Batch, err e
 // filterMarker treats a transaction marker as a tombstone, which gets a delete horizon and then expires. A
 // marker that producer state depends on (KeepHeaders) is kept without a horizon.
 func (c *Cleaner) filterMarker(b record.Batch) (record.Batch, error) {
-	v := keepTombstone
+	action := keepTombstone
 	if _, needed := slices.BinarySearch(c.opts.KeepHeaders, b.BaseOffset()); needed {
-		v = keep
-	} else if c.expired(b) {
+		action = keep
+	} else if c.tombstonesExpired(b) {
 		assert.Reached("storage: transaction marker removed by compaction")
-		v, c.purged = remove, b.NextOffset()
+		action = remove
+		c.purged = b.NextOffset()
 	}
-	c.verdicts = append(c.verdicts[:0], v)
+	c.actions = append(c.actions[:0], action)
 	return c.rewrite(b, b.Payload())
 }
 
-// expired reports whether the tombstones of b may be removed: its delete horizon has passed, and it is
+// tombstonesExpired reports whether the tombstones of b may be removed: its delete horizon has passed, and it is
 // below PurgeLimit.
-func (c *Cleaner) expired(b record.Batch) bool {
+func (c *Cleaner) tombstonesExpired(b record.Batch) bool {
 	return b.DeleteHorizon() && b.BaseTimestamp() <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
 }
 
-// emptied returns what remains of a batch that has lost all its records: a header without records if
+// withoutRecords returns what remains of a batch that has lost all its records: a header without records if
 // producer state depends on it, and otherwise nil.
-func (c *Cleaner) emptied(b record.Batch) (record.Batch, error) {
+func (c *Cleaner) withoutRecords(b record.Batch) (record.Batch, error) {
 	if _, ok := slices.BinarySearch(c.opts.KeepHeaders, b.BaseOffset()); !ok || b.ProducerID() == record.NoProducer {
 		return nil, nil
 	}
@@ -205,73 +214,77 @@ func (c *Cleaner) emptied(b record.Batch) (record.Batch, error) {
 	return c.rewriter.Finish(codec.Compress)
 }
 
-// classify fills c.verdicts with the verdict on each record of b. payload is b's decompressed records.
+// classify fills c.actions with the action for each record of b. payload is b's decompressed records.
 func (c *Cleaner) classify(b record.Batch, payload []byte) error {
 	base := b.BaseOffset()
-	expired := c.expired(b)
-	c.verdicts = c.verdicts[:0]
+	expired := c.tombstonesExpired(b)
+	c.actions = c.actions[:0]
 	defer c.lookUpPending()
 	return record.Walk(payload, b.Count(), func(r record.Record) error {
-		v := keep
+		action := keep
 		if r.Value == nil {
-			v = keepTombstone
+			action = keepTombstone
 		}
-		switch offset := base + record.Offset(r.OffsetDelta); {
+		offset := base + record.Offset(r.OffsetDelta)
+		switch {
 		case offset >= c.end: // beyond the pass
-		case v == keepTombstone && expired:
-			v, c.purged = remove, offset+1
-		case !c.indexed: // the dirty part has no records, so none is superseded
+		case action == keepTombstone && expired:
+			action = remove
+			c.purged = offset + 1
+		case !c.sawRecord: // the dirty part has no records, so none is superseded
 		case offset < c.latest.base:
 			// The record precedes the dirty part, so the bitmap does not cover it. Look up its key.
-			c.pending = append(c.pending, c.latest.hash(r.Key, uint32(len(c.verdicts))))
+			c.pendingKeys = append(c.pendingKeys, c.latest.hash(r.Key, uint32(len(c.actions))))
 		case c.latest.covers(offset) && c.latest.isObsolete(offset):
-			v = remove
+			action = remove
 		}
-		if c.verdicts = append(c.verdicts, v); len(c.pending) == lookupBatch {
+		c.actions = append(c.actions, action)
+		if len(c.pendingKeys) == keysPerLookup {
 			c.lookUpPending()
 		}
 		return nil
 	})
 }
 
-// lookUpPending sets the verdict remove for the pending records whose keys occur again in the dirty
-// part. During Filter, a pending slot's at field is the index of the record's verdict.
+// lookUpPending sets the action remove for the pending records whose keys occur again in the dirty
+// part. During Filter, a pending slot's value is the index of the record's action.
 func (c *Cleaner) lookUpPending() {
-	c.latest.prefetch(c.pending)
-	for _, key := range c.pending {
-		if c.latest.find(key).at != 0 {
-			c.verdicts[key.at] = remove
+	c.latest.prefetch(c.pendingKeys)
+	for _, key := range c.pendingKeys {
+		if c.latest.find(key).value != 0 {
+			c.actions[key.value] = remove
 		}
 	}
-	c.pending = c.pending[:0]
+	c.pendingKeys = c.pendingKeys[:0]
 }
 
-// rewrite applies the verdicts to b. A batch that keeps a tombstone keeps its delete horizon, or gets
+// rewrite applies the actions to b. A batch that keeps a tombstone keeps its delete horizon, or gets
 // one. It returns b itself if nothing changes.
 func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) {
 	horizon := record.NoTimestamp
-	// The greatest verdict is remove only if no record stays, and keepTombstone if any tombstone does. A
+	// The greatest action is remove only if no record stays, and keepTombstone if any tombstone does. A
 	// batch that extends beyond the pass gets no new horizon, because its last tombstones have not been
 	// applied.
-	switch strongest := slices.Max(c.verdicts); {
+	strongest := slices.Max(c.actions)
+	switch {
 	case strongest == remove:
-		return c.emptied(b)
+		return c.withoutRecords(b)
 	case strongest == keepTombstone && b.DeleteHorizon():
 		horizon = b.BaseTimestamp()
 	case strongest == keepTombstone && b.NextOffset() <= c.end:
 		horizon = c.opts.Horizon
 	}
 	// Nothing changes if every record stays and the batch neither gains nor loses a horizon.
-	if !slices.Contains(c.verdicts, remove) && b.DeleteHorizon() == (horizon != record.NoTimestamp) {
+	if !slices.Contains(c.actions, remove) && b.DeleteHorizon() == (horizon != record.NoTimestamp) {
 		return b, nil
 	}
 	c.rewriter.Reset(b, horizon)
-	verdicts := c.verdicts
+	actions := c.actions
 	err := record.Walk(payload, b.Count(), func(r record.Record) error {
-		if verdicts[0] != remove {
+		if actions[0] != remove {
 			c.rewriter.Add(&r)
 		}
-		verdicts = verdicts[1:]
+		actions = actions[1:]
 		return nil
 	})
 	if err != nil {

@@ -14,20 +14,20 @@ import (
 // Keys are identified by 96 bits of a randomly seeded hash. The seeds influence
 // only where an entry is stored, so results are deterministic.
 type offsetMap struct {
-	seeds    [2]maphash.Seed
-	slots    []slot        // open addressing with linear probing
-	obsolete []uint64      // bitmap of superseded records, indexed by offset - base
-	base     record.Offset // first offset of the range
-	keys     int           // slots in use
-	maxKeys  int           // six sevenths of the slots; at least one stays empty, so that find ends
-	touched  uint32        // keeps prefetch from being optimised away
+	seeds        [2]maphash.Seed
+	slots        []slot        // open addressing with linear probing
+	obsolete     []uint64      // bitmap of superseded records, indexed by offset - base
+	base         record.Offset // first offset of the range
+	numKeys      int           // slots in use
+	maxKeys      int           // six sevenths of the slots; at least one stays empty, so that find ends
+	prefetchSink uint32        // keeps prefetch from being optimised away
 }
 
-// A slot is a hash table entry: a key's 96-bit hash, in high and low, and its latest offset.
+// A slot is a hash table entry: a key's 96-bit hash, and its latest offset.
 type slot struct {
-	high uint64
-	low  uint32
-	at   uint32 // offset - base + 1; 0 in an empty slot
+	hashHigh uint64
+	hashLow  uint32
+	value    uint32 // offset - base + 1; 0 in an empty slot
 }
 
 const (
@@ -41,7 +41,7 @@ const (
 func (m *offsetMap) reset(base, limit record.Offset, maxBytes int64) {
 	offsets := int64(limit - base)
 	// A short range needs less: two slots and one bit per offset. The bitmap's last bound limits the range
-	// to about 2^30 offsets, so that a relative offset fits in slot.at.
+	// to about 2^30 offsets, so that a relative offset fits in slot.value.
 	slots := int(max(minSlots, min(2*offsets, maxBytes/8*7/slotBytes, maxSlots)))
 	words := int(min(offsets/64, maxBytes/16/8, maxSlots/4) + 1)
 	*m = offsetMap{
@@ -65,15 +65,15 @@ func (m *offsetMap) covers(offset record.Offset) bool {
 	return int64(offset-m.base)/64 < int64(len(m.obsolete))
 }
 
-// hash returns the slot for a key, with the given at field.
+// hash returns the slot for a key, with the given value.
 func (m *offsetMap) hash(key []byte, at uint32) slot {
 	return slot{maphash.Bytes(m.seeds[0], key), uint32(maphash.Bytes(m.seeds[1], key)), at}
 }
 
-// home returns the index at which probing for key starts.
-func (m *offsetMap) home(key slot) int {
+// probeStart returns the index at which probing for key starts.
+func (m *offsetMap) probeStart(key slot) int {
 	// The high word of the product scales the hash to [0, len(m.slots)) without a division.
-	i, _ := bits.Mul64(key.high, uint64(len(m.slots)))
+	i, _ := bits.Mul64(key.hashHigh, uint64(len(m.slots)))
 	return int(i)
 }
 
@@ -81,20 +81,20 @@ func (m *offsetMap) home(key slot) int {
 func (m *offsetMap) prefetch(keys []slot) {
 	var sum uint32
 	for _, key := range keys {
-		i := m.home(key)
+		i := m.probeStart(key)
 		// Four slots further is the next cache line, which probing may reach too.
-		sum += m.slots[i].at + m.slots[min(i+4, len(m.slots)-1)].at
+		sum += m.slots[i].value + m.slots[min(i+4, len(m.slots)-1)].value
 	}
-	m.touched = sum
+	m.prefetchSink = sum
 }
 
 // find returns the slot of key, or the empty slot where it belongs.
 func (m *offsetMap) find(key slot) *slot {
-	for i := m.home(key); ; i++ {
+	for i := m.probeStart(key); ; i++ {
 		if i == len(m.slots) {
 			i = 0
 		}
-		if s := &m.slots[i]; s.at == 0 || s.high == key.high && s.low == key.low {
+		if s := &m.slots[i]; s.value == 0 || s.hashHigh == key.hashHigh && s.hashLow == key.hashLow {
 			return s
 		}
 	}
@@ -105,12 +105,12 @@ func (m *offsetMap) find(key slot) *slot {
 func (m *offsetMap) put(key slot) bool {
 	s := m.find(key)
 	switch {
-	case s.at != 0:
-		m.setObsolete(m.base + record.Offset(s.at-1))
-	case m.keys == m.maxKeys:
+	case s.value != 0:
+		m.setObsolete(m.base + record.Offset(s.value-1))
+	case m.numKeys == m.maxKeys:
 		return false
 	default:
-		m.keys++
+		m.numKeys++
 	}
 	*s = key
 	return true

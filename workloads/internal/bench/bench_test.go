@@ -98,7 +98,7 @@ func TestSuite(t *testing.T) {
 		if err := load.CreateTopic(t.Context(), load.Config{Brokers: c.Addrs(), Topic: "large", Partitions: 10_001}); err != nil {
 			t.Fatal(err)
 		}
-		if led, err := load.Led(t.Context(), c.Addrs()[0]); err != nil || led.Partitions != 10_001 {
+		if led, err := load.CountLeaders(t.Context(), c.Addrs()[0]); err != nil || led.Partitions != 10_001 {
 			t.Errorf("%d partitions, %v", led.Partitions, err)
 		}
 	})
@@ -112,7 +112,9 @@ func TestSuite(t *testing.T) {
 	})
 }
 
-func overcount(ctx context.Context, t *topic) (results.Sample, error) { return nil, t.verify(ctx, 1) }
+func overcount(ctx context.Context, t *topic) (results.Sample, error) {
+	return nil, t.verifyAcknowledged(ctx, 1)
+}
 
 func TestSelection(t *testing.T) {
 	self := "--pawl=" + os.Args[0]
@@ -142,7 +144,7 @@ func TestSelection(t *testing.T) {
 func TestLateRecordsKeepTheirDueTimes(t *testing.T) {
 	s := schedule{start: time.Now().Add(-time.Hour), rate: 2000}
 	var due []time.Duration
-	s.send(t.Context(), 5, func(i int) { due = append(due, s.due(i).Sub(s.start)/time.Millisecond) })
+	s.send(t.Context(), 5, func(i int) { due = append(due, s.dueTime(i).Sub(s.start)/time.Millisecond) })
 	if want := []time.Duration{0, 0, 1, 1, 2}; !slices.Equal(due, want) {
 		t.Errorf("due after %d ms, want %d", due, want)
 	}

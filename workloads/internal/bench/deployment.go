@@ -15,7 +15,8 @@ import (
 
 // This file manages the clusters under test. A deployment is one running cluster. Starting one is slow,
 // above all for Kafka, so the suite starts it when a row (a workload) first needs it and reuses it for
-// later rows. In between, release deletes its topics. discard stops a cluster that cannot be reused.
+// later rows. In between, resetDeployment deletes its topics. stopDeployment stops a cluster that cannot be
+// reused.
 
 // deploymentKey identifies a cluster that the rows (workloads) of a run share.
 type deploymentKey struct {
@@ -37,11 +38,12 @@ type deployment struct {
 	lastRow    string   // the last row measured; Kafka gets a warm-up round when it changes
 }
 
-// deployment returns the contender's cluster, which it starts if necessary.
-func (s *suite) deployment(ctx context.Context, r row, c results.Contender) (*deployment, error) {
+// ensureDeployment returns the contender's cluster, which it starts if necessary.
+func (s *suite) ensureDeployment(ctx context.Context, r row, c results.Contender) (*deployment, error) {
 	key := deploymentKey{system: c.System, nodes: r.Nodes}
 	if c.System == results.Null {
-		if key.nullMode = "sendfile"; c.Synced {
+		key.nullMode = "sendfile"
+		if c.Synced {
 			key.nullMode = "fsync"
 		}
 	}
@@ -88,15 +90,16 @@ func (s *suite) start(ctx context.Context, key deploymentKey) error {
 // awaitReady waits until every node knows all others, or one has exited.
 func (d *deployment) awaitReady(ctx context.Context) error {
 	for _, n := range d.Nodes {
-		if err := await(ctx, func() error {
+		probe := func() error {
 			// A node has exited. Stop waiting; the error is returned below.
 			if d.Err() != nil {
 				return nil
 			}
 			attempt, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			return load.Reach(attempt, n.Addr, d.nodes)
-		}); err != nil {
+			return load.AwaitBrokers(attempt, n.Addr, d.nodes)
+		}
+		if err := retryUntilSuccess(ctx, probe); err != nil {
 			return err
 		}
 	}
@@ -108,8 +111,9 @@ func (d *deployment) awaitReady(ctx context.Context) error {
 func (d *deployment) warmUp(ctx context.Context) error {
 	const step = 500 * time.Millisecond
 	r := newRow("warm-up", "", nil)
-	for end, synced := time.Now().Add(d.suite.jvmWarmup), false; time.Now().Before(end); synced = !synced {
-		t, err := d.prepare(ctx, r, synced)
+	end := time.Now().Add(d.suite.jvmWarmup)
+	for synced := false; time.Now().Before(end); synced = !synced {
+		t, err := d.prepareTopic(ctx, r, synced)
 		if err != nil {
 			return err
 		}
@@ -118,9 +122,11 @@ func (d *deployment) warmUp(ctx context.Context) error {
 		cfg := t.rawConfig(smallLoad)
 		cfg.Duration = step
 		_, produceErr := load.Produce(ctx, cfg)
-		cfg.Connections, cfg.Depth, cfg.FetchBytes = 8, 1, 16<<10
+		cfg.Connections = 8
+		cfg.Depth = 1
+		cfg.FetchBytes = 16 << 10
 		_, fetchErr := load.Fetch(ctx, cfg)
-		_, _, liveErr := t.offerLoad(ctx, 2*step)
+		_, _, liveErr := t.runFixedRate(ctx, 2*step)
 		if err := errors.Join(produceErr, fetchErr, liveErr); err != nil {
 			return fmt.Errorf("warm up: %w", err)
 		}
@@ -128,9 +134,9 @@ func (d *deployment) warmUp(ctx context.Context) error {
 	return d.deleteTopics(ctx)
 }
 
-// prepare returns the row's topic with the given durability. It creates and fills the topic, unless an
+// prepareTopic returns the row's topic with the given durability. It creates and fills the topic, unless an
 // earlier round of the row has left it.
-func (d *deployment) prepare(ctx context.Context, r row, synced bool) (*topic, error) {
+func (d *deployment) prepareTopic(ctx context.Context, r row, synced bool) (*topic, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
@@ -148,9 +154,9 @@ func (d *deployment) prepare(ctx context.Context, r row, synced bool) (*topic, e
 	return d.topics[0], d.topics[0].setDurability(ctx, synced)
 }
 
-// release deletes a deployment's topics so that the cluster can be reused. It stops the cluster
+// resetDeployment deletes a deployment's topics so that the cluster can be reused. It stops the cluster
 // instead if that fails, or if it is the null broker, which cannot delete topics.
-func (s *suite) release(ctx context.Context, d *deployment) {
+func (s *suite) resetDeployment(ctx context.Context, d *deployment) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	if d.system != results.Null {
@@ -163,11 +169,11 @@ func (s *suite) release(ctx context.Context, d *deployment) {
 		}
 		s.logf("stopping %s: %v", d.system, err)
 	}
-	s.discard(d)
+	s.stopDeployment(d)
 }
 
-// discard stops a cluster. The next cell that needs it starts a new one.
-func (s *suite) discard(d *deployment) {
+// stopDeployment stops a cluster. The next cell that needs it starts a new one.
+func (s *suite) stopDeployment(d *deployment) {
 	delete(s.deployments, d.deploymentKey)
 	if err := d.stop(); err != nil {
 		s.logf("stop %s: %v", d.system, err)

@@ -20,13 +20,14 @@ import (
 
 // This file has the drivers of the workloads that read.
 
-// fill returns a function that writes --data-mib / divisor to a topic and reads it back, checking
+// newFiller returns a function that writes --data-mib / divisor to a topic and reads it back, checking
 // every CRC and offset.
-func fill(batchRecords int, divisor int64) func(context.Context, *topic) error {
+func newFiller(batchRecords int, divisor int64) func(context.Context, *topic) error {
 	return func(ctx context.Context, t *topic) error {
 		// Keep about 256 records in flight on each connection, and at least one request.
-		l := rawLoad{records: batchRecords, recordBytes: recordBytes, connections: 4, depth: max(256/batchRecords, 1)}
-		if err := t.write(ctx, l, t.options.dataMiB<<20/divisor); err != nil {
+		l := rawLoad{batchRecords: batchRecords, recordBytes: recordBytes, connections: 4, depth: max(256/batchRecords, 1)}
+		totalBytes := (t.options.dataMiB << 20) / divisor
+		if err := t.writeUnmeasured(ctx, l, totalBytes); err != nil {
 			return err
 		}
 		_, err := t.readAll(ctx, true)
@@ -36,11 +37,12 @@ func fill(batchRecords int, divisor int64) func(context.Context, *topic) error {
 
 // readAll fetches the topic once, with a connection for each partition.
 func (t *topic) readAll(ctx context.Context, verifyBatches bool) (load.Result, error) {
-	cfg := t.config()
-	cfg.Once, cfg.Verify = true, verifyBatches
+	cfg := t.loadConfig()
+	cfg.Once = true
+	cfg.Verify = verifyBatches
 	r, err := load.Fetch(ctx, cfg)
-	if err == nil && r.Records != t.records {
-		err = fmt.Errorf("fetched %d records of %d", r.Records, t.records)
+	if err == nil && r.Records != t.ackedRecords {
+		err = fmt.Errorf("fetched %d records of %d", r.Records, t.ackedRecords)
 	}
 	return r, err
 }
@@ -51,7 +53,7 @@ func cachedFetch(ctx context.Context, t *topic) (results.Sample, error) {
 	if _, err := t.readAll(ctx, false); err != nil {
 		return nil, err
 	}
-	cfg := t.config()
+	cfg := t.loadConfig()
 	cfg.Connections = t.partitions
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) { return load.Fetch(ctx, cfg) })
 	return s, err
@@ -75,8 +77,11 @@ func (t *topic) readCold(ctx context.Context, done func(total load.Result) bool)
 			err = cmp.Or(err, disk.Evict(file))
 		}
 		r, readErr := t.readAll(ctx, true)
-		total.Elapsed, total.Records, total.Bytes = total.Elapsed+r.Elapsed, total.Records+r.Records, total.Bytes+r.Bytes
-		if err = cmp.Or(err, readErr); done(total) {
+		total.Elapsed += r.Elapsed
+		total.Records += r.Records
+		total.Bytes += r.Bytes
+		err = cmp.Or(err, readErr)
+		if done(total) {
 			break
 		}
 	}
@@ -92,40 +97,40 @@ func consumerGroups(ctx context.Context, t *topic) (results.Sample, error) {
 		return nil, err
 	}
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
-		return concurrently(groups, func(int) (load.Result, error) { return t.consumeAsGroup(ctx) })
+		return runConcurrently(groups, func(int) (load.Result, error) { return t.consumeAsGroup(ctx) })
 	})
 	return s, err
 }
 
 // consumeAsGroup reads the whole topic as the only member of a new group, checks that the offsets are
 // consecutive, and commits them.
-func (t *topic) consumeAsGroup(ctx context.Context) (r load.Result, err error) {
-	client, err := t.connect(kgo.ConsumerGroup(rand.Text()), kgo.ConsumeTopics(t.name))
+func (t *topic) consumeAsGroup(ctx context.Context) (result load.Result, err error) {
+	client, err := t.newClient(kgo.ConsumerGroup(rand.Text()), kgo.ConsumeTopics(t.name))
 	if err != nil {
-		return r, err
+		return result, err
 	}
 	defer client.Close()
-	next := make([]int64, t.partitions)
-	for r.Records < t.records {
+	nextOffsets := make([]int64, t.partitions)
+	for result.Records < t.ackedRecords {
 		fetches := client.PollFetches(ctx)
 		// The client joins again while a new cluster's coordinator is loading.
 		if err := fetches.Err(); err != nil && !kerr.IsRetriable(err) {
-			return r, err
+			return result, err
 		}
 		for record := range fetches.RecordsAll() {
-			if record.Offset != next[record.Partition] {
-				return r, fmt.Errorf("partition %d: got offset %d, want %d", record.Partition, record.Offset, next[record.Partition])
+			if record.Offset != nextOffsets[record.Partition] {
+				return result, fmt.Errorf("partition %d: got offset %d, want %d", record.Partition, record.Offset, nextOffsets[record.Partition])
 			}
-			next[record.Partition]++
-			r.Records++
-			r.Bytes += int64(len(record.Value))
+			nextOffsets[record.Partition]++
+			result.Records++
+			result.Bytes += int64(len(record.Value))
 		}
 	}
-	return r, client.CommitUncommittedOffsets(ctx)
+	return result, client.CommitUncommittedOffsets(ctx)
 }
 
-// concurrently runs n loads and adds them up over the time until the last has ended.
-func concurrently(n int, run func(i int) (load.Result, error)) (total load.Result, err error) {
+// runConcurrently runs n loads and adds them up over the time until the last has ended.
+func runConcurrently(n int, run func(i int) (load.Result, error)) (total load.Result, err error) {
 	var group sync.WaitGroup
 	parts, errs := make([]load.Result, n), make([]error, n)
 	start := time.Now()

@@ -19,8 +19,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// leadIn is how long a fixed-rate load runs before its latencies count.
-const leadIn = 200 * time.Millisecond
+// latencyWarmup is how long a fixed-rate load runs before its latencies count.
+const latencyWarmup = 200 * time.Millisecond
 
 // schedule says when each record of a fixed-rate load is due. The records of one
 // millisecond are due together.
@@ -29,8 +29,9 @@ type schedule struct {
 	rate  int // records per second
 }
 
-func (s schedule) due(record int) time.Time {
-	return s.start.Add(time.Duration(int64(record)*1000/int64(s.rate)) * time.Millisecond)
+func (s schedule) dueTime(record int) time.Time {
+	millis := int64(record) * 1000 / int64(s.rate)
+	return s.start.Add(time.Duration(millis) * time.Millisecond)
 }
 
 func (s schedule) recordsIn(d time.Duration) int { return int(d.Seconds() * float64(s.rate)) }
@@ -39,34 +40,34 @@ func (s schedule) recordsIn(d time.Duration) int { return int(d.Seconds() * floa
 func (s schedule) send(ctx context.Context, records int, produce func(record int)) {
 	for i := 0; i < records && ctx.Err() == nil; i++ {
 		// An idle Go program rounds time.Sleep up to a millisecond.
-		for wait := time.Until(s.due(i)); wait > 0; wait = time.Until(s.due(i)) {
+		for wait := time.Until(s.dueTime(i)); wait > 0; wait = time.Until(s.dueTime(i)) {
 			unix.Nanosleep(new(unix.NsecToTimespec(int64(wait))), nil) // the loop handles EINTR
 		}
 		produce(i)
 	}
 }
 
-// offerLoad produces at --rate and consumes concurrently. It returns the sorted times
+// runFixedRate produces at --rate and consumes concurrently. It returns the sorted times
 // from when each record was due until the consumer had it. A stall therefore counts
 // against every record that it delays, even one that could not be sent meanwhile.
-func (t *topic) offerLoad(ctx context.Context, duration time.Duration) (latencies []time.Duration, r load.Result, err error) {
+func (t *topic) runFixedRate(ctx context.Context, duration time.Duration) (latencies []time.Duration, result load.Result, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	producer, consumer, err := t.connectPair(ctx)
+	producer, consumer, err := t.newProducerAndConsumer(ctx)
 	if err != nil {
-		return nil, r, err
+		return nil, result, err
 	}
 	defer producer.Close()
 	defer consumer.Close()
 
-	s := schedule{time.Now(), t.options.rate}
-	skipped := s.recordsIn(leadIn)
-	total := skipped + max(s.recordsIn(duration), 1)
+	sched := schedule{time.Now(), t.options.rate}
+	warmupRecords := sched.recordsIn(latencyWarmup)
+	total := warmupRecords + max(sched.recordsIn(duration), 1)
 	value := make([]byte, recordBytes)
 	rand.Read(value)
 	flushed := make(chan error, 1)
 	go func() {
-		s.send(ctx, total, func(i int) {
+		sched.send(ctx, total, func(i int) {
 			record := &kgo.Record{Partition: int32(i % t.partitions), Key: binary.BigEndian.AppendUint64(nil, uint64(i)), Value: value}
 			producer.Produce(ctx, record, func(_ *kgo.Record, err error) {
 				if err != nil {
@@ -76,6 +77,7 @@ func (t *topic) offerLoad(ctx context.Context, duration time.Duration) (latencie
 		})
 		flushed <- producer.Flush(ctx)
 	}()
+
 	// A record's key is its number in the schedule, which tells the consumer when it was due.
 	seen := make([]bool, total)
 	for received := 0; received < total && ctx.Err() == nil; {
@@ -95,21 +97,22 @@ func (t *topic) offerLoad(ctx context.Context, duration time.Duration) (latencie
 			}
 			seen[i] = true
 			received++
-			if i >= skipped {
-				latencies = append(latencies, now.Sub(s.due(i)))
+			if i >= warmupRecords {
+				latencies = append(latencies, now.Sub(sched.dueTime(i)))
 			}
 		}
 	}
+
 	flushErr := <-flushed
-	r = load.Result{Elapsed: time.Since(s.start), Records: int64(total), Bytes: int64(total) * recordBytes}
+	result = load.Result{Elapsed: time.Since(sched.start), Records: int64(total), Bytes: int64(total) * recordBytes}
 	slices.Sort(latencies)
-	return latencies, r, cmp.Or(context.Cause(ctx), flushErr)
+	return latencies, result, cmp.Or(context.Cause(ctx), flushErr)
 }
 
-// connectPair returns a producer, and a consumer at the end of the topic, after a
+// newProducerAndConsumer returns a producer, and a consumer at the end of the topic, after a
 // record has passed from one to the other through every partition.
-func (t *topic) connectPair(ctx context.Context) (producer, consumer *kgo.Client, err error) {
-	if producer, err = t.connect(kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
+func (t *topic) newProducerAndConsumer(ctx context.Context) (producer, consumer *kgo.Client, err error) {
+	if producer, err = t.newClient(kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
 		return nil, nil, err
 	}
 	probes := make([]*kgo.Record, t.partitions)
@@ -117,13 +120,13 @@ func (t *topic) connectPair(ctx context.Context) (producer, consumer *kgo.Client
 		probes[p] = &kgo.Record{Partition: int32(p)}
 	}
 	if err = producer.ProduceSync(ctx, probes...).FirstErr(); err == nil {
-		t.records += int64(len(probes)) // topic.verify must count the probes too
+		t.ackedRecords += int64(len(probes)) // verifyAcknowledged must count the probes too
 		offsets := map[int32]kgo.Offset{}
 		for _, probe := range probes {
 			offsets[probe.Partition] = kgo.NewOffset().At(probe.Offset)
 		}
 		// A short wait lets partitions that miss the first fetch join soon.
-		consumer, err = t.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.name: offsets}), kgo.FetchMaxWait(100*time.Millisecond))
+		consumer, err = t.newClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.name: offsets}), kgo.FetchMaxWait(100*time.Millisecond))
 	}
 	for received := 0; err == nil && received < len(probes); {
 		fetches := consumer.PollFetches(ctx)
@@ -144,14 +147,15 @@ func (t *topic) connectPair(ctx context.Context) (producer, consumer *kgo.Client
 func percentile(sorted []time.Duration, p float64) float64 {
 	perMille := int(math.Round(p * 10))
 	// The rank is rounded up, and counts from 1.
-	return milliseconds(sorted[max((len(sorted)*perMille+999)/1000, 1)-1])
+	rank := max((len(sorted)*perMille+999)/1000, 1)
+	return milliseconds(sorted[rank-1])
 }
 
 // endToEndLatency measures the percentiles of the time from producer to consumer at a fixed rate.
 func endToEndLatency(ctx context.Context, t *topic) (results.Sample, error) {
 	var latencies []time.Duration
-	s, _, err := t.produce(ctx, func() (r load.Result, err error) {
-		latencies, r, err = t.offerLoad(ctx, t.options.latencyDuration)
+	s, _, err := t.meterProduce(ctx, func() (r load.Result, err error) {
+		latencies, r, err = t.runFixedRate(ctx, t.options.latencyDuration)
 		return r, err
 	})
 	if err != nil {
@@ -177,25 +181,28 @@ func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
 	if err := live.setDurability(ctx, t.synced); err != nil {
 		return nil, err
 	}
-	alone, _, err := live.offerLoad(ctx, t.options.latencyDuration)
+	alone, _, err := live.runFixedRate(ctx, t.options.latencyDuration)
 	if err != nil {
 		return nil, err
 	}
-	var beside []time.Duration
+
+	var duringCatchUp []time.Duration
 	liveDone := make(chan error, 1)
 	go func() {
 		var err error
-		beside, _, err = live.offerLoad(ctx, t.options.latencyDuration)
+		duringCatchUp, _, err = live.runFixedRate(ctx, t.options.latencyDuration)
 		liveDone <- err
 	}()
-	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
+	sample, _, err := t.meter(ctx, reading, func() (load.Result, error) {
 		// Read until the live load has ended. len tests for its result without taking it.
 		return t.readCold(ctx, func(load.Result) bool { return len(liveDone) > 0 })
 	})
 	if err := cmp.Or(err, <-liveDone); err != nil {
 		return nil, err
 	}
-	delete(s, results.CPUSecondsPerGB) // it includes the live traffic
-	s[results.P50], s[results.P99], s[results.P99Alone] = percentile(beside, 50), percentile(beside, 99), percentile(alone, 99)
-	return s, nil
+	delete(sample, results.CPUSecondsPerGB) // it includes the live traffic
+	sample[results.P50] = percentile(duringCatchUp, 50)
+	sample[results.P99] = percentile(duringCatchUp, 99)
+	sample[results.P99Alone] = percentile(alone, 99)
+	return sample, nil
 }

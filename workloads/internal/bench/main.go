@@ -28,14 +28,14 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := command().ExecuteContext(ctx)
+	err := newCommand().ExecuteContext(ctx)
 	stop()
 	if err != nil {
 		os.Exit(1)
 	}
 }
 
-func command() *cobra.Command {
+func newCommand() *cobra.Command {
 	var o options
 	root := &cobra.Command{
 		Use: "bench", Short: "Benchmark pawl beside Apache Kafka and the null broker", Args: cobra.NoArgs,

@@ -25,15 +25,15 @@ const (
 	reading
 )
 
-// extras are the optional parts of a measurement.
-type extras struct {
+// measureOptions are the optional parts of a measurement.
+type measureOptions struct {
 	// countWrites measures the bytes written to the disk per payload byte and replica.
 	countWrites bool
 	// steadyState omits the sync that otherwise precedes the final count of disk writes. It suits a load
 	// that begins and ends with the same amount of dirty data, where that sync would add earlier writes to
 	// the count.
 	steadyState bool
-	profile     string // file for a CPU profile, if any
+	profilePath string // file for a CPU profile, if any
 }
 
 // meter runs a load, and returns its throughput and the brokers' use of CPU, memory and disk.
@@ -44,47 +44,48 @@ func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Resul
 	go func() { profiled <- t.saveProfile(ctx) }()
 	writtenBefore, hasDevice := disk.WrittenBytes(d.Dir)
 	before, beforeErr := d.Usage()
-	r, runErr := run()
+	result, runErr := run()
 	after, afterErr := d.Usage()
 	if err := errors.Join(runErr, resetErr, beforeErr, afterErr, <-profiled); err != nil {
-		return nil, r, err
+		return nil, result, err
 	}
-	if r.Bytes == 0 {
-		return nil, r, errors.New("no records were transferred")
+	if result.Bytes == 0 {
+		return nil, result, errors.New("no records were transferred")
 	}
-	payload := float64(r.Bytes)
-	s := results.Sample{
-		results.MBPerSecond: r.MBPerSecond(), results.RecordsPerSecond: r.RecordsPerSecond(),
+
+	payload := float64(result.Bytes)
+	sample := results.Sample{
+		results.MBPerSecond: result.MBPerSecond(), results.RecordsPerSecond: result.RecordsPerSecond(),
 		results.CPUSecondsPerGB: (after.CPU - before.CPU).Seconds() / payload * 1e9,
 		results.PeakMiB:         float64(after.PeakMemoryBytes) / (1 << 20),
 	}
 	if dir == reading {
-		s[results.ReadPerByte] = float64(after.ReadBytes-before.ReadBytes) / payload
-	} else if t.extras.countWrites && hasDevice {
-		if !t.extras.steadyState {
+		sample[results.ReadPerByte] = float64(after.ReadBytes-before.ReadBytes) / payload
+	} else if t.measureOptions.countWrites && hasDevice {
+		if !t.measureOptions.steadyState {
 			if err := disk.Sync(d.Dir); err != nil {
-				return nil, r, err
+				return nil, result, err
 			}
 		}
 		if written, ok := disk.WrittenBytes(d.Dir); ok {
-			s[results.WrittenPerByte] = float64(written-writtenBefore) / payload / float64(d.nodes)
+			sample[results.WrittenPerByte] = float64(written-writtenBefore) / payload / float64(d.nodes)
 		}
 	}
-	return s, r, nil
+	return sample, result, nil
 }
 
-// produce meters a load that writes, and verifies what was acknowledged.
-func (t *topic) produce(ctx context.Context, run func() (load.Result, error)) (results.Sample, load.Result, error) {
+// meterProduce meters a load that writes, and verifies what was acknowledged.
+func (t *topic) meterProduce(ctx context.Context, run func() (load.Result, error)) (results.Sample, load.Result, error) {
 	s, r, err := t.meter(ctx, writing, run)
 	if err != nil {
 		return nil, r, err
 	}
-	return s, r, t.verify(ctx, r.Records)
+	return s, r, t.verifyAcknowledged(ctx, r.Records)
 }
 
 // saveProfile records a CPU profile of the first node for --duration, if the measurement asks for one.
 func (t *topic) saveProfile(ctx context.Context) error {
-	if t.extras.profile == "" {
+	if t.measureOptions.profilePath == "" {
 		return nil
 	}
 	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", t.deployment.Nodes[0].HTTPAddr, max(t.options.duration/time.Second, 1))
@@ -104,7 +105,7 @@ func (t *topic) saveProfile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.MkdirAll(filepath.Dir(t.extras.profile), 0o777), os.WriteFile(t.extras.profile, profile, 0o666))
+	return errors.Join(os.MkdirAll(filepath.Dir(t.measureOptions.profilePath), 0o777), os.WriteFile(t.measureOptions.profilePath, profile, 0o666))
 }
 
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }

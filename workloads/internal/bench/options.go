@@ -128,9 +128,11 @@ func (o *options) selectSystems() error {
 		results.Pawl: true, results.Null: true, results.Baseline: o.baseline != "", results.Kafka: o.kafkaClassPath != "",
 	}
 	for _, name := range o.systemNames {
-		if ok, known := available[results.System(name)]; !known {
+		isAvailable, known := available[results.System(name)]
+		if !known {
 			return fmt.Errorf("--systems %s: want one of %v", name, results.Systems)
-		} else if !ok {
+		}
+		if !isAvailable {
 			return fmt.Errorf("--systems %s needs --%[1]s", name)
 		}
 	}
@@ -154,13 +156,16 @@ func (o *options) selectRows() error {
 		}
 		modes = append(modes, results.Mode(name))
 	}
-	all, selected := allRows(), map[string]bool{}
+
+	all := allRows()
+	selected := map[string]bool{}
 	for _, name := range o.rowNames {
 		pattern, exclude := strings.CutPrefix(name, "-")
 		found := false
 		for _, r := range all {
 			if matches, _ := path.Match(pattern, r.Name); matches { // a malformed pattern matches nothing
-				selected[r.Name], found = !exclude, true
+				selected[r.Name] = !exclude
+				found = true
 				// Without --kafka, a row that needs Kafka's tools is an error if it is named exactly. If
 				// only a wildcard selects it, it is skipped below.
 				if r.needsJava && pattern == r.Name && !exclude && o.kafkaClassPath == "" {
@@ -176,7 +181,8 @@ func (o *options) selectRows() error {
 		if modes != nil && !r.readOnly {
 			r.Modes = modes
 		}
-		if selected[r.Name] && (!r.needsJava || o.kafkaClassPath != "") && len(r.contenders(o.systems)) > 0 {
+		runnable := !r.needsJava || o.kafkaClassPath != ""
+		if selected[r.Name] && runnable && len(r.contenders(o.systems)) > 0 {
 			o.rows = append(o.rows, r)
 		}
 	}

@@ -19,25 +19,28 @@ import (
 
 // rawLoad is a load of pre-encoded produce requests with one batch each.
 type rawLoad struct {
-	records, recordBytes int // records per batch, and the size of each
-	connections, depth   int // depth is the number of requests in flight on each connection
-	lz4                  bool
+	batchRecords, recordBytes int // records per batch, and the size of each record
+	connections, depth        int // depth is the number of requests in flight on each connection
+	lz4                       bool
 }
 
 var (
-	bulkLoad  = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 1}
-	lz4Load   = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 1, lz4: true}
-	smallLoad = rawLoad{records: 1, recordBytes: smallRecordBytes, connections: 64, depth: 4}
+	bulkLoad  = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 1}
+	lz4Load   = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 1, lz4: true}
+	smallLoad = rawLoad{batchRecords: 1, recordBytes: smallRecordBytes, connections: 64, depth: 4}
 	// pipelinedLoad has the Java producer's default of max.in.flight.requests.per.connection.
-	pipelinedLoad = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 5}
+	pipelinedLoad = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 5}
 )
 
 // bufferedRecords gives franz-go the 32 MiB buffer of the Java producer.
 const bufferedRecords = 32 << 20 / recordBytes
 
 func (t *topic) rawConfig(l rawLoad) load.Config {
-	cfg := t.config()
-	cfg.Records, cfg.RecordSize, cfg.Depth, cfg.LZ4 = l.records, l.recordBytes, l.depth, l.lz4
+	cfg := t.loadConfig()
+	cfg.Records = l.batchRecords
+	cfg.RecordSize = l.recordBytes
+	cfg.Depth = l.depth
+	cfg.LZ4 = l.lz4
 	// Every node gets the same number of connections.
 	nodes := t.deployment.nodes
 	cfg.Connections = (l.connections + nodes - 1) / nodes * nodes
@@ -47,7 +50,7 @@ func (t *topic) rawConfig(l rawLoad) load.Config {
 // rawProduce returns a driver that sends the load l for --duration.
 func rawProduce(l rawLoad) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) {
-		s, _, err := t.produce(ctx, func() (load.Result, error) { return load.Produce(ctx, t.rawConfig(l)) })
+		s, _, err := t.meterProduce(ctx, func() (load.Result, error) { return load.Produce(ctx, t.rawConfig(l)) })
 		return s, err
 	}
 }
@@ -56,9 +59,9 @@ func rawProduce(l rawLoad) driver {
 // most batchBytes.
 func franzProduce(batchBytes int32, keyed bool) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) {
-		cfg := t.config()
+		cfg := t.loadConfig()
 		cfg.Keyed = keyed
-		s, _, err := t.produce(ctx, func() (load.Result, error) {
+		s, _, err := t.meterProduce(ctx, func() (load.Result, error) {
 			return load.FranzProduce(ctx, cfg, kgo.ProducerBatchCompression(kgo.NoCompression()),
 				kgo.ProducerBatchMaxBytes(batchBytes), kgo.MaxBufferedRecords(bufferedRecords))
 		})
@@ -68,56 +71,59 @@ func franzProduce(batchBytes int32, keyed bool) driver {
 
 // singleProduce sends one small record at a time, each as soon as the previous one is acknowledged.
 func singleProduce(ctx context.Context, t *topic) (results.Sample, error) {
-	cfg := t.config()
+	cfg := t.loadConfig()
 	cfg.RecordSize = smallRecordBytes
-	s, _, err := t.produce(ctx, func() (load.Result, error) {
+	s, _, err := t.meterProduce(ctx, func() (load.Result, error) {
 		// The minimum interval between records is 1 ns, which is no pause.
 		return load.FranzLatency(ctx, cfg, time.Nanosecond, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	})
 	return s, err
 }
 
-// write produces about totalBytes without measuring.
-func (t *topic) write(ctx context.Context, l rawLoad, totalBytes int64) error {
+// writeUnmeasured produces about totalBytes without measuring.
+func (t *topic) writeUnmeasured(ctx context.Context, l rawLoad, totalBytes int64) error {
 	cfg := t.rawConfig(l)
-	cfg.Count = max(totalBytes/int64(l.records*l.recordBytes), 1)
+	cfg.Count = max(totalBytes/int64(l.batchRecords*l.recordBytes), 1)
 	r, err := load.Produce(ctx, cfg)
-	t.records += r.Records
+	t.ackedRecords += r.Records
 	return err
 }
 
 // sustainedProduce first writes the retention size, so that the page cache no longer
 // absorbs the load and segments are being deleted, and measures from then on.
 func sustainedProduce(l rawLoad) driver {
-	return func(ctx context.Context, t *topic) (results.Sample, error) { return t.sustain(ctx, l) }
+	return func(ctx context.Context, t *topic) (results.Sample, error) { return t.measureSustained(ctx, l) }
 }
 
-// sustain implements sustainedProduce. --retention-mib is divided among all replicas of all partitions.
-func (t *topic) sustain(ctx context.Context, l rawLoad) (results.Sample, error) {
+// measureSustained implements sustainedProduce. --retention-mib is divided among all replicas of all partitions.
+func (t *topic) measureSustained(ctx context.Context, l rawLoad) (results.Sample, error) {
 	const minSegmentBytes, maxSegmentBytes = 1 << 20, 1 << 30
-	replicaBytes := t.options.retentionMiB << 20 / int64(t.deployment.nodes)
+	replicaBytes := (t.options.retentionMiB << 20) / int64(t.deployment.nodes)
 	partitionBytes := replicaBytes / int64(t.partitions)
 	// A partition holds up to one segment more than retention.bytes.
 	segmentBytes := min(max(partitionBytes/4, minSegmentBytes), maxSegmentBytes)
 	if err := errors.Join(
-		t.configure(ctx, t.name, "segment.bytes", fmt.Sprint(segmentBytes)),
-		t.configure(ctx, t.name, "retention.bytes", fmt.Sprint(max(partitionBytes-segmentBytes, 1))),
+		t.setConfig(ctx, t.name, "segment.bytes", fmt.Sprint(segmentBytes)),
+		t.setConfig(ctx, t.name, "retention.bytes", fmt.Sprint(max(partitionBytes-segmentBytes, 1))),
 	); err != nil {
 		return nil, err
 	}
+
 	// Two more batches make up for rounding, so that each partition exceeds its limit.
-	if err := t.write(ctx, l, replicaBytes+2*largeBatch*recordBytes*int64(t.partitions)); err != nil {
+	if err := t.writeUnmeasured(ctx, l, replicaBytes+2*largeBatchRecords*recordBytes*int64(t.partitions)); err != nil {
 		return nil, err
 	}
 	cfg := t.rawConfig(l)
-	cfg.Duration, t.extras.steadyState = t.options.sustainedDuration, true
-	s, r, err := t.produce(ctx, func() (load.Result, error) { return load.Produce(ctx, cfg) })
+	cfg.Duration = t.options.sustainedDuration
+	t.measureOptions.steadyState = true
+	sample, result, err := t.meterProduce(ctx, func() (load.Result, error) { return load.Produce(ctx, cfg) })
 	if err != nil {
 		return nil, err
 	}
-	s[results.AckP99] = milliseconds(r.Latency.P99)
+	sample[results.AckP99] = milliseconds(result.Latency.P99)
+
 	// The measurement is valid only if retention has deleted records in some partition.
-	return s, await(ctx, func() error {
+	return sample, retryUntilSuccess(ctx, func() error {
 		starts, err := t.admin.ListStartOffsets(ctx, t.name)
 		for _, start := range starts[t.name] {
 			if start.Err == nil && start.Offset > 0 {

@@ -16,7 +16,7 @@ const (
 	recordBytes      = 1024
 	smallRecordBytes = 100
 	// Records in a batch of about 1 MB and of about 16 KiB.
-	largeBatch, smallBatch = 1000, 16
+	largeBatchRecords, smallBatchRecords = 1000, 16
 )
 
 // driver runs a workload once against a topic and returns the measurements.
@@ -44,7 +44,10 @@ func (r row) keepsTopic() bool { return r.fill != nil || r.partitions >= 256 }
 func (r row) contenders(systems []results.System) (all []results.Contender) {
 	for _, mode := range r.Modes {
 		for _, system := range systems {
-			if c := mode.Contender(system); !slices.Contains(all, c) && (system != results.Null || r.withNull) {
+			if system == results.Null && !r.withNull {
+				continue
+			}
+			if c := mode.Contender(system); !slices.Contains(all, c) {
 				all = append(all, c)
 			}
 		}
@@ -71,9 +74,9 @@ func inTransactions(r *row) { r.Throughput = results.TransactionsPerSecond }
 
 func partitions(n int) option { return func(r *row) { r.partitions = n } }
 
-// filled prefills the topic with --data-mib / divisor, in batches of batchRecords records.
-func filled(batchRecords int, divisor int64) option {
-	return func(r *row) { r.fill = fill(batchRecords, divisor) }
+// prefilled prefills the topic with --data-mib / divisor, in batches of batchRecords records.
+func prefilled(batchRecords int, divisor int64) option {
+	return func(r *row) { r.fill = newFiller(batchRecords, divisor) }
 }
 
 func readOnly(r *row) { r.readOnly = true }
@@ -90,7 +93,9 @@ func newRow(name, description string, drive driver, options ...option) row {
 
 // replicated returns the row on three nodes with three replicas.
 func (r row) replicated() row {
-	r.Name, r.Nodes, r.withNull = r.Name+"-r3", 3, false
+	r.Name += "-r3"
+	r.Nodes = 3
+	r.withNull = false
 	if r.Reference != "" {
 		r.Reference += "-r3"
 	}
@@ -101,7 +106,7 @@ func (r row) replicated() row {
 // with the row for one partition.
 func partitionsRow(n int) row {
 	r := newRow(fmt.Sprint("partitions-", n), fmt.Sprintf("raw produce, 16 KiB batches, 64 connections, num.partitions=%d", n),
-		rawProduce(rawLoad{records: smallBatch, recordBytes: recordBytes, connections: 64, depth: 1}), partitions(n), writeBound)
+		rawProduce(rawLoad{batchRecords: smallBatchRecords, recordBytes: recordBytes, connections: 64, depth: 1}), partitions(n), writeBound)
 	if n > 1 {
 		r.Reference = "partitions-1"
 	}
@@ -127,18 +132,18 @@ func allRows() []row {
 		newRow("raw-lz4", "raw produce, LZ4 batches of 1 MB before compression, 4 connections", rawProduce(lz4Load), allModes),
 		newRow("raw-small", "raw produce, one record of 100 B per request, 64 connections with 4 requests each", rawProduce(smallLoad), allModes, withNull, inRecords),
 		latency,
-		newRow("fetch-16k", "raw fetch from the page cache, 16 KiB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), filled(smallBatch, 2)),
-		newRow("fetch-1m", "raw fetch from the page cache, 1 MB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), filled(largeBatch, 2)),
-		newRow("cold-16k", "raw fetch of evicted data, 16 KiB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), filled(smallBatch, 1)),
-		newRow("cold-1m", "raw fetch of evicted data, 1 MB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), filled(largeBatch, 1)),
-		newRow("catch-up", "the reader of cold-16k beside the traffic of latency", catchUp, readBound, partitions(4), filled(smallBatch, 1)),
-		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions", consumerGroups, readOnly, filled(smallBatch, 8)),
+		newRow("fetch-16k", "raw fetch from the page cache, 16 KiB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), prefilled(smallBatchRecords, 2)),
+		newRow("fetch-1m", "raw fetch from the page cache, 1 MB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), prefilled(largeBatchRecords, 2)),
+		newRow("cold-16k", "raw fetch of evicted data, 16 KiB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
+		newRow("cold-1m", "raw fetch of evicted data, 1 MB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), prefilled(largeBatchRecords, 1)),
+		newRow("catch-up", "the reader of cold-16k beside the traffic of latency", catchUp, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
+		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions", consumerGroups, readOnly, prefilled(smallBatchRecords, 8)),
 		newRow("tls-produce", "raw-1m over TLS", rawProduce(bulkLoad), overTLS, syncedMode, writeBound),
-		newRow("tls-fetch", "fetch-1m over TLS", cachedFetch, overTLS, readOnly, partitions(4), filled(largeBatch, 4)),
+		newRow("tls-fetch", "fetch-1m over TLS", cachedFetch, overTLS, readOnly, partitions(4), prefilled(largeBatchRecords, 4)),
 		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records", smallTransactions, syncedMode, inTransactions, partitions(2)),
 		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms", bulkTransactions, syncedMode, writeBound),
 		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool),
-		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions", consumerPerf, javaTool, readOnly, filled(smallBatch, 1)),
+		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions", consumerPerf, javaTool, readOnly, prefilled(smallBatchRecords, 1)),
 		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time", javaLatency, javaTool, noThroughput, partitions(1)),
 		sustained, pipelined, keyed16k, keyed1m, partitionsRow(1), partitionsRow(1000), partitionsRow(10000),
 

@@ -26,10 +26,10 @@ import (
 // suite runs the selected rows.
 type suite struct {
 	*options
-	workDir  string
-	entries  *json.Encoder // writes the result file
-	progress io.Writer
-	started  time.Time
+	workDir       string
+	resultEncoder *json.Encoder // writes the result file
+	progress      io.Writer
+	started       time.Time
 
 	keyStore  string // empty without TLS rows
 	clientTLS *tls.Config
@@ -42,7 +42,13 @@ type suite struct {
 
 // run writes the results to o.out. A failed cell is a result and not an error.
 func run(ctx context.Context, o *options, progress io.Writer) (err error) {
-	s := &suite{options: o, progress: progress, started: time.Now(), deployments: map[deploymentKey]*deployment{}, startErrors: map[deploymentKey]error{}}
+	s := &suite{
+		options:     o,
+		progress:    progress,
+		started:     time.Now(),
+		deployments: map[deploymentKey]*deployment{},
+		startErrors: map[deploymentKey]error{},
+	}
 	if s.workDir, err = os.MkdirTemp(o.dir, "pawl-bench-"); err != nil {
 		return err
 	}
@@ -52,23 +58,25 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 		return err
 	}
 	defer out.Close()
-	s.entries = json.NewEncoder(out)
+	s.resultEncoder = json.NewEncoder(out)
 	if slices.ContainsFunc(o.rows, func(r row) bool { return r.tls }) {
 		s.keyStore = filepath.Join(s.workDir, "node.pem")
 		if s.clientTLS, err = cluster.WriteKeyStore(s.keyStore); err != nil {
 			return err
 		}
 	}
+
 	header := results.Run{Started: s.started, Command: strings.Join(append([]string{"bench"}, os.Args[1:]...), " "), Machine: describeMachine()}
 	if o.measureDisk {
 		if header.DiskWrite, header.DiskRead, err = disk.Limits(ctx, s.workDir, o.dataMiB<<20); err != nil {
 			return err
 		}
-		s.logf("disk limit: write %.0f MB/s, cold read %.0f MB/s", results.Best(header.DiskWrite), results.Best(header.DiskRead))
+		s.logf("disk limit: write %.0f MB/s, cold read %.0f MB/s", results.MaxRate(header.DiskWrite), results.MaxRate(header.DiskRead))
 	}
-	if err := s.entries.Encode(results.Entry{Run: &header}); err != nil {
+	if err := s.resultEncoder.Encode(results.Entry{Run: &header}); err != nil {
 		return err
 	}
+
 	for i, r := range o.rows {
 		if err := s.runRow(ctx, r); err != nil {
 			return err
@@ -81,7 +89,7 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 			}
 		}
 		for _, d := range s.deployments {
-			s.release(ctx, d)
+			s.resetDeployment(ctx, d)
 		}
 	}
 	return nil
@@ -90,10 +98,11 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 // runRow measures a workload for every contender in each round. Each round starts with a different
 // contender, so that the order favours none.
 func (s *suite) runRow(ctx context.Context, r row) error {
-	if err := s.entries.Encode(results.Entry{Row: &r.Row}); err != nil {
+	if err := s.resultEncoder.Encode(results.Entry{Row: &r.Row}); err != nil {
 		return err
 	}
-	contenders, failed := r.contenders(s.systems), map[results.Contender]bool{}
+	contenders := r.contenders(s.systems)
+	failed := map[results.Contender]bool{}
 	rounds := s.rounds
 	if r.slow {
 		rounds = s.slowRounds
@@ -103,7 +112,8 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 			c := contenders[(i+round)%len(contenders)]
 			// A contender that has failed gets no more rounds, and the baseline runs only in the last
 			// ones.
-			if failed[c] || c.System == results.Baseline && round < rounds-s.baselineRounds {
+			baselineSkips := c.System == results.Baseline && round < rounds-s.baselineRounds
+			if failed[c] || baselineSkips {
 				continue
 			}
 			start := time.Now()
@@ -111,12 +121,20 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			cell := results.Cell{Row: r.Name, Contender: c, Round: round + 1, Sample: sample, Seconds: time.Since(start).Seconds()}
+			cell := results.Cell{
+				Row:       r.Name,
+				Contender: c,
+				Round:     round + 1,
+				Sample:    sample,
+				Seconds:   time.Since(start).Seconds(),
+			}
 			if err != nil {
-				failed[c], cell.Sample, cell.Error = true, nil, err.Error()
+				failed[c] = true
+				cell.Sample = nil
+				cell.Error = err.Error()
 			}
 			s.logf("%-18s %-17s round %d: %s", r.Name, c, cell.Round, summarize(r, cell))
-			if err := s.entries.Encode(results.Entry{Cell: &cell}); err != nil {
+			if err := s.resultEncoder.Encode(results.Entry{Cell: &cell}); err != nil {
 				return err
 			}
 		}
@@ -126,30 +144,30 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 
 // runCell measures one round of one contender.
 func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round int, isLastRound bool) (results.Sample, error) {
-	d, err := s.deployment(ctx, r, c)
+	d, err := s.ensureDeployment(ctx, r, c)
 	if err != nil {
 		return nil, err
 	}
-	rehearse := c.System == results.Kafka && s.jvmWarmup > 0 && !r.slow && d.lastRow != r.Name
+	needsWarmupRound := c.System == results.Kafka && s.jvmWarmup > 0 && !r.slow && d.lastRow != r.Name
 	d.lastRow = r.Name
-	if rehearse {
+	if needsWarmupRound {
 		// A discarded round lets the JVM compile the code paths that this row is the first to use.
-		if _, err := s.measure(ctx, d, r, c, extras{}); err != nil {
+		if _, err := s.measure(ctx, d, r, c, measureOptions{}); err != nil {
 			return nil, fmt.Errorf("warm-up round: %w", err)
 		}
 	}
 	// Counting disk writes needs a final sync, which takes longer than an unsynced measurement itself.
 	// Short unsynced rows therefore count them only in the last round.
-	x := extras{countWrites: c.Synced || r.keepsTopic() || r.slow || isLastRound}
+	opts := measureOptions{countWrites: c.Synced || r.keepsTopic() || r.slow || isLastRound}
 	if s.profileDir != "" && c.System == results.Pawl {
-		x.profile = filepath.Join(s.profileDir, fmt.Sprintf("%s-%s-%d.pprof", r.Name, strings.ReplaceAll(c.String(), " ", "-"), round))
+		opts.profilePath = filepath.Join(s.profileDir, fmt.Sprintf("%s-%s-%d.pprof", r.Name, strings.ReplaceAll(c.String(), " ", "-"), round))
 	}
-	return s.measure(ctx, d, r, c, x)
+	return s.measure(ctx, d, r, c, opts)
 }
 
 // measure prepares the row's topic, drives it once, and removes what the next cell
 // does not need.
-func (s *suite) measure(parent context.Context, d *deployment, r row, c results.Contender, x extras) (sample results.Sample, err error) {
+func (s *suite) measure(parent context.Context, d *deployment, r row, c results.Contender, opts measureOptions) (sample results.Sample, err error) {
 	ctx, cancel := context.WithTimeout(parent, s.timeout)
 	defer cancel()
 	defer func() {
@@ -159,25 +177,25 @@ func (s *suite) measure(parent context.Context, d *deployment, r row, c results.
 		switch {
 		case err != nil && ctx.Err() != nil:
 			err = fmt.Errorf("timed out after %v: %w", s.timeout, err)
-			s.discard(d) // it may still be working
+			s.stopDeployment(d) // it may still be working
 		case err != nil || !r.keepsTopic():
-			s.release(parent, d) // deletes the topics
+			s.resetDeployment(parent, d) // deletes the topics
 		}
 	}()
-	t, err := d.prepare(ctx, r, c.Synced)
+	t, err := d.prepareTopic(ctx, r, c.Synced)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.settle(ctx); err != nil {
+	if err := s.awaitIdle(ctx); err != nil {
 		return nil, err
 	}
-	t.extras = x
+	t.measureOptions = opts
 	return r.drive(ctx, t)
 }
 
-// settle writes all dirty pages and waits until the brokers are idle, so that a cell
+// awaitIdle writes all dirty pages and waits until the brokers are idle, so that a cell
 // does not pay for writeback, deletes or compilation that another has left.
-func (s *suite) settle(ctx context.Context) error {
+func (s *suite) awaitIdle(ctx context.Context) error {
 	const (
 		interval = 100 * time.Millisecond
 		idleCPU  = interval / 5
@@ -246,11 +264,14 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// await repeats try until it succeeds or ctx ends.
-func await(ctx context.Context, try func() error) error {
+// retryUntilSuccess repeats try until it succeeds or ctx ends.
+func retryUntilSuccess(ctx context.Context, try func() error) error {
 	for {
 		err := try()
-		if err == nil || sleep(ctx, 20*time.Millisecond) != nil {
+		if err == nil {
+			return nil
+		}
+		if sleepErr := sleep(ctx, 20*time.Millisecond); sleepErr != nil {
 			return err
 		}
 	}

@@ -56,13 +56,14 @@ func toolResult(records, seconds float64) load.Result {
 
 // producerPerf writes half of --data-mib with kafka-producer-perf-test, without throttling.
 func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
-	s, _, err := t.produce(ctx, func() (load.Result, error) {
-		n, err := t.runTool(ctx, "ProducerPerformance", t.options.dataMiB<<20/2/recordBytes, producerSummary,
+	s, _, err := t.meterProduce(ctx, func() (load.Result, error) {
+		numbers, err := t.runTool(ctx, "ProducerPerformance", t.options.dataMiB<<20/2/recordBytes, producerSummary,
 			"--record-size", fmt.Sprint(recordBytes), "--throughput", "-1")
 		if err != nil {
 			return load.Result{}, err
 		}
-		return toolResult(n[0], n[0]/n[1]), nil // n is the records, and the records per second
+		records, recordsPerSecond := numbers[0], numbers[1]
+		return toolResult(records, records/recordsPerSecond), nil
 	})
 	return s, err
 }
@@ -70,14 +71,15 @@ func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 // consumerPerf reads the whole topic with kafka-consumer-perf-test.
 func consumerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
-		n, err := t.runTool(ctx, "ConsumerPerformance", t.records, consumerSummary, "--timeout", fmt.Sprint(t.options.timeout.Milliseconds()))
+		numbers, err := t.runTool(ctx, "ConsumerPerformance", t.ackedRecords, consumerSummary, "--timeout", fmt.Sprint(t.options.timeout.Milliseconds()))
 		if err != nil {
 			return load.Result{}, err
 		}
-		if int64(n[0]) != t.records {
-			return load.Result{}, fmt.Errorf("consumed %.0f records of %d", n[0], t.records)
+		records, millis := numbers[0], numbers[1]
+		if int64(records) != t.ackedRecords {
+			return load.Result{}, fmt.Errorf("consumed %.0f records of %d", records, t.ackedRecords)
 		}
-		return toolResult(n[0], n[1]/1000), nil // n is the records, and the milliseconds
+		return toolResult(records, millis/1000), nil
 	})
 	return s, err
 }
@@ -85,9 +87,9 @@ func consumerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 // javaLatency sends one record for each millisecond of --latency-duration.
 func javaLatency(ctx context.Context, t *topic) (results.Sample, error) {
 	records := max(t.options.latencyDuration.Milliseconds(), 1)
-	n, err := t.runTool(ctx, "EndToEndLatency", records, latencySummary, "--producer-acks", "all", "--record-size", fmt.Sprint(recordBytes))
+	numbers, err := t.runTool(ctx, "EndToEndLatency", records, latencySummary, "--producer-acks", "all", "--record-size", fmt.Sprint(recordBytes))
 	if err != nil {
 		return nil, err
 	}
-	return results.Sample{results.MeanRoundTrip: n[0]}, t.verify(ctx, records)
+	return results.Sample{results.MeanRoundTrip: numbers[0]}, t.verifyAcknowledged(ctx, records)
 }

@@ -21,18 +21,18 @@ import (
 
 // topic is a topic in a running cluster, with the clients and settings that a measurement needs.
 type topic struct {
-	deployment *deployment
-	options    *options
-	name       string
-	partitions int
-	tls        bool
-	synced     bool   // writes are synced before they are acknowledged
-	extras     extras // of the next measurement
+	deployment     *deployment
+	options        *options
+	name           string
+	partitions     int
+	tls            bool
+	synced         bool           // writes are synced before they are acknowledged
+	measureOptions measureOptions // of the next measurement
 
 	client *kgo.Client
 	admin  *kadm.Client
-	// records is how many have been acknowledged.
-	records int64
+	// ackedRecords is how many have been acknowledged.
+	ackedRecords int64
 }
 
 // createTopic returns once every partition has acknowledged a record, so that leaders,
@@ -40,16 +40,20 @@ type topic struct {
 func (d *deployment) createTopic(ctx context.Context, r row) (t *topic, err error) {
 	d.topicCount++
 	t = &topic{deployment: d, options: d.suite.options, name: fmt.Sprintf("bench%06d", d.topicCount), partitions: r.partitions}
-	if t.client, err = t.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(time.Minute)); err != nil {
+	if t.client, err = t.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(time.Minute)); err != nil {
 		return nil, err
 	}
 	t.admin = kadm.NewClient(t.client)
 	d.topics = append(d.topics, t)
-	if err := load.CreateTopic(ctx, t.config()); err != nil {
+	if err := load.CreateTopic(ctx, t.loadConfig()); err != nil {
 		return nil, err
 	}
 	// Kafka names a partition's leader before the leader has opened the log.
-	if err := await(ctx, func() error { _, err := t.endOffsets(ctx); return err }); err != nil {
+	checkLeaders := func() error {
+		_, err := t.endOffsets(ctx)
+		return err
+	}
+	if err := retryUntilSuccess(ctx, checkLeaders); err != nil {
 		return nil, fmt.Errorf("wait for the leaders: %w", err)
 	}
 	records := make([]*kgo.Record, t.partitions)
@@ -60,12 +64,13 @@ func (d *deployment) createTopic(ctx context.Context, r row) (t *topic, err erro
 		return nil, fmt.Errorf("write the first records: %w", err)
 	}
 	// TLS is set only now, so that the setup above uses the plaintext listener.
-	t.records, t.tls = int64(t.partitions), r.tls
+	t.ackedRecords = int64(t.partitions)
+	t.tls = r.tls
 	return t, nil
 }
 
-// connect returns a franz-go client on the plaintext listener.
-func (t *topic) connect(opts ...kgo.Opt) (*kgo.Client, error) {
+// newClient returns a franz-go client on the plaintext listener.
+func (t *topic) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(t.deployment.Nodes[0].Addr), kgo.DefaultProduceTopic(t.name), kgo.DisableClientMetrics(),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(50 * time.Millisecond),
@@ -73,15 +78,16 @@ func (t *topic) connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	}, opts...)...)
 }
 
-// config is the part of a load that all drivers share.
-func (t *topic) config() load.Config {
+// loadConfig is the part of a load that all drivers share.
+func (t *topic) loadConfig() load.Config {
 	node := t.deployment.Nodes[0]
 	cfg := load.Config{
 		Brokers: []string{node.Addr}, Topic: t.name, Partitions: t.partitions, Replication: t.deployment.nodes,
 		Acks: -1, RecordSize: recordBytes, Duration: t.options.duration, Drain: true,
 	}
 	if t.tls {
-		cfg.Brokers, cfg.TLS = []string{node.TLSAddr}, t.deployment.suite.clientTLS
+		cfg.Brokers = []string{node.TLSAddr}
+		cfg.TLS = t.deployment.suite.clientTLS
 	}
 	return cfg
 }
@@ -95,22 +101,24 @@ func (t *topic) setDurability(ctx context.Context, synced bool) error {
 // page cache. The null broker's durability is fixed when it starts.
 func (t *topic) applyDurability(ctx context.Context, name string) error {
 	key, value := "pawl.flush", "os"
-	switch system := t.deployment.system; {
+	system := t.deployment.system
+	switch {
 	case system == results.Null:
 		return nil
 	case system == results.Kafka && t.synced:
 		key, value = "flush.messages", "1"
 	case system == results.Kafka:
-		key, value = "flush.messages", fmt.Sprint(math.MaxInt64)
+		key = "flush.messages"
+		value = fmt.Sprint(math.MaxInt64)
 	case t.synced:
 		value = "fsync"
 	}
-	return t.configure(ctx, name, key, value)
+	return t.setConfig(ctx, name, key, value)
 }
 
-// configure sets a topic's configuration and waits until a broker reports it.
-func (t *topic) configure(ctx context.Context, name, key, value string) error {
-	isSet := func() error {
+// setConfig sets a topic's configuration and waits until a broker reports it.
+func (t *topic) setConfig(ctx context.Context, name, key, value string) error {
+	checkSet := func() error {
 		configs, err := t.admin.DescribeTopicConfigs(ctx, name)
 		if err != nil {
 			return err
@@ -124,7 +132,7 @@ func (t *topic) configure(ctx context.Context, name, key, value string) error {
 		}
 		return fmt.Errorf("topic %s does not have %s=%s", name, key, value)
 	}
-	if isSet() == nil {
+	if checkSet() == nil {
 		return nil
 	}
 	responses, err := t.admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: key, Value: &value}}, name)
@@ -134,23 +142,24 @@ func (t *topic) configure(ctx context.Context, name, key, value string) error {
 	if err != nil {
 		return fmt.Errorf("set %s=%s on topic %s: %w", key, value, name, err)
 	}
-	return await(ctx, isSet)
+	return retryUntilSuccess(ctx, checkSet)
 }
 
 func (t *topic) endOffsets(ctx context.Context) (map[int32]kadm.ListedOffset, error) {
 	ends, err := t.admin.ListEndOffsets(ctx, t.name)
-	if err = cmp.Or(err, ends.Error()); err == nil && len(ends[t.name]) != t.partitions {
+	err = cmp.Or(err, ends.Error())
+	if err == nil && len(ends[t.name]) != t.partitions {
 		err = fmt.Errorf("%d end offsets for %d partitions", len(ends[t.name]), t.partitions)
 	}
 	return ends[t.name], err
 }
 
-// verify adds newly acknowledged records to the count, and checks that the end offsets
+// verifyAcknowledged adds newly acknowledged records to the count, and checks that the end offsets
 // account for exactly that many. It also reads the last record of a few partitions,
 // for which the client checks the CRC.
-func (t *topic) verify(ctx context.Context, acknowledged int64) error {
+func (t *topic) verifyAcknowledged(ctx context.Context, acknowledged int64) error {
 	const partitionsToRead = 4
-	t.records += acknowledged
+	t.ackedRecords += acknowledged
 	ends, err := t.endOffsets(ctx)
 	if err != nil {
 		return err
@@ -158,18 +167,20 @@ func (t *topic) verify(ctx context.Context, acknowledged int64) error {
 	var stored int64
 	last := map[int32]kgo.Offset{}
 	for p, end := range ends {
-		if stored += end.Offset; len(last) < partitionsToRead {
+		stored += end.Offset
+		if len(last) < partitionsToRead {
 			last[p] = kgo.NewOffset().At(end.Offset - 1)
 		}
 	}
-	if stored != t.records {
-		return fmt.Errorf("%d records were acknowledged, but the end offsets add up to %d", t.records, stored)
+	if stored != t.ackedRecords {
+		return fmt.Errorf("%d records were acknowledged, but the end offsets add up to %d", t.ackedRecords, stored)
 	}
+
 	unread := map[int32]bool{}
 	for p := range last {
 		unread[p] = true
 	}
-	consumer, err := t.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.name: last}), kgo.FetchMaxWait(10*time.Millisecond))
+	consumer, err := t.newClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.name: last}), kgo.FetchMaxWait(10*time.Millisecond))
 	if err != nil {
 		return err
 	}
@@ -186,9 +197,9 @@ func (t *topic) verify(ctx context.Context, acknowledged int64) error {
 	return nil
 }
 
-// ownsPath returns a predicate for the paths of the topic's files. Kafka's paths contain the topic's
+// pathMatcher returns a predicate for the paths of the topic's files. Kafka's paths contain the topic's
 // name, and pawl's its id.
-func (t *topic) ownsPath(ctx context.Context) (func(path string) bool, error) {
+func (t *topic) pathMatcher(ctx context.Context) (func(path string) bool, error) {
 	details, err := t.admin.ListTopics(ctx, t.name)
 	if err = cmp.Or(err, details.Error()); err != nil {
 		return nil, err
@@ -200,7 +211,7 @@ func (t *topic) ownsPath(ctx context.Context) (func(path string) bool, error) {
 
 // files returns the paths of the topic's files. It fails if there are none.
 func (t *topic) files(ctx context.Context) (paths []string, err error) {
-	owns, err := t.ownsPath(ctx)
+	owns, err := t.pathMatcher(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -220,21 +231,22 @@ func (t *topic) files(ctx context.Context) (paths []string, err error) {
 func (d *deployment) deleteTopics(ctx context.Context) error {
 	for len(d.topics) > 0 {
 		t := d.topics[0]
-		owns, err := t.ownsPath(ctx)
+		owns, err := t.pathMatcher(ctx)
 		if err != nil {
 			return err
 		}
 		if _, err := t.admin.DeleteTopic(ctx, t.name); err != nil {
 			return fmt.Errorf("delete topic %s: %w", t.name, err)
 		}
-		if err := await(ctx, func() error {
+		checkDeleted := func() error {
 			return disk.Walk(d.Dir, func(path string) error {
 				if owns(path) {
 					return fmt.Errorf("%s remains after its topic was deleted", path)
 				}
 				return nil
 			})
-		}); err != nil {
+		}
+		if err := retryUntilSuccess(ctx, checkDeleted); err != nil {
 			return err
 		}
 		t.client.Close()

@@ -32,7 +32,7 @@ var (
 func (l txnLoad) drive(ctx context.Context, t *topic) (results.Sample, error) {
 	clients := make([]*kgo.Client, l.producers)
 	for i := range clients {
-		client, err := t.connect(kgo.TransactionalID(fmt.Sprintf("%s-%d", t.name, i)), kgo.WithContext(ctx),
+		client, err := t.newClient(kgo.TransactionalID(fmt.Sprintf("%s-%d", t.name, i)), kgo.WithContext(ctx),
 			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(bufferedRecords))
 		if err != nil {
 			return nil, err
@@ -41,7 +41,7 @@ func (l txnLoad) drive(ctx context.Context, t *topic) (results.Sample, error) {
 		clients[i] = client
 	}
 	runFor := func(duration time.Duration) (load.Result, error) {
-		return concurrently(l.producers, func(i int) (load.Result, error) { return l.repeat(ctx, clients[i], t.partitions, duration) })
+		return runConcurrently(l.producers, func(i int) (load.Result, error) { return l.runTransactions(ctx, clients[i], t.partitions, duration) })
 	}
 	// The first transactions create the transaction log and the producer ids.
 	first, err := runFor(0)
@@ -51,23 +51,24 @@ func (l txnLoad) drive(ctx context.Context, t *topic) (results.Sample, error) {
 	if err := t.applyDurability(ctx, "__transaction_state"); err != nil {
 		return nil, err
 	}
-	if err := t.deployment.suite.settle(ctx); err != nil {
+	if err := t.deployment.suite.awaitIdle(ctx); err != nil {
 		return nil, err
 	}
-	s, r, err := t.meter(ctx, writing, func() (load.Result, error) { return runFor(t.options.duration) })
+	sample, result, err := t.meter(ctx, writing, func() (load.Result, error) { return runFor(t.options.duration) })
 	if err != nil {
 		return nil, err
 	}
-	s[results.TransactionsPerSecond] = r.RequestsPerSecond()
-	t.records += first.Records + r.Records
-	return s, t.verifyCommitted(ctx)
+	sample[results.TransactionsPerSecond] = result.RequestsPerSecond()
+	t.ackedRecords += first.Records + result.Records
+	return sample, t.verifyCommitted(ctx)
 }
 
-// repeat commits at least one transaction. The result's Requests counts the commits.
-func (l txnLoad) repeat(ctx context.Context, client *kgo.Client, partitions int, duration time.Duration) (r load.Result, err error) {
+// runTransactions commits at least one transaction. The result's Requests counts the commits.
+func (l txnLoad) runTransactions(ctx context.Context, client *kgo.Client, partitions int, duration time.Duration) (r load.Result, err error) {
 	value := make([]byte, l.recordBytes)
 	rand.Read(value)
-	for end := time.Now().Add(duration); r.Requests == 0 || time.Now().Before(end); r.Requests++ {
+	end := time.Now().Add(duration)
+	for ; r.Requests == 0 || time.Now().Before(end); r.Requests++ {
 		if err := client.BeginTransaction(); err != nil {
 			return r, err
 		}
@@ -90,18 +91,19 @@ func (l txnLoad) repeat(ctx context.Context, client *kgo.Client, partitions int,
 
 // verifyCommitted checks that a read_committed consumer gets all records.
 func (t *topic) verifyCommitted(ctx context.Context) error {
-	consumer, err := t.connect(kgo.ConsumeTopics(t.name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(10*time.Millisecond))
+	consumer, err := t.newClient(kgo.ConsumeTopics(t.name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(10*time.Millisecond))
 	if err != nil {
 		return err
 	}
 	defer consumer.Close()
 	var read int64
-	for read < t.records && err == nil {
+	for read < t.ackedRecords && err == nil {
 		fetches := consumer.PollFetches(ctx)
-		read, err = read+int64(fetches.NumRecords()), fetches.Err()
+		read += int64(fetches.NumRecords())
+		err = fetches.Err()
 	}
-	if read != t.records {
-		return fmt.Errorf("%d records were committed, but %d were read (last error: %v)", t.records, read, err)
+	if read != t.ackedRecords {
+		return fmt.Errorf("%d records were committed, but %d were read (last error: %v)", t.ackedRecords, read, err)
 	}
 	return nil
 }

@@ -26,7 +26,8 @@ func ParseCases(text string) (cases []Case, err error) {
 		keys[key.Name()] = key
 	}
 	for line := range strings.Lines(strings.ReplaceAll(text, "\n ", " ")) {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		name, body, found := strings.Cut(line, " {")

@@ -16,27 +16,32 @@ import (
 // ErrClosed means that the broker closed the connection instead of responding.
 var ErrClosed = errors.New("connection closed")
 
-const responseTimeout = time.Minute
+const (
+	responseTimeout = time.Minute
+	correlationID   = 1
+)
 
 // RoundTrip sends a request exactly as given, without a client's version
 // negotiation, routing or retries, and returns the response. For a Produce request
 // with acks=0 that leaves the connection open, it returns an empty response.
 func RoundTrip(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID("conformance"))
-	request := formatter.AppendRequest(nil, req, 1)
+	request := formatter.AppendRequest(nil, req, correlationID)
 	produce, ok := req.(*kmsg.ProduceRequest)
 	oneWay := ok && produce.Acks == 0
 	if oneWay { // the response to a second request shows that the first was handled
-		request = append(request, formatter.AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)...)
+		request = append(request, formatter.AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), correlationID)...)
 	}
 	frame, err := exchange(conn, request)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
 		return nil, ErrClosed
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
-	resp, r := req.ResponseKind(), kbin.Reader{Src: frame}
-	if id := r.Int32(); id != 1 {
+	resp := req.ResponseKind()
+	r := kbin.Reader{Src: frame}
+	if id := r.Int32(); id != correlationID {
 		return nil, fmt.Errorf("correlation id %d, want 1", id)
 	}
 	if oneWay {

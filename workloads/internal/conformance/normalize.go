@@ -20,9 +20,11 @@ type Normalizer struct {
 }
 
 // Normalize returns the response as one line.
-func (n Normalizer) Normalize(resp kmsg.Response) string { return n.value(reflect.ValueOf(resp), 0) }
+func (n Normalizer) Normalize(resp kmsg.Response) string {
+	return n.formatValue(reflect.ValueOf(resp), 0)
+}
 
-func (n Normalizer) value(v reflect.Value, errorCode int16) string {
+func (n Normalizer) formatValue(v reflect.Value, errorCode int16) string {
 	switch value := v.Interface().(type) {
 	case [16]byte:
 		for name, id := range n.TopicIDs {
@@ -36,13 +38,13 @@ func (n Normalizer) value(v reflect.Value, errorCode int16) string {
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		return n.value(v.Elem(), errorCode)
+		return n.formatValue(v.Elem(), errorCode)
 	case reflect.Struct:
-		return n.structure(v, errorCode)
+		return n.formatStruct(v, errorCode)
 	case reflect.Slice:
 		var elements []string
 		for i := range v.Len() {
-			elements = append(elements, n.value(v.Index(i), errorCode))
+			elements = append(elements, n.formatValue(v.Index(i), errorCode))
 		}
 		slices.Sort(elements)
 		return fmt.Sprint(slices.Compact(elements))
@@ -50,9 +52,9 @@ func (n Normalizer) value(v reflect.Value, errorCode int16) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// structure formats a struct as its error, if any, and the non-zero fields that are nested or that Keep
+// formatStruct formats a struct as its error, if any, and the non-zero fields that are nested or that Keep
 // selects. errorCode is that of the enclosing structures.
-func (n Normalizer) structure(v reflect.Value, errorCode int16) string {
+func (n Normalizer) formatStruct(v reflect.Value, errorCode int16) string {
 	var parts []string
 	if code := v.FieldByName("ErrorCode"); code.IsValid() && !code.IsZero() {
 		errorCode = int16(code.Int())
@@ -60,14 +62,16 @@ func (n Normalizer) structure(v reflect.Value, errorCode int16) string {
 	}
 	for field, value := range v.Fields() {
 		isSlice := value.Kind() == reflect.Slice
-		if slices.Contains([]string{"Version", "ErrorCode", "UnknownTags"}, field.Name) || value.IsZero() || isSlice && value.Len() == 0 {
+		isIgnored := slices.Contains([]string{"Version", "ErrorCode", "UnknownTags"}, field.Name)
+		isEmpty := value.IsZero() || (isSlice && value.Len() == 0)
+		if isIgnored || isEmpty {
 			continue
 		}
-		nested := value.Kind() == reflect.Struct || isSlice && field.Type.Elem().Kind() == reflect.Struct
+		nested := value.Kind() == reflect.Struct || (isSlice && field.Type.Elem().Kind() == reflect.Struct)
 		if !nested && !n.Keep(field.Name, errorCode) {
 			continue
 		}
-		if text := n.value(value, errorCode); text != "" && text != "{}" {
+		if text := n.formatValue(value, errorCode); text != "" && text != "{}" {
 			parts = append(parts, field.Name+"="+text)
 		}
 	}

@@ -42,15 +42,17 @@ func Compare(got, want []Entry) (differences []Difference) {
 		}
 		i := slices.IndexFunc(differences, func(d Difference) bool { return d.Case == e.Case && d.Got == e.Response && d.Want == wanted[e.Call] })
 		if i < 0 {
-			i, differences = len(differences), append(differences, Difference{Case: e.Case, Got: e.Response, Want: wanted[e.Call]})
+			i = len(differences)
+			differences = append(differences, Difference{Case: e.Case, Got: e.Response, Want: wanted[e.Call]})
 		}
 		d := &differences[i]
-		d.Callers, d.Versions = appendNew(d.Callers, e.Caller), appendNew(d.Versions, e.Version)
+		d.Callers = appendUnique(d.Callers, e.Caller)
+		d.Versions = appendUnique(d.Versions, e.Version)
 	}
 	return differences
 }
 
-func appendNew[T comparable](list []T, value T) []T {
+func appendUnique[T comparable](list []T, value T) []T {
 	if slices.Contains(list, value) {
 		return list
 	}

@@ -38,7 +38,8 @@ func Start(cmd *exec.Cmd, logPath string) (*Process, error) {
 	if cmd.Stdout == nil {
 		cmd.Stdout = log
 	}
-	cmd.Stderr, cmd.SysProcAttr = log, attributes()
+	cmd.Stderr = log
+	cmd.SysProcAttr = attributes()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -91,7 +92,8 @@ func (p *Process) Kill() {
 // the result of Wait.
 func (p *Process) Stop(timeout time.Duration) error {
 	p.Signal(syscall.SIGTERM) // Wait reports an earlier exit
-	defer time.AfterFunc(timeout, p.Kill).Stop()
+	killTimer := time.AfterFunc(timeout, p.Kill)
+	defer killTimer.Stop()
 	return p.Wait()
 }
 
@@ -146,7 +148,8 @@ func (p *Process) Await(ctx context.Context, interval time.Duration, condition f
 // AwaitLines waits until Lines finds a line, and returns its result.
 func (p *Process) AwaitLines(ctx context.Context, text string) (lines string, err error) {
 	err = p.Await(ctx, logPollInterval, func() (err error) {
-		if lines, err = p.Lines(text); err == nil && lines == "" {
+		lines, err = p.Lines(text)
+		if err == nil && lines == "" {
 			return fmt.Errorf("no line of the log contains %q", text)
 		}
 		return err
@@ -159,9 +162,12 @@ func (p *Process) AwaitLines(ctx context.Context, text string) (lines string, er
 func (p *Process) AwaitReady(ctx context.Context) error {
 	return p.Await(ctx, logPollInterval, func() error {
 		log, err := p.Log()
-		if err == nil && !(p.Running() && strings.Contains("\n"+log, "\nready\n")) {
+		if err != nil {
+			return err
+		}
+		if !p.Running() || !strings.Contains("\n"+log, "\nready\n") {
 			return errNotReady
 		}
-		return err
+		return nil
 	})
 }

@@ -16,35 +16,36 @@ const clockTick = time.Second / 100
 
 // CPU returns the user and system time of a process.
 func CPU(pid int) (time.Duration, error) {
-	stat, err := os.ReadFile(path(pid, "stat"))
+	stat, err := os.ReadFile(procPath(pid, "stat"))
 	if err != nil {
 		return 0, err
 	}
-	// The second field is the command name in parentheses, which may contain spaces and parentheses. After
-	// it, the fields at indexes 11 and 12 are utime and stime; see proc(5).
+	// The second field is the command name in parentheses, which may contain spaces and parentheses. The
+	// indexes count from the field after it; see proc(5).
+	const utimeIndex, stimeIndex = 11, 12
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("%s: too few fields in %q", path(pid, "stat"), stat)
+	if len(fields) <= stimeIndex {
+		return 0, fmt.Errorf("%s: too few fields in %q", procPath(pid, "stat"), stat)
 	}
-	user, err := strconv.ParseInt(fields[11], 10, 64)
+	user, err := strconv.ParseInt(fields[utimeIndex], 10, 64)
 	if err != nil {
 		return 0, err
 	}
-	system, err := strconv.ParseInt(fields[12], 10, 64)
+	system, err := strconv.ParseInt(fields[stimeIndex], 10, 64)
 	return time.Duration(user+system) * clockTick, err
 }
 
 // MemoryBytes returns a field of /proc/PID/status, such as VmRSS or its peak, VmHWM.
 func MemoryBytes(pid int, name string) (int64, error) {
-	kib, err := Field(path(pid, "status"), name+":")
+	kib, err := Field(procPath(pid, "status"), name+":")
 	return kib << 10, err
 }
 
 // ResetPeakMemory sets VmHWM to the current resident size. "5" is the clear_refs command for that.
-func ResetPeakMemory(pid int) error { return os.WriteFile(path(pid, "clear_refs"), []byte("5"), 0) }
+func ResetPeakMemory(pid int) error { return os.WriteFile(procPath(pid, "clear_refs"), []byte("5"), 0) }
 
 // ReadBytes returns how much a process has caused to be read from storage.
-func ReadBytes(pid int) (int64, error) { return Field(path(pid, "io"), "read_bytes:") }
+func ReadBytes(pid int) (int64, error) { return Field(procPath(pid, "io"), "read_bytes:") }
 
 // Field returns the number after a label in a file such as /proc/meminfo.
 func Field(file, label string) (int64, error) {
@@ -60,4 +61,4 @@ func Field(file, label string) (int64, error) {
 	return 0, fmt.Errorf("%s has no field %q", file, label)
 }
 
-func path(pid int, file string) string { return fmt.Sprintf("/proc/%d/%s", pid, file) }
+func procPath(pid int, file string) string { return fmt.Sprintf("/proc/%d/%s", pid, file) }

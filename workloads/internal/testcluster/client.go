@@ -144,13 +144,16 @@ func (c *Cluster) read(topic string, committed bool) (logs []Log) {
 func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.PartitionDetail, start int64, committed bool) (Log, error) {
 	log := Log{Start: start, End: start}
 	for {
-		want := kmsg.NewFetchRequestTopicPartition()
-		want.Partition, want.FetchOffset, want.PartitionMaxBytes = p.Partition, log.End, 4<<20
+		partitionReq := kmsg.NewFetchRequestTopicPartition()
+		partitionReq.Partition = p.Partition
+		partitionReq.FetchOffset = log.End
+		partitionReq.PartitionMaxBytes = 4 << 20
 		req := kmsg.NewPtrFetchRequest()
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partitionReq}}}
 		opts := kgo.ProcessFetchPartitionOpts{Topic: p.Topic, Partition: p.Partition, Offset: log.End}
 		if committed {
-			req.IsolationLevel, opts.IsolationLevel = 1, kgo.ReadCommitted()
+			req.IsolationLevel = 1
+			opts.IsolationLevel = kgo.ReadCommitted()
 		}
 		resp, err := req.RequestWith(c.t.Context(), client.Broker(int(p.Leader)))
 		if err == nil {
@@ -159,18 +162,19 @@ func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.Part
 		if err != nil {
 			return Log{}, err
 		}
-		got, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], decompressor, nil)
-		if got.Err != nil {
-			return Log{}, got.Err
+		fetched, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], decompressor, nil)
+		if fetched.Err != nil {
+			return Log{}, fetched.Err
 		}
-		log.Records, log.End = append(log.Records, got.Records...), next
+		log.Records = append(log.Records, fetched.Records...)
+		log.End = next
 		log.Bytes += int64(len(resp.Topics[0].Partitions[0].RecordBatches))
 		// The log ends at the high watermark or, for read_committed, at the last stable offset.
-		if next >= got.HighWatermark || committed && next >= got.LastStableOffset {
+		if next >= fetched.HighWatermark || (committed && next >= fetched.LastStableOffset) {
 			return log, nil
 		}
-		if next == want.FetchOffset {
-			return Log{}, fmt.Errorf("no progress at offset %d, below the high watermark %d", next, got.HighWatermark)
+		if next == partitionReq.FetchOffset {
+			return Log{}, fmt.Errorf("no progress at offset %d, below the high watermark %d", next, fetched.HighWatermark)
 		}
 	}
 }
@@ -188,7 +192,8 @@ func (c *Cluster) Produce(n *Node, topic string, partition int32, batch []byte) 
 		c.t.Fatal(err)
 	}
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(Timeout.Milliseconds())
+	req.Acks = -1
+	req.TimeoutMillis = int32(Timeout.Milliseconds())
 	req.Topics = []kmsg.ProduceRequestTopic{{
 		Topic: topic, TopicID: topics[topic].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}},
 	}}
@@ -202,8 +207,8 @@ func (c *Cluster) Produce(n *Node, topic string, partition int32, batch []byte) 
 // Leader returns the node that leads a partition, once there is one.
 func (c *Cluster) Leader(topic string, partition int32) *Node {
 	c.t.Helper()
-	// Node ids start at 1.
-	return c.Nodes[c.AwaitPartition(topic, partition, func(kadm.PartitionDetail) bool { return true }).Leader-1]
+	p := c.AwaitPartition(topic, partition, func(kadm.PartitionDetail) bool { return true })
+	return c.Nodes[p.Leader-1] // node ids start at 1
 }
 
 // AwaitPartition waits until a partition has a leader and satisfies ok.
@@ -213,7 +218,8 @@ func (c *Cluster) AwaitPartition(topic string, partition int32, ok func(kadm.Par
 	defer admin.Close()
 	Await(c.t, func() error {
 		topics, err := admin.ListTopics(c.t.Context(), topic)
-		if p = topics[topic].Partitions[partition]; err == nil && (p.Leader < 1 || !ok(p)) {
+		p = topics[topic].Partitions[partition]
+		if err == nil && (p.Leader < 1 || !ok(p)) {
 			err = fmt.Errorf("%s/%d has leader %d and ISR %v", topic, partition, p.Leader, p.ISR)
 		}
 		return err

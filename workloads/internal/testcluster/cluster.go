@@ -18,14 +18,14 @@ type Cluster struct {
 	// Credentials are the TLS and SASL options of the clients that are created from now on.
 	Credentials []kgo.Opt
 
-	t   testing.TB
-	cli string // the binary that Run uses
+	t         testing.TB
+	cliBinary string // the binary that Run uses
 }
 
 // New configures a cluster without starting it. Each setting is key=value. The
 // nodes are killed when the test ends.
 func New(t testing.TB, binary string, size int, settings ...string) *Cluster {
-	c := &Cluster{t: t, cli: binary}
+	c := &Cluster{t: t, cliBinary: binary}
 	var voters []string
 	for id := 1; id <= size; id++ {
 		c.Nodes = append(c.Nodes, newNode(t, int32(id), binary))
@@ -48,7 +48,7 @@ func (c *Cluster) Join(seeds []*Node, settings ...string) *Node {
 	for _, seed := range seeds {
 		servers = append(servers, seed.PeerAddr)
 	}
-	n := newNode(c.t, int32(len(c.Nodes)+1), c.cli)
+	n := newNode(c.t, int32(len(c.Nodes)+1), c.cliBinary)
 	n.Settings = append([]string{"pawl.peer.listen=" + n.PeerAddr, "controller.quorum.bootstrap.servers=" + strings.Join(servers, ",")}, settings...)
 	c.Nodes = append(c.Nodes, n)
 	n.Start()
@@ -90,7 +90,7 @@ func (c *Cluster) Addrs() (addrs []string) {
 func (c *Cluster) Run(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, c.cli, args...)
+	cmd := exec.CommandContext(ctx, c.cliBinary, args...)
 	cmd.Env = append(cmd.Environ(), "PAWL_BROKERS="+strings.Join(c.Addrs(), ","))
 	out, err := cmd.CombinedOutput()
 	return string(out), err

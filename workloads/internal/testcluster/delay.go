@@ -37,7 +37,11 @@ func (c *Cluster) DelayPeers() *PeerDelay {
 		voters = append(voters, fmt.Sprintf("%d@%s", n.ID, l.Addr()))
 		n.Settings = append(n.Settings, "pawl.peer.listen="+target)
 		running.Go(func() {
-			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			for {
+				conn, err := l.Accept()
+				if err != nil {
+					return
+				}
 				running.Go(func() { delay.proxy(c.t.Context(), conn, target) })
 			}
 		})
@@ -56,16 +60,20 @@ func (d *PeerDelay) proxy(ctx context.Context, in net.Conn, target string) {
 		in.Close()
 		return
 	}
-	defer context.AfterFunc(ctx, func() { in.Close(); out.Close() })()
+	stop := context.AfterFunc(ctx, func() {
+		in.Close()
+		out.Close()
+	})
+	defer stop()
 	var reverse sync.WaitGroup
-	reverse.Go(func() { d.copy(in, out) })
-	d.copy(out, in)
+	reverse.Go(func() { d.copyDelayed(in, out) })
+	d.copyDelayed(out, in)
 	reverse.Wait()
 }
 
-// copy forwards src to dst until src ends, and closes dst. It reads ahead and writes each chunk when its
+// copyDelayed forwards src to dst until src ends, and closes dst. It reads ahead and writes each chunk when its
 // delay has passed, so that the delays of successive chunks overlap.
-func (d *PeerDelay) copy(dst, src net.Conn) {
+func (d *PeerDelay) copyDelayed(dst, src net.Conn) {
 	type chunk struct {
 		data []byte
 		due  time.Time
@@ -73,12 +81,14 @@ func (d *PeerDelay) copy(dst, src net.Conn) {
 	inFlight := make(chan chunk, 1024)
 	go func() {
 		defer close(inFlight)
-		for buf := make([]byte, 32<<10); ; {
+		buf := make([]byte, 32<<10)
+		for {
 			n, err := src.Read(buf)
 			if err != nil {
 				return
 			}
-			inFlight <- chunk{bytes.Clone(buf[:n]), time.Now().Add(time.Duration(d.oneWay.Load()))}
+			delay := time.Duration(d.oneWay.Load())
+			inFlight <- chunk{data: bytes.Clone(buf[:n]), due: time.Now().Add(delay)}
 		}
 	}()
 	for c := range inFlight {

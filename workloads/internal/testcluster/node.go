@@ -30,16 +30,24 @@ type Node struct {
 	Settings     []string // key=value; a later one overrides an earlier one
 	MaxOpenFiles int      // as in ulimit -n; 0 inherits the test's limit
 
-	t      testing.TB
-	logDir string
-	starts int
-	latest atomic.Pointer[process.Process] // nil before the first start
+	t             testing.TB
+	logDir        string
+	startCount    int
+	latestProcess atomic.Pointer[process.Process] // nil before the first start
 }
 
 func newNode(t testing.TB, id int32, binary string) *Node {
-	n := &Node{ID: id, Addr: FreeAddress(t), PeerAddr: FreeAddress(t), Dir: t.TempDir(), Binary: binary, t: t, logDir: t.ArtifactDir()}
+	n := &Node{
+		ID:       id,
+		Addr:     FreeAddress(t),
+		PeerAddr: FreeAddress(t),
+		Dir:      t.TempDir(),
+		Binary:   binary,
+		t:        t,
+		logDir:   t.ArtifactDir(),
+	}
 	t.Cleanup(func() {
-		p := n.latest.Load()
+		p := n.latestProcess.Load()
 		if p == nil {
 			return
 		}
@@ -88,7 +96,7 @@ func (n *Node) Kill() {
 // PID returns the process id, or 0 while the node is down. Unlike the other
 // methods it may be called from any goroutine.
 func (n *Node) PID() int {
-	if p := n.latest.Load(); p != nil && p.Running() {
+	if p := n.latestProcess.Load(); p != nil && p.Running() {
 		return p.PID()
 	}
 	return 0
@@ -107,7 +115,7 @@ func (n *Node) Log() string {
 // process returns the latest process, which may have exited.
 func (n *Node) process() *process.Process {
 	n.t.Helper()
-	p := n.latest.Load()
+	p := n.latestProcess.Load()
 	if p == nil {
 		n.t.Fatalf("node %d was never started", n.ID)
 	}
@@ -126,13 +134,13 @@ func (n *Node) launch() {
 	if n.MaxOpenFiles > 0 {
 		args = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, n.MaxOpenFiles), "sh"}, args...)
 	}
-	n.starts++
-	logPath := filepath.Join(n.logDir, fmt.Sprintf("node%d-start%02d.log", n.ID, n.starts))
+	n.startCount++
+	logPath := filepath.Join(n.logDir, fmt.Sprintf("node%d-start%02d.log", n.ID, n.startCount))
 	p, err := process.Start(exec.Command(args[0], args[1:]...), logPath)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	n.latest.Store(p)
+	n.latestProcess.Store(p)
 }
 
 func (n *Node) awaitReady() {

@@ -34,10 +34,18 @@ func StartGroups(t testing.TB, c *testcluster.Cluster, topics ...Topic) []*Group
 }
 
 func startGroup(t testing.TB, c *testcluster.Cluster, name string, topics []Topic, opts ...kgo.Opt) *Group {
-	g := &Group{t: t, cluster: c, name: name, topics: map[string]Topic{}, admin: kadm.NewClient(c.Client()), consumed: map[string][]big.Int{}}
+	g := &Group{
+		t:        t,
+		cluster:  c,
+		name:     name,
+		topics:   map[string]Topic{},
+		admin:    kadm.NewClient(c.Client()),
+		consumed: map[string][]big.Int{},
+	}
 	var names []string
 	for _, topic := range topics {
-		g.topics[topic.Name], g.consumed[topic.Name] = topic, make([]big.Int, topic.Partitions)
+		g.topics[topic.Name] = topic
+		g.consumed[topic.Name] = make([]big.Int, topic.Partitions)
 		names = append(names, topic.Name)
 	}
 	opts = append(opts, kgo.ConsumerGroup(name), kgo.ConsumeTopics(names...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -49,7 +57,8 @@ func startGroup(t testing.TB, c *testcluster.Cluster, name string, topics []Topi
 }
 
 func (g *Group) consume(client *kgo.Client) {
-	for ctx := g.t.Context(); ctx.Err() == nil; {
+	ctx := g.t.Context()
+	for ctx.Err() == nil {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) {
 			// Other errors accompany restarts. If they persist, AwaitConsumed fails.
@@ -75,7 +84,7 @@ func (g *Group) consume(client *kgo.Client) {
 func (g *Group) AwaitConsumed(topic string) {
 	g.t.Helper()
 	testcluster.Await(g.t, func() error {
-		g.failure.check(g.t)
+		g.failure.failIfSet(g.t)
 		logs := g.cluster.Read(topic)
 		committed, err := g.admin.FetchOffsets(g.t.Context(), g.name)
 		if err = cmp.Or(err, committed.Error()); err != nil {
@@ -85,9 +94,10 @@ func (g *Group) AwaitConsumed(topic string) {
 		defer g.mu.Unlock()
 		for _, log := range logs {
 			for _, r := range log.Records {
-				consumed, at := g.consumed[topic][r.Partition].Bit(int(r.Offset)) == 1, committed[topic][r.Partition].At
-				if !consumed || at <= r.Offset {
-					return fmt.Errorf("group %s, %s/%d, offset %d: consumed %t, committed offset %d", g.name, topic, r.Partition, r.Offset, consumed, at)
+				consumed := g.consumed[topic][r.Partition].Bit(int(r.Offset)) == 1
+				committedOffset := committed[topic][r.Partition].At
+				if !consumed || committedOffset <= r.Offset {
+					return fmt.Errorf("group %s, %s/%d, offset %d: consumed %t, committed offset %d", g.name, topic, r.Partition, r.Offset, consumed, committedOffset)
 				}
 			}
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
-// burst is the number of consecutive records that go to one partition.
-const burst = 4
+// burstRecords is the number of consecutive records that go to one partition.
+const burstRecords = 4
 
 // Producer writes to the partitions of a topic in turn, with acks=all, and retries
 // until each record is acknowledged.
@@ -29,8 +29,8 @@ type Producer struct {
 	running sync.WaitGroup
 
 	// Between Start and Stop, only the producing goroutine may use these fields.
-	sent       int
-	timestamps [][]int64 // Unix milliseconds, by partition and offset
+	sentRecords int
+	timestamps  [][]int64 // Unix milliseconds, by partition and offset
 
 	ackedBytes atomic.Int64
 	failure    firstError
@@ -38,7 +38,7 @@ type Producer struct {
 
 // NewProducer returns a stopped producer for an empty topic.
 func NewProducer(t testing.TB, c *testcluster.Cluster, topic Topic) *Producer {
-	client := c.Client(kgo.UnknownTopicRetries(-1), kgo.MaxBufferedRecords(2*burst*topic.Partitions), kgo.ProducerLinger(20*time.Millisecond))
+	client := c.Client(kgo.UnknownTopicRetries(-1), kgo.MaxBufferedRecords(2*burstRecords*topic.Partitions), kgo.ProducerLinger(20*time.Millisecond))
 	return &Producer{Topic: topic, t: t, cluster: c, client: client, timestamps: make([][]int64, topic.Partitions)}
 }
 
@@ -53,11 +53,16 @@ func (p *Producer) StartLimited(bytesPerSecond, limitBytes int64) {
 	p.running.Go(func() {
 		// This is a token bucket: each tick adds credit, in bytes, and each record uses some. An overdraft
 		// is carried to the next tick.
-		for tick, credit := time.Tick(time.Second/ticksPerSecond), int64(0); ctx.Err() == nil; <-tick {
-			for credit += bytesPerSecond / ticksPerSecond; credit > 0 && limitBytes > 0 && ctx.Err() == nil; {
+		tick := time.Tick(time.Second / ticksPerSecond)
+		var credit int64
+		for ctx.Err() == nil {
+			credit += bytesPerSecond / ticksPerSecond
+			for credit > 0 && limitBytes > 0 && ctx.Err() == nil {
 				size := p.send()
-				credit, limitBytes = credit-size, limitBytes-size
+				credit -= size
+				limitBytes -= size
 			}
+			<-tick
 		}
 	})
 }
@@ -66,11 +71,12 @@ func (p *Producer) StartLimited(bytesPerSecond, limitBytes int64) {
 // the partition's only producer, so the record's offset must equal the number of records sent to the
 // partition before it.
 func (p *Producer) send() int64 {
-	partition := p.sent / burst % p.Topic.Partitions
+	partition := p.sentRecords / burstRecords % p.Topic.Partitions
 	offset := int64(len(p.timestamps[partition]))
-	r := p.Topic.record(int32(partition), offset)
+	r := p.Topic.recordAt(int32(partition), offset)
 	r.Timestamp = time.Now()
-	p.sent, p.timestamps[partition] = p.sent+1, append(p.timestamps[partition], r.Timestamp.UnixMilli())
+	p.sentRecords++
+	p.timestamps[partition] = append(p.timestamps[partition], r.Timestamp.UnixMilli())
 	size := int64(len(r.Key) + len(r.Value))
 	p.client.Produce(p.t.Context(), r, func(r *kgo.Record, err error) {
 		if err != nil || r.Offset != offset {
@@ -90,7 +96,7 @@ func (p *Producer) AwaitAcked(total int64) {
 	p.t.Helper()
 	for acked := p.AckedBytes(); acked < total; acked = p.AckedBytes() {
 		testcluster.Await(p.t, func() error {
-			p.failure.check(p.t)
+			p.failure.failIfSet(p.t)
 			if p.AckedBytes() == acked {
 				return fmt.Errorf("the producer of %s is stalled at %d bytes", p.Topic.Name, acked)
 			}
@@ -113,7 +119,7 @@ func (p *Producer) Stop() {
 	flush() // unblocks send
 	p.running.Wait()
 	flush()
-	p.failure.check(p.t)
+	p.failure.failIfSet(p.t)
 }
 
 // Close releases the connections of a stopped producer before the test ends.
@@ -139,7 +145,7 @@ type firstError struct{ err atomic.Pointer[error] }
 
 func (f *firstError) set(err error) { f.err.CompareAndSwap(nil, &err) }
 
-func (f *firstError) check(t testing.TB) {
+func (f *firstError) failIfSet(t testing.TB) {
 	t.Helper()
 	if err := f.err.Load(); err != nil {
 		t.Fatal(*err)

@@ -63,9 +63,9 @@ func keyAt(offset int64) (key string, tombstone bool) {
 	return fmt.Sprint("hot", offset%hotKeys), false
 }
 
-// record returns the record that belongs at an offset. Its value repeats the topic, partition and offset,
+// recordAt returns the record that belongs at an offset. Its value repeats the topic, partition and offset,
 // up to about ValueBytes.
-func (t Topic) record(partition int32, offset int64) *kgo.Record {
+func (t Topic) recordAt(partition int32, offset int64) *kgo.Record {
 	key, tombstone := keyAt(offset)
 	r := &kgo.Record{Topic: t.Name, Partition: partition, Key: []byte(key)}
 	if !tombstone {
@@ -76,7 +76,7 @@ func (t Topic) record(partition int32, offset int64) *kgo.Record {
 }
 
 func (t Topic) checkRecord(r *kgo.Record) error {
-	if want := t.record(r.Partition, r.Offset); !bytes.Equal(r.Key, want.Key) || !bytes.Equal(r.Value, want.Value) {
+	if want := t.recordAt(r.Partition, r.Offset); !bytes.Equal(r.Key, want.Key) || !bytes.Equal(r.Value, want.Value) {
 		return fmt.Errorf("offset %d holds %q=%.40q, want %q=%.40q", r.Offset, r.Key, r.Value, want.Key, want.Value)
 	}
 	return nil
@@ -108,11 +108,14 @@ func (t Topic) checkLog(log testcluster.Log, produced []int64) error {
 	}
 	// The deletion was allowed if at least RetentionBytes remain, or if the newest deleted record had
 	// reached RetentionTime.
-	c, age := t.Cleanup, log.ReadAt.Sub(time.UnixMilli(produced[log.Start-1]))
-	if c.RetentionBytes > 0 && log.Bytes >= c.RetentionBytes || c.RetentionTime > 0 && age >= c.RetentionTime {
+	cleanup := t.Cleanup
+	age := log.ReadAt.Sub(time.UnixMilli(produced[log.Start-1]))
+	allowedBySize := cleanup.RetentionBytes > 0 && log.Bytes >= cleanup.RetentionBytes
+	allowedByTime := cleanup.RetentionTime > 0 && age >= cleanup.RetentionTime
+	if allowedBySize || allowedByTime {
 		return nil
 	}
-	return fmt.Errorf("offset %d was deleted early: it is %v old, %d bytes remain, and the policy is %+v", log.Start-1, age, log.Bytes, c)
+	return fmt.Errorf("offset %d was deleted early: it is %v old, %d bytes remain, and the policy is %+v", log.Start-1, age, log.Bytes, cleanup)
 }
 
 // checkLatestValues compares the state that a consumer restores from the log with

@@ -33,7 +33,7 @@ func TestCheckLog(t *testing.T) {
 		log := testcluster.Log{Start: c.start, ReadAt: time.Unix(records, 0)}
 		var produced []int64
 		for offset := range int64(records) { // one byte and one second each
-			r := topic.record(0, offset)
+			r := topic.recordAt(0, offset)
 			r.Offset, r.Timestamp = offset, time.Unix(offset, 0)
 			produced = append(produced, r.Timestamp.UnixMilli())
 			if offset >= c.start && !slices.Contains(c.removed, offset) {

@@ -22,7 +22,8 @@ type driver struct {
 
 // run executes the commands on stdin.
 func (d *driver) run() {
-	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
+	in := bufio.NewScanner(os.Stdin)
+	for in.Scan() {
 		verb, arg, _ := strings.Cut(in.Text(), " ")
 		if result, err := d.execute(verb, arg); err != nil {
 			fmt.Printf("error %q\n", err)
@@ -38,9 +39,12 @@ func (d *driver) execute(verb, arg string) (result string, err error) {
 		cfg := saramaConfig(sarama.V4_1_0_0, "none")
 		// sarama requires one request in flight for idempotence. An empty arg means no transactions.
 		cfg.Producer.Idempotent, cfg.Net.MaxOpenRequests = true, 1
-		cfg.Producer.Transaction.ID, cfg.Producer.Transaction.Timeout = arg, 10*time.Minute
+		cfg.Producer.Transaction.ID = arg
+		cfg.Producer.Transaction.Timeout = 10 * time.Minute
 		// The tests restart the brokers, so the producer must keep retrying meanwhile.
-		cfg.Producer.Retry.Max, cfg.Producer.Transaction.Retry.Max, cfg.Metadata.Retry.Max = 300, 300, 300
+		cfg.Producer.Retry.Max = 300
+		cfg.Producer.Transaction.Retry.Max = 300
+		cfg.Metadata.Retry.Max = 300
 		d.producer, err = sarama.NewSyncProducer(d.brokers, cfg)
 	case "begin":
 		err = d.producer.BeginTxn()

@@ -23,7 +23,13 @@ func runKafkaGo(addr, prefix string) error {
 			if err := kafkaGoCreate(ctx, addr, topic); err != nil {
 				return fmt.Errorf("create %s: %w", topic, err)
 			}
-			w := &kafka.Writer{Addr: kafka.TCP(addr), Topic: topic, Compression: codec, RequiredAcks: acks, BatchTimeout: 10 * time.Millisecond}
+			w := &kafka.Writer{
+				Addr:         kafka.TCP(addr),
+				Topic:        topic,
+				Compression:  codec,
+				RequiredAcks: acks,
+				BatchTimeout: 10 * time.Millisecond,
+			}
 			if err := w.WriteMessages(ctx, kafkaGoMessages()...); err != nil {
 				return fmt.Errorf("%s: write: %w", topic, err)
 			}
@@ -33,19 +39,19 @@ func runKafkaGo(addr, prefix string) error {
 			if acks == kafka.RequireNone {
 				// With acks=0 the writer may send consecutive batches on different connections, so
 				// their order is not defined.
-				if err := kafkaGoCount(ctx, addr, topic); err != nil {
+				if err := kafkaGoReadUnordered(ctx, addr, topic); err != nil {
 					return fmt.Errorf("%s: count: %w", topic, err)
 				}
 				continue
 			}
-			wrote(topic, records, name)
+			reportWrote(topic, records, name)
 			if err := kafkaGoRead(ctx, addr, topic); err != nil {
 				return fmt.Errorf("%s: read: %w", topic, err)
 			}
 		}
-		ok("kafka-go Writer and Reader, %s", name)
+		reportOK("kafka-go Writer and Reader, %s", name)
 	}
-	if err := kafkaGoAuto(ctx, addr, prefix+"-auto"); err != nil {
+	if err := kafkaGoAutoCreate(ctx, addr, prefix+"-auto"); err != nil {
 		return fmt.Errorf("topic created by its writer: %w", err)
 	}
 	if err := kafkaGoConn(ctx, addr, prefix+"-conn"); err != nil {
@@ -55,11 +61,11 @@ func runKafkaGo(addr, prefix string) error {
 }
 
 func kafkaGoMessages() []kafka.Message {
-	ms := make([]kafka.Message, records)
-	for i := range ms {
-		ms[i] = kafka.Message{Key: key(i), Value: value(i), Headers: []kafka.Header{{Key: "h", Value: fmt.Append(nil, i)}}}
+	messages := make([]kafka.Message, records)
+	for i := range messages {
+		messages[i] = kafka.Message{Key: key(i), Value: value(i), Headers: []kafka.Header{{Key: "h", Value: fmt.Append(nil, i)}}}
 	}
-	return ms
+	return messages
 }
 
 func kafkaGoCreate(ctx context.Context, addr, topic string) error {
@@ -94,8 +100,8 @@ func kafkaGoRead(ctx context.Context, addr, topic string) error {
 	return checkRecord(records/2, m.Offset, m.Key, m.Value)
 }
 
-// kafkaGoCount reads every record that was written, in any order.
-func kafkaGoCount(ctx context.Context, addr, topic string) error {
+// kafkaGoReadUnordered reads every record that was written, in any order.
+func kafkaGoReadUnordered(ctx context.Context, addr, topic string) error {
 	r := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{addr}, Topic: topic, Partition: 0, MaxWait: 100 * time.Millisecond})
 	defer r.Close()
 	found := map[string]bool{}
@@ -114,8 +120,8 @@ func kafkaGoCount(ctx context.Context, addr, topic string) error {
 	return nil
 }
 
-// kafkaGoAuto tests automatic topic creation through the writer's Metadata requests.
-func kafkaGoAuto(ctx context.Context, addr, topic string) error {
+// kafkaGoAutoCreate tests automatic topic creation through the writer's Metadata requests.
+func kafkaGoAutoCreate(ctx context.Context, addr, topic string) error {
 	w := &kafka.Writer{Addr: kafka.TCP(addr), Topic: topic, AllowAutoTopicCreation: true, BatchTimeout: 10 * time.Millisecond}
 	defer w.Close()
 	for {
@@ -126,8 +132,8 @@ func kafkaGoAuto(ctx context.Context, addr, topic string) error {
 		if err != nil {
 			return err
 		}
-		wrote(topic, records, "none")
-		ok("kafka-go Writer creates its topic")
+		reportWrote(topic, records, "none")
+		reportOK("kafka-go Writer creates its topic")
 		return nil
 	}
 }
@@ -170,7 +176,7 @@ func kafkaGoConn(ctx context.Context, addr, topic string) error {
 	if err := checkRecord(3, m.Offset, m.Key, m.Value); err != nil {
 		return err
 	}
-	wrote(topic, records, "none")
+	reportWrote(topic, records, "none")
 	if partitions, err := c.ReadPartitions(topic); err != nil || len(partitions) != 1 || partitions[0].Leader.ID != 1 {
 		return fmt.Errorf("partitions %+v: %w", partitions, err)
 	}
@@ -180,7 +186,7 @@ func kafkaGoConn(ctx context.Context, addr, topic string) error {
 	if err := c.DeleteTopics(topic + "-2"); err != nil {
 		return fmt.Errorf("delete: %w", err)
 	}
-	ok("kafka-go Conn: controller, create, write, offsets, seek, read, partitions, delete")
+	reportOK("kafka-go Conn: controller, create, write, offsets, seek, read, partitions, delete")
 	return nil
 }
 
@@ -190,33 +196,33 @@ func kafkaGoClient(ctx context.Context, addr, topic string) error {
 	if err := kafkaGoCreate(ctx, addr, topic); err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
-	if v, err := c.ApiVersions(ctx, &kafka.ApiVersionsRequest{}); err != nil || v.Error != nil || len(v.ApiKeys) < 10 {
+	if versions, err := c.ApiVersions(ctx, &kafka.ApiVersionsRequest{}); err != nil || versions.Error != nil || len(versions.ApiKeys) < 10 {
 		return fmt.Errorf("versions: %w", err)
 	}
-	p, err := c.Produce(ctx, &kafka.ProduceRequest{Topic: topic, RequiredAcks: kafka.RequireAll, Records: kafka.NewRecordReader(kafka.Record{Value: kafka.NewBytes([]byte("x"))})})
-	if err != nil || p.Error != nil || p.BaseOffset != 0 {
-		return fmt.Errorf("produce: %+v: %w", p, err)
+	produced, err := c.Produce(ctx, &kafka.ProduceRequest{Topic: topic, RequiredAcks: kafka.RequireAll, Records: kafka.NewRecordReader(kafka.Record{Value: kafka.NewBytes([]byte("x"))})})
+	if err != nil || produced.Error != nil || produced.BaseOffset != 0 {
+		return fmt.Errorf("produce: %+v: %w", produced, err)
 	}
-	f, err := c.Fetch(ctx, &kafka.FetchRequest{Topic: topic, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: time.Second})
-	if err != nil || f.Error != nil || f.HighWatermark != 1 {
-		return fmt.Errorf("fetch: %+v: %w", f, err)
+	fetched, err := c.Fetch(ctx, &kafka.FetchRequest{Topic: topic, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: time.Second})
+	if err != nil || fetched.Error != nil || fetched.HighWatermark != 1 {
+		return fmt.Errorf("fetch: %+v: %w", fetched, err)
 	}
-	l, err := c.ListOffsets(ctx, &kafka.ListOffsetsRequest{Topics: map[string][]kafka.OffsetRequest{topic: {kafka.FirstOffsetOf(0), kafka.LastOffsetOf(0)}}})
-	if err != nil || l.Topics[topic][0].LastOffset != 1 || l.Topics[topic][0].FirstOffset != 0 {
-		return fmt.Errorf("offsets: %+v: %w", l, err)
+	listed, err := c.ListOffsets(ctx, &kafka.ListOffsetsRequest{Topics: map[string][]kafka.OffsetRequest{topic: {kafka.FirstOffsetOf(0), kafka.LastOffsetOf(0)}}})
+	if err != nil || listed.Topics[topic][0].LastOffset != 1 || listed.Topics[topic][0].FirstOffset != 0 {
+		return fmt.Errorf("offsets: %+v: %w", listed, err)
 	}
-	m, err := c.Metadata(ctx, &kafka.MetadataRequest{Topics: []string{topic}})
-	if err != nil || len(m.Topics) != 1 || m.Topics[0].Error != nil || m.Controller.ID != 1 {
-		return fmt.Errorf("metadata: %+v: %w", m, err)
+	metadata, err := c.Metadata(ctx, &kafka.MetadataRequest{Topics: []string{topic}})
+	if err != nil || len(metadata.Topics) != 1 || metadata.Topics[0].Error != nil || metadata.Controller.ID != 1 {
+		return fmt.Errorf("metadata: %+v: %w", metadata, err)
 	}
-	d, err := c.DescribeConfigs(ctx, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{ResourceType: kafka.ResourceTypeTopic, ResourceName: topic}}})
-	if err != nil || d.Resources[0].Error != nil || len(d.Resources[0].ConfigEntries) < 10 {
+	configs, err := c.DescribeConfigs(ctx, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{ResourceType: kafka.ResourceTypeTopic, ResourceName: topic}}})
+	if err != nil || configs.Resources[0].Error != nil || len(configs.Resources[0].ConfigEntries) < 10 {
 		return fmt.Errorf("configuration: %w", err)
 	}
-	x, err := c.DeleteTopics(ctx, &kafka.DeleteTopicsRequest{Topics: []string{topic}})
-	if err != nil || x.Errors[topic] != nil {
-		return fmt.Errorf("delete: %+v: %w", x, err)
+	deleted, err := c.DeleteTopics(ctx, &kafka.DeleteTopicsRequest{Topics: []string{topic}})
+	if err != nil || deleted.Errors[topic] != nil {
+		return fmt.Errorf("delete: %+v: %w", deleted, err)
 	}
-	ok("kafka-go Client: versions, produce, fetch, offsets, metadata, configuration, create, delete")
+	reportOK("kafka-go Client: versions, produce, fetch, offsets, metadata, configuration, create, delete")
 	return nil
 }

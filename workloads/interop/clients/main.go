@@ -66,10 +66,10 @@ func checkRecord(i int, offset int64, k, v []byte) error {
 	return nil
 }
 
-// ok and wrote print the result lines that package interop parses.
-func ok(format string, args ...any) { fmt.Printf("ok "+format+"\n", args...) }
+// reportOK and reportWrote print the result lines that package interop parses.
+func reportOK(format string, args ...any) { fmt.Printf("ok "+format+"\n", args...) }
 
-func wrote(topic string, n int, codec string) { fmt.Printf("wrote %s %d %s\n", topic, n, codec) }
+func reportWrote(topic string, n int, codec string) { fmt.Printf("wrote %s %d %s\n", topic, n, codec) }
 
 // records is the number of records that each case writes.
 const records = 500

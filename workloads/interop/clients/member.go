@@ -25,8 +25,8 @@ func untilStdinCloses() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// got prints the line by which the test learns that a record was consumed.
-func got(partition int, offset int64) { fmt.Printf("got %d %d\n", partition, offset) }
+// reportConsumed prints the line by which the test learns that a record was consumed.
+func reportConsumed(partition int, offset int64) { fmt.Printf("got %d %d\n", partition, offset) }
 
 var saramaStrategies = map[string]sarama.BalanceStrategy{
 	"range": sarama.NewBalanceStrategyRange(), "roundrobin": sarama.NewBalanceStrategyRoundRobin(), "sticky": sarama.NewBalanceStrategySticky(),
@@ -44,28 +44,27 @@ func saramaMember(addr, topic, group, strategy, version string) error {
 	cfg.Consumer.Offsets.AutoCommit.Enable = false
 	cfg.Consumer.Group.Rebalance.GroupStrategies = []sarama.BalanceStrategy{saramaStrategies[strategy]}
 	cfg.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
-	g, err := sarama.NewConsumerGroup([]string{addr}, group, cfg)
+	consumerGroup, err := sarama.NewConsumerGroup([]string{addr}, group, cfg)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := untilStdinCloses()
 	defer cancel()
-	// failed never carries an error. It is closed once all of the group's errors have been printed.
-	failed := make(chan error, 1)
+	errorsPrinted := make(chan struct{})
 	go func() {
-		for err := range g.Errors() {
+		for err := range consumerGroup.Errors() {
 			fmt.Fprintln(os.Stderr, err) // not fatal: sarama retries
 		}
-		close(failed)
+		close(errorsPrinted)
 	}()
 	// Consume returns at each rebalance.
 	for ctx.Err() == nil {
-		if err := g.Consume(ctx, []string{topic}, saramaHandler{}); err != nil {
+		if err := consumerGroup.Consume(ctx, []string{topic}, saramaHandler{}); err != nil {
 			return err
 		}
 	}
-	err = g.Close()
-	<-failed
+	err = consumerGroup.Close()
+	<-errorsPrinted
 	return err
 }
 
@@ -77,7 +76,7 @@ func (saramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, c sarama.Consum
 	for m := range c.Messages() {
 		s.MarkMessage(m, "")
 		s.Commit()
-		got(int(m.Partition), m.Offset)
+		reportConsumed(int(m.Partition), m.Offset)
 	}
 	return nil
 }
@@ -104,6 +103,6 @@ func kafkaGoMember(addr, topic, group, strategy string) error {
 			fmt.Fprintln(os.Stderr, err)
 			continue
 		}
-		got(m.Partition, m.Offset)
+		reportConsumed(m.Partition, m.Offset)
 	}
 }

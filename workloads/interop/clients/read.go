@@ -25,9 +25,9 @@ func read(client string, args []string) error {
 	}
 	switch client {
 	case "sarama":
-		return r.sarama()
+		return r.readWithSarama()
 	case "kafka-go":
-		return r.kafkaGo()
+		return r.readWithKafkaGo()
 	}
 	return fmt.Errorf("no client %q", client)
 }
@@ -41,7 +41,7 @@ func (r reader) print(offset int64, timestamp time.Time, key, value []byte) bool
 	return offset >= r.last
 }
 
-func (r reader) sarama() error {
+func (r reader) readWithSarama() error {
 	cfg := saramaConfig(sarama.V4_1_0_0, "none")
 	cfg.Consumer.Fetch.Default = int32(r.fetchBytes)
 	consumer, err := sarama.NewConsumer([]string{r.addr}, cfg)
@@ -56,7 +56,7 @@ func (r reader) sarama() error {
 	for {
 		select {
 		case m := <-partition.Messages():
-			if r.print(m.Offset, m.Timestamp, m.Key, m.Value) {
+			if isLast := r.print(m.Offset, m.Timestamp, m.Key, m.Value); isLast {
 				return partition.Close()
 			}
 		case err := <-partition.Errors():
@@ -65,16 +65,25 @@ func (r reader) sarama() error {
 	}
 }
 
-func (r reader) kafkaGo() error {
-	consumer := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{r.addr}, Topic: r.topic, MinBytes: 1, MaxBytes: r.fetchBytes, MaxWait: time.Second})
+func (r reader) readWithKafkaGo() error {
+	consumer := kafka.NewReader(kafka.ReaderConfig{
+		Brokers:  []string{r.addr},
+		Topic:    r.topic,
+		MinBytes: 1,
+		MaxBytes: r.fetchBytes,
+		MaxWait:  time.Second,
+	})
 	defer consumer.Close()
 	if err := consumer.SetOffset(r.from); err != nil {
 		return err
 	}
 	for {
 		m, err := consumer.ReadMessage(context.Background())
-		if err != nil || r.print(m.Offset, m.Time, m.Key, m.Value) {
+		if err != nil {
 			return err
+		}
+		if isLast := r.print(m.Offset, m.Time, m.Key, m.Value); isLast {
+			return nil
 		}
 	}
 }

@@ -36,47 +36,48 @@ func saramaMessage(topic string, i int, headers bool) *sarama.ProducerMessage {
 // runSarama tests sarama's producers, consumer and admin client with every codec, for several assumed
 // Kafka versions.
 func runSarama(addr, prefix string) error {
-	for _, v := range []sarama.KafkaVersion{
+	for _, version := range []sarama.KafkaVersion{
 		sarama.V0_11_0_0, sarama.V1_0_0_0, sarama.V2_1_0_0, sarama.V2_8_0_0, sarama.V3_6_0_0, sarama.V4_1_0_0,
 	} {
 		for codec := range saramaCodecs {
-			if codec == "zstd" && !v.IsAtLeast(sarama.V2_1_0_0) {
+			if codec == "zstd" && !version.IsAtLeast(sarama.V2_1_0_0) {
 				continue
 			}
-			topic := fmt.Sprintf("%s-%s-%s", prefix, v, codec)
-			cfg := saramaConfig(v, codec)
+			topic := fmt.Sprintf("%s-%s-%s", prefix, version, codec)
+			cfg := saramaConfig(version, codec)
 			if err := saramaSync(addr, topic+"-sync", cfg); err != nil {
-				return fmt.Errorf("version %s, %s, sync: %w", v, codec, err)
+				return fmt.Errorf("version %s, %s, sync: %w", version, codec, err)
 			}
 			if err := saramaAsync(addr, topic+"-async", cfg); err != nil {
-				return fmt.Errorf("version %s, %s, async: %w", v, codec, err)
+				return fmt.Errorf("version %s, %s, async: %w", version, codec, err)
 			}
-			idempotent := saramaConfig(v, codec)
-			idempotent.Producer.Idempotent, idempotent.Net.MaxOpenRequests = true, 1
+			idempotent := saramaConfig(version, codec)
+			idempotent.Producer.Idempotent = true
+			idempotent.Net.MaxOpenRequests = 1
 			if err := saramaAsync(addr, topic+"-idempotent", idempotent); err != nil {
-				return fmt.Errorf("version %s, %s, idempotent: %w", v, codec, err)
+				return fmt.Errorf("version %s, %s, idempotent: %w", version, codec, err)
 			}
-			wrote(topic+"-async", records, codec)
-			wrote(topic+"-idempotent", records, codec)
+			reportWrote(topic+"-async", records, codec)
+			reportWrote(topic+"-idempotent", records, codec)
 			for topic, n := range map[string]int{topic + "-sync": syncRecords, topic + "-async": records} {
 				if err := saramaConsume(addr, topic, n, cfg); err != nil {
-					return fmt.Errorf("version %s, %s, consume: %w", v, codec, err)
+					return fmt.Errorf("version %s, %s, consume: %w", version, codec, err)
 				}
 			}
 		}
 		for _, acks := range []sarama.RequiredAcks{sarama.NoResponse, sarama.WaitForLocal} {
-			cfg := saramaConfig(v, "none")
+			cfg := saramaConfig(version, "none")
 			cfg.Producer.RequiredAcks = acks
-			topic := fmt.Sprintf("%s-%s-acks%d", prefix, v, acks)
+			topic := fmt.Sprintf("%s-%s-acks%d", prefix, version, acks)
 			if err := saramaAsync(addr, topic, cfg); err != nil {
-				return fmt.Errorf("version %s, acks %d: %w", v, acks, err)
+				return fmt.Errorf("version %s, acks %d: %w", version, acks, err)
 			}
-			wrote(topic, records, "none")
+			reportWrote(topic, records, "none")
 		}
-		if err := saramaAdmin(addr, fmt.Sprintf("%s-%s-admin", prefix, v), saramaConfig(v, "none")); err != nil {
-			return fmt.Errorf("version %s, admin: %w", v, err)
+		if err := saramaAdmin(addr, fmt.Sprintf("%s-%s-admin", prefix, version), saramaConfig(version, "none")); err != nil {
+			return fmt.Errorf("version %s, admin: %w", version, err)
 		}
-		ok("sarama as of Kafka %s: sync, async, idempotent, acks, partition consumer, admin", v)
+		reportOK("sarama as of Kafka %s: sync, async, idempotent, acks, partition consumer, admin", version)
 	}
 	return nil
 }
@@ -119,12 +120,12 @@ func saramaAsync(addr, topic string, cfg *sarama.Config) error {
 		}
 		done <- n
 	}()
-	var failed error
+	var produceErr error
 	for e := range p.Errors() {
-		failed = errors.Join(failed, e.Err)
+		produceErr = errors.Join(produceErr, e.Err)
 	}
-	if n := <-done; n != records || failed != nil {
-		return fmt.Errorf("%d of %d records: %w", n, records, failed)
+	if n := <-done; n != records || produceErr != nil {
+		return fmt.Errorf("%d of %d records: %w", n, records, produceErr)
 	}
 	return nil
 }
@@ -161,42 +162,42 @@ func saramaConsume(addr, topic string, n int, cfg *sarama.Config) error {
 }
 
 func saramaAdmin(addr, topic string, cfg *sarama.Config) error {
-	c, err := sarama.NewClient([]string{addr}, cfg)
+	client, err := sarama.NewClient([]string{addr}, cfg)
 	if err != nil {
 		return err
 	}
-	a, err := sarama.NewClusterAdminFromClient(c) // closes c
+	admin, err := sarama.NewClusterAdminFromClient(client) // closing admin also closes client
 	if err != nil {
 		return err
 	}
-	defer a.Close()
+	defer admin.Close()
 	size := "2000000"
-	if err := a.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: 1, ConfigEntries: map[string]*string{"max.message.bytes": &size}}, false); err != nil {
+	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: 1, ConfigEntries: map[string]*string{"max.message.bytes": &size}}, false); err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
-	if err := a.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false); !errors.Is(err, sarama.ErrTopicAlreadyExists) {
+	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false); !errors.Is(err, sarama.ErrTopicAlreadyExists) {
 		return fmt.Errorf("create again: %w", err)
 	}
-	if described, err := a.DescribeTopics([]string{topic}); err != nil || len(described) != 1 || len(described[0].Partitions) != 2 {
+	if described, err := admin.DescribeTopics([]string{topic}); err != nil || len(described) != 1 || len(described[0].Partitions) != 2 {
 		return fmt.Errorf("describe: %w", err)
 	}
 	if cfg.Version.IsAtLeast(sarama.V1_1_0_0) { // older versions send DescribeConfigs v0, which Kafka 4.0 removed
-		topics, err := a.ListTopics()
+		topics, err := admin.ListTopics()
 		if err != nil || topics[topic].NumPartitions != 2 {
 			return fmt.Errorf("list: %+v: %w", topics[topic], err)
 		}
-		entries, err := a.DescribeConfig(sarama.ConfigResource{Type: sarama.TopicResource, Name: topic, ConfigNames: []string{"max.message.bytes"}})
+		entries, err := admin.DescribeConfig(sarama.ConfigResource{Type: sarama.TopicResource, Name: topic, ConfigNames: []string{"max.message.bytes"}})
 		if err != nil || len(entries) != 1 || entries[0].Value != size {
 			return fmt.Errorf("configuration: %v: %w", entries, err)
 		}
 	}
-	if brokers, controller, err := a.DescribeCluster(); err != nil || len(brokers) != 1 || controller != 1 {
+	if brokers, controller, err := admin.DescribeCluster(); err != nil || len(brokers) != 1 || controller != 1 {
 		return fmt.Errorf("cluster: controller %d: %w", controller, err)
 	}
 	for _, at := range []int64{sarama.OffsetNewest, sarama.OffsetOldest} {
-		if offset, err := c.GetOffset(topic, 1, at); err != nil || offset != 0 {
+		if offset, err := client.GetOffset(topic, 1, at); err != nil || offset != 0 {
 			return fmt.Errorf("offset at %d: %d: %w", at, offset, err)
 		}
 	}
-	return a.DeleteTopic(topic)
+	return admin.DeleteTopic(topic)
 }

@@ -21,7 +21,8 @@ type driver struct {
 
 // run executes the commands on stdin.
 func (d *driver) run() {
-	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
+	in := bufio.NewScanner(os.Stdin)
+	for in.Scan() {
 		verb, arg, _ := strings.Cut(in.Text(), " ")
 		if result, err := d.execute(verb, arg); err != nil {
 			fmt.Printf("error %q\n", err)
@@ -57,9 +58,11 @@ func (d *driver) execute(verb, arg string) (result string, err error) {
 func (d *driver) init(ctx context.Context, transactionalID string) (err error) {
 	cfg := kafka.ConfigMap{"bootstrap.servers": d.brokers, "enable.idempotence": true}
 	if transactionalID != "" {
-		cfg["transactional.id"], cfg["transaction.timeout.ms"] = transactionalID, 600_000
+		cfg["transactional.id"] = transactionalID
+		cfg["transaction.timeout.ms"] = 600_000
 	}
-	if d.producer, err = kafka.NewProducer(&cfg); err != nil || transactionalID == "" {
+	d.producer, err = kafka.NewProducer(&cfg)
+	if err != nil || transactionalID == "" {
 		return err
 	}
 	return d.producer.InitTransactions(ctx)
@@ -72,7 +75,8 @@ func (d *driver) send(value string) error {
 		if err := d.producer.Produce(m, delivered); err != nil {
 			return err
 		}
-		if err := (<-delivered).(*kafka.Message).TopicPartition.Error; err != nil {
+		report := (<-delivered).(*kafka.Message)
+		if err := report.TopicPartition.Error; err != nil {
 			return err
 		}
 	}

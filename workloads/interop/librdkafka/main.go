@@ -54,11 +54,11 @@ func member(addr, topic, group string, settings []string) error {
 			return err
 		}
 	}
-	c, err := kafka.NewConsumer(&cfg)
+	consumer, err := kafka.NewConsumer(&cfg)
 	if err != nil {
 		return err
 	}
-	if err := c.Subscribe(topic, nil); err != nil {
+	if err := consumer.Subscribe(topic, nil); err != nil {
 		return err
 	}
 	stdinClosed := make(chan struct{})
@@ -69,19 +69,19 @@ func member(addr, topic, group string, settings []string) error {
 	for {
 		select {
 		case <-stdinClosed:
-			return c.Close()
+			return consumer.Close()
 		default:
 		}
-		switch e := c.Poll(100).(type) {
+		switch e := consumer.Poll(100).(type) {
 		case *kafka.Message:
 			if e.TopicPartition.Error != nil {
 				return e.TopicPartition.Error
 			}
-			if _, err := c.CommitMessage(e); err != nil {
+			if _, err := consumer.CommitMessage(e); err != nil {
 				// A rebalance made the commit fail. Seek back, so that the record is delivered
 				// again even if this member keeps the partition.
 				fmt.Fprintln(os.Stderr, err)
-				if err := c.Seek(e.TopicPartition, 0); err != nil {
+				if err := consumer.Seek(e.TopicPartition, 0); err != nil {
 					fmt.Fprintln(os.Stderr, err)
 				}
 				continue
@@ -131,7 +131,8 @@ func run(addr, prefix string) error {
 }
 
 func produce(addr, topic string, cfg kafka.ConfigMap) error {
-	cfg["bootstrap.servers"], cfg["linger.ms"] = addr, 50
+	cfg["bootstrap.servers"] = addr
+	cfg["linger.ms"] = 50
 	p, err := kafka.NewProducer(&cfg)
 	if err != nil {
 		return err
@@ -157,23 +158,23 @@ func produce(addr, topic string, cfg kafka.ConfigMap) error {
 
 func consume(addr, topic string) error {
 	// librdkafka requires a group id even though the partition is assigned manually.
-	c, err := kafka.NewConsumer(&kafka.ConfigMap{"bootstrap.servers": addr, "group.id": "none", "enable.auto.commit": false, "enable.partition.eof": true, "check.crcs": true})
+	consumer, err := kafka.NewConsumer(&kafka.ConfigMap{"bootstrap.servers": addr, "group.id": "none", "enable.auto.commit": false, "enable.partition.eof": true, "check.crcs": true})
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	if low, high, err := c.QueryWatermarkOffsets(topic, 0, 10_000); err != nil || low != 0 || high != records {
+	defer consumer.Close()
+	if low, high, err := consumer.QueryWatermarkOffsets(topic, 0, 10_000); err != nil || low != 0 || high != records {
 		return fmt.Errorf("watermarks %d and %d: %w", low, high, err)
 	}
-	past, err := c.OffsetsForTimes([]kafka.TopicPartition{{Topic: &topic, Partition: 0, Offset: kafka.Offset(time.Now().Add(-time.Hour).UnixMilli())}}, 10_000)
+	past, err := consumer.OffsetsForTimes([]kafka.TopicPartition{{Topic: &topic, Partition: 0, Offset: kafka.Offset(time.Now().Add(-time.Hour).UnixMilli())}}, 10_000)
 	if err != nil || past[0].Offset != 0 {
 		return fmt.Errorf("offset an hour ago %v: %w", past, err)
 	}
-	if err := c.Assign([]kafka.TopicPartition{{Topic: &topic, Partition: 0, Offset: 0}}); err != nil {
+	if err := consumer.Assign([]kafka.TopicPartition{{Topic: &topic, Partition: 0, Offset: 0}}); err != nil {
 		return err
 	}
 	for i := range records {
-		m, err := c.ReadMessage(time.Minute)
+		m, err := consumer.ReadMessage(time.Minute)
 		if err != nil {
 			return fmt.Errorf("record %d: %w", i, err)
 		}
@@ -182,7 +183,7 @@ func consume(addr, topic string) error {
 		}
 	}
 	for {
-		switch e := c.Poll(10_000).(type) {
+		switch e := consumer.Poll(10_000).(type) {
 		case kafka.PartitionEOF:
 			if e.Offset != records {
 				return fmt.Errorf("the end is at %v", e.Offset)
@@ -199,33 +200,33 @@ func consume(addr, topic string) error {
 func administer(addr, topic, filledTopic string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	a, err := kafka.NewAdminClient(&kafka.ConfigMap{"bootstrap.servers": addr})
+	admin, err := kafka.NewAdminClient(&kafka.ConfigMap{"bootstrap.servers": addr})
 	if err != nil {
 		return err
 	}
-	defer a.Close()
+	defer admin.Close()
 	wanted := []kafka.TopicSpecification{{Topic: topic, NumPartitions: 2, ReplicationFactor: 1, Config: map[string]string{"max.message.bytes": "2000000"}}}
 	for _, want := range []kafka.ErrorCode{kafka.ErrNoError, kafka.ErrTopicAlreadyExists} {
-		if created, err := a.CreateTopics(ctx, wanted); err != nil || created[0].Error.Code() != want {
+		if created, err := admin.CreateTopics(ctx, wanted); err != nil || created[0].Error.Code() != want {
 			return fmt.Errorf("create: %v: %w", created, err)
 		}
 	}
-	if m, err := a.GetMetadata(&topic, false, 10_000); err != nil || len(m.Topics[topic].Partitions) != 2 {
+	if m, err := admin.GetMetadata(&topic, false, 10_000); err != nil || len(m.Topics[topic].Partitions) != 2 {
 		return fmt.Errorf("metadata: %+v: %w", m, err)
 	}
-	if d, err := a.DescribeTopics(ctx, kafka.NewTopicCollectionOfTopicNames([]string{topic})); err != nil || len(d.TopicDescriptions[0].Partitions) != 2 {
+	if d, err := admin.DescribeTopics(ctx, kafka.NewTopicCollectionOfTopicNames([]string{topic})); err != nil || len(d.TopicDescriptions[0].Partitions) != 2 {
 		return fmt.Errorf("describe: %+v: %w", d, err)
 	}
-	configs, err := a.DescribeConfigs(ctx, []kafka.ConfigResource{{Type: kafka.ResourceTopic, Name: topic}, {Type: kafka.ResourceBroker, Name: "1"}})
+	configs, err := admin.DescribeConfigs(ctx, []kafka.ConfigResource{{Type: kafka.ResourceTopic, Name: topic}, {Type: kafka.ResourceBroker, Name: "1"}})
 	if err != nil || len(configs) != 2 || configs[0].Config["max.message.bytes"].Value != "2000000" || configs[1].Config["default.replication.factor"].Value != "1" {
 		return fmt.Errorf("configuration: %+v: %w", configs, err)
 	}
-	if cluster, err := a.DescribeCluster(ctx); err != nil || len(cluster.Nodes) != 1 || cluster.Controller.ID != 1 {
+	if cluster, err := admin.DescribeCluster(ctx); err != nil || len(cluster.Nodes) != 1 || cluster.Controller.ID != 1 {
 		return fmt.Errorf("cluster: %+v: %w", cluster, err)
 	}
 	for want, spec := range map[kafka.Offset]kafka.OffsetSpec{0: kafka.EarliestOffsetSpec, records: kafka.LatestOffsetSpec} {
-		at := kafka.TopicPartition{Topic: &filledTopic, Partition: 0}
-		listed, err := a.ListOffsets(ctx, map[kafka.TopicPartition]kafka.OffsetSpec{at: spec})
+		partition := kafka.TopicPartition{Topic: &filledTopic, Partition: 0}
+		listed, err := admin.ListOffsets(ctx, map[kafka.TopicPartition]kafka.OffsetSpec{partition: spec})
 		if err != nil {
 			return fmt.Errorf("offsets: %w", err)
 		}
@@ -235,7 +236,7 @@ func administer(addr, topic, filledTopic string) error {
 			}
 		}
 	}
-	if deleted, err := a.DeleteTopics(ctx, []string{topic}); err != nil || deleted[0].Error.Code() != kafka.ErrNoError {
+	if deleted, err := admin.DeleteTopics(ctx, []string{topic}); err != nil || deleted[0].Error.Code() != kafka.ErrNoError {
 		return fmt.Errorf("delete: %v: %w", deleted, err)
 	}
 	return nil

@@ -10,16 +10,16 @@ import (
 
 // roundTrip writes a record in a transaction, reads it in a group and commits.
 func roundTrip(name string, settings []string) error {
-	producer := kafka.ConfigMap{"transactional.id": name, "go.delivery.reports": false}
-	consumer := kafka.ConfigMap{"group.id": name, "auto.offset.reset": "earliest", "enable.auto.commit": false}
+	producerConfig := kafka.ConfigMap{"transactional.id": name, "go.delivery.reports": false}
+	consumerConfig := kafka.ConfigMap{"group.id": name, "auto.offset.reset": "earliest", "enable.auto.commit": false}
 	for _, s := range settings {
-		for _, config := range []kafka.ConfigMap{producer, consumer} {
+		for _, config := range []kafka.ConfigMap{producerConfig, consumerConfig} {
 			if err := config.Set(s); err != nil {
 				return err
 			}
 		}
 	}
-	p, err := kafka.NewProducer(&producer)
+	p, err := kafka.NewProducer(&producerConfig)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func roundTrip(name string, settings []string) error {
 	if err := <-result; err != nil {
 		return err
 	}
-	return readOne(&consumer, name)
+	return readOne(&consumerConfig, name)
 }
 
 func writeOne(p *kafka.Producer, topic string) error {

@@ -132,14 +132,14 @@ type Outcome struct {
 }
 
 // Run runs every entry of a goal once per round, and checks the goal's bounds against the medians.
-func Run(ctx context.Context, g Goal, cfg Config) (Outcome, error) {
-	name := cmp.Or(g.Name, g.ID)
-	samples := make([][]Sample, len(g.Entries))
-	if g.Once {
+func Run(ctx context.Context, goal Goal, cfg Config) (Outcome, error) {
+	name := cmp.Or(goal.Name, goal.ID)
+	samples := make([][]Sample, len(goal.Entries))
+	if goal.Once {
 		cfg.Rounds = 1
 	}
 	for round := range cfg.Rounds {
-		for i, e := range g.Entries {
+		for i, e := range goal.Entries {
 			if cfg.Progress != nil {
 				cfg.Progress(fmt.Sprintf("%s %s, round %d of %d", name, e.Name, round+1, cfg.Rounds))
 			}
@@ -150,17 +150,18 @@ func Run(ctx context.Context, g Goal, cfg Config) (Outcome, error) {
 			samples[i] = append(samples[i], s)
 		}
 	}
-	o := Outcome{Goal: g.ID, Name: name, Load: g.Load, columns: g.Columns}
+
+	outcome := Outcome{Goal: goal.ID, Name: name, Load: goal.Load, columns: goal.Columns}
 	medians := map[string]Sample{}
-	for i, e := range g.Entries {
-		m := median(samples[i])
+	for i, e := range goal.Entries {
+		m := medianSample(samples[i])
 		medians[e.Name] = m
-		o.Lines = append(o.Lines, Line{e.Name, m, samples[i]})
+		outcome.Lines = append(outcome.Lines, Line{e.Name, m, samples[i]})
 	}
-	for _, b := range g.Bounds {
-		o.Verdicts = append(o.Verdicts, b.judge(medians))
+	for _, b := range goal.Bounds {
+		outcome.Verdicts = append(outcome.Verdicts, b.check(medians))
 	}
-	return o, nil
+	return outcome, nil
 }
 
 // runOnce runs an entry in a fresh process.
@@ -176,8 +177,8 @@ func (e Entry) runOnce(ctx context.Context, cfg Config) (s Sample, err error) {
 	return s, nil
 }
 
-// median returns the median of each metric of the first sample, over the samples that have it.
-func median(samples []Sample) Sample {
+// medianSample returns the median of each metric of the first sample, over the samples that have it.
+func medianSample(samples []Sample) Sample {
 	m := Sample{}
 	for _, metric := range slices.Sorted(maps.Keys(samples[0])) {
 		var values []float64
@@ -196,25 +197,29 @@ func median(samples []Sample) Sample {
 	return m
 }
 
-// judge checks the bound against the medians, which are keyed by entry name. A ratio is unknown if either
+// check checks the bound against the medians, which are keyed by entry name. A ratio is unknown if either
 // value is missing or the divisor is not positive.
-func (b Bound) judge(medians map[string]Sample) Verdict {
-	word := "at most"
+func (b Bound) check(medians map[string]Sample) Verdict {
+	comparison := "at most"
 	if b.AtLeast {
-		word = "at least"
+		comparison = "at least"
 	}
-	v := Verdict{Text: fmt.Sprintf("%s of %s, want %s %g", b.Metric, b.Entry, word, b.Limit)}
-	v.Value, v.Known = medians[b.Entry][b.Metric]
+	verdict := Verdict{Text: fmt.Sprintf("%s of %s, want %s %g", b.Metric, b.Entry, comparison, b.Limit)}
+	verdict.Value, verdict.Known = medians[b.Entry][b.Metric]
 	if b.Against != "" {
-		v.Text = fmt.Sprintf("%s of %s / %s, want %s %g", b.Metric, b.Entry, b.Against, word, b.Limit)
+		verdict.Text = fmt.Sprintf("%s of %s / %s, want %s %g", b.Metric, b.Entry, b.Against, comparison, b.Limit)
 		other, known := medians[b.Against][b.Metric]
-		v.Known = v.Known && known && other > 0
-		if v.Known {
-			v.Value /= other
+		verdict.Known = verdict.Known && known && other > 0
+		if verdict.Known {
+			verdict.Value /= other
 		}
 	}
-	v.Met = v.Known && (b.AtLeast && v.Value >= b.Limit || !b.AtLeast && v.Value <= b.Limit)
-	return v
+	if b.AtLeast {
+		verdict.Met = verdict.Known && verdict.Value >= b.Limit
+	} else {
+		verdict.Met = verdict.Known && verdict.Value <= b.Limit
+	}
+	return verdict
 }
 
 // measure runs a load against a system. It returns the load's results and the system's resource use.
@@ -228,7 +233,7 @@ func measure(ctx context.Context, p *Process, cfg load.Config, run func(context.
 	}
 	s := Sample{
 		Throughput: r.MBPerSecond(), Records: r.RecordsPerSecond(), Requests: r.RequestsPerSecond(),
-		P50: ms(r.Latency.P50), P99: ms(r.Latency.P99),
+		P50: milliseconds(r.Latency.P50), P99: milliseconds(r.Latency.P99),
 	}
 	if before.cpuErr == nil && after.cpuErr == nil && r.Records > 0 {
 		spent := (after.cpu - before.cpu).Seconds()
@@ -242,8 +247,8 @@ func measure(ctx context.Context, p *Process, cfg load.Config, run func(context.
 		}
 	}
 	// VmHWM is the peak resident memory since the processes started.
-	if peak, err := p.memory("VmHWM"); err == nil {
-		s[PeakMemory] = mib(peak)
+	if peak, err := p.memoryBytes("VmHWM"); err == nil {
+		s[PeakMemory] = mebibytes(peak)
 	}
 	return s, nil
 }
@@ -258,10 +263,10 @@ type counters struct {
 }
 
 func readCounters(ctx context.Context, p *Process) (m counters) {
-	m.syncs, m.syncsErr = p.syncs(ctx)
-	m.cpu, m.cpuErr = p.cpu()
+	m.syncs, m.syncsErr = p.syncCount(ctx)
+	m.cpu, m.cpuErr = p.cpuTime()
 	return m
 }
 
-func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-func mib(bytes int64) float64    { return float64(bytes) / (1 << 20) }
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+func mebibytes(bytes int64) float64        { return float64(bytes) / (1 << 20) }

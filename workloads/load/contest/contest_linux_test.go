@@ -149,8 +149,8 @@ func TestFailuresTellWhatTheProcessSaid(t *testing.T) {
 }
 
 func TestBoundsAreJudgedByMedians(t *testing.T) {
-	a := median([]Sample{{Throughput: 1}, {Throughput: 9}, {Throughput: 3}})
-	b := median([]Sample{{Throughput: 2}, {Throughput: 6}})
+	a := medianSample([]Sample{{Throughput: 1}, {Throughput: 9}, {Throughput: 3}})
+	b := medianSample([]Sample{{Throughput: 2}, {Throughput: 6}})
 	if a[Throughput] != 3 || b[Throughput] != 4 {
 		t.Fatalf("medians %v, %v, want 3 and 4", a, b)
 	}
@@ -164,7 +164,7 @@ func TestBoundsAreJudgedByMedians(t *testing.T) {
 		{Bound{Throughput, "a", "", false, 3}, true, true},
 		{Bound{Syncs, "a", "b", true, 0}, false, false},
 	} {
-		if v := c.bound.judge(medians); v.Known != c.known || v.Met != c.met {
+		if v := c.bound.check(medians); v.Known != c.known || v.Met != c.met {
 			t.Errorf("%+v: %+v", c.bound, v)
 		}
 	}

@@ -38,8 +38,8 @@ type Place struct {
 	Web    string // for /metrics
 }
 
-// stopWithin is how long a process may take to end before it is killed.
-const stopWithin = 10 * time.Second
+// stopTimeout is how long a process may take to end before it is killed.
+const stopTimeout = 10 * time.Second
 
 // Process is a running System, which has one operating system process per node.
 type Process struct {
@@ -65,7 +65,7 @@ func (s System) Start(ctx context.Context, base string) (*Process, error) {
 		return nil, fmt.Errorf("start %s: %w", s.Name, err)
 	}
 	n := max(s.Nodes, 1)
-	ports, err := freePorts(3 * n)
+	addrs, err := freeAddresses(3 * n)
 	if err != nil {
 		return nil, err
 	}
@@ -75,25 +75,26 @@ func (s System) Start(ctx context.Context, base string) (*Process, error) {
 		if err != nil {
 			return nil, err
 		}
-		places[i] = Place{filepath.Clean(dir), ports[3*i], ports[3*i+1], ports[3*i+2]}
+		places[i] = Place{Dir: filepath.Clean(dir), Listen: addrs[3*i], Peers: addrs[3*i+1], Web: addrs[3*i+2]}
 	}
 	ctx, stop := context.WithCancel(ctx)
 	p := &Process{Addr: places[0].Listen, stop: stop, started: time.Now()}
 	for i, place := range places {
-		line := s.Command(places, i)
-		cmd, node := exec.Command(line[0], line[1:]...), &node{Place: place}
+		args := s.Command(places, i)
+		cmd := exec.Command(args[0], args[1:]...)
+		node := &node{Place: place}
 		cmd.Env = append(os.Environ(), s.Env...)
 		if node.process, err = process.Start(cmd, node.logPath()); err != nil {
 			return nil, errors.Join(fmt.Errorf("start %s: %w", s.Name, err), p.Stop())
 		}
-		context.AfterFunc(ctx, func() { node.process.Stop(stopWithin) })
+		context.AfterFunc(ctx, func() { node.process.Stop(stopTimeout) })
 		p.nodes = append(p.nodes, node)
 	}
 	return p, nil
 }
 
-// freePorts returns n unused loopback addresses.
-func freePorts(n int) (addrs []string, err error) {
+// freeAddresses returns n unused loopback addresses.
+func freeAddresses(n int) (addrs []string, err error) {
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -143,42 +144,42 @@ func (p *Process) withLastOutput(err error) error {
 	return err
 }
 
-// ready waits until all nodes have joined the cluster and accept connections.
-func (p *Process) ready(ctx context.Context) error {
+// awaitReady waits until all nodes have joined the cluster and accept connections.
+func (p *Process) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	return load.Reach(ctx, p.Addr, len(p.nodes))
+	return load.AwaitBrokers(ctx, p.Addr, len(p.nodes))
 }
 
-// sum adds up a measurement over all nodes.
-func sum[T int64 | float64 | time.Duration](p *Process, of func(*node) (T, error)) (total T, err error) {
+// sumOverNodes adds up a measurement over all nodes.
+func sumOverNodes[T int64 | float64 | time.Duration](p *Process, measure func(*node) (T, error)) (total T, err error) {
 	for _, n := range p.nodes {
-		one, err := of(n)
+		value, err := measure(n)
 		if err != nil {
 			return 0, err
 		}
-		total += one
+		total += value
 	}
 	return total, nil
 }
 
-// cpu returns the CPU time of all nodes.
-func (p *Process) cpu() (time.Duration, error) {
-	return sum(p, func(n *node) (time.Duration, error) { return procstat.CPU(n.process.PID()) })
+// cpuTime returns the CPU time of all nodes.
+func (p *Process) cpuTime() (time.Duration, error) {
+	return sumOverNodes(p, func(n *node) (time.Duration, error) { return procstat.CPU(n.process.PID()) })
 }
 
-// memory sums a field of /proc/PID/status over all nodes, in bytes: VmRSS for resident memory, or
+// memoryBytes sums a field of /proc/PID/status over all nodes, in bytes: VmRSS for resident memory, or
 // VmHWM for its peak.
-func (p *Process) memory(line string) (int64, error) {
-	return sum(p, func(n *node) (int64, error) { return procstat.MemoryBytes(n.process.PID(), line) })
+func (p *Process) memoryBytes(field string) (int64, error) {
+	return sumOverNodes(p, func(n *node) (int64, error) { return procstat.MemoryBytes(n.process.PID(), field) })
 }
 
-// syncs returns the number of file syncs of all nodes, from their metrics.
-func (p *Process) syncs(ctx context.Context) (float64, error) {
-	return sum(p, func(n *node) (float64, error) { return n.syncs(ctx) })
+// syncCount returns the number of file syncs of all nodes, from their metrics.
+func (p *Process) syncCount(ctx context.Context) (float64, error) {
+	return sumOverNodes(p, func(n *node) (float64, error) { return n.syncCount(ctx) })
 }
 
-func (n *node) syncs(ctx context.Context) (float64, error) {
+func (n *node) syncCount(ctx context.Context) (float64, error) {
 	const name = "pawl_storage_syncs_total"
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Web+"/metrics", nil)
 	if err != nil {
@@ -190,7 +191,8 @@ func (n *node) syncs(ctx context.Context) (float64, error) {
 		return 0, err
 	}
 	defer response.Body.Close()
-	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
+	lines := bufio.NewScanner(response.Body)
+	for lines.Scan() {
 		if value, ok := strings.CutPrefix(lines.Text(), name+" "); ok {
 			return strconv.ParseFloat(strings.TrimSpace(value), 64)
 		}

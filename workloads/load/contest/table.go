@@ -20,7 +20,7 @@ func (o Outcome) Write(out io.Writer) error {
 		fmt.Fprintf(w, "%s\t", line.Entry)
 		for _, metric := range o.columns {
 			value, ok := line.Medians[metric]
-			fmt.Fprintf(w, "%s\t", number(value, ok))
+			fmt.Fprintf(w, "%s\t", formatNumber(value, ok))
 		}
 		fmt.Fprintln(w)
 	}
@@ -28,21 +28,21 @@ func (o Outcome) Write(out io.Writer) error {
 		return err
 	}
 	for _, v := range o.Verdicts {
-		word := "missed"
+		status := "missed"
 		switch {
 		case !v.Known:
-			word = "unknown"
+			status = "unknown"
 		case v.Met:
-			word = "met"
+			status = "met"
 		}
-		fmt.Fprintf(out, "  %-7s  %s: %s\n", word, number(v.Value, v.Known), v.Text)
+		fmt.Fprintf(out, "  %-7s  %s: %s\n", status, formatNumber(v.Value, v.Known), v.Text)
 	}
 	_, err := fmt.Fprintln(out)
 	return err
 }
 
-// number formats a value with fewer decimals the larger it is, or as "-" if it is unknown.
-func number(value float64, known bool) string {
+// formatNumber formats a value with fewer decimals the larger it is, or as "-" if it is unknown.
+func formatNumber(value float64, known bool) string {
 	switch {
 	case !known:
 		return "-"

@@ -16,13 +16,13 @@ import (
 // waits for data or sends records.
 //
 // Produce and Fetch are what the benchmarks measure, so their handlers avoid allocations and copies. The
-// other APIs go through Broker.answer, and do just enough for a client to get started.
+// other APIs go through Broker.handleOther, and do just enough for a client to get started.
 
-// limits is the range of served versions of an API, and its first flexible version (KIP-482) or -1.
-type limits struct{ min, max, flexible int16 }
+// versionRange is the range of supported versions of an API, and its first flexible version (KIP-482) or -1.
+type versionRange struct{ min, max, firstFlexible int16 }
 
-// served has the limits of each served API, by API key.
-var served = map[int16]limits{
+// supportedVersions has the versions of each supported API, by API key.
+var supportedVersions = map[int16]versionRange{
 	int16(kmsg.Produce):        {3, 9, 9},
 	int16(kmsg.Fetch):          {11, 11, -1},
 	int16(kmsg.ListOffsets):    {1, 5, -1},
@@ -32,10 +32,10 @@ var served = map[int16]limits{
 	int16(kmsg.InitProducerID): {0, 4, 2},
 }
 
-// unsupported responds to an ApiVersions request whose version is too new.
+// respondUnsupportedVersion responds to an ApiVersions request whose version is too new.
 //
 // Source: KIP-511.
-func (c *conn) unsupported(h header) error {
+func (c *conn) respondUnsupportedVersion(h header) error {
 	response := kmsg.NewPtrApiVersionsResponse()
 	response.ErrorCode = kerr.UnsupportedVersion.Code
 	response.ApiKeys = apiKeys()
@@ -45,16 +45,16 @@ func (c *conn) unsupported(h header) error {
 
 func apiKeys() (keys []kmsg.ApiVersionsResponseApiKey) {
 	for key := int16(0); key <= int16(kmsg.InitProducerID); key++ {
-		if l, ok := served[key]; ok {
+		if l, ok := supportedVersions[key]; ok {
 			keys = append(keys, kmsg.ApiVersionsResponseApiKey{ApiKey: key, MinVersion: l.min, MaxVersion: l.max})
 		}
 	}
 	return keys
 }
 
-// answer handles every API except Produce and Fetch. forwarded is set for a request from another
+// handleOther handles every API except Produce and Fetch. forwarded is set for a request from another
 // broker, which is applied only locally.
-func (b *Broker) answer(request kmsg.Request, forwarded bool) kmsg.Response {
+func (b *Broker) handleOther(request kmsg.Request, forwarded bool) kmsg.Response {
 	response := request.ResponseKind()
 	switch request := request.(type) {
 	case *kmsg.ApiVersionsRequest:
@@ -66,7 +66,7 @@ func (b *Broker) answer(request kmsg.Request, forwarded bool) kmsg.Response {
 	case *kmsg.ListOffsetsRequest:
 		b.listOffsets(request, response.(*kmsg.ListOffsetsResponse))
 	case *kmsg.InitProducerIDRequest:
-		response.(*kmsg.InitProducerIDResponse).ProducerID = b.nextID.Add(1)
+		response.(*kmsg.InitProducerIDResponse).ProducerID = b.lastProducerID.Add(1)
 	}
 	return response
 }
@@ -75,7 +75,7 @@ func (b *Broker) answer(request kmsg.Request, forwarded bool) kmsg.Response {
 // that. Every broker is a replica of every partition, and the leaders are assigned round-robin.
 func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.MetadataResponse) {
 	var ids []int32
-	for i, addr := range b.cluster() {
+	for i, addr := range b.brokerAddrs() {
 		host, port, _ := net.SplitHostPort(addr)
 		number, _ := strconv.Atoi(port)
 		id := int32(i + 1)
@@ -90,18 +90,18 @@ func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.Metadata
 		names = append(names, *t.Topic)
 	}
 	// A null list asks for all topics, as does an empty one in version 0.
-	if request.Topics == nil || request.Version == 0 && len(names) == 0 {
-		names = b.names()
+	if request.Topics == nil || (request.Version == 0 && len(names) == 0) {
+		names = b.topicNames()
 	}
 	for _, name := range names {
 		described := kmsg.NewMetadataResponseTopic()
 		described.Topic = kmsg.StringPtr(name)
 		var t *topic
 		if create {
-			t, _, _ = b.create(name, b.cfg.Partitions, false)
+			t, _, _ = b.createTopic(name, b.cfg.Partitions, false)
 		} else {
 			// With false, this only looks the topic up.
-			t, _ = b.topic(name, 0, false)
+			t, _ = b.lookupTopic(name, 0, false)
 		}
 		if t == nil {
 			described.ErrorCode = kerr.UnknownTopicOrPartition.Code
@@ -110,7 +110,9 @@ func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.Metadata
 		}
 		for i := range t.partitions {
 			p := kmsg.NewMetadataResponseTopicPartition()
-			p.Partition, p.Leader, p.LeaderEpoch = int32(i), ids[i%len(ids)], 0
+			p.Partition = int32(i)
+			p.Leader = ids[i%len(ids)]
+			p.LeaderEpoch = 0
 			p.Replicas, p.ISR = ids, ids
 			described.Partitions = append(described.Partitions, p)
 		}
@@ -118,54 +120,58 @@ func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.Metadata
 	}
 }
 
-// create creates a topic, and also creates it on the other brokers unless the request came from one of
+// createTopic creates a topic, and also creates it on the other brokers unless the request came from one of
 // them.
-func (b *Broker) create(name string, partitions int, forwarded bool) (t *topic, created bool, err error) {
-	if t, created = b.topic(name, partitions, true); created && !forwarded {
+func (b *Broker) createTopic(name string, partitions int, forwarded bool) (t *topic, created bool, err error) {
+	t, created = b.lookupTopic(name, partitions, true)
+	if created && !forwarded {
 		err = b.createOnOthers(name, partitions)
 	}
 	return t, created, err
 }
 
 func (b *Broker) createTopics(request *kmsg.CreateTopicsRequest, response *kmsg.CreateTopicsResponse, forwarded bool) {
-	for _, wanted := range request.Topics {
-		partitions := int(wanted.NumPartitions)
+	for _, topicReq := range request.Topics {
+		partitions := int(topicReq.NumPartitions)
 		if partitions < 1 {
 			partitions = b.cfg.Partitions
 		}
-		made := kmsg.NewCreateTopicsResponseTopic()
-		made.Topic, made.NumPartitions, made.ReplicationFactor = wanted.Topic, int32(partitions), int16(len(b.cluster()))
-		_, created, err := b.create(wanted.Topic, partitions, forwarded)
+		topicResp := kmsg.NewCreateTopicsResponseTopic()
+		topicResp.Topic = topicReq.Topic
+		topicResp.NumPartitions = int32(partitions)
+		topicResp.ReplicationFactor = int16(len(b.brokerAddrs()))
+		_, created, err := b.createTopic(topicReq.Topic, partitions, forwarded)
 		if err != nil {
-			made.ErrorCode = kerr.BrokerNotAvailable.Code
+			topicResp.ErrorCode = kerr.BrokerNotAvailable.Code
 		} else if !created {
-			made.ErrorCode = kerr.TopicAlreadyExists.Code
+			topicResp.ErrorCode = kerr.TopicAlreadyExists.Code
 		}
-		response.Topics = append(response.Topics, made)
+		response.Topics = append(response.Topics, topicResp)
 	}
 }
 
 func (b *Broker) listOffsets(request *kmsg.ListOffsetsRequest, response *kmsg.ListOffsetsResponse) {
-	for _, asked := range request.Topics {
-		listed := kmsg.NewListOffsetsResponseTopic()
-		listed.Topic = asked.Topic
-		t, _ := b.topic(asked.Topic, 0, false)
-		for _, q := range asked.Partitions {
-			a := kmsg.NewListOffsetsResponseTopicPartition()
-			a.Partition = q.Partition
-			switch p := t.partition(q.Partition); {
+	for _, topicReq := range request.Topics {
+		topicResp := kmsg.NewListOffsetsResponseTopic()
+		topicResp.Topic = topicReq.Topic
+		t, _ := b.lookupTopic(topicReq.Topic, 0, false)
+		for _, partitionReq := range topicReq.Partitions {
+			partitionResp := kmsg.NewListOffsetsResponseTopicPartition()
+			partitionResp.Partition = partitionReq.Partition
+			p := t.partition(partitionReq.Partition)
+			switch {
 			case p == nil:
-				a.ErrorCode = kerr.UnknownTopicOrPartition.Code
-			case q.Timestamp == -2: // earliest
-				a.Offset, _ = p.offsets()
-			case q.Timestamp == -1: // latest
-				_, a.Offset = p.offsets()
+				partitionResp.ErrorCode = kerr.UnknownTopicOrPartition.Code
+			case partitionReq.Timestamp == -2: // earliest
+				partitionResp.Offset, _ = p.offsets()
+			case partitionReq.Timestamp == -1: // latest
+				_, partitionResp.Offset = p.offsets()
 			default: // timestamps are not indexed, so a lookup by time finds nothing
-				a.Offset = -1
+				partitionResp.Offset = -1
 			}
-			listed.Partitions = append(listed.Partitions, a)
+			topicResp.Partitions = append(topicResp.Partitions, partitionResp)
 		}
-		response.Topics = append(response.Topics, listed)
+		response.Topics = append(response.Topics, topicResp)
 	}
 }
 
@@ -174,7 +180,7 @@ func (b *Broker) listOffsets(request *kmsg.ListOffsetsRequest, response *kmsg.Li
 func (c *conn) handleProduce(h header, body []byte) error {
 	// The connection reuses both values to avoid allocations. After UnsafeReadFrom, the request points into
 	// body, so it is valid only during this call.
-	request, response := &c.produce, &c.produced
+	request, response := &c.produceReq, &c.produceResp
 	request.Version, response.Version = h.version, h.version
 	if err := request.UnsafeReadFrom(body); err != nil {
 		return err
@@ -185,27 +191,32 @@ func (c *conn) handleProduce(h header, body []byte) error {
 		}
 	}
 	response.Topics = response.Topics[:0]
-	for _, asked := range request.Topics {
-		answered := kmsg.NewProduceResponseTopic()
-		answered.Topic = asked.Topic
-		t := c.lookup(asked.Topic)
-		for _, data := range asked.Partitions {
-			a := kmsg.NewProduceResponseTopicPartition()
-			a.Partition, a.LogStartOffset = data.Partition, 0
+	for _, topicReq := range request.Topics {
+		topicResp := kmsg.NewProduceResponseTopic()
+		topicResp.Topic = topicReq.Topic
+		t := c.cachedTopic(topicReq.Topic)
+		for _, data := range topicReq.Partitions {
+			partitionResp := kmsg.NewProduceResponseTopicPartition()
+			partitionResp.Partition = data.Partition
+			partitionResp.LogStartOffset = 0
 			p := t.partition(data.Partition)
 			if p == nil {
-				a.ErrorCode = kerr.UnknownTopicOrPartition.Code
-			} else if base, position, err := p.produce(data.Records); err == errCorrupt {
-				a.ErrorCode = kerr.CorruptMessage.Code
-			} else if err != nil {
-				a.ErrorCode = kerr.KafkaStorageError.Code
+				partitionResp.ErrorCode = kerr.UnknownTopicOrPartition.Code
 			} else {
-				a.BaseOffset = base
-				c.markDirty(p, position)
+				base, position, err := p.produce(data.Records)
+				switch {
+				case err == errCorrupt:
+					partitionResp.ErrorCode = kerr.CorruptMessage.Code
+				case err != nil:
+					partitionResp.ErrorCode = kerr.KafkaStorageError.Code
+				default:
+					partitionResp.BaseOffset = base
+					c.markDirty(p, position)
+				}
 			}
-			answered.Partitions = append(answered.Partitions, a)
+			topicResp.Partitions = append(topicResp.Partitions, partitionResp)
 		}
-		response.Topics = append(response.Topics, answered)
+		response.Topics = append(response.Topics, topicResp)
 	}
 	if request.Acks != 0 {
 		c.respond(h, response)
@@ -224,13 +235,13 @@ func (c *conn) markDirty(p *partition, position int64) {
 			return
 		}
 	}
-	c.dirty = append(c.dirty, written{p, position})
+	c.dirty = append(c.dirty, pendingSync{p, position})
 }
 
 // handleFetch responds once MinBytes are available or MaxWaitMillis has passed. Before it waits, it
 // flushes the responses to earlier requests.
 func (c *conn) handleFetch(h header, body []byte) error {
-	request := &c.fetch
+	request := &c.fetchReq
 	request.Version = h.version
 	if err := request.UnsafeReadFrom(body); err != nil {
 		return err
@@ -241,7 +252,7 @@ func (c *conn) handleFetch(h header, body []byte) error {
 		// path through the loop ends the registration with done.
 		appended := c.broker.appended.listen()
 		enough := c.findRegions(request)
-		if enough || c.broker.closing() {
+		if enough || c.broker.isClosed() {
 			c.broker.appended.done()
 			break
 		}
@@ -264,7 +275,7 @@ func (c *conn) handleFetch(h header, body []byte) error {
 		c.broker.appended.done()
 		break
 	}
-	return c.sendFetched(h, request)
+	return c.sendFetchResponse(h, request)
 }
 
 // findRegions sets c.regions to the available data of each requested partition, in request order. A region
@@ -272,24 +283,24 @@ func (c *conn) handleFetch(h header, body []byte) error {
 // MinBytes or an error.
 func (c *conn) findRegions(request *kmsg.FetchRequest) (enough bool) {
 	c.regions = c.regions[:0]
-	left := int64(request.MaxBytes)
+	bytesLeft := int64(request.MaxBytes)
 	var total int64
-	for _, asked := range request.Topics {
-		t := c.lookup(asked.Topic)
-		for _, q := range asked.Partitions {
+	for _, topicReq := range request.Topics {
+		t := c.cachedTopic(topicReq.Topic)
+		for _, partitionReq := range topicReq.Partitions {
 			var r region
-			p := t.partition(q.Partition)
+			p := t.partition(partitionReq.Partition)
 			switch {
 			case p == nil:
 				// An unknown partition is reported as OFFSET_OUT_OF_RANGE too.
 				r.outOfRange = true
-			case left > 0:
-				r = p.fetch(q.FetchOffset, min(left, int64(q.PartitionMaxBytes)))
+			case bytesLeft > 0:
+				r = p.fetch(partitionReq.FetchOffset, min(bytesLeft, int64(partitionReq.PartitionMaxBytes)))
 			default: // MaxBytes is used up, so return only the high watermark
-				r = p.fetch(q.FetchOffset, 0)
+				r = p.fetch(partitionReq.FetchOffset, 0)
 				r.size = 0
 			}
-			left -= r.size
+			bytesLeft -= r.size
 			total += r.size
 			enough = enough || r.outOfRange
 			c.regions = append(c.regions, r)
@@ -298,33 +309,34 @@ func (c *conn) findRegions(request *kmsg.FetchRequest) (enough bool) {
 	return enough || total >= int64(request.MinBytes)
 }
 
-// sendFetched writes a Fetch response of version 11 with the data of c.regions. It encodes the response by
+// sendFetchResponse writes a Fetch response of version 11 with the data of c.regions. It encodes the response by
 // hand, so that the records can be sent straight from their files. What follows the last records stays in
 // c.out until the next flush.
-func (c *conn) sendFetched(h header, request *kmsg.FetchRequest) error {
-	frame := len(c.out)
+func (c *conn) sendFetchResponse(h header, request *kmsg.FetchRequest) error {
+	frameStart := len(c.out)
 	c.out = append(c.out, 0, 0, 0, 0)
-	c.out = binary.BigEndian.AppendUint32(c.out, uint32(h.correlation))
+	c.out = binary.BigEndian.AppendUint32(c.out, uint32(h.correlationID))
 	c.out = append(c.out, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0) // throttle, error, session id
 	c.out = binary.BigEndian.AppendUint32(c.out, uint32(len(request.Topics)))
-	sent, regions := len(c.out), c.regions
-	size := sent - frame - 4
+	headerEnd := len(c.out)
+	regions := c.regions
+	size := headerEnd - frameStart - 4
 	// The length comes first, so it is computed before anything is sent.
-	for _, asked := range request.Topics {
-		size += 2 + len(asked.Topic) + 4 + len(asked.Partitions)*fetchedPartition
+	for _, topicReq := range request.Topics {
+		size += 2 + len(topicReq.Topic) + 4 + len(topicReq.Partitions)*fetchPartitionHeaderBytes
 	}
 	for _, r := range regions {
 		size += int(r.size)
 	}
-	binary.BigEndian.PutUint32(c.out[frame:], uint32(size))
-	for _, asked := range request.Topics {
-		c.out = binary.BigEndian.AppendUint16(c.out, uint16(len(asked.Topic)))
-		c.out = append(c.out, asked.Topic...)
-		c.out = binary.BigEndian.AppendUint32(c.out, uint32(len(asked.Partitions)))
-		for _, q := range asked.Partitions {
+	binary.BigEndian.PutUint32(c.out[frameStart:], uint32(size))
+	for _, topicReq := range request.Topics {
+		c.out = binary.BigEndian.AppendUint16(c.out, uint16(len(topicReq.Topic)))
+		c.out = append(c.out, topicReq.Topic...)
+		c.out = binary.BigEndian.AppendUint32(c.out, uint32(len(topicReq.Partitions)))
+		for _, partitionReq := range topicReq.Partitions {
 			r := regions[0]
 			regions = regions[1:]
-			c.appendPartition(q.Partition, r)
+			c.appendPartition(partitionReq.Partition, r)
 			if r.size == 0 {
 				continue
 			}
@@ -336,9 +348,9 @@ func (c *conn) sendFetched(h header, request *kmsg.FetchRequest) error {
 	return nil
 }
 
-// fetchedPartition is how many bytes a partition takes in a Fetch response of
+// fetchPartitionHeaderBytes is how many bytes a partition takes in a Fetch response of
 // version 11, without its records.
-const fetchedPartition = 4 + 2 + 8 + 8 + 8 + 4 + 4 + 4
+const fetchPartitionHeaderBytes = 4 + 2 + 8 + 8 + 8 + 4 + 4 + 4
 
 // appendPartition appends the fields of a partition that precede its records.
 func (c *conn) appendPartition(partition int32, r region) {
@@ -359,12 +371,12 @@ func (c *conn) appendPartition(partition int32, r region) {
 // sendRegion sends the buffered output, followed by the bytes of a file region.
 func (c *conn) sendRegion(r region) error {
 	if c.broker.cfg.Mode.copiesFetches() {
-		at := len(c.out)
-		if need := at + int(r.size); need > cap(c.out) {
+		start := len(c.out)
+		if need := start + int(r.size); need > cap(c.out) {
 			c.out = append(make([]byte, 0, need), c.out...)
 		}
-		c.out = c.out[:at+int(r.size)]
-		if _, err := r.file.ReadAt(c.out[at:], r.from); err != nil {
+		c.out = c.out[:start+int(r.size)]
+		if _, err := r.file.ReadAt(c.out[start:], r.from); err != nil {
 			return err
 		}
 		return c.flush()

@@ -67,12 +67,12 @@ type Config struct {
 
 // Broker serves one listener.
 type Broker struct {
-	cfg      Config
-	listener net.Listener
-	appended notifier       // signals new data to waiting fetches
-	syncs    atomic.Int64   // number of fdatasync calls
-	nextID   atomic.Int64   // producer ids
-	work     sync.WaitGroup // the accept loop and the connections' goroutines
+	cfg            Config
+	listener       net.Listener
+	appended       notifier       // signals new data to waiting fetches
+	syncs          atomic.Int64   // number of fdatasync calls
+	lastProducerID atomic.Int64   // producer ids
+	goroutines     sync.WaitGroup // the accept loop and the connections' goroutines
 
 	mu     sync.Mutex
 	topics map[string]*topic
@@ -95,15 +95,15 @@ func Start(addr string, cfg Config) (*Broker, error) {
 	}
 	b := &Broker{cfg: cfg, listener: listener, topics: map[string]*topic{}, conns: map[net.Conn]struct{}{}}
 	b.cfg.Partitions = max(cfg.Partitions, 1)
-	b.work.Go(b.accept)
+	b.goroutines.Go(b.accept)
 	return b, nil
 }
 
 // Addr is where the broker listens, host:port.
 func (b *Broker) Addr() string { return b.listener.Addr().String() }
 
-// cluster returns the addresses of all brokers. Broker i+1 is at index i.
-func (b *Broker) cluster() []string {
+// brokerAddrs returns the addresses of all brokers. Broker i+1 is at index i.
+func (b *Broker) brokerAddrs() []string {
 	if len(b.cfg.Cluster) > 0 {
 		return b.cfg.Cluster
 	}
@@ -123,7 +123,7 @@ func (b *Broker) Close() error {
 	}
 	b.mu.Unlock()
 	b.appended.notify() // wakes waiting fetches, which then see that the broker is closing
-	b.work.Wait()
+	b.goroutines.Wait()
 	for _, t := range b.topics {
 		for i := range t.partitions {
 			t.partitions[i].close()
@@ -146,7 +146,7 @@ func (b *Broker) accept() {
 		}
 		b.conns[c] = struct{}{}
 		b.mu.Unlock()
-		b.work.Go(func() {
+		b.goroutines.Go(func() {
 			newConn(b, c.(*net.TCPConn)).serve()
 			c.Close()
 			b.mu.Lock()
@@ -156,18 +156,19 @@ func (b *Broker) accept() {
 	}
 }
 
-func (b *Broker) closing() bool {
+func (b *Broker) isClosed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.closed
 }
 
-// topic returns the topic of that name, or creates it with that many
+// lookupTopic returns the topic of that name, or creates it with that many
 // partitions. With create false it may return nil.
-func (b *Broker) topic(name string, partitions int, create bool) (t *topic, created bool) {
+func (b *Broker) lookupTopic(name string, partitions int, create bool) (t *topic, created bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if t = b.topics[name]; t != nil || !create {
+	t = b.topics[name]
+	if t != nil || !create {
 		return t, false
 	}
 	t = &topic{name: name, partitions: make([]partition, partitions)}
@@ -178,7 +179,7 @@ func (b *Broker) topic(name string, partitions int, create bool) (t *topic, crea
 	return t, true
 }
 
-func (b *Broker) names() (names []string) {
+func (b *Broker) topicNames() (names []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for name := range b.topics {
@@ -203,34 +204,34 @@ func (t *topic) partition(i int32) *partition {
 
 // notifier wakes all waiting fetches when any partition has new data.
 type notifier struct {
-	waiting atomic.Int32 // listeners that have not called done; without any, notify skips the lock
-	mu      sync.Mutex
-	signal  chan struct{} // created by listen, closed and cleared by notify
+	listeners atomic.Int32 // listeners that have not called done; without any, notify skips the lock
+	mu        sync.Mutex
+	signal    chan struct{} // created by listen, closed and cleared by notify
 }
 
 // listen returns a channel that the next notify closes. The caller must check for data after listen
 // and before waiting, because an earlier notify is lost. It must call done when it stops waiting.
-func (b *notifier) listen() <-chan struct{} {
-	b.waiting.Add(1)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.signal == nil {
-		b.signal = make(chan struct{})
+func (n *notifier) listen() <-chan struct{} {
+	n.listeners.Add(1)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.signal == nil {
+		n.signal = make(chan struct{})
 	}
-	return b.signal
+	return n.signal
 }
 
-func (b *notifier) done() { b.waiting.Add(-1) }
+func (n *notifier) done() { n.listeners.Add(-1) }
 
-func (b *notifier) notify() {
-	if b.waiting.Load() == 0 {
+func (n *notifier) notify() {
+	if n.listeners.Load() == 0 {
 		return
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.signal != nil {
-		close(b.signal)
-		b.signal = nil
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.signal != nil {
+		close(n.signal)
+		n.signal = nil
 	}
 }
 

@@ -14,44 +14,44 @@ import (
 )
 
 const (
-	readBuffer = 64 << 10
-	maxFrame   = 100 << 20 // bytes; Kafka: socket.request.max.bytes
-	// maxUnsent is the size of buffered responses that forces a flush.
-	maxUnsent = 1 << 20
+	readBufferBytes = 64 << 10
+	maxFrameBytes   = 100 << 20 // bytes; Kafka: socket.request.max.bytes
+	// maxUnsentBytes is the size of buffered responses that forces a flush.
+	maxUnsentBytes = 1 << 20
 )
 
-var errFrame = errors.New("bad frame")
+var errBadFrame = errors.New("bad frame")
 
 // conn serves one connection with one goroutine: it handles every request that
-// has arrived, syncs what they wrote, and answers them all with one write.
+// has arrived, syncs what they wrote, and sends all responses with one write.
 type conn struct {
-	broker *Broker
-	sock   *net.TCPConn
-	in     *bufio.Reader
-	big    []byte // a frame that does not fit the reader's buffer
-	out    []byte // responses not sent yet
-	dirty  []written
-	topics map[string]*topic // those looked up before
+	broker     *Broker
+	sock       *net.TCPConn
+	in         *bufio.Reader
+	largeFrame []byte // a frame that does not fit the reader's buffer
+	out        []byte // responses not sent yet
+	dirty      []pendingSync
+	topics     map[string]*topic // those looked up before
 
-	// These are reused for each Produce and Fetch, to avoid allocations. produced is the Produce response,
-	// and regions are the file ranges that the Fetch returns.
-	produce  kmsg.ProduceRequest
-	produced kmsg.ProduceResponse
-	fetch    kmsg.FetchRequest
-	regions  []region
+	// These are reused for each Produce and Fetch, to avoid allocations. regions are the file ranges that
+	// the Fetch returns.
+	produceReq  kmsg.ProduceRequest
+	produceResp kmsg.ProduceResponse
+	fetchReq    kmsg.FetchRequest
+	regions     []region
 
 	followers []*follower // connections to the other brokers, opened by the first forwarded produce
 }
 
-// written is a partition that must be synced up to position before the buffered responses are sent.
-type written struct {
+// pendingSync is a partition that must be synced up to position before the buffered responses are sent.
+type pendingSync struct {
 	partition *partition
 	position  int64
 }
 
 func newConn(b *Broker, sock *net.TCPConn) *conn {
 	return &conn{
-		broker: b, sock: sock, in: bufio.NewReaderSize(sock, readBuffer),
+		broker: b, sock: sock, in: bufio.NewReaderSize(sock, readBufferBytes),
 		topics: map[string]*topic{},
 	}
 }
@@ -67,7 +67,7 @@ func (c *conn) serve() {
 	for {
 		err := c.handleNext()
 		// Handle the requests that are already buffered too, so that they share one sync and one write.
-		for err == nil && c.hasRequest() && len(c.out) < maxUnsent {
+		for err == nil && c.hasRequest() && len(c.out) < maxUnsentBytes {
 			err = c.handleNext()
 		}
 		if err == nil {
@@ -87,11 +87,11 @@ func (c *conn) handleNext() error {
 	}
 	size := int(int32(binary.BigEndian.Uint32(head)))
 	// A request has at least an API key, a version and a correlation id.
-	if size < 8 || size > maxFrame {
-		return fmt.Errorf("%w: %d bytes", errFrame, size)
+	if size < 8 || size > maxFrameBytes {
+		return fmt.Errorf("%w: %d bytes", errBadFrame, size)
 	}
 	// size excludes its own 4 bytes. A request that fits the read buffer is handled in place.
-	if size+4 <= readBuffer {
+	if size+4 <= readBufferBytes {
 		frame, err := c.in.Peek(size + 4)
 		if err != nil {
 			return err
@@ -101,10 +101,10 @@ func (c *conn) handleNext() error {
 		return err
 	}
 	c.in.Discard(4)
-	if cap(c.big) < size {
-		c.big = make([]byte, size)
+	if cap(c.largeFrame) < size {
+		c.largeFrame = make([]byte, size)
 	}
-	frame := c.big[:size]
+	frame := c.largeFrame[:size]
 	if _, err := io.ReadFull(c.in, frame); err != nil {
 		return err
 	}
@@ -124,8 +124,7 @@ func (c *conn) hasRequest() bool {
 // the buffered responses.
 func (c *conn) flush() error {
 	for _, w := range c.dirty {
-		// commit returns once the partition's file is synced up to the position.
-		if err := w.partition.commit(w.position); err != nil {
+		if err := w.partition.syncTo(w.position); err != nil {
 			return err
 		}
 	}
@@ -145,34 +144,33 @@ func (c *conn) flush() error {
 
 // header is a request's header.
 type header struct {
-	key, version int16
-	correlation  int32
-	forwarded    bool // the request comes from another broker, and must not be forwarded again
+	key, version  int16
+	correlationID int32
+	forwarded     bool // the request comes from another broker, and must not be forwarded again
 }
 
 // handle decodes one request and dispatches it.
 func (c *conn) handle(frame []byte) error {
 	r := kbin.Reader{Src: frame}
-	h := header{key: r.Int16(), version: r.Int16(), correlation: r.Int32()}
+	h := header{key: r.Int16(), version: r.Int16(), correlationID: r.Int32()}
 	client := r.NullableString()
 	h.forwarded = client != nil && *client == forwarderClientID
-	// limits has the served versions of the API and its first flexible version, or -1 if there is none.
-	limits, ok := served[h.key]
+	versions, ok := supportedVersions[h.key]
 	if !ok {
-		return fmt.Errorf("%w: api key %d", errFrame, h.key)
+		return fmt.Errorf("%w: api key %d", errBadFrame, h.key)
 	}
-	if h.version < limits.min || h.version > limits.max {
+	if h.version < versions.min || h.version > versions.max {
 		if h.key == int16(kmsg.ApiVersions) {
-			// Respond with UNSUPPORTED_VERSION and the served versions, so that the client can retry.
-			return c.unsupported(h)
+			// Respond with UNSUPPORTED_VERSION and the supported versions, so that the client can retry.
+			return c.respondUnsupportedVersion(h)
 		}
-		return fmt.Errorf("%w: %s version %d", errFrame, kmsg.NameForKey(h.key), h.version)
+		return fmt.Errorf("%w: %s version %d", errBadFrame, kmsg.NameForKey(h.key), h.version)
 	}
-	if limits.flexible >= 0 && h.version >= limits.flexible {
+	if versions.firstFlexible >= 0 && h.version >= versions.firstFlexible {
 		kmsg.SkipTags(&r)
 	}
 	if !r.Ok() {
-		return fmt.Errorf("%w: header", errFrame)
+		return fmt.Errorf("%w: header", errBadFrame)
 	}
 	switch kmsg.Key(h.key) {
 	case kmsg.Produce:
@@ -185,30 +183,30 @@ func (c *conn) handle(frame []byte) error {
 	if err := request.ReadFrom(r.Src); err != nil {
 		return err
 	}
-	c.respond(h, c.broker.answer(request, h.forwarded))
+	c.respond(h, c.broker.handleOther(request, h.forwarded))
 	return nil
 }
 
 // respond appends a response to out.
 func (c *conn) respond(h header, response kmsg.Response) {
-	at := len(c.out)
+	frameStart := len(c.out)
 	c.out = append(c.out, 0, 0, 0, 0)
-	c.out = binary.BigEndian.AppendUint32(c.out, uint32(h.correlation))
+	c.out = binary.BigEndian.AppendUint32(c.out, uint32(h.correlationID))
 	// ApiVersions has no tagged fields in its header, so that a client of any
 	// version can read it. Source: KIP-511.
 	if response.IsFlexible() && response.Key() != int16(kmsg.ApiVersions) {
 		c.out = append(c.out, 0)
 	}
 	c.out = response.AppendTo(c.out)
-	binary.BigEndian.PutUint32(c.out[at:], uint32(len(c.out)-at-4))
+	binary.BigEndian.PutUint32(c.out[frameStart:], uint32(len(c.out)-frameStart-4))
 }
 
-// lookup returns a topic or nil. It caches topics per connection to avoid the broker's lock.
-func (c *conn) lookup(name string) *topic {
+// cachedTopic returns a topic or nil. It caches topics per connection to avoid the broker's lock.
+func (c *conn) cachedTopic(name string) *topic {
 	if t := c.topics[name]; t != nil {
 		return t
 	}
-	t, _ := c.broker.topic(name, 0, false)
+	t, _ := c.broker.lookupTopic(name, 0, false)
 	if t != nil {
 		// name may point into the read buffer.
 		c.topics[strings.Clone(name)] = t

@@ -25,9 +25,9 @@ const createVersion = 4
 // requests. Client connections are not ordered with each other, so the replicas' logs may differ in
 // order.
 type follower struct {
-	sock    net.Conn
-	in      *bufio.Reader
-	pending []int16 // versions of the outstanding responses, oldest first
+	sock            net.Conn
+	in              *bufio.Reader
+	pendingVersions []int16 // versions of the outstanding responses, oldest first
 }
 
 func dialFollower(addr string) (*follower, error) {
@@ -44,11 +44,11 @@ func (f *follower) send(h header, body []byte) error {
 	head := make([]byte, 4, 4+8+2+len(forwarderClientID)+1)
 	head = binary.BigEndian.AppendUint16(head, uint16(h.key))
 	head = binary.BigEndian.AppendUint16(head, uint16(h.version))
-	head = binary.BigEndian.AppendUint32(head, uint32(h.correlation))
+	head = binary.BigEndian.AppendUint32(head, uint32(h.correlationID))
 	head = binary.BigEndian.AppendUint16(head, uint16(len(forwarderClientID)))
 	head = append(head, forwarderClientID...)
 	// In a flexible version, the header ends with an empty list of tagged fields.
-	if limits := served[h.key]; limits.flexible >= 0 && h.version >= limits.flexible {
+	if versions := supportedVersions[h.key]; versions.firstFlexible >= 0 && h.version >= versions.firstFlexible {
 		head = append(head, 0)
 	}
 	binary.BigEndian.PutUint32(head, uint32(len(head)-4+len(body)))
@@ -63,8 +63,8 @@ func (f *follower) receive() ([]byte, error) {
 		return nil, err
 	}
 	size := int32(binary.BigEndian.Uint32(head[:]))
-	if size < 4 || size > maxFrame {
-		return nil, fmt.Errorf("%w: %d bytes", errFrame, size)
+	if size < 4 || size > maxFrameBytes {
+		return nil, fmt.Errorf("%w: %d bytes", errBadFrame, size)
 	}
 	frame := make([]byte, size)
 	_, err := io.ReadFull(f.in, frame)
@@ -73,7 +73,7 @@ func (f *follower) receive() ([]byte, error) {
 
 // awaitAcks reads the responses to all forwarded produce requests and returns the first error.
 func (f *follower) awaitAcks() error {
-	for _, version := range f.pending {
+	for _, version := range f.pendingVersions {
 		frame, err := f.receive()
 		if err != nil {
 			return err
@@ -95,15 +95,15 @@ func (f *follower) awaitAcks() error {
 			}
 		}
 	}
-	f.pending = f.pending[:0]
+	f.pendingVersions = f.pendingVersions[:0]
 	return nil
 }
 
-// forward sends a produce request to every other broker. If answered is set (acks is not 0),
+// forward sends a produce request to every other broker. If expectResponse is set (acks is not 0),
 // conn.flush waits for their responses.
-func (c *conn) forward(h header, body []byte, answered bool) error {
+func (c *conn) forward(h header, body []byte, expectResponse bool) error {
 	if len(c.followers) == 0 {
-		for _, addr := range c.broker.others() {
+		for _, addr := range c.broker.otherBrokers() {
 			f, err := dialFollower(addr)
 			if err != nil {
 				return err
@@ -115,15 +115,15 @@ func (c *conn) forward(h header, body []byte, answered bool) error {
 		if err := f.send(h, body); err != nil {
 			return err
 		}
-		if answered {
-			f.pending = append(f.pending, h.version)
+		if expectResponse {
+			f.pendingVersions = append(f.pendingVersions, h.version)
 		}
 	}
 	return nil
 }
 
-// others are the addresses of the cluster's other brokers.
-func (b *Broker) others() (addrs []string) {
+// otherBrokers are the addresses of the cluster's other brokers.
+func (b *Broker) otherBrokers() (addrs []string) {
 	for i, addr := range b.cfg.Cluster {
 		if i != b.cfg.Self {
 			addrs = append(addrs, addr)
@@ -137,9 +137,11 @@ func (b *Broker) createOnOthers(name string, partitions int) error {
 	request := kmsg.NewPtrCreateTopicsRequest()
 	request.Version = createVersion
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, int32(partitions), 1
+	topic.Topic = name
+	topic.NumPartitions = int32(partitions)
+	topic.ReplicationFactor = 1
 	request.Topics = append(request.Topics, topic)
-	for _, addr := range b.others() {
+	for _, addr := range b.otherBrokers() {
 		f, err := dialFollower(addr)
 		if err != nil {
 			return err

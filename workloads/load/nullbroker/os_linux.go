@@ -27,7 +27,7 @@ func sendFile(sock *net.TCPConn, f *os.File, from, size int64) error {
 	if err != nil {
 		return err
 	}
-	var failed error
+	var sendErr error
 	// When the callback returns false, Write waits until the socket is writable and calls it again.
 	// Sendfile advances from.
 	err = raw.Write(func(fd uintptr) bool {
@@ -39,10 +39,10 @@ func sendFile(sock *net.TCPConn, f *os.File, from, size int64) error {
 				return false
 			case err == unix.EINTR:
 			case err != nil:
-				failed = os.NewSyscallError("sendfile", err)
+				sendErr = os.NewSyscallError("sendfile", err)
 				return true
 			case sent == 0:
-				failed = io.ErrUnexpectedEOF
+				sendErr = io.ErrUnexpectedEOF
 				return true
 			}
 		}
@@ -51,5 +51,5 @@ func sendFile(sock *net.TCPConn, f *os.File, from, size int64) error {
 	if err != nil {
 		return err
 	}
-	return failed
+	return sendErr
 }

@@ -13,13 +13,13 @@ import (
 
 // Positions in a record batch of magic 2, big endian.
 const (
-	batchHeader       = 61
-	batchLengthAt     = 8  // int32, of what follows it
-	epochAt           = 12 // int32
-	magicAt           = 16 // int8
-	crcAt             = 17 // uint32, of everything from attributesAt
-	attributesAt      = 21
-	lastOffsetDeltaAt = 23 // int32
+	batchHeaderBytes   = 61
+	batchLengthPos     = 8  // int32, of what follows it
+	leaderEpochPos     = 12 // int32
+	magicPos           = 16 // int8
+	crcPos             = 17 // uint32, of everything from attributesPos
+	attributesPos      = 21
+	lastOffsetDeltaPos = 23 // int32
 )
 
 var (
@@ -29,30 +29,29 @@ var (
 
 // partition is a file and an index with an entry for each of its batches.
 //
-// It tracks two points, each as a byte position in the file and as an offset. The log end is the position
-// end and the offset next. The high watermark, up to which fetches may read, is the position synced and the
-// offset committed. It never exceeds the log end.
+// It tracks two points, each as a byte position in the file and as an offset: the log end, and the high
+// watermark, up to which fetches may read. The high watermark never exceeds the log end.
 //
 // In the mode Fsync, the high watermark advances when a sync completes. In the other modes that store
-// records, it advances with each write. In the modes that store nothing, only next advances.
+// records, it advances with each write. In the modes that store nothing, only endOffset advances.
 type partition struct {
 	broker *Broker
 	path   string
 
-	mu        sync.Mutex
-	syncDone  sync.Cond // broadcast when syncing becomes false
-	file      *os.File  // nil until the first write
-	end       int64     // the log end, as a position
-	next      int64     // the log end, as an offset
-	synced    int64     // the high watermark, as a position
-	committed int64     // the high watermark, as an offset
-	syncing   bool
-	failed    error // the error of a failed sync, after which the file's contents are unknown
-	index     []batchAt
+	mu             sync.Mutex
+	syncDone       sync.Cond // broadcast when syncing becomes false
+	file           *os.File  // nil until the first write
+	endPosition    int64     // the log end, as a position
+	endOffset      int64     // the log end, as an offset
+	syncedPosition int64     // the high watermark, as a position
+	highWatermark  int64     // the high watermark, as an offset
+	syncing        bool
+	syncErr        error // the error of a failed sync, after which the file's contents are unknown
+	index          []indexEntry
 }
 
-// batchAt is an index entry: a batch's base offset and file position.
-type batchAt struct{ base, position int64 }
+// indexEntry is an index entry: a batch's base offset and file position.
+type indexEntry struct{ base, position int64 }
 
 func (p *partition) init(b *Broker, topic string, i int) {
 	p.broker = b
@@ -66,24 +65,24 @@ func (p *partition) close() {
 	}
 }
 
-// cut returns the batch at the start of buf, and the rest. If check is set, it verifies the batch's CRC.
-func cut(buf []byte, check bool) (batch, rest []byte, err error) {
-	if len(buf) < batchHeader {
+// nextBatch returns the batch at the start of buf, and the rest. If checkCRC is set, it verifies the batch's CRC.
+func nextBatch(buf []byte, checkCRC bool) (batch, rest []byte, err error) {
+	if len(buf) < batchHeaderBytes {
 		return nil, nil, errCorrupt
 	}
-	size := int64(int32(binary.BigEndian.Uint32(buf[batchLengthAt:]))) + batchLengthAt + 4
-	if size < batchHeader || size > int64(len(buf)) || buf[magicAt] != 2 {
+	size := int64(int32(binary.BigEndian.Uint32(buf[batchLengthPos:]))) + batchLengthPos + 4
+	if size < batchHeaderBytes || size > int64(len(buf)) || buf[magicPos] != 2 {
 		return nil, nil, errCorrupt
 	}
 	batch, rest = buf[:size], buf[size:]
-	if check && crc32.Checksum(batch[attributesAt:], castagnoli) != binary.BigEndian.Uint32(batch[crcAt:]) {
+	if checkCRC && crc32.Checksum(batch[attributesPos:], castagnoli) != binary.BigEndian.Uint32(batch[crcPos:]) {
 		return nil, nil, errCorrupt
 	}
 	return batch, rest, nil
 }
 
 func recordsIn(batch []byte) int64 {
-	return int64(int32(binary.BigEndian.Uint32(batch[lastOffsetDeltaAt:]))) + 1
+	return int64(int32(binary.BigEndian.Uint32(batch[lastOffsetDeltaPos:]))) + 1
 }
 
 // produce appends the batches of one request. It returns their base offset, and the position up to
@@ -93,25 +92,25 @@ func (p *partition) produce(batches []byte) (base, position int64, err error) {
 	var count int64
 	for rest := batches; len(rest) > 0; {
 		var batch []byte
-		if batch, rest, err = cut(rest, mode.checksCRC()); err != nil {
+		if batch, rest, err = nextBatch(rest, mode.checksCRC()); err != nil {
 			return 0, 0, err
 		}
 		count += recordsIn(batch)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	base = p.next
+	base = p.endOffset
 	if !mode.storesRecords() {
-		p.next += count
+		p.endOffset += count
 		return base, 0, nil
 	}
 	if err := p.write(batches); err != nil {
 		return 0, 0, err
 	}
 	if !mode.syncs() {
-		p.expose(p.end, p.next)
+		p.advanceHighWatermark(p.endPosition, p.endOffset)
 	}
-	return base, p.end, nil
+	return base, p.endPosition, nil
 }
 
 // write assigns offsets to the batches and appends them to the file. The caller holds p.mu. Releasing
@@ -122,57 +121,59 @@ func (p *partition) write(batches []byte) (err error) {
 			return err
 		}
 	}
-	next, position := p.next, p.end
-	index := len(p.index)
+	next, position := p.endOffset, p.endPosition
+	indexLen := len(p.index)
 	for rest := batches; len(rest) > 0; {
 		var batch []byte
 		// produce has already validated the batches.
-		batch, rest, _ = cut(rest, false)
+		batch, rest, _ = nextBatch(rest, false)
 		// Set the base offset and the leader epoch in place. The CRC covers neither.
 		binary.BigEndian.PutUint64(batch, uint64(next))
-		binary.BigEndian.PutUint32(batch[epochAt:], 0)
-		p.index = append(p.index, batchAt{base: next, position: position})
+		binary.BigEndian.PutUint32(batch[leaderEpochPos:], 0)
+		p.index = append(p.index, indexEntry{base: next, position: position})
 		next += recordsIn(batch)
 		position += int64(len(batch))
 	}
-	if _, err = p.file.WriteAt(batches, p.end); err != nil {
-		p.index = p.index[:index]
+	if _, err = p.file.WriteAt(batches, p.endPosition); err != nil {
+		p.index = p.index[:indexLen]
 		return err
 	}
-	p.next, p.end = next, position
+	p.endOffset = next
+	p.endPosition = position
 	return nil
 }
 
-// expose advances the high watermark and wakes the waiting fetches. The caller holds p.mu.
-func (p *partition) expose(position, offset int64) {
-	p.synced, p.committed = position, offset
+// advanceHighWatermark advances the high watermark and wakes the waiting fetches. The caller holds p.mu.
+func (p *partition) advanceHighWatermark(position, offset int64) {
+	p.syncedPosition = position
+	p.highWatermark = offset
 	p.broker.appended.notify()
 }
 
-// commit returns once the file is synced up to position. Concurrent callers share syncs: if none is
+// syncTo returns once the file is synced up to position. Concurrent callers share syncs: if none is
 // running, the caller starts one that covers all earlier writes.
-func (p *partition) commit(position int64) error {
+func (p *partition) syncTo(position int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.synced < position && p.failed == nil {
+	for p.syncedPosition < position && p.syncErr == nil {
 		if p.syncing {
 			p.syncDone.Wait()
 			continue
 		}
 		p.syncing = true
-		end, next := p.end, p.next
+		end, next := p.endPosition, p.endOffset
 		p.mu.Unlock()
 		err := datasync(p.file)
 		p.broker.syncs.Add(1)
 		p.mu.Lock()
 		p.syncing = false
-		p.failed = err
+		p.syncErr = err
 		if err == nil {
-			p.expose(end, next)
+			p.advanceHighWatermark(end, next)
 		}
 		p.syncDone.Broadcast()
 	}
-	return p.failed
+	return p.syncErr
 }
 
 // region is a run of whole batches in a partition's file.
@@ -188,30 +189,30 @@ type region struct {
 func (p *partition) fetch(offset, maxBytes int64) region {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r := region{file: p.file, highWatermark: p.committed}
-	if offset < 0 || offset > p.next {
+	r := region{file: p.file, highWatermark: p.highWatermark}
+	if offset < 0 || offset > p.endOffset {
 		r.outOfRange = true
 		return r
 	}
-	if offset >= p.committed || len(p.index) == 0 {
+	if offset >= p.highWatermark || len(p.index) == 0 {
 		return r
 	}
-	// first is the index of the batch that contains offset, and end(i) the position after batch i.
+	// first is the index of the batch that contains offset, and batchEnd(i) the position after batch i.
 	first := sort.Search(len(p.index), func(i int) bool { return p.index[i].base > offset }) - 1
 	r.from = p.index[first].position
-	end := func(i int) int64 {
+	batchEnd := func(i int) int64 {
 		if i+1 < len(p.index) {
 			return p.index[i+1].position
 		}
-		return p.end
+		return p.endPosition
 	}
-	// The first batch is returned whatever its size. more counts the following ones that are synced
+	// The first batch is returned whatever its size. extraBatches counts the following ones that are synced
 	// and fit.
-	more := sort.Search(len(p.index)-first-1, func(i int) bool {
-		at := end(first + 1 + i)
-		return at > p.synced || at-r.from > maxBytes
+	extraBatches := sort.Search(len(p.index)-first-1, func(i int) bool {
+		position := batchEnd(first + 1 + i)
+		return position > p.syncedPosition || position-r.from > maxBytes
 	})
-	r.size = end(first+more) - r.from
+	r.size = batchEnd(first+extraBatches) - r.from
 	return r
 }
 
@@ -219,5 +220,5 @@ func (p *partition) fetch(offset, maxBytes int64) region {
 func (p *partition) offsets() (earliest, latest int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return 0, p.committed
+	return 0, p.highWatermark
 }

@@ -19,14 +19,14 @@ type auditLog struct {
 	out   *slog.Logger
 	start time.Time
 
-	mu     sync.Mutex
-	limits audit.Log // formats the lines and limits their rate
+	mu        sync.Mutex
+	formatter audit.Log // formats the lines and limits their rate
 }
 
 func (l *auditLog) write(kind audit.Kind, r *http.Request, principal string, attrs ...slog.Attr) {
 	client := wire.RequestContext{Listener: "http", ClientHost: remoteAddr(r).String(), Principal: wire.Principal(principal)}
 	l.mu.Lock()
-	line, ok := l.limits.Line(clock.Instant(time.Since(l.start)), kind, client, attrs...)
+	line, ok := l.formatter.Line(clock.Instant(time.Since(l.start)), kind, client, attrs...)
 	l.mu.Unlock()
 	if ok {
 		l.out.LogAttrs(r.Context(), line.Level, line.Message, line.Attrs...)

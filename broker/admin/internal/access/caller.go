@@ -7,21 +7,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Method is how a caller authenticated.
-type Method string
+// AuthMethod is how a caller authenticated.
+type AuthMethod string
 
-// The methods.
+// The authentication methods.
 const (
-	Anonymous     Method = "none"
-	ByHeader      Method = "header"
-	BySession     Method = "session"
-	ByCertificate Method = "certificate"
+	Anonymous     AuthMethod = "none"
+	ByHeader      AuthMethod = "header"
+	BySession     AuthMethod = "session"
+	ByCertificate AuthMethod = "certificate"
 )
 
 // Caller is the sender of one request.
 type Caller struct {
 	Principal string
-	Method    Method
+	Method    AuthMethod
 	Allowed   AllowFunc
 
 	local   bool // the request comes directly from this machine
@@ -29,7 +29,7 @@ type Caller struct {
 	request *http.Request
 }
 
-// Require returns an error that names the missing permission, if it is missing.
+// Require returns an error that names the permission unless the caller may perform op on the resource.
 func (c Caller) Require(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) error {
 	if !c.Allowed(op, resource, name) {
 		return c.deny(op, resource, name, fmt.Sprintf("%s needs %s on %s %q", c.Principal, op, resource, name))

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	anonymous   = "User:ANONYMOUS"
-	clusterName = "kafka-cluster"
-	// maxChecks bounds the CPU that unauthenticated clients can spend on password hashes.
-	maxChecks = 2
+	anonymousPrincipal = "User:ANONYMOUS"
+	clusterName        = "kafka-cluster"
+	// maxConcurrentChecks bounds the CPU that unauthenticated clients can spend on password hashes.
+	maxConcurrentChecks = 2
 	// failureDelay is the default of Kafka's connection.failed.authentication.delay.ms.
 	failureDelay = 100 * time.Millisecond
 )
@@ -33,7 +33,7 @@ type Identity struct {
 	Expires   time.Time // zero if the credential does not expire
 }
 
-// AllowFunc decides one principal's operations.
+// AllowFunc reports whether one principal may perform an operation on a resource.
 type AllowFunc func(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool
 
 // Authority is the broker's users and ACLs. It must be safe for concurrent use. Its errors
@@ -43,8 +43,8 @@ type Authority interface {
 	CheckToken(token string) (Identity, error)
 	// CheckCertificate returns no principal for a connection without a verified certificate.
 	CheckCertificate(tls.ConnectionState) (Identity, error)
-	// Bars reports whether the Kafka listeners accept no connection from an address.
-	Bars(from netip.Addr) bool
+	// RejectsAddress reports whether the Kafka listeners accept no connection from an address.
+	RejectsAddress(from netip.Addr) bool
 	// PasswordVersion changes when the user's password is changed or deleted.
 	PasswordVersion(user string) string
 	// Permissions returns what the current ACLs allow a principal from an address.
@@ -66,16 +66,21 @@ type Config struct {
 
 // Guard identifies the callers of one HTTP server.
 type Guard struct {
-	cfg       Config
-	authority Authority
-	audit     auditLog
-	checks    chan struct{} // a semaphore for credential checks
-	sessions  sessionTable
+	cfg        Config
+	authority  Authority
+	audit      auditLog
+	checkSlots chan struct{} // a semaphore for credential checks
+	sessions   sessionTable
 }
 
 // NewGuard returns a Guard without sessions.
 func NewGuard(cfg Config, authority Authority, log *slog.Logger) *Guard {
-	return &Guard{cfg: cfg, authority: authority, audit: auditLog{out: log, start: time.Now()}, checks: make(chan struct{}, maxChecks)}
+	return &Guard{
+		cfg:        cfg,
+		authority:  authority,
+		audit:      auditLog{out: log, start: time.Now()},
+		checkSlots: make(chan struct{}, maxConcurrentChecks),
+	}
 }
 
 // Identify authenticates a request by its Authorization header, session cookie or
@@ -92,27 +97,29 @@ func (g *Guard) Identify(r *http.Request) (Caller, error) {
 // authenticate returns the principal of the first kind of credential that the request has. An invalid
 // header or certificate is an error, but an invalid session cookie is ignored. A request without
 // credentials is anonymous, unless login is required.
-func (g *Guard) authenticate(r *http.Request) (principal string, method Method, err error) {
+func (g *Guard) authenticate(r *http.Request) (principal string, method AuthMethod, err error) {
 	// Without login the header is ignored: it may be meant for a reverse proxy.
-	if c, ok := credentialsOf(r); ok && g.cfg.LoginRequired {
-		id, err := g.check(r, c)
+	if c, ok := parseAuthorization(r); ok && g.cfg.LoginRequired {
+		id, err := g.checkCredentials(r, c)
 		return id.Principal, ByHeader, err
 	}
-	if s, ok := g.session(r); ok {
+	if s, ok := g.validSession(r); ok {
 		return s.Principal, BySession, nil
 	}
 	if r.TLS != nil {
-		if id, err := g.authority.CheckCertificate(*r.TLS); err != nil {
+		id, err := g.authority.CheckCertificate(*r.TLS)
+		if err != nil {
 			g.audit.write(audit.LoginFailed, r, id.Principal, slog.String("err", err.Error()))
 			return "", "", Errorf(http.StatusUnauthorized, "the client certificate is not a login on this node: %v", err)
-		} else if id.Principal != "" {
+		}
+		if id.Principal != "" {
 			return id.Principal, ByCertificate, nil
 		}
 	}
 	if g.cfg.LoginRequired {
 		return "", "", Errorf(http.StatusUnauthorized, "authentication is required")
 	}
-	return anonymous, Anonymous, nil
+	return anonymousPrincipal, Anonymous, nil
 }
 
 // credentials are a token, or else a user and a password.
@@ -122,8 +129,8 @@ type credentials struct {
 	Token    string `json:"token"`
 }
 
-// credentialsOf parses the Authorization header. It returns false unless the scheme is Basic or Bearer.
-func credentialsOf(r *http.Request) (credentials, bool) {
+// parseAuthorization parses the Authorization header. It returns false unless the scheme is Basic or Bearer.
+func parseAuthorization(r *http.Request) (credentials, bool) {
 	if user, password, ok := r.BasicAuth(); ok {
 		return credentials{User: user, Password: password}, true
 	}
@@ -131,12 +138,12 @@ func credentialsOf(r *http.Request) (credentials, bool) {
 	return credentials{Token: token}, strings.EqualFold(scheme, "Bearer")
 }
 
-// check verifies credentials, at most maxChecks at a time. It returns the same error for every invalid
+// checkCredentials verifies credentials, at most maxConcurrentChecks at a time. It returns the same error for every invalid
 // credential, so as not to reveal which users exist.
-func (g *Guard) check(r *http.Request, c credentials) (id Identity, err error) {
+func (g *Guard) checkCredentials(r *http.Request, c credentials) (id Identity, err error) {
 	select {
-	case g.checks <- struct{}{}:
-		defer func() { <-g.checks }()
+	case g.checkSlots <- struct{}{}:
+		defer func() { <-g.checkSlots }()
 	case <-r.Context().Done():
 		return Identity{}, r.Context().Err()
 	}
@@ -160,9 +167,9 @@ func (g *Guard) check(r *http.Request, c credentials) (id Identity, err error) {
 // RequireAllowedAddress rejects an address that may not connect to the Kafka listeners, except
 // on the paths that probes and scrapers use.
 func (g *Guard) RequireAllowedAddress(next http.Handler, except ...string) http.Handler {
-	return admit(next, func(r *http.Request) error {
-		if from := remoteAddr(r); !slices.Contains(except, r.URL.Path) && g.authority.Bars(from) {
-			caller := Caller{Principal: anonymous, guard: g, request: r}
+	return withCheck(next, func(r *http.Request) error {
+		if from := remoteAddr(r); !slices.Contains(except, r.URL.Path) && g.authority.RejectsAddress(from) {
+			caller := Caller{Principal: anonymousPrincipal, guard: g, request: r}
 			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "max.connections.per.ip is 0 for "+from.String())
 		}
 		return nil
@@ -171,7 +178,7 @@ func (g *Guard) RequireAllowedAddress(next http.Handler, except ...string) http.
 
 // RequireClusterDescribe admits callers with DESCRIBE on the cluster.
 func (g *Guard) RequireClusterDescribe(next http.Handler) http.Handler {
-	return admit(next, func(r *http.Request) error {
+	return withCheck(next, func(r *http.Request) error {
 		caller, err := g.Identify(r)
 		if err != nil {
 			return err
@@ -183,21 +190,24 @@ func (g *Guard) RequireClusterDescribe(next http.Handler) http.Handler {
 // RequireSuperUserOrLocal admits authenticated super users and loopback clients. If login is required,
 // loopback clients must log in too, because a TCP proxy makes all its clients look local.
 func (g *Guard) RequireSuperUserOrLocal(next http.Handler) http.Handler {
-	return admit(next, func(r *http.Request) error {
+	return withCheck(next, func(r *http.Request) error {
 		if isLocal(r) && !g.cfg.LoginRequired {
 			return nil
 		}
 		caller, err := g.Identify(r)
+		if err != nil || caller.local {
+			return err
+		}
 		// A remote caller must be an authenticated super user, even if super.users lists User:ANONYMOUS.
-		if err == nil && !caller.local && (caller.Method == Anonymous || !g.authority.IsSuperUser(caller.Principal)) {
+		if caller.Method == Anonymous || !g.authority.IsSuperUser(caller.Principal) {
 			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "this route is only for super users and for clients on localhost")
 		}
-		return err
+		return nil
 	})
 }
 
-// admit returns a handler that runs next if check passes, and otherwise responds with check's error.
-func admit(next http.Handler, check func(*http.Request) error) http.Handler {
+// withCheck returns a handler that runs next if check passes, and otherwise responds with check's error.
+func withCheck(next http.Handler, check func(*http.Request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {
 			auditDenial(err)

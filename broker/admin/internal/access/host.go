@@ -14,9 +14,10 @@ import (
 // the page has no credentials.
 func (g *Guard) CheckHost(r *http.Request) error {
 	host := hostOf(r)
-	_, notIP := netip.ParseAddr(host)
+	_, err := netip.ParseAddr(host)
+	isIP := err == nil
 	matches := func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, host) }
-	if g.cfg.LoginRequired || notIP == nil || host == "localhost" || slices.ContainsFunc(g.cfg.AllowedHosts, matches) {
+	if g.cfg.LoginRequired || isIP || host == "localhost" || slices.ContainsFunc(g.cfg.AllowedHosts, matches) {
 		return nil
 	}
 	return Errorf(http.StatusForbidden, "host %.255q is not allowed: use an IP address, or add it to pawl.http.allowed.hosts", host)
@@ -32,7 +33,9 @@ func isLocal(r *http.Request) bool {
 	}
 	host := hostOf(r)
 	ip, _ := netip.ParseAddr(host) // the zero Addr is not loopback
-	return remoteAddr(r).IsLoopback() && (host == "localhost" || ip.IsLoopback()) && r.Header.Get("Sec-Fetch-Site") != "cross-site"
+	hostIsLocal := host == "localhost" || ip.IsLoopback()
+	isCrossSite := r.Header.Get("Sec-Fetch-Site") == "cross-site"
+	return remoteAddr(r).IsLoopback() && hostIsLocal && !isCrossSite
 }
 
 func hostOf(r *http.Request) string { return strings.ToLower((&url.URL{Host: r.Host}).Hostname()) }

@@ -73,14 +73,15 @@ func hasCookie(cookie string) func(session) bool {
 	return func(s session) bool { return s.cookieHash == hash }
 }
 
-// session returns the request's session, if it is still valid.
-func (g *Guard) session(r *http.Request) (session, bool) {
+// validSession returns the request's session, if it is still valid.
+func (g *Guard) validSession(r *http.Request) (session, bool) {
 	cookie, err := r.Cookie(g.cfg.CookieName)
 	if err != nil {
 		return session{}, false
 	}
 	s, ok := g.sessions.find(cookie.Value)
-	return s, ok && time.Now().Before(s.Expires) && s.passwordVersion == g.authority.PasswordVersion(s.user)
+	valid := ok && time.Now().Before(s.Expires) && s.passwordVersion == g.authority.PasswordVersion(s.user)
+	return s, valid
 }
 
 // Login exchanges the credentials in a JSON body for a session cookie.
@@ -90,13 +91,14 @@ func (g *Guard) Login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var c credentials
-	// The body must have exactly one of user and token.
-	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLoginBytes)).Decode(&c) != nil || (c.User == "") == (c.Token == "") {
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLoginBytes)).Decode(&c)
+	hasUser, hasToken := c.User != "", c.Token != ""
+	if err != nil || hasUser == hasToken { // exactly one of the two is required
 		WriteError(w, Errorf(http.StatusBadRequest, "want a JSON object of at most %d bytes, with user and password or with token", maxLoginBytes))
 		return
 	}
 	version := g.authority.PasswordVersion(c.User) // first, so that a concurrent change ends the session
-	id, err := g.check(r, c)
+	id, err := g.checkCredentials(r, c)
 	if err != nil {
 		WriteError(w, err)
 		return
@@ -104,7 +106,8 @@ func (g *Guard) Login(w http.ResponseWriter, r *http.Request) {
 	if limit := time.Now().Add(sessionLifetime); id.Expires.IsZero() || id.Expires.After(limit) {
 		id.Expires = limit
 	}
-	http.SetCookie(w, g.cookie(r, g.sessions.add(session{Identity: id, user: c.User, passwordVersion: version})))
+	value := g.sessions.add(session{Identity: id, user: c.User, passwordVersion: version})
+	http.SetCookie(w, g.newCookie(r, value))
 	w.WriteHeader(http.StatusNoContent)
 }
 
@@ -113,13 +116,13 @@ func (g *Guard) Logout(w http.ResponseWriter, r *http.Request) {
 	if cookie, err := r.Cookie(g.cfg.CookieName); err == nil {
 		g.sessions.remove(cookie.Value)
 	}
-	expired := g.cookie(r, "")
+	expired := g.newCookie(r, "")
 	expired.MaxAge = -1
 	http.SetCookie(w, expired)
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func (g *Guard) cookie(r *http.Request, value string) *http.Cookie {
+func (g *Guard) newCookie(r *http.Request, value string) *http.Cookie {
 	return &http.Cookie{Name: g.cfg.CookieName, Value: value, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		Secure: r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"}
 }

@@ -28,9 +28,9 @@ func TestSessionExpires(t *testing.T) {
 			g.Login(w, httptest.NewRequest("POST", "/", strings.NewReader(`{"token":"`+token+`"}`)))
 			r.AddCookie(w.Result().Cookies()[0])
 			time.Sleep(lifetime - time.Second)
-			_, before := g.session(r)
+			_, before := g.validSession(r)
 			time.Sleep(time.Second)
-			if _, after := g.session(r); !before || after {
+			if _, after := g.validSession(r); !before || after {
 				t.Errorf("token of %s: session valid before %v: %t, after: %t", token, lifetime, before, after)
 			}
 		}

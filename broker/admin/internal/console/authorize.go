@@ -12,9 +12,9 @@ import (
 // This file has the ACL checks that the console's endpoints share.
 
 const (
-	read            = kmsg.ACLOperationRead
-	describe        = kmsg.ACLOperationDescribe
-	describeConfigs = kmsg.ACLOperationDescribeConfigs
+	opRead            = kmsg.ACLOperationRead
+	opDescribe        = kmsg.ACLOperationDescribe
+	opDescribeConfigs = kmsg.ACLOperationDescribeConfigs
 
 	topicResource       = kmsg.ACLResourceTypeTopic
 	groupResource       = kmsg.ACLResourceTypeGroup
@@ -22,19 +22,19 @@ const (
 )
 
 func (r *request) mayDescribe(resource kmsg.ACLResourceType, name string) bool {
-	return r.caller.Allowed(describe, resource, name)
+	return r.caller.Allowed(opDescribe, resource, name)
 }
 
-// mayDescribeBoth reports whether the caller may describe both a group and a topic. An empty name needs
+// mayDescribeGroupAndTopic reports whether the caller may describe both a group and a topic. An empty name needs
 // no permission.
-func (r *request) mayDescribeBoth(group, topic string) bool {
+func (r *request) mayDescribeGroupAndTopic(group, topic string) bool {
 	return (group == "" || r.mayDescribe(groupResource, group)) && (topic == "" || r.mayDescribe(topicResource, topic))
 }
 
-// topic returns the topic that the URL path names, if the caller may perform op on it. It authorizes
+// authorizedTopic returns the topic that the URL path names, if the caller may perform op on it. It authorizes
 // first, so that the error does not reveal whether the topic exists.
-func (r *request) topic(op kmsg.ACLOperation) (*metadata.Topic, error) {
-	name := r.path("topic")
+func (r *request) authorizedTopic(op kmsg.ACLOperation) (*metadata.Topic, error) {
+	name := r.pathValue("topic")
 	if err := r.caller.Require(op, topicResource, name); err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func (r *request) topic(op kmsg.ACLOperation) (*metadata.Topic, error) {
 	return t, nil
 }
 
-// onCluster makes an endpoint require an operation on the cluster.
-func onCluster(op kmsg.ACLOperation, next endpoint) endpoint {
+// requireOnCluster makes an endpoint require an operation on the cluster.
+func requireOnCluster(op kmsg.ACLOperation, next endpoint) endpoint {
 	return func(r *request) (any, error) {
 		if err := r.caller.RequireCluster(op); err != nil {
 			return nil, err

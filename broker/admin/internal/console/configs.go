@@ -24,28 +24,29 @@ type configEntry struct {
 }
 
 func getTopicConfigs(r *request) (any, error) {
-	t, err := r.topic(describeConfigs)
+	t, err := r.authorizedTopic(opDescribeConfigs)
 	if err != nil {
 		return nil, err
 	}
-	return configs(r, r.client.SeedBrokers()[0], kmsg.ConfigResourceTypeTopic, t.Name)
+	return fetchConfigs(r, r.client.SeedBrokers()[0], kmsg.ConfigResourceTypeTopic, t.Name)
 }
 
 func getNodeConfigs(r *request) (any, error) {
-	id, err := strconv.ParseInt(r.path("node"), 10, 32)
-	if _, ok := r.image.Broker(metadata.NodeID(id)); err != nil || !ok {
-		return nil, access.Errorf(http.StatusNotFound, "node %q is not registered", r.path("node"))
+	id, err := strconv.ParseInt(r.pathValue("node"), 10, 32)
+	_, ok := r.image.Broker(metadata.NodeID(id))
+	if err != nil || !ok {
+		return nil, access.Errorf(http.StatusNotFound, "node %q is not registered", r.pathValue("node"))
 	}
 	node := r.client.Broker(int(id))
 	if metadata.NodeID(id) == r.node.Identity().Node {
 		node = r.client.SeedBrokers()[0] // Metadata responses omit a fenced node or a dedicated controller
 	}
-	return configs(r, node, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id)))
+	return fetchConfigs(r, node, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id)))
 }
 
-// configs asks node for the configuration of one resource. It sends DescribeConfigs instead of reading
+// fetchConfigs asks node for the configuration of one resource. It sends DescribeConfigs instead of reading
 // the metadata image, so that secrets are redacted in one place.
-func configs(r *request, node kmsg.Requestor, kind kmsg.ConfigResourceType, name string) ([]configEntry, error) {
+func fetchConfigs(r *request, node kmsg.Requestor, kind kmsg.ConfigResourceType, name string) ([]configEntry, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeDocumentation = true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}
@@ -59,7 +60,13 @@ func configs(r *request, node kmsg.Requestor, kind kmsg.ConfigResourceType, name
 			return nil, fmt.Errorf("describe configs: %w", err)
 		}
 		for _, c := range resource.Configs {
-			entries = append(entries, configEntry{Name: c.Name, Value: c.Value, Source: c.Source.String(), Sensitive: c.IsSensitive, Doc: c.Documentation})
+			entries = append(entries, configEntry{
+				Name:      c.Name,
+				Value:     c.Value,
+				Source:    c.Source.String(),
+				Sensitive: c.IsSensitive,
+				Doc:       c.Documentation,
+			})
 		}
 	}
 	return entries, nil

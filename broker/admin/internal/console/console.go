@@ -35,8 +35,8 @@ type endpoint func(r *request) (any, error)
 var endpoints = map[string]endpoint{
 	"session":                   getSession,
 	"cluster":                   getCluster,
-	"nodes":                     onCluster(describe, listNodes),
-	"nodes/{node}/configs":      onCluster(describeConfigs, getNodeConfigs),
+	"nodes":                     requireOnCluster(opDescribe, listNodes),
+	"nodes/{node}/configs":      requireOnCluster(opDescribeConfigs, getNodeConfigs),
 	"topics":                    listTopics,
 	"topics/{topic}":            getTopic,
 	"topics/{topic}/partitions": listPartitions,
@@ -44,11 +44,11 @@ var endpoints = map[string]endpoint{
 	"groups":                    listGroups,
 	"group":                     getGroup,
 	"transactions":              listTransactions,
-	"reassignments":             onCluster(describe, listReassignments),
-	"health":                    onCluster(describe, getHealth),
-	"series":                    onCluster(describe, listSeries),
-	"events":                    onCluster(describe, listEvents),
-	"forecasts":                 onCluster(describe, listForecasts),
+	"reassignments":             requireOnCluster(opDescribe, listReassignments),
+	"health":                    requireOnCluster(opDescribe, getHealth),
+	"series":                    requireOnCluster(opDescribe, listSeries),
+	"events":                    requireOnCluster(opDescribe, listEvents),
+	"forecasts":                 requireOnCluster(opDescribe, listForecasts),
 }
 
 // recordEndpoints read record batches, which takes more memory, so they have a lower concurrency limit.
@@ -105,22 +105,25 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	if err := h.guard.CheckHost(req); err != nil {
 		return err
 	}
-	r := &request{ctx: req.Context(), node: h.node, path: req.PathValue, failed: map[metadata.NodeID]bool{}}
+	r := &request{ctx: req.Context(), node: h.node, pathValue: req.PathValue, failedNodes: map[metadata.NodeID]bool{}}
 	if r.caller, err = h.guard.Identify(req); err != nil {
 		return err
 	}
 	if r.query.Values, err = url.ParseQuery(req.URL.RawQuery); err != nil {
 		return access.Errorf(http.StatusBadRequest, "invalid query: %v", err)
 	}
+
 	select {
 	case h.slots <- struct{}{}:
 		defer func() { <-h.slots }()
 	case <-r.ctx.Done():
 		return errors.New("too many concurrent calls: try again")
 	}
+
 	r.image, _ = h.node.Metadata()
 	// The client connects only if the endpoint sends a request.
-	if r.client, err = kgo.NewClient(append(h.node.ClientOptions(), kgo.ClientID("pawl-console"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponseBytes))...); err != nil {
+	options := append(h.node.ClientOptions(), kgo.ClientID("pawl-console"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponseBytes))
+	if r.client, err = kgo.NewClient(options...); err != nil {
 		return err
 	}
 	defer r.client.Close()
@@ -128,17 +131,22 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	if err := cmp.Or(r.query.err, err); err != nil {
 		return err
 	}
-	access.WriteJSON(w, http.StatusOK, envelope{data, list(r.warnings)}) // list makes nil encode as []
+	access.WriteJSON(w, http.StatusOK, envelope{Data: data, Warnings: emptyIfNil(r.warnings)})
 	return nil
 }
 
 type sessionInfo struct {
-	Principal       string          `json:"principal"`
-	Authentication  access.Method   `json:"authentication"`
-	DescribeCluster bool            `json:"describeCluster"`
-	Node            metadata.NodeID `json:"node"`
+	Principal       string            `json:"principal"`
+	Authentication  access.AuthMethod `json:"authentication"`
+	DescribeCluster bool              `json:"describeCluster"`
+	Node            metadata.NodeID   `json:"node"`
 }
 
 func getSession(r *request) (any, error) {
-	return sessionInfo{r.caller.Principal, r.caller.Method, r.caller.RequireCluster(describe) == nil, r.node.Identity().Node}, nil
+	return sessionInfo{
+		Principal:       r.caller.Principal,
+		Authentication:  r.caller.Method,
+		DescribeCluster: r.caller.RequireCluster(opDescribe) == nil,
+		Node:            r.node.Identity().Node,
+	}, nil
 }

@@ -13,8 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file loads the details of consumer groups. In its results, a nil number is unknown, and list makes a
-// nil slice encode as [] rather than null.
+// This file loads the details of consumer groups. In its results, a nil number is unknown.
 
 // groupLoader fills in listed groups from their coordinators' responses.
 type groupLoader struct {
@@ -31,7 +30,8 @@ func describeGroups(r *request, groups []*group) {
 	consumer := map[metadata.NodeID]*kmsg.ConsumerGroupDescribeRequest{}
 	commits := map[metadata.NodeID]*kmsg.OffsetFetchRequest{}
 	for _, g := range groups {
-		l.byID[g.ID], g.positions = g, map[*metadata.Partition]*position{}
+		l.byID[g.ID] = g
+		g.positions = map[*metadata.Partition]*position{}
 		node := g.Coordinator
 		if strings.EqualFold(g.Type, "consumer") {
 			consumer[node] = cmp.Or(consumer[node], kmsg.NewPtrConsumerGroupDescribeRequest())
@@ -45,17 +45,18 @@ func describeGroups(r *request, groups []*group) {
 		commits[node] = cmp.Or(commits[node], kmsg.NewPtrOffsetFetchRequest())
 		commits[node].Groups = append(commits[node].Groups, all)
 	}
-	for _, resp := range send[*kmsg.DescribeGroupsResponse](r, classic) {
+
+	for _, resp := range sendAll[*kmsg.DescribeGroupsResponse](r, classic) {
 		for i := range resp.Groups {
 			l.addClassic(&resp.Groups[i])
 		}
 	}
-	for _, resp := range send[*kmsg.ConsumerGroupDescribeResponse](r, consumer) {
+	for _, resp := range sendAll[*kmsg.ConsumerGroupDescribeResponse](r, consumer) {
 		for i := range resp.Groups {
 			l.addConsumer(&resp.Groups[i])
 		}
 	}
-	for _, resp := range send[*kmsg.OffsetFetchResponse](r, commits) {
+	for _, resp := range sendAll[*kmsg.OffsetFetchResponse](r, commits) {
 		for i := range resp.Groups {
 			l.addCommits(&resp.Groups[i])
 		}
@@ -63,8 +64,8 @@ func describeGroups(r *request, groups []*group) {
 	l.addLag()
 }
 
-// group returns the group of a successful response entry, or nil.
-func (l groupLoader) group(id string, errorCode int16) *group {
+// groupOfEntry returns the group of a successful response entry, or nil.
+func (l groupLoader) groupOfEntry(id string, errorCode int16) *group {
 	if err := kerr.ErrorForCode(errorCode); err != nil {
 		l.r.warn("group %q: %v", id, err)
 		return nil
@@ -72,35 +73,47 @@ func (l groupLoader) group(id string, errorCode int16) *group {
 	return l.byID[id]
 }
 
-func (l groupLoader) addClassic(d *kmsg.DescribeGroupsResponseGroup) {
-	g := l.group(d.Group, d.ErrorCode)
+func (l groupLoader) addClassic(described *kmsg.DescribeGroupsResponseGroup) {
+	g := l.groupOfEntry(described.Group, described.ErrorCode)
 	if g == nil {
 		return
 	}
-	g.State, g.Assignor = d.State, d.Protocol
-	l.addRebalances(g, &d.UnknownTags)
-	for _, m := range d.Members {
+	g.State, g.Assignor = described.State, described.Protocol
+	l.addRebalances(g, &described.UnknownTags)
+	for _, m := range described.Members {
 		var assigned []topicPartitions
-		if a := new(kmsg.ConsumerMemberAssignment); d.ProtocolType == "consumer" && a.ReadFrom(m.MemberAssignment) == nil {
-			for _, t := range a.Topics {
-				assigned = append(assigned, topicPartitions{t.Topic, list(t.Partitions)})
-			}
+		if described.ProtocolType == "consumer" {
+			assigned = decodeAssignment(m.MemberAssignment)
 		}
 		l.addMember(g, member{m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, assigned})
 	}
 }
 
-func (l groupLoader) addConsumer(d *kmsg.ConsumerGroupDescribeResponseGroup) {
-	g := l.group(d.Group, d.ErrorCode)
+// decodeAssignment decodes the assignment of a classic consumer. It returns nil if data is malformed.
+func decodeAssignment(data []byte) []topicPartitions {
+	var assignment kmsg.ConsumerMemberAssignment
+	if err := assignment.ReadFrom(data); err != nil {
+		return nil
+	}
+	var assigned []topicPartitions
+	for _, t := range assignment.Topics {
+		assigned = append(assigned, topicPartitions{t.Topic, emptyIfNil(t.Partitions)})
+	}
+	return assigned
+}
+
+func (l groupLoader) addConsumer(described *kmsg.ConsumerGroupDescribeResponseGroup) {
+	g := l.groupOfEntry(described.Group, described.ErrorCode)
 	if g == nil {
 		return
 	}
-	g.State, g.Assignor = d.State, d.AssignorName
-	l.addRebalances(g, &d.UnknownTags)
-	for _, m := range d.Members {
+	g.State = described.State
+	g.Assignor = described.AssignorName
+	l.addRebalances(g, &described.UnknownTags)
+	for _, m := range described.Members {
 		var assigned []topicPartitions
 		for _, t := range m.Assignment.TopicPartitions {
-			assigned = append(assigned, topicPartitions{t.Topic, list(t.Partitions)})
+			assigned = append(assigned, topicPartitions{t.Topic, emptyIfNil(t.Partitions)})
 		}
 		l.addMember(g, member{m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, assigned})
 	}
@@ -117,10 +130,11 @@ func (l groupLoader) addRebalances(g *group, tags *kmsg.Tags) {
 // addMember adds m to the group and records it as the consumer of its assigned partitions. It hides the
 // topics that the caller may not describe.
 func (l groupLoader) addMember(g *group, m member) {
-	m.Assignment = list(slices.DeleteFunc(m.Assignment, func(t topicPartitions) bool { return !l.r.mayDescribe(topicResource, t.Topic) }))
+	isHidden := func(t topicPartitions) bool { return !l.r.mayDescribe(topicResource, t.Topic) }
+	m.Assignment = emptyIfNil(slices.DeleteFunc(m.Assignment, isHidden))
 	for _, t := range m.Assignment {
 		for _, index := range t.Partitions {
-			if p := l.position(g, t.Topic, index); p != nil {
+			if p := l.ensurePosition(g, t.Topic, index); p != nil {
 				p.Member = m.ID
 			}
 		}
@@ -130,14 +144,14 @@ func (l groupLoader) addMember(g *group, m member) {
 }
 
 // addCommits records the group's committed offsets. A negative offset means that nothing is committed.
-func (l groupLoader) addCommits(d *kmsg.OffsetFetchResponseGroup) {
-	g := l.group(d.Group, d.ErrorCode)
+func (l groupLoader) addCommits(fetched *kmsg.OffsetFetchResponseGroup) {
+	g := l.groupOfEntry(fetched.Group, fetched.ErrorCode)
 	if g == nil {
 		return
 	}
 	// A non-nil Lag tells addLag that the group's committed offsets are known.
 	g.Lag = new(int64)
-	for _, t := range d.Topics {
+	for _, t := range fetched.Topics {
 		if topic, ok := l.r.image.TopicByID(t.TopicID); ok {
 			t.Topic = topic.Name // version 10 has only the id
 		}
@@ -145,16 +159,16 @@ func (l groupLoader) addCommits(d *kmsg.OffsetFetchResponseGroup) {
 			continue
 		}
 		for _, commit := range t.Partitions {
-			if p := l.position(g, t.Topic, commit.Partition); p != nil && commit.Offset >= 0 {
+			if p := l.ensurePosition(g, t.Topic, commit.Partition); p != nil && commit.Offset >= 0 {
 				p.Committed = &commit.Offset
 			}
 		}
 	}
 }
 
-// position returns the group's entry for a partition, creating it on first use. It returns nil if there is
+// ensurePosition returns the group's entry for a partition, creating it on first use. It returns nil if there is
 // no such partition.
-func (l groupLoader) position(g *group, topic string, index int32) *position {
+func (l groupLoader) ensurePosition(g *group, topic string, index int32) *position {
 	p, ok := l.r.partition(topic, index)
 	if ok && g.positions[p] == nil {
 		g.positions[p] = &position{Topic: topic, Partition: index}
@@ -171,22 +185,26 @@ func (l groupLoader) addLag() {
 	}
 	// Sort by topic, so that the ListOffsets requests name each topic once.
 	slices.SortFunc(partitions, func(a, b *metadata.Partition) int { return slices.Compare(a.Topic[:], b.Topic[:]) })
+
 	starts, ends := logBounds(l.r, partitions)
 	for _, g := range l.byID {
 		commitsKnown := g.Lag != nil
 		for partition, p := range g.positions {
-			from := lookup(starts, partition) // a copy of the log start offset, or nil if it is unknown
+			from := lookupOrNil(starts, partition) // a copy of the log start offset, or nil if it is unknown
 			if from != nil && p.Committed != nil {
 				// Lost counts the offsets that were deleted before the group consumed them.
-				*from, p.Lost = max(*from, *p.Committed), max(*from-*p.Committed, 0)
+				p.Lost = max(*from-*p.Committed, 0)
+				*from = max(*from, *p.Committed)
 			}
-			if p.EndOffset = lookup(ends, partition); commitsKnown {
-				p.Lag = distance(from, p.EndOffset)
+			p.EndOffset = lookupOrNil(ends, partition)
+			if commitsKnown {
+				p.Lag = offsetSpan(from, p.EndOffset)
 			}
-			// add returns nil if either term is nil, so one unknown partition makes the total unknown.
-			g.Lag, g.Topics = add(g.Lag, p.Lag), append(g.Topics, p.Topic)
+			// One unknown partition makes the total unknown.
+			g.Lag = addOrNil(g.Lag, p.Lag)
+			g.Topics = append(g.Topics, p.Topic)
 		}
 		slices.Sort(g.Topics)
-		g.Topics = list(slices.Compact(g.Topics))
+		g.Topics = emptyIfNil(slices.Compact(g.Topics))
 	}
 }

@@ -61,7 +61,7 @@ type groupDetail struct {
 }
 
 func listGroups(r *request) (any, error) {
-	selected := paginate(&r.query, findGroups(r, r.query.matches))
+	selected := paginate(&r.query, findGroups(r, r.query.matchesSearch))
 	describeGroups(r, selected.Items)
 	return selected, nil
 }
@@ -72,14 +72,15 @@ func getGroup(r *request) (any, error) {
 		return nil, access.Errorf(http.StatusBadRequest, "id: want a group id")
 	}
 	id := r.query.Get("id")
-	if err := r.caller.Require(describe, groupResource, id); err != nil {
+	if err := r.caller.Require(opDescribe, groupResource, id); err != nil {
 		return nil, err
 	}
 	found := findGroups(r, func(candidate string) bool { return candidate == id })
-	// A warning means that a broker did not list its groups, so the group may exist after all.
-	if len(found) == 0 && len(r.warnings) > 0 {
-		return nil, errors.New(r.warnings[0])
-	} else if len(found) == 0 {
+	if len(found) == 0 {
+		// A warning means that a broker did not list its groups, so the group may exist after all.
+		if len(r.warnings) > 0 {
+			return nil, errors.New(r.warnings[0])
+		}
 		return nil, access.Errorf(http.StatusNotFound, "group %q does not exist", id)
 	}
 	describeGroups(r, found)
@@ -91,8 +92,12 @@ func getGroup(r *request) (any, error) {
 	slices.SortFunc(positions, func(a, b *position) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	// list makes a nil slice encode as [] rather than null.
-	return groupDetail{g, list(g.members), paginate(&r.query, positions), list(g.rebalances)}, nil
+	return groupDetail{
+		group:      g,
+		Members:    emptyIfNil(g.members),
+		Offsets:    paginate(&r.query, positions),
+		Rebalances: emptyIfNil(g.rebalances),
+	}, nil
 }
 
 // findGroups asks all brokers for their groups, and returns the matching ones that the caller may

@@ -42,8 +42,10 @@ func summarizeDir(dir *kmsg.DescribeLogDirsResponseDir, monitored []health.LogDi
 	case dir.ErrorCode != 0:
 		// The response has no details of a failed directory. The monitor has them once it has seen the
 		// failure.
-		if s.State = "offline"; known.Offline {
-			s.Failure, s.Replicas = known.Failure, &known.Replicas
+		s.State = "offline"
+		if known.Offline {
+			s.Failure = known.Failure
+			s.Replicas = &known.Replicas
 		}
 		return s
 	case known.Stalled:
@@ -52,7 +54,8 @@ func summarizeDir(dir *kmsg.DescribeLogDirsResponseDir, monitored []health.LogDi
 		s.State = "full"
 	}
 	if dir.TotalBytes > 0 {
-		s.TotalBytes, s.UsableBytes = &dir.TotalBytes, &dir.UsableBytes
+		s.TotalBytes = &dir.TotalBytes
+		s.UsableBytes = &dir.UsableBytes
 	}
 	s.Replicas, s.LogBytes = new(int), new(int64)
 	for _, t := range dir.Topics {
@@ -73,13 +76,14 @@ func (n *nodeSummary) setStorage(dirs []kmsg.DescribeLogDirsResponseDir, monitor
 	for i := range dirs {
 		d := summarizeDir(&dirs[i], monitored)
 		n.LogDirs = append(n.LogDirs, d)
-		n.LogBytes = addKnown(n.LogBytes, d.LogBytes)
-		n.DiskTotalBytes, n.DiskUsableBytes = addKnown(n.DiskTotalBytes, d.TotalBytes), addKnown(n.DiskUsableBytes, d.UsableBytes)
+		n.LogBytes = addIgnoringNil(n.LogBytes, d.LogBytes)
+		n.DiskTotalBytes = addIgnoringNil(n.DiskTotalBytes, d.TotalBytes)
+		n.DiskUsableBytes = addIgnoringNil(n.DiskUsableBytes, d.UsableBytes)
 	}
 }
 
-// addKnown returns a + b. If one is nil (unknown), it returns the other.
-func addKnown(a, b *int64) *int64 { return cmp.Or(add(a, b), a, b) }
+// addIgnoringNil returns a + b. If one is nil (unknown), it returns the other.
+func addIgnoringNil(a, b *int64) *int64 { return cmp.Or(addOrNil(a, b), a, b) }
 
 // offlineReplicas returns the nodes whose replica of p is in a directory that has failed or is gone.
 func offlineReplicas(m metadata.Image, p *metadata.Partition) []metadata.NodeID {

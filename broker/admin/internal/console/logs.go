@@ -11,8 +11,8 @@ import (
 
 // Timestamps with a special meaning in ListOffsets.
 const (
-	latest   = -1
-	earliest = -2
+	latestTimestamp   = -1
+	earliestTimestamp = -2
 )
 
 // Kafka's isolation levels.
@@ -21,9 +21,9 @@ const (
 	readCommitted   int8 = 1
 )
 
-// offsets maps partitions of the request's image to an offset. A partition whose leader did not return
+// partitionOffsets maps partitions of the request's image to an offset. A partition whose leader did not return
 // one is absent.
-type offsets map[*metadata.Partition]int64
+type partitionOffsets map[*metadata.Partition]int64
 
 func (r *request) topicName(id metadata.TopicID) string {
 	t, _ := r.image.TopicByID(id)
@@ -40,7 +40,7 @@ func (r *request) partition(topic string, index int32) (*metadata.Partition, boo
 
 // listOffsets asks the leaders for the offsets at a timestamp. Failures become warnings of the request. The
 // partitions of a topic should be adjacent, so that they share one topic entry; duplicates are skipped.
-func listOffsets(r *request, partitions []*metadata.Partition, timestamp int64, isolation int8) offsets {
+func listOffsets(r *request, partitions []*metadata.Partition, timestamp int64, isolation int8) partitionOffsets {
 	requests := map[metadata.NodeID]*kmsg.ListOffsetsRequest{}
 	seen := map[*metadata.Partition]bool{}
 	for _, p := range partitions {
@@ -62,12 +62,15 @@ func listOffsets(r *request, partitions []*metadata.Partition, timestamp int64, 
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
 		}
-		entry, t := kmsg.NewListOffsetsRequestTopicPartition(), &req.Topics[len(req.Topics)-1]
-		entry.Partition, entry.Timestamp = p.Index, timestamp
+		entry := kmsg.NewListOffsetsRequestTopicPartition()
+		t := &req.Topics[len(req.Topics)-1]
+		entry.Partition = p.Index
+		entry.Timestamp = timestamp
 		t.Partitions = append(t.Partitions, entry)
 	}
-	result := offsets{}
-	for node, resp := range send[*kmsg.ListOffsetsResponse](r, requests) {
+
+	result := partitionOffsets{}
+	for node, resp := range sendAll[*kmsg.ListOffsetsResponse](r, requests) {
 		for _, t := range resp.Topics {
 			for _, entry := range t.Partitions {
 				if err := kerr.ErrorForCode(entry.ErrorCode); err != nil {
@@ -82,8 +85,8 @@ func listOffsets(r *request, partitions []*metadata.Partition, timestamp int64, 
 }
 
 // logBounds returns the log start offsets and high watermarks.
-func logBounds(r *request, partitions []*metadata.Partition) (starts, ends offsets) {
-	return listOffsets(r, partitions, earliest, readUncommitted), listOffsets(r, partitions, latest, readUncommitted)
+func logBounds(r *request, partitions []*metadata.Partition) (starts, ends partitionOffsets) {
+	return listOffsets(r, partitions, earliestTimestamp, readUncommitted), listOffsets(r, partitions, latestTimestamp, readUncommitted)
 }
 
 type replica struct {
@@ -95,7 +98,7 @@ type replica struct {
 // of moves between directories. As with DescribeLogDirs, a caller without DESCRIBE on the cluster gets
 // none.
 func replicaSizes(r *request, partitions []*metadata.Partition) map[replica]int64 {
-	if len(partitions) == 0 || r.caller.RequireCluster(describe) != nil {
+	if len(partitions) == 0 || r.caller.RequireCluster(opDescribe) != nil {
 		return nil
 	}
 	var topics []kmsg.DescribeLogDirsRequestTopic
@@ -106,6 +109,7 @@ func replicaSizes(r *request, partitions []*metadata.Partition) map[replica]int6
 		t := &topics[len(topics)-1]
 		t.Partitions = append(t.Partitions, p.Index)
 	}
+
 	sizes := map[replica]int64{}
 	newRequest := func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} }
 	for node, resp := range broadcast[*kmsg.DescribeLogDirsResponse](r, newRequest) {

@@ -21,6 +21,8 @@ import (
 const (
 	maxRange  = 31 * 24 * time.Hour
 	maxEvents = 2000
+	// maxSafeInteger bounds the integers that JavaScript represents exactly.
+	maxSafeInteger = 1 << 53
 )
 
 func getHealth(r *request) (any, error) {
@@ -34,10 +36,9 @@ func getHealth(r *request) (any, error) {
 // timeRange returns the range that the query selects, in Unix milliseconds. It ends at the parameter
 // "to", by default just after now, and its length is the parameter "rangeMs", by default fallback.
 func (q *query) timeRange(fallback time.Duration) (from, to int64) {
-	// The arguments of q.int are the name, the default, the minimum and the maximum. JavaScript's integers
-	// are exact up to 1<<53.
-	to = q.int("to", time.Now().UnixMilli()+1, 1, 1<<53)
-	return max(0, to-q.int("rangeMs", fallback.Milliseconds(), 1, maxRange.Milliseconds())), to
+	to = q.intParam("to", time.Now().UnixMilli()+1, 1, maxSafeInteger)
+	rangeMillis := q.intParam("rangeMs", fallback.Milliseconds(), 1, maxRange.Milliseconds())
+	return max(0, to-rangeMillis), to
 }
 
 // listSeries returns the history of the series that the parameter "names" lists, for the node that the
@@ -45,7 +46,7 @@ func (q *query) timeRange(fallback time.Duration) (from, to int64) {
 func listSeries(r *request) (any, error) {
 	q := history.Query{Names: strings.FieldsFunc(r.query.Get("names"), func(c rune) bool { return c == ',' })}
 	q.From, q.To = r.query.timeRange(time.Hour)
-	node := int32(r.query.int("node", -1, 0, math.MaxInt32))
+	node := int32(r.query.intParam("node", -1, 0, math.MaxInt32))
 	series, err := r.node.History().Series(q)
 	if errors.Is(err, history.ErrInvalidQuery) {
 		return nil, access.Errorf(http.StatusBadRequest, "%v", err)
@@ -57,10 +58,13 @@ func listSeries(r *request) (any, error) {
 // since they have details such as client ids.
 func listEvents(r *request) (any, error) {
 	kind := r.query.Get("kind")
-	q := history.EventQuery{Limit: maxEvents, Match: func(e *health.Event) bool {
-		// r.query.matches tests for the parameter "search".
-		return (kind == "" || e.Kind == kind) && r.query.matches(e.Name()+" "+e.Text) && r.mayDescribeBoth(e.Group, e.Topic)
-	}}
+	match := func(e *health.Event) bool {
+		if kind != "" && e.Kind != kind {
+			return false
+		}
+		return r.query.matchesSearch(e.Name()+" "+e.Text) && r.mayDescribeGroupAndTopic(e.Group, e.Topic)
+	}
+	q := history.EventQuery{Limit: maxEvents, Match: match}
 	q.From, q.To = r.query.timeRange(maxRange)
 	events, err := r.node.History().Events(q)
 	if len(events) == maxEvents {
@@ -84,12 +88,25 @@ type forecast struct {
 
 // listForecasts lists the firing forecasts first, and the rest sorted by kind.
 func listForecasts(r *request) (any, error) {
-	onlyFiring := r.query.bool("firing")
+	onlyFiring := r.query.boolParam("firing")
 	var firing, others []forecast
 	for _, f := range r.node.Forecasts() {
-		view := forecast{f.Kind, f.Node, f.Group, f.Topic, f.LogDir, f.Firing, f.ETAMillis, f.Cause, f.NextStep, list(f.Evidence)}
+		if !r.mayDescribeGroupAndTopic(f.Group, f.Topic) {
+			continue
+		}
+		view := forecast{
+			Kind:      f.Kind,
+			Node:      f.Node,
+			Group:     f.Group,
+			Topic:     f.Topic,
+			LogDir:    f.LogDir,
+			Firing:    f.Firing,
+			ETAMillis: f.ETAMillis,
+			Cause:     f.Cause,
+			NextStep:  f.NextStep,
+			Evidence:  emptyIfNil(f.Evidence),
+		}
 		switch {
-		case !r.mayDescribeBoth(f.Group, f.Topic): // hidden from this caller
 		case f.Firing:
 			firing = append(firing, view)
 		case !onlyFiring:

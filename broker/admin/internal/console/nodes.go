@@ -28,28 +28,34 @@ type clusterSummary struct {
 // getCluster counts only the topics that the caller may describe.
 func getCluster(r *request) (any, error) {
 	self := r.node.Identity()
-	s := clusterSummary{ClusterID: self.ClusterID, Node: self.Node, Controller: r.node.Status().Leader, FeatureLevel: r.image.FeatureLevel(), Nodes: r.image.BrokerCount()}
+	summary := clusterSummary{
+		ClusterID:    self.ClusterID,
+		Node:         self.Node,
+		Controller:   r.node.Status().Leader,
+		FeatureLevel: r.image.FeatureLevel(),
+		Nodes:        r.image.BrokerCount(),
+	}
 	for b := range r.image.Brokers() {
 		if b.Fenced {
-			s.FencedNodes++
+			summary.FencedNodes++
 		}
 	}
 	for t := range r.image.Topics() {
 		if !r.mayDescribe(topicResource, t.Name) {
 			continue
 		}
-		s.Topics++
+		summary.Topics++
 		for p := range r.image.Partitions(t.ID) {
-			s.Partitions++
+			summary.Partitions++
 			if p.Leader == metadata.NoNode {
-				s.Offline++
+				summary.Offline++
 			} else if len(p.ISR) < len(p.Replicas)-len(p.Adding) {
 				// Replicas that a reassignment is still adding are not expected to be in sync.
-				s.UnderReplicated++
+				summary.UnderReplicated++
 			}
 		}
 	}
-	return s, nil
+	return summary, nil
 }
 
 type nodeSummary struct {
@@ -73,7 +79,13 @@ func listNodes(r *request) (any, error) {
 	dirs := broadcast[*kmsg.DescribeLogDirsResponse](r, kmsg.NewPtrDescribeLogDirsRequest)
 	nodes := []nodeSummary{}
 	for b := range r.image.Brokers() {
-		n := nodeSummary{ID: b.Node, Rack: b.Rack, State: nodeState(r, b), Controller: b.Node == controller, Voter: slices.Contains(voters, b.Node)}
+		n := nodeSummary{
+			ID:         b.Node,
+			Rack:       b.Rack,
+			State:      nodeState(r, b),
+			Controller: b.Node == controller,
+			Voter:      slices.Contains(voters, b.Node),
+		}
 		if b.Port != 0 {
 			n.Address = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 		} else if b.Node == r.node.Identity().Node {
@@ -88,19 +100,19 @@ func listNodes(r *request) (any, error) {
 		if resp := dirs[b.Node]; resp != nil {
 			n.setStorage(resp.Dirs, monitoredDirs(r.node.ClusterHealth(), b.Node))
 		}
-		n.LogDirs = list(n.LogDirs)
+		n.LogDirs = emptyIfNil(n.LogDirs)
 		nodes = append(nodes, n)
 	}
 	return nodes, nil
 }
 
 // nodeState returns the most serious condition of a node. It must run after the broadcast in listNodes,
-// which marks the nodes that did not respond in r.failed.
+// which marks the nodes that did not respond in r.failedNodes.
 func nodeState(r *request, b *metadata.Broker) string {
 	switch {
 	case b.Fenced:
 		return "fenced"
-	case r.failed[b.Node]:
+	case r.failedNodes[b.Node]:
 		return "unreachable"
 	case b.InShutdown:
 		return "stopping"

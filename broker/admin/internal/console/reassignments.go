@@ -32,23 +32,25 @@ func listReassignments(r *request) (any, error) {
 	sizes := replicaSizes(r, selected.Items)
 	return mapPage(selected, func(p *metadata.Partition) reassignment {
 		// During a reassignment, p.Replicas is the union of the old and the new replicas.
-		a := reassignment{Topic: r.topicName(p.Topic), Partition: p.Index, State: "copying",
+		row := reassignment{Topic: r.topicName(p.Topic), Partition: p.Index, State: "copying",
 			From: without(p.Replicas, p.Adding), To: without(p.Replicas, p.Removing)}
 		if move, ok := r.image.PlannedMove(p.Topic, p.Index); ok && !p.Reassigning() {
-			a.State, a.To = "queued", move.Replicas
+			row.State = "queued"
+			row.To = move.Replicas
 		}
-		if a.Reason = balance.Blocker(r.image, p, a.To); a.Reason != "" {
-			a.State = "blocked"
+		row.Reason = balance.BlockedReason(r.image, p, row.To)
+		if row.Reason != "" {
+			row.State = "blocked"
 		}
 		// Each new replica has to copy as many bytes as the leader has.
 		if size, ok := sizes[replica{p, p.Leader}]; ok {
-			a.CopiedBytes, a.TotalBytes = new(int64), new(int64)
-			for _, node := range without(a.To, a.From) {
-				*a.CopiedBytes += min(size, sizes[replica{p, node}])
-				*a.TotalBytes += size
+			row.CopiedBytes, row.TotalBytes = new(int64), new(int64)
+			for _, node := range without(row.To, row.From) {
+				*row.CopiedBytes += min(size, sizes[replica{p, node}])
+				*row.TotalBytes += size
 			}
 		}
-		return a
+		return row
 	}), nil
 }
 

@@ -17,9 +17,9 @@ import (
 // matching records of several partitions, and is built in three steps:
 //
 //   - scan.run fetches candidate records from one partition, within a limit on records and a budget of bytes.
-//   - merge fills the page from the candidates of all scans, by timestamp. Some may not fit.
-//   - scan.covered returns the offsets of one partition that the page has dealt with, so that the next page
-//     can continue beyond them.
+//   - mergeScans fills the page from the candidates of all scans, by timestamp. Some may not fit.
+//   - scan.coveredRange returns the offsets of one partition that the page accounts for, so that the
+//     next page can continue beyond them.
 
 const (
 	// maxBatchBytes bounds the decompressed size of a batch. A batch whose stored size is larger is
@@ -30,6 +30,9 @@ const (
 	// firstWindow is the number of offsets that a backward scan reads first. It is
 	// small because the sizes of the records are not known yet.
 	firstWindow = 4
+	// Each further window is windowGrowth times as large. maxWindow prevents overflow.
+	windowGrowth = 4
+	maxWindow    = 1 << 40
 )
 
 // fetchFunc sends one Fetch request for the scanned partition, starting at offset.
@@ -37,17 +40,17 @@ type fetchFunc func(offset int64) (*kmsg.FetchResponseTopicPartition, error)
 
 // scan finds the newest or oldest matching records in offsets [from, to) of one partition.
 type scan struct {
-	partition  int32
-	fetch      fetchFunc
-	from, to   int64
-	newest     bool   // scan backward, starting at the end of the range
-	contains   []byte // required in the key or the value
-	fieldBytes int    // size to which keys and values are truncated
+	partition     int32
+	fetch         fetchFunc
+	from, to      int64
+	newestFirst   bool   // scan backward, starting at the end of the range
+	contains      []byte // required in the key or the value
+	maxFieldBytes int    // size to which keys and values are truncated
 
 	readBytes int // fetched and decompressed so far, counted against the budget
 	// scanned counts the offsets examined, from the newest or the oldest on.
 	scanned int64
-	// records are the matching records among those offsets, in scan order. merge removes those that it
+	// records are the matching records among those offsets, in scan order. mergeScans removes those that it
 	// puts on the page.
 	records []recordView
 }
@@ -55,7 +58,7 @@ type scan struct {
 // run collects up to limit records. It stops early after about budgetBytes, but
 // always makes progress.
 func (s *scan) run(limit, budgetBytes int) error {
-	if s.newest {
+	if s.newestFirst {
 		return s.runBackward(limit, budgetBytes)
 	}
 	for s.from+s.scanned < s.to && len(s.records) < limit && s.readBytes < budgetBytes {
@@ -72,12 +75,13 @@ func (s *scan) run(limit, budgetBytes int) error {
 }
 
 // runBackward collects the newest records. Fetch only goes forward, so it reads a window of offsets
-// [start, end) just below those already scanned, and reverses the window's records. Each window is four
-// times as large as the last, since compaction, markers and the filter leave gaps of unknown length. The
-// cap on the size prevents overflow.
+// [start, end) just below those already scanned, and reverses the window's records. The windows grow, since
+// compaction, markers and the filter leave gaps of unknown length.
 func (s *scan) runBackward(limit, budgetBytes int) error {
-	for size := int64(firstWindow); s.to-s.scanned > s.from && len(s.records) < limit; size = min(4*size, 1<<40) {
-		end, wanted := s.to-s.scanned, limit-len(s.records)
+	size := int64(firstWindow)
+	for s.to-s.scanned > s.from && len(s.records) < limit {
+		end := s.to - s.scanned
+		wanted := limit - len(s.records)
 		start := max(s.from, end-size)
 		var window []recordView
 		for next := start; next < end; {
@@ -90,7 +94,8 @@ func (s *scan) runBackward(limit, budgetBytes int) error {
 			next, err = s.read(next, end, budgetBytes, func(v recordView) bool {
 				// If the window has more records than the limit leaves room for, drop its oldest. Moving
 				// start past that record leaves it for the next page.
-				if window = append(window, v); len(window) > wanted {
+				window = append(window, v)
+				if len(window) > wanted {
 					start, window = window[0].Offset+1, window[1:]
 				}
 				return true
@@ -100,7 +105,9 @@ func (s *scan) runBackward(limit, budgetBytes int) error {
 			}
 		}
 		slices.Reverse(window)
-		s.records, s.scanned = append(s.records, window...), s.to-start
+		s.records = append(s.records, window...)
+		s.scanned = s.to - start
+		size = min(windowGrowth*size, maxWindow)
 	}
 	return nil
 }
@@ -119,25 +126,31 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 	next = from
 	// Read batches until the offset has advanced, whatever the budget, and then while both offsets and
 	// budget remain. record.Cut validates the first batch of rest and splits it off.
-	for rest := data.RecordBatches; next == from || next < to && s.readBytes < budgetBytes; {
+	rest := data.RecordBatches
+	for next == from || (next < to && s.readBytes < budgetBytes) {
 		var batch record.Batch
-		if batch, rest, err = record.Cut(rest); err != nil && next > from {
-			break // a response may end with a partial batch
-		} else if err != nil {
+		batch, rest, err = record.Cut(rest)
+		if err != nil {
+			if next > from {
+				break // a response may end with a partial batch
+			}
 			return next, fmt.Errorf("offset %d: %w", next, err)
 		}
 		s.readBytes += len(batch)
-		if !aborted.skips(batch) {
-			for e, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
+		if !aborted.shouldSkip(batch) {
+			for entry, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
 				if err != nil {
 					return next, fmt.Errorf("offsets %d to %d cannot be shown: %w", batch.BaseOffset(), batch.LastOffset(), err)
 				}
 				// Decompressed bytes count against the budget too. The 1 makes even an empty record count.
 				if batch.Codec() != codec.None {
-					s.readBytes += 1 + len(e.Key) + len(e.Value) + len(e.RawHeaders)
+					s.readBytes += 1 + len(entry.Key) + len(entry.Value) + len(entry.RawHeaders)
 				}
-				offset := int64(e.Offset)
-				if offset >= from && offset < to && s.matches(e) && !yield(viewRecord(s.partition, batch, e, s.fieldBytes)) {
+				offset := int64(entry.Offset)
+				if offset < from || offset >= to || !s.matches(entry) {
+					continue
+				}
+				if more := yield(viewRecord(s.partition, batch, entry, s.maxFieldBytes)); !more {
 					return offset + 1, nil
 				}
 			}
@@ -151,14 +164,14 @@ func (s *scan) matches(e codec.Entry) bool {
 	return bytes.Contains(e.Value, s.contains) || bytes.Contains(e.Key, s.contains)
 }
 
-// covered returns the range of offsets that the page accounts for: it was scanned, and merge has taken
+// coveredRange returns the range of offsets that the page accounts for: it was scanned, and mergeScans has taken
 // all its matching records. Records that are still in s.records did not fit on the page, so the range
 // stops short of the first of them.
-func (s *scan) covered() (from, to int64) {
+func (s *scan) coveredRange() (from, to int64) {
 	switch {
-	case s.newest && len(s.records) > 0:
+	case s.newestFirst && len(s.records) > 0:
 		return s.records[0].Offset + 1, s.to
-	case s.newest:
+	case s.newestFirst:
 		return s.to - s.scanned, s.to
 	case len(s.records) > 0:
 		return s.from, s.records[0].Offset
@@ -166,23 +179,31 @@ func (s *scan) covered() (from, to int64) {
 	return s.from, s.from + s.scanned
 }
 
-// merge takes up to limit records by timestamp, keeping each partition in offset order.
-func merge(scans []*scan, limit int) []recordView {
+// mergeScans takes up to limit records by timestamp, keeping each partition in offset order.
+func mergeScans(scans []*scan, limit int) []recordView {
 	merged := []recordView{}
 	for len(merged) < limit {
-		// Select the scan whose next record is the newest, or in forward scans the oldest.
 		var best *scan
 		for _, s := range scans {
-			if len(s.records) > 0 && (best == nil || s.newest == (s.records[0].Timestamp >= best.records[0].Timestamp)) {
+			if len(s.records) > 0 && (best == nil || s.precedes(best)) {
 				best = s
 			}
 		}
 		if best == nil {
 			break
 		}
-		merged, best.records = append(merged, best.records[0]), best.records[1:]
+		merged = append(merged, best.records[0])
+		best.records = best.records[1:]
 	}
 	return merged
+}
+
+// precedes reports whether the next record of s belongs on the page before that of other.
+func (s *scan) precedes(other *scan) bool {
+	if s.newestFirst {
+		return s.records[0].Timestamp >= other.records[0].Timestamp
+	}
+	return s.records[0].Timestamp < other.records[0].Timestamp
 }
 
 type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
@@ -198,9 +219,9 @@ func newAbortFilter(aborted []abortedTransaction) *abortFilter {
 	return &abortFilter{upcoming: aborted, active: map[record.ProducerID]bool{}}
 }
 
-// skips reports whether b is a transaction marker or belongs to an aborted transaction. It must be
+// shouldSkip reports whether b is a transaction marker or belongs to an aborted transaction. It must be
 // called for every batch, in order.
-func (f *abortFilter) skips(b record.Batch) bool {
+func (f *abortFilter) shouldSkip(b record.Batch) bool {
 	for len(f.upcoming) > 0 && f.upcoming[0].FirstOffset <= int64(b.LastOffset()) {
 		f.active[record.ProducerID(f.upcoming[0].ProducerID)] = true
 		f.upcoming = f.upcoming[1:]

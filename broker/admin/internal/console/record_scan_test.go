@@ -46,14 +46,14 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 		limit, taken, budget := rapid.IntRange(1, 9).Draw(t, "limit"), rapid.IntRange(1, 9).Draw(t, "taken"), rapid.IntRange(1, 2000).Draw(t, "budget")
 		var got []int64
 		for from := int64(0); from < to; {
-			s := &scan{fetch: fetch, from: from, to: to, newest: newest, contains: []byte("hit"), fieldBytes: previewBytes}
+			s := &scan{fetch: fetch, from: from, to: to, newestFirst: newest, contains: []byte("hit"), maxFieldBytes: previewBytes}
 			if err := s.run(limit, budget); err != nil || len(s.records) > limit {
 				t.Fatalf("%d records, error %v", len(s.records), err)
 			}
-			for _, v := range merge([]*scan{s}, taken) {
+			for _, v := range mergeScans([]*scan{s}, taken) {
 				got = append(got, v.Offset)
 			}
-			switch start, end := s.covered(); {
+			switch start, end := s.coveredRange(); {
 			case start == end:
 				t.Fatalf("no progress in [%d, %d)", from, to)
 			case newest:

@@ -42,18 +42,30 @@ type payload struct {
 // viewRecord converts a record of batch b. The key, the value and all headers together are each
 // truncated to fieldBytes.
 func viewRecord(partition int32, b record.Batch, e codec.Entry, fieldBytes int) recordView {
-	v := recordView{Partition: partition, Offset: int64(e.Offset), Timestamp: int64(e.Timestamp),
-		Key: viewPayload(e.Key, fieldBytes), Value: viewPayload(e.Value, fieldBytes), Headers: []headerView{}, HeaderCount: e.HeaderCount,
-		Compression: codec.Name(b.Codec()), ProducerID: int64(b.ProducerID()), Transactional: b.Transactional()}
-	left := fieldBytes
+	view := recordView{
+		Partition:     partition,
+		Offset:        int64(e.Offset),
+		Timestamp:     int64(e.Timestamp),
+		Key:           viewPayload(e.Key, fieldBytes),
+		Value:         viewPayload(e.Value, fieldBytes),
+		Headers:       []headerView{},
+		HeaderCount:   e.HeaderCount,
+		Compression:   codec.Name(b.Codec()),
+		ProducerID:    int64(b.ProducerID()),
+		Transactional: b.Transactional(),
+	}
+	bytesLeft := fieldBytes
 	for key, value := range e.Headers() {
-		if left <= 0 || len(v.Headers) == maxHeaders {
+		if bytesLeft <= 0 || len(view.Headers) == maxHeaders {
 			break
 		}
-		v.Headers = append(v.Headers, headerView{viewPayload(key, left), viewPayload(value, max(0, left-len(key)))})
-		left -= len(key) + len(value)
+		view.Headers = append(view.Headers, headerView{
+			Key:   viewPayload(key, bytesLeft),
+			Value: viewPayload(value, max(0, bytesLeft-len(key))),
+		})
+		bytesLeft -= len(key) + len(value)
 	}
-	return v
+	return view
 }
 
 // viewPayload returns at most maxBytes of data, as text if it is printable UTF-8 and otherwise as
@@ -72,7 +84,8 @@ func viewPayload(data []byte, maxBytes int) *payload {
 	p := &payload{Encoding: "utf8", Data: string(data[:end]), SizeBytes: len(data), Truncated: size < len(data)}
 	isBinary := func(c rune) bool { return unicode.IsControl(c) && c != '\n' && c != '\r' && c != '\t' }
 	if !utf8.ValidString(p.Data) || strings.ContainsFunc(p.Data, isBinary) {
-		p.Encoding, p.Data = "base64", base64.StdEncoding.EncodeToString(data[:size])
+		p.Encoding = "base64"
+		p.Data = base64.StdEncoding.EncodeToString(data[:size])
 	}
 	return p
 }

@@ -48,11 +48,11 @@ func parseCursor(text string) (cursor, error) {
 		return c, nil
 	}
 	for pair := range strings.SplitSeq(text, ",") {
-		left, right, _ := strings.Cut(pair, ":")
+		partitionText, offsetText, _ := strings.Cut(pair, ":")
 		// The bit sizes admit exactly the non-negative values of int32 and int64.
-		partition, err1 := strconv.ParseUint(left, 10, 31)
-		offset, err2 := strconv.ParseUint(right, 10, 63)
-		if err1 != nil || err2 != nil || len(c) == maxScanPartitions {
+		partition, partitionErr := strconv.ParseUint(partitionText, 10, 31)
+		offset, offsetErr := strconv.ParseUint(offsetText, 10, 63)
+		if partitionErr != nil || offsetErr != nil || len(c) == maxScanPartitions {
 			return nil, fmt.Errorf("want at most %d partition:offset pairs, separated by commas", maxScanPartitions)
 		}
 		c[int32(partition)] = int64(offset)
@@ -68,7 +68,7 @@ func (c cursor) String() string {
 	return strings.Join(pairs, ",")
 }
 
-func (q *query) cursor(name string) cursor {
+func (q *query) cursorParam(name string) cursor {
 	c, err := parseCursor(q.Get(name))
 	if err != nil {
 		q.reject("%s: %v", name, err)
@@ -78,10 +78,10 @@ func (q *query) cursor(name string) cursor {
 
 // recordQuery selects the newest or oldest records of a range of offsets.
 type recordQuery struct {
-	partitions   []*metadata.Partition
-	newest       bool
-	limit        int
-	offset, time int64 // lower bounds; time is -1 if not given
+	partitions              []*metadata.Partition
+	newestFirst             bool
+	limit                   int
+	minOffset, minTimestamp int64 // lower bounds; the timestamp is -1 if not given
 	// after and before bound each partition's range: after includes its offsets, and before does not.
 	after, before cursor
 	isolation     int8
@@ -92,25 +92,25 @@ func readableTopic(r *request) (*metadata.Topic, error) {
 	if err := r.caller.RequireRecords(); err != nil {
 		return nil, err
 	}
-	return r.topic(read)
+	return r.authorizedTopic(opRead)
 }
 
-// parseRecordQuery reads the query parameters. The arguments of r.query.int are the name, the default, the
+// parseRecordQuery reads the query parameters. The arguments of intParam are the name, the default, the
 // minimum and the maximum. A default of -1 marks a parameter that was not given.
 func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 	q := recordQuery{
-		partitions: slices.Collect(r.image.Partitions(t.ID)),
-		newest:     r.query.choice("order", "newest", "oldest") == "newest",
-		limit:      int(r.query.int("limit", defaultPageSize, 1, maxPageSize)),
-		offset:     r.query.int("offset", 0, 0, math.MaxInt64),
-		time:       r.query.int("time", -1, 0, math.MaxInt64),
-		after:      r.query.cursor("after"),
-		before:     r.query.cursor("before"),
+		partitions:   slices.Collect(r.image.Partitions(t.ID)),
+		newestFirst:  r.query.choiceParam("order", "newest", "oldest") == "newest",
+		limit:        int(r.query.intParam("limit", defaultPageSize, 1, maxPageSize)),
+		minOffset:    r.query.intParam("offset", 0, 0, math.MaxInt64),
+		minTimestamp: r.query.intParam("time", -1, 0, math.MaxInt64),
+		after:        r.query.cursorParam("after"),
+		before:       r.query.cursorParam("before"),
 	}
-	if r.query.bool("committed") {
+	if r.query.boolParam("committed") {
 		q.isolation = readCommitted
 	}
-	if i := r.query.int("partition", -1, 0, int64(t.Partitions)-1); i >= 0 {
+	if i := r.query.intParam("partition", -1, 0, int64(t.Partitions)-1); i >= 0 {
 		q.partitions = q.partitions[i : i+1]
 	} else if len(q.partitions) > maxScanPartitions {
 		q.partitions = q.partitions[:maxScanPartitions]
@@ -119,12 +119,13 @@ func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 	return q, r.query.err
 }
 
-// scans returns a scan of the selected range of each partition. It skips a partition whose leader did not
+// newScans returns a scan of the selected range of each partition. It skips a partition whose leader did not
 // return its offsets.
-func (q recordQuery) scans(r *request) (scans []*scan, err error) {
-	starts, ends := listOffsets(r, q.partitions, earliest, q.isolation), listOffsets(r, q.partitions, latest, q.isolation)
-	if q.time >= 0 {
-		starts = listOffsets(r, q.partitions, q.time, q.isolation)
+func (q recordQuery) newScans(r *request) (scans []*scan, err error) {
+	starts := listOffsets(r, q.partitions, earliestTimestamp, q.isolation)
+	ends := listOffsets(r, q.partitions, latestTimestamp, q.isolation)
+	if q.minTimestamp >= 0 {
+		starts = listOffsets(r, q.partitions, q.minTimestamp, q.isolation)
 	}
 	for _, p := range q.partitions {
 		start, hasStart := starts[p]
@@ -133,18 +134,26 @@ func (q recordQuery) scans(r *request) (scans []*scan, err error) {
 			continue
 		}
 		// With several partitions, an offset beyond the end of one only makes that range empty.
-		if len(q.partitions) == 1 && q.offset > end {
-			return nil, access.Errorf(http.StatusBadRequest, "offset %d is out of range: partition %d ends at %d", q.offset, p.Index, end)
+		if len(q.partitions) == 1 && q.minOffset > end {
+			return nil, access.Errorf(http.StatusBadRequest, "offset %d is out of range: partition %d ends at %d", q.minOffset, p.Index, end)
 		}
 		if start < 0 {
-			start = end // no record is as late as q.time
+			start = end // no record is as late as q.minTimestamp
 		}
 		if before, ok := q.before[p.Index]; ok {
 			end = min(end, before)
 		}
 		// The range starts at the highest of the lower bounds, and is empty if that is beyond its end.
-		scans = append(scans, &scan{partition: p.Index, fetch: fetcher(r, p, q.isolation), from: min(end, max(start, q.offset, q.after[p.Index])), to: end,
-			newest: q.newest, contains: []byte(r.query.Get("contains")), fieldBytes: previewBytes})
+		from := min(end, max(start, q.minOffset, q.after[p.Index]))
+		scans = append(scans, &scan{
+			partition:     p.Index,
+			fetch:         newFetchFunc(r, p, q.isolation),
+			from:          from,
+			to:            end,
+			newestFirst:   q.newestFirst,
+			contains:      []byte(r.query.Get("contains")),
+			maxFieldBytes: previewBytes,
+		})
 	}
 	return scans, nil
 }
@@ -160,26 +169,33 @@ func listRecords(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	scans, err := q.scans(r)
+	scans, err := q.newScans(r)
 	if err != nil {
 		return nil, err
 	}
+
 	// The partitions that have offsets to scan share the limits on records and bytes equally.
 	nonEmpty := slices.DeleteFunc(slices.Clone(scans), func(s *scan) bool { return s.from == s.to })
 	for _, s := range nonEmpty {
-		if err := s.run(min(q.limit, maxCandidates/len(nonEmpty)), maxScanBytes/len(nonEmpty)); err != nil {
+		limit := min(q.limit, maxCandidates/len(nonEmpty))
+		if err := s.run(limit, maxScanBytes/len(nonEmpty)); err != nil {
 			r.warn("partition %d: %v", s.partition, err)
 		}
 	}
-	result := recordPage{Records: merge(scans, q.limit)}
+
+	result := recordPage{Records: mergeScans(scans, q.limit)}
 	start, end := q.before, q.after // an unavailable partition keeps its position
 	for _, s := range scans {
 		// The page covers the offsets that were scanned and whose matching records are all on the page.
-		from, to := s.covered()
-		start[s.partition], end[s.partition] = from, to
-		result.More = result.More || to-from < s.to-s.from
+		from, to := s.coveredRange()
+		start[s.partition] = from
+		end[s.partition] = to
+		if to-from < s.to-s.from {
+			result.More = true
+		}
 	}
-	result.Start, result.End = start.String(), end.String()
+	result.Start = start.String()
+	result.End = end.String()
 	return result, nil
 }
 
@@ -189,14 +205,20 @@ func getRecord(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	notFound := access.Errorf(http.StatusNotFound, "topic %s has no record at partition %q, offset %q", t.Name, r.path("partition"), r.path("offset"))
-	index, err1 := strconv.ParseUint(r.path("partition"), 10, 31)
-	offset, err2 := strconv.ParseUint(r.path("offset"), 10, 62) // 62 bits, so that offset+1 cannot overflow
+	notFound := access.Errorf(http.StatusNotFound, "topic %s has no record at partition %q, offset %q", t.Name, r.pathValue("partition"), r.pathValue("offset"))
+	index, indexErr := strconv.ParseUint(r.pathValue("partition"), 10, 31)
+	offset, offsetErr := strconv.ParseUint(r.pathValue("offset"), 10, 62) // 62 bits, so that offset+1 cannot overflow
 	p, ok := r.image.Partition(t.ID, int32(index))
-	if err1 != nil || err2 != nil || !ok {
+	if indexErr != nil || offsetErr != nil || !ok {
 		return nil, notFound
 	}
-	s := scan{partition: p.Index, fetch: fetcher(r, p, readUncommitted), from: int64(offset), to: int64(offset) + 1, fieldBytes: detailBytes}
+	s := scan{
+		partition:     p.Index,
+		fetch:         newFetchFunc(r, p, readUncommitted),
+		from:          int64(offset),
+		to:            int64(offset) + 1,
+		maxFieldBytes: detailBytes,
+	}
 	if err := s.run(1, maxScanBytes); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
 		return nil, err
 	}
@@ -206,11 +228,13 @@ func getRecord(r *request) (any, error) {
 	return s.records[0], nil
 }
 
-// fetcher fetches from the partition's leader, without a session and without waiting.
-func fetcher(r *request, p *metadata.Partition, isolation int8) fetchFunc {
+// newFetchFunc fetches from the partition's leader, without a session and without waiting.
+func newFetchFunc(r *request, p *metadata.Partition, isolation int8) fetchFunc {
 	return func(offset int64) (*kmsg.FetchResponseTopicPartition, error) {
 		entry := kmsg.NewFetchRequestTopicPartition()
-		entry.Partition, entry.FetchOffset, entry.PartitionMaxBytes = p.Index, offset, fetchBytes
+		entry.Partition = p.Index
+		entry.FetchOffset = offset
+		entry.PartitionMaxBytes = fetchBytes
 		req := kmsg.NewPtrFetchRequest()
 		req.IsolationLevel = isolation
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topicName(p.Topic), TopicID: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{entry}}}

@@ -28,47 +28,52 @@ const (
 
 	defaultPageSize = 50
 	maxPageSize     = 500
+	maxPageNumber   = 1_000_000
 )
 
 // request is the state of one API call. It belongs to one goroutine.
 type request struct {
-	ctx    context.Context
-	node   *standalone.Broker
-	image  metadata.Image
-	caller access.Caller
-	path   func(name string) string // returns the value of a wildcard in the URL pattern
-	query  query
+	ctx       context.Context
+	node      *standalone.Broker
+	image     metadata.Image
+	caller    access.Caller
+	pathValue func(name string) string // returns the value of a wildcard in the URL pattern
+	query     query
 
 	// client has the node's own permissions, so handlers must authorize the caller themselves. Each call
 	// has its own client, since a blocked Kafka request delays its whole connection.
-	client   *kgo.Client
-	failed   map[metadata.NodeID]bool // true for the nodes to which a request of this call failed
-	warnings []string
+	client      *kgo.Client
+	failedNodes map[metadata.NodeID]bool // true for the nodes to which a request of this call failed
+	warnings    []string
 }
 
 // warn records why the response is incomplete.
 func (r *request) warn(format string, args ...any) {
-	if w := fmt.Sprintf(format, args...); len(r.warnings) < maxWarnings && !slices.Contains(r.warnings, w) {
-		r.warnings = append(r.warnings, w)
+	warning := fmt.Sprintf(format, args...)
+	if len(r.warnings) < maxWarnings && !slices.Contains(r.warnings, warning) {
+		r.warnings = append(r.warnings, warning)
 	}
 }
 
-// send sends each node its request in parallel. A node that fails is left out of
+// sendAll sends each node its request in parallel. A node that fails is left out of
 // the result with a warning, and is not tried again during the call.
-func send[Response kmsg.Response, Request kmsg.Request](r *request, requests map[metadata.NodeID]Request) map[metadata.NodeID]Response {
+func sendAll[Response kmsg.Response, Request kmsg.Request](r *request, requests map[metadata.NodeID]Request) map[metadata.NodeID]Response {
 	ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
 	defer cancel()
-	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(requests)), func(id metadata.NodeID) bool { return r.failed[id] })
-	responses, errs := make([]kmsg.Response, len(nodes)), make([]error, len(nodes))
+	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(requests)), func(id metadata.NodeID) bool { return r.failedNodes[id] })
+	responses := make([]kmsg.Response, len(nodes))
+	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, id := range nodes {
 		wg.Go(func() { responses[i], errs[i] = r.client.Broker(int(id)).Request(ctx, requests[id]) })
 	}
 	wg.Wait()
+
 	result := map[metadata.NodeID]Response{}
 	for i, id := range nodes {
-		r.failed[id] = errs[i] != nil
-		switch api := kmsg.NameForKey(requests[id].Key()); {
+		r.failedNodes[id] = errs[i] != nil
+		api := kmsg.NameForKey(requests[id].Key())
+		switch {
 		case errors.Is(errs[i], context.DeadlineExceeded):
 			r.warn("node %d did not respond to %s in time", id, api)
 		case errs[i] != nil:
@@ -81,7 +86,7 @@ func send[Response kmsg.Response, Request kmsg.Request](r *request, requests map
 }
 
 func sendTo[Response kmsg.Response](r *request, id metadata.NodeID, req kmsg.Request) (Response, bool) {
-	resp, ok := send[Response](r, map[metadata.NodeID]kmsg.Request{id: req})[id]
+	resp, ok := sendAll[Response](r, map[metadata.NodeID]kmsg.Request{id: req})[id]
 	return resp, ok
 }
 
@@ -93,7 +98,7 @@ func broadcast[Response kmsg.Response, Request kmsg.Request](r *request, newRequ
 			requests[b.Node] = newRequest()
 		}
 	}
-	return send[Response](r, requests)
+	return sendAll[Response](r, requests)
 }
 
 // query parses query parameters and keeps the first error.
@@ -108,9 +113,9 @@ func (q *query) reject(format string, args ...any) {
 	}
 }
 
-// int returns an integer parameter, or fallback if it is absent. A value outside [lowest, highest] sets
+// intParam returns an integer parameter, or fallback if it is absent. A value outside [lowest, highest] sets
 // q.err. The fallback itself may be outside that range.
-func (q *query) int(name string, fallback, lowest, highest int64) int64 {
+func (q *query) intParam(name string, fallback, lowest, highest int64) int64 {
 	if q.Get(name) == "" {
 		return fallback
 	}
@@ -122,20 +127,22 @@ func (q *query) int(name string, fallback, lowest, highest int64) int64 {
 	return n
 }
 
-// choice returns one of choices, by default the first.
-func (q *query) choice(name string, choices ...string) string {
-	if value := q.Get(name); slices.Contains(choices, value) {
+// choiceParam returns one of choices, by default the first.
+func (q *query) choiceParam(name string, choices ...string) string {
+	value := q.Get(name)
+	if slices.Contains(choices, value) {
 		return value
-	} else if value != "" {
+	}
+	if value != "" {
 		q.reject("%s: want %s", name, strings.Join(choices, " or "))
 	}
 	return choices[0]
 }
 
-func (q *query) bool(name string) bool { return q.choice(name, "false", "true") == "true" }
+func (q *query) boolParam(name string) bool { return q.choiceParam(name, "false", "true") == "true" }
 
-// matches reports whether text contains the search parameter, ignoring case.
-func (q *query) matches(text string) bool {
+// matchesSearch reports whether text contains the search parameter, ignoring case.
+func (q *query) matchesSearch(text string) bool {
 	return strings.Contains(strings.ToLower(text), strings.ToLower(q.Get("search")))
 }
 
@@ -149,9 +156,11 @@ type page[T any] struct {
 
 // paginate selects the page that the query names.
 func paginate[T any](q *query, all []T) page[T] {
-	number, size := int(q.int("page", 1, 1, 1_000_000)), int(q.int("pageSize", defaultPageSize, 1, maxPageSize))
+	number := int(q.intParam("page", 1, 1, maxPageNumber))
+	size := int(q.intParam("pageSize", defaultPageSize, 1, maxPageSize))
 	from := min((number-1)*size, len(all))
-	return page[T]{Items: list(all[from:min(from+size, len(all))]), Total: len(all), Page: number, PageSize: size}
+	to := min(from+size, len(all))
+	return page[T]{Items: emptyIfNil(all[from:to]), Total: len(all), Page: number, PageSize: size}
 }
 
 func mapPage[From, To any](p page[From], convert func(From) To) page[To] {
@@ -162,24 +171,24 @@ func mapPage[From, To any](p page[From], convert func(From) To) page[To] {
 	return page[To]{Items: items, Total: p.Total, Page: p.Page, PageSize: p.PageSize}
 }
 
-// list makes a nil slice encode as [] rather than null.
-func list[T any](s []T) []T {
+// emptyIfNil makes a nil slice encode as [] rather than null.
+func emptyIfNil[T any](s []T) []T {
 	if s == nil {
 		return []T{}
 	}
 	return s
 }
 
-// lookup returns nil, which encodes as null, for a missing key.
-func lookup[K comparable, V any](m map[K]V, key K) *V {
+// lookupOrNil returns nil, which encodes as null, for a missing key.
+func lookupOrNil[K comparable, V any](m map[K]V, key K) *V {
 	if v, ok := m[key]; ok {
 		return &v
 	}
 	return nil
 }
 
-// add returns a + b, or nil (unknown) if either is nil.
-func add(a, b *int64) *int64 {
+// addOrNil returns a + b, or nil (unknown) if either is nil.
+func addOrNil(a, b *int64) *int64 {
 	if a == nil || b == nil {
 		return nil
 	}

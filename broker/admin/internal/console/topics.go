@@ -35,10 +35,13 @@ type partitionSummary struct {
 }
 
 func listTopics(r *request) (any, error) {
-	internal := r.query.bool("internal")
+	showInternal := r.query.boolParam("internal")
 	var topics []*metadata.Topic
 	for t := range r.image.Topics() {
-		if (internal || !metadata.IsInternal(t.Name)) && r.query.matches(t.Name) && r.mayDescribe(topicResource, t.Name) {
+		if metadata.IsInternal(t.Name) && !showInternal {
+			continue
+		}
+		if r.query.matchesSearch(t.Name) && r.mayDescribe(topicResource, t.Name) {
 			topics = append(topics, t)
 		}
 	}
@@ -47,11 +50,12 @@ func listTopics(r *request) (any, error) {
 }
 
 func getTopic(r *request) (any, error) {
-	t, err := r.topic(describe)
+	t, err := r.authorizedTopic(opDescribe)
 	if err != nil {
 		return nil, err
 	}
-	return topicSummarizer(r, t)(t), nil
+	summarize := topicSummarizer(r, t)
+	return summarize(t), nil
 }
 
 // topicSummarizer fetches the sizes and offsets of all the topics at once, and returns a function that
@@ -74,17 +78,16 @@ func topicSummarizer(r *request, topics ...*metadata.Topic) func(*metadata.Topic
 			} else if len(p.ISR) < factor {
 				s.UnderReplicated++
 			}
-			// lookup returns nil for an unknown value, and add propagates nil, so one unknown partition
-			// makes the topic's total unknown.
-			s.Records = add(s.Records, distance(lookup(starts, p), lookup(ends, p)))
-			s.SizeBytes = add(s.SizeBytes, lookup(sizes, replica{p, p.Leader}))
+			// One unknown (nil) partition makes the topic's total unknown.
+			s.Records = addOrNil(s.Records, offsetSpan(lookupOrNil(starts, p), lookupOrNil(ends, p)))
+			s.SizeBytes = addOrNil(s.SizeBytes, lookupOrNil(sizes, replica{p, p.Leader}))
 		}
 		return s
 	}
 }
 
-// distance counts the offsets in [from, to), if both are known.
-func distance(from, to *int64) *int64 {
+// offsetSpan counts the offsets in [from, to), if both are known.
+func offsetSpan(from, to *int64) *int64 {
 	if from == nil || to == nil {
 		return nil
 	}
@@ -92,7 +95,7 @@ func distance(from, to *int64) *int64 {
 }
 
 func listPartitions(r *request) (any, error) {
-	t, err := r.topic(describe)
+	t, err := r.authorizedTopic(opDescribe)
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +103,16 @@ func listPartitions(r *request) (any, error) {
 	sizes := replicaSizes(r, selected.Items)
 	starts, ends := logBounds(r, selected.Items)
 	return mapPage(selected, func(p *metadata.Partition) partitionSummary {
-		return partitionSummary{Partition: p.Index, Leader: p.Leader, LeaderEpoch: int32(p.LeaderEpoch), Replicas: p.Replicas, ISR: list(p.ISR),
-			OfflineReplicas: list(offlineReplicas(r.image, p)),
-			StartOffset:     lookup(starts, p), EndOffset: lookup(ends, p), SizeBytes: lookup(sizes, replica{p, p.Leader})}
+		return partitionSummary{
+			Partition:       p.Index,
+			Leader:          p.Leader,
+			LeaderEpoch:     int32(p.LeaderEpoch),
+			Replicas:        p.Replicas,
+			ISR:             emptyIfNil(p.ISR),
+			OfflineReplicas: emptyIfNil(offlineReplicas(r.image, p)),
+			StartOffset:     lookupOrNil(starts, p),
+			EndOffset:       lookupOrNil(ends, p),
+			SizeBytes:       lookupOrNil(sizes, replica{p, p.Leader}),
+		}
 	}), nil
 }

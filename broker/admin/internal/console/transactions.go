@@ -33,15 +33,24 @@ func listTransactions(r *request) (any, error) {
 	if r.image.FeatureLevel() < metadata.LevelTransactions {
 		return paginate(&r.query, all), nil
 	}
-	onlyOpen := r.query.bool("open")
+	onlyOpen := r.query.boolParam("open")
 	for node, resp := range broadcast[*kmsg.ListTransactionsResponse](r, kmsg.NewPtrListTransactionsRequest) {
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			r.warn("node %d did not list its transactions: %v", node, err)
 		}
 		for _, t := range resp.TransactionStates {
 			open := slices.Contains([]string{"Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"}, t.TransactionState)
-			if (open || !onlyOpen) && r.query.matches(t.TransactionalID) && r.mayDescribe(transactionResource, t.TransactionalID) {
-				all = append(all, &transaction{ID: t.TransactionalID, State: t.TransactionState, Coordinator: node, ProducerID: t.ProducerID, Topics: []topicPartitions{}})
+			if onlyOpen && !open {
+				continue
+			}
+			if r.query.matchesSearch(t.TransactionalID) && r.mayDescribe(transactionResource, t.TransactionalID) {
+				all = append(all, &transaction{
+					ID:          t.TransactionalID,
+					State:       t.TransactionState,
+					Coordinator: node,
+					ProducerID:  t.ProducerID,
+					Topics:      []topicPartitions{},
+				})
 			}
 		}
 	}
@@ -58,21 +67,24 @@ func describeTransactions(r *request, transactions []*transaction) {
 	for _, t := range transactions {
 		req := cmp.Or(requests[t.Coordinator], kmsg.NewPtrDescribeTransactionsRequest())
 		req.TransactionalIDs = append(req.TransactionalIDs, t.ID)
-		byID[t.ID], requests[t.Coordinator] = t, req
+		byID[t.ID] = t
+		requests[t.Coordinator] = req
 	}
-	for _, resp := range send[*kmsg.DescribeTransactionsResponse](r, requests) {
-		for _, d := range resp.TransactionStates {
-			t := byID[d.TransactionalID]
-			if t == nil || d.ErrorCode != 0 {
+	for _, resp := range sendAll[*kmsg.DescribeTransactionsResponse](r, requests) {
+		for _, described := range resp.TransactionStates {
+			t := byID[described.TransactionalID]
+			if t == nil || described.ErrorCode != 0 {
 				continue // it has expired or moved since the listing
 			}
-			t.State, t.ProducerEpoch, t.TimeoutMillis = d.State, &d.ProducerEpoch, &d.TimeoutMillis
-			if d.StartTimestamp > 0 {
-				t.StartedAt = &d.StartTimestamp
+			t.State = described.State
+			t.ProducerEpoch = &described.ProducerEpoch
+			t.TimeoutMillis = &described.TimeoutMillis
+			if described.StartTimestamp > 0 {
+				t.StartedAt = &described.StartTimestamp
 			}
-			for _, topic := range d.Topics {
+			for _, topic := range described.Topics {
 				if r.mayDescribe(topicResource, topic.Topic) {
-					t.Topics = append(t.Topics, topicPartitions{topic.Topic, list(topic.Partitions)})
+					t.Topics = append(t.Topics, topicPartitions{topic.Topic, emptyIfNil(topic.Partitions)})
 				}
 			}
 		}

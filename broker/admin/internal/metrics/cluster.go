@@ -10,18 +10,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-func isController(s *telemetry.Sample) bool { return s.Quorum.Leader == s.Node }
+func isActiveController(s *telemetry.Sample) bool { return s.Quorum.Leader == s.Node }
 
 // writeCluster writes the metrics of the whole cluster. Dashboards sum them over all nodes, so only the
 // active controller reports them. The other nodes use an empty image, which yields zeros and no labelled
 // series. topics limits the number of per-topic series.
-func writeCluster(w *writer, s *telemetry.Sample, topics *limit) {
+func writeCluster(w *writer, s *telemetry.Sample, topics *seriesLimit) {
 	var image metadata.Image
-	if isController(s) {
+	if isActiveController(s) {
 		image = s.Image
 	}
-	w.gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller.").int("", flag(isController(s)))
-	w.gauge("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader.").int("", int64(image.LeaderlessCount()))
+	w.gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller.").writeInt("", boolToInt(isActiveController(s)))
+	w.gauge("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader.").writeInt("", int64(image.LeaderlessCount()))
 	w.gauge("kafka_broker_info", "1 for each broker that is not fenced.")
 	var live, fenced int64
 	for b := range image.Brokers() {
@@ -29,18 +29,19 @@ func writeCluster(w *writer, s *telemetry.Sample, topics *limit) {
 			fenced++
 		} else if !image.DedicatedController(b.Node) {
 			live++
-			w.int(label("address", net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))).and(intLabel("id", b.Node)), 1)
+			address := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+			w.writeInt(label("address", address).and(intLabel("id", b.Node)), 1)
 		}
 	}
-	w.gauge("kafka_controller_kafkacontroller_fencedbrokercount", "Fenced brokers.").int("", fenced)
+	w.gauge("kafka_controller_kafkacontroller_fencedbrokercount", "Fenced brokers.").writeInt("", fenced)
 	w.gauge("kafka_brokers", "Brokers that are not fenced.")
-	if isController(s) {
-		w.int("", live)
+	if isActiveController(s) {
+		w.writeInt("", live)
 	}
 	w.gauge("kafka_topic_partitions", "Partitions of a topic.")
 	for t := range image.Topics() {
-		if topics.admit() {
-			w.int(label("topic", t.Name), int64(t.Partitions))
+		if topics.tryAdmit() {
+			w.writeInt(label("topic", t.Name), int64(t.Partitions))
 		}
 	}
 }
@@ -48,12 +49,12 @@ func writeCluster(w *writer, s *telemetry.Sample, topics *limit) {
 func writeQuorum(w *writer, s *telemetry.Sample) {
 	const raft, channel = "kafka_server_raftmetrics_", "kafka_server_raftchannelmetrics_"
 	q := &s.Quorum
-	w.gauge(raft+"current_state", "1 for the node's role in the metadata quorum.").int(label("current_state", quorumState(s)), 1)
-	w.gauge(raft+"current_leader", "The active controller, or -1.").int("", int64(q.Leader))
-	w.gauge(raft+"current_vote", "The node's vote in this term, or -1.").int("", int64(q.Vote))
-	w.gauge(raft+"current_epoch", "The Raft term.").int("", q.Term)
-	w.gauge(raft+"high_watermark", "Committed entries of the metadata log.").int("", q.CommitIndex)
-	w.gauge(raft+"log_end_offset", "Durable entries of the metadata log.").int("", q.LastIndex)
+	w.gauge(raft+"current_state", "1 for the node's role in the metadata quorum.").writeInt(label("current_state", quorumState(s)), 1)
+	w.gauge(raft+"current_leader", "The active controller, or -1.").writeInt("", int64(q.Leader))
+	w.gauge(raft+"current_vote", "The node's vote in this term, or -1.").writeInt("", int64(q.Vote))
+	w.gauge(raft+"current_epoch", "The Raft term.").writeInt("", q.Term)
+	w.gauge(raft+"high_watermark", "Committed entries of the metadata log.").writeInt("", q.CommitIndex)
+	w.gauge(raft+"log_end_offset", "Durable entries of the metadata log.").writeInt("", q.LastIndex)
 
 	// Raft messages arrive as QuorumMessages requests, so that API's statistics count what was received.
 	var received telemetry.Request
@@ -62,16 +63,17 @@ func writeQuorum(w *writer, s *telemetry.Sample) {
 			received = r
 		}
 	}
-	w.counter(channel+"request_total", "Batches of Raft messages sent.").int("", q.SentRequests)
-	w.counter(channel+"response_total", "Batches of Raft messages received.").int("", received.Count)
-	w.counter(channel+"outgoing_byte_total", "Bytes of Raft messages sent, without framing.").int("", q.SentBytes)
-	w.counter(channel+"incoming_byte_total", "Bytes of Raft messages received, with framing.").int("", received.Bytes)
+	w.counter(channel+"request_total", "Batches of Raft messages sent.").writeInt("", q.SentRequests)
+	w.counter(channel+"response_total", "Batches of Raft messages received.").writeInt("", received.Count)
+	w.counter(channel+"outgoing_byte_total", "Bytes of Raft messages sent, without framing.").writeInt("", q.SentBytes)
+	w.counter(channel+"incoming_byte_total", "Bytes of Raft messages received, with framing.").writeInt("", received.Bytes)
 }
 
 // quorumState returns the name that KRaft has for the node's role.
 func quorumState(s *telemetry.Sample) string {
-	switch q := &s.Quorum; {
-	case isController(s):
+	q := &s.Quorum
+	switch {
+	case isActiveController(s):
 		return "leader"
 	case !slices.Contains(q.Voters, s.Node):
 		return "observer"

@@ -11,8 +11,7 @@ import (
 // partition, by topic and by group. Each level is first collected as rows, a row being a set of labels with
 // its values, because all series of one metric must be written together.
 //
-// Limits cap the number of groups and offsets that get series. A limit's admit method takes one from its
-// allowance, and returns false if none is left.
+// The pawl.metrics.max settings cap the number of groups and offsets that get series.
 
 // progress is a group's position in a partition, or the total of several.
 type progress struct {
@@ -23,51 +22,54 @@ type progress struct {
 func (p *progress) add(other progress) {
 	p.offset += other.offset
 	p.records += other.records
-	p.millis = max(p.millis, other.millis)
+	p.ageMillis = max(p.ageMillis, other.ageMillis)
 	p.unknown = p.unknown || other.unknown
 }
 
 // writeGroups writes the metrics of the groups that this node coordinates. lags[i][j] belongs to
 // groups[i].Offsets[j]. An offset beyond pawl.metrics.max.offsets gets no series of its own, but still
 // counts in the totals.
-func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limits) {
+func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seriesLimits) {
 	var admitted rows[*telemetry.Group]
 	var byPartition, byTopic, byGroup rows[progress]
 	states := map[string]int64{}
 	for i := range groups {
 		g := &groups[i]
 		// Every group is counted by state, even one that gets no series of its own.
-		if states[g.State]++; !limits.groups.admit() {
+		states[g.State]++
+		if !limits.groups.tryAdmit() {
 			continue
 		}
-		// A group's offsets are sorted by topic, so the last row of byTopic accumulates the current topic,
-		// whose name is in topic. That row is added with the topic's first admitted offset. A topic without
-		// any has no row, and counts only in the group's total.
-		id, topic, total := label("consumergroup", g.ID), "", progress{}
+		groupLabel := label("consumergroup", g.ID)
+		var total progress
+		// A group's offsets are sorted by topic, so the last row of byTopic accumulates currentTopic. That row
+		// is added with the topic's first admitted offset. A topic without any has no row, and counts only in
+		// the group's total.
+		currentTopic := ""
 		for j, o := range g.Offsets {
 			p := progress{o.Offset, lags[i][j]}
-			if limits.offsets.admit() {
-				byPartition.add(id.and(partitionLabels(o.Topic, o.Partition)), p)
-				if o.Topic != topic {
-					topic = o.Topic
-					byTopic.add(id.and(label("topic", topic)), progress{})
+			if limits.offsets.tryAdmit() {
+				byPartition.add(groupLabel.and(partitionLabels(o.Topic, o.Partition)), p)
+				if o.Topic != currentTopic {
+					currentTopic = o.Topic
+					byTopic.add(groupLabel.and(label("topic", currentTopic)), progress{})
 				}
 			}
 			if o.Offset < 0 { // a negative offset means that nothing is committed
 				continue
 			}
-			// Add the offset to the group's total and, if its topic has a row, to that row.
-			if total.add(p); o.Topic == topic {
+			total.add(p)
+			if o.Topic == currentTopic {
 				byTopic[len(byTopic)-1].item.add(p)
 			}
 		}
-		admitted.add(id, g)
-		byGroup.add(id, total)
+		admitted.add(groupLabel, g)
+		byGroup.add(groupLabel, total)
 	}
 
 	w.gauge("pawl_groups", "Groups that this node coordinates. Kafka: NumGroups, NumGroupsStable and so on.")
 	for _, state := range slices.Sorted(maps.Keys(states)) {
-		w.int(label("state", state), states[state])
+		w.writeInt(label("state", state), states[state])
 	}
 	admitted.write(w.gauge("kafka_consumergroup_members", "Members of a group."), func(g *telemetry.Group) int64 { return int64(g.Members) })
 	admitted.write(w.gauge("pawl_consumergroup_epoch", "Generation or group epoch, which each rebalance increases."),
@@ -75,7 +77,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limi
 	w.gauge("pawl_consumergroup_expiry_timestamp_seconds", "When the first committed offset of a group expires, unless a member joins or commits.")
 	for _, g := range admitted {
 		if g.item.ExpiryMillis != 0 {
-			w.float(g.labels, float64(g.item.ExpiryMillis)/1000)
+			w.writeFloat(g.labels, float64(g.item.ExpiryMillis)/1000)
 		}
 	}
 	writeProgress(w, byPartition, byTopic, byGroup)
@@ -84,7 +86,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limi
 func writeProgress(w *writer, byPartition, byTopic, byGroup rows[progress]) {
 	offset := func(p progress) int64 { return p.offset }
 	records := func(p progress) int64 { return p.records }
-	seconds := func(p progress) int64 { return p.millis / 1000 }
+	seconds := func(p progress) int64 { return p.ageMillis / 1000 }
 	byPartition.write(w.gauge("kafka_consumergroup_current_offset", "Committed offset of a group that this node coordinates."), offset)
 	byTopic.write(w.gauge("kafka_consumergroup_current_offset_sum", "Sum of a group's committed offsets in a topic."), offset)
 

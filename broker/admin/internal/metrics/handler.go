@@ -28,16 +28,16 @@ const (
 )
 
 type handler struct {
-	broker  *standalone.Broker
-	scrapes chan struct{} // a semaphore
-	process *process      // collects the Go runtime and process metrics
-	window  window        // the counters of earlier scrapes, for the metrics that are averages
-	lag     lagTracker
+	broker       *standalone.Broker
+	scrapes      chan struct{}     // a semaphore
+	process      *processCollector // collects the Go runtime and process metrics
+	rateBaseline rateBaseline      // the counters of earlier scrapes, for the metrics that are averages
+	lag          lagTracker
 }
 
 // Handler returns the handler of /metrics.
 func Handler(b *standalone.Broker) http.Handler {
-	return &handler{broker: b, scrapes: make(chan struct{}, maxScrapes), process: newProcess()}
+	return &handler{broker: b, scrapes: make(chan struct{}, maxScrapes), process: newProcessCollector()}
 }
 
 // ServeHTTP implements http.Handler.
@@ -78,9 +78,9 @@ func acceptsGzip(header string) bool {
 func (h *handler) scrape(ctx context.Context, w *writer) {
 	sampleCtx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
-	s, err := h.broker.Sample(sampleCtx, telemetry.Full)
-	w.gauge("pawl_event_loop_responsive", "0 if the event loop did not respond within 3 s, which leaves most metrics out.").int("", flag(err == nil))
-	w.gauge("pawl_ready", "1 if /ready succeeds.").int("", flag(h.broker.NotReady() == ""))
+	sample, err := h.broker.Sample(sampleCtx, telemetry.Full)
+	w.gauge("pawl_event_loop_responsive", "0 if the event loop did not respond within 3 s, which leaves most metrics out.").writeInt("", boolToInt(err == nil))
+	w.gauge("pawl_ready", "1 if /ready succeeds.").writeInt("", boolToInt(h.broker.NotReady() == ""))
 	writeStatus(w, h.broker.Status(), h.broker.Health())
 	writeHealth(w, h.broker.ClusterHealth())
 	writeListeners(w, h.broker.ListenerStats())
@@ -89,21 +89,24 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	if err != nil {
 		return
 	}
-	writeRequests(w, s.Requests)
-	writeAccess(w, s.Access)
-	writeDisk(w, &s)
-	writeReplication(w, &s)
-	writePeers(w, s.Peers)
-	writeTransactions(w, s.Transactions)
-	writeQuorum(w, &s)
-	writeRates(w, h.window.advance(totalsOf(&s, cpu)))
 
-	limits := newLimits(s.Config)
-	writeCluster(w, &s, &limits.clusterTopics)
-	writeTopics(w, &s, &limits.localTopics)
-	writePartitions(w, &s, &limits.partitions)
-	logs := newLogClient(h.broker, &s)
+	writeRequests(w, sample.Requests)
+	writeAccess(w, sample.Access)
+	writeDisk(w, &sample)
+	writeReplication(w, &sample)
+	writePeers(w, sample.Peers)
+	writeTransactions(w, sample.Transactions)
+	writeQuorum(w, &sample)
+	increase := h.rateBaseline.advance(totalsOf(&sample, cpu))
+	writeRates(w, increase)
+
+	limits := newLimits(sample.Config)
+	writeCluster(w, &sample, &limits.clusterTopics)
+	writeTopics(w, &sample, &limits.localTopics)
+	writePartitions(w, &sample, &limits.partitions)
+	logs := newLogClient(h.broker, &sample)
 	defer logs.close()
-	writeGroups(w, s.Groups, h.lag.measure(ctx, s.Groups, s.WallMillis, logs), limits)
+	lags := h.lag.measure(ctx, sample.Groups, sample.WallMillis, logs)
+	writeGroups(w, sample.Groups, lags, limits)
 	limits.write(w)
 }

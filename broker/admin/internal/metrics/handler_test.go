@@ -193,7 +193,7 @@ func TestAcceptsGzip(t *testing.T) {
 }
 
 func TestWindowIsNotShortenedByOtherScrapes(t *testing.T) {
-	var w window
+	var w rateBaseline
 	for _, step := range [][2]time.Duration{{10, 10}, {30, 30}, {31, 31}, {60, 30}, {61, 31}, {300, 240}} {
 		if got := w.advance(totals{elapsed: step[0] * time.Second}).elapsed; got != step[1]*time.Second {
 			t.Errorf("at %d s the window is %v, want %d s", step[0], got, step[1])
@@ -208,7 +208,7 @@ func FuzzLabel(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value string) {
 		var text strings.Builder
 		w := &writer{out: bufio.NewWriter(&text)}
-		w.gauge("m", "Help.").int(label("l", value), 1)
+		w.gauge("m", "Help.").writeInt(label("l", value), 1)
 		w.out.Flush()
 		parser := expfmt.NewTextParser(model.LegacyValidation)
 		families, err := parser.TextToMetricFamilies(strings.NewReader(text.String()))
@@ -234,7 +234,7 @@ func BenchmarkScrape(b *testing.B) {
 	series := len(f.expect(nil))
 	req := httptest.NewRequest("GET", "/metrics", nil)
 	req.Header.Set("Accept-Encoding", "gzip")
-	cpu := func() time.Duration { return newProcess().write(&writer{out: bufio.NewWriter(io.Discard)}) }
+	cpu := func() time.Duration { return newProcessCollector().write(&writer{out: bufio.NewWriter(io.Discard)}) }
 	before := cpu()
 	b.ReportAllocs()
 	for b.Loop() {

@@ -19,8 +19,8 @@ const (
 
 // lag is the distance from a committed offset to the high watermark.
 type lag struct {
-	records, millis int64 // millis is the estimated age of the oldest unconsumed record
-	unknown         bool  // the end offset is not known, or nothing is committed
+	records, ageMillis int64 // ageMillis is the estimated age of the oldest unconsumed record
+	unknown            bool  // the end offset is not known, or nothing is committed
 }
 
 type partitionID struct {
@@ -64,9 +64,11 @@ func (t *lagTracker) measure(ctx context.Context, groups []telemetry.Group, nowM
 	for _, g := range groups {
 		for _, o := range g.Offsets {
 			id := partitionID{logs.topicID(o.Topic), o.Partition}
-			positions, consumed[id] = append(positions, position{id, o.Offset}), true
+			positions = append(positions, position{id, o.Offset})
+			consumed[id] = true
 		}
 	}
+
 	endCtx, cancel := context.WithTimeout(ctx, endOffsetTimeout)
 	defer cancel()
 	ends := logs.endOffsets(endCtx, consumed)
@@ -76,9 +78,11 @@ func (t *lagTracker) measure(ctx context.Context, groups []telemetry.Group, nowM
 		t.probe(ctx, coarse, logs)
 		lags, _ = t.estimate(positions, ends)
 	}
+
 	byGroup := make([][]lag, len(groups))
 	for i, g := range groups {
-		byGroup[i], lags = lags[:len(g.Offsets)], lags[len(g.Offsets):]
+		byGroup[i] = lags[:len(g.Offsets)]
+		lags = lags[len(g.Offsets):]
 	}
 	return byGroup
 }
@@ -103,7 +107,8 @@ func (t *lagTracker) observe(consumed map[partitionID]bool, ends map[partitionID
 func (t *lagTracker) estimate(positions []position, ends map[partitionID]int64) (lags []lag, coarse map[position]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	lags, coarse = make([]lag, len(positions)), map[position]bool{}
+	lags = make([]lag, len(positions))
+	coarse = map[position]bool{}
 	for i, p := range positions {
 		end, ok := ends[p.partition]
 		line := t.timelines[p.partition]
@@ -112,7 +117,8 @@ func (t *lagTracker) estimate(positions []position, ends map[partitionID]int64) 
 			continue
 		}
 		millis, precise := line.age(p.offset)
-		if lags[i] = (lag{records: max(0, end-p.offset), millis: millis}); !precise {
+		lags[i] = lag{records: max(0, end-p.offset), ageMillis: millis}
+		if !precise {
 			coarse[p] = true
 		}
 	}
@@ -126,15 +132,16 @@ func (t *lagTracker) probe(ctx context.Context, positions map[position]bool, log
 	defer cancel()
 	probes := 0
 	for p := range positions {
-		if probes++; probes > maxProbes || ctx.Err() != nil {
+		probes++
+		if probes > maxProbes || ctx.Err() != nil {
 			return
 		}
 		millis, ok := logs.timestamp(ctx, p.partition, p.offset)
 		t.mu.Lock()
 		// Add the timestamp to the timeline, but only if that still has a point that includes the record. A
 		// concurrent scrape may have removed the point while the lock was released.
-		if line := t.timelines[p.partition]; ok && line.after(p.offset) < len(line) {
-			line.pin(p.offset, millis)
+		if line := t.timelines[p.partition]; ok && line.firstPointWith(p.offset) < len(line) {
+			line.insertTimestamp(p.offset, millis)
 			t.timelines[p.partition] = line
 		}
 		t.mu.Unlock()

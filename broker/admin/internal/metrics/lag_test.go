@@ -62,7 +62,7 @@ func TestLagInSecondsHasABoundedError(t *testing.T) {
 				age = now - log.timestamps[offset]
 			}
 			got := tracker.measure(t.Context(), groupAt(offset, 1), now, &log)[0][0]
-			if got.unknown || got.records != end-offset || max(got.millis-age, age-got.millis) > max(preciseMillis, age/2) {
+			if got.unknown || got.records != end-offset || max(got.ageMillis-age, age-got.ageMillis) > max(preciseMillis, age/2) {
 				t.Fatalf("lag is %+v, want %d records and %d ms", got, end-offset, age)
 			}
 			for _, line := range tracker.timelines {

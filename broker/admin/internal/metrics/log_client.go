@@ -17,8 +17,8 @@ import (
 
 // Timestamps for ListOffsets.
 const (
-	latestOffset = -1
-	firstRecord  = 0 // finds the first record with a timestamp of at least 0, which is the oldest
+	latestTimestamp = -1
+	oldestTimestamp = 0 // finds the first record with a timestamp of at least 0, which is the oldest
 )
 
 // logClient reads end offsets and record timestamps for the lag metrics of one scrape; it implements
@@ -107,23 +107,24 @@ func (c *logClient) endOffsets(ctx context.Context, wanted map[partitionID]bool)
 	}
 	results := make(chan map[partitionID]point)
 	for leader, ids := range byLeader {
-		go func() { results <- c.listOffsets(ctx, leader, ids, latestOffset) }()
+		go func() { results <- c.listOffsets(ctx, leader, ids, latestTimestamp) }()
 	}
 	for range byLeader {
 		for id, p := range <-results {
-			ends[id] = p.end
+			ends[id] = p.endOffset
 		}
 	}
 	return ends
 }
 
-// listOffsets returns the offset (point.end) and timestamp that a leader finds for each partition. It
+// listOffsets returns the offset (point.endOffset) and timestamp that a leader finds for each partition. It
 // omits the partitions that fail.
 func (c *logClient) listOffsets(ctx context.Context, leader metadata.NodeID, ids []partitionID, timestamp int64) map[partitionID]point {
 	byTopic := map[metadata.TopicID][]kmsg.ListOffsetsRequestTopicPartition{}
 	for _, id := range ids {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = id.index, timestamp
+		p.Partition = id.index
+		p.Timestamp = timestamp
 		byTopic[id.topic] = append(byTopic[id.topic], p)
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
@@ -150,20 +151,23 @@ func (c *logClient) listOffsets(ctx context.Context, leader metadata.NodeID, ids
 // can be read without decompression.
 func (c *logClient) timestamp(ctx context.Context, id partitionID, offset int64) (millis int64, ok bool) {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = id.index, offset, 1 // the first batch is returned whole
+	p.Partition = id.index
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1 // the first batch is returned whole
 	req := kmsg.NewPtrFetchRequest()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.topicName(id.topic), TopicID: id.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, ok := c.request(ctx, c.leader(id), req).(*kmsg.FetchResponse)
 	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return 0, false
 	}
-	switch got := &resp.Topics[0].Partitions[0]; {
+	data := &resp.Topics[0].Partitions[0]
+	switch {
 	// If the offset has been deleted, use the oldest retained record instead.
-	case got.ErrorCode == kerr.OffsetOutOfRange.Code:
-		oldest, ok := c.listOffsets(ctx, c.leader(id), []partitionID{id}, firstRecord)[id]
+	case data.ErrorCode == kerr.OffsetOutOfRange.Code:
+		oldest, ok := c.listOffsets(ctx, c.leader(id), []partitionID{id}, oldestTimestamp)[id]
 		return oldest.millis, ok
-	case got.ErrorCode == 0 && len(got.RecordBatches) >= record.HeaderSize:
-		return int64(record.Batch(got.RecordBatches).MaxTimestamp()), true
+	case data.ErrorCode == 0 && len(data.RecordBatches) >= record.HeaderSize:
+		return int64(record.Batch(data.RecordBatches).MaxTimestamp()), true
 	}
 	return 0, false
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// process collects the standard go_ and process_ metrics.
-type process struct{ registry *prometheus.Registry }
+// processCollector collects the standard go_ and process_ metrics.
+type processCollector struct{ registry *prometheus.Registry }
 
-func newProcess() *process {
+func newProcessCollector() *processCollector {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return &process{registry}
+	return &processCollector{registry}
 }
 
 // write writes the Go runtime, process and block I/O metrics. It returns the CPU time that the process
 // has used.
-func (p *process) write(w *writer) (cpu time.Duration) {
+func (p *processCollector) write(w *writer) (cpu time.Duration) {
 	families, _ := p.registry.Gather() // returns what it could collect
 	for _, f := range families {
 		expfmt.MetricFamilyToText(w.out, f)
@@ -36,7 +36,7 @@ func (p *process) write(w *writer) (cpu time.Duration) {
 		var bytes int64
 		_, rest, _ := strings.Cut(string(stats), "\n"+field+":")
 		if _, err := fmt.Sscan(rest, &bytes); err == nil {
-			w.int("", bytes)
+			w.writeInt("", bytes)
 		}
 	}
 	return cpu

@@ -19,40 +19,52 @@ type totals struct {
 }
 
 func totalsOf(s *telemetry.Sample, cpu time.Duration) totals {
-	return totals{s.Uptime, s.Host.LoopIdle, cpu, s.Quorum.Appended, s.Quorum.Fetched, s.Quorum.Commits}
+	return totals{
+		elapsed:  s.Uptime,
+		loopIdle: s.Host.LoopIdle,
+		cpu:      cpu,
+		appended: s.Quorum.Appended,
+		fetched:  s.Quorum.Fetched,
+		commits:  s.Quorum.Commits,
+	}
 }
 
-// window remembers the totals of two earlier scrapes that are at least rateWindow apart. Rates are measured
+// rateBaseline remembers the totals of two earlier scrapes that are at least rateWindow apart. Rates are measured
 // from the older one, so that several scrapers do not shorten each other's interval.
-type window struct {
+type rateBaseline struct {
 	mu           sync.Mutex
 	older, newer totals
 }
 
 // advance records the current totals, and returns their increase over at least rateWindow, or since the
 // node started.
-func (w *window) advance(now totals) totals {
+func (w *rateBaseline) advance(now totals) totals {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if now.elapsed-w.newer.elapsed >= rateWindow {
-		w.older, w.newer = w.newer, now
+		w.older = w.newer
+		w.newer = now
 	}
 	old := &w.older
 	return totals{
-		now.elapsed - old.elapsed, now.loopIdle - old.loopIdle, now.cpu - old.cpu,
-		now.appended - old.appended, now.fetched - old.fetched, now.commits.Sub(old.commits),
+		elapsed:  now.elapsed - old.elapsed,
+		loopIdle: now.loopIdle - old.loopIdle,
+		cpu:      now.cpu - old.cpu,
+		appended: now.appended - old.appended,
+		fetched:  now.fetched - old.fetched,
+		commits:  now.commits.Sub(old.commits),
 	}
 }
 
-// writeRates writes the averages over an interval in which the totals increased by d.
-func writeRates(w *writer, d totals) {
-	seconds := max(d.elapsed, time.Millisecond).Seconds()
+// writeRates writes the averages over an interval in which the totals increased by delta.
+func writeRates(w *writer, delta totals) {
+	seconds := max(delta.elapsed, time.Millisecond).Seconds()
 	w.gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "Idle share of the event loop, from 0 to 1.").
-		float("", d.loopIdle.Seconds()/seconds)
+		writeFloat("", delta.loopIdle.Seconds()/seconds)
 	w.gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Share of GOMAXPROCS that the process left unused, from 0 to 1.").
-		float("", max(0, 1-d.cpu.Seconds()/seconds/float64(runtime.GOMAXPROCS(0))))
-	w.gauge("kafka_server_raftmetrics_append_records_rate", "Metadata log entries appended per second as the leader.").float("", float64(d.appended)/seconds)
-	w.gauge("kafka_server_raftmetrics_fetch_records_rate", "Metadata log entries received per second from the leader.").float("", float64(d.fetched)/seconds)
+		writeFloat("", max(0, 1-delta.cpu.Seconds()/seconds/float64(runtime.GOMAXPROCS(0))))
+	w.gauge("kafka_server_raftmetrics_append_records_rate", "Metadata log entries appended per second as the leader.").writeFloat("", float64(delta.appended)/seconds)
+	w.gauge("kafka_server_raftmetrics_fetch_records_rate", "Metadata log entries received per second from the leader.").writeFloat("", float64(delta.fetched)/seconds)
 	w.gauge("kafka_server_raftmetrics_commit_latency_avg", "Mean milliseconds to commit a metadata log entry, or 0 without any.").
-		float("", d.commits.Mean().Seconds()*1000)
+		writeFloat("", delta.commits.Mean().Seconds()*1000)
 }

@@ -54,13 +54,13 @@ func writeRequests(w *writer, requests []telemetry.Request) {
 	w.histogram("pawl_request_duration_seconds", "Time from dispatch to response. Kafka: LocalTimeMs plus RemoteTimeMs.")
 	for _, a := range apis {
 		if a.item.Latency.Count > 0 {
-			w.buckets(a.labels, a.item.Latency)
+			w.writeBuckets(a.labels, a.item.Latency)
 		}
 	}
 	w.counter("pawl_request_errors_total", "Error codes in responses, one per failed entry. Kafka: ErrorsPerSec.")
 	for _, a := range apis {
 		for _, e := range a.item.Errors {
-			w.int(a.labels.and(label("error", errorName(e.Code))), e.Count)
+			w.writeInt(a.labels.and(label("error", errorName(e.Code))), e.Count)
 		}
 	}
 }

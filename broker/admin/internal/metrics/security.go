@@ -49,17 +49,17 @@ func writeCertificates(w *writer, certificates []security.Certificate) {
 	stores.write(w.gauge("pawl_certificate_expiry_timestamp_seconds", "When a key's chain, or the last trusted certificate, expires."),
 		func(c security.Certificate) int64 { return c.NotAfter.Unix() })
 	stores.write(w.gauge("pawl_certificate_reload_failed", "1 if a changed store cannot be loaded, so that the previous one is in use."),
-		func(c security.Certificate) int64 { return flag(c.ReloadError != "") })
+		func(c security.Certificate) int64 { return boolToInt(c.ReloadError != "") })
 }
 
 func writeAccess(w *writer, a telemetry.Access) {
-	w.counter("pawl_authorization_denials_total", "Requests and partition reads that ACLs denied.").int("", a.Denied)
+	w.counter("pawl_authorization_denials_total", "Requests and partition reads that ACLs denied.").writeInt("", a.Denied)
 	w.counter("pawl_throttled_responses_total", "Responses throttled by a client quota.")
 	for _, t := range a.Throttled {
-		w.int(label("quota", t.Quota), t.Responses)
+		w.writeInt(label("quota", t.Quota), t.Responses)
 	}
 	w.counter("pawl_throttle_seconds_total", "Throttle time imposed by a client quota.")
 	for _, t := range a.Throttled {
-		w.float(label("quota", t.Quota), float64(t.Millis)/1000)
+		w.writeFloat(label("quota", t.Quota), float64(t.Millis)/1000)
 	}
 }

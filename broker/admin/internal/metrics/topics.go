@@ -10,13 +10,13 @@ import (
 
 // writeTopics writes each topic's traffic and, as Kafka does, the node's total in a
 // series without a topic label.
-func writeTopics(w *writer, s *telemetry.Sample, limit *limit) {
+func writeTopics(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 	const prefix = "kafka_server_brokertopicmetrics_"
 	type topic = *telemetry.Topic
 	// Row 0 has no labels and holds the node's total traffic. It has no size, so the size gauge skips it.
 	all := rows[topic]{{item: &telemetry.Topic{Traffic: s.Traffic}}}
 	for i := range s.Topics {
-		if limit.admit() {
+		if limit.tryAdmit() {
 			all.add(label("topic", s.Topics[i].Name), &s.Topics[i])
 		}
 	}
@@ -38,14 +38,14 @@ type partitionState struct {
 
 // writePartitions writes the series of single partitions. Each replica reports its size.
 // The rest comes from the leader, or from the controller if there is no leader.
-func writePartitions(w *writer, s *telemetry.Sample, limit *limit) {
+func writePartitions(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 	// local has the replicas on this node, and led those that it leads. states has the partitions whose
-	// metadata this node reports. limit.admit uses up one of the allowed partitions, or returns false.
+	// metadata this node reports.
 	type replica = *telemetry.Partition
 	var local, led rows[replica]
 	var states rows[partitionState]
 	for i := range s.Partitions {
-		if !limit.admit() {
+		if !limit.tryAdmit() {
 			continue
 		}
 		p := &s.Partitions[i]
@@ -56,9 +56,9 @@ func writePartitions(w *writer, s *telemetry.Sample, limit *limit) {
 			states.add(l, partitionState{state, s.Image.EffectiveMinISR(state)})
 		}
 	}
-	if isController(s) {
+	if isActiveController(s) {
 		for state := range s.Image.Leaderless() {
-			if t, ok := s.Image.TopicByID(state.Topic); ok && limit.admit() {
+			if t, ok := s.Image.TopicByID(state.Topic); ok && limit.tryAdmit() {
 				states.add(partitionLabels(t.Name, state.Index), partitionState{state, s.Image.EffectiveMinISR(state)})
 			}
 		}
@@ -70,7 +70,7 @@ func writePartitions(w *writer, s *telemetry.Sample, limit *limit) {
 	for _, p := range led {
 		for _, f := range p.item.Followers {
 			if !f.InSync {
-				w.int(intLabel("follower", f.Node).and(p.labels), f.Lag)
+				w.writeInt(intLabel("follower", f.Node).and(p.labels), f.Lag)
 			}
 		}
 	}
@@ -89,7 +89,7 @@ func writeFollowerLag(w *writer, partitions []telemetry.Partition) {
 	}
 	w.gauge("pawl_follower_lag_records", "Records of all led partitions that a follower has not synced.")
 	for _, node := range slices.Sorted(maps.Keys(lag)) {
-		w.int(intLabel("follower", node), lag[node])
+		w.writeInt(intLabel("follower", node), lag[node])
 	}
 }
 
@@ -102,11 +102,11 @@ func writePartitionStates(w *writer, states rows[partitionState]) {
 	states.write(w.gauge("kafka_topic_partition_leader", "Node id of the leader, or -1."),
 		func(p partitionState) int64 { return int64(p.Leader) })
 	states.write(w.gauge("kafka_topic_partition_leader_is_preferred", "1 if the first replica leads."),
-		func(p partitionState) int64 { return flag(p.Leader == p.Replicas[0]) })
+		func(p partitionState) int64 { return boolToInt(p.Leader == p.Replicas[0]) })
 	states.write(w.gauge("kafka_topic_partition_under_replicated_partition", "1 if a replica is not in sync."),
-		func(p partitionState) int64 { return flag(len(p.ISR) < len(p.Replicas)) })
+		func(p partitionState) int64 { return boolToInt(len(p.ISR) < len(p.Replicas)) })
 	states.write(w.gauge("kafka_cluster_partition_atminisr", "1 if exactly min.insync.replicas are in sync."),
-		func(p partitionState) int64 { return flag(len(p.ISR) == p.minISR) })
+		func(p partitionState) int64 { return boolToInt(len(p.ISR) == p.minISR) })
 	states.write(w.gauge("kafka_cluster_partition_underminisr", "1 if fewer than min.insync.replicas are in sync."),
-		func(p partitionState) int64 { return flag(len(p.ISR) < p.minISR) })
+		func(p partitionState) int64 { return boolToInt(len(p.ISR) < p.minISR) })
 }

@@ -43,28 +43,28 @@ func (l labels) and(more labels) labels {
 }
 
 // writer streams the Prometheus text format. counter, gauge and histogram begin a metric family, and the
-// following calls of int, float or buckets each add a series to it.
+// following calls of writeInt, writeFloat or writeBuckets each add a series to it.
 //
 // Unlike a client_golang registry, it does not allocate, hash or sort each series, which would dominate a
 // large scrape. The caller must keep series unique. Write errors surface when out is flushed.
 type writer struct {
 	out    *bufio.Writer
-	family string // that the next series belong to
+	family string // the metric family that the next series belong to
 }
 
-func (w *writer) counter(name, help string) *writer   { return w.begin("counter", name, help) }
-func (w *writer) gauge(name, help string) *writer     { return w.begin("gauge", name, help) }
-func (w *writer) histogram(name, help string) *writer { return w.begin("histogram", name, help) }
+func (w *writer) counter(name, help string) *writer   { return w.beginFamily("counter", name, help) }
+func (w *writer) gauge(name, help string) *writer     { return w.beginFamily("gauge", name, help) }
+func (w *writer) histogram(name, help string) *writer { return w.beginFamily("histogram", name, help) }
 
-func (w *writer) begin(kind, name, help string) *writer {
+func (w *writer) beginFamily(kind, name, help string) *writer {
 	w.family = name
 	fmt.Fprintf(w.out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, kind)
 	return w
 }
 
-func (w *writer) int(l labels, v int64) { w.end(strconv.AppendInt(w.series("", l), v, 10)) }
+func (w *writer) writeInt(l labels, v int64) { w.endLine(strconv.AppendInt(w.startLine("", l), v, 10)) }
 
-func (w *writer) float(l labels, v float64) { w.end(appendFloat(w.series("", l), v)) }
+func (w *writer) writeFloat(l labels, v float64) { w.endLine(appendFloat(w.startLine("", l), v)) }
 
 // bucketLabels holds the "le" label of each histogram bucket, in seconds.
 var bucketLabels = func() (all [telemetry.Buckets]labels) {
@@ -75,28 +75,32 @@ var bucketLabels = func() (all [telemetry.Buckets]labels) {
 	return all
 }()
 
-// buckets writes the series of one histogram, in seconds.
-func (w *writer) buckets(l labels, h telemetry.Histogram) {
+// writeBuckets writes the series of one histogram, in seconds.
+func (w *writer) writeBuckets(l labels, h telemetry.Histogram) {
 	var cumulative int64
 	for i, n := range h.Counts {
 		cumulative += n
-		w.end(strconv.AppendInt(w.series("_bucket", l.and(bucketLabels[i])), cumulative, 10))
+		w.endLine(strconv.AppendInt(w.startLine("_bucket", l.and(bucketLabels[i])), cumulative, 10))
 	}
-	w.end(appendFloat(w.series("_sum", l), float64(h.SumMicros)/1e6))
-	w.end(strconv.AppendInt(w.series("_count", l), h.Count, 10))
+	w.endLine(appendFloat(w.startLine("_sum", l), float64(h.SumMicros)/1e6))
+	w.endLine(strconv.AppendInt(w.startLine("_count", l), h.Count, 10))
 }
 
-// series returns the start of a line, with the name and labels. The caller appends the value and passes
-// the line to end.
-func (w *writer) series(suffix string, l labels) []byte {
-	line := append(append(w.out.AvailableBuffer(), w.family...), suffix...)
+// startLine returns the start of a line, with the name and labels. The caller appends the value and passes
+// the line to endLine.
+func (w *writer) startLine(suffix string, l labels) []byte {
+	line := w.out.AvailableBuffer()
+	line = append(line, w.family...)
+	line = append(line, suffix...)
 	if l != "" {
-		line = append(append(append(line, '{'), l...), '}')
+		line = append(line, '{')
+		line = append(line, l...)
+		line = append(line, '}')
 	}
 	return append(line, ' ')
 }
 
-func (w *writer) end(line []byte) { w.out.Write(append(line, '\n')) }
+func (w *writer) endLine(line []byte) { w.out.Write(append(line, '\n')) }
 
 func appendFloat(b []byte, v float64) []byte { return strconv.AppendFloat(b, v, 'f', -1, 64) }
 
@@ -113,11 +117,11 @@ func (r *rows[T]) add(l labels, item T) { *r = append(*r, row[T]{l, item}) }
 // write adds one series per row to the writer's current family.
 func (r rows[T]) write(w *writer, value func(T) int64) {
 	for _, row := range r {
-		w.int(row.labels, value(row.item))
+		w.writeInt(row.labels, value(row.item))
 	}
 }
 
-func flag(b bool) int64 {
+func boolToInt(b bool) int64 {
 	if b {
 		return 1
 	}

@@ -89,16 +89,19 @@ func (m Member[A]) step(target Target[A]) Member[A] {
 		m.Assigned, m.Revoking = target.ExtendRevocation(m)
 		return m
 	}
-	d := target.Diff(m)
+	diff := target.Diff(m)
 	// The member may be using resources that the target takes away. It must revoke them before it advances.
-	if !d.Lost.Empty() && target.MayOwn(d.Lost) {
-		m.State, m.Assigned, m.Revoking = Unrevoked, d.Kept, d.Lost
+	if !diff.Lost.Empty() && target.MayOwn(diff.Lost) {
+		m.State = Unrevoked
+		m.Assigned, m.Revoking = diff.Kept, diff.Lost
 		return m
 	}
 	// Nothing is left to revoke. Advance to the target's epoch, with the resources that are free.
 	var none A
-	m.Epoch, m.State, m.Assigned, m.Revoking = target.Epoch(), Stable, d.Available, none
-	if d.Blocked {
+	m.Epoch = target.Epoch()
+	m.Assigned, m.Revoking = diff.Available, none
+	m.State = Stable
+	if diff.Blocked {
 		m.State = Unreleased
 	}
 	return m
@@ -111,5 +114,8 @@ func (m Member[A]) step(target Target[A]) Member[A] {
 // requires that the member owns only what is still assigned to it. Epoch 0 is valid because a
 // fenced member rejoins with it, owning nothing (KAFKA-19233).
 func (m Member[A]) AcceptsEpoch(claimed int32, ownsOnly func(A) bool) bool {
-	return claimed == m.Epoch || claimed == 0 || claimed < m.Epoch && claimed == m.PreviousEpoch && ownsOnly(m.Assigned)
+	if claimed == m.Epoch || claimed == 0 {
+		return true
+	}
+	return claimed < m.Epoch && claimed == m.PreviousEpoch && ownsOnly(m.Assigned)
 }

@@ -1,9 +1,7 @@
 package apiauth
 
 // This file has the authorization rules of the APIs that administer topics, configs and reassignments.
-// In a rule, c.require rejects the whole request if it is given an error, and narrow removes the denied
-// entries from a list of the request. c.acl is the permission that the API table lists for the API, and
-// c.tableACL checks it on a named resource.
+// The package comment describes the helpers that the rules use.
 
 import (
 	"fmt"
@@ -17,57 +15,59 @@ import (
 )
 
 func init() {
-	rule(createTopics)
-	rule(deleteTopics)
-	rule(func(c *check, req *kmsg.CreatePartitionsRequest) {
-		narrow(c, "Topics", req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) error { return c.tableACL(t.Topic) })
+	registerRule(createTopics)
+	registerRule(deleteTopics)
+	registerRule(func(c *requestCheck, req *kmsg.CreatePartitionsRequest) {
+		removeDenied(c, "Topics", req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) error { return c.authorizeAPI(t.Topic) })
 	})
-	rule(func(c *check, req *kmsg.DescribeConfigsRequest) {
-		if !c.require(api.CheckDescribedTypes(req)) {
+	registerRule(func(c *requestCheck, req *kmsg.DescribeConfigsRequest) {
+		if !c.requireAllowed(api.CheckConfigResourceTypes(req)) {
 			return
 		}
-		narrow(c, "Resources", req.Resources, func(r *kmsg.DescribeConfigsRequestResource) error {
-			return c.configs(r.ResourceType, r.ResourceName)
+		removeDenied(c, "Resources", req.Resources, func(r *kmsg.DescribeConfigsRequestResource) error {
+			return c.authorizeConfigs(r.ResourceType, r.ResourceName)
 		})
 	})
-	rule(func(c *check, req *kmsg.AlterConfigsRequest) {
-		narrow(c, "Resources", req.Resources, func(r *kmsg.AlterConfigsRequestResource) error {
-			return c.configs(r.ResourceType, r.ResourceName)
+	registerRule(func(c *requestCheck, req *kmsg.AlterConfigsRequest) {
+		removeDenied(c, "Resources", req.Resources, func(r *kmsg.AlterConfigsRequestResource) error {
+			return c.authorizeConfigs(r.ResourceType, r.ResourceName)
 		})
 	})
-	rule(func(c *check, req *kmsg.IncrementalAlterConfigsRequest) {
-		narrow(c, "Resources", req.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) error {
-			return c.configs(r.ResourceType, r.ResourceName)
+	registerRule(func(c *requestCheck, req *kmsg.IncrementalAlterConfigsRequest) {
+		removeDenied(c, "Resources", req.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) error {
+			return c.authorizeConfigs(r.ResourceType, r.ResourceName)
 		})
 	})
-	rule(func(c *check, req *kmsg.AlterPartitionAssignmentsRequest) {
+	registerRule(func(c *requestCheck, req *kmsg.AlterPartitionAssignmentsRequest) {
 		// pawl's requests to balance replicas travel in a tagged field of this API. Asking for the status
 		// of a balance changes nothing, so it needs only DESCRIBE.
 		if balance, _ := wire.BalanceRequestOf(req); balance != nil && balance.Action == wire.BalanceStatus {
-			c.require(c.cluster(describe)) // like ListPartitionReassignments
+			c.requireAllowed(c.authorizeCluster(describe)) // like ListPartitionReassignments
 		} else {
-			c.require(c.tableACL(authorizer.ClusterName))
+			c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))
 		}
 	})
 }
 
-// createTopic authorizes the creation of a topic, which needs CREATE on the cluster or on the topic.
-func (c *check) createTopic(name string) error {
+// authorizeCreateTopic authorizes the creation of a topic, which needs CREATE on the cluster or on the topic.
+func (c *requestCheck) authorizeCreateTopic(name string) error {
 	if c.access.AllowsCluster(create) {
 		return nil
 	}
-	return c.topic(create, name)
+	return c.authorizeTopic(create, name)
 }
 
 // createTopics authorizes the creation of each topic. It also withholds a new topic's settings from a
 // client without DESCRIBE_CONFIGS.
-func createTopics(c *check, req *kmsg.CreateTopicsRequest) {
-	narrow(c, "Topics", req.Topics, func(t *kmsg.CreateTopicsRequestTopic) error { return c.createTopic(t.Topic) })
-	edit(c, func(resp *kmsg.CreateTopicsResponse, access *authorizer.Access) {
+func createTopics(c *requestCheck, req *kmsg.CreateTopicsRequest) {
+	removeDenied(c, "Topics", req.Topics, func(t *kmsg.CreateTopicsRequestTopic) error { return c.authorizeCreateTopic(t.Topic) })
+	editResponse(c, func(resp *kmsg.CreateTopicsResponse, access *authorizer.Access) {
 		for i := range resp.Topics {
 			t := &resp.Topics[i]
 			if t.ErrorCode == wire.CodeNone && !access.Allows(kmsg.ACLOperationDescribeConfigs, authorizer.Topic, t.Topic) {
-				t.ConfigErrorCode, t.NumPartitions, t.ReplicationFactor = wire.Code(wire.ErrTopicAuthorization), -1, -1
+				t.ConfigErrorCode = wire.Code(wire.ErrTopicAuthorization)
+				t.NumPartitions = -1
+				t.ReplicationFactor = -1
 				t.Configs = t.Configs[:0]
 			}
 		}
@@ -76,15 +76,15 @@ func createTopics(c *check, req *kmsg.CreateTopicsRequest) {
 
 // deleteTopics needs DELETE on the cluster, or else DELETE and DESCRIBE on each topic. Only a client
 // with DESCRIBE learns that a topic does not exist, or which name belongs to an id.
-func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
-	if c.access.AllowsCluster(c.acl.Operation) {
+func deleteTopics(c *requestCheck, req *kmsg.DeleteTopicsRequest) {
+	if c.access.AllowsCluster(c.apiACL.Operation) {
 		return
 	}
-	byName := func(name *string) error {
-		if err := c.topic(describe, *name); err != nil {
+	authorizeByName := func(name *string) error {
+		if err := c.authorizeTopic(describe, *name); err != nil {
 			return err
 		}
-		err := c.tableACL(*name)
+		err := c.authorizeAPI(*name)
 		if _, exists := c.image.Topic(*name); err != nil && !exists {
 			return metadata.ErrUnknownTopic
 		}
@@ -93,44 +93,47 @@ func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
 	// Before version 6 the request has a list of names, TopicNames, whose results are in the response's
 	// Topics. From version 6 on, each entry has either a name or an id.
 	if req.Version < 6 {
-		narrow(c, "TopicNames>Topics", req.TopicNames, byName)
+		removeDenied(c, "TopicNames>Topics", req.TopicNames, authorizeByName)
 		return
 	}
-	narrow(c, "Topics", req.Topics, func(t *kmsg.DeleteTopicsRequestTopic) error {
-		switch hasID := t.TopicID != (metadata.TopicID{}); {
-		case hasID == (t.Topic != nil):
+	removeDenied(c, "Topics", req.Topics, func(t *kmsg.DeleteTopicsRequestTopic) error {
+		hasID := t.TopicID != metadata.TopicID{}
+		hasName := t.Topic != nil
+		if hasID == hasName {
 			return fmt.Errorf("%w: want either a topic name or an id", metadata.ErrInvalidRequest)
-		case !hasID:
-			return byName(t.Topic)
 		}
-		if err := c.topicID(describe, t.TopicID); err != nil {
+		if hasName {
+			return authorizeByName(t.Topic)
+		}
+		if err := c.authorizeTopicID(describe, t.TopicID); err != nil {
 			return err
 		}
-		return c.topicID(c.acl.Operation, t.TopicID)
+		return c.authorizeTopicID(c.apiACL.Operation, t.TopicID)
 	})
 	// The error for a topic that was denied by id has no name. Add the name if the client may describe the
 	// topic. The edit runs after c has been reused, so it takes the image from a local variable.
 	image := c.image
-	edit(c, func(resp *kmsg.DeleteTopicsResponse, access *authorizer.Access) {
+	editResponse(c, func(resp *kmsg.DeleteTopicsResponse, access *authorizer.Access) {
 		for i := range resp.Topics {
 			result := &resp.Topics[i]
-			if t, ok := image.TopicByID(result.TopicID); ok && result.Topic == nil && access.Allows(describe, authorizer.Topic, t.Name) {
+			t, exists := image.TopicByID(result.TopicID)
+			if exists && result.Topic == nil && access.Allows(describe, authorizer.Topic, t.Name) {
 				result.Topic = &t.Name
 			}
 		}
 	})
 }
 
-// configs authorizes the API's operation, DESCRIBE_CONFIGS or ALTER_CONFIGS, on a configuration
+// authorizeConfigs authorizes the API's operation, DESCRIBE_CONFIGS or ALTER_CONFIGS, on a configuration
 // resource.
-func (c *check) configs(resource kmsg.ConfigResourceType, name string) error {
+func (c *requestCheck) authorizeConfigs(resource kmsg.ConfigResourceType, name string) error {
 	switch resource {
 	case kmsg.ConfigResourceTypeTopic:
-		return c.topic(c.acl.Operation, name)
+		return c.authorizeTopic(c.apiACL.Operation, name)
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return c.authorize(c.acl.Operation, authorizer.Group, name)
+		return c.authorize(c.apiACL.Operation, authorizer.Group, name)
 	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics:
-		return c.cluster(c.acl.Operation)
+		return c.authorizeCluster(c.apiACL.Operation)
 	}
 	return fmt.Errorf("%w: unknown resource type %d", metadata.ErrInvalidRequest, resource)
 }

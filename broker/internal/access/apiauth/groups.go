@@ -1,8 +1,7 @@
 package apiauth
 
-// This file has the authorization rules of FindCoordinator and the consumer group APIs. c.acl is the
-// permission that the API table lists for the API, and c.tableACL checks it on a named resource. single
-// registers an API that needs nothing else.
+// This file has the authorization rules of FindCoordinator and the consumer group APIs. The package
+// comment describes the helpers that the rules use.
 
 import (
 	"slices"
@@ -14,54 +13,54 @@ import (
 )
 
 func init() {
-	single(func(req *kmsg.JoinGroupRequest) string { return req.Group })
-	single(func(req *kmsg.SyncGroupRequest) string { return req.Group })
-	single(func(req *kmsg.HeartbeatRequest) string { return req.Group })
-	single(func(req *kmsg.LeaveGroupRequest) string { return req.Group })
-	rule(func(c *check, req *kmsg.DeleteGroupsRequest) { c.narrowGroups(req.Groups) })
-	rule(findCoordinator)
-	rule(listGroups)
-	rule(describeGroups)
-	rule(consumerGroupHeartbeat)
-	rule(consumerGroupDescribe)
+	registerResourceRule(func(req *kmsg.JoinGroupRequest) string { return req.Group })
+	registerResourceRule(func(req *kmsg.SyncGroupRequest) string { return req.Group })
+	registerResourceRule(func(req *kmsg.HeartbeatRequest) string { return req.Group })
+	registerResourceRule(func(req *kmsg.LeaveGroupRequest) string { return req.Group })
+	registerRule(func(c *requestCheck, req *kmsg.DeleteGroupsRequest) { c.removeDeniedGroups(req.Groups) })
+	registerRule(findCoordinator)
+	registerRule(listGroups)
+	registerRule(describeGroups)
+	registerRule(consumerGroupHeartbeat)
+	registerRule(consumerGroupDescribe)
 }
 
-// narrowGroups removes from the request the groups on which the client lacks the API's permission.
-func (c *check) narrowGroups(groups []string) {
-	narrow(c, "Groups", groups, func(group *string) error { return c.tableACL(*group) })
+// removeDeniedGroups removes from the request the groups on which the client lacks the API's permission.
+func (c *requestCheck) removeDeniedGroups(groups []string) {
+	removeDenied(c, "Groups", groups, func(group *string) error { return c.authorizeAPI(*group) })
 }
 
 // findCoordinator authorizes each key as a group id or a transactional id, according to the coordinator
 // type. Any other type needs CLUSTER_ACTION. Before version 4 a request has one key, and is rejected as a
 // whole. From version 4 on, only the denied keys are removed from it.
-func findCoordinator(c *check, req *kmsg.FindCoordinatorRequest) {
+func findCoordinator(c *requestCheck, req *kmsg.FindCoordinatorRequest) {
 	const groupKey, transactionKey = 0, 1
-	test := func(key *string) error {
+	authorizeKey := func(key *string) error {
 		switch req.CoordinatorType {
 		case groupKey:
-			return c.authorize(c.acl.Operation, authorizer.Group, *key)
+			return c.authorize(c.apiACL.Operation, authorizer.Group, *key)
 		case transactionKey:
-			return c.authorize(c.acl.Operation, authorizer.TransactionalID, *key)
+			return c.authorize(c.apiACL.Operation, authorizer.TransactionalID, *key)
 		}
-		return c.cluster(clusterAction)
+		return c.authorizeCluster(clusterAction)
 	}
 	switch {
 	case req.Version < 4:
-		c.require(test(&req.CoordinatorKey))
+		c.requireAllowed(authorizeKey(&req.CoordinatorKey))
 	case len(req.CoordinatorKeys) == 0:
 		c.respond(req.ResponseKind()) // the handler would create the coordinator's topic
 	default:
-		narrow(c, "CoordinatorKeys>Coordinators", req.CoordinatorKeys, test)
+		removeDenied(c, "CoordinatorKeys>Coordinators", req.CoordinatorKeys, authorizeKey)
 	}
 }
 
 // listGroups lists all groups for a client with DESCRIBE on the cluster. For any other, it removes the
 // groups that the client may not describe from the response.
-func listGroups(c *check, _ *kmsg.ListGroupsRequest) {
+func listGroups(c *requestCheck, _ *kmsg.ListGroupsRequest) {
 	if c.access.AllowsCluster(describe) {
 		return
 	}
-	edit(c, func(resp *kmsg.ListGroupsResponse, access *authorizer.Access) {
+	editResponse(c, func(resp *kmsg.ListGroupsResponse, access *authorizer.Access) {
 		resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool {
 			return !access.Allows(describe, authorizer.Group, g.Group)
 		})
@@ -70,9 +69,9 @@ func listGroups(c *check, _ *kmsg.ListGroupsRequest) {
 
 // describeGroups removes the denied groups from the request, and adds the client's authorized operations to
 // the response if the request asks for them (KIP-430).
-func describeGroups(c *check, req *kmsg.DescribeGroupsRequest) {
-	c.narrowGroups(req.Groups)
-	edit(c, func(resp *kmsg.DescribeGroupsResponse, access *authorizer.Access) {
+func describeGroups(c *requestCheck, req *kmsg.DescribeGroupsRequest) {
+	c.removeDeniedGroups(req.Groups)
+	editResponse(c, func(resp *kmsg.DescribeGroupsResponse, access *authorizer.Access) {
 		for i := range resp.Groups {
 			if g := &resp.Groups[i]; req.IncludeAuthorizedOperations && g.ErrorCode == wire.CodeNone {
 				g.AuthorizedOperations = access.AuthorizedOperations(authorizer.Group, g.Group)
@@ -84,30 +83,32 @@ func describeGroups(c *check, req *kmsg.DescribeGroupsRequest) {
 // consumerGroupHeartbeat needs READ on the group and DESCRIBE on each topic that is subscribed by name.
 // It leaves regular expressions to the coordinator, which matches them only against topics that the
 // member may describe.
-func consumerGroupHeartbeat(c *check, req *kmsg.ConsumerGroupHeartbeatRequest) {
-	if !c.require(c.tableACL(req.Group)) {
+func consumerGroupHeartbeat(c *requestCheck, req *kmsg.ConsumerGroupHeartbeatRequest) {
+	if !c.requireAllowed(c.authorizeAPI(req.Group)) {
 		return
 	}
 	for _, name := range req.SubscribedTopicNames {
-		if !c.require(c.topic(describe, name)) {
+		if !c.requireAllowed(c.authorizeTopic(describe, name)) {
 			return
 		}
 	}
 }
 
 // consumerGroupDescribe withholds a group that is assigned a topic which the client may not describe.
-func consumerGroupDescribe(c *check, req *kmsg.ConsumerGroupDescribeRequest) {
-	c.narrowGroups(req.Groups)
-	edit(c, func(resp *kmsg.ConsumerGroupDescribeResponse, access *authorizer.Access) {
-		hidden := func(t kmsg.AssignmentTopicPartition) bool { return !access.Allows(describe, authorizer.Topic, t.Topic) }
-		hasHidden := func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool {
-			return slices.ContainsFunc(m.Assignment.TopicPartitions, hidden) || slices.ContainsFunc(m.TargetAssignment.TopicPartitions, hidden)
+func consumerGroupDescribe(c *requestCheck, req *kmsg.ConsumerGroupDescribeRequest) {
+	c.removeDeniedGroups(req.Groups)
+	editResponse(c, func(resp *kmsg.ConsumerGroupDescribeResponse, access *authorizer.Access) {
+		isDenied := func(t kmsg.AssignmentTopicPartition) bool { return !access.Allows(describe, authorizer.Topic, t.Topic) }
+		hasDeniedTopic := func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool {
+			return slices.ContainsFunc(m.Assignment.TopicPartitions, isDenied) || slices.ContainsFunc(m.TargetAssignment.TopicPartitions, isDenied)
 		}
 		for i := range resp.Groups {
-			switch g := &resp.Groups[i]; {
-			case slices.ContainsFunc(g.Members, hasHidden):
+			g := &resp.Groups[i]
+			switch {
+			case slices.ContainsFunc(g.Members, hasDeniedTopic):
 				denied := kmsg.NewConsumerGroupDescribeResponseGroup()
-				denied.Group, denied.ErrorCode = g.Group, wire.Code(wire.ErrTopicAuthorization)
+				denied.Group = g.Group
+				denied.ErrorCode = wire.Code(wire.ErrTopicAuthorization)
 				denied.ErrorMessage = new("the group consumes a topic that the client may not describe")
 				*g = denied
 			case req.IncludeAuthorizedOperations && g.ErrorCode == wire.CodeNone:

@@ -13,35 +13,36 @@ import (
 )
 
 func init() {
-	rule(metadataRule)
-	rule(describeTopicPartitions)
-	rule(describeCluster)
+	registerRule(metadataRule)
+	registerRule(describeTopicPartitions)
+	registerRule(describeCluster)
 }
 
 // metadataRule removes the denied topics from the request, and adds their errors to the response. A
 // denied topic gets the same error whether or not it exists. A listing of all topics omits it.
-func metadataRule(c *check, req *kmsg.MetadataRequest) {
-	if !c.require(wire.ValidateMetadata(req)) {
+func metadataRule(c *requestCheck, req *kmsg.MetadataRequest) {
+	if !c.requireAllowed(wire.ValidateMetadata(req)) {
 		return
 	}
-	// A topic needs the permission that the API table lists (c.acl). A topic that the request would
+	// A topic needs the permission that the API table lists. A topic that the request would
 	// auto-create also needs the permission to create it. Before version 4, every request allows that.
-	kept, rejected := split(req.Topics, func(t *kmsg.MetadataRequestTopic) error {
-		if byID(t) {
-			return c.topicID(c.acl.Operation, t.TopicID)
+	kept, rejected := partitionByError(req.Topics, func(t *kmsg.MetadataRequestTopic) error {
+		if isRequestedByID(t) {
+			return c.authorizeTopicID(c.apiACL.Operation, t.TopicID)
 		}
-		if err := c.tableACL(*t.Topic); err != nil {
+		if err := c.authorizeAPI(*t.Topic); err != nil {
 			return err
 		}
-		if _, exists := c.image.Topic(*t.Topic); !exists && c.autoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
-			return c.createTopic(*t.Topic)
+		mayAutoCreate := c.autoCreateTopics && (req.Version < 4 || req.AllowAutoTopicCreation)
+		if _, exists := c.image.Topic(*t.Topic); !exists && mayAutoCreate {
+			return c.authorizeCreateTopic(*t.Topic)
 		}
 		return nil
 	})
 	if rejected != nil {
 		c.Request = withField(req, "Topics", kept)
 	}
-	edit(c, func(resp *kmsg.MetadataResponse, access *authorizer.Access) {
+	editResponse(c, func(resp *kmsg.MetadataResponse, access *authorizer.Access) {
 		if rejected != nil && len(kept) == 0 {
 			resp.Topics = nil // in version 0 the empty list asked for all topics
 		}
@@ -54,29 +55,38 @@ func metadataRule(c *check, req *kmsg.MetadataRequest) {
 				t.AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *t.Topic)
 			}
 		}
-		// Add an error for each rejected topic, once even if the request repeats it. A topic that was
-		// requested by id gets no name.
-		type reference struct {
-			name string
-			id   metadata.TopicID
-		}
-		listed := map[reference]bool{}
-		for _, r := range rejected {
-			t, ref := kmsg.NewMetadataResponseTopic(), reference{id: r.entry.TopicID}
-			if t.ErrorCode, t.TopicID = wire.Code(r.err), r.entry.TopicID; !byID(&r.entry) {
-				t.Topic, ref.name = r.entry.Topic, *r.entry.Topic
-			}
-			if !listed[ref] {
-				listed[ref], resp.Topics = true, append(resp.Topics, t)
-			}
-		}
+		addRejectedTopics(resp, rejected)
 		if req.IncludeClusterAuthorizedOperations {
 			resp.AuthorizedOperations = clusterOperations(access)
 		}
 	})
 }
 
-func byID(t *kmsg.MetadataRequestTopic) bool {
+// addRejectedTopics adds an error for each rejected topic, once even if the request repeats it. A topic that
+// was requested by id gets no name.
+func addRejectedTopics(resp *kmsg.MetadataResponse, rejected []rejection[kmsg.MetadataRequestTopic]) {
+	type topicKey struct {
+		name string
+		id   metadata.TopicID
+	}
+	added := map[topicKey]bool{}
+	for _, r := range rejected {
+		key := topicKey{id: r.entry.TopicID}
+		t := kmsg.NewMetadataResponseTopic()
+		t.ErrorCode = wire.Code(r.err)
+		t.TopicID = r.entry.TopicID
+		if !isRequestedByID(&r.entry) {
+			t.Topic = r.entry.Topic
+			key.name = *r.entry.Topic
+		}
+		if !added[key] {
+			added[key] = true
+			resp.Topics = append(resp.Topics, t)
+		}
+	}
+}
+
+func isRequestedByID(t *kmsg.MetadataRequestTopic) bool {
 	return t.TopicID != metadata.TopicID{} || t.Topic == nil
 }
 
@@ -91,11 +101,11 @@ func clusterOperations(access *authorizer.Access) int32 {
 
 // describeCluster needs no permission, except for ALTER on the controller listener. It removes pawl's
 // tagged fields from the response unless the client has DESCRIBE on the cluster.
-func describeCluster(c *check, req *kmsg.DescribeClusterRequest) {
-	if c.listener == wire.ControllerListener && !c.require(c.cluster(kmsg.ACLOperationAlter)) { // KIP-919
+func describeCluster(c *requestCheck, req *kmsg.DescribeClusterRequest) {
+	if c.listener == wire.ControllerListener && !c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter)) { // KIP-919
 		return
 	}
-	edit(c, func(resp *kmsg.DescribeClusterResponse, access *authorizer.Access) {
+	editResponse(c, func(resp *kmsg.DescribeClusterResponse, access *authorizer.Access) {
 		if req.IncludeClusterAuthorizedOperations && resp.ErrorCode == wire.CodeNone {
 			resp.ClusterAuthorizedOperations = clusterOperations(access)
 		}
@@ -110,43 +120,44 @@ func describeCluster(c *check, req *kmsg.DescribeClusterRequest) {
 
 // describeTopicPartitions turns a request for all topics into one that lists the permitted topics, so
 // that neither a page of the response nor its cursor reveals the name of a denied topic.
-func describeTopicPartitions(c *check, req *kmsg.DescribeTopicPartitionsRequest) {
+func describeTopicPartitions(c *requestCheck, req *kmsg.DescribeTopicPartitionsRequest) {
 	type topic = kmsg.DescribeTopicPartitionsRequestTopic
-	// page is the request that the handler will get. first is the topic at which the cursor resumes the
-	// listing, which is in name order, or "" without a cursor.
-	page, first := *req, ""
-	isFirst := func(t topic) bool { return t.Topic == first }
+	filtered := *req  // the request that the handler will get
+	cursorTopic := "" // the topic at which the listing resumes, in name order
+	isCursorTopic := func(t topic) bool { return t.Topic == cursorTopic }
 	if req.Cursor != nil {
-		first = req.Cursor.Topic
+		cursorTopic = req.Cursor.Topic
 		// If the request lists topics, the cursor must name one of them.
-		if req.Cursor.Partition < 0 || len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, isFirst) {
-			c.require(metadata.ErrInvalidRequest)
+		if req.Cursor.Partition < 0 || len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, isCursorTopic) {
+			c.requireAllowed(metadata.ErrInvalidRequest)
 			return
 		}
 	}
-	page.Topics = slices.DeleteFunc(slices.Clone(req.Topics), func(t topic) bool { return t.Topic < first })
+	filtered.Topics = slices.DeleteFunc(slices.Clone(req.Topics), func(t topic) bool { return t.Topic < cursorTopic })
 	if len(req.Topics) == 0 {
 		for t := range c.image.Topics() {
-			if t.Name >= first && c.access.Allows(describe, authorizer.Topic, t.Name) {
-				page.Topics = append(page.Topics, topic{Topic: t.Name})
+			if t.Name >= cursorTopic && c.access.Allows(describe, authorizer.Topic, t.Name) {
+				filtered.Topics = append(filtered.Topics, topic{Topic: t.Name})
 			}
 		}
 	}
 	// If the cursor's topic will not be in the list, drop the cursor. The listing then starts at the next
 	// topic.
-	if !slices.ContainsFunc(page.Topics, isFirst) || !c.access.Allows(describe, authorizer.Topic, first) {
-		page.Cursor = nil
+	if !slices.ContainsFunc(filtered.Topics, isCursorTopic) || !c.access.Allows(describe, authorizer.Topic, cursorTopic) {
+		filtered.Cursor = nil
 	}
+	c.Request = &filtered
+
 	// The handler would take an empty list to mean all topics, so respond here.
-	if c.Request = &page; len(page.Topics) == 0 {
+	if len(filtered.Topics) == 0 {
 		c.respond(req.ResponseKind())
 		return
 	}
-	edit(c, func(resp *kmsg.DescribeTopicPartitionsResponse, access *authorizer.Access) {
+	editResponse(c, func(resp *kmsg.DescribeTopicPartitionsResponse, access *authorizer.Access) {
 		for i := range resp.Topics {
 			resp.Topics[i].AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *resp.Topics[i].Topic)
 		}
 	})
 	// Remove the denied topics that the client named itself. They get an error in the response.
-	narrow(c, "Topics", page.Topics, func(t *topic) error { return c.tableACL(t.Topic) })
+	removeDenied(c, "Topics", filtered.Topics, func(t *topic) error { return c.authorizeAPI(t.Topic) })
 }

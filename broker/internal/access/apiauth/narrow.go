@@ -17,12 +17,13 @@ type rejection[E any] struct {
 	err   error
 }
 
-// split separates the entries that pass a test from those that fail it. It allocates only if one fails.
+// partitionByError separates the entries that authorize accepts from the others. It allocates only if one is rejected.
 // It never turns a non-nil list into nil, which some requests take to mean "all".
-func split[E any](entries []E, test func(*E) error) (kept []E, rejected []rejection[E]) {
+func partitionByError[E any](entries []E, authorize func(*E) error) (kept []E, rejected []rejection[E]) {
 	kept = entries
 	for i := range entries {
-		switch err := test(&entries[i]); {
+		err := authorize(&entries[i])
+		switch {
 		case err != nil:
 			if rejected == nil {
 				kept = slices.Clone(entries[:i])
@@ -35,30 +36,31 @@ func split[E any](entries []E, test func(*E) error) (kept []E, rejected []reject
 	return kept, rejected
 }
 
-// narrow removes the entries that fail a test from a list of the request, and adds their errors to the
-// response. If none is left, the handler does not run.
+// removeDenied removes the entries that authorize rejects from a list of the request, and adds their errors to
+// the response. If none is left, the handler does not run.
 //
-// list is the name of the request's struct field that holds entries. The response's field for their results
-// has the same name, or else list is written "RequestName>ResponseName", as in the API table.
-func narrow[E any](c *check, list string, entries []E, test func(*E) error) {
-	kept, rejected := split(entries, test)
+// fieldNames is the name of the request's struct field that holds entries. The response's field for their
+// results has the same name, or else fieldNames is "RequestName>ResponseName", as in the API table.
+func removeDenied[E any](c *requestCheck, fieldNames string, entries []E, authorize func(*E) error) {
+	kept, rejected := partitionByError(entries, authorize)
 	if rejected == nil {
 		return
 	}
-	in, out, _ := strings.Cut(list, ">")
-	out = cmp.Or(out, in)
+	requestField, responseField, _ := strings.Cut(fieldNames, ">")
+	responseField = cmp.Or(responseField, requestField)
 	// Get the result of each rejected entry from the error response to a request that has only that entry.
 	// The results are appended to the real response later.
-	failures := field(c.Request.ResponseKind(), out)
+	failures := structField(c.Request.ResponseKind(), responseField)
 	for _, r := range rejected {
-		resp := wire.ErrorResponse(withField(c.Request, in, []E{r.entry}), r.err)
-		failures = reflect.AppendSlice(failures, field(resp, out))
+		resp := wire.ErrorResponse(withField(c.Request, requestField, []E{r.entry}), r.err)
+		failures = reflect.AppendSlice(failures, structField(resp, responseField))
 	}
-	c.Edits = append(c.Edits, func(resp kmsg.Response) {
-		results := field(resp, out)
+	c.ResponseEdits = append(c.ResponseEdits, func(resp kmsg.Response) {
+		results := structField(resp, responseField)
 		results.Set(reflect.AppendSlice(results, failures))
 	})
-	if c.Request = withField(c.Request, in, kept); len(kept) == 0 {
+	c.Request = withField(c.Request, requestField, kept)
+	if len(kept) == 0 {
 		c.respond(c.Request.ResponseKind())
 	}
 }
@@ -67,11 +69,11 @@ func narrow[E any](c *check, list string, entries []E, test func(*E) error) {
 func withField(req kmsg.Request, name string, value any) kmsg.Request {
 	clone := kmsg.RequestForKey(req.Key())
 	reflect.ValueOf(clone).Elem().Set(reflect.ValueOf(req).Elem())
-	field(clone, name).Set(reflect.ValueOf(value))
+	structField(clone, name).Set(reflect.ValueOf(value))
 	return clone
 }
 
-// field returns the named field of the struct that message points to.
-func field(message any, name string) reflect.Value {
+// structField returns the named field of the struct that message points to.
+func structField(message any, name string) reflect.Value {
 	return reflect.ValueOf(message).Elem().FieldByName(name)
 }

@@ -1,7 +1,7 @@
 package apiauth
 
 // This file has the authorization rules of OffsetCommit, OffsetDelete and OffsetFetch. Each needs a
-// permission on the group, which c.tableACL takes from the API table, and another on each topic.
+// permission on the group, which c.authorizeAPI takes from the API table, and another on each topic.
 
 import (
 	"slices"
@@ -14,9 +14,9 @@ import (
 )
 
 func init() {
-	rule(offsetCommit)
-	rule(offsetDelete)
-	rule(offsetFetch)
+	registerRule(offsetCommit)
+	registerRule(offsetDelete)
+	registerRule(offsetFetch)
 }
 
 // The first versions that batch groups (OffsetFetch) and that name topics by id.
@@ -27,27 +27,27 @@ const (
 
 // offsetCommit needs READ on each topic. The offsets of the permitted topics are committed even if others are
 // denied.
-func offsetCommit(c *check, req *kmsg.OffsetCommitRequest) {
-	if !c.require(c.tableACL(req.Group)) {
+func offsetCommit(c *requestCheck, req *kmsg.OffsetCommitRequest) {
+	if !c.requireAllowed(c.authorizeAPI(req.Group)) {
 		return
 	}
-	narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetCommitRequestTopic) error {
+	removeDenied(c, "Topics", req.Topics, func(t *kmsg.OffsetCommitRequestTopic) error {
 		if req.Version >= offsetTopicIDVersion {
-			return c.topicID(read, t.TopicID)
+			return c.authorizeTopicID(read, t.TopicID)
 		}
-		return c.topic(read, t.Topic)
+		return c.authorizeTopic(read, t.Topic)
 	})
 }
 
 // offsetDelete passes the request to the coordinator even if all its topics are denied, because an error
 // for the group as a whole takes precedence over the errors of topics.
-func offsetDelete(c *check, req *kmsg.OffsetDeleteRequest) {
-	if !c.require(c.tableACL(req.Group)) {
+func offsetDelete(c *requestCheck, req *kmsg.OffsetDeleteRequest) {
+	if !c.requireAllowed(c.authorizeAPI(req.Group)) {
 		return
 	}
-	kept, rejected := split(req.Topics, func(t *kmsg.OffsetDeleteRequestTopic) error { return c.topic(read, t.Topic) })
+	kept, rejected := partitionByError(req.Topics, func(t *kmsg.OffsetDeleteRequestTopic) error { return c.authorizeTopic(read, t.Topic) })
 	c.Request = withField(req, "Topics", kept)
-	edit(c, func(resp *kmsg.OffsetDeleteResponse, _ *authorizer.Access) {
+	editResponse(c, func(resp *kmsg.OffsetDeleteResponse, _ *authorizer.Access) {
 		if resp.ErrorCode != wire.CodeNone {
 			return
 		}
@@ -65,11 +65,11 @@ func offsetDelete(c *check, req *kmsg.OffsetDeleteRequest) {
 // of a group's offsets names no topics. Letting the handler read denied offsets is safe, since it changes
 // nothing. A denied topic gets an error if the request names it. Otherwise it is omitted, so that the client
 // does not learn its name.
-func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
+func offsetFetch(c *requestCheck, req *kmsg.OffsetFetchRequest) {
 	if req.Version < batchedOffsetsVersion {
-		if c.require(c.tableACL(req.Group)) {
-			edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
-				hideOffsets(resp, req.Topics == nil, access)
+		if c.requireAllowed(c.authorizeAPI(req.Group)) {
+			editResponse(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
+				hideDeniedOffsets(resp, req.Topics == nil, access)
 			})
 		}
 		return
@@ -84,36 +84,37 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 		}
 		return groupTopic{group: group, topic: topic}
 	}
-	// From here on the request can have several groups. named is the set of topics that it lists for each
-	// group, by id or by name as the version requires.
-	named, image := map[groupTopic]bool{}, c.image
+
+	// The topics that the request lists for each group, by id or by name as the version requires.
+	requested := map[groupTopic]bool{}
 	for _, g := range req.Groups {
 		for _, t := range g.Topics {
-			named[key(g.Group, t.Topic, t.TopicID)] = true
+			requested[key(g.Group, t.Topic, t.TopicID)] = true
 		}
 	}
-	narrow(c, "Groups", req.Groups, func(g *kmsg.OffsetFetchRequestGroup) error { return c.tableACL(g.Group) })
-	edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
+	removeDenied(c, "Groups", req.Groups, func(g *kmsg.OffsetFetchRequestGroup) error { return c.authorizeAPI(g.Group) })
+	image := c.image // the edit runs after c has been reused
+	editResponse(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
 			// For a denied topic, the callback overwrites its offsets with the error in place, and then
 			// deletes the topic unless the request named it.
 			g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
-				err := describeOffsets(t, req.Version, image, access)
+				err := authorizeOffsetsTopic(t, req.Version, image, access)
 				if err == nil {
 					return false
 				}
 				for j, p := range t.Partitions {
 					t.Partitions[j] = kmsg.OffsetFetchResponseGroupTopicPartition(noOffset(p.Partition, err))
 				}
-				return !named[key(g.Group, t.Topic, t.TopicID)]
+				return !requested[key(g.Group, t.Topic, t.TopicID)]
 			})
 		}
 	})
 }
 
-// describeOffsets returns an error unless the client has DESCRIBE on a topic of the response.
-func describeOffsets(t kmsg.OffsetFetchResponseGroupTopic, version int16, image metadata.Image, access *authorizer.Access) error {
+// authorizeOffsetsTopic returns an error unless the client has DESCRIBE on a topic of the response.
+func authorizeOffsetsTopic(t kmsg.OffsetFetchResponseGroupTopic, version int16, image metadata.Image, access *authorizer.Access) error {
 	if version >= offsetTopicIDVersion {
 		known, ok := image.TopicByID(t.TopicID)
 		if !ok {
@@ -127,9 +128,9 @@ func describeOffsets(t kmsg.OffsetFetchResponseGroupTopic, version int16, image 
 	return nil
 }
 
-// hideOffsets replaces the offsets of denied topics with errors, in a response before version 8. If the
+// hideDeniedOffsets replaces the offsets of denied topics with errors, in a response before version 8. If the
 // request was for all topics (listsAll), it omits denied topics instead.
-func hideOffsets(resp *kmsg.OffsetFetchResponse, listsAll bool, access *authorizer.Access) {
+func hideDeniedOffsets(resp *kmsg.OffsetFetchResponse, listsAll bool, access *authorizer.Access) {
 	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.OffsetFetchResponseTopic) bool {
 		if access.Allows(describe, authorizer.Topic, t.Topic) {
 			return false

@@ -1,8 +1,7 @@
 package apiauth
 
-// This file has the authorization rules of the APIs that partition leaders serve. c.acl is the
-// permission that the API table lists for the API, and c.tableACL checks it on a named resource. narrow
-// removes the denied entries from a list of the request, and adds their errors to the response.
+// This file has the authorization rules of the APIs that partition leaders serve. The package comment
+// describes the helpers that the rules use.
 
 import (
 	"slices"
@@ -15,28 +14,28 @@ import (
 )
 
 func init() {
-	rule(produce)
+	registerRule(produce)
 	// Fetch is not checked here, because fetch sessions and delayed fetches outlive a request. Each read
 	// is checked against FetchPermission instead.
-	rule(func(*check, *kmsg.FetchRequest) {})
-	rule(func(c *check, req *kmsg.ListOffsetsRequest) {
-		narrow(c, "Topics", req.Topics, func(t *kmsg.ListOffsetsRequestTopic) error { return c.tableACL(t.Topic) })
+	registerRule(func(*requestCheck, *kmsg.FetchRequest) {})
+	registerRule(func(c *requestCheck, req *kmsg.ListOffsetsRequest) {
+		removeDenied(c, "Topics", req.Topics, func(t *kmsg.ListOffsetsRequestTopic) error { return c.authorizeAPI(t.Topic) })
 	})
-	rule(func(c *check, req *kmsg.DeleteRecordsRequest) {
-		narrow(c, "Topics", req.Topics, func(t *kmsg.DeleteRecordsRequestTopic) error { return c.tableACL(t.Topic) })
+	registerRule(func(c *requestCheck, req *kmsg.DeleteRecordsRequest) {
+		removeDenied(c, "Topics", req.Topics, func(t *kmsg.DeleteRecordsRequestTopic) error { return c.authorizeAPI(t.Topic) })
 	})
-	rule(func(c *check, req *kmsg.OffsetForLeaderEpochRequest) {
+	registerRule(func(c *requestCheck, req *kmsg.OffsetForLeaderEpochRequest) {
 		// A client with CLUSTER_ACTION, such as a broker, may ask about every topic.
 		if !c.access.AllowsCluster(clusterAction) {
-			narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) error { return c.tableACL(t.Topic) })
+			removeDenied(c, "Topics", req.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) error { return c.authorizeAPI(t.Topic) })
 		}
 	})
-	rule(func(c *check, req *kmsg.DescribeProducersRequest) {
-		narrow(c, "Topics", req.Topics, func(t *kmsg.DescribeProducersRequestTopic) error {
+	registerRule(func(c *requestCheck, req *kmsg.DescribeProducersRequest) {
+		removeDenied(c, "Topics", req.Topics, func(t *kmsg.DescribeProducersRequestTopic) error {
 			if err := metadata.ValidateTopicName(t.Topic); err != nil {
 				return err
 			}
-			return c.tableACL(t.Topic)
+			return c.authorizeAPI(t.Topic)
 		})
 	})
 }
@@ -45,7 +44,7 @@ const produceTopicIDVersion = 13
 
 // produce sets the error of each denied batch. An unknown topic id is left to the handler, which runs on
 // the same metadata and must record that the batch's producer sequence was rejected.
-func produce(c *check, req *kmsg.ProduceRequest) {
+func produce(c *requestCheck, req *kmsg.ProduceRequest) {
 	// If any batch is transactional, the whole request needs WRITE on its transactional id, and is denied
 	// if it names none.
 	transactional := func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.Transactional() }
@@ -66,9 +65,9 @@ func produce(c *check, req *kmsg.ProduceRequest) {
 		t := &req.Topics[i]
 		var err error
 		if req.Version >= produceTopicIDVersion {
-			err = c.topicID(c.acl.Operation, t.TopicID)
+			err = c.authorizeTopicID(c.apiACL.Operation, t.TopicID)
 		} else {
-			err = c.tableACL(t.Topic)
+			err = c.authorizeAPI(t.Topic)
 		}
 		if err == wire.ErrTopicAuthorization {
 			failBatches(batches[:len(t.Partitions)], err)

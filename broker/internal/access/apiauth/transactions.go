@@ -1,8 +1,7 @@
 package apiauth
 
-// This file has the authorization rules of the transaction APIs and InitProducerId. c.tableACL checks
-// the permission that the API table lists for the API, on a named resource, and c.require rejects the
-// whole request if it is given an error.
+// This file has the authorization rules of the transaction APIs and InitProducerId. The package comment
+// describes the helpers that the rules use.
 
 import (
 	"slices"
@@ -18,63 +17,65 @@ import (
 const txnOffsetTopicIDVersion = 6
 
 func init() {
-	single(func(req *kmsg.EndTxnRequest) string { return req.TransactionalID })
-	rule(func(c *check, req *kmsg.AddOffsetsToTxnRequest) {
+	registerResourceRule(func(req *kmsg.EndTxnRequest) string { return req.TransactionalID })
+	registerRule(func(c *requestCheck, req *kmsg.AddOffsetsToTxnRequest) {
 		c.requireTransactionAndGroup(req.TransactionalID, req.Group)
 	})
-	rule(func(c *check, req *kmsg.TxnOffsetCommitRequest) {
+	registerRule(func(c *requestCheck, req *kmsg.TxnOffsetCommitRequest) {
 		if c.requireTransactionAndGroup(req.TransactionalID, req.Group) {
-			narrow(c, "Topics", req.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) error {
+			removeDenied(c, "Topics", req.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) error {
 				if req.Version >= txnOffsetTopicIDVersion {
-					return c.topicID(read, t.TopicID)
+					return c.authorizeTopicID(read, t.TopicID)
 				}
-				return c.topic(read, t.Topic)
+				return c.authorizeTopic(read, t.Topic)
 			})
 		}
 	})
-	rule(func(c *check, _ *kmsg.WriteTxnMarkersRequest) {
+	registerRule(func(c *requestCheck, _ *kmsg.WriteTxnMarkersRequest) {
 		// Either CLUSTER_ACTION or the API table's permission on the cluster is enough.
 		if !c.access.AllowsCluster(clusterAction) {
-			c.require(c.tableACL(authorizer.ClusterName))
+			c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))
 		}
 	})
-	rule(initProducerID)
-	rule(addPartitionsToTxn)
-	rule(describeTransactions)
-	rule(listTransactions)
+	registerRule(initProducerID)
+	registerRule(addPartitionsToTxn)
+	registerRule(describeTransactions)
+	registerRule(listTransactions)
 }
 
-func (c *check) requireTransactionAndGroup(transactionalID, group string) bool {
-	return c.require(c.tableACL(transactionalID)) && c.require(c.authorize(read, authorizer.Group, group))
+func (c *requestCheck) requireTransactionAndGroup(transactionalID, group string) bool {
+	return c.requireAllowed(c.authorizeAPI(transactionalID)) && c.requireAllowed(c.authorize(read, authorizer.Group, group))
 }
 
 // initProducerID needs WRITE on the transactional id. Without one, it needs WRITE on any topic or
 // IDEMPOTENT_WRITE on the cluster.
-func initProducerID(c *check, req *kmsg.InitProducerIDRequest) {
+func initProducerID(c *requestCheck, req *kmsg.InitProducerIDRequest) {
 	if req.TransactionalID != nil {
-		c.require(c.authorize(write, authorizer.TransactionalID, *req.TransactionalID))
-	} else if !c.access.WritesAnyTopic() {
-		c.require(c.tableACL(authorizer.ClusterName))
+		c.requireAllowed(c.authorize(write, authorizer.TransactionalID, *req.TransactionalID))
+	} else if !c.access.CanWriteAnyTopic() {
+		c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))
 	}
 }
 
 // addPartitionsToTxn rejects the whole request if any topic is denied; the permitted partitions then get
 // OPERATION_NOT_ATTEMPTED. Versions from 4 on are for brokers, and need CLUSTER_ACTION.
-func addPartitionsToTxn(c *check, req *kmsg.AddPartitionsToTxnRequest) {
+func addPartitionsToTxn(c *requestCheck, req *kmsg.AddPartitionsToTxnRequest) {
 	if req.Version >= 4 {
-		if err := c.cluster(clusterAction); err != nil {
+		if err := c.authorizeCluster(clusterAction); err != nil {
 			c.respond(&kmsg.AddPartitionsToTxnResponse{Version: req.Version, ErrorCode: wire.Code(err)})
 		}
 		return
 	}
 	denied := func(t kmsg.AddPartitionsToTxnRequestTopic) bool {
-		return metadata.IsInternal(t.Topic) || c.topic(write, t.Topic) != nil
+		return metadata.IsInternal(t.Topic) || c.authorizeTopic(write, t.Topic) != nil
 	}
-	// Stop here if the transactional id is denied, which has rejected the request, or if no topic is
-	// denied, which lets the request through.
-	if !c.require(c.tableACL(req.TransactionalID)) || !slices.ContainsFunc(req.Topics, denied) {
+	if !c.requireAllowed(c.authorizeAPI(req.TransactionalID)) {
 		return
 	}
+	if !slices.ContainsFunc(req.Topics, denied) {
+		return // the request goes to its handler
+	}
+
 	// Start with OPERATION_NOT_ATTEMPTED for every partition, and overwrite it for denied and unknown ones.
 	resp := wire.ErrorResponse(req, metadata.ErrNotAttempted).(*kmsg.AddPartitionsToTxnResponse)
 	resp.ErrorCode = wire.CodeNone
@@ -82,19 +83,20 @@ func addPartitionsToTxn(c *check, req *kmsg.AddPartitionsToTxnRequest) {
 		topic, exists := c.image.Topic(t.Topic)
 		isDenied := denied(t)
 		for j, index := range t.Partitions {
-			if code := &resp.Topics[i].Partitions[j].ErrorCode; isDenied {
-				*code = wire.Code(wire.ErrTopicAuthorization)
+			result := &resp.Topics[i].Partitions[j]
+			if isDenied {
+				result.ErrorCode = wire.Code(wire.ErrTopicAuthorization)
 			} else if !exists || index < 0 || index >= topic.Partitions {
-				*code = wire.Code(metadata.ErrUnknownTopic)
+				result.ErrorCode = wire.Code(metadata.ErrUnknownTopic)
 			}
 		}
 	}
 	c.respond(resp)
 }
 
-func describeTransactions(c *check, req *kmsg.DescribeTransactionsRequest) {
-	narrow(c, "TransactionalIDs>TransactionStates", req.TransactionalIDs, func(id *string) error { return c.tableACL(*id) })
-	edit(c, func(resp *kmsg.DescribeTransactionsResponse, access *authorizer.Access) {
+func describeTransactions(c *requestCheck, req *kmsg.DescribeTransactionsRequest) {
+	removeDenied(c, "TransactionalIDs>TransactionStates", req.TransactionalIDs, func(id *string) error { return c.authorizeAPI(*id) })
+	editResponse(c, func(resp *kmsg.DescribeTransactionsResponse, access *authorizer.Access) {
 		for i := range resp.TransactionStates {
 			state := &resp.TransactionStates[i]
 			state.Topics = slices.DeleteFunc(state.Topics, func(t kmsg.DescribeTransactionsResponseTransactionStateTopic) bool {
@@ -104,8 +106,8 @@ func describeTransactions(c *check, req *kmsg.DescribeTransactionsRequest) {
 	})
 }
 
-func listTransactions(c *check, _ *kmsg.ListTransactionsRequest) {
-	edit(c, func(resp *kmsg.ListTransactionsResponse, access *authorizer.Access) {
+func listTransactions(c *requestCheck, _ *kmsg.ListTransactionsRequest) {
+	editResponse(c, func(resp *kmsg.ListTransactionsResponse, access *authorizer.Access) {
 		resp.TransactionStates = slices.DeleteFunc(resp.TransactionStates, func(t kmsg.ListTransactionsResponseTransactionState) bool {
 			return !access.Allows(describe, authorizer.TransactionalID, t.TransactionalID)
 		})

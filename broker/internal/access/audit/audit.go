@@ -17,29 +17,32 @@ const Key = "audit"
 // maxValueBytes bounds the text that a client can put into one attribute.
 const maxValueBytes = 1024
 
+// totalLimitFactor is the ratio of the rate limit of all clients together to that of one client.
+const totalLimitFactor = 10
+
 // Kind is a class of events. Each has its own rate limit, so that a flood of one, which any
 // client can cause, hides none of the others.
 type Kind uint8
 
-// The kinds.
+// The numKinds.
 const (
 	LoginFailed Kind = iota
 	Denied
 	Changed
 	ChangeFailed
-	kinds
+	numKinds
 )
 
-// rule is how the lines of a kind are written and limited.
-type rule struct {
+// kindConfig is how the lines of a kind are written and limited.
+type kindConfig struct {
 	name, message string
 	level         slog.Level
-	// In each window, a client may cause perClient lines, and all clients ten times as many.
-	window    time.Duration
-	perClient int
+	// In each window, a client may cause maxLinesPerClient lines, and all clients totalLimitFactor times as many.
+	window            time.Duration
+	maxLinesPerClient int
 }
 
-var rules = [kinds]rule{
+var kindConfigs = [numKinds]kindConfig{
 	LoginFailed:  {"login", "authentication failed", slog.LevelWarn, time.Second, 10},
 	Denied:       {"denial", "authorization denied", slog.LevelInfo, time.Second, 10},
 	Changed:      {"change", "administrative change", slog.LevelInfo, time.Minute, 100_000},
@@ -54,11 +57,11 @@ type Line struct {
 }
 
 // Log applies the rate limits. The zero value is ready. It is not safe for concurrent use.
-type Log struct{ budgets [kinds]budget }
+type Log struct{ windows [numKinds]rateWindow }
 
-// budget counts the lines of one kind, in total and by client, in the rate limit window that ends at
+// rateWindow counts the lines of one kind, in total and by client, in the rate limit window that ends at
 // endsAt.
-type budget struct {
+type rateWindow struct {
 	endsAt     clock.Instant
 	total      int
 	byClient   map[clientKey]int
@@ -73,36 +76,42 @@ type clientKey struct {
 // Line returns the line for an event, or false if the rate limit suppresses it. The next line of the same
 // kind then reports how many were suppressed. Text values are copied, so they may share a request's bytes.
 func (l *Log) Line(now clock.Instant, kind Kind, client wire.RequestContext, attrs ...slog.Attr) (Line, bool) {
-	r, b, key := rules[kind], &l.budgets[kind], clientKey{client.Principal, client.ClientHost}
-	if now >= b.endsAt {
-		b.endsAt, b.total, b.byClient = now.Add(r.window), 0, map[clientKey]int{}
+	cfg := kindConfigs[kind]
+	window := &l.windows[kind]
+	key := clientKey{client.Principal, client.ClientHost}
+	if now >= window.endsAt {
+		window.endsAt = now.Add(cfg.window)
+		window.total = 0
+		window.byClient = map[clientKey]int{}
 	}
-	if b.total == 10*r.perClient || b.byClient[key] == r.perClient {
-		b.suppressed++
+	if window.total == totalLimitFactor*cfg.maxLinesPerClient || window.byClient[key] == cfg.maxLinesPerClient {
+		window.suppressed++
 		return Line{}, false
 	}
-	b.total++
-	b.byClient[key]++
+	window.total++
+	window.byClient[key]++
+
 	if client.Listener == wire.ControllerListener {
 		client.Listener = "peer" // as in metrics and failed logins
 	}
-	all := append([]slog.Attr{
-		slog.String(Key, r.name), slog.String("principal", client.Principal.String()),
+	lineAttrs := append([]slog.Attr{
+		slog.String(Key, cfg.name), slog.String("principal", client.Principal.String()),
 		slog.String("address", client.ClientHost), slog.String("listener", client.Listener),
 	}, attrs...)
-	for i, a := range all {
+	for i, a := range lineAttrs {
 		if text, ok := a.Value.Any().(string); ok {
-			all[i] = slog.String(a.Key, clip(text))
+			lineAttrs[i] = slog.String(a.Key, truncate(text))
 		}
 	}
-	if b.suppressed > 0 {
-		all, b.suppressed = append(all, slog.Int("suppressed", b.suppressed)), 0
+	if window.suppressed > 0 {
+		lineAttrs = append(lineAttrs, slog.Int("suppressed", window.suppressed))
+		window.suppressed = 0
 	}
-	return Line{r.level, r.message, all}, true
+	return Line{cfg.level, cfg.message, lineAttrs}, true
 }
 
-// clip returns a copy of text that is truncated to maxValueBytes.
-func clip(text string) string {
+// truncate returns a copy of text that is truncated to maxValueBytes.
+func truncate(text string) string {
 	if len(text) > maxValueBytes {
 		return text[:maxValueBytes] + "..."
 	}

@@ -64,7 +64,7 @@ func TestEveryAdministrativeAPIIsDescribed(t *testing.T) {
 		}
 		switch a.ACL.Operation {
 		case kmsg.ACLOperationCreate, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter, kmsg.ACLOperationAlterConfigs:
-			if !Administrative(req) {
+			if !IsAdministrative(req) {
 				t.Errorf("%s is not audited", kmsg.NameForKey(key))
 			}
 			Changes(req, req.ResponseKind(), func(Change) {}) // an empty response is no reason to panic

@@ -25,20 +25,20 @@ type Change struct {
 
 // The resource types, as Kafka's ACLs name them.
 const (
-	topic   = "TOPIC"
-	group   = "GROUP"
-	cluster = "CLUSTER"
-	user    = "USER"
-	broker  = "BROKER"
+	topicResource   = "TOPIC"
+	groupResource   = "GROUP"
+	clusterResource = "CLUSTER"
+	userResource    = "USER"
+	brokerResource  = "BROKER"
 )
 
-// report receives the changes of one request.
-type report func(resourceType, resource string, code int16, detail string)
+// addChangeFunc receives the changes of one request.
+type addChangeFunc func(resourceType, resource string, code int16, detail string)
 
-var describers api.Registry[func(kmsg.Request, kmsg.Response, report)]
+var describers api.Registry[func(kmsg.Request, kmsg.Response, addChangeFunc)]
 
-// Administrative reports whether the requests of an API are audited.
-func Administrative(req kmsg.Request) bool {
+// IsAdministrative reports whether the requests of an API are audited.
+func IsAdministrative(req kmsg.Request) bool {
 	_, ok := describers.Lookup(req)
 	return ok
 }
@@ -53,73 +53,78 @@ func Changes(req kmsg.Request, resp kmsg.Response, yield func(Change)) {
 	}
 }
 
-// describe registers the function that reports the changes of one API.
-func describe[Req kmsg.Request, Resp kmsg.Response](f func(Req, Resp, report)) {
+// registerDescriber registers the function that reports the changes of one API.
+func registerDescriber[Req kmsg.Request, Resp kmsg.Response](f func(Req, Resp, addChangeFunc)) {
 	//pawl:allow global only init functions register describers
-	describers.Register(api.KeyOf[Req](), func(req kmsg.Request, resp kmsg.Response, add report) { f(req.(Req), resp.(Resp), add) })
+	describers.Register(api.KeyOf[Req](), func(req kmsg.Request, resp kmsg.Response, add addChangeFunc) { f(req.(Req), resp.(Resp), add) })
 }
 
 func init() {
-	describe(createTopics)
-	describe(deleteTopics)
-	describe(createPartitions)
-	describe(deleteRecords)
-	describe(alterConfigs)
-	describe(incrementalAlterConfigs)
-	describe(createACLs)
-	describe(deleteACLs)
-	describe(alterQuotas)
-	describe(alterCredentials)
-	describe(electLeaders)
-	describe(reassign)
-	describe(deleteOffsets)
-	describe(writeMarkers)
-	describe(updateFeatures)
-	describe(func(_ *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse, add report) {
+	registerDescriber(createTopics)
+	registerDescriber(deleteTopics)
+	registerDescriber(createPartitions)
+	registerDescriber(deleteRecords)
+	registerDescriber(alterConfigs)
+	registerDescriber(incrementalAlterConfigs)
+	registerDescriber(createACLs)
+	registerDescriber(deleteACLs)
+	registerDescriber(alterQuotas)
+	registerDescriber(alterCredentials)
+	registerDescriber(electLeaders)
+	registerDescriber(alterReassignments)
+	registerDescriber(deleteOffsets)
+	registerDescriber(writeMarkers)
+	registerDescriber(updateFeatures)
+	registerDescriber(func(_ *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse, add addChangeFunc) {
 		for _, g := range resp.Groups {
-			add(group, g.Group, g.ErrorCode, "")
+			add(groupResource, g.Group, g.ErrorCode, "")
 		}
 	})
-	describe(func(_ *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse, add report) {
+	registerDescriber(func(_ *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse, add addChangeFunc) {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				add(topic, t.Topic, p.ErrorCode, fmt.Sprint("partition=", p.Partition))
+				add(topicResource, t.Topic, p.ErrorCode, fmt.Sprint("partition=", p.Partition))
 			}
 		}
 	})
-	describe(func(req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse, add report) {
-		add(broker, fmt.Sprint(req.BrokerID), resp.ErrorCode, "")
+	registerDescriber(func(req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse, add addChangeFunc) {
+		add(brokerResource, fmt.Sprint(req.BrokerID), resp.ErrorCode, "")
 	})
-	describe(func(req *kmsg.UnregisterControllerRequest, resp *kmsg.UnregisterControllerResponse, add report) {
-		add(broker, fmt.Sprint(req.ControllerID), resp.ErrorCode, "")
+	registerDescriber(func(req *kmsg.UnregisterControllerRequest, resp *kmsg.UnregisterControllerResponse, add addChangeFunc) {
+		add(brokerResource, fmt.Sprint(req.ControllerID), resp.ErrorCode, "")
 	})
-	describe(func(req *kmsg.AddRaftVoterRequest, resp *kmsg.AddRaftVoterResponse, add report) {
-		add(broker, fmt.Sprint(req.VoterID), resp.ErrorCode, "")
+	registerDescriber(func(req *kmsg.AddRaftVoterRequest, resp *kmsg.AddRaftVoterResponse, add addChangeFunc) {
+		add(brokerResource, fmt.Sprint(req.VoterID), resp.ErrorCode, "")
 	})
-	describe(func(req *kmsg.RemoveRaftVoterRequest, resp *kmsg.RemoveRaftVoterResponse, add report) {
-		add(broker, fmt.Sprint(req.VoterID), resp.ErrorCode, "")
+	registerDescriber(func(req *kmsg.RemoveRaftVoterRequest, resp *kmsg.RemoveRaftVoterResponse, add addChangeFunc) {
+		add(brokerResource, fmt.Sprint(req.VoterID), resp.ErrorCode, "")
 	})
 }
 
-// partition identifies an entry in the requests that have one for each partition.
-type partition struct {
+// topicPartition identifies an entry in the requests that have one for each partition.
+type topicPartition struct {
 	topic string
 	index int32
 }
 
-// results has the error codes of a response by entry. If a request repeats an entry, a success
+// errorCodes has the error codes of a response by entry. If a request repeats an entry, a success
 // wins, so that no change is logged as failed.
-type results[K comparable] map[K]int16
+type errorCodes[K comparable] map[K]int16
 
-func (r results[K]) add(entry K, code int16) {
+func (r errorCodes[K]) add(entry K, code int16) {
 	if earlier, repeated := r[entry]; !repeated || earlier != wire.CodeNone {
 		r[entry] = code
 	}
 }
 
-func textOf(s *string) string { return *cmp.Or(s, new("")) }
+func stringOrEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
 
-func createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse, add report) {
+func createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse, add addChangeFunc) {
 	if req.ValidateOnly {
 		return
 	}
@@ -132,22 +137,24 @@ func createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse
 		if t := requested[result.Topic]; t != nil {
 			// The request has -1 for a default, and the response has -1 if it does not report the value.
 			// max picks the one that is known.
-			detail = append(detail, fmt.Sprintf("partitions=%d replicas=%d", max(t.NumPartitions, result.NumPartitions), max(t.ReplicationFactor, result.ReplicationFactor)))
+			partitions := max(t.NumPartitions, result.NumPartitions)
+			replicas := max(t.ReplicationFactor, result.ReplicationFactor)
+			detail = append(detail, fmt.Sprintf("partitions=%d replicas=%d", partitions, replicas))
 			for _, c := range t.Configs {
-				detail = append(detail, setting(c.Name, "=", c.Value, result.ErrorCode))
+				detail = append(detail, formatSetting(c.Name, "=", c.Value, result.ErrorCode))
 			}
 		}
-		add(topic, result.Topic, result.ErrorCode, strings.Join(detail, " "))
+		add(topicResource, result.Topic, result.ErrorCode, strings.Join(detail, " "))
 	}
 }
 
-func deleteTopics(_ *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse, add report) {
+func deleteTopics(_ *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse, add addChangeFunc) {
 	for _, t := range resp.Topics {
-		add(topic, cmp.Or(textOf(t.Topic), metadata.TopicID(t.TopicID).String()), t.ErrorCode, "")
+		add(topicResource, cmp.Or(stringOrEmpty(t.Topic), metadata.TopicID(t.TopicID).String()), t.ErrorCode, "")
 	}
 }
 
-func createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse, add report) {
+func createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse, add addChangeFunc) {
 	if req.ValidateOnly {
 		return
 	}
@@ -156,19 +163,19 @@ func createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartit
 		counts[t.Topic] = t.Count
 	}
 	for _, t := range resp.Topics {
-		add(topic, t.Topic, t.ErrorCode, fmt.Sprint("partitions=", counts[t.Topic]))
+		add(topicResource, t.Topic, t.ErrorCode, fmt.Sprint("partitions=", counts[t.Topic]))
 	}
 }
 
-func deleteRecords(_ *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse, add report) {
+func deleteRecords(_ *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse, add addChangeFunc) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			add(topic, t.Topic, p.ErrorCode, fmt.Sprintf("partition=%d low_watermark=%d", p.Partition, p.LowWatermark))
+			add(topicResource, t.Topic, p.ErrorCode, fmt.Sprintf("partition=%d low_watermark=%d", p.Partition, p.LowWatermark))
 		}
 	}
 }
 
-func electLeaders(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, add report) {
+func electLeaders(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, add addChangeFunc) {
 	kind := "preferred"
 	if req.ElectionType != 0 {
 		kind = "unclean"
@@ -178,74 +185,75 @@ func electLeaders(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse
 		kind += fmt.Sprint(" replica=", node)
 	}
 	if resp.ErrorCode != wire.CodeNone && len(resp.Topics) == 0 {
-		add(cluster, "", resp.ErrorCode, "election="+kind)
+		add(clusterResource, "", resp.ErrorCode, "election="+kind)
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			add(topic, t.Topic, cmp.Or(resp.ErrorCode, p.ErrorCode), fmt.Sprintf("partition=%d election=%s", p.Partition, kind))
+			add(topicResource, t.Topic, cmp.Or(resp.ErrorCode, p.ErrorCode), fmt.Sprintf("partition=%d election=%s", p.Partition, kind))
 		}
 	}
 }
 
-// reassign describes AlterPartitionReassignments. A tagged field of pawl's own can turn that request into a
+// alterReassignments describes AlterPartitionReassignments. A tagged field of pawl's own can turn that request into a
 // balance request, which changes a topic's replication factor or acts on the whole cluster. A dry run and a
 // status query change nothing, and are not logged.
-func reassign(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse, add report) {
-	if b, _ := wire.BalanceRequestOf(req); b != nil {
+func alterReassignments(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse, add addChangeFunc) {
+	if balance, _ := wire.BalanceRequestOf(req); balance != nil {
 		switch {
-		case b.DryRun || b.Action == wire.BalanceStatus:
-		case b.Action == wire.BalanceReplicas:
-			add(topic, b.Topic, resp.ErrorCode, fmt.Sprint("replicas=", b.Factor))
+		case balance.DryRun || balance.Action == wire.BalanceStatus:
+		case balance.Action == wire.BalanceReplicas:
+			add(topicResource, balance.Topic, resp.ErrorCode, fmt.Sprint("replicas=", balance.Factor))
 		default:
-			add(cluster, "", resp.ErrorCode, fmt.Sprintf("action=%s nodes=%v", b.Action, b.Nodes))
+			add(clusterResource, "", resp.ErrorCode, fmt.Sprintf("action=%s nodes=%v", balance.Action, balance.Nodes))
 		}
 		return
 	}
-	codes := results[partition]{}
+	codes := errorCodes[topicPartition]{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			codes.add(partition{t.Topic, p.Partition}, p.ErrorCode)
+			codes.add(topicPartition{t.Topic, p.Partition}, p.ErrorCode)
 		}
 	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			add(topic, t.Topic, cmp.Or(resp.ErrorCode, codes[partition{t.Topic, p.Partition}]), fmt.Sprintf("partition=%d replicas=%v", p.Partition, p.Replicas))
+			code := cmp.Or(resp.ErrorCode, codes[topicPartition{t.Topic, p.Partition}])
+			add(topicResource, t.Topic, code, fmt.Sprintf("partition=%d replicas=%v", p.Partition, p.Replicas))
 		}
 	}
 }
 
-func deleteOffsets(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse, add report) {
+func deleteOffsets(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse, add addChangeFunc) {
 	if resp.ErrorCode != wire.CodeNone {
-		add(group, req.Group, resp.ErrorCode, "")
+		add(groupResource, req.Group, resp.ErrorCode, "")
 		return
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			add(group, req.Group, p.ErrorCode, fmt.Sprintf("topic=%s partition=%d", t.Topic, p.Partition))
+			add(groupResource, req.Group, p.ErrorCode, fmt.Sprintf("topic=%s partition=%d", t.Topic, p.Partition))
 		}
 	}
 }
 
 // writeMarkers describes a client's request, which aborts a hanging transaction.
-func writeMarkers(_ *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse, add report) {
+func writeMarkers(_ *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse, add addChangeFunc) {
 	for _, m := range resp.Markers {
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
-				add(topic, t.Topic, p.ErrorCode, fmt.Sprintf("partition=%d producer_id=%d", p.Partition, m.ProducerID))
+				add(topicResource, t.Topic, p.ErrorCode, fmt.Sprintf("partition=%d producer_id=%d", p.Partition, m.ProducerID))
 			}
 		}
 	}
 }
 
-func updateFeatures(req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse, add report) {
+func updateFeatures(req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse, add addChangeFunc) {
 	if req.ValidateOnly {
 		return
 	}
-	codes := results[string]{}
+	codes := errorCodes[string]{}
 	for _, r := range resp.Results {
 		codes.add(r.Feature, r.ErrorCode)
 	}
 	for _, u := range req.FeatureUpdates {
-		add(cluster, "", cmp.Or(resp.ErrorCode, codes[u.Feature]), fmt.Sprintf("%s=%d", u.Feature, u.MaxVersionLevel))
+		add(clusterResource, "", cmp.Or(resp.ErrorCode, codes[u.Feature]), fmt.Sprintf("%s=%d", u.Feature, u.MaxVersionLevel))
 	}
 }

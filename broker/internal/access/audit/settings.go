@@ -17,17 +17,14 @@ import (
 // secretWords mark the keys whose values are withheld even if they were accepted.
 var secretWords = []string{"password", "secret", "jaas", "token", "key", "certificate", "url", "users"}
 
-// setting formats the change of one config key. It hides the value if the key looks secret, or if the
+// formatSetting formats the change of one config key. It hides the value if the key looks secret, or if the
 // change failed: a rejected value may be a secret under a mistyped key.
-func setting(name, operator string, value *string, code int16) string {
-	hidden := code != wire.CodeNone
-	for _, word := range secretWords {
-		hidden = hidden || strings.Contains(name, word)
-	}
-	if hidden {
+func formatSetting(name, operator string, value *string, code int16) string {
+	looksSecret := slices.ContainsFunc(secretWords, func(word string) bool { return strings.Contains(name, word) })
+	if looksSecret || code != wire.CodeNone {
 		return name + operator + "[hidden]"
 	}
-	return name + operator + textOf(value)
+	return name + operator + stringOrEmpty(value)
 }
 
 type configResource struct {
@@ -37,23 +34,24 @@ type configResource struct {
 
 func (r configResource) typeName() string {
 	if r.kind == kmsg.ConfigResourceTypeGroupConfig {
-		return group
+		return groupResource
 	}
 	return r.kind.String()
 }
 
-func alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse, add report) {
+func alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse, add addChangeFunc) {
 	if req.ValidateOnly {
 		return
 	}
-	codes := results[configResource]{}
+	codes := errorCodes[configResource]{}
 	for _, r := range resp.Resources {
 		codes.add(configResource{r.ResourceType, r.ResourceName}, r.ErrorCode)
 	}
 	for _, r := range req.Resources {
-		resource, detail := configResource{r.ResourceType, r.ResourceName}, []string{"replace"}
+		resource := configResource{r.ResourceType, r.ResourceName}
+		detail := []string{"replace"}
 		for _, c := range r.Configs {
-			detail = append(detail, setting(c.Name, "=", c.Value, codes[resource]))
+			detail = append(detail, formatSetting(c.Name, "=", c.Value, codes[resource]))
 		}
 		add(resource.typeName(), resource.name, codes[resource], strings.Join(detail, " "))
 	}
@@ -61,11 +59,11 @@ func alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse
 
 // incrementalAlterConfigs reports each key as a separate change, so that the truncation of a long value
 // cannot cut off other keys.
-func incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse, add report) {
+func incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse, add addChangeFunc) {
 	if req.ValidateOnly {
 		return
 	}
-	codes := results[configResource]{}
+	codes := errorCodes[configResource]{}
 	for _, r := range resp.Resources {
 		codes.add(configResource{r.ResourceType, r.ResourceName}, r.ErrorCode)
 	}
@@ -75,11 +73,11 @@ func incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, resp *kms
 			detail := "delete " + c.Name
 			switch c.Op {
 			case kmsg.IncrementalAlterConfigOpSet:
-				detail = setting(c.Name, "=", c.Value, codes[resource])
+				detail = formatSetting(c.Name, "=", c.Value, codes[resource])
 			case kmsg.IncrementalAlterConfigOpAppend:
-				detail = setting(c.Name, "+=", c.Value, codes[resource])
+				detail = formatSetting(c.Name, "+=", c.Value, codes[resource])
 			case kmsg.IncrementalAlterConfigOpSubtract:
-				detail = setting(c.Name, "-=", c.Value, codes[resource])
+				detail = formatSetting(c.Name, "-=", c.Value, codes[resource])
 			}
 			add(resource.typeName(), resource.name, codes[resource], detail)
 		}
@@ -90,40 +88,43 @@ func aclDetail(permission kmsg.ACLPermissionType, op kmsg.ACLOperation, pattern 
 	return fmt.Sprintf("%s %s pattern=%s host=%s principal=%s", permission, op, pattern, host, principal)
 }
 
-func createACLs(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsResponse, add report) {
+func createACLs(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsResponse, add addChangeFunc) {
 	for i, c := range req.Creations[:min(len(req.Creations), len(resp.Results))] {
-		add(c.ResourceType.String(), c.ResourceName, resp.Results[i].ErrorCode, aclDetail(c.PermissionType, c.Operation, c.ResourcePatternType, c.Host, c.Principal))
+		detail := aclDetail(c.PermissionType, c.Operation, c.ResourcePatternType, c.Host, c.Principal)
+		add(c.ResourceType.String(), c.ResourceName, resp.Results[i].ErrorCode, detail)
 	}
 }
 
 // deleteACLs reports the ACLs that matched, or the filter if it failed.
-func deleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsResponse, add report) {
+func deleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsResponse, add addChangeFunc) {
 	for i, f := range req.Filters[:min(len(req.Filters), len(resp.Results))] {
 		if code := resp.Results[i].ErrorCode; code != wire.CodeNone {
-			add(f.ResourceType.String(), textOf(f.ResourceName), code, aclDetail(f.PermissionType, f.Operation, f.ResourcePatternType, textOf(f.Host), textOf(f.Principal)))
+			detail := aclDetail(f.PermissionType, f.Operation, f.ResourcePatternType, stringOrEmpty(f.Host), stringOrEmpty(f.Principal))
+			add(f.ResourceType.String(), stringOrEmpty(f.ResourceName), code, detail)
 		}
 		for _, m := range resp.Results[i].MatchingACLs {
-			add(m.ResourceType.String(), m.ResourceName, m.ErrorCode, aclDetail(m.PermissionType, m.Operation, m.ResourcePatternType, m.Host, m.Principal))
+			detail := aclDetail(m.PermissionType, m.Operation, m.ResourcePatternType, m.Host, m.Principal)
+			add(m.ResourceType.String(), m.ResourceName, m.ErrorCode, detail)
 		}
 	}
 }
 
-func alterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuotasResponse, add report) {
+func alterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuotasResponse, add addChangeFunc) {
 	if req.ValidateOnly {
 		return
 	}
-	codes := results[string]{}
+	codes := errorCodes[string]{}
 	for _, e := range resp.Entries {
 		var entity quotaEntity
 		for _, part := range e.Entity {
-			entity.set(part.Type, part.Name)
+			entity.add(part.Type, part.Name)
 		}
 		codes.add(entity.String(), e.ErrorCode)
 	}
 	for _, e := range req.Entries {
 		var entity quotaEntity
 		for _, part := range e.Entity {
-			entity.set(part.Type, part.Name)
+			entity.add(part.Type, part.Name)
 		}
 		for _, op := range e.Ops {
 			detail := "delete " + op.Key
@@ -138,7 +139,7 @@ func alterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuota
 // quotaEntity has the parts of an entity, such as user="alice".
 type quotaEntity []string
 
-func (e *quotaEntity) set(kind string, name *string) {
+func (e *quotaEntity) add(kind string, name *string) {
 	part := kind + "=<default>"
 	if name != nil {
 		part = kind + "=" + strconv.Quote(*name)
@@ -148,15 +149,15 @@ func (e *quotaEntity) set(kind string, name *string) {
 
 func (e quotaEntity) String() string { return strings.Join(slices.Sorted(slices.Values(e)), " ") }
 
-func alterCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest, resp *kmsg.AlterUserSCRAMCredentialsResponse, add report) {
-	codes := results[string]{}
+func alterCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest, resp *kmsg.AlterUserSCRAMCredentialsResponse, add addChangeFunc) {
+	codes := errorCodes[string]{}
 	for _, r := range resp.Results {
 		codes.add(r.User, r.ErrorCode)
 	}
 	for _, d := range req.Deletions {
-		add(user, d.Name, codes[d.Name], "delete "+metadata.SCRAMMechanism(d.Mechanism).String())
+		add(userResource, d.Name, codes[d.Name], "delete "+metadata.SCRAMMechanism(d.Mechanism).String())
 	}
 	for _, u := range req.Upsertions {
-		add(user, u.Name, codes[u.Name], "set "+metadata.SCRAMMechanism(u.Mechanism).String())
+		add(userResource, u.Name, codes[u.Name], "set "+metadata.SCRAMMechanism(u.Mechanism).String())
 	}
 }

@@ -50,15 +50,15 @@ func New(cfg metadata.BrokerConfig) Authorizer {
 // Enabled reports whether ACLs are enforced.
 func (a Authorizer) Enabled() bool { return a.enabled }
 
-// SuperUser reports whether a principal is in super.users or is a node of the cluster.
-func (a Authorizer) SuperUser(p wire.Principal) bool {
+// IsSuperUser reports whether a principal is in super.users or is a node of the cluster.
+func (a Authorizer) IsSuperUser(p wire.Principal) bool {
 	return p == wire.NodePrincipal || slices.Contains(a.superUsers, p.String())
 }
 
-// For returns what a client may do, or nil if it is unrestricted. The ACLs must be those of a node that has
+// AccessFor returns what a client may do, or nil if it is unrestricted. The ACLs must be those of a node that has
 // caught up with the metadata log.
-func (a Authorizer) For(acls metadata.ACLSet, client wire.RequestContext) *Access {
-	if !a.enabled || a.SuperUser(client.Principal) {
+func (a Authorizer) AccessFor(acls metadata.ACLSet, client wire.RequestContext) *Access {
+	if !a.enabled || a.IsSuperUser(client.Principal) {
 		return nil
 	}
 	return &Access{acls: acls, allowIfNoACL: a.allowIfNoACL, principal: client.Principal.String(), host: parseHost(client.ClientHost)}
@@ -71,12 +71,12 @@ type Access struct {
 	allowIfNoACL bool
 	principal    string
 	host         host
-	memo         *memo // set if the Access belongs to a Cache
+	cached       *decisionCache // set if the Access belongs to a Cache
 }
 
 // Allows reports whether the client may perform an operation on a resource.
 func (a *Access) Allows(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool {
-	return a.operations(resource, name).has(op)
+	return a.allowedOperations(resource, name).has(op)
 }
 
 // AllowsCluster is Allows for the cluster.
@@ -84,43 +84,44 @@ func (a *Access) AllowsCluster(op kmsg.ACLOperation) bool { return a.Allows(op, 
 
 // AuthorizedOperations returns the bit field that responses report for a resource (KIP-430).
 func (a *Access) AuthorizedOperations(resource kmsg.ACLResourceType, name string) int32 {
-	return int32(a.operations(resource, name) & supported(resource))
+	return int32(a.allowedOperations(resource, name) & supportedOperations(resource))
 }
 
-// operations returns the set of operations that the client may perform on a resource, from the cache if
+// allowedOperations returns the set of operations that the client may perform on a resource, from the cache if
 // there is one.
-func (a *Access) operations(resource kmsg.ACLResourceType, name string) operations {
+func (a *Access) allowedOperations(resource kmsg.ACLResourceType, name string) operationSet {
 	switch {
 	case a == nil:
 		return allOperations
-	case a.memo != nil:
-		return a.memo.operations(a, resource, name)
+	case a.cached != nil:
+		return a.cached.allowedOperations(a, resource, name)
 	}
 	return a.evaluate(resource, name)
 }
 
-// evaluate computes that set from the ACLs on the literal, wildcard and prefixed patterns that match the
-// resource. An allowed operation may imply others, as READ implies DESCRIBE.
-func (a *Access) evaluate(resource kmsg.ACLResourceType, name string) operations {
+// evaluate computes the client's allowed operations from the ACLs on the literal, wildcard and prefixed
+// patterns that match the resource. An allowed operation may imply others, as READ implies DESCRIBE.
+func (a *Access) evaluate(resource kmsg.ACLResourceType, name string) operationSet {
 	patterns := a.acls.Patterns(resource, name)
 	if len(patterns) == 0 && a.allowIfNoACL {
 		return allOperations
 	}
-	allowed, denied := a.collect(patterns)
+	allowed, denied := a.allowedAndDenied(patterns)
 	return allowed.withImplied() &^ denied
 }
 
-// collect returns the operations that are allowed and denied to the client by the ACLs on these
+// allowedAndDenied returns the operations that are allowed and denied to the client by the ACLs on these
 // patterns.
-func (a *Access) collect(patterns []metadata.ResourcePattern) (allowed, denied operations) {
+func (a *Access) allowedAndDenied(patterns []metadata.ResourcePattern) (allowed, denied operationSet) {
 	for _, pattern := range patterns {
 		for _, principal := range [...]string{a.principal, wildcardPrincipal} {
 			for acl := range a.acls.Of(pattern, principal) {
-				switch {
-				case !a.host.matches(acl.Host):
-				case acl.Permission == kmsg.ACLPermissionTypeAllow:
+				if !a.host.matches(acl.Host) {
+					continue
+				}
+				if acl.Permission == kmsg.ACLPermissionTypeAllow {
 					allowed |= setOf(acl.Operation)
-				default:
+				} else {
 					denied |= setOf(acl.Operation)
 				}
 			}
@@ -129,27 +130,28 @@ func (a *Access) collect(patterns []metadata.ResourcePattern) (allowed, denied o
 	return allowed, denied
 }
 
-// WritesAnyTopic reports whether the client may write to some topic, existing or not. That
+// CanWriteAnyTopic reports whether the client may write to some topic, existing or not. That
 // suffices for an idempotent producer (KIP-679).
-func (a *Access) WritesAnyTopic() bool {
-	if a == nil || a.memo == nil {
-		return a.findWritableTopic()
+func (a *Access) CanWriteAnyTopic() bool {
+	if a == nil || a.cached == nil {
+		return a.hasWritableTopic()
 	}
-	if a.memo.writesAnyTopic == nil {
-		a.memo.writesAnyTopic = new(a.findWritableTopic())
+	if a.cached.canWriteAnyTopic == nil {
+		a.cached.canWriteAnyTopic = new(a.hasWritableTopic())
 	}
-	return *a.memo.writesAnyTopic
+	return *a.cached.canWriteAnyTopic
 }
 
-// findWritableTopic is WritesAnyTopic without the cache. It takes a sample name from each of the client's
+// hasWritableTopic is CanWriteAnyTopic without the cache. It takes a sample name from each of the client's
 // topic ACLs that covers WRITE, and evaluates that name in full, since a DENY may override the ACL.
-func (a *Access) findWritableTopic() bool {
+func (a *Access) hasWritableTopic() bool {
 	const write = kmsg.ACLOperationWrite
 	if a.Allows(write, Topic, "") { // only the wildcard matches the empty name
 		return true
 	}
 	for acl := range a.acls.All() {
-		if acl.Resource != Topic || acl.Principal != a.principal && acl.Principal != wildcardPrincipal {
+		appliesToClient := acl.Principal == a.principal || acl.Principal == wildcardPrincipal
+		if acl.Resource != Topic || !appliesToClient {
 			continue
 		}
 		name := acl.Name

@@ -61,7 +61,7 @@ func TestDecisionsMatchAScan(t *testing.T) {
 			if image, _, err = metadata.Apply(image, 1, []metadata.Record{change}); err != nil {
 				t.Fatal(err)
 			}
-			access, writesAny := cache.For(image.ACLs(), alice), false
+			access, writesAny := cache.AccessFor(image.ACLs(), alice), false
 			for _, name := range append(names, "z", "*z", "az", "aaz", "abz", "abaz", "abbz", "bz") {
 				for op := kmsg.ACLOperationRead; op <= kmsg.ACLOperationAlterConfigs; op++ {
 					want := scan(acls, cache.allowIfNoACL, op, name)
@@ -71,7 +71,7 @@ func TestDecisionsMatchAScan(t *testing.T) {
 					writesAny = writesAny || want && op == kmsg.ACLOperationWrite
 				}
 			}
-			if access.WritesAnyTopic() != writesAny {
+			if access.CanWriteAnyTopic() != writesAny {
 				t.Fatalf("WritesAnyTopic with %v: want %t", acls, writesAny)
 			}
 		}
@@ -103,9 +103,9 @@ func TestCacheIsBounded(t *testing.T) {
 	cache := Cache{Authorizer: Authorizer{enabled: true}}
 	long := strings.Repeat("x", 1<<15)
 	for i := range 2 * maxCacheBytes / len(long) {
-		access := cache.For(metadata.ACLSet{}, alice)
-		if access.Allows(kmsg.ACLOperationRead, Group, fmt.Sprint(i, long)) || len(access.memo.decisions[Group]) > maxCacheBytes/len(long) {
-			t.Fatalf("name %d is allowed, or the cache has too many: %d", i, len(access.memo.decisions[Group]))
+		access := cache.AccessFor(metadata.ACLSet{}, alice)
+		if access.Allows(kmsg.ACLOperationRead, Group, fmt.Sprint(i, long)) || len(access.cached.decisions[Group]) > maxCacheBytes/len(long) {
+			t.Fatalf("name %d is allowed, or the cache has too many: %d", i, len(access.cached.decisions[Group]))
 		}
 	}
 }

@@ -21,66 +21,69 @@ const (
 // concurrent use.
 type Cache struct {
 	Authorizer
-	acls    metadata.ACLSet
-	clients map[client]*Access
-	bytes   int // the estimated size of all entries
+	acls      metadata.ACLSet
+	clients   map[clientKey]*Access
+	sizeBytes int // the estimated size of all entries
 
-	// last and lastAccess are the argument and result of the previous call of For, which save a map lookup.
-	last       client
+	// The argument and result of the previous call of AccessFor, which save a map lookup.
+	lastClient clientKey
 	lastAccess *Access
 }
 
-type client struct {
+type clientKey struct {
 	principal wire.Principal
 	host      string
 }
 
-// For is Authorizer.For with remembered decisions. It empties the cache first if the ACLs have changed or
+// AccessFor is Authorizer.AccessFor with remembered decisions. It empties the cache first if the ACLs have changed or
 // the cache is full. A nil result means that the client is unrestricted.
-func (c *Cache) For(acls metadata.ACLSet, ctx wire.RequestContext) *Access {
+func (c *Cache) AccessFor(acls metadata.ACLSet, ctx wire.RequestContext) *Access {
 	if !c.enabled {
 		return nil
 	}
-	key := client{ctx.Principal, ctx.ClientHost}
-	if acls != c.acls || c.clients == nil || c.bytes >= maxCacheBytes {
-		c.acls, c.clients, c.bytes = acls, map[client]*Access{}, 0
-	} else if key == c.last {
+	key := clientKey{ctx.Principal, ctx.ClientHost}
+	if acls != c.acls || c.clients == nil || c.sizeBytes >= maxCacheBytes {
+		c.acls = acls
+		c.clients = map[clientKey]*Access{}
+		c.sizeBytes = 0
+	} else if key == c.lastClient {
 		return c.lastAccess
 	}
 	access, ok := c.clients[key]
 	if !ok {
-		if access = c.Authorizer.For(acls, ctx); access != nil {
-			access.memo = &memo{cache: c}
+		access = c.Authorizer.AccessFor(acls, ctx)
+		if access != nil {
+			access.cached = &decisionCache{cache: c}
 		}
 		c.clients[key] = access
-		c.bytes += clientBytes + len(key.principal)
+		c.sizeBytes += clientBytes + len(key.principal)
 	}
-	c.last, c.lastAccess = key, access
+	c.lastClient, c.lastAccess = key, access
 	return access
 }
 
 // Clear forgets all decisions.
 func (c *Cache) Clear() { *c = Cache{Authorizer: c.Authorizer} }
 
-// memo holds the decisions for one client, by resource type and name.
-type memo struct {
-	cache          *Cache
-	decisions      [TransactionalID + 1]map[string]operations
-	writesAnyTopic *bool
+// decisionCache holds the decisions for one client, by resource type and name.
+type decisionCache struct {
+	cache            *Cache
+	decisions        [TransactionalID + 1]map[string]operationSet
+	canWriteAnyTopic *bool
 }
 
-func (m *memo) operations(a *Access, resource kmsg.ACLResourceType, name string) operations {
+func (m *decisionCache) allowedOperations(a *Access, resource kmsg.ACLResourceType, name string) operationSet {
 	ops, ok := m.decisions[resource][name]
 	if ok {
 		return ops
 	}
 	ops = a.evaluate(resource, name)
-	if m.cache.bytes < maxCacheBytes {
+	if m.cache.sizeBytes < maxCacheBytes {
 		if m.decisions[resource] == nil {
-			m.decisions[resource] = map[string]operations{}
+			m.decisions[resource] = map[string]operationSet{}
 		}
 		m.decisions[resource][strings.Clone(name)] = ops // the name may share a request's bytes
-		m.cache.bytes += decisionBytes + len(name)
+		m.cache.sizeBytes += decisionBytes + len(name)
 	}
 	return ops
 }

@@ -45,10 +45,11 @@ type Filter kmsg.DeleteACLsRequestFilter
 // Validate returns a metadata.ErrInvalidRequest if a field has an unknown value.
 func (f *Filter) Validate() error {
 	// Each of Kafka's enumerations has UNKNOWN as 0, then ANY, and then the specific values.
-	if f.ResourceType < kmsg.ACLResourceTypeAny || f.ResourceType > kmsg.ACLResourceTypeUser ||
-		f.ResourcePatternType < kmsg.ACLResourcePatternTypeAny || f.ResourcePatternType > kmsg.ACLResourcePatternTypePrefixed ||
-		f.Operation < kmsg.ACLOperationAny || f.Operation > twoPhaseCommit ||
-		f.PermissionType < kmsg.ACLPermissionTypeAny || f.PermissionType > kmsg.ACLPermissionTypeAllow {
+	knownResource := kmsg.ACLResourceTypeAny <= f.ResourceType && f.ResourceType <= kmsg.ACLResourceTypeUser
+	knownPattern := kmsg.ACLResourcePatternTypeAny <= f.ResourcePatternType && f.ResourcePatternType <= kmsg.ACLResourcePatternTypePrefixed
+	knownOperation := kmsg.ACLOperationAny <= f.Operation && f.Operation <= twoPhaseCommit
+	knownPermission := kmsg.ACLPermissionTypeAny <= f.PermissionType && f.PermissionType <= kmsg.ACLPermissionTypeAllow
+	if !knownResource || !knownPattern || !knownOperation || !knownPermission {
 		return fmt.Errorf("%w: the filter has an unknown resource type, pattern type, operation or permission type", metadata.ErrInvalidRequest)
 	}
 	return nil
@@ -56,8 +57,10 @@ func (f *Filter) Validate() error {
 
 // Matches reports whether the filter selects an ACL.
 func (f *Filter) Matches(a *metadata.ACL) bool {
-	return (f.ResourceType == kmsg.ACLResourceTypeAny || f.ResourceType == a.Resource) && f.matchesPattern(a.ResourcePattern) &&
-		(f.Principal == nil || *f.Principal == a.Principal) && (f.Host == nil || *f.Host == a.Host) &&
+	return (f.ResourceType == kmsg.ACLResourceTypeAny || f.ResourceType == a.Resource) &&
+		f.matchesPattern(a.ResourcePattern) &&
+		(f.Principal == nil || *f.Principal == a.Principal) &&
+		(f.Host == nil || *f.Host == a.Host) &&
 		(f.Operation == kmsg.ACLOperationAny || f.Operation == a.Operation) &&
 		(f.PermissionType == kmsg.ACLPermissionTypeAny || f.PermissionType == a.Permission)
 }

@@ -5,35 +5,35 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // twoPhaseCommit is the last of Kafka's operations (KIP-939). kmsg has no name for it.
 const twoPhaseCommit kmsg.ACLOperation = 15
 
-// operations is a set with one bit for each kmsg.ACLOperation.
-type operations uint16
+// operationSet is a set with one bit for each kmsg.ACLOperation.
+type operationSet uint16
 
 const (
-	allOperations = ^operations(0)
+	allOperations = ^operationSet(0)
 
-	read            operations = 1 << kmsg.ACLOperationRead
-	write           operations = 1 << kmsg.ACLOperationWrite
-	create          operations = 1 << kmsg.ACLOperationCreate
-	remove          operations = 1 << kmsg.ACLOperationDelete
-	alter           operations = 1 << kmsg.ACLOperationAlter
-	describe        operations = 1 << kmsg.ACLOperationDescribe
-	clusterAction   operations = 1 << kmsg.ACLOperationClusterAction
-	describeConfigs operations = 1 << kmsg.ACLOperationDescribeConfigs
-	alterConfigs    operations = 1 << kmsg.ACLOperationAlterConfigs
-	idempotentWrite operations = 1 << kmsg.ACLOperationIdempotentWrite
+	read            operationSet = 1 << kmsg.ACLOperationRead
+	write           operationSet = 1 << kmsg.ACLOperationWrite
+	create          operationSet = 1 << kmsg.ACLOperationCreate
+	remove          operationSet = 1 << kmsg.ACLOperationDelete
+	alter           operationSet = 1 << kmsg.ACLOperationAlter
+	describe        operationSet = 1 << kmsg.ACLOperationDescribe
+	clusterAction   operationSet = 1 << kmsg.ACLOperationClusterAction
+	describeConfigs operationSet = 1 << kmsg.ACLOperationDescribeConfigs
+	alterConfigs    operationSet = 1 << kmsg.ACLOperationAlterConfigs
+	idempotentWrite operationSet = 1 << kmsg.ACLOperationIdempotentWrite
 )
 
-func setOf(op kmsg.ACLOperation) operations {
+func setOf(op kmsg.ACLOperation) operationSet {
 	if op == kmsg.ACLOperationAll {
 		return allOperations
 	}
 	return 1 << uint8(op)
 }
 
-func (s operations) has(op kmsg.ACLOperation) bool { return s&setOf(op) == setOf(op) }
+func (s operationSet) has(op kmsg.ACLOperation) bool { return s&setOf(op) == setOf(op) }
 
 // withImplied adds what allowed operations imply. A DENY implies nothing.
-func (s operations) withImplied() operations {
+func (s operationSet) withImplied() operationSet {
 	if s&(read|write|remove|alter) != 0 {
 		s |= describe
 	}
@@ -43,8 +43,8 @@ func (s operations) withImplied() operations {
 	return s
 }
 
-// supported returns the operations that apply to a resource type.
-func supported(resource kmsg.ACLResourceType) operations {
+// supportedOperations returns the operations that apply to a resource type.
+func supportedOperations(resource kmsg.ACLResourceType) operationSet {
 	switch resource {
 	case Topic:
 		return read | write | create | remove | alter | describe | describeConfigs | alterConfigs

@@ -17,19 +17,21 @@ const maxDebt = math.MaxInt32 * time.Millisecond
 // debt, for which the clients are throttled. If it is in the past, the difference is saved quota. A nil
 // *Account has no limit.
 type Account struct {
-	kind       Kind
-	millionths uint64        // the quota's value, multiplied by a million
-	burst      time.Duration // how much unused quota is saved up
-	paidUntil  clock.Instant
+	kind            Kind
+	quotaMillionths uint64        // the quota's value, multiplied by a million
+	burst           time.Duration // how much unused quota is saved up
+	paidUntil       clock.Instant
 }
 
 // Charge records usage, in the unit of the account's Kind. At most burst of saved quota counts toward it,
 // and the debt is capped at maxDebt.
 func (a *Account) Charge(units int64, now clock.Instant) {
-	if a != nil {
-		cost := scale(uint64(units), a.kind.nanosPerUnit(), a.millionths)
-		a.paidUntil = min(max(a.paidUntil, now.Add(-a.burst)).Add(cost), now.Add(maxDebt))
+	if a == nil {
+		return
 	}
+	cost := mulDiv(uint64(units), a.kind.nanosPerUnit(), a.quotaMillionths)
+	start := max(a.paidUntil, now.Add(-a.burst))
+	a.paidUntil = min(start.Add(cost), now.Add(maxDebt))
 }
 
 // Debt returns how long the clients must pause to be within the quota.
@@ -42,22 +44,22 @@ func (a *Account) Debt(now clock.Instant) time.Duration {
 
 // BurstUnits returns the usage that an idle account allows at once.
 func (a *Account) BurstUnits() int64 {
-	return int64(scale(uint64(a.burst), a.millionths, a.kind.nanosPerUnit()))
+	return int64(mulDiv(uint64(a.burst), a.quotaMillionths, a.kind.nanosPerUnit()))
 }
 
 // setQuota changes the rate. Debt is repaid at the new one.
 func (a *Account) setQuota(millionths uint64, now clock.Instant) {
 	if debt := a.Debt(now); debt > 0 {
-		a.paidUntil = now.Add(scale(uint64(debt), a.millionths, millionths))
+		a.paidUntil = now.Add(mulDiv(uint64(debt), a.quotaMillionths, millionths))
 	}
-	a.millionths = millionths
+	a.quotaMillionths = millionths
 }
 
-// idle reports whether the account has saved up its whole burst, and so is the same as a new one.
-func (a *Account) idle(now clock.Instant) bool { return a.paidUntil <= now.Add(-a.burst) }
+// isIdle reports whether the account has saved up its whole burst, and so is the same as a new one.
+func (a *Account) isIdle(now clock.Instant) bool { return a.paidUntil <= now.Add(-a.burst) }
 
-// scale returns n*mul/div, and at most maxDebt. The product has 128 bits, so it cannot overflow.
-func scale(n, mul, div uint64) time.Duration {
+// mulDiv returns n*mul/div, and at most maxDebt. The product has 128 bits, so it cannot overflow.
+func mulDiv(n, mul, div uint64) time.Duration {
 	hi, lo := bits.Mul64(n, mul)
 	if hi >= div { // the quotient would not fit in 64 bits
 		return maxDebt

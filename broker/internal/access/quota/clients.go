@@ -9,10 +9,10 @@ import (
 
 // Clients choose their ids, so the memory for them is limited.
 const (
-	// maxTableBytes limits each of the maps Clients.resolved and Clients.accounts.
+	// maxTableBytes limits each of the maps Clients.accountsByClient and Clients.accounts.
 	maxTableBytes = 16 << 20
 	entryBytes    = 192 // the estimated size of a map entry, without the names
-	sweepEvery    = 10 * time.Second
+	sweepInterval = 10 * time.Second
 )
 
 // Client identifies a client to quotas.
@@ -21,14 +21,14 @@ type Client struct{ User, ID string }
 // Clients finds the accounts that a client's usage is charged to, on one broker.
 type Clients struct {
 	// Burst is how much unused quota of each kind is saved up.
-	Burst [Kinds]time.Duration
+	Burst [NumKinds]time.Duration
 
-	quotas        metadata.QuotaSet
-	resolved      map[Client][Kinds]*Account // a cache of the results of Accounts, valid for quotas
-	resolvedBytes int
-	accounts      map[accountKey]*Account
-	accountBytes  int
-	sweepAt       clock.Instant
+	quotas                metadata.QuotaSet
+	accountsByClient      map[Client][NumKinds]*Account // a cache of the results of Accounts, valid for quotas
+	accountsByClientBytes int
+	accounts              map[accountKey]*Account
+	accountBytes          int
+	nextSweepAt           clock.Instant
 }
 
 type accountKey struct {
@@ -36,36 +36,38 @@ type accountKey struct {
 	entity metadata.QuotaEntity
 }
 
-func (k accountKey) bytes() int {
+func (k accountKey) sizeBytes() int {
 	return entryBytes + len(k.entity.User.Name) + len(k.entity.ClientID.Name)
 }
 
 // Accounts returns a client's account of each kind, with nil where no quota applies. They are valid until
 // the next call.
-func (c *Clients) Accounts(quotas metadata.QuotaSet, client Client, now clock.Instant) [Kinds]*Account {
-	if c.accounts == nil || now >= c.sweepAt {
-		c.sweep(now)
+func (c *Clients) Accounts(quotas metadata.QuotaSet, client Client, now clock.Instant) [NumKinds]*Account {
+	if c.accounts == nil || now >= c.nextSweepAt {
+		c.removeIdleAccounts(now)
 	}
-	if c.resolved == nil || quotas != c.quotas || c.resolvedBytes >= maxTableBytes {
-		c.quotas, c.resolved, c.resolvedBytes = quotas, map[Client][Kinds]*Account{}, 0
+	if c.accountsByClient == nil || quotas != c.quotas || c.accountsByClientBytes >= maxTableBytes {
+		c.quotas = quotas
+		c.accountsByClient = map[Client][NumKinds]*Account{}
+		c.accountsByClientBytes = 0
 	}
-	accounts, ok := c.resolved[client]
+	accounts, ok := c.accountsByClient[client]
 	if !ok {
-		for kind := range Kinds {
-			if q := c.find(kind, client); q != nil {
-				accounts[kind] = c.account(kind, q, client, now)
+		for kind := range NumKinds {
+			if q := c.findQuota(kind, client); q != nil {
+				accounts[kind] = c.getOrCreateAccount(kind, q, client, now)
 			}
 		}
-		c.resolved[client] = accounts
-		c.resolvedBytes += entryBytes + len(client.User) + len(client.ID)
+		c.accountsByClient[client] = accounts
+		c.accountsByClientBytes += entryBytes + len(client.User) + len(client.ID)
 	}
 	return accounts
 }
 
-// find returns the most specific quota for a client, or nil. The user takes precedence over the client
+// findQuota returns the most specific quota for a client, or nil. The user takes precedence over the client
 // id. For each of the two, a quota for the exact name comes first, then the default quota, and then a
 // quota that does not mention it (KIP-55).
-func (c *Clients) find(kind Kind, client Client) *metadata.ClientQuota {
+func (c *Clients) findQuota(kind Kind, client Client) *metadata.ClientQuota {
 	candidates := func(name string) [3]metadata.QuotaName {
 		return [...]metadata.QuotaName{{Present: true, Name: name}, {Present: true, Default: true}, {}}
 	}
@@ -79,10 +81,10 @@ func (c *Clients) find(kind Kind, client Client) *metadata.ClientQuota {
 	return nil
 }
 
-// account returns the account of a client under a quota, and creates it if necessary. Under a default
+// getOrCreateAccount returns the account of a client under a quota, and creates it if necessary. Under a default
 // quota each user or client id has its own account. While the table is full, new client ids share one
 // account, because a client can invent any number of them. Users are authenticated, so they never share.
-func (c *Clients) account(kind Kind, q *metadata.ClientQuota, client Client, now clock.Instant) *Account {
+func (c *Clients) getOrCreateAccount(kind Kind, q *metadata.ClientQuota, client Client, now clock.Instant) *Account {
 	key := accountKey{kind, q.Entity}
 	if key.entity.User.Default {
 		key.entity.User = metadata.QuotaName{Present: true, Name: client.User}
@@ -97,21 +99,23 @@ func (c *Clients) account(kind Kind, q *metadata.ClientQuota, client Client, now
 	if a == nil {
 		a = &Account{kind: kind, burst: c.Burst[kind], paidUntil: now.Add(-c.Burst[kind])}
 		c.accounts[key] = a
-		c.accountBytes += key.bytes()
+		c.accountBytes += key.sizeBytes()
 	}
 	a.setQuota(uint64(q.Millionths()), now)
 	return a
 }
 
-// sweep drops the idle accounts, which are equal to new ones, and the cache that may point to them.
-func (c *Clients) sweep(now clock.Instant) {
+// removeIdleAccounts drops the idle accounts, which are equal to new ones, and the cache that may point to them.
+func (c *Clients) removeIdleAccounts(now clock.Instant) {
 	kept := map[accountKey]*Account{}
 	c.accountBytes = 0
 	for key, a := range c.accounts { //pawl:unordered each entry is decided alone
-		if !a.idle(now) {
+		if !a.isIdle(now) {
 			kept[key] = a
-			c.accountBytes += key.bytes()
+			c.accountBytes += key.sizeBytes()
 		}
 	}
-	c.accounts, c.resolved, c.sweepAt = kept, nil, now.Add(sweepEvery)
+	c.accounts = kept
+	c.accountsByClient = nil
+	c.nextSweepAt = now.Add(sweepInterval)
 }

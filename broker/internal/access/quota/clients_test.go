@@ -31,7 +31,7 @@ func withQuota(t *testing.T, m metadata.Image, user, id metadata.QuotaName, rate
 
 func TestMostSpecificQuotaApplies(t *testing.T) {
 	var m metadata.Image
-	c := Clients{Burst: [Kinds]time.Duration{time.Second}}
+	c := Clients{Burst: [NumKinds]time.Duration{time.Second}}
 	for i, e := range [][2]metadata.QuotaName{
 		{absent, fallback}, {absent, named}, {fallback, absent}, {fallback, fallback}, {fallback, named}, {named, absent}, {named, fallback}, {named, named},
 	} {
@@ -65,8 +65,8 @@ func TestAccountsAreBounded(t *testing.T) {
 	for i := range 2 * limit {
 		c.Accounts(quotas, Client{ID: fmt.Sprint(i, long)}, 0)[Produce].Charge(1, 0)
 	}
-	if len(c.accounts) > limit+1 || len(c.resolved) > limit+1 {
-		t.Errorf("%d accounts and %d clients, want at most %d", len(c.accounts), len(c.resolved), limit+1)
+	if len(c.accounts) > limit+1 || len(c.accountsByClient) > limit+1 {
+		t.Errorf("%d accounts and %d clients, want at most %d", len(c.accounts), len(c.accountsByClient), limit+1)
 	}
 	if c.Accounts(quotas, Client{}, clock.Instant(time.Hour)); len(c.accounts) != 1 {
 		t.Errorf("%d accounts after an idle hour", len(c.accounts))

@@ -15,12 +15,12 @@ const (
 	Fetch                // bytes of responses
 	Request              // nanoseconds of processing
 	Mutation             // partitions created or deleted (KIP-599)
-	Kinds
+	NumKinds
 )
 
 // String returns the key by which the quota is set.
 func (k Kind) String() string {
-	return [Kinds]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}[k]
+	return [NumKinds]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}[k]
 }
 
 // nanosPerUnit returns how many nanoseconds of quota one unit of usage costs if the quota's value is
@@ -38,13 +38,13 @@ func Validate(q *metadata.ClientQuota) error {
 	// integers. The bits of positive floats are ordered like their values, and those of NaNs and negative
 	// floats are greater than those of infinity. The constants are the bits of +Inf and of 2^63.
 	const infinityBits, maxInt64Bits = 0x7ff << 52, (1023 + 63) << 52
-	byteRate := q.Key == Produce.String() || q.Key == Fetch.String()
+	isByteRate := q.Key == Produce.String() || q.Key == Fetch.String()
 	switch {
-	case !byteRate && q.Key != Request.String() && q.Key != Mutation.String():
+	case !isByteRate && q.Key != Request.String() && q.Key != Mutation.String():
 		return fmt.Errorf("unknown quota %.100q; want %s, %s, %s or %s", q.Key, Produce, Fetch, Request, Mutation)
 	case q.ValueBits >= infinityBits || q.Millionths() == 0:
 		return fmt.Errorf("%s must be finite and at least 0.000001", q.Key)
-	case byteRate && (q.ValueBits > maxInt64Bits || q.Millionths()%1e6 != 0):
+	case isByteRate && (q.ValueBits > maxInt64Bits || q.Millionths()%1e6 != 0):
 		return fmt.Errorf("%s must be a 64-bit integer", q.Key)
 	}
 	return nil

@@ -49,17 +49,23 @@ func ParseUsers(text string, random io.Reader) (users []metadata.SCRAMCredential
 		if err != nil {
 			return nil, fmt.Errorf("entry %d: %w", len(users)+1, err)
 		}
-		users, text = append(users, user), text[len(match[0]):]
+		users = append(users, user)
+		text = text[len(match[0]):]
 	}
 	return users, nil
 }
 
-// Differing returns the users whose password in text does not match their credential in the image. text
+// UsersWithDifferentPassword returns the users whose password in text does not match their credential in the image. text
 // must be valid for ParseUsers. Users without a stored credential are skipped.
-func Differing(text string, image metadata.Image) (users []string) {
-	// Each iteration takes one entry from the front of text.
-	for match := entryPattern.FindStringSubmatch(strings.TrimSpace(text)); match != nil; match = entryPattern.FindStringSubmatch(text) {
-		text = strings.TrimSpace(text)[len(match[0]):]
+func UsersWithDifferentPassword(text string, image metadata.Image) (users []string) {
+	for {
+		text = strings.TrimSpace(text)
+		match := entryPattern.FindStringSubmatch(text)
+		if match == nil {
+			return users
+		}
+		text = text[len(match[0]):]
+
 		mechanism := mechanismOf(match[1])
 		// This parse is only for the user name. The dummy salt keeps it from needing a random source.
 		entry, _ := parseUser(mechanism, match[2]+",salt=AAAA", nil)
@@ -69,11 +75,11 @@ func Differing(text string, image metadata.Image) (users []string) {
 		}
 		// Derive the key again with the stored salt and iterations. Later fields replace earlier ones.
 		withStoredSalt := fmt.Sprintf("%s,salt=%s,iterations=%d", match[2], base64.StdEncoding.EncodeToString(stored.Salt), stored.Iterations)
-		if c, _ := parseUser(mechanism, withStoredSalt, nil); !slices.Equal(c.StoredKey, stored.StoredKey) && !slices.Contains(users, c.User) {
-			users = append(users, c.User)
+		derived, _ := parseUser(mechanism, withStoredSalt, nil)
+		if !slices.Equal(derived.StoredKey, stored.StoredKey) && !slices.Contains(users, derived.User) {
+			users = append(users, derived.User)
 		}
 	}
-	return users
 }
 
 func mechanismOf(bits string) metadata.SCRAMMechanism {
@@ -85,14 +91,16 @@ func mechanismOf(bits string) metadata.SCRAMMechanism {
 
 // parseUser builds a credential from the fields between the brackets of one entry. If a field is repeated,
 // the last value wins. It reads from random only for a password without a salt.
-func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader) (none metadata.SCRAMCredential, err error) {
+func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader) (zero metadata.SCRAMCredential, err error) {
 	var (
-		name, password string
-		salt, salted   []byte
-		iterations     int64 = minIterations
+		name, password       string
+		salt, saltedPassword []byte
+		iterations           int64 = minIterations
 	)
 	for _, field := range fieldPattern.FindAllStringSubmatch(text, -1) {
-		switch value := field[2] + field[3]; field[1] {
+		key := field[1]
+		value := field[2] + field[3] // quoted or unquoted; the other is empty
+		switch key {
 		case "name":
 			name = value
 		case "password":
@@ -102,34 +110,36 @@ func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader)
 		case "salt":
 			salt, err = base64.StdEncoding.DecodeString(value)
 		case "saltedpassword":
-			salted, err = base64.StdEncoding.DecodeString(value)
+			saltedPassword, err = base64.StdEncoding.DecodeString(value)
 		default:
-			return none, errors.New("unknown field; want name, password, iterations, salt or saltedpassword")
+			return zero, errors.New("unknown field; want name, password, iterations, salt or saltedpassword")
 		}
 		if err != nil {
-			return none, fmt.Errorf("malformed %s", field[1])
+			return zero, fmt.Errorf("malformed %s", key)
 		}
 	}
 	if err := checkIterations(int32(iterations)); err != nil {
-		return none, err
+		return zero, err
 	}
-	newHash := hashOf(mechanism)
+
+	newHash := hashFuncOf(mechanism)
+	size := newHash().Size()
 	// A salted password of the right size is used as it is. A plain password is salted here. Having both,
 	// or neither, is an error.
-	switch size := newHash().Size(); {
-	case password == "" && len(salted) == size:
-	case password == "" || salted != nil:
-		return none, fmt.Errorf("want either a password or a saltedpassword of %d bytes", size)
+	switch {
+	case password == "" && len(saltedPassword) == size:
+	case password == "" || saltedPassword != nil:
+		return zero, fmt.Errorf("want either a password or a saltedpassword of %d bytes", size)
 	default:
 		if salt == nil {
 			salt = make([]byte, saltBytes)
 			if _, err := io.ReadFull(random, salt); err != nil {
-				return none, err
+				return zero, err
 			}
 		}
-		if salted, err = pbkdf2.Key(newHash, password, salt, int(iterations), size); err != nil {
-			return none, err
+		if saltedPassword, err = pbkdf2.Key(newHash, password, salt, int(iterations), size); err != nil {
+			return zero, err
 		}
 	}
-	return NewCredential(name, mechanism, int32(iterations), salt, salted)
+	return NewCredential(name, mechanism, int32(iterations), salt, saltedPassword)
 }

@@ -21,7 +21,7 @@ const (
 	maxIterations = 16384
 )
 
-func hashOf(mechanism metadata.SCRAMMechanism) func() hash.Hash {
+func hashFuncOf(mechanism metadata.SCRAMMechanism) func() hash.Hash {
 	switch mechanism {
 	case metadata.SCRAMSHA256:
 		return sha256.New
@@ -36,7 +36,7 @@ func CheckUser(user string, mechanism metadata.SCRAMMechanism) error {
 	switch {
 	case user == "" || len(user) > math.MaxInt16:
 		return fmt.Errorf("%w: the user name must have 1 to %d bytes", wire.ErrUnacceptableCredential, math.MaxInt16)
-	case hashOf(mechanism) == nil:
+	case hashFuncOf(mechanism) == nil:
 		return wire.ErrUnknownSCRAMMechanism
 	}
 	return nil
@@ -62,13 +62,14 @@ func NewCredential(user string, mechanism metadata.SCRAMMechanism, iterations in
 	if len(salt) == 0 || len(salt) > secret.MaxBytes || len(saltedPassword) == 0 {
 		return c, fmt.Errorf("%w: want a salt of 1 to %d bytes and a salted password", wire.ErrUnacceptableCredential, secret.MaxBytes)
 	}
-	newHash := hashOf(mechanism)
+	newHash := hashFuncOf(mechanism)
 	sum := func(h hash.Hash, data []byte) []byte {
 		h.Write(data)
 		return h.Sum(nil)
 	}
 	c.Salt = bytes.Clone(salt)
-	c.StoredKey = sum(newHash(), sum(hmac.New(newHash, saltedPassword), []byte("Client Key")))
+	clientKey := sum(hmac.New(newHash, saltedPassword), []byte("Client Key"))
+	c.StoredKey = sum(newHash(), clientKey)
 	c.ServerKey = sum(hmac.New(newHash, saltedPassword), []byte("Server Key"))
 	return c, nil
 }

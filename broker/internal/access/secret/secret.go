@@ -19,14 +19,17 @@ import (
 const MaxBytes = 255
 
 const (
-	marker      = "\xffsecret\xfe" // not UTF-8, so no name contains it by accident
-	headerBytes = len(marker) + 1
+	marker        = "\xffsecret\xfe" // not UTF-8, so no name contains it by accident
+	headerBytes   = len(marker) + 1
+	maxFrameBytes = headerBytes + MaxBytes + crc32.Size
 )
 
 // Append adds the frame of a secret to b.
 func Append(b, secret []byte) []byte {
 	assert.That(len(secret) <= MaxBytes, "secret: too long")
-	b = append(append(append(b, marker...), byte(len(secret))), secret...)
+	b = append(b, marker...)
+	b = append(b, byte(len(secret)))
+	b = append(b, secret...)
 	return binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(secret))
 }
 
@@ -46,17 +49,17 @@ func Cut(b []byte) (secret, rest []byte, ok bool) {
 // may overlap, so that a forged frame cannot hide a real one.
 func Redact(b []byte) []byte {
 	var redacted []byte
-	for at := 0; ; at++ {
-		i := bytes.Index(b[at:], []byte(marker))
+	for pos := 0; ; pos++ {
+		i := bytes.Index(b[pos:], []byte(marker))
 		if i < 0 {
 			break
 		}
-		at += i
-		if secret, _, ok := Cut(b[at:]); ok {
+		pos += i
+		if secret, _, ok := Cut(b[pos:]); ok {
 			if redacted == nil {
 				redacted = bytes.Clone(b)
 			}
-			copy(redacted[at:], Append(nil, make([]byte, len(secret))))
+			copy(redacted[pos:], Append(nil, make([]byte, len(secret))))
 		}
 	}
 	if redacted == nil {
@@ -65,13 +68,13 @@ func Redact(b []byte) []byte {
 	return redacted
 }
 
-// Boundary returns the first position, from end on, at which b can be split without
+// NextBoundary returns the first position, from end on, at which b can be split without
 // splitting a frame.
-func Boundary(b []byte, end int) int {
+func NextBoundary(b []byte, end int) int {
 	// Try every position from which a frame of the maximum size could reach end. A frame that does moves
 	// end past it, which extends the search.
-	for at := max(end-headerBytes-MaxBytes-crc32.Size, 0); at < end; at++ {
-		if _, rest, ok := Cut(b[at:]); ok {
+	for pos := max(end-maxFrameBytes, 0); pos < end; pos++ {
+		if _, rest, ok := Cut(b[pos:]); ok {
 			end = max(end, len(b)-len(rest))
 		}
 	}

@@ -25,7 +25,7 @@ func FuzzRedact(f *testing.F) {
 			t.Fatal("the checksum depends on the secret")
 		}
 		for end := range min(len(data), 500) {
-			if at := Boundary(data, end); !bytes.Equal(slices.Concat(Redact(data[:at]), Redact(data[at:])), redacted) {
+			if at := NextBoundary(data, end); !bytes.Equal(slices.Concat(Redact(data[:at]), Redact(data[at:])), redacted) {
 				t.Fatalf("a split at %d changes the redaction", at)
 			}
 		}

@@ -9,11 +9,13 @@ package accrual
 import "time"
 
 const (
-	// deviations is how many mean deviations above the mean gap the timeout lies.
-	deviations = 8
-	// peakMemory is the time in which the remembered longest gap, Detector.peak, decays to about a
+	// deviationFactor is how many mean deviations above the mean gap the timeout lies.
+	deviationFactor = 8
+	// peakDecayTime is the time in which the remembered longest gap, Detector.peak, decays to about a
 	// third. The peak is tracked because stalls are too rare and too long for the deviation to predict.
-	peakMemory = time.Minute
+	peakDecayTime = time.Minute
+	// smoothing is the reciprocal of the weight of a new gap in the moving averages.
+	smoothing = 16
 )
 
 // A Detector learns the gaps between the events of one signal.
@@ -21,8 +23,8 @@ type Detector struct {
 	// Min and Max bound the timeout. Max wins if they conflict.
 	Min, Max time.Duration
 
-	// mean and deviation are moving averages of the gaps and of their distance from the mean, in which each
-	// new gap has a weight of 1/16. peak is the longest recent gap.
+	// mean and deviation are moving averages of the gaps and of their distance from the mean. peak is the
+	// longest recent gap.
 	mean, deviation, peak time.Duration
 }
 
@@ -30,20 +32,22 @@ type Detector struct {
 // it is capped at the timeout. Each such gap therefore raises the timeout by about half.
 func (d *Detector) Observe(gap time.Duration) {
 	gap = min(gap, d.Timeout())
-	d.Age(gap)
+	d.DecayPeak(gap)
 	d.peak = max(d.peak, gap)
-	d.deviation += ((gap - d.mean).Abs() - d.deviation) / 16
-	d.mean += (gap - d.mean) / 16
+	d.deviation += ((gap - d.mean).Abs() - d.deviation) / smoothing
+	d.mean += (gap - d.mean) / smoothing
 }
 
-// Age lets the peak decay for elapsed time. Callers use it for periods in which no event was expected.
-func (d *Detector) Age(elapsed time.Duration) {
-	// This subtracts peak * elapsed / peakMemory, in an order and in units that avoid an overflow.
-	d.peak -= d.peak / (peakMemory / time.Microsecond / 1000) * (min(elapsed, peakMemory) / time.Microsecond) / 1000
+// DecayPeak lets the peak decay for elapsed time. Callers use it for periods in which no event was expected.
+func (d *Detector) DecayPeak(elapsed time.Duration) {
+	// This subtracts peak * elapsed / peakDecayTime, in an order and in units that avoid an overflow.
+	decayPerMilli := d.peak / (peakDecayTime / time.Millisecond)
+	elapsedMicros := min(elapsed, peakDecayTime) / time.Microsecond
+	d.peak -= decayPerMilli * elapsedMicros / 1000
 }
 
 // Timeout is the silence after which the signal's source has probably failed. It is the larger of the
 // estimate from the mean and deviation, and one and a half times the peak, kept between Min and Max.
 func (d *Detector) Timeout() time.Duration {
-	return min(max(d.Min, d.mean+deviations*d.deviation, d.peak*3/2), d.Max)
+	return min(max(d.Min, d.mean+deviationFactor*d.deviation, d.peak*3/2), d.Max)
 }

@@ -25,10 +25,10 @@ import (
 
 // The reasons for which a plan is impossible.
 var (
-	ErrNodes   = errors.New("too few nodes")
-	ErrRacks   = errors.New("too few racks")
-	ErrSpace   = errors.New("not enough free space")
-	ErrOffline = errors.New("partition is offline")
+	ErrTooFewNodes = errors.New("too few nodes")
+	ErrTooFewRacks = errors.New("too few racks")
+	ErrNoSpace     = errors.New("not enough free space")
+	ErrOffline     = errors.New("partition is offline")
 )
 
 // State says what a plan may do with a node.
@@ -56,20 +56,20 @@ type Node struct {
 
 // Partition is the current placement of a partition.
 type Partition struct {
-	Topic    string
-	Index    int32
-	Replicas []metadata.NodeID // the preferred leader first; each is among the nodes
-	Factor   int               // the number of replicas wanted, at least 1
-	Bytes    int64             // of one replica
-	Offline  bool              // there is no leader to copy from
+	Topic             string
+	Index             int32
+	Replicas          []metadata.NodeID // the preferred leader first; each is among the nodes
+	ReplicationFactor int               // the number of replicas wanted, at least 1
+	Bytes             int64             // of one replica
+	Offline           bool              // there is no leader to copy from
 }
 
 // Options select the goals of a plan.
 type Options struct {
-	// Even allows moves whose only purpose is balance.
-	Even bool
-	// FewerRacks allows a drain to leave a partition in fewer racks.
-	FewerRacks bool
+	// Rebalance allows moves whose only purpose is balance.
+	Rebalance bool
+	// AllowFewerRacks allows a drain to leave a partition in fewer racks.
+	AllowFewerRacks bool
 	// BestEffort skips partitions whose required changes are impossible.
 	BestEffort bool
 }

@@ -22,7 +22,7 @@ func layout(rng *rand.Rand, size, used, racks, count, factor int, maxBytes int64
 		nodes = append(nodes, Node{ID: metadata.NodeID(i), Rack: fmt.Sprint(i % racks), FreeBytes: plenty})
 	}
 	for i := range count {
-		p := Partition{Topic: fmt.Sprint("t", i/12), Index: int32(i % 12), Factor: factor, Bytes: rng.Int64N(maxBytes)}
+		p := Partition{Topic: fmt.Sprint("t", i/12), Index: int32(i % 12), ReplicationFactor: factor, Bytes: rng.Int64N(maxBytes)}
 		for _, n := range rng.Perm(used) {
 			sameRack := func(r metadata.NodeID) bool { return racks > 1 && int(r)%racks == n%racks }
 			if len(p.Replicas) < factor && !slices.ContainsFunc(p.Replicas, sameRack) {
@@ -54,7 +54,7 @@ func lowerBound(nodes []Node, partitions []Partition, racks int) (copies int) {
 		slices.Sort(counts)
 		slices.Reverse(counts)
 		for i, has := range counts {
-			copies += max(0, total/len(counts)+rank(i < total%len(counts))-has)
+			copies += max(0, total/len(counts)+boolToInt(i < total%len(counts))-has)
 		}
 	}
 	return copies
@@ -99,7 +99,7 @@ func TestResizingIsEvenAndNearTheLowerBound(t *testing.T) {
 		for i := after; i < before; i++ {
 			nodes[i].State = Draining
 		}
-		targets, err := Plan(nodes, partitions, Options{Even: true})
+		targets, err := Plan(nodes, partitions, Options{Rebalance: true})
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -111,7 +111,7 @@ func TestResizingIsEvenAndNearTheLowerBound(t *testing.T) {
 		for i := range partitions {
 			partitions[i].Replicas = targets[i]
 		}
-		if again, _ := Plan(nodes, partitions, Options{Even: true}); !reflect.DeepEqual(again, targets) {
+		if again, _ := Plan(nodes, partitions, Options{Rebalance: true}); !reflect.DeepEqual(again, targets) {
 			t.Errorf("seed %d: a second plan changes the placement", seed)
 		}
 	}
@@ -129,10 +129,10 @@ func TestPlansRespectConstraints(t *testing.T) {
 		}
 		for i := range partitions {
 			if rng.IntN(8) == 0 {
-				partitions[i].Factor = 1 + rng.IntN(4)
+				partitions[i].ReplicationFactor = 1 + rng.IntN(4)
 			}
 		}
-		opts := Options{Even: seed%2 == 0, BestEffort: seed%3 == 0}
+		opts := Options{Rebalance: seed%2 == 0, BestEffort: seed%3 == 0}
 		targets, err := Plan(nodes, partitions, opts)
 		if err != nil && !opts.BestEffort {
 			continue
@@ -170,13 +170,13 @@ func checkTarget(nodes []Node, p Partition, target []metadata.NodeID, opts Optio
 	switch distinct := len(slices.Compact(slices.Sorted(slices.Values(target)))); {
 	case distinct != len(target):
 		return "duplicate replica"
-	case distinct != p.Factor && !(opts.BestEffort && distinct == len(p.Replicas)):
+	case distinct != p.ReplicationFactor && !(opts.BestEffort && distinct == len(p.Replicas)):
 		return "wrong replication factor"
 	case slices.ContainsFunc(target, draining) && !(opts.BestEffort && unchanged):
 		return "replica on a draining node"
-	case p.Factor >= len(p.Replicas) && racks(target) < racks(p.Replicas):
+	case p.ReplicationFactor >= len(p.Replicas) && racks(target) < racks(p.Replicas):
 		return "fewer racks"
-	case !opts.Even && !unchanged && p.Factor == len(p.Replicas) && !slices.ContainsFunc(p.Replicas, draining):
+	case !opts.Rebalance && !unchanged && p.ReplicationFactor == len(p.Replicas) && !slices.ContainsFunc(p.Replicas, draining):
 		return "needless move"
 	}
 	return ""
@@ -185,9 +185,9 @@ func checkTarget(nodes []Node, p Partition, target []metadata.NodeID, opts Optio
 func TestBytesAreEvenedOutWhenCountsAreEqual(t *testing.T) {
 	nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 4, 4, 1, 32, 1, 1)
 	for i := range partitions {
-		partitions[i].Replicas[0], partitions[i].Bytes = metadata.NodeID(i%4), int64(rank(i%4 == 0))<<30
+		partitions[i].Replicas[0], partitions[i].Bytes = metadata.NodeID(i%4), int64(boolToInt(i%4 == 0))<<30
 	}
-	targets, err := Plan(nodes, partitions, Options{Even: true})
+	targets, err := Plan(nodes, partitions, Options{Rebalance: true})
 	if got := sum(4, partitions, targets); err != nil || spread(got.bytes) != 0 || spread(got.replicas) != 0 || got.copies != 12 {
 		t.Errorf("got %+v, %v; want six swaps", got, err)
 	}
@@ -195,12 +195,12 @@ func TestBytesAreEvenedOutWhenCountsAreEqual(t *testing.T) {
 
 func TestImpossiblePlansNameTheReason(t *testing.T) {
 	for want, spare := range map[error]Node{
-		ErrNodes:   {ID: 2, Rack: "b", State: Cordoned, FreeBytes: plenty},
-		ErrRacks:   {ID: 2, Rack: "a", FreeBytes: plenty},
-		ErrSpace:   {ID: 2, Rack: "b", FreeBytes: 150},
-		ErrOffline: {ID: 2, Rack: "b", FreeBytes: plenty},
+		ErrTooFewNodes: {ID: 2, Rack: "b", State: Cordoned, FreeBytes: plenty},
+		ErrTooFewRacks: {ID: 2, Rack: "a", FreeBytes: plenty},
+		ErrNoSpace:     {ID: 2, Rack: "b", FreeBytes: 150},
+		ErrOffline:     {ID: 2, Rack: "b", FreeBytes: plenty},
 	} {
-		p := Partition{Topic: "t", Replicas: []metadata.NodeID{0, 1}, Factor: 2, Bytes: 100, Offline: want == ErrOffline}
+		p := Partition{Topic: "t", Replicas: []metadata.NodeID{0, 1}, ReplicationFactor: 2, Bytes: 100, Offline: want == ErrOffline}
 		if _, err := Plan([]Node{{Rack: "a"}, {ID: 1, Rack: "b", State: Draining}, spare}, []Partition{p, p}, Options{}); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
@@ -211,21 +211,21 @@ func TestSlicesAreBoundedAndGiveTheSamePlan(t *testing.T) {
 	const sliceSteps = 5000
 	nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 12, 6, 3, 1000, 3, 1<<30)
 	nodes[0].State = Draining
-	want, err := Plan(nodes, partitions, Options{Even: true})
+	want, err := Plan(nodes, partitions, Options{Rebalance: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, longest := NewPlanner(nodes, partitions, Options{Even: true}), 0
+	p, longest := NewPlanner(nodes, partitions, Options{Rebalance: true}), 0
 	for done := false; !done; {
-		began := p.cluster.spent
+		began := p.cluster.steps
 		done = p.Run(sliceSteps)
-		longest = max(longest, p.cluster.spent-began)
+		longest = max(longest, p.cluster.steps-began)
 	}
 	if got, err := p.Result(); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("the plan differs from that of one call: %v", err)
 	}
-	if 4*longest > p.cluster.spent {
-		t.Errorf("one slice took %d of %d steps", longest, p.cluster.spent)
+	if 4*longest > p.cluster.steps {
+		t.Errorf("one slice took %d of %d steps", longest, p.cluster.steps)
 	}
 }
 
@@ -235,7 +235,7 @@ func BenchmarkDoubleTheCluster(b *testing.B) {
 			nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 12, 6, 3, count, 3, 1<<30)
 			var targets placement
 			for b.Loop() {
-				targets, _ = Plan(nodes, partitions, Options{Even: true})
+				targets, _ = Plan(nodes, partitions, Options{Rebalance: true})
 			}
 			b.ReportMetric(float64(sum(12, partitions, targets).copies), "copies")
 		})

@@ -6,8 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// maxSteps bounds the steps of each balancing stage. A plan that reaches it is valid but less even.
-const maxSteps = 4_000_000
+// maxStepsPerStage bounds the steps of each balancing stage. A plan that reaches it is valid but less even.
+const maxStepsPerStage = 4_000_000
 
 // Planner computes the same result as Plan, in increments of bounded work, for a caller that must not
 // block. The result does not depend on the size of the increments.
@@ -28,45 +28,52 @@ type stage func() (more bool)
 func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 	c := newCluster(nodes, partitions)
 	p := &Planner{nodes: nodes, partitions: partitions, opts: opts, cluster: c}
-	add := func(enabled bool, begin func() stage) {
-		if enabled {
-			p.stages = append(p.stages, begin)
-		}
+	// A stage is added as a constructor, because it must start from the placement that the earlier ones have
+	// left. Each balancing phase has two stages. The first only adjusts changes that the plan makes anyway.
+	// The second makes further changes for the sake of balance.
+	add := func(newStage func() stage) { p.stages = append(p.stages, newStage) }
+
+	// Phase 1: required changes.
+	add(func() stage { return c.resizeAll(opts) })
+	add(func() stage { return c.forEachStage(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
+
+	// Phase 2: replicas per node.
+	add(func() stage { return c.equalize(replicaCount{cluster: c}) })
+	if opts.Rebalance {
+		add(func() stage { return c.equalize(replicaCount{cluster: c, mayCopy: true}) })
 	}
-	// add appends a stage if its first argument is true. It takes a constructor, because a stage must start
-	// from the placement that the earlier ones have left. By the phases of the package comment, the stages
-	// are:
-	//  1. resizeAll and pinOrSpread.
-	//  2. level of replicaCount, twice.
-	//  3. evenBytes, twice.
-	//  4. chooseLeader, which orders each partition's replicas, and then level of leaderCount, twice.
-	//
-	// Where a stage appears twice, the first run (false) only adjusts changes that the plan makes anyway. The
-	// second (true) makes further changes for the sake of balance, and so needs opts.Even.
-	add(true, func() stage { return c.resizeAll(opts) })
-	add(true, func() stage { return c.each(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
-	add(true, func() stage { return c.level(replicaCount{c, false}) })
-	add(opts.Even, func() stage { return c.level(replicaCount{c, true}) })
-	add(true, func() stage { return c.evenBytes(false) })
-	add(opts.Even, func() stage { return c.evenBytes(true) })
-	add(true, func() stage { return c.each(c.partitions, (*partition).chooseLeader) })
-	add(true, func() stage { return c.level(leaderCount{c, false}) })
-	add(opts.Even, func() stage { return c.level(leaderCount{c, true}) })
+
+	// Phase 3: bytes per node.
+	add(func() stage { return c.balanceBytes(false) })
+	if opts.Rebalance {
+		add(func() stage { return c.balanceBytes(true) })
+	}
+
+	// Phase 4: preferred leaders per node.
+	add(func() stage { return c.forEachStage(c.partitions, (*partition).chooseLeader) })
+	add(func() stage { return c.equalize(leaderCount{cluster: c}) })
+	if opts.Rebalance {
+		add(func() stage { return c.equalize(leaderCount{cluster: c, anyPartition: true}) })
+	}
 	return p
 }
 
 // Run continues the plan for about the given number of steps, and reports whether the plan is finished.
 func (p *Planner) Run(steps int) (done bool) {
 	c := p.cluster
-	for began := c.spent; c.err == nil && (p.current != nil || len(p.stages) > 0); {
-		if c.spent-began >= steps {
+	stepsAtStart := c.steps
+	for c.err == nil && (p.current != nil || len(p.stages) > 0) {
+		if c.steps-stepsAtStart >= steps {
 			return false
 		}
 		if p.current == nil {
-			c.limit = c.spent + maxSteps
-			p.current, p.stages = p.stages[0](), p.stages[1:]
+			c.stepLimit = c.steps + maxStepsPerStage
+			newStage := p.stages[0]
+			p.stages = p.stages[1:]
+			p.current = newStage()
 		}
-		if !p.current() {
+		more := p.current()
+		if !more {
 			p.current = nil
 		}
 	}
@@ -91,18 +98,19 @@ func (p *Planner) Result() ([][]metadata.NodeID, error) {
 // Matches reports whether the planner began with this input. Sizes and free space are not
 // compared: they are estimates, and change whenever a replica catches up.
 func (p *Planner) Matches(nodes []Node, partitions []Partition, opts Options) bool {
-	return opts == p.opts &&
-		slices.EqualFunc(nodes, p.nodes, func(a, b Node) bool { return a.ID == b.ID && a.Rack == b.Rack && a.State == b.State }) &&
-		slices.EqualFunc(partitions, p.partitions, func(a, b Partition) bool {
-			return a.Topic == b.Topic && a.Index == b.Index && a.Factor == b.Factor && a.Offline == b.Offline && slices.Equal(a.Replicas, b.Replicas)
-		})
+	sameNode := func(a, b Node) bool { return a.ID == b.ID && a.Rack == b.Rack && a.State == b.State }
+	samePartition := func(a, b Partition) bool {
+		return a.Topic == b.Topic && a.Index == b.Index && a.ReplicationFactor == b.ReplicationFactor && a.Offline == b.Offline &&
+			slices.Equal(a.Replicas, b.Replicas)
+	}
+	return opts == p.opts && slices.EqualFunc(nodes, p.nodes, sameNode) && slices.EqualFunc(partitions, p.partitions, samePartition)
 }
 
-// each returns a stage that calls f for one partition at a time.
-func (c *cluster) each(partitions []*partition, f func(*partition)) stage {
+// forEachStage returns a stage that calls f for one partition at a time.
+func (c *cluster) forEachStage(partitions []*partition, f func(*partition)) stage {
 	return func() bool {
 		if len(partitions) > 0 {
-			c.spent += 1 + len(partitions[0].replicas)
+			c.steps += 1 + len(partitions[0].replicas)
 			f(partitions[0])
 			partitions = partitions[1:]
 		}

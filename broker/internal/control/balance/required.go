@@ -2,9 +2,8 @@ package balance
 
 // This file is phase 1 of a plan: draining nodes, changing replication factors and spreading over racks.
 //
-// A choice among nodes is written as cmp.Or of its criteria, most important first. Those use the order of the
-// States (Eligible, Cordoned, Down, Draining), p.inRack(n), which counts p's replicas in n's rack, and rank,
-// which turns true into 1 and false into 0.
+// A choice among nodes is written as cmp.Or of its criteria, most important first. Some rely on the order of
+// the States: Eligible, Cordoned, Down, Draining.
 
 import (
 	"cmp"
@@ -18,12 +17,12 @@ import (
 func (c *cluster) resizeAll(opts Options) stage {
 	var changing []*partition
 	for _, p := range c.partitions {
-		if len(p.replicas) != p.Factor || p.uses(Draining) {
+		if len(p.replicas) != p.ReplicationFactor || p.hasReplicaInState(Draining) {
 			changing = append(changing, p)
 		}
 	}
 	slices.SortStableFunc(changing, func(a, b *partition) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	return c.each(changing, func(p *partition) {
+	return c.forEachStage(changing, func(p *partition) {
 		if err := c.resize(p, opts); err != nil && opts.BestEffort {
 			p.revert()
 		} else {
@@ -33,10 +32,10 @@ func (c *cluster) resizeAll(opts Options) stage {
 }
 
 // pinOrSpread pins a partition that is offline or has a replica on a down or draining node, which
-// excludes it from balancing. With opts.Even it spreads any other partition over more racks.
+// excludes it from balancing. With opts.Rebalance it spreads any other partition over more racks.
 func (c *cluster) pinOrSpread(p *partition, opts Options) {
-	p.pinned = p.Offline || p.uses(Down) || p.uses(Draining)
-	if opts.Even && !p.pinned {
+	p.pinned = p.Offline || p.hasReplicaInState(Down) || p.hasReplicaInState(Draining)
+	if opts.Rebalance && !p.pinned {
 		c.spreadOverRacks(p)
 	}
 }
@@ -48,53 +47,59 @@ func (c *cluster) resize(p *partition, opts Options) error {
 	}
 	for _, n := range p.original {
 		if n.State == Draining {
-			p.remove(n)
+			p.removeReplica(n)
 		}
 	}
-	for len(p.replicas) > p.Factor {
-		p.remove(p.leastUseful())
+	for len(p.replicas) > p.ReplicationFactor {
+		p.removeReplica(p.replicaToDrop())
 	}
-	for len(p.replicas) < p.Factor {
-		switch to := c.destination(p); {
+	for len(p.replicas) < p.ReplicationFactor {
+		to := c.chooseDestination(p)
+		switch {
 		case to != nil:
-			p.add(to)
-		case slices.ContainsFunc(c.eligible, func(n *node) bool { return !p.on(n) }):
-			return fmt.Errorf("%w: no node has room for the %d bytes of %v; add a node or free some space", ErrSpace, p.Bytes, p)
+			p.addReplica(to)
+		case slices.ContainsFunc(c.eligible, func(n *node) bool { return !p.hasReplicaOn(n) }):
+			return fmt.Errorf("%w: no node has room for the %d bytes of %v; add a node or free some space", ErrNoSpace, p.Bytes, p)
 		default:
 			return fmt.Errorf("%w: %v needs %d replicas and only %d nodes can hold one; add, start or uncordon a node, or lower the replication factor",
-				ErrNodes, p, p.Factor, len(p.replicas))
+				ErrTooFewNodes, p, p.ReplicationFactor, len(p.replicas))
 		}
 	}
 	before, after := countRacks(p.original), countRacks(p.replicas)
 	// Losing a rack is an error, unless the replication factor was lowered or the options allow it.
-	if after < before && p.Factor >= len(p.original) && !opts.FewerRacks {
-		return fmt.Errorf("%w: %v would span %d racks instead of %d; add a node with free space in another rack, or allow fewer racks", ErrRacks, p, after, before)
+	if after < before && p.ReplicationFactor >= len(p.original) && !opts.AllowFewerRacks {
+		return fmt.Errorf("%w: %v would span %d racks instead of %d; add a node with free space in another rack, or allow fewer racks", ErrTooFewRacks, p, after, before)
 	}
 	return nil
 }
 
-// destination returns the best node for another replica, or nil. It prefers the rack with the fewest
+// chooseDestination returns the best node for another replica, or nil. It prefers the rack with the fewest
 // replicas of p, then the node with the fewest replicas, then the one with the fewest bytes.
-func (c *cluster) destination(p *partition) (best *node) {
-	c.spent += len(c.eligible)
+func (c *cluster) chooseDestination(p *partition) (best *node) {
+	c.steps += len(c.eligible)
 	for _, n := range c.eligible {
-		if p.on(n) || !p.fits(n) {
+		if p.hasReplicaOn(n) || !p.fitsOn(n) {
 			continue
 		}
-		if best == nil || cmp.Or(p.inRack(n)-p.inRack(best), n.replicas-best.replicas, cmp.Compare(n.bytes, best.bytes)) < 0 {
+		if best == nil || cmp.Or(p.replicasInRackOf(n)-p.replicasInRackOf(best), n.replicas-best.replicas, cmp.Compare(n.bytes, best.bytes)) < 0 {
 			best = n
 		}
 	}
 	return best
 }
 
-// leastUseful returns the replica to drop when there are too many. It prefers one on a down or cordoned
+// replicaToDrop returns the replica to drop when there are too many. It prefers one on a down or cordoned
 // node, then one in a crowded rack, then one that is not the preferred leader, then one on the fullest
 // node.
-func (p *partition) leastUseful() *node {
+func (p *partition) replicaToDrop() *node {
 	leader := p.original[0]
 	return slices.MaxFunc(p.replicas, func(a, b *node) int {
-		return cmp.Or(cmp.Compare(a.State, b.State), p.inRack(a)-p.inRack(b), rank(a != leader)-rank(b != leader), a.replicas-b.replicas)
+		return cmp.Or(
+			cmp.Compare(a.State, b.State),
+			p.replicasInRackOf(a)-p.replicasInRackOf(b),
+			boolToInt(a != leader)-boolToInt(b != leader),
+			a.replicas-b.replicas,
+		)
 	})
 }
 
@@ -104,37 +109,40 @@ func (c *cluster) spreadOverRacks(p *partition) {
 		// Choose the replica to move: one on an eligible node (the lowest State), then one in the most
 		// crowded rack, then one on the node with the most replicas.
 		from := slices.MaxFunc(p.replicas, func(a, b *node) int {
-			return cmp.Or(cmp.Compare(b.State, a.State), p.inRack(a)-p.inRack(b), a.replicas-b.replicas)
+			return cmp.Or(cmp.Compare(b.State, a.State), p.replicasInRackOf(a)-p.replicasInRackOf(b), a.replicas-b.replicas)
 		})
-		if from.State != Eligible || p.inRack(from) == 1 {
+		if from.State != Eligible || p.replicasInRackOf(from) == 1 {
 			return
 		}
-		to := c.destination(p)
+		to := c.chooseDestination(p)
 		// The move helps only if the destination's rack has at least two replicas fewer than the source's.
-		if to == nil || p.inRack(to)+1 >= p.inRack(from) {
+		if to == nil || p.replicasInRackOf(to)+1 >= p.replicasInRackOf(from) {
 			return
 		}
-		p.move(from, to)
+		p.moveReplica(from, to)
 	}
 }
 
 // revert restores the replicas that the partition had before the plan.
 func (p *partition) revert() {
 	for len(p.replicas) > 0 {
-		p.remove(p.replicas[0])
+		p.removeReplica(p.replicas[0])
 	}
 	for _, n := range p.original {
-		p.add(n)
+		p.addReplica(n)
 	}
 }
 
-func (p *partition) uses(s State) bool {
+func (p *partition) hasReplicaInState(s State) bool {
 	return slices.ContainsFunc(p.replicas, func(n *node) bool { return n.State == s })
 }
 
 func countRacks(nodes []*node) (racks int) {
 	for i, n := range nodes {
-		racks += rank(!slices.ContainsFunc(nodes[:i], func(o *node) bool { return o.rack == n.rack }))
+		counted := slices.ContainsFunc(nodes[:i], func(earlier *node) bool { return earlier.rack == n.rack })
+		if !counted {
+			racks++
+		}
 	}
 	return racks
 }

@@ -16,9 +16,9 @@ type Usage map[metadata.NodeID]Disk
 // Disk is one broker's report.
 type Disk struct {
 	FreeBytes int64 // above the reserve
-	// logs has each topic's partitions by index. A plan looks them up topic by topic, which
+	// logSizes has each topic's partitions by index. A plan looks them up topic by topic, which
 	// in one large map would miss the CPU's cache every time.
-	logs map[string][]logSize
+	logSizes map[string][]logSize
 }
 
 type logSize struct {
@@ -31,7 +31,7 @@ func byIndex(a, b logSize) int { return cmp.Compare(a.index, b.index) }
 // DiskOf reads a broker's report, and adds up its directories. A disk of unknown size counts as
 // unlimited.
 func DiskOf(dirs ...kmsg.DescribeLogDirsResponseDir) Disk {
-	d := Disk{logs: map[string][]logSize{}}
+	d := Disk{logSizes: map[string][]logSize{}}
 	for _, dir := range dirs {
 		// The sum saturates at math.MaxInt64. A negative size is unknown, and adds nothing if the directory
 		// has failed.
@@ -43,19 +43,19 @@ func DiskOf(dirs ...kmsg.DescribeLogDirsResponseDir) Disk {
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
-					d.logs[t.Topic] = append(d.logs[t.Topic], logSize{p.Partition, p.Size})
+					d.logSizes[t.Topic] = append(d.logSizes[t.Topic], logSize{p.Partition, p.Size})
 				}
 			}
-			slices.SortStableFunc(d.logs[t.Topic], byIndex)
+			slices.SortStableFunc(d.logSizes[t.Topic], byIndex)
 		}
 	}
 	return d
 }
 
-// Bytes returns the size of the largest replica of a partition on the given nodes.
-func (u Usage) Bytes(topic string, index int32, nodes ...metadata.NodeID) (size int64) {
+// MaxReplicaBytes returns the size of the largest replica of a partition on the given nodes.
+func (u Usage) MaxReplicaBytes(topic string, index int32, nodes ...metadata.NodeID) (size int64) {
 	for _, n := range nodes {
-		logs := u[n].logs[topic]
+		logs := u[n].logSizes[topic]
 		if i, ok := slices.BinarySearchFunc(logs, logSize{index: index}, byIndex); ok {
 			size = max(size, logs[i].bytes)
 		}

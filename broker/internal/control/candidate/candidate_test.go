@@ -42,7 +42,7 @@ func TestBestLogHasEveryCommittedRecord(t *testing.T) {
 		if l := &all[damaged].Log; l.Start < end && end < committed && epochs[end] > epochs[end-1] && all[(damaged+1)%len(all)].Start < committed && len(all) == 2 {
 			l.End += record.Offset(rapid.IntRange(0, 20).Draw(t, "stale tail"))
 		}
-		for _, c := range rank(&metadata.Partition{}, all).Best {
+		for _, c := range rankCandidates(&metadata.Partition{}, all).Best {
 			if int(c.Node) == damaged && end < committed {
 				t.Fatalf("elected %+v of %+v, which lacks offsets [%d, %d)", c, all, end, committed)
 			}
@@ -57,14 +57,14 @@ func TestCommittedRecordsOutrankALaterEpoch(t *testing.T) {
 		{2, Log{LastEpoch: 1, HighWatermark: 12, End: 12}},
 	}
 	for unclean, want := range []metadata.NodeID{2, 2, 1} { // epoch 2 may have given up offsets 10 and 11
-		if best := rank(&metadata.Partition{UncleanEpoch: record.LeaderEpoch(unclean)}, all).Best; len(best) != 1 || best[0].Node != want {
+		if best := rankCandidates(&metadata.Partition{UncleanEpoch: record.LeaderEpoch(unclean)}, all).Best; len(best) != 1 || best[0].Node != want {
 			t.Errorf("unclean epoch %d: elected %+v, want node %d", unclean, best, want)
 		}
 	}
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(Encode([]Log{{LeaderEpoch: 3, LastEpoch: record.NoEpoch, Start: 1, HighWatermark: 2, End: 3, Waited: 4}}))
+	f.Add(Encode([]Log{{LeaderEpoch: 3, LastEpoch: record.NoEpoch, Start: 1, HighWatermark: 2, End: 3, LeaderlessFor: 4}}))
 	f.Add([]byte{1})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if logs, ok := Decode(b); ok && !bytes.Equal(Encode(logs), b) {

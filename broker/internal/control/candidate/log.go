@@ -31,16 +31,16 @@ type Log struct {
 	LastEpoch                 record.LeaderEpoch
 	LastEpochStart            record.Offset
 	Start, HighWatermark, End record.Offset
-	// Waited is how long this process has known the partition to be without a leader.
-	Waited time.Duration
+	// LeaderlessFor is how long this process has known the partition to be without a leader.
+	LeaderlessFor time.Duration
 }
 
-// behind reports whether other is the better log to elect. unclean is the leader epoch of the partition's
-// latest unclean election, or 0.
+// isBehind reports whether other is the better log to elect. uncleanEpoch is the leader epoch of the
+// partition's latest unclean election, or 0.
 //
 // If the logs do not overlap, the one with the higher offsets is better. Otherwise the leader epochs of
 // their last records decide, then the higher end offset, and then the higher start offset.
-func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
+func (l Log) isBehind(other Log, uncleanEpoch record.LeaderEpoch) bool {
 	switch {
 	case l.End < other.Start || other.End < l.Start: // disjoint logs: all below a log start was committed
 		return l.End < other.Start
@@ -50,9 +50,9 @@ func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 		// records at the same offsets without appending any, so that the valid log ends in the earlier epoch.
 		// supersedes detects that case.
 		if l.LastEpoch > other.LastEpoch {
-			return other.supersedes(l, unclean)
+			return other.supersedes(l, uncleanEpoch)
 		}
-		return !l.supersedes(other, unclean)
+		return !l.supersedes(other, uncleanEpoch)
 	case l.End != other.End:
 		return l.End < other.End
 	}
@@ -63,23 +63,23 @@ func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 // has committed records at offsets where later has records of its last epoch, which therefore were never
 // committed. It does not apply if l ends before the last unclean election, since that election may have
 // discarded committed records.
-func (l Log) supersedes(later Log, unclean record.LeaderEpoch) bool {
-	return l.HighWatermark > later.LastEpochStart && l.LastEpoch >= unclean
+func (l Log) supersedes(later Log, uncleanEpoch record.LeaderEpoch) bool {
+	return l.HighWatermark > later.LastEpochStart && l.LastEpoch >= uncleanEpoch
 }
 
-// logBytes is the size of an encoded Log: the topic id; the partition, LeaderEpoch and LastEpoch; and five
+// encodedLogBytes is the size of an encoded Log: the topic id; the partition, LeaderEpoch and LastEpoch; and five
 // 64-bit values, in the order in which Encode writes them.
-const logBytes = 16 + 4 + 4 + 4 + 5*8
+const encodedLogBytes = 16 + 4 + 4 + 4 + 5*8
 
 // Encode returns the value of TagLogs.
 func Encode(logs []Log) []byte {
-	b := make([]byte, 0, len(logs)*logBytes)
+	b := make([]byte, 0, len(logs)*encodedLogBytes)
 	for _, l := range logs {
 		b = append(b, l.ID.Topic[:]...)
 		for _, n := range [...]int32{l.ID.Partition, int32(l.LeaderEpoch), int32(l.LastEpoch)} {
 			b = binary.BigEndian.AppendUint32(b, uint32(n))
 		}
-		for _, n := range [...]int64{int64(l.Start), int64(l.HighWatermark), int64(l.End), int64(l.Waited), int64(l.LastEpochStart)} {
+		for _, n := range [...]int64{int64(l.Start), int64(l.HighWatermark), int64(l.End), int64(l.LeaderlessFor), int64(l.LastEpochStart)} {
 			b = binary.BigEndian.AppendUint64(b, uint64(n))
 		}
 	}
@@ -88,18 +88,22 @@ func Encode(logs []Log) []byte {
 
 // Decode is the inverse of Encode. It reports false if b is malformed.
 func Decode(b []byte) ([]Log, bool) {
-	if len(b)%logBytes != 0 {
+	if len(b)%encodedLogBytes != 0 {
 		return nil, false
 	}
-	logs := make([]Log, 0, len(b)/logBytes)
-	for ; len(b) > 0; b = b[logBytes:] {
+	logs := make([]Log, 0, len(b)/encodedLogBytes)
+	for ; len(b) > 0; b = b[encodedLogBytes:] {
 		int32At := func(i int) int32 { return int32(binary.BigEndian.Uint32(b[i:])) }
 		int64At := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[i:])) }
 		logs = append(logs, Log{
-			ID:          storage.LogID{Topic: [16]byte(b), Partition: int32At(16)},
-			LeaderEpoch: record.LeaderEpoch(int32At(20)), LastEpoch: record.LeaderEpoch(int32At(24)),
-			Start: record.Offset(int64At(28)), HighWatermark: record.Offset(int64At(36)), End: record.Offset(int64At(44)),
-			Waited: time.Duration(int64At(52)), LastEpochStart: record.Offset(int64At(60)),
+			ID:             storage.LogID{Topic: [16]byte(b), Partition: int32At(16)},
+			LeaderEpoch:    record.LeaderEpoch(int32At(20)),
+			LastEpoch:      record.LeaderEpoch(int32At(24)),
+			Start:          record.Offset(int64At(28)),
+			HighWatermark:  record.Offset(int64At(36)),
+			End:            record.Offset(int64At(44)),
+			LeaderlessFor:  time.Duration(int64At(52)),
+			LastEpochStart: record.Offset(int64At(60)),
 		})
 	}
 	return logs, true

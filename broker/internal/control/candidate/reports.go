@@ -16,10 +16,10 @@ type Reports struct {
 
 // report is the latest list of logs from one broker.
 type report struct {
-	epoch    metadata.BrokerEpoch // of the process that sent it
-	logs     []Log
-	index    map[storage.LogID]int // into logs
-	compared bool                  // Compare has evaluated this report
+	epoch     metadata.BrokerEpoch // of the process that sent it
+	logs      []Log
+	index     map[storage.LogID]int // into logs
+	evaluated bool                  // ReadyElections has evaluated this report
 }
 
 // Candidate is a replica with its log.
@@ -43,43 +43,46 @@ func (rs *Reports) Put(node metadata.NodeID, epoch metadata.BrokerEpoch, logs []
 	if rs.byNode == nil {
 		rs.byNode = map[metadata.NodeID]*report{}
 	}
+	if len(logs) == 0 {
+		delete(rs.byNode, node)
+		return
+	}
 	r := &report{epoch: epoch, logs: logs, index: make(map[storage.LogID]int, len(logs))}
 	for i, l := range logs {
 		r.index[l.ID] = i
 	}
-	if rs.byNode[node] = r; len(logs) == 0 {
-		delete(rs.byNode, node)
-	}
+	rs.byNode[node] = r
 }
 
-// Compare returns the elections that a broker's latest report makes possible. Each report is evaluated
+// ReadyElections returns the elections that a broker's latest report makes possible. Each report is evaluated
 // once, at the first call while its broker is active. An election needs two candidates, or one that has
 // waited for at least wait. A negative wait means that one candidate is never enough.
-func (rs *Reports) Compare(m metadata.Image, node metadata.NodeID, wait time.Duration) (elections []Election) {
-	r := rs.current(m, node)
-	if r == nil || r.compared {
+func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wait time.Duration) (elections []Election) {
+	r := rs.currentReport(image, node)
+	if r == nil || r.evaluated {
 		return nil
 	}
-	r.compared = true
-	for i, own := range r.logs {
-		p, ok := m.Partition(own.ID.Topic, own.ID.Partition)
+	r.evaluated = true
+	for i, log := range r.logs {
+		p, ok := image.Partition(log.ID.Topic, log.ID.Partition)
 		// Skip a partition that is deleted or has a leader. If the report repeats a log, use only its last
 		// entry.
-		if !ok || p.Leader != metadata.NoNode || r.index[own.ID] != i {
+		if !ok || p.Leader != metadata.NoNode || r.index[log.ID] != i {
 			continue
 		}
-		all := rs.candidates(m, p)
-		if len(all) > 1 || len(all) == 1 && wait >= 0 && all[0].Waited >= wait {
-			elections = append(elections, rank(p, all))
+		candidates := rs.candidates(image, p)
+		waitExpired := len(candidates) == 1 && wait >= 0 && candidates[0].LeaderlessFor >= wait
+		if len(candidates) > 1 || waitExpired {
+			elections = append(elections, rankCandidates(p, candidates))
 		}
 	}
 	return elections
 }
 
-// current returns the report of a broker that may lead, unless an earlier process sent it.
-func (rs *Reports) current(m metadata.Image, node metadata.NodeID) *report {
+// currentReport returns the report of a broker that may lead, unless an earlier process sent it.
+func (rs *Reports) currentReport(image metadata.Image, node metadata.NodeID) *report {
 	if r := rs.byNode[node]; r != nil {
-		if b, ok := m.Broker(node); ok && b.Active() && b.Epoch == r.epoch {
+		if b, ok := image.Broker(node); ok && b.Active() && b.Epoch == r.epoch {
 			return r
 		}
 	}
@@ -88,29 +91,32 @@ func (rs *Reports) current(m metadata.Image, node metadata.NodeID) *report {
 
 // candidates returns the restarted eligible leader replicas of p whose brokers are active, and have
 // reported their log in the partition's current leader epoch.
-func (rs *Reports) candidates(m metadata.Image, p *metadata.Partition) (all []Candidate) {
+func (rs *Reports) candidates(image metadata.Image, p *metadata.Partition) (found []Candidate) {
 	for _, node := range p.Restarted {
-		if r := rs.current(m, node); r != nil {
-			if i, ok := r.index[storage.LogID{Topic: p.Topic, Partition: p.Index}]; ok && r.logs[i].LeaderEpoch == p.LeaderEpoch {
-				all = append(all, Candidate{node, r.logs[i]})
-			}
+		r := rs.currentReport(image, node)
+		if r == nil {
+			continue
+		}
+		i, ok := r.index[storage.LogID{Topic: p.Topic, Partition: p.Index}]
+		if ok && r.logs[i].LeaderEpoch == p.LeaderEpoch {
+			found = append(found, Candidate{node, r.logs[i]})
 		}
 	}
-	return all
+	return found
 }
 
-// rank divides the candidates into those with the most advanced log and the rest.
-func rank(p *metadata.Partition, all []Candidate) Election {
-	best := all[0]
-	for _, c := range all[1:] {
-		if best.behind(c.Log, p.UncleanEpoch) {
+// rankCandidates divides the candidates into those with the most advanced log and the rest.
+func rankCandidates(p *metadata.Partition, candidates []Candidate) Election {
+	best := candidates[0]
+	for _, c := range candidates[1:] {
+		if best.isBehind(c.Log, p.UncleanEpoch) {
 			best = c
 		}
 	}
 	e := Election{Partition: p}
-	for _, c := range all {
-		// A candidate is among the best if neither its log nor best's is behind the other.
-		if c.Node == best.Node || !c.behind(best.Log, p.UncleanEpoch) && !best.behind(c.Log, p.UncleanEpoch) {
+	for _, c := range candidates {
+		tied := !c.isBehind(best.Log, p.UncleanEpoch) && !best.isBehind(c.Log, p.UncleanEpoch)
+		if c.Node == best.Node || tied {
 			e.Best = append(e.Best, c)
 		} else {
 			e.Behind = append(e.Behind, c)

@@ -16,29 +16,30 @@ type Reports map[metadata.NodeID]bool
 // Round returns the metadata records for one periodic round of demotion. The demoted broker is the one,
 // recorded in the metadata, that avoids leadership. If that should now be another broker or none, the round
 // only records that change. Otherwise it moves at most maxMoves leaderships off the demoted broker.
-func Round(m metadata.Image, reports Reports, enabled bool, maxMoves int) []metadata.Record {
+func Round(image metadata.Image, reports Reports, enabled bool, maxMoves int) []metadata.Record {
 	node := metadata.NoNode
-	if enabled && m.FeatureLevel() >= metadata.LevelOperations {
-		node = choose(m, reports)
+	if enabled && image.FeatureLevel() >= metadata.LevelOperations {
+		node = chooseBroker(image, reports)
 	}
 	switch {
-	case node != m.Demoted():
+	case node != image.Demoted():
 		return []metadata.Record{metadata.DemotionRecord(node)}
 	case node == metadata.NoNode:
 		return nil
 	}
-	return moveLeaders(m, reports, node, maxMoves)
+	return moveLeaders(image, reports, node, maxMoves)
 }
 
-// choose returns the broker to demote, or NoNode. At most one is demoted at a time. It stays demoted
+// chooseBroker returns the broker to demote, or NoNode. At most one is demoted at a time. It stays demoted
 // through restarts and controller failovers, until it reports that it is healthy, or until it is down
 // while an active broker is degraded.
-func choose(m metadata.Image, reports Reports) metadata.NodeID {
+func chooseBroker(image metadata.Image, reports Reports) metadata.NodeID {
 	var degraded []metadata.NodeID
 	active := 0
-	for b := range m.Brokers() {
+	for b := range image.Brokers() {
 		if b.Active() {
-			if active++; reports[b.Node] {
+			active++
+			if reports[b.Node] {
 				degraded = append(degraded, b.Node)
 			}
 		}
@@ -49,14 +50,14 @@ func choose(m metadata.Image, reports Reports) metadata.NodeID {
 		candidate = degraded[0]
 	}
 	// registered is false if no broker is demoted, or the demoted one has been unregistered.
-	current, registered := m.Broker(m.Demoted())
+	current, registered := image.Broker(image.Demoted())
 	if !registered {
 		return candidate
 	}
-	stillDegraded, heard := reports[current.Node]
-	// The demotion ends, or passes to the candidate, if the demoted broker is active and has reported that
-	// it is healthy. It also passes on if that broker is fenced or shutting down, and there is a candidate.
-	if current.Active() && heard && !stillDegraded || !current.Active() && candidate != metadata.NoNode {
+	stillDegraded, reported := reports[current.Node]
+	recovered := current.Active() && reported && !stillDegraded
+	replaceable := !current.Active() && candidate != metadata.NoNode // it is fenced or shutting down
+	if recovered || replaceable {
 		return candidate
 	}
 	return current.Node
@@ -66,17 +67,18 @@ func choose(m metadata.Image, reports Reports) metadata.NodeID {
 // fewest partitions. It skips partitions that are below their minimum ISR or being reassigned. As in a
 // preferred election, the former leader stays in the ISR, which keeps reads under its lease
 // linearizable.
-func moveLeaders(m metadata.Image, reports Reports, from metadata.NodeID, maxMoves int) (records []metadata.Record) {
-	counts := leaderCounts{image: m, of: map[metadata.NodeID]int{}}
-	for p := range m.PartitionsOf(from) {
-		if p.Leader != from || len(p.ISR) < m.EffectiveMinISR(p) || len(p.Adding)+len(p.Removing) > 0 {
+func moveLeaders(image metadata.Image, reports Reports, from metadata.NodeID, maxMoves int) (records []metadata.Record) {
+	counts := leaderCounts{image: image, byNode: map[metadata.NodeID]int{}}
+	for p := range image.PartitionsOf(from) {
+		reassigning := len(p.Adding)+len(p.Removing) > 0
+		if p.Leader != from || len(p.ISR) < image.EffectiveMinISR(p) || reassigning {
 			continue
 		}
 		// A new leader must be another active broker that is not degraded and has disk space for the
 		// partition.
 		healthy := slices.DeleteFunc(slices.Clone(p.ISR), func(n metadata.NodeID) bool {
-			b, ok := m.Broker(n)
-			return n == from || !ok || !b.Active() || m.DirState(n, p.Topic, p.Index).Full || reports[n]
+			b, ok := image.Broker(n)
+			return n == from || !ok || !b.Active() || image.DirState(n, p.Topic, p.Index).Full || reports[n]
 		})
 		if len(healthy) == 0 {
 			continue
@@ -86,8 +88,9 @@ func moveLeaders(m metadata.Image, reports Reports, from metadata.NodeID, maxMov
 		next.Leader = slices.MinFunc(healthy, func(a, b metadata.NodeID) int { return counts.get(a) - counts.get(b) })
 		next.LeaderEpoch++
 		next.Epoch++
-		counts.of[next.Leader] = counts.get(next.Leader) + 1
-		if records = append(records, &next); len(records) == maxMoves {
+		counts.byNode[next.Leader] = counts.get(next.Leader) + 1
+		records = append(records, &next)
+		if len(records) == maxMoves {
 			break
 		}
 	}
@@ -96,19 +99,19 @@ func moveLeaders(m metadata.Image, reports Reports, from metadata.NodeID, maxMov
 
 // leaderCounts caches the number of partitions that each broker leads.
 type leaderCounts struct {
-	image metadata.Image
-	of    map[metadata.NodeID]int
+	image  metadata.Image
+	byNode map[metadata.NodeID]int
 }
 
 func (c leaderCounts) get(node metadata.NodeID) int {
-	n, ok := c.of[node]
+	n, ok := c.byNode[node]
 	if !ok {
 		for p := range c.image.PartitionsOf(node) {
 			if p.Leader == node {
 				n++
 			}
 		}
-		c.of[node] = n
+		c.byNode[node] = n
 	}
 	return n
 }

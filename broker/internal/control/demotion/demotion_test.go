@@ -84,13 +84,13 @@ func TestMovesAreLimitedAndSpread(t *testing.T) {
 func TestElectionsAvoidTheDemotedBroker(t *testing.T) {
 	c := controller.New(controller.DefaultConfig())
 	m := apply(t, newImage(t, metadata.LevelOperations, nodes{2, 1, 3}, nodes{2, 1}), metadata.DemotionRecord(1))
-	if res, _ := c.Rebalance(m); len(res.Records) > 0 {
+	if res, _ := c.ElectPreferredLeaders(m); len(res.Records) > 0 {
 		t.Errorf("rebalancing returns leadership: %v", res.Records)
 	}
 	if got := leaders(apply(t, m, c.Fence(m, nodes{2}).Records...)); !slices.Equal(got, nodes{3, 1}) {
 		t.Errorf("leaders after a failover: %v", got)
 	}
-	if res, _ := c.Rebalance(apply(t, m, metadata.DemotionRecord(metadata.NoNode))); len(res.Records) != 2 {
+	if res, _ := c.ElectPreferredLeaders(apply(t, m, metadata.DemotionRecord(metadata.NoNode))); len(res.Records) != 2 {
 		t.Errorf("rebalancing after the demotion: %v", res.Records)
 	}
 }

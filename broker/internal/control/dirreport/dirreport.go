@@ -38,9 +38,9 @@ type Assignment struct {
 }
 
 const (
-	// An encoded report is a head (Version, and the number of directories), the directories (id and flags),
+	// An encoded report is a header (Version, and the number of directories), the directories (id and flags),
 	// and then assignments (topic id, partition, leader epoch, directory id) up to its end.
-	headBytes       = 8 + 1
+	headerBytes     = 8 + 1
 	dirBytes        = 16 + 1
 	assignmentBytes = 16 + 4 + 4 + 16
 
@@ -50,7 +50,8 @@ const (
 
 // Encode returns the value of Tag.
 func (r *Report) Encode() []byte {
-	b := append(binary.BigEndian.AppendUint64(nil, uint64(r.Version)), byte(len(r.Dirs)))
+	b := binary.BigEndian.AppendUint64(nil, uint64(r.Version))
+	b = append(b, byte(len(r.Dirs)))
 	for _, d := range r.Dirs {
 		var flags byte
 		if d.Offline {
@@ -59,35 +60,44 @@ func (r *Report) Encode() []byte {
 		if d.Full {
 			flags |= fullFlag
 		}
-		b = append(append(b, d.ID[:]...), flags)
+		b = append(b, d.ID[:]...)
+		b = append(b, flags)
 	}
 	for _, a := range r.Assignments {
-		b = binary.BigEndian.AppendUint32(append(b, a.Topic[:]...), uint32(a.Index))
-		b = append(binary.BigEndian.AppendUint32(b, uint32(a.LeaderEpoch)), a.Dir[:]...)
+		b = append(b, a.Topic[:]...)
+		b = binary.BigEndian.AppendUint32(b, uint32(a.Index))
+		b = binary.BigEndian.AppendUint32(b, uint32(a.LeaderEpoch))
+		b = append(b, a.Dir[:]...)
 	}
 	return b
 }
 
 // Decode is the inverse of Encode. It reports false if b is malformed.
 func Decode(b []byte) (*Report, bool) {
-	if len(b) < headBytes {
+	if len(b) < headerBytes {
 		return nil, false
 	}
-	r, dirs := &Report{Version: int64(binary.BigEndian.Uint64(b))}, int(b[8])
-	b = b[headBytes:]
-	if rest := len(b) - dirs*dirBytes; dirs == 0 || rest < 0 || rest%assignmentBytes != 0 || rest/assignmentBytes > MaxAssignments {
+	r := &Report{Version: int64(binary.BigEndian.Uint64(b))}
+	dirCount := int(b[8])
+	b = b[headerBytes:]
+	rest := len(b) - dirCount*dirBytes // the bytes of the assignments
+	if dirCount == 0 || rest < 0 || rest%assignmentBytes != 0 || rest/assignmentBytes > MaxAssignments {
 		return nil, false
 	}
-	for ; len(r.Dirs) < dirs; b = b[dirBytes:] {
-		if b[16] > offlineFlag|fullFlag {
+	for range dirCount {
+		flags := b[16]
+		if flags > offlineFlag|fullFlag {
 			return nil, false
 		}
-		r.Dirs = append(r.Dirs, metadata.LogDir{ID: metadata.DirID(b[:16]), Offline: b[16]&offlineFlag != 0, Full: b[16]&fullFlag != 0})
+		r.Dirs = append(r.Dirs, metadata.LogDir{ID: metadata.DirID(b[:16]), Offline: flags&offlineFlag != 0, Full: flags&fullFlag != 0})
+		b = b[dirBytes:]
 	}
 	for ; len(b) > 0; b = b[assignmentBytes:] {
 		r.Assignments = append(r.Assignments, Assignment{
-			Topic: metadata.TopicID(b[:16]), Index: int32(binary.BigEndian.Uint32(b[16:])),
-			LeaderEpoch: record.LeaderEpoch(binary.BigEndian.Uint32(b[20:])), Dir: metadata.DirID(b[24:assignmentBytes]),
+			Topic:       metadata.TopicID(b[:16]),
+			Index:       int32(binary.BigEndian.Uint32(b[16:])),
+			LeaderEpoch: record.LeaderEpoch(binary.BigEndian.Uint32(b[20:])),
+			Dir:         metadata.DirID(b[24:assignmentBytes]),
 		})
 	}
 	// The first directory holds the metadata log, and a node does not run without it.
@@ -97,8 +107,8 @@ func Decode(b []byte) (*Report, bool) {
 	return r, true
 }
 
-// MayRefill reports whether a node's offline replica may be replaced by an empty one, which needs
+// CanRestoreFromOtherReplica reports whether a node's offline replica may be replaced by an empty one, which needs
 // another replica that is known to have all committed records.
-func MayRefill(p *metadata.Partition, node metadata.NodeID) bool {
+func CanRestoreFromOtherReplica(p *metadata.Partition, node metadata.NodeID) bool {
 	return len(p.ISR) > 0 || slices.ContainsFunc(p.ELR, func(other metadata.NodeID) bool { return other != node })
 }

@@ -53,9 +53,9 @@ func (c Call) destination() destination { return destination{c.To, c.Request.Key
 
 // callQueues tracks the shards' calls until their responses arrive.
 type callQueues struct {
-	lastSeq uint64
-	sent    map[uint64][]shardCall     // the calls of each request in flight, by PeerCall.Seq
-	queues  map[destination]*callQueue // only those with a request in flight
+	lastSeq  uint64
+	inFlight map[uint64][]shardCall     // the calls of each request in flight, by PeerCall.Seq
+	queues   map[destination]*callQueue // only those with a request in flight
 }
 
 // callQueue limits the batchable calls to one destination.
@@ -65,7 +65,7 @@ type callQueue struct {
 }
 
 func newCallQueues() callQueues {
-	return callQueues{sent: map[uint64][]shardCall{}, queues: map[destination]*callQueue{}}
+	return callQueues{inFlight: map[uint64][]shardCall{}, queues: map[destination]*callQueue{}}
 }
 
 // add sends a call at once, unless it has a Batcher and its destination is at the limit of requests in
@@ -97,14 +97,14 @@ func (cq *callQueues) send(batch []shardCall, out *Out) {
 		req = batch[0].Batcher.Combine(requests)
 	}
 	cq.lastSeq++
-	cq.sent[cq.lastSeq] = batch
+	cq.inFlight[cq.lastSeq] = batch
 	out.Calls = append(out.Calls, PeerCall{cq.lastSeq, batch[0].To, req})
 }
 
 // finish returns the calls of a completed request and sends the next batch in its place.
 func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
-	batch := cq.sent[seq]
-	delete(cq.sent, seq)
+	batch := cq.inFlight[seq]
+	delete(cq.inFlight, seq)
 	if len(batch) == 0 || batch[0].Batcher == nil {
 		return batch
 	}
@@ -115,16 +115,19 @@ func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
 	if n := min(len(q.waiting), maxCallsPerBatch); n > 0 {
 		cq.send(q.waiting[:n], out)
 		q.waiting = q.waiting[n:]
-	} else if q.inFlight--; q.inFlight == 0 {
+		return batch
+	}
+	q.inFlight--
+	if q.inFlight == 0 {
 		delete(cq.queues, batch[0].destination())
 	}
 	return batch
 }
 
 // Call sends a request that belongs to no shard. Its Done callback receives nil for the Effects.
-func (rt *Runtime) Call(c Call, out *Out) { rt.call(c, nil, out) }
+func (rt *Runtime) Call(c Call, out *Out) { rt.sendCall(c, nil, out) }
 
-func (rt *Runtime) call(c Call, from *partition, out *Out) {
+func (rt *Runtime) sendCall(c Call, from *partition, out *Out) {
 	if c.To == rt.self {
 		c.Batcher = nil // queueing would save nothing
 	}
@@ -150,8 +153,8 @@ func (rt *Runtime) CallDone(seq uint64, resp kmsg.Response, err error, at Moment
 		if c.from == nil {
 			c.Done(responses[i], err, at, nil)
 		} else if !c.from.unloaded {
-			c.Done(responses[i], err, at, &rt.fx)
-			rt.apply(c.from, at, out)
+			c.Done(responses[i], err, at, &rt.effects)
+			rt.applyEffects(c.from, at, out)
 		}
 	}
 }

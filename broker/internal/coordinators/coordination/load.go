@@ -2,13 +2,12 @@ package coordination
 
 // This file loads a shard by replaying the log of its partition. A load repeats these steps, with its
 // position in partition.load:
-//  1. read asks the node for the next region, which is a range of committed bytes in a segment file.
+//  1. requestRead asks the node for the next region, which is a range of committed bytes in a segment file.
 //  2. ReadDone receives the region, and starts a job that decodes it off the event loop.
 //  3. LoadDone receives the records, and replays them on the shard.
 //  4. continueLoad returns to the first step, or starts the shard if the whole log is committed and replayed.
 //
-// rt.track gives each request a sequence number. rt.untrack maps the number in a result back to the
-// partition, or to nil if that has been unloaded in the meantime.
+// Each read and job carries a sequence number, which maps its result back to the partition.
 
 import (
 	"log/slog"
@@ -28,11 +27,11 @@ const maxBatchBytes = 1<<31 - 1
 
 // loadState is the progress of a load.
 type loadState struct {
-	next           record.Offset      // the first offset not yet replayed
-	committed, end record.Offset      // the high watermark and the log end offset at the last Read
-	compaction     storage.Compaction // how far the log was compacted when the load began
-	retryAt        clock.Instant      // when to issue the next Read, or clock.Never
-	delay          time.Duration      // the pause that preceded this load, which the next reload doubles
+	nextOffset            record.Offset      // the first offset not yet replayed
+	highWatermark, logEnd record.Offset      // as of the last Read
+	compaction            storage.Compaction // how far the log was compacted when the load began
+	retryAt               clock.Instant      // when to issue the next Read, or clock.Never
+	reloadDelay           time.Duration      // the pause that preceded this load, which the next reload doubles
 }
 
 // Read asks for the committed region of a local partition that begins with From.
@@ -52,65 +51,74 @@ type ReadResult struct {
 	Compaction            storage.Compaction
 }
 
-// read asks for the next region of p's log. The result arrives at ReadDone.
-func (rt *Runtime) read(p *partition, out *Out) {
+// requestRead asks for the next region of p's log. The result arrives at ReadDone.
+func (rt *Runtime) requestRead(p *partition, out *Out) {
 	p.load.retryAt = clock.Never
-	out.Reads = append(out.Reads, Read{Seq: rt.track(p), Index: p.index, Epoch: p.epoch, From: p.load.next, MaxBytes: rt.cfg.LoadBytes})
+	seq := rt.trackInFlight(p)
+	out.Reads = append(out.Reads, Read{Seq: seq, Index: p.index, Epoch: p.epoch, From: p.load.nextOffset, MaxBytes: rt.cfg.LoadBytes})
 }
 
-func (rt *Runtime) readLater(p *partition, at Moment) {
-	p.load.retryAt = at.Now.Add(rt.cfg.Retry)
-	rt.schedule(p)
+func (rt *Runtime) scheduleRead(p *partition, at Moment) {
+	p.load.retryAt = at.Now.Add(rt.cfg.RetryDelay)
+	rt.scheduleWake(p)
 }
 
-// Unavailable discards the shard of a partition that has gone offline, and loads it again once
+// PartitionOffline discards the shard of a partition that has gone offline, and loads it again once
 // the partition can be read.
-func (rt *Runtime) Unavailable(index int32, at Moment, out *Out) {
-	if p := rt.led[index]; p != nil {
+func (rt *Runtime) PartitionOffline(index int32, at Moment, out *Out) {
+	if p := rt.ledPartitions[index]; p != nil {
 		rt.reload(p, at, out)
 	}
 }
 
 // reload discards the shard of a partition that has gone offline or whose append has failed, and schedules
 // the load of a new one in the same leader epoch. The delay before that load doubles with each reload until
-// an append commits, from Config.Retry up to Config.MaxReloadDelay.
+// an append commits, from Config.RetryDelay up to Config.MaxReloadDelay.
 func (rt *Runtime) reload(p *partition, at Moment, out *Out) {
 	rt.unload(p, out)
-	next := rt.lead(p.index, p.epoch)
-	next.load.delay = max(rt.cfg.Retry, min(2*p.load.delay, rt.cfg.MaxReloadDelay))
-	next.load.retryAt = at.Now.Add(next.load.delay)
-	rt.schedule(next)
+	next := rt.addPartition(p.index, p.epoch)
+	next.load.reloadDelay = max(rt.cfg.RetryDelay, min(2*p.load.reloadDelay, rt.cfg.MaxReloadDelay))
+	next.load.retryAt = at.Now.Add(next.load.reloadDelay)
+	rt.scheduleWake(next)
 }
 
 // ReadDone takes the result of a Read, and starts the job that decodes the region. A failed Read is
 // repeated after a pause.
 func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, out *Out) {
-	p := rt.untrack(seq)
+	p := rt.takeInFlight(seq)
 	if p == nil {
 		return
 	}
-	l := &p.load
-	if err != nil && l.next < res.Start {
-		err, l.next = nil, res.Start // the head of the log was deleted
+	load := &p.load
+	if err != nil && load.nextOffset < res.Start {
+		// The head of the log was deleted.
+		load.nextOffset = res.Start
+		err = nil
 	}
-	l.committed, l.end = res.Committed, res.End
+	load.highWatermark = res.Committed
+	load.logEnd = res.End
 	switch {
 	case err != nil:
-		rt.readLater(p, at)
-	case l.next > res.Start && l.compaction.MissesTombstones(res.Compaction, l.next):
+		rt.scheduleRead(p, at)
+	case load.nextOffset > res.Start && load.compaction.MissesTombstones(res.Compaction, load.nextOffset):
 		// The log was compacted during the load, and tombstones that are not replayed yet may be gone. The
-		// shard would then keep deleted keys, so start again: lead replaces p with a partition that has an
-		// empty shard.
+		// shard would then keep deleted keys, so replace p with a partition that has an empty shard.
 		assert.Reached("coordinator: load overtaken by compaction")
-		rt.read(rt.lead(p.index, p.epoch), out)
+		fresh := rt.addPartition(p.index, p.epoch)
+		rt.requestRead(fresh, out)
 	case res.Region.Len > 0:
 		// This is the first region of the load. Remember the compaction state, for the check above.
-		if l.next <= res.Start {
-			l.compaction = res.Compaction
+		if load.nextOffset <= res.Start {
+			load.compaction = res.Compaction
 		}
-		// MaxBytes limits the decompressed size of a batch. Markers makes the job return transaction markers
-		// as well as records.
-		out.Loads = append(out.Loads, job.Load{Ticket: job.Ticket(rt.track(p)), Region: res.Region, From: l.next, MaxBytes: maxBatchBytes, Markers: true})
+		seq := rt.trackInFlight(p)
+		out.Loads = append(out.Loads, job.Load{
+			Ticket:   job.Ticket(seq),
+			Region:   res.Region,
+			From:     load.nextOffset,
+			MaxBytes: maxBatchBytes,
+			Markers:  true, // return transaction markers as well as records
+		})
 	default:
 		rt.continueLoad(p, false, at, out)
 	}
@@ -120,16 +128,18 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 // any error the load is retried. That is enough for storage.ErrGone, which means that the region no
 // longer exists. The caller must also report any other error to the replica that owns the log.
 func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
-	p := rt.untrack(seq)
+	p := rt.takeInFlight(seq)
 	if p == nil {
 		return
 	}
 	if res.Err != nil {
 		assert.Reached("coordinator: log read failed")
-		rt.readLater(p, at)
+		rt.scheduleRead(p, at)
 		return
 	}
-	from, batches := p.load.next, res.TxnBatches
+
+	from := p.load.nextOffset
+	batches := res.TxnBatches
 	for i := range res.Records {
 		r := &res.Records[i]
 		if r.Offset < from {
@@ -148,25 +158,27 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 			assert.Reached("coordinator: unknown record type")
 			rt.warn(p, out, "skipping unreadable coordinator record", err, slog.Int64("offset", int64(r.Offset)))
 		}
-		p.load.next = r.Offset + 1
+		p.load.nextOffset = r.Offset + 1
 	}
 	// res.Next is the end of the last batch, whose final records compaction may have removed.
-	p.load.next = max(p.load.next, res.Next)
-	rt.continueLoad(p, p.load.next > from, at, out)
+	p.load.nextOffset = max(p.load.nextOffset, res.Next)
+	rt.continueLoad(p, p.load.nextOffset > from, at, out)
 }
 
 // continueLoad reads the next region, waits for the high watermark to reach the log end, or starts the
 // shard. advanced says whether the last read made progress; if it did not, the next one is delayed.
 func (rt *Runtime) continueLoad(p *partition, advanced bool, at Moment, out *Out) {
-	switch l := &p.load; {
-	case l.next < l.committed && advanced:
-		rt.read(p, out)
-	case l.next < l.committed, l.committed < l.end:
-		rt.readLater(p, at)
+	l := &p.load
+	switch {
+	case l.nextOffset < l.highWatermark && advanced:
+		rt.requestRead(p, out)
+	case l.nextOffset < l.highWatermark, l.highWatermark < l.logEnd:
+		rt.scheduleRead(p, at)
 	default:
 		assert.Reached("coordinator: shard loaded")
-		p.active, p.end = true, l.next
-		p.shard.Start(rt.image, at, &rt.fx)
-		rt.apply(p, at, out)
+		p.active = true
+		p.logEnd = l.nextOffset
+		p.shard.Start(rt.image, at, &rt.effects)
+		rt.applyEffects(p, at, out)
 	}
 }

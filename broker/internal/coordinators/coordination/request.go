@@ -36,7 +36,9 @@ func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorRespo
 func (rt *Runtime) locate(key string) (*partition, error) {
 	// partitionCount is 0 while the topic does not exist. The max avoids a division by zero, and no
 	// partition is led then.
-	switch p := rt.led[metadata.GroupPartition(key, max(rt.partitionCount, 1))]; {
+	index := metadata.GroupPartition(key, max(rt.partitionCount, 1))
+	p := rt.ledPartitions[index]
+	switch {
 	case p == nil:
 		return nil, wire.ErrNotCoordinator
 	case !p.active:
@@ -46,18 +48,18 @@ func (rt *Runtime) locate(key string) (*partition, error) {
 	}
 }
 
-// handle passes a request to the shard of its key. The shard sees a substitute wire.Caller, whose Seq is
+// passToShard passes a request to the shard of its key. The shard sees a substitute wire.Caller, whose Seq is
 // the request's key in partition.requests, so that reply can match the response to the request.
-func (rt *Runtime) handle(key string, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+func (rt *Runtime) passToShard(key string, req pendingRequest, r *wire.Request, at Moment, out *Out) {
 	p, err := rt.locate(key)
 	if err != nil {
 		req.fail(err, out)
 		return
 	}
-	rt.lastRequest++
-	p.requests[rt.lastRequest] = req
-	p.shard.Handle(wire.Caller{Conn: req.caller.Conn, Seq: rt.lastRequest}, r, at, &rt.fx)
-	rt.apply(p, at, out)
+	rt.lastRequestID++
+	p.requests[rt.lastRequestID] = req
+	p.shard.Handle(wire.Caller{Conn: req.caller.Conn, Seq: rt.lastRequestID}, r, at, &rt.effects)
+	rt.applyEffects(p, at, out)
 }
 
 // reply sends a shard's response to the request that its substitute caller identifies. It does nothing if

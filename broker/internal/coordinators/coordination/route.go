@@ -40,41 +40,43 @@ func (ro *Routing[Req, Resp]) ErrorResponse(req kmsg.Request, err error) kmsg.Re
 	return wire.ErrorResponse(req, err)
 }
 
-// Request serves a request of one of the coordinator's APIs.
-func (rt *Runtime) Request(caller wire.Caller, r *wire.Request, at Moment, out *Out) {
+// HandleRequest serves a request of one of the coordinator's APIs.
+func (rt *Runtime) HandleRequest(caller wire.Caller, r *wire.Request, at Moment, out *Out) {
 	rt.def.Route(r.Body).dispatch(rt, caller, r, at, out)
 }
 
 func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at Moment, out *Out) {
 	req := pendingRequest{caller: caller, body: r.Body, route: ro}
 	if ro.All != nil {
-		ro.toAll(rt, req, at, out)
+		ro.dispatchToAll(rt, req, at, out)
 		return
 	}
 	if ro.Split != nil {
 		if parts := ro.Split(r.Body.(Req)); len(parts) != 1 {
-			ro.toMany(rt, req, r, parts, at, out)
+			ro.dispatchToMany(rt, req, r, parts, at, out)
 			return
 		}
 	}
-	ro.toOne(rt, req, r, at, out)
+	ro.dispatchToOne(rt, req, r, at, out)
 }
 
-// toOne passes a request that has a single key to the shard of that key.
-func (ro *Routing[Req, Resp]) toOne(rt *Runtime, req pendingRequest, r *wire.Request, at Moment, out *Out) {
-	if key, err := ro.Key(r.Body.(Req)); err != nil {
+// dispatchToOne passes a request that has a single key to the shard of that key.
+func (ro *Routing[Req, Resp]) dispatchToOne(rt *Runtime, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+	key, err := ro.Key(r.Body.(Req))
+	if err != nil {
 		req.fail(err, out)
-	} else {
-		rt.handle(key, req, r, at, out)
+		return
 	}
+	rt.passToShard(key, req, r, at, out)
 }
 
-// toMany passes each part of a split request to its shard, and responds to the whole request with the
+// dispatchToMany passes each part of a split request to its shard, and responds to the whole request with the
 // merged responses once all have arrived.
-func (ro *Routing[Req, Resp]) toMany(rt *Runtime, whole pendingRequest, r *wire.Request, parts []Req, at Moment, out *Out) {
-	responses, missing := make([]Resp, len(parts)), len(parts)
+func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, r *wire.Request, parts []Req, at Moment, out *Out) {
+	responses := make([]Resp, len(parts))
+	outstanding := len(parts)
 	respondIfComplete := func(out *Out) {
-		if missing > 0 {
+		if outstanding > 0 {
 			return
 		}
 		resp := whole.body.ResponseKind().(Resp)
@@ -87,18 +89,19 @@ func (ro *Routing[Req, Resp]) toMany(rt *Runtime, whole pendingRequest, r *wire.
 	for i, body := range parts {
 		part := *r
 		part.Body = body
-		ro.toOne(rt, pendingRequest{body: body, route: ro, done: func(resp kmsg.Response, out *Out) {
+		done := func(resp kmsg.Response, out *Out) {
 			responses[i] = resp.(Resp)
-			missing--
+			outstanding--
 			respondIfComplete(out)
-		}}, &part, at, out)
+		}
+		ro.dispatchToOne(rt, pendingRequest{body: body, route: ro, done: done}, &part, at, out)
 	}
 }
 
-// toAll answers a request with ro.All. It fails the request if any shard is still loading.
-func (ro *Routing[Req, Resp]) toAll(rt *Runtime, req pendingRequest, at Moment, out *Out) {
+// dispatchToAll answers a request with ro.All. It fails the request if any shard is still loading.
+func (ro *Routing[Req, Resp]) dispatchToAll(rt *Runtime, req pendingRequest, at Moment, out *Out) {
 	var shards []Shard
-	for p := range rt.partitions {
+	for p := range rt.sortedPartitions {
 		if !p.active {
 			req.fail(wire.ErrCoordinatorLoading, out)
 			return
@@ -115,7 +118,8 @@ func SplitBy[Req, Key any](req *Req, keys func(*Req) *[]Key) []*Req {
 	parts := make([]*Req, len(all))
 	for i := range all {
 		part := *req
-		*keys(&part), parts[i] = all[i:i+1:i+1], &part
+		*keys(&part) = all[i : i+1 : i+1]
+		parts[i] = &part
 	}
 	return parts
 }

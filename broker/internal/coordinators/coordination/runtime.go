@@ -16,7 +16,7 @@
 //
 // The runtime does no I/O. It asks its node for reads, appends and calls through an Out, and each result
 // returns with the sequence number of its request. A shard, in turn, describes the result of an operation in
-// an Effects, which Runtime.apply carries out.
+// an Effects, which Runtime.applyEffects carries out.
 package coordination
 
 import (
@@ -54,9 +54,9 @@ type Config struct {
 	Timeout time.Duration
 	// LoadBytes is how much of a log is read at a time.
 	LoadBytes int32
-	// Retry is the pause before a load continues after a failure.
-	Retry time.Duration
-	// MaxReloadDelay, if above Retry, lets the pause before a reload double with each
+	// RetryDelay is the pause before a load continues after a failure.
+	RetryDelay time.Duration
+	// MaxReloadDelay, if above RetryDelay, lets the pause before a reload double with each
 	// consecutive failed append. It is for shards that write as soon as they start.
 	MaxReloadDelay time.Duration
 }
@@ -70,14 +70,14 @@ type Out struct {
 	Loads   []job.Load
 	Appends []Append
 	Calls   []PeerCall
-	// Confirm lists the partitions that have responses waiting because the broker has no lease. The node
-	// should verify that it still leads each, and call Confirmed if it does.
-	Confirm []int32
+	// ConfirmLeadership lists the partitions that have responses waiting because the broker has no lease. The node
+	// should verify that it still leads each, and call LeadershipConfirmed if it does.
+	ConfirmLeadership []int32
 }
 
 // Empty reports whether there is nothing to do.
 func (o *Out) Empty() bool {
-	return len(o.Replies)+len(o.Lines)+len(o.Reads)+len(o.Loads)+len(o.Appends)+len(o.Calls)+len(o.Confirm) == 0
+	return len(o.Replies)+len(o.Lines)+len(o.Reads)+len(o.Loads)+len(o.Appends)+len(o.Calls)+len(o.ConfirmLeadership) == 0
 }
 
 // Runtime runs the shards of one coordinator on one node.
@@ -89,18 +89,18 @@ type Runtime struct {
 	image          metadata.Image
 	topic          metadata.TopicID
 	partitionCount int32                // 0 while the topic does not exist
-	led            map[int32]*partition // the partitions that this node leads, by index
+	ledPartitions  map[int32]*partition // the partitions that this node leads, by index
 
-	inFlight    map[uint64]*partition // reads, loads and appends, by sequence number
-	lastSeq     uint64                // the last key used in inFlight
-	lastRequest uint64                // the last key used in any partition.requests
-	calls       callQueues
+	inFlight      map[uint64]*partition // reads, loads and appends, by sequence number
+	lastSeq       uint64                // the last key used in inFlight
+	lastRequestID uint64                // the last key used in any partition.requests
+	calls         callQueues
 
-	// lease is when the broker's lease ends. Until then the broker may answer as the leader of its
+	// leaseEnd is when the broker's lease ends. Until then the broker may answer as the leader of its
 	// partitions without further proof that it still is.
-	lease clock.Instant
-	wake  clock.Instant // no later than any partition's next deadline
-	fx    Effects       // filled by the current operation, emptied by apply
+	leaseEnd clock.Instant
+	wakeAt   clock.Instant // no later than any partition's next deadline
+	effects  Effects       // filled by the current operation, emptied by applyEffects
 }
 
 // partition is a partition of the topic that this node leads, in one leader epoch.
@@ -112,17 +112,17 @@ type partition struct {
 	unloaded bool // outstanding results are to be ignored
 	load     loadState
 
-	end      record.Offset             // of the log, whose only writer is the active shard
-	writes   []*pendingWrite           // appends in flight, oldest first
-	held     []heldReply               // responses that wait for proof of leadership, oldest first
-	requests map[uint64]pendingRequest // passed to the shard and not answered yet
+	logEnd        record.Offset             // of the log, whose only writer is the active shard
+	pendingWrites []*pendingWrite           // appends in flight, oldest first
+	heldReplies   []heldReply               // responses that wait for proof of leadership, oldest first
+	requests      map[uint64]pendingRequest // passed to the shard and not answered yet
 }
 
 // New returns a runtime that leads no partition.
 func New(def Definition, cfg Config, self metadata.NodeID) *Runtime {
 	return &Runtime{
-		def: def, cfg: cfg, self: self, wake: clock.Never,
-		led: map[int32]*partition{}, inFlight: map[uint64]*partition{}, calls: newCallQueues(),
+		def: def, cfg: cfg, self: self, wakeAt: clock.Never,
+		ledPartitions: map[int32]*partition{}, inFlight: map[uint64]*partition{}, calls: newCallQueues(),
 	}
 }
 
@@ -130,69 +130,71 @@ func New(def Definition, cfg Config, self metadata.NodeID) *Runtime {
 func (rt *Runtime) Topic() string { return rt.def.Topic }
 
 // SetImage loads and unloads shards as leadership changes, and passes the image on.
-func (rt *Runtime) SetImage(image metadata.Image, d metadata.Delta, at Moment, out *Out) {
+func (rt *Runtime) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
 	rt.image = image
-	t, ok := image.Topic(rt.def.Topic)
+	topic, ok := image.Topic(rt.def.Topic)
 	// If the topic is gone or has a new id, every shard belongs to a topic that no longer exists.
-	if !ok || t.ID != rt.topic {
-		for p := range rt.partitions {
+	if !ok || topic.ID != rt.topic {
+		for p := range rt.sortedPartitions {
 			rt.unload(p, out)
 		}
-		rt.topic, rt.partitionCount = metadata.TopicID{}, 0
+		rt.topic = metadata.TopicID{}
+		rt.partitionCount = 0
 	}
 	if !ok {
 		return
 	}
 	// Normally only the partitions in the delta are examined, but all are if the topic is new to the
 	// runtime.
-	changed := slices.Values(d.Partitions)
-	if t.ID != rt.topic {
-		changed = image.Partitions(t.ID)
+	changed := slices.Values(delta.Partitions)
+	if topic.ID != rt.topic {
+		changed = image.Partitions(topic.ID)
 	}
-	rt.topic, rt.partitionCount = t.ID, t.Partitions
+	rt.topic = topic.ID
+	rt.partitionCount = topic.Partitions
 	for state := range changed {
 		if state.Topic == rt.topic {
-			rt.assign(state, out)
+			rt.applyPartitionState(state, out)
 		}
 	}
-	for p := range rt.partitions {
+	for p := range rt.sortedPartitions {
 		if p.active {
-			p.shard.SetImage(image, d, at, &rt.fx)
-			rt.apply(p, at, out)
+			p.shard.SetImage(image, delta, at, &rt.effects)
+			rt.applyEffects(p, at, out)
 		}
 	}
 }
 
-// partitions yields the led partitions in order.
-func (rt *Runtime) partitions(yield func(*partition) bool) {
-	for _, index := range slices.Sorted(maps.Keys(rt.led)) {
-		if !yield(rt.led[index]) {
+// sortedPartitions yields the led partitions in order.
+func (rt *Runtime) sortedPartitions(yield func(*partition) bool) {
+	for _, index := range slices.Sorted(maps.Keys(rt.ledPartitions)) {
+		if !yield(rt.ledPartitions[index]) {
 			return
 		}
 	}
 }
 
-// assign acts on the new metadata of one partition. It unloads the shard if the leader or the leader epoch
+// applyPartitionState acts on the new metadata of one partition. It unloads the shard if the leader or the leader epoch
 // has changed, and starts a load if this node is the leader and has no shard.
-func (rt *Runtime) assign(state *metadata.Partition, out *Out) {
-	p := rt.led[state.Index]
+func (rt *Runtime) applyPartitionState(state *metadata.Partition, out *Out) {
+	p := rt.ledPartitions[state.Index]
 	if p != nil && (state.Leader != rt.self || state.LeaderEpoch != p.epoch) {
 		assert.Reached("coordinator: shard leadership lost")
 		rt.unload(p, out)
 		p = nil
 	}
 	if p == nil && state.Leader == rt.self {
-		rt.read(rt.lead(state.Index, state.LeaderEpoch), out)
+		rt.requestRead(rt.addPartition(state.Index, state.LeaderEpoch), out)
 	}
 }
 
-// lead adds a partition whose shard has yet to be loaded.
-func (rt *Runtime) lead(index int32, epoch record.LeaderEpoch) *partition {
+// addPartition adds a partition whose shard has yet to be loaded.
+func (rt *Runtime) addPartition(index int32, epoch record.LeaderEpoch) *partition {
 	p := &partition{
 		index: index, epoch: epoch, shard: rt.def.NewShard(index, epoch, rt.image),
 		load: loadState{retryAt: clock.Never}, requests: map[uint64]pendingRequest{},
 	}
-	rt.led[index] = p
+	rt.ledPartitions[index] = p
 	return p
 }
 
@@ -200,26 +202,26 @@ func (rt *Runtime) lead(index int32, epoch record.LeaderEpoch) *partition {
 // whose markers are still in flight get NOT_LEADER_OR_FOLLOWER.
 func (rt *Runtime) unload(p *partition, out *Out) {
 	p.unloaded = true
-	delete(rt.led, p.index)
+	delete(rt.ledPartitions, p.index)
 	p.failAll(wire.ErrNotCoordinator, out)
-	for _, w := range p.writes {
-		if w.result != nil {
-			w.result(replica.ErrNotLeader)
+	for _, w := range p.pendingWrites {
+		if w.onMarkerDone != nil {
+			w.onMarkerDone(replica.ErrNotLeader)
 		}
 	}
 }
 
-// track registers a read, load or append of p as in flight, and returns the sequence number that its result
+// trackInFlight registers a read, load or append of p as in flight, and returns the sequence number that its result
 // will carry.
-func (rt *Runtime) track(p *partition) uint64 {
+func (rt *Runtime) trackInFlight(p *partition) uint64 {
 	rt.lastSeq++
 	rt.inFlight[rt.lastSeq] = p
 	return rt.lastSeq
 }
 
-// untrack removes an operation from inFlight. It returns the partition that the result is for, or nil if
+// takeInFlight removes an operation from inFlight. It returns the partition that the result is for, or nil if
 // that was unloaded.
-func (rt *Runtime) untrack(seq uint64) *partition {
+func (rt *Runtime) takeInFlight(seq uint64) *partition {
 	p := rt.inFlight[seq]
 	delete(rt.inFlight, seq)
 	if p == nil || p.unloaded {
@@ -229,32 +231,32 @@ func (rt *Runtime) untrack(seq uint64) *partition {
 }
 
 // NextWake returns when Wake is due, or clock.Never. It is cheap, and may be early.
-func (rt *Runtime) NextWake() clock.Instant { return rt.wake }
+func (rt *Runtime) NextWake() clock.Instant { return rt.wakeAt }
 
-// schedule makes the runtime wake by the partition's next deadline.
-func (rt *Runtime) schedule(p *partition) {
-	rt.wake = min(rt.wake, p.load.retryAt, p.nextTimeout())
+// scheduleWake makes the runtime wake by the partition's next deadline.
+func (rt *Runtime) scheduleWake(p *partition) {
+	rt.wakeAt = min(rt.wakeAt, p.load.retryAt, p.nextTimeout())
 	if p.active {
-		rt.wake = min(rt.wake, p.shard.NextWake())
+		rt.wakeAt = min(rt.wakeAt, p.shard.NextWake())
 	}
 }
 
 // Wake retries loads, times out responses and runs the shards' timers.
 func (rt *Runtime) Wake(at Moment, out *Out) {
-	if at.Now < rt.wake {
+	if at.Now < rt.wakeAt {
 		return
 	}
-	rt.wake = clock.Never
-	for p := range rt.partitions {
+	rt.wakeAt = clock.Never
+	for p := range rt.sortedPartitions {
 		if p.load.retryAt <= at.Now {
-			rt.read(p, out)
+			rt.requestRead(p, out)
 		}
-		p.timeOut(at.Now, out)
+		p.expireResponses(at.Now, out)
 		if p.active && p.shard.NextWake() <= at.Now {
-			p.shard.Wake(at, &rt.fx)
-			rt.apply(p, at, out)
+			p.shard.Wake(at, &rt.effects)
+			rt.applyEffects(p, at, out)
 		}
-		rt.schedule(p)
+		rt.scheduleWake(p)
 	}
 }
 
@@ -265,11 +267,11 @@ type ActiveShard struct {
 	Shard Shard
 }
 
-// Active returns the active shards in partition order, for metrics and checkers.
-func (rt *Runtime) Active() iter.Seq[ActiveShard] {
+// ActiveShards returns the active shards in partition order, for metrics and checkers.
+func (rt *Runtime) ActiveShards() iter.Seq[ActiveShard] {
 	return func(yield func(ActiveShard) bool) {
-		for p := range rt.partitions {
-			if p.active && !yield(rt.describe(p)) {
+		for p := range rt.sortedPartitions {
+			if p.active && !yield(rt.activeShard(p)) {
 				return
 			}
 		}
@@ -282,10 +284,10 @@ func (rt *Runtime) Locate(key string) (ActiveShard, error) {
 	if err != nil {
 		return ActiveShard{}, err
 	}
-	return rt.describe(p), nil
+	return rt.activeShard(p), nil
 }
 
-func (rt *Runtime) describe(p *partition) ActiveShard {
+func (rt *Runtime) activeShard(p *partition) ActiveShard {
 	return ActiveShard{storage.LogID{Topic: rt.topic, Partition: p.index}, p.epoch, p.shard}
 }
 

@@ -59,7 +59,7 @@ func TestScripts(t *testing.T) {
 				return &toyShard{records: map[string][]string{}}
 			},
 			Route: func(kmsg.Request) Route { return toyRoute },
-		}, Config{Timeout: 5 * time.Second, LoadBytes: 1, Retry: 100 * time.Millisecond, MaxReloadDelay: time.Second}, 1)
+		}, Config{Timeout: 5 * time.Second, LoadBytes: 1, RetryDelay: 100 * time.Millisecond, MaxReloadDelay: time.Second}, 1)
 		s.run(job.Recover{})
 		s.apply(&metadata.AddTopic{ID: toyTopic, Name: "toy"}, s.leader(0, 2), s.leader(1, 2))
 		datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
@@ -70,7 +70,7 @@ func TestScripts(t *testing.T) {
 			}
 			return s.text.String()
 		})
-		if n := len(s.rt.inFlight) + len(s.rt.calls.sent) + len(s.rt.calls.queues); n > 0 {
+		if n := len(s.rt.inFlight) + len(s.rt.calls.inFlight) + len(s.rt.calls.queues); n > 0 {
 			t.Errorf("the runtime still tracks %d operations", n)
 		}
 	})
@@ -95,7 +95,7 @@ func (s *script) command(words []string) {
 		s.load(record.Offset(arg(1, 0)))
 	case "request":
 		s.caller++
-		s.rt.Request(wire.Caller{Conn: 1, Seq: s.caller}, &wire.Request{Body: &toyRequest{Groups: words[1:]}}, s.at, &s.out)
+		s.rt.HandleRequest(wire.Caller{Conn: 1, Seq: s.caller}, &wire.Request{Body: &toyRequest{Groups: words[1:]}}, s.at, &s.out)
 	case "commit":
 		s.rt.AppendDone(uint64(arg(1, 0)), nil, s.at, &s.out)
 	case "fail":
@@ -108,7 +108,7 @@ func (s *script) command(words []string) {
 	case "garbage":
 		s.append(int32(arg(1, 0)), record.NewBuilder().Append(1, nil, nil).Build(record.Options{}))
 	case "lease":
-		s.rt.Lease(s.at.Now.Add(time.Duration(arg(1, 0))*time.Millisecond), s.at, &s.out)
+		s.rt.SetLeaseEnd(s.at.Now.Add(time.Duration(arg(1, 0))*time.Millisecond), s.at, &s.out)
 	case "advance":
 		s.at.Now = s.at.Now.Add(time.Duration(arg(1, 0)) * time.Millisecond)
 		for s.rt.NextWake() <= s.at.Now {

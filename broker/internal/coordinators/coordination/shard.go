@@ -70,9 +70,9 @@ type Effects struct {
 	Replies []wire.Reply
 	// Calls do not wait for writes. Make a call that depends on one from Write.Committed.
 	Calls []Call
-	// Then are run in order, each after the writes before it have been replayed.
-	Then  []Operation
-	Lines []Line
+	// FollowUps are run in order, each after the writes before it have been replayed.
+	FollowUps []Operation
+	Lines     []Line
 }
 
 // Write is one batch, which is appended atomically.

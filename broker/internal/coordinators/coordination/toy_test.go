@@ -67,7 +67,7 @@ func (s *toyShard) SetImage(metadata.Image, metadata.Delta, Moment, *Effects) {}
 func (s *toyShard) NextWake() clock.Instant { return s.timers.Next() }
 
 func (s *toyShard) Wake(at Moment, fx *Effects) {
-	op, _ := s.timers.Due(at.Now)
+	op, _ := s.timers.PopDue(at.Now)
 	op(at, fx)
 }
 
@@ -91,7 +91,7 @@ func (s *toyShard) Handle(caller wire.Caller, r *wire.Request, at Moment, fx *Ef
 		if verb != "put" {
 			w.Txn = &Txn{ProducerID: 7, ProducerEpoch: 3, Control: verb == "marker"}
 		}
-		fx.Writes, fx.Then = append(fx.Writes, w), append(fx.Then, reply)
+		fx.Writes, fx.FollowUps = append(fx.Writes, w), append(fx.FollowUps, reply)
 	}
 }
 

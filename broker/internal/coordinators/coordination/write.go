@@ -5,11 +5,11 @@ package coordination
 //  1. The shard's writes so far have committed, since the response may reflect them. Until then it waits in
 //     the newest pendingWrite.
 //  2. There is proof that this node was still the leader when the shard produced the response. Otherwise
-//     another coordinator may have newer state. Until then it waits in partition.held.
+//     another coordinator may have newer state. Until then it waits in partition.heldReplies.
 //
-// There are three kinds of proof: the broker's lease (Lease), an explicit check by the node (Confirmed), and
-// the commit of a write from the same event or a later one (append). An earlier write proves nothing, since
-// it may have been replicated before another leader was elected.
+// There are three kinds of proof: the broker's lease (SetLeaseEnd), an explicit check by the node
+// (LeadershipConfirmed), and the commit of a write from the same event or a later one. An earlier write
+// proves nothing, since it may have been replicated before another leader was elected.
 
 import (
 	"slices"
@@ -30,105 +30,109 @@ type Append struct {
 
 // pendingWrite is an append in flight and the responses deferred until it commits.
 type pendingWrite struct {
-	seq       uint64
-	deadline  clock.Instant
-	timedOut  bool // the deadline has passed; responses that would wait for this write fail at once
-	done      bool // the append has committed; its responses still wait for any earlier write
-	replies   []wire.Reply
-	committed Operation   // the shard's callback, Write.Committed, or nil
-	result    func(error) // the callback of AppendMarker, or nil
+	seq          uint64
+	deadline     clock.Instant
+	timedOut     bool // the deadline has passed; responses that would wait for this write fail at once
+	done         bool // the append has committed; its responses still wait for any earlier write
+	replies      []wire.Reply
+	onCommit     Operation   // the shard's callback, Write.Committed, or nil
+	onMarkerDone func(error) // the callback of AppendMarker, or nil
 }
 
 // heldReply is a response that waits for proof of leadership.
 type heldReply struct {
-	reply    wire.Reply
-	decided  clock.Instant // when the shard produced the response
-	deadline clock.Instant
+	reply      wire.Reply
+	producedAt clock.Instant // when the shard produced the response
+	deadline   clock.Instant
 }
 
-// apply carries out rt.fx, the effects of the operation that has just run on p's shard.
-func (rt *Runtime) apply(p *partition, at Moment, out *Out) {
-	rt.applySince(p.end, p, at, out)
-	rt.schedule(p)
+// applyEffects carries out the effects of the operation that has just run on p's shard.
+func (rt *Runtime) applyEffects(p *partition, at Moment, out *Out) {
+	rt.applyEffectsSince(p.logEnd, p, at, out)
+	rt.scheduleWake(p)
 }
 
-// applySince does the work of apply. One event may run several operations, through Effects.Then. end is the
-// log end offset before the first of them, so p.end > end means that the event has written.
-func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *Out) {
-	fx := rt.fx
-	rt.fx = Effects{}
+// applyEffectsSince does the work of applyEffects. One event may run several operations, through Effects.FollowUps.
+// end is the log end offset before the first of them, so the event has written if the log is longer now.
+func (rt *Runtime) applyEffectsSince(end record.Offset, p *partition, at Moment, out *Out) {
+	fx := rt.effects
+	rt.effects = Effects{}
 	out.Lines = append(out.Lines, fx.Lines...)
 	for _, w := range fx.Writes {
 		rt.write(p, w, at, out)
 	}
 	for _, c := range fx.Calls {
-		rt.call(c, p, out)
+		rt.sendCall(c, p, out)
 	}
 	for _, r := range fx.Replies {
 		// A valid lease is proof of leadership, and so is the commit of this event's own write. Without
 		// either, hold the response and ask the node to check that it is still the leader.
-		if at.Now < rt.lease || p.end > end {
+		if at.Now < rt.leaseEnd || p.logEnd > end {
 			p.replyAfterWrites(r, out)
 		} else {
 			assert.Reached("coordinator: response waits for the lease")
-			p.held = append(p.held, heldReply{r, at.Now, at.Now.Add(rt.cfg.Timeout)})
-			out.Confirm = append(out.Confirm, p.index)
+			p.heldReplies = append(p.heldReplies, heldReply{r, at.Now, at.Now.Add(rt.cfg.Timeout)})
+			out.ConfirmLeadership = append(out.ConfirmLeadership, p.index)
 		}
 	}
-	for _, op := range fx.Then {
-		op(at, &rt.fx)
-		rt.applySince(end, p, at, out)
+	for _, op := range fx.FollowUps {
+		op(at, &rt.effects)
+		rt.applyEffectsSince(end, p, at, out)
 	}
 }
 
 // write replays the records of w on the shard, and appends them to the log as one batch.
 func (rt *Runtime) write(p *partition, w Write, at Moment, out *Out) {
-	b := record.NewBuilder()
+	builder := record.NewBuilder()
 	for _, r := range w.Records {
-		p.replayOwn(r, w.Txn, at)
-		b.Append(at.Time(), r.Key, r.Value)
+		p.replayNewRecord(r, w.Txn, at)
+		builder.Append(at.Time(), r.Key, r.Value)
 	}
 	var options record.Options
 	if t := w.Txn; t != nil {
 		options.Producer = &record.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch, BaseSequence: record.NoSequence}
-		options.Transactional, options.Control = true, t.Control
+		options.Transactional = true
+		options.Control = t.Control
 	}
-	rt.append(p, b.Build(options), at, out).committed = w.Committed
+	pending := rt.append(p, builder.Build(options), at, out)
+	pending.onCommit = w.Committed
 }
 
 // AppendMarker replays a transaction marker on a partition's shard and appends it. It
 // calls done once: when the marker has committed, or with NOT_LEADER_OR_FOLLOWER if the
 // shard is not active or is unloaded first.
 func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(error), at Moment, out *Out) {
-	p := rt.led[index]
+	p := rt.ledPartitions[index]
 	if p == nil || !p.active {
 		done(replica.ErrNotLeader)
 		return
 	}
 	err := record.Walk(marker.Payload(), marker.Count(), func(r record.Record) error {
-		p.replayOwn(Record{r.Key, r.Value}, &Txn{marker.ProducerID(), marker.ProducerEpoch(), true}, at)
+		p.replayNewRecord(Record{r.Key, r.Value}, &Txn{marker.ProducerID(), marker.ProducerEpoch(), true}, at)
 		return nil
 	})
 	assert.That(err == nil, "coordinator: malformed marker")
-	rt.append(p, marker, at, out).result = done
-	rt.schedule(p)
+	pending := rt.append(p, marker, at, out)
+	pending.onMarkerDone = done
+	rt.scheduleWake(p)
 }
 
-// replayOwn replays a record that is about to be appended, and advances p.end past it.
-func (p *partition) replayOwn(r Record, txn *Txn, at Moment) {
-	err := p.shard.Replay(Entry{Record: r, Offset: p.end, Timestamp: at.Time(), Txn: txn})
+// replayNewRecord replays a record that is about to be appended, and advances p.logEnd past it.
+func (p *partition) replayNewRecord(r Record, txn *Txn, at Moment) {
+	err := p.shard.Replay(Entry{Record: r, Offset: p.logEnd, Timestamp: at.Time(), Txn: txn})
 	assert.That(err == nil, "coordinator: shard cannot replay its own record")
-	p.end++
+	p.logEnd++
 }
 
-// append starts an append, and returns its entry in p.writes so that the caller can set a callback. The
+// append starts an append, and returns its pendingWrite so that the caller can set a callback. The
 // held responses now wait for this append, whose commit proves the leadership that they lacked.
 func (rt *Runtime) append(p *partition, b record.Batch, at Moment, out *Out) *pendingWrite {
-	w := &pendingWrite{seq: rt.track(p), deadline: at.Now.Add(rt.cfg.Timeout)}
-	for _, h := range p.held {
+	w := &pendingWrite{seq: rt.trackInFlight(p), deadline: at.Now.Add(rt.cfg.Timeout)}
+	for _, h := range p.heldReplies {
 		w.replies = append(w.replies, h.reply)
 	}
-	p.writes, p.held = append(p.writes, w), nil
+	p.heldReplies = nil
+	p.pendingWrites = append(p.pendingWrites, w)
 	out.Appends = append(out.Appends, Append{Seq: w.seq, Index: p.index, Batch: b})
 	return w
 }
@@ -136,9 +140,12 @@ func (rt *Runtime) append(p *partition, b record.Batch, at Moment, out *Out) *pe
 // replyAfterWrites sends a response once the writes so far have committed. Writes complete in order, so it
 // waits for the newest. If that one has already timed out, the request fails at once.
 func (p *partition) replyAfterWrites(r wire.Reply, out *Out) {
-	if len(p.writes) == 0 {
+	if len(p.pendingWrites) == 0 {
 		p.reply(r, out)
-	} else if w := p.writes[len(p.writes)-1]; w.timedOut {
+		return
+	}
+	w := p.pendingWrites[len(p.pendingWrites)-1]
+	if w.timedOut {
 		p.fail(r.Caller.Seq, wire.ErrCoordinatorNotAvailable, out)
 	} else {
 		w.replies = append(w.replies, r)
@@ -147,7 +154,7 @@ func (p *partition) replyAfterWrites(r wire.Reply, out *Out) {
 
 // AppendDone takes the result of an Append. After an error the batch may still commit.
 func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
-	p := rt.untrack(seq)
+	p := rt.takeInFlight(seq)
 	if p == nil {
 		return
 	}
@@ -158,29 +165,32 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 		return
 	}
 	// A successful append resets the backoff of reloads.
-	p.load.delay = 0
-	p.writes[slices.IndexFunc(p.writes, func(w *pendingWrite) bool { return w.seq == seq })].done = true
+	p.load.reloadDelay = 0
+	i := slices.IndexFunc(p.pendingWrites, func(w *pendingWrite) bool { return w.seq == seq })
+	p.pendingWrites[i].done = true
+
 	// Results may arrive in any order. Complete the writes in log order, up to the first without a result.
-	for len(p.writes) > 0 && p.writes[0].done {
-		w := p.writes[0]
-		p.writes[0], p.writes = nil, p.writes[1:]
+	for len(p.pendingWrites) > 0 && p.pendingWrites[0].done {
+		w := p.pendingWrites[0]
+		p.pendingWrites[0] = nil
+		p.pendingWrites = p.pendingWrites[1:]
 		for _, r := range w.replies {
 			p.reply(r, out)
 		}
-		if w.result != nil {
-			w.result(nil)
+		if w.onMarkerDone != nil {
+			w.onMarkerDone(nil)
 		}
-		if w.committed != nil {
-			w.committed(at, &rt.fx)
-			rt.apply(p, at, out)
+		if w.onCommit != nil {
+			w.onCommit(at, &rt.effects)
+			rt.applyEffects(p, at, out)
 		}
 	}
 }
 
-// Failed takes the error of a Read or an Append, for a caller that knows only the sequence number. The state
+// ReadOrAppendFailed takes the error of a Read or an Append, for a caller that knows only the sequence number. The state
 // of the partition tells which it was: an active partition has only appends in flight, and one that is
 // loading has none.
-func (rt *Runtime) Failed(seq uint64, err error, at Moment, out *Out) {
+func (rt *Runtime) ReadOrAppendFailed(seq uint64, err error, at Moment, out *Out) {
 	if p := rt.inFlight[seq]; p != nil && p.active {
 		rt.AppendDone(seq, err, at, out)
 	} else {
@@ -188,50 +198,56 @@ func (rt *Runtime) Failed(seq uint64, err error, at Moment, out *Out) {
 	}
 }
 
-// Lease sets the end of the broker's lease and sends the responses that waited for it.
-func (rt *Runtime) Lease(until clock.Instant, at Moment, out *Out) {
-	rt.lease = until
-	for p := range rt.partitions {
-		// The lease covers every response that was produced before until. Confirmed's bound is inclusive.
-		rt.Confirmed(p.index, until-1, out)
+// SetLeaseEnd sets the end of the broker's lease and sends the responses that waited for it.
+func (rt *Runtime) SetLeaseEnd(until clock.Instant, at Moment, out *Out) {
+	rt.leaseEnd = until
+	for p := range rt.sortedPartitions {
+		// The lease covers every response that was produced before until. The bound below is inclusive.
+		rt.LeadershipConfirmed(p.index, until-1, out)
 	}
 }
 
-// Confirmed reports that this node was the leader of a partition at some time after asOf. That releases
+// LeadershipConfirmed reports that this node was the leader of a partition at some time after asOf. That releases
 // the held responses that were produced up to asOf.
-func (rt *Runtime) Confirmed(index int32, asOf clock.Instant, out *Out) {
-	for p := rt.led[index]; p != nil && len(p.held) > 0 && p.held[0].decided <= asOf; p.held = p.held[1:] {
-		p.replyAfterWrites(p.held[0].reply, out)
+func (rt *Runtime) LeadershipConfirmed(index int32, asOf clock.Instant, out *Out) {
+	p := rt.ledPartitions[index]
+	if p == nil {
+		return
+	}
+	for len(p.heldReplies) > 0 && p.heldReplies[0].producedAt <= asOf {
+		p.replyAfterWrites(p.heldReplies[0].reply, out)
+		p.heldReplies = p.heldReplies[1:]
 	}
 }
 
-// nextTimeout returns when timeOut has work to do, or clock.Never. Both lists are in deadline order.
+// nextTimeout returns when expireResponses has work to do, or clock.Never. Both lists are in deadline order.
 func (p *partition) nextTimeout() clock.Instant {
 	next := clock.Never
-	if i := slices.IndexFunc(p.writes, func(w *pendingWrite) bool { return !w.timedOut }); i >= 0 {
-		next = p.writes[i].deadline
+	if i := slices.IndexFunc(p.pendingWrites, func(w *pendingWrite) bool { return !w.timedOut }); i >= 0 {
+		next = p.pendingWrites[i].deadline
 	}
-	if len(p.held) > 0 {
-		next = min(next, p.held[0].deadline)
+	if len(p.heldReplies) > 0 {
+		next = min(next, p.heldReplies[0].deadline)
 	}
 	return next
 }
 
-// timeOut fails the responses that have waited too long: with COORDINATOR_NOT_AVAILABLE if they waited for
+// expireResponses fails the responses that have waited too long: with COORDINATOR_NOT_AVAILABLE if they waited for
 // a write, and with NOT_COORDINATOR if they waited for proof of leadership. A write that has timed out
-// stays in p.writes, since it may still commit.
-func (p *partition) timeOut(now clock.Instant, out *Out) {
-	for _, w := range p.writes {
+// stays pending, since it may still commit.
+func (p *partition) expireResponses(now clock.Instant, out *Out) {
+	for _, w := range p.pendingWrites {
 		if w.deadline <= now && !w.timedOut {
 			assert.Reached("coordinator: append timed out")
 			for _, r := range w.replies {
 				p.fail(r.Caller.Seq, wire.ErrCoordinatorNotAvailable, out)
 			}
-			w.timedOut, w.replies = true, nil
+			w.timedOut = true
+			w.replies = nil
 		}
 	}
-	for len(p.held) > 0 && p.held[0].deadline <= now {
-		p.fail(p.held[0].reply.Caller.Seq, wire.ErrNotCoordinator, out)
-		p.held = p.held[1:]
+	for len(p.heldReplies) > 0 && p.heldReplies[0].deadline <= now {
+		p.fail(p.heldReplies[0].reply.Caller.Seq, wire.ErrNotCoordinator, out)
+		p.heldReplies = p.heldReplies[1:]
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 func init() {
 	register((*shard).addOffsetsToTxn, coordination.Routing[*kmsg.AddOffsetsToTxnRequest, *kmsg.AddOffsetsToTxnResponse]{
-		Key: func(r *kmsg.AddOffsetsToTxnRequest) (string, error) { return validID(r.TransactionalID) },
+		Key: func(r *kmsg.AddOffsetsToTxnRequest) (string, error) { return validateID(r.TransactionalID) },
 	})
 }
 
@@ -20,6 +20,7 @@ func (s *shard) addOffsetsToTxn(_ *wire.Request, req *kmsg.AddOffsetsToTxnReques
 	if !ok {
 		return nil, wire.ErrCoordinatorNotAvailable // the client's FindCoordinator creates the topic
 	}
-	err := s.add(req.TransactionalID, producerOf(req.ProducerID, req.ProducerEpoch), []Partition{p}, classicVersion, at, fx)
-	return &kmsg.AddOffsetsToTxnResponse{Version: req.Version}, fencedSince(2, req, err)
+	err := s.addPartitions(req.TransactionalID, producerOf(req.ProducerID, req.ProducerEpoch), []Partition{p}, protocolClassic, at, fx)
+	const producerFencedVersion = 2
+	return &kmsg.AddOffsetsToTxnResponse{Version: req.Version}, downgradeFencedError(producerFencedVersion, req, err)
 }

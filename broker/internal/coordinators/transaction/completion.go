@@ -2,10 +2,10 @@ package transaction
 
 // This file ends a transaction:
 //  1. prepare writes the Prepare record, which decides between commit and abort.
-//  2. Once that record has committed, start and send ask the leader of each of the transaction's partitions
-//     to write a marker.
-//  3. sent takes the responses. A failed marker is sent again after a backoff (wake), or when its partition
-//     has a new leader.
+//  2. Once that record has committed, sendMarkers asks the leader of each of the transaction's partitions to
+//     write a marker.
+//  3. handleResults takes the responses. A failed marker is sent again after a backoff (wake), or when its
+//     partition has a new leader.
 //  4. When every partition has its marker, finishIfWritten writes the Complete record, and resumes the
 //     requests that have waited for the transactional id.
 //
@@ -44,9 +44,9 @@ const (
 type completion struct {
 	shard *shard
 	id    string // the transactional id
-	// unwritten maps each partition that lacks its marker to the broker to which the marker is in flight,
+	// pendingMarkers maps each partition that lacks its marker to the broker to which the marker is in flight,
 	// or to NoNode if it has to be sent (again). It is nil until the Prepare record commits.
-	unwritten map[Partition]metadata.NodeID
+	pendingMarkers map[Partition]metadata.NodeID
 
 	// Failed markers are sent again at retryAt, after a backoff that doubles each time. The first failure
 	// from warnAt on is logged.
@@ -63,8 +63,8 @@ type completion struct {
 // outcome is prepareCommit or prepareAbort. In transaction version 2, prepare also bumps the producer epoch.
 // It returns the producer that owns the transactional id after the completion.
 func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, version int16, at moment, fx *effects) (Producer, error) {
-	if version >= Version {
-		next, err := s.successor(st.current)
+	if version >= ProtocolV2 {
+		next, err := s.nextProducer(st.current)
 		if err != nil {
 			return noProducer, err
 		}
@@ -78,12 +78,14 @@ func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, vers
 	}
 	// Transaction version 2 may abort a transaction that has not begun, and so has no start time.
 	if st.status != ongoing {
-		st.started = at.Time()
+		st.startedAt = at.Time()
 	}
-	st.status, st.version = outcome, version
+	st.status = outcome
+	st.version = version
 	delete(s.deadlines, id)
-	write(id, st, s.newCompletion(id, at).start, at, fx)
-	return st.settled().current, nil
+	c := s.newCompletion(id, at)
+	writeState(id, st, c.start, at, fx)
+	return st.afterMarkers().current, nil
 }
 
 // newCompletion creates the completion of a transactional id and adds it to s.completions. It sends nothing
@@ -99,21 +101,22 @@ func (s *shard) newCompletion(id string, at moment) *completion {
 
 // start runs when the Prepare record has committed.
 func (c *completion) start(at moment, fx *effects) {
-	c.unwritten = map[Partition]metadata.NodeID{}
-	for _, p := range c.shard.ids[c.id].partitions {
-		c.unwritten[p] = metadata.NoNode
+	c.pendingMarkers = map[Partition]metadata.NodeID{}
+	for _, p := range c.shard.entries[c.id].partitions {
+		c.pendingMarkers[p] = metadata.NoNode
 	}
-	c.send(at, fx)
+	c.sendMarkers(at, fx)
 }
 
-// send sends every unwritten marker to its partition's current leader, with one call per leader, unless the
+// sendMarkers sends every unwritten marker to its partition's current leader, with one call per leader, unless the
 // marker is already in flight to that broker. A partition without a leader waits for the next metadata
-// image, which calls send again.
-func (c *completion) send(at moment, fx *effects) {
-	s, e := c.shard, c.shard.ids[c.id]
+// image, which calls sendMarkers again.
+func (c *completion) sendMarkers(at moment, fx *effects) {
+	s := c.shard
+	e := s.entries[c.id]
 	byLeader := map[metadata.NodeID][]Partition{}
 	for _, p := range e.partitions {
-		sentTo, unwritten := c.unwritten[p]
+		sentTo, unwritten := c.pendingMarkers[p]
 		if !unwritten {
 			continue
 		}
@@ -121,37 +124,38 @@ func (c *completion) send(at moment, fx *effects) {
 		leader, exists := leaderOf(s.image, p)
 		if !exists {
 			assert.Reached("transaction: marker dropped for a deleted topic")
-			delete(c.unwritten, p)
+			delete(c.pendingMarkers, p)
 		} else if leader != sentTo && leader != metadata.NoNode {
-			c.unwritten[p], byLeader[leader] = leader, append(byLeader[leader], p)
+			c.pendingMarkers[p] = leader
+			byLeader[leader] = append(byLeader[leader], p)
 		}
 	}
 	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
 		fx.Calls = append(fx.Calls, coordination.Call{
 			To: leader, Request: s.markerRequest(e, byLeader[leader]), Batcher: markerBatcher{},
 			Done: func(resp kmsg.Response, err error, at moment, fx *effects) {
-				c.sent(leader, byLeader[leader], markerResults(resp, err), at, fx)
+				c.handleResults(leader, byLeader[leader], markerResults(resp, err), at, fx)
 			},
 		})
 	}
 	c.finishIfWritten(at, fx)
 }
 
-// sent takes the results of one call of send, which went to the broker named by to. It retries even a failure
-// that says that this coordinator is fenced. Those retries end when the runtime learns of the new coordinator
-// and unloads the shard.
-func (c *completion) sent(to metadata.NodeID, partitions []Partition, results results, at moment, fx *effects) {
+// handleResults takes the results of one call of sendMarkers to a broker. It retries even a failure that says that
+// this coordinator is fenced. Those retries end when the runtime learns of the new coordinator and unloads
+// the shard.
+func (c *completion) handleResults(broker metadata.NodeID, partitions []Partition, results partitionResults, at moment, fx *effects) {
 	if c.shard.completions[c.id] != c {
 		return // the completion has finished, through a call to a newer leader
 	}
 	for _, p := range partitions {
-		sentTo, unwritten := c.unwritten[p]
+		sentTo, unwritten := c.pendingMarkers[p]
 		// ErrFenced means that the partition has seen a newer producer epoch, so it has nothing left to
 		// end. Any other failure is ignored if the marker has since been written, or sent to another
 		// broker.
-		if err := results.of(p); err == nil || errors.Is(err, producer.ErrFenced) {
-			delete(c.unwritten, p)
-		} else if unwritten && sentTo == to {
+		if err := results.errorFor(p); err == nil || errors.Is(err, producer.ErrFenced) {
+			delete(c.pendingMarkers, p)
+		} else if unwritten && sentTo == broker {
 			c.retryLater(p, err, at, fx)
 		}
 	}
@@ -162,8 +166,9 @@ func (c *completion) sent(to metadata.NodeID, partitions []Partition, results re
 func (c *completion) retryLater(p Partition, err error, at moment, fx *effects) {
 	assert.Reached("transaction: marker retried")
 	c.shard.Stats.MarkerRetries++
-	c.unwritten[p], c.retryAt = metadata.NoNode, min(c.retryAt, at.Now.Add(c.backoff))
-	c.shard.completionsAt = min(c.shard.completionsAt, c.retryAt)
+	c.pendingMarkers[p] = metadata.NoNode
+	c.retryAt = min(c.retryAt, at.Now.Add(c.backoff))
+	c.shard.nextCompletionScan = min(c.shard.nextCompletionScan, c.retryAt)
 	if at.Now >= c.warnAt {
 		c.warnAt = clock.Never
 		fx.Log(slog.LevelWarn, "cannot write transaction marker; still retrying", slog.String("transactional_id", c.id),
@@ -172,40 +177,45 @@ func (c *completion) retryLater(p Partition, err error, at moment, fx *effects) 
 }
 
 // wake sends the failed markers again if their backoff has passed, and releases the waiting requests if
-// their wait is over. It then lowers shard.completionsAt, the time at which the shard next wakes all
-// completions, to this one's next deadline.
+// their wait is over. It then makes the shard scan its completions again by this one's next deadline.
 func (c *completion) wake(at moment, fx *effects) {
 	if at.Now >= c.retryAt {
-		c.retryAt, c.backoff = clock.Never, min(2*c.backoff, maxMarkerBackoff)
-		c.send(at, fx)
+		c.retryAt = clock.Never
+		c.backoff = min(2*c.backoff, maxMarkerBackoff)
+		c.sendMarkers(at, fx)
 	}
 	next := c.retryAt
 	if at.Now >= c.waitUntil {
-		c.release(fx)
+		c.resumeWaiting(fx)
 	} else if len(c.waiting) > 0 {
 		next = min(next, c.waitUntil)
 	}
-	c.shard.completionsAt = min(c.shard.completionsAt, next)
+	c.shard.nextCompletionScan = min(c.shard.nextCompletionScan, next)
 }
 
 // finishIfWritten writes the Complete record once every partition has its marker. It resumes the waiting
 // requests before that record commits, so that their records share its sync.
 func (c *completion) finishIfWritten(at moment, fx *effects) {
-	if len(c.unwritten) > 0 {
+	if len(c.pendingMarkers) > 0 {
 		return
 	}
-	// settled turns the Prepare state into the corresponding Complete state.
-	s, st := c.shard, c.shard.ids[c.id].settled()
+	s := c.shard
+	st := s.entries[c.id].afterMarkers()
 	counter := &s.Stats.Aborted
 	if st.status == completeCommit {
 		counter = &s.Stats.Committed
 	}
-	if delete(s.completions, c.id); len(s.completions) == 0 {
-		s.completionsAt = clock.Never
+	delete(s.completions, c.id)
+	if len(s.completions) == 0 {
+		s.nextCompletionScan = clock.Never
 	}
-	write(c.id, st, func(moment, *effects) { *counter++ }, at, fx)
-	c.release(fx)
+	onCommit := func(moment, *effects) { *counter++ }
+	writeState(c.id, st, onCommit, at, fx)
+	c.resumeWaiting(fx)
 }
 
-// release has the waiting requests handled again after the current operation.
-func (c *completion) release(fx *effects) { fx.Then, c.waiting = append(fx.Then, c.waiting...), nil }
+// resumeWaiting has the waiting requests handled again after the current operation.
+func (c *completion) resumeWaiting(fx *effects) {
+	fx.FollowUps = append(fx.FollowUps, c.waiting...)
+	c.waiting = nil
+}

@@ -8,14 +8,13 @@
 //
 // The package uses these terms:
 //   - A producer is a producer id with an epoch. One producer at a time owns a transactional id.
-//   - The transaction version is either 2 (the constant Version, KIP-890), in which ending a transaction
-//     bumps the producer's epoch, or that of the classic protocol (classicVersion).
-//   - A completion is the work between an id's Prepare and Complete records: writing the markers.
-//   - The settled state of an id is the state that it will have after its completion, if it has one. The
-//     outcome is decided by then, so requests are validated against that state.
-//   - An id is busy during its completion, and checkWritable then returns a busyError. A request that fails
-//     with it is not answered at once, but handled again once the markers are written. If that takes too
-//     long, it gets CONCURRENT_TRANSACTIONS.
+//   - The transaction version is either ProtocolV2 (KIP-890), in which ending a transaction bumps the
+//     producer's epoch, or protocolClassic.
+//   - A completion is the work between an id's Prepare and Complete records: writing the markers. The outcome
+//     is decided by then, so requests are validated against the state that follows it (stateAfterMarkers).
+//   - A request that must write during a completion fails with a markersPendingError. It is not answered at
+//     once, but handled again once the markers are written. If that takes too long, it gets
+//     CONCURRENT_TRANSACTIONS.
 package transaction
 
 import (
@@ -33,10 +32,10 @@ import (
 
 // Config holds the settings of the coordinator.
 type Config struct {
-	MaxTimeout   time.Duration // transaction.max.timeout.ms
-	TimeoutCheck time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
-	IDExpiration time.Duration // transactional.id.expiration.ms
-	ExpiryCheck  time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
+	MaxTimeout           time.Duration // transaction.max.timeout.ms
+	TimeoutCheckInterval time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
+	IDExpiration         time.Duration // transactional.id.expiration.ms
+	ExpiryCheckInterval  time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
 	// MaxEpoch is the last epoch that a producer id is used with. It must not exceed the constant
 	// MaxEpoch.
 	MaxEpoch record.ProducerEpoch
@@ -46,9 +45,9 @@ type Config struct {
 // fence it.
 const MaxEpoch = math.MaxInt16 - 1
 
-// Version is the level of Kafka's feature transaction.version. At level 2 clients let
+// ProtocolV2 is the level of Kafka's feature transaction.version. At level 2 clients let
 // brokers add partitions, and get a new epoch for every transaction.
-const Version = 2
+const ProtocolV2 = 2
 
 // Stats counts what a node's coordinator has done since the node started.
 type Stats struct {

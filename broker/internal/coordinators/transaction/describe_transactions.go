@@ -17,7 +17,7 @@ type (
 
 func init() {
 	register((*shard).describeTransactions, coordination.Routing[*describeRequest, *describeResponse]{
-		Key: func(r *describeRequest) (string, error) { return validID(r.TransactionalIDs[0]) },
+		Key: func(r *describeRequest) (string, error) { return validateID(r.TransactionalIDs[0]) },
 		Split: func(r *describeRequest) []*describeRequest {
 			return coordination.SplitBy(r, func(r *describeRequest) *[]string { return &r.TransactionalIDs })
 		},
@@ -33,22 +33,22 @@ type Description = kmsg.DescribeTransactionsResponseTransactionState
 
 func (s *shard) describeTransactions(_ *wire.Request, req *describeRequest, _ moment, _ *effects) (*describeResponse, error) {
 	id := req.TransactionalIDs[0]
-	if s.ids[id] == nil {
+	if s.entries[id] == nil {
 		return nil, wire.ErrTransactionalIDNotFound
 	}
 	return &describeResponse{Version: req.Version, TransactionStates: []Description{s.describe(id)}}, nil
 }
 
 func (s *shard) describe(id string) Description {
-	e := s.ids[id]
+	e := s.entries[id]
 	d := Description{
-		TransactionalID: id, State: e.status.String(), TimeoutMillis: e.timeoutMillis, StartTimestamp: int64(e.started),
+		TransactionalID: id, State: e.status.String(), TimeoutMillis: e.timeoutMillis, StartTimestamp: int64(e.startedAt),
 		ProducerID: int64(e.current.ID), ProducerEpoch: int16(e.current.Epoch),
 	}
 	partitions := e.partitions
-	if c := s.completions[id]; c != nil && c.unwritten != nil {
+	if c := s.completions[id]; c != nil && c.pendingMarkers != nil {
 		partitions = slices.DeleteFunc(slices.Clone(partitions), func(p Partition) bool {
-			_, unwritten := c.unwritten[p]
+			_, unwritten := c.pendingMarkers[p]
 			return !unwritten
 		})
 	}
@@ -60,9 +60,9 @@ func (s *shard) describe(id string) Description {
 
 // DescribeAll describes the ids of every active shard, including uncommitted changes.
 func DescribeAll(rt *coordination.Runtime) (all []Description) {
-	for active := range rt.Active() {
+	for active := range rt.ActiveShards() {
 		s := active.Shard.(*shard)
-		for _, id := range slices.Sorted(maps.Keys(s.ids)) {
+		for _, id := range slices.Sorted(maps.Keys(s.entries)) {
 			all = append(all, s.describe(id))
 		}
 	}

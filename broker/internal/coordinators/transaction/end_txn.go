@@ -10,33 +10,32 @@ import (
 
 func init() {
 	register((*shard).endTxn, coordination.Routing[*kmsg.EndTxnRequest, *kmsg.EndTxnResponse]{
-		Key: func(r *kmsg.EndTxnRequest) (string, error) { return validID(r.TransactionalID) },
+		Key: func(r *kmsg.EndTxnRequest) (string, error) { return validateID(r.TransactionalID) },
 	})
 }
 
 // endTxn serves EndTxn, which commits or aborts. The response waits for the Prepare record, not for the
 // markers. From version 5 on it carries the producer id and epoch for the next transaction.
 func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at moment, fx *effects) (*kmsg.EndTxnResponse, error) {
-	// version is the transaction version. EndTxn 5 and later use version 2 (the constant Version, KIP-890).
-	version := int16(classicVersion)
-	if req.Version >= 5 {
-		version = Version
+	txnVersion := int16(protocolClassic)
+	if req.Version >= 5 { // KIP-890
+		txnVersion = ProtocolV2
 	}
-	p, err := s.end(req.TransactionalID, producerOf(req.ProducerID, req.ProducerEpoch), req.Commit, version, at, fx)
-	// If err is not nil, the caller replaces this response with an error response. fencedSince turns
-	// PRODUCER_FENCED into INVALID_PRODUCER_EPOCH for requests before version 2.
-	return &kmsg.EndTxnResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}, fencedSince(2, req, err)
+	p, err := s.endTransaction(req.TransactionalID, producerOf(req.ProducerID, req.ProducerEpoch), req.Commit, txnVersion, at, fx)
+	resp := &kmsg.EndTxnResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}
+	const producerFencedVersion = 2
+	return resp, downgradeFencedError(producerFencedVersion, req, err) // an error replaces resp
 }
 
-// end ends the transaction of owner, and returns the producer that owns the id afterwards. A retry for a
+// endTransaction ends the transaction of owner, and returns the producer that owns the id afterwards. A retry for a
 // transaction that has ended succeeds if it asks for the same outcome.
-func (s *shard) end(id string, owner Producer, commit bool, version int16, at moment, fx *effects) (Producer, error) {
-	// In the settled state, a transaction whose markers are still being written already counts as complete.
-	st, err := s.settled(id)
+func (s *shard) endTransaction(id string, owner Producer, commit bool, version int16, at moment, fx *effects) (Producer, error) {
+	// A transaction whose markers are still being written already counts as complete.
+	st, err := s.stateAfterMarkers(id)
 	if err != nil {
 		return noProducer, err
 	}
-	if st.endedFor(owner, version) {
+	if st.isEndTxnRetry(owner, version) {
 		assert.Reached("transaction: EndTxn for a transaction that has ended")
 		if commit != (st.status == completeCommit) {
 			return noProducer, wire.ErrInvalidTxnState
@@ -48,11 +47,11 @@ func (s *shard) end(id string, owner Producer, commit bool, version int16, at mo
 	}
 	// Without an ongoing transaction, only an abort in transaction version 2 is valid. There a client
 	// cannot know whether a failed produce has begun a transaction, so it may always abort.
-	if st.status != ongoing && (commit || version < Version) {
+	if st.status != ongoing && (commit || version < ProtocolV2) {
 		return noProducer, wire.ErrInvalidTxnState
 	}
 	// The request has to wait while the markers of the previous transaction are being written.
-	if err := s.checkWritable(id); err != nil {
+	if err := s.checkNoPendingMarkers(id); err != nil {
 		return noProducer, err
 	}
 	outcome := prepareAbort
@@ -62,15 +61,15 @@ func (s *shard) end(id string, owner Producer, commit bool, version int16, at mo
 	return s.prepare(id, st, outcome, version, at, fx)
 }
 
-// endedFor reports whether an EndTxn from p refers to the transaction that has just ended, and so is a
+// isEndTxnRetry reports whether an EndTxn from p refers to the transaction that has just ended, and so is a
 // retry. In transaction version 2, ending a transaction bumps the epoch, so a retry carries the previous
 // producer. In the classic protocol it carries the current one.
-func (st state) endedFor(p Producer, version int16) bool {
+func (st state) isEndTxnRetry(p Producer, version int16) bool {
 	switch {
 	case st.status != completeCommit && st.status != completeAbort:
 		return false
-	case version >= Version:
-		return st.version >= Version && p == st.previous
+	case version >= ProtocolV2:
+		return st.version >= ProtocolV2 && p == st.previous
 	}
 	return p == st.current
 }

@@ -35,9 +35,12 @@ var handlers api.Registry[handler]
 // register adds an API. serve is nil if route.All is set, which builds the response itself.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error), route coordination.Routing[Req, Resp]) {
 	//pawl:allow global only init functions register handlers
-	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *shard, r *wire.Request, at moment, fx *effects) (kmsg.Response, error) {
-		return serve(s, r, r.Body.(Req), at, fx)
-	}})
+	handlers.Register(api.KeyOf[Req](), handler{
+		route: &route,
+		serve: func(s *shard, r *wire.Request, at moment, fx *effects) (kmsg.Response, error) {
+			return serve(s, r, r.Body.(Req), at, fx)
+		},
+	})
 }
 
 func handlerOf(req kmsg.Request) handler {
@@ -46,24 +49,24 @@ func handlerOf(req kmsg.Request) handler {
 	return h
 }
 
-// busyError says that a request can proceed only after the markers of the id's last
+// markersPendingError says that a request can proceed only after the markers of the id's last
 // transaction are written.
-type busyError struct{ *completion }
+type markersPendingError struct{ *completion }
 
-func (busyError) Error() string { return wire.ErrConcurrentTransactions.Error() }
-func (busyError) Unwrap() error { return wire.ErrConcurrentTransactions }
+func (markersPendingError) Error() string { return wire.ErrConcurrentTransactions.Error() }
+func (markersPendingError) Unwrap() error { return wire.ErrConcurrentTransactions }
 
-// Handle implements coordination.Shard. A request that fails with a busyError is not answered at once. It
+// Handle implements coordination.Shard. A request that fails with a markersPendingError is not answered at once. It
 // is queued on the completion that is writing the markers, and handled again when they are written or the
 // completion's waitUntil has passed. In the second case it gets CONCURRENT_TRANSACTIONS.
 func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effects) {
 	resp, err := handlerOf(r.Body).serve(s, r, at, fx)
-	if busy, ok := errors.AsType[busyError](err); ok && at.Now < busy.waitUntil {
+	if pending, ok := errors.AsType[markersPendingError](err); ok && at.Now < pending.waitUntil {
 		assert.Reached("transaction: request waits for markers")
 		retry := *r
-		busy.waiting = append(busy.waiting, func(at moment, fx *effects) { s.Handle(caller, &retry, at, fx) })
+		pending.waiting = append(pending.waiting, func(at moment, fx *effects) { s.Handle(caller, &retry, at, fx) })
 		// Make the shard wake at the end of the wait.
-		s.completionsAt = min(s.completionsAt, busy.waitUntil)
+		s.nextCompletionScan = min(s.nextCompletionScan, pending.waitUntil)
 		return
 	}
 	if err != nil {
@@ -72,17 +75,17 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effec
 	fx.Reply(caller, resp)
 }
 
-// validID checks that a transactional id is not empty and fits a record key.
-func validID(id string) (string, error) {
+// validateID checks that a transactional id is not empty and fits a record key.
+func validateID(id string) (string, error) {
 	if id == "" || len(id) > math.MaxInt16 {
 		return "", fmt.Errorf("%w: transactional id of %d bytes", metadata.ErrInvalidRequest, len(id))
 	}
 	return id, nil
 }
 
-// fencedSince returns err, with PRODUCER_FENCED replaced by INVALID_PRODUCER_EPOCH if the request is
+// downgradeFencedError returns err, with PRODUCER_FENCED replaced by INVALID_PRODUCER_EPOCH if the request is
 // older than version, the first that knows the former (KIP-588).
-func fencedSince(version int16, req kmsg.Request, err error) error {
+func downgradeFencedError(version int16, req kmsg.Request, err error) error {
 	if req.GetVersion() < version && errors.Is(err, wire.ErrProducerFenced) {
 		return producer.ErrFenced
 	}

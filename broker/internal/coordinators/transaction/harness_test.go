@@ -45,7 +45,7 @@ var stateTopic, offsetsTopic, dataTopic = metadata.TopicID{1}, metadata.TopicID{
 func newHarness(t interface{ Fatalf(string, ...any) }) *harness {
 	h := &harness{t: t, waiting: map[uint64]func(kmsg.Response){}, at: moment{Wall: 1_000_000}}
 	h.coordinator = &Coordinator{
-		Config: Config{MaxTimeout: 15 * time.Minute, TimeoutCheck: time.Second, IDExpiration: time.Hour, ExpiryCheck: time.Minute, MaxEpoch: MaxEpoch},
+		Config: Config{MaxTimeout: 15 * time.Minute, TimeoutCheckInterval: time.Second, IDExpiration: time.Hour, ExpiryCheckInterval: time.Minute, MaxEpoch: MaxEpoch},
 		NewProducerID: func() (record.ProducerID, bool) {
 			if !h.noIDs {
 				h.lastID++
@@ -53,8 +53,8 @@ func newHarness(t interface{ Fatalf(string, ...any) }) *harness {
 			return h.lastID, !h.noIDs
 		},
 	}
-	h.rt = coordination.New(h.coordinator.Definition(), coordination.Config{Timeout: 5 * time.Second, Retry: time.Second}, 1)
-	h.rt.Lease(clock.Never, h.at, &h.out)
+	h.rt = coordination.New(h.coordinator.Definition(), coordination.Config{Timeout: 5 * time.Second, RetryDelay: time.Second}, 1)
+	h.rt.SetLeaseEnd(clock.Never, h.at, &h.out)
 	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelTransactions},
 		&metadata.AddTopic{ID: stateTopic, Name: metadata.TransactionState}, h.leader(stateTopic, 0, 1),
 		&metadata.AddTopic{ID: offsetsTopic, Name: metadata.ConsumerOffsets}, h.leader(offsetsTopic, 0, 2),
@@ -119,7 +119,7 @@ func (h *harness) drain() {
 func (h *harness) request(req kmsg.Request, done func(kmsg.Response)) {
 	h.lastSeq++
 	h.waiting[h.lastSeq] = done
-	h.rt.Request(wire.Caller{Seq: h.lastSeq}, &wire.Request{Body: req}, h.at, &h.out)
+	h.rt.HandleRequest(wire.Caller{Seq: h.lastSeq}, &wire.Request{Body: req}, h.at, &h.out)
 	h.drain()
 }
 
@@ -186,8 +186,8 @@ func endRequest(id string, p Producer, version int16, commit bool) kmsg.Request 
 	return &kmsg.EndTxnRequest{Version: version, TransactionalID: id, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch), Commit: commit}
 }
 
-func (h *harness) addRequest(c Claim, version int16, indexes ...int32) kmsg.Request {
-	if version < brokerAddVersion {
+func (h *harness) addRequest(c TxnRef, version int16, indexes ...int32) kmsg.Request {
+	if version < batchedAddVersion {
 		return &addRequest{
 			Version: version, TransactionalID: c.TransactionalID, ProducerID: int64(c.Producer.ID), ProducerEpoch: int16(c.Producer.Epoch),
 			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: indexes}},

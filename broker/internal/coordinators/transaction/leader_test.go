@@ -18,7 +18,7 @@ func TestVerifier(t *testing.T) {
 	h.request(initRequest("x", noProducer, 5, 1000), func(kmsg.Response) {})
 	var v Verifier
 	for i, id := range []string{"x", "x", "unknown", "", "slow"} {
-		v.Add(Verification{Claim{id, Producer{ID: 1}, true}, Partition{"t", int32(i % 2)}, func(err error) {
+		v.Add(Verification{TxnRef{id, Producer{ID: 1}, true}, Partition{"t", int32(i % 2)}, func(err error) {
 			got[id] = append(got[id], codeName(wire.Code(err)))
 		}})
 	}
@@ -56,7 +56,7 @@ func TestMarkerWriterReportsSlowPartitionsSeparately(t *testing.T) {
 	appends[0](nil)
 	w.Wake(w.NextWake())
 	appends[1](nil)
-	if r := markerResults(responses[0], nil); len(responses) != 1 || r.of(Partition{"t", 0}) != nil || !errors.Is(r.of(Partition{"t", 1}), wire.ErrTimedOut) {
+	if r := markerResults(responses[0], nil); len(responses) != 1 || r.errorFor(Partition{"t", 0}) != nil || !errors.Is(r.errorFor(Partition{"t", 1}), wire.ErrTimedOut) {
 		t.Errorf("%d responses, the first with %v", len(responses), r)
 	}
 }
@@ -64,14 +64,14 @@ func TestMarkerWriterReportsSlowPartitionsSeparately(t *testing.T) {
 func TestBrokersMustAgreeOnTheTopicID(t *testing.T) {
 	h := newHarness(t)
 	h.commitOne("x")
-	marker, add := h.calls[0].Request, h.addRequest(Claim{"x", Producer{1, 1}, true}, 5, 0)
+	marker, add := h.calls[0].Request, h.addRequest(TxnRef{"x", Producer{1, 1}, true}, 5, 0)
 	recreated := metadata.TopicID{9}
 	h.apply(&metadata.RemoveTopic{ID: dataTopic}, &metadata.AddTopic{ID: recreated, Name: "t"}, h.leader(recreated, 0, 2))
-	var got [2]results
+	var got [2]partitionResults
 	h.request(add, func(r kmsg.Response) { got[0] = verifyResults(r, nil) })
 	new(MarkerWriter).Write(marker.(*kmsg.WriteTxnMarkersRequest), false, h.image, h.at, func(r kmsg.Response) { got[1] = markerResults(r, nil) })
 	for _, r := range got {
-		if err := r.of(Partition{"t", 0}); !errors.Is(err, metadata.ErrUnknownTopic) {
+		if err := r.errorFor(Partition{"t", 0}); !errors.Is(err, metadata.ErrUnknownTopic) {
 			t.Errorf("got %v, want an unknown topic", err)
 		}
 	}

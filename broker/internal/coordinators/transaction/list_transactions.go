@@ -22,9 +22,11 @@ func init() {
 func listTransactions(shards []coordination.Shard, req *kmsg.ListTransactionsRequest, at moment) *kmsg.ListTransactionsResponse {
 	resp := &kmsg.ListTransactionsResponse{Version: req.Version}
 	matchesID, err := idMatcher(req.TransactionalIDPattern)
-	if resp.ErrorCode = wire.Code(err); err != nil {
+	resp.ErrorCode = wire.Code(err)
+	if err != nil {
 		return resp
 	}
+
 	states := map[kmsg.TransactionState]bool{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.StateFilters))) {
 		if status, err := kmsg.ParseTransactionState(name); err == nil && status.String() == name {
@@ -38,13 +40,18 @@ func listTransactions(shards []coordination.Shard, req *kmsg.ListTransactionsReq
 	// means no filter, and the duration filter exists from version 1 on.
 	matches := func(e *entry) bool {
 		_, listed := slices.BinarySearch(producers, int64(e.current.ID))
-		return (listed || len(producers) == 0) && (states[e.status] || len(req.StateFilters) == 0) &&
-			(req.Version < 1 || req.DurationFilterMillis < 0 || int64(at.Time()-e.started) > req.DurationFilterMillis)
+		producerMatches := listed || len(producers) == 0
+		stateMatches := states[e.status] || len(req.StateFilters) == 0
+		hasDurationFilter := req.Version >= 1 && req.DurationFilterMillis >= 0
+		durationMatches := !hasDurationFilter || int64(at.Time()-e.startedAt) > req.DurationFilterMillis
+		return producerMatches && stateMatches && durationMatches
 	}
+
 	for _, s := range shards {
-		ids := s.(*shard).ids
+		ids := s.(*shard).entries
 		for _, id := range keysWhere(ids, matches) {
-			if e := ids[id]; matchesID(id) {
+			if matchesID(id) {
+				e := ids[id]
 				resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
 					TransactionalID: id, ProducerID: int64(e.current.ID), TransactionState: e.status.String(),
 				})

@@ -22,7 +22,7 @@ const (
 
 // MarkerWriter serves WriteTxnMarkers on a partition leader.
 type MarkerWriter struct {
-	timeouts // of the requests in progress; provides start, NextWake and Wake
+	timeouts // of the requests in progress; provides startTimeout, NextWake and Wake
 	// Append appends a marker and calls done once, when it has committed or failed.
 	Append func(p Partition, marker record.Batch, done func(error))
 }
@@ -31,40 +31,46 @@ type MarkerWriter struct {
 // timeout. fromClient is false for a request from a coordinator. Clients may only abort, which is how
 // administrators end a hanging transaction (KIP-664).
 func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, image metadata.Image, at coordination.Moment, reply func(kmsg.Response)) {
-	wait := coordinatorMarkerTimeout
+	limit := coordinatorMarkerTimeout
 	if fromClient {
-		wait = adminMarkerTimeout
+		limit = adminMarkerTimeout
 	}
 	// Every partition starts with REQUEST_TIMED_OUT, which the result of its append overwrites.
 	resp := wire.ErrorResponse(req, wire.ErrTimedOut).(*kmsg.WriteTxnMarkersResponse)
-	// missing counts the appends without a result, plus one until all have been started.
-	missing, timedOut := 1, false
-	// stop cancels the timeout, and reports false if it has already fired.
-	stop := w.start(at.Now.Add(wait), func() {
+	outstanding := 1 // the appends without a result, plus one until all have been started
+	timedOut := false
+	cancelTimeout := w.startTimeout(at.Now.Add(limit), func() {
 		timedOut = true
 		reply(resp)
 	})
 	countDown := func() {
-		if missing--; missing == 0 && stop() {
+		outstanding--
+		if outstanding > 0 {
+			return
+		}
+		if inTime := cancelTimeout(); inTime {
 			reply(resp)
 		}
 	}
+
 	for i, m := range req.Markers {
-		marker, invalid := decodeMarker(&m, fromClient, image)
+		marker, markerErr := decodeMarker(&m, fromClient, image)
 		for j, t := range m.Topics {
 			for k, index := range t.Partitions {
-				missing++
+				outstanding++
 				done := func(err error) {
 					if !timedOut { // after a timeout resp has been sent, and must not change
 						resp.Markers[i].Topics[j].Partitions[k].ErrorCode = wire.Code(err)
 						countDown()
 					}
 				}
-				if p := (Partition{t.Topic, index}); invalid != nil || !known(image, p, &t.UnknownTags) {
-					done(cmp.Or(invalid, metadata.ErrUnknownTopic))
-				} else {
-					w.Append(p, record.NewMarker(record.ProducerID(m.ProducerID), record.ProducerEpoch(m.ProducerEpoch), marker, at.Time()), done)
+				p := Partition{t.Topic, index}
+				if markerErr != nil || !partitionExists(image, p, &t.UnknownTags) {
+					done(cmp.Or(markerErr, metadata.ErrUnknownTopic))
+					continue
 				}
+				batch := record.NewMarker(record.ProducerID(m.ProducerID), record.ProducerEpoch(m.ProducerEpoch), marker, at.Time())
+				w.Append(p, batch, done)
 			}
 		}
 	}

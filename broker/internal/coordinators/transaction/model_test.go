@@ -102,9 +102,9 @@ func (m *model) hasOpen(except Producer) bool {
 
 func (m *model) add(t *rapid.T) {
 	p, index := m.drawProducer(t), rapid.Int32Range(0, 2).Draw(t, "partition")
-	req := m.addRequest(Claim{"x", p, true}, m.version, index)
+	req := m.addRequest(TxnRef{"x", p, true}, m.version, index)
 	if rapid.IntRange(0, 3).Draw(t, "verify") == 3 {
-		req = m.addRequest(Claim{"x", p, false}, 5, index)
+		req = m.addRequest(TxnRef{"x", p, false}, 5, index)
 	}
 	m.send(t, req, func(Producer) {
 		if _, ended := m.outcomes[p]; p != m.newest() || ended && m.version == 5 || m.hasOpen(p) {
@@ -146,7 +146,7 @@ func (m *model) marker(t *rapid.T) {
 func (m *model) deliver(t *rapid.T, i int, err error) {
 	for _, marker := range m.calls[i].Request.(*kmsg.WriteTxnMarkersRequest).Markers {
 		p := producerOf(marker.ProducerID, marker.ProducerEpoch)
-		if marker.TransactionVersion == Version {
+		if marker.TransactionVersion == ProtocolV2 {
 			p.Epoch--
 		}
 		if m.decided(t, p, marker.Committed); err == nil {
@@ -178,13 +178,13 @@ func (m *model) check(t *rapid.T) {
 		for _, marker := range c.Request.(*kmsg.WriteTxnMarkersRequest).Markers {
 			decision, _ := wire.GetTag(&marker.UnknownTags, tagDecision)
 			st, _ := decodeState(m.log[decision-1].Value)
-			if int(decision) > m.committed || !st.prepared() || marker.Committed != (st.status == prepareCommit) {
+			if int(decision) > m.committed || !st.isPrepared() || marker.Committed != (st.status == prepareCommit) {
 				t.Fatalf("marker %+v for record %+v, with %d records committed", marker, st, m.committed)
 			}
 		}
 	}
 	s := m.shard()
-	if e := s.ids["x"]; e != nil && (e.prepared() != (len(s.completions) == 1) || (e.status == ongoing) != (len(s.deadlines) == 1)) {
+	if e := s.entries["x"]; e != nil && (e.isPrepared() != (len(s.completions) == 1) || (e.status == ongoing) != (len(s.deadlines) == 1)) {
 		t.Fatalf("%v with %d completions and %d deadlines", e.status, len(s.completions), len(s.deadlines))
 	}
 }
@@ -201,7 +201,7 @@ func (m *model) checkDrains(t *rapid.T) {
 			}
 		}
 	}
-	if m.hasOpen(noProducer) || len(m.waiting) > 0 || len(m.compacted()) > 0 || len(m.shard().ids) > 0 {
+	if m.hasOpen(noProducer) || len(m.waiting) > 0 || len(m.compacted()) > 0 || len(m.shard().entries) > 0 {
 		t.Fatalf("open: %v, %d requests without a response, state: %+v", m.open, len(m.waiting), DescribeAll(m.rt))
 	}
 }

@@ -35,8 +35,8 @@ func topicTags(image metadata.Image, name string) (tags kmsg.Tags) {
 	return tags
 }
 
-// known reports whether the image has partition p. If tags has a topic id, the topic must have that id.
-func known(image metadata.Image, p Partition, tags *kmsg.Tags) bool {
+// partitionExists reports whether the image has partition p. If tags has a topic id, the topic must have that id.
+func partitionExists(image metadata.Image, p Partition, tags *kmsg.Tags) bool {
 	t, ok := image.Topic(p.Topic)
 	id, tagged := wire.GetTagBytes(tags, tagTopicID)
 	return ok && p.Index >= 0 && p.Index < t.Partitions && (!tagged || bytes.Equal(id, t.ID[:]))
@@ -66,14 +66,14 @@ func peerVersion(key kmsg.Key) int16 { return api.Lookup(key.Int16()).Peer.Versi
 
 var errNoResult = errors.New("partition missing from the response")
 
-// results is the outcome of a call for each of its partitions.
-type results struct {
+// partitionResults is the outcome of a call for each of its partitions.
+type partitionResults struct {
 	err   error               // of the whole call
 	codes map[Partition]int16 // the error codes in the response
 }
 
-// of returns the outcome for p, which is nil for a success. A partition that the response lacks has failed.
-func (r results) of(p Partition) error {
+// errorFor returns the outcome for p, which is nil for a success. A partition that the response lacks has failed.
+func (r partitionResults) errorFor(p Partition) error {
 	if code, ok := r.codes[p]; ok {
 		return wire.ErrorOf(code)
 	}
@@ -95,8 +95,8 @@ func (s *shard) markerRequest(e *entry, partitions []Partition) *kmsg.WriteTxnMa
 }
 
 // markerResults decodes the response to one markerRequest. resp is nil if the call failed with err.
-func markerResults(resp kmsg.Response, err error) results {
-	r := results{err, map[Partition]int16{}}
+func markerResults(resp kmsg.Response, err error) partitionResults {
+	r := partitionResults{err, map[Partition]int16{}}
 	if resp, ok := resp.(*kmsg.WriteTxnMarkersResponse); ok && len(resp.Markers) == 1 {
 		for _, t := range resp.Markers[0].Topics {
 			for _, p := range t.Partitions {
@@ -126,10 +126,10 @@ func (markerBatcher) Separate(resp kmsg.Response) (parts []kmsg.Response) {
 }
 
 // verifyRequest returns the request by which a partition leader asks the coordinator whether partitions are
-// in the transaction c. With c.Add, it asks the coordinator to add them.
-func verifyRequest(image metadata.Image, c Claim, partitions []Partition) *kmsg.AddPartitionsToTxnRequest {
+// in the transaction txn. With txn.Add, it asks the coordinator to add them.
+func verifyRequest(image metadata.Image, txn TxnRef, partitions []Partition) *kmsg.AddPartitionsToTxnRequest {
 	t := kmsg.AddPartitionsToTxnRequestTransaction{
-		TransactionalID: c.TransactionalID, ProducerID: int64(c.Producer.ID), ProducerEpoch: int16(c.Producer.Epoch), VerifyOnly: !c.Add,
+		TransactionalID: txn.TransactionalID, ProducerID: int64(txn.Producer.ID), ProducerEpoch: int16(txn.Producer.Epoch), VerifyOnly: !txn.Add,
 	}
 	for topic, indexes := range byTopic(partitions) {
 		t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: topic, Partitions: indexes, UnknownTags: topicTags(image, topic)})
@@ -138,8 +138,8 @@ func verifyRequest(image metadata.Image, c Claim, partitions []Partition) *kmsg.
 }
 
 // verifyResults decodes the response to one verifyRequest. resp is nil if the call failed with err.
-func verifyResults(resp kmsg.Response, err error) results {
-	r := results{err, map[Partition]int16{}}
+func verifyResults(resp kmsg.Response, err error) partitionResults {
+	r := partitionResults{err, map[Partition]int16{}}
 	if resp, ok := resp.(*kmsg.AddPartitionsToTxnResponse); ok && len(resp.Transactions) == 1 {
 		for _, t := range resp.Transactions[0].Topics {
 			for _, p := range t.Partitions {

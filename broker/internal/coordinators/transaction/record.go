@@ -40,55 +40,59 @@ func decodeKey(b []byte) (string, error) {
 }
 
 func (st state) encode() []byte {
-	v := kmsg.TxnMetadataValue{
+	value := kmsg.TxnMetadataValue{
 		Version: valueVersion, State: st.status, ClientTransactionVersion: st.version, TimeoutMillis: st.timeoutMillis,
 		ProducerID: int64(st.current.ID), ProducerEpoch: int16(st.current.Epoch),
 		PreviousProducerID: int64(st.previous.ID), NextProducerID: int64(st.nextID), NextProducerEpoch: int16(noEpoch),
-		StartTimestamp: int64(st.started), LastUpdateTimestamp: int64(st.updated),
+		StartTimestamp: int64(st.startedAt), LastUpdateTimestamp: int64(st.updatedAt),
 	}
 	if st.status != empty { // Kafka's reader allows a null topic list only in the Empty state
-		v.Topics = []kmsg.TxnMetadataValueTopic{}
+		value.Topics = []kmsg.TxnMetadataValueTopic{}
 	}
 	for topic, indexes := range byTopic(st.partitions) {
-		v.Topics = append(v.Topics, kmsg.TxnMetadataValueTopic{Topic: topic, Partitions: indexes})
+		value.Topics = append(value.Topics, kmsg.TxnMetadataValueTopic{Topic: topic, Partitions: indexes})
 	}
 	if st.previous.Epoch != noEpoch {
-		wire.SetTag(&v.UnknownTags, tagPreviousEpoch, int64(st.previous.Epoch))
+		wire.SetTag(&value.UnknownTags, tagPreviousEpoch, int64(st.previous.Epoch))
 	}
-	return v.AppendTo(make([]byte, 0, 128))
+	return value.AppendTo(make([]byte, 0, 128))
 }
 
 // decodeState decodes the value of a record, and rejects a state that the coordinator could not have
 // written.
 func decodeState(b []byte) (state, error) {
-	var v kmsg.TxnMetadataValue
-	if err := v.ReadFrom(b); err != nil {
+	var value kmsg.TxnMetadataValue
+	if err := value.ReadFrom(b); err != nil {
 		return state{}, fmt.Errorf("%w: value: %w", errMalformed, err)
 	}
 	st := state{
-		status: v.State, version: v.ClientTransactionVersion, timeoutMillis: v.TimeoutMillis,
-		current: producerOf(v.ProducerID, v.ProducerEpoch), previous: noProducer, nextID: record.ProducerID(v.NextProducerID),
-		started: record.Timestamp(v.StartTimestamp), updated: record.Timestamp(v.LastUpdateTimestamp),
+		status: value.State, version: value.ClientTransactionVersion, timeoutMillis: value.TimeoutMillis,
+		current: producerOf(value.ProducerID, value.ProducerEpoch), previous: noProducer, nextID: record.ProducerID(value.NextProducerID),
+		startedAt: record.Timestamp(value.StartTimestamp), updatedAt: record.Timestamp(value.LastUpdateTimestamp),
 	}
-	if epoch, ok := wire.GetTag(&v.UnknownTags, tagPreviousEpoch); ok && int16(epoch) >= 0 {
-		st.previous = producerOf(v.PreviousProducerID, int16(epoch))
+	if epoch, ok := wire.GetTag(&value.UnknownTags, tagPreviousEpoch); ok && int16(epoch) >= 0 {
+		st.previous = producerOf(value.PreviousProducerID, int16(epoch))
 	}
-	for _, t := range v.Topics {
+	for _, t := range value.Topics {
 		for _, index := range t.Partitions {
 			st.partitions = append(st.partitions, Partition{t.Topic, index})
 		}
 	}
 	st.partitions = sortedSet(st.partitions)
-	// owner is the producer that holds the id once any outstanding markers are written.
-	switch owner := st.settled().current; {
-	case v.Version < 0 || v.Version > valueVersion:
-		return state{}, fmt.Errorf("%w: value version %d", errMalformed, v.Version)
-	case st.status < empty || st.status > completeAbort || st.idle() && len(st.partitions) > 0:
-		// The status is not one that pawl uses, or there are partitions but no transaction in progress.
+
+	// Only markers may carry an epoch above MaxEpoch, so that limit applies to the producer that owns the id
+	// once they are written.
+	owner := st.afterMarkers().current
+	invalidProducer := st.current.ID < 0 || st.current.Epoch < 0 || owner.ID < 0 || owner.Epoch > MaxEpoch
+	unexpectedNextID := !st.isPrepared() && st.nextID != record.NoProducer
+	unknownStatus := st.status < empty || st.status > completeAbort
+	unexpectedPartitions := st.isIdle() && len(st.partitions) > 0
+	switch {
+	case value.Version < 0 || value.Version > valueVersion:
+		return state{}, fmt.Errorf("%w: value version %d", errMalformed, value.Version)
+	case unknownStatus || unexpectedPartitions:
 		return state{}, fmt.Errorf("%w: state %d with %d partitions", errMalformed, st.status, len(st.partitions))
-	case st.current.ID < 0 || st.current.Epoch < 0 || owner.ID < 0 || owner.Epoch > MaxEpoch || !st.prepared() && st.nextID != record.NoProducer:
-		// An id or epoch is out of range, or there is a next producer id outside a Prepare state. Only
-		// markers may carry an epoch above MaxEpoch, which is why that limit applies to owner.
+	case invalidProducer || unexpectedNextID:
 		return state{}, fmt.Errorf("%w: producer id %d, epoch %d, next id %d", errMalformed, st.current.ID, st.current.Epoch, st.nextID)
 	}
 	return st, nil

@@ -13,8 +13,8 @@ import (
 )
 
 var sampleState = state{
-	status: prepareCommit, version: Version, timeoutMillis: 60_000, current: Producer{7, MaxEpoch + 1}, previous: Producer{7, MaxEpoch},
-	nextID: 8, partitions: []Partition{{"a", 0}, {"a", 2}}, started: 5, updated: 6,
+	status: prepareCommit, version: ProtocolV2, timeoutMillis: 60_000, current: Producer{7, MaxEpoch + 1}, previous: Producer{7, MaxEpoch},
+	nextID: 8, partitions: []Partition{{"a", 0}, {"a", 2}}, startedAt: 5, updatedAt: 6,
 }
 
 // The expected bytes are model-derived from Kafka's TransactionLogValue schema.
@@ -35,7 +35,7 @@ func TestRecordFormat(t *testing.T) {
 // loaded from any record can be taken over by a new producer.
 func FuzzReplay(f *testing.F) {
 	f.Add(encodeKey("x"), sampleState.encode())
-	f.Add(encodeKey("x"), sampleState.settled().encode())
+	f.Add(encodeKey("x"), sampleState.afterMarkers().encode())
 	f.Add(encodeKey("x"), (&kmsg.TxnMetadataValue{State: ongoing, Topics: []kmsg.TxnMetadataValueTopic{{Topic: "t", Partitions: []int32{1, 1}}}}).AppendTo(nil))
 	f.Add([]byte{0, 1}, []byte{})
 	f.Fuzz(func(t *testing.T, key, value []byte) {

@@ -14,7 +14,7 @@ func (h *harness) commitOne(id string) {
 	ignore := func(kmsg.Response) {}
 	h.request(initRequest(id, noProducer, 5, 1000), ignore)
 	p := Producer{ID: h.lastID}
-	h.request(h.addRequest(Claim{id, p, true}, 5, 0, 1), ignore)
+	h.request(h.addRequest(TxnRef{id, p, true}, 5, 0, 1), ignore)
 	h.request(endRequest(id, p, 5, true), ignore)
 	for h.commit() {
 	}

@@ -91,7 +91,7 @@ func (s *script) run(line string) {
 	case "delete-topic":
 		s.apply(&metadata.RemoveTopic{ID: dataTopic})
 	case "exhaust": // skip to the last epoch
-		s.shard().ids[s.args["id"]].current.Epoch = MaxEpoch
+		s.shard().entries[s.args["id"]].current.Epoch = MaxEpoch
 	case "stats":
 		fmt.Fprintf(&s.text, "%+v\n", s.coordinator.Stats)
 	default:
@@ -106,7 +106,7 @@ func (s *script) parseRequest(verb string) kmsg.Request {
 	case "init":
 		return initRequest(id, p, version, s.numbers("timeout", "60000")[0])
 	case "add", "verify":
-		return s.addRequest(Claim{id, p, verb == "add"}, version, s.numbers("t", "0")...)
+		return s.addRequest(TxnRef{id, p, verb == "add"}, version, s.numbers("t", "0")...)
 	case "add-offsets":
 		return &kmsg.AddOffsetsToTxnRequest{Version: version, TransactionalID: id, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch), Group: "g"}
 	case "commit", "abort":

@@ -14,21 +14,22 @@ import (
 )
 
 // shard holds the transactional ids of one partition of __transaction_state. An idle id
-// costs only its entry in ids.
+// costs only its entry.
 type shard struct {
 	*Coordinator
 	epoch record.LeaderEpoch // the coordinator epoch
 	image metadata.Image
 
-	ids         map[string]*entry
+	entries     map[string]*entry
 	deadlines   map[string]clock.Instant // when the transaction of each id in the Ongoing state times out
 	completions map[string]*completion   // the progress of the markers of each id in a Prepare state
 
-	// expiryAt, deadlinesAt and completionsAt are when Wake next scans ids for idle ones, deadlines for
-	// timed-out transactions, and completions for due retries and waits. Each may be clock.Never.
-	expiryAt, deadlinesAt, completionsAt clock.Instant
-	// quietUntil is the earliest time of the next scan of deadlines.
-	quietUntil clock.Instant
+	// When Wake next scans each of the maps, or clock.Never.
+	nextExpiryScan     clock.Instant // entries, for idle ids
+	nextTimeoutScan    clock.Instant // deadlines, for timed-out transactions
+	nextCompletionScan clock.Instant // completions, for due retries and waits
+
+	earliestTimeoutScan clock.Instant // the end of the pause after the last scan of deadlines
 }
 
 // entry is the state of a transactional id, with the offset of the record that holds it.
@@ -40,8 +41,8 @@ type entry struct {
 func (c *Coordinator) newShard(_ int32, epoch record.LeaderEpoch, image metadata.Image) coordination.Shard {
 	return &shard{
 		Coordinator: c, epoch: epoch, image: image,
-		ids: map[string]*entry{}, deadlines: map[string]clock.Instant{}, completions: map[string]*completion{},
-		expiryAt: clock.Never, deadlinesAt: clock.Never, completionsAt: clock.Never,
+		entries: map[string]*entry{}, deadlines: map[string]clock.Instant{}, completions: map[string]*completion{},
+		nextExpiryScan: clock.Never, nextTimeoutScan: clock.Never, nextCompletionScan: clock.Never,
 	}
 }
 
@@ -55,28 +56,30 @@ func (s *shard) Replay(e coordination.Entry) error {
 		return err
 	}
 	if e.Value == nil {
-		delete(s.ids, id)
+		delete(s.entries, id)
 		return nil
 	}
 	st, err := decodeState(e.Value)
-	if err == nil {
-		s.ids[id] = &entry{st, e.Offset}
+	if err != nil {
+		return err
 	}
-	return err
+	s.entries[id] = &entry{st, e.Offset}
+	return nil
 }
 
-// write emits the record that sets an id's next state. s.ids changes only when the runtime replays that
+// writeState emits the record that sets an id's next state. s.entries changes only when the runtime replays that
 // record, after the current operation. committed, if not nil, runs once the record has committed.
-func write(id string, st state, committed coordination.Operation, at moment, fx *effects) {
-	st.updated = at.Time()
+func writeState(id string, st state, committed coordination.Operation, at moment, fx *effects) {
+	st.updatedAt = at.Time()
 	fx.Writes = append(fx.Writes, coordination.Write{Records: []coordination.Record{{Key: encodeKey(id), Value: st.encode()}}, Committed: committed})
 }
 
 // Start implements coordination.Shard. It resumes the transactions in progress.
 func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
-	s.image, s.expiryAt = image, at.Now.Add(min(s.Config.ExpiryCheck, firstExpiryCheck))
-	for _, id := range keysWhere(s.ids, func(e *entry) bool { return !e.idle() }) {
-		if e := s.ids[id]; e.prepared() {
+	s.image = image
+	s.nextExpiryScan = at.Now.Add(min(s.Config.ExpiryCheckInterval, maxFirstExpiryDelay))
+	for _, id := range keysWhere(s.entries, func(e *entry) bool { return !e.isIdle() }) {
+		if e := s.entries[id]; e.isPrepared() {
 			assert.Reached("transaction: markers resumed after a load")
 			s.newCompletion(id, at).start(at, fx)
 		} else {
@@ -86,53 +89,55 @@ func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 }
 
 // SetImage implements coordination.Shard. It sends outstanding markers again if their partition has a new
-// leader. It skips a completion whose Prepare record has not committed, which has a nil unwritten map.
+// leader. It skips a completion whose Prepare record has not committed, which has nil pendingMarkers.
 func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at moment, fx *effects) {
 	s.image = image
-	for _, id := range keysWhere(s.completions, func(c *completion) bool { return c.unwritten != nil }) {
-		s.completions[id].send(at, fx)
+	for _, id := range keysWhere(s.completions, func(c *completion) bool { return c.pendingMarkers != nil }) {
+		s.completions[id].sendMarkers(at, fx)
 	}
 }
 
 // NextWake implements coordination.Shard.
-func (s *shard) NextWake() clock.Instant { return min(s.completionsAt, s.deadlinesAt, s.expiryAt) }
+func (s *shard) NextWake() clock.Instant {
+	return min(s.nextCompletionScan, s.nextTimeoutScan, s.nextExpiryScan)
+}
 
 // Wake implements coordination.Shard. It runs only one of the due scans per call, so that the records of
 // that scan are replayed before the next scan runs.
 func (s *shard) Wake(at moment, fx *effects) {
 	switch {
-	case at.Now >= s.completionsAt:
-		s.completionsAt = clock.Never
+	case at.Now >= s.nextCompletionScan:
+		s.nextCompletionScan = clock.Never
 		for _, id := range slices.Sorted(maps.Keys(s.completions)) {
 			s.completions[id].wake(at, fx)
 		}
-	case at.Now >= s.deadlinesAt:
+	case at.Now >= s.nextTimeoutScan:
 		s.abortTimedOut(at, fx)
-	case at.Now >= s.expiryAt:
+	case at.Now >= s.nextExpiryScan:
 		s.expireIDs(at, fx)
 	}
 }
 
-// settled returns the state that a transactional id will have once any outstanding markers are written.
+// stateAfterMarkers returns the state that a transactional id will have once any outstanding markers are written.
 // Requests are validated against that state.
-func (s *shard) settled(id string) (state, error) {
-	if e := s.ids[id]; e != nil {
-		return e.settled(), nil
+func (s *shard) stateAfterMarkers(id string) (state, error) {
+	if e := s.entries[id]; e != nil {
+		return e.afterMarkers(), nil
 	}
 	return state{}, wire.ErrProducerIDMapping
 }
 
-// checkWritable returns a busyError while the id's markers are outstanding.
-func (s *shard) checkWritable(id string) error {
+// checkNoPendingMarkers returns a markersPendingError while the id's markers are outstanding.
+func (s *shard) checkNoPendingMarkers(id string) error {
 	if c := s.completions[id]; c != nil {
-		return busyError{c}
+		return markersPendingError{c}
 	}
 	return nil
 }
 
-// successor returns the producer that follows p: the same id with the next epoch, or a new id with epoch 0
+// nextProducer returns the producer that follows p: the same id with the next epoch, or a new id with epoch 0
 // if p is noProducer or its epochs are exhausted. It fails if no new id is available yet.
-func (s *shard) successor(p Producer) (Producer, error) {
+func (s *shard) nextProducer(p Producer) (Producer, error) {
 	if p != noProducer {
 		if p.Epoch < s.Config.MaxEpoch {
 			return Producer{p.ID, p.Epoch + 1}, nil

@@ -23,8 +23,8 @@ const (
 
 const (
 	noEpoch record.ProducerEpoch = -1
-	// classicVersion stands for transaction versions 0 and 1, which have one protocol.
-	classicVersion = 0
+	// protocolClassic stands for transaction versions 0 and 1, which have one protocol.
+	protocolClassic = 0
 )
 
 // Producer is a producer id with an epoch.
@@ -60,7 +60,8 @@ func byTopic(partitions []Partition) iter.Seq2[string, []int32] {
 	return func(yield func(string, []int32) bool) {
 		var indexes []int32
 		for i, p := range partitions {
-			if indexes = append(indexes, p.Index); i+1 < len(partitions) && partitions[i+1].Topic == p.Topic {
+			indexes = append(indexes, p.Index)
+			if i+1 < len(partitions) && partitions[i+1].Topic == p.Topic {
 				continue
 			}
 			if !yield(p.Topic, indexes) {
@@ -86,25 +87,25 @@ type state struct {
 	previous Producer
 	// nextID is set only in a Prepare state, if the epochs of current are exhausted. It becomes the
 	// producer id when the transaction completes. Otherwise it is record.NoProducer.
-	nextID           record.ProducerID
-	partitions       []Partition      // a sorted set, never changed in place
-	started, updated record.Timestamp // when the last transaction began, and when this record was written
+	nextID               record.ProducerID
+	partitions           []Partition      // a sorted set, never changed in place
+	startedAt, updatedAt record.Timestamp // when the last transaction began, and when this record was written
 }
 
-func (st state) prepared() bool { return st.status == prepareCommit || st.status == prepareAbort }
+func (st state) isPrepared() bool { return st.status == prepareCommit || st.status == prepareAbort }
 
-// idle reports whether no transaction is in progress.
-func (st state) idle() bool { return st.status != ongoing && !st.prepared() }
+// isIdle reports whether no transaction is in progress.
+func (st state) isIdle() bool { return st.status != ongoing && !st.isPrepared() }
 
-func (st state) includes(p Partition) bool {
+func (st state) hasPartition(p Partition) bool {
 	_, ok := slices.BinarySearchFunc(st.partitions, p, comparePartitions)
 	return ok
 }
 
-// settled returns the state that follows once any outstanding markers are written: a Prepare state becomes
+// afterMarkers returns the state that follows once any outstanding markers are written: a Prepare state becomes
 // its Complete state, and any other is unchanged. Nothing can prevent that transition, so requests are
 // validated against the result.
-func (st state) settled() state {
+func (st state) afterMarkers() state {
 	switch st.status {
 	case prepareCommit:
 		st.status = completeCommit
@@ -116,7 +117,8 @@ func (st state) settled() state {
 	if st.nextID != record.NoProducer {
 		st.current = Producer{ID: st.nextID}
 	}
-	st.nextID, st.partitions = record.NoProducer, nil
+	st.nextID = record.NoProducer
+	st.partitions = nil
 	return st
 }
 

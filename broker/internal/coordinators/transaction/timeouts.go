@@ -20,9 +20,9 @@ type timeout struct {
 	expire   func()
 }
 
-// start schedules expire. The returned function cancels it, and reports whether that was
+// startTimeout schedules expire. The returned function cancels it, and reports whether that was
 // in time.
-func (t *timeouts) start(deadline clock.Instant, expire func()) (stop func() bool) {
+func (t *timeouts) startTimeout(deadline clock.Instant, expire func()) (stop func() bool) {
 	if t.pending == nil {
 		t.pending = map[uint64]timeout{}
 	}
@@ -52,10 +52,14 @@ func (t *timeouts) Wake(now clock.Instant) {
 	}
 	t.next = clock.Never
 	for _, id := range slices.Sorted(maps.Keys(t.pending)) {
-		if op, ok := t.pending[id]; ok && op.deadline <= now {
+		op, ok := t.pending[id]
+		if !ok {
+			continue // canceled by an earlier callback
+		}
+		if op.deadline <= now {
 			delete(t.pending, id)
 			op.expire()
-		} else if ok {
+		} else {
 			t.next = min(t.next, op.deadline)
 		}
 	}

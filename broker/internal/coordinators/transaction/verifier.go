@@ -13,8 +13,8 @@ import (
 
 const verifyTimeout = 5 * time.Second
 
-// Claim is the transaction that a write says it belongs to.
-type Claim struct {
+// TxnRef is the transaction that a write says it belongs to.
+type TxnRef struct {
 	TransactionalID string
 	Producer        Producer
 	// Add asks the coordinator to add the partition if it is missing (transaction version 2).
@@ -23,7 +23,7 @@ type Claim struct {
 
 // Verification asks whether a partition is in a producer's ongoing transaction.
 type Verification struct {
-	Claim
+	TxnRef
 	Partition Partition
 	// Done is called once, with the coordinator's result or the reason why there is none.
 	Done func(error)
@@ -32,29 +32,29 @@ type Verification struct {
 // Verifier sends a partition leader's verifications to their coordinators (KIP-890).
 // Kafka: AddPartitionsToTxnManager. The zero value is ready to use.
 type Verifier struct {
-	timeouts // of the calls in flight; provides start, NextWake and Wake
+	timeouts // of the calls in flight; provides startTimeout, NextWake and Wake
 	queue    []Verification
 }
 
 // Add queues a verification until Flush.
-func (v *Verifier) Add(vn Verification) { v.queue = append(v.queue, vn) }
+func (v *Verifier) Add(verification Verification) { v.queue = append(v.queue, verification) }
 
-// Queued reports whether Flush has work.
-func (v *Verifier) Queued() bool { return len(v.queue) > 0 }
+// HasQueued reports whether Flush has work.
+func (v *Verifier) HasQueued() bool { return len(v.queue) > 0 }
 
 // Flush empties the queue, and returns the calls that the caller must send. Consecutive verifications with
-// the same Claim, such as the partitions of one produce request, share a call, and so one record at the
+// the same TxnRef, such as the partitions of one produce request, share a call, and so one record at the
 // coordinator. Verifications that cannot be sent get their error before Flush returns.
 func (v *Verifier) Flush(image metadata.Image, now clock.Instant) (calls []coordination.Call) {
-	for v.Queued() {
+	for v.HasQueued() {
 		n := 1
-		for n < len(v.queue) && v.queue[n].Claim == v.queue[0].Claim {
+		for n < len(v.queue) && v.queue[n].TxnRef == v.queue[0].TxnRef {
 			n++
 		}
-		run := v.queue[:n]
+		batch := v.queue[:n]
 		v.queue = v.queue[n:]
-		if call, err := v.call(image, run, now); err != nil {
-			finishVerifications(run, results{err: err})
+		if call, err := v.newCall(image, batch, now); err != nil {
+			finishVerifications(batch, partitionResults{err: err})
 		} else {
 			calls = append(calls, call)
 		}
@@ -63,37 +63,37 @@ func (v *Verifier) Flush(image metadata.Image, now clock.Instant) (calls []coord
 	return calls
 }
 
-// call builds the request for verifications that have the same Claim, and starts its timeout. Their Done
+// newCall builds the request for verifications that have the same TxnRef, and starts its timeout. Their Done
 // callbacks run at the response or at the timeout, whichever comes first.
-func (v *Verifier) call(image metadata.Image, run []Verification, now clock.Instant) (coordination.Call, error) {
-	id, err := validID(run[0].TransactionalID)
+func (v *Verifier) newCall(image metadata.Image, batch []Verification, now clock.Instant) (coordination.Call, error) {
+	id, err := validateID(batch[0].TransactionalID)
 	if err != nil {
 		return coordination.Call{}, err
 	}
 	// The coordinator is the leader of the id's partition of __transaction_state. If that topic does not
 	// exist, leaderOf returns NoNode.
-	home, _ := partitionOfKey(image, metadata.TransactionState, id)
-	leader, _ := leaderOf(image, home)
+	statePartition, _ := partitionOfKey(image, metadata.TransactionState, id)
+	leader, _ := leaderOf(image, statePartition)
 	if leader == metadata.NoNode {
 		return coordination.Call{}, wire.ErrCoordinatorNotAvailable
 	}
-	partitions := make([]Partition, len(run))
-	for i := range run {
-		partitions[i] = run[i].Partition
+	partitions := make([]Partition, len(batch))
+	for i := range batch {
+		partitions[i] = batch[i].Partition
 	}
-	stop := v.start(now.Add(verifyTimeout), func() { finishVerifications(run, results{err: wire.ErrTimedOut}) })
+	cancelTimeout := v.startTimeout(now.Add(verifyTimeout), func() { finishVerifications(batch, partitionResults{err: wire.ErrTimedOut}) })
 	return coordination.Call{
-		To: leader, Request: verifyRequest(image, run[0].Claim, partitions), Batcher: verifyBatcher{},
+		To: leader, Request: verifyRequest(image, batch[0].TxnRef, partitions), Batcher: verifyBatcher{},
 		Done: func(resp kmsg.Response, err error, _ moment, _ *effects) {
-			if stop() {
-				finishVerifications(run, verifyResults(resp, err))
+			if inTime := cancelTimeout(); inTime {
+				finishVerifications(batch, verifyResults(resp, err))
 			}
 		},
 	}, nil
 }
 
-func finishVerifications(run []Verification, r results) {
-	for _, vn := range run {
-		vn.Done(r.of(vn.Partition))
+func finishVerifications(batch []Verification, r partitionResults) {
+	for _, verification := range batch {
+		verification.Done(r.errorFor(verification.Partition))
 	}
 }

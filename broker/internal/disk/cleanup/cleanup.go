@@ -17,8 +17,8 @@ type Log struct {
 	Segments      iter.Seq[storage.SegmentInfo] // oldest first; a segment's Next is its end offset
 	HighWatermark record.Offset
 	LastStable    record.Offset
-	// Clean is the offset below which the log has been compacted.
-	Clean record.Offset
+	// CompactedBelow is the offset below which the log has been compacted.
+	CompactedBelow record.Offset
 	// Internal says that a coordinator replays the log whenever its leader changes.
 	Internal bool
 }
@@ -27,20 +27,20 @@ type Log struct {
 // Only whole, committed segments expire, oldest first. now is 0 if the time is
 // unknown, which leaves retention by size.
 func (l Log) ExpiredBelow(now record.Timestamp) (start record.Offset) {
-	c := l.Config
-	if !c.Delete {
+	cfg := l.Config
+	if !cfg.Delete {
 		return 0
 	}
-	remaining := int64(0)
+	remainingBytes := int64(0)
 	for s := range l.Segments {
-		remaining += s.Bytes
+		remainingBytes += s.Bytes
 	}
 	for s := range l.Segments {
-		remaining -= s.Bytes
+		remainingBytes -= s.Bytes
 		// A segment expires by size if the log still has retention.bytes without it, and by time if its
 		// newest record is older than retention.ms. A negative setting means no limit.
-		bySize := c.RetentionBytes >= 0 && remaining >= c.RetentionBytes
-		byTime := c.RetentionMillis >= 0 && now > 0 && int64(now-s.Newest) > c.RetentionMillis
+		bySize := cfg.RetentionBytes >= 0 && remainingBytes >= cfg.RetentionBytes
+		byTime := cfg.RetentionMillis >= 0 && now > 0 && int64(now-s.Newest) > cfg.RetentionMillis
 		if s.Next > l.HighWatermark || !bySize && !byTime {
 			break
 		}
@@ -53,16 +53,22 @@ func (l Log) ExpiredBelow(now record.Timestamp) (start record.Offset) {
 // it has not expired as a whole. It also returns the limits: the timestamp before which records expire,
 // and retention.bytes. A negative limit does not apply.
 func (l Log) PartlyExpired(now record.Timestamp) (before record.Timestamp, retainBytes int64, ok bool) {
-	c, size := l.Config, int64(0)
-	if before = record.NoTimestamp; c.RetentionMillis >= 0 && int64(now) > c.RetentionMillis {
-		before = now - record.Timestamp(c.RetentionMillis)
+	cfg := l.Config
+	before = record.NoTimestamp
+	if cfg.RetentionMillis >= 0 && int64(now) > cfg.RetentionMillis {
+		before = now - record.Timestamp(cfg.RetentionMillis)
 	}
+	size := int64(0)
+	byTime := false
 	for s := range l.Segments {
 		// size is 0 only at the first segment. s.First is the timestamp of its first batch.
-		ok = ok || size == 0 && s.First < before
+		if size == 0 && s.First < before {
+			byTime = true
+		}
 		size += s.Bytes
 	}
-	return before, c.RetentionBytes, c.Delete && (ok || c.RetentionBytes >= 0 && size > c.RetentionBytes)
+	bySize := cfg.RetentionBytes >= 0 && size > cfg.RetentionBytes
+	return before, cfg.RetentionBytes, cfg.Delete && (byTime || bySize)
 }
 
 // minInternalRollBytes keeps the segments of a small internal log worth their syncs.
@@ -75,9 +81,11 @@ func (l Log) RollDue(now record.Timestamp) bool {
 	cleanBytes := int64(0)
 	for s := range l.Segments {
 		if s.Active {
-			return int64(now-s.First) > SegmentMillis(l.Config) || l.Internal && s.Bytes >= max(cleanBytes, minInternalRollBytes)
+			tooOld := int64(now-s.First) > SegmentMillis(l.Config)
+			tooLarge := l.Internal && s.Bytes >= max(cleanBytes, minInternalRollBytes)
+			return tooOld || tooLarge
 		}
-		if s.Next <= l.Clean {
+		if s.Next <= l.CompactedBelow {
 			cleanBytes += s.Bytes
 		}
 	}
@@ -101,42 +109,43 @@ type Work struct {
 	DirtyBytes      int64
 }
 
-// Compaction returns the compaction that is due. The cleanable part of the log ends at the first segment
+// DueCompaction returns the compaction that is due. The cleanable part of the log ends at the first segment
 // that is active, extends beyond the last stable offset, or has uncompacted records younger than
 // min.compaction.lag.ms. Its uncompacted segments are dirty.
 //
 // The whole cleanable part is compacted if the dirty share exceeds min.cleanable.dirty.ratio. Any dirty
 // segment is enough if urgent is set, or if one is older than max.compaction.lag.ms. Otherwise the log is
 // compacted only to remove expired tombstones, which is allowed below purgeLimit.
-func (l Log) Compaction(now record.Timestamp, purgeLimit record.Offset, urgent bool) Work {
-	c := l.Config
-	var total, dirty uint64
-	// cleanable is the end of the cleanable part, and expired the end of its last segment with tombstones
-	// to remove.
-	var cleanable, expired record.Offset
+func (l Log) DueCompaction(now record.Timestamp, purgeLimit record.Offset, urgent bool) Work {
+	cfg := l.Config
+	var totalBytes, dirtyBytes uint64
+	var cleanableEnd record.Offset
+	var expiredTombstonesEnd record.Offset // the end of the last cleanable segment with tombstones to remove
 	for s := range l.Segments {
-		young := s.Next > l.Clean && c.MinCompactionLagMillis > 0 && int64(now-s.Newest) < c.MinCompactionLagMillis
+		young := s.Next > l.CompactedBelow && cfg.MinCompactionLagMillis > 0 && int64(now-s.Newest) < cfg.MinCompactionLagMillis
 		if s.Active || s.Next > l.LastStable || young {
 			break
 		}
-		cleanable, total = s.Next, total+uint64(s.Bytes)
-		if s.Next > l.Clean {
-			dirty += uint64(s.Bytes)
-			urgent = urgent || int64(now-s.First) > c.MaxCompactionLagMillis
+		cleanableEnd = s.Next
+		totalBytes += uint64(s.Bytes)
+		if s.Next > l.CompactedBelow {
+			dirtyBytes += uint64(s.Bytes)
+			urgent = urgent || int64(now-s.First) > cfg.MaxCompactionLagMillis
 		}
 		// The delete horizon is when the segment's first tombstone expires, or 0 if none is due to.
 		if s.DeleteHorizon != 0 && s.DeleteHorizon <= now && s.Next <= purgeLimit {
-			expired = s.Next
+			expiredTombstonesEnd = s.Next
 		}
 	}
-	if dirty > 0 {
+	if dirtyBytes > 0 {
 		// The ratio is dirty/total in millionths. The product has 128 bits, so it cannot overflow.
-		high, low := bits.Mul64(dirty, 1_000_000)
-		if ratio, _ := bits.Div64(high, low, total); urgent || int64(ratio) > c.MinDirtyMillionths {
-			return Work{Limit: cleanable, DirtyMillionths: int64(ratio), DirtyBytes: int64(dirty)}
+		high, low := bits.Mul64(dirtyBytes, 1_000_000)
+		ratio, _ := bits.Div64(high, low, totalBytes)
+		if urgent || int64(ratio) > cfg.MinDirtyMillionths {
+			return Work{Limit: cleanableEnd, DirtyMillionths: int64(ratio), DirtyBytes: int64(dirtyBytes)}
 		}
 	}
 	// Compact only as far as the expired tombstones. Compacting the rest would give newer tombstones their
 	// delete horizons, and so each compaction would schedule another.
-	return Work{Limit: expired}
+	return Work{Limit: expiredTombstonesEnd}
 }

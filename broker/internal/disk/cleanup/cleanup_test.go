@@ -58,16 +58,16 @@ func TestCompactionLimit(t *testing.T) {
 	for _, c := range []policyCase{
 		{"all but the active segment", func(*Log) {}, 1000, 30},
 		{"open transaction", func(l *Log) { l.LastStable = 29 }, 1000, 20},
-		{"above the dirty ratio", func(l *Log) { l.Clean = 10 }, 1000, 30},
-		{"below the dirty ratio", func(l *Log) { l.Clean = 20 }, 1000, 0},
-		{"maximum lag", func(l *Log) { l.Clean, l.Config.MaxCompactionLagMillis = 20, 798 }, 1000, 30},
+		{"above the dirty ratio", func(l *Log) { l.CompactedBelow = 10 }, 1000, 30},
+		{"below the dirty ratio", func(l *Log) { l.CompactedBelow = 20 }, 1000, 0},
+		{"maximum lag", func(l *Log) { l.CompactedBelow, l.Config.MaxCompactionLagMillis = 20, 798 }, 1000, 30},
 		{"minimum lag", func(l *Log) { l.Config.MinCompactionLagMillis = 800 }, 1000, 20},
-		{"tombstones retained", func(l *Log) { l.Clean = 30 }, 1999, 0},
-		{"tombstones expired", func(l *Log) { l.Clean = 30 }, 2000, 10},
+		{"tombstones retained", func(l *Log) { l.CompactedBelow = 30 }, 1999, 0},
+		{"tombstones expired", func(l *Log) { l.CompactedBelow = 30 }, 2000, 10},
 	} {
 		l := testLog()
 		c.change(&l)
-		if got := l.Compaction(c.now, 40, false).Limit; got != c.want {
+		if got := l.DueCompaction(c.now, 40, false).Limit; got != c.want {
 			t.Errorf("%s: compacts below %d, want %d", c.name, got, c.want)
 		}
 	}

@@ -14,41 +14,41 @@ import (
 )
 
 const (
-	measureEvery      = time.Second
+	measureInterval   = time.Second
 	maxDefaultReserve = 256 << 20
 )
 
-// A Monitor combines periodic measurements with the writes issued since. It does no I/O. When
-// NextMeasurement is due, the caller starts a measurement and calls Measuring, and later passes the result
-// to Measured. It reports each write with Issued and Completed. The zero Monitor never measures and allows
-// every write.
+// A Monitor combines periodic measurements with the writes submitted since. It does no I/O. When
+// NextMeasurement is due, the caller starts a measurement and calls BeginMeasurement, and later passes the
+// result to EndMeasurement. It reports each write with WriteSubmitted and WriteCompleted. The zero Monitor
+// never measures and allows every write.
 type Monitor struct {
-	started, known bool  // Configure has been called; Measured has been called
-	configured     int64 // pawl.disk.reserve.bytes
-	total, free    int64 // as last measured; total is 0 if unknown
-	full           bool
+	enabled           bool  // Configure has been called
+	hasMeasurement    bool  // EndMeasurement has been called
+	configuredReserve int64 // pawl.disk.reserve.bytes
+	total, free       int64 // as last measured; total is 0 if unknown
+	full              bool
 
 	// Writes continue while the disk is being measured, so free is always somewhat out of date. These running
-	// totals of bytes bound the error:
-	//   - issued counts the writes that were submitted.
-	//   - completed counts the writes that have ended.
-	//   - measuring is the value of completed when the latest measurement began.
-	//   - measured is the value of completed when the measurement that produced free began.
-	//
-	// The difference of issued and measured is the bytes that free may not account for yet.
-	issued, completed, measuring, measured int64
+	// totals bound the error: free may not yet reflect submittedBytes - accountedBytes.
+	submittedBytes       int64
+	completedBytes       int64
+	completedAtLastBegin int64 // completedBytes when the latest measurement began
+	accountedBytes       int64 // completedBytes when the measurement that produced free began
 
-	outstanding bool          // a measurement is in progress
-	measureAt   clock.Instant // when the next one is due
+	inProgress        bool          // a measurement is in progress
+	nextMeasurementAt clock.Instant // when the next one is due
 }
 
 // Configure sets the reserve, or the default for -1, and makes a measurement due.
 func (m *Monitor) Configure(reserveBytes int64, now clock.Instant) {
-	m.started, m.configured, m.measureAt = true, reserveBytes, now
+	m.enabled = true
+	m.configuredReserve = reserveBytes
+	m.nextMeasurementAt = now
 }
 
-// Known reports whether a measurement has ended, with or without a result.
-func (m *Monitor) Known() bool { return m.known }
+// HasMeasurement reports whether a measurement has ended, with or without a result.
+func (m *Monitor) HasMeasurement() bool { return m.hasMeasurement }
 
 // Total is the size of the disk, or 0 if it is unknown.
 func (m *Monitor) Total() int64 { return m.total }
@@ -58,10 +58,10 @@ func (m *Monitor) Free() int64 { return m.free }
 
 // Reserve is the free space that client data may not use.
 func (m *Monitor) Reserve() int64 {
-	if m.configured < 0 {
+	if m.configuredReserve < 0 {
 		return min(m.total/10, maxDefaultReserve)
 	}
-	return min(m.configured, m.total)
+	return min(m.configuredReserve, m.total)
 }
 
 // Usable is the space left for client data. It is 0 while the disk is full.
@@ -78,48 +78,65 @@ func (m *Monitor) Full() bool { return m.full }
 // Low reports whether space should be reclaimed without delay.
 func (m *Monitor) Low() bool { return m.free/2 < m.Reserve() }
 
-// Allows reports whether a write may be issued, judging by the last measurement less the bytes issued
+// AllowsWrite reports whether a write may be submitted, judging by the last measurement less the bytes submitted
 // since. An essential write, such as one for cleanup, may use half of the reserve. Any other must leave the
 // whole reserve, and is rejected while the disk is full. Without a reserve, every write is allowed.
-func (m *Monitor) Allows(essential bool) bool {
-	reserve, estimate := m.Reserve(), m.free-(m.issued-m.measured)
-	return reserve == 0 || essential && estimate > reserve/2 || !m.full && estimate > reserve
+func (m *Monitor) AllowsWrite(essential bool) bool {
+	reserve := m.Reserve()
+	if reserve == 0 {
+		return true
+	}
+	estimatedFree := m.free - (m.submittedBytes - m.accountedBytes)
+	if essential && estimatedFree > reserve/2 {
+		return true
+	}
+	return !m.full && estimatedFree > reserve
 }
 
-// Issued counts a write that was submitted.
-func (m *Monitor) Issued(bytes int64) { m.issued += bytes }
+// WriteSubmitted counts a write that was submitted.
+func (m *Monitor) WriteSubmitted(bytes int64) { m.submittedBytes += bytes }
 
-// Completed counts a write that has ended, and may ask for an early measurement. The headroom is the free
+// WriteCompleted counts a write that has ended, and may ask for an early measurement. The headroom is the free
 // space above the reserve. A measurement is due once an eighth of the headroom has been written since the
 // last one, so measurements become more frequent as the disk fills. To bound their frequency, the headroom
 // counts as at least a sixteenth of the reserve.
-func (m *Monitor) Completed(bytes int64, now clock.Instant) {
-	m.completed += bytes
-	if reserve := m.Reserve(); reserve > 0 && m.completed-m.measuring > max(m.free-reserve, reserve/16)/8 {
-		m.Remeasure(now)
+func (m *Monitor) WriteCompleted(bytes int64, now clock.Instant) {
+	m.completedBytes += bytes
+	reserve := m.Reserve()
+	headroom := max(m.free-reserve, reserve/16)
+	if reserve > 0 && m.completedBytes-m.completedAtLastBegin > headroom/8 {
+		m.RequestMeasurement(now)
 	}
 }
 
-// Remeasure asks for a measurement as soon as possible.
-func (m *Monitor) Remeasure(now clock.Instant) { m.measureAt = min(m.measureAt, now) }
+// RequestMeasurement asks for a measurement as soon as possible.
+func (m *Monitor) RequestMeasurement(now clock.Instant) {
+	m.nextMeasurementAt = min(m.nextMeasurementAt, now)
+}
 
 // NextMeasurement is when the disk is to be measured, or clock.Never.
 func (m *Monitor) NextMeasurement() clock.Instant {
-	if !m.started || m.outstanding {
+	if !m.enabled || m.inProgress {
 		return clock.Never
 	}
-	return m.measureAt
+	return m.nextMeasurementAt
 }
 
-// Measuring notes that a measurement has begun.
-func (m *Monitor) Measuring(now clock.Instant) {
-	m.outstanding, m.measuring, m.measureAt = true, m.completed, now.Add(measureEvery)
+// BeginMeasurement notes that a measurement has begun.
+func (m *Monitor) BeginMeasurement(now clock.Instant) {
+	m.inProgress = true
+	m.completedAtLastBegin = m.completedBytes
+	m.nextMeasurementAt = now.Add(measureInterval)
 }
 
-// Measured takes the result of the measurement.
-func (m *Monitor) Measured(total, free int64) {
-	m.known = true
-	m.outstanding, m.measured, m.total, m.free = false, m.measuring, total, free
+// EndMeasurement takes the result of the measurement.
+func (m *Monitor) EndMeasurement(total, free int64) {
+	m.hasMeasurement = true
+	m.inProgress = false
+	m.accountedBytes = m.completedAtLastBegin
+	m.total = total
+	m.free = free
+
 	threshold := m.Reserve()
 	if m.full {
 		// A full disk stays full until a further quarter of the reserve is free, so that the state does not

@@ -7,8 +7,8 @@ package logdir
 // for every log that has changed, and it writes a file with the state of the logs.
 //
 // The main trigger is the number of bytes appended since the last checkpoint. The threshold, called the
-// interval, is Config.CheckpointBytes. It is stretched, by a factor of at most maxStretch, if a checkpoint
-// would be expensive or if the appends are cheap to replay. due lists the other triggers.
+// interval, is Config.CheckpointBytes. It grows, by at most maxIntervalFactor, if a checkpoint would be
+// expensive or if the appends are cheap to replay. isDue lists the other triggers.
 
 import (
 	"time"
@@ -22,17 +22,17 @@ import (
 )
 
 const (
-	// noSpaceRetry is the pause after a checkpoint or a deletion that found no space.
-	noSpaceRetry = time.Second
-	// A checkpoint is due once the journal exceeds 1/journalShare of the disk, which matters on small
+	// noSpaceRetryDelay is the pause after a checkpoint or a deletion that found no space.
+	noSpaceRetryDelay = time.Second
+	// A checkpoint is due once the journal exceeds 1/journalDiskFraction of the disk, which matters on small
 	// disks.
-	journalShare = 32
+	journalDiskFraction = 32
 	// journalPadding is the most that an append takes in the journal beyond its bytes.
 	journalPadding = 512
 	maxDeleteDelay = 24 * time.Hour
 
-	// maxStretch is the largest factor by which the interval grows.
-	maxStretch = 8
+	// maxIntervalFactor is the largest factor by which the interval grows.
+	maxIntervalFactor = 8
 	// A checkpoint counts as expensive if many logs have changed, or if the last one was large. The interval
 	// is multiplied by the number of changed logs divided by logsPerInterval, or by the size of the last
 	// checkpoint divided by checkpointBytesPerInterval, whichever is larger.
@@ -49,17 +49,17 @@ type checkpointer struct {
 	dir           *Dir
 	intervalBytes int64 // Config.CheckpointBytes
 
-	bytes, appends int64 // since the last checkpoint began
-	replayBytes    int64 // like bytes, but with a discount for batches that are cheap to replay
-	lastSize       int64 // of the last checkpoint, in bytes
-	forced         bool  // a checkpoint is due however little was appended
-	running        bool
-	level          metadata.FeatureLevel // zero until the node has opened its partitions
-	upgraded       bool                  // the store was told to use the newest format
-	retryAt        clock.Instant         // of a checkpoint that failed for lack of space, or clock.Never
-	freeAt         clock.Instant         // when the files of deleted segments must be removed, or clock.Never
-	covers         []storage.LogID       // logs whose producer state is in the running checkpoint
-	begun, durable int64                 // the numbers of the last checkpoint that began, and of the last that finished
+	appendedBytes, appendCount int64 // since the last checkpoint began
+	replayBytes                int64 // like appendedBytes, but with a discount for batches that are cheap to replay
+	lastSize                   int64 // of the last checkpoint, in bytes
+	forced                     bool  // a checkpoint is due however little was appended
+	running                    bool
+	level                      metadata.FeatureLevel // zero until the node has opened its partitions
+	upgraded                   bool                  // the store was told to use the newest format
+	retryAt                    clock.Instant         // of a checkpoint that failed for lack of space, or clock.Never
+	removeFilesAt              clock.Instant         // when the files of deleted segments must be removed, or clock.Never
+	includedLogs               []storage.LogID       // logs whose producer state is in the running checkpoint
+	lastBegun, lastDurable     int64                 // the numbers of the last checkpoint that began, and of the last that finished
 }
 
 // observeLevel forces a checkpoint when the feature level is raised. That writes the format version of the
@@ -71,60 +71,73 @@ func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 	c.level = level
 }
 
-// appended counts an append toward the next checkpoint. A large batch is written only to its segment, without
+// countAppend counts an append toward the next checkpoint. A large batch is written only to its segment, without
 // a copy in the journal, if its write is synced (not PageCache) or has SkipJournal set. It is then cheap to
-// replay, and adds only 1/maxStretch of its size to replayBytes.
-func (c *checkpointer) appended(w *storage.Write) {
-	c.appends++
+// replay, and adds only 1/maxIntervalFactor of its size to replayBytes.
+func (c *checkpointer) countAppend(w *storage.Write) {
+	c.appendCount++
 	for _, b := range w.Batches {
 		n := int64(len(b))
-		if c.bytes += n; n >= largeBatchBytes && (!w.PageCache || w.SkipJournal) {
-			n /= maxStretch
+		c.appendedBytes += n
+		cheapToReplay := n >= largeBatchBytes && (!w.PageCache || w.SkipJournal)
+		if cheapToReplay {
+			n /= maxIntervalFactor
 		}
 		c.replayBytes += n
 	}
 }
 
-// intervalOver reports whether enough has been appended for a checkpoint. It never is before the appends have
+// intervalReached reports whether enough has been appended for a checkpoint. It never is before the appends have
 // reached the size of the last checkpoint, which bounds write amplification. Beyond that, replayBytes must
-// reach the stretched interval, or bytes must reach the longest possible interval.
-func (c *checkpointer) intervalOver(changedLogs int) bool {
-	stretch := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
-	return c.bytes >= c.lastSize && (c.replayBytes/stretch >= c.intervalBytes || c.bytes/maxStretch >= c.intervalBytes)
+// reach the scaled interval, or appendedBytes must reach the longest possible interval.
+func (c *checkpointer) intervalReached(changedLogs int) bool {
+	factor := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
+	if c.appendedBytes < c.lastSize {
+		return false
+	}
+	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes
 }
 
-func (c *checkpointer) nextWake() clock.Instant { return min(c.retryAt, c.freeAt) }
+func (c *checkpointer) nextWake() clock.Instant { return min(c.retryAt, c.removeFilesAt) }
 
 func (c *checkpointer) wake(now clock.Instant) {
 	if now >= c.retryAt {
-		c.retryAt, c.forced = clock.Never, true
+		c.retryAt = clock.Never
+		c.forced = true
 	}
-	if now >= c.freeAt {
-		c.freeAt, c.forced = clock.Never, true
+	if now >= c.removeFilesAt {
+		c.removeFilesAt = clock.Never
+		c.forced = true
 	}
 }
 
-// due reports whether a checkpoint should begin. Any of these is a reason:
+// isDue reports whether a checkpoint should begin. Any of these is a reason:
 //   - A checkpoint has been forced.
 //   - Space is low, and the files of deleted segments await removal.
-//   - The interval is over.
+//   - The interval has been reached.
 //   - The journal has outgrown both its share of the disk and the size of the last checkpoint.
-func (c *checkpointer) due() bool {
+func (c *checkpointer) isDue() bool {
 	if c.running || c.retryAt != clock.Never {
 		return false
 	}
-	space, journal := &c.dir.Space, c.bytes+c.appends*journalPadding
-	return c.forced || space.Low() && c.freeAt != clock.Never ||
-		c.intervalOver(c.dir.Logs.Changed()) ||
-		space.Total() > 0 && journal > max(space.Total()/journalShare, c.lastSize)
+	space := &c.dir.Space
+	filesAwaitRemoval := c.removeFilesAt != clock.Never
+	if c.forced || (space.Low() && filesAwaitRemoval) || c.intervalReached(c.dir.Logs.ChangedCount()) {
+		return true
+	}
+	journalBytes := c.appendedBytes + c.appendCount*journalPadding
+	return space.Total() > 0 && journalBytes > max(space.Total()/journalDiskFraction, c.lastSize)
 }
 
 // begin submits the first job of a checkpoint, and resets the counters that lead to the next.
 func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
-	c.running, c.forced, c.freeAt = true, false, clock.Never
-	c.bytes, c.appends, c.replayBytes = 0, 0, 0
-	c.begun++
-	c.dir.Submit(job.BeginCheckpoint{Snapshots: c.snapshots(level, at)})
+	c.running = true
+	c.forced = false
+	c.removeFilesAt = clock.Never
+	c.appendedBytes, c.appendCount, c.replayBytes = 0, 0, 0
+	c.lastBegun++
+	snapshots := c.collectSnapshots(level, at)
+	c.dir.Submit(job.BeginCheckpoint{Snapshots: snapshots})
 }
 
 // segmentsDeleted schedules the checkpoint that removes the files of a log's deleted segments: after
@@ -134,39 +147,42 @@ func (c *checkpointer) segmentsDeleted(id storage.LogID, now clock.Instant) {
 	if c.dir.outOfSpace {
 		delay = 0
 	}
-	c.freeAt = min(c.freeAt, now.Add(min(delay, maxDeleteDelay)))
+	c.removeFilesAt = min(c.removeFilesAt, now.Add(min(delay, maxDeleteDelay)))
 }
 
-// snapshots returns the producer state of each log that has changed since the last checkpoint, and
-// remembers those logs in c.covers. The first time that the feature level allows it, it also submits the
+// collectSnapshots returns the producer state of each log that has changed since the last checkpoint, and
+// remembers those logs in c.includedLogs. The first time that the feature level allows it, it also submits the
 // job that switches the store to the newest checkpoint format.
-func (c *checkpointer) snapshots(level metadata.FeatureLevel, at component.Moment) []storage.Snapshot {
+func (c *checkpointer) collectSnapshots(level metadata.FeatureLevel, at component.Moment) []storage.Snapshot {
 	if !c.upgraded && level >= metadata.LevelCleanup {
 		c.upgraded = true
 		c.dir.Submit(job.Upgrade{})
 	}
 	snaps := c.dir.Logs.Snapshots(at)
-	c.covers = c.covers[:0]
+	c.includedLogs = c.includedLogs[:0]
 	for _, s := range snaps {
-		c.covers = append(c.covers, s.Log)
+		c.includedLogs = append(c.includedLogs, s.Log)
 	}
 	return snaps
 }
 
-// done takes the result of either job of a checkpoint, and submits the second after the first. An error
-// here is a lack of space, since Dir.Done does not pass on fatal ones. done then schedules a retry; the
+// handleResult takes the result of either job of a checkpoint, and submits the second after the first. An error
+// here is a lack of space, since Dir.JobDone does not pass on fatal ones. A retry is then scheduled; the
 // journal keeps growing meanwhile.
-func (c *checkpointer) done(res job.Result, now clock.Instant) {
-	switch _, begun := res.Job.(job.BeginCheckpoint); {
+func (c *checkpointer) handleResult(res job.Result, now clock.Instant) {
+	_, isFirstJob := res.Job.(job.BeginCheckpoint)
+	switch {
 	case res.Err != nil:
 		assert.Reached("broker: no space for a checkpoint")
-		c.running, c.retryAt = false, now.Add(noSpaceRetry)
+		c.running = false
+		c.retryAt = now.Add(noSpaceRetryDelay)
 		// Mark the logs as changed again, so that the retry includes their snapshots.
-		c.dir.Logs.Touch(c.covers)
-	case begun:
+		c.dir.Logs.MarkChanged(c.includedLogs)
+	case isFirstJob:
 		c.lastSize = res.Bytes
 		c.dir.Submit(job.FinishCheckpoint{})
 	default:
-		c.running, c.durable = false, c.begun
+		c.running = false
+		c.lastDurable = c.lastBegun
 	}
 }

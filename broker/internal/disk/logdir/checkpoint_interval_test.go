@@ -26,10 +26,10 @@ func TestCheckpointInterval(t *testing.T) {
 	} {
 		c := checkpointer{intervalBytes: 64 << 20, lastSize: int64(tc.sizeMiB) << 20}
 		w := storage.Write{Batches: []record.Batch{make([]byte, tc.batchKiB<<10)}, PageCache: tc.pageCache, SkipJournal: tc.skipJournal}
-		for !c.intervalOver(tc.logs) {
-			c.appended(&w)
+		for !c.intervalReached(tc.logs) {
+			c.countAppend(&w)
 		}
-		if got := c.bytes >> 20; got != tc.wantMiB {
+		if got := c.appendedBytes >> 20; got != tc.wantMiB {
 			t.Errorf("%s: a checkpoint after %d MiB, want %d", tc.name, got, tc.wantMiB)
 		}
 	}

@@ -16,7 +16,8 @@ type deleteRetrier struct {
 }
 
 func (d *deleteRetrier) add(id storage.LogID, now clock.Instant) {
-	d.pending, d.retryAt = append(d.pending, id), now.Add(noSpaceRetry)
+	d.pending = append(d.pending, id)
+	d.retryAt = now.Add(noSpaceRetryDelay)
 }
 
 func (d *deleteRetrier) nextWake() clock.Instant {
@@ -43,7 +44,8 @@ func (d *deleteRetrier) retry(now clock.Instant) {
 	ids := d.pending
 	d.pending = nil
 	for _, id := range ids {
-		switch written, writing := d.dir.Logs.InUse(id); {
+		written, writing := d.dir.Logs.InUse(id)
+		switch {
 		case written: // the new replica has replaced the old log
 		case writing:
 			d.add(id, now)

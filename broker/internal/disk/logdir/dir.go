@@ -7,7 +7,7 @@
 // stalled disk. A Set is all directories of the node. It decides which Dir holds each replica, and has the
 // controller record that in the cluster metadata (the image).
 //
-// At startup each store reports the logs that it has found. Such a log is unopened until Set.Open hands it to
+// At startup each store reports the logs that it has found. Such a log is unopened until Set.OpenReplica hands it to
 // its replica. The open replicas belong to the partition table (package partition). DESIGN.md has the reasons
 // for this design.
 package logdir
@@ -47,19 +47,19 @@ type Env struct {
 
 // Logs is what a Dir needs to know about the replicas in it.
 type Logs interface {
-	// Snapshots returns a snapshot of every log that changed since the last call, and Changed
-	// about how many that would be.
+	// Snapshots returns a snapshot of every log that changed since the last call.
 	Snapshots(at component.Moment) []storage.Snapshot
-	Changed() int
-	// Touch includes logs in the next Snapshots, after their checkpoint has failed.
-	Touch([]storage.LogID)
+	// ChangedCount returns about how many snapshots that would be.
+	ChangedCount() int
+	// MarkChanged includes logs in the next Snapshots, after their checkpoint has failed.
+	MarkChanged([]storage.LogID)
 	// InUse reports whether a replica has written a log, or is writing its first records.
 	InUse(storage.LogID) (written, writing bool)
 	// FileDeleteDelay returns file.delete.delay.ms for a log.
 	FileDeleteDelay(storage.LogID) time.Duration
 }
 
-// Dir is one data directory. All jobs of its store pass through Submit, and their results through Done.
+// Dir is one data directory. All jobs of its store pass through Submit, and their results through JobDone.
 type Dir struct {
 	Config
 	Logs  Logs // set by the partition table
@@ -71,9 +71,9 @@ type Dir struct {
 
 	set *Set
 	// unopened has the logs on disk that no open replica uses. A nil value marks one that must not be
-	// opened; see Abandon.
-	unopened  map[storage.LogID]*storage.RecoveredLog
-	requested int // replicas that the controller is asked to assign here
+	// opened; see AbandonLog.
+	unopened          map[storage.LogID]*storage.RecoveredLog
+	requestedReplicas int // replicas that the controller is asked to assign here
 
 	env         Env
 	checkpoints checkpointer
@@ -85,21 +85,21 @@ type Dir struct {
 // New returns a directory whose store is not open yet.
 func New(cfg Config, env Env) *Dir {
 	d := &Dir{Config: cfg, env: env, unopened: map[storage.LogID]*storage.RecoveredLog{}}
-	d.checkpoints = checkpointer{dir: d, intervalBytes: cfg.CheckpointBytes, retryAt: clock.Never, freeAt: clock.Never}
+	d.checkpoints = checkpointer{dir: d, intervalBytes: cfg.CheckpointBytes, retryAt: clock.Never, removeFilesAt: clock.Never}
 	d.deletes.dir = d
 	d.watchdog.detector.Min, d.watchdog.detector.Max = cfg.MinStall, cfg.MaxStall
 	return d
 }
 
-// Attr identifies the directory in a log message.
-func (d *Dir) Attr() slog.Attr { return slog.String("log_dir", d.Path) }
+// LogAttr identifies the directory in a log message.
+func (d *Dir) LogAttr() slog.Attr { return slog.String("log_dir", d.Path) }
 
 // Online reports whether the directory has not failed.
 func (d *Dir) Online() bool { return d.Err == nil }
 
-// Is reports whether id names this directory. As in metadata.Image.AssignedDir, the zero id names the
+// HasID reports whether id names this directory. As in metadata.Image.AssignedDir, the zero id names the
 // node's first directory.
-func (d *Dir) Is(id metadata.DirID) bool {
+func (d *Dir) HasID(id metadata.DirID) bool {
 	if id == (metadata.DirID{}) {
 		return d.Index == 0
 	}
@@ -109,8 +109,10 @@ func (d *Dir) Is(id metadata.DirID) bool {
 // Fail takes the directory offline, and discards its free space figures, timers, pending deletions and
 // unopened logs. The results of its outstanding jobs still arrive.
 func (d *Dir) Fail(err error) {
-	d.Err, d.Space, d.set.changed = err, diskspace.Monitor{}, true
-	d.checkpoints = checkpointer{dir: d, retryAt: clock.Never, freeAt: clock.Never}
+	d.Err = err
+	d.Space = diskspace.Monitor{}
+	d.set.changed = true
+	d.checkpoints = checkpointer{dir: d, retryAt: clock.Never, removeFilesAt: clock.Never}
 	d.deletes.pending = nil
 	clear(d.unopened)
 }
@@ -120,19 +122,20 @@ func (d *Dir) Fail(err error) {
 func (d *Dir) Submit(j job.Job) {
 	switch j := j.(type) {
 	case job.Append:
-		d.checkpoints.appended(&j.Write)
+		d.checkpoints.countAppend(&j.Write)
 	case job.CopyIn:
-		d.checkpoints.appended(&j.Write)
+		d.checkpoints.countAppend(&j.Write)
 	}
 	d.watchdog.submitted(j, d.env.Now())
 	d.env.Submit(job.In(d.Index, j))
 }
 
-// Done takes the result of every job of this directory. After a fatal error, which leaves the state of the
+// JobDone takes the result of every job of this directory. After a fatal error, which leaves the state of the
 // store unknown, it only updates the watchdog, and the caller must take the directory offline.
-func (d *Dir) Done(res *job.Result) {
+func (d *Dir) JobDone(res *job.Result) {
 	now := d.env.Now()
-	if d.watchdog.done(res, now); res.Fatal() || !d.Online() {
+	d.watchdog.done(res, now)
+	if res.Fatal() || !d.Online() {
 		return
 	}
 	switch j := res.Job.(type) {
@@ -140,21 +143,21 @@ func (d *Dir) Done(res *job.Result) {
 		// A new measurement of free space may change whether the directory is reported as full.
 		d.set.changed = true
 	case job.Append:
-		d.wrote(res.Err)
+		d.updateOutOfSpace(res.Err)
 	case job.Delete:
 		if errors.Is(res.Err, storage.ErrNoSpace) {
-			d.wrote(res.Err)
+			d.updateOutOfSpace(res.Err)
 			d.deletes.add(j.Log, now)
 		}
 	case job.SaveQuorum:
 		if res.Err != nil { // the metadata log is preallocated, so a success does not show that there is space
-			d.wrote(res.Err)
+			d.updateOutOfSpace(res.Err)
 		}
 	case job.BeginCheckpoint, job.FinishCheckpoint:
 		if res.Err != nil {
-			d.wrote(res.Err)
+			d.updateOutOfSpace(res.Err)
 		}
-		d.checkpoints.done(*res, now)
+		d.checkpoints.handleResult(*res, now)
 	}
 	// The files of dropped segments stay on disk until a checkpoint removes them.
 	if id, ok := job.DropsSegments(res.Job); ok {
@@ -162,20 +165,21 @@ func (d *Dir) Done(res *job.Result) {
 	}
 }
 
-// wrote updates outOfSpace from the result of a write, and logs each change. ErrNoSpace sets it and a
+// updateOutOfSpace updates outOfSpace from the result of a write, and logs each change. ErrNoSpace sets it and a
 // success clears it. Any other error leaves it unchanged.
-func (d *Dir) wrote(err error) {
-	if full := errors.Is(err, storage.ErrNoSpace); full != d.outOfSpace && (full || err == nil) {
-		if d.outOfSpace = full; full {
-			d.env.Log(slog.LevelError, "disk full; writes fail until space is freed", d.Attr())
-		} else {
-			d.env.Log(slog.LevelInfo, "disk has space again", d.Attr())
-		}
+func (d *Dir) updateOutOfSpace(err error) {
+	switch {
+	case errors.Is(err, storage.ErrNoSpace) && !d.outOfSpace:
+		d.outOfSpace = true
+		d.env.Log(slog.LevelError, "disk full; writes fail until space is freed", d.LogAttr())
+	case err == nil && d.outOfSpace:
+		d.outOfSpace = false
+		d.env.Log(slog.LevelInfo, "disk has space again", d.LogAttr())
 	}
 }
 
-// Recovered takes the result of job.Recover.
-func (d *Dir) Recovered(rec *storage.Recovered) {
+// SetRecovered takes the result of job.Recover.
+func (d *Dir) SetRecovered(rec *storage.Recovered) {
 	for i := range rec.Logs {
 		d.unopened[rec.Logs[i].ID] = &rec.Logs[i]
 	}
@@ -200,18 +204,18 @@ func (d *Dir) Stalled() bool { return d.Online() && d.watchdog.stalled(d.env.Now
 // ObserveLevel takes the cluster's feature level.
 func (d *Dir) ObserveLevel(level metadata.FeatureLevel) { d.checkpoints.observeLevel(level) }
 
-// RequestCheckpoint makes a checkpoint due, and returns the number that it will have. Once Checkpointed
-// reaches that number, the results of all jobs so far are in a durable checkpoint.
+// RequestCheckpoint makes a checkpoint due, and returns the number that it will have. Once
+// LastDurableCheckpoint reaches that number, the results of all jobs so far are in a durable checkpoint.
 func (d *Dir) RequestCheckpoint() int64 {
 	d.checkpoints.forced = true
-	return d.checkpoints.begun + 1
+	return d.checkpoints.lastBegun + 1
 }
 
-// Checkpointed returns the number of the last durable checkpoint of this process.
-func (d *Dir) Checkpointed() int64 { return d.checkpoints.durable }
+// LastDurableCheckpoint returns the number of the last durable checkpoint of this process.
+func (d *Dir) LastDurableCheckpoint() int64 { return d.checkpoints.lastDurable }
 
 // CheckpointDue reports whether BeginCheckpoint should be called.
-func (d *Dir) CheckpointDue() bool { return d.Online() && d.checkpoints.due() }
+func (d *Dir) CheckpointDue() bool { return d.Online() && d.checkpoints.isDue() }
 
 // BeginCheckpoint begins a checkpoint.
 func (d *Dir) BeginCheckpoint(level metadata.FeatureLevel, at component.Moment) {
@@ -225,5 +229,6 @@ func (d *Dir) Checkpointing() bool { return d.checkpoints.running }
 // clean-shutdown marker.
 func (d *Dir) Close(level metadata.FeatureLevel, at component.Moment) {
 	d.deletes.retry(at.Now)
-	d.Submit(job.Close{Snapshots: d.checkpoints.snapshots(level, at)})
+	snapshots := d.checkpoints.collectSnapshots(level, at)
+	d.Submit(job.Close{Snapshots: snapshots})
 }

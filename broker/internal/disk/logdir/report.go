@@ -2,7 +2,7 @@ package logdir
 
 // This file builds the report that a node sends to the controller with its registration and heartbeats. The
 // report has the state of each directory, and the node's requests. A request asks the controller to assign a
-// replica to a directory. Set.requests maps each such replica to the directory, and Set.order lists them by
+// replica to a directory. Set.requests maps each such replica to the directory, and Set.requestOrder lists them by
 // priority. A request is repeated in later reports until the image has the assignment or the request is
 // withdrawn.
 
@@ -14,19 +14,21 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// request asks the controller to assign a replica to d, unless d is nil.
-func (s *Set) request(id storage.LogID, d *Dir) {
+// requestAssignment asks the controller to assign a replica to d, unless d is nil.
+func (s *Set) requestAssignment(id storage.LogID, d *Dir) {
 	if d != nil {
-		s.requests[id], s.order, s.changed = d, append(s.order, id), true
-		d.requested++
+		s.requests[id] = d
+		s.requestOrder = append(s.requestOrder, id)
+		s.changed = true
+		d.requestedReplicas++
 	}
 }
 
-// withdraw drops the assignment request for a replica, if there is one.
-func (s *Set) withdraw(id storage.LogID) {
+// withdrawRequest drops the assignment request for a replica, if there is one.
+func (s *Set) withdrawRequest(id storage.LogID) {
 	if d := s.requests[id]; d != nil {
 		delete(s.requests, id)
-		d.requested--
+		d.requestedReplicas--
 		s.changed = true
 	}
 }
@@ -38,24 +40,24 @@ func (s *Set) withdraw(id storage.LogID) {
 // later than of the failure.
 func (d *Dir) RequestMove(id storage.LogID) {
 	s := d.set
-	s.request(id, d)
-	s.order = slices.Insert(s.order, 0, id)
+	s.requestAssignment(id, d)
+	s.requestOrder = slices.Insert(s.requestOrder, 0, id)
 }
 
 // EndMove withdraws the request of RequestMove, once it has been applied or the replica is gone.
-func (d *Dir) EndMove(id storage.LogID) { d.set.withdraw(id) }
+func (d *Dir) EndMove(id storage.LogID) { d.set.withdrawRequest(id) }
 
-// Abandon records that a log in d must not be opened by this process. It is deleted when its replica
+// AbandonLog records that a log in d must not be opened by this process. It is deleted when its replica
 // is opened again or removed.
-func (d *Dir) Abandon(id storage.LogID) {
+func (d *Dir) AbandonLog(id storage.LogID) {
 	if d.Online() {
 		d.unopened[id] = nil
 	}
 }
 
-// Close records that a replica was closed because its directory has failed. It joins the replicas that wait
+// ReplicaClosed records that a replica was closed because its directory has failed. It joins the replicas that wait
 // to be opened.
-func (s *Set) Close(id storage.LogID) { s.waiting[id] = struct{}{} }
+func (s *Set) ReplicaClosed(id storage.LogID) { s.waiting[id] = struct{}{} }
 
 // ImageChanged makes the next Report examine the image.
 func (s *Set) ImageChanged() { s.changed = true }
@@ -67,7 +69,8 @@ func (s *Set) Changed() bool { return s.changed }
 // and whether the controller has yet to apply it. It returns nil if the host has given the directories no
 // ids. It resets Changed.
 func (s *Set) Report(image metadata.Image) (encoded []byte, pending bool) {
-	if s.changed = false; s.All[0].ID == (metadata.DirID{}) {
+	s.changed = false
+	if s.All[0].ID == (metadata.DirID{}) {
 		return nil, false
 	}
 	var r dirreport.Report
@@ -83,33 +86,40 @@ func (s *Set) Report(image metadata.Image) (encoded []byte, pending bool) {
 	if recorded == nil {
 		pending = len(r.Dirs) > 1
 	} else {
-		r.Version, pending = recorded.Version, !slices.Equal(recorded.Dirs, r.Dirs)
+		r.Version = recorded.Version
+		pending = !slices.Equal(recorded.Dirs, r.Dirs)
 	}
-	r.Assignments = s.assignments(image)
-	return r.Encode(), image.FeatureLevel() >= metadata.LevelLogDirs && (pending || len(r.Assignments) > 0)
+	r.Assignments = s.pendingAssignments(image)
+	pending = pending || len(r.Assignments) > 0
+	return r.Encode(), pending && image.FeatureLevel() >= metadata.LevelLogDirs
 }
 
-// assignments returns the requested assignments that the image does not have yet, in the order of
-// s.order, and at most as many as fit in a report.
-func (s *Set) assignments(image metadata.Image) (list []dirreport.Assignment) {
+// pendingAssignments returns the requested assignments that the image does not have yet, in order of
+// priority, and at most as many as fit in a report.
+func (s *Set) pendingAssignments(image metadata.Image) (list []dirreport.Assignment) {
 	seen := map[storage.LogID]bool{}
-	s.order = slices.DeleteFunc(s.order, func(id storage.LogID) bool { return s.requests[id] == nil })
-	for _, id := range s.order {
+	s.requestOrder = slices.DeleteFunc(s.requestOrder, func(id storage.LogID) bool { return s.requests[id] == nil })
+	for _, id := range s.requestOrder {
 		d := s.requests[id]
 		p, ok := image.Partition(id.Topic, id.Partition)
-		// Skip the request if the partition is gone, s.order repeats it, the replica has left this node, or
-		// the image already has the assignment. Assigning an offline replica to another directory may start
-		// it empty, so that is skipped too unless another replica is known to have all committed records.
-		if !ok || seen[id] || !slices.Contains(p.Replicas, s.self) || d.Is(image.AssignedDir(s.self, id.Topic, id.Partition)) ||
-			image.Offline(s.self, p) && !dirreport.MayRefill(p, s.self) {
+		if !ok || seen[id] || !slices.Contains(p.Replicas, s.self) {
+			continue // the partition is gone, the request is repeated, or the replica has left this node
+		}
+		if d.HasID(image.AssignedDir(s.self, id.Topic, id.Partition)) {
+			continue // already assigned
+		}
+		// Assigning an offline replica to another directory may start it empty, so another replica must be
+		// known to have all committed records.
+		if image.Offline(s.self, p) && !dirreport.CanRestoreFromOtherReplica(p, s.self) {
 			continue
 		}
+		seen[id] = true
 		a := dirreport.Assignment{Topic: id.Topic, Index: id.Partition, LeaderEpoch: p.LeaderEpoch}
-		// The first directory is named by the zero id.
-		if seen[id] = true; d.Index != 0 {
+		if d.Index != 0 { // the first directory is named by the zero id
 			a.Dir = d.ID
 		}
-		if list = append(list, a); len(list) == dirreport.MaxAssignments {
+		list = append(list, a)
+		if len(list) == dirreport.MaxAssignments {
 			break
 		}
 	}

@@ -7,9 +7,9 @@ package logdir
 //     directories, after an unfinished move between them, or if the image was restored from a backup.
 //   - Whether the assigned directory is online, has failed, or is no longer among the node's directories.
 //
-// Open opens a replica if its assignment is usable. Otherwise the replica waits, usually for a new
-// assignment, and the caller calls Open again later. locate has the rules. The end of the file has the work
-// that is done once at startup: DropStrays, Damaged and MarkMissingLogs.
+// OpenReplica opens a replica if its assignment is usable. Otherwise the replica waits, usually for a new
+// assignment, and the caller tries again later. resolveDir has the rules. The end of the file has the work
+// that is done once at startup: DeleteStrayLogs, CorruptLogs and MarkMissingLogs.
 
 import (
 	"cmp"
@@ -37,11 +37,11 @@ type Set struct {
 	// waiting has the local replicas that are not open.
 	waiting map[storage.LogID]struct{}
 	// requests has the assignments that the controller is asked for. A request may take effect at any
-	// time after it was sent, so the replica is not opened elsewhere meanwhile. order lists the requests
-	// by priority, and may also have ids that were withdrawn.
-	requests map[storage.LogID]*Dir
-	order    []storage.LogID
-	changed  bool // since the last Report
+	// time after it was sent, so the replica is not opened elsewhere meanwhile. requestOrder lists the
+	// requests by priority, and may also have ids that were withdrawn.
+	requests     map[storage.LogID]*Dir
+	requestOrder []storage.LogID
+	changed      bool // since the last Report
 }
 
 // NewSet returns the set of dirs, of which the first holds the metadata log.
@@ -53,8 +53,8 @@ func NewSet(self metadata.NodeID, dirs []*Dir) *Set {
 	return s
 }
 
-// ForReplicas iterates over the online directories that accept new replicas.
-func (s *Set) ForReplicas(yield func(*Dir) bool) {
+// AcceptingReplicas iterates over the online directories that accept new replicas.
+func (s *Set) AcceptingReplicas(yield func(*Dir) bool) {
 	for _, d := range s.All {
 		if d.Online() && !d.MetadataOnly && !yield(d) {
 			return
@@ -64,7 +64,7 @@ func (s *Set) ForReplicas(yield func(*Dir) bool) {
 
 // Full reports whether no directory has space for produced records.
 func (s *Set) Full() bool {
-	for d := range s.ForReplicas {
+	for d := range s.AcceptingReplicas {
 		if !d.Space.Full() {
 			return false
 		}
@@ -72,40 +72,41 @@ func (s *Set) Full() bool {
 	return true
 }
 
-// Open returns the directory in which to open a local replica, and its recovered log if it has one. If it
-// returns no directory, the replica waits: see Waiting.
+// OpenReplica returns the directory in which to open a local replica, and its recovered log if it has one. If it
+// returns no directory, the replica waits: see WaitingReplicas.
 //
-// Open also deletes the replica's other logs, such as one left by an unfinished move between directories.
+// It also deletes the replica's other logs, such as one left by an unfinished move between directories.
 // It keeps one that is longer than the opened log, because the image may be from a backup.
-func (s *Set) Open(image metadata.Image, id storage.LogID) (*Dir, *storage.RecoveredLog) {
-	d := s.locate(image, id)
+func (s *Set) OpenReplica(image metadata.Image, id storage.LogID) (*Dir, *storage.RecoveredLog) {
+	d := s.resolveDir(image, id)
 	if d == nil {
 		s.waiting[id] = struct{}{}
 		return nil, nil
 	}
-	rec := d.unopened[id]
-	if rec != nil {
+	recovered := d.unopened[id]
+	if recovered != nil {
 		delete(d.unopened, id)
 	}
 	for _, other := range s.All {
-		switch copied := other.unopened[id]; {
-		case copied == nil: // no log, or an abandoned one, which is deleted below
-		case endOf(copied) > endOf(rec):
-			other.Abandon(id)
+		otherLog := other.unopened[id]
+		switch {
+		case otherLog == nil: // no log, or an abandoned one, which is deleted below
+		case logEndOffset(otherLog) > logEndOffset(recovered):
+			other.AbandonLog(id)
 			other.env.Log(slog.LevelWarn, "keeping a longer log of a replica outside its assigned directory; it is not served, and a later start deletes it once the replica has caught up",
-				slog.String("log", id.String()), other.Attr(), slog.Int64("log_end", int64(endOf(copied))), slog.Int64("replica_log_end", int64(endOf(rec))))
+				slog.String("log", id.String()), other.LogAttr(), slog.Int64("log_end", int64(logEndOffset(otherLog))), slog.Int64("replica_log_end", int64(logEndOffset(recovered))))
 			continue
 		default:
-			other.env.Log(slog.LevelInfo, "deleting an outdated copy of a replica", slog.String("log", id.String()), other.Attr())
+			other.env.Log(slog.LevelInfo, "deleting an outdated copy of a replica", slog.String("log", id.String()), other.LogAttr())
 		}
 		other.deleteUnopened(id)
 	}
 	delete(s.waiting, id)
-	s.withdraw(id)
-	return d, rec
+	s.withdrawRequest(id)
+	return d, recovered
 }
 
-func endOf(l *storage.RecoveredLog) record.Offset {
+func logEndOffset(l *storage.RecoveredLog) record.Offset {
 	if l == nil {
 		return 0
 	}
@@ -120,17 +121,17 @@ func supersedes(l, other *storage.RecoveredLog) bool {
 		}
 		return record.NoEpoch
 	}
-	return l != nil && endOf(l) > endOf(other) && lastEpoch(l) >= lastEpoch(other)
+	return l != nil && logEndOffset(l) > logEndOffset(other) && lastEpoch(l) >= lastEpoch(other)
 }
 
-// Waiting returns the replicas to pass to Open again after a change of the node's directories, of
+// WaitingReplicas returns the replicas to pass to OpenReplica again after a change of the node's directories, of
 // the feature level, or of free space.
-func (s *Set) Waiting() []storage.LogID { return sortedIDs(s.waiting) }
+func (s *Set) WaitingReplicas() []storage.LogID { return sortedIDs(s.waiting) }
 
-// Forget ends the wait and the request for a replica, and deletes its unopened logs.
-func (s *Set) Forget(id storage.LogID) {
+// RemoveReplica ends the wait and the request for a replica, and deletes its unopened logs.
+func (s *Set) RemoveReplica(id storage.LogID) {
 	delete(s.waiting, id)
-	s.withdraw(id)
+	s.withdrawRequest(id)
 	for _, d := range s.All {
 		d.deleteUnopened(id)
 	}
@@ -143,9 +144,9 @@ func (d *Dir) deleteUnopened(id storage.LogID) {
 	}
 }
 
-// locate returns the directory of a replica if it may be opened now. Otherwise it returns nil, and asks the
+// resolveDir returns the directory of a replica if it may be opened now. Otherwise it returns nil, and asks the
 // controller for the assignment that would allow that, if there is one.
-func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
+func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 	// A single directory that the metadata has no record of needs no assignments.
 	if len(s.All) == 1 && image.LogDirs(s.self) == nil {
 		return s.All[0]
@@ -156,81 +157,85 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 	}
 	// assignedID is zero if the replica is in the first directory by default. assigned is nil if the node
 	// has no directory with that id.
-	assignedID, offline := image.AssignedDir(s.self, id.Topic, id.Partition), image.Offline(s.self, p)
-	assigned := s.find(func(d *Dir) bool { return d.Is(assignedID) })
-	// copied is the first directory that has a log of the replica. A log outside the assigned directory is
-	// left over from an unfinished move, unless the image is from a backup.
-	copied := s.find(func(d *Dir) bool { return d.unopened[id] != nil })
-	switch requested := s.requests[id]; {
+	assignedID := image.AssignedDir(s.self, id.Topic, id.Partition)
+	assigned := s.findDir(func(d *Dir) bool { return d.HasID(assignedID) })
+	offline := image.Offline(s.self, p)
+	// A log outside the assigned directory is left over from an unfinished move, unless the image is from a
+	// backup.
+	dirWithLog := s.findDir(func(d *Dir) bool { return d.unopened[id] != nil })
+	requested := s.requests[id]
+
+	switch {
 	case requested != nil && requested != assigned: // wait for the controller to apply the request
 	case assigned == nil:
 		// The assigned directory is not among the node's. Ask for another one, preferably one that already
 		// has a log, if all of these hold:
 		//   - The controller has marked the replica as offline.
-		//   - Another replica has all committed records, from which this one can be refilled.
+		//   - Another replica has all committed records, from which this one can be restored.
 		//   - The ids of all the node's directories are known. One whose id could not be read may be the
 		//     assigned directory.
-		if offline && dirreport.MayRefill(p, s.self) && s.find(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil {
+		allIDsKnown := s.findDir(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil
+		if offline && dirreport.CanRestoreFromOtherReplica(p, s.self) && allIDsKnown {
 			assert.Reached("logdir: replica of a missing directory is refilled")
-			s.request(id, cmp.Or(copied, s.place()))
+			s.requestAssignment(id, cmp.Or(dirWithLog, s.chooseDirForNewReplica()))
 		}
 	case offline || !assigned.Online(): // the directory has failed; the replica stays closed
-		s.withdraw(id)
+		s.withdrawRequest(id)
 	case assigned.unopened[id] != nil:
 		// The assigned directory has a log, which is normally the one to open. The exception is a partition's
 		// only replica, if another directory has a log that continues this one. An only replica is never
 		// truncated, so the longer log is the newer: it comes from a move that the image does not record. Ask
 		// for its directory.
-		later := s.find(func(d *Dir) bool { return supersedes(d.unopened[id], assigned.unopened[id]) })
-		if later == nil || len(p.Replicas) > 1 || image.FeatureLevel() < metadata.LevelLogDirs {
+		dirWithNewerLog := s.findDir(func(d *Dir) bool { return supersedes(d.unopened[id], assigned.unopened[id]) })
+		if dirWithNewerLog == nil || len(p.Replicas) > 1 || image.FeatureLevel() < metadata.LevelLogDirs {
 			return assigned
 		}
-		s.withdraw(id)
-		s.request(id, later)
+		s.withdrawRequest(id)
+		s.requestAssignment(id, dirWithNewerLog)
 	case image.FeatureLevel() < metadata.LevelLogDirs:
 		// From here on, the assigned directory has no log of the replica. At this feature level no
 		// assignment can be recorded, so the replica starts empty there, or waits if that directory takes
 		// no replicas or another has its log.
-		if !assigned.MetadataOnly && copied == nil {
+		if !assigned.MetadataOnly && dirWithLog == nil {
 			return assigned
 		}
-	case copied != nil: // the only log is in another directory; ask to use it
-		s.withdraw(id)
-		s.request(id, copied)
+	case dirWithLog != nil: // the only log is in another directory; ask to use it
+		s.withdrawRequest(id)
+		s.requestAssignment(id, dirWithLog)
 	case requested != nil || assignedID != metadata.DirID{}: // the directory was chosen already; start empty
 		return assigned
 	default:
 		// The replica is new. It is in the first directory by default, so any other needs a request.
-		d := s.place()
+		d := s.chooseDirForNewReplica()
 		if d == assigned {
 			return d
 		}
-		s.request(id, d)
+		s.requestAssignment(id, d)
 	}
 	return nil
 }
 
-func (s *Set) find(match func(*Dir) bool) *Dir {
+func (s *Set) findDir(match func(*Dir) bool) *Dir {
 	if i := slices.IndexFunc(s.All, match); i >= 0 {
 		return s.All[i]
 	}
 	return nil
 }
 
-// place chooses the directory for a new replica, so that each gets replicas in proportion to its free
+// chooseDirForNewReplica chooses the directory for a new replica, so that each gets replicas in proportion to its free
 // space: it picks the one that would have the most usable bytes per replica, counting the requested ones
 // and the new one. It returns nil until the free space of all has been measured.
-func (s *Set) place() (best *Dir) {
+func (s *Set) chooseDirForNewReplica() (best *Dir) {
 	var bestShare int64
-	for d := range s.ForReplicas {
-		if !d.Space.Known() {
+	for d := range s.AcceptingReplicas {
+		if !d.Space.HasMeasurement() {
 			return nil
 		}
 		usable := d.Space.Usable()
 		if d.Space.Total() == 0 {
 			usable = unknownUsableBytes
 		}
-		if share := usable / int64(d.Replicas+d.requested+1); best == nil || share > bestShare {
+		if share := usable / int64(d.Replicas+d.requestedReplicas+1); best == nil || share > bestShare {
 			best, bestShare = d, share
 		}
 	}
@@ -240,40 +245,41 @@ func (s *Set) place() (best *Dir) {
 // unknownUsableBytes stands for the free space of a file system that does not report it.
 const unknownUsableBytes = 1 << 40
 
-// DropStrays deletes the unopened logs of deleted topics and of replicas that have left the node. It must
-// be called after Open has been called for every local replica, so that a log of a known partition that is
+// DeleteStrayLogs deletes the unopened logs of deleted topics and of replicas that have left the node. It must
+// follow a call of OpenReplica for every local replica, so that a log of a known partition that is
 // neither open nor waiting is a stray. It keeps the logs of topics that the image does not know: the
 // metadata may have been lost, and wasting space is better than deleting records.
-func (s *Set) DropStrays(image metadata.Image) {
+func (s *Set) DeleteStrayLogs(image metadata.Image) {
 	for _, d := range s.All {
 		for _, id := range sortedIDs(d.unopened) {
 			_, waits := s.waiting[id]
-			switch _, known := image.Partition(id.Topic, id.Partition); {
+			_, known := image.Partition(id.Topic, id.Partition)
+			switch {
 			case waits || d.unopened[id] == nil: // still needed, or abandoned
 			case known || image.Deleted(id.Topic):
 				assert.Reached("broker: log of a deleted topic removed at start")
-				s.Forget(id)
+				s.RemoveReplica(id)
 			default:
 				delete(d.unopened, id)
-				d.env.Log(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()), d.Attr())
+				d.env.Log(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()), d.LogAttr())
 			}
 		}
 	}
 }
 
-// Damaged returns the unopened logs of which no directory has an intact copy, for the node to report to the
+// CorruptLogs returns the unopened logs of which no directory has an intact copy, for the node to report to the
 // controller at startup.
 //
 // It leaves out a log that is merely incomplete, which means that other replicas can restore its missing
 // bytes. Such a log is reported once it is open. Unlike the report at startup, that one never removes the
 // partition's last eligible replica, which can therefore go on to repair itself from the others.
-func (s *Set) Damaged() []storage.LogID {
-	damaged := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
+func (s *Set) CorruptLogs() []storage.LogID {
+	isCorrupt := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
 	ids := map[storage.LogID]bool{}
 	for _, d := range s.All {
 		for id, l := range d.unopened { //pawl:unordered fills a set
-			intactIn := func(d *Dir) bool { return d.unopened[id] != nil && !damaged(d.unopened[id]) }
-			if damaged(l) && id != storage.MissingLogs() && !slices.ContainsFunc(s.All, intactIn) {
+			hasIntactCopy := func(d *Dir) bool { return d.unopened[id] != nil && !isCorrupt(d.unopened[id]) }
+			if isCorrupt(l) && id != storage.MissingLogs() && !slices.ContainsFunc(s.All, hasIntactCopy) {
 				ids[id] = true
 			}
 		}
@@ -290,21 +296,22 @@ func (s *Set) Damaged() []storage.LogID {
 // If there is no such replica, it deletes the placeholder.
 func (s *Set) MarkMissingLogs(image metadata.Image) {
 	for _, d := range s.All {
-		missing := d.unopened[storage.MissingLogs()]
-		if missing == nil {
+		placeholder := d.unopened[storage.MissingLogs()]
+		if placeholder == nil {
 			continue
 		}
-		delete(d.unopened, missing.ID)
+		delete(d.unopened, placeholder.ID)
 		needed := false
 		for p := range image.PartitionsOf(s.self) {
 			id := storage.LogID{Topic: p.Topic, Partition: p.Index}
-			if d.unopened[id] == nil && d.Is(image.AssignedDir(s.self, p.Topic, p.Index)) && hasOnlyCopy(p, s.self) {
+			if d.unopened[id] == nil && d.HasID(image.AssignedDir(s.self, p.Topic, p.Index)) && hasOnlyCopy(p, s.self) {
 				assert.Reached("broker: only copy of a partition may be lost")
-				d.unopened[id], needed = &storage.RecoveredLog{ID: id, Damage: missing.Damage}, true
+				d.unopened[id] = &storage.RecoveredLog{ID: id, Damage: placeholder.Damage}
+				needed = true
 			}
 		}
 		if !needed {
-			d.Submit(job.Delete{Log: missing.ID})
+			d.Submit(job.Delete{Log: placeholder.ID})
 		}
 	}
 }

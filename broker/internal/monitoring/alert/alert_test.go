@@ -16,7 +16,7 @@ func lagging(group any) health.Alert {
 
 func input(second int, holdMs int64, active ...health.Alert) Input {
 	return Input{
-		Wall: int64(second) * 1000, ElapsedMs: 1000, Active: active, Notifier: true, Inhibitor: func(*health.Alert) string { return "" },
+		Wall: int64(second) * 1000, ElapsedMs: 1000, Active: active, IsNotifier: true, Inhibitor: func(*health.Alert) string { return "" },
 		Rules: []health.Rule{{Kind: health.ConsumerLag, Enabled: true, ForMs: holdMs, KeepMs: holdMs}},
 	}
 }
@@ -57,7 +57,7 @@ func TestStates(t *testing.T) {
 			undelivered, _ := m.Outbox(in.Wall)
 			for _, n := range undelivered {
 				notification = string(n.State[:1])
-				m.Delivered([]string{n.ID})
+				m.MarkDelivered([]string{n.ID})
 			}
 			states, sent = states+state, sent+notification
 		}
@@ -95,7 +95,7 @@ func TestBoundedWithoutDelivery(t *testing.T) {
 			firing++
 		}
 	}
-	if len(undelivered) != maxEntries || firing != maxPerRule || len(m.Alerts()) > maxEntries+maxPerRule {
+	if len(undelivered) != maxEntries || firing != maxAlertsPerRule || len(m.Alerts()) > maxEntries+maxAlertsPerRule {
 		t.Errorf("%d undelivered, %d of them firing, %d alerts", len(undelivered), firing, len(m.Alerts()))
 	}
 }

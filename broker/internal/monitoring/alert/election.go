@@ -34,9 +34,9 @@ func (r Rank) class() (class int) {
 	return class
 }
 
-// before reports whether r is a better candidate than o.
-func (r Rank) before(o Rank) bool {
-	return cmp.Or(cmp.Compare(r.class(), o.class()), cmp.Compare(r.Node, o.Node)) < 0
+// betterThan reports whether r is a better candidate than other.
+func (r Rank) betterThan(other Rank) bool {
+	return cmp.Or(cmp.Compare(r.class(), other.class()), cmp.Compare(r.Node, other.Node)) < 0
 }
 
 // Ballot is what a node tells its peers about the election.
@@ -46,7 +46,7 @@ type Ballot struct {
 	Eligible bool `json:"eligible,omitempty"`
 	// Claims is set if the node is the notifier or is about to become it. Such a node is a claimant.
 	Claims bool `json:"claims,omitempty"`
-	// Follows is the best claimant that the node hears directly. It lets two nodes that
+	// Follows is the best claimant whose ballot the node has received. It lets two nodes that
 	// cannot reach each other agree through a third.
 	Follows *Rank `json:"follows,omitempty"`
 }
@@ -65,21 +65,39 @@ func (e *Election) Round(self Rank, eligible bool, peers []Ballot) {
 	claimed := e.Ballot.Claims
 	next := Ballot{Rank: self, Eligible: eligible, Claims: eligible}
 	for _, p := range peers {
-		if p.Claims && (next.Follows == nil || p.before(*next.Follows)) {
+		if p.Claims && (next.Follows == nil || p.betterThan(*next.Follows)) {
 			next.Follows = &p.Rank
 		}
-		// A node that already claims yields only to a better claimant or to an eligible node of a better
-		// class. Any other node yields to every claimant and to every better eligible node.
-		yield := p.Claims && (!claimed || p.before(self)) ||
-			p.Eligible && (p.class() < self.class() || !claimed && p.before(self))
-		// The peer may follow a claimant whose own ballot has not reached this node. Yield to that claimant
-		// if it is better or, unless this node already claims, if it is of the same class.
-		if f := p.Follows; f != nil && f.Node != self.Node && !slices.ContainsFunc(peers, func(b Ballot) bool { return b.Node == f.Node }) {
-			yield = yield || f.before(self) || !claimed && f.class() == self.class()
+		if yieldsTo(p, self, claimed, peers) {
+			next.Claims = false
 		}
-		next.Claims = next.Claims && !yield
 	}
-	e.Ballot, e.confirmed = next, claimed && next.Claims
+	e.Ballot = next
+	e.confirmed = claimed && next.Claims
+}
+
+// yieldsTo reports whether the ballot of a peer keeps this node from claiming. claimed says whether the node
+// claimed in the last round, and peers has all ballots of this round.
+func yieldsTo(peer Ballot, self Rank, claimed bool, peers []Ballot) bool {
+	// A node that already claims yields only to a better claimant or to an eligible node of a better class.
+	// Any other node yields to every claimant and to every better eligible node.
+	if peer.Claims && (!claimed || peer.betterThan(self)) {
+		return true
+	}
+	if peer.Eligible && (peer.class() < self.class() || (!claimed && peer.betterThan(self))) {
+		return true
+	}
+
+	// The peer may follow a claimant whose own ballot has not reached this node. Yield to that claimant if it
+	// is better or, unless this node already claims, if it is of the same class.
+	claimant := peer.Follows
+	if claimant == nil || claimant.Node == self.Node {
+		return false
+	}
+	if slices.ContainsFunc(peers, func(b Ballot) bool { return b.Node == claimant.Node }) {
+		return false
+	}
+	return claimant.betterThan(self) || (!claimed && claimant.class() == self.class())
 }
 
 // Notifier returns the elected node, or -1 if none is known.

@@ -41,11 +41,11 @@ func hash(s string) uint64 {
 // notificationLog records what receivers were told, by alert key. Nodes exchange their logs
 // and keep the newer entry, so they converge in any order and without a quorum.
 type notificationLog struct {
-	entries map[string]*Entry
-	clock   int64 // the highest version seen
+	entries    map[string]*Entry
+	maxVersion int64 // the highest version seen
 }
 
-func (l *notificationLog) keys() []string { return slices.Sorted(maps.Keys(l.entries)) }
+func (l *notificationLog) sortedKeys() []string { return slices.Sorted(maps.Keys(l.entries)) }
 
 // merge stores e and returns true if e is newer than the log's entry for the same alert, or if the log has
 // none and has room. If the log already has the same notification, merge only copies its Delivered flag.
@@ -60,10 +60,13 @@ func (l *notificationLog) merge(e Entry) bool {
 		if order <= 0 {
 			return false
 		}
-	} else if len(l.entries) >= maxEntries && !l.evictFor(&e) {
-		return false
+	} else if len(l.entries) >= maxEntries {
+		if evicted := l.evictFor(&e); !evicted {
+			return false
+		}
 	}
-	l.entries[key], l.clock = &e, max(l.clock, e.Version)
+	l.entries[key] = &e
+	l.maxVersion = max(l.maxVersion, e.Version)
 	return true
 }
 
@@ -71,9 +74,9 @@ func (l *notificationLog) merge(e Entry) bool {
 // resolved entry, or if e is itself resolved and no newer than that one.
 func (l *notificationLog) evictFor(e *Entry) bool {
 	var oldest *Entry
-	for _, key := range l.keys() {
-		if c := l.entries[key]; c.State == health.Resolved && (oldest == nil || c.Version < oldest.Version) {
-			oldest = c
+	for _, key := range l.sortedKeys() {
+		if candidate := l.entries[key]; candidate.State == health.Resolved && (oldest == nil || candidate.Version < oldest.Version) {
+			oldest = candidate
 		}
 	}
 	if oldest == nil || e.State == health.Resolved && e.Version <= oldest.Version {
@@ -86,7 +89,7 @@ func (l *notificationLog) evictFor(e *Entry) bool {
 // append records a new notification about a, with a version above all that this node has seen. wall is the
 // current time in milliseconds since 1970.
 func (l *notificationLog) append(a health.Alert, wall int64) {
-	l.merge(Entry{Alert: a, Version: max(l.clock+1, wall)})
+	l.merge(Entry{Alert: a, Version: max(l.maxVersion+1, wall)})
 }
 
 // digest returns a hash of the log. Nodes compare digests to find out whether to exchange their logs.

@@ -13,8 +13,8 @@ import (
 const (
 	// fileHeader is the magic and the format version.
 	fileHeader = "PAWLHIS\x01"
-	// frameBytes is the length and checksum before each record.
-	frameBytes = 8
+	// recordHeaderBytes is the length and checksum before each record.
+	recordHeaderBytes = 8
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -29,12 +29,15 @@ func appendRecord(dst, payload []byte) []byte {
 // whole file. A file of another version has no records.
 func parseFile(data []byte) (records [][]byte, intact bool) {
 	data, ok := bytes.CutPrefix(data, []byte(fileHeader))
-	for ok && len(data) >= frameBytes {
-		size, sum, rest := binary.BigEndian.Uint32(data), binary.BigEndian.Uint32(data[4:]), data[frameBytes:]
+	for ok && len(data) >= recordHeaderBytes {
+		size := binary.BigEndian.Uint32(data)
+		sum := binary.BigEndian.Uint32(data[4:])
+		rest := data[recordHeaderBytes:]
 		if size == 0 || int64(size) > int64(len(rest)) || crc32.Checksum(rest[:size], castagnoli) != sum {
 			break
 		}
-		records, data = append(records, rest[:size]), rest[size:]
+		records = append(records, rest[:size])
+		data = rest[size:]
 	}
 	return records, ok && len(data) == 0
 }
@@ -59,9 +62,11 @@ func newRow(at int64, node int32) row {
 // encode returns the row as varints: the time, the node, and for each column the mean and the maximum. The
 // maximum is stored as its distance from the mean, which takes fewer bytes.
 func (r *row) encode() []byte {
-	b := binary.AppendVarint(binary.AppendVarint(nil, r.at), int64(r.node))
+	b := binary.AppendVarint(nil, r.at)
+	b = binary.AppendVarint(b, int64(r.node))
 	for i, mean := range r.mean {
-		b = binary.AppendVarint(binary.AppendVarint(b, mean), r.max[i]-mean)
+		b = binary.AppendVarint(b, mean)
+		b = binary.AppendVarint(b, r.max[i]-mean)
 	}
 	return b
 }
@@ -73,10 +78,16 @@ func decodeRow(b []byte) (r row, ok bool) {
 	// next consumes one varint of b, and clears ok if that is truncated or malformed.
 	next := func() int64 {
 		v, n := binary.Varint(b)
-		b, ok = b[max(n, 0):], ok && n > 0
+		if n > 0 {
+			b = b[n:]
+		} else {
+			ok = false
+		}
 		return v
 	}
-	r = newRow(next(), int32(next()))
+	at := next()
+	node := int32(next())
+	r = newRow(at, node)
 	for i := 0; i < health.Columns && len(b) > 0; i++ {
 		r.mean[i] = next()
 		r.max[i] = r.mean[i] + next()

@@ -26,9 +26,9 @@ const (
 	stateFile = Dir + "/state"
 
 	// Durations in milliseconds, the unit of all times in this package.
-	minute = 60_000
-	hour   = 60 * minute
-	day    = 24 * hour
+	minuteMs = 60_000
+	hourMs   = 60 * minuteMs
+	dayMs    = 24 * hourMs
 )
 
 // Store is a node's history. It is safe for concurrent use.
@@ -60,12 +60,12 @@ func New(fsys vfs.FS, maxBytes int64) *Store {
 	return &Store{
 		fs: fsys, maxStateBytes: 2 * share, // twice that while it is replaced
 		tiers: [...]tier{
-			{stream: newStream("10s", 2, hour, day), stepMs: 10_000},
-			{stream: newStream("5m", 4, day, 30*day), stepMs: 5 * minute},
-			{stream: newStream("1h", 3, day, 30*day), stepMs: hour},
+			{stream: newStream("10s", 2, hourMs, dayMs), stepMs: 10_000},
+			{stream: newStream("5m", 4, dayMs, 30*dayMs), stepMs: 5 * minuteMs},
+			{stream: newStream("1h", 3, dayMs, 30*dayMs), stepMs: hourMs},
 		},
-		events:   newStream("events", 1, day, 30*day),
-		activity: newStream("activity", 2, day, 30*day),
+		events:   newStream("events", 1, dayMs, 30*dayMs),
+		activity: newStream("activity", 2, dayMs, 30*dayMs),
 	}
 }
 
@@ -88,7 +88,7 @@ func (s *Store) load() error {
 	}
 	// The previous process did not write the unfinished steps of the two coarser tiers. Rebuild them from
 	// the finest.
-	return cmp.Or(err, s.tiers[1].recover(&s.tiers[0]), s.tiers[2].recover(&s.tiers[0]))
+	return cmp.Or(err, s.tiers[1].rebuildCurrentStep(&s.tiers[0]), s.tiers[2].rebuildCurrentStep(&s.tiers[0]))
 }
 
 // Append stores rows and events. After an error some of them are lost.
@@ -142,8 +142,8 @@ func (s *Store) SaveState(state []byte) error {
 	return s.fs.Rename(stateFile+".tmp", stateFile)
 }
 
-// State returns the saved state, or nil if it is missing or corrupt.
-func (s *Store) State() []byte {
+// LoadState returns the saved state, or nil if it is missing or corrupt.
+func (s *Store) LoadState() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if records, _ := parseFile(readFile(s.fs, stateFile, s.maxStateBytes)); len(records) > 0 {

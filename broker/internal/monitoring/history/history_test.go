@@ -15,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-const epoch = 20_000 * day
+const epoch = 20_000 * dayMs
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -69,13 +69,13 @@ func TestDownsamplingAcrossRestarts(t *testing.T) {
 			s = New(fsys, MinBytes)
 		}
 	}
-	must(t, s.Append(rowAt(epoch+2*hour-1, health.Missing), nil))
+	must(t, s.Append(rowAt(epoch+2*hourMs-1, health.Missing), nil))
 	for _, count := range []int64{2, 24, 120, 720} {
 		var want []Point
 		for i, n := int64(0), 720/count; i < 720; i += n {
 			want = append(want, Point{epoch + i*10_000, 2*i + n - 1, 2 * (i + n - 1)})
 		}
-		if got := points(t, s, epoch, epoch+2*hour, int(count)); !reflect.DeepEqual(got, want) {
+		if got := points(t, s, epoch, epoch+2*hourMs, int(count)); !reflect.DeepEqual(got, want) {
 			t.Errorf("%d points: %v, want %v", count, got, want)
 		}
 	}
@@ -83,10 +83,10 @@ func TestDownsamplingAcrossRestarts(t *testing.T) {
 
 func TestThirtyDaysWithinTheSmallestLimit(t *testing.T) {
 	dir := t.TempDir()
-	s, end := New(vfs.OS(dir), MinBytes), int64(epoch+35*day)
-	for at := int64(epoch); at < end; at += 5 * minute {
+	s, end := New(vfs.OS(dir), MinBytes), int64(epoch+35*dayMs)
+	for at := int64(epoch); at < end; at += 5 * minuteMs {
 		must(t, s.Append(rowAt(at, 1<<40), event(at, "isr")))
-		if at%day == 0 {
+		if at%dayMs == 0 {
 			must(t, s.Append(nil, event(at, "alert")))
 			must(t, s.SaveState(make([]byte, MinBytes/9)))
 			if _, size := files(t, dir); size > MinBytes {
@@ -95,13 +95,13 @@ func TestThirtyDaysWithinTheSmallestLimit(t *testing.T) {
 		}
 	}
 	s = New(vfs.OS(dir), MinBytes)
-	if got := len(points(t, s, end-30*day, end, 2000)); got != 30*24 {
+	if got := len(points(t, s, end-30*dayMs, end, 2000)); got != 30*24 {
 		t.Errorf("%d points, want one for each hour", got)
 	}
-	if got := events(t, s, "alert"); len(got) != 31 || got[0].At != end-day {
+	if got := events(t, s, "alert"); len(got) != 31 || got[0].At != end-dayMs {
 		t.Errorf("%d alerts, want those of 30 days and today, newest first", len(got))
 	}
-	must(t, s.Append(nil, event(end+1000*day, "alert")))
+	must(t, s.Append(nil, event(end+1000*dayMs, "alert")))
 	if got := len(events(t, s, "alert")); got < 30 {
 		t.Errorf("a clock jump left %d alerts", got)
 	}
@@ -116,7 +116,7 @@ func TestCapacityOfTheDefaultLimit(t *testing.T) {
 	s := New(nil, 64<<20)
 	for i, nodes := range []int64{5, 10, 95} {
 		tier := &s.tiers[i]
-		if need := nodes * (tier.retentionMs + tier.spanMs) / tier.stepMs * int64(frameBytes+len(r.encode())); need > tier.maxBytes-maxSegmentBytes {
+		if need := nodes * (tier.retentionMs + tier.spanMs) / tier.stepMs * int64(recordHeaderBytes+len(r.encode())); need > tier.maxBytes-maxSegmentBytes {
 			t.Errorf("%s: %d nodes need %d of %d bytes", tier.name, nodes, need, tier.maxBytes)
 		}
 	}
@@ -136,8 +136,8 @@ func TestDamageLosesOnlyOldRecords(t *testing.T) {
 		dir := t.TempDir()
 		s := New(vfs.OS(dir), MinBytes)
 		must(t, s.Append(nil, slices.Repeat(event(epoch, "node"), 3)))
-		if must(t, s.SaveState([]byte("state"))); string(s.State()) != "state" {
-			t.Fatalf("state %q", s.State())
+		if must(t, s.SaveState([]byte("state"))); string(s.LoadState()) != "state" {
+			t.Fatalf("state %q", s.LoadState())
 		}
 		names, _ := files(t, dir)
 		for _, file := range names {
@@ -146,8 +146,8 @@ func TestDamageLosesOnlyOldRecords(t *testing.T) {
 		}
 		s = New(vfs.OS(dir), MinBytes)
 		must(t, s.Append(nil, event(epoch, "node")))
-		if got := len(events(t, s, "node")); got != c.left+1 || s.State() != nil {
-			t.Errorf("%s: %d events, state %q", name, got, s.State())
+		if got := len(events(t, s, "node")); got != c.left+1 || s.LoadState() != nil {
+			t.Errorf("%s: %d events, state %q", name, got, s.LoadState())
 		}
 	}
 }

@@ -90,7 +90,7 @@ func (s *Store) Series(q Query) ([]Series, error) {
 	}
 	limit := min(cmp.Or(q.MaxPoints, defaultLimit), maxPoints)
 	// Divide the range by the limit, rounding up, to get the shortest step that the result may have.
-	step := min((q.To-q.From-1)/int64(limit)+1, 365*day)
+	step := min((q.To-q.From-1)/int64(limit)+1, 365*dayMs)
 
 	s.mu.Lock()
 	if err := s.load(); !s.loaded {
@@ -98,12 +98,13 @@ func (s *Store) Series(q Query) ([]Series, error) {
 		return nil, err
 	}
 	t := s.tierFor(q.From, step)
-	// The data is in the tier's files, except for the current step, whose rows (open) are still in memory.
-	segments, open := t.overlapping(q.From, q.To), t.openRows()
+	// The data is in the tier's files, except for the current step, whose rows are still in memory.
+	segments := t.overlapping(q.From, q.To)
+	currentRows := t.currentRows()
 	s.mu.Unlock()
 
 	// Round the step up to a multiple of the tier's, so that every stored row falls into exactly one step.
-	step = floor(step+t.stepMs-1, t.stepMs)
+	step = roundDown(step+t.stepMs-1, t.stepMs)
 	steps := map[int32]map[int64][]aggregate{} // by node, time and selected column
 	// add merges a row into its step, unless the row lies outside the queried range.
 	add := func(r row) {
@@ -113,28 +114,34 @@ func (s *Store) Series(q Query) ([]Series, error) {
 		if steps[r.node] == nil {
 			steps[r.node] = map[int64][]aggregate{}
 		}
-		byTime, at := steps[r.node], floor(r.at, step)
+		byTime := steps[r.node]
+		at := roundDown(r.at, step)
 		if byTime[at] == nil {
 			byTime[at] = make([]aggregate, len(columns))
 		}
-		for i, c := range columns {
-			byTime[at][i].add(r.mean[c], r.max[c])
+		for i, column := range columns {
+			byTime[at][i].add(r.mean[column], r.max[column])
 		}
 	}
-	for _, g := range segments {
-		for _, record := range s.read(&t.stream, g) {
+	for _, seg := range segments {
+		for _, record := range s.readSegment(&t.stream, seg) {
 			if r, ok := decodeRow(record); ok {
 				add(r)
 			}
 		}
 	}
-	for _, r := range open {
+	for _, r := range currentRows {
 		add(r)
 	}
 
-	// Turn the merged steps into one Series for each column and node.
+	return toSeries(steps, columns, step, limit), nil
+}
+
+// toSeries turns merged steps into one Series for each column and node, with at most limit points. steps is
+// indexed by node, time and position in columns.
+func toSeries(steps map[int32]map[int64][]aggregate, columns []int, stepMs int64, limit int) []Series {
 	result := []Series{}
-	for i, c := range columns {
+	for i, column := range columns {
 		for _, node := range slices.Sorted(maps.Keys(steps)) {
 			var points []Point
 			for _, at := range slices.Sorted(maps.Keys(steps[node])) {
@@ -142,13 +149,15 @@ func (s *Store) Series(q Query) ([]Series, error) {
 					points = append(points, Point{at, a.sum / a.count, a.max})
 				}
 			}
-			// A range that is not aligned to the steps may touch one more than the limit. Drop the oldest.
-			if len(points) > 0 {
-				result = append(result, Series{health.SeriesNames()[c], node, step, points[max(len(points)-limit, 0):]})
+			if len(points) == 0 {
+				continue
 			}
+			// A range that is not aligned to the steps may touch one more than the limit. Drop the oldest.
+			points = points[max(len(points)-limit, 0):]
+			result = append(result, Series{Name: health.SeriesNames()[column], Node: node, StepMs: stepMs, Points: points})
 		}
 	}
-	return result, nil
+	return result
 }
 
 // tierFor returns the coarsest tier whose step is at most stepMs, or else the finest. If that tier has
@@ -158,29 +167,29 @@ func (s *Store) tierFor(from, stepMs int64) *tier {
 		t := &s.tiers[i]
 		// Segments are numbered from 0, so a higher first number means that older ones have been deleted.
 		trimmed := len(t.segments) > 0 && t.segments[0].seq > 0
-		if s.tiers[i+1].stepMs > stepMs && (!trimmed || t.oldest() <= from) {
+		if s.tiers[i+1].stepMs > stepMs && (!trimmed || t.oldestRowTime() <= from) {
 			return t
 		}
 	}
 	return &s.tiers[len(s.tiers)-1]
 }
 
-// oldest returns the time of the first row of a tier that has segments. If the first segment is empty or
+// oldestRowTime returns the time of the first row of a tier that has segments. If the first segment is empty or
 // unreadable, it returns the end of that segment's time span.
-func (t *tier) oldest() int64 {
-	if records, _ := t.read(t.segments[0]); len(records) > 0 {
+func (t *tier) oldestRowTime() int64 {
+	if records, _ := t.readSegment(t.segments[0]); len(records) > 0 {
 		r, _ := decodeRow(records[0])
 		return r.at
 	}
 	return t.segments[0].start + t.spanMs
 }
 
-// read returns the records of one segment. Queries take the lock for one file at a time, so that they do
+// readSegment returns the records of one segment. Queries take the lock for one file at a time, so that they do
 // not hold up Append. A segment that has been deleted in the meantime has no records.
-func (s *Store) read(st *stream, g segment) [][]byte {
+func (s *Store) readSegment(st *stream, seg segment) [][]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	records, _ := st.read(g)
+	records, _ := st.readSegment(seg)
 	return records
 }
 
@@ -197,24 +206,30 @@ func (s *Store) Events(q EventQuery) ([]health.Event, error) {
 	}
 	// Events are in two streams: the frequent ones about partitions and groups (activity), and those about
 	// nodes, the controller and alerts (major). Take the newest of each, and merge them.
-	activity, major := s.activity.overlapping(q.From, q.To), s.events.overlapping(q.From, q.To)
+	activity := s.activity.overlapping(q.From, q.To)
+	major := s.events.overlapping(q.From, q.To)
 	s.mu.Unlock()
-	events := append(s.newest(&s.activity, activity, q), s.newest(&s.events, major, q)...)
+	events := append(s.newestEvents(&s.activity, activity, q), s.newestEvents(&s.events, major, q)...)
 	slices.SortStableFunc(events, func(a, b health.Event) int { return cmp.Compare(b.At, a.At) })
 	return events[:min(len(events), q.Limit)], nil
 }
 
-// newest returns up to q.Limit matching events from segments of st, the last written first. It skips
+// newestEvents returns up to q.Limit matching events from segments of st, the last written first. It skips
 // records that it cannot decode.
-func (s *Store) newest(st *stream, segments []segment, q EventQuery) []health.Event {
+func (s *Store) newestEvents(st *stream, segments []segment, q EventQuery) []health.Event {
 	events := []health.Event{}
-	for _, g := range slices.Backward(segments) {
-		for _, record := range slices.Backward(s.read(st, g)) {
+	for _, seg := range slices.Backward(segments) {
+		for _, record := range slices.Backward(s.readSegment(st, seg)) {
 			var e health.Event
-			if json.Unmarshal(record, &e) != nil || e.At < q.From || e.At >= q.To || q.Match != nil && !q.Match(&e) {
+			if err := json.Unmarshal(record, &e); err != nil {
 				continue
 			}
-			if events = append(events, e); len(events) == q.Limit {
+			inRange := q.From <= e.At && e.At < q.To
+			if !inRange || (q.Match != nil && !q.Match(&e)) {
+				continue
+			}
+			events = append(events, e)
+			if len(events) == q.Limit {
 				return events
 			}
 		}

@@ -28,67 +28,71 @@ type stream struct {
 
 // segment describes one file of a stream.
 type segment struct {
-	seq, start, bytes int64 // sequence number, start of its time span, and file size
+	seq   int64 // sequence number
+	start int64 // of its time span
+	bytes int64
 }
 
-func (s *stream) path(g segment) string {
-	return path.Join(Dir, fmt.Sprintf("%s-%010d-%d", s.name, g.seq, g.start))
+func (s *stream) path(seg segment) string {
+	return path.Join(Dir, fmt.Sprintf("%s-%010d-%d", s.name, seg.seq, seg.start))
 }
 
 // load finds the stream's segments among the sorted file names of the directory.
 func (s *stream) load(names []string) {
 	for _, name := range names {
-		var g segment
-		// Parse the name into g, and skip the file unless that is exactly the name that path gives g.
-		if _, err := fmt.Sscanf(name, s.name+"-%d-%d", &g.seq, &g.start); err != nil || path.Base(s.path(g)) != name {
+		var seg segment
+		_, err := fmt.Sscanf(name, s.name+"-%d-%d", &seg.seq, &seg.start)
+		// Skip a file whose name is not exactly that of a segment of this stream.
+		if err != nil || path.Base(s.path(seg)) != name {
 			continue
 		}
-		if f, err := s.fs.Open(s.path(g)); err == nil {
-			g.bytes, _ = f.Size() // an unreadable segment counts as empty
+		if f, err := s.fs.Open(s.path(seg)); err == nil {
+			seg.bytes, _ = f.Size() // an unreadable segment counts as empty
 			f.Close()
 		}
-		s.segments = append(s.segments, g)
+		s.segments = append(s.segments, seg)
 	}
 	if n := len(s.segments); n > 0 {
-		_, intact := s.read(s.segments[n-1])
+		_, intact := s.readSegment(s.segments[n-1])
 		s.sealed = !intact
 	}
 }
 
-func (s *stream) read(g segment) (records [][]byte, intact bool) {
-	return parseFile(readFile(s.fs, s.path(g), maxSegmentBytes))
+func (s *stream) readSegment(seg segment) (records [][]byte, intact bool) {
+	return parseFile(readFile(s.fs, s.path(seg), maxSegmentBytes))
 }
 
 // overlapping returns the segments that may have records in [from, to).
 func (s *stream) overlapping(from, to int64) []segment {
-	return slices.DeleteFunc(slices.Clone(s.segments), func(g segment) bool { return g.start >= to || g.start+s.spanMs <= from })
+	return slices.DeleteFunc(slices.Clone(s.segments), func(seg segment) bool { return seg.start >= to || seg.start+s.spanMs <= from })
 }
 
 // append writes a record with the time at. It extends the last segment if that is not sealed, covers the
 // same time span and has room. Otherwise it deletes old segments as needed and starts a new one.
 func (s *stream) append(at int64, payload []byte) error {
-	// limit is the size of a full segment. It is at most an eighth of the stream, so that deleting one
-	// segment loses only a small part of the history.
-	data, limit := appendRecord(nil, payload), min(s.maxBytes/8, maxSegmentBytes)
-	if int64(len(fileHeader)+len(data)) > limit {
+	data := appendRecord(nil, payload)
+	// A segment is at most an eighth of the stream, so that deleting one loses only a small part of the
+	// history.
+	fullSegmentBytes := min(s.maxBytes/8, maxSegmentBytes)
+	if int64(len(fileHeader)+len(data)) > fullSegmentBytes {
 		return fmt.Errorf("a record of %d bytes does not fit in a segment of %s", len(payload), s.name)
 	}
-	next := segment{start: floor(at, s.spanMs)}
+	next := segment{start: roundDown(at, s.spanMs)}
 	if n := len(s.segments); n > 0 {
 		last := &s.segments[n-1]
-		if !s.sealed && last.start == next.start && last.bytes+int64(len(data)) <= limit {
+		if !s.sealed && last.start == next.start && last.bytes+int64(len(data)) <= fullSegmentBytes {
 			err := writeFile(s.fs.Open, s.path(*last), last.bytes, data)
 			last.bytes += int64(len(data))
-			// A failed write seals the segment. Return the outcome, good or bad, unless the file is gone
-			// because an operator has deleted the history: then write the record to a new segment.
-			if s.sealed = err != nil; !errors.Is(err, fs.ErrNotExist) {
+			s.sealed = err != nil
+			// If an operator has deleted the history, the file is gone, and the record goes to a new segment.
+			if !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
 		next.seq = last.seq + 1
 	}
 	// Leave room for the new segment to grow to its full size.
-	if err := s.trim(at, s.maxBytes-limit); err != nil {
+	if err := s.trim(at, s.maxBytes-fullSegmentBytes); err != nil {
 		return err
 	}
 	data = append([]byte(fileHeader), data...)
@@ -96,7 +100,8 @@ func (s *stream) append(at int64, payload []byte) error {
 		return err
 	}
 	next.bytes = int64(len(data))
-	s.segments, s.sealed = append(s.segments, next), false
+	s.segments = append(s.segments, next)
+	s.sealed = false
 	return nil
 }
 
@@ -107,24 +112,27 @@ const maxExpiredAtOnce = 2
 // only until the call has deleted maxExpiredAtOnce in all.
 func (s *stream) trim(now, maxBytes int64) error {
 	var total int64
-	for _, g := range s.segments {
-		total += g.bytes
+	for _, seg := range s.segments {
+		total += seg.bytes
 	}
 	for deleted := 0; len(s.segments) > 0; deleted++ {
-		g := s.segments[0]
-		if expired := g.start+s.spanMs+s.retentionMs <= now; total <= maxBytes && (!expired || deleted >= maxExpiredAtOnce) {
+		seg := s.segments[0]
+		expired := seg.start+s.spanMs+s.retentionMs <= now
+		mustDelete := total > maxBytes || (expired && deleted < maxExpiredAtOnce)
+		if !mustDelete {
 			break
 		}
-		if err := s.fs.Remove(s.path(g)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := s.fs.Remove(s.path(seg)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		s.segments, total = s.segments[1:], total-g.bytes
+		s.segments = s.segments[1:]
+		total -= seg.bytes
 	}
 	return nil
 }
 
-// floor rounds at down to a multiple of step.
-func floor(at, step int64) int64 { return at - (at%step+step)%step }
+// roundDown rounds at down to a multiple of step.
+func roundDown(at, step int64) int64 { return at - (at%step+step)%step }
 
 // readFile returns as much of the start of a file as can be read.
 func readFile(fsys vfs.FS, name string, maxBytes int64) []byte {

@@ -16,7 +16,9 @@ type aggregate struct{ sum, count, max int64 }
 // saturates instead of overflowing.
 func (a *aggregate) add(mean, peak int64) {
 	if mean >= 0 {
-		a.sum, a.count, a.max = a.sum+min(mean, math.MaxInt64-a.sum), a.count+1, max(a.max, peak)
+		a.sum += min(mean, math.MaxInt64-a.sum)
+		a.count++
+		a.max = max(a.max, peak)
 	}
 }
 
@@ -25,42 +27,42 @@ func (a *aggregate) add(mean, peak int64) {
 type tier struct {
 	stream
 	stepMs int64
-	// open accumulates the current step, which begins at openAt, by node. It is written to the stream
+	// currentStep accumulates, by node, the step that begins at currentStepAt. It is written to the stream
 	// when the next step begins.
-	open   map[int32]*[health.Columns]aggregate
-	openAt int64
+	currentStep   map[int32]*[health.Columns]aggregate
+	currentStepAt int64
 }
 
-// add accumulates r in the open step. If r belongs to another step, add first writes the open one. An error
-// is from that write, and r is accumulated regardless.
+// add accumulates r in the current step. If r belongs to another step, add first writes the current one. An
+// error is from that write, and r is accumulated regardless.
 func (t *tier) add(r row) (err error) {
-	if at := floor(r.at, t.stepMs); at != t.openAt || t.open == nil {
+	if at := roundDown(r.at, t.stepMs); at != t.currentStepAt || t.currentStep == nil {
 		err = t.flush()
-		t.openAt = at
+		t.currentStepAt = at
 	}
-	if t.open[r.node] == nil {
-		t.open[r.node] = new([health.Columns]aggregate)
+	if t.currentStep[r.node] == nil {
+		t.currentStep[r.node] = new([health.Columns]aggregate)
 	}
 	for i := range r.mean {
-		t.open[r.node][i].add(r.mean[i], r.max[i])
+		t.currentStep[r.node][i].add(r.mean[i], r.max[i])
 	}
 	return err
 }
 
-// flush writes the rows of the open step and empties it, even after an error.
+// flush writes the rows of the current step and empties it, even after an error.
 func (t *tier) flush() (err error) {
-	for _, r := range t.openRows() {
+	for _, r := range t.currentRows() {
 		err = cmp.Or(err, t.append(r.at, r.encode()))
 	}
-	t.open = map[int32]*[health.Columns]aggregate{}
+	t.currentStep = map[int32]*[health.Columns]aggregate{}
 	return err
 }
 
-// openRows returns what the open step has accumulated so far, as one row per node.
-func (t *tier) openRows() (rows []row) {
-	for _, node := range slices.Sorted(maps.Keys(t.open)) {
-		r := newRow(t.openAt, node)
-		for i, a := range t.open[node] {
+// currentRows returns what the current step has accumulated so far, as one row per node.
+func (t *tier) currentRows() (rows []row) {
+	for _, node := range slices.Sorted(maps.Keys(t.currentStep)) {
+		r := newRow(t.currentStepAt, node)
+		for i, a := range t.currentStep[node] {
 			if a.count > 0 {
 				r.mean[i], r.max[i] = a.sum/a.count, a.max
 			}
@@ -70,20 +72,20 @@ func (t *tier) openRows() (rows []row) {
 	return rows
 }
 
-// recover rebuilds the step that the previous process had not yet written, from the rows of the finest
+// rebuildCurrentStep rebuilds the step that the previous process had not yet written, from the rows of the finest
 // tier.
-func (t *tier) recover(finest *tier) (err error) {
+func (t *tier) rebuildCurrentStep(finest *tier) (err error) {
 	// from is the end of the last step that this tier has written, or 0 if there is none.
 	var from int64
-	for _, g := range slices.Backward(t.segments) {
-		if records, _ := t.read(g); len(records) > 0 {
+	for _, seg := range slices.Backward(t.segments) {
+		if records, _ := t.readSegment(seg); len(records) > 0 {
 			last, _ := decodeRow(records[len(records)-1])
 			from = last.at + t.stepMs
 			break
 		}
 	}
-	for _, g := range finest.overlapping(from, math.MaxInt64) {
-		records, _ := finest.read(g)
+	for _, seg := range finest.overlapping(from, math.MaxInt64) {
+		records, _ := finest.readSegment(seg)
 		for _, record := range records {
 			if r, ok := decodeRow(record); ok && r.at >= from {
 				err = cmp.Or(err, t.add(r))

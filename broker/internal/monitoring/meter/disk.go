@@ -11,9 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// groupGap is the shortest time between the results of different commit groups. A commit group is the
+// minCommitGroupGap is the shortest time between the results of different commit groups. A commit group is the
 // appends that share one sync, and its results arrive back to back.
-const groupGap = 100 * time.Microsecond
+const minCommitGroupGap = 100 * time.Microsecond
 
 // Disk measures disk jobs: appends to partition logs (job.Append) and writes of the metadata log
 // (job.SaveQuorum). It queues the submission time of each job, and matches results to them by order.
@@ -21,29 +21,30 @@ type Disk struct {
 	counters telemetry.Disk
 	// saves has the submission times of the outstanding writes of the metadata log.
 	saves startTimes
-	dirs  []dirTimes // by job.Dir
+	dirs  []dirMeter // by job.Dir
 }
 
-// dirTimes has the outstanding appends and the counters of one directory.
-type dirTimes struct {
-	appends     startTimes
-	lastAppend  clock.Instant // when it completed
-	commits     telemetry.Histogram
-	appendBytes int64
+// dirMeter has the outstanding appends and the counters of one directory.
+type dirMeter struct {
+	appends          startTimes
+	lastAppendDoneAt clock.Instant
+	commits          telemetry.Histogram
+	appendBytes      int64
 }
 
 // dir returns the state of a data directory, and creates it on first use.
-func (m *Disk) dir(index job.Dir) *dirTimes {
+func (m *Disk) dir(index job.Dir) *dirMeter {
 	for int(index) >= len(m.dirs) {
-		m.dirs = append(m.dirs, dirTimes{})
+		m.dirs = append(m.dirs, dirMeter{})
 	}
 	return &m.dirs[index]
 }
 
-// Submitted starts the timer of a job.
-func (m *Disk) Submitted(j job.Job, now clock.Instant) {
+// JobSubmitted starts the timer of a job.
+func (m *Disk) JobSubmitted(j job.Job, now clock.Instant) {
 	// Unwrap separates a job from the data directory that it is addressed to.
-	switch dir, j := job.Unwrap(j); j.(type) {
+	dir, j := job.Unwrap(j)
+	switch j.(type) {
 	case job.Append:
 		m.dir(dir).appends.push(now)
 	case job.SaveQuorum:
@@ -51,19 +52,19 @@ func (m *Disk) Submitted(j job.Job, now clock.Instant) {
 	}
 }
 
-// Done records the result of a job. The writes of a directory complete in the order of their submission.
-func (m *Disk) Done(res *job.Result, now clock.Instant) {
+// JobDone records the result of a job. The writes of a directory complete in the order of their submission.
+func (m *Disk) JobDone(res *job.Result, now clock.Instant) {
 	// An early result only says that an append is readable. Its final result follows after the sync.
 	if res.Early {
 		return
 	}
 	if res.Err != nil {
-		m.Failed(res.Err)
+		m.CountError(res.Err)
 	}
 	switch j := res.Job.(type) {
 	case job.Append:
 		if start, ok := m.dir(res.Dir).appends.pop(); ok && res.Err == nil {
-			m.appended(m.dir(res.Dir), &j, start, now)
+			m.recordAppend(m.dir(res.Dir), &j, start, now)
 		}
 	case job.SaveQuorum:
 		if start, ok := m.saves.pop(); ok && res.Err == nil {
@@ -72,27 +73,27 @@ func (m *Disk) Done(res *job.Result, now clock.Instant) {
 	}
 }
 
-// appended records a successful append that was submitted at start.
-func (m *Disk) appended(d *dirTimes, j *job.Append, start, now clock.Instant) {
+// recordAppend records a successful append that was submitted at start.
+func (m *Disk) recordAppend(d *dirMeter, j *job.Append, start, now clock.Instant) {
 	m.counters.Appends.Observe(now.Sub(start))
 	for _, b := range j.Batches {
 		m.counters.AppendBytes += int64(len(b))
 		d.appendBytes += int64(len(b))
 	}
 	// Count each commit group once, at its first result. This result begins a new group if its append was
-	// submitted after the previous one completed, or if it arrives more than groupGap after that one. The
+	// submitted after the previous one completed, or if it arrives more than minCommitGroupGap after that one. The
 	// group's duration excludes the wait for the previous group.
-	if start >= d.lastAppend || now.Sub(d.lastAppend) > groupGap {
-		service := now.Sub(max(start, d.lastAppend))
-		m.counters.Commits.Observe(service)
-		d.commits.Observe(service)
+	if start >= d.lastAppendDoneAt || now.Sub(d.lastAppendDoneAt) > minCommitGroupGap {
+		duration := now.Sub(max(start, d.lastAppendDoneAt))
+		m.counters.Commits.Observe(duration)
+		d.commits.Observe(duration)
 	}
-	d.lastAppend = now
+	d.lastAppendDoneAt = now
 }
 
-// Failed counts a disk error by its cause. Errors of normal operation, such as a read
+// CountError counts a disk error by its cause. Errors of normal operation, such as a read
 // that races with a deletion, are ignored.
-func (m *Disk) Failed(err error) {
+func (m *Disk) CountError(err error) {
 	switch {
 	case errors.Is(err, storage.ErrNoSpace):
 		m.counters.NoSpaceErrors++
@@ -109,7 +110,8 @@ func (m *Disk) Sample(s *telemetry.Sample) { s.Disk = m.counters }
 // SampleDirs sets the counters of each directory.
 func (m *Disk) SampleDirs(dirs []telemetry.Dir) {
 	for i := range min(len(dirs), len(m.dirs)) {
-		dirs[i].Commits, dirs[i].AppendBytes = m.dirs[i].commits, m.dirs[i].appendBytes
+		dirs[i].Commits = m.dirs[i].commits
+		dirs[i].AppendBytes = m.dirs[i].appendBytes
 	}
 }
 
@@ -122,7 +124,9 @@ type startTimes struct {
 func (q *startTimes) push(t clock.Instant) {
 	// Once more than half of the slice has been popped, move the remainder to the front.
 	if q.head > len(q.times)/2 {
-		q.times, q.head = q.times[:copy(q.times, q.times[q.head:])], 0
+		n := copy(q.times, q.times[q.head:])
+		q.times = q.times[:n]
+		q.head = 0
 	}
 	q.times = append(q.times, t)
 }

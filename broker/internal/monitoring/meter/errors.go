@@ -33,7 +33,7 @@ func (a *apiMeter) countErrors(body wire.Body) {
 	default:
 		if v := reflect.Indirect(reflect.ValueOf(body)); v.Kind() == reflect.Struct {
 			// a.layout caches where the error codes are in this API's response type.
-			if a.layout == nil || a.layout.of != v.Type() {
+			if a.layout == nil || a.layout.structType != v.Type() {
 				a.layout = layoutOf(v.Type())
 			}
 			a.layout.visit(v, a.countError)
@@ -54,9 +54,9 @@ func (a *apiMeter) countError(code int16) {
 
 // errorLayout locates the error codes in a struct type.
 type errorLayout struct {
-	of    reflect.Type
-	code  int // index of the field ErrorCode, or -1
-	lists []errorList
+	structType reflect.Type
+	codeField  int // index of the field ErrorCode, or -1
+	lists      []errorList
 }
 
 // errorList is a slice field whose elements contain error codes.
@@ -67,13 +67,14 @@ type errorList struct {
 
 // layoutOf finds the ErrorCode fields of the struct type t and, recursively, of its slices of structs.
 func layoutOf(t reflect.Type) *errorLayout {
-	l := &errorLayout{of: t, code: -1}
+	l := &errorLayout{structType: t, codeField: -1}
 	for i := range t.NumField() {
-		switch f := t.Field(i); {
+		f := t.Field(i)
+		switch {
 		case f.Name == "ErrorCode" && f.Type.Kind() == reflect.Int16:
-			l.code = i
+			l.codeField = i
 		case f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct:
-			if element := layoutOf(f.Type.Elem()); element.code >= 0 || len(element.lists) > 0 {
+			if element := layoutOf(f.Type.Elem()); element.codeField >= 0 || len(element.lists) > 0 {
 				l.lists = append(l.lists, errorList{i, element})
 			}
 		}
@@ -81,10 +82,10 @@ func layoutOf(t reflect.Type) *errorLayout {
 	return l
 }
 
-// visit calls f with every error code in v, which must be of type l.of.
+// visit calls f with every error code in v, which must be of type l.structType.
 func (l *errorLayout) visit(v reflect.Value, f func(code int16)) {
-	if l.code >= 0 {
-		f(int16(v.Field(l.code).Int()))
+	if l.codeField >= 0 {
+		f(int16(v.Field(l.codeField).Int()))
 	}
 	for _, list := range l.lists {
 		elements := v.Field(list.field)

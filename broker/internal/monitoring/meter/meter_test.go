@@ -36,7 +36,7 @@ func TestRequestsCompleteOutOfOrder(t *testing.T) {
 	m.Replied(wire.Caller{Conn: 1}, &kmsg.OffsetCommitResponse{Topics: []kmsg.OffsetCommitResponseTopic{
 		{Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: 16}, {}, {ErrorCode: 3}, {ErrorCode: 16}}},
 	}}, 7*ms)
-	m.Closed(1)
+	m.ConnectionClosed(1)
 	m.Replied(wire.Caller{Conn: 1, Seq: 2}, nil, 9*ms)
 
 	var s telemetry.Sample
@@ -55,17 +55,17 @@ func TestCommitGroupsExcludeQueueing(t *testing.T) {
 	var m Disk
 	j := job.Append{Write: storage.Write{Batches: []record.Batch{make([]byte, 100)}}}
 	for _, at := range []clock.Instant{10, 11, 12} {
-		m.Submitted(j, at*ms)
+		m.JobSubmitted(j, at*ms)
 	}
-	m.Done(&job.Result{Job: j, Early: true}, 13*ms)
+	m.JobDone(&job.Result{Job: j, Early: true}, 13*ms)
 	for _, at := range []clock.Instant{15, 20, 20} {
-		m.Done(&job.Result{Job: j}, at*ms)
+		m.JobDone(&job.Result{Job: j}, at*ms)
 	}
 	wantHistogram(t, "appends", m.counters.Appends, 3, 5+9+8)
 	wantHistogram(t, "commits", m.counters.Commits, 2, 5+5)
 
 	for _, err := range []error{syscall.EIO, storage.ErrNoSpace, &storage.DamageError{}, storage.ErrGone} {
-		m.Done(&job.Result{Job: job.Read{}, Err: fmt.Errorf("read: %w", err)}, 30*ms)
+		m.JobDone(&job.Result{Job: job.Read{}, Err: fmt.Errorf("read: %w", err)}, 30*ms)
 	}
 	if c := m.counters; c.AppendBytes != 300 || c.IOErrors != 1 || c.NoSpaceErrors != 1 || c.CorruptionErrors != 1 {
 		t.Errorf("counters are %+v", c)
@@ -75,10 +75,10 @@ func TestCommitGroupsExcludeQueueing(t *testing.T) {
 func TestCommitsAreCountedPerDirectory(t *testing.T) {
 	var m Disk
 	j := job.Append{Write: storage.Write{Batches: []record.Batch{make([]byte, 100)}}}
-	m.Submitted(j, 10*ms)
-	m.Submitted(job.In(1, j), 10*ms)
-	m.Done(&job.Result{Job: j, Dir: 1}, 12*ms)
-	m.Done(&job.Result{Job: j}, 19*ms)
+	m.JobSubmitted(j, 10*ms)
+	m.JobSubmitted(job.In(1, j), 10*ms)
+	m.JobDone(&job.Result{Job: j, Dir: 1}, 12*ms)
+	m.JobDone(&job.Result{Job: j}, 19*ms)
 	dirs := make([]telemetry.Dir, 3)
 	m.SampleDirs(dirs)
 	wantHistogram(t, "first directory", dirs[0].Commits, 1, 9)
@@ -129,8 +129,8 @@ func BenchmarkProduce(b *testing.B) {
 		caller, now := wire.Caller{Conn: i % 100, Seq: i}, clock.Instant(i)*ms
 		requests.Received(caller, req, now)
 		peers.Received(caller, req, now)
-		disk.Submitted(result.Job, now)
-		disk.Done(result, now+ms)
+		disk.JobSubmitted(result.Job, now)
+		disk.JobDone(result, now+ms)
 		requests.Replied(caller, resp, now+ms)
 		peers.Replied(caller, resp, now+ms)
 	}

@@ -19,7 +19,7 @@ const maxProbeBytes = 64 << 10
 // Peers measures the links to other nodes without sending anything. It times two kinds of existing traffic:
 //   - A follower fetches again as soon as it has a response, so on the leader the time from a Fetch
 //     response to the next Fetch request is a round trip (Received and Replied).
-//   - This node's heartbeats to the controller are timed one at a time (Called and CallDone).
+//   - This node's heartbeats to the controller are timed one at a time (CallSent and CallDone).
 type Peers struct {
 	peers []*peer // by node id
 }
@@ -28,14 +28,14 @@ type Peers struct {
 type peer struct {
 	telemetry.Peer
 
-	fetch wire.Caller // its latest Fetch
-	// fetching is set once the node has sent a Fetch, and so fetch is valid.
-	fetching bool
+	lastFetch wire.Caller // its latest Fetch
+	// hasFetched is set once the node has sent a Fetch, and so lastFetch is valid.
+	hasFetched bool
 	// respondedAt is when that Fetch was answered, which starts a round trip. It is clock.Never if no round
 	// trip is being timed.
 	respondedAt clock.Instant
 
-	heartbeat   uint64        // call id of the heartbeat being timed
+	heartbeatID uint64        // call id of the heartbeat being timed
 	heartbeatAt clock.Instant // or clock.Never
 }
 
@@ -57,10 +57,12 @@ func (m *Peers) Received(from wire.Caller, r *wire.Request, now clock.Instant) {
 	p := m.peer(r.Peer)
 	// Only an incremental fetch on the same connection follows the response at once. A fetch on a new
 	// connection or without an established session follows a pause or an error.
-	if p.respondedAt != clock.Never && from.Conn == p.fetch.Conn && fetch.SessionEpoch > 0 {
+	if p.respondedAt != clock.Never && from.Conn == p.lastFetch.Conn && fetch.SessionEpoch > 0 {
 		p.RoundTrips.Observe(now.Sub(p.respondedAt))
 	}
-	p.fetch, p.fetching, p.respondedAt = from, true, clock.Never
+	p.lastFetch = from
+	p.hasFetched = true
+	p.respondedAt = clock.Never
 }
 
 // Replied observes a response. For a Fetch response to another node it counts the bytes sent. It starts
@@ -72,9 +74,10 @@ func (m *Peers) Replied(to wire.Caller, body wire.Body, now clock.Instant) {
 		return
 	}
 	for _, p := range m.peers {
-		if p.fetching && p.fetch.Conn == to.Conn {
-			bytes, delaysNext := summarize(resp)
-			if p.SentBytes += bytes; to == p.fetch && !delaysNext && bytes <= maxProbeBytes {
+		if p.hasFetched && p.lastFetch.Conn == to.Conn {
+			bytes, delaysNext := summarizeFetch(resp)
+			p.SentBytes += bytes
+			if to == p.lastFetch && !delaysNext && bytes <= maxProbeBytes {
 				p.respondedAt = now
 			}
 			return
@@ -82,9 +85,9 @@ func (m *Peers) Replied(to wire.Caller, body wire.Body, now clock.Instant) {
 	}
 }
 
-// summarize returns the bytes of records in a response, and whether the follower may
+// summarizeFetch returns the bytes of records in a response, and whether the follower may
 // back off or truncate before it fetches again.
-func summarize(resp *wire.FetchResponse) (bytes int64, delaysNext bool) {
+func summarizeFetch(resp *wire.FetchResponse) (bytes int64, delaysNext bool) {
 	delaysNext = resp.ErrorCode != wire.CodeNone
 	for i := range resp.Topics {
 		for j := range resp.Topics[i].Partitions {
@@ -105,13 +108,14 @@ func (m *Peers) PartitionsChanged() {
 	}
 }
 
-// Called observes a request to another node. It starts timing a heartbeat, unless one is being timed.
-func (m *Peers) Called(to metadata.NodeID, id uint64, req kmsg.Request, now clock.Instant) {
+// CallSent observes a request to another node. It starts timing a heartbeat, unless one is being timed.
+func (m *Peers) CallSent(to metadata.NodeID, id uint64, req kmsg.Request, now clock.Instant) {
 	if req.Key() != kmsg.BrokerHeartbeat.Int16() {
 		return
 	}
 	if p := m.peer(to); p.heartbeatAt == clock.Never {
-		p.heartbeat, p.heartbeatAt = id, now
+		p.heartbeatID = id
+		p.heartbeatAt = now
 	}
 }
 
@@ -121,7 +125,7 @@ func (m *Peers) CallDone(from metadata.NodeID, id uint64, err error, now clock.I
 	if err != nil {
 		p.Failures++
 	}
-	if p.heartbeatAt != clock.Never && p.heartbeat == id {
+	if p.heartbeatAt != clock.Never && p.heartbeatID == id {
 		if err == nil {
 			p.Heartbeats.Observe(now.Sub(p.heartbeatAt))
 		}

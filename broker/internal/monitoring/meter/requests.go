@@ -15,14 +15,14 @@ import (
 
 // Requests measures the requests that a node serves.
 type Requests struct {
-	apis  []*apiMeter // sorted by apiMeter.order
+	apis  []*apiMeter // sorted by apiMeter.sortKey
 	conns map[uint64]*connection
 }
 
 // apiMeter has the counters of one API, either for clients or for other nodes.
 type apiMeter struct {
 	telemetry.Request
-	order int // twice the API key, plus 1 for requests from other nodes
+	sortKey int // twice the API key, plus 1 for requests from other nodes
 	// oneWay means that the API has no response, and so no latency.
 	oneWay bool
 	// layout caches where the error codes are in the response type; see countErrors.
@@ -64,10 +64,10 @@ func (m *Requests) api(req kmsg.Request, fromPeer bool) *apiMeter {
 	if fromPeer {
 		order++
 	}
-	i, ok := slices.BinarySearchFunc(m.apis, order, func(a *apiMeter, order int) int { return cmp.Compare(a.order, order) })
+	i, ok := slices.BinarySearchFunc(m.apis, order, func(a *apiMeter, order int) int { return cmp.Compare(a.sortKey, order) })
 	if !ok {
 		counters := telemetry.Request{Key: req.Key(), FromPeer: fromPeer}
-		m.apis = slices.Insert(m.apis, i, &apiMeter{Request: counters, order: order, oneWay: wire.OneWay(req)})
+		m.apis = slices.Insert(m.apis, i, &apiMeter{Request: counters, sortKey: order, oneWay: wire.OneWay(req)})
 	}
 	return m.apis[i]
 }
@@ -88,8 +88,8 @@ func (m *Requests) Replied(to wire.Caller, body wire.Body, now clock.Instant) {
 	}
 }
 
-// Closed forgets the pending requests of a connection.
-func (m *Requests) Closed(conn uint64) { delete(m.conns, conn) }
+// ConnectionClosed forgets the pending requests of a connection.
+func (m *Requests) ConnectionClosed(conn uint64) { delete(m.conns, conn) }
 
 // Sample copies the counters to s.
 func (m *Requests) Sample(s *telemetry.Sample) {

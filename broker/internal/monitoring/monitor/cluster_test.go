@@ -74,7 +74,7 @@ func (c *testCluster) apply(records ...metadata.Record) {
 	}
 	c.image = image
 	for _, n := range c.nodes[1:] {
-		n.Applied(image, []metadata.Delta{delta}, c.controller, c.wall())
+		n.MetadataApplied(image, []metadata.Delta{delta}, c.controller, c.wall())
 	}
 }
 

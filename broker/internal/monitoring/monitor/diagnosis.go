@@ -17,10 +17,10 @@ import (
 // diagnosis holds the problems of the cluster, derived from one view.
 type diagnosis struct {
 	*view
-	limit   int // of listed problems per kind
-	byKind  map[health.Kind]*findings
-	omitted int                // problems that are not listed because of a limit
-	onNode  map[nodeFault]bool // which kinds of problem each node has
+	maxPerKind int // the most problems of one kind that are listed
+	byKind     map[health.Kind]*kindProblems
+	omitted    int                // problems that are not listed because of a limit
+	nodeFaults map[nodeFault]bool // which kinds of problem each node has
 	// corrupt and diverged are the replicas that their nodes report as corrupt, or as having committed
 	// records that the leader lacks.
 	corrupt  map[replicaID]bool
@@ -29,15 +29,15 @@ type diagnosis struct {
 	dirs map[metadata.NodeID]dirList
 }
 
-// findings is the problems of one kind.
-type findings struct {
+// kindProblems is the problems of one kind.
+type kindProblems struct {
 	listed  []health.Problem
 	omitted int
 	// These two are set only for no-leader, under-min-isr and under-replicated. cause is the node fault
-	// behind the first problem. unexplained is set if any problem has a cause that no other alert reports. If
-	// it is not set, the alert about cause inhibits the alert of this kind.
-	cause       nodeFault
-	unexplained bool
+	// behind the first problem. hasUnreportedCause is set if any problem has a cause that no other alert
+	// reports. If it is not set, the alert about cause inhibits the alert of this kind.
+	cause              nodeFault
+	hasUnreportedCause bool
 }
 
 // nodeFault is a kind of problem on a node. The zero value is none.
@@ -55,10 +55,17 @@ type replicaID struct {
 // diagnose finds the problems of the metadata quorum, of each node and of the partitions. Nodes come before
 // partitions, because a partition's problem is attributed to the faults found on its nodes.
 func diagnose(v *view, limit int) *diagnosis {
-	d := &diagnosis{view: v, limit: limit, byKind: map[health.Kind]*findings{}, onNode: map[nodeFault]bool{}, corrupt: map[replicaID]bool{},
-		diverged: map[replicaID]bool{}, dirs: map[metadata.NodeID]dirList{}}
+	d := &diagnosis{
+		view:       v,
+		maxPerKind: limit,
+		byKind:     map[health.Kind]*kindProblems{},
+		nodeFaults: map[nodeFault]bool{},
+		corrupt:    map[replicaID]bool{},
+		diverged:   map[replicaID]bool{},
+		dirs:       map[metadata.NodeID]dirList{},
+	}
 	for _, r := range v.rules {
-		d.byKind[r.Kind] = &findings{}
+		d.byKind[r.Kind] = &kindProblems{}
 	}
 	d.add(quorumProblems(v)...)
 	for b := range v.Image.Brokers() {
@@ -66,14 +73,14 @@ func diagnose(v *view, limit int) *diagnosis {
 		if dirs := v.logDirs(b); dirs != nil {
 			d.dirs[b.Node] = dirs
 			d.add(dirs.problems(b.Node)...)
-		} else if v.diskFull(b.Node) {
-			d.add(fullDisk(v, b.Node))
+		} else if v.isDiskFull(b.Node) {
+			d.add(fullDiskProblem(v, b.Node))
 		}
 		if b.Fenced {
-			d.add(fencedNode(v, b.Node))
+			d.add(fencedNodeProblem(v, b.Node))
 		}
 		// The node's own health report has the problems that only it can see.
-		if r := v.report(b.Node); r != nil {
+		if r := v.recentReport(b.Node); r != nil {
 			d.add(r.Problems...)
 			d.omitted += r.Omitted
 		}
@@ -90,7 +97,7 @@ func (d *diagnosis) add(problems ...health.Problem) {
 		}
 		if p.Node != nil {
 			node := metadata.NodeID(*p.Node)
-			d.onNode[nodeFault{p.Kind, node}] = true
+			d.nodeFaults[nodeFault{p.Kind, node}] = true
 			if p.Kind == health.Corruption && p.Partition != nil {
 				d.corrupt[replicaID{node, p.Topic, *p.Partition}] = true
 			}
@@ -103,9 +110,9 @@ func (d *diagnosis) add(problems ...health.Problem) {
 	}
 }
 
-// lists returns the listed problems in rule order, divided into those that make the cluster unhealthy and
+// problemsAndNotices returns the listed problems in rule order, divided into those that make the cluster unhealthy and
 // the notices, which do not.
-func (d *diagnosis) lists() (problems, notices []health.Problem) {
+func (d *diagnosis) problemsAndNotices() (problems, notices []health.Problem) {
 	problems, notices = []health.Problem{}, []health.Problem{}
 	for _, r := range d.rules {
 		if r.Notice {
@@ -123,15 +130,16 @@ func (d *diagnosis) alerts() (alerts []health.Alert) {
 	// index maps an alert's key to its position in alerts.
 	index := map[string]int{}
 	for _, r := range d.rules {
-		f := d.byKind[r.Kind]
-		for _, p := range f.listed {
+		kind := d.byKind[r.Kind]
+		for _, p := range kind.listed {
 			// Start the count at the number of problems that were not listed. The kinds that have any (see
-			// addPartition) have a single alert for the whole cluster, so none is counted twice.
-			a := health.Alert{Problem: p, Count: f.omitted}
+			// addPartitionProblem) have a single alert for the whole cluster, so none is counted twice.
+			a := health.Alert{Problem: p, Count: kind.omitted}
 			// Problems share an alert if they have the same key, which consists of the kind and the resource.
 			// So reduce the resource to the group, or else the node, or else nothing, which means the
 			// cluster. The topic and partition move into the text.
-			if a.Resource = (health.Resource{Node: p.Node}); p.Group != "" {
+			a.Resource = health.Resource{Node: p.Node}
+			if p.Group != "" {
 				a.Resource = health.Resource{Group: p.Group}
 			}
 			i, ok := index[a.Key()]
@@ -139,7 +147,9 @@ func (d *diagnosis) alerts() (alerts []health.Alert) {
 				if p.Topic != "" {
 					a.Text = health.Resource{Topic: p.Topic, Partition: p.Partition}.Name() + ": " + p.Text
 				}
-				i, index[a.Key()], alerts = len(alerts), len(alerts), append(alerts, a)
+				i = len(alerts)
+				index[a.Key()] = i
+				alerts = append(alerts, a)
 			}
 			alerts[i].Count++
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// inhibitor returns the key of another alert that explains a or makes its condition unknown, or "" if
+// inhibitingAlert returns the key of another alert that explains a or makes its condition unknown, or "" if
 // there is none. An inhibited alert neither fires nor resolves. It implements alert.Input.Inhibitor.
-func (d *diagnosis) inhibitor(a *health.Alert) string {
+func (d *diagnosis) inhibitingAlert(a *health.Alert) string {
 	// noController is the key of the no-controller alert, or "" if there is a controller or the rule is
 	// disabled.
-	noController := d.clusterAlert(health.NoController)
+	noController := d.clusterAlertKey(health.NoController)
 	switch a.Kind {
 	case health.NoController:
 		return ""
@@ -27,9 +27,9 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 		return noController // the metadata is stale
 	case health.NoLeader, health.UnderMinISR, health.UnderReplicated:
 		// The diagnosis has traced each of these problems to a fault of a node. If all those faults have
-		// alerts (unexplained is false), the alert about the first, f.cause, inhibits this one.
-		if f := d.byKind[a.Kind]; noController == "" && !f.unexplained {
-			return d.nodeAlert(f.cause)
+		// alerts, the alert about the first inhibits this one.
+		if f := d.byKind[a.Kind]; noController == "" && !f.hasUnreportedCause {
+			return d.nodeAlertKey(f.cause)
 		}
 		return noController
 	}
@@ -37,12 +37,13 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 		return noController
 	}
 	node := metadata.NodeID(*a.Node)
+	// At a feature level without health reports every peer looks unreachable, so there a node counts as absent
+	// only if it is fenced.
+	absent := !d.isReachable(node) && (d.reportsEnabled() || d.isFenced(node))
 	switch {
-	case a.Kind == health.VoterSilent || !d.reachable(node) && (d.reportsEnabled() || d.fenced(node)):
-		// The node is absent. node-fenced reports that, and the node's other conditions cannot be known. At a
-		// feature level without health reports every peer looks unreachable, so there a node counts as absent
-		// only if it is fenced.
-		return cmp.Or(noController, d.nodeAlert(nodeFault{health.NodeFenced, node}))
+	case a.Kind == health.VoterSilent || absent:
+		// node-fenced reports the absence, and the node's other conditions cannot be known.
+		return cmp.Or(noController, d.nodeAlertKey(nodeFault{health.NodeFenced, node}))
 	case a.Kind == health.DiskLow || a.Kind == health.DiskFilling || a.Kind == health.CompactionFailing:
 		// A full disk explains these alerts, unless they also concern a directory that is not full. It is
 		// enough to check a.LogDir, the directory of the alert's first problem, because the problems of full
@@ -50,32 +51,33 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 		if a.LogDir != "" && !isFull(d.dirs[node].status(), a.LogDir) {
 			return ""
 		}
-		return d.nodeAlert(nodeFault{health.DiskFull, node})
+		return d.nodeAlertKey(nodeFault{health.DiskFull, node})
 	}
 	return ""
 }
 
-// clusterAlert and nodeAlert return an alert's key if its condition holds and its rule is
+// clusterAlertKey and nodeAlertKey return an alert's key if its condition holds and its rule is
 // enabled.
-func (d *diagnosis) clusterAlert(kind health.Kind) string {
-	return d.key(kind, health.Resource{}, len(d.byKind[kind].listed) > 0)
+func (d *diagnosis) clusterAlertKey(kind health.Kind) string {
+	return d.activeAlertKey(kind, health.Resource{}, len(d.byKind[kind].listed) > 0)
 }
 
-func (d *diagnosis) nodeAlert(f nodeFault) string {
-	return d.key(f.kind, nodeResource(f.node), d.onNode[f])
+func (d *diagnosis) nodeAlertKey(f nodeFault) string {
+	return d.activeAlertKey(f.kind, nodeResource(f.node), d.nodeFaults[f])
 }
 
-// key returns the key of the alert of a kind about r, or "" if it is not active or its rule is disabled.
-func (d *diagnosis) key(kind health.Kind, r health.Resource, active bool) string {
+// activeAlertKey returns the key of the alert of a kind about r, or "" if it is not active or its rule is disabled.
+func (d *diagnosis) activeAlertKey(kind health.Kind, r health.Resource, active bool) string {
 	if !active || !d.rule(kind).Enabled {
 		return ""
 	}
-	return (&health.Alert{Problem: health.Problem{Kind: kind, Resource: r}}).Key()
+	a := health.Alert{Problem: health.Problem{Kind: kind, Resource: r}}
+	return a.Key()
 }
 
 // explains reports whether the alert about fault f makes an alert of the given kind redundant. A warning
 // never hides a critical alert.
 func (d *diagnosis) explains(f nodeFault, kind health.Kind) bool {
 	cause := d.rule(f.kind)
-	return d.onNode[f] && cause.Enabled && (cause.Severity == health.Critical || d.rule(kind).Severity != health.Critical)
+	return d.nodeFaults[f] && cause.Enabled && (cause.Severity == health.Critical || d.rule(kind).Severity != health.Critical)
 }

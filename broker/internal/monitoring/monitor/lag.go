@@ -28,10 +28,10 @@ type groupCommits struct {
 // commitsByLeader groups the committed offsets of this coordinator's groups by partition leader. It drops
 // the offsets beyond maxCommitsPerLeader.
 func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
-	commits, counts := map[metadata.NodeID][]groupCommits{}, map[metadata.NodeID]int{}
+	commits := map[metadata.NodeID][]groupCommits{}
+	counts := map[metadata.NodeID]int{}
 	for _, g := range s.Groups {
-		// clip shortens the id and makes it valid UTF-8, for the JSON of a health report.
-		name := clip(g.ID)
+		name := truncateName(g.ID)
 		for _, o := range g.Offsets {
 			t, ok := s.Image.Topic(o.Topic)
 			if !ok || o.Offset < 0 {
@@ -48,7 +48,8 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 				list = append(list, groupCommits{Group: name, Members: g.Members, Topic: o.Topic})
 			}
 			last := &list[len(list)-1]
-			last.Partitions, last.Offsets = append(last.Partitions, o.Partition), append(last.Offsets, o.Offset)
+			last.Partitions = append(last.Partitions, o.Partition)
+			last.Offsets = append(last.Offsets, o.Offset)
 			commits[p.Leader] = list
 			counts[p.Leader]++
 		}
@@ -62,19 +63,20 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (total int64, problems []health.Problem) {
 	for _, c := range commits {
 		var worst *telemetry.Partition
-		most := threshold
+		maxLag := threshold
 		for i, index := range c.Partitions {
-			at, ok := slices.BinarySearchFunc(s.Partitions, index, func(p telemetry.Partition, index int32) int {
+			pos, ok := slices.BinarySearchFunc(s.Partitions, index, func(p telemetry.Partition, index int32) int {
 				return cmp.Or(cmp.Compare(p.Topic, c.Topic), cmp.Compare(p.Index, index))
 			})
-			if !ok || !s.Partitions[at].Leader {
+			if !ok || !s.Partitions[pos].Leader {
 				continue
 			}
-			p := &s.Partitions[at]
+			p := &s.Partitions[pos]
 			// Records below the log start offset are deleted, and do not count as lag.
 			lag := max(p.HighWatermark-max(c.Offsets[i], p.LogStart), 0)
-			if total += lag; lag > most {
-				worst, most = p, lag
+			total += lag
+			if lag > maxLag {
+				worst, maxLag = p, lag
 			}
 		}
 		if worst == nil {
@@ -82,12 +84,13 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (t
 		}
 		p := health.Problem{
 			Kind: health.ConsumerLag, Resource: health.Resource{Group: c.Group, Topic: c.Topic, Partition: new(worst.Index)},
-			Text:  fmt.Sprintf("the lag is %d records, above %d", most, threshold),
+			Text:  fmt.Sprintf("the lag is %d records, above %d", maxLag, threshold),
 			Cause: "the consumers are slower than the producers, or do not commit", NextStep: "check them with pawl group describe, or add consumers",
 			Evidence: []string{fmt.Sprintf("high watermark: %d", worst.HighWatermark), fmt.Sprintf("members: %d", c.Members)},
 		}
 		if c.Members == 0 {
-			p.Cause, p.NextStep = "the group has no members", "start its consumers, or remove it with pawl group delete"
+			p.Cause = "the group has no members"
+			p.NextStep = "start its consumers, or remove it with pawl group delete"
 		}
 		problems = append(problems, p)
 	}

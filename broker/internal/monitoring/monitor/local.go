@@ -9,29 +9,28 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// incidentMemory is how long a one-time event, such as an unclean election, is still reported.
-const incidentMemory = 10 * time.Minute
+// incidentReportPeriod is how long a one-time event, such as an unclean election, is still reported.
+const incidentReportPeriod = 10 * time.Minute
 
-// incident remembers when a counter last rose.
-type incident struct {
+// counterWatch remembers when a counter last rose.
+type counterWatch struct {
 	count int64
-	// until is the uptime until which the last rise of count is reported.
-	until time.Duration
+	// reportUntil is the uptime until which the last rise of count is reported.
+	reportUntil time.Duration
 }
 
-// recent records the counter's current value, and reports whether the counter has risen recently: at most
-// the duration memory before the given uptime.
-func (i *incident) recent(count int64, uptime, memory time.Duration) bool {
-	if count > i.count {
-		i.until = uptime + memory
+// update records the counter's current value, and reports whether it has risen within period before uptime.
+func (w *counterWatch) update(count int64, uptime, period time.Duration) bool {
+	if count > w.count {
+		w.reportUntil = uptime + period
 	}
-	i.count = count
-	return uptime < i.until
+	w.count = count
+	return uptime < w.reportUntil
 }
 
 // localChecks finds the problems that only the node itself can see.
 type localChecks struct {
-	corruption, unclean, compactionFailure incident
+	corruption, unclean, compactionFailure counterWatch
 	// compactions is the number of successful compaction passes as of the last run.
 	compactions int64
 }
@@ -40,15 +39,17 @@ type localChecks struct {
 // around the deterministic core knows, such as its certificates.
 func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	problems := append(corruptReplicas(v), divergedReplicas(v)...)
-	add := func(kind health.Kind, text, cause, next string) {
-		problems = append(problems, health.Problem{Kind: kind, Resource: nodeResource(v.Node), Text: text, Cause: cause, NextStep: next})
+	add := func(kind health.Kind, text, cause, nextStep string) {
+		problems = append(problems, health.Problem{Kind: kind, Resource: nodeResource(v.Node), Text: text, Cause: cause, NextStep: nextStep})
 	}
 	// Report corruption that is already gone, since a repair often ends before the next tick.
-	if c.corruption.recent(v.Disk.CorruptionErrors, v.Uptime, incidentMemory) && v.Replicas.Corrupt == 0 {
+	recentCorruption := c.corruption.update(v.Disk.CorruptionErrors, v.Uptime, incidentReportPeriod)
+	if recentCorruption && v.Replicas.Corrupt == 0 {
 		add(health.CorruptionRepaired, "a corrupt log was repaired, replaced or deleted", "a checksum did not match",
 			"find the file in the node's log, and check the disk")
 	}
-	if c.unclean.recent(v.Replicas.UncleanElections, v.Uptime, incidentMemory) {
+	recentUncleanElection := c.unclean.update(v.Replicas.UncleanElections, v.Uptime, incidentReportPeriod)
+	if recentUncleanElection {
 		add(health.UncleanElection, "acknowledged records may have been lost", "the node became leader of a partition without being in sync",
 			"find the partition in the event timeline, and tell its users")
 	}
@@ -57,22 +58,26 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 		add(health.LongTransaction, fmt.Sprintf("a transaction has blocked read_committed consumers for %v", age.Round(time.Second)),
 			"neither its producer nor its coordinator has ended it", "run pawl txn find-hanging")
 	}
+
 	// A successful compaction pass ends the report of an earlier failure.
 	if v.Cleaner.Compactions > c.compactions {
-		c.compactions, c.compactionFailure.until = v.Cleaner.Compactions, 0
+		c.compactions = v.Cleaner.Compactions
+		c.compactionFailure.reportUntil = 0
 	}
-	if c.compactionFailure.recent(v.Cleaner.Failures, v.Uptime, time.Hour) {
+	recentFailure := c.compactionFailure.update(v.Cleaner.Failures, v.Uptime, time.Hour)
+	if recentFailure {
 		add(health.CompactionFailing, "compacted topics are not being cleaned", "the last compaction pass failed",
 			"find the error in the node's log; a pass needs free space for its output")
 	}
+
 	const dayMs = 24 * 3600_000
 	for _, cert := range host.Certificates {
-		left := cert.NotAfter - v.WallMillis
-		text := fmt.Sprintf("certificate %s expires in %d days", cert.Name, left/dayMs)
-		if left <= 0 {
+		remainingMs := cert.NotAfter - v.WallMillis
+		text := fmt.Sprintf("certificate %s expires in %d days", cert.Name, remainingMs/dayMs)
+		if remainingMs <= 0 {
 			text = fmt.Sprintf("certificate %s has expired", cert.Name)
 		}
-		if left <= 0 || left/dayMs < v.rule(health.CertificateExpiry).Threshold {
+		if remainingMs <= 0 || remainingMs/dayMs < v.rule(health.CertificateExpiry).Threshold {
 			add(health.CertificateExpiry, text, "it has not been renewed", "replace the file; the node reloads it without a restart")
 		}
 	}
@@ -85,7 +90,8 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 // lowDisks reports the data directories whose free space is below the percentage in the disk-low rule. A
 // directory of unknown size has TotalBytes 0, and passes.
 func lowDisks(v *view) (problems []health.Problem) {
-	dirs, percent := v.Dirs, v.rule(health.DiskLow).Threshold
+	dirs := v.Dirs
+	percent := v.rule(health.DiskLow).Threshold
 	// A single directory is described without its path, as "the disk".
 	if len(dirs) <= 1 {
 		dirs = []telemetry.Dir{{TotalBytes: v.Disk.TotalBytes, FreeBytes: v.Disk.FreeBytes, SizeBytes: v.Replicas.SizeBytes}}
@@ -96,7 +102,7 @@ func lowDisks(v *view) (problems []health.Problem) {
 			continue
 		}
 		p := health.Problem{
-			Kind: health.DiskLow, Resource: nodeResource(v.Node), LogDir: clipTo(d.Path, maxPathBytes),
+			Kind: health.DiskLow, Resource: nodeResource(v.Node), LogDir: truncateText(d.Path, maxPathBytes),
 			Cause:    fmt.Sprintf("partitions use %d of %d MiB", d.SizeBytes>>20, d.TotalBytes>>20),
 			NextStep: "add space, lower a topic's retention, or run pawl cluster rebalance",
 		}
@@ -115,29 +121,30 @@ func lowDisks(v *view) (problems []health.Problem) {
 // another replica, unless there is no such replica or none is known to be complete.
 func corruptReplicas(v *view) (problems []health.Problem) {
 	for i := range v.Partitions {
-		r := &v.Partitions[i]
-		if r.Corruption == "" {
+		replica := &v.Partitions[i]
+		if replica.Corruption == "" {
 			continue
 		}
 		p := health.Problem{
-			Kind: health.Corruption, Resource: health.Resource{Node: new(int32(v.Node)), Topic: r.Topic, Partition: new(r.Index)},
-			Text: "the replica is corrupt but still in service", Cause: r.Corruption,
-			NextStep: repairAdvice(r, v.Image.FeatureLevel()), AffectsClients: r.Leader,
+			Kind: health.Corruption, Resource: health.Resource{Node: new(int32(v.Node)), Topic: replica.Topic, Partition: new(replica.Index)},
+			Text: "the replica is corrupt but still in service", Cause: replica.Corruption,
+			NextStep: repairAdvice(replica, v.Image.FeatureLevel()), AffectsClients: replica.Leader,
 		}
-		state, ok := v.Image.Partition(r.TopicID, r.Index)
-		sole := ok && len(state.Replicas) == 1
-		if r.Offline {
+		state, ok := v.Image.Partition(replica.TopicID, replica.Index)
+		onlyReplica := ok && len(state.Replicas) == 1
+		if replica.Offline {
 			p.Text = "the replica is corrupt and offline"
 		}
-		if sole && r.Offline {
+		lastEligibleLeader := ok && replica.Leader && len(state.ISR)+len(state.ELR) == 1
+		switch {
+		case onlyReplica && replica.Offline:
 			p.NextStep = "there is no other replica: stop the node and run pawl recover logs on its data directory"
-		} else if sole {
+		case onlyReplica:
 			p.NextStep = "there is no other replica: delete the corrupt records with pawl topic trim"
-		} else if ok && r.Offline && r.Leader && len(state.ISR)+len(state.ELR) == 1 && v.Image.FeatureLevel() >= metadata.LevelRecovery {
-			// This offline leader is the only in-sync or eligible leader replica, so no other can be
-			// elected cleanly.
+		case lastEligibleLeader && replica.Offline && v.Image.FeatureLevel() >= metadata.LevelRecovery:
+			// No other replica can be elected cleanly.
 			p.NextStep = fmt.Sprintf("no other replica is known to be complete: to serve the records of one that is intact, "+
-				"run pawl cluster elect %s %d --unclean --replica NODE; otherwise %s", r.Topic, r.Index, p.NextStep)
+				"run pawl cluster elect %s %d --unclean --replica NODE; otherwise %s", replica.Topic, replica.Index, p.NextStep)
 		}
 		problems = append(problems, p)
 	}
@@ -145,15 +152,15 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 }
 
 // repairAdvice says how the repair of a replicated partition is going, and what to do.
-func repairAdvice(r *telemetry.Partition, level metadata.FeatureLevel) string {
+func repairAdvice(replica *telemetry.Partition, level metadata.FeatureLevel) string {
 	switch {
 	case level < metadata.LevelRecovery:
 		return "check the disk; the node copies the log again once the other replicas are in sync"
-	case r.Repair == telemetry.RepairRunning:
+	case replica.Repair == telemetry.RepairRunning:
 		return "check the disk; repair is under way: the node copies the damaged range from another replica"
-	case r.Repair == telemetry.RepairRecopying:
+	case replica.Repair == telemetry.RepairRecopying:
 		return "check the disk; repair is under way: the node copies the whole log once the leader has verified its own"
 	}
 	return fmt.Sprintf("no reachable replica has an intact copy: start the other replicas, or give up those records: stop the node of every replica, "+
-		"run pawl recover logs --last-copy on each, start them, and run pawl cluster elect %s %d --unclean", r.Topic, r.Index)
+		"run pawl recover logs --last-copy on each, start them, and run pawl cluster elect %s %d --unclean", replica.Topic, replica.Index)
 }

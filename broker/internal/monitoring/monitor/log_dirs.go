@@ -1,8 +1,8 @@
 package monitor
 
 // This file finds the problems of the data directories of nodes that have several. view.logDirs builds a
-// node's dirList from the metadata image and the node's health report. dirList.count then works out how many
-// partitions each offline or full directory affects, and dirList.problems words a problem for each of those
+// node's dirList from the metadata image and the node's health report. dirList.countAffectedPartitions then works out how many
+// partitions each offline or full directory affects, and dirList.problems creates a problem for each of those
 // directories.
 
 import (
@@ -15,10 +15,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// dirGone is the cause given for a replica that is out of sync because its directory was replaced or removed
+// dirRemoved is the cause given for a replica that is out of sync because its directory was replaced or removed
 // from log.dirs. It is distinct from log-dir-offline, because removing a failed directory is how an operator
 // resolves that alert. It has no alert rule, and so inhibits no other alert.
-const dirGone health.Kind = "log-dir-gone"
+const dirRemoved health.Kind = "log-dir-gone"
 
 // logDir is what the metadata image and a node's health report say about one of its data directories.
 type logDir struct {
@@ -27,9 +27,9 @@ type logDir struct {
 
 	// These are set only while the directory is offline or full. Each counts some of the partitions that have
 	// a replica in it.
-	rejecting   int // those that reject produce requests because it is full
-	unavailable int // those that cannot serve acks=all without it
-	leaderless  int // those that have no leader, and whose replica here is an eligible leader replica
+	rejectingPartitions   int // those that reject produce requests because it is full
+	unavailablePartitions int // those that cannot serve acks=all without it
+	leaderlessPartitions  int // those that have no leader, and whose replica here is an eligible leader replica
 }
 
 func (d *logDir) name() string { return cmp.Or(d.Path, d.ID) }
@@ -45,7 +45,7 @@ func reportDirs(dirs []telemetry.Dir) (reported []health.LogDir) {
 	for i := range dirs {
 		d := &dirs[i]
 		r := health.LogDir{
-			Path: clipTo(d.Path, maxPathBytes), Offline: d.Failure != "", Failure: clipTo(d.Failure, maxPathBytes),
+			Path: truncateText(d.Path, maxPathBytes), Offline: d.Failure != "", Failure: truncateText(d.Failure, maxPathBytes),
 			Full: d.Full, Stalled: d.Stalled, Replicas: d.Replicas,
 		}
 		if d.ID != (metadata.DirID{}) {
@@ -56,13 +56,13 @@ func reportDirs(dirs []telemetry.Dir) (reported []health.LogDir) {
 	return reported
 }
 
-// lastDirs returns the directories in a node's last report, and whether that is recent.
-func (v *view) lastDirs(node metadata.NodeID) (dirs []health.LogDir, recent bool) {
+// lastReportedDirs returns the directories in a node's last report, and whether that is recent.
+func (v *view) lastReportedDirs(node metadata.NodeID) (dirs []health.LogDir, recent bool) {
 	if node == v.Node {
 		return reportDirs(v.Dirs), true
 	}
 	if p := v.peers.find(node); p != nil && p.report != nil {
-		return p.report.Dirs, v.peers.fresh(p, v.now)
+		return p.report.Dirs, v.peers.hasRecentReport(p, v.now)
 	}
 	return nil, false
 }
@@ -75,22 +75,24 @@ func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
 	if recorded := v.Image.LogDirs(b.Node); recorded != nil {
 		// The image's Full flags are used only if they are up to date, which needs a controller and an
 		// unfenced node. This node knows its own state better than the image does.
-		current := b.Node != v.Node && !b.Fenced && v.connected()
+		fullIsCurrent := b.Node != v.Node && !b.Fenced && v.hasControllerContact()
 		for _, d := range recorded.Dirs {
-			dirs = append(dirs, logDir{id: d.ID, LogDir: health.LogDir{ID: d.ID.String(), Offline: d.Offline, Full: d.Full && current}})
+			dirs = append(dirs, logDir{id: d.ID, LogDir: health.LogDir{ID: d.ID.String(), Offline: d.Offline, Full: d.Full && fullIsCurrent}})
 		}
 	}
-	reported, recent := v.lastDirs(b.Node)
+	reported, recent := v.lastReportedDirs(b.Node)
 	for _, r := range reported {
 		i := slices.IndexFunc(dirs, func(d logDir) bool { return r.ID != "" && d.ID == r.ID })
 		switch {
 		case i >= 0 && recent:
 			// Both sources are usable. The report has the details.
-			r.Offline, r.Full = r.Offline || dirs[i].Offline, r.Full || dirs[i].Full
+			r.Offline = r.Offline || dirs[i].Offline
+			r.Full = r.Full || dirs[i].Full
 			dirs[i].LogDir = r
 		case i >= 0:
 			// Of an old report, only the path and the reason for a failure are still valid.
-			if dirs[i].Path = r.Path; dirs[i].Offline {
+			dirs[i].Path = r.Path
+			if dirs[i].Offline {
 				dirs[i].Failure = r.Failure
 			}
 		case recent:
@@ -101,58 +103,62 @@ func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
 	if len(dirs) <= 1 {
 		return nil
 	}
-	dirs.count(v.Image, b.Node)
+	dirs.countAffectedPartitions(v.Image, b.Node)
 	return dirs
 }
 
-// count fills in the replica counts of the offline and full directories.
-func (l dirList) count(m metadata.Image, node metadata.NodeID) {
-	// An offline directory does not also count as full, and its replicas are counted from the image below.
-	// faulty is set if any directory is offline or full.
-	faulty := false
+// countAffectedPartitions fills in the replica counts of the offline and full directories.
+func (l dirList) countAffectedPartitions(image metadata.Image, node metadata.NodeID) {
+	anyFaulty := false
 	for i := range l {
-		if faulty = faulty || l[i].Offline || l[i].Full; l[i].Offline {
-			l[i].Replicas, l[i].Full = 0, false
+		d := &l[i]
+		anyFaulty = anyFaulty || d.Offline || d.Full
+		if d.Offline {
+			d.Full = false // an offline directory does not also count as full
+			d.Replicas = 0 // counted from the image below
 		}
 	}
-	if !faulty {
+	if !anyFaulty {
 		return
 	}
-	for p := range m.PartitionsOf(node) {
-		switch d := l.holding(m, node, p); {
+	for p := range image.PartitionsOf(node) {
+		d := l.dirOfReplica(image, node, p)
+		switch {
 		case d == nil:
 		case d.Offline:
 			d.Replicas++
 			// acks=all fails if the ISR is too small, or if it still includes this offline replica.
-			if len(p.ISR) < m.EffectiveMinISR(p) || slices.Contains(p.ISR, node) {
-				d.unavailable++
+			if len(p.ISR) < image.EffectiveMinISR(p) || slices.Contains(p.ISR, node) {
+				d.unavailablePartitions++
 			}
 			if p.Leader == metadata.NoNode && slices.Contains(p.ELR, node) {
-				d.leaderless++
+				d.leaderlessPartitions++
 			}
-		case d.Full && rejectsWhenFull(m, p, node):
-			d.rejecting++
+		case d.Full && rejectsWhenFull(image, p, node):
+			d.rejectingPartitions++
 		}
 	}
 }
 
-// holding returns the directory of a node's replica, or nil if that is gone or l is empty. If no directory
-// has the assigned id but an offline one has an unreadable id, holding assumes that it is the assigned one,
+// dirOfReplica returns the directory of a node's replica, or nil if that is gone or l is empty. If no directory
+// has the assigned id but an offline one has an unreadable id, that is taken to be the assigned one,
 // as the node itself does.
-func (l dirList) holding(m metadata.Image, node metadata.NodeID, p *metadata.Partition) *logDir {
+func (l dirList) dirOfReplica(image metadata.Image, node metadata.NodeID, p *metadata.Partition) *logDir {
 	if len(l) == 0 {
 		return nil
 	}
-	id := m.AssignedDir(node, p.Topic, p.Index)
+	id := image.AssignedDir(node, p.Topic, p.Index)
 	// A replica without an assignment is in the first directory.
 	if id == (metadata.DirID{}) {
 		return &l[0]
 	}
 	var unreadable *logDir
 	for i := range l {
-		if d := &l[i]; d.id == id {
+		d := &l[i]
+		if d.id == id {
 			return d
-		} else if d.ID == "" && d.Offline && unreadable == nil {
+		}
+		if d.ID == "" && d.Offline && unreadable == nil {
 			unreadable = d
 		}
 	}
@@ -180,15 +186,15 @@ func (l dirList) problems(node metadata.NodeID) (problems []health.Problem) {
 
 func (d *logDir) offlineProblem(node metadata.NodeID) health.Problem {
 	p := health.Problem{
-		Kind: health.LogDirOffline, Resource: nodeResource(node), LogDir: d.name(), AffectsClients: d.unavailable > 0,
+		Kind: health.LogDirOffline, Resource: nodeResource(node), LogDir: d.name(), AffectsClients: d.unavailablePartitions > 0,
 		Text:  fmt.Sprintf("data directory %s of node %d is offline (replicas: %d)", d.name(), node, d.Replicas),
 		Cause: cmp.Or(d.Failure, "a write or sync has failed; the node's log has the error"),
 		NextStep: fmt.Sprintf("repair or replace the disk and restart node %d, or remove the directory from log.dirs and restart it; "+
 			"lost replicas are then copied from their leaders", node),
 	}
 	// This alert inhibits the no-leader alert, so it must mention those partitions itself.
-	if d.leaderless > 0 {
-		p.Text = fmt.Sprintf("data directory %s of node %d is offline (replicas: %d, partitions without a leader: %d)", d.name(), node, d.Replicas, d.leaderless)
+	if d.leaderlessPartitions > 0 {
+		p.Text = fmt.Sprintf("data directory %s of node %d is offline (replicas: %d, partitions without a leader: %d)", d.name(), node, d.Replicas, d.leaderlessPartitions)
 		p.NextStep += "; keep the disk, since the partitions without a leader may have no other complete replica"
 	}
 	return p
@@ -198,10 +204,10 @@ func (d *logDir) fullProblem(node metadata.NodeID) health.Problem {
 	p := health.Problem{
 		Kind: health.DiskFull, Resource: nodeResource(node), LogDir: d.name(), Text: fmt.Sprintf("disk full on node %d (%s)", node, d.name()),
 		Cause:    fmt.Sprintf("free space in %s has reached pawl.disk.reserve.bytes", d.name()),
-		NextStep: "move replicas to another directory, " + freeSpaceAdvice, AffectsClients: d.rejecting > 0,
+		NextStep: "move replicas to another directory, " + freeSpaceAdvice, AffectsClients: d.rejectingPartitions > 0,
 	}
 	if p.AffectsClients {
-		p.Cause += fmt.Sprintf(", so produce requests are rejected where its replicas are in the ISR (partitions: %d)", d.rejecting)
+		p.Cause += fmt.Sprintf(", so produce requests are rejected where its replicas are in the ISR (partitions: %d)", d.rejectingPartitions)
 	} else {
 		p.Cause += "; none of its replicas is in a topic's ISR, so no produce request depends on it"
 	}
@@ -210,7 +216,7 @@ func (d *logDir) fullProblem(node metadata.NodeID) health.Problem {
 
 // describeOfflineDir says what has happened to the directory of an offline replica.
 func (d *diagnosis) describeOfflineDir(node metadata.NodeID, p *metadata.Partition) string {
-	if dir := d.dirs[node].holding(d.Image, node, p); dir != nil {
+	if dir := d.dirs[node].dirOfReplica(d.Image, node, p); dir != nil {
 		return fmt.Sprintf("data directory %s of node %d is offline", dir.name(), node)
 	}
 	return fmt.Sprintf("data directory %s of node %d is gone", d.Image.AssignedDir(node, p.Topic, p.Index), node)
@@ -223,13 +229,13 @@ func isFull(dirs []health.LogDir, path string) bool {
 // fullDirsLast moves the problems of full directories to the end. An alert describes its first problem,
 // so it then prefers one that the disk-full alert does not already explain.
 func fullDirsLast(problems []health.Problem, dirs []health.LogDir) []health.Problem {
-	var last []health.Problem
-	first := slices.DeleteFunc(problems, func(p health.Problem) bool {
-		full := isFull(dirs, p.LogDir)
-		if full {
-			last = append(last, p)
+	var others, ofFullDirs []health.Problem
+	for _, p := range problems {
+		if isFull(dirs, p.LogDir) {
+			ofFullDirs = append(ofFullDirs, p)
+		} else {
+			others = append(others, p)
 		}
-		return full
-	})
-	return append(first, last...)
+	}
+	return append(others, ofFullDirs...)
 }

@@ -177,7 +177,7 @@ func TestSingleDirIsNotReported(t *testing.T) {
 	n.sample.Disk = telemetry.Disk{TotalBytes: 100, FreeBytes: 1, Full: true}
 	n.sample.Dirs = []telemetry.Dir{{Path: "/a", ID: dirA, TotalBytes: 100, FreeBytes: 1, Full: true}}
 	c.expect(time.Minute, "disk-full/node 1 firing")
-	if payload := n.own.encode(maxReportBytes); bytes.Contains(payload, []byte("/a")) || n.status.Nodes[0].LogDirs != nil {
+	if payload := n.localReport.encode(maxReportBytes); bytes.Contains(payload, []byte("/a")) || n.status.Nodes[0].LogDirs != nil {
 		t.Errorf("%s", payload)
 	}
 }

@@ -34,10 +34,10 @@ import (
 const (
 	// minPeerTimeout keeps a short interval from mistaking a busy node for a dead one.
 	minPeerTimeout = 2 * time.Second
-	saveEvery      = 5 * time.Minute
+	saveInterval   = 5 * time.Minute
 	// The number of problems of each kind that are listed after a tick, and on request.
-	tickLimit    = 100
-	requestLimit = 10_000
+	maxProblemsPerTick    = 100
+	maxProblemsPerRequest = 10_000
 )
 
 // Config configures a Monitor.
@@ -49,8 +49,11 @@ type Config struct {
 	DataDir  string
 }
 
-// timeout is the silence after which a peer is unreachable.
-func (c *Config) timeout() time.Duration { return max(3*c.Interval, minPeerTimeout) }
+// peerTimeout is the silence after which a peer is unreachable.
+func (c *Config) peerTimeout() time.Duration { return max(3*c.Interval, minPeerTimeout) }
+
+// minTickInterval is the shortest time between two ticks.
+func (c *Config) minTickInterval() time.Duration { return c.Interval / 5 }
 
 // Input is the state of the node.
 type Input struct {
@@ -78,14 +81,14 @@ type Message struct {
 type Monitor struct {
 	cfg                Config
 	lastTick, nextTick clock.Instant
-	// awakeSince is the start of the process or the end of its last long pause.
-	awakeSince clock.Instant
+	// runningSince is the start of the process or the end of its last long pause.
+	runningSince clock.Instant
 	// disconnectedAt is the first tick without contact to a controller, or clock.Never.
 	disconnectedAt clock.Instant
 
-	// host is the latest report from the host, the process around the deterministic core.
-	host        health.HostReport
-	own         report // of the last tick
+	// hostReport is the latest report from the host, the process around the deterministic core.
+	hostReport  health.HostReport
+	localReport report // of the last tick
 	peers       peerSet
 	checks      localChecks
 	series      seriesMeter
@@ -107,21 +110,21 @@ type savedState struct {
 	Predictor []byte        `json:"predictor,omitempty"`
 }
 
-// New returns the monitor of a node that has recovered its storage. clean says whether the
+// New returns the monitor of a node that has recovered its storage. cleanShutdown says whether the
 // previous process shut down cleanly.
-func New(cfg Config, clean bool, now clock.Instant, wall int64) *Monitor {
+func New(cfg Config, cleanShutdown bool, now clock.Instant, wall int64) *Monitor {
 	// Restore the previous process's state, but drop its notification log if that is unreadable or old.
 	var saved savedState
-	if json.Unmarshal(cfg.State, &saved) != nil || wall-saved.At > alert.RetryMs {
+	if json.Unmarshal(cfg.State, &saved) != nil || wall-saved.At > alert.DeliveryRetryMs {
 		saved.Log = nil // the peers may have forgotten that its alerts were resolved
 	}
 	// The Monitor keeps cfg, and need not keep these bytes in memory.
 	cfg.State = nil
 	return &Monitor{
-		cfg: cfg, lastTick: now, nextTick: now.Add(cfg.Interval / 5), awakeSince: now, disconnectedAt: clock.Never, saveAt: now,
-		peers:       peerSet{timeout: cfg.timeout()},
+		cfg: cfg, lastTick: now, nextTick: now.Add(cfg.minTickInterval()), runningSince: now, disconnectedAt: clock.Never, saveAt: now,
+		peers:       peerSet{timeout: cfg.peerTimeout()},
 		timeline:    timeline{controller: metadata.NoNode},
-		predictions: newPredictions(&cfg, saved.Predictor, clean),
+		predictions: newPredictions(&cfg, saved.Predictor, cleanShutdown),
 		alerts:      alert.NewManager(saved.Log),
 	}
 }
@@ -129,18 +132,20 @@ func New(cfg Config, clean bool, now clock.Instant, wall int64) *Monitor {
 // NextTick is when Tick is due.
 func (m *Monitor) NextTick() clock.Instant { return m.nextTick }
 
-// Applied records the events of the metadata changes that led to image. A change of the active controller,
+// MetadataApplied records the events of the metadata changes that led to image. A change of the active controller,
 // of a node's registration or of a broker setting brings the next tick forward.
-func (m *Monitor) Applied(image metadata.Image, deltas []metadata.Delta, controller metadata.NodeID, wall int64) {
-	if controller != m.timeline.controller ||
-		slices.ContainsFunc(deltas, func(d metadata.Delta) bool { return len(d.Brokers)+len(d.BrokerConfigs) > 0 }) {
-		m.hurry()
+func (m *Monitor) MetadataApplied(image metadata.Image, deltas []metadata.Delta, controller metadata.NodeID, wall int64) {
+	changesBrokers := func(d metadata.Delta) bool { return len(d.Brokers)+len(d.BrokerConfigs) > 0 }
+	if controller != m.timeline.controller || slices.ContainsFunc(deltas, changesBrokers) {
+		m.advanceNextTick()
 	}
-	m.timeline.applied(image, deltas, controller, wall)
+	m.timeline.recordMetadataChange(image, deltas, controller, wall)
 }
 
-// hurry brings the next tick forward, to a fifth of the interval after the last.
-func (m *Monitor) hurry() { m.nextTick = min(m.nextTick, m.lastTick.Add(m.cfg.Interval/5)) }
+// advanceNextTick brings the next tick forward as far as allowed.
+func (m *Monitor) advanceNextTick() {
+	m.nextTick = min(m.nextTick, m.lastTick.Add(m.cfg.minTickInterval()))
+}
 
 // PeerDown records that a connection to a node was refused or reset, which suggests that its process has
 // ended. The node counts as unreachable until it is heard from again.
@@ -156,18 +161,18 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 	if msg.Node == m.cfg.Node {
 		var host health.HostReport
 		if json.Unmarshal(msg.Payload, &host) == nil {
-			m.host = host
-			m.alerts.Delivered(host.Delivered)
+			m.hostReport = host
+			m.alerts.MarkDelivered(host.Delivered)
 		}
 		if len(host.Delivered) > 0 {
 			// Tell the peers soon: a new notifier that does not know of the delivery would repeat it.
-			m.hurry()
+			m.advanceNextTick()
 		}
 		return
 	}
 	if r := m.peers.receive(msg, now, wall); r != nil {
 		m.alerts.Merge(r.Log)
-		m.timeline.add(wall, r.Events...)
+		m.timeline.addReported(wall, r.Events...)
 		// The peer set keeps r as the peer's latest report, and these parts are no longer needed.
 		r.Log, r.Events = nil, nil
 	}
@@ -178,14 +183,16 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	elapsed := in.Now.Sub(m.lastTick)
 	// After a long pause another node may be the notifier, so this one must become eligible again (see
-	// elect). The pause does not count toward the duration of any alert.
-	if elapsed >= m.cfg.timeout() {
-		m.awakeSince, elapsed = in.Now, 0
+	// electNotifier). The pause does not count toward the duration of any alert.
+	if elapsed >= m.cfg.peerTimeout() {
+		m.runningSince = in.Now
+		elapsed = 0
 	}
-	m.lastTick, m.nextTick = in.Now, in.Now.Add(m.cfg.Interval)
+	m.lastTick = in.Now
+	m.nextTick = in.Now.Add(m.cfg.Interval)
 
 	v := m.view(in, telemetry.WithGroups)
-	if v.connected() {
+	if v.hasControllerContact() {
 		m.disconnectedAt = clock.Never
 	} else {
 		m.disconnectedAt = min(m.disconnectedAt, in.Now)
@@ -194,70 +201,79 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	// offsets. So the offsets of the groups that this node coordinates are divided by leader. This node's
 	// share is used here, and the others are sent with the reports.
 	commits := commitsByLeader(&v.Sample)
-	m.observe(v, in, commits[m.cfg.Node])
-	m.elect(v)
+	m.buildLocalReport(v, in, commits[m.cfg.Node])
+	m.electNotifier(v)
 
-	found := diagnose(v, tickLimit)
-	notifier := m.election.Notifier() == int32(m.cfg.Node)
+	diag := diagnose(v, maxProblemsPerTick)
+	isNotifier := m.election.Notifier() == int32(m.cfg.Node)
 	// transitions are the alerts that have fired or resolved since the last tick.
 	transitions := m.alerts.Evaluate(alert.Input{
 		Wall: v.WallMillis, ElapsedMs: elapsed.Milliseconds(), Rules: v.rules, Silences: v.silences,
-		Active: found.alerts(), Inhibitor: found.inhibitor, Notifier: notifier,
+		Active: diag.alerts(), Inhibitor: diag.inhibitingAlert, IsNotifier: isNotifier,
 	})
-	m.own.Ballot, m.own.Digest = m.election.Ballot, m.alerts.Digest()
+	m.localReport.Ballot = m.election.Ballot
+	m.localReport.Digest = m.alerts.Digest()
 
-	out := &health.Output{Status: m.status(v, found), Rows: v.rows(), Events: m.timeline.take(transitions, v.WallMillis)}
-	if notifier {
+	out := &health.Output{Status: m.status(v, diag), Rows: v.rows(), Events: m.timeline.take(transitions, v.WallMillis)}
+	if isNotifier {
 		out.Undelivered, out.Announced = m.alerts.Outbox(v.WallMillis)
 	}
-	if in.Now >= m.saveAt || m.own.Digest != m.savedDigest {
-		out.State, m.saveAt, m.savedDigest = m.state(v.WallMillis), in.Now.Add(saveEvery), m.own.Digest
+	if in.Now >= m.saveAt || m.localReport.Digest != m.savedDigest {
+		out.State = m.encodeState(v.WallMillis)
+		m.saveAt = in.Now.Add(saveInterval)
+		m.savedDigest = m.localReport.Digest
 	}
 	return out, m.messages(v, commits)
 }
 
-// observe builds the node's own report, m.own. commits are the offsets that groups coordinated by this node
+// buildLocalReport builds the node's own report. commits are the offsets that groups coordinated by this node
 // have committed in partitions that this node leads. The peers' reports add those of other coordinators.
-func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
-	for _, p := range m.peers.reporting(in.Now) {
+func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
+	for _, p := range m.peers.withRecentReport(in.Now) {
 		commits = append(commits, p.report.Commits...)
 	}
 	// Sampling every replica is expensive. Do it only to measure lag, to name corrupt or diverged replicas,
 	// or when the failure predictor needs its next input.
-	if len(commits) > 0 || v.Replicas.Corrupt+v.Replicas.Diverged > 0 || m.predictions.due(v.Uptime) {
+	if len(commits) > 0 || v.Replicas.Corrupt+v.Replicas.Diverged > 0 || m.predictions.windowEnded(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
 	}
 	lag, lagging := measureLag(&v.Sample, commits, v.rule(health.ConsumerLag).Threshold)
-	m.own = report{
-		Connected: v.connected(), Stalled: v.Disk.Stalled, DiskFull: v.Disk.Full, DataDir: m.cfg.DataDir,
-		Values: m.series.measure(&v.Sample, lag, m.host.Connections),
-		Events: m.rebalances.observe(v.Groups), Abstention: v.abstention, Dirs: reportDirs(v.Dirs),
+	m.localReport = report{
+		Connected:  v.hasControllerContact(),
+		Stalled:    v.Disk.Stalled,
+		DiskFull:   v.Disk.Full,
+		DataDir:    m.cfg.DataDir,
+		Values:     m.series.measure(&v.Sample, lag, m.hostReport.Connections),
+		Events:     m.rebalances.observe(v.Groups),
+		Abstention: v.abstention,
+		Dirs:       reportDirs(v.Dirs),
 	}
-	warnings := m.predictions.observe(v, commits, &m.own)
-	// The node's problems are those of the local checks, the lagging groups and the predicted failures.
-	m.own.setProblems(fullDirsLast(slices.Concat(m.checks.run(v, &m.host), lagging, warnings), m.own.Dirs))
+	warnings := m.predictions.observe(v, commits, &m.localReport)
+	local := m.checks.run(v, &m.hostReport)
+	problems := slices.Concat(local, lagging, warnings)
+	m.localReport.addProblems(fullDirsLast(problems, m.localReport.Dirs))
 	if v.controller == v.Node {
-		m.own.SilentVoters = silentVoters(v)
+		m.localReport.SilentVoters = silentVoters(v)
 	}
-	m.timeline.add(v.WallMillis, m.own.Events...)
+	m.timeline.addReported(v.WallMillis, m.localReport.Events...)
 }
 
-// elect runs a round of the election of the notifier, the node that sends the alerts.
-func (m *Monitor) elect(v *view) {
+// electNotifier runs a round of the election of the notifier, the node that sends the alerts.
+func (m *Monitor) electNotifier(v *view) {
 	var ballots []alert.Ballot
-	for _, p := range m.peers.reporting(v.now) {
+	for _, p := range m.peers.withRecentReport(v.now) {
 		ballots = append(ballots, p.report.Ballot)
 	}
-	// A node with peers is eligible once it has been awake long enough to have received their reports, and
+	// A node with peers is eligible once it has been running long enough to have received their reports, and
 	// with them the notification log. Without reports the nodes cannot agree, so only the controller is
 	// eligible.
-	eligible := len(m.peers.list) == 0 || v.now.Sub(m.awakeSince) >= m.cfg.timeout()
+	eligible := len(m.peers.list) == 0 || v.now.Sub(m.runningSince) >= m.cfg.peerTimeout()
 	if !v.reportsEnabled() {
 		eligible = v.controller == v.Node
 	}
 	// The node is isolated if it has been without a controller for the whole timeout.
-	isolated := v.now.Add(-m.cfg.timeout()) >= m.disconnectedAt
+	isolated := v.now.Add(-m.cfg.peerTimeout()) >= m.disconnectedAt
 	m.election.Round(alert.Rank{NoReceivers: !m.cfg.HasReceivers, Isolated: isolated, Node: int32(v.Node)}, eligible, ballots)
 }
 
@@ -271,9 +287,9 @@ func (m *Monitor) messages(v *view, commits map[metadata.NodeID][]groupCommits) 
 	maxBytes := min(maxReportBytes, int(m.cfg.Broker.Int("socket.request.max.bytes"))/2)
 	for _, p := range m.peers.list {
 		req := &wire.HealthReport{Node: v.Node, SentAt: int64(v.now)}
-		p.ping(v.now)
-		if v.reachable(p.node) {
-			r := m.own
+		p.recordPing(v.now)
+		if v.isReachable(p.node) {
+			r := m.localReport
 			r.Commits = commits[p.node]
 			// Send the notification log only to a peer whose log differs.
 			if p.report != nil && p.report.Digest != r.Digest {
@@ -289,31 +305,40 @@ func (m *Monitor) messages(v *view, commits map[metadata.NodeID][]groupCommits) 
 // Describe returns the status with the current metadata and the reports of the last tick.
 func (m *Monitor) Describe(in Input) *health.Status {
 	v := m.view(in, telemetry.Summary)
-	return m.status(v, diagnose(v, requestLimit))
+	return m.status(v, diagnose(v, maxProblemsPerRequest))
 }
 
 // Stop returns what the host has yet to save.
 func (m *Monitor) Stop(in Input) *health.Output {
 	s := m.Describe(in)
-	return &health.Output{Status: s, Events: m.timeline.take(nil, s.At), State: m.state(s.At)}
+	return &health.Output{Status: s, Events: m.timeline.take(nil, s.At), State: m.encodeState(s.At)}
 }
 
-// state encodes what the next process needs, for New.
-func (m *Monitor) state(wall int64) []byte {
-	state, _ := json.Marshal(savedState{wall, m.alerts.Log(), m.predictions.state()}) // cannot fail for this type
+// encodeState encodes what the next process needs, for New.
+func (m *Monitor) encodeState(wall int64) []byte {
+	state, _ := json.Marshal(savedState{wall, m.alerts.Log(), m.predictions.encodeState()}) // cannot fail for this type
 	return state
 }
 
-func (m *Monitor) status(v *view, found *diagnosis) *health.Status {
+func (m *Monitor) status(v *view, diag *diagnosis) *health.Status {
 	s := &health.Status{
-		Node: int32(v.Node), At: v.WallMillis, Controller: int32(v.controller), Notifier: m.election.Notifier(),
-		Partial: !v.reportsEnabled(), Ready: ready(v, m.disconnectedAt, m.cfg.Interval), Nodes: v.nodes(), Partitions: v.Image.PartitionCount(),
-		Omitted: found.omitted, Alerts: m.alerts.Alerts(), Silences: v.silences, Rules: v.rules,
+		Node:       int32(v.Node),
+		At:         v.WallMillis,
+		Controller: int32(v.controller),
+		Notifier:   m.election.Notifier(),
+		Quorum:     uint64(v.quorumID),
+		Partial:    !v.reportsEnabled(),
+		Ready:      isReady(v, m.disconnectedAt, m.cfg.Interval),
+		Nodes:      v.nodes(),
+		Partitions: v.Image.PartitionCount(),
+		Omitted:    diag.omitted,
+		Alerts:     m.alerts.Alerts(),
+		Silences:   v.silences,
+		Rules:      v.rules,
 	}
 	for i := range s.Nodes {
-		s.Nodes[i].LogDirs = found.dirs[metadata.NodeID(s.Nodes[i].ID)].status()
+		s.Nodes[i].LogDirs = diag.dirs[metadata.NodeID(s.Nodes[i].ID)].status()
 	}
-	s.Quorum = uint64(v.quorumID)
-	s.Problems, s.Notices = found.lists()
+	s.Problems, s.Notices = diag.problemsAndNotices()
 	return s
 }

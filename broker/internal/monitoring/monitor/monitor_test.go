@@ -26,7 +26,7 @@ func TestDeadNodeIsOneAlert(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	s := c.nodes[2].status
-	if a := s.Alerts[1]; a.Count != 150 || a.InhibitedBy != "node-fenced/node 1" || s.Omitted != 150-tickLimit {
+	if a := s.Alerts[1]; a.Count != 150 || a.InhibitedBy != "node-fenced/node 1" || s.Omitted != 150-maxProblemsPerTick {
 		t.Errorf("%+v, %d omitted", a, s.Omitted)
 	}
 	for _, want := range []string{"node 1: node 1 was fenced", "orders/0: ISR changed from [1,2,3] to [2,3]", "cluster: 130 more isr events"} {
@@ -191,7 +191,7 @@ func TestLocalProblemsReachOtherNodes(t *testing.T) {
 	}
 	s.Disk.TotalBytes, s.Cleaner.Compactions, s.Transactions.OldestOpen = 0, 1, 0
 	c.tell(c.nodes[3], health.HostReport{})
-	if c.expect(incidentMemory); len(c.nodes[2].status.Notices) > 0 {
+	if c.expect(incidentReportPeriod); len(c.nodes[2].status.Notices) > 0 {
 		t.Errorf("%+v", c.nodes[2].status.Notices)
 	}
 }

@@ -1,6 +1,6 @@
 package monitor
 
-// This file finds the problems of whole nodes and of the metadata quorum, and words the advice for them.
+// This file finds the problems of whole nodes and of the metadata quorum, and builds the advice for them.
 
 import (
 	"fmt"
@@ -13,15 +13,15 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// silentAfter is how long a voter may go unheard before it is reported as silent.
-const silentAfter = 5 * time.Second
+// voterSilenceTimeout is how long a voter may be out of contact before it is reported as silent.
+const voterSilenceTimeout = 5 * time.Second
 
 // quorumProblems reports a missing controller and silent voters. v is what this node knows of the cluster,
 // including the health reports of the other nodes.
 func quorumProblems(v *view) []health.Problem {
-	if v.loss != nil { // voters lost their data; reported even if a new quorum has a controller
-		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.loss.Cause(), NextStep: v.loss.NextStep(), AffectsClients: true}
-		if v.loss.Majority {
+	if v.quorumLoss != nil { // voters lost their data; reported even if a new quorum has a controller
+		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.quorumLoss.Cause(), NextStep: v.quorumLoss.NextStep(), AffectsClients: true}
+		if v.quorumLoss.Majority {
 			p.Text = "the metadata quorum is lost"
 		}
 		p.Text += ": voters have returned with empty data directories; the rest of this report may be stale"
@@ -31,13 +31,14 @@ func quorumProblems(v *view) []health.Problem {
 		if v.controller == v.Node {
 			return silentVoters(v)
 		}
-		if r := v.report(v.controller); r != nil { // only the leader hears from every voter
+		if r := v.recentReport(v.controller); r != nil { // only the leader hears from every voter
 			return r.SilentVoters
 		}
 		return nil
 	}
 	// There is no controller. The default explanation is an election, and the cases below replace it.
-	silent, voters := silentVoters(v), len(v.Quorum.Voters)
+	silent := silentVoters(v)
+	voters := len(v.Quorum.Voters)
 	p := health.Problem{
 		Kind: health.NoController, AffectsClients: true,
 		Text: fmt.Sprintf("no active controller: %d of %d voters are unreachable and %d are needed; "+
@@ -54,14 +55,15 @@ func quorumProblems(v *view) []health.Problem {
 		for _, s := range silent {
 			nodes = append(nodes, metadata.NodeID(*s.Node))
 		}
-		p.Cause = fmt.Sprintf("node %d cannot reach voters %s", v.Node, list(nodes))
+		p.Cause = fmt.Sprintf("node %d cannot reach voters %s", v.Node, formatNodes(nodes))
 		p.NextStep = "start or reconnect them; until then leaders cannot fail over and metadata cannot change; " +
 			"if their data directories are lost, see pawl recover quorum --help"
 	}
 	// A node that is running may refuse to vote, because it may have lost metadata or its log has forked.
-	if a := v.abstaining(); a != nil {
+	if a := v.findAbstention(); a != nil {
 		p.Text = "no active controller: a running node takes no part in the metadata quorum; the rest of this report may be stale"
-		p.Cause, p.NextStep = a.Cause, a.NextStep
+		p.Cause = a.Cause
+		p.NextStep = a.NextStep
 	}
 	return append(silent, p)
 }
@@ -69,70 +71,80 @@ func quorumProblems(v *view) []health.Problem {
 // silentVoters reports the voters that this node has not heard from recently. It is called on the
 // controller, and on every node while there is no controller.
 func silentVoters(v *view) (problems []health.Problem) {
-	leading, observer := v.controller == v.Node, "the queried node"
+	leading := v.controller == v.Node
+	observer := "the queried node"
 	if leading {
 		observer = "the leader of the metadata quorum"
 	}
-	for _, m := range v.members {
-		// heard is when this node last heard from the member, or negative if it never has. The leader goes by
-		// Raft messages alone. Any other node also counts health reports, and takes a refused or reset
-		// connection (down) as silence.
-		node, heard, down := metadata.NodeID(m.Node), m.Heard, false
-		if p := v.peers.find(node); p != nil && !leading {
-			heard, down = max(heard, p.heardAt), p.down && v.reportsEnabled()
-		}
-		recent := heard >= 0 && v.now.Sub(heard) <= silentAfter && !down
-		// Skip observers, this node, and the voters that were heard recently. A lack of Raft messages is
-		// conclusive only on a leader that has heard from the voter before. In any other case, also skip a
-		// voter that the exchange of health reports shows to be reachable.
-		if !m.Voter || node == v.Node || recent || (!leading || heard < 0) && v.reachable(node) {
+	for _, member := range v.members {
+		node := metadata.NodeID(member.Node)
+		if !member.Voter || node == v.Node {
 			continue
 		}
+
+		// The leader goes by Raft messages alone. Any other node also counts health reports, and takes a
+		// refused or reset connection as silence.
+		lastContact := member.Heard // negative if there has been none
+		down := false
+		if p := v.peers.find(node); p != nil && !leading {
+			lastContact = max(lastContact, p.lastMessageAt)
+			down = p.down && v.reportsEnabled()
+		}
+		if lastContact >= 0 && v.now.Sub(lastContact) <= voterSilenceTimeout && !down {
+			continue
+		}
+		// A lack of Raft messages is conclusive only on a leader that has had contact with the voter before.
+		// In any other case the health reports may show that the voter is reachable.
+		conclusive := leading && lastContact >= 0
+		if !conclusive && v.isReachable(node) {
+			continue
+		}
+
 		voter := "the voter"
 		if b, ok := v.Image.Broker(node); ok && b.PeerPort != 0 {
-			voter += " at " + address(b.PeerHost, b.PeerPort)
+			voter += " at " + joinHostPort(b.PeerHost, b.PeerPort)
 		}
 		text := fmt.Sprintf("%s has not contacted %s", voter, observer)
-		if heard >= 0 {
-			text = fmt.Sprintf("%s was last seen %v ago by %s", voter, v.now.Sub(heard).Round(time.Second), observer)
+		if lastContact >= 0 {
+			text = fmt.Sprintf("%s was last seen %v ago by %s", voter, v.now.Sub(lastContact).Round(time.Second), observer)
 		}
-		cause, next := whyAbsent(v, node)
-		problems = append(problems, health.Problem{Kind: health.VoterSilent, Resource: nodeResource(node), Text: text, Cause: cause, NextStep: next})
+		cause, nextStep := explainAbsence(v, node)
+		problems = append(problems, health.Problem{Kind: health.VoterSilent, Resource: nodeResource(node), Text: text, Cause: cause, NextStep: nextStep})
 	}
 	return problems
 }
 
-func fencedNode(v *view, node metadata.NodeID) health.Problem {
-	cause, next := whyAbsent(v, node)
+func fencedNodeProblem(v *view, node metadata.NodeID) health.Problem {
+	cause, nextStep := explainAbsence(v, node)
 	return health.Problem{
-		Kind: health.NodeFenced, Resource: nodeResource(node), Text: "the broker is down or cannot reach the controller", Cause: cause, NextStep: next,
+		Kind: health.NodeFenced, Resource: nodeResource(node), Text: "the broker is down or cannot reach the controller", Cause: cause, NextStep: nextStep,
 	}
 }
 
 const freeSpaceAdvice = "add space, lower a topic's retention.ms or retention.bytes, or use pawl topic trim or pawl topic delete; " +
 	"writes then resume by themselves; if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node"
 
-// fullDisk returns the problem of a full disk, for a node with one data directory.
-func fullDisk(v *view, node metadata.NodeID) health.Problem {
+// fullDiskProblem returns the problem of a full disk, for a node with one data directory.
+func fullDiskProblem(v *view, node metadata.NodeID) health.Problem {
 	p := health.Problem{
 		Kind: health.DiskFull, Resource: nodeResource(node), Text: fmt.Sprintf("disk full on node %d", node),
 		Cause:    "free space has reached pawl.disk.reserve.bytes; the node is in no topic's ISR, so no produce request depends on it",
 		NextStep: freeSpaceAdvice,
 	}
-	if n := rejectingPartitions(v.Image, node); n > 0 {
+	if n := countRejectingPartitions(v.Image, node); n > 0 {
 		p.AffectsClients = true
 		p.Cause = fmt.Sprintf("free space has reached pawl.disk.reserve.bytes, so produce requests are rejected where the node is in the ISR (partitions: %d)", n)
 	}
-	if r := v.report(node); r != nil && r.DataDir != "" {
+	if r := v.recentReport(node); r != nil && r.DataDir != "" {
 		p.Text += " (" + r.DataDir + ")"
 	}
 	return p
 }
 
-// rejectingPartitions counts the partitions that take no records while a node's disk is full.
-func rejectingPartitions(m metadata.Image, node metadata.NodeID) (n int) {
-	for p := range m.PartitionsOf(node) {
-		if rejectsWhenFull(m, p, node) {
+// countRejectingPartitions counts the partitions that take no records while a node's disk is full.
+func countRejectingPartitions(image metadata.Image, node metadata.NodeID) (n int) {
+	for p := range image.PartitionsOf(node) {
+		if rejectsWhenFull(image, p, node) {
 			n++
 		}
 	}
@@ -141,31 +153,30 @@ func rejectingPartitions(m metadata.Image, node metadata.NodeID) (n int) {
 
 // rejectsWhenFull reports whether p takes no records while its replica on a node has no space.
 // Internal topics may use the reserve.
-func rejectsWhenFull(m metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
-	t, ok := m.TopicByID(p.Topic)
+func rejectsWhenFull(image metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
+	t, ok := image.TopicByID(p.Topic)
 	return ok && !metadata.IsInternal(t.Name) && slices.Contains(p.ISR, node)
 }
 
-// whyAbsent explains why the controller does not hear from a node, and what to do about it.
-func whyAbsent(v *view, node metadata.NodeID) (cause, next string) {
-	// p is the state of the link to the node, and r its recent health report. Either may be nil.
-	p, r := v.peers.find(node), v.report(node)
+// explainAbsence explains why the controller does not hear from a node, and what to do about it.
+func explainAbsence(v *view, node metadata.NodeID) (cause, nextStep string) {
+	link := v.peers.find(node)         // or nil
+	nodeReport := v.recentReport(node) // or nil
+	runningWithoutController := link != nil && link.pingAnswered && nodeReport != nil && !nodeReport.Connected
 	_, registered := v.Image.Broker(node)
 	switch {
 	case !registered && slices.Contains(v.Quorum.Voters, node):
 		return fmt.Sprintf("node %d is not registered, but still a voter", node), fmt.Sprintf("start it, or run pawl cluster voters remove %d", node)
-	case r != nil && r.Stalled:
-		if i := slices.IndexFunc(r.Dirs, func(d health.LogDir) bool { return d.Stalled }); i >= 0 {
-			return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node", r.Dirs[i].Path, node), "check that disk"
+	case nodeReport != nil && nodeReport.Stalled:
+		if i := slices.IndexFunc(nodeReport.Dirs, func(d health.LogDir) bool { return d.Stalled }); i >= 0 {
+			return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node", nodeReport.Dirs[i].Path, node), "check that disk"
 		}
 		return fmt.Sprintf("the disk of node %d has stopped completing writes", node), "check that disk"
-	case p != nil && p.down:
+	case link != nil && link.down:
 		return fmt.Sprintf("node %d is not running", node), "start it; " + replacementAdvice(v, node)
-	case r != nil && r.Abstention != nil:
-		return r.Abstention.Cause, r.Abstention.NextStep
-	case node == v.Node || p != nil && p.answered && r != nil && !r.Connected:
-		// The node is evidently running: it is this one, or it has answered the last ping and itself
-		// reports no contact with a controller.
+	case nodeReport != nil && nodeReport.Abstention != nil:
+		return nodeReport.Abstention.Cause, nodeReport.Abstention.NextStep
+	case node == v.Node || runningWithoutController:
 		return fmt.Sprintf("node %d is running, but is still starting or cannot reach the controller", node), "check its log and its network"
 	}
 	return fmt.Sprintf("node %d does not respond", node),
@@ -186,15 +197,15 @@ func replacementAdvice(v *view, node metadata.NodeID) string {
 	return fmt.Sprintf("%s; to remove it, add a node if the others are too few, then run pawl cluster drain %d and pawl cluster unregister %[2]d", sameID, node)
 }
 
-func address(host string, port int32) string {
+func joinHostPort(host string, port int32) string {
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
 	return host + ":" + strconv.Itoa(int(port))
 }
 
-// list formats node ids as "1,2,3".
-func list(nodes []metadata.NodeID) string {
+// formatNodes formats node ids as "1,2,3".
+func formatNodes(nodes []metadata.NodeID) string {
 	ids := make([]string, len(nodes))
 	for i, n := range nodes {
 		ids[i] = strconv.Itoa(int(n))

@@ -43,58 +43,59 @@ func diagnosePartitions(d *diagnosis) {
 		minISR := d.Image.MinISR(t)
 		for _, p := range unhealthy[t.ID] {
 			if p.Leader == metadata.NoNode {
-				addPartition(d, health.NoLeader, t, p)
+				addPartitionProblem(d, health.NoLeader, t, p)
 				continue
 			}
 			if len(p.ISR) < minISR {
-				addPartition(d, health.UnderMinISR, t, p)
+				addPartitionProblem(d, health.UnderMinISR, t, p)
 			}
-			addPartition(d, health.UnderReplicated, t, p)
+			addPartitionProblem(d, health.UnderReplicated, t, p)
 		}
 	}
 }
 
-// addPartition adds one problem of a partition. Its cause is the first known fault among the replicas
+// addPartitionProblem adds one problem of a partition. Its cause is the first known fault among the replicas
 // that are out of sync, or among all replicas if there is no leader.
-func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata.Partition) {
+func addPartitionProblem(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata.Partition) {
 	// missing are the replicas to examine. With a leader, they are those outside the ISR, except any that
 	// a reassignment is still adding.
 	missing := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool {
 		return kind != health.NoLeader && (slices.Contains(p.ISR, n) || slices.Contains(p.Adding, n))
 	})
-	// f has the problems of this kind so far. fault becomes the first fault among the missing replicas, and
-	// own is the fault of each.
-	f, fault := d.byKind[kind], nodeFault{}
+	problems := d.byKind[kind]
+	var firstFault nodeFault
 	for _, node := range missing {
-		own := replicaFault(d, replicaID{node, t.Name, p.Index}, p)
-		if own.kind == "" && d.corrupt[replicaID{p.Leader, t.Name, p.Index}] { // a follower cannot copy past the damage
-			own = nodeFault{health.Corruption, p.Leader}
+		fault := replicaFault(d, replicaID{node, t.Name, p.Index}, p)
+		if fault.kind == "" && d.corrupt[replicaID{p.Leader, t.Name, p.Index}] { // a follower cannot copy past the corruption
+			fault = nodeFault{health.Corruption, p.Leader}
 		}
 		// One missing replica whose fault no other alert reports is enough to keep this kind from being
 		// inhibited.
-		f.unexplained = f.unexplained || !d.explains(own, kind)
-		if fault.kind == "" {
-			fault = own
+		if !d.explains(fault, kind) {
+			problems.hasUnreportedCause = true
+		}
+		if firstFault.kind == "" {
+			firstFault = fault
 		}
 	}
 	// The first problem supplies the cause for the alert. Problems beyond the limit are only counted.
-	if len(f.listed) == 0 {
-		f.cause = fault
-	} else if len(f.listed) >= d.limit {
-		f.omitted++
+	if len(problems.listed) == 0 {
+		problems.cause = firstFault
+	} else if len(problems.listed) >= d.maxPerKind {
+		problems.omitted++
 		d.omitted++
 		return
 	}
 	problem := health.Problem{Kind: kind, Resource: health.Resource{Topic: t.Name, Partition: new(p.Index)}, AffectsClients: kind != health.UnderReplicated}
-	problem.Cause, problem.NextStep = describeFault(d, fault, p)
+	problem.Cause, problem.NextStep = describeFault(d, firstFault, p)
 	switch kind {
 	case health.NoLeader:
-		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", list(p.Replicas))
-		explainNoLeader(d, &problem, t, p, fault)
+		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", formatNodes(p.Replicas))
+		explainNoLeader(d, &problem, t, p, firstFault)
 	case health.UnderMinISR:
-		problem.Text = fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), list(p.ISR), d.Image.EffectiveMinISR(p))
+		problem.Text = fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), formatNodes(p.ISR), d.Image.EffectiveMinISR(p))
 	default:
-		problem.Text = "not in sync: " + list(missing)
+		problem.Text = "not in sync: " + formatNodes(missing)
 	}
 	d.add(problem)
 }
@@ -106,38 +107,45 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 // their logs with those of the other members before it elects one. Below, present are the restarted members
 // that are available, and absent are the ELR members that are fenced or in an offline directory.
 func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p *metadata.Partition, fault nodeFault) {
-	const elect = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
+	const electAdvice = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
 	offline := func(n metadata.NodeID) bool { return d.Image.Offline(n, p) }
-	unavailable := func(n metadata.NodeID) bool { return d.fenced(n) || offline(n) }
+	unavailable := func(n metadata.NodeID) bool { return d.isFenced(n) || offline(n) }
 	absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !unavailable(n) })
-	if present := slices.DeleteFunc(slices.Clone(p.Restarted), unavailable); len(present) == 1 && len(absent) > 0 {
+	present := slices.DeleteFunc(slices.Clone(p.Restarted), unavailable)
+	eligible := slices.Concat(p.ISR, p.ELR)
+
+	switch {
+	case len(present) == 1 && len(absent) > 0:
 		// The controller waits for a second log to compare.
-		problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], list(absent))
+		problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], formatNodes(absent))
 		restore := "start one of those nodes"
 		if slices.ContainsFunc(absent, offline) {
 			restore = "start one of those nodes with the data directory that holds its replica"
 		}
 		problem.NextStep = fmt.Sprintf("%s; otherwise node %d is elected after pawl.recovery.wait.ms, or at once by pawl cluster elect %s %d --unclean",
 			restore, present[0], t.Name, p.Index)
-	} else if len(present) > 1 {
-		problem.Cause, problem.NextStep = "the controller is comparing the logs of the restarted replicas", "if this lasts, check their disks"
-	} else if eligible := slices.Concat(p.ISR, p.ELR); len(eligible) > 0 {
+	case len(present) > 1:
+		problem.Cause = "the controller is comparing the logs of the restarted replicas"
+		problem.NextStep = "if this lasts, check their disks"
+	case len(eligible) > 0:
 		// Complete replicas are known, but none can be elected. Name the offline directory if one holds
 		// such a replica.
-		problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", list(eligible))
-		problem.NextStep = "restore one of those nodes, or " + elect
+		problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", formatNodes(eligible))
+		problem.NextStep = "restore one of those nodes, or " + electAdvice
 		if i := slices.IndexFunc(eligible, offline); i >= 0 {
 			where := d.describeOfflineDir(eligible[i], p)
-			if problem.Cause += "; " + where + ", and holds one of them"; len(eligible) == 1 {
+			if len(eligible) == 1 {
 				problem.Cause = where + ", and holds the last replica with all committed records"
+			} else {
+				problem.Cause += "; " + where + ", and holds one of them"
 			}
 			problem.NextStep = fmt.Sprintf("restore that directory and restart node %d, or %s, which elects another replica or else starts the partition empty",
-				eligible[i], elect)
+				eligible[i], electAdvice)
 		}
-	} else if fault.kind == "" {
+	case fault.kind == "":
 		// No replica is known to be complete, and none has a fault that the caller has already described.
 		problem.Cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
-		problem.NextStep = elect
+		problem.NextStep = electAdvice
 	}
 }
 
@@ -145,27 +153,27 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 func replicaFault(d *diagnosis, r replicaID, p *metadata.Partition) nodeFault {
 	// dir is the replica's data directory. It is nil if the node has only one, or if the directory has been
 	// replaced or removed.
-	dir := d.dirs[r.node].holding(d.Image, r.node, p)
+	dir := d.dirs[r.node].dirOfReplica(d.Image, r.node, p)
 	switch {
 	case d.corrupt[r]:
 		return nodeFault{health.Corruption, r.node}
 	case d.diverged[r]:
 		return nodeFault{health.ReplicaDiverged, r.node}
-	case d.fenced(r.node):
+	case d.isFenced(r.node):
 		return nodeFault{health.NodeFenced, r.node}
 	case d.Image.Offline(r.node, p) || dir != nil && dir.Offline:
 		if dir == nil {
-			return nodeFault{dirGone, r.node}
+			return nodeFault{dirRemoved, r.node}
 		}
 		return nodeFault{health.LogDirOffline, r.node}
-	case d.onNode[nodeFault{health.DiskFull, r.node}] && (dir == nil || dir.Full):
+	case d.nodeFaults[nodeFault{health.DiskFull, r.node}] && (dir == nil || dir.Full):
 		return nodeFault{health.DiskFull, r.node}
 	}
 	return nodeFault{}
 }
 
 // describeFault says how a fault affects the node's replica of p.
-func describeFault(d *diagnosis, f nodeFault, p *metadata.Partition) (cause, next string) {
+func describeFault(d *diagnosis, f nodeFault, p *metadata.Partition) (cause, nextStep string) {
 	switch f.kind {
 	case health.Corruption:
 		return fmt.Sprintf("the replica on node %d is corrupt", f.node), "see the corruption problem of that node"
@@ -173,10 +181,10 @@ func describeFault(d *diagnosis, f nodeFault, p *metadata.Partition) (cause, nex
 		return fmt.Sprintf("the replica on node %d has committed records that the leader lacks", f.node), "see the replica-diverged problem of that node"
 	case health.LogDirOffline:
 		return d.describeOfflineDir(f.node, p), "see the log-dir-offline problem of that node"
-	case dirGone:
+	case dirRemoved:
 		return d.describeOfflineDir(f.node, p), "wait for the node to copy the replica into another directory"
 	case health.DiskFull:
-		if dir := d.dirs[f.node].holding(d.Image, f.node, p); dir != nil {
+		if dir := d.dirs[f.node].dirOfReplica(d.Image, f.node, p); dir != nil {
 			return fmt.Sprintf("data directory %s of node %d is full", dir.name(), f.node), "free space in that directory"
 		}
 		return fmt.Sprintf("the disk of node %d is full", f.node), "free space on that node"
@@ -184,7 +192,7 @@ func describeFault(d *diagnosis, f nodeFault, p *metadata.Partition) (cause, nex
 		if _, ok := d.Image.Broker(f.node); !ok {
 			return fmt.Sprintf("node %d is not registered", f.node), fmt.Sprintf("add a node if the others are too few, and run pawl cluster drain %d", f.node)
 		}
-		return whyAbsent(d.view, f.node)
+		return explainAbsence(d.view, f.node)
 	}
 	return "a follower is catching up or cannot keep up", "if this lasts, check its disk, its network and the replication throttles"
 }

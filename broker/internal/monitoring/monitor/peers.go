@@ -11,8 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// longAgo is before every instant.
-const longAgo = clock.Instant(math.MinInt64 / 2)
+// distantPast is before every instant.
+const distantPast = clock.Instant(math.MinInt64 / 2)
 
 // peer is what a node knows of another. Every health message that this node sends is also a ping: the peer
 // echoes its send time in a reply, which gives the round-trip time.
@@ -20,27 +20,29 @@ type peer struct {
 	node metadata.NodeID
 	// addedAt is when this node began to expect messages from the peer. Silence counts from then.
 	addedAt clock.Instant
-	// heardAt is the time of the peer's last message of any kind, or longAgo.
-	heardAt clock.Instant
-	down    bool // its connection was refused or reset since heardAt
+	// lastMessageAt is the time of the peer's last message of any kind, or distantPast.
+	lastMessageAt clock.Instant
+	down          bool // its connection was refused or reset since lastMessageAt
 
 	report *report // the latest, or nil
 	// reportedAt and reportedWall are when that report arrived, by the monotonic and the wall clock.
 	reportedAt   clock.Instant
 	reportedWall int64
 
-	pingedAt clock.Instant
-	answered bool // the last ping has been answered
-	// timed means that the last ping measures a round trip. That needs the ping before it to have been
+	pingedAt     clock.Instant
+	pingAnswered bool // the last ping has been answered
+	// pingTimed means that the last ping measures a round trip. That needs the ping before it to have been
 	// answered, since otherwise it may have waited for a connection.
-	timed bool
+	pingTimed bool
 	// The number and the total duration of the measured round trips.
 	roundTrips, roundTripMicros int64
 }
 
-// ping records that a message is being sent to the peer.
-func (p *peer) ping(now clock.Instant) {
-	p.pingedAt, p.timed, p.answered = now, p.answered && !p.down, false
+// recordPing records that a message is being sent to the peer.
+func (p *peer) recordPing(now clock.Instant) {
+	p.pingedAt = now
+	p.pingTimed = p.pingAnswered && !p.down
+	p.pingAnswered = false
 }
 
 // peerSet has the other registered nodes.
@@ -65,7 +67,7 @@ func (s *peerSet) update(image metadata.Image, self metadata.NodeID, now clock.I
 		}
 		p := s.find(b.Node)
 		if p == nil {
-			p = &peer{node: b.Node, addedAt: now, heardAt: longAgo, down: b.Fenced}
+			p = &peer{node: b.Node, addedAt: now, lastMessageAt: distantPast, down: b.Fenced}
 		}
 		if image.FeatureLevel() < metadata.LevelOperations {
 			p.addedAt = now // nodes send no reports at this level, so silence counts only from the upgrade
@@ -75,33 +77,37 @@ func (s *peerSet) update(image metadata.Image, self metadata.NodeID, now clock.I
 	s.list = list
 }
 
-// fresh reports whether p has a report that is younger than the timeout.
-func (s *peerSet) fresh(p *peer, now clock.Instant) bool {
+// hasRecentReport reports whether p has a report that is younger than the timeout.
+func (s *peerSet) hasRecentReport(p *peer, now clock.Instant) bool {
 	return p.report != nil && now.Sub(p.reportedAt) < s.timeout
 }
 
-// reporting returns the peers with a recent report.
-func (s *peerSet) reporting(now clock.Instant) []*peer {
-	return slices.DeleteFunc(slices.Clone(s.list), func(p *peer) bool { return !s.fresh(p, now) })
+// withRecentReport returns the peers with a recent report.
+func (s *peerSet) withRecentReport(now clock.Instant) []*peer {
+	return slices.DeleteFunc(slices.Clone(s.list), func(p *peer) bool { return !s.hasRecentReport(p, now) })
 }
 
-// receive records that a peer was heard from, and returns the report in its message, or nil.
+// receive records the arrival of a peer's message, and returns the report in it, or nil.
 func (s *peerSet) receive(msg *wire.HealthReport, now clock.Instant, wall int64) *report {
 	p := s.find(msg.Node)
 	if p == nil {
 		return nil
 	}
 	// Only the first reply to the latest ping counts.
-	if msg.Reply && !p.answered && msg.SentAt == int64(p.pingedAt) {
-		if p.answered = true; p.timed && !p.down {
+	if msg.Reply && !p.pingAnswered && msg.SentAt == int64(p.pingedAt) {
+		p.pingAnswered = true
+		if p.pingTimed && !p.down {
 			p.roundTrips++
 			p.roundTripMicros += now.Sub(p.pingedAt).Microseconds()
 		}
 	}
-	p.heardAt, p.down = now, false
+	p.lastMessageAt = now
+	p.down = false
 	r := decodeReport(msg.Payload)
 	if r != nil {
-		p.report, p.reportedAt, p.reportedWall = r, now, wall
+		p.report = r
+		p.reportedAt = now
+		p.reportedWall = wall
 	}
 	return r
 }

@@ -25,56 +25,64 @@ type predictions struct {
 	warnings  []health.Problem
 }
 
-// newPredictions continues from the state that the previous process has saved, if that is valid. clean says
-// whether that process shut down cleanly.
-func newPredictions(cfg *Config, saved []byte, clean bool) predictions {
+// newPredictions continues from the state that the previous process has saved, if that is valid.
+func newPredictions(cfg *Config, saved []byte, cleanShutdown bool) predictions {
 	window := max(time.Duration(cfg.Broker.Int("pawl.predict.window.ms"))*time.Millisecond, cfg.Interval)
 	p := predict.New(predict.Config{Node: cfg.Node, Window: window, Thresholds: predict.DefaultThresholds()})
 	// An unclean start counts as a crash only if there was a state to restore.
-	if p.UnmarshalBinary(saved) == nil && !clean {
+	restored := p.UnmarshalBinary(saved) == nil
+	if restored && !cleanShutdown {
 		p.Crashed()
 	}
 	return predictions{predictor: p}
 }
 
-// due reports whether the current window has ended.
-func (p *predictions) due(uptime time.Duration) bool { return p.predictor.Due(uptime) }
+// windowEnded reports whether the current window has ended.
+func (p *predictions) windowEnded(uptime time.Duration) bool { return p.predictor.Due(uptime) }
 
-func (p *predictions) state() []byte {
+func (p *predictions) encodeState() []byte {
 	state, _ := p.predictor.MarshalBinary() // without it the next process starts afresh
 	return state
 }
 
 // observe gives the predictor its next input if a window has ended. It fills in the predictor's part of
-// own, the node's health report, and returns a problem for each forecast that is firing.
-func (p *predictions) observe(v *view, commits []groupCommits, own *report) []health.Problem {
-	due := p.due(v.Uptime)
-	if due {
+// local, the node's health report, and returns a problem for each forecast that is firing.
+func (p *predictions) observe(v *view, commits []groupCommits, local *report) []health.Problem {
+	windowEnded := p.windowEnded(v.Uptime)
+	if windowEnded {
 		p.predictor.SetThresholds(thresholds(v))
 		p.predictor.SetSlowDiskPercent(min(v.rule(health.DiskSlow).Threshold, predict.Never/2))
 		p.predictor.Observe(predictorInput(v, commits))
 	}
 	// SetFullDirs tells the predictor at every tick which directories are full, and reports whether that
 	// has changed a forecast. Rebuild the results then, and after each window.
-	if p.predictor.SetFullDirs(&v.Sample) || due {
-		p.report, p.warnings = predictionReport{p.predictor.Summary(), p.predictor.Forecasts()}, nil
+	forecastsChanged := p.predictor.SetFullDirs(&v.Sample)
+	if forecastsChanged || windowEnded {
+		p.report = predictionReport{p.predictor.Summary(), p.predictor.Forecasts()}
+		p.warnings = nil
 		for _, f := range p.report.Forecasts {
 			if f.Firing {
-				p.warnings = append(p.warnings, warning(v, health.Kind(f.Kind.String()), f))
+				p.warnings = append(p.warnings, forecastProblem(v, health.Kind(f.Kind.String()), f))
 			}
 		}
 		for _, f := range p.predictor.SlowDisks() {
-			p.warnings = append(p.warnings, warning(v, health.DiskSlow, f))
+			p.warnings = append(p.warnings, forecastProblem(v, health.DiskSlow, f))
 		}
 	}
-	own.predictionReport = p.report
+	local.predictionReport = p.report
 	return p.warnings
 }
 
-// warning converts a forecast to a problem of the given kind.
-func warning(v *view, kind health.Kind, f predict.Forecast) health.Problem {
-	problem := health.Problem{Kind: kind, Resource: nodeResource(f.Node), Text: cmp.Or(f.Headline, v.rule(kind).Doc), Cause: f.Cause, NextStep: f.NextStep}
-	problem.Group, problem.Topic, problem.LogDir = f.Group, f.Topic, clipTo(f.LogDir, maxPathBytes)
+// forecastProblem converts a forecast to a problem of the given kind.
+func forecastProblem(v *view, kind health.Kind, f predict.Forecast) health.Problem {
+	problem := health.Problem{
+		Kind:     kind,
+		Resource: health.Resource{Node: new(int32(f.Node)), Group: f.Group, Topic: f.Topic},
+		LogDir:   truncateText(f.LogDir, maxPathBytes),
+		Text:     cmp.Or(f.Headline, v.rule(kind).Doc),
+		Cause:    f.Cause,
+		NextStep: f.NextStep,
+	}
 	for _, e := range f.Evidence {
 		problem.Evidence = append(problem.Evidence, e.Name+": "+e.Value)
 	}
@@ -103,7 +111,7 @@ func predictorInput(v *view, commits []groupCommits) predict.Input {
 	in := predict.Input{Sample: &v.Sample}
 	for _, p := range v.peers.list {
 		in.Pings = append(in.Pings, predict.Ping{Node: p.node, Count: p.roundTrips, SumMicros: p.roundTripMicros})
-		if r := v.report(p.node); r != nil {
+		if r := v.recentReport(p.node); r != nil {
 			in.Peers = append(in.Peers, r.Summary)
 		}
 	}
@@ -120,8 +128,8 @@ func (m *Monitor) Predictor() *predict.Predictor { return m.predictions.predicto
 
 // Forecasts returns the forecasts of this node and of the peers that report.
 func (m *Monitor) Forecasts(now clock.Instant) []predict.Forecast {
-	all := slices.Clone(m.own.Forecasts)
-	for _, p := range m.peers.reporting(now) {
+	all := slices.Clone(m.localReport.Forecasts)
+	for _, p := range m.peers.withRecentReport(now) {
 		all = append(all, p.report.Forecasts...)
 	}
 	return all

@@ -24,37 +24,41 @@ func abstentionOf(node metadata.NodeID, s quorum.Status, now clock.Instant) *abs
 	if s.Fork != nil {
 		return &abstention{s.Fork.Cause(), s.Fork.NextStep()}
 	}
-	w := s.Wait
-	if w == nil {
+	wait := s.Wait
+	if wait == nil {
 		return nil
 	}
 	var nodes []metadata.NodeID
-	for _, n := range w.Voters {
+	for _, n := range wait.Voters {
 		nodes = append(nodes, metadata.NodeID(n))
 	}
 	reason := "to confirm that it has lost no metadata"
-	if w.Behind {
+	if wait.Behind {
 		reason = "to send metadata that it may have lost"
 	}
 	a := &abstention{
-		Cause:    fmt.Sprintf("node %d has restarted, and has waited %v for voter %s %s", node, now.Sub(w.Since).Round(time.Second), list(nodes), reason),
-		NextStep: fmt.Sprintf("start or reconnect voter %s; ", list(nodes)),
+		Cause:    fmt.Sprintf("node %d has restarted, and has waited %v for voter %s %s", node, now.Sub(wait.Since).Round(time.Second), formatNodes(nodes), reason),
+		NextStep: fmt.Sprintf("start or reconnect voter %s; ", formatNodes(nodes)),
 	}
-	if w.Until == clock.Never {
+	if wait.Until == clock.Never {
 		a.NextStep += fmt.Sprintf("if that is impossible, restart node %d with pawl.recovery.wait.ms=0", node)
 	} else {
-		a.NextStep += fmt.Sprintf("otherwise node %d votes in %v (pawl.recovery.wait.ms)", node, w.Until.Sub(now).Round(time.Second))
+		a.NextStep += fmt.Sprintf("otherwise node %d votes in %v (pawl.recovery.wait.ms)", node, wait.Until.Sub(now).Round(time.Second))
 	}
 	return a
 }
 
-// abstaining returns the abstention of this node, or else that of a voter, or nil.
-func (v *view) abstaining() *abstention {
+// findAbstention returns the abstention of this node, or else that of a voter, or nil.
+func (v *view) findAbstention() *abstention {
 	if v.abstention != nil {
 		return v.abstention
 	}
 	for _, m := range v.members {
-		if r := v.report(metadata.NodeID(m.Node)); m.Voter && metadata.NodeID(m.Node) != v.Node && r != nil && r.Abstention != nil {
+		node := metadata.NodeID(m.Node)
+		if !m.Voter || node == v.Node {
+			continue
+		}
+		if r := v.recentReport(node); r != nil && r.Abstention != nil {
 			return r.Abstention
 		}
 	}

@@ -8,20 +8,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// ready reports whether clients should be sent to this node. disconnectedAt is when it lost contact with
+// isReady reports whether clients should be sent to this node. disconnectedAt is when it lost contact with
 // the controller, or clock.Never. For the period grace after that the node stays ready regardless, which
 // allows for an election.
-func ready(v *view, disconnectedAt clock.Instant, grace time.Duration) bool {
-	if v.Phase != "serving" || v.fenced(v.Node) {
+func isReady(v *view, disconnectedAt clock.Instant, grace time.Duration) bool {
+	if v.Phase != "serving" || v.isFenced(v.Node) {
 		return false
 	}
 	// Partitions keep serving without a controller. If every node then failed its readiness probe, a
 	// load balancer would turn that into a total outage. So after the grace period the node stays ready,
 	// unless a peer still reaches a controller or no partition can be served.
-	if v.connected() || v.now.Add(-grace) < disconnectedAt {
+	if v.hasControllerContact() || v.now.Add(-grace) < disconnectedAt {
 		return true
 	}
-	for _, p := range v.peers.reporting(v.now) {
+	for _, p := range v.peers.withRecentReport(v.now) {
 		// A report from within the grace period may predate the loss of the controller, and proves nothing.
 		if p.report.Connected && p.reportedAt >= disconnectedAt.Add(grace) {
 			return false // the cluster has a controller, and this node's metadata is stale
@@ -29,7 +29,7 @@ func ready(v *view, disconnectedAt clock.Instant, grace time.Duration) bool {
 	}
 	// Without a controller no leader is elected and no ISR shrinks. So a partition can be served only if it
 	// has a leader and its whole ISR is reachable.
-	unreachable := func(node metadata.NodeID) bool { return !v.reachable(node) }
+	unreachable := func(node metadata.NodeID) bool { return !v.isReachable(node) }
 	for t := range v.Image.Topics() {
 		for p := range v.Image.Partitions(t.ID) {
 			if p.Leader != metadata.NoNode && !slices.ContainsFunc(p.ISR, unreachable) {

@@ -17,7 +17,8 @@ type rebalanceTracker struct {
 // observe returns an event for each rebalance since the last call. It returns at most maxEventsPerKind, and
 // reserves the last of those for a count of the omitted rebalances.
 func (t *rebalanceTracker) observe(groups []telemetry.Group) (events []health.Event) {
-	latest, omitted := map[string]wire.Rebalance{}, 0
+	latest := map[string]wire.Rebalance{}
+	omitted := 0
 	for _, g := range groups {
 		if len(g.Rebalances) == 0 {
 			continue
@@ -25,19 +26,21 @@ func (t *rebalanceTracker) observe(groups []telemetry.Group) (events []health.Ev
 		latest[g.ID] = g.Rebalances[len(g.Rebalances)-1]
 		// g.Rebalances is the group's recent history, oldest first. Start after the last rebalance that the
 		// previous call saw. If that is not in the list, Index returns -1 and all are new.
-		for _, r := range g.Rebalances[slices.Index(g.Rebalances, t.latest[g.ID])+1:] {
+		lastSeen := slices.Index(g.Rebalances, t.latest[g.ID])
+		for _, r := range g.Rebalances[lastSeen+1:] {
 			if len(events) == maxEventsPerKind-1 {
 				omitted++
 				continue
 			}
-			text := fmt.Sprintf("rebalance after generation %d: %s", r.Generation, clip(r.Reason))
+			text := fmt.Sprintf("rebalance after generation %d: %s", r.Generation, truncateName(r.Reason))
 			if r.Client != "" {
-				text += fmt.Sprintf(" (client %q)", clip(r.Client))
+				text += fmt.Sprintf(" (client %q)", truncateName(r.Client))
 			}
-			events = append(events, health.Event{Kind: "rebalance", Resource: health.Resource{Group: clip(g.ID)}, Text: text})
+			events = append(events, health.Event{Kind: "rebalance", Resource: health.Resource{Group: truncateName(g.ID)}, Text: text})
 		}
 	}
-	if t.latest = latest; omitted > 0 {
+	t.latest = latest
+	if omitted > 0 {
 		events = append(events, health.Event{Kind: "rebalance", Text: fmt.Sprintf("%d more rebalance events", omitted)})
 	}
 	return events

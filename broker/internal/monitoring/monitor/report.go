@@ -50,11 +50,12 @@ type report struct {
 	Log    []alert.Entry `json:"log,omitempty"` // if the receiver's digest differs
 }
 
-// setProblems adds up to maxReportedPerKind problems of each kind, and counts the rest in Omitted.
-func (r *report) setProblems(problems []health.Problem) {
+// addProblems adds up to maxReportedPerKind problems of each kind, and counts the rest in Omitted.
+func (r *report) addProblems(problems []health.Problem) {
 	counts := map[health.Kind]int{}
 	for _, p := range problems {
-		if counts[p.Kind]++; counts[p.Kind] > maxReportedPerKind {
+		counts[p.Kind]++
+		if counts[p.Kind] > maxReportedPerKind {
 			r.Omitted++
 		} else {
 			r.Problems = append(r.Problems, p)
@@ -67,15 +68,17 @@ func (r *report) setProblems(problems []health.Problem) {
 func (r report) encode(maxBytes int) []byte {
 	// Sort the newest notifications first, so that halving keeps them.
 	slices.SortStableFunc(r.Log, func(a, b alert.Entry) int { return cmp.Compare(b.Version, a.Version) })
-	// After each round, the problems that were cut are added to Omitted.
-	for total := r.Omitted + len(r.Problems); ; r.Omitted = total - len(r.Problems) {
+	totalProblems := r.Omitted + len(r.Problems)
+	for {
 		payload, _ := json.Marshal(r) // cannot fail for this type
 		if len(payload) <= maxBytes {
 			return payload
 		}
-		if !halve(&r.Commits) && !halve(&r.Forecasts) && !halve(&r.Events) && !halve(&r.Log) && !halve(&r.Problems) && !halve(&r.Dirs) {
+		shrunk := halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) || halve(&r.Dirs)
+		if !shrunk {
 			return nil
 		}
+		r.Omitted = totalProblems - len(r.Problems)
 	}
 }
 
@@ -88,19 +91,24 @@ func halve[T any](list *[]T) bool {
 
 // decodeReport returns nil for an empty or malformed payload.
 func decodeReport(payload []byte) *report {
+	if len(payload) == 0 || len(payload) > maxReportBytes {
+		return nil
+	}
 	r := &report{}
-	if len(payload) == 0 || len(payload) > maxReportBytes || json.Unmarshal(payload, r) != nil ||
-		slices.ContainsFunc(r.Commits, func(c groupCommits) bool { return len(c.Partitions) != len(c.Offsets) }) {
+	if err := json.Unmarshal(payload, r); err != nil {
+		return nil
+	}
+	if slices.ContainsFunc(r.Commits, func(c groupCommits) bool { return len(c.Partitions) != len(c.Offsets) }) {
 		return nil
 	}
 	r.Values = r.Values[:min(len(r.Values), health.Columns)]
 	return r
 }
 
-// clip truncates text from a client and makes it valid UTF-8, so that JSON does not change it.
-func clip(text string) string { return clipTo(text, maxNameBytes) }
+// truncateName truncates text from a client and makes it valid UTF-8, so that JSON does not change it.
+func truncateName(text string) string { return truncateText(text, maxNameBytes) }
 
-func clipTo(text string, maxBytes int) string {
+func truncateText(text string, maxBytes int) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "?")
 }
 

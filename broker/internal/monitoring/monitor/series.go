@@ -26,7 +26,9 @@ type seriesMeter struct {
 func (m *seriesMeter) measure(s *telemetry.Sample, lag, connections int64) []int64 {
 	before := *m
 	*m = seriesMeter{uptime: s.Uptime, syncs: s.Disk.Commits}
-	m.counters[health.BytesIn], m.counters[health.BytesOut], m.counters[health.RecordsIn] = s.Traffic.BytesIn, s.Traffic.BytesOut, s.Traffic.RecordsIn
+	m.counters[health.BytesIn] = s.Traffic.BytesIn
+	m.counters[health.BytesOut] = s.Traffic.BytesOut
+	m.counters[health.RecordsIn] = s.Traffic.RecordsIn
 	for _, r := range s.Requests {
 		if r.FromPeer {
 			continue
@@ -41,11 +43,18 @@ func (m *seriesMeter) measure(s *telemetry.Sample, lag, connections int64) []int
 			m.produce = r.Latency
 		}
 	}
+
 	values := [health.Columns]int64{
-		health.ProduceP99: p99Micros(m.produce.Sub(before.produce)), health.SyncP99: p99Micros(m.syncs.Sub(before.syncs)),
-		health.DiskUsedBytes: s.Disk.TotalBytes - s.Disk.FreeBytes, health.DiskFreeBytes: s.Disk.FreeBytes,
-		health.LogBytes: s.Replicas.SizeBytes, health.Leaders: int64(s.Replicas.Leaders), health.Replicas: int64(s.Replicas.Count),
-		health.UnderReplicatedPartitions: int64(s.Replicas.UnderReplicated), health.Lag: lag, health.Connections: connections,
+		health.ProduceP99:                p99Micros(m.produce.Sub(before.produce)),
+		health.SyncP99:                   p99Micros(m.syncs.Sub(before.syncs)),
+		health.DiskUsedBytes:             s.Disk.TotalBytes - s.Disk.FreeBytes,
+		health.DiskFreeBytes:             s.Disk.FreeBytes,
+		health.LogBytes:                  s.Replicas.SizeBytes,
+		health.Leaders:                   int64(s.Replicas.Leaders),
+		health.Replicas:                  int64(s.Replicas.Count),
+		health.UnderReplicatedPartitions: int64(s.Replicas.UnderReplicated),
+		health.Lag:                       lag,
+		health.Connections:               connections,
 	}
 	// A total of 0 means that the size of the disk is unknown.
 	if s.Disk.TotalBytes == 0 {

@@ -27,11 +27,12 @@ type kindCount struct {
 	count int
 }
 
-// admit counts an event and reports whether it is within the limit.
-func (t *timeline) admit(kind string) bool {
+// countEvent counts an event and reports whether it is within the limit.
+func (t *timeline) countEvent(kind string) bool {
 	i := slices.IndexFunc(t.counts, func(c kindCount) bool { return c.kind == kind })
 	if i < 0 {
-		i, t.counts = len(t.counts), append(t.counts, kindCount{kind: kind})
+		i = len(t.counts)
+		t.counts = append(t.counts, kindCount{kind: kind})
 	}
 	t.counts[i].count++
 	return t.counts[i].count <= maxEventsPerKind
@@ -41,10 +42,10 @@ func (t *timeline) record(wall int64, kind string, r health.Resource, format str
 	t.events = append(t.events, health.Event{At: wall, Kind: kind, Resource: r, Text: fmt.Sprintf(format, args...)})
 }
 
-// add records the events of a node's health report. They get this node's time, not the sender's.
-func (t *timeline) add(wall int64, events ...health.Event) {
+// addReported records the events of a node's health report. They get this node's time, not the sender's.
+func (t *timeline) addReported(wall int64, events ...health.Event) {
 	for _, e := range events[:min(len(events), maxEventsPerKind)] {
-		if t.admit(e.Kind) {
+		if t.countEvent(e.Kind) {
 			t.record(wall, e.Kind, e.Resource, "%s", e.Text)
 		}
 	}
@@ -67,10 +68,10 @@ func (t *timeline) take(transitions []health.Alert, wall int64) []health.Event {
 	return events
 }
 
-// applied records the events of a metadata change: those of the controller, nodes, topics and
+// recordMetadataChange records the events of a metadata change: those of the controller, nodes, topics and
 // partitions.
-func (t *timeline) applied(image metadata.Image, deltas []metadata.Delta, controller metadata.NodeID, wall int64) {
-	if controller != t.controller && t.admit("controller") {
+func (t *timeline) recordMetadataChange(image metadata.Image, deltas []metadata.Delta, controller metadata.NodeID, wall int64) {
+	if controller != t.controller && t.countEvent("controller") {
 		if controller == metadata.NoNode {
 			t.record(wall, "controller", health.Resource{}, "no active controller")
 		} else {
@@ -82,44 +83,46 @@ func (t *timeline) applied(image metadata.Image, deltas []metadata.Delta, contro
 		topic metadata.TopicID
 		index int32
 	}
-	nodes, partitions := map[metadata.NodeID]bool{}, map[partitionID]bool{}
+	seenNodes := map[metadata.NodeID]bool{}
+	seenPartitions := map[partitionID]bool{}
 	for _, d := range deltas {
 		for _, node := range d.Brokers {
-			if text := nodeChange(t.image, image, node); text != "" && !nodes[node] && t.admit("node") {
+			if text := describeNodeChange(t.image, image, node); text != "" && !seenNodes[node] && t.countEvent("node") {
 				t.record(wall, "node", nodeResource(node), "node %d %s", node, text)
 			}
-			nodes[node] = true
+			seenNodes[node] = true
 		}
-		t.topics(wall, d.Deleted, "deleted")
-		t.topics(wall, d.Created, "created")
-		t.topics(wall, d.Configured, "configuration changed")
+		t.recordTopicChanges(wall, d.Deleted, "deleted")
+		t.recordTopicChanges(wall, d.Created, "created")
+		t.recordTopicChanges(wall, d.Configured, "configuration changed")
 		for _, p := range d.Partitions {
-			if id := (partitionID{p.Topic, p.Index}); !partitions[id] {
-				partitions[id] = true
-				t.partition(image, p.Topic, p.Index, wall)
+			if id := (partitionID{p.Topic, p.Index}); !seenPartitions[id] {
+				seenPartitions[id] = true
+				t.recordPartitionChange(image, p.Topic, p.Index, wall)
 			}
 		}
 	}
-	t.image, t.controller = image, controller
+	t.image = image
+	t.controller = controller
 }
 
-func (t *timeline) topics(wall int64, topics []*metadata.Topic, change string) {
+func (t *timeline) recordTopicChanges(wall int64, topics []*metadata.Topic, change string) {
 	for _, topic := range topics {
-		if t.admit("topic") {
+		if t.countEvent("topic") {
 			t.record(wall, "topic", health.Resource{Topic: topic.Name}, "topic %s", change)
 		}
 	}
 }
 
-// nodeChange describes how a node's registration differs between two images, or returns "" if the change is
+// describeNodeChange describes how a node's registration differs between two images, or returns "" if the change is
 // not worth an event.
-func nodeChange(before, after metadata.Image, node metadata.NodeID) string {
-	old, was := before.Broker(node)
-	b, is := after.Broker(node)
+func describeNodeChange(before, after metadata.Image, node metadata.NodeID) string {
+	old, existed := before.Broker(node)
+	b, exists := after.Broker(node)
 	switch {
-	case !is:
+	case !exists:
 		return "was unregistered"
-	case !was:
+	case !existed:
 		return "joined the cluster"
 	case b.Incarnation != old.Incarnation:
 		return "restarted"
@@ -133,17 +136,17 @@ func nodeChange(before, after metadata.Image, node metadata.NodeID) string {
 	return ""
 }
 
-// partition records the changes of a partition's leader, ISR and replicas since the previous image. The
+// recordPartitionChange records the changes of a partition's leader, ISR and replicas since the previous image. The
 // creation or deletion of a partition causes no event here.
-func (t *timeline) partition(image metadata.Image, id metadata.TopicID, index int32, wall int64) {
-	old, was := t.image.Partition(id, index)
-	p, is := image.Partition(id, index)
-	if !was || !is {
+func (t *timeline) recordPartitionChange(image metadata.Image, id metadata.TopicID, index int32, wall int64) {
+	old, existed := t.image.Partition(id, index)
+	p, exists := image.Partition(id, index)
+	if !existed || !exists {
 		return
 	}
 	topic, _ := image.TopicByID(id)
 	r := health.Resource{Topic: topic.Name, Partition: &index}
-	if p.Leader != old.Leader && t.admit("leader") {
+	if p.Leader != old.Leader && t.countEvent("leader") {
 		switch {
 		case p.Leader == metadata.NoNode:
 			t.record(wall, "leader", r, "offline; the last leader was node %d", old.Leader)
@@ -153,10 +156,10 @@ func (t *timeline) partition(image metadata.Image, id metadata.TopicID, index in
 			t.record(wall, "leader", r, "node %d elected in epoch %d", p.Leader, p.LeaderEpoch)
 		}
 	}
-	if !slices.Equal(p.ISR, old.ISR) && t.admit("isr") {
-		t.record(wall, "isr", r, "ISR changed from [%s] to [%s]", list(old.ISR), list(p.ISR))
+	if !slices.Equal(p.ISR, old.ISR) && t.countEvent("isr") {
+		t.record(wall, "isr", r, "ISR changed from [%s] to [%s]", formatNodes(old.ISR), formatNodes(p.ISR))
 	}
-	if !slices.Equal(p.Replicas, old.Replicas) && t.admit("reassignment") {
-		t.record(wall, "reassignment", r, "replicas changed from [%s] to [%s]", list(old.Replicas), list(p.Replicas))
+	if !slices.Equal(p.Replicas, old.Replicas) && t.countEvent("reassignment") {
+		t.record(wall, "reassignment", r, "replicas changed from [%s] to [%s]", formatNodes(old.Replicas), formatNodes(p.Replicas))
 	}
 }

@@ -17,39 +17,48 @@ type view struct {
 	now      clock.Instant
 	members  []quorum.MemberStatus
 	quorumID quorum.ID
-	// loss is set if voters have returned with empty data directories.
-	loss       *quorum.Loss
+	// quorumLoss is set if voters have returned with empty data directories.
+	quorumLoss *quorum.Loss
 	controller metadata.NodeID // or metadata.NoNode
 	// abstention says why this node takes no part in the metadata quorum, or is nil.
 	abstention *abstention
-	// own is this node's latest health report.
-	own      *report
-	peers    *peerSet
-	rules    []health.Rule
-	silences []health.Silence // that have not expired
+	// localReport is this node's latest health report.
+	localReport *report
+	peers       *peerSet
+	rules       []health.Rule
+	silences    []health.Silence // that have not expired
 }
 
 // view samples the node and returns its current view. It also updates m.peers to the registered brokers.
 func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
-	v := &view{Sample: in.Sample(detail), now: in.Now, members: in.Quorum.Members, own: &m.own, peers: &m.peers}
+	v := &view{Sample: in.Sample(detail), now: in.Now, members: in.Quorum.Members, localReport: &m.localReport, peers: &m.peers}
 	v.abstention = abstentionOf(v.Node, in.Quorum, in.Now)
-	v.quorumID, v.loss = in.QuorumID, in.Loss
+	v.quorumID = in.QuorumID
+	v.quorumLoss = in.Loss
 	m.peers.update(v.Image, v.Node, in.Now)
+
 	// The controller is the Raft leader. But a node that is not a voter never starts an election, so Raft
 	// lets it remember a silent leader for ever. If another node is the leader and does not answer
 	// heartbeats, consult the health reports: discard a leader that is unreachable, or that itself reports
 	// no contact with a controller.
-	if v.controller = v.Quorum.Leader; v.controller != v.Node && !v.connected() && v.reportsEnabled() {
-		if r := v.report(v.controller); !v.reachable(v.controller) || r != nil && !r.Connected {
+	v.controller = v.Quorum.Leader
+	if v.controller != v.Node && !v.hasControllerContact() && v.reportsEnabled() {
+		if r := v.recentReport(v.controller); !v.isReachable(v.controller) || r != nil && !r.Connected {
 			v.controller = metadata.NoNode
 		}
 	}
+
 	// settings includes the dynamic broker settings. The dynamic rules are applied on top of the static
 	// ones. Parse errors are ignored: the controller has validated the values, perhaps in a newer release.
-	settings := m.cfg.Broker.On(v.Image, v.Node)
+	settings := m.cfg.Broker.WithDynamic(v.Image, v.Node)
 	v.rules, _ = health.ParseRules(m.cfg.Broker.Text(health.RulesSetting), settings.Text(health.RulesSetting))
 	silences, _ := health.ParseSilences(settings.Text(health.SilencesSetting))
-	v.silences = slices.DeleteFunc(append([]health.Silence{}, silences...), func(s health.Silence) bool { return s.EndsAt <= v.WallMillis })
+	v.silences = []health.Silence{} // not nil, for JSON
+	for _, s := range silences {
+		if s.EndsAt > v.WallMillis {
+			v.silences = append(v.silences, s)
+		}
+	}
 	return v
 }
 
@@ -66,60 +75,74 @@ func (v *view) rule(kind health.Kind) health.Rule {
 // reportsEnabled reports whether the feature level lets nodes exchange health reports.
 func (v *view) reportsEnabled() bool { return v.Image.FeatureLevel() >= metadata.LevelOperations }
 
-// connected reports whether a controller answers this node's heartbeats.
-func (v *view) connected() bool {
+// hasControllerContact reports whether a controller answers this node's heartbeats.
+func (v *view) hasControllerContact() bool {
 	return v.controller != metadata.NoNode && (v.Lease.Held || v.Lease.Connected)
 }
 
-// reachable reports whether node is this node, or a peer that was heard from within the timeout and whose
+// isReachable reports whether node is this node, or a peer that was heard from within the timeout and whose
 // connection has not failed since. A new peer has one timeout to send its first message. No peer is
 // reachable while the feature level allows no reports.
-func (v *view) reachable(node metadata.NodeID) bool {
+func (v *view) isReachable(node metadata.NodeID) bool {
+	if node == v.Node {
+		return true
+	}
 	p := v.peers.find(node)
-	return node == v.Node || v.reportsEnabled() && p != nil && !p.down && v.now.Sub(max(p.heardAt, p.addedAt)) < v.peers.timeout
+	if !v.reportsEnabled() || p == nil || p.down {
+		return false
+	}
+	silence := v.now.Sub(max(p.lastMessageAt, p.addedAt))
+	return silence < v.peers.timeout
 }
 
-// fenced reports whether a node is fenced or not registered.
-func (v *view) fenced(node metadata.NodeID) bool {
+// isFenced reports whether a node is fenced or not registered.
+func (v *view) isFenced(node metadata.NodeID) bool {
 	b, ok := v.Image.Broker(node)
 	return !ok || b.Fenced
 }
 
-// report returns a node's recent report, or nil.
-func (v *view) report(node metadata.NodeID) *report {
+// recentReport returns a node's recent report, or nil.
+func (v *view) recentReport(node metadata.NodeID) *report {
 	if node == v.Node {
-		return v.own
+		return v.localReport
 	}
-	if p := v.peers.find(node); p != nil && v.peers.fresh(p, v.now) {
+	if p := v.peers.find(node); p != nil && v.peers.hasRecentReport(p, v.now) {
 		return p.report
 	}
 	return nil
 }
 
-// diskFull reports whether a node's disk is full, according to its recent report or to the image.
-func (v *view) diskFull(node metadata.NodeID) bool {
+// isDiskFull reports whether a node's disk is full, according to its recent report or to the image.
+func (v *view) isDiskFull(node metadata.NodeID) bool {
 	if node == v.Node {
 		return v.Disk.Full
 	}
+	if r := v.recentReport(node); r != nil && r.DiskFull {
+		return true
+	}
 	// The image is more current, but is not updated without a controller or for a fenced node.
 	b, registered := v.Image.Broker(node)
-	r := v.report(node)
-	return r != nil && r.DiskFull || registered && b.DiskFull && !b.Fenced && v.connected()
+	return registered && b.DiskFull && !b.Fenced && v.hasControllerContact()
 }
 
 // nodes describes the registered nodes, for health.Status. At a feature level without reports, a node is
 // listed as reachable unless it is fenced.
 func (v *view) nodes() []health.Node {
-	nodes, names := []health.Node{}, health.SeriesNames()
+	nodes := []health.Node{}
+	names := health.SeriesNames()
 	for b := range v.Image.Brokers() {
 		n := health.Node{
-			ID: int32(b.Node), Voter: slices.Contains(v.Quorum.Voters, b.Node), Fenced: b.Fenced, ControllerOnly: v.Image.DedicatedController(b.Node),
-			Reachable: v.reachable(b.Node) || !v.reportsEnabled() && !b.Fenced, ReportedAt: v.WallMillis,
+			ID:             int32(b.Node),
+			Voter:          slices.Contains(v.Quorum.Voters, b.Node),
+			Fenced:         b.Fenced,
+			ControllerOnly: v.Image.DedicatedController(b.Node),
+			Reachable:      v.isReachable(b.Node) || (!v.reportsEnabled() && !b.Fenced),
+			ReportedAt:     v.WallMillis,
 		}
 		if p := v.peers.find(b.Node); p != nil {
 			n.ReportedAt = p.reportedWall
 		}
-		if r := v.report(b.Node); r != nil {
+		if r := v.recentReport(b.Node); r != nil {
 			n.Series = map[string]int64{}
 			for i, value := range r.Values {
 				// A negative value is health.Missing.
@@ -137,7 +160,7 @@ func (v *view) nodes() []health.Node {
 // clock skew cannot reorder its history.
 func (v *view) rows() (rows []health.Row) {
 	for b := range v.Image.Brokers() {
-		if r := v.report(b.Node); r != nil && v.reachable(b.Node) {
+		if r := v.recentReport(b.Node); r != nil && v.isReachable(b.Node) {
 			rows = append(rows, health.Row{At: v.WallMillis, Node: int32(b.Node), Values: r.Values})
 		}
 	}

@@ -143,18 +143,18 @@ func (a *API) ClientVersions(level metadata.FeatureLevel) (Versions, bool) {
 		return Versions{}, false
 	}
 	v := *a.Client
-	for v.Max >= v.Min && a.Withheld(v.Max, level) {
+	for v.Max >= v.Min && a.IsGated(v.Max, level) {
 		v.Max--
 	}
 	return v, v.Max >= v.Min
 }
 
-// Withheld reports whether a version requires a higher feature level.
-func (a *API) Withheld(version int16, level metadata.FeatureLevel) bool {
+// IsGated reports whether a version requires a higher feature level.
+func (a *API) IsGated(version int16, level metadata.FeatureLevel) bool {
 	return slices.ContainsFunc(a.Gates, func(g Gate) bool { return version >= g.From && level < g.Level })
 }
 
-// AnyWithheld reports whether any version of any API requires a higher feature level.
-func AnyWithheld(level metadata.FeatureLevel) bool {
-	return slices.ContainsFunc(table, func(a *API) bool { return a.Client != nil && a.Withheld(a.Client.Max, level) })
+// AnyGated reports whether any version of any API requires a higher feature level.
+func AnyGated(level metadata.FeatureLevel) bool {
+	return slices.ContainsFunc(table, func(a *API) bool { return a.Client != nil && a.IsGated(a.Client.Max, level) })
 }

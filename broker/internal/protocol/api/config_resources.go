@@ -17,9 +17,9 @@ func ConfigResourceTypes() []kmsg.ConfigResourceType {
 	}
 }
 
-// CheckDescribedTypes returns an error if any resource has an unknown type. As in Kafka, that
+// CheckConfigResourceTypes returns an error if any resource has an unknown type. As in Kafka, that
 // fails the whole request.
-func CheckDescribedTypes(req *kmsg.DescribeConfigsRequest) error {
+func CheckConfigResourceTypes(req *kmsg.DescribeConfigsRequest) error {
 	known := ConfigResourceTypes()
 	for _, r := range req.Resources {
 		if !slices.Contains(known, r.ResourceType) {

@@ -22,17 +22,17 @@ type Error struct {
 // for every version, which catches a wrong field name.
 type ErrorFunc func(kmsg.Request, Error) kmsg.Response
 
-// topLevel returns an ErrorFunc that puts the error in the response's own ErrorCode. unknown names the
+// topLevel returns an ErrorFunc that puts the error in the response's own ErrorCode. unsetFields names the
 // response fields that have no value after an error; they are set to -1.
-func topLevel(unknown ...string) ErrorFunc { return perEntry("", unknown...) }
+func topLevel(unsetFields ...string) ErrorFunc { return perEntry("", unsetFields...) }
 
 // perEntry is like topLevel, but also returns the error for each entry of the nested lists in path, such
-// as "Topics.Partitions". The unknown fields are those of the innermost entries. A list whose name
+// as "Topics.Partitions". unsetFields are those of the innermost entries. A list whose name
 // differs in the response is written "RequestName>ResponseName".
-func perEntry(path string, unknown ...string) ErrorFunc {
+func perEntry(path string, unsetFields ...string) ErrorFunc {
 	return func(req kmsg.Request, e Error) kmsg.Response {
 		resp := req.ResponseKind()
-		e.fill(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), path, unknown)
+		e.fill(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), path, unsetFields)
 		return resp
 	}
 }
@@ -59,52 +59,64 @@ func (f ErrorFunc) since(version int16, newer ErrorFunc) ErrorFunc {
 
 // fill makes resp the failed counterpart of req, which is a request or one of its entries. It sets the
 // error in resp, and then recurses into the first list of path, with one response entry for each request
-// entry. path and unknown are as for perEntry.
-func (e Error) fill(req, resp reflect.Value, path string, unknown []string) {
-	echo(req, resp)
-	assign(resp.FieldByName("ErrorCode"), reflect.ValueOf(e.Code))
-	assign(resp.FieldByName("ErrorMessage"), reflect.ValueOf(e.Message))
+// entry. path and unsetFields are as for perEntry.
+func (e Error) fill(req, resp reflect.Value, path string, unsetFields []string) {
+	copyIdentifyingFields(req, resp)
+	trySet(resp.FieldByName("ErrorCode"), reflect.ValueOf(e.Code))
+	trySet(resp.FieldByName("ErrorMessage"), reflect.ValueOf(e.Message))
 	if path == "" {
-		for _, name := range unknown {
+		for _, name := range unsetFields {
 			resp.FieldByName(name).SetInt(-1)
 		}
 		return
 	}
 	list, rest, _ := strings.Cut(path, ".")
 	reqName, respName, _ := strings.Cut(list, ">")
-	from, to := req.FieldByName(reqName), resp.FieldByName(cmp.Or(respName, reqName))
-	to.Grow(from.Len())
-	to.SetLen(from.Len())
-	for i := range from.Len() {
+	reqEntries := req.FieldByName(reqName)
+	respEntries := resp.FieldByName(cmp.Or(respName, reqName))
+	respEntries.Grow(reqEntries.Len())
+	respEntries.SetLen(reqEntries.Len())
+	for i := range reqEntries.Len() {
 		// Every kmsg struct has a method Default, which sets the protocol's default values.
-		to.Index(i).Addr().Interface().(interface{ Default() }).Default()
-		e.fill(from.Index(i), to.Index(i), rest, unknown)
+		respEntries.Index(i).Addr().Interface().(interface{ Default() }).Default()
+		e.fill(reqEntries.Index(i), respEntries.Index(i), rest, unsetFields)
 	}
 }
 
-// echo copies the fields that identify a request or an entry, such as Topic and Partition, to the response
+// identifyingFields are the names of the fields that identify a request or an entry.
+var identifyingFields = []string{
+	"Topic", "TopicID", "Partition", "Group", "GroupID", "MemberID", "Key", "ResourceType", "ResourceName",
+	"TransactionalID", "ProducerID", "AllowReplicationFactorChange",
+}
+
+// copyIdentifyingFields copies the fields that identify a request or an entry, such as Topic and Partition, to the response
 // fields of the same names. If the entry is a plain string or number, it goes to the first identifying
 // field that has its type, or is a pointer to its type.
-func echo(req, resp reflect.Value) {
+func copyIdentifyingFields(req, resp reflect.Value) {
 	for i := range resp.NumField() {
-		switch name := resp.Type().Field(i).Name; name {
-		case "Topic", "TopicID", "Partition", "Group", "GroupID", "MemberID", "Key", "ResourceType", "ResourceName",
-			"TransactionalID", "ProducerID", "AllowReplicationFactorChange":
-			if req.Kind() == reflect.Struct {
-				// The assignment fails if the types differ. Topic may be a string in the request and a
-				// *string in the response, so try its address too.
-				if value := req.FieldByName(name); !assign(resp.Field(i), value) && value.IsValid() && name == "Topic" {
-					assign(resp.Field(i), value.Addr()) // nullable only in the response
-				}
-			} else if assign(resp.Field(i), req) || assign(resp.Field(i), req.Addr()) {
+		name := resp.Type().Field(i).Name
+		if !slices.Contains(identifyingFields, name) {
+			continue
+		}
+		field := resp.Field(i)
+		if req.Kind() != reflect.Struct {
+			copied := trySet(field, req) || trySet(field, req.Addr())
+			if copied {
 				return
 			}
+			continue
+		}
+		value := req.FieldByName(name)
+		copied := trySet(field, value)
+		// Topic may be a string in the request and a *string in the response.
+		if !copied && value.IsValid() && name == "Topic" {
+			trySet(field, value.Addr())
 		}
 	}
 }
 
-// assign sets a field if both sides exist and have the same type, and reports whether it did.
-func assign(field, value reflect.Value) bool {
+// trySet sets a field if both sides exist and have the same type, and reports whether it did.
+func trySet(field, value reflect.Value) bool {
 	ok := field.IsValid() && value.IsValid() && field.Type() == value.Type()
 	if ok {
 		field.Set(value)
@@ -156,6 +168,7 @@ func perLogDirReplica(req kmsg.Request, e Error) kmsg.Response {
 // heartbeats it omits the member id, and its status list is not null.
 func streamsHeartbeatError(req kmsg.Request, e Error) kmsg.Response {
 	resp := topLevel()(req, e).(*kmsg.StreamsGroupHeartbeatResponse)
-	resp.MemberID, resp.Status = "", []kmsg.StreamsGroupHeartbeatResponseStatus{}
+	resp.MemberID = ""
+	resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
 	return resp
 }

@@ -176,14 +176,14 @@ const (
 )
 
 var (
-	onTopic           = on(kmsg.ACLResourceTypeTopic)
-	onGroup           = on(kmsg.ACLResourceTypeGroup)
-	onCluster         = on(kmsg.ACLResourceTypeCluster)
-	onTransactionalID = on(kmsg.ACLResourceTypeTransactionalId)
-	onNamedResource   = on(kmsg.ACLResourceTypeAny)
+	onTopic           = aclConstructor(kmsg.ACLResourceTypeTopic)
+	onGroup           = aclConstructor(kmsg.ACLResourceTypeGroup)
+	onCluster         = aclConstructor(kmsg.ACLResourceTypeCluster)
+	onTransactionalID = aclConstructor(kmsg.ACLResourceTypeTransactionalId)
+	onNamedResource   = aclConstructor(kmsg.ACLResourceTypeAny)
 )
 
-// on returns a constructor of ACLs for one resource type, so that a row can say onTopic(read).
-func on(resource kmsg.ACLResourceType) func(kmsg.ACLOperation) ACL {
+// aclConstructor returns a constructor of ACLs for one resource type, so that a row can say onTopic(read).
+func aclConstructor(resource kmsg.ACLResourceType) func(kmsg.ACLOperation) ACL {
 	return func(op kmsg.ACLOperation) ACL { return ACL{Operation: op, Resource: resource} }
 }

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// Config is the per-broker config that holds the list.
-	Config = "pawl.registered.listeners"
+	// ConfigKey is the per-broker config that holds the list.
+	ConfigKey = "pawl.registered.listeners"
 	// Tag is the field of a registration or heartbeat that carries the list.
 	Tag = wire.FirstTag + 30
 )
@@ -40,28 +40,32 @@ func Encode(endpoints []Endpoint) string {
 		return ""
 	}
 	var items []string
-	star := "*"
+	starred := false
 	for _, e := range endpoints {
 		item := e.Name + "://" + e.Host + ":" + strconv.Itoa(int(e.Port))
-		if e.Plaintext {
-			// Clear star, so that only the first plaintext listener is marked.
-			item, star = star+item, ""
+		if e.Plaintext && !starred {
+			item = "*" + item
+			starred = true
 		}
 		items = append(items, item)
 	}
 	return strings.Join(items, ",")
 }
 
-// find returns the endpoint of a list that has the given name, or the starred one for "*". It returns false
+// findEndpoint returns the endpoint of a list that has the given name, or the starred one for "*". It returns false
 // if there is none or its address is malformed. Plaintext is set only for the starred endpoint.
-func find(list, name string) (Endpoint, bool) {
+func findEndpoint(list, name string) (Endpoint, bool) {
 	for item := range strings.SplitSeq(list, ",") {
 		item, starred := strings.CutPrefix(item, "*")
-		if own, addr, _ := strings.Cut(item, "://"); own == name || starred && name == "*" {
-			colon := strings.LastIndexByte(addr, ':')
-			port, err := strconv.ParseUint(addr[colon+1:], 10, 16)
-			return Endpoint{own, addr[:max(colon, 0)], int32(port), starred}, colon > 0 && err == nil
+		itemName, addr, _ := strings.Cut(item, "://")
+		matches := itemName == name || (starred && name == "*")
+		if !matches {
+			continue
 		}
+		colon := strings.LastIndexByte(addr, ':')
+		port, err := strconv.ParseUint(addr[colon+1:], 10, 16)
+		e := Endpoint{Name: itemName, Host: addr[:max(colon, 0)], Port: int32(port), Plaintext: starred}
+		return e, colon > 0 && err == nil
 	}
 	return Endpoint{}, false
 }
@@ -69,30 +73,33 @@ func find(list, name string) (Endpoint, bool) {
 // Resolve returns the address at which a client can reach the broker node. The client is connected to the
 // broker self, on the listener called name. host and port are the address in node's registration. Resolve
 // returns false if node has no corresponding listener.
-func Resolve(m metadata.Image, self metadata.NodeID, name string, node metadata.NodeID, host string, port int32) (string, int32, bool) {
-	// Without a name, use the registered address. The internal listener serves clients that authenticate as
-	// a node of the cluster. They get the address of node's peer listener, if it has one.
-	if name == "" || name == wire.InternalListener {
+func Resolve(image metadata.Image, self metadata.NodeID, name string, node metadata.NodeID, host string, port int32) (string, int32, bool) {
+	if name == "" {
+		return host, port, true
+	}
+	// The internal listener serves clients that authenticate as a node of the cluster. They get the address
+	// of node's peer listener, if it has one.
+	if name == wire.InternalListener {
 		// Below this feature level a peer listener may not accept internal clients.
-		if b, ok := m.Broker(node); ok && name != "" && b.PeerPort != 0 && m.FeatureLevel() >= metadata.LevelOperations {
+		if b, ok := image.Broker(node); ok && b.PeerPort != 0 && image.FeatureLevel() >= metadata.LevelOperations {
 			return b.PeerHost, b.PeerPort, true
 		}
 		return host, port, true
 	}
-	list, _ := m.BrokerConfig(node, Config)
-	if e, ok := find(list, name); ok {
+	nodeList, _ := image.BrokerConfig(node, ConfigKey)
+	if e, ok := findEndpoint(nodeList, name); ok {
 		return e.Host, e.Port, true
 	}
 	// node publishes no listener of that name. It can still have a corresponding one if at least one of the
 	// two brokers has no list.
-	own, _ := m.BrokerConfig(self, Config)
-	if list == "" {
+	selfList, _ := image.BrokerConfig(self, ConfigKey)
+	if nodeList == "" {
 		// node has only its registered address. It applies if self has no list either, or if the client is
 		// on self's starred listener.
-		e, _ := find(own, name)
-		return host, port, own == "" || e.Plaintext
+		e, _ := findEndpoint(selfList, name)
+		return host, port, selfList == "" || e.Plaintext
 	}
 	// node has a list. Its starred listener applies only if self has none.
-	e, ok := find(list, "*")
-	return e.Host, e.Port, ok && own == ""
+	e, ok := findEndpoint(nodeList, "*")
+	return e.Host, e.Port, ok && selfList == ""
 }

@@ -13,8 +13,8 @@ import (
 const (
 	// Alertmanager keeps alerts only in memory, and resolves those that are not refreshed. An alert stays
 	// valid long enough for another node to take over sending it, even at the longest monitor interval.
-	alertmanagerResend   = time.Minute
-	alertmanagerValidity = 10 * time.Minute
+	alertmanagerResendInterval = time.Minute
+	alertmanagerValidity       = 10 * time.Minute
 )
 
 // postableAlert is an element of the body of POST /api/v2/alerts.
@@ -28,22 +28,22 @@ type postableAlert struct {
 // Alertmanager returns a sender that keeps the Alertmanager at a base URL up to date.
 func Alertmanager(base *url.URL, cluster string, log *slog.Logger) *Sender {
 	s := newSender("Alertmanager", base.JoinPath("api/v2/alerts"), log)
-	s.resend = alertmanagerResend
+	s.resendInterval = alertmanagerResendInterval
 	// Announced has all firing and recently resolved alerts, whether or not they were sent before.
-	s.source = func(out *health.Output) []health.Notification { return out.Announced }
-	s.body = func(batch []health.Notification) any {
+	s.selectFrom = func(out *health.Output) []health.Notification { return out.Announced }
+	s.requestBody = func(batch []health.Notification) any {
 		alerts := make([]postableAlert, len(batch))
 		for i := range batch {
-			alerts[i] = postable(&batch[i].Alert, cluster, time.Now())
+			alerts[i] = toPostableAlert(&batch[i].Alert, cluster, time.Now())
 		}
 		return alerts
 	}
 	return s
 }
 
-// postable converts an alert to Alertmanager's form. The labels omit the sending node, so that all nodes
+// toPostableAlert converts an alert to Alertmanager's form. The labels omit the sending node, so that all nodes
 // update the same alert.
-func postable(a *health.Alert, cluster string, now time.Time) postableAlert {
+func toPostableAlert(a *health.Alert, cluster string, now time.Time) postableAlert {
 	end := now.Add(alertmanagerValidity).UnixMilli()
 	if a.State == health.Resolved {
 		end = min(a.EndsAt, now.UnixMilli())

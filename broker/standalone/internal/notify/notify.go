@@ -39,11 +39,12 @@ type Sender struct {
 	log    *slog.Logger
 	wake   chan struct{} // tells Run that Update was called
 
-	// source selects this receiver's notifications, and body turns a batch into the value to post as JSON.
-	source func(*health.Output) []health.Notification
-	body   func([]health.Notification) any
-	// resend is how often an accepted notification is repeated, or 0 for never.
-	resend time.Duration
+	// selectFrom selects this receiver's notifications.
+	selectFrom func(*health.Output) []health.Notification
+	// requestBody turns a batch into the value to post as JSON.
+	requestBody func([]health.Notification) any
+	// resendInterval is how often an accepted notification is repeated, or 0 for never.
+	resendInterval time.Duration
 
 	// These belong to the goroutine of Run. Their keys are notification ids.
 	accepted map[string]time.Time // when the receiver last accepted each
@@ -76,7 +77,7 @@ func newSender(kind string, u *url.URL, log *slog.Logger) *Sender {
 // Update replaces the notifications to deliver. It does not block.
 func (s *Sender) Update(out *health.Output) {
 	s.mu.Lock()
-	s.current = s.source(out)
+	s.current = s.selectFrom(out)
 	s.mu.Unlock()
 	select {
 	case s.wake <- struct{}{}:
@@ -91,16 +92,19 @@ func (s *Sender) Err() error {
 	return s.err
 }
 
-// Run delivers until ctx ends. It calls delivered, if not nil, with the ids in each
+// Run delivers until ctx ends. It calls onDelivered, if not nil, with the ids in each
 // accepted request.
-func (s *Sender) Run(ctx context.Context, delivered func(ids []string)) {
+func (s *Sender) Run(ctx context.Context, onDelivered func(ids []string)) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.wake:
 		}
-		for backoff := minBackoff; !s.attempt(ctx, delivered); backoff = min(2*backoff, maxBackoff) {
+		for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+			if done := s.attempt(ctx, onDelivered); done {
+				break
+			}
 			select {
 			case <-ctx.Done():
 				return
@@ -113,10 +117,10 @@ func (s *Sender) Run(ctx context.Context, delivered func(ids []string)) {
 // attempt posts the notifications that are due, and then retries rejected ones. It returns false if a request
 // failed, so that Run must try again. A rejection does not count as that, but both set the error that Err
 // returns. Only the first error after a success is logged.
-func (s *Sender) attempt(ctx context.Context, delivered func([]string)) bool {
-	err := s.deliver(ctx, s.due(), delivered)
+func (s *Sender) attempt(ctx context.Context, onDelivered func([]string)) bool {
+	err := s.deliver(ctx, s.dueNotifications(), onDelivered)
 	if err == nil {
-		err = s.retryRejected(ctx, delivered)
+		err = s.retryRejected(ctx, onDelivered)
 	}
 	failure := err
 	if rejected := s.rejections(); err == nil && len(rejected) > 0 {
@@ -137,7 +141,7 @@ func (s *Sender) attempt(ctx context.Context, delivered func([]string)) bool {
 // deliver posts a batch, and records its notifications as accepted or rejected. It splits a batch that the
 // receiver rejects, so that neither the size of the batch nor one notification in it holds up the others. It
 // returns an error only for a failure other than a rejection.
-func (s *Sender) deliver(ctx context.Context, batch []health.Notification, delivered func([]string)) error {
+func (s *Sender) deliver(ctx context.Context, batch []health.Notification, onDelivered func([]string)) error {
 	if len(batch) == 0 {
 		return nil
 	}
@@ -147,11 +151,12 @@ func (s *Sender) deliver(ctx context.Context, batch []health.Notification, deliv
 	case err == nil:
 		ids := make([]string, len(batch))
 		for i, n := range batch {
-			ids[i], s.accepted[n.ID] = n.ID, time.Now()
+			ids[i] = n.ID
+			s.accepted[n.ID] = time.Now()
 			delete(s.rejected, n.ID)
 		}
-		if delivered != nil {
-			delivered(ids)
+		if onDelivered != nil {
+			onDelivered(ids)
 		}
 		return nil
 	case !status.rejectsBody():
@@ -160,23 +165,23 @@ func (s *Sender) deliver(ctx context.Context, batch []health.Notification, deliv
 		s.rejected[batch[0].ID] = rejection{batch[0], time.Now(), err}
 		return nil
 	}
-	if err := s.deliver(ctx, batch[:len(batch)/2], delivered); err != nil {
+	if err := s.deliver(ctx, batch[:len(batch)/2], onDelivered); err != nil {
 		return err
 	}
-	return s.deliver(ctx, batch[len(batch)/2:], delivered)
+	return s.deliver(ctx, batch[len(batch)/2:], onDelivered)
 }
 
 // retryRejected posts the rejected notifications one by one, until one is not accepted. It does nothing
 // within maxBackoff of the latest rejection, so a receiver that rejects everything gets one retry per
 // maxBackoff.
-func (s *Sender) retryRejected(ctx context.Context, delivered func([]string)) error {
+func (s *Sender) retryRejected(ctx context.Context, onDelivered func([]string)) error {
 	rejected := s.rejections()
 	if len(rejected) == 0 || time.Since(rejected[len(rejected)-1].at) < maxBackoff {
 		return nil
 	}
 	for _, r := range rejected {
-		err := s.deliver(ctx, []health.Notification{r.Notification}, delivered)
-		if _, again := s.rejected[r.ID]; again {
+		err := s.deliver(ctx, []health.Notification{r.Notification}, onDelivered)
+		if _, stillRejected := s.rejected[r.ID]; stillRejected {
 			return err
 		}
 	}
@@ -188,9 +193,9 @@ func (s *Sender) rejections() []rejection {
 	return slices.SortedFunc(maps.Values(s.rejected), func(a, b rejection) int { return a.at.Compare(b.at) })
 }
 
-// due returns the notifications to send: those that were never accepted or are to be repeated, except
+// dueNotifications returns the notifications to send: those that were never accepted or are to be repeated, except
 // rejected ones. It also rebuilds s.accepted and s.rejected without those that are no longer current.
-func (s *Sender) due() (batch []health.Notification) {
+func (s *Sender) dueNotifications() (batch []health.Notification) {
 	s.mu.Lock()
 	current := s.current
 	s.mu.Unlock()
@@ -204,7 +209,10 @@ func (s *Sender) due() (batch []health.Notification) {
 		if r, ok := rejected[n.ID]; ok {
 			r.Notification = n
 			s.rejected[n.ID] = r
-		} else if !wasAccepted || s.resend > 0 && time.Since(at) >= s.resend {
+			continue
+		}
+		resendDue := s.resendInterval > 0 && time.Since(at) >= s.resendInterval
+		if !wasAccepted || resendDue {
 			batch = append(batch, n)
 		}
 	}
@@ -222,7 +230,7 @@ func (e statusError) rejectsBody() bool {
 }
 
 func (s *Sender) post(ctx context.Context, batch []health.Notification) error {
-	body, err := json.Marshal(s.body(batch))
+	body, err := json.Marshal(s.requestBody(batch))
 	if err != nil {
 		return err
 	}

@@ -133,8 +133,8 @@ func TestHungReceiverBlocksNeitherUpdatesNorShutdown(t *testing.T) {
 		cancel()
 	}()
 	s.Run(ctx, func([]string) { t.Error("delivered") })
-	if len(s.due()) != 1 || len(entered) != 0 {
-		t.Errorf("%d queued, %d more requests", len(s.due()), len(entered))
+	if len(s.dueNotifications()) != 1 || len(entered) != 0 {
+		t.Errorf("%d queued, %d more requests", len(s.dueNotifications()), len(entered))
 	}
 }
 
@@ -158,10 +158,10 @@ func TestAlertmanagerIsRefreshed(t *testing.T) {
 		}
 	})
 	s := Alertmanager(u, "c", discard)
-	if s.Update(outbox("a")); !s.attempt(t.Context(), nil) || len(s.due()) != 0 {
-		t.Fatalf("%v, %v", s.Err(), s.due())
+	if s.Update(outbox("a")); !s.attempt(t.Context(), nil) || len(s.dueNotifications()) != 0 {
+		t.Fatalf("%v, %v", s.Err(), s.dueNotifications())
 	}
-	if s.accepted["a"] = time.Now().Add(-alertmanagerResend); len(s.due()) != 1 {
+	if s.accepted["a"] = time.Now().Add(-alertmanagerResendInterval); len(s.dueNotifications()) != 1 {
 		t.Error("the alert is not refreshed")
 	}
 }

@@ -24,13 +24,14 @@ var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 func Webhook(u *url.URL, cluster string, node int32, log *slog.Logger) *Sender {
 	s := newSender("webhook", u, log)
 	// Undelivered has the changes whose delivery has not been confirmed to the monitor yet.
-	s.source = func(out *health.Output) []health.Notification { return out.Undelivered }
-	s.body = func(batch []health.Notification) any {
+	s.selectFrom = func(out *health.Output) []health.Notification { return out.Undelivered }
+	s.requestBody = func(batch []health.Notification) any {
 		lines := make([]string, len(batch))
 		for i, n := range batch {
 			lines[i] = fmt.Sprintf("[%s] %s, %s: %s", n.State, n.Kind, n.Name(), n.Text)
 		}
-		return webhookBody{1, cluster, node, chatEscaper.Replace(strings.Join(lines, "\n")), batch}
+		text := chatEscaper.Replace(strings.Join(lines, "\n"))
+		return webhookBody{Version: 1, Cluster: cluster, Node: node, Text: text, Alerts: batch}
 	}
 	return s
 }

@@ -17,9 +17,13 @@ import (
 // From returns the broker configuration that c describes.
 func From(c config.Serve) (b standalone.Config, err error) {
 	b = standalone.DefaultConfig(c.NodeID)
-	b.DataDir, b.Listen, b.ClusterID = c.DataDir, c.Listen, c.ClusterID
-	b.MoreDirs, b.MetadataOnly = c.MoreDirs, c.MetadataOnly
-	if b.Node.Host, b.Node.Port, err = advertised("--advertise", c.Advertise); err != nil {
+	b.ClusterID = c.ClusterID
+	b.DataDir = c.DataDir
+	b.MoreDirs = c.MoreDirs
+	b.MetadataOnly = c.MetadataOnly
+
+	b.Listen = c.Listen
+	if b.Node.Host, b.Node.Port, err = splitAdvertised("--advertise", c.Advertise); err != nil {
 		return b, err
 	}
 	b.Security = c.Security
@@ -27,43 +31,54 @@ func From(c config.Serve) (b standalone.Config, err error) {
 		b.Listeners = append(b.Listeners, standalone.Listener(l))
 	}
 	b.Record = standalone.Record{Dir: c.RecordDir, MaxBytes: c.RecordMaxBytes}
-	b.Cluster.Listen, b.Cluster.BootstrapServers, b.Node.Role = c.PeerListen, c.BootstrapServers, c.Role
+
+	b.Node.Role = c.Role
+	b.Cluster.Listen = c.PeerListen
+	b.Cluster.BootstrapServers = c.BootstrapServers
 	// Port 0 means the port that the peer listener is eventually bound to, so only the host is set.
 	if host, port, _ := net.SplitHostPort(c.PeerAdvertise); port == "0" {
 		b.Cluster.Host = host
-	} else if b.Cluster.Host, b.Cluster.Port, err = advertised("--peer-advertise", c.PeerAdvertise); err != nil {
+	} else if b.Cluster.Host, b.Cluster.Port, err = splitAdvertised("--peer-advertise", c.PeerAdvertise); err != nil {
 		return b, err
 	}
-	for _, one := range c.Controllers {
-		b.Cluster.Controllers = append(b.Cluster.Controllers, wire.Peer(one))
+	for _, voter := range c.Controllers {
+		b.Cluster.Controllers = append(b.Cluster.Controllers, wire.Peer(voter))
 	}
-	b.Node.Rack, b.Node.Broker, b.Node.CheckpointBytes = c.Rack, c.Broker, c.CheckpointBytes
+
+	b.Node.Rack = c.Rack
+	b.Node.Broker = c.Broker
+	b.Node.CheckpointBytes = c.CheckpointBytes
 	b.Node.Partition.FetchMaxBytes = c.FetchMaxBytes
 	setReplication(&b.Node, c.Broker)
 	// Kafka accepts values outside the range that package storage allows, so they are clamped.
 	b.Storage.IndexIntervalBytes = min(max(c.Broker.Int("log.index.interval.bytes"), 1), 1<<30)
-	b.TCP.RequestMemory, b.TCP.MaxRequestBytes = c.MemoryMax, c.SocketRequestMaxBytes
+
+	b.TCP.RequestMemory = c.MemoryMax
+	b.TCP.MaxRequestBytes = c.SocketRequestMaxBytes
 	b.TCP.MaxDecompressed = max(b.TCP.MaxDecompressed, c.MaxDecompressedBytes)
-	b.TCP.MaxConnections, b.TCP.IdleTimeout = c.MaxConnections, c.ConnectionsMaxIdle
+	b.TCP.MaxConnections = c.MaxConnections
+	b.TCP.IdleTimeout = c.ConnectionsMaxIdle
 	return b, nil
 }
 
 // setReplication applies the fetch session and follower settings.
-func setReplication(n *broker.Config, given metadata.BrokerConfig) {
-	millis := func(name string) time.Duration { return time.Duration(given.Int(name)) * time.Millisecond }
-	n.Partition.Sessions.Slots = int(given.Int("max.incremental.fetch.session.cache.slots"))
+func setReplication(n *broker.Config, settings metadata.BrokerConfig) {
+	millis := func(name string) time.Duration { return time.Duration(settings.Int(name)) * time.Millisecond }
+	n.Partition.Sessions.Slots = int(settings.Int("max.incremental.fetch.session.cache.slots"))
 	n.Partition.MaxLag = millis("replica.lag.time.max.ms")
 	// There is only one replica selector, the rack-aware one (KIP-392). An empty value turns it off.
-	n.Partition.RackAware = given.Text("replica.selector.class") != ""
-	f := &n.Fetcher
-	f.MaxWait, f.MinBytes = millis("replica.fetch.wait.max.ms"), int32(given.Int("replica.fetch.min.bytes"))
-	f.MaxBytes, f.PartitionMaxBytes = int32(given.Int("replica.fetch.response.max.bytes")), int32(given.Int("replica.fetch.max.bytes"))
-	f.MaxBackoff = max(millis("replica.fetch.backoff.ms"), time.Millisecond)
-	f.MinBackoff = min(f.MinBackoff, f.MaxBackoff)
+	n.Partition.RackAware = settings.Text("replica.selector.class") != ""
+	fetcher := &n.Fetcher
+	fetcher.MaxWait = millis("replica.fetch.wait.max.ms")
+	fetcher.MinBytes = int32(settings.Int("replica.fetch.min.bytes"))
+	fetcher.MaxBytes = int32(settings.Int("replica.fetch.response.max.bytes"))
+	fetcher.PartitionMaxBytes = int32(settings.Int("replica.fetch.max.bytes"))
+	fetcher.MaxBackoff = max(millis("replica.fetch.backoff.ms"), time.Millisecond)
+	fetcher.MinBackoff = min(fetcher.MinBackoff, fetcher.MaxBackoff)
 }
 
-// advertised splits an advertised address, which may be empty.
-func advertised(flag, addr string) (host string, port int32, err error) {
+// splitAdvertised splits an advertised address, which may be empty.
+func splitAdvertised(flag, addr string) (host string, port int32, err error) {
 	if addr == "" {
 		return "", 0, nil
 	}

@@ -62,12 +62,12 @@ func limitFiles(groups, mounts string) (names []string) {
 	for line := range strings.Lines(mounts) {
 		subtree, mountPoint, ok := memoryMount(line, v1)
 		// A container often has only its own subtree mounted.
-		below, visible := strings.CutPrefix(group+"/", strings.TrimSuffix(subtree, "/")+"/")
+		relative, visible := strings.CutPrefix(group+"/", strings.TrimSuffix(subtree, "/")+"/")
 		if !ok || !visible {
 			continue
 		}
-		// below is the process's cgroup relative to the mount point. The limits of its ancestors apply too.
-		for dir := path.Join("/", below); ; dir = path.Dir(dir) {
+		// relative is the process's cgroup relative to the mount point. The limits of its ancestors apply too.
+		for dir := path.Join("/", relative); ; dir = path.Dir(dir) {
 			for _, file := range files {
 				names = append(names, path.Join(mountPoint, dir, file))
 			}
@@ -83,8 +83,11 @@ func limitFiles(groups, mounts string) (names []string) {
 // id:controllers:path. On a hybrid system a version 1 controller takes precedence.
 func memoryGroup(groups string) (group string, v1 bool) {
 	for line := range strings.SplitSeq(groups, "\n") {
-		switch fields := strings.SplitN(line, ":", 3); {
-		case len(fields) < 3:
+		fields := strings.SplitN(line, ":", 3)
+		if len(fields) < 3 {
+			continue
+		}
+		switch {
 		case listsMemory(fields[1]):
 			return fields[2], true
 		case fields[0] == "0":

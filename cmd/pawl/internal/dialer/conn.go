@@ -42,7 +42,7 @@ type conn struct {
 }
 
 func (c *conn) Read(p []byte) (int, error) {
-	n, err := c.watched(c.Conn.Read, p)
+	n, err := c.watchTransfer(c.Conn.Read, p)
 	if n > 0 {
 		c.established.Store(true)
 		c.dialer.recordResponse(c.addr)
@@ -50,11 +50,11 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (c *conn) Write(p []byte) (int, error) { return c.watched(c.Conn.Write, p) }
+func (c *conn) Write(p []byte) (int, error) { return c.watchTransfer(c.Conn.Write, p) }
 
-// watched runs a read or write. If that blocks for long, the dialer probes the broker, and calls abort if
+// watchTransfer runs a read or write. If that blocks for long, the dialer probes the broker, and calls abort if
 // it is hung.
-func (c *conn) watched(transfer func([]byte) (int, error), p []byte) (int, error) {
+func (c *conn) watchTransfer(transfer func([]byte) (int, error), p []byte) (int, error) {
 	delay := connectDelay
 	if c.established.Load() {
 		delay = requestDelay

@@ -25,10 +25,10 @@ const (
 	// before a probe starts. requestDelay exceeds the wait of an idle consumer's fetch.
 	connectDelay = 200 * time.Millisecond
 	requestDelay = time.Second
-	// A probe is overdue after firstPatience, or after laterPatience if the broker has responded before.
-	firstPatience = time.Second
-	laterPatience = 3 * time.Second
-	checkInterval = 50 * time.Millisecond
+	// A probe is overdue after firstProbeTimeout, or after laterProbeTimeout if the broker has responded before.
+	firstProbeTimeout = time.Second
+	laterProbeTimeout = 3 * time.Second
+	checkInterval     = 50 * time.Millisecond
 )
 
 // Dialer is shared by the clients of a command, so that a hung broker delays it only once.
@@ -39,11 +39,11 @@ type Dialer struct {
 	probes  sync.WaitGroup
 
 	mu      sync.Mutex
-	brokers map[string]*broker // by address
+	brokers map[string]*brokerState // by address
 }
 
-// broker is what a Dialer knows about the responsiveness of one address.
-type broker struct {
+// brokerState is what a Dialer knows about the responsiveness of one address.
+type brokerState struct {
 	lastResponse time.Time     // zero if there was none
 	probeStart   time.Time     // zero unless a probe is in flight
 	slowestProbe time.Duration // of those that got a response
@@ -52,7 +52,7 @@ type broker struct {
 // New returns a Dialer whose attempts to connect take at most timeout.
 func New(timeout time.Duration) *Dialer {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Dialer{timeout: timeout, ctx: ctx, cancel: cancel, brokers: map[string]*broker{}}
+	return &Dialer{timeout: timeout, ctx: ctx, cancel: cancel, brokers: map[string]*brokerState{}}
 }
 
 // Close ends the probes.
@@ -74,7 +74,7 @@ type Options struct {
 // Func returns a function for kgo.Dialer.
 func (d *Dialer) Func(opts Options) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, _, addr string) (net.Conn, error) {
-		if d.hung(addr) {
+		if d.isHung(addr) {
 			return nil, hungError(addr)
 		}
 		ctx, cancel := context.WithCancelCause(ctx)
@@ -92,12 +92,12 @@ func (d *Dialer) Func(opts Options) func(ctx context.Context, network, addr stri
 	}
 }
 
-// Silent returns the addresses whose probes have had no response so far, in order.
-func (d *Dialer) Silent() (addrs []string) {
+// Unresponsive returns the addresses whose probes have had no response so far, in order.
+func (d *Dialer) Unresponsive() (addrs []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for addr, b := range d.brokers {
-		if b.silence() > connectDelay {
+		if b.unresponsiveFor() > connectDelay {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -126,10 +126,11 @@ func (d *Dialer) watch(addr string, config *tls.Config, delay time.Duration, abo
 		var nextProbe time.Time
 		// Check every checkInterval whether the broker is hung. The pause between probes doubles, up to a
 		// minute, because a healthy broker may hold a request for a long time.
-		for interval := requestDelay; !d.hung(addr); {
+		for interval := requestDelay; !d.isHung(addr); {
 			if time.Now().After(nextProbe) {
 				d.startProbe(addr, config)
-				nextProbe, interval = time.Now().Add(interval), min(2*interval, time.Minute)
+				nextProbe = time.Now().Add(interval)
+				interval = min(2*interval, time.Minute)
 			}
 			select {
 			case <-stopped:
@@ -149,7 +150,7 @@ func (d *Dialer) watch(addr string, config *tls.Config, delay time.Duration, abo
 func (d *Dialer) startProbe(addr string, config *tls.Config) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	b := d.broker(addr)
+	b := d.stateOf(addr)
 	if !b.probeStart.IsZero() || d.ctx.Err() != nil {
 		return
 	}
@@ -159,23 +160,25 @@ func (d *Dialer) startProbe(addr string, config *tls.Config) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if err == nil {
-			b.lastResponse, b.slowestProbe = time.Now(), max(b.slowestProbe, time.Since(b.probeStart))
+			b.lastResponse = time.Now()
+			b.slowestProbe = max(b.slowestProbe, time.Since(b.probeStart))
 		}
 		b.probeStart = time.Time{}
 	})
 }
 
 // probe waits for the first byte of an ApiVersions response, which needs no login. It outlasts
-// the command's timeout, so that Silent still names the broker then.
+// the command's timeout, so that Unresponsive still names the broker then.
 func (d *Dialer) probe(addr string, config *tls.Config) error {
-	ctx, cancel := context.WithTimeout(d.ctx, 2*d.timeout+laterPatience)
+	ctx, cancel := context.WithTimeout(d.ctx, 2*d.timeout+laterProbeTimeout)
 	defer cancel()
 	c, err := d.connect(ctx, addr, config)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	defer context.AfterFunc(ctx, func() { c.Close() })()
+	stop := context.AfterFunc(ctx, func() { c.Close() })
+	defer stop()
 	request := kmsg.NewRequestFormatter(kmsg.FormatterClientID("pawl")).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)
 	if _, err = c.Write(request); err == nil {
 		_, err = c.Read(make([]byte, 4<<10))
@@ -186,20 +189,21 @@ func (d *Dialer) probe(addr string, config *tls.Config) error {
 func (d *Dialer) recordResponse(addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.broker(addr).lastResponse = time.Now()
+	d.stateOf(addr).lastResponse = time.Now()
 }
 
-// hung reports whether the probe of addr is overdue while some other broker has responded.
-func (d *Dialer) hung(addr string) bool {
+// isHung reports whether the probe of addr is overdue while some other broker has responded.
+func (d *Dialer) isHung(addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	b, patience := d.broker(addr), firstPatience
+	b := d.stateOf(addr)
+	probeTimeout := firstProbeTimeout
 	// A broker that has responded before gets longer: twice its slowest probe, up to the timeout, and at
-	// least laterPatience.
+	// least laterProbeTimeout.
 	if !b.lastResponse.IsZero() {
-		patience = max(laterPatience, min(2*b.slowestProbe, d.timeout))
+		probeTimeout = max(laterProbeTimeout, min(2*b.slowestProbe, d.timeout))
 	}
-	if b.silence() <= patience {
+	if b.unresponsiveFor() <= probeTimeout {
 		return false
 	}
 	for _, other := range d.brokers {
@@ -210,16 +214,16 @@ func (d *Dialer) hung(addr string) bool {
 	return false // there is no alternative, or the network is slow
 }
 
-// broker returns the entry for addr, which it creates if necessary. The caller must hold d.mu.
-func (d *Dialer) broker(addr string) *broker {
+// stateOf returns the entry for addr, which it creates if necessary. The caller must hold d.mu.
+func (d *Dialer) stateOf(addr string) *brokerState {
 	if d.brokers[addr] == nil {
-		d.brokers[addr] = &broker{}
+		d.brokers[addr] = &brokerState{}
 	}
 	return d.brokers[addr]
 }
 
-// silence is how long a probe has been in flight without a response on any connection.
-func (b *broker) silence() time.Duration {
+// unresponsiveFor is how long a probe has been in flight without a response on any connection.
+func (b *brokerState) unresponsiveFor() time.Duration {
 	if b.probeStart.IsZero() {
 		return 0
 	}

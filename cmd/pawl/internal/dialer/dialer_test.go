@@ -110,7 +110,7 @@ func TestHungBrokerFailsUntilItResponds(t *testing.T) {
 			t.Errorf("got %v, want ErrHung", err)
 		}
 	}
-	if silent := d.Silent(); len(silent) != 2 || slices.Contains(silent, healthy.addr) {
+	if silent := d.Unresponsive(); len(silent) != 2 || slices.Contains(silent, healthy.addr) {
 		t.Errorf("%v are silent, want %s and %s", silent, hung.addr, hungTLS.addr)
 	}
 	resume()
@@ -128,7 +128,7 @@ func TestSoleBrokerIsWaitedFor(t *testing.T) {
 	await(t, func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return d.broker(slow.addr).silence() > firstPatience+4*checkInterval
+		return d.stateOf(slow.addr).unresponsiveFor() > firstProbeTimeout+4*checkInterval
 	})
 	resume()
 	must(t, <-result)

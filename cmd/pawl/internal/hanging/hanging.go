@@ -34,24 +34,24 @@ func Find(ctx context.Context, client *kgo.Client, partitions kadm.TopicsSet) ([
 	if err != nil {
 		return nil, err
 	}
-	// start identifies a transaction on a partition by its first offset.
-	type start struct {
+	// txnKey identifies a transaction on a partition by its first offset.
+	type txnKey struct {
 		topic     string
 		partition int32
 		offset    int64
 	}
-	untracked := map[start]bool{}
+	untracked := map[txnKey]bool{}
 	for _, p := range before {
 		// A coordinator tracks the transaction if it lists this partition, or is writing its markers
 		// (PrepareCommit or PrepareAbort). txn is the zero value if no coordinator knows the producer.
 		txn := tracked[p.ProducerID]
 		if !strings.HasPrefix(txn.State, "Prepare") && !txn.Topics.Lookup(p.Topic, p.Partition) {
-			untracked[start{p.Topic, p.Partition, p.CurrentTxnStartOffset}] = true
+			untracked[txnKey{p.Topic, p.Partition, p.CurrentTxnStartOffset}] = true
 		}
 	}
 	after, err := openTransactions(ctx, admin, partitions)
 	return slices.DeleteFunc(after, func(p kadm.DescribedProducer) bool {
-		return !untracked[start{p.Topic, p.Partition, p.CurrentTxnStartOffset}]
+		return !untracked[txnKey{p.Topic, p.Partition, p.CurrentTxnStartOffset}]
 	}), err
 }
 
@@ -143,7 +143,8 @@ func coordinatorEpochs(ctx context.Context, client *kgo.Client) (map[int32]int32
 				return nil, fmt.Errorf("%s: %w", stateTopic, err)
 			}
 			for _, p := range topic.Partitions {
-				if epoch, seen := epochs[p.Partition]; p.Leader < 0 || seen && epoch != p.LeaderEpoch {
+				epoch, seen := epochs[p.Partition]
+				if p.Leader < 0 || seen && epoch != p.LeaderEpoch {
 					return nil, errCoordinatorsMoving
 				}
 				epochs[p.Partition] = p.LeaderEpoch

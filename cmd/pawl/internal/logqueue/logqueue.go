@@ -46,23 +46,26 @@ func (q *Queue) Write(p []byte) (int, error) {
 		q.lines[len(q.lines)-1].droppedAfter++
 		return len(p), nil
 	}
-	q.lines, q.bytes = append(q.lines, line{text: bytes.Clone(p)}), q.bytes+len(p)
+	q.lines = append(q.lines, line{text: bytes.Clone(p)})
+	q.bytes += len(p)
 	return len(p), nil
 }
 
 // drain writes the queued lines, and exits when there are none left. Write starts it when the queue stops
-// being empty. A line is removed only after it has been written, in the loop's post statement, so the queue
-// is never empty while drain runs and Write cannot start a second one.
+// being empty. A line is removed only after it has been written, so the queue is never empty while drain runs
+// and Write cannot start a second one.
 func (q *Queue) drain() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for ; len(q.lines) > 0; q.lines[0], q.lines = (line{}), q.lines[1:] {
+	for len(q.lines) > 0 {
 		text := q.lines[0].text
 		q.unlocked(func() { q.out.Write(text) }) // an error has nowhere to go
 		q.bytes -= len(text)
 		if dropped := q.lines[0].droppedAfter; dropped > 0 {
 			q.unlocked(func() { q.report(dropped) })
 		}
+		q.lines[0] = line{} // release the text
+		q.lines = q.lines[1:]
 	}
 	close(q.drained)
 }

@@ -31,17 +31,17 @@ type Network struct {
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 
-	mu        sync.Mutex
-	side      []int              // the nodes on one side of the partition
-	partition context.Context    // ends when side changes
-	heal      context.CancelFunc // cancels partition
+	mu           sync.Mutex
+	side         []int              // the nodes on one side of the partition
+	partitionCtx context.Context    // ends when side changes
+	endPartition context.CancelFunc // cancels partitionCtx
 }
 
 // New returns a network without proxies.
 func New() *Network {
 	n := &Network{}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.partition, n.heal = context.WithCancel(n.ctx)
+	n.partitionCtx, n.endPartition = context.WithCancel(n.ctx)
 	return n
 }
 
@@ -56,9 +56,9 @@ func (n *Network) Close() {
 func (n *Network) Partition(side ...int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.heal()
+	n.endPartition()
 	n.side = slices.Clone(side)
-	n.partition, n.heal = context.WithCancel(n.ctx)
+	n.partitionCtx, n.endPartition = context.WithCancel(n.ctx)
 }
 
 // Heal ends the partition.
@@ -71,7 +71,8 @@ type link struct{ from, to int }
 func (n *Network) blocked(l link) (context.Context, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.partition, l.from >= 0 && slices.Contains(n.side, l.from) != slices.Contains(n.side, l.to)
+	crosses := slices.Contains(n.side, l.from) != slices.Contains(n.side, l.to)
+	return n.partitionCtx, l.from >= 0 && crosses
 }
 
 // Proxy forwards connections from listen to target, the peer listener of node.
@@ -83,7 +84,8 @@ func (n *Network) Proxy(node int, listen, target string) error {
 	context.AfterFunc(n.ctx, func() { listener.Close() })
 	n.workers.Go(func() {
 		for {
-			switch conn, err := listener.Accept(); {
+			conn, err := listener.Accept()
+			switch {
 			case errors.Is(err, net.ErrClosed):
 				return
 			case err != nil:
@@ -99,14 +101,16 @@ func (n *Network) Proxy(node int, listen, target string) error {
 // serve proxies one accepted connection to target, the peer listener of node.
 func (n *Network) serve(source net.Conn, node int, target string) {
 	defer source.Close()
-	defer context.AfterFunc(n.ctx, func() { source.Close() })()
+	stopSource := context.AfterFunc(n.ctx, func() { source.Close() })
+	defer stopSource()
 	// Keep the bytes that readSource consumes, so that they can be forwarded too.
 	var hello bytes.Buffer
 	l := link{from: readSource(io.TeeReader(source, &hello)), to: node}
 	// A connection that is opened across the partition never reaches the target. Its data is discarded until
 	// the source gives up or the partition changes.
 	if partition, blocked := n.blocked(l); blocked {
-		defer context.AfterFunc(partition, func() { source.Close() })()
+		stop := context.AfterFunc(partition, func() { source.Close() })
+		defer stop()
 		io.Copy(io.Discard, source)
 		return
 	}
@@ -114,7 +118,8 @@ func (n *Network) serve(source net.Conn, node int, target string) {
 	if err != nil {
 		return
 	}
-	defer context.AfterFunc(n.ctx, func() { destination.Close() })()
+	stopDestination := context.AfterFunc(n.ctx, func() { destination.Close() })
+	defer stopDestination()
 	n.workers.Go(func() { n.forward(source, destination, l) })
 	n.forward(destination, io.MultiReader(&hello, source), l)
 }
@@ -125,13 +130,21 @@ func (n *Network) forward(dst net.Conn, src io.Reader, l link) {
 	buffer := make([]byte, 32<<10)
 	for {
 		size, readErr := src.Read(buffer)
-		// Hold the data until no partition blocks the link, or the network is closed.
-		for partition, blocked := n.blocked(l); blocked && n.ctx.Err() == nil; partition, blocked = n.blocked(l) {
-			<-partition.Done()
-		}
+		n.awaitUnblocked(l)
 		if _, err := dst.Write(buffer[:size]); err != nil || readErr != nil {
 			return
 		}
+	}
+}
+
+// awaitUnblocked waits until no partition blocks l, or the network is closed.
+func (n *Network) awaitUnblocked(l link) {
+	for {
+		partition, blocked := n.blocked(l)
+		if !blocked || n.ctx.Err() != nil {
+			return
+		}
+		<-partition.Done()
 	}
 }
 

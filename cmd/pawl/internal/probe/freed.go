@@ -11,13 +11,13 @@ import (
 // This file measures how much disk space `pawl topic trim` has freed.
 
 const (
-	// freeWait is how long Freed waits for a full broker to free part of a segment.
-	freeWait = 5 * time.Second
-	freePoll = 100 * time.Millisecond
+	// freeTimeout is how long Freed waits for a full broker to free part of a segment.
+	freeTimeout      = 5 * time.Second
+	freePollInterval = 100 * time.Millisecond
 )
 
-// Sizes has the sizes of a partition's replicas at one time.
-type Sizes struct {
+// ReplicaSizes has the sizes of a partition's replicas at one time.
+type ReplicaSizes struct {
 	topic     string
 	partition int32
 	byNode    map[int32]replicaSize
@@ -30,13 +30,13 @@ type replicaSize struct {
 
 // MeasureReplicas returns the sizes of the replicas that respond within Timeout. There are none
 // without permission to describe the cluster.
-func MeasureReplicas(ctx context.Context, admin *kadm.Client, topic string, partition int32) Sizes {
+func MeasureReplicas(ctx context.Context, admin *kadm.Client, topic string, partition int32) ReplicaSizes {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	var set kadm.TopicsSet
 	set.Add(topic, partition)
 	all, _ := admin.DescribeAllLogDirs(ctx, set) // if some brokers fail, the result still has the others
-	s := Sizes{topic, partition, map[int32]replicaSize{}}
+	s := ReplicaSizes{topic, partition, map[int32]replicaSize{}}
 	all.Each(func(dir kadm.DescribedLogDir) {
 		if p, ok := dir.Topics.Lookup(topic, partition); ok && !p.IsFuture {
 			s.byNode[dir.Broker] = replicaSize{p.Size, dir.UsableBytes == 0}
@@ -55,16 +55,19 @@ type Freed struct {
 }
 
 // Freed measures the replicas again, after records were deleted, and compares them with before. While a
-// replica that still has records is on a full disk, it repeats the measurement for up to freeWait. It
+// replica that still has records is on a full disk, it repeats the measurement for up to freeTimeout. It
 // returns nil if no replica responded both times.
-func (before Sizes) Freed(ctx context.Context, admin *kadm.Client) (freed *Freed) {
-	for deadline := time.Now().Add(freeWait); len(before.byNode) > 0; {
+func (before ReplicaSizes) Freed(ctx context.Context, admin *kadm.Client) (freed *Freed) {
+	for deadline := time.Now().Add(freeTimeout); len(before.byNode) > 0; {
 		var f Freed
-		for node, now := range MeasureReplicas(ctx, admin, before.topic, before.partition).byNode {
-			if was, ok := before.byNode[node]; ok {
-				// Add this replica to the totals. One that has grown meanwhile has freed nothing.
-				f = Freed{f.Bytes + max(was.bytes-now.bytes, 0), f.RemainingBytes + now.bytes, f.Replicas + 1,
-					f.stillFull || now.diskFull && now.bytes > 0}
+		for node, current := range MeasureReplicas(ctx, admin, before.topic, before.partition).byNode {
+			if old, ok := before.byNode[node]; ok {
+				f.Bytes += max(old.bytes-current.bytes, 0) // a replica that has grown meanwhile has freed nothing
+				f.RemainingBytes += current.bytes
+				f.Replicas++
+				if current.diskFull && current.bytes > 0 {
+					f.stillFull = true
+				}
 			}
 		}
 		if f.Replicas > 0 {
@@ -75,7 +78,7 @@ func (before Sizes) Freed(ctx context.Context, admin *kadm.Client) (freed *Freed
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(freePoll):
+		case <-time.After(freePollInterval):
 		}
 	}
 	return freed

@@ -12,7 +12,7 @@ import (
 // PartitionProblem returns what keeps a partition from accepting records according to one
 // of the nodes, or nil. Corruption comes first, because it explains the other problems.
 func PartitionProblem(ctx context.Context, client *kgo.Client, nodes []int32, topic string, partition int32) (found *health.Problem) {
-	for _, r := range Each[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, health.NewRequest) {
+	for _, r := range RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, health.NewRequest) {
 		if r.Err != nil {
 			continue
 		}
@@ -21,10 +21,12 @@ func PartitionProblem(ctx context.Context, client *kgo.Client, nodes []int32, to
 			continue
 		}
 		for _, p := range status.Problems {
+			if p.Topic != topic || p.Partition == nil || *p.Partition != partition {
+				continue
+			}
 			// Corruption replaces any earlier finding. Otherwise the first problem is kept, except for
 			// under-replication, which does not prevent writes.
-			if p.Topic == topic && p.Partition != nil && *p.Partition == partition &&
-				(p.Kind == health.Corruption || found == nil && p.Kind != health.UnderReplicated) {
+			if p.Kind == health.Corruption || found == nil && p.Kind != health.UnderReplicated {
 				found = &p
 			}
 		}

@@ -25,9 +25,9 @@ type Result[R kmsg.Response] struct {
 	Err      error
 }
 
-// Each sends a request to each node concurrently and returns the results in the
+// RequestEach sends a request to each node concurrently and returns the results in the
 // order of nodes. R must be the request's response type.
-func Each[R kmsg.Response](ctx context.Context, client *kgo.Client, nodes []int32, newRequest func() kmsg.Request) []Result[R] {
+func RequestEach[R kmsg.Response](ctx context.Context, client *kgo.Client, nodes []int32, newRequest func() kmsg.Request) []Result[R] {
 	results := make([]Result[R], len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
@@ -93,7 +93,7 @@ func DescribeDisks(ctx context.Context, client *kgo.Client, nodes []int32, parti
 	for _, t := range partitions.Sorted() {
 		topics = append(topics, kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	results := Each[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} })
+	results := RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} })
 	return slices.DeleteFunc(results, func(r Result[*kmsg.DescribeLogDirsResponse]) bool { return r.Err != nil })
 }
 
@@ -103,7 +103,7 @@ func (d Disks) FullFor(topic string, partition int32) (full []FullDisk) {
 	for _, r := range d {
 		hasSpace := slices.ContainsFunc(r.Response.Dirs, func(dir kmsg.DescribeLogDirsResponseDir) bool { return dir.ErrorCode == 0 && !isFull(dir) })
 		for _, dir := range r.Response.Dirs {
-			if isFull(dir) && (!hasSpace || holds(dir, topic, partition)) {
+			if isFull(dir) && (!hasSpace || holdsReplica(dir, topic, partition)) {
 				full = append(full, FullDisk{r.Node, dir.Dir})
 			}
 		}
@@ -115,7 +115,7 @@ func isFull(dir kmsg.DescribeLogDirsResponseDir) bool {
 	return dir.ErrorCode == 0 && dir.UsableBytes == 0 // -1 if unknown
 }
 
-func holds(dir kmsg.DescribeLogDirsResponseDir, topic string, partition int32) bool {
+func holdsReplica(dir kmsg.DescribeLogDirsResponseDir, topic string, partition int32) bool {
 	for _, t := range dir.Topics {
 		for _, p := range t.Partitions {
 			if t.Topic == topic && p.Partition == partition && !p.IsFuture {

@@ -28,7 +28,7 @@ func Parse(r io.Reader, name string) (entries []Entry, err error) {
 	lines := bufio.NewScanner(textfile.NewReader(r))
 	lines.Buffer(nil, 1<<20)
 	for number := 1; lines.Scan(); number++ {
-		first := number
+		firstNumber := number
 		line := decodeLine(lines.Bytes())
 		if strings.Contains(line, "\x00") {
 			return nil, fmt.Errorf("%s:%d: NUL byte: the file is binary or partly UTF-16; save it as UTF-8", name, number)
@@ -36,21 +36,21 @@ func Parse(r io.Reader, name string) (entries []Entry, err error) {
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
-		for continues(line) && lines.Scan() {
+		for hasContinuation(line) && lines.Scan() {
 			number++
 			line = line[:len(line)-1] + decodeLine(lines.Bytes())
 		}
-		from := fmt.Sprintf("%s:%d", name, first)
-		key, value := split(line)
-		s := Entry{Position: from}
-		if s.Key, err = unescape(key); err != nil {
-			return nil, fmt.Errorf("%s: %w", from, err)
+		position := fmt.Sprintf("%s:%d", name, firstNumber)
+		key, value := splitKeyValue(line)
+		entry := Entry{Position: position}
+		if entry.Key, err = unescape(key); err != nil {
+			return nil, fmt.Errorf("%s: %w", position, err)
 		}
-		if s.Value, err = unescape(value); err != nil {
-			return nil, fmt.Errorf("%s: %w", from, err)
+		if entry.Value, err = unescape(value); err != nil {
+			return nil, fmt.Errorf("%s: %w", position, err)
 		}
-		s.Value = strings.TrimRight(s.Value, " \t")
-		entries = append(entries, s)
+		entry.Value = strings.TrimRight(entry.Value, " \t")
+		entries = append(entries, entry)
 	}
 	if err := lines.Err(); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -71,22 +71,23 @@ func decodeLine(line []byte) string {
 	return strings.TrimLeft(string(text), " \t\f\u00a0\ufeff")
 }
 
-// continues reports whether a line ends with an odd number of backslashes.
-func continues(line string) bool {
-	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
+// hasContinuation reports whether a line ends with an odd number of backslashes.
+func hasContinuation(line string) bool {
+	backslashes := len(line) - len(strings.TrimRight(line, `\`))
+	return backslashes%2 == 1
 }
 
-// split cuts a line at its first separator that is not escaped.
-func split(line string) (key, value string) {
-	at := 0
-	for at < len(line) && !strings.ContainsRune("=: \t\f", rune(line[at])) {
-		if line[at] == '\\' {
-			at++
+// splitKeyValue cuts a line at its first separator that is not escaped.
+func splitKeyValue(line string) (key, value string) {
+	end := 0
+	for end < len(line) && !strings.ContainsRune("=: \t\f", rune(line[end])) {
+		if line[end] == '\\' {
+			end++
 		}
-		at++
+		end++
 	}
-	at = min(at, len(line))
-	key, value = line[:at], strings.TrimLeft(line[at:], " \t\f")
+	end = min(end, len(line))
+	key, value = line[:end], strings.TrimLeft(line[end:], " \t\f")
 	if value != "" && (value[0] == '=' || value[0] == ':') {
 		value = strings.TrimLeft(value[1:], " \t\f")
 	}
@@ -106,7 +107,8 @@ func unescape(s string) (string, error) {
 			out.WriteByte(s[i])
 			continue
 		}
-		if i++; i == len(s) {
+		i++
+		if i == len(s) {
 			break
 		}
 		switch s[i] {
@@ -119,15 +121,17 @@ func unescape(s string) (string, error) {
 		case 'f':
 			out.WriteByte('\f')
 		case 'u':
-			r, ok := codeUnit(s[i-1:])
+			r, ok := parseCodeUnit(s[i-1:])
 			if !ok {
 				return "", errEscape
 			}
 			i += 4
 			// i is now at the last digit. If a second escape follows and the two form a UTF-16 surrogate
 			// pair, combine them and skip its six bytes.
-			if low, _ := codeUnit(s[i+1:]); utf16.DecodeRune(r, low) != utf8.RuneError {
-				r, i = utf16.DecodeRune(r, low), i+6
+			low, _ := parseCodeUnit(s[i+1:])
+			if combined := utf16.DecodeRune(r, low); combined != utf8.RuneError {
+				r = combined
+				i += 6
 			}
 			out.WriteRune(r)
 		default:
@@ -137,8 +141,8 @@ func unescape(s string) (string, error) {
 	return out.String(), nil
 }
 
-// codeUnit parses the \uXXXX escape at the start of s.
-func codeUnit(s string) (unit rune, ok bool) {
+// parseCodeUnit parses the \uXXXX escape at the start of s.
+func parseCodeUnit(s string) (unit rune, ok bool) {
 	if len(s) < 6 || s[:2] != `\u` {
 		return 0, false
 	}

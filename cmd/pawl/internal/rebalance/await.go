@@ -13,51 +13,52 @@ import (
 )
 
 const (
-	firstPoll, slowestPoll = 100 * time.Millisecond, time.Second
+	minPollInterval, maxPollInterval = 100 * time.Millisecond, time.Second
 	// outageLimit is how long polls may fail, as they do during a controller failover.
 	outageLimit = time.Minute
 	// staleLimit is how far a broker's metadata may lag behind the controller's.
 	staleLimit = 5 * time.Second
 )
 
-// await shows progress until the controller's plan has no moves left, and then verifies that the given moves
+// awaitMoves shows progress until the controller's plan has no moves left, and then verifies that the given moves
 // took effect. poll fetches the unfinished moves. Its errors are tolerated for outageLimit.
-func await(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll func() (wire.BalancePlan, error)) error {
+func awaitMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll func() (wire.BalancePlan, error)) error {
 	defer a.Progress("")
 	lastResponse := time.Now()
-	notices := BlockedNotices{App: a, Cancel: func(string, int32) string { return "pawl cluster rebalance --cancel" }}
-	for pause := firstPoll; ; pause = min(pause*5/4, slowestPoll) {
+	notices := BlockedNotices{App: a, CancelCommand: func(string, int32) string { return "pawl cluster rebalance --cancel" }}
+	for pause := minPollInterval; ; pause = min(pause*5/4, maxPollInterval) {
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):
 		}
-		switch status, err := poll(); {
+		status, err := poll()
+		switch {
 		case err == nil && len(status.Moves) == 0:
-			return verify(ctx, a, moves)
+			return verifyMoves(ctx, a, moves)
 		case err == nil:
 			lastResponse = time.Now()
 			for _, m := range status.Moves {
-				notices.Tell(m.Topic, m.Partition, m.Blocked)
+				notices.Print(m.Topic, m.Partition, m.Blocked)
 			}
-			a.Progress(progress(len(moves), status.Moves))
+			a.Progress(progressText(len(moves), status.Moves))
 		case ctx.Err() != nil || time.Since(lastResponse) > outageLimit:
 			return fmt.Errorf("%w; the moves continue: see pawl cluster rebalance --status", err)
 		}
 	}
 }
 
-func progress(total int, left []wire.BalanceMove) string {
-	text := fmt.Sprintf("%d of %d partitions left, %s to copy", len(left), max(total, len(left)), mebibytes(bytesLeft(left)))
-	if i := slices.IndexFunc(left, func(m wire.BalanceMove) bool { return m.Blocked != "" }); i >= 0 {
-		text += fmt.Sprintf("; %s is blocked: %s", name(left[i]), left[i].Blocked)
+func progressText(total int, remaining []wire.BalanceMove) string {
+	text := fmt.Sprintf("%d of %d partitions left, %s to copy", len(remaining), max(total, len(remaining)), formatMiB(bytesLeft(remaining)))
+	if i := slices.IndexFunc(remaining, func(m wire.BalanceMove) bool { return m.Blocked != "" }); i >= 0 {
+		text += fmt.Sprintf("; %s is blocked: %s", partitionName(remaining[i]), remaining[i].Blocked)
 	}
 	return text
 }
 
-// verify fails if a move has left the plan without taking effect, so that a cancelled drain does not pass
+// verifyMoves fails if a move has left the plan without taking effect, so that a cancelled drain does not pass
 // for a finished one. Because a broker's metadata may be stale, it retries for staleLimit first.
-func verify(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
-	begun := time.Now()
+func verifyMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
+	start := time.Now()
 	return a.Watch(ctx, "", func(ctx context.Context, admin *kadm.Client) (bool, error) {
 		topics, err := admin.ListTopicsWithInternal(ctx)
 		if err != nil {
@@ -71,8 +72,8 @@ func verify(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
 			shouldHaveLeft := func(n int32) bool { return slices.Contains(m.From, n) && !slices.Contains(m.To, n) }
 			return exists && (len(p.Replicas) != len(m.To) || slices.ContainsFunc(p.Replicas, shouldHaveLeft))
 		})
-		if i >= 0 && time.Since(begun) > staleLimit {
-			return false, fmt.Errorf("the move of %s to %s was cancelled or replaced: run the command again", name(moves[i]), list(moves[i].To))
+		if i >= 0 && time.Since(start) > staleLimit {
+			return false, fmt.Errorf("the move of %s to %s was cancelled or replaced: run the command again", partitionName(moves[i]), formatIDs(moves[i].To))
 		}
 		return i < 0, nil
 	})

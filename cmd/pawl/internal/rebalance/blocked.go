@@ -10,21 +10,21 @@ import (
 // progress. Each cause is printed once.
 type BlockedNotices struct {
 	App *cli.App
-	// Cancel returns the command that cancels the move of a partition.
-	Cancel func(topic string, partition int32) string
-	told   map[string]bool
+	// CancelCommand returns the command that cancels the move of a partition.
+	CancelCommand func(topic string, partition int32) string
+	printed       map[string]bool
 }
 
-// Tell prints the cause that blocks a move, unless it is empty or was printed before.
-func (n *BlockedNotices) Tell(topic string, partition int32, cause string) {
-	if cause == "" || n.told[cause] {
+// Print prints the cause that blocks a move, unless it is empty or was printed before.
+func (n *BlockedNotices) Print(topic string, partition int32, cause string) {
+	if cause == "" || n.printed[cause] {
 		return
 	}
-	if n.told == nil {
-		n.told = map[string]bool{}
+	if n.printed == nil {
+		n.printed = map[string]bool{}
 	}
-	n.told[cause] = true
+	n.printed[cause] = true
 	n.App.Progress("")
 	fmt.Fprintf(n.App.Err, "the move of %s/%d is blocked: %s; it continues once that is fixed (see pawl cluster health), or cancel it with: %s\n",
-		topic, partition, cause, n.Cancel(topic, partition))
+		topic, partition, cause, n.CancelCommand(topic, partition))
 }

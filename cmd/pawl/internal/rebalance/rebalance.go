@@ -28,11 +28,12 @@ type Result struct {
 
 // Run sends a request, optionally waits for its moves, and prints them.
 func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) error {
-	plan, err := call(ctx, a, req)
+	plan, err := requestPlan(ctx, a, req)
 	if err != nil {
 		return err
 	}
-	result, outcome := Result{plan, len(plan.Moves) == 0}, "in progress; see pawl cluster rebalance --status"
+	result := Result{BalancePlan: plan, Done: len(plan.Moves) == 0}
+	outcome := "in progress; see pawl cluster rebalance --status"
 	switch {
 	case result.Done:
 	case req.DryRun:
@@ -40,8 +41,10 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	case req.Action == wire.BalanceCancel:
 		result.Done, outcome = true, "cancelled"
 	case wait:
-		poll := func() (wire.BalancePlan, error) { return call(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus}) }
-		if err := await(ctx, a, plan.Moves, poll); err != nil {
+		poll := func() (wire.BalancePlan, error) {
+			return requestPlan(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus})
+		}
+		if err := awaitMoves(ctx, a, plan.Moves, poll); err != nil {
 			return err
 		}
 		result.Done, outcome = true, "done"
@@ -49,18 +52,21 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	return a.Print(result, func(w io.Writer) { printPlan(w, plan, outcome) })
 }
 
-// call sends r to the controller and returns its plan. Both travel in tagged fields of
+// requestPlan sends r to the controller and returns its plan. Both travel in tagged fields of
 // AlterPartitionReassignments. A controller that cannot plan omits the field, which yields ErrUnsupported.
-func call(ctx context.Context, a *cli.App, r wire.BalanceRequest) (plan wire.BalancePlan, err error) {
+func requestPlan(ctx context.Context, a *cli.App, r wire.BalanceRequest) (plan wire.BalancePlan, err error) {
 	err = a.WithClient(ctx, r.Topic, func(ctx context.Context, client *kgo.Client) error {
 		req := r.Request()
-		req.TimeoutMillis = a.LimitMillis()
+		req.TimeoutMillis = a.BrokerTimeoutMillis()
 		resp, err := req.RequestWith(ctx, client)
 		if err != nil {
 			return err
 		}
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return cli.Because(err, *cmp.Or(resp.ErrorMessage, new(string)))
+			if resp.ErrorMessage == nil {
+				return err
+			}
+			return cli.WithMessage(err, *resp.ErrorMessage)
 		}
 		got, err := wire.BalancePlanOf(resp)
 		if got == nil {
@@ -85,16 +91,16 @@ func printPlan(w io.Writer, plan wire.BalancePlan, outcome string) {
 			note = "started"
 		}
 		copies += m.Copies
-		cli.Row(w, name(m), list(m.From), list(m.To), mebibytes(m.BytesLeft), cmp.Or(m.Blocked, note))
+		cli.Row(w, partitionName(m), formatIDs(m.From), formatIDs(m.To), formatMiB(m.BytesLeft), cmp.Or(m.Blocked, note))
 	}
 	fmt.Fprintln(w)
 	cli.Row(w, "NODE", "REPLICAS", "LEADERS", "SIZE")
 	change := func(before, after any) string { return fmt.Sprintf("%v -> %v", before, after) }
 	for _, n := range plan.Nodes {
 		cli.Row(w, n.Node, change(n.Before.Replicas, n.After.Replicas), change(n.Before.Leaders, n.After.Leaders),
-			change(mebibytes(n.Before.Bytes), mebibytes(n.After.Bytes)))
+			change(formatMiB(n.Before.Bytes), formatMiB(n.After.Bytes)))
 	}
-	fmt.Fprintf(w, "\n%s, %s to copy, %s: %s\n", plural.Count(len(plan.Moves), "partition"), plural.Count(copies, "replica"), mebibytes(bytesLeft(plan.Moves)), outcome)
+	fmt.Fprintf(w, "\n%s, %s to copy, %s: %s\n", plural.Count(len(plan.Moves), "partition"), plural.Count(copies, "replica"), formatMiB(bytesLeft(plan.Moves)), outcome)
 }
 
 func bytesLeft(moves []wire.BalanceMove) (total int64) {
@@ -104,9 +110,9 @@ func bytesLeft(moves []wire.BalanceMove) (total int64) {
 	return total
 }
 
-func name(m wire.BalanceMove) string { return fmt.Sprintf("%s/%d", m.Topic, m.Partition) }
-func mebibytes(n int64) string       { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
+func partitionName(m wire.BalanceMove) string { return fmt.Sprintf("%s/%d", m.Topic, m.Partition) }
+func formatMiB(n int64) string                { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
-func list(nodes []int32) string {
+func formatIDs(nodes []int32) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ",")
 }

@@ -20,7 +20,7 @@ import (
 // Record is one line of JSON. Bytes that are not UTF-8 are given in base64, and their
 // text field is null.
 type Record struct {
-	// Tag is TagValue, and may be absent from input. See Tagged.
+	// Tag is TagValue, and may be absent from input. See HasTag.
 	Tag         int      `json:"pawl_record,omitempty"`
 	Topic       string   `json:"topic"`
 	Partition   int32    `json:"partition"`
@@ -47,9 +47,9 @@ const TagValue = 1
 // MaxTimestamp is the latest timestamp that franz-go can produce, since it converts to nanoseconds.
 const MaxTimestamp = math.MaxInt64 / 1_000_000
 
-// Tagged reports whether a line is an exported record rather than a value that happens to be JSON.
+// HasTag reports whether a line is an exported record rather than a value that happens to be JSON.
 // That is an object with a pawl_record field at its top level, even if it is malformed after that field.
-func Tagged(line []byte) bool {
+func HasTag(line []byte) bool {
 	if !bytes.Contains(line, []byte(`"pawl_record"`)) {
 		return false
 	}
@@ -62,8 +62,12 @@ func Tagged(line []byte) bool {
 		if name == "pawl_record" {
 			return true
 		}
-		if err != nil || decoder.Decode(new(json.RawMessage)) != nil {
-			break
+		if err != nil {
+			return false
+		}
+		var skipped json.RawMessage
+		if err := decoder.Decode(&skipped); err != nil {
+			return false
 		}
 	}
 	return false
@@ -71,16 +75,16 @@ func Tagged(line []byte) bool {
 
 // From converts a record. The result shares its bytes.
 func From(r *kgo.Record) Record {
-	j := Record{Tag: TagValue, Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: new(r.Timestamp.UnixMilli())}
-	j.Key, j.KeyBase64 = textOrBytes(r.Key)
-	j.Value, j.ValueBase64 = textOrBytes(r.Value)
+	out := Record{Tag: TagValue, Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: new(r.Timestamp.UnixMilli())}
+	out.Key, out.KeyBase64 = textOrBytes(r.Key)
+	out.Value, out.ValueBase64 = textOrBytes(r.Value)
 	for _, h := range r.Headers {
 		header := Header{Key: h.Key}
 		_, header.KeyBase64 = textOrBytes([]byte(h.Key))
 		header.Value, header.ValueBase64 = textOrBytes(h.Value)
-		j.Headers = append(j.Headers, header)
+		out.Headers = append(out.Headers, header)
 	}
-	return j
+	return out
 }
 
 func textOrBytes(field []byte) (text *string, binary []byte) {
@@ -92,42 +96,45 @@ func textOrBytes(field []byte) (text *string, binary []byte) {
 
 // Parse returns the key, value, headers and timestamp of a line. Absent fields are null.
 func Parse(line []byte) (*kgo.Record, error) {
-	var j Record
+	var parsed Record
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	decoder.DisallowUnknownFields()
-	switch err := decoder.Decode(&j); {
-	case err != nil:
-		return nil, explain(err)
+	if err := decoder.Decode(&parsed); err != nil {
+		return nil, explainDecodeError(err)
+	}
+	hasTrailingData := len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0
+	switch {
 	case !utf8.Valid(line):
 		return nil, errors.New("not UTF-8")
-	case len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0 || bytes.TrimSpace(line)[0] != '{':
+	case hasTrailingData || bytes.TrimSpace(line)[0] != '{':
 		return nil, errors.New("not a single JSON object")
-	case j.Tag != 0 && j.Tag != TagValue:
-		return nil, fmt.Errorf("pawl_record is %d, want %d", j.Tag, TagValue)
-	case j.Key != nil && j.KeyBase64 != nil, j.Value != nil && j.ValueBase64 != nil,
-		slices.ContainsFunc(j.Headers, func(h Header) bool { return h.Value != nil && h.ValueBase64 != nil }):
+	case parsed.Tag != 0 && parsed.Tag != TagValue:
+		return nil, fmt.Errorf("pawl_record is %d, want %d", parsed.Tag, TagValue)
+	case parsed.Key != nil && parsed.KeyBase64 != nil, parsed.Value != nil && parsed.ValueBase64 != nil,
+		slices.ContainsFunc(parsed.Headers, func(h Header) bool { return h.Value != nil && h.ValueBase64 != nil }):
 		return nil, errors.New("a field is given both as text and in base64")
-	case j.Timestamp != nil && (*j.Timestamp > MaxTimestamp || *j.Timestamp < -MaxTimestamp):
-		return nil, fmt.Errorf("timestamp %d is not between the years 1678 and 2262: give milliseconds, or null for the current time", *j.Timestamp)
+	case parsed.Timestamp != nil && (*parsed.Timestamp > MaxTimestamp || *parsed.Timestamp < -MaxTimestamp):
+		return nil, fmt.Errorf("timestamp %d is not between the years 1678 and 2262: give milliseconds, or null for the current time", *parsed.Timestamp)
 	}
-	r := &kgo.Record{Key: bytesOf(j.Key, j.KeyBase64), Value: bytesOf(j.Value, j.ValueBase64)}
-	if j.Timestamp != nil {
-		r.Timestamp = time.UnixMilli(*j.Timestamp)
+	r := &kgo.Record{Key: fieldBytes(parsed.Key, parsed.KeyBase64), Value: fieldBytes(parsed.Value, parsed.ValueBase64)}
+	if parsed.Timestamp != nil {
+		r.Timestamp = time.UnixMilli(*parsed.Timestamp)
 	}
-	for _, h := range j.Headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(bytesOf(&h.Key, h.KeyBase64)), Value: bytesOf(h.Value, h.ValueBase64)})
+	for _, h := range parsed.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(fieldBytes(&h.Key, h.KeyBase64)), Value: fieldBytes(h.Value, h.ValueBase64)})
 	}
 	return r, nil
 }
 
-// explain restates a type error without Go's types.
-func explain(err error) error {
+// explainDecodeError restates a type error without Go's types.
+func explainDecodeError(err error) error {
 	mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err)
 	if !ok {
 		return err
 	}
 	want := "an integer in range"
-	switch field := mismatch.Field; {
+	field := mismatch.Field
+	switch {
 	case field == "":
 		return errors.New("not a single JSON object")
 	case strings.HasSuffix(field, "_base64"):
@@ -142,7 +149,7 @@ func explain(err error) error {
 	return fmt.Errorf("%s is a JSON %s, want %s", mismatch.Field, mismatch.Value, want)
 }
 
-func bytesOf(text *string, binary []byte) []byte {
+func fieldBytes(text *string, binary []byte) []byte {
 	if text == nil || binary != nil {
 		return binary
 	}

@@ -17,7 +17,7 @@ func roundTrip(t *testing.T, want *kgo.Record) {
 		t.Fatal(err)
 	}
 	got, err := Parse(line)
-	if err != nil || !Tagged(line) || !reflect.DeepEqual(got, want) {
+	if err != nil || !HasTag(line) || !reflect.DeepEqual(got, want) {
 		t.Fatalf("%s gives %+v, %v; want %+v", line, got, err, want)
 	}
 }
@@ -59,7 +59,7 @@ func FuzzTagged(f *testing.F) {
 	f.Add(`{"a":{"pawl_record":1}}`)
 	f.Fuzz(func(t *testing.T, line string) {
 		var fields map[string]json.RawMessage
-		tagged := Tagged([]byte(line))
+		tagged := HasTag([]byte(line))
 		if json.Unmarshal([]byte(line), &fields) == nil && !strings.Contains(line, `\u`) && tagged != (fields["pawl_record"] != nil) {
 			t.Errorf("%s: got %v", line, tagged)
 		}

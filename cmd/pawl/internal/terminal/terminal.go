@@ -14,8 +14,8 @@ import (
 	"golang.org/x/term"
 )
 
-// Is reports whether a stream is a terminal, or the Guard of one.
-func Is(stream any) bool {
+// IsTerminal reports whether a stream is a terminal, or the result of Escaped for one.
+func IsTerminal(stream any) bool {
 	if _, ok := stream.(*escaper); ok {
 		return true
 	}
@@ -23,16 +23,16 @@ func Is(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Guard returns w itself unless it is a terminal. What is written to the result reaches a terminal
+// Escaped returns w itself unless it is a terminal. What is written to the result reaches a terminal
 // with its control characters escaped, except tabs and newlines. JSON keeps its meaning.
-func Guard(w io.Writer) io.Writer {
-	if Is(w) {
+func Escaped(w io.Writer) io.Writer {
+	if IsTerminal(w) {
 		return &escaper{out: Raw(w)}
 	}
 	return w
 }
 
-// Raw undoes Guard.
+// Raw undoes Escaped.
 func Raw(w io.Writer) io.Writer {
 	if e, ok := w.(*escaper); ok {
 		return e.out

@@ -49,22 +49,24 @@ type Result struct {
 
 // Run takes the measurements one after another.
 func Run(ctx context.Context, c Config) (r Result, err error) {
-	if r.ConcurrentPerSecond, err = c.smallRate(ctx, c.Producers); err != nil {
+	if r.ConcurrentPerSecond, err = c.measureSmallTxnRate(ctx, c.Producers); err != nil {
 		return r, err
 	}
-	if r.SerialPerSecond, err = c.smallRate(ctx, 1); err != nil {
+	if r.SerialPerSecond, err = c.measureSmallTxnRate(ctx, 1); err != nil {
 		return r, err
 	}
-	samples, err := c.visibility(ctx)
+	samples, err := c.measureVisibility(ctx)
 	if err != nil {
 		return r, err
 	}
 	slices.Sort(samples)
-	r.VisibilityP50, r.VisibilityP99 = samples[len(samples)/2], samples[len(samples)*99/100]
+	r.VisibilityP50 = samples[len(samples)/2]
+	r.VisibilityP99 = samples[len(samples)*99/100]
+
 	c.Warmup, c.Duration = c.Warmup/bulkRounds, c.Duration/bulkRounds
 	for range bulkRounds {
-		idempotent, idempotentErr := c.throughput(ctx, false)
-		transactional, transactionalErr := c.throughput(ctx, true)
+		idempotent, idempotentErr := c.measureThroughput(ctx, false)
+		transactional, transactionalErr := c.measureThroughput(ctx, true)
 		if err := cmp.Or(idempotentErr, transactionalErr); err != nil {
 			return r, err
 		}
@@ -74,7 +76,7 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 	return r, nil
 }
 
-func (c Config) producer(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+func (c Config) newProducer(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	return c.Connect(ctx, append(opts, kgo.WithContext(ctx), kgo.DefaultProduceTopic(c.Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1))...)
 }
@@ -108,12 +110,12 @@ func (c Config) writeSmall(ctx context.Context, client *kgo.Client, key []byte) 
 	return client.ProduceSync(ctx, records...).FirstErr()
 }
 
-// smallRate returns the small transactions per second that the given number of concurrent producers commit
+// measureSmallTxnRate returns the small transactions per second that the given number of concurrent producers commit
 // in total.
-func (c Config) smallRate(ctx context.Context, producers int) (total float64, err error) {
+func (c Config) measureSmallTxnRate(ctx context.Context, producers int) (total float64, err error) {
 	clients := make([]*kgo.Client, producers)
 	for i := range clients {
-		if clients[i], err = c.producer(ctx, c.transactionalID(i)); err != nil {
+		if clients[i], err = c.newProducer(ctx, c.transactionalID(i)); err != nil {
 			return 0, err
 		}
 		defer clients[i].Close()
@@ -143,10 +145,10 @@ func (c Config) smallRate(ctx context.Context, producers int) (total float64, er
 	return total, nil
 }
 
-// visibility runs small transactions one at a time. For each it returns the time from the commit call until
+// measureVisibility runs small transactions one at a time. For each it returns the time from the commit call until
 // the same client has consumed all of its records with read_committed.
-func (c Config) visibility(ctx context.Context) (samples []time.Duration, err error) {
-	client, err := c.producer(ctx, c.transactionalID(0), kgo.ConsumeTopics(c.Topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+func (c Config) measureVisibility(ctx context.Context) (samples []time.Duration, err error) {
+	client, err := c.newProducer(ctx, c.transactionalID(0), kgo.ConsumeTopics(c.Topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return nil, err
 	}
@@ -182,13 +184,13 @@ func (c Config) visibility(ctx context.Context) (samples []time.Duration, err er
 	return samples, err
 }
 
-// throughput returns the MB/s of one bulk producer.
-func (c Config) throughput(ctx context.Context, transactional bool) (float64, error) {
+// measureThroughput returns the MB/s of one bulk producer.
+func (c Config) measureThroughput(ctx context.Context, transactional bool) (float64, error) {
 	var opts []kgo.Opt
 	if transactional {
 		opts = append(opts, c.transactionalID(0))
 	}
-	client, err := c.producer(ctx, opts...)
+	client, err := c.newProducer(ctx, opts...)
 	if err != nil {
 		return 0, err
 	}

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// counts lists the exported constants whose value may grow between releases, because they give the number of
+// growableConstants lists the exported constants whose value may grow between releases, because they give the number of
 // values in an enumeration or name its newest value. apidiff reports any changed constant as incompatible.
 // That is right for an ordinary value of an enumeration, and the syntax does not distinguish the two, so the
-// counts list names the exceptions.
-var counts = []string{
+// list names the exceptions.
+var growableConstants = []string{
 	"broker/health.Columns",
 	"broker/metadata.NewestLevel",
 	"broker/predict.Kinds",
@@ -20,15 +20,18 @@ var counts = []string{
 	"sim/swarm.FaultKinds",
 }
 
-// growCounts keeps apidiff from reporting a count that has grown. It rewrites the type information of the
+// updateGrownConstants keeps apidiff from reporting a count that has grown. It rewrites the type information of the
 // released tree: each such constant gets its current value, and array types whose length depends on it are
 // resized.
-func growCounts(released, current tree, counts []string) {
+func updateGrownConstants(released, current tree, counts []string) {
 	for _, count := range counts {
 		path, name, _ := strings.Cut(count, ".")
 		before, _ := released.lookup(path, name).(*types.Const)
 		after, _ := current.lookup(path, name).(*types.Const)
-		if before != nil && after != nil && after.Val().Kind() == constant.Int && constant.Compare(before.Val(), token.LSS, after.Val()) {
+		if before == nil || after == nil || after.Val().Kind() != constant.Int {
+			continue
+		}
+		if constant.Compare(before.Val(), token.LSS, after.Val()) {
 			// Overwrite the object in place, so that every reference to it sees the new value.
 			*before = *types.NewConst(before.Pos(), before.Pkg(), name, before.Type(), after.Val())
 		}

@@ -3,7 +3,7 @@
 // cannot load either.
 //
 // The rules are apidiff's, with three exceptions: a type may move to another package
-// if it leaves an alias, an internal package may move, and the constants listed in counts may grow.
+// if it leaves an alias, an internal package may move, and the constants listed in growableConstants may grow.
 package main
 
 import (
@@ -23,7 +23,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: apicheck RELEASED_DIR CURRENT_DIR")
 		os.Exit(2)
 	}
-	changes, err := incompatibleChanges(os.Args[1], os.Args[2], counts)
+	changes, err := incompatibleChanges(os.Args[1], os.Args[2], growableConstants)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apicheck:", err)
 		os.Exit(2)
@@ -36,14 +36,15 @@ func main() {
 }
 
 // incompatibleChanges returns the incompatible changes to the importable packages of the release. It permits
-// the exceptions by rewriting the loaded type information (growCounts and move.undo) before apidiff sees it.
+// the exceptions by rewriting the loaded type information (updateGrownConstants and movedType.alignNames) before
+// apidiff sees it.
 func incompatibleChanges(releasedDir, currentDir string, counts []string) (changes []string, err error) {
 	released, releasedErr := load(releasedDir)
 	current, currentErr := load(currentDir)
 	if err := cmp.Or(releasedErr, currentErr); err != nil {
 		return nil, err
 	}
-	growCounts(released, current, counts)
+	updateGrownConstants(released, current, counts)
 	moves := findMoves(released, current)
 	for path, before := range released {
 		if before.Name == "main" || strings.Contains(before.PkgPath+"/", "/internal/") {
@@ -55,7 +56,7 @@ func incompatibleChanges(releasedDir, currentDir string, counts []string) (chang
 			continue
 		}
 		for _, m := range moves {
-			m.undo(before.Types)
+			m.alignNames(before.Types)
 		}
 		for _, change := range apidiff.ModuleChanges(moduleOf(before), moduleOf(after)).Changes {
 			if !change.Compatible {

@@ -14,12 +14,12 @@ import (
 // There are two source trees, the released one and the current one. apidiff compares them one package at a
 // time. It compares two types by their fields and methods only if both are defined in that package, and
 // otherwise requires equal qualified names, which a moved type fails. So findMoves lists the moved types, and
-// before each package is compared, move.undo edits the loaded type information to give such a type the same
-// package and name in both trees.
+// before each package is compared, movedType.alignNames edits the loaded type information to give such a type
+// the same package and name in both trees.
 
-// move is a type that the current tree defines in another package than the released tree did. Several
+// movedType is a type that the current tree defines in another package than the released tree did. Several
 // released names can denote it, so names and released are parallel lists.
-type move struct {
+type movedType struct {
 	current  *types.TypeName   // the definition in the current tree
 	released []*types.TypeName // the definition that each of names had in the released tree
 	names    []releasedName    // the names in the released tree, aliases included, that now denote current
@@ -33,44 +33,49 @@ type releasedName struct {
 }
 
 // findMoves returns the types that have moved to another package since the release.
-func findMoves(released, current tree) (moves []*move) {
+func findMoves(released, current tree) (moves []*movedType) {
 	// First group all released type names by the current type that they denote, whether it has moved or not.
-	byType := map[*types.TypeName]*move{}
+	byType := map[*types.TypeName]*movedType{}
 	for _, path := range slices.Sorted(maps.Keys(released)) {
-		pkg, now := released[path].Types, current.successor(released, path)
+		pkg := released[path].Types
+		newPath := current.currentPath(released, path)
 		for _, name := range pkg.Scope().Names() {
-			before, after := definedType(pkg.Scope().Lookup(name)), definedType(current.lookup(now, name))
+			before, after := definedType(pkg.Scope().Lookup(name)), definedType(current.lookup(newPath, name))
 			// Skip names that are not defined types in both trees, and aliases of types from other modules.
 			if before == nil || after == nil || !released.defines(before) {
 				continue
 			}
 			m := byType[after.Obj()]
 			if m == nil {
-				m = &move{current: after.Obj()}
-				byType[after.Obj()], moves = m, append(moves, m)
+				m = &movedType{current: after.Obj()}
+				byType[after.Obj()] = m
+				moves = append(moves, m)
 			}
 			m.released = append(m.released, before.Obj())
-			m.names = append(m.names, releasedName{name, pkg, current[now].Types})
-			// apidiff cannot match a generic type with a generic alias of it. So in both trees such an alias
-			// is overwritten with a name for the generic type itself.
-			for obj, t := range map[types.Object]*types.Named{pkg.Scope().Lookup(name): before, current.lookup(now, name): after} {
-				if alias := obj.(*types.TypeName); alias.IsAlias() && t.TypeParams().Len() > 0 {
-					*alias = *types.NewTypeName(alias.Pos(), alias.Pkg(), name, t)
-				}
-			}
+			m.names = append(m.names, releasedName{name, pkg, current[newPath].Types})
+			flattenGenericAlias(pkg.Scope().Lookup(name), before)
+			flattenGenericAlias(current.lookup(newPath, name), after)
 		}
 	}
 	// Keep a type only if one of its names is outside the package that now defines it, or is in a package
 	// whose path has changed.
-	return slices.DeleteFunc(moves, func(m *move) bool {
+	return slices.DeleteFunc(moves, func(m *movedType) bool {
 		return !slices.ContainsFunc(m.names, func(n releasedName) bool { return n.after != m.current.Pkg() || n.before.Path() != n.after.Path() })
 	})
 }
 
-// successor returns the path in the current tree t of the package that the released tree has at path. That is
+// flattenGenericAlias overwrites obj, if it is an alias of the generic type t, with a name for t itself.
+// apidiff cannot match a generic type with a generic alias of it.
+func flattenGenericAlias(obj types.Object, t *types.Named) {
+	if alias := obj.(*types.TypeName); alias.IsAlias() && t.TypeParams().Len() > 0 {
+		*alias = *types.NewTypeName(alias.Pos(), alias.Pkg(), alias.Name(), t)
+	}
+}
+
+// currentPath returns the path in the current tree t of the package that the released tree has at path. That is
 // the same path, unless the package is internal and no longer exists there. Such a package is taken to have
 // moved if exactly one new package has all of its exported types.
-func (t tree) successor(released tree, path string) string {
+func (t tree) currentPath(released tree, path string) string {
 	if t[path] != nil || !strings.Contains("/"+path+"/", "/internal/") {
 		return path
 	}
@@ -120,19 +125,22 @@ func definedType(obj types.Object) *types.Named {
 	return named.Origin()
 }
 
-// undo gives the type the same qualified name in both trees. before is the released package that apidiff is
-// about to compare. If the type has a name in that package, undo chooses it, so that apidiff compares the
+// alignNames gives the type the same qualified name in both trees. before is the released package that apidiff is
+// about to compare. If the type has a name in that package, alignNames chooses it, so that apidiff compares the
 // type's fields and methods.
-func (m *move) undo(before *types.Package) {
+func (m *movedType) alignNames(before *types.Package) {
 	if n := m.names[0]; n.before.Path() != n.after.Path() { // an internal package has moved
 		*m.released[0] = *types.NewTypeName(m.released[0].Pos(), n.after, n.name, m.released[0].Type())
 		return
 	}
-	// home is the name that the type gets in both trees: one in the package being compared, or else the
+	// common is the name that the type gets in both trees: one in the package being compared, or else the
 	// first. The objects are overwritten in place, so that all references to them change too.
-	home := m.names[max(0, slices.IndexFunc(m.names, func(n releasedName) bool { return n.before == before }))]
-	for _, obj := range m.released {
-		*obj = *types.NewTypeName(obj.Pos(), home.before, home.name, obj.Type())
+	common := m.names[0]
+	if i := slices.IndexFunc(m.names, func(n releasedName) bool { return n.before == before }); i >= 0 {
+		common = m.names[i]
 	}
-	*m.current = *types.NewTypeName(m.current.Pos(), home.after, home.name, m.current.Type())
+	for _, obj := range m.released {
+		*obj = *types.NewTypeName(obj.Pos(), common.before, common.name, obj.Type())
+	}
+	*m.current = *types.NewTypeName(m.current.Pos(), common.after, common.name, m.current.Type())
 }

@@ -46,7 +46,8 @@ func Read(r io.Reader) ([]int64, error) {
 
 // resample converts rows to the result of Read. seconds holds the Unix time of each row.
 func resample(rows []row, seconds []int64) ([]int64, error) {
-	first, minutes := slices.Min(seconds), span(seconds)/60
+	first := slices.Min(seconds)
+	minutes := span(seconds) / 60
 	if minutes < 1 || minutes > maxMinutes {
 		return nil, fmt.Errorf("the timestamps span %d minutes; want between a minute and five years", minutes)
 	}
@@ -54,9 +55,9 @@ func resample(rows []row, seconds []int64) ([]int64, error) {
 	values, counts := make([]float64, minutes), make([]int32, minutes)
 	// Keep the running mean of each minute's rows.
 	for i, row := range rows {
-		at := (seconds[i] - first) / 60
-		counts[at]++
-		values[at] += (row.value - values[at]) / float64(counts[at])
+		minute := (seconds[i] - first) / 60
+		counts[minute]++
+		values[minute] += (row.value - values[minute]) / float64(counts[minute])
 	}
 	// A minute without a row repeats the previous one. Minute 0 always has a row.
 	mean := 0.0

@@ -17,9 +17,9 @@ type row struct {
 	value     float64
 }
 
-// delimiter guesses the CSV field separator. It inspects the last row, because headers may contain
+// guessDelimiter guesses the CSV field separator. It inspects the last row, because headers may contain
 // any punctuation. A tab after a comma is only padding.
-func delimiter(text string) rune {
+func guessDelimiter(text string) rune {
 	last := ""
 	for line := range strings.Lines(text) {
 		if strings.TrimSpace(line) != "" && line[0] != '#' {
@@ -42,7 +42,9 @@ var missingValues = []string{"", "nan", "null", "na", "n/a", "#n/a", "none", "un
 // Leading rows whose timestamp does not start with a digit are headers.
 func parseRows(text string) (rows []row, err error) {
 	reader := csv.NewReader(strings.NewReader(text))
-	reader.Comma, reader.Comment, reader.FieldsPerRecord = delimiter(text), '#', -1
+	reader.Comma = guessDelimiter(text)
+	reader.Comment = '#'
+	reader.FieldsPerRecord = -1 // any number
 	reader.TrimLeadingSpace = reader.Comma != '\t'
 	timeColumn, valueColumn := 0, 1
 	for {
@@ -54,13 +56,14 @@ func parseRows(text string) (rows []row, err error) {
 		}
 		line, _ := reader.FieldPos(0)
 		timestamp, number := field(fields, timeColumn), field(fields, valueColumn)
+		startsWithDigit := strings.IndexAny(timestamp, "0123456789") == 0
 		switch {
 		case timestamp == "" && number == "": // an empty row
-		case len(rows) == 0 && strings.IndexAny(timestamp, "0123456789") != 0:
+		case len(rows) == 0 && !startsWithDigit:
 			// This is a header. By default, the value follows the time, or comes first if the time
 			// is the last column.
-			timeColumn = column(fields, 0, "timestamp", "time", "date", "datetime")
-			valueColumn = column(fields, (timeColumn+1)%max(len(fields), 2), "value")
+			timeColumn = findColumn(fields, 0, "timestamp", "time", "date", "datetime")
+			valueColumn = findColumn(fields, (timeColumn+1)%max(len(fields), 2), "value")
 		case len(fields) <= max(timeColumn, valueColumn):
 			return nil, fmt.Errorf("line %d: want a timestamp and a value", line)
 		case !slices.Contains(missingValues, strings.ToLower(number)):
@@ -80,8 +83,8 @@ func field(fields []string, i int) string {
 	return strings.TrimSpace(fields[i])
 }
 
-// column returns the index of the first header field that has one of the names, or fallback.
-func column(header []string, fallback int, names ...string) int {
+// findColumn returns the index of the first header field that has one of the names, or fallback.
+func findColumn(header []string, fallback int, names ...string) int {
 	for i := range header {
 		if slices.Contains(names, strings.ToLower(field(header, i))) {
 			return i

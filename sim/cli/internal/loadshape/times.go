@@ -31,7 +31,9 @@ func parseTimes(rows []row) (best []int64, err error) {
 			}
 			seconds = append(seconds, at)
 		}
-		if furthest = max(furthest, len(seconds)); len(seconds) == len(rows) && (best == nil || span(seconds) < span(best)) {
+		furthest = max(furthest, len(seconds))
+		parsedAll := len(seconds) == len(rows)
+		if parsedAll && (best == nil || span(seconds) < span(best)) {
 			best = seconds
 		}
 	}

@@ -3,7 +3,7 @@
 // quotas with its own code. A tenant is a simulated client that authenticates and is subject
 // to ACLs and quotas (package tenant).
 //
-// A tenant puts a unique label, called an effect, in everything that it writes. The checker finds these
+// A tenant puts a unique label in everything that it writes. The checker finds these
 // labels in logs and metadata, and so learns which requests took effect.
 package access
 
@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	read     = kmsg.ACLOperationRead
-	describe = kmsg.ACLOperationDescribe
+	opRead     = kmsg.ACLOperationRead
+	opDescribe = kmsg.ACLOperationDescribe
 )
 
 // policy is what one client may do.
@@ -29,11 +29,11 @@ type policy struct {
 	allowIfNoACL bool
 }
 
-func (p policy) topic(op kmsg.ACLOperation, name string) bool {
+func (p policy) allowsTopic(op kmsg.ACLOperation, name string) bool {
 	return p.allows(op, kmsg.ACLResourceTypeTopic, name)
 }
 
-func (p policy) cluster(op kmsg.ACLOperation) bool {
+func (p policy) allowsCluster(op kmsg.ACLOperation) bool {
 	return p.allows(op, kmsg.ACLResourceTypeCluster, "kafka-cluster")
 }
 
@@ -41,27 +41,29 @@ func (p policy) cluster(op kmsg.ACLOperation) bool {
 // deny wins, an allow of Read, Write, Delete or Alter implies Describe, and a resource without
 // any ACL is open only if allowIfNoACL is set.
 func (p policy) allows(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool {
-	impliesDescribe := []kmsg.ACLOperation{read, kmsg.ACLOperationWrite, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter}
-	allowed, protected := false, false
-	for a := range p.acls.All() {
-		covers := a.Name == name || a.Name == "*"
-		if a.Pattern == kmsg.ACLResourcePatternTypePrefixed {
-			covers = strings.HasPrefix(name, a.Name)
+	impliesDescribe := []kmsg.ACLOperation{opRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter}
+	allowed, hasACL := false, false
+	for acl := range p.acls.All() {
+		nameMatches := acl.Name == name || acl.Name == "*"
+		if acl.Pattern == kmsg.ACLResourcePatternTypePrefixed {
+			nameMatches = strings.HasPrefix(name, acl.Name)
 		}
-		if a.Resource != resource || !covers {
+		if acl.Resource != resource || !nameMatches {
 			continue
 		}
-		protected = true
-		// Skip an ACL for another principal or another host.
-		if a.Principal != "User:*" && a.Principal != string(p.client.Principal) || a.Host != "*" && a.Host != p.client.ClientHost {
+		hasACL = true
+		principalMatches := acl.Principal == "User:*" || acl.Principal == string(p.client.Principal)
+		hostMatches := acl.Host == "*" || acl.Host == p.client.ClientHost
+		if !principalMatches || !hostMatches {
 			continue
 		}
-		named := a.Operation == op || a.Operation == kmsg.ACLOperationAll
-		if a.Permission == kmsg.ACLPermissionTypeAllow {
-			allowed = allowed || named || op == describe && slices.Contains(impliesDescribe, a.Operation)
-		} else if named {
+		operationMatches := acl.Operation == op || acl.Operation == kmsg.ACLOperationAll
+		if acl.Permission == kmsg.ACLPermissionTypeAllow {
+			implied := op == opDescribe && slices.Contains(impliesDescribe, acl.Operation)
+			allowed = allowed || operationMatches || implied
+		} else if operationMatches {
 			return false
 		}
 	}
-	return allowed || !protected && p.allowIfNoACL
+	return allowed || !hasACL && p.allowIfNoACL
 }

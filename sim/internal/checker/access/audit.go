@@ -24,19 +24,22 @@ type auditedChange struct{ principal, api string }
 func (c *Checker) Logged(m *cluster.Machine, attrs []slog.Attr) {
 	values := map[string]string{}
 	for _, a := range attrs {
-		if values[a.Key] = a.Value.String(); strings.Contains(values[a.Key], tenant.Salt) {
+		values[a.Key] = a.Value.String()
+		if strings.Contains(values[a.Key], tenant.Salt) {
 			c.Check.Violate(checkNoSecret, "%s logs a salt as %s", m.Name, a.Key)
 		}
 	}
-	if p := &c.processes[m.Index]; values["audit"] == "change" && values["result"] == "OK" {
-		p.audited = append(p.audited, auditedChange{values["principal"], values["api"]})
+	if values["audit"] == "change" && values["result"] == "OK" {
+		proc := &c.processes[m.Index]
+		proc.audited = append(proc.audited, auditedChange{values["principal"], values["api"]})
 	}
 }
 
-// checkAudit verifies that the successful request x of a tenant has an audit line with its principal and
+// checkAudit verifies that the successful request of a tenant has an audit line with its principal and
 // API. audited lists the changes that the node has logged since its previous response.
-func (c *Checker) checkAudit(m *cluster.Machine, x *exchange, audited []auditedChange) {
-	if want := (auditedChange{string(x.Principal), kmsg.NameForKey(x.Body.Key())}); !slices.Contains(audited, want) {
+func (c *Checker) checkAudit(m *cluster.Machine, request *tenantRequest, audited []auditedChange) {
+	want := auditedChange{principal: string(request.Principal), api: kmsg.NameForKey(request.Body.Key())}
+	if !slices.Contains(audited, want) {
 		c.Check.Violate(checkAudited, "%s acknowledges %s of %s without an audit line", m.Name, want.api, want.principal)
 	}
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// This file checks authentication. The simulator does not run the real SASL mechanisms. verify stands in
-// for them, with one message per login. Its result then goes through two production components: the gate
-// (package gate), which decides whether a verified login is admitted and for how long, and the transport,
+// This file checks authentication. The simulator does not run the real SASL mechanisms. verifyCredential
+// stands in for them, with one message per login. Its result then goes through two production components:
+// package gate, which decides whether a verified login is admitted and for how long, and the transport,
 // which enforces that on the connection.
 //
 // The checker notes independently when each login must expire, and whether it may be used for client
@@ -33,8 +33,8 @@ const (
 	checkListeners   = "clients get their own listener's addresses"
 )
 
-// session is the checker's record of the latest login on a connection.
-type session struct {
+// loginSession is the checker's record of the latest login on a connection.
+type loginSession struct {
 	principal wire.Principal
 	expires   clock.Instant
 	// forbidden, if not empty, is the reason why the node must serve no client request under
@@ -51,7 +51,7 @@ func (c *Checker) SASL(m *cluster.Machine, conn uint64, peerListener bool) *tran
 	g := gate.Gate{Nodes: []string{"User:" + tenant.User(0)}, NodesOnly: peerListener && c.Config.Access.AllowIfNoACL == 1}
 	begin := func(mechanism string, _ wire.Principal) transport.SASLExchange {
 		return func(message []byte) (transport.SASLStep, error) {
-			login, forbidden, err := c.verify(m, mechanism, message, peerListener)
+			login, forbidden, err := c.verifyCredential(m, mechanism, message, peerListener)
 			var granted gate.Session
 			if err == nil {
 				granted, err = g.Admit(login, c.reauthAfter)
@@ -62,18 +62,18 @@ func (c *Checker) SASL(m *cluster.Machine, conn uint64, peerListener bool) *tran
 			}
 			// Compute the expiry independently of the gate: the shorter of the credential's lifetime and
 			// connections.max.reauth.ms, where 0 means no limit.
-			s := session{wire.Principal(login.Principal), clock.Never, forbidden}
+			s := loginSession{principal: wire.Principal(login.Principal), expires: clock.Never, forbidden: forbidden}
 			for _, limit := range []time.Duration{login.Lifetime, c.reauthAfter} {
 				if limit > 0 {
 					s.expires = min(s.expires, c.Kernel.Now().Add(limit))
 				}
 			}
-			if _, again := c.processes[m.Index].logins[conn]; again {
+			if _, isReauthentication := c.processes[m.Index].logins[conn]; isReauthentication {
 				c.Count("access: re-authenticated")
 			}
 			c.processes[m.Index].logins[conn] = s
 			c.Count("access: login by " + mechanism)
-			return transport.SASLStep{Principal: s.principal, Lifetime: granted.Lifetime, NotClient: granted.NotClient}, nil
+			return transport.SASLStep{Principal: s.principal, Lifetime: granted.Lifetime, ClientErr: granted.ClientErr}, nil
 		}
 	}
 	return &transport.SASL{Mechanisms: []string{tenant.Plain, tenant.SCRAM, tenant.OAuth}, MaxFrameBytes: 1 << 10, Begin: begin}
@@ -87,39 +87,41 @@ func (c *Checker) countFailure(err error) {
 	}
 }
 
-// verify checks the credential in a message of the form "user\x00secret". err is set if it is invalid. If
-// it is valid but must not be used for client requests, forbidden gives the reason. verify still accepts
-// such a login, because rejecting its requests is the job of the gate, which is under test.
-func (c *Checker) verify(m *cluster.Machine, mechanism string, message []byte, peerListener bool) (l gate.Login, forbidden string, err error) {
+// verifyCredential checks the credential in a message of the form "user\x00secret". err is set if it is invalid. If
+// it is valid but must not be used for client requests, forbidden gives the reason. Such a login is still
+// accepted, because rejecting its requests is the job of the gate, which is under test.
+func (c *Checker) verifyCredential(m *cluster.Machine, mechanism string, message []byte, peerListener bool) (login gate.Login, forbidden string, err error) {
 	user, secret, _ := strings.Cut(string(message), "\x00")
-	l.Principal = "User:" + user
+	login.Principal = "User:" + user
 	isNode := peerListener && user == tenant.User(0)
 	if peerListener && !isNode && c.Config.Access.AllowIfNoACL == 1 {
 		forbidden = "is not a node, and ACLs do not deny by default"
 	}
-	switch image := m.Node.Image(); {
+	image := m.Node.Image()
+	switch {
 	case mechanism == tenant.OAuth:
 		// The model of a token is just its lifetime.
-		l.Lifetime, err = time.ParseDuration(secret)
+		login.Lifetime, err = time.ParseDuration(secret)
 	case mechanism == tenant.Plain && secret == tenant.NodePassword && isNode:
-		l.NodePassword, forbidden = true, "has the nodes' password"
-	case mechanism == tenant.Plain && secret == tenant.Password:
-	case mechanism == tenant.SCRAM && isStored(image, user, secret):
+		login.NodePassword = true
+		forbidden = "has the nodes' password"
+	case mechanism == tenant.Plain && secret == tenant.Password: // valid
+	case mechanism == tenant.SCRAM && isStoredPassword(image, user, secret):
 		// SCRAM credentials are stored in the metadata. A node that is still starting may have an
 		// outdated one, which Stale tells the gate.
 		phase, _ := m.Node.Ready()
-		l.Stale = phase == "recovering" || phase == "joining"
-		if image.Offset() < c.processes[m.Index].startedAt && !c.LivenessWaived() {
+		login.Stale = phase == "recovering" || phase == "joining"
+		if image.Offset() < c.processes[m.Index].startOffset && !c.LivenessWaived() {
 			forbidden = "was verified with metadata from before the node's start"
 		}
 	default:
 		err = errors.New("invalid credentials")
 	}
-	return l, forbidden, err
+	return login, forbidden, err
 }
 
-// isStored reports whether a salted password is the user's (RFC 5802).
-func isStored(image metadata.Image, user, saltedPassword string) bool {
+// isStoredPassword reports whether a salted password is the user's (RFC 5802).
+func isStoredPassword(image metadata.Image, user, saltedPassword string) bool {
 	stored, ok := image.SCRAMCredential(user, metadata.SCRAMSHA256)
 	clientKey := hmac.New(sha256.New, []byte(saltedPassword))
 	clientKey.Write([]byte("Client Key"))
@@ -128,20 +130,21 @@ func isStored(image metadata.Image, user, saltedPassword string) bool {
 
 // checkSession verifies that a request on a SASL listener follows a valid, unexpired login of
 // the same principal.
-func (c *Checker) checkSession(m *cluster.Machine, r *broker.Request) {
-	if r.Listener != cluster.SASLListener && r.Listener != wire.ControllerListener {
+func (c *Checker) checkSession(m *cluster.Machine, req *broker.Request) {
+	if req.Listener != cluster.SASLListener && req.Listener != wire.ControllerListener {
 		return
 	}
-	switch s, ok := c.processes[m.Index].logins[r.Caller.Conn]; {
-	case r.Principal == wire.Anonymous && r.Body.Key() == kmsg.ApiVersions.Int16():
-	case !ok || s.principal != r.Principal:
-		c.Check.Violate(checkSessions, "%s admits a request of %s, who has not logged in", m.Name, r.Principal)
-	case c.Kernel.Now() > s.expires:
-		c.Check.Violate(checkSessions, "%s admits a request of %s %v after the session's end", m.Name, r.Principal, c.Kernel.Now().Sub(s.expires))
-	case s.forbidden != "":
-		c.Check.Violate(checkCredentials, "%s admits a request of %s on listener %s, but the login %s", m.Name, r.Principal, r.Listener, s.forbidden)
+	login, loggedIn := c.processes[m.Index].logins[req.Caller.Conn]
+	switch {
+	case req.Principal == wire.Anonymous && req.Body.Key() == kmsg.ApiVersions.Int16(): // allowed before a login
+	case !loggedIn || login.principal != req.Principal:
+		c.Check.Violate(checkSessions, "%s admits a request of %s, who has not logged in", m.Name, req.Principal)
+	case c.Kernel.Now() > login.expires:
+		c.Check.Violate(checkSessions, "%s admits a request of %s %v after the session's end", m.Name, req.Principal, c.Kernel.Now().Sub(login.expires))
+	case login.forbidden != "":
+		c.Check.Violate(checkCredentials, "%s admits a request of %s on listener %s, but the login %s", m.Name, req.Principal, req.Listener, login.forbidden)
 	default:
-		c.Count("access: request on listener " + r.Listener)
+		c.Count("access: request on listener " + req.Listener)
 	}
 }
 

@@ -18,7 +18,8 @@ func Checksum(b record.Batch) uint32 {
 		return sum
 	}
 	header := [record.HeaderSize - record.FrameSize]byte(b[record.FrameSize:])
-	header[1] &^= 7 // the codec bits of the attributes
+	const codecMask = 0b111
+	header[1] &^= codecMask // in the low byte of the attributes
 	// A batch that cannot be decompressed keeps its own CRC, and so equals only itself.
 	_ = codec.WithPayload(b, math.MaxInt32, func(payload []byte) error {
 		sum = crc32.Update(crc32.Checksum(header[:], castagnoli), castagnoli, payload)

@@ -10,12 +10,12 @@ import (
 )
 
 // This file checks a single batch that a replica stores or serves. Verify finds the originals that cover
-// its offsets, and then checks three things: the records that remain are unchanged (match), compaction was
-// allowed to remove each of the others (checkRemovals), and only committed tombstones have a delete horizon
-// (checkHorizon).
+// its offsets, and then checks three things: the records that remain are unchanged (compareWithOriginal),
+// compaction was allowed to remove each of the others (checkRemovals), and only committed tombstones have a
+// delete horizon (checkHorizon).
 
-// Stored is a batch as a replica stores or serves it, verified against the model.
-type Stored struct {
+// StoredBatch is a batch as a replica stores or serves it, verified against the model.
+type StoredBatch struct {
 	// Originals are the appended batches that it derives from: one, or several for a gap batch.
 	// A gap batch is an empty batch that compaction writes to cover removed offsets.
 	Originals []*Batch
@@ -28,81 +28,91 @@ type Stored struct {
 	present []*Record // the original records that it still has
 }
 
-// version identifies a batch with its content. Compaction keeps a batch's position but changes its CRC.
-type version struct {
+// batchVersion identifies a batch with its content. Compaction keeps a batch's position but changes its CRC.
+type batchVersion struct {
 	position
 	crc uint32
 }
 
-// pass is one run of the cleaner over one replica, with the min.compaction.lag.ms and delete.retention.ms
+// compactionPass is one run of the cleaner over one replica, with the min.compaction.lag.ms and delete.retention.ms
 // that it used. A pass may remove only records that were committed when it began.
-type pass struct {
+type compactionPass struct {
 	lagMillis, tombstoneMillis int64
-	committed                  int // number of records committed when the pass began
+	committedRecords           int // number of records committed when the pass began
 }
 
-// Compacting records that a replica begins a compaction pass under a configuration. The pass replaces an
+// BeginPass records that a replica begins a compaction pass under a configuration. The pass replaces an
 // earlier one with the same settings, since it covers all the records of that one.
-func (l *Log) Compacting(c metadata.TopicConfig) {
-	l.passes = slices.DeleteFunc(l.passes, func(p pass) bool {
-		return p.lagMillis == c.MinCompactionLagMillis && p.tombstoneMillis == c.DeleteRetentionMillis
+func (l *Log) BeginPass(config metadata.TopicConfig) {
+	l.passes = slices.DeleteFunc(l.passes, func(p compactionPass) bool {
+		return p.lagMillis == config.MinCompactionLagMillis && p.tombstoneMillis == config.DeleteRetentionMillis
 	})
-	l.passes = append(l.passes, pass{c.MinCompactionLagMillis, c.DeleteRetentionMillis, len(l.committed)})
+	l.passes = append(l.passes, compactionPass{
+		lagMillis:        config.MinCompactionLagMillis,
+		tombstoneMillis:  config.DeleteRetentionMillis,
+		committedRecords: len(l.committed),
+	})
 }
 
-// settings returns the most permissive settings of the passes that began after r was committed. ok is
+// mostPermissivePass returns the most permissive settings of the passes that began after r was committed. ok is
 // false if there was none.
-func (l *Log) settings(r *Record) (least pass, ok bool) {
-	least = pass{lagMillis: math.MaxInt64, tombstoneMillis: math.MaxInt64}
+func (l *Log) mostPermissivePass(r *Record) (lowest compactionPass, ok bool) {
+	lowest = compactionPass{lagMillis: math.MaxInt64, tombstoneMillis: math.MaxInt64}
 	for _, p := range l.passes {
-		if p.committed >= r.commitIndex {
-			least.lagMillis, least.tombstoneMillis = min(least.lagMillis, p.lagMillis), min(least.tombstoneMillis, p.tombstoneMillis)
+		if p.committedRecords >= r.commitIndex {
+			lowest.lagMillis = min(lowest.lagMillis, p.lagMillis)
+			lowest.tombstoneMillis = min(lowest.tombstoneMillis, p.tombstoneMillis)
 			ok = true
 		}
 	}
-	return least, ok
+	return lowest, ok
 }
 
 // Verify checks that b is an original batch, or what compaction may have left of one or more by now. It
 // also updates the model with the removals and the delete horizon that b shows. Successful results are
 // cached.
-func (l *Log) Verify(b record.Batch) (*Stored, *Failure) {
-	v := version{position{b.LeaderEpoch(), b.BaseOffset()}, b.CRC()}
-	if s := l.verified[v]; s != nil {
-		return s, nil
+func (l *Log) Verify(b record.Batch) (*StoredBatch, *Failure) {
+	v := batchVersion{position{b.LeaderEpoch(), b.BaseOffset()}, b.CRC()}
+	if stored := l.verified[v]; stored != nil {
+		return stored, nil
 	}
-	s := &Stored{position: v.position, next: b.NextOffset()}
+	stored := &StoredBatch{position: v.position, next: b.NextOffset()}
 	// Find the originals of the same leader epoch that together cover b's offsets.
-	for at := s.base; at != s.next; {
-		original := l.originals[position{s.epoch, at}]
-		// No original begins here. That is legal for the start of an empty batch at or below Deletable: a
+	for offset := stored.base; offset != stored.next; {
+		original := l.originals[position{stored.epoch, offset}]
+		// It is legal that no original begins at the start of an empty batch at or below Deletable: a
 		// follower that starts at the leader's log start offset trims the gap batch there, possibly inside
 		// an original. Search backwards for that original.
-		for base := at - 1; original == nil && base >= 0 && at == s.base && at <= l.Deletable && b.Count() == 0; base-- {
-			original = l.originals[position{s.epoch, base}]
+		mayBeTrimmed := offset == stored.base && offset <= l.Deletable && b.Count() == 0
+		if mayBeTrimmed {
+			for base := offset - 1; original == nil && base >= 0; base-- {
+				original = l.originals[position{stored.epoch, base}]
+			}
 		}
-		if original == nil || original.Bytes.NextOffset() <= at || original.Bytes.NextOffset() > s.next {
-			return nil, fail(CheckUnchanged, "no leader appended this batch: [%d, %d) of epoch %d, at %d", s.base, s.next, s.epoch, at)
+		if original == nil || original.Bytes.NextOffset() <= offset || original.Bytes.NextOffset() > stored.next {
+			return nil, fail(CheckUnchanged, "no leader appended this batch: [%d, %d) of epoch %d, at %d", stored.base, stored.next, stored.epoch, offset)
 		}
-		s.Originals, at = append(s.Originals, original), original.Bytes.NextOffset()
+		stored.Originals = append(stored.Originals, original)
+		offset = original.Bytes.NextOffset()
 	}
-	s.Rewritten = b.CRC() != s.Originals[0].Bytes.CRC()
-	if f := s.match(b, l.Deletable); f != nil {
+
+	stored.Rewritten = b.CRC() != stored.Originals[0].Bytes.CRC()
+	if f := stored.compareWithOriginal(b, l.Deletable); f != nil {
 		return nil, f
 	}
-	if f := l.checkRemovals(s); f != nil {
+	if f := l.checkRemovals(stored); f != nil {
 		return nil, f
 	}
-	if f := l.checkHorizon(s, b); f != nil {
+	if f := l.checkHorizon(stored, b); f != nil {
 		return nil, f
 	}
-	l.verified[v] = s
-	return s, nil
+	l.verified[v] = stored
+	return stored, nil
 }
 
-// match compares b with its original and fills in s.present. Records below deletable are exempt from the
+// compareWithOriginal compares b with its original and fills in s.present. Records below deletable are exempt from the
 // check of the transactional flag.
-func (s *Stored) match(b record.Batch, deletable record.Offset) *Failure {
+func (s *StoredBatch) compareWithOriginal(b record.Batch, deletable record.Offset) *Failure {
 	// A gap batch has no records to compare. It stores its end offset in its sequence field, and IsGap
 	// checks that the two still agree.
 	if b.Count() == 0 && b.ProducerID() == record.NoProducer {
@@ -114,38 +124,44 @@ func (s *Stored) match(b record.Batch, deletable record.Offset) *Failure {
 	// Any other batch derives from exactly one original. It keeps the producer fields and, unless it has
 	// become empty, the codec.
 	original := s.Originals[0]
-	if was := original.Bytes; len(s.Originals) > 1 || b.ProducerID() != was.ProducerID() || b.ProducerEpoch() != was.ProducerEpoch() ||
-		b.BaseSequence() != was.BaseSequence() || b.Count() > 0 && b.Codec() != was.Codec() {
+	header := original.Bytes
+	sameProducer := b.ProducerID() == header.ProducerID() && b.ProducerEpoch() == header.ProducerEpoch() && b.BaseSequence() == header.BaseSequence()
+	sameCodec := b.Count() == 0 || b.Codec() == header.Codec()
+	if len(s.Originals) > 1 || !sameProducer || !sameCodec {
 		return fail(CheckUnchanged, "a batch has another header: [%d, %d)", s.base, s.next)
 	}
-	next, greatest := s.base, record.NoTimestamp
+
+	next := s.base
+	maxTimestamp := record.NoTimestamp
 	for e, err := range codec.Records(b, math.MaxInt32) {
 		if err != nil || e.Offset < next {
 			return fail(CheckUnchanged, "a batch is malformed: [%d, %d) from offset %d: %v", s.base, s.next, next, err)
 		}
 		r := &original.Records[e.Offset-s.base]
-		if content(e) != content(r.Entry) {
+		if contentHash(e) != contentHash(r.Entry) {
 			return fail(CheckUnchanged, "a record differs: offset %d has key %q and timestamp %d, had %q and %d", e.Offset, e.Key, e.Timestamp, r.Key, r.Timestamp)
 		}
 		// Compaction may clear the transactional flag only after the transaction has committed.
 		if r.State != Visible && !b.Transactional() && r.Offset >= deletable {
 			return fail(CheckOutcome, "an open or aborted record is no longer transactional: offset %d", r.Offset)
 		}
-		s.present, next, greatest = append(s.present, r), e.Offset+1, max(greatest, e.Timestamp)
+		s.present = append(s.present, r)
+		next = e.Offset + 1
+		maxTimestamp = max(maxTimestamp, e.Timestamp)
 	}
-	if b.MaxTimestamp() != greatest {
-		return fail(CheckUnchanged, "a batch has the wrong maximum timestamp: [%d, %d) has %d, want %d", s.base, s.next, b.MaxTimestamp(), greatest)
+	if b.MaxTimestamp() != maxTimestamp {
+		return fail(CheckUnchanged, "a batch has the wrong maximum timestamp: [%d, %d) has %d, want %d", s.base, s.next, b.MaxTimestamp(), maxTimestamp)
 	}
 	return nil
 }
 
-// checkRemovals checks each original record that is missing from s, unless its removal was
+// checkRemovals checks each original record that is missing from a batch, unless its removal was
 // checked before.
-func (l *Log) checkRemovals(s *Stored) *Failure {
-	for _, original := range s.Originals {
+func (l *Log) checkRemovals(stored *StoredBatch) *Failure {
+	for _, original := range stored.Originals {
 		for i := range original.Records {
 			r := &original.Records[i]
-			if r.removed || r.Offset < l.Deletable || slices.Contains(s.present, r) {
+			if r.removed || r.Offset < l.Deletable || slices.Contains(stored.present, r) {
 				continue
 			}
 			if f := l.checkRemoval(r); f != nil {
@@ -166,17 +182,18 @@ func (l *Log) checkRemovals(s *Stored) *Failure {
 // required if the model may have missed it (Unobserved).
 func (l *Log) checkRemoval(r *Record) *Failure {
 	_, now := l.clock()
-	switch p, compacted := l.settings(r); {
+	p, hadPass := l.mostPermissivePass(r)
+	switch {
 	case r.commitIndex == 0:
 		return fail(CheckCommitted, "a record at or above the high watermark is gone: offset %d", r.Offset)
-	case !compacted:
+	case !hadPass:
 		return fail(CheckCommitted, "a record was removed before it was committed: offset %d", r.Offset)
 	case p.lagMillis > 0 && int64(now-r.Timestamp) < p.lagMillis:
 		return fail(CheckLag, "a young record is gone: offset %d is %d ms old, the lag is %d ms", r.Offset, now-r.Timestamp, p.lagMillis)
 	case r.State == Open:
 		return fail(CheckOutcome, "a record of an open transaction is gone: offset %d", r.Offset)
 	case r.Key == nil, r.State == Aborted, r.State == Marker: // these may always be removed
-	case l.superseded(r):
+	case l.isSuperseded(r):
 		l.Superseded++
 	case r.Value != nil:
 		return fail(CheckLatest, "the last committed record of a key is gone: %q at offset %d", r.Key, r.Offset)
@@ -184,20 +201,20 @@ func (l *Log) checkRemoval(r *Record) *Failure {
 		return fail(CheckTombstone, "a tombstone is gone early: %q at offset %d, committed at %d, horizon %d, now %d, retention %d ms",
 			r.Key, r.Offset, r.committedAt, r.horizon, now, p.tombstoneMillis)
 	default:
-		l.Purged++
+		l.PurgedTombstones++
 	}
 	return nil
 }
 
 // checkHorizon records the delete horizon (KIP-534) of the tombstones in a batch, which is the time from
 // which they may be removed. It checks that only committed tombstones have one.
-func (l *Log) checkHorizon(s *Stored, b record.Batch) *Failure {
+func (l *Log) checkHorizon(stored *StoredBatch, b record.Batch) *Failure {
 	if !b.DeleteHorizon() {
 		return nil
 	}
 	// A batch with the delete horizon flag stores the horizon in place of its base timestamp.
 	horizon := b.BaseTimestamp()
-	for _, r := range s.present {
+	for _, r := range stored.present {
 		if r.Value != nil {
 			continue
 		}

@@ -54,20 +54,21 @@ type Log struct {
 	// Unobserved is set once a replica's files could not be audited, so that the
 	// model may have missed a removal or a delete horizon.
 	Unobserved bool
-	// Superseded and Purged count removed records: those with a later record of
-	// their key, and expired tombstones.
-	Superseded, Purged int64
+	// Superseded counts the removed records that had a later record of their key.
+	Superseded int64
+	// PurgedTombstones counts the expired tombstones that were removed.
+	PurgedTombstones int64
 	// Expired counts the offsets that retention has deleted.
 	Expired int64
 
-	clock     Clock
-	originals map[position]*Batch
-	contents  map[digest.Digest]bool          // of every record
-	committed []*Record                       // in commit order
-	latest    map[string]*Record              // visible, by key
-	open      map[record.ProducerID][]*Record // committed, and not followed by a marker
-	verified  map[version]*Stored
-	passes    []pass
+	clock         Clock
+	originals     map[position]*Batch
+	contentHashes map[digest.Digest]bool          // of every record
+	committed     []*Record                       // in commit order
+	latestByKey   map[string]*Record              // among the visible records
+	openRecords   map[record.ProducerID][]*Record // committed, and not followed by a marker
+	verified      map[batchVersion]*StoredBatch
+	passes        []compactionPass
 }
 
 // position identifies an original batch: a leader appends one batch at an offset.
@@ -99,8 +100,12 @@ type Record struct {
 // New returns the model of an empty partition.
 func New(clock Clock) *Log {
 	return &Log{
-		clock: clock, originals: map[position]*Batch{}, contents: map[digest.Digest]bool{},
-		latest: map[string]*Record{}, verified: map[version]*Stored{}, open: map[record.ProducerID][]*Record{},
+		clock:         clock,
+		originals:     map[position]*Batch{},
+		contentHashes: map[digest.Digest]bool{},
+		latestByKey:   map[string]*Record{},
+		verified:      map[batchVersion]*StoredBatch{},
+		openRecords:   map[record.ProducerID][]*Record{},
 	}
 }
 
@@ -114,12 +119,12 @@ func (l *Log) Append(b record.Batch) *Failure {
 			return fail(CheckUnchanged, "a leader appends a malformed batch: offset %d: %v", b.BaseOffset(), err)
 		}
 		original.Records = append(original.Records, Record{Entry: e, epoch: b.LeaderEpoch(), appendedAt: [2]record.Timestamp{earliest, latest}})
-		l.contents[content(e)] = true
+		l.contentHashes[contentHash(e)] = true
 	}
-	at := position{b.LeaderEpoch(), b.BaseOffset()}
-	l.originals[at] = original
+	key := position{b.LeaderEpoch(), b.BaseOffset()}
+	l.originals[key] = original
 	// A cached result of Verify would still point to the replaced batch's records.
-	delete(l.verified, version{at, b.CRC()})
+	delete(l.verified, batchVersion{key, b.CRC()})
 	return nil
 }
 
@@ -137,8 +142,9 @@ func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) (committed *B
 			continue
 		}
 		l.committed = append(l.committed, r)
-		r.commitIndex, r.committedAt = len(l.committed), now
-		l.track(b.Bytes, r)
+		r.commitIndex = len(l.committed)
+		r.committedAt = now
+		l.assignState(b.Bytes, r)
 		committed = b
 	}
 	return committed
@@ -159,22 +165,22 @@ func (l *Log) MillisBetween(earlier, later record.Offset) int64 {
 	return int64(to - from)
 }
 
-// Misplaced reports whether every record of b was produced to the partition, at
+// IsMisplaced reports whether every record of b was produced to the partition, at
 // any offset. That holds if only the base offset or the leader epoch is corrupt,
 // which the CRC does not cover.
-func (l *Log) Misplaced(b record.Batch) bool {
+func (l *Log) IsMisplaced(b record.Batch) bool {
 	for e, err := range codec.Records(b, math.MaxInt32) {
-		if err != nil || !l.contents[content(e)] {
+		if err != nil || !l.contentHashes[contentHash(e)] {
 			return false
 		}
 	}
 	return true
 }
 
-// content hashes everything in a record but its offset.
-func content(e codec.Entry) digest.Digest {
+// contentHash hashes everything in a record but its offset.
+func contentHash(e codec.Entry) digest.Digest {
 	var d digest.Digest
-	field := func(p []byte) {
+	hashField := func(p []byte) {
 		// Distinguish a null field from an empty one.
 		if p == nil {
 			d.Word(math.MaxUint64)
@@ -183,18 +189,18 @@ func content(e codec.Entry) digest.Digest {
 		d.Bytes(p)
 	}
 	d.Word(uint64(e.Timestamp))
-	field(e.Key)
-	field(e.Value)
+	hashField(e.Key)
+	hashField(e.Value)
 	for key, value := range e.Headers() {
-		field(key)
-		field(value)
+		hashField(key)
+		hashField(value)
 	}
 	return d
 }
 
-// superseded reports whether a later record with r's key is visible.
-func (l *Log) superseded(r *Record) bool {
-	last := l.latest[string(r.Key)]
+// isSuperseded reports whether a later record with r's key is visible.
+func (l *Log) isSuperseded(r *Record) bool {
+	last := l.latestByKey[string(r.Key)]
 	return r.Key != nil && last != nil && last.Offset > r.Offset
 }
 
@@ -203,5 +209,11 @@ func (l *Log) superseded(r *Record) bool {
 // record that compaction can remove: an aborted record, a transaction marker, a record without a key, a
 // tombstone, or a superseded record.
 func (l *Log) mayBeCompacted(r *Record) bool {
-	return r.removed || l.Unobserved && len(l.passes) > 0 && (r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.superseded(r))
+	if r.removed {
+		return true
+	}
+	if !l.Unobserved || len(l.passes) == 0 {
+		return false
+	}
+	return r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.isSuperseded(r)
 }

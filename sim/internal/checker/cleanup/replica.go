@@ -12,17 +12,17 @@ import (
 // Replica is the content of one replica's log, or of a consumer's scan of it.
 type Replica struct {
 	Start   record.Offset
-	Batches []*Stored
+	Batches []*StoredBatch
 	// Fetched means that a consumer read these batches, so empty ones may be missing.
 	Fetched bool
 }
 
 // records yields the records from the log start on.
-func (c *Replica) records() iter.Seq[*Record] {
+func (replica *Replica) records() iter.Seq[*Record] {
 	return func(yield func(*Record) bool) {
-		for _, s := range c.Batches {
+		for _, s := range replica.Batches {
 			for _, r := range s.present {
-				if r.Offset >= c.Start && !yield(r) {
+				if r.Offset >= replica.Start && !yield(r) {
 					return
 				}
 			}
@@ -30,25 +30,25 @@ func (c *Replica) records() iter.Seq[*Record] {
 	}
 }
 
-// lacks reports whether compaction has removed r from this replica: the replica has the batch that covers
+// hasRemoved reports whether compaction has removed r from this replica: the replica has the batch that covers
 // r's offset, from the same leader epoch, but that batch no longer holds r.
-func (c *Replica) lacks(r *Record) bool {
-	i := sort.Search(len(c.Batches), func(i int) bool { return c.Batches[i].next > r.Offset })
-	return i < len(c.Batches) && c.Batches[i].epoch == r.epoch && !slices.Contains(c.Batches[i].present, r)
+func (replica *Replica) hasRemoved(r *Record) bool {
+	i := sort.Search(len(replica.Batches), func(i int) bool { return replica.Batches[i].next > r.Offset })
+	return i < len(replica.Batches) && replica.Batches[i].epoch == r.epoch && !slices.Contains(replica.Batches[i].present, r)
 }
 
-// duplicate describes a key that occurs twice below limit, or returns "".
-func (c *Replica) duplicate(limit record.Offset) string {
+// findDuplicateKey describes a key that occurs twice below limit, or returns "".
+func (replica *Replica) findDuplicateKey(limit record.Offset) string {
 	seen := map[string]record.Offset{}
-	for r := range c.records() {
+	for r := range replica.records() {
 		if r.Offset >= limit {
 			break
 		}
 		if r.Key == nil || r.State == Marker {
 			continue
 		}
-		if before, ok := seen[string(r.Key)]; ok {
-			return fmt.Sprintf("key %q is at offsets %d and %d", r.Key, before, r.Offset)
+		if earlier, ok := seen[string(r.Key)]; ok {
+			return fmt.Sprintf("key %q is at offsets %d and %d", r.Key, earlier, r.Offset)
 		}
 		seen[string(r.Key)] = r.Offset
 	}
@@ -58,27 +58,30 @@ func (c *Replica) duplicate(limit record.Offset) string {
 // Audit checks the properties of a whole replica, which Verify cannot see in a single batch:
 // offsets are contiguous, no value outlives its tombstone, and no key repeats below clean, the
 // offset up to which the replica claims to be compacted.
-func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
-	for i := 1; i < len(c.Batches); i++ {
+func (l *Log) Audit(replica *Replica, clean record.Offset) *Failure {
+	for i := 1; i < len(replica.Batches); i++ {
 		// A hole is allowed only in a consumer's scan, which may lack empty batches. An overlap is
 		// allowed only for an empty batch: compaction may extend one backwards over offsets that a
 		// consumer has already read.
-		if end, base := c.Batches[i-1].next, c.Batches[i].base; end < base && !c.Fetched || end > base && len(c.Batches[i].present) > 0 {
+		end, base := replica.Batches[i-1].next, replica.Batches[i].base
+		illegalHole := end < base && !replica.Fetched
+		illegalOverlap := end > base && len(replica.Batches[i].present) > 0
+		if illegalHole || illegalOverlap {
 			return fail(CheckUnchanged, "offsets are not contiguous: a batch ends at %d, the next begins at %d", end, base)
 		}
 	}
-	for r := range c.records() {
+	for r := range replica.records() {
 		// Look only at visible values that have a later record of their key. If this replica has removed
-		// the key's last record, which must have been a tombstone, the old value has come back to life.
-		if r.Value == nil || r.State != Visible || r.Offset < l.Deletable || l.Diverged || !l.superseded(r) {
+		// the key's last record, which must have been a tombstone, the deleted value is visible again.
+		if r.Value == nil || r.State != Visible || r.Offset < l.Deletable || l.Diverged || !l.isSuperseded(r) {
 			continue
 		}
-		if last := l.latest[string(r.Key)]; last.removed && c.lacks(last) {
+		if last := l.latestByKey[string(r.Key)]; last.removed && replica.hasRemoved(last) {
 			return fail(CheckResurrection, "a value has outlived its tombstone: %q at offset %d, deleted at %d", r.Key, r.Offset, last.Offset)
 		}
 	}
-	if what := c.duplicate(clean); what != "" {
-		return fail(CheckClean, "a superseded record was skipped: %s, clean below %d", what, clean)
+	if duplicate := replica.findDuplicateKey(clean); duplicate != "" {
+		return fail(CheckClean, "a superseded record was skipped: %s, clean below %d", duplicate, clean)
 	}
 	return nil
 }
@@ -88,8 +91,8 @@ func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 // received a tombstone or transaction marker that the leader may have purged, or it may have compacted a
 // history that an unclean election has replaced.
 func (l *Log) MayNeedRecopy(end record.Offset) bool {
-	missed := func(r *Record) bool { return (r.Value == nil || r.State == Marker) && r.Offset >= end }
-	return len(l.passes) > 0 && (l.Diverged || slices.ContainsFunc(l.committed, missed))
+	mayHaveMissed := func(r *Record) bool { return (r.Value == nil || r.State == Marker) && r.Offset >= end }
+	return len(l.passes) > 0 && (l.Diverged || slices.ContainsFunc(l.committed, mayHaveMissed))
 }
 
 // VerifySkipped checks a fetch response that has no records in [from, to). Every committed record there

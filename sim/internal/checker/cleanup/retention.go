@@ -13,11 +13,11 @@ import (
 // A node that is low on space may also expire part of a segment. The caller then passes the size of the
 // log from start on as retainedBytes, and it is enough that this reaches retention.bytes. Otherwise it
 // passes 0.
-func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.View, retainedBytes int64) *Failure {
+func (l *Log) Expire(start record.Offset, config metadata.TopicConfig, view storage.View, retainedBytes int64) *Failure {
 	if start <= l.Deletable {
 		return nil
 	}
-	if !c.Delete {
+	if !config.Delete {
 		return fail(CheckRetention, "cleanup.policy does not include delete: log start %d", start)
 	}
 	if n := len(l.committed); n == 0 || start > l.committed[n-1].Offset+1 {
@@ -28,12 +28,15 @@ func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.V
 		age := int64(now - r.Timestamp)
 		// Skip the records that this decision does not delete, that may already be gone, or that are old
 		// enough. The size limit must justify the rest.
-		if r.Offset < l.Deletable || r.Offset >= start || l.mayBeCompacted(r) || c.RetentionMillis >= 0 && age >= c.RetentionMillis {
+		deletedNow := r.Offset >= l.Deletable && r.Offset < start
+		oldEnough := config.RetentionMillis >= 0 && age >= config.RetentionMillis
+		if !deletedNow || l.mayBeCompacted(r) || oldEnough {
 			continue
 		}
-		if after := max(bytesAfter(view, r.Offset), retainedBytes); c.RetentionBytes < 0 || after < c.RetentionBytes {
+		laterBytes := max(bytesAfter(view, r.Offset), retainedBytes)
+		if config.RetentionBytes < 0 || laterBytes < config.RetentionBytes {
 			return fail(CheckRetention, "a record within retention is deleted: offset %d is %d ms old with %d bytes after its segment, retention is %d ms and %d bytes",
-				r.Offset, age, after, c.RetentionMillis, c.RetentionBytes)
+				r.Offset, age, laterBytes, config.RetentionMillis, config.RetentionBytes)
 		}
 	}
 	l.Expired += int64(start - l.Deletable)

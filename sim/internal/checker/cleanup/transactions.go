@@ -17,52 +17,57 @@ const (
 	Marker
 )
 
-// track sets the State of a record of batch b that the high watermark has just passed. A marker also ends
+// assignState sets the State of a record of batch b that the high watermark has just passed. A marker also ends
 // its producer's open transaction: the open records become Aborted, or Visible if it is a commit marker.
-func (l *Log) track(b record.Batch, r *Record) {
+func (l *Log) assignState(b record.Batch, r *Record) {
 	id := b.ProducerID()
-	switch marker, isMarker := b.Marker(); {
+	marker, isMarker := b.Marker()
+	switch {
 	case isMarker:
 		r.State = Marker
-		for _, pending := range l.open[id] {
-			if pending.State = Aborted; marker.Commit {
-				l.reveal(pending)
+		for _, pending := range l.openRecords[id] {
+			if marker.Commit {
+				l.makeVisible(pending)
+			} else {
+				pending.State = Aborted
 			}
 		}
-		delete(l.open, id)
+		delete(l.openRecords, id)
 	case b.Transactional():
-		r.State, l.open[id] = Open, append(l.open[id], r)
+		r.State = Open
+		l.openRecords[id] = append(l.openRecords[id], r)
 	default:
-		l.reveal(r)
+		l.makeVisible(r)
 	}
 }
 
-// reveal makes r visible to read_committed consumers, and the latest record of its key unless a
+// makeVisible makes r visible to read_committed consumers, and the latest record of its key unless a
 // later one is visible.
-func (l *Log) reveal(r *Record) {
+func (l *Log) makeVisible(r *Record) {
 	r.State = Visible
-	if last := l.latest[string(r.Key)]; r.Key != nil && (last == nil || last.Offset < r.Offset) {
-		l.latest[string(r.Key)] = r
+	if last := l.latestByKey[string(r.Key)]; r.Key != nil && (last == nil || last.Offset < r.Offset) {
+		l.latestByKey[string(r.Key)] = r
 	}
 }
 
-// From returns the committed records from an offset on. The log must not have diverged.
-func (l *Log) From(offset record.Offset) []*Record {
-	return l.committed[sort.Search(len(l.committed), func(i int) bool { return l.committed[i].Offset >= offset }):]
+// CommittedFrom returns the committed records from an offset on. The log must not have diverged.
+func (l *Log) CommittedFrom(offset record.Offset) []*Record {
+	first := sort.Search(len(l.committed), func(i int) bool { return l.committed[i].Offset >= offset })
+	return l.committed[first:]
 }
 
-// End returns the high watermark.
-func (l *Log) End() record.Offset {
+// HighWatermark returns the high watermark.
+func (l *Log) HighWatermark() record.Offset {
 	if len(l.committed) == 0 {
 		return 0
 	}
 	return l.committed[len(l.committed)-1].Offset + 1
 }
 
-// LastStable returns the offset of the first open record from start on, or else End.
+// LastStable returns the offset of the first open record from start on, or else the high watermark.
 func (l *Log) LastStable(start record.Offset) record.Offset {
-	stable := l.End()
-	for _, records := range l.open { //pawl:unordered a minimum
+	stable := l.HighWatermark()
+	for _, records := range l.openRecords { //pawl:unordered a minimum
 		for _, r := range records {
 			if r.Offset >= start {
 				stable = min(stable, r.Offset)

@@ -12,8 +12,8 @@ import (
 )
 
 // configureTopic sets and deletes a topic config, and checks it on every node.
-func (c *Customer) configureTopic() {
-	c.configure(kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", func(value string) {
+func (c *Prober) configureTopic() {
+	c.setAndDeleteConfig(kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", value, kmsg.ConfigSourceDynamicTopicConfig)
 		}
@@ -22,9 +22,9 @@ func (c *Customer) configureTopic() {
 
 // configureBroker sets and deletes a config of one broker, and checks that the others do
 // not get it.
-func (c *Customer) configureBroker() {
-	one := c.Nodes[0]
-	c.configure(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(one)), "background.threads", func(value string) {
+func (c *Prober) configureBroker() {
+	firstNode := c.Nodes[0]
+	c.setAndDeleteConfig(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(firstNode)), "background.threads", func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(n)), "background.threads", value, kmsg.ConfigSourceDynamicBrokerConfig)
 			value = "" // only the first node has the config
@@ -34,8 +34,8 @@ func (c *Customer) configureBroker() {
 
 // configureBrokerDefault sets and deletes a cluster-wide broker default. Every node must
 // report it both as the default and for itself.
-func (c *Customer) configureBrokerDefault() {
-	c.configure(kmsg.ConfigResourceTypeBroker, "", "log.cleaner.threads", func(value string) {
+func (c *Prober) configureBrokerDefault() {
+	c.setAndDeleteConfig(kmsg.ConfigResourceTypeBroker, "", "log.cleaner.threads", func(value string) {
 		for _, n := range c.Nodes {
 			for _, name := range []string{"", strconv.Itoa(int(n))} {
 				c.awaitConfig(n, kmsg.ConfigResourceTypeBroker, name, "log.cleaner.threads", value, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
@@ -44,22 +44,23 @@ func (c *Customer) configureBrokerDefault() {
 	})
 }
 
-// configure calls configureAs with an arbitrary number as the value.
-func (c *Customer) configure(kind kmsg.ConfigResourceType, name, key string, verify func(value string)) {
-	c.configureAs(kind, name, key, "77", verify)
+// setAndDeleteConfig calls setAndDeleteConfigValue with an arbitrary number as the value.
+func (c *Prober) setAndDeleteConfig(kind kmsg.ConfigResourceType, name, key string, verify func(value string)) {
+	c.setAndDeleteConfigValue(kind, name, key, "77", verify)
 }
 
-// configureAs sets a config with IncrementalAlterConfigs and then deletes it. It calls
+// setAndDeleteConfigValue sets a config with IncrementalAlterConfigs and then deletes it. It calls
 // verify after each change, the second time with "".
-func (c *Customer) configureAs(kind kmsg.ConfigResourceType, name, key, to string, verify func(value string)) {
-	for _, value := range []string{to, ""} {
+func (c *Prober) setAndDeleteConfigValue(kind kmsg.ConfigResourceType, name, key, newValue string, verify func(value string)) {
+	for _, value := range []string{newValue, ""} {
 		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		config.Name, config.Value = key, &value
 		if value == "" {
 			config.Op, config.Value = kmsg.IncrementalAlterConfigOpDelete, nil
 		}
 		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName, resource.Configs = kind, name, append(resource.Configs, config)
+		resource.ResourceType, resource.ResourceName = kind, name
+		resource.Configs = append(resource.Configs, config)
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.Resources = append(req.Resources, resource)
 		eventually(c, "set "+key+" to "+value, c.anyBroker, req, func(r *kmsg.IncrementalAlterConfigsResponse) error {
@@ -71,24 +72,24 @@ func (c *Customer) configureAs(kind kmsg.ConfigResourceType, name, key, to strin
 
 // replaceTopicConfig uses AlterConfigs to replace the topic's whole configuration, first
 // with compaction settings and then with none.
-func (c *Customer) replaceTopicConfig() {
+func (c *Prober) replaceTopicConfig() {
 	// The lag of one year keeps compaction from removing the probe's records.
-	all := map[string]string{"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.25", "min.compaction.lag.ms": "31536000000"}
-	keys := slices.Sorted(maps.Keys(all))
-	for _, some := range [][]string{keys, nil} {
+	configs := map[string]string{"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.25", "min.compaction.lag.ms": "31536000000"}
+	keys := slices.Sorted(maps.Keys(configs))
+	for _, keysToSet := range [][]string{keys, nil} {
 		resource := kmsg.NewAlterConfigsRequestResource()
 		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, c.Topic.Name
-		for _, key := range some {
-			resource.Configs = append(resource.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: key, Value: kmsg.StringPtr(all[key])})
+		for _, key := range keysToSet {
+			resource.Configs = append(resource.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: key, Value: kmsg.StringPtr(configs[key])})
 		}
 		req := kmsg.NewPtrAlterConfigsRequest()
 		req.Resources = append(req.Resources, resource)
-		eventually(c, "set "+fmt.Sprint(some)+" and nothing else", c.anyBroker, req, func(r *kmsg.AlterConfigsResponse) error {
+		eventually(c, "set "+fmt.Sprint(keysToSet)+" and nothing else", c.anyBroker, req, func(r *kmsg.AlterConfigsResponse) error {
 			return errorFor(r.Resources[0].ErrorCode)
 		})
 		for _, key := range keys {
-			value := all[key]
-			if some == nil {
+			value := configs[key]
+			if keysToSet == nil {
 				value = ""
 			}
 			// Wait for every node: one that still compacts would reject the probe's next
@@ -103,11 +104,13 @@ func (c *Customer) replaceTopicConfig() {
 // awaitConfig waits until a node reports a config with the given value and source, or without a dynamic
 // value if value is empty. It also checks the synonyms, which are the config's values from all sources in
 // order of precedence: none may be listed twice, and the first must be the effective value.
-func (c *Customer) awaitConfig(n metadata.NodeID, kind kmsg.ConfigResourceType, name, key, value string, source kmsg.ConfigSource) {
+func (c *Prober) awaitConfig(n metadata.NodeID, kind kmsg.ConfigResourceType, name, key, value string, source kmsg.ConfigSource) {
 	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kind, name, []string{key}
+	resource.ResourceType, resource.ResourceName = kind, name
+	resource.ConfigNames = []string{key}
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.IncludeSynonyms, req.Resources = true, append(req.Resources, resource)
+	req.IncludeSynonyms = true
+	req.Resources = append(req.Resources, resource)
 	want := ""
 	if value != "" {
 		want = formatConfig(&value, source)
@@ -122,8 +125,8 @@ func (c *Customer) awaitConfig(n metadata.NodeID, kind kmsg.ConfigResourceType, 
 				continue
 			}
 			got = formatConfig(config.Value, config.Source)
-			if s := config.ConfigSynonyms; len(s) > 0 && formatConfig(s[0].Value, s[0].Source) != got {
-				return fmt.Errorf("value is %s, but its first synonym is %s", got, formatConfig(s[0].Value, s[0].Source))
+			if synonyms := config.ConfigSynonyms; len(synonyms) > 0 && formatConfig(synonyms[0].Value, synonyms[0].Source) != got {
+				return fmt.Errorf("value is %s, but its first synonym is %s", got, formatConfig(synonyms[0].Value, synonyms[0].Source))
 			}
 		}
 		return expectEqual(r.Resources[0].ErrorCode, got, want)
@@ -138,11 +141,11 @@ func formatConfig(value *string, source kmsg.ConfigSource) string {
 func duplicateSynonym(list []kmsg.DescribeConfigsResponseResourceConfigConfigSynonym) string {
 	var seen []string
 	for _, s := range list {
-		one := formatConfig(&s.Name, s.Source)
-		if slices.Contains(seen, one) {
-			return one
+		synonym := formatConfig(&s.Name, s.Source)
+		if slices.Contains(seen, synonym) {
+			return synonym
 		}
-		seen = append(seen, one)
+		seen = append(seen, synonym)
 	}
 	return ""
 }

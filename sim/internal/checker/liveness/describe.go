@@ -12,18 +12,18 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// Truth gives the actual state of the cluster, with which the responses of the describe
+// ActualState gives the actual state of the cluster, with which the responses of the describe
 // APIs are compared.
-type Truth struct {
-	Image      func() metadata.Image
+type ActualState struct {
+	Image      func() metadata.Image // the newest metadata
 	Controller func() metadata.NodeID
 	Voters     func() []metadata.NodeID
 	Logs       func(metadata.NodeID) []string // a node's logs, each as "topic-partition size"
 }
 
-// Describe checks that DescribeCluster, DescribeLogDirs and DescribeTopicPartitions on
-// every node, and DescribeQuorum on any, agree with t.
-func (c *Customer) Describe(t Truth) {
+// CheckDescribeAPIs checks that DescribeCluster, DescribeLogDirs and DescribeTopicPartitions on
+// every node, and DescribeQuorum on any, agree with the actual state.
+func (c *Prober) CheckDescribeAPIs(actual ActualState) {
 	for _, n := range c.Nodes {
 		eventually(c, "DescribeCluster is accurate", c.node(n), kmsg.NewPtrDescribeClusterRequest(), func(r *kmsg.DescribeClusterResponse) error {
 			var got, want []string
@@ -33,12 +33,12 @@ func (c *Customer) Describe(t Truth) {
 			for _, n := range c.Nodes {
 				want = append(want, c.address(n))
 			}
-			return expectEqual(r.ErrorCode, fmt.Sprint(got, r.ControllerID), fmt.Sprint(want, t.Controller()))
+			return expectEqual(r.ErrorCode, fmt.Sprint(got, r.ControllerID), fmt.Sprint(want, actual.Controller()))
 		})
 		eventually(c, "DescribeLogDirs is accurate", c.node(n), kmsg.NewPtrDescribeLogDirsRequest(), func(r *kmsg.DescribeLogDirsResponse) error {
-			return expectEqual(r.ErrorCode, formatLogDirs(r), slices.Sorted(slices.Values(t.Logs(n))))
+			return expectEqual(r.ErrorCode, formatLogDirs(r), slices.Sorted(slices.Values(actual.Logs(n))))
 		})
-		c.checkPagination(n, t)
+		c.checkPagination(n, actual)
 	}
 	eventually(c, "DescribeQuorum is accurate", c.anyBroker, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
 		p, err := quorumState(r)
@@ -67,7 +67,7 @@ func (c *Customer) Describe(t Truth) {
 		if r.Version >= 2 && !hasPeerEndpoints(r.Nodes, listening) {
 			return notYet(r.Nodes, "an endpoint for each node")
 		}
-		return expectEqual(0, fmt.Sprint(p.LeaderID, voters), fmt.Sprint(t.Controller(), t.Voters()))
+		return expectEqual(0, fmt.Sprint(p.LeaderID, voters), fmt.Sprint(actual.Controller(), actual.Voters()))
 	})
 }
 
@@ -79,9 +79,13 @@ func caughtUpRecently(members []kmsg.DescribeQuorumResponseTopicPartitionReplica
 	for _, m := range members {
 		last = max(last, m.LastFetchTimestamp)
 	}
-	return !slices.ContainsFunc(members, func(m kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
-		return last-min(m.LastFetchTimestamp, m.LastCaughtUpTimestamp) > maxQuorumLag.Milliseconds()
-	})
+	for _, m := range members {
+		lagMillis := last - min(m.LastFetchTimestamp, m.LastCaughtUpTimestamp)
+		if lagMillis > maxQuorumLag.Milliseconds() {
+			return false
+		}
+	}
+	return true
 }
 
 // maxQuorumLag bounds the age of a member's last fetch in a healthy quorum.
@@ -90,23 +94,24 @@ const maxQuorumLag = 2 * time.Second
 // hasPeerEndpoints reports whether exactly the given nodes are listed, each with its peer
 // listener.
 func hasPeerEndpoints(listed []kmsg.DescribeQuorumResponseNode, nodes []metadata.NodeID) bool {
-	return slices.EqualFunc(listed, nodes, func(t kmsg.DescribeQuorumResponseNode, n metadata.NodeID) bool {
-		return t.NodeID == int32(n) && len(t.Listeners) == 1 && t.Listeners[0].Host == fmt.Sprintf("n%d", n) && t.Listeners[0].Port == 9093
+	return slices.EqualFunc(listed, nodes, func(got kmsg.DescribeQuorumResponseNode, n metadata.NodeID) bool {
+		return got.NodeID == int32(n) && len(got.Listeners) == 1 &&
+			got.Listeners[0].Host == fmt.Sprintf("n%d", n) && got.Listeners[0].Port == peerPort
 	})
 }
 
-// ElectAll runs a preferred leader election for all partitions. Afterwards the first
+// ElectPreferredLeaders runs a preferred leader election for all partitions. Afterwards the first
 // replica of each must be its leader, if it is in the ISR.
-func (c *Customer) ElectAll(t Truth) {
+func (c *Prober) ElectPreferredLeaders(actual ActualState) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.TimeoutMillis = 1000
 	eventually(c, "elect all leaders", c.anyBroker, req, func(r *kmsg.ElectLeadersResponse) error {
 		if r.ErrorCode != 0 {
 			return errorFor(r.ErrorCode)
 		}
-		m := t.Image()
-		for t := range m.Topics() {
-			for p := range m.Partitions(t.ID) {
+		image := actual.Image()
+		for topic := range image.Topics() {
+			for p := range image.Partitions(topic.ID) {
 				if p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
 					return notYet(p, "the preferred leader")
 				}
@@ -120,29 +125,31 @@ func (c *Customer) ElectAll(t Truth) {
 // and compares them with the metadata image. It uses the retries of eventually as its loop: the callback
 // advances the request's cursor and returns notYet until the last page. After a mismatch it starts again
 // from the first page.
-func (c *Customer) checkPagination(n metadata.NodeID, t Truth) {
+func (c *Prober) checkPagination(n metadata.NodeID, actual ActualState) {
 	var got []string
 	limit := 1 + c.Kernel.Stream("pages", uint64(n)).IntN(7)
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = int32(limit)
 	eventually(c, "DescribeTopicPartitions is accurate", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 		before := len(got)
-		for _, t := range r.Topics {
-			for _, p := range t.Partitions {
-				got = append(got, fmt.Sprint(*t.Topic, p.Partition, p.LeaderID, p.LeaderEpoch, p.Replicas, p.ISR, p.EligibleLeaderReplicas))
+		for _, topic := range r.Topics {
+			for _, p := range topic.Partitions {
+				got = append(got, fmt.Sprint(*topic.Topic, p.Partition, p.LeaderID, p.LeaderEpoch, p.Replicas, p.ISR, p.EligibleLeaderReplicas))
 			}
 		}
 		// No page may exceed the limit, and only the last may be shorter.
-		if n := len(got) - before; n > limit || n < limit && r.NextCursor != nil {
-			return fmt.Errorf("%d partitions, want %d", n, limit)
+		pageSize := len(got) - before
+		if pageSize > limit || pageSize < limit && r.NextCursor != nil {
+			return fmt.Errorf("%d partitions, want %d", pageSize, limit)
 		}
 		if next := r.NextCursor; next != nil {
 			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: next.Topic, Partition: next.Partition}
 			return notYet(next.Topic, "the end")
 		}
 		all := got
-		got, req.Cursor = nil, nil
-		return expectEqual(0, all, formatPartitions(t.Image()))
+		got = nil
+		req.Cursor = nil
+		return expectEqual(0, all, formatPartitions(actual.Image()))
 	})
 }
 
@@ -157,7 +164,7 @@ func formatPartitions(m metadata.Image) (list []string) {
 	return list
 }
 
-// formatLogDirs formats the logs of a response like Truth.Logs, and sorts them. OffsetLag should be 0. It
+// formatLogDirs formats the logs of a response like ActualState.Logs, and sorts them. OffsetLag should be 0. It
 // is added to the size so that any other value causes a mismatch.
 func formatLogDirs(r *kmsg.DescribeLogDirsResponse) (list []string) {
 	for _, d := range r.Dirs {
@@ -181,7 +188,7 @@ func expectEqual(errorCode int16, got, want any) error {
 }
 
 // Unregister unregisters a stopped broker and checks that no node lists it afterwards.
-func (c *Customer) Unregister(stopped metadata.NodeID) {
+func (c *Prober) Unregister(stopped metadata.NodeID) {
 	c.awaitFencedListed(stopped, true)
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = int32(stopped)
@@ -194,7 +201,7 @@ func (c *Customer) Unregister(stopped metadata.NodeID) {
 
 // awaitFencedListed waits until every node's DescribeCluster lists the stopped broker if and only if it
 // is registered and the request includes fenced brokers, which needs version 2.
-func (c *Customer) awaitFencedListed(stopped metadata.NodeID, registered bool) {
+func (c *Prober) awaitFencedListed(stopped metadata.NodeID, registered bool) {
 	for _, includeFenced := range []bool{true, false} {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeFencedBrokers = includeFenced

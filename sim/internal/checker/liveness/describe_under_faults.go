@@ -2,6 +2,7 @@ package liveness
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -12,57 +13,75 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Inquirer sends describe requests to random nodes while faults are active. A response may
+// DescribeProbe sends describe requests to random nodes while faults are active. A response may
 // be stale and a request may fail, but every response must be consistent in itself.
-type Inquirer struct {
+type DescribeProbe struct {
 	Kernel  *kernel.Kernel
 	Cluster *client.Cluster
-	Every   time.Duration     // maximum interval between requests
-	Topic   string            // topic for DescribeProducers
-	Broken  func(what string) // reports a violation
+	// Every is the longest pause between two requests.
+	Every time.Duration
+	// Topic is the topic to name in DescribeProducers.
+	Topic string
+	// Broken is called with a description of each violation.
+	Broken func(problem string)
 
 	ticks    uint64 // timer callbacks so far; keys the random stream
 	retired  bool
 	inFlight bool
 }
 
-// Begin starts the periodic requests.
-func (q *Inquirer) Begin() { q.Happen(0, 0) }
+// Start starts the periodic requests.
+func (p *DescribeProbe) Start() { p.Happen(0, 0) }
 
 // Retire stops the periodic requests.
-func (q *Inquirer) Retire() { q.retired = true }
+func (p *DescribeProbe) Retire() { p.retired = true }
 
 // Idle reports whether no request is in flight.
-func (q *Inquirer) Idle() bool { return !q.inFlight }
+func (p *DescribeProbe) Idle() bool { return !p.inFlight }
 
 // Happen is the kernel's timer callback. It sends a request unless one is in flight, and
 // sets the next timer.
-func (q *Inquirer) Happen(kernel.What, uint64) {
-	if q.retired {
+func (p *DescribeProbe) Happen(kernel.EventType, uint64) {
+	if p.retired {
 		return
 	}
-	rng := q.Kernel.Stream("inquirer", q.ticks)
-	// The first call comes from Begin, and only sets the timer.
-	if q.ticks++; q.ticks > 1 && !q.inFlight {
-		logDirs, producers := kmsg.NewPtrDescribeLogDirsRequest(), kmsg.NewPtrDescribeProducersRequest()
-		producers.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: q.Topic, Partitions: []int32{0}}}
-		topics := kmsg.NewPtrDescribeTopicPartitionsRequest()
-		topics.ResponsePartitionLimit = int32(1 + rng.IntN(20))
-		requests := []kmsg.Request{kmsg.NewPtrDescribeClusterRequest(), client.DescribeQuorum(), logDirs, producers, topics, kmsg.NewPtrListPartitionReassignmentsRequest()}
-		q.inFlight = true
-		q.Cluster.AskNode(rng.IntN(q.Cluster.Nodes()), requests[rng.IntN(len(requests))], func(resp kmsg.Response, err error) {
-			q.inFlight = false
-			if problem := inconsistency(resp, q.Cluster.Nodes()); err == nil && problem != "" {
-				q.Broken(kmsg.Key(resp.Key()).Name() + " is inconsistent: " + problem)
-			}
-		})
+	rng := p.Kernel.Stream("inquirer", p.ticks)
+	p.ticks++
+	// The first call comes from Start, and only sets the timer.
+	if p.ticks > 1 && !p.inFlight {
+		p.sendRandomRequest(rng)
 	}
-	q.Kernel.After(kernel.Between(rng, 0, q.Every), q, 0, 0)
+	p.Kernel.After(kernel.Between(rng, 0, p.Every), p, 0, 0)
 }
 
-// inconsistency describes what is impossible in a response. It returns "" for a consistent
+// sendRandomRequest sends one of the describe requests to a random node, and checks the response.
+func (p *DescribeProbe) sendRandomRequest(rng *rand.Rand) {
+	producers := kmsg.NewPtrDescribeProducersRequest()
+	producers.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: p.Topic, Partitions: []int32{0}}}
+	topics := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	topics.ResponsePartitionLimit = int32(1 + rng.IntN(20))
+	requests := []kmsg.Request{
+		kmsg.NewPtrDescribeClusterRequest(),
+		client.DescribeQuorum(),
+		kmsg.NewPtrDescribeLogDirsRequest(),
+		producers,
+		topics,
+		kmsg.NewPtrListPartitionReassignmentsRequest(),
+	}
+	node := rng.IntN(p.Cluster.Nodes())
+	req := requests[rng.IntN(len(requests))]
+	p.inFlight = true
+	p.Cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
+		p.inFlight = false
+		if problem := findInconsistency(resp, p.Cluster.Nodes()); err == nil && problem != "" {
+			p.Broken(kmsg.Key(resp.Key()).Name() + " is inconsistent: " + problem)
+		}
+	})
+}
+
+// findInconsistency describes what is impossible in a response. It returns "" for a consistent
 // one.
-func inconsistency(resp kmsg.Response, nodes int) string {
+func findInconsistency(resp kmsg.Response, nodes int) string {
 	validNode := func(n int32) bool { return n >= 1 && int(n) <= nodes }
 	switch r := resp.(type) {
 	case *kmsg.DescribeClusterResponse:

@@ -17,9 +17,10 @@ import (
 var offsetsPartition = history.Partition{Topic: metadata.ConsumerOffsets}
 
 // expectRejection requires that an invalid request fails with the given error.
-func (c *Customer) expectRejection(what string, to route, req kmsg.Request, wantErr *kerr.Error) {
+func (c *Prober) expectRejection(what string, to route, req kmsg.Request, wantErr *kerr.Error) {
 	eventually(c, what+" is rejected", to, req, func(r kmsg.Response) error {
-		switch codes := client.Errors(r); {
+		codes := client.Errors(r)
+		switch {
 		case len(codes) == 0:
 			return errors.New("the request succeeded")
 		case codes[0] != wantErr.Code:
@@ -30,16 +31,17 @@ func (c *Customer) expectRejection(what string, to route, req kmsg.Request, want
 }
 
 // checkInvalidRequests checks the error codes of a range of invalid requests.
-func (c *Customer) checkInvalidRequests() {
+func (c *Prober) checkInvalidRequests() {
 	// Topic names collide if they differ only in '.' and '_'. The name of the probe's topic has a '.'.
 	colliding := c.Topic
 	colliding.Name = strings.ReplaceAll(colliding.Name, ".", "_")
-	first, unknown := c.partition(0), c.partition(len(c.assignment))
+	first := c.partition(0)
+	unknown := c.partition(len(c.assignment))
 	topic := c.Topic.Name
 	// A sequence gap is rejected only while the partition has the producer's state, so refresh that.
 	c.renewProducer()
-	c.expectRejection("a batch with a sequence gap", c.leader(first), c.produceRequest(first, c.ends[0]+1), kerr.OutOfOrderSequenceNumber)
-	for _, x := range []struct {
+	c.expectRejection("a batch with a sequence gap", c.leader(first), c.produceRequest(first, c.endOffsets[0]+1), kerr.OutOfOrderSequenceNumber)
+	for _, invalid := range []struct {
 		what    string
 		to      route
 		req     kmsg.Request
@@ -54,8 +56,8 @@ func (c *Customer) checkInvalidRequests() {
 		{"listing offsets of an unknown partition", c.leader(first), client.ListOffset(unknown, client.Latest, -1), kerr.UnknownTopicOrPartition},
 		{"electing a leader of an unknown partition", c.anyBroker, &kmsg.ElectLeadersRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{unknown.Index}}}}, kerr.UnknownTopicOrPartition},
-		{"fetching beyond the log end", c.leader(first), c.fetchRequest(first, c.ends[0]+1), kerr.OffsetOutOfRange},
-		{"deleting beyond the log end", c.leader(first), deleteRecordsRequest(first, c.ends[0]+1), kerr.OffsetOutOfRange},
+		{"fetching beyond the log end", c.leader(first), c.fetchRequest(first, c.endOffsets[0]+1), kerr.OffsetOutOfRange},
+		{"deleting beyond the log end", c.leader(first), deleteRecordsRequest(first, c.endOffsets[0]+1), kerr.OffsetOutOfRange},
 		{"cancelling a nonexistent reassignment", c.anyBroker, &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}}}}},
 			kerr.NoReassignmentInProgress},
@@ -66,6 +68,6 @@ func (c *Customer) checkInvalidRequests() {
 		{"adding partitions to the offsets topic", c.anyBroker, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: metadata.ConsumerOffsets, Count: 100}}}, kerr.InvalidPartitions},
 	} {
-		c.expectRejection(x.what, x.to, x.req, x.wantErr)
+		c.expectRejection(invalid.what, invalid.to, invalid.req, invalid.wantErr)
 	}
 }

@@ -21,16 +21,17 @@ const (
 
 // checkLeaderHints sends Produce and Fetch for partition 0 to every node but its leader,
 // with or without a replica. Each must respond with the leader's id, epoch and endpoint.
-func (c *Customer) checkLeaderHints() {
-	// Wait until all nodes agree on the leader, and store its epoch in c.epochs.
-	c.SeePlaced()
-	p, leader := c.partition(0), c.assignment[0][0]
-	c.SeeOffset(p, client.Latest, c.ends[0]) // lets the client learn the topic id
+func (c *Prober) checkLeaderHints() {
+	// Wait until all nodes agree on the leader, and store its epoch in c.leaderEpochs.
+	c.AwaitAssignment()
+	p := c.partition(0)
+	leader := c.assignment[0][0]
+	c.AwaitOffset(p, client.Latest, c.endOffsets[0]) // lets the client learn the topic id
 	for _, n := range c.Nodes {
 		if n == metadata.NodeID(leader) {
 			continue
 		}
-		eventually(c, fmt.Sprintf("node %d returns the current leader in Produce", n), c.node(n), c.produceRequest(p, c.ends[0]), func(r *kmsg.ProduceResponse) error {
+		eventually(c, fmt.Sprintf("node %d returns the current leader in Produce", n), c.node(n), c.produceRequest(p, c.endOffsets[0]), func(r *kmsg.ProduceResponse) error {
 			got := &r.Topics[0].Partitions[0]
 			var endpoints []string
 			for _, b := range r.Brokers {
@@ -54,26 +55,27 @@ func (c *Customer) checkLeaderHints() {
 
 // checkLeaderHint checks the response of a node that does not lead partition 0. hasHint is
 // whether the response's version has the leader fields.
-func (c *Customer) checkLeaderHint(errorCode int16, hasHint bool, leader, epoch int32, endpoints []string) error {
-	switch want := []string{c.address(metadata.NodeID(c.assignment[0][0]))}; {
+func (c *Prober) checkLeaderHint(errorCode int16, hasHint bool, leader, epoch int32, endpoints []string) error {
+	want := []string{c.address(metadata.NodeID(c.assignment[0][0]))}
+	switch {
 	case errorCode == 0:
 		return errors.New("the node serves a partition that it does not lead")
 	case errorCode != kerr.NotLeaderForPartition.Code || !hasHint:
 		return errorFor(errorCode, kerr.NotLeaderForPartition)
-	case leader != c.assignment[0][0] || epoch != c.epochs[0] || !slices.Equal(endpoints, want):
-		return notYet(fmt.Sprint(leader, epoch, endpoints), fmt.Sprint(c.assignment[0][0], c.epochs[0], want))
+	case leader != c.assignment[0][0] || epoch != c.leaderEpochs[0] || !slices.Equal(endpoints, want):
+		return notYet(fmt.Sprint(leader, epoch, endpoints), fmt.Sprint(c.assignment[0][0], c.leaderEpochs[0], want))
 	}
 	return nil
 }
 
 // address returns a node's expected client endpoint. Nodes have racks only in a cluster of
 // several.
-func (c *Customer) address(n metadata.NodeID) string {
+func (c *Prober) address(n metadata.NodeID) string {
 	rack := ""
 	if c.Cluster.Nodes() > 1 {
 		rack = client.Rack(int(n) - 1)
 	}
-	return endpoint(int32(n), fmt.Sprintf("n%d", n), 9092, &rack)
+	return endpoint(int32(n), fmt.Sprintf("n%d", n), clientPort, &rack)
 }
 
 // endpoint formats a broker's address for comparison.

@@ -19,33 +19,51 @@ const (
 	responseSlack = 300 * time.Millisecond
 )
 
-// Alone sends requests to a node that cannot reach a majority of the voters. Most of them
+// CheckWithoutQuorum sends requests to a node that cannot reach a majority of the voters. Most of them
 // must fail, but each must get a response: within its own timeout if it has one, and
 // otherwise within four seconds.
-func (c *Customer) Alone(n metadata.NodeID) {
-	if c.stopped {
+func (c *Prober) CheckWithoutQuorum(n metadata.NodeID) {
+	if c.failed {
 		return
 	}
-	ms, topic, first := int32(requestTimeout/time.Millisecond), c.Topic.Name, c.partition(0)
-	create, group, cluster := c.Topic.Request(), kmsg.NewPtrFindCoordinatorRequest(), kmsg.NewPtrMetadataRequest()
-	create.TimeoutMillis, create.Topics[0].Topic = ms, topic+".alone"
-	group.CoordinatorKey, group.CoordinatorKeys = topic, []string{topic}
-	autoCreate, name := kmsg.NewPtrMetadataRequest(), topic+".made"
-	autoCreate.AllowAutoTopicCreation, autoCreate.Topics = true, []kmsg.MetadataRequestTopic{{Topic: &name}}
-	remove, deleteRecords, write := kmsg.NewPtrDeleteTopicsRequest(), deleteRecordsRequest(first, c.ends[0]), c.produceRequest(first, c.ends[0])
-	remove.TimeoutMillis, remove.TopicNames, remove.Topics = ms, []string{"nothing"}, []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr("nothing")}}
-	deleteRecords.TimeoutMillis, write.TimeoutMillis = ms, ms
+	timeoutMillis := int32(requestTimeout / time.Millisecond)
+	topic := c.Topic.Name
+	first := c.partition(0)
+
+	autoCreate := kmsg.NewPtrMetadataRequest()
+	autoCreate.AllowAutoTopicCreation = true
+	autoCreate.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(topic + ".made")}}
+
+	findCoordinator := kmsg.NewPtrFindCoordinatorRequest()
+	findCoordinator.CoordinatorKey, findCoordinator.CoordinatorKeys = topic, []string{topic}
+
+	createTopic := c.Topic.Request()
+	createTopic.TimeoutMillis = timeoutMillis
+	createTopic.Topics[0].Topic = topic + ".alone"
+
+	deleteTopic := kmsg.NewPtrDeleteTopicsRequest()
+	deleteTopic.TimeoutMillis = timeoutMillis
+	deleteTopic.TopicNames = []string{"nothing"}
+	deleteTopic.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr("nothing")}}
+
+	produce := c.produceRequest(first, c.endOffsets[0])
+	produce.TimeoutMillis = timeoutMillis
+
+	deleteRecords := deleteRecordsRequest(first, c.endOffsets[0])
+	deleteRecords.TimeoutMillis = timeoutMillis
 	// The DeleteRecords request may take effect, so the replication checker must allow the deletion.
-	c.Watch.Deleting(first, c.ends[0])
+	c.Watch.Deleting(first, c.endOffsets[0])
+
 	requests := []kmsg.Request{
-		cluster, autoCreate, group, client.DescribeQuorum(), kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest(),
-		create, remove, deleteRecords, write,
-		&kmsg.CreatePartitionsRequest{TimeoutMillis: ms, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: 100}}},
-		&kmsg.ElectLeadersRequest{TimeoutMillis: ms},
-		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: ms,
+		kmsg.NewPtrMetadataRequest(), autoCreate, findCoordinator, client.DescribeQuorum(),
+		kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest(),
+		createTopic, deleteTopic, deleteRecords, produce,
+		&kmsg.CreatePartitionsRequest{TimeoutMillis: timeoutMillis, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: 100}}},
+		&kmsg.ElectLeadersRequest{TimeoutMillis: timeoutMillis},
+		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: timeoutMillis,
 			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}}}}},
-		&kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: ms},
-		&kmsg.AddRaftVoterRequest{TimeoutMillis: ms, VoterID: int32(n), VoterDirectoryID: [16]byte{1}},
+		&kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: timeoutMillis},
+		&kmsg.AddRaftVoterRequest{TimeoutMillis: timeoutMillis, VoterID: int32(n), VoterDirectoryID: [16]byte{1}},
 	}
 	c.Kernel.Stream("alone").Shuffle(len(requests), func(i, j int) { requests[i], requests[j] = requests[j], requests[i] })
 	for _, req := range requests {
@@ -54,16 +72,24 @@ func (c *Customer) Alone(n metadata.NodeID) {
 }
 
 // requireResponse requires a timely response from a node, with any error code.
-func (c *Customer) requireResponse(n metadata.NodeID, req kmsg.Request) {
+func (c *Prober) requireResponse(n metadata.NodeID, req kmsg.Request) {
 	limit := noQuorumLimit
 	if _, ok := req.(kmsg.TimeoutRequest); ok {
 		limit = requestTimeout + responseSlack
 	}
-	responded, failed := false, error(nil)
-	c.node(n)(req, func(_ kmsg.Response, err error) { responded, failed = true, err })
-	if c.stopped || c.Wait(limit, func() bool { return responded }) && failed == nil {
+	responded := false
+	var sendErr error
+	c.node(n)(req, func(_ kmsg.Response, err error) {
+		responded = true
+		sendErr = err
+	})
+	if c.failed {
 		return
 	}
-	c.stopped = true
-	c.Violate("requests time out without a quorum", "%s: no response from node %d after %v (%v)", kmsg.NameForKey(req.Key()), n, limit, failed)
+	inTime := c.Wait(limit, func() bool { return responded })
+	if inTime && sendErr == nil {
+		return
+	}
+	c.failed = true
+	c.Violate("requests time out without a quorum", "%s: no response from node %d after %v (%v)", kmsg.NameForKey(req.Key()), n, limit, sendErr)
 }

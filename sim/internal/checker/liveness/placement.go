@@ -11,13 +11,14 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// Spread checks automatic replica placement. It creates a topic with one partition per node
+// CheckBalancedPlacement checks automatic replica placement. It creates a topic with one partition per node
 // and doubles that number. Leadership must be balanced, and so must the load that moves
 // when a node fails. The topic is deleted afterwards.
-func (c *Customer) Spread() {
+func (c *Prober) CheckBalancedPlacement() {
 	nodes := int32(len(c.Nodes))
 	req := c.Topic.Request()
-	req.TimeoutMillis, req.Topics[0].NumPartitions = 1000, nodes
+	req.TimeoutMillis = 1000
+	req.Topics[0].NumPartitions = nodes
 	eventually(c, "create a topic with automatic assignment", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
 		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
 	})
@@ -39,34 +40,37 @@ func (c *Customer) Spread() {
 		for _, p := range got {
 			assignment = append(assignment, p.Replicas)
 		}
-		if !c.evenlySpread(assignment) {
+		if !c.isBalanced(assignment) {
 			return fmt.Errorf("%v", assignment)
 		}
 		return nil
 	})
-	c.Close()
+	c.DeleteTopic()
 }
 
-// evenlySpread reports whether an assignment is balanced: each node is the preferred leader
+// isBalanced reports whether an assignment is balanced: each node is the preferred leader
 // of two partitions, those two have different second replicas (checked from three replicas
 // up), and each partition spans as many racks as possible.
-func (c *Customer) evenlySpread(assignment [][]int32) bool {
-	var all []string
+func (c *Prober) isBalanced(assignment [][]int32) bool {
+	var allRacks []string
 	for _, n := range c.Nodes {
-		all = append(all, client.Rack(int(n)-1))
+		allRacks = append(allRacks, client.Rack(int(n)-1))
 	}
-	racks := func(list []string) int { slices.Sort(list); return len(slices.Compact(list)) }
-	wantRacks := min(racks(all), int(c.Topic.Replication))
+	countDistinct := func(list []string) int {
+		slices.Sort(list)
+		return len(slices.Compact(list))
+	}
+	wantRacks := min(countDistinct(allRacks), int(c.Topic.Replication))
 	for _, n := range c.Nodes {
 		// successors collects the second replica, which takes over when n fails, of each partition that n
 		// leads. A partition with one replica contributes that one.
 		var successors []int32
 		for _, replicas := range assignment {
-			var in []string
+			var replicaRacks []string
 			for _, r := range replicas {
-				in = append(in, client.Rack(int(r)-1))
+				replicaRacks = append(replicaRacks, client.Rack(int(r)-1))
 			}
-			if racks(in) != wantRacks {
+			if countDistinct(replicaRacks) != wantRacks {
 				return false
 			}
 			if metadata.NodeID(replicas[0]) == n {
@@ -80,34 +84,39 @@ func (c *Customer) evenlySpread(assignment [][]int32) bool {
 	return true
 }
 
-// Scatter creates 16 topics of one replica each and requires that they are not all on one
+// CheckSmallTopicPlacement creates 16 topics of one replica each and requires that they are not all on one
 // broker. If placement always started at the same broker, it would carry all the load of a
 // cluster with small topics.
-func (c *Customer) Scatter() {
+func (c *Prober) CheckSmallTopicPlacement() {
 	if len(c.Nodes) < 3 {
 		return // with fewer nodes that could happen by chance
 	}
-	req, remove, describe := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrDescribeTopicPartitionsRequest()
-	req.TimeoutMillis, remove.TimeoutMillis, describe.ResponsePartitionLimit = 1000, 1000, 100
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.TimeoutMillis = 1000
+	remove := kmsg.NewPtrDeleteTopicsRequest()
+	remove.TimeoutMillis = 1000
+	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	describe.ResponsePartitionLimit = 100
 	for i := range 16 {
 		t := client.NewTopic{Name: fmt.Sprintf("%s.%d", c.Topic.Name, i), Partitions: 1, Replication: 1}
-		req.Topics = append(req.Topics, t.Request().Topics...)
-		remove.Topics, remove.TopicNames = append(remove.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &t.Name}), append(remove.TopicNames, t.Name)
+		create.Topics = append(create.Topics, t.Request().Topics...)
+		remove.Topics = append(remove.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &t.Name})
+		remove.TopicNames = append(remove.TopicNames, t.Name)
 		describe.Topics = append(describe.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: t.Name})
 	}
-	eventually(c, "create small topics", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
+	eventually(c, "create small topics", c.anyBroker, create, func(r *kmsg.CreateTopicsResponse) error {
 		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
 	})
 	eventually(c, "small topics are spread", c.anyBroker, describe, func(r *kmsg.DescribeTopicPartitionsResponse) error {
-		var on []int32
+		var brokers []int32
 		for _, t := range r.Topics {
 			if t.ErrorCode != 0 {
 				return errorFor(t.ErrorCode)
 			}
-			on = append(on, t.Partitions[0].Replicas...)
+			brokers = append(brokers, t.Partitions[0].Replicas...)
 		}
-		if slices.Max(on) == slices.Min(on) {
-			return fmt.Errorf("all are on node %d", on[0])
+		if slices.Max(brokers) == slices.Min(brokers) {
+			return fmt.Errorf("all are on node %d", brokers[0])
 		}
 		return nil
 	})

@@ -8,25 +8,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// WriteWith changes a setting of the probe's topic or of all brokers, produces, and reverts
+// WriteWithConfig changes a setting of the probe's topic or of all brokers, produces, and reverts
 // it. Meanwhile batches must be rejected with the given error, or accepted if that is nil.
-func (c *Customer) WriteWith(kind kmsg.ConfigResourceType, key, value string, rejection *kerr.Error) {
+func (c *Prober) WriteWithConfig(kind kmsg.ConfigResourceType, key, value string, rejection *kerr.Error) {
 	name, source := "", kmsg.ConfigSourceDynamicDefaultBrokerConfig
 	if kind == kmsg.ConfigResourceTypeTopic {
 		name, source = c.Topic.Name, kmsg.ConfigSourceDynamicTopicConfig
 	}
 	// The callback runs twice: with the value after it is set, and with "" after it is deleted.
-	c.configureAs(kind, name, key, value, func(value string) {
+	c.setAndDeleteConfigValue(kind, name, key, value, func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kind, name, key, value, source)
 		}
-		what := fmt.Sprintf("a batch with %s=%s", key, cmp.Or(value, "the default"))
-		leader, req := c.leader(c.partition(0)), c.produceRequest(c.partition(0), c.ends[0])
+		description := fmt.Sprintf("a batch with %s=%s", key, cmp.Or(value, "the default"))
+		leader := c.leader(c.partition(0))
+		req := c.produceRequest(c.partition(0), c.endOffsets[0])
 		if value != "" && rejection != nil {
-			c.expectRejection(what, leader, req, rejection)
+			c.expectRejection(description, leader, req, rejection)
 			return
 		}
-		eventually(c, what, leader, req, func(r *kmsg.ProduceResponse) error {
+		eventually(c, description, leader, req, func(r *kmsg.ProduceResponse) error {
 			got := &r.Topics[0].Partitions[0]
 			// The response must have a log append time exactly when the setting selects that timestamp
 			// type.
@@ -35,6 +36,6 @@ func (c *Customer) WriteWith(kind kmsg.ConfigResourceType, key, value string, re
 			}
 			return errorFor(got.ErrorCode)
 		})
-		c.ends[0] += batchRecords
+		c.endOffsets[0] += batchRecords
 	})
 }

@@ -14,33 +14,37 @@ import (
 
 // WakeConsumer leaves a fetch waiting at the end of the first partition, on the consumer's connections,
 // and appends a batch. The append alone must complete the fetch.
-func (c *Customer) WakeConsumer(consumer *client.Cluster) {
-	p, woken := c.partition(0), false
-	req := c.fetchRequest(p, c.ends[0])
+func (c *Prober) WakeConsumer(consumer *client.Cluster) {
+	p := c.partition(0)
+	gotRecords := false
+	req := c.fetchRequest(p, c.endOffsets[0])
 	req.MaxWaitMillis = int32(consumer.Timeout / 2 / time.Millisecond)
 	consumer.AskLeader(p, nil, req, func(resp kmsg.Response, _ error) {
 		r, ok := resp.(*kmsg.FetchResponse)
-		woken = ok && len(r.Topics) > 0 && len(r.Topics[0].Partitions[0].RecordBatches) > 0
+		gotRecords = ok && len(r.Topics) > 0 && len(r.Topics[0].Partitions[0].RecordBatches) > 0
 	})
 	c.appendTo(0)
-	if c.ends[0] += batchRecords; !c.Wait(c.limit(), func() bool { return woken }) {
+	c.endOffsets[0] += batchRecords
+	inTime := c.Wait(c.checkDeadline(), func() bool { return gotRecords })
+	if !inTime {
 		c.Violate("requests succeed on a healthy cluster", "a parked fetch of %v did not return the new batch", p)
 	}
 }
 
 // BeginWrite sends the first batch of the next Write without waiting for the response. The producer is
 // idempotent, so Write can send the same batch again.
-func (c *Customer) BeginWrite() {
-	c.leader(c.partition(0))(c.produceRequest(c.partition(0), c.ends[0]), func(kmsg.Response, error) {})
+func (c *Prober) BeginWrite() {
+	send := c.leader(c.partition(0))
+	send(c.produceRequest(c.partition(0), c.endOffsets[0]), func(kmsg.Response, error) {})
 }
 
 // CheckFormerLeader asks a node for the end of the first partition. It may reject the
 // request, but must not return a stale offset.
-func (c *Customer) CheckFormerLeader(n metadata.NodeID) {
+func (c *Prober) CheckFormerLeader(n metadata.NodeID) {
 	req := client.ListOffset(c.partition(0), client.Latest, -1)
 	eventually(c, "list offsets on a former leader", c.node(n), req, func(r *kmsg.ListOffsetsResponse) error {
-		if got := &r.Topics[0].Partitions[0]; got.ErrorCode == 0 && got.Offset != int64(c.ends[0]) {
-			return fmt.Errorf("node %d returned the end offset %d, want %d", n, got.Offset, c.ends[0])
+		if got := &r.Topics[0].Partitions[0]; got.ErrorCode == 0 && got.Offset != int64(c.endOffsets[0]) {
+			return fmt.Errorf("node %d returned the end offset %d, want %d", n, got.Offset, c.endOffsets[0])
 		}
 		return nil
 	})

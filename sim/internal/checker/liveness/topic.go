@@ -15,41 +15,44 @@ import (
 
 // assignNextPartition chooses the replicas of a new partition and adds it to the expected
 // state. Leaders rotate over the nodes.
-func (c *Customer) assignNextPartition() []int32 {
+func (c *Prober) assignNextPartition() []int32 {
 	replicas := make([]int32, c.Topic.Replication)
 	for i := range replicas {
 		replicas[i] = int32(c.Nodes[(len(c.assignment)+i)%len(c.Nodes)])
 	}
 	c.assignment = append(c.assignment, replicas)
-	c.ends, c.epochs = append(c.ends, 0), append(c.epochs, 0)
+	c.endOffsets = append(c.endOffsets, 0)
+	c.leaderEpochs = append(c.leaderEpochs, 0)
 	return replicas
 }
 
-// Open creates the topic with a manual assignment, waits until every node reports that
+// CreateTopic creates the topic with a manual assignment, waits until every node reports that
 // assignment, and obtains a producer id.
-func (c *Customer) Open() {
+func (c *Prober) CreateTopic() {
 	req := c.Topic.Request()
 	topic := &req.Topics[0]
-	req.TimeoutMillis, topic.NumPartitions, topic.ReplicationFactor = 1000, -1, -1
+	req.TimeoutMillis = 1000
+	topic.NumPartitions, topic.ReplicationFactor = -1, -1
 	for i := range c.Topic.Partitions {
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = i, c.assignNextPartition()
+		a.Partition = i
+		a.Replicas = c.assignNextPartition()
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, a)
 	}
 	eventually(c, "create a topic with a manual assignment", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
 		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
 	})
-	c.SeePlaced()
-	init := kmsg.NewPtrInitProducerIDRequest()
-	eventually(c, "a producer id", c.anyBroker, init, func(r *kmsg.InitProducerIDResponse) error {
+	c.AwaitAssignment()
+	initProducerID := kmsg.NewPtrInitProducerIDRequest()
+	eventually(c, "a producer id", c.anyBroker, initProducerID, func(r *kmsg.InitProducerIDResponse) error {
 		c.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
 		return errorFor(r.ErrorCode)
 	})
 }
 
-// Touch auto-creates the topic with a Metadata request, waits until its partitions have
+// CheckAutoCreate auto-creates the topic with a Metadata request, waits until its partitions have
 // leaders, and deletes it.
-func (c *Customer) Touch() {
+func (c *Prober) CheckAutoCreate() {
 	topic := kmsg.NewMetadataRequestTopic()
 	topic.Topic = kmsg.StringPtr(c.Topic.Name)
 	req := kmsg.NewPtrMetadataRequest()
@@ -63,12 +66,12 @@ func (c *Customer) Touch() {
 		}
 		return errorFor(t.ErrorCode)
 	})
-	c.Close()
+	c.DeleteTopic()
 }
 
-// SeePlaced waits until every node reports the expected replicas for each partition, all of them in sync
-// and the first as the leader. It stores the reported leader epochs in c.epochs.
-func (c *Customer) SeePlaced() {
+// AwaitAssignment waits until every node reports the expected replicas for each partition, all of them in sync
+// and the first as the leader. It stores the reported leader epochs in c.leaderEpochs.
+func (c *Prober) AwaitAssignment() {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = 100
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
@@ -79,7 +82,7 @@ func (c *Customer) SeePlaced() {
 				return notYet(len(got), len(c.assignment))
 			}
 			for i, p := range got {
-				c.epochs[i] = p.LeaderEpoch
+				c.leaderEpochs[i] = p.LeaderEpoch
 				if !slices.Equal(p.Replicas, c.assignment[i]) || p.LeaderID != c.assignment[i][0] || len(p.ISR) != len(p.Replicas) {
 					return notYet(fmt.Sprint(p.Replicas, p.ISR, p.LeaderID), c.assignment[i])
 				}
@@ -89,12 +92,12 @@ func (c *Customer) SeePlaced() {
 	}
 }
 
-// Close deletes the topic and waits until no node knows it. It first leaves a fetch waiting on the topic,
+// DeleteTopic deletes the topic and waits until no node knows it. It first leaves a fetch waiting on the topic,
 // which the deletion must complete.
-func (c *Customer) Close() {
+func (c *Prober) DeleteTopic() {
 	name := c.Topic.Name
-	if len(c.ends) > 0 {
-		c.parkFetch(c.partition(0), c.ends[0])
+	if len(c.endOffsets) > 0 {
+		c.startWaitingFetch(c.partition(0), c.endOffsets[0])
 	}
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis, req.TopicNames = 1000, []string{name}
@@ -121,87 +124,97 @@ const batchRecords = 3
 
 // Write appends a batch to each partition with acks=all, reads it back, and checks the end
 // offset.
-func (c *Customer) Write() {
+func (c *Prober) Write() {
 	for i := range c.assignment {
 		c.appendTo(i)
 		c.read(i)
-		c.ends[i] += batchRecords
-		c.SeeOffset(c.partition(i), client.Latest, c.ends[i])
+		c.endOffsets[i] += batchRecords
+		c.AwaitOffset(c.partition(i), client.Latest, c.endOffsets[i])
 	}
 }
 
 // renewProducer appends a batch to partition 0, so that the partition has state for the probe's producer
 // even if the earlier state has expired.
-func (c *Customer) renewProducer() {
+func (c *Prober) renewProducer() {
 	c.appendTo(0)
-	c.ends[0] += batchRecords
+	c.endOffsets[0] += batchRecords
 }
 
-// appendTo appends the next batch to partition i. The caller must advance c.ends[i].
-func (c *Customer) appendTo(i int) {
-	eventually(c, "append to "+c.partition(i).String(), c.leader(c.partition(i)), c.produceRequest(c.partition(i), c.ends[i]), func(r *kmsg.ProduceResponse) error {
+// appendTo appends the next batch to partition i. The caller must advance c.endOffsets[i].
+func (c *Prober) appendTo(i int) {
+	p := c.partition(i)
+	eventually(c, "append to "+p.String(), c.leader(p), c.produceRequest(p, c.endOffsets[i]), func(r *kmsg.ProduceResponse) error {
 		return errorFor(r.Topics[0].Partitions[0].ErrorCode)
 	})
 }
 
 // produceRequest builds the batch that belongs at an offset. The probe is the only
 // producer, so sequence numbers equal offsets.
-func (c *Customer) produceRequest(p history.Partition, at record.Offset) *kmsg.ProduceRequest {
+func (c *Prober) produceRequest(p history.Partition, offset record.Offset) *kmsg.ProduceRequest {
 	b := record.NewBuilder()
 	for j := range batchRecords {
-		b.Append(c.Wall+record.Timestamp(int(at)+j), nil, []byte("owed"))
+		b.Append(c.Wall+record.Timestamp(int(offset)+j), nil, []byte("owed"))
 	}
-	id := c.producer
-	id.BaseSequence = record.Sequence(at)
+	producer := c.producer
+	producer.BaseSequence = record.Sequence(offset)
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = p.Index, b.Build(record.Options{Producer: &id})
+	part.Partition, part.Records = p.Index, b.Build(record.Options{Producer: &producer})
 	topic := kmsg.NewProduceRequestTopic()
 	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis, req.Topics = -1, 1000, append(req.Topics, topic)
+	req.Acks = -1
+	req.TimeoutMillis = 1000
+	req.Topics = append(req.Topics, topic)
 	return req
 }
 
 // fetchRequest builds a consumer's fetch of one partition, without a session or a leader epoch. It waits
 // up to 100 ms for data.
-func (c *Customer) fetchRequest(p history.Partition, from record.Offset) *kmsg.FetchRequest {
+func (c *Prober) fetchRequest(p history.Partition, from record.Offset) *kmsg.FetchRequest {
 	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = p.Index, int64(from), 1<<20, -1
+	part.Partition = p.Index
+	part.FetchOffset = int64(from)
+	part.PartitionMaxBytes = 1 << 20
+	part.CurrentLeaderEpoch = -1
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = -1, 100, 1, 1<<20, -1
+	req.ReplicaID = -1
+	req.MaxWaitMillis = 100
+	req.MinBytes, req.MaxBytes = 1, 1<<20
+	req.SessionEpoch = -1
 	req.Topics = append(req.Topics, topic)
 	return req
 }
 
-// parkFetch leaves a fetch waiting at the end of a partition and ignores its response. Any
+// startWaitingFetch leaves a fetch waiting at the end of a partition and ignores its response. Any
 // change to the partition must complete it at once, which the simulator's check of all
 // delayed fetches verifies.
-func (c *Customer) parkFetch(p history.Partition, next record.Offset) {
+func (c *Prober) startWaitingFetch(p history.Partition, next record.Offset) {
 	req := c.fetchRequest(p, next)
 	req.MaxWaitMillis = 1500
 	c.leader(p)(req, func(kmsg.Response, error) {})
 }
 
-// read fetches the batch that was just appended at ends[i].
-func (c *Customer) read(i int) {
-	eventually(c, "read "+c.partition(i).String(), c.leader(c.partition(i)), c.fetchRequest(c.partition(i), c.ends[i]), func(r *kmsg.FetchResponse) error {
+// read fetches the batch that was just appended at c.endOffsets[i].
+func (c *Prober) read(i int) {
+	p := c.partition(i)
+	eventually(c, "read "+p.String(), c.leader(p), c.fetchRequest(p, c.endOffsets[i]), func(r *kmsg.FetchResponse) error {
 		if len(r.Topics) == 0 { // a top-level error
 			return errorFor(r.ErrorCode)
 		}
 		got := &r.Topics[0].Partitions[0]
-		if b, _, err := record.Cut(got.RecordBatches); got.ErrorCode == 0 && (err != nil || b.BaseOffset() != c.ends[i]) {
-			return notYet("no batch", c.ends[i])
+		if b, _, err := record.Cut(got.RecordBatches); got.ErrorCode == 0 && (err != nil || b.BaseOffset() != c.endOffsets[i]) {
+			return notYet("no batch", c.endOffsets[i])
 		}
 		return errorFor(got.ErrorCode)
 	})
 }
 
-// SeeOffset waits until ListOffsets on the partition's leader returns offset for the
-// timestamp at.
-func (c *Customer) SeeOffset(p history.Partition, at record.Timestamp, offset record.Offset) {
-	eventually(c, "the offset of "+strconv.Itoa(int(at))+" in "+p.String(), c.leader(p), client.ListOffset(p, at, -1), func(r *kmsg.ListOffsetsResponse) error {
+// AwaitOffset waits until ListOffsets on the partition's leader returns offset for a
+// timestamp.
+func (c *Prober) AwaitOffset(p history.Partition, timestamp record.Timestamp, offset record.Offset) {
+	eventually(c, "the offset of "+strconv.Itoa(int(timestamp))+" in "+p.String(), c.leader(p), client.ListOffset(p, timestamp, -1), func(r *kmsg.ListOffsetsResponse) error {
 		got := &r.Topics[0].Partitions[0]
 		if got.ErrorCode == 0 && got.Offset != int64(offset) {
 			return notYet(got.Offset, offset)

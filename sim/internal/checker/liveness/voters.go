@@ -16,9 +16,9 @@ type voter struct {
 	directory [16]byte
 }
 
-// Revote removes a random voter from the metadata quorum and adds it again. It does nothing
+// RemoveAndAddVoter removes a random voter from the metadata quorum and adds it again. It does nothing
 // if there are fewer than two voters.
-func (c *Customer) Revote() {
+func (c *Prober) RemoveAndAddVoter() {
 	voters := c.voters()
 	if len(voters) < 2 {
 		return
@@ -27,16 +27,17 @@ func (c *Customer) Revote() {
 	v := voters[i]
 	remove := kmsg.NewPtrRemoveRaftVoterRequest()
 	remove.VoterID, remove.VoterDirectoryID = v.node, v.directory
-	other := *remove
-	other.ClusterID = kmsg.StringPtr("another")
-	c.expectRejection("removing a voter of another cluster", c.anyBroker, &other, kerr.InconsistentClusterID)
+	wrongCluster := *remove
+	wrongCluster.ClusterID = kmsg.StringPtr("another")
+	c.expectRejection("removing a voter of another cluster", c.anyBroker, &wrongCluster, kerr.InconsistentClusterID)
 	eventually(c, "remove a voter", c.anyBroker, remove, func(r *kmsg.RemoveRaftVoterResponse) error {
 		return errorFor(r.ErrorCode, kerr.VoterNotFound)
 	})
 	c.requireVoters(slices.Delete(slices.Clone(voters), i, i+1))
 	c.expectRejection("removing a non-voter", c.anyBroker, remove, kerr.VoterNotFound)
 	add := kmsg.NewPtrAddRaftVoterRequest()
-	add.TimeoutMillis, add.VoterID, add.VoterDirectoryID = 1000, v.node, v.directory
+	add.TimeoutMillis = 1000
+	add.VoterID, add.VoterDirectoryID = v.node, v.directory
 	eventually(c, "add a voter", c.anyBroker, add, func(r *kmsg.AddRaftVoterResponse) error {
 		return errorFor(r.ErrorCode, kerr.DuplicateVoter)
 	})
@@ -46,7 +47,7 @@ func (c *Customer) Revote() {
 
 // voters returns the current voters, or nil if no connection has a version of
 // DescribeQuorum that includes directory ids.
-func (c *Customer) voters() (list []voter) {
+func (c *Prober) voters() (list []voter) {
 	for _, n := range c.Nodes {
 		eventually(c, "describe the voters", c.node(n), client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
 			p, err := quorumState(r)
@@ -66,7 +67,7 @@ func (c *Customer) voters() (list []voter) {
 
 // requireVoters checks the voter set. A mismatch is not retried, because a change must be
 // visible as soon as it is acknowledged.
-func (c *Customer) requireVoters(voters []voter) {
+func (c *Prober) requireVoters(voters []voter) {
 	var want []int32
 	for _, v := range voters {
 		want = append(want, v.node)

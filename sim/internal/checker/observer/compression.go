@@ -12,20 +12,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// compression checks the codec of the batches that leaders append.
-type compression struct{ base }
+// compressionChecker checks the codec of the batches that leaders append.
+type compressionChecker struct{ base }
 
-func newCompression(b base) compression {
-	b.Taps = append(b.Taps, compression{b})
-	return compression{b}
+func newCompressionChecker(b base) compressionChecker {
+	b.Taps = append(b.Taps, compressionChecker{b})
+	return compressionChecker{b}
 }
 
-func (compression) Replied(*cluster.Machine, broker.Caller, wire.Response) {}
+func (compressionChecker) Replied(*cluster.Machine, broker.Caller, wire.Response) {}
 
 // Stepping checks the batches of a completed append against the cluster's compression.type. It runs
 // before the node handles the result, because the node then releases their memory. It skips a follower's
 // appends, and runs that keep the producer's codec (Compression is 0).
-func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
+func (c compressionChecker) Stepping(m *cluster.Machine, ev broker.Event) {
 	done, _ := ev.(broker.JobDone)
 	j, ok := done.Job.(job.Append)
 	if !ok || j.Fetched || c.Config.Compression == 0 {
@@ -33,7 +33,8 @@ func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
 	}
 	// A topic with a setting of its own may have changed it since the batch arrived.
 	topic, ok := m.Node.Image().TopicByID(j.Log.Topic)
-	if !ok || metadata.IsInternal(topic.Name) || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return c.Name == "compression.type" }) {
+	isCompressionType := func(config metadata.Config) bool { return config.Name == "compression.type" }
+	if !ok || metadata.IsInternal(topic.Name) || slices.ContainsFunc(topic.Configs, isCompressionType) {
 		return
 	}
 	// The same holds for a dynamic setting of all brokers or of this one.
@@ -52,4 +53,4 @@ func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
 }
 
 // Logged implements cluster.Tap.
-func (compression) Logged(*cluster.Machine, []slog.Attr) {}
+func (compressionChecker) Logged(*cluster.Machine, []slog.Attr) {}

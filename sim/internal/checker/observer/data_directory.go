@@ -11,7 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file finds obsolete files, which take disk space although no log needs them. dataDirectory looks for
+// This file finds obsolete files, which take disk space although no log needs them. dataDirChecker looks for
 // them after a clean shutdown, and ObsoleteFile on a running node.
 //
 // A data directory keeps its write-ahead journals under journal/, and its segments under logs/. A segment's
@@ -21,13 +21,13 @@ import (
 // that it keeps for reuse.
 const maxJournals = 3
 
-// dataDirectory checks the files that a clean shutdown leaves in the first data directory, and in each
+// dataDirChecker checks the files that a clean shutdown leaves in the first data directory, and in each
 // other one that the process has closed.
-type dataDirectory struct{ base }
+type dataDirChecker struct{ base }
 
-func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
+func (c dataDirChecker) StoppedCleanly(m *cluster.Machine) {
 	for dir := range m.Disks {
-		if m.Closed(dir) || dir == 0 {
+		if m.StoreClosed(dir) || dir == 0 {
 			c.check(m, dir)
 		}
 	}
@@ -35,8 +35,8 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 
 // check verifies one data directory. It must have no obsolete files, and no surplus journals unless
 // recovery could not read a log and the node kept them for its next start (CheckpointsSuspended). It must
-// also pass `pawl check`, unless faults have corrupted (Rotten) or altered its files.
-func (c dataDirectory) check(m *cluster.Machine, dir job.Dir) {
+// also pass `pawl check`, unless faults have corrupted or altered its files.
+func (c dataDirChecker) check(m *cluster.Machine, dir job.Dir) {
 	journals := 0
 	for _, f := range m.DiskAt(dir).Files() {
 		if strings.HasPrefix(f.Name, "journal/") {
@@ -52,8 +52,10 @@ func (c dataDirectory) check(m *cluster.Machine, dir job.Dir) {
 	}
 	files := m.NewFileSystem(dir)
 	defer files.Close()
-	if found, err := storage.Check(files); !c.Check.Rotten && !c.Check.WasAltered(m.Index) && (err != nil || len(found) > 0) {
-		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, found, err)
+	problems, err := storage.Check(files)
+	mayBeCorrupt := c.Check.Rotten || c.Check.WasAltered(m.Index)
+	if !mayBeCorrupt && (err != nil || len(problems) > 0) {
+		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, problems, err)
 	}
 }
 
@@ -89,8 +91,8 @@ func ListFiles(c *cluster.Cluster) FileSet {
 // earlier result of ListFiles. If old is nil, all are reported.
 func ObsoleteFileAmong(c *cluster.Cluster, m *cluster.Machine, old FileSet) string {
 	for dir := range m.Disks {
-		if what := obsoleteFileIn(c, m, dir, old); what != "" {
-			return what
+		if obsolete := obsoleteFileIn(c, m, dir, old); obsolete != "" {
+			return obsolete
 		}
 	}
 	return ""
@@ -103,15 +105,15 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
 	}
-	// All three maps are keyed by log id. logs has the logs that are assigned to this directory. kept says
-	// of those assigned to another directory whether the node may keep a copy here. segments has the live
-	// segment files of the logs that may be compacted.
-	logs, kept := map[string]storage.LogID{}, map[string]bool{}
-	segments := map[string][]string{}
+
+	// All three maps are keyed by log id.
+	logs := map[string]storage.LogID{} // the logs that are assigned to this directory
+	mayKeepCopy := map[string]bool{}   // whether the node may keep a copy of a log that is assigned elsewhere
+	segments := map[string][]string{}  // the live segment files of the logs that may be compacted
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
 		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		if assigned, ok := m.AssignedDir(c.Check.Newest(), id); ok && assigned != dir {
-			kept[id.String()] = c.Check.MayKeepCopy(m.Index, dir, id)
+			mayKeepCopy[id.String()] = c.Check.MayKeepCopy(m.Index, dir, id)
 			continue
 		}
 		logs[id.String()] = id
@@ -119,6 +121,7 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 			segments[id.String()] = m.View(id).Files()
 		}
 	}
+
 	previousLog, previousFile := "", ""
 	for _, f := range m.DiskAt(dir).Files() { // sorted by name, and so by offset
 		name, ok := strings.CutPrefix(f.Name, "logs/")
@@ -127,7 +130,7 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 		}
 		log, rest, _ := strings.Cut(name, ".")
 		id, assigned := logs[log]
-		if kept[log] || !assigned && len(c.Machines) > 1 && c.DataLost() { // the node may not know of the deletion
+		if mayKeepCopy[log] || !assigned && len(c.Machines) > 1 && c.DataLost() { // the node may not know of the deletion
 			continue
 		}
 		if !assigned {
@@ -137,8 +140,9 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 		if _, err := fmt.Sscanf(rest, "%d", &baseOffset); err != nil || !strings.HasSuffix(name, ".log") {
 			continue
 		}
-		start, end, intact := c.Check.Extent(m.Index, id)
-		switch live, compacted := segments[log]; {
+		start, end, intact := c.Check.LogRange(m.Index, id)
+		live, compacted := segments[log]
+		switch {
 		case !intact: // a corrupt log keeps its files
 		case compacted && f.Size > 0 && !slices.Contains(live, f.Name):
 			if old != nil && !old[diskFile{m.Index, dir, f.Name}] {

@@ -9,37 +9,41 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// demotion checks how the controller demotes a degraded node, which is one that predicts its own failure.
+// demotionChecker checks how the controller demotes a degraded node, which is one that predicts its own failure.
 // Demotion moves the node's partition leaderships to other replicas, one per DemotionMillis. It is
 // optional, so it must do no harm: only a degraded node may be demoted, and no move may shrink an ISR or
 // happen below the minimum ISR.
-type demotion struct {
+type demotionChecker struct {
 	base
 	previous   metadata.Image  // the newest metadata that was checked
 	degradedAt []clock.Instant // by machine, when it first became degraded with demotion enabled, or 0
 	moves      []int64         // leaderships that demotion has moved, by machine
 }
 
-func newDemotion(b base) *demotion {
-	return &demotion{base: b, degradedAt: make([]clock.Instant, len(b.Machines)), moves: make([]int64, len(b.Machines))}
+func newDemotionChecker(b base) *demotionChecker {
+	return &demotionChecker{base: b, degradedAt: make([]clock.Instant, len(b.Machines)), moves: make([]int64, len(b.Machines))}
 }
 
-func (c *demotion) Stepped(m *cluster.Machine, _ broker.Event) {
-	if p := m.Node.Predictor(); p != nil && c.Config.Degradation.DemotionMillis > 0 && c.degradedAt[m.Index] == 0 && p.Degraded() {
+func (c *demotionChecker) Stepped(m *cluster.Machine, _ broker.Event) {
+	predictor := m.Node.Predictor()
+	enabled := predictor != nil && c.Config.Degradation.DemotionMillis > 0
+	if enabled && c.degradedAt[m.Index] == 0 && predictor.Degraded() {
 		c.degradedAt[m.Index] = c.Kernel.Now()
 	}
 }
 
-func (c *demotion) ImageChanged(m *cluster.Machine) {
+func (c *demotionChecker) ImageChanged(m *cluster.Machine) {
 	before, after := c.previous, m.Node.Image()
 	if after.Offset() <= before.Offset() {
 		return
 	}
 	c.previous = after
-	switch node := after.Demoted(); {
+	node := after.Demoted()
+	switch {
 	case node == metadata.NoNode:
 	case node != before.Demoted():
-		if c.Count("demotion: node demoted"); c.degradedAt[c.Machine(node).Index] == 0 {
+		c.Count("demotion: node demoted")
+		if c.degradedAt[c.Machine(node).Index] == 0 {
 			c.Check.Violate("only a degraded node is demoted, and only if enabled", "node %d", node)
 		}
 	case after.Offset() == before.Offset()+1: // check only images that differ by one decision
@@ -50,7 +54,7 @@ func (c *demotion) ImageChanged(m *cluster.Machine) {
 // checkDecision checks the leader changes in one metadata change while node is demoted. It ignores those
 // that something else has forced (see couldKeepLeader). Of the others, none may make node the leader. One
 // that replaces node counts as a move by demotion, unless it elects the preferred replica.
-func (c *demotion) checkDecision(before, after metadata.Image, node metadata.NodeID) {
+func (c *demotionChecker) checkDecision(before, after metadata.Image, node metadata.NodeID) {
 	moves := int64(0)
 	for p := range after.PartitionsOf(node) {
 		old, ok := before.Partition(p.Topic, p.Index)
@@ -70,10 +74,12 @@ func (c *demotion) checkDecision(before, after metadata.Image, node metadata.Nod
 			continue
 		}
 		c.Count("demotion: leader moved")
-		if moves++; len(p.ISR) != len(old.ISR) || len(p.ISR) < after.EffectiveMinISR(p) {
+		moves++
+		if len(p.ISR) != len(old.ISR) || len(p.ISR) < after.EffectiveMinISR(p) {
 			c.Check.Violate("demotion respects the minimum ISR", "%v became %v", old, p)
 		}
 	}
+
 	i := c.Machine(node).Index
 	c.moves[i] += moves
 	elapsed := c.Kernel.Now().Sub(c.degradedAt[i])
@@ -88,5 +94,6 @@ func (c *demotion) checkDecision(before, after metadata.Image, node metadata.Nod
 func couldKeepLeader(image metadata.Image, old, p *metadata.Partition) bool {
 	b, ok := image.Broker(old.Leader)
 	full := image.DirState(old.Leader, p.Topic, p.Index).Full
-	return ok && b.Active() && !full && slices.Contains(p.ISR, old.Leader) && len(old.Adding)+len(old.Removing)+len(p.Adding)+len(p.Removing) == 0
+	reassigning := len(old.Adding)+len(old.Removing)+len(p.Adding)+len(p.Removing) > 0
+	return ok && b.Active() && !full && slices.Contains(p.ISR, old.Leader) && !reassigning
 }

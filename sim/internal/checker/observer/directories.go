@@ -6,22 +6,22 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// directories checks that nodes keep their replicas where the metadata says.
-type directories struct{ base }
+// dirAssignmentChecker checks that nodes keep their replicas where the metadata says.
+type dirAssignmentChecker struct{ base }
 
 // ImageChanged checks that each of the node's open replicas is in the directory that its own
 // metadata assigns. If that metadata is the newest, it also checks that no node still has a
 // replica open that is marked offline, since the controller may already have elected another
 // leader.
-func (c directories) ImageChanged(m *cluster.Machine) {
+func (c dirAssignmentChecker) ImageChanged(m *cluster.Machine) {
 	if m.DiskCount() == 1 {
 		return
 	}
 	image := m.Node.Image()
-	m.Node.Table().Glances(func(g partition.Glance) {
-		if dir, ok := m.AssignedDir(image, g.Log); !ok || dir != g.Dir {
+	m.Node.Table().Glances(func(status partition.Glance) {
+		if dir, ok := m.AssignedDir(image, status.Log); !ok || dir != status.Dir {
 			c.Check.Violate("replicas are open only in their assigned directories", "%s-%d is on disk %d of %s, and assigned to %s",
-				g.Topic, g.Log.Partition, g.Dir, m.Name, image.AssignedDir(m.NodeID(), g.Log.Topic, g.Log.Partition))
+				status.Topic, status.Log.Partition, status.Dir, m.Name, image.AssignedDir(m.NodeID(), status.Log.Topic, status.Log.Partition))
 		}
 	})
 	newest := c.Check.Newest()

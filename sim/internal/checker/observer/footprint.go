@@ -14,7 +14,7 @@ import (
 func Footprint(node cluster.Node) map[string]int {
 	w := heapWalker{counts: map[string]int{}, visited: map[typedPointer]bool{}}
 	w.walk("", reflect.ValueOf(node))
-	delete(w.counts, "partition.firstSequences.deleted") // bounded: the node clears it at 1,000 names
+	delete(w.counts, "partition.firstSequences.deletedTopics") // bounded: the node clears it at 1,000 names
 	return w.counts
 }
 
@@ -43,7 +43,8 @@ func (w *heapWalker) walk(field string, v reflect.Value) {
 	case reflect.Interface:
 		w.walk(field, v.Elem())
 	case reflect.Pointer:
-		if p := (typedPointer{v.Pointer(), v.Type()}); !v.IsNil() && !w.visited[p] {
+		p := typedPointer{v.Pointer(), v.Type()}
+		if !v.IsNil() && !w.visited[p] {
 			w.visited[p] = true
 			w.walk(field, v.Elem())
 		}
@@ -57,19 +58,21 @@ func (w *heapWalker) walk(field string, v reflect.Value) {
 			w.walk(field+"[]", i.Value())
 		}
 	case reflect.Slice, reflect.Array:
-		nested := composite(v.Type().Elem())
+		nested := isComposite(v.Type().Elem())
 		// An array of plain values, such as an id, is not counted.
 		if nested || v.Kind() == reflect.Slice {
 			w.counts[field] += v.Len()
 		}
-		for i := 0; nested && i < v.Len(); i++ {
-			w.walk(field+"[]", v.Index(i))
+		if nested {
+			for i := range v.Len() {
+				w.walk(field+"[]", v.Index(i))
+			}
 		}
 	}
 }
 
-// composite reports whether a value of a type can lead to other values.
-func composite(t reflect.Type) bool {
+// isComposite reports whether a value of a type can lead to other values.
+func isComposite(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Interface, reflect.Pointer, reflect.Struct, reflect.Map, reflect.Slice, reflect.Array:
 		return true

@@ -2,10 +2,10 @@ package observer
 
 import "github.com/pawlbroker/pawl/sim/internal/cluster"
 
-// handover checks that a controlled shutdown moves leadership wherever it can.
-type handover struct{ base }
+// handoverChecker checks that a controlled shutdown moves leadership wherever it can.
+type handoverChecker struct{ base }
 
-func (c handover) StoppedCleanly(m *cluster.Machine) {
+func (c handoverChecker) StoppedCleanly(m *cluster.Machine) {
 	image := c.Check.Newest()
 	for p := range image.PartitionsOf(m.NodeID()) {
 		if p.Leader != m.NodeID() {

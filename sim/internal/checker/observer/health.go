@@ -10,62 +10,63 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// healthReports checks each report of each node's health monitor. Every problem must have a
+// healthChecker checks each report of each node's health monitor. Every problem must have a
 // cause and a next step. Once the cluster has been free of faults for long enough, the nodes
 // must agree on the notifier, which is the one node that sends alerts, and it must not repeat an
 // alert.
-type healthReports struct {
+type healthChecker struct {
 	base
-	checked     map[int]*health.Output  // the last report checked, by machine
-	notified    int                     // prefix of Cluster.Notifications that was checked
-	lastSent    map[string]health.State // the last state notified, by alert key
-	unsettledAt clock.Instant           // the last time that a node was disturbed or unhealthy
-	settleTime  time.Duration           // how long nodes may disagree about the notifier after a fault
+	checked              map[int]*health.Output  // the last report checked, by machine
+	notificationsChecked int                     // the length of the checked prefix of Cluster.Notifications
+	lastSent             map[string]health.State // the last state notified, by alert key
+	unsettledAt          clock.Instant           // the last time that a node was disturbed or unhealthy
+	settleTime           time.Duration           // how long nodes may disagree about the notifier after a fault
 }
 
-func newHealthReports(b base) *healthReports {
-	return &healthReports{base: b, checked: map[int]*health.Output{}, lastSent: map[string]health.State{}}
+func newHealthChecker(b base) *healthChecker {
+	return &healthChecker{base: b, checked: map[int]*health.Output{}, lastSent: map[string]health.State{}}
 }
 
-func (c *healthReports) Starting(_ *cluster.Machine, cfg *broker.Config) {
+func (c *healthChecker) Starting(_ *cluster.Machine, cfg *broker.Config) {
 	c.settleTime = cluster.SettleTime + max(7*time.Second, 10*cluster.Millis(cfg.Broker.Int("pawl.monitor.interval.ms")))
 }
 
 // Stepped checks the node's latest report (m.Monitor) if it is new, and the notifications that any node
 // has sent since the last check.
-func (c *healthReports) Stepped(m *cluster.Machine, _ broker.Event) {
+func (c *healthChecker) Stepped(m *cluster.Machine, _ broker.Event) {
 	if m.Monitor == nil || m.Monitor == c.checked[m.Index] {
 		return
 	}
 	c.checked[m.Index] = m.Monitor
-	s := m.Monitor.Status
-	for _, p := range slices.Concat(s.Problems, s.Notices) {
+	status := m.Monitor.Status
+	for _, p := range slices.Concat(status.Problems, status.Notices) {
 		if p.Text == "" || p.Cause == "" || p.NextStep == "" {
 			c.Check.Violate("problems have a cause and a next step", "%s reports %s of %s without", m.Name, p.Kind, p.Name())
 		}
 	}
-	settled := c.settled(s)
+	settled := c.updateSettled(status)
 	if settled {
 		c.Count("health report checked without faults")
-		c.checkAgreement(m, s)
+		c.checkAgreement(m, status)
 	}
-	for _, n := range c.Notifications[c.notified:] {
+	for _, n := range c.Notifications[c.notificationsChecked:] {
 		if settled && c.lastSent[n.Key()] == n.State {
 			c.Check.Violate("an alert is sent once", "%s sent %s %s again", m.Name, n.Key(), n.State)
 		}
 		c.lastSent[n.Key()] = n.State
 	}
-	c.notified = len(c.Notifications)
+	c.notificationsChecked = len(c.Notifications)
 }
 
-// settled updates unsettledAt, and reports whether settleTime has passed since then. The cluster is
+// updateSettled updates unsettledAt, and reports whether settleTime has passed since then. The cluster is
 // unsettled while a fault disturbs any node, while a node is not healthy, or while it has neither contact
-// with the controller nor a lease. It is also unsettled if the report s is partial, which means that the
+// with the controller nor a lease. It is also unsettled if the status is partial, which means that the
 // feature level is too low for nodes to exchange reports.
-func (c *healthReports) settled(s *health.Status) bool {
+func (c *healthChecker) updateSettled(status *health.Status) bool {
 	now := c.Kernel.Now()
 	for _, m := range c.Machines {
-		if c.unsettledAt = max(c.unsettledAt, min(m.DisturbedUntil, now)); s.Partial || !healthy(m) || !m.Node.Connected() && !m.Node.Leased() {
+		c.unsettledAt = max(c.unsettledAt, min(m.DisturbedUntil, now))
+		if status.Partial || !isHealthy(m) || !m.Node.Connected() && !m.Node.Leased() {
 			c.unsettledAt = now
 		}
 	}
@@ -74,13 +75,13 @@ func (c *healthReports) settled(s *health.Status) bool {
 
 // checkAgreement checks a report in a settled cluster: all nodes name the same notifier, and no
 // alert about a missing controller or a fenced node still fires.
-func (c *healthReports) checkAgreement(m *cluster.Machine, s *health.Status) {
+func (c *healthChecker) checkAgreement(m *cluster.Machine, status *health.Status) {
 	for _, other := range c.Machines {
-		if n := other.Monitor.Status.Notifier; n < 0 || n != s.Notifier {
-			c.Check.Violate("one node sends alerts", "the notifier is %d on %s and %d on %s", s.Notifier, m.Name, n, other.Name)
+		if n := other.Monitor.Status.Notifier; n < 0 || n != status.Notifier {
+			c.Check.Violate("one node sends alerts", "the notifier is %d on %s and %d on %s", status.Notifier, m.Name, n, other.Name)
 		}
 	}
-	for _, a := range s.Alerts {
+	for _, a := range status.Alerts {
 		if a.State == health.Firing && (a.Kind == health.NoController || a.Kind == health.NodeFenced) {
 			c.Check.Violate("alerts resolve", "%s is firing on %s without a fault", a.Key(), m.Name)
 		}

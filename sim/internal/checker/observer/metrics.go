@@ -10,70 +10,75 @@ import (
 // sampleEvery is the number of a node's steps between two samples.
 const sampleEvery = 256
 
-// metrics compares each node's telemetry with the events that the simulator delivered.
-type metrics struct {
+// metricsChecker compares each node's telemetry with the events that the simulator delivered.
+type metricsChecker struct {
 	base
-	processes map[int]*delivered // by machine
+	processes map[int]*eventCounts // by machine
 }
 
-// delivered counts the events of one process.
-type delivered struct {
+// eventCounts counts the events of one process.
+type eventCounts struct {
 	steps, requests, appends, appendBytes int64
 }
 
-func (c metrics) Starting(m *cluster.Machine, _ *broker.Config) { c.processes[m.Index] = &delivered{} }
+func (c metricsChecker) Starting(m *cluster.Machine, _ *broker.Config) {
+	c.processes[m.Index] = &eventCounts{}
+}
 
-func (c metrics) Stepped(m *cluster.Machine, ev broker.Event) {
-	d := c.processes[m.Index]
+func (c metricsChecker) Stepped(m *cluster.Machine, ev broker.Event) {
+	counts := c.processes[m.Index]
 	switch ev := ev.(type) {
 	case broker.Request:
-		d.requests++
+		counts.requests++
 	case broker.JobDone:
 		if j, ok := ev.Job.(job.Append); ok && !ev.Early && ev.Err == nil {
-			d.appends++
+			counts.appends++
 			for _, b := range j.Batches {
-				d.appendBytes += int64(len(b))
+				counts.appendBytes += int64(len(b))
 			}
 		}
 	}
-	if d.steps++; d.steps%max(sampleEvery, c.SweepEvery()) == 1 { // the first may find the node recovering
-		c.compare(m, d)
+	counts.steps++
+	if counts.steps%max(sampleEvery, c.FullCheckInterval()) == 1 { // the first may find the node recovering
+		c.compare(m, counts)
 	}
 }
 
-// compare checks a sample of a node's telemetry against the counts in d, and against itself. A check that
-// a is at most b is written as equal(what, max(0, a-b), 0).
-func (c metrics) compare(m *cluster.Machine, d *delivered) {
+// compare checks a sample of a node's telemetry against the event counts, and against itself.
+func (c metricsChecker) compare(m *cluster.Machine, counts *eventCounts) {
 	equal := func(what string, got, want int64) {
 		if got != want {
 			c.Check.Violate("metrics are accurate", "%s reports %d %s, want %d", m.Name, got, what, want)
 		}
 	}
-	s := m.Node.Sample(telemetry.Full)
+	atMost := func(what string, got, limit int64) { equal(what, max(0, got-limit), 0) }
+
+	sample := m.Node.Sample(telemetry.Full)
 	var requests, sizeBytes int64
-	for _, r := range s.Requests {
+	for _, r := range sample.Requests {
 		requests += r.Count
-		equal("responses without a request", max(0, r.Latency.Count-r.Count), 0)
+		atMost("responses without a request", r.Latency.Count, r.Count)
 	}
-	for _, t := range s.Topics {
+	for _, t := range sample.Topics {
 		sizeBytes += t.SizeBytes
 	}
-	equal("requests", requests, d.requests)
-	equal("appends", s.Disk.Appends.Count, d.appends)
-	equal("appended bytes", s.Disk.AppendBytes, d.appendBytes)
-	equal("bytes in topics", sizeBytes, s.Replicas.SizeBytes)
+	equal("requests", requests, counts.requests)
+	equal("appends", sample.Disk.Appends.Count, counts.appends)
+	equal("appended bytes", sample.Disk.AppendBytes, counts.appendBytes)
+	equal("bytes in topics", sizeBytes, sample.Replicas.SizeBytes)
 	if !m.Serving() {
 		return
 	}
 	var leaders, underReplicated int64
-	for p := range s.Image.PartitionsOf(s.Node) {
-		if p.Leader == s.Node {
-			if leaders++; len(p.ISR) < len(p.Replicas)-len(p.Adding) {
+	for p := range sample.Image.PartitionsOf(sample.Node) {
+		if p.Leader == sample.Node {
+			leaders++
+			if len(p.ISR) < len(p.Replicas)-len(p.Adding) {
 				underReplicated++
 			}
 		}
 	}
 	// A leader may learn of a change before its image does, so these are upper bounds.
-	equal("excess leaders", max(0, int64(s.Replicas.Leaders)-leaders), 0)
-	equal("excess under-replicated partitions", max(0, int64(s.Replicas.UnderReplicated)-underReplicated), 0)
+	atMost("excess leaders", int64(sample.Replicas.Leaders), leaders)
+	atMost("excess under-replicated partitions", int64(sample.Replicas.UnderReplicated), underReplicated)
 }

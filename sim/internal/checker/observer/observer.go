@@ -27,18 +27,18 @@ func (base) Finish(*history.History) {}
 func Attach(c *cluster.Cluster) []Checker {
 	b := base{Cluster: c}
 	all := []Checker{
-		newReachability(b),
-		handover{b},
-		newHealthReports(b),
-		openFiles{b},
-		metrics{b, map[int]*delivered{}},
-		&placement{base: b},
-		newDemotion(b),
-		dataDirectory{b},
-		directories{b},
-		newCompression(b),
-		linearizable{b},
-		newSalvage(b),
+		newReachabilityTracker(b),
+		handoverChecker{b},
+		newHealthChecker(b),
+		openFilesChecker{b},
+		metricsChecker{b, map[int]*eventCounts{}},
+		&cordonChecker{base: b},
+		newDemotionChecker(b),
+		dataDirChecker{b},
+		dirAssignmentChecker{b},
+		newCompressionChecker(b),
+		linearizabilityChecker{b},
+		newSalvageChecker(b),
 	}
 	for _, checker := range all {
 		c.Observers = append(c.Observers, checker)

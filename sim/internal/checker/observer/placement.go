@@ -7,9 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// placement checks that cordoned nodes, which an operator has excluded from replica placement,
+// cordonChecker checks that cordoned nodes, which an operator has excluded from replica placement,
 // get no new replicas.
-type placement struct {
+type cordonChecker struct {
 	base
 	previous metadata.Image
 }
@@ -17,12 +17,13 @@ type placement struct {
 // ImageChanged compares each newest image with the previous one. A node that is cordoned in both must
 // have no new replica. Images more than two log entries apart are not compared: with three, a cordon
 // could have been lifted, used and set again.
-func (c *placement) ImageChanged(m *cluster.Machine) {
+func (c *cordonChecker) ImageChanged(m *cluster.Machine) {
 	before, after := c.previous, m.Node.Image()
 	if after.Offset() <= before.Offset() {
 		return
 	}
-	if c.previous = after; after.Offset()-before.Offset() > 2 {
+	c.previous = after
+	if after.Offset()-before.Offset() > 2 {
 		return
 	}
 	for b := range after.Brokers() {

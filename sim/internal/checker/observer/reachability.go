@@ -11,23 +11,25 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// reachability tells the replication checker when the cluster has been free of faults for so
+// reachabilityTracker tells the replication checker when the cluster has been free of faults for so
 // long that fencing a broker or shrinking an ISR would be a bug. It makes no check of its own.
-type reachability struct {
+type reachabilityTracker struct {
 	base
 	term      quorum.Term // of the latest controller
 	termStart clock.Instant
 }
 
-func newReachability(b base) *reachability {
-	c := &reachability{base: b}
-	c.Check.Heard, c.Check.Peace = c.heartbeatsArrived, c.undisturbed
+func newReachabilityTracker(b base) *reachabilityTracker {
+	c := &reachabilityTracker{base: b}
+	c.Check.Heard = c.heartbeatsArrived
+	c.Check.Peace = c.undisturbed
 	return c
 }
 
-func (c *reachability) Stepped(m *cluster.Machine, _ broker.Event) {
+func (c *reachabilityTracker) Stepped(m *cluster.Machine, _ broker.Event) {
 	if q := m.Node.Quorum(); q != nil && q.Leading() && q.Leader().Term > c.term {
-		c.term, c.termStart = q.Leader().Term, c.Kernel.Now()
+		c.term = q.Leader().Term
+		c.termStart = c.Kernel.Now()
 	}
 }
 
@@ -35,27 +37,29 @@ func (c *reachability) Stepped(m *cluster.Machine, _ broker.Event) {
 // node has had no fault, under one controller, for longer than the session timeout. A paused
 // controller receives nothing, so if another node was paused recently, only the time before that
 // counts.
-func (c *reachability) heartbeatsArrived(node metadata.NodeID) bool {
+func (c *reachabilityTracker) heartbeatsArrived(node metadata.NodeID) bool {
 	const (
-		backlog = 2 * time.Second // to read what arrived during a pause
-		commit  = 3 * time.Second // to commit a decision
+		backlogTime = 2 * time.Second // to read what arrived during a pause
+		commitTime  = 3 * time.Second // to commit a decision
 	)
-	m, now := c.Machine(node), c.Kernel.Now()
+	m := c.Machine(node)
+	now := c.Kernel.Now()
 	until := now
 	for _, other := range c.Machines {
-		if other != m && other.PausedUntil.Add(backlog) > now {
+		if other != m && other.PausedUntil.Add(backlogTime) > now {
 			until = min(until, other.PausedAt)
 		}
 	}
-	// The session timeout gets a tenth more for clock drift.
-	return healthy(m) && until.Sub(max(m.DisturbedUntil, c.termStart)) > cluster.Millis(c.Config.SessionMillis)*11/10+commit
+	faultFree := until.Sub(max(m.DisturbedUntil, c.termStart))
+	sessionTimeout := cluster.Millis(c.Config.SessionMillis) * 11 / 10 // a tenth more for clock drift
+	return isHealthy(m) && faultFree > sessionTimeout+commitTime
 }
 
 // undisturbed reports whether every follower has had time to catch up.
-func (c *reachability) undisturbed() bool {
+func (c *reachabilityTracker) undisturbed() bool {
 	return !slices.ContainsFunc(c.Machines, func(m *cluster.Machine) bool {
-		return !healthy(m) || c.Kernel.Now().Sub(m.DisturbedUntil) < cluster.SettleTime
+		return !isHealthy(m) || c.Kernel.Now().Sub(m.DisturbedUntil) < cluster.SettleTime
 	})
 }
 
-func healthy(m *cluster.Machine) bool { return m.Serving() && !m.Stopping && !m.Paused() }
+func isHealthy(m *cluster.Machine) bool { return m.Serving() && !m.Stopping && !m.Paused() }

@@ -42,21 +42,25 @@ func serveSalvaged(disk *simdisk.Disk, cfg broker.Config, wall record.Timestamp,
 			err = fmt.Errorf("the node panics: %v", p)
 		}
 	}()
-	h, store := &isolatedHost{wall: wall}, job.NewHolder(disk, storage.DefaultConfig())
+	host := &isolatedHost{wall: wall}
+	store := job.NewHolder(disk, storage.DefaultConfig())
 	cfg.Monitor = health.Options{}
-	node := broker.New(cfg, broker.Env{Clock: h, Disk: h, Network: h, Log: h, Rand: rand.New(rand.NewPCG(1, 1)), Stop: func(reason error) {
-		err = errors.Join(errors.New("the node stops"), reason)
-	}})
+	node := broker.New(cfg, broker.Env{
+		Clock: host, Disk: host, Network: host, Log: host,
+		Rand: rand.New(rand.NewPCG(1, 1)),
+		Stop: func(reason error) { err = errors.Join(errors.New("the node stops"), reason) },
+	})
+
 	ready := false
 	// Step the node until it is ready and has no disk job left. Run its jobs one at a time, and when
 	// there is none, advance the clock to its next timer.
-	for steps := 0; steps < maxStartSteps && err == nil && (!ready || len(h.jobs) > 0); steps++ {
-		if len(h.jobs) == 0 {
-			h.now = max(h.now, node.NextWake())
+	for steps := 0; steps < maxStartSteps && err == nil && (!ready || len(host.jobs) > 0); steps++ {
+		if len(host.jobs) == 0 {
+			host.now = max(host.now, node.NextWake())
 			node.Step(broker.Wake{})
 		} else {
-			result := job.Run(store, h.jobs[:1])[0]
-			h.jobs = h.jobs[1:]
+			result := job.Run(store, host.jobs[:1])[0]
+			host.jobs = host.jobs[1:]
 			node.Step(broker.JobDone{Result: result})
 		}
 		_, ready = node.Ready()
@@ -67,10 +71,11 @@ func serveSalvaged(disk *simdisk.Disk, cfg broker.Config, wall record.Timestamp,
 	if !ready {
 		return errors.New("the node does not become ready")
 	}
-	for _, s := range node.Table().Status() {
-		i := slices.IndexFunc(plan.Logs, func(l storage.SalvagedLog) bool { return l.ID == s.Log })
-		if s.Damage != nil || !s.Leads || i >= 0 && s.HighWatermark < plan.Logs[i].End {
-			return fmt.Errorf("%s-%d has high watermark %d, leads=%t, corruption=%v", s.Topic, s.Log.Partition, s.HighWatermark, s.Leads, s.Damage)
+	for _, status := range node.Table().Status() {
+		i := slices.IndexFunc(plan.Logs, func(l storage.SalvagedLog) bool { return l.ID == status.Log })
+		belowPlannedEnd := i >= 0 && status.HighWatermark < plan.Logs[i].End
+		if status.Damage != nil || !status.Leads || belowPlannedEnd {
+			return fmt.Errorf("%s-%d has high watermark %d, leads=%t, corruption=%v", status.Topic, status.Log.Partition, status.HighWatermark, status.Leads, status.Damage)
 		}
 	}
 	return nil

@@ -11,25 +11,25 @@ import (
 
 // fixture is a checker and the names of the rules that it reported.
 type fixture struct {
-	*ownership.Judge
+	*ownership.Checker
 	found []string
 }
 
 func newFixture() *fixture {
 	f := &fixture{}
-	f.Judge = ownership.New(func(check, _ string, _ ...any) { f.found = append(f.found, check) }, func() bool { return false })
+	f.Checker = ownership.New(func(check, _ string, _ ...any) { f.found = append(f.found, check) }, func() bool { return false })
 	return f
 }
 
 func (f *fixture) holds(m ownership.Member, generation int32, seconds int, partitions ...int32) {
-	f.Holds(m, told(generation, seconds), partitions)
+	f.Assigned(m, told(generation, seconds), partitions)
 }
 
 func second(n int) clock.Instant { return clock.Instant(0).Add(time.Duration(n) * time.Second) }
 
 // told returns a response to a request that was sent one second earlier.
-func told(generation int32, seconds int) ownership.Told {
-	return ownership.Told{Generation: generation, Asked: second(seconds - 1), Heard: second(seconds), Lasts: 10 * time.Second}
+func told(generation int32, seconds int) ownership.Confirmation {
+	return ownership.Confirmation{Generation: generation, Asked: second(seconds - 1), Heard: second(seconds), Lasts: 10 * time.Second}
 }
 
 var (
@@ -47,12 +47,12 @@ func TestOwnershipRules(t *testing.T) {
 	}{
 		"given up before": {func(f *fixture) {
 			f.holds(a, 1, 1, 0, 1)
-			f.Drops(a, []int32{1})
+			f.Revoking(a, []int32{1})
 			f.holds(b, 2, 2, 1)
 		}, nil},
 		"not given up": {func(f *fixture) {
 			f.holds(a, 1, 1, 0, 1)
-			f.Drops(a, []int32{0})
+			f.Revoking(a, []int32{0})
 			f.holds(b, 2, 2, 1)
 		}, []string{"a partition has one owner"}},
 		"out by the fastest clock": {func(f *fixture) {
@@ -64,7 +64,7 @@ func TestOwnershipRules(t *testing.T) {
 			f.holds(b, 2, 8, 0)
 		}, []string{"a partition has one owner"}},
 		"heard of too late to be certain of": {func(f *fixture) {
-			f.Holds(a, ownership.Told{Generation: 1, Asked: second(0), Heard: second(20), Lasts: 10 * time.Second}, []int32{0})
+			f.Assigned(a, ownership.Confirmation{Generation: 1, Asked: second(0), Heard: second(20), Lasts: 10 * time.Second}, []int32{0})
 			f.holds(b, 2, 21, 0)
 		}, nil},
 		"twice in one generation": {func(f *fixture) {
@@ -87,11 +87,11 @@ func TestOwnershipRules(t *testing.T) {
 		"an instance under the id that it had, asked before": {func(f *fixture) {
 			f.holds(s1, 1, 1, 0)
 			f.holds(s2, 1, 3, 0)
-			f.Holds(s1, ownership.Told{Generation: 1, Asked: second(2), Heard: second(5), Lasts: time.Second}, []int32{0})
+			f.Assigned(s1, ownership.Confirmation{Generation: 1, Asked: second(2), Heard: second(5), Lasts: time.Second}, []int32{0})
 		}, nil},
 		"a restarted static member may have lost its partitions": {func(f *fixture) {
 			f.holds(s1, 1, 1, 0)
-			f.Replaces(s2)
+			f.RejoiningStatic(s2)
 			f.holds(a, 2, 3, 0)
 		}, nil},
 		"back to an older generation": {func(f *fixture) {
@@ -100,10 +100,10 @@ func TestOwnershipRules(t *testing.T) {
 		}, []string{"generations are monotonic"}},
 		"back to an older generation, of a group that was forgotten": {func(f *fixture) {
 			f.holds(a, 3, 1, 0)
-			f.Commits(a, told(3, 1), 0, second(2))
+			f.CommitAccepted(a, told(3, 1), 0, second(2))
 			f.holds(a, 1, 30, 0)
 			f.holds(b, 2, 60, 0)
-			f.Commits(b, told(2, 60), 0, second(61))
+			f.CommitAccepted(b, told(2, 60), 0, second(61))
 		}, nil},
 		"back to an older generation in another protocol": {func(f *fixture) {
 			f.holds(mixed, 3, 1, 0)
@@ -111,36 +111,36 @@ func TestOwnershipRules(t *testing.T) {
 		}, []string{"generations are monotonic"}},
 		"back to an older generation, after everybody gave up what they had": {func(f *fixture) {
 			f.holds(a, 3, 1, 0)
-			f.Drops(a, []int32{0})
+			f.Revoking(a, []int32{0})
 			f.holds(a, 2, 5, 0)
 		}, []string{"generations are monotonic"}},
 		"thrown out in time": {func(f *fixture) {
 			f.holds(a, 3, 1, 0)
-			f.Expelled(a, told(3, 1), second(10), "so")
+			f.Evicted(a, told(3, 1), second(10), "so")
 		}, nil},
 		"thrown out too soon": {func(f *fixture) {
 			f.holds(a, 3, 1, 0)
-			f.Expelled(a, told(3, 1), second(8), "so")
+			f.Evicted(a, told(3, 1), second(8), "so")
 		}, []string{"live members are not evicted"}},
 		"a commit of the owner before": {func(f *fixture) {
 			f.holds(a, 1, 1, 0)
 			f.holds(b, 2, 20, 0)
-			f.Commits(a, told(1, 1), 0, second(21))
+			f.CommitAccepted(a, told(1, 1), 0, second(21))
 		}, []string{"former owners cannot commit"}},
 		"the previous owner commits before the next one has its assignment": {func(f *fixture) {
 			f.holds(a, 1, 1, 0)
 			f.holds(b, 2, 20, 0)
-			f.Commits(a, told(1, 1), 0, second(19))
+			f.CommitAccepted(a, told(1, 1), 0, second(19))
 		}, nil},
 		"commits in turn": {func(f *fixture) {
 			f.holds(a, 1, 1, 0)
-			f.Commits(a, told(1, 1), 0, second(2))
+			f.CommitAccepted(a, told(1, 1), 0, second(2))
 			f.holds(b, 2, 20, 0)
-			f.Commits(b, told(2, 20), 0, second(21))
+			f.CommitAccepted(b, told(2, 20), 0, second(21))
 			f.holds(b, 2, 24, 0)
-			f.Commits(b, told(2, 24), 0, second(25))
+			f.CommitAccepted(b, told(2, 24), 0, second(25))
 			f.holds(a, 3, 40, 0)
-			f.Commits(a, told(3, 40), 0, second(41))
+			f.CommitAccepted(a, told(3, 40), 0, second(41))
 		}, nil},
 	} {
 		f := newFixture()

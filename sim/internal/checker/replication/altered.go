@@ -14,130 +14,154 @@ import (
 
 // This file handles altered nodes: those whose files a fault has rolled back, truncated, removed or
 // changed. Such a node may restart with any earlier or shorter log, which its replica models cannot
-// predict. So the checker remembers every batch that was ever written to a partition (remember). When the
-// node recovers, it rebuilds each replica model from those batches (relearn), and requires only that the
-// log holds no others. Every invariant about leaders and committed records still applies.
+// predict. So the checker records every batch that was ever written to a partition (recordWritten). When the
+// node recovers, it rebuilds each replica model from those batches (rebuildModel), and requires only that
+// the log holds no others. Every invariant about leaders and committed records still applies.
 
-// written is a batch that was submitted to some replica. durable is set once a replica has completed the
+// writtenBatch is a batch that was submitted to some replica. durable is set once a replica has completed the
 // append or recovered the batch.
-type written struct {
-	entry
+type writtenBatch struct {
+	batchEntry
 	durable bool
 }
 
-// Altered records that a node's files were altered. It marks each replica as unknown, because its model no
-// longer describes the disk, and as incomplete, because it may lack committed records.
-func (c *Checker) Altered(node int) {
-	n := c.nodes[node]
-	n.altered, n.lost = true, lostUnreported
+// FilesAltered records that a node's files were altered. The models of its replicas no longer describe
+// the disk, and the replicas may lack committed records.
+func (c *Checker) FilesAltered(nodeIndex int) {
+	node := c.nodes[nodeIndex]
+	node.altered = true
+	node.dataLoss = lostUnreported
 	c.Losses++
 	// Forget the node's votes for itself. They may be gone from its disk, and no other node need have heard
 	// of the candidacy, so the node cannot be blamed for voting again in that term.
 	maps.DeleteFunc(c.votes, func(v quorum.Vote, candidate uint64) bool {
-		return candidate == v.Voter && metadata.NodeID(v.Node()) == n.id
+		return candidate == v.Voter && metadata.NodeID(v.Node()) == node.id
 	})
-	for _, l := range n.replicas { //pawl:unordered entries are independent
-		l.unknown, l.incomplete = true, true
+	for _, replica := range node.replicas { //pawl:unordered entries are independent
+		replica.modelInvalid, replica.mayLackCommitted = true, true
 	}
 }
 
-// WasAltered reports whether Altered was called for a node's present disk.
-func (c *Checker) WasAltered(node int) bool { return c.nodes[node].altered }
+// WasAltered reports whether FilesAltered was called for a node's present disk.
+func (c *Checker) WasAltered(nodeIndex int) bool { return c.nodes[nodeIndex].altered }
 
-// SingleCopy records that a partition has min.insync.replicas=1 or allows unclean elections. The controller
+// AllowSingleCopy records that a partition has min.insync.replicas=1 or allows unclean elections. The controller
 // may then elect a restarted replica without comparing its log with the others, so the election of an
 // altered replica may lose committed records.
-func (c *Checker) SingleCopy(p history.Partition) { c.singleCopy[p] = true }
+func (c *Checker) AllowSingleCopy(p history.Partition) { c.singleCopyAllowed[p] = true }
 
-// onlyCopyAltered reports whether a SingleCopy partition is led by a replica whose files were
-// altered, and which may therefore lack committed records.
-func (c *Checker) onlyCopyAltered(name history.Partition, p *metadata.Partition) bool {
-	return c.singleCopy[name] && p.Leader != metadata.NoNode &&
-		c.nodes[p.Leader-1].replica(storage.LogID{Topic: p.Topic, Partition: p.Index}).incomplete
+// leaderIsAlteredOnlyCopy reports whether a partition that may have a single copy is led by a replica whose
+// files were altered, and which may therefore lack committed records.
+func (c *Checker) leaderIsAlteredOnlyCopy(name history.Partition, p *metadata.Partition) bool {
+	if !c.singleCopyAllowed[name] || p.Leader == metadata.NoNode {
+		return false
+	}
+	leader := c.nodes[p.Leader-1]
+	return leader.replica(storage.LogID{Topic: p.Topic, Partition: p.Index}).mayLackCommitted
 }
 
 // checkTruncation checks that a follower that drops its records from the offset from on keeps all those
 // between its own log start and high watermark. It knows that they are committed, so it must keep them even
 // if its leader has lost them. The check is skipped while an earlier truncation is pending, and for a
 // partition that may lose committed records through unclean elections or unsynced appends.
-func (c *Checker) checkTruncation(n *node, id storage.LogID, from record.Offset) {
-	l := n.replica(id)
-	if p := l.name(id); max(from, l.logStart) < l.highWatermark && len(l.truncations) == 0 && !c.uncleanAllowed[p] && !c.unsynced[p] {
-		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d", p, n.id, from, l.highWatermark)
+func (c *Checker) checkTruncation(node *nodeState, id storage.LogID, from record.Offset) {
+	replica := node.replica(id)
+	p := replica.name(id)
+	dropsCommitted := max(from, replica.logStart) < replica.highWatermark
+	mayLoseCommitted := c.uncleanAllowed[p] || c.unsyncedAllowed[p]
+	if dropsCommitted && len(replica.truncations) == 0 && !mayLoseCommitted {
+		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d", p, node.id, from, replica.highWatermark)
 	}
 }
 
-// remember records batches by leader epoch and offset, so that relearn can identify them. A batch that
-// was only submitted does not replace a durable one.
-func (t *partitionModel) remember(entries []entry, durable bool) {
+// recordWritten records batches by leader epoch and offset, so that rebuildModel can identify them. A
+// batch that was only submitted does not replace a durable one.
+func (t *partitionModel) recordWritten(entries []batchEntry, durable bool) {
 	for _, e := range entries {
-		if at := (batchKey{e.epoch, e.base}); durable || !t.written[at].durable {
-			t.written[at] = written{e, durable}
+		key := batchKey{e.epoch, e.base}
+		if durable || !t.written[key].durable {
+			t.written[key] = writtenBatch{e, durable}
 		}
 	}
 }
 
-// relearn replaces the model of an altered replica by the log that recovery has found. It
-// identifies each batch by its leader epoch and offset among those that were ever written, and
-// recomputes the chain hashes (see entry).
-func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
-	t, l, start, end := c.partition(id), n.replica(id), view.Start(), view.End()
-	epochs := view.Epochs()
-	// batchAt returns the written batch that holds an offset. It takes the leader epoch from the
-	// recovered log. The batch must begin at the offset, unless the offset is the log start.
-	batchAt := func(offset record.Offset) (entry, bool) {
-		i, found := slices.BinarySearchFunc(epochs, offset, func(e storage.EpochStart, o record.Offset) int { return cmp.Compare(e.Start, o) })
-		if !found {
-			i = max(i-1, 0)
-		}
-		for base := offset; i < len(epochs) && base >= 0; base-- { // the log start may be within a batch
-			if w, ok := t.written[batchKey{epochs[i].Epoch, base}]; ok {
-				w.unsynced, w.visible = false, false
-				return w.entry, w.id.next > offset && (base == offset || offset == start)
-			}
-		}
-		return entry{}, false
+// writtenBatchAt returns the written batch that holds an offset of a recovered log. It takes the leader
+// epoch from that log's epochs. The batch must begin at the offset, unless the offset is the log start.
+func (t *partitionModel) writtenBatchAt(offset, logStart record.Offset, epochs []storage.EpochStart) (batchEntry, bool) {
+	i, found := slices.BinarySearchFunc(epochs, offset, func(e storage.EpochStart, o record.Offset) int {
+		return cmp.Compare(e.Start, o)
+	})
+	if !found {
+		i = max(i-1, 0)
 	}
+	if i >= len(epochs) {
+		return batchEntry{}, false
+	}
+	for base := offset; base >= 0; base-- { // the log start may be within a batch
+		if w, ok := t.written[batchKey{epochs[i].Epoch, base}]; ok {
+			w.unsynced, w.visible = false, false
+			return w.batchEntry, w.id.next > offset && (base == offset || offset == logStart)
+		}
+	}
+	return batchEntry{}, false
+}
+
+// rebuildModel replaces the model of an altered replica by the log that recovery has found. It
+// identifies each batch by its leader epoch and offset among those that were ever written, and
+// recomputes the chain hashes (see batchEntry).
+func (c *Checker) rebuildModel(node *nodeState, id storage.LogID, view storage.View) {
+	model := c.partitionModel(id)
+	replica := node.replica(id)
+	start, end := view.Start(), view.End()
+	epochs := view.Epochs()
+
 	// Compare the log with the committed records of its era: the span of leader epochs between
 	// two unclean elections.
-	l.era = 0
+	replica.era = 0
 	if len(epochs) > 0 {
-		l.era = t.eraOf(epochs[len(epochs)-1].Epoch)
+		replica.era = model.eraOf(epochs[len(epochs)-1].Epoch)
 	}
-	// first is the base offset of the log's first batch, which may be below the log start.
-	first := start
-	if e, ok := batchAt(start); ok && start < end {
-		first = e.base
+	firstBase := start // the first batch may begin below the log start
+	if e, ok := model.writtenBatchAt(start, start, epochs); ok && start < end {
+		firstBase = e.base
 	}
-	committed := t.eras[l.era].committed
+	committed := model.eras[replica.era].committed
 	// An empty log has no epoch, so it belongs to the newest era.
 	if start == end {
-		l.era = slices.Index(t.eras, t.newest())
-		committed = t.newest().committed
+		replica.era = slices.Index(model.eras, model.newestEra())
+		committed = model.newestEra().committed
 	}
-	// Build the new model g. The records before the log's first batch are gone, so assume that they were
+
+	// Build the new model. The records before the log's first batch are gone, so assume that they were
 	// the committed ones, and continue their chain hash.
-	g := logModel{start: first, origin: start, base: chainAt(committed, 0, first), compacted: c.model(id) != nil, relearned: start > 0}
+	rebuilt := logModel{start: firstBase, origin: start, chainBeforeFirst: chainAt(committed, 0, firstBase), compacted: c.cleanupModel(id) != nil, rebuiltFromFiles: start > 0}
 	// If start is inside a batch, that batch is committed[i-1]. Keep the chain hash before it, which
 	// logModel.add needs if the replica fetches that batch later.
-	if i, _ := find(committed, start); i > 1 {
-		g.beforeOrigin = committed[i-2].chain
+	if i, _ := findEntry(committed, start); i > 1 {
+		rebuilt.chainBeforeOrigin = committed[i-2].chain
 	}
-	for at := start; at < end; at = g.end() {
-		e, ok := batchAt(at)
+	for offset := start; offset < end; offset = rebuilt.end() {
+		e, ok := model.writtenBatchAt(offset, start, epochs)
 		if !ok {
-			c.Violate("a recovered log holds only written batches", "%s on node %d: offset %d of [%d, %d), epochs %v", l.name(id), n.id, at, start, end, epochs)
+			c.Violate("a recovered log holds only written batches", "%s on node %d: offset %d of [%d, %d), epochs %v", replica.name(id), node.id, offset, start, end, epochs)
 			return
 		}
-		e.chain = e.chainAfter(g.chain())
-		g.entries = append(g.entries, e)
+		e.chain = e.chainAfter(rebuilt.chain())
+		rebuilt.entries = append(rebuilt.entries, e)
 	}
-	g.start = start
+	rebuilt.start = start
+
 	// Adopt the new model, and discard what was known about the old log.
-	l.log, l.unknown, l.unsure = g, false, true
-	l.truncations, l.deleting, l.committed, l.logStart, l.hashedAt = nil, false, 0, 0, -1
-	// The replica may have lost the state of the producers that wrote below start (see Forgotten).
+	replica.log = rebuilt
+	replica.modelInvalid = false
+	replica.mayTruncateAgain = true
+	replica.truncations = nil
+	replica.deleting = false
+	replica.maxHighWatermark, replica.logStart = 0, 0
+	replica.hashedAt = -1
+	// The replica may have lost the state of the producers that wrote below start (see
+	// ProducerStateMayBeLost).
 	if start > 0 {
-		c.clientLog(l.name(id)).rebuilt = true
+		c.clientLog(replica.name(id)).replicaRebuilt = true
 	}
 }

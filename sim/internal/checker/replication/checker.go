@@ -24,9 +24,7 @@
 //     know of the loss, so the node may be in an ISR although it lacks committed records.
 //   - A job is in doubt if it failed but may still have changed the disk.
 //
-// Faults excuse some violations. Fields of Checker record them: Rotten (corruption on a running machine),
-// Dropped (pages lost by a failed sync), ReadErrors, Beyond (clock drift beyond the bound), Damage
-// (unrepairable partitions) and Gone (every copy destroyed).
+// Faults excuse some violations. The simulator records such faults in exported fields of Checker.
 package replication
 
 import (
@@ -72,70 +70,77 @@ func (v *Violation) Class() string {
 // producer ids. They compare each report with the earlier reports of all clients (clientLog), and with the
 // partition's committed batches.
 type Checker struct {
-	first      *Violation
-	clientLogs map[history.Partition]*clientLog
-	ids        map[record.ProducerID]record.ProducerEpoch // every producer id that was issued
-	nodes      []*node
+	firstViolation *Violation
+	clientLogs     map[history.Partition]*clientLog
+	producerIDs    map[record.ProducerID]record.ProducerEpoch // every producer id that was issued
+	nodes          []*nodeState
 
-	partitions     map[storage.LogID]*partitionModel
-	names          map[history.Partition]storage.LogID // the latest log with each name
-	uncleanAllowed map[history.Partition]bool          // unclean election is allowed; set by Lax
-	unsynced       map[history.Partition]bool          // appends are not synced; set by Loose
-	singleCopy     map[history.Partition]bool          // one replica may hold the only copy; set by SingleCopy
-	offsetsTopics  map[metadata.TopicID]bool           // the ids that __consumer_offsets has had
-	hashes         map[metadata.Offset]uint64          // of metadata images, by offset
-	newest         metadata.Image                      // the newest that any node has had
-	terms          map[quorum.Term]metadata.NodeID     // the Raft leader of each term
-	votes          map[quorum.Vote]uint64              // the candidate, by voter and term
+	partitions        map[storage.LogID]*partitionModel
+	logIDs            map[history.Partition]storage.LogID // the latest log with each name
+	uncleanAllowed    map[history.Partition]bool          // set by AllowUncleanElection
+	unsyncedAllowed   map[history.Partition]bool          // set by AllowUnsyncedAppends
+	singleCopyAllowed map[history.Partition]bool          // set by AllowSingleCopy
+	offsetsTopics     map[metadata.TopicID]bool           // the ids that __consumer_offsets has had
+	imageHashes       map[metadata.Offset]uint64          // by metadata offset
+	newestImage       metadata.Image                      // the newest that any node has had
+	raftLeaders       map[quorum.Term]metadata.NodeID     // by term
+	votes             map[quorum.Vote]uint64              // the candidate, by voter and term
 
-	lostOffset metadata.Offset // the last metadata offset of a lost quorum, or 0; set by QuorumLost
-	lostTerm   quorum.Term     // the last term of that quorum
+	lostQuorumOffset metadata.Offset // the last metadata offset of a lost quorum, or 0; set by QuorumLost
+	lostQuorumTerm   quorum.Term     // the last term of that quorum
 
-	modelled map[metadata.TopicID]bool // topics with retention or compaction
+	cleanupTopics map[metadata.TopicID]bool // topics with retention or compaction
 	// spaceWasLow says that some node has measured less free space than twice its disk reserve. Retention
 	// may then delete parts of segments.
 	spaceWasLow bool
 
-	changed []storage.LogID // if Incremental, the partitions that changed since Image last checked any
+	changedPartitions []storage.LogID // if Incremental, the partitions that changed since CheckImage last checked any
 
-	// Incremental makes Image check only the partitions that have changed.
+	// Incremental makes CheckImage check only the partitions that have changed.
 	Incremental bool
 	// Host is needed to check retention and compaction.
 	Host Host
-	// Say, if set, receives a description of every change of a partition.
+	// Say, if set, is a trace function that receives a description of every change of a partition.
 	Say func(string)
-	// Damage describes the unrepairable corruption of each partition. Such a partition may
-	// lose records, but must not serve others in their place. With more than one replica
-	// nothing is unrepairable.
-	Damage map[history.Partition]string
-	// Unclean counts unclean leader elections.
-	Unclean int64
-	// Shortened counts power losses that dropped the unsynced tail of a log, and Forgone
-	// the elections that lost committed records as a result.
-	Shortened, Forgone int64
-	// Losses counts the times that a node lost durable data.
-	Losses int64
 	// Heard, if set, reports whether a node's heartbeats must have reached the active
 	// controller in time.
 	Heard func(metadata.NodeID) bool
 	// Peace, if set, reports whether there has been no fault for long enough that every
 	// replica must have caught up.
 	Peace func() bool
-	// Beyond means that clocks exceeded the drift bound on which linearizable reads rely.
+
+	// The following fields record faults that excuse some violations.
+
+	// Damage describes the unrepairable corruption of each partition. Such a partition may
+	// lose records, but must not serve others in their place. With more than one replica
+	// nothing is unrepairable.
+	Damage map[history.Partition]string
+	// Beyond is set once clocks have exceeded the drift bound on which linearizable reads rely.
 	Beyond bool
-	// Rotten means that bits were flipped or sectors broken on a running machine, so bytes
+	// Rotten is set once bits were flipped or sectors broken on a running machine, so bytes
 	// may become corrupt after the node has verified them.
 	Rotten bool
 	// Changed lists the files whose durable bytes were changed on a running machine.
 	Changed []string
-	// Dropped means that a node read bytes to send that a failed sync may have dropped from
+	// Dropped is set once a node has read bytes to send that a failed sync may have dropped from
 	// the page cache, before it knew of the failure.
 	Dropped bool
-	// Gone means that simultaneous faults destroyed every electable copy of a partition.
+	// Gone is set once simultaneous faults have destroyed every electable copy of a partition.
 	Gone bool
-	// ReadErrors means that a read may have failed transiently. The node may then treat the
+	// ReadErrors is set once a read may have failed transiently. The node may then treat the
 	// log as corrupt until it restarts.
 	ReadErrors bool
+
+	// The following fields are statistics.
+
+	// Unclean counts unclean leader elections.
+	Unclean int64
+	// Shortened counts power losses that dropped the unsynced tail of a log.
+	Shortened int64
+	// Forgone counts the elections that lost committed records because of such a power loss.
+	Forgone int64
+	// Losses counts the times that a node lost durable data.
+	Losses int64
 	// Replayed counts comparisons of group state with a replay of its log.
 	Replayed int64
 	// Refusals counts the sequence errors that producers received.
@@ -145,11 +150,11 @@ type Checker struct {
 // clientLog is what clients have observed of one partition.
 type clientLog struct {
 	batches            map[record.Offset]batchID // by base offset
-	acked              record.Offset             // everything below it was acknowledged or served
+	observedEnd        record.Offset             // everything below it was acknowledged or served
 	deleteRequested    record.Offset             // a client has requested deletion below it
 	deleteAllRequested bool                      // a client has requested deletion of all committed records
-	start              record.Offset             // a response has confirmed deletion below it
-	rebuilt            bool                      // a replica lost its early producer state; see Forgotten
+	confirmedStart     record.Offset             // a response has confirmed deletion below it
+	replicaRebuilt     bool                      // a replica lost its early producer state; see ProducerStateMayBeLost
 }
 
 // batchID distinguishes a batch from every other.
@@ -163,8 +168,8 @@ type batchID struct {
 	control  bool // a transaction marker
 }
 
-// identify returns the id that b has when it is stored at base.
-func identify(b record.Batch, base record.Offset) batchID {
+// batchIDOf returns the id that b has when it is stored at base.
+func batchIDOf(b record.Batch, base record.Offset) batchID {
 	return batchID{
 		next: base + record.Offset(b.LastOffsetDelta()) + 1, producer: b.ProducerID(), epoch: b.ProducerEpoch(),
 		sequence: b.BaseSequence(), crc: cleanup.Checksum(b), count: b.Count(), control: b.Control(),
@@ -174,51 +179,74 @@ func identify(b record.Batch, base record.Offset) batchID {
 // New returns a checker for a cluster of the given size.
 func New(nodes int) *Checker {
 	c := &Checker{
-		clientLogs: map[history.Partition]*clientLog{}, ids: map[record.ProducerID]record.ProducerEpoch{},
-		partitions: map[storage.LogID]*partitionModel{}, names: map[history.Partition]storage.LogID{}, modelled: map[metadata.TopicID]bool{},
-		uncleanAllowed: map[history.Partition]bool{}, unsynced: map[history.Partition]bool{}, singleCopy: map[history.Partition]bool{}, offsetsTopics: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
+		clientLogs:        map[history.Partition]*clientLog{},
+		producerIDs:       map[record.ProducerID]record.ProducerEpoch{},
+		partitions:        map[storage.LogID]*partitionModel{},
+		logIDs:            map[history.Partition]storage.LogID{},
+		cleanupTopics:     map[metadata.TopicID]bool{},
+		uncleanAllowed:    map[history.Partition]bool{},
+		unsyncedAllowed:   map[history.Partition]bool{},
+		singleCopyAllowed: map[history.Partition]bool{},
+		offsetsTopics:     map[metadata.TopicID]bool{},
+		imageHashes:       map[metadata.Offset]uint64{},
+		raftLeaders:       map[quorum.Term]metadata.NodeID{},
+		votes:             map[quorum.Vote]uint64{},
+		Damage:            map[history.Partition]string{},
 	}
 	for i := range nodes {
-		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), replicas: map[storage.LogID]*replicaState{},
-			unmodelled: map[logInDir]int{}, copies: map[logInDir]*storage.RecoveredLog{}, longerCopies: map[logInDir]bool{}})
+		c.nodes = append(c.nodes, &nodeState{
+			id:             metadata.NodeID(i + 1),
+			replicas:       map[storage.LogID]*replicaState{},
+			unmodelledJobs: map[logInDir]int{},
+			recoveredLogs:  map[logInDir]*storage.RecoveredLog{},
+			longerCopies:   map[logInDir]bool{},
+		})
 	}
 	return c
 }
 
-func (c *Checker) singleNode() bool { return len(c.nodes) == 1 }
+func (c *Checker) isSingleNode() bool { return len(c.nodes) == 1 }
+
+// mayBeCorrupt reports whether an injected fault may have changed the bytes of a node's files.
+func (c *Checker) mayBeCorrupt(node *nodeState) bool { return c.Rotten || node.altered }
+
+// filesWereChanged reports whether a fault has changed a file of a log on a running machine.
+func (c *Checker) filesWereChanged(id storage.LogID) bool {
+	return slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) })
+}
 
 // Violate records a violation, unless one is already recorded or a mutation test has disabled the check by
 // listing it in blind.
 func (c *Checker) Violate(check, format string, args ...any) {
-	if c.first == nil && !slices.Contains(blind, check) {
-		c.first = &Violation{check, fmt.Sprintf(format, args...), args}
+	if c.firstViolation == nil && !slices.Contains(blind, check) {
+		c.firstViolation = &Violation{Check: check, Text: fmt.Sprintf(format, args...), About: args}
 	}
 }
 
 // First returns the first violation, or nil.
-func (c *Checker) First() *Violation { return c.first }
+func (c *Checker) First() *Violation { return c.firstViolation }
 
 func (c *Checker) clientLog(p history.Partition) *clientLog {
-	l := c.clientLogs[p]
-	if l == nil {
-		l = &clientLog{batches: map[record.Offset]batchID{}}
-		c.clientLogs[p] = l
+	observed := c.clientLogs[p]
+	if observed == nil {
+		observed = &clientLog{batches: map[record.Offset]batchID{}}
+		c.clientLogs[p] = observed
 	}
-	return l
+	return observed
 }
 
 // Served checks a batch that a client fetched, and reports whether the client may use it.
-// It implements client.Watcher, as do the other client callbacks here and in deletion.go.
+// It implements kafka.Watcher, as do the other client callbacks here and in deletion.go.
 func (c *Checker) Served(p history.Partition, b record.Batch) bool {
 	if c.Model(p) != nil {
-		return c.servedModelled(p, b)
+		return c.checkServedAgainstModel(p, b)
 	}
 	base := b.BaseOffset()
-	if c.hasCorruptBaseOffset(p, base, identify(b, base)) {
+	if c.hasCorruptBaseOffset(p, base, batchIDOf(b, base)) {
 		assert.Reached("checker: batch served with a corrupt base offset")
 		return false
 	}
-	c.checkObserved("served", p, base, identify(b, base))
+	c.checkObserved("served", p, base, batchIDOf(b, base))
 	return true
 }
 
@@ -226,45 +254,48 @@ func (c *Checker) Served(p history.Partition, b record.Batch) bool {
 // offset, and a fault has changed its log's files. No CRC covers the base offset, so no
 // client could detect that.
 func (c *Checker) hasCorruptBaseOffset(p history.Partition, base record.Offset, b batchID) bool {
-	id := c.names[p]
-	t := c.partitions[id]
-	if t == nil || !slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) {
+	id := c.logIDs[p]
+	model := c.partitions[id]
+	if model == nil || !c.filesWereChanged(id) {
 		return false
 	}
-	return slices.ContainsFunc(t.eras, func(e *era) bool {
-		return slices.ContainsFunc(e.committed, func(was entry) bool {
+	for _, era := range model.eras {
+		for _, original := range era.committed {
 			// An id depends on the base offset only through next, so move that by the difference.
-			shifted := was.id
-			shifted.next += base - was.base
-			return was.base != base && shifted == b
-		})
-	})
+			shifted := original.id
+			shifted.next += base - original.base
+			if original.base != base && shifted == b {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Acked checks a batch that was acknowledged at base.
 func (c *Checker) Acked(p history.Partition, base record.Offset, b record.Batch) {
-	c.checkObserved("acknowledged", p, base, identify(b, base))
+	c.checkObserved("acknowledged", p, base, batchIDOf(b, base))
 }
 
 // checkCommitted checks that a batch that a client observed is committed, in the current era or an
 // earlier one. how is "served" or "acknowledged", for the message.
 func (c *Checker) checkCommitted(how string, p history.Partition, base record.Offset, b batchID) {
-	t := c.partitions[c.names[p]]
-	if t == nil {
+	model := c.partitions[c.logIDs[p]]
+	if model == nil {
 		return // no node has reported the partition yet
 	}
-	for _, e := range t.eras[:len(t.eras)-1] {
-		if i, ok := find(e.committed, base); ok && e.committed[i].id == b {
+	for _, era := range model.eras[:len(model.eras)-1] {
+		if i, ok := findEntry(era.committed, base); ok && era.committed[i].id == b {
 			return // committed before an unclean election
 		}
 	}
-	e := t.eras[len(t.eras)-1]
-	i, ok := find(e.committed, base)
+	era := model.eras[len(model.eras)-1]
+	i, ok := findEntry(era.committed, base)
 	switch {
 	case !ok:
-		c.Violate("clients see only committed records", "%s: %s [%d, %d), but the committed offset is %d", p, how, base, b.next, e.highWatermark)
-	case e.committed[i].id != b:
-		c.Violate("one batch per offset", "%s offset %d: committed is %+v, %s %+v", p, base, e.committed[i].id, how, b)
+		c.Violate("clients see only committed records", "%s: %s [%d, %d), but the committed offset is %d", p, how, base, b.next, era.highWatermark)
+	case era.committed[i].id != b:
+		c.Violate("one batch per offset", "%s offset %d: committed is %+v, %s %+v", p, base, era.committed[i].id, how, b)
 	}
 }
 
@@ -272,78 +303,79 @@ func (c *Checker) checkCommitted(how string, p history.Partition, base record.Of
 // records. After an unclean election an offset may hold different batches over time, so only the second
 // comparison is made.
 func (c *Checker) checkObserved(how string, p history.Partition, base record.Offset, b batchID) {
-	l := c.clientLog(p)
+	observed := c.clientLog(p)
 	if c.hadUncleanElection(p) {
 		c.checkCommitted(how, p, base, b)
 		return
 	}
-	if old, ok := l.batches[base]; ok && old != b {
+	if old, ok := observed.batches[base]; ok && old != b {
 		c.Violate("one batch per offset", "%s offset %d: was %+v, is now %s as %+v", p, base, old, how, b)
 		return
 	}
-	l.batches[base] = b
-	l.acked = max(l.acked, b.next)
+	observed.batches[base] = b
+	observed.observedEnd = max(observed.observedEnd, b.next)
 	c.checkCommitted(how, p, base, b)
 }
 
 // Spoiled reports that a client received bytes that are not a valid batch.
-func (c *Checker) Spoiled(p history.Partition, at record.Offset, what string) {
+func (c *Checker) Spoiled(p history.Partition, offset record.Offset, problem string) {
 	if !c.Rotten && !c.Dropped {
-		c.Violate("only produced records are served", "%s at %d: %s", p, at, what)
+		c.Violate("only produced records are served", "%s at %d: %s", p, offset, problem)
 	}
 }
 
 // OutOfRange checks an OFFSET_OUT_OF_RANGE response, which makes a consumer lose its
 // position. A node must never return it for an offset that clients have seen, however stale
 // the node is, unless the offset may have been deleted.
-func (c *Checker) OutOfRange(p history.Partition, at record.Offset) {
-	l := c.clientLog(p)
-	if known := l.acked; at <= known && at >= c.deletable(p) && c.Damage[p] == "" {
-		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d", p, at, known, c.deletable(p))
+func (c *Checker) OutOfRange(p history.Partition, offset record.Offset) {
+	observed := c.clientLog(p)
+	knownEnd := observed.observedEnd
+	if offset <= knownEnd && offset >= c.deletableOffset(p) && c.Damage[p] == "" {
+		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d", p, offset, knownEnd, c.deletableOffset(p))
 	}
 }
 
 // Known returns the end of the records that clients have seen or had acknowledged.
-func (c *Checker) Known(p history.Partition) record.Offset { return c.clientLog(p).acked }
+func (c *Checker) Known(p history.Partition) record.Offset { return c.clientLog(p).observedEnd }
 
-// Ends checks the end offset that a leader returned. known is the result of Known when the
+// Ends checks the end offset that a leader returned. knownEnd is the result of Known when the
 // request was sent.
-func (c *Checker) Ends(p history.Partition, known, end record.Offset) {
-	if end < known && !c.Beyond && !c.Gone && c.Damage[p] == "" {
-		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, known)
+func (c *Checker) Ends(p history.Partition, knownEnd, end record.Offset) {
+	if end < knownEnd && !c.Beyond && !c.Gone && c.Damage[p] == "" {
+		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, knownEnd)
 	}
 }
 
 // Severed checks a response that tells a consumer that the log was truncated, which also
 // makes it lose its position. Corruption excuses it, because no CRC covers a batch's leader
 // epoch.
-func (c *Checker) Severed(p history.Partition, at record.Offset) {
+func (c *Checker) Severed(p history.Partition, offset record.Offset) {
 	if !c.Rotten {
-		c.OutOfRange(p, at)
+		c.OutOfRange(p, offset)
 	}
 }
 
 // Missed reports that a lookup by timestamp did not find a record.
-func (c *Checker) Missed(p history.Partition, what string) {
+func (c *Checker) Missed(p history.Partition, problem string) {
 	if !c.Rotten && !c.Beyond && c.Damage[p] == "" {
-		c.Violate("timestamp lookups are correct", "%s: %s", p, what)
+		c.Violate("timestamp lookups are correct", "%s: %s", p, problem)
 	}
 }
 
 // Issued checks that a producer id was not issued before.
 func (c *Checker) Issued(id record.ProducerID, epoch record.ProducerEpoch) {
-	if before, ok := c.ids[id]; ok {
+	if before, ok := c.producerIDs[id]; ok {
 		c.Violate("producer ids are unique", "id %d was issued with epoch %d and again with %d", id, before, epoch)
 	}
-	c.ids[id] = epoch
+	c.producerIDs[id] = epoch
 }
 
 // Refused reports that a producer with correct sequence numbers received a sequence error.
-func (c *Checker) Refused(p history.Partition, what string) {
+func (c *Checker) Refused(p history.Partition, problem string) {
 	c.Refusals++
 	// Once a producer has expired, a delayed retry can set its sequence back.
 	if c.Damage[p] == "" && c.Host.ProducerExpiryMillis == 0 {
-		c.Violate("in-order sequences are accepted", "%s: %s", p, what)
+		c.Violate("in-order sequences are accepted", "%s: %s", p, problem)
 	}
 }
 
@@ -355,43 +387,47 @@ func (c *Checker) Finish() {
 	}
 }
 
-type producer struct {
+type producerKey struct {
 	id    record.ProducerID
 	epoch record.ProducerEpoch
 }
 
-// Forgotten reports whether the brokers may have lost the state of the producer that wrote
+// ProducerStateMayBeLost reports whether the brokers may have lost the state of the producer that wrote
 // an offset: the record may be deleted, and a replica was rebuilt from a later log start. A
 // retried batch may then be stored twice.
-func (c *Checker) Forgotten(p history.Partition, at record.Offset) bool {
-	return c.clientLog(p).rebuilt && at < c.deletable(p)
+func (c *Checker) ProducerStateMayBeLost(p history.Partition, offset record.Offset) bool {
+	return c.clientLog(p).replicaRebuilt && offset < c.deletableOffset(p)
 }
 
 // checkSequences checks the batches that clients have observed of a partition: they do not overlap, and
 // each producer's sequence numbers increase without repeats.
-func (c *Checker) checkSequences(p history.Partition, l *clientLog) {
-	next, last := map[producer]record.Sequence{}, map[producer]record.Offset{}
+func (c *Checker) checkSequences(p history.Partition, observed *clientLog) {
+	nextSequence := map[producerKey]record.Sequence{}
+	lastEnd := map[producerKey]record.Offset{}
 	end := record.Offset(0)
 	gapless := true // every batch up to here was observed
-	for _, base := range slices.Sorted(maps.Keys(l.batches)) {
-		b := l.batches[base]
+	for _, base := range slices.Sorted(maps.Keys(observed.batches)) {
+		batch := observed.batches[base]
 		if base < end {
 			c.Violate("batches do not overlap", "%s: a batch ends at %d, the next begins at %d", p, end, base)
 		}
 		gapless = gapless && base == end
-		end = b.next
-		if b.producer == record.NoProducer || b.control {
+		end = batch.next
+		if batch.producer == record.NoProducer || batch.control {
 			continue
 		}
-		id := producer{b.producer, b.epoch}
-		want, known := next[id]
-		forgotten := known && c.Forgotten(p, last[id]-1)
+
+		key := producerKey{batch.producer, batch.epoch}
+		want, known := nextSequence[key]
 		// A sequence must not go back. It must not skip ahead either, but that can be judged only if no
 		// batch so far went unobserved. Both are excused if the brokers may have lost or expired the
 		// producer's state since its previous batch.
-		if !forgotten && (b.sequence < want || gapless && b.sequence != want) && !(known && c.producerMayHaveExpired(p, last[id]-1, base)) {
-			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, id.id, id.epoch, b.sequence, want, known)
+		stateLost := known && c.ProducerStateMayBeLost(p, lastEnd[key]-1)
+		outOfOrder := batch.sequence < want || gapless && batch.sequence != want
+		if !stateLost && outOfOrder && !(known && c.producerMayHaveExpired(p, lastEnd[key]-1, base)) {
+			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, key.id, key.epoch, batch.sequence, want, known)
 		}
-		next[id], last[id] = b.sequence.Add(b.count), b.next
+		nextSequence[key] = batch.sequence.Add(batch.count)
+		lastEnd[key] = batch.next
 	}
 }

@@ -29,8 +29,8 @@ func TestWrongBaseOffsetIsExcusedOnlyByCorruption(t *testing.T) {
 		{"another batch", id, at(14, "b"), true, true},
 	} {
 		c := New(1)
-		c.names[p] = id
-		c.partition(id).eras[0].committed = []entry{newEntry(at(15, "a"))}
+		c.logIDs[p] = id
+		c.partitionModel(id).eras[0].committed = []batchEntry{newBatchEntry(at(15, "a"))}
 		c.Changed = []string{"logs/" + tc.changed.String() + ".00000000000000000000.0.log"}
 		if accepted := c.Served(p, tc.b); accepted != tc.accepted || (c.First() != nil) != tc.violation {
 			t.Errorf("%s: taken %t, %+v", tc.what, accepted, c.First())

@@ -18,11 +18,11 @@ import (
 // Replicas compact independently, so they may store the same batch in different forms. The model verifies
 // each form and maps it to its originals, which are the batches as their leader appended them. The
 // replication checks then use the originals, and so need not know about compaction. The model also checks
-// each decision of retention, and the segment files after each rewrite (audit).
+// each decision of retention, and the segment files after each rewrite (auditFiles).
 
-// checkLevel names the check that retention and compaction wait for the cluster feature level that
+// checkNameFeatureLevel names the check that retention and compaction wait for the cluster feature level that
 // introduces them.
-const checkLevel = "nothing expires before the upgrade"
+const checkNameFeatureLevel = "nothing expires before the upgrade"
 
 // Host gives the checker what only the simulator knows. Nodes are numbered from 0.
 type Host struct {
@@ -37,11 +37,11 @@ type Host struct {
 	ProducerExpiryMillis int64
 	// Clock bounds the time by which a correct node expires data.
 	Clock cleanup.Clock
-	// Level is the feature level as a running node knows it now.
+	// Level returns the feature level as a running node knows it now.
 	Level func(node int) metadata.FeatureLevel
-	// View is a running node's current view of a log.
+	// View returns a running node's current view of a log.
 	View func(node int, id storage.LogID) storage.View
-	// TopicConfig is a topic's configuration as a running node knows it now.
+	// TopicConfig returns a topic's configuration as a running node knows it now.
 	TopicConfig func(node int, id metadata.TopicID) metadata.TopicConfig
 	// ReadFile returns a file's content without a call to the node's disk.
 	ReadFile func(node int, name string) []byte
@@ -50,71 +50,72 @@ type Host struct {
 
 	// ReadFileIn replaces ReadFile.
 	ReadFileIn func(node int, dir job.Dir, name string) []byte
-	// AssignedDir is the disk that an image assigns to a replica, unless it is gone.
+	// AssignedDir returns the disk that an image assigns to a replica, unless it is gone.
 	AssignedDir func(node int, image metadata.Image, id storage.LogID) (job.Dir, bool)
-	// Image is a running node's metadata.
+	// Image returns a running node's metadata.
 	Image func(node int) metadata.Image
 }
 
 // Model returns the retention and compaction model of a partition, or nil if it has none.
-func (c *Checker) Model(p history.Partition) *cleanup.Log { return c.model(c.names[p]) }
+func (c *Checker) Model(p history.Partition) *cleanup.Log { return c.cleanupModel(c.logIDs[p]) }
 
-// model is Model for a log id. It creates the model on first use, and tells it whether the partition has
+// cleanupModel is Model for a log id. It creates the model on first use, and tells it whether the partition has
 // had an unclean election.
-func (c *Checker) model(id storage.LogID) *cleanup.Log {
-	if !c.modelled[id.Topic] {
+func (c *Checker) cleanupModel(id storage.LogID) *cleanup.Log {
+	if !c.cleanupTopics[id.Topic] {
 		return nil
 	}
-	t := c.partition(id)
-	if t.model == nil {
-		t.model = cleanup.New(c.Host.Clock)
+	partition := c.partitionModel(id)
+	if partition.cleanupLog == nil {
+		partition.cleanupLog = cleanup.New(c.Host.Clock)
 	}
-	t.model.Diverged = len(t.eras) > 1
-	return t.model
+	partition.cleanupLog.Diverged = len(partition.eras) > 1
+	return partition.cleanupLog
 }
 
 // producerMayHaveExpired reports whether a producer's batches at two offsets were appended far enough
 // apart for the leader to have forgotten it in between. Nine tenths of the expiry time are enough,
 // because the leader's clock may run fast.
 func (c *Checker) producerMayHaveExpired(p history.Partition, earlier, later record.Offset) bool {
-	m, expiry := c.Model(p), c.Host.ProducerExpiryMillis
-	return m != nil && expiry > 0 && m.MillisBetween(earlier, later) >= expiry*9/10
+	model := c.Model(p)
+	expiry := c.Host.ProducerExpiryMillis
+	return model != nil && expiry > 0 && model.MillisBetween(earlier, later) >= expiry*9/10
 }
 
-// report records a failure of the model's checks, if there is one.
-func (c *Checker) report(n *node, id storage.LogID, f *cleanup.Failure) {
-	if f != nil {
-		c.Violate(f.Check, "%s; %s on node %d", f.Text, n.replica(id).name(id), n.id)
+// reportFailure records a failure of the model's checks, if there is one.
+func (c *Checker) reportFailure(node *nodeState, id storage.LogID, failure *cleanup.Failure) {
+	if failure != nil {
+		c.Violate(failure.Check, "%s; %s on node %d", failure.Text, node.replica(id).name(id), node.id)
 	}
 }
 
-// misplaced reports whether b failed verification only because a fault has corrupted its base offset or
+// isMisplaced reports whether b failed verification only because a fault has corrupted its base offset or
 // leader epoch. The CRC covers neither, so the node could not have detected that.
-func (c *Checker) misplaced(id storage.LogID, b record.Batch) bool {
-	return slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) && c.model(id).Misplaced(b)
+func (c *Checker) isMisplaced(id storage.LogID, b record.Batch) bool {
+	return c.filesWereChanged(id) && c.cleanupModel(id).IsMisplaced(b)
 }
 
-// originals returns the batches of an append as their leaders wrote them. A follower may have fetched
+// originalBatches returns the batches of an append as their leaders wrote them. A follower may have fetched
 // compacted versions, in which case rewritten is true. It also verifies each fetched batch against the
 // model, and returns one that fails as it is.
-func (c *Checker) originals(n *node, j job.Append) (batches []record.Batch, rewritten bool) {
-	m := c.model(j.Log)
-	if m == nil || !j.Fetched {
+func (c *Checker) originalBatches(node *nodeState, j job.Append) (batches []record.Batch, rewritten bool) {
+	model := c.cleanupModel(j.Log)
+	if model == nil || !j.Fetched {
 		return j.Batches, false
 	}
 	for _, b := range j.Batches {
-		s, f := m.Verify(b)
-		if f != nil {
-			if !c.misplaced(j.Log, b) {
-				c.report(n, j.Log, f)
+		stored, failure := model.Verify(b)
+		if failure != nil {
+			if !c.isMisplaced(j.Log, b) {
+				c.reportFailure(node, j.Log, failure)
 			}
 			batches = append(batches, b)
 			continue
 		}
-		for _, original := range s.Originals {
+		for _, original := range stored.Originals {
 			batches = append(batches, original.Bytes)
 		}
-		rewritten = rewritten || s.Rewritten
+		rewritten = rewritten || stored.Rewritten
 	}
 	return batches, rewritten
 }
@@ -122,66 +123,72 @@ func (c *Checker) originals(n *node, j job.Append) (batches []record.Batch, rewr
 // isData reports whether a batch is not a transaction marker.
 func isData(b record.Batch) bool { return !b.Control() }
 
-// appending checks an append that a node has submitted, and records it as in flight. A leader's batches,
+// checkAppend checks an append that a node has submitted, and records it as in flight. A leader's batches,
 // which are those that were not fetched, also become originals in the cleanup model.
-func (c *Checker) appending(n *node, j job.Append) {
-	l := n.replica(j.Log)
+func (c *Checker) checkAppend(node *nodeState, j job.Append) {
+	replica := node.replica(j.Log)
 	// Once a disk's free space is below the reserve, a leader may append only transaction markers and
 	// records of internal topics.
-	if n.dirs[l.dir].full && !j.Fetched && l.topic != "" && !metadata.IsInternal(l.topic) && slices.ContainsFunc(j.Batches, isData) {
-		c.Violate("produce requests leave the disk reserve alone", "a full disk takes client data: %s on node %d", l.name(j.Log), n.id)
+	isUserTopic := replica.topic != "" && !metadata.IsInternal(replica.topic)
+	if node.dirs[replica.dir].belowReserve && !j.Fetched && isUserTopic && slices.ContainsFunc(j.Batches, isData) {
+		c.Violate("produce requests leave the disk reserve alone", "a full disk takes client data: %s on node %d", replica.name(j.Log), node.id)
 	}
-	if m := c.model(j.Log); m != nil && !j.Fetched {
+	if model := c.cleanupModel(j.Log); model != nil && !j.Fetched {
 		for _, b := range j.Batches {
-			c.report(n, j.Log, m.Append(b))
+			failure := model.Append(b)
+			c.reportFailure(node, j.Log, failure)
 		}
 	}
 	var rewritten bool
-	j.Batches, rewritten = c.originals(n, j)
-	l.log.compacted = l.log.compacted || rewritten
-	l.log.submitted(j.Batches, j.PageCache)
-	c.recordGroupRecords(&l.log, j)
-	c.partition(j.Log).remember(l.log.inFlight[len(l.log.inFlight)-len(j.Batches):], false)
+	j.Batches, rewritten = c.originalBatches(node, j)
+	replica.log.compacted = replica.log.compacted || rewritten
+	replica.log.submitAppend(j.Batches, j.PageCache)
+	c.recordGroupRecords(&replica.log, j)
+	submitted := replica.log.inFlight[len(replica.log.inFlight)-len(j.Batches):]
+	c.partitionModel(j.Log).recordWritten(submitted, false)
 }
 
-// servedModelled is Served for a partition with a model.
-func (c *Checker) servedModelled(p history.Partition, b record.Batch) bool {
-	s, f := c.Model(p).Verify(b)
-	if f != nil {
-		if !c.misplaced(c.names[p], b) {
-			c.Violate(f.Check, "%s; %s as served", f.Text, p)
+// checkServedAgainstModel is Served for a partition with a model.
+func (c *Checker) checkServedAgainstModel(p history.Partition, b record.Batch) bool {
+	stored, failure := c.Model(p).Verify(b)
+	if failure != nil {
+		if !c.isMisplaced(c.logIDs[p], b) {
+			c.Violate(failure.Check, "%s; %s as served", failure.Text, p)
 		}
 		return false
 	}
-	for _, original := range s.Originals {
+	for _, original := range stored.Originals {
 		base := original.Bytes.BaseOffset()
-		c.checkObserved("served", p, base, identify(original.Bytes, base))
+		c.checkObserved("served", p, base, batchIDOf(original.Bytes, base))
 	}
 	return true
 }
 
-// requireLevel checks that a node does not submit the retention or compaction job j before the cluster has
+// checkCleanupLevel checks that a node does not submit the retention or compaction job j before the cluster has
 // reached metadata.LevelCleanup.
-func (c *Checker) requireLevel(n *node, j job.Job) {
-	if c.Host.Level(n.index()) < metadata.LevelCleanup {
-		c.Violate(checkLevel, "a job at the base level: node %d submits %v", n.id, j)
+func (c *Checker) checkCleanupLevel(node *nodeState, j job.Job) {
+	if c.Host.Level(node.index()) < metadata.LevelCleanup {
+		c.Violate(checkNameFeatureLevel, "a job at the base level: node %d submits %v", node.id, j)
 	}
 }
 
-// expiring checks a job that raises a log start offset. Up to the model's Deletable offset that is always
+// checkRaiseStart checks a job that raises a log start offset. Up to the model's Deletable offset that is always
 // allowed. Beyond it no client has asked for the deletion, so the topic's retention settings must justify
 // it.
-func (c *Checker) expiring(n *node, j job.RaiseStart) {
-	m := c.model(j.Log)
-	if m == nil || j.Start <= m.Deletable {
+func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
+	model := c.cleanupModel(j.Log)
+	if model == nil || j.Start <= model.Deletable {
 		return
 	}
-	c.requireLevel(n, j)
-	view, retainedBytes := c.Host.View(n.index(), j.Log), int64(0)
+	c.checkCleanupLevel(node, j)
+	view := c.Host.View(node.index(), j.Log)
+	var retainedBytes int64
 	if c.spaceWasLow { // otherwise only whole segments expire by size
-		retainedBytes = c.bytesFrom(n, j.Log, view, j.Start)
+		retainedBytes = c.bytesFrom(node, j.Log, view, j.Start)
 	}
-	c.report(n, j.Log, m.Expire(j.Start, c.Host.TopicConfig(n.index(), j.Log.Topic), view, retainedBytes))
+	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
+	failure := model.Expire(j.Start, config, view, retainedBytes)
+	c.reportFailure(node, j.Log, failure)
 }
 
 // reserveChangeBytes is the most that a workload adds to the disk reserve.
@@ -189,100 +196,116 @@ const reserveChangeBytes = 2000
 
 // bytesFrom returns the size of a log from an offset on. For the segment that contains the offset, it
 // reads the file and subtracts the batches that end at or before the offset.
-func (c *Checker) bytesFrom(n *node, id storage.LogID, view storage.View, offset record.Offset) (size int64) {
+func (c *Checker) bytesFrom(node *nodeState, id storage.LogID, view storage.View, offset record.Offset) (size int64) {
 	files := view.Files()
-	for i, s := range slices.Collect(view.Segments()) {
-		if s.Next <= offset {
+	for i, segment := range slices.Collect(view.Segments()) {
+		if segment.Next <= offset {
 			continue
 		}
-		if size += s.Bytes; s.Base >= offset {
+		size += segment.Bytes
+		if segment.Base >= offset {
 			continue
 		}
-		for b, rest, err := record.Cut(c.readFile(n, id, files[i])); err == nil && b.NextOffset() <= offset; b, rest, err = record.Cut(rest) {
+		data := c.readFile(node, id, files[i])
+		for {
+			b, rest, err := record.Cut(data)
+			if err != nil || b.NextOffset() > offset {
+				break
+			}
 			size -= int64(len(b))
+			data = rest
 		}
 	}
 	return size
 }
 
-// compacting checks that a Compact or Swap job belongs to a compacted topic. A Compact job with a plan
+// checkCompaction checks that a Compact or Swap job belongs to a compacted topic. A Compact job with a plan
 // begins a new compaction pass, which is recorded in the model.
-func (c *Checker) compacting(n *node, id storage.LogID, j job.Job) {
-	c.requireLevel(n, j)
-	m, config := c.model(id), c.Host.TopicConfig(n.index(), id.Topic)
-	if m == nil || !config.Compact {
-		c.Violate(cleanup.CheckPolicy, "cleanup.policy does not include compact: %s on node %d: %v", n.replica(id).name(id), n.id, j)
+func (c *Checker) checkCompaction(node *nodeState, id storage.LogID, j job.Job) {
+	c.checkCleanupLevel(node, j)
+	model := c.cleanupModel(id)
+	config := c.Host.TopicConfig(node.index(), id.Topic)
+	if model == nil || !config.Compact {
+		c.Violate(cleanup.CheckPolicy, "cleanup.policy does not include compact: %s on node %d: %v", node.replica(id).name(id), node.id, j)
 		return
 	}
 	if step, ok := j.(job.Compact); ok && step.Plan != nil {
-		m.Compacting(config)
-		t := c.partition(id)
-		t.compactedAt = max(t.compactedAt, n.replica(id).logEnd)
+		model.BeginPass(config)
+		partition := c.partitionModel(id)
+		partition.compactedAt = max(partition.compactedAt, node.replica(id).logEnd)
 	}
 }
 
-// audit reads the segment files in a replica's view, checks them against the model, and returns their
+// auditFiles reads the segment files in a replica's view, checks them against the model, and returns their
 // content. It returns nil if there is no model, or if a file holds an invalid batch. The model may then
-// miss a removal that the files would have shown, so audit sets its Unobserved flag, which relaxes later
+// miss a removal that the files would have shown, so its Unobserved flag is set, which relaxes later
 // checks.
-func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *cleanup.Replica {
-	m, l := c.model(id), n.replica(id)
-	if m == nil {
+func (c *Checker) auditFiles(node *nodeState, id storage.LogID, view storage.View) *cleanup.Replica {
+	model := c.cleanupModel(id)
+	replica := node.replica(id)
+	if model == nil {
 		return nil
 	}
-	replica := &cleanup.Replica{Start: view.Start()}
+	content := &cleanup.Replica{Start: view.Start()}
 	segments := slices.Collect(view.Segments())
 	for i, name := range view.Files() {
-		data, size := c.readFile(n, id, name), segments[i].Bytes
+		data := c.readFile(node, id, name)
+		size := segments[i].Bytes
 		for size > 0 {
 			b, rest, err := record.Cut(data)
 			if err != nil {
 				// The file does not hold what the view says. That is excused if a pending truncation,
 				// start change or deletion may already have changed it, or if a fault may have destroyed
 				// its bytes.
-				if m.Unobserved = true; len(l.truncations)+len(l.log.pendingStarts) == 0 && !l.deleting && !n.dirs[l.dir].unsynced && !c.Rotten && !n.altered {
-					c.Violate(cleanup.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, n.id, err)
+				model.Unobserved = true
+				changePending := len(replica.truncations) > 0 || len(replica.log.pendingStarts) > 0 || replica.deleting
+				if !changePending && !node.dirs[replica.dir].unsyncedMayBeLost && !c.mayBeCorrupt(node) {
+					c.Violate(cleanup.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, node.id, err)
 				}
 				return nil
 			}
-			s, f := m.Verify(b)
-			if f != nil {
-				if m.Unobserved = true; !c.misplaced(id, b) {
-					c.report(n, id, f)
+			stored, failure := model.Verify(b)
+			if failure != nil {
+				model.Unobserved = true
+				if !c.isMisplaced(id, b) {
+					c.reportFailure(node, id, failure)
 				}
 				return nil
 			}
-			l.log.compacted = l.log.compacted || s.Rewritten
-			replica.Batches, data, size = append(replica.Batches, s), rest, size-int64(len(b))
+			replica.log.compacted = replica.log.compacted || stored.Rewritten
+			content.Batches = append(content.Batches, stored)
+			data = rest
+			size -= int64(len(b))
 		}
 	}
-	c.report(n, id, m.Audit(replica, view.Compaction().Clean))
-	return replica
+	c.reportFailure(node, id, model.Audit(content, view.Compaction().Clean))
+	return content
 }
 
-// swapped checks a log in which a compaction, a split or a repair has replaced segments. Its start and
+// checkSwap checks a log in which a compaction, a split or a repair has replaced segments. Its start and
 // end offsets must be unchanged, and its files must match the model.
-func (c *Checker) swapped(n *node, id storage.LogID, view storage.View) {
-	if l := n.replica(id); view.Start() != l.log.start || view.End() != l.log.end() {
-		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", l.name(id), n.id, l.log.start, l.log.end(), view.Start(), view.End())
+func (c *Checker) checkSwap(node *nodeState, id storage.LogID, view storage.View) {
+	if replica := node.replica(id); view.Start() != replica.log.start || view.End() != replica.log.end() {
+		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", replica.name(id), node.id, replica.log.start, replica.log.end(), view.Start(), view.End())
 	}
-	c.audit(n, id, view)
+	c.auditFiles(node, id, view)
 }
 
 // PendingCleanup audits a running node's replica of an idle partition, and describes
 // what retention or compaction has yet to do there. It returns "" if nothing is left.
-func (c *Checker) PendingCleanup(node int, id storage.LogID, leads bool) string {
-	view, config := c.Host.View(node, id), c.Host.TopicConfig(node, id.Topic)
-	if what := cleanup.PendingRetention(view, config); leads && what != "" {
-		return what
+func (c *Checker) PendingCleanup(nodeIndex int, id storage.LogID, isLeader bool) string {
+	view := c.Host.View(nodeIndex, id)
+	config := c.Host.TopicConfig(nodeIndex, id.Topic)
+	if pending := cleanup.PendingRetention(view, config); isLeader && pending != "" {
+		return pending
 	}
-	replica := c.audit(c.nodes[node], id, view)
+	content := c.auditFiles(c.nodes[nodeIndex], id, view)
 	switch {
-	case replica == nil || !config.Compact:
+	case content == nil || !config.Compact:
 		return ""
 	// Without max.compaction.lag.ms, compaction only has to keep the dirty ratio low.
 	case config.MaxCompactionLagMillis == math.MaxInt64:
 		return cleanup.PendingByRatio(view, config)
 	}
-	return replica.PendingCompaction()
+	return content.PendingCompaction()
 }

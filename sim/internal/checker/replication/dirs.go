@@ -20,9 +20,9 @@ import (
 
 // dirState is what the checker has observed of one data directory.
 type dirState struct {
-	logUnread bool // the latest process could not read a log during recovery
-	unsynced  bool // writes without a sync may have been lost
-	full      bool // the running process last measured less free space than the reserve
+	logUnread         bool // the latest process could not read a log during recovery
+	unsyncedMayBeLost bool // writes without a sync may have been lost
+	belowReserve      bool // the running process last measured less free space than the reserve
 }
 
 // logInDir identifies a log in one directory of a node.
@@ -49,65 +49,66 @@ func modelledLog(j job.Job) (storage.LogID, bool) {
 	return job.DropsSegments(j)
 }
 
-// followSubmission is called for each job that is submitted to dir. If the job shows that the replica has
-// changed directories, it relocates the model. It then counts the job, so that followResult can match its
+// trackSubmission is called for each job that is submitted to dir. If the job shows that the replica has
+// changed directories, it relocates the model. It then counts the job, so that trackResult can match its
 // result. It returns false for an unmodelled job, which the caller must ignore.
-func (c *Checker) followSubmission(n *node, dir job.Dir, j job.Job) bool {
+func (c *Checker) trackSubmission(node *nodeState, dir job.Dir, j job.Job) bool {
 	id, ok := modelledLog(j)
 	if !ok {
 		return true
 	}
-	l := n.replica(id)
+	replica := node.replica(id)
 	switch j.(type) {
 	case job.Delete:
 		// Deleting the source completes a move, if the node's metadata assigns the replica to the
 		// directory of the imported copy. The model then follows that copy.
-		if l.imported != nil && dir == l.dir {
-			if to, ok := c.Host.AssignedDir(n.index(), c.Host.Image(n.index()), id); ok && to == l.imported.dir && c.hosts(n, id) {
-				l = c.relocate(n, id, to)
+		if replica.imported != nil && dir == replica.dir {
+			assigned, ok := c.Host.AssignedDir(node.index(), c.Host.Image(node.index()), id)
+			if ok && assigned == replica.imported.dir && c.hostsPartition(node, id) {
+				replica = c.relocate(node, id, assigned)
 			}
 		}
 		// Deleting the copy abandons the move.
-		if l.imported != nil && l.imported.dir == dir {
-			l.imported = nil
+		if replica.imported != nil && replica.imported.dir == dir {
+			replica.imported = nil
 		}
 	case job.Append, job.Truncate, job.Reset, job.RaiseStart:
 		// Only an open replica gets these jobs, so the replica is now in dir.
-		l = c.relocate(n, id, dir)
+		replica = c.relocate(node, id, dir)
 	}
-	if dir != l.dir {
-		n.unmodelled[logInDir{dir, id}]++
+	if dir != replica.dir {
+		node.unmodelledJobs[logInDir{dir, id}]++
 		return false
 	}
-	l.outstanding++
+	replica.outstandingJobs++
 	return true
 }
 
-// hosts reports whether a node's own metadata lists it as a replica of a partition.
-func (c *Checker) hosts(n *node, id storage.LogID) bool {
-	p, ok := c.Host.Image(n.index()).Partition(id.Topic, id.Partition)
-	return ok && slices.Contains(p.Replicas, n.id)
+// hostsPartition reports whether a node's own metadata lists it as a replica of a partition.
+func (c *Checker) hostsPartition(node *nodeState, id storage.LogID) bool {
+	p, ok := c.Host.Image(node.index()).Partition(id.Topic, id.Partition)
+	return ok && slices.Contains(p.Replicas, node.id)
 }
 
-// followResult is called with each job's result. It notes a completed import, and takes the job off the
-// count to which followSubmission added it. It returns false for an unmodelled job, which the caller must
+// trackResult is called with each job's result. It notes a completed import, and takes the job off the
+// count to which trackSubmission added it. It returns false for an unmodelled job, which the caller must
 // ignore.
-func (c *Checker) followResult(n *node, r *job.Result) bool {
-	if j, ok := r.Job.(job.Import); ok && r.Err == nil {
-		n.replica(j.Log).imported = &importedLog{r.Dir, r.View}
+func (c *Checker) trackResult(node *nodeState, result *job.Result) bool {
+	if j, ok := result.Job.(job.Import); ok && result.Err == nil {
+		node.replica(j.Log).imported = &importedLog{result.Dir, result.View}
 	}
-	id, ok := modelledLog(r.Job)
+	id, ok := modelledLog(result.Job)
 	if !ok {
 		return true
 	}
-	key := logInDir{r.Dir, id}
-	modelled := n.unmodelled[key] == 0
+	key := logInDir{result.Dir, id}
+	modelled := node.unmodelledJobs[key] == 0
 	switch {
-	case r.Early: // not the job's final result
+	case result.Early: // not the job's final result
 	case modelled:
-		n.replica(id).outstanding--
+		node.replica(id).outstandingJobs--
 	default:
-		n.unmodelled[key]--
+		node.unmodelledJobs[key]--
 	}
 	return modelled
 }
@@ -122,93 +123,99 @@ type importedLog struct {
 // directory before, there are two cases. After a move, the imported copy must equal the modelled
 // log. Otherwise the node has opened a different log of the partition, and the model is rebuilt
 // from that.
-func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState {
-	l := n.replica(id)
+func (c *Checker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *replicaState {
+	replica := node.replica(id)
 	switch {
-	case l.dir == dir:
-		return l
-	case l.imported != nil && l.imported.dir == dir:
-		view := l.imported.view
+	case replica.dir == dir:
+		return replica
+	case replica.imported != nil && replica.imported.dir == dir:
+		view := replica.imported.view
 		// The move has completed. The old log must have no outstanding job, and the copy must have its
-		// offsets, unless altered files have made the model unknown.
-		if l.dir, l.imported = dir, nil; l.outstanding > 0 || !l.unknown && (view.Start() != l.log.start || view.End() != l.log.end()) {
-			c.Violate(checkMove, "%s on node %d: [%d, %d) with %d jobs outstanding became [%d, %d)",
-				l.name(id), n.id, l.log.start, l.log.end(), l.outstanding, view.Start(), view.End())
+		// offsets, unless altered files have invalidated the model.
+		replica.dir = dir
+		replica.imported = nil
+		offsetsDiffer := view.Start() != replica.log.start || view.End() != replica.log.end()
+		if replica.outstandingJobs > 0 || !replica.modelInvalid && offsetsDiffer {
+			c.Violate(checkNameMove, "%s on node %d: [%d, %d) with %d jobs outstanding became [%d, %d)",
+				replica.name(id), node.id, replica.log.start, replica.log.end(), replica.outstandingJobs, view.Start(), view.End())
 		}
-		l.log.flushed()
-		c.audit(n, id, view)
-		c.compareFiles(n, id, view, checkMove)
-		return l
+		replica.log.markFlushed()
+		c.auditFiles(node, id, view)
+		c.compareFiles(node, id, view, checkNameMove)
+		return replica
 	}
+
 	// Start a new model. The results of the old log's outstanding jobs must not be applied to it.
-	n.unmodelled[logInDir{l.dir, id}] += l.outstanding
-	l = &replicaState{topic: l.topic, damageEpoch: -1, dir: dir, incomplete: l.incomplete, tailLost: l.tailLost}
-	n.replicas[id] = l
-	if rec := n.copies[logInDir{dir, id}]; rec != nil {
+	node.unmodelledJobs[logInDir{replica.dir, id}] += replica.outstandingJobs
+	replica = &replicaState{topic: replica.topic, corruptionEpoch: -1, dir: dir, mayLackCommitted: replica.mayLackCommitted, tailLost: replica.tailLost}
+	node.replicas[id] = replica
+	if recovered := node.recoveredLogs[logInDir{dir, id}]; recovered != nil {
 		assert.Reached("checker: a log is opened in another directory after a restart")
-		mark, _ := rec.SalvageMark()
+		mark, _ := recovered.SalvageMark()
 		// Rebuild the model from the log that recovery found in dir. That needs valid offsets, which a log
 		// has if it is intact, if it only lacks bytes that a repair can restore (Incomplete), or if its
-		// intact batches were salvaged without a hole (Prefix). Otherwise the model stays marked as
-		// unknown.
-		if l.unknown = true; rec.Damage == nil || rec.Incomplete || mark.Prefix {
-			c.relearn(n, id, rec.View)
-			c.checkLogMatching(n, id, l, 0)
+		// intact batches were salvaged without a hole (Prefix). Otherwise the model stays invalid.
+		replica.modelInvalid = true
+		if recovered.Damage == nil || recovered.Incomplete || mark.Prefix {
+			c.rebuildModel(node, id, recovered.View)
+			c.checkLogMatching(node, id, replica, 0)
 		}
 	}
-	return l
+	return replica
 }
 
-const checkMove = "a move keeps the log"
+const checkNameMove = "a move keeps the log"
 
 // modelApplies reports whether the model of a replica describes the log that the newest image assigns to
 // it. Otherwise the node has yet to open that log, or cannot. It is always true for a node that has only
 // ever had one directory, for which LogDirs is nil.
-func (c *Checker) modelApplies(n *node, p *metadata.Partition) bool {
-	if c.newest.LogDirs(n.id) == nil {
+func (c *Checker) modelApplies(node *nodeState, p *metadata.Partition) bool {
+	if c.newestImage.LogDirs(node.id) == nil {
 		return true
 	}
 	id := storage.LogID{Topic: p.Topic, Partition: p.Index}
-	dir, ok := c.Host.AssignedDir(n.index(), c.newest, id)
-	l := n.replica(id)
-	return ok && (dir == l.dir || l.imported != nil && dir == l.imported.dir)
+	dir, ok := c.Host.AssignedDir(node.index(), c.newestImage, id)
+	replica := node.replica(id)
+	return ok && (dir == replica.dir || replica.imported != nil && dir == replica.imported.dir)
 }
 
 // DirWiped records that one of a node's disks was replaced with an empty one.
-func (c *Checker) DirWiped(node int, dir job.Dir) {
-	n := c.nodes[node]
-	for id, l := range n.replicas { //pawl:unordered entries are independent
-		if l.dir == dir {
-			c.Gone = c.Gone || !c.singleNode() && c.noIntactCandidate(n, id)
-			n.replicas[id] = &replicaState{topic: l.topic, damageEpoch: -1, dir: dir}
+func (c *Checker) DirWiped(nodeIndex int, dir job.Dir) {
+	node := c.nodes[nodeIndex]
+	for id, replica := range node.replicas { //pawl:unordered entries are independent
+		if replica.dir == dir {
+			c.noteLostReplica(node, id)
+			node.replicas[id] = &replicaState{topic: replica.topic, corruptionEpoch: -1, dir: dir}
 		}
 	}
-	n.lost, n.dirs[dir] = lostUnreported, dirState{}
+	node.dataLoss = lostUnreported
+	node.dirs[dir] = dirState{}
 	c.Losses++
 }
 
 // readFile returns a file of a replica's log.
-func (c *Checker) readFile(n *node, id storage.LogID, name string) []byte {
+func (c *Checker) readFile(node *nodeState, id storage.LogID, name string) []byte {
 	if c.Host.ReadFileIn != nil {
-		return c.Host.ReadFileIn(n.index(), n.replica(id).dir, name)
+		return c.Host.ReadFileIn(node.index(), node.replica(id).dir, name)
 	}
 	if c.Host.ReadFile != nil {
-		return c.Host.ReadFile(n.index(), name)
+		return c.Host.ReadFile(node.index(), name)
 	}
 	return nil
 }
 
 // MayKeepCopy reports whether a node may keep a log in dir although the replica is assigned to another
 // directory. It may if recovery found that log to be longer than the one that the node has opened.
-func (c *Checker) MayKeepCopy(node int, dir job.Dir, id storage.LogID) bool {
-	return c.nodes[node].longerCopies[logInDir{dir, id}]
+func (c *Checker) MayKeepCopy(nodeIndex int, dir job.Dir, id storage.LogID) bool {
+	return c.nodes[nodeIndex].longerCopies[logInDir{dir, id}]
 }
 
-// opened records that the running process has opened the log in dir, which ends at end. It notes each other
+// noteLongerCopies records that the running process has opened the log in dir, which ends at end. It notes each other
 // directory with a longer log of that partition, for MayKeepCopy.
-func (n *node) opened(id storage.LogID, dir job.Dir, end record.Offset) {
+func (n *nodeState) noteLongerCopies(id storage.LogID, dir job.Dir, end record.Offset) {
 	for other := range job.Dir(maxDirs) {
-		if key := (logInDir{other, id}); other != dir && n.copies[key] != nil && n.copies[key].View.End() > end {
+		key := logInDir{other, id}
+		if other != dir && n.recoveredLogs[key] != nil && n.recoveredLogs[key].View.End() > end {
 			n.longerCopies[key] = true
 		}
 	}

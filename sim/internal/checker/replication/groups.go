@@ -20,73 +20,74 @@ import (
 // so each distinct log is replayed only once, whichever coordinators have it. Its shard gets no cluster
 // metadata, because replay must not depend on that.
 type groupReplays struct {
-	sums  map[uint64]uint64 // state hash, by chain hash
-	shard *group.Shard      // has replayed the log whose chain hash is at
-	at    uint64
+	stateHashes   map[uint64]uint64 // state hash, by chain hash
+	shard         *group.Shard
+	replayedChain uint64 // the chain hash of the log that shard has replayed
 }
 
 // recordGroupRecords stores the records of a submitted append to __consumer_offsets in its in-flight
 // entries.
-func (c *Checker) recordGroupRecords(g *logModel, j job.Append) {
+func (c *Checker) recordGroupRecords(log *logModel, j job.Append) {
 	if !c.offsetsTopics[j.Log.Topic] {
 		return
 	}
-	submitted := g.inFlight[len(g.inFlight)-len(j.Batches):]
+	submitted := log.inFlight[len(log.inFlight)-len(j.Batches):]
 	for i, b := range j.Batches {
 		for r, err := range codec.Records(slices.Clone(b), math.MaxInt32) {
 			if err != nil {
 				c.Violate("group records can be decoded", "offset %d of partition %d: %v", b.BaseOffset(), j.Log.Partition, err)
 				return
 			}
-			submitted[i].groups = append(submitted[i].groups, group.Record{Key: r.Key, Value: r.Value})
+			submitted[i].groupRecords = append(submitted[i].groupRecords, group.Record{Key: r.Key, Value: r.Value})
 		}
 	}
 }
 
-// Groups checks the group shards that a node serves. Each must equal a replay of its log up
+// CheckGroups checks the group shards that a node serves. Each must equal a replay of its log up
 // to the log end: a shard replays its own records at once, and stops serving if their
-// append fails. Unless all is set, Groups checks only the shards whose log end has changed.
-func (c *Checker) Groups(node int, co *coordinator.Coordinator, all bool) {
-	n := c.nodes[node]
-	co.Glances(func(g coordinator.Glance) {
-		if l := n.replica(g.Log); all || l.groupsAt != l.logEnd {
-			l.groupsAt = l.logEnd
-			c.checkGroupShard(n, g)
+// append fails. Unless all is set, it checks only the shards whose log end has changed.
+func (c *Checker) CheckGroups(nodeIndex int, co *coordinator.Coordinator, all bool) {
+	node := c.nodes[nodeIndex]
+	co.ActiveShards(func(status coordinator.ShardStatus) {
+		replica := node.replica(status.Log)
+		if all || replica.groupsCheckedAt != replica.logEnd {
+			replica.groupsCheckedAt = replica.logEnd
+			c.checkGroupShard(node, status)
 		}
 	})
 }
 
 // checkGroupShard compares the state hash (Sum) of one shard with that of a replay of its log.
-func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
-	l := n.replica(g.Log)
-	if !l.leads || l.epoch != g.Epoch {
+func (c *Checker) checkGroupShard(node *nodeState, status coordinator.ShardStatus) {
+	replica := node.replica(status.Log)
+	if !replica.isLeader || replica.epoch != status.Epoch {
 		return // the coordinator has not seen the leader change yet
 	}
-	inFlight, chain, ok := l.inFlightToEnd()
+	inFlight, chain, ok := replica.inFlightToEnd()
 	// A replay needs every record from offset 0 to the log end. Compaction does not prevent that: it leaves
 	// the log start alone, and the replica model keeps the records that it removed. A shard that was loaded
 	// from a compacted log must therefore equal a replay of all records.
-	if !ok || l.log.start > 0 || l.log.origin > 0 {
+	if !ok || replica.log.start > 0 || replica.log.origin > 0 {
 		return
 	}
 	c.Replayed++
-	t := c.partition(g.Log)
-	want, ok := t.groups.sums[chain]
+	model := c.partitionModel(status.Log)
+	want, ok := model.groupReplays.stateHashes[chain]
 	if !ok {
-		want = t.groups.replay(slices.Concat(l.log.entries, inFlight), chain)
-		t.groups.sums[chain] = want
+		want = model.groupReplays.replay(slices.Concat(replica.log.entries, inFlight), chain)
+		model.groupReplays.stateHashes[chain] = want
 	}
-	if got := g.Groups.Sum(); got != want {
+	if got := status.Groups.Sum(); got != want {
 		c.Violate("group state matches its log", "%s on node %d in epoch %d at %d: %#x, but replay gives %#x",
-			l.name(g.Log), n.id, g.Epoch, l.logEnd, got, want)
+			replica.name(status.Log), node.id, status.Epoch, replica.logEnd, got, want)
 	}
 }
 
 // inFlightToEnd returns the in-flight entries up to the log end, in order, and the chain
 // hash there. It returns false if some were rejected or are in doubt, or a truncation is
 // pending.
-func (l *replicaState) inFlightToEnd() ([]entry, uint64, bool) {
-	var inFlight []entry
+func (l *replicaState) inFlightToEnd() ([]batchEntry, uint64, bool) {
+	var inFlight []batchEntry
 	end, chain := l.log.end(), l.log.chain()
 	for end < l.logEnd {
 		// Search from the newest. If two batches have the same offset, the disk rejected the earlier one,
@@ -99,8 +100,9 @@ func (l *replicaState) inFlightToEnd() ([]entry, uint64, bool) {
 			return nil, 0, false
 		}
 		e := l.log.inFlight[i]
-		e.chain, end = e.chainAfter(chain), e.id.next
+		e.chain = e.chainAfter(chain)
 		chain = e.chain
+		end = e.id.next
 		inFlight = append(inFlight, e)
 	}
 	return inFlight, chain, len(l.truncations) == 0 && end == l.logEnd
@@ -108,17 +110,17 @@ func (l *replicaState) inFlightToEnd() ([]entry, uint64, bool) {
 
 // replay returns the state hash for a log. It continues from the previous call if that
 // replayed a prefix of this log.
-func (r *groupReplays) replay(log []entry, chain uint64) uint64 {
+func (r *groupReplays) replay(log []batchEntry, chain uint64) uint64 {
 	// Find the end of the prefix that the shard has replayed. Without one, start with a new shard.
 	i := len(log)
-	for i > 0 && log[i-1].chain != r.at {
+	for i > 0 && log[i-1].chain != r.replayedChain {
 		i--
 	}
 	if i == 0 {
 		r.shard = group.New(group.DefaultConfig(), nil, metadata.Image{})
 	}
 	for _, e := range log[i:] {
-		for _, rec := range e.groups {
+		for _, rec := range e.groupRecords {
 			// A coordinator also skips the records that it cannot decode.
 			if e.id.producer == record.NoProducer {
 				_ = r.shard.Replay(rec)
@@ -127,6 +129,6 @@ func (r *groupReplays) replay(log []entry, chain uint64) uint64 {
 			}
 		}
 	}
-	r.at = chain
+	r.replayedChain = chain
 	return r.shard.Sum()
 }

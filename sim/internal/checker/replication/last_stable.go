@@ -5,19 +5,20 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 )
 
-// checkLastStable checks the last stable offset in a replica's status g against the model. It
+// checkLastStable checks the last stable offset in a replica's status against the model. It
 // must not pass an open transaction, except for records below the log start, which a rebuilt
 // replica never had. Once the replica has all committed records, it must not lag behind the
 // first open transaction.
-func (c *Checker) checkLastStable(n *node, g partition.Glance) {
-	m, l := c.model(g.Log), n.replica(g.Log)
-	if m == nil || m.Diverged || len(l.truncations) > 0 {
+func (c *Checker) checkLastStable(node *nodeState, status partition.Glance) {
+	model := c.cleanupModel(status.Log)
+	replica := node.replica(status.Log)
+	if model == nil || model.Diverged || len(replica.truncations) > 0 {
 		return
 	}
-	if atMost := m.LastStable(g.LogStart); g.LastStable > atMost {
-		c.Violate(transactions.CheckUncommitted, "a replica's last stable offset is too high: %s on node %d has %d, want at most %d", l.name(g.Log), n.id, g.LastStable, atMost)
+	if atMost := model.LastStable(status.LogStart); status.LastStable > atMost {
+		c.Violate(transactions.CheckUncommitted, "a replica's last stable offset is too high: %s on node %d has %d, want at most %d", replica.name(status.Log), node.id, status.LastStable, atMost)
 	}
-	if atLeast := m.LastStable(0); g.HighWatermark == m.End() && g.LastStable < atLeast {
-		c.Violate(transactions.CheckLastStable, "a replica misses a marker: %s on node %d has %d, want at least %d", l.name(g.Log), n.id, g.LastStable, atLeast)
+	if atLeast := model.LastStable(0); status.HighWatermark == model.HighWatermark() && status.LastStable < atLeast {
+		c.Violate(transactions.CheckLastStable, "a replica misses a marker: %s on node %d has %d, want at least %d", replica.name(status.Log), node.id, status.LastStable, atLeast)
 	}
 }

@@ -17,30 +17,31 @@ import (
 
 // This file follows each node through its life. The simulator calls:
 //
-//   - Step, Touched or Table after an event. They pass each replica's status to checkReplica.
-//   - Submitted and Done for each disk job. They apply the job to the replica model, which is all that
+//   - Step, Touched or CheckAllPartitions after an event. They pass each replica's status to checkReplica.
+//   - JobSubmitted and JobDone for each disk job. They apply the job to the replica model, which is all that
 //     "model" means here.
-//   - Ended when a process exits, and Wiped or Unsynced when a fault takes data from its disk.
+//   - ProcessExited when a process exits, and Wiped or Unsynced when a fault takes data from its disk.
 //   - DirRecovered when the next process has read a data directory. It compares each log with its model.
-//   - Serves while a process is ready for clients.
+//   - NodeServing while a process is ready for clients.
 
-// node is what the checker has observed of one node.
-type node struct {
-	id       metadata.NodeID
-	replicas map[storage.LogID]*replicaState
-	image    metadata.Offset    // the offset of its metadata image at the last check
-	seen     []partition.Glance // its partitions at the last Step
+// nodeState is what the checker has observed of one node.
+type nodeState struct {
+	id           metadata.NodeID
+	replicas     map[storage.LogID]*replicaState
+	imageOffset  metadata.Offset    // of its metadata image at the last check
+	lastStatuses []partition.Glance // of its partitions at the last Step
 
 	touched []storage.LogID // since the last call of Touched
 
-	// lost says whether the node has lost data to a wiped or corrupted disk. Until a new process
+	// dataLoss says whether the node has lost data to a wiped or corrupted disk. Until a new process
 	// serves, the cluster may still believe that the node has all its records.
-	lost loss
-	// altered says that its files were changed at some time; see Altered.
+	dataLoss dataLossState
+	// altered says that its files were changed at some time; see FilesAltered.
 	altered bool
-	// uncleanStart says that the latest process started after an unclean shutdown. recovering says that a
-	// process has exited, and its successor has not recovered any directory yet.
-	uncleanStart, recovering bool
+	// uncleanStart says that the latest process started after an unclean shutdown.
+	uncleanStart bool
+	// recovering says that a process has exited, and its successor has not recovered any directory yet.
+	recovering bool
 	// tailLost means that a power loss dropped the tail of some log. The cluster does not
 	// know that until a process serves.
 	tailLost bool
@@ -48,20 +49,20 @@ type node struct {
 	dirs     [maxDirs]dirState
 	usedDirs int // how many of them were ever recovered
 	// A node may have logs of one partition in several directories, but only the one in the replica's
-	// directory has a model (see dirs.go). unmodelled counts the outstanding jobs for the others.
-	unmodelled map[logInDir]int
-	// copies has the logs of all directories as the running process recovered them, until it deletes them.
-	copies       map[logInDir]*storage.RecoveredLog
-	longerCopies map[logInDir]bool // see MayKeepCopy
+	// directory has a model (see dirs.go). unmodelledJobs counts the outstanding jobs for the others.
+	unmodelledJobs map[logInDir]int
+	// recoveredLogs has the logs of all directories as the running process recovered them, until it deletes them.
+	recoveredLogs map[logInDir]*storage.RecoveredLog
+	longerCopies  map[logInDir]bool // see MayKeepCopy
 }
 
-// loss is whether a node has lost durable data that the cluster does not know about.
-type loss uint8
+// dataLossState is whether a node has lost durable data that the cluster does not know about.
+type dataLossState uint8
 
 const (
-	intact           loss = iota // it has lost nothing, or the controller knows of the loss
-	lostUnreported               // becomes intact when a process serves
-	lostWhileRunning             // the running process found corruption; becomes lostUnreported when it exits
+	noUnreportedLoss dataLossState = iota // it has lost nothing, or the controller knows of the loss
+	lostUnreported                        // ends when a process serves
+	lostWhileRunning                      // the running process found corruption; becomes lostUnreported when it exits
 )
 
 // replicaState is what the checker has observed of one replica: its state in the running process, and what
@@ -70,50 +71,54 @@ type replicaState struct {
 	topic string
 	log   logModel // the batches that its disk must hold
 
-	dir         job.Dir      // holds the log
-	outstanding int          // jobs for the log in dir that have no final result yet
-	seenOpen    bool         // the running process has shown a status for it
-	imported    *importedLog // its finished copy in another directory during a move, or nil
+	dir             job.Dir      // holds the log
+	outstandingJobs int          // jobs for the log in dir that have no final result yet
+	seenOpen        bool         // the running process has shown a status for it
+	imported        *importedLog // its finished copy in another directory during a move, or nil
 
-	// highWatermark, logStart, logEnd, epoch, leads and damaged are from the last status that was checked.
-	highWatermark record.Offset
-	committed     record.Offset // the highest highWatermark over all processes; recovery must reach it
-	logStart      record.Offset
-	logEnd        record.Offset // including appends in flight
-	epoch         record.LeaderEpoch
-	leads         bool
-	era           int                     // the era that it is compared with, as an index in partitionModel.eras
-	unsure        bool                    // it truncated in that era and has not learned the high watermark since
-	wasTruncated  bool                    // by the running process
-	tailLost      bool                    // by a power loss, and it has not caught up to the committed offset since
-	unknown       bool                    // its files were altered, and the model has not been rebuilt since
-	incomplete    bool                    // its files were altered, and it has not caught up to the committed offset since
-	damaged       bool                    // the node reports the log as corrupt
-	leftDamaged   bool                    // damaged when the last process exited; cleared by recovery
-	foundDamage   string                  // corruption that a job of this process reported, until a repair begins
-	damageEpoch   metadata.PartitionEpoch // partition epoch at which it last reported corruption, or -1
-	deleting      bool                    // a job to delete it was submitted
-	truncations   []truncation            // submitted Truncate and Reset jobs that are pending or in doubt
-	hashedAt      record.Offset           // the log end at which producers was computed; -1 if that is outdated
-	producers     uint64                  // hash of the producer state
-	groupsAt      record.Offset           // for __consumer_offsets, the log end when Groups last checked it
+	// highWatermark, logStart, logEnd, epoch, isLeader and corrupt are from the last status that was checked.
+	highWatermark    record.Offset
+	maxHighWatermark record.Offset // the highest highWatermark over all processes; recovery must reach it
+	logStart         record.Offset
+	logEnd           record.Offset // including appends in flight
+	epoch            record.LeaderEpoch
+	isLeader         bool
+	era              int                     // the era that it is compared with, as an index in partitionModel.eras
+	mayTruncateAgain bool                    // it truncated in that era and has not learned the high watermark since
+	wasTruncated     bool                    // by the running process
+	tailLost         bool                    // by a power loss, and it has not caught up to the committed offset since
+	modelInvalid     bool                    // its files were altered, and the model has not been rebuilt since
+	mayLackCommitted bool                    // its files were altered, and it has not caught up to the committed offset since
+	corrupt          bool                    // the node reports the log as corrupt
+	corruptAtExit    bool                    // it was corrupt when the last process exited; cleared by recovery
+	foundCorruption  string                  // corruption that a job of this process reported, until a repair begins
+	corruptionEpoch  metadata.PartitionEpoch // partition epoch at which it last reported corruption, or -1
+	deleting         bool                    // a job to delete it was submitted
+	truncations      []truncation            // submitted Truncate and Reset jobs that are pending or in doubt
+	hashedAt         record.Offset           // the log end at which producerHash was computed; -1 if that is outdated
+	producerHash     uint64                  // hash of the producer state
+	groupsCheckedAt  record.Offset           // for __consumer_offsets, the log end when CheckGroups last checked it
 }
 
 // truncation is a Truncate or Reset job, with the leader epoch in which it was submitted.
 type truncation struct {
-	job     job.Job
-	epoch   record.LeaderEpoch
-	damaged bool // the log was corrupt at that time
+	job        job.Job
+	epoch      record.LeaderEpoch
+	wasCorrupt bool // the log was corrupt at that time
 }
 
 // index is the node's position in Checker.nodes.
-func (n *node) index() int { return int(n.id) - 1 }
+func (n *nodeState) index() int { return int(n.id) - 1 }
+
+// modelsAreCurrent reports whether the node's replica models describe its logs. After an unreported data
+// loss they may be outdated, unless the files were altered, in which case rebuildModel has replaced them.
+func (n *nodeState) modelsAreCurrent() bool { return n.dataLoss == noUnreportedLoss || n.altered }
 
 // replica returns the state of the node's replica of a log, and creates it if there is none.
-func (n *node) replica(id storage.LogID) *replicaState {
+func (n *nodeState) replica(id storage.LogID) *replicaState {
 	l := n.replicas[id]
 	if l == nil {
-		l = &replicaState{damageEpoch: -1}
+		l = &replicaState{corruptionEpoch: -1}
 		n.replicas[id] = l
 	}
 	return l
@@ -126,354 +131,411 @@ func (l *replicaState) name(id storage.LogID) history.Partition {
 
 // Step runs the cheap checks after an event, on those of a node's partitions that have changed. It finds
 // them by comparing each status with the one at the same position in the previous call.
-func (c *Checker) Step(node int, t *partition.Table) {
-	n, i := c.nodes[node], 0
-	t.Glances(func(g partition.Glance) {
-		if i == len(n.seen) {
-			n.seen = append(n.seen, partition.Glance{})
+func (c *Checker) Step(nodeIndex int, table *partition.Table) {
+	node := c.nodes[nodeIndex]
+	i := 0
+	table.Glances(func(status partition.Glance) {
+		if i == len(node.lastStatuses) {
+			node.lastStatuses = append(node.lastStatuses, partition.Glance{})
 		}
 		// A single node must always have what clients have seen, so its partitions are
 		// checked even if unchanged. Its many empty internal partitions are exempt.
-		if c.singleNode() && (g.LogEnd > 0 || !metadata.IsInternal(g.Topic)) || !sameStatus(&n.seen[i], &g) {
-			n.seen[i] = g
-			c.checkReplica(n, g)
+		alwaysChecked := c.isSingleNode() && (status.LogEnd > 0 || !metadata.IsInternal(status.Topic))
+		if alwaysChecked || !sameStatus(&node.lastStatuses[i], &status) {
+			node.lastStatuses[i] = status
+			c.checkReplica(node, status)
 		}
 		i++
 	})
 }
 
 // Track makes a node's table of partitions report each one that an event touches, for Touched.
-func (c *Checker) Track(node int, t *partition.Table) {
-	n := c.nodes[node]
-	t.Touched = func(id storage.LogID) { n.touched = append(n.touched, id) }
+func (c *Checker) Track(nodeIndex int, table *partition.Table) {
+	node := c.nodes[nodeIndex]
+	table.Touched = func(id storage.LogID) { node.touched = append(node.touched, id) }
 }
 
 // Touched is Step for only the partitions that a tracked table has touched since the last call.
-func (c *Checker) Touched(node int, t *partition.Table) {
-	n := c.nodes[node]
-	for _, id := range n.touched {
-		if g, ok := t.Glance(id); ok {
-			c.checkReplica(n, g)
+func (c *Checker) Touched(nodeIndex int, table *partition.Table) {
+	node := c.nodes[nodeIndex]
+	for _, id := range node.touched {
+		if status, ok := table.Glance(id); ok {
+			c.checkReplica(node, status)
 		}
 	}
-	n.touched = n.touched[:0]
+	node.touched = node.touched[:0]
 }
 
 // sameStatus reports whether a partition's status is unchanged. Epochs changes only with
 // the log's start or end, so it is not compared.
 func sameStatus(a, b *partition.Glance) bool {
-	return a.Log == b.Log && a.LeaderEpoch == b.LeaderEpoch && a.LogStart == b.LogStart && a.HighWatermark == b.HighWatermark &&
-		a.LastStable == b.LastStable && a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd && a.View == b.View && a.Dir == b.Dir && a.Damage == b.Damage && a.Repairing == b.Repairing && a.Leads == b.Leads
+	return a.Log == b.Log && a.Dir == b.Dir && a.View == b.View &&
+		a.LeaderEpoch == b.LeaderEpoch && a.Leads == b.Leads &&
+		a.LogStart == b.LogStart && a.LastStable == b.LastStable && a.HighWatermark == b.HighWatermark &&
+		a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd &&
+		a.Damage == b.Damage && a.Repairing == b.Repairing
 }
 
-// Table runs the checks of Step on all of a node's partitions, and also the expensive ones:
+// CheckAllPartitions runs the checks of Step on all of a node's partitions, and also the expensive ones:
 // producer state and delayed fetches.
-func (c *Checker) Table(node int, t *partition.Table) {
-	n := c.nodes[node]
-	for _, s := range t.Status() {
-		c.checkReplica(n, s.Glance)
-		if s.Damage == nil {
-			l := n.replica(s.Log)
-			l.hashedAt, l.producers = s.OnDisk, s.ProducerHash
-			c.checkProducerState(n, l, s.Log, s.OnDisk, s.ProducerHash)
+func (c *Checker) CheckAllPartitions(nodeIndex int, table *partition.Table) {
+	node := c.nodes[nodeIndex]
+	for _, status := range table.Status() {
+		c.checkReplica(node, status.Glance)
+		if status.Damage == nil {
+			replica := node.replica(status.Log)
+			replica.hashedAt = status.OnDisk
+			replica.producerHash = status.ProducerHash
+			c.checkProducerState(node, replica, status.Log, status.OnDisk, status.ProducerHash)
 		}
 	}
-	c.checkDelayedFetches(n, t)
+	c.checkDelayedFetches(node, table)
 }
 
 // checkReplica checks a replica's status against its previous one and the models, and then stores it as
 // the previous one.
-func (c *Checker) checkReplica(n *node, g partition.Glance) {
-	p := history.Partition{Topic: g.Topic, Index: g.Log.Partition}
+func (c *Checker) checkReplica(node *nodeState, status partition.Glance) {
+	p := history.Partition{Topic: status.Topic, Index: status.Log.Partition}
 	// Get the replica's state. It follows the replica if that is now in another directory.
-	l := c.relocate(n, g.Log, g.Dir)
-	if !l.seenOpen {
-		l.seenOpen = true
-		n.opened(g.Log, g.Dir, g.View.End())
+	replica := c.relocate(node, status.Log, status.Dir)
+	if !replica.seenOpen {
+		replica.seenOpen = true
+		node.noteLongerCopies(status.Log, status.Dir, status.View.End())
 	}
-	if l.topic == "" {
-		l.topic = g.Topic
-		c.names[p] = g.Log
+	if replica.topic == "" {
+		replica.topic = status.Topic
+		c.logIDs[p] = status.Log
 	}
-	if g.Repairing {
-		l.foundDamage = ""
+	if status.Repairing {
+		replica.foundCorruption = ""
 	}
-	switch {
-	// Once a job has found corruption, the node must repair the log or take it out of service.
-	case g.Damage == nil && l.foundDamage != "":
-		c.Violate("corrupt logs are not served", "%s on node %d: %s", p, n.id, l.foundDamage)
-	case g.Damage != nil:
-		l.damaged = true
-		c.damaged(n, p, g.Damage.Error())
-		if !l.unknown { // otherwise the model does not describe this log, which is not served
-			c.observeHighWatermark(n, l, g, p, g.LeaderEpoch == l.epoch)
+
+	if status.Damage != nil {
+		replica.corrupt = true
+		c.handleCorruptionReport(node, p, status.Damage.Error())
+		if !replica.modelInvalid { // otherwise the model does not describe this log, which is not served
+			c.observeHighWatermark(node, replica, status, p, status.LeaderEpoch == replica.epoch)
 		}
 		return
-	case g.LogStart > g.HighWatermark || g.HighWatermark > g.OnDisk || g.OnDisk > g.LogEnd:
-		c.Violate("order of offsets", "%s: log start %d, high watermark %d, on disk %d, log end %d", p, g.LogStart, g.HighWatermark, g.OnDisk, g.LogEnd)
-	case len(l.truncations) == 0 && (g.View.Start() != g.LogStart || g.View.End() < g.OnDisk): // a view covers a whole commit group
-		c.Violate("the node and its store agree", "%s: log start %d, on disk %d, in the store %d to %d", p, g.LogStart, g.OnDisk, g.View.Start(), g.View.End())
-	case g.HighWatermark < l.highWatermark:
-		c.Violate("high watermark is monotonic", "%s on node %d: from %d to %d", p, n.id, l.highWatermark, g.HighWatermark)
-	case g.LogStart < l.logStart:
-		c.Violate("log start offset is monotonic", "%s: from %d to %d", p, l.logStart, g.LogStart)
-	case g.LeaderEpoch < l.epoch:
-		c.Violate("leader epoch is monotonic", "%s: from %d to %d", p, l.epoch, g.LeaderEpoch)
 	}
-	if acked := c.clientLog(p).acked; c.singleNode() && !c.unsynced[p] && g.HighWatermark < acked {
-		c.Violate("clients see only committed records", "%s: high watermark is %d, clients know of %d", p, g.HighWatermark, acked)
+	c.checkStatus(node, replica, status, p)
+
+	replica.corrupt = false
+	sameEpoch := status.LeaderEpoch == replica.epoch
+	if !sameEpoch {
+		replica.isLeader = false
 	}
-	for i := 1; i < len(g.Epochs); i++ {
-		if a, b := g.Epochs[i-1], g.Epochs[i]; a.Epoch >= b.Epoch || a.Start >= b.Start {
-			c.Violate("epochs ascend", "%s: %v", p, g.Epochs)
+	replica.logStart, replica.logEnd = status.LogStart, status.LogEnd
+	replica.epoch = status.LeaderEpoch
+	if status.Leads && !replica.isLeader {
+		replica.isLeader = true
+		c.checkNewLeader(node, replica, status.Log, p)
+	}
+	c.observeHighWatermark(node, replica, status, p, sameEpoch)
+	c.checkLastStable(node, status)
+}
+
+// checkStatus checks the status of a replica that reports no corruption: its offsets and epochs must be
+// consistent, and must not go back.
+func (c *Checker) checkStatus(node *nodeState, replica *replicaState, status partition.Glance, p history.Partition) {
+	switch {
+	// Once a job has found corruption, the node must repair the log or take it out of service.
+	case replica.foundCorruption != "":
+		c.Violate("corrupt logs are not served", "%s on node %d: %s", p, node.id, replica.foundCorruption)
+	case status.LogStart > status.HighWatermark || status.HighWatermark > status.OnDisk || status.OnDisk > status.LogEnd:
+		c.Violate("order of offsets", "%s: log start %d, high watermark %d, on disk %d, log end %d", p, status.LogStart, status.HighWatermark, status.OnDisk, status.LogEnd)
+	case len(replica.truncations) == 0 && (status.View.Start() != status.LogStart || status.View.End() < status.OnDisk): // a view covers a whole commit group
+		c.Violate("the node and its store agree", "%s: log start %d, on disk %d, in the store %d to %d", p, status.LogStart, status.OnDisk, status.View.Start(), status.View.End())
+	case status.HighWatermark < replica.highWatermark:
+		c.Violate("high watermark is monotonic", "%s on node %d: from %d to %d", p, node.id, replica.highWatermark, status.HighWatermark)
+	case status.LogStart < replica.logStart:
+		c.Violate("log start offset is monotonic", "%s: from %d to %d", p, replica.logStart, status.LogStart)
+	case status.LeaderEpoch < replica.epoch:
+		c.Violate("leader epoch is monotonic", "%s: from %d to %d", p, replica.epoch, status.LeaderEpoch)
+	}
+	if acked := c.clientLog(p).observedEnd; c.isSingleNode() && !c.unsyncedAllowed[p] && status.HighWatermark < acked {
+		c.Violate("clients see only committed records", "%s: high watermark is %d, clients know of %d", p, status.HighWatermark, acked)
+	}
+	for i := 1; i < len(status.Epochs); i++ {
+		if a, b := status.Epochs[i-1], status.Epochs[i]; a.Epoch >= b.Epoch || a.Start >= b.Start {
+			c.Violate("epochs ascend", "%s: %v", p, status.Epochs)
 		}
 	}
-	l.damaged = false
-	sameEpoch := g.LeaderEpoch == l.epoch
-	if !sameEpoch {
-		l.leads = false
-	}
-	l.logStart, l.logEnd, l.epoch = g.LogStart, g.LogEnd, g.LeaderEpoch
-	if g.Leads && !l.leads {
-		l.leads = true
-		c.checkNewLeader(n, l, g.Log, p)
-	}
-	c.observeHighWatermark(n, l, g, p, sameEpoch)
-	c.checkLastStable(n, g)
 }
 
 // observeHighWatermark records a replica's high watermark and, if it has advanced, checks the records
 // below it. Unless sameEpoch is set, it may have advanced in the previous leader epoch. An advance is
 // left for a later call while a truncation is pending, because the model still has the old log.
-func (c *Checker) observeHighWatermark(n *node, l *replicaState, g partition.Glance, p history.Partition, sameEpoch bool) {
+func (c *Checker) observeHighWatermark(node *nodeState, replica *replicaState, status partition.Glance, p history.Partition, sameEpoch bool) {
 	// A node may apply its own unclean election and that of its successor in one step. The checker then
 	// never saw it lead, and has no committed batches for that era. The high watermark may come from that
 	// era, so it is recorded without a check.
-	if t := c.partition(g.Log); !sameEpoch && t.electedBetween(n.id, l.era, t.eraOf(l.epoch)) {
+	model := c.partitionModel(status.Log)
+	if !sameEpoch && model.electedBetween(node.id, replica.era, model.eraOf(replica.epoch)) {
 		assert.Reached("checker: unclean leader replaced before it was seen to lead")
-		l.highWatermark = g.HighWatermark
+		replica.highWatermark = status.HighWatermark
 		return
 	}
-	if g.HighWatermark > l.highWatermark && len(l.truncations) == 0 {
-		if g.HighWatermark > l.committed && sameEpoch { // it came from the leader of this epoch
-			l.enterEra(c.partition(g.Log), l.epoch, l.log.end(), false)
+	if status.HighWatermark > replica.highWatermark && len(replica.truncations) == 0 {
+		if status.HighWatermark > replica.maxHighWatermark && sameEpoch { // it came from the leader of this epoch
+			replica.enterEra(model, replica.epoch, replica.log.end(), false)
 		}
-		l.highWatermark = g.HighWatermark
-		l.committed = max(l.committed, g.HighWatermark)
-		c.advanceCommitted(n, l, g.Log, p)
+		replica.highWatermark = status.HighWatermark
+		replica.maxHighWatermark = max(replica.maxHighWatermark, status.HighWatermark)
+		c.advanceCommitted(node, replica, status.Log, p)
 	}
 }
 
-// damaged handles a node's report that a log is corrupt. That is a violation unless an injected fault
-// explains it: corrupted bytes (Rotten), altered files or read errors.
+// handleCorruptionReport handles a node's report that a log is corrupt. That is a violation unless an injected fault
+// explains it: corrupted bytes, altered files or read errors.
 //
 // A single node has no other copy to repair the log from, so the partition is added to Damage. In a cluster
-// the corruption counts as a data loss of this node, and sets Gone if no other ISR or ELR member is intact.
-func (c *Checker) damaged(n *node, p history.Partition, what string) {
-	c.Gone = c.Gone || !c.singleNode() && c.noIntactCandidate(n, c.names[p])
-	if part, ok := c.newest.Partition(c.names[p].Topic, p.Index); ok {
-		n.replica(c.names[p]).damageEpoch = part.Epoch
+// the corruption counts as a data loss of this node.
+func (c *Checker) handleCorruptionReport(node *nodeState, p history.Partition, problem string) {
+	c.noteLostReplica(node, c.logIDs[p])
+	if part, ok := c.newestImage.Partition(c.logIDs[p].Topic, p.Index); ok {
+		node.replica(c.logIDs[p]).corruptionEpoch = part.Epoch
 	}
-	// Only a transient read error explains the report, so no data is lost.
-	if !c.Rotten && !n.altered && c.ReadErrors {
-		return
+	if !c.mayBeCorrupt(node) {
+		if c.ReadErrors {
+			return // only a transient read error explains the report, so no data is lost
+		}
+		c.Violate("no spurious corruption", "%s: %s", p, problem)
 	}
-	if !c.Rotten && !n.altered {
-		c.Violate("no spurious corruption", "%s: %s", p, what)
-	}
-	if c.singleNode() {
-		c.Damage[p] = what
+	if c.isSingleNode() {
+		c.Damage[p] = problem
 	} else {
-		n.lost = lostWhileRunning
+		node.dataLoss = lostWhileRunning
 		c.Losses++
 	}
 }
 
-// noIntactCandidate is called when the ISR or ELR member n loses a log. It reports whether the partition
+// noteLostReplica is called when a node loses a log. It sets c.Gone if that was the partition's last
+// electable copy.
+func (c *Checker) noteLostReplica(node *nodeState, id storage.LogID) {
+	if !c.Gone && !c.isSingleNode() {
+		c.Gone = c.noIntactCandidate(node, id)
+	}
+}
+
+// noIntactCandidate is called when an ISR or ELR member loses a log. It reports whether the partition
 // has other such members, but none with an intact copy. That happens when faults hit several replicas
-// before the controller has learned of any. It returns false if n is not a member, or if an unclean
+// before the controller has learned of any. It returns false if the node is not a member, or if an unclean
 // election can replace it.
-func (c *Checker) noIntactCandidate(n *node, id storage.LogID) bool {
-	part, ok := c.newest.Partition(id.Topic, id.Partition)
-	if c.uncleanAllowed[history.Partition{Topic: n.replica(id).topic, Index: id.Partition}] {
+func (c *Checker) noIntactCandidate(node *nodeState, id storage.LogID) bool {
+	part, ok := c.newestImage.Partition(id.Topic, id.Partition)
+	if c.uncleanAllowed[history.Partition{Topic: node.replica(id).topic, Index: id.Partition}] {
 		return false
 	}
-	if !ok || !slices.Contains(part.ISR, n.id) && !slices.Contains(part.ELR, n.id) {
+	if !ok || !slices.Contains(part.ISR, node.id) && !slices.Contains(part.ELR, node.id) {
 		return false
 	}
 	others := 0
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
-		o := c.nodes[member-1]
+		other := c.nodes[member-1]
+		replica := other.replica(id)
+		if other == node {
+			continue
+		}
 		// Another member is intact if it has all committed records, is not corrupt now, and has not
 		// reported corruption in the current partition epoch.
-		if l := o.replica(id); o != n && l.hasCommitted(c.partition(id).newest(), c.partition(id).newest().highWatermark) && !l.damaged && l.damageEpoch != part.Epoch {
+		era := c.partitionModel(id).newestEra()
+		if replica.hasCommitted(era, era.highWatermark) && !replica.corrupt && replica.corruptionEpoch != part.Epoch {
 			return false
 		}
-		if o != n {
-			others++
-		}
+		others++
 	}
 	return others > 0
 }
 
-// Submitted must be called for each disk job that a node submits. It checks that the job is allowed, and
+// JobSubmitted must be called for each disk job that a node submits. It checks that the job is allowed, and
 // records it as pending in the replica's model.
-func (c *Checker) Submitted(node int, j job.Job) {
+func (c *Checker) JobSubmitted(nodeIndex int, j job.Job) {
+	node := c.nodes[nodeIndex]
 	dir, j := job.Unwrap(j)
 	if d, ok := j.(job.Delete); ok {
-		delete(c.nodes[node].copies, logInDir{dir, d.Log})
+		delete(node.recoveredLogs, logInDir{dir, d.Log})
 	}
 	// Ignore a job for a log outside the replica's directory, such as the source of a finished move.
-	if !c.followSubmission(c.nodes[node], dir, j) {
+	modelled := c.trackSubmission(node, dir, j)
+	if !modelled {
 		return
 	}
 	switch j := j.(type) {
 	case job.Append:
-		c.appending(c.nodes[node], j)
+		c.checkAppend(node, j)
 	case job.Compact:
-		c.compacting(c.nodes[node], j.Log, j)
+		c.checkCompaction(node, j.Log, j)
 	case job.Swap:
-		c.compacting(c.nodes[node], j.Log, j)
+		c.checkCompaction(node, j.Log, j)
 	case job.Roll, job.Upgrade, job.CopyTail, job.FindExpired:
-		c.requireLevel(c.nodes[node], j)
+		c.checkCleanupLevel(node, j)
 	case job.Truncate:
-		l := c.nodes[node].replica(j.Log)
-		c.checkTruncation(c.nodes[node], j.Log, j.End)
-		l.truncations = append(l.truncations, truncation{j, l.epoch, l.damaged})
+		replica := node.replica(j.Log)
+		c.checkTruncation(node, j.Log, j.End)
+		replica.truncations = append(replica.truncations, truncation{j, replica.epoch, replica.corrupt})
 	case job.Reset:
-		l := c.nodes[node].replica(j.Log)
-		l.truncations, l.foundDamage = append(l.truncations, truncation{j, l.epoch, l.damaged}), ""
+		replica := node.replica(j.Log)
+		replica.truncations = append(replica.truncations, truncation{j, replica.epoch, replica.corrupt})
+		replica.foundCorruption = ""
 	case job.RaiseStart:
-		l := c.nodes[node].replica(j.Log)
-		l.log.pendingStarts = append(l.log.pendingStarts, j.Start)
-		c.expiring(c.nodes[node], j)
+		replica := node.replica(j.Log)
+		replica.log.pendingStarts = append(replica.log.pendingStarts, j.Start)
+		c.checkRaiseStart(node, j)
 	case job.Delete:
-		l := c.nodes[node].replica(j.Log)
-		l.deleting, l.leads, l.foundDamage = true, false, ""
-		l.highWatermark, l.logStart, l.epoch = 0, 0, 0 // another replica of the same log may follow
+		replica := node.replica(j.Log)
+		replica.deleting = true
+		replica.isLeader = false
+		replica.foundCorruption = ""
+		replica.highWatermark, replica.logStart, replica.epoch = 0, 0, 0 // another replica of the same log may follow
 	}
 }
 
-// Done must be called with each job's result, before the node receives it. It records any corruption that
+// JobDone must be called with each job's result, before the node receives it. It records any corruption that
 // the job has found, and applies the job to the replica's model.
-func (c *Checker) Done(node int, r job.Result) {
-	n := c.nodes[node]
+func (c *Checker) JobDone(nodeIndex int, result job.Result) {
+	node := c.nodes[nodeIndex]
 	// Ignore a job for a log outside the replica's directory.
-	if !c.followResult(n, &r) {
+	modelled := c.trackResult(node, &result)
+	if !modelled {
 		return
 	}
+
 	// If a job has found corruption, the node must take the log out of service or start a repair.
-	// noteDamage records the finding so that checkReplica can verify that. The jobs listed by name are
+	// noteCorruption records the finding so that checkReplica can verify that. The jobs listed by name are
 	// exempt.
-	switch r.Job.(type) {
+	switch result.Job.(type) {
 	case job.ReadBatches: // its move may have been cancelled
 	case job.Scrub: // it may leave a corrupt log in service
-		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped {
-			c.Violate("the scrub reports only real corruption", "node %d: %v", n.id, r.Err)
+		if isCorruption(result.Err) && !c.mayBeCorrupt(node) && !c.Dropped {
+			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
 		}
 	case job.Inspect, job.ReadCopy, job.Patch, job.SwapRewrite:
-		c.repairDone(n, r)
+		c.checkRepairResult(node, result)
 	default:
-		n.noteDamage(r)
+		node.noteCorruption(result)
 	}
-	if r.Err != nil {
-		n.seen = n.seen[:0] // the failure may change its status, so check everything again
+	if result.Err != nil {
+		node.lastStatuses = node.lastStatuses[:0] // the failure may change its status, so check everything again
 	}
-	// A job is in doubt if it failed in a way that may still have changed the disk. The errors excluded
-	// here leave the log unchanged.
-	inDoubt := r.Err != nil && !errors.Is(r.Err, storage.ErrNoSpace) && !errors.Is(r.Err, storage.ErrNotNext) && !errors.Is(r.Err, storage.ErrUnread) && !errors.As(r.Err, new(*storage.DamageError))
-	switch j := r.Job.(type) {
+	c.applyResult(node, result)
+}
+
+// isCorruption reports whether a job's error says that a file is corrupt.
+func isCorruption(err error) bool { return errors.As(err, new(*storage.DamageError)) }
+
+// isInDoubt reports whether a job failed in a way that may still have changed the disk. The errors excluded
+// here leave the log unchanged.
+func isInDoubt(err error) bool {
+	return err != nil && !isCorruption(err) &&
+		!errors.Is(err, storage.ErrNoSpace) && !errors.Is(err, storage.ErrNotNext) && !errors.Is(err, storage.ErrUnread)
+}
+
+// applyAppend applies the result of an append to the replica's model.
+func (c *Checker) applyAppend(node *nodeState, j job.Append, result job.Result) {
+	replica := node.replica(j.Log)
+	var rewritten bool
+	j.Batches, rewritten = c.originalBatches(node, j)
+	// The batches are readable but not synced. The final result follows later.
+	if result.Early {
+		replica.log.markVisible(j.Batches)
+		return
+	}
+	if result.Err != nil {
+		inDoubt := isInDoubt(result.Err)
+		wasVisible := replica.log.failAppend(j.Batches, inDoubt)
+		if wasVisible && !inDoubt {
+			c.Violate("appends visible to followers are not rejected", "%s on node %d: %v", replica.topic, node.id, j)
+		}
+		return
+	}
+	first := len(replica.log.entries)
+	contiguous := replica.log.completeAppend(j.Batches)
+	if !contiguous {
+		c.Violate("appends are contiguous", "%s on node %d: %v, its log ends at %d", replica.topic, node.id, j, replica.log.end())
+		return
+	}
+	c.checkLogMatching(node, j.Log, replica, first)
+	if rewritten {
+		c.auditFiles(node, j.Log, result.View)
+	}
+}
+
+// applyResult applies a job's result to the models.
+func (c *Checker) applyResult(node *nodeState, result job.Result) {
+	inDoubt := isInDoubt(result.Err)
+	switch j := result.Job.(type) {
 	case job.Append:
-		l := n.replica(j.Log)
-		var rewritten bool
-		j.Batches, rewritten = c.originals(n, j)
-		// The batches are readable but not synced. The final result follows later.
-		if r.Early {
-			l.log.markVisible(j.Batches)
-			return
-		}
-		if r.Err != nil {
-			// failed removes the batches from those in flight, and reports whether they were readable.
-			if l.log.failed(j.Batches, inDoubt) && !inDoubt {
-				c.Violate("appends visible to followers are not rejected", "%s on node %d: %v", l.topic, n.id, j)
-			}
-			return
-		}
-		first := len(l.log.entries)
-		if !l.log.written(j.Batches) {
-			c.Violate("appends are contiguous", "%s on node %d: %v, its log ends at %d", l.topic, n.id, j, l.log.end())
-			return
-		}
-		c.checkLogMatching(n, j.Log, l, first)
-		if rewritten {
-			c.audit(n, j.Log, r.View)
-		}
+		c.applyAppend(node, j, result)
 	case job.Space:
-		if r.Err == nil {
-			n.dirs[r.Dir].full = r.Space.Total > 0 && r.Space.Free < c.Host.ReserveBytes
+		if result.Err == nil {
+			node.dirs[result.Dir].belowReserve = result.Space.Total > 0 && result.Space.Free < c.Host.ReserveBytes
 			// Below twice its reserve a node may expire parts of segments. A workload may have raised the
 			// reserve by up to reserveChangeBytes.
-			c.spaceWasLow = c.spaceWasLow || r.Space.Total > 0 && r.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
+			if result.Space.Total > 0 && result.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes {
+				c.spaceWasLow = true
+			}
 		}
 	case job.Flush:
-		if r.Err == nil {
-			n.flushed(r.Dir)
+		if result.Err == nil {
+			node.markFlushed(result.Dir)
 		}
 	case job.Swap:
-		if r.Err == nil {
-			c.swapped(n, j.Log, r.View)
+		if result.Err == nil {
+			c.checkSwap(node, j.Log, result.View)
 		}
 	case job.Split:
-		if r.Err == nil {
-			c.swapped(n, j.Log, r.View)
+		if result.Err == nil {
+			c.checkSwap(node, j.Log, result.View)
 		}
 	case job.Truncate:
-		epoch := n.replica(j.Log).truncationDone(inDoubt)
-		if r.Err == nil {
-			c.truncated(n, j.Log, r.View.End(), epoch)
-			n.replica(j.Log).wasTruncated = true
+		epoch := node.replica(j.Log).finishTruncation(inDoubt)
+		if result.Err == nil {
+			c.applyTruncation(node, j.Log, result.View.End(), epoch)
+			node.replica(j.Log).wasTruncated = true
 		}
 	case job.Reset:
-		epoch := n.replica(j.Log).truncationDone(inDoubt)
-		if r.Err == nil {
-			c.reset(n, j, epoch)
+		epoch := node.replica(j.Log).finishTruncation(inDoubt)
+		if result.Err == nil {
+			c.applyReset(node, j, epoch)
 		}
 	case job.RaiseStart:
+		replica := node.replica(j.Log)
 		// A start offset that is in doubt stays pending, because recovery may find it.
-		if l := n.replica(j.Log); !inDoubt {
-			l.log.pendingStarts = slices.DeleteFunc(l.log.pendingStarts, func(o record.Offset) bool { return o == j.Start })
+		if !inDoubt {
+			replica.log.pendingStarts = slices.DeleteFunc(replica.log.pendingStarts, func(o record.Offset) bool { return o == j.Start })
 		}
-		if errors.Is(r.Err, storage.ErrNoSpace) && !n.replica(j.Log).leads {
+		if errors.Is(result.Err, storage.ErrNoSpace) && !replica.isLeader {
 			assert.Reached("checker: follower has no space to delete records")
 		}
-		if r.Err == nil && r.View.Start() > n.replica(j.Log).log.start {
-			c.startRaised(n, j.Log, r.View.Start())
+		if result.Err == nil && result.View.Start() > replica.log.start {
+			c.applyRaisedStart(node, j.Log, result.View.Start())
 		}
 	case job.Delete:
-		if r.Err == nil {
-			n.replica(j.Log).deleted()
+		if result.Err == nil {
+			node.replica(j.Log).applyDeletion()
 		}
 	}
 }
 
-// flushed records that a power loss can no longer take any completed append in a directory.
-func (n *node) flushed(dir job.Dir) {
+// markFlushed records that a power loss can no longer take any completed append in a directory.
+func (n *nodeState) markFlushed(dir job.Dir) {
 	for _, l := range n.replicas { //pawl:unordered entries are independent
 		if l.dir == dir {
-			l.log.flushed()
+			l.log.markFlushed()
 		}
 	}
 }
 
-// noteDamage records corruption that a job has found.
-func (n *node) noteDamage(r job.Result) {
-	var d *storage.DamageError
-	if !errors.As(r.Err, &d) {
+// noteCorruption records corruption that a job has found.
+func (n *nodeState) noteCorruption(result job.Result) {
+	var corruption *storage.DamageError
+	if !errors.As(result.Err, &corruption) {
 		return
 	}
 	for id, l := range n.replicas { //pawl:unordered at most one log matches
-		if isLogFile(d.File, id) {
-			l.foundDamage = d.Error()
+		if isLogFile(corruption.File, id) {
+			l.foundCorruption = corruption.Error()
 		}
 	}
 }
@@ -482,9 +544,9 @@ func isLogFile(file string, id storage.LogID) bool {
 	return strings.HasPrefix(file, "logs/"+id.String()+".")
 }
 
-// truncationDone returns the epoch of the oldest pending truncation, and removes it unless
+// finishTruncation returns the epoch of the oldest pending truncation, and removes it unless
 // its result is in doubt.
-func (l *replicaState) truncationDone(inDoubt bool) record.LeaderEpoch {
+func (l *replicaState) finishTruncation(inDoubt bool) record.LeaderEpoch {
 	epoch := l.truncations[0].epoch
 	if !inDoubt {
 		l.truncations = l.truncations[1:]
@@ -492,248 +554,289 @@ func (l *replicaState) truncationDone(inDoubt bool) record.LeaderEpoch {
 	return epoch
 }
 
-// Ended records that a node's process has exited.
-func (c *Checker) Ended(node int) {
-	n := c.nodes[node]
-	n.image, n.seen, n.recovering = 0, n.seen[:0], true
-	for i := range n.dirs {
-		n.dirs[i].full = false
+// ProcessExited records that a node's process has exited.
+func (c *Checker) ProcessExited(nodeIndex int) {
+	node := c.nodes[nodeIndex]
+	node.imageOffset = 0
+	node.lastStatuses = node.lastStatuses[:0]
+	node.recovering = true
+	for i := range node.dirs {
+		node.dirs[i].belowReserve = false
 	}
-	clear(n.unmodelled)
-	clear(n.copies)
-	if n.lost == lostWhileRunning {
-		n.lost = lostUnreported
+	clear(node.unmodelledJobs)
+	clear(node.recoveredLogs)
+	if node.dataLoss == lostWhileRunning {
+		node.dataLoss = lostUnreported
 	}
-	for _, l := range n.replicas { //pawl:unordered entries are independent
-		l.leads, l.damaged, l.leftDamaged, l.foundDamage = false, false, l.damaged, ""
-		l.outstanding, l.imported, l.seenOpen = 0, nil, false
+	for _, replica := range node.replicas { //pawl:unordered entries are independent
+		replica.isLeader = false
+		replica.corruptAtExit = replica.corrupt
+		replica.corrupt = false
+		replica.foundCorruption = ""
+		replica.outstandingJobs = 0
+		replica.imported = nil
+		replica.seenOpen = false
 		// In a cluster these need to be monotonic only within one process.
-		if !c.singleNode() {
-			l.highWatermark, l.epoch = 0, 0
+		if !c.isSingleNode() {
+			replica.highWatermark, replica.epoch = 0, 0
 		}
 	}
 }
 
 // Wiped records that a node's disk was replaced with an empty one.
-func (c *Checker) Wiped(node int) {
-	n := c.nodes[node]
-	for id := range n.replicas { //pawl:unordered tests for existence
-		c.Gone = c.Gone || !c.singleNode() && c.noIntactCandidate(n, id)
+func (c *Checker) Wiped(nodeIndex int) {
+	node := c.nodes[nodeIndex]
+	for id := range node.replicas { //pawl:unordered tests for existence
+		c.noteLostReplica(node, id)
 	}
-	n.replicas = map[storage.LogID]*replicaState{}
-	n.lost, n.altered = lostUnreported, false
+	node.replicas = map[storage.LogID]*replicaState{}
+	node.dataLoss = lostUnreported
+	node.altered = false
 	c.Losses++
 }
 
 // Unsynced records that a node may have lost its unsynced writes, by a power loss or a
 // failed sync.
-func (c *Checker) Unsynced(node int) {
+func (c *Checker) Unsynced(nodeIndex int) {
 	for i := range maxDirs {
-		c.nodes[node].dirs[i].unsynced = true
+		c.nodes[nodeIndex].dirs[i].unsyncedMayBeLost = true
 	}
 }
 
 // allowTailLoss shortens the model to a recovered log end, if lost unsynced writes explain
 // the difference.
-func (c *Checker) allowTailLoss(n *node, l *replicaState, end record.Offset) {
-	if n.dirs[l.dir].unsynced && l.log.dropUnsynced(end) {
+func (c *Checker) allowTailLoss(node *nodeState, replica *replicaState, end record.Offset) {
+	if !node.dirs[replica.dir].unsyncedMayBeLost {
+		return
+	}
+	dropped := replica.log.dropUnsynced(end)
+	if dropped {
 		c.Shortened++
-		l.tailLost, n.tailLost = true, true
-		l.highWatermark, l.committed = min(l.highWatermark, end), min(l.committed, end)
-		if l.hashedAt > end {
-			l.hashedAt = -1
+		replica.tailLost, node.tailLost = true, true
+		replica.highWatermark, replica.maxHighWatermark = min(replica.highWatermark, end), min(replica.maxHighWatermark, end)
+		if replica.hashedAt > end {
+			replica.hashedAt = -1
 		}
 	}
 }
 
-// Serves records that a node is serving, so the controller knows of its restart. Its earlier losses no
+// NodeServing records that a node is serving, so the controller knows of its restart. Its earlier losses no
 // longer excuse anything, unless it serves with metadata from before the recovery of a lost quorum.
-func (c *Checker) Serves(node int) {
-	n := c.nodes[node]
-	if n.tailLost = false; n.lost == lostUnreported && !c.BeforeRecovery(n.image) {
-		n.lost = intact
+func (c *Checker) NodeServing(nodeIndex int) {
+	node := c.nodes[nodeIndex]
+	node.tailLost = false
+	if node.dataLoss == lostUnreported && !c.BeforeRecovery(node.imageOffset) {
+		node.dataLoss = noUnreportedLoss
 	}
 }
 
 // Recovered checks what a node found on its disk. clean means that the previous process
 // shut down cleanly, and stopping that it had begun to.
-func (c *Checker) Recovered(node int, r *storage.Recovered, clean, stopping bool) {
-	c.DirRecovered(node, 0, r, clean, stopping)
+func (c *Checker) Recovered(nodeIndex int, recovered *storage.Recovered, clean, stopping bool) {
+	c.DirRecovered(nodeIndex, 0, recovered, clean, stopping)
 }
 
 // DirRecovered is Recovered for one of several disks. It compares each recovered log with its model, and
 // then updates the model with what the pending jobs of the previous process turn out to have done.
-func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clean, stopping bool) {
-	n := c.nodes[node]
-	d := &n.dirs[dir]
-	if n.recovering {
-		clear(n.longerCopies)
+func (c *Checker) DirRecovered(nodeIndex int, dir job.Dir, recovered *storage.Recovered, clean, stopping bool) {
+	node := c.nodes[nodeIndex]
+	state := &node.dirs[dir]
+	if node.recovering {
+		clear(node.longerCopies)
 	}
-	n.usedDirs = max(n.usedDirs, int(dir)+1)
-	if r.Clean && !clean && !stopping {
+	node.usedDirs = max(node.usedDirs, int(dir)+1)
+	if recovered.Clean && !clean && !stopping {
 		c.Violate("unclean shutdown is detected", "the store reports a clean shutdown")
 	}
-	clean = clean && !d.logUnread // with an unread log, shutdown writes no clean marker
-	d.logUnread = slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool { return l.Unread })
-	for i := range r.Logs {
-		l := &r.Logs[i]
-		if n.replicas[l.ID] == nil { // from a copy of an earlier disk
-			n.replica(l.ID).unknown, n.replica(l.ID).dir = n.altered, dir
+	clean = clean && !state.logUnread // with an unread log, shutdown writes no clean marker
+	state.logUnread = slices.ContainsFunc(recovered.Logs, func(log storage.RecoveredLog) bool { return log.Unread })
+
+	for i := range recovered.Logs {
+		log := &recovered.Logs[i]
+		if node.replicas[log.ID] == nil { // from a copy of an earlier disk
+			replica := node.replica(log.ID)
+			replica.modelInvalid = node.altered
+			replica.dir = dir
 		}
 		// Remember every log, but check only those in their replica's directory.
-		if n.copies[logInDir{dir, l.ID}] = l; n.replica(l.ID).dir != dir {
-			continue
-		}
-		state, end := n.replica(l.ID), l.View.End()
-		state.leftDamaged, state.wasTruncated = false, false
-		p := history.Partition{Topic: state.topic, Index: l.ID.Partition}
-		if l.Damage != nil {
-			// The loss precedes this process, so it counts as reported once this process serves.
-			if c.damaged(n, p, l.Damage.Error()); n.lost == lostWhileRunning {
-				n.lost = lostUnreported
-			}
-		}
-		// Skip the checks of a corrupt log, unless its offsets are still valid. They are if the log only
-		// lacks bytes that a repair can restore (Incomplete), or if its files were altered and it was
-		// rebuilt from the intact batches without a hole (Prefix).
-		if mark, _ := l.SalvageMark(); l.Damage != nil && !l.Incomplete && !(mark.Prefix && state.unknown) {
-			if !l.Unread { // otherwise the next process may find all of it
-				state.log.truncate(end)
-			}
-			state.truncations = nil
-			continue
-		}
-		// The files were altered, so rebuild the model from the recovered log.
-		if state.unknown {
-			c.relearn(n, l.ID, l.View)
-			c.checkLogMatching(n, l.ID, state, 0)
-		}
-		if acked := c.clientLog(p).acked; c.singleNode() && !c.unsynced[p] && end < acked {
-			c.Violate("acknowledged records survive a crash", "%s: log end is %d, acknowledged is %d", p, end, acked)
-		}
-		c.applyPendingJobs(n, l.ID, l.View.Start(), end)
-		c.allowTailLoss(n, state, end)
-		if end < state.committed {
-			c.Violate("committed records survive a crash", "%s: log end is %d, high watermark was %d", p, end, state.committed)
-		}
-		first := len(state.log.entries)
-		if what := state.log.recovered(l.View.Start(), end); what != "" {
-			c.Violate("synced records survive a crash", "%s on node %d: %s", p, n.id, what)
-		}
-		c.checkLogMatching(n, l.ID, state, first)
-		if l.View.Start() > state.log.start {
-			c.startRaised(n, l.ID, l.View.Start())
-		}
-		c.audit(n, l.ID, l.View)
-		// If the log ends where the live producer state was last hashed, a replay must give that hash.
-		hash, err := partition.Replayed(l)
-		switch {
-		case err != nil:
-			c.Violate("producer state can be replayed", "%s: %v", p, err)
-		case end == state.hashedAt && hash != state.producers && end > 0 && c.Host.ProducerExpiryMillis == 0:
-			c.Violate("replayed producer state matches live state", "%s at %d: %#x, was %#x", p, end, hash, state.producers)
+		node.recoveredLogs[logInDir{dir, log.ID}] = log
+		if node.replica(log.ID).dir == dir {
+			c.checkRecoveredLog(node, log)
 		}
 	}
-	c.checkMissingLogs(n, dir, r)
+	c.checkMissingLogs(node, dir, recovered)
+
 	// The start is unclean if any directory of this process says so. An empty directory other than the
 	// first does not count.
-	n.uncleanStart = !n.recovering && n.uncleanStart || !r.Clean && (dir == 0 || !r.Missing)
-	d.unsynced, n.recovering = false, false
-	if clean && !r.Clean && !c.Rotten && !n.altered {
+	earlierDirUnclean := !node.recovering && node.uncleanStart
+	thisDirUnclean := !recovered.Clean && (dir == 0 || !recovered.Missing)
+	node.uncleanStart = earlierDirUnclean || thisDirUnclean
+	node.recovering = false
+	state.unsyncedMayBeLost = false
+	if clean && !recovered.Clean && !c.mayBeCorrupt(node) {
 		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
-	if clean && r.Groups > 0 && !c.Rotten && !n.altered {
-		c.Violate("a clean start replays nothing", "%d groups of %d bytes", r.Groups, r.Bytes)
+	if clean && recovered.Groups > 0 && !c.mayBeCorrupt(node) {
+		c.Violate("a clean start replays nothing", "%d groups of %d bytes", recovered.Groups, recovered.Bytes)
 	}
 }
 
-// reset checks a Reset job, which empties a log and restarts it at j.Start, and applies it to the model.
+// checkRecoveredLog compares a log that recovery has found with its replica's model, and updates the model.
+func (c *Checker) checkRecoveredLog(node *nodeState, log *storage.RecoveredLog) {
+	replica := node.replica(log.ID)
+	end := log.View.End()
+	replica.corruptAtExit = false
+	replica.wasTruncated = false
+	p := history.Partition{Topic: replica.topic, Index: log.ID.Partition}
+	if log.Damage != nil {
+		c.handleCorruptionReport(node, p, log.Damage.Error())
+		// The loss precedes this process, so it counts as reported once this process serves.
+		if node.dataLoss == lostWhileRunning {
+			node.dataLoss = lostUnreported
+		}
+	}
+
+	// Skip the checks of a corrupt log, unless its offsets are still valid. They are if the log only
+	// lacks bytes that a repair can restore (Incomplete), or if its files were altered and it was
+	// rebuilt from the intact batches without a hole (Prefix).
+	mark, _ := log.SalvageMark()
+	offsetsAreValid := log.Damage == nil || log.Incomplete || mark.Prefix && replica.modelInvalid
+	if !offsetsAreValid {
+		if !log.Unread { // otherwise the next process may find all of it
+			replica.log.truncate(end)
+		}
+		replica.truncations = nil
+		return
+	}
+	if replica.modelInvalid { // the files were altered
+		c.rebuildModel(node, log.ID, log.View)
+		c.checkLogMatching(node, log.ID, replica, 0)
+	}
+
+	if acked := c.clientLog(p).observedEnd; c.isSingleNode() && !c.unsyncedAllowed[p] && end < acked {
+		c.Violate("acknowledged records survive a crash", "%s: log end is %d, acknowledged is %d", p, end, acked)
+	}
+	c.applyPendingJobs(node, log.ID, log.View.Start(), end)
+	c.allowTailLoss(node, replica, end)
+	if end < replica.maxHighWatermark {
+		c.Violate("committed records survive a crash", "%s: log end is %d, high watermark was %d", p, end, replica.maxHighWatermark)
+	}
+	first := len(replica.log.entries)
+	if problem := replica.log.applyRecovery(log.View.Start(), end); problem != "" {
+		c.Violate("synced records survive a crash", "%s on node %d: %s", p, node.id, problem)
+	}
+	c.checkLogMatching(node, log.ID, replica, first)
+	if log.View.Start() > replica.log.start {
+		c.applyRaisedStart(node, log.ID, log.View.Start())
+	}
+	c.auditFiles(node, log.ID, log.View)
+
+	// If the log ends where the live producer state was last hashed, a replay must give that hash.
+	hash, err := partition.ReplayedHash(log)
+	switch {
+	case err != nil:
+		c.Violate("producer state can be replayed", "%s: %v", p, err)
+	case end == replica.hashedAt && hash != replica.producerHash && end > 0 && c.Host.ProducerExpiryMillis == 0:
+		c.Violate("replayed producer state matches live state", "%s at %d: %#x, was %#x", p, end, hash, replica.producerHash)
+	}
+}
+
+// applyReset checks a Reset job, which empties a log and restarts it at j.Start, and applies it to the model.
 // epoch is the leader epoch in which the job was submitted.
-func (c *Checker) reset(n *node, j job.Reset, epoch record.LeaderEpoch) {
-	l := n.replica(j.Log)
-	if may := c.deletable(l.name(j.Log)); j.Start > may {
-		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d", l.name(j.Log), n.id, j.Start, may)
+func (c *Checker) applyReset(node *nodeState, j job.Reset, epoch record.LeaderEpoch) {
+	replica := node.replica(j.Log)
+	if deletable := c.deletableOffset(replica.name(j.Log)); j.Start > deletable {
+		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d", replica.name(j.Log), node.id, j.Start, deletable)
 	}
 	// A follower of a compacted log may have to discard committed records and copy them again.
-	if m := c.model(j.Log); m == nil || !m.MayNeedRecopy(l.log.end()) {
-		c.checkDroppedTail(n, j.Log, j.Start, epoch) // the leader has deleted the earlier records
+	if cleanupLog := c.cleanupModel(j.Log); cleanupLog == nil || !cleanupLog.MayNeedRecopy(replica.log.end()) {
+		c.checkDroppedTail(node, j.Log, j.Start, epoch) // the leader has deleted the earlier records
 	}
-	c.clientLog(l.name(j.Log)).rebuilt = true
-	l.log, l.unknown = logModel{start: j.Start, origin: j.Start}, false
-	t := c.partition(j.Log)
-	l.era = t.eraOf(epoch)
+	c.clientLog(replica.name(j.Log)).replicaRebuilt = true
+	replica.log = logModel{start: j.Start, origin: j.Start}
+	replica.modelInvalid = false
+	model := c.partitionModel(j.Log)
+	replica.era = model.eraOf(epoch)
 	// The empty log continues the committed records, so it takes their chain hash at the new start. If
 	// that is inside a batch, which is then committed[i-1], it also needs the hash before that batch.
-	l.log.base = chainAt(t.eras[l.era].committed, 0, j.Start)
-	if i, _ := find(t.eras[l.era].committed, j.Start); i > 1 {
-		l.log.beforeOrigin = t.eras[l.era].committed[i-2].chain
+	replica.log.chainBeforeFirst = chainAt(model.eras[replica.era].committed, 0, j.Start)
+	if i, _ := findEntry(model.eras[replica.era].committed, j.Start); i > 1 {
+		replica.log.chainBeforeOrigin = model.eras[replica.era].committed[i-2].chain
 	}
-	l.highWatermark, l.committed, l.logStart, l.hashedAt = 0, 0, 0, -1
-	c.checkElectable(j.Log, l.name(j.Log))
+	replica.highWatermark, replica.maxHighWatermark, replica.logStart = 0, 0, 0
+	replica.hashedAt = -1
+	c.checkElectable(j.Log, replica.name(j.Log))
 }
 
 // applyPendingJobs applies to the model the truncations and deletion that a recovered log
 // shows to have happened, although the previous process never got their results.
-func (c *Checker) applyPendingJobs(n *node, id storage.LogID, start, end record.Offset) {
-	l := n.replica(id)
-	for _, pending := range l.truncations {
+func (c *Checker) applyPendingJobs(node *nodeState, id storage.LogID, start, end record.Offset) {
+	replica := node.replica(id)
+	for _, pending := range replica.truncations {
 		// Judge the job by the log's state when it was submitted: a corrupt log may drop anything. The
 		// recovered end offset shows whether the job took effect.
-		l.damaged = pending.damaged
+		replica.corrupt = pending.wasCorrupt
 		switch j := pending.job.(type) {
 		case job.Truncate:
-			if end < l.log.end() && end >= j.End {
-				c.truncated(n, id, end, pending.epoch)
+			if end < replica.log.end() && end >= j.End {
+				c.applyTruncation(node, id, end, pending.epoch)
 			}
 		case job.Reset:
-			if end < l.log.end() || end == j.Start {
-				c.reset(n, j, pending.epoch)
+			if end < replica.log.end() || end == j.Start {
+				c.applyReset(node, j, pending.epoch)
 			}
 		}
 	}
-	l.truncations, l.damaged = nil, false
-	if l.deleting && !l.log.survives(start, end) {
-		l.deleted()
+	replica.truncations = nil
+	replica.corrupt = false
+	if replica.deleting && !replica.log.matchesRecovered(start, end) {
+		replica.applyDeletion()
 	}
-	l.deleting = false
+	replica.deleting = false
 }
 
-// deleted clears the model of a deleted log. Appends in flight belong to its successor.
-func (l *replicaState) deleted() {
+// applyDeletion clears the model of a deleted log. Appends in flight belong to its successor.
+func (l *replicaState) applyDeletion() {
 	l.log = logModel{inFlight: l.log.inFlight}
-	l.committed, l.hashedAt, l.deleting = 0, -1, false
+	l.maxHighWatermark = 0
+	l.hashedAt = -1
+	l.deleting = false
 }
 
 // checkMissingLogs checks the modelled logs of a directory that recovery did not find, and clears their
 // models. On a single node it also checks that no partition with acknowledged records is missing.
-func (c *Checker) checkMissingLogs(n *node, dir job.Dir, r *storage.Recovered) {
+func (c *Checker) checkMissingLogs(node *nodeState, dir job.Dir, recovered *storage.Recovered) {
 	found := map[storage.LogID]bool{}
-	for i := range r.Logs {
-		found[r.Logs[i].ID] = true
+	for i := range recovered.Logs {
+		found[recovered.Logs[i].ID] = true
 	}
-	for id, l := range n.replicas { //pawl:unordered any of them is a violation
-		if found[id] || l.dir != dir {
+	for id, replica := range node.replicas { //pawl:unordered any of them is a violation
+		if found[id] || replica.dir != dir {
 			continue
 		}
-		c.allowTailLoss(n, l, 0)
+		c.allowTailLoss(node, replica, 0)
 		// A log that has held synced records may be missing only if it was being deleted, or if a fault
 		// has wiped, altered or corrupted the node's files.
-		if len(l.log.entries)+int(l.log.start) > 0 && !l.deleting && n.lost == intact && !l.unknown && !c.Rotten {
-			c.Violate("synced records survive a crash", "%s on node %d is gone; its end was %d", l.name(id), n.id, l.log.end())
+		hadRecords := len(replica.log.entries)+int(replica.log.start) > 0
+		explainedByFault := node.dataLoss != noUnreportedLoss || replica.modelInvalid || c.Rotten
+		if hadRecords && !replica.deleting && !explainedByFault {
+			c.Violate("synced records survive a crash", "%s on node %d is gone; its end was %d", replica.name(id), node.id, replica.log.end())
 		}
-		l.unknown, l.logStart = false, 0
-		l.truncations = nil // its pending jobs no longer matter
-		l.deleted()
-		l.log.inFlight = nil // submitted by the previous process
+		replica.modelInvalid = false
+		replica.logStart = 0
+		replica.truncations = nil // its pending jobs no longer matter
+		replica.applyDeletion()
+		replica.log.inFlight = nil // submitted by the previous process
 	}
-	if !c.singleNode() {
+	if !c.isSingleNode() {
 		return
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(c.clientLogs), history.Partition.Compare) { //pawl:total-order keys of a map are unique
-		present := slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool {
-			return l.ID.Partition == p.Index && n.replica(l.ID).topic == p.Topic
+		present := slices.ContainsFunc(recovered.Logs, func(log storage.RecoveredLog) bool {
+			return log.ID.Partition == p.Index && node.replica(log.ID).topic == p.Topic
 		})
-		if acked := c.clientLogs[p].acked; acked > 0 && !present && n.replica(c.names[p]).dir == dir && !c.unsynced[p] && c.Damage[p] == "" {
+		acked := c.clientLogs[p].observedEnd
+		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] && c.Damage[p] == "" {
 			c.Violate("acknowledged records survive a crash", "%s is gone; acknowledged was %d", p, acked)
 		}
 	}

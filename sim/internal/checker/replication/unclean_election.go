@@ -18,14 +18,14 @@ import (
 // lost. Each era but the first starts with the election of a leader that may lack committed
 // records, and inherits only the prefix that this leader has.
 type era struct {
-	firstEpoch    record.LeaderEpoch // the epoch of that election
-	elected       metadata.NodeID    // the leader that it chose
-	begun         bool               // a node has acted as leader in this era; always true of the first
-	alternatives  []metadata.NodeID  // ISR and ELR members that could have been elected without loss
-	ofAlteredCopy bool               // the election looked clean, but the leader's files were altered
+	firstEpoch       record.LeaderEpoch // the epoch of that election
+	electedLeader    metadata.NodeID    // the leader that it chose
+	begun            bool               // a node has acted as leader in this era; always true of the first
+	alternatives     []metadata.NodeID  // ISR and ELR members that could have been elected without loss
+	leaderWasAltered bool               // the election looked clean, but the leader's files were altered
 	// highWatermark is the highest that any replica has had in this era.
 	highWatermark record.Offset
-	committed     []entry       // all batches below highWatermark, from the replica that first committed them
+	committed     []batchEntry  // all batches below highWatermark, from the replica that first committed them
 	epochCommits  []epochCommit // sorted by epoch
 }
 
@@ -37,7 +37,9 @@ type epochCommit struct {
 
 // recordHighWatermark attributes the current high watermark to an epoch.
 func (e *era) recordHighWatermark(epoch record.LeaderEpoch) {
-	i, ok := slices.BinarySearchFunc(e.epochCommits, epoch, func(r epochCommit, e record.LeaderEpoch) int { return int(r.epoch) - int(e) })
+	i, ok := slices.BinarySearchFunc(e.epochCommits, epoch, func(r epochCommit, target record.LeaderEpoch) int {
+		return int(r.epoch) - int(target)
+	})
 	if !ok {
 		e.epochCommits = slices.Insert(e.epochCommits, i, epochCommit{epoch: epoch})
 	}
@@ -46,13 +48,13 @@ func (e *era) recordHighWatermark(epoch record.LeaderEpoch) {
 
 // committedBefore returns the highest offset committed in the epochs before epoch. A node
 // that learns late of its own election need not have what later leaders committed.
-func (e *era) committedBefore(epoch record.LeaderEpoch) (at record.Offset) {
-	for _, r := range e.epochCommits {
-		if r.epoch < epoch {
-			at = max(at, r.highWatermark)
+func (e *era) committedBefore(epoch record.LeaderEpoch) (offset record.Offset) {
+	for _, commit := range e.epochCommits {
+		if commit.epoch < epoch {
+			offset = max(offset, commit.highWatermark)
 		}
 	}
-	return at
+	return offset
 }
 
 // eraOf returns the index in eras of the era that contains a leader epoch.
@@ -69,11 +71,11 @@ func (t *partitionModel) eraOf(epoch record.LeaderEpoch) int {
 // has still led alone in between, and may have committed records that no other node ever
 // saw.
 func (t *partitionModel) electedBetween(node metadata.NodeID, after, before int) bool {
-	return after+1 < before && slices.ContainsFunc(t.eras[after+1:before], func(e *era) bool { return e.elected == node })
+	return after+1 < before && slices.ContainsFunc(t.eras[after+1:before], func(e *era) bool { return e.electedLeader == node })
 }
 
-// newest returns the latest era that has begun.
-func (t *partitionModel) newest() *era {
+// newestEra returns the latest era that has begun.
+func (t *partitionModel) newestEra() *era {
 	i := len(t.eras) - 1
 	for !t.eras[i].begun {
 		i--
@@ -81,33 +83,34 @@ func (t *partitionModel) newest() *era {
 	return t.eras[i]
 }
 
-// beginEra begins era i with the log l of its first leader. The era inherits the committed records of the
+// beginEra begins era i with the log of its first leader. The era inherits the committed records of the
 // previous one as far as that log has them. Losing the rest is allowed if the partition allows unclean
 // elections, or if the era began with the election of an altered replica. Otherwise it is a violation,
 // unless a power loss took the leader's unsynced tail and no better candidate existed.
-func (c *Checker) beginEra(t *partitionModel, i int, l *replicaState, p history.Partition) {
-	e := t.eras[i]
+func (c *Checker) beginEra(model *partitionModel, i int, leader *replicaState, p history.Partition) {
+	newEra := model.eras[i]
 	previous := i - 1
-	for !t.eras[previous].begun {
+	for !model.eras[previous].begun {
 		previous--
 	}
-	e.begun = true
-	for _, old := range t.eras[previous].committed {
-		if at, ok := find(l.log.entries, old.base); !ok || l.log.entries[at].chain != old.chain {
+	newEra.begun = true
+	for _, old := range model.eras[previous].committed {
+		if index, ok := findEntry(leader.log.entries, old.base); !ok || leader.log.entries[index].chain != old.chain {
 			break
 		}
-		e.committed = append(e.committed, old)
-		e.highWatermark = old.id.next
+		newEra.committed = append(newEra.committed, old)
+		newEra.highWatermark = old.id.next
 	}
 	// The inherited records count as committed before the era's first epoch.
-	e.recordHighWatermark(e.firstEpoch - 1)
-	previousHighWatermark := t.eras[previous].highWatermark
-	if e.highWatermark == previousHighWatermark || c.uncleanAllowed[p] || e.ofAlteredCopy {
+	newEra.recordHighWatermark(newEra.firstEpoch - 1)
+	previousHighWatermark := model.eras[previous].highWatermark
+	if newEra.highWatermark == previousHighWatermark || c.uncleanAllowed[p] || newEra.leaderWasAltered {
 		return
 	}
-	if c.Forgone++; !l.tailLost || len(e.alternatives) > 0 {
+	c.Forgone++
+	if !leader.tailLost || len(newEra.alternatives) > 0 {
 		c.Violate("unsynced records survive while a replica has them", "%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
-			p, e.elected, e.firstEpoch, e.highWatermark, previousHighWatermark, l.tailLost, e.alternatives)
+			p, newEra.electedLeader, newEra.firstEpoch, newEra.highWatermark, previousHighWatermark, leader.tailLost, newEra.alternatives)
 	}
 }
 
@@ -115,29 +118,31 @@ func (c *Checker) beginEra(t *partitionModel, i int, l *replicaState, p history.
 // era may lack the committed records from end on, so the replica's high watermark is lowered to end.
 //
 // Within one era the high watermark is normally lowered only once. But a follower may need several
-// truncations to find where its log diverges. A truncation therefore passes unsure, which lets the next
-// call for the same era lower it again.
-func (l *replicaState) enterEra(t *partitionModel, epoch record.LeaderEpoch, end record.Offset, unsure bool) {
-	if i := t.eraOf(epoch); i > l.era || i == l.era && l.unsure {
-		l.era, l.unsure = i, unsure
-		l.highWatermark, l.committed = min(l.highWatermark, end), min(l.committed, end)
+// truncations to find where its log diverges. A truncation therefore passes mayTruncateAgain, which lets
+// the next call for the same era lower it again.
+func (l *replicaState) enterEra(model *partitionModel, epoch record.LeaderEpoch, end record.Offset, mayTruncateAgain bool) {
+	i := model.eraOf(epoch)
+	if i > l.era || i == l.era && l.mayTruncateAgain {
+		l.era = i
+		l.mayTruncateAgain = mayTruncateAgain
+		l.highWatermark, l.maxHighWatermark = min(l.highWatermark, end), min(l.maxHighWatermark, end)
 	}
 }
 
 // hadUncleanElection reports whether a partition has had more than one era. An offset may then have
 // held different batches over time.
 func (c *Checker) hadUncleanElection(p history.Partition) bool {
-	t := c.partitions[c.names[p]]
-	return t != nil && len(t.eras) > 1
+	model := c.partitions[c.logIDs[p]]
+	return model != nil && len(model.eras) > 1
 }
 
-// Lax records that unclean leader election is allowed for a partition, by its topic's
+// AllowUncleanElection records that unclean leader election is allowed for a partition, by its topic's
 // configuration or at an operator's request.
-func (c *Checker) Lax(p history.Partition) { c.uncleanAllowed[p] = true }
+func (c *Checker) AllowUncleanElection(p history.Partition) { c.uncleanAllowed[p] = true }
 
-// Loose records that a partition's appends are not synced. A power loss may drop the tail
+// AllowUnsyncedAppends records that a partition's appends are not synced. A power loss may drop the tail
 // of a log, and that replica may be elected if no other candidate is left.
-func (c *Checker) Loose(p history.Partition) { c.unsynced[p] = true }
+func (c *Checker) AllowUnsyncedAppends(p history.Partition) { c.unsyncedAllowed[p] = true }
 
 // cleanCandidates returns the ISR and ELR members that could have been elected instead of next.Leader. It
 // excludes those that restarted after a crash or were unregistered, since they may have lost records. It
@@ -147,9 +152,9 @@ func (c *Checker) cleanCandidates(old, next *metadata.Partition) (nodes []metada
 	if next.Epoch != old.Epoch+1 || c.Rotten || c.ReadErrors {
 		return nil
 	}
-	for _, n := range slices.Concat(old.ISR, old.ELR) {
-		if _, ok := c.newest.Broker(n); ok && n != next.Leader && !c.nodes[n-1].uncleanStart {
-			nodes = append(nodes, n)
+	for _, id := range slices.Concat(old.ISR, old.ELR) {
+		if _, ok := c.newestImage.Broker(id); ok && id != next.Leader && !c.nodes[id-1].uncleanStart {
+			nodes = append(nodes, id)
 		}
 	}
 	return nodes
@@ -157,41 +162,41 @@ func (c *Checker) cleanCandidates(old, next *metadata.Partition) (nodes []metada
 
 // Applied must be called for each metadata change that a node applies. It detects unclean
 // elections, and starts an era for each.
-func (c *Checker) Applied(d metadata.Delta) {
-	for _, t := range d.Created {
-		c.modelled[t.ID] = c.Host.Modelled != nil && c.Host.Modelled(t.Name)
-		if t.Name == metadata.ConsumerOffsets {
-			c.offsetsTopics[t.ID] = true
+func (c *Checker) Applied(delta metadata.Delta) {
+	for _, created := range delta.Created {
+		c.cleanupTopics[created.ID] = c.Host.Modelled != nil && c.Host.Modelled(created.Name)
+		if created.Name == metadata.ConsumerOffsets {
+			c.offsetsTopics[created.ID] = true
 		}
 	}
-	for _, p := range d.Partitions {
-		t := c.partition(storage.LogID{Topic: p.Topic, Partition: p.Index})
-		old := t.state
+	for _, p := range delta.Partitions {
+		model := c.partitionModel(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		old := model.state
 		if old != nil && p.Epoch <= old.Epoch {
 			continue // another node has already applied this change
 		}
-		t.state = p
+		model.state = p
 		if c.Incremental {
-			c.changed = append(c.changed, storage.LogID{Topic: p.Topic, Partition: p.Index})
+			c.changedPartitions = append(c.changedPartitions, storage.LogID{Topic: p.Topic, Partition: p.Index})
 		}
 		if old == nil || p.LeaderEpoch == old.LeaderEpoch {
 			continue
 		}
 		name := history.Partition{Index: p.Index}
-		if topic, ok := c.newest.TopicByID(p.Topic); ok {
+		if topic, ok := c.newestImage.TopicByID(p.Topic); ok {
 			name.Topic = topic.Name
 		}
 		if !isUncleanElection(old, p) {
 			// The election is clean for the controller, but the leader's files were altered and it may
 			// lack committed records.
-			if c.onlyCopyAltered(name, p) {
-				t.eras = append(t.eras, &era{firstEpoch: p.LeaderEpoch, elected: p.Leader, ofAlteredCopy: true})
+			if c.leaderIsAlteredOnlyCopy(name, p) {
+				model.eras = append(model.eras, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, leaderWasAltered: true})
 			}
 			continue
 		}
-		t.eras = append(t.eras, &era{firstEpoch: p.LeaderEpoch, elected: p.Leader, alternatives: c.cleanCandidates(old, p)})
+		model.eras = append(model.eras, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p)})
 		c.Unclean++
-		if !c.uncleanAllowed[name] && !c.unsynced[name] {
+		if !c.uncleanAllowed[name] && !c.unsyncedAllowed[name] {
 			c.Violate("no unrequested unclean election", "%s: from %v to %v", name, old, p)
 		}
 	}
@@ -201,13 +206,16 @@ func (c *Checker) Applied(d metadata.Delta) {
 // records. The controller marks such a leader as Recovering (KIP-704), but old and next may be several
 // changes apart.
 func isUncleanElection(old, next *metadata.Partition) bool {
+	if next.Leader == metadata.NoNode {
+		return false
+	}
 	// The election is unclean if Recovering has just been set. It also counts as unclean if the flag was
 	// set already but changes were skipped, because the flag may have been cleared and set again in those.
-	if next.Leader != metadata.NoNode && next.Recovering && (!old.Recovering || next.Epoch > old.Epoch+1) {
+	if next.Recovering && (!old.Recovering || next.Epoch > old.Epoch+1) {
 		return true
 	}
 	// A leader from outside the ISR and the ELR is not enough evidence, because the previous leader may
 	// have added it to the ISR in the same change. It must also be Recovering or alone in the ISR.
-	return next.Leader != metadata.NoNode && !slices.Contains(old.ISR, next.Leader) && !slices.Contains(old.ELR, next.Leader) &&
-		(next.Recovering || len(next.ISR) == 1)
+	wasElectable := slices.Contains(old.ISR, next.Leader) || slices.Contains(old.ELR, next.Leader)
+	return !wasElectable && (next.Recovering || len(next.ISR) == 1)
 }

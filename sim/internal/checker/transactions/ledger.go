@@ -45,22 +45,23 @@ type Grant struct {
 	// not guarantee atomicity then, so it is not checked.
 	Ambiguous bool
 
-	// id is the transactional id.
-	id     string
-	fenced bool // a later grant of the transactional id has reached its client
+	// transactionalID is the transactional id.
+	transactionalID string
+	fenced          bool // a later grant of the transactional id has reached its client
 }
 
 // Transaction is a transaction as its client sees it.
 type Transaction struct {
 	*Grant
-	number                     int
-	writes                     []*Write
-	commitRequested, committed bool // by the client, and acknowledged to it
-	commitFenced               bool // the grant was fenced before the commit was requested
+	number          int
+	writes          []*Write
+	commitRequested bool
+	committed       bool // the commit was acknowledged to the client
+	commitFenced    bool // the grant was fenced before the commit was requested
 }
 
 func (t *Transaction) String() string {
-	return fmt.Sprintf("transaction %d of %s (producer %d, epoch %d)", t.number, t.id, t.ID, t.Epoch)
+	return fmt.Sprintf("transaction %d of %s (producer %d, epoch %d)", t.number, t.transactionalID, t.ID, t.Epoch)
 }
 
 // Write is a batch or an offset commit of a transaction. A retry may store it in the log more than once,
@@ -88,51 +89,60 @@ type batchID struct {
 // Ledger holds the transactions of a run.
 type Ledger struct {
 	violate  func(check, format string, args ...any)
-	log      func(history.Partition) *cleanup.Log
+	logOf    func(history.Partition) *cleanup.Log
 	maxEpoch record.ProducerEpoch
 
-	grants       []*Grant // in the order received
-	transactions []*Transaction
-	batches      map[batchID]*Write
-	commits      map[string]*Write                   // by offset metadata
-	consumed     map[history.Partition]record.Offset // by acknowledged transactions
-	producers    map[partitionProducer]*producerState
+	grants           []*Grant // in the order received
+	transactions     []*Transaction
+	batches          map[batchID]*Write
+	offsetCommits    map[string]*Write                   // by offset metadata
+	committedOffsets map[history.Partition]record.Offset // by acknowledged transactions
+	producers        map[partitionProducer]*producerState
 }
 
-// New returns an empty ledger. log returns the model of a partition.
-func New(maxEpoch record.ProducerEpoch, log func(history.Partition) *cleanup.Log, violate func(check, format string, args ...any)) *Ledger {
+// New returns an empty ledger. logOf returns the model of a partition.
+func New(maxEpoch record.ProducerEpoch, logOf func(history.Partition) *cleanup.Log, violate func(check, format string, args ...any)) *Ledger {
 	return &Ledger{
-		violate: violate, log: log, maxEpoch: maxEpoch, batches: map[batchID]*Write{}, commits: map[string]*Write{},
-		consumed: map[history.Partition]record.Offset{}, producers: map[partitionProducer]*producerState{},
+		violate:          violate,
+		logOf:            logOf,
+		maxEpoch:         maxEpoch,
+		batches:          map[batchID]*Write{},
+		offsetCommits:    map[string]*Write{},
+		committedOffsets: map[history.Partition]record.Offset{},
+		producers:        map[partitionProducer]*producerState{},
 	}
 }
 
-// Grants returns the number of grants so far.
-func (l *Ledger) Grants() int { return len(l.grants) }
+// GrantCount returns the number of grants so far.
+func (l *Ledger) GrantCount() int { return len(l.grants) }
 
-// Granted records a new grant for a transactional id, and reports whether its producer id is new too. n
-// is the result of Grants when the request was sent. The first n grants certainly precede the new one, so
-// those with the same transactional id are now fenced. Later grants were concurrent with it, and may be
-// in either order.
-func (l *Ledger) Granted(id string, p Producer, n int) (g *Grant, newID bool) {
+// Granted records a new grant for a transactional id, and reports whether its producer id is new too.
+// earlierGrants is the result of GrantCount when the request was sent. That many grants certainly precede the
+// new one, so those with the same transactional id are now fenced. Later grants were concurrent with it, and
+// may be in either order.
+func (l *Ledger) Granted(transactionalID string, p Producer, earlierGrants int) (g *Grant, isNewID bool) {
 	if p.ID < 0 || p.Epoch < 0 || p.Epoch > l.maxEpoch {
-		l.violate(CheckEpochs, "out of range: %s gets %+v, the last epoch is %d", id, p, l.maxEpoch)
+		l.violate(CheckEpochs, "out of range: %s gets %+v, the last epoch is %d", transactionalID, p, l.maxEpoch)
 	}
-	newID = true
+	isNewID = true
 	for i, old := range l.grants {
-		old.fenced = old.fenced || i < n && old.id == id
+		precedes := i < earlierGrants
+		if precedes && old.transactionalID == transactionalID {
+			old.fenced = true
+		}
 		if old.ID != p.ID {
 			continue
 		}
 		// The producer id was granted before. It must belong to the same transactional id, and the epoch
 		// must be unused and greater than those of the grants that certainly precede it.
-		if newID = false; old.id != id || old.Epoch == p.Epoch || i < n && old.Epoch > p.Epoch {
-			l.violate(CheckEpochs, "granted again: %s gets %+v after %s got %+v", id, p, old.id, old.Producer)
+		isNewID = false
+		if old.transactionalID != transactionalID || old.Epoch == p.Epoch || precedes && old.Epoch > p.Epoch {
+			l.violate(CheckEpochs, "granted again: %s gets %+v after %s got %+v", transactionalID, p, old.transactionalID, old.Producer)
 		}
 	}
-	g = &Grant{Producer: p, id: id}
+	g = &Grant{Producer: p, transactionalID: transactionalID}
 	l.grants = append(l.grants, g)
-	return g, newID
+	return g, isNewID
 }
 
 // Begin records a new transaction.
@@ -142,7 +152,7 @@ func (l *Ledger) Begin(g *Grant) *Transaction {
 	return t
 }
 
-func (t *Transaction) write(p history.Partition) *Write {
+func (t *Transaction) addWrite(p history.Partition) *Write {
 	w := &Write{txn: t, partition: p, fenced: t.fenced}
 	t.writes = append(t.writes, w)
 	return w
@@ -150,29 +160,36 @@ func (t *Transaction) write(p history.Partition) *Write {
 
 // Producing records a batch that is about to be sent.
 func (l *Ledger) Producing(t *Transaction, p history.Partition, sequence record.Sequence) *Write {
-	w := t.write(p)
+	w := t.addWrite(p)
 	l.batches[batchID{p, t.Producer, sequence}] = w
 	return w
 }
 
 // CommittingOffset records an offset commit, and returns the metadata to send with it.
 func (l *Ledger) CommittingOffset(t *Transaction, p history.Partition, offset record.Offset) string {
-	w, metadata := t.write(p), strconv.Itoa(len(l.commits))
-	w.isOffset, w.offset, l.commits[metadata] = true, offset, w
+	w := t.addWrite(p)
+	w.isOffset = true
+	w.offset = offset
+	metadata := strconv.Itoa(len(l.offsetCommits))
+	l.offsetCommits[metadata] = w
 	return metadata
 }
 
 // Committing records that the client requests a commit. All its writes were acknowledged.
-func (l *Ledger) Committing(t *Transaction) { t.commitRequested, t.commitFenced = true, t.fenced }
+func (l *Ledger) Committing(t *Transaction) {
+	t.commitRequested = true
+	t.commitFenced = t.fenced
+}
 
 // Committed records that a commit was acknowledged.
 func (l *Ledger) Committed(t *Transaction) {
-	if t.committed = true; t.commitFenced {
+	t.committed = true
+	if t.commitFenced {
 		l.violate(CheckFencing, "a fenced producer commits: %v", t)
 	}
 	for _, w := range t.writes {
 		if w.isOffset {
-			l.consumed[w.partition] = max(l.consumed[w.partition], w.offset)
+			l.committedOffsets[w.partition] = max(l.committedOffsets[w.partition], w.offset)
 		}
 	}
 	l.checkAtomic(t)

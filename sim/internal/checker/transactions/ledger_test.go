@@ -29,18 +29,18 @@ func newFixture() *fixture {
 }
 
 func (f *fixture) grant(epoch record.ProducerEpoch) *Grant {
-	g, _ := f.Granted("id", Producer{7, epoch}, f.Grants())
+	g, _ := f.Granted("id", Producer{7, epoch}, f.GrantCount())
 	return g
 }
 
 func (f *fixture) replicate(p history.Partition, b record.Batch) {
-	b.Assign(f.log(p).End(), 0)
-	f.log(p).Append(b)
-	f.Replicated(p, f.log(p).Commit(0, b.BaseOffset()))
+	b.Assign(f.logOf(p).HighWatermark(), 0)
+	f.logOf(p).Append(b)
+	f.Replicated(p, f.logOf(p).Commit(0, b.BaseOffset()))
 }
 
 func (f *fixture) produce(p history.Partition) *Write {
-	b, sequence := record.NewBuilder(), record.Sequence(f.log(p).End())
+	b, sequence := record.NewBuilder(), record.Sequence(f.logOf(p).HighWatermark())
 	b.Append(0, nil, nil)
 	w := f.Producing(f.txn, p, sequence)
 	f.replicate(p, b.Build(record.Options{Producer: &record.Producer{ID: f.txn.ID, Epoch: f.txn.Epoch, BaseSequence: sequence}, Transactional: true}))
@@ -68,8 +68,17 @@ func TestAnomaliesViolateTheirCheck(t *testing.T) {
 		name, want string
 		run        func(*fixture)
 	}{
-		{"commit", "", func(f *fixture) { f.transform(); f.commit(); f.Read(input, 0, false); f.CheckOutputs(input, 1) }},
-		{"abort", "", func(f *fixture) { f.mark(input, false); f.Read(input, 0, true); f.ReadLastStable(input, 2, 2) }},
+		{"commit", "", func(f *fixture) {
+			f.transform()
+			f.commit()
+			f.CheckFetchedBatch(input, 0, false)
+			f.CheckOutputs(input, 1)
+		}},
+		{"abort", "", func(f *fixture) {
+			f.mark(input, false)
+			f.CheckFetchedBatch(input, 0, true)
+			f.CheckLastStableOffset(input, 2, 2)
+		}},
 		{"torn", CheckAtomic, func(f *fixture) { f.Committing(f.txn); f.mark(input, true); f.mark(output, false) }},
 		{"unrequested commit", CheckAtomic, func(f *fixture) { f.mark(input, true) }},
 		{"ambiguous epoch", "", func(f *fixture) { f.txn.Ambiguous = true; f.mark(input, true) }},
@@ -78,11 +87,11 @@ func TestAnomaliesViolateTheirCheck(t *testing.T) {
 		{"zombie commit", CheckFencing, func(f *fixture) { f.grant(1); f.commit() }},
 		{"repeated epoch", CheckEpochs, func(f *fixture) { f.grant(0) }},
 		{"hanging", CheckEnds, func(f *fixture) { f.txn = f.Begin(f.grant(1)); f.produce(input) }},
-		{"open read", CheckUncommitted, func(f *fixture) { f.Read(input, 0, false) }},
-		{"aborted read", CheckAborted, func(f *fixture) { f.mark(input, false); f.Read(input, 0, false) }},
-		{"hidden commit", CheckAborted, func(f *fixture) { f.commit(); f.Read(input, 0, true) }},
-		{"stuck offset", CheckLastStable, func(f *fixture) { f.commit(); f.ReadLastStable(input, 0, f.LastStable(input)) }},
-		{"pending offset", CheckOffsets, func(f *fixture) { f.ReadOffset(input, 1, f.CommittingOffset(f.txn, input, 1), 0) }},
+		{"open read", CheckUncommitted, func(f *fixture) { f.CheckFetchedBatch(input, 0, false) }},
+		{"aborted read", CheckAborted, func(f *fixture) { f.mark(input, false); f.CheckFetchedBatch(input, 0, false) }},
+		{"hidden commit", CheckAborted, func(f *fixture) { f.commit(); f.CheckFetchedBatch(input, 0, true) }},
+		{"stuck offset", CheckLastStable, func(f *fixture) { f.commit(); f.CheckLastStableOffset(input, 0, f.LastStable(input)) }},
+		{"pending offset", CheckOffsets, func(f *fixture) { f.CheckFetchedOffset(input, 1, f.CommittingOffset(f.txn, input, 1), 0) }},
 		{"lost output", CheckExactlyOnce, func(f *fixture) { f.commit(); f.CheckOutputs(input, 1) }},
 		{"duplicated output", CheckExactlyOnce, func(f *fixture) { f.transform(); f.transform(); f.commit(); f.CheckOutputs(input, 1) }},
 	} {

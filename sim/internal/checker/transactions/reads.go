@@ -6,10 +6,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Read checks a data batch in a read_committed response. dropped says that the response's
+// CheckFetchedBatch checks a data batch in a read_committed response. dropped says that the response's
 // list of aborted transactions made the consumer discard it.
-func (l *Ledger) Read(p history.Partition, base record.Offset, dropped bool) {
-	switch records := l.log(p).From(base); {
+func (l *Ledger) CheckFetchedBatch(p history.Partition, base record.Offset, dropped bool) {
+	records := l.logOf(p).CommittedFrom(base)
+	switch {
 	case len(records) == 0 || records[0].State == cleanup.Open:
 		l.violate(CheckUncommitted, "an undecided record is served: %s offset %d", p, base)
 	case records[0].State == cleanup.Aborted && !dropped:
@@ -22,32 +23,36 @@ func (l *Ledger) Read(p history.Partition, base record.Offset, dropped bool) {
 // LastStable returns the lowest last stable offset that a leader may report from now on: the offset of
 // the first record of an open transaction, or else the high watermark.
 func (l *Ledger) LastStable(p history.Partition) record.Offset {
-	if log := l.log(p); log != nil {
+	if log := l.logOf(p); log != nil {
 		return log.LastStable(0)
 	}
 	return 0 // no node has opened the partition yet
 }
 
-// ReadLastStable checks a last stable offset that a leader returned. It must not pass an open
+// CheckLastStableOffset checks a last stable offset that a leader returned. It must not pass an open
 // transaction, unless those records may be deleted. atLeast is the result of LastStable when the
 // request was sent.
-func (l *Ledger) ReadLastStable(p history.Partition, got, atLeast record.Offset) {
-	if log := l.log(p); got > log.LastStable(log.Deletable) {
-		l.violate(CheckUncommitted, "the last stable offset passes an undecided record: %s has %d, want at most %d", p, got, log.LastStable(log.Deletable))
+func (l *Ledger) CheckLastStableOffset(p history.Partition, got, atLeast record.Offset) {
+	log := l.logOf(p)
+	atMost := log.LastStable(log.Deletable)
+	if got > atMost {
+		l.violate(CheckUncommitted, "the last stable offset passes an undecided record: %s has %d, want at most %d", p, got, atMost)
 	} else if got < atLeast {
 		l.violate(CheckLastStable, "it is behind the decided transactions: %s has %d, want at least %d", p, got, atLeast)
 	}
 }
 
-// Consumed returns the highest offset that an acknowledged transaction has committed.
-func (l *Ledger) Consumed(p history.Partition) record.Offset { return l.consumed[p] }
+// CommittedOffset returns the highest offset that an acknowledged transaction has committed.
+func (l *Ledger) CommittedOffset(p history.Partition) record.Offset { return l.committedOffsets[p] }
 
-// ReadOffset checks the committed offset got, and its metadata string, that an OffsetFetch with
+// CheckFetchedOffset checks the committed offset got, and its metadata string, that an OffsetFetch with
 // RequireStable returned. got is -1 if the group has no offset. The metadata identifies the write that
-// committed the offset, whose transaction must have committed. atLeast is the value of Consumed when the
+// committed the offset, whose transaction must have committed. atLeast is the value of CommittedOffset when the
 // request was sent.
-func (l *Ledger) ReadOffset(p history.Partition, got record.Offset, metadata string, atLeast record.Offset) {
-	if w := l.commits[metadata]; got >= 0 && (w == nil || w.partition != p || w.offset != got || !w.visible()) {
+func (l *Ledger) CheckFetchedOffset(p history.Partition, got record.Offset, metadata string, atLeast record.Offset) {
+	w := l.offsetCommits[metadata]
+	wasCommitted := w != nil && w.partition == p && w.offset == got && w.isVisible()
+	if got >= 0 && !wasCommitted {
 		l.violate(CheckOffsets, "no committed transaction has this offset: %s at %d, metadata %q", p, got, metadata)
 	} else if max(got, 0) < atLeast {
 		l.violate(CheckOffsets, "a stable offset is stale: %s at %d, %d was committed", p, got, atLeast)

@@ -30,19 +30,24 @@ func (l *Ledger) Replicated(p history.Partition, b *cleanup.Batch) {
 	if !b.Bytes.Transactional() {
 		return
 	}
-	key, epoch, first := partitionProducer{p, b.Bytes.ProducerID()}, b.Bytes.ProducerEpoch(), &b.Records[0]
+	key := partitionProducer{p, b.Bytes.ProducerID()}
+	epoch := b.Bytes.ProducerEpoch()
+	first := &b.Records[0]
 	if l.producers[key] == nil {
 		l.producers[key] = &producerState{}
 	}
 	state := l.producers[key]
-	if state.epoch = max(state.epoch, epoch); b.Bytes.Control() {
+	state.epoch = max(state.epoch, epoch)
+	if b.Bytes.Control() {
 		for _, w := range state.open {
 			l.checkAtomic(w.txn)
 		}
 		state.open = nil
 		return
 	}
-	switch w := l.find(p, b); {
+
+	w := l.findWrite(p, b)
+	switch {
 	case w == nil:
 		l.violate(CheckAtomic, "no client sent this batch: %s offset %d", p, first.Offset)
 	case w.fenced || epoch < state.epoch:
@@ -50,30 +55,31 @@ func (l *Ledger) Replicated(p history.Partition, b *cleanup.Batch) {
 	case len(state.open) > 0 && state.open[0].txn.Grant != w.txn.Grant:
 		l.violate(CheckEnds, "a transaction outlives its epoch: %v has no marker in %s before offset %d", state.open[0].txn, p, first.Offset)
 	default:
-		w.copies, state.open = append(w.copies, first), append(state.open, w)
+		w.copies = append(w.copies, first)
+		state.open = append(state.open, w)
 	}
 }
 
-// find returns the client's write that produced a batch, or nil. Offset commits are matched by
+// findWrite returns the client's write that produced a batch, or nil. Offset commits are matched by
 // their metadata string, and other batches by producer and sequence.
-func (l *Ledger) find(p history.Partition, b *cleanup.Batch) *Write {
+func (l *Ledger) findWrite(p history.Partition, b *cleanup.Batch) *Write {
 	if p.Topic != metadata.ConsumerOffsets {
 		return l.batches[batchID{p, Producer{b.Bytes.ProducerID(), b.Bytes.ProducerEpoch()}, b.Bytes.BaseSequence()}]
 	}
 	var value kmsg.OffsetCommitValue
-	if value.ReadFrom(b.Records[0].Value) != nil {
+	if err := value.ReadFrom(b.Records[0].Value); err != nil {
 		return nil
 	}
-	return l.commits[value.Metadata]
+	return l.offsetCommits[value.Metadata]
 }
 
-// has reports whether the log holds the write in the given state. A retry may have stored it more than
+// hasCopyIn reports whether the log holds the write in the given state. A retry may have stored it more than
 // once, and any of these copies counts.
-func (w *Write) has(state cleanup.State) bool {
+func (w *Write) hasCopyIn(state cleanup.State) bool {
 	return slices.ContainsFunc(w.copies, func(r *cleanup.Record) bool { return r.State == state })
 }
 
-func (w *Write) visible() bool { return w.has(cleanup.Visible) }
+func (w *Write) isVisible() bool { return w.hasCopyIn(cleanup.Visible) }
 
 // checkAtomic checks a transaction that is known to have committed: its client must have
 // requested that, and none of its writes may be missing or aborted. It runs whenever the client
@@ -81,7 +87,7 @@ func (w *Write) visible() bool { return w.has(cleanup.Visible) }
 func (l *Ledger) checkAtomic(t *Transaction) {
 	// Skip a transaction for which the protocol promises no atomicity (see Grant.Ambiguous), and one that
 	// is not known to have committed: its commit is unacknowledged and none of its writes is visible.
-	if t.Ambiguous || !t.committed && !slices.ContainsFunc(t.writes, (*Write).visible) {
+	if t.Ambiguous || !t.committed && !slices.ContainsFunc(t.writes, (*Write).isVisible) {
 		return
 	}
 	if !t.commitRequested {
@@ -89,7 +95,7 @@ func (l *Ledger) checkAtomic(t *Transaction) {
 	}
 	for _, w := range t.writes {
 		// A write may still be open, because the markers reach the partitions one by one.
-		if !w.visible() && !w.has(cleanup.Open) {
+		if !w.isVisible() && !w.hasCopyIn(cleanup.Open) {
 			l.violate(CheckAtomic, "a write of a committed transaction is lost: %v, %s (offset commit: %t, commit acknowledged: %t)", t, w.partition, w.isOffset, t.committed)
 		}
 	}
@@ -102,21 +108,23 @@ func (l *Ledger) CheckOutputs(source history.Partition, committed record.Offset)
 	outputs := map[record.Offset][]*Transaction{}
 	for _, t := range l.transactions {
 		for _, w := range t.writes {
-			if w.Source == source && w.visible() {
+			if w.Source == source && w.isVisible() {
 				for _, input := range w.Inputs {
 					outputs[input] = append(outputs[input], t)
 				}
 			}
 		}
 	}
-	for _, r := range l.log(source).From(0) {
-		switch got, wanted := outputs[r.Offset], r.State == cleanup.Visible && r.Offset < committed; {
-		case len(got) > 1:
-			l.violate(CheckExactlyOnce, "duplicated output: %s offset %d, by %v", source, r.Offset, got)
-		case len(got) == 0 && wanted:
+	for _, r := range l.logOf(source).CommittedFrom(0) {
+		writers := outputs[r.Offset]
+		needsOutput := r.State == cleanup.Visible && r.Offset < committed
+		switch {
+		case len(writers) > 1:
+			l.violate(CheckExactlyOnce, "duplicated output: %s offset %d, by %v", source, r.Offset, writers)
+		case len(writers) == 0 && needsOutput:
 			l.violate(CheckExactlyOnce, "lost output: %s offset %d, committed offset %d", source, r.Offset, committed)
-		case len(got) == 1 && !wanted:
-			l.violate(CheckExactlyOnce, "output of an unconsumed record: %s offset %d, committed offset %d, by %v", source, r.Offset, committed, got)
+		case len(writers) == 1 && !needsOutput:
+			l.violate(CheckExactlyOnce, "output of an unconsumed record: %s offset %d, committed offset %d, by %v", source, r.Offset, committed, writers)
 		}
 	}
 	return len(outputs)

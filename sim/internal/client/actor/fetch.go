@@ -27,92 +27,97 @@ func (a *Actor) read(op workloads.Read) {
 	part.Partition = op.Partition.Index
 	part.FetchOffset = int64(op.From)
 	part.PartitionMaxBytes = op.MaxBytes
-	part.CurrentLeaderEpoch = a.epoch(op.Partition)
+	part.CurrentLeaderEpoch = a.drawLeaderEpoch(op.Partition)
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic = op.Partition.Topic
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	a.cluster.AskLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
+	a.cluster.SendToLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned
 		case err != nil:
-			a.failed(err.Error())
+			a.fail(err.Error())
 		default:
-			a.fetched(op, resp.(*kmsg.FetchResponse))
+			a.handleFetch(op, resp.(*kmsg.FetchResponse))
 		}
 	})
 }
 
-// fetched ends a read with the result in a Fetch response. OFFSET_OUT_OF_RANGE is a valid result, since
+// handleFetch ends a read with the result in a Fetch response. OFFSET_OUT_OF_RANGE is a valid result, since
 // it says something about the log. Every other error makes the read fail.
-func (a *Actor) fetched(op workloads.Read, resp *kmsg.FetchResponse) {
+func (a *Actor) handleFetch(op workloads.Read, resp *kmsg.FetchResponse) {
 	if resp.ErrorCode != 0 {
-		a.failed(kafka.CodeName(resp.ErrorCode))
+		a.fail(kafka.CodeName(resp.ErrorCode))
 		return
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != op.Partition.Index {
-		a.failed("wrong partitions")
+		a.fail("wrong partitions")
 		return
 	}
-	p := resp.Topics[0].Partitions[0]
-	if p.ErrorCode == kafka.CodeOutOfRange {
-		a.watch.OutOfRange(op.Partition, record.Offset(op.From))
-		a.finish(workloads.Result{Outcome: history.OK, OutOfRange: true, Next: op.From, End: history.NoOffset, Start: kafka.LogStart(resp.Version, p.LogStartOffset)})
+	got := resp.Topics[0].Partitions[0]
+	if got.ErrorCode == kafka.CodeOffsetOutOfRange {
+		a.watcher.OutOfRange(op.Partition, record.Offset(op.From))
+		a.finish(workloads.Result{Outcome: history.OK, OutOfRange: true, Next: op.From, End: history.NoOffset, Start: kafka.LogStart(resp.Version, got.LogStartOffset)})
 		return
 	}
-	if p.ErrorCode != 0 {
-		a.noteError(op.Partition, p.ErrorCode)
-		a.failed(kafka.CodeName(p.ErrorCode))
+	if got.ErrorCode != 0 {
+		a.invalidateLeaderOn(op.Partition, got.ErrorCode)
+		a.fail(kafka.CodeName(got.ErrorCode))
 		return
 	}
-	r, err := a.records(op, p.RecordBatches)
+	result, err := a.decodeBatches(op, got.RecordBatches)
 	if err != nil {
 		// Report that the broker served corrupt or wrong bytes.
-		a.watch.Spoiled(op.Partition, record.Offset(op.From), err.Error())
-		a.failed(err.Error())
+		a.watcher.Spoiled(op.Partition, record.Offset(op.From), err.Error())
+		a.fail(err.Error())
 		return
 	}
-	r.End = history.Offset(p.HighWatermark) // -1 if the leader does not know it yet
-	r.Start = kafka.LogStart(resp.Version, p.LogStartOffset)
-	a.finish(r)
+	result.End = history.Offset(got.HighWatermark) // -1 if the leader does not know it yet
+	result.Start = kafka.LogStart(resp.Version, got.LogStartOffset)
+	a.finish(result)
 }
 
-// records decodes the fetched batches, which must be contiguous and begin with the one that
+// decodeBatches decodes the fetched batches, which must be contiguous and begin with the one that
 // holds the fetch offset. It reports each to the checker.
-func (a *Actor) records(op workloads.Read, p []byte) (workloads.Result, error) {
-	r := workloads.Result{Outcome: history.OK, Next: op.From}
-	for first := true; len(p) > 0; first = false {
-		b, rest, err := record.Cut(p)
+func (a *Actor) decodeBatches(op workloads.Read, data []byte) (workloads.Result, error) {
+	result := workloads.Result{Outcome: history.OK, Next: op.From}
+	for first := true; len(data) > 0; first = false {
+		b, rest, err := record.Cut(data)
 		if errors.Is(err, record.ErrShort) {
-			return r, fmt.Errorf("batch after %d: %w", r.Next, err) // pawl sends whole batches only
+			return result, fmt.Errorf("batch after %d: %w", result.Next, err) // pawl sends whole batches only
 		}
 		if err != nil {
-			return r, err
+			return result, err
 		}
-		p = rest
+		data = rest
 		// The batch is wrong if it ends at or before the fetch offset, if it does not continue the
 		// previous batch, or if it begins after the next expected offset.
-		if b.NextOffset() <= record.Offset(op.From) || !first && b.BaseOffset() != record.Offset(r.Next) || b.BaseOffset() > record.Offset(r.Next) {
-			return r, fmt.Errorf("batch [%d, %d) after offset %d: %w", b.BaseOffset(), b.NextOffset(), r.Next, kafka.ErrWrongBatch)
+		expected := record.Offset(result.Next)
+		endsTooEarly := b.NextOffset() <= record.Offset(op.From)
+		discontiguous := !first && b.BaseOffset() != expected
+		if endsTooEarly || discontiguous || b.BaseOffset() > expected {
+			return result, fmt.Errorf("batch [%d, %d) after offset %d: %w", b.BaseOffset(), b.NextOffset(), result.Next, kafka.ErrWrongBatch)
 		}
 		// The checker rejects a batch whose base offset is corrupt, which no CRC reveals.
-		if !a.watch.Served(op.Partition, b) {
-			return r, kafka.ErrWrongOffset
+		accepted := a.watcher.Served(op.Partition, b)
+		if !accepted {
+			return result, kafka.ErrWrongOffset
 		}
-		if err := a.unpack(op, b, &r); err != nil {
-			return r, err
+		if err := a.appendRecords(op, b, &result); err != nil {
+			return result, err
 		}
-		r.Next = history.Offset(b.NextOffset())
+		result.Next = history.Offset(b.NextOffset())
 	}
-	return r, nil
+	return result, nil
 }
 
-// unpack adds a batch's records from the fetch offset on to r.
-func (a *Actor) unpack(op workloads.Read, b record.Batch, r *workloads.Result) error {
+// appendRecords adds a batch's records from the fetch offset on to result.
+func (a *Actor) appendRecords(op workloads.Read, b record.Batch, result *workloads.Result) error {
 	payload := b.Payload()
 	if b.Codec() != 0 {
+		const maxPayloadBytes = 16 << 20
 		var err error
-		if payload, err = codec.Decompress(b.Codec(), payload, 1<<24); err != nil {
+		if payload, err = codec.Decompress(b.Codec(), payload, maxPayloadBytes); err != nil {
 			return err
 		}
 	}
@@ -123,7 +128,7 @@ func (a *Actor) unpack(op workloads.Read, b record.Batch, r *workloads.Result) e
 			return fmt.Errorf("offset %d: %w", offset, err)
 		}
 		if offset >= op.From {
-			r.Records = append(r.Records, history.Record{Offset: offset, Value: v})
+			result.Records = append(result.Records, history.Record{Offset: offset, Value: v})
 		}
 		return nil
 	})

@@ -9,24 +9,25 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// list sends one ListOffsets request for the timestamp at, and ends the operation. result
+// listOffsets sends one ListOffsets request for a timestamp, and ends the operation. toResult
 // converts the returned offset to the operation's result.
-func (a *Actor) list(p history.Partition, at record.Timestamp, result func(history.Offset) workloads.Result) {
-	a.askLeaderOrOther(p, kafka.ListOffset(p, at, a.epoch(p)), func(resp kmsg.Response, err error) {
+func (a *Actor) listOffsets(p history.Partition, timestamp record.Timestamp, toResult func(history.Offset) workloads.Result) {
+	req := kafka.ListOffsetsRequest(p, timestamp, a.drawLeaderEpoch(p))
+	a.sendToLeaderOrRandomNode(p, req, func(resp kmsg.Response, err error) {
 		if err != nil {
-			a.failed(err.Error())
+			a.fail(err.Error())
 			return
 		}
 		r := resp.(*kmsg.ListOffsetsResponse)
 		if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			a.failed("wrong partitions")
+			a.fail("wrong partitions")
 			return
 		}
 		if got := r.Topics[0].Partitions[0]; got.ErrorCode != 0 {
-			a.noteError(p, got.ErrorCode)
-			a.failed(kafka.CodeName(got.ErrorCode))
+			a.invalidateLeaderOn(p, got.ErrorCode)
+			a.fail(kafka.CodeName(got.ErrorCode))
 		} else {
-			a.finish(result(history.Offset(got.Offset)))
+			a.finish(toResult(history.Offset(got.Offset)))
 		}
 	})
 }

@@ -10,120 +10,122 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// noteGroupError invalidates the cached coordinator or topic id if the error calls for it.
-func (a *Actor) noteGroupError(group, topic string, code int16) {
+// invalidateCachesOn invalidates the cached coordinator or topic id if the error calls for it.
+func (a *Actor) invalidateCachesOn(group, topic string, code int16) {
 	switch code {
 	case kafka.CodeNotCoordinator, kafka.CodeCoordinatorNotAvailable:
-		a.cluster.ForgetCoordinator(group)
+		a.cluster.InvalidateCoordinator(group)
 	case kafka.CodeUnknownTopicID: // the topic may have been recreated
-		a.cluster.ForgetTopicID(topic)
+		a.cluster.InvalidateTopicID(topic)
 	}
 }
 
-// askCoordinator sometimes sends the request to a random node, which must not act as the
+// sendToCoordinatorOrRandomNode sometimes sends the request to a random node, which must not act as the
 // coordinator.
-func (a *Actor) askCoordinator(group string, req kmsg.Request, answer kafka.Answer) {
-	if n := a.cluster.Nodes(); n > 1 && a.rng.IntN(30) == 0 {
-		a.cluster.AskNode(a.rng.IntN(n), req, answer)
+func (a *Actor) sendToCoordinatorOrRandomNode(group string, req kmsg.Request, callback kafka.Callback) {
+	if n := a.cluster.Nodes(); n > 1 && a.rng.IntN(misrouteOneIn) == 0 {
+		a.cluster.SendToNode(a.rng.IntN(n), req, callback)
 		return
 	}
-	a.cluster.AskCoordinator(group, req, answer)
+	a.cluster.SendToCoordinator(group, req, callback)
 }
 
 // commit sends one OffsetCommit, without retries. Its metadata string carries the token that
 // identifies the commit in the history.
 func (a *Actor) commit(op workloads.Commit) {
 	part := kmsg.NewOffsetCommitRequestTopicPartition()
-	part.Partition, part.Offset, part.Metadata = op.Partition.Index, int64(op.Offset), kmsg.StringPtr(workloads.FormatToken(op.Token))
+	part.Partition = op.Partition.Index
+	part.Offset = int64(op.Offset)
+	part.Metadata = kmsg.StringPtr(workloads.FormatToken(op.Token))
 	topic := kmsg.NewOffsetCommitRequestTopic()
 	topic.Topic = op.Partition.Topic
 	topic.Partitions = append(topic.Partitions, part)
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.Generation = op.Group, -1
 	req.Topics = append(req.Topics, topic)
-	a.askCoordinator(op.Group, req, func(resp kmsg.Response, err error) {
+	a.sendToCoordinatorOrRandomNode(op.Group, req, func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned
 		case errors.Is(err, kafka.ErrNotSent):
-			a.failed(err.Error())
+			a.fail(err.Error())
 		case err != nil:
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
 		default:
-			a.committed(op, resp.(*kmsg.OffsetCommitResponse))
+			a.handleOffsetCommit(op, resp.(*kmsg.OffsetCommitResponse))
 		}
 	})
 }
 
-func (a *Actor) committed(op workloads.Commit, r *kmsg.OffsetCommitResponse) {
+func (a *Actor) handleOffsetCommit(op workloads.Commit, r *kmsg.OffsetCommitResponse) {
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
 		a.cluster.Violate("OffsetCommit response does not match the requested partitions")
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: "wrong partitions"})
 		return
 	}
 	code := r.Topics[0].Partitions[0].ErrorCode
-	a.noteGroupError(op.Group, op.Partition.Topic, code)
+	a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
 	switch code {
 	case 0:
 		a.finish(workloads.Result{Outcome: history.OK})
 	case kafka.CodeCoordinatorLoading, kafka.CodeUnknownTopic, kafka.CodeUnknownTopicID:
-		a.failed(kafka.CodeName(code))
+		a.fail(kafka.CodeName(code))
 	default: // a former coordinator may have applied it
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(code)})
 	}
 }
 
 func (a *Actor) fetchCommitted(op workloads.FetchCommitted) {
-	a.askCoordinator(op.Group, kafka.FetchOffset(op.Group, op.Partition), func(resp kmsg.Response, err error) {
+	a.sendToCoordinatorOrRandomNode(op.Group, kafka.OffsetFetchRequest(op.Group, op.Partition), func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned
 		case err != nil:
-			a.failed(err.Error())
+			a.fail(err.Error())
 		default:
-			a.fetchedCommitted(op, resp.(*kmsg.OffsetFetchResponse))
+			a.handleOffsetFetch(op, resp.(*kmsg.OffsetFetchResponse))
 		}
 	})
 }
 
-func (a *Actor) fetchedCommitted(op workloads.FetchCommitted, r *kmsg.OffsetFetchResponse) {
-	at, text, code, ok := kafka.CommittedIn(r)
-	a.noteGroupError(op.Group, op.Partition.Topic, code)
+func (a *Actor) handleOffsetFetch(op workloads.FetchCommitted, r *kmsg.OffsetFetchResponse) {
+	offset, metadata, code, ok := kafka.DecodeOffsetFetch(r)
+	a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
 	switch {
 	case !ok:
 		a.cluster.Violate("OffsetFetch response does not match the requested partitions")
-		a.failed("wrong partitions")
+		a.fail("wrong partitions")
 	case code != 0:
-		a.failed(kafka.CodeName(code))
-	case at < 0:
+		a.fail(kafka.CodeName(code))
+	case offset < 0:
 		a.finish(workloads.Result{Outcome: history.OK, Committed: history.NoOffset})
 	default:
-		token, err := workloads.ParseToken(text)
+		token, err := workloads.ParseToken(metadata)
 		if err != nil {
 			a.cluster.Violate("OffsetFetch: " + err.Error())
 		}
-		a.finish(workloads.Result{Outcome: history.OK, Committed: history.Offset(at), Token: token})
+		a.finish(workloads.Result{Outcome: history.OK, Committed: history.Offset(offset), Token: token})
 	}
 }
 
 // deleteCommitted makes a single attempt to delete an offset or a group.
 func (a *Actor) deleteCommitted(op workloads.DeleteCommitted) {
-	a.askCoordinator(op.Group, kafka.DeleteCommitted(op), func(resp kmsg.Response, err error) {
+	a.sendToCoordinatorOrRandomNode(op.Group, kafka.DeleteCommittedRequest(op), func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned
 			return
 		case errors.Is(err, kafka.ErrNotSent):
-			a.failed(err.Error())
+			a.fail(err.Error())
 			return
 		case err != nil:
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
 			return
 		}
 		code := a.cluster.DeletionCode(resp)
-		a.noteGroupError(op.Group, op.Partition.Topic, code)
+		a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
 		switch code {
 		case 0:
 			a.finish(workloads.Result{Outcome: history.OK})
 		case kafka.CodeCoordinatorLoading, kafka.CodeGroupNotFound, kafka.CodeUnknownTopic:
-			a.failed(kafka.CodeName(code))
+			a.fail(kafka.CodeName(code))
 		default: // a former coordinator may have applied it
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(code)})
 		}

@@ -13,31 +13,31 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// build makes the batch of an append.
-func (a *Actor) build(op workloads.Append) record.Batch {
-	b := record.NewBuilder()
-	now := a.cfg.Wall()
+// buildBatch makes the batch of an append.
+func (a *Actor) buildBatch(op workloads.Append) record.Batch {
+	builder := record.NewBuilder()
+	now := a.cfg.WallClock()
 	for _, v := range op.Values {
-		b.Append(now, workloads.RecordKey(v), workloads.AppendPayload(nil, v, op.Size))
+		builder.Append(now, workloads.RecordKey(v), workloads.AppendPayload(nil, v, op.Size))
 	}
-	var o record.Options
+	var options record.Options
 	if op.Idempotent {
-		p := a.producer
-		p.BaseSequence = a.sequences[op.Partition]
-		o.Producer = &p
+		producer := a.producer
+		producer.BaseSequence = a.sequences[op.Partition]
+		options.Producer = &producer
 	}
-	return a.cfg.Seal(b, o, a.rng)
+	return a.cfg.BuildBatch(builder, options, a.rng)
 }
 
-// append sends the operation's batch once. Only an idempotent producer retries, with the same
+// produce sends the operation's batch once. Only an idempotent producer retries, with the same
 // batch.
-func (a *Actor) append(op workloads.Append) {
+func (a *Actor) produce(op workloads.Append) {
 	if op.Idempotent && !a.hasProducerID {
-		a.initProducer()
+		a.initProducerID()
 		return
 	}
 	if a.batch == nil {
-		a.batch = a.build(op)
+		a.batch = a.buildBatch(op)
 	}
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = int16(op.Acks)
@@ -51,25 +51,25 @@ func (a *Actor) append(op workloads.Append) {
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
 	batch := a.batch
-	a.cluster.AskLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
+	a.cluster.SendToLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned
 		case errors.Is(err, kafka.ErrNotSent) && !op.Idempotent:
 			a.finish(workloads.Result{Outcome: history.Failed, Note: err.Error()})
 		case err != nil:
-			a.inDoubt(op, err.Error())
+			a.handleUnknownOutcome(op, err.Error())
 		case resp == nil:
 			// With acks=0 there is no response. The timer event ends the operation as unknown.
-			a.k.After(0, a, whatSent, 0)
+			a.k.After(0, a, eventSentWithoutAcks, 0)
 		default:
-			a.produced(op, batch, resp.(*kmsg.ProduceResponse))
+			a.handleProduce(op, batch, resp.(*kmsg.ProduceResponse))
 		}
 	})
 }
 
-// inDoubt handles an attempt whose outcome is unknown. A plain producer ends the operation. An idempotent
+// handleUnknownOutcome handles an attempt whose outcome is unknown. A plain producer ends the operation. An idempotent
 // one retries, or sometimes acts as if its process had restarted.
-func (a *Actor) inDoubt(op workloads.Append, note string) {
+func (a *Actor) handleUnknownOutcome(op workloads.Append, note string) {
 	if !op.Idempotent {
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: note})
 		return
@@ -81,80 +81,80 @@ func (a *Actor) inDoubt(op workloads.Append, note string) {
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: "producer restarted: " + note})
 		return
 	}
-	a.retry()
+	a.scheduleRetry()
 }
 
-// produced handles a Produce response. The error code decides whether the append succeeded,
+// handleProduce handles a Produce response. The error code decides whether the append succeeded,
 // certainly failed, or has an unknown outcome.
-func (a *Actor) produced(op workloads.Append, batch record.Batch, resp *kmsg.ProduceResponse) {
+func (a *Actor) handleProduce(op workloads.Append, batch record.Batch, resp *kmsg.ProduceResponse) {
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != op.Partition.Index {
 		a.cluster.Violate("Produce response does not match the requested partitions")
-		a.inDoubt(op, "wrong partitions")
+		a.handleUnknownOutcome(op, "wrong partitions")
 		return
 	}
-	p := resp.Topics[0].Partitions[0]
-	a.noteError(op.Partition, p.ErrorCode)
-	if (p.ErrorCode == kafka.CodeNotEnough || p.ErrorCode == kafka.CodeNotEnoughAfter) && op.Acks != workloads.AcksAll {
+	got := resp.Topics[0].Partitions[0]
+	a.invalidateLeaderOn(op.Partition, got.ErrorCode)
+	if (got.ErrorCode == kafka.CodeNotEnoughReplicas || got.ErrorCode == kafka.CodeNotEnoughReplicasAfterAppend) && op.Acks != workloads.AcksAll {
 		a.cluster.Violate(fmt.Sprintf("Produce with acks=%d fails with NOT_ENOUGH_REPLICAS", op.Acks))
 	}
-	switch p.ErrorCode {
+	switch got.ErrorCode {
 	case 0:
 		if op.Idempotent {
 			a.sequences[op.Partition] = a.sequences[op.Partition].Add(int32(len(op.Values)))
 		}
 		if op.Acks == workloads.AcksAll {
-			a.watch.Acked(op.Partition, record.Offset(p.BaseOffset), batch)
+			a.watcher.Acked(op.Partition, record.Offset(got.BaseOffset), batch)
 		}
-		a.finish(workloads.Result{Outcome: history.OK, Base: history.Offset(p.BaseOffset)})
-	case kafka.CodeOutOfOrder, kafka.CodeUnknownProducer, kafka.CodeDuplicate:
+		a.finish(workloads.Result{Outcome: history.OK, Base: history.Offset(got.BaseOffset)})
+	case kafka.CodeOutOfOrderSequence, kafka.CodeUnknownProducer, kafka.CodeDuplicateSequence:
 		// The actor's sequences are correct, so the checker must find an excuse for a sequence error. The
 		// next append starts over with a new producer id.
-		a.watch.Refused(op.Partition, kafka.CodeName(p.ErrorCode))
+		a.watcher.Refused(op.Partition, kafka.CodeName(got.ErrorCode))
 		a.hasProducerID = false
 		clear(a.sequences)
-		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(p.ErrorCode)})
-	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughAfter, kafka.CodeNotLeader: // a former leader may have appended it
-		a.inDoubt(op, kafka.CodeName(p.ErrorCode))
-	case kafka.CodeStorage, kafka.CodeUnknownTopic, kafka.CodeNotEnough, kafka.CodeLeaderNotAvailable, kafka.CodeFencedEpoch, kafka.CodeUnknownEpoch, kafka.CodeUnknownTopicID, kafka.CodeBrokerNotAvailable:
+		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got.ErrorCode)})
+	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughReplicasAfterAppend, kafka.CodeNotLeader: // a former leader may have appended it
+		a.handleUnknownOutcome(op, kafka.CodeName(got.ErrorCode))
+	case kafka.CodeStorageError, kafka.CodeUnknownTopic, kafka.CodeNotEnoughReplicas, kafka.CodeLeaderNotAvailable, kafka.CodeFencedLeaderEpoch, kafka.CodeUnknownLeaderEpoch, kafka.CodeUnknownTopicID, kafka.CodeBrokerNotAvailable:
 		// These errors are retriable, and this attempt certainly had no effect.
 		if op.Idempotent {
-			a.retry()
+			a.scheduleRetry()
 			return
 		}
-		a.failed(kafka.CodeName(p.ErrorCode))
+		a.fail(kafka.CodeName(got.ErrorCode))
 	default:
 		if op.Idempotent { // an earlier attempt may have succeeded
 			a.hasProducerID = false
 			clear(a.sequences)
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(p.ErrorCode)})
+			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got.ErrorCode)})
 			return
 		}
-		a.failed(kafka.CodeName(p.ErrorCode))
+		a.fail(kafka.CodeName(got.ErrorCode))
 	}
 }
 
-// initProducer gets a producer id and continues the append.
-func (a *Actor) initProducer() {
+// initProducerID gets a producer id and continues the append.
+func (a *Actor) initProducerID() {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionTimeoutMillis = 60_000
 	req.ProducerID, req.ProducerEpoch = -1, -1
-	a.cluster.Ask(req, func(resp kmsg.Response, err error) {
+	a.cluster.Send(req, func(resp kmsg.Response, err error) {
 		if a.op == nil {
 			return
 		}
 		if err != nil {
-			a.retry()
+			a.scheduleRetry()
 			return
 		}
 		r := resp.(*kmsg.InitProducerIDResponse)
 		if r.ErrorCode != 0 {
-			a.retry()
+			a.scheduleRetry()
 			return
 		}
 		a.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
 		a.hasProducerID = true
 		clear(a.sequences)
-		a.watch.Issued(a.producer.ID, a.producer.Epoch)
-		a.try()
+		a.watcher.Issued(a.producer.ID, a.producer.Epoch)
+		a.attempt()
 	})
 }

@@ -14,10 +14,10 @@ import (
 
 const topicResource = kmsg.ConfigResourceTypeTopic
 
-// onTopic makes a single attempt at a topic operation. It picks the node itself, so that the history can
+// runTopicOp makes a single attempt at a topic operation. It picks the node itself, so that the history can
 // record which one responded. CreateTopic and SetConfig store a unique number, the token, in a topic
 // config, so that GetConfig shows which write it has read.
-func (a *Actor) onTopic(op workloads.Op) {
+func (a *Actor) runTopicOp(op workloads.Op) {
 	switch op := op.(type) {
 	case workloads.CreateTopic:
 		topic := a.cfg.Topic
@@ -65,46 +65,46 @@ func (a *Actor) onTopic(op workloads.Op) {
 	}
 }
 
-// changeTopic sends a topic change to a random node and ends the operation. outcome extracts the
+// changeTopic sends a topic change to a random node and ends the operation. codeOf extracts the
 // response's error code, or returns false if the response has the wrong number of topics.
 //
 // The history records whether the topic existed before the operation (There). noEffectCode is the error
 // that is also a valid result, such as TOPIC_ALREADY_EXISTS for a creation. existed is what that error
 // says about the topic, and success implies the opposite.
-func (a *Actor) changeTopic(req kmsg.Request, outcome func(kmsg.Response) (code int16, ok bool), noEffectCode int16, existed bool) {
+func (a *Actor) changeTopic(req kmsg.Request, codeOf func(kmsg.Response) (code int16, ok bool), noEffectCode int16, existed bool) {
 	node := a.rng.IntN(a.cluster.Nodes())
-	a.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
+	a.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned
 			return
 		case errors.Is(err, kafka.ErrNotSent):
-			a.failed(err.Error())
+			a.fail(err.Error())
 			return
 		case err != nil:
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
 			return
 		}
-		got, ok := outcome(resp)
+		errorCode, ok := codeOf(resp)
 		if !ok {
 			a.cluster.Violate("response does not match the requested topics")
 		}
 		switch {
-		case got == 0:
-			a.finish(workloads.Result{Outcome: history.OK, There: !existed, Via: a.via(node)})
-		case got == noEffectCode:
-			a.finish(workloads.Result{Outcome: history.OK, There: existed, Via: a.via(node)})
-		case got == kafka.CodeTimedOut || got == kafka.CodeUnknownServer:
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got)})
+		case errorCode == 0:
+			a.finish(workloads.Result{Outcome: history.OK, There: !existed, Via: a.responseSource(node)})
+		case errorCode == noEffectCode:
+			a.finish(workloads.Result{Outcome: history.OK, There: existed, Via: a.responseSource(node)})
+		case errorCode == kafka.CodeTimedOut || errorCode == kafka.CodeUnknownServer:
+			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(errorCode)})
 		default:
-			a.failed(kafka.CodeName(got))
+			a.fail(kafka.CodeName(errorCode))
 		}
 	})
 }
 
-// via returns the history.Operation.Via of a node's response, which tells the checker whose possibly
+// responseSource returns the history.Operation.Via of a node's response, which tells the checker whose possibly
 // stale metadata it came from. In a cluster of one node the metadata is never stale, so the response must
 // be linearizable (AsOfNow).
-func (a *Actor) via(node int) int32 {
+func (a *Actor) responseSource(node int) int32 {
 	if a.cluster.Nodes() == 1 {
 		return history.AsOfNow
 	}
@@ -120,32 +120,33 @@ func (a *Actor) getConfig(op workloads.GetConfig) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = append(req.Resources, resource)
 	node := a.rng.IntN(a.cluster.Nodes())
-	a.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
+	a.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned
 			return
 		case err != nil:
-			a.failed(err.Error())
+			a.fail(err.Error())
 			return
 		}
 		r := resp.(*kmsg.DescribeConfigsResponse)
 		if len(r.Resources) != 1 {
 			a.cluster.Violate("DescribeConfigs response does not match the requested topics")
-			a.failed("wrong topics")
+			a.fail("wrong topics")
 			return
 		}
-		result := workloads.Result{Outcome: history.OK, Via: a.via(node)}
+		result := workloads.Result{Outcome: history.OK, Via: a.responseSource(node)}
 		if op.Now {
 			result.Via = history.AsOfNow
 		}
-		switch got := &r.Resources[0]; {
+		got := &r.Resources[0]
+		switch {
 		case got.ErrorCode == kafka.CodeUnknownTopic:
 			a.finish(result)
 		case got.ErrorCode != 0:
-			a.failed(kafka.CodeName(got.ErrorCode))
+			a.fail(kafka.CodeName(got.ErrorCode))
 		case len(got.Configs) != 1 || got.Configs[0].Value == nil:
 			a.cluster.Violate("DescribeConfigs omits a requested item")
-			a.failed("no value")
+			a.fail("no value")
 		default:
 			token, err := strconv.ParseUint(*got.Configs[0].Value, 10, 64)
 			if err != nil {

@@ -23,23 +23,23 @@ var errDeleted = errors.New("deleted before the fetch was sent")
 // time at which the run's schedule lets it act. What it reads is checked by the Watcher, and is not part of
 // the history that is checked for linearizability.
 type Tail struct {
-	k           *kernel.Kernel
-	cluster     *kafka.Cluster
-	watch       kafka.Watcher
-	cfg         kafka.Config
-	turns       *schedule.Turns
-	rng         *rand.Rand // random stream of the current turn (scheduled action)
-	topic       string
-	next        []record.Offset // the position (next offset to fetch), by partition
-	ends        []record.Offset // last reported high watermarks, or -1
-	knownStarts []record.Offset // log start offsets that clients had seen when the last fetch was sent
-	knownEnds   []record.Offset // log end offsets that clients had seen by then; -1 if a follower may respond
-	last        []lastRead      // by partition
-	fetcher     *kafka.Fetcher
-	lost        []bool // by partition: the position is out of range and must be reset
-	retired     bool
-	steady      bool  // see StopRewinding
-	times       times // timestamps read from the last partition
+	k              *kernel.Kernel
+	cluster        *kafka.Cluster
+	watcher        kafka.Watcher
+	cfg            kafka.Config
+	turns          *schedule.Turns
+	rng            *rand.Rand // random stream of the current turn (scheduled action)
+	topic          string
+	positions      []record.Offset // the next offset to fetch, by partition
+	highWatermarks []record.Offset // as last reported, or -1
+	knownStarts    []record.Offset // log start offsets that clients had seen when the last fetch was sent
+	knownEnds      []record.Offset // log end offsets that clients had seen by then; -1 if a follower may respond
+	lastBatches    []lastBatch     // by partition
+	fetcher        *kafka.Fetcher
+	outOfRange     []bool // by partition: the position is out of range and must be reset
+	retired        bool
+	catchingUp     bool           // see StopRewinding
+	timestamps     timestampIndex // of the records read from the last partition
 
 	isolation int8 // the topic has no transactions, so both levels read the same
 
@@ -48,70 +48,76 @@ type Tail struct {
 }
 
 // NewTail starts a consumer.
-func NewTail(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, topic string, partitions int, watch kafka.Watcher, cfg kafka.Config) *Tail {
-	t := &Tail{k: k, cluster: c, watch: watch, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic,
-		next: make([]record.Offset, partitions), ends: make([]record.Offset, partitions),
-		knownStarts: make([]record.Offset, partitions), knownEnds: make([]record.Offset, partitions), lost: make([]bool, partitions),
-		last: make([]lastRead, partitions), fetcher: kafka.NewFetcher(c, topic)}
+func NewTail(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, topic string, partitions int, watcher kafka.Watcher, cfg kafka.Config) *Tail {
+	t := &Tail{
+		k: k, cluster: c, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic,
+		positions:      make([]record.Offset, partitions),
+		highWatermarks: make([]record.Offset, partitions),
+		knownStarts:    make([]record.Offset, partitions),
+		knownEnds:      make([]record.Offset, partitions),
+		outOfRange:     make([]bool, partitions),
+		lastBatches:    make([]lastBatch, partitions),
+		fetcher:        kafka.NewFetcher(c, topic),
+	}
 	t.isolation = int8(t.rng.IntN(2))
-	t.ForgetEnds()
-	turns.Schedule(cfg.Think, t, 0)
+	t.ClearHighWatermarks()
+	turns.Schedule(cfg.MaxPause, t, 0)
 	return t
 }
 
-// ForgetEnds discards the known high watermarks, so that Done needs new ones.
-func (t *Tail) ForgetEnds() {
-	for i := range t.ends {
-		t.ends[i] = -1
+// ClearHighWatermarks discards the known high watermarks, so that ReachedEnd needs new ones.
+func (t *Tail) ClearHighWatermarks() {
+	for i := range t.highWatermarks {
+		t.highWatermarks[i] = -1
 	}
 }
 
 // StopRewinding makes the consumer read to the end as fast as it can. It no longer rewinds, and fetches only
 // from leaders, through fetch sessions and with large size limits.
-func (t *Tail) StopRewinding() { t.steady = true }
+func (t *Tail) StopRewinding() { t.catchingUp = true }
 
 // Retire makes the consumer send no more requests.
 func (t *Tail) Retire() { t.retired = true }
 
-// Done reports whether a partition is read to its end.
-func (t *Tail) Done(partition int) bool {
-	return t.ends[partition] >= 0 && t.next[partition] >= t.ends[partition]
+// ReachedEnd reports whether a partition is read to its end.
+func (t *Tail) ReachedEnd(partition int) bool {
+	return t.highWatermarks[partition] >= 0 && t.positions[partition] >= t.highWatermarks[partition]
 }
 
 // SessionsEstablished reports whether the fetch sessions with all leaders are established.
 func (t *Tail) SessionsEstablished() bool {
-	for i := range t.next {
-		if leader := t.cluster.Leader(t.part(i)); leader < 0 || !t.fetcher.Established(leader) {
+	for i := range t.positions {
+		if leader := t.cluster.Leader(t.partition(i)); leader < 0 || !t.fetcher.Established(leader) {
 			return false
 		}
 	}
 	return true
 }
 
-// Read returns the sum of the positions.
-func (t *Tail) Read() (n int64) {
-	for _, next := range t.next {
+// TotalPosition returns the sum of the positions.
+func (t *Tail) TotalPosition() (n int64) {
+	for _, next := range t.positions {
 		n += int64(next)
 	}
 	return n
 }
 
 // Happen runs one turn. The operation's callback schedules the next. It implements kernel.Handler.
-func (t *Tail) Happen(kernel.What, uint64) {
+func (t *Tail) Happen(kernel.EventType, uint64) {
 	if t.retired {
 		return
 	}
 	t.rng = t.turns.Begin()
 	switch {
-	case slices.Contains(t.lost, true):
+	case slices.Contains(t.outOfRange, true):
 		t.turns.Describe("list the log start offset")
-		t.resetPosition(slices.Index(t.lost, true))
+		t.resetPosition(slices.Index(t.outOfRange, true))
 	case t.rng.IntN(20) == 0:
 		t.turns.Describe("metadata")
-		t.metadata()
+		t.requestMetadata()
 	case t.rng.IntN(10) == 0:
 		t.turns.Describe("look up a time")
-		t.seek()
+		t.lookUpTimestamp()
 	default:
 		t.turns.Describe("read all")
 		t.fetch()
@@ -119,54 +125,46 @@ func (t *Tail) Happen(kernel.What, uint64) {
 }
 
 func (t *Tail) scheduleTurn() {
-	if t.steady {
+	if t.catchingUp {
 		t.turns.Schedule(5*time.Millisecond, t, 0)
 		return
 	}
-	t.turns.Schedule(kernel.Between(t.rng, 5*time.Millisecond, t.cfg.Think+60*time.Millisecond), t, 0)
+	t.turns.Schedule(kernel.Between(t.rng, 5*time.Millisecond, t.cfg.MaxPause+60*time.Millisecond), t, 0)
 }
 
 // fetch sends one Fetch with random limits. It sometimes rewinds first, uses a fetch session, or
 // reads from a follower (KIP-392).
 func (t *Tail) fetch() {
-	if !t.steady && t.rng.IntN(10) == 0 {
-		i := t.rng.IntN(len(t.next))
-		t.next[i] = record.Offset(t.rng.Int64N(int64(t.next[i]) + 1))
+	if !t.catchingUp && t.rng.IntN(10) == 0 {
+		i := t.rng.IntN(len(t.positions))
+		t.positions[i] = record.Offset(t.rng.Int64N(int64(t.positions[i]) + 1))
 	}
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.MaxWaitMillis = int32(t.rng.IntN(100))
-	if !t.steady && t.rng.IntN(8) == 0 {
-		req.MaxWaitMillis = 500 // Kafka's default
-	}
-	req.MinBytes, req.MaxBytes = t.minBytes(), int32(1+t.rng.IntN(64<<10))
-	if req.MinBytes > 1 && t.rng.IntN(2) == 0 {
-		req.MaxBytes = req.MinBytes
-	}
-	req.IsolationLevel = t.isolation
-	session := t.rng.IntN(2) == 1 || t.steady
-	first := t.rng.IntN(len(t.next)) // the first partition of the request varies, so that none starves
-	leader := t.cluster.Leader(t.part(first))
+	req := t.drawFetchRequest()
+	useSession := t.rng.IntN(2) == 1 || t.catchingUp
+	first := t.rng.IntN(len(t.positions)) // the first partition of the request varies, so that none starves
+	leader := t.cluster.Leader(t.partition(first))
 	if leader < 0 {
-		t.cluster.Learn(t.part(first)) // look the leader up for a later turn
+		t.cluster.LookUpLeader(t.partition(first)) // for a later turn
 		t.scheduleTurn()
 		return
 	}
+
 	node := leader
 	// Sometimes fetch from a random node, as a consumer in that node's rack.
-	if n := t.cluster.Nodes(); n > 1 && !t.steady && t.rng.IntN(4) == 0 {
+	if n := t.cluster.Nodes(); n > 1 && !t.catchingUp && t.rng.IntN(4) == 0 {
 		node = t.rng.IntN(n)
 		req.Rack = kafka.Rack(node)
 	}
-	if t.steady {
+	if t.catchingUp {
 		req.MaxBytes = 1 << 20
 	}
-	want := t.fetchPartitions(first, node, session, req.Rack == "")
-	answer := func(parts []kmsg.FetchResponseTopicPartition, err error) {
+	toLeader := req.Rack == ""
+	want := t.fetchPartitions(first, node, useSession, toLeader)
+	handleResponse := func(parts []kmsg.FetchResponseTopicPartition, err error) {
 		t.scheduleTurn()
 		if err != nil {
 			for _, p := range want {
-				t.cluster.Moved(t.part(int(p.Partition))) // forget the cached leader
+				t.cluster.InvalidateLeader(t.partition(int(p.Partition)))
 			}
 			return
 		}
@@ -174,145 +172,167 @@ func (t *Tail) fetch() {
 			t.consume(&parts[i])
 		}
 	}
-	if session {
-		t.fetcher.Fetch(node, req, want, answer)
+
+	if useSession {
+		t.fetcher.Fetch(node, req, want, handleResponse)
 		return
 	}
 	// Session epoch -1 requests a full fetch without a session.
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.Partitions = t.topic, want
-	req.SessionEpoch, req.Topics = -1, append(req.Topics, topic)
-	t.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
+	req.SessionEpoch = -1
+	req.Topics = append(req.Topics, topic)
+	t.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
 		if err != nil || len(resp.(*kmsg.FetchResponse).Topics) == 0 {
-			answer(nil, err)
+			handleResponse(nil, err)
 			return
 		}
-		answer(resp.(*kmsg.FetchResponse).Topics[0].Partitions, nil)
+		handleResponse(resp.(*kmsg.FetchResponse).Topics[0].Partitions, nil)
 	})
 }
 
-// minBytes draws fetch.min.bytes: usually the default, sometimes more than the topic holds.
-func (t *Tail) minBytes() int32 {
-	if t.steady || t.rng.IntN(3) > 0 {
+// drawFetchRequest returns a Fetch request with random wait and size limits, and no partitions yet.
+func (t *Tail) drawFetchRequest() *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID = -1
+	req.MaxWaitMillis = int32(t.rng.IntN(100))
+	if !t.catchingUp && t.rng.IntN(8) == 0 {
+		req.MaxWaitMillis = 500 // Kafka's default
+	}
+	req.MinBytes = t.drawMinBytes()
+	req.MaxBytes = int32(1 + t.rng.IntN(64<<10))
+	if req.MinBytes > 1 && t.rng.IntN(2) == 0 {
+		req.MaxBytes = req.MinBytes
+	}
+	req.IsolationLevel = t.isolation
+	return req
+}
+
+// drawMinBytes draws fetch.min.bytes: usually the default, sometimes more than the topic holds.
+func (t *Tail) drawMinBytes() int32 {
+	if t.catchingUp || t.rng.IntN(3) > 0 {
 		return 1
 	}
 	return int32(64) << t.rng.IntN(10)
 }
 
 // fetchPartitions returns the Fetch entries of all partitions that have the same leader as
-// partition first, and notes what clients have seen of them. leads means that node is that
+// partition first, and notes what clients have seen of them. toLeader means that node is that
 // leader, so it must have every record that any client has seen.
-func (t *Tail) fetchPartitions(first, node int, session, leads bool) (want []kmsg.FetchRequestTopicPartition) {
-	leader := t.cluster.Leader(t.part(first))
-	for i := range t.next {
+func (t *Tail) fetchPartitions(first, node int, useSession, toLeader bool) (want []kmsg.FetchRequestTopicPartition) {
+	leader := t.cluster.Leader(t.partition(first))
+	for i := range t.positions {
 		part := kmsg.NewFetchRequestTopicPartition()
-		part.Partition = int32((first + i) % len(t.next))
-		name := t.part(int(part.Partition))
-		if t.cluster.Leader(name) != leader {
+		part.Partition = int32((first + i) % len(t.positions))
+		partition := t.partition(int(part.Partition))
+		if t.cluster.Leader(partition) != leader {
 			continue
 		}
-		part.FetchOffset = int64(t.next[part.Partition])
-		t.knownStarts[part.Partition], t.knownEnds[part.Partition] = t.watch.Begins(name), -1
-		if leads {
-			t.knownEnds[part.Partition] = t.watch.Known(name)
+		part.FetchOffset = int64(t.positions[part.Partition])
+		t.knownStarts[part.Partition] = t.watcher.Begins(partition)
+		t.knownEnds[part.Partition] = -1
+		if toLeader {
+			t.knownEnds[part.Partition] = t.watcher.Known(partition)
 		}
 		part.PartitionMaxBytes = int32(1 + t.rng.IntN(16<<10))
-		if t.steady {
+		if t.catchingUp {
 			part.PartitionMaxBytes = 1 << 20
 		}
 		part.CurrentLeaderEpoch = -1
-		if session {
-			t.keepUnchanged(node, &part)
+		if useSession {
+			t.reuseSessionParameters(node, &part)
 		}
 		want = append(want, part)
 	}
 	return want
 }
 
-// keepUnchanged sets a partition's leader epoch, and usually repeats the size limit of the session's last
+// reuseSessionParameters sets a partition's leader epoch, and usually repeats the size limit of the session's last
 // request, so that an incremental fetch can omit the partition. Sometimes it also repeats the last leader
 // epoch, which may be stale.
-func (t *Tail) keepUnchanged(node int, part *kmsg.FetchRequestTopicPartition) {
-	part.CurrentLeaderEpoch = t.cluster.Epoch(t.part(int(part.Partition)))
+func (t *Tail) reuseSessionParameters(node int, part *kmsg.FetchRequestTopicPartition) {
+	part.CurrentLeaderEpoch = t.cluster.LeaderEpoch(t.partition(int(part.Partition)))
 	old := t.fetcher.LastRequested(node, part.Partition)
-	if old == nil || t.steady {
+	if old == nil || t.catchingUp {
 		return
 	}
-	if dice := t.rng.IntN(8); dice > 0 {
+	if roll := t.rng.IntN(8); roll > 0 {
 		part.PartitionMaxBytes = old.PartitionMaxBytes
-		if dice < 3 {
+		if roll < 3 {
 			part.CurrentLeaderEpoch = old.CurrentLeaderEpoch
 		}
 	}
 }
 
 // consume reports one partition of a response to the checker and advances the position.
-// watch.Spoiled reports a batch that is corrupt or not the expected one.
-func (t *Tail) consume(p *kmsg.FetchResponseTopicPartition) {
-	if p.Partition < 0 || int(p.Partition) >= len(t.next) {
+// It stops at a batch that is corrupt or not the expected one.
+func (t *Tail) consume(got *kmsg.FetchResponseTopicPartition) {
+	if got.Partition < 0 || int(got.Partition) >= len(t.positions) {
 		return // not requested
 	}
-	part := t.part(int(p.Partition))
-	if _, moved := kafka.Classify(p.ErrorCode); moved {
-		t.cluster.Moved(part)
+	part := t.partition(int(got.Partition))
+	if _, moved := kafka.Classify(got.ErrorCode); moved {
+		t.cluster.InvalidateLeader(part)
 	}
-	if p.ErrorCode == kafka.CodeOutOfRange {
-		t.watch.OutOfRange(part, t.next[p.Partition])
-		t.lost[p.Partition] = true
+	if got.ErrorCode == kafka.CodeOffsetOutOfRange {
+		t.watcher.OutOfRange(part, t.positions[got.Partition])
+		t.outOfRange[got.Partition] = true
 	}
-	if p.ErrorCode != 0 {
+	if got.ErrorCode != 0 {
 		return
 	}
-	t.ends[p.Partition] = record.Offset(p.HighWatermark)
-	if p.HighWatermark >= 0 {
+	t.highWatermarks[got.Partition] = record.Offset(got.HighWatermark)
+	if got.HighWatermark >= 0 {
 		// The high watermark must not be below what clients had seen when the fetch was sent.
-		t.watch.Ends(part, t.knownEnds[p.Partition], t.ends[p.Partition])
+		t.watcher.Ends(part, t.knownEnds[got.Partition], t.highWatermarks[got.Partition])
 	}
-	for rest := p.RecordBatches; len(rest) > 0; {
+	for rest := got.RecordBatches; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
 		if err != nil {
-			t.watch.Spoiled(part, t.next[p.Partition], err.Error())
+			t.watcher.Spoiled(part, t.positions[got.Partition], err.Error())
 			return
 		}
 		rest = after
 		// The batch must contain the position.
-		if at := t.next[p.Partition]; b.NextOffset() <= at || b.BaseOffset() > at {
-			t.watch.Spoiled(part, at, kafka.ErrWrongBatch.Error())
+		if position := t.positions[got.Partition]; b.NextOffset() <= position || b.BaseOffset() > position {
+			t.watcher.Spoiled(part, position, kafka.ErrWrongBatch.Error())
 			return
 		}
 		// It must not lie wholly below a log start offset that was already acknowledged.
-		if b.NextOffset() <= t.knownStarts[p.Partition] {
-			t.watch.Spoiled(part, b.BaseOffset(), errDeleted.Error())
+		if b.NextOffset() <= t.knownStarts[got.Partition] {
+			t.watcher.Spoiled(part, b.BaseOffset(), errDeleted.Error())
 			return
 		}
-		// Served checks the content. It returns false if a disk fault has changed the base offset, which no
-		// CRC covers.
-		if !t.watch.Served(part, b) {
-			t.watch.Spoiled(part, t.next[p.Partition], kafka.ErrWrongOffset.Error())
+		// The watcher checks the content. It rejects a batch if a disk fault has changed the base offset,
+		// which no CRC covers.
+		accepted := t.watcher.Served(part, b)
+		if !accepted {
+			t.watcher.Spoiled(part, t.positions[got.Partition], kafka.ErrWrongOffset.Error())
 			return
 		}
-		// Remember the last partition's timestamps, against which seek checks its lookups.
-		if int(p.Partition) == len(t.next)-1 {
-			if err := t.times.read(b); err != nil {
-				t.watch.Spoiled(part, b.BaseOffset(), err.Error())
+		// Remember the last partition's timestamps, against which lookups are checked.
+		if int(got.Partition) == len(t.positions)-1 {
+			if err := t.timestamps.add(b); err != nil {
+				t.watcher.Spoiled(part, b.BaseOffset(), err.Error())
 			}
 		}
-		t.next[p.Partition] = b.NextOffset()
-		t.last[p.Partition] = lastRead{b.LeaderEpoch(), b.NextOffset()}
+		t.positions[got.Partition] = b.NextOffset()
+		t.lastBatches[got.Partition] = lastBatch{b.LeaderEpoch(), b.NextOffset()}
 	}
 }
 
 // resetPosition moves to the log start of a partition.
 func (t *Tail) resetPosition(i int) {
-	t.list(i, kafka.Earliest, func(got *kmsg.ListOffsetsResponseTopicPartition) {
-		t.next[i], t.lost[i] = max(t.next[i], record.Offset(got.Offset)), false
+	t.listOffsets(i, kafka.EarliestTimestamp, func(got *kmsg.ListOffsetsResponseTopicPartition) {
+		t.positions[i] = max(t.positions[i], record.Offset(got.Offset))
+		t.outOfRange[i] = false
 	})
 }
 
-// list sends ListOffsets for timestamp at in partition i, and ends the turn when that completes. It calls
-// found only on success.
-func (t *Tail) list(i int, at record.Timestamp, found func(*kmsg.ListOffsetsResponseTopicPartition)) {
-	t.cluster.AskLeader(t.part(i), nil, kafka.ListOffset(t.part(i), at, -1), func(resp kmsg.Response, err error) {
+// listOffsets sends ListOffsets for a timestamp in partition i, and ends the turn when that completes. It calls
+// onSuccess only if there is no error.
+func (t *Tail) listOffsets(i int, timestamp record.Timestamp, onSuccess func(*kmsg.ListOffsetsResponseTopicPartition)) {
+	t.cluster.SendToLeader(t.partition(i), nil, kafka.ListOffsetsRequest(t.partition(i), timestamp, -1), func(resp kmsg.Response, err error) {
 		t.scheduleTurn()
 		r, ok := resp.(*kmsg.ListOffsetsResponse)
 		if err != nil || !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
@@ -320,40 +340,40 @@ func (t *Tail) list(i int, at record.Timestamp, found func(*kmsg.ListOffsetsResp
 		}
 		got := &r.Topics[0].Partitions[0]
 		if _, moved := kafka.Classify(got.ErrorCode); moved {
-			t.cluster.Moved(t.part(i))
+			t.cluster.InvalidateLeader(t.partition(i))
 		}
 		if got.ErrorCode == 0 {
-			found(got)
+			onSuccess(got)
 		}
 	})
 }
 
-func (t *Tail) part(i int) history.Partition {
+func (t *Tail) partition(i int) history.Partition {
 	return history.Partition{Topic: t.topic, Index: int32(i)}
 }
 
-// metadata requests and checks the topic's metadata. It then validates the position of a random partition
+// requestMetadata requests and checks the topic's metadata. It then validates the position of a random partition
 // with OffsetForLeaderEpoch.
-func (t *Tail) metadata() {
+func (t *Tail) requestMetadata() {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = true // the topic exists
 	topic := kmsg.NewMetadataRequestTopic()
 	topic.Topic = kmsg.StringPtr(t.topic)
 	req.Topics = append(req.Topics, topic)
-	t.cluster.Ask(req, func(resp kmsg.Response, err error) {
+	t.cluster.Send(req, func(resp kmsg.Response, err error) {
 		t.scheduleTurn()
 		if err != nil {
 			return
 		}
 		r := resp.(*kmsg.MetadataResponse)
-		t.cluster.LearnIDs(r)
-		t.validate(t.rng.IntN(len(t.next)))
+		t.cluster.CacheTopicIDs(r)
+		t.validatePosition(t.rng.IntN(len(t.positions)))
 		switch {
 		case len(r.Topics) != 1:
 			t.cluster.Violate("Metadata response does not match the requested topics")
 		case r.Topics[0].ErrorCode == kafka.CodeUnknownTopic:
 			t.cluster.Violate("Metadata has lost the topic")
-		case r.Topics[0].ErrorCode == 0 && len(r.Topics[0].Partitions) < len(t.next): // it may have grown
+		case r.Topics[0].ErrorCode == 0 && len(r.Topics[0].Partitions) < len(t.positions): // it may have grown
 			t.cluster.Violate("Metadata lacks partitions")
 		case t.cluster.Nodes() == 1 && len(r.Brokers) != 1:
 			t.cluster.Violate("Metadata has the wrong number of brokers")

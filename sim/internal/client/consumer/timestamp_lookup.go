@@ -10,67 +10,75 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// times holds the timestamps of the records read from a partition, indexed by offset. That works because no
+// timestampIndex holds the timestamps of the records read from a partition, indexed by offset. That works because no
 // records are ever deleted from this partition.
-type times []record.Timestamp
+type timestampIndex []record.Timestamp
 
-// read adds a batch, unless it was read before.
-func (s *times) read(b record.Batch) error {
-	if b.BaseOffset() != record.Offset(len(*s)) {
+// add adds a batch, unless it was read before.
+func (index *timestampIndex) add(b record.Batch) error {
+	if b.BaseOffset() != record.Offset(len(*index)) {
 		return nil
 	}
 	payload := b.Payload()
 	if b.Codec() != 0 {
+		const maxPayloadBytes = 16 << 20
 		var err error
-		if payload, err = codec.Decompress(b.Codec(), payload, 1<<24); err != nil {
+		if payload, err = codec.Decompress(b.Codec(), payload, maxPayloadBytes); err != nil {
 			return err
 		}
 	}
 	return record.Walk(payload, b.Count(), func(r record.Record) error {
-		*s = append(*s, b.BaseTimestamp()+record.Timestamp(r.TimestampDelta))
+		*index = append(*index, b.BaseTimestamp()+record.Timestamp(r.TimestampDelta))
 		return nil
 	})
 }
 
-// place is the result of a lookup. Both fields are -1 if no record matches.
-type place struct {
+// lookupResult is the result of a lookup. Both fields are -1 if no record matches.
+type lookupResult struct {
 	offset int64
 	time   record.Timestamp
 }
 
-// first returns the expected result of a lookup among the records read: the first one with a timestamp of at
-// least at or, for kafka.Greatest, the first one with the greatest timestamp.
-func (s times) first(at record.Timestamp) place {
-	found := place{-1, -1}
-	for offset, t := range s {
-		if at == kafka.Greatest && t > found.time || at != kafka.Greatest && found.offset < 0 && t >= at {
-			found = place{int64(offset), t}
+// lookUp returns the expected result of a lookup among the records read: the first one with a timestamp of at
+// least target or, for kafka.MaxTimestamp, the first one with the greatest timestamp.
+func (index timestampIndex) lookUp(target record.Timestamp) lookupResult {
+	found := lookupResult{-1, -1}
+	for offset, t := range index {
+		isBetter := found.offset < 0 && t >= target
+		if target == kafka.MaxTimestamp {
+			isBetter = t > found.time
+		}
+		if isBetter {
+			found = lookupResult{int64(offset), t}
 		}
 	}
 	return found
 }
 
-// allow reports whether got is an acceptable result of a lookup: the expected record, or a
+// isAcceptable reports whether got is an acceptable result of a lookup: the expected record, or a
 // better match among the records that the consumer has not read yet.
-func (s times) allow(at record.Timestamp, got place) bool {
-	want := s.first(at)
-	unread := got.offset >= int64(len(s)) && got.time >= at
+func (index timestampIndex) isAcceptable(target record.Timestamp, got lookupResult) bool {
+	want := index.lookUp(target)
+	unread := got.offset >= int64(len(index)) && got.time >= target
 	// An unread record is acceptable if no record read matches, or if it has a new greatest timestamp.
-	return got == want || unread && (want.offset < 0 || at == kafka.Greatest && got.time > want.time)
+	newGreatest := target == kafka.MaxTimestamp && got.time > want.time
+	return got == want || unread && (want.offset < 0 || newGreatest)
 }
 
-// seek looks up a timestamp, or the greatest one, in the last partition with ListOffsets. It
+// lookUpTimestamp looks up a timestamp, or the greatest one, in the last partition with ListOffsets. It
 // checks the result against the records read so far.
-func (t *Tail) seek() {
-	known, at := t.times, record.Timestamp(kafka.Greatest)
+func (t *Tail) lookUpTimestamp() {
+	known := t.timestamps
+	target := record.Timestamp(kafka.MaxTimestamp)
 	if n := len(known); n > 0 && t.rng.IntN(4) > 0 {
-		at = known[t.rng.IntN(n)] + record.Timestamp(t.rng.IntN(2))
+		target = known[t.rng.IntN(n)] + record.Timestamp(t.rng.IntN(2))
 	}
-	last := len(t.next) - 1
-	t.list(last, at, func(p *kmsg.ListOffsetsResponseTopicPartition) {
+	lastPartition := len(t.positions) - 1
+	t.listOffsets(lastPartition, target, func(p *kmsg.ListOffsetsResponseTopicPartition) {
 		t.Sought++
-		if got := (place{p.Offset, record.Timestamp(p.Timestamp)}); !known.allow(at, got) {
-			t.watch.Missed(t.part(last), fmt.Sprintf("time %d is at %+v, want %+v; %d records are known", at, got, known.first(at), len(known)))
+		got := lookupResult{offset: p.Offset, time: record.Timestamp(p.Timestamp)}
+		if !known.isAcceptable(target, got) {
+			t.watcher.Missed(t.partition(lastPartition), fmt.Sprintf("time %d is at %+v, want %+v; %d records are known", target, got, known.lookUp(target), len(known)))
 		}
 	})
 }

@@ -7,36 +7,38 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// lastRead identifies the last batch read from a partition.
-type lastRead struct {
-	epoch record.LeaderEpoch
-	next  record.Offset
+// lastBatch identifies the last batch read from a partition.
+type lastBatch struct {
+	epoch      record.LeaderEpoch
+	nextOffset record.Offset
 }
 
-// validate checks the position with OffsetForLeaderEpoch, as consumers do after a leader
+// validatePosition checks the position with OffsetForLeaderEpoch, as consumers do after a leader
 // change (KIP-320).
-func (t *Tail) validate(i int) {
-	last := t.last[i]
-	if last.next == 0 {
+func (t *Tail) validatePosition(i int) {
+	last := t.lastBatches[i]
+	if last.nextOffset == 0 {
 		return
 	}
 	part := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-	part.Partition, part.CurrentLeaderEpoch, part.LeaderEpoch = int32(i), t.cluster.Epoch(t.part(i)), int32(last.epoch)
+	part.Partition = int32(i)
+	part.CurrentLeaderEpoch = t.cluster.LeaderEpoch(t.partition(i))
+	part.LeaderEpoch = int32(last.epoch)
 	topic := kmsg.NewOffsetForLeaderEpochRequestTopic()
 	topic.Topic, topic.Partitions = t.topic, append(topic.Partitions, part)
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	req.ReplicaID, req.Topics = -1, append(req.Topics, topic)
-	t.cluster.AskLeader(t.part(i), nil, req, func(resp kmsg.Response, err error) {
+	t.cluster.SendToLeader(t.partition(i), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.OffsetForLeaderEpochResponse)
 		if !ok || err != nil || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
 			return
 		}
 		got := &r.Topics[0].Partitions[0]
 		if _, moved := kafka.Classify(got.ErrorCode); moved {
-			t.cluster.Moved(t.part(i))
+			t.cluster.InvalidateLeader(t.partition(i))
 		}
-		if got.ErrorCode == 0 && record.Offset(got.EndOffset) < last.next {
-			t.watch.Severed(t.part(i), last.next) // the log was truncated below a consumed offset
+		if got.ErrorCode == 0 && record.Offset(got.EndOffset) < last.nextOffset {
+			t.watcher.Severed(t.partition(i), last.nextOffset) // the log was truncated below a consumed offset
 		}
 	})
 }

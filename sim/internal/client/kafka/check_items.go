@@ -15,36 +15,38 @@ var itemizedAPIs = map[kmsg.Key]bool{
 	kmsg.DescribeConfigs: true, kmsg.ElectLeaders: true, kmsg.AlterPartitionAssignments: true, kmsg.DeleteRecords: true, kmsg.DescribeProducers: true,
 }
 
-// checkItems checks that a response covers exactly the requested resources.
-func (s *Session) checkItems(req kmsg.Request, resp kmsg.Response) {
-	api, body := kmsg.Key(resp.Key()), reflect.ValueOf(resp).Elem()
+// checkResourceNames checks that a response covers exactly the requested resources.
+func (s *Session) checkResourceNames(req kmsg.Request, resp kmsg.Response) {
+	api := kmsg.Key(resp.Key())
+	body := reflect.ValueOf(resp).Elem()
 	if !itemizedAPIs[api] {
 		return
 	}
 	// A response with a top-level error need not list the resources.
-	if whole := body.FieldByName("ErrorCode"); whole.IsValid() && whole.Int() != 0 {
+	if topLevelCode := body.FieldByName("ErrorCode"); topLevelCode.IsValid() && topLevelCode.Int() != 0 {
 		return
 	}
 	if r, ok := req.(*kmsg.ElectLeadersRequest); ok && r.Topics == nil {
 		return // all partitions
 	}
-	asked, got := items(reflect.ValueOf(req).Elem()), items(body)
-	if !slices.Equal(asked, got) {
-		s.violate(fmt.Sprintf("%s: request names %v, response names %v", api.Name(), asked, got))
+	requested := resourceNames(reflect.ValueOf(req).Elem())
+	got := resourceNames(body)
+	if !slices.Equal(requested, got) {
+		s.violate(fmt.Sprintf("%s: request names %v, response names %v", api.Name(), requested, got))
 	}
 }
 
-// items returns the sorted names of the topics and resources in a request or response.
-func items(v reflect.Value) (names []string) {
-	for _, list := range [...]string{"Topics", "Resources"} {
-		all := v.FieldByName(list)
-		if !all.IsValid() {
+// resourceNames returns the sorted names of the topics and resources in a request or response.
+func resourceNames(message reflect.Value) (names []string) {
+	for _, listField := range [...]string{"Topics", "Resources"} {
+		entries := message.FieldByName(listField)
+		if !entries.IsValid() {
 			continue
 		}
-		for i := range all.Len() {
+		for i := range entries.Len() {
 			name := ""
 			for _, field := range [...]string{"Topic", "ResourceType", "ResourceName"} {
-				if f := all.Index(i).FieldByName(field); f.IsValid() {
+				if f := entries.Index(i).FieldByName(field); f.IsValid() {
 					name += fmt.Sprint(f)
 				}
 			}

@@ -10,17 +10,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// AnswerMark returns the coverage point of an error code in an API's response.
-func AnswerMark(api kmsg.Key, code int16) string {
+// ResponseCoveragePoint returns the coverage point of an error code in an API's response.
+func ResponseCoveragePoint(api kmsg.Key, code int16) string {
 	return "response: " + api.Name() + " " + CodeName(code)
 }
 
-// expected lists the errors that the Java consumer handles. Any other is fatal to it, even a
+// expectedErrors lists the errors that the Java consumer handles. Any other is fatal to it, even a
 // retriable one.
 //
 // Source: FetchCollector, AbstractCoordinator, ConsumerCoordinator and, of Kafka 4,
 // AbstractHeartbeatRequestManager.
-var expected = map[kmsg.Key][]*kerr.Error{
+var expectedErrors = map[kmsg.Key][]*kerr.Error{
 	kmsg.Fetch: {kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition, kerr.ReplicaNotAvailable,
 		kerr.KafkaStorageError, kerr.FetchSessionIDNotFound, kerr.InvalidFetchSessionEpoch, kerr.FencedLeaderEpoch,
 		kerr.UnknownLeaderEpoch, kerr.OffsetNotAvailable, kerr.UnknownTopicID, kerr.InconsistentTopicID, kerr.FetchSessionTopicIDError},
@@ -37,40 +37,42 @@ var expected = map[kmsg.Key][]*kerr.Error{
 }
 
 // checkResponse checks a response against its request, and records a coverage point for each error code in
-// it. UNKNOWN_SERVER_ERROR is always a violation. For an API that has an entry in expected, so is any code
-// that the entry lacks.
-func (s *Session) checkResponse(p *pending, resp kmsg.Response) {
+// it. UNKNOWN_SERVER_ERROR is always a violation. For an API that has an entry in expectedErrors, so is any
+// code that the entry lacks.
+func (s *Session) checkResponse(p *pendingRequest, resp kmsg.Response) {
 	switch r := resp.(type) {
 	case *kmsg.FetchResponse:
 		s.checkFetch(p, p.req.(*kmsg.FetchRequest), r)
 	case *kmsg.ListOffsetsResponse:
 		s.checkListOffsets(p, p.req.(*kmsg.ListOffsetsRequest), r)
 	case *kmsg.OffsetForLeaderEpochResponse:
-		s.checkEpochEnd(p, p.req.(*kmsg.OffsetForLeaderEpochRequest), r)
+		s.checkOffsetForLeaderEpoch(p, p.req.(*kmsg.OffsetForLeaderEpochRequest), r)
 	default:
-		s.checkItems(p.req, resp)
+		s.checkResourceNames(p.req, resp)
 	}
 	api := kmsg.Key(resp.Key())
-	eachError(reflect.ValueOf(resp).Elem(), func(code int16) {
-		usual, restricted := expected[api]
-		if code == CodeUnknownServer || restricted && !slices.ContainsFunc(usual, func(e *kerr.Error) bool { return e.Code == code }) {
+	forEachErrorCode(reflect.ValueOf(resp).Elem(), func(code int16) {
+		allowed, restricted := expectedErrors[api]
+		isAllowed := !restricted || slices.ContainsFunc(allowed, func(e *kerr.Error) bool { return e.Code == code })
+		if code == CodeUnknownServer || !isAllowed {
 			s.violate(api.Name() + ": " + CodeName(code))
 		}
-		assert.Reached(AnswerMark(api, code))
+		assert.Reached(ResponseCoveragePoint(api, code))
 	})
 }
 
-// Errors returns the non-zero error codes of a response, in order.
-func Errors(resp kmsg.Response) (codes []int16) {
-	eachError(reflect.ValueOf(resp).Elem(), func(code int16) { codes = append(codes, code) })
+// ErrorCodes returns the non-zero error codes of a response, in order.
+func ErrorCodes(resp kmsg.Response) (codes []int16) {
+	forEachErrorCode(reflect.ValueOf(resp).Elem(), func(code int16) { codes = append(codes, code) })
 	return codes
 }
 
-// eachError calls f for every ErrorCode that is not zero, however deep.
-func eachError(v reflect.Value, f func(code int16)) {
+// forEachErrorCode calls f for every ErrorCode that is not zero, however deep.
+func forEachErrorCode(v reflect.Value, f func(code int16)) {
 	t := v.Type()
 	for i := range t.NumField() {
-		switch field := v.Field(i); field.Kind() {
+		field := v.Field(i)
+		switch field.Kind() {
 		case reflect.Int16:
 			if field.Int() != 0 && t.Field(i).Name == "ErrorCode" {
 				f(int16(field.Int()))
@@ -80,7 +82,7 @@ func eachError(v reflect.Value, f func(code int16)) {
 				continue
 			}
 			for j := range field.Len() {
-				eachError(field.Index(j), f)
+				forEachErrorCode(field.Index(j), f)
 			}
 		}
 	}

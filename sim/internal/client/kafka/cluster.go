@@ -24,36 +24,38 @@ type Cluster struct {
 	Timeout time.Duration
 	Violate func(what string) // reports a protocol violation
 
-	sessions []*Session // by node
-	home     int        // the node for requests that any node can handle
-	leaders  map[history.Partition]cachedLeader
-	ids      map[string][16]byte // topic ids by name
-	waiting  []*routed           // for a leader lookup, oldest first
-	asking   bool                // a Metadata request is scheduled or in flight
+	sessions       []*Session // by node
+	defaultNode    int        // the node for requests that any node can handle
+	leaders        map[history.Partition]cachedLeader
+	topicIDs       map[string][16]byte // by topic name
+	awaitingLeader []*unroutedRequest  // oldest first
+	refreshing     bool                // a Metadata request is scheduled or in flight
 
 	coordinators map[CoordinatorKey]int // cached nodes
 }
 
 // cachedLeader is the last known leader of a partition.
 type cachedLeader struct {
-	node  int      // -1 if it is not known
-	epoch int32    // the highest leader epoch seen
-	old   bool     // the response had no epoch, so epoch may belong to an earlier leader
-	topic [16]byte // the topic id that epoch belongs to, or zero
+	node         int      // -1 if it is not known
+	epoch        int32    // the highest leader epoch seen
+	epochUnknown bool     // the response had no epoch, so epoch may belong to an earlier leader
+	topicID      [16]byte // the topic id that epoch belongs to, or zero
 }
 
-// routed is a request that waits for a leader lookup.
-type routed struct {
-	part   history.Partition
-	stale  func() bool // see AskLeader
-	req    kmsg.Request
-	answer Answer        // nil for a lookup without a request (see Learn)
-	until  time.Duration // deadline, since the start of the run
+// unroutedRequest is a request that waits for a leader lookup.
+type unroutedRequest struct {
+	partition history.Partition
+	isStale   func() bool // see SendToLeader
+	req       kmsg.Request
+	callback  Callback      // nil for a lookup without a request (see Cluster.LookUpLeader)
+	deadline  time.Duration // since the start of the run
 }
 
-const (
-	whatRefresh kernel.What = iota // the timer event that starts a lookup
-)
+// eventRefresh is the timer event that starts a lookup.
+const eventRefresh kernel.EventType = 0
+
+// brokerPort is the port that every simulated node advertises.
+const brokerPort = 9092
 
 // NewCluster returns a client that knows only the nodes' addresses. client is its number, from which its
 // name, client id and random streams derive. timeout bounds the wait for a connection, a response or a
@@ -61,12 +63,12 @@ const (
 func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, timeout time.Duration, violate func(string)) *Cluster {
 	c := &Cluster{
 		k: k, rng: k.Stream("cluster", uint64(client)), Name: fmt.Sprintf("c%d", client), Timeout: timeout, Violate: violate,
-		leaders: map[history.Partition]cachedLeader{}, ids: map[string][16]byte{}, coordinators: map[CoordinatorKey]int{},
+		leaders: map[history.Partition]cachedLeader{}, topicIDs: map[string][16]byte{}, coordinators: map[CoordinatorKey]int{},
 	}
 	for _, node := range nodes {
 		c.sessions = append(c.sessions, NewSession(k, net, client, from, node, timeout, violate))
 	}
-	c.home = c.rng.IntN(len(nodes))
+	c.defaultNode = c.rng.IntN(len(nodes))
 	return c
 }
 
@@ -81,32 +83,33 @@ func (c *Cluster) FailFast() {
 	}
 }
 
-// Unchecked leaves the checking of responses to the caller. The default checks assume that
+// DisableChecks leaves the checking of responses to the caller. The default checks assume that
 // requests are neither denied nor throttled.
-func (c *Cluster) Unchecked() {
+func (c *Cluster) DisableChecks() {
 	for _, s := range c.sessions {
 		s.unchecked = true
 	}
 }
 
-// Prefer selects the node, numbered from 0, that the next Ask or lookup uses.
-func (c *Cluster) Prefer(node int) { c.home = node }
+// SetDefaultNode selects the node, numbered from 0, that the next Send or lookup uses.
+func (c *Cluster) SetDefaultNode(node int) { c.defaultNode = node }
 
-// Ask sends a request to any node. The callback is never called from within Ask.
-func (c *Cluster) Ask(req kmsg.Request, answer Answer) {
-	home := c.home
-	c.sessions[home].Ask(req, func(resp kmsg.Response, err error) {
-		if n := len(c.sessions); err != nil && c.home == home && n > 1 {
-			c.home = (home + 1 + c.rng.IntN(n-1)) % n // try another node next
+// Send sends a request to any node. The callback is never called from within Send.
+func (c *Cluster) Send(req kmsg.Request, callback Callback) {
+	node := c.defaultNode
+	c.sessions[node].Send(req, func(resp kmsg.Response, err error) {
+		nodes := len(c.sessions)
+		if err != nil && c.defaultNode == node && nodes > 1 {
+			c.defaultNode = (node + 1 + c.rng.IntN(nodes-1)) % nodes // try another node next
 		}
-		answer(resp, err)
+		callback(resp, err)
 	})
 }
 
-// AskNode sends a request to one node, numbered from 0.
-func (c *Cluster) AskNode(node int, req kmsg.Request, answer Answer) {
+// SendToNode sends a request to one node, numbered from 0.
+func (c *Cluster) SendToNode(node int, req kmsg.Request, callback Callback) {
 	c.setTopicIDs(req)
-	c.sessions[node].Ask(req, answer)
+	c.sessions[node].Send(req, callback)
 }
 
 // setTopicIDs fills in the cached topic ids. An unknown id stays zero, and the session then chooses a
@@ -115,11 +118,11 @@ func (c *Cluster) setTopicIDs(req kmsg.Request) {
 	switch r := req.(type) {
 	case *kmsg.FetchRequest:
 		for i := range r.Topics {
-			r.Topics[i].TopicID = c.ids[r.Topics[i].Topic]
+			r.Topics[i].TopicID = c.topicIDs[r.Topics[i].Topic]
 		}
 	case *kmsg.ProduceRequest:
 		for i := range r.Topics {
-			r.Topics[i].TopicID = c.ids[r.Topics[i].Topic]
+			r.Topics[i].TopicID = c.topicIDs[r.Topics[i].Topic]
 		}
 	case *kmsg.OffsetCommitRequest:
 		for i := range r.Topics {
@@ -141,31 +144,32 @@ func (c *Cluster) setTopicIDs(req kmsg.Request) {
 // topicID returns a cached topic id. Otherwise it returns zero and starts a lookup, since
 // finding a coordinator does not reveal topic ids.
 func (c *Cluster) topicID(topic string) [16]byte {
-	id := c.ids[topic]
+	id := c.topicIDs[topic]
 	if id == [16]byte{} {
-		c.Learn(history.Partition{Topic: topic})
+		c.LookUpLeader(history.Partition{Topic: topic})
 	}
 	return id
 }
 
-// AskLeader sends a request to a partition's leader, which it looks up first if necessary. stale may be nil.
-// If it returns true when the request is about to be sent, the request fails with ErrNotSent.
-func (c *Cluster) AskLeader(p history.Partition, stale func() bool, req kmsg.Request, answer Answer) {
+// SendToLeader sends a request to a partition's leader, which it looks up first if necessary. isStale may be
+// nil. If it returns true when the request is about to be sent, the request fails with ErrNotSent.
+func (c *Cluster) SendToLeader(p history.Partition, isStale func() bool, req kmsg.Request, callback Callback) {
 	if node := c.Leader(p); node >= 0 {
-		c.askLeader(node, p, stale, req, answer)
+		c.sendToKnownLeader(node, p, isStale, req, callback)
 		return
 	}
-	c.waiting = append(c.waiting, &routed{p, stale, req, answer, time.Duration(c.k.Now()) + c.Timeout})
-	c.refresh(0)
+	deadline := time.Duration(c.k.Now()) + c.Timeout
+	c.awaitingLeader = append(c.awaitingLeader, &unroutedRequest{partition: p, isStale: isStale, req: req, callback: callback, deadline: deadline})
+	c.scheduleRefresh(0)
 }
 
-func (c *Cluster) askLeader(node int, p history.Partition, stale func() bool, req kmsg.Request, answer Answer) {
+func (c *Cluster) sendToKnownLeader(node int, p history.Partition, isStale func() bool, req kmsg.Request, callback Callback) {
 	c.setTopicIDs(req)
-	c.sessions[node].AskUnless(stale, req, func(resp kmsg.Response, err error) {
+	c.sessions[node].SendUnlessStale(isStale, req, func(resp kmsg.Response, err error) {
 		if err != nil {
-			c.Moved(p)
+			c.InvalidateLeader(p)
 		}
-		answer(resp, err)
+		callback(resp, err)
 	})
 }
 
@@ -180,72 +184,72 @@ func (c *Cluster) Leader(p history.Partition) int {
 	return -1
 }
 
-// Epoch returns the epoch of the cached leader, or -1.
-func (c *Cluster) Epoch(p history.Partition) int32 {
-	if l, ok := c.leaders[p]; ok && l.node >= 0 && !l.old {
+// LeaderEpoch returns the epoch of the cached leader, or -1.
+func (c *Cluster) LeaderEpoch(p history.Partition) int32 {
+	if l, ok := c.leaders[p]; ok && l.node >= 0 && !l.epochUnknown {
 		return l.epoch
 	}
 	return -1
 }
 
-// Moved invalidates the cached leader of a partition and the id of its topic.
-func (c *Cluster) Moved(p history.Partition) {
-	delete(c.ids, p.Topic)
+// InvalidateLeader invalidates the cached leader of a partition and the id of its topic.
+func (c *Cluster) InvalidateLeader(p history.Partition) {
+	delete(c.topicIDs, p.Topic)
 	if l, ok := c.leaders[p]; ok {
 		l.node = -1
 		c.leaders[p] = l
 	}
 }
 
-// Learn starts a lookup of a partition's leader.
-func (c *Cluster) Learn(p history.Partition) {
-	c.waiting = append(c.waiting, &routed{part: p, until: time.Duration(c.k.Now()) + c.Timeout})
-	c.refresh(0)
+// LookUpLeader starts a lookup of a partition's leader.
+func (c *Cluster) LookUpLeader(p history.Partition) {
+	c.awaitingLeader = append(c.awaitingLeader, &unroutedRequest{partition: p, deadline: time.Duration(c.k.Now()) + c.Timeout})
+	c.scheduleRefresh(0)
 }
 
-// refresh schedules a Metadata request, unless one is scheduled or in flight.
-func (c *Cluster) refresh(after time.Duration) {
-	if !c.asking {
-		c.asking = true
-		c.k.After(after, c, whatRefresh, 0)
+// scheduleRefresh schedules a Metadata request, unless one is scheduled or in flight.
+func (c *Cluster) scheduleRefresh(after time.Duration) {
+	if !c.refreshing {
+		c.refreshing = true
+		c.k.After(after, c, eventRefresh, 0)
 	}
 }
 
-// Happen handles the timer that refresh has set: it sends one Metadata request for the topics of all waiting
+// Happen handles the timer of scheduleRefresh: it sends one Metadata request for the topics of all waiting
 // requests. It implements kernel.Handler.
-func (c *Cluster) Happen(kernel.What, uint64) {
-	c.expire()
-	if len(c.waiting) == 0 {
-		c.asking = false
+func (c *Cluster) Happen(kernel.EventType, uint64) {
+	c.expireLookups()
+	if len(c.awaitingLeader) == 0 {
+		c.refreshing = false
 		return
 	}
 	req := kmsg.NewPtrMetadataRequest()
 	var names []string
-	for _, w := range c.waiting {
-		if !slices.Contains(names, w.part.Topic) {
-			names = append(names, w.part.Topic)
+	for _, w := range c.awaitingLeader {
+		if !slices.Contains(names, w.partition.Topic) {
+			names = append(names, w.partition.Topic)
 			topic := kmsg.NewMetadataRequestTopic()
-			topic.Topic = kmsg.StringPtr(w.part.Topic)
+			topic.Topic = kmsg.StringPtr(w.partition.Topic)
 			req.Topics = append(req.Topics, topic)
 		}
 	}
-	c.Ask(req, func(resp kmsg.Response, err error) {
-		c.asking = false
+	c.Send(req, func(resp kmsg.Response, err error) {
+		c.refreshing = false
 		if err == nil {
-			c.learn(resp.(*kmsg.MetadataResponse))
+			c.applyMetadata(resp.(*kmsg.MetadataResponse))
 		}
 		c.dispatch()
 	})
 }
 
-// expire fails the requests whose lookup has timed out.
-func (c *Cluster) expire() {
+// expireLookups fails the requests whose lookup has timed out.
+func (c *Cluster) expireLookups() {
 	now := time.Duration(c.k.Now())
-	for len(c.waiting) > 0 && c.waiting[0].until <= now {
-		w := c.waiting[0]
-		c.waiting = c.waiting[1:]
-		if w.answer != nil {
-			w.answer(nil, fmt.Errorf("%w: no leader", ErrNotSent))
+	for len(c.awaitingLeader) > 0 && c.awaitingLeader[0].deadline <= now {
+		w := c.awaitingLeader[0]
+		c.awaitingLeader = c.awaitingLeader[1:]
+		if w.callback != nil {
+			w.callback(nil, fmt.Errorf("%w: no leader", ErrNotSent))
 		}
 	}
 }
@@ -253,86 +257,93 @@ func (c *Cluster) expire() {
 // dispatch sends the requests whose leader is known. For the rest it repeats the lookup after a backoff, at
 // a random node. The leader that a lookup returns may be outdated, so a request can still be rejected.
 func (c *Cluster) dispatch() {
-	waiting := c.waiting
-	c.waiting = nil
+	waiting := c.awaitingLeader
+	c.awaitingLeader = nil
 	for _, w := range waiting {
-		switch node := c.Leader(w.part); {
+		node := c.Leader(w.partition)
+		switch {
 		case node < 0:
-			c.waiting = append(c.waiting, w)
-		case w.answer != nil:
-			c.askLeader(node, w.part, w.stale, w.req, w.answer)
+			c.awaitingLeader = append(c.awaitingLeader, w)
+		case w.callback != nil:
+			c.sendToKnownLeader(node, w.partition, w.isStale, w.req, w.callback)
 		}
 	}
-	c.expire()
-	if len(c.waiting) > 0 {
-		c.home = c.rng.IntN(len(c.sessions))
-		c.refresh(kernel.Between(c.rng, 5*time.Millisecond, 60*time.Millisecond))
+	c.expireLookups()
+	if len(c.awaitingLeader) > 0 {
+		c.defaultNode = c.rng.IntN(len(c.sessions))
+		c.scheduleRefresh(kernel.Between(c.rng, 5*time.Millisecond, 60*time.Millisecond))
 	}
 }
 
-// learn checks a Metadata response and updates the cache from it. The response may be older than the cache,
+// applyMetadata checks a Metadata response and updates the cache from it. The response may be older than the cache,
 // since each node has its own copy of the metadata.
-func (c *Cluster) learn(r *kmsg.MetadataResponse) {
-	// where maps the id of each live broker to its index, and "no leader" (-1) to -1. Node N must advertise
-	// the address nN:9092.
-	where := map[int32]int{-1: -1}
-	for _, b := range r.Brokers {
+func (c *Cluster) applyMetadata(resp *kmsg.MetadataResponse) {
+	// nodeIndex maps the id of each live broker to its index, and "no leader" (-1) to -1. Node N must
+	// advertise the host nN.
+	nodeIndex := map[int32]int{-1: -1}
+	for _, b := range resp.Brokers {
 		node := int(b.NodeID)
-		if node < 1 || node > len(c.sessions) || b.Host != fmt.Sprintf("n%d", node) || b.Port != 9092 {
+		if node < 1 || node > len(c.sessions) || b.Host != fmt.Sprintf("n%d", node) || b.Port != brokerPort {
 			c.Violate(fmt.Sprintf("Metadata has node %d at %s:%d", b.NodeID, b.Host, b.Port))
 			return
 		}
-		where[b.NodeID] = node - 1
+		nodeIndex[b.NodeID] = node - 1
 	}
-	c.LearnIDs(r)
-	for _, t := range r.Topics {
+
+	c.CacheTopicIDs(resp)
+	for _, t := range resp.Topics {
 		if t.ErrorCode != 0 || t.Topic == nil {
 			continue
 		}
 		// Exactly the two coordinator topics are internal. Version 0 has no such flag.
-		if r.Version > 0 && t.IsInternal != (*t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState) {
+		wantInternal := *t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState
+		if resp.Version > 0 && t.IsInternal != wantInternal {
 			c.Violate(fmt.Sprintf("Metadata has %s as internal: %v", *t.Topic, t.IsInternal))
 		}
 		for _, p := range t.Partitions {
-			if r.Version > 0 && !validReplicas(p) {
+			if resp.Version > 0 && !validReplicas(p) {
 				c.Violate(fmt.Sprintf("Metadata has %s-%d on %v, in sync %v, led by %d", *t.Topic, p.Partition, p.Replicas, p.ISR, p.Leader))
 			}
 			part := history.Partition{Topic: *t.Topic, Index: p.Partition}
-			old, known := c.leaders[part]
+			cached, isCached := c.leaders[part]
 			// Leader epochs restart when a topic is recreated, so they are comparable only within one topic
 			// id. A missing id counts as the same topic.
-			same := t.TopicID == old.topic || t.TopicID == [16]byte{} || old.topic == [16]byte{}
-			if known && same && p.LeaderEpoch < old.epoch && p.LeaderEpoch >= 0 {
+			sameTopic := t.TopicID == cached.topicID || t.TopicID == [16]byte{} || cached.topicID == [16]byte{}
+			if isCached && sameTopic && p.LeaderEpoch < cached.epoch && p.LeaderEpoch >= 0 {
 				continue // the response is older than the cache
 			}
-			node, ok := where[p.Leader]
+			node, ok := nodeIndex[p.Leader]
 			if !ok {
 				node = -1 // the broker is offline
 			}
 			noEpoch := p.LeaderEpoch < 0 // old Metadata versions have no leader epoch
 			// Keep the cached epoch, so that later responses can still be recognized as outdated.
-			if noEpoch && same {
-				p.LeaderEpoch = old.epoch
+			if noEpoch && sameTopic {
+				p.LeaderEpoch = cached.epoch
 			}
-			c.leaders[part] = cachedLeader{node, p.LeaderEpoch, noEpoch, t.TopicID}
+			c.leaders[part] = cachedLeader{node: node, epoch: p.LeaderEpoch, epochUnknown: noEpoch, topicID: t.TopicID}
 		}
 	}
 }
 
 // validReplicas reports whether the leader and the ISR are among the replicas.
 func validReplicas(p kmsg.MetadataResponseTopicPartition) bool {
-	is := func(node int32) bool { return slices.Contains(p.Replicas, node) }
-	return len(p.Replicas) > 0 && (p.Leader < 0 || is(p.Leader)) && !slices.ContainsFunc(p.ISR, func(n int32) bool { return !is(n) })
+	for _, node := range p.ISR {
+		if !slices.Contains(p.Replicas, node) {
+			return false
+		}
+	}
+	return len(p.Replicas) > 0 && (p.Leader < 0 || slices.Contains(p.Replicas, p.Leader))
 }
 
-// LearnIDs caches the topic ids in a response.
-func (c *Cluster) LearnIDs(r *kmsg.MetadataResponse) {
+// CacheTopicIDs caches the topic ids in a response.
+func (c *Cluster) CacheTopicIDs(r *kmsg.MetadataResponse) {
 	for _, t := range r.Topics {
 		if t.ErrorCode == 0 && t.Topic != nil && t.TopicID != [16]byte{} {
-			c.ids[*t.Topic] = t.TopicID
+			c.topicIDs[*t.Topic] = t.TopicID
 		}
 	}
 }
 
-// ForgetTopicID invalidates the cached id of a topic.
-func (c *Cluster) ForgetTopicID(topic string) { delete(c.ids, topic) }
+// InvalidateTopicID invalidates the cached id of a topic.
+func (c *Cluster) InvalidateTopicID(topic string) { delete(c.topicIDs, topic) }

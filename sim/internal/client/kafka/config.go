@@ -11,26 +11,26 @@ import (
 
 // Config is common to the clients of a run.
 type Config struct {
-	Think          time.Duration // longest pause between two operations
+	MaxPause       time.Duration // longest pause between two operations
 	MaxWait        time.Duration // longest a fetch may wait at the node
 	RestartPercent int           // percentage of retries at which an idempotent producer restarts with a new id
 	CompressedIn10 int           // how many of 10 batches are compressed
 	Topic          NewTopic      // template for created topics
-	// Wall returns the time of day, for record timestamps.
-	Wall func() record.Timestamp
+	// WallClock returns the time of day, for record timestamps.
+	WallClock func() record.Timestamp
 }
 
-// Seal builds the batch, and sometimes compresses it.
-func (c *Config) Seal(b *record.Builder, o record.Options, rng *rand.Rand) record.Batch {
+// BuildBatch builds the batch, and sometimes compresses it.
+func (c *Config) BuildBatch(b *record.Builder, options record.Options, rng *rand.Rand) record.Batch {
 	if rng.IntN(10) < c.CompressedIn10 {
 		// Use LZ4 or zstd. Snappy's output depends on the processor, which would break
 		// determinism.
-		batch, err := b.Compressed(o, codec.LZ4+int8(rng.IntN(2)), codec.Compress)
+		batch, err := b.Compressed(options, codec.LZ4+int8(rng.IntN(2)), codec.Compress)
 		if err == nil {
 			return batch
 		}
 	}
-	return b.Build(o)
+	return b.Build(options)
 }
 
 // Rack returns the rack of a node, numbered from 0.

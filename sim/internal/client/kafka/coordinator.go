@@ -17,48 +17,53 @@ type CoordinatorKey struct {
 	Name string
 }
 
-// AskCoordinator sends a request to a group's coordinator, which it looks up if necessary.
-func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) {
-	c.AskCoordinatorOf(CoordinatorKey{Name: group}, req, answer)
+// SendToCoordinator sends a request to a group's coordinator, which it looks up if necessary.
+func (c *Cluster) SendToCoordinator(group string, req kmsg.Request, callback Callback) {
+	c.SendToCoordinatorOf(CoordinatorKey{Name: group}, req, callback)
 }
 
-// AskCoordinatorOf is AskCoordinator for any type of key.
-func (c *Cluster) AskCoordinatorOf(key CoordinatorKey, req kmsg.Request, answer Answer) {
+// SendToCoordinatorOf is SendToCoordinator for any type of key.
+func (c *Cluster) SendToCoordinatorOf(key CoordinatorKey, req kmsg.Request, callback Callback) {
 	if node, ok := c.coordinators[key]; ok {
-		c.AskNode(node, req, func(resp kmsg.Response, err error) {
+		c.SendToNode(node, req, func(resp kmsg.Response, err error) {
 			if err != nil {
-				c.ForgetCoordinatorOf(key)
+				c.InvalidateCoordinatorOf(key)
 			}
-			answer(resp, err)
+			callback(resp, err)
 		})
 		return
 	}
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKey, find.CoordinatorKeys, find.CoordinatorType = key.Name, []string{key.Name}, key.Type
-	c.Ask(find, func(resp kmsg.Response, err error) {
+	find.CoordinatorType = key.Type
+	find.CoordinatorKey = key.Name // before version 4
+	find.CoordinatorKeys = []string{key.Name}
+	c.Send(find, func(resp kmsg.Response, err error) {
 		if err == nil {
-			err = c.found(key, resp.(*kmsg.FindCoordinatorResponse))
+			err = c.cacheCoordinator(key, resp.(*kmsg.FindCoordinatorResponse))
 		} else {
 			err = fmt.Errorf("%w: no coordinator: %w", ErrNotSent, err)
 		}
 		if err != nil {
-			answer(nil, err)
+			callback(nil, err)
 			return
 		}
-		c.AskCoordinatorOf(key, req, answer)
+		c.SendToCoordinatorOf(key, req, callback)
 	})
 }
 
-// ForgetCoordinator invalidates the cached coordinator of a group.
-func (c *Cluster) ForgetCoordinator(group string) { c.ForgetCoordinatorOf(CoordinatorKey{Name: group}) }
+// InvalidateCoordinator invalidates the cached coordinator of a group.
+func (c *Cluster) InvalidateCoordinator(group string) {
+	c.InvalidateCoordinatorOf(CoordinatorKey{Name: group})
+}
 
-// ForgetCoordinatorOf invalidates a cached coordinator.
-func (c *Cluster) ForgetCoordinatorOf(key CoordinatorKey) { delete(c.coordinators, key) }
+// InvalidateCoordinatorOf invalidates a cached coordinator.
+func (c *Cluster) InvalidateCoordinatorOf(key CoordinatorKey) { delete(c.coordinators, key) }
 
-// found caches the result of FindCoordinator.
-func (c *Cluster) found(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
+// cacheCoordinator caches the result of FindCoordinator.
+func (c *Cluster) cacheCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
+	const firstBatchedVersion = 4
 	id, code := r.NodeID, r.ErrorCode
-	if r.Version >= 4 {
+	if r.Version >= firstBatchedVersion {
 		if len(r.Coordinators) != 1 || r.Coordinators[0].Key != key.Name {
 			c.Violate("FindCoordinator response does not match the requested groups")
 			return ErrNotSent
@@ -84,7 +89,7 @@ func (c *Cluster) Coordinator(group string) int {
 	return -1
 }
 
-// DeletionCode returns the error code in a response to DeleteCommitted.
+// DeletionCode returns the error code in a DeleteGroups or OffsetDelete response.
 func (c *Cluster) DeletionCode(resp kmsg.Response) (code int16) {
 	switch r := resp.(type) {
 	case *kmsg.DeleteGroupsResponse:
@@ -105,13 +110,14 @@ func (c *Cluster) DeletionCode(resp kmsg.Response) (code int16) {
 
 // DeleteGroup deletes a group. code is -1 if there was no response.
 func (c *Cluster) DeleteGroup(group string, done func(code int16)) {
-	c.AskCoordinator(group, DeleteCommitted(workloads.DeleteCommitted{Group: group, Whole: true}), func(resp kmsg.Response, err error) {
+	req := DeleteCommittedRequest(workloads.DeleteCommitted{Group: group, Whole: true})
+	c.SendToCoordinator(group, req, func(resp kmsg.Response, err error) {
 		code := int16(-1)
 		if err == nil {
 			code = c.DeletionCode(resp)
 		}
 		if code != 0 {
-			c.ForgetCoordinator(group)
+			c.InvalidateCoordinator(group)
 		}
 		done(code)
 	})

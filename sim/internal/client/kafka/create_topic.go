@@ -21,7 +21,9 @@ type NewTopic struct {
 // Request returns the request that creates the topic.
 func (t *NewTopic) Request() *kmsg.CreateTopicsRequest {
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = t.Name, t.Partitions, t.Replication
+	topic.Topic = t.Name
+	topic.NumPartitions = t.Partitions
+	topic.ReplicationFactor = t.Replication
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		config := kmsg.NewCreateTopicsRequestTopicConfig()
 		config.Name = key
@@ -37,30 +39,30 @@ func (t *NewTopic) Request() *kmsg.CreateTopicsRequest {
 
 // CreateTopic retries until the topic exists, and then calls done.
 func CreateTopic(k *kernel.Kernel, cluster *Cluster, topic NewTopic, done func()) {
-	c := &creator{k: k, cluster: cluster, topic: topic, done: done}
-	c.try()
+	c := &topicCreator{k: k, cluster: cluster, topic: topic, done: done}
+	c.sendRequest()
 }
 
-type creator struct {
+type topicCreator struct {
 	k       *kernel.Kernel
 	cluster *Cluster
 	topic   NewTopic
 	done    func()
 }
 
-// Happen implements kernel.Handler.
-func (c *creator) Happen(kernel.What, uint64) { c.try() }
+// Happen retries after the backoff. It implements kernel.Handler.
+func (c *topicCreator) Happen(kernel.EventType, uint64) { c.sendRequest() }
 
-func (c *creator) try() {
-	c.cluster.Ask(c.topic.Request(), func(resp kmsg.Response, err error) {
+func (c *topicCreator) sendRequest() {
+	c.cluster.Send(c.topic.Request(), func(resp kmsg.Response, err error) {
 		if err == nil {
 			r := resp.(*kmsg.CreateTopicsResponse)
 			if len(r.Topics) == 1 && (r.Topics[0].ErrorCode == 0 || r.Topics[0].ErrorCode == CodeTopicExists) {
 				c.done()
 				return
 			}
-			if len(r.Topics) == 1 && c.k.Trace.Wanted() {
-				c.k.Trace.Say("admin", CodeName(r.Topics[0].ErrorCode))
+			if len(r.Topics) == 1 && c.k.Trace.Printing() {
+				c.k.Trace.Line("admin", CodeName(r.Topics[0].ErrorCode))
 			}
 		}
 		c.k.After(20*time.Millisecond, c, 0, 0)

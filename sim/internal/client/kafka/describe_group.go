@@ -11,165 +11,181 @@ import (
 
 // GroupDescription is the description of a group, combined from the admin APIs.
 type GroupDescription struct {
-	State    string                       // Dead if the group does not exist
-	Members  map[string]MemberDescription // by id
-	Listed   bool                         // in ListGroups
-	As       string                       // the state in ListGroups, if its version has one
-	Offsets  map[int32]int64              // committed, of the first topic
-	Assignor string                       // KIP-848 only
-	Moving   string                       // describes a KIP-848 member that has not reconciled, if any
+	State        string                       // "Dead" if the group does not exist
+	Members      map[string]MemberDescription // by id
+	Listed       bool                         // in ListGroups
+	ListedState  string                       // the state in ListGroups, if its version has one
+	Offsets      map[int32]int64              // committed, of the first topic
+	Assignor     string                       // KIP-848 only
+	Unreconciled string                       // describes a KIP-848 member that has not reconciled, if any
 }
 
 // MemberDescription is the description of a member.
 type MemberDescription struct {
-	Has  []int32 // its assignment, numbered by the Catalogue
-	Says string  // see DescribeMetadata; empty for the classic protocol
+	// Has is the member's assignment, as numbered by a PartitionNumbering.
+	Has []int32
+	// Says is the member's metadata, as formatted by FormatMemberMetadata. It is empty for the classic
+	// protocol.
+	Says string
 }
 
-// DescribeMetadata formats a member's instance id, rack and subscription.
-func DescribeMetadata(instance, rack, regex *string, names []string) string {
-	word := func(s *string) string {
-		if s == nil {
-			return ""
-		}
-		return *s
+// FormatMemberMetadata formats a member's instance id, rack and subscription.
+func FormatMemberMetadata(instance, rack, regex *string, names []string) string {
+	return fmt.Sprintf("instance %q in rack %q, subscribes to %q and %q", orEmpty(instance), orEmpty(rack), names, orEmpty(regex))
+}
+
+// orEmpty returns the value of a nullable string, or "" for null.
+func orEmpty(s *string) string {
+	if s == nil {
+		return ""
 	}
-	return fmt.Sprintf("instance %q in rack %q, subscribes to %q and %q", word(instance), word(rack), names, word(regex))
+	return *s
 }
 
-// Dead is the state of a group that does not exist.
-const Dead = "Dead"
+// GroupStateDead is the state of a group that does not exist.
+const GroupStateDead = "Dead"
 
-// inspector sends the requests of Inspect in sequence, each from the callback of the previous one:
-// ConsumerGroupDescribe, DescribeGroups if that finds no KIP-848 group, ListGroups, and one OffsetFetch per
-// partition.
-type inspector struct {
-	c         *Cluster
-	catalogue *Catalogue
-	group     string
-	topic     string
-	parts     int
-	found     GroupDescription
-	done      func(found GroupDescription, ok bool)
+// groupDescriber sends the requests of Cluster.DescribeGroup in sequence, each from the callback of the
+// previous one: ConsumerGroupDescribe, DescribeGroups if that finds no KIP-848 group, ListGroups, and one
+// OffsetFetch per partition.
+type groupDescriber struct {
+	cluster     *Cluster
+	numbering   *PartitionNumbering
+	group       string
+	topic       string
+	partitions  int
+	description GroupDescription
+	done        func(found GroupDescription, ok bool)
 }
 
-// Inspect describes a group and fetches its offsets for the first partitions of a topic. ok is
+// DescribeGroup describes a group and fetches its offsets for the first partitions of a topic. ok is
 // false if a request failed.
-func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(found GroupDescription, ok bool)) {
-	i := &inspector{c: c, catalogue: catalogue, group: group, topic: topic, parts: partitions, done: done,
-		found: GroupDescription{State: Dead, Members: map[string]MemberDescription{}, Offsets: map[int32]int64{}}}
-	i.describe()
+func (c *Cluster) DescribeGroup(group, topic string, partitions int, numbering *PartitionNumbering, done func(description GroupDescription, ok bool)) {
+	d := &groupDescriber{cluster: c, numbering: numbering, group: group, topic: topic, partitions: partitions, done: done,
+		description: GroupDescription{State: GroupStateDead, Members: map[string]MemberDescription{}, Offsets: map[int32]int64{}}}
+	d.describeConsumerGroup()
 }
 
-// ask sends a request to the coordinator and passes the response to next, which either continues the
-// inspection and returns 0, or returns an error code. An error ends the inspection as failed.
-func (i *inspector) ask(req kmsg.Request, next func(resp kmsg.Response) (code int16)) {
-	i.c.AskCoordinator(i.group, req, func(resp kmsg.Response, err error) {
-		if err != nil || next(resp) != 0 {
-			i.c.ForgetCoordinator(i.group)
-			i.done(i.found, false)
+// send sends a request to the coordinator and passes the response to next, which either sends the next
+// request and returns 0, or returns an error code. An error ends the sequence as failed.
+func (d *groupDescriber) send(req kmsg.Request, next func(resp kmsg.Response) (code int16)) {
+	d.cluster.SendToCoordinator(d.group, req, func(resp kmsg.Response, err error) {
+		if err == nil {
+			code := next(resp)
+			if code == 0 {
+				return
+			}
 		}
+		d.cluster.InvalidateCoordinator(d.group)
+		d.done(d.description, false)
 	})
 }
 
-func (i *inspector) describe() {
+func (d *groupDescriber) describeConsumerGroup() {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
-	req.Groups = []string{i.group}
-	i.ask(req, func(resp kmsg.Response) int16 {
+	req.Groups = []string{d.group}
+	d.send(req, func(resp kmsg.Response) int16 {
 		g := &resp.(*kmsg.ConsumerGroupDescribeResponse).Groups[0]
-		switch g.ErrorCode {
-		case CodeGroupNotFound:
-			i.describeClassic()
+		if g.ErrorCode == CodeGroupNotFound {
+			d.describeClassicGroup()
 			return 0
-		case 0:
-		default:
+		}
+		if g.ErrorCode != 0 {
 			return g.ErrorCode
 		}
-		i.found.State, i.found.Assignor = g.State, g.AssignorName
+		d.description.State = g.State
+		d.description.Assignor = g.AssignorName
 		for _, m := range g.Members {
-			has, target := i.numbers(&m.Assignment), i.numbers(&m.TargetAssignment)
+			assigned := d.partitionNumbers(&m.Assignment)
+			target := d.partitionNumbers(&m.TargetAssignment)
 			// A member has reconciled once it owns its target assignment, and both it and that assignment
 			// are at the group's epoch.
-			if !slices.Equal(has, target) || m.MemberEpoch != g.Epoch || g.AssignmentEpoch != g.Epoch {
-				i.found.Moving = fmt.Sprintf("%s is at epoch %d of %d, owns %v, and its target is %v at epoch %d", m.MemberID, m.MemberEpoch, g.Epoch, has, target, g.AssignmentEpoch)
+			if !slices.Equal(assigned, target) || m.MemberEpoch != g.Epoch || g.AssignmentEpoch != g.Epoch {
+				d.description.Unreconciled = fmt.Sprintf("%s is at epoch %d of %d, owns %v, and its target is %v at epoch %d", m.MemberID, m.MemberEpoch, g.Epoch, assigned, target, g.AssignmentEpoch)
 			}
-			i.found.Members[m.MemberID] = MemberDescription{has, DescribeMetadata(m.InstanceID, m.RackID, m.SubscribedTopicRegex, m.SubscribedTopics)}
+			d.description.Members[m.MemberID] = MemberDescription{
+				Has:  assigned,
+				Says: FormatMemberMetadata(m.InstanceID, m.RackID, m.SubscribedTopicRegex, m.SubscribedTopics),
+			}
 		}
-		i.list()
+		d.listGroups()
 		return 0
 	})
 }
 
-func (i *inspector) describeClassic() {
+func (d *groupDescriber) describeClassicGroup() {
 	req := kmsg.NewPtrDescribeGroupsRequest()
-	req.Groups = []string{i.group}
-	i.ask(req, func(resp kmsg.Response) int16 {
+	req.Groups = []string{d.group}
+	d.send(req, func(resp kmsg.Response) int16 {
 		g := &resp.(*kmsg.DescribeGroupsResponse).Groups[0]
 		if g.ErrorCode != 0 && g.ErrorCode != CodeGroupNotFound {
 			return g.ErrorCode
 		}
-		i.found.State = g.State
+		d.description.State = g.State
 		for _, m := range g.Members {
-			a := kmsg.NewConsumerMemberAssignment()
-			if len(m.MemberAssignment) > 0 && a.ReadFrom(m.MemberAssignment) != nil {
-				i.c.Violate("DescribeGroups returns a malformed assignment")
+			assignment := kmsg.NewConsumerMemberAssignment()
+			if len(m.MemberAssignment) > 0 {
+				if err := assignment.ReadFrom(m.MemberAssignment); err != nil {
+					d.cluster.Violate("DescribeGroups returns a malformed assignment")
+				}
 			}
-			var has []int32
-			for _, t := range a.Topics {
-				has = append(has, t.Partitions...)
+			var assigned []int32
+			for _, t := range assignment.Topics {
+				assigned = append(assigned, t.Partitions...)
 			}
-			slices.Sort(has)
-			i.found.Members[m.MemberID] = MemberDescription{Has: has}
+			slices.Sort(assigned)
+			d.description.Members[m.MemberID] = MemberDescription{Has: assigned}
 		}
-		i.list()
+		d.listGroups()
 		return 0
 	})
 }
 
-// numbers converts an assignment to the Catalogue's partition numbers, sorted.
-func (i *inspector) numbers(a *kmsg.Assignment) (all []int32) {
+// partitionNumbers converts an assignment to sorted partition numbers.
+func (d *groupDescriber) partitionNumbers(a *kmsg.Assignment) (all []int32) {
 	for _, t := range a.TopicPartitions {
 		for _, p := range t.Partitions {
-			all = append(all, i.catalogue.Number(t.TopicID, p))
+			all = append(all, d.numbering.Number(t.TopicID, p))
 		}
 	}
 	slices.Sort(all)
 	return all
 }
 
-func (i *inspector) list() {
-	i.ask(kmsg.NewPtrListGroupsRequest(), func(resp kmsg.Response) int16 {
+func (d *groupDescriber) listGroups() {
+	d.send(kmsg.NewPtrListGroupsRequest(), func(resp kmsg.Response) int16 {
 		r := resp.(*kmsg.ListGroupsResponse)
 		if r.ErrorCode != 0 {
 			return r.ErrorCode
 		}
 		for _, g := range r.Groups {
-			if g.Group == i.group {
-				i.found.Listed, i.found.As = true, g.GroupState
+			if g.Group == d.group {
+				d.description.Listed = true
+				d.description.ListedState = g.GroupState
 			}
 		}
-		i.offset(0)
+		d.fetchOffsets(0)
 		return 0
 	})
 }
 
-// offset fetches the committed offsets from one partition on.
-func (i *inspector) offset(index int32) {
-	if int(index) == i.parts {
-		i.done(i.found, true)
+// fetchOffsets fetches the committed offsets from one partition on.
+func (d *groupDescriber) fetchOffsets(index int32) {
+	if int(index) == d.partitions {
+		d.done(d.description, true)
 		return
 	}
-	i.ask(FetchOffset(i.group, history.Partition{Topic: i.topic, Index: index}), func(resp kmsg.Response) int16 {
-		at, _, code, ok := CommittedIn(resp.(*kmsg.OffsetFetchResponse))
+	d.send(OffsetFetchRequest(d.group, history.Partition{Topic: d.topic, Index: index}), func(resp kmsg.Response) int16 {
+		committed, _, code, ok := DecodeOffsetFetch(resp.(*kmsg.OffsetFetchResponse))
 		switch {
 		case !ok:
-			i.c.Violate("OffsetFetch response does not match the requested partitions")
+			d.cluster.Violate("OffsetFetch response does not match the requested partitions")
 		case code != 0:
 			return code
-		case at >= 0:
-			i.found.Offsets[index] = at
+		case committed >= 0:
+			d.description.Offsets[index] = committed
 		}
-		i.offset(index + 1)
+		d.fetchOffsets(index + 1)
 		return 0
 	})
 }

@@ -8,11 +8,11 @@ import (
 
 // Classify reports whether a partition error is retriable, and whether the leader may have
 // changed.
-func Classify(code int16) (again, moved bool) {
+func Classify(code int16) (retriable, leaderMoved bool) {
 	switch code {
-	case CodeUnknownTopic, CodeLeaderNotAvailable, CodeNotLeader, CodeFencedEpoch, CodeUnknownEpoch, CodeUnknownTopicID:
+	case CodeUnknownTopic, CodeLeaderNotAvailable, CodeNotLeader, CodeFencedLeaderEpoch, CodeUnknownLeaderEpoch, CodeUnknownTopicID:
 		return true, true
-	case CodeStorage, CodeNotEnough, CodeOffsetNotAvailable, CodeBrokerNotAvailable:
+	case CodeStorageError, CodeNotEnoughReplicas, CodeOffsetNotAvailable, CodeBrokerNotAvailable:
 		return true, false
 	}
 	return false, false
@@ -27,39 +27,39 @@ const (
 
 // Error codes of the group coordinator.
 const (
-	CodeIllegalGeneration  = 22
-	CodeUnknownMember      = 25
-	CodeRebalance          = 27
-	CodeGroupNotFound      = 69
-	CodeMemberIDRequired   = 79
-	CodeFencedInstance     = 82
-	CodeFencedMemberEpoch  = 110
-	CodeUnreleasedInstance = 111
-	CodeStaleMemberEpoch   = 113
+	CodeIllegalGeneration   = 22
+	CodeUnknownMember       = 25
+	CodeRebalanceInProgress = 27
+	CodeGroupNotFound       = 69
+	CodeMemberIDRequired    = 79
+	CodeFencedInstance      = 82
+	CodeFencedMemberEpoch   = 110
+	CodeUnreleasedInstance  = 111
+	CodeStaleMemberEpoch    = 113
 )
 
 // The error codes that clients distinguish.
 const (
-	CodeUnknownServer      = -1
-	CodeOutOfRange         = 1
-	CodeUnknownTopic       = 3
-	CodeLeaderNotAvailable = 5
-	CodeNotLeader          = 6
-	CodeTimedOut           = 7
-	CodeBrokerNotAvailable = 8
-	CodeNotEnough          = 19
-	CodeNotEnoughAfter     = 20
-	CodeTopicExists        = 36
-	CodeInvalidRequest     = 42
-	CodeOutOfOrder         = 45
-	CodeDuplicate          = 46
-	CodeStorage            = 56
-	CodeUnknownProducer    = 59
-	CodeSessionNotFound    = 70
-	CodeFencedEpoch        = 74
-	CodeUnknownEpoch       = 75
-	CodeOffsetNotAvailable = 78
-	CodeUnknownTopicID     = 100
+	CodeUnknownServer                = -1
+	CodeOffsetOutOfRange             = 1
+	CodeUnknownTopic                 = 3
+	CodeLeaderNotAvailable           = 5
+	CodeNotLeader                    = 6
+	CodeTimedOut                     = 7
+	CodeBrokerNotAvailable           = 8
+	CodeNotEnoughReplicas            = 19
+	CodeNotEnoughReplicasAfterAppend = 20
+	CodeTopicExists                  = 36
+	CodeInvalidRequest               = 42
+	CodeOutOfOrderSequence           = 45
+	CodeDuplicateSequence            = 46
+	CodeStorageError                 = 56
+	CodeUnknownProducer              = 59
+	CodeFetchSessionNotFound         = 70
+	CodeFencedLeaderEpoch            = 74
+	CodeUnknownLeaderEpoch           = 75
+	CodeOffsetNotAvailable           = 78
+	CodeUnknownTopicID               = 100
 )
 
 // CodeName returns Kafka's name of an error code.

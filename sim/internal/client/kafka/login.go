@@ -17,10 +17,10 @@ import (
 type Login struct {
 	Mechanism string
 	Message   []byte // the single SASL message that the client sends
-	// BeforeVersions sends the SASL requests ahead of ApiVersions.
-	BeforeVersions bool
-	// Renews makes the client re-authenticate before its session ends (KIP-368).
-	Renews bool
+	// BeforeAPIVersions sends the SASL requests ahead of ApiVersions.
+	BeforeAPIVersions bool
+	// Reauthenticates makes the client re-authenticate before its session ends (KIP-368).
+	Reauthenticates bool
 }
 
 // Authenticate makes the client connect to a port that requires SASL. draw returns the login
@@ -37,15 +37,19 @@ func (s *Session) Opened(c simnet.ConnID) {
 	if c != s.conn {
 		return
 	}
-	versions := kmsg.NewPtrApiVersionsRequest()
-	versions.Version = int16(s.rng.IntN(5))
-	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "sim", "1.0"
-	if s.renewAt = clock.Never; s.drawLogin == nil {
-		s.handshake(versions)
-	} else if s.login = s.drawLogin(s.rng); s.login.BeforeVersions {
-		s.handshake(append(s.saslRequests(), versions)...)
+	apiVersions := kmsg.NewPtrApiVersionsRequest()
+	apiVersions.Version = int16(s.rng.IntN(5))
+	apiVersions.ClientSoftwareName, apiVersions.ClientSoftwareVersion = "sim", "1.0"
+	s.reauthenticateAt = clock.Never
+	if s.drawLogin == nil {
+		s.handshake(apiVersions)
+		return
+	}
+	s.login = s.drawLogin(s.rng)
+	if s.login.BeforeAPIVersions {
+		s.handshake(append(s.saslRequests(), apiVersions)...)
 	} else {
-		s.handshake(append([]kmsg.Request{versions}, s.saslRequests()...)...)
+		s.handshake(append([]kmsg.Request{apiVersions}, s.saslRequests()...)...)
 	}
 }
 
@@ -64,16 +68,20 @@ func (s *Session) handshake(requests ...kmsg.Request) {
 		s.flush()
 		return
 	}
-	s.state = greeting
-	s.lastRequest++
-	p := &pending{id: s.lastRequest, req: requests[0], answer: func(resp kmsg.Response, err error) {
-		if err == nil && s.handleHandshakeResponse(resp) {
+	s.state = handshaking
+	s.lastRequestID++
+	p := &pendingRequest{id: s.lastRequestID, req: requests[0], callback: func(resp kmsg.Response, err error) {
+		if err != nil {
+			return
+		}
+		stillOpen := s.handleHandshakeResponse(resp)
+		if stillOpen {
 			s.handshake(requests[1:]...)
 		}
 	}}
 	s.requests[p.id] = p
-	s.k.After(s.timeout, s, whatTimeout, p.id)
-	s.send(p)
+	s.k.After(s.timeout, s, eventTimeout, p.id)
+	s.write(p)
 }
 
 // handleHandshakeResponse handles an ApiVersions or SASL response, and reports whether the
@@ -85,9 +93,10 @@ func (s *Session) handleHandshakeResponse(resp kmsg.Response) bool {
 			s.abort(fmt.Sprintf("ApiVersions %d: error %d and %d keys", r.Version, r.ErrorCode, len(r.ApiKeys)))
 			return false
 		}
-		s.versions, s.chosen = make(map[int16]versions, len(r.ApiKeys)), map[int16]int16{}
+		s.offeredVersions = make(map[int16]versionRange, len(r.ApiKeys))
+		s.chosenVersions = map[int16]int16{}
 		for _, k := range r.ApiKeys {
-			s.versions[k.ApiKey] = versions{k.MinVersion, k.MaxVersion}
+			s.offeredVersions[k.ApiKey] = versionRange{k.MinVersion, k.MaxVersion}
 		}
 	case *kmsg.SASLHandshakeResponse:
 		if r.ErrorCode != 0 {
@@ -97,13 +106,13 @@ func (s *Session) handleHandshakeResponse(resp kmsg.Response) bool {
 	case *kmsg.SASLAuthenticateResponse:
 		// A failed login is no violation, since clients also try wrong credentials.
 		if r.ErrorCode != 0 {
-			s.net.Close(s.conn, simnet.Dialer)
-			s.lost()
+			s.disconnect()
 			return false
 		}
 		// A client that re-authenticates does so after half of the session's lifetime.
-		if s.renewAt = clock.Never; s.login.Renews && r.SessionLifetimeMillis > 0 {
-			s.renewAt = s.k.Now().Add(time.Duration(r.SessionLifetimeMillis) * time.Millisecond / 2)
+		s.reauthenticateAt = clock.Never
+		if s.login.Reauthenticates && r.SessionLifetimeMillis > 0 {
+			s.reauthenticateAt = s.k.Now().Add(time.Duration(r.SessionLifetimeMillis) * time.Millisecond / 2)
 		}
 	}
 	return true

@@ -12,36 +12,33 @@ import (
 const ReadCommitted = 1
 
 // LogStart returns the log start offset of a Fetch response, if its version has one.
-func LogStart(version int16, at int64) history.Offset {
+func LogStart(version int16, offset int64) history.Offset {
 	const firstVersionWithLogStart = 5
 	if version < firstVersionWithLogStart {
 		return history.NoOffset
 	}
-	return history.Offset(at)
+	return history.Offset(offset)
 }
 
-// FetchOffset returns the request for a group's committed offset of a partition.
-func FetchOffset(of string, p history.Partition) *kmsg.OffsetFetchRequest {
-	part := []int32{p.Index}
+// OffsetFetchRequest returns the request for a group's committed offset of a partition.
+func OffsetFetchRequest(groupID string, p history.Partition) *kmsg.OffsetFetchRequest {
+	partitions := []int32{p.Index}
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group = of
-	req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: p.Topic, Partitions: part}}
+	req.Group = groupID
+	req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: p.Topic, Partitions: partitions}}
 	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group, group.MemberEpoch = of, -1
-	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: p.Topic, Partitions: part}}
+	group.Group = groupID
+	group.MemberEpoch = -1
+	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: p.Topic, Partitions: partitions}}
 	req.Groups = append(req.Groups, group)
 	return req
 }
 
-// CommittedIn decodes a response to FetchOffset. ok is false if it is not about one partition.
-func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16, ok bool) {
-	value := func(s *string) string {
-		if s == nil {
-			return ""
-		}
-		return *s
-	}
-	if r.Version < 8 {
+// DecodeOffsetFetch returns the committed offset, its metadata string and the error code of an OffsetFetch
+// response. ok is false if the response is not about exactly one partition.
+func DecodeOffsetFetch(r *kmsg.OffsetFetchResponse) (offset int64, metadata string, code int16, ok bool) {
+	const firstBatchedVersion = 8
+	if r.Version < firstBatchedVersion {
 		if r.ErrorCode != 0 {
 			return 0, "", r.ErrorCode, true
 		}
@@ -49,7 +46,7 @@ func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16
 			return 0, "", 0, false
 		}
 		p := &r.Topics[0].Partitions[0]
-		return p.Offset, value(p.Metadata), p.ErrorCode, true
+		return p.Offset, orEmpty(p.Metadata), p.ErrorCode, true
 	}
 	if len(r.Groups) != 1 {
 		return 0, "", 0, false
@@ -62,11 +59,11 @@ func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16
 		return 0, "", 0, false
 	}
 	p := &g.Topics[0].Partitions[0]
-	return p.Offset, value(p.Metadata), p.ErrorCode, true
+	return p.Offset, orEmpty(p.Metadata), p.ErrorCode, true
 }
 
-// DeleteCommitted returns the request that deletes an offset or a group.
-func DeleteCommitted(op workloads.DeleteCommitted) kmsg.Request {
+// DeleteCommittedRequest returns the request that deletes an offset or a group.
+func DeleteCommittedRequest(op workloads.DeleteCommitted) kmsg.Request {
 	if op.Whole {
 		req := kmsg.NewPtrDeleteGroupsRequest()
 		req.Groups = []string{op.Group}
@@ -86,15 +83,17 @@ func DeleteCommitted(op workloads.DeleteCommitted) kmsg.Request {
 // The special timestamps of ListOffsets: the log end, the log start, and the first record with
 // the greatest timestamp.
 const (
-	Latest   = -1
-	Earliest = -2
-	Greatest = -3
+	LatestTimestamp   = -1
+	EarliestTimestamp = -2
+	MaxTimestamp      = -3
 )
 
-// ListOffset returns a ListOffsets request for one partition. epoch may be -1.
-func ListOffset(p history.Partition, at record.Timestamp, epoch int32) *kmsg.ListOffsetsRequest {
+// ListOffsetsRequest returns a ListOffsets request for one partition. epoch may be -1.
+func ListOffsetsRequest(p history.Partition, timestamp record.Timestamp, epoch int32) *kmsg.ListOffsetsRequest {
 	part := kmsg.NewListOffsetsRequestTopicPartition()
-	part.Partition, part.Timestamp, part.CurrentLeaderEpoch = p.Index, int64(at), epoch
+	part.Partition = p.Index
+	part.Timestamp = int64(timestamp)
+	part.CurrentLeaderEpoch = epoch
 	topic := kmsg.NewListOffsetsRequestTopic()
 	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
 	req := kmsg.NewPtrListOffsetsRequest()
@@ -102,8 +101,8 @@ func ListOffset(p history.Partition, at record.Timestamp, epoch int32) *kmsg.Lis
 	return req
 }
 
-// DescribeQuorum returns the request that describes the metadata quorum.
-func DescribeQuorum() kmsg.Request {
+// DescribeQuorumRequest returns the request that describes the metadata quorum.
+func DescribeQuorumRequest() kmsg.Request {
 	part := kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic := kmsg.NewDescribeQuorumRequestTopic()
 	topic.Topic = "__cluster_metadata"

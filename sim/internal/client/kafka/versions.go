@@ -15,15 +15,15 @@ import (
 // before an upgrade, a request makes the client reconnect until it times out.
 func (c *Cluster) Require(api kmsg.Key, first, last int16) {
 	for _, s := range c.sessions {
-		s.required[api.Int16()] = versions{first, last}
+		s.requiredVersions[api.Int16()] = versionRange{first, last}
 	}
 }
 
-// unsupported reports whether the node offers no version as new as Require demands for the
+// isUnsupported reports whether the node offers no version as new as Require demands for the
 // request.
-func (s *Session) unsupported(p *pending) bool {
-	want, required := s.required[p.req.Key()]
-	got, offered := s.versions[p.req.Key()]
+func (s *Session) isUnsupported(p *pendingRequest) bool {
+	want, required := s.requiredVersions[p.req.Key()]
+	got, offered := s.offeredVersions[p.req.Key()]
 	return required && (!offered || got.max < want.min)
 }
 
@@ -31,26 +31,27 @@ func (s *Session) unsupported(p *pending) bool {
 // half of the time is the newest, and adjusts it to the range that can express this request. If there is no
 // usable version, it reports a violation and closes the connection.
 func (s *Session) pickVersion(req kmsg.Request) {
-	v, ok := s.versions[req.Key()]
+	usable, ok := s.offeredVersions[req.Key()]
 	if !ok {
 		s.abort(fmt.Sprintf("api key %d is not served", req.Key()))
-		v = versions{0, req.MaxVersion()}
+		usable = versionRange{0, req.MaxVersion()}
 	}
-	if want, ok := s.required[req.Key()]; ok {
-		v = versions{max(v.min, want.min), min(v.max, want.max)}
+	if want, ok := s.requiredVersions[req.Key()]; ok {
+		usable = versionRange{max(usable.min, want.min), min(usable.max, want.max)}
 	}
-	lo, hi := max(v.min, minVersion(req)), min(v.max, req.MaxVersion(), maxVersion(req))
+	lo := max(usable.min, minVersion(req))
+	hi := min(usable.max, req.MaxVersion(), maxVersion(req))
 	if hi < lo {
-		s.abort(fmt.Sprintf("api key %d: versions %d to %d", req.Key(), v.min, v.max))
+		s.abort(fmt.Sprintf("api key %d: versions %d to %d", req.Key(), usable.min, usable.max))
 		hi = lo
 	}
-	chosen, ok := s.chosen[req.Key()]
+	chosen, ok := s.chosenVersions[req.Key()]
 	if !ok {
 		chosen = hi
 		if s.rng.IntN(2) == 0 {
 			chosen = lo + int16(s.rng.IntN(int(hi-lo)+1))
 		}
-		s.chosen[req.Key()] = chosen
+		s.chosenVersions[req.Key()] = chosen
 	}
 	req.SetVersion(min(max(chosen, lo), hi))
 }
@@ -73,7 +74,7 @@ func minVersion(req kmsg.Request) int16 {
 	case *kmsg.ListOffsetsRequest:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				if p.Timestamp == Greatest {
+				if p.Timestamp == MaxTimestamp {
 					return 7
 				}
 			}
@@ -130,33 +131,34 @@ func minVersion(req kmsg.Request) int16 {
 
 // The first versions that identify topics by id.
 const (
-	topicIDs          = 13 // Fetch and Produce
-	offsetTopicIDs    = 10 // OffsetCommit and OffsetFetch
-	txnOffsetTopicIDs = 6  // TxnOffsetCommit
+	firstVersionWithTopicIDs          = 13 // Fetch and Produce
+	firstOffsetVersionWithTopicIDs    = 10 // OffsetCommit and OffsetFetch
+	firstTxnOffsetVersionWithTopicIDs = 6  // TxnOffsetCommit
 )
 
 // maxVersion returns the last version that does not need a topic id that the request lacks.
 func maxVersion(req kmsg.Request) int16 {
-	lacksID, ids := false, int16(topicIDs)
+	lacksID := false
+	firstWithIDs := int16(firstVersionWithTopicIDs)
 	switch r := req.(type) {
 	case *kmsg.FetchRequest:
 		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.ProduceRequest:
 		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.OffsetCommitRequest:
-		ids = offsetTopicIDs
+		firstWithIDs = firstOffsetVersionWithTopicIDs
 		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.TxnOffsetCommitRequest:
-		ids = txnOffsetTopicIDs
+		firstWithIDs = firstTxnOffsetVersionWithTopicIDs
 		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.OffsetFetchRequest:
-		ids = offsetTopicIDs
+		firstWithIDs = firstOffsetVersionWithTopicIDs
 		for _, g := range r.Groups {
 			lacksID = lacksID || slices.ContainsFunc(g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return t.TopicID == [16]byte{} })
 		}
 	}
 	if lacksID {
-		return ids - 1
+		return firstWithIDs - 1
 	}
 	return math.MaxInt16
 }

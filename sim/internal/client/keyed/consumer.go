@@ -14,26 +14,27 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// consumer holds the next offset to fetch from each topic. A topic without an entry
+// consumerPositions holds the next offset to fetch from each topic. A topic without an entry
 // is read from its log start.
-type consumer map[Topic]record.Offset
+type consumerPositions map[Topic]record.Offset
 
 // StartConsumer starts a client that reads the topics over and over, and looks up
 // timestamps and log end offsets.
 func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
-	positions := consumer{}
-	return w.start(cluster, turns, maxPause, func(c *Client) {
-		t := w.pick(c.rng)
-		_, positioned := positions[t]
-		switch dice := c.rng.IntN(12); {
-		case !positioned || dice == 0:
-			positions.seek(c, t, kafka.Earliest)
-		case dice == 1:
-			positions.seek(c, t, kafka.Latest)
-		case dice == 2:
-			positions.seek(c, t, kafka.Greatest)
-		case dice < 5:
-			positions.seek(c, t, c.Wall()-record.Timestamp(c.rng.IntN(4000)))
+	positions := consumerPositions{}
+	return w.startClient(cluster, turns, maxPause, func(c *Client) {
+		t := w.drawTopic(c.rng)
+		_, hasPosition := positions[t]
+		roll := c.rng.IntN(12)
+		switch {
+		case !hasPosition || roll == 0:
+			positions.seek(c, t, kafka.EarliestTimestamp)
+		case roll == 1:
+			positions.seek(c, t, kafka.LatestTimestamp)
+		case roll == 2:
+			positions.seek(c, t, kafka.MaxTimestamp)
+		case roll < 5:
+			positions.seek(c, t, c.WallClock()-record.Timestamp(c.rng.IntN(4000)))
 		default:
 			positions.fetch(c, t)
 		}
@@ -43,37 +44,39 @@ func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, 
 // seek looks up a timestamp with ListOffsets and reports the result to the checkers. It moves
 // the position to that offset or up to three records beyond, so that fetches also begin inside
 // batches.
-func (positions consumer) seek(c *Client, t Topic, target record.Timestamp) {
+func (positions consumerPositions) seek(c *Client, t Topic, target record.Timestamp) {
 	p := t.Partition()
-	// known is the end of the records that any client has seen before the request is sent.
-	known := c.Watcher.Known(p)
-	c.askLeader("list offsets of", p, kafka.ListOffset(p, target, -1), func(resp kmsg.Response) {
+	knownEnd := c.Watcher.Known(p) // the end of the records that any client has seen so far
+	c.sendToLeader("list offsets of", p, kafka.ListOffsetsRequest(p, target, -1), func(resp kmsg.Response) {
 		got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
 		if got.ErrorCode != 0 {
 			return
 		}
 		offset := record.Offset(got.Offset)
 		switch {
-		case t.Unclean || target == kafka.Earliest: // not checked; an unclean election may shorten the log
-		case target == kafka.Latest:
-			c.Watcher.Ends(p, known, offset) // checks that the log end is not below known
+		case t.UncleanElections || target == kafka.EarliestTimestamp: // not checked; an unclean election may shorten the log
+		case target == kafka.LatestTimestamp:
+			c.Watcher.Ends(p, knownEnd, offset) // checks that the log end is not below knownEnd
 		default:
-			c.Found(p, target, known, cleanup.Found{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
+			c.OnTimestampLookup(p, target, knownEnd, cleanup.LookupResult{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
 		}
 		if offset >= 0 {
-			positions[t] = offset + record.Offset(c.rng.Int64N(1+int64(min(3, max(0, known-offset)))))
+			maxSkip := min(3, max(0, knownEnd-offset))
+			positions[t] = offset + record.Offset(c.rng.Int64N(1+int64(maxSkip)))
 		}
 	})
 }
 
 // fetch reads from the topic's position with a random size limit, and advances the position. A position that
 // is out of range is dropped.
-func (positions consumer) fetch(c *Client, t Topic) {
-	p, from := t.Partition(), positions[t]
-	c.askLeader("fetch", p, t.Fetch(from, 1<<c.rng.IntN(16)), func(resp kmsg.Response) {
+func (positions consumerPositions) fetch(c *Client, t Topic) {
+	p := t.Partition()
+	from := positions[t]
+	maxBytes := int32(1) << c.rng.IntN(16)
+	c.sendToLeader("fetch", p, t.FetchRequest(from, maxBytes), func(resp kmsg.Response) {
 		got := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		if got.ErrorCode == kerr.OffsetOutOfRange.Code {
-			if !t.Unclean {
+			if !t.UncleanElections {
 				c.Watcher.OutOfRange(p, from)
 			}
 			delete(positions, t)
@@ -84,14 +87,17 @@ func (positions consumer) fetch(c *Client, t Topic) {
 	})
 }
 
-// Fetch returns a request that does not wait for records.
-func (t Topic) Fetch(from record.Offset, maxBytes int32) kmsg.Request {
+// FetchRequest returns a request that does not wait for records.
+func (t Topic) FetchRequest(from record.Offset, maxBytes int32) kmsg.Request {
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.FetchOffset, part.PartitionMaxBytes = int64(from), maxBytes
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.Partitions = t.Name, append(topic.Partitions, part)
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxBytes, req.SessionEpoch, req.Topics = -1, 1<<20, -1, append(req.Topics, topic)
+	req.ReplicaID = -1
+	req.MaxBytes = 1 << 20
+	req.SessionEpoch = -1
+	req.Topics = append(req.Topics, topic)
 	return req
 }
 
@@ -100,20 +106,27 @@ func (t Topic) Fetch(from record.Offset, maxBytes int32) kmsg.Request {
 func (w *Workload) Consume(p history.Partition, from record.Offset, data []byte) (batches []record.Batch) {
 	for len(data) > 0 {
 		b, rest, err := record.Cut(data)
-		// A batch is unexpected if it leaves a gap after the previous one, if it ends at or before the
-		// position, or if the Watcher rejects it. A gap is allowed only before the first batch, and Skipped
-		// checks that one.
-		if err == nil && (len(batches) > 0 && b.BaseOffset() > from || b.NextOffset() <= from || !w.Watcher.Served(p, b)) {
-			err = fmt.Errorf("unexpected batch [%d, %d)", b.BaseOffset(), b.NextOffset())
+		if err == nil {
+			// A gap is allowed only before the first batch, and OnSkippedOffsets checks that one.
+			leavesGap := len(batches) > 0 && b.BaseOffset() > from
+			accepted := false
+			if !leavesGap && b.NextOffset() > from {
+				accepted = w.Watcher.Served(p, b)
+			}
+			if !accepted {
+				err = fmt.Errorf("unexpected batch [%d, %d)", b.BaseOffset(), b.NextOffset())
+			}
 		}
 		if err != nil {
 			w.Watcher.Spoiled(p, from, err.Error())
 			break
 		}
 		if b.BaseOffset() > from {
-			w.Skipped(p, from, b.BaseOffset())
+			w.OnSkippedOffsets(p, from, b.BaseOffset())
 		}
-		batches, data, from = append(batches, b), rest, b.NextOffset()
+		batches = append(batches, b)
+		data = rest
+		from = b.NextOffset()
 	}
 	return batches
 }

@@ -21,23 +21,23 @@ import (
 type Workload struct {
 	Kernel  *kernel.Kernel
 	Watcher kafka.Watcher
-	// Found receives the result of a timestamp lookup that was sent when clients
-	// knew of the offsets below known.
-	Found func(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.Found)
-	// Skipped receives the offsets between a fetch offset and the first batch returned.
-	Skipped func(p history.Partition, from, to record.Offset)
-	Wall    func() record.Timestamp
+	// OnTimestampLookup receives the result of a timestamp lookup that was sent when clients
+	// knew of the offsets below knownEnd.
+	OnTimestampLookup func(p history.Partition, target record.Timestamp, knownEnd record.Offset, result cleanup.LookupResult)
+	// OnSkippedOffsets receives the offsets between a fetch offset and the first batch returned.
+	OnSkippedOffsets func(p history.Partition, from, to record.Offset)
+	WallClock        func() record.Timestamp
 
 	Topics      []Topic
 	Keys        int  // distinct keys of a topic
 	Replication int  // replicas of a partition
-	Reassign    bool // the administrator may reassign partitions
-	// Recompress lets the admin change compression.type.
-	Recompress bool
-	Timeout    time.Duration
+	MayReassign bool // the administrator may reassign partitions
+	// MayRecompress lets the admin change compression.type.
+	MayRecompress bool
+	Timeout       time.Duration
 }
 
-func (w *Workload) pick(rng *rand.Rand) Topic { return w.Topics[rng.IntN(len(w.Topics))] }
+func (w *Workload) drawTopic(rng *rand.Rand) Topic { return w.Topics[rng.IntN(len(w.Topics))] }
 
 // Client sends one request per turn, and waits for its response. A turn is a time at which the
 // run's schedule lets it act.
@@ -52,7 +52,7 @@ type Client struct {
 	retired  bool
 }
 
-func (w *Workload) start(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, act func(*Client)) *Client {
+func (w *Workload) startClient(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, act func(*Client)) *Client {
 	c := &Client{Workload: w, cluster: cluster, turns: turns, maxPause: maxPause, act: act}
 	turns.Schedule(maxPause/2, c, 0)
 	return c
@@ -65,9 +65,10 @@ func (c *Client) Retire() { c.retired = true }
 func (c *Client) Idle() bool { return !c.busy }
 
 // Happen implements kernel.Handler.
-func (c *Client) Happen(kernel.What, uint64) {
+func (c *Client) Happen(kernel.EventType, uint64) {
 	if !c.retired {
-		c.rng, c.busy = c.turns.Begin(), true
+		c.rng = c.turns.Begin()
+		c.busy = true
 		c.act(c)
 	}
 }
@@ -77,29 +78,31 @@ func (c *Client) endTurn() {
 	c.turns.Schedule(kernel.Between(c.rng, 0, c.maxPause), c, 0)
 }
 
-// ask sends a request to any node. It calls handle if a response arrives.
-func (c *Client) ask(what string, req kmsg.Request, handle func(kmsg.Response)) {
-	c.turns.Describe(what)
-	c.cluster.Ask(req, func(resp kmsg.Response, err error) {
-		if c.endTurn(); err == nil {
+// send sends a request to any node. It calls handle if a response arrives.
+func (c *Client) send(description string, req kmsg.Request, handle func(kmsg.Response)) {
+	c.turns.Describe(description)
+	c.cluster.Send(req, func(resp kmsg.Response, err error) {
+		c.endTurn()
+		if err == nil {
 			handle(resp)
 		}
 	})
 }
 
-// askLeader is ask for a request to a partition's leader.
-func (c *Client) askLeader(what string, p history.Partition, req kmsg.Request, handle func(kmsg.Response)) {
-	c.turns.Describe(what + " " + p.String())
-	c.cluster.AskLeader(p, nil, req, func(resp kmsg.Response, err error) {
-		if c.endTurn(); err != nil {
+// sendToLeader is send for a request to a partition's leader.
+func (c *Client) sendToLeader(description string, p history.Partition, req kmsg.Request, handle func(kmsg.Response)) {
+	c.turns.Describe(description + " " + p.String())
+	c.cluster.SendToLeader(p, nil, req, func(resp kmsg.Response, err error) {
+		c.endTurn()
+		if err != nil {
 			return
 		}
-		if len(kafka.Errors(resp)) > 0 {
-			c.cluster.Moved(p)
+		if len(kafka.ErrorCodes(resp)) > 0 {
+			c.cluster.InvalidateLeader(p)
 		}
 		handle(resp)
 	})
 }
 
-// ignore handles the response to a request whose effect is observed on the nodes.
-func ignore(kmsg.Response) {}
+// ignoreResponse handles the response to a request whose effect is observed on the nodes.
+func ignoreResponse(kmsg.Response) {}

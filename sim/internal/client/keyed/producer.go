@@ -27,22 +27,23 @@ type producer struct {
 // acknowledgement and retries later, when its batch may be compacted or expired.
 func (w *Workload) StartProducer(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, idempotent bool) *Client {
 	p := &producer{idempotent: idempotent}
-	return w.start(cluster, turns, maxPause, func(c *Client) {
+	return w.startClient(cluster, turns, maxPause, func(c *Client) {
 		if p.idempotent && (p.id == nil || c.rng.IntN(100) == 0) {
-			p.initID(c)
+			p.initProducerID(c)
 		} else {
-			p.produce(c, w.pick(c.rng))
+			p.produce(c, w.drawTopic(c.rng))
 		}
 	})
 }
 
-func (p *producer) initID(c *Client) {
+func (p *producer) initProducerID(c *Client) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionTimeoutMillis = 60_000
-	c.ask("get a producer id", req, func(resp kmsg.Response) {
+	c.send("get a producer id", req, func(resp kmsg.Response) {
 		if r := resp.(*kmsg.InitProducerIDResponse); r.ErrorCode == 0 {
 			p.id = &record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
-			p.sequences, p.unacked = map[Topic]record.Sequence{}, map[Topic]record.Batch{}
+			p.sequences = map[Topic]record.Sequence{}
+			p.unacked = map[Topic]record.Batch{}
 			c.Watcher.Issued(p.id.ID, p.id.Epoch)
 		}
 	})
@@ -50,17 +51,19 @@ func (p *producer) initID(c *Client) {
 
 // produce sends one batch to t. An idempotent producer repeats its unacknowledged batch, if it has one.
 func (p *producer) produce(c *Client, t Topic) {
-	sequenced := p.idempotent && !t.Unclean // an unclean election loses sequences
+	sequenced := p.idempotent && !t.UncleanElections // an unclean election loses sequences
 	batch := p.unacked[t]
 	switch {
 	case !sequenced:
 		batch = c.drawBatch(nil)
 	case batch == nil:
 		batch = c.drawBatch(&record.Producer{ID: p.id.ID, Epoch: p.id.Epoch, BaseSequence: p.sequences[t]})
-		p.unacked[t], p.sequences[t] = batch, p.sequences[t].Add(batch.Count())
+		p.unacked[t] = batch
+		p.sequences[t] = p.sequences[t].Add(batch.Count())
 	}
-	c.askLeader("produce to", t.Partition(), t.Produce(batch, c.Timeout), func(resp kmsg.Response) {
-		switch got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]; got.ErrorCode {
+	c.sendToLeader("produce to", t.Partition(), t.ProduceRequest(batch, c.Timeout), func(resp kmsg.Response) {
+		got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		switch got.ErrorCode {
 		case 0:
 			c.Watcher.Acked(t.Partition(), record.Offset(got.BaseOffset), batch)
 			if c.rng.IntN(10) > 0 { // otherwise ignore the acknowledgement and retry later
@@ -75,16 +78,18 @@ func (p *producer) produce(c *Client, t Topic) {
 	})
 }
 
-// Produce returns a request that appends a batch with acks=all.
-func (t Topic) Produce(batch record.Batch, timeout time.Duration) kmsg.Request {
+// ProduceRequest returns a request that appends a batch with acks=all.
+func (t Topic) ProduceRequest(batch record.Batch, timeout time.Duration) kmsg.Request {
 	topic := kmsg.NewProduceRequestTopic()
 	topic.Topic, topic.Partitions = t.Name, []kmsg.ProduceRequestTopicPartition{{Records: batch}}
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis, req.Topics = -1, int32(timeout.Milliseconds()), append(req.Topics, topic)
+	req.Acks = -1
+	req.TimeoutMillis = int32(timeout.Milliseconds())
+	req.Topics = append(req.Topics, topic)
 	return req
 }
 
-// codecs favours the cheap ones.
+// codecs is the list from which a batch's codec is drawn. The cheap ones are repeated to favour them.
 var codecs = []int8{codec.None, codec.None, codec.None, codec.None, codec.None, codec.LZ4, codec.LZ4, codec.Snappy, codec.Snappy, codec.Zstd, codec.Gzip}
 
 // drawBatch builds a random batch of keyed records, of which about a quarter are tombstones.
@@ -97,29 +102,32 @@ func (c *Client) drawBatch(producer *record.Producer) record.Batch {
 		// 32 bytes as they are. The batch stays below that when it is rewritten.
 		count, maxValueBytes = 2, 1
 	}
-	b := record.NewBuilder()
+	builder := record.NewBuilder()
 	for range count {
 		// Low keys are hot. High ones are rarely written again, so their tombstones expire.
-		key := strconv.AppendInt(nil, int64(c.rng.IntN(1+c.rng.IntN(c.Keys))), 36)
-		value := bytes.Repeat([]byte{byte(c.rng.Uint32())}, c.rng.IntN(maxValueBytes+1))
+		keyRange := 1 + c.rng.IntN(c.Keys)
+		key := strconv.AppendInt(nil, int64(c.rng.IntN(keyRange)), 36)
+		filler := byte(c.rng.Uint32())
+		value := bytes.Repeat([]byte{filler}, c.rng.IntN(maxValueBytes+1))
 		if c.rng.IntN(4) == 0 {
 			value = nil
 		}
-		at := c.Wall()
+		timestamp := c.WallClock()
 		var headers []record.Header
-		switch dice := c.rng.IntN(60); {
-		case dice == 0 && producer == nil:
+		roll := c.rng.IntN(60)
+		switch {
+		case roll == 0 && producer == nil:
 			key = nil // accepted only while the topic is not compacted
-		case dice == 1:
+		case roll == 1:
 			key = []byte{}
-		case dice < 10:
-			at += record.Timestamp(c.rng.IntN(1200) - 1000) // out of order: up to 1 s earlier or 0.2 s later
-		case dice < 20 && compression != codec.Snappy:
+		case roll < 10:
+			timestamp += record.Timestamp(c.rng.IntN(1200) - 1000) // out of order: up to 1 s earlier or 0.2 s later
+		case roll < 20 && compression != codec.Snappy:
 			headers = []record.Header{{Key: "h", Value: key}}
 		}
-		b.Append(at, key, value, headers...)
+		builder.Append(timestamp, key, value, headers...)
 	}
-	batch, err := b.Compressed(record.Options{Producer: producer}, compression, codec.Compress)
+	batch, err := builder.Compressed(record.Options{Producer: producer}, compression, codec.Compress)
 	if err != nil {
 		panic(err) // the codec exists
 	}

@@ -15,26 +15,27 @@ type Topic struct {
 	Name string
 	// Policy is the initial cleanup.policy.
 	Policy string
-	// Unclean allows unclean elections, so that replicas truncate what they have
+	// UncleanElections allows unclean elections, so that replicas truncate what they have
 	// compacted. The log start of such a topic never moves.
-	Unclean bool
+	UncleanElections bool
 }
 
 // Partition is the topic's only partition.
 func (t Topic) Partition() history.Partition { return history.Partition{Topic: t.Name} }
 
 const (
-	policy    = "cleanup.policy"
-	unlimited = "9223372036854775807"
+	cleanupPolicyKey = "cleanup.policy"
+	policyIndex      = 0                     // of cleanup.policy in topicSettings
+	unlimited        = "9223372036854775807" // math.MaxInt64
 )
 
-// settings lists the values that a topic's settings are drawn from. The times are so short that
+// topicSettings lists the values that a topic's settings are drawn from. The times are so short that
 // an ordinary fault keeps a replica offline for longer than a retention period.
-var settings = []struct {
+var topicSettings = []struct {
 	name   string
 	values []string
 }{
-	{policy, []string{"delete", "compact", "compact,delete"}},
+	{cleanupPolicyKey, []string{"delete", "compact", "compact,delete"}},
 	{"segment.bytes", []string{"200", "600", "2000", "8000"}},
 	{"segment.ms", []string{"100", "700", "604800000"}},
 	{"segment.jitter.ms", []string{"0", "80"}},
@@ -49,18 +50,19 @@ var settings = []struct {
 // DrawConfigs draws the settings that the topic is created with.
 func (t Topic) DrawConfigs(rng *rand.Rand) map[string]string {
 	configs := map[string]string{}
-	for _, s := range settings {
+	for _, s := range topicSettings {
 		configs[s.name] = s.values[rng.IntN(len(s.values))]
 	}
-	configs[policy] = t.Policy
-	if t.Unclean {
-		configs["unclean.leader.election.enable"], configs["min.insync.replicas"] = "true", "1"
+	configs[cleanupPolicyKey] = t.Policy
+	if t.UncleanElections {
+		configs["unclean.leader.election.enable"] = "true"
+		configs["min.insync.replicas"] = "1"
 	}
 	return configs
 }
 
-// Alter returns a request that changes some of the topic's settings.
-func (t Topic) Alter(configs map[string]string) kmsg.Request {
+// AlterConfigsRequest returns a request that changes some of the topic's settings.
+func (t Topic) AlterConfigsRequest(configs map[string]string) kmsg.Request {
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, t.Name
 	for _, name := range slices.Sorted(maps.Keys(configs)) {

@@ -9,16 +9,16 @@ type Assignment struct {
 	revocations int // the member's count of revocations when this was taken
 }
 
-// Confirmed returns the last confirmed assignment. It is empty while the member rejoins.
-func (m *Member) Confirmed() Assignment {
+// ConfirmedAssignment returns the last confirmed assignment. It is empty while the member rejoins.
+func (m *Member) ConfirmedAssignment() Assignment {
 	if m.state != memberStable && m.state != memberNotRejoining {
 		return Assignment{}
 	}
-	return Assignment{m.identity.ID, m.confirmed.Generation, m.owned, m.revocations}
+	return Assignment{MemberID: m.identity.ID, Generation: m.confirmed.Generation, Partitions: m.owned, revocations: m.revocations}
 }
 
-// ReleasedWithinEpoch reports whether the member may have revoked a partition since it had
+// RevokedWithinEpoch reports whether the member may have revoked a partition since it had
 // assignment a, without getting a new generation. Only the KIP-848 protocol allows that.
-func (m *Member) ReleasedWithinEpoch(a Assignment) bool {
-	return (m.cfg.Consumer || m.cfg.Mixed) && m.revocations != a.revocations
+func (m *Member) RevokedWithinEpoch(a Assignment) bool {
+	return (m.cfg.ConsumerProtocol || m.cfg.MixedProtocols) && m.revocations != a.revocations
 }

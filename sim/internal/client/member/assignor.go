@@ -7,52 +7,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// claims is one member's state during an assignment: the partitions that it reports as owned,
+// assignee is one member's state during an assignment: the partitions that it reports as owned,
 // and those that it gets.
-type claims struct {
-	id, sort   string // the member id, and the key by which members are ordered
-	generation int32
-	owned      []int32
-	gets       []int32
+type assignee struct {
+	id, sortKey string // the member id, and the key by which members are ordered
+	generation  int32
+	owned       []int32
+	assigned    []int32
 }
 
 // assign is the group leader's assignor in the classic protocol. Cooperative members keep their partitions
 // up to a quota, which is an even share rounded up. The other partitions go to the members with the fewest.
 // A partition that a cooperative member must revoke stays unassigned until the next rebalance. assign sets
-// m.planned to the number of partitions that it has considered.
+// m.plannedPartitions to the number of partitions that it has considered.
 func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroupRequestGroupAssignment {
-	var all []*claims
-	for i := range members {
-		c := &claims{id: members[i].MemberID, sort: members[i].MemberID}
-		meta := kmsg.NewConsumerMemberMetadata()
-		if err := meta.ReadFrom(members[i].ProtocolMetadata); err != nil {
-			m.fast.Violate("JoinGroup returns a malformed subscription: " + err.Error())
-			continue
-		}
-		c.generation = meta.Generation
-		if m.cfg.Cooperative {
-			for _, t := range meta.OwnedPartitions {
-				c.owned = append(c.owned, t.Partitions...)
-			}
-		}
-		all = append(all, c)
-	}
-	if len(all) == 0 {
+	assignees := m.decodeSubscriptions(members)
+	if len(assignees) == 0 {
 		return nil
 	}
-	slices.SortFunc(all, func(a, b *claims) int { return strings.Compare(a.sort, b.sort) }) //pawl:total-order member ids differ
+	slices.SortFunc(assignees, func(a, b *assignee) int { return strings.Compare(a.sortKey, b.sortKey) }) //pawl:total-order member ids differ
 	if !m.cfg.Cooperative {
-		n := m.rng.IntN(len(all)) // rotate the order, so that partitions move between members
-		all = append(all[n:len(all):len(all)], all[:n]...)
+		n := m.rng.IntN(len(assignees)) // rotate the order, so that partitions move between members
+		assignees = append(assignees[n:len(assignees):len(assignees)], assignees[:n]...)
 	}
-	m.planned = m.cfg.Partitions()
-	quota := (m.planned + len(all) - 1) / len(all)
+	m.plannedPartitions = m.cfg.Partitions()
+	quota := (m.plannedPartitions + len(assignees) - 1) / len(assignees)
+
 	// If several members claim a partition, the one with the latest generation holds it.
-	held := make([][]int32, len(all))
-	for p := range int32(m.planned) {
+	held := make([][]int32, len(assignees))
+	for p := range int32(m.plannedPartitions) {
 		owner := -1
-		for i, c := range all {
-			if slices.Contains(c.owned, p) && (owner < 0 || c.generation > all[owner].generation) {
+		for i, member := range assignees {
+			if slices.Contains(member.owned, p) && (owner < 0 || member.generation > assignees[owner].generation) {
 				owner = i
 			}
 		}
@@ -61,34 +47,59 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 		}
 	}
 	taken := map[int32]bool{}
-	for i, c := range all {
+	for i, member := range assignees {
 		for _, p := range held[i] {
 			taken[p] = true // even if it must be revoked
-			if len(c.gets) < quota {
-				c.gets = append(c.gets, p)
+			if len(member.assigned) < quota {
+				member.assigned = append(member.assigned, p)
 			}
 		}
 	}
-	for p := range int32(m.planned) {
+
+	// Each free partition goes to the member that has the fewest.
+	for p := range int32(m.plannedPartitions) {
 		if taken[p] {
 			continue
 		}
-		least := 0
-		for i, c := range all {
-			if len(c.gets) < len(all[least].gets) {
-				least = i
+		fewest := 0
+		for i, member := range assignees {
+			if len(member.assigned) < len(assignees[fewest].assigned) {
+				fewest = i
 			}
 		}
-		all[least].gets = append(all[least].gets, p)
+		assignees[fewest].assigned = append(assignees[fewest].assigned, p)
 	}
-	plan := make([]kmsg.SyncGroupRequestGroupAssignment, 0, len(all))
-	for _, c := range all {
+
+	plan := make([]kmsg.SyncGroupRequestGroupAssignment, 0, len(assignees))
+	for _, member := range assignees {
 		a := kmsg.NewConsumerMemberAssignment()
-		slices.Sort(c.gets)
-		a.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.cfg.Topic, Partitions: c.gets}}
-		one := kmsg.NewSyncGroupRequestGroupAssignment()
-		one.MemberID, one.MemberAssignment = c.id, a.AppendTo(nil)
-		plan = append(plan, one)
+		slices.Sort(member.assigned)
+		a.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.cfg.Topic, Partitions: member.assigned}}
+		entry := kmsg.NewSyncGroupRequestGroupAssignment()
+		entry.MemberID, entry.MemberAssignment = member.id, a.AppendTo(nil)
+		plan = append(plan, entry)
 	}
 	return plan
+}
+
+// decodeSubscriptions returns the members of a JoinGroup response, without those whose subscription is
+// malformed.
+func (m *Member) decodeSubscriptions(members []kmsg.JoinGroupResponseMember) []*assignee {
+	var assignees []*assignee
+	for i := range members {
+		member := &assignee{id: members[i].MemberID, sortKey: members[i].MemberID}
+		meta := kmsg.NewConsumerMemberMetadata()
+		if err := meta.ReadFrom(members[i].ProtocolMetadata); err != nil {
+			m.cluster.Violate("JoinGroup returns a malformed subscription: " + err.Error())
+			continue
+		}
+		member.generation = meta.Generation
+		if m.cfg.Cooperative {
+			for _, t := range meta.OwnedPartitions {
+				member.owned = append(member.owned, t.Partitions...)
+			}
+		}
+		assignees = append(assignees, member)
+	}
+	return assignees
 }

@@ -13,120 +13,128 @@ import (
 )
 
 // heartbeatConsumer sends a ConsumerGroupHeartbeat (KIP-848) and applies the response. It first
-// completes a revocation that is due. Optional fields are sent only if m.full is set: on
+// completes a revocation that is due. Optional fields are sent only in a full heartbeat: on
 // joining, after an error, and after a change.
 func (m *Member) heartbeatConsumer() {
 	if len(m.revoking) > 0 && m.k.Now() >= m.revokeAt {
-		m.drop(m.revoking)
+		m.revoke(m.revoking)
 		m.revoking = nil
-		m.full = true
+		m.sendFullHeartbeat = true
 	}
+
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = m.cfg.Group, m.identity.ID, m.generation, m.instance()
+	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = m.cfg.Group, m.identity.ID, m.generation, m.instanceID()
 	req.RebalanceTimeoutMillis = -1 // unchanged
-	if m.full {
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = int32(m.cfg.Rebalance/time.Millisecond), m.subscription.names
-		if len(m.cfg.Choices) > 0 {
+	if m.sendFullHeartbeat {
+		req.RebalanceTimeoutMillis = int32(m.cfg.RebalanceTimeout / time.Millisecond)
+		req.SubscribedTopicNames = m.subscription.names
+		if len(m.cfg.Subscriptions) > 0 {
 			req.SubscribedTopicRegex = &m.subscription.regex
 		}
-		req.Topics = m.cfg.Catalogue.HeartbeatTopics(m.owned)
+		req.Topics = m.cfg.Numbering.HeartbeatTopics(m.owned)
 		if m.assignor != "" && !m.wellBehaved && m.rng.IntN(10) == 0 {
-			m.assignor = anyAssignor(m.rng)
+			m.assignor = drawAssignor(m.rng)
 		}
-		if req.RackID = m.rack; m.assignor != "" {
+		req.RackID = m.rack
+		if m.assignor != "" {
 			req.ServerAssignor = kmsg.StringPtr(m.assignor)
 		}
 	}
-	asked, sentPattern := m.k.Now(), m.subscription.match
-	// m.unanswered is when the first heartbeat since the last successful response was sent.
-	if m.unanswered == clock.Never {
-		m.unanswered = asked
+
+	sentAt := m.k.Now()
+	sentPattern := m.subscription.compiled
+	if m.awaitingResponseSince == clock.Never {
+		m.awaitingResponseSince = sentAt
 	}
-	m.ask(m.fast, req, func(resp kmsg.Response, err error) {
+	m.sendToCoordinator(m.cluster, req, func(resp kmsg.Response, err error) {
 		if err != nil {
-			m.full = true
-			m.retry()
+			m.sendFullHeartbeat = true
+			m.scheduleRetry()
 			return
 		}
 		r := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
 		if r.ErrorCode != 0 {
-			m.full = true
+			m.sendFullHeartbeat = true
 		}
-		if !m.expects(r.ErrorCode, req.MemberEpoch) {
-			m.fast.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: %s to a member of epoch %d and instance %q", kafka.CodeName(r.ErrorCode), req.MemberEpoch, m.cfg.Instance))
+		if !m.isExpectedCode(r.ErrorCode, req.MemberEpoch) {
+			m.cluster.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: %s to a member of epoch %d and instance %q", kafka.CodeName(r.ErrorCode), req.MemberEpoch, m.cfg.InstanceID))
 		}
 		if m.handleError(r.ErrorCode) {
 			return
 		}
-		if told := time.Duration(r.HeartbeatIntervalMillis) * time.Millisecond; m.cfg.Heartbeat != 0 && told != m.cfg.Heartbeat {
-			m.fast.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: an interval of %v in a group that is configured with %v", told, m.cfg.Heartbeat))
+		interval := time.Duration(r.HeartbeatIntervalMillis) * time.Millisecond
+		if m.cfg.HeartbeatInterval != 0 && interval != m.cfg.HeartbeatInterval {
+			m.cluster.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: an interval of %v in a group that is configured with %v", interval, m.cfg.HeartbeatInterval))
 		}
-		m.full = m.subscription.match != sentPattern // the pattern changed while the request was in flight
-		m.state, m.generation = memberStable, r.MemberEpoch
+
+		m.sendFullHeartbeat = m.subscription.compiled != sentPattern // the pattern changed while the request was in flight
+		m.state = memberStable
+		m.generation = r.MemberEpoch
 		if r.Assignment != nil {
-			m.assigned(r.Assignment)
+			m.applyAssignment(r.Assignment)
 		}
 		// With nothing to revoke, the coordinator cannot have started the rebalance timeout before this
 		// request.
 		if len(m.revoking) == 0 {
-			m.rebalanceFrom = asked
+			m.earliestRebalanceStart = sentAt
 		}
-		m.unanswered = clock.Never
+		m.awaitingResponseSince = clock.Never
 		// The response confirms only the partitions that the member need not revoke.
-		m.reportAssignment(asked, slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(m.revoking, p) }))
+		retained := slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(m.revoking, p) })
+		m.reportAssignment(sentAt, retained)
 		m.scheduleHeartbeat()
 	})
 }
 
-// expects reports whether a correct coordinator may return code to a heartbeat with the given member epoch.
+// isExpectedCode reports whether a correct coordinator may return code to a heartbeat with the given member epoch.
 // Epoch 0 joins the group, and creates it if necessary. It must not be called for a leave heartbeat.
-func (m *Member) expects(code int16, epoch int32) bool {
+func (m *Member) isExpectedCode(code int16, epoch int32) bool {
 	switch code {
 	case kafka.CodeGroupNotFound:
 		return false
 	case kafka.CodeUnknownMember, kafka.CodeFencedMemberEpoch:
 		return epoch > 0
 	case kafka.CodeFencedInstance, kafka.CodeUnreleasedInstance:
-		return m.cfg.Instance != ""
+		return m.cfg.InstanceID != ""
 	}
 	return true
 }
 
-// assigned applies an assignment. New partitions are owned at once. Those that the assignment lacks go to
+// applyAssignment applies an assignment. New partitions are owned at once. Those that the assignment lacks go to
 // m.revoking and stay owned until m.revokeAt, which is delayed half of the time.
-func (m *Member) assigned(a *kmsg.ConsumerGroupHeartbeatResponseAssignment) {
-	var mine []int32
+func (m *Member) applyAssignment(a *kmsg.ConsumerGroupHeartbeatResponseAssignment) {
+	var assigned []int32
 	for _, t := range a.Topics {
 		// An assigned topic must be in the subscription. The check is skipped for a deleted topic, and while
-		// the coordinator has not been sent the current subscription (m.full).
-		if name := m.cfg.Catalogue.TopicName(t.TopicID); name != "" && !m.full && !m.subscription.To(name) {
-			m.fast.Violate(fmt.Sprintf("ConsumerGroupHeartbeat assigns %s to a member that subscribes to %v", name, m.subscription))
+		// the coordinator has not been sent the current subscription.
+		if name := m.cfg.Numbering.TopicName(t.TopicID); name != "" && !m.sendFullHeartbeat && !m.subscription.Includes(name) {
+			m.cluster.Violate(fmt.Sprintf("ConsumerGroupHeartbeat assigns %s to a member that subscribes to %v", name, m.subscription))
 		}
 		for _, p := range t.Partitions {
-			mine = append(mine, m.cfg.Catalogue.Number(t.TopicID, p))
+			assigned = append(assigned, m.cfg.Numbering.Number(t.TopicID, p))
 		}
 	}
-	slices.Sort(mine)
-	var lost []int32
+	slices.Sort(assigned)
+	var toRevoke []int32
 	for _, p := range m.owned {
-		if !slices.Contains(mine, p) {
-			lost = append(lost, p)
+		if !slices.Contains(assigned, p) {
+			toRevoke = append(toRevoke, p)
 		}
 	}
-	if len(lost) > 0 && len(m.revoking) == 0 {
+	if len(toRevoke) > 0 && len(m.revoking) == 0 {
 		m.revokeAt = m.k.Now()
 		if m.rng.IntN(2) == 0 {
 			m.count("member is slow to give up")
-			m.revokeAt = m.revokeAt.Add(kernel.Between(m.rng, 0, min(m.cfg.Rebalance, m.cfg.Session)/2))
+			m.revokeAt = m.revokeAt.Add(kernel.Between(m.rng, 0, min(m.cfg.RebalanceTimeout, m.cfg.SessionTimeout)/2))
 		}
 	}
 	// A new revocation starts the rebalance timeout. The coordinator may have demanded it first in a
 	// response that was lost, so the timeout counts from the first unanswered heartbeat.
-	if !slices.Equal(m.revoking, lost) {
-		m.rebalanceFrom = m.unanswered
+	if !slices.Equal(m.revoking, toRevoke) {
+		m.earliestRebalanceStart = m.awaitingResponseSince
 	}
-	m.revoking = lost
-	for _, p := range mine {
+	m.revoking = toRevoke
+	for _, p := range assigned {
 		if !slices.Contains(m.owned, p) {
 			m.owned = append(slices.Clone(m.owned), p)
 		}
@@ -136,14 +144,14 @@ func (m *Member) assigned(a *kmsg.ConsumerGroupHeartbeatResponseAssignment) {
 
 // The member epochs that mean leaving. Only static members can leave temporarily.
 const (
-	leavesForGood   = -1
-	leavesForAWhile = -2
+	leaveGroupEpoch  = -1
+	staticLeaveEpoch = -2
 )
 
 // leaveConsumer sends a leave heartbeat.
 func (m *Member) leaveConsumer(epoch int32) {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = m.cfg.Group, m.identity.ID, epoch, m.instance()
+	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = m.cfg.Group, m.identity.ID, epoch, m.instanceID()
 	req.RebalanceTimeoutMillis = -1
-	m.fast.AskCoordinator(m.cfg.Group, req, func(kmsg.Response, error) {})
+	m.cluster.SendToCoordinator(m.cfg.Group, req, func(kmsg.Response, error) {})
 }

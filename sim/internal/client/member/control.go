@@ -9,18 +9,19 @@ import (
 
 // This file has the methods with which scenarios control and inspect a member.
 
-// StopMisbehaving makes the member behave correctly from now on. With end, its process ends for good.
-func (m *Member) StopMisbehaving(end bool) {
+// StopMisbehaving makes the member behave correctly from now on. With exit, its process ends for good.
+func (m *Member) StopMisbehaving(exit bool) {
 	m.wellBehaved = true
-	if end {
-		m.die()
+	if exit {
+		m.crash()
 		m.ended = true
 	}
 }
 
 // Assignment returns the member's generation and assignment, and whether it has finished rebalancing.
 func (m *Member) Assignment() (generation int32, owned []int32, settled bool) {
-	return m.generation, m.owned, m.ended || m.state == memberStable && len(m.revoking) == 0
+	settled = m.ended || m.state == memberStable && len(m.revoking) == 0
+	return m.generation, m.owned, settled
 }
 
 // Ended reports whether the member is gone for good.
@@ -28,7 +29,7 @@ func (m *Member) Ended() bool { return m.ended }
 
 // Describe formats the member's state.
 func (m *Member) Describe() string {
-	return fmt.Sprintf("member %d %q instance=%q consumer=%t state=%d generation=%d owned=%v revoking=%v ended=%t", m.number, m.identity.ID, m.cfg.Instance, m.cfg.Consumer, m.state, m.generation, m.owned, m.revoking, m.ended)
+	return fmt.Sprintf("member %d %q instance=%q consumer=%t state=%d generation=%d owned=%v revoking=%v ended=%t", m.number, m.identity.ID, m.cfg.InstanceID, m.cfg.ConsumerProtocol, m.state, m.generation, m.owned, m.revoking, m.ended)
 }
 
 // Stalled reports whether the member is stalled before SyncGroup.
@@ -36,23 +37,23 @@ func (m *Member) Stalled() bool { return !m.ended && m.state == memberStalled }
 
 // Resume makes a stalled member send SyncGroup.
 func (m *Member) Resume() {
-	m.request++
+	m.requestID++
 	m.state = memberSyncing
 	m.scheduleTurn(0)
 }
 
 // Rejoin makes a dynamic member leave and rejoin, and reports whether it does.
 func (m *Member) Rejoin() bool {
-	if m.ended || m.cfg.Instance != "" || m.state != memberStable {
+	if m.ended || m.cfg.InstanceID != "" || m.state != memberStable {
 		return false
 	}
 	m.leave()
-	m.die()
+	m.crash()
 	m.scheduleTurn(0)
 	return true
 }
 
-// Revive restarts a member after End.
+// Revive restarts a member after LeaveForGood.
 func (m *Member) Revive() {
 	m.ended = false
 	m.scheduleTurn(0)
@@ -60,14 +61,14 @@ func (m *Member) Revive() {
 
 // Restart restarts a static member, and reports whether it does.
 func (m *Member) Restart() bool {
-	if m.ended || m.cfg.Instance == "" || m.state != memberStable {
+	if m.ended || m.cfg.InstanceID == "" || m.state != memberStable {
 		return false
 	}
-	m.drop(m.owned)
-	if m.cfg.Consumer {
-		m.leaveConsumer(leavesForAWhile)
+	m.revoke(m.owned)
+	if m.cfg.ConsumerProtocol {
+		m.leaveConsumer(staticLeaveEpoch)
 	}
-	m.die()
+	m.crash()
 	m.scheduleTurn(0)
 	return true
 }
@@ -77,22 +78,23 @@ func (m *Member) DropPattern() bool {
 	if m.ended || m.subscription.regex == "" {
 		return false
 	}
-	m.subscription, m.full = Subscribe("", m.subscription.names...), true
+	m.subscription = Subscribe("", m.subscription.names...)
+	m.sendFullHeartbeat = true
 	return true
 }
 
 // StopConsuming stops fetches and commits.
-func (m *Member) StopConsuming() { m.quiet = true }
+func (m *Member) StopConsuming() { m.consumingStopped = true }
 
-// End makes the member leave for good. A classic static member stops without LeaveGroup.
-func (m *Member) End() {
+// LeaveForGood makes the member leave for good. A classic static member stops without LeaveGroup.
+func (m *Member) LeaveForGood() {
 	if m.ended {
 		return
 	}
-	if m.state != memberDown && (m.cfg.Instance == "" || m.cfg.Consumer) {
+	if m.state != memberDown && (m.cfg.InstanceID == "" || m.cfg.ConsumerProtocol) {
 		m.leave()
 	}
-	m.die()
+	m.crash()
 	m.ended = true
 }
 
@@ -101,12 +103,12 @@ func (m *Member) ID() string { return m.identity.ID }
 
 // Coordinator returns the cached coordinator, or -1.
 func (m *Member) Coordinator() int {
-	return m.fast.Coordinator(m.cfg.Group)
+	return m.cluster.Coordinator(m.cfg.Group)
 }
 
-// Metadata returns the metadata that the member has sent, formatted by kafka.DescribeMetadata.
+// Metadata returns the metadata that the member has sent, formatted by kafka.FormatMemberMetadata.
 func (m *Member) Metadata() string {
-	return kafka.DescribeMetadata(m.instance(), m.rack, &m.subscription.regex, slices.Sorted(slices.Values(m.subscription.names)))
+	return kafka.FormatMemberMetadata(m.instanceID(), m.rack, &m.subscription.regex, slices.Sorted(slices.Values(m.subscription.names)))
 }
 
 // Assignor returns the preferred assignor under KIP-848, or "".
@@ -122,10 +124,10 @@ func (m *Member) Committed(partition int32) (offset int64, ok bool) {
 }
 
 // Instance returns the group instance id, or "".
-func (m *Member) Instance() string { return m.cfg.Instance }
+func (m *Member) Instance() string { return m.cfg.InstanceID }
 
-// Static reports whether the member has an instance id.
-func (m *Member) Static() bool { return m.cfg.Instance != "" }
+// IsStatic reports whether the member has an instance id.
+func (m *Member) IsStatic() bool { return m.cfg.InstanceID != "" }
 
 // SharesInstance reports whether another process has the same instance id.
-func (m *Member) SharesInstance() bool { return m.cfg.Twin }
+func (m *Member) SharesInstance() bool { return m.cfg.SharesInstanceID }

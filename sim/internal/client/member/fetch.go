@@ -7,19 +7,22 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// read fetches a random owned partition. With a fetch session it fetches all owned partitions that have the
+// fetch fetches a random owned partition. With a fetch session it fetches all owned partitions that have the
 // same leader as that one. The fetch does not wait for records, and its response is ignored if the member
 // has restarted meanwhile (m.incarnation has changed).
-func (m *Member) read() {
+func (m *Member) fetch() {
 	owned := kafka.OfFirstTopic(m.owned)
 	if len(owned) == 0 {
 		return
 	}
 	p := owned[m.rng.IntN(len(owned))]
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = -1, 0, 0, 64<<10, -1
+	req.ReplicaID = -1
+	req.MaxWaitMillis = 0
+	req.MinBytes, req.MaxBytes = 0, 64<<10
+	req.SessionEpoch = -1
 	if m.fetcher != nil {
-		m.readAll(m.fast.Leader(m.part(p)), req)
+		m.fetchInSession(m.cluster.Leader(m.partition(p)), req)
 		return
 	}
 	topic := kmsg.NewFetchRequestTopic()
@@ -27,7 +30,7 @@ func (m *Member) read() {
 	topic.Partitions = append(topic.Partitions, m.fetchEntry(p))
 	req.Topics = append(req.Topics, topic)
 	incarnation := m.incarnation
-	m.fast.AskLeader(m.part(p), nil, req, func(resp kmsg.Response, err error) {
+	m.cluster.SendToLeader(m.partition(p), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.FetchResponse)
 		if !ok || err != nil || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || incarnation != m.incarnation {
 			return
@@ -36,14 +39,14 @@ func (m *Member) read() {
 	})
 }
 
-// readAll fetches the owned partitions that a node leads, unless a fetch to that node is in flight. It
+// fetchInSession fetches the owned partitions that a node leads, unless a fetch to that node is in flight. It
 // starts a lookup for each partition whose leader is unknown. node may be -1, and then nothing is fetched.
-func (m *Member) readAll(node int, req *kmsg.FetchRequest) {
+func (m *Member) fetchInSession(node int, req *kmsg.FetchRequest) {
 	var want []kmsg.FetchRequestTopicPartition
 	for _, p := range kafka.OfFirstTopic(m.owned) {
-		leader := m.fast.Leader(m.part(p))
+		leader := m.cluster.Leader(m.partition(p))
 		if leader < 0 {
-			m.fast.Learn(m.part(p))
+			m.cluster.LookUpLeader(m.partition(p))
 		} else if leader == node {
 			want = append(want, m.fetchEntry(p))
 		}
@@ -62,7 +65,7 @@ func (m *Member) readAll(node int, req *kmsg.FetchRequest) {
 	})
 }
 
-func (m *Member) part(p int32) history.Partition {
+func (m *Member) partition(p int32) history.Partition {
 	return history.Partition{Topic: m.cfg.Topic, Index: p}
 }
 
@@ -70,9 +73,12 @@ func (m *Member) part(p int32) history.Partition {
 // position.
 func (m *Member) fetchEntry(p int32) kmsg.FetchRequestTopicPartition {
 	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = p, m.positions[p], 4<<10, -1
+	part.Partition = p
+	part.FetchOffset = m.positions[p]
+	part.PartitionMaxBytes = 4 << 10
+	part.CurrentLeaderEpoch = -1
 	if m.fetcher != nil {
-		part.CurrentLeaderEpoch = m.fast.Epoch(m.part(p))
+		part.CurrentLeaderEpoch = m.cluster.LeaderEpoch(m.partition(p))
 	}
 	return part
 }
@@ -82,11 +88,11 @@ func (m *Member) fetchEntry(p int32) kmsg.FetchRequestTopicPartition {
 func (m *Member) consume(got *kmsg.FetchResponseTopicPartition) {
 	p := got.Partition
 	if _, moved := kafka.Classify(got.ErrorCode); moved {
-		m.fast.Moved(m.part(p))
+		m.cluster.InvalidateLeader(m.partition(p))
 	}
 	if got.ErrorCode == 0 && got.HighWatermark > m.positions[p] {
 		m.positions[p]++ // one record per fetch
-	} else if got.ErrorCode == kafka.CodeOutOfRange {
+	} else if got.ErrorCode == kafka.CodeOffsetOutOfRange {
 		m.positions[p] = max(m.positions[p], got.LogStartOffset)
 	}
 }

@@ -28,48 +28,48 @@ import (
 // The member reports to the ownership checker, which verifies that no partition has two owners. A
 // successful sync or heartbeat confirms the member's assignment. The member then tells the checker which
 // partitions it owns, and for how long the coordinator cannot expire it (reportAssignment). It also reports
-// each revocation (drop), and each error that says that it was removed from the group (expelled).
+// each revocation (revoke), and each error that says that it was removed from the group (reportRemoval).
 type Member struct {
 	k *kernel.Kernel
-	// fast and slow are separate sets of connections. JoinGroup and SyncGroup may block for a whole
-	// rebalance, so they use slow and do not delay the other requests.
-	fast    *kafka.Cluster
-	slow    *kafka.Cluster
-	turns   *schedule.Turns
-	rng     *rand.Rand // random stream of the current turn (scheduled action)
-	cfg     Config
-	checker *ownership.Judge
+	// cluster and rebalanceCluster are separate sets of connections. JoinGroup and SyncGroup may block for a
+	// whole rebalance, so they use rebalanceCluster and do not delay the other requests.
+	cluster          *kafka.Cluster
+	rebalanceCluster *kafka.Cluster
+	turns            *schedule.Turns
+	rng              *rand.Rand // random stream of the current turn (scheduled action)
+	cfg              Config
+	checker          *ownership.Checker
 
-	number        int // distinguishes the members of a run
-	incarnation   int // counts the calls of newID, so that outdated fetch responses are ignored
-	identity      ownership.Member
-	state         memberState
-	generation    int32          // the generation or member epoch; -1 outside the group
-	confirmed     ownership.Told // the response that last confirmed owned; zero if it must rejoin
-	owned         []int32        // its partitions, sorted, as numbered by cfg.Catalogue
-	revoking      []int32        // the part of owned that it must revoke (KIP-848)
-	revokeAt      clock.Instant  // when it will revoke them
-	revocations   int            // counts the calls of drop that revoked something
-	lost          int            // membership requests with an unknown outcome since the last confirmation
-	unanswered    clock.Instant  // when the first heartbeat since the last response was sent
-	rebalanceFrom clock.Instant  // the earliest time at which its rebalance timeout can have started
-	full          bool           // the next KIP-848 heartbeat also sends the optional fields
-	protocol      *string        // the classic protocol name that JoinGroup returned
-	// plan is the assignment that it has computed as the leader, until SyncGroup succeeds.
-	plan         []kmsg.SyncGroupRequestGroupAssignment
-	leads        bool            // it is the leader of this classic generation
-	planned      int             // the number of partitions in plan
-	positions    map[int32]int64 // the next offset to fetch, by partition
-	fetcher      *kafka.Fetcher  // if it keeps fetch sessions
-	committed    map[int32]int64 // acknowledged commits of this process
-	subscription Subscription
-	rack         *string // or nil
-	assignor     string  // its preference under KIP-848, or empty
+	number                 int // distinguishes the members of a run
+	incarnation            int // counts the calls of newMemberID, so that outdated fetch responses are ignored
+	identity               ownership.Member
+	state                  memberState
+	generation             int32                  // the generation or member epoch; -1 outside the group
+	confirmed              ownership.Confirmation // the response that last confirmed owned; zero if it must rejoin
+	owned                  []int32                // its partitions, sorted, as numbered by cfg.Numbering
+	revoking               []int32                // the part of owned that it must revoke (KIP-848)
+	revokeAt               clock.Instant          // when it will revoke them
+	revocations            int                    // counts the calls of revoke that revoked something
+	unknownOutcomes        int                    // membership requests with an unknown outcome since the last confirmation
+	awaitingResponseSince  clock.Instant          // when the first heartbeat since the last response was sent
+	earliestRebalanceStart clock.Instant          // when its rebalance timeout can have started at the earliest
+	sendFullHeartbeat      bool                   // the next KIP-848 heartbeat also sends the optional fields
+	protocol               *string                // the classic protocol name that JoinGroup returned
+	// groupAssignment is the assignment that it has computed as the leader, until SyncGroup succeeds.
+	groupAssignment   []kmsg.SyncGroupRequestGroupAssignment
+	isLeader          bool            // it is the leader of this classic generation
+	plannedPartitions int             // the number of partitions in groupAssignment
+	positions         map[int32]int64 // the next offset to fetch, by partition
+	fetcher           *kafka.Fetcher  // if it keeps fetch sessions
+	committed         map[int32]int64 // acknowledged commits of this process
+	subscription      Subscription
+	rack              *string // or nil
+	assignor          string  // its preference under KIP-848, or empty
 
-	request     uint64 // identifies the current request and timer; incrementing it cancels them
-	wellBehaved bool
-	quiet       bool // neither reads nor commits
-	ended       bool // it is gone for good and takes no more turns
+	requestID        uint64 // identifies the current request and timer; incrementing it cancels them
+	wellBehaved      bool
+	consumingStopped bool // neither reads nor commits
+	ended            bool // it is gone for good and takes no more turns
 
 	// Done counts its actions by name.
 	Done map[string]int64
@@ -77,18 +77,18 @@ type Member struct {
 
 // Config configures a Member.
 type Config struct {
-	Group, Topic string
-	Partitions   func() int       // current size of the topic
-	Catalogue    *kafka.Catalogue // Topic is its first topic
-	Choices      []Subscription   // subscriptions to draw from under KIP-848; only Topic if empty
-	Instance     string           // of a static member, or empty
-	Consumer     bool             // use the consumer protocol (KIP-848) instead of the classic one
-	Cooperative  bool             // in the classic protocol, keep partitions during a rebalance
-	Twin         bool             // another process has the same instance id
-	Mixed        bool             // the group has members of both protocols
-	Session      time.Duration    // the session timeout
-	Rebalance    time.Duration    // the rebalance timeout
-	Heartbeat    time.Duration    // the interval that a KIP-848 coordinator must announce; zero for any
+	Group, Topic      string
+	Partitions        func() int                // current size of the topic
+	Numbering         *kafka.PartitionNumbering // Topic is its first topic
+	Subscriptions     []Subscription            // to draw from under KIP-848; only Topic if empty
+	InstanceID        string                    // of a static member, or empty
+	ConsumerProtocol  bool                      // use the consumer protocol (KIP-848) instead of the classic one
+	Cooperative       bool                      // in the classic protocol, keep partitions during a rebalance
+	SharesInstanceID  bool                      // another process has the same instance id
+	MixedProtocols    bool                      // the group has members of both protocols
+	SessionTimeout    time.Duration
+	RebalanceTimeout  time.Duration
+	HeartbeatInterval time.Duration // the interval that a KIP-848 coordinator must announce; zero for any
 }
 
 type memberState uint8
@@ -107,87 +107,100 @@ func (s memberState) String() string {
 	return [...]string{"start", "join the group", "sync the group", "stall before SyncGroup", "ignore the rebalance", "heartbeat"}[s]
 }
 
-// New starts a member. It must be the only user of fast and slow.
-func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, number int, cfg Config, checker *ownership.Judge) *Member {
-	m := &Member{k: k, fast: fast, slow: slow, turns: turns, rng: turns.Random(), cfg: cfg, checker: checker, number: number,
+// New starts a member. It must be the only user of cluster and rebalanceCluster.
+func New(k *kernel.Kernel, cluster, rebalanceCluster *kafka.Cluster, turns *schedule.Turns, number int, cfg Config, checker *ownership.Checker) *Member {
+	m := &Member{k: k, cluster: cluster, rebalanceCluster: rebalanceCluster, turns: turns, rng: turns.Random(), cfg: cfg, checker: checker, number: number,
 		Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic)}
-	fast.FailFast()
-	slow.FailFast()
-	if fast.Nodes() > 1 {
-		fast.Learn(history.Partition{Topic: cfg.Topic})
+	cluster.FailFast()
+	rebalanceCluster.FailFast()
+	if cluster.Nodes() > 1 {
+		cluster.LookUpLeader(history.Partition{Topic: cfg.Topic})
 	}
 	// Static members and half of the others have a rack and a preferred assignor. The rack is an arbitrary
 	// string: the instance id or the client's name.
-	if rng := k.Stream("member says", uint64(number)); cfg.Instance != "" {
-		m.rack, m.assignor = &m.cfg.Instance, anyAssignor(rng)
+	rng := k.Stream("member says", uint64(number))
+	if cfg.InstanceID != "" {
+		m.rack = &m.cfg.InstanceID
+		m.assignor = drawAssignor(rng)
 	} else if rng.IntN(2) == 0 {
-		m.rack, m.assignor = &fast.Name, anyAssignor(rng)
+		m.rack = &cluster.Name
+		m.assignor = drawAssignor(rng)
 	}
-	m.scheduleTurn(kernel.Between(m.rng, 0, cfg.Session))
+	m.scheduleTurn(kernel.Between(m.rng, 0, cfg.SessionTimeout))
 	return m
 }
 
-func anyAssignor(rng *rand.Rand) string { return [...]string{"uniform", "range"}[rng.IntN(2)] }
+func drawAssignor(rng *rand.Rand) string { return [...]string{"uniform", "range"}[rng.IntN(2)] }
 
 // count counts an action in Done and adds it to the trace.
-func (m *Member) count(what string) {
-	m.Done[what]++
-	m.k.Trace.Event(m.fast.Name, what, uint64(m.number), uint64(m.generation), uint64(len(m.owned)))
+func (m *Member) count(action string) {
+	m.Done[action]++
+	m.k.Trace.Event(m.cluster.Name, action, uint64(m.number), uint64(m.generation), uint64(len(m.owned)))
 }
 
-// scheduleTurn schedules the member's next action. It is cancelled if m.request changes first.
-func (m *Member) scheduleTurn(d time.Duration) { m.turns.Schedule(d, m, m.request) }
+// scheduleTurn schedules the member's next action. It is cancelled if m.requestID changes first.
+func (m *Member) scheduleTurn(d time.Duration) { m.turns.Schedule(d, m, m.requestID) }
 
 // scheduleHeartbeat schedules the next turn after a heartbeat interval.
 func (m *Member) scheduleHeartbeat() {
-	m.scheduleTurn(kernel.Between(m.rng, m.cfg.Session/10, m.cfg.Session/5))
+	m.scheduleTurn(kernel.Between(m.rng, m.cfg.SessionTimeout/10, m.cfg.SessionTimeout/5))
 }
 
-// retry schedules the next turn after a backoff.
-func (m *Member) retry() { m.scheduleTurn(kernel.Between(m.rng, 5*time.Millisecond, m.cfg.Session/10)) }
+// scheduleRetry schedules the next turn after a backoff.
+func (m *Member) scheduleRetry() {
+	m.scheduleTurn(kernel.Between(m.rng, 5*time.Millisecond, m.cfg.SessionTimeout/10))
+}
 
-// Happen runs one turn, unless it was cancelled. arg is the value of m.request when the turn was scheduled.
-// It implements kernel.Handler.
-func (m *Member) Happen(_ kernel.What, arg uint64) {
-	if arg != m.request || m.ended {
+// Happen runs one turn, unless it was cancelled. requestID is the value of m.requestID when the turn was
+// scheduled. It implements kernel.Handler.
+func (m *Member) Happen(_ kernel.EventType, requestID uint64) {
+	if requestID != m.requestID || m.ended {
 		return
 	}
 	m.rng = m.turns.Begin()
 	m.turns.Record(m.state)
 	switch m.state {
 	case memberDown:
-		m.begin()
+		m.startProcess()
 	case memberJoining:
 		m.join()
 	case memberSyncing:
-		m.sync()
+		m.syncGroup()
 	default:
-		if !m.wellBehaved && m.state == memberStable && m.misbehave() {
-			return
+		if !m.wellBehaved && m.state == memberStable {
+			turnIsOver := m.misbehave()
+			if turnIsOver {
+				return
+			}
 		}
-		m.beat()
+		m.heartbeat()
 	}
 }
 
-// begin starts a process.
-func (m *Member) begin() {
-	m.identity = ownership.Member{Group: m.cfg.Group, Instance: m.cfg.Instance, Twin: m.cfg.Twin, Mixed: m.cfg.Mixed}
-	m.newID()
-	m.unanswered, m.rebalanceFrom, m.confirmed = m.k.Now(), m.k.Now(), ownership.Told{}
-	m.owned, m.revoking, m.positions, m.committed, m.generation = nil, nil, map[int32]int64{}, map[int32]int64{}, -1
-	m.choose()
+// startProcess starts a process.
+func (m *Member) startProcess() {
+	m.identity = ownership.Member{Group: m.cfg.Group, Instance: m.cfg.InstanceID, Twin: m.cfg.SharesInstanceID, Mixed: m.cfg.MixedProtocols}
+	m.newMemberID()
+	m.awaitingResponseSince = m.k.Now()
+	m.earliestRebalanceStart = m.k.Now()
+	m.confirmed = ownership.Confirmation{}
+	m.owned, m.revoking = nil, nil
+	m.positions = map[int32]int64{}
+	m.committed = map[int32]int64{}
+	m.generation = -1
+	m.drawSubscription()
 	m.state = memberJoining
 	// Two in three members use fetch sessions. The draw is the same for every process of a member.
 	if m.k.Stream("member fetches", uint64(m.number)).IntN(3) > 0 {
-		m.fetcher = kafka.NewFetcher(m.fast, m.cfg.Topic)
+		m.fetcher = kafka.NewFetcher(m.cluster, m.cfg.Topic)
 	}
 	m.join()
 }
 
-// newID generates a member id under KIP-848. Classic members get theirs from the coordinator.
-func (m *Member) newID() {
+// newMemberID generates a member id under KIP-848. Classic members get theirs from the coordinator.
+func (m *Member) newMemberID() {
 	m.incarnation++
-	if m.cfg.Consumer {
+	if m.cfg.ConsumerProtocol {
 		m.identity.ID = fmt.Sprintf("%08x-0000-4000-8000-%012x", m.number, m.incarnation)
 	}
 }
@@ -195,26 +208,27 @@ func (m *Member) newID() {
 // join sends the request that joins the group. For a static member it first tells the checker that earlier
 // member ids of the instance may be fenced from now on.
 func (m *Member) join() {
-	if m.cfg.Instance != "" {
-		m.checker.Replaces(m.identity)
+	if m.cfg.InstanceID != "" {
+		m.checker.RejoiningStatic(m.identity)
 	}
-	if m.cfg.Consumer {
-		m.generation, m.full = 0, true
+	if m.cfg.ConsumerProtocol {
+		m.generation = 0
+		m.sendFullHeartbeat = true
 		m.heartbeatConsumer()
 		return
 	}
 	m.joinClassic()
 }
 
-// beat sends a heartbeat. A stable member sometimes fetches and commits first.
-func (m *Member) beat() {
-	if m.state == memberStable && m.rng.IntN(3) == 0 && !m.quiet {
-		m.read()
+// heartbeat sends a heartbeat. A stable member sometimes fetches and commits first.
+func (m *Member) heartbeat() {
+	if m.state == memberStable && m.rng.IntN(3) == 0 && !m.consumingStopped {
+		m.fetch()
 	}
-	if m.state == memberStable && m.rng.IntN(2) == 0 && !m.quiet {
+	if m.state == memberStable && m.rng.IntN(2) == 0 && !m.consumingStopped {
 		m.commit()
 	}
-	if m.cfg.Consumer {
+	if m.cfg.ConsumerProtocol {
 		m.heartbeatConsumer()
 		return
 	}
@@ -224,23 +238,24 @@ func (m *Member) beat() {
 // misbehave sometimes stalls, crashes, leaves or resubscribes, and reports whether the turn is
 // over.
 func (m *Member) misbehave() bool {
-	switch dice := m.rng.IntN(50); {
-	case dice == 0:
+	roll := m.rng.IntN(50)
+	switch {
+	case roll == 0:
 		m.count("member stalls")
-		m.scheduleTurn(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
-	case dice == 1:
+		m.scheduleTurn(kernel.Between(m.rng, m.cfg.SessionTimeout/2, 2*m.cfg.SessionTimeout))
+	case roll == 1:
 		m.count("member dies")
-		m.die()
-		m.scheduleTurn(kernel.Between(m.rng, 0, 3*m.cfg.Session/2))
-	case dice == 2 && (m.cfg.Instance == "" || m.cfg.Consumer): // a classic static member never sends LeaveGroup
+		m.crash()
+		m.scheduleTurn(kernel.Between(m.rng, 0, 3*m.cfg.SessionTimeout/2))
+	case roll == 2 && (m.cfg.InstanceID == "" || m.cfg.ConsumerProtocol): // a classic static member never sends LeaveGroup
 		m.count("member leaves")
 		m.leave()
-		m.die()
-		m.scheduleTurn(kernel.Between(m.rng, 0, m.cfg.Session))
-	case dice < 5 && len(m.cfg.Choices) > 0:
+		m.crash()
+		m.scheduleTurn(kernel.Between(m.rng, 0, m.cfg.SessionTimeout))
+	case roll < 5 && len(m.cfg.Subscriptions) > 0:
 		m.count("member subscribes to something else")
-		m.choose()
-		m.full = true
+		m.drawSubscription()
+		m.sendFullHeartbeat = true
 		return false
 	default:
 		return false
@@ -248,73 +263,77 @@ func (m *Member) misbehave() bool {
 	return true
 }
 
-// choose draws a subscription.
-func (m *Member) choose() {
-	if n := len(m.cfg.Choices); n > 0 {
-		m.subscription = m.cfg.Choices[m.rng.IntN(n)]
+// drawSubscription draws a subscription.
+func (m *Member) drawSubscription() {
+	if n := len(m.cfg.Subscriptions); n > 0 {
+		m.subscription = m.cfg.Subscriptions[m.rng.IntN(n)]
 	}
 }
 
-// die ends the process without telling the coordinator.
-func (m *Member) die() {
-	m.request++
-	m.state, m.owned, m.revoking, m.plan = memberDown, nil, nil, nil
+// crash ends the process without telling the coordinator.
+func (m *Member) crash() {
+	m.requestID++
+	m.state = memberDown
+	m.owned, m.revoking, m.groupAssignment = nil, nil, nil
 }
 
-// lose resets a member that was removed from the group.
-func (m *Member) lose() {
-	m.drop(m.owned)
-	m.checker.Leaves(m.identity)
-	m.state, m.revoking, m.plan, m.generation, m.confirmed = memberJoining, nil, nil, -1, ownership.Told{}
-	if m.cfg.Consumer && m.cfg.Instance != "" {
-		m.newID() // another process may have used the instance id meanwhile
+// resetMembership resets a member that was removed from the group.
+func (m *Member) resetMembership() {
+	m.revoke(m.owned)
+	m.checker.Leaving(m.identity)
+	m.state = memberJoining
+	m.revoking, m.groupAssignment = nil, nil
+	m.generation = -1
+	m.confirmed = ownership.Confirmation{}
+	if m.cfg.ConsumerProtocol && m.cfg.InstanceID != "" {
+		m.newMemberID() // another process may have used the instance id meanwhile
 	}
 }
 
-// drop revokes partitions and tells the ownership checker.
-func (m *Member) drop(partitions []int32) {
+// revoke revokes partitions and tells the ownership checker.
+func (m *Member) revoke(partitions []int32) {
 	if len(partitions) == 0 {
 		return
 	}
 	m.revocations++
-	m.checker.Drops(m.identity, partitions)
-	gone := slices.Clone(partitions)
-	for _, p := range gone {
+	m.checker.Revoking(m.identity, partitions)
+	revoked := slices.Clone(partitions)
+	for _, p := range revoked {
 		delete(m.committed, p) // the next owner may commit
 	}
-	m.owned = slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(gone, p) })
+	m.owned = slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(revoked, p) })
 }
 
-// guaranteedMembership returns for how long after asked, the time at which a successful request was sent,
+// guaranteedMembership returns for how long after sentAt, the time at which a successful request was sent,
 // the coordinator must keep the member: until its session or its rebalance timeout can expire.
-func (m *Member) guaranteedMembership(asked clock.Instant) time.Duration {
-	return min(m.cfg.Session, m.rebalanceFrom.Add(m.cfg.Rebalance).Sub(asked))
+func (m *Member) guaranteedMembership(sentAt clock.Instant) time.Duration {
+	return min(m.cfg.SessionTimeout, m.earliestRebalanceStart.Add(m.cfg.RebalanceTimeout).Sub(sentAt))
 }
 
-// reportAssignment tells the checker that the response to a request sent at asked has confirmed the member's
-// ownership of the given partitions.
-func (m *Member) reportAssignment(asked clock.Instant, of []int32) {
-	m.confirmed = ownership.Told{Generation: m.generation, Asked: asked, Heard: m.k.Now(), Lasts: m.guaranteedMembership(asked)}
-	m.lost = 0
-	m.checker.Holds(m.identity, m.confirmed, of)
+// reportAssignment tells the checker that the response to a request sent at sentAt has confirmed the
+// member's ownership of the given partitions.
+func (m *Member) reportAssignment(sentAt clock.Instant, partitions []int32) {
+	m.confirmed = ownership.Confirmation{Generation: m.generation, Asked: sentAt, Heard: m.k.Now(), Lasts: m.guaranteedMembership(sentAt)}
+	m.unknownOutcomes = 0
+	m.checker.Assigned(m.identity, m.confirmed, partitions)
 }
 
-// ask sends a membership request to the coordinator. answer is not called if the process has ended or the
+// sendToCoordinator sends a membership request to the coordinator. callback is not called if the process has ended or the
 // request was cancelled meanwhile.
-func (m *Member) ask(c *kafka.Cluster, req kmsg.Request, answer func(resp kmsg.Response, err error)) {
-	m.request++
-	asking := m.request
-	c.AskCoordinator(m.cfg.Group, req, func(resp kmsg.Response, err error) {
-		if asking == m.request && !m.ended {
+func (m *Member) sendToCoordinator(c *kafka.Cluster, req kmsg.Request, callback func(resp kmsg.Response, err error)) {
+	m.requestID++
+	requestID := m.requestID
+	c.SendToCoordinator(m.cfg.Group, req, func(resp kmsg.Response, err error) {
+		if requestID == m.requestID && !m.ended {
 			if err != nil && !errors.Is(err, kafka.ErrNotSent) {
-				m.lost++
+				m.unknownOutcomes++
 			}
-			answer(resp, err)
+			callback(resp, err)
 		}
 	})
 }
 
-// expelled is called with an error that says that the member is not in the group or its generation. The
+// reportRemoval is called with an error that says that the member is not in the group or its generation. The
 // ownership checker then verifies that a timeout can have expired. The check is skipped where the member
 // cannot know its deadline:
 //
@@ -322,9 +341,10 @@ func (m *Member) ask(c *kafka.Cluster, req kmsg.Request, answer func(resp kmsg.R
 //     so started a rebalance timeout, that the member never saw.
 //   - The error is ILLEGAL_GENERATION, and either no response has confirmed the member's generation or the
 //     group may have switched protocols.
-func (m *Member) expelled(code int16) {
-	if m.lost < 2 && (code != kafka.CodeIllegalGeneration || m.generation == m.confirmed.Generation && !m.cfg.Mixed) {
-		m.checker.Expelled(m.identity, m.confirmed, m.k.Now(), kafka.CodeName(code))
+func (m *Member) reportRemoval(code int16) {
+	generationIsCertain := m.generation == m.confirmed.Generation && !m.cfg.MixedProtocols
+	if m.unknownOutcomes < 2 && (code != kafka.CodeIllegalGeneration || generationIsCertain) {
+		m.checker.Evicted(m.identity, m.confirmed, m.k.Now(), kafka.CodeName(code))
 	}
 }
 
@@ -335,44 +355,44 @@ func (m *Member) handleError(code int16) bool {
 	case 0:
 		return false
 	case kafka.CodeUnknownMember, kafka.CodeFencedMemberEpoch, kafka.CodeFencedInstance, kafka.CodeGroupNotFound:
-		m.expelled(code)
+		m.reportRemoval(code)
 		m.count("member is told that it is none")
-		m.lose()
-		if !m.cfg.Consumer {
+		m.resetMembership()
+		if !m.cfg.ConsumerProtocol {
 			m.identity.ID = ""
 		}
 		if code == kafka.CodeFencedInstance && !m.wellBehaved { // the process ends
-			m.die()
-			m.scheduleTurn(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
+			m.crash()
+			m.scheduleTurn(kernel.Between(m.rng, m.cfg.SessionTimeout/2, 2*m.cfg.SessionTimeout))
 			return true
 		}
 	case kafka.CodeIllegalGeneration:
-		m.expelled(code)
+		m.reportRemoval(code)
 		m.state = memberJoining
-	case kafka.CodeRebalance:
-		if !m.cfg.Consumer {
+	case kafka.CodeRebalanceInProgress:
+		if !m.cfg.ConsumerProtocol {
 			m.state = memberJoining
 		}
 	default:
-		m.lost++ // the request may have taken effect
-		m.forgetCoordinatorOn(code)
+		m.unknownOutcomes++ // the request may have taken effect
+		m.invalidateCoordinatorOn(code)
 	}
-	m.retry()
+	m.scheduleRetry()
 	return true
 }
 
-func (m *Member) forgetCoordinatorOn(code int16) {
+func (m *Member) invalidateCoordinatorOn(code int16) {
 	if code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
-		m.fast.ForgetCoordinator(m.cfg.Group)
-		m.slow.ForgetCoordinator(m.cfg.Group)
+		m.cluster.InvalidateCoordinator(m.cfg.Group)
+		m.rebalanceCluster.InvalidateCoordinator(m.cfg.Group)
 	}
 }
 
-func (m *Member) instance() *string {
-	if m.cfg.Instance == "" {
+func (m *Member) instanceID() *string {
+	if m.cfg.InstanceID == "" {
 		return nil
 	}
-	return &m.cfg.Instance
+	return &m.cfg.InstanceID
 }
 
 // commit commits the partitions that the member believes it owns.
@@ -389,15 +409,20 @@ func (m *Member) commit() {
 		topic.Partitions = append(topic.Partitions, part)
 	}
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Generation, req.MemberID, req.InstanceID = m.cfg.Group, m.confirmed.Generation, m.identity.ID, m.instance()
+	req.Group, req.Generation, req.MemberID, req.InstanceID = m.cfg.Group, m.confirmed.Generation, m.identity.ID, m.instanceID()
 	req.Topics = append(req.Topics, topic)
+
 	// The response may arrive after the member has changed or restarted, so the callback uses these values
 	// from the time of sending.
-	who, told, sent, committed, gaveUp := m.identity, m.confirmed, m.k.Now(), m.committed, m.revocations
-	m.fast.AskCoordinator(m.cfg.Group, req, func(resp kmsg.Response, err error) {
+	identity := m.identity
+	confirmed := m.confirmed
+	sentAt := m.k.Now()
+	committed := m.committed
+	revocations := m.revocations
+	m.cluster.SendToCoordinator(m.cfg.Group, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.OffsetCommitResponse)
-		for _, asked := range topic.Partitions {
-			delete(committed, asked.Partition) // unknown unless it is accepted
+		for _, requested := range topic.Partitions {
+			delete(committed, requested.Partition) // unknown unless it is accepted
 		}
 		if !ok || err != nil || len(r.Topics) != 1 {
 			return
@@ -405,18 +430,18 @@ func (m *Member) commit() {
 		for _, p := range r.Topics[0].Partitions {
 			if p.ErrorCode != 0 {
 				m.checker.Refused++
-				m.forgetCoordinatorOn(p.ErrorCode)
+				m.invalidateCoordinatorOn(p.ErrorCode)
 				// The member epoch may have advanced meanwhile. That must not fail the commit of a member
 				// that has revoked nothing since it sent it.
-				if p.ErrorCode == kafka.CodeStaleMemberEpoch && gaveUp == m.revocations {
-					m.checker.Violate("a partition's owner can commit", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", who.ID, p.Partition, told.Generation)
+				if p.ErrorCode == kafka.CodeStaleMemberEpoch && revocations == m.revocations {
+					m.checker.Violate("a partition's owner can commit", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", identity.ID, p.Partition, confirmed.Generation)
 				}
 				continue
 			}
-			m.checker.Commits(who, told, p.Partition, sent) // checks that no later owner had the partition by then
-			for _, asked := range topic.Partitions {
-				if asked.Partition == p.Partition {
-					committed[p.Partition] = asked.Offset
+			m.checker.CommitAccepted(identity, confirmed, p.Partition, sentAt) // checks that no later owner had the partition by then
+			for _, requested := range topic.Partitions {
+				if requested.Partition == p.Partition {
+					committed[p.Partition] = requested.Offset
 				}
 			}
 		}

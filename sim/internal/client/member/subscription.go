@@ -8,23 +8,24 @@ import (
 
 // Subscription is a list of topics and, under KIP-848, a pattern that must match a whole name.
 type Subscription struct {
-	names []string
-	regex string
-	match *regexp.Regexp // or nil
+	names    []string
+	regex    string
+	compiled *regexp.Regexp // or nil
 }
 
 // Subscribe returns a subscription. regex may be empty.
 func Subscribe(regex string, names ...string) Subscription {
-	s := Subscription{append([]string{}, names...), regex, nil} // nil would mean unchanged
+	// The names must not be nil, which in a heartbeat would mean unchanged.
+	s := Subscription{names: append([]string{}, names...), regex: regex}
 	if regex != "" {
-		s.match = regexp.MustCompile("^(?:" + regex + ")$")
+		s.compiled = regexp.MustCompile("^(?:" + regex + ")$")
 	}
 	return s
 }
 
-// To reports whether the subscription includes a topic.
-func (s Subscription) To(topic string) bool {
-	return slices.Contains(s.names, topic) || s.match != nil && s.match.MatchString(topic)
+// Includes reports whether the subscription includes a topic.
+func (s Subscription) Includes(topic string) bool {
+	return slices.Contains(s.names, topic) || s.compiled != nil && s.compiled.MatchString(topic)
 }
 
 // String implements fmt.Stringer.

@@ -14,10 +14,10 @@ import (
 // DirMover moves replicas between the data directories of their nodes. It does not wait for a move,
 // so it also redirects and cancels them.
 type DirMover struct {
-	cluster *kafka.Cluster
-	turns   *schedule.Turns
-	every   time.Duration
-	rng     *rand.Rand // random stream of the current turn (one scheduled action)
+	cluster  *kafka.Cluster
+	turns    *schedule.Turns
+	maxPause time.Duration
+	rng      *rand.Rand // random stream of the current turn (one scheduled action)
 
 	retired  bool
 	inFlight int
@@ -26,9 +26,9 @@ type DirMover struct {
 	Accepted int64
 }
 
-// NewDirMover starts a client whose longest pause is every.
-func NewDirMover(c *kafka.Cluster, turns *schedule.Turns, every time.Duration) *DirMover {
-	m := &DirMover{cluster: c, turns: turns, every: every, rng: turns.Random()}
+// NewDirMover starts a client that pauses for up to maxPause between turns.
+func NewDirMover(c *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *DirMover {
+	m := &DirMover{cluster: c, turns: turns, maxPause: maxPause, rng: turns.Random()}
 	m.scheduleTurn()
 	return m
 }
@@ -39,30 +39,32 @@ func (m *DirMover) Retire() { m.retired = true }
 // Idle reports whether no request is in flight.
 func (m *DirMover) Idle() bool { return m.inFlight == 0 }
 
-func (m *DirMover) scheduleTurn() { m.turns.Schedule(kernel.Between(m.rng, 0, m.every), m, 0) }
+func (m *DirMover) scheduleTurn() { m.turns.Schedule(kernel.Between(m.rng, 0, m.maxPause), m, 0) }
 
 // Happen runs one turn: it describes the log directories of a random node, and then moves some of that
 // node's replicas. It implements kernel.Handler.
-func (m *DirMover) Happen(kernel.What, uint64) {
+func (m *DirMover) Happen(kernel.EventType, uint64) {
 	if m.retired {
 		return
 	}
 	rng := m.turns.Begin()
 	m.rng = rng
 	m.turns.Describe("move replicas between disks")
-	if node := rng.IntN(m.cluster.Nodes()); m.inFlight < m.cluster.Nodes() {
-		m.ask(node, kmsg.NewPtrDescribeLogDirsRequest(), func(resp kmsg.Response) {
+	node := rng.IntN(m.cluster.Nodes())
+	if m.inFlight < m.cluster.Nodes() {
+		m.send(node, kmsg.NewPtrDescribeLogDirsRequest(), func(resp kmsg.Response) {
 			m.move(node, resp.(*kmsg.DescribeLogDirsResponse).Dirs, rng)
 		})
 	}
 	m.scheduleTurn()
 }
 
-// ask sends a request to a node. It calls done only if a response arrives before the client retires.
-func (m *DirMover) ask(node int, req kmsg.Request, done func(kmsg.Response)) {
+// send sends a request to a node. It calls done only if a response arrives before the client retires.
+func (m *DirMover) send(node int, req kmsg.Request, done func(kmsg.Response)) {
 	m.inFlight++
-	m.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
-		if m.inFlight--; err == nil && !m.retired {
+	m.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
+		m.inFlight--
+		if err == nil && !m.retired {
 			done(resp)
 		}
 	})
@@ -84,7 +86,11 @@ func (m *DirMover) move(node int, dirs []kmsg.DescribeLogDirsResponseDir, rng *r
 		return
 	}
 	rng.Shuffle(len(replicas), func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
+	target := dirs[rng.IntN(len(dirs))].Dir
+	count := min(len(replicas), 1+rng.IntN(3))
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
-	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dirs[rng.IntN(len(dirs))].Dir, Topics: replicas[:min(len(replicas), 1+rng.IntN(3))]}}
-	m.ask(node, req, func(resp kmsg.Response) { m.Accepted += int64(len(req.Dirs[0].Topics) - len(kafka.Errors(resp))) })
+	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: target, Topics: replicas[:count]}}
+	m.send(node, req, func(resp kmsg.Response) {
+		m.Accepted += int64(count - len(kafka.ErrorCodes(resp)))
+	})
 }

@@ -60,46 +60,48 @@ func (o *Operator) Idle() bool { return !o.busy }
 func (o *Operator) scheduleTurn() { o.turns.Schedule(kernel.Between(o.rng, 0, o.cfg.Every), o, 0) }
 
 // Happen runs one turn, in which the operator requests one random change. It implements kernel.Handler.
-func (o *Operator) Happen(kernel.What, uint64) {
+func (o *Operator) Happen(kernel.EventType, uint64) {
 	if o.retired {
 		return
 	}
 	o.rng = o.turns.Begin()
-	switch dice := o.rng.IntN(10); {
-	case (dice == 1 || dice == 5) && o.cfg.Grown() < o.cfg.Most:
-		o.grow()
-	case dice < 5:
-		o.reassign(dice == 0)
-	case dice < 7 || o.cfg.Voters == 0:
-		o.elect()
+	roll := o.rng.IntN(10)
+	switch {
+	case (roll == 1 || roll == 5) && o.cfg.Grown() < o.cfg.Most:
+		o.addPartition()
+	case roll < 5:
+		cancel := roll == 0
+		o.reassign(cancel)
+	case roll < 7 || o.cfg.Voters == 0:
+		o.electPreferredLeader()
 	default:
 		o.changeVoters()
 	}
 }
 
-// ask requests a change, counts it in Done under what if it is accepted, and schedules the next turn. codeOf
+// requestChange requests a change, counts it in Done under kind if it is accepted, and schedules the next turn. codeOf
 // extracts the error code of the response. The operator's requests are well formed, so INVALID_REQUEST is a
 // violation, except for a removal that may target the last voter. Other errors are expected under faults.
-func (o *Operator) ask(what string, req kmsg.Request, codeOf func(kmsg.Response) int16) {
+func (o *Operator) requestChange(kind string, req kmsg.Request, codeOf func(kmsg.Response) int16) {
 	o.busy = true
-	o.k.Trace.Event(o.cluster.Name, what, 0, 0, 0)
-	o.cluster.Ask(req, func(resp kmsg.Response, err error) {
+	o.k.Trace.Event(o.cluster.Name, kind, 0, 0, 0)
+	o.cluster.Send(req, func(resp kmsg.Response, err error) {
 		o.busy = false
 		o.scheduleTurn()
 		if err != nil {
 			return
 		}
 		code := codeOf(resp)
-		_, removal := req.(*kmsg.RemoveRaftVoterRequest)
+		_, isRemoval := req.(*kmsg.RemoveRaftVoterRequest)
 		switch {
 		case code == 0:
-			o.Done[what]++
-		case removal && (o.cfg.Hasty || o.cfg.Voters == 1): // it may be the last voter by now, which cannot be removed
+			o.Done[kind]++
+		case isRemoval && (o.cfg.Hasty || o.cfg.Voters == 1): // it may be the last voter by now, which cannot be removed
 		case code == kafka.CodeInvalidRequest:
-			o.cluster.Violate("operator: " + what + ": " + kafka.CodeName(code))
+			o.cluster.Violate("operator: " + kind + ": " + kafka.CodeName(code))
 		}
-		if o.k.Trace.Wanted() {
-			o.k.Trace.Say(o.cluster.Name, fmt.Sprintf("%s: %s", what, kafka.CodeName(code)))
+		if o.k.Trace.Printing() {
+			o.k.Trace.Line(o.cluster.Name, fmt.Sprintf("%s: %s", kind, kafka.CodeName(code)))
 		}
 	})
 }
@@ -118,9 +120,9 @@ func (o *Operator) reassign(cancel bool) {
 	o.turns.Describe("reassign a partition of " + name)
 	part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
 	part.Partition = int32(o.rng.IntN(partitions))
-	what := "move cancelled"
+	kind := "move cancelled"
 	if !cancel {
-		what = "partition moved"
+		kind = "partition moved"
 		for _, i := range o.rng.Perm(o.cluster.Nodes())[:o.cfg.Replication] {
 			part.Replicas = append(part.Replicas, int32(i+1))
 		}
@@ -131,7 +133,7 @@ func (o *Operator) reassign(cancel bool) {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 5000
 	req.Topics = append(req.Topics, topic)
-	o.ask(what, req, func(resp kmsg.Response) int16 {
+	o.requestChange(kind, req, func(resp kmsg.Response) int16 {
 		r := resp.(*kmsg.AlterPartitionAssignmentsResponse)
 		if r.ErrorCode != 0 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
 			return r.ErrorCode
@@ -140,15 +142,15 @@ func (o *Operator) reassign(cancel bool) {
 	})
 }
 
-// grow adds a partition.
-func (o *Operator) grow() {
+// addPartition adds a partition.
+func (o *Operator) addPartition() {
 	o.turns.Describe("add a partition to " + o.cfg.Topic)
 	topic := kmsg.NewCreatePartitionsRequestTopic()
 	topic.Topic, topic.Count = o.cfg.Topic, int32(o.cfg.Grown()+1)
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.TimeoutMillis = 5000
 	req.Topics = append(req.Topics, topic)
-	o.ask("partition added", req, func(resp kmsg.Response) int16 {
+	o.requestChange("partition added", req, func(resp kmsg.Response) int16 {
 		r := resp.(*kmsg.CreatePartitionsResponse)
 		if len(r.Topics) != 1 {
 			return kafka.CodeUnknownServer
@@ -157,8 +159,8 @@ func (o *Operator) grow() {
 	})
 }
 
-// elect requests a preferred leader election.
-func (o *Operator) elect() {
+// electPreferredLeader requests a preferred leader election.
+func (o *Operator) electPreferredLeader() {
 	name, partitions := o.drawTopic()
 	o.turns.Describe("elect a preferred leader in " + name)
 	topic := kmsg.NewElectLeadersRequestTopic()
@@ -167,7 +169,7 @@ func (o *Operator) elect() {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.TimeoutMillis = 5000
 	req.Topics = append(req.Topics, topic)
-	o.ask("leader elected", req, func(resp kmsg.Response) int16 {
+	o.requestChange("leader elected", req, func(resp kmsg.Response) int16 {
 		r := resp.(*kmsg.ElectLeadersResponse)
 		if r.ErrorCode != 0 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
 			return r.ErrorCode
@@ -180,19 +182,19 @@ func (o *Operator) elect() {
 func (o *Operator) changeVoters() {
 	o.busy = true
 	o.turns.Describe("change the voters")
-	o.cluster.Ask(kafka.DescribeQuorum(), func(resp kmsg.Response, err error) {
+	o.cluster.Send(kafka.DescribeQuorumRequest(), func(resp kmsg.Response, err error) {
 		o.busy = false
-		voters, observers, ok := quorumOf(resp)
+		voters, observers, ok := decodeQuorum(resp)
 		if !ok || o.retired {
 			o.scheduleTurn()
 			return
 		}
-		o.changeQuorum(voters, observers)
+		o.addOrRemoveVoter(voters, observers)
 	})
 }
 
-// quorumOf decodes a DescribeQuorum response, if it has directory ids.
-func quorumOf(resp kmsg.Response) (voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState, ok bool) {
+// decodeQuorum decodes a DescribeQuorum response, if it has directory ids.
+func decodeQuorum(resp kmsg.Response) (voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState, ok bool) {
 	r, ok := resp.(*kmsg.DescribeQuorumResponse)
 	if !ok || r.Version < 2 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || r.Topics[0].Partitions[0].ErrorCode != 0 {
 		return nil, nil, false
@@ -201,8 +203,8 @@ func quorumOf(resp kmsg.Response) (voters, observers []kmsg.DescribeQuorumRespon
 	return p.CurrentVoters, p.Observers, true
 }
 
-// voterCode returns the error code of a voter change.
-func voterCode(resp kmsg.Response) int16 {
+// voterChangeCode returns the error code of a voter change.
+func voterChangeCode(resp kmsg.Response) int16 {
 	switch r := resp.(type) {
 	case *kmsg.AddRaftVoterResponse:
 		return r.ErrorCode
@@ -212,27 +214,29 @@ func voterCode(resp kmsg.Response) int16 {
 	return kafka.CodeUnknownServer
 }
 
-// changeQuorum removes a random voter if there are more than the target, and otherwise promotes a random
+// addOrRemoveVoter removes a random voter if there are more than the target, and otherwise promotes a random
 // observer.
-func (o *Operator) changeQuorum(voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) {
-	nodes := map[int32]bool{}
+func (o *Operator) addOrRemoveVoter(voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) {
+	isVoter := map[int32]bool{}
 	for _, v := range voters {
-		nodes[v.ReplicaID] = true
+		isVoter[v.ReplicaID] = true
 	}
 	// A node whose disk was replaced can be listed both as a voter and as an observer. It is not promoted.
-	observers = slices.DeleteFunc(observers, func(r kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return nodes[r.ReplicaID] })
+	observers = slices.DeleteFunc(observers, func(r kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
+		return isVoter[r.ReplicaID]
+	})
 	switch {
-	case len(nodes) > o.cfg.Voters:
+	case len(isVoter) > o.cfg.Voters:
 		v := voters[o.rng.IntN(len(voters))]
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.VoterID, req.VoterDirectoryID = v.ReplicaID, v.ReplicaDirectoryID
-		o.ask("voter removed", req, voterCode)
+		o.requestChange("voter removed", req, voterChangeCode)
 	case len(observers) > 0:
 		v := observers[o.rng.IntN(len(observers))]
 		req := kmsg.NewPtrAddRaftVoterRequest()
 		req.TimeoutMillis = 5000
 		req.VoterID, req.VoterDirectoryID = v.ReplicaID, v.ReplicaDirectoryID
-		o.ask("voter added", req, voterCode)
+		o.requestChange("voter added", req, voterChangeCode)
 	default:
 		o.scheduleTurn()
 	}

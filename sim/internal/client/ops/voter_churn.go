@@ -17,7 +17,7 @@ import (
 type VoterChurn struct {
 	k        *kernel.Kernel
 	cluster  *kafka.Cluster
-	every    time.Duration
+	maxPause time.Duration
 	turns    *schedule.Turns
 	rng      *rand.Rand // of this turn
 	retired  bool
@@ -32,15 +32,15 @@ type VoterChurn struct {
 type quorumMember struct {
 	node      int32
 	directory [16]byte
-	votes     bool
+	isVoter   bool
 }
 
-// fewestVoters is the number of voters that one client means to keep.
-const fewestVoters = 2
+// minVoters is the number of voters that one client means to keep.
+const minVoters = 2
 
-// NewVoterChurn starts a client whose longest pause is every.
-func NewVoterChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, every time.Duration) *VoterChurn {
-	vc := &VoterChurn{k: k, cluster: c, every: every, turns: turns, rng: turns.Random(), Done: map[string]int64{}}
+// NewVoterChurn starts a client that pauses for up to maxPause between turns.
+func NewVoterChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *VoterChurn {
+	vc := &VoterChurn{k: k, cluster: c, maxPause: maxPause, turns: turns, rng: turns.Random(), Done: map[string]int64{}}
 	vc.scheduleTurn()
 	return vc
 }
@@ -51,38 +51,40 @@ func (vc *VoterChurn) Retire() { vc.retired = true }
 // Idle reports whether no request is in flight.
 func (vc *VoterChurn) Idle() bool { return vc.inFlight == 0 }
 
-func (vc *VoterChurn) scheduleTurn() { vc.turns.Schedule(kernel.Between(vc.rng, 0, vc.every), vc, 0) }
+func (vc *VoterChurn) scheduleTurn() {
+	vc.turns.Schedule(kernel.Between(vc.rng, 0, vc.maxPause), vc, 0)
+}
 
 // Happen implements kernel.Handler.
-func (vc *VoterChurn) Happen(kernel.What, uint64) {
+func (vc *VoterChurn) Happen(kernel.EventType, uint64) {
 	if vc.retired {
 		return
 	}
 	vc.rng = vc.turns.Begin()
 	if vc.rng.IntN(3) == 0 || len(vc.members) == 0 {
 		vc.turns.Describe("describe the quorum")
-		vc.describe()
+		vc.describeQuorum()
 	} else {
 		vc.turns.Describe("change the voters")
 		for range 1 + vc.rng.IntN(3) {
-			vc.change()
+			vc.changeRandomMember()
 		}
 	}
 	vc.scheduleTurn()
 }
 
-func (vc *VoterChurn) ask(node int, req kmsg.Request, answer kafka.Answer) {
+func (vc *VoterChurn) send(node int, req kmsg.Request, callback kafka.Callback) {
 	vc.inFlight++
-	vc.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
+	vc.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
 		vc.inFlight--
-		answer(resp, err)
+		callback(resp, err)
 	})
 }
 
-// describe refreshes the list of members.
-func (vc *VoterChurn) describe() {
-	vc.ask(vc.rng.IntN(vc.cluster.Nodes()), kafka.DescribeQuorum(), func(resp kmsg.Response, err error) {
-		voters, observers, ok := quorumOf(resp)
+// describeQuorum refreshes the list of members.
+func (vc *VoterChurn) describeQuorum() {
+	vc.send(vc.rng.IntN(vc.cluster.Nodes()), kafka.DescribeQuorumRequest(), func(resp kmsg.Response, err error) {
+		voters, observers, ok := decodeQuorum(resp)
 		if !ok {
 			return
 		}
@@ -96,29 +98,30 @@ func (vc *VoterChurn) describe() {
 	})
 }
 
-// change adds or removes a random member, and updates the client's own list as if that had succeeded.
-func (vc *VoterChurn) change() {
-	votes := 0
+// changeRandomMember adds or removes a random member, and updates the client's own list as if that had succeeded.
+func (vc *VoterChurn) changeRandomMember() {
+	voters := 0
 	for _, m := range vc.members {
-		if m.votes {
-			votes++
+		if m.isVoter {
+			voters++
 		}
 	}
 	m := &vc.members[vc.rng.IntN(len(vc.members))]
-	if m.votes && votes <= fewestVoters {
+	if m.isVoter && voters <= minVoters {
 		return
 	}
-	m.votes = !m.votes
-	vc.try(*m, 3)
+	m.isVoter = !m.isVoter
+	const maxAttempts = 3
+	vc.requestChange(*m, maxAttempts)
 }
 
-// try asks a random node to make m a voter or to remove it, as m.votes says. It makes at most times
-// attempts.
-func (vc *VoterChurn) try(m quorumMember, times int) {
-	what := "voter removed in haste"
+// requestChange asks a random node to make m a voter or to remove it, as m.isVoter says. It sends at most attempts
+// requests.
+func (vc *VoterChurn) requestChange(m quorumMember, attempts int) {
+	kind := "voter removed in haste"
 	var req kmsg.Request = &kmsg.RemoveRaftVoterRequest{VoterID: m.node, VoterDirectoryID: m.directory}
-	if m.votes {
-		what = "voter added in haste"
+	if m.isVoter {
+		kind = "voter added in haste"
 		add := kmsg.NewPtrAddRaftVoterRequest()
 		add.VoterID, add.VoterDirectoryID = m.node, m.directory
 		add.TimeoutMillis = int32(kernel.Between(vc.rng, 20*time.Millisecond, 2*time.Second).Milliseconds())
@@ -126,13 +129,13 @@ func (vc *VoterChurn) try(m quorumMember, times int) {
 		req = add
 	}
 	node := vc.rng.IntN(vc.cluster.Nodes())
-	vc.k.Trace.Event(vc.cluster.Name, what, uint64(m.node), uint64(node), 0)
-	vc.ask(node, req, func(resp kmsg.Response, err error) {
+	vc.k.Trace.Event(vc.cluster.Name, kind, uint64(m.node), uint64(node), 0)
+	vc.send(node, req, func(resp kmsg.Response, err error) {
 		switch {
-		case err == nil && voterCode(resp) == 0:
-			vc.Done[what]++
-		case times > 1 && !vc.retired && vc.rng.IntN(2) == 0:
-			vc.try(m, times-1)
+		case err == nil && voterChangeCode(resp) == 0:
+			vc.Done[kind]++
+		case attempts > 1 && !vc.retired && vc.rng.IntN(2) == 0:
+			vc.requestChange(m, attempts-1)
 		}
 	})
 }

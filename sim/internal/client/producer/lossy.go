@@ -21,23 +21,23 @@ import (
 type Lossy struct {
 	k       *kernel.Kernel
 	cluster *kafka.Cluster
-	watch   kafka.Watcher
+	watcher kafka.Watcher
 	cfg     kafka.Config
 	turns   *schedule.Turns
 	rng     *rand.Rand // of this turn
 	id      history.Client
 	topic   LossyTopic
 
-	values   uint64
-	next     []record.Offset // fetch offsets, by partition
-	failures []int           // consecutive failed writes, by partition
-	busy     bool
-	retired  bool
-	index    int32 // the only partition in use, or -1
+	nextValue     uint64
+	positions     []record.Offset // the next offset to fetch, by partition
+	failures      []int           // consecutive failed writes, by partition
+	busy          bool
+	retired       bool
+	onlyPartition int32 // -1 if the client uses all partitions
 
-	// Acked counts acknowledged batches by partition, and Forced the unclean elections that the
-	// client has caused.
-	Acked  []int64
+	// Acked counts the acknowledged batches, by partition.
+	Acked []int64
+	// Forced counts the unclean elections that the client has caused.
 	Forced int64
 }
 
@@ -46,8 +46,8 @@ type LossyTopic struct {
 	Name       string
 	Partitions int
 	// Force makes the client request an unclean election when a partition stays without a leader.
-	// Forcing is called before it does.
-	Force   bool
+	Force bool
+	// Forcing is called before each request for an unclean election.
 	Forcing func(history.Partition)
 }
 
@@ -58,9 +58,13 @@ const failuresBeforeElection = 6
 const uncleanElection = 1
 
 // NewLossy starts a client.
-func NewLossy(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, topic LossyTopic, watch kafka.Watcher, cfg kafka.Config) *Lossy {
-	l := &Lossy{k: k, cluster: c, id: id, watch: watch, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic, index: -1,
-		next: make([]record.Offset, topic.Partitions), failures: make([]int, topic.Partitions), Acked: make([]int64, topic.Partitions)}
+func NewLossy(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, topic LossyTopic, watcher kafka.Watcher, cfg kafka.Config) *Lossy {
+	l := &Lossy{
+		k: k, cluster: c, id: id, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic, onlyPartition: -1,
+		positions: make([]record.Offset, topic.Partitions),
+		failures:  make([]int, topic.Partitions),
+		Acked:     make([]int64, topic.Partitions),
+	}
 	l.scheduleTurn()
 	return l
 }
@@ -71,136 +75,143 @@ func (l *Lossy) Retire() { l.retired = true }
 // Idle reports whether no request is in flight.
 func (l *Lossy) Idle() bool { return !l.busy }
 
-// Restrict makes the client use one partition, or all if index is negative.
-func (l *Lossy) Restrict(index int32) { l.index = index }
+// RestrictToPartition makes the client use one partition, or all if index is negative.
+func (l *Lossy) RestrictToPartition(index int32) { l.onlyPartition = index }
 
 func (l *Lossy) scheduleTurn() {
-	l.turns.Schedule(kernel.Between(l.rng, 0, l.cfg.Think+20*time.Millisecond), l, 0)
+	l.turns.Schedule(kernel.Between(l.rng, 0, l.cfg.MaxPause+20*time.Millisecond), l, 0)
 }
 
 // Happen runs one turn, which writes to a partition, reads it or requests an election for it. It implements
 // kernel.Handler.
-func (l *Lossy) Happen(kernel.What, uint64) {
+func (l *Lossy) Happen(kernel.EventType, uint64) {
 	if l.retired {
 		return
 	}
 	l.rng = l.turns.Begin()
-	i := l.rng.IntN(l.topic.Partitions)
-	if l.index >= 0 {
-		i = int(l.index)
+	partition := l.rng.IntN(l.topic.Partitions)
+	if l.onlyPartition >= 0 {
+		partition = int(l.onlyPartition)
 	}
 	switch {
-	case l.topic.Force && l.failures[i] >= failuresBeforeElection:
-		l.failures[i] = 0
-		l.turns.Describe("unclean election for " + l.part(i).String())
-		l.Elect(int32(i))
+	case l.topic.Force && l.failures[partition] >= failuresBeforeElection:
+		l.failures[partition] = 0
+		l.turns.Describe("unclean election for " + l.partition(partition).String())
+		l.Elect(int32(partition))
 		l.scheduleTurn()
 	case l.rng.IntN(3) == 0:
-		l.read(i)
+		l.read(partition)
 	default:
-		l.write(i)
+		l.write(partition)
 	}
 }
 
-func (l *Lossy) part(i int) history.Partition {
-	return history.Partition{Topic: l.topic.Name, Index: int32(i)}
+func (l *Lossy) partition(partition int) history.Partition {
+	return history.Partition{Topic: l.topic.Name, Index: int32(partition)}
 }
 
-// answered ends a request to partition i and schedules the next turn. After an error that may mean a new
+// endRequest ends a request to a partition and schedules the next turn. After an error that may mean a new
 // leader, it forgets the cached one.
-func (l *Lossy) answered(i int, code int16, err error) {
+func (l *Lossy) endRequest(partition int, code int16, err error) {
 	l.busy = false
 	l.scheduleTurn()
 	if _, moved := kafka.Classify(code); moved || err != nil {
-		l.cluster.Moved(l.part(i))
+		l.cluster.InvalidateLeader(l.partition(partition))
 	}
 }
 
-// write produces one batch to partition i, without retries.
-func (l *Lossy) write(i int) {
-	l.turns.Describe("append to " + l.part(i).String())
+// write produces one batch to a partition, without retries.
+func (l *Lossy) write(partition int) {
+	l.turns.Describe("append to " + l.partition(partition).String())
 	b := record.NewBuilder()
 	for range 1 + l.rng.IntN(3) {
-		v := workloads.MakeValue(l.id, l.values)
-		l.values++
-		b.Append(l.cfg.Wall(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.rng.IntN(200)))
+		v := workloads.MakeValue(l.id, l.nextValue)
+		l.nextValue++
+		b.Append(l.cfg.WallClock(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.rng.IntN(200)))
 	}
 	batch := b.Build(record.Options{})
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = -1
 	req.TimeoutMillis = int32(l.cluster.Timeout / time.Millisecond / 2)
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = int32(i), batch
+	part.Partition, part.Records = int32(partition), batch
 	topic := kmsg.NewProduceRequestTopic()
 	topic.Topic = l.topic.Name
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
 	l.busy = true
-	l.cluster.AskLeader(l.part(i), nil, req, func(resp kmsg.Response, err error) {
+	l.cluster.SendToLeader(l.partition(partition), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.ProduceResponse)
 		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			l.answered(i, 0, err)
-			l.failures[i]++
+			l.endRequest(partition, 0, err)
+			l.failures[partition]++
 			return
 		}
 		got := r.Topics[0].Partitions[0]
-		l.answered(i, got.ErrorCode, nil)
-		if l.failures[i]++; got.ErrorCode == 0 {
-			l.watch.Acked(l.part(i), record.Offset(got.BaseOffset), batch)
-			l.failures[i] = 0
-			l.Acked[i]++
+		l.endRequest(partition, got.ErrorCode, nil)
+		l.failures[partition]++
+		if got.ErrorCode == 0 {
+			l.watcher.Acked(l.partition(partition), record.Offset(got.BaseOffset), batch)
+			l.failures[partition] = 0
+			l.Acked[partition]++
 		}
 	})
 }
 
 // read fetches the next batches, and starts over if the log was truncated.
-func (l *Lossy) read(i int) {
-	l.turns.Describe("read " + l.part(i).String())
+func (l *Lossy) read(partition int) {
+	l.turns.Describe("read " + l.partition(partition).String())
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID = -1
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = int32(l.rng.IntN(50)), 1, 1<<20, -1
+	req.MaxWaitMillis = int32(l.rng.IntN(50))
+	req.MinBytes, req.MaxBytes = 1, 1<<20
+	req.SessionEpoch = -1
 	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = int32(i), int64(l.next[i]), 1<<20, -1
+	part.Partition = int32(partition)
+	part.FetchOffset = int64(l.positions[partition])
+	part.PartitionMaxBytes = 1 << 20
+	part.CurrentLeaderEpoch = -1
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic = l.topic.Name
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
 	l.busy = true
-	l.cluster.AskLeader(l.part(i), nil, req, func(resp kmsg.Response, err error) {
+	l.cluster.SendToLeader(l.partition(partition), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.FetchResponse)
 		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			l.answered(i, 0, err)
+			l.endRequest(partition, 0, err)
 			return
 		}
 		got := r.Topics[0].Partitions[0]
-		l.answered(i, got.ErrorCode, nil)
+		l.endRequest(partition, got.ErrorCode, nil)
 		// Sometimes start over without a reason too, so that old records are checked again.
-		if got.ErrorCode == kafka.CodeOutOfRange || l.rng.IntN(20) == 0 {
-			l.next[i] = 0
+		if got.ErrorCode == kafka.CodeOffsetOutOfRange || l.rng.IntN(20) == 0 {
+			l.positions[partition] = 0
 			return
 		}
 		if got.ErrorCode == 0 {
-			l.consume(i, got.RecordBatches)
+			l.consume(partition, got.RecordBatches)
 		}
 	})
 }
 
 // consume checks that fetched batches continue at the fetch offset, reports them to the Watcher, and
 // advances the offset.
-func (l *Lossy) consume(i int, rest []byte) {
+func (l *Lossy) consume(partition int, rest []byte) {
 	for len(rest) > 0 {
 		b, after, err := record.Cut(rest)
-		if at := l.next[i]; err == nil && (b.NextOffset() <= at || b.BaseOffset() > at) {
+		if position := l.positions[partition]; err == nil && (b.NextOffset() <= position || b.BaseOffset() > position) {
 			err = kafka.ErrWrongBatch
 		}
-		if err == nil && !l.watch.Served(l.part(i), b) {
+		if err == nil && !l.watcher.Served(l.partition(partition), b) {
 			err = kafka.ErrWrongOffset
 		}
 		if err != nil {
-			l.watch.Spoiled(l.part(i), l.next[i], err.Error())
+			l.watcher.Spoiled(l.partition(partition), l.positions[partition], err.Error())
 			return
 		}
-		rest, l.next[i] = after, b.NextOffset()
+		rest = after
+		l.positions[partition] = b.NextOffset()
 	}
 }
 
@@ -209,7 +220,7 @@ func (l *Lossy) Elect(index int32) { l.ElectReplica(index, metadata.NoNode) }
 
 // ElectReplica requests the unclean election of a replica, or of any for NoNode.
 func (l *Lossy) ElectReplica(index int32, node metadata.NodeID) {
-	p := l.part(int(index))
+	p := l.partition(int(index))
 	l.topic.Forcing(p)
 	l.k.Trace.Event(l.cluster.Name, "forces an election", uint64(index), 0, 0)
 	topic := kmsg.NewElectLeadersRequestTopic()
@@ -221,9 +232,10 @@ func (l *Lossy) ElectReplica(index int32, node metadata.NodeID) {
 	if node != metadata.NoNode {
 		wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(node))
 	}
-	l.cluster.Ask(req, func(resp kmsg.Response, err error) {
+	l.cluster.Send(req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.ElectLeadersResponse)
-		if ok && r.ErrorCode == 0 && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].Partitions[0].ErrorCode == 0 {
+		hasResult := ok && r.ErrorCode == 0 && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1
+		if hasResult && r.Topics[0].Partitions[0].ErrorCode == 0 {
 			l.Forced++
 		}
 	})

@@ -20,9 +20,9 @@ import (
 
 // Schedule holds the plan of a run, and records the turns that all its clients take during the load.
 type Schedule struct {
-	k          *kernel.Kernel
-	since, end clock.Instant // of the load
-	plan       *plan.Plan
+	k                  *kernel.Kernel
+	loadStart, loadEnd clock.Instant
+	plan               *plan.Plan
 
 	// Taken lists the turns of the load in which a client acted. It also has each client's last turn even
 	// if that was idle, because the last turns determine the order in which the clients act after the load.
@@ -32,116 +32,126 @@ type Schedule struct {
 // New returns the schedule of a load that begins now.
 func New(k *kernel.Kernel, p *plan.Plan) *Schedule {
 	load := time.Duration(p.Config.DurationMillis) * time.Millisecond
-	return &Schedule{k: k, since: k.Now(), end: k.Now().Add(load), plan: p}
+	return &Schedule{k: k, loadStart: k.Now(), loadEnd: k.Now().Add(load), plan: p}
 }
 
-// Of returns the turns of a client.
-func (r *Schedule) Of(who string) *Turns {
-	t := &Turns{schedule: r, client: who}
-	for _, turn := range r.plan.Turns {
-		if turn.Client == who {
-			t.left = append(t.left, turn)
+// ForClient returns the turns of a client.
+func (s *Schedule) ForClient(client string) *Turns {
+	t := &Turns{schedule: s, client: client}
+	for _, turn := range s.plan.Turns {
+		if turn.Client == client {
+			t.planned = append(t.planned, turn)
 		}
 	}
 	return t
 }
 
-// Turn is the kernel event of a turn. A client numbers its other events from Turn+1.
-const Turn kernel.What = 0
+// TurnEvent is the kernel event of a turn. A client numbers its other events from TurnEvent+1.
+const TurnEvent kernel.EventType = 0
 
-// action is the description of a turn.
-type action string
+// description is the description of a turn.
+type description string
 
-func (d action) String() string { return string(d) }
+func (d description) String() string { return string(d) }
 
 // Turns are the turns of one client. Each has its own random stream, so removing one from a
 // plan does not change the others.
 type Turns struct {
-	schedule *Schedule
-	client   string
-	left     []plan.Turn   // planned and not taken yet
-	n        uint64        // number of the current turn, from 1; selects its random stream
-	at       time.Duration // its time since the start of the load
-	idle     bool          // Record has not been called for the client's latest entry in Schedule.Taken
-	over     bool          // the load has ended, and n has restarted
+	schedule    *Schedule
+	client      string
+	planned     []plan.Turn   // planned and not taken yet
+	number      uint64        // number of the current turn, from 1; selects its random stream
+	elapsed     time.Duration // its time since the start of the load
+	lastWasIdle bool          // Record has not been called for the client's latest entry in Schedule.Taken
+	loadEnded   bool          // a turn has begun after the load, so numbering has restarted
 }
 
-// Schedule sets the timer for the client's next turn, which calls to.Happen(Turn, arg). The turn normally
-// follows after pause. During the load, the client's next planned turn takes precedence. If a decided plan
-// has none left, the client waits for the end of the load. No turn that is scheduled during the load is
-// later than just after its end.
-func (t *Turns) Schedule(pause time.Duration, to kernel.Handler, arg uint64) {
-	r := t.schedule
-	at := r.k.Now().Add(pause)
-	if r.k.Now() <= r.end {
+// Schedule sets the timer for the client's next turn, which calls handler.Happen(TurnEvent, arg). The
+// turn normally follows after pause. During the load, the client's next planned turn takes precedence. If a
+// decided plan has none left, the client waits for the end of the load. No turn that is scheduled during the
+// load is later than just after its end.
+func (t *Turns) Schedule(pause time.Duration, handler kernel.Handler, arg uint64) {
+	s := t.schedule
+	at := s.k.Now().Add(pause)
+	if s.k.Now() <= s.loadEnd {
 		switch {
-		case len(t.left) > 0:
-			at = r.since.Add(t.left[0].At)
-		case r.plan.Decided:
+		case len(t.planned) > 0:
+			at = s.loadStart.Add(t.planned[0].At)
+		case s.plan.Decided:
 			at = clock.Never
 		}
-		at = min(at, r.end+1) // at the latest, just after the load
+		at = min(at, s.loadEnd+1) // at the latest, just after the load
 	}
-	r.k.At(at, to, Turn, arg)
+	s.k.At(at, handler, TurnEvent, arg)
 }
 
 // Begin starts a turn and returns its random stream. During the load it also adds the turn to
 // Schedule.Taken.
 func (t *Turns) Begin() *rand.Rand {
-	t.n, t.at = t.n+1, t.schedule.k.Now().Sub(t.schedule.since)
-	switch load := t.schedule.k.Now() <= t.schedule.end; {
-	case !load && !t.over:
+	now := t.schedule.k.Now()
+	t.number++
+	t.elapsed = now.Sub(t.schedule.loadStart)
+	duringLoad := now <= t.schedule.loadEnd
+	switch {
+	case !duringLoad && !t.loadEnded:
 		// Numbering restarts after the load, so that later streams do not depend on how many turns it had.
-		t.over, t.n = true, 1
-	case load && len(t.left) > 0:
+		t.loadEnded = true
+		t.number = 1
+	case duringLoad && len(t.planned) > 0:
 		// A planned turn keeps its recorded number, and with it its random stream.
-		t.n, t.at = t.left[0].N, t.left[0].At
-		t.left = t.left[1:]
+		t.number, t.elapsed = t.planned[0].N, t.planned[0].At
+		t.planned = t.planned[1:]
 	}
-	if !t.over {
-		t.take()
+	if !t.loadEnded {
+		t.appendTaken()
 	}
 	return t.Random()
 }
 
-// take adds the current turn to Schedule.Taken. It removes the client's previous turn if the client did
+// appendTaken adds the current turn to Schedule.Taken. It removes the client's previous turn if the client did
 // nothing in it. The new turn counts as idle until Record is called.
-func (t *Turns) take() {
-	taken := &t.schedule.Taken
-	for i := len(*taken) - 1; t.idle; i-- {
-		if (*taken)[i].Client == t.client {
-			*taken, t.idle = slices.Delete(*taken, i, i+1), false
+func (t *Turns) appendTaken() {
+	s := t.schedule
+	if t.lastWasIdle {
+		previous := len(s.Taken) - 1
+		for s.Taken[previous].Client != t.client {
+			previous--
 		}
+		s.Taken = slices.Delete(s.Taken, previous, previous+1)
 	}
-	*taken, t.idle = append(*taken, plan.Turn{Client: t.client, N: t.n, At: t.at}), true
+	s.Taken = append(s.Taken, plan.Turn{Client: t.client, N: t.number, At: t.elapsed})
+	t.lastWasIdle = true
 }
 
 // Random returns the random stream of the current turn.
 func (t *Turns) Random() *rand.Rand {
-	phase := loaded
-	if t.over {
-		phase = unloaded
+	phase := streamDuringLoad
+	if t.loadEnded {
+		phase = streamAfterLoad
 	}
-	return t.schedule.k.Stream(t.client, phase, t.n)
+	return t.schedule.k.Stream(t.client, phase, t.number)
 }
 
-// Between returns the random stream of a client's n-th action outside its turns.
-func (t *Turns) Between(n uint64) *rand.Rand { return t.schedule.k.Stream(t.client, between, n) }
+// RandomOutsideTurn returns the random stream of a client's n-th action outside its turns.
+func (t *Turns) RandomOutsideTurn(n uint64) *rand.Rand {
+	return t.schedule.k.Stream(t.client, streamOutsideTurn, n)
+}
 
 // The purposes of a client's random streams.
 const (
-	loaded   uint64 = iota // turns during the load
-	unloaded               // turns after the load
-	between                // actions outside turns
+	streamDuringLoad  uint64 = iota // turns during the load
+	streamAfterLoad                 // turns after the load
+	streamOutsideTurn               // actions outside turns
 )
 
 // Record notes what the client does in its turn. It must be called before any other client's
 // turn begins.
 func (t *Turns) Record(what fmt.Stringer) {
-	if !t.over {
-		t.schedule.Taken[len(t.schedule.Taken)-1].What, t.idle = what, false
+	if !t.loadEnded {
+		t.schedule.Taken[len(t.schedule.Taken)-1].What = what
+		t.lastWasIdle = false
 	}
 }
 
 // Describe is Record for a string.
-func (t *Turns) Describe(what string) { t.Record(action(what)) }
+func (t *Turns) Describe(what string) { t.Record(description(what)) }

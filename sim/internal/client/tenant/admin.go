@@ -26,42 +26,44 @@ type Admin struct {
 	// SharedResources allows ACLs on resources that other clients need too.
 	SharedResources bool
 
-	changed []aclState // every ACL that it has tried to create or delete
+	changedACLs []aclState // every ACL that it has tried to create or delete
 }
 
 // aclState is an ACL that the administrator has created or deleted.
 type aclState struct {
 	metadata.ACL
-	exists  bool // according to the latest request
-	inDoubt int  // requests that are in flight, or failed and may still take effect
+	exists         bool // according to the latest request
+	unacknowledged int  // requests that are in flight, or failed and may still take effect
 }
 
 // Happen sends one random change to a random node. It implements kernel.Handler.
-func (a *Admin) Happen(kernel.What, uint64) {
+func (a *Admin) Happen(kernel.EventType, uint64) {
 	if a.retired {
 		return
 	}
 	rng := a.Turns.Begin()
-	node, pause := rng.IntN(a.Conns.Nodes()), kernel.Between(rng, 0, 150*time.Millisecond)
-	switch dice := rng.IntN(10); {
-	case dice == 0:
-		a.ask(a, a.Conns, node, a.setCredential(rng), pause, func(kmsg.Response) {})
-	case dice < 3 && a.Quotas:
-		a.ask(a, a.Conns, node, a.setQuota(rng), pause, func(kmsg.Response) {})
+	node := rng.IntN(a.Conns.Nodes())
+	pause := kernel.Between(rng, 0, 150*time.Millisecond)
+	roll := rng.IntN(10)
+	switch {
+	case roll == 0:
+		a.send(a, a.Conns, node, a.setCredential(rng), pause, func(kmsg.Response) {})
+	case roll < 3 && a.Quotas:
+		a.send(a, a.Conns, node, a.setQuota(rng), pause, func(kmsg.Response) {})
 	default:
-		req, acknowledged := a.changeACL(rng)
-		a.ask(a, a.Conns, node, req, pause, func(resp kmsg.Response) {
-			if resp != nil && len(kafka.Errors(resp)) == 0 {
-				acknowledged()
+		req, onAcknowledged := a.changeACL(rng)
+		a.send(a, a.Conns, node, req, pause, func(resp kmsg.Response) {
+			if resp != nil && len(kafka.ErrorCodes(resp)) == 0 {
+				onAcknowledged()
 			}
 		})
 	}
 }
 
-// Lost describes an acknowledged change that a set of ACLs lacks, or returns "".
-func (a *Admin) Lost(acls metadata.ACLSet) string {
-	for _, s := range a.changed {
-		if s.inDoubt == 0 && acls.Contains(s.ACL) != s.exists {
+// DescribeLostChange describes an acknowledged change that a set of ACLs lacks, or returns "".
+func (a *Admin) DescribeLostChange(acls metadata.ACLSet) string {
+	for _, s := range a.changedACLs {
+		if s.unacknowledged == 0 && acls.Contains(s.ACL) != s.exists {
 			return fmt.Sprint(&metadata.ACLChange{ACL: s.ACL, Remove: !s.exists})
 		}
 	}
@@ -70,26 +72,32 @@ func (a *Admin) Lost(acls metadata.ACLSet) string {
 
 // changeACL returns a request that creates a random ACL or deletes an existing one, and a function to
 // call if the request succeeds.
-func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, acknowledged func()) {
-	acl, create := a.drawACL(rng), true
+func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, onAcknowledged func()) {
+	acl := a.drawACL(rng)
+	create := true
 	// The first ACL allows everything on the tenants' topics. Most runs are too short for random ACLs to
 	// grant useful access.
-	if len(a.changed) == 0 {
-		acl.ResourcePattern = metadata.ResourcePattern{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypePrefixed, Name: Names[0]}
-		acl.Principal, acl.Host, acl.Operation, acl.Permission = "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
+	if len(a.changedACLs) == 0 {
+		acl.ResourcePattern = metadata.ResourcePattern{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypePrefixed, Name: ResourceNames[0]}
+		acl.Principal, acl.Host = "User:*", "*"
+		acl.Operation, acl.Permission = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
 	}
-	existing := slices.DeleteFunc(slices.Clone(a.changed), func(s aclState) bool { return !s.exists })
+	existing := slices.DeleteFunc(slices.Clone(a.changedACLs), func(s aclState) bool { return !s.exists })
 	// The more ACLs exist, the likelier a deletion is. With 12 it is certain.
 	if i := rng.IntN(12); i < len(existing) {
-		acl, create = existing[i].ACL, false
+		acl = existing[i].ACL
+		create = false
 	}
-	i := slices.IndexFunc(a.changed, func(s aclState) bool { return s.ACL == acl })
+
+	i := slices.IndexFunc(a.changedACLs, func(s aclState) bool { return s.ACL == acl })
 	if i < 0 {
-		i, a.changed = len(a.changed), append(a.changed, aclState{ACL: acl})
+		i = len(a.changedACLs)
+		a.changedACLs = append(a.changedACLs, aclState{ACL: acl})
 	}
-	a.changed[i].exists = create
-	a.changed[i].inDoubt++
-	acknowledged = func() { a.changed[i].inDoubt-- }
+	a.changedACLs[i].exists = create
+	a.changedACLs[i].unacknowledged++
+	onAcknowledged = func() { a.changedACLs[i].unacknowledged-- }
+
 	if create {
 		creation := kmsg.CreateACLsRequestCreation{
 			ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
@@ -103,12 +111,12 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, acknowledged func()
 			creation.Operation, creation.PermissionType = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
 			creations = append(creations, creation)
 		}
-		return &kmsg.CreateACLsRequest{Creations: creations}, acknowledged
+		return &kmsg.CreateACLsRequest{Creations: creations}, onAcknowledged
 	}
 	return &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
 		ResourceType: acl.Resource, ResourceName: &acl.Name, ResourcePatternType: acl.Pattern,
 		Principal: &acl.Principal, Host: &acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
-	}}}, acknowledged
+	}}}, onAcknowledged
 }
 
 // drawACL returns a random ACL for one tenant on the tenants' topics or groups. Repeated arguments of pick
@@ -116,13 +124,19 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, acknowledged func()
 // from Read on are Read, Write, Create, Delete, Alter and Describe. With SharedResources the ACL may also be
 // for all users, for all names or for the cluster.
 func (a *Admin) drawACL(rng *rand.Rand) metadata.ACL {
-	const literal, prefixed, all = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed, kmsg.ACLOperationAll
+	const (
+		literal  = kmsg.ACLResourcePatternTypeLiteral
+		prefixed = kmsg.ACLResourcePatternTypePrefixed
+		all      = kmsg.ACLOperationAll
+	)
 	acl := metadata.ACL{
 		ResourcePattern: metadata.ResourcePattern{
 			Resource: pick(rng, kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup),
-			Pattern:  pick(rng, literal, prefixed, prefixed), Name: pick(rng, Names...),
+			Pattern:  pick(rng, literal, prefixed, prefixed),
+			Name:     pick(rng, ResourceNames...),
 		},
-		Principal: "User:" + User(rng.IntN(a.Tenants)), Host: pick(rng, "*", "*", "*", "client", "elsewhere"),
+		Principal:  "User:" + User(rng.IntN(a.Tenants)),
+		Host:       pick(rng, "*", "*", "*", "client", "elsewhere"),
 		Operation:  pick(rng, all, all, all, kmsg.ACLOperationRead, kmsg.ACLOperationRead+kmsg.ACLOperation(rng.IntN(6))),
 		Permission: kmsg.ACLPermissionTypeAllow,
 	}
@@ -147,9 +161,9 @@ func (a *Admin) setQuota(rng *rand.Rand) kmsg.Request {
 	type entity = []kmsg.AlterClientQuotasRequestEntryEntity
 	type op = kmsg.AlterClientQuotasRequestEntryOp
 	i := rng.IntN(a.Tenants)
-	user, id := new(User(i)), new(ClientID(i))
+	user, clientID := new(User(i)), new(ClientID(i))
 	return &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
-		Entity: pick(rng, entity{{Type: "user", Name: user}}, entity{{Type: "client-id", Name: id}}, entity{{Type: "user", Name: user}, {Type: "client-id"}}),
+		Entity: pick(rng, entity{{Type: "user", Name: user}}, entity{{Type: "client-id", Name: clientID}}, entity{{Type: "user", Name: user}, {Type: "client-id"}}),
 		Ops: []op{
 			{Key: "producer_byte_rate", Value: pick(rng, 500.0, 1500), Remove: rng.IntN(4) == 0},
 			{Key: "consumer_byte_rate", Value: pick(rng, 300.0, 1000), Remove: rng.IntN(4) == 0},
@@ -161,7 +175,8 @@ func (a *Admin) setQuota(rng *rand.Rand) kmsg.Request {
 
 // setCredential returns a request that changes or deletes a tenant's password.
 func (a *Admin) setCredential(rng *rand.Rand) kmsg.Request {
-	user, password := User(rng.IntN(a.Tenants)), byte(rng.Uint32())
+	user := User(rng.IntN(a.Tenants))
+	password := byte(rng.Uint32())
 	if rng.IntN(5) == 0 {
 		return &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: int8(metadata.SCRAMSHA256)}}}
 	}

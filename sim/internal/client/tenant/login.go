@@ -31,14 +31,21 @@ func saltedPassword(password byte) []byte { return bytes.Repeat([]byte{password}
 // drawLogin returns a login that may be valid, wrong, outdated or meant for nodes.
 func (t *Tenant) drawLogin(rng *rand.Rand) kafka.Login {
 	mechanism, secret := Plain, Password
-	switch dice, known := rng.IntN(16), t.Passwords[t.user]; {
-	case dice == 0:
+	roll := rng.IntN(16)
+	passwords := t.Passwords[t.user]
+	switch {
+	case roll == 0:
 		secret = pick(rng, "wrong", NodePassword, NodePassword)
-	case dice < 4:
+	case roll < 4:
 		mechanism, secret = OAuth, fmt.Sprint(100+rng.IntN(2000), "ms")
-	case dice < 10 && len(known) > 0:
-		age := min(pick(rng, 0, 0, 0, 1, 2), len(known)-1)
-		mechanism, secret = SCRAM, string(saltedPassword(known[len(known)-1-age]))
+	case roll < 10 && len(passwords) > 0:
+		age := min(pick(rng, 0, 0, 0, 1, 2), len(passwords)-1)
+		mechanism, secret = SCRAM, string(saltedPassword(passwords[len(passwords)-1-age]))
 	}
-	return kafka.Login{Mechanism: mechanism, Message: []byte(t.user + "\x00" + secret), BeforeVersions: rng.IntN(3) == 0, Renews: rng.IntN(4) > 0}
+	return kafka.Login{
+		Mechanism:         mechanism,
+		Message:           []byte(t.user + "\x00" + secret),
+		BeforeAPIVersions: rng.IntN(3) == 0,
+		Reauthenticates:   rng.IntN(4) > 0,
+	}
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Names are those of the tenants' topics and groups. One is a prefix of the other.
-var Names = []string{"tenant-a", "tenant-ab"}
+// ResourceNames are those of the tenants' topics and groups. One is a prefix of the other.
+var ResourceNames = []string{"tenant-a", "tenant-ab"}
 
 // The client numbers (see kafka.NewCluster) of tenant 0, for its connections to the client listeners and to
 // the peer listeners. Tenant i adds i.
@@ -36,15 +36,15 @@ func User(i int) string { return fmt.Sprintf("tenant%d", i) }
 // ClientID returns the client id of a tenant.
 func ClientID(i int) string { return fmt.Sprintf("sim-%d", FirstConnection+i) }
 
-var effectPattern = regexp.MustCompile(`effect-[0-9a-f]{12}`)
+var labelPattern = regexp.MustCompile(`effect-[0-9a-f]{12}`)
 
-// newEffect returns a unique label to put in a write, by which a checker can tell whether the write took
+// newLabel returns a unique label to put in a write, by which a checker can tell whether the write took
 // effect.
-func newEffect(rng *rand.Rand) string { return fmt.Sprintf("effect-%012x", rng.Uint64()>>16) }
+func newLabel(rng *rand.Rand) string { return fmt.Sprintf("effect-%012x", rng.Uint64()>>16) }
 
-// Effects returns the labels in some data. Tenants put a unique one in everything they write.
-func Effects(data []byte) (labels []string) {
-	for _, label := range effectPattern.FindAll(data, -1) {
+// FindLabels returns the labels in some data. Tenants put a unique one in everything they write.
+func FindLabels(data []byte) (labels []string) {
+	for _, label := range labelPattern.FindAll(data, -1) {
 		labels = append(labels, string(label))
 	}
 	return labels
@@ -67,12 +67,12 @@ func (c *Client) Retire() { c.retired = true }
 // Idle reports whether no request is in flight.
 func (c *Client) Idle() bool { return !c.busy }
 
-// ask sends a request to a node and passes the response to done, or nil if there is none. It then schedules
+// send sends a request to a node and passes the response to done, or nil if there is none. It then schedules
 // the next turn of self, the embedding client, after pause.
-func (c *Client) ask(self kernel.Handler, conns *kafka.Cluster, node int, req kmsg.Request, pause time.Duration, done func(kmsg.Response)) {
+func (c *Client) send(self kernel.Handler, conns *kafka.Cluster, node int, req kmsg.Request, pause time.Duration, done func(kmsg.Response)) {
 	c.Turns.Describe(fmt.Sprintf("%s at n%d", kmsg.NameForKey(req.Key()), node+1))
 	c.busy = true
-	conns.AskNode(node, req, func(resp kmsg.Response, _ error) {
+	conns.SendToNode(node, req, func(resp kmsg.Response, _ error) {
 		c.busy = false
 		done(resp)
 		c.Turns.Schedule(pause, self, 0)
@@ -95,80 +95,89 @@ type Tenant struct {
 // fetchSession is an incremental fetch session (KIP-227) for partition 0 of one topic. An id of 0 means that
 // there is no session yet.
 type fetchSession struct {
-	topic     string
-	node      int
-	id, epoch int32
-	offset    int64
-	moved     bool // offset has changed, so the next request must name the partition
+	topic         string
+	node          int
+	id, epoch     int32
+	offset        int64
+	offsetChanged bool // offset has changed, so the next request must name the partition
 }
 
 // Start begins the turns of the i-th tenant.
 func (t *Tenant) Start(i int) {
 	t.user = User(i)
-	t.Conns.Unchecked()
+	t.Conns.DisableChecks()
 	t.Conns.Authenticate(simnet.SASLPort, t.drawLogin)
-	t.Controller.Unchecked()
+	t.Controller.DisableChecks()
 	t.Controller.FailFast()
 	t.Controller.Authenticate(simnet.ControllerPort, t.drawLogin)
 	// Fetch sessions need version 7. Odd tenants replace the range with the versions that use topic ids.
-	if t.Conns.Require(kmsg.Fetch, 7, 12); i%2 == 1 {
+	t.Conns.Require(kmsg.Fetch, 7, 12)
+	if i%2 == 1 {
 		t.Conns.Require(kmsg.Fetch, 13, 17)
 	}
 	// The tenant may not be allowed to look the topic ids up, so they are put in its cache.
-	for _, name := range Names {
+	for _, name := range ResourceNames {
 		topic, _ := t.Image().Topic(name)
-		t.Conns.LearnIDs(&kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{Topic: &name, TopicID: topic.ID}}})
+		t.Conns.CacheTopicIDs(&kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{Topic: &name, TopicID: topic.ID}}})
 	}
 	t.Turns.Schedule(0, t, 0)
 }
 
 // Happen sends one random request: a produce, a fetch, an offset commit, a topic creation or deletion,
 // or another. It implements kernel.Handler.
-func (t *Tenant) Happen(kernel.What, uint64) {
+func (t *Tenant) Happen(kernel.EventType, uint64) {
 	if t.retired {
 		return
 	}
 	rng := t.Turns.Begin()
-	name, node := pick(rng, Names...), rng.IntN(t.Conns.Nodes())
+	name := pick(rng, ResourceNames...)
+	node := rng.IntN(t.Conns.Nodes())
 	var req kmsg.Request
 	conns := t.Conns
-	switch dice := rng.IntN(16); {
-	case dice < 5:
-		req, node = t.produce(rng), t.leader(name, "", node)
-	case dice < 10:
+	roll := rng.IntN(16)
+	switch {
+	case roll < 5:
+		req = t.produceRequest(rng)
+		node = t.leaderIndex(name, "", node)
+	case roll < 10:
 		if t.session.id == 0 || rng.IntN(8) == 0 {
-			t.session = fetchSession{topic: name, node: t.leader(name, "", node), moved: true}
+			t.session = fetchSession{topic: name, node: t.leaderIndex(name, "", node), offsetChanged: true}
 		}
-		req, node = t.session.request(), t.session.node
-	case dice < 12:
-		req, node = commit(name, rng), t.leader(metadata.ConsumerOffsets, name, node)
+		req = t.session.request()
+		node = t.session.node
+	case roll < 12:
+		req = offsetCommitRequest(name, rng)
+		node = t.leaderIndex(metadata.ConsumerOffsets, name, node)
 		// If __consumer_offsets does not exist yet, FindCoordinator makes the cluster create it. That is
 		// avoided on a single node, where it would get 50 partitions.
 		if _, ok := t.Image().Topic(metadata.ConsumerOffsets); !ok && t.Conns.Nodes() > 1 {
 			req = &kmsg.FindCoordinatorRequest{CoordinatorKey: name, CoordinatorKeys: []string{name}}
 		}
-	case dice < 14:
-		if req = t.createOrDelete(name, rng); t.Conns.Nodes() > 1 && rng.IntN(2) == 0 {
+	case roll < 14:
+		req = t.createOrDeleteRequest(name, rng)
+		if t.Conns.Nodes() > 1 && rng.IntN(2) == 0 {
 			conns = t.Controller
 		}
 	default:
 		grant := kmsg.CreateACLsRequestCreation{
-			ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: newEffect(rng), ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+			ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: newLabel(rng), ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 			Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeAllow,
 		}
-		req = pick[kmsg.Request](rng, kmsg.NewPtrMetadataRequest(), kafka.ListOffset(history.Partition{Topic: name}, kafka.Latest, -1),
+		req = pick[kmsg.Request](rng, kmsg.NewPtrMetadataRequest(), kafka.ListOffsetsRequest(history.Partition{Topic: name}, kafka.LatestTimestamp, -1),
 			&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{grant}})
 	}
-	t.ask(t, conns, node, req, kernel.Between(rng, 0, 60*time.Millisecond), func(resp kmsg.Response) {
+
+	pause := kernel.Between(rng, 0, 60*time.Millisecond)
+	t.send(t, conns, node, req, pause, func(resp kmsg.Response) {
 		if req.Key() == kmsg.Fetch.Int16() {
 			t.session.advance(resp)
 		}
 	})
 }
 
-// leader returns the index of the node that leads a partition of the named topic, or fallback if there is
+// leaderIndex returns the index of the node that leads a partition of the named topic, or fallback if there is
 // none. key selects the partition as a group id does in __consumer_offsets; "" selects partition 0.
-func (t *Tenant) leader(name, key string, fallback int) int {
+func (t *Tenant) leaderIndex(name, key string, fallback int) int {
 	if topic, ok := t.Image().Topic(name); ok {
 		if p, _ := t.Image().Partition(topic.ID, metadata.GroupPartition(key, topic.Partitions)); p.Leader != metadata.NoNode {
 			return int(p.Leader) - 1
@@ -177,37 +186,37 @@ func (t *Tenant) leader(name, key string, fallback int) int {
 	return fallback
 }
 
-// produce returns a request that appends one labelled record to each of the tenants' topics.
-func (t *Tenant) produce(rng *rand.Rand) kmsg.Request {
+// produceRequest returns a request that appends one labelled record to each of the tenants' topics.
+func (t *Tenant) produceRequest(rng *rand.Rand) kmsg.Request {
 	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 500}
-	for _, name := range Names {
+	for _, name := range ResourceNames {
 		b := record.NewBuilder()
-		b.Append(t.Wall(), []byte(newEffect(rng)), make([]byte, rng.IntN(200)))
+		b.Append(t.WallClock(), []byte(newLabel(rng)), make([]byte, rng.IntN(200)))
 		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build(record.Options{})}}})
 	}
 	return req
 }
 
-// commit returns a request that commits offset 0 of each of the tenants' topics, with a label as metadata.
-func commit(group string, rng *rand.Rand) kmsg.Request {
+// offsetCommitRequest returns a request that commits offset 0 of each of the tenants' topics, with a label as metadata.
+func offsetCommitRequest(group string, rng *rand.Rand) kmsg.Request {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = group
-	for _, name := range Names {
-		offsets := []kmsg.OffsetCommitRequestTopicPartition{{LeaderEpoch: -1, Metadata: new(newEffect(rng))}}
+	for _, name := range ResourceNames {
+		offsets := []kmsg.OffsetCommitRequestTopicPartition{{LeaderEpoch: -1, Metadata: new(newLabel(rng))}}
 		req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name, Partitions: offsets})
 	}
 	return req
 }
 
-// createOrDelete deletes a topic that a tenant has created, or creates one if there is none.
-func (t *Tenant) createOrDelete(prefix string, rng *rand.Rand) kmsg.Request {
+// createOrDeleteRequest deletes a topic that a tenant has created, or creates one if there is none.
+func (t *Tenant) createOrDeleteRequest(prefix string, rng *rand.Rand) kmsg.Request {
 	for topic := range t.Image().Topics() {
 		if strings.HasPrefix(topic.Name, prefix+".") {
 			return &kmsg.DeleteTopicsRequest{TimeoutMillis: 500, TopicNames: []string{topic.Name}, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: topic.ID}}}
 		}
 	}
 	topic := t.Topic
-	topic.Name = prefix + "." + newEffect(rng)
+	topic.Name = prefix + "." + newLabel(rng)
 	req := topic.Request()
 	req.TimeoutMillis = 500
 	return req
@@ -215,8 +224,10 @@ func (t *Tenant) createOrDelete(prefix string, rng *rand.Rand) kmsg.Request {
 
 func (s *fetchSession) request() kmsg.Request {
 	req := kmsg.NewPtrFetchRequest()
-	req.MinBytes, req.MaxWaitMillis, req.SessionID, req.SessionEpoch = 1, 150, s.id, s.epoch
-	if s.moved {
+	req.MinBytes = 1
+	req.MaxWaitMillis = 150
+	req.SessionID, req.SessionEpoch = s.id, s.epoch
+	if s.offsetChanged {
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.FetchOffset, p.PartitionMaxBytes = s.offset, 1000
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
@@ -232,10 +243,13 @@ func (s *fetchSession) advance(r kmsg.Response) {
 		s.id = 0
 		return
 	}
-	s.id, s.epoch, s.moved = resp.SessionID, s.epoch+1, false
+	s.id = resp.SessionID
+	s.epoch++
+	s.offsetChanged = false
 	for _, t := range resp.Topics {
 		if end := t.Partitions[0].HighWatermark; end > s.offset {
-			s.offset, s.moved = end, true
+			s.offset = end
+			s.offsetChanged = true
 		}
 	}
 }

@@ -30,14 +30,14 @@ type Workload struct {
 	Ledger *transactions.Ledger
 	// Processors read Inputs and write Outputs. Writers write to both.
 	Inputs, Outputs []history.Partition
-	// Scratch is a topic that is deleted and created again while transactions include it.
-	Scratch kafka.NewTopic
+	// ScratchTopic is a topic that is deleted and created again while transactions include it.
+	ScratchTopic kafka.NewTopic
 	// Connect returns new connections, and Turns the turns of a client.
 	Connect func() *kafka.Cluster
 	Turns   func(name string) *schedule.Turns
 	Count   func(event string)
-	// StaleReads reports whether clocks were too wrong for leases to hold.
-	StaleReads func() bool
+	// MayReadStale reports whether clocks were too wrong for leases to hold.
+	MayReadStale func() bool
 
 	// TransactionTimeout is the producers' transaction.timeout.ms.
 	TransactionTimeout time.Duration
@@ -58,10 +58,10 @@ type Client struct {
 	act      func()     // starts the operation of a turn
 	maxPause time.Duration
 
-	outstanding int  // requests and timers of the turn
-	late        int  // delayed copies of requests (see LatePercent), which may outlive their turn
-	inDoubt     bool // a request without a response may still arrive
-	retired     bool
+	outstanding   int  // requests and timers of the turn
+	lateRequests  int  // delayed copies of requests (see LatePercent), which may outlive their turn
+	mayArriveLate bool // a request without a response may still arrive
+	retired       bool
 }
 
 func (w *Workload) newClient(name string, maxPause time.Duration) *Client {
@@ -77,13 +77,14 @@ func (c *Client) Retire() { c.retired = true }
 func (c *Client) Retired() bool { return c.retired }
 
 // Idle reports whether nothing is in flight.
-func (c *Client) Idle() bool { return c.outstanding+c.late == 0 }
+func (c *Client) Idle() bool { return c.outstanding+c.lateRequests == 0 }
 
 // Happen starts a turn. The call of act counts as outstanding itself, so that resume ends the turn even if
 // act sends nothing. It implements kernel.Handler.
-func (c *Client) Happen(kernel.What, uint64) {
+func (c *Client) Happen(kernel.EventType, uint64) {
 	if !c.retired {
-		c.rng, c.outstanding = c.turns.Begin(), 1
+		c.rng = c.turns.Begin()
+		c.outstanding = 1
 		c.resume(c.act)
 	}
 }
@@ -94,7 +95,8 @@ func (c *Client) resume(next func()) {
 	if !c.retired {
 		next()
 	}
-	if c.outstanding--; c.outstanding == 0 {
+	c.outstanding--
+	if c.outstanding == 0 {
 		c.turns.Schedule(kernel.Between(c.rng, 0, c.maxPause), c, 0)
 	}
 }
@@ -103,18 +105,19 @@ func (c *Client) resume(next func()) {
 type timer func()
 
 // Happen implements kernel.Handler.
-func (t timer) Happen(kernel.What, uint64) { t() }
+func (t timer) Happen(kernel.EventType, uint64) { t() }
 
 // sleep calls next after a random time.
 func (c *Client) sleep(atMost time.Duration, next func()) {
 	c.outstanding++
-	c.Kernel.After(kernel.Between(c.rng, 0, atMost), timer(func() { c.resume(next) }), 0, 0)
+	delay := kernel.Between(c.rng, 0, atMost)
+	c.Kernel.After(delay, timer(func() { c.resume(next) }), 0, 0)
 }
 
 func pick[T any](rng *rand.Rand, list []T) T { return list[rng.IntN(len(list))] }
 
-// A request sends a new copy of one message whenever it is called.
-type request func(*kafka.Cluster, kafka.Answer)
+// A sendFunc sends a new copy of one message whenever it is called.
+type sendFunc func(*kafka.Cluster, kafka.Callback)
 
 // noResponse is the error code of a request that got no response. Kafka's own codes start at -1.
 const noResponse = -2
@@ -124,25 +127,36 @@ func errorCode(resp kmsg.Response) int16 {
 	if resp == nil {
 		return noResponse
 	}
-	return append(kafka.Errors(resp), 0)[0]
+	if codes := kafka.ErrorCodes(resp); len(codes) > 0 {
+		return codes[0]
+	}
+	return 0
 }
 
-func retriable(code int16) bool {
-	return code == noResponse || code == kerr.ConcurrentTransactions.Code || code == kerr.OperationNotAttempted.Code || kerr.IsRetriable(kerr.ErrorForCode(code))
+func isRetriable(code int16) bool {
+	switch code {
+	case noResponse, kerr.ConcurrentTransactions.Code, kerr.OperationNotAttempted.Code:
+		return true
+	}
+	return kerr.IsRetriable(kerr.ErrorForCode(code))
 }
 
 // maxAttempts is low, so that clients also give up requests that may yet succeed.
 const maxAttempts = 6
 
-// call sends a request up to attempts times, with a growing backoff, until its result is not retriable. done
+// sendWithRetries sends a request up to attempts times, with a growing backoff, until its result is not retriable. done
 // gets the last response, which may be nil, and its error code.
-func (c *Client) call(send request, attempts int, done func(resp kmsg.Response, code int16)) {
+func (c *Client) sendWithRetries(send sendFunc, attempts int, done func(resp kmsg.Response, code int16)) {
 	c.outstanding++
 	send(c.conns, func(resp kmsg.Response, err error) {
-		c.inDoubt = c.inDoubt || err != nil && !errors.Is(err, kafka.ErrNotSent)
+		if err != nil && !errors.Is(err, kafka.ErrNotSent) {
+			c.mayArriveLate = true
+		}
 		c.resume(func() {
-			if code := errorCode(resp); attempts > 1 && retriable(code) {
-				c.sleep(400*time.Millisecond/time.Duration(attempts), func() { c.call(send, attempts-1, done) })
+			code := errorCode(resp)
+			if attempts > 1 && isRetriable(code) {
+				maxBackoff := 400 * time.Millisecond / time.Duration(attempts)
+				c.sleep(maxBackoff, func() { c.sendWithRetries(send, attempts-1, done) })
 			} else {
 				done(resp, code)
 			}
@@ -150,7 +164,7 @@ func (c *Client) call(send request, attempts int, done func(resp kmsg.Response, 
 	})
 }
 
-func ignore(kmsg.Response, int16) {}
+func ignoreResponse(kmsg.Response, int16) {}
 
 // message is a pointer to a request struct. toLeader and toCoordinator take the struct by value and send a
 // new copy for each attempt, because a connection sets the version of the request that it sends.
@@ -161,26 +175,26 @@ type message[T any] interface {
 
 // toLeader returns a request that goes to the leader of p, and looks the leader up again after a
 // retriable error.
-func toLeader[T any, P message[T]](p history.Partition, req T) request {
-	return func(conns *kafka.Cluster, answer kafka.Answer) {
-		conns.AskLeader(p, nil, P(new(req)), func(resp kmsg.Response, err error) {
-			if retriable(errorCode(resp)) {
-				conns.Moved(p)
+func toLeader[T any, P message[T]](p history.Partition, req T) sendFunc {
+	return func(conns *kafka.Cluster, callback kafka.Callback) {
+		conns.SendToLeader(p, nil, P(new(req)), func(resp kmsg.Response, err error) {
+			if isRetriable(errorCode(resp)) {
+				conns.InvalidateLeader(p)
 			}
-			answer(resp, err)
+			callback(resp, err)
 		})
 	}
 }
 
 // toCoordinator returns a request that goes to the coordinator of key, and looks it up again if it has
 // moved.
-func toCoordinator[T any, P message[T]](key kafka.CoordinatorKey, req T) request {
-	return func(conns *kafka.Cluster, answer kafka.Answer) {
-		conns.AskCoordinatorOf(key, P(new(req)), func(resp kmsg.Response, err error) {
+func toCoordinator[T any, P message[T]](key kafka.CoordinatorKey, req T) sendFunc {
+	return func(conns *kafka.Cluster, callback kafka.Callback) {
+		conns.SendToCoordinatorOf(key, P(new(req)), func(resp kmsg.Response, err error) {
 			if code := errorCode(resp); code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
-				conns.ForgetCoordinatorOf(key)
+				conns.InvalidateCoordinatorOf(key)
 			}
-			answer(resp, err)
+			callback(resp, err)
 		})
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// leader is passed to fetch in place of a node index, to read from the partition's current leader.
-const leader = -1
+// currentLeader is passed to fetch in place of a node index, to read from the partition's current leader.
+const currentLeader = -1
 
 // StartConsumer starts a read_committed consumer of leaders and followers. It seeks to any
 // offset, also into a transaction, and favours the end of the log. It also watches the
@@ -21,7 +21,8 @@ const leader = -1
 func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 	c := w.newClient("txn-consumer", maxPause)
 	c.act = func() {
-		p, node := pick(c.rng, w.Partitions()), leader
+		p := pick(c.rng, w.Partitions())
+		node := currentLeader
 		c.turns.Describe("read committed records of " + p.String())
 		if c.rng.IntN(2) == 0 {
 			node = c.rng.IntN(c.conns.Nodes())
@@ -30,27 +31,31 @@ func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 			c.fetchStableOffset(p, func(record.Offset) {})
 		}
 		if c.rng.IntN(5) == 0 {
-			c.listOffset(p, kafka.Latest, func(record.Offset) {})
+			c.listOffset(p, kafka.LatestTimestamp, func(record.Offset) {})
 			return
 		}
 		// Start up to 255 offsets before the last stable offset, usually close to it.
-		from := max(0, w.Ledger.LastStable(p)-record.Offset(c.rng.IntN(1<<c.rng.IntN(9))))
-		c.fetch(p, node, from, 64<<c.rng.IntN(8), func([]record.Offset, record.Offset) {})
+		lastStable := w.Ledger.LastStable(p)
+		window := 1 << c.rng.IntN(9)
+		from := max(0, lastStable-record.Offset(c.rng.IntN(window)))
+		maxBytes := int32(64) << c.rng.IntN(8)
+		c.fetch(p, node, from, maxBytes, func([]record.Offset, record.Offset) {})
 	}
 	return c
 }
 
-// Scan starts a consumer that reads every partition to its last stable offset, and then retires.
-func (w *Workload) Scan() *Client {
-	c, left := w.newClient("txn-scanner", 10*time.Millisecond), w.Partitions()
+// StartScanner starts a consumer that reads every partition to its last stable offset, and then retires.
+func (w *Workload) StartScanner() *Client {
+	c := w.newClient("txn-scanner", 10*time.Millisecond)
+	remaining := w.Partitions()
 	var read func(from, end record.Offset)
 	read = func(from, end record.Offset) {
 		if from >= end {
-			left = left[1:]
-			c.retired = len(left) == 0
+			remaining = remaining[1:]
+			c.retired = len(remaining) == 0
 			return
 		}
-		c.fetch(left[0], leader, from, 1<<20, func(_ []record.Offset, next record.Offset) {
+		c.fetch(remaining[0], currentLeader, from, 1<<20, func(_ []record.Offset, next record.Offset) {
 			if next > from {
 				read(next, end)
 			}
@@ -58,8 +63,8 @@ func (w *Workload) Scan() *Client {
 	}
 	// Each turn reads the first remaining partition. After a failure, the next turn starts it again.
 	c.act = func() {
-		c.listOffset(left[0], kafka.Latest, func(end record.Offset) {
-			c.listOffset(left[0], kafka.Earliest, func(start record.Offset) { read(start, end) })
+		c.listOffset(remaining[0], kafka.LatestTimestamp, func(end record.Offset) {
+			c.listOffset(remaining[0], kafka.EarliestTimestamp, func(start record.Offset) { read(start, end) })
 		})
 	}
 	return c
@@ -68,15 +73,16 @@ func (w *Workload) Scan() *Client {
 // listOffset sends a read_committed ListOffsets and calls next if it succeeds. The ledger checks that
 // the last stable offset is not below the one known when the request was sent.
 func (c *Client) listOffset(p history.Partition, target record.Timestamp, next func(record.Offset)) {
-	req, atLeast := kafka.ListOffset(p, target, -1), c.Ledger.LastStable(p)
+	atLeast := c.Ledger.LastStable(p)
+	req := kafka.ListOffsetsRequest(p, target, -1)
 	req.IsolationLevel = kafka.ReadCommitted
-	c.call(toLeader(p, *req), 1, func(resp kmsg.Response, code int16) {
+	c.sendWithRetries(toLeader(p, *req), 1, func(resp kmsg.Response, code int16) {
 		if code != 0 {
 			return
 		}
 		offset := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
-		if target == kafka.Latest && !c.StaleReads() {
-			c.Ledger.ReadLastStable(p, offset, atLeast)
+		if target == kafka.LatestTimestamp && !c.MayReadStale() {
+			c.Ledger.CheckLastStableOffset(p, offset, atLeast)
 		}
 		next(offset)
 	})
@@ -88,25 +94,30 @@ func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxByt
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Index, int64(from), maxBytes
 	req := kmsg.NewFetchRequest()
-	req.ReplicaID, req.MaxBytes, req.SessionEpoch, req.IsolationLevel = -1, 1<<20, -1, kafka.ReadCommitted
-	req.MinBytes, req.MaxWaitMillis = 1, int32(min(c.Timeout.Milliseconds(), 50))
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.IsolationLevel = kafka.ReadCommitted
+	req.MinBytes, req.MaxBytes = 1, 1<<20
+	req.MaxWaitMillis = int32(min(c.Timeout.Milliseconds(), 50))
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	send := toLeader(p, req)
-	if node != leader {
+	if node != currentLeader {
 		req.Rack = kafka.Rack(node)
-		send = func(conns *kafka.Cluster, answer kafka.Answer) { conns.AskNode(node, &req, answer) }
+		send = func(conns *kafka.Cluster, callback kafka.Callback) { conns.SendToNode(node, &req, callback) }
 	}
-	c.call(send, 1, func(resp kmsg.Response, code int16) {
+	c.sendWithRetries(send, 1, func(resp kmsg.Response, code int16) {
 		if code != 0 {
 			return
 		}
 		got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		if known := c.conns.Leader(p); node != leader && known >= 0 && known != node && len(got.RecordBatches) > 0 {
+		cachedLeader := c.conns.Leader(p)
+		fromFollower := node != currentLeader && cachedLeader >= 0 && cachedLeader != node
+		if fromFollower && len(got.RecordBatches) > 0 {
 			c.Count("read from a follower")
 		}
 		delivered, next := c.deliver(p, from, got)
 		// Only the upper bound is checked (-1 is no lower bound), since a follower may lag.
-		c.Ledger.ReadLastStable(p, record.Offset(got.LastStableOffset), -1)
+		c.Ledger.CheckLastStableOffset(p, record.Offset(got.LastStableOffset), -1)
 		done(delivered, next)
 	})
 }
@@ -116,17 +127,21 @@ func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxByt
 // a listed transaction covers its producer's transactional batches from its first offset to the next abort
 // marker.
 func (c *Client) deliver(p history.Partition, from record.Offset, got *kmsg.FetchResponseTopicPartition) (delivered []record.Offset, next record.Offset) {
-	upcoming, aborting := got.AbortedTransactions, map[record.ProducerID]bool{}
-	if !slices.IsSortedFunc(upcoming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+	upcoming := got.AbortedTransactions
+	aborting := map[record.ProducerID]bool{}
+	byFirstOffset := func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
-	}) {
+	}
+	if !slices.IsSortedFunc(upcoming, byFirstOffset) {
 		c.conns.Violate("Fetch lists aborted transactions out of order")
 	}
 	next = from
 	for _, b := range c.Consume(p, from, got.RecordBatches) {
 		// Advance the position past the batch, and activate the aborted transactions that start before it.
-		for next = b.NextOffset(); len(upcoming) > 0 && upcoming[0].FirstOffset < int64(next); upcoming = upcoming[1:] {
+		next = b.NextOffset()
+		for len(upcoming) > 0 && upcoming[0].FirstOffset < int64(next) {
 			aborting[record.ProducerID(upcoming[0].ProducerID)] = true
+			upcoming = upcoming[1:]
 		}
 		if marker, ok := b.Marker(); ok && !marker.Commit {
 			delete(aborting, b.ProducerID())
@@ -135,8 +150,11 @@ func (c *Client) deliver(p history.Partition, from record.Offset, got *kmsg.Fetc
 			continue
 		}
 		dropped := b.Transactional() && aborting[b.ProducerID()]
-		c.Ledger.Read(p, b.BaseOffset(), dropped)
-		for offset := max(from, b.BaseOffset()); offset < next && !dropped; offset++ {
+		c.Ledger.CheckFetchedBatch(p, b.BaseOffset(), dropped)
+		if dropped {
+			continue
+		}
+		for offset := max(from, b.BaseOffset()); offset < next; offset++ {
 			delivered = append(delivered, offset)
 		}
 	}

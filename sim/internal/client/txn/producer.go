@@ -22,8 +22,8 @@ type ProducerConfig struct {
 	Version2 bool
 }
 
-// producer is a transactional producer. This file manages its producer id and epoch (prepare), and sends
-// its requests (send). transaction.go runs a transaction with them.
+// producer is a transactional producer. This file manages its producer id and epoch (ensureEpoch), and
+// sends its requests (send). transaction.go runs a transaction with them.
 //
 // Unless it is well behaved, the producer also sends late requests: copies that travel on other connections
 // after a delay. They imitate a request that the network has held back, which may reach the broker during a
@@ -72,8 +72,8 @@ func (p *producer) misbehaves(percent int) bool {
 	return !p.wellBehaved && kernel.Percent(p.rng, percent)
 }
 
-// finalErrors are the errors that are not retriable and that a correct producer can get.
-var finalErrors = []*kerr.Error{
+// allowedFatalErrors are the errors that are not retriable and that a correct producer can get.
+var allowedFatalErrors = []*kerr.Error{
 	kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping, kerr.InvalidTxnState, kerr.TransactionAbortable,
 	kerr.OutOfOrderSequenceNumber, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.StaleMemberEpoch, kerr.GroupIDNotFound,
 	kerr.InvalidTimestamp, // from a leader whose wall clock is behind
@@ -81,15 +81,16 @@ var finalErrors = []*kerr.Error{
 
 // send sends a request with retries, and reports an error code that a correct producer must never get.
 // Sometimes it also sends the request late, or only late, in which case done gets noResponse.
-func (p *producer) send(r request, done func(resp kmsg.Response, code int16)) {
+func (p *producer) send(r sendFunc, done func(resp kmsg.Response, code int16)) {
 	if p.misbehaves(p.LatePercent) {
-		if p.sendLate(r); p.rng.IntN(6) == 0 {
+		p.sendLate(r)
+		if p.rng.IntN(6) == 0 {
 			p.sleep(0, func() { done(nil, noResponse) })
 			return
 		}
 	}
-	p.call(r, maxAttempts, func(resp kmsg.Response, code int16) {
-		if code != 0 && !retriable(code) && !slices.Contains(finalErrors, kerr.TypedErrorForCode(code)) {
+	p.sendWithRetries(r, maxAttempts, func(resp kmsg.Response, code int16) {
+		if code != 0 && !isRetriable(code) && !slices.Contains(allowedFatalErrors, kerr.TypedErrorForCode(code)) {
 			p.conns.Violate(fmt.Sprintf("%s: %s to a transactional producer", kmsg.NameForKey(resp.Key()), kafka.CodeName(code)))
 		}
 		done(resp, code)
@@ -97,61 +98,72 @@ func (p *producer) send(r request, done func(resp kmsg.Response, code int16)) {
 }
 
 // sendLate sends a copy of r on other connections after a random delay, and ignores the response.
-func (p *producer) sendLate(r request) {
+func (p *producer) sendLate(r sendFunc) {
 	p.Count("late request")
-	p.late, p.inDoubt = p.late+1, true
-	p.Kernel.After(kernel.Between(p.rng, 0, time.Millisecond<<p.rng.IntN(10)), timer(func() {
-		r(p.lateConns, func(kmsg.Response, error) { p.late-- })
+	p.lateRequests++
+	p.mayArriveLate = true
+	maxDelay := time.Millisecond << p.rng.IntN(10)
+	p.Kernel.After(kernel.Between(p.rng, 0, maxDelay), timer(func() {
+		r(p.lateConns, func(kmsg.Response, error) { p.lateRequests-- })
 	}), 0, 0)
 }
 
-// prepare calls next once the producer has a usable epoch, and sends InitProducerId first if necessary. If
+// ensureEpoch calls next once the producer has a usable epoch, and sends InitProducerId first if necessary. If
 // that fails, next is not called.
 //
 // A new epoch is needed in a new process and after an error (mustBump). The classic protocol also needs one
-// after a request without a response (inDoubt), because that request could still arrive and become part of
-// the next transaction. With careless the producer keeps its epoch in this last case. It then marks the
-// grant, the ledger's record of the epoch, as Ambiguous, so that atomicity is not checked for it.
-func (p *producer) prepare(careless bool, next func()) {
-	ambiguous := p.inDoubt && !p.Version2
-	if p.grant != nil && !p.mustBump && (careless || !ambiguous) {
+// after a request without a response (mayArriveLate), because that request could become part of the next
+// transaction. With skipBump the producer keeps its epoch in this last case. It then marks the grant, the
+// ledger's record of the epoch, as Ambiguous, so that atomicity is not checked for it.
+func (p *producer) ensureEpoch(skipBump bool, next func()) {
+	ambiguous := p.mayArriveLate && !p.Version2
+	if p.grant != nil && !p.mustBump && (skipBump || !ambiguous) {
 		p.grant.Ambiguous = p.grant.Ambiguous || ambiguous
 		next()
 		return
 	}
-	req, known := kmsg.NewInitProducerIDRequest(), p.Ledger.Grants()
-	req.TransactionalID, req.TransactionTimeoutMillis = new(p.TransactionalID), int32(p.timeout.Milliseconds())
+
+	earlierGrants := p.Ledger.GrantCount()
+	req := kmsg.NewInitProducerIDRequest()
+	req.TransactionalID = new(p.TransactionalID)
+	req.TransactionTimeoutMillis = int32(p.timeout.Milliseconds())
 	// mustBump stays set until the request succeeds. A request with the current id and epoch asks for a
 	// bump of that epoch (KIP-360).
-	if p.mustBump = true; p.grant != nil {
+	p.mustBump = true
+	if p.grant != nil {
 		req.ProducerID, req.ProducerEpoch = int64(p.grant.ID), int16(p.grant.Epoch)
 	}
 	p.send(toCoordinator(p.coordinator(), req), func(resp kmsg.Response, code int16) {
 		if code == 0 {
 			r := resp.(*kmsg.InitProducerIDResponse)
-			p.granted(r.ProducerID, r.ProducerEpoch, known)
+			p.adoptEpoch(r.ProducerID, r.ProducerEpoch, earlierGrants)
 			next()
-		} else if !retriable(code) {
+		} else if !isRetriable(code) {
 			p.Count("producer fenced")
 			p.crash()
 		}
 	})
 }
 
-// granted adopts a new producer id and epoch, and records them in the ledger as a grant. fences is the
-// number of grants that the ledger had when the request was sent. Those of them that belong to this
+// adoptEpoch adopts a new producer id and epoch, and records them in the ledger as a grant. earlierGrants is
+// the number of grants that the ledger had when the request was sent. Those of them that belong to this
 // transactional id are now fenced.
-func (p *producer) granted(id int64, epoch int16, fences int) {
-	grant, newID := p.Ledger.Granted(p.TransactionalID, transactions.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}, fences)
-	if newID {
+func (p *producer) adoptEpoch(id int64, epoch int16, earlierGrants int) {
+	granted := transactions.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}
+	grant, isNewID := p.Ledger.Granted(p.TransactionalID, granted, earlierGrants)
+	if isNewID {
 		p.Watcher.Issued(grant.ID, grant.Epoch)
 	}
-	p.grant, p.mustBump, p.inDoubt, p.sequences = grant, false, false, map[history.Partition]record.Sequence{}
+	p.grant = grant
+	p.mustBump = false
+	p.mayArriveLate = false
+	p.sequences = map[history.Partition]record.Sequence{}
 }
 
 // crash simulates the end of the process: the producer forgets its id and epoch, and pauses for up to 2 s.
 // The transactional id may expire during that time.
 func (p *producer) crash() {
 	p.grant = nil
-	p.sleep(60*time.Millisecond<<p.rng.IntN(6), func() {})
+	maxDowntime := (60 * time.Millisecond) << p.rng.IntN(6)
+	p.sleep(maxDowntime, func() {})
 }

@@ -20,10 +20,10 @@ const slowdown = 10 * time.Millisecond
 // transaction is a producer's transaction in progress.
 type transaction struct {
 	*producer
-	model   *transactions.Transaction // the ledger's record of this transaction
-	steps   []func()                  // the current step and those after it
-	waiting int                       // requests of the current step
-	failed  bool
+	model           *transactions.Transaction // the ledger's record of this transaction
+	steps           []func()                  // the current step and those after it
+	pendingRequests int                       // requests of the current step
+	failed          bool
 }
 
 func (p *producer) begin() *transaction {
@@ -31,40 +31,44 @@ func (p *producer) begin() *transaction {
 }
 
 // run performs the steps in order and then ends the transaction. A step sends any number of requests in
-// parallel with do, and the next one starts when all have completed. After a failure the remaining steps are
-// skipped and the transaction aborts.
+// parallel with sendInStep, and the next one starts when all have completed. After a failure the remaining
+// steps are skipped and the transaction aborts.
 //
 // Before each step, and before the end, a misbehaving producer may crash (1%), or stall and continue as a
 // zombie (2%). It also aborts 25% of the transactions that it could commit.
 func (t *transaction) run(steps ...func()) {
-	switch t.steps = steps; {
+	t.steps = steps
+	switch {
 	case t.misbehaves(1):
 		t.crash()
 	case t.misbehaves(2):
 		t.sleep(min(2*t.timeout, 1500*time.Millisecond), func() { t.run(steps...) })
 	case t.failed || len(steps) == 0:
-		t.end(!t.failed && !t.misbehaves(25))
+		commit := !t.failed && !t.misbehaves(25)
+		t.end(commit)
 	default:
-		if steps[0](); t.waiting == 0 {
+		steps[0]()
+		if t.pendingRequests == 0 {
 			t.run(steps[1:]...)
 		}
 	}
 }
 
-// do sends a request of the current step. An error fails the transaction. The last request of the step to
+// sendInStep sends a request of the current step. An error fails the transaction. The last request of the step to
 // complete starts the next step.
-func (t *transaction) do(r request, done func(kmsg.Response, int16)) {
-	t.waiting++
+func (t *transaction) sendInStep(r sendFunc, done func(kmsg.Response, int16)) {
+	t.pendingRequests++
 	t.send(r, func(resp kmsg.Response, code int16) {
 		t.failed = t.failed || code != 0
 		done(resp, code)
-		if t.waiting--; t.waiting == 0 {
+		t.pendingRequests--
+		if t.pendingRequests == 0 {
 			t.run(t.steps[1:]...)
 		}
 	})
 }
 
-func (t *transaction) addRequest(partitions ...history.Partition) request {
+func (t *transaction) addPartitionsRequest(partitions ...history.Partition) sendFunc {
 	req := kmsg.AddPartitionsToTxnRequest{TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch)}
 	for _, p := range partitions {
 		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: p.Topic, Partitions: []int32{p.Index}})
@@ -75,39 +79,43 @@ func (t *transaction) addRequest(partitions ...history.Partition) request {
 // addPartitions sends AddPartitionsToTxn. Transaction version 2 adds partitions implicitly.
 func (t *transaction) addPartitions(partitions ...history.Partition) {
 	if !t.Version2 {
-		t.do(t.addRequest(partitions...), ignore)
+		t.sendInStep(t.addPartitionsRequest(partitions...), ignoreResponse)
 	}
 }
 
 func (t *transaction) addOffsets() {
 	if !t.Version2 {
-		t.do(toCoordinator(t.coordinator(), kmsg.AddOffsetsToTxnRequest{
+		t.sendInStep(toCoordinator(t.coordinator(), kmsg.AddOffsetsToTxnRequest{
 			TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch), Group: Group,
-		}), ignore)
+		}), ignoreResponse)
 	}
 }
 
 // produce sends a batch of keyed records and tombstones, and returns the ledger's record of the write.
 func (t *transaction) produce(p history.Partition, records int) *transactions.Write {
-	b, sequence := record.NewBuilder(), t.sequences[p]
+	b := record.NewBuilder()
+	sequence := t.sequences[p]
 	for range records {
 		var value []byte
 		if t.rng.IntN(5) > 0 {
 			value = strconv.AppendUint(nil, t.rng.Uint64(), 36)
 		}
-		b.Append(t.Wall(), strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36), value)
+		b.Append(t.WallClock(), strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36), value)
 	}
 	batch := b.Build(record.Options{Producer: &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}, Transactional: true})
 	t.sequences[p] = sequence.Add(batch.Count())
-	t.do(toLeader(p, kmsg.ProduceRequest{
+
+	req := kmsg.ProduceRequest{
 		TransactionID: new(t.TransactionalID), Acks: -1, TimeoutMillis: int32(t.Timeout.Milliseconds()),
 		Topics: []kmsg.ProduceRequestTopic{{Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: batch}}}},
-	}), func(resp kmsg.Response, code int16) {
+	}
+	t.sendInStep(toLeader(p, req), func(resp kmsg.Response, code int16) {
 		// After any error the next sequence is uncertain, so the producer needs a new epoch.
-		switch t.mustBump = t.mustBump || code != 0; {
+		t.mustBump = t.mustBump || code != 0
+		switch {
 		case code == 0:
 			t.Watcher.Acked(p, record.Offset(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset), batch)
-		case code == kafka.CodeOutOfOrder && p.Topic == t.Inputs[0].Topic:
+		case code == kafka.CodeOutOfOrderSequence && p.Topic == t.Inputs[0].Topic:
 			// The sequences are correct, so the broker has lost the producer's state. That is reported only
 			// for the input topic, since retention may legitimately remove the state elsewhere.
 			t.Watcher.Refused(p, kafka.CodeName(code))
@@ -116,13 +124,14 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 	return t.Ledger.Producing(t.model, p, sequence)
 }
 
-// commitOffset sends TxnOffsetCommit with the member id and generation of as. The ledger supplies a unique
-// metadata string, by which it recognizes the commit later.
-func (t *transaction) commitOffset(as member.Assignment, p history.Partition, offset record.Offset, done func(kmsg.Response, int16)) {
-	part := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: p.Index, Offset: int64(offset), LeaderEpoch: -1, Metadata: new(t.Ledger.CommittingOffset(t.model, p, offset))}
-	t.do(toCoordinator(kafka.CoordinatorKey{Name: Group}, kmsg.TxnOffsetCommitRequest{
+// commitOffset sends TxnOffsetCommit with the member id and generation of assignment. The ledger supplies a
+// unique metadata string, by which it recognizes the commit later.
+func (t *transaction) commitOffset(assignment member.Assignment, p history.Partition, offset record.Offset, done func(kmsg.Response, int16)) {
+	metadata := t.Ledger.CommittingOffset(t.model, p, offset)
+	part := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: p.Index, Offset: int64(offset), LeaderEpoch: -1, Metadata: &metadata}
+	t.sendInStep(toCoordinator(kafka.CoordinatorKey{Name: Group}, kmsg.TxnOffsetCommitRequest{
 		TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch),
-		Group: Group, Generation: as.Generation, MemberID: as.MemberID,
+		Group: Group, Generation: assignment.Generation, MemberID: assignment.MemberID,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: p.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{part}}},
 	}), done)
 }
@@ -148,7 +157,7 @@ func (t *transaction) end(commit bool) {
 			t.Count("aborted")
 		}
 		if r := resp.(*kmsg.EndTxnResponse); t.Version2 {
-			t.granted(r.ProducerID, r.ProducerEpoch, 0) // 0: the ledger marks no earlier epoch as fenced
+			t.adoptEpoch(r.ProducerID, r.ProducerEpoch, 0) // 0: the ledger marks no earlier epoch as fenced
 		}
 	})
 }

@@ -19,9 +19,11 @@ func (w *Workload) StartWriter(cfg ProducerConfig, maxPause time.Duration) *Clie
 // CommitOnce starts a well-behaved writer that retires after its first commit.
 func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 	p := w.newProducer(cfg, 10*time.Millisecond)
-	p.wellBehaved, p.timeout = true, 10*time.Second
+	p.wellBehaved = true
+	p.timeout = 10 * time.Second
 	p.act = func() {
-		if p.retired = p.commits > 0; !p.retired {
+		p.retired = p.commits > 0
+		if !p.retired {
 			p.write()
 		}
 	}
@@ -31,30 +33,36 @@ func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 // write runs one transaction that produces to two or three random partitions.
 func (p *producer) write() {
 	p.turns.Describe("write a transaction")
-	// prepare obtains a usable producer epoch. In 30% of the turns it is told to skip the epoch bump that
-	// the classic protocol needs after an unanswered request.
-	p.prepare(p.misbehaves(30), func() {
-		t, partitions := p.begin(), p.Partitions()
+	// Sometimes skip the epoch bump that the classic protocol needs after a request without a response.
+	skipBump := p.misbehaves(30)
+	p.ensureEpoch(skipBump, func() {
+		t := p.begin()
+		partitions := p.Partitions()
 		p.rng.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
 		partitions = partitions[:2+p.rng.IntN(2)]
-		produce := func(to []history.Partition) func() {
+
+		produceStep := func(targets []history.Partition) func() {
 			return func() {
-				for _, partition := range to {
+				for _, partition := range targets {
 					t.produce(partition, 1+p.rng.IntN(3))
 				}
 			}
 		}
 		// The steps: add the partitions, produce to all of them, and half of the time produce to the first
-		// again. run ignores its arguments, which let it serve as the callback below.
-		run := func(kmsg.Response, int16) {
-			t.run(func() { t.addPartitions(partitions...) }, produce(partitions), produce(partitions[:p.rng.IntN(2)]))
+		// again.
+		runSteps := func() {
+			addPartitions := func() { t.addPartitions(partitions...) }
+			repeated := partitions[:p.rng.IntN(2)]
+			t.run(addPartitions, produceStep(partitions), produceStep(repeated))
 		}
+
 		// Sometimes first add a partition of the scratch topic, which another client keeps deleting and
 		// creating. The topic may not exist, so the result is ignored.
 		if !p.Version2 && p.misbehaves(30) {
-			p.call(t.addRequest(history.Partition{Topic: p.Scratch.Name}), 1, run)
+			addScratch := t.addPartitionsRequest(history.Partition{Topic: p.ScratchTopic.Name})
+			p.sendWithRetries(addScratch, 1, func(kmsg.Response, int16) { runSteps() })
 		} else {
-			run(nil, 0)
+			runSteps()
 		}
 	})
 }

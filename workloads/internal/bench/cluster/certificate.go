@@ -34,7 +34,9 @@ func WriteKeyStore(path string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	store := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
+	certificatePEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
+	store := append(keyPEM, certificatePEM...)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(store)
 	return &tls.Config{RootCAs: roots}, os.WriteFile(path, store, 0o600)

@@ -48,7 +48,8 @@ type Cluster struct {
 // Start launches the nodes in a new directory below parent. It does not wait until
 // they serve.
 func Start(ctx context.Context, launcher Launcher, size int, parent string) (*Cluster, error) {
-	addrs, err := freeAddresses(4 * size) // each node has four listeners
+	const listenersPerNode = 4
+	addrs, err := freeAddresses(listenersPerNode * size)
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +58,14 @@ func Start(ctx context.Context, launcher Launcher, size int, parent string) (*Cl
 		return nil, err
 	}
 	for i := range size {
-		a := addrs[4*i:]
-		c.Nodes = append(c.Nodes, &Node{Addr: a[0], TLSAddr: a[1], HTTPAddr: a[2], peerAddr: a[3], dir: filepath.Join(c.Dir, fmt.Sprint(i+1))})
+		a := addrs[listenersPerNode*i:]
+		c.Nodes = append(c.Nodes, &Node{
+			Addr:     a[0],
+			TLSAddr:  a[1],
+			HTTPAddr: a[2],
+			peerAddr: a[3],
+			dir:      filepath.Join(c.Dir, fmt.Sprint(i+1)),
+		})
 	}
 	for i := range size {
 		if err := c.launch(ctx, launcher, i); err != nil {
@@ -90,7 +97,8 @@ func freeAddresses(n int) (addrs []string, err error) {
 			continue
 		}
 		defer l.Close()
-		if addrs = append(addrs, l.Addr().String()); len(addrs) == n {
+		addrs = append(addrs, l.Addr().String())
+		if len(addrs) == n {
 			return addrs, nil
 		}
 	}
@@ -127,23 +135,26 @@ type Usage struct {
 // Usage returns the totals since the nodes started.
 func (c *Cluster) Usage() (u Usage, err error) {
 	for _, n := range c.Nodes {
-		cpu, cpuErr := n.cpu()
+		cpu, cpuErr := n.cpuTime()
 		read, readErr := procstat.ReadBytes(n.process.PID())
 		peak, peakErr := procstat.MemoryBytes(n.process.PID(), "VmHWM")
 		if err := errors.Join(cpuErr, readErr, peakErr); err != nil {
 			return Usage{}, err
 		}
-		u = Usage{u.CPU + cpu, u.ReadBytes + read, u.PeakMemoryBytes + peak}
+		u.CPU += cpu
+		u.ReadBytes += read
+		u.PeakMemoryBytes += peak
 	}
 	return u, nil
 }
 
-// cpu returns the node's CPU time. It reads the process's CPU clock, whose id it computes as
+// cpuTime returns the node's CPU time. It reads the process's CPU clock, whose id it computes as
 // clock_getcpuclockid(3) does, because the 10 ms ticks of /proc are too coarse for short measurements.
-func (n *Node) cpu() (time.Duration, error) {
+func (n *Node) cpuTime() (time.Duration, error) {
 	const schedulerClock = 2
 	var t unix.Timespec
-	err := unix.ClockGettime(int32(^n.process.PID()<<3|schedulerClock), &t)
+	clockID := int32(^n.process.PID()<<3 | schedulerClock)
+	err := unix.ClockGettime(clockID, &t)
 	return time.Duration(t.Nano()), os.NewSyscallError("clock_gettime", err)
 }
 

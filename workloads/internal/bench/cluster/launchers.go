@@ -25,9 +25,9 @@ type Config struct {
 	Settings []string // key=value
 }
 
-// write stores the configuration of node i, which pawl and Kafka both accept, and
+// writeProperties stores the configuration of node i, which pawl and Kafka both accept, and
 // returns its path.
-func (c Config) write(nodes []*Node, i int, defaults ...string) (string, error) {
+func (c Config) writeProperties(nodes []*Node, i int, defaults ...string) (string, error) {
 	n := nodes[i]
 	var voters []string
 	for j, voter := range nodes {
@@ -38,7 +38,8 @@ func (c Config) write(nodes []*Node, i int, defaults ...string) (string, error) 
 		listeners += ",SSL://" + n.TLSAddr
 		defaults = append(defaults, "ssl.keystore.type=PEM", "ssl.keystore.location="+c.KeyStore, "ssl.cipher.suites=TLS_AES_128_GCM_SHA256")
 	}
-	replicas, minISR := fmt.Sprint(len(nodes)), fmt.Sprint(len(nodes)/2+1)
+	replicas := fmt.Sprint(len(nodes))
+	minISR := fmt.Sprint(len(nodes)/2 + 1)
 	lines := slices.Concat([]string{
 		"process.roles=broker,controller", fmt.Sprint("node.id=", i+1), "log.dirs=" + n.dataDir(),
 		"listeners=" + listeners + ",CONTROLLER://" + n.peerAddr, "advertised.listeners=" + listeners,
@@ -57,7 +58,7 @@ func (c Config) write(nodes []*Node, i int, defaults ...string) (string, error) 
 // Pawl launches a pawl binary.
 func Pawl(binary string, config Config) Launcher {
 	return func(_ context.Context, nodes []*Node, i int) ([]string, error) {
-		path, err := config.write(nodes, i)
+		path, err := config.writeProperties(nodes, i)
 		return []string{binary, "serve", "--config", path, "--http", nodes[i].HTTPAddr}, err
 	}
 }
@@ -65,7 +66,7 @@ func Pawl(binary string, config Config) Launcher {
 // Kafka launches Apache Kafka in combined mode.
 func Kafka(classPath string, config Config) Launcher {
 	return func(ctx context.Context, nodes []*Node, i int) ([]string, error) {
-		path, err := config.write(nodes, i,
+		path, err := config.writeProperties(nodes, i,
 			"log.initial.task.delay.ms=0",
 			// Like pawl, let the kernel size the socket buffers. The defaults slow Kafka down.
 			"socket.send.buffer.bytes=-1", "socket.receive.buffer.bytes=-1", "replica.socket.receive.buffer.bytes=-1")

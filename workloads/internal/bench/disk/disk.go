@@ -32,7 +32,7 @@ func Sync(dir string) error {
 func WrittenBytes(dir string) (int64, bool) {
 	const sectorsWrittenField, sectorBytes = 6, 512
 	var stat unix.Stat_t
-	if unix.Stat(dir, &stat) != nil {
+	if err := unix.Stat(dir, &stat); err != nil {
 		return 0, false
 	}
 	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))))

@@ -17,18 +17,18 @@ import (
 
 const blockBytes = 1 << 20
 
-// method is one way to write a set of files, sync them and read them back.
-type method struct {
-	name       string
-	files      int  // each has a goroutine
-	direct     bool // O_DIRECT
-	syncBlocks int  // between syncs; 0 syncs only at the end
+// ioMethod is one way to write a set of files, sync them and read them back.
+type ioMethod struct {
+	name          string
+	files         int  // each has a goroutine
+	direct        bool // O_DIRECT
+	blocksPerSync int  // between syncs; 0 syncs only at the end
 }
 
-var methods = []method{
+var ioMethods = []ioMethod{
 	{name: "1 file, buffered, one sync", files: 1},
-	{name: "4 files, buffered, a sync per 1 MiB", files: 4, syncBlocks: 1},
-	{name: "8 files, buffered, a sync per 4 MiB", files: 8, syncBlocks: 4},
+	{name: "4 files, buffered, a sync per 1 MiB", files: 4, blocksPerSync: 1},
+	{name: "8 files, buffered, a sync per 4 MiB", files: 8, blocksPerSync: 4},
 	{name: "8 files, O_DIRECT, one sync", files: 8, direct: true},
 }
 
@@ -37,7 +37,7 @@ var methods = []method{
 // file system rejects it.
 func Limits(ctx context.Context, dir string, totalBytes int64) (write, read map[string]float64, err error) {
 	write, read = map[string]float64{}, map[string]float64{}
-	for _, m := range methods {
+	for _, m := range ioMethods {
 		writeRate, readRate, err := m.measure(ctx, dir, max(int(totalBytes/blockBytes)/m.files, 1))
 		if m.direct && errors.Is(err, unix.EINVAL) {
 			continue
@@ -45,14 +45,15 @@ func Limits(ctx context.Context, dir string, totalBytes int64) (write, read map[
 		if err != nil {
 			return nil, nil, fmt.Errorf("measure the disk (%s): %w", m.name, err)
 		}
-		write[m.name], read[m.name] = writeRate, readRate
+		write[m.name] = writeRate
+		read[m.name] = readRate
 	}
 	return write, read, nil
 }
 
 // measure writes the given number of blocks to each file, evicts them from the page cache and reads them
 // back. It returns both rates in MB/s.
-func (m method) measure(ctx context.Context, parent string, blocks int) (write, read float64, err error) {
+func (m ioMethod) measure(ctx context.Context, parent string, blocks int) (write, read float64, err error) {
 	dir, err := os.MkdirTemp(parent, "disk-")
 	if err != nil {
 		return 0, 0, err
@@ -65,7 +66,8 @@ func (m method) measure(ctx context.Context, parent string, blocks int) (write, 
 		if _, err := f.Write(block); err != nil {
 			return err
 		}
-		if number == blocks || m.syncBlocks > 0 && number%m.syncBlocks == 0 {
+		syncDue := m.blocksPerSync > 0 && number%m.blocksPerSync == 0
+		if syncDue || number == blocks {
 			return unix.Fdatasync(int(f.Fd()))
 		}
 		return nil
@@ -84,7 +86,7 @@ func (m method) measure(ctx context.Context, parent string, blocks int) (write, 
 }
 
 // transfer calls step for blocks 1 to blocks of every file and returns the MB/s.
-func (m method) transfer(ctx context.Context, dir string, blocks int, step func(f *os.File, block []byte, number int) error) (float64, error) {
+func (m ioMethod) transfer(ctx context.Context, dir string, blocks int, step func(f *os.File, block []byte, number int) error) (float64, error) {
 	flags := os.O_RDWR | os.O_CREATE
 	if m.direct {
 		flags |= unix.O_DIRECT
@@ -96,6 +98,7 @@ func (m method) transfer(ctx context.Context, dir string, blocks int, step func(
 	}
 	defer unix.Munmap(buffers)
 	rand.Read(buffers)
+
 	errs := make([]error, m.files)
 	var group sync.WaitGroup
 	start := time.Now()
@@ -107,11 +110,13 @@ func (m method) transfer(ctx context.Context, dir string, blocks int, step func(
 				return
 			}
 			defer f.Close()
+			block := buffers[i*blockBytes : (i+1)*blockBytes]
 			for number := 1; number <= blocks && errs[i] == nil; number++ {
-				errs[i] = errors.Join(step(f, buffers[i*blockBytes:][:blockBytes], number), ctx.Err())
+				errs[i] = errors.Join(step(f, block, number), ctx.Err())
 			}
 		})
 	}
 	group.Wait()
-	return float64(m.files*blocks) * blockBytes / 1e6 / time.Since(start).Seconds(), errors.Join(errs...)
+	megabytes := float64(m.files*blocks) * blockBytes / 1e6
+	return megabytes / time.Since(start).Seconds(), errors.Join(errs...)
 }

@@ -53,7 +53,7 @@ func run(out string, files []string, withBaseline bool) error {
 	plot.DefaultFont.Variant = "Sans"
 	var panels []*plot.Plot
 	for _, row := range set.Rows {
-		p, err := panel(set, row, withBaseline)
+		p, err := newPanel(set, row, withBaseline)
 		if err != nil {
 			return err
 		}
@@ -64,6 +64,7 @@ func run(out string, files []string, withBaseline bool) error {
 	if len(panels) == 0 {
 		return errors.New("the result files have no latency rows")
 	}
+
 	shareScale(panels)
 	canvas, err := draw.NewFormattedCanvas(vg.Length(len(panels))*panelWidth, panelHeight, strings.TrimPrefix(filepath.Ext(out), "."))
 	if err != nil {
@@ -77,6 +78,7 @@ func run(out string, files []string, withBaseline bool) error {
 	for i, area := range plot.Align([][]*plot.Plot{panels}, tiles, page)[0] {
 		panels[i].Draw(area)
 	}
+
 	f, err := os.Create(out)
 	if err != nil {
 		return err
@@ -88,39 +90,48 @@ func run(out string, files []string, withBaseline bool) error {
 // nines spreads the tail over the axis: 90 is 1, 99 is 2 and 99.9 is 3.
 func nines(percentile float64) float64 { return -math.Log10(1 - percentile/100) }
 
-// panel returns nil for a row without a latency distribution.
-func panel(set *results.Set, row results.Row, withBaseline bool) (*plot.Plot, error) {
+// newPanel plots the latency distributions of one row. It returns nil for a row without any.
+func newPanel(set *results.Set, row results.Row, withBaseline bool) (*plot.Plot, error) {
 	p := plot.New()
 	p.Title.Text = "One node"
 	if row.Nodes > 1 {
 		p.Title.Text = fmt.Sprintf("%d nodes, %[1]d replicas", row.Nodes)
 	}
-	p.X.Label.Text, p.Y.Label.Text = "percentile", "end-to-end latency, ms"
+	p.X.Label.Text = "percentile"
+	p.Y.Label.Text = "end-to-end latency, ms"
 	var ticks plot.ConstantTicks
 	for _, percentile := range []float64{50, 90, 99, 99.9} {
 		ticks = append(ticks, plot.Tick{Value: nines(percentile), Label: fmt.Sprint(percentile)})
 	}
 	p.X.Tick.Marker = ticks
-	p.Legend.Top, p.Legend.Left, p.Legend.XOffs = true, true, 2*vg.Millimeter
-	p.Legend.ThumbnailWidth, p.Legend.Padding, p.Legend.TextStyle.Font.Size = 9*vg.Millimeter, vg.Millimeter/2, 9
+	p.Legend.Top = true
+	p.Legend.Left = true
+	p.Legend.XOffs = 2 * vg.Millimeter
+	p.Legend.ThumbnailWidth = 9 * vg.Millimeter
+	p.Legend.Padding = vg.Millimeter / 2
+	p.Legend.TextStyle.Font.Size = 9
 	grid := plotter.NewGrid()
-	grid.Vertical.Color, grid.Horizontal.Color = color.Gray{225}, color.Gray{225}
+	grid.Vertical.Color = color.Gray{225}
+	grid.Horizontal.Color = color.Gray{225}
 	p.Add(grid)
+
 	curves := 0
 	for _, style := range styles {
 		for _, synced := range []bool{true, false} {
 			points := distribution(set, row, results.Contender{System: style.system, Synced: synced})
-			if points == nil || style.system == results.Baseline && !withBaseline {
+			if points == nil || (style.system == results.Baseline && !withBaseline) {
 				continue
 			}
 			line, err := plotter.NewLine(points)
 			if err != nil {
 				return nil, err
 			}
-			line.Color, line.Width = style.color, vg.Points(1.5)
+			line.Color = style.color
+			line.Width = vg.Points(1.5)
 			label := style.label + ", synced"
 			if !synced {
-				label, line.Dashes = style.label+", unsynced", []vg.Length{vg.Points(4), vg.Points(3)}
+				label = style.label + ", unsynced"
+				line.Dashes = []vg.Length{vg.Points(4), vg.Points(3)}
 			}
 			p.Add(line)
 			p.Legend.Add(label, line)
@@ -147,11 +158,14 @@ func distribution(set *results.Set, row results.Row, c results.Contender) (point
 
 // shareScale gives all panels one logarithmic axis, with room for the legend.
 func shareScale(panels []*plot.Plot) {
-	low, high := math.Inf(1), 0.0
+	low := math.Inf(1)
+	high := 0.0
 	for _, p := range panels {
-		low, high = min(low, p.Y.Min), max(high, p.Y.Max)
+		low = min(low, p.Y.Min)
+		high = max(high, p.Y.Max)
 	}
-	low, high = low/1.2, high*2
+	low /= 1.2
+	high *= 2
 	var ticks plot.ConstantTicks
 	// Put ticks at 1, 2 and 5 times each power of ten, with just enough decimals.
 	for exponent := math.Floor(math.Log10(low)); math.Pow(10, exponent) <= high; exponent++ {
@@ -162,6 +176,9 @@ func shareScale(panels []*plot.Plot) {
 		}
 	}
 	for _, p := range panels {
-		p.Y.Min, p.Y.Max, p.Y.Scale, p.Y.Tick.Marker = low, high, plot.LogScale{}, ticks
+		p.Y.Min = low
+		p.Y.Max = high
+		p.Y.Scale = plot.LogScale{}
+		p.Y.Tick.Marker = ticks
 	}
 }

@@ -14,7 +14,7 @@ import (
 // entry is a Figure, which is the median of one metric over all rounds. Empty columns and tables are left
 // out.
 
-var labels = map[Metric]string{
+var metricLabels = map[Metric]string{
 	MBPerSecond: "MB/s", RecordsPerSecond: "records/s", TransactionsPerSecond: "transactions/s",
 	P50: "p50", P99: "p99", P999: "p99.9", P99Alone: "p99 without catch-up", MeanRoundTrip: "mean",
 }
@@ -25,10 +25,10 @@ func (s *Set) Markdown() string {
 	for _, run := range s.Runs {
 		fmt.Fprintf(&b, "`%s`, %s, on %s.\n\n", run.Command, run.Started.Format(time.DateOnly), run.Machine)
 	}
-	for _, t := range []*table{
+	tables := []*table{
 		s.diskTable(),
-		s.comparison("Throughput", true, func(r Row) []Metric { return []Metric{r.Throughput} }),
-		s.comparison("End-to-end latency, ms", false, func(Row) []Metric { return []Metric{P50, P99, P999, P99Alone, MeanRoundTrip} }),
+		s.comparisonTable("Throughput", true, func(r Row) []Metric { return []Metric{r.Throughput} }),
+		s.comparisonTable("End-to-end latency, ms", false, func(Row) []Metric { return []Metric{P50, P99, P999, P99Alone, MeanRoundTrip} }),
 		s.relativeTable("Throughput / throughput on one partition", func(r Row, c Contender) string {
 			return ratio(s.Figure(r.Name, c, r.Throughput), s.Figure(r.Reference, c, r.Throughput))
 		}),
@@ -44,7 +44,8 @@ func (s *Set) Markdown() string {
 		}),
 		s.failureTable(),
 		s.rowTable(),
-	} {
+	}
+	for _, t := range tables {
 		b.WriteString(t.String())
 	}
 	return b.String()
@@ -56,13 +57,13 @@ func (r Row) modes() []Mode {
 }
 
 func (s *Set) costTable(title string, m Metric) *table {
-	return s.comparison(title, false, func(Row) []Metric { return []Metric{m} })
+	return s.comparisonTable(title, false, func(Row) []Metric { return []Metric{m} })
 }
 
-// comparison returns a table with a line for each workload, mode and metric. Its columns are each
+// comparisonTable returns a table with a line for each workload, mode and metric. Its columns are each
 // system's median and the ratios between them. isThroughput says that higher values are better, and adds
 // the ratio to the disk's limit.
-func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Metric) *table {
+func (s *Set) comparisonTable(title string, isThroughput bool, metrics func(Row) []Metric) *table {
 	t := &table{title: title, header: []string{
 		"row", "mode", "figure", "pawl", "baseline", "Kafka", "null",
 		"pawl / Kafka", "baseline / Kafka", "pawl / baseline", "pawl / null", "pawl / disk", "spread",
@@ -71,7 +72,10 @@ func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Me
 		for _, mode := range row.modes() {
 			for _, m := range metrics(row) {
 				figure := func(system System) Figure { return s.Figure(row.Name, mode.Contender(system), m) }
-				pawl, baseline, kafka, null := figure(Pawl), figure(Baseline), figure(Kafka), figure(Null)
+				pawl := figure(Pawl)
+				baseline := figure(Baseline)
+				kafka := figure(Kafka)
+				null := figure(Null)
 				measured := pawl.Rounds+baseline.Rounds+kafka.Rounds+null.Rounds > 0
 				// A line without figures is shown only in the throughput table, to report that pawl or
 				// Kafka failed. m is empty for a workload that has no throughput.
@@ -86,20 +90,23 @@ func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Me
 				if max(pawl.Rounds, kafka.Rounds) > 1 {
 					spread = fmt.Sprintf("±%.0f %%", 100*max(pawl.Spread, kafka.Spread))
 				}
-				t.add(row.Name, string(mode), labels[m], pawl.String(), baseline.String(), kafka.String(), null.String(),
-					verdict(pawl, kafka, isThroughput), ratio(baseline, kafka), ratio(pawl, baseline), ratio(pawl, null), ofDisk, spread)
+				t.add(row.Name, string(mode), metricLabels[m], pawl.String(), baseline.String(), kafka.String(), null.String(),
+					ratioToKafka(pawl, kafka, isThroughput), ratio(baseline, kafka), ratio(pawl, baseline), ratio(pawl, null), ofDisk, spread)
 			}
 		}
 	}
 	return t
 }
 
-// verdict is pawl's ratio to Kafka. It is marked "loses" if pawl is worse by more than the rounding, or
+// ratioToKafka is pawl's ratio to Kafka. It is marked "loses" if pawl is worse by more than the rounding, or
 // failed where Kafka did not.
-func verdict(pawl, kafka Figure, higherIsBetter bool) string {
+func ratioToKafka(pawl, kafka Figure, higherIsBetter bool) string {
 	text := ratio(pawl, kafka)
-	worse := text != "" && text != "1.00" && (pawl.Median < kafka.Median) == higherIsBetter
-	if worse || pawl.Failed && kafka.Rounds > 0 {
+	differs := text != "" && text != "1.00"
+	isLower := pawl.Median < kafka.Median
+	isWorse := differs && isLower == higherIsBetter
+	onlyPawlFailed := pawl.Failed && kafka.Rounds > 0
+	if isWorse || onlyPawlFailed {
 		return "**" + strings.TrimSpace(text+" loses") + "**"
 	}
 	return text
@@ -109,13 +116,16 @@ func verdict(pawl, kafka Figure, higherIsBetter bool) string {
 // measured the disk. The write rate is divided among the replicas. Unsynced writes have no such limit,
 // and get the zero Figure.
 func (s *Set) diskLimit(row Row, mode Mode) (f Figure) {
+	hasLimit := row.DiskLimit == ReadLimit || (row.DiskLimit == WriteLimit && mode != Unsynced)
 	for _, run := range s.Runs {
-		rates, copies := run.DiskRead, 1
+		rates := run.DiskRead
+		copies := 1
 		if row.DiskLimit == WriteLimit {
-			rates, copies = run.DiskWrite, row.Nodes
+			rates = run.DiskWrite
+			copies = row.Nodes
 		}
-		if len(rates) > 0 && copies > 0 && (row.DiskLimit == ReadLimit || row.DiskLimit == WriteLimit && mode != Unsynced) {
-			f = Figure{Median: Best(rates) / float64(copies), Rounds: 1}
+		if hasLimit && len(rates) > 0 && copies > 0 {
+			f = Figure{Median: MaxRate(rates) / float64(copies), Rounds: 1}
 		}
 	}
 	return f

@@ -45,7 +45,7 @@ var Modes = []Mode{Synced, Unsynced, Defaults}
 
 // Contender returns the configuration in which a system takes part in the mode.
 func (m Mode) Contender(s System) Contender {
-	return Contender{s, m == Synced || m == Defaults && s != Kafka}
+	return Contender{System: s, Synced: m == Synced || (m == Defaults && s != Kafka)}
 }
 
 // Contender is a system with one durability setting.
@@ -107,8 +107,8 @@ type Run struct {
 	DiskRead  map[string]float64 `json:"disk_read"`
 }
 
-// Best returns the highest of the rates of a disk.
-func Best(rates map[string]float64) (best float64) {
+// MaxRate returns the highest of the rates of a disk.
+func MaxRate(rates map[string]float64) (best float64) {
 	for _, rate := range rates {
 		best = max(best, rate)
 	}
@@ -182,9 +182,11 @@ func Load(paths ...string) (*Set, error) {
 
 func (s *Set) merge(r io.Reader) error {
 	series := map[seriesKey][]Cell{}
-	for decoder := json.NewDecoder(r); ; {
+	decoder := json.NewDecoder(r)
+	for {
 		var e Entry
-		switch err := decoder.Decode(&e); {
+		err := decoder.Decode(&e)
+		switch {
 		case err == io.EOF:
 			maps.Copy(s.series, series)
 			return nil

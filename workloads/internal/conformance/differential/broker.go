@@ -55,13 +55,14 @@ func (c *client) close() {
 // poll repeats a request until its response satisfies done.
 func (c *client) poll(req kmsg.Request, done func(kmsg.Response) bool) error {
 	const limit = 30 * time.Second
-	for start, pause := time.Now(), 200*time.Microsecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	start := time.Now()
+	for pause := 200 * time.Microsecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		resp, err := c.send(req)
-		if err != nil || resp != nil && done(resp) {
+		if err != nil || (resp != nil && done(resp)) {
 			return err
 		}
 		if time.Since(start) > limit {
-			return fmt.Errorf("after %v, the response to %s is still %s", limit, describe(req), Format(resp))
+			return fmt.Errorf("after %v, the response to %s is still %s", limit, describeRequest(req), Format(resp))
 		}
 		time.Sleep(pause)
 	}
@@ -111,6 +112,7 @@ func (b *metadataBarrier) advance(target int) (done bool, err error) {
 	b.started++
 	b.startedMu.Unlock()
 	b.finished++
+
 	value := float64(b.finished)
 	resp, err := b.client.send(&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
 		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: &b.clientID}},
@@ -119,11 +121,13 @@ func (b *metadataBarrier) advance(target int) (done bool, err error) {
 	if err != nil || !succeeded(resp) {
 		return false, fmt.Errorf("writing the metadata barrier: %s: %v", Format(resp), err)
 	}
+
 	read := &kmsg.DescribeClientQuotasRequest{Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "client-id", Match: &b.clientID}}}
-	return b.finished >= target, b.client.poll(read, func(resp kmsg.Response) bool {
+	err = b.client.poll(read, func(resp kmsg.Response) bool {
 		entries := resp.(*kmsg.DescribeClientQuotasResponse).Entries
 		return len(entries) == 1 && entries[0].Values[0].Value == value
 	})
+	return b.finished >= target, err
 }
 
 // changesMetadata has the APIs after which a sequence waits for the barrier.

@@ -9,7 +9,7 @@ import (
 
 // Call is a request that was sent to both brokers.
 type Call struct {
-	s           *Sequence
+	seq         *Sequence
 	situation   string // Sequence.Situation when the request was sent
 	req         kmsg.Request
 	kafka, pawl *future
@@ -36,8 +36,11 @@ func (f *future) wait() { <-f.done }
 // start sends each broker its request without waiting. In pawl's request, the ids that Kafka chose are
 // replaced by pawl's own.
 func (s *Sequence) start(kafka, pawl *client, kafkaReq, pawlReq kmsg.Request) *Call {
-	req := decoded(kafkaReq)
-	return &Call{s, s.Situation, req, sendAsync(kafka, req), sendAsync(pawl, s.translated(pawlReq))}
+	req := reencode(kafkaReq)
+	call := &Call{seq: s, situation: s.Situation, req: req}
+	call.kafka = sendAsync(kafka, req)
+	call.pawl = sendAsync(pawl, s.translateForPawl(pawlReq))
+	return call
 }
 
 func (f *future) isDone() bool {
@@ -53,55 +56,62 @@ func (f *future) isDone() bool {
 // during a rebalance. It sends probe to each broker until the call completes or delays returns true
 // for the probe's response. If the brokers disagree, it records a difference and ends the sequence.
 func (c *Call) Blocks(probe kmsg.Request, delays func(kmsg.Response) bool) bool {
-	blocks := func(on *client, f *future) (blocked bool) {
-		c.s.check(on.poll(probe, func(resp kmsg.Response) bool {
+	blocks := func(broker *client, f *future) (blocked bool) {
+		c.seq.fatalIfError(broker.poll(probe, func(resp kmsg.Response) bool {
 			blocked = delays(resp)
 			return blocked || f.isDone()
 		}))
 		// The call has completed, possibly after the last probe was answered, so probe once more.
 		if !blocked {
-			c.s.check(on.poll(probe, func(resp kmsg.Response) bool { blocked = delays(resp); return true }))
+			c.seq.fatalIfError(broker.poll(probe, func(resp kmsg.Response) bool {
+				blocked = delays(resp)
+				return true
+			}))
 		}
 		return blocked
 	}
-	kafka, pawl := blocks(c.s.kafka, c.kafka), blocks(c.s.pawl, c.pawl)
+	kafka := blocks(c.seq.kafka, c.kafka)
+	pawl := blocks(c.seq.pawl, c.pawl)
 	if kafka != pawl {
-		c.explain(Difference{Field: kmsg.NameForKey(c.req.Key()) + ".Delayed", Kafka: fmt.Sprint(kafka), Pawl: fmt.Sprint(pawl)})
-		c.s.Stop()
+		c.recordDifference(Difference{Field: kmsg.NameForKey(c.req.Key()) + ".Delayed", Kafka: fmt.Sprint(kafka), Pawl: fmt.Sprint(pawl)})
+		c.seq.Stop()
 	}
 	return kafka
 }
 
-// responses waits for both responses. After a metadata change it also waits until Kafka has applied
+// awaitResponses waits for both responses. After a metadata change it also waits until Kafka has applied
 // it.
-func (c *Call) responses() (kafka, pawl kmsg.Response) {
+func (c *Call) awaitResponses() (kafka, pawl kmsg.Response) {
 	c.kafka.wait()
 	c.pawl.wait()
 	if c.kafka.err != nil || c.pawl.err != nil {
-		c.s.Fatalf("%s: Kafka: %v, pawl: %v", describe(c.req), c.kafka.err, c.pawl.err)
+		c.seq.Fatalf("%s: Kafka: %v, pawl: %v", describeRequest(c.req), c.kafka.err, c.pawl.err)
 	}
 	kafka, pawl = c.kafka.resp, c.pawl.resp
-	if trace := c.s.run.Trace; trace != nil {
-		fmt.Fprintf(trace, "%s\n   Kafka %s\n   pawl  %s\n", describe(c.req), Format(kafka), Format(pawl))
+	if trace := c.seq.run.Trace; trace != nil {
+		fmt.Fprintf(trace, "%s\n   Kafka %s\n   pawl  %s\n", describeRequest(c.req), Format(kafka), Format(pawl))
 	}
 	if changesMetadata[kmsg.Key(c.req.Key())] && succeeded(kafka) {
-		c.s.AwaitMetadata()
+		c.seq.AwaitMetadata()
 	}
 	return kafka, pawl
 }
 
 // Wait compares the responses and returns Kafka's, as [Sequence.Send] does.
 func (c *Call) Wait() kmsg.Response {
-	s := c.s
-	kafka, pawl := c.responses()
+	s := c.seq
+	kafka, pawl := c.awaitResponses()
 	comparison := comparison{fields: s.run.fields, symbols: s.symbols, isForeign: s.isForeign}
-	comparison.responses(kmsg.NameForKey(c.req.Key()), kafka, pawl)
-	s.compared++
+	comparison.compareResponses(kmsg.NameForKey(c.req.Key()), kafka, pawl)
+	s.comparedRequests++
 	s.run.report.addRequest(c.req, succeeded(kafka))
 	diverged := false
 	for _, d := range comparison.differences {
-		d.KafkaResponse, d.PawlResponse = kafka, pawl
-		diverged = c.explain(d) || diverged
+		d.KafkaResponse = kafka
+		d.PawlResponse = pawl
+		if diverges := c.recordDifference(d); diverges {
+			diverged = true
+		}
 	}
 	if diverged {
 		s.Stop()
@@ -112,15 +122,15 @@ func (c *Call) Wait() kmsg.Response {
 	return kafka
 }
 
-// explain reports a difference as known or unexplained, and returns whether the brokers' states
+// recordDifference reports a difference as known or unexplained, and returns whether the brokers' states
 // may now differ.
-func (c *Call) explain(d Difference) (diverged bool) {
+func (c *Call) recordDifference(d Difference) (diverged bool) {
 	d.Request, d.Situation = c.req, c.situation
-	run := c.s.run
+	run := c.seq.run
 	if i := slices.IndexFunc(run.rules, func(r Rule) bool { return r.matches(d) }); i >= 0 {
 		run.report.addKnown(run.rules[i].Name)
 		return run.rules[i].Diverges
 	}
-	run.report.addUnexplained(c.s.id, d)
+	run.report.addUnexplained(c.seq.id, d)
 	return d.diverges()
 }

@@ -36,56 +36,57 @@ type comparison struct {
 	differences []Difference
 }
 
-func (c *comparison) responses(api string, kafka, pawl kmsg.Response) {
+func (c *comparison) compareResponses(api string, kafka, pawl kmsg.Response) {
 	switch {
 	case kafka != nil && pawl != nil:
-		c.values(api, nil, reflect.ValueOf(kafka), reflect.ValueOf(pawl))
+		c.compareValues(api, nil, reflect.ValueOf(kafka), reflect.ValueOf(pawl))
 	case kafka != nil:
-		c.report(api, nil, Responded, Closed)
+		c.addDifference(api, nil, Responded, Closed)
 	case pawl != nil:
-		c.report(api, nil, Closed, Responded)
+		c.addDifference(api, nil, Closed, Responded)
 	}
 }
 
-func (c *comparison) report(path string, keys []string, kafka, pawl string) {
+func (c *comparison) addDifference(path string, keys []string, kafka, pawl string) {
 	c.differences = append(c.differences, Difference{Field: path, Keys: slices.Clone(keys), Kafka: kafka, Pawl: pawl})
 }
 
-// values compares two values recursively. path names the field, as in "Fetch.Topics.Partitions", and
+// compareValues compares two values recursively. path names the field, as in "Fetch.Topics.Partitions", and
 // keys identify the enclosing array elements.
-func (c *comparison) values(path string, keys []string, kafka, pawl reflect.Value) {
+func (c *comparison) compareValues(path string, keys []string, kafka, pawl reflect.Value) {
 	name := path[strings.LastIndexByte(path, '.')+1:]
-	differ := func() { c.report(path, keys, format(name, kafka), format(name, pawl)) }
+	reportDifference := func() { c.addDifference(path, keys, format(name, kafka), format(name, pawl)) }
 	symbol := cmp.Or(c.fields[path].Symbol, symbolFields[name])
-	switch kind := kafka.Kind(); {
+	kind := kafka.Kind()
+	switch {
 	case !kafka.IsValid() || !pawl.IsValid() || kafka.Type() != pawl.Type(): // a null, or different types
 		if kafka.IsValid() || pawl.IsValid() {
-			differ()
+			reportDifference()
 		}
 	case kind == reflect.Pointer || kind == reflect.Interface:
-		c.values(path, keys, kafka.Elem(), pawl.Elem())
+		c.compareValues(path, keys, kafka.Elem(), pawl.Elem())
 	case kind == reflect.Struct && kafka.Type() != tagsType:
-		c.structs(path, keys, kafka, pawl)
+		c.compareStructs(path, keys, kafka, pawl)
 	case kind == reflect.Slice && kafka.Type().Elem().Kind() != reflect.Uint8:
 		if kafka.Len()+pawl.Len() == 0 && kafka.IsNil() != pawl.IsNil() { // a null array and an empty one
-			differ()
+			reportDifference()
 		}
-		c.arrays(path, keys, kafka, pawl)
+		c.compareArrays(path, keys, kafka, pawl)
 	case symbol != "": // a broker-chosen value, which is paired when it first appears
 		if !c.symbols.pair(symbol, kafka.Interface(), pawl.Interface()) {
-			differ()
+			reportDifference()
 		}
 	case kafka.Comparable() && kafka.Equal(pawl): // equal
 	case format(name, kafka) != format(name, pawl): // bytes and tagged fields are compared as text
-		differ()
+		reportDifference()
 	}
 }
 
-// structs compares two structs field by field, except for error messages. If the error codes differ, only
+// compareStructs compares two structs field by field, except for error messages. If the error codes differ, only
 // that is reported.
-func (c *comparison) structs(path string, keys []string, kafka, pawl reflect.Value) {
+func (c *comparison) compareStructs(path string, keys []string, kafka, pawl reflect.Value) {
 	if code := kafka.FieldByName("ErrorCode"); code.IsValid() && !code.Equal(pawl.FieldByName("ErrorCode")) {
-		c.values(path+".ErrorCode", keys, code, pawl.FieldByName("ErrorCode"))
+		c.compareValues(path+".ErrorCode", keys, code, pawl.FieldByName("ErrorCode"))
 		return // the other fields follow from the error
 	}
 	for i := range kafka.NumField() {
@@ -93,11 +94,14 @@ func (c *comparison) structs(path string, keys []string, kafka, pawl reflect.Val
 		if !field.IsExported() || strings.HasSuffix(field.Name, "ErrorMessage") {
 			continue
 		}
-		path, k, p := path+"."+field.Name, kafka.Field(i), pawl.Field(i)
+		path := path + "." + field.Name
+		kafkaField := kafka.Field(i)
+		pawlField := pawl.Field(i)
 		if convert := c.fields[path].Convert; convert != nil {
-			k, p = reflect.ValueOf(convert(k.Interface())), reflect.ValueOf(convert(p.Interface()))
+			kafkaField = reflect.ValueOf(convert(kafkaField.Interface()))
+			pawlField = reflect.ValueOf(convert(pawlField.Interface()))
 		}
-		c.values(path, keys, k, p)
+		c.compareValues(path, keys, kafkaField, pawlField)
 	}
 }
 
@@ -145,34 +149,35 @@ func (e element) closest(candidates []element) int {
 			score++
 		}
 		if score > bestScore {
-			best, bestScore = i, score
+			best = i
+			bestScore = score
 		}
 	}
 	return best
 }
 
-// arrays matches the elements of two arrays by key, compares the pairs and reports the others as
+// compareArrays matches the elements of two arrays by key, compares the pairs and reports the others as
 // Absent.
-func (c *comparison) arrays(path string, keys []string, kafka, pawl reflect.Value) {
-	unmatched := c.elements(path, pawl, c.symbols.toKafka, c.symbols.toKafka)
-	for _, k := range c.elements(path, kafka, c.symbols.toPawl, nil) {
+func (c *comparison) compareArrays(path string, keys []string, kafka, pawl reflect.Value) {
+	unmatched := c.keyedElements(path, pawl, c.symbols.toKafka, c.symbols.toKafka)
+	for _, k := range c.keyedElements(path, kafka, c.symbols.toPawl, nil) {
 		i := k.closest(unmatched)
 		if i < 0 {
-			c.report(path, append(keys, k.key), format("", k.value), Absent)
+			c.addDifference(path, append(keys, k.key), format("", k.value), Absent)
 			continue
 		}
-		c.values(path, append(keys, k.key), k.value, unmatched[i].value)
+		c.compareValues(path, append(keys, k.key), k.value, unmatched[i].value)
 		unmatched = slices.Delete(unmatched, i, i+1)
 	}
 	for _, p := range unmatched {
-		c.report(path, append(keys, p.key), Absent, format("", p.value))
+		c.addDifference(path, append(keys, p.key), Absent, format("", p.value))
 	}
 }
 
-// elements returns one broker's array elements with their keys. A key that is a symbol always has Kafka's
+// keyedElements returns one broker's array elements with their keys. A key that is a symbol always has Kafka's
 // value, so that the keys of both brokers match. paired tells which of this broker's symbol values have
 // been paired. translation maps them to Kafka's values, and is nil for Kafka's own array.
-func (c *comparison) elements(path string, array reflect.Value, paired, translation map[symbolValue]any) (elements []element) {
+func (c *comparison) keyedElements(path string, array reflect.Value, paired, translation map[symbolValue]any) (elements []element) {
 	for i := range array.Len() {
 		e := element{value: array.Index(i)}
 		switch {
@@ -188,10 +193,10 @@ func (c *comparison) elements(path string, array reflect.Value, paired, translat
 			e.topicID = symbolKey(e.value, []string{"TopicID"}, paired, translation)
 			e.key = cmp.Or(e.key, e.topicID)
 			if id := e.value.FieldByName("TopicID"); id.IsValid() && e.topicID == "" {
-				e.topicID = plain(id)
+				e.topicID = formatUnquoted(id)
 			}
 		default:
-			e.key = plain(e.value)
+			e.key = formatUnquoted(e.value)
 		}
 		if !c.isForeign(e.key) {
 			elements = append(elements, e)
@@ -204,15 +209,17 @@ func (c *comparison) elements(path string, array reflect.Value, paired, translat
 func namedKey(v reflect.Value) string {
 	var parts []string
 	for i := range v.NumField() {
-		if slices.Contains(keyFields, v.Type().Field(i).Name) {
-			if v.Field(i).Kind() == reflect.Slice { // a set, such as the components of a quota entity
-				for j := range v.Field(i).Len() {
-					parts = append(parts, plain(v.Field(i).Index(j)))
-				}
-				slices.Sort(parts)
-			} else if text := plain(v.Field(i)); text != "" && text != "null" {
-				parts = append(parts, text)
+		if !slices.Contains(keyFields, v.Type().Field(i).Name) {
+			continue
+		}
+		field := v.Field(i)
+		if field.Kind() == reflect.Slice { // a set, such as the components of a quota entity
+			for j := range field.Len() {
+				parts = append(parts, formatUnquoted(field.Index(j)))
 			}
+			slices.Sort(parts)
+		} else if text := formatUnquoted(field); text != "" && text != "null" {
+			parts = append(parts, text)
 		}
 	}
 	return strings.Join(parts, " ")
@@ -227,9 +234,10 @@ func symbolKey(v reflect.Value, names []string, paired, translation map[symbolVa
 		}
 		value := symbolValue{name, field.Interface()}
 		if kafka, ok := translation[value]; ok {
-			return plain(reflect.ValueOf(kafka))
-		} else if _, ok := paired[value]; ok {
-			return plain(field)
+			return formatUnquoted(reflect.ValueOf(kafka))
+		}
+		if _, ok := paired[value]; ok {
+			return formatUnquoted(field)
 		}
 	}
 	return ""

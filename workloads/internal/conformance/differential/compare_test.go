@@ -33,7 +33,7 @@ func TestCompare(t *testing.T) {
 		{"closed", nil, topics(), []string{"Metadata [] clos resp"}},
 	} {
 		c := comparison{symbols: s.symbols, isForeign: s.isForeign}
-		c.responses("Metadata", test.kafka, test.pawl)
+		c.compareResponses("Metadata", test.kafka, test.pawl)
 		var got []string
 		for _, d := range c.differences {
 			got = append(got, fmt.Sprintf("%s %v %.4s %.4s", d.Field, d.Keys, d.Kafka, d.Pawl))
@@ -44,7 +44,7 @@ func TestCompare(t *testing.T) {
 	}
 	req := &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{TopicID: [16]byte{1}}, {TopicID: [16]byte{9}}}}
 	want := []kmsg.MetadataRequestTopic{{TopicID: [16]byte{2}}, {TopicID: [16]byte{9}}}
-	if got := s.translated(req).(*kmsg.MetadataRequest).Topics; !reflect.DeepEqual(got, want) {
+	if got := s.translateForPawl(req).(*kmsg.MetadataRequest).Topics; !reflect.DeepEqual(got, want) {
 		t.Errorf("translated to %v, want %v", got, want)
 	}
 }
@@ -53,7 +53,7 @@ func TestGaps(t *testing.T) {
 	r := newReport([]kmsg.ApiVersionsResponseApiKey{{ApiKey: kmsg.Heartbeat.Int16(), MaxVersion: 2}}, []Rule{{Name: "used"}, {Name: "unused"}})
 	r.addRequest(&kmsg.HeartbeatRequest{Version: 1}, true)
 	r.addKnown("used")
-	if got, want := r.Gaps(), []string{"Heartbeat was never compared in versions [0 2]", "rule unused explained no difference"}; !slices.Equal(got, want) {
+	if got, want := r.CoverageGaps(), []string{"Heartbeat was never compared in versions [0 2]", "rule unused explained no difference"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

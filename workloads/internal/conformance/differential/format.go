@@ -19,7 +19,8 @@ func Format(value any) string { return format("", reflect.ValueOf(value)) }
 
 // format returns the value of the named field. It omits the zero fields of structs.
 func format(name string, v reflect.Value) string {
-	if !v.IsValid() || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Slice) && v.IsNil() {
+	isNullable := v.Kind() == reflect.Pointer || v.Kind() == reflect.Slice
+	if !v.IsValid() || (isNullable && v.IsNil()) {
 		return "null"
 	}
 	switch value := v.Interface().(type) {
@@ -64,8 +65,8 @@ func abbreviate(text string, v reflect.Value) string {
 	return text
 }
 
-// plain is like format, but does not quote a string.
-func plain(v reflect.Value) string {
+// formatUnquoted is like format, but does not quote a string.
+func formatUnquoted(v reflect.Value) string {
 	if v := reflect.Indirect(v); v.Kind() == reflect.String {
 		return v.String()
 	}
@@ -87,7 +88,8 @@ func errorName(code int16) string {
 func countErrors(v reflect.Value) (successes, failures int) {
 	add := func(v reflect.Value) {
 		s, f := countErrors(v)
-		successes, failures = successes+s, failures+f
+		successes += s
+		failures += f
 	}
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -23,12 +23,13 @@ func New[T any, R interface {
 
 // Version returns a random advertised version of an API, no lower than lowest.
 func (s *Sequence) Version(key kmsg.Key, lowest int16) int16 {
-	api, ok := s.run.report.served[key]
+	api, ok := s.run.report.advertised[key]
 	if !ok {
 		s.Fatalf("pawl does not advertise %s", key.Name())
 	}
 	lowest = max(lowest, api.MinVersion)
-	return lowest + int16(s.IntN(int(min(api.MaxVersion, key.Request().MaxVersion())-lowest)+1))
+	highest := min(api.MaxVersion, key.Request().MaxVersion())
+	return lowest + int16(s.IntN(int(highest-lowest)+1))
 }
 
 // Chance returns true in the given percentage of calls.
@@ -45,8 +46,8 @@ func Mostly[T any](s *Sequence, usual T, unusual ...T) T {
 	return Pick(s, unusual...)
 }
 
-// Repeat returns between lowest and highest generated values, inclusive. The result is not nil.
-func Repeat[T any](s *Sequence, lowest, highest int, generate func() T) []T {
+// RandomSlice returns between lowest and highest generated values, inclusive. The result is not nil.
+func RandomSlice[T any](s *Sequence, lowest, highest int, generate func() T) []T {
 	values := make([]T, lowest+s.IntN(highest-lowest+1))
 	for i := range values {
 		values[i] = generate()
@@ -85,7 +86,8 @@ func mutableFields(v reflect.Value, except []string) (fields []reflect.Value) {
 
 // mutate sets v to a random boundary value of its type.
 func (s *Sequence) mutate(v reflect.Value) {
-	switch kind := v.Kind(); {
+	kind := v.Kind()
+	switch {
 	case kind == reflect.Bool:
 		v.SetBool(!v.Bool())
 	case v.CanInt():

@@ -15,15 +15,15 @@ import (
 
 // Report is the result of a run.
 type Report struct {
-	served map[kmsg.Key]kmsg.ApiVersionsResponseApiKey // the versions that pawl advertises
-	suites []suiteTotals
+	advertised map[kmsg.Key]kmsg.ApiVersionsResponseApiKey // the versions that pawl advertises
+	suites     []suiteTotals
 
 	mu          sync.Mutex
 	apis        map[kmsg.Key]*apiTotals
 	ruleHits    map[string]int
 	unexplained map[string]*finding // by field and kind of values
 	errors      []string
-	repeats     []string // the sequences that ran again because Kafka stalled
+	retries     []string // the sequences that ran again because Kafka stalled
 }
 
 type suiteTotals struct {
@@ -48,15 +48,15 @@ type finding struct {
 
 func newReport(served []kmsg.ApiVersionsResponseApiKey, rules []Rule) *Report {
 	r := &Report{
-		served: map[kmsg.Key]kmsg.ApiVersionsResponseApiKey{}, apis: map[kmsg.Key]*apiTotals{},
+		advertised: map[kmsg.Key]kmsg.ApiVersionsResponseApiKey{}, apis: map[kmsg.Key]*apiTotals{},
 		ruleHits: map[string]int{}, unexplained: map[string]*finding{},
 	}
 	for _, api := range served {
-		r.served[kmsg.Key(api.ApiKey)] = api
+		r.advertised[kmsg.Key(api.ApiKey)] = api
 	}
 	for _, rule := range rules {
 		if !rule.Rare {
-			// Gaps reports the entries that stay 0, so rare rules get none in advance.
+			// CoverageGaps reports the entries that stay 0, so rare rules get none in advance.
 			r.ruleHits[rule.Name] = 0
 		}
 	}
@@ -91,7 +91,7 @@ var variableText = regexp.MustCompile(`^\{.*|"[^"]+"|[0-9a-f]{32}|[1-9][0-9]*`)
 // their values are the same apart from variableText.
 func (r *Report) addUnexplained(sequence string, d Difference) {
 	kind := d.Field + " " + variableText.ReplaceAllString(d.Kafka, "*") + " " + variableText.ReplaceAllString(d.Pawl, "*")
-	request := describe(d.Request)
+	request := describeRequest(d.Request)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.unexplained[kind] == nil {
@@ -101,7 +101,9 @@ func (r *Report) addUnexplained(sequence string, d Difference) {
 	f.count++
 	f.versions[d.Request.GetVersion()] = true
 	if f.request == "" || len(request) < len(f.request) {
-		f.sequence, f.request, f.example = sequence, request, d
+		f.sequence = sequence
+		f.request = request
+		f.example = d
 	}
 }
 
@@ -111,10 +113,10 @@ func (r *Report) addError(message string) {
 	r.errors = append(r.errors, message)
 }
 
-func (r *Report) addRepeat(message string) {
+func (r *Report) addRetry(message string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.repeats = append(r.repeats, message)
+	r.retries = append(r.retries, message)
 }
 
 func (r *Report) errorCount() int {
@@ -135,12 +137,12 @@ func (r *Report) Failures() []string {
 	return failures
 }
 
-// Gaps describes what a full run must not leave: advertised versions that were never compared,
+// CoverageGaps describes what a full run must not leave: advertised versions that were never compared,
 // and rules that explained nothing.
-func (r *Report) Gaps() (gaps []string) {
-	for _, key := range slices.Sorted(maps.Keys(r.served)) {
+func (r *Report) CoverageGaps() (gaps []string) {
+	for _, key := range slices.Sorted(maps.Keys(r.advertised)) {
 		var missing []int16
-		for version := r.served[key].MinVersion; version <= r.served[key].MaxVersion; version++ {
+		for version := r.advertised[key].MinVersion; version <= r.advertised[key].MaxVersion; version++ {
 			if r.apis[key] == nil || !r.apis[key].versions[version] {
 				missing = append(missing, version)
 			}
@@ -179,7 +181,7 @@ func (r *Report) String() string {
 		}
 	}
 	fmt.Fprintf(w, "\n%d requests compared, %d kinds of unexplained difference\n", total, len(r.unexplained))
-	for _, repeat := range r.repeats {
+	for _, repeat := range r.retries {
 		fmt.Fprintln(w, repeat)
 	}
 	w.Flush()

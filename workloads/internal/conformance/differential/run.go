@@ -41,12 +41,12 @@ const (
 
 type run struct {
 	Config
-	id        string       // distinguishes the names of runs that share a Kafka
-	sequences atomic.Int64 // counts attempts, to give each its own name prefix
-	rules     []Rule
-	fields    map[string]Field
-	barrier   *metadataBarrier
-	report    *Report
+	id           string       // distinguishes the names of runs that share a Kafka
+	attemptCount atomic.Int64 // counts attempts, to give each its own name prefix
+	rules        []Rule
+	fields       map[string]Field
+	barrier      *metadataBarrier
+	report       *Report
 }
 
 // Run runs the suites one after another.
@@ -63,29 +63,32 @@ func Run(config Config) (*Report, error) {
 	if err := r.prepare(); err != nil {
 		return nil, err
 	}
-	selected, weight := r.Suites, 0
+
+	selected := r.Suites
+	totalWeight := 0
 	if len(r.Only) > 0 {
 		selected = nil
 	}
 	// A "suite/seed" runs at once. Whole suites are collected, and then share Requests by weight.
 	for _, only := range r.Only {
-		name, seedText, single := strings.Cut(only, "/")
+		name, seedText, hasSeed := strings.Cut(only, "/")
 		i := slices.IndexFunc(r.Suites, func(s Suite) bool { return s.Name == name })
 		seed, err := strconv.ParseUint(seedText, 10, 64)
 		switch {
-		case i < 0 || single && err != nil:
+		case i < 0 || (hasSeed && err != nil):
 			return nil, fmt.Errorf("%q is not a suite or suite/seed", only)
-		case single:
-			r.sequence(r.Suites[i], seed)
+		case hasSeed:
+			r.runSequence(r.Suites[i], seed)
 		default:
 			selected = append(selected, r.Suites[i])
 		}
 	}
 	for _, suite := range selected {
-		weight += suite.Weight
+		totalWeight += suite.Weight
 	}
 	for _, suite := range selected {
-		r.suite(suite, (r.Requests*suite.Weight+weight-1)/weight)
+		requests := (r.Requests*suite.Weight + totalWeight - 1) / totalWeight // rounded up
+		r.runSuite(suite, requests)
 	}
 	return r.report, nil
 }
@@ -108,8 +111,8 @@ func (r *run) prepare() error {
 	return nil
 }
 
-// suite runs sequences with consecutive seeds until they have compared the given number of requests.
-func (r *run) suite(suite Suite, requests int) {
+// runSuite runs sequences with consecutive seeds until they have compared the given number of requests.
+func (r *run) runSuite(suite Suite, requests int) {
 	workers := min(concurrentSequences, 1+requests/requestsPerWorker)
 	if suite.Serial || r.Trace != nil {
 		workers = 1
@@ -120,7 +123,9 @@ func (r *run) suite(suite Suite, requests int) {
 	for range workers {
 		wg.Go(func() {
 			for compared.Load() < int64(requests) && r.report.errorCount() < maxErrors {
-				compared.Add(int64(r.sequence(suite, r.Seed*seedsPerRun+uint64(started.Add(1)))))
+				seed := r.Seed*seedsPerRun + uint64(started.Add(1))
+				count := r.runSequence(suite, seed)
+				compared.Add(int64(count))
 			}
 		})
 	}
@@ -128,37 +133,37 @@ func (r *run) suite(suite Suite, requests int) {
 	r.report.suites = append(r.report.suites, suiteTotals{suite.Name, started.Load(), compared.Load(), time.Since(start)})
 }
 
-// sequence runs one sequence and returns the number of requests that it compared. It makes a second
+// runSequence runs one sequence and returns the number of requests that it compared. It makes a second
 // attempt if the first gave up waiting for Kafka (see [Sequence.Await]).
-func (r *run) sequence(suite Suite, seed uint64) int {
-	s := r.attempt(suite, seed, false)
+func (r *run) runSequence(suite Suite, seed uint64) int {
+	s := r.runAttempt(suite, seed, false)
 	if s.kafkaStall != nil {
-		r.report.addRepeat(fmt.Sprintf("sequence %s was repeated: Kafka: %v", s.id, s.kafkaStall))
-		s = r.attempt(suite, seed, true)
+		r.report.addRetry(fmt.Sprintf("sequence %s was repeated: Kafka: %v", s.id, s.kafkaStall))
+		s = r.runAttempt(suite, seed, true)
 	}
-	return s.compared
+	return s.comparedRequests
 }
 
-// attempt runs the sequence with the given seed under fresh names, and then its cleanups.
-func (r *run) attempt(suite Suite, seed uint64, repeated bool) *Sequence {
+// runAttempt runs the sequence with the given seed under fresh names, and then its cleanups.
+func (r *run) runAttempt(suite Suite, seed uint64, repeated bool) *Sequence {
 	s := &Sequence{
-		Rand: rand.New(rand.NewPCG(seed, 0)), run: r, symbols: newSymbols(), repeated: repeated,
-		id: fmt.Sprint(suite.Name, "/", seed), prefix: fmt.Sprintf("%s-%06d-", r.id, r.sequences.Add(1)),
+		Rand: rand.New(rand.NewPCG(seed, 0)), run: r, symbols: newSymbols(), isRetry: repeated,
+		id: fmt.Sprint(suite.Name, "/", seed), prefix: fmt.Sprintf("%s-%06d-", r.id, r.attemptCount.Add(1)),
 	}
 	s.Cleanup(s.deleteTopics)
 	s.Connect(Plaintext)
-	runToExit(func() { suite.Run(s) })
+	runInGoroutine(func() { suite.Run(s) })
 	// The cleanups get new connections, since the suite may have switched to another listener.
 	s.Connect(Plaintext)
 	for _, cleanup := range slices.Backward(s.cleanups) {
-		runToExit(cleanup)
+		runInGoroutine(cleanup)
 	}
 	s.disconnect()
 	return s
 }
 
-// runToExit calls f, which may call runtime.Goexit.
-func runToExit(f func()) {
+// runInGoroutine calls f in its own goroutine, so that it may call runtime.Goexit, and waits for it.
+func runInGoroutine(f func()) {
 	var wg sync.WaitGroup
 	wg.Go(f)
 	wg.Wait()

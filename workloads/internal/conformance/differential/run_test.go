@@ -18,14 +18,14 @@ func TestSequenceIsRepeatedOnceIfKafkaFails(t *testing.T) {
 	for _, failures := range []int{1, 2} {
 		r := &run{Config: Config{Kafka: closed, Pawl: closed}, report: newReport(nil, nil)}
 		var names []string
-		r.sequence(Suite{Name: "stall", Run: func(s *Sequence) {
+		r.runSequence(Suite{Name: "stall", Run: func(s *Sequence) {
 			s.cleanups = nil // they need a broker
 			if names = append(names, s.Name("")); len(names) <= failures {
 				s.Await(kmsg.NewPtrApiVersionsRequest(), func(kmsg.Response) bool { return true })
 			}
 		}}, 1)
-		if len(names) != 2 || names[0] == names[1] || len(r.report.repeats) != 1 || len(r.report.Failures()) != failures-1 {
-			t.Errorf("Kafka failed %d times: attempts %q, repeats %q, failures %q", failures, names, r.report.repeats, r.report.Failures())
+		if len(names) != 2 || names[0] == names[1] || len(r.report.retries) != 1 || len(r.report.Failures()) != failures-1 {
+			t.Errorf("Kafka failed %d times: attempts %q, repeats %q, failures %q", failures, names, r.report.retries, r.report.Failures())
 		}
 	}
 }

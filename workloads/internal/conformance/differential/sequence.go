@@ -19,15 +19,15 @@ type Sequence struct {
 	// Situation names a state of the brokers that a [Rule] cannot infer from one request.
 	Situation string
 
-	run         *run
-	id          string // suite/seed
-	prefix      string // begins every name of this sequence; see Name
-	kafka, pawl *client
-	symbols     symbols // pairs the ids that Kafka and pawl have chosen
-	compared    int     // the number of requests compared
-	cleanups    []func()
-	repeated    bool  // this is the second attempt with the seed
-	kafkaStall  error // why the first attempt gave up waiting for Kafka
+	run              *run
+	id               string // suite/seed
+	prefix           string // begins every name of this sequence; see Name
+	kafka, pawl      *client
+	symbols          symbols // pairs the ids that Kafka and pawl have chosen
+	comparedRequests int     // the number of requests compared
+	cleanups         []func()
+	isRetry          bool  // this is the second attempt with the seed
+	kafkaStall       error // why the first attempt gave up waiting for Kafka
 }
 
 // scopedName matches the prefix that [Sequence.Name] adds.
@@ -55,7 +55,7 @@ func (s *Sequence) Fatalf(format string, args ...any) {
 	s.Stop()
 }
 
-func (s *Sequence) check(err error) {
+func (s *Sequence) fatalIfError(err error) {
 	if err != nil {
 		s.Fatalf("%v", err)
 	}
@@ -68,7 +68,8 @@ func (s *Sequence) Connect(listener string) {
 	if s.run.Kafka[listener] == "" {
 		listener = Plaintext
 	}
-	s.kafka, s.pawl = &client{addr: s.run.Kafka[listener]}, &client{addr: s.run.Pawl[listener]}
+	s.kafka = &client{addr: s.run.Kafka[listener]}
+	s.pawl = &client{addr: s.run.Pawl[listener]}
 }
 
 func (s *Sequence) disconnect() {
@@ -91,7 +92,8 @@ func (s *Sequence) SendEach(kafka, pawl kmsg.Request) kmsg.Response {
 // Start sends a request that may block, on connections of its own. The caller uses
 // [Sequence.Await] to learn that the brokers have received it.
 func (s *Sequence) Start(req kmsg.Request) *Call {
-	kafka, pawl := &client{addr: s.kafka.addr}, &client{addr: s.pawl.addr}
+	kafka := &client{addr: s.kafka.addr}
+	pawl := &client{addr: s.pawl.addr}
 	call := s.start(kafka, pawl, req, req)
 	s.Cleanup(func() {
 		go func() { // a blocked request must not delay the next sequence
@@ -109,13 +111,14 @@ func (s *Sequence) Start(req kmsg.Request) *Call {
 // Kafka occasionally leaves a transaction in PrepareAbort for good. If Kafka does not get there,
 // the sequence is therefore repeated once, with new names. Pawl gets no second attempt.
 func (s *Sequence) Await(req kmsg.Request, done func(kmsg.Response) bool) {
-	if err := s.kafka.poll(req, done); err != nil && !s.repeated {
+	if err := s.kafka.poll(req, done); err != nil {
+		if s.isRetry {
+			s.Fatalf("Kafka: %v", err)
+		}
 		s.kafkaStall = err
 		s.Stop()
-	} else if err != nil {
-		s.Fatalf("Kafka: %v", err)
 	}
-	if err := s.pawl.poll(s.translated(req), done); err != nil {
+	if err := s.pawl.poll(s.translateForPawl(req), done); err != nil {
 		s.Fatalf("pawl: %v", err)
 	}
 }
@@ -123,11 +126,11 @@ func (s *Sequence) Await(req kmsg.Request, done func(kmsg.Response) bool) {
 // SendUncompared sends a request to both brokers and returns the responses, which are nil for
 // a closed connection. It is for cleaning up, and for looking at a broker's state.
 func (s *Sequence) SendUncompared(req kmsg.Request) (kafka, pawl kmsg.Response) {
-	return s.start(s.kafka, s.pawl, req, req).responses()
+	return s.start(s.kafka, s.pawl, req, req).awaitResponses()
 }
 
 // AwaitMetadata waits until Kafka's broker has applied all committed metadata changes.
-func (s *Sequence) AwaitMetadata() { s.check(s.run.barrier.wait()) }
+func (s *Sequence) AwaitMetadata() { s.fatalIfError(s.run.barrier.wait()) }
 
 // ForPawl returns pawl's counterpart of a value that Kafka chose, such as a "ProducerID".
 // An unpaired value is its own counterpart.
@@ -138,24 +141,24 @@ func ForPawl[T comparable](s *Sequence, symbol string, kafka T) T {
 	return kafka
 }
 
-// decoded returns a copy of the request without the fields that its version lacks.
-func decoded(req kmsg.Request) kmsg.Request {
+// reencode returns a copy of the request without the fields that its version lacks.
+func reencode(req kmsg.Request) kmsg.Request {
 	clone := kmsg.RequestForKey(req.Key())
 	clone.SetVersion(req.GetVersion())
 	if err := clone.ReadFrom(req.AppendTo(nil)); err != nil {
-		panic(fmt.Sprintf("%s cannot be decoded: %v", describe(req), err))
+		panic(fmt.Sprintf("%s cannot be decoded: %v", describeRequest(req), err))
 	}
 	return clone
 }
 
-// translated returns a copy of the request in which the ids that Kafka chose are replaced by pawl's.
-func (s *Sequence) translated(req kmsg.Request) kmsg.Request {
-	req = decoded(req)
+// translateForPawl returns a copy of the request in which the ids that Kafka chose are replaced by pawl's.
+func (s *Sequence) translateForPawl(req kmsg.Request) kmsg.Request {
+	req = reencode(req)
 	s.symbols.translate(reflect.ValueOf(req), "")
 	return req
 }
 
-func describe(req kmsg.Request) string { return kmsg.NameForKey(req.Key()) + " " + Format(req) }
+func describeRequest(req kmsg.Request) string { return kmsg.NameForKey(req.Key()) + " " + Format(req) }
 
 // deleteTopics deletes the sequence's topics from each broker.
 func (s *Sequence) deleteTopics() {
@@ -172,7 +175,7 @@ func (s *Sequence) deleteTopics() {
 		}
 		if len(req.TopicNames) > 0 {
 			_, err = c.send(req)
-			s.check(err)
+			s.fatalIfError(err)
 		}
 	}
 }

@@ -64,8 +64,10 @@ type Rule struct {
 
 func (r Rule) matches(d Difference) bool {
 	prefix, isPrefix := strings.CutSuffix(r.Field, "*")
-	return (r.Field == d.Field || isPrefix && strings.HasPrefix(d.Field, prefix)) &&
-		(r.Kafka == "" || r.Kafka == d.Kafka) && (r.Pawl == "" || r.Pawl == d.Pawl) && (r.When == nil || r.When(d))
+	fieldMatches := r.Field == d.Field || (isPrefix && strings.HasPrefix(d.Field, prefix))
+	kafkaMatches := r.Kafka == "" || r.Kafka == d.Kafka
+	pawlMatches := r.Pawl == "" || r.Pawl == d.Pawl
+	return fieldMatches && kafkaMatches && pawlMatches && (r.When == nil || r.When(d))
 }
 
 // Difference is one field in which two responses differ.

@@ -32,7 +32,7 @@ func newSymbols() symbols { return symbols{map[symbolValue]any{}, map[symbolValu
 func isSentinel(symbol string, value any) bool {
 	v := reflect.ValueOf(value)
 	if v.CanInt() {
-		return v.Int() < 0 || v.Int() == 0 && symbol != "ProducerID"
+		return v.Int() < 0 || (v.Int() == 0 && symbol != "ProducerID")
 	}
 	return v.IsZero()
 }

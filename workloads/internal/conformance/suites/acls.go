@@ -7,8 +7,16 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This suite creates, describes and deletes valid and invalid ACLs. In the ACL enums, 0 is UNKNOWN, 1
-// is ANY, and the pattern type 2 is MATCH.
+// This suite creates, describes and deletes valid and invalid ACLs.
+
+// Values that all ACL enums share.
+const (
+	aclUnknown = 0
+	aclAny     = 1
+)
+
+// aclTwoPhaseCommit is Kafka's highest operation, which kmsg does not name.
+const aclTwoPhaseCommit = 15
 
 func init() {
 	register(d.Suite{Name: "acls", Weight: 3, Run: administerACLs, Rules: aclRules, Fields: map[string]d.Field{
@@ -23,19 +31,20 @@ var aclRules = []d.Rule{
 	{Name: "invalid-acl", Field: "CreateACLs.Results.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: hasInvalidBinding, Diverges: true},
 	{Name: "invalid-acl", Field: "DeleteACLs", Kafka: d.Closed, Diverges: true, When: func(diff d.Difference) bool {
 		return slices.ContainsFunc(diff.Request.(*kmsg.DeleteACLsRequest).Filters, func(f kmsg.DeleteACLsRequestFilter) bool {
-			return f.ResourceType == 0 || f.ResourcePatternType == 0 || f.Operation == 0 || f.PermissionType == 0
+			return f.ResourceType == aclUnknown || f.ResourcePatternType == aclUnknown || f.Operation == aclUnknown || f.PermissionType == aclUnknown
 		})
 	}},
 	{Name: "invalid-acl", Field: "DescribeACLs", Kafka: d.Closed, When: func(diff d.Difference) bool {
 		f := diff.Request.(*kmsg.DescribeACLsRequest)
-		return f.ResourceType == 0 || f.ResourcePatternType == 0 || f.Operation == 0 || f.PermissionType == 0
+		return f.ResourceType == aclUnknown || f.ResourcePatternType == aclUnknown || f.Operation == aclUnknown || f.PermissionType == aclUnknown
 	}},
 }
 
 // hasInvalidBinding reports whether an ACL has UNKNOWN or a value that only filters may have.
 func hasInvalidBinding(diff d.Difference) bool {
 	return slices.ContainsFunc(diff.Request.(*kmsg.CreateACLsRequest).Creations, func(c kmsg.CreateACLsRequestCreation) bool {
-		return uint8(c.ResourceType) <= 1 || uint8(c.ResourcePatternType) <= 2 || uint8(c.Operation) <= 1 || uint8(c.PermissionType) <= 1
+		return uint8(c.ResourceType) <= aclAny || uint8(c.ResourcePatternType) <= uint8(kmsg.ACLResourcePatternTypeMatch) ||
+			uint8(c.Operation) <= aclAny || uint8(c.PermissionType) <= aclAny
 	})
 }
 
@@ -50,7 +59,7 @@ func administerACLs(s *d.Sequence) {
 	s.Cleanup(func() {
 		req := &kmsg.DeleteACLsRequest{Version: 3}
 		for _, principal := range principals {
-			req.Filters = append(req.Filters, anyACL(principal))
+			req.Filters = append(req.Filters, matchAllFilter(principal))
 		}
 		s.SendUncompared(req)
 	})
@@ -58,64 +67,71 @@ func administerACLs(s *d.Sequence) {
 		switch s.IntN(5) {
 		case 0, 1:
 			req := d.New[kmsg.CreateACLsRequest](s)
-			req.Creations = d.Repeat(s, d.Mostly(s, 1, 0), 3, func() kmsg.CreateACLsRequestCreation { return a.binding(principal()) })
+			req.Creations = d.RandomSlice(s, d.Mostly(s, 1, 0), 3, func() kmsg.CreateACLsRequestCreation { return a.randomBinding(principal()) })
 			s.Send(req)
 		case 2:
 			req := d.New[kmsg.DeleteACLsRequest](s)
-			req.Filters = d.Repeat(s, d.Mostly(s, 1, 0), 2, func() kmsg.DeleteACLsRequestFilter { return a.filter(principal()) })
+			req.Filters = d.RandomSlice(s, d.Mostly(s, 1, 0), 2, func() kmsg.DeleteACLsRequestFilter { return a.randomFilter(principal()) })
 			s.Send(req)
 		default:
-			f := a.filter(principal())
+			f := a.randomFilter(principal())
 			s.Send(&kmsg.DescribeACLsRequest{
-				Version: s.Version(kmsg.DescribeACLs, 0), ResourceType: f.ResourceType, ResourceName: f.ResourceName,
-				ResourcePatternType: f.ResourcePatternType, Principal: f.Principal, Host: f.Host, Operation: f.Operation, PermissionType: f.PermissionType,
+				Version:             s.Version(kmsg.DescribeACLs, 0),
+				ResourceType:        f.ResourceType,
+				ResourceName:        f.ResourceName,
+				ResourcePatternType: f.ResourcePatternType,
+				Principal:           f.Principal,
+				Host:                f.Host,
+				Operation:           f.Operation,
+				PermissionType:      f.PermissionType,
 			})
 		}
 	}
 }
 
-// anyACL returns the filter that matches every ACL of the principal.
-func anyACL(principal string) kmsg.DeleteACLsRequestFilter {
+// matchAllFilter returns the filter that matches every ACL of the principal.
+func matchAllFilter(principal string) kmsg.DeleteACLsRequestFilter {
 	return kmsg.DeleteACLsRequestFilter{
 		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Principal: &principal,
 		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
 	}
 }
 
-// aclEnum returns a value between lowest and highest, or rarely one outside.
-func aclEnum[T ~int8](s *d.Sequence, lowest, highest T) T {
+// randomACLEnum returns a value between lowest and highest, or rarely one outside.
+func randomACLEnum[T ~int8](s *d.Sequence, lowest, highest T) T {
 	if s.Chance(2) {
-		return d.Pick(s, 0, 1, lowest-1, highest+1, -1)
+		return d.Pick(s, aclUnknown, aclAny, lowest-1, highest+1, -1)
 	}
 	return lowest + T(s.IntN(int(highest-lowest)+1))
 }
 
-// binding returns a random ACL for the principal, which is usually valid. Operation 15 is Kafka's
-// highest, TWO_PHASE_COMMIT, which kmsg does not name.
-func (a aclAdmin) binding(principal string) kmsg.CreateACLsRequestCreation {
+// randomBinding returns a random ACL for the principal, which is usually valid.
+func (a aclAdmin) randomBinding(principal string) kmsg.CreateACLsRequestCreation {
 	s := a.Sequence
 	return kmsg.CreateACLsRequestCreation{
-		ResourceType:        d.Pick(s, kmsg.ACLResourceTypeTopic, aclEnum(s, kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeUser)),
+		ResourceType:        d.Pick(s, kmsg.ACLResourceTypeTopic, randomACLEnum(s, kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeUser)),
 		ResourceName:        d.Mostly(s, d.Pick(s, "a", "ab", "*", "kafka-cluster"), "", "a b/é"),
-		ResourcePatternType: aclEnum(s, kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed),
+		ResourcePatternType: randomACLEnum(s, kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed),
 		Principal:           principal,
 		Host:                d.Mostly(s, d.Pick(s, "*", "192.0.2.1"), "", "example.com", "2001:db8::1", "192.0.2.0/24", "192.0.2.0/33"),
-		Operation:           d.Pick(s, kmsg.ACLOperationRead, aclEnum[kmsg.ACLOperation](s, kmsg.ACLOperationAll, 15)),
-		PermissionType:      aclEnum(s, kmsg.ACLPermissionTypeDeny, kmsg.ACLPermissionTypeAllow),
+		Operation:           d.Pick(s, kmsg.ACLOperationRead, randomACLEnum[kmsg.ACLOperation](s, kmsg.ACLOperationAll, aclTwoPhaseCommit)),
+		PermissionType:      randomACLEnum(s, kmsg.ACLPermissionTypeDeny, kmsg.ACLPermissionTypeAllow),
 	}
 }
 
-// filter returns a random filter for the principal. Each other field either matches anything, as in f, or
-// has the value of the random ACL b.
-func (a aclAdmin) filter(principal string) kmsg.DeleteACLsRequestFilter {
-	s, f, b := a.Sequence, anyACL(principal), a.binding(principal)
+// randomFilter returns a random filter for the principal. Each other field either matches anything, or
+// has the value of a random ACL.
+func (a aclAdmin) randomFilter(principal string) kmsg.DeleteACLsRequestFilter {
+	s := a.Sequence
+	wildcard := matchAllFilter(principal)
+	acl := a.randomBinding(principal)
 	return kmsg.DeleteACLsRequestFilter{
-		ResourceType:        d.Pick(s, f.ResourceType, b.ResourceType),
-		ResourceName:        d.Pick(s, nil, &b.ResourceName),
-		ResourcePatternType: d.Pick(s, f.ResourcePatternType, kmsg.ACLResourcePatternTypeMatch, b.ResourcePatternType),
-		Principal:           f.Principal,
-		Host:                d.Pick(s, nil, nil, &b.Host),
-		Operation:           d.Pick(s, f.Operation, f.Operation, b.Operation),
-		PermissionType:      d.Pick(s, f.PermissionType, f.PermissionType, b.PermissionType),
+		ResourceType:        d.Pick(s, wildcard.ResourceType, acl.ResourceType),
+		ResourceName:        d.Pick(s, nil, &acl.ResourceName),
+		ResourcePatternType: d.Pick(s, wildcard.ResourcePatternType, kmsg.ACLResourcePatternTypeMatch, acl.ResourcePatternType),
+		Principal:           wildcard.Principal,
+		Host:                d.Pick(s, nil, nil, &acl.Host),
+		Operation:           d.Pick(s, wildcard.Operation, wildcard.Operation, acl.Operation),
+		PermissionType:      d.Pick(s, wildcard.PermissionType, wildcard.PermissionType, acl.PermissionType),
 	}
 }

@@ -26,13 +26,13 @@ func init() {
 
 // Situations that classicRules match.
 const (
-	resubscribing = "a static member restarts with another subscription"
-	pendingLeft   = "a client has left that had a member id but had not joined"
+	situationResubscribing = "a static member restarts with another subscription"
+	situationPendingLeft   = "a client has left that had a member id but had not joined"
 )
 
 var classicRules = []d.Rule{
-	{Name: "static-resubscription", Field: "JoinGroup.*", When: inSituation(resubscribing), Diverges: true},
-	{Name: "pending-member-leaves", Field: "Heartbeat.ErrorCode", Kafka: "REBALANCE_IN_PROGRESS", Pawl: "NONE", When: inSituation(pendingLeft), Diverges: true},
+	{Name: "static-resubscription", Field: "JoinGroup.*", When: inSituation(situationResubscribing), Diverges: true},
+	{Name: "pending-member-leaves", Field: "Heartbeat.ErrorCode", Kafka: "REBALANCE_IN_PROGRESS", Pawl: "NONE", When: inSituation(situationPendingLeft), Diverges: true},
 }
 
 const groupTimeoutMillis = 300_000 // longer than any sequence
@@ -42,8 +42,8 @@ const groupTimeoutMillis = 300_000 // longer than any sequence
 // Kafka picks its successor by hash order.
 //
 // The embedded groupClient has the group id, the topics and the requests that all types of group share.
-// Those requests take an identity: the member id, instance id and generation that the sender claims.
-// groupClient.distort sometimes makes an identity invalid.
+// Those requests take a memberIdentity: the member id, instance id and generation that the sender claims.
+// groupClient.maybeInvalidate sometimes makes an identity invalid.
 type classicGroup struct {
 	*groupClient
 	protocolType string
@@ -69,10 +69,11 @@ func runClassicGroup(s *d.Sequence) {
 	})
 	for range 20 {
 		g.probe()
-		switch n := len(g.members); {
+		size := len(g.members)
+		switch {
 		case s.Chance(20):
 			g.joinInvalid()
-		case n == 0 || n < 3 && s.Chance(40):
+		case size == 0 || (size < 3 && s.Chance(40)):
 			g.addMember()
 		case s.Chance(35):
 			g.leave()
@@ -91,24 +92,26 @@ func (g *classicGroup) resubscribe() {
 		return
 	}
 	m := g.members[i]
-	m.protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription(0, g.Name("missing"))}}
+	m.protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: encodeSubscription(0, g.Name("missing"))}}
 	req := g.joinRequest(m)
-	req.MemberID, g.Situation = "", resubscribing
+	req.MemberID = ""
+	g.Situation = situationResubscribing
 	g.join(m, req)
 }
 
-// subscription returns the JoinGroup metadata of a consumer of the topics, in the given version of the
+// encodeSubscription returns the JoinGroup metadata of a consumer of the topics, in the given version of the
 // consumer protocol.
-func subscription(version int16, topics ...string) []byte {
+func encodeSubscription(version int16, topics ...string) []byte {
 	return (&kmsg.ConsumerMemberMetadata{Version: version, Topics: topics, Generation: -1}).AppendTo(nil)
 }
 
-// newProtocols returns one or two protocols for a member, sometimes with metadata that is not a
+// randomProtocols returns one or two protocols for a member, sometimes with metadata that is not a
 // subscription. The first is always "range", so that the coordinator's vote on the protocol has no ties.
-func (g *classicGroup) newProtocols() []kmsg.JoinGroupRequestProtocol {
+func (g *classicGroup) randomProtocols() []kmsg.JoinGroupRequestProtocol {
 	s := g.Sequence
-	metadata := d.Mostly(s, subscription(int16(s.IntN(4)), d.Pick(s, g.topics...).Name), nil, []byte("opaque"))
-	return []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: metadata}, {Name: "sticky", Metadata: metadata}}[:1+s.IntN(2)]
+	metadata := d.Mostly(s, encodeSubscription(int16(s.IntN(4)), d.Pick(s, g.topics...).Name), nil, []byte("opaque"))
+	protocols := []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: metadata}, {Name: "sticky", Metadata: metadata}}
+	return protocols[:1+s.IntN(2)]
 }
 
 // joinRequest returns a valid JoinGroup for m. A static member needs version 5 or later.
@@ -117,8 +120,13 @@ func (g *classicGroup) joinRequest(m *classicMember) *kmsg.JoinGroupRequest {
 	if m.instanceID != nil {
 		req.Version = g.Version(kmsg.JoinGroup, 5)
 	}
-	req.Group, req.MemberID, req.InstanceID, req.ProtocolType, req.Protocols = g.group, m.id, m.instanceID, g.protocolType, m.protocols
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = d.Mostly[int32](g.Sequence, groupTimeoutMillis, 1_800_000), groupTimeoutMillis
+	req.Group = g.group
+	req.MemberID = m.id
+	req.InstanceID = m.instanceID
+	req.ProtocolType = g.protocolType
+	req.Protocols = m.protocols
+	req.SessionTimeoutMillis = d.Mostly[int32](g.Sequence, groupTimeoutMillis, 1_800_000)
+	req.RebalanceTimeoutMillis = groupTimeoutMillis
 	req.Reason = d.Pick(g.Sequence, nil, new(""), new("a reason"))
 	return req
 }
@@ -126,7 +134,7 @@ func (g *classicGroup) joinRequest(m *classicMember) *kmsg.JoinGroupRequest {
 // joinInvalid sends a JoinGroup with one or two invalid fields.
 func (g *classicGroup) joinInvalid() {
 	s := g.Sequence
-	req := g.joinRequest(&classicMember{protocols: g.newProtocols()})
+	req := g.joinRequest(&classicMember{protocols: g.randomProtocols()})
 	for range 1 + s.IntN(2) {
 		switch s.IntN(7) {
 		case 0:
@@ -135,7 +143,8 @@ func (g *classicGroup) joinInvalid() {
 			// By default the valid range is 6000 to 1,800,000.
 			req.SessionTimeoutMillis = d.Pick[int32](s, 5999, 1_800_001, 0, -1)
 		case 2:
-			req.MemberID, req.InstanceID = "unknown", d.Pick(s, nil, new("static-0"), new("unknown"))
+			req.MemberID = "unknown"
+			req.InstanceID = d.Pick(s, nil, new("static-0"), new("unknown"))
 		case 3:
 			req.Protocols = nil
 		case 4:
@@ -162,10 +171,11 @@ func (g *classicGroup) joinInvalid() {
 // addMember joins a new member. Occasionally a dynamic member leaves instead, after it has received
 // its id.
 func (g *classicGroup) addMember() {
-	m := &classicMember{protocols: g.newProtocols()}
+	m := &classicMember{protocols: g.randomProtocols()}
 	instanceID := fmt.Sprint("static-", g.IntN(3))
 	// The member is sometimes static, unless another member has the instance id.
-	if g.Chance(40) && !slices.ContainsFunc(g.members, func(m *classicMember) bool { return m.instanceID != nil && *m.instanceID == instanceID }) {
+	hasInstanceID := func(other *classicMember) bool { return other.instanceID != nil && *other.instanceID == instanceID }
+	if g.Chance(40) && !slices.ContainsFunc(g.members, hasInstanceID) {
 		m.instanceID = &instanceID
 	}
 	req := g.joinRequest(m)
@@ -173,13 +183,13 @@ func (g *classicGroup) addMember() {
 		// The first JoinGroup only returns a member id, with MEMBER_ID_REQUIRED (KIP-394).
 		m.id = g.Send(req).(*kmsg.JoinGroupResponse).MemberID
 		if g.Chance(10) {
-			g.heartbeat(identity{m.id, nil, g.generation})
-			g.commit(identity{m.id, nil, g.generation})
+			g.heartbeat(memberIdentity{m.id, nil, g.generation})
+			g.commit(memberIdentity{m.id, nil, g.generation})
 			g.describe()
 			g.Send(g.leaveRequest(m))
 			g.deleteIfUnused(g.group)
 			if len(g.members) > 0 {
-				g.Situation = pendingLeft
+				g.Situation = situationPendingLeft
 				g.Send(&kmsg.HeartbeatRequest{Group: g.group, MemberID: g.members[0].id, Generation: g.generation})
 				g.Situation = ""
 			}
@@ -194,32 +204,32 @@ func (g *classicGroup) addMember() {
 // rejoin joins a member again, perhaps with other protocols, or as a restarted static member.
 func (g *classicGroup) rejoin() {
 	m := d.Pick(g.Sequence, g.members...)
-	req, before := g.joinRequest(m), g.identity(m)
+	req, oldIdentity := g.joinRequest(m), g.identity(m)
 	if m.instanceID != nil && g.Chance(60) {
 		// A restarted static member has forgotten its member id.
 		req.MemberID = ""
 	}
 	// A restarted consumer keeps its subscription here. resubscribe covers the other case.
 	if g.Chance(40) && (req.MemberID != "" || g.protocolType != "consumer") {
-		m.protocols = g.newProtocols()
+		m.protocols = g.randomProtocols()
 		req.Protocols = m.protocols
 	}
 	g.join(m, req)
 	// The old identity is stale if the join changed the generation or the member id.
-	g.heartbeat(before)
+	g.heartbeat(oldIdentity)
 }
 
 // join sends a member's JoinGroup and completes the rebalance that it may start.
 func (g *classicGroup) join(m *classicMember, req *kmsg.JoinGroupRequest) {
 	call := g.Start(req)
-	g.Situation = rebalancing
+	g.Situation = situationRebalancing
 	// If the join has started a rebalance, its response is delayed until the other members have rejoined.
 	// Blocks detects that by polling the group's state.
 	if len(g.members) > 1 && call.Blocks(&kmsg.DescribeGroupsRequest{Groups: []string{g.group}}, isPreparingRebalance) {
 		g.rebalance(map[*classicMember]*d.Call{m: call})
 		return
 	}
-	g.joined(m, call)
+	g.awaitJoin(m, call)
 	g.sync()
 }
 
@@ -230,7 +240,7 @@ func isPreparingRebalance(resp kmsg.Response) bool {
 // rebalance completes a rebalance that has started. calls has the JoinGroup requests that are already in
 // flight. Every other member first sends requests with its old generation, and then rejoins.
 func (g *classicGroup) rebalance(calls map[*classicMember]*d.Call) {
-	g.Situation = rebalancing
+	g.Situation = situationRebalancing
 	for _, m := range g.members {
 		if calls[m] == nil {
 			g.probeAs(g.identity(m))
@@ -243,28 +253,34 @@ func (g *classicGroup) rebalance(calls map[*classicMember]*d.Call) {
 		}
 	}
 	for _, m := range slices.Backward(g.members) { // the leader's response names the others
-		g.joined(m, calls[m])
+		g.awaitJoin(m, calls[m])
 	}
 	g.sync()
 }
 
-// joined waits for a JoinGroup response and records the member id, generation and protocol.
-func (g *classicGroup) joined(m *classicMember, call *d.Call) {
+// awaitJoin waits for a JoinGroup response and records the member id, generation and protocol.
+func (g *classicGroup) awaitJoin(m *classicMember, call *d.Call) {
 	resp := call.Wait().(*kmsg.JoinGroupResponse)
 	if resp.ErrorCode != 0 {
 		g.Fatalf("a valid JoinGroup failed: %s", d.Format(resp))
 	}
-	m.id, g.generation, g.protocol = resp.MemberID, resp.Generation, *resp.Protocol
+	m.id = resp.MemberID
+	g.generation = resp.Generation
+	g.protocol = *resp.Protocol
 }
 
-func (g *classicGroup) identity(m *classicMember) identity {
-	return identity{m.id, m.instanceID, g.generation}
+func (g *classicGroup) identity(m *classicMember) memberIdentity {
+	return memberIdentity{m.id, m.instanceID, g.generation}
 }
 
-func (g *classicGroup) syncRequest(id identity) *kmsg.SyncGroupRequest {
+func (g *classicGroup) syncRequest(id memberIdentity) *kmsg.SyncGroupRequest {
 	req := d.New[kmsg.SyncGroupRequest](g.Sequence)
-	req.Group, req.MemberID, req.InstanceID, req.Generation = g.group, id.memberID, id.instanceID, id.epoch
-	req.ProtocolType, req.Protocol = new(g.protocolType), new(g.protocol)
+	req.Group = g.group
+	req.MemberID = id.memberID
+	req.InstanceID = id.instanceID
+	req.Generation = id.epoch
+	req.ProtocolType = new(g.protocolType)
+	req.Protocol = new(g.protocol)
 	return req
 }
 
@@ -305,7 +321,8 @@ func (g *classicGroup) sync() {
 func (g *classicGroup) leaveRequest(m *classicMember) *kmsg.LeaveGroupRequest {
 	s := g.Sequence
 	req := d.New[kmsg.LeaveGroupRequest](s)
-	req.Group, req.MemberID = g.group, m.id
+	req.Group = g.group
+	req.MemberID = m.id
 	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: m.id, InstanceID: d.Pick(s, m.instanceID, nil), Reason: d.Pick(s, nil, new("a reason"))}}
 	if req.Members[0].InstanceID != nil && s.Chance(50) {
 		req.Members[0].MemberID = ""
@@ -324,7 +341,8 @@ func (g *classicGroup) leave() {
 		i = 1
 	}
 	g.Send(g.leaveRequest(g.members[i]))
-	if g.members = slices.Delete(g.members, i, i+1); len(g.members) > 0 {
+	g.members = slices.Delete(g.members, i, i+1)
+	if len(g.members) > 0 {
 		g.rebalance(map[*classicMember]*d.Call{})
 	}
 }
@@ -332,14 +350,15 @@ func (g *classicGroup) leave() {
 // probe sends requests to a stable or empty group.
 func (g *classicGroup) probe() {
 	s := g.Sequence
-	id := identity{"unknown", nil, g.generation}
+	id := memberIdentity{"unknown", nil, g.generation}
 	if len(g.members) > 0 {
 		id = g.identity(d.Pick(s, g.members...))
 	}
 	g.probeAs(id)
-	req := g.syncRequest(g.distort(id))
+	req := g.syncRequest(g.maybeInvalidate(id))
 	req.Group = d.Mostly(s, g.group, "", s.Name("missing"))
-	req.ProtocolType, req.Protocol = d.Mostly(s, req.ProtocolType, nil, new("other")), d.Mostly(s, req.Protocol, nil, new("other"))
+	req.ProtocolType = d.Mostly(s, req.ProtocolType, nil, new("other"))
+	req.Protocol = d.Mostly(s, req.Protocol, nil, new("other"))
 	s.Send(req)
 	if s.Chance(30) {
 		req := g.leaveRequest(&classicMember{id: "unknown"})
@@ -351,17 +370,19 @@ func (g *classicGroup) probe() {
 }
 
 // probeAs sends a heartbeat and another group request as id, which it sometimes makes invalid.
-func (g *classicGroup) probeAs(id identity) {
-	g.heartbeat(g.distort(id))
-	// anyRequest sends an offset, describe or list request, none of which changes the membership.
-	g.anyRequest(g.distort(id))
+func (g *classicGroup) probeAs(id memberIdentity) {
+	g.heartbeat(g.maybeInvalidate(id))
+	g.sendNonMembershipRequest(g.maybeInvalidate(id))
 	if g.Chance(10) {
 		g.deleteGroups()
 	}
 }
 
-func (g *groupClient) heartbeat(id identity) {
+func (g *groupClient) heartbeat(id memberIdentity) {
 	req := d.New[kmsg.HeartbeatRequest](g.Sequence)
-	req.Group, req.MemberID, req.InstanceID, req.Generation = d.Mostly(g.Sequence, g.group, "", g.Name("missing")), id.memberID, id.instanceID, id.epoch
+	req.Group = d.Mostly(g.Sequence, g.group, "", g.Name("missing"))
+	req.MemberID = id.memberID
+	req.InstanceID = id.instanceID
+	req.Generation = id.epoch
 	g.Send(req)
 }

@@ -24,13 +24,13 @@ func configRules() []d.Rule {
 	)
 	return slices.Concat(
 		configEntryRules("pawl-settings", d.Absent, "", `^pawl\.`, ""),
-		configEntryRules("unlisted-settings", "", d.Absent, configUnlisted, ""),
-		configEntryRules("unlisted-settings", d.Absent, "", configAlwaysListed, ""),
+		configEntryRules("unlisted-settings", "", d.Absent, kafkaOnlyKeysPattern, ""),
+		configEntryRules("unlisted-settings", d.Absent, "", pawlOnlyKeysPattern, ""),
 		configEntryRules("super-users", "", "", `^super\.users$`, ".Value", ".IsSensitive", ".Documentation", ".ConfigType", ".ConfigSynonyms.Value"),
 		configEntryRules("min-isr-source", "", "", `^min\.insync\.replicas$`, "", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Source"),
-		configEntryRules("broker-defaults", "", "", configOtherValues, ".Value", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Value", ".ConfigSynonyms.Source", ".ConfigType"),
-		configEntryRules("dynamic-settings", "", "", configOtherMutability, ".ReadOnly"),
-		[]d.Rule{{Name: "dynamic-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: accepted, Pawl: "INVALID_REQUEST", When: configIsReadOnlyInPawl}},
+		configEntryRules("broker-defaults", "", "", differentValuePattern, ".Value", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Value", ".ConfigSynonyms.Source", ".ConfigType"),
+		configEntryRules("dynamic-settings", "", "", differentReadOnlyPattern, ".ReadOnly"),
+		[]d.Rule{{Name: "dynamic-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: accepted, Pawl: "INVALID_REQUEST", When: isReadOnlyInPawl}},
 		configEntryRules("one-logger", "", "", `^root$`, ".Value"),
 		configEntryRules("one-logger", "", d.Absent, `^(org\.apache\.)?kafka\.[a-z.]*[A-Z]|^state\.change\.logger$`, ""),
 
@@ -41,13 +41,18 @@ func configRules() []d.Rule {
 		}),
 		configAlterRules("value-syntax", "", "", func(_ kmsg.ConfigResourceType, key, value string) bool {
 			// These are the generated values that one broker accepts and the other rejects.
-			return strings.HasSuffix(key, ".ratio") && (value == "NaN" || value == "1.0000001") || strings.HasSuffix(key, ".throttled.replicas") && value == "-1:1" ||
-				key == "log.cleanup.policy" && value == "delete,delete"
+			switch {
+			case strings.HasSuffix(key, ".ratio"):
+				return value == "NaN" || value == "1.0000001"
+			case strings.HasSuffix(key, ".throttled.replicas"):
+				return value == "-1:1"
+			}
+			return key == "log.cleanup.policy" && value == "delete,delete"
 		}),
-		rare(configAlterRules("zero-retention", "INVALID_REQUEST", accepted, func(kind kmsg.ConfigResourceType, key, value string) bool {
+		markRare(configAlterRules("zero-retention", "INVALID_REQUEST", accepted, func(kind kmsg.ConfigResourceType, key, value string) bool {
 			return kind == configBroker && key == "log.retention.ms" && value == "0"
 		})),
-		rare([]d.Rule{
+		markRare([]d.Rule{
 			{Name: "other-broker", Field: "AlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
 			{Name: "other-broker", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
 		}),
@@ -55,14 +60,14 @@ func configRules() []d.Rule {
 			return kind == configBroker && key == "unknown"
 		}),
 		configAlterRules("share-and-streams-settings", "", invalidConfig, func(kind kmsg.ConfigResourceType, key, _ string) bool {
-			return kind == configGroup && configOfOtherGroupTypes(key)
+			return kind == configGroup && isShareOrStreamsKey(key)
 		}),
 		configAlterRules("client-metrics", "", "", func(kind kmsg.ConfigResourceType, _, _ string) bool { return kind == configMetrics }),
 	)
 }
 
-// rare marks rules that a full run need not trigger.
-func rare(rules []d.Rule) []d.Rule {
+// markRare marks rules that a full run need not trigger.
+func markRare(rules []d.Rule) []d.Rule {
 	for i := range rules {
 		rules[i].Rare = true
 	}
@@ -71,33 +76,33 @@ func rare(rules []d.Rule) []d.Rule {
 
 // Patterns of keys whose descriptions differ.
 const (
-	// configUnlisted matches keys that only Kafka lists, configAlwaysListed those that only pawl
-	// lists, configOtherValues those whose values differ, and configOtherMutability those whose
+	// kafkaOnlyKeysPattern matches keys that only Kafka lists, pawlOnlyKeysPattern those that only pawl
+	// lists, differentValuePattern those whose values differ, and differentReadOnlyPattern those whose
 	// ReadOnly flag differs.
-	configUnlisted = `^(share|streams|group\.share|group\.streams|errors\.deadletterqueue|remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
+	kafkaOnlyKeysPattern = `^(share|streams|group\.share|group\.streams|errors\.deadletterqueue|remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
 		`|^(config\.providers|connection\.failed\.authentication\.delay\.ms|security\..*|.*\.policy\.class\.name|client\.quota\.callback\.class|principal\.builder\.class)$` +
 		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?consumer\.assignor\.offload)\.enable$`
-	configAlwaysListed = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
-	configOtherValues  = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
+	pawlOnlyKeysPattern   = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
+	differentValuePattern = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
 		`|listeners|listener\.security\.protocol\.map|log\.dirs?|controller\.quorum\.voters|node\.id|broker\.id|process\.roles` +
 		`|controller\.quorum\.append\.linger\.ms|group\.coordinator\.append\.linger\.ms|(group\.)?consumer\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
-	configOtherMutability = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`
+	differentReadOnlyPattern = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`
 )
 
 var configReadOnlyMessage = regexp.MustCompile(`: ((ssl|sasl)\.\S+|listeners|listener\.security\.protocol\.map) cannot be updated dynamically$`)
 
-// configIsReadOnlyInPawl matches a change of a listener or security key that pawl rejects as not
+// isReadOnlyInPawl matches a change of a listener or security key that pawl rejects as not
 // dynamic. It checks the message, so that a key unknown to pawl does not match.
-func configIsReadOnlyInPawl(diff d.Difference) bool {
+func isReadOnlyInPawl(diff d.Difference) bool {
 	message := diff.PawlResponse.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorMessage
 	return message != nil && configReadOnlyMessage.MatchString(*message)
 }
 
-// configOfOtherGroupTypes reports whether a group setting is for share or streams groups.
-func configOfOtherGroupTypes(key string) bool { return !strings.HasPrefix(key, "consumer.") }
+// isShareOrStreamsKey reports whether a group setting is for share or streams groups.
+func isShareOrStreamsKey(key string) bool { return !strings.HasPrefix(key, "consumer.") }
 
-// configKeyOf returns the string by which d.Difference.Keys identifies a resource.
-func configKeyOf(kind kmsg.ConfigResourceType, name string) string {
+// resourceKey returns the string by which d.Difference.Keys identifies a resource.
+func resourceKey(kind kmsg.ConfigResourceType, name string) string {
 	return strings.TrimSpace(kind.String() + " " + name)
 }
 
@@ -124,14 +129,24 @@ func configAlterRules(name, kafka, pawl string, matches func(kind kmsg.ConfigRes
 		// A request with ValidateOnly changes nothing, so the sequence can continue. Without it the
 		// brokers' states diverge. Each case therefore has its own rule.
 		for _, applied := range []bool{true, false} {
-			rules = append(rules, d.Rule{Name: name, Field: api + ".Resources.ErrorCode", Kafka: kafka, Pawl: pawl, Diverges: applied, When: func(diff d.Difference) bool {
+			when := func(diff d.Difference) bool {
 				resources, validateOnly := configResourcesOf(diff.Request)
-				return validateOnly != applied && slices.ContainsFunc(resources, func(r configResource) bool {
-					return diff.Keys[0] == configKeyOf(r.ResourceType, r.ResourceName) && slices.ContainsFunc(r.Configs, func(c configChange) bool {
-						return c.Value != nil && matches(r.ResourceType, c.Name, *c.Value)
-					})
-				})
-			}})
+				if applied == validateOnly {
+					return false // the other rule applies
+				}
+				for _, r := range resources {
+					if diff.Keys[0] != resourceKey(r.ResourceType, r.ResourceName) {
+						continue
+					}
+					for _, c := range r.Configs {
+						if c.Value != nil && matches(r.ResourceType, c.Name, *c.Value) {
+							return true
+						}
+					}
+				}
+				return false
+			}
+			rules = append(rules, d.Rule{Name: name, Field: api + ".Resources.ErrorCode", Kafka: kafka, Pawl: pawl, Diverges: applied, When: when})
 		}
 	}
 	return rules
@@ -143,13 +158,13 @@ func configResourcesOf(req kmsg.Request) (resources []configResource, validateOn
 	if incremental, ok := req.(*kmsg.IncrementalAlterConfigsRequest); ok {
 		return incremental.Resources, incremental.ValidateOnly
 	}
-	whole := req.(*kmsg.AlterConfigsRequest)
-	for _, r := range whole.Resources {
+	legacy := req.(*kmsg.AlterConfigsRequest)
+	for _, r := range legacy.Resources {
 		resource := configResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		for _, c := range r.Configs {
 			resource.Configs = append(resource.Configs, configChange{Name: c.Name, Value: c.Value})
 		}
 		resources = append(resources, resource)
 	}
-	return resources, whole.ValidateOnly
+	return resources, legacy.ValidateOnly
 }

@@ -15,8 +15,13 @@ import (
 // each step picks a member and a request at random. heartbeatRequest builds a valid heartbeat from the
 // member's state, sendUnusual changes one of its fields, and send updates the member from Kafka's response,
 // as a real consumer would.
-//
-// In a heartbeat, the member epoch 0 joins, -1 leaves, and -2 leaves temporarily as a static member.
+
+// Member epochs with a special meaning in a heartbeat.
+const (
+	joinEpoch        = 0
+	leaveEpoch       = -1
+	staticLeaveEpoch = -2 // a static member leaves temporarily
+)
 
 func init() {
 	register(d.Suite{Name: "consumer-groups", Weight: 10, Run: runConsumerGroup, Rules: consumerRules})
@@ -24,21 +29,22 @@ func init() {
 
 // Situations that consumerRules match.
 const (
-	firstJoin    = "the first member of a new group joins"
-	missingGroup = "the group does not exist"
-	staticRejoin = "a static member that has not left joins with its own member id"
+	situationFirstJoin    = "the first member of a new group joins"
+	situationMissingGroup = "the group does not exist"
+	situationStaticRejoin = "a static member that has not left joins with its own member id"
 )
 
 var consumerRules = []d.Rule{
-	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1", When: inSituation(firstJoin), Diverges: true},
-	{Name: "heartbeat-without-group", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID", When: inSituation(missingGroup)},
+	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1", When: inSituation(situationFirstJoin), Diverges: true},
+	{Name: "heartbeat-without-group", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID", When: inSituation(situationMissingGroup)},
 	{Name: "previous-epoch", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "FENCED_MEMBER_EPOCH", Pawl: "NONE", When: hasPreviousEpoch, Diverges: true},
-	{Name: "static-rejoin", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID", When: inSituation(staticRejoin), Diverges: true},
+	{Name: "static-rejoin", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID", When: inSituation(situationStaticRejoin), Diverges: true},
 }
 
 // hasPreviousEpoch selects a heartbeat that is one epoch behind and lists its partitions.
-func hasPreviousEpoch(x d.Difference) bool {
-	req, resp := x.Request.(*kmsg.ConsumerGroupHeartbeatRequest), x.PawlResponse.(*kmsg.ConsumerGroupHeartbeatResponse)
+func hasPreviousEpoch(diff d.Difference) bool {
+	req := diff.Request.(*kmsg.ConsumerGroupHeartbeatRequest)
+	resp := diff.PawlResponse.(*kmsg.ConsumerGroupHeartbeatResponse)
 	return req.Topics != nil && req.MemberEpoch > 0 && req.MemberEpoch+1 == resp.MemberEpoch
 }
 
@@ -54,14 +60,14 @@ type consumerGroup struct {
 	exists bool
 }
 
-// consumerMember is one member of a consumerGroup. Its identity is the member id, instance id and member
+// consumerMember is one member of a consumerGroup. Its memberIdentity is the member id, instance id and member
 // epoch that it sends, and topics is its subscription. An epoch of 0 or less means that its next heartbeat
 // joins.
 type consumerMember struct {
-	identity
+	memberIdentity
 	topics []string
-	// present is set while the coordinator has the member and the member has not left.
-	present bool
+	// inGroup is set while the coordinator has the member and the member has not left.
+	inGroup bool
 	// assigned is the last assignment that the member received.
 	assigned []kmsg.ConsumerGroupHeartbeatRequestTopic
 }
@@ -74,7 +80,7 @@ func runConsumerGroup(s *d.Sequence) {
 		g.assignor = new("range")
 	}
 	for i := range size {
-		m := &consumerMember{identity: identity{memberID: fmt.Sprint("member-", i)}, topics: g.newSubscription()}
+		m := &consumerMember{memberIdentity: memberIdentity{memberID: fmt.Sprint("member-", i)}, topics: g.randomSubscription()}
 		if s.Chance(30) {
 			m.instanceID = new(fmt.Sprint("static-", i))
 		}
@@ -86,43 +92,53 @@ func runConsumerGroup(s *d.Sequence) {
 	}
 	s.Cleanup(func() {
 		for _, m := range g.members {
-			s.SendUncompared(&kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: m.memberID, MemberEpoch: -1, RebalanceTimeoutMillis: -1})
+			s.SendUncompared(&kmsg.ConsumerGroupHeartbeatRequest{
+				Group:                  g.group,
+				MemberID:               m.memberID,
+				MemberEpoch:            leaveEpoch,
+				RebalanceTimeoutMillis: -1,
+			})
 		}
 	})
 	if s.Chance(50) {
 		// Send a heartbeat before the group exists.
-		g.send(g.members[0], &kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: "unknown", MemberEpoch: 1, RebalanceTimeoutMillis: -1})
+		g.send(g.members[0], &kmsg.ConsumerGroupHeartbeatRequest{
+			Group:                  g.group,
+			MemberID:               "unknown",
+			MemberEpoch:            1,
+			RebalanceTimeoutMillis: -1,
+		})
 	}
 	for range 150 {
 		m := d.Pick(s, g.members...)
-		switch n := s.IntN(100); {
-		case n < 35:
+		roll := s.IntN(100)
+		switch {
+		case roll < 35:
 			g.send(m, g.heartbeatRequest(m))
-		case n < 50:
+		case roll < 50:
 			g.sendUnusual(m)
-		case n < 55:
+		case roll < 55:
 			g.leave(m)
-		case n < 56:
+		case roll < 56:
 			g.addPartition()
-		case n < 58:
+		case roll < 58:
 			g.deleteGroups()
 			// The deletion may have failed or named another group, so ask Kafka.
 			g.exists = g.isConsumerGroup(g.group)
-		case n < 61:
-			// This is a Heartbeat of the classic protocol. distort sometimes makes the identity invalid.
-			g.heartbeat(g.distort(m.identity))
-		case n < 70:
+		case roll < 61:
+			// This is a Heartbeat of the classic protocol.
+			g.heartbeat(g.maybeInvalidate(m.memberIdentity))
+		case roll < 70:
 			g.describeConsumer()
 		default:
-			// This is an offset, describe or list request.
-			g.anyRequest(g.distort(m.identity))
+			g.sendNonMembershipRequest(g.maybeInvalidate(m.memberIdentity))
 		}
 	}
 }
 
-// newSubscription returns one or both of the topics. Occasionally the list is empty, repeats a topic or
+// randomSubscription returns one or both of the topics. Occasionally the list is empty, repeats a topic or
 // names a missing one.
-func (g *consumerGroup) newSubscription() []string {
+func (g *consumerGroup) randomSubscription() []string {
 	a, b := g.topics[0].Name, g.topics[1].Name
 	return d.Mostly(g.Sequence, d.Pick(g.Sequence, []string{a}, []string{b}, []string{a, b}), []string{}, []string{b, a, b}, []string{a, g.Name("missing")})
 }
@@ -143,9 +159,11 @@ func (g *consumerGroup) addPartition() {
 // m's subscription.
 func (g *consumerGroup) heartbeatRequest(m *consumerMember) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
-	req.Group, req.MemberID, req.MemberEpoch = g.group, m.memberID, max(m.epoch, 0)
+	req.Group = g.group
+	req.MemberID = m.memberID
+	req.MemberEpoch = max(m.epoch, joinEpoch)
 	if g.Chance(10) {
-		m.topics = g.newSubscription()
+		m.topics = g.randomSubscription()
 		req.SubscribedTopicNames = m.topics
 	}
 	if m.epoch <= 0 && len(m.topics) == 0 && len(g.members) > 1 {
@@ -155,7 +173,10 @@ func (g *consumerGroup) heartbeatRequest(m *consumerMember) *kmsg.ConsumerGroupH
 	}
 	// A join must have all fields and own no partitions. Other heartbeats may omit unchanged fields.
 	if m.epoch <= 0 || g.Chance(20) {
-		req.InstanceID, req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = m.instanceID, groupTimeoutMillis, m.topics, g.assignor
+		req.InstanceID = m.instanceID
+		req.RebalanceTimeoutMillis = groupTimeoutMillis
+		req.SubscribedTopicNames = m.topics
+		req.ServerAssignor = g.assignor
 		req.RackID = d.Mostly(g.Sequence, nil, new("rack"))
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	}
@@ -176,7 +197,8 @@ func (g *consumerGroup) sendUnusual(m *consumerMember) {
 	case 1:
 		req.MemberEpoch = d.Pick(s, m.epoch-1, m.epoch+1, -3, math.MaxInt32)
 	case 2:
-		req.MemberID, req.MemberEpoch = d.Pick(s, "", " ", "unknown"), d.Pick[int32](s, 1, -1, -2)
+		req.MemberID = d.Pick(s, "", " ", "unknown")
+		req.MemberEpoch = d.Pick[int32](s, 1, leaveEpoch, staticLeaveEpoch)
 	case 3:
 		req.InstanceID = d.Pick(s, new(""), new(" "))
 	case 4:
@@ -188,10 +210,11 @@ func (g *consumerGroup) sendUnusual(m *consumerMember) {
 	case 7:
 		req.Topics = d.Pick(s, nil, []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: d.Pick(s, g.topics...).ID, Partitions: []int32{0, 99}}})
 	case 8:
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = d.Pick[int32](s, -1, groupTimeoutMillis), nil
+		req.RebalanceTimeoutMillis = d.Pick[int32](s, -1, groupTimeoutMillis)
+		req.SubscribedTopicNames = nil
 	}
 	// The changed epoch may have turned the heartbeat into a join, which should name the group's assignor.
-	if req.MemberEpoch == 0 && m.instanceID == nil {
+	if req.MemberEpoch == joinEpoch && m.instanceID == nil {
 		req.ServerAssignor = cmp.Or(req.ServerAssignor, g.assignor)
 	}
 	g.send(m, req)
@@ -201,22 +224,28 @@ func (g *consumerGroup) sendUnusual(m *consumerMember) {
 // id.
 func (g *consumerGroup) leave(m *consumerMember) {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
-	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = g.group, m.memberID, d.Pick[int32](g.Sequence, -1, -2), d.Mostly(g.Sequence, m.instanceID, nil, new("unknown"))
+	req.Group = g.group
+	req.MemberID = m.memberID
+	req.MemberEpoch = d.Pick[int32](g.Sequence, leaveEpoch, staticLeaveEpoch)
+	req.InstanceID = d.Mostly(g.Sequence, m.instanceID, nil, new("unknown"))
 	g.send(m, req)
-	if m.instanceID != nil && !m.present && m.memberID != "" && g.Chance(70) {
+	if m.instanceID != nil && !m.inGroup && m.memberID != "" && g.Chance(70) {
 		// The static member restarts, and will join with a new member id.
 		m.memberID += "r"
 	}
 }
 
-// create creates an empty group, through a member that joins without topics and leaves at once. Both
+// createEmpty creates an empty group, through a member that joins without topics and leaves at once. Both
 // brokers give such a member epoch 1. A first member with topics would get different epochs from them.
-func (g *consumerGroup) create() {
+func (g *consumerGroup) createEmpty() {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
-	req.Group, req.MemberID, req.RebalanceTimeoutMillis = g.group, "creator", groupTimeoutMillis
-	req.SubscribedTopicNames, req.Topics = []string{}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	req.Group = g.group
+	req.MemberID = "creator"
+	req.RebalanceTimeoutMillis = groupTimeoutMillis
+	req.SubscribedTopicNames = []string{}
+	req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	g.Send(req)
-	req.MemberEpoch = -1
+	req.MemberEpoch = leaveEpoch
 	g.Send(req)
 	g.exists = true
 }
@@ -224,32 +253,43 @@ func (g *consumerGroup) create() {
 // send sends a heartbeat and updates m from the response. For a heartbeat on which the brokers are
 // known to differ, it either avoids the difference or sets the situation that its rule matches.
 func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) {
-	joins := req.MemberEpoch == 0
+	joins := req.MemberEpoch == joinEpoch
 	switch {
 	case !g.exists && joins && g.Chance(85):
 		// Usually avoid the difference in the first epoch, which would end the sequence.
-		g.create()
+		g.createEmpty()
 	case !g.exists && joins:
-		g.Situation = firstJoin
+		g.Situation = situationFirstJoin
 	case !g.exists:
-		g.Situation = missingGroup
-	case joins && m.present && req.InstanceID != nil && g.Chance(60):
+		g.Situation = situationMissingGroup
+	case joins && m.inGroup && req.InstanceID != nil && g.Chance(60):
 		// Kafka rejects the join of a static member that is still in the group, so leave first.
-		g.Send(&kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: m.memberID, InstanceID: m.instanceID, MemberEpoch: -2, RebalanceTimeoutMillis: -1})
-		m.present = false
-	case joins && m.present && req.InstanceID != nil:
-		g.Situation = staticRejoin
+		g.Send(&kmsg.ConsumerGroupHeartbeatRequest{
+			Group:                  g.group,
+			MemberID:               m.memberID,
+			InstanceID:             m.instanceID,
+			MemberEpoch:            staticLeaveEpoch,
+			RebalanceTimeoutMillis: -1,
+		})
+		m.inGroup = false
+	case joins && m.inGroup && req.InstanceID != nil:
+		g.Situation = situationStaticRejoin
 	}
 	defer func() { g.Situation = "" }()
-	switch resp := g.Send(req).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode {
+	resp := g.Send(req).(*kmsg.ConsumerGroupHeartbeatResponse)
+	switch resp.ErrorCode {
 	case kerr.FencedMemberEpoch.Code, kerr.UnknownMemberID.Code, kerr.GroupIDNotFound.Code:
 		// The member must join again, unless the error was for a deliberately wrong member id.
 		if req.MemberID == m.memberID {
-			m.epoch = 0
+			m.epoch = joinEpoch
 		}
 	case 0:
-		m.memberID, m.epoch = *cmp.Or(resp.MemberID, &m.memberID), resp.MemberEpoch
-		m.present, g.exists = m.epoch > 0, true
+		if resp.MemberID != nil {
+			m.memberID = *resp.MemberID
+		}
+		m.epoch = resp.MemberEpoch
+		m.inGroup = m.epoch > 0
+		g.exists = true
 		if resp.Assignment != nil {
 			m.assigned = nil
 			for _, topic := range resp.Assignment.Topics {

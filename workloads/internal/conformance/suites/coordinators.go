@@ -17,7 +17,8 @@ func findCoordinators(s *d.Sequence) {
 	for range 50 {
 		req := d.New[kmsg.FindCoordinatorRequest](s)
 		req.CoordinatorType = d.Mostly(s, d.Pick[int8](s, 0, 1), 2, 3, -1)
-		req.CoordinatorKey, req.CoordinatorKeys = key(), d.Repeat(s, 1, 3, key)
+		req.CoordinatorKey = key()
+		req.CoordinatorKeys = d.RandomSlice(s, 1, 3, key)
 		if s.Chance(20) {
 			s.Mutate(req)
 		}

@@ -39,7 +39,7 @@ func administerCredentials(s *d.Sequence) {
 		if s.Chance(50) {
 			req := d.New[kmsg.DescribeUserSCRAMCredentialsRequest](s)
 			if s.Chance(80) {
-				req.Users = d.Repeat(s, 0, 3, func() kmsg.DescribeUserSCRAMCredentialsRequestUser {
+				req.Users = d.RandomSlice(s, 0, 3, func() kmsg.DescribeUserSCRAMCredentialsRequestUser {
 					return kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: user()}
 				})
 			}
@@ -47,16 +47,19 @@ func administerCredentials(s *d.Sequence) {
 			continue
 		}
 		req := d.New[kmsg.AlterUserSCRAMCredentialsRequest](s)
-		req.Deletions = d.Repeat(s, 0, d.Mostly(s, 1, 2), func() kmsg.AlterUserSCRAMCredentialsRequestDeletion {
+		req.Deletions = d.RandomSlice(s, 0, d.Mostly(s, 1, 2), func() kmsg.AlterUserSCRAMCredentialsRequestDeletion {
 			return kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: user(), Mechanism: mechanism()}
 		})
-		req.Upsertions = d.Repeat(s, 0, 2, func() kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
+		req.Upsertions = d.RandomSlice(s, 0, 2, func() kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
 			m := mechanism()
 			// Kafka allows 4096 to 16384 iterations. A salted password has 32 bytes with SHA-256, and 64
 			// with SHA-512.
 			return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
-				Name: user(), Mechanism: m, Iterations: d.Mostly(s, d.Pick[int32](s, 4096, 16384), 4095, 16385, 0, -1),
-				Salt: make([]byte, d.Mostly(s, 16, 0, 1, 255, 256)), SaltedPassword: make([]byte, d.Mostly(s, 32*max(int(m), 1), 0, 20)),
+				Name:           user(),
+				Mechanism:      m,
+				Iterations:     d.Mostly(s, d.Pick[int32](s, 4096, 16384), 4095, 16385, 0, -1),
+				Salt:           make([]byte, d.Mostly(s, 16, 0, 1, 255, 256)),
+				SaltedPassword: make([]byte, d.Mostly(s, 32*max(int(m), 1), 0, 20)),
 			}
 		})
 		s.Send(req)
@@ -80,7 +83,8 @@ func authenticate(s *d.Sequence) {
 		valid := "\x00" + plainUser + "\x00" + plainPassword
 		req.SASLAuthBytes = []byte(d.Pick(s, valid, valid, plainUser+valid, d.Pick(s, "other"+valid, valid+"x", valid+"\x00", "", "\x00\x00", "\x00unknown\x00x", "n,,n=unknown")))
 		// After a successful login, sometimes repeat it or start a new handshake.
-		if s.Send(req).(*kmsg.SASLAuthenticateResponse).ErrorCode == 0 && s.Chance(30) {
+		resp := s.Send(req).(*kmsg.SASLAuthenticateResponse)
+		if resp.ErrorCode == 0 && s.Chance(30) {
 			s.Send(d.Pick[kmsg.Request](s, req, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: d.Pick(s, "PLAIN", "SCRAM-SHA-256")}))
 		}
 	}

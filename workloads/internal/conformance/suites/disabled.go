@@ -20,7 +20,7 @@ func init() {
 		rules = append(rules, d.Rule{Name: "share-state", Field: key.Name() + ".Topics", Kafka: d.Absent},
 			d.Rule{Name: "share-state", Field: key.Name() + ".Topics.Partitions", Kafka: d.Absent})
 	}
-	register(d.Suite{Name: "disabled", Weight: 1, Run: disabledRequests, Rules: rules})
+	register(d.Suite{Name: "disabled", Weight: 1, Run: sendDisabledRequests, Rules: rules})
 }
 
 // disabledAPIs are those of delegation tokens, share groups and streams groups.
@@ -32,12 +32,12 @@ var disabledAPIs = []kmsg.Key{
 	kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate,
 }
 
-// disabledRequests sends 100 requests of random disabledAPIs.
-func disabledRequests(s *d.Sequence) {
+// sendDisabledRequests sends 100 requests of random disabledAPIs.
+func sendDisabledRequests(s *d.Sequence) {
 	for range 100 {
 		key := d.Pick(s, disabledAPIs...)
 		req := key.Request()
-		disabledFill(s, reflect.ValueOf(req).Elem(), 2)
+		populateRequest(s, reflect.ValueOf(req).Elem(), 2)
 		req.SetVersion(s.Version(key, 0))
 		if s.Chance(30) {
 			s.Mutate(req)
@@ -46,21 +46,21 @@ func disabledRequests(s *d.Sequence) {
 	}
 }
 
-// disabledFill populates a request: it sets every string, and gives every array one element, down to
+// populateRequest populates a request: it sets every string, and gives every array one element, down to
 // depth levels of nesting.
-func disabledFill(s *d.Sequence, v reflect.Value, depth int) {
+func populateRequest(s *d.Sequence, v reflect.Value, depth int) {
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(s.Name("x"))
 	case reflect.Slice:
 		if depth > 0 {
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-			disabledFill(s, v.Index(0), depth-1)
+			populateRequest(s, v.Index(0), depth-1)
 		}
 	case reflect.Struct:
 		for field, value := range v.Fields() {
 			if field.IsExported() {
-				disabledFill(s, value, depth)
+				populateRequest(s, value, depth)
 			}
 		}
 	}

@@ -10,8 +10,7 @@ import (
 )
 
 // These suites cover Fetch, with and without sessions, and the APIs that look up or delete offsets.
-// record_batches.go has the helpers that build and decode batches. Its mostlyTopic and mostlyPartition
-// usually return an existing topic or partition, and sometimes one that does not exist.
+// record_batches.go has the helpers that build and decode batches.
 
 func init() {
 	register(d.Suite{Name: "fetch", Weight: 4, Run: fetchWithoutSession, Rules: fetchRules, Fields: map[string]d.Field{
@@ -20,7 +19,7 @@ func init() {
 	}})
 	register(d.Suite{Name: "fetch-sessions", Weight: 3, Run: fetchInSession})
 	register(d.Suite{Name: "log-offsets", Weight: 4, Run: queryOffsets, Fields: map[string]d.Field{
-		"ListOffsets.Topics.Partitions.Timestamp": {Convert: brokerTime},
+		"ListOffsets.Topics.Partitions.Timestamp": {Convert: normalizeTimestamp},
 	}})
 }
 
@@ -46,30 +45,32 @@ func (l *testLogs) produce() {
 	t := batchTarget{d.Pick(l.s, l.topics...), l.s.Int32N(2), newTestBatch(l.s)}
 	// The codec is none, gzip, snappy or lz4.
 	t.batch.header.Attributes = int16(l.s.IntN(4))
-	l.ends[logKey{t.topic.Name, t.partition}] = sendBatches(l.s, newProduce(l.s), t)[0].BaseOffset + int64(t.batch.header.NumRecords)
+	results := sendBatches(l.s, newProduce(l.s), t)
+	l.ends[logKey{t.topic.Name, t.partition}] = results[0].BaseOffset + int64(t.batch.header.NumRecords)
 }
 
-// offset returns an offset in a log, or at or beyond one of its ends.
-func (l *testLogs) offset(t d.Topic, partition int32) int64 {
+// randomOffset returns an offset in a log, or at or beyond one of its ends.
+func (l *testLogs) randomOffset(t d.Topic, partition int32) int64 {
 	end := l.ends[logKey{t.Name, partition}]
 	return d.Mostly(l.s, d.Pick(l.s, l.s.Int64N(end+1), end), end+1, -1, -2, math.MaxInt64)
 }
 
-// eachTarget calls add for a few different partitions, grouped by topic.
-func (l *testLogs) eachTarget(add func(t d.Topic, partitions []int32)) {
+// forRandomPartitions calls add for a few different partitions, grouped by topic.
+func (l *testLogs) forRandomPartitions(add func(t d.Topic, partitions []int32)) {
 	var seen []d.Topic
 	for range d.Mostly(l.s, 1+l.s.IntN(2), 0, 3) {
-		t := mostlyTopic(l.s, l.topics)
+		t := randomTopicOrMissing(l.s, l.topics)
 		if slices.ContainsFunc(seen, func(other d.Topic) bool { return other.ID == t.ID || other.Name == t.Name }) {
 			continue
 		}
 		seen = append(seen, t)
-		add(t, slices.Compact(d.Repeat(l.s, d.Mostly(l.s, 1, 0), 2, func() int32 { return mostlyPartition(l.s, t) })))
+		partitions := d.RandomSlice(l.s, d.Mostly(l.s, 1, 0), 2, func() int32 { return randomPartitionOrInvalid(l.s, t) })
+		add(t, slices.Compact(partitions))
 	}
 }
 
-// leaderEpoch usually returns -1 (no epoch) or 0 (the current epoch), and otherwise a wrong epoch.
-func (l *testLogs) leaderEpoch() int32 {
+// randomLeaderEpoch usually returns -1 (no epoch) or 0 (the current epoch), and otherwise a wrong epoch.
+func (l *testLogs) randomLeaderEpoch() int32 {
 	return d.Mostly(l.s, d.Pick[int32](l.s, -1, 0), 1, -2, math.MaxInt32)
 }
 
@@ -77,17 +78,17 @@ func (l *testLogs) leaderEpoch() int32 {
 func (l *testLogs) deleteRecords() {
 	req := d.New[kmsg.DeleteRecordsRequest](l.s)
 	req.TimeoutMillis = 60_000
-	l.eachTarget(func(t d.Topic, partitions []int32) {
+	l.forRandomPartitions(func(t d.Topic, partitions []int32) {
 		if t == l.topics[0] { // the first topic is never truncated, so lookups in it must agree exactly
 			t = d.Topic{Name: l.s.Name("other"), Partitions: 1}
 		}
-		// 0xab marks the nonexistent topic of mostlyTopic. Sometimes try an internal topic instead.
+		// 0xab marks the nonexistent topic of randomTopicOrMissing. Sometimes try an internal topic instead.
 		if t.ID[0] == 0xab && l.s.Chance(30) {
 			t.Name = "__consumer_offsets"
 		}
 		topic := kmsg.DeleteRecordsRequestTopic{Topic: t.Name}
 		for _, i := range partitions {
-			offset := l.offset(t, i)
+			offset := l.randomOffset(t, i)
 			topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: i, Offset: d.Pick(l.s, offset, offset/2)})
 		}
 		req.Topics = append(req.Topics, topic)
@@ -97,15 +98,23 @@ func (l *testLogs) deleteRecords() {
 
 // newFetch returns a request for random partitions and offsets that waits for at most 1 ms.
 func (l *testLogs) newFetch(version int16) *kmsg.FetchRequest {
-	s, req := l.s, kmsg.NewPtrFetchRequest()
-	req.Version, req.IsolationLevel, req.Rack = version, int8(s.IntN(2)), d.Mostly(s, "", "rack")
-	req.MaxWaitMillis, req.MinBytes = d.Mostly[int32](s, 0, 1, -1), d.Mostly[int32](s, 1, 0, -1, math.MaxInt32)
-	l.eachTarget(func(t d.Topic, partitions []int32) {
+	s := l.s
+	req := kmsg.NewPtrFetchRequest()
+	req.Version = version
+	req.IsolationLevel = int8(s.IntN(2))
+	req.Rack = d.Mostly(s, "", "rack")
+	req.MaxWaitMillis = d.Mostly[int32](s, 0, 1, -1)
+	req.MinBytes = d.Mostly[int32](s, 1, 0, -1, math.MaxInt32)
+	l.forRandomPartitions(func(t d.Topic, partitions []int32) {
 		topic := kmsg.FetchRequestTopic{Topic: t.Name, TopicID: t.ID}
 		for _, i := range partitions {
 			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes = i, l.offset(t, i), l.leaderEpoch(), 1<<20
-			if p.LogStartOffset = d.Mostly[int64](s, -1, 0, 5); version >= 18 {
+			p.Partition = i
+			p.FetchOffset = l.randomOffset(t, i)
+			p.CurrentLeaderEpoch = l.randomLeaderEpoch()
+			p.PartitionMaxBytes = 1 << 20
+			p.LogStartOffset = d.Mostly[int64](s, -1, 0, 5)
+			if version >= 18 {
 				p.HighWatermark = d.Pick[int64](s, math.MaxInt64, -1, 0)
 			}
 			topic.Partitions = append(topic.Partitions, p)
@@ -120,10 +129,11 @@ func (l *testLogs) newFetch(version int16) *kmsg.FetchRequest {
 func fetchWithoutSession(s *d.Sequence) {
 	l := newTestLogs(s)
 	for range 120 {
-		switch dice := s.IntN(40); {
-		case dice == 0:
+		roll := s.IntN(40)
+		switch {
+		case roll == 0:
 			l.deleteRecords()
-		case dice < 10:
+		case roll < 10:
 			l.produce()
 		default:
 			req := l.newFetch(s.Version(kmsg.Fetch, 4))
@@ -131,7 +141,8 @@ func fetchWithoutSession(s *d.Sequence) {
 			req.IsolationLevel = d.Mostly(s, req.IsolationLevel, 0, 1, 0, 1, 2, -1)
 			// Session id 0 with epoch -1 uses no session. The other values refer to a session that does not
 			// exist.
-			req.SessionID, req.SessionEpoch = d.Mostly[int32](s, 0, -5), d.Mostly[int32](s, -1, -1, 3, -2)
+			req.SessionID = d.Mostly[int32](s, 0, -5)
+			req.SessionEpoch = d.Mostly[int32](s, -1, -1, 3, -2)
 			for _, t := range req.Topics {
 				for i := range t.Partitions {
 					p := &t.Partitions[i]
@@ -142,10 +153,15 @@ func fetchWithoutSession(s *d.Sequence) {
 			s.Send(req)
 		}
 	}
+
 	// A delayed fetch returns the next batch.
-	t, req := createLog(s, "c", 1), kmsg.NewPtrFetchRequest()
+	t := createLog(s, "c", 1)
+	req := kmsg.NewPtrFetchRequest()
 	p := kmsg.NewFetchRequestTopicPartition()
-	req.Version, req.MaxWaitMillis, req.MinBytes, p.PartitionMaxBytes = s.Version(kmsg.Fetch, 4), 20_000, 1, 1<<20
+	req.Version = s.Version(kmsg.Fetch, 4)
+	req.MaxWaitMillis = 20_000
+	req.MinBytes = 1
+	p.PartitionMaxBytes = 1 << 20
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, TopicID: t.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	delayed := s.Start(req)
 	sendBatches(s, newProduce(s), batchTarget{t, 0, newTestBatch(s)})
@@ -154,40 +170,52 @@ func fetchWithoutSession(s *d.Sequence) {
 
 // fetchInSession opens, changes, misuses and closes incremental fetch sessions (KIP-227).
 func fetchInSession(s *d.Sequence) {
-	l, version := newTestLogs(s), s.Version(kmsg.Fetch, 7)
+	l := newTestLogs(s)
+	version := s.Version(kmsg.Fetch, 7)
 	// These are the session id and epoch of the next request. Epoch 0 opens a session, and -1 closes it.
 	var id, epoch int32
 	s.Cleanup(func() {
-		s.SendUncompared(&kmsg.FetchRequest{Version: version, ReplicaID: -1, SessionID: id, SessionEpoch: -1, ReplicaState: kmsg.NewFetchRequestReplicaState()})
+		s.SendUncompared(&kmsg.FetchRequest{
+			Version:      version,
+			ReplicaID:    -1,
+			SessionID:    id,
+			SessionEpoch: -1,
+			ReplicaState: kmsg.NewFetchRequestReplicaState(),
+		})
 	})
 	isolation := int8(s.IntN(2))
 	for range 100 {
-		switch dice := s.IntN(40); {
-		case dice == 0:
+		roll := s.IntN(40)
+		switch {
+		case roll == 0:
 			l.deleteRecords()
-		case dice < 12:
+		case roll < 12:
 			l.produce()
 		default:
 			req := l.newFetch(d.Mostly(s, version, version, version, s.Version(kmsg.Fetch, 7)))
-			req.IsolationLevel, req.MaxWaitMillis = isolation, 0
-			req.SessionID, req.SessionEpoch = id, d.Mostly(s, epoch, 0, -1, epoch+1, epoch+7)
+			req.IsolationLevel = isolation
+			req.MaxWaitMillis = 0
+			req.SessionID = id
+			req.SessionEpoch = d.Mostly(s, epoch, 0, -1, epoch+1, epoch+7)
 			if epoch > 0 && s.Chance(40) {
 				req.Topics = nil
 			}
 			if s.Chance(15) {
-				l.eachTarget(func(t d.Topic, partitions []int32) {
+				l.forRandomPartitions(func(t d.Topic, partitions []int32) {
 					req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: t.Name, TopicID: t.ID, Partitions: partitions})
 				})
 			}
 			// Follow the session as a client would: open a new one after an error or if none is left, and
 			// otherwise advance the epoch.
-			switch resp := s.Send(req).(*kmsg.FetchResponse); {
+			resp := s.Send(req).(*kmsg.FetchResponse)
+			switch {
 			case resp.ErrorCode != 0:
 				epoch = 0
 			case resp.SessionID == 0:
 				id, epoch = 0, 0
 			default:
-				id, epoch = resp.SessionID, req.SessionEpoch+1
+				id = resp.SessionID
+				epoch = req.SessionEpoch + 1
 			}
 		}
 	}
@@ -197,12 +225,13 @@ func fetchInSession(s *d.Sequence) {
 func queryOffsets(s *d.Sequence) {
 	l := newTestLogs(s, d.Pick(s, "cleanup.policy=compact", "cleanup.policy=compact,delete", "compression.type=zstd"))
 	for range 120 {
-		switch dice := s.IntN(20); {
-		case dice < 2:
+		roll := s.IntN(20)
+		switch {
+		case roll < 2:
 			l.deleteRecords()
-		case dice < 7:
+		case roll < 7:
 			l.produce()
-		case dice < 11:
+		case roll < 11:
 			l.offsetForLeaderEpoch()
 		default:
 			l.listOffsets()
@@ -211,18 +240,21 @@ func queryOffsets(s *d.Sequence) {
 }
 
 func (l *testLogs) listOffsets() {
-	s, req := l.s, d.New[kmsg.ListOffsetsRequest](l.s)
-	req.IsolationLevel, req.TimeoutMillis = d.Mostly(s, int8(s.IntN(2)), 0, 1, 2), d.Mostly[int32](s, 30_000, 0, -1)
+	s := l.s
+	req := d.New[kmsg.ListOffsetsRequest](l.s)
+	req.IsolationLevel = d.Mostly(s, int8(s.IntN(2)), 0, 1, 2)
+	req.TimeoutMillis = d.Mostly[int32](s, 30_000, 0, -1)
 	// Replica id -1 is a consumer, and -2 a debugging client.
 	req.ReplicaID = d.Mostly[int32](s, -1, -2)
-	l.eachTarget(func(t d.Topic, partitions []int32) {
+	l.forRandomPartitions(func(t d.Topic, partitions []int32) {
 		topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name}
 		if s.Chance(5) {
 			partitions = append(partitions, partitions...)
 		}
 		for _, i := range partitions {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.CurrentLeaderEpoch = i, l.leaderEpoch()
+			p.Partition = i
+			p.CurrentLeaderEpoch = l.randomLeaderEpoch()
 			// Records are dated shortly after pastMillis. The timestamps -1 to -6 are special lookups, such
 			// as latest, earliest and max timestamp.
 			p.Timestamp = d.Mostly(s, d.Pick(s, pastMillis+s.Int64N(30), -1-s.Int64N(6)), 0, -7, math.MaxInt64, math.MinInt64)
@@ -236,11 +268,11 @@ func (l *testLogs) listOffsets() {
 func (l *testLogs) offsetForLeaderEpoch() {
 	req := d.New[kmsg.OffsetForLeaderEpochRequest](l.s)
 	req.ReplicaID = d.Mostly[int32](l.s, -1, -2, 2)
-	l.eachTarget(func(t d.Topic, partitions []int32) {
+	l.forRandomPartitions(func(t d.Topic, partitions []int32) {
 		topic := kmsg.OffsetForLeaderEpochRequestTopic{Topic: t.Name}
 		for _, i := range partitions {
 			topic.Partitions = append(topic.Partitions,
-				kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: i, CurrentLeaderEpoch: l.leaderEpoch(), LeaderEpoch: l.leaderEpoch()})
+				kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: i, CurrentLeaderEpoch: l.randomLeaderEpoch(), LeaderEpoch: l.randomLeaderEpoch()})
 		}
 		req.Topics = append(req.Topics, topic)
 	})

@@ -19,8 +19,8 @@ func init() {
 
 // Situations of group sequences.
 const (
-	unusedGroup = "the group has neither members nor offsets"
-	rebalancing = "the classic group is rebalancing"
+	situationUnusedGroup = "the group has neither members nor offsets"
+	situationRebalancing = "the classic group is rebalancing"
 )
 
 var groupRules = []d.Rule{
@@ -28,9 +28,9 @@ var groupRules = []d.Rule{
 	{Name: "private-tags", Field: "DescribeGroups.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
 	{Name: "private-tags", Field: "ConsumerGroupDescribe.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
 	{Name: "private-tags", Field: "OffsetFetch.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[10003]"},
-	{Name: "unused-group", Field: "DescribeGroups.Groups.State", Kafka: `"Empty"`, Pawl: `"Dead"`, When: inSituation(unusedGroup)},
+	{Name: "unused-group", Field: "DescribeGroups.Groups.State", Kafka: `"Empty"`, Pawl: `"Dead"`, When: inSituation(situationUnusedGroup)},
 	{Name: "offset-delete-in-rebalance", Field: "OffsetDelete.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "GROUP_SUBSCRIBED_TO_TOPIC",
-		When: inSituation(rebalancing), Diverges: true},
+		When: inSituation(situationRebalancing), Diverges: true},
 	{Name: "kafka-internal-error", Field: "OffsetFetch.Groups.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", Pawl: "UNKNOWN_MEMBER_ID"},
 }
 
@@ -72,15 +72,15 @@ type groupClient struct {
 	topics []d.Topic
 }
 
-// identity is what a request claims about its sender.
-type identity struct {
+// memberIdentity is what a request claims about its sender.
+type memberIdentity struct {
 	memberID   string
 	instanceID *string
 	epoch      int32 // the generation in a classic group
 }
 
 // nonMember is the identity of a client that commits offsets without joining the group.
-var nonMember = identity{epoch: -1}
+var nonMember = memberIdentity{epoch: -1}
 
 // newGroupClient creates two topics, and arranges for the groups to be deleted when the sequence ends.
 func newGroupClient(s *d.Sequence, group string) *groupClient {
@@ -101,7 +101,7 @@ func commitWithoutMembers(s *d.Sequence, group string) {
 			g.topics[1] = s.CreateTopic("b", 2)
 			g.deleteIfUnused(group, s.Name("other"))
 		default:
-			g.anyRequest(g.distort(nonMember))
+			g.sendNonMembershipRequest(g.maybeInvalidate(nonMember))
 		}
 	}
 }
@@ -119,10 +119,10 @@ func (g *groupClient) deleteIfUnused(groups ...string) {
 		// A classic group gets its protocol type from its first member. Compare the descriptions once, to
 		// trigger the rule unused-group, before the group is deleted.
 		if described := kafka.(*kmsg.DescribeGroupsResponse).Groups[0]; described.ProtocolType == "" && !g.isConsumerGroup(group) {
-			before := g.Situation
-			g.Situation = unusedGroup
+			previousSituation := g.Situation
+			g.Situation = situationUnusedGroup
 			g.Send(describe)
-			g.Situation = before
+			g.Situation = previousSituation
 			g.SendUncompared(&kmsg.DeleteGroupsRequest{Groups: []string{group}})
 		}
 	}
@@ -134,8 +134,8 @@ func (g *groupClient) isConsumerGroup(group string) bool {
 	return kafka.(*kmsg.ConsumerGroupDescribeResponse).Groups[0].ErrorCode == 0
 }
 
-// distort returns id, or one time in four a variant with a wrong member id, instance id or epoch.
-func (g *groupClient) distort(id identity) identity {
+// maybeInvalidate returns id, or one time in four a variant with a wrong member id, instance id or epoch.
+func (g *groupClient) maybeInvalidate(id memberIdentity) memberIdentity {
 	switch g.IntN(16) {
 	case 0:
 		id.memberID = d.Pick(g.Sequence, "", "unknown")
@@ -149,72 +149,81 @@ func (g *groupClient) distort(id identity) identity {
 	return id
 }
 
-// anyRequest sends a request that does not change the group's members.
-func (g *groupClient) anyRequest(id identity) {
+// sendNonMembershipRequest sends an offset, describe or list request, none of which changes the group's members.
+func (g *groupClient) sendNonMembershipRequest(id memberIdentity) {
 	switch g.IntN(10) {
 	case 0, 1, 2:
 		g.commit(id)
 	case 3, 4, 5:
 		g.fetchOffsets(id)
 	default:
-		d.Pick(g.Sequence, g.deleteOffsets, g.describe, g.describeConsumer, g.list)()
+		send := d.Pick(g.Sequence, g.deleteOffsets, g.describe, g.describeConsumer, g.list)
+		send()
 	}
 }
 
-// groupID returns the group's id or, sometimes, that of a second group, which has no members.
-func (g *groupClient) groupID() string { return d.Mostly(g.Sequence, g.group, g.Name("other")) }
+// randomGroupID returns the group's id or, sometimes, that of a second group, which has no members.
+func (g *groupClient) randomGroupID() string { return d.Mostly(g.Sequence, g.group, g.Name("other")) }
 
-// topic returns one of the topics or, sometimes, one that does not exist.
-func (g *groupClient) topic() d.Topic {
+// randomTopic returns one of the topics or, sometimes, one that does not exist.
+func (g *groupClient) randomTopic() d.Topic {
 	return d.Mostly(g.Sequence, d.Pick(g.Sequence, g.topics...), d.Topic{Name: g.Name("missing"), ID: [16]byte{0xab}}, d.Topic{})
 }
 
-func (g *groupClient) partition() int32 { return d.Mostly(g.Sequence, g.Int32N(2), 2, 99, -1) }
+func (g *groupClient) randomPartition() int32 { return d.Mostly(g.Sequence, g.Int32N(2), 2, 99, -1) }
 
 // commit sends an OffsetCommit as id. The long metadata strings test the default limit of 4096
 // (offset.metadata.max.bytes).
-func (g *groupClient) commit(id identity) {
+func (g *groupClient) commit(id memberIdentity) {
 	s := g.Sequence
 	req := d.New[kmsg.OffsetCommitRequest](s)
-	req.Group, req.MemberID, req.InstanceID, req.Generation = g.groupID(), id.memberID, id.instanceID, id.epoch
+	req.Group = g.randomGroupID()
+	req.MemberID = id.memberID
+	req.InstanceID = id.instanceID
+	req.Generation = id.epoch
 	req.RetentionTimeMillis = d.Pick[int64](s, -1, 86_400_000)
-	req.Topics = d.Repeat(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetCommitRequestTopic {
-		topic := g.topic()
-		return kmsg.OffsetCommitRequestTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: d.Repeat(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetCommitRequestTopicPartition {
-			return kmsg.OffsetCommitRequestTopicPartition{
-				Partition:   g.partition(),
-				Offset:      d.Mostly(s, s.Int64N(100), -1, -2, math.MaxInt64, math.MinInt64),
-				LeaderEpoch: d.Mostly(s, s.Int32N(3)-1, -2, math.MaxInt32),
-				Metadata:    d.Mostly(s, d.Pick(s, nil, new(""), new("métadata")), new(strings.Repeat("x", 4096)), new(strings.Repeat("x", 4097)), new(strings.Repeat("é", 4096))),
-			}
-		})}
+	randomCommit := func() kmsg.OffsetCommitRequestTopicPartition {
+		return kmsg.OffsetCommitRequestTopicPartition{
+			Partition:   g.randomPartition(),
+			Offset:      d.Mostly(s, s.Int64N(100), -1, -2, math.MaxInt64, math.MinInt64),
+			LeaderEpoch: d.Mostly(s, s.Int32N(3)-1, -2, math.MaxInt32),
+			Metadata: d.Mostly(s, d.Pick(s, nil, new(""), new("métadata")),
+				new(strings.Repeat("x", 4096)), new(strings.Repeat("x", 4097)), new(strings.Repeat("é", 4096))),
+		}
+	}
+	req.Topics = d.RandomSlice(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetCommitRequestTopic {
+		topic := g.randomTopic()
+		partitions := d.RandomSlice(s, d.Mostly(s, 1, 0), 2, randomCommit)
+		return kmsg.OffsetCommitRequestTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: partitions}
 	})
 	// Kafka may create the group even though it rejects all of the offsets.
-	if strings.Contains(d.Format(s.Send(req)), "OFFSET_METADATA_TOO_LARGE") {
+	resp := s.Send(req)
+	if strings.Contains(d.Format(resp), "OFFSET_METADATA_TOO_LARGE") {
 		g.deleteIfUnused(req.Group)
 	}
 }
 
 // fetchOffsets sends an OffsetFetch as id. It sets both Group and Topics, for versions up to 7, and Groups,
 // for later ones. A null topic list asks for all offsets, and requires version 2.
-func (g *groupClient) fetchOffsets(id identity) {
+func (g *groupClient) fetchOffsets(id memberIdentity) {
 	s := g.Sequence
 	req := d.New[kmsg.OffsetFetchRequest](s)
-	req.Group, req.RequireStable = g.groupID(), s.Chance(50)
+	req.Group = g.randomGroupID()
+	req.RequireStable = s.Chance(50)
 	if req.Version < 2 || s.Chance(70) {
-		req.Topics = d.Repeat(s, 0, 2, func() kmsg.OffsetFetchRequestTopic {
-			return kmsg.OffsetFetchRequestTopic{Topic: g.topic().Name, Partitions: d.Repeat(s, 0, 3, g.partition)}
+		req.Topics = d.RandomSlice(s, 0, 2, func() kmsg.OffsetFetchRequestTopic {
+			return kmsg.OffsetFetchRequestTopic{Topic: g.randomTopic().Name, Partitions: d.RandomSlice(s, 0, 3, g.randomPartition)}
 		})
 	}
-	req.Groups = d.Repeat(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetFetchRequestGroup {
-		group := kmsg.OffsetFetchRequestGroup{Group: g.groupID(), MemberEpoch: id.epoch}
+	req.Groups = d.RandomSlice(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetFetchRequestGroup {
+		group := kmsg.OffsetFetchRequestGroup{Group: g.randomGroupID(), MemberEpoch: id.epoch}
 		if id.memberID != "" || s.Chance(10) {
 			group.MemberID = &id.memberID
 		}
 		if s.Chance(70) {
-			group.Topics = d.Repeat(s, 0, 2, func() kmsg.OffsetFetchRequestGroupTopic {
-				topic := g.topic()
-				return kmsg.OffsetFetchRequestGroupTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: d.Repeat(s, 0, 3, g.partition)}
+			group.Topics = d.RandomSlice(s, 0, 2, func() kmsg.OffsetFetchRequestGroupTopic {
+				topic := g.randomTopic()
+				return kmsg.OffsetFetchRequestGroupTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: d.RandomSlice(s, 0, 3, g.randomPartition)}
 			})
 		}
 		return group
@@ -225,46 +234,49 @@ func (g *groupClient) fetchOffsets(id identity) {
 func (g *groupClient) deleteOffsets() {
 	s := g.Sequence
 	req := d.New[kmsg.OffsetDeleteRequest](s)
-	req.Group = g.groupID()
-	req.Topics = d.Repeat(s, 0, 2, func() kmsg.OffsetDeleteRequestTopic {
-		return kmsg.OffsetDeleteRequestTopic{Topic: g.topic().Name, Partitions: d.Repeat(s, 0, 2, func() kmsg.OffsetDeleteRequestTopicPartition {
-			return kmsg.OffsetDeleteRequestTopicPartition{Partition: g.partition()}
+	req.Group = g.randomGroupID()
+	req.Topics = d.RandomSlice(s, 0, 2, func() kmsg.OffsetDeleteRequestTopic {
+		return kmsg.OffsetDeleteRequestTopic{Topic: g.randomTopic().Name, Partitions: d.RandomSlice(s, 0, 2, func() kmsg.OffsetDeleteRequestTopicPartition {
+			return kmsg.OffsetDeleteRequestTopicPartition{Partition: g.randomPartition()}
 		})}
 	})
 	// The request may have deleted the group's last offsets.
-	if s.Send(req).(*kmsg.OffsetDeleteResponse).ErrorCode == 0 {
+	resp := s.Send(req).(*kmsg.OffsetDeleteResponse)
+	if resp.ErrorCode == 0 {
 		g.deleteIfUnused(req.Group)
 	}
 }
 
-func (g *groupClient) groupIDs() []string {
-	return d.Repeat(g.Sequence, d.Mostly(g.Sequence, 1, 0), 2, g.groupID)
+func (g *groupClient) randomGroupIDs() []string {
+	return d.RandomSlice(g.Sequence, d.Mostly(g.Sequence, 1, 0), 2, g.randomGroupID)
 }
 
 func (g *groupClient) describe() {
 	req := d.New[kmsg.DescribeGroupsRequest](g.Sequence)
-	req.Groups, req.IncludeAuthorizedOperations = g.groupIDs(), g.Chance(50)
+	req.Groups = g.randomGroupIDs()
+	req.IncludeAuthorizedOperations = g.Chance(50)
 	g.Send(req)
 }
 
 func (g *groupClient) describeConsumer() {
 	req := d.New[kmsg.ConsumerGroupDescribeRequest](g.Sequence)
-	req.Groups, req.IncludeAuthorizedOperations = g.groupIDs(), g.Chance(50)
+	req.Groups = g.randomGroupIDs()
+	req.IncludeAuthorizedOperations = g.Chance(50)
 	g.Send(req)
 }
 
 func (g *groupClient) deleteGroups() {
 	req := d.New[kmsg.DeleteGroupsRequest](g.Sequence)
-	req.Groups = g.groupIDs()
+	req.Groups = g.randomGroupIDs()
 	g.Send(req)
 }
 
 func (g *groupClient) list() {
 	s := g.Sequence
 	req := d.New[kmsg.ListGroupsRequest](s)
-	req.StatesFilter = d.Repeat(s, 0, 2, func() string {
+	req.StatesFilter = d.RandomSlice(s, 0, 2, func() string {
 		return d.Pick(s, "Stable", "stable", "EMPTY", " Empty ", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "Dead", "", "unknown")
 	})
-	req.TypesFilter = d.Repeat(s, 0, 2, func() string { return d.Pick(s, "classic", "Classic", "CONSUMER", " consumer", "share", "", "unknown") })
+	req.TypesFilter = d.RandomSlice(s, 0, 2, func() string { return d.Pick(s, "classic", "Classic", "CONSUMER", " consumer", "share", "", "unknown") })
 	s.Send(req)
 }

@@ -11,15 +11,14 @@ import (
 )
 
 // These suites cover Produce, with and without idempotence. record_batches.go has the helpers that build
-// and send batches. Its mostlyTopic and mostlyPartition usually return an existing topic or partition,
-// and sometimes one that does not exist. The low three bits of a batch's attributes are its codec.
+// and send batches.
 
 func init() {
 	register(d.Suite{Name: "produce", Weight: 6, Run: produceBatches, Rules: produceRules, Fields: map[string]d.Field{
-		"Produce.Topics.Partitions.LogAppendTime": {Convert: brokerTime},
+		"Produce.Topics.Partitions.LogAppendTime": {Convert: normalizeTimestamp},
 	}})
 	register(d.Suite{Name: "idempotence", Weight: 4, Run: produceIdempotently, Fields: map[string]d.Field{
-		"DescribeProducers.Topics.Partitions.ActiveProducers.LastTimestamp": {Convert: brokerTime},
+		"DescribeProducers.Topics.Partitions.ActiveProducers.LastTimestamp": {Convert: normalizeTimestamp},
 	}})
 }
 
@@ -33,7 +32,8 @@ func produceBatches(s *d.Sequence) {
 	var topics []d.Topic
 	for _, name := range []string{"a", "b"} {
 		// Each topic has two partitions and a random subset of the settings.
-		topics = append(topics, createLog(s, name, 2, slices.DeleteFunc(slices.Clone(settings), func(string) bool { return s.Chance(65) })...))
+		subset := slices.DeleteFunc(slices.Clone(settings), func(string) bool { return s.Chance(65) })
+		topics = append(topics, createLog(s, name, 2, subset...))
 	}
 	for range 100 {
 		req := newProduce(s)
@@ -45,25 +45,32 @@ func produceBatches(s *d.Sequence) {
 		}
 		var targets []batchTarget
 		for range d.Mostly(s, 1, 0, 2, 3) {
-			t := batchTarget{topic: mostlyTopic(s, topics), batch: newTestBatch(s)}
+			t := batchTarget{topic: randomTopicOrMissing(s, topics), batch: newTestBatch(s)}
 			if s.Chance(1) {
 				t.topic = d.Topic{Name: d.Pick(s, "__consumer_offsets", "__transaction_state"), Partitions: 1}
 			}
-			t.partition, t.batch.header.Attributes = mostlyPartition(s, t.topic), int16(d.Pick(s, 0, s.IntN(5)))
+			t.partition = randomPartitionOrInvalid(s, t.topic)
+			t.batch.header.Attributes = int16(d.Pick(s, 0, s.IntN(5)))
 			if s.Chance(45) {
-				d.Pick(s, batchChanges...)(s, t.batch)
+				mutate := d.Pick(s, batchMutations...)
+				mutate(s, t.batch)
 			}
 			// Kafka ignores all but one entry for a partition.
-			if !slices.ContainsFunc(targets, func(other batchTarget) bool {
+			isDuplicate := slices.ContainsFunc(targets, func(other batchTarget) bool {
 				return (other.topic.ID == t.topic.ID || other.topic.Name == t.topic.Name) && other.partition == t.partition
-			}) {
+			})
+			if !isDuplicate {
 				targets = append(targets, t)
 			}
 		}
 		// Kafka fails a whole request for a format or a codec that it does not know, so such a batch is
 		// sent alone, in an otherwise valid request.
-		if i := slices.IndexFunc(targets, func(t batchTarget) bool { return t.batch.header.Magic != 2 || t.batch.header.Attributes&7 == 7 }); i >= 0 {
-			req, targets = newProduce(s), []batchTarget{{topics[0], 0, targets[i].batch}}
+		i := slices.IndexFunc(targets, func(t batchTarget) bool {
+			return t.batch.header.Magic != 2 || t.batch.header.Attributes&codecMask == unknownCodec
+		})
+		if i >= 0 {
+			req = newProduce(s)
+			targets = []batchTarget{{topics[0], 0, targets[i].batch}}
 		}
 		sendBatches(s, req, targets...)
 	}
@@ -77,26 +84,28 @@ func produceBatches(s *d.Sequence) {
 	sendBatches(s, req, batchTarget{topics[0], d.Pick[int32](s, 0, 2), newTestBatch(s)})
 }
 
-func anyRecord(s *d.Sequence, b *testBatch) *kmsg.Record { return &b.records[s.IntN(len(b.records))] }
+func randomRecord(s *d.Sequence, b *testBatch) *kmsg.Record {
+	return &b.records[s.IntN(len(b.records))]
+}
 
-// batchChanges each make a batch unusual or invalid. None sends null records, because Kafka never
+// batchMutations each make a batch unusual or invalid. None sends null records, because Kafka never
 // responds to that.
-var batchChanges = []func(*d.Sequence, *testBatch){
+var batchMutations = []func(*d.Sequence, *testBatch){
 	// Null or empty keys. A compacted topic rejects null keys.
 	func(s *d.Sequence, b *testBatch) {
-		anyRecord(s, b).Key, anyRecord(s, b).Key = nil, d.Pick(s, nil, []byte{})
+		randomRecord(s, b).Key, randomRecord(s, b).Key = nil, d.Pick(s, nil, []byte{})
 	},
 	// A value above the size limits that produceBatches sets.
-	func(s *d.Sequence, b *testBatch) { anyRecord(s, b).Value = bytes.Repeat([]byte("v"), 1000) },
+	func(s *d.Sequence, b *testBatch) { randomRecord(s, b).Value = bytes.Repeat([]byte("v"), 1000) },
 	// Timestamps that are far from the broker's time, or invalid.
 	func(s *d.Sequence, b *testBatch) {
 		for range 1 + s.IntN(2) {
-			anyRecord(s, b).TimestampDelta64 = d.Pick[int64](s, futureMillis, math.MaxInt64, 0, -1) - b.header.FirstTimestamp
+			randomRecord(s, b).TimestampDelta64 = d.Pick[int64](s, futureMillis, math.MaxInt64, 0, -1) - b.header.FirstTimestamp
 		}
 	},
 	// Two faults at once: a null key and a future timestamp.
 	func(s *d.Sequence, b *testBatch) {
-		anyRecord(s, b).Key, anyRecord(s, b).TimestampDelta64 = nil, futureMillis
+		randomRecord(s, b).Key, randomRecord(s, b).TimestampDelta64 = nil, futureMillis
 	},
 	// Header fields that are unusual or contradict the records.
 	func(s *d.Sequence, b *testBatch) { b.header.MaxTimestamp = d.Pick[int64](s, -1, 0, futureMillis) },
@@ -105,7 +114,9 @@ var batchChanges = []func(*d.Sequence, *testBatch){
 	func(s *d.Sequence, b *testBatch) { b.header.LastOffsetDelta += d.Pick[int32](s, 1, -1, -10) },
 	func(s *d.Sequence, b *testBatch) { b.header.NumRecords = d.Pick(s, 0, -1, b.header.NumRecords+1) },
 	func(s *d.Sequence, b *testBatch) {
-		b.records, b.header.NumRecords, b.header.LastOffsetDelta = nil, 0, d.Pick[int32](s, -1, 0)
+		b.records = nil
+		b.header.NumRecords = 0
+		b.header.LastOffsetDelta = d.Pick[int32](s, -1, 0)
 	},
 	func(s *d.Sequence, b *testBatch) {
 		b.records = append(b.records, kmsg.Record{OffsetDelta: b.header.NumRecords})
@@ -114,30 +125,30 @@ var batchChanges = []func(*d.Sequence, *testBatch){
 	// An epoch and a sequence without a producer id.
 	func(s *d.Sequence, b *testBatch) { b.header.ProducerEpoch, b.header.FirstSequence = 0, 0 },
 	// The control flag, an unknown codec, or a format other than 2.
-	func(s *d.Sequence, b *testBatch) { b.header.Attributes |= d.Pick[int16](s, 1<<5, 7) },
+	func(s *d.Sequence, b *testBatch) { b.header.Attributes |= d.Pick[int16](s, controlFlag, unknownCodec) },
 	func(s *d.Sequence, b *testBatch) { b.header.Magic = d.Pick[int8](s, 0, 1, 3, -1) },
-	// Damaged bytes: a truncated last record, a truncated compressed payload, a CRC mismatch, a second copy
+	// Corrupt bytes: a truncated last record, a truncated compressed payload, a CRC mismatch, a second copy
 	// of the batch, and a batch that ends inside or just after its 61-byte header.
-	func(s *d.Sequence, b *testBatch) { b.damageRecords = func(p []byte) []byte { return p[:len(p)-1] } },
-	func(s *d.Sequence, b *testBatch) { b.damagePayload = func(p []byte) []byte { return p[:len(p)/2] } },
-	func(s *d.Sequence, b *testBatch) { b.damageBatch = func(p []byte) []byte { p[len(p)-1]++; return p } },
-	func(s *d.Sequence, b *testBatch) { b.damageBatch = func(p []byte) []byte { return append(p, p...) } },
+	func(s *d.Sequence, b *testBatch) { b.corruptRecords = func(p []byte) []byte { return p[:len(p)-1] } },
+	func(s *d.Sequence, b *testBatch) { b.corruptPayload = func(p []byte) []byte { return p[:len(p)/2] } },
+	func(s *d.Sequence, b *testBatch) { b.corruptBatch = func(p []byte) []byte { p[len(p)-1]++; return p } },
+	func(s *d.Sequence, b *testBatch) { b.corruptBatch = func(p []byte) []byte { return append(p, p...) } },
 	func(s *d.Sequence, b *testBatch) {
 		keep := d.Pick(s, 0, 5, 20, 62)
-		b.damageBatch = func(p []byte) []byte { return p[:keep] }
+		b.corruptBatch = func(p []byte) []byte { return p[:keep] }
 	},
 	// Irregular batches that Kafka accepts and pawl rejects. They are rare, because the difference ends the
 	// sequence.
 	func(s *d.Sequence, b *testBatch) {
 		switch s.IntN(40) {
 		case 0:
-			anyRecord(s, b).OffsetDelta += 5
+			randomRecord(s, b).OffsetDelta += 5
 		case 1:
-			b.damageBatch = func(p []byte) []byte { return append(p, 1, 2, 3) }
+			b.corruptBatch = func(p []byte) []byte { return append(p, 1, 2, 3) }
 		case 3:
-			b.header.Attributes |= 1 << 4 // transactional, without a producer
+			b.header.Attributes |= transactionalFlag // without a producer
 		case 2:
-			b.header.Attributes |= d.Pick[int16](s, 1<<3, 1<<6) // log append time, or delete horizon
+			b.header.Attributes |= d.Pick[int16](s, logAppendTimeFlag, deleteHorizonFlag)
 		}
 	},
 }
@@ -159,41 +170,51 @@ func produceIdempotently(s *d.Sequence) {
 		resp := s.Send(req).(*kmsg.InitProducerIDResponse)
 		return resp.ProducerID, resp.ErrorCode == 0
 	}
+
 	var producers []*producer
-	acked := acknowledged{}
+	acked := ackedBatches{}
 	for len(producers) < 3 {
 		if id, ok := initID(); ok {
 			producers = append(producers, &producer{id: id})
 		}
 	}
+
 	for range 80 {
-		switch p, dice := d.Pick(s, producers...), s.IntN(20); {
-		case dice == 0:
+		p := d.Pick(s, producers...)
+		roll := s.IntN(20)
+		switch {
+		case roll == 0:
 			initID()
-		case dice < 3:
+		case roll < 3:
 			describeProducers(s, topic)
-		case dice < 7 && len(p.sent) > 0:
+		case roll < 7 && len(p.sent) > 0:
 			// Resend one of the last 12 batches, which reaches beyond the five that Kafka remembers for a
 			// partition.
-			acked.send(s, newProduce(s), p.sent[max(0, len(p.sent)-1-s.IntN(12))])
+			req := newProduce(s)
+			i := max(0, len(p.sent)-1-s.IntN(12))
+			acked.send(s, req, p.sent[i])
 		default:
 			t := batchTarget{topic, s.Int32N(2), newTestBatch(s)}
-			h, next := &t.batch.header, p.next[t.partition]
+			header := &t.batch.header
+			next := p.next[t.partition]
 			// The epoch is usually the current one, and otherwise the next, the previous or a very high
 			// one.
-			h.ProducerID, h.ProducerEpoch = p.id, d.Mostly(s, p.epoch, min(p.epoch, math.MaxInt16-1)+1, max(p.epoch-1, 0), math.MaxInt16-1)
-			h.FirstSequence = d.Mostly(s, next, 0, next+1, next-1, -1, math.MaxInt32-1)
+			header.ProducerID = p.id
+			header.ProducerEpoch = d.Mostly(s, p.epoch, min(p.epoch, math.MaxInt16-1)+1, max(p.epoch-1, 0), math.MaxInt16-1)
+			header.FirstSequence = d.Mostly(s, next, 0, next+1, next-1, -1, math.MaxInt32-1)
 			// A new epoch must start at sequence 0.
-			if h.ProducerEpoch != p.epoch && s.Chance(60) {
-				h.FirstSequence = 0
+			if header.ProducerEpoch != p.epoch && s.Chance(60) {
+				header.FirstSequence = 0
 			}
 			// If the batch is acknowledged, the producer continues from it. Sequence numbers wrap to 0
 			// after MaxInt32.
-			if acked.send(s, newProduce(s), t) {
-				if h.ProducerEpoch > p.epoch {
-					p.epoch, p.next = h.ProducerEpoch, [2]int32{}
+			if ok := acked.send(s, newProduce(s), t); ok {
+				if header.ProducerEpoch > p.epoch {
+					p.epoch = header.ProducerEpoch
+					p.next = [2]int32{}
 				}
-				p.next[t.partition], p.sent = (h.FirstSequence+h.NumRecords)&math.MaxInt32, append(p.sent, t)
+				p.next[t.partition] = (header.FirstSequence + header.NumRecords) & math.MaxInt32
+				p.sent = append(p.sent, t)
 			}
 		}
 	}
@@ -202,9 +223,9 @@ func produceIdempotently(s *d.Sequence) {
 
 func describeProducers(s *d.Sequence, topic d.Topic) {
 	req := d.New[kmsg.DescribeProducersRequest](s)
-	req.Topics = d.Repeat(s, 0, 2, func() kmsg.DescribeProducersRequestTopic {
-		t := mostlyTopic(s, []d.Topic{topic})
-		return kmsg.DescribeProducersRequestTopic{Topic: t.Name, Partitions: d.Repeat(s, 0, 2, func() int32 { return mostlyPartition(s, t) })}
+	req.Topics = d.RandomSlice(s, 0, 2, func() kmsg.DescribeProducersRequestTopic {
+		t := randomTopicOrMissing(s, []d.Topic{topic})
+		return kmsg.DescribeProducersRequestTopic{Topic: t.Name, Partitions: d.RandomSlice(s, 0, 2, func() int32 { return randomPartitionOrInvalid(s, t) })}
 	})
 	s.Send(req)
 }

@@ -50,7 +50,7 @@ func administerQuotas(s *d.Sequence) {
 		if s.Chance(50) {
 			req := d.New[kmsg.DescribeClientQuotasRequest](s)
 			req.Strict = s.Chance(50)
-			req.Components = d.Repeat(s, 0, 2, func() kmsg.DescribeClientQuotasRequestComponent {
+			req.Components = d.RandomSlice(s, 0, 2, func() kmsg.DescribeClientQuotasRequestComponent {
 				// Match types 0 to 2 are valid. Only the exact match may have a name.
 				c := kmsg.DescribeClientQuotasRequestComponent{EntityType: entityType(), MatchType: kmsg.QuotasMatchType(d.Mostly(s, s.IntN(3), 3, -1))}
 				if c.MatchType == kmsg.QuotasMatchTypeExact || s.Chance(5) {
@@ -63,16 +63,17 @@ func administerQuotas(s *d.Sequence) {
 		}
 		req := d.New[kmsg.AlterClientQuotasRequest](s)
 		req.ValidateOnly = s.Chance(20)
-		req.Entries = d.Repeat(s, d.Mostly(s, 1, 0), d.Pick(s, 1, 1, 2), func() kmsg.AlterClientQuotasRequestEntry {
+		req.Entries = d.RandomSlice(s, d.Mostly(s, 1, 0), d.Pick(s, 1, 1, 2), func() kmsg.AlterClientQuotasRequestEntry {
 			entity := quotaEntity{{Type: entityType(), Name: name()}}
 			if entity[0].Type == "ip" {
 				entity[0].Name = d.Pick(s, nil, new("")) // Kafka would resolve a host name
 			}
 			// Use a user with a second component or, sometimes, an entity without components.
 			if s.Chance(30) {
-				entity = quotaEntity{{Type: "user", Name: name()}, {Type: d.Mostly(s, "client-id", "user", "ip"), Name: name()}}[:d.Mostly(s, 2, 0)]
+				entity = quotaEntity{{Type: "user", Name: name()}, {Type: d.Mostly(s, "client-id", "user", "ip"), Name: name()}}
+				entity = entity[:d.Mostly(s, 2, 0)]
 			}
-			return kmsg.AlterClientQuotasRequestEntry{Entity: entity, Ops: d.Repeat(s, 0, 2, func() kmsg.AlterClientQuotasRequestEntryOp {
+			return kmsg.AlterClientQuotasRequestEntry{Entity: entity, Ops: d.RandomSlice(s, 0, 2, func() kmsg.AlterClientQuotasRequestEntryOp {
 				return kmsg.AlterClientQuotasRequestEntryOp{
 					Key: d.Mostly(s, d.Pick(s, quotaKeys...), "connection_creation_rate", "", "unknown"), Remove: s.Chance(30),
 					// Valid quotas are too high to throttle the test.

@@ -24,8 +24,18 @@ const (
 	futureMillis = 9_000_000_000_000
 )
 
-// brokerTime formats a timestamp for comparison. One that comes from a broker's clock becomes "now".
-func brokerTime(value any) any {
+// Bits of a batch's attributes.
+const (
+	codecMask         = 7
+	unknownCodec      = 7
+	logAppendTimeFlag = 1 << 3
+	transactionalFlag = 1 << 4
+	controlFlag       = 1 << 5
+	deleteHorizonFlag = 1 << 6
+)
+
+// normalizeTimestamp formats a timestamp for comparison. One that comes from a broker's clock becomes "now".
+func normalizeTimestamp(value any) any {
 	if t := value.(int64); t > pastMillis+1e9 && t < futureMillis-1e9 {
 		return "now"
 	}
@@ -37,16 +47,16 @@ func createLog(s *d.Sequence, suffix string, partitions int32, configs ...string
 	return s.CreateTopic(suffix, partitions, append(configs, "retention.ms=-1", fmt.Sprint("segment.ms=", int64(math.MaxInt64)))...)
 }
 
-// mostlyTopic returns one of the topics or, sometimes, one that does not exist.
-func mostlyTopic(s *d.Sequence, topics []d.Topic) d.Topic {
+// randomTopicOrMissing returns one of the topics or, sometimes, one that does not exist.
+func randomTopicOrMissing(s *d.Sequence, topics []d.Topic) d.Topic {
 	if s.Chance(93) {
 		return d.Pick(s, topics...)
 	}
 	return d.Topic{Name: d.Pick(s, s.Name("missing"), s.Name("a b"), "", "__cluster_metadata"), ID: d.Pick(s, [16]byte{0xab}, [16]byte{}), Partitions: 1}
 }
 
-// mostlyPartition returns one of the topic's partitions or, sometimes, an index that is out of range.
-func mostlyPartition(s *d.Sequence, t d.Topic) int32 {
+// randomPartitionOrInvalid returns one of the topic's partitions or, sometimes, an index that is out of range.
+func randomPartitionOrInvalid(s *d.Sequence, t d.Topic) int32 {
 	return d.Mostly(s, s.Int32N(t.Partitions), 0, t.Partitions, -1)
 }
 
@@ -54,14 +64,20 @@ func mostlyPartition(s *d.Sequence, t d.Topic) int32 {
 type testBatch struct {
 	header  kmsg.RecordBatch
 	records []kmsg.Record
-	// The damage functions, if set, change the records before and after compression, and
+	// These functions, if set, change the records before and after compression, and
 	// the batch after its CRC is computed.
-	damageRecords, damagePayload, damageBatch func([]byte) []byte
+	corruptRecords, corruptPayload, corruptBatch func([]byte) []byte
 }
 
 // newTestBatch returns a valid, uncompressed batch without a producer.
 func newTestBatch(s *d.Sequence) *testBatch {
-	b := &testBatch{header: kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}}
+	b := &testBatch{header: kmsg.RecordBatch{
+		PartitionLeaderEpoch: -1,
+		Magic:                2,
+		ProducerID:           -1,
+		ProducerEpoch:        -1,
+		FirstSequence:        -1,
+	}}
 	b.header.FirstTimestamp = pastMillis + s.Int64N(20)
 	for i := range 1 + s.Int32N(4) {
 		// The first record has the batch's first timestamp. The others may be earlier or later.
@@ -73,36 +89,38 @@ func newTestBatch(s *d.Sequence) *testBatch {
 		b.records = append(b.records, r)
 		b.header.MaxTimestamp = max(b.header.MaxTimestamp, b.header.FirstTimestamp+r.TimestampDelta64)
 	}
-	b.header.NumRecords, b.header.LastOffsetDelta = int32(len(b.records)), int32(len(b.records)-1)
+	b.header.NumRecords = int32(len(b.records))
+	b.header.LastOffsetDelta = int32(len(b.records) - 1)
 	return b
 }
 
 // encode returns the batch in wire format, with a producer id that may differ between the brokers. It
 // computes the lengths and the CRC, and takes all other header fields as they are.
 func (b *testBatch) encode(producerID int64) []byte {
-	apply := func(damage func([]byte) []byte, p []byte) []byte {
-		if damage != nil {
-			return damage(p)
+	apply := func(corrupt func([]byte) []byte, p []byte) []byte {
+		if corrupt != nil {
+			return corrupt(p)
 		}
 		return p
 	}
-	h := b.header
+	header := b.header
 	for _, r := range b.records {
 		body := r.AppendTo(nil)[1:] // without its length, which is 0
-		h.Records = append(binary.AppendVarint(h.Records, int64(len(body))), body...)
+		header.Records = append(binary.AppendVarint(header.Records, int64(len(body))), body...)
 	}
-	h.Records = apply(b.damageRecords, h.Records)
+	header.Records = apply(b.corruptRecords, header.Records)
 	// With an unknown codec, the records stay uncompressed.
-	if packed, err := codec.Compress(int8(h.Attributes&7), nil, h.Records); err == nil {
-		h.Records = packed
+	if packed, err := codec.Compress(int8(header.Attributes&codecMask), nil, header.Records); err == nil {
+		header.Records = packed
 	}
-	h.ProducerID, h.Records = producerID, apply(b.damagePayload, h.Records)
+	header.ProducerID = producerID
+	header.Records = apply(b.corruptPayload, header.Records)
 	// Length excludes the base offset and itself, which take 12 bytes.
-	h.Length = int32(record.HeaderSize - 12 + len(h.Records))
-	p := h.AppendTo(nil)
+	header.Length = int32(record.HeaderSize - 12 + len(header.Records))
+	p := header.AppendTo(nil)
 	// The CRC field ends at FrameSize and covers everything after it.
 	binary.BigEndian.PutUint32(p[record.FrameSize-4:], crc32.Checksum(p[record.FrameSize:], crc32.MakeTable(crc32.Castagnoli)))
-	return apply(b.damageBatch, p)
+	return apply(b.corruptBatch, p)
 }
 
 // A batchTarget is a batch with its partition.
@@ -120,14 +138,17 @@ func sendBatches(s *d.Sequence, req *kmsg.ProduceRequest, targets ...batchTarget
 		for _, t := range targets {
 			i := slices.IndexFunc(req.Topics, func(other kmsg.ProduceRequestTopic) bool { return other.Topic == t.topic.Name })
 			if i < 0 {
-				i, req.Topics = len(req.Topics), append(req.Topics, kmsg.ProduceRequestTopic{Topic: t.topic.Name, TopicID: t.topic.ID})
+				i = len(req.Topics)
+				req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: t.topic.Name, TopicID: t.topic.ID})
 			}
 			req.Topics[i].Partitions = append(req.Topics[i].Partitions,
 				kmsg.ProduceRequestTopicPartition{Partition: t.partition, Records: t.batch.encode(producerID(t.batch.header.ProducerID))})
 		}
 		return &req
 	}
-	resp := s.SendEach(build(func(id int64) int64 { return id }), build(func(id int64) int64 { return d.ForPawl(s, "ProducerID", id) }))
+	kafkaReq := build(func(id int64) int64 { return id })
+	pawlReq := build(func(id int64) int64 { return d.ForPawl(s, "ProducerID", id) })
+	resp := s.SendEach(kafkaReq, pawlReq)
 	for _, t := range resp.(*kmsg.ProduceResponse).Topics {
 		results = append(results, t.Partitions...)
 	}
@@ -141,13 +162,13 @@ const (
 	afterRewindTimeoutMillis = 59_998 // it has the expected sequence, but an earlier one was too low
 )
 
-// acknowledged is the set of idempotent batches that Kafka has acknowledged. A key is the partition,
+// ackedBatches is the set of idempotent batches that Kafka has acknowledged. A key is the partition,
 // producer id, epoch, base sequence and record count.
-type acknowledged map[[5]int64]bool
+type ackedBatches map[[5]int64]bool
 
 // send sends one batch, and reports whether Kafka acknowledged it. If the batch was acknowledged before, it
 // marks req with resendTimeoutMillis.
-func (a acknowledged) send(s *d.Sequence, req *kmsg.ProduceRequest, t batchTarget) bool {
+func (a ackedBatches) send(s *d.Sequence, req *kmsg.ProduceRequest, t batchTarget) bool {
 	h := &t.batch.header
 	key := [...]int64{int64(t.partition), h.ProducerID, int64(h.ProducerEpoch), int64(h.FirstSequence), int64(h.NumRecords)}
 	if a[key] {
@@ -177,27 +198,32 @@ type fetchedBatch struct {
 // Kafka sends and clients ignore.
 func decodeFetched(value any) any {
 	batches := []fetchedBatch{}
-	for rest := value.([]byte); ; {
+	rest := value.([]byte)
+	for {
 		b, after, err := record.Cut(rest)
 		if err != nil {
 			// Peek checks only the length. If it succeeds, the batch is complete but corrupt, and the error
 			// takes part in the comparison.
-			if _, _, short := record.Peek(rest); short == nil {
+			if _, _, peekErr := record.Peek(rest); peekErr == nil {
 				batches = append(batches, fetchedBatch{Header: err.Error()})
 			}
 			return batches
 		}
-		f := fetchedBatch{ProducerID: int64(b.ProducerID()), Header: fmt.Sprintf("offsets=%d-%d epoch=%d attributes=%#x max=%s producer=%d/%d",
-			b.BaseOffset(), b.LastOffset(), b.LeaderEpoch(), b.Attributes(), brokerTime(int64(b.MaxTimestamp())), b.ProducerEpoch(), b.BaseSequence())}
-		for e, err := range codec.Records(b, 1<<20) {
+		fetched := fetchedBatch{ProducerID: int64(b.ProducerID()), Header: fmt.Sprintf("offsets=%d-%d epoch=%d attributes=%#x max=%s producer=%d/%d",
+			b.BaseOffset(), b.LastOffset(), b.LeaderEpoch(), b.Attributes(), normalizeTimestamp(int64(b.MaxTimestamp())), b.ProducerEpoch(), b.BaseSequence())}
+		for entry, err := range codec.Records(b, 1<<20) {
 			// The brokers are known to differ in a marker's headers and coordinator epoch. Move them to
 			// fields of their own, which rules can name. Of the value, keep the two bytes of its version.
 			if m, ok := b.Marker(); ok {
-				f.MarkerHeaders, f.CoordinatorEpoch, e.RawHeaders, e.Value = e.HeaderCount, m.CoordinatorEpoch, nil, e.Value[:2]
+				fetched.MarkerHeaders = entry.HeaderCount
+				fetched.CoordinatorEpoch = m.CoordinatorEpoch
+				entry.RawHeaders = nil
+				entry.Value = entry.Value[:2]
 			}
-			f.Records = append(f.Records, fmt.Sprint(e.Offset, " ", brokerTime(int64(e.Timestamp)), " ", fmt.Sprintf("%#v %q %v %x", e.Key, e.Value, e.Value == nil, e.RawHeaders), err))
+			fetched.Records = append(fetched.Records, fmt.Sprint(entry.Offset, " ", normalizeTimestamp(int64(entry.Timestamp)), " ", fmt.Sprintf("%#v %q %v %x", entry.Key, entry.Value, entry.Value == nil, entry.RawHeaders), err))
 		}
-		batches, rest = append(batches, f), after
+		batches = append(batches, fetched)
+		rest = after
 	}
 }
 
@@ -218,11 +244,13 @@ func mergeTopics(value any) any {
 // fetchAll compares the whole contents of a topic.
 func fetchAll(s *d.Sequence, t d.Topic, isolation int8) {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.IsolationLevel = s.Version(kmsg.Fetch, 4), isolation
+	req.Version = s.Version(kmsg.Fetch, 4)
+	req.IsolationLevel = isolation
 	topic := kmsg.FetchRequestTopic{Topic: t.Name, TopicID: t.ID}
 	for i := range t.Partitions {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.PartitionMaxBytes = i, 1<<20
+		p.Partition = i
+		p.PartitionMaxBytes = 1 << 20
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	req.Topics = append(req.Topics, topic)

@@ -27,31 +27,31 @@ const (
 )
 
 var produceRules = []d.Rule{
-	{Name: "old-produce", Field: "Produce", Kafka: d.Closed, When: func(x d.Difference) bool { return x.Request.GetVersion() < 3 }},
+	{Name: "old-produce", Field: "Produce", Kafka: d.Closed, When: func(diff d.Difference) bool { return diff.Request.GetVersion() < 3 }},
 	{Name: "malformed-batch", Field: produceCode, Kafka: serverError, Pawl: "INVALID_RECORD"},
 	{Name: "malformed-batch", Field: produceCode, Kafka: serverError, Pawl: "UNSUPPORTED_COMPRESSION_TYPE"},
-	{Name: "malformed-batch", Field: produceCode, Kafka: "CORRUPT_MESSAGE", Pawl: "INVALID_RECORD", When: anyProduced(func(b record.Batch, _ []byte) bool { return b.Magic() != 2 })},
-	{Name: "strict-batches", Field: produceCode, When: anyProduced(isIrregular), Diverges: true},
-	{Name: "strict-batches", Field: "Produce.Topics.Partitions.ErrorRecords", Pawl: d.Absent, When: anyProduced(isIrregular)},
-	{Name: "duplicate-timestamp", Field: "Produce.Topics.Partitions.LogAppendTime", Pawl: `"-1"`, When: func(x d.Difference) bool { return isResend(x) && x.Kafka != `"now"` }},
+	{Name: "malformed-batch", Field: produceCode, Kafka: "CORRUPT_MESSAGE", Pawl: "INVALID_RECORD", When: anyBatchMatches(func(b record.Batch, _ []byte) bool { return b.Magic() != 2 })},
+	{Name: "strict-batches", Field: produceCode, When: anyBatchMatches(isIrregular), Diverges: true},
+	{Name: "strict-batches", Field: "Produce.Topics.Partitions.ErrorRecords", Pawl: d.Absent, When: anyBatchMatches(isIrregular)},
+	{Name: "duplicate-timestamp", Field: "Produce.Topics.Partitions.LogAppendTime", Pawl: `"-1"`, When: func(diff d.Difference) bool { return isResend(diff) && diff.Kafka != `"now"` }},
 	{Name: "old-duplicate", Field: produceCode, Pawl: "NONE", When: isResend},
 	{Name: "first-sequence", Field: produceCode, Kafka: "NONE", Pawl: "OUT_OF_ORDER_SEQUENCE_NUMBER", Diverges: true, Rare: true,
-		When: anyProduced(func(b record.Batch, _ []byte) bool { return b.BaseSequence() > 0 })},
+		When: anyBatchMatches(func(b record.Batch, _ []byte) bool { return b.BaseSequence() > 0 })},
 	{Name: "last-timestamp", Field: "DescribeProducers.Topics.Partitions.ActiveProducers.LastTimestamp", Pawl: `"now"`},
 	{Name: "repeated-partition", Field: "DescribeProducers.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST"},
 }
 
 // isResend matches a Produce that repeats an acknowledged batch. A rule sees only one request, so the suite
 // signals that history by giving the request a special timeout.
-func isResend(x d.Difference) bool {
-	return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == resendTimeoutMillis
+func isResend(diff d.Difference) bool {
+	return diff.Request.(*kmsg.ProduceRequest).TimeoutMillis == resendTimeoutMillis
 }
 
-// anyProduced matches a Produce request if matches returns true for the first batch of any partition. rest
+// anyBatchMatches matches a Produce request if matches returns true for the first batch of any partition. rest
 // is the partition's data after that batch.
-func anyProduced(matches func(b record.Batch, rest []byte) bool) func(d.Difference) bool {
-	return func(x d.Difference) bool {
-		for _, t := range x.Request.(*kmsg.ProduceRequest).Topics {
+func anyBatchMatches(matches func(b record.Batch, rest []byte) bool) func(d.Difference) bool {
+	return func(diff d.Difference) bool {
+		for _, t := range diff.Request.(*kmsg.ProduceRequest).Topics {
 			for _, p := range t.Partitions {
 				if b, rest, err := record.Peek(slices.Clone(p.Records)); err == nil && matches(b, rest) {
 					return true
@@ -67,8 +67,10 @@ func anyProduced(matches func(b record.Batch, rest []byte) bool) func(d.Differen
 // producer fields, or offset deltas that are not consecutive.
 func isIrregular(b record.Batch, rest []byte) bool {
 	_, err := codec.Check(b, 1<<20)
-	return len(rest) > 0 && len(rest) < record.HeaderSize || b.LogAppendTime() || b.DeleteHorizon() || errors.Is(err, codec.ErrProducer) ||
-		err != nil && strings.Contains(err.Error(), ": offset delta")
+	hasTrailingBytes := len(rest) > 0 && len(rest) < record.HeaderSize
+	hasBrokerAttribute := b.LogAppendTime() || b.DeleteHorizon()
+	hasBadOffsetDelta := err != nil && strings.Contains(err.Error(), ": offset delta")
+	return hasTrailingBytes || hasBrokerAttribute || errors.Is(err, codec.ErrProducer) || hasBadOffsetDelta
 }
 
 var fetchRules = []d.Rule{
@@ -92,20 +94,23 @@ var fetchRules = []d.Rule{
 
 // hasInvalidReadLimit matches a request with a negative byte limit, or an isolation level other than 0
 // and 1.
-func hasInvalidReadLimit(x d.Difference) bool {
-	if req, ok := x.Request.(*kmsg.ListOffsetsRequest); ok {
-		return req.IsolationLevel>>1 != 0
+func hasInvalidReadLimit(diff d.Difference) bool {
+	if req, ok := diff.Request.(*kmsg.ListOffsetsRequest); ok {
+		return isInvalidIsolation(req.IsolationLevel)
 	}
-	req := x.Request.(*kmsg.FetchRequest)
-	return req.IsolationLevel>>1 != 0 || req.MaxBytes < 0 || slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool {
+	req := diff.Request.(*kmsg.FetchRequest)
+	return isInvalidIsolation(req.IsolationLevel) || req.MaxBytes < 0 || slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p kmsg.FetchRequestTopicPartition) bool { return p.PartitionMaxBytes < 0 })
 	})
 }
 
+func isInvalidIsolation(level int8) bool { return level != 0 && level != 1 }
+
 // fetchesZeroTopicID matches a Fetch that uses topic ids and involves the zero id. It also checks the
 // response, because the id may have entered the fetch session with an earlier request.
-func fetchesZeroTopicID(x d.Difference) bool {
-	req, resp := x.Request.(*kmsg.FetchRequest), x.PawlResponse.(*kmsg.FetchResponse)
+func fetchesZeroTopicID(diff d.Difference) bool {
+	req := diff.Request.(*kmsg.FetchRequest)
+	resp := diff.PawlResponse.(*kmsg.FetchResponse)
 	return req.Version >= 13 &&
 		(slices.ContainsFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool { return t.TopicID == [16]byte{} }) ||
 			slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} }) ||
@@ -113,12 +118,12 @@ func fetchesZeroTopicID(x d.Difference) bool {
 }
 
 // abortsAboveLastStable matches an entry of Kafka's AbortedTransactions that starts at or above the last
-// stable offset, so that the response has none of its records. x.Kafka is the formatted entry.
-func abortsAboveLastStable(x d.Difference) bool {
-	for _, t := range x.KafkaResponse.(*kmsg.FetchResponse).Topics {
+// stable offset, so that the response has none of its records. diff.Kafka is the formatted entry.
+func abortsAboveLastStable(diff d.Difference) bool {
+	for _, t := range diff.KafkaResponse.(*kmsg.FetchResponse).Topics {
 		for _, p := range t.Partitions {
 			for _, a := range p.AbortedTransactions {
-				if a.FirstOffset >= p.LastStableOffset && d.Format(a) == x.Kafka {
+				if a.FirstOffset >= p.LastStableOffset && d.Format(a) == diff.Kafka {
 					return true
 				}
 			}
@@ -129,24 +134,24 @@ func abortsAboveLastStable(x d.Difference) bool {
 
 // findsDeletedMaxTimestamp matches lookups of the greatest timestamp (-3) in topic "b", from which the
 // suite deletes records.
-func findsDeletedMaxTimestamp(x d.Difference) bool {
-	return x.HasKey("-b") && slices.ContainsFunc(x.Request.(*kmsg.ListOffsetsRequest).Topics, func(t kmsg.ListOffsetsRequestTopic) bool {
+func findsDeletedMaxTimestamp(diff d.Difference) bool {
+	return diff.HasKey("-b") && slices.ContainsFunc(diff.Request.(*kmsg.ListOffsetsRequest).Topics, func(t kmsg.ListOffsetsRequestTopic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsRequestTopicPartition) bool { return p.Timestamp == -3 })
 	})
 }
 
 var transactionRules = []d.Rule{
 	{Name: "init-during-transaction", Field: "InitProducerID.ErrorCode", Kafka: "CONCURRENT_TRANSACTIONS", Diverges: true},
-	{Name: "abortable-by-version", Field: produceCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: txnVersionIn(3, 10)},
-	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(11, 11)},
-	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: txnVersionIn(0, 3)},
-	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(4, 4)},
+	{Name: "abortable-by-version", Field: produceCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: versionInRange(3, 10)},
+	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: versionInRange(11, 11)},
+	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: versionInRange(0, 3)},
+	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: versionInRange(4, 4)},
 	// The suite sets this timeout on a batch that has the expected sequence number, if the producer has
 	// earlier sent the partition a number that was too low. Kafka may remember that one, and reject this
 	// batch.
 	{Name: "unverified-sequence", Field: produceCode, Kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", Pawl: "NONE", Diverges: true, Rare: true,
-		When: func(x d.Difference) bool {
-			return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == afterRewindTimeoutMillis
+		When: func(diff d.Difference) bool {
+			return diff.Request.(*kmsg.ProduceRequest).TimeoutMillis == afterRewindTimeoutMillis
 		}},
 	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "ILLEGAL_GENERATION"},
 	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "GROUP_ID_NOT_FOUND"},
@@ -160,14 +165,16 @@ var transactionRules = []d.Rule{
 	{Name: "client-markers", Field: markerCode, Pawl: "INVALID_REQUEST", Diverges: true},
 }
 
-// txnVersionIn matches the request versions from first to last, inclusive.
-func txnVersionIn(first, last int16) func(d.Difference) bool {
-	return func(x d.Difference) bool { return first <= x.Request.GetVersion() && x.Request.GetVersion() <= last }
+// versionInRange matches the request versions from first to last, inclusive.
+func versionInRange(first, last int16) func(d.Difference) bool {
+	return func(diff d.Difference) bool {
+		return first <= diff.Request.GetVersion() && diff.Request.GetVersion() <= last
+	}
 }
 
 // addsWithoutID matches an AddPartitionsToTxn with an empty transactional id. From version 4, the id is in
 // Transactions instead of at the top level.
-func addsWithoutID(x d.Difference) bool {
-	req := x.Request.(*kmsg.AddPartitionsToTxnRequest)
+func addsWithoutID(diff d.Difference) bool {
+	req := diff.Request.(*kmsg.AddPartitionsToTxnRequest)
 	return req.TransactionalID == "" && (len(req.Transactions) == 0 || req.Transactions[0].TransactionalID == "")
 }

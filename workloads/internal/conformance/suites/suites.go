@@ -15,7 +15,7 @@
 //
 // d.New returns a request with default values and a random version. d.Pick chooses among values uniformly.
 // d.Mostly returns its first value nine times in ten, and otherwise one of the unusual ones that follow.
-// d.Repeat generates a slice whose length is between two inclusive bounds.
+// d.RandomSlice generates a slice whose length is between two inclusive bounds.
 //
 // A d.Field changes how a response field is compared: Convert transforms it first, and Symbol marks a value
 // that each broker chooses for itself, so that the two need only correspond. d.ForPawl translates such a

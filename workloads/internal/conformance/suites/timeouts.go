@@ -36,14 +36,14 @@ func timeoutRules() (rules []d.Rule) {
 // timeoutClient sends requests that are valid but for their timeout.
 type timeoutClient struct {
 	*d.Sequence
-	log   d.Topic
-	names int   // number of names that newName has generated
-	start int64 // the log start offset
+	topic     d.Topic
+	nameCount int   // number of names that newName has generated
+	logStart  int64 // the log start offset
 }
 
 // sendExtremeTimeouts sends each API that has a timeout with each extreme value.
 func sendExtremeTimeouts(s *d.Sequence) {
-	c := &timeoutClient{Sequence: s, log: createLog(s, "t", 1)}
+	c := &timeoutClient{Sequence: s, topic: createLog(s, "t", 1)}
 	for _, i := range s.Perm(len(extremeTimeouts)) {
 		for _, send := range []func(int32){
 			c.produce, c.fetch, c.listOffsets, c.deleteRecords, c.initProducerID, c.joinGroup, c.joinConsumerGroup,
@@ -55,25 +55,30 @@ func sendExtremeTimeouts(s *d.Sequence) {
 }
 
 func (c *timeoutClient) newName() string {
-	c.names++
-	return fmt.Sprint("n", c.names)
+	c.nameCount++
+	return fmt.Sprint("n", c.nameCount)
 }
 
 func (c *timeoutClient) produce(timeout int32) {
 	for _, acks := range []int16{1, -1} {
 		req := newProduce(c.Sequence)
-		req.Acks, req.TimeoutMillis = acks, timeout
-		sendBatches(c.Sequence, req, batchTarget{c.log, 0, newTestBatch(c.Sequence)})
+		req.Acks = acks
+		req.TimeoutMillis = timeout
+		sendBatches(c.Sequence, req, batchTarget{c.topic, 0, newTestBatch(c.Sequence)})
 	}
 }
 
 // fetch sends a Fetch that has data available. If the timeout is not positive, it also sends one whose
 // MinBytes cannot be met, which must return at once.
 func (c *timeoutClient) fetch(timeout int32) {
-	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	p.FetchOffset, p.PartitionMaxBytes = c.start, 1<<20
-	req.Version, req.MaxWaitMillis, req.MinBytes = c.Version(kmsg.Fetch, 4), timeout, 1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.log.Name, TopicID: c.log.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req := kmsg.NewPtrFetchRequest()
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.FetchOffset = c.logStart
+	p.PartitionMaxBytes = 1 << 20
+	req.Version = c.Version(kmsg.Fetch, 4)
+	req.MaxWaitMillis = timeout
+	req.MinBytes = 1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic.Name, TopicID: c.topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	c.Send(req)
 	if timeout <= 0 {
 		req.MinBytes = 1 << 20
@@ -82,20 +87,22 @@ func (c *timeoutClient) fetch(timeout int32) {
 }
 
 func (c *timeoutClient) listOffsets(timeout int32) {
-	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	req := kmsg.NewPtrListOffsetsRequest()
+	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Timestamp = d.Pick[int64](c.Sequence, -1, -2, 0)
-	req.Version, req.TimeoutMillis = c.Version(kmsg.ListOffsets, 10), timeout
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: c.log.Name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	req.Version = c.Version(kmsg.ListOffsets, 10)
+	req.TimeoutMillis = timeout
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: c.topic.Name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 	c.Send(req)
 }
 
 // deleteRecords advances the log start offset by one. produce has appended at least two records since the
 // last call, so the offset is valid.
 func (c *timeoutClient) deleteRecords(timeout int32) {
-	c.start++
+	c.logStart++
 	req := d.New[kmsg.DeleteRecordsRequest](c.Sequence)
 	req.TimeoutMillis = timeout
-	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: c.log.Name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.start}}}}
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: c.topic.Name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.logStart}}}}
 	c.Send(req)
 }
 
@@ -103,7 +110,8 @@ func (c *timeoutClient) deleteRecords(timeout int32) {
 func (c *timeoutClient) initProducerID(timeout int32) {
 	for _, id := range []*string{new(c.Name(c.newName())), nil} {
 		req := d.New[kmsg.InitProducerIDRequest](c.Sequence)
-		req.TransactionalID, req.TransactionTimeoutMillis = id, timeout
+		req.TransactionalID = id
+		req.TransactionTimeoutMillis = timeout
 		c.Send(req)
 	}
 }
@@ -123,10 +131,13 @@ func (c *timeoutClient) joinGroup(timeout int32) {
 
 func (c *timeoutClient) joinConsumerGroup(timeout int32) {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](c.Sequence)
-	req.Group, req.MemberID, req.RebalanceTimeoutMillis = c.Name(c.newName()), "member", timeout
-	req.SubscribedTopicNames, req.Topics = []string{}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	req.Group = c.Name(c.newName())
+	req.MemberID = "member"
+	req.RebalanceTimeoutMillis = timeout
+	req.SubscribedTopicNames = []string{}
+	req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	c.Send(req)
-	req.MemberEpoch = -1
+	req.MemberEpoch = leaveEpoch
 	c.SendUncompared(req)
 }
 
@@ -144,7 +155,8 @@ func (c *timeoutClient) administerTopic(timeout int32) {
 	c.Send(grow)
 
 	remove := d.New[kmsg.DeleteTopicsRequest](c.Sequence)
-	remove.TimeoutMillis, remove.TopicNames = timeout, []string{grow.Topics[0].Topic}
+	remove.TimeoutMillis = timeout
+	remove.TopicNames = []string{grow.Topics[0].Topic}
 	remove.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &remove.TopicNames[0]}}
 	c.Send(remove)
 }
@@ -152,13 +164,14 @@ func (c *timeoutClient) administerTopic(timeout int32) {
 // administerPartition sends requests that change nothing.
 func (c *timeoutClient) administerPartition(timeout int32) {
 	elect := d.New[kmsg.ElectLeadersRequest](c.Sequence)
-	elect.TimeoutMillis, elect.Topics = timeout, []kmsg.ElectLeadersRequestTopic{{Topic: c.log.Name, Partitions: []int32{0}}}
+	elect.TimeoutMillis = timeout
+	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: c.topic.Name, Partitions: []int32{0}}}
 	c.Send(elect)
 
 	reassign := d.New[kmsg.AlterPartitionAssignmentsRequest](c.Sequence)
 	reassign.TimeoutMillis = timeout
 	reassign.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{
-		{Topic: c.log.Name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{nodeID}}}},
+		{Topic: c.topic.Name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{nodeID}}}},
 	}
 	c.Send(reassign)
 

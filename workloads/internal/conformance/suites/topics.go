@@ -29,12 +29,12 @@ var topicRules = []d.Rule{
 		return diff.Keys[0] == "__consumer_offsets" || diff.Keys[0] == "__transaction_state"
 	}},
 	{Name: "kafka-internal-error", Field: "DescribeTopicPartitions.*", When: func(diff d.Difference) bool {
-		return slices.ContainsFunc(diff.Request.(*kmsg.DescribeTopicPartitionsRequest).Topics, func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return t.Topic == "" }) &&
-			isInternalError(diff)
+		hasEmptyName := func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return t.Topic == "" }
+		return slices.ContainsFunc(diff.Request.(*kmsg.DescribeTopicPartitionsRequest).Topics, hasEmptyName) && isInternalError(diff)
 	}},
 	{Name: "kafka-internal-error", Field: "Metadata.*", When: func(diff d.Difference) bool {
-		return slices.ContainsFunc(diff.Request.(*kmsg.MetadataRequest).Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil && t.TopicID == [16]byte{} }) &&
-			isInternalError(diff)
+		hasNoNameOrID := func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil && t.TopicID == [16]byte{} }
+		return slices.ContainsFunc(diff.Request.(*kmsg.MetadataRequest).Topics, hasNoNameOrID) && isInternalError(diff)
 	}},
 }
 
@@ -75,8 +75,9 @@ type topicAdmin struct {
 func administerTopics(s *d.Sequence) {
 	a := &topicAdmin{s, [][16]byte{{0xab}, s.CreateTopic("a", 2).ID, s.CreateTopic("b", 3).ID}}
 	for range 100 {
-		d.Pick(s, a.create, a.create, a.delete, a.addPartitions, a.metadata, a.metadata, a.metadata, a.describePartitions, a.describePartitions,
-			a.elect, a.reassign, a.listReassignments)()
+		send := d.Pick(s, a.create, a.create, a.delete, a.addPartitions, a.metadata, a.metadata, a.metadata, a.describePartitions, a.describePartitions,
+			a.elect, a.reassign, a.listReassignments)
+		send()
 	}
 }
 
@@ -89,20 +90,20 @@ func (a *topicAdmin) send(req kmsg.Request, except ...string) kmsg.Response {
 	return a.Send(req)
 }
 
-// name returns a name that is usually valid, and may collide with another.
-func (a *topicAdmin) name() string {
+// randomName returns a name that is usually valid, and may collide with another.
+func (a *topicAdmin) randomName() string {
 	s := a.Sequence
 	// A topic name may have at most 249 characters.
 	longest := s.Name(strings.Repeat("x", 249))[:249]
 	return d.Mostly(s, s.Name(d.Pick(s, "a", "a", "b", "b", "c.d", "c_d")), "", ".", "..", s.Name("é"), s.Name("a b"), longest, longest+"x")
 }
 
-func (a *topicAdmin) id() [16]byte { return d.Pick(a.Sequence, a.ids...) }
+func (a *topicAdmin) randomID() [16]byte { return d.Pick(a.Sequence, a.ids...) }
 
-func (a *topicAdmin) partition() int32 { return d.Mostly(a.Sequence, a.Int32N(2), 2, 99, -1) }
+func (a *topicAdmin) randomPartition() int32 { return d.Mostly(a.Sequence, a.Int32N(2), 2, 99, -1) }
 
-// replicas usually returns the only valid assignment, and otherwise one that is null, empty or invalid.
-func (a *topicAdmin) replicas() []int32 {
+// randomReplicas usually returns the only valid assignment, and otherwise one that is null, empty or invalid.
+func (a *topicAdmin) randomReplicas() []int32 {
 	return d.Mostly(a.Sequence, []int32{nodeID}, nil, []int32{}, []int32{2}, []int32{-1}, []int32{nodeID, nodeID}, []int32{nodeID, 2})
 }
 
@@ -110,26 +111,28 @@ func (a *topicAdmin) create() {
 	s := a.Sequence
 	req := d.New[kmsg.CreateTopicsRequest](s)
 	req.ValidateOnly = s.Chance(40)
-	req.Topics = d.Repeat(s, 1, 2, func() kmsg.CreateTopicsRequestTopic {
+	req.Topics = d.RandomSlice(s, 1, 2, func() kmsg.CreateTopicsRequestTopic {
 		topic := kmsg.CreateTopicsRequestTopic{
-			Topic:             d.Mostly(s, a.name(), a.name(), "__cluster_metadata", "__consumer_offsets"),
+			Topic:             d.Mostly(s, a.randomName(), a.randomName(), "__cluster_metadata", "__consumer_offsets"),
 			NumPartitions:     d.Mostly(s, d.Pick[int32](s, 1, 2, -1), 0, 0, -2, -2, math.MaxInt32),
 			ReplicationFactor: d.Mostly(s, d.Pick[int16](s, 1, -1), 0, 2, -2, math.MaxInt16),
 		}
 		if s.Chance(30) {
 			// Assign the replicas explicitly. That is valid only if both counts are -1.
-			topic.NumPartitions, topic.ReplicationFactor = d.Mostly[int32](s, -1, 1), d.Mostly[int16](s, -1, 1)
+			topic.NumPartitions = d.Mostly[int32](s, -1, 1)
+			topic.ReplicationFactor = d.Mostly[int16](s, -1, 1)
 			for i := range 1 + s.Int32N(2) {
 				topic.ReplicaAssignment = append(topic.ReplicaAssignment,
-					kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: d.Mostly(s, i, 0, i+1, -1), Replicas: a.replicas()})
+					kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: d.Mostly(s, i, 0, i+1, -1), Replicas: a.randomReplicas()})
 			}
 		}
-		topic.Configs = d.Repeat(s, 0, 1, func() kmsg.CreateTopicsRequestTopicConfig {
+		topic.Configs = d.RandomSlice(s, 0, 1, func() kmsg.CreateTopicsRequestTopicConfig {
 			return kmsg.CreateTopicsRequestTopicConfig{Name: d.Mostly(s, "retention.ms", "unknown"), Value: d.Mostly(s, new("86400000"), nil, new("soon"))}
 		})
 		return topic
 	})
-	for _, topic := range a.send(req).(*kmsg.CreateTopicsResponse).Topics {
+	resp := a.send(req).(*kmsg.CreateTopicsResponse)
+	for _, topic := range resp.Topics {
 		if topic.TopicID != [16]byte{} && !req.ValidateOnly {
 			a.ids = append(a.ids, topic.TopicID)
 		}
@@ -141,9 +144,10 @@ func (a *topicAdmin) delete() {
 	req := d.New[kmsg.DeleteTopicsRequest](s)
 	// Favor version 6, which uses Topics and can delete by id. Earlier versions use TopicNames.
 	req.Version = d.Pick(s, req.Version, s.Version(kmsg.DeleteTopics, 6))
-	req.TopicNames = d.Repeat(s, 1, 2, a.name)
-	req.Topics = d.Repeat(s, 1, 3, func() kmsg.DeleteTopicsRequestTopic {
-		byName, byID := kmsg.DeleteTopicsRequestTopic{Topic: new(a.name())}, kmsg.DeleteTopicsRequestTopic{TopicID: a.id()}
+	req.TopicNames = d.RandomSlice(s, 1, 2, a.randomName)
+	req.Topics = d.RandomSlice(s, 1, 3, func() kmsg.DeleteTopicsRequestTopic {
+		byName := kmsg.DeleteTopicsRequestTopic{Topic: new(a.randomName())}
+		byID := kmsg.DeleteTopicsRequestTopic{TopicID: a.randomID()}
 		return d.Mostly(s, d.Pick(s, byName, byID), kmsg.DeleteTopicsRequestTopic{}, kmsg.DeleteTopicsRequestTopic{Topic: byName.Topic, TopicID: byID.TopicID})
 	})
 	a.send(req)
@@ -153,11 +157,11 @@ func (a *topicAdmin) addPartitions() {
 	s := a.Sequence
 	req := d.New[kmsg.CreatePartitionsRequest](s)
 	req.ValidateOnly = s.Chance(40)
-	req.Topics = d.Repeat(s, 1, 2, func() kmsg.CreatePartitionsRequestTopic {
-		topic := kmsg.CreatePartitionsRequestTopic{Topic: a.name(), Count: d.Mostly(s, 2+s.Int32N(3), 0, -1)}
+	req.Topics = d.RandomSlice(s, 1, 2, func() kmsg.CreatePartitionsRequestTopic {
+		topic := kmsg.CreatePartitionsRequestTopic{Topic: a.randomName(), Count: d.Mostly(s, 2+s.Int32N(3), 0, -1)}
 		if s.Chance(40) {
-			topic.Assignment = d.Repeat(s, 0, 2, func() kmsg.CreatePartitionsRequestTopicAssignment {
-				return kmsg.CreatePartitionsRequestTopicAssignment{Replicas: a.replicas()}
+			topic.Assignment = d.RandomSlice(s, 0, 2, func() kmsg.CreatePartitionsRequestTopicAssignment {
+				return kmsg.CreatePartitionsRequestTopicAssignment{Replicas: a.randomReplicas()}
 			})
 		}
 		return topic
@@ -178,13 +182,15 @@ func (a *topicAdmin) metadata() {
 	s := a.Sequence
 	req := d.New[kmsg.MetadataRequest](s)
 	req.AllowAutoTopicCreation = req.Version < 4 || s.Chance(15)
-	req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = s.Chance(50), s.Chance(50)
+	req.IncludeClusterAuthorizedOperations = s.Chance(50)
+	req.IncludeTopicAuthorizedOperations = s.Chance(50)
 	if s.Chance(95) {
 		byID := req.Version >= 10 && !req.AllowAutoTopicCreation && s.Chance(40)
-		req.Topics = d.Repeat(s, 0, 3, func() kmsg.MetadataRequestTopic {
-			topic := kmsg.MetadataRequestTopic{Topic: new(d.Mostly(s, a.name(), "__consumer_offsets", "__transaction_state"))}
+		req.Topics = d.RandomSlice(s, 0, 3, func() kmsg.MetadataRequestTopic {
+			topic := kmsg.MetadataRequestTopic{Topic: new(d.Mostly(s, a.randomName(), "__consumer_offsets", "__transaction_state"))}
 			if byID && s.Chance(90) {
-				topic.TopicID, topic.Topic = d.Mostly(s, a.id(), [16]byte{}), d.Mostly(s, nil, topic.Topic)
+				topic.TopicID = d.Mostly(s, a.randomID(), [16]byte{})
+				topic.Topic = d.Mostly(s, nil, topic.Topic)
 			}
 			return topic
 		})
@@ -192,9 +198,11 @@ func (a *topicAdmin) metadata() {
 	if req.AllowAutoTopicCreation && a.mayCollide(req.Topics) {
 		return
 	}
-	for _, topic := range s.Send(req).(*kmsg.MetadataResponse).Topics {
+	resp := s.Send(req).(*kmsg.MetadataResponse)
+	for _, topic := range resp.Topics {
 		// Remember the ids of this sequence's topics, which may have been created automatically.
-		if topic.TopicID != [16]byte{} && !topic.IsInternal && topic.Topic != nil && strings.HasPrefix(*topic.Topic, s.Name("")) {
+		isOwn := !topic.IsInternal && topic.Topic != nil && strings.HasPrefix(*topic.Topic, s.Name(""))
+		if isOwn && topic.TopicID != [16]byte{} {
 			a.ids = append(a.ids, topic.TopicID)
 		}
 		// Kafka creates the topic in the background. Wait for it, so that the next request finds both
@@ -219,13 +227,13 @@ func (a *topicAdmin) mayCollide(topics []kmsg.MetadataRequestTopic) bool {
 func (a *topicAdmin) describePartitions() {
 	s := a.Sequence
 	req := d.New[kmsg.DescribeTopicPartitionsRequest](s)
-	req.Topics = d.Repeat(s, 0, 3, func() kmsg.DescribeTopicPartitionsRequestTopic {
-		return kmsg.DescribeTopicPartitionsRequestTopic{Topic: d.Mostly(s, a.name(), "__consumer_offsets")}
+	req.Topics = d.RandomSlice(s, 0, 3, func() kmsg.DescribeTopicPartitionsRequestTopic {
+		return kmsg.DescribeTopicPartitionsRequestTopic{Topic: d.Mostly(s, a.randomName(), "__consumer_offsets")}
 	})
 	if len(req.Topics) > 0 { // pages of all topics would depend on other sequences
 		req.ResponsePartitionLimit = d.Pick[int32](s, 1, 2, 3, 5, 2000, 0, -1, math.MaxInt32)
 		if s.Chance(40) {
-			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: d.Mostly(s, d.Pick(s, req.Topics...).Topic, a.name()), Partition: a.partition()}
+			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: d.Mostly(s, d.Pick(s, req.Topics...).Topic, a.randomName()), Partition: a.randomPartition()}
 		}
 	}
 	s.Send(req)
@@ -237,8 +245,8 @@ func (a *topicAdmin) elect() {
 	// Type 0 is a preferred election and 1 an unclean one. The others are invalid.
 	req.ElectionType = d.Mostly(s, d.Pick[int8](s, 0, 1), 2, -1)
 	if s.Chance(90) {
-		req.Topics = d.Repeat(s, 0, 2, func() kmsg.ElectLeadersRequestTopic {
-			return kmsg.ElectLeadersRequestTopic{Topic: a.name(), Partitions: d.Repeat(s, 0, 3, a.partition)}
+		req.Topics = d.RandomSlice(s, 0, 2, func() kmsg.ElectLeadersRequestTopic {
+			return kmsg.ElectLeadersRequestTopic{Topic: a.randomName(), Partitions: d.RandomSlice(s, 0, 3, a.randomPartition)}
 		})
 	}
 	a.send(req)
@@ -248,9 +256,9 @@ func (a *topicAdmin) reassign() {
 	s := a.Sequence
 	req := d.New[kmsg.AlterPartitionAssignmentsRequest](s)
 	req.AllowReplicationFactorChange = s.Chance(50)
-	req.Topics = d.Repeat(s, 1, 2, func() kmsg.AlterPartitionAssignmentsRequestTopic {
-		return kmsg.AlterPartitionAssignmentsRequestTopic{Topic: a.name(), Partitions: d.Repeat(s, 0, 2, func() kmsg.AlterPartitionAssignmentsRequestTopicPartition {
-			return kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: a.partition(), Replicas: a.replicas()}
+	req.Topics = d.RandomSlice(s, 1, 2, func() kmsg.AlterPartitionAssignmentsRequestTopic {
+		return kmsg.AlterPartitionAssignmentsRequestTopic{Topic: a.randomName(), Partitions: d.RandomSlice(s, 0, 2, func() kmsg.AlterPartitionAssignmentsRequestTopicPartition {
+			return kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: a.randomPartition(), Replicas: a.randomReplicas()}
 		})}
 	})
 	a.send(req)
@@ -260,8 +268,8 @@ func (a *topicAdmin) listReassignments() {
 	s := a.Sequence
 	req := d.New[kmsg.ListPartitionReassignmentsRequest](s)
 	if s.Chance(70) {
-		req.Topics = d.Repeat(s, 0, 2, func() kmsg.ListPartitionReassignmentsRequestTopic {
-			return kmsg.ListPartitionReassignmentsRequestTopic{Topic: a.name(), Partitions: d.Repeat(s, 0, 3, a.partition)}
+		req.Topics = d.RandomSlice(s, 0, 2, func() kmsg.ListPartitionReassignmentsRequestTopic {
+			return kmsg.ListPartitionReassignmentsRequestTopic{Topic: a.randomName(), Partitions: d.RandomSlice(s, 0, 3, a.randomPartition)}
 		})
 	}
 	a.send(req)

@@ -1,0 +1,6 @@
+package recording
+
+// This file keeps the released names of declarations that have been renamed.
+
+// Deprecated: Use BuildID.
+func Code() string { return BuildID() }

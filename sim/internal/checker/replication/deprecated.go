@@ -1,0 +1,59 @@
+package replication
+
+import (
+	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file keeps the released names of declarations that have been renamed.
+
+// Deprecated: Use DescribeDivergence.
+func (c *Checker) Apart() string { return c.DescribeDivergence() }
+
+// Deprecated: Use JobDone.
+func (c *Checker) Done(nodeIndex int, result job.Result) { c.JobDone(nodeIndex, result) }
+
+// Deprecated: Use ProcessExited.
+func (c *Checker) Ended(nodeIndex int) { c.ProcessExited(nodeIndex) }
+
+// Deprecated: Use LogRange.
+func (c *Checker) Extent(nodeIndex int, id storage.LogID) (start, end record.Offset, known bool) {
+	return c.LogRange(nodeIndex, id)
+}
+
+// Deprecated: Use ProducerStateMayBeLost.
+func (c *Checker) Forgotten(p history.Partition, offset record.Offset) bool {
+	return c.ProducerStateMayBeLost(p, offset)
+}
+
+// Deprecated: Use CheckGroups.
+func (c *Checker) Groups(nodeIndex int, co *coordinator.Coordinator, all bool) {
+	c.CheckGroups(nodeIndex, co, all)
+}
+
+// Deprecated: Use CheckImage.
+func (c *Checker) Image(nodeIndex int, image metadata.Image) (advanced bool) {
+	return c.CheckImage(nodeIndex, image)
+}
+
+// Deprecated: Use AllowUncleanElection.
+func (c *Checker) Lax(p history.Partition) { c.AllowUncleanElection(p) }
+
+// Deprecated: Use AllowUnsyncedAppends.
+func (c *Checker) Loose(p history.Partition) { c.AllowUnsyncedAppends(p) }
+
+// Deprecated: Use NodeServing.
+func (c *Checker) Serves(nodeIndex int) { c.NodeServing(nodeIndex) }
+
+// Deprecated: Use JobSubmitted.
+func (c *Checker) Submitted(nodeIndex int, j job.Job) { c.JobSubmitted(nodeIndex, j) }
+
+// Deprecated: Use CheckAllPartitions.
+func (c *Checker) Table(nodeIndex int, table *partition.Table) {
+	c.CheckAllPartitions(nodeIndex, table)
+}
