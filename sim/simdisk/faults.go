@@ -90,6 +90,9 @@ func (d *Disk) SetNoFiles(on bool) { d.noFiles = on }
 // Evictions returns the number of failed syncs that evicted pages, including before restarts.
 func (d *Disk) Evictions() int64 { return d.evictions }
 
+// FailedWriteBacks returns how many of the injected sync errors have hit a write-back instead of a sync.
+func (d *Disk) FailedWriteBacks() int64 { return d.failedWriteBacks }
+
 // ClearFaults cancels all scheduled faults, and undoes SetReadOnly and SetNoFiles.
 func (d *Disk) ClearFaults() {
 	d.callsUntilPowerCut = -1

@@ -153,20 +153,45 @@ func (f *file) Truncate(size int64) error {
 // missing sync.
 func (f *file) WriteBack() error { return nil }
 
+// StartWriteBack implements vfs.RangeWriteBacker. It has no effect, because any dirty sector may already
+// be on the disk.
+func (f *file) StartWriteBack(pos, n int64) {}
+
+// WriteBackRange implements vfs.RangeWriteBacker. It makes nothing durable. A sync error that is due fails
+// it instead of the next sync, which then succeeds without the lost sectors.
+func (f *file) WriteBackRange(pos, n int64) error {
+	if err := f.beginCall("write back"); err != nil {
+		return err
+	}
+	if f.disk.readOnly || f.inode.dirty.empty() {
+		return nil
+	}
+	err := f.disk.injectSyncError(f.name)
+	if err != nil {
+		f.disk.failedWriteBacks++
+		f.loseDirtySectors()
+	}
+	return err
+}
+
+// loseDirtySectors applies an injected sync error: only some sectors are written, and the others may be
+// evicted from the page cache.
+func (f *file) loseDirtySectors() {
+	fault := f.disk.faults[SyncError]
+	f.inode.failSync(newSectorRand(fault.seed), fault.evict)
+	if fault.evict {
+		f.disk.evictions++
+	}
+}
+
 func (f *file) Sync() error {
 	if err := f.beginCall("sync"); err != nil {
 		return err
 	}
 	f.disk.stats.Syncs++
 	if err := f.disk.injectSyncError(f.name); err != nil {
-		// An injected failure writes only some sectors, and may evict the others from the page cache.
-		// On a read-only disk all of them stay dirty.
-		if !f.disk.readOnly {
-			fault := f.disk.faults[SyncError]
-			f.inode.failSync(newSectorRand(fault.seed), fault.evict)
-			if fault.evict {
-				f.disk.evictions++
-			}
+		if !f.disk.readOnly { // on a read-only disk all sectors stay dirty
+			f.loseDirtySectors()
 		}
 		return err
 	}

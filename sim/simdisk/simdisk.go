@@ -100,8 +100,10 @@ type Disk struct {
 
 	hits      [Faults]int64 // see Hits
 	evictions int64         // failed syncs that evicted pages
-	stats     Stats
-	sum       digest.Digest // see Sum
+
+	failedWriteBacks int64 // the sync errors that WriteBackRange has returned
+	stats            Stats
+	sum              digest.Digest // see Sum
 }
 
 // Operation codes in a disk's digest, in addition to the kinds of dirOp.
@@ -396,6 +398,7 @@ func (d *Disk) successor() *Disk {
 	after.stats = d.stats
 	after.hits = d.hits
 	after.evictions = d.evictions
+	after.failedWriteBacks = d.failedWriteBacks
 	after.sum = d.sum
 	return after
 }

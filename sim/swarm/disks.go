@@ -16,6 +16,10 @@ type Disks struct {
 	MoveMillis int64
 	// MoveBytesPerSecond is replica.alter.log.dirs.io.max.bytes.per.second; 0 is unlimited.
 	MoveBytesPerSecond int64
+	// SyncStepBytes puts the production code that writes files back and syncs them (vfs.WithSyncer) on top
+	// of each disk, with this write-back step. That code fails every sync after a failed one. With 0, storage
+	// runs on the bare disk, where a repeated sync succeeds without the data.
+	SyncStepBytes int64
 }
 
 func (d *Disks) fields() []field {
@@ -25,10 +29,12 @@ func (d *Disks) fields() []field {
 		{"late_disks", &d.Late, 0, 1},
 		{"disk_move_ms", &d.MoveMillis, 0, 1 << 30},
 		{"disk_move_rate", &d.MoveBytesPerSecond, 0, 1 << 40},
+		{"sync_step_bytes", &d.SyncStepBytes, 0, 1 << 30},
 	}
 }
 
-// drawDisks gives several disks to one run in four, and to every run with a fault that needs them.
+// drawDisks gives several disks to one run in four, and to every run with a fault that needs them. Half
+// of all runs get the production sync code.
 func (c *Config) drawDisks(seed uint64) {
 	rng := kernel.Stream(seed, "swarm disks")
 	several := rng.IntN(4) == 0
@@ -46,4 +52,5 @@ func (c *Config) drawDisks(seed uint64) {
 			MoveBytesPerSecond: pick(rng, 0, 0, 64<<10),
 		}
 	}
+	c.Disks.SyncStepBytes = pick(kernel.Stream(seed, "swarm syncer"), 0, 0, 256, 2048)
 }

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -17,7 +16,9 @@ const lockName = ".lock"
 
 // OS returns the operating system's FS for the directory root, which must exist. Its files
 // implement OSFile.
-func OS(root string) FS { return &osFS{root: root} }
+func OS(root string) FS {
+	return &osFS{root: root, syncer: syncer{limits: osSyncLimits, goroutines: true}}
+}
 
 // OSFile is implemented by files that have a descriptor, as sendfile requires.
 type OSFile interface {
@@ -52,16 +53,9 @@ type Counts struct {
 type Counted interface{ Counts() Counts }
 
 type osFS struct {
-	root string
-
-	syncs        atomic.Int64
+	root         string
 	bytesWritten atomic.Int64
-	onSync       func(time.Duration) // or nil
-
-	// syncErr is the error of the first failed sync, or nil. The kernel reports a failed write only
-	// once per open file, so every later sync returns this error instead: the contents of the disk
-	// are unknown.
-	syncErr atomic.Pointer[error]
+	syncer
 }
 
 // ObserveSyncs makes a file system from OS call f, concurrently, with the duration of
@@ -82,7 +76,9 @@ func (s *osFS) open(name string, flag int) (File, error) {
 	if err != nil {
 		return nil, spaceError(err)
 	}
-	return &osFile{fs: s, f: f}, nil
+	file := &osFile{fs: s, f: f}
+	file.fileSyncer = fileSyncer{shared: &s.syncer, device: osDevice{file}}
+	return file, nil
 }
 
 func (s *osFS) Create(name string) (File, error) { return s.open(name, os.O_CREATE|os.O_EXCL) }
@@ -102,6 +98,18 @@ func (s *osFS) Mkdir(name string) error {
 		}
 	}
 	return spaceError(err)
+}
+
+func (s *osFS) SyncDir(dir string) error {
+	f, err := os.Open(s.path(dir))
+	if err != nil {
+		return err
+	}
+	if err := s.run(f.Sync); err != nil {
+		f.Close()
+		return err
+	}
+	return f.Close()
 }
 
 func (s *osFS) List(dir string) ([]string, error) {
@@ -124,13 +132,7 @@ func (s *osFS) List(dir string) ([]string, error) {
 type osFile struct {
 	fs *osFS
 	f  *os.File
-
-	syncMu     sync.Mutex    // one sync runs at a time; see osFS.syncErr
-	syncsBegun atomic.Uint64 // counts syncs; changed under syncMu
-
-	// The backlog is the bytes written since the last sync began. It is taken to end at
-	// writeEnd. Both only pace write-back, so they need not be exact.
-	backlog, writeEnd atomic.Int64
+	fileSyncer
 }
 
 func (o *osFile) OSFile() *os.File { return o.f }
@@ -156,8 +158,7 @@ func (o *osFile) withPath(err error) error {
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := o.f.WriteAt(p, off)
 	o.fs.bytesWritten.Add(int64(n))
-	o.writeEnd.Store(off + int64(n))
-	o.backlog.Add(int64(n))
+	o.wrote(off, n)
 	return n, spaceError(o.withPath(err))
 }
 
@@ -178,6 +179,16 @@ func (o *osFile) Size() (int64, error) {
 		return 0, o.withPath(err)
 	}
 	return st.Size(), nil
+}
+
+// osDevice makes the system calls that write back and sync a file.
+type osDevice struct{ file *osFile }
+
+func (d osDevice) Sync() error                 { return d.file.withPath(syncData(d.file.f)) }
+func (d osDevice) StartWriteBack(pos, n int64) { startWriteBack(d.file.f, pos, n) }
+
+func (d osDevice) WriteBackRange(pos, n int64) error {
+	return d.file.withPath(writePages(d.file.f, pos, n))
 }
 
 // spaceError makes err match ErrNoSpace if the disk or a quota is full.

@@ -7,6 +7,18 @@ import (
 	"testing"
 )
 
+// failingDevice fails its next sync or write-back with err, once, as the kernel does.
+type failingDevice struct{ err error }
+
+func (d *failingDevice) StartWriteBack(int64, int64)       {}
+func (d *failingDevice) WriteBackRange(int64, int64) error { return d.Sync() }
+
+func (d *failingDevice) Sync() error {
+	err := d.err
+	d.err = nil
+	return err
+}
+
 // TestFailedSyncIsToldToAll is about the kernel's way of telling of a failed
 // write once: two syncs of one file must not share an error between them.
 func TestFailedSyncIsToldToAll(t *testing.T) {
@@ -15,21 +27,12 @@ func TestFailedSyncIsToldToAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	o := f.(*osFile)
-	broken := errors.New("input/output error")
-	once := func(*os.File) error {
-		err := broken
-		broken = nil
-		return err
-	}
-	want := broken
+	want := errors.New("input/output error")
+	f.(*osFile).device = &failingDevice{want}
 	for range 3 {
-		if err := o.sync(once); !errors.Is(err, want) {
+		if err := f.Sync(); !errors.Is(err, want) {
 			t.Fatalf("got %v", err)
 		}
-	}
-	if err := o.Sync(); !errors.Is(err, want) {
-		t.Fatalf("got %v", err)
 	}
 }
 
@@ -39,8 +42,8 @@ func TestNoSpaceAtASyncIsAFailedSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	full := func(*os.File) error { return &os.PathError{Op: "sync", Path: "f", Err: syscall.ENOSPC} }
-	if err := f.(*osFile).sync(full); err == nil || errors.Is(err, ErrNoSpace) {
+	f.(*osFile).device = &failingDevice{&os.PathError{Op: "sync", Path: "f", Err: syscall.ENOSPC}}
+	if err := f.Sync(); err == nil || errors.Is(err, ErrNoSpace) {
 		t.Fatalf("got %v, which can be survived", err)
 	}
 }

@@ -15,6 +15,17 @@ type WriteBacker interface {
 	WriteBack() error
 }
 
+// RangeWriteBacker is the system calls that make the data of one file durable. A range is n bytes from pos,
+// or up to the end of the file if n is 0. A failed write is reported once, to either Sync or WriteBackRange.
+type RangeWriteBacker interface {
+	Sync() error
+	// StartWriteBack begins to write the dirty pages of a range, and does not wait for them.
+	StartWriteBack(pos, n int64)
+	// WriteBackRange writes the dirty pages of a range and waits for them. It makes nothing durable, and
+	// may return errors.ErrUnsupported.
+	WriteBackRange(pos, n int64) error
+}
+
 // writeBack waits for f's earlier writes and returns their errors. It uses WriteBack if f supports it,
 // and otherwise the more expensive Sync.
 func writeBack(f File) error {

@@ -235,12 +235,13 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	m, c := d.machine, d.machine.cluster
 	disk := m.DiskAt(dir)
 	drive := &m.drives[dir]
-	failedSyncsBefore := failedSyncs(disk)
+	failedSyncsBefore, failedWriteBacksBefore := failedSyncs(disk), disk.FailedWriteBacks()
 	m.runCatchingPanics(f)
 	// After the first failed sync, the node must stop using the disk soon, which Machine.afterStep checks.
 	// The checker is told that unsynced writes may be lost.
 	if drive.syncFailedAt == 0 && failedSyncs(disk) > failedSyncsBefore {
-		if !drive.failed {
+		// A write-back that fails while a file is evicted is reported only by the next sync.
+		if !drive.failed && disk.FailedWriteBacks() == failedWriteBacksBefore {
 			drive.syncFailedAt = max(c.Kernel.Now(), m.DiskHungUntil) // the node cannot learn of it earlier
 		}
 		c.Check.Unsynced(m.Index)

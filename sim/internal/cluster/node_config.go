@@ -130,5 +130,10 @@ func (c *Cluster) MaxOpenFiles() int {
 // more than the cache may use, so that an excess shows in PeakOpenFiles.
 func (m *Machine) NewFileSystem(dir job.Dir) *vfs.Cache {
 	m.DiskAt(dir).SetMaxOpen(m.cluster.MaxOpenFiles() + 1)
-	return vfs.NewCache(m.DiskAt(dir), m.cluster.MaxOpenFiles())
+	var fsys vfs.FS = m.DiskAt(dir)
+	if step := m.cluster.Config.Disks.SyncStepBytes; step > 0 {
+		// The limits are scaled down with the files, so that every branch runs.
+		fsys = vfs.WithSyncer(fsys, vfs.SyncLimits{Parallel: 2, BacklogBytes: 4 * step, StepBytes: step, PacedFiles: 4})
+	}
+	return vfs.NewCache(fsys, m.cluster.MaxOpenFiles())
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // writtenFiles creates files of the given sizes and syncs none.
-func writtenFiles(t *testing.T, sizes ...int) (*osFS, []File) {
+func writtenFiles(t *testing.T, sizes ...int64) (*osFS, []File) {
 	t.Helper()
 	fsys := OS(t.TempDir()).(*osFS)
 	var files []File
@@ -28,12 +28,12 @@ func writtenFiles(t *testing.T, sizes ...int) (*osFS, []File) {
 }
 
 func TestPacedSyncCoversEveryFileWhileOneGrows(t *testing.T) {
-	fsys, files := writtenFiles(t, 1, maxBacklogBytes, writeBackStepBytes, writeBackStepBytes+1)
+	fsys, files := writtenFiles(t, 1, osSyncLimits.BacklogBytes, osSyncLimits.StepBytes, osSyncLimits.StepBytes+1)
 	var appender sync.WaitGroup
 	defer appender.Wait()
 	appender.Go(func() {
 		for i := range int64(4) {
-			if _, err := files[1].WriteAt(make([]byte, writeBackStepBytes), maxBacklogBytes+i*writeBackStepBytes); err != nil {
+			if _, err := files[1].WriteAt(make([]byte, osSyncLimits.StepBytes), osSyncLimits.BacklogBytes+i*osSyncLimits.StepBytes); err != nil {
 				t.Error(err)
 			}
 		}
@@ -49,17 +49,17 @@ func TestPacedSyncCoversEveryFileWhileOneGrows(t *testing.T) {
 }
 
 func TestOnlyLargeBacklogsArePaced(t *testing.T) {
-	_, files := writtenFiles(t, 1, maxBacklogBytes-1, 1)
-	if rest, err := syncBacklogs(files[:2]); err != nil || len(rest) != 2 {
+	fsys, files := writtenFiles(t, 1, osSyncLimits.BacklogBytes-1, 1)
+	if rest, err := fsys.syncBacklogs(files[:2]); err != nil || len(rest) != 2 {
 		t.Errorf("at the limit %d files are left, want 2: %v", len(rest), err)
 	}
-	if rest, err := syncBacklogs(files); err != nil || len(rest) != 2 || rest[0] != files[0] || rest[1] != files[2] {
+	if rest, err := fsys.syncBacklogs(files); err != nil || len(rest) != 2 || rest[0] != files[0] || rest[1] != files[2] {
 		t.Errorf("above the limit %v are left, want the small files: %v", rest, err)
 	}
 }
 
 func TestFailedPacedSyncFailsLaterSyncs(t *testing.T) {
-	fsys, files := writtenFiles(t, maxBacklogBytes+1, 1)
+	fsys, files := writtenFiles(t, osSyncLimits.BacklogBytes+1, 1)
 	files[0].Close()
 	if err := fsys.SyncFiles(files); !errors.Is(err, os.ErrClosed) {
 		t.Fatalf("got %v, want ErrClosed", err)
@@ -70,11 +70,11 @@ func TestFailedPacedSyncFailsLaterSyncs(t *testing.T) {
 }
 
 func TestManyEqualBacklogsAreNotPaced(t *testing.T) {
-	_, files := writtenFiles(t, make([]int, maxPacedFiles+1)...)
+	fsys, files := writtenFiles(t, make([]int64, osSyncLimits.PacedFiles+1)...)
 	for _, f := range files {
-		f.(*osFile).backlog.Store(2 * writeBackStepBytes)
+		f.(*osFile).backlog.Store(2 * osSyncLimits.StepBytes)
 	}
-	if rest, err := syncBacklogs(files); err != nil || len(rest) != len(files) {
+	if rest, err := fsys.syncBacklogs(files); err != nil || len(rest) != len(files) {
 		t.Errorf("%d of %d files are left, want all: %v", len(rest), len(files), err)
 	}
 }
