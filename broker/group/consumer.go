@@ -2,10 +2,10 @@ package group
 
 import (
 	"cmp"
+	"encoding/binary"
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -162,15 +162,15 @@ func (g *consumerGroup) isConsumerMember(id string) bool {
 }
 
 // subscriptionKey returns a string that identifies a subscription: the regular expression and the sorted
-// topic names, separated by zero bytes.
+// topic names, each after its length, since they may contain any byte.
 func subscriptionKey(names []string, regex string) string {
-	var b strings.Builder
-	b.WriteString(regex)
+	key := binary.AppendUvarint(nil, uint64(len(regex)))
+	key = append(key, regex...)
 	for _, name := range names {
-		b.WriteByte(0)
-		b.WriteString(name)
+		key = binary.AppendUvarint(key, uint64(len(name)))
+		key = append(key, name...)
 	}
-	return b.String()
+	return string(key)
 }
 
 // owner returns the id of the member that is assigned p or has yet to revoke it, or "".
