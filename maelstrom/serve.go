@@ -167,6 +167,8 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 			state.broker.receive(m.Src, f)
 		case execute == nil && header.Type != protocol.Init:
 			s.replyError(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", header.Type))
+		case len(line) > maxLineBytes && header.Type == protocol.Init:
+			return fmt.Errorf("the init message has %d bytes, and the limit is %d", len(line), maxLineBytes)
 		// The library cannot read such a line, so call the handler directly.
 		case len(line) > maxLineBytes:
 			s.oversized.Go(func() { _ = s.handle(m, execute) })

@@ -239,3 +239,11 @@ func TestNodeNames(t *testing.T) {
 		t.Errorf("cluster ids %q and %q, want the same", one.id(), other.id())
 	}
 }
+
+func TestOversizedInitIsAnError(t *testing.T) {
+	line := `{"src":"c1","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}` + strings.Repeat(" ", maxLineBytes) + "}\n"
+	err := Serve(Config{Dir: t.TempDir()}, strings.NewReader(line), io.Discard, slog.New(slog.DiscardHandler))
+	if err == nil || !strings.Contains(err.Error(), "the init message has") {
+		t.Errorf("error %v, want one about the size of the message", err)
+	}
+}
