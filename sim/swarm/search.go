@@ -23,6 +23,9 @@ type Search struct {
 	Condition int64
 	// ReconfigureMillis is the longest pause between two changes of dynamic settings.
 	ReconfigureMillis int64
+	// StageMillis is the time between lasting faults that are stacked on different nodes, so that the
+	// cluster settles in a degraded state before each.
+	StageMillis int64
 }
 
 // Timing holds the brokers' timing settings. A zero field leaves the default in place.
@@ -55,6 +58,7 @@ func (c *Config) searchFields() []field {
 		{"skip_percent", &s.SkipPercent, 0, 100},
 		{"condition", &s.Condition, 0, maxCondition},
 		{"reconfigure_ms", &s.ReconfigureMillis, 0, 1 << 30},
+		{"stage_ms", &s.StageMillis, 0, 10_000},
 		{"lease_ms", &t.LeaseMillis, -1, 500},
 		{"heartbeat_ms", &t.HeartbeatMillis, 0, 2000},
 		{"min_session_ms", &t.MinSessionMillis, 0, 1 << 30},

@@ -407,6 +407,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.drawSearch(seed)
 	c.drawDegradation(seed)
 	c.drawDisks(seed)
+	c.drawStages(seed, duration == 0)
 	return c
 }
 

@@ -117,6 +117,7 @@ func (in *Injector) Start(p *plan.Plan) {
 	}
 	in.pacer.start(in)
 	attachTransitionTrigger(in)
+	startStages(in)
 	for kind := range swarm.Faults() {
 		in.schedule(kind)
 	}

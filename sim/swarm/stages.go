@@ -1,0 +1,29 @@
+package swarm
+
+import "github.com/pawlbroker/pawl/sim/kernel"
+
+const (
+	// stagedDurationMillis is the default duration of a run with stages, which holds about two rounds.
+	stagedDurationMillis = 24_000
+	// stagedSlowdown multiplies the intervals of such a run's other faults.
+	stagedSlowdown = 16
+)
+
+// drawStages gives one paced run in five a few long faults that are stacked in stages, instead of many short
+// ones. The timeouts must let the cluster adapt within a stage. A run whose duration was chosen keeps it.
+func (c *Config) drawStages(seed uint64, defaultDuration bool) {
+	rng := kernel.Stream(seed, "swarm stages")
+	if c.Search == (Search{}) || c.Search.Condition != 0 || rng.IntN(5) != 0 {
+		return
+	}
+	c.Search.StageMillis = pick(rng, 2000, 3000, 4000)
+	c.LagMillis = min(c.LagMillis, 1500)
+	c.SessionMillis = min(c.SessionMillis, 1000)
+	for f := range Faults() {
+		c.SetIntervalMillis(f, c.IntervalMillis(f)*stagedSlowdown)
+	}
+	if defaultDuration {
+		c.DurationMillis = stagedDurationMillis
+		c.ThinkMicros = max(c.ThinkMicros, 120_000) // keeps the cost near that of a short run
+	}
+}
