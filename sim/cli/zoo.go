@@ -162,21 +162,25 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	unmutated := filepath.Join(dir, "sound.exe")
-	if err := buildSimulator(root, unmutated); err != nil {
+	if z.swarmBudget > 0 {
+		for i := range mutants {
+			mutants[i].Blind = nil // the default swarm has every checker
+		}
+	}
+	builder, err := newMutantBuilder(root, dir, mutants)
+	if err != nil {
 		return err
 	}
 	if z.swarmBudget > 0 {
-		return z.runSwarm(stdout, mutants, root, dir, unmutated)
+		return z.runSwarm(stdout, mutants, builder)
 	}
-	return z.runDirected(stdout, mutants, root, dir, unmutated)
+	return z.runDirected(stdout, mutants, builder)
 }
 
 // runDirected runs each mutant with the faults and settings in its file. It fails if a mutant is not killed,
-// or if the mutants on average need far more seeds than their baselines. root is the module's root, dir is a
-// temporary directory, and unmutated is the path of a simulator binary without any mutant.
-func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
-	baselines, err := zoo.LoadBaselines(filepath.Join(root, "sim", "zoo"))
+// or if the mutants on average need far more seeds than their baselines.
+func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, builder *mutantBuilder) error {
+	baselines, err := zoo.LoadBaselines(filepath.Join(builder.root, "sim", "zoo"))
 	if err != nil {
 		return err
 	}
@@ -188,9 +192,9 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir
 		if hasBaseline && !z.save {
 			maxSeeds = min(maxSeeds, seedBudget(baseline))
 		}
-		result := z.tryToKill(m, root, dir, maxSeeds)
+		result := z.tryToKill(m, builder, maxSeeds)
 		if result.Killed {
-			result.retractIfUnrelated(m, unmutated)
+			result.retractIfUnrelated(m, builder.unmutated())
 		}
 		// A mutant that no expected checker detected counts with all the seeds that it was allowed.
 		if hasBaseline {
@@ -209,7 +213,7 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir
 		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times the baseline number of seeds on average\n", len(mutants)-survivors, len(mutants), overall.mean())
 	}
 	if z.save {
-		if err := zoo.SaveBaselines(filepath.Join(root, "sim", "zoo"), baselines); err != nil {
+		if err := zoo.SaveBaselines(filepath.Join(builder.root, "sim", "zoo"), baselines); err != nil {
 			return err
 		}
 	}
@@ -246,30 +250,19 @@ func (d *slowdown) exceedsLimit() bool { return d.mutants >= 10 && d.mean() > 3 
 
 // tryToKill tries to kill a mutant within maxSeeds seeds. If an assertion fails first, it tries
 // again without assertions.
-func (z *zooFlags) tryToKill(m zoo.Mutant, root, dir string, maxSeeds int) killResult {
+func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int) killResult {
 	k := killResult{ID: m.ID, Title: m.Title, ExpectedCheckers: m.Checkers}
-	err := z.buildAndSweep(m, root, dir, maxSeeds, &k)
+	err := z.buildAndSweep(m, builder, maxSeeds, &k)
 	// The broker's own assertions and panics do not count as kills.
 	if err == nil && k.ExpectedFailure == nil && k.FirstFailure != nil && zoo.IsInternalCheck(k.FirstFailure.Check) {
 		k.WithoutAssertions = true
-		err = z.buildAndSweep(m.WithoutAssertions(), root, dir, maxSeeds, &k)
+		err = z.buildAndSweep(m.WithoutAssertions(), builder, maxSeeds, &k)
 	}
 	if err != nil {
 		k.Error = err.Error()
 	}
 	k.Killed = k.ExpectedFailure != nil
 	return k
-}
-
-// buildSimulator builds the simulator.
-func buildSimulator(root, binary string, flags ...string) error {
-	args := slices.Concat([]string{"build", "-ldflags=-s -w"}, flags, []string{"-o", binary, "./cmd/pawlsim"})
-	cmd := exec.Command("go", args...)
-	cmd.Dir = root
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build: %w: %s", err, out)
-	}
-	return nil
 }
 
 // mutantCommand returns a simulator command with the mutant's run settings.
@@ -305,13 +298,9 @@ func (k *killResult) retractIfUnrelated(m zoo.Mutant, unmutated string) {
 // buildAndSweep builds the simulator with a mutant and runs up to maxSeeds seeds, recording the results in
 // k. It stops when an expected checker fails, or with --save when that has happened three times. It
 // also stops if an assertion fails before any kill, so that tryToKill can retry without assertions.
-func (z *zooFlags) buildAndSweep(m zoo.Mutant, root, dir string, maxSeeds int, k *killResult) error {
-	overlay, err := m.Overlay(root, dir)
+func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds int, k *killResult) error {
+	binary, err := builder.build(m)
 	if err != nil {
-		return err
-	}
-	binary := filepath.Join(dir, m.ID+".exe")
-	if err := buildSimulator(root, binary, "-overlay", overlay); err != nil {
 		return err
 	}
 	defer os.Remove(binary)

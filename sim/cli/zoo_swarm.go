@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -68,10 +67,10 @@ func (r *swarmResult) consume(reports io.Reader, budget time.Duration, passesUnm
 }
 
 // runSwarm measures how many mutants the default swarm kills. Survivors are not an error.
-func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
+func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, builder *mutantBuilder) error {
 	killed := 0
 	for _, m := range mutants {
-		r, err := z.runSwarmOn(m, root, dir, unmutated)
+		r, err := z.runSwarmOn(m, builder)
 		if err != nil {
 			return err
 		}
@@ -91,16 +90,11 @@ func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, u
 }
 
 // runSwarmOn builds the simulator with one mutant and runs seeds until one kills it or the CPU
-// budget is spent. unmutated is the path of a binary without mutants.
-func (z *zooFlags) runSwarmOn(m zoo.Mutant, root, dir, unmutated string) (swarmResult, error) {
+// budget is spent.
+func (z *zooFlags) runSwarmOn(m zoo.Mutant, builder *mutantBuilder) (swarmResult, error) {
 	r := swarmResult{ID: m.ID, Title: m.Title}
-	binary := filepath.Join(dir, m.ID+".exe")
-	m.Blind = nil // keep every checker enabled
-	overlay, err := m.Overlay(root, dir)
+	binary, err := builder.build(m)
 	if err != nil {
-		return r, err
-	}
-	if err := buildSimulator(root, binary, "-overlay", overlay); err != nil {
 		return r, fmt.Errorf("%s: %w", m.ID, err)
 	}
 	defer os.Remove(binary)
@@ -115,7 +109,7 @@ func (z *zooFlags) runSwarmOn(m zoo.Mutant, root, dir, unmutated string) (swarmR
 		return r, err
 	}
 	err = r.consume(reports, z.swarmBudget, func(seed uint64) bool {
-		return exec.Command(unmutated, "run", "--nodes", "0", "--seed", fmt.Sprint(seed), "--set", z.set).Run() == nil
+		return exec.Command(builder.unmutated(), "run", "--nodes", "0", "--seed", fmt.Sprint(seed), "--set", z.set).Run() == nil
 	})
 	_ = worker.Process.Kill() // it may have exited
 	exitErr := worker.Wait()

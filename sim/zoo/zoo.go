@@ -168,6 +168,15 @@ func disableCheckers(checks []string) Edit {
 // Overlay writes the mutant's changed files to dir, with a file for go build's -overlay,
 // and returns the name of that file. root is the module's directory.
 func (m Mutant) Overlay(root, dir string) (string, error) {
+	changed, err := m.apply(root)
+	if err != nil {
+		return "", err
+	}
+	return writeOverlay(dir, m.ID, changed)
+}
+
+// apply returns the text of the files that the mutant changes, by path.
+func (m Mutant) apply(root string) (map[string]string, error) {
 	changed := map[string]string{}
 	edits := m.Edits
 	if len(m.Blind) > 0 {
@@ -179,19 +188,25 @@ func (m Mutant) Overlay(root, dir string) (string, error) {
 		if !ok {
 			b, err := os.ReadFile(path)
 			if err != nil {
-				return "", fmt.Errorf("%w %s: %w", ErrMutant, m.ID, err)
+				return nil, fmt.Errorf("%w %s: %w", ErrMutant, m.ID, err)
 			}
 			text = string(b)
 		}
 		if n := strings.Count(text, e.Old); n != 1 {
-			return "", fmt.Errorf("%w %s: the old lines occur in %s %d times, want once", ErrMutant, m.ID, e.File, n)
+			return nil, fmt.Errorf("%w %s: the old lines occur in %s %d times, want once", ErrMutant, m.ID, e.File, n)
 		}
 		changed[path] = strings.Replace(text, e.Old, e.New, 1)
 	}
+	return changed, nil
+}
+
+// writeOverlay writes files to dir under names that begin with prefix, and returns the name of the overlay
+// that substitutes them for their paths.
+func writeOverlay(dir, prefix string, changed map[string]string) (string, error) {
 	overlay := struct{ Replace map[string]string }{map[string]string{}}
 	i := 0
 	for path, text := range changed { //pawl:unordered each goes to a file of its own
-		name := filepath.Join(dir, fmt.Sprintf("%s-%d.go", m.ID, i))
+		name := filepath.Join(dir, fmt.Sprintf("%s-%d.go", prefix, i))
 		i++
 		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
 			return "", err
@@ -202,7 +217,7 @@ func (m Mutant) Overlay(root, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	name := filepath.Join(dir, m.ID+".json")
+	name := filepath.Join(dir, prefix+".json")
 	return name, os.WriteFile(name, b, 0o644)
 }
 

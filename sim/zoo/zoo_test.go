@@ -166,3 +166,30 @@ func TestThePaceIsReadAsItIsWritten(t *testing.T) {
 		t.Fatal(got, err)
 	}
 }
+
+func TestCombinedProgramRunsTheMutantThatItIsNamedAfter(t *testing.T) {
+	mutant := func(id, old, new string) zoo.Mutant {
+		return zoo.Mutant{ID: id, Edits: []zoo.Edit{{File: "main.go", Old: old, New: new}}}
+	}
+	root, dir := module(t), t.TempDir()
+	overlay, ids, err := zoo.Combine(root, dir, []zoo.Mutant{
+		mutant("A", "2 * x", "x"), mutant("B", "func main", "var y int\n\nfunc main"), mutant("C", "x := 21", "x := 5"),
+	})
+	if err != nil || strings.Join(ids, "") != "AC" {
+		t.Fatalf("combined %v, want only those that change bodies: %v", ids, err)
+	}
+	binary := filepath.Join(dir, "program")
+	build := exec.Command("go", "build", "-overlay", overlay, "-o", binary, ".")
+	build.Dir = root
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%s %v", out, err)
+	}
+	for name, want := range map[string]string{"A.exe": "21\n", "C.exe": "10\n", "other.exe": "42\n"} {
+		if err := os.Link(binary, filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := exec.Command(filepath.Join(dir, name)).CombinedOutput(); err != nil || string(out) != want {
+			t.Errorf("%s printed %q, want %q: %v", name, out, want, err)
+		}
+	}
+}

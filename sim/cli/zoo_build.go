@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+
+	"github.com/pawlbroker/pawl/sim/zoo"
+)
+
+// mutantBuilder provides a simulator binary for each mutant. Most are links to one combined binary.
+type mutantBuilder struct {
+	root     string   // of the module
+	dir      string   // temporary; holds the binaries
+	combined []string // the ids of the mutants in the combined binary
+}
+
+// newMutantBuilder builds the combined binary, which also has each mutant without assertions.
+func newMutantBuilder(root, dir string, mutants []zoo.Mutant) (*mutantBuilder, error) {
+	variants := slices.Clone(mutants)
+	for _, m := range mutants {
+		variants = append(variants, m.WithoutAssertions())
+	}
+	overlay, ids, err := zoo.Combine(root, dir, variants)
+	if err != nil {
+		return nil, err
+	}
+	b := &mutantBuilder{root: root, dir: dir, combined: ids}
+	return b, buildSimulator(root, b.unmutated(), "-overlay", overlay)
+}
+
+// unmutated returns the path of a binary that runs without a mutant.
+func (b *mutantBuilder) unmutated() string { return filepath.Join(b.dir, "unmutated.exe") }
+
+// build returns the path of a binary that runs with a mutant. The caller removes it.
+func (b *mutantBuilder) build(m zoo.Mutant) (string, error) {
+	binary := filepath.Join(b.dir, m.ID+".exe")
+	if slices.Contains(b.combined, m.ID) {
+		return binary, os.Link(b.unmutated(), binary)
+	}
+	overlay, err := m.Overlay(b.root, b.dir)
+	if err != nil {
+		return "", err
+	}
+	return binary, buildSimulator(b.root, binary, "-overlay", overlay)
+}
+
+// buildSimulator builds the simulator.
+func buildSimulator(root, binary string, flags ...string) error {
+	args := slices.Concat([]string{"build", "-ldflags=-s -w"}, flags, []string{"-o", binary, "./cmd/pawlsim"})
+	cmd := exec.Command("go", args...)
+	cmd.Dir = root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build: %w: %s", err, out)
+	}
+	return nil
+}
