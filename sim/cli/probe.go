@@ -77,7 +77,7 @@ const probeMemoryLimit = 2 << 30
 // exitIfOverLimits exits the process if a probe exceeds its CPU time or memory limit.
 func exitIfOverLimits(limit time.Duration, done <-chan struct{}) {
 	if exceedsLimits(limit, probeMemoryLimit, done) {
-		os.Exit(1)
+		os.Exit(overLimitStatus)
 	}
 }
 
@@ -125,8 +125,7 @@ type probeWorker struct {
 const overLimitCheck = "every run ends"
 
 // run runs a probe and stores the result in it. It starts a worker if there is none. A worker that
-// exits by itself instead of responding is assumed to have exceeded a limit, which becomes the
-// probe's result. If a signal killed the worker, run returns an error.
+// exceeds a limit exits instead of responding, which becomes the probe's result. Any other exit is an error.
 func (w *probeWorker) run(p *probe) error {
 	if w.cmd == nil {
 		if err := w.start(); err != nil {
@@ -143,7 +142,7 @@ func (w *probeWorker) run(p *probe) error {
 	_ = w.cmd.Wait() // ProcessState has the details
 	state := w.cmd.ProcessState
 	w.cmd = nil
-	if !state.Exited() {
+	if status := state.ExitCode(); status != overLimitStatus && status != fatalErrorStatus {
 		return fmt.Errorf("seed %d with mutant %d: %v", p.Seed, p.Mutant, state)
 	}
 	p.Check = overLimitCheck
@@ -174,3 +173,9 @@ func (w *probeWorker) close() {
 		_ = w.cmd.Wait()
 	}
 }
+
+// The exit statuses of a worker that mean that the mutant was detected. Any other is an error of the worker.
+const (
+	fatalErrorStatus = 2 // from the Go runtime, as after a stack overflow
+	overLimitStatus  = 3
+)

@@ -27,14 +27,21 @@ import (
 
 const module = "github.com/pawlbroker/pawl/"
 
-// Packages returns the packages that can be mutated: most state machines, and the parts of
-// storage that determine what survives a crash.
+// Packages returns the packages that can be mutated: the deterministic core, except for monitoring,
+// prediction and the compression codecs.
 func Packages() []string {
-	return []string{
-		"broker/controller", "broker/internal/coordinators/coordination", "broker/fetcher", "broker/forward", "broker/group", "broker/group/assignor",
-		"broker/membership", "broker/metadata", "broker/metalog", "broker/office", "broker/partition", "broker/producer",
-		"broker/quorum", "broker/replica", "broker/session", "storage", "storage/checkpoint", "storage/journal",
-	}
+	return strings.Fields(`
+		broker broker/controller broker/coordinator broker/fetcher broker/forward broker/gate broker/group
+		broker/group/assignor broker/group/internal/reconcile broker/membership broker/metadata broker/metalog
+		broker/office broker/partition broker/producer broker/quorum broker/replica broker/session broker/survivor
+		broker/transport broker/wire
+		broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer
+		broker/internal/access/quota broker/internal/control/accrual broker/internal/control/balance
+		broker/internal/control/candidate broker/internal/control/demotion broker/internal/control/dirreport
+		broker/internal/coordinators/coordination broker/internal/coordinators/transaction
+		broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/disk/logdir
+		broker/internal/protocol/api broker/internal/protocol/listeners
+		storage storage/checkpoint storage/internal/cleaner storage/job storage/journal storage/record storage/vfs`)
 }
 
 // offlineToolFiles lists the files that only offline commands use. They are not mutated.
