@@ -23,6 +23,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/coverage"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/scenario"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
@@ -45,6 +46,10 @@ type Options struct {
 	// the disk, and reports whether the run continues. Two runs that were equal until then and have the same
 	// digest stay equal, so an exhaustive search can end the second.
 	Cut func(event int64, diskDigest uint64) bool
+	// Covered, if not nil, is called whenever the load phase reaches a coverage point or changes the state of
+	// a partition. It gets a name for the situation, which may change between releases, the time since the
+	// load began, and the node concerned or 0.
+	Covered func(feature string, at time.Duration, node int64)
 }
 
 // World holds the parts of one run: its plan, cluster, clients, fault injector and checkers.
@@ -75,7 +80,12 @@ func newWorld(p plan.Plan) *World {
 func (w *World) run(opts Options) (Result, error) {
 	c := w.cluster
 	w.observe(opts)
+	var features *coverage.Observer
+	if opts.Covered != nil {
+		features = coverage.Attach(c, opts.Covered)
+	}
 	assert.CountReached(func(point string) {
+		features.Reached(point)
 		c.Reached[point]++
 		c.Recorder.Reached(point)
 	})
