@@ -90,6 +90,7 @@ func (w *World) run(opts Options) (Result, error) {
 		c.Recorder.Reached(point)
 	})
 	defer assert.CountReached(nil)
+	defer w.load.Close()
 
 	scenario.Run(&w.plan, w.load, w.faults, opts.Visit)
 	if w.load.Started() && !c.Ended() {
@@ -98,6 +99,7 @@ func (w *World) run(opts Options) (Result, error) {
 		for _, checker := range w.checkers {
 			checker.Finish(operations)
 		}
+		w.load.FinishExternal(operations)
 	}
 	r := w.result()
 	if c.Recorder != nil {

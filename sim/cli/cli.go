@@ -44,6 +44,8 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
 	)
 
+	nameProgram(root)
+
 	err := root.Execute()
 	switch {
 	case err == nil:
@@ -51,7 +53,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	case errors.Is(err, errRunFailed):
 		return 1
 	}
-	fmt.Fprintln(stderr, "pawlsim:", err)
+	fmt.Fprintln(stderr, program()+":", err)
 	if errors.Is(err, errUsage) || isCobraUsage(err) {
 		return 2
 	}

@@ -57,7 +57,7 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		Seed: r.Plan.Seed, Verdict: r.Verdict, TraceHash: fmt.Sprintf("%016x", r.Hash), Config: r.Plan.Config.String(),
 		SimulatedMS: r.Simulated.Milliseconds(), HealedMS: r.AfterHealing.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
 		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
-		Repro: fmt.Sprintf("pawlsim run --seed %d%s", r.Plan.Seed, o.args()),
+		Repro: fmt.Sprintf("%s run --seed %d%s", program(), r.Plan.Seed, o.args()),
 	}
 	if v := r.Violation; v != nil {
 		out.Violation = &violation{v.Check, v.Text, time.Duration(r.At).String()}
@@ -212,7 +212,7 @@ func replayCommand() *cobra.Command {
 			}
 			rep := newRunReport(&r, &o, time.Since(start))
 			if from.bundle != "" {
-				rep.Repro = "pawlsim replay --bundle " + from.bundle
+				rep.Repro = program() + " replay --bundle " + from.bundle
 			}
 			if wantHash != "" && wantHash != rep.TraceHash {
 				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, wantHash)

@@ -211,6 +211,7 @@ func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), 
 		return nil, nil, err
 	}
 	cmd := exec.Command(self, args...)
+	cmd.Args[0] = os.Args[0] // see program
 	cmd.Stderr = stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {

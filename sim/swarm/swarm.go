@@ -153,6 +153,8 @@ type Config struct {
 	Faults [FaultKinds]int64
 	// namedFaults holds the intervals of those, in the order of faultspec.All.
 	namedFaults [faultspec.MaxNamed]int64
+	// extensions enables the workloads and checkers of other modules; see Extension.
+	extensions extensionSettings
 }
 
 // MaxNodes is the maximum cluster size.
@@ -241,6 +243,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Degradation.fields()...)
 	out = append(out, c.Access.fields()...)
 	out = append(out, c.Transactions.fields()...)
+	out = append(out, c.extensions.fields()...)
 	for f := range Faults() {
 		out = append(out, field{"every_ms." + f.String(), c.interval(f), 0, 1 << 40})
 	}
@@ -340,6 +343,7 @@ func pick(rng *rand.Rand, choices ...int64) int64 { return choices[rng.IntN(len(
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
 	c := Base()
 	c.DurationMillis = duration.Milliseconds()
+	c.extensions = defaultExtensions()
 
 	rng := kernel.Stream(seed, "swarm")
 	c.Producers = pick(rng, 0, 1, 2, 3)

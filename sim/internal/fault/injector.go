@@ -229,6 +229,8 @@ func (in *Injector) drawTarget(p plan.Fault, rng *rand.Rand) *cluster.Machine {
 	switch {
 	case p.On > 0:
 		return c.Machines[p.On-1]
+	case kindOf(p.Kind).target != nil:
+		return cmp.Or(kindOf(p.Kind).target(c), m)
 	case hitsOnlyVictim(p.Kind, &c.Config):
 		return in.victim
 	case p.Kind == swarm.Isolate:

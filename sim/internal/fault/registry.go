@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -19,6 +20,8 @@ type kind struct {
 	clusterWide bool
 	// disturbs says which nodes may be unreachable or slow while the fault lasts.
 	disturbs scope
+	// target, if set, chooses the target of an occurrence. If it returns nil, the target is random.
+	target func(*cluster.Cluster) *cluster.Machine
 	// oneVictim says that the fault hits the same node every time, even in a run that corrupts several.
 	oneVictim bool
 	// unpaced says that the fault cannot make partitions unavailable, so the pacer never

@@ -56,7 +56,9 @@ func (s *Set) connect(host, number int, timeout time.Duration) *kafka.Cluster {
 	for _, m := range s.Machines {
 		nodes = append(nodes, m.Host())
 	}
-	return kafka.NewCluster(s.Kernel, s.Net, number, cluster.ClientHost(host), nodes, timeout, s.protocolViolation)
+	conns := kafka.NewCluster(s.Kernel, s.Net, number, cluster.ClientHost(host), nodes, timeout, s.protocolViolation)
+	conns.Observe(s.observeExchange)
+	return conns
 }
 
 // ConnectProbe returns connections like Probe with another timeout.

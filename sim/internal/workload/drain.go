@@ -144,6 +144,9 @@ func (s *Set) DescribePending() string {
 		}
 	}
 	for _, c := range s.background {
+		if named, ok := c.(fmt.Stringer); ok && !c.Idle() {
+			return fmt.Sprintf("%s; client %s has not finished its turn", nodes, named)
+		}
 		if !c.Idle() {
 			return fmt.Sprintf("%s; a %T has not finished", nodes, c)
 		}

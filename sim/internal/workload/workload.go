@@ -99,6 +99,7 @@ type Set struct {
 	recorded     []workloads.Workload // the workloads whose operations form the history
 	actors       []*actor.Actor       // the clients of the recorded workloads
 	background   []backgroundClient   // the clients that Drain stops besides those
+	external     externals            // the workloads and checkers of other modules
 }
 
 // New configures a cluster that has not booted for the workloads of its run.
@@ -113,6 +114,7 @@ func New(c *cluster.Cluster) *Set {
 		s.hooks = append(s.hooks, h)
 		c.Settings = append(c.Settings, h.settings...)
 	}
+	s.attachExternal()
 	return s
 }
 

@@ -66,6 +66,9 @@ type Session struct {
 	// lastSentAtEarlyFetch is the correlation id of the last request that had been sent when a Fetch
 	// last returned too early, or 0. See checkFetch.
 	lastSentAtEarlyFetch int32
+
+	observe        func(kmsg.Request, kmsg.Response, error) // see Cluster.Observe; may be nil
+	newestVersions bool                                     // see Cluster.UseNewestVersions
 }
 
 // connState is the state of a session's connection.
@@ -204,6 +207,9 @@ func (s *Session) finish(p *pendingRequest, resp kmsg.Response, err error) {
 	if resp != nil && !s.unchecked {
 		s.checkResponse(p, resp)
 	}
+	if s.observe != nil {
+		s.observe(p.req, resp, err)
+	}
 	s.deliver(p, resp, err)
 }
 
@@ -267,7 +273,12 @@ func (s *Session) flush() {
 			s.finish(p, nil, ErrNotSent)
 			continue
 		}
-		s.pickVersion(p.req)
+		if !s.newestVersions {
+			s.pickVersion(p.req)
+		} else if err := s.pickNewestVersion(p.req); err != nil {
+			s.finish(p, nil, err)
+			continue
+		}
 		// An incremental fetch must use the version of the fetch session's first request, because a session
 		// identifies topics either by name or by id throughout.
 		if p.fetchSession != nil && p.fetchSession.epoch > 0 {

@@ -1,0 +1,19 @@
+// Command mysim is pawlsim with two workloads, a fault and a checker of its own. docs/extending.md
+// walks through them.
+package main
+
+import (
+	"log"
+	"os"
+
+	"github.com/pawlbroker/pawl/sim/cli"
+	"github.com/pawlbroker/pawl/sim/extension"
+)
+
+func main() {
+	err := extension.Register(payments("payments", false), payments("idempotent-payments", true), noisyNeighbour, failover)
+	if err != nil {
+		log.Fatal(err)
+	}
+	os.Exit(cli.Main(os.Args[1:], os.Stdout, os.Stderr))
+}

@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
+)
+
+const stockProgram = "pawlsim"
+
+// program returns the command that starts this simulator, for messages. One with extensions is named
+// as it was invoked, because pawlsim cannot repeat its runs.
+func program() string {
+	if len(extspec.All()) == 0 {
+		return stockProgram
+	}
+	name := os.Args[0]
+	if strings.ContainsAny(name, " \t'\"$&;()") {
+		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	return name
+}
+
+// nameProgram makes the help of the commands name this program.
+func nameProgram(root *cobra.Command) {
+	root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: program()}
+	for _, cmd := range root.Commands() {
+		cmd.Example = strings.ReplaceAll(cmd.Example, stockProgram+" ", program()+" ")
+	}
+}

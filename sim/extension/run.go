@@ -1,0 +1,128 @@
+package extension
+
+import (
+	"fmt"
+	"path"
+	"runtime"       //pawl:allow runtime the location of a panic
+	"runtime/debug" //pawl:allow runtime the stack of a panic, for the trace's text only
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
+)
+
+// Run is an extension's view of the run in progress.
+type Run struct {
+	cluster *cluster.Cluster
+	owner   extspec.Spec
+}
+
+// Now returns the simulated time since the start of the run.
+func (r *Run) Now() time.Duration { return time.Duration(r.cluster.Kernel.Now()) }
+
+// Nodes returns the size of the cluster, which is also the highest node id.
+func (r *Run) Nodes() int32 { return int32(len(r.cluster.Machines)) }
+
+// UnderLoad reports whether the run is in the phase in which clients take turns and faults are
+// injected. Before and after it, scripted scenarios stop nodes and corrupt disks on purpose.
+func (r *Run) UnderLoad() bool { return r.cluster.LoadStart > 0 && !r.cluster.FaultsEnded }
+
+// Failf ends the run with a violation of a check that has the extension's name, unless the run has already
+// failed. It returns to its caller. The shrinker preserves the words of the text up to the first colon,
+// except those with digits, so put details after a colon.
+func (r *Run) Failf(format string, args ...any) {
+	r.cluster.Check.Violate(r.owner.Name, format, args...)
+}
+
+// Metadata returns the newest metadata that any node has, without a request or a delay: the unfenced brokers,
+// the active controller or -1, and those of the named topics that exist. Without names, it has all topics.
+func (r *Run) Metadata(topics ...string) *kmsg.MetadataResponse {
+	image := r.cluster.Check.Newest()
+	resp := kmsg.NewPtrMetadataResponse()
+	resp.ControllerID = r.controller()
+	for b := range image.Brokers() {
+		if !b.Fenced {
+			resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(b.Node), Host: b.Host, Port: b.Port})
+		}
+	}
+	for t := range image.Topics() {
+		if len(topics) > 0 && !slices.Contains(topics, t.Name) {
+			continue
+		}
+		topic := kmsg.MetadataResponseTopic{Topic: kmsg.StringPtr(t.Name), TopicID: t.ID}
+		for p := range image.Partitions(t.ID) {
+			topic.Partitions = append(topic.Partitions, kmsg.MetadataResponseTopicPartition{
+				Partition: p.Index, Leader: int32(p.Leader), LeaderEpoch: int32(p.LeaderEpoch), Replicas: nodeIDs(p.Replicas), ISR: nodeIDs(p.ISR),
+			})
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+	return resp
+}
+
+// controller returns the running node that leads the quorum in the highest term, or -1.
+func (r *Run) controller() int32 {
+	id := int32(-1)
+	var term uint64
+	for _, m := range r.cluster.Machines {
+		if m.Node == nil {
+			continue
+		}
+		if q := m.Node.Quorum(); q != nil && q.Leading() && uint64(q.Leader().Term) >= term {
+			id, term = int32(m.NodeID()), uint64(q.Leader().Term)
+		}
+	}
+	return id
+}
+
+func nodeIDs(nodes []metadata.NodeID) (ids []int32) {
+	for _, node := range nodes {
+		ids = append(ids, int32(node))
+	}
+	return ids
+}
+
+// machine returns the machine of a node. It panics if there is none.
+func (r *Run) machine(node int32) *cluster.Machine {
+	if node < 1 || node > r.Nodes() {
+		panic(fmt.Sprintf("there is no node %d; the run has nodes 1 to %d", node, r.Nodes()))
+	}
+	return r.cluster.Machines[node-1]
+}
+
+// panicCheck is the check that a panic in an extension violates.
+const panicCheck = "extensions do not panic"
+
+// call calls extension code, and turns a panic into a violation.
+func (r *Run) call(f func()) {
+	defer func() {
+		v := recover() //pawl:allow recover the violation ends the run
+		if _, ended := v.(runEnded); v == nil || ended {
+			return
+		}
+		if trace := &r.cluster.Kernel.Trace; trace.Printing() {
+			trace.Line("world", string(debug.Stack()))
+		}
+		r.cluster.Check.Violate(panicCheck, "%s %s panicked: %v (%s)", r.owner.Kind, r.owner.Name, v, panicLocation())
+	}()
+	f()
+}
+
+// panicLocation returns the innermost line of the current panic that is outside the runtime and pawl.
+func panicLocation() string {
+	callers := make([]uintptr, 64)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers)])
+	for {
+		frame, more := frames.Next()
+		inRuntime := strings.HasPrefix(frame.Function, "runtime.") || strings.HasPrefix(frame.Function, "internal/")
+		inPawl := strings.HasPrefix(frame.Function, "github.com/pawlbroker/pawl/") && !strings.HasSuffix(frame.File, "_test.go")
+		if !more || !inRuntime && !inPawl {
+			return fmt.Sprintf("%s:%d", path.Base(frame.File), frame.Line)
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package workload
+
+// This file runs the workloads and checkers of other modules, which package extension registers.
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+)
+
+// externalConnections is the number of the first external client's connections; see memberConnections.
+const externalConnections = 100_000
+
+// External is what an extension adds to a run. Every field is optional.
+type External struct {
+	// Topics, Start and Verify are as in hooks.
+	Topics        []kafka.NewTopic
+	Start, Verify func()
+	// Exchange sees every finished request of every client.
+	Exchange kafka.ExchangeFunc
+	// Finish is called with the history if the run ends without a violation.
+	Finish func(*history.History)
+	// Close is called last, however the run ends.
+	Close func()
+}
+
+var externalRegistry []func(*Set) External
+
+// RegisterExternal adds an extension to every later run.
+func RegisterExternal(attach func(*Set) External) {
+	externalRegistry = append(externalRegistry, attach) //pawl:global called only before the first run
+}
+
+// externals is the state of a run's extensions.
+type externals struct {
+	attached []External
+	clients  int // created by ConnectExternal
+}
+
+// attachExternal adds the extensions after the built-in workloads.
+func (s *Set) attachExternal() {
+	for _, attach := range externalRegistry {
+		e := attach(s)
+		s.external.attached = append(s.external.attached, e)
+		s.hooks = append(s.hooks, hooks{topics: e.Topics, start: e.Start, verify: e.Verify})
+	}
+}
+
+func (s *Set) observeExchange(node int, req kmsg.Request, resp kmsg.Response, err error) {
+	for _, e := range s.external.attached {
+		if e.Exchange != nil {
+			e.Exchange(node, req, resp, err)
+		}
+	}
+}
+
+// ConnectExternal returns connections for a client of an extension. They start at a shared host, so
+// link faults affect them. Responses are not checked, because such a client may send invalid requests.
+func (s *Set) ConnectExternal() *kafka.Cluster {
+	n := s.external.clients
+	s.external.clients++
+	conns := s.connect(n%len(s.Shared), externalConnections+n, s.requestTimeout())
+	conns.DisableChecks()
+	conns.UseNewestVersions()
+	return conns
+}
+
+// AddExternalClient makes Drain wait for a client, and returns the client's turns.
+func (s *Set) AddExternalClient(name string, c backgroundClient) *schedule.Turns {
+	s.background = append(s.background, c)
+	return s.schedule.ForClient(name)
+}
+
+// FinishExternal runs the extensions' final checks.
+func (s *Set) FinishExternal(operations *history.History) {
+	for _, e := range s.external.attached {
+		if e.Finish != nil && !s.Failed() {
+			e.Finish(operations)
+		}
+	}
+}
+
+// Close releases what the extensions hold.
+func (s *Set) Close() {
+	for _, e := range s.external.attached {
+		if e.Close != nil {
+			e.Close()
+		}
+	}
+}
