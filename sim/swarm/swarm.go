@@ -147,6 +147,8 @@ type Config struct {
 	Access Access
 	// Transactions configures the transaction workloads.
 	Transactions Transactions
+	// Clients configures what applies to the clients of all workloads.
+	Clients Clients
 
 	// Faults holds the mean interval of each enumerated fault in milliseconds; 0 is never.
 	// IntervalMillis and SetIntervalMillis also cover the faults registered by name.
@@ -244,6 +246,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Access.fields()...)
 	out = append(out, c.Transactions.fields()...)
 	out = append(out, c.extensions.fields()...)
+	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
 		out = append(out, field{"every_ms." + f.String(), c.interval(f), 0, 1 << 40})
 	}
@@ -412,6 +415,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.drawDegradation(seed)
 	c.drawDisks(seed)
 	c.drawStages(seed, duration == 0)
+	c.drawClients(seed)
 	return c
 }
 

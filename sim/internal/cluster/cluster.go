@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -57,6 +58,8 @@ type Cluster struct {
 	// SASL, if set, adds the SASLListener and opens the peer listener to clients. It returns
 	// the authentication of a new connection to either.
 	SASL func(m *Machine, conn uint64, peerListener bool) *transport.SASL
+	// Identify, if set, may change the principal of each request on the plaintext client listener.
+	Identify func(m *Machine, req *wire.Request)
 	// LossyTopics may lose committed records in unclean elections.
 	LossyTopics map[string]bool
 	// CleanupTopics are subject to retention or compaction. Others must keep every record.

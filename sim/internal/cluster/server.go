@@ -183,6 +183,9 @@ func (s *server) read(c *serverConn) {
 
 // dispatch gives a request to the node, and records it so that Reply can check the response.
 func (s *server) dispatch(c *serverConn, req broker.Request) {
+	if identify := s.machine.cluster.Identify; identify != nil && c.fromClient && !c.requiresSASL {
+		identify(s.machine, &req.Request)
+	}
 	if !wire.OneWay(req.Body) {
 		// Only a Fetch has a deadline, and only if the node is already serving.
 		due := clock.Never

@@ -35,6 +35,8 @@ type Clients interface {
 	CompletedSince(clock.Instant) bool
 	// Appends counts the acknowledged appends of the recorded workloads.
 	Appends() int64
+	// Commits counts the committed transactions, and reports whether the pacer should wait for them.
+	Commits() (n int64, awaited bool)
 	// DescribePending says what the clients are waiting for.
 	DescribePending() string
 	// Repair takes the operator actions that the workloads' topics need to be available.

@@ -14,6 +14,8 @@ import (
 const (
 	// progressAppends is the number of acknowledged appends that counts as progress.
 	progressAppends = 8
+	// progressCommits is the number of committed transactions that progress also needs, if the run awaits them.
+	progressCommits = 12
 	// recoveryTime is how long the pacer waits for progress after all faults have ended.
 	recoveryTime = 1500 * time.Millisecond
 )
@@ -33,6 +35,7 @@ type pacer struct {
 	// transitionTrigger injects further faults right after events such as elections, and those count too.
 	burstRemaining     int64
 	appendsAtLastFault int64         // the number of appends acknowledged before the latest fault
+	commitsAtLastFault int64         // likewise of committed transactions
 	endsAt             clock.Instant // when the last of the faults so far ends
 }
 
@@ -66,6 +69,9 @@ func (p *pacer) tick() {
 	}
 	if p.burstRemaining <= 0 {
 		madeProgress := p.injector.clients.Appends() >= p.appendsAtLastFault+progressAppends
+		if commits, awaited := p.injector.clients.Commits(); awaited && commits < p.commitsAtLastFault+progressCommits {
+			madeProgress = false
+		}
 		if madeProgress || c.Kernel.Now().Sub(p.endsAt) > recoveryTime {
 			p.burstRemaining = 1 + p.rng.Int64N(c.Config.Search.Burst)
 		}
@@ -86,6 +92,7 @@ func (p *pacer) inject(f plan.Fault) {
 	in.injectNext(f)
 	p.burstRemaining--
 	p.appendsAtLastFault = in.clients.Appends()
+	p.commitsAtLastFault, _ = in.clients.Commits()
 	duration := in.Injected[len(in.Injected)-1].For // as the new fault has drawn it
 	p.endsAt = max(p.endsAt, in.cluster.Kernel.Now().Add(duration))
 }

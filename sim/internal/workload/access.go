@@ -22,19 +22,11 @@ func accessControl(s *Set) hooks {
 		Tenants:         int(cfg.Tenants),
 		Quotas:          cfg.Quotas == 1,
 		SharedResources: cfg.AllowIfNoACL == 0,
+		TenantsOnly:     s.Config.UsesPrincipals(),
 		Passwords:       tenant.Passwords{},
 	}
 
-	// The clients of other workloads are anonymous. They keep their access as super users, or because
-	// resources without ACLs are open to all.
-	anonymousAccess := metadata.Config{Name: "super.users", Value: wire.Anonymous.String()}
-	if cfg.AllowIfNoACL == 1 {
-		anonymousAccess = metadata.Config{Name: "allow.everyone.if.no.acl.found", Value: "true"}
-	}
-	h := hooks{settings: []metadata.Config{
-		{Name: "authorizer.class.name", Value: "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
-		cluster.Setting("controller.quota.window.num", 1), anonymousAccess,
-	}}
+	h := hooks{settings: s.authorizerSettings()}
 	for _, name := range tenant.ResourceNames {
 		h.topics = append(h.topics, s.NewTopic(name, 1))
 	}
@@ -67,4 +59,18 @@ func accessControl(s *Set) hooks {
 		}
 	}
 	return h
+}
+
+// authorizerSettings returns the broker settings that turn the authorizer on.
+func (s *Set) authorizerSettings() []metadata.Config {
+	// The clients of other workloads are anonymous. They keep their access as super users, or because
+	// resources without ACLs are open to all.
+	anonymousAccess := metadata.Config{Name: "super.users", Value: wire.Anonymous.String()}
+	if s.Config.Access.AllowIfNoACL == 1 {
+		anonymousAccess = metadata.Config{Name: "allow.everyone.if.no.acl.found", Value: "true"}
+	}
+	return []metadata.Config{
+		{Name: "authorizer.class.name", Value: "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+		cluster.Setting("controller.quota.window.num", 1), anonymousAccess,
+	}
 }

@@ -1,6 +1,8 @@
 package workload
 
 import (
+	"fmt"
+	"math"
 	"slices"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
@@ -27,8 +29,12 @@ func appendLog(s *Set) hooks {
 	cfg.MaxSize = int(run.MaxRecord)
 	cfg.ReadMaxBytes = int32(run.ReadBytes)
 	cfg.Acks = workloads.Acks(run.Acks)
+	topic := s.NewTopic(cluster.MainTopic, s.initialPartitions())
+	if s.boundary().Enabled() {
+		topic.Configs["message.timestamp.after.max.ms"] = fmt.Sprint(int64(math.MaxInt64))
+	}
 	return hooks{
-		topics: []kafka.NewTopic{s.NewTopic(cluster.MainTopic, s.initialPartitions())},
+		topics: []kafka.NewTopic{topic},
 		start: func() {
 			names := slices.Concat(
 				numberedNames("producer", run.Producers), numberedNames("idempotent", run.Idempotent),

@@ -55,10 +55,12 @@ func logCleanup(s *Set) hooks {
 // time that the clients wait.
 func (c *cleanupWorkload) newLoad() keyed.Workload {
 	s := c.set
+	generator := s.boundary()
+	generator.Cleaned = true
 	return keyed.Workload{
 		Kernel: s.Kernel, Watcher: s.Check, OnTimestampLookup: c.checkLookup, OnSkippedOffsets: c.checkSkipped, WallClock: s.Clocks.Now,
 		Keys: int(s.Config.Cleanup.Keys) + 1, Replication: int(s.Config.Replication), MayReassign: s.Config.Operators > 0,
-		Timeout: s.requestTimeout() / 2, MayRecompress: s.Config.Compression > 0,
+		Timeout: s.requestTimeout() / 2, MayRecompress: s.Config.Compression > 0, Boundary: generator,
 	}
 }
 
@@ -101,6 +103,7 @@ func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
 			c.set.Check.AllowSingleCopy(history.Partition{Topic: t.Name})
 		}
 		maps.Copy(topic.Configs, t.DrawConfigs(c.set.Kernel.Stream(t.Name)))
+		c.load.LimitBatchSize(topic.Configs)
 		list = append(list, topic)
 	}
 	return list

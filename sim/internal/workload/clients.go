@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/actor"
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -24,6 +25,7 @@ const (
 	keyedConnections       = 3000
 	txnConnections         = 4000
 	reconfigureConnections = 9000
+	proberConnections      = 9400
 	diskMoveConnections    = 10000
 )
 
@@ -52,6 +54,13 @@ func (s *Set) requestTimeout() time.Duration { return cluster.Millis(s.Config.Pa
 // connect returns new connections to every node, from the client host with that index. number must be unique;
 // see memberConnections.
 func (s *Set) connect(host, number int, timeout time.Duration) *kafka.Cluster {
+	conns := s.dial(host, number, timeout)
+	conns.OnSend(s.probeDenial)
+	return conns
+}
+
+// dial is connect for connections whose requests the prober does not repeat.
+func (s *Set) dial(host, number int, timeout time.Duration) *kafka.Cluster {
 	var nodes []simnet.Host
 	for _, m := range s.Machines {
 		nodes = append(nodes, m.Host())
@@ -79,8 +88,12 @@ func (s *Set) clientConfig() kafka.Config {
 	return kafka.Config{
 		MaxPause: time.Duration(s.Config.ThinkMicros) * time.Microsecond, MaxWait: cluster.Millis(cmp.Or(s.Config.Search.FetchWaitMillis, 500)),
 		RestartPercent: int(s.Config.RestartPercent), CompressedIn10: int(s.Config.Compressed),
-		WallClock: s.Clocks.Now, Topic: s.NewTopic("", 1),
+		WallClock: s.Clocks.Now, Topic: s.NewTopic("", 1), Boundary: s.boundary(),
 	}
+}
+
+func (s *Set) boundary() boundary.Generator {
+	return boundary.Generator{Percent: int(s.Config.Clients.BoundaryPercent)}
 }
 
 // NewTopic describes a topic with the run's replication and segment size.

@@ -61,7 +61,8 @@ func (s *Set) observeExchange(node int, req kmsg.Request, resp kmsg.Response, er
 func (s *Set) ConnectExternal() *kafka.Cluster {
 	n := s.external.clients
 	s.external.clients++
-	conns := s.connect(n%len(s.Shared), externalConnections+n, s.requestTimeout())
+	conns := s.dial(n%len(s.Shared), externalConnections+n, s.requestTimeout())
+	s.superUsers = append(s.superUsers, kafka.ClientID(externalConnections+n))
 	conns.DisableChecks()
 	conns.UseNewestVersions()
 	return conns

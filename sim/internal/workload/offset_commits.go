@@ -1,6 +1,8 @@
 package workload
 
 import (
+	"math"
+
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads/offsets"
 )
@@ -11,14 +13,20 @@ func offsetCommits(s *Set) hooks {
 	if run.Committers == 0 {
 		return hooks{}
 	}
-	cfg := offsets.DefaultConfig("g", mainPartition(0), mainPartition(run.Partitions))
-	cfg.Groups = append(cfg.Groups, "other")
+	rng := s.Kernel.Stream("committed groups")
+	groups := s.boundary().GroupIDs(rng, [2]string{"g", "other"})
+	cfg := offsets.DefaultConfig(groups[0], mainPartition(0), mainPartition(run.Partitions))
+	cfg.Groups = append(cfg.Groups, groups[1])
+	if s.boundary().Enabled() {
+		cfg.MaxOffset = []history.Offset{1, cfg.MaxOffset, math.MaxInt64 - 1}[rng.IntN(3)]
+	}
 	cfg.DeletePerMille = int(run.ForgetPerMille)
 	cfg.Clients = int(run.Committers)
 	cfg.OperationsPerClient = maxSearchedOperations
 	// Also commit offsets for the topics that the admin clients keep creating and deleting.
 	if run.Admins > 0 && run.Fleeting > 0 {
-		cfg.Fleeting = []history.Partition{{Topic: adminTopic0}, {Topic: adminTopic1}}
+		topics := s.adminTopics()
+		cfg.Fleeting = []history.Partition{{Topic: topics[0]}, {Topic: topics[1]}}
 	}
 	return hooks{start: func() { s.startRecorded(must(offsets.New(cfg)), numberedNames("committer", run.Committers)) }}
 }

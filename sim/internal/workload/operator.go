@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/ops"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
@@ -27,6 +28,9 @@ func operator(s *Set) hooks {
 	if run.Voters >= 3 || !run.Destroys() {
 		cfg.Voters = int(run.Voters)
 	}
+	if run.Clients.SharedTopics == 1 {
+		cfg.OtherTopics = s.movableTopics
+	}
 	var o *ops.Operator
 	return hooks{
 		start: func() {
@@ -36,6 +40,17 @@ func operator(s *Set) hooks {
 		},
 		count: func(counts map[string]int64) { addCounts(counts, "operator: ", o.Done) },
 	}
+}
+
+// movableTopics lists the existing topics of all workloads, except those that may lose records, whose scenarios
+// depend on their replicas.
+func (s *Set) movableTopics() (topics []kafka.NewTopic) {
+	for t := range s.Check.Newest().Topics() {
+		if !s.LossyTopics[t.Name] && t.Name != LossyTopic {
+			topics = append(topics, kafka.NewTopic{Name: t.Name, Partitions: t.Partitions})
+		}
+	}
+	return topics
 }
 
 // HasOperators reports whether clients change replicas, voters or min ISR while there is load.

@@ -2,14 +2,18 @@ package workload
 
 import "github.com/pawlbroker/pawl/workloads/admin"
 
-const adminTopic0, adminTopic1 = "admin-0", "admin-1"
+// adminTopics returns the names of the topics of topicAdmins.
+func (s *Set) adminTopics() [2]string {
+	return s.boundary().TopicNames(s.Kernel.Stream("admin topics"), [2]string{"admin-0", "admin-1"})
+}
 
 // topicAdmins create, configure and delete two topics concurrently.
 func topicAdmins(s *Set) hooks {
 	if s.Config.Admins == 0 {
 		return hooks{}
 	}
-	cfg := admin.DefaultConfig(adminTopic0, adminTopic1)
+	topics := s.adminTopics()
+	cfg := admin.DefaultConfig(topics[:]...)
 	cfg.Clients = int(s.Config.Admins)
 	cfg.OperationsPerClient = maxSearchedOperations
 	load := must(admin.New(cfg))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -60,6 +61,9 @@ func transactional(s *Set) hooks {
 		TransactionTimeout: cluster.Millis(cmp.Or(cfg.TimeoutMillis, 1000)),
 		LatePercent:        int(cfg.LatePercent),
 		Turns:              func(name string) *schedule.Turns { return s.schedule.ForClient(name) },
+		Eager:              s.Config.Clients.EagerTransactions == 1,
+		HasLeader:          s.hasLeader,
+		BuildBatch:         w.buildBatch,
 		Count:              w.countEvent,
 		MayReadStale:       func() bool { return s.Check.Beyond },
 	}
@@ -70,6 +74,7 @@ func transactional(s *Set) hooks {
 	for _, t := range w.load.Topics {
 		topic := s.NewTopic(t.Name, 1)
 		maps.Copy(topic.Configs, t.DrawConfigs(s.Kernel.Stream(t.Name)))
+		w.load.LimitBatchSize(topic.Configs)
 		topics = append(topics, topic)
 		w.load.Outputs = append(w.load.Outputs, t.Partition())
 	}
@@ -119,7 +124,36 @@ func (w *txnWorkload) violate(check, format string, args ...any) {
 	}
 }
 
+// buildBatch compresses as the producers of the other workloads do, in runs that share topics.
+func (w *txnWorkload) buildBatch(b *record.Builder, options record.Options, rng *rand.Rand) record.Batch {
+	if w.set.Config.Clients.SharedTopics == 0 {
+		return b.Build(options)
+	}
+	cfg := kafka.Config{CompressedIn10: int(w.set.Config.Compressed)}
+	return cfg.BuildBatch(b, options, rng)
+}
+
+// hasLeader reports whether the newest metadata has a leader for a partition.
+func (s *Set) hasLeader(p history.Partition) bool {
+	topic, ok := s.Check.Newest().Topic(p.Topic)
+	if !ok {
+		return false
+	}
+	partition, ok := s.Check.Newest().Partition(topic.ID, p.Index)
+	return ok && partition.Leader != metadata.NoNode
+}
+
+// Commits counts the committed transactions, and reports whether paced faults wait for them. Appends need one
+// partition, and resume long before a transaction has its coordinator and all its partitions again.
+func (s *Set) Commits() (n int64, awaited bool) {
+	awaited = s.Config.Transactions.Writers > 0 && s.Config.Clients.EagerTransactions == 1
+	return s.commits, awaited && s.Check.Newest().FeatureLevel() >= metadata.LevelTransactions
+}
+
 func (w *txnWorkload) countEvent(event string) {
+	if event == txn.EventCommitted {
+		w.set.commits++
+	}
 	if w.set.FaultsEnded {
 		event += " after faults"
 	}
@@ -170,14 +204,32 @@ func (w *txnWorkload) start() {
 	if maxPause := cluster.Millis(s.Config.Cleanup.AlterMillis); maxPause > 0 {
 		s.background = append(s.background, w.load.StartAdmin(w.connect(), s.schedule.ForClient("txn-admin"), 3*maxPause))
 	}
+	// The clients of the keyed workload write between the batches of transactions, and read uncommitted ones.
+	if s.Config.Clients.SharedTopics == 1 {
+		const pause = 200 * time.Millisecond
+		s.background = append(s.background,
+			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-plain-producer"), pause, false),
+			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-idempotent-producer"), pause, true),
+			w.load.Workload.StartConsumer(w.connect(), s.schedule.ForClient("txn-uncommitted-consumer"), pause))
+	}
 }
 
 func (w *txnWorkload) startClients() (clients []backgroundClient) {
 	const pause = 20 * time.Millisecond
+	ids := w.set.boundary().IDs(w.set.Kernel.Stream("transactional ids"), [2]string{"writer-0", "writer-1"})
 	for i, name := range numberedNames("txn-writer", w.set.Config.Transactions.Writers) {
 		// (i+1)/2 gives the second and third writers the same transactional id, so they fence each other.
-		cfg := w.producerConfig(name, fmt.Sprint("writer-", (i+1)/2), i)
-		clients = append(clients, w.load.StartWriter(cfg, pause))
+		n := (i + 1) / 2
+		id := fmt.Sprint("writer-", n)
+		if n < len(ids) {
+			id = ids[n]
+		}
+		// Two writers that take an id from each other in every turn would commit nothing.
+		maxPause := pause
+		if isRival := i > 0 && i%2 == 0; isRival && w.load.Eager {
+			maxPause = time.Second
+		}
+		clients = append(clients, w.load.StartWriter(w.producerConfig(name, id, i), maxPause))
 	}
 	for i, m := range w.startMembers() {
 		name := fmt.Sprint("txn-processor-", i)

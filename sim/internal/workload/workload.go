@@ -28,6 +28,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/actor"
 	"github.com/pawlbroker/pawl/sim/internal/client/consumer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/principal"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -58,6 +59,7 @@ type hooks struct {
 // registry lists the workloads in the order in which their hooks are called. Add new ones at the end, because
 // workloads take client ids (from newClient) in this order, and saved plans depend on those ids.
 var registry = []func(*Set) hooks{
+	principals,  // takes no id, and creates the ACLs before the others prepare
 	reconfigure, // takes no id, and restores the settings before the others verify
 	degradation, // likewise
 	diskMoves,   // takes no id, and its moves end before the others verify
@@ -95,6 +97,9 @@ type Set struct {
 
 	hooks        []hooks
 	schedule     *schedule.Schedule   // decides when clients act; nil before Start
+	prober       *principal.Prober    // nil unless Config.Clients.Principals is set
+	commits      int64                // committed transactions
+	superUsers   []string             // the client ids that get no principal, because they may send any request
 	nextClientID int                  // ids issued by newClient
 	recorded     []workloads.Workload // the workloads whose operations form the history
 	actors       []*actor.Actor       // the clients of the recorded workloads

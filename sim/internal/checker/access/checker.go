@@ -107,9 +107,10 @@ func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
 		if ev.Peer == wire.NoPeer {
 			c.checkSession(m, &ev)
 		}
-		// Follow only tenants: other nodes are peers, and all other clients are anonymous. ApiVersions
-		// needs no authorization.
-		if ev.Peer != wire.NoPeer || ev.Principal == wire.Anonymous || ev.Body.Key() == kmsg.ApiVersions.Int16() {
+		// Follow only tenants: other nodes are peers, and all other clients use the plaintext listener.
+		// ApiVersions needs no authorization.
+		isTenant := ev.Listener == cluster.SASLListener || ev.Listener == wire.ControllerListener
+		if ev.Peer != wire.NoPeer || !isTenant || ev.Body.Key() == kmsg.ApiVersions.Int16() {
 			return
 		}
 		if early := proc.mutedUntil[ev.Caller.Conn].Sub(c.Kernel.Now()); early > 0 {

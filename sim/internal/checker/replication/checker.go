@@ -30,6 +30,7 @@ package replication
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -37,6 +38,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -419,11 +421,15 @@ func (c *Checker) checkSequences(p history.Partition, observed *clientLog) {
 
 		key := producerKey{batch.producer, batch.epoch}
 		want, known := nextSequence[key]
+		if !known {
+			want = boundary.FirstSequence(key.id, key.epoch)
+		}
 		// A sequence must not go back. It must not skip ahead either, but that can be judged only if no
 		// batch so far went unobserved. Both are excused if the brokers may have lost or expired the
 		// producer's state since its previous batch.
 		stateLost := known && c.ProducerStateMayBeLost(p, lastEnd[key]-1)
-		outOfOrder := batch.sequence < want || gapless && batch.sequence != want
+		goesBack := (batch.sequence-want)&math.MaxInt32 > math.MaxInt32/2 // sequences wrap around
+		outOfOrder := goesBack || gapless && batch.sequence != want
 		if !stateLost && outOfOrder && !(known && c.producerMayHaveExpired(p, lastEnd[key]-1, base)) {
 			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, key.id, key.epoch, batch.sequence, want, known)
 		}

@@ -26,7 +26,7 @@ func (a *Actor) read(op workloads.Read) {
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition = op.Partition.Index
 	part.FetchOffset = int64(op.From)
-	part.PartitionMaxBytes = op.MaxBytes
+	part.PartitionMaxBytes = a.cfg.Boundary.ByteLimit(a.rng, op.MaxBytes, 0)
 	part.CurrentLeaderEpoch = a.drawLeaderEpoch(op.Partition)
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic = op.Partition.Topic

@@ -2,10 +2,13 @@ package actor
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/workloads"
 )
@@ -36,7 +39,7 @@ func (a *Actor) commit(op workloads.Commit) {
 	part := kmsg.NewOffsetCommitRequestTopicPartition()
 	part.Partition = op.Partition.Index
 	part.Offset = int64(op.Offset)
-	part.Metadata = kmsg.StringPtr(workloads.FormatToken(op.Token))
+	part.Metadata = new(a.commitMetadata(op.Token))
 	topic := kmsg.NewOffsetCommitRequestTopic()
 	topic.Topic = op.Partition.Topic
 	topic.Partitions = append(topic.Partitions, part)
@@ -56,6 +59,12 @@ func (a *Actor) commit(op workloads.Commit) {
 	})
 }
 
+// commitMetadata returns the metadata string of the commit with a token.
+func (a *Actor) commitMetadata(token history.Value) string {
+	text := workloads.FormatToken(token)
+	return text + a.cfg.Boundary.MetadataSuffix(uint64(token), len(text))
+}
+
 func (a *Actor) handleOffsetCommit(op workloads.Commit, r *kmsg.OffsetCommitResponse) {
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
 		a.cluster.Violate("OffsetCommit response does not match the requested partitions")
@@ -64,10 +73,14 @@ func (a *Actor) handleOffsetCommit(op workloads.Commit, r *kmsg.OffsetCommitResp
 	}
 	code := r.Topics[0].Partitions[0].ErrorCode
 	a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
+	size := len(a.commitMetadata(op.Token))
+	if tooLarge := size > boundary.MaxMetadataBytes; tooLarge && code == 0 || !tooLarge && code == kafka.CodeMetadataTooLarge {
+		a.cluster.Violate(fmt.Sprintf("OffsetCommit misapplies offset.metadata.max.bytes: code %d for %d bytes", code, size))
+	}
 	switch code {
 	case 0:
 		a.finish(workloads.Result{Outcome: history.OK})
-	case kafka.CodeCoordinatorLoading, kafka.CodeUnknownTopic, kafka.CodeUnknownTopicID:
+	case kafka.CodeCoordinatorLoading, kafka.CodeUnknownTopic, kafka.CodeUnknownTopicID, kafka.CodeMetadataTooLarge:
 		a.fail(kafka.CodeName(code))
 	default: // a former coordinator may have applied it
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(code)})
@@ -98,9 +111,12 @@ func (a *Actor) handleOffsetFetch(op workloads.FetchCommitted, r *kmsg.OffsetFet
 	case offset < 0:
 		a.finish(workloads.Result{Outcome: history.OK, Committed: history.NoOffset})
 	default:
-		token, err := workloads.ParseToken(metadata)
+		firstLine, _, _ := strings.Cut(metadata, "\n")
+		token, err := workloads.ParseToken(firstLine)
 		if err != nil {
 			a.cluster.Violate("OffsetFetch: " + err.Error())
+		} else if want := a.commitMetadata(token); token != 0 && metadata != want {
+			a.cluster.Violate(fmt.Sprintf("OffsetFetch returns other metadata than was committed: %.40q of %d bytes, want %d", metadata, len(metadata), len(want)))
 		}
 		a.finish(workloads.Result{Outcome: history.OK, Committed: history.Offset(offset), Token: token})
 	}

@@ -18,7 +18,7 @@ func (a *Actor) buildBatch(op workloads.Append) record.Batch {
 	builder := record.NewBuilder()
 	now := a.cfg.WallClock()
 	for _, v := range op.Values {
-		builder.Append(now, workloads.RecordKey(v), workloads.AppendPayload(nil, v, op.Size))
+		a.cfg.Boundary.Append(builder, a.rng, now, workloads.RecordKey(v), workloads.AppendPayload(nil, v, op.Size))
 	}
 	var options record.Options
 	if op.Idempotent {

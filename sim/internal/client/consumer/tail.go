@@ -39,6 +39,7 @@ type Tail struct {
 	outOfRange     []bool // by partition: the position is out of range and must be reset
 	retired        bool
 	catchingUp     bool           // see StopRewinding
+	responseBytes  int            // of the records that a partition last returned
 	timestamps     timestampIndex // of the records read from the last partition
 
 	isolation int8 // the topic has no transactions, so both levels read the same
@@ -204,6 +205,8 @@ func (t *Tail) drawFetchRequest() *kmsg.FetchRequest {
 	if req.MinBytes > 1 && t.rng.IntN(2) == 0 {
 		req.MaxBytes = req.MinBytes
 	}
+	req.MaxBytes = t.cfg.Boundary.ByteLimit(t.rng, req.MaxBytes, t.responseBytes)
+	req.MaxWaitMillis = t.cfg.Boundary.WaitMillis(t.rng, req.MaxWaitMillis)
 	req.IsolationLevel = t.isolation
 	return req
 }
@@ -234,7 +237,7 @@ func (t *Tail) fetchPartitions(first, node int, useSession, toLeader bool) (want
 		if toLeader {
 			t.knownEnds[part.Partition] = t.watcher.Known(partition)
 		}
-		part.PartitionMaxBytes = int32(1 + t.rng.IntN(16<<10))
+		part.PartitionMaxBytes = t.cfg.Boundary.ByteLimit(t.rng, int32(1+t.rng.IntN(16<<10)), t.responseBytes)
 		if t.catchingUp {
 			part.PartitionMaxBytes = 1 << 20
 		}
@@ -285,6 +288,13 @@ func (t *Tail) consume(got *kmsg.FetchResponseTopicPartition) {
 	if got.HighWatermark >= 0 {
 		// The high watermark must not be below what clients had seen when the fetch was sent.
 		t.watcher.Ends(part, t.knownEnds[got.Partition], t.highWatermarks[got.Partition])
+	}
+	if len(got.RecordBatches) > 0 {
+		t.responseBytes = len(got.RecordBatches)
+		// Sometimes read the same batches again, so that a size limit can be exactly their size.
+		if from := t.positions[got.Partition]; !t.catchingUp && t.cfg.Boundary.Replaces(t.rng) {
+			defer func() { t.positions[got.Partition] = from }()
+		}
 	}
 	for rest := got.RecordBatches; len(rest) > 0; {
 		b, after, err := record.Cut(rest)

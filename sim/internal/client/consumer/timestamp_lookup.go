@@ -71,7 +71,7 @@ func (t *Tail) lookUpTimestamp() {
 	known := t.timestamps
 	target := record.Timestamp(kafka.MaxTimestamp)
 	if n := len(known); n > 0 && t.rng.IntN(4) > 0 {
-		target = known[t.rng.IntN(n)] + record.Timestamp(t.rng.IntN(2))
+		target = max(0, known[t.rng.IntN(n)]+record.Timestamp(t.rng.IntN(2))) // negative targets are sentinels
 	}
 	lastPartition := len(t.positions) - 1
 	t.listOffsets(lastPartition, target, func(p *kmsg.ListOffsetsResponseTopicPartition) {

@@ -152,8 +152,10 @@ func (x *fetchExchange) recordBytes() (n int) {
 	return n
 }
 
-// belowMaxBytes reports whether the response is below its size limit.
-func (x *fetchExchange) belowMaxBytes() bool { return x.recordBytes() < int(x.req.MaxBytes) }
+// belowMaxBytes reports whether the response is below its size limit. A quota lowers that limit.
+func (x *fetchExchange) belowMaxBytes() bool {
+	return x.recordBytes() < int(x.req.MaxBytes) && x.resp.ThrottleMillis == 0
+}
 
 // isFullFetch reports whether this is a full fetch, whose response must have every partition.
 func (x *fetchExchange) isFullFetch() bool {

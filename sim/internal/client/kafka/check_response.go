@@ -37,8 +37,8 @@ var expectedErrors = map[kmsg.Key][]*kerr.Error{
 }
 
 // checkResponse checks a response against its request, and records a coverage point for each error code in
-// it. UNKNOWN_SERVER_ERROR is always a violation. For an API that has an entry in expectedErrors, so is any
-// code that the entry lacks.
+// it. UNKNOWN_SERVER_ERROR and authorization errors are always violations. For an API that has an entry in
+// expectedErrors, so is any code that the entry lacks.
 func (s *Session) checkResponse(p *pendingRequest, resp kmsg.Response) {
 	switch r := resp.(type) {
 	case *kmsg.FetchResponse:
@@ -54,7 +54,7 @@ func (s *Session) checkResponse(p *pendingRequest, resp kmsg.Response) {
 	forEachErrorCode(reflect.ValueOf(resp).Elem(), func(code int16) {
 		allowed, restricted := expectedErrors[api]
 		isAllowed := !restricted || slices.ContainsFunc(allowed, func(e *kerr.Error) bool { return e.Code == code })
-		if code == CodeUnknownServer || !isAllowed {
+		if code == CodeUnknownServer || IsDenial(code) || !isAllowed {
 			s.violate(api.Name() + ": " + CodeName(code))
 		}
 		assert.Reached(ResponseCoveragePoint(api, code))

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -16,6 +17,7 @@ type Config struct {
 	RestartPercent int           // percentage of retries at which an idempotent producer restarts with a new id
 	CompressedIn10 int           // how many of 10 batches are compressed
 	Topic          NewTopic      // template for created topics
+	Boundary       boundary.Generator
 	// WallClock returns the time of day, for record timestamps.
 	WallClock func() record.Timestamp
 }

@@ -18,6 +18,15 @@ func Classify(code int16) (retriable, leaderMoved bool) {
 	return false, false
 }
 
+// IsDenial reports whether an error code means that the client lacks a permission.
+func IsDenial(code int16) bool {
+	switch code {
+	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code:
+		return true
+	}
+	return false
+}
+
 // Error codes of any coordinator.
 const (
 	CodeCoordinatorLoading      = 14
@@ -47,6 +56,8 @@ const (
 	CodeNotLeader                    = 6
 	CodeTimedOut                     = 7
 	CodeBrokerNotAvailable           = 8
+	CodeMessageTooLarge              = 10
+	CodeMetadataTooLarge             = 12
 	CodeNotEnoughReplicas            = 19
 	CodeNotEnoughReplicasAfterAppend = 20
 	CodeTopicExists                  = 36

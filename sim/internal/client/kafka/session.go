@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ var (
 	ErrNotSent = errors.New("not sent")
 	// ErrNoResponse means that the connection closed or timed out after the request was sent.
 	ErrNoResponse = errors.New("no response")
+	// ErrThrottled means that a Fetch got no partitions because the client is over its quota.
+	ErrThrottled = errors.New("throttled")
 	// ErrProtocol means that the node violated the protocol.
 	ErrProtocol = errors.New("protocol violation")
 )
@@ -39,7 +42,8 @@ type Session struct {
 	from, to  simnet.Host
 	timeout   time.Duration
 	formatter *kmsg.RequestFormatter
-	violate   func(what string) // reports a protocol violation
+	violate   func(what string)  // reports a protocol violation
+	onSend    func(kmsg.Request) // see Cluster.OnSend; may be nil
 
 	// These fields are for Cluster.Authenticate.
 	port             simnet.Port
@@ -101,6 +105,8 @@ type pendingRequest struct {
 	isStale       func() bool   // reports that it must not be sent any more; may be nil
 	fetchSession  *fetchSession // of a Fetch; may be nil
 	topic         string        // of the fetch session
+	// verbatim, if not nil, encodes the request, which keeps its version. See Cluster.SendVerbatim.
+	verbatim *kmsg.RequestFormatter
 }
 
 const (
@@ -108,13 +114,16 @@ const (
 	eventDialOrFlush                         // dial again after a pause, or send the queued requests if connected
 )
 
+// ClientID returns the client id of the client with a number.
+func ClientID(client int) string { return fmt.Sprintf("sim-%d", client) }
+
 // NewSession returns a session that has not connected. timeout bounds the wait for a
 // connection or a response, and violate reports protocol violations.
 func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.Host, timeout time.Duration, violate func(string)) *Session {
 	return &Session{
 		k: k, net: net, rng: k.Stream("session", uint64(client), uint64(to)), name: fmt.Sprintf("c%d", client),
 		from: from, to: to, timeout: timeout, violate: violate,
-		formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprintf("sim-%d", client))),
+		formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID(client))),
 		requests:  map[uint64]*pendingRequest{}, requiredVersions: map[int16]versionRange{},
 	}
 }
@@ -204,6 +213,9 @@ func (s *Session) disconnect() {
 // finish ends a request: it checks the response, if there is one, and calls the callback.
 func (s *Session) finish(p *pendingRequest, resp kmsg.Response, err error) {
 	delete(s.requests, p.id)
+	if fetch, ok := resp.(*kmsg.FetchResponse); ok && !s.unchecked && fetch.ThrottleMillis > 0 && len(fetch.Topics) == 0 {
+		resp, err = nil, ErrThrottled
+	}
 	if resp != nil && !s.unchecked {
 		s.checkResponse(p, resp)
 	}
@@ -273,11 +285,15 @@ func (s *Session) flush() {
 			s.finish(p, nil, ErrNotSent)
 			continue
 		}
-		if !s.newestVersions {
+		switch {
+		case p.verbatim != nil: // keeps its version
+		case s.newestVersions:
+			if err := s.pickNewestVersion(p.req); err != nil {
+				s.finish(p, nil, err)
+				continue
+			}
+		default:
 			s.pickVersion(p.req)
-		} else if err := s.pickNewestVersion(p.req); err != nil {
-			s.finish(p, nil, err)
-			continue
 		}
 		// An incremental fetch must use the version of the fetch session's first request, because a session
 		// identifies topics either by name or by id throughout.
@@ -285,6 +301,9 @@ func (s *Session) flush() {
 			p.req.SetVersion(p.fetchSession.version)
 		}
 		s.write(p)
+		if s.onSend != nil {
+			s.onSend(p.req)
+		}
 	}
 }
 
@@ -292,7 +311,7 @@ func (s *Session) write(p *pendingRequest) {
 	s.lastCorrelationID++
 	p.correlationID = s.lastCorrelationID
 	p.sentAt = s.k.Now()
-	frame := s.formatter.AppendRequest(nil, p.req, p.correlationID)
+	frame := cmp.Or(p.verbatim, s.formatter).AppendRequest(nil, p.req, p.correlationID)
 	s.k.Trace.Event(s.name, "ask", uint64(p.req.Key()), uint64(p.req.GetVersion()), uint64(p.correlationID))
 	if p.noResponse {
 		s.net.Send(s.conn, simnet.Dialer, frame)

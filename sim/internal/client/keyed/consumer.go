@@ -72,7 +72,7 @@ func (positions consumerPositions) seek(c *Client, t Topic, target record.Timest
 func (positions consumerPositions) fetch(c *Client, t Topic) {
 	p := t.Partition()
 	from := positions[t]
-	maxBytes := int32(1) << c.rng.IntN(16)
+	maxBytes := c.Boundary.ByteLimit(c.rng, int32(1)<<c.rng.IntN(16), 0)
 	c.sendToLeader("fetch", p, t.FetchRequest(from, maxBytes), func(resp kmsg.Response) {
 		got := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		if got.ErrorCode == kerr.OffsetOutOfRange.Code {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -27,6 +28,7 @@ type Workload struct {
 	// OnSkippedOffsets receives the offsets between a fetch offset and the first batch returned.
 	OnSkippedOffsets func(p history.Partition, from, to record.Offset)
 	WallClock        func() record.Timestamp
+	Boundary         boundary.Generator
 
 	Topics      []Topic
 	Keys        int  // distinct keys of a topic

@@ -2,12 +2,15 @@ package keyed
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -45,6 +48,10 @@ func (p *producer) initProducerID(c *Client) {
 			p.sequences = map[Topic]record.Sequence{}
 			p.unacked = map[Topic]record.Batch{}
 			c.Watcher.Issued(p.id.ID, p.id.Epoch)
+			isEmpty := func(t Topic) bool { return !t.UncleanElections && c.Watcher.Known(t.Partition()) == 0 }
+			if c.Boundary.Enabled() && !slices.ContainsFunc(c.Topics, isEmpty) {
+				p.id.Epoch = boundary.LastEpoch
+			}
 		}
 	})
 }
@@ -54,15 +61,23 @@ func (p *producer) produce(c *Client, t Topic) {
 	sequenced := p.idempotent && !t.UncleanElections // an unclean election loses sequences
 	batch := p.unacked[t]
 	switch {
+	case !sequenced && c.Boundary.Replaces(c.rng) && c.rng.IntN(8) == 0:
+		batch = boundary.BatchAtLimit(c.rng, c.WallClock(), []byte("0"))
 	case !sequenced:
 		batch = c.drawBatch(nil)
 	case batch == nil:
+		if _, started := p.sequences[t]; !started {
+			p.sequences[t] = boundary.FirstSequence(p.id.ID, p.id.Epoch)
+		}
 		batch = c.drawBatch(&record.Producer{ID: p.id.ID, Epoch: p.id.Epoch, BaseSequence: p.sequences[t]})
 		p.unacked[t] = batch
 		p.sequences[t] = p.sequences[t].Add(batch.Count())
 	}
 	c.sendToLeader("produce to", t.Partition(), t.ProduceRequest(batch, c.Timeout), func(resp kmsg.Response) {
 		got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		if tooLarge := len(batch) > boundary.MaxBatchBytes; tooLarge && got.ErrorCode == 0 || !tooLarge && got.ErrorCode == kafka.CodeMessageTooLarge {
+			c.cluster.Violate(fmt.Sprintf("Produce misapplies max.message.bytes: code %d for %d bytes", got.ErrorCode, len(batch)))
+		}
 		switch got.ErrorCode {
 		case 0:
 			c.Watcher.Acked(t.Partition(), record.Offset(got.BaseOffset), batch)
@@ -97,10 +112,12 @@ var codecs = []int8{codec.None, codec.None, codec.None, codec.None, codec.None, 
 func (c *Client) drawBatch(producer *record.Producer) record.Batch {
 	compression := codecs[c.rng.IntN(len(codecs))]
 	count, maxValueBytes := 1+c.rng.IntN(5), 60
+	generator := c.Boundary
 	if compression == codec.Snappy {
 		// Snappy's output depends on the processor, except that it stores fewer than
 		// 32 bytes as they are. The batch stays below that when it is rewritten.
 		count, maxValueBytes = 2, 1
+		generator = boundary.Generator{}
 	}
 	builder := record.NewBuilder()
 	for range count {
@@ -125,7 +142,7 @@ func (c *Client) drawBatch(producer *record.Producer) record.Batch {
 		case roll < 20 && compression != codec.Snappy:
 			headers = []record.Header{{Key: "h", Value: key}}
 		}
-		builder.Append(timestamp, key, value, headers...)
+		generator.Append(builder, c.rng, timestamp, key, generator.Value(builder, c.rng, value), headers...)
 	}
 	batch, err := builder.Compressed(record.Options{Producer: producer}, compression, codec.Compress)
 	if err != nil {

@@ -4,10 +4,12 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 )
 
 // Topic is one topic of the workload.
@@ -59,6 +61,13 @@ func (t Topic) DrawConfigs(rng *rand.Rand) map[string]string {
 		configs["min.insync.replicas"] = "1"
 	}
 	return configs
+}
+
+// LimitBatchSize adds the size limit that the producers test to the settings of a new topic.
+func (w *Workload) LimitBatchSize(configs map[string]string) {
+	if w.Boundary.Enabled() {
+		configs["max.message.bytes"] = strconv.Itoa(boundary.MaxBatchBytes)
+	}
 }
 
 // AlterConfigsRequest returns a request that changes some of the topic's settings.

@@ -42,6 +42,8 @@ type OperatorConfig struct {
 	OffsetParts int        // partitions of __consumer_offsets
 	Voters      int        // target number of voters; 0 leaves them alone
 	Hasty       bool       // other clients change the voters too
+	// OtherTopics, if set, returns further topics. They are the target of half of the reassignments and elections.
+	OtherTopics func() []kafka.NewTopic
 }
 
 // NewOperator starts an operator.
@@ -110,6 +112,12 @@ func (o *Operator) requestChange(kind string, req kmsg.Request, codeOf func(kmsg
 func (o *Operator) drawTopic() (topic string, partitions int) {
 	if o.rng.IntN(10) < o.cfg.Offsets {
 		return metadata.ConsumerOffsets, o.cfg.OffsetParts
+	}
+	if o.cfg.OtherTopics != nil && o.rng.IntN(2) == 0 {
+		if others := o.cfg.OtherTopics(); len(others) > 0 {
+			t := others[o.rng.IntN(len(others))]
+			return t.Name, int(t.Partitions)
+		}
 	}
 	return o.cfg.Topic, o.cfg.Partitions
 }

@@ -127,7 +127,7 @@ func (l *Lossy) write(partition int) {
 	for range 1 + l.rng.IntN(3) {
 		v := workloads.MakeValue(l.id, l.nextValue)
 		l.nextValue++
-		b.Append(l.cfg.WallClock(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.rng.IntN(200)))
+		l.cfg.Boundary.Append(b, l.rng, l.cfg.WallClock(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.rng.IntN(200)))
 	}
 	batch := b.Build(record.Options{})
 	req := kmsg.NewPtrProduceRequest()

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -91,6 +92,11 @@ func (p *Pipeline) createBatch() {
 	if p.retired || len(p.unacked) == maxInFlight {
 		return
 	}
+	// Once the partition has records, the producer may start over with sequences that soon wrap around.
+	idle := len(p.unacked) == 0 && !p.sendSuspended
+	if idle && p.acked > 0 && p.cfg.Boundary.Replaces(p.rng) && p.rng.IntN(4) == 0 {
+		p.hasProducerID = false
+	}
 	if !p.hasProducerID {
 		if !p.sendSuspended {
 			p.sendSuspended = true
@@ -105,7 +111,8 @@ func (p *Pipeline) createBatch() {
 		v := workloads.MakeValue(p.id, p.nextValue)
 		p.nextValue++
 		timestamp := p.cfg.WallClock() + record.Timestamp(p.rng.IntN(20)) // out of order, and often equal
-		b.Append(timestamp, workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+p.rng.IntN(200)))
+		value := p.cfg.Boundary.Value(b, p.rng, workloads.AppendPayload(nil, v, 12+p.rng.IntN(200)))
+		p.cfg.Boundary.Append(b, p.rng, timestamp, workloads.RecordKey(v), value)
 	}
 	producer := p.producer
 	producer.BaseSequence = p.nextSequence
@@ -220,6 +227,10 @@ func (p *Pipeline) initProducerID() {
 			p.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
 			p.hasProducerID = true
 			p.watcher.Issued(p.producer.ID, p.producer.Epoch)
+			if p.acked > 0 {
+				p.producer.Epoch = boundary.LastEpoch
+			}
+			p.nextSequence = boundary.FirstSequence(p.producer.ID, p.producer.Epoch)
 		}
 	})
 }

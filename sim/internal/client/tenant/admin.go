@@ -25,6 +25,9 @@ type Admin struct {
 	Passwords Passwords
 	// SharedResources allows ACLs on resources that other clients need too.
 	SharedResources bool
+	// TenantsOnly keeps the ACLs on such resources from naming all users, for runs in which the other clients
+	// are not super users.
+	TenantsOnly bool
 
 	changedACLs []aclState // every ACL that it has tried to create or delete
 }
@@ -146,7 +149,9 @@ func (a *Admin) drawACL(rng *rand.Rand) metadata.ACL {
 	if !a.SharedResources {
 		return acl
 	}
-	acl.Principal = pick(rng, acl.Principal, "User:*")
+	if !a.TenantsOnly {
+		acl.Principal = pick(rng, acl.Principal, "User:*")
+	}
 	switch rng.IntN(8) {
 	case 0:
 		acl.Pattern, acl.Name = literal, "*"

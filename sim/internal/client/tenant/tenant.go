@@ -34,7 +34,7 @@ const (
 func User(i int) string { return fmt.Sprintf("tenant%d", i) }
 
 // ClientID returns the client id of a tenant.
-func ClientID(i int) string { return fmt.Sprintf("sim-%d", FirstConnection+i) }
+func ClientID(i int) string { return kafka.ClientID(FirstConnection + i) }
 
 var labelPattern = regexp.MustCompile(`effect-[0-9a-f]{12}`)
 

@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Group is the consumer group of the processors.
@@ -43,6 +44,12 @@ type Workload struct {
 	TransactionTimeout time.Duration
 	// LatePercent is the share of requests of which a delayed copy is sent on another connection.
 	LatePercent int
+	// Eager makes producers retry sooner, slow down less, and prefer partitions that have a leader.
+	Eager bool
+	// HasLeader reports whether a partition has a leader.
+	HasLeader func(history.Partition) bool
+	// BuildBatch builds a producer's batch.
+	BuildBatch func(*record.Builder, record.Options, *rand.Rand) record.Batch
 }
 
 // Partitions lists the inputs and the outputs.
@@ -156,6 +163,9 @@ func (c *Client) sendWithRetries(send sendFunc, attempts int, done func(resp kms
 			code := errorCode(resp)
 			if attempts > 1 && isRetriable(code) {
 				maxBackoff := 400 * time.Millisecond / time.Duration(attempts)
+				if c.Eager && code == kerr.ConcurrentTransactions.Code {
+					maxBackoff /= 4 // the previous transaction only has to write its markers
+				}
 				c.sleep(maxBackoff, func() { c.sendWithRetries(send, attempts-1, done) })
 			} else {
 				done(resp, code)

@@ -38,7 +38,7 @@ func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 		lastStable := w.Ledger.LastStable(p)
 		window := 1 << c.rng.IntN(9)
 		from := max(0, lastStable-record.Offset(c.rng.IntN(window)))
-		maxBytes := int32(64) << c.rng.IntN(8)
+		maxBytes := c.Boundary.ByteLimit(c.rng, int32(64)<<c.rng.IntN(8), 0)
 		c.fetch(p, node, from, maxBytes, func([]record.Offset, record.Offset) {})
 	}
 	return c

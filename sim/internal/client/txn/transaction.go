@@ -15,7 +15,13 @@ import (
 
 // slowdown is added to a producer's longest pause after each commit. Producers start fast, to make use
 // of short periods of availability, and slow down so that a healthy run does not cost too much CPU time.
-const slowdown = 10 * time.Millisecond
+const (
+	slowdown      = 10 * time.Millisecond
+	eagerSlowdown = 3 * time.Millisecond // see Workload.Eager
+)
+
+// EventCommitted is the event that Workload.Count gets for each acknowledged commit.
+const EventCommitted = "committed"
 
 // transaction is a producer's transaction in progress.
 type transaction struct {
@@ -100,9 +106,10 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 		if t.rng.IntN(5) > 0 {
 			value = strconv.AppendUint(nil, t.rng.Uint64(), 36)
 		}
-		b.Append(t.WallClock(), strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36), value)
+		key := strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36)
+		t.Boundary.Append(b, t.rng, t.WallClock(), key, t.Boundary.Value(b, t.rng, value))
 	}
-	batch := b.Build(record.Options{Producer: &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}, Transactional: true})
+	batch := t.BuildBatch(b, record.Options{Producer: &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}, Transactional: true}, t.rng)
 	t.sequences[p] = sequence.Add(batch.Count())
 
 	req := kmsg.ProduceRequest{
@@ -149,10 +156,14 @@ func (t *transaction) end(commit bool) {
 			t.mustBump = true
 			return
 		case commit:
-			t.Count("committed")
+			t.Count(EventCommitted)
 			t.Ledger.Committed(t.model)
 			t.commits++
-			t.maxPause += slowdown
+			if t.Eager {
+				t.maxPause += eagerSlowdown
+			} else {
+				t.maxPause += slowdown
+			}
 		default:
 			t.Count("aborted")
 		}

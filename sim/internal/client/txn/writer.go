@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -39,7 +40,14 @@ func (p *producer) write() {
 		t := p.begin()
 		partitions := p.Partitions()
 		p.rng.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
-		partitions = partitions[:2+p.rng.IntN(2)]
+		// A transaction that includes a partition without a leader blocks its id until there is one.
+		if p.Eager && !p.misbehaves(10) {
+			hasNoLeader := func(partition history.Partition) bool { return !p.HasLeader(partition) }
+			if available := slices.DeleteFunc(slices.Clone(partitions), hasNoLeader); len(available) > 0 {
+				partitions = available
+			}
+		}
+		partitions = partitions[:min(len(partitions), 2+p.rng.IntN(2))]
 
 		produceStep := func(targets []history.Partition) func() {
 			return func() {

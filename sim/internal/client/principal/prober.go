@@ -1,0 +1,166 @@
+package principal
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+)
+
+// A Prober sends copies of other clients' requests under principals that lack one required permission or may not
+// use the named resource. The node must deny each. The Prober tries each combination of API, version and
+// principal until it has a response, and rarely after that.
+type Prober struct {
+	conns   *kafka.Cluster
+	rng     *rand.Rand
+	violate func(what string)
+	count   func(event string)
+	denied  map[probe]bool
+	busy    []bool // by node: a probe is in flight
+}
+
+type probe struct {
+	api       kmsg.Key
+	version   int16
+	principal string
+}
+
+// repeatOneIn is how rarely a request is probed although its combination has been denied before.
+const repeatOneIn = 50
+
+// NewProber returns a Prober that sends on conns, which no other client may use.
+func NewProber(conns *kafka.Cluster, rng *rand.Rand, violate, count func(string)) *Prober {
+	conns.DisableChecks()
+	conns.FailFast()
+	return &Prober{conns: conns, rng: rng, violate: violate, count: count, denied: map[probe]bool{}, busy: make([]bool, conns.Nodes())}
+}
+
+// Observe is called with each request that a client sends to a node, and may send a copy.
+func (p *Prober) Observe(node int, req kmsg.Request) {
+	kind, ok := kindOf(req)
+	if !ok || p.busy[node] || !reportsDenial(req) {
+		return
+	}
+	principals := deniedPrincipals(kind, req)
+	if len(principals) == 0 {
+		return
+	}
+	attempt := probe{kind.api, req.GetVersion(), principals[p.rng.IntN(len(principals))]}
+	if p.denied[attempt] && p.rng.IntN(repeatOneIn) > 0 {
+		return
+	}
+	p.busy[node] = true
+	p.conns.SendVerbatim(node, attempt.principal, clone(req), func(resp kmsg.Response, err error) {
+		p.busy[node] = false
+		if err == nil {
+			p.check(node, attempt, kafka.ErrorCodes(resp))
+		}
+	})
+}
+
+func (p *Prober) check(node int, attempt probe, codes []int16) {
+	switch {
+	case slices.ContainsFunc(codes, kafka.IsDenial):
+		p.denied[attempt] = true
+		p.count("principals: denied " + attempt.api.Name())
+	case !slices.ContainsFunc(codes, attempt.mayHideDenial):
+		p.violate(fmt.Sprintf("%s is not denied: version %d, %s on n%d, error codes %v", attempt.api.Name(), attempt.version, attempt.principal, node+1, codes))
+	}
+}
+
+// mayHideDenial reports whether Kafka may return an error in place of the denial.
+func (p probe) mayHideDenial(code int16) bool {
+	switch p.api {
+	case kmsg.OffsetFetch, kmsg.OffsetDelete: // a response with an error of the group has no topics
+		if strings.HasPrefix(p.principal, deniedPrefix+topic.String()) {
+			return true
+		}
+	case kmsg.DeleteTopics: // the principal may describe the topic
+		if code == kerr.UnknownTopicOrPartition.Code {
+			return true
+		}
+	}
+	return code == kerr.UnknownTopicID.Code || code == kerr.InvalidRequest.Code
+}
+
+// reportsDenial reports whether the response to a request has room for an authorization error.
+func reportsDenial(req kmsg.Request) bool {
+	switch r := req.(type) {
+	case *kmsg.ProduceRequest:
+		return r.Acks != 0
+	case *kmsg.DescribeLogDirsRequest:
+		return r.Version >= 3
+	}
+	return true
+}
+
+// deniedPrincipals returns the principals to which all of a request must be denied.
+func deniedPrincipals(kind requestKind, req kmsg.Request) (principals []string) {
+	for _, p := range roles[kind].required {
+		names := appendNames(nil, reflect.ValueOf(req), nameFields[p.resource], false)
+		if len(names) == 0 && p.resource != cluster && kind.api != kmsg.InitProducerID {
+			continue // a listing, which only omits what the principal may not see
+		}
+		principals = append(principals, p.deniedPrincipal())
+		for _, n := range deniedNames {
+			isOther := func(name string) bool { return !strings.HasPrefix(name, n.prefix) }
+			if n.resource == p.resource && len(names) > 0 && !slices.ContainsFunc(names, isOther) {
+				principals = append(principals, n.deniedPrincipal())
+			}
+		}
+	}
+	return principals
+}
+
+// nameFields lists the fields of requests that name a resource of each type.
+var nameFields = map[kmsg.ACLResourceType][]string{
+	topic: {"Topic", "TopicNames", "SubscribedTopicNames", "ResourceName"},
+	group: {"Group", "Groups", "CoordinatorKey", "CoordinatorKeys", "ResourceName"},
+	txnID: {"TransactionID", "TransactionalID", "TransactionalIDs", "CoordinatorKey", "CoordinatorKeys"},
+}
+
+// appendNames appends the non-empty strings in the given fields of v, however deep. inField says that v is
+// such a field.
+func appendNames(names []string, v reflect.Value, fields []string, inField bool) []string {
+	switch v.Kind() {
+	case reflect.String:
+		if inField && v.Len() > 0 {
+			names = append(names, v.String())
+		}
+	case reflect.Pointer:
+		names = appendNames(names, v.Elem(), fields, inField)
+	case reflect.Slice:
+		if element := v.Type().Elem().Kind(); element == reflect.String || element == reflect.Struct {
+			for i := range v.Len() {
+				names = appendNames(names, v.Index(i), fields, inField)
+			}
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if name := v.Type().Field(i).Name; name != "ForgottenTopics" && name != "Cursor" {
+				names = appendNames(names, v.Field(i), fields, slices.Contains(fields, name))
+			}
+		}
+	}
+	return names
+}
+
+// clone copies a request in its version. The copy of a Fetch does not wait, and leaves the session alone.
+func clone(req kmsg.Request) kmsg.Request {
+	c := kmsg.RequestForKey(req.Key())
+	c.SetVersion(req.GetVersion())
+	if err := c.ReadFrom(req.AppendTo(nil)); err != nil {
+		panic(err) // kmsg decodes what it encodes
+	}
+	if fetch, ok := c.(*kmsg.FetchRequest); ok {
+		fetch.MaxWaitMillis = 0
+		fetch.SessionID, fetch.SessionEpoch, fetch.ForgottenTopics = 0, -1, nil
+	}
+	return c
+}

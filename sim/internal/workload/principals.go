@@ -1,0 +1,79 @@
+package workload
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/principal"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// throttledClientID is the client id that has the quota of Config.Clients.
+const throttledClientID = "throttled"
+
+// principals puts the clients of all workloads and scenarios under the authorizer and under a quota. It has no
+// client of its own but the prober, which repeats their requests without a required permission.
+func principals(s *Set) hooks {
+	if !s.Config.UsesPrincipals() {
+		return hooks{}
+	}
+	acls := principal.ACLs()
+	h := hooks{prepare: func() {
+		if s.requestWithRetries(nil, createACLsRequest(acls)) == nil {
+			return
+		}
+		if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
+			s.requestWithRetries(nil, quotaRequest(float64(rate))) //pawl:allow float Kafka's quotas are floats
+		}
+		s.AwaitConvergence()
+		s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, acls[len(acls)-1]) }
+		violate := func(what string) { s.Check.Violate("requests without a required permission are denied", "%s", what) }
+		s.prober = principal.NewProber(s.dial(s.probeHost(), proberConnections, s.requestTimeout()), s.Kernel.Stream("prober"), violate, s.Count)
+	}}
+	if s.Config.Access.Tenants == 0 {
+		h.settings = s.authorizerSettings()
+	}
+	return h
+}
+
+// identify gives a request its principal, as a KafkaPrincipalBuilder would. The request stays anonymous, which is a
+// super user, unless the node serves and has the ACLs up to lastACL.
+func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.ACL) {
+	isProbe := principal.AssignDenied(req)
+	if isProbe || slices.Contains(s.superUsers, req.ClientID) || !m.Serving() || !m.Node.Image().ACLs().Contains(lastACL) || s.DataLost() {
+		return
+	}
+	principal.AssignExact(req)
+	api := kmsg.Key(req.Body.Key())
+	if s.FaultsActive && s.Config.Clients.QuotaBytesPerSecond > 0 && (api == kmsg.Produce || api == kmsg.Fetch) {
+		req.ClientID = throttledClientID
+	}
+}
+
+// probeDenial shows a client's request to the prober, if the run has one.
+func (s *Set) probeDenial(node int, req kmsg.Request) {
+	if s.prober != nil {
+		s.prober.Observe(node, req)
+	}
+}
+
+func createACLsRequest(acls []metadata.ACL) kmsg.Request {
+	req := kmsg.NewPtrCreateACLsRequest()
+	for _, acl := range acls {
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
+			Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
+		})
+	}
+	return req
+}
+
+func quotaRequest(bytesPerSecond float64) kmsg.Request {
+	return &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new(throttledClientID)}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: bytesPerSecond}, {Key: "consumer_byte_rate", Value: bytesPerSecond}},
+	}}}
+}

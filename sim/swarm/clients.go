@@ -1,0 +1,65 @@
+package swarm
+
+import "github.com/pawlbroker/pawl/sim/kernel"
+
+// Clients configures what applies to the clients of all workloads. A zero field is off.
+type Clients struct {
+	// Principals runs every request under a principal that has exactly the permissions that Kafka requires for
+	// it, and sends copies of requests under principals that lack one: 0 or 1. See UsesPrincipals.
+	Principals int64
+	// QuotaBytesPerSecond is a produce and a fetch quota that all clients share while faults are injected. It
+	// needs Principals.
+	QuotaBytesPerSecond int64
+	// BoundaryPercent is the share of keys, values, headers, timestamps, limits and other client data that are
+	// boundary values. Above 0, names and ids are unusual too.
+	BoundaryPercent int64
+	// SharedTopics lets workloads use each other's topics: plain and idempotent producers write between the
+	// batches of transactions, and the operator moves the partitions of all topics: 0 or 1.
+	SharedTopics int64
+	// EagerTransactions makes transactional producers retry sooner and prefer available partitions, and
+	// paced faults wait for their commits: 0 or 1.
+	EagerTransactions int64
+}
+
+func (c *Clients) fields() []field {
+	return []field{
+		{"principals", &c.Principals, 0, 1},
+		{"client_quota_bytes_per_s", &c.QuotaBytesPerSecond, 0, 1 << 40},
+		{"boundary_percent", &c.BoundaryPercent, 0, 100},
+		{"shared_topics", &c.SharedTopics, 0, 1},
+		{"txn_eager", &c.EagerTransactions, 0, 1},
+	}
+}
+
+// UsesPrincipals reports whether Clients.Principals applies. That needs a cluster that supports ACLs from its
+// start, and denies by default.
+func (c *Config) UsesPrincipals() bool {
+	return c.Clients.Principals == 1 && c.Cleanup.Upgrade == 0 && c.Access.AllowIfNoACL == 0
+}
+
+// drawClients draws Clients. It must be called after drawSearch and drawStages.
+func (c *Config) drawClients(seed uint64) {
+	rng := kernel.Stream(seed, "swarm clients")
+	c.Clients = Clients{
+		Principals:          pick(rng, 0, 1),
+		QuotaBytesPerSecond: pick(rng, 0, 0, 0, 0, 4000, 30_000),
+		BoundaryPercent:     pick(rng, 0, 3, 10, 30),
+		SharedTopics:        pick(rng, 0, 1, 1),
+		EagerTransactions:   1,
+	}
+	if c.Access.Tenants > 0 {
+		c.Clients.Principals = 1
+	}
+	if !c.UsesPrincipals() {
+		c.Clients.Principals = 0
+	}
+	c.Clients.QuotaBytesPerSecond *= c.Clients.Principals
+
+	// A transaction needs a coordinator and several partitions at once, so it seldom commits unless faults
+	// are paced. Give more of the paced runs transactions.
+	paced := c.Search.Burst > 0 && c.Search.StageMillis == 0 || c.Nodes == 1
+	mayCommit := paced && c.Cleanup.Upgrade == 0 && c.Lax != laxOSFlush
+	if writers := pick(rng, 0, 0, 0, 0, 2, 4); mayCommit && c.Transactions.Writers == 0 {
+		c.Transactions.Writers = writers
+	}
+}
