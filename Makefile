@@ -138,8 +138,9 @@ check-plot: ## vet and staticcheck for the benchmark plot, which is a module of 
 	@$(call again,$(GO) -C workloads/internal/bench/plot vet ./...)
 	@$(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd workloads/internal/bench/plot && $$staticcheck ./...))
 
-console-check: ## ESLint and type checks of the console's JavaScript (needs Node.js 20 and npm)
+console-check: ## ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 20 and npm)
 	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
+	@$(call again,cd sim/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
 
 apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE (needs the git history)
 	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)

@@ -105,8 +105,18 @@ func (w *World) run(opts Options) (Result, error) {
 	if c.Recorder != nil {
 		v := cmp.Or(r.Violation, &replication.Violation{})
 		c.Recorder.End(r.Verdict, v.Check, v.Text, v.About...)
+		opts.Film.Run = w.describe(&r)
 	}
 	return r, c.Kernel.Trace.Flush()
+}
+
+// describe returns what a timeline says about the whole run.
+func (w *World) describe(r *Result) film.Run {
+	cfg := &r.Plan.Config
+	return film.Run{
+		Settings: cfg.String(), Voters: int(cfg.Voters), Replication: int(cfg.Replication), MinISR: int(cfg.MinISR),
+		Clients: r.Plan.Clients(), LoadStart: w.cluster.LoadStart, LoadEnd: w.cluster.LoadEnd, LivenessWaived: r.LivenessWaived,
+	}
 }
 
 func (w *World) observe(opts Options) {

@@ -30,8 +30,12 @@ func reportCommand() *cobra.Command {
 				return err
 			}
 			var f film.Film // receives the timeline of the run
-			if _, err := sim.Run(p, sim.Options{Film: &f}); err != nil {
+			if _, err := simulate(p, sim.Options{Film: &f}); err != nil {
 				return err
+			}
+			f.Run.Command = fmt.Sprintf("%s run --seed %d%s", program(), p.Seed, o.args())
+			if from.bundle != "" {
+				f.Run.Command = program() + " replay --bundle " + from.bundle
 			}
 			if out == "" {
 				return pages.Text(cmd.OutOrStdout(), &f)

@@ -32,6 +32,24 @@ type Film struct {
 	Operations []Operation     `json:"operations"`
 	Lines      []Line          `json:"lines"`
 	Verdict    Verdict         `json:"verdict"`
+	Run        Run             `json:"run,omitzero"`
+}
+
+// Run describes the configuration and the phases of a run. It is set when the run has ended.
+type Run struct {
+	// Settings is the text form of the run's configuration, of which the next three fields are a part.
+	Settings    string `json:"settings"`
+	Voters      int    `json:"voters"`
+	Replication int    `json:"replication"`
+	MinISR      int    `json:"minISR"`
+	// Clients names the clients that took turns under load.
+	Clients []string `json:"clients"`
+	// LoadStart and LoadEnd bound the phase with clients and faults. They are 0 if it never began.
+	LoadStart      clock.Instant `json:"loadStart"`
+	LoadEnd        clock.Instant `json:"loadEnd"`
+	LivenessWaived bool          `json:"livenessWaived"`
+	// Command repeats the run. The caller of the simulator sets it, if there is one.
+	Command string `json:"command"`
 }
 
 // Cause identifies the event that a node was handling when it acted: n > 0 is

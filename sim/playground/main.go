@@ -36,7 +36,7 @@ type wish struct {
 // news is a message to the page: the next part of the timeline. The last one also has the run's summary,
 // plan and trace hash.
 type news struct {
-	Film  film.Increment        `json:"film"`
+	Film  film.Increment   `json:"film"`
 	Story []report.Chapter `json:"story,omitempty"`
 	Plan  string           `json:"plan,omitempty"`
 	Hash  string           `json:"hash,omitempty"`

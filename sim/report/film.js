@@ -17,6 +17,7 @@
 //     lines:      [{host, at, level, text}],
 //     again:      [["messages", 12, {until: 5, fate: "lost"}]],
 //     verdict:    {verdict, at, check, text, partition, hosts, operations, cause},
+//     run:        {loadStart, loadEnd},    // in a report only
 //     now: 9,                              // how far it goes, if that is not where it ends
 //   }
 //
@@ -58,6 +59,7 @@ class Film {
   add(part) {
     this.seed = part.seed ?? this.seed;
     this.nodes = part.nodes ?? this.nodes;
+    this.run = part.run ?? this.run;
     this.hosts.push(...(part.hosts ?? []));
     this.partitions.push(...(part.partitions ?? []));
     for (const x of part.lives ?? []) this.track("life", this.lives, x.node, x);

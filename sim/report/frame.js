@@ -3,23 +3,21 @@
 // FAMILIES are the kinds of messages that are shown and hidden together.
 const FAMILIES = ["replication", "clients", "groups", "metadata"];
 
-// GUTTER is the width of the labels at the left, and AXIS the height of what is above: the
-// name of what went wrong, and times.
-const GUTTER = 176;
+// AXIS is the height of what is above the lanes: the violation's name or the phases, and the times.
 const AXIS = 44;
 
 // Frame is one drawing: its times, its colours, and how they come onto the canvas.
 class Frame {
   constructor(picture, g, width, height) {
     Object.assign(this, { picture, g, height, film: picture.film, from: picture.from });
-    this.left = GUTTER;
+    this.left = picture.gutterWidth;
     this.right = width;
     this.scale = (this.right - this.left) / (picture.until - picture.from);
-    this.step = round(110 / this.scale);
+    this.step = round(80 / this.scale);
     this.colours = g && colours(picture.canvas);
     this.until = Math.min(picture.until, picture.film.end);
     this.pixels = window.devicePixelRatio || 1; // to one of CSS
-    if (g) g.font = "11.5px system-ui, sans-serif";
+    this.labels = g && new Labels(g);
   }
 
   // x is where a time is; nothing is after the film's end. What touches must do so on the
@@ -69,25 +67,12 @@ class Frame {
     g.stroke();
   }
 
-  // small writes a text that is smaller than the others.
-  small(text, x, y, room, colour) {
-    const { font } = this.g;
-    this.g.font = "9px system-ui, sans-serif";
-    this.text(text, x, y, room * 1.25, colour);
-    this.g.font = font;
-  }
-
-  // text writes as much as there is room for, or nothing.
-  text(text, x, y, room, colour = this.colours.ink) {
-    if (room < 14 || !text) return;
-    const { picture, g } = this;
-    if (picture.measure(g, text) > room) {
-      const letters = Math.floor((text.length * room) / picture.measure(g, text)) - 1;
-      if (letters < 3) return;
-      text = `${text.slice(0, letters)}…`;
-    }
-    g.fillStyle = colour;
-    g.fillText(text, x, y);
+  // text asks for a label in the lanes, within room pixels to the right of x. texts is one wording, or several
+  // from the longest to the shortest. options override the fields of the Label.
+  text(texts, x, y, room, colour = this.colours.ink, options = {}) {
+    if (room < 10) return;
+    const within = { left: x, right: Math.min(x + room, this.right), top: AXIS, bottom: this.height };
+    this.labels.add({ texts: [texts].flat(), places: [[x, y]], colour, within, ...options });
   }
 }
 

@@ -20,7 +20,7 @@ import (
 var files embed.FS
 
 // scripts lists the page's scripts in dependency order.
-var scripts = []string{"film.js", "frame.js", "lanes.js", "svg.js", "picture.js", "page.js"}
+var scripts = []string{"film.js", "labels.js", "overview.js", "frame.js", "lanes.js", "svg.js", "picture.js", "page.js"}
 
 // HTML writes a timeline as a self-contained HTML page.
 func HTML(w io.Writer, f *film.Film) error {
@@ -49,9 +49,10 @@ func readEmbedded(name string) string {
 // encodeTimeline encodes a timeline and its summary as gzipped JSON in base64.
 func encodeTimeline(f *film.Film) (string, error) {
 	payload := struct {
-		Film  *film.Film `json:"film"`
-		Story []Chapter  `json:"story"`
-	}{f, Story(f)}
+		Film     *film.Film `json:"film"`
+		Story    []Chapter  `json:"story"`
+		Overview overview   `json:"overview"`
+	}{f, Story(f), newOverview(f)}
 	var b bytes.Buffer
 	compressor := gzip.NewWriter(&b)
 	err := errors.Join(json.NewEncoder(compressor).Encode(payload), compressor.Close())

@@ -17,52 +17,44 @@ function pack(things, lasts, rows) {
   }
 }
 
-// FaultLane has what was done to the cluster, each thing with its name.
+// FaultLane has the occurrences of one kind of fault.
 class FaultLane {
-  constructor() {
-    this.lasts = [];
-    this.packed = 0;
+  constructor(name) {
+    this.name = name;
   }
 
-  measure(picture) {
-    const all = picture.film.faults.all;
-    pack(all.slice(this.packed), this.lasts, 6);
-    this.packed = all.length;
-    this.height = Math.max(1, this.lasts.length) * 14 + 10;
-  }
-
-  top(fault) {
-    return this.y + 4 + fault.row * 14;
+  measure() {
+    this.height = 14;
   }
 
   draw(f) {
-    const rows = this.lasts.map(() => []);
-    f.film.faults.visible(f.from, f.until, (fault) => rows[fault.row].push(fault));
-    for (const row of rows) {
-      row.sort((a, b) => a.at - b.at);
-      row.forEach((fault, i) => {
-        const x = Math.max(f.x(fault.at), f.left);
-        const next = i + 1 < row.length ? f.x(row[i + 1].at) : f.right;
-        const width = Math.max(2, Math.min(f.x(fault.until), f.right) - x);
-        f.fill(f.colours.fault, f.picture.chosen === fault ? 1 : 0.45, x, this.top(fault), width, 12);
-        f.text(fault.name, x + 5, this.top(fault) + 10, next - x - 8);
-      });
-    }
+    f.fill(f.colours.line, 1, f.left, this.y + 7, f.right - f.left, 1);
+    f.film.faults.visible(f.from, f.until, (fault) => {
+      if (fault.name !== this.name) return;
+      const x = Math.max(f.x(fault.at), f.left);
+      const width = Math.max(3, Math.min(f.x(fault.until), f.right) - x);
+      const colour = this.name === HEAL_PERIOD ? f.colours.line : f.colours.fault;
+      f.fill(f.picture.chosen === fault ? f.colours.pending : colour, 1, x, this.y + 1, width, 12);
+      const nodes = (fault.hosts ?? []).filter((host) => host < f.film.nodes).map((host) => f.film.hosts[host]);
+      f.text(nodes.join(" "), x + 3, this.y + 11, width - 4, f.colours.ink, { size: 10 });
+    });
   }
 
   label() {
-    return ["faults", ""];
+    return [this.name === HEAL_PERIOD ? "heal period" : this.name, ""];
   }
 
-  hit(f, x, y) {
+  hit(f, x) {
     let found;
-    f.film.faults.visible(f.time(x - 50), f.time(x + 2), (fault) => {
-      const near = f.x(fault.at) - 2 <= x && x <= Math.max(f.x(fault.until), f.x(fault.at) + 50);
-      if (near && y >= this.top(fault) && y < this.top(fault) + 14) found = fault;
+    f.film.faults.visible(f.time(x - 5), f.time(x + 2), (fault) => {
+      if (fault.name === this.name) found = fault;
     });
     return found;
   }
 }
+
+// HEAL_PERIOD is the entry among the faults that is a pause in them.
+const HEAL_PERIOD = "respite";
 
 // MetadataLane has what the cluster's metadata say of the partition.
 class MetadataLane {
@@ -75,15 +67,17 @@ class MetadataLane {
       const x = Math.max(f.x(m.at), f.left);
       const width = Math.min(f.x(until), f.right) - x;
       if (width < 0.5) return;
-      const [colour, strength] = m.leader < 0 ? [f.colours.bad, 0.25] : [f.colours.ink, 0.07];
+      const [colour, strength] = m.leader < 0 ? [f.colours.fault, 0.7] : [f.colours.ink, 0.07];
       f.fill(colour, strength, x, this.y + 4, width, 17);
       f.fill(f.colours.ink, 0.5, x, this.y + 4, 1, 17);
-      f.text(f.film.says(m), x + 6, this.y + 16, width - 10);
+      const leader = f.film.hosts[m.leader];
+      const shorter = leader ? [`${leader}, epoch ${m.epoch}`, leader] : ["none"];
+      f.text([f.film.says(m), ...shorter], x + 4, this.y + 16, width - 6);
     });
   }
 
-  label(f) {
-    return [f.film.partitions[f.picture.partition], ""];
+  label() {
+    return ["leader", ""];
   }
 
   hit(f, x) {
@@ -178,7 +172,7 @@ class NodeLane {
       if (width < 0.3) return;
       if (life.state === "down") {
         f.fill(f.colours.ink, 0.25, x, top + height / 2, width, 1);
-        f.text(life.text ?? "", x + 5, top + height / 2 - 3, width - 10, f.colours.faint);
+        f.text([life.text, "down"], x + 5, top + height / 2 + 4, width - 10, f.colours.faint, { background: f.colours.paper });
         return;
       }
       f.fill(f.colours.ink, 0.1, x, top, width, height);
@@ -186,17 +180,17 @@ class NodeLane {
         f.text("recovering", x + 5, top + height / 2 + 4, width - 10, f.colours.faint);
         return;
       }
-      this.roles(f, Math.max(life.at, f.from), Math.min(until, f.until));
+      this.roles(f, Math.max(life.at, f.from), Math.min(until, f.until), life.state === "serving");
       if (life.state !== "serving") f.hatch(x, top, width, height);
-      if (life.state === "paused") f.text("paused", x + 5, top - 3, width - 10, f.colours.faint);
+      if (life.state === "paused") f.text("paused", x + 5, top + height / 2 + 4, width - 10, f.colours.faint, { background: f.colours.paper });
     });
     this.controller(f);
     this.log(f);
   }
 
   // roles draws where the node leads and where it follows, between two times at which
-  // its process serves.
-  roles(f, from, end) {
+  // its process runs. Only a labelled bar says what it is.
+  roles(f, from, end, labelled) {
     this.partitions.forEach((partition, row) => {
       const y = this.top + row * (this.bar + 1);
       f.film.roles.visible(replicaKey(this.host, partition), from, end, (role, until) => {
@@ -208,8 +202,9 @@ class NodeLane {
           return;
         }
         f.fill(f.colours.leader, 1, x, y, width, this.bar);
-        if (this.partitions.length > 1) f.small(f.film.partitions[partition], x + 4, y + 8, width - 6, f.colours.paper);
-        else f.text(`leader, epoch ${role.epoch}`, x + 5, y + 10, width - 8, f.colours.paper);
+        if (!labelled) return;
+        if (this.partitions.length > 1) f.text(f.film.partitions[partition], x + 4, y + 7, width - 6, f.colours.paper, { size: 9 });
+        else f.text([`leader, epoch ${role.epoch}`, "leader"], x + 5, y + 10, width - 8, f.colours.paper);
       });
     });
   }
@@ -230,7 +225,7 @@ class NodeLane {
       if (line.host !== this.host || x === last) return;
       last = x;
       const warns = line.level === "WARN" || line.level === "ERROR";
-      f.fill(warns ? f.colours.bad : f.colours.ink, warns ? 0.9 : 0.35, x, this.top + this.thick + 3, 1.5, 4);
+      f.fill(f.colours.ink, warns ? 0.8 : 0.2, x, this.top + this.thick + 3, 1.5, 4);
     });
   }
 
@@ -336,7 +331,7 @@ class DiskLane {
       if (x - last < 0.7) continue;
       last = x;
       const width = Math.max(1, Math.min(f.x(job.until ?? Infinity), f.right) - x);
-      f.fill(job.error ? f.colours.bad : f.colours.ink, f.strength(job), x, this.y + 3, width, 5);
+      f.fill(job.error ? f.colours.pending : f.colours.ink, f.strength(job), x, this.y + 3, width, 5);
     }
   }
 

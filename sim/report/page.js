@@ -1,33 +1,22 @@
 "use strict";
 
-// LEGEND has the colours that are not named where they are used.
-const LEGEND = {
-  leader: "partition leader",
-  follower: "follower; in a log: committed records",
-  durable: "synced to disk",
-  pending: "not yet synced; operation with unknown outcome",
-  fault: "active fault",
-  metadata: "active controller",
-  bad: "lost, failed or wrong",
-};
-
 // Page is a picture with what one needs to look around in it: above it what is shown,
 // beside it what was chosen, in words. It fills an element. add takes more of the film as
-// it comes.
+// it comes. With scrolls, the picture is as high as its lanes and the document scrolls.
 class Page {
-  constructor(root, film) {
+  constructor(root, film, { scrolls = false } = {}) {
     this.film = film;
     this.tools = element("div", { className: "tools" });
     this.canvas = element("canvas", { tabIndex: 0 });
     this.about = element("section");
     this.story = element("section");
-    this.head = element("p", { className: "link" });
-    this.head.onclick = () => this.begin();
-    this.aside = element("aside", {}, this.head, this.about, this.story, legend());
+    this.legend = legend();
+    this.aside = element("aside", {}, this.about, ...(scrolls ? [this.legend, this.story] : [this.story, this.legend]));
     this.tip = element("div", { className: "tip", hidden: true });
     root.classList.add("film");
     root.append(this.tools, this.canvas, this.aside, this.tip);
     this.picture = new Picture(this.canvas, film);
+    this.picture.grows = scrolls;
     this.listen();
     this.offer();
   }
@@ -35,7 +24,10 @@ class Page {
   add(part) {
     this.film.add(part);
     if (part.hosts?.length || part.partitions?.length) this.offer();
-    this.head.textContent = `seed ${this.film.seed}: ${this.film.verdict?.verdict ?? "running"}`;
+    if (part.verdict?.check) {
+      this.legend.open = false; // leave room for the causes
+      this.offer();
+    }
     this.picture.draw();
   }
 
@@ -58,7 +50,10 @@ class Page {
     const v = this.film.verdict;
     if (v?.check) {
       this.choose(v);
-      const from = beginning([...this.picture.past].map((x) => x.at));
+      // A violation without causes, such as one of a final check, is shown with the whole run.
+      const first = beginning([...this.picture.past].map((x) => x.at));
+      const from = first < v.at ? first : 0;
+      if (from === 0) this.picture.past = null;
       this.picture.go(from - (v.at - from) * 0.05, v.at + (v.at - from) * 0.04);
       return;
     }
@@ -85,6 +80,7 @@ class Page {
     const families = FAMILIES.map((name) => choice(picture.families.has(name), [swatch(name), name], (on) => toggle(picture.families, name, on)));
     const whole = element("button", { title: "key 0" }, "whole run");
     whole.onclick = () => picture.go(0, film.end * 1.02);
+    const violation = element("button", { hidden: !film.verdict?.check, onclick: () => this.begin() }, "violation");
     const save = element("button", { title: "save the timeline as SVG" }, "SVG");
     save.onclick = () => {
       const href = URL.createObjectURL(new Blob([picture.svg()], { type: "image/svg+xml" }));
@@ -98,7 +94,7 @@ class Page {
       style.colorScheme = scheme === "dark" ? "light" : "dark";
       picture.draw();
     };
-    this.tools.replaceChildren(this.partitions, ...families, element("span", { className: "space" }), whole, save, theme);
+    this.tools.replaceChildren(this.partitions, ...families, element("span", { className: "space" }), violation, whole, save, theme);
     this.tools.onchange = () => picture.draw();
   }
 
@@ -143,8 +139,10 @@ class Page {
     const { canvas, picture } = this;
     let held = null; // where the mouse went down, and where it was last
     canvas.addEventListener("wheel", (e) => {
+      const pans = e.shiftKey || Math.abs(e.deltaX) > Math.abs(e.deltaY);
+      if (picture.grows && !pans && !e.ctrlKey && !e.metaKey) return; // the document scrolls
       e.preventDefault();
-      if (e.shiftKey || Math.abs(e.deltaX) > Math.abs(e.deltaY)) picture.pan(e.deltaX || e.deltaY);
+      if (pans) picture.pan(e.deltaX || e.deltaY);
       else picture.zoom(Math.exp(e.deltaY * 0.0015), e.offsetX);
     }, { passive: false });
     canvas.addEventListener("pointerdown", (e) => {
@@ -169,6 +167,10 @@ class Page {
       if (held && !held.moved) this.choose(picture.hit(e.offsetX, e.offsetY));
       held = null;
     });
+    canvas.addEventListener("pointercancel", () => {
+      canvas.classList.remove("held");
+      held = null;
+    });
     canvas.addEventListener("pointerleave", () => {
       this.tip.hidden = true;
       picture.pointer = null;
@@ -178,7 +180,7 @@ class Page {
     addEventListener("keydown", (e) => {
       if (e.ctrlKey || e.metaKey || e.altKey || /SELECT|INPUT/.test(e.target.tagName)) return;
       const key = KEYS[e.key];
-      if (!key) return;
+      if (!key || (picture.grows && /Arrow(Up|Down)/.test(e.key))) return;
       e.preventDefault();
       key(this);
     });
@@ -187,14 +189,14 @@ class Page {
   // look says what is under the mouse, and how things stood then.
   look(e) {
     const { picture, tip } = this;
-    picture.pointer = e.offsetX > GUTTER ? picture.time(e.offsetX) : null;
+    picture.pointer = e.offsetX > picture.gutterWidth ? picture.time(e.offsetX) : null;
     picture.draw();
     const thing = picture.hit(e.offsetX, e.offsetY);
     tip.hidden = !thing;
     if (!thing) return;
     const text = brief(this.film, thing);
     tip.textContent = text.length > 150 ? `${text.slice(0, 150)}…` : text; // a click tells all
-    tip.style.left = `${Math.min(e.clientX + 14, this.canvas.clientWidth - tip.offsetWidth - 8)}px`;
+    tip.style.left = `${Math.max(0, Math.min(e.clientX + 14, this.canvas.clientWidth - tip.offsetWidth - 8))}px`;
     tip.style.top = `${Math.min(e.clientY + 16, innerHeight - tip.offsetHeight - 8)}px`;
   }
 }
@@ -206,7 +208,7 @@ function beginning(times) {
   return times.findLast((at, i) => i === 0 || at - times[i - 1] > whole / 2);
 }
 
-const HELP = "Click an event for its details and causes. Drag to pan, scroll or press + and − to zoom, and press 0 for the whole run. Dashed messages are delayed; a cross marks a lost one.";
+const HELP = "Click an event for its details and causes. Drag to pan. To zoom, press + and −, or hold Ctrl and scroll.";
 
 const KEYS = {
   ArrowLeft: (page) => page.picture.pan(-120),
@@ -295,17 +297,6 @@ function duration(ns) {
   return ns >= 1e6 ? `${(ns / 1e6).toFixed(1)} ms` : `${(ns / 1e3).toFixed(0)} µs`;
 }
 
-function legend() {
-  const rows = Object.entries(LEGEND).flatMap(([name, text]) => [swatch(name), element("span", {}, text)]);
-  return element("details", { open: true }, element("summary", { className: "faint" }, "legend"), element("div", { className: "legend" }, ...rows));
-}
-
-function swatch(name) {
-  const s = element("span", { className: "swatch" });
-  s.style.background = `var(--${name})`;
-  return s;
-}
-
 // choice is something to turn on or off.
 function choice(on, content, change) {
   const box = element("input", { type: "checkbox", checked: on });
@@ -316,10 +307,4 @@ function choice(on, content, change) {
 function toggle(set, value, on) {
   if (on) set.add(value);
   else set.delete(value);
-}
-
-function element(name, fields, ...children) {
-  const e = Object.assign(document.createElement(name), fields);
-  e.append(...children);
-  return e;
 }

@@ -17,7 +17,8 @@ class Picture {
     this.pointer = null; // a time at which it is said how things stand
     this.scroll = 0; // how much of the top is out of sight
     this.made = new Map(); // lanes
-    this.widths = new Map(); // of texts
+    this.grows = false; // the canvas takes the height of the lanes
+    this.gutterWidth = 0; // of the lanes' names at the left
   }
 
   // draw draws everything anew, once the browser is ready for it.
@@ -31,15 +32,24 @@ class Picture {
   paint() {
     const { canvas } = this;
     const scale = window.devicePixelRatio || 1;
+    const g = canvas.getContext("2d");
+    const needed = this.place(this.grows ? innerHeight - canvas.offsetTop : canvas.clientHeight);
+    if (this.grows) canvas.style.height = `${Math.ceil(needed)}px`;
     const [width, height] = [canvas.clientWidth, canvas.clientHeight];
+    this.fitGutter(g, width);
     if (canvas.width !== Math.round(width * scale) || canvas.height !== Math.round(height * scale)) {
       canvas.width = Math.round(width * scale);
       canvas.height = Math.round(height * scale);
     }
-    this.place(height);
-    const g = canvas.getContext("2d");
     g.setTransform(scale, 0, 0, scale, 0, 0);
     this.render(new Frame(this, g, width, height));
+  }
+
+  // fitGutter makes room for every lane's name and, on a wide canvas, for its state at the pointer.
+  fitGutter(g, width) {
+    const ruler = new Labels(g);
+    const names = this.lanes.map((lane) => ruler.width(lane.label({ film: this.film, picture: this }, null)[0]));
+    this.gutterWidth = Math.ceil(Math.max(width < 600 ? 0 : 140, Math.max(...names) + 24));
   }
 
   // svg is the picture as it is, for a paper.
@@ -50,7 +60,8 @@ class Picture {
     return String(sketch);
   }
 
-  // place gives every lane its place from top to bottom.
+  // place gives every lane its place from top to bottom, stretching some to fill a height. It returns the
+  // height that they take.
   place(height) {
     const { film } = this;
     const hosts = film.hosts.map((_, i) => i);
@@ -58,34 +69,39 @@ class Picture {
     const clients = hosts.filter((i) => i >= film.nodes);
     const detail = this.shown().length === 1;
     const replicas = detail ? nodes.filter((i) => film.replicas.last(replicaKey(i, this.partition))) : [];
+    const partition = film.partitions[this.partition];
+    const faults = [...new Set(film.faults.all.map((fault) => fault.name))].sort();
+    // Each group has a title, in a long and a short wording.
     const groups = [
-      ["", [this.lane("faults", () => new FaultLane()), ...(detail ? [this.lane("metadata", () => new MetadataLane())] : [])]],
-      ["", clients.map((i) => this.lane(`client ${i}`, () => new ClientLane(i)))],
-      ["", nodes.map((i) => this.lane(`node ${i}`, () => new NodeLane(i)))],
-      [`log of ${film.partitions[this.partition]}`, replicas.map((i) => this.lane(`log ${i}`, () => new LogLane(i)))],
-      ["disks", nodes.map((i) => this.lane(`disk ${i}`, () => new DiskLane(i)))],
+      [["Injected faults"], faults.map((name) => this.lane(`fault ${name}`, () => new FaultLane(name)))],
+      [[`Leader and in-sync replicas (ISR) of ${partition}`, partition], detail ? [this.lane("metadata", () => new MetadataLane())] : []],
+      [["Client machines and their operations", "Clients"], clients.map((i) => this.lane(`client ${i}`, () => new ClientLane(i)))],
+      [["Nodes and their roles", "Nodes"], nodes.map((i) => this.lane(`node ${i}`, () => new NodeLane(i)))],
+      [[`Offsets in each replica of ${partition}`, "Logs"], replicas.map((i) => this.lane(`log ${i}`, () => new LogLane(i)))],
+      [["Bytes on each node's disks", "Disks"], nodes.map((i) => this.lane(`disk ${i}`, () => new DiskLane(i)))],
     ];
     this.lanes = [];
     this.titles = [];
     const all = groups.flatMap(([, lanes]) => lanes);
     for (const lane of all) lane.measure(this);
-    const spare = height - AXIS - 60 - all.reduce((sum, lane) => sum + lane.height, 0);
+    const spare = height - AXIS - 8 - 22 * groups.length - all.reduce((sum, lane) => sum + lane.height, 0);
     const elastic = all.filter((lane) => lane.stretch);
-    for (const lane of elastic) lane.stretch(Math.max(0, Math.min(130, spare / elastic.length)));
+    for (const lane of elastic) lane.stretch(Math.max(this.grows && film.verdict?.check ? 16 : 0, Math.min(130, spare / elastic.length)));
     let y = AXIS;
     for (const [title, lanes] of groups) {
       if (lanes.length === 0) continue;
-      if (title) this.titles.push([title, y + 15]);
-      y += title ? 20 : 4;
+      this.titles.push([title, y + 17]);
+      y += 22;
       for (const lane of lanes) {
         lane.y = y;
         y += lane.height;
         this.lanes.push(lane);
       }
     }
-    this.scroll = Math.max(0, Math.min(this.scroll, y + 8 - height));
+    this.scroll = this.grows ? 0 : Math.max(0, Math.min(this.scroll, y + 8 - height));
     for (const lane of this.lanes) lane.y -= this.scroll;
     for (const title of this.titles) title[1] -= this.scroll;
+    return y + 8;
   }
 
   // lane keeps a lane from one time to the next.
@@ -120,6 +136,7 @@ class Picture {
     this.marks(f);
     this.gutter(f);
     this.axis(f);
+    f.labels.draw();
   }
 
   // struck draws behind every node when a fault has it.
@@ -139,25 +156,41 @@ class Picture {
 
   axis(f) {
     f.fill(f.colours.paper, 1, 0, 0, f.right, AXIS - 4);
-    this.verdict(f);
+    const flagLeft = this.verdict(f);
+    this.phases(f, flagLeft);
     f.fill(f.colours.ink, 0.3, f.left, AXIS - 4, f.right - f.left, 1);
+    const within = { left: 0, right: f.right, top: 0, bottom: AXIS };
     for (let at = Math.ceil(f.from / f.step) * f.step; at <= f.until; at += f.step) {
-      const text = time(at, f.step);
-      const x = f.x(at) - this.measure(f.g, text) / 2;
-      if (x > f.left - 10) f.text(text, x, AXIS - 11, 200, f.colours.faint);
+      f.labels.add({ texts: [time(at, f.step)], places: [[f.x(at), AXIS - 9]], anchor: 0.5, colour: f.colours.faint, within, essential: true });
+    }
+  }
+
+  // phases draws the phases of a finished run above the times, to the left of right.
+  phases(f, right) {
+    const { run, end } = this.film;
+    if (!run?.loadStart) return;
+    const phases = [
+      [0, run.loadStart, ["set-up"]],
+      [run.loadStart, run.loadEnd, ["clients and faults", "load"]],
+      [run.loadEnd, end, ["recovery and final checks", "checks"]],
+    ];
+    for (const [from, until, texts] of phases) {
+      const within = { left: Math.max(f.x(from), f.left), right: Math.min(f.x(until), right) - 2, top: 0, bottom: AXIS };
+      if (within.right <= within.left) continue;
+      f.fill(f.colours.line, 1, within.left, 4, within.right - within.left, 17);
+      f.labels.add({ texts, places: [[within.left + 5, 16]], colour: f.colours.ink, within });
     }
   }
 
   gutter(f) {
     f.fill(f.colours.paper, 1, 0, 0, f.left - 1, f.height);
+    for (const [title, y] of this.titles) f.text(title, 14, y, f.right, f.colours.faint, { essential: true, background: f.colours.paper });
     for (const lane of this.lanes) {
-      const middle = lane.y + (lane.line ?? lane.height / 2) + 4;
+      const middle = lane.y + lane.height / 2 + 4;
       const [name, state] = lane.label(f, this.pointer);
-      f.text(name, 14, middle, f.left - 24, f.colours.ink);
-      const width = this.measure(f.g, state);
-      if (state) f.text(state, f.left - width - 10, middle, width + 1, f.colours.faint);
+      f.text(name, 14, middle, f.left - 16, f.colours.ink, { essential: true });
+      f.text(state, 14, middle, f.left - 16, f.colours.faint, { places: [[f.left - 8, middle]], anchor: 1 });
     }
-    for (const [title, y] of this.titles) f.text(title, 14, y, 400, f.colours.faint);
   }
 
   // messages draws lines from the host that sent to the one that was to get it.
@@ -168,7 +201,7 @@ class Picture {
     const styles = new Map();
     this.film.messages.visible(f.from, f.until, (m) => {
       if (!this.shows(m)) return;
-      const colour = m.fate === "lost" ? "bad" : family(this.film, m);
+      const colour = family(this.film, m);
       const strength = f.strength(m);
       const style = PLACES[colour] * 4 + (m.fate === "late" ? 2 : 0) + (strength < 1 ? 0 : 1);
       const x1 = f.x(m.at);
@@ -197,7 +230,7 @@ class Picture {
     const { g } = f;
     const { colour, strength, m } = lines[0];
     g.strokeStyle = g.fillStyle = f.colours[colour];
-    g.globalAlpha = strength < 1 ? strength : Math.max(0.15, Math.min(0.9, 120 / lines.length));
+    g.globalAlpha = strength < 1 ? Math.max(0.04, Math.min(strength, 30 / this.lines.length)) : this.past ? 0.9 : Math.max(0.1, Math.min(0.9, 60 / this.lines.length));
     g.lineWidth = this.past && strength === 1 ? 1.4 : 1;
     g.setLineDash(m.fate === "late" ? [5, 3] : []);
     for (const l of lines) {
@@ -242,21 +275,15 @@ class Picture {
 
   // names writes beside lines what they are, if they are few, where there is room.
   names(f) {
-    const lines = this.lines.filter((l) => l.strength === 1 && (this.past || Math.abs(l.x2 - l.x1) > 4));
+    const lines = this.lines.filter((l) => l.strength === 1);
     if (lines.length > 120) return;
-    const taken = this.lanes.filter((l) => l.thick).map((l) => ({ x: 0, width: f.right, y: l.top + l.thick / 2 + 4, height: l.thick }));
+    const avoid = this.lanes.filter((l) => l.thick).map((l) => ({ left: 0, right: f.right, top: l.top, bottom: l.top + l.thick }));
+    const within = { left: f.left, right: Math.min(f.right, f.x(Infinity)), top: AXIS, bottom: f.height };
     for (const l of lines) {
       const text = this.name(l.m);
-      const width = this.measure(f.g, text);
-      for (const [part, beside] of [0.5, 0.3, 0.7].flatMap((part) => [[part, 5], [part, -5 - width]])) {
-        const place = { x: l.x1 + (l.x2 - l.x1) * part + beside, y: l.y1 + (l.y2 - l.y1) * part + 4, width, height: 12 };
-        const free = taken.every((t) => place.x > t.x + t.width + 6 || t.x > place.x + width + 6 || Math.abs(place.y - t.y) > (t.height + 12) / 2);
-        if (!free || place.x < f.left || place.x + width > Math.min(f.right, f.x(Infinity))) continue;
-        taken.push(place);
-        f.fill(f.colours.paper, 0.75, place.x - 1, place.y - 10, width + 2, 13);
-        f.text(text, place.x, place.y, width + 1, f.colours[l.colour]);
-        break;
-      }
+      const width = f.labels.width(text);
+      const places = [0.5, 0.3, 0.7].flatMap((part) => [5, -5 - width].map((beside) => [l.x1 + (l.x2 - l.x1) * part + beside, l.y1 + (l.y2 - l.y1) * part + 4]));
+      f.labels.add({ texts: [text], places, colour: f.colours[l.colour], background: f.colours.paper, within, avoid });
     }
   }
 
@@ -280,20 +307,22 @@ class Picture {
     g.stroke();
   }
 
-  // verdict draws a flag with what went wrong, and a mark where.
+  // verdict draws a flag with what went wrong, and a mark where. It returns the left edge of the flag, or
+  // the right edge of the frame if there is none.
   verdict(f) {
     const v = this.film.verdict;
-    if (!v?.check || v.at < f.from || v.at > f.until) return;
+    if (!v?.check || v.at < f.from || v.at > f.until) return f.right;
     const x = f.x(v.at);
-    const label = `Violated: ${v.check}`;
-    const width = this.measure(f.g, label) + 14;
-    const left = Math.max(f.left, Math.min(x - 1, f.right - width));
-    f.fill(f.colours.bad, 1, x - 1, 4, 2, f.height);
+    const label = [`Violated: ${v.check}`].find((text) => f.labels.width(text) + 14 < f.right) ?? "Violation";
+    const width = f.labels.width(label) + 14;
+    const left = Math.max(0, Math.min(x - 1, f.right - width));
+    f.fill(f.colours.bad, 1, x - 1, AXIS - 4, 2, f.height);
     f.fill(f.colours.bad, 1, left, 4, width, 17);
-    f.text(label, left + 7, 16, width, f.colours.paper);
+    f.labels.add({ texts: [label], places: [[left + 7, 16]], colour: f.colours.paper, within: { left, right: f.right, top: 0, bottom: AXIS }, essential: true });
     for (const lane of this.lanes) {
       if (lane.thick && v.hosts?.includes(lane.host)) f.fill(f.colours.bad, 1, x - 6, lane.y + lane.line - 6, 12, 12);
     }
+    return left;
   }
 
   // name is what a message is, and what it says of the partition if that is short.
@@ -301,7 +330,7 @@ class Picture {
     if (m.kind === "QuorumMessages") return m.text.split(" ")[0];
     const says = (m.text ?? "").split(", ").find((part) => part.startsWith(this.film.partitions[this.partition]));
     const rest = says?.slice(this.film.partitions[this.partition].length) ?? "";
-    if (m.answers) return rest.length > 1 && rest.length < 40 ? rest.trim() : `${m.kind} answer`;
+    if (m.answers) return rest.length > 1 && rest.length < 40 ? rest.trim() : `${m.kind} response`;
     return rest.length < 24 ? m.kind + rest : m.kind;
   }
 
@@ -310,16 +339,6 @@ class Picture {
     const c = this.chosen;
     if (c?.at !== undefined && c.type !== "verdict") f.fill(f.colours.ink, 0.6, f.x(c.at), AXIS, 1, f.height);
     if (this.pointer !== null) f.fill(f.colours.ink, 0.25, f.x(this.pointer), AXIS, 1, f.height);
-  }
-
-  measure(g, text) {
-    let width = this.widths.get(text);
-    if (width === undefined) {
-      if (this.widths.size > 20000) this.widths.clear();
-      width = g.measureText(text).width;
-      this.widths.set(text, width);
-    }
-    return width;
   }
 
   // offsets are those at the bottom and the top of the partition's logs.
@@ -389,7 +408,7 @@ class Picture {
 
   // pan moves along by pixels.
   pan(dx) {
-    const by = (dx * (this.until - this.from)) / (this.canvas.clientWidth - GUTTER);
+    const by = (dx * (this.until - this.from)) / (this.canvas.clientWidth - this.gutterWidth);
     this.go(this.from + by, this.until + by);
   }
 

@@ -33,6 +33,10 @@ var lost = film.Film{
 		Verdict: "violation", At: 9e6, Check: "committed records are not truncated",
 		Text: "log-0 on node 2: cut at 0", Partition: 1, Hosts: []int{1}, Cause: -1,
 	},
+	Run: film.Run{
+		Voters: 1, Replication: 2, MinISR: 1, Clients: []string{"producer-0", "producer-1", "tail"},
+		LoadStart: 3e6, LoadEnd: 9e6, Command: "pawlsim run --seed 9 --nodes 2",
+	},
 }
 
 func TestThePageHoldsTheRunAndNeedsNothingElse(t *testing.T) {
@@ -71,6 +75,17 @@ func TestTheTextTellsWhatWentWrongAndWhatLedToIt(t *testing.T) {
 	const want = `seed 9: violation after 0.009000 s
   check: committed records are not truncated
   found: log-0 on node 2: cut at 0
+
+Summary
+  At 0.01 s: log-0 on node 2: cut at 0.
+  Clients ran for 0.01 s of simulated time under 1 injected fault.
+  Of 1 recorded operation, 1 succeeded, 0 failed and 0 had an unknown outcome.
+
+Configuration
+  Cluster    2 nodes, 1 voter, replication factor 2, min.insync.replicas 1
+  Clients    producer (2), tail (1)
+  Faults     kill (1)
+  Reproduce  pawlsim run --seed 9 --nodes 2
 
 Active faults
     0.007500  fault kill 0: n1

@@ -1,0 +1,56 @@
+//go:build monitoring
+
+package report_test
+
+import (
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/cli"
+	"github.com/pawlbroker/pawl/sim/extension"
+)
+
+// stableLeader fails when the main topic's first partition changes its leader under load.
+var stableLeader = extension.Checker{Name: "stable-leader", OptIn: true, New: func(run *extension.Run) extension.CheckerFuncs {
+	return extension.CheckerFuncs{MetadataChanged: func() {
+		if !run.UnderLoad() {
+			return
+		}
+		if p := run.Metadata("log").Topics[0].Partitions[0]; p.LeaderEpoch > 0 {
+			run.Failf("the leader of %v changed: its epoch is %d", history.Partition{Topic: "log"}, p.LeaderEpoch)
+		}
+	}}
+}}
+
+// With -artifacts the screenshots are kept. docs/images/report.png is readme-1280.png.
+func TestReportsInABrowser(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name string, args ...string) {
+		var out bytes.Buffer
+		if status := cli.Main(append([]string{"report", "--out", filepath.Join(dir, name)}, args...), &out, &out); status != 0 {
+			t.Fatalf("%s: exit status %d: %s", name, status, &out)
+		}
+	}
+	write("readme.html", "--seed", "7", "--nodes", "3")
+	write("seven.html", "--seed", "2", "--nodes", "7", "--duration", "3s")
+	if err := extension.Register(stableLeader); err != nil {
+		t.Fatal(err)
+	}
+	write("failing.html", "--seed", "7", "--nodes", "3", "--faults", "restart", "--set", "every_ms.restart=300 check.stable-leader=1")
+
+	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
+	defer server.Close()
+	cmd := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", "test/report.mjs")
+	cmd.Env = append(os.Environ(), "CONSOLE_URL="+server.URL+"/", "SCREENSHOTS="+t.ArtifactDir())
+	cmd.Stdout = t.Output()
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Run(); err != nil {
+		t.Errorf("report.mjs: %v (it needs Node.js, Chromium and `make console-check`)", err)
+	}
+}

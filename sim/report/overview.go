@@ -1,0 +1,133 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/film"
+)
+
+// overview is the opening of a report: what was run, and what happened. overview.js reads its JSON form.
+type overview struct {
+	Failed   bool     `json:"failed"`
+	Headline string   `json:"headline"`
+	Summary  []string `json:"summary"` // sentences
+	Facts    []fact   `json:"facts"`
+	Settings string   `json:"settings"`
+}
+
+// fact is one row of a run's configuration.
+type fact struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+}
+
+// healPeriod is the entry of Film.Faults that is a pause in the faults.
+const healPeriod = "respite"
+
+func newOverview(f *film.Film) overview {
+	var faults []string
+	for _, fault := range f.Faults {
+		if fault.Name != healPeriod {
+			faults = append(faults, fault.Name)
+		}
+	}
+	v, run := &f.Verdict, &f.Run
+	o := overview{Failed: v.Check != "", Settings: run.Settings}
+	switch {
+	case !o.Failed:
+		o.Headline = fmt.Sprintf("Seed %d passed", f.Seed)
+		o.Summary = []string{"No check found a violation."}
+	case v.Verdict == "stuck":
+		o.Headline = fmt.Sprintf("Seed %d failed: something did not complete in time", f.Seed)
+		o.Summary = []string{fmt.Sprintf("At %s: %s.", roundedSeconds(v.At), v.Text)}
+	default:
+		o.Headline = fmt.Sprintf("Seed %d failed the check “%s”", f.Seed, v.Check)
+		o.Summary = []string{fmt.Sprintf("At %s: %s.", roundedSeconds(v.At), v.Text)}
+	}
+	o.Summary = slices.Concat(o.Summary, describePhases(f, len(faults)), describeOperations(f))
+	if run.LivenessWaived {
+		o.Summary = append(o.Summary, "Faults may have destroyed every copy of some data, so some checks of progress were skipped.")
+	}
+	o.Facts = []fact{
+		{"Cluster", fmt.Sprintf("%s, %s, replication factor %d, min.insync.replicas %d",
+			plural(f.Nodes, "node"), plural(run.Voters, "voter"), run.Replication, run.MinISR)},
+		{"Clients", tally(clientRoles(run.Clients))},
+		{"Faults", tally(faults)},
+	}
+	if run.Command != "" {
+		o.Facts = append(o.Facts, fact{"Reproduce", run.Command})
+	}
+	return o
+}
+
+func describePhases(f *film.Film, faults int) []string {
+	run := &f.Run
+	if run.LoadStart == 0 {
+		return []string{"The run ended before the load began."}
+	}
+	injected := "without faults"
+	if faults > 0 {
+		injected = "under " + plural(faults, "injected fault")
+	}
+	sentences := []string{fmt.Sprintf("Clients ran for %s of simulated time %s.", roundedSeconds(run.LoadEnd-run.LoadStart), injected)}
+	if run.LoadEnd < f.Verdict.At {
+		sentences = append(sentences, fmt.Sprintf("Recovery and final checks, some of which stop nodes on purpose, took another %s.", roundedSeconds(f.Verdict.At-run.LoadEnd)))
+	}
+	return sentences
+}
+
+func describeOperations(f *film.Film) []string {
+	if len(f.Operations) == 0 {
+		return nil
+	}
+	outcomes := map[string]int{}
+	for _, op := range f.Operations {
+		outcomes[op.Outcome]++
+	}
+	total, succeeded, failed := len(f.Operations), outcomes["ok"], outcomes["failed"]
+	sentences := []string{fmt.Sprintf("Of %s, %d succeeded, %d failed and %d had an unknown outcome.",
+		plural(total, "recorded operation"), succeeded, failed, total-succeeded-failed)}
+	if succeeded < total {
+		sentences = append(sentences, "A failed or unknown operation is not itself a violation.")
+	}
+	return sentences
+}
+
+// clientRoles removes the numbers from the names of clients, such as "producer-1".
+func clientRoles(clients []string) (roles []string) {
+	for _, name := range clients {
+		roles = append(roles, strings.TrimRight(strings.TrimRight(name, "0123456789"), "-."))
+	}
+	return roles
+}
+
+// tally lists each distinct name with its count.
+func tally(names []string) string {
+	counts := map[string]int{}
+	for _, name := range names {
+		counts[name]++
+	}
+	var parts []string
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		parts = append(parts, fmt.Sprintf("%s (%d)", name, counts[name]))
+	}
+	return cmp.Or(strings.Join(parts, ", "), "none")
+}
+
+func plural(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// roundedSeconds formats a time in seconds with two decimals.
+func roundedSeconds(at clock.Instant) string {
+	hundredths := time.Duration(at).Round(10*time.Millisecond).Milliseconds() / 10
+	return fmt.Sprintf("%d.%02d s", hundredths/100, hundredths%100)
+}
