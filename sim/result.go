@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -56,7 +57,12 @@ type Result struct {
 	// LivenessWaived says that some liveness checks were skipped, because faults may have
 	// destroyed more than the cluster can repair.
 	LivenessWaived bool
+	// Measurements is set by a run that starts from swarm.Baseline, if its verdict is OK.
+	Measurements *Measurements
 }
+
+// Measurements describes what the clients of a measured run have experienced.
+type Measurements = measure.Measurements
 
 // Cut describes a power cut and the recovery from it.
 type Cut struct {

@@ -11,6 +11,7 @@
 //	checker/... the checkers, one package per subject
 //	workload    the clients and topics of a run
 //	scenario    the phases of a run, and scripted liveness checks
+//	measure     the fixed load and fault schedule of a measured run, in place of the last two
 package sim
 
 import (
@@ -25,6 +26,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/coverage"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
 	"github.com/pawlbroker/pawl/sim/internal/scenario"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/plan"
@@ -92,7 +94,12 @@ func (w *World) run(opts Options) (Result, error) {
 	defer assert.CountReached(nil)
 	defer w.load.Close()
 
-	scenario.Run(&w.plan, w.load, w.faults, opts.Visit)
+	var measurements *Measurements
+	if c.Config.Measured() {
+		measurements = measure.Run(&w.plan, c, w.faults, opts.Visit)
+	} else {
+		scenario.Run(&w.plan, w.load, w.faults, opts.Visit)
+	}
 	if w.load.Started() && !c.Ended() {
 		c.Check.Finish()
 		operations := w.load.History()
@@ -102,6 +109,7 @@ func (w *World) run(opts Options) (Result, error) {
 		w.load.FinishExternal(operations)
 	}
 	r := w.result()
+	r.Measurements = measurements
 	if c.Recorder != nil {
 		v := cmp.Or(r.Violation, &replication.Violation{})
 		c.Recorder.End(r.Verdict, v.Check, v.Text, v.About...)

@@ -7,11 +7,8 @@ import (
 	"io"
 	"runtime/debug"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 var (
@@ -42,6 +39,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.AddCommand(
 		runCommand(), sweepCommand(), searchCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
 		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
+		compareCommand(),
 	)
 
 	nameProgram(root)
@@ -72,75 +70,5 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("%w: %s takes no arguments, got %q", errUsage, cmd.Name(), args[0])
 	}
-	return nil
-}
-
-// runOptions holds the flags that configure a run.
-type runOptions struct {
-	nodes    int
-	workload string
-	duration time.Duration
-	faults   string
-	set      string
-}
-
-func (o *runOptions) addFlags(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.IntVar(&o.nodes, "nodes", 1, "number of nodes, up to 7; 0 lets the seed choose")
-	f.StringVar(&o.workload, "workload", "all", "client workload: all or appendlog")
-	f.DurationVar(&o.duration, "duration", 0, "simulated time with load and faults; 0 is 2s, or 10s with more than one node")
-	f.StringVar(&o.faults, "faults", "all", "faults to allow: all, none, or comma-separated names")
-	f.Var((*settingsFlag)(&o.set), "set", "space-separated name=value pairs that override the seed's settings; may be repeated")
-}
-
-// config validates the options and returns the configuration of a seed under them. swarm.Draw
-// derives the run's settings and a subset of the allowed faults from the seed, and --set then
-// overrides them.
-func (o *runOptions) config(seed uint64) (swarm.Config, error) {
-	switch {
-	case o.nodes < 0 || o.nodes > swarm.MaxNodes:
-		return swarm.Config{}, fmt.Errorf("%w: --nodes %d: want 0 to %d", errUsage, o.nodes, swarm.MaxNodes)
-	case o.workload != "all" && o.workload != "appendlog":
-		return swarm.Config{}, fmt.Errorf("%w: --workload %q: want all or appendlog", errUsage, o.workload)
-	case o.duration != 0 && o.duration < time.Millisecond:
-		return swarm.Config{}, fmt.Errorf("%w: --duration %v: want at least 1ms", errUsage, o.duration)
-	}
-	faults, err := swarm.ParseFaults(o.faults)
-	if err != nil {
-		return swarm.Config{}, fmt.Errorf("%w: --faults: %w", errUsage, err)
-	}
-	c := swarm.Draw(seed, o.nodes, o.duration, faults)
-	if err := c.Set(o.set); err != nil {
-		return swarm.Config{}, fmt.Errorf("%w: --set: %w", errUsage, err)
-	}
-	return c, nil
-}
-
-// args formats the options as flags, for a command line that repeats the run.
-func (o *runOptions) args() string {
-	s := ""
-	if o.nodes != 1 {
-		s += fmt.Sprintf(" --nodes %d", o.nodes)
-	}
-	if o.duration != 0 {
-		s += " --duration " + o.duration.String()
-	}
-	if o.faults != "all" {
-		s += " --faults " + o.faults
-	}
-	if o.set != "" {
-		s += fmt.Sprintf(" --set %q", o.set)
-	}
-	return s
-}
-
-// settingsFlag collects the values of a flag that may be repeated.
-type settingsFlag string
-
-func (s *settingsFlag) String() string { return string(*s) }
-func (s *settingsFlag) Type() string   { return "string" }
-
-func (s *settingsFlag) Set(value string) error {
-	*s = settingsFlag(strings.TrimSpace(string(*s) + " " + value))
 	return nil
 }

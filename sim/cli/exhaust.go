@@ -38,7 +38,7 @@ type exhaustFlags struct {
 // addFlags registers the flags that the parent and its workers share.
 func (e *exhaustFlags) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	e.runOptions.addFlags(cmd)
+	e.runOptions.addCommonFlags(cmd)
 	f.Uint64Var(&e.seed, "seed", 1, "random seed")
 	f.IntVar(&e.operations, "operations", 200, "maximum number of client operations")
 	f.Uint64Var(&e.states, "states", 4, "number of disk states to try after each power cut")
@@ -138,13 +138,11 @@ func (e *exhaustFlags) run(stdout, stderr io.Writer) error {
 
 // workerArgs returns the command line of the worker for one of the parts.
 func (e *exhaustFlags) workerArgs(part, parts int) []string {
-	return []string{
+	return append([]string{
 		"try", "--seed", fmt.Sprint(e.seed), "--part", strconv.Itoa(part), "--parts", strconv.Itoa(parts),
 		"--operations", strconv.Itoa(e.operations), "--states", fmt.Sprint(e.states), "--pairs", strconv.Itoa(e.pairs),
 		"--every", fmt.Sprint(e.callStride), "--twice=" + strconv.FormatBool(e.secondPowerCut),
-		"--nodes", strconv.Itoa(e.nodes), "--workload", e.workload,
-		"--duration", e.duration.String(), "--faults", e.faults, "--set", e.set,
-	}
+	}, e.flags()...)
 }
 
 // print prints the summary, and writes the plan of a failing run to the --out file.

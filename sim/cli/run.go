@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -38,6 +39,11 @@ type runReport struct {
 	Reached     map[string]int64 `json:"reached"`         // counts of coverage points
 	Repro       string           `json:"repro"`           // the command that repeats the run
 	Waived      bool             `json:"liveness_waived"` // some liveness checks were skipped
+
+	Adjusted      []string          `json:"adjusted,omitempty"`              // drawn settings that gave way to the flags, and why
+	LeftOut       []string          `json:"faults_left_out,omitempty"`       // named in --faults, and not enabled by the seed
+	WithoutEffect []string          `json:"faults_without_effect,omitempty"` // named and enabled, and never took effect
+	Measurements  *sim.Measurements `json:"measurements,omitempty"`          // of a run with --baseline
 }
 
 type violation struct {
@@ -59,6 +65,9 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("%s run --seed %d%s", program(), r.Plan.Seed, o.args()),
 	}
+	out.Measurements = r.Measurements
+	_, out.Adjusted, _ = o.options().Config(r.Plan.Seed) // the options were valid for the run
+	out.LeftOut, out.WithoutEffect = missingFaults(r, o.options().NamedFaults())
 	if v := r.Violation; v != nil {
 		out.Violation = &violation{v.Check, v.Text, time.Duration(r.At).String()}
 	}
@@ -73,6 +82,13 @@ func (r *runReport) print(w io.Writer) {
 	}
 	fmt.Fprintf(w, "\n  hash %s, %d ms simulated, %d events, operations: %d ok, %d failed, %d unknown\n  reproduce: %s\n",
 		r.TraceHash, r.SimulatedMS, r.Events, r.Ops.OK, r.Ops.Failed, r.Ops.Unknown, r.Repro)
+	for _, adjustment := range r.Adjusted {
+		fmt.Fprintln(w, "  adjusted", adjustment)
+	}
+	r.printMissingFaults(w)
+	if r.Measurements != nil {
+		fmt.Fprintln(w, "  measured:", comparison.Describe(r.Measurements))
+	}
 }
 
 func runCommand() *cobra.Command {

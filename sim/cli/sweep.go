@@ -195,8 +195,8 @@ func (s *sweepFlags) startWorker(index uint64, n int, r seedRange, stderr io.Wri
 }
 
 func (s *sweepFlags) workerArgs(first uint64, step int) []string {
-	args := []string{"work", "--seeds", s.seeds, "--first", strconv.FormatUint(first, 10), "--step", strconv.Itoa(step), "--cpu-limit", s.cpuLimit.String(),
-		"--nodes", strconv.Itoa(s.nodes), "--workload", s.workload, "--duration", s.duration.String(), "--faults", s.faults, "--set", s.set}
+	args := []string{"work", "--seeds", s.seeds, "--first", strconv.FormatUint(first, 10), "--step", strconv.Itoa(step), "--cpu-limit", s.cpuLimit.String()}
+	args = append(args, s.flags()...)
 	if s.once {
 		args = append(args, "--once")
 	}
@@ -326,7 +326,8 @@ type sweepSummary struct {
 	FailedSeeds   []uint64         `json:"red_seeds"`
 	Waived        int              `json:"liveness_waived"`         // runs
 	WaivedPercent int              `json:"liveness_waived_percent"` // of Seeds, rounded up
-	Missing       []string         `json:"missing,omitempty"`       // what --require-marks has not seen
+	faultGaps
+	Missing []string `json:"missing,omitempty"` // what --require-marks has not seen
 }
 
 func (s *sweepSummary) add(r *runReport) {
@@ -339,6 +340,7 @@ func (s *sweepSummary) add(r *runReport) {
 		s.Waived++
 	}
 	s.WaivedPercent = (100*s.Waived + s.Seeds - 1) / s.Seeds
+	s.faultGaps.add(r)
 	s.SimulatedMS += r.SimulatedMS
 	s.CPUMS += r.CPUMS
 	s.Events += r.Events
@@ -415,6 +417,9 @@ func (s *sweepSummary) print(w io.Writer) {
 	fmt.Fprintf(w, "liveness waived in %d of %d runs (%d%%)\n", s.Waived, s.Seeds, s.WaivedPercent)
 	printCounts(w, "fault effects and events", s.Faults)
 	printCounts(w, "coverage points", s.Reached)
+	for _, line := range s.faultGaps.describe(s.Seeds) {
+		fmt.Fprintln(w, line)
+	}
 	for _, what := range s.Missing {
 		fmt.Fprintln(w, "missing:", what)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -98,8 +99,14 @@ func (e *exhaustFlags) faultKinds() ([]swarm.Fault, error) {
 // are small, so that the run creates several of each kind. In a cluster, min_isr puts each acknowledged
 // record on two disks.
 func (e *exhaustFlags) loadSettings() string {
-	const load = "producers=80 idempotent=80 readers=25 deleters=2 admins=2 committers=5 members=0 passers=0 sessions=2 partitions=2 acks=-1 " +
+	load := "sessions=2 partitions=2 acks=-1 " +
 		"think_us=1000 net_us=5000 disk_us=20000 split_percent=0 restart_percent=0 journal_file_bytes=8192 checkpoint_bytes=8192 "
+	if e.workload == "all" || slices.Contains(strings.Split(e.workload, ","), "appendlog") {
+		load += "producers=80 idempotent=80 readers=25 deleters=2 "
+	}
+	if e.workload == "all" {
+		load += "admins=2 committers=5 members=0 passers=0 "
+	}
 	if e.nodes == 0 {
 		return load
 	}
@@ -113,6 +120,8 @@ const tailDuration = 30 * time.Millisecond
 func (e *exhaustFlags) runWithoutFaults() (sim.Result, error) {
 	o := e.runOptions
 	o.faults = "none"
+	// The command's own load applies on top of whatever the seed has drawn.
+	o.verbatim = o.verbatim || o.set == "" && o.workload == "all"
 	o.set = e.loadSettings() + o.set
 	cfg, err := o.config(e.seed)
 	if err != nil {

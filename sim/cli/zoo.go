@@ -267,7 +267,7 @@ func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int)
 
 // mutantCommand returns a simulator command with the mutant's run settings.
 func mutantCommand(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
-	return exec.Command(binary, append(args, "--json", "--nodes", m.Nodes, "--duration", m.Duration, "--faults", m.Faults, "--set", m.Set)...)
+	return exec.Command(binary, append(args, "--json", "--nodes", m.Nodes, "--duration", m.Duration, "--faults", m.Faults, "--set", m.Set, "--verbatim")...)
 }
 
 // mutantSweepCommand returns the command that runs a range of seeds.

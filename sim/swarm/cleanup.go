@@ -69,6 +69,9 @@ func (c *Cleanup) fields() []field {
 	}
 }
 
+// lowSpaceReserveBytes is a disk reserve that the writes in flight never reach.
+const lowSpaceReserveBytes = 64 << 20
+
 // drawCleanup draws Cleanup, and removes the workloads that conflict with it.
 func (c *Config) drawCleanup(seed uint64) {
 	rng := kernel.Stream(seed, "swarm cleanup")
@@ -96,7 +99,7 @@ func (c *Config) drawCleanup(seed uint64) {
 	}
 	if c.Cleanup.ReserveBytes > 0 && pick(rng, 0, 1) == 1 {
 		c.Cleanup.LowSpace = 1
-		c.Cleanup.ReserveBytes = 64 << 20 // the writes in flight never reach such a reserve
+		c.Cleanup.ReserveBytes = lowSpaceReserveBytes
 	}
 	// Writes to the keyed topics would sync the topic with pawl.flush=os as a side effect.
 	if c.Lax == laxOSFlush {

@@ -105,14 +105,24 @@ func (c *Config) drawSearch(seed uint64) {
 	// state not to expire, because its client retries batches.
 	if rng.IntN(4) == 0 && c.Cleanup.ProducerExpiryMillis == 0 {
 		c.Search.Condition = 1 + rng.Int64N(maxCondition)
-		c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}
-		c.SessionMillis = Plain().SessionMillis
-		c.LagMillis = max(c.LagMillis, 5000)
+		c.useDefaultTimeouts()
 	}
+	c.PatienceMillis = max(c.PatienceMillis, c.minPatienceMillis())
+}
+
+// useDefaultTimeouts sets the timeouts on which the bounds of a latency check are based.
+func (c *Config) useDefaultTimeouts() {
+	c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}
+	c.SessionMillis = Plain().SessionMillis
+	c.LagMillis = max(c.LagMillis, 5000)
+}
+
+func (c *Config) minPatienceMillis() int64 {
 	// A run with Upgrade starts at the base feature level, where a read without a valid lease waits for the
 	// next heartbeat. With a short or no lease, the clients' request timeout (PatienceMillis) must allow
 	// for that.
 	if c.Cleanup.Upgrade != 0 && c.Timing.LeaseMillis != 0 {
-		c.PatienceMillis = max(c.PatienceMillis, 2*max(c.Timing.HeartbeatMillis, 100))
+		return 2 * max(c.Timing.HeartbeatMillis, 100)
 	}
+	return 0
 }

@@ -17,8 +17,7 @@ func (c *Config) drawStages(seed uint64, defaultDuration bool) {
 		return
 	}
 	c.Search.StageMillis = pick(rng, 2000, 3000, 4000)
-	c.LagMillis = min(c.LagMillis, 1500)
-	c.SessionMillis = min(c.SessionMillis, 1000)
+	c.useStageTimeouts()
 	for f := range Faults() {
 		c.SetIntervalMillis(f, c.IntervalMillis(f)*stagedSlowdown)
 	}
@@ -26,4 +25,9 @@ func (c *Config) drawStages(seed uint64, defaultDuration bool) {
 		c.DurationMillis = stagedDurationMillis
 		c.ThinkMicros = max(c.ThinkMicros, 120_000) // keeps the cost near that of a short run
 	}
+}
+
+func (c *Config) useStageTimeouts() {
+	c.LagMillis = min(c.LagMillis, 1500)
+	c.SessionMillis = min(c.SessionMillis, 1000)
 }

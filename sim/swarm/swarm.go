@@ -149,6 +149,10 @@ type Config struct {
 	Transactions Transactions
 	// Clients configures what applies to the clients of all workloads.
 	Clients Clients
+	// Monitor enables (1) or disables (-1) the client that calls the describe APIs. With 0 the seed decides.
+	Monitor int64
+	// Load configures a measured run.
+	Load Load
 
 	// Faults holds the mean interval of each enumerated fault in milliseconds; 0 is never.
 	// IntervalMillis and SetIntervalMillis also cover the faults registered by name.
@@ -162,8 +166,12 @@ type Config struct {
 // MaxNodes is the maximum cluster size.
 const MaxNodes = 7
 
-// laxOSFlush is the value of Config.Lax that adds a topic with pawl.flush=os.
-const laxOSFlush = 3
+// The values of Config.Lax.
+const (
+	laxUnclean    = 1
+	laxByOperator = 2
+	laxOSFlush    = 3
+)
 
 // ErrConfig means that a configuration is malformed or invalid.
 var ErrConfig = errors.New("run configuration")
@@ -238,7 +246,9 @@ func (c *Config) fields() []field {
 		{"disk_us", &c.DiskMicros, 1, 1 << 40},
 		{"split_percent", &c.SplitPercent, 0, 100},
 		{"restart_percent", &c.RestartPercent, 0, 100},
+		{"monitor", &c.Monitor, -1, 1},
 	}
+	out = append(out, c.Load.fields()...)
 	out = append(out, c.Cleanup.fields()...)
 	out = append(out, c.Scaling.fields()...)
 	out = append(out, c.Disks.fields()...)
@@ -274,20 +284,37 @@ func (c Config) String() string {
 
 // Set applies name=value words to c and validates the result.
 func (c *Config) Set(text string) error {
-	fields := c.fields()
 	for _, word := range strings.Fields(text) {
-		name, value, _ := strings.Cut(word, "=")
-		i := slices.IndexFunc(fields, func(f field) bool { return f.name == name })
-		if i < 0 {
-			return fmt.Errorf("%w: unknown setting %q", ErrConfig, name)
+		name, _, _ := strings.Cut(word, "=")
+		if err := c.setWord(word, name); err != nil {
+			return err
 		}
-		v, err := strconv.ParseInt(value, 10, 64)
-		if err != nil {
-			return fmt.Errorf("%w: %s: %q is not a number", ErrConfig, name, value)
-		}
-		*fields[i].value = v
 	}
 	return c.Validate()
+}
+
+// setWord applies one name=value word. Errors call the setting by the name that the user has given it.
+func (c *Config) setWord(word, givenName string) error {
+	name, value, _ := strings.Cut(word, "=")
+	fields := c.fields()
+	i := slices.IndexFunc(fields, func(f field) bool { return f.name == name })
+	if i < 0 {
+		return fmt.Errorf("%w: unknown setting %q", ErrConfig, name)
+	}
+	f := fields[i]
+	v, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || v < f.min || v > f.max {
+		return fmt.Errorf("%w: %s=%s, want a number from %d to %d", ErrConfig, givenName, value, f.min, f.max)
+	}
+	*f.value = v
+	return nil
+}
+
+func settingNames() (names []string) {
+	for _, f := range (&Config{}).fields() {
+		names = append(names, f.name)
+	}
+	return names
 }
 
 // Parse is the inverse of String.
@@ -344,6 +371,11 @@ func pick(rng *rand.Rand, choices ...int64) int64 { return choices[rng.IntN(len(
 // Each kernel.Stream is an independent random generator, named for its purpose. A setting with a stream of
 // its own can be added without changing what a seed draws for the others.
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
+	return draw(seed, nodes, duration, faults, drawInterval)
+}
+
+// draw is Draw with the function that decides each fault's interval.
+func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interval func(seed uint64, f Fault) int64) Config {
 	c := Base()
 	c.DurationMillis = duration.Milliseconds()
 	c.extensions = defaultExtensions()
@@ -398,7 +430,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	}
 	for _, f := range faults {
 		if c.Nodes > 1 || !f.spec().NeedsPeers {
-			c.SetIntervalMillis(f, drawInterval(seed, f))
+			c.SetIntervalMillis(f, interval(seed, f))
 		}
 	}
 	if c.Nodes > 1 {

@@ -43,6 +43,7 @@ type ioQueue struct {
 	commits      []*inFlightCommit // in flight, oldest first
 	completions  []completion      // in the order of delivery
 	lastDelivery clock.Instant     // when the newest completion is due
+	syncTime     time.Duration     // what the syncs since the newest completion add to the next; see swarm.Load
 }
 
 // completion holds results that await delivery to the node.
@@ -236,7 +237,11 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	disk := m.DiskAt(dir)
 	drive := &m.drives[dir]
 	failedSyncsBefore, failedWriteBacksBefore := failedSyncs(disk), disk.FailedWriteBacks()
+	syncsBefore := disk.Stats().Syncs
 	m.runCatchingPanics(f)
+	if lane != job.Reads {
+		d.queue(queueID(dir, lane)).syncTime += time.Duration((disk.Stats().Syncs-syncsBefore)*c.Config.Load.SyncMicros) * time.Microsecond
+	}
 	// After the first failed sync, the node must stop using the disk soon, which Machine.afterStep checks.
 	// The checker is told that unsynced writes may be lost.
 	if drive.syncFailedAt == 0 && failedSyncs(disk) > failedSyncsBefore {
@@ -269,7 +274,8 @@ func failedSyncs(disk *simdisk.Disk) int64 {
 func (d *diskIO) scheduleDelivery(q *ioQueue, done completion) {
 	k := d.machine.cluster.Kernel
 	q.completions = append(q.completions, done)
-	delay := d.drawLatency()
+	delay := d.drawLatency() + q.syncTime
+	q.syncTime = 0
 	if !done.fromCommitGroup {
 		delay += d.machine.cluster.SyncDelay
 	}

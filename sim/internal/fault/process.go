@@ -39,7 +39,8 @@ func killAll(f *occurrence) {
 // cutPower cuts the power between two jobs, or at one of the next file-system calls.
 func cutPower(f *occurrence) {
 	f.target.MinDowntime = f.planned().For
-	if f.rng.IntN(4) == 0 {
+	// In a measured run, the time of the cut must not depend on what the node does.
+	if f.rng.IntN(4) == 0 || f.cluster.Config.Measured() {
 		f.target.PowerOff()
 	} else {
 		// SetFuse schedules the power cut. Its second argument selects how much of a write survives.

@@ -8,9 +8,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// monitor calls the describe APIs during the faults, in a third of the runs.
+// monitor calls the describe APIs during the faults, in a third of the runs unless Config.Monitor decides.
 func monitor(s *Set) hooks {
-	if s.Kernel.Stream("inquire").IntN(3) != 0 {
+	drawn := s.Kernel.Stream("inquire").IntN(3) == 0
+	if s.Config.Monitor < 0 || s.Config.Monitor == 0 && !drawn {
 		return hooks{}
 	}
 	return hooks{start: func() {

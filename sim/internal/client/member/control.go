@@ -131,3 +131,6 @@ func (m *Member) IsStatic() bool { return m.cfg.InstanceID != "" }
 
 // SharesInstance reports whether another process has the same instance id.
 func (m *Member) SharesInstance() bool { return m.cfg.SharesInstanceID }
+
+// UseDefaultAssignor leaves the choice of the assignor under KIP-848 to the coordinator.
+func (m *Member) UseDefaultAssignor() { m.assignor = "" }

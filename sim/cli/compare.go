@@ -1,0 +1,236 @@
+package cli
+
+// This file implements pawlsim compare. Each variant is a sweep with --baseline, and package comparison
+// summarizes the measurements in its reports.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
+)
+
+// faultsKey is the key of --vary that varies --faults. A plus sign separates the names within one value.
+const faultsKey = "faults"
+
+// compareFlags holds the flags of pawlsim compare.
+type compareFlags struct {
+	runOptions
+	vary   []string
+	seeds  string
+	jobs   int
+	asJSON bool
+	out    string
+	// faultsGiven says that --faults is not the default.
+	faultsGiven bool
+}
+
+func compareCommand() *cobra.Command {
+	c := compareFlags{runOptions: runOptions{baseline: true}}
+	cmd := &cobra.Command{
+		Use:   "compare",
+		Short: "Measure the same load and faults under several settings",
+		Long: "Run the same seeds, offered load and faults under several settings, and compare\n" +
+			"availability, latency, recovery time, and lost and duplicated records. Every run starts\n" +
+			"from a fixed baseline: one controller, three brokers and 50 records per second.\n" +
+			"Loss that a setting permits is measured; any other fails the command.",
+		Example: "  pawlsim compare --vary acks=1,all --vary min.insync.replicas=1,2 --out acks.html\n" +
+			"  pawlsim compare --vary faults=kill,blackout --set pawl.flush=os --seeds 1-20 --json",
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c.faultsGiven = cmd.Flags().Changed("faults")
+			return c.run(cmd.OutOrStdout(), cmd.ErrOrStderr())
+		},
+	}
+	c.addCommonFlags(cmd)
+	f := cmd.Flags()
+	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; repeat it to compare all combinations")
+	f.StringVar(&c.seeds, "seeds", "1-10", "the seeds to run, FROM-TO; at least two")
+	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
+	f.BoolVar(&c.asJSON, "json", false, "print one JSON object")
+	f.StringVar(&c.out, "out", "", "write an HTML page with plots to this file")
+	// Adapt the help texts and defaults of the shared flags to this command.
+	c.nodes, c.faults = 4, "kill,isolate"
+	f.Lookup("nodes").DefValue, f.Lookup("faults").DefValue = "4", c.faults
+	f.Lookup("nodes").Usage = "number of nodes, up to 7; the first is a dedicated controller"
+	f.Lookup("faults").Usage = "faults to inject: all, none, or comma-separated names"
+	f.Lookup("duration").Usage = "simulated time with load and faults; 0 is 20s"
+	f.Lookup("workload").Usage = "groups adds a consumer group in a rolling restart to the producer (appendlog)"
+	f.Lookup("set").Usage = "space-separated name=value pairs that override the baseline; may be repeated"
+	return cmd
+}
+
+// variant is one combination of the values of --vary.
+type variant struct {
+	runOptions
+	values []string
+}
+
+// variants validates --vary, and returns its keys and all combinations of their values.
+func (c *compareFlags) variants() (keys []string, variants []variant, err error) {
+	if len(c.vary) == 0 {
+		return nil, nil, fmt.Errorf("%w: compare needs --vary KEY=A,B, such as --vary acks=1,all", errUsage)
+	}
+	variants = []variant{{runOptions: c.runOptions}}
+	for _, text := range c.vary {
+		key, list, _ := strings.Cut(text, "=")
+		values := strings.Split(list, ",")
+		isSet := slices.ContainsFunc(strings.Fields(c.set), func(word string) bool { return strings.HasPrefix(word, key+"=") })
+		switch {
+		case len(values) < 2 || slices.Contains(values, "") || len(strings.Fields(text)) != 1:
+			return nil, nil, fmt.Errorf("%w: --vary %q: want KEY=A,B with two or more values", errUsage, text)
+		case slices.Contains(keys, key) || isSet || key == faultsKey && c.faultsGiven:
+			return nil, nil, fmt.Errorf("%w: --vary %s: another flag gives %s too", errUsage, text, key)
+		}
+		keys = append(keys, key)
+		var combined []variant
+		for _, v := range variants {
+			for _, value := range values {
+				combined = append(combined, v.with(key, value))
+			}
+		}
+		variants = combined
+	}
+	return keys, variants, nil
+}
+
+func (v variant) with(key, value string) variant {
+	v.values = append(slices.Clone(v.values), value)
+	if key == faultsKey {
+		v.faults = strings.ReplaceAll(value, "+", ",")
+	} else {
+		v.set = strings.TrimSpace(v.set + " " + key + "=" + value)
+	}
+	return v
+}
+
+// prepare validates every variant before any runs, and returns the result without runs.
+func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.Result, error) {
+	result := &comparison.Result{Keys: keys, Command: c.command()}
+	for _, v := range variants {
+		cfg, err := v.config(0) // the baseline does not depend on the seed
+		if err != nil {
+			return nil, err
+		}
+		for _, other := range result.Variants {
+			if other.Config == cfg.String() {
+				return nil, fmt.Errorf("%w: --vary: %s and %s are the same configuration", errUsage, strings.Join(other.Values, "/"), strings.Join(v.values, "/"))
+			}
+		}
+		result.Variants = append(result.Variants, &comparison.Variant{Values: v.values, Config: cfg.String(), Runs: map[uint64]*sim.Measurements{}})
+	}
+	return result, nil
+}
+
+// command returns the command line that repeats the comparison.
+func (c *compareFlags) command() string {
+	s := fmt.Sprintf("pawlsim compare --vary %s --seeds %s --nodes %d", strings.Join(c.vary, " --vary "), c.seeds, c.nodes)
+	if c.faultsGiven {
+		s += " --faults " + c.faults
+	}
+	rest := c.runOptions
+	rest.nodes, rest.faults, rest.baseline = 1, "all", false // args omits these values
+	return s + rest.args()
+}
+
+func (c *compareFlags) run(stdout, stderr io.Writer) error {
+	seeds, err := parseSeeds(c.seeds)
+	if err != nil {
+		return err
+	}
+	if seeds.from == seeds.to {
+		return fmt.Errorf("%w: --seeds %s: confidence intervals need at least two seeds", errUsage, c.seeds)
+	}
+	keys, variants, err := c.variants()
+	if err != nil {
+		return err
+	}
+	result, err := c.prepare(keys, variants)
+	if err != nil {
+		return err
+	}
+	var page *os.File
+	if c.out != "" {
+		if page, err = os.Create(c.out); err != nil {
+			return fmt.Errorf("--out: %w", err)
+		}
+		defer page.Close()
+	}
+	if err := c.measure(result, variants, seeds, stderr); err != nil {
+		return err
+	}
+	result.Summarize()
+
+	if c.asJSON {
+		err = json.NewEncoder(stdout).Encode(result)
+	} else {
+		err = result.WriteTable(stdout)
+	}
+	if page != nil {
+		err = errors.Join(err, result.WriteHTML(page), page.Close())
+	}
+	if err == nil && len(result.Failures) > 0 {
+		return errRunFailed
+	}
+	return err
+}
+
+// measure runs every variant under every seed, and adds the runs, failures and notes to result.
+func (c *compareFlags) measure(result *comparison.Result, variants []variant, seeds seedRange, stderr io.Writer) error {
+	progress := newProgress(stderr)
+	defer progress.clear()
+	var gaps faultGaps
+	runs := 0
+	for i, v := range variants {
+		err := c.sweep(v, seeds, stderr, func(rep *runReport) {
+			runs++
+			progress.show("%d of %d runs", runs, uint64(len(variants))*(seeds.to-seeds.from+1))
+			gaps.add(rep)
+			for _, adjustment := range rep.Adjusted {
+				if note := "adjusted where needed: " + adjustment; !slices.Contains(result.Notes, note) {
+					result.Notes = append(result.Notes, note)
+				}
+			}
+			if rep.Verdict == sim.OK {
+				result.Variants[i].Runs[rep.Seed] = rep.Measurements
+			} else {
+				result.Failures = append(result.Failures, comparison.Failure{Check: rep.Violation.Check, Text: rep.Violation.Text, Repro: rep.Repro})
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	result.Notes = append(result.Notes, gaps.describe(runs)...)
+	return nil
+}
+
+// sweep runs the seeds of one variant, and passes their reports to add in order.
+func (c *compareFlags) sweep(v variant, seeds seedRange, stderr io.Writer, add func(*runReport)) error {
+	s := sweepFlags{runOptions: v.runOptions, seeds: c.seeds, once: true, keepGoing: true, cpuLimit: defaultCPULimit}
+	workers := make([]worker, min(uint64(max(c.jobs, 1)), seeds.to-seeds.from+1))
+	for i := range workers {
+		var err error
+		if workers[i], err = s.startWorker(uint64(i), len(workers), seeds, stderr); err != nil {
+			return err
+		}
+		defer workers[i].stop()
+	}
+	for i := range seeds.to - seeds.from + 1 {
+		rep, err := workers[i%uint64(len(workers))].next()
+		if err != nil {
+			return err
+		}
+		add(&rep)
+	}
+	return nil
+}

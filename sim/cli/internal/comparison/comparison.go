@@ -1,0 +1,162 @@
+// Package comparison summarizes measured runs over their seeds, and presents the result of pawlsim compare.
+package comparison
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/sim"
+)
+
+// Result is a whole comparison. The JSON names are a stable interface.
+type Result struct {
+	Command string   `json:"command"`
+	Seeds   []uint64 `json:"seeds"` // those that every variant has passed
+	Keys    []string `json:"keys"`  // the varied settings
+	Metrics []Metric `json:"metrics"`
+	// Variants has one entry for each combination of values. The last key varies fastest.
+	Variants []*Variant `json:"variants"`
+	// Notes says what the runs lacked, and which settings were adjusted.
+	Notes    []string  `json:"notes,omitempty"`
+	Failures []Failure `json:"failures,omitempty"`
+}
+
+// Variant is one combination of settings.
+type Variant struct {
+	Values []string `json:"values"` // by Result.Keys
+	Config string   `json:"config"` // all settings, as in pawlsim run --json
+	// Estimates is keyed by the metric's name.
+	Estimates map[string]*Estimate `json:"estimates"`
+	// Runs has the measurements of the passing runs, by seed.
+	Runs map[uint64]*sim.Measurements `json:"runs"`
+}
+
+// Failure is a run that broke a guarantee or did not recover.
+type Failure struct {
+	Check string `json:"check"`
+	Text  string `json:"text"`
+	Repro string `json:"repro"`
+}
+
+// Metric is a number that is derived from each run.
+type Metric struct {
+	Name        string `json:"name"`
+	Title       string `json:"title"`
+	Unit        string `json:"unit"`
+	Description string `json:"description"`
+
+	of func(*sim.Measurements) float64
+	// shown reports whether the metric says anything about a run. If it is nil, it always does.
+	shown func(*sim.Measurements) bool
+}
+
+func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+func hasFaults(m *sim.Measurements) bool { return m.Faults > 0 }
+func hasGroup(m *sim.Measurements) bool  { return m.Group != nil && m.Group.Changes > 0 }
+
+var metrics = []Metric{
+	{
+		Name: "availability", Title: "available", Unit: "%", Description: "Offered records that were acknowledged within 500 ms.",
+		of: func(m *sim.Measurements) float64 { return 100 * float64(m.Available) / float64(m.Offered) },
+	}, {
+		Name: "latency_p50", Title: "p50", Unit: "ms", Description: "Median time from offering a record to its acknowledgement.",
+		of: func(m *sim.Measurements) float64 { return millis(m.P50) },
+	}, {
+		Name: "latency_p90", Title: "p90", Unit: "ms", Description: "90th percentile of the time from offering a record to its acknowledgement.",
+		of: func(m *sim.Measurements) float64 { return millis(m.P90) },
+	}, {
+		Name: "latency_p99", Title: "p99", Unit: "ms", Description: "99th percentile of the time from offering a record to its acknowledgement.",
+		of: func(m *sim.Measurements) float64 { return millis(m.P99) },
+	}, {
+		Name: "recovery", Title: "recovery", Unit: "ms", Description: "Mean time from a fault until every partition has acknowledged a record offered after it.",
+		of: func(m *sim.Measurements) float64 { return millis(m.MeanRecovery) }, shown: hasFaults,
+	}, {
+		Name: "lost", Title: "lost", Unit: "records", Description: "Acknowledged records that the topic lacks at the end of a run.",
+		of: func(m *sim.Measurements) float64 { return float64(m.Lost) },
+	}, {
+		Name: "duplicated", Title: "duplicated", Unit: "records", Description: "Surplus copies of records at the end of a run.",
+		of: func(m *sim.Measurements) float64 { return float64(m.Duplicated) },
+	}, {
+		Name: "expired", Title: "expired", Unit: "records", Description: "Records that the producer gave up after delivery.timeout.ms.",
+		of:    func(m *sim.Measurements) float64 { return float64(m.Offered - m.Acknowledged) },
+		shown: func(m *sim.Measurements) bool { return m.Offered > m.Acknowledged },
+	}, {
+		Name: "interrupted", Title: "interrupted", Unit: "%", Description: "Partitions that lose their owner when a member joins or leaves.",
+		of: perChange(func(m *sim.Measurements) float64 {
+			return 100 * float64(m.Group.Interruptions) / float64(m.Group.Partitions)
+		}),
+		shown: hasGroup,
+	}, {
+		Name: "pause", Title: "pause", Unit: "ms", Description: "Time without an owner when a member joins or leaves, averaged over all partitions.",
+		of:    perChange(func(m *sim.Measurements) float64 { return millis(m.Group.Unowned) / float64(m.Group.Partitions) }),
+		shown: hasGroup,
+	}, {
+		Name: "stopped", Title: "all stopped", Unit: "ms", Description: "Time in which no partition has an owner when a member joins or leaves.",
+		of: perChange(func(m *sim.Measurements) float64 { return millis(m.Group.Stopped) }), shown: hasGroup,
+	},
+}
+
+// perChange divides a total by the number of changes of the group.
+func perChange(total func(*sim.Measurements) float64) func(*sim.Measurements) float64 {
+	return func(m *sim.Measurements) float64 {
+		if !hasGroup(m) {
+			return 0
+		}
+		return total(m) / float64(m.Group.Changes)
+	}
+}
+
+// Summarize derives Seeds, Metrics and the estimates from the variants' runs. It leaves out of all variants
+// a seed that has failed in any, so that they are compared under the same faults.
+func (r *Result) Summarize() {
+	r.Seeds = []uint64{}
+	for seed := range r.Variants[0].Runs {
+		if !slices.ContainsFunc(r.Variants, func(v *Variant) bool { return v.Runs[seed] == nil }) {
+			r.Seeds = append(r.Seeds, seed)
+		}
+	}
+	slices.Sort(r.Seeds)
+	for _, v := range r.Variants {
+		v.Estimates = map[string]*Estimate{}
+	}
+	for _, m := range metrics {
+		if !r.shows(m) {
+			continue
+		}
+		r.Metrics = append(r.Metrics, m)
+		for i, v := range r.Variants {
+			var samples []float64
+			for _, seed := range r.Seeds {
+				samples = append(samples, m.of(v.Runs[seed]))
+			}
+			v.Estimates[m.Name] = estimate(samples, m.Unit == "%")
+			if i > 0 {
+				v.Estimates[m.Name].compareWith(r.Variants[0].Estimates[m.Name])
+			}
+		}
+	}
+}
+
+func (r *Result) shows(m Metric) bool {
+	for _, v := range r.Variants {
+		for _, seed := range r.Seeds {
+			if m.shown == nil || m.shown(v.Runs[seed]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Describe lists the metrics of one run.
+func Describe(run *sim.Measurements) string {
+	var parts []string
+	for _, m := range metrics {
+		if m.shown == nil || m.shown(run) {
+			parts = append(parts, m.Title+" "+format(m.of(run))+" "+m.Unit)
+		}
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,99 @@
+package comparison
+
+import (
+	"math"
+	"strconv"
+)
+
+// Interval is a mean with its 95% confidence interval, from Student's t distribution.
+type Interval struct {
+	Mean float64 `json:"mean"`
+	Low  float64 `json:"low"`
+	High float64 `json:"high"`
+
+	halfWidth float64
+}
+
+// Estimate is a metric's mean over the seeds. Its interval is cut off at the values that the metric can have.
+type Estimate struct {
+	Interval
+	// Samples has the metric's value for each of Result.Seeds.
+	Samples []float64 `json:"samples"`
+	// Difference is the difference from the first variant, paired by seed. It is nil for that variant.
+	Difference *Interval `json:"difference,omitempty"`
+}
+
+func estimate(samples []float64, isPercentage bool) *Estimate {
+	e := &Estimate{Interval: confidenceInterval(samples), Samples: samples}
+	e.Low = max(e.Low, 0)
+	if isPercentage {
+		e.High = min(e.High, 100)
+	}
+	return e
+}
+
+func (e *Estimate) compareWith(first *Estimate) {
+	differences := make([]float64, len(e.Samples))
+	for i := range differences {
+		differences[i] = e.Samples[i] - first.Samples[i]
+	}
+	d := confidenceInterval(differences)
+	e.Difference = &d
+}
+
+// differs reports whether the interval of the difference from the first variant excludes 0.
+func (e *Estimate) differs() bool {
+	return len(e.Samples) > 1 && e.Difference != nil && (e.Difference.Low > 0 || e.Difference.High < 0)
+}
+
+// String formats the mean and half the width of its interval, with a star if it differs from the first variant.
+func (e *Estimate) String() string {
+	s := format(e.Mean)
+	if e.halfWidth > 0 {
+		s += " ±" + format(e.halfWidth)
+	}
+	if e.differs() {
+		s += "*"
+	}
+	return s
+}
+
+func confidenceInterval(samples []float64) Interval {
+	n := float64(len(samples))
+	var sum, squares, halfWidth float64
+	for _, x := range samples {
+		sum += x
+	}
+	mean := sum / n
+	for _, x := range samples {
+		squares += (x - mean) * (x - mean)
+	}
+	if len(samples) > 1 && squares > 1e-18 { // less is a rounding error
+		halfWidth = studentT(len(samples)-1) * math.Sqrt(squares/(n-1)/n)
+	}
+	return Interval{Mean: mean, Low: mean - halfWidth, High: mean + halfWidth, halfWidth: halfWidth}
+}
+
+// studentT returns the 97.5th percentile of Student's t distribution. Beyond the table, the Cornish-Fisher expansion
+// is within 0.1%.
+func studentT(degreesOfFreedom int) float64 {
+	table := [...]float64{12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228}
+	if degreesOfFreedom <= len(table) {
+		return table[degreesOfFreedom-1]
+	}
+	v := float64(degreesOfFreedom)
+	return 1.95996 + 2.37227/v + 2.82250/(v*v)
+}
+
+// format prints a value with one decimal below 100, and two below 1.
+func format(x float64) string {
+	decimals := 0
+	switch {
+	case x == 0:
+	case x < 1:
+		decimals = 2
+	case x < 100:
+		decimals = 1
+	}
+	return strconv.FormatFloat(x, 'f', decimals, 64)
+}

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// runOptions holds the flags that configure a run.
+type runOptions struct {
+	nodes       int
+	workload    string
+	duration    time.Duration
+	faults      string
+	forceFaults bool
+	set         string
+	verbatim    bool
+	baseline    bool
+}
+
+func (o *runOptions) addFlags(cmd *cobra.Command) {
+	o.addCommonFlags(cmd)
+	f := cmd.Flags()
+	f.BoolVar(&o.forceFaults, "force-faults", false, "enable all of --faults, instead of those that the seed draws")
+	f.BoolVar(&o.baseline, "baseline", false, "run and measure the fixed baseline of pawlsim compare, instead of a drawn configuration")
+}
+
+// addCommonFlags registers the flags that also suit the commands which inject faults in their own way.
+func (o *runOptions) addCommonFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.IntVar(&o.nodes, "nodes", 1, "number of nodes, up to 7; 0 lets the seed choose")
+	f.StringVar(&o.workload, "workload", "all", "workloads to run: all lets the seed choose; or comma-separated names from: "+strings.Join(swarm.WorkloadNames(), ", "))
+	f.DurationVar(&o.duration, "duration", 0, "simulated time with load and faults; 0 is 2s, or 10s with more than one node")
+	f.StringVar(&o.faults, "faults", "all", "faults to allow: all, none, or comma-separated names")
+	f.Var((*settingsFlag)(&o.set), "set", "space-separated name=value pairs that override the seed's settings, such as min.insync.replicas=2; may be repeated")
+	f.BoolVar(&o.verbatim, "verbatim", false, "apply --set as given, even if the checkers may then report false alarms")
+}
+
+func (o *runOptions) options() swarm.Options {
+	return swarm.Options{
+		Nodes: o.nodes, Duration: o.duration, Faults: o.faults, ForceFaults: o.forceFaults,
+		Workloads: o.workload, Set: o.set, Verbatim: o.verbatim, Baseline: o.baseline,
+	}
+}
+
+// config validates the options and returns the configuration of a seed under them.
+func (o *runOptions) config(seed uint64) (swarm.Config, error) {
+	switch {
+	case o.nodes < 0 || o.nodes > swarm.MaxNodes:
+		return swarm.Config{}, fmt.Errorf("%w: --nodes %d: want 0 to %d", errUsage, o.nodes, swarm.MaxNodes)
+	case o.duration != 0 && o.duration < time.Millisecond:
+		return swarm.Config{}, fmt.Errorf("%w: --duration %v: want at least 1ms", errUsage, o.duration)
+	}
+	c, _, err := o.options().Config(seed)
+	if err != nil {
+		return c, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return c, nil
+}
+
+// flags returns the options as the arguments of a worker process.
+func (o *runOptions) flags() []string {
+	args := []string{
+		"--nodes", fmt.Sprint(o.nodes), "--workload", o.workload, "--duration", o.duration.String(), "--faults", o.faults, "--set", o.set,
+	}
+	return append(args, o.switches()...)
+}
+
+// switches returns the boolean flags that are set.
+func (o *runOptions) switches() (args []string) {
+	if o.forceFaults {
+		args = append(args, "--force-faults")
+	}
+	if o.verbatim {
+		args = append(args, "--verbatim")
+	}
+	if o.baseline {
+		args = append(args, "--baseline")
+	}
+	return args
+}
+
+// args formats the options as flags, for a command line that repeats the run.
+func (o *runOptions) args() string {
+	s := ""
+	if o.nodes != 1 {
+		s += fmt.Sprintf(" --nodes %d", o.nodes)
+	}
+	if o.workload != "all" && o.workload != "" {
+		s += " --workload " + o.workload
+	}
+	if o.duration != 0 {
+		s += " --duration " + o.duration.String()
+	}
+	if o.faults != "all" {
+		s += " --faults " + o.faults
+	}
+	if o.set != "" {
+		s += fmt.Sprintf(" --set %q", o.set)
+	}
+	for _, flag := range o.switches() {
+		s += " " + flag
+	}
+	return s
+}
+
+// settingsFlag collects the values of a flag that may be repeated.
+type settingsFlag string
+
+func (s *settingsFlag) String() string { return string(*s) }
+func (s *settingsFlag) Type() string   { return "string" }
+
+func (s *settingsFlag) Set(value string) error {
+	*s = settingsFlag(strings.TrimSpace(string(*s) + " " + value))
+	return nil
+}

@@ -1,0 +1,198 @@
+// Package measure runs a fixed load under a fixed schedule of faults, and measures what the clients experience.
+// It takes the place of package scenario in the runs of pawlsim compare. The checkers that observe the nodes
+// run as usual.
+package measure
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// The numbers of the clients' connections, which name them in traces and select their random streams.
+const (
+	adminConnections    = 20_000
+	producerConnections = 20_001
+	memberConnections   = 20_002
+)
+
+// run is one measured run.
+type run struct {
+	*cluster.Cluster
+	admin    *kafka.Cluster
+	leaders  *leaderHistory
+	producer *producer
+	group    *group // nil without consumers
+}
+
+// Run runs a plan on a cluster that has not booted. It returns nil if the run fails. visit, if not nil, is
+// called before each event under load and may request faults.
+func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(next clock.Instant) []plan.Fault) *Measurements {
+	r := &run{Cluster: c}
+	if !r.setUp() {
+		return nil
+	}
+	scheduled := *p
+	if !p.Decided {
+		scheduled.Decided, scheduled.Faults = true, Schedule(p.Seed, &p.Config)
+	}
+	faults.Start(&scheduled)
+	duration := cluster.Millis(c.Config.DurationMillis)
+	r.producer.start(duration)
+	r.group.startRestarts(duration)
+	r.RunUntil(duration, func() bool {
+		if visit != nil {
+			faults.Request(visit(c.Kernel.Next()))
+		}
+		r.group.sample()
+		return false
+	})
+	faults.Stop()
+	faults.StartRepairs()
+
+	if !r.await("records are still unacknowledged after the faults", r.producer.idle) {
+		return nil
+	}
+	// A request that the producer has given up must not commit during the final read.
+	r.await("nodes still have requests in progress after the producer is idle", func() bool { return r.group != nil || r.Quiescent() })
+	r.AwaitConvergence()
+	copies, ok := r.readTopic()
+	if !ok {
+		return nil
+	}
+	r.checkRecords(copies)
+	r.Check.Finish()
+	if r.Failed() {
+		return nil
+	}
+	return r.measurements(copies, faults.Injected)
+}
+
+// await runs the simulation until done, and reports whether that happened in time.
+func (r *run) await(failure string, done func() bool) bool {
+	if !r.Failed() && !r.RunUntil(cluster.HealLimit, done) && !r.Ended() {
+		r.LivenessFailure = failure
+	}
+	return !r.Failed()
+}
+
+// setUp boots the cluster, creates the topic and lets the clients connect, and reports whether that succeeded.
+func (r *run) setUp() bool {
+	load := &r.Config.Load
+	for i := range r.Config.Partitions {
+		if load.Unclean > 0 {
+			r.Check.AllowUncleanElection(partition(int(i)))
+		}
+		if load.Unsynced > 0 {
+			r.Check.AllowUnsyncedAppends(partition(int(i)))
+		}
+	}
+	r.LossyTopics[cluster.MainTopic] = load.Unclean > 0
+	r.leaders = watchLeaders(r.Cluster)
+	if load.Consumers > 0 {
+		r.Settings = append(r.Settings, groupSettings(&r.Config)...)
+	}
+	r.Boot()
+	if !r.await("the cluster did not form in time", r.AllServing) {
+		return false
+	}
+	r.admin = r.connect(adminConnections, 5*time.Second)
+	r.createTopic()
+	r.AwaitConvergence()
+	r.producer = newProducer(r.Cluster, r.connect(producerConnections, cluster.Millis(r.Config.PatienceMillis)))
+	if !r.await("the producer did not start in time", r.producer.ready) {
+		return false
+	}
+	if load.Consumers > 0 {
+		r.group = newGroup(r)
+		r.await("the group did not become stable in time", r.group.stable)
+	}
+	return !r.Failed()
+}
+
+// connect returns new connections to every node.
+func (r *run) connect(number int, timeout time.Duration) *kafka.Cluster {
+	var nodes []simnet.Host
+	for _, m := range r.Machines {
+		nodes = append(nodes, m.Host())
+	}
+	violate := func(what string) { r.Check.Violate("protocol conformance", "%s", what) }
+	return kafka.NewCluster(r.Kernel, r.Net, number, cluster.ClientHost(0), nodes, timeout, violate)
+}
+
+// createTopic creates the main topic, with its leaders spread evenly over the brokers.
+func (r *run) createTopic() {
+	cfg := &r.Config
+	topic := kafka.NewTopic{Name: cluster.MainTopic, Partitions: -1, Replication: -1, Configs: map[string]string{
+		"segment.bytes":                  fmt.Sprint(cfg.SegmentBytes),
+		"min.insync.replicas":            fmt.Sprint(cfg.MinISR),
+		"unclean.leader.election.enable": fmt.Sprint(cfg.Load.Unclean > 0),
+	}}
+	if cfg.Load.Unsynced > 0 {
+		topic.Configs["pawl.flush"] = "os"
+	}
+	if cfg.Cleanup.FlushMillis > 0 {
+		topic.Configs["flush.ms"] = fmt.Sprint(cfg.Cleanup.FlushMillis)
+	}
+	if cfg.Cleanup.FlushMessages > 0 {
+		topic.Configs["flush.messages"] = fmt.Sprint(cfg.Cleanup.FlushMessages)
+	}
+	req := topic.Request()
+	for p := range cfg.Partitions {
+		assignment := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
+		assignment.Partition = int32(p)
+		for replica := range cfg.Replication {
+			assignment.Replicas = append(assignment.Replicas, int32(brokerID(cfg, p+replica)))
+		}
+		req.Topics[0].ReplicaAssignment = append(req.Topics[0].ReplicaAssignment, assignment)
+	}
+	r.request("the topic was not created in time", func(callback kafka.Callback) { r.admin.Send(req, callback) }, func(resp kmsg.Response) bool {
+		code := resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode
+		return code == 0 || code == kafka.CodeTopicExists
+	})
+}
+
+// request repeats send until a response is accepted, and reports whether that happened in time.
+func (r *run) request(failure string, send func(kafka.Callback), accept func(kmsg.Response) bool) bool {
+	accepted := false
+	var attempt func()
+	attempt = func() {
+		send(func(resp kmsg.Response, err error) {
+			accepted = err == nil && accept(resp)
+			if !accepted {
+				after(r.Kernel, retryBackoff, attempt)
+			}
+		})
+	}
+	attempt()
+	return r.await(failure, func() bool { return accepted })
+}
+
+// brokerID returns the node id of the i-th broker, counting round.
+func brokerID(cfg *swarm.Config, i int64) metadata.NodeID {
+	return metadata.NodeID(cfg.Nodes - cfg.Brokers() + i%cfg.Brokers() + 1)
+}
+
+func partition(index int) history.Partition {
+	return history.Partition{Topic: cluster.MainTopic, Index: int32(index)}
+}
+
+// callback makes a function a kernel.Handler.
+type callback func()
+
+// Happen implements kernel.Handler.
+func (f callback) Happen(kernel.EventType, uint64) { f() }
+
+func after(k *kernel.Kernel, d time.Duration, f func()) { k.After(d, callback(f), 0, 0) }

@@ -1,0 +1,222 @@
+package measure
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+const (
+	// Kafka's defaults for retry.backoff.ms, delivery.timeout.ms and batch.size.
+	retryBackoff          = 100 * time.Millisecond
+	defaultDeliveryMillis = 120_000
+	batchBytes            = 16 << 10
+	// lookupPoll is how often a batch looks whether its leader has been found.
+	lookupPoll = 10 * time.Millisecond
+	// metadataAge is how often a producer with acks=0 looks up the leaders, since it gets no errors.
+	metadataAge = time.Second
+)
+
+// offeredRecord is the history of one record. Its index in producer.records is its value.
+type offeredRecord struct {
+	partition int
+	offeredAt clock.Instant
+	// acked says that the producer considers the record delivered, since ackedAt. The successful attempt went
+	// to the node with the index ackedBy, at sentAt.
+	acked           bool
+	sentAt, ackedAt clock.Instant
+	ackedBy         int
+}
+
+// producer offers records at a fixed rate, whether or not the cluster keeps up, so that their latencies include
+// the time for which they were queued. It has one batch in flight per partition, and retries it until the
+// delivery timeout.
+type producer struct {
+	*cluster.Cluster
+	conns   *kafka.Cluster
+	records []offeredRecord
+	senders []*sender // by partition
+}
+
+// sender sends the records of one partition.
+type sender struct {
+	*producer
+	index    int
+	queued   []int // the records that wait for a batch, oldest first
+	inFlight []int // the records of batch
+	batch    record.Batch
+	// identity has the next sequence number of an idempotent producer. It is nil until InitProducerId has
+	// succeeded. Each partition has its own, so that starting over on one does not affect the others.
+	identity *record.Producer
+}
+
+func newProducer(c *cluster.Cluster, conns *kafka.Cluster) *producer {
+	p := &producer{Cluster: c, conns: conns}
+	conns.FailFast()
+	for i := range int(c.Config.Partitions) {
+		s := &sender{producer: p, index: i}
+		p.senders = append(p.senders, s)
+		s.attempt()
+	}
+	return p
+}
+
+// ready reports whether the first record needs neither a lookup nor a producer id.
+func (p *producer) ready() bool {
+	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return s.needsIdentity() || p.conns.Leader(partition(s.index)) < 0 })
+}
+
+func (p *producer) idle() bool {
+	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return len(s.inFlight) > 0 })
+}
+
+// start offers records to the partitions in turn for a time.
+func (p *producer) start(duration time.Duration) {
+	end := p.Kernel.Now().Add(duration)
+	every := func(interval time.Duration, f func()) {
+		var tick func()
+		tick = func() {
+			if p.Kernel.Now() < end {
+				f()
+				after(p.Kernel, interval, tick)
+			}
+		}
+		tick()
+	}
+	every(time.Second/time.Duration(p.Config.Load.RecordsPerSecond), p.offer)
+	if p.Config.Acks == 0 && len(p.Machines) > 1 {
+		every(metadataAge, func() { p.conns.LookUpLeader(partition(0)) })
+	}
+}
+
+func (p *producer) offer() {
+	s := p.senders[len(p.records)%len(p.senders)]
+	s.queued = append(s.queued, len(p.records))
+	p.records = append(p.records, offeredRecord{partition: s.index, offeredAt: p.Kernel.Now()})
+	if len(s.inFlight) == 0 {
+		s.nextBatch()
+	}
+}
+
+// nextBatch ends the current batch, and sends the next if records are queued.
+func (s *sender) nextBatch() {
+	for len(s.queued) > 0 && s.expired(s.queued[0]) {
+		s.queued = s.queued[1:]
+	}
+	n := min(len(s.queued), max(1, int(min(batchBytes, s.Config.SegmentBytes/2)/s.Config.MaxRecord)))
+	s.inFlight, s.queued, s.batch = s.queued[:n], s.queued[n:], nil
+	if n > 0 {
+		s.attempt()
+	}
+}
+
+func (s *sender) expired(index int) bool {
+	timeout := cluster.Millis(cmp.Or(s.Config.Load.DeliveryMillis, defaultDeliveryMillis))
+	return s.Kernel.Now().Sub(s.records[index].offeredAt) > timeout
+}
+
+func (s *sender) needsIdentity() bool { return s.Config.Load.Idempotent > 0 && s.identity == nil }
+
+// attempt sends the batch once it has a producer id and a leader. Without a batch it only gets those.
+func (s *sender) attempt() {
+	node := s.conns.Leader(partition(s.index))
+	switch {
+	case len(s.inFlight) > 0 && s.expired(s.inFlight[0]):
+		s.identity = nil // the batch may have been stored, so its sequence numbers cannot be used again
+		s.nextBatch()
+	case s.needsIdentity():
+		s.initProducerID()
+	case node < 0:
+		s.conns.LookUpLeader(partition(s.index))
+		if len(s.inFlight) > 0 {
+			after(s.Kernel, lookupPoll, s.attempt)
+		}
+	case len(s.inFlight) > 0:
+		s.produce(node)
+	}
+}
+
+func (s *sender) initProducerID() {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionTimeoutMillis = 60_000
+	req.ProducerID, req.ProducerEpoch = -1, -1
+	s.conns.Send(req, func(resp kmsg.Response, _ error) {
+		r, ok := resp.(*kmsg.InitProducerIDResponse)
+		if !ok || r.ErrorCode != 0 {
+			after(s.Kernel, retryBackoff, s.attempt)
+			return
+		}
+		s.identity = &record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
+		s.Check.Issued(s.identity.ID, s.identity.Epoch)
+		s.attempt()
+	})
+}
+
+func (s *sender) produce(node int) {
+	if s.batch == nil {
+		b := record.NewBuilder()
+		for _, index := range s.inFlight {
+			b.Append(s.Clocks.Now(), nil, workloads.AppendPayload(nil, workloads.MakeValue(0, uint64(index)), int(s.Config.MaxRecord)))
+		}
+		s.batch = b.Build(record.Options{Producer: s.identity})
+	}
+	part := kmsg.NewProduceRequestTopicPartition()
+	part.Partition, part.Records = int32(s.index), s.batch
+	topic := kmsg.NewProduceRequestTopic()
+	topic.Topic, topic.Partitions = cluster.MainTopic, []kmsg.ProduceRequestTopicPartition{part}
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.Topics = int16(s.Config.Acks), []kmsg.ProduceRequestTopic{topic}
+	// The broker's timeout is half the client's, so that its response normally arrives first.
+	req.TimeoutMillis = int32(s.Config.PatienceMillis / 2)
+	sentAt := s.Kernel.Now()
+	s.conns.SendToLeader(partition(s.index), nil, req, func(resp kmsg.Response, err error) {
+		switch {
+		case err != nil:
+			after(s.Kernel, retryBackoff, s.attempt)
+		case resp == nil: // acks=0
+			s.acknowledge(node, sentAt)
+		default:
+			s.handleProduce(&resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0], node, sentAt)
+		}
+	})
+}
+
+func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int, sentAt clock.Instant) {
+	p := partition(s.index)
+	switch got.ErrorCode {
+	case 0:
+		if s.Config.Acks == int64(workloads.AcksAll) {
+			s.Check.Acked(p, record.Offset(got.BaseOffset), s.batch)
+		}
+		s.acknowledge(node, sentAt)
+		return
+	case kafka.CodeOutOfOrderSequence, kafka.CodeUnknownProducer, kafka.CodeDuplicateSequence:
+		// The partition has lost earlier batches. Like Kafka's producer, start over with new sequence numbers.
+		if !mayLoseCommitted(s.Cluster) {
+			s.Check.Refused(p, kafka.CodeName(got.ErrorCode))
+		}
+		s.identity, s.batch = nil, nil
+	default:
+		s.conns.InvalidateLeader(p)
+	}
+	after(s.Kernel, retryBackoff, s.attempt)
+}
+
+func (s *sender) acknowledge(node int, sentAt clock.Instant) {
+	for _, index := range s.inFlight {
+		r := &s.records[index]
+		r.acked, r.ackedBy, r.sentAt, r.ackedAt = true, node, sentAt, s.Kernel.Now()
+	}
+	if s.identity != nil {
+		s.identity.BaseSequence = s.identity.BaseSequence.Add(int32(len(s.inFlight)))
+	}
+	s.nextBatch()
+}

@@ -1,0 +1,167 @@
+package measure
+
+// This file reads the topic back, and tells the loss and duplicates that the settings permit from those that they
+// forbid.
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// readTopic returns how often the topic holds each offered record, and whether it could be read.
+func (r *run) readTopic() (copies []int, ok bool) {
+	copies = make([]int, len(r.producer.records))
+	for index := range int(r.Config.Partitions) {
+		p := partition(index)
+		next, end := record.Offset(0), record.Offset(1)
+		for next < end && !r.Failed() {
+			send := func(callback kafka.Callback) { r.admin.SendToLeader(p, nil, fetchRequest(index, next), callback) }
+			r.request(fmt.Sprintf("%s cannot be read after the faults", p), send, func(resp kmsg.Response) bool {
+				got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+				if got.ErrorCode != 0 {
+					r.admin.InvalidateLeader(p)
+					return false
+				}
+				from := next
+				next, end = r.countCopies(index, next, got.RecordBatches, copies), record.Offset(got.HighWatermark)
+				return next > from || next >= end
+			})
+		}
+	}
+	return copies, !r.Failed()
+}
+
+func fetchRequest(index int, from record.Offset) *kmsg.FetchRequest {
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = int32(index), int64(from), 1<<20, -1
+	topic := kmsg.NewFetchRequestTopic()
+	topic.Topic, topic.Partitions = cluster.MainTopic, []kmsg.FetchRequestTopicPartition{part}
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.SessionEpoch, req.MaxBytes, req.Topics = -1, -1, 1<<20, []kmsg.FetchRequestTopic{topic}
+	return req
+}
+
+// countCopies adds the records of fetched batches to copies, and returns the offset after them. It stops at a
+// corrupt batch, which the cluster repairs when it is fetched again.
+func (r *run) countCopies(index int, next record.Offset, data []byte, copies []int) record.Offset {
+	for len(data) > 0 {
+		b, rest, err := record.Cut(data)
+		if err == nil && (b.BaseOffset() != next || !r.Check.Served(partition(index), b)) {
+			err = kafka.ErrWrongBatch
+		}
+		if err == nil {
+			err = r.countBatch(index, b, copies)
+		}
+		if err != nil {
+			r.Check.Spoiled(partition(index), next, err.Error())
+			break
+		}
+		data, next = rest, b.NextOffset()
+	}
+	return next
+}
+
+func (r *run) countBatch(index int, b record.Batch, copies []int) (err error) {
+	payload := b.Payload()
+	if b.Codec() != 0 {
+		if payload, err = codec.Decompress(b.Codec(), payload, 16<<20); err != nil {
+			return err
+		}
+	}
+	return record.Walk(payload, b.Count(), func(rec record.Record) error {
+		v, err := workloads.ParsePayload(rec.Value)
+		if err != nil {
+			return err
+		}
+		n := uint64(v - workloads.MakeValue(0, 0))
+		if n >= uint64(len(copies)) || r.producer.records[n].partition != index {
+			return fmt.Errorf("record %d was not offered to this partition", n)
+		}
+		copies[n]++
+		return nil
+	})
+}
+
+// checkRecords reports the first lost or duplicated record that the settings forbid.
+func (r *run) checkRecords(copies []int) {
+	for i, rec := range r.producer.records {
+		switch {
+		case rec.acked && copies[i] == 0 && !r.mayLose(&rec):
+			r.Check.Violate("a measured run loses only what its settings permit", "%s lacks record %d, which n%d acknowledged at %v with acks=%d",
+				partition(rec.partition), i, rec.ackedBy+1, time.Duration(rec.ackedAt), r.Config.Acks)
+		case copies[i] > 1 && r.Config.Load.Idempotent > 0 && !mayLoseCommitted(r.Cluster):
+			r.Check.Violate("a measured run duplicates only what its settings permit", "%s has %d copies of record %d of an idempotent producer",
+				partition(rec.partition), copies[i], i)
+		}
+	}
+}
+
+// mayLose reports whether docs/guarantees.md allows the loss of an acknowledged record.
+func (r *run) mayLose(rec *offeredRecord) bool {
+	failedOver := r.Config.Acks == 1 && r.leaders.otherLedSince(rec.partition, rec.ackedBy, rec.sentAt)
+	leaderLostDisk := r.Config.Acks == 1 && r.Config.Destroys()
+	return r.Config.Acks == 0 || failedOver || leaderLostDisk || mayLoseCommitted(r.Cluster)
+}
+
+// mayLoseCommitted reports whether the run has had an event that may lose committed records under its settings.
+// The replication checker verifies which records each such event may take.
+func mayLoseCommitted(c *cluster.Cluster) bool {
+	load := &c.Config.Load
+	return load.Unclean > 0 && c.Check.Unclean > 0 || load.Unsynced > 0 && c.Check.Shortened > 0 || c.DataLost()
+}
+
+// leaderHistory records which nodes have led each partition.
+type leaderHistory struct {
+	cluster.NopObserver
+	cluster *cluster.Cluster
+	// ledUntil says, by partition and node index, when the node last was the leader. It is clock.Never for
+	// the current leader.
+	ledUntil [][]clock.Instant
+}
+
+func watchLeaders(c *cluster.Cluster) *leaderHistory {
+	h := &leaderHistory{cluster: c}
+	for range c.Config.Partitions {
+		h.ledUntil = append(h.ledUntil, make([]clock.Instant, len(c.Machines)))
+	}
+	c.Observers = append(c.Observers, h)
+	return h
+}
+
+// ImageChanged implements cluster.Observer.
+func (h *leaderHistory) ImageChanged(*cluster.Machine) {
+	image := h.cluster.Check.Newest()
+	topic, ok := image.Topic(cluster.MainTopic)
+	if !ok {
+		return
+	}
+	for index, until := range h.ledUntil {
+		p, ok := image.Partition(topic.ID, int32(index))
+		for node := range until {
+			until[node] = min(until[node], h.cluster.Kernel.Now())
+			if ok && p.Leader == metadata.NodeID(node+1) {
+				until[node] = clock.Never
+			}
+		}
+	}
+}
+
+// otherLedSince reports whether any other node than the given one has led a partition since an instant.
+func (h *leaderHistory) otherLedSince(partition, node int, since clock.Instant) bool {
+	for other, until := range h.ledUntil[partition] {
+		if other != node && until >= since {
+			return true
+		}
+	}
+	return false
+}

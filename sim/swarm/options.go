@@ -1,0 +1,205 @@
+package swarm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Options are a user's choices for a run, as the flags of pawlsim give them. The seed draws the rest.
+type Options struct {
+	// Nodes is the cluster size and Duration the length of the load. 0 leaves either to Draw or Baseline.
+	Nodes    int
+	Duration time.Duration
+	// Faults is "all", "none" or a list of names. A seed enables only some of them, unless ForceFaults is set.
+	Faults      string
+	ForceFaults bool
+	// Workloads is a list of names, of which all run and no others. With "all" or "" the seed chooses.
+	Workloads string
+	// Set holds name=value words, with the names of Config's text form or those of Kafka.
+	Set string
+	// Verbatim applies Set without looking for combinations that the swarm excludes.
+	Verbatim bool
+	// Baseline starts from the fixed configuration of that name instead of a drawn one.
+	Baseline bool
+}
+
+// NamedFaults returns the faults that the options list by name.
+func (o Options) NamedFaults() []Fault {
+	if o.Faults == "all" {
+		return nil
+	}
+	faults, _ := ParseFaults(o.Faults) // Config reports the error
+	return faults
+}
+
+// Config returns the configuration of a seed. If a choice conflicts with a setting that the seed has drawn, that
+// setting is changed, and adjustments says how and why. Choices that conflict with each other are an ErrConfig.
+func (o Options) Config(seed uint64) (c Config, adjustments []string, err error) {
+	// A named fault that conflicts with another choice is an error also for the seeds that leave it out.
+	// Otherwise a sweep would stop at an arbitrary seed.
+	if !o.ForceFaults && !o.Baseline && len(o.NamedFaults()) > 0 {
+		if _, err := o.buildOnEnoughNodes(seed, true); err != nil {
+			return Config{}, nil, err
+		}
+	}
+	b, err := o.buildOnEnoughNodes(seed, o.ForceFaults)
+	if err != nil {
+		return Config{}, nil, err
+	}
+	return b.Config, b.adjustments, nil
+}
+
+// buildOnEnoughNodes is build with larger clusters as a fallback, if the user has left the size to the seed.
+func (o Options) buildOnEnoughNodes(seed uint64, forceFaults bool) (*builder, error) {
+	b, err := o.build(seed, o.Nodes, forceFaults)
+	if o.Nodes != 0 || o.Baseline || o.Verbatim {
+		return b, err
+	}
+	for nodes := 3; err != nil && nodes <= MaxNodes; nodes += 2 {
+		if b, err = o.build(seed, nodes, forceFaults); err == nil {
+			b.adjustments = append(b.adjustments, fmt.Sprintf("nodes=%d: the drawn cluster is too small for the other flags", b.Nodes))
+		}
+	}
+	return b, err
+}
+
+// builder is a configuration to which a user's choices are being applied.
+type builder struct {
+	Config
+	// chosen holds, for each setting that the user has decided, the flag or word that did so.
+	chosen map[string]string
+	// required lists the workloads that must run.
+	required    []*workload
+	adjustments []string
+}
+
+func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, error) {
+	faults, err := ParseFaults(o.Faults)
+	if err != nil {
+		return nil, err
+	}
+	if o.ForceFaults && len(faults) == 0 {
+		return nil, fmt.Errorf("%w: --force-faults needs faults", ErrConfig)
+	}
+	b := &builder{chosen: map[string]string{}}
+	switch {
+	case o.Baseline:
+		b.Config = Baseline(nodes, o.Duration, faults)
+	case forceFaults:
+		b.Config = drawForced(seed, nodes, o.Duration, faults)
+	default:
+		b.Config = Draw(seed, nodes, o.Duration, faults)
+	}
+	b.chosen["nodes"] = fmt.Sprint("--nodes ", b.Nodes)
+	for _, f := range o.NamedFaults() {
+		b.chosen["every_ms."+f.String()] = "--faults " + f.String()
+		switch {
+		case o.Baseline && !f.schedulable():
+			return nil, fmt.Errorf("%w: the baseline cannot have the fault %s, which reacts to the cluster's state", ErrConfig, f)
+		case (o.ForceFaults || o.Baseline) && b.IntervalMillis(f) == 0:
+			return nil, fmt.Errorf("%w: the fault %s needs more than one node; use --nodes 3", ErrConfig, f)
+		}
+	}
+
+	selected, err := parseWorkloads(o.Workloads, b.workloads())
+	if err != nil {
+		return nil, err
+	}
+	b.selectWorkloads(selected)
+	for _, word := range strings.Fields(o.Set) {
+		if err := b.set(word, selected != nil, o.Verbatim); err != nil {
+			return nil, err
+		}
+	}
+	if err := b.checkRequiredWorkloads(); err != nil {
+		return nil, err
+	}
+	for _, setting := range b.chosenAmong(groupSettings) {
+		if b.Measured() && b.Load.Consumers == 0 && !o.Verbatim {
+			return nil, fmt.Errorf("%w: %s needs consumers; use --workload groups", ErrConfig, b.chosen[setting])
+		}
+	}
+	// Draw and Baseline make no excluded combination by themselves.
+	if !o.Verbatim && (o.Set != "" || selected != nil) {
+		if err := b.avoidExclusions(); err != nil {
+			return nil, err
+		}
+	}
+	return b, b.Validate()
+}
+
+// drawForced is Draw with every fault that the cluster allows. Each is first due in the first half of the load.
+func drawForced(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
+	c := draw(seed, nodes, duration, faults, func(seed uint64, f Fault) int64 {
+		return cmp.Or(drawInterval(seed, f), pick(kernel.Stream(seed, "swarm forced fault", uint64(f)), f.spec().IntervalsMillis...))
+	})
+	for _, f := range faults {
+		c.SetIntervalMillis(f, min(c.IntervalMillis(f), max(c.DurationMillis/4, 1)))
+	}
+	return c
+}
+
+// set applies one word of Options.Set. onlySelected says that it may not add a workload.
+func (b *builder) set(word string, onlySelected, verbatim bool) error {
+	name, value, _ := strings.Cut(word, "=")
+	translated := word
+	if k := findKafkaSetting(name); k != nil {
+		var workloadName string
+		var err error
+		if translated, workloadName, err = k.translate(&b.Config, value); err != nil {
+			return err
+		}
+		if err := b.require(workloadName, word, onlySelected); err != nil {
+			return err
+		}
+	}
+	for _, part := range strings.Fields(translated) {
+		setting, _, _ := strings.Cut(part, "=")
+		earlier, _, _ := strings.Cut(b.chosen[setting], "=")
+		if setting == "lax" && earlier != "" && earlier != name {
+			return fmt.Errorf("%w: %s and %s both configure the topic that may lose records; only pawlsim compare combines them", ErrConfig, b.chosen[setting], word)
+		}
+		if !slices.Contains(settingNames(), setting) {
+			return fmt.Errorf("%w: unknown setting %q; want one of Kafka's: %s; or one of the simulator's: %s",
+				ErrConfig, name, strings.Join(kafkaSettingNames(), ", "), strings.Join(settingNames(), ", "))
+		}
+		if !verbatim {
+			if err := b.checkApplies(setting, word); err != nil {
+				return err
+			}
+		}
+		if err := b.setWord(part, name); err != nil {
+			return err
+		}
+		b.chosen[setting] = word
+	}
+	return nil
+}
+
+// clusterSettings are the settings that a single node does not use.
+var clusterSettings = strings.Fields(`lag_ms session_ms rebalance_s expiry_ms lax_replicas condition lease_ms heartbeat_ms
+	min_session_ms confirm_ms election_ms recovery_wait_ms stage_ms`)
+
+// groupSettings are the settings that a measured run uses only if it has consumers.
+var groupSettings = strings.Fields("member_kind member_session_ms member_rebalance_ms member_delay_ms load_cooperative")
+
+// checkApplies returns an error if the run would ignore a setting.
+func (b *builder) checkApplies(setting, word string) error {
+	isLoadSetting := slices.ContainsFunc(b.Load.fields(), func(f field) bool { return f.name == setting })
+	switch {
+	case b.Measured() && !isLoadSetting && !appliesToBaseline(setting):
+		return fmt.Errorf("%w: %s does not apply to the baseline; want one of %s", ErrConfig, word, strings.Join(baselineSettingNames(), ", "))
+	case b.Measured() && word == "load_rate=0":
+		return fmt.Errorf("%w: %s, want at least 1", ErrConfig, word)
+	case !b.Measured() && isLoadSetting:
+		return fmt.Errorf("%w: %s applies only to pawlsim compare and --baseline", ErrConfig, word)
+	case b.Nodes == 1 && slices.Contains(clusterSettings, setting) && !strings.HasSuffix(word, "=0"):
+		return fmt.Errorf("%w: %s needs more than one node; use --nodes 3", ErrConfig, word)
+	}
+	return nil
+}

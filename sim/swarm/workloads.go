@@ -1,0 +1,210 @@
+package swarm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// workload names a workload of package sim, and says which settings make it run.
+type workload struct {
+	name string
+	runs func(*Config) bool
+	// enable makes the workload run if the cluster allows it, and keeps what the seed has drawn for it.
+	enable  func(*Config)
+	disable func(*Config)
+	// needsPeers says that the workload needs more than one node.
+	needsPeers bool
+}
+
+// switchedBy describes a workload that runs if one setting is positive. enable sets that to value.
+func switchedBy(name string, setting func(*Config) *int64, value int64) workload {
+	return workload{
+		name:    name,
+		runs:    func(c *Config) bool { return *setting(c) > 0 },
+		enable:  func(c *Config) { *setting(c) = cmp.Or(max(*setting(c), 0), value) },
+		disable: func(c *Config) { *setting(c) = 0 },
+	}
+}
+
+func (w workload) inCluster() workload {
+	w.needsPeers = true
+	return w
+}
+
+// always describes a workload that every run has.
+func always(name string) workload {
+	return workload{name: name, runs: func(*Config) bool { return true }, enable: func(*Config) {}, disable: func(*Config) {}}
+}
+
+// drawnWorkloads has an entry for each workload in the registry of sim/internal/workload.
+var drawnWorkloads = []workload{
+	{
+		name: "appendlog",
+		runs: func(c *Config) bool { return c.Producers+c.Idempotent > 0 },
+		enable: func(c *Config) {
+			if c.Producers+c.Idempotent == 0 {
+				c.Idempotent = 1
+			}
+		},
+		// One reader remains for the final reads of the main topic.
+		disable: func(c *Config) { c.Producers, c.Idempotent, c.Deleters, c.Readers = 0, 0, 0, 1 },
+	},
+	switchedBy("pipelines", func(c *Config) *int64 { return &c.Pipelines }, 1),
+	always("tail"),
+	switchedBy("groups", func(c *Config) *int64 { return &c.Members }, 3),
+	switchedBy("offsets", func(c *Config) *int64 { return &c.Committers }, 2),
+	switchedBy("transactions", func(c *Config) *int64 { return &c.Transactions.Writers }, 3),
+	{
+		name:    "cleanup",
+		runs:    func(c *Config) bool { return c.Cleanup.Topics > 0 },
+		enable:  func(c *Config) { c.Cleanup.Topics = max(c.Cleanup.Topics, 1) },
+		disable: func(c *Config) { c.Cleanup.Topics, c.Cleanup.ProducerExpiryMillis = 0, 0 },
+	},
+	{
+		name: "lossy",
+		runs: func(c *Config) bool { return c.Lax == laxOSFlush || c.Lax > 0 && c.Nodes > 1 },
+		enable: func(c *Config) {
+			c.Lax = cmp.Or(c.Lax, laxUnclean)
+			if c.Nodes == 1 {
+				c.Lax = laxOSFlush
+			}
+		},
+		disable: func(c *Config) { c.Lax = 0 },
+	},
+	switchedBy("topic-churn", func(c *Config) *int64 { return &c.Passers }, 1),
+	switchedBy("topic-admins", func(c *Config) *int64 { return &c.Admins }, 2),
+	switchedBy("access", func(c *Config) *int64 { return &c.Access.Tenants }, 2),
+	switchedBy("upgrade", func(c *Config) *int64 { return &c.Cleanup.Upgrade }, 1),
+	{
+		name:    "monitor",
+		runs:    func(c *Config) bool { return c.Monitor > 0 },
+		enable:  func(c *Config) { c.Monitor = 1 },
+		disable: func(c *Config) { c.Monitor = -1 },
+	},
+	{
+		name: "disk-moves",
+		runs: func(c *Config) bool { return c.Disks.More > 0 && c.Disks.MoveMillis > 0 },
+		enable: func(c *Config) {
+			c.Disks.More, c.Disks.MoveMillis = max(c.Disks.More, 1), cmp.Or(c.Disks.MoveMillis, 300)
+		},
+		disable: func(c *Config) { c.Disks.MoveMillis = 0 },
+	},
+	switchedBy("operator", func(c *Config) *int64 { return &c.Operators }, 1).inCluster(),
+	switchedBy("voter-churn", func(c *Config) *int64 { return &c.Hasty }, 2).inCluster(),
+	switchedBy("reconfigure", func(c *Config) *int64 { return &c.Search.ReconfigureMillis }, 200).inCluster(),
+	switchedBy("demotion", func(c *Config) *int64 { return &c.Degradation.DemotionMillis }, 100).inCluster(),
+	{
+		name:       "rebalance", // of replicas, which needs the operator too
+		runs:       func(c *Config) bool { return c.Operators > 0 && c.Scaling.PlanMillis > 0 },
+		enable:     func(c *Config) { c.Operators, c.Scaling.PlanMillis = 1, cmp.Or(c.Scaling.PlanMillis, 300) },
+		disable:    func(c *Config) { c.Scaling.PlanMillis = 0 },
+		needsPeers: true,
+	},
+	{
+		name: "discovery", // by the nodes that are not voters
+		runs: func(c *Config) bool { return c.Scaling.Discovery > 0 && c.Voters < c.Nodes },
+		enable: func(c *Config) {
+			c.Scaling.Discovery = 1
+			if c.Voters == c.Nodes {
+				c.Voters = max(1, c.Voters-2)
+			}
+		},
+		disable:    func(c *Config) { c.Scaling.Discovery = 0 },
+		needsPeers: true,
+	},
+}
+
+// baselineWorkloads are the workloads of a measured run.
+var baselineWorkloads = []workload{
+	always("appendlog"),
+	switchedBy("groups", func(c *Config) *int64 { return &c.Load.Consumers }, 6),
+}
+
+// workloads returns the workloads that a run of this kind can have.
+func (c *Config) workloads() []workload {
+	if c.Measured() {
+		return baselineWorkloads
+	}
+	return drawnWorkloads
+}
+
+// WorkloadNames lists the names that Options.Workloads accepts without Options.Baseline.
+func WorkloadNames() []string { return namesOf((&Config{}).workloads()) }
+
+func namesOf(workloads []workload) (names []string) {
+	for _, w := range workloads {
+		names = append(names, w.name)
+	}
+	return names
+}
+
+// parseWorkloads reads a list of names. It returns nil for "all" or "".
+func parseWorkloads(text string, known []workload) (selected []*workload, err error) {
+	if text == "all" || text == "" {
+		return nil, nil
+	}
+	for name := range strings.SplitSeq(text, ",") {
+		i := slices.Index(namesOf(known), name)
+		if i < 0 {
+			return nil, fmt.Errorf("%w: unknown workload %q; want all, or names from: %s", ErrConfig, name, strings.Join(namesOf(known), ", "))
+		}
+		selected = append(selected, &known[i])
+	}
+	return selected, nil
+}
+
+// selectWorkloads enables the selected workloads and disables the others. It does nothing for nil.
+func (b *builder) selectWorkloads(selected []*workload) {
+	if selected == nil {
+		return
+	}
+	b.required = selected
+	for _, w := range b.workloads() {
+		if !b.requires(w.name) {
+			w.disable(&b.Config)
+		}
+	}
+	for _, w := range selected {
+		w.enable(&b.Config)
+	}
+}
+
+func (b *builder) requires(name string) bool {
+	return slices.ContainsFunc(b.required, func(w *workload) bool { return w.name == name })
+}
+
+// require enables the named workload, if any, because word has no effect without it.
+func (b *builder) require(name, word string, onlySelected bool) error {
+	if name == "" || b.requires(name) {
+		return nil
+	}
+	found, err := parseWorkloads(name, b.workloads())
+	if err != nil {
+		return fmt.Errorf("%w: %s does not apply to the baseline, which lacks the workload %s", ErrConfig, word, name)
+	}
+	if onlySelected && !found[0].runs(&b.Config) {
+		return fmt.Errorf("%w: %s needs the workload %s; add it to --workload", ErrConfig, word, name)
+	}
+	before := b.Config
+	found[0].enable(&b.Config)
+	b.Config = b.WithSettingsFrom(before, b.chosenAmong(settingNames()))
+	b.required = append(b.required, found[0])
+	return nil
+}
+
+// checkRequiredWorkloads returns an error if a required workload would not run.
+func (b *builder) checkRequiredWorkloads() error {
+	for _, w := range b.required {
+		switch {
+		case w.needsPeers && b.Nodes == 1:
+			return fmt.Errorf("%w: the workload %s needs more than one node; use --nodes 3", ErrConfig, w.name)
+		case !w.runs(&b.Config) && w.name == "lossy" && b.Lax > 0:
+			return fmt.Errorf("%w: unclean elections need more than one node; use --nodes 3", ErrConfig)
+		case !w.runs(&b.Config):
+			return fmt.Errorf("%w: --set disables the workload %s, which another flag or setting needs", ErrConfig, w.name)
+		}
+	}
+	return nil
+}
