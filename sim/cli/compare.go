@@ -19,7 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 )
 
-// faultsKey is the key of --vary that varies --faults. A plus sign separates the names within one value.
+// faultsKey is the key of --vary that varies --faults.
 const faultsKey = "faults"
 
 // compareFlags holds the flags of pawlsim compare.
@@ -53,7 +53,7 @@ func compareCommand() *cobra.Command {
 	}
 	c.addCommonFlags(cmd)
 	f := cmd.Flags()
-	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; repeat it to compare all combinations")
+	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; + adds a fault or setting to a value; repeat the flag to compare all combinations")
 	f.StringVar(&c.seeds, "seeds", "1-10", "the seeds to run, FROM-TO; at least two")
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&c.asJSON, "json", false, "print one JSON object")
@@ -103,12 +103,13 @@ func (c *compareFlags) variants() (keys []string, variants []variant, err error)
 	return keys, variants, nil
 }
 
+// with adds a value of --vary. A plus sign in it joins further faults, or further name=value pairs.
 func (v variant) with(key, value string) variant {
 	v.values = append(slices.Clone(v.values), value)
 	if key == faultsKey {
 		v.faults = strings.ReplaceAll(value, "+", ",")
 	} else {
-		v.set = strings.TrimSpace(v.set + " " + key + "=" + value)
+		v.set = strings.TrimSpace(v.set + " " + key + "=" + strings.ReplaceAll(value, "+", " "))
 	}
 	return v
 }
