@@ -134,7 +134,7 @@ func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.R
 
 // command returns the command line that repeats the comparison.
 func (c *compareFlags) command() string {
-	s := fmt.Sprintf("pawlsim compare --vary %s --seeds %s --nodes %d", strings.Join(c.vary, " --vary "), c.seeds, c.nodes)
+	s := fmt.Sprintf("%s compare --vary %s --seeds %s --nodes %d", program(), strings.Join(c.vary, " --vary "), c.seeds, c.nodes)
 	if c.faultsGiven {
 		s += " --faults " + c.faults
 	}

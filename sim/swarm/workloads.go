@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 )
 
 // workload names a workload of package sim, and says which settings make it run.
@@ -122,12 +124,18 @@ var baselineWorkloads = []workload{
 	switchedBy("groups", func(c *Config) *int64 { return &c.Load.Consumers }, 6),
 }
 
-// workloads returns the workloads that a run of this kind can have.
+// workloads returns the workloads that a run of this kind can have, including those of extensions.
 func (c *Config) workloads() []workload {
 	if c.Measured() {
 		return baselineWorkloads
 	}
-	return drawnWorkloads
+	all := slices.Clone(drawnWorkloads)
+	for i, spec := range extspec.All() {
+		if spec.Kind == extspec.Workload {
+			all = append(all, switchedBy(spec.Name, func(c *Config) *int64 { return &c.extensions[i] }, spec.Enabled))
+		}
+	}
+	return all
 }
 
 // WorkloadNames lists the names that Options.Workloads accepts without Options.Baseline.
