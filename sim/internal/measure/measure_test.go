@@ -15,7 +15,7 @@ import (
 
 func baseline(t *testing.T, set string) swarm.Config {
 	t.Helper()
-	cfg, _, err := swarm.Options{Baseline: true, Duration: 6 * time.Second, Faults: "power,isolate", Set: set}.Config(0)
+	cfg, _, err := swarm.Options{Baseline: true, Duration: 6 * time.Second, Faults: "power,isolate", Set: "every_ms.power=1400 " + set}.Config(0)
 	if err != nil {
 		t.Fatal(err)
 	}
