@@ -75,7 +75,7 @@ func checkName(name string, others []extspec.Spec) error {
 		return errors.New("the name is reserved")
 	case slices.Contains(swarm.FaultNames(), name):
 		return errors.New("a built-in fault has this name")
-	case name == "appendlog":
+	case slices.Contains(swarm.WorkloadNames(), name):
 		return errors.New("a built-in workload has this name")
 	}
 	return nil
