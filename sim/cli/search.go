@@ -109,7 +109,7 @@ func (s *searchFlags) search(progress *progress) (sum searchSummary, err error) 
 			corpus.Add(&complete, &trail)
 		} else {
 			report := newRunReport(&r, &s.runOptions, 0)
-			report.Repro = "pawlsim replay --bundle " + s.out
+			report.Repro = program() + " replay --bundle " + s.out
 			sum.Failure, saveErr = &report, s.save(&r.Plan)
 		}
 		if saveErr != nil {

@@ -34,7 +34,8 @@ func (r *Run) UnderLoad() bool { return r.cluster.LoadStart > 0 && !r.cluster.Fa
 
 // Failf ends the run with a violation of a check that has the extension's name, unless the run has already
 // failed. It returns to its caller. The shrinker preserves the words of the text up to the first colon,
-// except those with digits, so put details after a colon.
+// except those with digits, so put details after a colon. If an argument is a history.Partition, the report
+// opens on that partition.
 func (r *Run) Failf(format string, args ...any) {
 	r.cluster.Check.Violate(r.owner.Name, format, args...)
 }

@@ -21,7 +21,7 @@ var failover = extension.Checker{
 					since, wasLeaderless := leaderlessSince[p.Partition]
 					switch {
 					case wasLeaderless && run.Now()-since > limit:
-						run.Failf("a partition had no leader for too long: %s-%d for %v", topic, p.Partition, run.Now()-since)
+						run.Failf("a partition had no leader for too long: %v for %v", history.Partition{Topic: topic, Index: p.Partition}, run.Now()-since)
 					case p.Leader >= 0:
 						delete(leaderlessSince, p.Partition)
 					case !wasLeaderless && run.UnderLoad():
