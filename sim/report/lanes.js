@@ -176,6 +176,7 @@ class NodeLane {
         return;
       }
       f.fill(f.colours.ink, 0.1, x, top, width, height);
+      this.controller(f, Math.max(life.at, f.from), Math.min(until, f.until));
       if (life.state === "recovering") {
         f.text("recovering", x + 5, top + height / 2 + 4, width - 10, f.colours.faint);
         return;
@@ -184,7 +185,6 @@ class NodeLane {
       if (life.state !== "serving") f.hatch(x, top, width, height);
       if (life.state === "paused") f.text("paused", x + 5, top + height / 2 + 4, width - 10, f.colours.faint, { background: f.colours.paper });
     });
-    this.controller(f);
     this.log(f);
   }
 
@@ -209,10 +209,11 @@ class NodeLane {
     });
   }
 
-  controller(f) {
-    f.film.roles.visible(replicaKey(this.host, METADATA), f.from, f.until, (role, until) => {
-      const x = Math.max(f.x(role.at), f.left);
-      const width = Math.min(f.x(until), f.right) - x;
+  // controller draws where the node is the active controller, between two times at which its process runs.
+  controller(f, from, end) {
+    f.film.roles.visible(replicaKey(this.host, METADATA), from, end, (role, until) => {
+      const x = f.x(Math.max(role.at, from));
+      const width = f.x(Math.min(until, end)) - x;
       if (role.leads && width > 0.3) f.fill(f.colours.metadata, 1, x, this.top - 4, width, 2);
     });
   }
