@@ -3,7 +3,7 @@ package extension
 import (
 	"fmt"
 	"path"
-	"runtime"       //pawl:allow runtime the location of a panic
+	"runtime"
 	"runtime/debug" //pawl:allow runtime the stack of a panic, for the trace's text only
 	"slices"
 	"strings"
