@@ -3,8 +3,8 @@ package extension
 import (
 	"fmt"
 	"path"
-	"runtime"
-	"runtime/debug" //pawl:allow runtime the stack of a panic, for the trace's text only
+	"runtime" //pawl:allow runtime the location and the stack of a panic
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
