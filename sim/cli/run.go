@@ -65,7 +65,9 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("%s run --seed %d%s", program(), r.Plan.Seed, o.args()),
 	}
-	out.Measurements = r.Measurements
+	if m := r.Measurements; m != nil { // such a run has no history, and its operations are the offered records
+		out.Measurements, out.Ops = m, operationCounts{OK: m.Acknowledged, Unknown: m.Offered - m.Acknowledged}
+	}
 	_, out.Adjusted, _ = o.options().Config(r.Plan.Seed) // the options were valid for the run
 	out.LeftOut, out.WithoutEffect = missingFaults(r, o.options().NamedFaults())
 	if v := r.Violation; v != nil {

@@ -161,6 +161,16 @@ var exclusions = []exclusion{
 		applies:  func(c *Config) bool { return c.Degradation.DemotionMillis > 0 && c.Cleanup.Upgrade != 0 },
 		remedies: []remedy{assign("demotion_ms=0"), assign("upgrade=0")},
 	}, {
+		reason: "principals need a cluster that supports ACLs from its start, and denies by default", invalid: true,
+		applies: func(c *Config) bool { return c.Clients.Principals > 0 && !c.UsesPrincipals() },
+		remedies: []remedy{
+			assign("principals=0 client_quota_bytes_per_s=0"), assign("upgrade=0 allow_if_no_acl=0"),
+		},
+	}, {
+		reason: "the quota of all clients needs principals", invalid: true,
+		applies:  func(c *Config) bool { return c.Clients.QuotaBytesPerSecond > 0 && c.Clients.Principals == 0 },
+		remedies: []remedy{assign("client_quota_bytes_per_s=0"), assign("principals=1"), assign("principals=1 upgrade=0 allow_if_no_acl=0")},
+	}, {
 		reason:   "with limited request memory, abandoned requests must expire soon",
 		applies:  func(c *Config) bool { return c.Admission.MemoryBytes > 0 && c.Admission.FrameMillis == 0 },
 		remedies: []remedy{assign("frame_ms=2000"), assign("request_memory_bytes=0")},

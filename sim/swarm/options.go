@@ -42,7 +42,7 @@ func (o Options) NamedFaults() []Fault {
 func (o Options) Config(seed uint64) (c Config, adjustments []string, err error) {
 	// A named fault that conflicts with another choice is an error also for the seeds that leave it out.
 	// Otherwise a sweep would stop at an arbitrary seed.
-	if !o.ForceFaults && !o.Baseline && len(o.NamedFaults()) > 0 {
+	if !o.ForceFaults && !o.Baseline && !o.Verbatim && len(o.NamedFaults()) > 0 {
 		if _, err := o.buildOnEnoughNodes(seed, true); err != nil {
 			return Config{}, nil, err
 		}

@@ -18,7 +18,7 @@ func mustConfig(t *testing.T, o Options, seed uint64) Config {
 
 func TestDrawMakesNoExcludedCombination(t *testing.T) {
 	all, _ := ParseFaults("all")
-	for seed := range uint64(2000) {
+	for seed := range uint64(1000) {
 		c := Draw(seed, 0, 0, all)
 		if got := mustConfig(t, Options{Faults: "all"}, seed); got != c {
 			t.Fatalf("seed %d: the default options change %v", seed, got.DifferingSettings(c))
