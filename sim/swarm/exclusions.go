@@ -164,7 +164,7 @@ var exclusions = []exclusion{
 		reason: "principals need a cluster that supports ACLs from its start, and denies by default", invalid: true,
 		applies: func(c *Config) bool { return c.Clients.Principals > 0 && !c.UsesPrincipals() },
 		remedies: []remedy{
-			assign("principals=0 client_quota_bytes_per_s=0"), assign("upgrade=0 allow_if_no_acl=0"),
+			assign("principals=0"), assign("upgrade=0 allow_if_no_acl=0"),
 		},
 	}, {
 		reason: "the quota of all clients needs principals", invalid: true,
@@ -221,7 +221,7 @@ func (b *builder) avoidExclusions() error {
 		if i < 0 {
 			return nil
 		}
-		if err := b.avoid(&exclusions[i], visited); err != nil {
+		if err := b.avoid(exclusions[i], visited); err != nil {
 			return err
 		}
 		visited = append(visited, b.Config)
@@ -229,7 +229,7 @@ func (b *builder) avoidExclusions() error {
 }
 
 // avoid applies the first remedy that ends an exclusion and respects the user's choices.
-func (b *builder) avoid(e *exclusion, visited []Config) error {
+func (b *builder) avoid(e exclusion, visited []Config) error {
 	var obstacles []string // the choices that rule out a remedy
 	for _, apply := range e.remedies {
 		next := b.Config

@@ -112,7 +112,8 @@ func replaceLax(cause int64) func(*Config) {
 
 func findKafkaSetting(name string) *kafkaSetting {
 	if i := slices.Index(kafkaSettingNames(), name); i >= 0 {
-		return &kafkaSettings[i]
+		found := kafkaSettings[i]
+		return &found
 	}
 	return nil
 }

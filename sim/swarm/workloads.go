@@ -78,6 +78,7 @@ var drawnWorkloads = []workload{
 	switchedBy("topic-churn", func(c *Config) *int64 { return &c.Passers }, 1),
 	switchedBy("topic-admins", func(c *Config) *int64 { return &c.Admins }, 2),
 	switchedBy("access", func(c *Config) *int64 { return &c.Access.Tenants }, 2),
+	switchedBy("principals", func(c *Config) *int64 { return &c.Clients.Principals }, 1),
 	switchedBy("upgrade", func(c *Config) *int64 { return &c.Cleanup.Upgrade }, 1),
 	{
 		name:    "monitor",
