@@ -81,6 +81,16 @@ func OpenDirectory(root string, node metadata.NodeID, clusterID, defaultClusterI
 	return openDirectory(root, vfs.OS(root), node, clusterID, defaultClusterID)
 }
 
+// OpenFS is OpenDirectory for a file system that no other process can reach, and that so needs no lock.
+// name identifies it in messages.
+func OpenFS(name string, fsys vfs.FS, node metadata.NodeID, clusterID, defaultClusterID string) (*Directory, error) {
+	d := &Directory{Path: name, FS: fsys}
+	if err := d.loadOrCreateIdentity(node, clusterID, defaultClusterID); err != nil {
+		return nil, directoryError(name, err)
+	}
+	return d, nil
+}
+
 // Formatted reports whether root is a data directory that has been used before.
 func Formatted(root string) bool {
 	_, err := os.Stat(filepath.Join(root, metaFileName))

@@ -28,8 +28,7 @@ const (
 // connect dials and serves one connection until it fails or ctx ends. It calls
 // onUp after the handshake.
 func (l *link) connect(ctx context.Context, onUp func()) error {
-	d := net.Dialer{Timeout: l.client.cfg.DialTimeout, KeepAliveConfig: keepAlive, ControlContext: setUserTimeout}
-	conn, err := d.DialContext(ctx, "tcp", net.JoinHostPort(l.peer.Host, strconv.Itoa(int(l.peer.Port))))
+	conn, err := l.client.dial(ctx, "tcp", net.JoinHostPort(l.peer.Host, strconv.Itoa(int(l.peer.Port))))
 	if err != nil {
 		return err
 	}

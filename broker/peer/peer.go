@@ -31,6 +31,7 @@ type Client struct {
 	start     time.Time // instant zero
 	duplicate duplicateNode
 	handshake Handshake // or nil
+	dial      func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	mu     sync.Mutex
 	peers  map[metadata.NodeID]*peerLinks
@@ -51,7 +52,8 @@ func New(cfg Config, self wire.PeerHello, log *slog.Logger) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Client{cfg: cfg, self: self, log: log, start: time.Now(), peers: map[metadata.NodeID]*peerLinks{}}, nil
+	dialer := &net.Dialer{Timeout: cfg.DialTimeout, KeepAliveConfig: keepAlive, ControlContext: setUserTimeout}
+	return &Client{cfg: cfg, self: self, log: log, start: time.Now(), dial: dialer.DialContext, peers: map[metadata.NodeID]*peerLinks{}}, nil
 }
 
 // Handshake secures a new connection to a node on host. It closes conn if it fails.
@@ -59,6 +61,11 @@ type Handshake func(ctx context.Context, conn net.Conn, host string) (net.Conn, 
 
 // Secure makes every connection begin with a handshake. It must be called before Open.
 func (c *Client) Secure(h Handshake) { c.handshake = h }
+
+// SetDialer replaces TCP and Config.DialTimeout. It must be called before Open.
+func (c *Client) SetDialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
+	c.dial = dial
+}
 
 // Open sets the function that receives responses and link events. It must be called before SetPeers and
 // Call. post must not block.

@@ -69,7 +69,7 @@ func (c *Cluster) defaultClusterID() string {
 }
 
 // listen opens the peer listener, and sets Host and Port to the address to advertise.
-func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
+func (c *Cluster) listen(self metadata.NodeID, machine *Machine) (net.Listener, error) {
 	entry, isController := c.controllerEntry(self)
 	addr := c.Listen
 	if addr == "" {
@@ -78,7 +78,7 @@ func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
 		}
 		addr = net.JoinHostPort(entry.Host, strconv.Itoa(int(entry.Port)))
 	}
-	l, err := peer.Listen(addr)
+	l, err := machine.listen(addr, peer.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("%w; set --peer-listen to an address of this machine", err)
 	}

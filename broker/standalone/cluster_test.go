@@ -181,7 +181,7 @@ func TestWhatOthersAreToldToConnectTo(t *testing.T) {
 		"as it was told":         {Cluster{Controllers: []wire.Peer{at}, Host: "outside", Port: 7}, "1@outside:7"},
 		"where it listens":       {Cluster{Listen: net.JoinHostPort("127.0.0.1", strconv.Itoa(int(at.Port)))}, at.String()},
 	} {
-		l, err := x.cluster.listen(1)
+		l, err := x.cluster.listen(1, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

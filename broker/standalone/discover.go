@@ -140,7 +140,8 @@ func probeRounds(ctx context.Context, servers []string, peer *security.Peer, log
 func probe(ctx context.Context, addr string, peer *security.Peer) (*wire.PeerHello, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	conn, err := dialPeer(ctx, addr, peer)
+	var system *Machine // bootstrap servers are never in memory
+	conn, err := system.dialPeer(ctx, addr, peer)
 	if err != nil {
 		return nil, err
 	}

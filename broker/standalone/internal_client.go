@@ -34,11 +34,11 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 	case b.peers.listener == nil || addr == b.peers.self.Address || addr == joinAddress(localHost, localPort):
 		conn, err = b.server.ConnectLocal(wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: b.node.self}, localHost, localPort, b.host.Post)
 	case b.isPeerAddress(addr):
-		conn, err = dialPeer(ctx, addr, b.security.Peer)
+		conn, err = b.machine.dialPeer(ctx, addr, b.security.Peer)
 	default:
 		// Below feature level metadata.LevelOperations, Metadata responses list client addresses only.
 		// Those get an ordinary connection, without a hello.
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return b.machine.dial(ctx, addr)
 	}
 	if err != nil {
 		return nil, err
@@ -69,8 +69,8 @@ func (b *Broker) isPeerAddress(addr string) bool {
 }
 
 // dialPeer returns an authenticated connection to a peer listener, before its hello.
-func dialPeer(ctx context.Context, addr string, peer *security.Peer) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+func (m *Machine) dialPeer(ctx context.Context, addr string, peer *security.Peer) (net.Conn, error) {
+	conn, err := m.dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -66,11 +66,12 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 		if err != nil {
 			return fmt.Errorf("listen on %s: %w", l.Listen, err)
 		}
+		listenTCP := func(string) (*net.TCPListener, error) { return net.ListenTCP("tcp", addr) }
 		bound := tcp.Listener{Security: b.security.Listeners[i], Limits: limits.forAddress, MaxConnections: limits.maxConnections}
-		if bound.Socket, err = net.ListenTCP("tcp", addr); err != nil {
+		if bound.Acceptor, err = cfg.Machine.listen(l.Listen, listenTCP); err != nil {
 			return fmt.Errorf("listen on %s: %w; is another broker running there?", l.Listen, err)
 		}
-		bound.Host, bound.Port, err = l.advertisedAddress(bound.Socket.Addr(), singleNode, len(cfg.Listeners) > 0)
+		bound.Host, bound.Port, err = l.advertisedAddress(bound.Acceptor.Addr(), singleNode, len(cfg.Listeners) > 0)
 		*b.listeners = append(*b.listeners, bound) // also after an error, so that the caller closes it
 		if err != nil {
 			return fmt.Errorf("cannot advertise %s to clients: %w; set --advertise", l.Listen, err)
@@ -120,7 +121,7 @@ func (b *Broker) allListeners() []tcp.Listener {
 	if b.peers.listener == nil {
 		return *b.listeners
 	}
-	return append(slices.Clip(*b.listeners), tcp.Listener{Socket: b.peers.listener, Security: b.security.Peer.Listener, Self: &b.peers.self, Limits: b.limits.forAddress})
+	return append(slices.Clip(*b.listeners), tcp.Listener{Acceptor: b.peers.listener, Security: b.security.Peer.Listener, Self: &b.peers.self, Limits: b.limits.forAddress})
 }
 
 // logListeners describes named and secure listeners, and warns once about unauthenticated ones.
@@ -128,7 +129,7 @@ func logListeners(all []tcp.Listener, log *slog.Logger) {
 	var bound []boundListener
 	for _, l := range all {
 		name := l.Security.Name
-		addr := l.Socket.Addr().(*net.TCPAddr)
+		addr := l.Acceptor.Addr().(*net.TCPAddr)
 		isPeer := l.Self != nil
 		if isPeer {
 			name = security.PeerLabel
@@ -171,14 +172,14 @@ func (b *Broker) Addr() string {
 	if len(*b.listeners) == 0 {
 		return ""
 	}
-	return (*b.listeners)[0].Socket.Addr().String()
+	return (*b.listeners)[0].Acceptor.Addr().String()
 }
 
 // ListenerAddr is the address of the client listener with a name, or empty.
 func (b *Broker) ListenerAddr(name string) string {
 	for _, l := range *b.listeners {
 		if strings.EqualFold(l.Security.Name, name) {
-			return l.Socket.Addr().String()
+			return l.Acceptor.Addr().String()
 		}
 	}
 	return ""

@@ -38,6 +38,9 @@ const (
 	// mostly writes nothing and so succeeds, which must not clear the error.
 	historyErrorReportPeriod = time.Minute
 	maxAlertmanagers         = 8
+
+	webhookKey       = "pawl.alert.webhook.url"
+	alertmanagersKey = "pawl.alert.alertmanager.urls"
 )
 
 // monitorHost holds the senders, the history and the latest evaluation.
@@ -89,7 +92,6 @@ func newMonitorHost(cfg *broker.Config, files vfs.FS, log *slog.Logger) (*monito
 }
 
 func (m *monitorHost) addSenders(cfg *broker.Config) error {
-	const webhookKey, alertmanagersKey = "pawl.alert.webhook.url", "pawl.alert.alertmanager.urls"
 	if text := cfg.Broker.Text(webhookKey); text != "" {
 		u, err := notify.ParseURL(text)
 		if err != nil {

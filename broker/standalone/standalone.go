@@ -62,6 +62,8 @@ type Config struct {
 	MaxOpenFiles int
 	// Record configures the flight recorder, which saves the node's events for replay.
 	Record Record
+	// Machine, if set, replaces sockets and files.
+	Machine *Machine
 
 	Node    broker.Config // Start sets its cluster id, directories, controllers and peer address
 	TCP     tcp.Config
@@ -91,6 +93,7 @@ func DefaultConfig(id metadata.NodeID) Config {
 // Broker is a running broker.
 type Broker struct {
 	identity        *Identity // the node's static description
+	machine         *Machine  // nil for the operating system
 	log             *slog.Logger
 	logLevel        *logLevel
 	dirs            *dataDirs
@@ -113,13 +116,16 @@ type Broker struct {
 // peer listener.
 type peers struct {
 	client   *peer.Client // outbound connections
-	listener *net.TCPListener
+	listener net.Listener
 	self     wire.PeerHello // how this node identifies itself in a peer handshake
 }
 
 // Start starts a broker and returns once it accepts connections. Client requests wait until it
 // is ready.
 func Start(cfg Config, log *slog.Logger) (*Broker, error) {
+	if err := cfg.checkMachine(); err != nil {
+		return nil, err
+	}
 	if cfg.needsDiscovery() {
 		return nil, errors.New("the cluster id of the bootstrap servers is unknown: call Config.Discover first")
 	}
@@ -128,7 +134,7 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 		return nil, fmt.Errorf("%w: pawl.bootstrap.scram.users: %w", metadata.ErrInvalidConfig, err)
 	}
 	cfg.Node.BootstrapUsers = append(users, cfg.Node.BootstrapUsers...)
-	b := &Broker{listeners: new([]tcp.Listener), stopped: make(chan struct{})}
+	b := &Broker{machine: cfg.Machine, listeners: new([]tcp.Listener), stopped: make(chan struct{})}
 	if b.dirs, err = cfg.openDirs(b.syncs.observe); err != nil {
 		return nil, err
 	}
@@ -136,7 +142,7 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	b.log, b.logLevel = withLogLevel(log, cfg.Node.Broker)
 	if err := b.start(cfg, b.log); err != nil {
 		for _, l := range b.allListeners() {
-			l.Socket.Close()
+			l.Acceptor.Close()
 		}
 		return nil, errors.Join(err, b.dirs.close())
 	}
@@ -201,7 +207,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 
 // startPeers opens the peer listener and prepares the outbound connections to other nodes.
 func (b *Broker) startPeers(cfg *Config, log *slog.Logger) (err error) {
-	if b.peers.listener, err = cfg.Cluster.listen(cfg.Node.ID); err != nil {
+	if b.peers.listener, err = cfg.Cluster.listen(cfg.Node.ID, cfg.Machine); err != nil {
 		return err
 	}
 	cfg.Node.Controllers = cfg.Cluster.Controllers
@@ -212,6 +218,9 @@ func (b *Broker) startPeers(cfg *Config, log *slog.Logger) (err error) {
 	rand.Read(b.peers.self.Incarnation[:]) // never fails
 	if b.peers.client, err = peer.New(cfg.Peer, b.peers.self, log); err != nil {
 		return err
+	}
+	if cfg.Machine != nil {
+		b.peers.client.SetDialer(cfg.Machine.Dial)
 	}
 	b.peers.client.Secure(b.security.Peer.Connect)
 	return nil
@@ -236,7 +245,7 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	if servers := cfg.Cluster.BootstrapServers; len(servers) > 0 {
 		tasks.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })
 	}
-	if advertised := cfg.advertisedAddresses(); len(advertised) > 0 {
+	if advertised := cfg.advertisedAddresses(); len(advertised) > 0 && cfg.Machine == nil {
 		tasks.Go(func() { checkReachability(ctx, log, advertised, cfg.Cluster.Controllers) })
 	}
 	tasks.Go(func() { b.monitor.run(ctx, b.host.Post, b.hostReport) })
@@ -277,7 +286,7 @@ func (b *Broker) serve(ctx context.Context, l tcp.Listener, log *slog.Logger) {
 		}
 	}
 	if err := b.server.ServeListener(l, b.host.Post); !errors.Is(err, tcp.ErrClosed) {
-		log.Error("listener failed", slog.String("listener", l.Socket.Addr().String()), slog.Any("err", err))
+		log.Error("listener failed", slog.String("listener", l.Acceptor.Addr().String()), slog.Any("err", err))
 	}
 }
 

@@ -14,9 +14,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Listener is a listening socket with its settings. Only Socket is required.
+// Listener is a listening socket with its settings. Only Socket or Acceptor is required.
 type Listener struct {
-	Socket   *net.TCPListener
+	Socket *net.TCPListener
+	// Acceptor, if set, replaces Socket. Its connections need not be TCP sockets.
+	Acceptor net.Listener
 	Security *security.Listener
 	// Self is set on the peer listener; see Server.ServePeers.
 	Self *wire.PeerHello
@@ -54,6 +56,9 @@ type listener struct {
 }
 
 func (s *Server) newListener(cfg Listener) *listener {
+	if cfg.Acceptor == nil {
+		cfg.Acceptor = cfg.Socket
+	}
 	if cfg.Security == nil {
 		cfg.Security = &security.Listener{Name: string(security.Plaintext), Protocol: security.Plaintext}
 	}

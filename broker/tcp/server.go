@@ -131,7 +131,7 @@ func (s *Server) setPost(post func(...broker.Event)) {
 // ServeListener is Serve or ServePeers for a listener with settings.
 func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 	l := s.newListener(cfg)
-	defer l.Socket.Close()
+	defer l.Acceptor.Close()
 	s.setPost(post)
 	s.mu.Lock()
 	if l.stopping.Load() {
@@ -147,7 +147,7 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 		s.closedCond.Broadcast()
 	}()
 	for {
-		c, err := l.Socket.AcceptTCP()
+		c, err := l.Acceptor.Accept()
 		switch {
 		case l.stopping.Load():
 			if err == nil {
@@ -333,7 +333,7 @@ func (s *Server) stopReading(stopping *atomic.Bool) []*conn {
 	conns := make([]*conn, 0, len(s.conns))
 	for l := range s.listeners {
 		if l.stopping == stopping {
-			l.Socket.Close()
+			l.Acceptor.Close()
 		}
 	}
 	for _, c := range s.conns {
