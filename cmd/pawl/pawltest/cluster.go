@@ -8,6 +8,16 @@
 // The nodes run the code of pawl serve in the test's process, on loopback ports and in
 // temporary directories, and work with any Kafka client. Parallel tests may each start
 // a cluster. Methods report errors with t.Fatalf, so call them from the test's goroutine.
+//
+// With [Simulate], the cluster runs in memory and in fake time instead, and a seed drives its faults:
+//
+//	pawltest.Simulate(t, func(t *testing.T, cluster *pawltest.Cluster) {
+//		cluster.Run("processor", runProcessor)
+//		cluster.InjectFaults(time.Minute)
+//		cluster.AwaitCommitted("processors", "in")
+//		err := pawltest.Compare(cluster.Records("in"), cluster.Records("out")).ExactlyOnce()
+//		...
+//	})
 package pawltest
 
 import (
@@ -23,6 +33,8 @@ const (
 	maxNodes = 9
 	// timeout turns a hang into a test failure.
 	timeout = time.Minute
+	// applicationTimeout replaces it where the application must act, which may take a session or transaction timeout.
+	applicationTimeout = 5 * time.Minute
 )
 
 // TB is the part of testing.TB that a cluster uses.
@@ -40,8 +52,20 @@ type TB interface {
 type Cluster struct {
 	t       TB
 	nodes   []*Node
-	network *peerproxy.Network
+	network peerNetwork
 	log     logTail
+
+	// These fields are nil unless the cluster is in memory.
+	memory    *memory
+	timeline  *timeline
+	instances []*Instance
+}
+
+// peerNetwork carries the traffic between nodes.
+type peerNetwork interface {
+	Partition(side ...int)
+	Heal()
+	Close()
 }
 
 // Start starts a cluster, by default of one node, and returns when it serves clients.
@@ -52,42 +76,77 @@ func Start(t TB, opts ...Option) *Cluster {
 	for _, apply := range opts {
 		apply(&o)
 	}
-	c := &Cluster{t: t, network: peerproxy.New()}
-	dir := t.TempDir()
-	var ports portReservations
-	t.Cleanup(func() {
-		c.close()
-		ports.release()
-	})
+	c := &Cluster{t: t}
 	c.must(o.validate())
-	c.must(c.addNodes(o, dir, &ports))
+	if o.inMemory {
+		c.must(c.addNodesInMemory(o))
+	} else {
+		c.must(c.addNodesOnLoopback(o))
+	}
 	c.Restart() // no node is running yet, so this is their first start
 	return c
 }
 
-// addNodes configures the nodes without starting them. Each has a client port and, if there are several
-// nodes, a peer port behind a proxy. The voter list names the proxies, so that Partition can block the
-// traffic between nodes.
-func (c *Cluster) addNodes(o options, dir string, ports *portReservations) error {
+// nodeAddrs are the addresses of a node.
+type nodeAddrs struct {
+	client string
+	peer   string // of its peer listener
+	voter  string // at which other nodes reach the peer listener
+}
+
+// addNodesOnLoopback puts each peer port behind a proxy, so that Partition can block the traffic between nodes.
+func (c *Cluster) addNodesOnLoopback(o options) error {
+	network := peerproxy.New()
+	c.network = network
+	dir := c.t.TempDir()
+	var ports portReservations
+	c.t.Cleanup(func() {
+		c.close()
+		ports.release()
+	})
+	return c.addNodes(o, dir, func(id int) (nodeAddrs, error) {
+		reserved, err := ports.reserve(3)
+		if err != nil {
+			return nodeAddrs{}, err
+		}
+		addrs := nodeAddrs{client: reserved[0], peer: reserved[1], voter: reserved[2]}
+		if o.nodes == 1 {
+			return addrs, nil
+		}
+		return addrs, network.Proxy(id, addrs.voter, addrs.peer)
+	})
+}
+
+func (c *Cluster) addNodesInMemory(o options) (err error) {
+	if c.timeline, err = newTimeline(o.seed); err != nil {
+		return err
+	}
+	c.memory = newMemory(c.timeline.seed)
+	c.network = c.memory
+	c.t.Cleanup(c.close)
+	return c.addNodes(o, "/memory", func(int) (nodeAddrs, error) {
+		client, peer := c.memory.addMachine()
+		return nodeAddrs{client: client, peer: peer, voter: peer}, nil
+	})
+}
+
+// addNodes configures the nodes without starting them. A single node has no peer listener.
+func (c *Cluster) addNodes(o options, dir string, allocate func(id int) (nodeAddrs, error)) error {
 	var voters []string
 	for id := 1; id <= o.nodes; id++ {
-		addrs, err := ports.reserve(3)
+		addrs, err := allocate(id)
 		if err != nil {
 			return err
 		}
-		client, peer, proxy := addrs[0], addrs[1], addrs[2]
-		n := &Node{cluster: c, id: id, addr: client}
-		n.settings = append(o.allSettings(), fmt.Sprint("node.id=", id), "listeners=PLAINTEXT://"+client)
+		n := &Node{cluster: c, id: id, addr: addrs.client}
+		n.settings = append(o.allSettings(), fmt.Sprint("node.id=", id), "listeners=PLAINTEXT://"+addrs.client)
 		n.dataDir = fmt.Sprintf("%s/%d", dir, id)
 		c.nodes = append(c.nodes, n)
 		if o.nodes == 1 {
 			return nil
 		}
-		if err := c.network.Proxy(id, proxy, peer); err != nil {
-			return err
-		}
-		n.settings = append(n.settings, "pawl.peer.listen="+peer)
-		voters = append(voters, fmt.Sprintf("%d@%s", id, proxy))
+		n.settings = append(n.settings, "pawl.peer.listen="+addrs.peer)
+		voters = append(voters, fmt.Sprintf("%d@%s", id, addrs.voter))
 	}
 	for _, n := range c.nodes {
 		n.settings = append(n.settings, "controller.quorum.voters="+strings.Join(voters, ","))
@@ -98,12 +157,19 @@ func (c *Cluster) addNodes(o options, dir string, ports *portReservations) error
 func (c *Cluster) close() {
 	// Take the log first, so that it ends with the test and not with the shutdown.
 	log := c.log.String()
+	for _, i := range c.instances {
+		i.crash()
+		i.Stop()
+	}
 	for _, n := range c.nodes {
 		n.Kill()
 	}
 	c.network.Close()
 	if c.t.Failed() {
 		c.t.Logf("pawltest: end of the cluster's log:\n%s", log)
+	}
+	if c.timeline != nil { // go test shows it after a failure, and with -v
+		c.t.Logf("pawltest: %s", c.timeline.report(c.t))
 	}
 }
 
@@ -174,14 +240,19 @@ func (c *Cluster) must(err error) {
 // stopped on its own.
 func (c *Cluster) await(condition func() error) {
 	c.t.Helper()
+	c.awaitFor(timeout, condition)
+}
+
+func (c *Cluster) awaitFor(limit time.Duration, condition func() error) {
+	c.t.Helper()
 	start := time.Now()
 	for err := condition(); err != nil; err = condition() {
 		for _, n := range c.nodes {
 			c.must(n.checkRunning())
 		}
 		waited := time.Since(start)
-		if waited > timeout {
-			c.t.Fatalf("pawltest: after %v: %v", timeout, err)
+		if waited > limit {
+			c.t.Fatalf("pawltest: after %v: %v", limit, err)
 		}
 		// The pause grows with the wait, so that a short wait ends promptly and a long one uses little CPU.
 		time.Sleep(min(waited/10+200*time.Microsecond, 50*time.Millisecond))

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 // CreateTopic creates a topic with the default replication factor and waits until its
@@ -135,6 +137,16 @@ func (n *Node) leaderOf(topic string, partition int32) (*Node, error) {
 	return nil, fmt.Errorf("%s/%d does not exist or has no leader", topic, partition)
 }
 
+// metadata returns the metadata of an available node.
+func (c *Cluster) metadata() (metadata *kmsg.MetadataResponse) {
+	c.t.Helper()
+	c.await(func() (err error) {
+		metadata, err = c.availableNodes()[0].metadata()
+		return err
+	})
+	return metadata
+}
+
 func (n *Node) metadata() (*kmsg.MetadataResponse, error) {
 	resp, err := n.request(kmsg.NewPtrMetadataRequest())
 	if err != nil {
@@ -143,9 +155,21 @@ func (n *Node) metadata() (*kmsg.MetadataResponse, error) {
 	return resp.(*kmsg.MetadataResponse), nil
 }
 
+// requestVersions limits Fetch and OffsetFetch to their last versions with topic names and a single group.
+var requestVersions = sync.OnceValue(func() *kversion.Versions {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(int16(kmsg.Fetch), 12)
+	versions.SetMaxKeyVersion(int16(kmsg.OffsetFetch), 7)
+	return versions
+})
+
 // request uses a new connection, which no earlier fault can have broken.
 func (n *Node) request(req kmsg.Request) (kmsg.Response, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(n.addr), kgo.ClientID("pawltest"), kgo.DisableClientMetrics())
+	opts := []kgo.Opt{kgo.SeedBrokers(n.addr), kgo.ClientID("pawltest"), kgo.DisableClientMetrics(), kgo.MaxVersions(requestVersions())}
+	if memory := n.cluster.memory; memory != nil {
+		opts = append(opts, kgo.Dialer(memory.control.Dial))
+	}
+	client, err := kgo.NewClient(opts...)
 	if err != nil {
 		return nil, err
 	}

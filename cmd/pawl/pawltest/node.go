@@ -3,6 +3,7 @@ package pawltest
 import (
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
@@ -18,6 +19,8 @@ type Node struct {
 	broker     *standalone.Broker // nil while the node is down
 	unpause    func(kill bool)    // non-nil while it is paused
 	inMinority bool               // a partition separates it from the quorum
+
+	latest atomic.Pointer[standalone.Broker] // the last broker that started, for dialers
 }
 
 // ID returns the broker id. Ids start at 1.
@@ -80,8 +83,14 @@ func (n *Node) start() error {
 		return err
 	}
 	cfg.DataDir = n.dataDir // log.dirs would split a test's name at its commas
-	n.broker, err = standalone.Start(cfg, log)
-	return err
+	if memory := n.cluster.memory; memory != nil {
+		memory.configure(&cfg, n.id)
+	}
+	if n.broker, err = standalone.Start(cfg, log); err != nil {
+		return err
+	}
+	n.latest.Store(n.broker)
+	return nil
 }
 
 func (n *Node) markStopped(err error) {

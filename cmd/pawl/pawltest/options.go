@@ -1,6 +1,7 @@
 package pawltest
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -25,7 +26,17 @@ func Set(key, value string) Option {
 	return func(o *options) { o.settings = append(o.settings, key+"="+value) }
 }
 
+// InMemory runs the cluster without sockets or files, on simulated disks. Clients reach it only through a
+// Dialer. It works in real time and inside a testing/synctest bubble; see Simulate.
+func InMemory() Option { return func(o *options) { o.inMemory = true } }
+
+// Seed sets the seed of the faults of a cluster in memory. The default is random. The environment variable
+// PAWLTEST_SEED overrides both.
+func Seed(seed uint64) Option { return func(o *options) { o.seed = &seed } }
+
 type options struct {
+	inMemory bool
+	seed     *uint64 // or nil
 	nodes    int
 	settings []string // key=value
 }
@@ -40,6 +51,9 @@ var reservedSettings = strings.Fields(`node.id= broker.id= log.dir= log.dirs= pr
 func (o options) validate() error {
 	if o.nodes < 1 || o.nodes > maxNodes {
 		return fmt.Errorf("%d nodes, want 1 to %d", o.nodes, maxNodes)
+	}
+	if o.seed != nil && !o.inMemory {
+		return errors.New("a seed needs a cluster in memory; use pawltest.Simulate or the option pawltest.InMemory")
 	}
 	for _, setting := range o.settings {
 		if slices.ContainsFunc(reservedSettings, func(prefix string) bool { return strings.HasPrefix(setting, prefix) }) {
@@ -57,7 +71,7 @@ func (o options) allSettings() []string {
 		fmt.Sprint("default.replication.factor=", replicas),
 		fmt.Sprint("min.insync.replicas=", (replicas+1)/2),
 		"group.initial.rebalance.delay.ms=0",
-		"pawl.recovery.wait.ms=0", // no fault here changes a node's files
+		"pawl.recovery.wait.ms=0", // no fault here loses synced data
 		"group.consumer.heartbeat.interval.ms=500",
 		"offsets.topic.num.partitions=3",
 		"transaction.state.log.num.partitions=3",

@@ -150,17 +150,19 @@ func TestMistakesFailTheTest(t *testing.T) {
 		"nodes on both sides":   func(t pawltest.TB) { pawltest.Start(t).Partition() },
 		"cannot become healthy": func(t pawltest.TB) { c := pawltest.Start(t); c.Nodes()[0].Kill(); c.AwaitHealthy() },
 	} {
-		t.Run(want, func(t *testing.T) {
-			fake := new(fakeT)
-			defer fake.finish()
-			defer func() {
-				if got := fmt.Sprint(recover()); !strings.Contains(got, want) {
-					t.Errorf("got failure %q", got)
-				}
-			}()
-			mistake(fake)
-		})
+		t.Run(want, func(t *testing.T) { wantFailure(t, want, mistake) })
 	}
+}
+
+func wantFailure(t *testing.T, want string, mistake func(pawltest.TB)) {
+	fake := new(fakeT)
+	defer fake.finish()
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.Contains(got, want) {
+			t.Errorf("got failure %q, want %q", got, want)
+		}
+	}()
+	mistake(fake)
 }
 
 // BenchmarkStart measures Start, which ends with a Metadata response from every node.

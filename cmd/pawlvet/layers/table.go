@@ -153,7 +153,7 @@ var importTable = map[string]string{
 	"cmd/pawl/config":         "broker/admin broker/host broker/metadata broker/security",
 	"cmd/pawl/dev":            "broker/security cmd/pawl/cli",
 	"cmd/pawl/offline":        anyImport,
-	"cmd/pawl/pawltest":       "broker/standalone cmd/pawl/config",
+	"cmd/pawl/pawltest":       "broker/standalone cmd/pawl/config sim/simdisk storage/vfs",
 	"cmd/pawl/serve":          anyImport,
 	"cmd/pawlmaelstrom":       "maelstrom",
 	"cmd/pawlsim":             "sim/cli",
