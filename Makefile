@@ -95,7 +95,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot console-check apidiff
+.PHONY: test test-long test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot test-examples console-check apidiff
 
 test: ## what every commit needs: vet, test-unit and 20 simulation seeds
 	@MAKE="$(MAKE)" .ci/steps build vet test-unit "test-seeds CI_SEEDS=1-20 CI_NODES=0"
@@ -103,7 +103,7 @@ test: ## what every commit needs: vet, test-unit and 20 simulation seeds
 # The first list mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI: real processes, upgrades, the race detector, packaging, conformance, monitoring, staticcheck, apidiff, seeds and mutants
 	@MAKE="$(MAKE) --old-file=build" .ci/steps \
-		test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging "conformance REQUESTS=$(CI_REQUESTS)" monitoring \
+		test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-examples "conformance REQUESTS=$(CI_REQUESTS)" monitoring \
 		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants
 
 test-unit: ## the Go tests, except those of test-processes and test-sim
@@ -137,6 +137,11 @@ staticcheck: ## Staticcheck, which takes minutes the first time
 check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
 	@$(call again,$(GO) -C workloads/internal/bench/plot vet ./...)
 	@$(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd workloads/internal/bench/plot && $$staticcheck ./...))
+
+test-examples: ## vet and run the examples of pawltest, which are a module of their own, from a copy outside the checkout
+	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp cmd/pawl/pawltest/examples/* "$$copy" && cd "$$copy" && \
+		$(GO) mod edit -replace "github.com/pawlbroker/pawl=$(CURDIR)" && \
+		$(GO) vet -mod=mod -tags synctests && $(GOTEST) -tags synctests -count=1 -cpu 1
 
 console-check: ## ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 20 and npm)
 	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
