@@ -16,9 +16,12 @@ type Clients struct {
 	// SharedTopics lets workloads use each other's topics: plain and idempotent producers write between the
 	// batches of transactions, and the operator moves the partitions of all topics: 0 or 1.
 	SharedTopics int64
-	// EagerTransactions makes transactional producers retry sooner and prefer available partitions, and
-	// paced faults wait for their commits: 0 or 1.
+	// EagerTransactions makes transactional producers retry sooner, prefer available partitions and read their
+	// own open transactions, and makes paced faults wait for their commits: 0 or 1.
 	EagerTransactions int64
+	// MembersStartOver makes group members sometimes join again while the coordinator still knows them, classic
+	// ones with another subscription: 0 or 1.
+	MembersStartOver int64
 }
 
 func (c *Clients) fields() []field {
@@ -28,6 +31,7 @@ func (c *Clients) fields() []field {
 		{"boundary_percent", &c.BoundaryPercent, 0, 100},
 		{"shared_topics", &c.SharedTopics, 0, 1},
 		{"txn_eager", &c.EagerTransactions, 0, 1},
+		{"members_start_over", &c.MembersStartOver, 0, 1},
 	}
 }
 
@@ -47,6 +51,7 @@ func (c *Config) drawClients(seed uint64) {
 		SharedTopics:        pick(rng, 0, 1, 1),
 		EagerTransactions:   1,
 	}
+	c.Clients.MembersStartOver = pick(kernel.Stream(seed, "swarm members start over"), 0, 1, 1, 1)
 	if c.Access.Tenants > 0 {
 		c.Clients.Principals = 1
 	}

@@ -125,6 +125,7 @@ func (g *Group) start() {
 		cfg := member.Config{
 			Group: GroupID, Topic: cluster.MainTopic, Partitions: s.MainPartitions, Numbering: g.Numbering, Subscriptions: choices, Cooperative: cooperative,
 			ConsumerProtocol: run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
+			StartsOver:       run.Clients.MembersStartOver == 1,
 			MixedProtocols:   run.MemberKind == MixedProtocols,
 			SessionTimeout:   cluster.Millis(run.MemberSessionMillis), RebalanceTimeout: cluster.Millis(run.MemberRebalanceMillis),
 			HeartbeatInterval: cluster.Millis(heartbeatMillis(run.MemberSessionMillis)),

@@ -456,6 +456,7 @@ func (c *Checker) applyAppend(node *nodeState, j job.Append, result job.Result) 
 		return
 	}
 	c.checkLogMatching(node, j.Log, replica, first)
+	c.checkGreatestTimestamp(node, j.Log, result.View)
 	if rewritten {
 		c.auditFiles(node, j.Log, result.View)
 	}
@@ -493,6 +494,7 @@ func (c *Checker) applyResult(node *nodeState, result job.Result) {
 		if result.Err == nil {
 			c.applyTruncation(node, j.Log, result.View.End(), epoch)
 			node.replica(j.Log).wasTruncated = true
+			c.checkGreatestTimestamp(node, j.Log, result.View)
 		}
 	case job.Reset:
 		epoch := node.replica(j.Log).finishTruncation(inDoubt)

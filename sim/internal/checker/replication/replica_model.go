@@ -45,6 +45,7 @@ type batchEntry struct {
 	visible  bool   // in flight but already readable, so followers may have it
 	unsynced bool   // written without a sync, so a power loss may drop it
 
+	maxTimestamp record.Timestamp
 	groupRecords []group.Record // its records, if the log is of __consumer_offsets
 }
 
@@ -61,7 +62,7 @@ func (e *batchEntry) chainAfter(chain uint64) uint64 {
 }
 
 func newBatchEntry(b record.Batch) batchEntry {
-	return batchEntry{base: b.BaseOffset(), epoch: b.LeaderEpoch(), id: batchIDOf(b, b.BaseOffset())}
+	return batchEntry{base: b.BaseOffset(), epoch: b.LeaderEpoch(), id: batchIDOf(b, b.BaseOffset()), maxTimestamp: b.MaxTimestamp()}
 }
 
 func (m *logModel) end() record.Offset {

@@ -58,3 +58,26 @@ func (l *Ledger) CheckFetchedOffset(p history.Partition, got record.Offset, meta
 		l.violate(CheckOffsets, "a stable offset is stale: %s at %d, %d was committed", p, got, atLeast)
 	}
 }
+
+// PendingOffsets returns the offset commits for a partition that are in the log, and whose transaction is open.
+func (l *Ledger) PendingOffsets(p history.Partition) (pending []*Write) {
+	for _, t := range l.transactions {
+		for _, w := range t.writes {
+			if w.isOffset && w.partition == p && w.hasCopyIn(cleanup.Open) {
+				pending = append(pending, w)
+			}
+		}
+	}
+	return pending
+}
+
+// CheckNonePending is called when an OffsetFetch with RequireStable has succeeded, with the result of
+// PendingOffsets from before the request. The transactions of those offsets must have ended.
+func (l *Ledger) CheckNonePending(pending []*Write) {
+	for _, w := range pending {
+		// A retry may have stored a later copy, so only the first counts.
+		if w.copies[0].State == cleanup.Open {
+			l.violate(CheckOffsets, "an offset is reported as stable while another is pending: %s at %d, by %v", w.partition, w.offset, w.txn)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 type assignee struct {
 	id, sortKey string // the member id, and the key by which members are ordered
 	generation  int32
+	topics      []string
 	owned       []int32
 	assigned    []int32
 }
@@ -75,6 +76,9 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 		a := kmsg.NewConsumerMemberAssignment()
 		slices.Sort(member.assigned)
 		a.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.cfg.Topic, Partitions: member.assigned}}
+		if m.cfg.StartsOver {
+			a.UserData = formatTopics(member.topics)
+		}
 		entry := kmsg.NewSyncGroupRequestGroupAssignment()
 		entry.MemberID, entry.MemberAssignment = member.id, a.AppendTo(nil)
 		plan = append(plan, entry)
@@ -93,7 +97,7 @@ func (m *Member) decodeSubscriptions(members []kmsg.JoinGroupResponseMember) []*
 			m.cluster.Violate("JoinGroup returns a malformed subscription: " + err.Error())
 			continue
 		}
-		member.generation = meta.Generation
+		member.generation, member.topics = meta.Generation, meta.Topics
 		if m.cfg.Cooperative {
 			for _, t := range meta.OwnedPartitions {
 				member.owned = append(member.owned, t.Partitions...)

@@ -29,7 +29,7 @@ func (m *Member) joinClassic() {
 	// and version 3 the rack.
 	meta := kmsg.NewConsumerMemberMetadata()
 	meta.Version = int16(1 + m.rng.IntN(3))
-	meta.Topics = []string{m.cfg.Topic}
+	meta.Topics = m.subscription.names
 	meta.Generation = m.generation
 	if m.cfg.Cooperative || m.rack != nil {
 		meta.Version, meta.Rack = 3, m.rack
@@ -137,6 +137,7 @@ func (m *Member) syncGroup() {
 				return
 			}
 		}
+		m.checkAssignedTopics(assignment.UserData)
 		var assigned []int32
 		for _, t := range assignment.Topics {
 			assigned = append(assigned, t.Partitions...)

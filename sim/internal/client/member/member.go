@@ -86,6 +86,7 @@ type Config struct {
 	Cooperative       bool                      // in the classic protocol, keep partitions during a rebalance
 	SharesInstanceID  bool                      // another process has the same instance id
 	MixedProtocols    bool                      // the group has members of both protocols
+	StartsOver        bool                      // sometimes joins again while it is a member; see startOver
 	SessionTimeout    time.Duration
 	RebalanceTimeout  time.Duration
 	HeartbeatInterval time.Duration // the interval that a KIP-848 coordinator must announce; zero for any
@@ -257,6 +258,8 @@ func (m *Member) misbehave() bool {
 		m.drawSubscription()
 		m.sendFullHeartbeat = true
 		return false
+	case roll >= 48 && m.cfg.StartsOver:
+		m.startOver()
 	default:
 		return false
 	}

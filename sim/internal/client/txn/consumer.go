@@ -28,7 +28,10 @@ func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 			node = c.rng.IntN(c.conns.Nodes())
 		}
 		if slices.Contains(w.Inputs, p) && c.rng.IntN(3) == 0 {
-			c.fetchStableOffset(p, func(record.Offset) {})
+			c.fetchStableOffset(p, maxAttempts, func(record.Offset) {})
+		}
+		if w.Eager && c.rng.IntN(5) == 0 {
+			c.lookUpCommitted(p)
 		}
 		if c.rng.IntN(5) == 0 {
 			c.listOffset(p, kafka.LatestTimestamp, func(record.Offset) {})

@@ -36,7 +36,7 @@ func (p processor) poll() {
 	p.turns.Describe("process " + source.String())
 	const skipBump = false
 	p.ensureEpoch(skipBump, func() {
-		p.fetchStableOffset(source, func(from record.Offset) {
+		p.fetchStableOffset(source, maxAttempts, func(from record.Offset) {
 			p.fetch(source, currentLeader, from, 400, func(inputs []record.Offset, next record.Offset) {
 				if next > from {
 					p.process(assignment, source, inputs, next)
@@ -73,17 +73,19 @@ func (p processor) process(assignment member.Assignment, source history.Partitio
 			t.failed = t.failed || p.member.RevokedWithinEpoch(assignment)
 		})
 	}
-	t.run(addToTransaction, writeOutputs, commitOffset)
+	fetchOffset := func() { p.fetchStableOffset(source, 1, func(record.Offset) {}) }
+	t.run(t.withObservation(fetchOffset, addToTransaction, writeOutputs, commitOffset)...)
 }
 
 // fetchStableOffset fetches the group's committed offset with RequireStable (KIP-447), and has the ledger
 // check that it is not older than the commits acknowledged before the request. On success it calls next with
 // that offset, or with 0 if there is none.
-func (c *Client) fetchStableOffset(p history.Partition, next func(record.Offset)) {
+func (c *Client) fetchStableOffset(p history.Partition, attempts int, next func(record.Offset)) {
+	pending := c.Ledger.PendingOffsets(p)
 	atLeast := c.Ledger.CommittedOffset(p)
 	req := kafka.OffsetFetchRequest(Group, p)
 	req.RequireStable = true
-	c.sendWithRetries(toCoordinator(kafka.CoordinatorKey{Name: Group}, *req), maxAttempts, func(resp kmsg.Response, code int16) {
+	c.sendWithRetries(toCoordinator(kafka.CoordinatorKey{Name: Group}, *req), attempts, func(resp kmsg.Response, code int16) {
 		if code != 0 {
 			return
 		}
@@ -92,6 +94,7 @@ func (c *Client) fetchStableOffset(p history.Partition, next func(record.Offset)
 			c.conns.Violate("OffsetFetch response does not match the request")
 		}
 		c.Ledger.CheckFetchedOffset(p, record.Offset(offset), metadata, atLeast)
+		c.Ledger.CheckNonePending(pending)
 		next(record.Offset(max(offset, 0)))
 	})
 }
@@ -102,7 +105,7 @@ func (w *Workload) StartOutputAuditor() *Client {
 	c := w.newClient("txn-auditor", 10*time.Millisecond)
 	remaining := w.Inputs
 	c.act = func() {
-		c.fetchStableOffset(remaining[0], func(committed record.Offset) {
+		c.fetchStableOffset(remaining[0], maxAttempts, func(committed record.Offset) {
 			verified := c.Ledger.CheckOutputs(remaining[0], committed)
 			for range verified {
 				c.Count("output verified")

@@ -61,7 +61,8 @@ func (p *producer) write() {
 		runSteps := func() {
 			addPartitions := func() { t.addPartitions(partitions...) }
 			repeated := partitions[:p.rng.IntN(2)]
-			t.run(addPartitions, produceStep(partitions), produceStep(repeated))
+			lookUp := func() { p.lookUpCommitted(partitions[0]) }
+			t.run(t.withObservation(lookUp, addPartitions, produceStep(partitions), produceStep(repeated))...)
 		}
 
 		// Sometimes first add a partition of the scratch topic, which another client keeps deleting and

@@ -1,0 +1,46 @@
+package member
+
+import (
+	"fmt"
+	"strings"
+)
+
+// This file has the changes that a member makes while the coordinator still knows it.
+
+// absentTopic does not exist, so subscribing to it changes no assignment.
+const absentTopic = "absent"
+
+// startOver makes a stable member join again although it was not removed. A classic member changes its
+// subscription first, and a static one restarts to do so. A KIP-848 member keeps its id and joins with epoch 0, as
+// after an error.
+func (m *Member) startOver() {
+	m.count("member starts over")
+	if !m.cfg.ConsumerProtocol {
+		if len(m.subscription.names) == 1 {
+			m.subscription = Subscribe("", m.cfg.Topic, absentTopic)
+		} else {
+			m.subscription = Subscribe("", m.cfg.Topic)
+		}
+	}
+	switch {
+	case m.cfg.InstanceID != "":
+		m.Restart()
+		return
+	case m.cfg.ConsumerProtocol:
+		m.resetMembership()
+	default:
+		m.state = memberJoining
+	}
+	m.scheduleTurn(0)
+}
+
+// formatTopics returns the user data by which the assignor says for which topics it made an assignment.
+func formatTopics(topics []string) []byte { return []byte(strings.Join(topics, ",")) }
+
+// checkAssignedTopics checks that the assignor knew the member's current subscription. An assignment that the
+// coordinator made has no user data.
+func (m *Member) checkAssignedTopics(userData []byte) {
+	if want := formatTopics(m.subscription.names); len(userData) > 0 && string(userData) != string(want) {
+		m.cluster.Violate(fmt.Sprintf("SyncGroup returns an assignment for another subscription: %s, want %s", userData, want))
+	}
+}
