@@ -26,7 +26,7 @@ func principals(s *Set) hooks {
 			return
 		}
 		if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
-			s.requestWithRetries(nil, quotaRequest(float64(rate))) //pawl:allow float Kafka's quotas are floats
+			s.requestWithRetries(nil, quotaRequest(float64(rate)))
 		}
 		s.AwaitConvergence()
 		s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, acls[len(acls)-1]) }

@@ -147,7 +147,7 @@ const MaxMetadataBytes = 4096
 // that starts with a newline. It may make the whole as long as the limit, or one byte longer. It depends only on
 // the token, so that a reader can compare all of the metadata.
 func (g Generator) MetadataSuffix(token uint64, tokenBytes int) string {
-	rng := rand.New(rand.NewPCG(token, 0)) //pawl:allow rand a function of the token
+	rng := rand.New(rand.NewPCG(token, 0))
 	if !g.Replaces(rng) {
 		return ""
 	}
