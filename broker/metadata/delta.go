@@ -21,6 +21,8 @@ type Delta struct {
 	ReplicaDirs []*ReplicaDir
 	// FeatureLevel is the new level if it was raised, and otherwise zero.
 	FeatureLevel FeatureLevel
+	// Image is the later image. Only the metadata log sets it.
+	Image Image
 }
 
 // computeDelta returns the changes from prev to next. It examines only the entities that

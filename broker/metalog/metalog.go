@@ -326,6 +326,7 @@ func (l *Log) apply(applyRecords func(metadata.Image, metadata.Offset, []metadat
 		l.image, delta, err = applyRecords(l.image, metadata.Offset(index), records)
 	}
 	if err == nil {
+		delta.Image = l.image
 		out.Deltas = append(out.Deltas, delta)
 	} else if out.Err == nil {
 		out.Err = fmt.Errorf("metadata log entry %d: %w", index, err)
