@@ -289,6 +289,7 @@ func (c *Checker) checkSwap(node *nodeState, id storage.LogID, view storage.View
 		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", replica.name(id), node.id, replica.log.start, replica.log.end(), view.Start(), view.End())
 	}
 	c.auditFiles(node, id, view)
+	c.checkSegments(node, id, view)
 }
 
 // PendingCleanup audits a running node's replica of an idle partition, and describes

@@ -495,6 +495,7 @@ func (c *Checker) applyResult(node *nodeState, result job.Result) {
 			c.applyTruncation(node, j.Log, result.View.End(), epoch)
 			node.replica(j.Log).wasTruncated = true
 			c.checkGreatestTimestamp(node, j.Log, result.View)
+			c.checkSegments(node, j.Log, result.View)
 		}
 	case job.Reset:
 		epoch := node.replica(j.Log).finishTruncation(inDoubt)
@@ -732,6 +733,7 @@ func (c *Checker) checkRecoveredLog(node *nodeState, log *storage.RecoveredLog) 
 		c.applyRaisedStart(node, log.ID, log.View.Start())
 	}
 	c.auditFiles(node, log.ID, log.View)
+	c.checkSegments(node, log.ID, log.View)
 
 	// If the log ends where the live producer state was last hashed, a replay must give that hash.
 	hash, err := partition.ReplayedHash(log)
