@@ -139,6 +139,8 @@ type path struct {
 	conns        []*conn          // connections that use it, oldest first; some may have ended
 	pruneAt      int              // as in host
 	dials        [numPorts]uint64 // connection attempts so far; keys each connection's random stream
+
+	disturbedUntil clock.Instant // see Net.DisturbedUntil
 }
 
 // isOpen reports whether the link is unblocked and its destination has power.
@@ -359,6 +361,9 @@ func (n *Net) enqueue(c *conn, from Side, p packet) {
 	transmission := time.Duration(len(p.data)) * s.path.timePerKB / 1000
 	p.due = max(s.lastDue, n.kernel.Now().Add(delay)).Add(transmission)
 	s.lastDue = p.due
+	if p.due.Sub(n.kernel.Now()) > n.cfg.MaxDelay || p.kind == fin && p.reason != PeerClosed {
+		s.path.disturbedUntil = max(s.path.disturbedUntil, p.due)
+	}
 	s.queue = append(s.queue, p)
 	n.kernel.At(p.due, n, kernel.EventType(from), uint64(c.id)) // calls Happen
 }
@@ -382,6 +387,7 @@ func (n *Net) resume(p *path) {
 func (n *Net) expedite(c *conn, from Side) {
 	s := &c.streams[from]
 	soon := n.kernel.Now().Add(n.cfg.MaxDelay)
+	s.path.disturbedUntil = max(s.path.disturbedUntil, soon)
 	if s.path.timePerKB == 0 {
 		s.capDue(soon)
 	}

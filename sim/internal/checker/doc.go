@@ -2,6 +2,8 @@
 // each check.
 //
 //	replication   safety after every event: leaders, replicas, storage, the quorum, groups
+//	decision      the quality and the cause of each change of the metadata
+//	delay         bounds for the waits that no fault explains
 //	cleanup       the reference model of retention and compaction
 //	transactions  atomicity, isolation, fencing and exactly-once processing
 //	ownership     partition ownership in consumer groups, as the members see it

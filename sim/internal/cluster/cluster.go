@@ -55,6 +55,8 @@ type Cluster struct {
 	Notifications []health.Notification
 	// Taps see every node's input, responses and log lines.
 	Taps []Tap
+	// OnApplied are called for each log entry or snapshot that a node applies to its metadata.
+	OnApplied []func(*Machine, metadata.Delta)
 	// SASL, if set, adds the SASLListener and opens the peer listener to clients. It returns
 	// the authentication of a new connection to either.
 	SASL func(m *Machine, conn uint64, peerListener bool) *transport.SASL

@@ -64,7 +64,7 @@ func (m *Machine) boot() {
 		Disk:      m.io,
 		Network:   m.server,
 		Log:       m,
-		Applied:   c.Check.Applied,
+		Applied:   m.applied,
 		Rand:      m.stream("node"),
 		Monitored: m.handleMonitorOutput,
 		Stop: func(reason error) {

@@ -43,6 +43,14 @@ func (NopObserver) ImageChanged(*Machine)             {}
 func (NopObserver) Exiting(*Machine)                  {}
 func (NopObserver) StoppedCleanly(*Machine)           {}
 
+// applied shows a change of the node's metadata to the checkers.
+func (m *Machine) applied(delta metadata.Delta) {
+	m.cluster.Check.Applied(delta)
+	for _, f := range m.cluster.OnApplied {
+		f(m, delta)
+	}
+}
+
 // fullCheckEvery is the number of steps between the costly checks, such as that of
 // producer state.
 const fullCheckEvery = 64

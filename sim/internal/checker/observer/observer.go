@@ -4,6 +4,8 @@ package observer
 
 import (
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
+	"github.com/pawlbroker/pawl/sim/internal/checker/delay"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -42,6 +44,11 @@ func Attach(c *cluster.Cluster) []Checker {
 	}
 	for _, checker := range all {
 		c.Observers = append(c.Observers, checker)
+	}
+	// These two read all partitions, and need each decision in one log entry. Neither suits a large cluster.
+	if !c.Check.Incremental {
+		decision.Attach(c)
+		delay.Attach(c)
 	}
 	return all
 }

@@ -1,0 +1,104 @@
+// Package decision checks every entry of the metadata log against the documented rules of the controller: which
+// leader it elects, how it changes the ISR and ELR, where it places replicas, and when it fences a broker. Package
+// replication checks that the outcome is safe; this one checks that it is the best one, and that it has a cause.
+//
+// The rules compare the images before and after an entry, and share no code with the controller.
+package decision
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+type nodes = []metadata.NodeID
+
+// entry is one entry of the metadata log, with the facts that may explain it.
+type entry struct {
+	before, after metadata.Image
+	delta         metadata.Delta
+	requests      *requests
+	// defaults is the controller's configuration, with the dynamic settings of before.
+	defaults metadata.BrokerConfig
+	// rebalanceDue says that a controller has been active for leader.imbalance.check.interval.seconds.
+	rebalanceDue bool
+	// mayBeCorrupt reports whether a fault may have made a node report one of its logs as lost.
+	mayBeCorrupt func(metadata.NodeID) bool
+	violate      func(check, format string, args ...any)
+}
+
+// change is what an entry does to one partition. old and next are equal if it does nothing.
+type change struct {
+	*entry
+	topic     *metadata.Topic
+	old, next *metadata.Partition
+}
+
+// check applies all rules to the entry.
+func (e *entry) check() {
+	e.checkPlacement()
+	e.checkPlannedMoves()
+	for topic := range e.after.Topics() {
+		for next := range e.after.Partitions(topic.ID) {
+			old, existed := e.before.Partition(next.Topic, next.Index)
+			if !existed {
+				continue
+			}
+			c := change{entry: e, topic: topic, old: old, next: next}
+			c.checkMissedElection()
+			c.checkRestarts()
+			if old != next {
+				c.checkEpochs()
+				c.checkElection()
+				c.checkISR()
+				c.checkELR()
+				c.checkReassignment()
+			}
+		}
+	}
+}
+
+// fail reports a violation by the change. reason names the node, if one is at fault.
+func (c change) fail(check, reason string, node metadata.NodeID) {
+	c.violate(check, "%s; node %d, at offset %d, %s from %v to %v", reason, node, c.after.Offset(), c.topic.Name, c.old, c.next)
+}
+
+// restarted reports whether the entry registers a new process of a node.
+func (e *entry) restarted(node metadata.NodeID) bool {
+	old, existed := e.before.Broker(node)
+	next, exists := e.after.Broker(node)
+	return existed && exists && old.Epoch != next.Epoch
+}
+
+func isActive(image metadata.Image, node metadata.NodeID) bool {
+	b, ok := image.Broker(node)
+	return ok && !b.Fenced && !b.InShutdown
+}
+
+func isFenced(image metadata.Image, node metadata.NodeID) bool {
+	b, ok := image.Broker(node)
+	return !ok || b.Fenced
+}
+
+// isAvailable reports whether a replica may become the leader or join the ISR.
+func isAvailable(image metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
+	return isActive(image, node) && !image.Offline(node, p)
+}
+
+func isFull(image metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
+	return image.DirState(node, p.Topic, p.Index).Full
+}
+
+// minus returns the members of a that b lacks, in order.
+func minus(a, b nodes) (rest nodes) {
+	for _, node := range a {
+		if !slices.Contains(b, node) {
+			rest = append(rest, node)
+		}
+	}
+	return rest
+}
+
+func isSubset(a, b nodes) bool { return len(minus(a, b)) == 0 }
+
+func isSameSet(a, b nodes) bool { return isSubset(a, b) && isSubset(b, a) }

@@ -1,0 +1,100 @@
+package decision
+
+import (
+	"cmp"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// TestWrongDecisionsViolateTheirCheck starts from four brokers, of which 1 and 4 share a rack, and a partition on 1, 2
+// and 3 with a minimum ISR of 2.
+func TestWrongDecisionsViolateTheirCheck(t *testing.T) {
+	type records = []metadata.Record
+	topic := metadata.TopicID{1}
+	state := func(leader metadata.NodeID, isr, elr nodes) *metadata.Partition {
+		p := &metadata.Partition{Topic: topic, Replicas: nodes{1, 2, 3}, Leader: leader, ISR: isr, ELR: elr, Epoch: 1}
+		if leader != 1 {
+			p.LeaderEpoch = 1
+		}
+		return p
+	}
+	fence := func(node metadata.NodeID) metadata.Record {
+		return &metadata.BrokerChange{Node: node, Epoch: metadata.BrokerEpoch(node), Fenced: true}
+	}
+	added := func(replicas ...metadata.NodeID) records {
+		return records{&metadata.Partition{Topic: topic, Index: 1, Replicas: replicas, ISR: replicas, Leader: replicas[0]}}
+	}
+	start := records{
+		&metadata.AddTopic{ID: topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}}},
+		&metadata.Partition{Topic: topic, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Leader: 1},
+	}
+	for node := metadata.NodeID(1); node <= 4; node++ {
+		start = append(start, &metadata.RegisterBroker{Node: node, Epoch: metadata.BrokerEpoch(node), Rack: fmt.Sprint(node % 3)})
+	}
+	before, _, err := metadata.Apply(metadata.Image{}, 1, start)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defaults, err := metadata.NewBrokerConfig(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	bumped, moved := state(1, nodes{1, 2}, nil), state(1, nodes{1, 2, 3}, nil)
+	bumped.LeaderEpoch = 1
+	moved.Replicas, moved.Adding = nodes{1, 2, 3, 4}, nodes{4}
+
+	for _, test := range []struct {
+		name    string
+		records records
+		want    string
+	}{
+		{"failover", records{state(2, nodes{2, 3}, nil), fence(1)}, ""},
+		{"failover to the third replica", records{state(3, nodes{2, 3}, nil), fence(1)}, "the best replica is elected"},
+		{"no failover", records{state(metadata.NoNode, nodes{2, 3}, nil), fence(1)}, "a replica that should lead is elected"},
+		{"needless election", records{state(2, nodes{1, 2, 3}, nil)}, "every election has a cause"},
+		{"needless leader epoch", records{bumped}, "epochs rise exactly when they must"},
+		{"fencing drops another replica", records{state(1, nodes{1}, nodes{2, 3}), fence(2)}, "the controller keeps working replicas in the ISR"},
+		{"shrink below the minimum", records{state(1, nodes{1}, nodes{2, 3})}, ""},
+		{"incomplete ELR", records{state(1, nodes{1}, nodes{2})}, "the ELR has exactly the complete replicas"},
+		{"needless move", records{moved}, "every reassignment has a cause"},
+		{"balanced partition", added(2, 3, 4), ""},
+		{"two racks", added(4, 1, 2), "new replicas are spread over racks and brokers"},
+		{"same leader", added(1, 2, 3), "new replicas are spread over racks and brokers"},
+	} {
+		after, delta, err := metadata.Apply(before, 2, test.records)
+		if err != nil {
+			t.Fatalf("%s: %v", test.name, err)
+		}
+		got := ""
+		e := entry{
+			before: before, after: after, delta: delta, requests: newRequests(), defaults: defaults,
+			mayBeCorrupt: func(metadata.NodeID) bool { return false },
+			violate:      func(check, _ string, _ ...any) { got = cmp.Or(got, check) },
+		}
+		e.check()
+		if got != test.want {
+			t.Errorf("%s violates %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+func TestALongGapLengthensTheSessionTimeout(t *testing.T) {
+	at := func(millis time.Duration) clock.Instant { return clock.Instant(0).Add(millis * time.Millisecond) }
+	s := session{minTimeout: 1200 * time.Millisecond, maxTimeout: 9 * time.Second}
+	s.grant(s.heartbeat(at(100)), at(100))
+	if s.whyNotFenced(at(1200)) == "" || s.whyNotFenced(at(1300)) != "" {
+		t.Errorf("with regular heartbeats the timeout is %v, want the minimum", s.timeout())
+	}
+	s.grant(s.heartbeat(at(1200)), at(1200))
+	if s.whyNotFenced(at(2600)) == "" {
+		t.Errorf("after a gap of 1.1 s the timeout is %v, want over 1.4 s", s.timeout())
+	}
+	s.suspect()
+	if s.whyNotFenced(at(1700)) == "" || s.whyNotFenced(at(1750)) != "" {
+		t.Error("a suspect broker must be fenced no earlier than when its lease ends, and may be then")
+	}
+}

@@ -1,0 +1,64 @@
+package decision
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+)
+
+// leaseGrace is how long after a heartbeat response the controller does not fence the broker.
+const leaseGrace = 550 * time.Millisecond
+
+// session is what one controller has seen of one broker process since it first granted that process a lease. It gives
+// a lower bound of the adaptive session timeout. All instants are readings of the controller's clock.
+type session struct {
+	minTimeout, maxTimeout time.Duration
+
+	lastHeartbeat clock.Instant
+	lastLease     clock.Instant
+	// peak is the longest recent gap between heartbeats. It decays faster than the controller's.
+	peak time.Duration
+
+	// Heartbeats are numbered from 1. A lease for one proves that no earlier cause has led to a fencing.
+	heartbeats int
+	granted    int  // the latest heartbeat that has got a lease
+	causeAfter int  // the latest heartbeat after which there was a cause for fencing, or -1
+	leaving    bool // the broker has asked to be fenced
+}
+
+// timeout returns the least silence after which the broker may be fenced.
+func (s *session) timeout() time.Duration { return min(max(s.minTimeout, s.peak*7/5), s.maxTimeout) }
+
+// heartbeat records a heartbeat and returns its number.
+func (s *session) heartbeat(now clock.Instant) int {
+	gap := now.Sub(s.lastHeartbeat)
+	if gap >= s.timeout() {
+		s.suspect()
+	}
+	// The controller remembers a gap for about a minute.
+	const memoryMillis = 50_000
+	decayed := s.peak - s.peak/memoryMillis*time.Duration(min(gap.Milliseconds()+1, memoryMillis))
+	s.peak = max(decayed, min(gap, s.timeout()))
+	s.lastHeartbeat = now
+	s.heartbeats++
+	return s.heartbeats
+}
+
+// suspect records a cause for fencing, such as a closed connection.
+func (s *session) suspect() { s.causeAfter = s.heartbeats }
+
+func (s *session) grant(heartbeat int, now clock.Instant) {
+	s.granted, s.lastLease = max(s.granted, heartbeat), now
+}
+
+// whyNotFenced returns the reason why the broker must not be fenced yet, or "".
+func (s *session) whyNotFenced(now clock.Instant) string {
+	switch {
+	case s.leaving:
+	case now.Sub(s.lastLease) < leaseGrace:
+		return "its lease has not expired"
+	case s.causeAfter < s.granted && now.Sub(s.lastHeartbeat) < s.timeout():
+		return "it has not been silent for its session timeout"
+	}
+	return ""
+}

@@ -1,0 +1,93 @@
+package decision
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// checkISR checks the replicas that join or leave the ISR.
+func (c change) checkISR() {
+	old, next := c.old, c.next
+	if c.isUnclean() {
+		return
+	}
+	for _, node := range minus(next.ISR, old.ISR) {
+		// Only the leader, which stays in the ISR, can tell that a follower has caught up.
+		isElected := node == next.Leader && slices.Contains(old.ELR, node)
+		if !isAvailable(c.after, next, node) || !isElected && !slices.Contains(next.ISR, old.Leader) {
+			c.fail("only a working replica joins the ISR", "it is unavailable, or no leader has proposed it", node)
+		}
+	}
+	for _, node := range minus(old.ISR, next.ISR) {
+		if isFenced(c.after, node) || c.after.Offline(node, next) || c.restarted(node) || c.mayReportLostLog(node) {
+			continue
+		}
+		// The replica works. A leader may serve reads under its lease, and a follower is removed only by
+		// the leader or a reassignment, neither of which changes a broker.
+		if node == old.Leader || len(c.delta.Brokers) > 0 {
+			c.fail("the controller keeps working replicas in the ISR", "it is not fenced, offline or corrupt", node)
+		}
+	}
+}
+
+// checkELR checks that the ELR of a partition below its minimum ISR has exactly the replicas that are known to have
+// all committed records.
+func (c change) checkELR() {
+	old, next := c.old, c.next
+	complete := slices.Concat(old.ISR, old.ELR)
+	for _, node := range minus(next.ELR, complete) {
+		c.fail("the ELR has exactly the complete replicas", "it was in neither the ISR nor the ELR", node)
+	}
+	// A lower minimum lets the ISR commit alone, and so clears the ELR.
+	oldTopic, _ := c.before.TopicByID(old.Topic)
+	if len(next.ISR) >= c.after.EffectiveMinISR(next) || c.isUnclean() || c.before.MinISR(oldTopic) != c.after.MinISR(c.topic) {
+		return
+	}
+	for _, node := range minus(complete, slices.Concat(next.ISR, next.ELR)) {
+		if slices.Contains(next.Replicas, node) && !c.mayHaveLostRecords(node) {
+			c.fail("the ELR has exactly the complete replicas", "a complete replica is not eligible", node)
+		}
+	}
+}
+
+// mayHaveLostRecords reports whether the controller may have learned in this entry that a replica is incomplete.
+func (c change) mayHaveLostRecords(node metadata.NodeID) bool {
+	old, existed := c.before.Broker(node)
+	next, exists := c.after.Broker(node)
+	switch {
+	case !existed || !exists || c.mayReportLostLog(node):
+		return true
+	case c.before.Offline(node, c.old) && !c.after.Offline(node, c.next): // it may start empty in another directory
+		return true
+	}
+	return c.restarted(node) && (old.Directory != next.Directory || c.topic.Config(c.defaults).PageCache)
+}
+
+// mayReportLostLog reports whether the entry may follow a node's report of a corrupt log. That comes with its
+// registration, or with a heartbeat that changes no broker.
+func (e *entry) mayReportLostLog(node metadata.NodeID) bool {
+	return (len(e.delta.Brokers) == 0 || e.restarted(node)) && e.mayBeCorrupt(node)
+}
+
+// checkRestarts checks that a new process inherits no standing that depends on the files of the old one.
+func (c change) checkRestarts() {
+	old, next := c.old, c.next
+	if len(next.Replicas) == 1 { // there is no other log to prefer
+		return
+	}
+	if c.after.FeatureLevel() >= metadata.LevelRecovery {
+		for _, node := range minus(next.ELR, next.Restarted) {
+			// A comparison of logs clears the marks of its winners, and elects one of them.
+			markIsLost := slices.Contains(old.Restarted, node) && next.Leader == old.Leader
+			if c.restarted(node) || markIsLost {
+				c.fail("a restarted replica is not trusted", "it is eligible without being marked", node)
+			}
+		}
+	}
+	for _, node := range next.ISR {
+		if c.restarted(node) && (node != next.Leader || next.LeaderEpoch == old.LeaderEpoch) {
+			c.fail("a restarted replica is not trusted", "it stays in the ISR or continues its leader epoch", node)
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package decision
+
+import (
+	"log/slog"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// observer collects the facts that the rules need, and checks each entry when the first node applies it.
+type observer struct {
+	cluster.NopObserver
+	*cluster.Cluster
+	requests  *requests
+	static    metadata.BrokerConfig // the same on every node
+	newest    metadata.Offset
+	processes []process // by machine
+	corrupted []bool    // by machine: a fault may have made one of its logs unusable at some time
+}
+
+// process is the state of a node's running process.
+type process struct {
+	image   metadata.Image                    // after the last entry that it has applied
+	heardAt [swarm.MaxNodes + 1]clock.Instant // by node id: its latest Raft message, by this node's clock
+
+	// The rest describes the latest term in which it was the controller.
+	term       quorum.Term
+	electedAt  clock.Instant // by its own clock
+	sessions   map[brokerProcess]*session
+	heartbeats map[broker.Caller]heartbeat // without a response
+	voterState voterState
+}
+
+type brokerProcess struct {
+	node  metadata.NodeID
+	epoch metadata.BrokerEpoch
+}
+
+type heartbeat struct {
+	from   brokerProcess
+	number int // in the session, or 0 if there is none yet
+}
+
+// Attach adds the checker to a cluster that has not booted.
+func Attach(c *cluster.Cluster) {
+	o := &observer{Cluster: c, requests: newRequests(), processes: make([]process, len(c.Machines)), corrupted: make([]bool, len(c.Machines))}
+	c.Observers = append(c.Observers, o)
+	c.Taps = append(c.Taps, o)
+	c.OnApplied = append(c.OnApplied, o.applied)
+}
+
+// Starting implements cluster.Observer.
+func (o *observer) Starting(m *cluster.Machine, cfg *broker.Config) {
+	o.static = cfg.Broker
+	o.processes[m.Index] = process{}
+}
+
+// Stepped implements cluster.Observer. It follows the controller.
+func (o *observer) Stepped(m *cluster.Machine, _ broker.Event) {
+	p := &o.processes[m.Index]
+	q := m.Node.Quorum()
+	if q == nil || !q.Leading() {
+		return
+	}
+	if q.Leader().Term != p.term {
+		p.term, p.electedAt, p.voterState = q.Leader().Term, m.Now(), voterState{}
+		p.sessions, p.heartbeats = map[brokerProcess]*session{}, map[broker.Caller]heartbeat{}
+	}
+	o.checkVoters(m, q)
+}
+
+// Exiting implements cluster.Observer. The disks may be replaced before the next process reports a lost log.
+func (o *observer) Exiting(m *cluster.Machine) { o.mayBeCorrupt(m.NodeID()) }
+
+// Stepping implements cluster.Tap.
+func (o *observer) Stepping(m *cluster.Machine, ev broker.Event) {
+	p := &o.processes[m.Index]
+	switch ev := ev.(type) {
+	case broker.PeerDown:
+		p.suspect(ev.Peer)
+	case broker.Request:
+		o.requests.record(ev.Body)
+		switch req := ev.Body.(type) {
+		case *wire.QuorumMessages:
+			p.heardAt[req.From] = m.Now()
+		case *kmsg.BrokerRegistrationRequest:
+			p.suspect(metadata.NodeID(req.BrokerID))
+		case *kmsg.BrokerHeartbeatRequest:
+			p.heartbeat(ev.Caller, req, m.Now())
+		}
+	}
+}
+
+func (p *process) suspect(node metadata.NodeID) {
+	for b, s := range p.sessions { //pawl:unordered sessions are independent
+		if b.node == node {
+			s.suspect()
+		}
+	}
+}
+
+func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatRequest, now clock.Instant) {
+	if p.heartbeats == nil {
+		return
+	}
+	h := heartbeat{from: brokerProcess{metadata.NodeID(req.BrokerID), metadata.BrokerEpoch(req.BrokerEpoch)}}
+	s, leaves := p.sessions[h.from], req.WantFence || req.WantShutdown
+	if s != nil {
+		h.number = s.heartbeat(now)
+		s.leaving = s.leaving || leaves
+	}
+	if !leaves {
+		p.heartbeats[caller] = h
+	}
+}
+
+// Replied implements cluster.Tap. It records the leases that the controller grants.
+func (o *observer) Replied(m *cluster.Machine, caller broker.Caller, resp wire.Response) {
+	p := &o.processes[m.Index]
+	body, ok := resp.Body.(*kmsg.BrokerHeartbeatResponse)
+	h, known := p.heartbeats[caller]
+	if !ok || !known {
+		return
+	}
+	delete(p.heartbeats, caller)
+	if body.ErrorCode != 0 || body.IsFenced {
+		return
+	}
+	if s := p.sessions[h.from]; s != nil {
+		s.grant(h.number, m.Now())
+		return
+	}
+	// The session begins with a cause, because its heartbeats so far are unknown.
+	p.sessions[h.from] = &session{
+		minTimeout: cluster.Millis(o.static.Int("pawl.session.min.timeout.ms")), maxTimeout: cluster.Millis(o.static.Int("broker.session.timeout.ms")),
+		lastHeartbeat: m.Now(), lastLease: m.Now(),
+	}
+}
+
+// Logged implements cluster.Tap.
+func (*observer) Logged(*cluster.Machine, []slog.Attr) {}
+
+// applied checks an entry if it follows the newest one. That leaves out snapshots, and the first state of a recovered quorum.
+func (o *observer) applied(m *cluster.Machine, delta metadata.Delta) {
+	p := &o.processes[m.Index]
+	before, after := p.image, delta.Image
+	p.image = after
+	follows := before.Offset() == o.newest && after.Offset() > o.newest
+	o.newest = max(o.newest, after.Offset())
+	if !follows {
+		return
+	}
+	o.Count("metadata entries checked")
+	e := entry{
+		before: before, after: after, delta: delta, requests: o.requests, defaults: o.static.WithDynamic(before, metadata.EveryBroker),
+		rebalanceDue: o.rebalanceDue(m), mayBeCorrupt: o.mayBeCorrupt, violate: o.Check.Violate,
+	}
+	e.check()
+	for _, node := range delta.Brokers {
+		if old, ok := before.Broker(node); ok && !old.Fenced && isFenced(after, node) {
+			o.checkFencing(m, brokerProcess{node, old.Epoch})
+		}
+	}
+}
+
+// isController reports whether a node is still the controller of the term that its process describes.
+func (o *observer) isController(m *cluster.Machine) bool {
+	if m.Node == nil {
+		return false
+	}
+	q := m.Node.Quorum()
+	return q != nil && q.Leading() && q.Leader().Term == o.processes[m.Index].term
+}
+
+// rebalanceDue reports whether the entry that m applies may be a periodic election of preferred leaders. The entry may
+// be that of an earlier controller.
+func (o *observer) rebalanceDue(m *cluster.Machine) bool {
+	if !o.static.Bool("auto.leader.rebalance.enable") {
+		return false
+	}
+	interval := cluster.Millis(1000 * o.static.Int("leader.imbalance.check.interval.seconds"))
+	if o.isController(m) {
+		return m.Now().Sub(o.processes[m.Index].electedAt) >= interval
+	}
+	return true
+}
+
+func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
+	s := o.processes[controller.Index].sessions[b]
+	if s == nil || !o.isController(controller) {
+		return
+	}
+	if reason := s.whyNotFenced(controller.Now()); reason != "" {
+		o.Check.Violate("no broker is fenced early", "%s; node %d, after a silence of %v, with a timeout of at least %v",
+			reason, b.node, controller.Now().Sub(s.lastHeartbeat), s.timeout())
+	}
+}
+
+func (o *observer) mayBeCorrupt(node metadata.NodeID) bool {
+	m := o.Machine(node)
+	corrupted := o.corrupted[m.Index] || m.Corrupted || o.Config.AltersFiles()
+	for _, disk := range m.Disks {
+		for fault := range simdisk.Faults {
+			corrupted = corrupted || fault != simdisk.PowerCut && fault != simdisk.NoSpace && disk.Hits(fault) > 0
+		}
+	}
+	o.corrupted[m.Index] = corrupted
+	return corrupted
+}

@@ -1,0 +1,121 @@
+package decision
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// target returns the replicas that a partition has once its reassignment, if any, has completed.
+func target(p *metadata.Partition) nodes { return minus(p.Replicas, p.Removing) }
+
+// original returns the replicas that a partition had before its reassignment, if any.
+func original(p *metadata.Partition) nodes { return minus(p.Replicas, p.Adding) }
+
+// checkReassignment checks the cause and the steps of a change of replicas.
+func (c change) checkReassignment() {
+	old, next := c.old, c.next
+	if !slices.Equal(target(old), target(next)) && !c.isRequestedTarget() {
+		c.fail("every reassignment has a cause", "no request or plan names these replicas", next.Leader)
+	}
+	completes := !next.Reassigning() && isSubset(next.Replicas, next.ISR)
+	if !isSameSet(original(old), original(next)) && !completes {
+		c.fail("a reassignment keeps the original replicas until it completes", "they have changed", next.Leader)
+	}
+	// Only a departing replica that may hold a lease delays the completion. An election from the ELR does not
+	// complete it either; package delay bounds both waits.
+	if next.Reassigning() && len(old.ISR) > 0 && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
+		c.fail("a reassignment completes once it can", "the ISR consists of the target replicas", next.Leader)
+	}
+}
+
+// isRequestedTarget reports whether the new target replicas are those of a request, of the partition's planned move,
+// or of a cancellation.
+func (c change) isRequestedTarget() bool {
+	want := target(c.next)
+	if move, ok := c.before.PlannedMove(c.old.Topic, c.old.Index); ok && slices.Equal(move.Replicas, want) {
+		return true
+	}
+	return c.old.Reassigning() && slices.Equal(original(c.old), want) || c.requests.assigned(c.topic.Name, want)
+}
+
+// checkPlannedMoves checks the moves that the entry plans, starts or completes.
+func (e *entry) checkPlannedMoves() {
+	for move := range e.after.PlannedMoves() {
+		next, _ := e.after.Partition(move.Topic, move.Index)
+		old, existed := e.before.Partition(move.Topic, move.Index)
+		topic, _ := e.after.TopicByID(move.Topic)
+		c := change{entry: e, topic: topic, old: old, next: next}
+		if earlier, _ := e.before.PlannedMove(move.Topic, move.Index); existed && earlier != move {
+			c.checkNewMove(move)
+		} else if existed {
+			c.checkStartedCopies()
+		}
+	}
+	for move := range e.before.PlannedMoves() {
+		_, stillPlanned := e.after.PlannedMove(move.Topic, move.Index)
+		next, exists := e.after.Partition(move.Topic, move.Index)
+		if stillPlanned || !exists || e.requests.cancelledPlan {
+			continue
+		}
+		old, _ := e.before.Partition(move.Topic, move.Index)
+		topic, _ := e.after.TopicByID(move.Topic)
+		change{entry: e, topic: topic, old: old, next: next}.checkEndedMove(move)
+	}
+}
+
+// checkNewMove checks that a plan gives no replica to a node that accepts none, and gives up no rack while every
+// broker could take replicas.
+func (c change) checkNewMove(move *metadata.PlannedMove) {
+	current := target(c.next)
+	if earlier, ok := c.before.PlannedMove(move.Topic, move.Index); ok {
+		current = earlier.Replicas
+	}
+	for _, node := range minus(move.Replicas, slices.Concat(current, c.next.Replicas)) {
+		if !c.after.AcceptsReplicas(node) {
+			c.fail("planned moves respect cordons and racks", "the destination accepts no replicas", node)
+		}
+	}
+	for b := range c.after.Brokers() {
+		if !b.Active() || b.DiskFull || !c.after.AcceptsReplicas(b.Node) {
+			return
+		}
+	}
+	if len(move.Replicas) >= len(current) && countRacks(c.after, move.Replicas) < countRacks(c.after, current) {
+		c.fail("planned moves respect cordons and racks", "the move uses fewer racks", move.Replicas[0])
+	}
+}
+
+// checkStartedCopies checks that a planned move starts to copy only to a node that is ready for it.
+func (c change) checkStartedCopies() {
+	for _, node := range minus(c.next.Replicas, c.old.Replicas) {
+		copies := int64(0)
+		for p := range c.after.Reassigning() {
+			if p.Leader != metadata.NoNode && slices.Contains(minus(p.Adding, p.ISR), node) {
+				copies++
+			}
+		}
+		b, _ := c.after.Broker(node)
+		if !isActive(c.after, node) || b.DiskFull || c.old.Leader == metadata.NoNode || copies > c.defaults.Int("pawl.rebalance.concurrent.copies") {
+			c.fail("planned moves start only when they can proceed", "there is no leader, or the destination is down, full or busy", node)
+		}
+	}
+}
+
+// checkEndedMove checks a move that leaves the plan, although nothing was cancelled. It must be complete, with its
+// preferred leader elected, unless a request has overridden it or a destination accepts no replicas.
+func (c change) checkEndedMove(move *metadata.PlannedMove) {
+	next := c.next
+	isExcluded := func(node metadata.NodeID) bool { return !c.after.AcceptsReplicas(node) }
+	if c.requests.reassigned[partitionName{c.topic.Name, next.Index}] || slices.ContainsFunc(move.Replicas, isExcluded) {
+		return
+	}
+	if !slices.Equal(next.Replicas, move.Replicas) {
+		c.fail("planned moves complete", "the move was dropped", move.Replicas[0])
+		return
+	}
+	preferred := next.Replicas[0]
+	if next.Leader != preferred && slices.Contains(next.ISR, preferred) && fitnessOf(c.after, next, preferred) == healthy {
+		c.fail("planned moves complete", "the preferred leader was not elected", preferred)
+	}
+}

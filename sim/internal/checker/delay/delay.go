@@ -1,0 +1,150 @@
+// Package delay bounds every wait that no fault explains: of requests, replication, metadata, elections and
+// transactions. It runs during all phases of a run.
+//
+// Each wait involves some nodes, the links between them, and some partitions. Once those are quiet, which is a
+// recovery time after their last disturbance, the wait must end within a bound that follows from the run's network and
+// disk delays. Faults elsewhere excuse nothing. In most runs the bound is far below the broker's timers, so a wait that
+// only a timer ends is a violation.
+package delay
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// sampleInterval is the least time between two inspections of the cluster.
+const sampleInterval = 10 * time.Millisecond
+
+type checker struct {
+	cluster.NopObserver
+	*cluster.Cluster
+	disturbances
+	requests   requests
+	heartbeats heartbeats
+
+	static     metadata.BrokerConfig // the same on every node
+	lastStart  clock.Instant         // of any process
+	nextSample clock.Instant
+	samples    int64
+	waits      map[waitKey]*wait
+}
+
+// waitKey identifies a wait. Only check and what are always set.
+type waitKey struct {
+	check, what string
+	node        metadata.NodeID
+	log         storage.LogID
+	id          string
+}
+
+// wait is a condition that has held at every sample since an instant.
+type wait struct {
+	since  clock.Instant
+	target int64 // the offset that must be reached, if any
+	sample int64 // the latest at which it held
+}
+
+// Attach adds the checker to a cluster that has not booted.
+func Attach(c *cluster.Cluster) {
+	k := &checker{Cluster: c, disturbances: newDisturbances(c), waits: map[waitKey]*wait{}}
+	k.requests.pending = make([][]request, len(c.Machines))
+	k.requests.blockedUntil = make([]clock.Instant, len(c.Machines))
+	c.Observers = append(c.Observers, k)
+	c.Taps = append(c.Taps, k)
+	c.OnApplied = append(c.OnApplied, k.applied)
+}
+
+// Starting implements cluster.Observer.
+func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
+	c.static, c.lastStart = cfg.Broker, c.Kernel.Now()
+	c.requests.pending[m.Index] = nil
+	c.disturb(m)
+}
+
+// Logged implements cluster.Tap.
+func (*checker) Logged(*cluster.Machine, []slog.Attr) {}
+
+// Stepping implements cluster.Tap. The cluster is inspected before an event, because that may be the timer which
+// ends a needless wait.
+func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
+	if now := c.Kernel.Now(); now >= c.nextSample {
+		c.nextSample = now.Add(sampleInterval)
+		c.sample()
+	}
+	c.observeHeartbeats(m, ev)
+	if req, ok := ev.(broker.Request); ok {
+		c.beginRequest(m, &req)
+	}
+}
+
+func (c *checker) sample() {
+	c.samples++
+	c.sampleDisturbances()
+	c.checkPendingRequests()
+	c.checkMetadata()
+	c.checkReplication()
+	c.checkTransactions()
+	for key, w := range c.waits { //pawl:unordered each by itself
+		if w.sample != c.samples {
+			delete(c.waits, key)
+		}
+	}
+}
+
+// roundTrip is the bound for one replicated write, including its time in queues.
+func (c *checker) roundTrip() time.Duration {
+	return 30*time.Millisecond + time.Duration(10*c.Config.NetMicros+10*c.Config.DiskMicros)*time.Microsecond
+}
+
+// setting returns a static setting in milliseconds, as simulated time on the slowest clock.
+func (c *checker) setting(name string) time.Duration {
+	return withDrift(cluster.Millis(c.static.Int(name)))
+}
+
+func withDrift(d time.Duration) time.Duration { return d * 9 / 8 }
+
+// waiting records that a condition holds at this sample, and checks that it has not done so for too long.
+func (c *checker) waiting(key waitKey, limit time.Duration, quietSince func() clock.Instant) {
+	c.advancing(key, 0, 1, limit, quietSince)
+}
+
+// advancing checks that an offset reaches, within the limit, each value that its goal has had.
+func (c *checker) advancing(key waitKey, offset, goal int64, limit time.Duration, quietSince func() clock.Instant) {
+	if offset >= goal {
+		return
+	}
+	w := c.waits[key]
+	if w == nil || offset >= w.target {
+		w = &wait{since: c.Kernel.Now(), target: goal}
+		c.waits[key] = w
+	}
+	w.sample = c.samples
+	c.bound(key, w.since, limit, quietSince)
+}
+
+// bound reports a wait that has lasted for longer than the limit since it began and since all that it involves is quiet.
+func (c *checker) bound(key waitKey, since clock.Instant, limit time.Duration, quietSince func() clock.Instant) {
+	now := c.Kernel.Now()
+	if now.Sub(since) <= limit || c.Check.Beyond {
+		return
+	}
+	if quiet := quietSince(); now.Sub(quiet) > limit {
+		c.Check.Violate(key.check, "%s; %s for %v, of which %v without a disturbance, with a bound of %v",
+			key.what, c.describe(key), now.Sub(since), now.Sub(max(since, quiet)), limit)
+	}
+}
+
+func (c *checker) describe(key waitKey) string {
+	subject := key.id
+	if topic, ok := c.Check.Newest().TopicByID(key.log.Topic); ok {
+		subject = fmt.Sprintf("%s-%d", topic.Name, key.log.Partition)
+	}
+	return fmt.Sprintf("%s on node %d", subject, key.node)
+}

@@ -1,0 +1,207 @@
+package delay
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+const (
+	// faultRecovery is the time after a fault in which connections and fetchers may still back off.
+	faultRecovery = 1200 * time.Millisecond
+	// changeRecovery is the time after a change of a partition or of the controller in which requests that were
+	// rejected because of it may still back off.
+	changeRecovery = 200 * time.Millisecond
+)
+
+// disturbances tracks what may explain a wait. It reads the state of machines and links rather than the fault plan, so
+// it needs to know no kind of fault. Its methods return the instant from which something is quiet, which may be in the
+// future.
+type disturbances struct {
+	cluster    *cluster.Cluster
+	machines   []machineState
+	partitions map[storage.LogID]clock.Instant // when each is quiet, apart from its nodes
+	controller *cluster.Machine                // or nil
+	term       quorum.Term
+	electedAt  clock.Instant
+	// voterRequestAt is when a request to change the voters last arrived, or 0.
+	voterRequestAt clock.Instant
+}
+
+type machineState struct {
+	disturbedUntil clock.Instant
+	wasDisturbed   bool  // at the last sample
+	diskErrors     int64 // at the last sample
+}
+
+func newDisturbances(c *cluster.Cluster) disturbances {
+	return disturbances{cluster: c, machines: make([]machineState, len(c.Machines)), partitions: map[storage.LogID]clock.Instant{}}
+}
+
+func (d *disturbances) now() clock.Instant { return d.cluster.Kernel.Now() }
+
+// notQuiet is the result for something that is disturbed now.
+func (d *disturbances) notQuiet() clock.Instant { return d.now().Add(changeRecovery) }
+
+func (d *disturbances) disturb(m *cluster.Machine) {
+	s := &d.machines[m.Index]
+	s.disturbedUntil, s.wasDisturbed = max(s.disturbedUntil, d.now()), true
+}
+
+func (d *disturbances) sampleDisturbances() {
+	for _, m := range d.cluster.Machines {
+		d.sampleMachine(m)
+	}
+	controller, term := d.cluster.Controller(), quorum.Term(0)
+	if controller != nil {
+		term = controller.Node.Quorum().Leader().Term
+	}
+	if controller != d.controller || term != d.term {
+		d.controller, d.term, d.electedAt = controller, term, d.now()
+	}
+}
+
+func (d *disturbances) sampleMachine(m *cluster.Machine) {
+	s := &d.machines[m.Index]
+	var diskErrors int64
+	for _, disk := range m.Disks {
+		for fault := range simdisk.Faults {
+			diskErrors += disk.Hits(fault)
+		}
+	}
+	isDisturbed := !m.Serving() || m.Stopping || m.Paused() || m.CommitDelay > 0 || d.cluster.SyncDelay > 0 || diskErrors != s.diskErrors
+	isDisturbed = isDisturbed || m.Node.Table().Disk().Full
+	if isDisturbed || s.wasDisturbed {
+		d.disturb(m)
+	}
+	s.wasDisturbed, s.diskErrors = isDisturbed, diskErrors
+	// A disk job keeps the latency that it had when it began, even after the fault has been healed.
+	s.disturbedUntil = max(s.disturbedUntil, min(m.PausedUntil, d.now()), m.DiskHungUntil)
+	if m.DiskSlowUntil > 0 {
+		const slowDiskFactor = 50
+		s.disturbedUntil = max(s.disturbedUntil, m.DiskSlowUntil.Add(slowDiskFactor*time.Duration(d.cluster.Config.DiskMicros)*time.Microsecond))
+	}
+}
+
+// applied records that a node has learned of changed partitions. If a fault has made a replica learn late, the others
+// have been rejected for longer, and back off for longer.
+func (d *disturbances) applied(m *cluster.Machine, delta metadata.Delta) {
+	mayBeLate := len(delta.Partitions) > 0 && d.quorumQuiet(m.NodeID()) > d.now()
+	for _, p := range delta.Partitions {
+		recovery := changeRecovery
+		if mayBeLate && slices.Contains(p.Replicas, m.NodeID()) {
+			recovery = faultRecovery
+		}
+		d.disturbPartition(p, recovery)
+	}
+}
+
+func (d *disturbances) disturbPartition(p *metadata.Partition, recovery time.Duration) {
+	d.partitions[logOf(p)] = max(d.partitions[logOf(p)], d.now().Add(recovery))
+}
+
+func logOf(p *metadata.Partition) storage.LogID {
+	return storage.LogID{Topic: p.Topic, Partition: p.Index}
+}
+
+// nodesQuiet is for some nodes and the links between them.
+func (d *disturbances) nodesQuiet(nodes ...metadata.NodeID) clock.Instant {
+	var until clock.Instant
+	for _, node := range nodes {
+		m := d.cluster.Machine(node)
+		d.sampleMachine(m)
+		until = max(until, d.machines[m.Index].disturbedUntil)
+		for _, other := range nodes {
+			until = max(until, d.cluster.Net.DisturbedUntil(m.Host(), d.cluster.Machine(other).Host()))
+		}
+	}
+	return until.Add(faultRecovery)
+}
+
+// quorumQuiet is for the controller, a majority of the voters, and the links from the controller to some nodes.
+func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
+	if d.controller == nil || d.controller != d.cluster.Controller() {
+		return d.notQuiet()
+	}
+	controller := d.controller.NodeID()
+	var voters []clock.Instant
+	for _, voter := range d.controller.Voters() {
+		voters = append(voters, d.nodesQuiet(controller, voter))
+	}
+	if len(voters) == 0 {
+		return d.notQuiet()
+	}
+	slices.Sort(voters)
+	quiet := max(voters[len(voters)/2], d.electedAt.Add(changeRecovery))
+	for _, node := range nodes {
+		quiet = max(quiet, d.nodesQuiet(controller, node))
+	}
+	// A controller that is removed or demoted accepts no proposal while it transfers its leadership to any voter.
+	// It may have inherited the removal from its predecessor.
+	mayBeRemoved := d.voterRequestAt != 0 && d.voterRequestAt.Add(cluster.SettleTime) > d.electedAt
+	if mayBeRemoved || d.cluster.Check.Newest().Demoted() == controller {
+		quiet = max(quiet, d.nodesQuiet(d.cluster.NodeIDs()...))
+	}
+	return quiet
+}
+
+// partitionQuiet is for a partition and the replicas that a commit waits for. It must be able to commit.
+func (d *disturbances) partitionQuiet(p *metadata.Partition) clock.Instant {
+	image := d.cluster.Check.Newest()
+	if p.Leader == metadata.NoNode || len(p.ISR) < image.EffectiveMinISR(p) {
+		return d.notQuiet()
+	}
+	return d.replicasQuiet(p)
+}
+
+// replicasQuiet is for a partition and its unfenced replicas. They may be waiting for the controller, if it has to add
+// one to the ISR or to record a replica's directory.
+func (d *disturbances) replicasQuiet(p *metadata.Partition) clock.Instant {
+	image := d.cluster.Check.Newest()
+	var replicas []metadata.NodeID
+	for _, node := range p.Replicas {
+		if b, ok := image.Broker(node); !ok || b.Fenced {
+			continue
+		}
+		replicas = append(replicas, node)
+		m := d.cluster.Machine(node)
+		if m.Node == nil {
+			return d.notQuiet()
+		}
+		if known, ok := m.Node.Image().Partition(p.Topic, p.Index); !ok || known.Epoch != p.Epoch {
+			return d.notQuiet()
+		}
+	}
+	quiet := max(d.partitions[logOf(p)], d.nodesQuiet(replicas...))
+	if len(p.ISR) < len(p.Replicas) || d.cluster.Machines[0].DiskCount() > 1 {
+		quiet = max(quiet, d.quorumQuiet(replicas...))
+	}
+	return quiet
+}
+
+// topicQuiet is partitionQuiet for all partitions of a topic, and covers the links from their leaders to a node.
+func (d *disturbances) topicQuiet(name string, node metadata.NodeID) (quiet clock.Instant) {
+	image := d.cluster.Check.Newest()
+	topic, ok := image.Topic(name)
+	if !ok {
+		return d.notQuiet()
+	}
+	for p := range image.Partitions(topic.ID) {
+		quiet = max(quiet, d.reachQuiet(p, node))
+	}
+	return quiet
+}
+
+// reachQuiet is partitionQuiet for a node that sends requests to the partition's leader.
+func (d *disturbances) reachQuiet(p *metadata.Partition, node metadata.NodeID) clock.Instant {
+	if p.Leader == metadata.NoNode {
+		return d.notQuiet()
+	}
+	return max(d.partitionQuiet(p), d.nodesQuiet(node, p.Leader))
+}

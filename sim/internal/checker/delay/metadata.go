@@ -1,0 +1,128 @@
+package delay
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// leaseGrace is how long the controller waits for a lease to expire.
+const leaseGrace = 550 * time.Millisecond
+
+// checkMetadata bounds the time of the controller's work, and that in which the nodes learn of it.
+func (c *checker) checkMetadata() {
+	image := c.Check.Newest()
+	key := func(what string, node metadata.NodeID) waitKey {
+		return waitKey{check: "the controller is not delayed", what: what, node: node, id: "waiting"}
+	}
+	allQuiet := func() clock.Instant { return c.nodesQuiet(c.NodeIDs()...) }
+	if c.controller == nil {
+		// A voter waits for up to two election timeouts, and the votes may split.
+		c.waiting(key("no controller is elected", metadata.NoNode), 6*c.setting("controller.quorum.election.timeout.ms"), allQuiet)
+		return
+	}
+	for _, m := range c.Machines {
+		node := m.NodeID()
+		quiet := func() clock.Instant { return c.quorumQuiet(node) }
+		b, registered := image.Broker(node)
+		if m.Node != nil {
+			c.advancing(key("a node lacks committed metadata", node), int64(m.Node.Image().Offset()), int64(image.Offset()), c.roundTrip(), quiet)
+		}
+		switch {
+		case !registered:
+		case b.Fenced:
+			c.waiting(key("a working broker stays fenced", node), 2*c.roundTrip()+2*c.setting("broker.heartbeat.interval.ms"), quiet)
+		case m != c.controller:
+			since, timeout := c.silence(node)
+			c.bound(key("a silent broker is not fenced", node), since, timeout+c.roundTrip(), func() clock.Instant { return c.quorumQuiet() })
+		}
+	}
+
+	for p := range image.Leaderless() {
+		if len(p.ISR) == 0 && len(p.ELR) > 0 && !slices.ContainsFunc(p.ELR, func(node metadata.NodeID) bool { return image.Offline(node, p) }) {
+			k := key("a partition has no leader although its eligible replicas run", metadata.NoNode)
+			k.log = logOf(p)
+			// They report their logs in heartbeats.
+			c.waiting(k, 2*c.roundTrip()+2*c.setting("broker.heartbeat.interval.ms"), func() clock.Instant { return max(c.quorumQuiet(p.ELR...), c.partitions[k.log]) })
+		}
+	}
+	for p := range image.Reassigning() {
+		isBehind := func(node metadata.NodeID) bool {
+			return !slices.Contains(p.Removing, node) && !slices.Contains(p.ISR, node)
+		}
+		if !slices.ContainsFunc(p.Replicas, isBehind) {
+			k := key("a reassignment with all its replicas in sync is not complete", p.Leader)
+			k.log = logOf(p)
+			// The controller looks at intervals of one lease, and then waits for one.
+			c.waiting(k, withDrift(2*leaseGrace)+c.roundTrip(), func() clock.Instant { return max(c.quorumQuiet(), c.partitions[k.log]) })
+		}
+	}
+}
+
+// heartbeats is what the latest controller has seen of the brokers.
+type heartbeats struct {
+	controller *cluster.Machine
+	term       quorum.Term
+	brokers    map[metadata.NodeID]*heartbeatHistory
+}
+
+type heartbeatHistory struct {
+	epoch      int64
+	last       clock.Instant
+	longestGap time.Duration // or 0 before the second heartbeat
+	suspectAt  clock.Instant // when a connection closed after the last heartbeat, or 0
+}
+
+func (c *checker) observeHeartbeats(m *cluster.Machine, ev broker.Event) {
+	h, now := &c.heartbeats, c.Kernel.Now()
+	q := m.Node.Quorum()
+	if q == nil || !q.Leading() || q.Leader().Term < c.term {
+		return
+	}
+	if h.controller != m || h.term != q.Leader().Term {
+		*h = heartbeats{controller: m, term: q.Leader().Term, brokers: map[metadata.NodeID]*heartbeatHistory{}}
+	}
+	switch ev := ev.(type) {
+	case broker.PeerDown:
+		if b := h.brokers[ev.Peer]; b != nil && b.suspectAt == 0 {
+			b.suspectAt = now
+		}
+	case broker.Request:
+		req, ok := ev.Body.(*kmsg.BrokerHeartbeatRequest)
+		if !ok {
+			return
+		}
+		node := metadata.NodeID(req.BrokerID)
+		if b := h.brokers[node]; b == nil || b.epoch != req.BrokerEpoch {
+			h.brokers[node] = &heartbeatHistory{epoch: req.BrokerEpoch, last: now}
+		} else {
+			b.longestGap, b.last, b.suspectAt = max(b.longestGap, now.Sub(b.last)), now, 0
+		}
+	}
+}
+
+// silence returns since when the controller has not heard from a broker, and an upper bound of the time that it waits.
+func (c *checker) silence(node metadata.NodeID) (since clock.Instant, timeout time.Duration) {
+	interval := c.setting("broker.heartbeat.interval.ms")
+	timeout = max(c.setting("pawl.session.min.timeout.ms"), 3*interval)
+	b := c.heartbeats.brokers[node]
+	if b == nil || c.heartbeats.controller != c.controller || c.heartbeats.term != c.term {
+		b = &heartbeatHistory{last: c.electedAt}
+	}
+	switch {
+	case b.suspectAt != 0:
+		return b.suspectAt, max(withDrift(leaseGrace), interval*3/2)
+	case b.longestGap == 0: // the controller is patient until it has a history
+		timeout *= 4
+	default: // the mean of the gaps plus eight deviations is less than this
+		timeout = max(timeout, 6*withDrift(b.longestGap))
+	}
+	return b.last, max(min(timeout, c.setting("broker.session.timeout.ms")), withDrift(leaseGrace))
+}

@@ -1,0 +1,103 @@
+package delay
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+)
+
+// checkReplication bounds the time in which each partition commits, and its followers learn of that or catch up.
+func (c *checker) checkReplication() {
+	if c.samples%2 != 0 {
+		c.keep("replication is not delayed")
+		return
+	}
+	image := c.Check.Newest()
+	for topic := range image.Topics() {
+		for p := range image.Partitions(topic.ID) {
+			if leader, ok := c.status(p.Leader, p); ok {
+				c.checkPartition(topic, p, &leader)
+			}
+		}
+	}
+}
+
+// status returns the state of a replica that can serve. Any other disturbs its partition.
+func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status partition.Glance, ok bool) {
+	if node == metadata.NoNode {
+		return status, false
+	}
+	m := c.Machine(node)
+	if !m.Serving() {
+		return status, false
+	}
+	status, ok = m.Node.Table().Glance(logOf(p))
+	isFull := m.DiskWasFull && c.Check.Newest().DirState(node, p.Topic, p.Index).Full
+	if !ok || isFull || status.Damage != nil || status.Repairing {
+		recovery := faultRecovery
+		if !ok && !c.Check.Newest().Offline(node, p) {
+			recovery = changeRecovery
+		}
+		c.disturbPartition(p, recovery)
+		return status, false
+	}
+	return status, true
+}
+
+func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition, leader *partition.Glance) {
+	key := func(what string, node metadata.NodeID) waitKey {
+		return waitKey{check: "replication is not delayed", what: what, node: node, log: leader.Log}
+	}
+	quiet := func() clock.Instant { return c.partitionQuiet(p) }
+	limit := c.roundTrip()
+	c.advancing(key("records are not committed", p.Leader), int64(leader.HighWatermark), int64(leader.LogEnd), limit, quiet)
+	for _, node := range p.Replicas {
+		if node == p.Leader {
+			continue
+		}
+		follower, ok := c.status(node, p)
+		switch {
+		case !ok:
+		case slices.Contains(p.ISR, node):
+			c.advancing(key("a follower lacks the high watermark", node), int64(follower.HighWatermark), int64(leader.HighWatermark), limit, quiet)
+			c.advancing(key("a follower lacks the log start offset", node), int64(follower.LogStart), int64(leader.LogStart), limit, quiet)
+		case !isThrottled(c.Check.Newest(), topic, p) && !c.Config.AltersFiles():
+			c.checkCatchUp(key("a follower does not catch up", node), p, &follower, leader)
+		}
+	}
+}
+
+// checkCatchUp checks that a replica outside the ISR keeps copying, and then joins the ISR.
+func (c *checker) checkCatchUp(key waitKey, p *metadata.Partition, follower, leader *partition.Glance) {
+	quiet := func() clock.Instant {
+		return max(c.replicasQuiet(p), c.quorumQuiet(p.Leader, key.node), c.nodesQuiet(p.Leader, key.node))
+	}
+	if follower.LogEnd < leader.HighWatermark {
+		c.advancing(key, int64(follower.LogEnd), int64(follower.LogEnd)+1, 2*c.roundTrip(), quiet)
+		return
+	}
+	key.what = "a follower does not join the ISR"
+	c.waiting(key, 2*c.roundTrip()+fetchWait, quiet)
+}
+
+// fetchWait is the default of replica.fetch.wait.max.ms.
+const fetchWait = 500 * time.Millisecond
+
+// isThrottled reports whether a throttle may slow the replicas of a partition that are catching up.
+func isThrottled(image metadata.Image, topic *metadata.Topic, p *metadata.Partition) bool {
+	_, planned := image.PlannedMove(p.Topic, p.Index)
+	return planned || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return strings.HasSuffix(c.Name, ".throttled.replicas") })
+}
+
+// keep continues the waits of a check that skips this sample.
+func (c *checker) keep(check string) {
+	for key, w := range c.waits { //pawl:unordered each by itself
+		if key.check == check {
+			w.sample = c.samples
+		}
+	}
+}

@@ -1,0 +1,236 @@
+package delay
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// requests holds the requests, of clients and of other nodes, that have no response yet.
+type requests struct {
+	pending [][]request // by machine
+	// blockedUntil has, by machine, the latest time at which the controller held one of its forwarded requests that
+	// may wait for any node. Responses keep their order, so its later ones wait too.
+	blockedUntil []clock.Instant
+	// longestRebalance is the longest time for which a member may hold up its group.
+	longestRebalance time.Duration
+}
+
+// scope is a set of the things that a request may wait for, apart from its node and the partitions that it names.
+type scope uint8
+
+const (
+	needsQuorum       scope = 1 << iota // also for a lease
+	needsOffsets                        // __consumer_offsets
+	needsTransactions                   // __transaction_state
+	needsEverything                     // all nodes and partitions
+	needsMembers                        // the other members of a group
+)
+
+type request struct {
+	caller     broker.Caller
+	key        int16
+	forwarder  metadata.NodeID // or NoNode
+	since      clock.Instant
+	term       quorum.Term // of the controller that the node knew then
+	limit      time.Duration
+	scope      scope
+	partitions []partitionName
+}
+
+// partitionName has the topic's name or else its id.
+type partitionName struct {
+	topic string
+	id    metadata.TopicID
+	index int32
+}
+
+// beginRequest determines what a request may wait for. A Fetch is left out: its own wait time is checked by the server,
+// and the reason for its wait by package replication.
+func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
+	if _, isFetch := req.Body.(*kmsg.FetchRequest); isFetch || wire.OneWay(req.Body) {
+		return
+	}
+	r := request{caller: req.Caller, key: req.Body.Key(), since: c.Kernel.Now(), limit: c.roundTrip(), scope: needsQuorum}
+	r.forwarder = metadata.NoNode
+	if req.Forwarded {
+		r.forwarder = req.Peer
+	}
+	if q := m.Node.Quorum(); q != nil && m.Node.Connected() {
+		r.term = q.Leader().Term
+	}
+	switch body := req.Body.(type) {
+	case *kmsg.ProduceRequest:
+		r.scope = 0
+		for _, t := range body.Topics {
+			for _, p := range t.Partitions {
+				r.add(t.Topic, t.TopicID, p.Partition)
+			}
+		}
+		if body.TransactionID != nil {
+			r.scope, r.limit = needsEverything, 3*r.limit
+		}
+	case *kmsg.ListOffsetsRequest:
+		r.limit += c.confirmation()
+		for _, t := range body.Topics {
+			for _, p := range t.Partitions {
+				r.add(t.Topic, metadata.TopicID{}, p.Partition)
+			}
+		}
+	case *kmsg.OffsetForLeaderEpochRequest:
+		r.limit += c.confirmation()
+		for _, t := range body.Topics {
+			for _, p := range t.Partitions {
+				r.add(t.Topic, metadata.TopicID{}, p.Partition)
+			}
+		}
+	case *kmsg.DeleteRecordsRequest:
+		r.limit = 2*r.limit + c.confirmation()
+		for _, t := range body.Topics {
+			for _, p := range t.Partitions {
+				r.add(t.Topic, metadata.TopicID{}, p.Partition)
+			}
+		}
+	case *kmsg.WriteTxnMarkersRequest:
+		for _, marker := range body.Markers {
+			for _, t := range marker.Topics {
+				for _, index := range t.Partitions {
+					r.add(t.Topic, metadata.TopicID{}, index)
+				}
+			}
+		}
+	case *kmsg.JoinGroupRequest:
+		wait := cluster.Millis(int64(body.RebalanceTimeoutMillis) + int64(body.SessionTimeoutMillis))
+		c.requests.longestRebalance = max(c.requests.longestRebalance, withDrift(wait))
+		r.scope |= needsOffsets | needsMembers
+	case *kmsg.SyncGroupRequest:
+		r.scope |= needsOffsets | needsMembers
+	case *kmsg.OffsetCommitRequest, *kmsg.OffsetFetchRequest, *kmsg.OffsetDeleteRequest, *kmsg.HeartbeatRequest, *kmsg.LeaveGroupRequest,
+		*kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DeleteGroupsRequest,
+		*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupDescribeRequest:
+		r.scope |= needsOffsets
+		r.limit += c.confirmation()
+	case *kmsg.DescribeTransactionsRequest, *kmsg.ListTransactionsRequest:
+		r.scope |= needsTransactions
+		r.limit += c.confirmation()
+	case *kmsg.AddPartitionsToTxnRequest, *kmsg.AddOffsetsToTxnRequest, *kmsg.EndTxnRequest, *kmsg.TxnOffsetCommitRequest:
+		// These may wait for the markers of the previous transaction.
+		r.scope, r.limit = needsEverything, 3*r.limit
+	case *kmsg.InitProducerIDRequest: // it may wait for the abort of a transaction
+		if body.TransactionalID != nil {
+			r.scope, r.limit = needsEverything, 3*r.limit
+		}
+	case *kmsg.UpdateFeaturesRequest: // it waits for a new heartbeat from every node
+		r.scope, r.limit = needsEverything, r.limit+2*c.setting("broker.heartbeat.interval.ms")
+	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest:
+		r.scope, r.limit = needsEverything, r.limit+withDrift(5*time.Second)
+		c.voterRequestAt = r.since
+	case *kmsg.AlterPartitionAssignmentsRequest:
+		if balance, _ := wire.BalanceRequestOf(body); balance != nil { // the planner asks every broker for its disk usage
+			r.scope, r.limit = needsEverything, 2*r.limit
+		}
+	}
+	c.requests.pending[m.Index] = append(c.requests.pending[m.Index], r)
+}
+
+func (r *request) add(topic string, id metadata.TopicID, index int32) {
+	r.partitions = append(r.partitions, partitionName{strings.Clone(topic), id, index})
+}
+
+// confirmation is how long a read may wait for the next heartbeat, because its leader has no lease. Later feature
+// levels ask the replicas instead.
+func (c *checker) confirmation() time.Duration {
+	if c.Config.Timing.LeaseMillis == 0 {
+		return 0
+	}
+	return c.setting("broker.heartbeat.interval.ms")
+}
+
+// Replied implements cluster.Tap.
+func (c *checker) Replied(m *cluster.Machine, caller broker.Caller, _ wire.Response) {
+	pending := c.requests.pending[m.Index]
+	if i := slices.IndexFunc(pending, func(r request) bool { return r.caller == caller }); i >= 0 {
+		c.checkRequest(m, &pending[i])
+		c.requests.pending[m.Index] = slices.Delete(pending, i, i+1)
+	}
+}
+
+func (c *checker) checkPendingRequests() {
+	// The controller comes first, because its requests may explain those of other nodes.
+	if c.controller != nil {
+		for i := range c.requests.pending[c.controller.Index] {
+			c.checkRequest(c.controller, &c.requests.pending[c.controller.Index][i])
+		}
+	}
+	for _, m := range c.Machines {
+		if m.Node == nil || m == c.controller {
+			continue
+		}
+		for i := range c.requests.pending[m.Index] {
+			c.checkRequest(m, &c.requests.pending[m.Index][i])
+		}
+	}
+}
+
+func (c *checker) checkRequest(m *cluster.Machine, r *request) {
+	if r.forwarder != metadata.NoNode && r.scope&needsEverything != 0 {
+		c.requests.blockedUntil[c.Machine(r.forwarder).Index] = c.Kernel.Now().Add(sampleInterval)
+	}
+	limit := r.limit
+	if r.scope&needsMembers != 0 {
+		limit += c.requests.longestRebalance
+	}
+	key := waitKey{check: "requests are not delayed", what: kmsg.NameForKey(r.key), node: m.NodeID(), id: "pending"}
+	c.bound(key, r.since, limit, func() clock.Instant { return c.requestQuiet(m.NodeID(), r) })
+}
+
+func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
+	image := c.Check.Newest()
+	quiet := c.nodesQuiet(node)
+	if r.scope&(needsQuorum|needsEverything) != 0 {
+		quiet = max(quiet, c.quorumQuiet(node))
+		quiet = max(quiet, c.requests.blockedUntil[c.Machine(node).Index])
+		if r.term != c.term { // it may have been forwarded to a former controller
+			quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))
+			if c.lastStart > r.since { // if that lost power, only the timeout of the call ends the wait
+				quiet = max(quiet, c.lastStart.Add(transport.DefaultLinkConfig().CallTimeout))
+			}
+		}
+	}
+	if r.scope&needsOffsets != 0 {
+		quiet = max(quiet, c.topicQuiet(metadata.ConsumerOffsets, node))
+	}
+	if r.scope&needsTransactions != 0 {
+		quiet = max(quiet, c.topicQuiet(metadata.TransactionState, node))
+	}
+	if r.scope&needsEverything != 0 {
+		quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))
+		for topic := range image.Topics() {
+			quiet = max(quiet, c.topicQuiet(topic.Name, node))
+		}
+	}
+	for _, name := range r.partitions {
+		id := name.id
+		if topic, ok := image.Topic(name.topic); ok {
+			id = topic.ID
+		}
+		if p, ok := image.Partition(id, name.index); ok {
+			quiet = max(quiet, c.reachQuiet(p, node))
+		}
+		// The node may not know yet that the topic was deleted, or that it is no longer a replica.
+		if m := c.Machine(node); m.Node == nil || m.Node.Image().Offset() < image.Offset() {
+			quiet = max(quiet, c.quorumQuiet(node))
+		}
+	}
+	return quiet
+}

@@ -1,0 +1,16 @@
+package simnet
+
+import "github.com/pawlbroker/pawl/broker/clock"
+
+// DisturbedUntil returns the end of the latest period in which the link from one host to another held a packet for
+// longer than Config.MaxDelay, or refused or reset a connection. A link that is blocked is disturbed until now.
+func (n *Net) DisturbedUntil(from, to Host) clock.Instant {
+	p := n.paths[[2]Host{from, to}]
+	switch {
+	case p == nil:
+		return 0
+	case !p.isOpen() || p.blackHoles > 0:
+		return max(p.disturbedUntil, n.kernel.Now())
+	}
+	return p.disturbedUntil
+}
