@@ -70,8 +70,8 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	case before.Open && before.Epoch == owner.Epoch:
 		verified(nil)
 	default:
-		claim := transaction.TxnRef{TransactionalID: req.TransactionalID, Producer: owner, Add: req.Version >= 5}
-		n.cluster.transactions.verify(transaction.Verification{TxnRef: claim, Partition: p, Done: verified})
+		txn := transaction.TxnRef{TransactionalID: req.TransactionalID, Producer: owner, Add: req.Version >= 5}
+		n.cluster.transactions.verify(transaction.Verification{TxnRef: txn, Partition: p, Done: verified})
 	}
 }
 

@@ -164,14 +164,15 @@ func (n *Node) assignPartition(p *metadata.Partition) {
 	if !ok {
 		return // deleted by a later record
 	}
+	const deleteLog = true
 	if !slices.Contains(p.Replicas, n.cfg.ID) {
-		n.partitionTable.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
+		n.partitionTable.Drop(id, deleteLog, metadata.ErrUnknownTopic, n.moment(), &n.out)
 		n.dirs.RemoveReplica(id)
 		return
 	}
 	// A replica that is open in the wrong data directory is dropped, and opened again below.
 	if n.partitionTable.Misplaced(id) {
-		n.partitionTable.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
+		n.partitionTable.Drop(id, deleteLog, metadata.ErrUnknownTopic, n.moment(), &n.out)
 	}
 
 	var dir job.Dir

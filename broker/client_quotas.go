@@ -10,7 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// The core cannot measure CPU time, so request_percentage is charged with this estimate.
+// A deterministic node cannot measure CPU time, so request_percentage is charged with this estimate.
 const (
 	requestCost   = 20 * time.Microsecond
 	byteCost      = time.Nanosecond  // of a request, or of a Fetch response
@@ -101,7 +101,7 @@ func (q *clientQuotas) charge(r *Request) {
 		atController: r.Peer != wire.NoPeer,
 	}
 	// An automatic topic creation is sent by a broker, which passes the client's id in a tagged field.
-	if create, fromClient := r.Body.(*kmsg.CreateTopicsRequest); fromClient && metered.atController && !r.Forwarded {
+	if create, isCreate := r.Body.(*kmsg.CreateTopicsRequest); isCreate && metered.atController && !r.Forwarded {
 		id, _ := wire.GetTagBytes(&create.UnknownTags, wire.TagClientID)
 		metered.client.ID = string(id)
 	}

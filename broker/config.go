@@ -46,7 +46,7 @@ type Config struct {
 	DataDirID metadata.DirID
 	// MetadataOnly keeps new replicas out of DataDir. It needs MoreDirs.
 	MetadataOnly bool
-	// MoreDirs are the other data directories, from job.Dir 1 on.
+	// MoreDirs are the other data directories. Disk jobs know DataDir as job.Dir 0, and these as 1 and up.
 	MoreDirs []Dir
 	// Rack is the node's rack, or empty. Kafka: broker.rack.
 	Rack string

@@ -22,7 +22,7 @@ import (
 type coordinators struct {
 	node   *Node
 	list   []*hostedCoordinator
-	groups *coordinator.Coordinator // the public view of the group coordinator
+	groups *coordinator.Coordinator // the group coordinator, whose runtime is also in list
 
 	appends      map[uint64]func(error) // the completion callbacks of the appends in flight, by id
 	lastAppendID uint64                 // the id of the latest append

@@ -13,7 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// forwardingComponent connects the node to its forward.Table (cluster.isForward), the state machine that
+// forwardingComponent connects the node to its forward.Table (cluster.forwarder), the state machine that
 // sends requests to the active controller and retries them. The table queues its output in
 // cluster.forwarderOut.
 type forwardingComponent struct{ node *Node }
@@ -48,7 +48,7 @@ func (fc forwardingComponent) flush() bool {
 		n.call(fc, call.To, call.Seq, call.Req)
 	}
 	for _, result := range out.Answers {
-		callback := result.Asker.(responseCallback)
+		callback := result.Asker.(responseCallback) // Asker is the token that was passed with the request
 		callback(result)
 	}
 	return len(out.Calls)+len(out.Answers) > 0

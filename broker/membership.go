@@ -1,6 +1,6 @@
 package broker
 
-// This file connects the node to membership.Member (cluster.quorumMember), the state machine that registers the
+// This file connects the node to membership.Member (cluster.membership), the state machine that registers the
 // broker, sends its heartbeats and tracks its lease. The lease is the time until which the controller will
 // not fence the broker. Every call of the member adds its effects to cluster.membershipOut, and flush carries
 // them out.

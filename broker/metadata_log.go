@@ -5,8 +5,8 @@ package broker
 // its effects to cluster.controllerOut, and flush carries them out.
 //
 // flush also passes new metadata and a new leader to the components that depend on them:
-//   - cluster.quorumMember, which keeps the broker's registration and lease.
-//   - cluster.isForward, which forwards clients' requests to the controller.
+//   - cluster.membership, which keeps the broker's registration and lease.
+//   - cluster.forwarder, which forwards clients' requests to the controller.
 //   - cluster.pendingISRChanges, which tracks the AlterPartition requests of the local replicas (Node.partitionTable).
 
 import (
@@ -74,6 +74,7 @@ func (cc controllerComponent) flush() bool {
 		return true
 	}
 	// Leave this quorum if `pawl recover quorum` has created another, its successor, to replace it.
+	// Outsiders is what this node has learned from nodes that are not members of its quorum.
 	if successor := c.controller.Outsiders().Successor(); successor != nil {
 		n.leaveSupersededQuorum(successor)
 		return true

@@ -61,6 +61,7 @@ func (n *Node) Predictor() *predict.Predictor {
 }
 
 // monitorInput describes the node to the monitor. Loss is set if voters have lost their data directories.
+// That is known from Outsiders, the nodes that have been in contact without being members of the quorum.
 func (n *Node) monitorInput() monitor.Input {
 	now := n.env.Clock.Now()
 	return monitor.Input{Now: now, Sample: n.Sample, Quorum: n.Quorum().Status(now), QuorumID: n.Quorum().ID(), Loss: n.cluster.controller.Outsiders().Loss(now)}

@@ -1,10 +1,15 @@
 // Package broker is the deterministic state machine of one node. A Node handles one
 // event at a time and requests I/O through its Env. It has no goroutines or locks; the
-// host owns the event loop.
+// host, which is the production server or the simulator, owns the event loop.
 //
 // The node dispatches events to its components (partitions, controller, membership,
 // coordinators) and passes their output to the Env or to each other. Requests are
 // dispatched in route.go and disk results in disk.go; component.go lists the components.
+//
+// Some terms recur. The image is the committed cluster metadata that the node has applied. The partition table
+// (package partition) holds the local replicas. The controller runtime (package office) runs the metadata log
+// and, on its Raft leader, the controller. The lease is the period in which the controller will not fence this
+// broker. A checker is test code that inspects a node to verify invariants.
 package broker
 
 import (
@@ -74,7 +79,7 @@ type Node struct {
 	auditor       auditor
 	quotas        clientQuotas
 
-	logLevel string // of the broker logger root
+	logLevel string // the current log level, which IncrementalAlterConfigs can change
 }
 
 // New returns a node in the recovering phase. It submits job.Recover before it returns.

@@ -127,9 +127,8 @@ func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID,
 	n.updatePeers()
 	n.startMonitor(clean)
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
-	// The broker's registration reports the state of the data directories, the
-	// directory id and the corrupt logs, so reportDirs comes first, and Recovered supplies the rest and lets
-	// it start.
+	// The broker's registration needs the state of the data directories, so reportDirs comes first. Recovered
+	// then supplies the directory id and the corrupt logs, and lets the registration begin.
 	n.reportDirs()
 	c.membership.Recovered(runtime.Directory(), damagedLogs(n.dirs.CorruptLogs()), clean, n.env.Clock.Now(), &c.membershipOut)
 }

@@ -1,10 +1,12 @@
 // Package linearizability checks that a history of client operations on logs
 // and committed offsets is linearizable. It is independent of the broker.
 //
-// Package anomaly checks the whole history exactly, in nearly linear time.
-// Porcupine (package model) also checks bounded windows of it, so that a bug in
-// either checker shows as a disagreement. The verdict depends only on the
-// history and the options, never on a timeout.
+// There are two checkers, so that a bug in either shows as a disagreement. The exact
+// check (package anomaly) covers the whole history in nearly linear time. Porcupine
+// (package model) searches windows, which are parts of the history that are small
+// enough to search. Both rely on each partition's final log, its content as read
+// after the run. The verdict depends only on the history and the options, never on
+// a timeout.
 package linearizability
 
 import (
@@ -44,9 +46,7 @@ func DefaultOptions() Options {
 	return Options{Options: anomaly.Options{Atomic: true, Dense: true}, Search: model.DefaultLimits()}
 }
 
-// Verdict is the result of checking a history. The two checkers are the exact check, which is
-// package anomaly, and Porcupine's search. A window is a part of the history that is small enough
-// to search.
+// Verdict is the result of checking a history.
 type Verdict struct {
 	Status   Status
 	Findings []anomaly.Finding
@@ -85,8 +85,9 @@ func (v *Verdict) String() string {
 
 // Check checks a history against the final logs that it contains.
 //
-// Every appended value and every commit token of a group must be unique and nonzero. A log
-// or committed offset that breaks this rule is listed in Verdict.Unjudged.
+// A value identifies an appended record, and a token identifies an offset commit. The values
+// of a log, and the tokens of a group, must be unique and nonzero. A log or committed offset
+// that breaks this rule is listed in Verdict.Unjudged.
 func Check(h *history.History, opt Options) *Verdict {
 	v := &Verdict{}
 	parts, order := groupByPartition(h)
@@ -294,7 +295,8 @@ func (v *Verdict) checkCommitted(group string, p history.Partition, ops []*histo
 	found := anomaly.Committed(group, p, ops)
 	v.Findings = append(v.Findings, found...)
 	if opt.Search.Operations > 0 {
-		v.crossCheck(name, model.Committed(group, p, ops, opt.Search), len(found) > 0, true)
+		const comparable = true // the model can express every finding about a committed offset
+		v.crossCheck(name, model.Committed(group, p, ops, opt.Search), len(found) > 0, comparable)
 	}
 }
 
@@ -323,8 +325,8 @@ func (v *Verdict) checkDeletedOffsets(group string, p history.Partition, ops []*
 
 // crossCheck runs Porcupine on the windows and records any disagreement with the exact
 // check. An illegal window always contradicts an exact check that passed. A legal window
-// contradicts one that failed only if it holds the whole history and the model can express
-// the findings, which comparable says.
+// contradicts a failed exact check only if the window holds the whole history and comparable
+// is set. comparable means that Porcupine's model can express the exact check's findings.
 func (v *Verdict) crossCheck(name string, windows []*model.Window, exactFailed, comparable bool) {
 	illegal, unknown := false, false
 	for _, w := range windows {

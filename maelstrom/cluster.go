@@ -44,7 +44,7 @@ const (
 	// ends, which is how tests stop it.
 	shutdownTimeout = time.Second
 	// allowancePerLatency is the ratio of cluster.latencyAllowance to the network's mean latency. Only one in
-	// 150,000 exponentially distributed delays is longer than that.
+	// 150,000 exponentially distributed delays is longer than that. server.init computes the allowance.
 	allowancePerLatency = 12
 )
 

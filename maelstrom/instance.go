@@ -48,7 +48,8 @@ func startInstance(cfg Config, c cluster, send func(to string, f mesh.Frame), lo
 	if !cfg.Sync {
 		files = noSyncFS{files}
 	}
-	// The holder has the log store on which the broker's storage jobs run.
+	// The broker does its disk I/O by submitting jobs, which the host passes to Run below. The holder
+	// owns the log store on which they run.
 	holder := job.NewHolder(files, storage.DefaultConfig())
 	local := newLocalClient(c.self.name)
 	inst := &instance{dir: dir, files: cache, requester: local}

@@ -27,8 +27,9 @@ import (
 //
 // Client requests to this node's own broker need no connection, and go through the localClient.
 
-// kindClient is the mesh.Conn.Kind of a remoteClient's connection. A peerLink uses its wire.Link as the kind,
-// so kindClient is the first number above those.
+// kindClient is the mesh.Conn.Kind of a remoteClient's connection. A broker has one peerLink to a peer for each
+// class of traffic, such as control or fetch. These use the class (a wire.Link) as their kind, so kindClient
+// is the first number above the classes.
 const kindClient = int(wire.LinkCount)
 
 const (

@@ -22,7 +22,7 @@ import (
 type peerLink struct {
 	network *peerNetwork
 	to      wire.Peer
-	kind    wire.Link
+	kind    wire.Link // the class of traffic, such as control or fetch; each has its own link
 	state   *transport.Link
 	conn    *mesh.Conn // nil while disconnected
 }
@@ -86,7 +86,7 @@ func (l *peerLink) tick(now time.Time) {
 
 // write sends the requests that the link has ready.
 func (l *peerLink) write() {
-	for _, req := range l.state.Take(nil) {
+	for _, req := range l.state.Take(nil) { // nil: no slice to reuse
 		l.conn.Send(req.AppendTo(nil))
 	}
 }

@@ -1,5 +1,7 @@
 // Package maelstrom runs a broker under Maelstrom's kafka workload, with JSON
-// lines on standard input and output in place of sockets.
+// lines on standard input and output in place of sockets. Maelstrom is Jepsen's
+// test harness for distributed systems. Its clients send messages to keys, poll
+// them, and commit offsets; each key is stored as a topic with one partition.
 //
 // The nodes form one cluster over Maelstrom's network (package mesh), so they are
 // subject to its latency and partitions. Each node forwards its clients' requests
@@ -53,7 +55,7 @@ type server struct {
 	cfg    Config
 	acks   int16 // of Produce requests; acksAll unless a test injects a bug
 	logger *slog.Logger
-	node   *jepsen.Node
+	node   *jepsen.Node // Maelstrom's Go library
 	out    *outbox
 	pauses pauseDetector // estimates how long a request waited while the process was suspended
 	failed chan error    // receives a failure of the broker or of standard output

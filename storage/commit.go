@@ -23,7 +23,7 @@ type Committed struct {
 // A logStage holds the changes of one commit group to one log. Its batches are in offset order. segmentWrites divides
 // them by the segment that they go to, and sealed lists the segments that the group rolls on the way.
 type logStage struct {
-	log              *Log      // the log, whose view becomes next once the group is written
+	log              *Log      // the log, whose state becomes next once the group is written
 	prev             *logState // the log before the group
 	next             *logState // the log after the group
 	isNew            bool      // the group creates the log
@@ -42,7 +42,7 @@ type logStage struct {
 type segmentWrite struct {
 	seg      *segment
 	pos      int64 // byte position of the first batch in seg
-	from, to int   // indexes into stage.batches
+	from, to int   // indexes into logStage.batches
 	bytes    int64
 	file     vfs.File
 	// journalCopy is the space in the journal record that receives a copy of the batches. It is nil if the

@@ -136,7 +136,7 @@ func (s *Store) newPass(plan CompactionPlan) *compactionPass {
 		return p
 	}
 	// Collect the inputs. The first phase starts at the first one that is not wholly compacted, so p.inputIndex
-	// skips those that end at or below the offset Clean.
+	// skips those that end at or below compaction.Clean, the offset below which compaction is complete.
 	for _, seg := range v.sealed {
 		if seg.next > plan.Limit {
 			break
@@ -311,6 +311,8 @@ func (p *compactionPass) shouldMerge(in *segment) bool {
 // because it records that the log is compacted up to cleaner.End.
 func (p *compactionPass) finishOutput(last *segment) (err error) {
 	sw := &pendingSwap{lastInput: last, generation: p.plan.View.state.generation}
+	// Expired tombstones may now be missing below Purged, and records below Reach may have superseded older
+	// ones. Clean, below which compaction is complete, advances only with the last output.
 	sw.compaction = Compaction{Purged: p.cleaner.Purged(), Reach: p.cleaner.End()}
 	if !p.hasInput() {
 		sw.compaction.Clean = p.cleaner.End()

@@ -6,7 +6,7 @@ import (
 )
 
 // MayHaveGaps reports whether the log may have gap batches from offset on. A gap batch has no records, and
-// stands for offsets that compaction has removed.
+// stands for offsets that compaction has removed. Compaction has touched only the offsets below its Reach.
 func (v View) MayHaveGaps(offset record.Offset) bool { return offset < v.Compaction().Reach }
 
 // ReadForConsumer is Read for a consumer's fetch. It also returns the aborted transactions that may have
@@ -22,7 +22,8 @@ func (v View) ReadForConsumer(from, limit record.Offset, maxBytes int64, ix Abor
 		}
 	}
 	r, err = v.Read(from, limit, maxBytes)
-	// No transaction was aborted from here on if ix lists none, and has evicted none.
+	// No transaction was aborted from here on if ix lists none, and has evicted none. ix has bounded memory,
+	// and the transactions that it has evicted end below ix.ScanBelow.
 	noneAborted := len(ix.entriesFrom(from)) == 0 && from >= ix.ScanBelow
 	if r.Len == 0 || noneAborted {
 		return r, nil, err

@@ -137,7 +137,7 @@ func (s *Store) draftStage(g *Group, st *logStage) error {
 		if kind == kindBatches {
 			rec := g.draft.Add(posHeaderSize + int(w.bytes))
 			putPosHeader(rec, kindBatches, start)
-			// Only reserve the space. piece.write copies the batches into it.
+			// Only reserve the space. segmentWrite.write copies the batches into it.
 			w.journalCopy = rec[posHeaderSize:]
 			continue
 		}

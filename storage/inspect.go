@@ -49,10 +49,10 @@ type RepairProgress struct {
 type Copy struct {
 	Batches    []byte
 	Compaction Compaction // of the source's log
-	// ReachEpoch is the source's leader epoch at the offset Compaction.Reach-1. Compaction on the source
-	// may have removed records from Batches because newer ones, below Reach, supersede them. The damaged
-	// replica must have those newer records too, or it would lose their keys. It has them if its own leader
-	// epoch at that offset is the same.
+	// ReachEpoch is the source's leader epoch at the offset Compaction.Reach-1. Reach is how far compaction
+	// on the source has looked for newer values of keys, so it may have removed records from Batches because
+	// newer ones below Reach supersede them. The damaged replica must have those newer records too, or it
+	// would lose their keys. It has them if its own leader epoch at that offset is the same.
 	ReachEpoch record.LeaderEpoch
 }
 
@@ -97,7 +97,7 @@ func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, er
 }
 
 // inspect verifies about inspectBytes, starting at the offset from or the byte position pos, whichever is
-// later. It stops at the first corrupt span.
+// later, within the segment that r reads (r.part). It stops at the first corrupt span.
 func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progress RepairProgress, damage error) {
 	span, more := r.seek(from, pos), true
 	progress.From = max(span.firstOffset, s.start)

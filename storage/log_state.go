@@ -15,6 +15,7 @@ import (
 //   - The sealed segments are ascending and contiguous, and active.base is the last one's next.
 //   - No sealed segment is wholly below start.
 //   - The active segment's index is the first entriesOnFile entries of its file, then pendingEntries, then
+//     openRun.
 type logState struct {
 	log        LogID
 	generation uint32        // in the names of new segments; a truncation or reset raises it

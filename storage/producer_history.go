@@ -17,15 +17,15 @@ import (
 )
 
 // Since returns the input for rebuilding a log's producer state: its last partition snapshot, and those
-// later batches that affect the state, in order. perProducer is how many data batches to keep of each.
-// Without a snapshot it reads the whole log.
+// later batches that affect the state, in order. perProducer is how many data batches to keep of each
+// producer. Without a snapshot it reads the whole log.
 func (s *Store) Since(id LogID, perProducer int) (snapshot []byte, after []BatchInfo, err error) {
 	return s.readHistory(id, historyFilter{batchesPerProducer: perProducer})
 }
 
 // ProducerHistory is like Since, but leaves out the transactions that were committed below the offset
-// stable, such as the high watermark. The first batch after the snapshot is always included, because it
-// tells where the snapshot ends.
+// stable, for which the caller passes the high watermark. The first batch after the snapshot is always
+// included, because it tells where the snapshot ends.
 func (s *Store) ProducerHistory(id LogID, perProducer int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) {
 	return s.readHistory(id, historyFilter{batchesPerProducer: perProducer, stable: stable, keepNext: true})
 }
@@ -134,9 +134,10 @@ const (
 // condensedBatches collects the batches from which recovery rebuilds producer state. A store that was
 // rebuilt after corruption may have no snapshots, so the input may be a whole log. To bound its memory, it
 // keeps the recent batches as they are, and passes older ones through a historyFilter, recentBatches at
+// a time.
 type condensedBatches struct {
-	older  *historyFilter
-	recent []BatchInfo
+	older  *historyFilter // nil until recent first overflows
+	recent []BatchInfo    // not yet passed to older
 }
 
 func (c *condensedBatches) add(b BatchInfo) {

@@ -104,9 +104,9 @@ func (r *replay) writeJournaledBatches(from journal.From) error {
 	return err
 }
 
-// writeRecordBatches writes one record's batches to the segment p. sizes caches the sizes of the files written so far. It
-// skips a file that ends before the batches' position: that file has lost durable bytes, which reconcileLog
-// reports.
+// writeRecordBatches writes one record's batches to the segment p. It skips a file that ends before the
+// batches' position: that file has lost durable bytes, which reconcileLog reports. sizes caches the sizes of
+// the files written so far.
 func (r *replay) writeRecordBatches(p segmentView, rec journalRecord, sizes map[*segment]int64) error {
 	size, known := sizes[p.seg]
 	if !known {

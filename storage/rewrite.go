@@ -22,7 +22,7 @@ const rewriteStepBytes = 4 << 20
 // A segmentRewrite is the state of one replacement in progress. No log refers to its output before SwapRewrite.
 type segmentRewrite struct {
 	log        *logState  // the log when the rewrite began
-	reader     *runReader // reads the damaged segment
+	reader     *runReader // reads the damaged segment, which is reader.part
 	span       runSpan    // the span of the damaged segment that is written next
 	done       bool       // the output has every span
 	output     *segmentWriter

@@ -70,6 +70,7 @@ func isFileFault(err error) bool {
 // newRunReader returns a reader of a segment. wrap is viaPageCache or vfs.Uncached.
 func (s *logState) newRunReader(p segmentView, wrap func(vfs.File) vfs.File) *runReader {
 	r := &runReader{log: s, part: p}
+	// The index reader gets a private segment object for the same files, in which it records what it finds.
 	seg := p.seg
 	p.seg = &segment{volume: seg.volume, log: seg.log, generation: seg.generation, base: seg.base}
 	r.index = &indexReader{segmentView: p, strict: true}

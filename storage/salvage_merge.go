@@ -10,8 +10,8 @@ package storage
 // compacted.
 //
 // mergeLog scans the sources from the most trusted to the least, and takes the intact batches that are not
-// stale and whose offsets it still lacks. It takes them in ranges. The offsets that
-// no range covers are holes, and are reported as lost.
+// stale and whose offsets it still lacks. It takes them in ranges, each of which is consecutive batches of
+// one source. The offsets that no range covers are holes, and are reported as lost.
 
 import (
 	"maps"
@@ -24,9 +24,10 @@ import (
 )
 
 // mergeLog assembles a log from the intact batches of its sources, and updates l to match the result. The
-// result's isPrefix flag lets a follower continue the log. It starts out set, and any sign of a hole or of a
-// stale batch clears it.
+// result's isPrefix flag says that the log is a prefix of what this replica held, so that a follower may
+// continue it. The flag starts out set, and any sign of a hole or of a stale batch clears it.
 func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
+	// l.exact means that no journal record of the log is missing.
 	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.damage != nil, isPrefix: true}
 	// An earlier salvage has marked the log, and Pos holds that mark's flags. Start from its findings: the
 	// log counts as damaged unless the loss was accepted, and is a prefix only if it was one then.
@@ -115,7 +116,8 @@ func (l *logMetadata) usableSources() []*salvageSource {
 		}
 		return compareTieLess(int64(b.seg.generation), int64(a.seg.generation))
 	})
-	// A generation above the log's own belongs to an earlier, deleted log with the same id.
+	// If the log's end is known, so is its final generation. A higher one then belongs to an earlier,
+	// deleted log with the same id.
 	sources = slices.DeleteFunc(sources, func(s *salvageSource) bool {
 		return l.endKnown && !s.isCompacted() && s.seg.generation > l.generation
 	})
@@ -163,6 +165,8 @@ func (l *logMetadata) staleFrom(s *salvageSource) record.Offset {
 	if l.endKnown {
 		limit = min(limit, l.end)
 	}
+	// The generation of a compacted segment does not show which truncations followed it, so l has one limit
+	// for all those that are not live.
 	if s.isCompacted() && !s.live {
 		limit = min(limit, l.compactedLimit)
 	}

@@ -368,7 +368,7 @@ func (l *logMetadata) truncate(t truncation) {
 	}
 }
 
-// revertTruncatedSnapshot replaces the partition snapshot by the one at the log start.
+// revertToStartSnapshot replaces the partition snapshot by the one at the log start.
 func (l *logMetadata) revertToStartSnapshot() { l.snapshot, l.snapshotEnd = l.startSnapshot, l.start }
 
 // applyAppend applies a record that appends batches or rolls the segment.

@@ -1,7 +1,9 @@
 package storage
 
-// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage. A batchCursor
-// reads at its position without advancing it.
+// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage. The source is
+// read together with its patches, which are the journal's copies of its batches. After a corrupt batch, the
+// scan searches for the next intact one. It uses a batchCursor, which reads at its position without
+// advancing it.
 
 import (
 	"bytes"
@@ -85,6 +87,7 @@ func scanSource(fsys vfs.FS, s *salvageSource, limit record.Offset) (scan source
 		return scan, err
 	}
 	defer f.Close()
+	// Batches are compared with two series of checksums: those of the index, and those of the journal's extents.
 	cursors := []*checksumCursor{{remaining: runs}, {remaining: s.extentChecksums}}
 	w := f.cursor(byteRange{0, f.size})
 	next := s.seg.base

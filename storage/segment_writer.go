@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// compactedGeneration is set in the generation of every segment that compaction, a repair, a split
-// or a salvage writes. These are numbered per store, independently of the generations that count a
+// compactedGeneration is the bit that is set in the generation of every segment that compaction, a repair,
+// a split or a salvage writes. These are numbered per store, independently of the generations that count a
 // log's truncations, so an output has its final name from the start.
 const compactedGeneration = 1 << 31
 

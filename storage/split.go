@@ -36,8 +36,8 @@ const (
 type pendingSplit struct {
 	input  *segment
 	output *segmentWriter
-	// entries is how many index entries the input keeps, and lastKept is the last of those. The batches of
-	// all later entries are copied to output.
+	// keptEntries is how many index entries the input keeps, and lastKept is the last of those. The batches
+	// of all later entries are copied to output.
 	lastKept    indexEntry
 	keptEntries int64
 	align       int64 // the input file is truncated to a multiple of it
@@ -201,6 +201,7 @@ func (s *Store) commitSplit(sp *pendingSplit) (head *segment, err error) {
 	}
 	before, after := l.state, *l.state
 	after.sealed = slices.Concat([]*segment{tail}, before.sealed[1:])
+	// The input stays in the log, shortened, if it still has retained batches.
 	if tail.base > after.start {
 		head = in.truncatedTo(sp.lastKept.end(), tail.base, sp.keptEntries, sp.lastKept.maxTime, in.times)
 		after.sealed = slices.Insert(after.sealed, 0, head)

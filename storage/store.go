@@ -7,9 +7,11 @@
 //
 // # Terms
 //
+//   - The log writer is the one goroutine at a time that changes logs. Readers use a View, which is an
+//     immutable snapshot of one log.
 //   - The journal is a sequence of groups. A group is one numbered, atomic write of journal records. An
 //     append's record either holds a copy of its batches or is an extent, which only says where in a
-//     segment they are.
+//     segment they are. A commit group is the appends that one journal group commits.
 //   - A checkpoint is a file that describes every log. Recovery loads the last one and replays the journal
 //     records that follow it.
 //   - A log is a sequence of segments. The last is active and takes the appends; the others are sealed. A
@@ -17,6 +19,8 @@
 //   - A run is the consecutive batches that one entry of a segment's index locates and checksums.
 //   - A log's generation is a counter in the names of its new segment files. Each truncation or reset
 //     raises it, so that a file never gets different bytes at the same position.
+//   - A split frees the space of deleted records at the start of a log's first segment, by moving the
+//     retained batches to new segments.
 //   - A compacted segment is one that compaction, a repair, a split or a salvage wrote, rather than
 //     appends. Its generation comes from a separate counter, which starts at compactedGeneration.
 //   - A gap batch has offsets but no records. It stands for removed records, so that the log's offsets
@@ -24,7 +28,8 @@
 //   - A partition snapshot is the broker's producer state and high watermark at some offset. Storage keeps
 //     it with the log, but does not interpret it.
 //   - Damage is corruption or a missing file. A repair replaces the damaged batches of a segment by copies
-//     from another replica.
+//     from another replica. A log in which recovery finds damage is offline (out of service): reads and
+//     appends fail.
 //   - A salvage rebuilds the whole store from whatever is left of its own files, for example after the
 //     checkpoint or the journal was damaged. It may lose records, so it puts a salvage mark on each
 //     doubtful log, which keeps that log offline.
@@ -92,10 +97,10 @@ func (l *Log) clearSalvageMark() { l.setRareState(l.startSnapshot(), nil) }
 //
 // The log writer (the job.Logs queue) is the one goroutine at a time that may call Begin, Commit,
 // Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Patch, SwapRewrite, Split, Flush,
-// Upgrade, Export, Import, BeginCheckpoint, Close and View. Other goroutines may finish commit groups, in the order
-// of their Begin calls. Every method in that list except Begin requires that no group is in flight.
-// FinishCheckpoint, Compact and SaveQuorum may each run on another goroutine. A View may be used on
-// any goroutine.
+// Upgrade, Export, Import, BeginCheckpoint, Close and View. A commit group is in flight from Begin
+// until Group.Finish, which other goroutines may call, in the order of the Begin calls. Every method
+// in that list except Begin requires that no group is in flight. FinishCheckpoint, Compact and
+// SaveQuorum may each run on another goroutine. A View may be used on any goroutine.
 //
 // # Invariants
 //
@@ -132,8 +137,8 @@ type Store struct {
 	// again, so that it does not reuse the names of files that still exist. An entry stays until a
 	// checkpoint has durably removed those files.
 	deletedGenerations map[LogID]uint32
-	// deletedAtCheckpoint is a copy of deletedGenerations from when the last checkpoint began. Its
-	// entries can be dropped once that checkpoint has finished.
+	// deletedAtCheckpoint is a copy of deletedGenerations from when the last checkpoint began. Once
+	// that checkpoint has finished, these entries can be dropped from deletedGenerations.
 	deletedAtCheckpoint map[LogID]uint32
 
 	// strayFiles lists the unreferenced files of logs that were corrupt when the store was opened.

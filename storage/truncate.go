@@ -108,6 +108,7 @@ func (l *Log) advanceStart(after *logState, startSnapshot []byte) {
 // If a segment must be shortened, the record has shortensSegment set. Then base and generation identify the
 // segment, pos is its new size, entries is the number of index entries that it keeps, and lastEntry is the
 // last of those.
+//
 // If end is the log end offset, the record only seals the active segment.
 func (s *logState) planTruncate(end record.Offset) (journalRecord, error) {
 	r := journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.log}, offset: end, nextGeneration: s.generation + 1}

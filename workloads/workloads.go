@@ -220,15 +220,16 @@ type Result struct {
 	Start      history.Offset
 	OutOfRange bool
 	// Committed and Token are FetchCommitted's result: NoOffset and 0 when
-	// nothing is committed.
+	// nothing is committed. Token is also GetConfig's result, and 0 if the topic
+	// does not exist.
 	Committed history.Offset
 	Token     history.Value
-	// There is set if the topic existed before a CreateTopic, DeleteTopic or SetConfig. GetConfig
-	// returns its result in Token, which is 0 if the topic does not exist. Via is the node whose
-	// metadata the response came from, or history.AsOfNow if it reflects the cluster's current state.
+	// There is set if the topic existed before a CreateTopic, DeleteTopic or SetConfig.
 	There bool
-	Via   int32
-	Note  string // the error text, for reports
+	// Via is, for those operations and GetConfig, the node whose metadata the response came from. It is
+	// history.AsOfNow if the response reflects the cluster's current state.
+	Via  int32
+	Note string // the error text, for reports
 }
 
 // Record adds an operation and its result to h. call and ret are the times at which it was called and
@@ -240,9 +241,9 @@ func Record(h *history.History, client history.Client, op Op, call, ret history.
 	case Append:
 		entry.Kind = history.Append
 		entry.Partition = op.Partition
-		// Weak tells the checker that the append may be lost even if it was acknowledged.
 		entry.Values = op.Values
 		entry.Idempotent = op.Idempotent
+		// Weak tells the checker that the append may be lost even if it was acknowledged.
 		entry.Weak = op.Acks != AcksAll
 		if ok {
 			entry.Base = result.Base
@@ -272,7 +273,7 @@ func Record(h *history.History, client history.Client, op Op, call, ret history.
 	case DeleteRecords:
 		entry.Kind = history.DeleteRecords
 		entry.Partition = op.Partition
-		entry.From = op.Below
+		entry.From = op.Below // From holds the requested offset of a deletion too
 		if ok {
 			entry.Start = result.Start
 		}

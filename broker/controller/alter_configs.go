@@ -56,7 +56,8 @@ func (c *Controller) AlterConfigs(image metadata.Image, req *kmsg.AlterConfigsRe
 		for j := range entry.Configs {
 			ops[j] = configOp{entry.Configs[j].Name, kmsg.IncrementalAlterConfigOpSet, entry.Configs[j].Value}
 		}
-		err := d.alterResource(r, occurrences[r], ops, true)
+		const replaceAll = true
+		err := d.alterResource(r, occurrences[r], ops, replaceAll)
 		result := kmsg.NewAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = entry.ResourceType, entry.ResourceName
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -84,7 +85,8 @@ func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.Inc
 	for i := range req.Resources {
 		entry := &req.Resources[i]
 		r := configResource{entry.ResourceType, entry.ResourceName}
-		err := d.alterResource(r, occurrences[r], incrementalOps(entry), false)
+		const replaceAll = false
+		err := d.alterResource(r, occurrences[r], incrementalOps(entry), replaceAll)
 		result := kmsg.NewIncrementalAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = entry.ResourceType, entry.ResourceName
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)

@@ -24,6 +24,10 @@
 //
 //   - A broker is active if it is registered, unfenced and not shutting down. It is cordoned if the operator
 //     has closed it to new replicas.
+//   - The feature level (pawl.version) is pawl's counterpart of Kafka's metadata.version. The constants such as
+//     metadata.LevelRecovery are its values, each named for what it enables.
+//   - A constant such as wire.TagRole identifies a tagged field that pawl adds to one of Kafka's messages.
+//   - A replica is offline if its data directory has failed or is gone.
 //   - A lease is the period after a heartbeat response in which the controller will not fence the
 //     broker. The broker serves reads under it, so a leader that has been replaced may go on serving them
 //     until its lease expires.

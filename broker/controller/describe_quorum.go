@@ -48,7 +48,7 @@ const ClusterMetadata = "__cluster_metadata"
 //
 // Behavior:
 //   - The active controller serves the request. Another node returns
-//     NOT_LEADER_OR_FOLLOWER, and its host forwards the request. While there is no
+//     NOT_LEADER_OR_FOLLOWER, upon which that node forwards the request. While there is no
 //     controller, any broker responds with leader -1 and what it knows: when it last
 //     heard from each voter, but not their log end offsets.
 //   - The request must name exactly partition 0 of __cluster_metadata.

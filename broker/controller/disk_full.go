@@ -31,6 +31,7 @@ func (s *sequence) setDiskFull(b *metadata.Broker, full bool) {
 	s.records = append(s.records, &updated)
 }
 
+// diskFull reports whether the image has broker n as registered with a full disk.
 func diskFull(image metadata.Image, n metadata.NodeID) bool {
 	b, ok := image.Broker(n)
 	return ok && b.DiskFull

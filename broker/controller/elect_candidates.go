@@ -18,6 +18,7 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 	s := c.newSequence(image)
 	for _, e := range elections {
 		to := *e.Partition
+		// e.Best has the winners, the replicas with the most advanced log.
 		// Clearing the winners' marks makes them electable in the ordinary election that follows.
 		isWinner := func(n metadata.NodeID) bool {
 			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })

@@ -85,7 +85,7 @@ func (v *View) coordinator(keyType int8, key string) (*metadata.Broker, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: topic %s does not exist yet", wire.ErrCoordinatorNotAvailable, topics[0])
 	}
-	index := metadata.GroupPartition(key, t.Partitions)
+	index := metadata.GroupPartition(key, t.Partitions) // the same hash serves transactional ids
 	p, ok := v.Image.Partition(t.ID, index)
 	if !ok || v.listedLeader(p) == metadata.NoNode {
 		return nil, fmt.Errorf("%w: %s-%d has no leader", wire.ErrCoordinatorNotAvailable, topics[0], index)

@@ -142,7 +142,7 @@ func (s *sequence) applyDirReport(node metadata.NodeID, report *dirreport.Report
 // validAssignments reports whether every assignment of a report can be applied. Each must name, only once
 // and with the current leader epoch, a partition that has a replica on the node. Its directory must be in
 // the report, or be zero for the first directory. An offline replica may be assigned only if another
-// replica has all committed records (MayRefill).
+// replica has all committed records.
 func (s *sequence) validAssignments(node metadata.NodeID, report *dirreport.Report) bool {
 	seen := map[*metadata.Partition]bool{}
 	for _, a := range report.Assignments {

@@ -38,7 +38,8 @@ import (
 
 // Metadata handles a Metadata request. toCreate lists the missing topics that may be
 // auto-created; they have an error in resp. The caller creates them and calls Metadata again
-// with the controller's rejections, whose errors then appear in the response.
+// with the topics that the controller has rejected. Each Refusal is such a topic and its error, which then
+// appears in the response.
 func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *kmsg.MetadataResponse, toCreate []string) {
 	if err := wire.ValidateMetadata(req); err != nil {
 		return wire.ErrorResponse(req, err).(*kmsg.MetadataResponse), nil

@@ -256,8 +256,8 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 		}
 	}
 
-	// A topic with pawl.flush=os accepts that a power failure loses records, so its last leader is elected
-	// anyway. Kafka does this for all topics.
+	// A topic with pawl.flush=os (cfg.PageCache) acknowledges writes before they are synced. It accepts that a
+	// power failure loses records, so its last leader is elected anyway. Kafka does this for all topics.
 	noCompleteReplica := len(to.ISR) == 0 && len(to.ELR) == 0
 	lastLeaderAllowed := allowed || (cfg.PageCache && noCompleteReplica)
 	for _, n := range p.LastKnownELR {

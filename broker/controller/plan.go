@@ -132,7 +132,8 @@ func (pl *planBuilder) planDrain(req *wire.BalanceRequest) error {
 	pl.drainUnregistered(func(p *balance.Partition) bool {
 		return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return slices.Contains(req.Nodes, n) })
 	})
-	return pl.planMoves(balance.Options{AllowFewerRacks: req.FewerRacks}, false)
+	const restoreLeaders = false
+	return pl.planMoves(balance.Options{AllowFewerRacks: req.FewerRacks}, restoreLeaders)
 }
 
 // planReplicationFactor plans to change a topic's replication factor. It refuses to lower the factor below the topic's
@@ -154,7 +155,8 @@ func (pl *planBuilder) planReplicationFactor(topic string, factor int) error {
 			p.ReplicationFactor = factor
 		}
 	}
-	return pl.planMoves(balance.Options{}, false)
+	const restoreLeaders = false
+	return pl.planMoves(balance.Options{}, restoreLeaders)
 }
 
 // Balance handles the BalanceRequest that req carries. A rejected request has no records.

@@ -115,6 +115,7 @@ func NoProducerIDs(req *kmsg.InitProducerIDRequest) kmsg.Response {
 	return resp
 }
 
+// noProducerID returns a response whose producer id and epoch are -1, for the caller to fill in.
 func noProducerID(req *kmsg.InitProducerIDRequest) *kmsg.InitProducerIDResponse {
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.Version = req.Version

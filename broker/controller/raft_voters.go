@@ -15,7 +15,7 @@ import (
 //
 // Behavior:
 //   - The active controller serves the request. Another node returns
-//     NOT_LEADER_OR_FOLLOWER, and its host forwards the request.
+//     NOT_LEADER_OR_FOLLOWER, upon which that node forwards the request to the controller.
 //   - A voter is identified by its node id and its directory id, which DescribeQuorum
 //     reports. A node that has lost its disk is a different voter (KIP-853). A request
 //     that lacks either id is INVALID_REQUEST.
@@ -53,7 +53,7 @@ type VoterChange struct {
 }
 
 // IsComplete reports whether a quorum with these members reflects the change. An addition is complete once the
-// node votes, and a removal once it neither votes nor is waiting to become a voter.
+// node votes, and a removal once it neither votes nor is waiting to become a voter (Awaited).
 func (c *VoterChange) IsComplete(members []QuorumMember) bool {
 	isSubject := func(m QuorumMember) bool { return m.Node == c.Node && m.Directory() == c.Directory }
 	if c.Add {
@@ -109,6 +109,7 @@ func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
 			isObserver = true
 		}
 	}
+	// The conversion to TopicID only formats the directory id in base64, as Kafka does.
 	if !isObserver {
 		return nil, fmt.Errorf("%w: node %d is not an observer of the metadata quorum with directory id %s",
 			wire.ErrTimedOut, req.VoterID, metadata.TopicID(req.VoterDirectoryID))
@@ -132,7 +133,7 @@ func (v *View) removeVoter(req *kmsg.RemoveRaftVoterRequest) (*VoterChange, erro
 	for i := range v.Quorum.Members {
 		m := &v.Quorum.Members[i]
 		switch {
-		case !m.Voter && !m.Awaited: // an ordinary observer
+		case !m.Voter && !m.Awaited: // an observer that is not waiting to become a voter
 		case m.Node == metadata.NodeID(req.VoterID) && m.Directory() == req.VoterDirectoryID:
 			isVoter = true
 		case m.Voter:

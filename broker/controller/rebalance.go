@@ -59,7 +59,7 @@ func (c *Controller) PublishMinISR(image metadata.Image) Result {
 	if isSet == wasSet && value == old {
 		return Result{}
 	}
-	// OwnFile is the pseudo node id under which the controller's static settings are stored.
+	// ControllerStaticConfig is the pseudo node id under which the controller's static settings are stored.
 	record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: value, Unset: !isSet}
 	s := c.newSequence(image)
 	// Apply the record to the scratch image only, to compare each topic's new minimum with that in image.
@@ -73,9 +73,9 @@ func (c *Controller) PublishMinISR(image metadata.Image) Result {
 	return s.result(nil)
 }
 
-// CompleteReassignments continues the reassignments that were waiting for a former leader's lease to expire. It completes
-// each, or drops the replicas that a cancelled or replaced reassignment was adding. partitions comes from
-// Sessions.ReadyHandovers.
+// CompleteReassignments continues the reassignments that were waiting for a former leader's lease to expire. It
+// completes each, or drops the replicas that a cancelled or replaced reassignment was adding. partitions comes
+// from Sessions.ReadyHandovers.
 func (c *Controller) CompleteReassignments(image metadata.Image, partitions []*metadata.Partition) Result {
 	s := c.newSequence(image)
 	for _, p := range partitions {

@@ -157,7 +157,7 @@ func (s *sequence) register(reg *registration) (int64, error) {
 		b := reg.RegisterBroker
 		b.Epoch, b.Fenced, b.InShutdown = old.Epoch, old.Fenced, old.InShutdown
 		b.DiskFull = old.DiskFull
-		if b.String() != old.String() {
+		if b.String() != old.String() { // String prints every field of the record
 			s.records = append(s.records, &b)
 		}
 		return int64(b.Epoch), nil
@@ -277,7 +277,7 @@ func (r *registration) isDamaged(p *metadata.Partition) bool {
 }
 
 // ackedWithoutSync reports whether a power failure can lose acknowledged records of the
-// partition (pawl.flush=os).
+// partition. That is so with pawl.flush=os, which acknowledges a write once it is in the page cache.
 func (s *sequence) ackedWithoutSync(p *metadata.Partition) bool {
 	t, ok := s.image.TopicByID(p.Topic)
 	return ok && t.Config(s.brokerConfig()).PageCache

@@ -48,8 +48,9 @@ func (s *Sessions) recordHeartbeat(n metadata.NodeID, epoch metadata.BrokerEpoch
 	return h.detector.Timeout()
 }
 
-// ShortenFormerControllerSession speeds up the fencing of the previous controller's broker. The caller reports that this controller
-// was elected because node n has been silent since silentSince, and how long the election took.
+// ShortenFormerControllerSession speeds up the fencing of the previous controller's broker. The caller reports
+// that this controller was elected because node n has been silent since silentSince, and how long the election
+// took.
 //
 // A new controller normally starts every session afresh. For n, the minimum timeout counts from silentSince
 // instead. In case n is alive but slow, it still gets twice the duration of the election, counted from this

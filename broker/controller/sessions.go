@@ -129,14 +129,15 @@ type partitionID struct {
 // handover is the wait of one partition. since is when the controller first saw, in the given leader epoch,
 // that the reassignment waits for nothing but leases.
 type handover struct {
-	leaderEpoch int32 // leader epoch
+	leaderEpoch int32
 	since       clock.Instant
 }
 
 // NewSessions returns the Sessions of an inactive controller.
 func NewSessions(cfg SessionsConfig) *Sessions { return &Sessions{cfg: cfg} }
 
-// Activate resets all state when the node becomes the active controller with image image.
+// Activate resets all state when the node becomes the active controller, and starts a session for each
+// other unfenced broker of image.
 func (s *Sessions) Activate(image metadata.Image, now clock.Instant) {
 	*s = Sessions{
 		cfg:                 s.cfg,

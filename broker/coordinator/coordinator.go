@@ -2,6 +2,8 @@
 // broker's coordinator runtime. It loads the partitions of __consumer_offsets that this
 // node leads, routes requests to them, and defers responses until their records commit.
 //
+// A shard is the state of the groups in one such partition.
+//
 // The types here are a thin public layer over broker/internal/coordinators/coordination, which
 // documents the behaviour.
 package coordinator

@@ -139,7 +139,7 @@ func (l *leaderState) interrupt(f *Fetcher, now clock.Instant, out *Out) {
 	l.interruptAt = now.Add(f.cfg.MaxBackoff)
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch = finalEpoch
-	f.Stats.Nudges++
+	f.Stats.Nudges++ // counts the interruptions
 	f.sendRequest(l.node, req, out)
 }
 

@@ -52,7 +52,7 @@ type partitionState struct {
 	orderLink list.Link[partitionState] // in the leader's order
 }
 
-// fetchable reports whether the partition is fetchable.
+// fetchable reports whether the next Fetch should ask for the partition's records.
 func (ps *partitionState) fetchable() bool {
 	return !ps.removed && !ps.paused && !ps.awaitingFollow && ps.retryAt == 0
 }

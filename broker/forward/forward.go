@@ -49,7 +49,7 @@ type Token any
 // Out collects the effects of a call. The caller acts on it and resets it.
 type Out struct {
 	Calls   []Call
-	Answers []Result
+	Answers []Result // of the requests that have finished
 }
 
 // Call is a request to the active controller.
@@ -63,7 +63,7 @@ type Call struct {
 // Result is the result of a request. Err matches metadata.ErrNotController if there was no
 // controller in time, and wire.ErrPeerGone if the outcome is unknown.
 type Result struct {
-	Asker    Token
+	Asker    Token // as passed to Forward or SendInternal
 	Response kmsg.Response
 	Err      error
 }

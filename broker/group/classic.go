@@ -113,7 +113,7 @@ type classicMember struct {
 	assignment []byte
 
 	// pending means that the client has been given this id but has not joined with it
-	// (KIP-394). A pending member is in the group's byID only.
+	// (KIP-394). A pending member is in the group's membersByID only.
 	pending      bool
 	isNew        bool           // the member's first JoinGroup has had no response yet
 	syncPending  bool           // the member has not sent SyncGroup in this generation

@@ -35,7 +35,7 @@ func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.Descri
 		desc.Group, desc.State = id, stateDead
 		if g := s.classic[id]; g != nil {
 			g.describe(&desc)
-		} else if s.lookupOrSimple(id) == (simpleGroup{exists: true}) {
+		} else if s.lookupOrSimple(id) == (simpleGroup{exists: true}) { // the id has only offsets
 			desc.State = stateEmpty
 		} else if body.Version >= 6 {
 			err := fmt.Errorf("%w: no classic group %q", wire.ErrGroupNotFound, id)

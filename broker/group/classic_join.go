@@ -55,8 +55,8 @@ func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRe
 			return
 		}
 		// A new classic group replaces an empty consumer group.
-	case nil:
-	default:
+	case nil: // no group has the id
+	default: // a group of another type has it
 		req.handle.rejectJoin(body.MemberID, wire.ErrInconsistentProtocol, out)
 		return
 	}
@@ -207,7 +207,8 @@ func (g *classicGroup) rejoin(m *classicMember, req joinRequest, out *Out) {
 		reason = "leader rejoined"
 	default:
 		// Nothing has changed, so the member probably missed its response. Send it again.
-		g.replyJoin(m, req.handle, false, out)
+		const skipAssignment = false
+		g.replyJoin(m, req.handle, skipAssignment, out)
 		return
 	}
 	// Replace the member's old protocols with its new ones in the group's counts.
@@ -289,7 +290,8 @@ func (g *classicGroup) replyToReplacement(m *classicMember, oldID string, wasLea
 		if wasLeader {
 			g.leaderActsAsFollower = false
 		}
-		g.replyJoin(m, handle, wasLeader, out)
+		skipAssignment := wasLeader
+		g.replyJoin(m, handle, skipAssignment, out)
 		return
 	}
 	resp := g.joinResponse(m, handle)

@@ -64,7 +64,8 @@ func (cause rebalanceCause) attrs() (attrs []slog.Attr) {
 	return attrs
 }
 
-// addToRebalanceHistory adds an entry to the rebalance history.
+// addToRebalanceHistory adds an entry to the rebalance history. The entry's Reason is the coordinator's, and
+// Said is the reason that the client gave.
 func (g *classicGroup) addToRebalanceHistory(cause rebalanceCause, at Moment) {
 	r := wire.Rebalance{At: int64(at.Time()), Generation: g.generation, Reason: cause.reason, Said: cause.clientReason}
 	if cause.member != nil {
@@ -163,7 +164,8 @@ func (g *classicGroup) completeJoin(at Moment, out *Out) {
 			handle := m.deferredJoin
 			m.deferredJoin = responseHandle{}
 			g.awaitingJoin--
-			g.replyJoin(m, handle, false, out)
+			const skipAssignment = false
+			g.replyJoin(m, handle, skipAssignment, out)
 		}
 		m.isNew = false
 		m.syncPending = true

@@ -15,11 +15,11 @@ type Config struct {
 	InitialDelay time.Duration // group.initial.rebalance.delay.ms
 	MaxSize      int           // group.max.size: members of a classic group
 
-	ConsumerSession   time.Duration // group.consumerGroup.session.timeout.ms
-	ConsumerHeartbeat time.Duration // group.consumerGroup.heartbeat.interval.ms
-	ConsumerMaxSize   int           // group.consumerGroup.max.size
-	ConsumerAssignors []string      // group.consumerGroup.assignors, the default first
-	ConsumerMigration string        // group.consumerGroup.migration.policy
+	ConsumerSession   time.Duration // group.consumer.session.timeout.ms
+	ConsumerHeartbeat time.Duration // group.consumer.heartbeat.interval.ms
+	ConsumerMaxSize   int           // group.consumer.max.size
+	ConsumerAssignors []string      // group.consumer.assignors, the default first
+	ConsumerMigration string        // group.consumer.migration.policy
 	ConsumerAllowed   bool          // group.coordinator.rebalance.protocols
 	MaxMetadata       int           // offset.metadata.max.bytes
 	Retention         time.Duration // offsets.retention.minutes

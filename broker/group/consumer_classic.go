@@ -33,7 +33,7 @@ import (
 //
 // Source: KIP-848, "Upgrade/Downgrade".
 
-// migrationAllows reports whether group.consumerGroup.migration.policy allows "upgrade" or
+// migrationAllows reports whether group.consumer.migration.policy allows "upgrade" or
 // "downgrade".
 func (s *Shard) migrationAllows(direction string) bool {
 	policy := strings.ToLower(s.cfg.ConsumerMigration)

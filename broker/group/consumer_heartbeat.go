@@ -56,6 +56,7 @@ func (s *Shard) tryNoOpHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartb
 	if g == nil || joinsOrLeaves || setsField {
 		return false
 	}
+	// The group must not be due for a check of its topics or regular expressions, or for a new target assignment.
 	if g.topicsStale || g.regexesStale || g.epoch != g.targetEpoch {
 		return false
 	}
@@ -64,6 +65,7 @@ func (s *Shard) tryNoOpHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartb
 		return false
 	}
 	instanceChanged := body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance)
+	// m.clientHost is stored with a leading slash; see clientHost.
 	clientChanged := m.clientID != r.ClientID || strings.TrimPrefix(m.clientHost, "/") != r.ClientHost
 	if instanceChanged || clientChanged {
 		return false
@@ -153,7 +155,8 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	assignedBefore := u.member.assigned
 	// A join reports that the member owns nothing, which would let other members have its partitions. But a
 	// join from an older connection may have been overtaken by its own retry, after which the member has
-	// received partitions. Treat the owned partitions of such a join as unknown.
+	// received partitions. Treat the owned partitions of such a join as unknown. Connection ids (c.Conn)
+	// increase, so a lower one is older.
 	sess := g.sessions[u.member.id]
 	delayedJoin := body.MemberEpoch == 0 && sess != nil && c.Conn < sess.newestConn
 	ownedKnown := body.Topics != nil && !delayedJoin

@@ -43,7 +43,8 @@ const (
 	currentAssignmentKey = 8 // a member's epoch and current assignment
 )
 
-// consumerKey is the key of a record of a consumer group.
+// consumerKey is the key of a record of a consumer group. kind is one of the key versions above, or
+// regexKey for the topics that match a regular expression.
 type consumerKey struct {
 	kind  uint16
 	group string

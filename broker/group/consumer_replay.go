@@ -63,8 +63,8 @@ func (g *consumerGroup) applyTombstone(k consumerKey) {
 	}
 }
 
-// withoutRecord returns a copy of m in which the fields of its memberMetadataKey or currentAssignmentKey record, as kind says, are
-// reset. It returns nil if m does not have the other record either, and so ceases to exist.
+// withoutRecord returns a copy of m in which the fields of its memberMetadataKey or currentAssignmentKey record,
+// as kind says, are reset. It returns nil if m does not have the other record either, and so ceases to exist.
 func (m *consumerMember) withoutRecord(kind uint16) *consumerMember {
 	switch {
 	case kind == currentAssignmentKey && m.hasMetadataRecord:
@@ -116,8 +116,9 @@ func (g *consumerGroup) applyValue(k consumerKey, value []byte) error {
 	return nil
 }
 
-// applyMemberValue applies a memberMetadataKey or currentAssignmentKey record to a copy of the member, which then replaces
-// it. Except while loading, it rejects a record that gives the member a partition that another member owns.
+// applyMemberValue applies a memberMetadataKey or currentAssignmentKey record to a copy of the member, which then
+// replaces it. Except while loading, it rejects a record that gives the member a partition that another member
+// owns.
 func (g *consumerGroup) applyMemberValue(k consumerKey, value []byte) (err error) {
 	old := g.membersByID[k.name]
 	// The rebalance timeout is -1, meaning unset, until a memberMetadataKey record supplies it.

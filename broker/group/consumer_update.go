@@ -88,8 +88,8 @@ func (g *consumerGroup) tombstoneMember(m *consumerMember, out *Out) {
 		consumerKey{targetAssignmentKey, g.id, m.id}.tombstone(), consumerKey{memberMetadataKey, g.id, m.id}.tombstone())
 }
 
-// generateRecords appends the update's records. If ownedKnown is set, owned lists the partitions that the member reports.
-// Otherwise the member may still own any partition that it has been given.
+// generateRecords appends the update's records. If ownedKnown is set, owned lists the partitions that the member
+// reports. Otherwise the member may still own any partition that it has been given.
 func (u *memberUpdate) generateRecords(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) error {
 	g := u.group
 	if u.replaced != nil || u.oldMember == nil || !u.member.sameMetadata(u.oldMember) {
@@ -158,7 +158,7 @@ func (u *memberUpdate) addToRebalanceHistory() {
 }
 
 // addToRebalanceHistory adds an entry to the rebalance history. m is the member that caused the
-// rebalance, or nil.
+// rebalance, or nil. The entry's Reason is the coordinator's, and Said is the reason that the client gave.
 func (g *consumerGroup) addToRebalanceHistory(reason string, clientReason *string, m *consumerMember, at Moment) {
 	r := wire.Rebalance{At: int64(at.Time()), Generation: g.epoch, Reason: reason, Said: truncateReason(clientReason)}
 	if m != nil {
@@ -316,7 +316,7 @@ func (s *Shard) defaultAssignor() string {
 }
 
 // preferredAssignor returns the assignor that most members request. The order of
-// group.consumerGroup.assignors breaks ties, and decides if no member requests one.
+// group.consumer.assignors breaks ties, and decides if no member requests one.
 func (g *consumerGroup) preferredAssignor() string {
 	best, maxVotes := g.shard.defaultAssignor(), 0
 	for _, name := range g.shard.cfg.ConsumerAssignors {

@@ -18,6 +18,8 @@ import (
 //     and after the shard has been loaded.
 //
 // Both use tombstoneOffsets, which does a limited amount of work in one call. A timer continues the rest.
+//
+// A group's committed offsets are stored in blocks, each of which holds a range of one topic's partitions.
 
 // OffsetStats counts a shard's committed offsets.
 type OffsetStats struct {

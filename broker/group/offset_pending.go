@@ -32,6 +32,7 @@ type pendingOffset struct {
 	superseded bool
 }
 
+// supersede marks pending offsets as superseded, so that they never take effect.
 func supersede(pending []pendingOffset) {
 	for i := range pending {
 		pending[i].superseded = true
@@ -122,7 +123,7 @@ func (s *Shard) removePending(k offsetKey) {
 		return
 	}
 	o.pending = nil
-	if len(o.blocks) == 0 {
+	if len(o.blocks) == 0 { // no committed offsets either
 		delete(s.offsets, k.group)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // groupOffsets holds the committed and pending offsets of one group.
 type groupOffsets struct {
-	blocks []offsetBlock // sorted by name and block
+	blocks []offsetBlock // sorted by topic name and block
 
 	// emptySince is when the group lost its last member, from which the retention of its offsets counts. It
 	// is 0 if the shard knows of no such time. If the node could not trust its wall clock at that moment,
@@ -34,6 +34,7 @@ type offsetBlock struct {
 	partitions []committedOffset // sorted by index; not empty
 }
 
+// blockBits is the base-2 logarithm of the number of partition indexes in a block.
 const blockBits = 6
 
 // blockOf returns the block of a partition index.

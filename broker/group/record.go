@@ -15,9 +15,9 @@ import (
 const (
 	offsetKeyVersion  = 1 // older brokers write version 0, which has the same format
 	classicKeyVersion = 2
-	firstConsumerKey  = 3
+	firstConsumerKey  = 3 // the versions from here to lastConsumerKey are records of consumer groups
 	lastConsumerKey   = 8
-	regexKey          = 16
+	regexKey          = 16 // the topics that match a regular expression of a consumer group
 )
 
 var (

@@ -42,8 +42,8 @@ func (r *runtimeShard) Replay(e coordination.Entry) error {
 	}
 	// The retention of a consumer group's offsets starts when the group becomes empty. During a load,
 	// ReplayAt recovers that time from the records' timestamps, whereas Replay counts from the load. ReplayAt
-	// can therefore make offsets expire sooner. It waits for a feature level, so that merely installing a
-	// release deletes no offsets.
+	// can therefore make offsets expire sooner. It is used only once the cluster's feature level has been raised
+	// to LevelCleanup, so that merely installing a release deletes no offsets.
 	if s := r.groups; !s.loaded && s.image.FeatureLevel() >= metadata.LevelCleanup {
 		return s.ReplayAt(Record(e.Record), e.Timestamp)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// Sample appends the shard's groups to out.Groups. It includes changes whose records
+// Sample appends the shard's groups to out.Groups, for monitoring. It includes changes whose records
 // have not committed yet.
 func (s *Shard) Sample(out *telemetry.Sample) {
 	for _, id := range s.groupIDs() {
@@ -25,7 +25,8 @@ func (s *Shard) Sample(out *telemetry.Sample) {
 	}
 }
 
-// sampleOffsets omits the offsets of deleted topics.
+// sampleOffsets lists a group's committed offsets, except those of deleted topics. Each block holds a range of
+// one topic's partitions.
 func (s *Shard) sampleOffsets(o *groupOffsets) (list []telemetry.GroupOffset) {
 	for _, block := range o.blocks {
 		topic, _ := s.image.Topic(block.topic)

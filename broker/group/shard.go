@@ -6,6 +6,20 @@
 // Only replay changes durable state, so a live shard equals a replay of its log, which the
 // simulator checks. Transient state, such as pending joins and session deadlines, is lost
 // when the coordinator moves, and the members rejoin.
+//
+// The package uses these terms:
+//   - A classic group uses JoinGroup and SyncGroup, and one of its members computes the assignment. A consumer
+//     group uses ConsumerGroupHeartbeat (KIP-848), and the coordinator computes it. A simple group is an id
+//     that is neither, and exists only if it has offsets.
+//   - A static member has a group.instance.id. A pending member has been given a member id, but has not
+//     joined with it yet (KIP-394).
+//   - A pending offset is a commit in a transaction that is still open.
+//   - The image is the cluster's metadata, and a delta lists the changes from one image to the next.
+//   - A Moment, usually named at, is the time of an event. at.Now is monotonic, for deadlines. at.Time() is
+//     the wall time, for records and retention. While it is unverified, that is, not confirmed by the other
+//     nodes' clocks, no data expires.
+//   - A timer is a value in the shard's timer heap, whose fire method runs when it is due. Timers are never
+//     cancelled, so fire checks that its timer still applies.
 package group
 
 import (

@@ -240,6 +240,7 @@ func lockAndFormat(dirs []*Directory, node metadata.NodeID, clusterID, defaultCl
 			continue
 		}
 		storedIdentity := d.Identity // the calls below overwrite it, even if they fail
+		// The first directory has settled the cluster id, so no default is needed.
 		err = d.loadOrCreateIdentity(node, dirs[0].ClusterID, "")
 		newlyFormatted := d.First
 		if err == nil && !newlyFormatted {

@@ -171,9 +171,9 @@ func (d *Directory) Close() error {
 	return d.lock.Close()
 }
 
-// loadOrCreateIdentity sets d.Identity, d.First and d.Restored. It reads the directory's identity, or creates one, and
-// checks its owner. It then writes meta.properties if that is new or damaged, and brings the copy up to
-// date. A directory that has data but no identity is rejected unless clusterID is given.
+// loadOrCreateIdentity sets d.Identity, d.First and d.Restored. It reads the directory's identity, or creates
+// one, and checks its owner. It then writes meta.properties if that is new or damaged, and brings the backup copy
+// up to date. A directory that has data but no identity is rejected unless clusterID is given.
 func (d *Directory) loadOrCreateIdentity(node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	d.Identity, d.Restored, err = CheckIdentity(d.FS)
 	if errors.Is(err, errNoIdentity) {

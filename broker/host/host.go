@@ -3,6 +3,10 @@
 //
 // One goroutine steps the node; the others post events without blocking. After
 // each batch of steps, the loop submits the jobs and flushes the responses.
+//
+// The node is the broker's deterministic state machine, and a step is its handling of one event. It does no
+// I/O itself. It submits disk operations, called jobs, and gets their results as events. A store is the
+// storage engine that runs the jobs of one data directory.
 package host
 
 import (

@@ -22,19 +22,19 @@ const (
 	maxRecordingBufferBytes = 32 << 20
 )
 
-// RecordingWriter writes a node's flight recording, from which its run can be replayed (see package recording). There
-// is one file per process. The event loop writes encoded items, the entries of the recording, to it without
-// blocking, and a goroutine appends them in blocks. If the disk is too slow or the size limit is reached,
-// the recording ends and the node keeps running.
+// RecordingWriter writes a node's flight recording, from which its run can be replayed (see package recording).
+// There is one file per process. The event loop writes encoded items, the entries of the recording, to it without
+// blocking, and a goroutine appends them in blocks. If the disk is too slow or the size limit is reached, the
+// recording ends and the node keeps running.
 type RecordingWriter struct {
 	file          *os.File
 	log           *slog.Logger
-	maxBytes      int64          // on the bytes of all recordings of the node
+	maxBytes      int64          // the limit on the total size of the node's recordings
 	writtenBytes  int64          // bytes of this recording
 	oldRecordings []oldRecording // oldest first
 
 	mu     sync.Mutex
-	buffer []byte // buffered, not yet written
+	buffer []byte // the items that wait to be written
 	closed bool   // Write rejects further items
 
 	signal chan struct{} // capacity 1; signals that there are items or the writer is closed

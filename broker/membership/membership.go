@@ -52,7 +52,7 @@ type Config struct {
 	PeerHost    string
 	PeerPort    int32
 	Role        metadata.Role
-	// Listeners is the encoded list of named client listeners, which the host sets.
+	// Listeners is the encoded list of named client listeners. The process that runs the node sets it.
 	Listeners string
 	// HeartbeatEvery is the heartbeat interval. Kafka: broker.heartbeat.interval.ms, which is
 	// 2 s there.
@@ -222,7 +222,7 @@ func (m *Member) Recovered(directory [16]byte, damaged []wire.DamagedLog, clean 
 	m.cfg.Directory = directory
 	m.cleanShutdown = clean
 	m.recovered = true
-	m.imageSeen = false
+	m.imageSeen = false // so that the next SetImage finds the previous process's epoch after a clean shutdown
 	m.encodedDamagedLogs = wire.EncodeDamaged(damaged)
 	m.Wake(now, out)
 }

@@ -24,7 +24,8 @@ type BrokerConfig struct {
 // ErrInvalidConfig that names the first unknown or invalid one. If a name is repeated,
 // the last value wins.
 func NewBrokerConfig(static []Config) (BrokerConfig, error) {
-	sorted, err := validateConfigs("broker", brokerConfigs, static, 0)
+	const unknownLevel = 0 // the cluster's feature level is not known at startup, and so restricts nothing
+	sorted, err := validateConfigs("broker", brokerConfigs, static, unknownLevel)
 	return BrokerConfig{static: sorted}, err
 }
 
@@ -90,7 +91,7 @@ func (b BrokerConfig) StaticValue(name string) (value string, ok bool) {
 // Bool returns the value of a boolean setting.
 func (b BrokerConfig) Bool(name string) bool { return strings.EqualFold(b.Text(name), "true") }
 
-// ConsumerAssignors returns the names in group.consumerGroup.assignors.
+// ConsumerAssignors returns the names in group.consumer.assignors.
 func (b BrokerConfig) ConsumerAssignors() []string {
 	return assignorNames(b.Text("group.consumer.assignors"))
 }

@@ -22,7 +22,8 @@ func isHostConfig(name string) bool {
 }
 
 // ignoredHostConfigs are the host's settings that are dynamic in Kafka and have no effect in
-// pawl. Clients may set them. The host's other settings are read-only.
+// pawl. Clients may set them. The host's other settings are read-only. markInert gives each group of them
+// the reason why it has no effect.
 var ignoredHostConfigs = markHidden(slices.Concat(
 	markInert("pawl loads no Java classes or providers.", []*ConfigDef{
 		{Name: "config.providers", Type: ListConfig},

@@ -113,7 +113,7 @@ var ignoredBrokerConfigs = slices.Concat(
 	}),
 )
 
-// markInert marks settings as inert for a reason.
+// markInert marks settings as inert, that is, accepted but without effect. reason becomes their Doc.
 func markInert(reason string, defs []*ConfigDef) []*ConfigDef {
 	for _, d := range defs {
 		d.Inert, d.Doc = true, reason

@@ -29,6 +29,7 @@ func GroupConfigs() []*ConfigDef { return groupConfigs }
 func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 	for _, c := range configs {
 		family, _, _ := strings.Cut(c.Name, ".")
+		// The errors.* settings are those of the dead-letter queues of share groups.
 		if family == "share" || family == "streams" || family == "errors" {
 			return fmt.Errorf("%w: %q: pawl has no share groups or streams groups", ErrInvalidConfig, c.Name)
 		}
@@ -63,7 +64,7 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 }
 
 // groupBoundConfig names the broker setting that is the "min" or "max" of a group setting. For example, the "min"
-// of consumer.session.timeout.ms is group.consumerGroup.min.session.timeout.ms.
+// of consumer.session.timeout.ms is group.consumer.min.session.timeout.ms.
 func groupBoundConfig(side, name string) string {
 	return "group.consumer." + side + strings.TrimPrefix(name, "consumer")
 }

@@ -38,7 +38,7 @@ type LogDirs struct {
 }
 
 // ReplicaDir assigns a replica to a directory of its node, or to the first one if Dir is zero.
-// The assignment ends with the replica. The node must have a LogDirs record.
+// The assignment is removed when the replica is. The node must have a LogDirs record.
 type ReplicaDir struct {
 	Node  NodeID
 	Topic TopicID

@@ -23,7 +23,8 @@ func IsInternal(name string) bool { return name == ConsumerOffsets || name == Tr
 
 // GroupPartition returns the partition of __consumer_offsets that a group maps to, given
 // the topic's partition count. As in Kafka, it uses the absolute value of Java's
-// String.hashCode, which is computed over UTF-16 code units.
+// String.hashCode, which is computed over UTF-16 code units. The same hash maps a transactional id to its
+// partition of __transaction_state.
 func GroupPartition(group string, partitions int32) int32 {
 	h := int32(0)
 	for _, unit := range utf16.Encode([]rune(group)) {

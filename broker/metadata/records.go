@@ -232,7 +232,7 @@ func (r *RegisterBroker) String() string {
 		s += fmt.Sprintf(" peer_host=%s peer_port=%d", r.PeerHost, r.PeerPort)
 	}
 	if r.Directory != [16]byte{} {
-		s += fmt.Sprintf(" directory=%s", IncarnationID(r.Directory))
+		s += fmt.Sprintf(" directory=%s", IncarnationID(r.Directory)) // converted for its base64 format
 	}
 	if r.DiskFull {
 		s += " disk_full"
@@ -297,7 +297,7 @@ func (r *ConfigureBroker) String() string {
 	case EveryBroker:
 		what = "every broker"
 	case ControllerStaticConfig:
-		what = "own file"
+		what = "own file" // the controller's own configuration file
 	}
 	if r.Unset {
 		return fmt.Sprintf("unset %s %s", what, r.Name)

@@ -33,8 +33,8 @@ func (m SCRAMMechanism) String() string {
 // SCRAMCredential is a record that sets a user's credential for one mechanism (RFC 5802,
 // KIP-554), or with zero iterations deletes it. It needs LevelOperations.
 //
-// Flight recordings replace the salt and the keys with zeros, so no decision of a node
-// may depend on their content. Each has at most 255 bytes.
+// A flight recording, which captures a node's inputs for replay, replaces the salt and the keys with zeros.
+// So no decision of a node may depend on their content. Each has at most 255 bytes.
 type SCRAMCredential struct {
 	User       string
 	Mechanism  SCRAMMechanism

@@ -75,10 +75,10 @@ type Log struct {
 	pendingReads   map[quorum.Ticket]OperationID // linearizable reads that await confirmation
 	lastReadTicket quorum.Ticket                 // the ticket of the latest read
 
-	snapshotEntries uint64
+	snapshotEntries uint64       // the number of entries between snapshots
 	snapshotIndex   quorum.Index // of the latest requested snapshot
-	maxLogBytes     int64
-	logBytes        int64 // applied since the last snapshot
+	maxLogBytes     int64        // the bytes of entries between snapshots, or 0 for no limit
+	logBytes        int64        // applied since the last snapshot
 }
 
 // proposal is an uncommitted entry and the operations that complete with it. ticket is the id under which the
@@ -89,7 +89,7 @@ type proposal struct {
 }
 
 // New restores a Log from its saved records, oldest first. The log takes a snapshot every
-// snapshotEvery entries or cfg.MaxLogBytes, whichever comes first.
+// snapshotEntries entries or cfg.MaxLogBytes, whichever comes first.
 func New(cfg quorum.Config, rng *rand.Rand, saved [][]byte, snapshotEntries uint64, out *Out) (*Log, error) {
 	l := &Log{
 		self:            metadata.NodeID(cfg.ID),
@@ -146,7 +146,7 @@ func (l *Log) NextWake() clock.Instant { return l.quorum.NextWake() }
 
 // Wake runs the timers that are due.
 func (l *Log) Wake(now clock.Instant, out *Out) {
-	l.quorum.Woken(now, &l.quorumOut)
+	l.quorum.Woken(now, &l.quorumOut) // runs the quorum's timers
 	l.drainQuorumOutput(out)
 }
 
@@ -293,6 +293,7 @@ func (l *Log) drainQuorumOutput(out *Out) {
 		l.quorum.EnableRecovery()
 	}
 
+	// A Lost proposal will never commit. An Unknown one may or may not be part of a restored snapshot.
 	l.failProposals(output.Lost, out)
 	l.failProposals(output.Unknown, out)
 	for _, r := range output.Reads {
@@ -362,7 +363,7 @@ func (l *Log) takeRead(ticket quorum.Ticket) OperationID {
 	return id
 }
 
-// maybeSnapshot replaces the log with a snapshot of the image once maxLogBytes or snapshotEvery entries have
+// maybeSnapshot replaces the log with a snapshot of the image once maxLogBytes or snapshotEntries entries have
 // been applied since the latest snapshot. That is either the durable one (Compacted), or one that was
 // requested and is still being saved (snapshotIndex).
 func (l *Log) maybeSnapshot() {

@@ -18,7 +18,7 @@ import (
 )
 
 // upgradeWait is how long an UpdateFeatures request waits for heartbeats, in which the nodes report the
-// highest level that they support.
+// highest level that they support. It equals the time for which such a report stays valid.
 const upgradeWait = reportTTL
 
 // rejectionLogInterval limits the warnings about nodes that are too old to register.
@@ -80,6 +80,7 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 			continue
 		}
 		image := o.log.ProposedImage()
+		// Only reports that arrived after the request count. Wait for missing ones until decideAt.
 		nodes := o.supportedLevels(image, upgrade.receivedAt)
 		reportMissing := slices.ContainsFunc(nodes, func(s controller.NodeSupport) bool { return s.MaxLevel == 0 })
 		if reportMissing && now < upgrade.decideAt {

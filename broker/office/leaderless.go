@@ -146,7 +146,7 @@ func roundForDisplay(d time.Duration) time.Duration { return d.Round(100 * time.
 func (o *Office) LeaderlessResponse(req kmsg.Request, view controller.View, now clock.Instant, wall record.Timestamp) kmsg.Response {
 	if _, ok := req.(*kmsg.DescribeQuorumRequest); ok && o.log.Leader() == metadata.NoNode {
 		view.Quorum = o.quorumView(now, wall)
-		resp, _ := view.Answer(req)
+		resp, _ := view.Answer(req) // runs the read-only handler of DescribeQuorum
 		return resp
 	}
 	if loss := o.outsiders.Loss(now); loss != nil {

@@ -10,6 +10,11 @@
 // A response waits until its records are committed. A response without records waits until a majority has
 // confirmed that this node is still the leader, so that it is not stale. A heartbeat response always waits
 // for that confirmation, because it grants a lease (see package membership).
+//
+// The runtime is a state machine without I/O. The node calls a method of Office for each event, calls Wake
+// when NextWake is due, and carries out the effects that the methods add to an Out. Those include log
+// messages, as Out.Lines. The quorum is the Raft group, whose members are voters or observers. The feature
+// level (pawl.version) is pawl's counterpart of Kafka's metadata.version.
 package office
 
 import (
@@ -349,6 +354,8 @@ func (o *Office) quorumView(now clock.Instant, wall record.Timestamp) controller
 	}
 	status := o.log.Quorum().Status(now)
 	q := controller.Quorum{Leading: o.log.Leading(), Term: int32(status.Term), Committed: metadata.Offset(status.Commit)}
+	// Match is the last entry that a member is known to have, Heard the time of its last message, and CaughtUp
+	// when it last had every committed entry. Awaited marks an observer that is to become a voter.
 	for _, m := range status.Members {
 		q.Members = append(q.Members, controller.QuorumMember{
 			Node: metadata.NodeID(m.Node), Incarnation: m.Incarnation, Voter: m.Voter, Awaited: o.log.Quorum().AwaitsPromotion(m.Member),
@@ -358,7 +365,8 @@ func (o *Office) quorumView(now clock.Instant, wall record.Timestamp) controller
 	return q
 }
 
-// Directory returns the id of this node's data directory.
+// Directory returns the id of this node's data directory. It is derived from the node's incarnation in the
+// quorum, a number that is chosen at random for each data directory.
 func (o *Office) Directory() [16]byte {
 	m := controller.QuorumMember{Incarnation: o.log.Quorum().Incarnation()}
 	return m.Directory()
@@ -412,6 +420,7 @@ func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
 		if output.Leader != nil {
 			o.leaderChanged(metadata.NodeID(output.Leader.Node), now, out)
 		}
+		// Kept lists the proposals and reads that have succeeded, and Broken those that have failed.
 		for _, completion := range output.Kept {
 			o.completeOperation(completion, now, out)
 		}
@@ -480,8 +489,9 @@ func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out
 // completeOperation handles a committed proposal or a confirmed read. It sends the response, or first
 // confirms leadership if the response needs that.
 func (o *Office) completeOperation(completion metalog.Completion, now clock.Instant, out *Out) {
-	p := o.pending[completion.Promise]
-	delete(o.pending, completion.Promise)
+	operationID := completion.Promise
+	p := o.pending[operationID]
+	delete(o.pending, operationID)
 	if p.change != nil {
 		o.voterChangeCommitted(p.change, out)
 		return

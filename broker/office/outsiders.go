@@ -36,7 +36,7 @@ func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
 	line := Line{Level: slog.LevelWarn, Text: "no active controller: voters have lost their data directories", Attrs: []slog.Attr{
 		slog.String("cause", cause), slog.String("next_step", loss.NextStep()),
 	}}
-	if loss.Majority {
+	if loss.Majority { // the voters that still have their data are too few to elect a leader
 		assert.Reached("office: a majority of the voters has returned empty")
 		line.Level, line.Text = slog.LevelError, "the metadata quorum is lost"
 	}

@@ -25,7 +25,7 @@ func (o *Office) recoveryLine(now clock.Instant) *Line {
 // waitLine explains why a restarted voter does not vote yet.
 func (o *Office) waitLine(wait *quorum.Wait, now clock.Instant) Line {
 	text := "no active controller: after a restart this node does not vote until the other voters confirm that it has lost no metadata; start them"
-	if wait.Behind {
+	if wait.Behind { // another voter has entries that this node lacks
 		text = "no active controller: another voter has metadata that this node may have lost in a restart; start that voter"
 	}
 	var voters []string

@@ -39,7 +39,8 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	if handled := o.balancer.tryEnqueue(p, now, out); handled {
 		return
 	}
-	// Try the handlers that change metadata, then the read-only ones, then those of this package.
+	// Try the handlers that change metadata (c.Decide), then the read-only ones (view.Answer), then those of
+	// this package.
 	c := o.controller.WithContext(r.Context())
 	c.AdmitMutation = view.AdmitMutation // the client's quota for creating and deleting partitions
 	if res, ok := c.Decide(o.log.ProposedImage(), r.Body, o.rand); ok {

@@ -62,7 +62,8 @@ func (s *usageSurvey) takeResult() balance.Usage {
 	return usage
 }
 
-// HandleResponse takes the response to a Call, or nil if the call failed.
+// HandleResponse takes the response to a Call, or nil if the call failed, and stores the broker's disk usage in
+// the running survey.
 func (o *Office) HandleResponse(seq uint64, resp any) {
 	s := &o.balancer.survey
 	node, isPending := s.pending[seq]

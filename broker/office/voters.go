@@ -96,7 +96,7 @@ func (o *Office) proposeVoterChange(c *controller.VoterChange) error {
 // voterChangeCommitted runs when the entry that assigns the node its new role has committed.
 func (o *Office) voterChangeCommitted(c *voterChange, out *Out) {
 	c.committed = true
-	if c.Begun {
+	if c.Begun { // the request does not ask to wait for the change to complete
 		o.respondToVoterChange(c, nil, out)
 	}
 }
@@ -159,7 +159,8 @@ func (o *Office) respondToVoterChange(c *voterChange, err error, out *Out) {
 	c.response = nil
 }
 
-// quorumMembers returns the quorum's members in the controller's type.
+// quorumMembers returns the quorum's members in the controller's type. Awaited marks an observer that is to
+// become a voter.
 func (o *Office) quorumMembers() []controller.QuorumMember {
 	var list []controller.QuorumMember
 	q := o.log.Quorum()

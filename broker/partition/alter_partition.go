@@ -61,6 +61,7 @@ func (a *ISRChanges) HandleResponse(t *Table, seq uint64, resp *kmsg.AlterPartit
 		topic metadata.TopicID
 		index int32
 	}
+	// TopidID, below, is kmsg's spelling of the topic id.
 	results := make(map[partitionKey]*kmsg.AlterPartitionResponseTopicPartition)
 	if resp != nil {
 		err = wire.ErrorOf(resp.ErrorCode)

@@ -196,7 +196,8 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 	tp.Config = cfg
 	tp.parseThrottles(t.node.Self)
 	// The set of throttled replicas may have changed, so re-examine all that wait for a throttle.
-	t.throttles.wake(true, at, out)
+	const force = true
+	t.throttles.wake(force, at, out)
 	for _, p := range tp.partitions {
 		if p == nil || !p.replica.Leading() {
 			continue

@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	// A report is repeated, since it may be lost or the controller may change. A long one is
-	// repeated less often.
+	// A report is repeated, since it may be lost or the controller may change. The pause is reportInterval,
+	// plus reportIntervalPerLog for each log in the report.
 	reportInterval       = 250 * time.Millisecond
 	reportIntervalPerLog = 50 * time.Microsecond
-	// candidacyWarnAfter is longer than the nodes of a cluster usually take to return together.
+	// candidacyWarnAfter is how long a partition waits for a leader before a warning is logged. It is longer
+	// than the nodes of a cluster usually take to restart together.
 	candidacyWarnAfter = 3 * time.Second
 )
 

@@ -158,7 +158,7 @@ func (c *logCleaner) submit(j job.Job, out *Out) {
 }
 
 // canCompactIn reports whether the node may compact in a directory. Compaction is an essential write, which may
-// use half of the disk reserve (Allows(true)). It is pointless while the store cannot remove the replaced
+// use half of the disk reserve (AllowsWrite(true)). It is pointless while the store cannot remove the replaced
 // files.
 func (c *logCleaner) canCompactIn(d *directory) bool {
 	t := c.table
@@ -181,7 +181,7 @@ func (c *logCleaner) canCompact(p *Partition) bool {
 func (c *logCleaner) checkPass(at Moment, out *Out) {
 	// If the disk has no room left, the pass must end. It counts as the cause, and backs off, if its output
 	// has taken over a third of the space that was free when it began. Otherwise the next check abandons it
-	// without a backoff.
+	// without a backoff. AllowsWrite(true) asks about an essential write, which may use half of the reserve.
 	if c.pass != nil && !c.table.dirs[c.dir].Space.AllowsWrite(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
 		c.outOfSpace(at, out)
 	}
@@ -360,7 +360,7 @@ func (c *logCleaner) recordProgress(progress storage.CompactionProgress, at Mome
 	t.Stats.CleanerReadBytes += progress.ReadBytes
 	t.Stats.CleanerWrittenBytes += progress.WrittenBytes
 	c.pass.outputBytes += progress.WrittenBytes
-	// The size of a step's output is known only afterwards, so it is counted as issued and completed at once.
+	// The size of a step's output is known only afterwards, so it is counted as submitted and completed at once.
 	t.dirs[c.dir].Space.WriteSubmitted(progress.WrittenBytes)
 	t.dirs[c.dir].Space.WriteCompleted(progress.WrittenBytes, at.Now)
 	micros := (progress.ReadBytes + progress.WrittenBytes) * 1_000_000 / c.bytesPerSecond
@@ -371,7 +371,7 @@ func (c *logCleaner) recordProgress(progress storage.CompactionProgress, at Mome
 // forward.
 func (c *logCleaner) finishPass(out *Out) {
 	p := c.pass.partition
-	clean := p.view.Compaction().Clean
+	clean := p.view.Compaction().Clean // compaction is complete below this offset
 	if clean < c.pass.limit {
 		assert.Reached("partition: compaction needs another pass")
 		c.scanAt = min(c.scanAt, c.wakeAt)

@@ -61,7 +61,8 @@ func (t *Table) CloseDir(index job.Dir, at Moment, out *Out) (closed []storage.L
 		if p.dir == index && !t.mover.isAssigning(p) {
 			closed = append(closed, p.logID())
 			out.unavailable(p)
-			t.Drop(p.logID(), false, err, at, out)
+			const deleteLog = false
+			t.Drop(p.logID(), deleteLog, err, at, out)
 		}
 	}
 	d.changed = nil

@@ -53,7 +53,7 @@ type fetchHandler struct {
 	byConn    map[uint64][]*pendingFetch         // delayed fetches only
 	reads     map[job.Ticket]fetchRead           // outstanding read jobs
 	deadlines clock.Deadlines[*deadlineEntry]    // of the delayed fetches
-	woken     []*session.Entry                   // scratch space
+	woken     []*session.Entry                   // scratch space for notify
 
 	// awaitingLease has the fetches that wait until this broker's leadership is confirmed.
 	awaitingLease []*pendingFetch // may include completed fetches
@@ -285,7 +285,7 @@ func (h *fetchHandler) collect(f *pendingFetch, timedOut bool, at Moment, out *O
 	f.partitions = f.partitions[:0]
 	for e := range f.session.Ready() {
 		result := h.table.reader.read(e, &f.fetchParams, bytesLeft, at, out)
-		e.Found = result.availableBytes()
+		e.Found = result.availableBytes() // the entry's share of f.availableBytes
 		availableBytes += e.Found
 		switch {
 		case result.blockedErr != nil && !timedOut:
@@ -293,7 +293,8 @@ func (h *fetchHandler) collect(f *pendingFetch, timedOut bool, at Moment, out *O
 			blocked = true
 		case result.blockedErr != nil:
 			result.fail(result.blockedErr, f.version)
-		// Only the first records of a response may exceed the limits. These are left for the next fetch.
+		// Only the first records of a response may exceed the limits. Later ones that do not fit are left for
+		// the next fetch.
 		case hasRecords && result.region.Len > min(bytesLeft, int64(e.MaxBytes)):
 			result.deferredBytes = result.region.Len
 			result.region = storage.Region{}
@@ -308,8 +309,8 @@ func (h *fetchHandler) collect(f *pendingFetch, timedOut bool, at Moment, out *O
 		if result.needsReadJob {
 			readJobs++
 		}
-		// An entry that is left out is idle if it has nothing pending. That requires it to be watched, so
-		// that a change of its partition makes it ready again.
+		// An entry that is left out of the response becomes idle if it has nothing pending. It must be
+		// subscribed to its partition (Watched), so that the next change makes it ready again.
 		if full || result.reportable(e) {
 			f.partitions = append(f.partitions, responsePartition{result, e})
 		} else if result.blockedErr == nil && result.deferredBytes == 0 && e.Watched() {

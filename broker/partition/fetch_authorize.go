@@ -41,6 +41,7 @@ func (h *fetchHandler) failRevoked(f *pendingFetch) {
 	}
 }
 
+// replicaID returns the replica id of a Fetch, which version 15 moved into ReplicaState.
 func replicaID(req *kmsg.FetchRequest) int32 {
 	if req.Version >= 15 {
 		return req.ReplicaState.ID

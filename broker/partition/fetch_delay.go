@@ -111,7 +111,7 @@ func (h *fetchHandler) completeNow(f *pendingFetch, at Moment, out *Out) {
 	}
 }
 
-// expire completes the fetches whose deadline is at most due.
+// expire completes the fetches whose deadline is at or before the time due.
 func (h *fetchHandler) expire(due clock.Instant, at Moment, out *Out) {
 	for {
 		entry, ok := h.deadlines.PopDue(due)
@@ -188,8 +188,8 @@ func (h *fetchHandler) awaitConfirmation(f *pendingFetch, at Moment, out *Out) {
 		if f.state == fetchCompleted {
 			return
 		}
-		// Make the entries of the unconfirmed partitions ready, so that they are examined and get an error. A
-		// settled entry would be omitted, as if it had no new records.
+		// Make the entries of the unconfirmed partitions ready, so that they are examined and get an error. An
+		// idle entry would be omitted, as if it had no new records.
 		for _, p := range partitions {
 			if !h.table.confirmer.confirmedSince(p, f.arrived) {
 				h.notifyAll(p, at, out)

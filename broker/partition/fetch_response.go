@@ -86,6 +86,7 @@ func (b *responseBuilder) add(result *responsePartition) {
 		hasRecords = false
 		result.deferredBytes = result.region.Len
 	}
+	// result.more is nil unless the response names a diverging epoch, the current leader or a read replica.
 	part := wire.FetchPartition{
 		Partition: e.Index(), ErrorCode: result.errorCode, HighWatermark: result.highWatermark, LastStableOffset: result.lastStable,
 		LogStartOffset: result.logStart, More: result.more,

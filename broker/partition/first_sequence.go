@@ -86,8 +86,8 @@ func (f *firstSequences) recordEarlyBatch(topic string, partition int32, b produ
 	f.early[key] = earlyBatch{b.Epoch, b.First, now.Add(earlyBatchLifetime)}
 }
 
-// transferEarlyBatch passes a producer's early batch, if it has one, to the partition's producer state. That rejects the
-// producer's later batches until the early one is retried.
+// transferEarlyBatch passes a producer's early batch, if it has one, to the partition's producer state. That
+// state rejects the producer's later batches until the early one is retried.
 //
 // It does nothing if the log start offset is above 0. The retry may then have succeeded on another broker and
 // been deleted before this replica was added, and the producer would be blocked by a batch that it never

@@ -8,9 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// missedTombstones reports whether appending what was fetched could resurrect a
-// deleted key. That needs a log that lacks committed records, so it never happens
-// to an in-sync replica.
+// missedTombstones reports whether the leader's compaction may have removed tombstones that this follower has
+// not fetched. The follower would then keep the old values of deleted keys for ever. That needs a log that
+// lacks committed records, so it never happens to an in-sync replica.
 func (p *Partition) missedTombstones(resp *wire.FetchedPartition) bool {
 	return !p.replica.Empty() && p.expectedCompaction().MissesTombstones(resp.Compaction, p.replica.LogEnd())
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// retainedRange is committed records that a follower has and its leader lacks.
+// A retainedRange is the offsets [from, to) of committed records that a follower has and its leader lacks.
 type retainedRange struct {
 	from, to record.Offset
-	epoch    record.LeaderEpoch // in which that was found
+	epoch    record.LeaderEpoch // the leader epoch in which the follower found this
 }
 
 // retainCommitted reports whether a response asks the follower to discard records that it knows to be
@@ -29,7 +29,8 @@ func (f *follower) retainCommitted(p *Partition, resp *wire.FetchedPartition, at
 		return false
 	}
 	// Committed records may be given up if the topic allows unclean elections, or if one has taken place
-	// since the epoch of the last committed record. Below LevelRecovery the metadata does not record them.
+	// since the epoch of the last committed record. Below the feature level LevelRecovery, the metadata does
+	// not record unclean elections.
 	state, ok := t.image.Partition(p.topic.ID, p.index)
 	mayTruncateCommitted := !ok ||
 		t.image.FeatureLevel() < metadata.LevelRecovery ||

@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ProgressTo is a follower's synced offset of one partition, for its leader.
+// ProgressTo is a follower's progress in one partition, to be sent to its leader, To. Durable is the offset
+// below which the follower has synced its log.
 type ProgressTo struct {
 	To          metadata.NodeID
 	Log         storage.LogID

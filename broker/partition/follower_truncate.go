@@ -38,9 +38,9 @@ func (f *follower) truncate(p *Partition, resp *wire.FetchedPartition, at Moment
 	f.table.Stats.Truncations++
 	p.truncating = true
 	// Compaction, finished or running, may have removed a key's older values because of a newer record below
-	// the offset Reach. Truncating that record would lose the key altogether, so reset the log and fetch all
-	// of it again. That is allowed only if the replica cannot be elected, being in neither the ISR nor the
-	// ELR.
+	// the offset Reach, or below the limit of a running pass. Truncating that record would lose the key
+	// altogether, so reset the log and fetch all of it again. That is allowed only if the replica cannot be
+	// elected, being in neither the ISR nor the ELR.
 	if p.outsideISRAndELR && end < max(p.expectedCompaction().Reach, f.table.cleaner.passLimit(p)) {
 		assert.Reached("partition: truncation below compacted records")
 		f.table.submit(p, job.Reset{Log: p.logID(), Start: resp.LogStart}, out)
@@ -140,7 +140,7 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 		f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 		f.updatePosition(p, at, out)
 		if corrupt := p.corruption(); corrupt != nil && corrupt.stalled && errors.Is(res.Err, storage.ErrUnread) {
-			// The truncation needs to read a part of the log that repair has failed to restore. That part
+			// The truncation needs to read a part of the log (ErrUnread) that repair has failed to restore. That part
 			// includes the diverging records, which no other replica can supply.
 			f.table.takeOfflineForRecopy(p, res.Err, at, out)
 		} else {
@@ -167,7 +167,7 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 		p.offlineErr = nil
 		p.producers = producer.State{}
 		p.ensureRare().corruption = nil
-		p.ensureRare().falseAlarms = 0
+		p.ensureRare().falseAlarms = 0 // read failures that turned out not to be corruption
 	}
 	p.view = res.View
 	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &replicaOut)

@@ -1,6 +1,6 @@
 package partition
 
-// Read-only views for metrics and checkers.
+// This file has read-only views of the table, for metrics and for checkers, which verify invariants in tests.
 
 import (
 	"maps"
@@ -42,10 +42,10 @@ type Glance struct {
 // Status is the full state of a partition.
 type Status struct {
 	Glance
-	Producers    int
-	ProducerHash uint64 // of the synced batches
-	Parked       int    // pending fetches of the whole broker
-	Lags         []replica.FollowerStatus
+	Producers    int                      // the number of known producers
+	ProducerHash uint64                   // a hash of the producer state, as of the synced batches
+	Parked       int                      // pending fetches of the whole broker
+	Lags         []replica.FollowerStatus // the followers' progress, if this broker leads
 }
 
 // Glances calls visit for each open partition, ordered by topic name and index.
@@ -109,9 +109,9 @@ type DelayedFetch struct {
 
 // DelayedFetchPartition is one partition that a fetch waits for.
 type DelayedFetchPartition struct {
-	session.Ask
-	Here   bool // the broker has a replica, which Glance describes
-	Glance Glance
+	session.Ask      // the fetch parameters: offset, size limit and epochs
+	Here        bool // the broker has a replica, which Glance describes
+	Glance      Glance
 }
 
 // DelayedFetches calls visit for each consumer fetch that is delayed for data. Its partitions are
@@ -153,7 +153,7 @@ type StateCounts struct {
 	Leading         int
 	UnderReplicated int // led, with replicas that are not in sync
 	UnderMinISR     int // led, and rejecting acks=all
-	Unsettled       int // led, and not served to consumers yet
+	Unsettled       int // led, but not served to consumers until the high watermark covers the earlier epochs
 	Leaderless      int
 	Damaged         int // offline because the log is corrupt
 }

@@ -65,7 +65,8 @@ func (t *Table) AppendLocal(a LocalAppend, at Moment, out *Out) {
 }
 
 // ReadLocal locates batches without waiting for new ones. Its result appears in
-// Out.Reads, at once or after a job. It may be stale; see Confirm.
+// Out.Reads, at once or after a job. It may be stale, because the read does not check that this broker still
+// leads; Confirm does that.
 func (t *Table) ReadLocal(r LocalRead, at Moment, out *Out) { t.local.read(r, at, out) }
 
 // writable returns a partition that accepts the broker's own appends.
@@ -74,7 +75,8 @@ func (l *localIO) writable(topic string, index int32) (*Partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p, cmp.Or(p.checkWritable(acksAll), l.table.disk.checkProduce(p, true))
+	const internal = true // the broker's own write, which may use part of the disk reserve
+	return p, cmp.Or(p.checkWritable(acksAll), l.table.disk.checkProduce(p, internal))
 }
 
 func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
@@ -107,7 +109,7 @@ func (l *localIO) read(r LocalRead, at Moment, out *Out) {
 		ID: r.ID, Err: cmp.Or(err, check.blockedErr),
 		Start: p.replica.LogStart(), HighWatermark: p.replica.HighWatermark(), End: p.replica.LogEnd(),
 	}
-	// found is false if the batches are not in the log's in-memory tail, so that a job must locate them.
+	// inMemory is false if the batches are not in the log's in-memory tail, so that a job must locate them.
 	inMemory := true
 	if result.Err == nil && r.From < check.limit {
 		result.Compaction = p.view.Compaction()

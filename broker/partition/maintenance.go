@@ -19,7 +19,7 @@ const (
 	minInterval = 10 * time.Millisecond
 )
 
-// expiryInterval is the default interval of producer expiry.
+// defaultExpiryInterval is the default interval of producer expiry.
 const defaultExpiryInterval = 10 * time.Minute
 
 // maintenance runs the periodic work: retention, compaction, scrubbing, repair, flushing,
@@ -41,7 +41,8 @@ func (t *Table) SetProducerExpiration(expiration time.Duration) {
 	t.maintenance.producerExpiration = expiration
 }
 
-// millis converts a setting, saturating far below the range of an Instant.
+// millis converts a setting in milliseconds to a duration. It is capped, so that adding it to a clock.Instant
+// cannot overflow.
 func millis(n int64) time.Duration { return time.Duration(min(n, 1<<40)) * time.Millisecond }
 
 // SetBrokerConfig applies the broker's settings. The first call starts retention,
@@ -144,8 +145,8 @@ func (m *maintenance) expireProducers(at Moment) {
 	}
 }
 
-// StampProducers records when the producers in the next Snapshots last wrote, so
-// that a restart does not postpone their expiry.
+// StampProducers stores the wall time of each producer's last write, in the partitions that the first
+// directory's next checkpoint will save. A restart then does not postpone the producers' expiry.
 func (t *Table) StampProducers(at Moment) { t.dirs[0].stampProducers(at) }
 
 func (d *directory) stampProducers(at Moment) {

@@ -203,7 +203,7 @@ func (mv *mover) checkFeasible(m *move, now clock.Instant) error {
 		return errors.New("the target directory is offline")
 	case m.target.fileRemovalBlocked():
 		return errors.New("the target directory has an unreadable log")
-	case !m.target.Space.AllowsWrite(false):
+	case !m.target.Space.AllowsWrite(false): // false: a move may not use the disk reserve
 		return fmt.Errorf("the target directory: %w", storage.ErrNoSpace)
 	case m.phase > copying && now.Sub(m.heldSince) >= maxJobHold:
 		return fmt.Errorf("the last step took over %v", maxJobHold)
@@ -398,7 +398,7 @@ func (mv *mover) fail(err error, out *Out) {
 
 // dirFailed handles the failure of directory d, if it is the target of the current move. Before the assigning
 // phase, the move fails. In that phase the controller may still record the new directory, so the replica
-// switches to the target and goes offline with it. The original is closed but kept (Abandon), in case the
+// switches to the target and goes offline with it. The original is closed but kept (AbandonLog), in case the
 // controller does not.
 func (mv *mover) dirFailed(d *directory, out *Out) {
 	m := mv.current

@@ -35,7 +35,8 @@ type Out struct {
 	Unavailable []Unavailable
 	// Checkpoint says that a checkpoint was requested, to save a high watermark.
 	Checkpoint bool
-	// Candidacies, if not nil, is a value of candidate.TagLogs for the controller.
+	// Candidacies, if not nil, describes this broker's logs of partitions that have no leader, so that the
+	// controller can elect one. It is encoded as the value of the tagged field candidate.TagLogs.
 	Candidacies []byte
 }
 
@@ -45,6 +46,7 @@ type Unavailable struct {
 	Partition int32
 }
 
+// unavailable adds p to o.Unavailable if it belongs to an internal topic.
 func (o *Out) unavailable(p *Partition) {
 	if metadata.IsInternal(p.topic.Name) {
 		o.Unavailable = append(o.Unavailable, Unavailable{p.topic.Name, p.index})
@@ -69,7 +71,7 @@ type Stats struct {
 	BytesIn         int64 // accepted batches
 	BatchesIn       int64
 	RecordsIn       int64
-	Duplicates      int64
+	Duplicates      int64 // retried batches and markers that were not appended again
 	BytesOut        int64 // to consumers
 
 	ReplicatedBatches  int64 // from leaders

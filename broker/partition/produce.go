@@ -191,7 +191,8 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 	if queued := t.recompressor.enqueue(p, slot, data, at, out); queued {
 		return nil
 	}
-	return h.appendTo(p, slot, data, false, at, out)
+	const verified = false // by the transaction coordinator
+	return h.appendTo(p, slot, data, verified, at, out)
 }
 
 // resumeQueued appends a batch that was held back for recompression or verification, or fails it.

@@ -27,7 +27,7 @@ const (
 // the bytes that it replaces. The node runs one step at a time, each after a measurement of the disk.
 type reclaimer struct {
 	table   *Table
-	queue   []*Partition // logs whose first segment has deleted records, the best first
+	queue   []*Partition // logs whose first segment has deleted records, the most deleted first
 	scanAt  clock.Instant
 	current *Partition // the log with an outstanding CopyTail or Split
 }
@@ -74,7 +74,7 @@ func (r *reclaimer) scan(now clock.Instant) {
 	share := map[*Partition]uint64{}
 	for _, p := range r.table.sortedPartitions() {
 		if first, ok := r.partlyDeleted(p); ok {
-			// The share is a 64-bit binary fraction, since the core uses no floating point.
+			// The share is a 64-bit binary fraction, since the broker's state machines use no floating point.
 			deleted, total := p.view.Start()-first.Base, first.Next-first.Base
 			share[p], _ = bits.Div64(uint64(deleted), 0, uint64(total))
 			r.queue = append(r.queue, p)

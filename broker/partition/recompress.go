@@ -129,7 +129,8 @@ func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 		if b.err != nil || b.slot.request.completed { // completed means that the request has timed out
 			h.rejectQueued(p, b.queuedBatch, b.err, at, out)
 		} else {
-			h.resumeQueued(p, b.queuedBatch, false, at, out)
+			const verified = false // by the transaction coordinator
+			h.resumeQueued(p, b.queuedBatch, verified, at, out)
 		}
 		h.unpin(b.slot.batchPin(), out)
 	}

@@ -36,8 +36,8 @@ func (t *Table) initFromLog(p *Partition, rec *storage.RecoveredLog, at Moment, 
 		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "truncated records that were not synced before a crash", Attrs: attrs})
 	}
-	// The log had an I/O error, and may be intact. Until that is resolved, the store removes no file in this
-	// directory; see directory.fileRemovalBlocked.
+	// Unread means that reading the log failed with an I/O error, so it may be intact. Until that is
+	// resolved, the store removes no file in this directory; see directory.fileRemovalBlocked.
 	if rec.Unread {
 		t.dirOf(p).unreadable = append(t.dirOf(p).unreadable, p)
 	}
@@ -114,8 +114,8 @@ func replayProducers(s *producer.State, log storage.View, after []storage.BatchI
 	s.SetHighWatermark(highWatermark)
 }
 
-// ReplayedHash returns the hash of the producer state that recovering rec gives, for
-// comparison with Status.
+// ReplayedHash returns the hash of the producer state that results from recovering rec, for comparison with
+// Status.ProducerHash.
 func ReplayedHash(rec *storage.RecoveredLog) (uint64, error) {
 	state, highWatermark, err := decodeSnapshot(rec.Snapshot, 0)
 	if err != nil {

@@ -46,6 +46,7 @@ func (s *repairSource) recordServed(p *Partition, offset record.Offset, now cloc
 	}
 	if suspected && s.table.canCopyRanges(p) {
 		assert.Reached("partition: consumer fetches an offset again and again")
+		// Start the inspection with the message that a follower would send.
 		s.handle(&wire.Repair{Kind: wire.RepairReport, Log: id, From: offset}, Moment{Now: now}, out)
 	}
 }

@@ -34,7 +34,7 @@ type repairSource struct {
 	table     *Table
 	requests  []peerRequest // with an outstanding job
 	reportAt  clock.Instant // when the next report is accepted
-	refetches refetchTable
+	refetches refetchTable  // finds consumers that are stuck at an offset; see refetch.go
 }
 
 type peerRequest struct {
@@ -47,7 +47,8 @@ func init() {
 	handlers.Register(api.Repair, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
 		m := r.Body.(*wire.Repair)
 		switch {
-		// The three kinds above come first. The others are replies to this broker's own repair.
+		// RepairReport, RepairRead and RepairVerify have the lowest numbers. The other kinds are replies to
+		// this broker's own repair.
 		case m.Kind <= wire.RepairVerify:
 			t.repairSource.handle(m, at, out)
 		case t.repairer.attempt != nil:
@@ -74,9 +75,9 @@ func (s *repairSource) handle(msg *wire.Repair, at Moment, out *Out) {
 		return
 	}
 
-	// Two cases get RepairCorrupt at once. A salvaged log that is not a plain prefix may have gaps in place
-	// of lost records, which must not spread. And a log with known corruption cannot pass a verification,
-	// although it may still supply an intact range.
+	// Two cases get RepairCorrupt at once. A log that `pawl recover logs` has rebuilt (salvaged) may have gaps
+	// in place of lost records, unless it is marked as a Prefix. Those gaps must not spread. And a log with
+	// known corruption cannot pass a verification, although it may still supply an intact range.
 	mayHaveGaps := p.isSalvaged() && !p.salvageMark().Prefix
 	failsVerification := msg.Kind != wire.RepairRead && p.corruption() != nil
 	if mayHaveGaps || failsVerification {

@@ -38,7 +38,7 @@ type repairAttempt struct {
 	partition  *Partition
 	corruption *corruption
 
-	inspection  storage.RepairProgress // by the inspection: corruption in [From, To), and where to go on (Next)
+	inspection  storage.RepairProgress // the inspection found corruption in [From, To), and resumes at Next
 	neededRange storage.RepairProgress // [From, To) are the offsets to request
 	writing     bool                   // a job that changes files is outstanding
 	rewriting   bool                   // the store holds an unfinished rewrite
@@ -88,6 +88,7 @@ func (ra *repairAttempt) jobDone(res job.Result, at Moment, out *Out) {
 		}
 	case job.Rewrite:
 		ra.rewriting = res.Err == nil
+		// The size of the output is known only now, so it is counted as submitted and completed at once.
 		t.spaceOf(p).WriteSubmitted(res.Repair.WrittenBytes)
 		t.spaceOf(p).WriteCompleted(res.Repair.WrittenBytes, at.Now)
 	}
@@ -174,7 +175,7 @@ func (ra *repairAttempt) writeDone(res job.Result, at Moment, out *Out) {
 		// The store has rejected the copy.
 		case !step.Rewrite:
 			ra.skipSource(at, out)
-		// The store asks for a rewrite, which may use part of the disk reserve (Allows(true)).
+		// The store asks for a rewrite, which may use part of the disk reserve (AllowsWrite(true)).
 		case !t.spaceOf(p).AllowsWrite(true):
 			ra.outOfSpace(at, out)
 		default:

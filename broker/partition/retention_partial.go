@@ -45,6 +45,7 @@ func (pr *partialRetention) search(at Moment, out *Out) {
 		if !t.spaceOf(p).Low() && !pr.hasFullFollower(p) {
 			continue
 		}
+		// The job looks for the records that are older than the timestamp before, or in excess of retainBytes.
 		if before, retainBytes, ok := p.cleanupLog().PartlyExpired(at.Cluster); ok {
 			t.lastTicket++
 			pr.outstanding++

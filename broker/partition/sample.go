@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file fills in the partitions' part of a telemetry.Sample, the snapshot of a node's metrics.
+
 // counters holds what a telemetry.Sample needs beyond Stats.
 type counters struct {
 	traffic  telemetry.Traffic
@@ -97,9 +99,10 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	s.Disk.ReserveBytes = d.ReserveBytes
 	s.Disk.Low, s.Disk.Full = d.Low, d.Full
 	s.Dirs = make([]telemetry.Dir, len(t.dirs))
-	for i, d := range t.dirs {
-		s.Dirs[i] = d.sample()
+	for i, dir := range t.dirs {
+		s.Dirs[i] = dir.sample()
 	}
+	// As in Kafka, a replica that is moving to a directory is a future replica there.
 	for m := range t.mover.pendingMoves {
 		s.Dirs[m.target.Index].FutureReplicas++
 	}
@@ -147,6 +150,7 @@ func (d *directory) sample() telemetry.Dir {
 	return s
 }
 
+// summarize adds the partition to the totals of the broker's replicas.
 func (p *Partition) summarize(sum *telemetry.Replicas) {
 	count := func(n *int, condition bool) {
 		if condition {
@@ -158,6 +162,8 @@ func (p *Partition) summarize(sum *telemetry.Replicas) {
 	sum.SizeBytes += p.view.Size()
 	count(&sum.Offline, p.offlineErr != nil)
 	count(&sum.Corrupt, p.corruption() != nil)
+	// A follower has diverged if it has committed records that its leader lacks. It retains them instead of
+	// truncating them, and retainedRange returns their offsets.
 	count(&sum.Diverged, p.retainedRange() != nil)
 	count(&sum.Leaders, r.Leading())
 	count(&sum.AtMinISR, r.AtMinISR())
@@ -165,8 +171,8 @@ func (p *Partition) summarize(sum *telemetry.Replicas) {
 	r.EachFollower(func(f replica.FollowerStatus) { sum.MaxFollowerLag = max(sum.MaxFollowerLag, p.followerLag(f)) })
 }
 
-// followerLag assumes that a follower that has not reported yet has the committed
-// records if it is in sync, and otherwise none.
+// followerLag returns by how many offsets a follower's synced log (f.Durable) trails the log end. A follower
+// that has not reported yet is assumed to have the committed records if it is in sync, and otherwise none.
 func (p *Partition) followerLag(f replica.FollowerStatus) int64 {
 	synced := max(f.Durable, p.replica.LogStart())
 	if f.InSync {
@@ -175,6 +181,7 @@ func (p *Partition) followerLag(f replica.FollowerStatus) int64 {
 	return int64(max(0, p.replica.LogEnd()-synced))
 }
 
+// sample returns the metrics of one partition. A retention of -1 means that there is no limit.
 func (p *Partition) sample() telemetry.Partition {
 	r, cfg := &p.replica, &p.topic.Config
 	s := telemetry.Partition{
@@ -182,23 +189,24 @@ func (p *Partition) sample() telemetry.Partition {
 		LogStart: int64(r.LogStart()), LastStable: int64(p.lastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
 		AppendedBytes: p.appendedBytes, RetentionMillis: -1, RetentionBytes: -1, SegmentBytes: cfg.SegmentBytes, Compacted: cfg.Compact,
 	}
-	if d := p.corruption(); d != nil {
+	if corrupted := p.corruption(); corrupted != nil {
 		s.Offline = p.offlineErr != nil
-		s.Corruption, s.Repair = d.describe(p)
+		s.Corruption, s.Repair = corrupted.describe(p)
 	}
-	if kept := p.retainedRange(); kept != nil {
-		s.Diverged = kept.String()
+	if leaderLacks := p.retainedRange(); leaderLacks != nil {
+		s.Diverged = leaderLacks.String()
 	}
 	if cfg.Delete {
 		s.RetentionMillis, s.RetentionBytes = cfg.RetentionMillis, cfg.RetentionBytes
 	}
 	for segment := range p.view.Segments() {
+		firstTimestamp, maxTimestamp := segment.First, segment.Newest
 		s.Segments++
 		if s.Segments == 1 {
-			s.OldestMillis = int64(segment.First)
+			s.OldestMillis = int64(firstTimestamp)
 		}
 		s.SizeBytes += segment.Bytes
-		s.NewestMillis = max(s.NewestMillis, int64(segment.Newest))
+		s.NewestMillis = max(s.NewestMillis, int64(maxTimestamp))
 	}
 	r.EachFollower(func(f replica.FollowerStatus) {
 		s.Followers = append(s.Followers, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: p.followerLag(f)})

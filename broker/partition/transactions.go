@@ -25,9 +25,9 @@ func (p *Partition) lastStable() record.Offset {
 	return p.replica.HighWatermark()
 }
 
-// propagateHighWatermark is called when the high watermark has moved. It passes that to the producer state, trims the index
-// of aborted transactions, and notes for measureTransactions whether a transaction still lacks a committed
-// marker.
+// propagateHighWatermark is called when the high watermark has moved. It passes that to the producer state,
+// trims the index of aborted transactions, and notes for measureTransactions whether a transaction still
+// lacks a committed marker.
 func (t *Table) propagateHighWatermark(p *Partition) {
 	p.producers.SetHighWatermark(p.replica.HighWatermark())
 	// The index needs no entries below the log start offset, or below Clean, where compaction has already

@@ -117,7 +117,7 @@ func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
 			}
 			t.produces.rejectQueued(p, b, verificationError(result, r.resp.Version), at, out)
 		} else {
-			// Without a valid confirmation, resume starts another verification if the batch still needs one.
+			// Without a valid confirmation, resumeQueued starts another verification if the batch still needs one.
 			t.produces.resumeQueued(p, b, covered && valid, at, out)
 		}
 		t.produces.unpin(b.slot.batchPin(), out)

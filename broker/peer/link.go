@@ -84,7 +84,7 @@ func (l *link) run(ctx context.Context) {
 	})
 	defer stop()
 	// When run returns, fail any calls that still wait for the first dial.
-	defer l.disconnect(transport.ErrClosed, false)
+	defer l.disconnect(transport.ErrClosed, false /* reset */)
 	for l.awaitBackoff(ctx) {
 		stopWatching := func() {}
 		err := l.connect(ctx, func() {
@@ -106,8 +106,8 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// disconnect fails the outstanding calls and schedules the next dial. With reset, it may also tell the node
-// that the peer is down.
+// disconnect fails the outstanding calls and schedules the next dial. reset means that the peer refused or reset
+// the connection; the node may then also be told that the peer is down.
 func (l *link) disconnect(cause error, reset bool) {
 	l.mu.Lock()
 	events := l.state.Disconnect(l.client.now(), cause, reset)

@@ -1,8 +1,10 @@
 // Package peer implements broker.Peers over TCP. Inbound connections are in
 // package tcp.
 //
-// It keeps one transport.Link per peer and wire.Link. A link has a goroutine
-// that dials, reads and decodes, and while connected one that encodes and writes.
+// A peer is another node of the cluster. A node has several connections to each peer, one for each class of
+// traffic (wire.Link), such as control messages or replica fetches. Such a connection is called a link, and its
+// state machine is a transport.Link. A link has a goroutine that dials, reads and decodes, and while connected one
+// that encodes and writes. A call is a request that the node sends over a link.
 package peer
 
 import (

@@ -17,7 +17,8 @@ type directory struct {
 	disk  diskDetector
 }
 
-// dirKey abbreviates a directory id, which is random. It is below maxValue, so that it can be saved.
+// dirKey abbreviates a directory id, which is random. It is below maxValue, the largest number that the saved
+// state can hold.
 type dirKey int64
 
 // dirsOf returns the directories of a sample. A node's only one is described by Sample.Disk.
@@ -38,6 +39,7 @@ func (p *Predictor) matchDirs(dirs []telemetry.Dir) {
 	previous := p.dirs[1:]
 	p.dirs = append(make([]directory, 0, len(dirs)), p.dirs[0])
 	p.dirs[0].path = dirs[0].Path
+	// Each further directory takes over its previous state, or starts afresh if it is new or offline.
 	for i := range dirs[1:] {
 		dir := &dirs[i+1]
 		d := directory{key: dirKey(binary.BigEndian.Uint64(dir.ID[8:]) % maxValue)}

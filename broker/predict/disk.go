@@ -29,9 +29,9 @@ const (
 	severeHoldWindows = 4
 )
 
-// observe updates both triggers and returns the window's score: the commit latency in percent of its
-// baseline, divided by the slowdown that the peers share. It returns NoScore if the window gave no
-// measurement.
+// observe updates both triggers and returns the window's score: the latency of the disk's synced writes (Commits)
+// in percent of its baseline, divided by the slowdown that the peers share. It returns NoScore if the window gave
+// no measurement. t is the threshold of trigger, and slowLevel the level of severeTrigger.
 func (d *diskDetector) observe(w window, disk *telemetry.Dir, peers []Summary, t Threshold, slowLevel int64) int64 {
 	score := int64(NoScore)
 	load := w.perSecond(disk.AppendBytes - d.appendedBytes)

@@ -34,8 +34,8 @@ type positionKey struct {
 // position is the progress of a group in one partition.
 type position struct {
 	committed, end     int64 // the committed offset and the high watermark
-	consumed, produced rate  // in records per window
-	lastSeenRound      int64 // in which it was last seen
+	consumed, produced rate  // in records per window; each has a fast and a slow moving average
+	lastSeenRound      int64 // 0 until track has first filled in the position
 }
 
 // groupRisk describes the partition in which a group loses records first. logStart and position are copies
@@ -59,8 +59,8 @@ func (pos *position) lostOffsets(logStart int64) int64 {
 	return 0
 }
 
-// observe takes the committed offsets of a window and returns the windows until the first loss, or Never.
-// s.Partitions must be sorted by topic and index.
+// observe takes the committed offsets of a window, updates the trigger of each group, and returns the windows
+// until the first loss, or Never. s.Partitions must be sorted by topic and index.
 func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit, threshold Threshold) int64 {
 	f.round++
 	if f.positions == nil {
@@ -84,7 +84,8 @@ func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit,
 		if risk.forecastRound != f.round { // track has forecast no loss in this round
 			risk.eta = Never
 		}
-		// A loss that has happened needs no confirmation: a full count makes the trigger fire at once.
+		// A trigger fires once its count of bad windows reaches Hold. A loss that has happened needs no such
+		// confirmation, so the count is set to that value.
 		if risk.eta == 0 && risk.position.lostOffsets(risk.logStart) > 0 {
 			risk.trigger.count = threshold.Hold
 		}

@@ -93,7 +93,7 @@ func New(cfg Config) *Predictor {
 // SetThresholds replaces the thresholds from the next window on.
 func (p *Predictor) SetThresholds(t Thresholds) { p.cfg.Thresholds = t }
 
-// SetSlowDiskPercent replaces the level of SlowDisk from the next window on.
+// SetSlowDiskPercent sets the score from which the method SlowDisk reports a disk, starting with the next window.
 func (p *Predictor) SetSlowDiskPercent(percent int64) { p.slowDiskPercent = percent }
 
 // SetDiskFull updates the disk space forecast between two windows with whether the disk is full. It reports
@@ -192,8 +192,9 @@ func (p *Predictor) Firing(kind Kind) bool {
 	return firing[kind]
 }
 
-// SlowDisk reports whether the disk has been many times slower than expected for a few windows.
-// That is a measurement, not a prediction: the slowdown may be brief, so it does not count as Degraded.
+// SlowDisk reports whether the disk has been many times slower than expected for a few windows. Unlike a warning
+// of the Kind SlowDisk, which predicts a failure from a lasting slowdown, this is only a measurement. The
+// slowdown may be brief, so it does not count as Degraded.
 func (p *Predictor) SlowDisk() (Forecast, bool) {
 	if slow := p.SlowDisks(); len(slow) > 0 {
 		return slow[0], true

@@ -69,8 +69,8 @@ const (
 )
 
 // rate has two exponential moving averages of a fixed-point rate per window, with the time constants
-// fastTimeConstant and slowTimeConstant. count is the number of observations, up to slowTimeConstant. Until it reaches an
-// average's time constant, that average is the plain mean.
+// fastTimeConstant and slowTimeConstant. count is the number of observations, up to slowTimeConstant. Until it
+// reaches an average's time constant, that average is the plain mean.
 type rate struct{ fast, slow, count int64 }
 
 func (r *rate) observe(value int64) {

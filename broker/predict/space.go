@@ -36,6 +36,7 @@ type dirSpace struct {
 	full        bool // the disk is full now; setFull updates this between windows
 
 	// The latest measurement. totalBytes is 0 before the first.
+	// otherBytes is the size of the other files less the size of the disk, and so negative; see measure.
 	otherBytes, totalBytes   int64
 	replicas, futureReplicas int
 

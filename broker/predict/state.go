@@ -65,7 +65,9 @@ func (c *stateCodec) value(v, lowest, highest int64) int64 {
 	return v
 }
 
+// predictor visits the whole state, and so defines the format.
 func (c *stateCodec) predictor(p *Predictor) {
+	// The range admits only stateVersion, so reading any other version fails.
 	c.value(stateVersion, stateVersion, stateVersion)
 	// When reading, window is the length with which the state was saved.
 	window := c.value(int64(p.cfg.Window), 1, maxValue)

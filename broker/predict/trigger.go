@@ -8,7 +8,8 @@ const NoScore = -1
 
 // Threshold says when scores become a warning.
 type Threshold struct {
-	// Level is the least bad score that counts. Low scores are bad if Below is set.
+	// Level is the score at which a window starts to count as bad. Higher scores are bad too or, if Below is set,
+	// lower ones.
 	Level int64 `json:"level"`
 	Below bool  `json:"below"`
 	// Hold is the number by which bad windows must outnumber good ones for the trigger to fire.

@@ -13,7 +13,7 @@ type Active struct {
 	ID           record.ProducerID
 	Epoch        record.ProducerEpoch
 	LastSequence record.Sequence // -1 if it has written no data batch in Epoch
-	Seen         clock.Instant   // when it last wrote, or when that was recovered
+	Seen         clock.Instant   // when it last wrote, or the time of the restart if it has not written since
 }
 
 // Active lists the producers that are known, by id.
@@ -39,13 +39,13 @@ func (s *State) LastWrite(id record.ProducerID) (record.Timestamp, bool) {
 	return 0, false
 }
 
-// BaseOffsets lists, in ascending order, the batches that the state is made of.
+// BaseOffsets lists, in ascending order, the base offsets of the batches and markers that the state keeps.
 // Compaction keeps their headers, so that a new replica arrives at the same state.
 func (s *State) BaseOffsets() []record.Offset {
 	var offsets []record.Offset
 	for _, e := range s.producers { //pawl:unordered sorted below
-		for _, w := range e.batches {
-			offsets = append(offsets, w.baseOffset)
+		for _, b := range e.batches {
+			offsets = append(offsets, b.baseOffset)
 		}
 		for _, m := range e.markers {
 			offsets = append(offsets, m.offset)

@@ -38,7 +38,7 @@ type Status struct {
 	// LastMarker is the offset of the last marker, which the other fields describe.
 	LastMarker       record.Offset
 	CoordinatorEpoch int32
-	Decision         record.Offset
+	Decision         record.Offset // orders a coordinator's markers; see marker.decision
 }
 
 // Status describes a producer.

@@ -54,6 +54,8 @@ func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
 	version := s.snapshotVersion()
 	out := []byte{version}
 	if version >= transactionalVersion {
+		// The index of aborted transactions comes first, and then the unstable ones: those whose marker is
+		// missing or not committed.
 		out = appendOffsets(out, aborted.ScanBelow, aborted.ScanSpan)
 		out = appendList(out, aborted.Entries, func(b []byte, a storage.AbortedTxn) []byte {
 			b = kbin.AppendInt64(b, int64(a.Producer))
@@ -165,8 +167,8 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		if len(e.batches)+len(e.markers) == 0 || s.producers[id] != nil {
 			return State{}, fmt.Errorf("%w: producer %d is empty or repeated", ErrSnapshot, id)
 		}
-		// A snapshot does not say whether older batches were trimmed, so assume that they were if the window
-		// is full.
+		// A snapshot does not say whether older batches were trimmed, so assume that they were if it has
+		// at least MaxCachedBatches.
 		e.trimmed = len(e.batches) >= MaxCachedBatches
 		e.restored = e.lastWrite != 0
 		s.producers[id] = e

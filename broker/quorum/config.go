@@ -23,7 +23,7 @@ type Config struct {
 	// it to the leader's Out.Joining when this node joins.
 	Address string
 	// Tick is the heartbeat interval and the unit of the election timers. Kafka's
-	// controller.quorum.election.timeoutTicks.ms corresponds to ElectionTicks times Tick.
+	// controller.quorum.election.timeout.ms corresponds to ElectionTicks times Tick.
 	Tick time.Duration
 	// ElectionTicks is the election timeout. A follower campaigns after one to two timeouts
 	// without a leader, and a leader steps down if it has not heard from a majority for one.

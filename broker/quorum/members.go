@@ -18,7 +18,7 @@ type membership struct {
 	quorum  uint64      // the quorum's id, normally its founder's; 0 before the bootstrap
 	members []member    // in the order in which they were added
 	roles   []role      // sorted by node
-	terms   termHistory // kept here because it is applied and snapshotted with the members
+	terms   termHistory // for fork detection; kept here because it is applied and snapshotted with the members
 }
 
 // member is one incarnation of a node, that is, the node with one data directory. id is its raft id.
@@ -354,6 +354,7 @@ func (ms membership) String() string {
 		}
 		s += formatID(id)
 	}
+	// A "wish" is an assigned role: true for voter, false for observer.
 	for _, r := range ms.roles {
 		s += fmt.Sprintf(" wish=%d:%t", r.node, r.voter)
 	}

@@ -91,7 +91,7 @@ func (m Message) String() string {
 			head += " quorum=" + formatID(m.quorum)
 		}
 		return head
-	case msgBootstrap:
+	case msgBootstrap: // "found" as in founding a quorum
 		return head + "found " + c.members.String()
 	case msgJoin:
 		return head + fmt.Sprintf("join id=%s address=%q", formatID(c.id), c.address)

@@ -90,7 +90,8 @@ func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 		o.addContact(m.From)
 	// The sender's quorum is superseded, or the sender is looking for a leader: tell it this node's quorum.
 	case q.ID().Supersedes(senderQuorum) || asksToJoin:
-		return []Message{o.notice(m.From, false)}
+		const majorityLost = false
+		return []Message{o.notice(m.From, majorityLost)}
 	}
 	return nil
 }
@@ -119,6 +120,8 @@ func (o *Outsiders) record(m Message, now clock.Instant) {
 	}
 }
 
+// notice returns a notice that tells a node the id of this node's quorum, and whether that quorum has lost
+// its majority.
 func (o *Outsiders) notice(to NodeID, majorityLost bool) Message {
 	c := &controlMessage{kind: msgCommit, id: o.quorum.self.id}
 	if majorityLost {
@@ -150,13 +153,14 @@ func (o *Outsiders) Announce(now clock.Instant, registered func() []NodeID) (not
 		slices.Sort(nodes)
 		for _, n := range slices.Compact(nodes) {
 			if _, member := q.self.members.newestIncarnation(n); !member {
-				notices = append(notices, o.notice(n, false))
+				const majorityLost = false
+				notices = append(notices, o.notice(n, majorityLost))
 			}
 		}
 	} else if loss := o.observedLoss(now); loss != nil && loss.Majority {
 		for _, n := range loss.Empty {
 			if n != q.self.cfg.ID {
-				notices = append(notices, o.notice(n, true))
+				notices = append(notices, o.notice(n, loss.Majority))
 			}
 		}
 	}

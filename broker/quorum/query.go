@@ -38,20 +38,21 @@ type session struct {
 func (s session) enabled() bool { return s.nonce != 0 }
 
 // EnableRecovery lets this node send queries and term markers. Call it once every member
-// can read them, and before the first Woken if the saved log says so.
+// can read them. If the saved log already has that feature level, call it before the first call of Woken.
 func (q *Quorum) EnableRecovery() {
 	q.self.session.marksTerms = true
 	q.recovery.openSession()
 }
 
-// openSession draws this process's nonce, which enables queries. It is also called when a peer shows that
-// it has enabled recovery, because this node's files may have been restored from before the feature level
-// was raised.
+// openSession draws this process's nonce, which enables queries. It is called by EnableRecovery, and also
+// when a peer shows that it has enabled recovery, because this node's files may have been restored from
+// before the feature level was raised.
 func (r *recovery) openSession() {
 	if r.self.session.enabled() {
 		return
 	}
 	r.self.session.nonce = 2 + 2*r.self.rand.Uint64N(1<<61)
+	// forks.verified lists the leaders that this node has agreed to follow.
 	if len(r.forks.verified) > 0 || r.self.raft.BasicStatus().RaftState == raft.StateLeader {
 		r.finish() // the node has already taken part in raft, so it is too late to recover
 	}

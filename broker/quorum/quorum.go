@@ -1,6 +1,7 @@
 // Package quorum replicates the metadata log with etcd's raft. It is a pure state machine:
 // time, disk results and messages come in as calls, and the records to save, messages to send
-// and entries to apply go out in an Out.
+// and entries to apply go out in an Out. It has no timers of its own: the caller calls
+// Quorum.Woken at the time that Quorum.NextWake returns.
 //
 // It adds six guarantees to raft's:
 //
@@ -11,8 +12,10 @@
 //   - A voter that has lost its disk gets a new identity (ids.go), and the voters bootstrap
 //     exactly one quorum (bootstrap.go).
 //   - A member restored from an older copy of its files catches up (rewind.go), and neither
-//     votes twice nor helps to lose a committed entry (recovery.go).
-//   - If a majority was restored, a node with the newer history does not follow it (fork.go).
+//     votes twice nor helps to lose a committed entry. For that, a restarted member queries the
+//     other voters before it takes part, which is called recovery (recovery.go).
+//   - If a majority was restored, its log may diverge from committed entries, which is called a
+//     fork. A node with the newer history does not follow that majority (fork.go).
 //   - It is deterministic. Raft draws election timeouts from crypto/rand, so this package runs
 //     the timer and tells raft when to campaign.
 //
@@ -30,9 +33,13 @@
 //   - A Save is one write of records to this node's disk.
 //   - A control message is one of pawl's own, as opposed to one of raft's.
 //   - A ticket is the id by which the caller recognizes the outcome of a proposal or read.
+//   - The feature level is the cluster's version setting. Messages that older releases cannot read, such as
+//     those of recovery, are used only once it is high enough.
+//   - A nonce is a random number that identifies one process of a node. A term marker is an entry in which
+//     a leader records its nonce, so that forks can be detected (terms.go).
 //
-// A sole voter bootstraps and wins on its first Woken, with one Save, and never steps down.
-// While it is the only member it needs no timer.
+// A sole voter bootstraps and wins the election in the first call of Woken, with one Save, and
+// never steps down. While it is the only member it needs no timer.
 //
 // Source: Ongaro's thesis, sections 9.6 (pre-vote), 4 (membership) and 6.4 (reads); KIP-853
 // for voter changes.
@@ -109,8 +116,8 @@ func newQuorum(cfg Config, rng *rand.Rand) *Quorum {
 
 // New restores a Quorum from its saved records, oldest first, and puts the entries that are
 // known to be committed in out. A node that belongs to no quorum bootstraps one if it is the
-// only configured voter, and otherwise looks for the other nodes. The first Woken is due at
-// once.
+// only configured voter, and otherwise looks for the other nodes. The first call of Woken is
+// due at once.
 func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -120,8 +127,8 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 	if err != nil {
 		return nil, err
 	}
-	// Without saved records this is a new data directory. It draws a new raft id, which the first Save
-	// stores.
+	// hasIdentity means that the node's raft id is saved. Otherwise this is a new data directory, which draws
+	// a raft id. initialRecords are the records with which the first Save begins.
 	q.self.hasIdentity = state.id != 0
 	if !q.self.hasIdentity {
 		state.id = raftID(cfg.ID, randomIncarnation(rng))
@@ -138,18 +145,18 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 		q.recovery.blockedSince = clock.Never
 	}
 	q.writer.savedHardState = state.hardState
-	// The only configured voter creates its quorum by itself. The initial snapshot goes into the first Save,
-	// and must be the second record, after the identity. If only the identity is saved, the snapshot is
-	// appended. If more is saved, all records are replaced.
+	// The only configured voter creates its quorum by itself. The initial snapshot goes into the first Save.
 	if !state.bootstrapped() && slices.Equal(q.self.configuredVoters, []NodeID{cfg.ID}) {
 		state.snapshot = bootstrapSnapshot(initialMembership(q.self.id, []uint64{q.self.id}))
 		state.hardState.term = max(state.hardState.term, bootstrapTerm)
 		state.hardState.commit = bootstrapIndex
-		q.writer.initialReplaces = len(saved) > 1
-		q.writer.initialRecords = [][]byte{encodeIdentity(q.self.id), state.snapshot.encode()}
-		if len(saved) == 1 {
-			q.writer.initialRecords = q.writer.initialRecords[1:]
+		// The snapshot must be the second record on disk, after the identity. If more than the identity is
+		// saved, the first Save therefore replaces all records.
+		if len(saved) > 1 {
+			q.writer.initialReplaces = true
+			q.writer.initialRecords = [][]byte{encodeIdentity(q.self.id)}
 		}
+		q.writer.initialRecords = append(q.writer.initialRecords, state.snapshot.encode())
 		q.writer.savedHardState = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
 	}
 	if err := q.self.load(state, out); err != nil {
@@ -160,7 +167,7 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 	return q, nil
 }
 
-// NextWake returns when Woken is due, or clock.Never.
+// NextWake returns when the caller must next call Woken, or clock.Never.
 func (q *Quorum) NextWake() clock.Instant {
 	switch {
 	case !q.started:
@@ -213,7 +220,7 @@ func (q *Quorum) tick(out *Out) {
 	q.liveness.recordProgress()
 }
 
-// start runs at the first Woken.
+// start runs in the first call of Woken.
 func (q *Quorum) start(out *Out) {
 	q.started = true
 	q.liveness.listeningSince = q.self.now
@@ -256,7 +263,7 @@ func (q *Quorum) Saved(out *Out) {
 	saved := q.writer.inFlight
 	q.writer.inFlight = nil
 	q.writer.retryAt = clock.Never
-	q.self.hasIdentity = true
+	q.self.hasIdentity = true // the first Save of a new node includes its raft id
 	// Take the step that was waiting for this Save.
 	switch {
 	case saved.snapshot != nil:

@@ -112,7 +112,8 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 
 // checkSenderQuorum reports whether a raft message may cross from the sender's quorum to this node's.
 // A node that belongs to none accepts any leader, and that leader accepts its responses to
-// appends and heartbeats. If this node's bootstrap has failed, sameQuorum queues a reset.
+// appends and heartbeats. If this node's bootstrap has failed, checkSenderQuorum queues a reset, which
+// makes the node abandon its quorum.
 func (q *Quorum) checkSenderQuorum(m Message, out *Out) bool {
 	switch {
 	case m.quorum == q.self.members.quorum:

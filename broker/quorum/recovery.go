@@ -166,16 +166,17 @@ func (s responseSummary) hasEnoughResponses() bool {
 	return allResponded || s.respondedLate >= majority
 }
 
-// start is called at the first wake.
+// start sends the first queries, to all voters. It runs in the first call of Quorum.Woken.
 func (r *recovery) start(out *Out) {
 	if r.self.isSoleVoter() {
 		r.finish()
 	} else if r.isQuerying() {
-		r.queryVoters(true, out)
+		const queryAll = true
+		r.queryVoters(queryAll, out)
 	}
 }
 
-// finish finishes recovery, or skips it.
+// finish ends recovery, or skips it.
 func (r *recovery) finish() { r.phase, r.responses = recovered, nil }
 
 // tick repeats the queries: to the absent voters at every tick, and to the others
@@ -192,7 +193,7 @@ func (r *recovery) tick(out *Out) {
 	case r.isQuerying():
 		r.queryVoters(queryAll, out)
 	case r.phase == catchingUp && queryAll && r.self.leader.Node == NoNode:
-		r.queryVoters(true, out)
+		r.queryVoters(queryAll, out)
 		// The voter with the best log must campaign, but may not know that it is a voter. So tell it that the
 		// newest membership is committed.
 		if summary := r.summarize(); r.self.lastPosition().before(summary.bestLogEnd) {

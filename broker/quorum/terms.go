@@ -7,6 +7,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
+// This file has what nodes compare to detect a fork (fork.go): a log's term history, and the summary of a log
+// that carries it to another node.
+
 // termStart identifies the entries of one term. A majority that was restored from old copies uses terms and
 // indexes again, so each leader also writes a term marker: an entry with the random nonce of its process.
 // Two logs whose nonces differ in one term have forked.

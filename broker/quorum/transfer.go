@@ -91,8 +91,8 @@ func (t *transfers) sendSnapshot(m Message, out *Out) {
 
 func (t *transfers) sendChunk(s *outgoingSnapshot, out *Out) {
 	end := min(s.offset+uint64(t.self.cfg.SnapshotChunkBytes), s.id.size)
-	// Boundary extends the chunk so that it does not split a credential, because the flight recorder redacts
-	// each chunk alone.
+	// NextBoundary extends the chunk so that it does not split a credential. A node can record its messages
+	// for debugging, and that recording redacts the credentials in each chunk separately.
 	data := s.data[s.offset:secret.NextBoundary(s.data, int(end))]
 	t.self.sendControl(nodeOf(s.to), &controlMessage{kind: msgChunk, id: t.self.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
 }

@@ -142,8 +142,8 @@ func (c *coder) logID(id *storage.LogID) {
 	number(c, &id.Partition)
 }
 
-// view codes a view of a log as an outline, which has its offsets and sizes but no records. The outline holds
-// only the difference from the log's previous view.
+// view codes a view, which is the state of a log as storage reports it to the node. It is stored as an outline,
+// which has offsets and sizes but no records. The outline holds only the difference from the log's previous view.
 func (c *coder) view(id storage.LogID, v *storage.View) {
 	before := c.views[id]
 	if !c.decoding {

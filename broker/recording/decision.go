@@ -41,7 +41,7 @@ func (e recordingEnv) Submit(j job.Job) {
 // the options. For any other job they are its key and its description, and the data that the description
 // omits.
 func (c *coder) job(j job.Job) {
-	dir, inner := job.Unwrap(j)
+	dir, inner := job.Unwrap(j) // a job may be wrapped with the index of its data directory
 	if dir != 0 {
 		number(c, &dir)
 	}
@@ -57,7 +57,7 @@ func (c *coder) job(j job.Job) {
 		c.boolean(&j.Early)
 		return
 	case job.RaiseStart:
-		c.bytes(&j.Deleted)
+		c.bytes(&j.Deleted) // the partition snapshot at the new log start offset
 	case job.SaveQuorum:
 		list(c, &j.Records, c.quorumRecord)
 	case job.BeginCheckpoint:
@@ -67,7 +67,8 @@ func (c *coder) job(j job.Job) {
 	case job.Load:
 		c.region(&j.Region)
 	}
-	key := keyOf(j, false)
+	const early = false // the key of the final result, not of one that precedes the sync
+	key := keyOf(j, early)
 	text := j.String()
 	c.jobKey(&key)
 	c.text(&text)
@@ -91,9 +92,9 @@ func (e recordingEnv) Reply(to broker.Caller, resp wire.Response) {
 	number(c, &to.Conn)
 	number(c, &to.Seq)
 	c.boolean(&resp.Close)
-	c.boolean(&resp.InUse)
+	c.boolean(&resp.InUse) // a write is still reading the request's buffer
 	c.err(&resp.Err)
-	number(c, &resp.Offset)
+	number(c, &resp.Offset) // of the metadata log, for a forwarded request
 	switch body := resp.Body.(type) {
 	case nil:
 	case kmsg.Response:

@@ -1,6 +1,8 @@
 package recording
 
 // The encoding of events. Each method of coder both encodes and decodes, depending on coder.decoding.
+// The function number codes an integer, and list a slice. A recording needs every field that the node may
+// read, so these methods only enumerate fields; the declarations of the types say what each one means.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -99,6 +101,7 @@ func (c *coder) request(r *broker.Request) {
 			number(c, &e.Sizes.PayloadBytes)
 			number(c, &e.Sizes.MaxRecordBytes)
 		} else {
+			// Unframed means that the error concerns the request and not a batch.
 			c.boolean(&e.Unframed)
 		}
 	})
@@ -228,6 +231,8 @@ func (c *coder) peerReply(r *broker.PeerReply) {
 	}
 }
 
+// fetched codes the Fetch response that a follower gets from a leader. Compaction has three offsets that say how
+// far the leader's log is compacted.
 func (c *coder) fetched(f *wire.Fetched) {
 	number(c, &f.ErrorCode)
 	number(c, &f.SessionID)
@@ -243,7 +248,7 @@ func (c *coder) fetched(f *wire.Fetched) {
 		number(c, &p.Leader)
 		number(c, &p.LeaderEpoch)
 		list(c, &p.Batches, c.batch)
-		c.err(&p.Bad)
+		c.err(&p.Bad) // set if the bytes after Batches are corrupt
 		number(c, &p.Compaction.Clean)
 		number(c, &p.Compaction.Purged)
 		number(c, &p.Compaction.Reach)
@@ -274,7 +279,7 @@ func (c *coder) result(r *job.Result) {
 	case job.Truncate:
 		c.view(j.Log, &r.View)
 		c.bytes(&r.Snapshot)
-		list(c, &r.After, c.batchInfo)
+		list(c, &r.After, c.batchInfo) // the batches appended after Snapshot was taken
 	case job.Reset:
 		c.view(j.Log, &r.View)
 	case job.RaiseStart:
@@ -412,9 +417,9 @@ func (c *coder) recovered(p **storage.Recovered) {
 		c.text(&r.QuorumBackup)
 	}
 	c.boolean(&r.Clean)
-	number(c, &r.Groups)
+	number(c, &r.Groups) // the commit groups replayed from the journal
 	number(c, &r.Bytes)
-	c.boolean(&r.Missing)
+	c.boolean(&r.Missing) // the directory was empty
 }
 
 func (c *coder) batchInfo(b *storage.BatchInfo) {

@@ -5,6 +5,11 @@
 // (broker/DESIGN.md). A recording holds these inputs and a checksum of each output.
 // Replay reproduces the outputs or reports the first step that diverges.
 //
+// An event is one input of the node, such as a request, a timer or the result of a disk job, and a step is
+// the handling of one event. An output, also called a decision, is anything that the node does in a step: it
+// submits a job, responds, calls another node, logs a line or stops. To code a value is to encode it when
+// recording and to decode it when replaying; one function does both (see coder).
+//
 // # Format
 //
 // A recording is a sequence of items, starting with the Head. An event has a kind, the

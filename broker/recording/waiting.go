@@ -28,6 +28,7 @@ func keyOf(j job.Job, early bool) jobKey {
 	if j == nil {
 		return jobKey{}
 	}
+	// A job may be wrapped with the index of its data directory.
 	dir, j := job.Unwrap(j)
 	key := jobKey{dir: dir, lane: j.Lane(), early: early}
 	switch j := j.(type) {
@@ -93,6 +94,7 @@ func (p *pendingJobs) add(j job.Job) { p[j.Lane()] = append(p[j.Lane()], j) }
 func (p *pendingJobs) take(key jobKey) job.Job {
 	lane := p[key.lane]
 	i := slices.IndexFunc(lane, func(j job.Job) bool {
+		// Only an append can have an early result.
 		_, inner := job.Unwrap(j)
 		_, isAppend := inner.(job.Append)
 		return (isAppend || !key.early) && keyOf(j, key.early) == key

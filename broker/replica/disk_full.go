@@ -14,7 +14,7 @@ func (ls *leaderState) excludedForFullDisk(f *followerProgress, n *Node) bool {
 	if !n.diskFull(f.node) || n.diskFull(n.Self) {
 		return false
 	}
-	inSyncWithSpace := 1
+	inSyncWithSpace := 1 // the leader
 	for i := range ls.followers {
 		if other := &ls.followers[i]; other.inSync && !n.diskFull(other.node) {
 			inSyncWithSpace++

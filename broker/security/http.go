@@ -90,6 +90,7 @@ func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, err
 			if err == nil {
 				return id, nil
 			}
+			// Keep the error that comes first in the order above.
 			if errors.Is(err, gate.ErrUnavailable) || (verified && !errors.Is(failure, gate.ErrUnavailable)) {
 				failure = err
 			}

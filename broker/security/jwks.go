@@ -51,6 +51,7 @@ func newKeySet(s settings, options Properties, log *slog.Logger) (*keySet, error
 // is unknown or the set is old. A caller whose key is cached does not wait for another's fetch. The only
 // error is gate.ErrUnavailable, when the key is unknown and the last fetch failed.
 func (k *keySet) find(id string) ([]jose.JSONWebKey, error) {
+	// Wait for the lock only if the key is not cached. Otherwise take it if it is free, to refresh an old set.
 	if found := k.cached(id); len(found) == 0 {
 		k.mu.Lock()
 	} else if !k.mu.TryLock() {
@@ -86,7 +87,7 @@ func (k *keySet) cached(id string) (found []jose.JSONWebKey) {
 
 // fetch reads the key set and replaces the cached keys with its public signing keys.
 func (k *keySet) fetch() error {
-	data, err := k.source.read(context.Background(), nil, userPassword{})
+	data, err := k.source.read(context.Background(), nil, userPassword{}) // a GET: no form and no credentials
 	if err != nil {
 		return err
 	}

@@ -177,6 +177,7 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 	isIgnored := k.Doc == "" && k.Name != "" // pawl accepts the key, but it has no effect
 	allowsMechanismPrefix := isIgnored || base == "connections.max.reauth.ms" || base == "sasl.jaas.config" ||
 		strings.HasPrefix(base, "sasl.oauthbearer.")
+	// These are Kafka's defaults for the SASL mechanisms and the receive size, which differ from pawl's.
 	isKafkaDefault := value == "GSSAPI" || (key == "sasl.server.max.receive.size" && value == "524288")
 
 	// The cases that return nil ask for no protection, and so skip checkKeyHasEffect.

@@ -67,8 +67,8 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 	l := newListener(s, protocol)
 	mode := strings.ToLower(s.get("pawl.peer.security.mode"))
 	p = &Peer{Listener: l, dialPlaintext: mode == "accept"}
-	// A principal that is not in Nodes may log in here as a client, but only if ACLs deny by default and so
-	// limit what it can do.
+	// The gate's Nodes are the principals that count as nodes. Any other principal may log in here as a client,
+	// but only if ACLs deny by default and so limit what it can do.
 	l.gate = gate.Gate{NodesOnly: !o.DeniesByDefault && protocol != Plaintext, Nodes: splitList(s.get("pawl.peer.principals"), ";"), SuperUsers: o.SuperUsers}
 	l.AllowPlaintext = mode != "require"
 	if protocol != Plaintext {
@@ -175,9 +175,9 @@ func (p *Peer) checkKeyPair(pair *tls.Certificate) error {
 func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 	s := p.Listener.settings
 	name := strings.ToUpper(s.get(mechanismKey))
-	// A single node never connects to a peer, so it needs no credentials and returns here. It goes on only to
-	// report a mistake: an unknown mechanism, or no mechanism although the settings are not those of a client
-	// listener.
+	// A single node never connects to a peer, so it needs no credentials. It continues below only to report a
+	// mistake in the settings. An unknown mechanism is one. So is a missing mechanism, unless the peer listener
+	// merely shares the settings of a client listener.
 	isClientListener := slices.Contains(o.Listeners, s.listener)
 	mechanismOK := slices.Contains(mechanisms, name) || (name == "" && isClientListener)
 	if !o.Clustered && mechanismOK {

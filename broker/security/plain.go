@@ -49,6 +49,7 @@ func (v *plainVerifier) verifyPassword(user, password string) (Identity, error) 
 		return subtle.ConstantTimeCompare(want[:], got[:]) == 1 && password != ""
 	}
 	want, exists := v.users[user]
+	// For an unknown user, want is empty and matches nothing.
 	isCurrent := matches(want)
 	if !isCurrent && !slices.ContainsFunc(v.node.passwordsOf(user), matches) {
 		return Identity{}, failedLogin(user, exists, ErrCredentials)

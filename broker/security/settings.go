@@ -96,8 +96,8 @@ func splitList(list, separator string) (items []string) {
 // maxDocumentBytes bounds key stores, key sets and tokens.
 const maxDocumentBytes = 4 << 20
 
-// readRegularFile is readFileOrPipe for regular files only. It rejects pipes and devices, which could block a node or be
-// empty on reload.
+// readRegularFile is readFileOrPipe for regular files only. It rejects pipes and devices, which could block a
+// node or be empty on reload.
 func readRegularFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)

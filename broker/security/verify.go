@@ -17,8 +17,8 @@ import (
 // trust store it matches the host name as Java does, which crypto/tls alone cannot.
 func ForHost(base *tls.Config, host string) *tls.Config {
 	cfg := base.Clone()
-	// The configuration needs no change if the host name check is off, or if it uses the system's roots.
 	cfg.ServerName = host
+	// Nothing else changes if the host name check is off, or if the configuration uses the system's roots.
 	if cfg.InsecureSkipVerify || cfg.RootCAs == nil {
 		return cfg
 	}
@@ -109,6 +109,7 @@ func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error)
 			continue
 		}
 		certs := l.tls.ownCertificates()
+		// Without a trust store only the signature algorithms can be checked. verifyChain reports SHA-1 too.
 		err := rejectSHA1Signatures(certs)
 		if l.tls.trustStore != nil {
 			err = verifyChain(certs, l.tls.trustStore.get().pool)

@@ -39,8 +39,8 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	for i, d := range opened {
 		dirs.all[i].Directory = d
 	}
-	// open lowers the sizes in a Config to suit one disk. The first directory does so in c itself, and each
-	// further one in its own copy of the original.
+	// dataDir.open scales the sizes in the Config that it is given to the size of the disk. The first directory
+	// is given c itself, and each further one its own copy of c as it was before.
 	unscaled := *c
 	c.Node.ClusterID = opened[0].ClusterID
 	c.Node.MetadataOnly = c.MetadataOnly
@@ -99,10 +99,10 @@ func (s *dataDirs) logRepairs(log *slog.Logger) {
 		case d.Failure != nil: // the node logs it
 		case d.Emptied:
 			log.Warn("the files of a data directory were removed; it has a new id, and its replicas count as lost", dir)
-		case d.Restored != "":
+		case d.Restored != "": // it says what was wrong with the file
 			log.Error("restored meta.properties; check the disk", slog.String("err", d.Restored),
 				slog.Int("node", int(d.Node)), slog.String("cluster", d.ClusterID), dir)
-		case d.First && i > 0:
+		case d.First && i > 0: // First means that the directory is in use for the first time
 			log.Info("formatted a new data directory", dir)
 		}
 	}
@@ -117,7 +117,7 @@ func (s *dataDirs) setRunners(cfg *host.Config) {
 	}
 }
 
-// openFileCache returns the number of open files in all directories.
+// openFileCount returns the number of open files in all directories.
 func (s *dataDirs) openFileCount() (n int) {
 	for _, d := range s.all {
 		if d.files != nil {

@@ -8,7 +8,8 @@ import (
 
 const (
 	minJournalFileBytes = 256 << 10
-	// maxExtraJournals covers the longest checkpoint interval with the default sizes.
+	// maxExtraJournals bounds the spare journal files that are kept for reuse. With the default sizes, that many
+	// hold all that is written between two checkpoints.
 	maxExtraJournals = 8
 )
 

@@ -136,6 +136,8 @@ func logListeners(all []tcp.Listener, log *slog.Logger) {
 		}
 		isNamed := !isPeer && name != string(security.Plaintext)
 		if isNamed || l.Security.Protocol != security.Plaintext {
+			// Security.Name is the Kafka listener whose settings apply. It differs from name on the peer
+			// listener.
 			log.Info("listening", slog.String("name", name), slog.String("address", addr.String()), slog.String("protocol", string(l.Security.Protocol)),
 				slog.String("settings", l.Security.Name), slog.String("mechanisms", strings.Join(l.Security.Mechanisms, ",")))
 		}
@@ -155,7 +157,8 @@ func warnIfUnauthenticated(all []boundListener, log *slog.Logger) {
 	var unauthenticated []string
 	var attrs []any
 	for _, l := range all {
-		if l.security.Open() && !l.addr.IP.IsLoopback() {
+		admitsAnyone := l.security.Open()
+		if admitsAnyone && !l.addr.IP.IsLoopback() {
 			unauthenticated = append(unauthenticated, l.name+"://"+l.addr.String())
 			if l.name == security.PeerLabel {
 				attrs = append(attrs, slog.String("risk", "the peer listener gives full access and bypasses ACLs"))

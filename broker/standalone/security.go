@@ -61,7 +61,7 @@ func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
 		if !b.node.caughtUp() {
 			continue
 		}
-		state := b.security.Peer.PasswordState()
+		state := b.security.Peer.PasswordState() // current, outdated, or without a stored credential
 		switch {
 		case state == security.PasswordCurrent:
 			matchedBefore = true

@@ -1,6 +1,11 @@
 // Package standalone assembles a complete broker, alone or in a cluster: data
 // directory, storage, node, event loop and listeners. `pawl serve` and the
 // integration tests both use it.
+//
+// The node is the broker's deterministic state machine, and package host runs it on an event loop. Its peers are
+// the other nodes. They connect to its peer listener, and begin with a hello (wire.PeerHello), in which both
+// sides identify themselves. The journal is the write-ahead log that the partitions of a data directory
+// share.
 package standalone
 
 import (

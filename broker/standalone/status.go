@@ -22,7 +22,7 @@ type Status struct {
 	Leader     metadata.NodeID // the active controller that this node knows of, or metadata.NoNode
 	Leased     bool            // the node holds a valid lease, so it cannot have been fenced
 	Stats      partition.Stats
-	Brokers    int // this and the next four count the whole cluster
+	Brokers    int // Brokers to Moving count the whole cluster
 	Topics     int
 	Partitions int
 	Leaderless int        // partitions without a leader
@@ -52,8 +52,9 @@ func (b *Broker) Status() Status {
 	return s
 }
 
-// NotReady returns the reason why clients should not be sent to the node now, or "" if it is
-// ready. The monitor decides whether a node that has lost the controller stays ready.
+// NotReady returns the reason why clients should not be sent to the node now, or "" if it is ready. A serving,
+// unfenced node is ready if the health monitor says so, which it may do even without a controller. Otherwise the
+// status decides.
 func (b *Broker) NotReady() string {
 	s := b.Status()
 	if s.Ready && !s.Fenced && b.ClusterHealth().Ready {

@@ -90,6 +90,7 @@ func (d *Directory) Recover(now record.Timestamp) error {
 	if err != nil {
 		return err
 	}
+	// The new metadata log is a snapshot of the image, with this node as its only voter.
 	return storage.ReplaceQuorum(d.fs, d.Log.Rebuild(generation, metadata.Encode(image.Records())), d.BackupDir())
 }
 

@@ -1,11 +1,13 @@
 // Package tcp serves a node's client and peer listeners. It moves bytes between
 // sockets and the state machines of package transport, and sends log regions
 // with sendfile unless a listener uses TLS.
-// Outbound connections are in package peer.
+// Outbound connections are in package peer. A peer is another node of the cluster, and the peer listener is the
+// one to which peers connect.
 //
 // A connection has a reader goroutine, which also decodes, and a writer
 // goroutine. While a request awaits admission the reader stops, so TCP applies
-// backpressure to the client.
+// backpressure to the client. Admission control bounds the memory of all requests, and the requests in flight on
+// each connection.
 package tcp
 
 import (

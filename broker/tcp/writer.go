@@ -21,7 +21,7 @@ import (
 
 const (
 	// minSendfileBytes is the region size from which sendfile is cheaper than a read and a copy.
-	minSendfileBytes = 16 << 10 // bytes
+	minSendfileBytes = 16 << 10
 	// maxChunkBytes is the most that is written under one deadline.
 	maxChunkBytes = 1 << 20
 	// gatherBytes is the number of buffered bytes that triggers a write.
@@ -133,7 +133,7 @@ func (w *writer) sendFrame() error {
 			w.gathered = append(w.gathered, head...)
 			head = w.gathered
 		}
-		if err := w.writeChunks(head, true); err != nil {
+		if err := w.writeChunks(head, true /* more */); err != nil {
 			return err
 		}
 		w.gathered = w.gathered[:0]
@@ -146,7 +146,7 @@ func (w *writer) sendFrame() error {
 		tail = append(w.gathered, tail...)
 		w.gathered = tail
 	}
-	return w.writeChunks(tail, false)
+	return w.writeChunks(tail, false /* more */)
 }
 
 // hasDescriptor reports whether sendFile can send f. If f cannot be opened,
@@ -169,7 +169,7 @@ func (w *writer) copyRegion(r storage.Region) error {
 		r.Pos += chunk.Len
 		r.Len -= chunk.Len
 		if len(w.gathered) >= gatherBytes {
-			if err := w.writeChunks(w.gathered, true); err != nil {
+			if err := w.writeChunks(w.gathered, true /* more */); err != nil {
 				return err
 			}
 			w.gathered = w.gathered[:0]

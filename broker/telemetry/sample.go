@@ -40,7 +40,7 @@ type Sample struct {
 	Cleaner      Cleaner
 	Transactions Transactions
 	Access       Access
-	Requests     []Request // APIs that were used, by key; clients' before brokers'
+	Requests     []Request // sorted by API key; for each, the clients' entry precedes the brokers'
 	Peers        []Peer    // by node id
 
 	Topics     []Topic     // with a local replica, by name

@@ -2,7 +2,8 @@
 // and its [Conn]s handle inbound requests: framing, SASL, the peer handshake,
 // admission control, response order and timeouts. A [Link] handles outbound
 // requests to one peer. They do no I/O and read no clock, so the TCP host, the
-// simulator and Maelstrom all run them.
+// simulator and the adapter for Maelstrom, Jepsen's test bench, all run them. Such
+// a caller is called the host. A peer is another node of the cluster.
 //
 // A host that is handed bytes calls Feed and then Next until it returns nothing.
 // A host that reads from sockets instead does what Need asks for, so that frames

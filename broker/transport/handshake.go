@@ -53,7 +53,8 @@ func (c *Conn) acceptHello(now clock.Instant) {
 
 // respondToHello queues the response to a hello, as a request that completes without reaching the node.
 func (c *Conn) respondToHello(reply wire.PeerHello) {
-	seq := c.pending.add(pendingRequest{correlation: c.request.Correlation}, false)
+	const unordered = false
+	seq := c.pending.add(pendingRequest{correlation: c.request.Correlation}, unordered)
 	c.pending.complete(seq, wire.Response{Body: &wire.PeerHelloResponse{PeerHello: reply}, Close: c.closeErr != nil})
 }
 

@@ -17,7 +17,7 @@ type pendingRequest struct {
 // request is complete once the node has responded to it.
 //
 // Every response leaves through ordered, a FIFO queue that stores the pendingRequest as the tag of each
-// entry. Expect adds an entry and returns its sequence number, and Complete stores its response. The queue
+// entry. Its method Expect adds an entry and returns its sequence number, and Complete stores its response. The queue
 // serves two kinds of connection:
 //   - On an ordered connection, as Kafka requires, a request joins the queue on arrival.
 //   - On an unordered connection (Endpoint.Unordered), a request waits in the map unordered and joins the

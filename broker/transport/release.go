@@ -9,8 +9,8 @@ import (
 // replication no longer needs its frame once its batches are written, and neither does a request whose
 // response is queued behind it. Such a request returns its reservations to the pools of
 // admission control (admission.go), and the little memory that it still needs (stateBytes) is charged to
-// waitPool.
-// That never waits for memory, so waitPool may be overdrawn. inFlightLimit bounds the excess.
+// waitPool, the pool for waiting requests. This charge never waits for memory, so waitPool may be overdrawn.
+// inFlightLimit bounds the excess.
 
 // maxOverdraftBytes is the most that one request may add to a full waitPool. It suffices
 // for a produce to about 300 partitions.

@@ -45,7 +45,7 @@ type Server struct {
 	// conns has the open connections, and closed ones with pending produces.
 	conns                  map[uint64]*Conn
 	clientCount, peerCount int               // open connections
-	controllerClients      controllerClients // Kafka clients on the peer listener; included in peers
+	controllerClients      controllerClients // Kafka clients on the peer listener; included in peerCount
 	knownPeers             knownPeers        // detects duplicate node ids
 }
 

@@ -11,7 +11,7 @@ import (
 // Range is one API and the versions of it that pawl speaks.
 type Range struct {
 	Key        kmsg.Key
-	Advertised int16 // least version that ApiVersions names; at most Min
+	Advertised int16 // lowest version that ApiVersions lists; those below Min get an error
 	Min, Max   int16 // versions that are served, both inclusive; none if Min is above Max
 }
 

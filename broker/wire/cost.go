@@ -95,7 +95,7 @@ func Growth(frame []byte) (int64, error) {
 	r.Span(2) // API key; Span skips that many bytes
 	version := r.Int16()
 	r.Span(4)                      // correlation id
-	r.Span(r.readLength(false, 2)) // client id
+	r.Span(r.readLength(false, 2)) // client id, whose length is never compact and has 2 bytes
 	if key == kmsg.SyncGroup {
 		growth, err := syncGroupGrowth(r, version)
 		if err != nil {

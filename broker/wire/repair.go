@@ -63,7 +63,7 @@ func (m *Repair) AppendTo(b []byte) []byte {
 	b = kbin.AppendInt64(b, int64(m.ID))
 	b = kbin.AppendUuid(b, m.Log.Topic)
 	b = kbin.AppendInt32(b, m.Log.Partition)
-	c := m.Copy.Compaction
+	c := m.Copy.Compaction // three offsets that say how far the sender's log has been compacted
 	for _, offset := range [...]record.Offset{m.From, m.To, c.Clean, c.Purged, c.Reach} {
 		b = kbin.AppendInt64(b, int64(offset))
 	}

@@ -13,7 +13,8 @@ import (
 // Source: KIP-482.
 const FirstTag uint32 = 10000
 
-// The tagged fields that the state machines use.
+// pawl's tagged fields. Each comment names the message that has the field. Tags of different messages may
+// share a number.
 const (
 	// TagReadIndex of a heartbeat response is the committed offset of the metadata log at
 	// the time of the response.
@@ -43,7 +44,7 @@ const (
 
 	// TagRole of a registration or a heartbeat is the node's metadata.Role, if it has one.
 	TagRole = FirstTag + 20
-	// TagCordoned of a broker in a DescribeCluster response is 1 if it is cordoned.
+	// TagCordoned of a broker in a DescribeCluster response is 1 if it is closed to new replicas.
 	TagCordoned = FirstTag + 21
 	// tagBalance carries a BalanceRequest or a BalancePlan.
 	tagBalance = FirstTag + 22

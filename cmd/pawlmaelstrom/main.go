@@ -3,10 +3,12 @@
 //
 //	pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION]
 //
-// Several nodes are one cluster, which replicates to three of them.
+// The nodes that Maelstrom starts form one cluster, with up to three replicas of
+// each partition.
 //
-// dir, or PAWL_DIR in the environment, is where its data goes, in a folder named
-// after the node (default: a fresh temporary folder); sync=false skips fsync.
+// A node stores its data under dir, or PAWL_DIR in the environment, in a directory
+// named after the node (default: a new temporary directory). sync=false skips fsync.
+// latency is the mean network delay that the timeouts allow for.
 package main
 
 import (

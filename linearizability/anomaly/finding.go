@@ -9,6 +9,7 @@
 //   - Kafka applies the definitions of Jepsen's Kafka workload to sends and
 //     polls without a final log, as Maelstrom requires.
 //
+// The final log is a partition's content as read after the run.
 // Anomalies that Jepsen defines keep Jepsen's names.
 package anomaly
 

@@ -74,7 +74,7 @@ func (c *logCheck) checkOrder() {
 			}
 		}
 	}
-	if c.opt.Atomic {
+	if c.opt.Atomic { // the records of one append become visible together
 		b.extendToBatches(c.batchStarts())
 	}
 	c.compareBounds(&b)

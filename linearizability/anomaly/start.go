@@ -133,6 +133,7 @@ func (c *logCheck) checkStartBounds(o *history.Operation, start history.Offset, 
 // checkReadStart checks that a read is out of range if its offset was certainly deleted,
 // and only if it may have been.
 func (c *logCheck) checkReadStart(o *history.Operation, floor, ceiling deletion) {
+	// In a read, From is the fetch offset.
 	f := Finding{Operations: []int{o.ID}, Offsets: []history.Offset{o.From}}
 	switch {
 	case o.OutOfRange && o.From >= ceiling.offset:

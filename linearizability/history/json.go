@@ -17,7 +17,8 @@ var ErrMalformed = errors.New("malformed history")
 const maxLineBytes = 64 << 20
 
 // jsonLine is one line of a history file: an operation, or a final log if Final is true. An
-// absent "return" means Never, and other absent fields are zero.
+// absent "return" means Never, and other absent fields are zero. The fields are copied one to one
+// from Operation or Log, which document them; Topic and Index form the Partition.
 type jsonLine struct {
 	Final      bool         `json:"final,omitempty"`
 	ID         int          `json:"id"`

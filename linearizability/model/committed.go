@@ -85,11 +85,11 @@ func Committed(group string, p history.Partition, ops []*history.Operation, limi
 			ret = max(o.Call, first)
 		}
 		clusterOf[o.Token] = len(clusterOf) + 1
-		all = append(all, toPorcupine(o, register{o.ID, true, o.Token, o.Committed}, ret))
+		all = append(all, toPorcupine(o, register{id: o.ID, isCommit: true, token: o.Token, offset: o.Committed}, ret))
 	}
 	for _, o := range ops {
 		if o.Kind == history.FetchCommitted && o.Outcome == history.OK {
-			all = append(all, toPorcupine(o, register{o.ID, false, o.Token, o.Committed}, o.Return))
+			all = append(all, toPorcupine(o, register{id: o.ID, token: o.Token, offset: o.Committed}, o.Return))
 		}
 	}
 
@@ -141,7 +141,7 @@ func splitClusters(name string, all []porcupine.Operation, limits Limits) []*Win
 	}
 	flush()
 	if len(windows) == 1 {
-		windows[0].Whole = windows[0].Left == 0
+		windows[0].Whole = windows[0].Left == 0 // Left counts the dropped operations
 	}
 	return windows
 }
@@ -161,7 +161,7 @@ func committedWindow(name string, ops []porcupine.Operation, limits Limits) *Win
 func limitClusterConcurrency(ops []porcupine.Operation, limit int) (kept []porcupine.Operation, dropped int) {
 	anyOperation := func(porcupine.Operation) bool { return true }
 	limited, _ := limitConcurrency(ops, anyOperation, limit)
-	keptTokens := map[history.Value]bool{0: true}
+	keptTokens := map[history.Value]bool{0: true} // token 0, for no commit, needs no commit to be kept
 	for _, o := range limited {
 		if r := o.Input.(register); r.isCommit {
 			keptTokens[r.token] = true

@@ -108,7 +108,8 @@ func DeletableOffset(group string, p history.Partition, ops []*history.Operation
 		}
 		all = append(all, toPorcupine(o, deletableOp{r, ret}, ret))
 	}
-	// Only fetches may be dropped to limit concurrency.
+	// Only fetches may be dropped to limit concurrency. w.Left counts the dropped ones, and w.Whole says
+	// that the window holds the whole history.
 	isFetch := func(o porcupine.Operation) bool { return !o.Input.(deletableOp).isCommit }
 	w.history, w.Left = limitConcurrency(all, isFetch, limits.Concurrency)
 	w.Whole = w.Left == 0

@@ -142,8 +142,8 @@ func (r *resolver) lengthBelow(offset history.Offset) int {
 }
 
 // addRead converts a successful Read or ListEnd to what it shows about the log's length. A high
-// watermark gives the exact length. Without one, an empty read gives an upper bound and a
-// non-empty read a lower bound.
+// watermark (o.End) gives the exact length. Without one, an empty read gives an upper bound, from
+// its fetch offset (o.From), and a non-empty read gives a lower bound.
 func (r *resolver) addRead(o *history.Operation) {
 	s := logStep{id: o.ID}
 	switch {
@@ -304,7 +304,7 @@ func (r *resolver) splitIntoWindows(p history.Partition, limits Limits) []*Windo
 		}
 	}
 	if len(windows) == 1 {
-		windows[0].Whole = windows[0].Left == 0
+		windows[0].Whole = windows[0].Left == 0 // Left counts the dropped operations
 	}
 	return windows
 }

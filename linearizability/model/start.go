@@ -9,9 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// startOp is an operation on the model's state, the log start offset that acknowledged deletions
-// have set. A deletion raises it to offset. Any other operation shows only that it is at most
-// offset, because the response may also reflect a deletion that was never acknowledged.
+// This file prepares Porcupine's check of a partition's log start offset. The model's state is the
+// log start offset that acknowledged deletions have set. In a history.Operation, Start is the log
+// start offset in the response, and From is the fetch offset of a read.
+
+// startOp is an operation of the model. A deletion raises the state to offset. Any other operation
+// shows only that the state is at most offset, because the response may also reflect a deletion
+// that was never acknowledged.
 type startOp struct {
 	id     int // history ID, or -1 for the final log
 	offset history.Offset
@@ -52,9 +56,9 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 		}
 		switch {
 		case o.Kind == history.DeleteRecords:
-			all = append(all, toPorcupine(o, startOp{o.ID, o.Start, true}, o.Return))
+			all = append(all, toPorcupine(o, startOp{id: o.ID, offset: o.Start, raises: true}, o.Return))
 		case o.Kind == history.ListStart, o.Kind == history.Read && o.OutOfRange && o.Start != history.NoOffset:
-			all = append(all, toPorcupine(o, startOp{o.ID, o.Start, false}, o.Return))
+			all = append(all, toPorcupine(o, startOp{id: o.ID, offset: o.Start}, o.Return))
 		case o.Kind == history.Read && !o.OutOfRange:
 			// A successful read shows that its fetch offset had not been deleted. The start offset
 			// in its response, if there is one, may be a tighter bound.
@@ -62,7 +66,7 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 			if o.Start != history.NoOffset {
 				offset = min(offset, o.Start)
 			}
-			all = append(all, toPorcupine(o, startOp{o.ID, offset, false}, o.Return))
+			all = append(all, toPorcupine(o, startOp{id: o.ID, offset: offset}, o.Return))
 		}
 	}
 	// Deletions are never dropped to limit concurrency.

@@ -58,9 +58,10 @@ func topicModel() porcupine.Model {
 // Topic returns one window with all operations on one topic name. ops must be in order of
 // completion. An operation of unknown outcome may take effect at any time after its call, or never.
 //
-// A GetConfig served from one node's metadata may be stale, but no staler than that node's earlier
-// responses to any client, since its metadata only advances. The call time of such a read is
-// therefore moved back to the latest call time, itself adjusted, of those earlier operations.
+// A GetConfig that one node serves from its local metadata may be stale, so its call time is moved
+// back, which lets it take effect earlier. But a node's metadata only advances, so the read cannot
+// take effect before an operation that the node had already answered. Its new call time is therefore
+// the latest call time among those operations, some of which may have been moved back too.
 func Topic(name string, ops []*history.Operation, limits Limits) *Window {
 	w := &Window{Name: "topic " + name, Whole: true, model: topicModel(), maxSteps: limits.Steps}
 	earliest := make([]history.Time, len(ops)) // earliest possible linearization point of each operation
@@ -70,15 +71,15 @@ func Topic(name string, ops []*history.Operation, limits Limits) *Window {
 		if o.Outcome == history.Failed || o.Outcome == history.Unknown && o.Kind == history.GetConfig {
 			continue
 		}
+		// o.There says that the topic existed before the operation.
 		input := topicOp{id: o.ID, kind: o.Kind, token: o.Token, existed: o.There, acked: o.Outcome == history.OK}
 		ret := o.Return
 		if !input.acked {
 			ret = history.Never
 		}
 		op := toPorcupine(o, input, ret)
-		// Unless Via is AsOfNow, the read was served from the local metadata of node o.Via. It
-		// reflects at least the state behind each response that this node gave before the read was
-		// called. Without such a response, it may reflect any earlier state.
+		// o.Via is the node whose local metadata gave the response, or AsOfNow if the response cannot
+		// be stale. If that node had answered nothing before, the read may reflect any earlier state.
 		if input.acked && o.Kind == history.GetConfig && o.Via != history.AsOfNow {
 			earliest[i] = 0
 			for j, earlier := range ops[:i] {

@@ -1,10 +1,14 @@
-// Package model provides Porcupine's sequential specifications of a partition
-// log and a committed offset. They check bounded windows of a history
-// independently of package anomaly.
+// Package model checks a history with Porcupine, a linearizability checker that
+// searches for a legal order of the operations. It has the models (sequential
+// specifications) of a partition log, a log start offset, a committed offset and
+// a topic, and is independent of package anomaly.
 //
-// To keep the search short, the final log first resolves each append's offset
-// and which indeterminate appends took effect. A log's state is then only its
-// length. A window has at most Limits.Operations operations, with at most
+// To keep the search short, it uses the final log, a partition's content as read
+// after the run. That shows each append's offset, and which appends of unknown
+// outcome took effect, so a log's state is only its length.
+//
+// The history is also split into windows, parts that are searched separately.
+// A window has at most Limits.Operations operations, with at most
 // Limits.Concurrency overlapping reads. Other reads are dropped, which cannot
 // make a legal history illegal. A search that exceeds Limits.Steps is Unknown;
 // there is no timeout.
@@ -85,7 +89,8 @@ func (w *Window) Check() Verdict {
 
 // Order returns the operation IDs of the longest linearization found, which is complete if the
 // window is legal. It returns nil if the window is empty or has an operation without an ID. The
-// last window of Start has one: the read of the final log's start offset, which no client called.
+// last window that the function Start returns has one: the read of the final log's start offset,
+// which no client called.
 func (w *Window) Order() []int {
 	if len(w.IDs) != len(w.history) || len(w.IDs) == 0 {
 		return nil

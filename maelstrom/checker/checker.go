@@ -113,6 +113,7 @@ func (c *historyChecker) countOutcomes() {
 	}
 }
 
+// historyOutcomes maps Jepsen's outcomes to those of package history. Info means an unknown outcome.
 var historyOutcomes = map[Outcome]history.Outcome{OK: history.OK, Fail: history.Failed, Info: history.Unknown}
 
 // checkJepsen converts the history for anomaly.Kafka and reports its findings.
@@ -151,6 +152,7 @@ func (c *historyChecker) checkJepsen() {
 func (c *historyChecker) checkRequested() {
 	for i, op := range c.history.Ops {
 		for _, key := range slices.Sorted(maps.Keys(op.Reads)) {
+			// Asked holds the offset from which the poll requested each key.
 			from, requested := op.Asked[key]
 			if !requested {
 				c.report(NotAsked, "op %d: key %s", i, key)

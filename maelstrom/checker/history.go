@@ -1,7 +1,9 @@
-// Package checker checks client histories of the kafka workload. It applies
-// Jepsen's anomalies (linearizability/anomaly) as Maelstrom configures them: one
-// operation per transaction, assign rather than subscribe, crashing clients. It
-// also checks committed offsets and recency. It does not depend on the broker.
+// Package checker checks client histories of Maelstrom's kafka workload, in which
+// a key names a log, like a Kafka partition. It looks for the anomalies that Jepsen
+// defines (linearizability/anomaly), with Maelstrom's options: one operation per
+// transaction, assign rather than subscribe, and crashing clients. It also checks
+// committed offsets, and recency: a poll must reflect every send that was
+// acknowledged before it. It does not depend on the broker.
 package checker
 
 import "time"

@@ -64,7 +64,7 @@ func (c *historyChecker) checkRecency() {
 		for _, key := range slices.Sorted(maps.Keys(op.Asked)) {
 			want := reached[key].maxBefore(op.Invoked)
 			// got is the highest offset that the poll accounts for. An empty poll claims that there
-			// is nothing from the requested offset on.
+			// is nothing from the requested offset (op.Asked) on.
 			got := op.Asked[key] - 1
 			if reads := op.Reads[key]; len(reads) > 0 {
 				got = reads[len(reads)-1].Offset
@@ -77,9 +77,9 @@ func (c *historyChecker) checkRecency() {
 	}
 }
 
-// checkCommits checks each key's committed offset as a register that only grows. A list
-// must return at least what was acknowledged or listed before it began, and at most what
-// some client had sent by its end.
+// checkCommits checks each key's committed offset as a register that only grows. A list is
+// a list_committed_offsets request. It must return at least what was acknowledged or listed
+// before it began, and at most what some client had sent in a commit by its end.
 func (c *historyChecker) checkCommits() {
 	acknowledged, sent := map[string][]point{}, map[string][]point{}
 	for _, commit := range c.history.Commits {

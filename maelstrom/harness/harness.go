@@ -1,5 +1,8 @@
 // Package harness runs Maelstrom's kafka workload without a JVM: it starts nodes,
 // routes their messages, injects faults, drives clients and checks the history.
+// In that workload a key names a log, like a Kafka partition. A client sends values
+// to keys, assigns itself some keys, and polls them and commits its offsets. The
+// nemesis is Jepsen's name for the fault injector.
 //
 // Network faults are latency and partitions, including one-way ones. Node faults
 // are kill -9 and restart of one or all nodes, SIGSTOP and SIGCONT, and permanent
@@ -23,8 +26,7 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/protocol"
 )
 
-// Fault is a kind of fault that the nemesis, Jepsen's term for the fault injector, can
-// cause.
+// Fault is a kind of fault that the nemesis can cause.
 type Fault string
 
 // The kinds of fault.

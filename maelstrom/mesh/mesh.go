@@ -29,17 +29,18 @@ const (
 	Close  FrameKind = "close" // the connection is closed or unknown
 )
 
-// Frame is the body of one message.
+// Frame is the body of one message. An incarnation is the unique id of one process of a node, so it
+// changes when the node restarts.
 type Frame struct {
-	Type string    `json:"type"`
-	What FrameKind `json:"what"`
-	// Life is the incarnation (see New) of the process that opened the connection, and Conn numbers
+	Type string    `json:"type"` // always the constant Type
+	What FrameKind `json:"what"` // the kind of this frame
+	// Life is the incarnation of the process that opened the connection, and Conn numbers
 	// that process's connections. The pair is unique.
 	Life string `json:"life"`
 	Conn uint64 `json:"conn"`
 	Back bool   `json:"back,omitempty"` // sent towards the process that opened the connection
 	By   string `json:"by"`             // the incarnation of the sending process
-	Kind int    `json:"kind,omitempty"` // in Open: the Conn.Kind
+	Kind int    `json:"kind,omitempty"` // in Open: the connection's purpose, Conn.Kind
 	// Seq numbers the Data frames from 0. In Alive it is the number sent so far.
 	Seq  uint64 `json:"seq,omitempty"`
 	Data []byte `json:"data,omitempty"`

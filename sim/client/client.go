@@ -1,6 +1,15 @@
 // Package client exports the simulator's Kafka clients. They run in simulated time and send
 // real frames over the simulated network.
 //
+// A Session is a connection to one node, and a Cluster holds one client's connections to all nodes. The
+// active clients (Actor, Tail, Member and others) send their requests through a Cluster. Constructors share
+// these parameters:
+//   - k is the simulation's event loop, which calls the client's Happen method for its scheduled events.
+//   - turns decides when the client acts; see Schedule.
+//   - watcher is told the batches and offsets that the client sees, and checks them against those that
+//     other clients have seen.
+//   - client is a number that identifies the client in traces and selects its random streams.
+//
 // The package only forwards to sim/internal/client, which has the full documentation. It uses
 // defined types because apidiff takes an alias of a moved type for an incompatible change.
 package client
@@ -75,8 +84,9 @@ func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host,
 	return (*Cluster)(kafka.NewCluster(k, net, client, from, nodes, timeout, violate))
 }
 
-// Inspect describes a group and fetches its offsets for the first partitions of a topic. It passes
-// the result to done, with ok false if a request failed.
+// Inspect describes a group and fetches its committed offsets for the topic's partitions [0, partitions).
+// catalogue numbers the partitions in the members' assignments. Inspect passes the result to done, with ok
+// false if a request failed.
 func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(description GroupDescription, ok bool)) {
 	(*kafka.Cluster)(c).DescribeGroup(group, topic, partitions, (*kafka.PartitionNumbering)(catalogue), func(d kafka.GroupDescription, ok bool) {
 		done(newGroupDescription(d), ok)
@@ -100,8 +110,7 @@ func (c *Cluster) AskNode(node int, req kmsg.Request, callback Answer) {
 	(*kafka.Cluster)(c).SendToNode(node, req, kafka.Callback(callback))
 }
 
-// AskLeader sends a request to a partition's leader. stale is as in Session.SendUnlessStale, and may be
-// nil.
+// AskLeader sends a request to a partition's leader. stale is as in Session.AskUnless, and may be nil.
 func (c *Cluster) AskLeader(p history.Partition, stale func() bool, req kmsg.Request, callback Answer) {
 	(*kafka.Cluster)(c).SendToLeader(p, stale, req, kafka.Callback(callback))
 }
@@ -148,10 +157,12 @@ func (t *NewTopic) Request() *kmsg.CreateTopicsRequest { return (*kafka.NewTopic
 // Watcher checks what clients observe beyond the results of their operations.
 type Watcher kafka.Watcher
 
-// Catalogue gives each partition that a group member can own a single number across all topics.
+// Catalogue gives each partition that a group member can own a single number across all topics. In the
+// catalogue's first topic, a partition's number equals its index.
 type Catalogue kafka.PartitionNumbering
 
-// NewCatalogue returns a catalogue with the id of its first topic. name resolves topic ids.
+// NewCatalogue returns a catalogue whose first topic has the id first. name returns the name of the topic
+// with an id.
 func NewCatalogue(first [16]byte, name func(id [16]byte) string) *Catalogue {
 	return (*Catalogue)(kafka.NewPartitionNumbering(first, name))
 }
@@ -169,7 +180,8 @@ func CreateTopic(k *kernel.Kernel, cluster *Cluster, topic NewTopic, done func()
 	kafka.CreateTopic(k, (*kafka.Cluster)(cluster), kafka.NewTopic(topic), done)
 }
 
-// AnswerMark returns the coverage point of an error code in an API's response.
+// AnswerMark returns the name of the coverage point that a run reaches when a client receives the error
+// code from the API.
 func AnswerMark(api kmsg.Key, code int16) string { return kafka.ResponseCoveragePoint(api, code) }
 
 // Errors returns the non-zero error codes of a response, in order.
@@ -219,9 +231,9 @@ func (c Config) internal() kafka.Config {
 type GroupDescription struct {
 	State    string                       // Dead if the group does not exist
 	Members  map[string]MemberDescription // by id
-	Listed   bool                         // in ListGroups
-	As       string                       // the state in ListGroups, if its version has one
-	Offsets  map[int32]int64              // committed, of the first topic
+	Listed   bool                         // ListGroups lists the group
+	As       string                       // the group's state according to ListGroups, if that version reports it
+	Offsets  map[int32]int64              // committed offsets of the inspected topic, by partition
 	Assignor string                       // KIP-848 only
 	Moving   string                       // describes a KIP-848 member that has not reconciled, if any
 }

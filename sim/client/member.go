@@ -21,7 +21,8 @@ type Member member.Member
 
 // NewMember starts a member. It needs two sets of connections, which nothing else may use: rebalanceCluster
 // is for JoinGroup and SyncGroup, whose responses take long, and cluster for all other requests. turns
-// schedules its actions. It reports its assignments to checker, which checks partition ownership.
+// schedules its actions, and number distinguishes it from the run's other members. The member reports its
+// assignments to checker, which checks partition ownership.
 func NewMember(k *kernel.Kernel, cluster, rebalanceCluster *Cluster, turns *Turns, number int, cfg MemberConfig, checker *ownership.Checker) *Member {
 	return (*Member)(member.New(k, (*kafka.Cluster)(cluster), (*kafka.Cluster)(rebalanceCluster), (*schedule.Turns)(turns), number, cfg.internal(), checker))
 }
@@ -30,7 +31,8 @@ func NewMember(k *kernel.Kernel, cluster, rebalanceCluster *Cluster, turns *Turn
 // also exits permanently.
 func (m *Member) StopMisbehaving(exit bool) { (*member.Member)(m).StopMisbehaving(exit) }
 
-// Assignment returns the member's generation and assignment, and whether it has finished rebalancing.
+// Assignment returns the member's generation, its partitions as numbered by MemberConfig.Catalogue, and
+// whether it has finished rebalancing.
 func (m *Member) Assignment() (generation int32, owned []int32, settled bool) {
 	return (*member.Member)(m).Assignment()
 }

@@ -51,7 +51,8 @@ func (l *Lossy) Retire() { (*producer.Lossy)(l).Retire() }
 // Idle reports whether no request is in flight.
 func (l *Lossy) Idle() bool { return (*producer.Lossy)(l).Idle() }
 
-// RestrictToPartition restricts the client to the partition with the given index. A negative index lifts the restriction.
+// RestrictToPartition restricts the client to the partition with the given index. A negative index
+// lifts the restriction.
 func (l *Lossy) RestrictToPartition(index int32) { (*producer.Lossy)(l).RestrictToPartition(index) }
 
 // Happen implements kernel.Handler.

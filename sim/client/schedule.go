@@ -11,7 +11,7 @@ import (
 // replayed, exactly when the plan says.
 type Schedule schedule.Schedule
 
-// NewSchedule returns the schedule of a load that begins now.
+// NewSchedule returns the schedule of a workload that begins now. p is the plan of the run.
 func NewSchedule(k *kernel.Kernel, p *plan.Plan) *Schedule { return (*Schedule)(schedule.New(k, p)) }
 
 // Of returns the part of the schedule that belongs to the named client.

@@ -68,8 +68,9 @@ type insertion struct {
 	text  string
 }
 
-// wrap inserts text around a range of the file. Later calls nest inside earlier ones: the nth insertion has
-// the order n for its opening text and -n for its closing text, and rewritten sorts by that.
+// wrap inserts text around a range of the file that f is mutating (see find.go). Later calls nest inside
+// earlier ones: the nth insertion has the order n for its opening text and -n for its closing text, and
+// rewritten sorts by that.
 func (f *finder) wrap(from, to token.Pos, before, after string) {
 	n := len(f.insertions) + 1
 	f.insertions = append(f.insertions, insertion{f.offset(from), n, before}, insertion{f.offset(to), -n, after})
@@ -176,7 +177,8 @@ func disambiguate(all []Mutant) {
 
 var errAssert = errors.New("cannot disable assertions: storage/assert has changed")
 
-// disableAssertions makes failed assertions report to package lever instead of panicking.
+// disableAssertions makes failed assertions report to package lever instead of panicking. It adds to the
+// overlay a copy of package assert in which the one test of the asserted condition is patched.
 func (o *overlay) disableAssertions(root string) error {
 	const old = "	if !ok {\n"
 	name := filepath.Join(root, "storage", "assert", "assert.go")

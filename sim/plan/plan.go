@@ -3,7 +3,8 @@
 // form, so a run can be saved, shrunk and replayed.
 //
 // Each decision has a stable name, such as "the third kill", and its own random
-// stream. Removing one leaves the others unchanged.
+// stream. Removing one leaves the others unchanged. Times count from the start of
+// the load phase, the part of a run in which clients work and faults are injected.
 package plan
 
 import (
@@ -34,14 +35,16 @@ type Fault struct {
 	N uint64
 	// At is the time of injection, from the start of the load phase.
 	At time.Duration
-	// On is the target node, from 1, and For is the duration. For kill and power, For is the
-	// minimum downtime. Either is drawn if it is 0.
+	// On is the target node, from 1, and For is the duration. For the faults kill and power, the
+	// duration is the minimum downtime. On and For are each drawn if they are 0.
 	On  int64
 	For time.Duration
-	// Call selects the file system call of the node at which the fault is injected, counting
-	// from 1 at time At. A power cut counts all calls, an I/O error the calls of its kind,
-	// and a full disk, which then stays full, the writes. A reset counts the packets
-	// delivered anywhere. Call is drawn if it is 0.
+	// Call makes the fault strike at the Call-th operation after At, counting from 1. It is drawn
+	// if it is 0. The operations that count depend on the fault:
+	//   - power cut: all file system calls of the node
+	//   - I/O error: the node's calls of the kind that fails
+	//   - full disk: the node's writes; the disk then stays full
+	//   - connection reset: the packets delivered anywhere
 	Call int64
 }
 

@@ -1,5 +1,7 @@
 // Package shrink minimizes a failing run by removing and simplifying decisions
-// for as long as the same check fails.
+// for as long as the same check fails. A run is described by a plan.Plan: a
+// configuration and the decisions, each of which is a fault or a turn (one
+// operation of a client). Decisions happen during the run's load phase.
 //
 // Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
 // Input", IEEE TSE 2002.
@@ -121,7 +123,7 @@ func (s *shrinker) removeNodes() {
 		}
 		c.Replication, c.MinISR = min(c.Replication, n), min(c.MinISR, n)
 		for f := range swarm.Faults() {
-			c.SetIntervalMillis(f, 0) // the plan lists the occurrences
+			c.SetIntervalMillis(f, 0) // no random faults: p.Faults already lists each one
 		}
 		p.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f plan.Fault) bool { return f.On > n })
 		if s.try(p) {

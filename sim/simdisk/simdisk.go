@@ -19,8 +19,9 @@
 //
 // # Faults
 //
-// Power can fail at any call (CutPowerAt). An interrupted write leaves a prefix in
-// the page cache.
+// Faults are scheduled by counting calls: the file system operations on a Disk or
+// its files. Power can fail at any call (CutPowerAt). An interrupted write leaves
+// a prefix in the page cache.
 //
 // A failed sync (FailSync) writes some sectors and marks the rest clean, as Linux
 // does. Reads are unaffected unless the fault drops the pages, the next sync

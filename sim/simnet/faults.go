@@ -107,9 +107,9 @@ func (n *Net) ResetAll(at Host) {
 // resets that connection. Several resets may be scheduled.
 func (n *Net) ResetAt(packet int64) { n.resetAt = append(n.resetAt, n.delivered+packet) }
 
-// RetryCandidates has one element for each packet that was delivered between the first reset by
-// ResetAt and Heal. The element is true if the packet belongs to another connection with
-// the same hosts and port, where a retry would be sent.
+// RetryCandidates tells which packets may belong to a retry of the request that ResetAt first
+// interrupted. It has one element for each packet that was delivered between that reset and Heal.
+// The element is true if the packet's connection is another one with the same hosts and port.
 func (n *Net) RetryCandidates() []bool { return n.retryCandidates }
 
 // Delivered returns the number of packets that have been delivered.

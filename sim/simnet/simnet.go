@@ -35,13 +35,13 @@ type Host int
 // Port identifies a listener of a host.
 type Port uint8
 
-// The numPorts of a node.
+// The ports of a node.
 const (
 	ClientPort Port = iota
 	PeerPort
 	// SASLPort is a second client listener, which requires a login.
 	SASLPort
-	// ControllerPort is the peer listener as clients reach it.
+	// ControllerPort leads to the same listener as PeerPort, but is dialed by clients instead of nodes.
 	ControllerPort
 
 	numPorts
@@ -123,7 +123,7 @@ type Net struct {
 // host is a machine. It rejects connections to ports without a listener.
 type host struct {
 	listeners [numPorts]Peer // the listeners, by port
-	poweredOn bool           // powered on
+	poweredOn bool           // false after PowerOff; packets to the host then wait
 	rejecting int            // number of active faults that make it reject connections
 	conns     []*conn        // connections with an end here, oldest first; some may have ended
 	pruneAt   int            // length of conns at which ended connections are removed

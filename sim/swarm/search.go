@@ -34,7 +34,7 @@ type Timing struct {
 	HeartbeatMillis  int64 // broker.heartbeat.interval.ms
 	MinSessionMillis int64 // pawl.session.min.timeout.ms
 	ConfirmMillis    int64 // pawl.read.confirm.timeout.ms
-	ElectionMillis   int64 // controller.quorum.election.timeoutTicks.ms
+	ElectionMillis   int64 // controller.quorum.election.timeout.ms
 	// RecoveryWaitMillis is pawl.recovery.wait.ms; -1 is no limit. A run whose faults alter a node's files
 	// ignores any other value.
 	RecoveryWaitMillis int64

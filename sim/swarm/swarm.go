@@ -93,7 +93,7 @@ type Config struct {
 	// MaxBatch is the maximum number of records in a batch. MaxRecord is the maximum size of
 	// a record's value, in bytes.
 	MaxBatch, MaxRecord int64
-	// ReadBytes is the consumers' max.partition.pendingFetch.bytes.
+	// ReadBytes is the consumers' max.partition.fetch.bytes.
 	ReadBytes int64
 	// ThinkMicros is the longest pause between a client's operations.
 	ThinkMicros int64

@@ -14,8 +14,10 @@
 //	their replacement
 //	---
 //
-// It may have several file blocks, several checkers (any one may kill it), and
-// "blind:" lines that disable checkers. Mutants are applied with the
+// The simulator, pawlsim, runs the changed broker with the given faults. A checker
+// is one of the properties that it checks, and kills the mutant if it reports a
+// violation. A mutant may have several file blocks, several checkers (any one may
+// kill it), and "blind:" lines that disable checkers. Mutants are applied with the
 // toolchain's -overlay flag, so production code has no switches for them.
 package zoo
 

@@ -1,6 +1,10 @@
 // Package job defines the interface between the event loop and the disk. The
 // loop builds a Job, the host runs it off the loop, and the Result returns as
 // an event. Both are plain values.
+//
+// The host is the code around the loop that does real or simulated I/O. Each job
+// runs in one of its I/O queues, which are called lanes. Most jobs wrap the method
+// of the same name in package storage, whose documentation defines the terms.
 package job
 
 import (
@@ -78,7 +82,8 @@ type (
 	}
 
 	// RaiseStart advances the log start offset to Start, which is at most the log end offset, and
-	// drops the segments wholly below it. Deleted is the partition snapshot at Start.
+	// drops the segments wholly below it. Deleted is the partition snapshot at Start, that is, the
+	// state that the deleted records leave behind.
 	RaiseStart struct {
 		Log     storage.LogID
 		Start   record.Offset

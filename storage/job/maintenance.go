@@ -93,7 +93,8 @@ func commitEdits(store *storage.Store, jobs []Job) []Result {
 		if !ok || seen[e.logID()] || bytes >= maxGroupBytes {
 			break
 		}
-		// Only a RaiseStart has a journal record of significant size, because of its partition snapshot.
+		// Only a RaiseStart has a journal record of significant size, because of its partition snapshot,
+		// which is the field Deleted.
 		if raise, ok := j.(RaiseStart); ok {
 			bytes += len(raise.Deleted)
 		}

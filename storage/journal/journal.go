@@ -2,7 +2,9 @@
 // the group: records that become durable together.
 //
 // Files are preallocated with zeros and recycled, so that syncing a small group
-// overwrites existing blocks and changes no file system metadata.
+// overwrites existing blocks and changes no file system metadata. An obsolete file
+// that is kept for reuse is a spare. A file starts with a header sector, and each
+// group is padded to whole sectors.
 //
 // An unreadable group is treated as a torn write, unless a later group, the next
 // file or the caller proves that it was synced. Then it is corruption, which is
@@ -142,7 +144,7 @@ func (j *Journal) append(d *Draft, flags uint32) error {
 // at most Draft.Room. It is never negative.
 func (j *Journal) Room() int64 { return j.room.Load() }
 
-// updateRoom recomputes room.
+// updateRoom recomputes the result of Room, after pos or size has changed.
 func (j *Journal) updateRoom() { j.room.Store(max(0, min(j.size, j.cfg.FileBytes)-j.pos)) }
 
 // rollBack removes the partial write of a group that hit a full disk. The caller will report that
@@ -206,9 +208,9 @@ func (j *Journal) Sync() error {
 	return nil
 }
 
-// Rotate syncs the journal and starts the next file. An empty file is left only for a spare one, which may
-// have more preallocated space; otherwise Rotate then does nothing. On ErrNoSpace the journal continues in
-// the current file.
+// Rotate syncs the journal and starts the next file. If the current file has no groups, Rotate does nothing
+// unless there is a spare file, which may have more preallocated space. On ErrNoSpace the journal continues
+// in the current file.
 func (j *Journal) Rotate() error {
 	j.mu.Lock()
 	spares := len(j.spares)
@@ -333,8 +335,8 @@ func (j *Journal) Replace(d *Draft) error {
 	return nil
 }
 
-// Recycle releases the files below before, for reuse or removal. The caller must have durably
-// ensured that recovery will not need them.
+// Recycle releases the files whose numbers are below before, for reuse or removal. The caller must have
+// durably ensured that recovery will not need them.
 func (j *Journal) Recycle(before Seq) error {
 	j.mu.Lock()
 	var drop []Seq

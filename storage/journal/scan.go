@@ -395,7 +395,7 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 			return nil, fmt.Errorf("sync %s: %w", filePath(dir, j.seq), err)
 		}
 	}
-	// The file's directory entry may not be durable either.
+	// If not even the header is known to be synced, the file's directory entry may not be durable either.
 	if end.Suspect == 0 {
 		if err := fsys.SyncDir(dir); err != nil {
 			return nil, fmt.Errorf("sync %s: %w", dir, err)

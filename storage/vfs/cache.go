@@ -79,7 +79,7 @@ func (c *Cache) Close() (err error) {
 	c.closed = true
 	for c.usedSlots > 0 {
 		if e := c.idle.next; e != &c.idle {
-			err = errors.Join(err, c.closeFile(e, false))
+			err = errors.Join(err, c.closeFile(e, noWriteBack))
 		} else {
 			c.changed.Wait()
 		}
@@ -113,7 +113,8 @@ func (c *Cache) Open(name string) (File, error) {
 // name.
 func (c *Cache) newEntry(name string, open func(string) (File, error)) (File, error) {
 	e := &entry{handles: 1}
-	if err := c.openFile(e, name, open, true); err != nil {
+	const mayWait = true // for a free descriptor
+	if err := c.openFile(e, name, open, mayWait); err != nil {
 		return nil, err
 	}
 	c.dropName(name) // there is an entry only if another process removed its file
@@ -216,5 +217,5 @@ func (c *Cache) drop(e *entry) error {
 	if e.file == nil || e.pins > 0 {
 		return nil
 	}
-	return c.closeFile(e, false)
+	return c.closeFile(e, noWriteBack)
 }

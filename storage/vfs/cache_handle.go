@@ -6,12 +6,19 @@ import (
 	"os"
 )
 
-// handle is a File of a Cache.
+// handle is a File of a Cache. It holds no descriptor: that belongs to entry, which all handles of the file
+// share.
 type handle struct {
 	cache  *Cache
 	entry  *entry
 	closed bool // guarded by cache.mu
 }
+
+// Values of use's parameter modifies.
+const (
+	readAccess  = false
+	writeAccess = true
+)
 
 // use runs call with the file's descriptor, which it opens if necessary and pins against eviction.
 // modifies marks the file as having unsynced writes. It returns errRemoved if the file is gone.
@@ -19,7 +26,8 @@ func (h *handle) use(modifies bool, call func(File) error) error {
 	c, e := h.cache, h.entry
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.pin(h, true); err != nil {
+	const mayWait = true // this call holds no other pin
+	if err := c.pin(h, mayWait); err != nil {
 		return err
 	}
 	err := c.withoutLock(func() error { return call(e.file) })
@@ -37,7 +45,7 @@ func (h *handle) Name() string {
 }
 
 func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
-	err = h.use(false, func(f File) (err error) {
+	err = h.use(readAccess, func(f File) (err error) {
 		n, err = f.ReadAt(p, off)
 		return err
 	})
@@ -48,7 +56,7 @@ func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
 }
 
 func (h *handle) WriteAt(p []byte, off int64) (n int, err error) {
-	err = h.use(true, func(f File) (err error) {
+	err = h.use(writeAccess, func(f File) (err error) {
 		n, err = f.WriteAt(p, off)
 		return err
 	})
@@ -56,11 +64,11 @@ func (h *handle) WriteAt(p []byte, off int64) (n int, err error) {
 }
 
 func (h *handle) Truncate(size int64) error {
-	return h.use(true, func(f File) error { return f.Truncate(size) })
+	return h.use(writeAccess, func(f File) error { return f.Truncate(size) })
 }
 
 func (h *handle) Size() (size int64, err error) {
-	err = h.use(false, func(f File) (err error) {
+	err = h.use(readAccess, func(f File) (err error) {
 		size, err = f.Size()
 		return err
 	})
@@ -73,7 +81,7 @@ func (h *handle) Size() (size int64, err error) {
 func (h *handle) Sync() error { return h.cache.SyncFiles([]File{h}) }
 
 func (h *handle) withOSFile(call func(*os.File) error) error {
-	err := h.use(false, func(f File) error { return WithOSFile(f, call) })
+	err := h.use(readAccess, func(f File) error { return WithOSFile(f, call) })
 	if err == errRemoved {
 		return io.EOF
 	}

@@ -79,7 +79,7 @@ func (c *Cache) unpin(e *entry) {
 		return
 	}
 	if e.dropped {
-		_ = c.closeFile(e, false) // no handle can use its contents
+		_ = c.closeFile(e, noWriteBack) // no handle can use its contents
 		return
 	}
 	e.prev, e.next = c.idle.prev, &c.idle
@@ -146,7 +146,8 @@ func OutOfDescriptors(err error) bool {
 
 // borrowSlot runs a call that opens and closes a descriptor of its own.
 func (c *Cache) borrowSlot(call func() error) error {
-	err := c.takeSlot(true, call)
+	const mayWait = true
+	err := c.takeSlot(mayWait, call)
 	if err == nil {
 		c.releaseSlot()
 	}
@@ -168,6 +169,9 @@ func (c *Cache) evict(e *entry) {
 		c.writeBackErr = fmt.Errorf("write back %s: %w", e.name, err)
 	}
 }
+
+// noWriteBack, as closeFile's parameter dirty, closes a descriptor without writing back its data.
+const noWriteBack = false
 
 // closeFile closes the descriptor of an unpinned entry. If dirty is set, it first writes back the data.
 func (c *Cache) closeFile(e *entry, dirty bool) error {

@@ -105,6 +105,7 @@ func (s *osFS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
+	// run counts and times the sync, and fails if an earlier one has.
 	if err := s.run(f.Sync); err != nil {
 		f.Close()
 		return err
@@ -158,7 +159,7 @@ func (o *osFile) withPath(err error) error {
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := o.f.WriteAt(p, off)
 	o.fs.bytesWritten.Add(int64(n))
-	o.wrote(off, n)
+	o.wrote(off, n) // tells the fileSyncer how much is unsynced
 	return n, spaceError(o.withPath(err))
 }
 

@@ -1,6 +1,9 @@
 // Package vfs is the file system interface of storage, implemented by the
 // operating system and by the simulator. It also provides a descriptor cache and
 // a disk budget.
+//
+// To write a file back is to send its dirty pages to the device. Unlike a sync,
+// that does not make them durable.
 package vfs
 
 import (

@@ -40,7 +40,7 @@ type Config struct {
 	// DeleteAllPerMille how many delete up to the high watermark. The others list the log start
 	// offset.
 	DeletePerMille, DeleteAllPerMille int
-	// ReadMaxBytes bounds what one read asks for. Kafka: max.partition.pendingFetch.bytes.
+	// ReadMaxBytes bounds what one read asks for. Kafka: max.partition.fetch.bytes.
 	ReadMaxBytes int32
 	// Acks is the setting of non-idempotent producers. Idempotent ones always use AcksAll.
 	Acks workloads.Acks

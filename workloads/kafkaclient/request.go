@@ -169,8 +169,7 @@ func parseFetch(op workloads.Read, partitionResp *kmsg.FetchResponseTopicPartiti
 	return r, nil
 }
 
-// latestTimestamp and earliest are ListOffsets' timestamps for the end of the log, and for
-// its start.
+// The special timestamps of ListOffsets that select the end and the start of the log.
 const (
 	latestTimestamp   = -1
 	earliestTimestamp = -2

@@ -42,7 +42,7 @@ type Config struct {
 	// Acks is how many replicas must have a record: 0, 1, or -1 for all in sync.
 	Acks int16
 	// FetchBytes is the most that one fetch may return of a partition; default 1
-	// MiB. Kafka: max.partition.pendingFetch.bytes.
+	// MiB. Kafka: max.partition.fetch.bytes.
 	FetchBytes int32
 	// Verify makes Fetch check the CRC and the offsets of every batch. It costs
 	// the client as much as reading does.

@@ -64,6 +64,7 @@ func produceRequest(cfg Config, batch []byte, partition int32) *kmsg.ProduceRequ
 
 func newProducer(conn *brokerConn, cfg Config, batch []byte, roundRobin roundRobin) *producer {
 	frame := formatter.AppendRequest(nil, produceRequest(cfg, batch, 0), 0)
+	// other differs from frame only in the partition, which locates that field.
 	other := formatter.AppendRequest(nil, produceRequest(cfg, batch, -1), 0)
 	return &producer{
 		conn: conn, lastResponseID: conn.correlationID, roundRobin: roundRobin, frame: frame, partitionPos: firstDifference(frame, other),

@@ -117,8 +117,8 @@ func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, co
 	defer cancel(nil)
 	workers := make([]*worker, cfg.Connections)
 	for i := range workers {
-		b := targets[i%len(targets)]
-		conn, err := dial(ctx, cfg, b.addr)
+		leader := targets[i%len(targets)]
+		conn, err := dial(ctx, cfg, leader.addr)
 		if err != nil {
 			return Result{}, fmt.Errorf("connect: %w", err)
 		}
@@ -131,7 +131,7 @@ func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, co
 		if int64(i) < cfg.Count%int64(cfg.Connections) {
 			share++
 		}
-		workers[i] = &worker{conn: conn, driver: newDriver(conn, i, b.partitions), depth: cfg.Depth, remainingRequests: share}
+		workers[i] = &worker{conn: conn, driver: newDriver(conn, i, leader.partitions), depth: cfg.Depth, remainingRequests: share}
 	}
 
 	win := cfg.window()

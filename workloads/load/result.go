@@ -1,9 +1,12 @@
 // Package load generates load on a Kafka-protocol broker and measures throughput
 // and latency.
 //
-// Produce and Fetch send pre-encoded frames, so that the broker is the bottleneck.
-// The other drivers use franz-go and show what an application gets; there the
-// client uses most of the CPU.
+// A driver is a function that runs a load. The raw drivers, Produce and Fetch, send
+// pre-encoded frames, so that the broker is the bottleneck. The other drivers use
+// franz-go and show what an application gets; there the client uses most of the CPU.
+//
+// A run's window is the period in which it is measured. The window ends after a
+// duration or, if Config.Count is set, after that many requests or records.
 //
 // Package nullbroker provides a baseline, and package contest compares pawl with it.
 package load

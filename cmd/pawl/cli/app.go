@@ -1,5 +1,9 @@
 // Package cli implements pawl's client commands and the conventions of all commands:
 // results on stdout, diagnostics on stderr, one-line errors and exit codes.
+//
+// The commands use the franz-go client. A seed is a bootstrap broker. A broker is hung
+// if it does not respond while others do. The null broker is a minimal Kafka-protocol
+// server that the benchmarks use as their baseline.
 package cli
 
 import (

@@ -34,6 +34,8 @@ func (a *App) benchCommand() *cobra.Command {
 	return cmd
 }
 
+// benchFlags are the flags of the three commands. In load.Config, Count is --records, the total to produce or
+// consume, and Records is --batch, the number of records in one batch of the raw driver.
 type benchFlags struct {
 	load.Config
 	acks, driver   string

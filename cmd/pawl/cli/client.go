@@ -52,7 +52,8 @@ func (a *App) ClientFlags(cmd *cobra.Command) {
 // the first that responds. A broker that has not joined a quorum does not respond to that ping. The client
 // identifies itself as a health check, which such a broker does serve.
 func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client) error) error {
-	dial, err := a.dialOptions(false)
+	const abortRequests = false // leave requests in flight to a hung broker pending
+	dial, err := a.dialOptions(abortRequests)
 	if err != nil {
 		return err
 	}

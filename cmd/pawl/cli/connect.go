@@ -95,7 +95,8 @@ type seedFailure struct {
 // bootstrap returns the first bootstrap broker that responds, and a client with it as its only seed. The
 // attempts start in order and overlap, beginning with the broker that responded to the previous call.
 func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
-	dialOpts, err := a.dialOptions(false)
+	const abortRequests = false
+	dialOpts, err := a.dialOptions(abortRequests)
 	if err != nil {
 		return nil, "", err
 	}
@@ -114,8 +115,9 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 		}
 	}
 
-	// If no broker responds, the nodes' health reports may say why. Start to fetch them shortly before the
-	// timeout, but not in its first half, so that the error does not have to wait long for them.
+	// If no broker responds, the nodes' health reports may say why. Fetching them is called the diagnosis,
+	// and takes up to diagnosisTimeout. It starts in the background shortly before --timeout expires, so that
+	// the error does not have to wait long for it, but never in the first half of --timeout.
 	diagnosisDelay := max(a.timeout.Duration-diagnosisTimeout*3/4, a.timeout.Duration/2)
 	diagnosisCtx, stopDiagnosis := context.WithCancel(ctx)
 	waitDiagnosis := a.diagnose(diagnosisCtx, diagnosisDelay)
@@ -170,7 +172,8 @@ func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error
 		return nil, err
 	}
 	seedClient.Close()
-	dialOpts, err := a.dialOptions(true)
+	const abortRequests = true
+	dialOpts, err := a.dialOptions(abortRequests)
 	if err != nil {
 		return nil, err
 	}

@@ -139,7 +139,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		// The last offset before the end may be a transaction marker, which must be delivered for the end to
 		// be noticed.
 		opts = append(opts, kgo.KeepControlRecords())
-		// Do not fetch the partitions that have nothing to read.
+		// Do not fetch the partitions that have nothing to read, which ends omits.
 		maps.DeleteFunc(starts, func(p int32, _ kgo.Offset) bool { return ends[p] == 0 })
 	}
 	if f.group != "" {

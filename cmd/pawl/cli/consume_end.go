@@ -64,7 +64,7 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 	}
 	unfinished := partitionSet{client: p.client, topic: p.topic, partitions: slices.Sorted(maps.Keys(p.endOffsets))}
 	// Retention may have moved the log start offsets past the consumer's positions.
-	starts, err := unfinished.listOffsets(ctx, earliestTimestamp, false)
+	starts, err := unfinished.listOffsets(ctx, earliestTimestamp, readUncommitted)
 	if err != nil {
 		return
 	}

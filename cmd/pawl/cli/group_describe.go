@@ -89,6 +89,7 @@ func (d *describedGroup) write(w io.Writer) {
 		Row(w, "REBALANCED", "FROM GENERATION", "REASON", "MEMBER", "CLIENT", "CLIENT REASON")
 	}
 	for _, r := range d.Rebalances {
+		// Reason is the coordinator's, and Said is the reason that the client gave (KIP-800).
 		Row(w, time.UnixMilli(r.At).UTC().Format(time.RFC3339), r.Generation, r.Reason, r.Member, r.Client, r.Said)
 	}
 }
@@ -258,6 +259,7 @@ func (d *describedGroup) addMember(id string, instance *string, client, host str
 	d.Members = append(d.Members, m)
 }
 
+// addRebalances adds the recent rebalances, which pawl reports in a tagged field of a described group.
 func (d *describedGroup) addRebalances(tags *kmsg.Tags) error {
 	list, err := wire.RebalancesOf(tags)
 	d.Rebalances = append(d.Rebalances, list...)

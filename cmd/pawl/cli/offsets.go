@@ -23,6 +23,10 @@ const (
 // readCommittedLevel is read_committed as the isolation level of a Fetch or ListOffsets request.
 const readCommittedLevel = 1
 
+// readUncommitted is the argument with which listOffsets takes the high watermark as the end of a log, rather
+// than the last stable offset.
+const readUncommitted = false
+
 // partitionSet selects partitions of one topic for offset lookups. Unlike kadm, it queries only their
 // leaders, so lookups work while other partitions are offline.
 type partitionSet struct {
@@ -96,7 +100,7 @@ func (s partitionSet) listOffsetsOnce(ctx context.Context, timestamp int64, read
 // a partition that the user listed, or past the ends of all partitions.
 func (s partitionSet) resolve(ctx context.Context, pos position) (map[int32]int64, error) {
 	if pos.atEnd {
-		return s.listOffsets(ctx, latestTimestamp, false)
+		return s.listOffsets(ctx, latestTimestamp, readUncommitted)
 	}
 	timestamp := int64(earliestTimestamp)
 	if pos.timestampMillis >= 0 {
@@ -104,16 +108,16 @@ func (s partitionSet) resolve(ctx context.Context, pos position) (map[int32]int6
 	}
 	wanted, absolute := pos.absolute()
 	if !absolute && pos.timestampMillis < 0 { // the start
-		return s.listOffsets(ctx, timestamp, false)
+		return s.listOffsets(ctx, timestamp, readUncommitted)
 	}
 	// A partition with no record at or after the timestamp starts at its end. Read the ends first, so that
 	// a record that arrives between the two lookups is not skipped.
-	ends, err := s.listOffsets(ctx, latestTimestamp, false)
+	ends, err := s.listOffsets(ctx, latestTimestamp, readUncommitted)
 	if err != nil {
 		return nil, err
 	}
 	// For an absolute position, these are the log start offsets.
-	offsets, err := s.listOffsets(ctx, timestamp, false)
+	offsets, err := s.listOffsets(ctx, timestamp, readUncommitted)
 	if err != nil {
 		return nil, err
 	}

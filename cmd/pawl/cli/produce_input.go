@@ -12,6 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
+// This file reads the input of `pawl produce`. It rejects a line above the record size limit. That limit
+// depends on the topic and takes a request to look up, but is never below maxBatchBytes (64 MiB), so only
+// longer input causes the lookup.
+
 // jsonExpansion is how much larger than a record its JSON can be: a control character takes six bytes.
 const jsonExpansion = 6
 

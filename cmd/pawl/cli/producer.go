@@ -141,7 +141,8 @@ func (p *producer) loadLimit(ctx context.Context) {
 	}
 }
 
-// mayDescribeConfigs reports false if the broker would deny DescribeConfigs, and log that denial.
+// mayDescribeConfigs reports whether the client may describe a topic's configuration. It asks through
+// Metadata, because a DescribeConfigs request that is denied would leave an entry in the broker's log.
 func mayDescribeConfigs(ctx context.Context, client *kgo.Client, topic string) bool {
 	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, IncludeTopicAuthorizedOperations: true}
 	resp, err := req.RequestWith(ctx, client)

@@ -115,7 +115,8 @@ func quotaSet(a *App) *cobra.Command {
 		Example: `  pawl quota set --user alice producer_byte_rate=1048576 consumer_byte_rate=2e6
   pawl quota set --default-user request_percentage=50`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			entity, err := parseQuotaEntity(cmd, true)
+			const entityRequired = true
+			entity, err := parseQuotaEntity(cmd, entityRequired)
 			if err != nil {
 				return err
 			}
@@ -135,7 +136,8 @@ func quotaSet(a *App) *cobra.Command {
 				quotas = append(quotas, quota{entity, key, value})
 			}
 			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				if err := alterQuotas(ctx, client, quotas, false); err != nil {
+				const remove = false
+				if err := alterQuotas(ctx, client, quotas, remove); err != nil {
 					return err
 				}
 				return printQuotas(a, quotas)
@@ -148,12 +150,14 @@ func quotaList(a *App) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List quotas", Args: Positional(), Example: "  pawl quota list --user alice",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			entity, err := parseQuotaEntity(cmd, false)
+			const entityRequired = false
+			entity, err := parseQuotaEntity(cmd, entityRequired)
 			if err != nil {
 				return err
 			}
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				quotas, err := describeQuotas(ctx, client, entity, false)
+				const strict = false
+				quotas, err := describeQuotas(ctx, client, entity, strict)
 				if err != nil {
 					return err
 				}
@@ -168,12 +172,14 @@ func quotaDelete(a *App) *cobra.Command {
 		Use: "delete [QUOTA...]", Short: "Delete the named quotas of an entity, or all of them",
 		Example: "  pawl quota delete --user alice producer_byte_rate",
 		RunE: func(cmd *cobra.Command, keys []string) error {
-			entity, err := parseQuotaEntity(cmd, true)
+			const entityRequired = true
+			entity, err := parseQuotaEntity(cmd, entityRequired)
 			if err = cmp.Or(err, checkQuotaKeys(keys...)); err != nil {
 				return err
 			}
 			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				quotas, err := describeQuotas(ctx, client, entity, true)
+				const strict = true
+				quotas, err := describeQuotas(ctx, client, entity, strict)
 				if err != nil {
 					return err
 				}
@@ -181,7 +187,8 @@ func quotaDelete(a *App) *cobra.Command {
 				if len(quotas) == 0 {
 					return errors.New("no quota matches: see pawl quota list")
 				}
-				if err := alterQuotas(ctx, client, quotas, true); err != nil {
+				const remove = true
+				if err := alterQuotas(ctx, client, quotas, remove); err != nil {
 					return err
 				}
 				return printQuotas(a, quotas)

@@ -23,7 +23,7 @@ import (
 // NodeReport is what the node at an address says about its cluster.
 type NodeReport struct {
 	Address string
-	Status  *health.Status // nil if the node has no monitor
+	Status  *health.Status // nil if the node runs no health monitor
 	// ClusterID is empty if the node does not serve yet.
 	ClusterID string
 	Err       error
@@ -54,7 +54,7 @@ func healthCheckOption() kgo.Opt { return kgo.SoftwareNameAndVersion(health.Clie
 
 // fillReport sets r.Status and r.ClusterID from the node at r.Address.
 func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
-	// The App's dialer would make a hung node look like one that is down.
+	// Use a plain dialer. The App's fails the dial to a hung node, which would then look like one that is down.
 	opts, tlsConfig, err := a.config.options()
 	if err != nil {
 		return err

@@ -15,7 +15,8 @@ import (
 )
 
 // This file implements `pawl bench table`, which runs the benchmark suite against pawl and the null
-// broker.
+// broker. Package contest has the suite. It calls a benchmark a goal, a broker under test a system, and the
+// directory and addresses of one node a place.
 
 // errTargetMissed is returned if a benchmark misses its target.
 var errTargetMissed = errors.New("not every target was met: see the lines marked missed or unknown")
@@ -112,8 +113,7 @@ func clusterFlag(places []contest.Place) string {
 	return strings.Join(all, ",")
 }
 
-// benchmarkNames lists the benchmarks, which package contest calls goals. It runs none of them, so
-// placeholder systems suffice.
+// benchmarkNames lists the benchmarks. It runs none of them, so placeholder systems suffice.
 func benchmarkNames() (names []string) {
 	placeholders := contest.Systems{
 		Pawl: func(int) contest.System { return contest.System{} },
@@ -158,7 +158,7 @@ func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Con
 		}
 		outcomes = append(outcomes, outcome)
 		for _, v := range outcome.Verdicts {
-			allMet = allMet && v.Met
+			allMet = allMet && v.Met // a verdict says whether one target of the benchmark was met
 		}
 		if !a.json {
 			if err := outcome.Write(a.Out); err != nil {

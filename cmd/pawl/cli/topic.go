@@ -272,8 +272,8 @@ func (d *describedTopic) addOffsets(ctx context.Context, client *kgo.Client) {
 	}
 	var starts map[int32]int64
 	var listing sync.WaitGroup
-	listing.Go(func() { starts, _ = withLeader.listOffsets(ctx, earliestTimestamp, false) })
-	ends, _ := withLeader.listOffsets(ctx, latestTimestamp, false)
+	listing.Go(func() { starts, _ = withLeader.listOffsets(ctx, earliestTimestamp, readUncommitted) })
+	ends, _ := withLeader.listOffsets(ctx, latestTimestamp, readUncommitted)
 	listing.Wait()
 	for i := range d.Partitions {
 		p := &d.Partitions[i]

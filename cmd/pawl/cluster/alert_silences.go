@@ -93,12 +93,13 @@ func unsilenceCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// removeSilences subtracts entries rather than setting the list, which would lose a
-// concurrent addition.
+// removeSilences removes the silences that match selects, and reports whether there were any. It subtracts
+// their entries rather than setting the list, which would lose a concurrent addition.
 func removeSilences(ctx context.Context, admin *kadm.Client, match func(health.Silence) bool) (found bool, err error) {
 	entries, err := getListSetting(ctx, admin, health.SilencesSetting)
+	// Narrow entries down to those to subtract.
 	entries = slices.DeleteFunc(entries, func(entry string) bool {
-		parsed, _ := health.ParseSilences(entry) // an entry that this release cannot parse is kept
+		parsed, _ := health.ParseSilences(entry) // an entry that this release cannot parse stays in the setting
 		return !slices.ContainsFunc(parsed, match)
 	})
 	if err != nil || len(entries) == 0 {

@@ -59,7 +59,9 @@ func printAlerts(w io.Writer, s *health.Status) {
 	} else {
 		cli.Row(w, "ALERT", "RESOURCE", "STATE", "SEVERITY", "AGE", "DETAIL")
 	}
-	var firing []problem // neither silenced nor inhibited; their causes and next steps are printed
+	// firing collects the firing alerts whose causes and next steps are printed: those that neither a
+	// silence nor another alert (InhibitedBy) suppresses.
+	var firing []problem
 	for _, alert := range s.Alerts {
 		detail := alert.Text
 		switch {
@@ -70,7 +72,8 @@ func printAlerts(w io.Writer, s *health.Status) {
 		case alert.State == health.Firing:
 			firing = append(firing, alert.Problem)
 		}
-		// The age counts from the alert's start or, once it is resolved, from its end.
+		// The age counts from the alert's start or, once it is resolved, from its end. s.At is the time of
+		// the status.
 		age := durationFromMillis(s.At - max(alert.StartsAt, alert.EndsAt)).Round(time.Second)
 		cli.Row(w, alert.Kind, alert.Name(), alert.State, alert.Severity, age, detail)
 	}

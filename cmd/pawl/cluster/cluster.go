@@ -1,5 +1,9 @@
 // Package cluster implements `pawl cluster`: health checks, partition reassignment,
 // leader election, quorum membership and upgrades.
+//
+// Each broker runs a health monitor, which reports the cluster's problems and alerts
+// as a health.Status. The feature level is like Kafka's metadata.version: it enables
+// new behavior for the whole cluster, and is raised once every node supports it.
 package cluster
 
 import (

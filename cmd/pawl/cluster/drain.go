@@ -53,6 +53,7 @@ many racks. Before pawl cluster upgrade, it drains one node at a time without th
 	return cmd
 }
 
+// cordonCommand is `pawl cluster cordon`.
 func cordonCommand(a *cli.App) *cobra.Command {
 	return newCordonCommand(a, "cordon", "Stop assigning new replicas to a node", true)
 }
@@ -61,6 +62,7 @@ func uncordonCommand(a *cli.App) *cobra.Command {
 	return newCordonCommand(a, "uncordon", "Let a cordoned or drained node take replicas again", false)
 }
 
+// newCordonCommand returns a command named verb that cordons a node or, if cordoned is false, lifts its cordon.
 func newCordonCommand(a *cli.App, verb, short string, cordoned bool) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NODE", Short: short, Args: cli.Positional("NODE"), Example: "  pawl cluster " + verb + " 3",

@@ -19,7 +19,8 @@ var errUnhealthy = errors.New("the cluster is not healthy")
 
 type problem = health.Problem
 
-// upgradePending is the kind of a notice. Notices do not make a cluster unhealthy.
+// upgradePending is the kind of the notice that the feature level can be raised. A notice is reported like a
+// problem, but does not make a cluster unhealthy.
 const upgradePending = "upgrade-pending"
 
 // healthReport is the output of cluster health.
@@ -63,14 +64,16 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	if err != nil {
 		return nil, err
 	}
-	// Derive the report from Kafka's APIs if the brokers have no monitor, or if the status of a cluster with
-	// several nodes lacks the other nodes' reports. Without a controller those APIs reveal even less, so the
-	// status is used then.
-	if status == nil || status.Partial && len(status.Nodes) > 1 && status.Controller >= 0 {
+	// Derive the report from Kafka's APIs if the brokers have no monitor, or if the feature level is too low
+	// for the status to include the other nodes' reports. Without a controller those APIs reveal even less
+	// than such a partial status, so the status is used then.
+	lacksOtherNodes := status != nil && status.Partial && len(status.Nodes) > 1
+	if status == nil || lacksOtherNodes && status.Controller >= 0 {
 		return deriveHealth(ctx, client, a.Admin(client))
 	}
 	report := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}
-	// s holds only the brokers, so that featureLevels can ask those that are reachable.
+	// s holds only the brokers, for featureLevels. That skips fenced brokers, so unreachable ones are marked
+	// as fenced too.
 	var s clusterState
 	for _, n := range status.Nodes {
 		if !n.ControllerOnly {

@@ -53,9 +53,9 @@ func (r *statusResult) quality() int {
 		return 0
 	case len(r.status.Nodes) == 0: // it has no metadata
 		return 1
-	case r.status.Controller < 0:
+	case r.status.Controller < 0: // it has no contact with a controller
 		return 2
-	case r.status.Controller != r.status.Node:
+	case r.status.Controller != r.status.Node: // Node is the id of the responding node
 		return 3
 	}
 	return 4
@@ -83,12 +83,13 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 	}
 
 	var best *statusResult
-	// hungErr is set once the dialer has found a broker hung: it does not respond while others do. firstErr
-	// is the first error of any other kind.
+	// hungErr is set once the dialer has found a hung broker, one that does not respond while others do.
+	// firstErr is the first error of any other kind.
 	var firstErr, hungErr error
 	// slowTimer fires probe.Timeout after best last improved. If a broker is hung, the loop waits for it even
 	// when no request is pending.
 	var slowTimer <-chan time.Time
+	// Each iteration takes one result, and so decrements pending, or returns.
 	for ; pending > 0 || hungErr != nil && best != nil; pending-- {
 		select {
 		case <-slowTimer:

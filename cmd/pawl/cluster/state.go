@@ -30,7 +30,7 @@ type clusterState struct {
 	topicCount    int
 	reassignments kadm.ListPartitionReassignmentsResponses
 	quorum        *quorum            // nil if the broker does not serve DescribeQuorum
-	fullDisks     []probe.FullDisk   // set by health only
+	fullDisks     []probe.FullDisk   // set only by deriveHealth, for `pawl cluster health`
 	offlineDirs   []probe.OfflineDir // likewise
 }
 
@@ -102,9 +102,9 @@ func fetchState(ctx context.Context, client *kgo.Client) (*clusterState, error) 
 // quorumLeaderless reports whether the quorum is known to have no leader.
 func (s *clusterState) quorumLeaderless() bool { return s.quorum != nil && s.quorum.leader < 0 }
 
-// describeUnreachable describes a voter that has never made contact, or none for longer than voterUnreachableAfter. It returns ""
-// for any other voter, and for the leader. Without a leader, the contact times are those of the node that
-// answered DescribeQuorum.
+// describeUnreachable describes a voter that has never contacted the leader, or has not done so for longer
+// than voterUnreachableAfter. It returns "" for any other voter, and for the leader. Without a leader, the
+// contact times are those of the node that answered DescribeQuorum.
 func (q *quorum) describeUnreachable(m quorumMember, now time.Time) string {
 	subject := "the voter"
 	if m.addr != "" {
@@ -140,6 +140,7 @@ func (s *clusterState) fetchBrokers(ctx context.Context, client *kgo.Client) err
 	s.clusterID, s.controller = resp.ClusterID, resp.ControllerID
 	for _, b := range resp.Brokers {
 		entry := broker{id: b.NodeID, addr: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), fenced: b.IsFenced}
+		// Kafka's response has no field for a cordon, so pawl reports it in a tagged field.
 		_, entry.cordoned = wire.GetTag(&b.UnknownTags, wire.TagCordoned)
 		if b.Rack != nil {
 			entry.rack = *b.Rack

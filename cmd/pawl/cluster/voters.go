@@ -148,6 +148,7 @@ func removeVoterCommand(a *cli.App) *cobra.Command {
 				// voter.
 				m, errNotVoter := findMember(q.voters, node, q.observers, "is not a voter")
 				if errNotVoter != nil {
+					// Look among the observers instead. This fails only if the node is in neither list.
 					var err error
 					if m, err = findMember(q.observers, node, nil, ""); err != nil {
 						return err

@@ -122,14 +122,14 @@ func (b *bitnamiEnv) extract(variables map[string]string) []setting {
 		switch {
 		case isGeneric:
 			generic = append(generic, setting{protocolInKey.Replace(keyOfVariable(rest)), value, environmentSource + name})
-		case name == "KAFKA_INITIAL_CONTROLLERS":
+		case name == "KAFKA_INITIAL_CONTROLLERS": // the voter list, with directory ids that pawl drops
 			targets = []string{votersKey}
 			value = voterDirectory.ReplaceAllString(value, "$1")
 		case targets != nil: // a TLS variable
 			b.securityDefaults = b.securityDefaults || value != ""
 		case !slices.Contains(credentialVariables, name):
 			continue // not one of Bitnami's, so it stays in variables
-		case value != "":
+		case value != "": // a credential variable
 			b.credentials[name] = value
 			b.securityDefaults = true
 		}
@@ -148,8 +148,9 @@ func (b *bitnamiEnv) extract(variables map[string]string) []setting {
 // there and not in the new directory, keepUsedDataDir sets log.dirs back to previous.
 func (l *loader) keepUsedDataDir(previous setting) {
 	dir := l.value("log.dirs")
-	// Keep the new value if the earlier directory has no data, or if a different new one has data too.
-	if !anyFormatted(previous.value) || dir != previous.value && anyFormatted(dir) {
+	previousHasData := anyFormatted(previous.value)
+	// Keep the new value if the previous directory has no data, or if a different new one has data too.
+	if !previousHasData || dir != previous.value && anyFormatted(dir) {
 		return
 	}
 	if dir != previous.value {

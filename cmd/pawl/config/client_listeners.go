@@ -31,19 +31,19 @@ func (l *loader) readListeners(s *Serve) error {
 	// fromImage means that advertised.listeners comes from a variable of Kafka's or Bitnami's container image.
 	fromImage := source == environmentSource+"KAFKA_ADVERTISED_LISTENERS" || source == environmentSource+bitnamiPrefix+"ADVERTISED_LISTENERS"
 
-	// Two common configurations have names that do not pair up, and the switch repairs them.
-	//
-	// A sole listener and a sole advertised address belong together even if their names differ, because
-	// --listen and --advertise name every address PLAINTEXT. Their protocols must match, unless that name came
-	// from --advertise.
+	// solePair means that a sole listener and a sole advertised address belong together even if their names
+	// differ, as they may because --listen and --advertise name every address PLAINTEXT. The two must have
+	// the same protocol, unless the advertised address got the name PLAINTEXT from --advertise.
 	solePair := false
 	if len(bound) == 1 && len(advertised) == 1 {
 		sameProtocol := l.protocol(bound[0].name) == l.protocol(advertised[0].name)
 		namedByFlag := source == "--advertise" && advertised[0].name == "PLAINTEXT"
 		solePair = sameProtocol || namedByFlag
 	}
+	// Repair the two common configurations whose names do not pair up.
 	switch {
-	// If only an image's variable was set, the next case applies instead.
+	// Give a sole pair the same name. If listeners is unset and the advertised address comes from an image's
+	// variable, the next case applies instead.
 	case solePair && (hasListeners || !fromImage):
 		advertised[0].name = bound[0].name
 	// Addresses are advertised, but the operator has not chosen any to bind. Bind each advertised port on all

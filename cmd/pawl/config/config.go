@@ -3,7 +3,12 @@
 // Keys have Kafka's names; those specific to pawl begin with "pawl.".
 //
 // Package metadata defines and validates the keys that the broker core reads. This
-// package adds those that only the surrounding process needs.
+// package adds those that only the host needs, which is the process around the core.
+//
+// A loader collects the settings of all sources in its map of values, and then builds
+// a Serve from them. pawl also accepts the environment variables of two container
+// images, Apache Kafka's and Bitnami's. The peer listener is the one port on which
+// pawl's nodes talk to each other.
 package config
 
 import (
@@ -221,7 +226,8 @@ func (l *loader) apply(settings []setting) error {
 		if s.key == "node.id" && s.value == "-1" { // Kafka's value for an id that is not set
 			continue
 		}
-		// def is nil for a key that is known only to package security or by its prefix.
+		// def is nil for a key that is known only to package security or by its prefix. An Inert key is
+		// accepted but has no effect.
 		def, known := lookupKey(s.key)
 		switch {
 		case !known:

@@ -18,7 +18,7 @@ import (
 // --config. The container image sets it to the directory that Kafka's image reads.
 const configDirVariable = "PAWL_CONFIG_DIR"
 
-// otherVariables are not settings, although they have the prefix.
+// otherVariables are not settings, although they have the prefix PAWL_.
 var otherVariables = []string{"PAWL_BROKERS", "PAWL_COMMAND_CONFIG", "PAWL_DIR", configDirVariable}
 
 // secretsDir is where Kafka's image looks for the files that secretVariables name.
@@ -68,7 +68,7 @@ func (l *loader) applyMountedFile(dir string) error {
 }
 
 // applyEnvironment reads PAWL_FOO_BAR and KAFKA_FOO_BAR as foo.bar, as Kafka's image does.
-// They override the variables of Bitnami's image.
+// Those variables override the ones of Bitnami's image, which are applied first.
 func (l *loader) applyEnvironment(variables map[string]string) error {
 	if err := l.applyBitnamiVariables(variables); err != nil {
 		return err

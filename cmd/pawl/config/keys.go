@@ -10,8 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
-// hostKeys are the keys that the host process reads rather than the node: pawl's own, and
-// some of Kafka's. An entry here overrides one with the same name in the node's table.
+// hostKeys are the keys that the host reads rather than the broker core: pawl's own, and some of
+// Kafka's. An entry here overrides one with the same name in the core's table, metadata.BrokerConfigs.
 var hostKeys = []*metadata.ConfigDef{
 	{Name: "cluster.id", Type: metadata.StringConfig, Check: checkClusterID,
 		Doc: "Cluster id, 22 characters of URL-safe base64. Defaults to the id in the data directory, then to the variable CLUSTER_ID. Otherwise a new cluster derives it from controller.quorum.voters; a single node generates it."},

@@ -83,7 +83,8 @@ func (l *loader) controllerAddress(key string) string {
 func (l *loader) checkControllerListeners() error {
 	const key = "controller.listener.names"
 	names := splitList(strings.ToUpper(l.value(key)))
-	// bound are the controller listener names that appear in listeners. The first supplies the address.
+	// bound lists the controller listener names that appear in listeners. The peer port takes its address
+	// from bound[0], but its security settings from names[0].
 	bound := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return !slices.ContainsFunc(parseEndpoints(l.value("listeners")), func(e endpoint) bool { return strings.EqualFold(e.name, name) })
 	})

@@ -19,7 +19,7 @@ const (
 // fault is one entry of a schedule.
 type fault struct {
 	kind     faultKind
-	node     int           // index in cluster.nodesCommand
+	node     int           // index in cluster.nodes
 	delay    time.Duration // since all nodes became ready
 	duration time.Duration
 }

@@ -16,8 +16,9 @@ import (
 
 // dirFlags are the flags that name the data directories of a node.
 type dirFlags struct {
-	list, file string
-	flags      *pflag.FlagSet
+	list  string // --data-dir
+	file  string // --config
+	flags *pflag.FlagSet
 }
 
 func (f *dirFlags) register(cmd *cobra.Command) {
@@ -33,6 +34,7 @@ func (f *dirFlags) paths() ([]string, error) {
 	if f.flags.Changed("data-dir") {
 		return nil, cli.Usage("want either --data-dir or --config")
 	}
+	// Load the configuration as `pawl serve --config FILE` would.
 	var serve config.Flags
 	set := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 	serve.Register(set)

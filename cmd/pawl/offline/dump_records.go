@@ -26,7 +26,8 @@ import (
 )
 
 // This file implements `pawl dump --records`. It reads logs through a salvage plan (storage.Salvage),
-// which locates the intact batches of a possibly corrupt directory without changing it.
+// which locates the intact batches of a possibly corrupt directory without changing it. Logs are stored
+// under topic ids, so their names come from the catalog, the cluster metadata in the node's metadata log.
 
 // maxPayloadBytes bounds the decompressed records of one batch.
 const maxPayloadBytes = 1<<31 - 1
@@ -117,8 +118,8 @@ type foundLog struct {
 	assigned bool // the metadata names this directory
 }
 
-// findLogs returns the selected logs. An interrupted move leaves a log in two directories; the copy that
-// the metadata assigns is used, or else the one that ends later.
+// findLogs returns the selected logs. An interrupted move between data directories leaves a log in both. The
+// copy in the directory that the metadata assigns is then used, or else the copy that ends later.
 func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
 	positions := map[storage.LogID]int{} // index in logs
 	for i, d := range dirs {

@@ -1,5 +1,9 @@
 // Package offline implements `pawl check`, `pawl dump` and `pawl recover`, which work
 // on a data directory without a broker.
+//
+// A data directory holds the segments of all partitions in logs/, a write-ahead journal
+// that the partitions share, a checkpoint of the logs' state, and the node's identity
+// (meta.properties). One of a node's directories also holds the metadata log, in quorum/.
 package offline
 
 import (
@@ -64,7 +68,7 @@ For a node with several directories, separate them by commas; topic names come f
 			if err != nil {
 				return err
 			}
-			// This file has the checksummed framing of a checkpoint, around plain text.
+			// The identity file has the checksummed framing of a checkpoint, around plain text.
 			if name == identityFileName {
 				text, err := checkpoint.Read(vfs.OS(root), name)
 				if err == nil {

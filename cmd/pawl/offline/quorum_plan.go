@@ -18,7 +18,8 @@ import (
 )
 
 // This file has the two plans of `pawl recover quorum`. A survivor is a node that still has its metadata
-// log after a majority of the voters has lost theirs.
+// log after a majority of the voters has lost theirs. quorumPlan makes one survivor the only voter of a new
+// quorum, and rejoinPlan lets another survivor join that quorum.
 
 // metadataLog describes a node's metadata log, so that an operator can compare survivors.
 type metadataLog struct {
@@ -58,7 +59,7 @@ type quorumPlan struct {
 	metadataLog
 	// Complete counts the partitions of which the node has all committed records.
 	Complete int `json:"completePartitions"`
-	// Offline are all others.
+	// Offline lists the other partitions, which stay offline after the recovery.
 	Offline []offlinePartition `json:"offlinePartitions"`
 }
 

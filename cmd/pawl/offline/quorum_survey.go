@@ -15,7 +15,7 @@ import (
 )
 
 // This file is the safety check of `pawl recover quorum`: it asks the running nodes whether the quorum is
-// really lost.
+// really lost. Every quorum has an id. A recovery forms a new quorum, whose id supersedes the old one.
 
 // runningNodes is what the other nodes say about the quorum of a stopped node.
 type runningNodes struct {

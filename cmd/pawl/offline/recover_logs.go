@@ -79,7 +79,7 @@ type partitionLoss struct {
 	// EndUnknown says that records from End on may be lost too.
 	EndUnknown   bool `json:"end_unknown"`
 	StartUnknown bool `json:"start_unknown"` // deleted records may be back
-	// Transactions are those whose markers may be lost.
+	// Transactions lists the transactions whose commit or abort markers may be lost.
 	Transactions []transactionRange `json:"transactions_in_doubt,omitempty"`
 	Replicated   bool               `json:"replicated"` // other nodes have, or may have, replicas
 	// Rebuilt is false for a replica that stays offline until it is copied from the leader.
@@ -123,12 +123,11 @@ func planLogs(d directory, cat catalog, isMetadataDir, lastCopy bool) (*logsPlan
 		}
 	}
 
-	// If whole logs may have vanished, list the partitions that could be affected. Otherwise, if the salvage
-	// has found no loss, there may still be corruption that cost no records, which takes a full check to
-	// find.
 	if salvage.LogsMayBeMissing {
+		// Whole logs may have vanished, so list the partitions that could be affected.
 		p.listPartitionsWithoutFiles(cat, identity, isMetadataDir)
 	} else if p.Cause == "" && len(p.Partitions) == 0 {
+		// The salvage has found no loss. Only a full check can find corruption that cost no records.
 		return p, p.findOtherCorruption(fsys)
 	}
 	// If the only corruption is in logs that are left to replication, applying the plan would achieve nothing.

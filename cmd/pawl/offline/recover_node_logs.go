@@ -21,12 +21,14 @@ type directoryPlan struct {
 
 // planNodeLogs plans the recovery of each directory. It fails if none needs one. dirs[0] must be the
 // directory with the metadata log, if any. The result for a single directory is its logsPlan.
+// lastCopy is the flag --last-copy, which also rebuilds the logs of partitions that have other replicas.
 func planNodeLogs(dirs []directory, lastCopy bool) (recoveryPlan, error) {
 	cat := readCatalog(dirs[0].files)
 	var node nodeLogsPlan
 	var unchanged []error
 	for i, d := range dirs {
-		plan, err := planLogs(d, cat, i == 0, lastCopy)
+		isMetadataDir := i == 0
+		plan, err := planLogs(d, cat, isMetadataDir, lastCopy)
 		switch {
 		case err == nil && len(dirs) == 1:
 			return plan, nil

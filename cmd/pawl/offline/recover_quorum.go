@@ -64,7 +64,8 @@ with TLS or SASL needs --command-config for that.`,
 		if rejoin {
 			return newRejoinPlan(dir, node, running)
 		}
-		if err := running.checkQuorumLost(clusterID != ""); err != nil {
+		clusterConfirmed := clusterID != ""
+		if err := running.checkQuorumLost(clusterConfirmed); err != nil {
 			return nil, err
 		}
 		return newQuorumPlan(dir, node, running), nil
@@ -79,7 +80,8 @@ with TLS or SASL needs --command-config for that.`,
 }
 
 // readSurvivor reads the identity and the metadata log of a stopped node, and checks that they name the same
-// node. It adds advice to the errors for a missing or corrupt log.
+// node. It adds advice to the errors for a missing or corrupt log. A survivor is a node that still has its
+// metadata log after the quorum was lost.
 func readSurvivor(fsys vfs.FS) (host.Identity, *survivor.Directory, error) {
 	identity, err := host.ReadIdentity(fsys)
 	if err != nil {

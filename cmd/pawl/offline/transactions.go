@@ -53,7 +53,8 @@ func readTxnOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*txnOutcome
 	}
 	err := plan.Batches(l, func(_ string, b record.Batch) error {
 		if b.BaseOffset() > next {
-			markUndecided(true)
+			const lost = true
+			markUndecided(lost)
 		}
 		next = b.NextOffset()
 		txn, isOpen := open[b.ProducerID()]

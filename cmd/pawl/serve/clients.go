@@ -2,12 +2,12 @@ package serve
 
 import "log/slog"
 
-// minBrokerDescriptors is what package standalone needs besides client connections:
-// its smallest descriptor cache, and its allowance for listeners and peers.
+// minBrokerDescriptors is the number of file descriptors that the broker needs besides client
+// connections: those of its smallest cache of open log files, and some for listeners and peers.
 const minBrokerDescriptors = 56
 
-// limitClients caps max.connections at half of the open file limit, and lower if
-// the broker would be left with too few. The descriptor cache takes what remains.
+// limitClients returns max.connections, capped at half of the open file limit, or lower if that would
+// leave the broker fewer than minBrokerDescriptors. The cache of open log files gets the rest.
 func limitClients(configured int, fileLimit uint64, log *slog.Logger) int {
 	spare := fileLimit - min(fileLimit, minBrokerDescriptors)
 	allowed := max(min(fileLimit/2, spare), 1)

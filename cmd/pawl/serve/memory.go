@@ -139,7 +139,7 @@ func readRuntimeMetric(metric string) uint64 {
 }
 
 // didWork reports whether the broker did more between two statuses than it does while idle.
-// An idle broker still writes its history, scrubs, and serves empty fetches.
+// An idle broker still saves monitoring data, verifies its files in the background, and serves empty fetches.
 func didWork(before, after standalone.Status) bool {
 	bytes := func(s standalone.Status) int64 {
 		return s.Stats.BytesIn + s.Stats.BytesOut + s.Stats.ReplicatedBytes + s.Stats.ReplicatedBytesOut + s.Stats.CleanerReadBytes

@@ -22,16 +22,17 @@ import (
 // options is what `pawl serve` was asked to do.
 type options struct {
 	broker   standalone.Config
-	httpAddr string // address of the HTTP server, or empty for none
-	admin    admin.Config
+	httpAddr string       // address of the HTTP server, or empty for none
+	admin    admin.Config // the HTTP server's other settings
 
-	httpFallback bool // see config.Serve.HTTPFallback
+	httpFallback bool // take a free port if httpAddr is in use
 
 	cgroupLimitBytes int64 // the cgroup memory limit, or 0 for none
 }
 
-// run serves until ctx ends, and then shuts down gracefully. It starts the broker again if that stops with
-// broker.ErrRestart. It prints "ready" to out once the broker serves clients.
+// run serves until ctx ends, and then shuts down gracefully. It prints "ready" to out once the broker
+// serves clients. A broker that must restart to join a recovered metadata quorum stops with
+// broker.ErrRestart, and run then starts it again.
 func run(ctx context.Context, opts options, out io.Writer, log *slog.Logger) error {
 	for {
 		if err := runBroker(ctx, opts, out, log); !errors.Is(err, broker.ErrRestart) {

@@ -3,8 +3,12 @@
 // operating system, map order, addresses, floating point, and state that
 // outlives a run.
 //
-// Each finding names the rule and the fix. A line that is safe for a reason
-// the analyzer cannot see says so, at its end or on the line before:
+// The rules apply to the simulator and to the broker's core. The core is a state
+// machine: a host (the real process or the simulator) calls its Step method with
+// events, and gives it an Env for the clock, disk, network, randomness and log.
+//
+// Each finding names the rule and the fix. A line that is safe for a reason the
+// analyzer cannot see needs a waiver, a comment at its end or on the line before:
 //
 //	//pawl:unordered <reason>      map order that is not observable
 //	//pawl:total-order <reason>    a comparison under which no two elements are equal

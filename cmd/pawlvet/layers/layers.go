@@ -1,5 +1,8 @@
 // Package layers enforces the module's import rules. A package may import only the
 // packages that its entry in table.go lists.
+//
+// The core (the storage and broker trees) may also use only a few third-party packages.
+// The hosts, which are the packages that run the core with real I/O, are exempt from that.
 package layers
 
 import (

@@ -14,6 +14,7 @@ const (
 	// ClusterMinute is the simulated time that a minute of a scenario takes in RunCluster.
 	ClusterMinute = time.Second
 
+	// reserveBytes is each node's pawl.disk.reserve.bytes, which is added to the scenario's disk sizes.
 	reserveBytes = 64 << 10
 	// overheadBytes is about what the journal, the metadata and the offsets take.
 	overheadBytes = 192 << 10
@@ -33,6 +34,7 @@ func RunCluster(s *Scenario) (*Trace, error) {
 	r := &clusterRun{Cluster: newCluster(s.seed), scenario: s}
 	r.clients = newClients(r.Cluster, s)
 	r.Boot()
+	// HealLimit is the simulator's timeout for anything to complete without faults.
 	if !r.RunUntil(cluster.HealLimit, r.AllServing) || !r.clients.createTopic() {
 		return nil, errors.New("the cluster did not start")
 	}
@@ -43,7 +45,7 @@ func RunCluster(s *Scenario) (*Trace, error) {
 		m := &s.minutes[trace.minutes]
 		r.apply(m)
 		r.clients.runMinute(m)
-		if v := r.Check.First(); v != nil {
+		if v := r.Check.First(); v != nil { // a checker of the simulator has found a violation
 			return nil, fmt.Errorf("minute %d: %s: %s", trace.minutes, v.Check, v.Text)
 		}
 		for n := range observations {
@@ -55,6 +57,8 @@ func RunCluster(s *Scenario) (*Trace, error) {
 	}
 }
 
+// newCluster returns three brokers that are not yet booted. They have the simulator's simplest
+// configuration, swarm.Plain, with sizes and intervals scaled down to suit ClusterMinute.
 func newCluster(seed uint64) *cluster.Cluster {
 	cfg := swarm.Plain()
 	cfg.Nodes, cfg.Voters, cfg.Replication = numNodes, numNodes, numNodes
@@ -64,10 +68,10 @@ func newCluster(seed uint64) *cluster.Cluster {
 	cfg.Timing.HeartbeatMillis = 250
 	cfg.JournalFileBytes = 16 << 10
 	cfg.CheckpointBytes = 32 << 10
-	cfg.FreeMillis = ClusterMinute.Milliseconds()
+	cfg.FreeMillis = ClusterMinute.Milliseconds() // log.segment.delete.delay.ms
 	cfg.Cleanup.ReserveBytes = reserveBytes
 	c := cluster.New(seed, cfg)
-	c.CleanupTopics[topicName] = true
+	c.CleanupTopics[topicName] = true // makes the checker accept that retention deletes records
 	c.Settings = append(c.Settings,
 		cluster.Setting("pawl.predict.window.ms", ClusterMinute.Milliseconds()),
 		cluster.Setting("pawl.monitor.interval.ms", ClusterMinute.Milliseconds()/2),

@@ -7,6 +7,10 @@
 //   - A backend, RunModel or RunCluster, plays the Scenario and records each node's scores in a Trace.
 //   - A Tally applies a threshold to the Trace, and counts predicted failures and false alarms.
 //
+// The six kinds of failure (predict.Kind) are a full disk, retention that deletes unread records, a slow
+// disk, a slow link, rising I/O errors and rising restarts. A predict.Threshold has a Level and a Hold:
+// roughly, a warning fires when the score has been beyond Level for Hold minutes.
+//
 // There are three ways to warn (Method): the predictors with their default thresholds (Shipped), the
 // predictors with tuned thresholds (Tuned), and thresholds on raw metrics (Fixed). A Tuner chooses the
 // thresholds of the last two on one set of seeds, the tuning seeds. A Report compares all three on another

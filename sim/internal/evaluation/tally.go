@@ -31,12 +31,16 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 		if failed && f.affected[n] {
 			correctFrom = f.onset
 		}
+		// trigger turns scores into warnings, as it does in a node. Its zero value is idle.
 		var trigger predict.Trigger
 		wasFiring := false
 		for now, score := range series {
 			// A score on the safe side of the level leaves an idle trigger as it is. Skipping this common
 			// case saves most of the cost of tuning.
-			onSafeSide := score != threshold.Level && (score > threshold.Level) == threshold.Below
+			onSafeSide := score < threshold.Level
+			if threshold.Below { // low scores are the dangerous ones
+				onSafeSide = score > threshold.Level
+			}
 			if onSafeSide && trigger == (predict.Trigger{}) {
 				continue
 			}

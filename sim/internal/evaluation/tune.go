@@ -18,8 +18,9 @@ func (m Method) String() string { return [Methods]string{"shipped", "tuned", "fi
 
 const gridLevels = 12
 
-// The grid of candidate thresholds. Tuned and Fixed choose among the same number of levels and the same
-// holds (see candidate), so that neither has an advantage.
+// The grid of candidate thresholds. A candidate combines a level with a hold, the minutes for which the level
+// must be passed. Tuned and Fixed choose among the same number of levels and the same holds, so that neither
+// has an advantage.
 var (
 	holdMinutes = [...]int64{1, 5, 10, 20, 30, 35, 40, 45, 60}
 
@@ -45,7 +46,6 @@ var (
 )
 
 // candidate returns the i-th threshold of the grid, which has every combination of a level and a hold.
-// The hold is the number of minutes for which the level must be passed before a warning fires.
 func candidate(method Method, kind predict.Kind, i int) predict.Threshold {
 	return predict.Threshold{
 		Level: levels[method][kind][i/len(holdMinutes)], Hold: holdMinutes[i%len(holdMinutes)],
@@ -95,7 +95,7 @@ type Report struct {
 	Thresholds  [Methods]predict.Thresholds
 	Tallies     [Methods][predict.Kinds]Tally
 	NodeMinutes int64
-	// BenignSlowDisks counts the disk-slow alerts about slowdowns that passed.
+	// BenignSlowDisks counts the disk-slow alerts about temporary, harmless slowdowns.
 	BenignSlowDisks int64
 }
 

@@ -108,7 +108,7 @@ func (c *client) refreshMetadata() error {
 				c.byName[name] = state
 				c.partitions = append(c.partitions, state)
 			}
-			state.leader = int(p.Leader) - 1
+			state.leader = int(p.Leader) - 1 // node ids start at 1
 		}
 	}
 	return nil
@@ -204,7 +204,8 @@ func (c *client) produceRequest(parts []*partitionState) kmsg.Request {
 	return req
 }
 
-// consume reads every partition from its start, and requires all acknowledged records.
+// consume reads every partition from its start, and requires all acknowledged records. It passes each batch
+// to the checker (Served), or reports that the fetched bytes are invalid (Spoiled).
 func (c *client) consume() error {
 	return c.sendToLeaders(c.partitions, requestPartitions, fetchRequest, func(resp kmsg.Response) {
 		for _, t := range resp.(*kmsg.FetchResponse).Topics {

@@ -1,6 +1,10 @@
 // Package scale runs a fixed scenario on a simulated cluster of any size, with the
 // checkers on, and measures each phase. Comparing two sizes shows the costs that grow
 // faster than the work.
+//
+// The scenario drives a cluster.Cluster. Its Check field is the checker, which sees the state of every node
+// and is told what the client has observed; Check.Newest is the newest metadata image of any node.
+// cluster.HealLimit is the simulator's timeout for anything to complete without faults.
 package scale
 
 import (
@@ -121,6 +125,6 @@ func runConfig(size Size) swarm.Config {
 	run.JournalFileBytes = storage.DefaultConfig().JournalFileBytes
 	run.NetMicros = 500
 	run.DiskMicros = 2000
-	run.FreeMillis = 1000
+	run.FreeMillis = 1000 // log.segment.delete.delay.ms
 	return run
 }

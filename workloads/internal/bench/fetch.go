@@ -35,7 +35,8 @@ func newFiller(batchRecords int, divisor int64) func(context.Context, *topic) er
 	}
 }
 
-// readAll fetches the topic once, with a connection for each partition.
+// readAll fetches the topic once, with a connection for each partition. If verifyBatches is set, it checks
+// the CRC and the offsets of every batch.
 func (t *topic) readAll(ctx context.Context, verifyBatches bool) (load.Result, error) {
 	cfg := t.loadConfig()
 	cfg.Once = true
@@ -50,6 +51,7 @@ func (t *topic) readAll(ctx context.Context, verifyBatches bool) (load.Result, e
 // cachedFetch measures fetches from the page cache. It does not check CRCs, which would make the
 // client the bottleneck.
 func cachedFetch(ctx context.Context, t *topic) (results.Sample, error) {
+	// An unmeasured first pass brings the topic into the page cache.
 	if _, err := t.readAll(ctx, false); err != nil {
 		return nil, err
 	}

@@ -4,8 +4,12 @@
 // that shows the machine's limit) and another build of pawl, and prints Markdown tables.
 //
 // A row is one workload. A contender is a system with one durability setting, synced or unsynced. A
-// cell is one round of one contender in one row, and a driver is the function that measures it. A
-// burst is a measurement that lasts --duration. docs/performance.md describes the method.
+// mode selects the contenders to compare: all synced, all unsynced, or each system with its default. A
+// cell is one round of one contender in one row, and a driver is the function that measures it.
+//
+// A burst is a measurement that lasts --duration. A sustained row runs longer, while retention deletes
+// segments. A raw load sends pre-encoded requests instead of using a client library, so that the broker
+// is the bottleneck. docs/performance.md describes the method.
 //
 //	bench --pawl bin/pawl --kafka 'bin/kafka/*' --out results.jsonl
 //	bench list

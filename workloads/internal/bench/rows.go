@@ -74,7 +74,7 @@ func inTransactions(r *row) { r.Throughput = results.TransactionsPerSecond }
 
 func partitions(n int) option { return func(r *row) { r.partitions = n } }
 
-// prefilled prefills the topic with --data-mib / divisor, in batches of batchRecords records.
+// prefilled writes --data-mib / divisor to the topic before the first round, in batches of batchRecords.
 func prefilled(batchRecords int, divisor int64) option {
 	return func(r *row) { r.fill = newFiller(batchRecords, divisor) }
 }
@@ -117,10 +117,11 @@ func partitionsRow(n int) row {
 // of nodes are adjacent, because they share clusters. Those with many partitions come
 // last, so that the memory and the freed inodes that they leave affect no other.
 func allRows() []row {
+	const keyed, unkeyed = true, false // whether franzProduce gives the records keys
 	var (
-		bulk      = newRow("bulk", "franz-go, 1 KiB records, 8 partitions", franzProduce(1_000_000, false), allModes, writeBound)
-		keyed16k  = newRow("keyed-16k", "franz-go, 1 KiB records keyed over 256 partitions, 16 KiB batches", franzProduce(16<<10, true), allModes, writeBound, partitions(256))
-		keyed1m   = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB", franzProduce(1_000_000, true), allModes, writeBound, partitions(256))
+		bulk      = newRow("bulk", "franz-go, 1 KiB records, 8 partitions", franzProduce(1_000_000, unkeyed), allModes, writeBound)
+		keyed16k  = newRow("keyed-16k", "franz-go, 1 KiB records keyed over 256 partitions, 16 KiB batches", franzProduce(16<<10, keyed), allModes, writeBound, partitions(256))
+		keyed1m   = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB", franzProduce(1_000_000, keyed), allModes, writeBound, partitions(256))
 		single    = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, inRecords, partitions(1))
 		latency   = newRow("latency", "franz-go producer and consumer, 1 KiB records at a fixed rate", endToEndLatency, allModes, noThroughput)
 		sustained = newRow("sustained", "raw-1m with retention deleting segments", sustainedProduce(bulkLoad), slow, writeBound)

@@ -117,7 +117,8 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 				continue
 			}
 			start := time.Now()
-			sample, err := s.runCell(ctx, r, c, round+1, round+1 == rounds)
+			isLastRound := round+1 == rounds
+			sample, err := s.runCell(ctx, r, c, round+1, isLastRound)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}

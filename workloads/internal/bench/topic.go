@@ -31,7 +31,7 @@ type topic struct {
 
 	client *kgo.Client
 	admin  *kadm.Client
-	// ackedRecords is how many have been acknowledged.
+	// ackedRecords is the number of records that the brokers have acknowledged for the topic.
 	ackedRecords int64
 }
 
@@ -63,8 +63,8 @@ func (d *deployment) createTopic(ctx context.Context, r row) (t *topic, err erro
 	if err := t.client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return nil, fmt.Errorf("write the first records: %w", err)
 	}
-	// TLS is set only now, so that the setup above uses the plaintext listener.
 	t.ackedRecords = int64(t.partitions)
+	// TLS is set only now, so that the setup above uses the plaintext listener.
 	t.tls = r.tls
 	return t, nil
 }
@@ -100,7 +100,7 @@ func (t *topic) setDurability(ctx context.Context, synced bool) error {
 // applyDurability makes the named topic sync every write if t does, and otherwise leave writes in the
 // page cache. The null broker's durability is fixed when it starts.
 func (t *topic) applyDurability(ctx context.Context, name string) error {
-	key, value := "pawl.flush", "os"
+	var key, value string
 	system := t.deployment.system
 	switch {
 	case system == results.Null:
@@ -108,10 +108,11 @@ func (t *topic) applyDurability(ctx context.Context, name string) error {
 	case system == results.Kafka && t.synced:
 		key, value = "flush.messages", "1"
 	case system == results.Kafka:
-		key = "flush.messages"
-		value = fmt.Sprint(math.MaxInt64)
+		key, value = "flush.messages", fmt.Sprint(math.MaxInt64)
 	case t.synced:
-		value = "fsync"
+		key, value = "pawl.flush", "fsync"
+	default:
+		key, value = "pawl.flush", "os"
 	}
 	return t.setConfig(ctx, name, key, value)
 }

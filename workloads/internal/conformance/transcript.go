@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// This file compares transcripts. A transcript is a list of entries: one broker's responses to the cases,
+// each sent in every version and by several callers, such as users with different permissions.
+
 // Call identifies one request of a run: the name of its case, the caller that sent it, and its API version.
 type Call struct {
 	Case    string

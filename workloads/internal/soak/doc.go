@@ -2,10 +2,11 @@
 // pawl processes with a small disk budget and `ulimit -n 256`. Half of the
 // partitions are compacted, a quarter expire by size and a quarter by time.
 //
-// Each round writes one budget to every node with franz-go while groups of both
-// protocols consume. It also creates, fills and deletes a topic and restarts
-// node 2 or 3 with kill -9. It then reads every partition to check that nothing
-// within retention was lost. Node 1 runs throughout, so that leaks accumulate.
+// In each round, franz-go writes as many bytes to every node as its disk budget
+// holds, while a classic group and a KIP-848 group consume. A round also creates,
+// fills and deletes a topic and restarts node 2 or 3 with kill -9. It then reads
+// every partition to check that nothing within retention was lost. Node 1 runs
+// throughout, so that leaks accumulate.
 //
 // Disk use, descriptors, memory and the CPU time of a restart must stay flat from
 // the early rounds to the late ones. The measurements need Linux's /proc.

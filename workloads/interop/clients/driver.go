@@ -66,6 +66,7 @@ func (d *driver) execute(verb, arg string) (result string, err error) {
 	return "", err
 }
 
+// sendOffset adds an offset commit for partition 0 to the transaction. The group is named after the topic.
 func (d *driver) sendOffset(text string) error {
 	offset, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {

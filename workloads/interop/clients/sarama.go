@@ -25,6 +25,7 @@ func saramaConfig(v sarama.KafkaVersion, codec string) *sarama.Config {
 	return cfg
 }
 
+// saramaMessage returns the i-th test record, with a header if headers is set.
 func saramaMessage(topic string, i int, headers bool) *sarama.ProducerMessage {
 	m := &sarama.ProducerMessage{Topic: topic, Key: sarama.ByteEncoder(key(i)), Value: sarama.ByteEncoder(value(i))}
 	if headers {
@@ -161,7 +162,9 @@ func saramaConsume(addr, topic string, n int, cfg *sarama.Config) error {
 	return nil
 }
 
+// saramaAdmin creates, describes and deletes a topic, and describes the cluster.
 func saramaAdmin(addr, topic string, cfg *sarama.Config) error {
+	const validateOnly = false
 	client, err := sarama.NewClient([]string{addr}, cfg)
 	if err != nil {
 		return err
@@ -172,10 +175,10 @@ func saramaAdmin(addr, topic string, cfg *sarama.Config) error {
 	}
 	defer admin.Close()
 	size := "2000000"
-	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: 1, ConfigEntries: map[string]*string{"max.message.bytes": &size}}, false); err != nil {
+	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: 1, ConfigEntries: map[string]*string{"max.message.bytes": &size}}, validateOnly); err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
-	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false); !errors.Is(err, sarama.ErrTopicAlreadyExists) {
+	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, validateOnly); !errors.Is(err, sarama.ErrTopicAlreadyExists) {
 		return fmt.Errorf("create again: %w", err)
 	}
 	if described, err := admin.DescribeTopics([]string{topic}); err != nil || len(described) != 1 || len(described[0].Partitions) != 2 {

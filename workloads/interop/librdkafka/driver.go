@@ -83,6 +83,7 @@ func (d *driver) send(value string) error {
 	return nil
 }
 
+// sendOffset adds an offset commit for partition 0 to the transaction. The group is named after the topic.
 func (d *driver) sendOffset(ctx context.Context, text string) error {
 	offset, err := kafka.NewOffset(text)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 )
 
-// roundTrip writes a record in a transaction, reads it in a group and commits.
+// roundTrip writes a record in a transaction, reads it in a group and commits. name is the topic, the group
+// and the transactional id. settings are client properties, as key=value.
 func roundTrip(name string, settings []string) error {
 	producerConfig := kafka.ConfigMap{"transactional.id": name, "go.delivery.reports": false}
 	consumerConfig := kafka.ConfigMap{"group.id": name, "auto.offset.reset": "earliest", "enable.auto.commit": false}

@@ -23,6 +23,7 @@ const benchTopic = "bench"
 // In the descriptions, "raw" is the load generator that sends pre-encoded requests, "1000 x 1 KiB" is the
 // number and size of the records in a batch, and "64 connections x 4" has four requests in flight on each.
 func Goals(s Systems) []Goal {
+	// fsync is the null broker that syncs before it responds. A 3 marks a cluster of three nodes.
 	pawl, fsync := s.Pawl(1), s.Null("fsync", 1)
 	pawl3, fsync3 := s.Pawl(3), s.Null("fsync", 3)
 	return []Goal{
@@ -138,7 +139,7 @@ func partitionsGoal(id, name string, pawl, fsync System) Goal {
 	return g
 }
 
-// baseLoad returns the base load, which each benchmark adjusts.
+// baseLoad returns the settings that each benchmark starts from.
 func baseLoad(p *Process, cfg Config) load.Config {
 	return load.Config{
 		Brokers: []string{p.Addr}, Topic: benchTopic, Partitions: 8, Replication: len(p.nodes), Acks: -1,

@@ -98,10 +98,10 @@ func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.Metadata
 		described.Topic = kmsg.StringPtr(name)
 		var t *topic
 		if create {
-			t, _, _ = b.createTopic(name, b.cfg.Partitions, false)
+			const forwarded = false // the other brokers must create the topic too
+			t, _, _ = b.createTopic(name, b.cfg.Partitions, forwarded)
 		} else {
-			// With false, this only looks the topic up.
-			t, _ = b.lookupTopic(name, 0, false)
+			t, _ = b.lookupTopic(name, 0, false) // without creating it
 		}
 		if t == nil {
 			described.ErrorCode = kerr.UnknownTopicOrPartition.Code
@@ -154,7 +154,7 @@ func (b *Broker) listOffsets(request *kmsg.ListOffsetsRequest, response *kmsg.Li
 	for _, topicReq := range request.Topics {
 		topicResp := kmsg.NewListOffsetsResponseTopic()
 		topicResp.Topic = topicReq.Topic
-		t, _ := b.lookupTopic(topicReq.Topic, 0, false)
+		t, _ := b.lookupTopic(topicReq.Topic, 0, false) // without creating it; a nil topic has no partitions
 		for _, partitionReq := range topicReq.Partitions {
 			partitionResp := kmsg.NewListOffsetsResponseTopicPartition()
 			partitionResp.Partition = partitionReq.Partition

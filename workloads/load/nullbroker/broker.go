@@ -27,7 +27,7 @@ const (
 	CRC      Mode = "crc"      // and check the CRC of every batch
 	Write    Mode = "write"    // and write to a file per partition; fetches read it and copy
 	Sendfile Mode = "sendfile" // as write, but fetches are sent by sendfile(2)
-	Fsync    Mode = "fsync"    // as sendfile, and one fdatasync per file and commit group
+	Fsync    Mode = "fsync"    // as sendfile, and fdatasync before responding; concurrent writes share one
 )
 
 // Modes lists every mode, cheapest first.
@@ -71,7 +71,7 @@ type Broker struct {
 	listener       net.Listener
 	appended       notifier       // signals new data to waiting fetches
 	syncs          atomic.Int64   // number of fdatasync calls
-	lastProducerID atomic.Int64   // producer ids
+	lastProducerID atomic.Int64   // the last producer id handed out
 	goroutines     sync.WaitGroup // the accept loop and the connections' goroutines
 
 	mu     sync.Mutex

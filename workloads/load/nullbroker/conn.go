@@ -206,7 +206,7 @@ func (c *conn) cachedTopic(name string) *topic {
 	if t := c.topics[name]; t != nil {
 		return t
 	}
-	t, _ := c.broker.lookupTopic(name, 0, false)
+	t, _ := c.broker.lookupTopic(name, 0, false) // without creating it
 	if t != nil {
 		// name may point into the read buffer.
 		c.topics[strings.Clone(name)] = t

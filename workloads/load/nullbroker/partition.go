@@ -50,7 +50,7 @@ type partition struct {
 	index          []indexEntry
 }
 
-// indexEntry is an index entry: a batch's base offset and file position.
+// indexEntry is a batch's base offset and file position.
 type indexEntry struct{ base, position int64 }
 
 func (p *partition) init(b *Broker, topic string, i int) {

@@ -138,8 +138,8 @@ func parseAuthorization(r *http.Request) (credentials, bool) {
 	return credentials{Token: token}, strings.EqualFold(scheme, "Bearer")
 }
 
-// checkCredentials verifies credentials, at most maxConcurrentChecks at a time. It returns the same error for every invalid
-// credential, so as not to reveal which users exist.
+// checkCredentials verifies credentials, at most maxConcurrentChecks at a time. It returns the same error for
+// every invalid credential, so as not to reveal which users exist.
 func (g *Guard) checkCredentials(r *http.Request, c credentials) (id Identity, err error) {
 	select {
 	case g.checkSlots <- struct{}{}:

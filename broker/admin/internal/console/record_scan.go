@@ -67,7 +67,8 @@ func (s *scan) run(limit, budgetBytes int) error {
 			return len(s.records) < limit
 		})
 		// The progress counts even if the read then failed.
-		if s.scanned = next - s.from; err != nil {
+		s.scanned = next - s.from
+		if err != nil {
 			return err
 		}
 	}

@@ -184,7 +184,8 @@ func listRecords(r *request) (any, error) {
 	}
 
 	result := recordPage{Records: mergeScans(scans, q.limit)}
-	start, end := q.before, q.after // an unavailable partition keeps its position
+	// The page's cursors begin as those of the query, so that a partition without a scan keeps its position.
+	start, end := q.before, q.after
 	for _, s := range scans {
 		// The page covers the offsets that were scanned and whose matching records are all on the page.
 		from, to := s.coveredRange()
@@ -219,7 +220,8 @@ func getRecord(r *request) (any, error) {
 		to:            int64(offset) + 1,
 		maxFieldBytes: detailBytes,
 	}
-	if err := s.run(1, maxScanBytes); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
+	const recordLimit = 1
+	if err := s.run(recordLimit, maxScanBytes); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
 		return nil, err
 	}
 	if len(s.records) == 0 {

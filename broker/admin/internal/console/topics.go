@@ -68,6 +68,7 @@ func topicSummarizer(r *request, topics ...*metadata.Topic) func(*metadata.Topic
 	sizes := replicaSizes(r, partitions) // first, since ListOffsets may time out without a quorum
 	starts, ends := logBounds(r, partitions)
 	return func(t *metadata.Topic) topicSummary {
+		// Records and SizeBytes start as zero, not nil, which would mean unknown.
 		s := topicSummary{Name: t.Name, ID: t.ID.String(), Internal: metadata.IsInternal(t.Name), Partitions: t.Partitions,
 			Records: new(int64), SizeBytes: new(int64)}
 		for p := range r.image.Partitions(t.ID) {

@@ -1,6 +1,11 @@
 // Package metrics serves a broker's measurements to Prometheus. Names that start with
 // kafka_ are those of Strimzi's JMX exporter rules and of kafka_exporter. All work
 // happens during a scrape.
+//
+// The files write metrics through a writer (w). w.gauge, w.counter and w.histogram begin a metric with its name
+// and help text, and each following writeInt, writeFloat or writeBuckets adds one series to it. Their first
+// argument is the labels, or "" for none. A rows value is a list of labelled items, and its write method adds one
+// series for each.
 package metrics
 
 import (

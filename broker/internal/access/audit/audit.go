@@ -24,7 +24,7 @@ const totalLimitFactor = 10
 // client can cause, hides none of the others.
 type Kind uint8
 
-// The numKinds.
+// The kinds.
 const (
 	LoginFailed Kind = iota
 	Denied

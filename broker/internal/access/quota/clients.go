@@ -93,6 +93,7 @@ func (c *Clients) getOrCreateAccount(kind Kind, q *metadata.ClientQuota, client 
 		key.entity.ClientID = metadata.QuotaName{Present: true, Name: client.ID}
 	}
 	if c.accounts[key] == nil && c.accountBytes >= maxTableBytes {
+		// Share the account that is named after the quota's own client id, such as the default.
 		key.entity.ClientID = q.Entity.ClientID
 	}
 	a := c.accounts[key]

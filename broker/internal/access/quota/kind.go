@@ -23,8 +23,9 @@ func (k Kind) String() string {
 	return [NumKinds]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}[k]
 }
 
-// nanosPerUnit returns how many nanoseconds of quota one unit of usage costs if the quota's value is
-// 0.000001. The value is in units per second, or for Request a percentage of the time.
+// nanosPerUnit converts usage to time. Divided by a quota's value in millionths, it gives the nanoseconds that
+// the quota needs to allow one unit of usage. The value is in units per second (hence 1e9), or for Request a
+// percentage of the time (hence 100). The factor 1e6 cancels the millionths.
 func (k Kind) nanosPerUnit() uint64 {
 	if k == Request {
 		return 100 * 1e6

@@ -1,4 +1,5 @@
-// Package quota limits rates. Clients and Account implement client quotas; Bucket throttles bytes.
+// Package quota limits rates. Clients and Account implement Kafka's client quotas. Bucket is separate from them,
+// and limits the bytes per second of one stream of traffic.
 package quota
 
 import (
@@ -22,7 +23,7 @@ const (
 // only afterwards. The zero Bucket has no limit.
 type Bucket struct {
 	limited        bool
-	bytesPerSecond int64 // bytes per second
+	bytesPerSecond int64
 	// balance is negative for a debt. Its unit makes bytesPerSecond the amount that one millisecond adds.
 	balance    int64 // thousandths of a byte
 	refilledAt clock.Instant

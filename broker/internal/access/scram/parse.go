@@ -55,8 +55,8 @@ func ParseUsers(text string, random io.Reader) (users []metadata.SCRAMCredential
 	return users, nil
 }
 
-// UsersWithDifferentPassword returns the users whose password in text does not match their credential in the image. text
-// must be valid for ParseUsers. Users without a stored credential are skipped.
+// UsersWithDifferentPassword returns the users whose password in text does not match their credential in the
+// image. text must be valid for ParseUsers. Users without a stored credential are skipped.
 func UsersWithDifferentPassword(text string, image metadata.Image) (users []string) {
 	for {
 		text = strings.TrimSpace(text)

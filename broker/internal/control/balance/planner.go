@@ -44,9 +44,9 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 	}
 
 	// Phase 3: bytes per node.
-	add(func() stage { return c.balanceBytes(false) })
+	add(func() stage { return c.balanceBytes(false /* mayCopy */) })
 	if opts.Rebalance {
-		add(func() stage { return c.balanceBytes(true) })
+		add(func() stage { return c.balanceBytes(true /* mayCopy */) })
 	}
 
 	// Phase 4: preferred leaders per node.

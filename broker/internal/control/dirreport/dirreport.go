@@ -1,6 +1,9 @@
 // Package dirreport encodes what a broker tells the controller about its data directories, in a
 // tag of its registration and heartbeats. Kafka uses AssignReplicasToDirs and OfflineLogDirs for
 // this (KIP-858); one message lets the controller apply both in a known order.
+//
+// An assignment says which of the broker's directories holds a replica. The controller records it in the
+// metadata at the broker's request.
 package dirreport
 
 import (
@@ -32,7 +35,8 @@ type Report struct {
 type Assignment struct {
 	Topic metadata.TopicID
 	Index int32
-	// LeaderEpoch keeps the request from applying to a later replica of the partition.
+	// LeaderEpoch is the partition's leader epoch as the broker knows it. It keeps a delayed request from
+	// applying to a replica that the broker has been given since.
 	LeaderEpoch record.LeaderEpoch
 	Dir         metadata.DirID
 }

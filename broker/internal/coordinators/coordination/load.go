@@ -113,14 +113,15 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 		}
 		seq := rt.trackInFlight(p)
 		out.Loads = append(out.Loads, job.Load{
-			Ticket:   job.Ticket(seq),
+			Ticket:   job.Ticket(seq), // comes back as the seq of LoadDone
 			Region:   res.Region,
 			From:     load.nextOffset,
 			MaxBytes: maxBatchBytes,
 			Markers:  true, // return transaction markers as well as records
 		})
 	default:
-		rt.continueLoad(p, false, at, out)
+		const advanced = false // the region is empty
+		rt.continueLoad(p, advanced, at, out)
 	}
 }
 
@@ -162,7 +163,8 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	}
 	// res.Next is the end of the last batch, whose final records compaction may have removed.
 	p.load.nextOffset = max(p.load.nextOffset, res.Next)
-	rt.continueLoad(p, p.load.nextOffset > from, at, out)
+	advanced := p.load.nextOffset > from
+	rt.continueLoad(p, advanced, at, out)
 }
 
 // continueLoad reads the next region, waits for the high watermark to reach the log end, or starts the

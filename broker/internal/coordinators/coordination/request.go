@@ -36,7 +36,7 @@ func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorRespo
 func (rt *Runtime) locate(key string) (*partition, error) {
 	// partitionCount is 0 while the topic does not exist. The max avoids a division by zero, and no
 	// partition is led then.
-	index := metadata.GroupPartition(key, max(rt.partitionCount, 1))
+	index := metadata.GroupPartition(key, max(rt.partitionCount, 1)) // Kafka's hash, for any kind of key
 	p := rt.ledPartitions[index]
 	switch {
 	case p == nil:

@@ -17,6 +17,9 @@
 // The runtime does no I/O. It asks its node for reads, appends and calls through an Out, and each result
 // returns with the sequence number of its request. A shard, in turn, describes the result of an operation in
 // an Effects, which Runtime.applyEffects carries out.
+//
+// The broker's lease is the period in which the controller cannot have fenced the broker, so that it still
+// leads its partitions. A marker is the control record that ends a transaction.
 package coordination
 
 import (

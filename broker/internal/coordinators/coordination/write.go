@@ -108,7 +108,8 @@ func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(erro
 		return
 	}
 	err := record.Walk(marker.Payload(), marker.Count(), func(r record.Record) error {
-		p.replayNewRecord(Record{r.Key, r.Value}, &Txn{marker.ProducerID(), marker.ProducerEpoch(), true}, at)
+		txn := &Txn{ProducerID: marker.ProducerID(), ProducerEpoch: marker.ProducerEpoch(), Control: true}
+		p.replayNewRecord(Record{r.Key, r.Value}, txn, at)
 		return nil
 	})
 	assert.That(err == nil, "coordinator: malformed marker")
@@ -187,8 +188,8 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 	}
 }
 
-// ReadOrAppendFailed takes the error of a Read or an Append, for a caller that knows only the sequence number. The state
-// of the partition tells which it was: an active partition has only appends in flight, and one that is
+// ReadOrAppendFailed takes the error of a Read or an Append, for a caller that knows only the sequence number. The
+// state of the partition tells which it was: an active partition has only appends in flight, and one that is
 // loading has none.
 func (rt *Runtime) ReadOrAppendFailed(seq uint64, err error, at Moment, out *Out) {
 	if p := rt.inFlight[seq]; p != nil && p.active {

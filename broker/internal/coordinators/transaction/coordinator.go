@@ -7,6 +7,8 @@
 // MarkerWriter. DESIGN.md describes the protocol and the differences from Kafka.
 //
 // The package uses these terms:
+//   - A shard holds the transactional ids of one partition of __transaction_state. Its methods add records,
+//     responses and calls to other brokers to an effects value, fx, which the runtime carries out.
 //   - A producer is a producer id with an epoch. One producer at a time owns a transactional id.
 //   - The transaction version is either ProtocolV2 (KIP-890), in which ending a transaction bumps the
 //     producer's epoch, or protocolClassic.
@@ -75,5 +77,5 @@ func (c *Coordinator) Definition() coordination.Definition {
 	}
 }
 
-// errNoProducerID is retriable, as in Kafka.
+// errNoProducerID rejects a request while Coordinator.NewProducerID has no id. It is retriable, as in Kafka.
 var errNoProducerID = fmt.Errorf("%w: waiting for a block of producer ids", wire.ErrCoordinatorLoading)

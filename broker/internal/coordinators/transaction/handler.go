@@ -84,7 +84,8 @@ func validateID(id string) (string, error) {
 }
 
 // downgradeFencedError returns err, with PRODUCER_FENCED replaced by INVALID_PRODUCER_EPOCH if the request is
-// older than version, the first that knows the former (KIP-588).
+// older than version, the first that knows PRODUCER_FENCED (KIP-588). producer.ErrFenced is the error for
+// INVALID_PRODUCER_EPOCH.
 func downgradeFencedError(version int16, req kmsg.Request, err error) error {
 	if req.GetVersion() < version && errors.Is(err, wire.ErrProducerFenced) {
 		return producer.ErrFenced

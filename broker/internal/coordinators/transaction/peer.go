@@ -58,6 +58,7 @@ func partitionOfKey(image metadata.Image, topic, key string) (Partition, bool) {
 	if !ok {
 		return Partition{}, false
 	}
+	// GroupPartition is Kafka's hash for any coordinator key, including transactional ids.
 	return Partition{topic, metadata.GroupPartition(key, t.Partitions)}, true
 }
 

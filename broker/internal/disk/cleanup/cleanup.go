@@ -13,13 +13,15 @@ import (
 
 // Log is the state of a replica that the policies depend on.
 type Log struct {
-	Config        *metadata.TopicConfig
-	Segments      iter.Seq[storage.SegmentInfo] // oldest first; a segment's Next is its end offset
+	Config *metadata.TopicConfig
+	// A segment's Next is its end offset. First and Newest are timestamps, of its first batch and of its newest
+	// record.
+	Segments      iter.Seq[storage.SegmentInfo] // oldest first
 	HighWatermark record.Offset
 	LastStable    record.Offset
 	// CompactedBelow is the offset below which the log has been compacted.
 	CompactedBelow record.Offset
-	// Internal says that a coordinator replays the log whenever its leader changes.
+	// Internal marks the log of an internal topic, which a coordinator replays whenever its leader changes.
 	Internal bool
 }
 

@@ -71,9 +71,9 @@ func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 	c.level = level
 }
 
-// countAppend counts an append toward the next checkpoint. A large batch is written only to its segment, without
-// a copy in the journal, if its write is synced (not PageCache) or has SkipJournal set. It is then cheap to
-// replay, and adds only 1/maxIntervalFactor of its size to replayBytes.
+// countAppend counts an append toward the next checkpoint. An append is normally written both to the log's
+// segment and to the journal. A large batch gets no copy in the journal if its write is synced (not PageCache) or
+// has SkipJournal set. It is then cheap to replay, and adds only 1/maxIntervalFactor of its size to replayBytes.
 func (c *checkpointer) countAppend(w *storage.Write) {
 	c.appendCount++
 	for _, b := range w.Batches {
@@ -87,9 +87,10 @@ func (c *checkpointer) countAppend(w *storage.Write) {
 	}
 }
 
-// intervalReached reports whether enough has been appended for a checkpoint. It never is before the appends have
-// reached the size of the last checkpoint, which bounds write amplification. Beyond that, replayBytes must
-// reach the scaled interval, or appendedBytes must reach the longest possible interval.
+// intervalReached reports whether enough has been appended for a checkpoint. The appends must at least have
+// reached the size of the last checkpoint, which bounds write amplification. In addition, either replayBytes must
+// reach the interval times a factor for the cost of a checkpoint, or appendedBytes must reach the interval times
+// maxIntervalFactor.
 func (c *checkpointer) intervalReached(changedLogs int) bool {
 	factor := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
 	if c.appendedBytes < c.lastSize {

@@ -41,6 +41,7 @@ func (s *Set) withdrawRequest(id storage.LogID) {
 func (d *Dir) RequestMove(id storage.LogID) {
 	s := d.set
 	s.requestAssignment(id, d)
+	// requestAssignment has also put id at the end of the order; pendingAssignments skips that repetition.
 	s.requestOrder = slices.Insert(s.requestOrder, 0, id)
 }
 

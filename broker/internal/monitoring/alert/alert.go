@@ -3,6 +3,9 @@
 // Every node evaluates the rules, so that any of them can list the alerts. Only the elected
 // notifier appends to the notification log, which all nodes replicate. A new notifier
 // therefore neither repeats nor loses the notifications of the previous one.
+//
+// The notification log has the latest notification about each alert. The receivers are a webhook, which gets each
+// notification until it has accepted it, and Alertmanager, to which all current alerts are announced repeatedly.
 package alert
 
 import (
@@ -268,7 +271,7 @@ func (m *Manager) Alerts() []health.Alert {
 	for _, key := range m.sortedKeys() {
 		alerts = append(alerts, m.alerts[key].Alert)
 	}
-	slices.SortStableFunc(alerts, func(a, b health.Alert) int { // both orders happen to be alphabetical
+	slices.SortStableFunc(alerts, func(a, b health.Alert) int { // the states and severities sort alphabetically
 		return cmp.Or(cmp.Compare(a.State, b.State), cmp.Compare(a.Severity, b.Severity))
 	})
 	return alerts

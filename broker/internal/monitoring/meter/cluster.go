@@ -15,7 +15,7 @@ type Lease struct {
 	expirations int64
 }
 
-// Set records the lease's new end: a renewal, or a revocation if until has passed.
+// Set records the lease's new end. An end in the future renews the lease, and any other revokes it.
 func (m *Lease) Set(until, now clock.Instant) {
 	// The previous lease counts as expired if it ran out before this call, or if this call revokes it.
 	if m.until > 0 && min(m.until, until) <= now {

@@ -154,7 +154,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 // repairAdvice says how the repair of a replicated partition is going, and what to do.
 func repairAdvice(replica *telemetry.Partition, level metadata.FeatureLevel) string {
 	switch {
-	case level < metadata.LevelRecovery:
+	case level < metadata.LevelRecovery: // this feature level cannot repair a part of a log
 		return "check the disk; the node copies the log again once the other replicas are in sync"
 	case replica.Repair == telemetry.RepairRunning:
 		return "check the disk; repair is under way: the node copies the damaged range from another replica"

@@ -1,9 +1,9 @@
 package monitor
 
 // This file finds the problems of the data directories of nodes that have several. view.logDirs builds a
-// node's dirList from the metadata image and the node's health report. dirList.countAffectedPartitions then works out how many
-// partitions each offline or full directory affects, and dirList.problems creates a problem for each of those
-// directories.
+// node's dirList from the metadata image and the node's health report. dirList.countAffectedPartitions then works
+// out how many partitions each offline or full directory affects, and dirList.problems creates a problem for each
+// of those directories.
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ const dirRemoved health.Kind = "log-dir-gone"
 // logDir is what the metadata image and a node's health report say about one of its data directories.
 type logDir struct {
 	health.LogDir
-	id metadata.DirID // zero unless the image has the directory
+	id metadata.DirID // LogDir.ID in binary form; zero unless the image has the directory
 
 	// These are set only while the directory is offline or full. Each counts some of the partitions that have
 	// a replica in it.

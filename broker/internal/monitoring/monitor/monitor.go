@@ -15,6 +15,9 @@
 //     another alert explains it. For example, the alert about a fenced node inhibits the one about the
 //     partitions that it leaves under-replicated.
 //  5. One elected node, the notifier, turns the alerts into notifications.
+//
+// Some behavior depends on the cluster's feature level, which is pawl's counterpart of metadata.version. Nodes
+// send reports only from metadata.LevelOperations on.
 package monitor
 
 import (
@@ -246,7 +249,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		DataDir:    m.cfg.DataDir,
 		Values:     m.series.measure(&v.Sample, lag, m.hostReport.Connections),
 		Events:     m.rebalances.observe(v.Groups),
-		Abstention: v.abstention,
+		Abstention: v.abstention, // why the node takes no part in the metadata quorum, or nil
 		Dirs:       reportDirs(v.Dirs),
 	}
 	warnings := m.predictions.observe(v, commits, &m.localReport)
@@ -308,7 +311,7 @@ func (m *Monitor) Describe(in Input) *health.Status {
 	return m.status(v, diagnose(v, maxProblemsPerRequest))
 }
 
-// Stop returns what the host has yet to save.
+// Stop returns the last output before the node stops: the events and the state that the host has yet to save.
 func (m *Monitor) Stop(in Input) *health.Output {
 	s := m.Describe(in)
 	return &health.Output{Status: s, Events: m.timeline.take(nil, s.At), State: m.encodeState(s.At)}

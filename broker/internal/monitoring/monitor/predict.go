@@ -51,6 +51,7 @@ func (p *predictions) observe(v *view, commits []groupCommits, local *report) []
 	windowEnded := p.windowEnded(v.Uptime)
 	if windowEnded {
 		p.predictor.SetThresholds(thresholds(v))
+		// The level is capped like the others; see thresholds.
 		p.predictor.SetSlowDiskPercent(min(v.rule(health.DiskSlow).Threshold, predict.Never/2))
 		p.predictor.Observe(predictorInput(v, commits))
 	}

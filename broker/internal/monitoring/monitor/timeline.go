@@ -150,7 +150,7 @@ func (t *timeline) recordPartitionChange(image metadata.Image, id metadata.Topic
 		switch {
 		case p.Leader == metadata.NoNode:
 			t.record(wall, "leader", r, "offline; the last leader was node %d", old.Leader)
-		case p.Recovering:
+		case p.Recovering: // the leader came from neither the ISR nor the ELR (KIP-704)
 			t.record(wall, "leader", r, "unclean election of node %d in epoch %d", p.Leader, p.LeaderEpoch)
 		default:
 			t.record(wall, "leader", r, "node %d elected in epoch %d", p.Leader, p.LeaderEpoch)

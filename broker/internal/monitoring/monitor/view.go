@@ -75,7 +75,8 @@ func (v *view) rule(kind health.Kind) health.Rule {
 // reportsEnabled reports whether the feature level lets nodes exchange health reports.
 func (v *view) reportsEnabled() bool { return v.Image.FeatureLevel() >= metadata.LevelOperations }
 
-// hasControllerContact reports whether a controller answers this node's heartbeats.
+// hasControllerContact reports whether a controller answers this node's heartbeats, either in time to renew the
+// node's lease (Held) or too slowly for that (Connected).
 func (v *view) hasControllerContact() bool {
 	return v.controller != metadata.NoNode && (v.Lease.Held || v.Lease.Connected)
 }

@@ -89,9 +89,9 @@ var identifyingFields = []string{
 	"TransactionalID", "ProducerID", "AllowReplicationFactorChange",
 }
 
-// copyIdentifyingFields copies the fields that identify a request or an entry, such as Topic and Partition, to the response
-// fields of the same names. If the entry is a plain string or number, it goes to the first identifying
-// field that has its type, or is a pointer to its type.
+// copyIdentifyingFields copies the fields that identify a request or an entry, such as Topic and Partition, to
+// the response fields of the same names. If the entry is a plain string or number, it goes to the first
+// identifying field that has its type, or is a pointer to its type.
 func copyIdentifyingFields(req, resp reflect.Value) {
 	for i := range resp.NumField() {
 		name := resp.Type().Field(i).Name

@@ -14,7 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
 )
 
-// From returns the broker configuration that c describes.
+// From returns the broker configuration that c describes. In the result, Node configures the broker core,
+// Cluster the connections to other nodes, TCP the client connections, and Record the flight recorder, which
+// saves the node's input for replay. In both c and Node, the field Broker holds the settings by Kafka key.
 func From(c config.Serve) (b standalone.Config, err error) {
 	b = standalone.DefaultConfig(c.NodeID)
 	b.ClusterID = c.ClusterID

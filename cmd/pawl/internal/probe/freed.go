@@ -45,7 +45,7 @@ func MeasureReplicas(ctx context.Context, admin *kadm.Client, topic string, part
 	return s
 }
 
-// Freed is by how much a partition has shrunk, summed over the replicas that were measured.
+// Freed says how much a partition has shrunk, summed over the replicas that were measured.
 type Freed struct {
 	Bytes          int64 `json:"freed_bytes"`
 	RemainingBytes int64 `json:"remaining_bytes"`

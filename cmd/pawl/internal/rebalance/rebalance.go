@@ -1,4 +1,7 @@
-// Package rebalance is the client of the controller's replica planner.
+// Package rebalance is the client of the controller's replica planner. A command asks
+// the controller to even out the brokers, drain nodes or change a replication factor.
+// The controller answers with a plan, a list of moves, and carries it out itself. A
+// move is the reassignment of one partition, and leaves the plan when it is finished.
 package rebalance
 
 import (
@@ -90,7 +93,7 @@ func printPlan(w io.Writer, plan wire.BalancePlan, outcome string) {
 		if m.Started {
 			note = "started"
 		}
-		copies += m.Copies
+		copies += m.Copies // the new replicas of the move
 		cli.Row(w, partitionName(m), formatIDs(m.From), formatIDs(m.To), formatMiB(m.BytesLeft), cmp.Or(m.Blocked, note))
 	}
 	fmt.Fprintln(w)

@@ -37,7 +37,7 @@ func main() {
 
 // incompatibleChanges returns the incompatible changes to the importable packages of the release. It permits
 // the exceptions by rewriting the loaded type information (updateGrownConstants and movedType.alignNames) before
-// apidiff sees it.
+// apidiff sees it. counts names the constants that may grow, as in growableConstants.
 func incompatibleChanges(releasedDir, currentDir string, counts []string) (changes []string, err error) {
 	released, releasedErr := load(releasedDir)
 	current, currentErr := load(currentDir)

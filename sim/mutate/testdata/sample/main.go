@@ -1,5 +1,5 @@
-// Command sample has something of everything that can be changed. What it prints is
-// another with every mutant.
+// Command sample has an example of every construct that package mutate changes. Its argument
+// is the number of the mutant to activate, and every mutant changes its output.
 package main
 
 import (

@@ -25,10 +25,11 @@ func (s *Set) Markdown() string {
 	for _, run := range s.Runs {
 		fmt.Fprintf(&b, "`%s`, %s, on %s.\n\n", run.Command, run.Started.Format(time.DateOnly), run.Machine)
 	}
+	const throughput, latency = true, false // the values of isThroughput in comparisonTable
 	tables := []*table{
 		s.diskTable(),
-		s.comparisonTable("Throughput", true, func(r Row) []Metric { return []Metric{r.Throughput} }),
-		s.comparisonTable("End-to-end latency, ms", false, func(Row) []Metric { return []Metric{P50, P99, P999, P99Alone, MeanRoundTrip} }),
+		s.comparisonTable("Throughput", throughput, func(r Row) []Metric { return []Metric{r.Throughput} }),
+		s.comparisonTable("End-to-end latency, ms", latency, func(Row) []Metric { return []Metric{P50, P99, P999, P99Alone, MeanRoundTrip} }),
 		s.relativeTable("Throughput / throughput on one partition", func(r Row, c Contender) string {
 			return ratio(s.Figure(r.Name, c, r.Throughput), s.Figure(r.Reference, c, r.Throughput))
 		}),
@@ -56,8 +57,10 @@ func (r Row) modes() []Mode {
 	return slices.DeleteFunc(slices.Clone(Modes), func(m Mode) bool { return !slices.Contains(r.Modes, m) })
 }
 
+// costTable is a comparisonTable of one metric for which lower is better.
 func (s *Set) costTable(title string, m Metric) *table {
-	return s.comparisonTable(title, false, func(Row) []Metric { return []Metric{m} })
+	const isThroughput = false
+	return s.comparisonTable(title, isThroughput, func(Row) []Metric { return []Metric{m} })
 }
 
 // comparisonTable returns a table with a line for each workload, mode and metric. Its columns are each

@@ -159,7 +159,9 @@ func (e element) closest(candidates []element) int {
 // compareArrays matches the elements of two arrays by key, compares the pairs and reports the others as
 // Absent.
 func (c *comparison) compareArrays(path string, keys []string, kafka, pawl reflect.Value) {
-	unmatched := c.keyedElements(path, pawl, c.symbols.toKafka, c.symbols.toKafka)
+	// toKafka has an entry for each of pawl's paired values, and toPawl for each of Kafka's. Only pawl's
+	// values need translating.
+	unmatched := c.keyedElements(path, pawl, c.symbols.toKafka, c.symbols.toKafka) // pawl's elements
 	for _, k := range c.keyedElements(path, kafka, c.symbols.toPawl, nil) {
 		i := k.closest(unmatched)
 		if i < 0 {

@@ -144,7 +144,8 @@ func (r *run) runSequence(suite Suite, seed uint64) int {
 	return s.comparedRequests
 }
 
-// runAttempt runs the sequence with the given seed under fresh names, and then its cleanups.
+// runAttempt runs the sequence with the given seed under fresh names, and then its cleanups. repeated is
+// set for the second attempt.
 func (r *run) runAttempt(suite Suite, seed uint64, repeated bool) *Sequence {
 	s := &Sequence{
 		Rand: rand.New(rand.NewPCG(seed, 0)), run: r, symbols: newSymbols(), isRetry: repeated,

@@ -4,7 +4,11 @@
 // A [Suite] generates sequences as if it were a client of Kafka alone: it receives
 // Kafka's responses and builds its next requests from them. Values that a broker chooses,
 // such as topic ids and member ids, are paired when they first appear and translated in
-// the requests to pawl. A difference fails the run unless a [Rule] explains it.
+// the requests to pawl. Each kind of such value is called a symbol. A difference fails the
+// run unless a [Rule] explains it.
+//
+// Several sequences run at once against the same two brokers. Each has its own prefix for the
+// names of topics and groups, and ignores what responses say about the names of the others.
 package differential
 
 import (

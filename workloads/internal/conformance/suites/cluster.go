@@ -31,7 +31,7 @@ func init() {
 			{Name: "pawl-version", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: hasAnyKey("pawl.version")},
 			{Name: "pawl-version", Field: "ApiVersions.FinalizedFeatures", Kafka: d.Absent, When: hasAnyKey("pawl.version")},
 			// pawl supports one level of each of Kafka's features. Kafka supports a range that starts at 0,
-			// or at 7 for metadata.version.
+			// or at 7 for metadata.version, of which pawl's level is 33.
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "0"},
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "7", Pawl: "33"},
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Pawl: d.Absent, When: hasAnyKey("share.version", "streams.version")},

@@ -175,6 +175,7 @@ func alterTopicAndGroupConfigs(s *d.Sequence) {
 // alterBrokerConfigs sends boundary values of broker settings with ValidateOnly. It really applies only
 // values that cannot affect other suites.
 func alterBrokerConfigs(s *d.Sequence) {
+	const validateOnly, apply = true, false // the values of a request's ValidateOnly
 	self := strconv.Itoa(nodeID)
 	topic := s.CreateTopic("t", 1).Name
 	keys := describeConfigEntries(s, configBroker, self, "node.id", "log.retention.hours", "compression.type", "compression.zstd.level", "log.cleanup.policy",
@@ -201,34 +202,38 @@ func alterBrokerConfigs(s *d.Sequence) {
 		// altered incrementally: AlterConfigs would replace them all, and Kafka keeps min.insync.replicas
 		// there.
 		name := d.Mostly(s, d.Pick(s, self, ""), "2", "-1", "x")
-		alterConfigs(s, name == "" || s.Chance(70), true, configResource{ResourceType: configBroker, ResourceName: name, Configs: randomConfigChanges(s, keys)})
+		incremental := name == "" || s.Chance(70)
+		alterConfigs(s, incremental, validateOnly, configResource{ResourceType: configBroker, ResourceName: name, Configs: randomConfigChanges(s, keys)})
 
 		// Set or delete a harmless setting, and describe it together with the topic setting that
 		// inherits it. The value is too large to have an effect.
 		setting := d.Pick(s, harmless...)
 		change := configChange{Name: setting.brokerKey, Op: d.Pick(s, opSet, opSet, opDelete), Value: new(strconv.Itoa(1e9 + s.IntN(10)))}
 		changed := configResource{ResourceType: configBroker, ResourceName: d.Pick(s, self, ""), Configs: []configChange{change}}
-		alterConfigs(s, changed.ResourceName == "" || s.Chance(70), false, changed)
-		changed.ResourceName = name
+		incremental = changed.ResourceName == "" || s.Chance(70)
+		alterConfigs(s, incremental, apply, changed)
+		changed.ResourceName = name // describe it under the first name, which may be invalid
 		describeConfigs(s, changed, configResource{ResourceType: configTopic, ResourceName: topic, Configs: []configChange{{Name: setting.topicKey}}})
 
 		// Validate a change of a log level.
 		level := configChange{Name: d.Mostly(s, "root", "unknown"), Op: d.Mostly(s, opSet, opDelete, opAppend, opSubtract, opInvalid),
 			Value: d.Mostly(s, new(d.Pick(s, "TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL")), new("info"), new("OFF"), nil)}
 		logger := configResource{ResourceType: configLogger, ResourceName: d.Mostly(s, self, "", "2"), Configs: []configChange{level}}
-		alterConfigs(s, s.Chance(90), true, logger)
+		incremental = s.Chance(90)
+		alterConfigs(s, incremental, validateOnly, logger)
 		describeConfigs(s, logger)
 	}
 }
 
 // validateDynamicConfigs validates each key that Kafka can change, at its current value.
 func validateDynamicConfigs(s *d.Sequence) {
+	const incremental, validateOnly = true, true
 	self := strconv.Itoa(nodeID)
 	for _, key := range describeConfigEntries(s, configBroker, self) {
 		if key.ReadOnly || key.Value == nil {
 			continue
 		}
 		changes := []configChange{{Name: key.Name, Value: key.Value}}
-		alterConfigs(s, true, true, configResource{ResourceType: configBroker, ResourceName: d.Pick(s, self, self, ""), Configs: changes})
+		alterConfigs(s, incremental, validateOnly, configResource{ResourceType: configBroker, ResourceName: d.Pick(s, self, self, ""), Configs: changes})
 	}
 }

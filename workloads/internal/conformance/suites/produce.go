@@ -50,7 +50,7 @@ func produceBatches(s *d.Sequence) {
 				t.topic = d.Topic{Name: d.Pick(s, "__consumer_offsets", "__transaction_state"), Partitions: 1}
 			}
 			t.partition = randomPartitionOrInvalid(s, t.topic)
-			t.batch.header.Attributes = int16(d.Pick(s, 0, s.IntN(5)))
+			t.batch.header.Attributes = int16(d.Pick(s, 0, s.IntN(5))) // no compression, or a random codec
 			if s.Chance(45) {
 				mutate := d.Pick(s, batchMutations...)
 				mutate(s, t.batch)
@@ -74,6 +74,7 @@ func produceBatches(s *d.Sequence) {
 		}
 		sendBatches(s, req, targets...)
 	}
+	// Compare what was stored, with the isolation level read_uncommitted (0).
 	for _, t := range topics {
 		fetchAll(s, t, 0)
 	}
@@ -172,7 +173,7 @@ func produceIdempotently(s *d.Sequence) {
 	}
 
 	var producers []*producer
-	acked := ackedBatches{}
+	acked := ackedBatches{} // sends batches and remembers those that were acknowledged
 	for len(producers) < 3 {
 		if id, ok := initID(); ok {
 			producers = append(producers, &producer{id: id})

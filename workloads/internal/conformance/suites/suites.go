@@ -28,7 +28,8 @@
 // rule can match the brokers' state. The Keys of a d.Difference identify the array elements that enclose
 // the field, outermost first.
 //
-// The fields and rules of one suite apply in all suites.
+// The fields and rules of one suite apply in all suites. A topic id that begins with 0xab belongs to no
+// topic. Requests use Kafka's topic ids, member ids and producer ids, which Send translates for pawl.
 package suites
 
 import (

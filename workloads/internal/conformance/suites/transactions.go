@@ -23,9 +23,9 @@ func init() {
 type txnClient struct {
 	s               *d.Sequence
 	topic           d.Topic
-	transactionalID string // the transactional id
-	usesV2          bool   // it uses the request versions of KIP-890
-	producerID      int64  // the producer id, as Kafka assigned it
+	transactionalID string
+	usesV2          bool  // it uses version 2 of the transaction protocol (KIP-890)
+	producerID      int64 // the producer id, as Kafka assigned it
 	epoch           int16
 	nextSequence    [2]int32     // by partition, the next sequence number
 	sentLowSequence [2]bool      // by partition, whether a batch was sent with a sequence below the next one
