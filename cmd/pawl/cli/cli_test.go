@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -208,6 +209,22 @@ func TestGroupsRememberWhatWasConsumed(t *testing.T) {
 	}
 	if code, _, err := p.run("", "group", "delete", "billing"); code != ExitFailure || !strings.Contains(err, "group billing: unknown") {
 		t.Errorf("delete again: exit %d, %q", code, err)
+	}
+}
+
+func TestRecordsThatWereNotWrittenAreNotCommitted(t *testing.T) {
+	p := cluster(t)
+	p.ok("", "topic", "create", "orders", "--partitions", "1")
+	p.ok("a\nb\n", "produce", "orders")
+	args := []string{"consume", "orders", "--group", "billing", "--count", "1", "--brokers", p.brokers}
+	reader, broken := io.Pipe()
+	reader.Close()
+	app := New(strings.NewReader(""), broken, io.Discard, func(string) string { return "" })
+	if code := app.Execute(t.Context(), app.Root(), args); code != ExitFailure {
+		t.Fatalf("exit %d with a broken output", code)
+	}
+	if got := p.ok("", args...); got != "a\n" {
+		t.Errorf("got %q, want the record that was not written", got)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"strconv"
 	"time"
@@ -216,6 +217,7 @@ type printer struct {
 	endOffsets  map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
 	nextOffsets map[int32]int64 // next offset to consume in each partition of endOffsets
 	out         *bufio.Writer
+	unflushed   []*kgo.Record // in a group, the records printed since out was last flushed
 	printed     int64
 	line        []byte // reused buffer for one formatted record
 }
@@ -231,7 +233,7 @@ func (p *printer) run(ctx context.Context) error {
 		fetches := p.poll(ctx, pollCtx)
 		cancel()
 		done, err := p.print(fetches)
-		flushErr := p.out.Flush()
+		flushErr := p.flush()
 		if err == nil {
 			err = flushErr
 		}
@@ -296,7 +298,7 @@ func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 		}
 		p.printed++
 		if p.flags.group != "" {
-			p.client.MarkCommitRecords(r)
+			p.unflushed = append(p.unflushed, r)
 		}
 		if p.printed == p.flags.count {
 			return true, nil
@@ -326,4 +328,14 @@ func (p *printer) printRecord(r *kgo.Record) error {
 func fixTimestampOverflow(t time.Time) time.Time {
 	const inverse = 0x790fb65668c26139 // of 15625, modulo 2^64
 	return time.UnixMilli(int64(uint64(t.UnixNano())*inverse) >> 6)
+}
+
+// flush writes the buffered output. Only records that were written may be committed.
+func (p *printer) flush() error {
+	if err := p.out.Flush(); err != nil {
+		return err
+	}
+	p.client.MarkCommitRecords(p.unflushed...)
+	p.unflushed = nil
+	return nil
 }
