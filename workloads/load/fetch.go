@@ -30,8 +30,8 @@ func Fetch(ctx context.Context, cfg Config) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return runRaw(ctx, cfg, func(conn *brokerConn, connIndex int, partitions []int32) driver {
-		return newFetcher(conn, cfg, partitions, connIndex)
+	return runRaw(ctx, cfg, func(conn *brokerConn, _ int, partitions []int32, earlier int) driver {
+		return newFetcher(conn, cfg, partitions, earlier)
 	})
 }
 
@@ -76,8 +76,8 @@ func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest 
 	return request
 }
 
-// newFetcher returns the fetcher of connection number connIndex, whose broker leads the given partitions.
-// Those are assigned round-robin to the cursors of all connections.
+// newFetcher returns the fetcher of a connection whose broker leads the given partitions. Those are
+// assigned round-robin to the cursors of that broker's connections, of which connIndex came earlier.
 //
 // To find the position of a field in the encoded request, it encodes the request again with that field set
 // to -1, and looks for the first byte that differs.

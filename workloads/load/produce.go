@@ -30,7 +30,7 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 			return Result{}, err
 		}
 	}
-	return runRaw(ctx, cfg, func(conn *brokerConn, connIndex int, partitions []int32) driver {
+	return runRaw(ctx, cfg, func(conn *brokerConn, connIndex int, partitions []int32, _ int) driver {
 		return newProducer(conn, cfg, batch, newRoundRobin(partitions, connIndex, cfg.Connections))
 	})
 }

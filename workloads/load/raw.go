@@ -89,8 +89,9 @@ func (w *worker) run(win window) error {
 }
 
 // runRaw opens the connections, keeps cfg.Depth requests in flight on each, and adds up what they measured.
-// newDriver creates the driver of connection number connIndex, given the partitions that it may use.
-func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, connIndex int, partitions []int32) driver) (Result, error) {
+// newDriver creates the driver of connection number connIndex, given the partitions that it may use and the
+// number of earlier connections that have the same ones.
+func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, connIndex int, partitions []int32, earlier int) driver) (Result, error) {
 	byLeader, err := awaitLeaders(ctx, cfg)
 	if err != nil {
 		return Result{}, err
@@ -131,7 +132,7 @@ func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, co
 		if int64(i) < cfg.Count%int64(cfg.Connections) {
 			share++
 		}
-		workers[i] = &worker{conn: conn, driver: newDriver(conn, i, leader.partitions), depth: cfg.Depth, remainingRequests: share}
+		workers[i] = &worker{conn: conn, driver: newDriver(conn, i, leader.partitions, i/len(targets)), depth: cfg.Depth, remainingRequests: share}
 	}
 
 	win := cfg.window()

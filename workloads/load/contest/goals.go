@@ -50,7 +50,7 @@ func Goals(s Systems) []Goal {
 			Columns: []Metric{Requests, P50, P99, CPUPerM, PeakMemory, Syncs, SyncsPerReq},
 		},
 		{
-			ID: "P4", Name: "fetch", Load: "fetch from the page cache, raw, 1 KiB records, 4 connections, 8 partitions",
+			ID: "P4", Name: "fetch", Load: "fetch from the page cache, raw, 1 KiB records, 4 connections, one partition each",
 			Entries: []Entry{
 				{Name: "pawl", System: pawl, Run: measureFetch},
 				{Name: "null-sendfile", System: s.Null("sendfile", 1), Run: measureFetch},
@@ -74,7 +74,7 @@ func Goals(s Systems) []Goal {
 			Columns: []Metric{P50, P99, Records, CPUPerM, PeakMemory},
 		},
 		{
-			ID: "P6", Name: "replicated", Load: "produce, raw, 1000 x 1 KiB, 4 connections to each of 3 nodes, 9 partitions of 3 replicas, acks=all",
+			ID: "P6", Name: "replicated", Load: "produce, raw, 1000 x 1 KiB, 4 connections over 3 nodes, 9 partitions of 3 replicas, acks=all",
 			Entries: []Entry{
 				{Name: "pawl", System: pawl3, Run: measureReplicatedProduce},
 				{Name: "null-r3-fsync", System: fsync3, Run: measureReplicatedProduce},
