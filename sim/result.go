@@ -47,9 +47,9 @@ type Result struct {
 	Calls [][swarm.FaultKinds]int64
 	// Cuts lists the power cuts in order.
 	Cuts []Cut
-	// Followed has an entry for each packet that was delivered under load after the first one that the plan
-	// dropped. An entry is true if the packet was on another connection with the same hosts and port, where a
-	// retry would be sent.
+	// Followed tells an exhaustive search which second packet is worth dropping. It has an entry for each packet
+	// that was delivered under load after the first one that the plan dropped. An entry is true if the packet
+	// may be a retry: it was on another connection with the same hosts and port.
 	Followed []bool
 	// Known means that Options.Cut ended the run early, because its caller had already explored
 	// the state after a power cut.
@@ -106,6 +106,7 @@ func (w *World) result() Result {
 		r.Cuts = append(r.Cuts, Cut(cut))
 	}
 	w.faults.AddCounts(r.Faults)
+	// Replayed counts how often the checker compared a consumer group's state with a replay of its log.
 	if c.Check.Replayed > 0 {
 		r.Faults["groups held against a replay"] = c.Check.Replayed
 	}

@@ -2,6 +2,12 @@
 // same seed and configuration always give the same run. The node, storage and the wire
 // codec are production code; their environment is simulated and fails as FAULTS.md says.
 //
+// A run boots the cluster, and then has a load phase, in which clients work and faults are injected. After
+// that the faults are healed, the cluster must recover, and the checkers verify the outcome. A plan
+// (plan.Plan) is the input of a run: its seed and configuration, and in a decided plan also every fault and
+// client operation. A run has two optional records: the trace is a line of text for each event, and the
+// timeline (film.Film) is the structured form from which reports are drawn.
+//
 // This package assembles a run from the packages under internal. Each imports only those
 // listed above it, except that clients and the cluster report to the checkers' models:
 //
@@ -11,7 +17,7 @@
 //	checker/... the checkers, one package per subject
 //	workload    the clients and topics of a run
 //	scenario    the phases of a run, and scripted liveness checks
-//	measure     the fixed load and fault schedule of a measured run, in place of the last two
+//	measure     a fixed load and fault schedule, which replace workload and scenario in pawlsim compare
 package sim
 
 import (
@@ -82,7 +88,7 @@ func newWorld(p plan.Plan) *World {
 func (w *World) run(opts Options) (Result, error) {
 	c := w.cluster
 	w.observe(opts)
-	var features *coverage.Observer
+	var features *coverage.Observer // its Reached does nothing while it is nil
 	if opts.Covered != nil {
 		features = coverage.Attach(c, opts.Covered)
 	}
@@ -133,6 +139,7 @@ func (w *World) observe(opts Options) {
 	if opts.Trace != nil {
 		c.Kernel.Trace.Print(opts.Trace)
 		c.Kernel.Trace.Only(opts.Only)
+		// Say receives a description of each change of a partition in the metadata.
 		c.Check.Say = func(what string) { c.Kernel.Trace.Line("image", what) }
 	}
 	if opts.Film != nil {

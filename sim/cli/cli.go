@@ -1,4 +1,13 @@
-// Package cli implements the pawlsim commands.
+// Package cli implements the commands of pawlsim, the deterministic simulator of a pawl cluster. It uses these
+// terms:
+//   - A run simulates a cluster with clients and faults. Its seed determines everything in it, including the
+//     random (drawn) configuration. A sweep runs a range of seeds.
+//   - A plan describes a run: its seed and configuration, and optionally each fault and client operation. A
+//     bundle is a file from which a run can be repeated.
+//   - A checker verifies a property of a run, and a failed check is a violation.
+//   - A mutant is a small change that puts a bug into the broker, to test the checkers. It is killed if a run
+//     detects the bug. The zoo (sim/zoo) holds mutants that are kept as patches; pawlsim mutate generates others.
+//   - The baseline configuration is a fixed one that replaces the drawn one in measurements (pawlsim compare).
 package cli
 
 import (

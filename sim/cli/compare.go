@@ -1,7 +1,8 @@
 package cli
 
-// This file implements pawlsim compare. Each variant is a sweep with --baseline, and package comparison
-// summarizes the measurements in its reports.
+// This file implements pawlsim compare, which measures the same load and faults under several settings. Each
+// combination of settings is a variant. For each, the command runs a sweep that starts from the fixed baseline
+// configuration (--baseline). Package comparison summarizes the measurements in the runs' reports.
 
 import (
 	"encoding/json"
@@ -114,7 +115,7 @@ func (v variant) with(key, value string) variant {
 	return v
 }
 
-// prepare validates every variant before any runs, and returns the result without runs.
+// prepare validates every variant before any is run. It returns a result to which measure adds the runs.
 func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.Result, error) {
 	result := &comparison.Result{Keys: keys, Command: c.command()}
 	for _, v := range variants {
@@ -139,7 +140,8 @@ func (c *compareFlags) command() string {
 		s += " --faults " + c.faults
 	}
 	rest := c.runOptions
-	rest.nodes, rest.faults, rest.baseline = 1, "all", false // args omits these values
+	// These flags are already in s or implied by compare. Give them their defaults, which args omits.
+	rest.nodes, rest.faults, rest.baseline = 1, "all", false
 	return s + rest.args()
 }
 
@@ -189,7 +191,7 @@ func (c *compareFlags) run(stdout, stderr io.Writer) error {
 func (c *compareFlags) measure(result *comparison.Result, variants []variant, seeds seedRange, stderr io.Writer) error {
 	progress := newProgress(stderr)
 	defer progress.clear()
-	var gaps faultGaps
+	var gaps faultGaps // counts the runs that lacked a fault that --faults names
 	runs := 0
 	for i, v := range variants {
 		err := c.sweep(v, seeds, stderr, func(rep *runReport) {

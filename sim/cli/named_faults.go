@@ -1,6 +1,8 @@
 package cli
 
-// This file reports the faults that --faults names and that a run did not have.
+// This file reports the faults that --faults names and that a run did not have. There are two cases. A seed
+// enables only a random subset of the named faults, and leaves out the others. And an enabled fault may have no
+// effect, because it never fell due or found nothing to act on.
 
 import (
 	"fmt"
@@ -16,14 +18,15 @@ import (
 
 const forceAdvice = "--force-faults enables every named fault"
 
-// missingFaults returns the named faults that a run did not enable, and those that it enabled in vain.
+// missingFaults returns the named faults that a run did not enable, and the enabled ones that had no effect.
 func missingFaults(r *sim.Result, named []swarm.Fault) (leftOut, withoutEffect []string) {
 	for _, kind := range named {
-		// Scenarios add to some counters too, so the counter alone is no evidence.
+		// r.Faults counts the effects of each kind. The run's scripted scenarios add to some of those counters
+		// too, so the fault must also be among the injected ones, which the plan lists.
 		injected := slices.ContainsFunc(r.Plan.Faults, func(f plan.Fault) bool { return f.Kind == kind })
 		switch {
-		case injected && r.Faults[sim.FaultCounter(kind)] > 0:
-		case injected || r.Plan.Config.IntervalMillis(kind) > 0:
+		case injected && r.Faults[sim.FaultCounter(kind)] > 0: // the run had it
+		case injected || r.Plan.Config.IntervalMillis(kind) > 0: // an interval above 0 means enabled
 			withoutEffect = append(withoutEffect, kind.String())
 		default:
 			leftOut = append(leftOut, kind.String())

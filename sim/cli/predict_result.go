@@ -95,6 +95,8 @@ func (r *predictResult) print(out io.Writer) error {
 	for _, row := range r.Rows {
 		threshold := "-"
 		if t := row.Threshold; t != nil {
+			// A time window is bad once its score reaches Level. The warning comes when the bad windows
+			// outnumber the good ones by Hold.
 			threshold = fmt.Sprintf("%d/%d", t.Level, t.Hold)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d/%d\t%d\t%s\t%s\t%.4f\t%d min\t%d min\n", row.Kind, row.Method, threshold,

@@ -50,7 +50,7 @@ func (p *probe) run() error {
 		return err
 	}
 	// Package lever holds the switches of the compiled-in mutants. Set switches this one on, and
-	// resets what Failed and Asked report.
+	// resets the first failed assertion (Failed) and the number of times that each mutant was reached (Asked).
 	lever.Set(p.Mutant)
 	start := cpu()
 	r, err := sim.Run(plan.Of(p.Seed, cfg), sim.Options{})

@@ -9,10 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
 )
 
+// stockProgram is the name of the simulator without extensions.
 const stockProgram = "pawlsim"
 
-// program returns the command that starts this simulator, for messages. One with extensions is named
-// as it was invoked, because pawlsim cannot repeat its runs.
+// program returns the command that starts this simulator, for messages such as "reproduce: ...". Another module
+// may build its own simulator with extensions (package sim/extension), whose runs pawlsim cannot repeat. In that
+// case program returns the name by which this process was invoked, quoted for the shell.
 func program() string {
 	if len(extspec.All()) == 0 {
 		return stockProgram

@@ -40,7 +40,7 @@ type runReport struct {
 	Repro       string           `json:"repro"`           // the command that repeats the run
 	Waived      bool             `json:"liveness_waived"` // some liveness checks were skipped
 
-	Adjusted      []string          `json:"adjusted,omitempty"`              // drawn settings that gave way to the flags, and why
+	Adjusted      []string          `json:"adjusted,omitempty"`              // drawn settings that were changed to suit the flags, and why
 	LeftOut       []string          `json:"faults_left_out,omitempty"`       // named in --faults, and not enabled by the seed
 	WithoutEffect []string          `json:"faults_without_effect,omitempty"` // named and enabled, and never took effect
 	Measurements  *sim.Measurements `json:"measurements,omitempty"`          // of a run with --baseline
@@ -65,7 +65,8 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("%s run --seed %d%s", program(), r.Plan.Seed, o.args()),
 	}
-	if m := r.Measurements; m != nil { // such a run has no history, and its operations are the offered records
+	// A run with --baseline records no history. Each record that its producer was given counts as an operation.
+	if m := r.Measurements; m != nil {
 		out.Measurements, out.Ops = m, operationCounts{OK: m.Acknowledged, Unknown: m.Offered - m.Acknowledged}
 	}
 	_, out.Adjusted, _ = o.options().Config(r.Plan.Seed) // the options were valid for the run
@@ -235,7 +236,8 @@ func replayCommand() *cobra.Command {
 			if wantHash != "" && wantHash != rep.TraceHash {
 				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, wantHash)
 			}
-			return printReport(cmd.OutOrStdout(), rep, false)
+			const asJSON = false
+			return printReport(cmd.OutOrStdout(), rep, asJSON)
 		},
 	}
 	o.addFlags(cmd)

@@ -82,7 +82,11 @@ func (s *searchFlags) run(stdout, stderr io.Writer) error {
 // search runs until a run fails or the number of runs is reached.
 func (s *searchFlags) search(progress *progress) (sum searchSummary, err error) {
 	defer progress.clear()
-	corpus, rng, start := search.NewCorpus(s.seed), kernel.Stream(s.seed, "search mix"), cpu()
+	// A feature is a coverage point or a state that a run has reached. The corpus keeps a passing run for each
+	// feature, from which it derives the varied plans.
+	corpus := search.NewCorpus(s.seed)
+	rng := kernel.Stream(s.seed, "search mix")
+	start := cpu()
 	for sum.Runs < s.runs && sum.Failure == nil {
 		var p plan.Plan
 		varied := false
@@ -97,9 +101,11 @@ func (s *searchFlags) search(progress *progress) (sum searchSummary, err error) 
 				return sum, err
 			}
 		}
-		var trail search.Trail
+		var trail search.Trail // collects the features of this run
 		var saveErr error
-		r, err := simulateWithin(defaultCPULimit, func() { saveErr = s.save(&p) }, p, sim.Options{Covered: trail.Add})
+		// A run that exceeds the CPU limit exits the process, so its plan must be saved first.
+		beforeExit := func() { saveErr = s.save(&p) }
+		r, err := simulateWithin(defaultCPULimit, beforeExit, p, sim.Options{Covered: trail.Add})
 		if err != nil {
 			return sum, err
 		}

@@ -211,7 +211,7 @@ func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), 
 		return nil, nil, err
 	}
 	cmd := exec.Command(self, args...)
-	cmd.Args[0] = os.Args[0] // see program
+	cmd.Args[0] = os.Args[0] // so that the child's reports name the program as the user invoked it
 	cmd.Stderr = stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {

@@ -120,7 +120,8 @@ const tailDuration = 30 * time.Millisecond
 func (e *exhaustFlags) runWithoutFaults() (sim.Result, error) {
 	o := e.runOptions
 	o.faults = "none"
-	// The command's own load applies on top of whatever the seed has drawn.
+	// Unless the user has chosen settings or workloads, apply loadSettings verbatim: on top of what the seed has
+	// drawn, without the adjustments that resolve conflicts between the two.
 	o.verbatim = o.verbatim || o.set == "" && o.workload == "all"
 	o.set = e.loadSettings() + o.set
 	cfg, err := o.config(e.seed)
@@ -225,6 +226,7 @@ func (t *trialRunner) run(faults ...plan.Fault) (sim.Result, error) {
 		t.seen[state] = true
 		return !duplicate
 	}})
+	// r.Known says that Cut has ended the run. r.Followed has an entry for each packet after the lost one.
 	out := trial{Fault: faults[0].Kind.String(), Verdict: r.Verdict, Duplicate: r.Known}
 	// A run that loses one packet reports how many later packets could be lost with it. Runs that
 	// lose two are counted under their own label.

@@ -69,7 +69,9 @@ type zooFlags struct {
 	save       bool
 	asJSON     bool
 
-	swarmBudget time.Duration // CPU budget per mutant
+	// swarmBudget is the CPU time per mutant with --swarm, which runs ordinary random configurations in place of
+	// the mutant's own (see zoo_swarm.go).
+	swarmBudget time.Duration
 	set         string
 	sample      int
 	sampleSeed  uint64
@@ -164,7 +166,7 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	defer os.RemoveAll(dir)
 	if z.swarmBudget > 0 {
 		for i := range mutants {
-			mutants[i].Blind = nil // the default swarm has every checker
+			mutants[i].Blind = nil // Blind lists the checkers that a mutant disables; --swarm keeps them all
 		}
 	}
 	builder, err := newMutantBuilder(root, dir, mutants)

@@ -31,7 +31,7 @@ type Client struct {
 	Rand *rand.Rand
 
 	conns *kafka.Cluster
-	sent  *requestNames // in the current turn; nil in Verify
+	sent  *requestNames // the requests of the current turn, for its line in the plan; nil in Verify
 
 	// A Turn or Verify runs as a coroutine, which the kernel's events resume. Only one side runs at a
 	// time, so the run stays deterministic.
@@ -88,6 +88,7 @@ type timer func()
 // Happen implements kernel.Handler.
 func (f timer) Happen(kernel.EventType, uint64) { f() }
 
+// exchange calls send, and suspends the coroutine until the response or an error arrives.
 func (c *Client) exchange(req kmsg.Request, send func(kafka.Callback)) (resp kmsg.Response, err error) {
 	defer req.SetVersion(req.GetVersion()) // sending overwrites it, and a retry may need another version
 	if c.sent != nil {
@@ -112,10 +113,11 @@ func (c *Client) await(start func(wake func())) {
 		panic("a Client was used outside its own Turn or Verify")
 	}
 	start(func() {
-		if !c.idle() {
+		if !c.idle() { // otherwise the coroutine was abandoned meanwhile
 			c.resume()
 		}
 	})
+	// While the coroutine waits, c.suspend is nil, so that a call from elsewhere panics above.
 	c.suspend = nil
 	resumed := suspend(struct{}{})
 	c.suspend = suspend
@@ -141,6 +143,7 @@ func (c *Client) begin(f func(*Client), done func()) {
 	c.resume()
 }
 
+// idle reports whether no Turn or Verify is in progress.
 func (c *Client) idle() bool { return c.resume == nil }
 
 // abandon ends a coroutine that is waiting.

@@ -13,6 +13,10 @@
 // state that outlives a run. No two functions of extensions run at the same time, so they need no
 // locks. A panic fails the run.
 //
+// A run has a load phase, in which faults are injected and each client repeatedly takes a turn, that is, performs
+// one operation. The run's plan lists those faults and turns, one per line, so that the run can be replayed. The
+// shrinker minimizes a failing run by removing lines from its plan.
+//
 // Nodes are identified by their ids, from 1. See docs/extending.md for examples.
 package extension
 

@@ -73,6 +73,7 @@ func (w Workload) validate() error {
 
 func (w Workload) register() { workload.RegisterExternal(w.attach) }
 
+// attach adds the workload to a run that enables it, and returns the hooks that the simulator calls.
 func (w Workload) attach(s *workload.Set) workload.External {
 	if s.Config.Extension(w.Name) == 0 {
 		return workload.External{}
@@ -106,14 +107,18 @@ func (r *workloadRun) newClient() *Client {
 	return c
 }
 
+// start creates the clients and schedules their first turns.
 func (r *workloadRun) start() {
-	for range r.set.Config.Extension(r.run.owner.Name) {
+	clientCount := r.set.Config.Extension(r.run.owner.Name)
+	for range clientCount {
 		t := &turnTaker{client: r.newClient(), turn: r.funcs.Turn, maxPause: time.Duration(r.set.Config.ThinkMicros) * time.Microsecond}
 		t.turns = r.set.AddExternalClient(t.String(), t)
 		t.turns.Schedule(t.maxPause/2, t, 0)
 	}
 }
 
+// verify runs the workload's Verify on a new client. It skips that if the run has failed, or faults have destroyed
+// so much that progress cannot be required (LivenessWaived).
 func (r *workloadRun) verify() {
 	if r.funcs.Verify == nil || r.set.LivenessWaived() {
 		return
@@ -145,7 +150,7 @@ type turnTaker struct {
 // String returns the client's name in plans. No built-in client has a period in its name.
 func (t *turnTaker) String() string { return fmt.Sprintf("%s.%d", t.client.owner.Name, t.client.ID) }
 
-// Retire has nothing to do, because turns end with the load.
+// Retire tells a client to begin no more operations. It has nothing to do here, because turns end with the load.
 func (t *turnTaker) Retire() {}
 
 // Idle reports whether no turn is in progress.

@@ -1,6 +1,7 @@
 // Package film records the timeline of a simulated run: node and replica states, messages,
 // disk jobs, faults and client operations. Film is the timeline, a Recorder appends to it
-// during the run, and a Streamer sends it in increments. Package report renders it.
+// during the run, and a Streamer sends it in increments. Package report renders it. The timeline ends with
+// the run's Verdict, which locates the failure, if there is one.
 //
 // Entries refer to messages and jobs by a Cause: n+1 stands for Messages[n], -(n+1) for Jobs[n], and 0
 // for neither. Nodes are identified by their host index, which is the node id minus 1.
@@ -22,7 +23,7 @@ type Film struct {
 	// Partitions holds the partition names. The first is the metadata log, whose leader is
 	// the controller and whose leader epoch is the Raft term.
 	Partitions []string        `json:"partitions"`
-	Lives      []ProcessChange `json:"lives"`
+	Lives      []ProcessChange `json:"lives"` // the state changes of the nodes' processes
 	Metadata   []Metadata      `json:"metadata"`
 	Replicas   []Replica       `json:"replicas"`
 	Disks      []Disk          `json:"disks"`
@@ -42,12 +43,12 @@ type Run struct {
 	Voters      int    `json:"voters"`
 	Replication int    `json:"replication"`
 	MinISR      int    `json:"minISR"`
-	// Clients names the clients that took turns under load.
+	// Clients names the clients that were active during the load phase.
 	Clients []string `json:"clients"`
 	// LoadStart and LoadEnd bound the phase with clients and faults. They are 0 if it never began.
 	LoadStart      clock.Instant `json:"loadStart"`
 	LoadEnd        clock.Instant `json:"loadEnd"`
-	LivenessWaived bool          `json:"livenessWaived"`
+	LivenessWaived bool          `json:"livenessWaived"` // faults destroyed so much that progress was not required
 	// Command repeats the run. The caller of the simulator sets it, if there is one.
 	Command string `json:"command"`
 }
@@ -101,7 +102,7 @@ type Replica struct {
 	HighWatermark int64  `json:"highWatermark,omitempty"`
 	OnDisk        int64  `json:"onDisk,omitempty"` // end of the synced records
 	LogEnd        int64  `json:"logEnd"`
-	Damage        string `json:"damage,omitempty"`
+	Damage        string `json:"damage,omitempty"` // the error that took the log offline
 	Cause         Cause  `json:"cause,omitempty"`
 }
 
@@ -175,12 +176,13 @@ type Operation struct {
 	Text      string        `json:"text"`
 	// Messages holds the indexes of its requests and responses in Film.Messages.
 	Messages []int `json:"messages,omitempty"`
-	// The linearizability checker splits the history into windows, which it checks separately. Order is
-	// the number, from 1, of the operation's window, or 0 if it is in none. Place is its position, from
-	// 1, in the linearization of that window, and Point a possible linearization point. Place is -1 if
-	// the operation is part of a violation.
-	Order int           `json:"order,omitempty"`
-	Place int           `json:"place,omitempty"`
+	// Order is the number, from 1, of the window in which the operation was checked, or 0 if it is in none. A
+	// window is a part of the history that the linearizability checker checks separately.
+	Order int `json:"order,omitempty"`
+	// Place is the operation's position, from 1, in the linearization of its window. It is 0 if the operation
+	// has none, and -1 if it is part of a violation.
+	Place int `json:"place,omitempty"`
+	// Point is a time at which the operation can have taken effect in that linearization.
 	Point clock.Instant `json:"point,omitempty"`
 }
 

@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
+// This file records the network's messages. For each it records a Message, with its delivery outcome (Fate),
+// the request to which it responds (Answers), and the event that made its sender send it (Cause).
+
 // conn is the recorder's state for one connection. Its arrays are indexed by simnet.Side.
 type conn struct {
 	hosts     [2]int
@@ -65,7 +68,7 @@ func (c *Recorder) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 		conn.requests = conn.requests[i+1:]
 		request := &c.film.Messages[e.message]
 		m.Kind = request.Kind
-		m.Answers = e.message + 1
+		m.Answers = e.message + 1 // links the response to its request; 0 would mean none
 		m.Cause = e.replyCause
 		m.Partitions, m.Text = c.summarize(readResponse(e.req, frame))
 		if len(request.Partitions) == 0 {
@@ -122,10 +125,10 @@ func (c *Recorder) Lost(id simnet.ConnID, from simnet.Side) {
 // is no such message: the simulator also passes some requests to a node directly.
 func (c *Recorder) requestCause(r broker.Request) Cause {
 	if e, ok := r.Body.(*wire.QuorumMessages); ok && len(e.Messages) == 0 {
-		return 0 // the host introduces a bootstrap server, without a connection
+		return 0 // the node's own runtime announces a bootstrap server this way
 	}
 	if _, ok := r.Body.(*wire.HealthReport); ok && r.Size == 0 {
-		return 0 // the host's own report
+		return 0 // a report from the node's own runtime, not from a peer
 	}
 	conn := c.conns[simnet.ConnID(r.Caller.Conn)]
 	i := slices.IndexFunc(conn.requests, func(e exchange) bool { return e.correlation == r.Correlation })

@@ -14,6 +14,10 @@ import (
 
 // This file records client operations in the timeline (Film), and links them to their messages
 // and to the results of the linearizability checker.
+//
+// Each operation exists twice: as an Operation in the timeline, and as a history.Operation in the history,
+// which is the list that the checker reads. The checker identifies an operation by its index in the history
+// (its ID). An operationKey matches the two forms.
 
 // WrapWorkload wraps a workload so that its operations are recorded. Its clients are numbered from
 // first, and host maps such a number to a host index.
@@ -21,7 +25,7 @@ func (c *Recorder) WrapWorkload(load workloads.Workload, first int, host func(cl
 	if c == nil {
 		return load
 	}
-	return &recordedWorkload{load, c, first, host, map[history.Client]int{}}
+	return &recordedWorkload{Workload: load, recorder: c, firstClient: first, hostOf: host, current: map[history.Client]int{}}
 }
 
 // recordedWorkload forwards to a workload, and records each operation when it begins and ends.
@@ -54,10 +58,8 @@ func (w *recordedWorkload) Done(client history.Client, op workloads.Op, call, re
 	w.recorder.linkMessages(o)
 }
 
-// record updates the client's current operation with what is known of it so far. The timeline must later be
-// matched with the history, which is the list of operations that the linearizability checker reads. So
-// record converts op as the history will, by adding it to a temporary one, and indexes the operation by the
-// resulting key.
+// record updates the client's current operation with what is known of it so far. To obtain the form that op
+// will have in the history, and with it the operationKey, record adds op to a temporary history.
 func (w *recordedWorkload) record(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	var h history.History
 	workloads.Record(&h, client, op, call, ret, r)
@@ -80,8 +82,8 @@ var apisByKind = map[string][]string{
 func (c *Recorder) linkMessages(o *Operation) {
 	for i := len(c.film.Messages) - 1; i >= 0 && c.film.Messages[i].At >= o.At; i-- {
 		m := &c.film.Messages[i]
-		// The host sent the message, or received it as a response.
-		sameHost := m.From == o.Host || m.To == o.Host && m.Answers > 0
+		isResponse := m.Answers > 0
+		sameHost := m.From == o.Host || m.To == o.Host && isResponse
 		sameAPI := slices.Contains(apisByKind[o.Kind], m.Kind)
 		samePartition := o.Partition < 0 || slices.Contains(m.Partitions, o.Partition)
 		if sameHost && sameAPI && samePartition {
@@ -135,7 +137,9 @@ func (c *Recorder) describeOperation(o *Operation, h *history.Operation) {
 	case history.DeleteCommitted:
 		request = fmt.Sprintf("delete offset of %s for group %s", subject, h.Group)
 	default:
-		request, result = h.Kind.String()+" "+subject, fmt.Sprintf("token %d, exists %t", h.Token, h.There)
+		// An operation on a topic. Token is the unique value of a topic config that it writes or reads.
+		topicExisted := h.There
+		request, result = h.Kind.String()+" "+subject, fmt.Sprintf("token %d, exists %t", h.Token, topicExisted)
 	}
 	o.Text = request
 	switch {
@@ -162,11 +166,15 @@ func keyOf(o *history.Operation) operationKey {
 	return operationKey{o.Call, o.Kind, o.Partition.Topic, o.Group}
 }
 
-// RecordLinearization records the linearizability checker's result in the operations of the timeline. The checker splits
-// the history into windows (v.Judged), and finds a linearization for each. Every operation gets the number
-// of its window (Order), its position in that linearization (Place), and a time at which it can have taken
-// effect (Point). It must be called before End, which needs operationByID to locate a finding.
-func (c *Recorder) RecordLinearization(h *history.History, v *linearizability.Verdict) {
+// RecordLinearization records the linearizability checker's result in the operations of the timeline. It must
+// be called before End, which needs operationByID to locate an anomaly.
+//
+// The checker splits the history into parts, called windows, and finds a linearization for each. The result
+// goes into three fields of Operation:
+//   - Order is the number of the operation's window, from 1.
+//   - Place is the operation's position in the linearization of that window, from 1.
+//   - Point is a time at which the operation can have taken effect.
+func (c *Recorder) RecordLinearization(h *history.History, checked *linearizability.Verdict) {
 	if c == nil {
 		return
 	}
@@ -174,14 +182,17 @@ func (c *Recorder) RecordLinearization(h *history.History, v *linearizability.Ve
 	for i := range h.Operations {
 		c.operationByID = append(c.operationByID, c.operationIndex[keyOf(&h.Operations[i])])
 	}
-	for i, window := range v.Judged {
+	windows := checked.Judged
+	for i, window := range windows {
+		windowNumber := i + 1
 		for _, id := range window.IDs {
-			c.film.Operations[c.operationByID[id]].Order = i + 1
+			c.film.Operations[c.operationByID[id]].Order = windowNumber
 		}
+		linearizedIDs := window.Order()
 		// Choose the earliest possible linearization points: each is at or after the operation's call,
 		// and at or after the previous point.
 		at := clock.Instant(0)
-		for position, id := range window.Order() {
+		for position, id := range linearizedIDs {
 			o := &c.film.Operations[c.operationByID[id]]
 			at = max(at, o.At)
 			o.Place, o.Point = position+1, at
@@ -192,17 +203,17 @@ func (c *Recorder) RecordLinearization(h *history.History, v *linearizability.Ve
 // applyFinding points the verdict at the operations of a finding, which is an anomaly that the
 // linearizability checker reported. It marks them as part of a violation (Place is -1). The time of the
 // failure is when the last of them returned.
-func (c *Recorder) applyFinding(v *Verdict, f anomaly.Finding) {
-	v.Partition = c.Partition(f.Partition.String())
-	v.Cause, v.At = 0, 0
+func (c *Recorder) applyFinding(verdict *Verdict, f anomaly.Finding) {
+	verdict.Partition = c.Partition(f.Partition.String())
+	verdict.Cause, verdict.At = 0, 0
 	if f.Group != "" {
-		v.Partition = c.groupPartition(f.Group)
+		verdict.Partition = c.groupPartition(f.Group)
 	}
 	for _, id := range f.Operations {
 		index := c.operationByID[id]
 		o := &c.film.Operations[index]
-		v.Operations = append(v.Operations, index)
-		v.At = max(v.At, o.At, o.Until)
+		verdict.Operations = append(verdict.Operations, index)
+		verdict.At = max(verdict.At, o.At, o.Until)
 		o.Place = -1
 	}
 }

@@ -115,8 +115,10 @@ func (p *causalSearch) addCauses(entry Entry) {
 }
 
 // addPredecessor adds the last linearized operation that could precede o, which has no place in the
-// linearization. The candidates are the operations that were checked together with o (same Order), have a
-// place, and took effect no later than o returned.
+// linearization. The linearizability checker works on parts of the history, called windows. An operation's Order
+// is the number of its window, Place its position in that window's linearization (positive if it has one), and
+// Point the time at which it took effect. The candidates are in o's window and took effect no later than o
+// returned.
 func (p *causalSearch) addPredecessor(o *Operation) {
 	var last *Operation
 	for i := range p.Operations {

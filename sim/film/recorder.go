@@ -81,7 +81,7 @@ func New(f *Film, k *kernel.Kernel, cfg Config) *Recorder {
 	for i := range cfg.Clients {
 		f.Hosts = append(f.Hosts, fmt.Sprintf("c%d", i))
 	}
-	c.Partition("__cluster_metadata-0")
+	c.Partition("__cluster_metadata-0") // added first, so that its index is metadataLog
 	return c
 }
 
@@ -146,7 +146,8 @@ func (c *Recorder) Log(i int, level, text string) {
 // Reached records a coverage point for the node that is handling an event.
 func (c *Recorder) Reached(point string) {
 	if c != nil {
-		c.Log(c.steppingNode, "mark", point)
+		const coverageLevel = "mark" // the Line.Level of a coverage point
+		c.Log(c.steppingNode, coverageLevel, point)
 	}
 }
 
@@ -174,7 +175,7 @@ func (c *Recorder) Stepped(i int, node NodeView) {
 		return
 	}
 	state := Recovering
-	phase, ready := node.Ready()
+	phase, ready := node.Ready() // phase says what the node still waits for
 	switch {
 	case c.nodes[i].stopping:
 		state = Stopping
@@ -184,6 +185,7 @@ func (c *Recorder) Stepped(i int, node NodeView) {
 	c.Process(i, state, phase)
 	c.recordQuorum(i, node)
 	c.recordImage(node.Image())
+	// Glances visits the status of each of the node's open replicas.
 	node.Table().Glances(func(status partition.Glance) {
 		r := Replica{
 			Partition: c.Partition(fmt.Sprintf("%s-%d", status.Topic, status.Log.Partition)), Leads: status.Leads, Epoch: int64(status.LeaderEpoch),

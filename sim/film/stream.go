@@ -18,7 +18,7 @@ type Streamer struct {
 type Increment struct {
 	Film
 	Now     clock.Instant `json:"now"`
-	Again   []Update      `json:"again,omitempty"`
+	Again   []Update      `json:"again,omitempty"`   // entries that are sent again, because they have changed
 	Verdict *Verdict      `json:"verdict,omitempty"` // set once the run has ended
 }
 
@@ -38,12 +38,13 @@ func (r *Streamer) Next(now clock.Instant) Increment {
 	r.openMessages = updateEnded(&p, "messages", f.Messages, len(sent.Messages), r.openMessages, func(m *Message) bool { return m.Until > 0 })
 	r.openJobs = updateEnded(&p, "jobs", f.Jobs, len(sent.Jobs), r.openJobs, func(j *Job) bool { return j.Until > 0 })
 	r.openOperations = updateEnded(&p, "operations", f.Operations, len(sent.Operations), r.openOperations, func(o *Operation) bool { return o.Until > 0 })
+	// If a new response refers to a request that was already sent, send that request again.
 	for _, m := range p.Messages {
 		if request := m.Answers - 1; request >= 0 && request < len(sent.Messages) {
 			p.addUpdate("messages", request, f.Messages[request]) // the response may have set its partitions
 		}
 	}
-	if f.Verdict.Verdict != "" {
+	if runEnded := f.Verdict.Verdict != ""; runEnded {
 		p.Verdict = &f.Verdict
 		for i := range sent.Operations {
 			p.addUpdate("operations", i, f.Operations[i]) // RecordLinearization has set their order

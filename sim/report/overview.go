@@ -26,7 +26,7 @@ type fact struct {
 	Value string `json:"value"`
 }
 
-// healPeriod is the entry of Film.Faults that is a pause in the faults.
+// healPeriod is the name under which Film.Faults lists a pause in the faults. Such an entry is not counted as one.
 const healPeriod = "respite"
 
 func newOverview(f *film.Film) overview {

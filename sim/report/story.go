@@ -37,7 +37,7 @@ const (
 // affected partition, the linearizability result and the causal chain. For a run that
 // passed, it has only the history of one partition.
 func Story(f *film.Film) []Chapter {
-	s := summarizer{f, f.Verdict.Partition, map[int]bool{}}
+	s := summarizer{Film: f, partition: f.Verdict.Partition, nodes: map[int]bool{}}
 	for _, m := range f.Metadata {
 		if m.Partition == s.partition {
 			for _, n := range m.Replicas {
@@ -46,7 +46,7 @@ func Story(f *film.Film) []Chapter {
 		}
 	}
 	chapters := []Chapter{s.partitionHistory()}
-	if f.Verdict.Check != "" {
+	if failed := f.Verdict.Check != ""; failed {
 		chapters = append([]Chapter{s.activeFaults()}, chapters...)
 		chapters = append(chapters, s.linearizability(), s.causalChain())
 	}
@@ -115,9 +115,18 @@ func (s *summarizer) partitionHistory() Chapter {
 
 	// Report the state changes of the nodes' processes.
 	state := map[int]film.State{}
-	for _, l := range s.Lives {
+	processChanges := s.Lives
+	for _, l := range processChanges {
 		previous := state[l.Node]
-		text := map[film.State]string{film.Down: l.Text, film.Serving: "is serving", film.Paused: "is paused"}[l.State]
+		text := ""
+		switch l.State {
+		case film.Down:
+			text = l.Text // the reason
+		case film.Serving:
+			text = "is serving"
+		case film.Paused:
+			text = "is paused"
+		}
 		if text == "" || previous == l.State || !s.nodes[l.Node] {
 			continue // skip transient states and unrelated nodes
 		}
@@ -165,14 +174,16 @@ func (s *summarizer) describeMetadata(m film.Metadata) string {
 
 // linearizability reports the result of the linearizability check: the last operations that could be
 // ordered, and the one that could not.
+//
+// The checker splits the history into windows and linearizes each. In a film.Operation, Order is the number of
+// the window, Place the position in that window's linearization, and Point the time at which the operation took
+// effect there. Order and Place count from 1, and are 0 if the operation has none.
 func (s *summarizer) linearizability() Chapter {
 	c := Chapter{Title: "Linearizability (Porcupine)"}
 	add := func(at clock.Instant, format string, args ...any) {
 		c.Lines = append(c.Lines, Line{at, fmt.Sprintf(format, args...)})
 	}
-	// No operation is at fault, so only count. An operation's Order numbers the window of the history in
-	// which it was checked, and its Place is its position in that window's linearization. Both count from 1,
-	// and are 0 if it has none.
+	// If no operation is at fault, only count those that were checked and linearized.
 	if len(s.Verdict.Operations) == 0 {
 		ordered, total := 0, 0
 		for _, o := range s.Operations {
@@ -233,10 +244,10 @@ func (s *summarizer) describeEntry(entry film.Entry) string {
 	switch e := entry.(type) {
 	case *film.Message:
 		what := e.Kind
-		if e.Answers > 0 { // it refers to a request
+		if isResponse := e.Answers > 0; isResponse {
 			what += " response"
 		}
-		if e.Fate != film.Arrived {
+		if e.Fate != film.Arrived { // late, lost, or empty while in transit
 			what += fmt.Sprintf(" (%s)", cmp.Or(e.Fate, "in flight"))
 		}
 		return strings.TrimSpace(fmt.Sprintf("%s → %s  %s  %s", s.Hosts[e.From], s.Hosts[e.To], what, s.relevantText(e.Text)))

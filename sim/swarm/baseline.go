@@ -53,8 +53,9 @@ func (c *Config) Brokers() int64 {
 // baselineFaultMillis is the mean interval between two faults of any kind in the baseline.
 const baselineFaultMillis = 2000
 
-// Baseline returns the configuration that pawlsim compare starts from; docs/experiments.md describes it. 0
-// selects four nodes and 20 seconds. Every given fault that the cluster allows is enabled.
+// Baseline returns the configuration that pawlsim compare starts from; docs/experiments.md describes it. If
+// nodes is 0 it has four nodes, and if duration is 0 it lasts 20 seconds. Every given fault that the cluster
+// allows is enabled.
 func Baseline(nodes int, duration time.Duration, faults []Fault) Config {
 	c := Plain()
 	c.DurationMillis = cmp.Or(duration.Milliseconds(), 20_000)
@@ -66,7 +67,7 @@ func Baseline(nodes int, duration time.Duration, faults []Fault) Config {
 	c.NetMicros, c.DiskMicros = 500, 100
 	c.MemberSessionMillis, c.MemberRebalanceMillis = 3000, 10_000
 	c.Search.MaxFaultMillis = 4000
-	c.Monitor = -1
+	c.Monitor = -1 // no client calls the describe APIs
 
 	faults = slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool {
 		return !f.schedulable() || c.Nodes == 1 && needsPeers(f)
@@ -75,13 +76,13 @@ func Baseline(nodes int, duration time.Duration, faults []Fault) Config {
 		c.SetIntervalMillis(f, baselineFaultMillis*int64(len(faults)))
 	}
 	if c.hasFault(needsDisks) {
-		c.Disks.More = 1
+		c.Disks.More = 1 // a second disk
 	}
 	return c
 }
 
-// schedulable reports whether a fault can follow a schedule that is fixed in advance. The others suspend all
-// faults until the cluster has recovered.
+// schedulable reports whether a fault can follow a schedule that is fixed in advance. HealPeriod and Absence
+// cannot, because they suspend all faults until the cluster has recovered.
 func (f Fault) schedulable() bool { return f != HealPeriod && f != Absence }
 
 // baselineSettings are the settings that a measured run uses, besides those of Load and the faults' intervals.
@@ -102,6 +103,8 @@ func baselineSettingNames() (names []string) {
 		own = append(own, f.name)
 	}
 	for _, k := range kafkaSettings {
+		// Find the simulator's setting to which k translates. If k has only a list of values, that is the name in
+		// the translation of the first.
 		setting := k.setting
 		if setting == "" {
 			setting, _, _ = strings.Cut(cmp.Or(k.values[0].loadWords, k.values[0].words), "=")

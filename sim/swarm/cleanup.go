@@ -5,8 +5,8 @@ import "github.com/pawlbroker/pawl/sim/kernel"
 // Cleanup configures retention, compaction and resource limits. A zero field turns
 // its workload off, or leaves the broker's default in place.
 type Cleanup struct {
-	// Topics is how many topics the keyed workload has. Policy selects the first one's
-	// cleanup.policy (delete, compact, both), and the others take the next in turn.
+	// Topics is the number of topics of the cleanup workload, which writes records with keys. Policy selects the
+	// first topic's cleanup.policy: delete (0), compact (1) or both (2). Each further topic takes the next policy.
 	Topics, Policy int64
 	// Unclean adds a compacted topic that allows unclean elections: 0 or 1.
 	Unclean int64
@@ -26,8 +26,8 @@ type Cleanup struct {
 	FlushMillis, FlushMessages int64
 	// OneWrongClock confines wall-clock steps to one node: 0 or 1.
 	OneWrongClock int64
-	// Upgrade starts the cluster at the base feature level. With 1 an operator raises
-	// the level, with 2 it stays.
+	// Upgrade, if not 0, starts the cluster at the base feature level. With 1 an operator raises the level
+	// during the run, and with 2 the cluster stays at it.
 	Upgrade int64
 	// OpenFiles bounds each node's descriptor cache.
 	OpenFiles int64
@@ -109,7 +109,8 @@ func (c *Config) drawCleanup(seed uint64) {
 		c.Cleanup.ProducerExpiryMillis = 0
 	}
 	// Idempotent clients may retry for longer than the expiry time, which would cause duplicates that
-	// their checks do not allow. Use plain producers instead.
+	// their checks do not allow. Use plain producers instead, and drop the pipelined producers (Pipelines) and
+	// the client that creates and deletes a topic (Passers).
 	if c.Cleanup.ProducerExpiryMillis > 0 {
 		c.Producers += c.Idempotent
 		c.Idempotent, c.Pipelines, c.Passers = 0, 0, 0

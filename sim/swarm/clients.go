@@ -11,7 +11,7 @@ type Clients struct {
 	// needs Principals.
 	QuotaBytesPerSecond int64
 	// BoundaryPercent is the share of keys, values, headers, timestamps, limits and other client data that are
-	// boundary values. Above 0, names and ids are unusual too.
+	// boundary values. If it is above 0, clients also use unusual names and ids.
 	BoundaryPercent int64
 	// SharedTopics lets workloads use each other's topics: plain and idempotent producers write between the
 	// batches of transactions, and the operator moves the partitions of all topics: 0 or 1.
@@ -58,10 +58,13 @@ func (c *Config) drawClients(seed uint64) {
 	if !c.UsesPrincipals() {
 		c.Clients.Principals = 0
 	}
-	c.Clients.QuotaBytesPerSecond *= c.Clients.Principals
+	if c.Clients.Principals == 0 {
+		c.Clients.QuotaBytesPerSecond = 0
+	}
 
 	// A transaction needs a coordinator and several partitions at once, so it seldom commits unless faults
-	// are paced. Give more of the paced runs transactions.
+	// are paced. Give more of the paced runs transactions. A single node counts as paced, since it recovers at
+	// once. Runs that start at the base feature level or have an unsynced topic are left alone.
 	paced := c.Search.Burst > 0 && c.Search.StageMillis == 0 || c.Nodes == 1
 	mayCommit := paced && c.Cleanup.Upgrade == 0 && c.Lax != laxOSFlush
 	if writers := pick(rng, 0, 0, 0, 0, 2, 4); mayCommit && c.Transactions.Writers == 0 {

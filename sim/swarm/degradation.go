@@ -8,8 +8,9 @@ type Degradation struct {
 	// Kind is 1 for a slowing disk, 2 for a slowing network interface, 3 for a filling disk,
 	// 4 for rising read errors and 5 for rising crashes.
 	Kind int64
-	// DemotionMillis is pawl.demotion.interval.ms, at least 100. It enables demotion, one
-	// partition per round, and shortens the predictors' windows to fit the run.
+	// DemotionMillis is pawl.demotion.interval.ms, at least 100. It enables demotion, which moves leadership
+	// away from a node that is predicted to fail, one partition per interval. It also shortens the time windows
+	// of the failure predictors to fit the run.
 	DemotionMillis int64
 }
 

@@ -6,6 +6,16 @@ import (
 	"strings"
 )
 
+// This file resolves conflicts between the settings that a user has chosen and those that the seed has drawn. It
+// lists the unsupported combinations, each with remedies that change drawn settings. Some settings in that list
+// have terse names:
+//   - lax selects the lossy topic: 0 none, 1 unclean elections by config, 2 by an operator, 3 pawl.flush=os.
+//   - hasty is the number of clients that change the voters concurrently.
+//   - ruin lets corruption hit every node.
+//   - passers and pipelines count the clients that create and delete a topic, and the pipelined producers.
+//   - condition selects a latency check, and patience_ms is the clients' request timeout.
+//   - member_kind is the group protocol: 0 classic, 1 consumer, 2 both.
+
 // exclusion is a combination of settings that Draw never makes, because the checkers would report behaviour
 // that it allows, or because one of the settings would have no effect.
 type exclusion struct {
@@ -228,7 +238,9 @@ func (b *builder) avoidExclusions() error {
 	}
 }
 
-// avoid applies the first remedy that ends an exclusion and respects the user's choices.
+// avoid applies the first remedy that ends an exclusion, changes no setting that the user has chosen, keeps the
+// required workloads running, and leads to no visited configuration. If there is none, the error names the
+// choices that are in the way.
 func (b *builder) avoid(e exclusion, visited []Config) error {
 	var obstacles []string // the choices that rule out a remedy
 	for _, apply := range e.remedies {

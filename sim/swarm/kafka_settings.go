@@ -10,7 +10,8 @@ import (
 // of Config.
 type kafkaSetting struct {
 	name string
-	// setting takes the value of a numeric setting.
+	// setting is the name of the simulator's setting that receives a numeric value unchanged. It is empty if only
+	// the listed values are valid.
 	setting string
 	// zeroIsDefault says that setting uses 0 for the broker's default, so it cannot express the value 0.
 	zeroIsDefault bool
@@ -23,10 +24,12 @@ type kafkaSetting struct {
 // kafkaValue is the translation of one value.
 type kafkaValue struct {
 	value string
+	// words are the simulator's name=value settings that the value stands for.
 	words string
-	// loadWords replace words in a measured run, which then needs no other workload than groups.
+	// loadWords, if not empty, are used instead of words in a measured run. kafkaSetting.workload is then not
+	// required.
 	loadWords string
-	// undo, if not nil, removes what a seed may have drawn against this value.
+	// undo, if not nil, resets a drawn setting that would contradict this value.
 	undo func(*Config)
 }
 
@@ -100,12 +103,17 @@ func enumerate(setting string, values ...string) (out []kafkaValue) {
 	return out
 }
 
-// replaceLax returns a function that ends one cause of loss in the topic of Config.Lax. A cluster keeps the
-// topic, with the unclean elections that an operator requests.
+// replaceLax returns a function that changes Config.Lax, which says why the lossy topic may lose records, if it
+// equals cause. A single node then has no lossy topic. A cluster keeps it, with the unclean elections that an
+// operator requests.
 func replaceLax(cause int64) func(*Config) {
 	return func(c *Config) {
-		if c.Lax == cause {
-			c.Lax = min(c.Nodes-1, 1) * laxByOperator
+		switch {
+		case c.Lax != cause:
+		case c.Nodes == 1:
+			c.Lax = 0
+		default:
+			c.Lax = laxByOperator
 		}
 	}
 }
@@ -126,7 +134,7 @@ func kafkaSettingNames() (names []string) {
 }
 
 // translate returns the name=value words that a value stands for in c, and the workload that it needs, if any.
-// It removes from c what the seed has drawn against the value.
+// It also resets the drawn settings of c that would contradict the value.
 func (k *kafkaSetting) translate(c *Config, value string) (words, workload string, err error) {
 	var valid []string
 	for _, v := range k.values {

@@ -22,9 +22,9 @@ type Options struct {
 	Workloads string
 	// Set holds name=value words, with the names of Config's text form or those of Kafka.
 	Set string
-	// Verbatim applies Set without looking for combinations that the swarm excludes.
+	// Verbatim applies Set as given, even if that makes a combination that the checkers do not support.
 	Verbatim bool
-	// Baseline starts from the fixed configuration of that name instead of a drawn one.
+	// Baseline starts from the fixed configuration of the function Baseline instead of a drawn one.
 	Baseline bool
 }
 
@@ -43,7 +43,8 @@ func (o Options) Config(seed uint64) (c Config, adjustments []string, err error)
 	// A named fault that conflicts with another choice is an error also for the seeds that leave it out.
 	// Otherwise a sweep would stop at an arbitrary seed.
 	if !o.ForceFaults && !o.Baseline && !o.Verbatim && len(o.NamedFaults()) > 0 {
-		if _, err := o.buildOnEnoughNodes(seed, true); err != nil {
+		const forceFaults = true
+		if _, err := o.buildOnEnoughNodes(seed, forceFaults); err != nil {
 			return Config{}, nil, err
 		}
 	}
@@ -78,6 +79,8 @@ type builder struct {
 	adjustments []string
 }
 
+// build draws a configuration, or takes the baseline, and applies the user's faults, workloads and settings to
+// it. It then changes the drawn settings that conflict with those.
 func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, error) {
 	faults, err := ParseFaults(o.Faults)
 	if err != nil {
@@ -144,7 +147,8 @@ func drawForced(seed uint64, nodes int, duration time.Duration, faults []Fault) 
 	return c
 }
 
-// set applies one word of Options.Set. onlySelected says that it may not add a workload.
+// set applies one word of Options.Set. A Kafka setting is first translated to the simulator's, and may enable the
+// workload that it needs, unless onlySelected says that the user has listed the workloads.
 func (b *builder) set(word string, onlySelected, verbatim bool) error {
 	name, value, _ := strings.Cut(word, "=")
 	translated := word
@@ -161,6 +165,7 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 	for _, part := range strings.Fields(translated) {
 		setting, _, _ := strings.Cut(part, "=")
 		earlier, _, _ := strings.Cut(b.chosen[setting], "=")
+		// Several Kafka settings translate to lax, which selects the lossy topic and holds only one of them.
 		if setting == "lax" && earlier != "" && earlier != name {
 			return fmt.Errorf("%w: %s and %s both configure the topic that may lose records; only pawlsim compare combines them", ErrConfig, b.chosen[setting], word)
 		}

@@ -2,7 +2,8 @@ package swarm
 
 import "github.com/pawlbroker/pawl/sim/kernel"
 
-// Search configures where a run spends its time. A zero field is off.
+// Search configures how a run looks for bugs: how its faults are paced and aimed, and which scripted scenarios it
+// runs. A zero field is off.
 type Search struct {
 	// Burst is the most disruptive faults that are injected before clients must have made
 	// progress again. Faults that fall due meanwhile wait.

@@ -3,14 +3,16 @@ package swarm
 import "github.com/pawlbroker/pawl/sim/kernel"
 
 const (
-	// stagedDurationMillis is the default duration of a run with stages, which holds about two rounds.
+	// stagedDurationMillis is the default duration of a run with stages. It has room for about two rounds. In a
+	// round, two or three long faults begin one stage (Search.StageMillis) apart, and then all end.
 	stagedDurationMillis = 24_000
 	// stagedSlowdown multiplies the intervals of such a run's other faults.
 	stagedSlowdown = 16
 )
 
-// drawStages gives one paced run in five a few long faults that are stacked in stages, instead of many short
-// ones. The timeouts must let the cluster adapt within a stage. A run whose duration was chosen keeps it.
+// drawStages gives some runs a few long faults that are stacked in stages, instead of many short ones. It takes
+// one in five of the runs for which drawSearch has drawn settings, except those with a latency check
+// (Search.Condition). defaultDuration says that the user has not chosen the duration, so it may be extended.
 func (c *Config) drawStages(seed uint64, defaultDuration bool) {
 	rng := kernel.Stream(seed, "swarm stages")
 	if c.Search == (Search{}) || c.Search.Condition != 0 || rng.IntN(5) != 0 {
@@ -27,6 +29,7 @@ func (c *Config) drawStages(seed uint64, defaultDuration bool) {
 	}
 }
 
+// useStageTimeouts shortens the timeouts, so that the cluster adapts to a fault within one stage.
 func (c *Config) useStageTimeouts() {
 	c.LagMillis = min(c.LagMillis, 1500)
 	c.SessionMillis = min(c.SessionMillis, 1000)

@@ -2,6 +2,20 @@
 // latencies and faults. Each seed enables a different subset, because some bugs
 // appear only when a feature or fault is absent.
 //
+// The package uses these terms:
+//   - To draw a setting is to derive it at random from the seed. A user's choices (Options) override drawn ones.
+//   - The load phase is the part of a run in which clients work and faults are injected. A workload is one kind
+//     of simulated client. The checkers verify the run.
+//   - A measured run (pawlsim compare) has a fixed load, and starts from Baseline instead of a drawn
+//     configuration.
+//   - A paced run injects faults in bursts, between which clients must make progress (Search.Burst). A run with
+//     stages instead stacks a few long faults (Search.StageMillis).
+//   - The lossy topic is an extra one whose settings permit the loss of records (Config.Lax). If it has
+//     pawl.flush=os, it is not synced, and the run avoids other load, whose syncs would make it durable too.
+//   - The base feature level is the oldest metadata version. Runs that test upgrades start at it
+//     (Cleanup.Upgrade), and lack the newer features at first.
+//   - The text form of a Config consists of words, each name=value. All values are integers.
+//
 // Source: Groce et al., "Swarm Testing", ISSTA 2012.
 package swarm
 
@@ -157,7 +171,7 @@ type Config struct {
 	// Faults holds the mean interval of each enumerated fault in milliseconds; 0 is never.
 	// IntervalMillis and SetIntervalMillis also cover the faults registered by name.
 	Faults [FaultKinds]int64
-	// namedFaults holds the intervals of those, in the order of faultspec.All.
+	// namedFaults holds the intervals of the faults registered by name, in the order of faultspec.All.
 	namedFaults [faultspec.MaxNamed]int64
 	// extensions enables the workloads and checkers of other modules; see Extension.
 	extensions extensionSettings

@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
 )
 
+// This file translates --workload, a list of names, to the settings of Config that turn each workload on and off.
+
 // workload names a workload of package sim, and says which settings make it run.
 type workload struct {
 	name string
@@ -30,6 +32,7 @@ func switchedBy(name string, setting func(*Config) *int64, value int64) workload
 	}
 }
 
+// inCluster returns w with needsPeers set.
 func (w workload) inCluster() workload {
 	w.needsPeers = true
 	return w
@@ -184,7 +187,8 @@ func (b *builder) requires(name string) bool {
 	return slices.ContainsFunc(b.required, func(w *workload) bool { return w.name == name })
 }
 
-// require enables the named workload, if any, because word has no effect without it.
+// require enables the named workload, if any, because the user's setting word has no effect without it. If the
+// user has listed the workloads (onlySelected), it must already run.
 func (b *builder) require(name, word string, onlySelected bool) error {
 	if name == "" || b.requires(name) {
 		return nil
@@ -198,6 +202,7 @@ func (b *builder) require(name, word string, onlySelected bool) error {
 	}
 	before := b.Config
 	found[0].enable(&b.Config)
+	// Restore the settings that the user has chosen, which enable may have overwritten.
 	b.Config = b.WithSettingsFrom(before, b.chosenAmong(settingNames()))
 	b.required = append(b.required, found[0])
 	return nil

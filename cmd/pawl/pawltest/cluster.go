@@ -9,7 +9,10 @@
 // temporary directories, and work with any Kafka client. Parallel tests may each start
 // a cluster. Methods report errors with t.Fatalf, so call them from the test's goroutine.
 //
-// With [Simulate], the cluster runs in memory and in fake time instead, and a seed drives its faults:
+// With [Simulate], the cluster runs in memory and in fake time instead, and a seed drives its faults. Fake time
+// is the clock of a testing/synctest bubble. It advances only while all goroutines of the test wait on
+// channels, timers or the like, so it stops if one waits for a mutex that another holds while time must pass.
+// [Cluster.Run] starts an instance of the application under test, which the faults may crash too:
 //
 //	pawltest.Simulate(t, func(t *testing.T, cluster *pawltest.Cluster) {
 //		cluster.Run("processor", runProcessor)

@@ -41,7 +41,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	if i < 0 {
 		return nil, fmt.Errorf("pawltest: dial %s: not an address of the cluster, which has %v", addr, d.Addrs())
 	}
-	// A starting node would delay its first response, and sarama awaits that under a mutex.
+	// A starting node would delay its first response. sarama awaits that under a mutex, which stops fake time.
 	if !d.cluster.nodes[i].hasStarted() {
 		return nil, memnet.Refused(addr)
 	}
@@ -49,8 +49,10 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	if err != nil {
 		return nil, err
 	}
-	near, far := d.host.Pipe(broker.LocalAddr(), broker.RemoteAddr())
-	return d.cluster.memory.relay.Forward(near, far, broker), nil
+	// The client gets one end of a pipe. The relay copies frames between the other end and the broker, so that
+	// faults can drop chosen requests and responses.
+	clientEnd, relayEnd := d.host.Pipe(broker.LocalAddr(), broker.RemoteAddr())
+	return d.cluster.memory.relay.Forward(clientEnd, relayEnd, broker), nil
 }
 
 // hasStarted reports whether the node's latest broker has begun to serve clients. Any goroutine may call it.

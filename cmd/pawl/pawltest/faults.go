@@ -13,7 +13,8 @@ import (
 
 // fault is one kind of fault that InjectFaults can select.
 type fault struct {
-	// inject applies the fault to the target that pick selects, calls hold to wait for its end, and undoes it.
+	// inject applies the fault to the target that the random number pick selects, calls hold to wait until the
+	// fault is due to end, and undoes it.
 	// It returns what it did, or "" if it found no target.
 	inject        func(c *Cluster, pick uint64, hold func()) (effect string)
 	needsInstance bool
@@ -58,7 +59,7 @@ func (c *Cluster) chooseInstance(pick uint64) (*Instance, bool) {
 func (c *Cluster) chooseLeader(pick uint64) (leader *Node, description string) {
 	metadata := c.metadata()
 	slices.SortFunc(metadata.Topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
-	topic, ok := choose(metadata.Topics, pick>>32)
+	topic, ok := choose(metadata.Topics, pick>>32) // the high bits, so that it is independent of the partition
 	if !ok {
 		return nil, ""
 	}
@@ -80,7 +81,8 @@ func crashInstance(c *Cluster, pick uint64, hold func()) string {
 
 // fenceInstance makes a zombie: a process that is cut off, is replaced, and then reaches the cluster again.
 func fenceInstance(c *Cluster, pick uint64, hold func()) string {
-	// zombieTime ends before the next fault, since those are at least a second apart.
+	// zombieTime is how long the old process runs once it is reconnected. It ends before the next fault, since
+	// faults are at least a second apart.
 	const zombieTime = 900 * time.Millisecond
 	i, ok := c.chooseInstance(pick)
 	if !ok {
@@ -97,6 +99,8 @@ func fenceInstance(c *Cluster, pick uint64, hold func()) string {
 	return "stalled and replaced " + i.name + ", and let the old process continue"
 }
 
+// loseAcks drops the next acknowledgement on each client connection, so that clients retry writes that took
+// effect. SetLoss returns the number of frames dropped since its previous call.
 func loseAcks(c *Cluster, _ uint64, hold func()) string {
 	c.memory.relay.SetLoss(relay.Acks)
 	hold()
@@ -107,7 +111,8 @@ func loseAcks(c *Cluster, _ uint64, hold func()) string {
 	return fmt.Sprint("acknowledgements lost: ", lost)
 }
 
-// loseCommits makes groups resume from old offsets, and so receive records again.
+// loseCommits drops all offset commits for a while, and then removes every group member. The groups resume from
+// old offsets, and so receive records again.
 func loseCommits(c *Cluster, _ uint64, hold func()) string {
 	c.memory.relay.SetLoss(relay.Commits)
 	hold()

@@ -32,7 +32,7 @@ func (c *Cluster) InjectFaults(duration time.Duration, names ...string) {
 
 	start := time.Now()
 	sleepUntil := func(offset time.Duration) { time.Sleep(time.Until(start.Add(offset))) }
-	missing := slices.Clone(names)
+	missing := slices.Clone(names) // the named faults that have had no effect yet
 	for _, step := range steps {
 		sleepUntil(step.Start)
 		c.timeline.add("%s for %v", step.Fault, step.End-step.Start)

@@ -12,7 +12,7 @@ import (
 // restartDelay is how long an instance stays down after its main function has failed.
 const restartDelay = time.Second
 
-// Instance is one instance of the application under test, which the faults crash and fencing restart.
+// Instance is one instance of the application under test. The faults "crash" and "fencing" restart it.
 type Instance struct {
 	cluster *Cluster
 	name    string
@@ -31,8 +31,8 @@ type process struct {
 }
 
 // Run starts an instance of the application, by calling main in a goroutine. main must create its clients
-// with dialer, and close them and return once ctx ends. If it returns an error before, it is called again
-// after a second, as by a supervisor. If it returns nil before, the instance has finished.
+// with dialer, and close them and return once ctx ends. If main returns an error while ctx is still active, it
+// is called again after a second, as by a supervisor. If it returns nil then, the instance has finished.
 //
 // A crash first closes the dialer's connections and then cancels ctx, so that no final commit reaches the
 // cluster. Calls of main may overlap after a fault. The cluster must be in memory.

@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/pawltest/internal/relay"
 )
 
-// A node's ports are these plus its id. They are unassigned ones, so that a client without the cluster's
-// dialer fails instead of finding a real broker.
+// A node's client and peer ports are these bases plus its id. No real service is assigned those ports, so a client
+// that dials without the cluster's Dialer fails instead of finding a real broker.
 const clientPortBase, peerPortBase = 230, 333
 
 // memory is the network and the disks of a cluster in memory. It implements peerNetwork.
@@ -32,7 +32,8 @@ type machine struct {
 }
 
 func newMemory(seed uint64) *memory {
-	const diskStream = 1 << 63 // schedules count their streams from 0
+	// diskStream is the second half of the generator's seed. Fault schedules use 0, 1 and so on.
+	const diskStream = 1 << 63
 	network := memnet.New()
 	return &memory{network: network, clients: network.NewHost(), control: network.NewHost(), diskRand: rand.New(rand.NewPCG(seed, diskStream))}
 }
@@ -74,7 +75,8 @@ func (m *memory) Close() {
 	m.control.Close()
 	m.relay.Wait()
 	// The zstd codecs of the broker and the clients, and sarama's producer, keep channels in a global
-	// sync.Pool. Using a bubble's channel after its end is fatal. Two collections empty every pool.
+	// sync.Pool. A channel that was made in this test's synctest bubble crashes a later test that uses it. Two
+	// garbage collections empty every pool.
 	runtime.GC()
 	runtime.GC()
 }

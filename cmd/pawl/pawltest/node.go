@@ -71,7 +71,8 @@ func (n *Node) Pause() {
 // Resume continues the node if it is paused.
 func (n *Node) Resume() {
 	if n.unpause != nil {
-		n.unpause(false)
+		const kill = false
+		n.unpause(kill)
 		n.unpause = nil
 	}
 }
@@ -82,7 +83,8 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
-	cfg.DataDir = n.dataDir // log.dirs would split a test's name at its commas
+	// The path is set directly, because it contains the test's name, which log.dirs would split at any comma.
+	cfg.DataDir = n.dataDir
 	if memory := n.cluster.memory; memory != nil {
 		memory.configure(&cfg, n.id)
 	}

@@ -19,13 +19,14 @@ var simulating sync.Mutex
 
 // Simulate runs test in fake time, inside a testing/synctest bubble, with a cluster in memory that has three
 // nodes by default. Simulations run one at a time, even in parallel tests. If the bubble's clock stops,
-// Simulate panics with the goroutines that hold it.
+// Simulate panics with the stacks of the goroutines that keep it from advancing.
 func Simulate(t *testing.T, test func(t *testing.T, cluster *Cluster), opts ...Option) {
 	t.Helper()
 	simulating.Lock()
 	defer simulating.Unlock()
-	const patience = 10 * time.Second
-	bubble.Test(t, patience, func(stacks string) { panic(stallAdvice + stacks) }, func(t *testing.T) {
+	const stallTimeout = 10 * time.Second // of real time
+	onStall := func(stacks string) { panic(stallAdvice + stacks) }
+	bubble.Test(t, stallTimeout, onStall, func(t *testing.T) {
 		t.Helper()
 		test(t, Start(t, append([]Option{InMemory(), Nodes(3)}, opts...)...))
 	})

@@ -1,6 +1,13 @@
 // Package cluster is the simulated cluster: machines with a disk and clocks each, the
 // broker processes on them, and the network between them. It takes the place of the
-// production host, and knows nothing of fault schedules, workloads or scenarios.
+// production runtime, and knows nothing of fault schedules, workloads or scenarios. It uses these terms:
+//   - A Machine outlives the processes that run on it. Each process holds a Node, the broker's production state
+//     machine. A step is one call of Node.Step, which handles one event.
+//   - The kernel (Cluster.Kernel) keeps simulated time and the queue of events. A random stream is a generator
+//     that it derives from the run's seed and a name.
+//   - The checker (Cluster.Check) models what the nodes must hold, and collects violations. It is told of
+//     faults that excuse a loss. Check.Newest is the newest metadata image that any node has applied.
+//   - The trace is the run's event log and hash. The timeline is its optional record for reports.
 package cluster
 
 import (
@@ -51,7 +58,7 @@ type Cluster struct {
 	// Settings are added to every node's broker configuration.
 	Settings  []metadata.Config
 	Observers []Observer
-	// Notifications are what the webhook has received.
+	// Notifications are the health alerts that the nodes have sent to the simulated webhook.
 	Notifications []health.Notification
 	// Taps see every node's input, responses and log lines.
 	Taps []Tap

@@ -102,10 +102,12 @@ func (c *Cluster) LivenessEverWaived() bool { return c.livenessWaived }
 // copy was wiped or destroyed, if corruption may hit every node (Config.Ruin) and has occurred, or if a
 // disk of an unreplicated cluster was corrupted or wiped.
 func (c *Cluster) DataLost() bool {
-	if c.lastCopyWiped || c.Check.Gone {
+	allCopiesDestroyed := c.Check.Gone
+	if c.lastCopyWiped || allCopiesDestroyed {
 		return true
 	}
-	if c.Config.Ruin > 0 && c.Check.Rotten {
+	corruptionInjected := c.Check.Rotten
+	if c.Config.Ruin > 0 && corruptionInjected {
 		return true
 	}
 	return c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })
@@ -128,6 +130,7 @@ func (c *Cluster) LastCopyCorrupt() bool {
 
 // OffsetsCorrupt reports whether a partition of __consumer_offsets is beyond repair.
 func (c *Cluster) OffsetsCorrupt() bool {
+	// Check.Damage has an entry for each partition with corruption that cannot be repaired.
 	for p := range c.Check.Damage { //pawl:unordered any match gives the same result
 		if p.Topic == metadata.ConsumerOffsets {
 			return true
@@ -157,6 +160,7 @@ func (m *Machine) HoldsLastCopy() bool {
 	return false
 }
 
+// logOffline reports whether the running node has taken a log offline, which sets Damage in its status.
 func (m *Machine) logOffline(id storage.LogID) bool {
 	return m.Node != nil && slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool { return s.Log == id && s.Damage != nil })
 }

@@ -115,6 +115,7 @@ func (m *Machine) checkExit(reason error) {
 		c.Count("clean stop")
 	case reason == nil:
 		c.Check.Violate("a node stops only when asked", "%s stopped without an error or a request", m.Name)
+	// After an offline recovery of the metadata quorum, nodes stop in order to join the recovered one.
 	case c.quorumRecovered && (errors.Is(reason, broker.ErrSuperseded) || errors.Is(reason, broker.ErrRestart)):
 	case m.OldRelease && errors.Is(reason, metadata.ErrUnsupportedLevel): // it started while the level was being raised
 		c.Count("upgrade: old release rejected")
@@ -242,7 +243,8 @@ func (m *Machine) PowerOff() {
 	m.recoveringFrom = len(c.PowerCuts)
 	m.callsAtPowerCut = m.Disk.Stats().Calls
 	if !c.Aborted && c.OnPowerCut != nil {
-		keepRunning := c.OnPowerCut(c.Kernel.Events(), uint64(m.Disk.Image()))
+		diskDigest := uint64(m.Disk.Image())
+		keepRunning := c.OnPowerCut(c.Kernel.Events(), diskDigest)
 		c.Aborted = !keepRunning
 	}
 	m.scheduleBoot()

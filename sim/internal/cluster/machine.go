@@ -81,7 +81,7 @@ type Machine struct {
 	wiped            bool          // the disk was replaced at some time
 	recoveringFrom   int           // 1 + index in Cluster.PowerCuts of the cut being recovered from, or 0
 	callsAtPowerCut  int64         // the first disk's count of file-system calls at that cut
-	monitorState     []byte        // saved by the monitor, and lost with the disk
+	monitorState     []byte        // saved by the node's health monitor, and lost with the disk
 
 	process
 }
@@ -109,7 +109,7 @@ type process struct {
 	canStopCleanly bool  // it was serving when asked to stop
 	exiting        bool  // Env.Stop was called
 	exitReason     error // the argument of Env.Stop
-	dropsAtBoot    int64 // failed syncs that had evicted cached pages before this process started
+	dropsAtBoot    int64 // the number of failed syncs that had evicted cached pages when this process started
 }
 
 // NodeID returns the node's id. Ids start at 1.
@@ -138,6 +138,7 @@ func (m *Machine) Serving() bool {
 
 // View returns the running node's view of a log, or the zero view if the log is not open.
 func (m *Machine) View(id storage.LogID) (view storage.View) {
+	// Glances visits the status of each open replica.
 	m.Node.Table().Glances(func(status partition.Glance) {
 		if status.Log == id {
 			view = status.View

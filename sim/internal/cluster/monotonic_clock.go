@@ -21,8 +21,8 @@ func (c *monotonicClock) readingAt(simulated clock.Instant) clock.Instant {
 	return c.local + clock.Instant(elapsed/million*rate+elapsed%million*rate/million)
 }
 
-// simulatedTimeOf returns the first simulated time at which the clock has reached a reading, or clock.Never if it stands
-// still before that. It is the inverse of readingAt.
+// simulatedTimeOf returns the first simulated time at which the clock has reached a reading, or clock.Never if it
+// stands still before that. It is the inverse of readingAt.
 func (c *monotonicClock) simulatedTimeOf(local clock.Instant) clock.Instant {
 	remaining := int64(local - c.local)
 	rate := million + c.ppm

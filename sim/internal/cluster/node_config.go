@@ -58,7 +58,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%[1]s:%[4]d", m.Name, clientPort, SASLListener, SASLPort)
 		}
 		cfg.Rack = kafka.Rack(m.Index)
-		cfg.Membership.JumpProbation = jumpProbation
+		cfg.Membership.JumpProbation = jumpProbation // how long a node distrusts its wall clock after a jump
 		settings = append(settings,
 			Setting("offsets.topic.num.partitions", OffsetsPartitions),
 			Setting("offsets.retention.check.interval.ms", run.ExpiryMillis),
@@ -82,6 +82,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	cfg.Quorum.MaxLogBytes = cmp.Or(run.Cleanup.SnapshotBytes, cfg.Quorum.MaxLogBytes)
 	cfg.Quorum.SnapshotChunkBytes = cmp.Or(int(run.Cleanup.ChunkBytes), cfg.Quorum.SnapshotChunkBytes)
 	cfg.Partition.MaxLag = Millis(run.LagMillis)
+	// SplitStepBytes bounds each step of the copy that frees the deleted part of a segment.
 	cfg.Partition.SplitStepBytes = 4 * run.Cleanup.BufferBytes
 	cfg.CheckpointBytes = run.CheckpointBytes
 	cfg.SnapshotEntries = uint64(run.SnapshotEntries)

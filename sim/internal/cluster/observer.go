@@ -23,7 +23,7 @@ type Observer interface {
 	ImageChanged(*Machine)
 	// Exiting is called before a process ends for any reason.
 	Exiting(*Machine)
-	// StoppedCleanly is called between the two halves of Machine.RestartCleanly.
+	// StoppedCleanly is called by Machine.RestartCleanly, after the shutdown and before the next start.
 	StoppedCleanly(*Machine)
 }
 
@@ -126,7 +126,8 @@ func isControlPlane(ev broker.Event) bool {
 	return false
 }
 
-// checkerHost gives the model access to the machines.
+// checkerHost returns the callbacks through which the replication checker reads the machines' state. Modelled
+// selects the topics for which it models retention and compaction.
 func checkerHost(c *Cluster) replication.Host {
 	return replication.Host{
 		Modelled:             func(topic string) bool { return c.CleanupTopics[topic] },

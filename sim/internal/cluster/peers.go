@@ -20,6 +20,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
+// notReset is the argument of peerLink.disconnect when this node closes the connection itself.
+const notReset = false
+
 // peerLinks connects a process's transport.Links to the simulated network.
 type peerLinks struct {
 	machine *Machine
@@ -47,7 +50,7 @@ type peerLink struct {
 func (p *peerLinks) SetPeers(list []wire.Peer) {
 	for _, l := range p.links {
 		if !l.removed && !slices.ContainsFunc(list, func(peer wire.Peer) bool { return peer.ID == l.to }) {
-			l.disconnect(transport.ErrClosed, false)
+			l.disconnect(transport.ErrClosed, notReset)
 			l.removed = true
 		}
 	}
@@ -140,7 +143,7 @@ func (l *peerLink) handleTimer() {
 	l.timerAt = clock.Never
 	dial, err := l.Expire(m.cluster.Kernel.Now())
 	if err != nil {
-		l.disconnect(err, false)
+		l.disconnect(err, notReset)
 	} else if dial {
 		l.conn = m.cluster.Net.Dial(m.Host(), hostOf(l.to), simnet.PeerPort, l)
 	}
@@ -220,10 +223,10 @@ func (l *peerLink) read() {
 		switch {
 		case errors.Is(err, transport.ErrHandshake):
 			m.cluster.Check.Violate("peer handshakes succeed", "%s: %v", m.Name, err)
-			l.disconnect(err, false)
+			l.disconnect(err, notReset)
 		case err != nil:
 			m.cluster.Check.Violate("responses can be decoded", "%v", err)
-			l.disconnect(err, false)
+			l.disconnect(err, notReset)
 		case reply == nil: // more input is needed; a completed handshake may have released requests
 			l.write()
 			return

@@ -204,7 +204,7 @@ func (s *server) dispatch(c *serverConn, req broker.Request) {
 }
 
 // Reply checks the node's response and queues it. It implements broker.Network. The response is sent in a
-// later event, so the files to which its regions refer may change or disappear first, as in production.
+// later event. As in production, it refers to records as regions of files, which may change or disappear first.
 func (s *server) Reply(caller broker.Caller, resp wire.Response) {
 	m := s.machine
 	request, ok := s.pending[caller]
@@ -308,10 +308,10 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 			data, err = transport.Flatten(&frame)
 		}
 	})
-	// Holes are file regions. If a failed sync has evicted cached pages during this process, they may have
-	// been read with wrong content, which the checker must excuse.
+	// frame.Holes are the parts of the response that are read from files. If a failed sync has evicted cached
+	// pages during this process, those parts may have wrong content. Check.Dropped makes the checker excuse that.
 	if len(frame.Holes) > 0 && m.sumDisks((*simdisk.Disk).Evictions) > m.dropsAtBoot {
-		m.cluster.Check.Dropped = true // the node is about to learn of it and stop
+		m.cluster.Check.Dropped = true // the node is about to learn of the failed sync and stop
 		m.cluster.Count("region sent after a failed sync")
 	}
 	switch {

@@ -68,7 +68,7 @@ func (c *WallClocks) acceptOffset(m *Machine) {
 // expires data. It implements cleanup.Clock.
 func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	// Once a clock has drifted beyond the supported bound, any time is possible.
-	if c.cluster.Check.Beyond {
+	if excessiveDrift := c.cluster.Check.Beyond; excessiveDrift {
 		return 0, math.MaxInt64 / 2
 	}
 	ahead := slices.Clone(c.maxAheadMillis)
@@ -90,5 +90,6 @@ func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	return now - record.Timestamp(c.maxBehindMillis), now + record.Timestamp(leadMillis+roundingMillis)
 }
 
-// Reliable reports whether data must expire on time. A wrong clock may delay it.
+// Reliable reports whether data must expire on time: no wall clock has been moved, and no monotonic clock has
+// drifted beyond the supported bound (Check.Beyond).
 func (c *WallClocks) Reliable() bool { return !c.stepped && !c.cluster.Check.Beyond }

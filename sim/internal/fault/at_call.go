@@ -10,8 +10,8 @@ func injectAtCall(f *occurrence) {
 	disk := f.target.Disk
 	switch p.Kind {
 	case swarm.Power:
-		// SetFuse schedules a power cut, and counts calls from 0. CrashVariant keys the random choice of the
-		// unsynced data that survives, so each pair of call and occurrence number gets its own.
+		// CutPowerAt counts calls from 0. CrashVariant keys the random choice of the unsynced data that
+		// survives, so each pair of call and occurrence number gets its own.
 		disk.CutPowerAt(p.Call-1, f.rng.Uint64())
 		f.target.CrashVariant = uint64(p.Call)<<16 + p.N
 	case swarm.SyncError:

@@ -62,8 +62,9 @@ func corrupt(f *occurrence) {
 		return
 	}
 
-	// Tell the checkers that corruption is now to be expected. The disk counts changed bytes itself. It
-	// counts a broken sector only when a read fails, so breaking one is counted here.
+	// Tell the checkers that corruption is now to be expected (Rotten), and which files have wrong bytes
+	// (Changed). The disk counts the faults that change bytes. It counts a broken sector only when a read
+	// fails, so breaking one is counted here.
 	f.target.Corrupted = true
 	f.cluster.Check.Rotten = true
 	if kind == swarm.BadSector {

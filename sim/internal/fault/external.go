@@ -15,8 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// RegisterExternal adds a fault that lasts between half of longest and longest. target may return
-// nil, for a random machine.
+// RegisterExternal adds a kind of fault. Each occurrence lasts a random time from longest/2 to longest. target
+// chooses its machine, or returns nil for a random one, and inject applies its effects.
 func RegisterExternal(spec faultspec.Spec, longest time.Duration, target func(*cluster.Cluster) *cluster.Machine, inject func(*Primitives)) {
 	register(spec, kind{target: target, inject: func(f *occurrence) {
 		f.count()
@@ -50,6 +50,7 @@ func (p *Primitives) Kill(m *cluster.Machine) { p.takeDown(m, "killed", m.Kill) 
 // CutPower powers a running machine off until the fault ends.
 func (p *Primitives) CutPower(m *cluster.Machine) { p.takeDown(m, "without power", m.PowerOff) }
 
+// takeDown calls stop if the machine has a process, and keeps the machine down for the fault's duration.
 func (p *Primitives) takeDown(m *cluster.Machine, effect string, stop func()) {
 	if m.Node != nil {
 		p.show(m, effect)
@@ -81,7 +82,7 @@ func (p *Primitives) FillDisks(m *cluster.Machine) {
 	}
 	p.occurrence.undoAt(p.end, func() {
 		for _, disk := range m.Disks {
-			disk.SetCapacity(-1)
+			disk.SetCapacity(-1) // no limit
 		}
 	})
 }
@@ -98,6 +99,8 @@ func (p *Primitives) Delay(from, to *cluster.Machine, extra time.Duration) {
 		func(a, b simnet.Host) { p.Cluster.Net.AddLatency(a, b, -extra) })
 }
 
+// degrade calls apply for each pair of hosts now, and undo when the fault ends. state describes the effect in the
+// timeline.
 func (p *Primitives) degrade(from, to *cluster.Machine, state string, apply, undo func(from, to simnet.Host)) {
 	fromName, sources := p.endpoint(from)
 	toName, destinations := p.endpoint(to)
@@ -116,7 +119,8 @@ func (p *Primitives) endpoint(m *cluster.Machine) (name string, hosts []simnet.H
 	if m != nil {
 		return m.Name, []simnet.Host{m.Host()}
 	}
-	for i := range int(p.Cluster.Config.Sessions) {
+	clientHosts := int(p.Cluster.Config.Sessions)
+	for i := range clientHosts {
 		hosts = append(hosts, cluster.ClientHost(i))
 	}
 	return "clients", hosts

@@ -5,13 +5,16 @@
 // machine (f.target), its random stream (f.rng) and the cluster (f.cluster). The package uses these terms:
 //   - The load phase is the part of a run in which clients work and faults are injected.
 //   - The plan lists the faults of a run with their times, targets and durations. A first run draws them
-//     from the seed and records them. A replay reads them from the plan.
+//     from the seed and records them. A replay reads them from the plan. In a plan.Fault, N numbers the
+//     occurrences of a kind, At is the time, On the target's node id and For the duration.
 //   - To heal the cluster is to undo every fault that can be undone, and to suspend injection. That happens
 //     in a heal period, which is a pause in the faults, and at the end of the load phase.
 //     Cluster.FaultsActive is false in both cases, and Cluster.FaultsEnded is set only in the second.
 //   - The victim is the one machine on which faults may destroy durable data, so that other copies survive.
 //     Only a run with Config.Ruin corrupts others too.
 //   - The checkers (Cluster.Check) verify the run. They are told of faults that excuse a loss or a delay.
+//     Check.Newest is the newest metadata image that any node has applied.
+//   - The pacer holds disruptive faults back and injects them in bursts, so that clients make progress in between.
 //   - The timeline is the optional record of a run from which reports are drawn. Cluster.Recorder writes it.
 package fault
 

@@ -10,7 +10,7 @@ import (
 )
 
 // kill kills the target's process. The machine starts another by itself, but not before the duration that the
-// plan gives, if any.
+// plan gives (For), if any.
 func kill(f *occurrence) {
 	f.target.MinDowntime = f.planned().For
 	f.target.Kill()
@@ -43,7 +43,7 @@ func cutPower(f *occurrence) {
 	if f.rng.IntN(4) == 0 || f.cluster.Config.Measured() {
 		f.target.PowerOff()
 	} else {
-		// SetFuse schedules the power cut. Its second argument selects how much of a write survives.
+		// Cut the power at one of the next 40 calls. The second argument selects how much of a write survives.
 		f.disk().CutPowerAt(f.rng.Int64N(40), f.rng.Uint64())
 	}
 }

@@ -20,8 +20,8 @@ import (
 // next one leaves.
 const membershipInterval = 3 * time.Second
 
-// group is a consumer group in a rolling restart. It measures for how long partitions have no owner. The methods
-// of a nil group that run calls under load do nothing.
+// group is a consumer group in a rolling restart. It measures for how long partitions have no owner. A run
+// without consumers has a nil group, on which startRestarts and sample do nothing.
 type group struct {
 	*cluster.Cluster
 	members []*member.Member
@@ -45,14 +45,19 @@ func groupSettings(cfg *swarm.Config) []metadata.Config {
 	}
 }
 
+// newGroup creates the members. They are the simulator's ordinary group members, set up to do nothing but join
+// and leave.
 func newGroup(r *run) *group {
 	cfg := &r.Config
 	g := &group{Cluster: r.Cluster, owned: make([]bool, cfg.Partitions), interrupted: make([]bool, cfg.Partitions)}
 	topic, _ := r.Check.Newest().Topic(cluster.MainTopic)
 	numbering := kafka.NewPartitionNumbering(topic.ID, func([16]byte) string { return cluster.MainTopic })
-	checker := ownership.New(r.Check.Violate, func() bool { return r.Check.Beyond })
-	turns := schedule.New(r.Kernel, &plan.Plan{}) // the members' turns are not part of the plan
+	clocksDriftedTooFar := func() bool { return r.Check.Beyond }
+	checker := ownership.New(r.Check.Violate, clocksDriftedTooFar)
+	// turns schedules the members' actions. Its plan is an empty one, because the run's plan does not list them.
+	turns := schedule.New(r.Kernel, &plan.Plan{})
 	for i := range int(cfg.Load.Consumers) {
+		// MemberKind is 0 for the classic protocol, 1 for that of KIP-848, and 2 for a mix.
 		mc := member.Config{
 			Group: "measured", Topic: cluster.MainTopic, Partitions: func() int { return len(g.owned) }, Numbering: numbering,
 			ConsumerProtocol: cfg.MemberKind == 1 || cfg.MemberKind == 2 && i%2 == 0, MixedProtocols: cfg.MemberKind == 2,
@@ -62,7 +67,8 @@ func newGroup(r *run) *group {
 		conns := r.connect(memberConnections+2*i, mc.SessionTimeout)
 		joinConns := r.connect(memberConnections+2*i+1, mc.RebalanceTimeout+2*time.Second)
 		m := member.New(r.Kernel, conns, joinConns, turns.ForClient(fmt.Sprint("member-", i)), i, mc, checker)
-		m.StopMisbehaving(false)
+		const exit = false
+		m.StopMisbehaving(exit)
 		m.StopConsuming()
 		m.UseDefaultAssignor()
 		g.members = append(g.members, m)
@@ -112,7 +118,8 @@ func (g *group) startRestarts(duration time.Duration) {
 	}
 }
 
-// sample must be called after every event under load.
+// sample adds the time since the previous call to the statistics of the partitions that had no owner then, and
+// reads the owners again. It must be called after every event under load.
 func (g *group) sample() {
 	if g == nil {
 		return

@@ -1,6 +1,9 @@
 // Package measure runs a fixed load under a fixed schedule of faults, and measures what the clients experience.
 // It takes the place of package scenario in the runs of pawlsim compare. The checkers that observe the nodes
-// run as usual.
+// (Cluster.Check) run as usual.
+//
+// The load is one producer, to which records are offered (handed for sending) at a fixed rate, and optionally a
+// consumer group in a rolling restart. After the load, the topic is read back to count lost and duplicated records.
 package measure
 
 import (
@@ -45,6 +48,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 		return nil
 	}
 	scheduled := *p
+	// A decided plan lists its faults. Any other gets those of Schedule.
 	if !p.Decided {
 		scheduled.Decided, scheduled.Faults = true, Schedule(p.Seed, &p.Config)
 	}
@@ -65,7 +69,8 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	if !r.await("records are still unacknowledged after the faults", r.producer.idle) {
 		return nil
 	}
-	// A request that the producer has given up must not commit during the final read.
+	// A request that the producer has given up must not commit during the final read. A run with a consumer
+	// group skips this wait.
 	r.await("nodes still have requests in progress after the producer is idle", func() bool { return r.group != nil || r.Quiescent() })
 	r.AwaitConvergence()
 	copies, ok := r.readTopic()
@@ -180,7 +185,7 @@ func (r *run) request(failure string, send func(kafka.Callback), accept func(kms
 	return r.await(failure, func() bool { return accepted })
 }
 
-// brokerID returns the node id of the i-th broker, counting round.
+// brokerID returns the node id of the i-th broker, from 0 and wrapping around. The brokers are the last nodes.
 func brokerID(cfg *swarm.Config, i int64) metadata.NodeID {
 	return metadata.NodeID(cfg.Nodes - cfg.Brokers() + i%cfg.Brokers() + 1)
 }

@@ -47,6 +47,7 @@ type GroupMeasurements struct {
 	Stopped time.Duration `json:"stopped_ns"`
 }
 
+// measurements summarizes a finished run. copies says how often the topic holds each offered record.
 func (r *run) measurements(copies []int, faults []plan.Fault) *Measurements {
 	records := r.producer.records
 	m := &Measurements{Offered: len(records), Faults: len(faults)}
@@ -96,8 +97,10 @@ func percentile(sorted []time.Duration, percent int) time.Duration {
 func recoveryTime(records []offeredRecord, partitions int, since, loadEnd clock.Instant) time.Duration {
 	first := sort.Search(len(records), func(i int) bool { return records[i].offeredAt >= since })
 	recovered := since
+	// Records are offered to the partitions in rotation, so those of one partition are a fixed distance apart.
+	// For each partition, find the first acknowledged one.
 	for start := first; start < first+partitions; start++ {
-		i := start // the partitions take turns
+		i := start
 		for i < len(records) && !records[i].acked {
 			i += partitions
 		}

@@ -19,7 +19,7 @@ const (
 	retryBackoff          = 100 * time.Millisecond
 	defaultDeliveryMillis = 120_000
 	batchBytes            = 16 << 10
-	// lookupPoll is how often a batch looks whether its leader has been found.
+	// lookupPoll is how often a waiting batch checks whether its leader has been found.
 	lookupPoll = 10 * time.Millisecond
 	// metadataAge is how often a producer with acks=0 looks up the leaders, since it gets no errors.
 	metadataAge = time.Second
@@ -53,7 +53,7 @@ type sender struct {
 	queued   []int // the records that wait for a batch, oldest first
 	inFlight []int // the records of batch
 	batch    record.Batch
-	// identity has the next sequence number of an idempotent producer. It is nil until InitProducerId has
+	// identity has the id, epoch and next sequence number of an idempotent producer. It is nil until InitProducerId has
 	// succeeded. Each partition has its own, so that starting over on one does not affect the others.
 	identity *record.Producer
 }
@@ -64,7 +64,7 @@ func newProducer(c *cluster.Cluster, conns *kafka.Cluster) *producer {
 	for i := range int(c.Config.Partitions) {
 		s := &sender{producer: p, index: i}
 		p.senders = append(p.senders, s)
-		s.attempt()
+		s.attempt() // there is no batch yet, so this only gets a producer id and finds the leader
 	}
 	return p
 }
@@ -111,7 +111,10 @@ func (s *sender) nextBatch() {
 	for len(s.queued) > 0 && s.expired(s.queued[0]) {
 		s.queued = s.queued[1:]
 	}
-	n := min(len(s.queued), max(1, int(min(batchBytes, s.Config.SegmentBytes/2)/s.Config.MaxRecord)))
+	// Each record has MaxRecord bytes, and a batch must fit well into a segment.
+	maxBytes := min(batchBytes, s.Config.SegmentBytes/2)
+	maxRecords := max(1, int(maxBytes/s.Config.MaxRecord))
+	n := min(len(s.queued), maxRecords)
 	s.inFlight, s.queued, s.batch = s.queued[:n], s.queued[n:], nil
 	if n > 0 {
 		s.attempt()
@@ -155,7 +158,7 @@ func (s *sender) initProducerID() {
 			return
 		}
 		s.identity = &record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
-		s.Check.Issued(s.identity.ID, s.identity.Epoch)
+		s.Check.Issued(s.identity.ID, s.identity.Epoch) // checks that the id is new
 		s.attempt()
 	})
 }
@@ -174,7 +177,7 @@ func (s *sender) produce(node int) {
 	topic.Topic, topic.Partitions = cluster.MainTopic, []kmsg.ProduceRequestTopicPartition{part}
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.Topics = int16(s.Config.Acks), []kmsg.ProduceRequestTopic{topic}
-	// The broker's timeout is half the client's, so that its response normally arrives first.
+	// The broker's timeout is half the client's (PatienceMillis), so that its response normally arrives first.
 	req.TimeoutMillis = int32(s.Config.PatienceMillis / 2)
 	sentAt := s.Kernel.Now()
 	s.conns.SendToLeader(partition(s.index), nil, req, func(resp kmsg.Response, err error) {
@@ -201,7 +204,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 	case kafka.CodeOutOfOrderSequence, kafka.CodeUnknownProducer, kafka.CodeDuplicateSequence:
 		// The partition has lost earlier batches. Like Kafka's producer, start over with new sequence numbers.
 		if !mayLoseCommitted(s.Cluster) {
-			s.Check.Refused(p, kafka.CodeName(got.ErrorCode))
+			s.Check.Refused(p, kafka.CodeName(got.ErrorCode)) // reports an error that nothing excuses
 		}
 		s.identity, s.batch = nil, nil
 	default:

@@ -24,7 +24,8 @@ func Schedule(seed uint64, cfg *swarm.Config) (faults []plan.Fault) {
 		if mean == 0 {
 			continue
 		}
-		// The stream is keyed by position, so that replacing one kind by another keeps the times and targets.
+		// The random stream depends on the kind's position among the enabled ones, and not on the kind, so that
+		// replacing one kind by another keeps the times and targets.
 		rng := kernel.Stream(seed, "scheduled faults", enabled)
 		enabled++
 		at := time.Duration(0)
@@ -33,7 +34,10 @@ func Schedule(seed uint64, cfg *swarm.Config) (faults []plan.Fault) {
 			if at >= cluster.Millis(cfg.DurationMillis) {
 				break
 			}
+			// N numbers the occurrence, On is the target node and For the duration.
 			f := plan.Fault{Kind: kind, N: n, At: at, On: drawBroker(rng), For: kernel.Between(rng, longest/4, longest)}
+			// A read error makes a log count as corrupt. If faults alter the victim's files, it must not hit
+			// a second copy.
 			if kind.Destroys() || kind == swarm.ReadError && cfg.AltersFiles() {
 				f.On = victim
 			}

@@ -23,6 +23,7 @@ func (r *run) readTopic() (copies []int, ok bool) {
 	copies = make([]int, len(r.producer.records))
 	for index := range int(r.Config.Partitions) {
 		p := partition(index)
+		// end becomes the high watermark. It starts at 1 only to force the first fetch.
 		next, end := record.Offset(0), record.Offset(1)
 		for next < end && !r.Failed() {
 			send := func(callback kafka.Callback) { r.admin.SendToLeader(p, nil, fetchRequest(index, next), callback) }
@@ -56,6 +57,7 @@ func fetchRequest(index int, from record.Offset) *kmsg.FetchRequest {
 func (r *run) countCopies(index int, next record.Offset, data []byte, copies []int) record.Offset {
 	for len(data) > 0 {
 		b, rest, err := record.Cut(data)
+		// Check.Served compares the batch with the checker's model of the log, and reports whether it is usable.
 		if err == nil && (b.BaseOffset() != next || !r.Check.Served(partition(index), b)) {
 			err = kafka.ErrWrongBatch
 		}
@@ -63,7 +65,7 @@ func (r *run) countCopies(index int, next record.Offset, data []byte, copies []i
 			err = r.countBatch(index, b, copies)
 		}
 		if err != nil {
-			r.Check.Spoiled(partition(index), next, err.Error())
+			r.Check.Spoiled(partition(index), next, err.Error()) // reports that a client received a bad batch
 			break
 		}
 		data, next = rest, b.NextOffset()
@@ -83,6 +85,7 @@ func (r *run) countBatch(index int, b record.Batch, copies []int) (err error) {
 		if err != nil {
 			return err
 		}
+		// The producer made the value from the record's index in producer.records.
 		n := uint64(v - workloads.MakeValue(0, 0))
 		if n >= uint64(len(copies)) || r.producer.records[n].partition != index {
 			return fmt.Errorf("record %d was not offered to this partition", n)
@@ -117,7 +120,9 @@ func (r *run) mayLose(rec *offeredRecord) bool {
 // The replication checker verifies which records each such event may take.
 func mayLoseCommitted(c *cluster.Cluster) bool {
 	load := &c.Config.Load
-	return load.Unclean > 0 && c.Check.Unclean > 0 || load.Unsynced > 0 && c.Check.Shortened > 0 || c.DataLost()
+	hadUncleanElection := load.Unclean > 0 && c.Check.Unclean > 0
+	lostUnsyncedTail := load.Unsynced > 0 && c.Check.Shortened > 0
+	return hadUncleanElection || lostUnsyncedTail || c.DataLost()
 }
 
 // leaderHistory records which nodes have led each partition.

@@ -2,8 +2,8 @@
 //
 // A run reports features: coverage points and changes of state (see package coverage). For each feature, the
 // Corpus keeps the run that reached it soonest. Runs are deterministic, so a plan that equals that run up to
-// that moment reaches the feature again. Vary returns such a plan for a rare feature, with other faults
-// from then on.
+// that moment reaches the feature again. (A plan lists a run's faults and its client operations, or turns, with
+// their times.) Vary returns such a plan for a rare feature, with other faults from then on.
 //
 // Sources: Böhme, Pham and Roychoudhury, Coverage-based Greybox Fuzzing as Markov Chain (2016); Meng et al.,
 // Greybox Fuzzing of Distributed Systems (2023).
@@ -107,7 +107,8 @@ func (c *Corpus) Vary() (plan.Plan, bool) {
 	p := *f.plan
 	end := min(f.at+kernel.Between(c.rng, minTail, maxTail), time.Duration(p.Config.DurationMillis)*time.Millisecond)
 	p.Config.DurationMillis = max(end.Milliseconds(), 1)
-	p.Config.Search.SkipPercent = 100 // the scenarios after the load hardly depend on the variation
+	// Skip the long scripted scenarios after the load, which hardly depend on the variation.
+	p.Config.Search.SkipPercent = 100
 	p.Turns = slices.DeleteFunc(slices.Clone(p.Turns), func(t plan.Turn) bool { return t.At >= end })
 	p.Faults = nil
 	for _, fault := range f.plan.Faults {
@@ -136,6 +137,7 @@ func (c *Corpus) rareFeature() *feature {
 func (c *Corpus) drawFaults(cfg *swarm.Config, after occurrence) (faults []plan.Fault) {
 	var enabled, enabledOutages []swarm.Fault
 	for kind := range swarm.Faults() {
+		// Leave out the disabled kinds, and the two that are pauses in the faults.
 		if cfg.IntervalMillis(kind) == 0 || kind == swarm.HealPeriod || kind == swarm.Absence {
 			continue
 		}
@@ -150,6 +152,7 @@ func (c *Corpus) drawFaults(cfg *swarm.Config, after occurrence) (faults []plan.
 	at := after.at
 	for range 1 + c.rng.IntN(maxAddedFaults) {
 		at += kernel.Skewed(c.rng, time.Microsecond, time.Second)
+		// N selects the fault's random choices. On is its target node and For its duration; 0 leaves them random.
 		fault := plan.Fault{Kind: enabled[c.rng.IntN(len(enabled))], N: uint64(c.rng.Uint32()), At: at}
 		if len(enabledOutages) > 0 && c.rng.IntN(2) == 0 {
 			fault.Kind = enabledOutages[c.rng.IntN(len(enabledOutages))]

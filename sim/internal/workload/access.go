@@ -17,7 +17,8 @@ func accessControl(s *Set) hooks {
 		return hooks{}
 	}
 	access.Attach(s.Cluster) // the checker of logins, ACLs and quotas
-	// ACLs on shared resources would lock out the other clients, unless those are super users.
+	// ACLs on shared resources would lock out the other clients, unless those are super users, which they are if
+	// AllowIfNoACL is 0.
 	admin := &tenant.Admin{
 		Tenants:         int(cfg.Tenants),
 		Quotas:          cfg.Quotas == 1,

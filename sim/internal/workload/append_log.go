@@ -30,6 +30,7 @@ func appendLog(s *Set) hooks {
 	cfg.ReadMaxBytes = int32(run.ReadBytes)
 	cfg.Acks = workloads.Acks(run.Acks)
 	topic := s.NewTopic(cluster.MainTopic, s.initialPartitions())
+	// Let the topic accept the extreme timestamps that the producers may then send.
 	if s.boundary().Enabled() {
 		topic.Configs["message.timestamp.after.max.ms"] = fmt.Sprint(int64(math.MaxInt64))
 	}
@@ -55,7 +56,8 @@ func pipelinedProducers(s *Set) hooks {
 	}}
 }
 
-// tailConsumer follows the whole main topic.
+// tailConsumer is the workload of one consumer without a group, which reads all partitions of the main topic and
+// looks up timestamps.
 func tailConsumer(s *Set) hooks {
 	return hooks{
 		start: func() {

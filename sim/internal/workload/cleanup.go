@@ -36,6 +36,7 @@ func logCleanup(s *Set) hooks {
 	c := &cleanupWorkload{set: s}
 	c.load = c.newLoad()
 	for i := range cfg.Topics {
+		// The topics take the policies in rotation, starting at cfg.Policy.
 		policy := []string{"delete", "compact", "compact,delete"}[(cfg.Policy+i)%3]
 		c.load.Topics = append(c.load.Topics, keyed.Topic{Name: fmt.Sprint(keyedPrefix, i), Policy: policy})
 	}
@@ -56,7 +57,7 @@ func logCleanup(s *Set) hooks {
 func (c *cleanupWorkload) newLoad() keyed.Workload {
 	s := c.set
 	generator := s.boundary()
-	generator.Cleaned = true
+	generator.Cleaned = true // no null keys or far-future timestamps, which would hold up cleanup
 	return keyed.Workload{
 		Kernel: s.Kernel, Watcher: s.Check, OnTimestampLookup: c.checkLookup, OnSkippedOffsets: c.checkSkipped, WallClock: s.Clocks.Now,
 		Keys: int(s.Config.Cleanup.Keys) + 1, Replication: int(s.Config.Replication), MayReassign: s.Config.Operators > 0,
@@ -110,7 +111,7 @@ func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
 }
 
 // start starts the clients. Each has its own connections, so that no other client's
-// parked fetch delays it.
+// waiting fetch delays it.
 func (c *cleanupWorkload) start() {
 	if len(c.load.Topics) == 0 {
 		return
@@ -118,9 +119,10 @@ func (c *cleanupWorkload) start() {
 	const pause = 50 * time.Millisecond
 	s := c.set
 	connect := func(i int) *kafka.Cluster { return s.connect(i%len(s.Shared), keyedConnections+i, 2*c.load.Timeout) }
+	const plain, idempotent = false, true
 	s.background = append(s.background,
-		c.load.StartProducer(connect(0), s.schedule.ForClient("keyed-producer"), pause, false),
-		c.load.StartProducer(connect(1), s.schedule.ForClient("keyed-idempotent"), pause, true),
+		c.load.StartProducer(connect(0), s.schedule.ForClient("keyed-producer"), pause, plain),
+		c.load.StartProducer(connect(1), s.schedule.ForClient("keyed-idempotent"), pause, idempotent),
 		c.load.StartConsumer(connect(2), s.schedule.ForClient("keyed-consumer"), 2*pause))
 	if maxPause := time.Duration(s.Config.Cleanup.AlterMillis) * time.Millisecond; maxPause > 0 {
 		s.background = append(s.background, c.load.StartAdmin(connect(3), s.schedule.ForClient("keyed-admin"), maxPause))

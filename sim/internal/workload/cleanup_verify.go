@@ -112,8 +112,8 @@ func (c *cleanupWorkload) auditReplicas() (pending string) {
 	return pending
 }
 
-// verifyByConsuming reads a topic that no longer changes, and checks the whole of it against the model. It then compares
-// timestamp lookups with what it has read.
+// verifyByConsuming reads a topic that no longer changes, and checks the whole of it against the model. It then
+// compares timestamp lookups with what it has read.
 func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 	s := c.set
 	p := t.Partition()
@@ -141,7 +141,7 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 			offset = b.NextOffset()
 		}
 	}
-	c.reportFailure(p, model.Audit(&fetched, 0)) // 0: a consumer does not know the clean offset
+	c.reportFailure(p, model.Audit(&fetched, 0)) // 0: a consumer cannot know how far the log is compacted
 
 	rng := s.Kernel.Stream("scan " + t.Name)
 	loadBegan := cluster.WallTime(s.LoadStart)

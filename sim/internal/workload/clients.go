@@ -29,7 +29,8 @@ const (
 	diskMoveConnections    = 10000
 )
 
-// maxSearchedOperations bounds the operations of a client whose history is checked by search.
+// maxSearchedOperations bounds the operations of a committer or an admin client. Their histories are checked by
+// searching for a valid order of the operations, which is slow for a long one.
 const maxSearchedOperations = 100
 
 // backgroundClient is a client whose operations are not part of the history.
@@ -51,15 +52,16 @@ func (s *Set) probeHost() int { return int(s.Config.Sessions + s.Config.Hasty + 
 // requestTimeout is how long ordinary clients wait for a response.
 func (s *Set) requestTimeout() time.Duration { return cluster.Millis(s.Config.PatienceMillis) }
 
-// connect returns new connections to every node, from the client host with that index. number must be unique;
-// see memberConnections.
+// connect returns new connections to every node, from the client host with that index. number must be unique; see
+// memberConnections. In runs with principals, the prober (see principals) may repeat each request without a
+// required permission, to check that it is denied.
 func (s *Set) connect(host, number int, timeout time.Duration) *kafka.Cluster {
 	conns := s.dial(host, number, timeout)
 	conns.OnSend(s.probeDenial)
 	return conns
 }
 
-// dial is connect for connections whose requests the prober does not repeat.
+// dial is like connect, but the prober does not see the requests.
 func (s *Set) dial(host, number int, timeout time.Duration) *kafka.Cluster {
 	var nodes []simnet.Host
 	for _, m := range s.Machines {

@@ -99,6 +99,7 @@ func (s *Set) setGroupConfigs() {
 func (g *Group) start() {
 	s := g.set
 	run := &s.Config
+	// Nothing can be required of a group once __consumer_offsets is corrupt beyond repair.
 	violate := func(check, format string, args ...any) {
 		if !s.OffsetsCorrupt() {
 			s.Check.Violate(check, format, args...)
@@ -182,7 +183,8 @@ func (g *Group) AddTopic() {
 func (g *Group) stopMisbehaving() {
 	seenShared := false
 	for _, m := range g.Members {
-		m.StopMisbehaving(seenShared && m.SharesInstance())
+		exit := seenShared && m.SharesInstance()
+		m.StopMisbehaving(exit)
 		seenShared = seenShared || m.SharesInstance()
 	}
 }

@@ -56,6 +56,7 @@ func degradation(s *Set) hooks {
 // pendingDemotion describes what the controller has yet to do, or returns "".
 func pendingDemotion(s *Set) string {
 	image := s.Check.Newest()
+	// Each node's Predictor decides whether that node is degraded.
 	healthy := func(node metadata.NodeID) bool {
 		m := s.Machine(node)
 		return m.Serving() && !m.Node.Predictor().Degraded()

@@ -9,6 +9,7 @@ import (
 // diskMoves moves replicas between the disks of their nodes, and checks that all moves end.
 func diskMoves(s *Set) hooks {
 	cfg := &s.Config.Disks
+	// More is the number of a node's disks beside the first, and MoveMillis the longest pause between moves.
 	if cfg.More == 0 || cfg.MoveMillis == 0 {
 		return hooks{}
 	}

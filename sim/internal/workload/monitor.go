@@ -8,7 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// monitor calls the describe APIs during the faults, in a third of the runs unless Config.Monitor decides.
+// monitor is the workload that calls the describe APIs during the faults. A positive Config.Monitor enables it and
+// a negative one disables it. With 0, a third of the runs have it.
 func monitor(s *Set) hooks {
 	drawn := s.Kernel.Stream("inquire").IntN(3) == 0
 	if s.Config.Monitor < 0 || s.Config.Monitor == 0 && !drawn {

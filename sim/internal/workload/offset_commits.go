@@ -23,7 +23,7 @@ func offsetCommits(s *Set) hooks {
 	cfg.DeletePerMille = int(run.ForgetPerMille)
 	cfg.Clients = int(run.Committers)
 	cfg.OperationsPerClient = maxSearchedOperations
-	// Also commit offsets for the topics that the admin clients keep creating and deleting.
+	// With Config.Fleeting, also commit offsets for the topics that the admin clients keep creating and deleting.
 	if run.Admins > 0 && run.Fleeting > 0 {
 		topics := s.adminTopics()
 		cfg.Fleeting = []history.Partition{{Topic: topics[0]}, {Topic: topics[1]}}

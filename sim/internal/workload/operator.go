@@ -13,13 +13,13 @@ func operator(s *Set) hooks {
 		return hooks{}
 	}
 	cfg := ops.OperatorConfig{
-		Every:       cluster.Millis(run.OperateMillis),
+		Every:       cluster.Millis(run.OperateMillis), // the longest pause between two changes
 		Topic:       cluster.MainTopic,
 		Replication: int(run.Replication),
 		Partitions:  s.initialPartitions(),
-		Grown:       s.MainPartitions,
-		Most:        s.initialPartitions() + int(run.Growth),
-		Offsets:     int(run.OperateOffsets), // operations in ten that target __consumer_offsets
+		Grown:       s.MainPartitions,                        // returns the current number of partitions
+		Most:        s.initialPartitions() + int(run.Growth), // the most partitions that the topic may reach
+		Offsets:     int(run.OperateOffsets),                 // operations in ten that target __consumer_offsets
 		OffsetParts: cluster.OffsetsPartitions,
 		Hasty:       run.Hasty > 0, // other clients change the voters too
 	}
@@ -53,7 +53,8 @@ func (s *Set) movableTopics() (topics []kafka.NewTopic) {
 	return topics
 }
 
-// HasOperators reports whether clients change replicas, voters or min ISR while there is load.
+// HasOperators reports whether clients change replicas, voters or min ISR while there is load. Config.Hasty is the
+// number of clients of voterChurn.
 func (s *Set) HasOperators() bool {
 	return s.Config.Operators > 0 || s.Config.Hasty > 0 || s.Config.Search.ReconfigureMillis > 0
 }

@@ -14,8 +14,10 @@ import (
 // throttledClientID is the client id that has the quota of Config.Clients.
 const throttledClientID = "throttled"
 
-// principals puts the clients of all workloads and scenarios under the authorizer and under a quota. It has no
-// client of its own but the prober, which repeats their requests without a required permission.
+// principals puts the clients of all workloads and scenarios under the authorizer and, optionally, under a quota.
+// Each of their requests gets a principal with exactly the permissions that it needs (identify). The workload's
+// only client is the prober. It repeats other clients' requests under principals that lack a required permission,
+// and expects a denial.
 func principals(s *Set) hooks {
 	if !s.Config.UsesPrincipals() {
 		return hooks{}
@@ -33,7 +35,7 @@ func principals(s *Set) hooks {
 		violate := func(what string) { s.Check.Violate("requests without a required permission are denied", "%s", what) }
 		s.prober = principal.NewProber(s.dial(s.probeHost(), proberConnections, s.requestTimeout()), s.Kernel.Stream("prober"), violate, s.Count)
 	}}
-	if s.Config.Access.Tenants == 0 {
+	if s.Config.Access.Tenants == 0 { // otherwise accessControl turns the authorizer on
 		h.settings = s.authorizerSettings()
 	}
 	return h
@@ -42,11 +44,12 @@ func principals(s *Set) hooks {
 // identify gives a request its principal, as a KafkaPrincipalBuilder would. The request stays anonymous, which is a
 // super user, unless the node serves and has the ACLs up to lastACL.
 func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.ACL) {
-	isProbe := principal.AssignDenied(req)
+	isProbe := principal.AssignDenied(req) // gives a request of the prober the principal that it has chosen
 	if isProbe || slices.Contains(s.superUsers, req.ClientID) || !m.Serving() || !m.Node.Image().ACLs().Contains(lastACL) || s.DataLost() {
 		return
 	}
 	principal.AssignExact(req)
+	// While faults are injected, all Produce and Fetch requests share the client id that has the quota.
 	api := kmsg.Key(req.Body.Key())
 	if s.FaultsActive && s.Config.Clients.QuotaBytesPerSecond > 0 && (api == kmsg.Produce || api == kmsg.Fetch) {
 		req.ClientID = throttledClientID

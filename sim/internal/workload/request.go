@@ -37,7 +37,7 @@ func (s *Set) requestWithRetries(p *history.Partition, req kmsg.Request) kmsg.Re
 }
 
 // requestUntil is like requestWithRetries, but gives up and returns nil when giveUp returns true.
-// If the request still fails after HealLimit, it marks the run as stuck.
+// If the request still fails after HealLimit, it reports a liveness failure.
 func (s *Set) requestUntil(giveUp func() bool, p *history.Partition, req kmsg.Request) (success kmsg.Response) {
 	failure := s.Poll(cluster.HealLimit, func() string {
 		// Returning "" ends the polling, and any other text causes a retry.

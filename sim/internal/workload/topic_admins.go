@@ -17,6 +17,8 @@ func topicAdmins(s *Set) hooks {
 	cfg.Clients = int(s.Config.Admins)
 	cfg.OperationsPerClient = maxSearchedOperations
 	load := must(admin.New(cfg))
-	load.Apart = s.DataLost // the run then does not wait for the nodes to converge
+	// Apart reports whether the nodes may still disagree during the final reads. They may after a loss of
+	// data, because the run then does not wait for them to converge.
+	load.Apart = s.DataLost
 	return hooks{start: func() { s.startRecorded(load, numberedNames("admin", s.Config.Admins)) }}
 }

@@ -124,7 +124,8 @@ func (w *txnWorkload) violate(check, format string, args ...any) {
 	}
 }
 
-// buildBatch compresses as the producers of the other workloads do, in runs that share topics.
+// buildBatch builds a transactional producer's batch. With Config.Clients.SharedTopics, which lets other clients
+// write to the same topics, it compresses some batches as other workloads do.
 func (w *txnWorkload) buildBatch(b *record.Builder, options record.Options, rng *rand.Rand) record.Batch {
 	if w.set.Config.Clients.SharedTopics == 0 {
 		return b.Build(options)
@@ -143,8 +144,9 @@ func (s *Set) hasLeader(p history.Partition) bool {
 	return ok && partition.Leader != metadata.NoNode
 }
 
-// Commits counts the committed transactions, and reports whether paced faults wait for them. Appends need one
-// partition, and resume long before a transaction has its coordinator and all its partitions again.
+// Commits counts the committed transactions. awaited tells the fault injector to wait for new commits, and not
+// just for new appends, before its next burst of faults. An append needs only one partition, so appends resume
+// long before a transaction has its coordinator and all its partitions again.
 func (s *Set) Commits() (n int64, awaited bool) {
 	awaited = s.Config.Transactions.Writers > 0 && s.Config.Clients.EagerTransactions == 1
 	return s.commits, awaited && s.Check.Newest().FeatureLevel() >= metadata.LevelTransactions
@@ -207,9 +209,10 @@ func (w *txnWorkload) start() {
 	// The clients of the keyed workload write between the batches of transactions, and read uncommitted ones.
 	if s.Config.Clients.SharedTopics == 1 {
 		const pause = 200 * time.Millisecond
+		const plain, idempotent = false, true
 		s.background = append(s.background,
-			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-plain-producer"), pause, false),
-			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-idempotent-producer"), pause, true),
+			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-plain-producer"), pause, plain),
+			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-idempotent-producer"), pause, idempotent),
 			w.load.Workload.StartConsumer(w.connect(), s.schedule.ForClient("txn-uncommitted-consumer"), pause))
 	}
 }
@@ -224,7 +227,8 @@ func (w *txnWorkload) startClients() (clients []backgroundClient) {
 		if n < len(ids) {
 			id = ids[n]
 		}
-		// Two writers that take an id from each other in every turn would commit nothing.
+		// Two writers that fence each other in every turn would commit nothing, so in runs with eager (fast)
+		// producers the second of such a pair pauses for longer.
 		maxPause := pause
 		if isRival := i > 0 && i%2 == 0; isRival && w.load.Eager {
 			maxPause = time.Second

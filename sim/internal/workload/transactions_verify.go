@@ -20,7 +20,8 @@ func (w *txnWorkload) verify() {
 	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
 		return
 	}
-	// The timeout within requests must be shorter than that of the new connections.
+	// The clients below get new connections, which wait for liveness.ClientTimeout. The timeout within their
+	// requests must be shorter.
 	w.load.Timeout = liveness.ClientTimeout / 2
 	w.await(transactions.CheckEnds, w.describeOpenTransaction)
 	w.runWithoutFaults()

@@ -10,8 +10,8 @@
 //     is the newest metadata image that any node has. Check.Rotten is set once a fault has corrupted the
 //     disk of a running machine, and Check.Beyond once clocks have drifted further than leases allow. Both
 //     relax some checks.
-//   - Check.Violate reports a violation, which ends the run. Setting Stuck reports that something did not
-//     complete in time, usually within cluster.HealLimit.
+//   - Check.Violate reports a violation, which ends the run. Setting LivenessFailure reports that something
+//     did not complete in time, usually within cluster.HealLimit.
 //   - LivenessWaived is true if progress can no longer be required: the run has failed, or faults have
 //     destroyed more than the cluster can repair.
 //   - Poll runs the simulation until a function returns "" or liveness is waived, and then returns "". At
@@ -20,6 +20,12 @@
 //     so that the run can be replayed and shrunk.
 //   - A recorded workload keeps a history of its clients' operations, which is checked at the end. Its
 //     clients are called actors. Clients outside any history are background clients, which Retire stops.
+//   - Kernel.Stream returns a random generator that depends only on the seed and the given name.
+//   - Set.boundary replaces some ordinary values, such as names and timestamps, with extreme ones.
+//   - The main topic (cluster.MainTopic) exists in every run. Scenarios (package scenario) are scripted checks,
+//     which may direct the clients.
+//   - The feature level is like Kafka's metadata.version. The base level is the first, and has no retention,
+//     compaction or transactions.
 package workload
 
 import (

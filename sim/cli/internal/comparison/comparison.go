@@ -1,4 +1,6 @@
-// Package comparison summarizes measured runs over their seeds, and presents the result of pawlsim compare.
+// Package comparison presents the result of pawlsim compare. That command simulates the same load and faults under
+// several combinations of settings (variants), once for each seed. This package derives metrics from each run's
+// measurements, estimates their means over the seeds, and writes a table or an HTML page.
 package comparison
 
 import (
@@ -46,6 +48,7 @@ type Metric struct {
 	Unit        string `json:"unit"`
 	Description string `json:"description"`
 
+	// of computes the metric for one run.
 	of func(*sim.Measurements) float64
 	// shown reports whether the metric says anything about a run. If it is nil, it always does.
 	shown func(*sim.Measurements) bool
@@ -98,7 +101,7 @@ var metrics = []Metric{
 	},
 }
 
-// perChange divides a total by the number of changes of the group.
+// perChange divides a total by the number of times that a member joined or left the consumer group.
 func perChange(total func(*sim.Measurements) float64) func(*sim.Measurements) float64 {
 	return func(m *sim.Measurements) float64 {
 		if !hasGroup(m) {

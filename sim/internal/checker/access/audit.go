@@ -19,8 +19,8 @@ const (
 // auditedChange is a successful change in the audit log.
 type auditedChange struct{ principal, api string }
 
-// Logged implements cluster.Tap. It checks that a log line does not contain the SCRAM salt that
-// tenants use, and remembers the audit lines of successful changes.
+// Logged receives each line that a node logs. It checks that the line does not contain the SCRAM salt that tenants
+// use, and remembers the audit lines of successful changes. It implements cluster.Tap.
 func (c *Checker) Logged(m *cluster.Machine, attrs []slog.Attr) {
 	values := map[string]string{}
 	for _, a := range attrs {

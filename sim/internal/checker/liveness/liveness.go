@@ -7,7 +7,8 @@
 // state, such as each partition's replicas and end offset. Nearly every check is a call of eventually, which
 // repeats a request until a callback accepts the response. The callback returns nil to accept it, notYet or a
 // retriable Kafka error to try again, and any other error to report a violation at once. errorFor converts an
-// error code, and treats the errors that are passed with it as success.
+// error code, and treats the errors that are passed with it as success. A route, such as c.anyBroker or
+// c.leader(p), sends a request to a broker.
 package liveness
 
 import (
@@ -37,7 +38,7 @@ type Prober struct {
 	// whether done returned true.
 	Wait    func(limit time.Duration, done func() bool) bool
 	Violate func(check, format string, args ...any)
-	Watch   client.Watcher    // is told of record deletions
+	Watch   client.Watcher    // the replication checker, which must be told of record deletions
 	Topic   client.NewTopic   // name and settings of the probe's topic; the group has the same name
 	Nodes   []metadata.NodeID // the nodes that are running
 	Wall    record.Timestamp  // timestamp of offset 0; each later offset adds 1 ms

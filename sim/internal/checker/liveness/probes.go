@@ -134,8 +134,8 @@ func (c *Prober) reassignLastPartition() {
 	c.electPreferredLeader()
 }
 
-// CheckCancelledReassignment starts a reassignment that cannot complete, and cancels it. It replaces the first replica of
-// partition 0 by a node that is down, which must hold no replica of the topic. Every running node must
+// CheckCancelledReassignment starts a reassignment that cannot complete, and cancels it. It replaces the first
+// replica of partition 0 by a node that is down, which must hold no replica of the topic. Every running node must
 // list the reassignment until it is cancelled.
 func (c *Prober) CheckCancelledReassignment(down metadata.NodeID) {
 	first := c.assignment[0][0]

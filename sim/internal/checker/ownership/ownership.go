@@ -149,9 +149,10 @@ func (c *Checker) Assigned(m Member, resp Confirmation, partitions []int32) {
 		c.Violate("generations are monotonic", "%s: %s went back from generation %d to %d", m.Group, m.ID, previous.Generation, resp.Generation)
 	}
 	c.members[memberKey{m.Group, m.ID}] = resp
-	// Without times, the entry keeps the generation but does not count as a definite member.
+	// A member that shares its instance id may already be fenced. Its entry keeps the generation but has no times,
+	// so that hasDefiniteMember ignores it.
 	if m.Twin {
-		c.members[memberKey{m.Group, m.ID}] = Confirmation{Generation: resp.Generation} // it may already be fenced
+		c.members[memberKey{m.Group, m.ID}] = Confirmation{Generation: resp.Generation}
 	}
 	if m.Instance != "" {
 		c.checkStaticInstance(m, resp)

@@ -154,11 +154,11 @@ func (c *Checker) rebuildModel(node *nodeState, id storage.LogID, view storage.V
 	// Adopt the new model, and discard what was known about the old log.
 	replica.log = rebuilt
 	replica.modelInvalid = false
-	replica.mayTruncateAgain = true
+	replica.mayTruncateAgain = true // its high watermark may be lowered again; see enterEra
 	replica.truncations = nil
 	replica.deleting = false
 	replica.maxHighWatermark, replica.logStart = 0, 0
-	replica.hashedAt = -1
+	replica.hashedAt = -1 // the saved hash of its producer state is outdated
 	// The replica may have lost the state of the producers that wrote below start (see
 	// ProducerStateMayBeLost).
 	if start > 0 {

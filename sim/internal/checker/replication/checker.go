@@ -22,9 +22,19 @@
 //   - A node is altered if a fault has rolled back, truncated, removed or changed its files.
 //   - A node's data loss is unreported until its next process serves. Before that the controller cannot
 //     know of the loss, so the node may be in an ISR although it lacks committed records.
-//   - A job is in doubt if it failed but may still have changed the disk.
+//   - A job is a request from a node to its disk (package job), such as an append or a truncation. It is in
+//     doubt if it failed but may still have changed the disk.
+//   - A replica is electable if it is in the ISR or is an eligible leader replica (ELR, KIP-966).
+//   - A Damage field of a status or of a recovered log is the corruption that keeps the log offline, or nil.
 //
-// Faults excuse some violations. The simulator records such faults in exported fields of Checker.
+// Faults excuse some violations. The simulator records such faults in exported fields of Checker:
+//
+//   - Rotten: bytes on a running machine's disk were corrupted.
+//   - Dropped: a node read bytes that a failed sync may have dropped from the page cache.
+//   - ReadErrors: a read may have failed transiently.
+//   - Beyond: clocks have drifted beyond the supported bound.
+//   - Gone: every electable copy of some partition was destroyed.
+//   - Damage: the partitions whose corruption cannot be repaired.
 package replication
 
 import (
@@ -319,7 +329,8 @@ func (c *Checker) checkObserved(how string, p history.Partition, base record.Off
 	c.checkCommitted(how, p, base, b)
 }
 
-// Spoiled reports that a client received bytes that are not a valid batch.
+// Spoiled is called when a client has received bytes that are not a valid batch. That is a violation unless a disk
+// fault explains it.
 func (c *Checker) Spoiled(p history.Partition, offset record.Offset, problem string) {
 	if !c.Rotten && !c.Dropped {
 		c.Violate("only produced records are served", "%s at %d: %s", p, offset, problem)
@@ -357,7 +368,8 @@ func (c *Checker) Severed(p history.Partition, offset record.Offset) {
 	}
 }
 
-// Missed reports that a lookup by timestamp did not find a record.
+// Missed is called when a lookup by timestamp has returned a wrong result. That is a violation unless corruption
+// or clock drift explains it.
 func (c *Checker) Missed(p history.Partition, problem string) {
 	if !c.Rotten && !c.Beyond && c.Damage[p] == "" {
 		c.Violate("timestamp lookups are correct", "%s: %s", p, problem)

@@ -19,9 +19,11 @@ import (
 // each form and maps it to its originals, which are the batches as their leader appended them. The
 // replication checks then use the originals, and so need not know about compaction. The model also checks
 // each decision of retention, and the segment files after each rewrite (auditFiles).
+//
+// Appends are checked here too (checkAppend), because they are the source of the originals.
 
 // checkNameFeatureLevel names the check that retention and compaction wait for the cluster feature level that
-// introduces them.
+// introduces them, metadata.LevelCleanup. The level before that one is called the base level.
 const checkNameFeatureLevel = "nothing expires before the upgrade"
 
 // Host gives the checker what only the simulator knows. Nodes are numbered from 0.
@@ -30,14 +32,14 @@ type Host struct {
 	Modelled func(topic string) bool
 	// Replicated, if set, gets each batch of a modelled topic that a high watermark passes.
 	Replicated func(history.Partition, *cleanup.Batch)
-	// ReserveBytes is pawl.disk.reserve.bytes.
+	// ReserveBytes is pawl.disk.reserve.bytes, the free space that produce requests must leave on a disk.
 	ReserveBytes int64
 	// ProducerExpiryMillis is set if producer ids can expire within the run. Each replica
 	// expires them by its own clock, so their producer states are not comparable.
 	ProducerExpiryMillis int64
 	// Clock bounds the time by which a correct node expires data.
 	Clock cleanup.Clock
-	// Level returns the feature level as a running node knows it now.
+	// Level returns the cluster's feature level (like Kafka's metadata.version) as a running node knows it now.
 	Level func(node int) metadata.FeatureLevel
 	// View returns a running node's current view of a log.
 	View func(node int, id storage.LogID) storage.View
@@ -142,13 +144,16 @@ func (c *Checker) checkAppend(node *nodeState, j job.Append) {
 	var rewritten bool
 	j.Batches, rewritten = c.originalBatches(node, j)
 	replica.log.compacted = replica.log.compacted || rewritten
-	replica.log.submitAppend(j.Batches, j.PageCache)
+	unsynced := j.PageCache // the append completes once it is in the page cache
+	replica.log.submitAppend(j.Batches, unsynced)
 	c.recordGroupRecords(&replica.log, j)
 	submitted := replica.log.inFlight[len(replica.log.inFlight)-len(j.Batches):]
-	c.partitionModel(j.Log).recordWritten(submitted, false)
+	const durable = false // the append has not completed yet
+	c.partitionModel(j.Log).recordWritten(submitted, durable)
 }
 
-// checkServedAgainstModel is Served for a partition with a model.
+// checkServedAgainstModel checks a batch that a client fetched from a partition with a model, and then each of its
+// originals. It reports whether the client may use the batch.
 func (c *Checker) checkServedAgainstModel(p history.Partition, b record.Batch) bool {
 	stored, failure := c.Model(p).Verify(b)
 	if failure != nil {
@@ -172,9 +177,9 @@ func (c *Checker) checkCleanupLevel(node *nodeState, j job.Job) {
 	}
 }
 
-// checkRaiseStart checks a job that raises a log start offset. Up to the model's Deletable offset that is always
-// allowed. Beyond it no client has asked for the deletion, so the topic's retention settings must justify
-// it.
+// checkRaiseStart checks a job that raises a log start offset. That is always allowed up to model.Deletable, below
+// which records have already expired or a client has asked to delete them. Beyond that offset, the topic's
+// retention settings must justify it.
 func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	model := c.cleanupModel(j.Log)
 	if model == nil || j.Start <= model.Deletable {
@@ -183,7 +188,9 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	c.checkCleanupLevel(node, j)
 	view := c.Host.View(node.index(), j.Log)
 	var retainedBytes int64
-	if c.spaceWasLow { // otherwise only whole segments expire by size
+	// Retention by size deletes whole segments, unless disk space is low. Then it may delete part of one, so
+	// the model needs the exact size of what remains.
+	if c.spaceWasLow {
 		retainedBytes = c.bytesFrom(node, j.Log, view, j.Start)
 	}
 	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
@@ -191,7 +198,8 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	c.reportFailure(node, j.Log, failure)
 }
 
-// reserveChangeBytes is the most that a workload adds to the disk reserve.
+// reserveChangeBytes is the most that a workload adds to Host.ReserveBytes during a run. applyResult (node.go)
+// allows for it when it sets Checker.spaceWasLow.
 const reserveChangeBytes = 2000
 
 // bytesFrom returns the size of a log from an offset on. For the segment that contains the offset, it
@@ -219,8 +227,9 @@ func (c *Checker) bytesFrom(node *nodeState, id storage.LogID, view storage.View
 	return size
 }
 
-// checkCompaction checks that a Compact or Swap job belongs to a compacted topic. A Compact job with a plan
-// begins a new compaction pass, which is recorded in the model.
+// checkCompaction checks that a Compact job (one step of compaction) or a Swap job (which installs the compacted
+// segment) belongs to a compacted topic. A Compact job with a Plan is the first step of a pass over the log, and
+// the model records that pass.
 func (c *Checker) checkCompaction(node *nodeState, id storage.LogID, j job.Job) {
 	c.checkCleanupLevel(node, j)
 	model := c.cleanupModel(id)
@@ -278,12 +287,14 @@ func (c *Checker) auditFiles(node *nodeState, id storage.LogID, view storage.Vie
 			size -= int64(len(b))
 		}
 	}
-	c.reportFailure(node, id, model.Audit(content, view.Compaction().Clean))
+	compactedBelow := view.Compaction().Clean
+	c.reportFailure(node, id, model.Audit(content, compactedBelow))
 	return content
 }
 
-// checkSwap checks a log in which a compaction, a split or a repair has replaced segments. Its start and
-// end offsets must be unchanged, and its files must match the model.
+// checkSwap checks a log after a job has replaced segments with rewritten ones. Compaction and repairs do that,
+// and so does job.Split, which frees the deleted part of the first segment. The log's start and end offsets must
+// be unchanged, and its files must match the model.
 func (c *Checker) checkSwap(node *nodeState, id storage.LogID, view storage.View) {
 	if replica := node.replica(id); view.Start() != replica.log.start || view.End() != replica.log.end() {
 		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", replica.name(id), node.id, replica.log.start, replica.log.end(), view.Start(), view.End())

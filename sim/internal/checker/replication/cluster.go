@@ -69,7 +69,8 @@ func (c *Checker) partitionModel(id storage.LogID) *partitionModel {
 func (c *Checker) checkLogMatching(node *nodeState, id storage.LogID, replica *replicaState, first int) {
 	model := c.partitionModel(id)
 	entries := replica.log.entries[min(first, len(replica.log.entries)):]
-	model.recordWritten(entries, true)
+	const durable = true // these batches have been written or recovered
+	model.recordWritten(entries, durable)
 	for _, e := range entries {
 		key := batchKey{e.epoch, e.base}
 		if chain, ok := model.chainHashes[key]; ok && chain != e.chain && node.modelsAreCurrent() {
@@ -153,7 +154,8 @@ func (c *Checker) checkNewLeader(node *nodeState, replica *replicaState, id stor
 		c.beginEra(model, eraIndex, replica, p)
 	}
 	// From now on, compare the replica with the committed batches of the era in which it leads.
-	replica.enterEra(model, replica.epoch, replica.log.end(), false)
+	const mayTruncateAgain = false
+	replica.enterEra(model, replica.epoch, replica.log.end(), mayTruncateAgain)
 	committed := model.eras[eraIndex].committedBefore(replica.epoch)
 	if !replica.hasCommitted(model.eras[eraIndex], committed) {
 		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, node.id, replica.epoch, replica.log.end(), committed)
@@ -163,13 +165,13 @@ func (c *Checker) checkNewLeader(node *nodeState, replica *replicaState, id stor
 // hasCommitted reports whether a replica has all of an era's committed records below an offset, except
 // those it has deleted. The offset may be inside a batch, if it is a high watermark that came from a log
 // start offset. It is then rounded down, because chain hashes exist only between batches.
-func (l *replicaState) hasCommitted(model *era, offset record.Offset) bool {
-	i := sort.Search(len(model.committed), func(i int) bool { return model.committed[i].id.next >= offset })
-	if i < len(model.committed) && model.committed[i].id.next > offset {
-		offset = model.committed[i].base
+func (l *replicaState) hasCommitted(e *era, offset record.Offset) bool {
+	i := sort.Search(len(e.committed), func(i int) bool { return e.committed[i].id.next >= offset })
+	if i < len(e.committed) && e.committed[i].id.next > offset {
+		offset = e.committed[i].base
 	}
 	offset = max(offset, l.log.firstBatchOffset())
-	return chainAt(l.log.entries, l.log.chainBeforeFirst, offset) == chainAt(model.committed, 0, offset)
+	return chainAt(l.log.entries, l.log.chainBeforeFirst, offset) == chainAt(e.committed, 0, offset)
 }
 
 // checkElectable checks that every ISR and ELR member has all committed records.
@@ -190,7 +192,7 @@ func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
 		if node.altered && slices.Contains(part.Restarted, member) {
-			continue // it must not be elected, which checkNewLeader verifies
+			continue // the controller knows of its restart and must not elect it, which checkNewLeader verifies
 		}
 		if node.dataLoss != noUnreportedLoss {
 			continue // it has an unreported data loss
@@ -218,7 +220,8 @@ func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
 // follower must be outside the ISR, which checkElectable verifies.
 func (c *Checker) applyTruncation(node *nodeState, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
 	replica := node.replica(id)
-	replica.enterEra(c.partitionModel(id), epoch, end, true)
+	const mayTruncateAgain = true // a follower may need several truncations to find where its log diverges
+	replica.enterEra(c.partitionModel(id), epoch, end, mayTruncateAgain)
 	c.checkDroppedTail(node, id, end, epoch)
 	replica.log.truncate(end)
 	// The saved hash of the producer state is for an offset that no longer exists.
@@ -284,7 +287,7 @@ func (c *Checker) CheckImage(nodeIndex int, image metadata.Image) (advanced bool
 		if existed && old == p {
 			continue // images share unchanged partitions
 		}
-		if c.Say != nil {
+		if c.Say != nil { // trace the change
 			c.Say(fmt.Sprintf("%s at %d: %v", name, image.Offset(), p))
 		}
 		c.checkPartitionState(image, name, p)
@@ -442,6 +445,7 @@ func completesReassignment(old, next *metadata.Partition) bool {
 // would mean that its replication has stalled. Leader changes are exempt, and so are runs with corruption
 // or read errors, which a replica may notice at any later time.
 func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partition) {
+	// Peace reports whether the last fault was so long ago that every replica must have caught up.
 	if p.LeaderEpoch != old.LeaderEpoch || c.Peace == nil || !c.Peace() || c.Rotten || c.ReadErrors {
 		return
 	}

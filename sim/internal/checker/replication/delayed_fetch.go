@@ -15,8 +15,9 @@ func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 		// Add up the bytes that the fetch could return now.
 		for _, part := range fetch.For {
 			status := &part.Glance
+			hasReplica := part.Here
 			// The node must have the replica and lead it, unless a follower may serve this fetch.
-			if !part.Here || status.Leader != node.id && !fetch.Follower {
+			if !hasReplica || status.Leader != node.id && !fetch.Follower {
 				c.Violate("a fetch does not wait with an error", "node %d does not lead one of %d partitions", node.id, len(fetch.For))
 				return
 			}
@@ -31,9 +32,12 @@ func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 				continue
 			}
 			limit := min(int64(part.MaxBytes), fetch.MaxBytes-available)
-			// inMemory means that the records can be located without reading the disk.
+			// limited is the range of batches that the size limit allows, and Len its size in bytes. inMemory
+			// means that the records can be located without reading the disk.
 			limited, inMemory := status.View.Find(part.Offset, end, limit)
-			if !inMemory && (end < status.LogEnd || node.replica(status.Log).wasTruncated) { // a segment has rolled since, or the log was truncated
+			// The records may have left memory while the fetch waited, if a later append has rolled the
+			// segment or the log was truncated.
+			if !inMemory && (end < status.LogEnd || node.replica(status.Log).wasTruncated) {
 				canGrow = true
 				continue
 			}

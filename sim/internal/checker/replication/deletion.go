@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Deleting records that a client is about to request the deletion of the records below an
-// offset. An offset of -1 means all committed records.
+// Deleting is called before a client requests the deletion of the records below an offset. An offset of -1 means
+// all committed records.
 func (c *Checker) Deleting(p history.Partition, below record.Offset) {
 	observed := c.clientLog(p)
 	observed.deleteAllRequested = observed.deleteAllRequested || below < 0
@@ -20,8 +20,8 @@ func (c *Checker) Deleting(p history.Partition, below record.Offset) {
 	}
 }
 
-// Deleted records that a DeleteRecords response gave start as the log start offset. From
-// now on no electable replica may start earlier.
+// Deleted is called when a DeleteRecords response has given start as the log start offset. From now on no
+// electable replica may start earlier.
 func (c *Checker) Deleted(p history.Partition, start record.Offset) {
 	observed := c.clientLog(p)
 	observed.confirmedStart = max(observed.confirmedStart, start)
@@ -101,8 +101,8 @@ func (c *Checker) startCaughtUp(id storage.LogID, leader metadata.NodeID, replic
 	return c.nodes[replica-1].replica(id).log.start >= c.nodes[leader-1].replica(id).log.start
 }
 
-// CheckpointsSuspended reports whether a node's latest process could not read one of its
-// logs at recovery. It then keeps the journal for the next start.
+// CheckpointsSuspended reports whether a node's latest process could not read one of its logs at recovery. Such a
+// process takes no checkpoints, so that its journal (the write-ahead log) is kept for the next start.
 func (c *Checker) CheckpointsSuspended(nodeIndex int) bool {
 	return slices.ContainsFunc(c.nodes[nodeIndex].dirs[:], func(d dirState) bool { return d.logUnread })
 }

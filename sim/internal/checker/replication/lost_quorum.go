@@ -2,9 +2,10 @@ package replication
 
 import "github.com/pawlbroker/pawl/broker/metadata"
 
-// QuorumLost records that a majority of the voters has lost its disks. Empty nodes may then
-// bootstrap a quorum that repeats the terms and offsets of the lost one, until a recovered
-// quorum, whose terms and offsets are greater, supersedes both.
+// QuorumLost records that a majority of the metadata quorum's voters has lost its disks. The emptied nodes may
+// then bootstrap a new quorum, which uses the terms and offsets of the lost one again. So the checks that those
+// are unique exempt all that have been used so far. The recovered quorum, which later replaces both, has greater
+// terms and offsets.
 func (c *Checker) QuorumLost() {
 	c.lostQuorumOffset = c.newestImage.Offset()
 	for term := range c.raftLeaders { //pawl:unordered a maximum

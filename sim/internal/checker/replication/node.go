@@ -244,7 +244,8 @@ func (c *Checker) checkStatus(node *nodeState, replica *replicaState, status par
 		c.Violate("corrupt logs are not served", "%s on node %d: %s", p, node.id, replica.foundCorruption)
 	case status.LogStart > status.HighWatermark || status.HighWatermark > status.OnDisk || status.OnDisk > status.LogEnd:
 		c.Violate("order of offsets", "%s: log start %d, high watermark %d, on disk %d, log end %d", p, status.LogStart, status.HighWatermark, status.OnDisk, status.LogEnd)
-	case len(replica.truncations) == 0 && (status.View.Start() != status.LogStart || status.View.End() < status.OnDisk): // a view covers a whole commit group
+	// The view may end after OnDisk, because it covers all appends that were written to disk together.
+	case len(replica.truncations) == 0 && (status.View.Start() != status.LogStart || status.View.End() < status.OnDisk):
 		c.Violate("the node and its store agree", "%s: log start %d, on disk %d, in the store %d to %d", p, status.LogStart, status.OnDisk, status.View.Start(), status.View.End())
 	case status.HighWatermark < replica.highWatermark:
 		c.Violate("high watermark is monotonic", "%s on node %d: from %d to %d", p, node.id, replica.highWatermark, status.HighWatermark)
@@ -278,7 +279,8 @@ func (c *Checker) observeHighWatermark(node *nodeState, replica *replicaState, s
 	}
 	if status.HighWatermark > replica.highWatermark && len(replica.truncations) == 0 {
 		if status.HighWatermark > replica.maxHighWatermark && sameEpoch { // it came from the leader of this epoch
-			replica.enterEra(model, replica.epoch, replica.log.end(), false)
+			const mayTruncateAgain = false
+			replica.enterEra(model, replica.epoch, replica.log.end(), mayTruncateAgain)
 		}
 		replica.highWatermark = status.HighWatermark
 		replica.maxHighWatermark = max(replica.maxHighWatermark, status.HighWatermark)
@@ -368,7 +370,7 @@ func (c *Checker) JobSubmitted(nodeIndex int, j job.Job) {
 		c.checkCompaction(node, j.Log, j)
 	case job.Swap:
 		c.checkCompaction(node, j.Log, j)
-	case job.Roll, job.Upgrade, job.CopyTail, job.FindExpired:
+	case job.Roll, job.Upgrade, job.CopyTail, job.FindExpired: // these need the feature level of cleanup
 		c.checkCleanupLevel(node, j)
 	case job.Truncate:
 		replica := node.replica(j.Log)
@@ -405,12 +407,12 @@ func (c *Checker) JobDone(nodeIndex int, result job.Result) {
 	// noteCorruption records the finding so that checkReplica can verify that. The jobs listed by name are
 	// exempt.
 	switch result.Job.(type) {
-	case job.ReadBatches: // its move may have been cancelled
-	case job.Scrub: // it may leave a corrupt log in service
+	case job.ReadBatches: // it reads for a move between directories, which may have been cancelled
+	case job.Scrub: // the background scan for corruption; it may leave a corrupt log in service
 		if isCorruption(result.Err) && !c.mayBeCorrupt(node) && !c.Dropped {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
 		}
-	case job.Inspect, job.ReadCopy, job.Patch, job.SwapRewrite:
+	case job.Inspect, job.ReadCopy, job.Patch, job.SwapRewrite: // the steps of a repair
 		c.checkRepairResult(node, result)
 	default:
 		node.noteCorruption(result)
@@ -468,7 +470,7 @@ func (c *Checker) applyResult(node *nodeState, result job.Result) {
 	switch j := result.Job.(type) {
 	case job.Append:
 		c.applyAppend(node, j, result)
-	case job.Space:
+	case job.Space: // a measurement of the disk's free space
 		if result.Err == nil {
 			node.dirs[result.Dir].belowReserve = result.Space.Total > 0 && result.Space.Free < c.Host.ReserveBytes
 			// Below twice its reserve a node may expire parts of segments. A workload may have raised the
@@ -656,7 +658,7 @@ func (c *Checker) DirRecovered(nodeIndex int, dir job.Dir, recovered *storage.Re
 
 	for i := range recovered.Logs {
 		log := &recovered.Logs[i]
-		if node.replicas[log.ID] == nil { // from a copy of an earlier disk
+		if node.replicas[log.ID] == nil { // an unknown log, as when a fault has rolled the disk back
 			replica := node.replica(log.ID)
 			replica.modelInvalid = node.altered
 			replica.dir = dir
@@ -679,6 +681,7 @@ func (c *Checker) DirRecovered(nodeIndex int, dir job.Dir, recovered *storage.Re
 	if clean && !recovered.Clean && !c.mayBeCorrupt(node) {
 		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
+	// Groups counts the groups of writes that recovery has replayed from the journal (the write-ahead log).
 	if clean && recovered.Groups > 0 && !c.mayBeCorrupt(node) {
 		c.Violate("a clean start replays nothing", "%d groups of %d bytes", recovered.Groups, recovered.Bytes)
 	}
@@ -705,7 +708,7 @@ func (c *Checker) checkRecoveredLog(node *nodeState, log *storage.RecoveredLog) 
 	mark, _ := log.SalvageMark()
 	offsetsAreValid := log.Damage == nil || log.Incomplete || mark.Prefix && replica.modelInvalid
 	if !offsetsAreValid {
-		if !log.Unread { // otherwise the next process may find all of it
+		if !log.Unread { // Unread means an I/O error, after which the next process may find the whole log
 			replica.log.truncate(end)
 		}
 		replica.truncations = nil

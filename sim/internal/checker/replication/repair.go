@@ -14,7 +14,8 @@ import (
 func (c *Checker) checkRepairResult(node *nodeState, result job.Result) {
 	switch j := result.Job.(type) {
 	case job.Inspect, job.ReadCopy:
-		// A failed sync may drop pages.
+		// These jobs only read: Inspect to locate corruption, and ReadCopy to supply batches for another
+		// replica's repair. They may also find bytes missing that were never synced.
 		explainedByFault := c.mayBeCorrupt(node) || c.Dropped || c.ReadErrors || node.mayHaveLostUnsynced()
 		if isCorruption(result.Err) && !explainedByFault {
 			c.Violate("no spurious corruption", "node %d: %v: %v", node.id, j, result.Err)
@@ -25,6 +26,7 @@ func (c *Checker) checkRepairResult(node *nodeState, result job.Result) {
 			c.compareFiles(node, j.Log, result.View, checkNameRepair)
 		}
 	case job.SwapRewrite:
+		// The job has replaced a corrupt segment with a rewritten one.
 		if result.Err == nil {
 			c.checkSwap(node, j.Log, result.View)
 			c.compareFiles(node, j.Log, result.View, checkNameRepair)

@@ -15,8 +15,10 @@ func (c *Checker) checkGreatestTimestamp(node *nodeState, id storage.LogID, view
 		return
 	}
 	var last storage.SegmentInfo
-	for last = range view.Segments() {
+	for segment := range view.Segments() {
+		last = segment
 	}
+	// The segment holds the offsets [Base, Next), and Newest is its greatest timestamp.
 	for _, e := range slices.Backward(replica.log.entries) {
 		if e.base < max(last.Base, view.Start()) {
 			return

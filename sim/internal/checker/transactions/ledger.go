@@ -45,7 +45,6 @@ type Grant struct {
 	// not guarantee atomicity then, so it is not checked.
 	Ambiguous bool
 
-	// transactionalID is the transactional id.
 	transactionalID string
 	fenced          bool // a later grant of the transactional id has reached its client
 }
@@ -67,7 +66,8 @@ func (t *Transaction) String() string {
 // Write is a batch or an offset commit of a transaction. A retry may store it in the log more than once,
 // and each occurrence is called a copy.
 type Write struct {
-	// Inputs are the offsets in Source from which a processor derived the batch.
+	// Source and Inputs are set if a consume-transform-produce client wrote the batch. They are the partition and
+	// the offsets of the records from which it derived the batch.
 	Source history.Partition
 	Inputs []record.Offset
 

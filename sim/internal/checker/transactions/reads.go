@@ -34,6 +34,7 @@ func (l *Ledger) LastStable(p history.Partition) record.Offset {
 // request was sent.
 func (l *Ledger) CheckLastStableOffset(p history.Partition, got, atLeast record.Offset) {
 	log := l.logOf(p)
+	// Look for open transactions only from Deletable on, since the records below it may be gone.
 	atMost := log.LastStable(log.Deletable)
 	if got > atMost {
 		l.violate(CheckUncommitted, "the last stable offset passes an undecided record: %s has %d, want at most %d", p, got, atMost)

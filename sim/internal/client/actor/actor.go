@@ -3,6 +3,9 @@
 // Each operation ends with an outcome for the linearizability checker: OK, Failed if it certainly had no
 // effect, or Unknown if it may have taken effect or may still do so. The actor also reports what it
 // observes to a kafka.Watcher, which compares that with the observations of all other clients.
+//
+// Boundary (boundary.Generator) sometimes replaces an ordinary value, such as a key, a timestamp or a size limit,
+// with an extreme one.
 package actor
 
 import (

@@ -59,7 +59,8 @@ func (a *Actor) commit(op workloads.Commit) {
 	})
 }
 
-// commitMetadata returns the metadata string of the commit with a token.
+// commitMetadata returns the metadata string of the commit with a token. Its first line is the token. Some tokens
+// are followed by further text, which may take the string to the size limit or beyond it.
 func (a *Actor) commitMetadata(token history.Value) string {
 	text := workloads.FormatToken(token)
 	return text + a.cfg.Boundary.MetadataSuffix(uint64(token), len(text))

@@ -24,13 +24,14 @@ func (a *Actor) runTopicOp(op workloads.Op) {
 		topic.Name = op.Topic
 		topic.Configs = maps.Clone(topic.Configs)
 		topic.Configs[workloads.TokenConfig] = strconv.FormatUint(uint64(op.Token), 10)
+		const existed = true // if the response is TOPIC_ALREADY_EXISTS
 		a.changeTopic(topic.Request(), func(resp kmsg.Response) (int16, bool) {
 			r := resp.(*kmsg.CreateTopicsResponse)
 			if len(r.Topics) != 1 {
 				return 0, false
 			}
 			return r.Topics[0].ErrorCode, true
-		}, kafka.CodeTopicExists, true)
+		}, kafka.CodeTopicExists, existed)
 	case workloads.DeleteTopic:
 		topic := kmsg.NewDeleteTopicsRequestTopic()
 		topic.Topic = &op.Topic
@@ -38,13 +39,14 @@ func (a *Actor) runTopicOp(op workloads.Op) {
 		req.TimeoutMillis = 5000
 		req.Topics = append(req.Topics, topic)
 		req.TopicNames = []string{op.Topic} // before version 6
+		const existed = false               // if the response is UNKNOWN_TOPIC_OR_PARTITION
 		a.changeTopic(req, func(resp kmsg.Response) (int16, bool) {
 			r := resp.(*kmsg.DeleteTopicsResponse)
 			if len(r.Topics) != 1 {
 				return 0, false
 			}
 			return r.Topics[0].ErrorCode, true
-		}, kafka.CodeUnknownTopic, false)
+		}, kafka.CodeUnknownTopic, existed)
 	case workloads.SetConfig:
 		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		config.Name, config.Value = workloads.TokenConfig, kmsg.StringPtr(strconv.FormatUint(uint64(op.Token), 10))
@@ -53,13 +55,14 @@ func (a *Actor) runTopicOp(op workloads.Op) {
 		resource.Configs = append(resource.Configs, config)
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.Resources = append(req.Resources, resource)
+		const existed = false // if the response is UNKNOWN_TOPIC_OR_PARTITION
 		a.changeTopic(req, func(resp kmsg.Response) (int16, bool) {
 			r := resp.(*kmsg.IncrementalAlterConfigsResponse)
 			if len(r.Resources) != 1 {
 				return 0, false
 			}
 			return r.Resources[0].ErrorCode, true
-		}, kafka.CodeUnknownTopic, false)
+		}, kafka.CodeUnknownTopic, existed)
 	case workloads.GetConfig:
 		a.getConfig(op)
 	}

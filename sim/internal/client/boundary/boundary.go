@@ -100,7 +100,8 @@ func (g Generator) Value(b *record.Builder, rng *rand.Rand, usual []byte) []byte
 // MaxBatchBytes is the max.message.bytes of the topics that get batches from BatchAtLimit.
 const MaxBatchBytes = 12_000
 
-// BatchAtLimit returns an uncompressed batch of MaxBatchBytes or one byte more. It shrinks in any codec.
+// BatchAtLimit returns an uncompressed batch of MaxBatchBytes or one byte more. Its value is all zeros, so
+// recompressing it with any codec makes it smaller.
 func BatchAtLimit(rng *rand.Rand, timestamp record.Timestamp, key []byte) record.Batch {
 	build := func(valueBytes int) record.Batch {
 		return record.NewBuilder().Append(timestamp, key, make([]byte, valueBytes)).Build(record.Options{})
@@ -127,9 +128,10 @@ func (g Generator) WaitMillis(rng *rand.Rand, usual int32) int32 {
 	return pick[int32](rng, 0, 1)
 }
 
-// LastEpoch is the epoch of an idempotent producer whose sequences soon wrap around. No broker grants it, but an
-// idempotent producer may raise its own epoch (KIP-360). It can do so only in partitions that have records,
-// because it must start at sequence 0 in an empty one.
+// LastEpoch is the highest producer epoch. A simulated idempotent producer uses it to signal that its sequences
+// start just before they wrap around (see FirstSequence). No broker grants this epoch, but a producer may raise
+// its own (KIP-360). It can do so only in partitions that have records, because it must start at sequence 0 in an
+// empty one.
 const LastEpoch record.ProducerEpoch = math.MaxInt16
 
 // FirstSequence returns the sequence at which a simulated producer starts in a partition.
@@ -143,9 +145,10 @@ func FirstSequence(id record.ProducerID, epoch record.ProducerEpoch) record.Sequ
 // MaxMetadataBytes is the default offset.metadata.max.bytes.
 const MaxMetadataBytes = 4096
 
-// MetadataSuffix returns what follows the token in the metadata of an offset commit: usually nothing, or else text
-// that starts with a newline. It may make the whole as long as the limit, or one byte longer. It depends only on
-// the token, so that a reader can compare all of the metadata.
+// MetadataSuffix returns the end of an offset commit's metadata. The metadata begins with a token, a number that
+// identifies the commit, which takes tokenBytes. The suffix is usually empty, and otherwise starts with a newline.
+// It may make the whole as long as MaxMetadataBytes, or one byte longer. It depends only on the token, so that a
+// reader can compare all of the metadata.
 func (g Generator) MetadataSuffix(token uint64, tokenBytes int) string {
 	rng := rand.New(rand.NewPCG(token, 0))
 	if !g.Replaces(rng) {

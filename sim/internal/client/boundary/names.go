@@ -14,7 +14,7 @@ func (g Generator) IDs(rng *rand.Rand, usual [2]string) [2]string {
 	return pick(rng,
 		usual,
 		[2]string{"Aa", "BB"}, // Java's hashCode, which selects the coordinator, is equal
-		[2]string{"polygenelubricants", "GydZG_"}, // it is the least int32, which has no absolute value
+		[2]string{"polygenelubricants", "GydZG_"}, // their hashCode is the least int32, which has no absolute value
 		[2]string{"gruppé", "группа😀"},
 		[2]string{long + "a", long + "b"},
 		[2]string{"a.b", "a_b"},

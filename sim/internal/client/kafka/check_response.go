@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// ResponseCoveragePoint returns the coverage point of an error code in an API's response.
+// ResponseCoveragePoint returns the name under which a run records that an API has returned an error code. Such
+// coverage points show which errors the simulation reaches.
 func ResponseCoveragePoint(api kmsg.Key, code int16) string {
 	return "response: " + api.Name() + " " + CodeName(code)
 }

@@ -2,7 +2,7 @@ package kafka
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// This file lets one client repeat the requests of others.
+// This file lets one client repeat the requests of others, as principal.Prober does to test authorization.
 
 // OnSend makes the client call observe with each request that it sends to a node, once its version is set.
 func (c *Cluster) OnSend(observe func(node int, req kmsg.Request)) {

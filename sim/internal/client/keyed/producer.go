@@ -48,6 +48,8 @@ func (p *producer) initProducerID(c *Client) {
 			p.sequences = map[Topic]record.Sequence{}
 			p.unacked = map[Topic]record.Batch{}
 			c.Watcher.Issued(p.id.ID, p.id.Epoch)
+			// To test sequences that wrap around, switch to boundary.LastEpoch, in which they start near their
+			// maximum. An empty partition would reject such a start.
 			isEmpty := func(t Topic) bool { return !t.UncleanElections && c.Watcher.Known(t.Partition()) == 0 }
 			if c.Boundary.Enabled() && !slices.ContainsFunc(c.Topics, isEmpty) {
 				p.id.Epoch = boundary.LastEpoch
@@ -61,6 +63,7 @@ func (p *producer) produce(c *Client, t Topic) {
 	sequenced := p.idempotent && !t.UncleanElections // an unclean election loses sequences
 	batch := p.unacked[t]
 	switch {
+	// Occasionally send a batch of exactly max.message.bytes, or one byte more.
 	case !sequenced && c.Boundary.Replaces(c.rng) && c.rng.IntN(8) == 0:
 		batch = boundary.BatchAtLimit(c.rng, c.WallClock(), []byte("0"))
 	case !sequenced:

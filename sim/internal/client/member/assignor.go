@@ -76,6 +76,7 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 		a := kmsg.NewConsumerMemberAssignment()
 		slices.Sort(member.assigned)
 		a.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.cfg.Topic, Partitions: member.assigned}}
+		// Members that change their subscription check which one the assignor saw (checkAssignedTopics).
 		if m.cfg.StartsOver {
 			a.UserData = formatTopics(member.topics)
 		}

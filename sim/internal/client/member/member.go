@@ -321,8 +321,8 @@ func (m *Member) reportAssignment(sentAt clock.Instant, partitions []int32) {
 	m.checker.Assigned(m.identity, m.confirmed, partitions)
 }
 
-// sendToCoordinator sends a membership request to the coordinator. callback is not called if the process has ended or the
-// request was cancelled meanwhile.
+// sendToCoordinator sends a membership request to the coordinator. callback is not called if the process has ended
+// or the request was cancelled meanwhile.
 func (m *Member) sendToCoordinator(c *kafka.Cluster, req kmsg.Request, callback func(resp kmsg.Response, err error)) {
 	m.requestID++
 	requestID := m.requestID
@@ -432,7 +432,7 @@ func (m *Member) commit() {
 		}
 		for _, p := range r.Topics[0].Partitions {
 			if p.ErrorCode != 0 {
-				m.checker.Refused++
+				m.checker.Refused++ // counts rejected commits
 				m.invalidateCoordinatorOn(p.ErrorCode)
 				// The member epoch may have advanced meanwhile. That must not fail the commit of a member
 				// that has revoked nothing since it sent it.

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// This file has the changes that a member makes while the coordinator still knows it.
+// This file makes a member join again, possibly with another subscription, while it is still in the group. It also
+// checks that the next assignment is for the new subscription.
 
 // absentTopic does not exist, so subscribing to it changes no assignment.
 const absentTopic = "absent"
@@ -34,7 +35,8 @@ func (m *Member) startOver() {
 	m.scheduleTurn(0)
 }
 
-// formatTopics returns the user data by which the assignor says for which topics it made an assignment.
+// formatTopics encodes a subscription's topics. The group leader puts the result in the user data of each member's
+// assignment, to show which subscription it has used.
 func formatTopics(topics []string) []byte { return []byte(strings.Join(topics, ",")) }
 
 // checkAssignedTopics checks that the assignor knew the member's current subscription. An assignment that the

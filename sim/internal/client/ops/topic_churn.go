@@ -58,6 +58,12 @@ type TopicChurn struct {
 	Again int64
 }
 
+// The values of the byName argument of retry and handleError.
+const (
+	harmlessIfLate = false
+	harmfulIfLate  = true // the request could change the next topic of that name
+)
+
 var errNotWritten = errors.New("a batch that was not written to this topic")
 
 // churnStep is the next action of a TopicChurn.
@@ -196,7 +202,7 @@ func (tc *TopicChurn) initProducerID() {
 			tc.scheduleStep(creating)
 			return
 		}
-		tc.retry(err, false)
+		tc.retry(err, harmlessIfLate)
 	})
 }
 
@@ -207,12 +213,12 @@ func (tc *TopicChurn) createTopic() {
 	tc.cluster.Send(req, func(resp kmsg.Response, err error) {
 		// A late request is harmless: it creates this topic or its successor.
 		if err != nil {
-			tc.retry(err, false)
+			tc.retry(err, harmlessIfLate)
 			return
 		}
 		r := resp.(*kmsg.CreateTopicsResponse)
 		if len(r.Topics) != 1 || r.Topics[0].ErrorCode != 0 && r.Topics[0].ErrorCode != kafka.CodeTopicExists {
-			tc.retry(nil, false)
+			tc.retry(nil, harmlessIfLate)
 			return
 		}
 		tc.cluster.InvalidateLeader(tc.partition()) // forget the previous topic's leader and id
@@ -250,7 +256,7 @@ func (tc *TopicChurn) fetch() {
 	tc.cluster.SendToLeader(tc.partition(), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.FetchResponse)
 		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			tc.retry(err, false) // a late fetch changes nothing
+			tc.retry(err, harmlessIfLate) // a late fetch changes nothing
 			return
 		}
 		got := r.Topics[0].Partitions[0]
@@ -259,7 +265,7 @@ func (tc *TopicChurn) fetch() {
 		case got.ErrorCode == kafka.CodeUnknownTopic && tc.cluster.Nodes() == 1:
 			tc.violate(fmt.Sprintf("%s is unknown although it was created and not deleted", tc.name))
 		case got.ErrorCode != 0:
-			tc.handleError(got.ErrorCode, false)
+			tc.handleError(got.ErrorCode, harmlessIfLate)
 			return
 		case record.Offset(got.HighWatermark) != tc.expectedEnd:
 			tc.violate(fmt.Sprintf("%s ends at %d, want %d", tc.name, got.HighWatermark, tc.expectedEnd))
@@ -271,7 +277,7 @@ func (tc *TopicChurn) fetch() {
 		}
 		last, hasBatches := lastBatch(tc.fetched)
 		if tc.expectedEnd > 0 && (!hasBatches || last.NextOffset() < tc.expectedEnd) {
-			tc.retry(nil, false) // there is more
+			tc.retry(nil, harmlessIfLate) // there is more
 			return
 		}
 		tc.fetched = nil
@@ -310,7 +316,7 @@ func (tc *TopicChurn) verifyFetched() bool {
 		if err != nil {
 			tc.watcher.Spoiled(history.Partition{Topic: tc.name}, offset, err.Error())
 			tc.fetched = nil
-			tc.retry(nil, false)
+			tc.retry(nil, harmlessIfLate)
 			return false
 		}
 		rest = after
@@ -349,7 +355,7 @@ func (tc *TopicChurn) write() {
 	tc.cluster.SendToLeader(tc.partition(), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.ProduceResponse)
 		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			tc.retry(err, true)
+			tc.retry(err, harmfulIfLate)
 			return
 		}
 		got := r.Topics[0].Partitions[0]
@@ -360,7 +366,7 @@ func (tc *TopicChurn) write() {
 		case topicIsLost || isSequenceError:
 			tc.violate(fmt.Sprintf("%s rejects sequence %d: %s", tc.name, producer.BaseSequence, kafka.CodeName(code)))
 		case code != 0:
-			tc.handleError(code, true)
+			tc.handleError(code, harmfulIfLate)
 		case record.Offset(got.BaseOffset) != tc.expectedEnd:
 			tc.violate(fmt.Sprintf("%s has put a batch at %d, want %d", tc.name, got.BaseOffset, tc.expectedEnd))
 		default:
@@ -448,7 +454,7 @@ func (tc *TopicChurn) awaitDeletion() {
 	tc.cluster.SendToNode(tc.nextNode, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.MetadataResponse)
 		if !ok || len(r.Topics) != 1 || r.Topics[0].ErrorCode != kafka.CodeUnknownTopic {
-			tc.retry(nil, false)
+			tc.retry(nil, harmlessIfLate)
 			return
 		}
 		tc.nextNode++

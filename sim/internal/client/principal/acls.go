@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// deniedPrefix starts the principals of a Prober, which sends them as its client id.
+	// deniedPrefix starts the name of each principal that a Prober uses. The Prober does not log in: it sends that
+	// name as its client id, and AssignDenied makes it the request's principal.
 	deniedPrefix = "User:without-"
-	// proberHost is the address of a Prober. It may use every topic, group and transactional id, so that one
-	// ACL is enough to take a single permission from each of its principals.
+	// proberHost is the client host of a Prober's requests. ACLs allow this host every topic, group and
+	// transactional id, so one deny ACL is enough to take a single permission from each of its principals.
 	proberHost = "prober"
 )
 
@@ -26,8 +27,9 @@ type namePrefix struct {
 	prefix   string
 }
 
-// deniedNames each have a principal that may do everything except use them. Probes with those find a check that
-// uses the wrong name.
+// deniedNames lists name prefixes that the workloads use. Each has a principal that is denied the resources with
+// that prefix, and allowed all other topics, groups and transactional ids. A request under it exposes a broker
+// that authorizes the wrong name.
 var deniedNames = []namePrefix{{topic, "log"}, {topic, "keyed-"}, {topic, "txn-"}, {group, "members"}, {group, "processors"}, {txnID, "txn-"}, {txnID, "writer-"}}
 
 func (n namePrefix) deniedPrincipal() string {
@@ -73,7 +75,9 @@ func ACLs() []metadata.ACL {
 		}
 		for _, p := range r.required {
 			add(&denials, p.acl(p.deniedPrincipal(), deny))
-			// The other probes get nothing on the cluster, where some permissions replace those on topics.
+			// A principal that lacks one cluster permission gets all the others. The Prober's remaining principals
+			// get none, because a cluster permission such as Create can replace the one on a topic that they are
+			// meant to lack.
 			if p.resource == cluster {
 				add(&grants, permission{cluster, all}.acl(p.deniedPrincipal(), allow))
 			}

@@ -40,11 +40,11 @@ const (
 
 // A role is the permissions for one kind of request.
 type role struct {
-	// required are those without which the request is denied, if it names a resource of their type.
+	// required lists the permissions without which the request is denied, if it names a resource of their type.
 	required []permission
-	// optional are those that only some requests or some fields of the response need.
+	// optional lists the permissions that only some requests or some fields of the response need.
 	optional []permission
-	// principal has both, and no others.
+	// principal has the required and the optional permissions, and no others.
 	principal wire.Principal
 }
 
@@ -52,6 +52,7 @@ func requires(permissions ...permission) role {
 	return role{required: permissions, principal: principalWith(permissions)}
 }
 
+// with adds optional permissions to a role.
 func (r role) with(optional ...permission) role {
 	r.optional = optional
 	r.principal = principalWith(slices.Concat(r.required, optional))
@@ -64,6 +65,7 @@ type requestKind struct {
 	subject kmsg.ACLResourceType
 }
 
+// roles has the role of each kind of request.
 var roles = map[requestKind]role{
 	{api: kmsg.Produce}:                 requires(permission{topic, write}),
 	{kmsg.Produce, txnID}:               requires(permission{txnID, write}, permission{topic, write}),

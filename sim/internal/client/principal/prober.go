@@ -25,6 +25,7 @@ type Prober struct {
 	busy    []bool // by node: a probe is in flight
 }
 
+// probe is a combination of API, version and principal that the Prober tries.
 type probe struct {
 	api       kmsg.Key
 	version   int16
@@ -64,6 +65,7 @@ func (p *Prober) Observe(node int, req kmsg.Request) {
 	})
 }
 
+// check checks the error codes of a probe's response. They must include a denial, or an error that may hide one.
 func (p *Prober) check(node int, attempt probe, codes []int16) {
 	switch {
 	case slices.ContainsFunc(codes, kafka.IsDenial):
@@ -103,11 +105,13 @@ func reportsDenial(req kmsg.Request) bool {
 // deniedPrincipals returns the principals to which all of a request must be denied.
 func deniedPrincipals(kind requestKind, req kmsg.Request) (principals []string) {
 	for _, p := range roles[kind].required {
-		names := appendNames(nil, reflect.ValueOf(req), nameFields[p.resource], false)
+		const inField = false // the request itself is not a field that holds names
+		names := appendNames(nil, reflect.ValueOf(req), nameFields[p.resource], inField)
 		if len(names) == 0 && p.resource != cluster && kind.api != kmsg.InitProducerID {
 			continue // a listing, which only omits what the principal may not see
 		}
 		principals = append(principals, p.deniedPrincipal())
+		// A principal that is denied a name prefix qualifies if all names in the request have that prefix.
 		for _, n := range deniedNames {
 			isOther := func(name string) bool { return !strings.HasPrefix(name, n.prefix) }
 			if n.resource == p.resource && len(names) > 0 && !slices.ContainsFunc(names, isOther) {
@@ -143,6 +147,7 @@ func appendNames(names []string, v reflect.Value, fields []string, inField bool)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
+			// These two fields name topics on which the request does not operate.
 			if name := v.Type().Field(i).Name; name != "ForgottenTopics" && name != "Cursor" {
 				names = appendNames(names, v.Field(i), fields, slices.Contains(fields, name))
 			}

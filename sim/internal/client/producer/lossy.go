@@ -229,7 +229,7 @@ func (l *Lossy) ElectReplica(index int32, node metadata.NodeID) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.TimeoutMillis = uncleanElection, 5000
 	req.Topics = append(req.Topics, topic)
-	if node != metadata.NoNode {
+	if node != metadata.NoNode { // a pawl extension names the replica in a tagged field
 		wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(node))
 	}
 	l.cluster.Send(req, func(resp kmsg.Response, err error) {

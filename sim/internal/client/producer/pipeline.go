@@ -1,4 +1,10 @@
 // Package producer has the simulated producers whose writes are checked batch by batch.
+//
+// A turn is a time at which the run's schedule lets a client act; the simulator then calls its Happen method. A
+// Watcher (kafka.Watcher) is the checker to which clients report what they see: fetched batches (Served), corrupt
+// or wrong ones (Spoiled), acknowledgements (Acked), new producer ids (Issued) and unexpected sequence errors
+// (Refused). Boundary (boundary.Generator) sometimes replaces an ordinary value, such as a key, a timestamp or a
+// size limit, with an extreme one.
 package producer
 
 import (
@@ -228,6 +234,8 @@ func (p *Pipeline) initProducerID() {
 			p.hasProducerID = true
 			p.watcher.Issued(p.producer.ID, p.producer.Epoch)
 			if p.acked > 0 {
+				// A producer that starts over uses the epoch in which sequences begin just before they wrap
+				// around.
 				p.producer.Epoch = boundary.LastEpoch
 			}
 			p.nextSequence = boundary.FirstSequence(p.producer.ID, p.producer.Epoch)

@@ -23,7 +23,8 @@ type Admin struct {
 	Tenants   int
 	Quotas    bool
 	Passwords Passwords
-	// SharedResources allows ACLs on resources that other clients need too.
+	// SharedResources allows ACLs on resources that other clients need too: all names, and the cluster. It is
+	// unset in runs with allow.everyone.if.no.acl.found, in which such an ACL would lock those clients out.
 	SharedResources bool
 	// TenantsOnly keeps the ACLs on such resources from naming all users, for runs in which the other clients
 	// are not super users.
@@ -107,8 +108,8 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, onAcknowledged func
 			Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
 		}
 		creations := []kmsg.CreateACLsRequestCreation{creation}
-		// A resource without ACLs is open to all. Allow the other clients, which are anonymous, to keep
-		// using this one.
+		// In these runs a resource is open to all only while it has no ACL. Add one that lets the other clients,
+		// which are anonymous, keep using it.
 		if !a.SharedResources {
 			creation.Principal, creation.Host = "User:ANONYMOUS", "*"
 			creation.Operation, creation.PermissionType = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow

@@ -18,12 +18,13 @@ const (
 const (
 	// Password is the PLAIN password of every tenant.
 	Password = "the password of a tenant"
-	// NodePassword is the one in the nodes' JAAS entry. Their user is tenant 0.
+	// NodePassword is the PLAIN password with which nodes log in to each other. Their user name is that of tenant
+	// 0, so that this tenant can try their credentials.
 	NodePassword = "the password of a node"
 )
 
-// Passwords has the SCRAM passwords that the administrator has tried to set for each user,
-// oldest first.
+// Passwords has the SCRAM passwords that the administrator has tried to set for each user, oldest first. Each
+// password is a single byte, which saltedPassword expands.
 type Passwords map[string][]byte
 
 func saltedPassword(password byte) []byte { return bytes.Repeat([]byte{password}, 32) }

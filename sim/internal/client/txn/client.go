@@ -1,6 +1,12 @@
 // Package txn holds the transactional clients: writers of multi-partition transactions,
 // consume-transform-produce processors, read_committed consumers and an administrator.
-// They report to a transactions.Ledger.
+// They report to a transactions.Ledger, the checker of transactions, which knows what each partition has
+// committed.
+//
+// A turn is a time at which the run's schedule lets a client act; the simulator then calls its Happen method.
+// Producers misbehave on purpose: they crash, stall and send late requests. In some runs they are eager
+// (Workload.Eager), which means tuned to complete more transactions between faults. Boundary (boundary.Generator)
+// sometimes replaces an ordinary value, such as a key, a timestamp or a size limit, with an extreme one.
 package txn
 
 import (

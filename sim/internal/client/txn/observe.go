@@ -9,16 +9,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// withObservation returns steps and, in a producer's first transactions and some later ones, a last step that
-// reads what the transaction has written, which must still be hidden. A transaction is open only briefly, so other
-// clients seldom read at that time.
+// withObservation returns the steps of a transaction, and sometimes appends one that calls read while the
+// transaction is still open. read checks that the transaction's writes are hidden. Other clients seldom check
+// that, because a transaction is open only briefly. Only an eager producer adds the step: always until its first
+// commit, and one time in eight after that.
 func (t *transaction) withObservation(read func(), steps ...func()) []func() {
 	if !t.Eager || t.commits > 0 && t.rng.IntN(8) > 0 {
 		return steps
 	}
 	return append(steps, func() {
 		read()
-		// Keep the transaction open for about as long as the read takes.
+		// Keep the transaction open for about as long as the read takes. The timer counts as a request of this
+		// step, so the step does not end before it. run without steps then ends the transaction.
 		t.pendingRequests++
 		t.sleep(t.Timeout/4, func() {
 			t.pendingRequests--
@@ -43,6 +45,8 @@ func (c *Client) lookUpCommitted(p history.Partition) {
 		}
 		got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
 		result := cleanup.LookupResult{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
+		// The record found must be below the last stable offset, so the offset after it must not pass an open
+		// transaction. -1 means that there is no lower bound.
 		c.Ledger.CheckLastStableOffset(p, result.Offset+1, -1)
 		c.OnTimestampLookup(p, target, stableEnd, result)
 	})

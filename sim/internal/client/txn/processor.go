@@ -34,10 +34,11 @@ func (p processor) poll() {
 	}
 	source := p.Inputs[pick(p.rng, assignment.Partitions)]
 	p.turns.Describe("process " + source.String())
-	const skipBump = false
+	const skipBump = false // always get a new epoch if the protocol calls for one
 	p.ensureEpoch(skipBump, func() {
 		p.fetchStableOffset(source, maxAttempts, func(from record.Offset) {
-			p.fetch(source, currentLeader, from, 400, func(inputs []record.Offset, next record.Offset) {
+			const maxBytes = 400
+			p.fetch(source, currentLeader, from, maxBytes, func(inputs []record.Offset, next record.Offset) {
 				if next > from {
 					p.process(assignment, source, inputs, next)
 				}
@@ -73,6 +74,7 @@ func (p processor) process(assignment member.Assignment, source history.Partitio
 			t.failed = t.failed || p.member.RevokedWithinEpoch(assignment)
 		})
 	}
+	// The transaction may also fetch the offset before it ends, to check that the pending commit is not visible.
 	fetchOffset := func() { p.fetchStableOffset(source, 1, func(record.Offset) {}) }
 	t.run(t.withObservation(fetchOffset, addToTransaction, writeOutputs, commitOffset)...)
 }

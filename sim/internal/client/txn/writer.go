@@ -61,6 +61,7 @@ func (p *producer) write() {
 		runSteps := func() {
 			addPartitions := func() { t.addPartitions(partitions...) }
 			repeated := partitions[:p.rng.IntN(2)]
+			// The transaction may also look up a timestamp before it ends, to check that its records are hidden.
 			lookUp := func() { p.lookUpCommitted(partitions[0]) }
 			t.run(t.withObservation(lookUp, addPartitions, produceStep(partitions), produceStep(repeated))...)
 		}

@@ -17,8 +17,8 @@ import (
 // drainTime lets the timers of closed clients expire. A bubble fails if a goroutine still waits at its end.
 const drainTime = 5 * time.Minute
 
-// Test is synctest.Test with a watchdog. If the clock stands still for patience of real time and no goroutine
-// of a bubble can run, it calls stalled with the stacks of the goroutines that hold the clock.
+// Test is synctest.Test with a watchdog. If fake time does not advance during patience, which is real time, and
+// no goroutine of a bubble can run, it calls stalled with the stacks of the goroutines that block the clock.
 func Test(t *testing.T, patience time.Duration, stalled func(stacks string), test func(*testing.T)) {
 	var advanced atomic.Bool
 	ended := make(chan struct{})
@@ -30,6 +30,7 @@ func Test(t *testing.T, patience time.Duration, stalled func(stacks string), tes
 			close(stop)
 			time.Sleep(drainTime)
 		})
+		// This goroutine is inside the bubble, so it sets advanced only while fake time passes.
 		go func() {
 			for {
 				select {
@@ -44,6 +45,7 @@ func Test(t *testing.T, patience time.Duration, stalled func(stacks string), tes
 	})
 }
 
+// watch runs outside the bubble, in real time. It checks that advanced is set at least once in each patience.
 func watch(advanced *atomic.Bool, patience time.Duration, stalled func(stacks string), ended <-chan struct{}) {
 	for {
 		select {
@@ -71,6 +73,7 @@ func clockHolders() string {
 		header, _, _ := strings.Cut(stack, "\n") // as in "goroutine 7 [select (durable), synctest bubble 1]:"
 		switch {
 		case !strings.Contains(header, "synctest bubble"), strings.Contains(header, "(durable)"):
+		// The goroutine is running, runnable or helping the garbage collector, so it may still make progress.
 		case strings.Contains(header, "[runn"), strings.Contains(header, "[GC "):
 			return ""
 		default:

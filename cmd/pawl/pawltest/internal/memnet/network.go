@@ -27,7 +27,7 @@ func New() *Network {
 // Host owns listeners and connections, and is the unit that faults apply to.
 type Host struct {
 	network *Network
-	side    int  // of a partition; 0 reaches both sides
+	side    int  // 1 or -1 for the two sides of a partition; 0 reaches both
 	stalled bool // see SetStalled
 	closed  bool
 }
@@ -36,7 +36,7 @@ type Host struct {
 func (n *Network) NewHost() *Host { return &Host{network: n} }
 
 // Partition holds back the traffic between the hosts of a and those of b, which must together be the same
-// hosts in every call. If either is empty, all traffic continues.
+// hosts in every call. If either is empty, all traffic continues, which ends an earlier partition.
 func (n *Network) Partition(a, b []*Host) {
 	n.change(func() {
 		for _, h := range a {
@@ -74,7 +74,8 @@ func (n *Network) change(apply func()) {
 }
 
 func (h *Host) reaches(other *Host) bool {
-	return h == other || !h.stalled && !other.stalled && h.side*other.side >= 0
+	oppositeSides := h.side*other.side < 0
+	return h == other || !h.stalled && !other.stalled && !oppositeSides
 }
 
 // Refused returns the error of a dial to an address at which nothing listens.

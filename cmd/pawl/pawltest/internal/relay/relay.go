@@ -1,5 +1,9 @@
 // Package relay forwards Kafka frames between clients and brokers, and loses chosen ones. It loses a frame as
-// TCP can: together with its connection. It never changes or repeats one.
+// TCP can: together with its connection. It never changes or repeats one. An acknowledgement is the response to
+// Produce, OffsetCommit, TxnOffsetCommit or EndTxn.
+//
+// A relay may run in the fake time of testing/synctest, which advances only while all goroutines are blocked, and
+// not while one waits for a mutex.
 package relay
 
 import (
@@ -38,7 +42,7 @@ type Relay struct {
 	loss     Loss
 	lost     int // frames since the last SetLoss
 	links    int // connections so far, which also numbers them
-	oldLinks int // links at the last SetLoss
+	oldLinks int // the value of links at the last SetLoss; connections with higher numbers are new
 }
 
 // SetLoss replaces the loss, and returns how many frames the previous one has lost.
@@ -50,8 +54,8 @@ func (r *Relay) SetLoss(loss Loss) (lost int) {
 	return lost
 }
 
-// Forward connects a client to a broker, and returns the client's connection. near and far are the ends of a
-// pipe. It relays in the background until a connection ends, and then closes the other.
+// Forward connects a client to a broker. near and far are the ends of a pipe: Forward returns near, wrapped, for
+// the client, and relays between far and broker in the background. When either of those ends, it closes the other.
 func (r *Relay) Forward(near, far, broker net.Conn) net.Conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -72,8 +76,8 @@ func (r *Relay) Wait() { r.workers.Wait() }
 type link struct {
 	relay   *Relay
 	number  int
-	turn    chan struct{} // see groupConn
-	ended   chan struct{}
+	turn    chan struct{}       // held while a Heartbeat or OffsetCommit awaits its response; see groupConn
+	ended   chan struct{}       // closed when the connection has ended
 	pending map[uint32]kmsg.Key // the requests by correlation id; guarded by Relay.mu
 }
 
@@ -82,6 +86,7 @@ const prefixBytes, requestIDAt, requestHeaderBytes = 4, 8, 12
 
 func requestKey(frame []byte) kmsg.Key { return kmsg.Key(binary.BigEndian.Uint16(frame[prefixBytes:])) }
 
+// passRequest reports whether to forward a request, and remembers its API key for the response.
 func (l *link) passRequest(frame []byte) bool {
 	if len(frame) < requestHeaderBytes {
 		return true // the broker rejects it
@@ -98,6 +103,7 @@ func (l *link) passRequest(frame []byte) bool {
 	return true
 }
 
+// passResponse reports whether to forward a response. It delays an acknowledgement by ackDelay.
 func (l *link) passResponse(frame []byte) bool {
 	id := binary.BigEndian.Uint32(frame[prefixBytes:])
 	r := l.relay
