@@ -179,7 +179,7 @@ func nextLastKnownELR(p, to *metadata.Partition, lostLogs []metadata.NodeID) []m
 }
 
 // electLeader returns the new leader, or NoNode, and whether it may lack committed records. leaving is the current
-// leader if a reassignment is removing it, and otherwise NoNode. It is chosen only if no other replica with
+// leader if a reassignment is removing it, and otherwise NoNode. It is chosen only if no target replica with
 // all committed records can lead.
 //
 // A replica whose disk is full is chosen only if no target replica with space can lead. Among those with
@@ -226,6 +226,10 @@ func (d *draft) electLeader(p, to *metadata.Partition, mode electionMode, leavin
 		if electable(n) {
 			return n, false
 		}
+	}
+	// Only replicas that are being removed are left. None of them is better than a leaving leader that works.
+	if leaving != metadata.NoNode && canLead(d.image, p, leaving) && slices.Contains(to.ISR, leaving) {
+		return leaving, false
 	}
 	for _, n := range to.Removing {
 		if electable(n) {
@@ -300,13 +304,13 @@ func (d *draft) leaderMayServe(p *metadata.Partition) bool {
 	return d.isUnfenced(p.Leader) && !d.image.Offline(p.Leader, p)
 }
 
-// retainRemoved adds the replicas of p that to omits back to it, as Removing. Those that
-// were in p.Adding stay in Adding, so that they do not count as original replicas.
+// retainRemoved adds the replicas of p that to omits back to it, as Removing. The reassignment then
+// continues, so every replica of p.Adding stays in Adding, and does not count as an original one.
 func retainRemoved(p *metadata.Partition, to metadata.Partition) metadata.Partition {
 	removed := without(p.Replicas, to.Replicas)
-	to.Adding = slices.Concat(to.Adding, intersect(removed, p.Adding))
 	to.Removing = slices.Concat(to.Removing, removed)
 	to.Replicas = slices.Concat(to.Replicas, removed)
+	to.Adding = slices.Concat(to.Adding, without(intersect(to.Replicas, p.Adding), to.Adding))
 	to.ISR = slices.Concat(to.ISR, intersect(removed, p.ISR))
 	return to
 }
