@@ -58,6 +58,7 @@ type Machine struct {
 	PausedAt, PausedUntil        clock.Instant
 	DiskSlowUntil, DiskHungUntil clock.Instant
 	DisturbedUntil               clock.Instant // the node may be unreachable or slow until then
+	DiskBusyUntil                clock.Instant // jobs that began on a hung disk last until then, although it was healed
 	CommitDelay                  time.Duration // added to the sync of each commit group
 	MinDowntime                  time.Duration // after the next exit
 	CrashVariant                 uint64        // selects what a power cut leaves on the disk
@@ -171,6 +172,7 @@ func (m *Machine) Heal() {
 		disk.ClearFaults()   // cancel scheduled faults
 		disk.SetCapacity(-1) // no limit
 	}
+	m.DiskBusyUntil = max(m.DiskBusyUntil, m.DiskHungUntil)
 	m.DiskSlowUntil, m.DiskHungUntil = 0, 0
 	m.CommitDelay = 0
 	m.wallOffsetMillis = 0

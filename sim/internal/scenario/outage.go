@@ -67,7 +67,9 @@ func without(nodes []metadata.NodeID, node metadata.NodeID) []metadata.NodeID {
 // topic from before the outage, and another creates a topic during it. The scenario runs both during the load
 // (swarm.Absence) and after the faults have ended.
 func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
-	if e.LivenessWaived() || !toleratesOutage(e, m.NodeID()) {
+	// A job that a healed disk still holds may yet get another node fenced.
+	diskIsBusy := func(m *cluster.Machine) bool { return m.DiskBusyUntil > e.Kernel.Now() }
+	if e.LivenessWaived() || slices.ContainsFunc(e.Machines, diskIsBusy) || !toleratesOutage(e, m.NodeID()) {
 		return
 	}
 	e.Count(fault.Counter(swarm.Absence))

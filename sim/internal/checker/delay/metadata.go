@@ -33,7 +33,9 @@ func (c *checker) checkMetadata() {
 		quiet := func() clock.Instant { return c.quorumQuiet(node) }
 		b, registered := image.Broker(node)
 		if m.Node != nil {
-			c.advancing(key("a node lacks committed metadata", node), int64(m.Node.Image().Offset()), int64(image.Offset()), c.roundTrip(), quiet)
+			// Raft repeats a lost or rejected append only after a heartbeat, of which an election timeout has several.
+			limit := c.roundTrip() + c.setting("controller.quorum.election.timeout.ms")/2
+			c.advancing(key("a node lacks committed metadata", node), appliedOffset(m), int64(image.Offset()), limit, quiet)
 		}
 		switch {
 		case !registered:
@@ -64,6 +66,16 @@ func (c *checker) checkMetadata() {
 			c.waiting(k, withDrift(2*leaseGrace)+c.roundTrip(), func() clock.Instant { return max(c.quorumQuiet(), c.partitions[k.log]) })
 		}
 	}
+}
+
+// appliedOffset returns how much of the metadata log a node has applied. Its image has a lower offset if the last
+// entries were the quorum's own, unless it came from a snapshot.
+func appliedOffset(m *cluster.Machine) int64 {
+	offset := int64(m.Node.Image().Offset())
+	if q := m.Node.Quorum(); q != nil {
+		offset = max(offset, int64(q.Applied()))
+	}
+	return offset
 }
 
 // heartbeats is what the latest controller has seen of the brokers.

@@ -194,6 +194,17 @@ func (c *checker) checkRequest(m *cluster.Machine, r *request) {
 	c.bound(key, r.since, limit, func() clock.Instant { return c.requestQuiet(m.NodeID(), r) })
 }
 
+// staleCallsEnd returns when a node's calls to an earlier process of the controller have timed out. A power cut resets
+// no connection, and later requests wait behind those calls.
+func (c *checker) staleCallsEnd(node metadata.NodeID) (end clock.Instant) {
+	for _, cut := range c.PowerCuts {
+		if c.controller != nil && cut.On == int64(c.controller.NodeID()) && cut.On != int64(node) {
+			end = c.LoadStart.Add(cut.At + faultRecovery + transport.DefaultLinkConfig().CallTimeout)
+		}
+	}
+	return end
+}
+
 func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 	image := c.Check.Newest()
 	quiet := c.nodesQuiet(node)
@@ -206,6 +217,7 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 				quiet = max(quiet, c.lastStart.Add(transport.DefaultLinkConfig().CallTimeout))
 			}
 		}
+		quiet = max(quiet, c.staleCallsEnd(node))
 	}
 	if r.scope&needsOffsets != 0 {
 		quiet = max(quiet, c.topicQuiet(metadata.ConsumerOffsets, node))

@@ -98,6 +98,10 @@ func reportsDenial(req kmsg.Request) bool {
 		return r.Acks != 0
 	case *kmsg.DescribeLogDirsRequest:
 		return r.Version >= 3
+	case *kmsg.ElectLeadersRequest: // before version 1, errors are only in partitions
+		return r.Version >= 1 || slices.ContainsFunc(r.Topics, func(t kmsg.ElectLeadersRequestTopic) bool { return len(t.Partitions) > 0 })
+	case *kmsg.OffsetFetchRequest: // likewise before version 2
+		return r.Version >= 2 || slices.ContainsFunc(r.Topics, func(t kmsg.OffsetFetchRequestTopic) bool { return len(t.Partitions) > 0 })
 	}
 	return true
 }
