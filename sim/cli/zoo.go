@@ -64,6 +64,7 @@ type zooFlags struct {
 	ids        string
 	seeds      int
 	root       string
+	from       string
 	overlay    string
 	shrinkRuns int
 	save       bool
@@ -98,6 +99,7 @@ func zooCommand() *cobra.Command {
 	f.StringVar(&z.ids, "id", "", "comma-separated mutant ids to run")
 	f.IntVar(&z.seeds, "seeds", 500, "maximum number of seeds per mutant")
 	f.StringVar(&z.root, "root", ".", "module root directory")
+	f.StringVar(&z.from, "from", filepath.Join("sim", "zoo"), "directory of the mutants, relative to --root")
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
 	f.BoolVar(&z.save, "save", false, "kill each mutant three times within --seeds and save the mean as its baseline")
 	f.IntVar(&z.shrinkRuns, "shrink", 0, "shrink each failing run with up to this many attempts")
@@ -115,6 +117,8 @@ func (z *zooFlags) validate() error {
 		return fmt.Errorf("%w: --swarm and --sample must not be negative", errUsage)
 	case z.swarmBudget > 0 && (z.save || z.shrinkRuns > 0):
 		return fmt.Errorf("%w: --swarm excludes --save and --shrink", errUsage)
+	case z.swarmBudget == 0 && z.overlay == "" && z.from != filepath.Join("sim", "zoo"):
+		return fmt.Errorf("%w: --from needs --swarm or --overlay", errUsage)
 	case z.swarmBudget == 0 && z.set != "":
 		return fmt.Errorf("%w: --set needs --swarm", errUsage)
 	}
@@ -132,9 +136,12 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		return err
 	}
 
-	mutants, err := zoo.Load(filepath.Join(root, "sim", "zoo"))
+	mutants, err := zoo.Load(filepath.Join(root, z.from))
 	if err != nil {
 		return err
+	}
+	if len(mutants) == 0 {
+		return fmt.Errorf("%w: --from %s has no .mutant file", errUsage, z.from)
 	}
 	if z.ids != "" {
 		ids := strings.Split(z.ids, ",")

@@ -45,12 +45,12 @@ func principals(s *Set) hooks {
 // super user, unless the node serves and has the ACLs up to lastACL.
 func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.ACL) {
 	isProbe := principal.AssignDenied(req) // gives a request of the prober the principal that it has chosen
-	if isProbe || slices.Contains(s.superUsers, req.ClientID) || !m.Serving() || !m.Node.Image().ACLs().Contains(lastACL) {
+	if isProbe || slices.Contains(s.superUsers, req.ClientID) || !m.Node.Image().ACLs().Contains(lastACL) {
 		return
 	}
-	// Other ACLs may be lost too. A Fetch keeps its principal all the same, because that owns its session.
+	// A Fetch keeps its principal wherever it can, because that owns its session.
 	api := kmsg.Key(req.Body.Key())
-	if s.DataLost() && api != kmsg.Fetch {
+	if (!m.Serving() || s.DataLost()) && api != kmsg.Fetch {
 		return
 	}
 	principal.AssignExact(req)
