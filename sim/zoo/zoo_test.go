@@ -119,9 +119,13 @@ func TestWhatIsNoMutantIsRefused(t *testing.T) {
 
 // Every mutant of the collection applies to the code as it is.
 func TestEveryMutantApplies(t *testing.T) {
-	mutants, err := zoo.Load(".")
-	if err != nil {
-		t.Fatal(err)
+	var mutants []zoo.Mutant
+	for _, dir := range []string{".", "development", "heldout"} {
+		loaded, err := zoo.Load(dir)
+		if err != nil || len(loaded) == 0 {
+			t.Fatalf("%s: %d mutants: %v", dir, len(loaded), err)
+		}
+		mutants = append(mutants, loaded...)
 	}
 	root, err := filepath.Abs("../..")
 	if err != nil {
