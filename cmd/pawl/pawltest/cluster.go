@@ -258,6 +258,6 @@ func (c *Cluster) awaitFor(limit time.Duration, condition func() error) {
 			c.t.Fatalf("pawltest: after %v: %v", limit, err)
 		}
 		// The pause grows with the wait, so that a short wait ends promptly and a long one uses little CPU.
-		time.Sleep(min(waited/10+200*time.Microsecond, 50*time.Millisecond))
+		time.Sleep(min(waited/10+200*time.Microsecond, max(50*time.Millisecond, waited/50)))
 	}
 }

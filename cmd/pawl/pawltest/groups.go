@@ -53,7 +53,20 @@ func (c *Cluster) committedOffsets(group, topic string) (_ map[int32]int64, errs
 		}
 		return offsets, nil
 	}
+	if c.lacksOffsetsTopic() { // no group has a coordinator or offsets yet
+		return nil, nil
+	}
 	return nil, errs
+}
+
+// lacksOffsetsTopic reports whether __consumer_offsets is known not to exist. The first consumer creates it.
+func (c *Cluster) lacksOffsetsTopic() bool {
+	for _, n := range c.availableNodes() {
+		if metadata, err := n.metadata(); err == nil {
+			return !slices.ContainsFunc(metadata.Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == "__consumer_offsets" })
+		}
+	}
+	return false
 }
 
 // member is a member of a consumer group.

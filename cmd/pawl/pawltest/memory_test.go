@@ -192,3 +192,19 @@ func TestMistakesInMemoryFailTheTest(t *testing.T) {
 	t.Setenv("PAWLTEST_SEED", "-1")
 	wantFailure(t, "want a non-negative integer", func(t pawltest.TB) { start(t) })
 }
+
+func TestAwaitCommittedReportsTheOffsetOfAGroupThatNeverStarted(t *testing.T) {
+	pawltest.Simulate(t, func(t *testing.T, _ *pawltest.Cluster) {
+		fake := &fakeT{} // a second cluster, whose failure does not fail this test
+		defer fake.finish()
+		c := pawltest.Start(fake, pawltest.InMemory(), pawltest.Nodes(1))
+		c.CreateTopic("t", 1)
+		produceInMemory(t, c, "a")
+		defer func() {
+			if failure := fmt.Sprint(recover()); !strings.Contains(failure, "group g has committed offset 0 of 1") {
+				t.Errorf("failed with %q", failure)
+			}
+		}()
+		c.AwaitCommitted("g", "t")
+	}, pawltest.Nodes(1))
+}

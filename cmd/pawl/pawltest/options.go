@@ -20,8 +20,14 @@ type Option func(*options)
 // Nodes sets the number of nodes, 1 to 9. Three tolerate one fault at a time.
 func Nodes(n int) Option { return func(o *options) { o.nodes = n } }
 
-// Set sets a server.properties key on every node. The keys for node ids, directories,
-// listeners and security are rejected.
+// Set sets a server.properties key on every node. The cluster chooses its own ids, directories and PLAINTEXT
+// listeners, so Start rejects these keys:
+//   - node.id, broker.id, log.dir, log.dirs, process.roles, listeners, advertised.listeners and
+//     controller.quorum.voters;
+//   - those with the prefix listener., controller.listener., inter.broker.listener., controller.quorum.bootstrap.,
+//     pawl.peer., pawl.http., security., ssl., sasl. or authorizer.
+//
+// The keys super.users and allow.everyone.if.no.acl.found are accepted, but have no effect without an authorizer.
 func Set(key, value string) Option {
 	return func(o *options) { o.settings = append(o.settings, key+"="+value) }
 }
