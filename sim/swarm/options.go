@@ -119,6 +119,12 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 			return nil, err
 		}
 	}
+	for _, f := range o.NamedFaults() {
+		if o.ForceFaults && b.IntervalMillis(f) == 0 {
+			return nil, fmt.Errorf("%w: %s disables the fault %s, which --force-faults enables; remove the setting, or the fault from --faults",
+				ErrConfig, b.chosen["every_ms."+f.String()], f)
+		}
+	}
 	if err := b.checkRequiredWorkloads(); err != nil {
 		return nil, err
 	}
@@ -151,6 +157,9 @@ func drawForced(seed uint64, nodes int, duration time.Duration, faults []Fault) 
 // workload that it needs, unless onlySelected says that the user has listed the workloads.
 func (b *builder) set(word string, onlySelected, verbatim bool) error {
 	name, value, _ := strings.Cut(word, "=")
+	if slices.Contains(authorizerSettings, name) && !b.Measured() {
+		return fmt.Errorf("%w: %s cannot be set; to run with an authorizer and ACLs, use --workload access,principals", ErrConfig, name)
+	}
 	translated := word
 	if k := findKafkaSetting(name); k != nil {
 		var workloadName string
@@ -185,6 +194,9 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 	}
 	return nil
 }
+
+// authorizerSettings are the Kafka settings that the workloads of access control choose.
+var authorizerSettings = strings.Fields("authorizer.class.name super.users allow.everyone.if.no.acl.found")
 
 // clusterSettings are the settings that a single node does not use.
 var clusterSettings = strings.Fields(`lag_ms session_ms rebalance_s expiry_ms lax_replicas condition lease_ms heartbeat_ms

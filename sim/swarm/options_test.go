@@ -148,6 +148,8 @@ func TestErrorsNameWhatIsValid(t *testing.T) {
 		{Options{Set: "delivery.timeout.ms=5"}, "--baseline"},
 		{Options{Set: "group.protocol=consumer", Workloads: "appendlog"}, "--workload"},
 		{Options{Set: "members=0", Workloads: "groups"}, "disables the workload groups"},
+		{Options{Set: "authorizer.class.name=x"}, "--workload access,principals"},
+		{Options{Set: "every_ms.kill=0", Faults: "kill", ForceFaults: true}, "every_ms.kill=0 disables the fault kill"},
 		{Options{Workloads: "group"}, "groups"},
 		{Options{Workloads: "operator", Nodes: 1}, "--nodes 3"},
 		{Options{Faults: "plague"}, "kill, power"},
