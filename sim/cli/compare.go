@@ -23,6 +23,10 @@ import (
 // faultsKey is the key of --vary that varies --faults.
 const faultsKey = "faults"
 
+// sharedRateNote explains why a variant with more kinds of fault has fewer faults of each kind.
+const sharedRateNote = "The faults of a variant share one rate, a fault every 2 s on average, so kill+isolate\n" +
+	"has half as many kills as kill. To fix a fault's rate, use --set every_ms.kill=2000."
+
 // compareFlags holds the flags of pawlsim compare.
 type compareFlags struct {
 	runOptions
@@ -43,7 +47,7 @@ func compareCommand() *cobra.Command {
 		Long: "Run the same seeds, offered load and faults under several settings, and compare\n" +
 			"availability, latency, recovery time, and lost and duplicated records. Every run starts\n" +
 			"from a fixed baseline: one controller, three brokers and 50 records per second.\n" +
-			"Loss that a setting permits is measured; any other fails the command.",
+			"Loss that a setting permits is measured; any other fails the command.\n\n" + sharedRateNote,
 		Example: "  pawlsim compare --vary acks=1,all --vary min.insync.replicas=1,2 --out acks.html\n" +
 			"  pawlsim compare --vary faults=kill,blackout --set pawl.flush=os --seeds 1-20 --json",
 		Args: noArgs,
@@ -54,14 +58,14 @@ func compareCommand() *cobra.Command {
 	}
 	c.addCommonFlags(cmd)
 	f := cmd.Flags()
-	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; + adds a fault or setting to a value; repeat the flag to compare all combinations")
+	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; + joins a further setting to a value, or a further fault, which shares the fault rate; repeat the flag to compare all combinations")
 	f.StringVar(&c.seeds, "seeds", "1-10", "the seeds to run, FROM-TO; at least two")
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&c.asJSON, "json", false, "print one JSON object")
 	f.StringVar(&c.out, "out", "", "write an HTML page with plots to this file")
 	// Adapt the help texts and defaults of the shared flags to this command.
-	c.nodes, c.faults = 4, "kill,isolate"
-	f.Lookup("nodes").DefValue, f.Lookup("faults").DefValue = "4", c.faults
+	c.nodes, c.faults = baselineNodes, baselineFaults
+	f.Lookup("nodes").DefValue, f.Lookup("faults").DefValue = fmt.Sprint(c.nodes), c.faults
 	f.Lookup("nodes").Usage = "number of nodes, up to 7; the first is a dedicated controller"
 	f.Lookup("faults").Usage = "faults to inject: all, none, or comma-separated names"
 	f.Lookup("duration").Usage = "simulated time with load and faults; 0 is 20s"
@@ -118,6 +122,9 @@ func (v variant) with(key, value string) variant {
 // prepare validates every variant before any is run. It returns a result to which measure adds the runs.
 func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.Result, error) {
 	result := &comparison.Result{Keys: keys, Command: c.command()}
+	if slices.ContainsFunc(c.vary, func(text string) bool { return strings.HasPrefix(text, faultsKey+"=") && strings.Contains(text, "+") }) {
+		result.Notes = append(result.Notes, strings.ReplaceAll(sharedRateNote, "\n", " "))
+	}
 	for _, v := range variants {
 		cfg, err := v.config(0) // the baseline does not depend on the seed
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -123,6 +124,17 @@ func TestCompareRejectsBadInput(t *testing.T) {
 	} {
 		if status, _, errs := pawlsim(splitCommand("pawlsim compare " + flags)...); status != 2 || !strings.Contains(errs, want) {
 			t.Errorf("%s: status %d: %s", flags, status, errs)
+		}
+	}
+}
+
+func TestJoinedFaultsShareTheRateUnlessItIsSet(t *testing.T) {
+	const compare = "pawlsim compare --vary faults=kill,kill+disk-missing --seeds 1-2 --duration 100ms --jobs 1 --json"
+	for flags, want := range map[string]int{"": 1, " --set every_ms.kill=2000": 2} {
+		status, out, errs := pawlsim(splitCommand(compare + flags)...)
+		configs := regexp.MustCompile(`"config":"[^"]*every_ms.kill=2000\b`).FindAllString(out, -1)
+		if status != 0 || len(configs) != want || !strings.Contains(out, "share one rate") {
+			t.Errorf("%q: status %d, %d variants have a kill every 2 s, want %d: %s%s", flags, status, len(configs), want, out, errs)
 		}
 	}
 }

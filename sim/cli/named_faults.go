@@ -19,8 +19,9 @@ import (
 const forceAdvice = "--force-faults enables every named fault"
 
 // missingFaults returns the named faults that a run did not enable, and the enabled ones that had no effect.
-func missingFaults(r *sim.Result, named []swarm.Fault) (leftOut, withoutEffect []string) {
-	for _, kind := range named {
+// It omits a fault that --set disables.
+func missingFaults(r *sim.Result, o swarm.Options) (leftOut, withoutEffect []string) {
+	for _, kind := range o.NamedFaults() {
 		// r.Faults counts the effects of each kind. The run's scripted scenarios add to some of those counters
 		// too, so the fault must also be among the injected ones, which the plan lists.
 		injected := slices.ContainsFunc(r.Plan.Faults, func(f plan.Fault) bool { return f.Kind == kind })
@@ -28,7 +29,7 @@ func missingFaults(r *sim.Result, named []swarm.Fault) (leftOut, withoutEffect [
 		case injected && r.Faults[sim.FaultCounter(kind)] > 0: // the run had it
 		case injected || r.Plan.Config.IntervalMillis(kind) > 0: // an interval above 0 means enabled
 			withoutEffect = append(withoutEffect, kind.String())
-		default:
+		case !strings.Contains(o.Set, "every_ms."+kind.String()+"="):
 			leftOut = append(leftOut, kind.String())
 		}
 	}

@@ -26,7 +26,25 @@ func (o *runOptions) addFlags(cmd *cobra.Command) {
 	o.addCommonFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&o.forceFaults, "force-faults", false, "enable all of --faults, instead of those that the seed draws")
-	f.BoolVar(&o.baseline, "baseline", false, "run and measure the fixed baseline of pawlsim compare, instead of a drawn configuration")
+	f.BoolVar(&o.baseline, "baseline", false, "run and measure the fixed baseline of pawlsim compare, instead of a drawn configuration; the defaults become "+
+		fmt.Sprintf("--nodes %d --faults %s --duration 20s", baselineNodes, baselineFaults))
+	cmd.PreRun = func(cmd *cobra.Command, _ []string) { o.setBaselineDefaults(cmd) }
+}
+
+// The defaults of --nodes and --faults in pawlsim compare and with --baseline.
+const (
+	baselineNodes  = 4
+	baselineFaults = "kill,isolate"
+)
+
+// setBaselineDefaults gives the flags that are not set the defaults of pawlsim compare, if --baseline is set.
+func (o *runOptions) setBaselineDefaults(cmd *cobra.Command) {
+	if o.baseline && !cmd.Flags().Changed("nodes") {
+		o.nodes = baselineNodes
+	}
+	if o.baseline && !cmd.Flags().Changed("faults") {
+		o.faults = baselineFaults
+	}
 }
 
 // addCommonFlags registers the flags that also suit the commands which inject faults in their own way.
@@ -87,7 +105,7 @@ func (o *runOptions) switches() (args []string) {
 // args formats the options as flags, for a command line that repeats the run.
 func (o *runOptions) args() string {
 	s := ""
-	if o.nodes != 1 {
+	if o.nodes != 1 || o.baseline {
 		s += fmt.Sprintf(" --nodes %d", o.nodes)
 	}
 	if o.workload != "all" && o.workload != "" {
@@ -96,7 +114,7 @@ func (o *runOptions) args() string {
 	if o.duration != 0 {
 		s += " --duration " + o.duration.String()
 	}
-	if o.faults != "all" {
+	if o.faults != "all" || o.baseline {
 		s += " --faults " + o.faults
 	}
 	if o.set != "" {

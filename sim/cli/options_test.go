@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -83,5 +84,66 @@ func TestVerbatimRunsWhatIsOtherwiseRejected(t *testing.T) {
 	}
 	if r := runAsJSON(t, run+" --verbatim"); len(r.Adjusted) > 0 || !strings.Contains(r.Repro, "--verbatim") {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestFlagsWithoutEffectAreRejected(t *testing.T) {
+	tests := map[string]string{
+		"run --trace - --only n9":         "one of n1, net, image",
+		"replay --nodes 3 --only n3,disk": `"disk": want a client such as c0, or one of n1, n2, n3, net`,
+		"run --only n1":                   "--trace -",
+	}
+	for _, command := range []string{"replay", "report", "shrink"} {
+		for _, flag := range strings.Fields("--seed=1 --nodes=3 --workload=x --duration=1s --faults=kill --set=a=1 --force-faults --verbatim --baseline") {
+			tests[command+" --bundle 1.plan "+flag] = "edit the plan"
+		}
+	}
+	for line, want := range tests {
+		if status, _, errs := pawlsim(strings.Fields(line)...); status != 2 || !strings.Contains(errs, want) {
+			t.Errorf("%s: status %d: %s", line, status, errs)
+		}
+	}
+}
+
+func TestOnlyAcceptsEverySourceOfATrace(t *testing.T) {
+	const run = "pawlsim run --nodes 3 --duration 300ms --workload access,principals --trace -"
+	trace := func(line string) string {
+		status, out, errs := pawlsim(splitCommand(line)...)
+		if status != 0 {
+			t.Fatalf("%s: status %d: %s", line, status, errs)
+		}
+		events, _, _ := strings.Cut(out, "\nseed 1: ok")
+		return events
+	}
+	all := trace(run)
+	var sources []string
+	for _, match := range regexp.MustCompile(`(?m)^ *\d+\.\d{9} (\S+)`).FindAllStringSubmatch(all, -1) {
+		sources = append(sources, match[1])
+	}
+	slices.Sort(sources)
+	only := strings.Join(slices.Compact(sources), ",")
+	if !strings.Contains(only, "n3") || trace(run+" --only "+only) != all {
+		t.Errorf("--only %s is not the whole trace", only)
+	}
+}
+
+func TestAFaultThatSetDisablesIsNotReportedAsLeftOut(t *testing.T) {
+	if r := runAsJSON(t, "pawlsim run --duration 100ms --workload appendlog --faults kill --set every_ms.kill=0"); len(r.LeftOut) > 0 {
+		t.Errorf("left out: %v", r.LeftOut)
+	}
+}
+
+func TestBaselineHasTheDefaultsOfCompare(t *testing.T) {
+	const run = "pawlsim run --baseline --duration 200ms"
+	implicit := runAsJSON(t, run)
+	if explicit := runAsJSON(t, run+" --nodes 4 --faults kill,isolate"); implicit.TraceHash != explicit.TraceHash {
+		t.Errorf("%s differs from %s", implicit.Repro, explicit.Repro)
+	}
+	if status, _, errs := pawlsim("replay", "--baseline", "--duration", "200ms", "--trace", "", "--hash", implicit.TraceHash); status != 0 {
+		t.Error(errs)
+	}
+	single := runAsJSON(t, run+" --nodes 1 --faults all")
+	if again := runAsJSON(t, single.Repro); again.TraceHash != single.TraceHash || single.TraceHash == implicit.TraceHash {
+		t.Errorf("%s is another run", single.Repro)
 	}
 }

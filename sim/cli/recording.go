@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -39,6 +40,9 @@ func recordingFiles(bundle string) ([]string, error) {
 // replay feeds the events of each recording to a new node, and prints whether its decisions
 // match the recorded ones.
 func (t *traceFlags) replay(names []string, stdout io.Writer) error {
+	if err := t.checkTracing(); err != nil {
+		return err
+	}
 	trace := bufio.NewWriterSize(stdout, 1<<16)
 	if t.file != "" && t.file != "-" {
 		f, err := os.Create(t.file)
@@ -49,11 +53,13 @@ func (t *traceFlags) replay(names []string, stdout io.Writer) error {
 		trace.Reset(f)
 	}
 	var result error
+	var nodes []string
 	for _, name := range names {
 		outcome, err := t.replayOne(name, trace)
 		if err := trace.Flush(); err != nil {
 			return err
 		}
+		nodes = append(nodes, fmt.Sprintf("n%d", outcome.Config.ID))
 		// The outcome describes the part that matched, even after an error. Its Now is the time at
 		// which the recorded node was created, and its Last that of the last event.
 		fmt.Fprintf(stdout, "%s: node %d, %v: replay matches %d events, %d decisions and %d state checksums, the last %08x\n",
@@ -68,7 +74,7 @@ func (t *traceFlags) replay(names []string, stdout io.Writer) error {
 		}
 		fmt.Fprintf(stdout, "  recording ends: %s\n", outcome.End)
 	}
-	return result
+	return cmp.Or(result, t.checkRecordedSources(slices.Compact(nodes)))
 }
 
 // replayOne replays one recording, and writes its events to trace if tracing is on.

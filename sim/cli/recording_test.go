@@ -60,6 +60,12 @@ func TestReplayHasARealNodeDecideAgain(t *testing.T) {
 			}
 		}
 	}
+	if err := os.WriteFile(filepath.Join(dir, "node-3"+recording.Suffix), whole, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if status, _, errs := pawlsim("replay", "--bundle", dir, "--only", "n3,n9"); status != 2 || !strings.Contains(errs, `"n9": want one of the recorded nodes: n3`) {
+		t.Errorf("an unknown node: status %d: %s", status, errs)
+	}
 	if status, _, errs := pawlsim("replay", "--bundle", t.TempDir()); status == 0 || !strings.Contains(errs, "no *.recording file found") {
 		t.Errorf("an empty directory: status %d: %s", status, errs)
 	}

@@ -47,8 +47,7 @@ func reportCommand() *cobra.Command {
 			return errors.Join(pages.HTML(page, &f), page.Close())
 		},
 	}
-	o.addFlags(cmd)
-	from.addFlags(cmd)
+	from.addFlags(cmd, &o)
 	cmd.Flags().StringVar(&out, "out", "", "write an HTML report to this file")
 	return cmd
 }

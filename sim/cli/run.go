@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/sim"
@@ -70,7 +72,7 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		out.Measurements, out.Ops = m, operationCounts{OK: m.Acknowledged, Unknown: m.Offered - m.Acknowledged}
 	}
 	_, out.Adjusted, _ = o.options().Config(r.Plan.Seed) // the options were valid for the run
-	out.LeftOut, out.WithoutEffect = missingFaults(r, o.options().NamedFaults())
+	out.LeftOut, out.WithoutEffect = missingFaults(r, o.options())
 	if v := r.Violation; v != nil {
 		out.Violation = &violation{v.Check, v.Text, time.Duration(r.At).String()}
 	}
@@ -157,11 +159,14 @@ type traceFlags struct {
 func (t *traceFlags) addFlags(cmd *cobra.Command, defaultFile string) {
 	f := cmd.Flags()
 	f.StringVar(&t.file, "trace", defaultFile, "write the event trace to this file; - is standard output")
-	f.StringSliceVar(&t.only, "only", nil, "trace only these sources: a node (n1), a client (c0), net, image, fault, world")
+	f.StringSliceVar(&t.only, "only", nil, "trace only these sources: a node (n1), a client (c0), "+strings.Join(namedSources, ", "))
 }
 
 // run executes a plan, and writes its trace if --trace is set.
 func (t *traceFlags) run(p plan.Plan, stdout io.Writer) (sim.Result, error) {
+	if err := t.checkSimulatedSources(p.Config.Nodes); err != nil {
+		return sim.Result{}, err
+	}
 	switch t.file {
 	case "":
 		return simulate(p, sim.Options{})
@@ -240,8 +245,7 @@ func replayCommand() *cobra.Command {
 			return printReport(cmd.OutOrStdout(), rep, asJSON)
 		},
 	}
-	o.addFlags(cmd)
-	from.addFlags(cmd)
+	from.addFlags(cmd, &o)
 	f := cmd.Flags()
 	f.StringVar(&wantHash, "hash", "", "expected trace hash")
 	trace.addFlags(cmd, "-")
@@ -254,10 +258,23 @@ type runSource struct {
 	bundle string
 }
 
-func (s *runSource) addFlags(cmd *cobra.Command) {
+// addFlags registers --bundle, and the flags that select a run without it: --seed and those of o.
+func (s *runSource) addFlags(cmd *cobra.Command, o *runOptions) {
+	o.addFlags(cmd)
 	f := cmd.Flags()
 	f.Uint64Var(&s.seed, "seed", 1, "random seed")
-	f.StringVar(&s.bundle, "bundle", "", "file written by run --json or shrink")
+	var runFlags []*pflag.Flag
+	f.VisitAll(func(flag *pflag.Flag) { runFlags = append(runFlags, flag) })
+	f.StringVar(&s.bundle, "bundle", "", "file written by run --json or shrink; it replaces --seed and the other flags that configure a run")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		for _, flag := range runFlags {
+			if s.bundle != "" && flag.Changed {
+				return fmt.Errorf("%w: --%s cannot be used with --bundle, which determines the whole run; to change the run, edit the plan", errUsage, flag.Name)
+			}
+		}
+		o.setBaselineDefaults(cmd)
+		return nil
+	}
 }
 
 // loadPlan returns the plan of the selected run, and its trace hash if the bundle has one. A bundle

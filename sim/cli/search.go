@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -55,6 +56,8 @@ type searchSummary struct {
 	Features int        `json:"features"` // distinct coverage points and states
 	CPUMS    int64      `json:"cpu_ms"`
 	Failure  *runReport `json:"failure,omitempty"`
+
+	saveErr error // why the plan of Failure could not be saved
 }
 
 func (s *searchFlags) run(stdout, stderr io.Writer) error {
@@ -64,7 +67,7 @@ func (s *searchFlags) run(stdout, stderr io.Writer) error {
 	case s.variedPercent < 0 || s.variedPercent > 100:
 		return fmt.Errorf("%w: --varied %d: want 0 to 100", errUsage, s.variedPercent)
 	}
-	sum, err := s.search(newProgress(stderr))
+	sum, err := s.search(stderr)
 	if err != nil {
 		return err
 	}
@@ -73,6 +76,7 @@ func (s *searchFlags) run(stdout, stderr io.Writer) error {
 	} else {
 		sum.print(stdout)
 	}
+	err = errors.Join(err, sum.saveErr)
 	if err == nil && sum.Failure != nil {
 		return errRunFailed
 	}
@@ -80,7 +84,8 @@ func (s *searchFlags) run(stdout, stderr io.Writer) error {
 }
 
 // search runs until a run fails or the number of runs is reached.
-func (s *searchFlags) search(progress *progress) (sum searchSummary, err error) {
+func (s *searchFlags) search(stderr io.Writer) (sum searchSummary, err error) {
+	progress := newProgress(stderr)
 	defer progress.clear()
 	// A feature is a coverage point or a state that a run has reached. The corpus keeps a passing run for each
 	// feature, from which it derives the varied plans.
@@ -102,9 +107,8 @@ func (s *searchFlags) search(progress *progress) (sum searchSummary, err error) 
 			}
 		}
 		var trail search.Trail // collects the features of this run
-		var saveErr error
 		// A run that exceeds the CPU limit exits the process, so its plan must be saved first.
-		beforeExit := func() { saveErr = s.save(&p) }
+		beforeExit := func() { s.reportEndless(&p, stderr) }
 		r, err := simulateWithin(defaultCPULimit, beforeExit, p, sim.Options{Covered: trail.Add})
 		if err != nil {
 			return sum, err
@@ -115,11 +119,8 @@ func (s *searchFlags) search(progress *progress) (sum searchSummary, err error) 
 			corpus.Add(&complete, &trail)
 		} else {
 			report := newRunReport(&r, &s.runOptions, 0)
-			report.Repro = program() + " replay --bundle " + s.out
-			sum.Failure, saveErr = &report, s.save(&r.Plan)
-		}
-		if saveErr != nil {
-			return sum, saveErr
+			report.Repro, sum.saveErr = s.save(&r.Plan)
+			sum.Failure = &report
 		}
 		sum.Features, sum.CPUMS = corpus.Features(), (cpu() - start).Milliseconds()
 		progress.show("%d of %d runs, %d features", sum.Runs, s.runs, sum.Features)
@@ -127,7 +128,24 @@ func (s *searchFlags) search(progress *progress) (sum searchSummary, err error) 
 	return sum, nil
 }
 
-func (s *searchFlags) save(p *plan.Plan) error { return os.WriteFile(s.out, []byte(p.String()), 0o644) }
+// save writes the plan of a failing run, and returns the command that repeats the run. If the plan cannot be
+// written, that command is the search itself, with the default of --out.
+func (s *searchFlags) save(p *plan.Plan) (repro string, err error) {
+	if err := os.WriteFile(s.out, []byte(p.String()), 0o644); err != nil {
+		repro = fmt.Sprintf("%s search --seed %d --runs %d --varied %d%s", program(), s.seed, s.runs, s.variedPercent, s.args())
+		return repro, fmt.Errorf("--out: the plan was not saved: %w", err)
+	}
+	return program() + " replay --bundle " + s.out, nil
+}
+
+// reportEndless saves the plan of a run that has exceeded the CPU limit, and prints how to repeat the run.
+func (s *searchFlags) reportEndless(p *plan.Plan, stderr io.Writer) {
+	repro, err := s.save(p)
+	fmt.Fprintf(stderr, "seed %d: still running after %v of CPU time\n  reproduce: %s\n", p.Seed, defaultCPULimit, repro)
+	if err != nil {
+		fmt.Fprintln(stderr, program()+":", err)
+	}
+}
 
 func (s *searchSummary) print(w io.Writer) {
 	if s.Failure != nil {

@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 )
 
@@ -20,5 +21,19 @@ func TestSearchVariesRunsAndIsRepeatable(t *testing.T) {
 	}
 	if second := search(); second != first {
 		t.Errorf("%+v, then %+v", first, second)
+	}
+}
+
+// A disk so slow that no topic can be created fails without a bug.
+func TestSearchPrintsAFailureThatItCannotSave(t *testing.T) {
+	t.Chdir(t.TempDir())
+	status, out, errs := pawlsim("search", "--set", "disk_us=100000000", "--out", "missing/p")
+	_, repro, _ := strings.Cut(out, "reproduce: ")
+	repro, _, _ = strings.Cut(repro, "\n")
+	if status != 1 || repro == "" || !strings.Contains(out, "check: ") || !strings.Contains(errs, "the plan was not saved") {
+		t.Fatalf("status %d: %s%s", status, out, errs)
+	}
+	if status, out, errs := pawlsim(splitCommand(repro)...); status != 1 || errs != "" || !strings.Contains(out, "replay --bundle failed.plan") {
+		t.Errorf("%s: status %d: %s%s", repro, status, out, errs)
 	}
 }

@@ -87,8 +87,7 @@ func shrinkCommand() *cobra.Command {
 			return err
 		},
 	}
-	o.addFlags(cmd)
-	from.addFlags(cmd)
+	from.addFlags(cmd, &o)
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "", "write the plan to this file instead of standard output")
 	f.IntVar(&runs, "runs", 1000, "maximum number of candidate runs; 0 writes the plan without shrinking")
