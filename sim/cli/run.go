@@ -221,6 +221,9 @@ func replayCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(names) > 0 && wantHash != "" {
+				return fmt.Errorf("%w: --hash: a recording has no trace hash", errUsage)
+			}
 			if len(names) > 0 {
 				return trace.replay(names, cmd.OutOrStdout())
 			}
@@ -228,7 +231,7 @@ func replayCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			wantHash = cmp.Or(hash, wantHash) // the bundle's hash overrides --hash
+			wantHash = cmp.Or(wantHash, hash) // --hash overrides the bundle's
 			start := time.Now()
 			r, err := trace.run(p, cmd.OutOrStdout())
 			if err != nil {
