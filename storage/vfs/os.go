@@ -76,9 +76,7 @@ func (s *osFS) open(name string, flag int) (File, error) {
 	if err != nil {
 		return nil, spaceError(err)
 	}
-	file := &osFile{fs: s, f: f}
-	file.fileSyncer = fileSyncer{shared: &s.syncer, device: osDevice{file}}
-	return file, nil
+	return &osFile{fs: s, f: f}, nil
 }
 
 func (s *osFS) Create(name string) (File, error) { return s.open(name, os.O_CREATE|os.O_EXCL) }
@@ -133,8 +131,12 @@ func (s *osFS) List(dir string) ([]string, error) {
 type osFile struct {
 	fs *osFS
 	f  *os.File
-	fileSyncer
+	syncState
 }
+
+func (o *osFile) fileSyncer() fileSyncer { return fileSyncer{&o.syncState, &o.fs.syncer, osDevice{o}} }
+func (o *osFile) Sync() error            { return o.fileSyncer().Sync() }
+func (o *osFile) WriteBack() error       { return o.fileSyncer().WriteBack() }
 
 func (o *osFile) OSFile() *os.File { return o.f }
 func (o *osFile) Close() error     { return o.f.Close() }

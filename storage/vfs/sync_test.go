@@ -28,9 +28,10 @@ func TestFailedSyncIsToldToAll(t *testing.T) {
 	}
 	defer f.Close()
 	want := errors.New("input/output error")
-	f.(*osFile).device = &failingDevice{want}
-	for range 3 {
-		if err := f.Sync(); !errors.Is(err, want) {
+	failing := f.(*osFile).fileSyncer()
+	failing.device = &failingDevice{want}
+	for _, sync := range []func() error{failing.Sync, failing.Sync, f.Sync} {
+		if err := sync(); !errors.Is(err, want) {
 			t.Fatalf("got %v", err)
 		}
 	}
@@ -42,8 +43,9 @@ func TestNoSpaceAtASyncIsAFailedSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	f.(*osFile).device = &failingDevice{&os.PathError{Op: "sync", Path: "f", Err: syscall.ENOSPC}}
-	if err := f.Sync(); err == nil || errors.Is(err, ErrNoSpace) {
+	full := f.(*osFile).fileSyncer()
+	full.device = &failingDevice{&os.PathError{Op: "sync", Path: "f", Err: syscall.ENOSPC}}
+	if err := full.Sync(); err == nil || errors.Is(err, ErrNoSpace) {
 		t.Fatalf("got %v, which can be survived", err)
 	}
 }

@@ -44,12 +44,8 @@ type syncer struct {
 	firstErr atomic.Pointer[error]
 }
 
-// fileSyncer holds the sync state of one open file. A File embeds it for Sync and WriteBack, and reports
-// its writes to wrote.
-type fileSyncer struct {
-	shared *syncer
-	device RangeWriteBacker
-
+// syncState is the sync state of one open file. A broker has one for each partition, so it is kept small.
+type syncState struct {
 	mu         sync.Mutex    // one sync or write-back runs at a time; see syncer.firstErr
 	syncsBegun atomic.Uint64 // changed under mu
 
@@ -57,21 +53,21 @@ type fileSyncer struct {
 	backlog, writeEnd atomic.Int64
 }
 
-// syncerOf returns the sync state of a file that embeds a fileSyncer, or nil.
-func syncerOf(f File) *fileSyncer {
-	if embedding, ok := f.(interface{ self() *fileSyncer }); ok {
-		return embedding.self()
-	}
-	return nil
-}
-
-func (f *fileSyncer) self() *fileSyncer { return f }
-
 // wrote records a write of n bytes at pos.
-func (f *fileSyncer) wrote(pos int64, n int) {
-	f.writeEnd.Store(pos + int64(n))
-	f.backlog.Add(int64(n))
+func (s *syncState) wrote(pos int64, n int) {
+	s.writeEnd.Store(pos + int64(n))
+	s.backlog.Add(int64(n))
 }
+
+// fileSyncer syncs one file. The file assembles it for each call, and delegates Sync and WriteBack to it.
+type fileSyncer struct {
+	*syncState
+	shared *syncer
+	device RangeWriteBacker
+}
+
+// syncedFile is a File that has a fileSyncer.
+type syncedFile interface{ fileSyncer() fileSyncer }
 
 // run runs a sync, and counts and times it. After one sync has failed, it returns that error instead.
 func (s *syncer) run(sync func() error) error {
@@ -129,14 +125,14 @@ func (s *syncer) SyncFiles(files []File) error {
 func (s *syncer) writeBackAll(files []File) error {
 	for chunk := range slices.Chunk(files, s.limits.Parallel) {
 		for _, file := range chunk {
-			f := syncerOf(file)
-			if f == nil {
+			f, ok := file.(syncedFile)
+			if !ok {
 				return errors.ErrUnsupported
 			}
-			f.device.StartWriteBack(0, 0)
+			f.fileSyncer().device.StartWriteBack(0, 0)
 		}
 		for _, file := range chunk {
-			if err := syncerOf(file).WriteBack(); err != nil {
+			if err := file.(syncedFile).fileSyncer().WriteBack(); err != nil {
 				return err
 			}
 		}
@@ -145,7 +141,7 @@ func (s *syncer) writeBackAll(files []File) error {
 }
 
 // Sync implements File. Callers that arrive during a running sync share the next one.
-func (f *fileSyncer) Sync() error {
+func (f fileSyncer) Sync() error {
 	begunBefore := f.syncsBegun.Load()
 	if !f.mu.TryLock() {
 		f.device.StartWriteBack(0, 0) // keeps the device busy meanwhile
@@ -162,10 +158,10 @@ func (f *fileSyncer) Sync() error {
 }
 
 // WriteBack implements WriteBacker.
-func (f *fileSyncer) WriteBack() error { return f.writeBackRange(0, 0) }
+func (f fileSyncer) WriteBack() error { return f.writeBackRange(0, 0) }
 
 // writeBackRange is WriteBack for n bytes from pos, or for all of them if n is 0.
-func (f *fileSyncer) writeBackRange(pos, n int64) error {
+func (f fileSyncer) writeBackRange(pos, n int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	err := f.device.WriteBackRange(pos, n)
@@ -193,7 +189,7 @@ func (s *syncer) syncBacklogs(files []File) (rest []File, err error) {
 			rest = append(rest, f)
 			continue
 		}
-		if err := syncerOf(f).writeBackBacklog(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		if err := f.(syncedFile).fileSyncer().writeBackBacklog(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 			return nil, err
 		}
 		if err := f.Sync(); err != nil {
@@ -204,8 +200,8 @@ func (s *syncer) syncBacklogs(files []File) (rest []File, err error) {
 }
 
 func backlogOf(file File) int64 {
-	if f := syncerOf(file); f != nil {
-		return f.backlog.Load()
+	if f, ok := file.(syncedFile); ok {
+		return f.fileSyncer().backlog.Load()
 	}
 	return 0
 }
@@ -213,7 +209,7 @@ func backlogOf(file File) int64 {
 // writeBackBacklog writes the backlog back in steps, so that the following sync has little left to do. It
 // repeats that for what was appended meanwhile, until at most one step remains or a round fails to halve
 // the backlog.
-func (f *fileSyncer) writeBackBacklog() error {
+func (f fileSyncer) writeBackBacklog() error {
 	step := f.shared.limits.StepBytes
 	// limit is the largest backlog that is worth another round. Its initial value admits the first round.
 	limit := f.backlog.Load() * 2

@@ -25,15 +25,21 @@ func (s *syncerFS) wrap(f File, err error) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &syncerFile{File: f, fileSyncer: fileSyncer{shared: &s.syncer, device: f.(RangeWriteBacker)}}, nil
+	return &syncerFile{File: f, shared: &s.syncer}, nil
 }
 
 type syncerFile struct {
 	File
-	fileSyncer
+	syncState
+	shared *syncer
 }
 
-func (f *syncerFile) Sync() error { return f.fileSyncer.Sync() }
+func (f *syncerFile) fileSyncer() fileSyncer {
+	return fileSyncer{&f.syncState, f.shared, f.File.(RangeWriteBacker)}
+}
+
+func (f *syncerFile) Sync() error      { return f.fileSyncer().Sync() }
+func (f *syncerFile) WriteBack() error { return f.fileSyncer().WriteBack() }
 
 func (f *syncerFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
