@@ -45,7 +45,7 @@ func (r *Streamer) Next(now clock.Instant) Increment {
 		}
 	}
 	if runEnded := f.Verdict.Verdict != ""; runEnded {
-		p.Verdict = &f.Verdict
+		p.Verdict, p.Run = &f.Verdict, f.Run
 		for i := range sent.Operations {
 			p.addUpdate("operations", i, f.Operations[i]) // RecordLinearization has set their order
 		}

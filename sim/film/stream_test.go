@@ -27,7 +27,7 @@ func add(f *film.Film, p film.Increment) {
 	}
 	f.Seed, f.Nodes = p.Seed, p.Nodes
 	if p.Verdict != nil {
-		f.Verdict = *p.Verdict
+		f.Verdict, f.Run = *p.Verdict, p.Run
 	}
 }
 
