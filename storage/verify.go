@@ -1,7 +1,8 @@
 package storage
 
 // This file verifies segment bytes that an earlier process wrote, before they are first served. The unit
-// is a run: the consecutive batches that one index entry covers and checksums.
+// is a run: the consecutive batches that one index entry covers and checksums. The functions named check
+// only compare checksums; those named verify also remember the result.
 
 import (
 	"fmt"

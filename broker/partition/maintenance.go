@@ -147,6 +147,7 @@ func (m *maintenance) expireProducers(at Moment) {
 
 // StampProducers stores the wall time of each producer's last write, in the partitions that the first
 // directory's next checkpoint will save. A restart then does not postpone the producers' expiry.
+// It serves programs that embed a table with one directory; a node stamps each directory before its checkpoint.
 func (t *Table) StampProducers(at Moment) { t.dirs[0].stampProducers(at) }
 
 func (d *directory) stampProducers(at Moment) {
@@ -156,7 +157,8 @@ func (d *directory) stampProducers(at Moment) {
 }
 
 // stampProducers stores the wall time of each producer's last write in p's producer state, and reports
-// whether that changed it. It does nothing until the cluster time is known.
+// whether that changed it. It does nothing until the cluster time is known, which the stamps need, and until
+// the feature level allows them in the stored format (cleanupEnabled).
 func (m *maintenance) stampProducers(p *Partition, at Moment) (changed bool) {
 	return at.Cluster > 0 && m.table.cleanupEnabled() && p.producers.StampLastWrites(at.Now, appendTime(at))
 }

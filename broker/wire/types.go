@@ -40,8 +40,8 @@ type Request struct {
 	// Forwarded is set if Peer forwarded a client's request to the active controller
 	// (KIP-590).
 	Forwarded bool
-	// Own marks an internal request. It is set on a request that the node sends to itself, other than as a
-	// replica.
+	// Own exempts a Produce or Fetch from the rules for clients, such as the ban on writing to internal topics.
+	// Only a program that embeds a node sets it.
 	Own bool
 	// Throttled is set by the node on a Fetch that is far over its quota and gets no records.
 	Throttled bool
@@ -54,9 +54,8 @@ type ProduceEntry struct {
 	Facts record.Facts // a summary of the records, for the checks against the topic's configuration
 	Err   error
 	Sizes record.Sizes // of the records without compression
-	// Unframed is set if Err concerns the request rather than a batch: the partition does
-	// not have exactly one batch of a kind that the version allows. Such an error takes
-	// precedence over the partition's errors.
+	// Unframed is set if Err says that the data is not exactly one batch of a kind that the request's version
+	// allows. The node reports that before it looks at the partition, so even if the topic is unknown.
 	Unframed bool
 }
 

@@ -17,7 +17,7 @@
 //     lines:      [{host, at, level, text}],
 //     again:      [["messages", 12, {until: 5, fate: "lost"}]],
 //     verdict:    {verdict, at, check, text, partition, hosts, operations, cause},
-//     run:        {loadStart, loadEnd},    // in a report only
+//     run:        {loadStart, loadEnd},    // once the run has ended
 //     now: 9,                              // how far it goes, if that is not where it ends
 //   }
 //

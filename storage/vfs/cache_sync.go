@@ -1,5 +1,9 @@
 package vfs
 
+// This file syncs the files of a Cache. A slot is the right to one descriptor, and a pinned file keeps its
+// descriptor open. A caller that holds a pin never waits for a slot, since two such callers could deadlock.
+// Once the write-back of an evicted file has failed, every sync fails, as no later one would report the loss.
+
 import "cmp"
 
 // syncTarget is a file being synced, and the writes that the sync covers.

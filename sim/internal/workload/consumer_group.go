@@ -138,7 +138,8 @@ func (g *Group) start() {
 			cfg.InstanceID = fmt.Sprintf("static-%d", i)
 		}
 		// Each member has its own host, after the shared ones and those of the voter-churn clients.
-		host := int(run.Sessions+run.Hasty) + i
+		sharedHosts, voterChurnHosts := int(run.Sessions), int(run.Hasty)
+		host := sharedHosts + voterChurnHosts + i
 		// JoinGroup and SyncGroup can block for a whole rebalance, so there is a second set of
 		// connections with a longer timeout.
 		conns := s.connect(host, memberConnections+2*i, cfg.SessionTimeout)
@@ -161,7 +162,7 @@ func (g *Group) subscriptions() []member.Subscription {
 	}
 	return []member.Subscription{
 		member.Subscribe("", main), member.Subscribe("", main, "choice-0"), member.Subscribe("", "choice-1", "choice-0"),
-		member.Subscribe("choice-.*"), member.Subscribe(".*-[01]", main), member.Subscribe("choice-", main), member.Subscribe("log|choice-[12]"),
+		member.Subscribe("choice-.*"), member.Subscribe(".*-[01]", main), member.Subscribe("choice-", main), member.Subscribe(cluster.MainTopic + "|choice-[12]"),
 	}
 }
 
