@@ -55,7 +55,7 @@ type ProduceEntry struct {
 	Err   error
 	Sizes record.Sizes // of the records without compression
 	// Unframed is set if Err says that the data is not exactly one batch of a kind that the request's version
-	// allows. The node reports that before it looks at the partition, so even if the topic is unknown.
+	// allows. The node reports that ahead of errors in the acks, the topic's limits or the records.
 	Unframed bool
 }
 
