@@ -194,7 +194,13 @@ func (r *Replica) Assigned(state *PartitionState, n *Node, now clock.Instant, ou
 		r.beginEpoch(state, n, now, out)
 	}
 	r.partitionEpoch = state.Epoch
+	wasInSync := r.inSync
 	r.inSync = slices.Contains(state.ISR, n.Self)
+	// The leader readmits a removed follower only after a new report, which must not wait for the long backoff
+	// of an in-sync follower.
+	if wasInSync && !r.inSync {
+		r.ResendProgress()
+	}
 	if r.role == leading {
 		r.updateLeaderState(state, n, now, out)
 	}

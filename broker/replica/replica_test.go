@@ -73,6 +73,7 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 		}
 		t.ISR = s.nodes(d, "isr", "1,2,3")
 		r.Assigned(t, &s.node, s.now, out)
+		s.progress()
 	case "broker":
 		b := &s.node.Brokers[s.num(d, "id", 0)-1]
 		b.Epoch, b.Active = metadata.BrokerEpoch(s.num(d, "epoch", int64(b.Epoch))), !d.HasArg("fenced")
