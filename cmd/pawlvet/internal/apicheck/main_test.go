@@ -69,6 +69,8 @@ func TestMovesAndCounts(t *testing.T) {
 		"moved to its user":      {defined, source{p: "type T = r.T", r: definition + "; func F(T) {}"}, ""},
 		"moved with constants":   {source{p: enum("B")}, source{p: "type K = q.K; const A, B = q.A, q.B", q: enum("B; C")}, ""},
 		"moved generic":          {source{p: "type G[X any] struct{ V X }; var V G[int]"}, source{p: "type G[X any] = q.G[X]; var V G[int]", q: "type G[X any] struct{ V X }"}, ""},
+		"renamed":                {defined, source{p: "type T = U; " + strings.ReplaceAll(definition, "T", "U"), r: "func F(p.U) {}"}, ""},
+		"renamed, field removed": {defined, source{p: "type T = U; type U struct{ Next *U }; func (U) M(int) {}", r: user}, "./p.T.A: removed"},
 		"moved again":            {source{p: alias, q: definition}, source{p: "type T = r.T", r: definition}, ""},
 		"merged":                 {source{p: "type T int", r: "type U int; func F(p.T, U) {}"}, source{p: "type T int", r: "type U = p.T; func F(U, U) {}"}, ""},
 		"moved without an alias": {source{p: definition}, source{q: definition}, "./p.T: removed"},

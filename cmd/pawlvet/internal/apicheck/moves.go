@@ -32,7 +32,7 @@ type releasedName struct {
 	before, after *types.Package
 }
 
-// findMoves returns the types that have moved to another package since the release.
+// findMoves returns the types that have moved to another package, or were renamed, since the release.
 func findMoves(released, current tree) (moves []*movedType) {
 	// First group all released type names by the current type that they denote, whether it has moved or not.
 	byType := map[*types.TypeName]*movedType{}
@@ -58,9 +58,12 @@ func findMoves(released, current tree) (moves []*movedType) {
 		}
 	}
 	// Keep a type only if one of its names is outside the package that now defines it, or is in a package
-	// whose path has changed.
+	// whose path has changed, or is an alias that a rename has left.
 	return slices.DeleteFunc(moves, func(m *movedType) bool {
-		return !slices.ContainsFunc(m.names, func(n releasedName) bool { return n.after != m.current.Pkg() || n.before.Path() != n.after.Path() })
+		return !slices.ContainsFunc(m.names, func(n releasedName) bool {
+			isRenamed := n.name != m.current.Name() && n.before.Scope().Lookup(m.current.Name()) == nil
+			return n.after != m.current.Pkg() || n.before.Path() != n.after.Path() || isRenamed
+		})
 	})
 }
 
