@@ -76,6 +76,7 @@ func TestWithoutFaultsNothingFails(t *testing.T) {
 		cfg.PatienceMillis = 5000
 		// They ask for what is not there, or in no time, and are refused.
 		cfg.Deleters, cfg.ForgetPerMille, cfg.Fleeting = 0, 0, 0
+		cfg.Clients.BoundaryPercent = 0 // some boundary values exceed a limit on purpose
 		// With several directories, a new or moved offsets partition opens late enough for clients to
 		// see COORDINATOR_LOAD_IN_PROGRESS.
 		cfg.Disks = swarm.Disks{}

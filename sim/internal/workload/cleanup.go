@@ -25,6 +25,9 @@ const (
 
 // cleanupWorkload writes keyed topics that expire or are compacted.
 type cleanupWorkload struct {
+	// workloadIsPending says that the last audit found more to do than compacting internal topics.
+	workloadIsPending bool
+
 	set  *Set
 	load keyed.Workload
 }

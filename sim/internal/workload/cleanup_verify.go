@@ -56,12 +56,19 @@ func (c *cleanupWorkload) verify() {
 func (c *cleanupWorkload) awaitCleanup() {
 	s := c.set
 	for {
-		before := c.compactionProgress()
+		before, internalBefore := c.compactionProgress()
 		pending := s.Poll(cluster.HealLimit, c.auditReplicas)
 		if pending == "" {
 			return
 		}
-		if c.compactionProgress() <= before {
+		after, internalAfter := c.compactionProgress()
+		// Members keep committing offsets, possibly faster than so small a buffer lets the cleaner compact them.
+		isOutpaced := s.Config.Cleanup.DedupeBytes > 0 && s.Group != nil && internalAfter > internalBefore
+		switch {
+		case after > before:
+		case isOutpaced && !c.workloadIsPending:
+			return
+		default:
 			s.Check.Violate(checkCleanupEnds, "%s", pending)
 		}
 	}
@@ -83,30 +90,35 @@ func (c *cleanupWorkload) forEachReplica(f func(name history.Partition, p *metad
 	}
 }
 
-// compactionProgress measures the progress of compaction. It sums, over the workload's replicas, the offset up to
-// which each is compacted.
-func (c *cleanupWorkload) compactionProgress() (sum record.Offset) {
+// compactionProgress measures the progress of compaction. It sums the offset up to which each replica is
+// compacted, separately for the internal topics, which keep growing.
+func (c *cleanupWorkload) compactionProgress() (workload, internal record.Offset) {
 	c.forEachReplica(func(name history.Partition, _ *metadata.Partition, m *cluster.Machine, id storage.LogID) {
-		if !metadata.IsInternal(name.Topic) { // those keep growing
-			sum += m.View(id).Compaction().Clean
+		if metadata.IsInternal(name.Topic) {
+			internal += m.View(id).Compaction().Clean
+		} else {
+			workload += m.View(id).Compaction().Clean
 		}
 	})
-	return sum
+	return workload, internal
 }
 
 // auditReplicas audits every replica against the checker's model of its log. It describes cleanup that some replica
 // has yet to do, or returns "".
 func (c *cleanupWorkload) auditReplicas() (pending string) {
 	checker := c.set.Check
+	c.workloadIsPending = false
 	c.forEachReplica(func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID) {
 		// The replica must have the same log start offset as its leader. LogRange takes a machine's index,
 		// which is its node id minus one.
 		start, _, _ := checker.LogRange(m.Index, id)
 		if leaderStart, _, _ := checker.LogRange(int(p.Leader)-1, id); start != leaderStart {
 			pending = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader", name, start, m.Name, leaderStart)
+			c.workloadIsPending = true
 		}
 		if remaining := checker.PendingCleanup(m.Index, id, p.Leader == m.NodeID()); remaining != "" {
 			pending = fmt.Sprintf("%s; %s on %s", remaining, name, m.Name)
+			c.workloadIsPending = c.workloadIsPending || !metadata.IsInternal(name.Topic)
 		}
 	})
 	return pending

@@ -66,6 +66,7 @@ func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	c.static, c.lastStart = cfg.Broker, c.Kernel.Now()
 	c.requests.pending[m.Index] = nil
 	c.disturb(m)
+	c.restarted(m)
 }
 
 // Logged implements cluster.Tap.

@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
@@ -38,6 +39,7 @@ type machineState struct {
 	disturbedUntil clock.Instant
 	wasDisturbed   bool  // at the last sample
 	diskErrors     int64 // at the last sample
+	powerCuts      int   // before the latest start
 }
 
 func newDisturbances(c *cluster.Cluster) disturbances {
@@ -52,6 +54,21 @@ func (d *disturbances) notQuiet() clock.Instant { return d.now().Add(changeRecov
 func (d *disturbances) disturb(m *cluster.Machine) {
 	s := &d.machines[m.Index]
 	s.disturbedUntil, s.wasDisturbed = max(s.disturbedUntil, d.now()), true
+}
+
+// restarted records the start of a process. A machine without power refuses no connection, so after a power cut
+// the other nodes reach it only once their pending dials have timed out.
+func (d *disturbances) restarted(m *cluster.Machine) {
+	powerCuts := 0
+	for _, cut := range d.cluster.PowerCuts {
+		if cut.On == int64(m.NodeID()) {
+			powerCuts++
+		}
+	}
+	if s := &d.machines[m.Index]; powerCuts > s.powerCuts {
+		s.powerCuts = powerCuts
+		s.disturbedUntil = max(s.disturbedUntil, d.now().Add(transport.DefaultLinkConfig().DialTimeout))
+	}
 }
 
 func (d *disturbances) sampleDisturbances() {
