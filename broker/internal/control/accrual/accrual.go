@@ -41,9 +41,9 @@ func (d *Detector) Observe(gap time.Duration) {
 // DecayPeak lets the peak decay for elapsed time. Callers use it for periods in which no event was expected.
 func (d *Detector) DecayPeak(elapsed time.Duration) {
 	// This subtracts peak * elapsed / peakDecayTime, in an order and in units that avoid an overflow.
-	decayPerMilli := d.peak / (peakDecayTime / time.Millisecond)
+	decayStep := d.peak / (peakDecayTime / time.Millisecond)
 	elapsedMicros := min(elapsed, peakDecayTime) / time.Microsecond
-	d.peak -= decayPerMilli * elapsedMicros / 1000
+	d.peak -= decayStep * elapsedMicros / 1000
 }
 
 // Timeout is the silence after which the signal's source has probably failed. It is the larger of the
