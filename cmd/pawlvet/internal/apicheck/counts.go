@@ -9,22 +9,20 @@ import (
 )
 
 // growableConstants lists the exported constants whose value may grow between releases, because they give the number of
-// values in an enumeration, name its newest value or size a table.
-// apidiff reports any changed constant as incompatible.
+// values in an enumeration or name its newest value. apidiff reports any changed constant as incompatible.
 // That is right for an ordinary value of an enumeration, and the syntax does not distinguish the two, so the
 // list names the exceptions.
 var growableConstants = []string{
 	"broker/health.Columns",
 	"broker/metadata.NewestLevel",
 	"broker/predict.Kinds",
-	"sim/mutate/lever.Most",
 	"sim/simdisk.Faults",
 	"sim/swarm.FaultKinds",
 }
 
-// updateGrownConstants keeps apidiff from reporting a constant that has grown. counts names the constants that
-// may grow, in the form of growableConstants. It rewrites the type information of the released source tree:
-// each grown constant gets its current value, and array types whose length depends on it are resized.
+// updateGrownConstants keeps apidiff from reporting a count that has grown. It rewrites the type information of the
+// released tree: each such constant gets its current value, and array types whose length depends on it are
+// resized.
 func updateGrownConstants(released, current tree, counts []string) {
 	for _, count := range counts {
 		path, name, _ := strings.Cut(count, ".")
