@@ -20,9 +20,9 @@ var growableConstants = []string{
 	"sim/swarm.FaultKinds",
 }
 
-// updateGrownConstants keeps apidiff from reporting a count that has grown. It rewrites the type information of the
-// released tree: each such constant gets its current value, and array types whose length depends on it are
-// resized.
+// updateGrownConstants keeps apidiff from reporting a constant that has grown. counts names the constants that
+// may grow, in the form of growableConstants. It rewrites the type information of the released source tree:
+// each grown constant gets its current value, and array types whose length depends on it are resized.
 func updateGrownConstants(released, current tree, counts []string) {
 	for _, count := range counts {
 		path, name, _ := strings.Cut(count, ".")
