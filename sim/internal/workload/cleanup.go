@@ -162,7 +162,7 @@ func (c *cleanupWorkload) addCounts(counts map[string]int64) {
 		for i := range t.Partitions {
 			if m := c.set.Check.Model(history.Partition{Topic: t.Name, Index: i}); m != nil {
 				counts[prefix+"superseded record removed"] += m.Superseded
-				counts[prefix+"tombstone purged"] += m.PurgedTombstones
+				counts[prefix+"tombstone purged"] += m.Purged
 				counts["cleanup: offset expired"] += m.Expired
 			}
 		}

@@ -201,7 +201,7 @@ func (l *Log) checkRemoval(r *Record) *Failure {
 		return fail(CheckTombstone, "a tombstone is gone early: %q at offset %d, committed at %d, horizon %d, now %d, retention %d ms",
 			r.Key, r.Offset, r.committedAt, r.horizon, now, p.tombstoneMillis)
 	default:
-		l.PurgedTombstones++
+		l.Purged++
 	}
 	return nil
 }

@@ -56,8 +56,8 @@ type Log struct {
 	Unobserved bool
 	// Superseded counts the removed records that had a later record of their key.
 	Superseded int64
-	// PurgedTombstones counts the expired tombstones that were removed.
-	PurgedTombstones int64
+	// Purged counts the expired tombstones that were removed.
+	Purged int64
 	// Expired counts the offsets that retention has deleted.
 	Expired int64
 
