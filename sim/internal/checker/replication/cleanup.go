@@ -189,8 +189,9 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	view := c.Host.View(node.index(), j.Log)
 	var retainedBytes int64
 	// Retention by size deletes whole segments, unless disk space is low. Then it may delete part of one, so
-	// the model needs the exact size of what remains.
-	if c.spaceWasLow {
+	// the model needs the exact size of what remains. So it does after a move between directories, which
+	// changes the segments, because a decision from before the move may be carried out after it.
+	if c.spaceWasLow || node.replica(j.Log).wasMoved {
 		retainedBytes = c.bytesFrom(node, j.Log, view, j.Start)
 	}
 	config := c.Host.TopicConfig(node.index(), j.Log.Topic)

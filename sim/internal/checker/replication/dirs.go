@@ -96,6 +96,7 @@ func (c *Checker) hostsPartition(node *nodeState, id storage.LogID) bool {
 func (c *Checker) trackResult(node *nodeState, result *job.Result) bool {
 	if j, ok := result.Job.(job.Import); ok && result.Err == nil {
 		node.replica(j.Log).imported = &importedLog{result.Dir, result.View}
+		node.replica(j.Log).wasMoved = true
 	}
 	id, ok := modelledLog(result.Job)
 	if !ok {

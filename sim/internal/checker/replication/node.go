@@ -75,6 +75,7 @@ type replicaState struct {
 	outstandingJobs int          // jobs for the log in dir that have no final result yet
 	seenOpen        bool         // the running process has shown a status for it
 	imported        *importedLog // its finished copy in another directory during a move, or nil
+	wasMoved        bool         // a move between directories has completed at some time
 
 	// highWatermark, logStart, logEnd, epoch, isLeader and corrupt are from the last status that was checked.
 	highWatermark    record.Offset
