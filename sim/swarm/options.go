@@ -196,7 +196,7 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 }
 
 // authorizerSettings are the Kafka settings that the workloads of access control choose.
-var authorizerSettings = strings.Fields("authorizer.class.name super.users allow.everyone.if.no.acl.found")
+var authorizerSettings = strings.Fields("authorizer.class.name super.users")
 
 // clusterSettings are the settings that a single node does not use.
 var clusterSettings = strings.Fields(`lag_ms session_ms rebalance_s expiry_ms lax_replicas condition lease_ms heartbeat_ms
