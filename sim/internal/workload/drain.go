@@ -38,7 +38,7 @@ func (s *Set) Drain(limit time.Duration) bool {
 	done := s.RunUntil(limit, func() bool { return s.idle() || s.AnyDead() })
 	if done && !s.AnyDead() {
 		// A request that its client has given up must not commit during the final reads.
-		quiescent := s.RunUntil(limit, s.Quiescent)
+		quiescent := s.RunUntil(limit+s.longestThrottle(), s.Quiescent)
 		if !quiescent && !s.LivenessWaived() {
 			s.LivenessFailure = "nodes still have requests in progress after all clients are idle"
 			return false
@@ -72,6 +72,18 @@ func (s *Set) Drain(limit time.Duration) bool {
 		a.Abandon()
 	}
 	return false
+}
+
+// longestThrottle bounds how long a connection may stay muted, with requests behind it, because the load has
+// exceeded the clients' shared quota.
+func (s *Set) longestThrottle() time.Duration {
+	rate := s.Config.Clients.QuotaBytesPerSecond
+	if rate == 0 {
+		return 0
+	}
+	// Each connection can add the bytes of its requests in flight before it is muted.
+	const excessBytes = 1 << 20
+	return time.Duration(excessBytes/rate) * time.Second
 }
 
 // finalReads runs the last phase of the recorded workloads, and has the tail consumer read to the current
