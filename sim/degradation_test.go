@@ -29,22 +29,15 @@ func TestGradualFaultsLeadToDemotion(t *testing.T) {
 // All the leaderships in a full directory move at once, which the rate limit of demotion does not cover.
 func TestAFullDirectoryOfADemotedNodeIsNoDemotion(t *testing.T) {
 	cfg, err := swarm.Parse(`
-		duration_ms=10000 nodes=2 replication=2 min_isr=2 lag_ms=5000 session_ms=3000 producers=1 idempotent=3
-		readers=2 pipelines=2 passers=1 admins=1 expiry_ms=100 members=3 member_session_ms=300
-		member_rebalance_ms=20000 operators=1 growth=3 lax=2 sessions=2 partitions=8 acks=1 max_batch=4
-		read_bytes=16384 think_us=60000 patience_ms=100 compressed=2 segment_bytes=4000 large_append=500
-		journal_file_bytes=32768 journal_grow_bytes=65536 checkpoint_bytes=8192 free_ms=1000
-		request_memory_bytes=131072 in_flight=4 frame_ms=2000 scrub_rate=262144 scrub_ms=5000 compression=2
-		net_us=1000 disk_us=100 split_percent=60 restart_percent=5 keyed_topics=2 keyed_unclean=1 keys=15
-		cleanup_ms=200 cleaner_bytes_per_s=200000 offsets_segment_bytes=500 one_wrong_clock=1 reserve_bytes=262144
-		snapshot_bytes=500 snapshot_chunk_bytes=256 discovery=1 more_disks=1 degrade=1 demotion_ms=500 txn_writers=3
-		txn_processors=2 txn_protocol=2 txn_late_percent=25 txn_timeout_ms=300 txn_max_epoch=1 txn_aborted_entries=2
-		every_ms.disk-full=100 max_fault_ms=3500
+		duration_ms=10000 nodes=2 replication=2 min_isr=2 producers=2 idempotent=3 readers=1 sessions=3 partitions=24
+		acks=1 think_us=20000 net_us=1000 disk_us=100 more_disks=1 reserve_bytes=262144 skip_percent=100
+		degrade=1 demotion_ms=500 every_ms.disk-full=1500
 	`)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for seed := uint64(4); seed < 30; seed++ {
+	// About one seed in six has the situation.
+	for seed := uint64(1); seed <= 60; seed++ {
 		r := run(t, seed, cfg)
 		if r.Verdict != sim.OK {
 			t.Fatal(r.Explain())
