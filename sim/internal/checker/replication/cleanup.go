@@ -265,10 +265,10 @@ func (c *Checker) auditFiles(node *nodeState, id storage.LogID, view storage.Vie
 			b, rest, err := record.Cut(data)
 			if err != nil {
 				// The file does not hold what the view says. That is excused if a pending truncation,
-				// start change or deletion may already have changed it, or if a fault may have destroyed
+				// start change, split or deletion may already have changed it, or if a fault may have destroyed
 				// its bytes.
 				model.Unobserved = true
-				changePending := len(replica.truncations) > 0 || len(replica.log.pendingStarts) > 0 || replica.deleting
+				changePending := len(replica.truncations) > 0 || len(replica.log.pendingStarts) > 0 || replica.deleting || replica.pendingSplits > 0
 				if !changePending && !node.dirs[replica.dir].unsyncedMayBeLost && !c.mayBeCorrupt(node) {
 					c.Violate(cleanup.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, node.id, err)
 				}

@@ -75,6 +75,7 @@ type replicaState struct {
 	outstandingJobs int          // jobs for the log in dir that have no final result yet
 	seenOpen        bool         // the running process has shown a status for it
 	imported        *importedLog // its finished copy in another directory during a move, or nil
+	pendingSplits   int          // Split jobs without a result, which may already have shortened a file
 	wasMoved        bool         // a move between directories has completed at some time
 
 	// highWatermark, logStart, logEnd, epoch, isLeader and corrupt are from the last status that was checked.
@@ -365,6 +366,8 @@ func (c *Checker) JobSubmitted(nodeIndex int, j job.Job) {
 		return
 	}
 	switch j := j.(type) {
+	case job.Split:
+		node.replica(j.Log).pendingSplits++
 	case job.Append:
 		c.checkAppend(node, j)
 	case job.Compact:
@@ -489,6 +492,8 @@ func (c *Checker) applyResult(node *nodeState, result job.Result) {
 			c.checkSwap(node, j.Log, result.View)
 		}
 	case job.Split:
+		replica := node.replica(j.Log)
+		replica.pendingSplits = max(replica.pendingSplits-1, 0)
 		if result.Err == nil {
 			c.checkSwap(node, j.Log, result.View)
 		}
@@ -800,7 +805,7 @@ func (c *Checker) applyPendingJobs(node *nodeState, id storage.LogID, start, end
 	if replica.deleting && !replica.log.matchesRecovered(start, end) {
 		replica.applyDeletion()
 	}
-	replica.deleting = false
+	replica.deleting, replica.pendingSplits = false, 0
 }
 
 // applyDeletion clears the model of a deleted log. Appends in flight belong to its successor.
