@@ -31,6 +31,10 @@ func principals(s *Set) hooks {
 			s.requestWithRetries(nil, quotaRequest(float64(rate)))
 		}
 		s.AwaitConvergence()
+		// Without the ACLs every request would stay a super user's, and the workload would test nothing.
+		if !s.Failed() && !s.Check.Newest().ACLs().Contains(acls[len(acls)-1]) {
+			s.Check.Violate("acknowledged ACL changes are durable", "the ACLs of the principals are missing")
+		}
 		s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, acls[len(acls)-1]) }
 		violate := func(what string) { s.Check.Violate("requests without a required permission are denied", "%s", what) }
 		s.prober = principal.NewProber(s.dial(s.probeHost(), proberConnections, s.requestTimeout()), s.Kernel.Stream("prober"), violate, s.Count)
