@@ -113,7 +113,7 @@ func TestReadsOfTheLastVoterAreAnswered(t *testing.T) {
 	w.read(l)
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(other.id, out) })
 	if !l.q.IsSoleVoter() || w.reads != 1 || len(l.reads) > 0 {
-		t.Fatalf("it is alone (%t); %d reads are answered, and %d wait for nobody", l.q.IsSoleVoter(), w.reads, len(l.reads))
+		t.Fatalf("sole voter: %t; %d reads completed, and %d are pending", l.q.IsSoleVoter(), w.reads, len(l.reads))
 	}
 }
 

@@ -129,7 +129,7 @@ func TestInstanceIsRestartedAfterErrorsAndCrashes(t *testing.T) {
 			return conn.Close()
 		})
 		c.InjectFaults(4*time.Second, "crash")
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // of fake time
 		instance.Stop()
 		if finishing.Load() != 1 || starts.Load() != 3 || connected.Load() != 1 {
 			t.Errorf("got %d and %d starts, and %d connections after a context ended; want 1, 3, and 1 for Stop", finishing.Load(), starts.Load(), connected.Load())

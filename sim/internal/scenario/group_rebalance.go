@@ -186,7 +186,7 @@ func (g groupScenario) survivesRestarts() bool {
 	rng := g.Kernel.Stream("unmoved")
 	if rng.IntN(3) != 0 {
 		restartStatic := func() bool { return g.changeOneMember((*member.Member).Restart) }
-		if !g.unaffectedBy("a static member is started anew", restartStatic) {
+		if !g.unaffectedBy("a static member restarts", restartStatic) {
 			return false
 		}
 	}

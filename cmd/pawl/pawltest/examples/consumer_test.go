@@ -70,7 +70,7 @@ func (c *consumer) test(t *testing.T, cluster *pawltest.Cluster) pawltest.Differ
 	cluster.InjectFaults(time.Minute)
 	input := stopFeed()
 	cluster.AwaitCommitted("consumers", "orders")
-	time.Sleep(time.Second) // an early commit precedes the last inserts
+	time.Sleep(time.Second) // of fake time: an early commit precedes the last inserts
 	instance.Stop()
 	return pawltest.Compare(input, c.db.all())
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // checkSegments checks what a log believes about its segments against their files, after a truncation, a rewrite or a
-// recovery has computed that anew. Timestamp lookups and retention rely on it, but show an error only if this replica
+// recovery has recomputed that. Timestamp lookups and retention rely on it, but show an error only if this replica
 // later leads and gets a request for just those records.
 func (c *Checker) checkSegments(node *nodeState, id storage.LogID, view storage.View) {
 	if c.mayBeCorrupt(node) {
