@@ -342,6 +342,27 @@ func TestResignedLeaderIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
+// The voters send their commit index to a candidate that lacks it, which must not end its candidacy.
+func TestTransferToAVoterWithAnOldCommitIndex(t *testing.T) {
+	w := calmWorld(t, plan{voters: 3})
+	l := w.leader()
+	w.filter = func(m Message) bool {
+		onlyCommits := m.raftMessage.GetType() == raftpb.MsgHeartbeat || m.raftMessage.GetType() == raftpb.MsgApp && len(m.raftMessage.GetEntries()) == 0
+		if m.From != l.id {
+			// Only the former leader responds, so that its commit index arrives before the deciding vote.
+			return m.To == l.id || m.raftMessage.GetType() != raftpb.MsgVote
+		}
+		return !onlyCommits
+	}
+	w.commit("only the leader knows that this is committed")
+	at := w.now
+	w.call(l, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
+	w.until("another leads", func() bool { n := w.leader(); return n != nil && n != l })
+	if d := w.now.Sub(at); d > 100*time.Millisecond {
+		t.Fatalf("that took %v", d)
+	}
+}
+
 func TestLearnersAreNotCounted(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3, others: 4})
 	l := w.leader()

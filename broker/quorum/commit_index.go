@@ -37,6 +37,11 @@ func (n *localNode) handleCommitIndex(m Message) {
 	if !sameQuorum || st.Lead != raft.None {
 		return
 	}
+	// A candidate is about to win: it has passed the pre-vote, or the leader has chosen it in a transfer. The restart
+	// below would leave the quorum without a leader for an election timeout.
+	if st.RaftState == raft.StateCandidate {
+		return
+	}
 	if c.index <= st.GetCommit() || c.index > n.lastIndex() {
 		return
 	}
@@ -48,7 +53,7 @@ func (n *localNode) handleCommitIndex(m Message) {
 	if n.raft.HasReady() {
 		return // the next campaign brings the message again
 	}
-	// Raft has no call to set the commit index. Restarting it loses at most a candidacy.
+	// Raft has no call to set the commit index. Restarting it loses at most a pre-vote.
 	assert.Reached("quorum: commit index learned from a non-leader")
 	n.hardState.commit = c.index
 	assertNoError(n.startRaft(&n.members))
