@@ -109,11 +109,13 @@ func (s *sequence) applyDirReport(node metadata.NodeID, report *dirreport.Report
 		assignmentRecords = append(assignmentRecords, assigned[p])
 	}
 
-	// The last LogDirs record is needed only if a state has changed, which may affect every replica of the
-	// node.
+	// The last LogDirs record is needed only if a state has changed. That may affect every replica of the
+	// node, and so may the first states.
 	var last []metadata.Record
 	if old != nil && !slices.Equal(old.Dirs, report.Dirs) {
 		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: report.Dirs}}
+	}
+	if old == nil || last != nil {
 		affected = slices.Collect(s.image.PartitionsOf(node))
 	}
 	s.applyToImage(append(assignmentRecords, last...)...)

@@ -123,3 +123,13 @@ func TestStaleDirectoryReportsHaveNoEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstReportOfAFullDirectoryMovesLeaders(t *testing.T) {
+	c := &dirsCluster{T: t}
+	both := []metadata.NodeID{1, 2}
+	c.apply(&metadata.SetFeatureLevel{Level: metadata.LevelLogDirs}, &metadata.RegisterBroker{Node: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 1},
+		&metadata.AddTopic{ID: dirsTopic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}}},
+		&metadata.Partition{Topic: dirsTopic, Replicas: both, ISR: both, Leader: 1})
+	c.report(&dirreport.Report{Dirs: []metadata.LogDir{{ID: firstDir.ID, Full: true}, secondDir}})
+	c.expect(0, "leader=2 isr=[1 2] elr=[] offline=false")
+}
