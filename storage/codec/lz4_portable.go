@@ -84,7 +84,7 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 	}
 	// The position of the last match is the one rule left. Only if it is in doubt does lz4BlockSize check
 	// it.
-	if mayMatchLate(block, size) && lz4BlockSize(block, lz4CommonBlockBytes) < 0 {
+	if mayMatchLate(block, out[:size]) && lz4BlockSize(block, lz4CommonBlockBytes) < 0 {
 		return nil, false
 	}
 	copy(out[size-lz4LastLiterals:], block[tail:])
@@ -92,16 +92,38 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 }
 
 // mayMatchLate reports whether the last match of a block could start within lz4LastMatch bytes of the end
-// of the output buffer. size is the block's decompressed size. That takes a nearly full block that ends in
-// few literals. For each such count, it checks whether the byte before that many literals could be their
-// token. It may therefore report false positives.
-func mayMatchLate(block []byte, size int) bool {
-	for literals := lz4LastLiterals; size-literals-lz4MinMatch > lz4CommonBlockBytes-lz4LastMatch; literals++ {
-		if token := block[len(block)-literals-1]; int(token>>4) == literals {
-			return true
+// of the output buffer. out is the block's output. That takes a nearly full block that ends in a short match and
+// few literals. For each such pair of lengths, it checks whether the end of the block could encode them. It may
+// therefore report false positives.
+func mayMatchLate(block, out []byte) bool {
+	const lastStart, offsetBytes = lz4CommonBlockBytes - lz4LastMatch, 2
+	for literals := lz4LastLiterals; len(out)-literals-lz4MinMatch > lastStart; literals++ {
+		tokenAt := len(block) - literals - 1
+		if int(block[tokenAt]>>4) != literals {
+			continue
+		}
+		for match := lz4MinMatch; len(out)-literals-match > lastStart; match++ {
+			if mayPrecedeMatch(block[:max(tokenAt-offsetBytes, 0)], out[:len(out)-literals-match], match) {
+				return true
+			}
 		}
 	}
 	return false
+}
+
+// mayPrecedeMatch reports whether block could end with the token and the literals of a sequence whose match has
+// the given short length. out is the output before that match, and so ends with the same literals.
+func mayPrecedeMatch(block, out []byte, match int) bool {
+	for n := range min(len(block), lz4LongLength) {
+		previous := block[len(block)-n-1] // the token if there are n literals, and otherwise one of them
+		if int(previous) == n<<4|(match-lz4MinMatch) {
+			return true
+		}
+		if previous != out[len(out)-n-1] {
+			return false
+		}
+	}
+	return true
 }
 
 // lz4Violation describes why some client cannot read src, or returns "". The caller has already

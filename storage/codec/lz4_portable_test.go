@@ -62,6 +62,21 @@ func TestOnePassLZ4AgreesOnEveryBlockEnding(t *testing.T) {
 	}
 }
 
+func TestOnePassLZ4FindsALateMatchAfterAnyLiterals(t *testing.T) {
+	for _, before := range []int{0, 1, 14, 15, 16, 200} {
+		for match := lz4MinMatch; match < 9; match++ {
+			block := append(runOfBytes(lz4CommonBlockBytes-before-match-lz4LastLiterals), byte(min(before, 15)<<4|(match-lz4MinMatch)))
+			if before >= 15 {
+				block = append(block, byte(before-15))
+			}
+			block = slices.Concat(block, bytes.Repeat([]byte("x"), before), []byte("\x01\x00\x5001234"))
+			if onePass, _ := checkOnePass(t, commonFrame(block)); onePass != (match+lz4LastLiterals >= lz4LastMatch) {
+				t.Errorf("%d literals and a match of %d: accepted is %t", before, match, onePass)
+			}
+		}
+	}
+}
+
 func FuzzOnePassLZ4(f *testing.F) {
 	f.Add([]byte("\x14a\x01\x00\x50bcdef"), uint8(13))
 	f.Add([]byte("\x00\x01\x00\x70bcdefgh"), uint8(11))
