@@ -17,6 +17,9 @@ type reachabilityTracker struct {
 	base
 	term      quorum.Term // of the latest controller
 	termStart clock.Instant
+	// lastNotServing is the latest step of a node that did not serve. A start may take long after the last fault, if
+	// there is no controller.
+	lastNotServing clock.Instant
 }
 
 func newReachabilityTracker(b base) *reachabilityTracker {
@@ -27,6 +30,9 @@ func newReachabilityTracker(b base) *reachabilityTracker {
 }
 
 func (c *reachabilityTracker) Stepped(m *cluster.Machine, _ broker.Event) {
+	if !m.Serving() {
+		c.lastNotServing = c.Kernel.Now()
+	}
 	if q := m.Node.Quorum(); q != nil && q.Leading() && q.Leader().Term > c.term {
 		c.term = q.Leader().Term
 		c.termStart = c.Kernel.Now()
@@ -58,7 +64,7 @@ func (c *reachabilityTracker) heartbeatsArrived(node metadata.NodeID) bool {
 // undisturbed reports whether every follower has had time to catch up.
 func (c *reachabilityTracker) undisturbed() bool {
 	return !slices.ContainsFunc(c.Machines, func(m *cluster.Machine) bool {
-		return !isHealthy(m) || c.Kernel.Now().Sub(m.DisturbedUntil) < cluster.SettleTime
+		return !isHealthy(m) || c.Kernel.Now().Sub(max(m.DisturbedUntil, c.lastNotServing)) < cluster.SettleTime
 	})
 }
 

@@ -146,10 +146,17 @@ func (c *salvageChecker) compare(planned *storage.SalvagedLog, want, got []recor
 	// If the log was compacted, the salvage may keep either a segment or the one that replaced it, so
 	// batches need not be identical. The third part of a segment's file name is its generation, which is at
 	// least 1<<31 for the output of compaction.
-	compacted := slices.ContainsFunc(slices.Sorted(maps.Keys(c.files)), func(name string) bool {
+	outputs := slices.DeleteFunc(slices.Sorted(maps.Keys(c.files)), func(name string) bool {
 		parts := strings.Split(name, ".")
-		return parts[0] == "logs/"+planned.ID.String() && len(parts[2]) >= len("2147483648")
+		return parts[0] != "logs/"+planned.ID.String() || len(parts[2]) < len("2147483648")
 	})
+	compacted := len(outputs) > 0
+	// Without the checkpoint, the salvage cannot know that the newest output was not swapped in yet.
+	isInUnusedOutput := func(served record.Batch) bool {
+		return served != nil && slices.ContainsFunc(outputs, func(name string) bool {
+			return !corrupt.segments[name] && bytes.Contains(c.files[name], served)
+		})
+	}
 	if len(planned.Lost) > 0 {
 		c.Count("salvage: offsets lost")
 	}
@@ -165,6 +172,7 @@ func (c *salvageChecker) compare(planned *storage.SalvagedLog, want, got []recor
 		reported := listed || planned.EndUnknown && offset >= planned.End || planned.StartUnknown && offset < planned.Start
 		switch {
 		case b.Count() == 0 || survived:
+		case !listed && isInUnusedOutput(served):
 		case corrupt.hasIntact(planned.ID, b):
 			c.Check.Violate(checkSalvageLists, "after %s: log %s, offset %d; lost %v of [%d, %d)", corrupt, planned.ID, offset, planned.Lost, planned.Start, planned.End)
 		case reported:
@@ -227,7 +235,7 @@ func makeCorruptCopy(original simdisk.Contents, rng *rand.Rand) *corruptCopy {
 	d := &corruptCopy{files: maps.Clone(original)}
 	var sectorBreakers []func()
 	for range 1 + rng.IntN(2) {
-		suffix := []string{"checkpoint", "clean", ".journal", ".journal", ".log", ".log", ".log", ".index"}[rng.IntN(8)]
+		suffix := []string{"checkpoint", "clean", ".journal", ".journal", ".log", ".log", ".log", ".index", "checkpoint.base"}[rng.IntN(9)]
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(d.files)), func(name string) bool {
 			return !strings.HasSuffix(name, suffix) || strings.HasPrefix(name, "quorum/") || len(d.files[name]) == 0
 		})

@@ -217,10 +217,13 @@ func (c *Checker) resetGroup(group string) {
 // Evicted records that a member received an error that says it is not in the group. That
 // is a violation if its session, last confirmed by resp, cannot have expired.
 func (c *Checker) Evicted(m Member, resp Confirmation, received clock.Instant, errorName string) {
-	if !m.Twin && received < resp.earliestExpiry() && !c.Loose() {
+	if !m.Twin && !resp.MayHaveExpired(received) && !c.Loose() {
 		c.Violate("live members are not evicted", "%s: %s, a member of generation %d until at least %v, received %s", m.Group, m.ID, resp.Generation, time.Duration(resp.earliestExpiry()), errorName)
 	}
 }
+
+// MayHaveExpired reports whether the session that a response has confirmed can have expired by the given time.
+func (c Confirmation) MayHaveExpired(at clock.Instant) bool { return at >= c.earliestExpiry() }
 
 func (o *partitionState) setClaim(c claim) {
 	for i := range o.claims {

@@ -435,8 +435,9 @@ func (m *Member) commit() {
 				m.checker.Refused++ // counts rejected commits
 				m.invalidateCoordinatorOn(p.ErrorCode)
 				// The member epoch may have advanced meanwhile. That must not fail the commit of a member
-				// that has revoked nothing since it sent it.
-				if p.ErrorCode == kafka.CodeStaleMemberEpoch && revocations == m.revocations {
+				// that has revoked nothing since it sent it, unless its session has expired: a delayed join can then
+				// have added it again.
+				if p.ErrorCode == kafka.CodeStaleMemberEpoch && revocations == m.revocations && !confirmed.MayHaveExpired(m.k.Now()) {
 					m.checker.Violate("a partition's owner can commit", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", identity.ID, p.Partition, confirmed.Generation)
 				}
 				continue
