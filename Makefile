@@ -245,8 +245,9 @@ test-deb: ## install the Debian package on this machine, test it and remove it (
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
 
-bench-plot: ## draw the latencies of the last make bench into bin/latency.svg
+bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/throughput.svg
 	$(GO) -C workloads/internal/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl
+	$(GO) -C workloads/internal/bench/plot run . -throughput -o $(CURDIR)/bin/throughput.svg $(CURDIR)/bin/bench.jsonl
 
 bin/bench: build
 	$(GO) build -o $@ ./workloads/internal/bench

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -15,6 +16,9 @@ import (
 // Larger ones are written directly.
 const maxCoalescedBytes = 64 << 10
 
+// timestampInterval is how often a producer gives its batch the current time. That takes a new CRC.
+const timestampInterval = 50 * time.Millisecond
+
 // Produce sends one pre-encoded batch per request, to the partitions in round-robin order.
 func Produce(ctx context.Context, cfg Config) (Result, error) {
 	cfg, err := cfg.withDefaults()
@@ -25,10 +29,16 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 		return Result{}, fmt.Errorf("%w: acks=0 has no responses to measure", ErrConfig)
 	}
 	batch := encodeBatch(cfg.Records, cfg.RecordSize, time.Now().UnixMilli())
-	if cfg.LZ4 {
-		if batch, err = encodeLZ4Batch(cfg.Records, cfg.RecordSize, time.Now().UnixMilli()); err != nil {
-			return Result{}, err
-		}
+	switch {
+	case cfg.LZ4 && cfg.Zstd:
+		err = fmt.Errorf("%w: both LZ4 and Zstd", ErrConfig)
+	case cfg.LZ4:
+		batch, err = encodeLZ4Batch(cfg.Records, cfg.RecordSize, time.Now().UnixMilli())
+	case cfg.Zstd:
+		batch, err = encodeZstdBatch(cfg.Records, cfg.RecordSize, time.Now().UnixMilli())
+	}
+	if err != nil {
+		return Result{}, err
 	}
 	return runRaw(ctx, cfg, func(conn *brokerConn, connIndex int, partitions []int32, _ int) driver {
 		return newProducer(conn, cfg, batch, newRoundRobin(partitions, connIndex, cfg.Connections))
@@ -39,12 +49,14 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 type producer struct {
 	conn           *brokerConn
 	roundRobin     roundRobin
-	frame          []byte // one request; only correlation id and partition change
-	partitionPos   int    // position of the partition in frame
-	errorCodePos   int    // position of the error code in a response
-	lastResponseID int32  // correlation id of the last response
-	records        int64  // records per request
-	bytes          int64  // bytes of record values per request
+	frame          []byte    // one request; only correlation id, partition and timestamps change
+	batch          []byte    // within frame
+	stampedAt      time.Time // the batch's timestamp
+	partitionPos   int       // position of the partition in frame
+	errorCodePos   int       // position of the error code in a response
+	lastResponseID int32     // correlation id of the last response
+	records        int64     // records per request
+	bytes          int64     // bytes of record values per request
 }
 
 func produceRequest(cfg Config, batch []byte, partition int32) *kmsg.ProduceRequest {
@@ -67,6 +79,7 @@ func newProducer(conn *brokerConn, cfg Config, batch []byte, roundRobin roundRob
 	// other differs from frame only in the partition, which locates that field.
 	other := formatter.AppendRequest(nil, produceRequest(cfg, batch, -1), 0)
 	return &producer{
+		batch: frame[bytes.Index(frame, batch[:batchHeaderBytes]):][:len(batch)], stampedAt: time.Now(),
 		conn: conn, lastResponseID: conn.correlationID, roundRobin: roundRobin, frame: frame, partitionPos: firstDifference(frame, other),
 		// The error code follows the header's tagged fields, the topic count, the name with its
 		// length, the partition count and the partition.
@@ -91,6 +104,10 @@ func (p *producer) send(buf []byte) ([]byte, error) {
 	p.conn.correlationID++
 	binary.BigEndian.PutUint32(p.frame[correlationIDPos:], uint32(p.conn.correlationID))
 	binary.BigEndian.PutUint32(p.frame[p.partitionPos:], uint32(p.roundRobin.next()))
+	if time.Since(p.stampedAt) >= timestampInterval {
+		p.stampedAt = time.Now()
+		setTimestamp(p.batch, p.stampedAt.UnixMilli())
+	}
 	if len(p.frame) <= maxCoalescedBytes {
 		return append(buf, p.frame...), nil
 	}

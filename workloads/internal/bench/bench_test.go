@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -62,15 +63,15 @@ func TestSuite(t *testing.T) {
 	pawl := testcluster.Build(t, ".")
 
 	t.Run("every driver measures", func(t *testing.T) {
-		o := tiny(t, pawl, "--rows=*,-partitions-*,-*-1m,-*-r3,raw-1m,single-r3", "--modes=defaults")
+		o := tiny(t, pawl, "--rows=*,-partitions-*,-*-1m,-*-r3,-latency-256,-restart-1000,raw-1m,restart-1m,single-r3,reassign-r3", "--modes=defaults")
 		set := mustRun(t, o)
 		for _, r := range o.rows {
-			headline := r.Throughput
-			if headline == "" {
-				headline = results.P999
+			metrics := []results.Metric{cmp.Or(r.Throughput, results.P999), results.PeakMiB}
+			if strings.HasPrefix(r.Name, "restart-") {
+				metrics = []results.Metric{results.RestartSeconds}
 			}
 			for _, c := range r.contenders(o.systems) {
-				for _, m := range []results.Metric{headline, results.PeakMiB} {
+				for _, m := range metrics {
 					if f := set.Figure(r.Name, c, m); f.Median <= 0 {
 						t.Errorf("%s, %s: %s is %+v", r.Name, c, m, f)
 					}

@@ -126,7 +126,7 @@ func (d *deployment) warmUp(ctx context.Context) error {
 		cfg.Depth = 1
 		cfg.FetchBytes = 16 << 10
 		_, fetchErr := load.Fetch(ctx, cfg)
-		_, _, liveErr := t.runFixedRate(ctx, 2*step)
+		_, _, liveErr := t.runFixedRate(ctx, d.suite.rate, 2*step)
 		if err := errors.Join(produceErr, fetchErr, liveErr); err != nil {
 			return fmt.Errorf("warm up: %w", err)
 		}

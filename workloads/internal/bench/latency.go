@@ -47,10 +47,10 @@ func (s schedule) send(ctx context.Context, records int, produce func(record int
 	}
 }
 
-// runFixedRate produces at --rate and consumes concurrently. It returns the sorted times
+// runFixedRate produces rate records per second and consumes concurrently. It returns the sorted times
 // from when each record was due until the consumer had it. A stall therefore counts
 // against every record that it delays, even one that could not be sent meanwhile.
-func (t *topic) runFixedRate(ctx context.Context, duration time.Duration) (latencies []time.Duration, result load.Result, err error) {
+func (t *topic) runFixedRate(ctx context.Context, rate int, duration time.Duration) (latencies []time.Duration, result load.Result, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	producer, consumer, err := t.newProducerAndConsumer(ctx)
@@ -60,7 +60,7 @@ func (t *topic) runFixedRate(ctx context.Context, duration time.Duration) (laten
 	defer producer.Close()
 	defer consumer.Close()
 
-	sched := schedule{time.Now(), t.options.rate}
+	sched := schedule{time.Now(), rate}
 	warmupRecords := sched.recordsIn(latencyWarmup)
 	total := warmupRecords + max(sched.recordsIn(duration), 1)
 	value := make([]byte, recordBytes)
@@ -151,58 +151,21 @@ func percentile(sorted []time.Duration, p float64) float64 {
 	return milliseconds(sorted[rank-1])
 }
 
-// endToEndLatency measures the percentiles of the time from producer to consumer at a fixed rate.
-func endToEndLatency(ctx context.Context, t *topic) (results.Sample, error) {
-	var latencies []time.Duration
-	s, _, err := t.meterProduce(ctx, func() (r load.Result, err error) {
-		latencies, r, err = t.runFixedRate(ctx, t.options.latencyDuration)
-		return r, err
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, p := range results.Percentiles {
-		s[results.Percentile(p)] = percentile(latencies, p)
-	}
-	return s, nil
-}
-
-// catchUp measures how a consumer that reads old data from disk delays live traffic. It measures the
-// latency of a second topic, first alone and then while t is evicted from the page cache and read
-// repeatedly.
-func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
-	d := t.deployment
-	if len(d.topics) == 1 {
-		if _, err := d.createTopic(ctx, newRow("live", "", nil)); err != nil {
+// endToEndLatency returns a driver that measures the percentiles of the time from producer to consumer. Its rate and
+// duration are multiples of --rate and --latency-duration, so that it can write enough to span checkpoints.
+func endToEndLatency(rateFactor int, durationFactor time.Duration) driver {
+	return func(ctx context.Context, t *topic) (results.Sample, error) {
+		var latencies []time.Duration
+		s, _, err := t.meterProduce(ctx, func() (r load.Result, err error) {
+			latencies, r, err = t.runFixedRate(ctx, rateFactor*t.options.rate, durationFactor*t.options.latencyDuration)
+			return r, err
+		})
+		if err != nil {
 			return nil, err
 		}
+		for _, p := range results.Percentiles {
+			s[results.Percentile(p)] = percentile(latencies, p)
+		}
+		return s, nil
 	}
-	live := d.topics[1]
-	if err := live.setDurability(ctx, t.synced); err != nil {
-		return nil, err
-	}
-	alone, _, err := live.runFixedRate(ctx, t.options.latencyDuration)
-	if err != nil {
-		return nil, err
-	}
-
-	var duringCatchUp []time.Duration
-	liveDone := make(chan error, 1)
-	go func() {
-		var err error
-		duringCatchUp, _, err = live.runFixedRate(ctx, t.options.latencyDuration)
-		liveDone <- err
-	}()
-	sample, _, err := t.meter(ctx, reading, func() (load.Result, error) {
-		// Read until the live load has ended. len tests for its result without taking it.
-		return t.readCold(ctx, func(load.Result) bool { return len(liveDone) > 0 })
-	})
-	if err := cmp.Or(err, <-liveDone); err != nil {
-		return nil, err
-	}
-	delete(sample, results.CPUSecondsPerGB) // it includes the live traffic
-	sample[results.P50] = percentile(duringCatchUp, 50)
-	sample[results.P99] = percentile(duringCatchUp, 99)
-	sample[results.P99Alone] = percentile(alone, 99)
-	return sample, nil
 }

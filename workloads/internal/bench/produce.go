@@ -21,13 +21,15 @@ import (
 type rawLoad struct {
 	batchRecords, recordBytes int // records per batch, and the size of each record
 	connections, depth        int // depth is the number of requests in flight on each connection
-	lz4                       bool
+	lz4, zstd                 bool
 }
 
 var (
-	bulkLoad  = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 1}
-	lz4Load   = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 1, lz4: true}
-	smallLoad = rawLoad{batchRecords: 1, recordBytes: smallRecordBytes, connections: 64, depth: 4}
+	bulkLoad   = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 1}
+	lz4Load    = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 1, lz4: true}
+	zstdLoad   = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 1, zstd: true}
+	spreadLoad = rawLoad{batchRecords: smallBatchRecords, recordBytes: recordBytes, connections: 64, depth: 1}
+	smallLoad  = rawLoad{batchRecords: 1, recordBytes: smallRecordBytes, connections: 64, depth: 4}
 	// pipelinedLoad has the Java producer's default of max.in.flight.requests.per.connection.
 	pipelinedLoad = rawLoad{batchRecords: largeBatchRecords, recordBytes: recordBytes, connections: 4, depth: 5}
 )
@@ -40,7 +42,7 @@ func (t *topic) rawConfig(l rawLoad) load.Config {
 	cfg.Records = l.batchRecords
 	cfg.RecordSize = l.recordBytes
 	cfg.Depth = l.depth
-	cfg.LZ4 = l.lz4
+	cfg.LZ4, cfg.Zstd = l.lz4, l.zstd
 	// Every node gets the same number of connections.
 	nodes := t.deployment.nodes
 	cfg.Connections = (l.connections + nodes - 1) / nodes * nodes
@@ -89,8 +91,11 @@ func (t *topic) writeUnmeasured(ctx context.Context, l rawLoad, totalBytes int64
 	return err
 }
 
-// sustainedProduce first writes the retention size, so that the page cache no longer
-// absorbs the load and segments are being deleted, and measures from then on.
+// sustainedWarmupFactor is how many times the retention size is written before a sustained measurement.
+const sustainedWarmupFactor = 2
+
+// sustainedProduce first writes until the page cache no longer absorbs the load and retention has replaced the first
+// segments, and measures from then on.
 func sustainedProduce(l rawLoad) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) { return t.measureSustained(ctx, l) }
 }
@@ -109,8 +114,7 @@ func (t *topic) measureSustained(ctx context.Context, l rawLoad) (results.Sample
 		return nil, err
 	}
 
-	// Two more batches make up for rounding, so that each partition exceeds its limit.
-	if err := t.writeUnmeasured(ctx, l, replicaBytes+2*largeBatchRecords*recordBytes*int64(t.partitions)); err != nil {
+	if err := t.writeUnmeasured(ctx, l, sustainedWarmupFactor*replicaBytes); err != nil {
 		return nil, err
 	}
 	cfg := t.rawConfig(l)

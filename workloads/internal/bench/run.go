@@ -235,7 +235,7 @@ func summarize(r row, cell results.Cell) string {
 		return "failed: " + cell.Error
 	}
 	var parts []string
-	for _, m := range []results.Metric{r.Throughput, results.P50, results.P99, results.MeanRoundTrip, results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte} {
+	for _, m := range []results.Metric{r.Throughput, results.P50, results.P99, results.P99Alone, results.RestartSeconds, results.MeanRoundTrip, results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte} {
 		if v, ok := cell.Sample[m]; ok {
 			parts = append(parts, fmt.Sprintf("%s=%s", m, results.Figure{Median: v, Rounds: 1}))
 		}

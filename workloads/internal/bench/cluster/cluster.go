@@ -32,7 +32,8 @@ type Node struct {
 	HTTPAddr string
 
 	peerAddr string
-	dir      string // holds the data directory, the configuration and the output
+	dir      string   // holds the data directory, the configuration and the output
+	args     []string // the command line
 	process  *process.Process
 }
 
@@ -80,12 +81,32 @@ func (c *Cluster) launch(ctx context.Context, launcher Launcher, i int) error {
 	if err := os.MkdirAll(n.dataDir(), 0o700); err != nil {
 		return err
 	}
-	args, err := launcher(ctx, c.Nodes, i)
-	if err != nil {
+	var err error
+	if n.args, err = launcher(ctx, c.Nodes, i); err != nil {
 		return err
 	}
-	n.process, err = process.Start(exec.Command(args[0], args[1:]...), filepath.Join(n.dir, "output"))
+	return n.start()
+}
+
+func (n *Node) start() error {
+	p, err := process.Start(exec.Command(n.args[0], n.args[1:]...), filepath.Join(n.dir, "output"))
+	if err == nil {
+		n.process = p
+	}
 	return err
+}
+
+// Restart kills all nodes and starts them again. It returns when they were started, and does not wait until they
+// serve.
+func (c *Cluster) Restart() (started time.Time, err error) {
+	for _, n := range c.Nodes {
+		n.process.Kill()
+	}
+	started = time.Now()
+	for _, n := range c.Nodes {
+		err = errors.Join(err, n.start())
+	}
+	return started, err
 }
 
 // freeAddresses picks ports below the kernel's range for outgoing connections, which

@@ -48,8 +48,8 @@ func (c Config) writeProperties(nodes []*Node, i int, defaults ...string) (strin
 		"min.insync.replicas=" + minISR, "transaction.state.log.min.isr=" + minISR,
 		"offsets.topic.replication.factor=" + replicas, "transaction.state.log.replication.factor=" + replicas,
 		"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
-		// Retention and topic deletion must take effect within a run.
-		"log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=100",
+		// Retention, compaction and topic deletion must take effect within a run.
+		"log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=100", "log.cleaner.backoff.ms=200",
 	}, defaults, c.Settings)
 	path := filepath.Join(n.dir, "server.properties")
 	return path, os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600)

@@ -1,4 +1,5 @@
-// Command plot draws the end-to-end latency percentiles of benchmark result files.
+// Command plot draws the end-to-end latency percentiles of benchmark result files, or with -throughput
+// the ratios to Kafka's throughput.
 // It is a module of its own, so that pawl does not depend on a chart library.
 //
 //	plot -o latency.svg results.jsonl...
@@ -38,19 +39,23 @@ var styles = []struct {
 func main() {
 	out := flag.String("o", "latency.svg", "output file, .svg or .png")
 	baseline := flag.Bool("baseline", false, "also draw the baseline")
+	throughput := flag.Bool("throughput", false, "draw throughput instead of latency")
 	flag.Parse()
-	if err := run(*out, flag.Args(), *baseline); err != nil {
+	if err := run(*out, flag.Args(), *baseline, *throughput); err != nil {
 		fmt.Fprintln(os.Stderr, "plot:", err)
 		os.Exit(1)
 	}
 }
 
-func run(out string, files []string, withBaseline bool) error {
+func run(out string, files []string, withBaseline, throughput bool) error {
 	set, err := results.Load(files...)
 	if err != nil {
 		return err
 	}
 	plot.DefaultFont.Variant = "Sans"
+	if throughput {
+		return drawThroughput(set, out)
+	}
 	var panels []*plot.Plot
 	for _, row := range set.Rows {
 		p, err := newPanel(set, row, withBaseline)
@@ -93,10 +98,7 @@ func nines(percentile float64) float64 { return -math.Log10(1 - percentile/100) 
 // newPanel plots the latency distributions of one row. It returns nil for a row without any.
 func newPanel(set *results.Set, row results.Row, withBaseline bool) (*plot.Plot, error) {
 	p := plot.New()
-	p.Title.Text = "One node"
-	if row.Nodes > 1 {
-		p.Title.Text = fmt.Sprintf("%d nodes, %[1]d replicas", row.Nodes)
-	}
+	p.Title.Text = row.Name
 	p.X.Label.Text = "percentile"
 	p.Y.Label.Text = "end-to-end latency, ms"
 	var ticks plot.ConstantTicks

@@ -16,7 +16,7 @@ import (
 
 var metricLabels = map[Metric]string{
 	MBPerSecond: "MB/s", RecordsPerSecond: "records/s", TransactionsPerSecond: "transactions/s",
-	P50: "p50", P99: "p99", P999: "p99.9", P99Alone: "p99 without catch-up", MeanRoundTrip: "mean",
+	P50: "p50", P99: "p99", P999: "p99.9", P99Alone: "p99 without background work", MeanRoundTrip: "mean",
 }
 
 // Markdown returns the tables of all results.
@@ -33,9 +33,10 @@ func (s *Set) Markdown() string {
 		s.relativeTable("Throughput / throughput on one partition", func(r Row, c Contender) string {
 			return ratio(s.Figure(r.Name, c, r.Throughput), s.Figure(r.Reference, c, r.Throughput))
 		}),
-		s.relativeTable("Live p99 during catch-up / without it", func(r Row, c Contender) string {
+		s.relativeTable("Live p99 during background work / without it", func(r Row, c Contender) string {
 			return ratio(s.Figure(r.Name, c, P99), s.Figure(r.Name, c, P99Alone))
 		}),
+		s.costTable("Restart after kill -9, seconds", RestartSeconds),
 		s.costTable("Broker CPU, seconds per GB", CPUSecondsPerGB),
 		s.costTable("Peak resident memory of all nodes, MiB", PeakMiB),
 		s.costTable("Bytes written to disk per payload byte and replica", WrittenPerByte),

@@ -77,7 +77,8 @@ const (
 	P50                   Metric = "p50_ms"     // end to end, as are the next three
 	P99                   Metric = "p99_ms"
 	P999                  Metric = "p99.9_ms"
-	P99Alone              Metric = "p99_alone_ms" // without the catch-up consumer
+	P99Alone              Metric = "p99_alone_ms"    // without the background work
+	RestartSeconds        Metric = "restart_seconds" // from the start of a process to its first acknowledgement
 	MeanRoundTrip         Metric = "mean_round_trip_ms"
 )
 
