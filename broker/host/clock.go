@@ -8,7 +8,7 @@ import (
 )
 
 // wallClock implements broker.Clock. It caches the system time, which the event loop reads
-// once before each Step.
+// before each Step, or each series of job results.
 type wallClock struct {
 	start time.Time
 	now   clock.Instant

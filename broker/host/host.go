@@ -35,6 +35,12 @@ type Node interface {
 	NextWake() clock.Instant
 }
 
+// A Publisher is a Node that shows its state to other goroutines.
+type Publisher interface {
+	// Publish is called after each batch of steps, before their responses are sent.
+	Publish()
+}
+
 // Network sends a node's responses. Only the event loop calls it, and it must not block.
 type Network interface {
 	broker.Network
@@ -168,6 +174,7 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 	defer h.inbox.close()
 	h.clock.refresh()
 	node := newNode(h.env())
+	publisher, _ := node.(Publisher)
 	var events []broker.Event
 	for {
 		h.flush()
@@ -175,12 +182,18 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 			return
 		}
 		events = h.waitForEvents(node, events)
+		afterResult := false
 		for i, ev := range events {
 			if h.stopped {
 				break
 			}
 			events[i] = nil
-			h.clock.refresh()
+			// The results of a commit group arrive together, and share one reading of the clock.
+			_, isResult := ev.(broker.JobDone)
+			if !isResult || !afterResult {
+				h.clock.refresh()
+			}
+			afterResult = isResult
 			if inspect, ok := ev.(inspection); ok { // posted by Inspect or Pause, and not for the node
 				inspect.run()
 			} else {
@@ -189,6 +202,9 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 		}
 		if !h.stopped && node.NextWake() <= h.clock.refresh() {
 			node.Step(broker.Wake{})
+		}
+		if publisher != nil {
+			publisher.Publish()
 		}
 	}
 }

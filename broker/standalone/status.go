@@ -170,7 +170,7 @@ func minISRRisk(self metadata.NodeID, image metadata.Image, p *metadata.Partitio
 	return ""
 }
 
-// observedNode wraps a node, and publishes its state to other goroutines after each step.
+// observedNode wraps a node, and publishes its state to other goroutines after each batch of steps.
 type observedNode struct {
 	*broker.Node
 	step            func(broker.Event) // Node.Step, or the recorder's wrapper of it
@@ -207,6 +207,14 @@ func (o *observedNode) create(cfg broker.Config, env broker.Env, out *host.Recor
 // Step implements host.Node.
 func (o *observedNode) Step(ev broker.Event) {
 	o.step(ev)
+	// No phase may be skipped, because others wait for it.
+	if phase, _ := o.Node.Ready(); phase != o.status.Phase {
+		o.Publish()
+	}
+}
+
+// Publish implements host.Publisher.
+func (o *observedNode) Publish() {
 	phase, ready := o.Node.Ready()
 	image := o.Node.Image()
 	status := Status{

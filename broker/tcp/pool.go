@@ -8,7 +8,7 @@ import (
 // Frames of more than 2^minPooledShift and at most 2^maxPooledShift bytes are reused.
 const (
 	minPooledShift = 12
-	maxPooledShift = 23
+	maxPooledShift = 25
 	// classesPerDoubling limits the unused capacity of a frame to an eighth of its size.
 	classesPerDoubling = 8
 )
