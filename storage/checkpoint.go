@@ -39,7 +39,22 @@ type pendingCheckpoint struct {
 	// reset. A new log with the same id may start at generation 0 again, and if a crash brought the old
 	// files back, they would look newer than its own.
 	deletesLogs bool
+
+	incremental bool          // payload refers to the base
+	becomesBase bool          // payload is also written to the base
+	finished    []*reusedFile // their stale tails are trimmed, and their markers removed
 }
+
+// CheckpointOptions enable the parts of a checkpoint that older releases do not know. The zero value enables none.
+type CheckpointOptions struct {
+	// MinBaseBytes is the size of a full checkpoint from which the following ones may be incremental, or 0 for
+	// never.
+	MinBaseBytes int64
+	Reuse        ReusePolicy
+}
+
+// SetCheckpointOptions sets the options of the checkpoints that begin from now on.
+func (s *Store) SetCheckpointOptions(o CheckpointOptions) { s.options = o }
 
 // BeginCheckpoint encodes the current state of every log for FinishCheckpoint to write. The given partition
 // snapshots replace the older ones of their logs. The checkpoint supersedes any that has begun and not
@@ -51,6 +66,7 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	if err := s.checkUsable(); err != nil {
 		return err
 	}
+	finished, budget := s.applyReusePolicy()
 	s.mu.Lock()
 	abandoned := s.abandonedCheckpoint
 	s.mu.Unlock()
@@ -66,8 +82,7 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	// that, free space for the next attempt.
 	if err := s.journal.Rotate(); err != nil {
 		if errors.Is(err, ErrNoSpace) {
-			var reclaimErr error
-			if s.obsolete, reclaimErr = s.reclaimObsolete(s.obsolete); reclaimErr != nil {
+			if reclaimErr := s.reclaimWithoutCheckpoint(finished); reclaimErr != nil {
 				err = reclaimErr
 			}
 		}
@@ -76,18 +91,18 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	for _, snap := range snapshots {
 		if l := s.logs[snap.Log]; l != nil {
 			l.snapshot, l.snapshotEnd = snap.Data, l.state.end
+			s.markChanged(snap.Log)
 		}
 	}
 	// An unreadable log prevents the checkpoint, but obsolete files can still be removed. The result is
 	// nil unless that fails.
 	if s.hasUnreadableLog() {
-		var err error
-		s.obsolete, err = s.reclaimObsolete(s.obsolete)
-		return s.failUnlessFull(err)
+		return s.failUnlessFull(s.reclaimWithoutCheckpoint(finished))
 	}
 
 	s.lastBegun++
-	c := &pendingCheckpoint{payload: s.encodeCheckpoint(), firstJournalFile: s.journal.Seq(), dirty: s.dirtySegments, obsolete: s.obsolete, number: s.lastBegun}
+	c := &pendingCheckpoint{firstJournalFile: s.journal.Seq(), dirty: s.dirtySegments, obsolete: s.obsolete, number: s.lastBegun, finished: finished}
+	s.encodePending(c)
 	s.checkpointBytes = int64(len(c.payload))
 	for _, seg := range s.dirtySegments {
 		seg.dirty = false
@@ -110,20 +125,34 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	c.deletesLogs = len(s.deletedGenerations) > 0
 	c.inherit(s.begunCheckpoint)
 	c.inherit(s.abandonedCheckpoint)
+	budget.chooseSpares(c.obsolete)
 	s.begunCheckpoint = c
 	s.abandonedCheckpoint = nil
 	return nil
+}
+
+// reclaimWithoutCheckpoint frees the space that recovery does not need: obsolete files, and the stale tails of the
+// given reused files.
+func (s *Store) reclaimWithoutCheckpoint(finished []*reusedFile) (err error) {
+	if s.obsolete, err = s.reclaimObsolete(s.obsolete); err != nil {
+		return err
+	}
+	return trimTails(finished)
 }
 
 // hasUnreadableLog reports whether an I/O error kept recovery from reading some log. Only the last
 // checkpoint and the journal after it describe that log, so both must be kept for the next start,
 // or until the log is reset or deleted.
 func (s *Store) hasUnreadableLog() bool {
+	if !s.mayHaveUnreadableLog {
+		return false
+	}
 	for _, l := range s.logs { //pawl:unordered whether there is one
 		if l.state.unreadable {
 			return true
 		}
 	}
+	s.mayHaveUnreadableLog = false // only recovery finds such logs
 	return false
 }
 
@@ -177,6 +206,9 @@ func (s *Store) finishCheckpointLocked() error {
 // writeCheckpoint performs the I/O of a checkpoint. Segments are synced before the checkpoint that describes them
 // is written, and files are recycled or removed only after it.
 func (s *Store) writeCheckpoint(c *pendingCheckpoint) error {
+	if err := trimTails(c.finished); err != nil {
+		return err
+	}
 	files := c.files()
 	if err := s.fs.SyncFiles(files); err != nil {
 		return fmt.Errorf("sync %d files: %w", len(files), err)
@@ -187,12 +219,28 @@ func (s *Store) writeCheckpoint(c *pendingCheckpoint) error {
 	if err := checkpoint.Write(s.fs, checkpointName, c.payload); err != nil {
 		return err
 	}
+	// The checkpoint is durable and cannot be abandoned, so even a full disk is fatal from here on.
+	return hideNoSpace(s.releaseSuperseded(c))
+}
+
+// releaseSuperseded recycles or removes the files that a durable checkpoint has made obsolete.
+func (s *Store) releaseSuperseded(c *pendingCheckpoint) error {
 	if err := s.journal.Recycle(c.firstJournalFile); err != nil {
-		// The checkpoint is already durable and cannot be abandoned, so even a full disk is fatal here.
-		return hideNoSpace(err)
+		return err
 	}
 	for _, f := range c.obsolete {
+		if f.spare != nil && s.keepSpare(f.spare) {
+			continue
+		}
 		if err := s.removeFiles([]string{f.name}); err != nil {
+			return err
+		}
+	}
+	if err := s.finishReuse(c.finished); err != nil {
+		return err
+	}
+	if !c.incremental {
+		if err := s.updateBase(c); err != nil {
 			return err
 		}
 	}
@@ -226,6 +274,8 @@ func (s *Store) Close(snapshots []Snapshot) error {
 	if err := s.StopRewrite(); err != nil {
 		return err
 	}
+	// A closed directory has a full checkpoint, and no deleted data.
+	s.options = CheckpointOptions{}
 	if err := s.BeginCheckpoint(snapshots); err != nil {
 		return err
 	}

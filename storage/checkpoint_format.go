@@ -44,12 +44,17 @@ func (s *Store) encodeCheckpoint() []byte {
 // encodeCheckpointAt encodes a checkpoint of all logs. interval is the index interval in bytes, seq is the journal
 // file at which replay starts, and last is the last journal group that the checkpoint includes.
 func (s *Store) encodeCheckpointAt(interval int64, seq journal.Seq, last uint64) []byte {
-	b := encodeCheckpointHeader(interval, seq, last, len(s.logs))
+	return s.encodeLogs(s.sortedLogIDs(), interval, seq, last)
+}
+
+// encodeLogs is encodeCheckpointAt for the given logs.
+func (s *Store) encodeLogs(ids []LogID, interval int64, seq journal.Seq, last uint64) []byte {
+	b := encodeCheckpointHeader(interval, seq, last, len(ids))
 	if s.upgraded {
 		// Overwrite the version, which is the first field.
 		binary.BigEndian.PutUint32(b, checkpointVersion)
 	}
-	for _, id := range s.sortedLogIDs() {
+	for _, id := range ids {
 		l := s.logs[id]
 		b = l.appendTo(b)
 		if s.upgraded {
@@ -184,14 +189,20 @@ func (r *payloadReader) u32() uint32   { return binary.BigEndian.Uint32(r.take(4
 func (r *payloadReader) i64() int64    { return int64(binary.BigEndian.Uint64(r.take(8))) }
 func (r *payloadReader) bytes() []byte { return slices.Clone(r.take(int(r.u32()))) }
 
+func (r *payloadReader) logID() (id LogID) {
+	copy(id.Topic[:], r.take(len(id.Topic)))
+	id.Partition = int32(r.u32())
+	return id
+}
+
 var errMalformedCheckpoint = errors.New("malformed checkpoint")
 
-// decodeCheckpoint parses a checkpoint of any supported version. It also sets s.volume and s.upgraded.
+// decodeCheckpoint parses a full checkpoint of any supported version. It also sets s.volume and s.upgraded.
 func (s *Store) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 	r := &payloadReader{rest: b}
 	version := r.u32()
 	if version < 1 || version > checkpointVersion {
-		return decodedCheckpoint{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it", errMalformedCheckpoint, version, checkpointVersion)
+		return decodedCheckpoint{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it", errMalformedCheckpoint, version, incrementalVersion)
 	}
 	c := decodedCheckpoint{indexInterval: r.i64(), firstJournalFile: journal.Seq(r.i64()), lastGroup: uint64(r.i64())}
 	s.volume = &volume{fs: s.fs, indexInterval: c.indexInterval}
@@ -208,9 +219,7 @@ func (s *Store) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 // decodeLog is the inverse of Log.appendTo and appendCleanupState. It sets each segment's verifyBelow to
 // its size, so that the stored bytes are verified before they are first served.
 func (s *Store) decodeLog(r *payloadReader, version uint32) *Log {
-	var id LogID
-	copy(id.Topic[:], r.take(16))
-	id.Partition = int32(r.u32())
+	id := r.logID()
 	v := &logState{log: id, start: record.Offset(r.i64()), end: record.Offset(r.i64()), generation: r.u32()}
 	if r.u8() != 0 {
 		v.damage = &DamageError{File: string(r.bytes()), Pos: r.i64(), What: string(r.bytes())}

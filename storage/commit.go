@@ -23,16 +23,17 @@ type Committed struct {
 // A logStage holds the changes of one commit group to one log. Its batches are in offset order. segmentWrites divides
 // them by the segment that they go to, and sealed lists the segments that the group rolls on the way.
 type logStage struct {
-	log              *Log      // the log, whose state becomes next once the group is written
-	prev             *logState // the log before the group
-	next             *logState // the log after the group
-	isNew            bool      // the group creates the log
-	durable          bool      // some write of the log must be durable
-	needsJournalCopy bool      // some write of the log does not have SkipJournal
-	bytes            int64     // total size of batches
-	batches          []record.Batch
-	segmentWrites    []segmentWrite
-	sealed           []sealedSegment
+	log               *Log      // the log, whose state becomes next once the group is written
+	prev              *logState // the log before the group
+	next              *logState // the log after the group
+	isNew             bool      // the group creates the log
+	durable           bool      // some write of the log must be durable
+	needsJournalCopy  bool      // some write of the log does not have SkipJournal
+	waitsForWriteBack bool      // some write of the log has WriteBack
+	bytes             int64     // total size of batches
+	batches           []record.Batch
+	segmentWrites     []segmentWrite
+	sealed            []sealedSegment
 	// earlierUnsynced lists the segments in which previous groups have left batches that are neither synced nor
 	// copied to the journal. They are synced with this group.
 	earlierUnsynced []*segment
@@ -104,6 +105,7 @@ func (s *Store) stageWrite(stages *[]logStage, index *map[LogID]int, w *Write) (
 	state.compaction = state.compaction.Extended(w.Source, state.end, end, wasEmpty)
 	st.durable = st.durable || !w.PageCache
 	st.needsJournalCopy = st.needsJournalCopy || !w.SkipJournal
+	st.waitsForWriteBack = st.waitsForWriteBack || w.WriteBack
 	for _, b := range w.Batches {
 		if w.AppendTime != record.NoTimestamp {
 			b.SetLogAppendTime(w.AppendTime)
@@ -167,10 +169,15 @@ func (s *Store) stageOf(stages *[]logStage, index *map[LogID]int, w *Write) (int
 	return len(all) - 1, nil
 }
 
-// stageBatch adds a batch to a stage. It first rolls the active segment if that is too large or too old.
+// stageBatch adds a batch to a stage. It first rolls the active segment if that is too large or too old, or
+// if it is a reused file in which the batch would look stale.
 func (s *Store) stageBatch(st *logStage, b record.Batch, w *Write) {
 	state := st.next
-	if state.rollsBySize(b, w.SegmentBytes) || state.rollsByTime(b, w) {
+	looksStale := state.active.reused.rejects(b)
+	if looksStale {
+		assert.Reached("storage: reused file rolled for an old timestamp")
+	}
+	if looksStale || state.rollsBySize(b, w.SegmentBytes) || state.rollsByTime(b, w) {
 		sealed := sealedSegment{seg: state.active, firstEntry: state.entriesOnFile}
 		sealed.entries = state.roll(s.newSegment(state.log, state.end, state.generation))
 		st.sealed = append(st.sealed, sealed)
@@ -243,8 +250,14 @@ func (s *Store) restoreSize(seg *segment, size, entries int64) error {
 				return fmt.Errorf("remove %s: %w", seg.name(), err)
 			}
 			seg.file.Store(nil)
-		} else if err := (*f).Truncate(size); err != nil {
+		} else if err := seg.reused.truncate(*f, size); err != nil {
 			return fmt.Errorf("truncate %s: %w", seg.name(), err)
+		}
+	}
+	if r := seg.reused; r != nil && size == 0 {
+		seg.reused = nil
+		if err := s.finishReuse([]*reusedFile{r}); err != nil {
+			return err
 		}
 	}
 	f := seg.index.Load()

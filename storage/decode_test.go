@@ -148,3 +148,29 @@ func TestOlderCheckpoints(t *testing.T) {
 		t.Fatal("a damaged entry is taken")
 	}
 }
+
+func FuzzIncrementalCheckpoint(f *testing.F) {
+	l := someLog()
+	s := &Store{upgraded: true, logs: map[LogID]*Log{l.state.log: l}}
+	ids := append([]byte{0, 0, 0, incrementalVersion, 1, 2, 3, 4, 0, 0, 0, 1}, make([]byte, 20)...)
+	f.Add(append(ids, s.encodeCheckpointAt(4096, 7, 9)...))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if c, ok := decodeIncremental(b); ok && 20*len(c.changed)+len(c.payload) > len(b)+20 {
+			t.Errorf("%d bytes decode as %d logs and a payload of %d", len(b), len(c.changed), len(c.payload))
+		}
+	})
+}
+
+func FuzzMarkerName(f *testing.F) {
+	f.Add(trimLogsDir((&reusedFile{seg: &segment{base: 5, generation: 2}, newestStale: -1}).markerName()))
+	f.Fuzz(func(t *testing.T, name string) {
+		key, newestStale, ok := parseMarkerName(name)
+		if !ok || key.base < 0 || key.log.Partition < 0 {
+			return
+		}
+		r := reusedFile{seg: &segment{log: key.log, base: record.Offset(key.base), generation: key.generation}, newestStale: newestStale}
+		if again, timestamp, ok := parseMarkerName(trimLogsDir(r.markerName())); !ok || again != key || timestamp != newestStale {
+			t.Errorf("%q becomes %q", name, r.markerName())
+		}
+	})
+}

@@ -16,8 +16,14 @@ import (
 // error.
 func Dump(fsys vfs.FS, name string, w io.Writer, describeQuorum func([]byte) string) error {
 	switch {
-	case name == checkpointName:
-		return dumpCheckpoint(fsys, w)
+	case name == checkpointName || name == baseName:
+		return dumpCheckpoint(fsys, name, w)
+	case isSpareName(name):
+		_, err := fmt.Fprintln(w, "spare: a deleted segment that awaits reuse")
+		return err
+	case strings.HasSuffix(name, markerSuffix):
+		_, err := fmt.Fprintln(w, "marker: the segment of this name overwrites a deleted one")
+		return err
 	case name == cleanMarkerName:
 		b, err := checkpoint.Read(fsys, name)
 		if err != nil {
@@ -142,10 +148,19 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	marker, err := findMarker(fsys, name)
+	if err != nil {
+		return err
+	}
 	for rest := b; len(rest) > 0; {
 		pos := len(b) - len(rest)
 		var batch record.Batch
-		if batch, rest, err = record.Cut(rest); err != nil {
+		batch, rest, err = record.Cut(rest)
+		if marker != nil && (err != nil || marker.rejects(batch)) {
+			_, err := fmt.Fprintf(w, "pos=%d bytes=%d not shown: the file is reused, and may end with deleted data\n", pos, len(b)-pos)
+			return err
+		}
+		if err != nil {
 			return fmt.Errorf("%s at %d: %w", name, pos, err)
 		}
 		if _, err := fmt.Fprintf(w, "pos=%d bytes=%d offsets=[%d,%d) epoch=%d attributes=%#x max_timestamp=%d producer=%d/%d sequence=%d%s\n",
@@ -155,6 +170,17 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// findMarker returns the marker of a segment file that is reused, or nil.
+func findMarker(fsys vfs.FS, segmentName string) (*reusedFile, error) {
+	names, err := fsys.List(logsDir)
+	for _, name := range names {
+		if _, newestStale, ok := parseMarkerName(name); ok && strings.HasPrefix(logsDir+"/"+name, strings.TrimSuffix(segmentName, "log")) {
+			return &reusedFile{newestStale: newestStale}, nil
+		}
+	}
+	return nil, err
 }
 
 // describeCompacted formats the changes that compaction has made to a batch, if any.
@@ -176,15 +202,15 @@ func (c Compaction) describe() string {
 	return fmt.Sprintf("clean=%d purged=%d reach=%d", c.Clean, c.Purged, c.Reach)
 }
 
-func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
-	b, err := checkpoint.Read(fsys, checkpointName)
+func dumpCheckpoint(fsys vfs.FS, name string, w io.Writer) error {
+	b, err := checkpoint.Read(fsys, name)
 	if err != nil {
 		return err
 	}
 	s := &Store{cfg: DefaultConfig()}
-	c, err := s.decodeCheckpoint(b)
+	c, err := s.loadCheckpoint(fsys, b)
 	if err != nil {
-		return fmt.Errorf("%s: %w", checkpointName, err)
+		return fmt.Errorf("%s: %w", name, err)
 	}
 	fmt.Fprintf(w, "journal from file %d, group %d; an index entry per %d bytes\n", c.firstJournalFile, c.lastGroup+1, c.indexInterval)
 	for _, l := range c.logs {

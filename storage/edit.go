@@ -120,7 +120,7 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) 
 		dropped = slices.Concat(dropped, active)
 	}
 	e.addChange(func() View {
-		e.store.dropSegments(dropped)
+		e.store.dropExpired(l.state, dropped)
 		l.advanceStart(after, startSnapshot)
 		return View{after}
 	}, records...)

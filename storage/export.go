@@ -39,6 +39,7 @@ func (s *Store) Import(id LogID, from Export) (View, error) {
 	l := s.logs[id]
 	l.snapshot, l.snapshotEnd = from.snapshot, from.snapshotEnd
 	l.setStartSnapshot(from.startSnapshot)
+	s.markChanged(id)
 	return v, nil
 }
 

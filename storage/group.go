@@ -38,6 +38,7 @@ type Group struct {
 	draft        journal.Draft // the group's journal records, not yet appended
 
 	filesToSync     []vfs.File // files for SyncSegments: of large appends, and of earlier unsynced ones
+	writeBacks      []Region   // for SyncSegments, from the writes with WriteBack
 	syncDir         bool       // the logs directory must be synced with them
 	durable         bool       // some write must be durable
 	maxJournalBytes int64      // upper bound of its size in the journal, in bytes
@@ -152,6 +153,10 @@ func (s *Store) Begin(writes []Write) *Group {
 		if st := &g.stages[i]; len(st.segmentWrites) > 0 {
 			st.log.state = st.next
 			s.trackUnsynced(st)
+			s.markChanged(st.next.log)
+			for range st.sealed {
+				s.reuse.newRolls = append(s.reuse.newRolls, st.next.log)
+			}
 			if st.isNew {
 				s.logs[st.next.log] = st.log
 				s.sortedIDsCache = nil
@@ -201,9 +206,15 @@ func (g *Group) failWrites(err error) {
 // of being copied to the journal; see Config.LargeAppend.
 func (g *Group) Large() bool { return len(g.filesToSync) > 0 && !g.empty }
 
-// SyncSegments syncs the segments of the group's large appends together. It may run concurrently
-// with any other method.
+// SyncSegments syncs the segments of the group's large appends together, and waits for the writes that have
+// WriteBack. It may run concurrently with any other method.
 func (g *Group) SyncSegments() {
+	for _, r := range g.writeBacks {
+		if err := vfs.WriteBackRange(r.File, r.Pos, r.Len); err != nil {
+			g.store.fail(fmt.Errorf("write back log %s: %w", r.Log, err))
+			return
+		}
+	}
 	if !g.Large() {
 		return
 	}
@@ -235,6 +246,7 @@ func (g *Group) Finish() []Committed {
 		st.log, st.prev, st.next, st.earlierUnsynced = nil, nil, nil, nil
 	}
 	clear(g.filesToSync)
+	g.writeBacks = nil
 	s.inFlight.removeOldest(g)
 	return results
 }

@@ -130,7 +130,7 @@ func (s *Store) draftStage(g *Group, st *logStage) error {
 	}
 	for i := range st.segmentWrites {
 		w := &st.segmentWrites[i]
-		if err := s.openSegmentWrite(w); err != nil {
+		if err := s.openSegmentWrite(w, st.batches[w.from:w.to]); err != nil {
 			return err
 		}
 		start := segmentPos{log: st.next.log, base: w.seg.base, generation: w.seg.generation, pos: w.pos}
@@ -143,6 +143,8 @@ func (s *Store) draftStage(g *Group, st *logStage) error {
 		}
 		if kind == kindExtent {
 			g.filesToSync = append(g.filesToSync, w.file)
+		} else if st.waitsForWriteBack {
+			g.writeBacks = append(g.writeBacks, Region{Log: start.log, File: w.file, Pos: w.pos, Len: w.bytes})
 		}
 		// Recovery reads an extent's batches from the segment. Even if the log drops the segment, its file
 		// must therefore stay until the next checkpoint to begin has superseded this record.
@@ -162,13 +164,11 @@ func (s *Store) draftStage(g *Group, st *logStage) error {
 }
 
 // openSegmentWrite opens or creates the file of a segmentWrite, which the next checkpoint will sync.
-func (s *Store) openSegmentWrite(w *segmentWrite) (err error) {
+func (s *Store) openSegmentWrite(w *segmentWrite, batches []record.Batch) (err error) {
 	if w.pos == 0 && w.seg.file.Load() == nil {
-		f, err := s.createFile(w.seg.name())
-		if err != nil {
+		if err := s.createSegmentFile(w.seg, batches); err != nil {
 			return err
 		}
-		w.seg.file.Store(f)
 	}
 	if w.file, err = w.seg.open(); err == nil {
 		s.markDirty(w.seg)
@@ -183,6 +183,10 @@ func (g *Group) writeStage(i int) error {
 		if err := w.write(st.batches[w.from:w.to]); err != nil {
 			return err
 		}
+		// Let the disk work on a large append while the other logs are written.
+		if st.waitsForWriteBack || st.durable && w.journalCopy == nil && len(g.stages) > 1 {
+			vfs.StartWriteBack(w.file, w.pos, w.bytes)
+		}
 	}
 	return nil
 }
@@ -193,7 +197,7 @@ func (g *Group) writeStage(i int) error {
 func (w *segmentWrite) write(batches []record.Batch) error {
 	if w.journalCopy != nil {
 		joinBatches(w.journalCopy[:0], batches)
-		return writeSegment(w.file, w.seg, w.journalCopy, w.pos)
+		return w.append(w.journalCopy, w.pos)
 	}
 	buf := joinBuffers.Get().(*[maxJoinBytes]byte)
 	defer joinBuffers.Put(buf)
@@ -202,13 +206,20 @@ func (w *segmentWrite) write(batches []record.Batch) error {
 		if len(batches) > 1 && len(chunk)+len(batches[1]) <= maxJoinBytes {
 			chunk, n = joinBatches(buf[:0], batches)
 		}
-		if err := writeSegment(w.file, w.seg, chunk, pos); err != nil {
+		if err := w.append(chunk, pos); err != nil {
 			return err
 		}
 		pos += int64(len(chunk))
 		batches = batches[n:]
 	}
 	return nil
+}
+
+func (w *segmentWrite) append(b []byte, pos int64) error {
+	if r := w.seg.reused; r != nil {
+		return r.append(w.file, b, pos)
+	}
+	return writeSegment(w.file, w.seg, b, pos)
 }
 
 // joinBatches appends the first n batches to buf: as many as its capacity holds.

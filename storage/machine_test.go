@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // modelLog is the obvious log.
@@ -90,6 +91,10 @@ type machine struct {
 
 	pageCachePercent, skipJournalPercent int // of writes
 
+	// options enable incremental checkpoints and the reuse of files, for which timestamps must mostly rise.
+	options storage.CheckpointOptions
+	clock   record.Timestamp
+
 	alternatives []model // what the logs may be if the operation is struck, beside next
 }
 
@@ -116,6 +121,9 @@ func newMachine(t *rapid.T) *machine {
 	m.pageCachePercent = rapid.SampledFrom([]int{20, 90}).Draw(t, "page cache")
 	m.skipJournalPercent = rapid.SampledFrom([]int{0, 80, 100}).Draw(t, "skip journal")
 	m.rng = rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
+	if rapid.IntRange(0, 2).Draw(t, "options") > 0 {
+		m.options = storage.CheckpointOptions{MinBaseBytes: 1, Reuse: storage.ReusePolicy{MaxAge: 10, MaxBytes: 1 << 20}}
+	}
 	m.open(t)
 	return m
 }
@@ -126,8 +134,11 @@ func (m *machine) makeBatch(t *rapid.T, base record.Offset, epoch record.LeaderE
 	value := make([]byte, 8+rapid.SampledFrom([]int{0, 1, 60, 300, 700}).Draw(t, "bytes"))
 	binary.BigEndian.PutUint64(value, m.unique)
 	b := record.NewBuilder()
+	if m.options.MinBaseBytes > 0 {
+		m.clock += 10
+	}
 	for range rapid.IntRange(1, 3).Draw(t, "count") {
-		b.Append(record.Timestamp(rapid.IntRange(0, 50).Draw(t, "timestamp")), nil, value)
+		b.Append(m.clock+record.Timestamp(rapid.IntRange(0, 50).Draw(t, "timestamp")), nil, value)
 	}
 	batch := b.Build(record.Options{Producer: &record.Producer{ID: record.ProducerID(m.unique), Epoch: 1, BaseSequence: 5}})
 	batch.Assign(base, epoch)
@@ -410,7 +421,16 @@ func snapshotOf(l modelLog, end record.Offset) []byte {
 
 func (m *machine) BeginCheckpoint(t *rapid.T) {
 	snaps := m.snapshots(t)
+	m.options.Reuse.Now++
+	m.store.SetCheckpointOptions(m.options)
 	m.do(t, m.now(), true, func() error { return m.store.BeginCheckpoint(snaps) })
+}
+
+// Expire does what leaves a spare file: it advances a log's start, and takes a checkpoint.
+func (m *machine) Expire(t *rapid.T) {
+	m.RaiseStart(t)
+	m.BeginCheckpoint(t)
+	m.FinishCheckpoint(t)
 }
 
 func (m *machine) FinishCheckpoint(t *rapid.T) {
@@ -508,9 +528,16 @@ func (m *machine) open(t *rapid.T) (crashes int) {
 		}
 		m.disk = m.disk.Crash(m.rng)
 	}
-	st, rec, err := storage.Open(m.disk, m.cfg)
+	var fsys vfs.FS = m.disk
+	if m.options.MinBaseBytes > 0 {
+		fsys = vfs.NewCache(fsys, 1000)
+	}
+	st, rec, err := storage.Open(fsys, m.cfg)
 	if err != nil {
 		t.Fatalf("open: %v", err)
+	}
+	if m.options.MinBaseBytes > 0 {
+		st.Upgrade()
 	}
 	m.store = st
 	var why []string
@@ -758,7 +785,7 @@ func (m *machine) lookUp(t *rapid.T, l modelLog, v storage.View) {
 	if found, ok := v.Find(from, limit, maxBytes); ok && found != reg {
 		t.Fatalf("find [%d,%d) max %d: %v, read gives %v", from, limit, maxBytes, found, reg)
 	}
-	at := record.Timestamp(m.rng.IntN(52))
+	at := record.Timestamp(m.rng.IntN(52 + int(m.clock)))
 	first, latest := l.lookUp(at, limit)
 	if got, err := v.OffsetForTimestamp(at, limit); err != nil || got != first {
 		t.Fatalf("timestamp %d below %d: %v, %v, want %v", at, limit, got, err, first)

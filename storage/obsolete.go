@@ -14,6 +14,8 @@ type obsoleteFile struct {
 	// neededUntil is the checkpoint that supersedes the last journal record for which replay reads this
 	// file. It is 0 if there is no such record.
 	neededUntil checkpointNumber
+	// spare is not nil if the checkpoint may keep the file for reuse.
+	spare *spare
 }
 
 // A checkpointNumber counts the checkpoints begun by this process, from 1.
@@ -36,7 +38,8 @@ func (s *Store) dropSegments(segments []*segment) {
 		seg.gone.Store(true)
 		// A segment that was never written has no files.
 		if seg.file.Load() != nil || seg.size > 0 {
-			s.obsolete = append(s.obsolete, obsoleteFile{seg.name(), seg.neededUntil}, obsoleteFile{seg.indexName(), seg.neededUntil})
+			s.obsolete = append(s.obsolete, obsoleteFile{name: seg.name(), neededUntil: seg.neededUntil},
+				obsoleteFile{name: seg.indexName(), neededUntil: seg.neededUntil})
 		}
 	}
 }
@@ -61,10 +64,10 @@ func (s *Store) reclaimObsolete(files []obsoleteFile) (kept []obsoleteFile, err 
 		// Keep a file if its log still exists and no durable checkpoint has superseded the records that
 		// refer to it. The files of a deleted log can always go: replay reaches the record of the deletion,
 		// and so does not mind missing batches. A name that does not parse has no known log, and is kept to
-		// be safe.
+		// be safe, unless it is that of a spare.
 		id, _, _, _, ok := parseSegmentName(trimLogsDir(f.name))
 		neededByReplay := s.logs[id] != nil && f.neededUntil > durable
-		if !ok || neededByReplay {
+		if !ok && !isSpareName(f.name) || neededByReplay {
 			kept = append(kept, f)
 			continue
 		}

@@ -347,6 +347,8 @@ type batchCursor struct {
 	bufPos int64 // position of buf
 
 	readAheadBytes int64 // bytes read at once, if more than minReadBytes
+	// marker makes a salvage skip the stale batches of a reused file. It is nil otherwise.
+	marker *reusedFile
 }
 
 const (

@@ -61,6 +61,7 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 		}
 	}
 	l.state = &after
+	s.markChanged(id)
 	return View{l.state}, RepairProgress{Rewrite: true}, nil
 }
 

@@ -1,12 +1,13 @@
 package storage
 
 // This file is the second half of recovery. Replay has computed what each log must contain, and
-// reconcileFiles now makes the logs directory match, in four steps:
+// reconcileFiles now makes the logs directory match, in five steps:
 //   - writeJournaledBatches copies the batches that the journal holds into their segments.
 //   - reconcileLog truncates files that are too long, and completes the indexes. If a segment is too short,
 //     it takes the log offline, which sets the log's damage field.
 //   - preserveBatches saves the journal's batches of the offline logs.
 //   - removeOrphans removes the files that belong to no log.
+//   - recoverReuse ends the reuse of segment files.
 
 import (
 	"errors"
@@ -63,7 +64,10 @@ func (r *replay) reconcileFiles(from journal.From) error {
 	if err := r.preserveBatches(from); err != nil {
 		return err
 	}
-	return r.removeOrphans(names, wanted)
+	if err := r.removeOrphans(names, wanted); err != nil {
+		return err
+	}
+	return r.recoverReuse(names, wanted)
 }
 
 // writeJournaledBatches writes the journal's batches to their segments, even if they are already there. After a
@@ -82,8 +86,16 @@ func (r *replay) writeJournaledBatches(from journal.From) error {
 			parts[k] = p
 		}
 	}
-	sizes := map[*segment]int64{}
+	w := journalCopier{store: r.store, sizes: map[*segment]int64{}, pendingOf: map[*segment]int{}}
+	var file journal.Seq
 	_, err := journal.Scan(r.store.fs, journalDir, from, func(g journal.Group) error {
+		// The pending batches keep their journal file in memory.
+		if g.Seq != file {
+			file = g.Seq
+			if err := w.flush(); err != nil {
+				return err
+			}
+		}
 		for _, b := range g.Records {
 			rec, err := decodeJournalRecord(b)
 			if err != nil || rec.kind != kindBatches {
@@ -95,54 +107,16 @@ func (r *replay) writeJournaledBatches(from journal.From) error {
 			if p.seg == nil || rec.pos >= p.size {
 				continue
 			}
-			if err := r.writeRecordBatches(p, rec, sizes); err != nil {
+			if err := w.add(p, rec); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	return err
-}
-
-// writeRecordBatches writes one record's batches to the segment p. It skips a file that ends before the
-// batches' position: that file has lost durable bytes, which reconcileLog reports. sizes caches the sizes of
-// the files written so far.
-func (r *replay) writeRecordBatches(p segmentView, rec journalRecord, sizes map[*segment]int64) error {
-	size, known := sizes[p.seg]
-	if !known {
-		f, err := p.seg.open()
-		switch {
-		case errors.Is(err, fs.ErrNotExist) && rec.pos == 0:
-			created, err := r.store.createFile(p.seg.name())
-			if err != nil {
-				return err
-			}
-			p.seg.file.Store(created)
-		case errors.Is(err, fs.ErrNotExist):
-			return nil
-		case err != nil:
-			return err
-		default:
-			if size, err = f.Size(); err != nil {
-				return fmt.Errorf("size of %s: %w", p.seg.name(), err)
-			}
-		}
-	}
-	if size < rec.pos {
-		return nil
-	}
-	f, err := p.seg.open()
 	if err != nil {
 		return err
 	}
-	// A later truncation may have removed the last batches of the record.
-	body := rec.batches[:min(int64(len(rec.batches)), p.size-rec.pos)]
-	r.store.markDirty(p.seg)
-	if err := writeSegment(f, p.seg, body, rec.pos); err != nil {
-		return err
-	}
-	sizes[p.seg] = max(size, rec.pos+int64(len(body)))
-	return nil
+	return w.flush()
 }
 
 // reconcileLog checks the sizes of a log's files, truncates those that are too long, and completes the
@@ -166,9 +140,10 @@ func (r *replay) reconcileLog(l *replayedLog, present, wanted map[string]bool) e
 		}
 	}
 	// If a segment lacks bytes, markIncomplete now takes the log offline. An offline log keeps all its
-	// files, including those of the empty segments that the loop above has skipped.
+	// files, including those of the empty segments that the loop above has skipped. An incomplete one does not, because
+	// it will create them when it is appended to.
 	l.markIncomplete()
-	if l.state.damage != nil {
+	if l.state.damage != nil && !l.state.incomplete {
 		for i := range l.state.numSegments() {
 			p := l.state.segmentAt(i)
 			wanted[p.seg.name()], wanted[p.seg.indexName()] = true, true

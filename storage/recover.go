@@ -24,14 +24,15 @@ func (c Config) journalConfig() journal.Config {
 // Recovery is idempotent, so a crash during Open is safe.
 func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	s := &Store{
-		fs:                 fsys,
-		cfg:                cfg,
-		logs:               map[LogID]*Log{},
-		logsDirDirty:       true, // a killed process may have left unsynced entries
-		deletedGenerations: map[LogID]uint32{},
-		strayFiles:         map[LogID][]string{},
-		unsynced:           map[LogID]checkpointNumber{},
-		quorum:             quorumJournal{fs: fsys, cfg: cfg},
+		fs:                   fsys,
+		cfg:                  cfg,
+		logs:                 map[LogID]*Log{},
+		logsDirDirty:         true, // a killed process may have left unsynced entries
+		mayHaveUnreadableLog: true,
+		deletedGenerations:   map[LogID]uint32{},
+		strayFiles:           map[LogID][]string{},
+		unsynced:             map[LogID]checkpointNumber{},
+		quorum:               quorumJournal{fs: fsys, cfg: cfg},
 	}
 	var out Recovered
 
@@ -50,9 +51,9 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err != nil {
 		return nil, out, err
 	}
-	decoded, err := s.decodeCheckpoint(payload)
+	decoded, err := s.loadCheckpoint(fsys, payload)
 	if err != nil {
-		return nil, out, &DamageError{File: checkpointName, What: err.Error()}
+		return nil, out, asCheckpointDamage(err)
 	}
 
 	marker, clean := readCleanMarker(fsys)
@@ -87,6 +88,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return nil, out, err
 	}
 	out.Groups, out.Bytes = r.groups, r.bytes
+	out.Spares = r.spares
 	if out.Logs, err = r.recoveredLogs(); err != nil {
 		return nil, out, err
 	}

@@ -34,6 +34,7 @@ type replay struct {
 	logs       map[LogID]*replayedLog
 	groups     int64 // journal groups applied
 	bytes      int64 // their total size
+	spares     int   // spare files found
 	hasBatches bool  // the journal has a kindBatches record
 	// extentFiles holds the names of the segments that extent records refer to. Another replay needs
 	// them, even if they no longer belong to a log.

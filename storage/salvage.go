@@ -208,9 +208,9 @@ func replayReadOnly(fsys vfs.FS) (*replay, error) {
 		return nil, err
 	}
 	s := &Store{fs: fsys, logs: map[LogID]*Log{}, deletedGenerations: map[LogID]uint32{}}
-	c, err := s.decodeCheckpoint(payload)
+	c, err := s.loadCheckpoint(fsys, payload)
 	if err != nil {
-		return nil, &DamageError{File: checkpointName, What: err.Error()}
+		return nil, asCheckpointDamage(err)
 	}
 	marker, clean := readCleanMarker(fsys)
 	from, err := journalStart(fsys, c, marker, clean)

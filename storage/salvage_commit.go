@@ -98,7 +98,7 @@ func resetStagingDir(fsys vfs.FS) error {
 }
 
 // storePath returns the path at which a store keeps a file with this base name. It returns "" unless the
-// name is that of a segment, an index, a journal file or the checkpoint.
+// name is that of a segment, an index, a journal file, the checkpoint or its base.
 func storePath(name string) string {
 	_, _, _, _, isSegment := parseSegmentName(name)
 	switch {
@@ -106,7 +106,7 @@ func storePath(name string) string {
 		return path.Join(logsDir, name)
 	case strings.HasSuffix(name, ".journal"):
 		return path.Join(journalDir, name)
-	case name == checkpointName:
+	case name == checkpointName || name == baseName:
 		return name
 	}
 	return ""

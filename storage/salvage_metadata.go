@@ -88,6 +88,10 @@ type salvageSource struct {
 	live      bool
 	onDisk    bool          // its segment file exists
 	staleFrom record.Offset // its batches from here on are stale
+	// marker is not nil if the file was reused and may still have batches of its earlier segment.
+	marker *reusedFile
+	// writtenBytes is how much of the file the segment is known to have filled. scanSource sets it.
+	writtenBytes int64
 
 	patches         []patch         // the journal's copies of its batches, ascending by position
 	runChecksums    []rangeChecksum // checksums from the index entries that only the checkpoint has
@@ -128,18 +132,20 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 
 // readCheckpoint returns the first journal file to read, or 0 if the checkpoint is unusable.
 func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journal.Seq, error) {
+	s := &Store{fs: fsys}
+	var c decodedCheckpoint
 	payload, err := checkpoint.Read(tolerantFS{fsys}, checkpointName)
-	if errors.Is(err, fs.ErrNotExist) || isDamageError(err) {
+	if err == nil {
+		c, err = s.loadCheckpoint(tolerantFS{fsys}, payload)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || isDamageError(err):
 		m.complete = cause == nil // without a cause, the directory has never been used
 		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	s := &Store{fs: fsys}
-	c, err := s.decodeCheckpoint(payload)
-	if err != nil { // its checksum is right, so it comes from a newer release
+	case errors.Is(err, errMalformedCheckpoint): // its checksum is right, so it comes from a newer release
 		return 0, fmt.Errorf("%s: %w", checkpointName, err)
+	case err != nil:
+		return 0, err
 	}
 	m.indexInterval = c.indexInterval
 	m.upgraded = s.upgraded
@@ -445,6 +451,11 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 		}
 		s := l.sourceFor(baseOffset, generation)
 		s.onDisk = s.onDisk || !isIndex
+	}
+	for _, name := range names {
+		if key, newestStale, ok := parseMarkerName(name); ok && m.logs[key.log] != nil && m.logs[key.log].sources[key] != nil {
+			m.logs[key.log].sources[key].marker = &reusedFile{newestStale: newestStale}
+		}
 	}
 	for _, l := range m.logs { //pawl:unordered a maximum
 		for _, s := range l.live {

@@ -90,6 +90,7 @@ func scanSource(fsys vfs.FS, s *salvageSource, limit record.Offset) (scan source
 	// Batches are compared with two series of checksums: those of the index, and those of the journal's extents.
 	cursors := []*checksumCursor{{remaining: runs}, {remaining: s.extentChecksums}}
 	w := f.cursor(byteRange{0, f.size})
+	w.marker = s.marker
 	next := s.seg.base
 	// A segment has no offset more than maxOffsetDelta above its base. The inner min avoids an overflow.
 	limit = min(limit, s.seg.base+min(maxOffsetDelta+1, noLimit-s.seg.base))
@@ -109,6 +110,11 @@ func scanSource(fsys vfs.FS, s *salvageSource, limit record.Offset) (scan source
 		scan.add(s, b, w.pos)
 		w.pos += int64(len(b))
 		next = b.NextOffset()
+		s.writtenBytes = w.pos
+	}
+	s.writtenBytes = max(s.writtenBytes, s.size)
+	for _, c := range slices.Concat(runs, s.extentChecksums) {
+		s.writtenBytes = max(s.writtenBytes, c.to)
 	}
 	for _, c := range cursors {
 		for _, mismatched := range c.mismatched {
@@ -159,11 +165,11 @@ func (scan *sourceScan) dropCorruptEpoch(mismatched byteRange) {
 	}
 }
 
-// intactBatch returns the batch at the cursor's position if it is intact, begins at an
-// offset in [low, high] and ends at or below limit.
+// intactBatch returns the batch at the cursor's position if it is intact, is not left from an earlier use of the
+// file, begins at an offset in [low, high] and ends at or below limit.
 func intactBatch(w *batchCursor, low, high, limit record.Offset) record.Batch {
 	h, _, err := w.header()
-	if err != nil || h.BaseOffset() < low || h.BaseOffset() > high {
+	if err != nil || h.BaseOffset() < low || h.BaseOffset() > high || w.marker.rejects(h) {
 		return nil
 	}
 	// Subtracting from limit avoids an overflow with a corrupt header.
@@ -262,6 +268,12 @@ func searchBatch(w *batchCursor, low, limit record.Offset) record.Batch {
 		w.pos += int64(i)
 		if b := intactBatch(w, low, limit, limit); b != nil {
 			return b
+		}
+		// Skip a stale batch whole, because its records may contain batches.
+		if h, size, err := w.header(); err == nil && w.marker.rejects(h) && size <= maxBatchBytes {
+			if _, err := w.verifiedBatch(); err == nil {
+				w.pos += size - 1
+			}
 		}
 	}
 	return nil

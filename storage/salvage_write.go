@@ -292,8 +292,12 @@ func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 	s := r.source
 	name := s.seg.name()
 	w.inPlace[name] = true
-	if old.fileSize > r.to {
-		tail := io.NewSectionReader(old.File, r.to, old.fileSize-r.to)
+	end := old.fileSize
+	if s.marker != nil { // the rest of a reused file is deleted data, and may be most of it
+		end = min(end, s.writtenBytes)
+	}
+	if end > r.to {
+		tail := io.NewSectionReader(old.File, r.to, end-r.to)
 		if err := w.create(fmt.Sprintf("%s.from-%d", name, r.to), tail); err != nil {
 			return err
 		}

@@ -40,6 +40,8 @@ type segment struct {
 	file  atomic.Pointer[vfs.File]
 	index atomic.Pointer[vfs.File]
 
+	reused *reusedFile // not nil if the file has had a marker; belongs to the log writer
+
 	// verifyBelow is the position at which this process's own writes begin. Earlier bytes are
 	// verified before they are first served.
 	verifyBelow int64

@@ -61,7 +61,15 @@ func (w *segmentWriter) add(in, kept record.Batch) error {
 	if int64(len(w.buffer)) < w.bufferBytes {
 		return nil
 	}
-	return w.flush()
+	n := int64(len(w.buffer))
+	if err := w.flush(); err != nil {
+		return err
+	}
+	// Send each buffer to the device by itself, because the journal's sync waits behind all that is queued there.
+	if err := vfs.WriteBackRange(*w.state.active.file.Load(), w.state.size-n, n); err != nil {
+		return fmt.Errorf("write back %s: %w", w.state.active.name(), err)
+	}
+	return nil
 }
 
 // closeGap appends one empty batch that covers the offsets removed since the last kept batch, so that

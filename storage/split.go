@@ -210,6 +210,7 @@ func (s *Store) commitSplit(sp *pendingSplit) (head *segment, err error) {
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
 	l.state = &after
+	s.markChanged(in.log)
 	s.upgraded = true // as after a compaction, checkpoints use the newest format
 	if err = s.BeginCheckpoint(nil); err == nil {
 		err = s.finishCheckpointLocked()

@@ -19,6 +19,8 @@
 //   - A run is the consecutive batches that one entry of a segment's index locates and checksums.
 //   - A log's generation is a counter in the names of its new segment files. Each truncation or reset
 //     raises it, so that a file never gets different bytes at the same position.
+//   - A spare is the file of a segment that retention has deleted, kept for a later segment of the same
+//     log to overwrite.
 //   - A split frees the space of deleted records at the start of a log's first segment, by moving the
 //     retained batches to new segments.
 //   - A compacted segment is one that compaction, a repair, a split or a salvage wrote, rather than
@@ -97,7 +99,7 @@ func (l *Log) clearSalvageMark() { l.setRareState(l.startSnapshot(), nil) }
 //
 // The log writer (the job.Logs queue) is the one goroutine at a time that may call Begin, Commit,
 // Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Patch, SwapRewrite, Split, Flush,
-// Upgrade, Export, Import, BeginCheckpoint, Close and View. A commit group is in flight from Begin
+// Upgrade, Export, Import, SetCheckpointOptions, BeginCheckpoint, Close and View. A commit group is in flight from Begin
 // until Group.Finish, which other goroutines may call, in the order of the Begin calls. Every method
 // in that list except Begin requires that no group is in flight. FinishCheckpoint, Compact and
 // SaveQuorum may each run on another goroutine. A View may be used on any goroutine.
@@ -152,6 +154,11 @@ type Store struct {
 	// (see unsynced.go), each with the checkpoint that will sync the last of them.
 	unsynced map[LogID]checkpointNumber
 
+	options CheckpointOptions
+	base    *checkpointBase // nil unless checkpoints may be incremental
+	// mayHaveUnreadableLog is cleared once hasUnreadableLog has found none.
+	mayHaveUnreadableLog bool
+
 	upgraded        bool             // checkpoints use the newest format; never reset
 	lastBegun       checkpointNumber // the last checkpoint begun, which may not be durable yet
 	checkpointBytes int64            // size of the last checkpoint begun
@@ -163,6 +170,8 @@ type Store struct {
 
 	rewrite *segmentRewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
 	split   *pendingSplit   // owned by the caller of CopyTail and Split
+
+	reuse reusePool
 
 	quorum quorumJournal // belongs to the caller of SaveQuorum
 
@@ -179,6 +188,7 @@ type Store struct {
 	checkpointFinished  bool               // the last attempt to finish a checkpoint succeeded; reset when one begins
 
 	lastFinished checkpointNumber // the last durable checkpoint; at most lastBegun
+	durableBase  checkpointNumber // the last checkpoint that was durably copied to the base
 }
 
 // View returns the current state of a log. It returns ErrUnknownLog for a log that was never
@@ -238,12 +248,15 @@ func (s *Store) sortedLogIDs() []LogID {
 }
 
 func sortedIDs[V any](byID map[LogID]V) []LogID {
-	return slices.SortedFunc(maps.Keys(byID), func(a, b LogID) int {
-		if a.Less(b) {
-			return -1
-		}
-		return 1
-	})
+	return slices.SortedFunc(maps.Keys(byID), compareLogIDs)
+}
+
+// compareLogIDs orders two different ids.
+func compareLogIDs(a, b LogID) int {
+	if a.Less(b) {
+		return -1
+	}
+	return 1
 }
 
 // newSegment returns a segment without creating or opening its files.

@@ -23,6 +23,7 @@ func (s *Store) commitRecords(records ...journalRecord) error {
 	var d journal.Draft
 	d.Begin(0)
 	for _, r := range records {
+		s.markChanged(r.log)
 		b := r.encode()
 		copy(d.Add(len(b)), b)
 	}
@@ -75,7 +76,7 @@ func (s *Store) applyTruncate(l *Log, r journalRecord) error {
 	if shortened != nil {
 		shortened.gone.Store(true)
 		kept := after.sealed[len(after.sealed)-1]
-		if err := s.truncateFiles(kept, r); err != nil {
+		if err := s.truncateFiles(kept, shortened.reused, r); err != nil {
 			return err
 		}
 	}
@@ -197,13 +198,13 @@ func (s *Store) prepareTruncate(v *logState, r journalRecord) error {
 }
 
 // truncateFiles truncates a segment and its index to the sizes in kept, and rewrites the last index
-// entry, which may now cover fewer batches.
-func (s *Store) truncateFiles(kept *segment, r journalRecord) error {
+// entry, which may now cover fewer batches. reused is that of the segment that kept replaces.
+func (s *Store) truncateFiles(kept *segment, reused *reusedFile, r journalRecord) error {
 	f, err := kept.open()
 	if err != nil {
 		return err
 	}
-	if err := f.Truncate(kept.size); err != nil {
+	if err := reused.truncate(f, kept.size); err != nil {
 		return fmt.Errorf("truncate %s: %w", kept.name(), err)
 	}
 	if err := s.writeIndex(kept, kept.numEntries-1, []indexEntry{r.lastEntry}); err != nil {

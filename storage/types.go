@@ -92,6 +92,9 @@ type Write struct {
 	// journal. Syncs of other logs then do not cover it, and older releases cannot
 	// read the journal.
 	SkipJournal bool
+	// WriteBack makes a PageCache write wait until the device has accepted its bytes, though they are not durable. That
+	// slows a writer to the speed of the disk.
+	WriteBack bool
 	// AppendTime replaces the records' timestamps, unless it is
 	// record.NoTimestamp. Kafka: message.timestamp.type=LogAppendTime.
 	AppendTime record.Timestamp
@@ -121,6 +124,7 @@ type Recovered struct {
 	Clean   bool           // the last process shut down cleanly
 	Groups  int64          // commit groups replayed from the journal
 	Bytes   int64          // bytes replayed from the journal
+	Spares  int            // files that were kept for reuse; the next checkpoint removes them
 	Missing bool           // the directory was empty: this is the first start
 
 	// SalvageCause is why OpenOrSalvage rebuilt the store, or nil. SalvageDir has the old files.

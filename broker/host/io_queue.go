@@ -14,6 +14,7 @@ package host
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -27,6 +28,10 @@ type ioQueues struct {
 	ordered [][job.Reads]*orderedQueue // by directory and lane; job.Reads is the last lane
 	reads   readQueue
 	workers sync.WaitGroup
+
+	started time.Time // the origin of the pacers' clock
+	pacerMu sync.Mutex
+	pacers  []job.Pacer // by directory
 }
 
 // orderedQueue is the queue of one lane of one data directory. job.Queue decides which of the jobs may run
@@ -54,6 +59,7 @@ type readQueue struct {
 func startIO(h *Host) *ioQueues {
 	firstDir := DirRunner{Run: h.cfg.Run, Begin: h.cfg.Begin}
 	s := &ioQueues{host: h, runners: append([]DirRunner{firstDir}, h.cfg.MoreDirs...)}
+	s.started, s.pacers = time.Now(), make([]job.Pacer, len(s.runners))
 	s.ordered = make([][job.Reads]*orderedQueue, len(s.runners))
 	for dir := range s.runners {
 		// job.Reads is the last lane, so this ranges over all the ordered ones.
@@ -89,6 +95,7 @@ func (s *ioQueues) flush() {
 	for dir := range s.ordered {
 		for _, q := range s.ordered[dir] {
 			if len(q.submitted) > 0 {
+				s.countAppends(q)
 				q.update(func() { q.queue.Add(q.submitted...) })
 				q.submitted = slices.Delete(q.submitted, 0, len(q.submitted))
 			}
@@ -102,6 +109,16 @@ func (s *ioQueues) flush() {
 			q.nonEmpty.Signal()
 		}
 		q.submitted = slices.Delete(q.submitted, 0, len(q.submitted))
+	}
+}
+
+// countAppends passes a queue's submitted jobs to the pacer of its directory.
+func (s *ioQueues) countAppends(q *orderedQueue) {
+	now := time.Since(s.started)
+	s.pacerMu.Lock()
+	defer s.pacerMu.Unlock()
+	for _, j := range q.submitted {
+		s.pacers[q.dir].Submitted(j, now)
 	}
 }
 
@@ -165,7 +182,9 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 			mayRun := false
 			q.update(func() { mayRun = q.queue.RunsAlone(jobs) })
 			if mayRun {
-				s.run(q.dir, jobs)
+				results, pause := s.run(q.dir, jobs)
+				time.Sleep(pause)
+				s.postResults(q.dir, results)
 			}
 			continue
 		}
@@ -196,7 +215,11 @@ func (s *ioQueues) runReads() {
 	defer s.host.recoverCrash("I/O queue")
 	for j := s.reads.take(); j != nil; j = s.reads.take() {
 		dir, j := job.Unwrap(j)
-		s.run(dir, []job.Job{j})
+		if results, pause := s.run(dir, []job.Job{j}); pause > 0 {
+			time.AfterFunc(pause, func() { s.postResults(dir, results) }) // the worker is free meanwhile
+		} else {
+			s.postResults(dir, results)
+		}
 	}
 }
 
@@ -216,10 +239,18 @@ func (q *readQueue) take() job.Job {
 	return j
 }
 
-func (s *ioQueues) run(dir job.Dir, jobs []job.Job) {
-	results := s.runners[dir].Run(jobs)
+// run runs jobs, and returns their results and how long to delay those; see job.Pacer.
+func (s *ioQueues) run(dir job.Dir, jobs []job.Job) (results []job.Result, pause time.Duration) {
+	start := time.Since(s.started)
+	results = s.runners[dir].Run(jobs)
 	assert.That(len(results) == len(jobs), "host: not one result for each job")
-	s.postResults(dir, results)
+	if len(jobs) > 1 { // the time of each is not known
+		return results, 0
+	}
+	now := time.Since(s.started)
+	s.pacerMu.Lock()
+	defer s.pacerMu.Unlock()
+	return results, s.pacers[dir].Pause(&results[0], now-start, now)
 }
 
 // postResults posts the results of a directory's jobs to the event loop.

@@ -266,6 +266,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Doc: "Highest rate at which the background scrub reads logs to find corruption; 0 turns it off."},
 	{Name: "pawl.scrub.interval.ms", Type: LongConfig, Default: "604800000", Check: atLeast(1),
 		Doc: "Time between the starts of two scrub passes, in milliseconds. The first starts at most ten minutes after the node."},
+	{Name: "pawl.segment.reuse.ms", Type: LongConfig, Default: "600000", Check: between(0, 86_400_000),
+		Doc: "How long the file of an expired segment may be kept for a new segment of its partition to overwrite, in milliseconds, up to a day. Deleted records stay on disk for that much longer. 0 turns reuse off."},
 	{Name: "pawl.session.min.timeout.ms", Type: IntConfig, Default: "1200", Check: atLeast(1), ReadOnly: true,
 		Doc: "Shortest time without heartbeats before a broker is fenced, in milliseconds. The timeout grows with irregular heartbeats. A disk counts as stalled after at least twice this time."},
 	{Name: "process.roles", Type: ListConfig, ReadOnly: true,

@@ -32,11 +32,13 @@ const (
 	LevelRecovery FeatureLevel = 7
 	// LevelLogDirs enables replicas in several data directories of a node.
 	LevelLogDirs FeatureLevel = 8
+	// LevelFileReuse enables the reuse of segment files, and incremental checkpoints.
+	LevelFileReuse FeatureLevel = 9
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelLogDirs
+const NewestLevel = LevelFileReuse
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }

@@ -123,7 +123,7 @@ func (f *follower) backOff(p *Partition, at Moment) {
 // resume lets a partition fetch again, once the rate limits and the disk allow it.
 func (f *follower) resume(p *Partition, at Moment, out *Out) {
 	switch {
-	case f.table.throttles.delaysFetch(p):
+	case f.table.throttles.delaysFetch(p, at.Now):
 		assert.Reached("partition: follower is throttled")
 	case f.pendingBytes > f.table.cfg.FollowMaxBytes:
 		f.waitForDisk(p)

@@ -58,6 +58,7 @@ func (t *Table) SetBrokerConfig(cfg metadata.BrokerConfig, at Moment) {
 	for _, d := range t.dirs {
 		if d.Online() {
 			d.Space.Configure(cfg.Int("pawl.disk.reserve.bytes"), at.Now)
+			d.SetReuseAge(millis(cfg.Int("pawl.segment.reuse.ms")))
 		}
 	}
 	t.mover.configure(cfg, at.Now)

@@ -141,7 +141,7 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 
 func (d *directory) sample() telemetry.Dir {
 	s := telemetry.Dir{
-		Path: d.Path, ID: d.ID, MetadataOnly: d.MetadataOnly, Replicas: d.Replicas,
+		Path: d.Path, ID: d.ID, MetadataOnly: d.MetadataOnly, Replicas: d.Replicas, ReusableBytes: d.ReusableBytes(),
 		TotalBytes: d.Space.Total(), FreeBytes: d.Space.Free(), ReserveBytes: d.Space.Reserve(), Low: d.Space.Low(), Full: d.Space.Full(),
 	}
 	if !d.Online() {

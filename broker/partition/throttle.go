@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/access/quota"
@@ -31,16 +32,41 @@ type throttle struct {
 	quota.Bucket
 	waiting   []*Partition        // some may have been dropped
 	isWaiting map[*Partition]bool // the set of those in waiting
+
+	// A follower's partitions take turns to fetch, because live partitions share the request and would wait for a
+	// response that has a backlog from each. A turn lasts as long as the limit needs for the last response.
+	turnBytes int64
+	nextTurn  clock.Instant
+}
+
+// turnSlack is how early a turn may begin, which bounds the wakes at a high limit.
+const turnSlack = 5 * time.Millisecond
+
+// awaitsTurn reports whether p must wait before it fetches, and if so adds it to the waiting partitions.
+func (t *throttle) awaitsTurn(p *Partition, now clock.Instant) bool {
+	if t.Exceeded() || len(t.waiting) > 0 || t.nextTurn > now.Add(turnSlack) {
+		t.enqueue(p)
+		return true
+	}
+	t.nextTurn = max(t.nextTurn, now).Add(t.TimeFor(t.turnBytes))
+	return false
+}
+
+func (t *throttle) enqueue(p *Partition) {
+	if t.isWaiting[p] {
+		return
+	}
+	if t.isWaiting == nil {
+		t.isWaiting = map[*Partition]bool{}
+	}
+	t.isWaiting[p] = true
+	t.waiting = append(t.waiting, p)
 }
 
 // enqueueIfExceeded reports whether the limit is exceeded, and if so adds p to the waiting partitions.
 func (t *throttle) enqueueIfExceeded(p *Partition) bool {
-	if t.Exceeded() && !t.isWaiting[p] {
-		if t.isWaiting == nil {
-			t.isWaiting = map[*Partition]bool{}
-		}
-		t.isWaiting[p] = true
-		t.waiting = append(t.waiting, p)
+	if t.Exceeded() {
+		t.enqueue(p)
 	}
 	return t.Exceeded()
 }
@@ -52,6 +78,7 @@ func (t *throttle) charge(bytes int64, inSync bool) {
 		t.ChargeExempt(bytes)
 	} else {
 		t.Charge(bytes)
+		t.turnBytes = bytes
 	}
 }
 
@@ -59,14 +86,14 @@ func (t *throttle) nextWake() clock.Instant {
 	if len(t.waiting) == 0 {
 		return clock.Never
 	}
-	return t.ReadyAt()
+	return max(t.ReadyAt(), t.nextTurn)
 }
 
 // release credits the time that has passed. If the limit then allows it, or force is set, it removes and
 // returns all waiting partitions.
 func (t *throttle) release(now clock.Instant, force bool) (released []*Partition) {
 	t.Refill(now)
-	if force || !t.Exceeded() {
+	if force || !t.Exceeded() && now >= t.nextTurn {
 		released = t.waiting
 		t.waiting = nil
 		t.isWaiting = nil
@@ -76,6 +103,7 @@ func (t *throttle) release(now clock.Instant, force bool) (released []*Partition
 
 func (t *throttles) configure(cfg metadata.BrokerConfig, now clock.Instant) {
 	t.leader.SetRate(cfg.Int("leader.replication.throttled.rate"), now)
+	t.follower.nextTurn, t.rebalance.nextTurn = now, now // they may be from another rate
 	t.follower.SetRate(cfg.Int("follower.replication.throttled.rate"), now)
 	t.rebalance.SetRate(cfg.Int("pawl.rebalance.rate"), now)
 }
@@ -145,18 +173,19 @@ func (t *throttles) recordReceived(p *Partition, resp *wire.FetchedPartition, no
 	}
 	if t.copiesBacklog(p) {
 		t.rebalance.Refill(now)
-		t.rebalance.Charge(bytes)
+		t.rebalance.charge(bytes, false)
 	}
 }
 
 // delaysFetch reports whether a follower must wait before its next fetch, because the follower limit or the
-// rebalance limit applies to it and is exceeded. If so, p waits for wake.
-func (t *throttles) delaysFetch(p *Partition) bool {
+// rebalance limit applies to it, and is exceeded or gives another partition its turn. If so, p waits for wake.
+func (t *throttles) delaysFetch(p *Partition, now clock.Instant) bool {
 	isThrottled := p.outsideISRAndELR && p.topic.followerThrottled.has(p.index)
-	if isThrottled && t.follower.enqueueIfExceeded(p) {
-		return true
+	// Only one limit gives turns, since a partition might never have its turn in both queues at once.
+	if t.copiesBacklog(p) {
+		return isThrottled && t.follower.enqueueIfExceeded(p) || t.rebalance.awaitsTurn(p, now)
 	}
-	return t.copiesBacklog(p) && t.rebalance.enqueueIfExceeded(p)
+	return isThrottled && t.follower.awaitsTurn(p, now)
 }
 
 // copiesBacklog reports whether a replica is copying records that predate its planned

@@ -348,8 +348,10 @@ func (c *coder) result(r *job.Result) {
 	case job.Space:
 		number(c, &r.Space.Total)
 		number(c, &r.Space.Free)
-	case job.BeginCheckpoint:
+	case job.BeginCheckpoint, job.FinishCheckpoint:
 		number(c, &r.Bytes)
+		number(c, &r.Reuse.Bytes)
+		number(c, &r.Reuse.Since)
 	}
 }
 
@@ -419,6 +421,7 @@ func (c *coder) recovered(p **storage.Recovered) {
 	c.boolean(&r.Clean)
 	number(c, &r.Groups) // the commit groups replayed from the journal
 	number(c, &r.Bytes)
+	number(c, &r.Spares)
 	c.boolean(&r.Missing) // the directory was empty
 }
 

@@ -114,6 +114,7 @@ type Dir struct {
 
 	Replicas       int   // open replicas
 	FutureReplicas int   // replicas that are moving here, or wait to
+	ReusableBytes  int64 // deleted data that the last checkpoint has kept for reuse
 	SizeBytes      int64 // of the open replicas' logs
 
 	// The directory's shares of Disk.Commits and Disk.AppendBytes.

@@ -89,6 +89,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		f.disk.hits[ReadOnly]++
 		return 0, pathError("write", f.name, errReadOnly)
 	}
+	f.disk.checkQueued(f, off, int64(len(p)))
 	f.disk.stats.Writes++
 	f.disk.stats.BytesWritten += int64(len(p))
 	if f.disk.injectIfDue(WriteError) {

@@ -41,6 +41,8 @@
 // A removed file keeps its space until its last descriptor is closed or the
 // process ends (UnlinkedBytes). Descriptors can be limited (SetMaxOpen).
 //
+// A socket can hold cached bytes of a file, as after sendfile (QueueOnSocket).
+//
 // # Not modelled
 //
 // Misdirected reads, intermediate versions of an overwritten sector, lost writes
@@ -95,6 +97,9 @@ type Disk struct {
 	callsUntilPowerCut int64             // calls until the power cut that CutPowerAt has scheduled, or -1
 	powerCutSeed       uint64            // random; selects how much of the interrupted call takes effect
 	faults             [Faults]countdown // the scheduled faults, by kind
+
+	queued      []queuedRange // see QueueOnSocket
+	overwritten string        // see OverwrittenOnSocket
 
 	readOnly bool // see SetReadOnly
 	noFiles  bool // see SetNoFiles
@@ -380,6 +385,7 @@ func (d *Disk) Kill() *Disk {
 	after.root = d.root
 	after.pendingDirOps = d.pendingDirOps
 	after.readOnly = d.readOnly
+	after.queued = d.queued // the kernel still sends what a closed socket holds
 	after.root.closeAll()
 	after.used = after.root.totalBytes()
 	return after

@@ -41,6 +41,8 @@ type Cleanup struct {
 	SnapshotBytes, ChunkBytes int64
 	// ExtraJournals is how many more journal files than by default are kept for reuse.
 	ExtraJournals int64
+	// ReuseMillis is pawl.segment.reuse.ms. Zero turns the reuse of segment files off.
+	ReuseMillis int64
 }
 
 func (c *Cleanup) fields() []field {
@@ -66,6 +68,7 @@ func (c *Cleanup) fields() []field {
 		{"snapshot_bytes", &c.SnapshotBytes, 0, 1 << 40},
 		{"snapshot_chunk_bytes", &c.ChunkBytes, 0, 1 << 20},
 		{"extra_journals", &c.ExtraJournals, 0, 100},
+		{"reuse_ms", &c.ReuseMillis, 0, 86_400_000},
 	}
 }
 
@@ -96,6 +99,7 @@ func (c *Config) drawCleanup(seed uint64) {
 		SnapshotBytes:        pick(rng, 0, 0, 500, 5000),
 		ChunkBytes:           pick(rng, 0, 256, 1024),
 		ExtraJournals:        pick(rng, 0, 0, 0, 8),
+		ReuseMillis:          pick(kernel.Stream(seed, "swarm reuse"), 0, 500, 3000, 3000),
 	}
 	if c.Cleanup.ReserveBytes > 0 && pick(rng, 0, 1) == 1 {
 		c.Cleanup.LowSpace = 1

@@ -76,6 +76,7 @@ var kafkaSettings = []kafkaSetting{
 	{name: "pawl.session.min.timeout.ms", setting: "min_session_ms", zeroIsDefault: true},
 	{name: "pawl.recovery.wait.ms", setting: "recovery_wait_ms", zeroIsDefault: true},
 	{name: "pawl.disk.reserve.bytes", setting: "reserve_bytes"},
+	{name: "pawl.segment.reuse.ms", setting: "reuse_ms"},
 	{name: "pawl.scrub.bytes.per.second", setting: "scrub_rate"},
 
 	// Producers and consumers.

@@ -95,7 +95,10 @@ type (
 
 	// BeginCheckpoint encodes the current state of the logs for the next checkpoint. Snapshots has
 	// an element for each log that changed since the last one.
-	BeginCheckpoint struct{ Snapshots []storage.Snapshot }
+	BeginCheckpoint struct {
+		Snapshots []storage.Snapshot
+		Options   storage.CheckpointOptions
+	}
 
 	// FinishCheckpoint makes the pending checkpoint durable and recycles the journal before it.
 	FinishCheckpoint struct{}
@@ -144,6 +147,14 @@ type (
 	// Close writes a checkpoint and the clean-shutdown marker. It must be the last job.
 	Close struct{ Snapshots []storage.Snapshot }
 )
+
+// bytes returns the size of the batches.
+func (j Append) bytes() (n int64) {
+	for _, b := range j.Batches {
+		n += int64(len(b))
+	}
+	return n
+}
 
 func (Recover) String() string { return "recover" }
 func (j Append) String() string {
@@ -205,4 +216,5 @@ type Result struct {
 	Invalid    []InvalidRecord            // FindInvalid
 	Batches    []record.Batch             // ReadBatches
 	Export     storage.Export             // Export
+	Reuse      storage.ReuseStatus        // BeginCheckpoint, FinishCheckpoint; set after an error too
 }

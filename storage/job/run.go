@@ -25,6 +25,9 @@ var errNoStore = errors.New("store is not open")
 // maxGroupBytes is the approximate maximum size of a commit group's batches.
 const maxGroupBytes = 8 << 20
 
+// minPrefetchBytes is the size of a region from which reading it ahead is worth two system calls.
+const minPrefetchBytes = 128 << 10
+
 // Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one commit
 // group, with one sync. Consecutive small changes to different logs, such as deletions and rolls, share a
 // sync too; see commitEdits. Different lanes may run concurrently, and so may several calls for Reads. Recover
@@ -50,15 +53,13 @@ func Run(h *Holder, jobs []Job) []Result {
 
 // leadingAppends returns how many of the leading jobs are appends that form one commit group.
 func leadingAppends(jobs []Job) int {
-	bytes := 0
+	bytes := int64(0)
 	for i, j := range jobs {
 		a, ok := j.(Append)
 		if !ok || bytes >= maxGroupBytes {
 			return i
 		}
-		for _, b := range a.Batches {
-			bytes += len(b)
-		}
+		bytes += a.bytes()
 	}
 	return len(jobs)
 }
@@ -93,9 +94,7 @@ func Begin(h *Holder, jobs []Job) (*InFlightCommit, []Job) {
 	for _, j := range jobs[:n] {
 		a := j.(Append)
 		replicated = replicated || a.Early || a.Fetched
-		for _, b := range a.Batches {
-			bytes += int64(len(b))
-		}
+		bytes += a.bytes()
 	}
 	if bytes < h.cfg.LargeAppend && !replicated {
 		return nil, jobs
@@ -186,12 +185,18 @@ func runOne(h *Holder, j Job) Result {
 	case Space:
 		r.Space, r.Err = measureSpace(h.fs)
 	case BeginCheckpoint:
+		store.SetCheckpointOptions(j.Options)
 		r.Err = store.BeginCheckpoint(j.Snapshots)
-		r.Bytes = store.CheckpointBytes()
+		r.Bytes, r.Reuse = store.CheckpointBytes(), store.ReuseStatus()
 	case FinishCheckpoint:
 		r.Err = store.FinishCheckpoint()
+		r.Reuse = store.ReuseStatus()
 	case Read:
 		r.Region, r.Aborted, r.Err = j.run()
+		// Wait for the disk here rather than while the region is sent, so that a Pacer sees what the read costs.
+		if j.Consumer && r.Region.Len >= minPrefetchBytes {
+			vfs.Prefetch(r.Region.File, r.Region.Pos, r.Region.Len)
+		}
 	case Scrub:
 		r.Next, r.Bytes, r.Err = j.View.Scrub(j.From, j.MaxBytes)
 	case Inspect:

@@ -56,7 +56,7 @@ type End struct {
 }
 
 // Scan calls f with every group of a journal in order, without changing any file. A group's records
-// are valid until f returns. End.Seq is 0 for a journal without files. Corruption is reported as a
+// stay valid after f returns, but keep their whole file in memory. End.Seq is 0 for a journal without files. Corruption is reported as a
 // *vfs.DamageError.
 func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) {
 	seqs, err := listFiles(fsys, dir)

@@ -96,7 +96,7 @@ func (c *Cache) Space() (Space, error) { return SpaceOf(c.fs) }
 // Create implements FS.
 func (c *Cache) Create(name string) (File, error) {
 	defer c.lockNames(name, name)()
-	return c.newEntry(name, c.fs.Create)
+	return c.newEntry(&entry{handles: 1, neverSent: true}, name, c.fs.Create)
 }
 
 // Open implements FS.
@@ -106,13 +106,12 @@ func (c *Cache) Open(name string) (File, error) {
 		e.handles++
 		return &handle{cache: c, entry: e}, nil
 	}
-	return c.newEntry(name, c.fs.Open)
+	return c.newEntry(&entry{handles: 1}, name, c.fs.Open)
 }
 
-// newEntry opens a file that has no entry yet and returns its first handle. The caller has locked
+// newEntry opens a file that has no entry yet as e, and returns its first handle. The caller has locked
 // name.
-func (c *Cache) newEntry(name string, open func(string) (File, error)) (File, error) {
-	e := &entry{handles: 1}
+func (c *Cache) newEntry(e *entry, name string, open func(string) (File, error)) (File, error) {
 	const mayWait = true // for a free descriptor
 	if err := c.openFile(e, name, open, mayWait); err != nil {
 		return nil, err

@@ -80,8 +80,15 @@ func (h *handle) Size() (size int64, err error) {
 
 func (h *handle) Sync() error { return h.cache.SyncFiles([]File{h}) }
 
+// markSent records that a socket may come to hold the file's pages.
+func (h *handle) markSent() {
+	h.cache.mu.Lock()
+	defer h.cache.mu.Unlock()
+	h.entry.neverSent = false
+}
+
 func (h *handle) withOSFile(call func(*os.File) error) error {
-	err := h.use(readAccess, func(f File) error { return WithOSFile(f, call) })
+	err := h.use(readAccess, func(f File) error { return withOSFile(f, call) })
 	if err == errRemoved {
 		return io.EOF
 	}

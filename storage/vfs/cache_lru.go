@@ -24,10 +24,13 @@ type entry struct {
 	// written 2^32 times.
 	writes, cleanWrites uint32
 
-	handles int32  // handles that are not closed
+	handles int16  // handles that are not closed
 	pins    uint16 // calls using file; small, because every segment file has an entry
 	closing bool   // the previous descriptor is being closed
 	dropped bool   // the file was removed, or its last handle closed
+	// neverSent says that no socket can hold the file's pages: this process has created or recycled it, and has not
+	// passed it to WithOSFile since.
+	neverSent bool
 }
 
 var (

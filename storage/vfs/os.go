@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -32,11 +31,19 @@ type OSFile interface {
 // returns errors.ErrUnsupported if f has no descriptor, and io.EOF if it is a
 // removed file of a Cache.
 func WithOSFile(f File, use func(*os.File) error) error {
+	if h, ok := f.(*handle); ok {
+		h.markSent()
+	}
+	return withOSFile(f, use)
+}
+
+// withOSFile is WithOSFile for a use that leaves no reference to the file's pages.
+func withOSFile(f File, use func(*os.File) error) error {
 	switch f := f.(type) {
 	case OSFile:
 		return use(f.OSFile())
 	case *budgetFile:
-		return WithOSFile(f.File, use)
+		return withOSFile(f.File, use)
 	case *handle:
 		return f.withOSFile(use)
 	}
@@ -53,8 +60,7 @@ type Counts struct {
 type Counted interface{ Counts() Counts }
 
 type osFS struct {
-	root         string
-	bytesWritten atomic.Int64
+	root string
 	syncer
 }
 
@@ -160,8 +166,7 @@ func (o *osFile) withPath(err error) error {
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := o.f.WriteAt(p, off)
-	o.fs.bytesWritten.Add(int64(n))
-	o.wrote(off, n) // tells the fileSyncer how much is unsynced
+	o.fileSyncer().wrote(off, n)
 	return n, spaceError(o.withPath(err))
 }
 

@@ -3,6 +3,7 @@ package vfs
 import (
 	"os"
 	"strconv"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -57,12 +58,34 @@ func startWriteBack(f *os.File, pos, n int64) {
 // systems sync_file_range may do nothing, so it is trusted only on known ones.
 func writePages(f *os.File, pos, n int64) error {
 	return control(f, func(fd int) error {
-		var fs unix.Statfs_t
-		if unix.Fstatfs(fd, &fs) != nil || fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
+		if !isLocalFileSystem(fd) {
 			return unix.ENOTSUP
 		}
 		return unix.SyncFileRange(fd, pos, n, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
 	})
+}
+
+// nullDevice opens /dev/null once, for the life of the process.
+var nullDevice = sync.OnceValues(func() (int, error) { return unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0) })
+
+// prefetch sends a range to /dev/null. Unlike fadvise, that waits for the disk, and uses the kernel's ordinary
+// read-ahead.
+func prefetch(f *os.File, pos, n int64) error {
+	null, err := nullDevice()
+	if err != nil {
+		return err
+	}
+	return control(f, func(fd int) error {
+		_, err := unix.Sendfile(null, fd, &pos, int(n))
+		return err
+	})
+}
+
+// isLocalFileSystem reports whether a file is on ext4 or XFS, which use the page cache directly and overwrite
+// blocks in place.
+func isLocalFileSystem(fd int) bool {
+	var fs unix.Statfs_t
+	return unix.Fstatfs(fd, &fs) == nil && (fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC)
 }
 
 // control runs a system call on f's descriptor, and retries it after EINTR.

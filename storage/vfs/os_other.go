@@ -23,3 +23,5 @@ func startWriteBack(*os.File, int64, int64) {}
 func writePages(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
 func readDirect(*os.File, []byte, int64) (int, error) { return 0, errors.ErrUnsupported }
+
+func prefetch(*os.File, int64, int64) error { return errors.ErrUnsupported }

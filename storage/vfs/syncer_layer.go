@@ -43,6 +43,6 @@ func (f *syncerFile) WriteBack() error { return f.fileSyncer().WriteBack() }
 
 func (f *syncerFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
-	f.wrote(off, n)
+	f.fileSyncer().wrote(off, n)
 	return n, err
 }

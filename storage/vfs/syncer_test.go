@@ -50,10 +50,10 @@ func TestPacedSyncCoversEveryFileWhileOneGrows(t *testing.T) {
 
 func TestOnlyLargeBacklogsArePaced(t *testing.T) {
 	fsys, files := writtenFiles(t, 1, osSyncLimits.BacklogBytes-1, 1)
-	if rest, err := fsys.syncBacklogs(files[:2]); err != nil || len(rest) != 2 {
+	if rest, err := fsys.newPace(files[:2]).syncBacklogs(files[:2]); err != nil || len(rest) != 2 {
 		t.Errorf("at the limit %d files are left, want 2: %v", len(rest), err)
 	}
-	if rest, err := fsys.syncBacklogs(files); err != nil || len(rest) != 2 || rest[0] != files[0] || rest[1] != files[2] {
+	if rest, err := fsys.newPace(files).syncBacklogs(files); err != nil || len(rest) != 2 || rest[0] != files[0] || rest[1] != files[2] {
 		t.Errorf("above the limit %v are left, want the small files: %v", rest, err)
 	}
 }
@@ -74,7 +74,7 @@ func TestManyEqualBacklogsAreNotPaced(t *testing.T) {
 	for _, f := range files {
 		f.(*osFile).backlog.Store(2 * osSyncLimits.StepBytes)
 	}
-	if rest, err := fsys.syncBacklogs(files); err != nil || len(rest) != len(files) {
+	if rest, err := fsys.newPace(files).syncBacklogs(files); err != nil || len(rest) != len(files) {
 		t.Errorf("%d of %d files are left, want all: %v", len(rest), len(files), err)
 	}
 }

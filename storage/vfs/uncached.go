@@ -16,7 +16,7 @@ func (f uncachedFile) ReadAt(p []byte, off int64) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	err = WithOSFile(f.File, func(file *os.File) (err error) {
+	err = withOSFile(f.File, func(file *os.File) (err error) {
 		n, err = readDirect(file, p, off)
 		return err
 	})

@@ -41,8 +41,8 @@ func Dump(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dump PATH",
 		Short: "Decode and print a file of a data directory",
-		Long: `Decode a log segment (.log), an index (.index), a journal, the checkpoint, the clean-shutdown marker or the metadata
-log (quorum/*.journal). A corrupt file is printed up to the corruption.
+		Long: `Decode a log segment (.log), an index (.index), a journal, the checkpoint or its base, the clean-shutdown marker or the
+metadata log (quorum/*.journal). A corrupt file is printed up to the corruption.
 
 In a compacted segment, "gap" marks a range of removed offsets, "records" is how many records of a batch remain, and
 "delete_horizon" is the time after which its tombstones may be removed.

@@ -27,6 +27,7 @@ import (
 type diskIO struct {
 	machine     *Machine
 	stores      []*job.Holder         // by job.Dir
+	pacers      []job.Pacer           // by job.Dir
 	queues      []ioQueue             // by ioQueue.id
 	queuedReads []job.Job             // submitted and not run, oldest first
 	reads       map[uint64]job.Result // results of reads that are not delivered, by id
@@ -76,6 +77,7 @@ func (d *diskIO) queue(id uint64) *ioQueue { return &d.queues[id] }
 
 // open creates a store holder and job queues for each of the given number of disks.
 func (d *diskIO) open(disks int) {
+	d.pacers = make([]job.Pacer, disks)
 	for dir := range job.Dir(disks) {
 		d.stores = append(d.stores, job.NewHolder(d.machine.NewFileSystem(dir), storageConfig(&d.machine.cluster.Config)))
 		for lane := range job.Reads {
@@ -94,9 +96,10 @@ func (d *diskIO) Submit(addressed job.Job) {
 	dir, j := job.Unwrap(addressed)
 	m.cluster.Check.JobSubmitted(m.Index, addressed)
 	m.cluster.Recorder.Submit(m.Index, j)
+	d.pacers[dir].Submitted(j, time.Duration(m.cluster.Kernel.Now()))
 	if j.Lane() == job.Reads {
 		d.queuedReads = append(d.queuedReads, addressed)
-		m.setTimer(d.drawReadLatency(), timerRunRead, 0)
+		m.setTimer(d.readDelay(d.drawLatency()), timerRunRead, 0)
 		return
 	}
 	q := d.queue(queueID(dir, j.Lane()))
@@ -123,10 +126,18 @@ func (d *diskIO) drawLatency() time.Duration {
 	return delay + max(0, m.DiskHungUntil.Sub(now))
 }
 
-// drawReadLatency draws the latency of a read and extends Machine.readUntil, until which a late Fetch response is
+// withPause adds the pause of background work to the time that a job takes.
+func (d *diskIO) withPause(dir job.Dir, r *job.Result, took time.Duration) time.Duration {
+	pause := d.pacers[dir].Pause(r, took, time.Duration(d.machine.cluster.Kernel.Now()))
+	if pause > 0 {
+		d.machine.cluster.Count("background work paused")
+	}
+	return took + pause
+}
+
+// readDelay returns the delay of a read, after extending Machine.readUntil, until which a late Fetch response is
 // excused.
-func (d *diskIO) drawReadLatency() time.Duration {
-	delay := d.drawLatency()
+func (d *diskIO) readDelay(delay time.Duration) time.Duration {
 	d.machine.readUntil = max(d.machine.readUntil, d.machine.cluster.Kernel.Now().Add(delay))
 	return delay
 }
@@ -239,6 +250,7 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	failedSyncsBefore, failedWriteBacksBefore := failedSyncs(disk), disk.FailedWriteBacks()
 	syncsBefore := disk.Stats().Syncs
 	m.runCatchingPanics(f)
+	m.checkQueuedBytes(disk)
 	if lane != job.Reads {
 		d.queue(queueID(dir, lane)).syncTime += time.Duration((disk.Stats().Syncs-syncsBefore)*c.Config.Load.SyncMicros) * time.Microsecond
 	}
@@ -278,6 +290,9 @@ func (d *diskIO) scheduleDelivery(q *ioQueue, done completion) {
 	q.syncTime = 0
 	if !done.fromCommitGroup {
 		delay += d.machine.cluster.SyncDelay
+	}
+	if len(done.results) == 1 {
+		delay = d.withPause(q.dir, &done.results[0], delay)
 	}
 	q.lastDelivery = max(q.lastDelivery, k.Now().Add(delay))
 	d.machine.setTimer(q.lastDelivery.Sub(k.Now()), timerDeliverResults, q.id())
@@ -331,7 +346,7 @@ func (d *diskIO) runRead() {
 		results[0].Dir = dir
 		d.lastID++
 		d.reads[d.lastID] = d.withLowSpace(results[0])
-		d.machine.setTimer(d.drawReadLatency(), timerDeliverRead, d.lastID)
+		d.machine.setTimer(d.readDelay(d.withPause(dir, &results[0], d.drawLatency())), timerDeliverRead, d.lastID)
 	}
 }
 

@@ -49,6 +49,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 		metadata.Config{Name: "compression.type", Value: run.CompressionType()},
 		Setting("pawl.scrub.bytes.per.second", run.Scrub.BytesPerSecond),
 		Setting("pawl.scrub.interval.ms", cmp.Or(run.Scrub.IntervalMillis, 1000)),
+		Setting("pawl.segment.reuse.ms", run.Cleanup.ReuseMillis),
 		Setting("pawl.disk.reserve.bytes", run.Cleanup.ReserveBytes))
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort

@@ -307,6 +307,9 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 		if err = resp.AppendTo(&frame); err == nil {
 			data, err = transport.Flatten(&frame)
 		}
+		if err == nil {
+			m.queueOnSocket(frame.Holes)
+		}
 	})
 	// frame.Holes are the parts of the response that are read from files. If a failed sync has evicted cached
 	// pages during this process, those parts may have wrong content. Check.Dropped makes the checker excuse that.

@@ -96,6 +96,7 @@ func liveSettings(run *swarm.Config) []liveSetting {
 		newLiveSetting("pawl.rebalance.percent.per.second", "", 50, 1000),
 		newLiveSetting("pawl.scrub.bytes.per.second", "", 0, 1<<20),
 		newLiveSetting("pawl.scrub.interval.ms", "", 1000, 5000),
+		newLiveSetting("pawl.segment.reuse.ms", "", 0, run.Cleanup.ReuseMillis),
 		newLiveSetting("producer.id.expiration.ms", "", math.MaxInt32-1, math.MaxInt32),
 		newLiveSetting("replica.alter.log.dirs.io.max.bytes.per.second", "", 200_000, unlimited),
 	}

@@ -27,6 +27,7 @@ func writeLogDirs(w *writer, dirs []telemetry.Dir) {
 	all.write(w.gauge(prefix+"replicas", "Open replicas in a data directory."), func(d dir) int64 { return int64(d.Replicas) })
 	all.write(w.gauge(prefix+"future_replicas", "Replicas that are moving to a data directory, or wait to."), func(d dir) int64 { return int64(d.FutureReplicas) })
 	all.write(w.gauge(prefix+"log_bytes", "Size of the open replicas in a data directory."), func(d dir) int64 { return d.SizeBytes })
+	all.write(w.gauge(prefix+"reusable_bytes", "Deleted data that a data directory kept at its last checkpoint, for new segments to overwrite."), func(d dir) int64 { return d.ReusableBytes })
 	w.gauge("kafka_log_logmanager_offlinelogdirectorycount", "Data directories that are offline, or whose writes have stopped completing.").writeInt("", unwritable)
 }
 

@@ -64,6 +64,14 @@ func (b *Bucket) ChargeExempt(bytes int64) {
 	b.balance = min(b.balance, charged) // a deeper debt is not forgiven
 }
 
+// TimeFor returns how long the limit needs to allow bytes, but at most the time for which credit is saved up.
+func (b *Bucket) TimeFor(bytes int64) time.Duration {
+	if b.bytesPerSecond == 0 {
+		return 0
+	}
+	return time.Duration(min(bytes*1_000_000/b.bytesPerSecond, burstMillis*1000)) * time.Microsecond
+}
+
 // Exceeded reports whether the bucket is in debt.
 func (b *Bucket) Exceeded() bool { return b.balance < 0 }
 

@@ -78,6 +78,9 @@ func (m *Monitor) Full() bool { return m.full }
 // Low reports whether space should be reclaimed without delay.
 func (m *Monitor) Low() bool { return m.free/2 < m.Reserve() }
 
+// AboveLow is the free space that can be used before space is low.
+func (m *Monitor) AboveLow() int64 { return max(m.free/2-m.Reserve(), 0) * 2 }
+
 // AllowsWrite reports whether a write may be submitted, judging by the last measurement less the bytes submitted
 // since. An essential write, such as one for cleanup, may use half of the reserve. Any other must leave the
 // whole reserve, and is rejected while the disk is full. Without a reserve, every write is allowed.

@@ -41,6 +41,8 @@ const (
 	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
 	// replay. Only its header is read or, if it was not synced, it is rewritten sequentially.
 	largeBatchBytes = 128 << 10
+	// Checkpoints are incremental once a full one exceeds 1/baseIntervalFraction of the interval.
+	baseIntervalFraction = 256
 )
 
 // checkpointer schedules and runs the checkpoints of a directory, one at a time. A checkpoint consists of two
@@ -60,6 +62,7 @@ type checkpointer struct {
 	removeFilesAt              clock.Instant         // when the files of deleted segments must be removed, or clock.Never
 	includedLogs               []storage.LogID       // logs whose producer state is in the running checkpoint
 	lastBegun, lastDurable     int64                 // the numbers of the last checkpoint that began, and of the last that finished
+	kept                       storage.ReuseStatus   // the deleted data that the last checkpoint has kept for reuse
 }
 
 // observeLevel forces a checkpoint when the feature level is raised. That writes the format version of the
@@ -99,7 +102,14 @@ func (c *checkpointer) intervalReached(changedLogs int) bool {
 	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes
 }
 
-func (c *checkpointer) nextWake() clock.Instant { return min(c.retryAt, c.removeFilesAt) }
+// isBehind reports whether the longest interval has been appended during the running checkpoint.
+func (c *checkpointer) isBehind() bool {
+	return c.running && c.appendedBytes/maxIntervalFactor >= c.intervalBytes
+}
+
+func (c *checkpointer) nextWake() clock.Instant {
+	return min(c.retryAt, c.removeFilesAt, c.reuseExpiry())
+}
 
 func (c *checkpointer) wake(now clock.Instant) {
 	if now >= c.retryAt {
@@ -110,11 +120,15 @@ func (c *checkpointer) wake(now clock.Instant) {
 		c.removeFilesAt = clock.Never
 		c.forced = true
 	}
+	if now >= c.reuseExpiry() {
+		c.forced = true
+	}
 }
 
 // isDue reports whether a checkpoint should begin. Any of these is a reason:
 //   - A checkpoint has been forced.
 //   - Space is low, and the files of deleted segments await removal.
+//   - The deleted data that is kept for reuse takes too much of the free space.
 //   - The interval has been reached.
 //   - The journal has outgrown both its share of the disk and the size of the last checkpoint.
 func (c *checkpointer) isDue() bool {
@@ -123,7 +137,7 @@ func (c *checkpointer) isDue() bool {
 	}
 	space := &c.dir.Space
 	filesAwaitRemoval := c.removeFilesAt != clock.Never
-	if c.forced || (space.Low() && filesAwaitRemoval) || c.intervalReached(c.dir.Logs.ChangedCount()) {
+	if c.forced || (space.Low() && filesAwaitRemoval) || c.keepsTooMuch() || c.intervalReached(c.dir.Logs.ChangedCount()) {
 		return true
 	}
 	journalBytes := c.appendedBytes + c.appendCount*journalPadding
@@ -138,7 +152,12 @@ func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
 	c.appendedBytes, c.appendCount, c.replayBytes = 0, 0, 0
 	c.lastBegun++
 	snapshots := c.collectSnapshots(level, at)
-	c.dir.Submit(job.BeginCheckpoint{Snapshots: snapshots})
+	var options storage.CheckpointOptions
+	if level >= metadata.LevelFileReuse {
+		options.MinBaseBytes = max(c.intervalBytes/baseIntervalFraction, 1)
+		options.Reuse = c.dir.reusePolicy(at.Now)
+	}
+	c.dir.Submit(job.BeginCheckpoint{Snapshots: snapshots, Options: options})
 }
 
 // segmentsDeleted schedules the checkpoint that removes the files of a log's deleted segments: after
@@ -172,6 +191,7 @@ func (c *checkpointer) collectSnapshots(level metadata.FeatureLevel, at componen
 // journal keeps growing meanwhile.
 func (c *checkpointer) handleResult(res job.Result, now clock.Instant) {
 	_, isFirstJob := res.Job.(job.BeginCheckpoint)
+	c.kept = res.Reuse
 	switch {
 	case res.Err != nil:
 		assert.Reached("broker: no space for a checkpoint")

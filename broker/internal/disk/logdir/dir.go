@@ -22,6 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -79,7 +80,8 @@ type Dir struct {
 	checkpoints checkpointer
 	deletes     deleteRetrier
 	watchdog    watchdog
-	outOfSpace  bool // a write has failed for lack of space, and no append has succeeded since
+	reuseAge    time.Duration // pawl.segment.reuse.ms
+	outOfSpace  bool          // a write has failed for lack of space, and no append has succeeded since
 }
 
 // New returns a directory whose store is not open yet.
@@ -120,11 +122,17 @@ func (d *Dir) Fail(err error) {
 // Submit queues a job for this directory. It counts the bytes of appends toward the next checkpoint, and
 // tells the watchdog, which detects a stalled disk.
 func (d *Dir) Submit(j job.Job) {
-	switch j := j.(type) {
+	switch write := j.(type) {
 	case job.Append:
-		d.checkpoints.countAppend(&j.Write)
+		// Unsynced appends can outrun the disk. Slowing them to its speed bounds what a restart must replay.
+		if write.PageCache && write.SkipJournal && d.checkpoints.isBehind() {
+			assert.Reached("broker: unsynced append waits for a late checkpoint")
+			write.WriteBack = true
+			j = write
+		}
+		d.checkpoints.countAppend(&write.Write)
 	case job.CopyIn:
-		d.checkpoints.countAppend(&j.Write)
+		d.checkpoints.countAppend(&write.Write)
 	}
 	d.watchdog.submitted(j, d.env.Now())
 	d.env.Submit(job.In(d.Index, j))
@@ -183,6 +191,8 @@ func (d *Dir) SetRecovered(rec *storage.Recovered) {
 	for i := range rec.Logs {
 		d.unopened[rec.Logs[i].ID] = &rec.Logs[i]
 	}
+	// The spare files of the previous process are of no use, and may be overdue.
+	d.checkpoints.forced = rec.Spares > 0
 	if rec.Groups > 0 { // the replayed commit groups may have deleted segments
 		// The zero id matches no log, so the broker's default file deletion delay applies.
 		d.checkpoints.segmentsDeleted(storage.LogID{}, d.env.Now())

@@ -100,7 +100,7 @@ func ObsoleteFileAmong(c *cluster.Cluster, m *cluster.Machine, old FileSet) stri
 
 // obsoleteFileIn is ObsoleteFileAmong for one data directory. A file is obsolete if it is deleted but
 // still open, belongs to a partition that is not assigned there, is not a live segment, or holds
-// only offsets below the log start.
+// only offsets below the log start, as a spare does.
 func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old FileSet) string {
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
@@ -137,10 +137,13 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 			return fmt.Sprintf("%s has %s, of a partition that is not assigned to its disk %d", m.Name, f.Name, dir)
 		}
 		var baseOffset record.Offset
+		start, end, intact := c.Check.LogRange(m.Index, id)
+		if intact && (strings.HasSuffix(name, ".spare") || old == nil && strings.HasSuffix(name, ".reused")) {
+			return fmt.Sprintf("%s keeps deleted data for reuse, as %s shows", m.Name, f.Name)
+		}
 		if _, err := fmt.Sscanf(rest, "%d", &baseOffset); err != nil || !strings.HasSuffix(name, ".log") {
 			continue
 		}
-		start, end, intact := c.Check.LogRange(m.Index, id)
 		live, compacted := segments[log]
 		switch {
 		case !intact: // a corrupt log keeps its files

@@ -1,0 +1,82 @@
+package logdir
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// idleLogs has no replicas.
+type idleLogs struct{ Logs }
+
+func (idleLogs) Snapshots(component.Moment) []storage.Snapshot { return nil }
+func (idleLogs) ChangedCount() int                             { return 0 }
+
+// newCheckpointingDir returns a directory whose first checkpoint has begun, and its latest job. The directory has
+// 1,000 MiB free beyond twice its reserve.
+func newCheckpointingDir(level metadata.FeatureLevel) (*Dir, *job.Job) {
+	var last job.Job
+	d := New(Config{CheckpointBytes: 1 << 20}, Env{Submit: func(j job.Job) { last = j }, Now: func() clock.Instant { return 0 }})
+	d.Logs = idleLogs{}
+	d.SetReuseAge(time.Minute)
+	d.Space.Configure(100<<20, 0)
+	d.Space.EndMeasurement(10_000<<20, 1200<<20)
+	d.BeginCheckpoint(level, component.Moment{})
+	return d, &last
+}
+
+func TestReuseNeedsItsFeatureLevel(t *testing.T) {
+	for level, want := range map[metadata.FeatureLevel]storage.CheckpointOptions{
+		metadata.LevelFileReuse - 1: {},
+		metadata.LevelFileReuse:     {MinBaseBytes: 4096, Reuse: storage.ReusePolicy{MaxAge: time.Minute, MaxBytes: 250 << 20}},
+	} {
+		_, last := newCheckpointingDir(level)
+		if got := (*last).(job.BeginCheckpoint).Options; got != want {
+			t.Errorf("level %d: %+v, want %+v", level, got, want)
+		}
+	}
+}
+
+func TestCheckpointReleasesDeletedData(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*Dir)
+		due    bool
+	}{
+		"young":              {func(d *Dir) { d.Wake(clock.Instant(time.Minute) - 1) }, false},
+		"old":                {func(d *Dir) { d.Wake(d.NextWake()) }, true},
+		"turned off":         {func(d *Dir) { d.SetReuseAge(0); d.Wake(0) }, true},
+		"a little less":      {func(d *Dir) { d.Space.EndMeasurement(10_000<<20, 800<<20) }, false},
+		"under half":         {func(d *Dir) { d.Space.EndMeasurement(10_000<<20, 600<<20) }, true},
+		"a write found none": {func(d *Dir) { d.outOfSpace = true }, true},
+	} {
+		d, _ := newCheckpointingDir(metadata.LevelFileReuse)
+		d.JobDone(&job.Result{Job: job.FinishCheckpoint{}, Reuse: storage.ReuseStatus{Bytes: 250 << 20}})
+		c.change(d)
+		if d.CheckpointDue() != c.due {
+			t.Errorf("%s: a checkpoint is due: %t", name, !c.due)
+		}
+	}
+}
+
+func TestUnsyncedAppendsWaitForALateCheckpoint(t *testing.T) {
+	d, last := newCheckpointingDir(metadata.LevelFileReuse)
+	waits := func() bool {
+		d.Submit(job.Append{Write: storage.Write{Batches: []record.Batch{make([]byte, 1<<20)}, PageCache: true, SkipJournal: true}})
+		return (*last).(job.Append).WriteBack
+	}
+	for i := range maxIntervalFactor + 1 {
+		if got := waits(); got != (i == maxIntervalFactor) {
+			t.Errorf("append %d waits: %t", i, got)
+		}
+	}
+	d.JobDone(&job.Result{Job: job.FinishCheckpoint{}})
+	if waits() {
+		t.Error("an append waits after the checkpoint")
+	}
+}

@@ -1,0 +1,35 @@
+package partition
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+)
+
+func TestThrottledPartitionsFetchInTurns(t *testing.T) {
+	const responseBytes, turn = 1000, 20 * time.Millisecond
+	now := clock.Instant(time.Second)
+	var limit throttle
+	limit.SetRate(responseBytes*int64(time.Second/turn), 0)
+	limit.Refill(now)
+	limit.charge(responseBytes, false)
+
+	ready := []*Partition{{index: 0}, {index: 1}, {index: 2}}
+	for want := range int32(3) {
+		var fetching []int32
+		for _, p := range ready {
+			if !limit.awaitsTurn(p, now) {
+				fetching = append(fetching, p.index)
+			}
+		}
+		if len(fetching) != 1 || fetching[0] != want {
+			t.Fatalf("partitions %v fetch, want %d", fetching, want)
+		}
+		if want < 2 && limit.nextWake() != now.Add(turn) {
+			t.Fatalf("the next turn is at %v, %v after this one", limit.nextWake(), limit.nextWake().Sub(now))
+		}
+		now = now.Add(turn)
+		ready = limit.release(now, false)
+	}
+}

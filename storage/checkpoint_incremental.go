@@ -1,0 +1,159 @@
+package storage
+
+// This file keeps the cost of a checkpoint from growing with the number of idle logs. A large, full checkpoint is
+// copied to a second file, the base. The following checkpoints are incremental: they name the base, and hold only
+// the logs that have changed since it. The file "checkpoint" remains the only commit point, because the base is
+// replaced only while that file is full.
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/checkpoint"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+const (
+	baseName           = "checkpoint.base"
+	incrementalVersion = 5
+	// maxIncrementalRatio bounds the bytes of all incremental checkpoints over one base, as a multiple of the base's.
+	// A log that has changed once would otherwise be written for ever.
+	maxIncrementalRatio = 8
+)
+
+// A checkpointBase describes the last full checkpoint, if that is to become the base.
+type checkpointBase struct {
+	number checkpointNumber
+	crc    uint32 // of its payload
+	bytes  int64
+	// changed holds the logs that have changed since, including the deleted ones.
+	changed          map[LogID]struct{}
+	incrementalBytes int64 // of the checkpoints over it so far
+}
+
+// markChanged includes a log in the incremental checkpoints.
+func (s *Store) markChanged(id LogID) {
+	if s.base != nil {
+		s.base.changed[id] = struct{}{}
+	}
+}
+
+// encodePending sets the payload of a checkpoint that begins, and what it does to the base.
+func (s *Store) encodePending(c *pendingCheckpoint) {
+	if s.mayBeIncremental() {
+		assert.Reached("storage: incremental checkpoint")
+		c.payload = s.encodeIncremental()
+		c.incremental = true
+		s.base.incrementalBytes += int64(len(c.payload))
+		return
+	}
+	s.base = nil
+	c.payload = s.encodeCheckpoint()
+	if minBytes := s.options.MinBaseBytes; minBytes > 0 && s.upgraded && int64(len(c.payload)) >= minBytes {
+		c.becomesBase = true
+		s.base = &checkpointBase{number: c.number, crc: crc32.Checksum(c.payload, castagnoli), bytes: int64(len(c.payload)), changed: map[LogID]struct{}{}}
+	}
+}
+
+// mayBeIncremental reports whether a base is durable, and an incremental checkpoint is worth while.
+func (s *Store) mayBeIncremental() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.base
+	return b != nil && b.number == s.durableBase && s.options.MinBaseBytes > 0 &&
+		len(b.changed) <= len(s.logs)/2 && b.incrementalBytes < maxIncrementalRatio*b.bytes
+}
+
+// encodeIncremental encodes the CRC of the base, the ids of the logs that it has wrong, and then a checkpoint of
+// those of them that exist.
+func (s *Store) encodeIncremental() []byte {
+	changed := sortedIDs(s.base.changed)
+	b := binary.BigEndian.AppendUint32(nil, incrementalVersion)
+	b = binary.BigEndian.AppendUint32(b, s.base.crc)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(changed)))
+	for _, id := range changed {
+		b = binary.BigEndian.AppendUint32(append(b, id.Topic[:]...), uint32(id.Partition))
+	}
+	existing := slices.DeleteFunc(changed, func(id LogID) bool { return s.logs[id] == nil })
+	return append(b, s.encodeLogs(existing, s.volume.indexInterval, s.journal.Seq(), s.journal.Last())...)
+}
+
+// updateBase replaces or removes the base after the full checkpoint c has become durable. Without space for a new
+// base, the next checkpoint is a full one too.
+func (s *Store) updateBase(c *pendingCheckpoint) error {
+	if err := s.removeFiles([]string{baseName, baseName + checkpoint.Suffix}); err != nil || !c.becomesBase {
+		return err
+	}
+	switch err := checkpoint.Write(s.fs, baseName, c.payload); {
+	case errors.Is(err, ErrNoSpace):
+		return nil
+	case err != nil:
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.durableBase = c.number
+	return nil
+}
+
+// An incrementalCheckpoint is the payload of a checkpoint with incrementalVersion.
+type incrementalCheckpoint struct {
+	baseCRC uint32
+	changed map[LogID]bool // the logs to leave out of the base
+	payload []byte         // a checkpoint of the logs that take their place
+}
+
+// decodeIncremental reports false if b is not an incremental checkpoint.
+func decodeIncremental(b []byte) (c incrementalCheckpoint, ok bool) {
+	r := &payloadReader{rest: b}
+	if r.u32() != incrementalVersion {
+		return c, false
+	}
+	c = incrementalCheckpoint{baseCRC: r.u32(), changed: map[LogID]bool{}}
+	for n := r.u32(); n > 0 && !r.failed; n-- {
+		c.changed[r.logID()] = true
+	}
+	c.payload = r.rest // empty after a failure, which decodeCheckpoint rejects
+	return c, true
+}
+
+// loadCheckpoint is decodeCheckpoint that completes an incremental checkpoint from its base in fsys. The error
+// matches errMalformedCheckpoint if a payload cannot be decoded. It is a *DamageError if the base is missing, corrupt
+// or another.
+func (s *Store) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint, error) {
+	incremental, ok := decodeIncremental(payload)
+	if !ok {
+		return s.decodeCheckpoint(payload)
+	}
+	c, err := s.decodeCheckpoint(incremental.payload)
+	if err != nil {
+		return c, err
+	}
+	payload, err = checkpoint.Read(fsys, baseName)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return c, &DamageError{File: baseName, What: "missing, but the checkpoint is incremental"}
+	case err != nil:
+		return c, err
+	case crc32.Checksum(payload, castagnoli) != incremental.baseCRC:
+		return c, &DamageError{File: baseName, What: fmt.Sprintf("the checkpoint needs the base with crc %#08x", incremental.baseCRC)}
+	}
+	assert.Reached("storage: incremental checkpoint loaded")
+	base, err := s.decodeCheckpoint(payload)
+	c.logs = append(c.logs, slices.DeleteFunc(base.logs, func(l *Log) bool { return incremental.changed[l.state.log] })...)
+	slices.SortFunc(c.logs, func(a, b *Log) int { return compareLogIDs(a.state.log, b.state.log) })
+	return c, err
+}
+
+// asCheckpointDamage reports a checkpoint that cannot be decoded as corrupt, and passes other errors through.
+func asCheckpointDamage(err error) error {
+	if errors.Is(err, errMalformedCheckpoint) {
+		return &DamageError{File: checkpointName, What: err.Error()}
+	}
+	return err
+}

@@ -1,0 +1,78 @@
+package job
+
+import "time"
+
+// A Pacer gives the background work of one directory a lower priority than its appends. While appends arrive, the
+// host delays the result of each background job by a multiple of the time that the job took. The next job of that
+// compaction or reader follows the result, so each of them leaves the disk and a processor mostly free.
+//
+// No work starves: a pause never slows it below a multiple of the append rate, so that it still catches up. A Pacer
+// does no I/O and no locking, and the production host and the simulator both use it. Its times are on one monotonic
+// clock. The zero Pacer has seen no appends.
+type Pacer struct {
+	// Appends are counted in consecutive windows of rateWindow. The current one began at windowStart.
+	windowStart                 time.Duration
+	currentBytes, previousBytes int64
+}
+
+const (
+	rateWindow = 500 * time.Millisecond
+	// pauseFactor is the ratio of a pause to the time of its job.
+	pauseFactor = 7
+	// catchUpFactor is how many times faster than the appends background work may always run.
+	catchUpFactor = 8
+	// MaxPause is the longest pause.
+	MaxPause = 50 * time.Millisecond
+	// minPause is the shortest.
+	minPause = 500 * time.Microsecond
+	// cachedTimePerMiB is the time within which a read must have come from the page cache. It then gets no pause.
+	cachedTimePerMiB = 150 * time.Microsecond
+)
+
+// Submitted takes each job that is submitted for the directory.
+func (p *Pacer) Submitted(j Job, now time.Duration) {
+	if a, ok := j.(Append); ok {
+		p.advance(now)
+		p.currentBytes += a.bytes()
+	}
+}
+
+// advance moves to the window that contains now.
+func (p *Pacer) advance(now time.Duration) {
+	switch elapsed := now - p.windowStart; {
+	case elapsed >= 2*rateWindow:
+		*p = Pacer{windowStart: now}
+	case elapsed >= rateWindow:
+		*p = Pacer{windowStart: p.windowStart + rateWindow, previousBytes: p.currentBytes}
+	}
+}
+
+// Pause returns how long to delay the result of a job that took the given time.
+func (p *Pacer) Pause(r *Result, took, now time.Duration) time.Duration {
+	p.advance(now)
+	appended, moved := max(p.currentBytes, p.previousBytes), backgroundBytes(r)
+	if appended == 0 || moved == 0 || took < time.Duration(moved)*cachedTimePerMiB>>20 {
+		return 0
+	}
+	// The job and its pause together may take this long.
+	allowed := time.Duration(min(moved, 1<<32)) * rateWindow / time.Duration(catchUpFactor*appended)
+	pause := min(pauseFactor*took, allowed-took, MaxPause)
+	if pause < minPause {
+		return 0
+	}
+	return pause
+}
+
+// backgroundBytes returns how many bytes a job has read if it is background work, and otherwise 0.
+func backgroundBytes(r *Result) int64 {
+	switch j := r.Job.(type) {
+	case Read:
+		// A follower fetches its backlog and its live partitions in one request, so a pause would delay commits.
+		if j.Consumer {
+			return r.Region.Len
+		}
+	case Compact:
+		return r.Progress.ReadBytes
+	}
+	return 0
+}
