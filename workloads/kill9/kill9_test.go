@@ -6,6 +6,7 @@ package kill9
 import (
 	"bufio"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -247,7 +248,9 @@ func (b *broker) replay() {
 		o, err := recording.Replay(bufio.NewReader(f), nil)
 		f.Close()
 		if err != nil {
-			b.t.Errorf("%s, after %d events: %v", name, o.Events, err)
+			// The test's own directories are removed, and the divergence cannot be studied without the file.
+			kept := filepath.Join(os.TempDir(), filepath.Base(name))
+			b.t.Errorf("%s, after %d events: %v", kept, o.Events, errors.Join(err, os.Rename(name, kept)))
 		}
 		b.t.Logf("node %d: %d events and %d decisions are the same again; %s", o.Config.ID, o.Events, o.Decisions, o.End)
 	}
