@@ -86,8 +86,12 @@ func (d *diskIO) open(disks int) {
 	}
 }
 
+// busy reports whether there is disk work that a request may wait for. Background work may never end, if logs are
+// compacted as fast as groups commit.
 func (d *diskIO) busy() bool {
-	return len(d.queuedReads) > 0 || slices.ContainsFunc(d.queues, func(q ioQueue) bool { return !q.Idle() || len(q.completions) > 0 })
+	return len(d.queuedReads) > 0 || slices.ContainsFunc(d.queues, func(q ioQueue) bool {
+		return q.lane != job.Background && (!q.Idle() || len(q.completions) > 0)
+	})
 }
 
 // Submit queues a job, which may be wrapped with the directory that it is for. It implements broker.Disk.

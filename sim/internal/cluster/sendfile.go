@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"os"
-
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -23,7 +21,7 @@ func (m *Machine) queueOnSocket(holes []wire.Hole) {
 		if r.Len < minSendfileBytes {
 			continue
 		}
-		_ = vfs.WithOSFile(r.File, func(*os.File) error { return nil }) // a simulated file has no descriptor
+		_ = vfs.WithOSFile(r.File, nil) // marks the file as sent; it has no descriptor, so nothing is called
 		for dir := range m.Disks {
 			disk := m.DiskAt(dir)
 			calls := int64(1) << (uint64(disk.Sum()) % maxCallsExponent)

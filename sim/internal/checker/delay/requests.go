@@ -46,6 +46,8 @@ type request struct {
 	limit      time.Duration
 	scope      scope
 	partitions []partitionName
+	// partitionsQuiet is when the partitions were found to be quiet. It outlasts one that is deleted.
+	partitionsQuiet clock.Instant
 }
 
 // partitionName has the topic's name or else its id.
@@ -79,6 +81,10 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		}
 		if body.TransactionID != nil {
 			r.scope, r.limit = needsEverything, 3*r.limit
+		}
+		// Only a confirmed leader rejects a sequence.
+		if slices.ContainsFunc(req.Produce, func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.ProducerID() >= 0 }) {
+			r.limit += c.confirmation()
 		}
 	case *kmsg.ListOffsetsRequest:
 		r.limit += c.confirmation()
@@ -237,8 +243,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 			id = topic.ID
 		}
 		if p, ok := image.Partition(id, name.index); ok {
-			quiet = max(quiet, c.reachQuiet(p, node))
+			r.partitionsQuiet = max(r.partitionsQuiet, c.reachQuiet(p, node))
 		}
+		quiet = max(quiet, r.partitionsQuiet)
 		// The node may not know yet that the topic was deleted, or that it is no longer a replica.
 		if m := c.Machine(node); m.Node == nil || m.Node.Image().Offset() < image.Offset() {
 			quiet = max(quiet, c.quorumQuiet(node))

@@ -181,6 +181,7 @@ func (c *Checker) checkCleanupLevel(node *nodeState, j job.Job) {
 // which records have already expired or a client has asked to delete them. Beyond that offset, the topic's
 // retention settings must justify it.
 func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
+	defer func() { node.replica(j.Log).configAtMove = nil }()
 	model := c.cleanupModel(j.Log)
 	if model == nil || j.Start <= model.Deletable {
 		return
@@ -196,6 +197,9 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	}
 	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
 	failure := model.Expire(j.Start, config, view, retainedBytes)
+	if r := node.replica(j.Log); failure != nil && r.configAtMove != nil && model.Expire(j.Start, *r.configAtMove, view, retainedBytes) == nil {
+		failure = nil
+	}
 	c.reportFailure(node, j.Log, failure)
 }
 

@@ -97,6 +97,7 @@ func (c *Checker) trackResult(node *nodeState, result *job.Result) bool {
 	if j, ok := result.Job.(job.Import); ok && result.Err == nil {
 		node.replica(j.Log).imported = &importedLog{result.Dir, result.View}
 		node.replica(j.Log).wasMoved = true
+		node.replica(j.Log).configAtMove = new(c.Host.TopicConfig(node.index(), j.Log.Topic))
 	}
 	id, ok := modelledLog(result.Job)
 	if !ok {

@@ -77,6 +77,8 @@ type replicaState struct {
 	imported        *importedLog // its finished copy in another directory during a move, or nil
 	pendingSplits   int          // Split jobs without a result, which may already have shortened a file
 	wasMoved        bool         // a move between directories has completed at some time
+	// configAtMove has the topic's settings at the last move, until the next RaiseStart, which the move may have held.
+	configAtMove *metadata.TopicConfig
 
 	// highWatermark, logStart, logEnd, epoch, isLeader and corrupt are from the last status that was checked.
 	highWatermark    record.Offset
