@@ -16,8 +16,6 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
@@ -127,27 +125,7 @@ func (n *Node) Step(ev Event) {
 	case Shutdown:
 		n.shutdown()
 	}
-	if n.phase == serving && concernsOnlyPartitions(ev) && len(n.out.Verify) == 0 && !n.flushPartitions() {
-		assert.That(!assert.Slow || !n.flushComponents(), "broker: a component has output after a produce")
-		n.beginCheckpoints()
-		return
-	}
 	n.flush()
-}
-
-// concernsOnlyPartitions reports whether an event reaches the components only through the output of the partition
-// table. Those are the two events of every produce request, for which polling the components would be a quarter of the
-// work.
-func concernsOnlyPartitions(ev Event) bool {
-	switch ev := ev.(type) {
-	case Request:
-		_, isProduce := ev.Body.(*kmsg.ProduceRequest)
-		return isProduce
-	case JobDone:
-		_, isAppend := ev.Result.Job.(job.Append)
-		return isAppend && ev.Result.Err == nil
-	}
-	return false
 }
 
 // NextWake returns when the host must deliver the next Wake event, or clock.Never.
@@ -218,7 +196,7 @@ func (n *Node) flush() {
 // leaves the node here, after authorization, auditing and quotas have seen it.
 func (n *Node) flushPartitions() bool {
 	out := &n.out
-	busy := false
+	busy := len(out.Jobs)+len(out.Replies)+len(out.Lines) > 0
 	n.submitJobs(out.Jobs)
 	for _, l := range out.Lines {
 		n.env.Log.Log(l.Level, l.Text, l.Attrs...)
@@ -244,7 +222,6 @@ func (n *Node) flushPartitions() bool {
 		n.quotas.finish(&r)
 		if r.Caller.Conn == localConn {
 			n.handleLocalReply(r)
-			busy = true
 			continue
 		}
 		n.meters.recordReply(r.Caller, r.Response.Body)
@@ -260,7 +237,7 @@ func (n *Node) flushPartitions() bool {
 	if n.phase != closing && n.flushReplication() {
 		busy = true
 	}
-	return busy || len(out.Jobs)+len(out.Replies)+len(out.Lines) > 0
+	return busy
 }
 
 // shutdown begins a controlled shutdown. A node that has not served yet stops at once.
