@@ -34,11 +34,13 @@ const (
 	LevelLogDirs FeatureLevel = 8
 	// LevelFileReuse enables the reuse of segment files, and incremental checkpoints.
 	LevelFileReuse FeatureLevel = 9
+	// LevelQueues enables share groups and streams groups.
+	LevelQueues FeatureLevel = 10
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelFileReuse
+const NewestLevel = LevelQueues
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }
