@@ -15,11 +15,14 @@ const MaxTopicName = 249
 const (
 	ConsumerOffsets  = "__consumer_offsets"
 	TransactionState = "__transaction_state"
+	ShareGroupState  = "__share_group_state"
 )
 
 // IsInternal reports whether name is an internal topic. Metadata responses mark such
 // topics, and consumers exclude them from pattern subscriptions.
-func IsInternal(name string) bool { return name == ConsumerOffsets || name == TransactionState }
+func IsInternal(name string) bool {
+	return name == ConsumerOffsets || name == TransactionState || name == ShareGroupState
+}
 
 // GroupPartition returns the partition of __consumer_offsets that a group maps to, given
 // the topic's partition count. As in Kafka, it uses the absolute value of Java's
