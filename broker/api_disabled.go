@@ -22,10 +22,7 @@ func init() {
 		}
 	}
 	register(rejectTokenRequest, kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken)
-	register(unimplementedHandler(wire.ErrUnsupportedVersion, "share groups"), kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.ShareFetch,
-		kmsg.ShareAcknowledge, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets)
-	register(unimplementedHandler(wire.ErrNotCoordinator, "share groups"), kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState,
-		kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary)
+	register(unimplementedHandler(wire.ErrUnsupportedVersion, "share groups"), kmsg.ShareFetch, kmsg.ShareAcknowledge)
 	register(unimplementedHandler(wire.ErrUnsupportedVersion, "streams groups; use group.protocol=classic"), kmsg.StreamsGroupHeartbeat,
 		kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate)
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -50,6 +51,10 @@ func (n *Node) handleRequest(r Request) {
 		n.reject(&r)
 		return
 	}
+	if fromClient && n.Image().FeatureLevel() < a.Level {
+		n.reply(r.Caller, wire.ErrorResponse(r.Body, belowLevelError(a)))
+		return
+	}
 	if !n.admit(a, &r) {
 		return // admit has sent the response
 	}
@@ -57,6 +62,11 @@ func (n *Node) handleRequest(r Request) {
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(&r)
 	}
+}
+
+// belowLevelError is the error of an API that the cluster's feature level does not enable yet.
+func belowLevelError(a *api.API) error {
+	return fmt.Errorf("%w: %s needs %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, a.Key.Name(), metadata.FeatureName, a.Level)
 }
 
 // admit records the request for the audit log, charges it to the client's quotas and applies ACLs. It reports

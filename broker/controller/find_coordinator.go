@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -12,19 +13,23 @@ import (
 // FindCoordinator
 //
 // Behavior:
-//   - The coordinator of a group or transactional id is the leader of its partition of
-//     __consumer_offsets or __transaction_state. The first request creates the topic.
+//   - The coordinator of a group, transactional id or share partition is the leader of its partition of
+//     __consumer_offsets, __transaction_state or __share_group_state. The first request creates the topic.
 //   - Without the topic or a leader: COORDINATOR_NOT_AVAILABLE.
 //   - A transactional id below metadata.LevelTransactions: UNSUPPORTED_VERSION.
+//   - A share partition's key is group:topicId:partition, in which the group id may contain colons. A
+//     malformed one is INVALID_REQUEST, as is any below metadata.LevelQueues or version 6.
 //   - Any other key type: INVALID_REQUEST.
 //
 // Versions:
 //   - v4 takes many keys (KIP-699).
+//   - v6 adds share partitions (KIP-932).
 
 // The coordinator key types of the protocol.
 const (
 	groupKey       = 0
 	transactionKey = 1
+	shareKey       = 2
 )
 
 // CoordinatorTopics returns the topics that the coordinators of a key type need, their
@@ -36,6 +41,8 @@ func (v *View) CoordinatorTopics(keyType int8) []string {
 	case keyType == transactionKey && v.Image.FeatureLevel() >= metadata.LevelTransactions:
 		// A producer sends AddOffsetsToTxn before it looks for the group's coordinator.
 		return []string{metadata.TransactionState, metadata.ConsumerOffsets}
+	case keyType == shareKey && v.Image.FeatureLevel() >= metadata.LevelQueues:
+		return []string{metadata.ShareGroupState}
 	}
 	return nil
 }
@@ -44,6 +51,10 @@ func (v *View) CoordinatorTopics(keyType int8) []string {
 // CoordinatorTopics is missing.
 func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.FindCoordinatorResponse, topicMissing bool) {
 	resp = req.ResponseKind().(*kmsg.FindCoordinatorResponse)
+	if req.CoordinatorType == shareKey && req.Version < 6 {
+		err := fmt.Errorf("%w: coordinator type %d needs version 6", metadata.ErrInvalidRequest, shareKey)
+		return wire.ErrorResponse(req, err).(*kmsg.FindCoordinatorResponse), false
+	}
 	for _, name := range v.CoordinatorTopics(req.CoordinatorType) {
 		_, exists := v.Image.Topic(name)
 		topicMissing = topicMissing || !exists
@@ -81,11 +92,18 @@ func (v *View) coordinator(keyType int8, key string) (*metadata.Broker, error) {
 		}
 		return nil, fmt.Errorf("%w: unknown coordinator type %d", metadata.ErrInvalidRequest, keyType)
 	}
+	if keyType == shareKey {
+		parsed, err := sharestate.ParseKey(key)
+		if err != nil {
+			return nil, err
+		}
+		key = parsed.String() // without leading zeros in the partition
+	}
 	t, ok := v.Image.Topic(topics[0])
 	if !ok {
 		return nil, fmt.Errorf("%w: topic %s does not exist yet", wire.ErrCoordinatorNotAvailable, topics[0])
 	}
-	index := metadata.GroupPartition(key, t.Partitions) // the same hash serves transactional ids
+	index := metadata.GroupPartition(key, t.Partitions) // the same hash serves all key types
 	p, ok := v.Image.Partition(t.ID, index)
 	if !ok || v.listedLeader(p) == metadata.NoNode {
 		return nil, fmt.Errorf("%w: %s-%d has no leader", wire.ErrCoordinatorNotAvailable, topics[0], index)

@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// groupTopicMaxBatchBytes is the lowest max.message.bytes that __consumer_offsets is
-// created with. The coordinator writes all records of one group operation as one batch.
+// groupTopicMaxBatchBytes is the lowest max.message.bytes that __consumer_offsets and __share_group_state
+// are created with. Their coordinators write all records of one operation as one batch.
 const groupTopicMaxBatchBytes = 16 << 20
 
 // internalTopicSpec returns the settings of an internal topic. The replication factor
@@ -34,6 +34,12 @@ func internalTopicSpec(name string, cfg metadata.BrokerConfig, nodeCount int) to
 		setSize("transaction.state.log.num.partitions", "transaction.state.log.replication.factor")
 		setConfig("segment.bytes", cfg.Text("transaction.state.log.segment.bytes"))
 		setConfig("min.insync.replicas", cfg.Text("transaction.state.log.min.isr"))
+		setConfig("unclean.leader.election.enable", "false")
+	case metadata.ShareGroupState:
+		setSize("share.coordinator.state.topic.num.partitions", "share.coordinator.state.topic.replication.factor")
+		setConfig("segment.bytes", cfg.Text("share.coordinator.state.topic.segment.bytes"))
+		setConfig("min.insync.replicas", cfg.Text("share.coordinator.state.topic.min.isr"))
+		setConfig("max.message.bytes", strconv.Itoa(groupTopicMaxBatchBytes))
 		setConfig("unclean.leader.election.enable", "false")
 	}
 	return spec

@@ -18,12 +18,13 @@ type kafkaFeature struct {
 	minPawlLevel metadata.FeatureLevel
 }
 
-// kafkaFeatures omits share.version and streams.version, which means level 0.
 var kafkaFeatures = []kafkaFeature{
 	{"eligible.leader.replicas.version", 1, metadata.LevelBase}, // KIP-966
 	{"group.version", 1, metadata.LevelBase},                    // KIP-848
 	{"kraft.version", 1, metadata.LevelBase},                    // KIP-853
 	{"metadata.version", 33, metadata.LevelCompatibility},       // 4.4-IV2, the release whose APIs pawl serves
+	{"share.version", 2, metadata.LevelQueues},                  // KIP-932, with the dead letters of KIP-1191
+	{"streams.version", 1, metadata.LevelQueues},                // KIP-1071
 	{"transaction.version", 2, metadata.LevelTransactions},      // KIP-890; producers choose their protocol by it
 }
 
@@ -50,16 +51,13 @@ func FinalizedFeatures(level metadata.FeatureLevel) (list []kmsg.ApiVersionsResp
 // level in a cluster at pawlLevel.
 func checkKafkaFeature(name string, level int16, pawlLevel metadata.FeatureLevel) error {
 	i := slices.IndexFunc(kafkaFeatures, func(f kafkaFeature) bool { return f.name == name })
-	switch {
-	case i < 0 && name != "share.version" && name != "streams.version":
+	if i < 0 {
 		return fmt.Errorf("%w: unknown feature %.64q", metadata.ErrInvalidUpdateVersion, name)
-	case i < 0 && level != 0:
-		return fmt.Errorf("%w: pawl supports only level 0 of %s", metadata.ErrInvalidUpdateVersion, name)
-	case i < 0:
-		return nil
 	}
 	f := kafkaFeatures[i]
 	switch {
+	case level == 0 && f.minPawlLevel == metadata.LevelQueues && pawlLevel < f.minPawlLevel:
+		return nil // the feature is off, and stays so
 	case level != f.level:
 		return fmt.Errorf("%w: pawl supports only level %d of %s", metadata.ErrInvalidUpdateVersion, f.level, name)
 	case pawlLevel < f.minPawlLevel:

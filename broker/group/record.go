@@ -47,6 +47,8 @@ func decodeKey(b []byte) (recordKey, error) {
 		return classicKey{k.Group}, nil
 	case (version >= firstConsumerKey && version <= lastConsumerKey) || version == regexKey:
 		return decodeConsumerKey(b)
+	case version >= shareMemberKey && version <= shareTopicsKey:
+		return decodeShareKey(b)
 	default:
 		return nil, fmt.Errorf("%w: %d", errUnknownRecord, version)
 	}

@@ -79,6 +79,18 @@ func (r *runtimeShard) flush(effects *coordination.Effects) {
 	for _, batch := range Batches(r.out.Records, r.groups.maxBatchBytes()) {
 		effects.Writes = append(effects.Writes, coordination.Write{Records: runtimeRecords(batch)})
 	}
+	if ops := r.adapt(r.out.onCommit); len(ops) > 0 {
+		last := &effects.Writes[len(effects.Writes)-1]
+		last.Committed = func(_ coordination.Moment, effects *coordination.Effects) { effects.FollowUps = ops }
+	}
+	effects.FollowUps = r.adapt(r.out.followUps)
+	for _, c := range r.out.calls {
+		done := func(resp kmsg.Response, err error, at coordination.Moment, effects *coordination.Effects) {
+			c.done(resp, err, at, &r.out)
+			r.flush(effects)
+		}
+		effects.Calls = append(effects.Calls, coordination.Call{To: c.to, Request: c.request, Done: done})
+	}
 	for _, b := range r.out.Transactional {
 		txn := &coordination.Txn{ProducerID: b.ProducerID, ProducerEpoch: b.ProducerEpoch}
 		effects.Writes = append(effects.Writes, coordination.Write{Records: runtimeRecords(b.Records), Txn: txn})
@@ -88,6 +100,17 @@ func (r *runtimeShard) flush(effects *coordination.Effects) {
 	}
 	effects.Replies = r.out.Replies
 	r.out = Out{}
+}
+
+// adapt converts operations of the shard to those of the runtime.
+func (r *runtimeShard) adapt(ops []operation) (adapted []coordination.Operation) {
+	for _, op := range ops {
+		adapted = append(adapted, func(at coordination.Moment, effects *coordination.Effects) {
+			op(at, &r.out)
+			r.flush(effects)
+		})
+	}
+	return adapted
 }
 
 func runtimeRecords(records []Record) []coordination.Record {

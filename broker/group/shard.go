@@ -43,6 +43,10 @@ type Out struct {
 	Lines   []Line
 	// Transactional batches follow Records, and are replayed by ReplayTransactional.
 	Transactional []TxnRecords
+
+	calls     []brokerCall
+	followUps []operation // run in order, each after the records before it have been replayed
+	onCommit  []operation // run once Records have committed
 }
 
 // Line is a log message.
@@ -69,9 +73,10 @@ type Shard struct {
 	// types has the groups of every type, in the order in which Loaded starts them. An id
 	// belongs to two types only until the records that convert its group are replayed.
 	types []groupType
-	// classic and consumer are the entries of types, for the code of those two protocols.
+	// These are the entries of types, for the code of each protocol.
 	classic  classicGroups
 	consumer consumerGroups
+	share    shareGroups
 
 	// offsets has an entry for each group id with a committed or pending offset. The id
 	// need not belong to a group of any type.
@@ -87,9 +92,10 @@ func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
 	s := &Shard{
 		cfg: cfg, rng: rng, image: image,
 		classic: classicGroups{}, consumer: consumerGroups{},
+		share:   newShareGroups(),
 		offsets: map[string]*groupOffsets{}, pendingTxns: map[record.ProducerID][]offsetKey{},
 	}
-	s.types = []groupType{&s.classic, &s.consumer}
+	s.types = []groupType{&s.classic, &s.consumer, &s.share}
 	return s
 }
 

@@ -50,11 +50,8 @@ var ignoredHostConfigs = markHidden(slices.Concat(
 	markInert("There are no share groups or streams groups.", []*ConfigDef{
 		{Name: "errors.deadletterqueue.auto.create.topics.enable", Type: BooleanConfig},
 		{Name: "errors.deadletterqueue.topic.name.prefix", Type: StringConfig},
-		{Name: "group.share.assignment.interval.ms", Type: IntConfig, Check: atLeast(0)},
-		{Name: "group.share.assignor.offload.enable", Type: BooleanConfig},
 		{Name: "group.streams.assignment.interval.ms", Type: IntConfig, Check: atLeast(0)},
 		{Name: "group.streams.assignor.offload.enable", Type: BooleanConfig},
-		{Name: "share.coordinator.cached.buffer.max.bytes", Type: IntConfig, Check: atLeast(524288)},
 	}),
 	markInert(noTieredStorage, []*ConfigDef{
 		{Name: "remote.fetch.max.wait.ms", Type: IntConfig, Check: atLeast(1)},

@@ -11,7 +11,9 @@ import (
 // groupConfigs is every group setting (KIP-848), sorted by name. An override is a value that is set for one
 // group. Without one, the group uses the broker setting in Inherits. Inert settings are accepted but have
 // no effect, and their Doc says why.
-var groupConfigs = []*ConfigDef{
+var groupConfigs = sortedConfigs(consumerGroupConfigs, shareMembershipConfigs)
+
+var consumerGroupConfigs = []*ConfigDef{
 	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.consumer.assignment.interval.ms"),
 		Level: LevelCompatibility, Inert: true, Doc: immediateDecisions},
 	{Name: "consumer.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: inheritsFrom("group.consumer.assignor.offload.enable"),
@@ -27,13 +29,6 @@ func GroupConfigs() []*ConfigDef { return groupConfigs }
 
 // ValidateGroupConfigs returns an ErrInvalidConfig unless a group may have these overrides.
 func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
-	for _, c := range configs {
-		family, _, _ := strings.Cut(c.Name, ".")
-		// The errors.* settings are those of the dead-letter queues of share groups.
-		if family == "share" || family == "streams" || family == "errors" {
-			return fmt.Errorf("%w: %q: pawl has no share groups or streams groups", ErrInvalidConfig, c.Name)
-		}
-	}
 	configs, err := validateConfigs("group", groupConfigs, configs, b.featureLevel)
 	if err != nil {
 		return err
@@ -54,11 +49,16 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		value, _ := d.resolve(configs, FromGroup, b)
 		return parseLong(value)
 	}
-	session := millis("consumer.session.timeout.ms")
-	heartbeat := millis("consumer.heartbeat.interval.ms")
-	// A group without overrides is accepted even if the broker's own settings break this rule.
-	if session <= heartbeat && len(configs) > 0 {
-		return fmt.Errorf("%w: consumer.session.timeout.ms is %d, but must exceed consumer.heartbeat.interval.ms, which is %d", ErrInvalidConfig, session, heartbeat)
+	// The rule applies to the protocols that have overrides, so the broker's own settings may break it.
+	for _, c := range configs {
+		protocol, _, _ := strings.Cut(c.Name, ".")
+		sessionName, heartbeatName := protocol+".session.timeout.ms", protocol+".heartbeat.interval.ms"
+		if _, ok := findConfig(groupConfigs, sessionName); !ok {
+			continue
+		}
+		if session, heartbeat := millis(sessionName), millis(heartbeatName); session <= heartbeat {
+			return fmt.Errorf("%w: %s is %d, but must exceed %s, which is %d", ErrInvalidConfig, sessionName, session, heartbeatName, heartbeat)
+		}
 	}
 	return nil
 }
@@ -66,7 +66,8 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 // groupBoundConfig names the broker setting that is the "min" or "max" of a group setting. For example, the "min"
 // of consumer.session.timeout.ms is group.consumer.min.session.timeout.ms.
 func groupBoundConfig(side, name string) string {
-	return "group.consumer." + side + strings.TrimPrefix(name, "consumer")
+	protocol, setting, _ := strings.Cut(name, ".")
+	return "group." + protocol + "." + side + "." + setting
 }
 
 func (b BrokerConfig) groupBounds(name string) (least, most int64) {

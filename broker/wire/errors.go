@@ -207,6 +207,7 @@ var errorCodes = [...]struct {
 	{metadata.ErrUnsupportedEndpoint, kerr.UnsupportedEndpointType},
 	{metadata.ErrInvalidRegistration, kerr.InvalidRegistration},
 	{ErrTransactionAbortable, kerr.TransactionAbortable},
+	{ErrFencedStateEpoch, kerr.FencedStateEpoch},
 	{metadata.ErrDuplicateVoter, kerr.DuplicateVoter},
 	{metadata.ErrVoterNotFound, kerr.VoterNotFound},
 	{ErrInvalidRegex, kerr.InvalidRegularExpression},

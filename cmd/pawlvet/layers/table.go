@@ -26,13 +26,13 @@ var importTable = map[string]string{
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
 	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir",
-	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport",
+	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
 	"broker/membership":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/control/candidate broker/internal/protocol/listeners broker/internal/control/dirreport",
 	"broker/office":         "storage/assert storage/record broker/clock broker/controller broker/metadata broker/metalog broker/quorum broker/wire broker/internal/component broker/internal/control/balance broker/internal/control/candidate broker/internal/control/demotion broker/internal/protocol/api",
 	"broker/group/assignor": "storage/assert broker/metadata",
-	"broker/group":          "storage/assert storage/record broker/clock broker/group/assignor broker/metadata broker/wire broker/telemetry broker/internal/component broker/internal/coordinators/coordination broker/internal/protocol/api",
+	"broker/group":          "storage/assert storage/record broker/clock broker/group/assignor broker/metadata broker/wire broker/telemetry broker/internal/component broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/protocol/api",
 	"broker/coordinator":    "storage storage/assert storage/codec storage/job storage/record broker/clock broker/group broker/metadata broker/wire broker/internal/coordinators/coordination broker/internal/protocol/api",
 	"broker/forward":        "storage/assert broker/clock broker/metadata broker/wire",
 
@@ -47,7 +47,7 @@ var importTable = map[string]string{
 	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
 	// The dispatcher and the production host.
-	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir",
+	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
@@ -70,6 +70,7 @@ var importTable = map[string]string{
 	"broker/internal/control/demotion":          "broker/metadata storage/assert",
 	"broker/internal/control/dirreport":         "broker/metadata broker/wire storage/record",
 	"broker/internal/coordinators/coordination": "broker/clock broker/internal/component broker/metadata broker/replica broker/wire storage storage/assert storage/job storage/record",
+	"broker/internal/coordinators/sharestate":   "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/wire storage/assert storage/record",
 	"broker/internal/coordinators/transaction":  "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record",
 	"broker/internal/disk/cleanup":              "broker/metadata storage storage/record",
 	"broker/internal/disk/diskspace":            "broker/clock",

@@ -1,7 +1,12 @@
 package sharestate
 
 import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -23,6 +28,28 @@ type Key struct {
 // String returns the coordinator key, as FindCoordinator takes it.
 func (k Key) String() string {
 	return k.Group + ":" + k.TopicID.String() + ":" + strconv.Itoa(int(k.Partition))
+}
+
+// ParseKey is the inverse of Key.String. It splits at the last two colons, since the group id may contain
+// others.
+func ParseKey(text string) (Key, error) {
+	rest, partitionText := cutLastField(text)
+	group, topicText := cutLastField(rest)
+	partition, partitionErr := strconv.ParseUint(partitionText, 10, 31)
+	topic, topicErr := base64.RawURLEncoding.DecodeString(topicText)
+	if strings.TrimSpace(group) == "" || partitionErr != nil || topicErr != nil || len(topic) != len(metadata.TopicID{}) {
+		return Key{}, fmt.Errorf("%w: share coordinator key %.100q, want group:topicId:partition", metadata.ErrInvalidRequest, text)
+	}
+	return Key{group, metadata.TopicID(topic), int32(partition)}, nil
+}
+
+func cutLastField(text string) (rest, field string) {
+	i := strings.LastIndexByte(text, ':')
+	return text[:max(i, 0)], text[i+1:]
+}
+
+func compareKeys(a, b Key) int {
+	return cmp.Or(cmp.Compare(a.Group, b.Group), slices.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
 }
 
 // StatePartition returns the partition of Topic that holds k, given that topic's partition count.

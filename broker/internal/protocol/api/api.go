@@ -21,6 +21,9 @@ type API struct {
 	Client *Versions
 	// Gates make some of those versions unavailable until the cluster reaches a feature level.
 	Gates []Gate
+	// Level, if set, is the feature level that enables the API. Below it the API is advertised, and a
+	// client's request gets UNSUPPORTED_VERSION, as from a Kafka broker on which the feature is off.
+	Level metadata.FeatureLevel
 	// Peer is how nodes send the API to each other, or nil if they do not.
 	Peer *Peer
 
@@ -94,6 +97,8 @@ const (
 	GroupCoordinator
 	// TransactionCoordinator handlers are in package transaction.
 	TransactionCoordinator
+	// ShareCoordinator handlers are in package sharestate.
+	ShareCoordinator
 )
 
 // ACL is the main permission that Kafka requires for an API. Package apiauth

@@ -1,0 +1,77 @@
+package sharestate
+
+// InitializeShareGroupState (key 83) creates the state of a share partition, or resets it.
+//
+//   - A higher state epoch replaces the start offset and discards the batches. The leader epoch is kept.
+//   - With tagKeepState, it raises only the state epoch of existing state.
+//   - The same epoch is a retry, and changes nothing. A lower one is FENCED_STATE_EPOCH.
+//   - Epoch -1 is not checked, and keeps the stored epoch.
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+type (
+	initializeRequest     = kmsg.InitializeShareGroupStateRequest
+	initializeTopic       = kmsg.InitializeShareGroupStateRequestTopic
+	initializePartition   = kmsg.InitializeShareGroupStateRequestTopicPartition
+	initializeResponse    = kmsg.InitializeShareGroupStateResponse
+	initializeTopicResult = kmsg.InitializeShareGroupStateResponseTopic
+	initializeResult      = kmsg.InitializeShareGroupStateResponseTopicPartition
+)
+
+func init() {
+	register((*shard).initialize, requestLayout[initializeRequest, initializeTopic, initializePartition]{
+		topics:     func(r *initializeRequest) (string, *[]initializeTopic) { return r.GroupID, &r.Topics },
+		partitions: func(t *initializeTopic) (metadata.TopicID, *[]initializePartition) { return t.TopicID, &t.Partitions },
+		index:      func(p *initializePartition) int32 { return p.Partition },
+	}, func(whole, part *initializeResponse) {
+		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *initializeTopicResult) (metadata.TopicID, *[]initializeResult) {
+			return t.TopicID, &t.Partitions
+		})
+	})
+}
+
+func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition, at moment) (kmsg.Response, error) {
+	if p.StartOffset < unset || p.StateEpoch < unset {
+		return nil, fmt.Errorf("%w: start offset %d and state epoch %d", metadata.ErrInvalidRequest, p.StartOffset, p.StateEpoch)
+	}
+	old, err := s.lookup(k)
+	if err != nil {
+		return nil, err
+	}
+	state := State{StateEpoch: p.StateEpoch, StartOffset: record.Offset(p.StartOffset), CreatedAt: at.Time()}
+	if state.StartOffset == unset {
+		state.DeliveryCompleteCount = unset
+	}
+	result := initializeResult{Partition: k.Partition}
+	_, keep := wire.GetTag(&req.UnknownTags, tagKeepState)
+	switch {
+	case old == nil:
+		s.stage(k, &state)
+	case p.StateEpoch != unset && p.StateEpoch < old.StateEpoch:
+		err := fencedStateEpoch(p.StateEpoch, old)
+		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
+		wire.SetTag(&result.UnknownTags, tagStateEpoch, int64(old.StateEpoch))
+	case p.StateEpoch != unset && p.StateEpoch == old.StateEpoch:
+	default:
+		if keep {
+			assert.Reached("share coordinator: initialization repeated")
+			state = *old
+		}
+		state.StateEpoch, state.LeaderEpoch = max(p.StateEpoch, old.StateEpoch), old.LeaderEpoch
+		s.stage(k, &state)
+	}
+	return &initializeResponse{Version: req.Version, Topics: []initializeTopicResult{{TopicID: k.TopicID, Partitions: []initializeResult{result}}}}, nil
+}
+
+func fencedStateEpoch(epoch int32, state *State) error {
+	return fmt.Errorf("%w: got %d, and the share partition is at %d", wire.ErrFencedStateEpoch, epoch, state.StateEpoch)
+}

@@ -1,0 +1,191 @@
+package sharestate
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+type (
+	moment  = coordination.Moment
+	effects = coordination.Effects
+)
+
+const (
+	// maxAdaptiveLinger bounds the wait for an earlier append. If that one is stuck, the responses thus reach
+	// the runtime, which times them out.
+	maxAdaptiveLinger = 20 * time.Millisecond
+	// maxStagedBytes is the size of the staged changes at which they are appended without further delay.
+	maxStagedBytes = 256 << 10
+)
+
+// shard serves the share partitions of one partition of Topic.
+//
+// A request does not write a record of its own. It stages its change, and flush appends one record for each
+// changed share partition, all in one batch. Requests see the staged changes, so their responses wait for
+// that batch.
+type shard struct {
+	cfg   Config
+	image metadata.Image
+	store Store
+
+	staged      map[Key]*State // nil for a deletion
+	stagedBytes int            // at least the size of their records
+	replies     []wire.Reply   // the responses that wait for flush
+	flushAt     clock.Instant  // clock.Never unless a change is staged
+	appending   int            // the number of appends in flight
+}
+
+func newShard(cfg Config) *shard {
+	return &shard{cfg: cfg, flushAt: clock.Never}
+}
+
+// Replay implements coordination.Shard.
+func (s *shard) Replay(e coordination.Entry) error {
+	if e.Txn != nil {
+		return nil // a marker, which is here only because a client added this partition to a transaction
+	}
+	return s.store.Replay(e.Key, e.Value)
+}
+
+// Start implements coordination.Shard.
+func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
+	s.image = image
+	s.removeDeletedTopics(at, fx)
+}
+
+// SetImage implements coordination.Shard.
+func (s *shard) SetImage(image metadata.Image, d metadata.Delta, at moment, fx *effects) {
+	s.image = image
+	if len(d.Deleted) > 0 {
+		s.removeDeletedTopics(at, fx)
+	}
+}
+
+// removeDeletedTopics deletes the share partitions of deleted topics. A topic that the image merely lacks
+// keeps them, as it keeps its logs.
+func (s *shard) removeDeletedTopics(at moment, fx *effects) {
+	var keys []Key
+	for _, states := range [...]map[Key]*State{s.store.states, s.staged} {
+		for k := range states { //pawl:unordered sorted below
+			if s.image.Deleted(k.TopicID) {
+				keys = append(keys, k)
+			}
+		}
+	}
+	slices.SortFunc(keys, compareKeys)
+	for _, k := range slices.Compact(keys) {
+		assert.Reached("share coordinator: state of a deleted topic removed")
+		s.stage(k, nil)
+		if s.stagedBytes >= maxStagedBytes {
+			s.flush(at, fx)
+		}
+	}
+	s.flush(at, fx)
+}
+
+// Handle implements coordination.Shard.
+func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effects) {
+	resp, err := handlerOf(r.Body).serve(s, r.Body, at)
+	if err != nil {
+		resp = wire.ErrorResponse(r.Body, err)
+	}
+	s.replies = append(s.replies, wire.Reply{Caller: caller, Response: wire.Response{Body: resp}})
+
+	linger := s.cfg.Linger
+	if linger < 0 && s.appending > 0 {
+		linger = maxAdaptiveLinger
+	}
+	if linger <= 0 || len(s.staged) == 0 || s.stagedBytes >= maxStagedBytes {
+		s.flush(at, fx)
+	} else {
+		s.flushAt = min(s.flushAt, at.Now.Add(linger))
+	}
+}
+
+// NextWake implements coordination.Shard.
+func (s *shard) NextWake() clock.Instant { return s.flushAt }
+
+// Wake implements coordination.Shard.
+func (s *shard) Wake(at moment, fx *effects) { s.flush(at, fx) }
+
+// lookup returns the latest state of a share partition, or nil if it has none. It fails if the topic has no
+// such partition.
+func (s *shard) lookup(k Key) (*State, error) {
+	if s.image.FeatureLevel() < metadata.LevelQueues {
+		return nil, wire.ErrNotCoordinator
+	}
+	if _, ok := s.image.Partition(k.TopicID, k.Partition); !ok {
+		return nil, fmt.Errorf("%w: partition %d of topic id %s", metadata.ErrUnknownTopic, k.Partition, k.TopicID)
+	}
+	if state, ok := s.staged[k]; ok {
+		return state, nil
+	}
+	return s.store.states[k], nil
+}
+
+// lookupForLeader is like lookup, for a request of the partition's leader. It fails if there is no state, or
+// a later leader has used it. An epoch of -1 is not checked.
+func (s *shard) lookupForLeader(k Key, epoch record.LeaderEpoch) (*State, error) {
+	state, err := s.lookup(k)
+	switch {
+	case err != nil:
+		return nil, err
+	case state == nil:
+		return nil, fmt.Errorf("%w: the share partition is not initialized", metadata.ErrInvalidRequest)
+	case epoch != unset && epoch < state.LeaderEpoch:
+		assert.Reached("share coordinator: deposed leader fenced")
+		return nil, fmt.Errorf("%w: got %d, and the share partition is at %d", metadata.ErrFencedLeaderEpoch, epoch, state.LeaderEpoch)
+	}
+	return state, nil
+}
+
+// stage makes state, or nil to delete it, the latest state of a share partition. The shard owns it from now on.
+func (s *shard) stage(k Key, state *State) {
+	const recordOverheadBytes = 32
+	if s.staged == nil {
+		s.staged = map[Key]*State{}
+	}
+	s.staged[k] = state
+	s.stagedBytes += recordOverheadBytes + keyBytes + len(k.Group)
+	if state != nil {
+		s.stagedBytes += state.maxEncodedBytes()
+	}
+}
+
+// flush appends the staged changes, and passes the waiting responses to the runtime.
+func (s *shard) flush(at moment, fx *effects) {
+	if len(s.staged) > 0 {
+		w := coordination.Write{Committed: s.appendCommitted}
+		for _, k := range slices.SortedFunc(maps.Keys(s.staged), compareKeys) {
+			r := coordination.Record{Key: k.encode()}
+			if state := s.staged[k]; state != nil {
+				state.WrittenAt = at.Time()
+				if old := s.store.states[k]; old != nil {
+					state.SnapshotEpoch = old.SnapshotEpoch + 1
+				}
+				r.Value = state.encode()
+			}
+			w.Records = append(w.Records, r)
+		}
+		fx.Writes = append(fx.Writes, w)
+		s.appending++
+	}
+	fx.Replies = append(fx.Replies, s.replies...)
+	s.staged, s.stagedBytes, s.replies, s.flushAt = nil, 0, nil, clock.Never
+}
+
+func (s *shard) appendCommitted(at moment, fx *effects) {
+	s.appending--
+	if s.cfg.Linger < 0 {
+		s.flush(at, fx)
+	}
+}

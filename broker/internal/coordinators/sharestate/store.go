@@ -1,0 +1,81 @@
+package sharestate
+
+import (
+	"hash/fnv"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// unset is the protocol's value for an epoch, start offset or count that is not known.
+const unset = -1
+
+// State is what is stored for a share partition. It is immutable: a change replaces it with a modified copy.
+type State struct {
+	// SnapshotEpoch counts the partition's records.
+	SnapshotEpoch int32
+	// StateEpoch is that of the last initialization. A write must have the same.
+	StateEpoch int32
+	// LeaderEpoch is the highest of any leader that has read or written the state.
+	LeaderEpoch record.LeaderEpoch
+	// DeliveryCompleteCount is the number of finished offsets from StartOffset on, as the leader counts
+	// them, or -1 (KIP-1226).
+	DeliveryCompleteCount int32
+	// StartOffset is -1 until the leader has applied share.auto.offset.reset. It never falls within a state
+	// epoch.
+	StartOffset record.Offset
+	// Batches is normalized, and has no offset below StartOffset.
+	Batches []Batch
+
+	CreatedAt, WrittenAt record.Timestamp
+}
+
+// Store holds the state that the records of one partition of Topic describe. The zero value is empty.
+type Store struct {
+	states map[Key]*State
+}
+
+// Replay applies a record. A nil value is a tombstone. Each record holds the whole state of its key, so the
+// log may be compacted to any degree.
+func (s *Store) Replay(key, value []byte) error {
+	k, err := decodeKey(key)
+	if err != nil {
+		return err
+	}
+	if value == nil {
+		delete(s.states, k)
+		return nil
+	}
+	state, err := decodeState(value)
+	if err != nil {
+		return err
+	}
+	if s.states == nil {
+		s.states = map[Key]*State{}
+	}
+	s.states[k] = state
+	return nil
+}
+
+// All yields the share partitions in order.
+func (s *Store) All() iter.Seq2[Key, State] {
+	return func(yield func(Key, State) bool) {
+		for _, k := range slices.SortedFunc(maps.Keys(s.states), compareKeys) {
+			if !yield(k, *s.states[k]) {
+				return
+			}
+		}
+	}
+}
+
+// Sum returns a hash of the state. Stores that have replayed the same records have the same sum.
+func (s *Store) Sum() uint64 {
+	h := fnv.New64a()
+	for k, state := range s.All() {
+		h.Write(k.encode())
+		h.Write(state.encode())
+	}
+	return h.Sum64()
+}
