@@ -35,9 +35,15 @@ func uniqueIDs(ids []string) (unique []string) {
 
 // deleteGroups handles DeleteGroups. Each group succeeds or fails on its own.
 func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
+	// The runtime passes one group at a time, though its id may be repeated.
+	ids := uniqueIDs(body.Groups)
+	if len(ids) == 1 && s.share.byID[ids[0]] != nil {
+		s.deleteShareGroup(c, body, at, out)
+		return
+	}
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = body.Version
-	for _, id := range uniqueIDs(body.Groups) {
+	for _, id := range ids {
 		result := kmsg.NewDeleteGroupsResponseGroup()
 		err := s.deleteGroup(id, out)
 		result.Group, result.ErrorCode, result.ErrorMessage = id, wire.Code(err), wire.Message(err)

@@ -47,6 +47,8 @@ func validateOffsetDelete(g anyGroup) error {
 	// A simpleGroup stands for an id without a group, which exists only if it has offsets.
 	case g == simpleGroup{exists: false}:
 		return wire.ErrGroupNotFound
+	case g.summary().typeName == typeShare:
+		return wire.ErrGroupNotFound
 	// The members are not consumers, so the coordinator cannot tell which topics they use.
 	case g.hasMembers() && !g.usesConsumerProtocol():
 		return wire.ErrNonEmptyGroup

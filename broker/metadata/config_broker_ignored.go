@@ -8,6 +8,7 @@ const (
 	noThreadPools      = "Kafka's threads, queues and buffers have no counterpart; pawl.memory.max limits requests."
 	noTieredStorage    = "There is no tiered storage, and no topic can enable it."
 	oneMessageFormat   = "As in Kafka 4, there is only one message format."
+	ownPeerTimeouts    = "Requests between nodes have pawl's own timeouts, retries and sizes."
 	ownStorageFormat   = "pawl has its own storage format, and its own handling of data directories."
 )
 
@@ -38,7 +39,7 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "socket.receive.buffer.bytes", Type: IntConfig, Default: "102400", Check: atLeast(-1), ReadOnly: true},
 		{Name: "socket.send.buffer.bytes", Type: IntConfig, Default: "102400", Check: atLeast(-1), ReadOnly: true},
 	}),
-	markInert("Requests between nodes have pawl's own timeouts, retries and sizes.", []*ConfigDef{
+	markInert(ownPeerTimeouts, []*ConfigDef{
 		{Name: "add.partitions.to.txn.retry.backoff.max.ms", Type: IntConfig, Default: "100", Check: atLeast(0), ReadOnly: true},
 		{Name: "add.partitions.to.txn.retry.backoff.ms", Type: IntConfig, Default: "20", Check: atLeast(1), ReadOnly: true},
 		{Name: "control.plane.listener.name", Type: StringConfig, Null: true, ReadOnly: true, Hidden: true},

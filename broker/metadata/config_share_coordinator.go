@@ -11,8 +11,6 @@ var shareCoordinatorConfigs = slices.Concat(
 			Doc:   "Assignor of share groups. The only one is simple."},
 		{Name: "group.share.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), ReadOnly: true,
 			Doc: "Heartbeat interval of share groups, in milliseconds."},
-		{Name: "group.share.initialize.retry.interval.ms", Type: IntConfig, Default: "30000", Check: atLeast(1), ReadOnly: true, Hidden: true,
-			Doc: "Longest pause before the group coordinator tries again to initialize or delete share partitions, in milliseconds."},
 		{Name: "group.share.max.heartbeat.interval.ms", Type: IntConfig, Default: "15000", Check: atLeast(1), ReadOnly: true,
 			Doc: "Upper bound on a group's share.heartbeat.interval.ms."},
 		{Name: "group.share.max.session.timeout.ms", Type: IntConfig, Default: "60000", Check: atLeast(1), ReadOnly: true,
@@ -49,6 +47,9 @@ var shareCoordinatorConfigs = slices.Concat(
 		{Name: "group.share.assignor.offload.enable", Type: BooleanConfig, Default: "true", Hidden: true},
 		{Name: "share.coordinator.cached.buffer.max.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(524288)},
 		{Name: "share.coordinator.threads", Type: IntConfig, Default: "1", Check: atLeast(1), ReadOnly: true},
+	}),
+	markInert(ownPeerTimeouts, []*ConfigDef{
+		{Name: "group.share.initialize.retry.interval.ms", Type: IntConfig, Default: "30000", Check: atLeast(1), ReadOnly: true, Hidden: true},
 	}),
 	markInert(ownStorageFormat, []*ConfigDef{
 		{Name: "share.coordinator.state.topic.compression.codec", Type: IntConfig, Default: "0", ReadOnly: true},

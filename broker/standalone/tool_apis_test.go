@@ -27,7 +27,7 @@ func TestToolsSeeACurrentKafka(t *testing.T) {
 		got[f.Name] = f.MaxVersionLevel
 	}
 	want := map[string]int16{"pawl.version": int16(metadata.NewestLevel), "metadata.version": 33, "kraft.version": 1,
-		"group.version": 1, "transaction.version": 2, "eligible.leader.replicas.version": 1}
+		"group.version": 1, "transaction.version": 2, "eligible.leader.replicas.version": 1, "share.version": 2, "streams.version": 1}
 	if !maps.Equal(got, want) {
 		t.Errorf("got features %v, want %v", got, want)
 	}
@@ -76,9 +76,6 @@ func TestReplicasStayInTheDescribedLogDir(t *testing.T) {
 
 func TestDisabledFeaturesFailCleanly(t *testing.T) {
 	w := dial(t, serve(t))
-	if resp := ask[*kmsg.ShareGroupHeartbeatResponse](w, &kmsg.ShareGroupHeartbeatRequest{Version: 1}); resp.ErrorCode != kerr.UnsupportedVersion.Code {
-		t.Errorf("got %+v", resp)
-	}
 	if resp := ask[*kmsg.CreateDelegationTokenResponse](w, &kmsg.CreateDelegationTokenRequest{Version: 3}); resp.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code {
 		t.Errorf("got %+v", resp)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,6 +36,8 @@ func said() []kmsg.Request {
 	return []kmsg.Request{
 		fetch, alter, registration, heartbeat, ids, create, &kmsg.DescribeLogDirsRequest{Version: 4},
 		&kmsg.AddPartitionsToTxnRequest{Version: 5}, &kmsg.WriteTxnMarkersRequest{Version: 2},
+		&kmsg.ListOffsetsRequest{Version: 7}, &kmsg.InitializeShareGroupStateRequest{}, &kmsg.ReadShareGroupStateRequest{},
+		&kmsg.WriteShareGroupStateRequest{Version: 1}, &kmsg.DeleteShareGroupStateRequest{}, &kmsg.ReadShareGroupStateSummaryRequest{Version: 1},
 		&PeerHello{ClusterID: "c", Node: 2, Incarnation: metadata.IncarnationID{1}, Version: "v", Address: "a:1", Refused: "r", Twin: "t:2"},
 		&QuorumMessages{From: 2, Messages: [][]byte{{1}, {}, {2, 3}}},
 		&Progress{Node: 2, BrokerEpoch: 4, Partitions: []ProgressPartition{{metadata.TopicID{7}, 1, 2, 3, 1}, {}}},
@@ -57,7 +60,7 @@ func TestWhatNodesSayToEachOtherIsReadAsItWasMeant(t *testing.T) {
 			t.Errorf("%T: got %+v", sent, got)
 		}
 		_, named := senderOf(sent)
-		if anonymous := LinkOf(sent) >= EagerLinkCount || sent.Key() == kmsg.CreateTopics.Int16() || sent.Key() == kmsg.DescribeLogDirs.Int16(); anonymous == named {
+		if anonymous := LinkOf(sent) >= EagerLinkCount || slices.Contains([]kmsg.Key{kmsg.CreateTopics, kmsg.DescribeLogDirs, kmsg.ListOffsets}, kmsg.Key(sent.Key())); anonymous == named {
 			t.Errorf("%T says who sent it: %t", sent, named)
 		}
 		// A client that says it is a node is a client.
@@ -116,11 +119,12 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 		switch sent.(type) {
 		case *kmsg.FetchRequest:
 			want = LinkFetch
-		case *kmsg.AllocateProducerIDsRequest, *kmsg.CreateTopicsRequest, *kmsg.DescribeLogDirsRequest:
+		case *kmsg.AllocateProducerIDsRequest, *kmsg.CreateTopicsRequest, *kmsg.DescribeLogDirsRequest, *kmsg.ListOffsetsRequest:
 			want = LinkForward
 		case *kmsg.AddPartitionsToTxnRequest:
 			want = LinkTransaction
-		case *kmsg.WriteTxnMarkersRequest:
+		case *kmsg.WriteTxnMarkersRequest, *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest,
+			*kmsg.WriteShareGroupStateRequest, *kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
 			want = LinkMarker
 		}
 		if got := LinkOf(sent); got != want {

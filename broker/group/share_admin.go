@@ -1,0 +1,110 @@
+package group
+
+// This file has what the administrative requests of share groups have in common: they wait for other brokers,
+// and those that change state run one at a time on an empty group.
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// shareAdminTimeout bounds the wait for a response. It is longer than stateCallTimeout, whose error says more.
+const shareAdminTimeout = 5 * time.Second
+
+// shareAdminRequest is a request about one share group that has no response yet.
+type shareAdminRequest struct {
+	shard  *Shard
+	caller wire.Caller
+	group  string
+	body   kmsg.Request // nil once the request has its response
+	// change is the work of a request that changes state. It returns an error if it has changed nothing, and
+	// otherwise calls finish, now or later.
+	change func(at Moment, out *Out) error
+}
+
+// newShareAdminRequest starts the timeout of a request. A change that has begun continues after it.
+func (s *Shard) newShareAdminRequest(c wire.Caller, group string, body kmsg.Request, at Moment) *shareAdminRequest {
+	r := &shareAdminRequest{shard: s, caller: c, group: strings.Clone(group), body: body}
+	s.timers.Add(at.Now.Add(shareAdminTimeout), operation(func(_ Moment, out *Out) {
+		if change := s.share.changes[r.group]; change != nil {
+			change.waiting = slices.DeleteFunc(change.waiting, func(other *shareAdminRequest) bool { return other == r })
+		}
+		r.respond(nil, fmt.Errorf("%w: timed out waiting for other brokers", wire.ErrCoordinatorNotAvailable), out)
+	}))
+	return r
+}
+
+// respond sends resp, or the API's error response if err is set. Only the first call has an effect.
+func (r *shareAdminRequest) respond(resp kmsg.Response, err error, out *Out) {
+	if r.body == nil {
+		return
+	}
+	if err != nil {
+		resp = wire.ErrorResponse(r.body, err)
+	}
+	out.reply(r.caller, resp)
+	r.body, r.change = nil, nil
+}
+
+// submit runs change after the group's earlier state changes.
+func (r *shareAdminRequest) submit(change func(Moment, *Out) error, at Moment, out *Out) {
+	r.change = change
+	changes := r.shard.share.changes
+	if current := changes[r.group]; current != nil {
+		current.waiting = append(current.waiting, r)
+		return
+	}
+	changes[r.group] = &stateChange{byAdmin: true}
+	r.run(at, out)
+}
+
+func (r *shareAdminRequest) run(at Moment, out *Out) {
+	if err := r.change(at, out); err != nil {
+		r.finish(nil, err, out)
+	}
+}
+
+// finish responds to a request that was submitted, and ends its state change.
+func (r *shareAdminRequest) finish(resp kmsg.Response, err error, out *Out) {
+	r.respond(resp, err, out)
+	r.shard.endStateChange(r.group, out)
+}
+
+// emptyGroup returns the request's group, which must exist and have no members.
+func (r *shareAdminRequest) emptyGroup() (*shareGroup, error) {
+	switch g := r.shard.share.byID[r.group]; {
+	case g == nil:
+		return nil, shareGroupNotFound(r.group)
+	case g.hasMembers():
+		return nil, wire.ErrNonEmptyGroup
+	default:
+		return g, nil
+	}
+}
+
+// deleteShareGroup handles a DeleteGroups request for one share group. The group is deleted after its state.
+func (s *Shard) deleteShareGroup(c wire.Caller, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
+	r := s.newShareAdminRequest(c, body.Groups[0], body, at)
+	resp := &kmsg.DeleteGroupsResponse{Version: body.Version, Groups: []kmsg.DeleteGroupsResponseGroup{{Group: r.group}}}
+	r.submit(func(_ Moment, out *Out) error {
+		g, err := r.emptyGroup()
+		if err != nil {
+			return err
+		}
+		g.deleteState(g.topics.ids(), func(err error, _ Moment, out *Out) {
+			if err == nil {
+				g.tombstone(out)
+				g.log(out, slog.LevelInfo, "group deleted")
+			}
+			r.finish(resp, err, out)
+		}, out)
+		return nil
+	}, at, out)
+}

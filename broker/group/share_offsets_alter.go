@@ -1,0 +1,98 @@
+package group
+
+// AlterShareGroupOffsets (key 91) sets the start offsets of share partitions, and discards their delivery state.
+//
+//   - It creates the group if necessary. A group with members is NON_EMPTY_GROUP.
+//   - An unknown partition or an offset below -1 fails only that partition.
+//   - After COORDINATOR_NOT_AVAILABLE, any of the partitions may have been reset.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func init() {
+	register((*Shard).alterShareGroupOffsets, coordination.Routing[*kmsg.AlterShareGroupOffsetsRequest, *kmsg.AlterShareGroupOffsetsResponse]{
+		Key: func(r *kmsg.AlterShareGroupOffsetsRequest) (string, error) {
+			if !fitsStringField(r.GroupID) || strings.TrimSpace(r.GroupID) == "" {
+				return "", wire.ErrInvalidGroupID
+			}
+			return r.GroupID, nil
+		},
+	})
+}
+
+func (s *Shard) alterShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.AlterShareGroupOffsetsRequest, at Moment, out *Out) {
+	r := s.newShareAdminRequest(c, body.GroupID, body, at)
+	r.submit(func(at Moment, out *Out) error {
+		g, err := s.findShareGroup(r.group)
+		if err != nil {
+			return err
+		}
+		if g != nil && g.hasMembers() {
+			return wire.ErrNonEmptyGroup
+		}
+		resp, keys, startOffsets := s.parseStartOffsets(r.group, body)
+		if len(keys) == 0 {
+			r.finish(resp, nil, out)
+			return nil
+		}
+		if g == nil {
+			out.Records = append(out.Records, shareKey{kind: shareEpochKey, group: r.group}.record(new(shareEpoch).encode()))
+		} else if slices.ContainsFunc(keys, func(k sharestate.Key) bool { return g.topics[k.TopicID].deleting }) {
+			return fmt.Errorf("%w: the group's offsets of a topic are still being deleted", wire.ErrCoordinatorNotAvailable)
+		}
+		reset := func(keys []sharestate.Key, stateEpoch int32) kmsg.Request {
+			return sharestate.ResetRequest(keys, stateEpoch, startOffsets)
+		}
+		out.afterReplay(func(_ Moment, out *Out) {
+			s.share.byID[r.group].initializeState(keys, reset, func(err error, _ Moment, out *Out) { r.finish(resp, err, out) }, out)
+		}, at)
+		return nil
+	}, at, out)
+}
+
+// parseStartOffsets returns the valid partitions of a request with their offsets, and the response for the
+// case that they are reset. If a partition is repeated, its last offset counts.
+func (s *Shard) parseStartOffsets(group string, body *kmsg.AlterShareGroupOffsetsRequest) (
+	resp *kmsg.AlterShareGroupOffsetsResponse, keys []sharestate.Key, startOffsets map[sharestate.Key]record.Offset,
+) {
+	resp = &kmsg.AlterShareGroupOffsetsResponse{Version: body.Version}
+	startOffsets = map[sharestate.Key]record.Offset{}
+	for _, requested := range body.Topics {
+		result := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: requested.Topic}
+		t, exists := s.image.Topic(requested.Topic)
+		if exists {
+			result.TopicID = t.ID
+		}
+		for _, p := range requested.Partitions {
+			var err error
+			switch {
+			case !validPartition(t, p.Partition):
+				err = metadata.ErrUnknownTopic
+			case p.StartOffset < -1:
+				err = invalidRequest("the start offset is below -1")
+			default:
+				k := sharestate.Key{Group: group, TopicID: t.ID, Partition: p.Partition}
+				if _, repeated := startOffsets[k]; !repeated {
+					keys = append(keys, k)
+				}
+				startOffsets[k] = record.Offset(p.StartOffset)
+			}
+			result.Partitions = append(result.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{
+				Partition: p.Partition, ErrorCode: wire.Code(err), ErrorMessage: wire.Message(err),
+			})
+		}
+		resp.Topics = append(resp.Topics, result)
+	}
+	return resp, keys, startOffsets
+}

@@ -1,0 +1,64 @@
+package group
+
+// DeleteShareGroupOffsets (key 92) deletes a share group's state of whole topics.
+//
+//   - The group must exist and have no members.
+//   - A topic that does not exist, or of which the group has no state, is UNKNOWN_TOPIC_OR_PARTITION.
+//   - After COORDINATOR_NOT_AVAILABLE, a deletion that has begun is completed in the background.
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() {
+	register((*Shard).deleteShareGroupOffsets, coordination.Routing[*kmsg.DeleteShareGroupOffsetsRequest, *kmsg.DeleteShareGroupOffsetsResponse]{
+		Key: func(r *kmsg.DeleteShareGroupOffsetsRequest) (string, error) { return requireGroupID(r.GroupID) },
+	})
+}
+
+func (s *Shard) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.DeleteShareGroupOffsetsRequest, at Moment, out *Out) {
+	r := s.newShareAdminRequest(c, body.GroupID, body, at)
+	r.submit(func(_ Moment, out *Out) error {
+		g, err := r.emptyGroup()
+		if err != nil {
+			return err
+		}
+		resp := &kmsg.DeleteShareGroupOffsetsResponse{Version: body.Version}
+		var ids []metadata.TopicID
+		for _, requested := range body.Topics {
+			id, err := g.topicWithState(requested.Topic)
+			if err == nil {
+				ids = append(ids, id)
+			}
+			resp.Topics = append(resp.Topics, kmsg.DeleteShareGroupOffsetsResponseTopic{
+				Topic: requested.Topic, TopicID: id, ErrorCode: wire.Code(err), ErrorMessage: wire.Message(err),
+			})
+		}
+		if len(ids) == 0 {
+			r.finish(resp, nil, out)
+			return nil
+		}
+		slices.SortFunc(ids, compareTopics)
+		g.deleteState(slices.Compact(ids), func(err error, _ Moment, out *Out) { r.finish(resp, err, out) }, out)
+		return nil
+	}, at, out)
+}
+
+// topicWithState returns the id of a topic, and an error unless the group may have state of it.
+func (g *shareGroup) topicWithState(name string) (metadata.TopicID, error) {
+	t, ok := g.shard.image.Topic(name)
+	if !ok {
+		return metadata.TopicID{}, metadata.ErrUnknownTopic
+	}
+	if _, ok := g.topics[t.ID]; !ok {
+		return t.ID, fmt.Errorf("%w: the group has no offsets of the topic", metadata.ErrUnknownTopic)
+	}
+	return t.ID, nil
+}

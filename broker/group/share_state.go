@@ -1,0 +1,164 @@
+package group
+
+// This file initializes and deletes the state of a group's share partitions, at the share coordinators.
+//
+// Such a change first commits its intent, with a new state epoch. It then calls the share coordinators, and
+// records the outcome. They reject a lower epoch, so a delayed request cannot undo a later change.
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// syncRetryDelay is the pause after a change that syncState began has failed.
+const syncRetryDelay = 500 * time.Millisecond
+
+// stateChange is a change of a group's state that is in progress. A group has one at a time.
+type stateChange struct {
+	byAdmin bool                 // a request began it, rather than syncState
+	waiting []*shareAdminRequest // oldest first
+}
+
+// needsEmptyGroup reports whether members must wait to join. c may be nil.
+func (c *stateChange) needsEmptyGroup() bool { return c != nil && c.byAdmin }
+
+// endStateChange ends a group's change once its last records have been replayed, and begins the next.
+func (s *Shard) endStateChange(id string, out *Out) {
+	out.followUps = append(out.followUps, func(at Moment, out *Out) {
+		change := s.share.changes[id]
+		if len(change.waiting) > 0 {
+			next := change.waiting[0]
+			change.byAdmin, change.waiting = true, change.waiting[1:]
+			next.run(at, out)
+			return
+		}
+		delete(s.share.changes, id)
+		if g := s.share.byID[id]; g != nil {
+			g.syncState(at, out)
+		}
+	})
+}
+
+// syncState begins the next change that the group needs, if any: it finishes deletions, and initializes the
+// partitions of subscribed topics. The end of each change calls it again.
+func (g *shareGroup) syncState(at Moment, out *Out) {
+	s := g.shard
+	if g.paused || s.share.changes[g.id] != nil || s.share.byID[g.id] != g {
+		return
+	}
+	finish := func(err error, at Moment, out *Out) {
+		if err != nil {
+			g.pauseSync(err, at, out)
+		}
+		s.endStateChange(g.id, out)
+	}
+	obsolete := g.topics.idsWhere(func(id metadata.TopicID, t shareTopic) bool {
+		_, exists := s.image.TopicByID(id)
+		return t.deleting || !exists
+	})
+	if len(obsolete) > 0 {
+		s.share.changes[g.id] = &stateChange{}
+		g.deleteState(obsolete, finish, out)
+	} else if keys := g.uninitializedPartitions(); len(keys) > 0 {
+		s.share.changes[g.id] = &stateChange{}
+		g.initializeState(keys, sharestate.CreateRequest, finish, out)
+	}
+}
+
+func (g *shareGroup) pauseSync(err error, at Moment, out *Out) {
+	assert.Reached("group: change of share state failed")
+	g.log(out, slog.LevelWarn, "cannot initialize or delete share partitions; retrying", slog.String("err", err.Error()))
+	g.paused = true
+	g.shard.timers.Add(at.Now.Add(syncRetryDelay), operation(func(at Moment, out *Out) {
+		g.paused = false
+		g.syncState(at, out)
+	}))
+}
+
+// uninitializedPartitions returns the partitions of subscribed topics that cannot be assigned yet.
+func (g *shareGroup) uninitializedPartitions() (keys []sharestate.Key) {
+	for _, name := range g.subscribedTopics() {
+		t, ok := g.shard.image.Topic(name)
+		if !ok || len(g.topics[t.ID].initialized) == int(t.Partitions) {
+			continue
+		}
+		for index := range t.Partitions {
+			if !g.topics[t.ID].isInitialized(index) {
+				keys = append(keys, sharestate.Key{Group: g.id, TopicID: t.ID, Partition: index})
+			}
+		}
+	}
+	return keys
+}
+
+// stateRequestFunc builds the request of a change for some of its share partitions.
+type stateRequestFunc func(keys []sharestate.Key, stateEpoch int32) kmsg.Request
+
+// stateChangeDone receives the first error of a change, which may have succeeded for other partitions. The
+// record of the outcome is in out, and has not been replayed.
+type stateChangeDone func(err error, at Moment, out *Out)
+
+// initializeState sends share partitions an InitializeShareGroupState, and makes them assignable. They must
+// exist, and their topics must not be in deletion.
+func (g *shareGroup) initializeState(keys []sharestate.Key, request stateRequestFunc, done stateChangeDone, out *Out) {
+	g.putTopics(g.topics.withTopicsOf(keys, g.shard.image), out)
+	g.callWithNewEpoch(keys, request, func(results stateResults, at Moment, out *Out) {
+		var initialized []sharestate.Key
+		var err error
+		for _, k := range keys {
+			if results[k].Err == nil {
+				initialized = append(initialized, k)
+			}
+			err = cmp.Or(err, results[k].Err)
+		}
+		g.putTopics(g.topics.withInitialized(initialized), out)
+		done(err, at, out)
+	}, out)
+}
+
+// deleteState deletes the state of every partition of some of the group's topics, and then forgets them. The
+// share coordinators remove the state of a deleted topic on their own.
+func (g *shareGroup) deleteState(ids []metadata.TopicID, done stateChangeDone, out *Out) {
+	var keys []sharestate.Key
+	for _, id := range ids {
+		for p := range g.shard.image.Partitions(id) {
+			keys = append(keys, sharestate.Key{Group: g.id, TopicID: id, Partition: p.Index})
+		}
+	}
+	g.putTopics(g.topics.withDeleting(ids), out)
+	g.callWithNewEpoch(keys, sharestate.DeleteRequest, func(results stateResults, at Moment, out *Out) {
+		var err error
+		for _, k := range keys {
+			if _, exists := g.shard.image.TopicByID(k.TopicID); exists {
+				err = cmp.Or(err, results[k].Err)
+			}
+		}
+		if err == nil {
+			g.putTopics(g.topics.without(ids), out)
+		}
+		done(err, at, out)
+	}, out)
+}
+
+// callWithNewEpoch takes the next state epoch, and starts a stateCall once that and the records in out have
+// committed.
+func (g *shareGroup) callWithNewEpoch(keys []sharestate.Key, request stateRequestFunc, done func(stateResults, Moment, *Out), out *Out) {
+	groups := &g.shard.share
+	epoch := shareEpoch{number: groups.fencingEpoch + 1}
+	if last := groups.lastStateEpoch; last != nil {
+		epoch.number = max(epoch.number, last.number+1)
+	}
+	out.Records = append(out.Records, stateEpochKey().record(epoch.encode()))
+	call := &stateCall{
+		shard: g.shard, group: g.id, keys: keys, done: done,
+		request: func(keys []sharestate.Key) kmsg.Request { return request(keys, epoch.number) },
+	}
+	out.afterCommit(call.start)
+}

@@ -1,0 +1,117 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+const (
+	// stateCallTimeout is how long a stateCall retries, and stateRetryDelay its pause between attempts.
+	stateCallTimeout = 4 * time.Second
+	stateRetryDelay  = 50 * time.Millisecond
+	// maxKeysPerStateRequest bounds the size of a request to a share coordinator.
+	maxKeysPerStateRequest = 1000
+)
+
+// stateResults has the outcome of a stateCall for each share partition.
+type stateResults = map[sharestate.Key]sharestate.Result
+
+// stateCall performs one operation on some of a group's share partitions, each at its share coordinator.
+type stateCall struct {
+	shard *Shard
+	group string
+	keys  []sharestate.Key // without duplicates
+	// request builds the request for those of the keys that have one coordinator.
+	request func([]sharestate.Key) kmsg.Request
+	// done runs once every key has a result. Each failure to reach a coordinator is COORDINATOR_NOT_AVAILABLE.
+	done func(stateResults, Moment, *Out)
+
+	deadline clock.Instant
+	results  stateResults
+}
+
+func (c *stateCall) start(at Moment, out *Out) {
+	c.deadline, c.results = at.Now.Add(stateCallTimeout), stateResults{}
+	if len(c.keys) == 0 {
+		c.done(c.results, at, out)
+	} else {
+		c.send(c.keys, at, out)
+	}
+}
+
+func (c *stateCall) send(keys []sharestate.Key, at Moment, out *Out) {
+	s := c.shard
+	if _, ok := s.image.Topic(sharestate.Topic); !ok {
+		retry := func(_ kmsg.Response, _ error, at Moment, out *Out) {
+			c.handleResponse(keys, nil, wire.ErrCoordinatorNotAvailable, at, out)
+		}
+		out.calls = append(out.calls, brokerCall{s.localBroker(c.group), sharestate.CreateTopicRequest(keys[0]), retry})
+		return
+	}
+	byCoordinator := map[metadata.NodeID][]sharestate.Key{}
+	for _, k := range keys {
+		node := k.Coordinator(s.image)
+		byCoordinator[node] = append(byCoordinator[node], k)
+	}
+	for _, node := range slices.Sorted(maps.Keys(byCoordinator)) {
+		for chunk := range slices.Chunk(byCoordinator[node], maxKeysPerStateRequest) {
+			done := func(resp kmsg.Response, err error, at Moment, out *Out) { c.handleResponse(chunk, resp, err, at, out) }
+			if node == metadata.NoNode {
+				done(nil, wire.ErrCoordinatorNotAvailable, at, out)
+			} else {
+				out.calls = append(out.calls, brokerCall{node, c.request(chunk), done})
+			}
+		}
+	}
+}
+
+// handleResponse takes the outcome of the request for keys. callErr is set if there is no response.
+func (c *stateCall) handleResponse(keys []sharestate.Key, resp kmsg.Response, callErr error, at Moment, out *Out) {
+	results := sharestate.Results(c.group, resp)
+	var retries []sharestate.Key
+	for _, k := range keys {
+		result, ok := results[k]
+		if !ok {
+			result.Err = callErr
+		}
+		retriable := c.isRetriable(k, result.Err)
+		if retriable && at.Now < c.deadline {
+			retries = append(retries, k)
+			continue
+		}
+		if errors.Is(result.Err, wire.ErrFencedStateEpoch) {
+			c.shard.share.fencingEpoch = max(c.shard.share.fencingEpoch, result.StateEpoch)
+			retriable = true // with a new state epoch
+		}
+		if retriable || !ok {
+			result.Err = fmt.Errorf("%w: the share coordinator failed: %v", wire.ErrCoordinatorNotAvailable, result.Err)
+		}
+		c.results[k] = result
+	}
+	if len(retries) > 0 {
+		c.shard.timers.Add(at.Now.Add(stateRetryDelay), operation(func(at Moment, out *Out) { c.send(retries, at, out) }))
+	} else if len(c.results) == len(c.keys) {
+		c.done(c.results, at, out)
+	}
+}
+
+// isRetriable reports whether the same request may be sent again. One that got no response may not, unless it
+// was never sent: it could still arrive after the retry, and after a later deletion.
+func (c *stateCall) isRetriable(k sharestate.Key, err error) bool {
+	if errors.Is(err, metadata.ErrUnknownTopic) { // the coordinator's metadata may be behind
+		_, exists := c.shard.image.TopicByID(k.TopicID)
+		return exists
+	}
+	return errors.Is(err, wire.ErrNotSent) || errors.Is(err, wire.ErrNotCoordinator) ||
+		errors.Is(err, wire.ErrCoordinatorLoading) || errors.Is(err, wire.ErrCoordinatorNotAvailable)
+}
