@@ -97,6 +97,9 @@ func (e recordingEnv) Reply(to broker.Caller, resp wire.Response) {
 	number(c, &resp.Offset) // of the metadata log, for a forwarded request
 	switch body := resp.Body.(type) {
 	case nil:
+	case *wire.ShareFetchResponse:
+		c.buf = body.AppendTo(c.buf)
+		list(c, &body.Regions, c.region)
 	case kmsg.Response:
 		c.buf = body.AppendTo(c.buf)
 	default: // a Fetch response, which has file regions

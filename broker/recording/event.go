@@ -341,6 +341,14 @@ func (c *coder) result(r *job.Result) {
 		})
 	case job.ReadBatches:
 		list(c, &r.Batches, c.batch)
+	case job.ListBatches:
+		if r.Err == nil {
+			c.batchList(&r.Listed)
+		}
+	case job.CopyRecords:
+		if r.Err == nil {
+			c.copiedRecords(r)
+		}
 	case job.Export:
 		c.view(j.Log, &r.Export.View)
 	case job.Import:
@@ -352,6 +360,35 @@ func (c *coder) result(r *job.Result) {
 		number(c, &r.Bytes)
 		number(c, &r.Reuse.Bytes)
 		number(c, &r.Reuse.Since)
+	}
+}
+
+func (c *coder) batchList(p **storage.BatchList) {
+	if c.decoding {
+		*p = new(storage.BatchList)
+	}
+	l := *p
+	c.region(&l.Region)
+	number(c, &l.Base)
+	list(c, &l.Batches, func(b *storage.ListedBatch) {
+		number(c, &b.Next)
+		number(c, &b.Size)
+		c.boolean(&b.Empty)
+		c.boolean(&b.Aborted)
+	})
+}
+
+func (c *coder) copiedRecords(r *job.Result) {
+	if c.decoding {
+		r.Copied = new(job.CopiedRecords)
+	}
+	number(c, &r.Copied.Handled)
+	number(c, &r.Copied.Missing)
+	number(c, &r.Copied.NullKey)
+	hasBatch := r.Batch != nil
+	c.boolean(&hasBatch)
+	if hasBatch {
+		c.batch(&r.Batch)
 	}
 }
 

@@ -25,6 +25,16 @@ func appendRedacted(b []byte, m message) []byte {
 		redacted := *m
 		redacted.Copy.Batches = make([]byte, len(m.Copy.Batches))
 		return redacted.AppendTo(b)
+	case *kmsg.ProduceRequest: // the dead letters that a node sends are user records too
+		redacted := *m
+		redacted.Topics = cloneAndEdit(m.Topics, func(t *kmsg.ProduceRequestTopic) {
+			t.Partitions = cloneAndEdit(t.Partitions, func(p *kmsg.ProduceRequestTopicPartition) {
+				if p.Records != nil {
+					p.Records = make([]byte, len(p.Records))
+				}
+			})
+		})
+		return redacted.AppendTo(b)
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		redacted := *m
 		redacted.Upsertions = slices.Clone(m.Upsertions)

@@ -56,6 +56,10 @@ func keyOf(j job.Job, early bool) jobKey {
 		key.ticket = j.Ticket
 	case job.ReadBatches:
 		key.ticket = j.Ticket
+	case job.ListBatches:
+		key.ticket = j.Ticket
+	case job.CopyRecords:
+		key.ticket = j.Ticket
 	case job.Load:
 		key.ticket = j.Ticket
 		key.isLoad = true

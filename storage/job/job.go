@@ -210,11 +210,13 @@ type Result struct {
 	Progress   storage.CompactionProgress // Compact, CopyTail
 	Space      vfs.Space                  // Space
 	Bytes      int64                      // BeginCheckpoint, Recompress: the size of the output; Scrub: bytes read
-	Batch      record.Batch               // Recompress
+	Batch      record.Batch               // Recompress, CopyRecords
 	Repair     storage.RepairProgress     // Inspect, Patch, Rewrite
 	Copy       storage.Copy               // ReadCopy
 	Invalid    []InvalidRecord            // FindInvalid
 	Batches    []record.Batch             // ReadBatches
 	Export     storage.Export             // Export
 	Reuse      storage.ReuseStatus        // BeginCheckpoint, FinishCheckpoint; set after an error too
+	Listed     *storage.BatchList         // ListBatches
+	Copied     *CopiedRecords             // CopyRecords
 }

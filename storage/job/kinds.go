@@ -93,6 +93,8 @@ func (FindInvalid) Lane() Lane { return Reads }
 func (FindExpired) Lane() Lane { return Reads }
 func (Inspect) Lane() Lane     { return Reads }
 func (ReadCopy) Lane() Lane    { return Reads }
+func (ListBatches) Lane() Lane { return Reads }
+func (CopyRecords) Lane() Lane { return Reads }
 
 // errorSet is a set of storage errors. Each bit stands for the storage.Err variable of the same name,
 // and corrupt for a *storage.DamageError.

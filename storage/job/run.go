@@ -223,6 +223,10 @@ func runOne(h *Holder, j Job) Result {
 		r.Batch, r.Bytes, r.Err = j.run()
 	case FindInvalid:
 		r.Invalid, r.Err = j.run()
+	case ListBatches:
+		r.Listed, r.Err = j.run()
+	case CopyRecords:
+		r.Batch, r.Copied, r.Err = j.run()
 	case Load:
 		r = j.run()
 	case ReadBatches:

@@ -1,0 +1,174 @@
+package job
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// Jobs for share groups.
+type (
+	// ListBatches finds the boundaries of the batches from which a share fetch acquires records.
+	ListBatches struct {
+		Ticket Ticket
+		View   storage.View
+		storage.BatchQuery
+	}
+
+	// CopyRecords builds an uncompressed batch of copies of a log's records. It handles a prefix of Records, which
+	// has at least one element, and ends before the batch would exceed MaxBytes. Transaction markers are left out,
+	// so the batch is nil if the prefix has nothing else.
+	CopyRecords struct {
+		Ticket      Ticket
+		View        storage.View
+		Records     []RecordCopy // ascending by offset
+		KeyAndValue bool         // otherwise a copy has only the headers
+		Timestamp   record.Timestamp
+		MaxBytes    int
+	}
+)
+
+// A RecordCopy names a record to copy. Headers follow the record's own. If the log no longer has the record, they
+// are all that the copy has.
+type RecordCopy struct {
+	Offset  record.Offset
+	Headers []record.Header
+}
+
+// CopiedRecords describes the batch that a CopyRecords job has built.
+type CopiedRecords struct {
+	Handled int   // length of the prefix of CopyRecords.Records
+	Missing int   // copies of records that the log no longer has
+	NullKey int32 // index of the first copy without a key, or -1
+}
+
+func (j ListBatches) String() string {
+	return fmt.Sprintf("list batches ticket=%d offsets=[%d,%d) limit=%d max=%d", j.Ticket, j.From, j.Until, j.Limit, j.MaxBytes)
+}
+
+func (j CopyRecords) String() string {
+	return fmt.Sprintf("copy records ticket=%d from=%d count=%d", j.Ticket, j.Records[0].Offset, len(j.Records))
+}
+
+func (j ListBatches) run() (*storage.BatchList, error) {
+	list, err := j.View.ListBatches(j.BatchQuery)
+	if list.Region.Len >= minPrefetchBytes {
+		vfs.Prefetch(list.Region.File, list.Region.Pos, list.Region.Len)
+	}
+	return &list, err
+}
+
+const (
+	// maxCopyReadBytes ends a CopyRecords job whose records are spread over large batches.
+	maxCopyReadBytes = 8 << 20
+	// maxRecordOverhead bounds the bytes of a record apart from its key, value and headers, and maxHeaderOverhead
+	// those of a header apart from its key and value.
+	maxRecordOverhead = 32
+	maxHeaderOverhead = 10
+)
+
+func (j CopyRecords) run() (record.Batch, *CopiedRecords, error) {
+	source := recordReader{view: j.View}
+	builder := record.NewBuilder()
+	copied := &CopiedRecords{NullKey: -1}
+	for _, c := range j.Records {
+		if source.readBytes > maxCopyReadBytes && !source.holds(c.Offset) {
+			break
+		}
+		r, found, err := source.find(c.Offset)
+		if err != nil {
+			return nil, nil, err
+		}
+		if found && source.batch.Control() {
+			copied.Handled++
+			continue
+		}
+		if !j.KeyAndValue {
+			r.Key, r.Value = nil, nil
+		}
+		var headers []record.Header
+		for key, value := range r.Headers() {
+			headers = append(headers, record.Header{Key: string(key), Value: value})
+		}
+		headers = append(headers, c.Headers...)
+		if builder.Count() > 0 && builder.Size()+maxRecordSize(r, headers) > j.MaxBytes {
+			break
+		}
+		if r.Key == nil && copied.NullKey < 0 {
+			copied.NullKey = builder.Count()
+		}
+		if !found {
+			copied.Missing++
+		}
+		builder.Append(j.Timestamp, r.Key, r.Value, headers...)
+		copied.Handled++
+	}
+	if builder.Count() == 0 {
+		return nil, copied, nil
+	}
+	return builder.Build(record.Options{}), copied, nil
+}
+
+func maxRecordSize(r record.Record, headers []record.Header) int {
+	size := maxRecordOverhead + len(r.Key) + len(r.Value)
+	for _, h := range headers {
+		size += maxHeaderOverhead + len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// A recordReader looks up records by ascending offset, and decodes each batch once.
+type recordReader struct {
+	view      storage.View
+	batch     record.Batch  // the last one read, or nil
+	entries   []codec.Entry // its records from the last offset that was looked up
+	readBytes int
+}
+
+func (r *recordReader) holds(offset record.Offset) bool {
+	return r.batch != nil && offset < r.batch.NextOffset()
+}
+
+// find returns the record at offset, or false if the log does not have it.
+func (r *recordReader) find(offset record.Offset) (record.Record, bool, error) {
+	if offset < r.view.Start() || offset >= r.view.End() {
+		return record.Record{}, false, nil
+	}
+	if !r.holds(offset) {
+		if err := r.read(offset); err != nil {
+			return record.Record{}, false, err
+		}
+	}
+	for len(r.entries) > 0 && r.entries[0].Offset < offset {
+		r.entries = r.entries[1:]
+	}
+	if len(r.entries) == 0 || r.entries[0].Offset != offset {
+		return record.Record{}, false, nil
+	}
+	return r.entries[0].Record, true, nil
+}
+
+// read reads and decodes the batch that holds offset.
+func (r *recordReader) read(offset record.Offset) error {
+	batches, err := r.view.ReadBatches(offset, 0)
+	if err != nil {
+		return err
+	}
+	if len(batches) == 0 {
+		return fmt.Errorf("no batch holds offset %d: %w", offset, storage.ErrGone)
+	}
+	r.batch, r.entries = batches[0], nil
+	r.readBytes += len(r.batch)
+	// The batch may have been accepted under other settings, so only the format limits its decompressed size.
+	for e, err := range codec.Records(r.batch, math.MaxInt32) {
+		if err != nil {
+			return fmt.Errorf("batch at offset %d: %w", r.batch.BaseOffset(), err)
+		}
+		r.entries = append(r.entries, e)
+	}
+	return nil
+}
