@@ -22,7 +22,6 @@ func init() {
 		}
 	}
 	register(rejectTokenRequest, kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken)
-	register(unimplementedHandler(wire.ErrUnsupportedVersion, "share groups"), kmsg.ShareFetch, kmsg.ShareAcknowledge)
 	register(unimplementedHandler(wire.ErrUnsupportedVersion, "streams groups; use group.protocol=classic"), kmsg.StreamsGroupHeartbeat,
 		kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate)
 }

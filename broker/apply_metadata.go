@@ -63,6 +63,7 @@ func (n *Node) openPartitions() {
 	}
 
 	c.coordinators.setImage(c.image(), metadata.Delta{})
+	c.shares.manager.Start(c.image(), c.brokerConfig)
 	n.monitorApplied(nil)
 	n.authorization.imageChanged(metadata.Delta{})
 }
@@ -134,6 +135,7 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 		n.partitionTable.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
 	}
 	c.coordinators.setImage(c.image(), delta)
+	c.shares.manager.SetImage(c.image(), delta, c.brokerConfig)
 	n.authorization.imageChanged(delta)
 }
 

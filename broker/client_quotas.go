@@ -126,6 +126,13 @@ func (q *clientQuotas) charge(r *Request) {
 			r.Throttled = a.Debt(now) > q.maxFetchDebt
 			r.Body = &limited
 		}
+	case *kmsg.ShareFetchRequest: // likewise
+		if a := accounts[quota.Fetch]; a != nil {
+			limited := *body
+			limited.MaxBytes = int32(min(int64(body.MaxBytes), a.BurstUnits()))
+			r.Throttled = a.Debt(now) > q.maxFetchDebt
+			r.Body = &limited
+		}
 	}
 }
 
@@ -212,6 +219,13 @@ func (q *clientQuotas) chargeResponse(metered meteredRequest, body wire.Body) (d
 			for i := range t.Partitions {
 				bytes += fetchPartitionBytes + t.Partitions[i].Records.Len
 			}
+		}
+		accounts[quota.Fetch].Charge(bytes, now)
+		debts[quota.Fetch] = accounts[quota.Fetch].Debt(now)
+	case *wire.ShareFetchResponse:
+		partitions = len(resp.Regions)
+		for _, region := range resp.Regions {
+			bytes += fetchPartitionBytes + region.Len
 		}
 		accounts[quota.Fetch].Charge(bytes, now)
 		debts[quota.Fetch] = accounts[quota.Fetch].Debt(now)

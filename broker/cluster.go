@@ -21,6 +21,7 @@ type cluster struct {
 	fetcher      *fetcher.Fetcher   // fetches the partitions that this node follows
 	coordinators coordinators       // hosts the group, transaction and share coordinators
 	transactions transactions
+	shares       sharePartitions
 
 	// The first four components above queue their output here, and Node.flushComponents acts on it.
 	controllerOut office.Out

@@ -33,6 +33,7 @@ func (n *Node) newComponents() []component {
 		fetcherComponent{n},
 		&n.cluster.coordinators,
 		&n.cluster.transactions,
+		&n.cluster.shares,
 	}
 }
 

@@ -184,6 +184,7 @@ func (cs *coordinators) deliverResults(out *partition.Out) bool {
 		}
 	}
 	for _, confirmation := range confirmed {
+		cs.node.cluster.shares.manager.LeadershipConfirmed(confirmation)
 		for _, c := range cs.list {
 			if c.Topic() == confirmation.Topic {
 				c.LeadershipConfirmed(confirmation.Partition, confirmation.AsOf, &c.out)

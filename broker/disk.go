@@ -71,6 +71,8 @@ func (n *Node) jobDone(res job.Result) {
 		}
 	case job.Load:
 		n.cluster.coordinators.loadDone(res)
+	case job.ListBatches, job.CopyRecords:
+		n.cluster.shares.manager.JobDone(res, n.moment())
 	case job.SaveQuorum:
 		// A write to the metadata log, whose result normally goes to the quorum. The exception is the write
 		// with which the node gives up its quorum to join a recovered one. After that write the node stops

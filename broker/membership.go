@@ -58,6 +58,7 @@ func (mc membershipComponent) flush() bool {
 		n.meters.lease.Set(*out.Lease, n.env.Clock.Now())
 		n.partitionTable.Lease(*out.Lease, n.moment(), &n.out)
 		c.coordinators.setLease(*out.Lease)
+		c.shares.manager.SetLeaseEnd(*out.Lease)
 	}
 	if out.Joined {
 		n.handleJoined()
@@ -70,6 +71,7 @@ func (mc membershipComponent) flush() bool {
 		n.phase = stopping
 		c.controller.Resign(n.env.Clock.Now(), &c.controllerOut)
 		n.partitionTable.Drain(n.moment(), &n.out)
+		c.shares.manager.Drain()
 	}
 	if out.Err != nil {
 		n.stop(out.Err)

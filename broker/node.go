@@ -99,6 +99,7 @@ func New(cfg Config, env Env) *Node {
 	n.cluster.init(cfg, env)
 	n.cluster.transactions.init(n)
 	n.cluster.coordinators.init(n)
+	n.cluster.shares.init(n)
 	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.membership.Epoch, call: n.callController, floor: n.partitionTable.ProducerIDFloor, log: n.log}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.openDirs()
@@ -118,6 +119,7 @@ func (n *Node) Step(ev Event) {
 		n.wake()
 	case ConnClosed:
 		n.partitionTable.ConnClosed(ev.Conn, &n.out)
+		n.cluster.shares.connClosed(ev.Conn)
 	case PeerReply:
 		n.handlePeerReply(ev)
 	case PeerDown:

@@ -48,8 +48,6 @@ var ignoredHostConfigs = markHidden(slices.Concat(
 		{Name: "sasl.login.refresh.window.jitter", Type: DoubleConfig},
 	}),
 	markInert("There are no share groups or streams groups.", []*ConfigDef{
-		{Name: "errors.deadletterqueue.auto.create.topics.enable", Type: BooleanConfig},
-		{Name: "errors.deadletterqueue.topic.name.prefix", Type: StringConfig},
 		{Name: "group.streams.assignment.interval.ms", Type: IntConfig, Check: atLeast(0)},
 		{Name: "group.streams.assignor.offload.enable", Type: BooleanConfig},
 	}),

@@ -11,7 +11,7 @@ import (
 // groupConfigs is every group setting (KIP-848), sorted by name. An override is a value that is set for one
 // group. Without one, the group uses the broker setting in Inherits. Inert settings are accepted but have
 // no effect, and their Doc says why.
-var groupConfigs = sortedConfigs(consumerGroupConfigs, shareMembershipConfigs)
+var groupConfigs = sortedConfigs(consumerGroupConfigs, shareMembershipConfigs, sharePartitionGroupConfigs)
 
 var consumerGroupConfigs = []*ConfigDef{
 	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.consumer.assignment.interval.ms"),
@@ -34,7 +34,7 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		return err
 	}
 	for _, c := range configs {
-		if !strings.HasSuffix(c.Name, ".ms") { // only times have bounds
+		if _, bounded := findConfig(brokerConfigs, groupBoundConfig("min", c.Name)); !bounded {
 			continue
 		}
 		least, most := b.groupBounds(c.Name)

@@ -72,6 +72,9 @@ func (h *fetchHandler) notifyAll(p *Partition, at Moment, out *Out) {
 // notify re-examines the fetches that wait for a partition. followersOnly is for a change of only the log
 // end, which does not concern consumers.
 func (h *fetchHandler) notify(p *Partition, followersOnly bool, at Moment, out *Out) {
+	if logChanged := h.table.LogChanged; logChanged != nil && !followersOnly {
+		logChanged(p.logID())
+	}
 	if p.watch.Empty() {
 		return
 	}

@@ -53,6 +53,8 @@ type Table struct {
 	AuthorizeFetch func(client wire.RequestContext, topic string, asReplica bool) bool
 	// Touched, if set, is called when a replica's state may have changed. It is for checkers.
 	Touched func(storage.LogID)
+	// LogChanged, if set, is called when the result of LeaderLog may have changed. It must not call the table.
+	LogChanged func(storage.LogID)
 
 	Stats    Stats
 	counters counters

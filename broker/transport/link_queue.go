@@ -80,6 +80,8 @@ func estimateSize(req kmsg.Request) int {
 		return baseBytes + len(r.Payload)
 	case *wire.Repair:
 		return baseBytes + len(r.Copy.Batches)
+	case *kmsg.ProduceRequest: // one batch of dead letters
+		return baseBytes + len(r.Topics[0].Partitions[0].Records)
 	case *wire.Progress:
 		return baseBytes + progressPartitionBytes*len(r.Partitions)
 	case *kmsg.FetchRequest:

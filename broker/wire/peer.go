@@ -46,8 +46,8 @@ const (
 	// LinkTransaction carries a partition leader's requests to verify a transaction with its coordinator
 	// (KIP-890). Their responses may wait for transaction markers.
 	LinkTransaction = Link(api.TransactionLink)
-	// LinkMarker carries transaction markers and the requests to share coordinators. Their responses wait
-	// for replication, and for nothing else.
+	// LinkMarker carries transaction markers, dead letters and the requests to share coordinators. Their
+	// responses wait for replication, and for nothing else.
 	LinkMarker = Link(api.MarkerLink)
 )
 

@@ -86,6 +86,9 @@ func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Re
 		return unwrapRequest(req, envelope, maxDecompressed)
 	}
 	req.Body = body
+	if p, ok := body.(*kmsg.ProduceRequest); ok {
+		req.Produce = checkProduce(p, maxDecompressed)
+	}
 	return req, nil, nil
 }
 
@@ -107,7 +110,7 @@ func Envelope(r *Request) *kmsg.EnvelopeRequest {
 func unwrapRequest(req Request, envelope *kmsg.EnvelopeRequest, maxDecompressed int) (Request, *Response, error) {
 	req.Forwarded = true
 	h, _ := readHeader(envelope.RequestData)
-	if k := kmsg.Key(h.key); k == kmsg.Produce || k == kmsg.Fetch {
+	if k := kmsg.Key(h.key); k == kmsg.Produce || k == kmsg.Fetch || k == kmsg.ShareFetch {
 		return req, &Response{Err: fmt.Errorf("%w: %s in an envelope", metadata.ErrInvalidRequest, apiName(k))}, nil
 	}
 	inner, early, err := Decode(envelope.RequestData, maxDecompressed)

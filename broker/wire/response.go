@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file encodes responses. Fetch has its own encoder, so that records are sent from log files without
-// being copied.
+// This file encodes responses. Fetch and ShareFetch have their own encoders, so that records are sent from log
+// files without being copied.
 
 // A Frame is a sequence of encoded responses: bytes, with holes that are filled from file
 // regions when it is sent. The zero value is empty.
@@ -53,6 +53,8 @@ func (f *Frame) Append(correlation int32, body Body) error {
 	switch b := body.(type) {
 	case *FetchResponse:
 		regionBytes = f.appendFetch(b)
+	case *ShareFetchResponse:
+		regionBytes = f.appendShareFetch(b)
 	case kmsg.Response:
 		if hasFlexibleHeader(b) {
 			f.Bytes = append(f.Bytes, 0) // no tags

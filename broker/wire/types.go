@@ -43,7 +43,7 @@ type Request struct {
 	// Own exempts a Produce or Fetch from the rules for clients, such as the ban on writing to internal topics.
 	// Only a program that embeds a node sets it.
 	Own bool
-	// Throttled is set by the node on a Fetch that is far over its quota and gets no records.
+	// Throttled is set by the node on a Fetch or ShareFetch that is far over its quota and gets no records.
 	Throttled bool
 }
 

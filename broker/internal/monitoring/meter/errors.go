@@ -30,6 +30,8 @@ func (a *apiMeter) countErrors(body wire.Body) {
 				a.countError(body.Topics[i].Partitions[j].ErrorCode)
 			}
 		}
+	case *wire.ShareFetchResponse:
+		a.countErrors(&body.ShareFetchResponse)
 	default:
 		if v := reflect.Indirect(reflect.ValueOf(body)); v.Kind() == reflect.Struct {
 			// a.layout caches where the error codes are in this API's response type.

@@ -29,10 +29,11 @@ const (
 var table = []*API{
 	// Versions 0 to 2 are advertised and rejected: without version 0, librdkafka before
 	// 2.11.1 disables gzip, snappy and lz4 (KAFKA-18659). Version 12 adds partitions to
-	// a transaction (KIP-890).
+	// a transaction (KIP-890). From LevelQueues on, nodes send each other dead letters with it.
 	{Key: kmsg.Produce, Client: &Versions{Advertised: 0, Min: 3, Max: 13}, Route: Partition, ACL: onTopic(write),
 		Gates:  []Gate{{From: 12, Level: metadata.LevelTransactions}},
-		Errors: perEntry("Topics.Partitions", "BaseOffset", "LogAppendTime")},
+		Errors: perEntry("Topics.Partitions", "BaseOffset", "LogAppendTime"),
+		Peer:   &Peer{Version: 13, Link: MarkerLink}},
 	{Key: kmsg.Fetch, Client: versions(4, 18), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions", "HighWatermark"),
 		Peer: &Peer{Version: 17, Link: FetchLink, Sender: sender(func(r *kmsg.FetchRequest) int32 { return r.ReplicaState.ID })}},
 	// From the feature level LevelQueues on, group coordinators send it to compute the lag of share groups.
@@ -124,8 +125,8 @@ var table = []*API{
 	{Key: kmsg.DescribeTopicPartitions, Client: versions(0, 0), Route: Image, ACL: onTopic(describe), Errors: perEntry("Topics")},
 	{Key: kmsg.ShareGroupHeartbeat, Client: versions(1, 1), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
 	{Key: kmsg.ShareGroupDescribe, Client: versions(1, 1), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(describe), Errors: perEntry("GroupIDs>Groups")},
-	{Key: kmsg.ShareFetch, Client: versions(1, 2), Route: Node, ACL: ACL{Public: true}, Errors: topLevel()},
-	{Key: kmsg.ShareAcknowledge, Client: versions(1, 2), Route: Node, ACL: ACL{Public: true}, Errors: topLevel()},
+	{Key: kmsg.ShareFetch, Client: versions(1, 2), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel()},
+	{Key: kmsg.ShareAcknowledge, Client: versions(1, 2), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel()},
 	{Key: kmsg.AddRaftVoter, Client: versions(0, 1), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 	{Key: kmsg.RemoveRaftVoter, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 	{Key: kmsg.InitializeShareGroupState, Client: versions(0, 0), Route: ShareCoordinator, ACL: onCluster(clusterAction), Errors: perEntry("Topics.Partitions"),

@@ -1,0 +1,83 @@
+package share
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+const deadLetterTopicConfig = "errors.deadletterqueue.topic.name"
+
+// groupConfig is the effective settings of one share group.
+type groupConfig struct {
+	lockDuration    time.Duration
+	deliveryLimit   int16
+	maxLocks        int64
+	readCommitted   bool
+	mayRenew        bool
+	offsetReset     string // share.auto.offset.reset
+	deadLetterTopic string // empty if the group has no dead-letter queue
+	copyRecord      bool   // dead letters have the key and value
+}
+
+// isSuspect reports whether a record with this delivery count has used up half of its attempts.
+func (cfg *groupConfig) isSuspect(deliveries int16) bool {
+	return deliveries >= max(2, (cfg.deliveryLimit+1)/2)
+}
+
+// discardedState is the state that a rejected or exhausted record enters.
+func (cfg *groupConfig) discardedState() recordState {
+	if cfg.deadLetterTopic != "" {
+		return archiving
+	}
+	return archived
+}
+
+// maxCachedConfigs bounds Manager.configs, since clients may name any number of groups.
+const maxCachedConfigs = 4096
+
+// groupConfig returns the settings of a group under the current metadata.
+func (m *Manager) groupConfig(group string) *groupConfig {
+	cfg := m.configs[group]
+	if cfg == nil {
+		if len(m.configs) >= maxCachedConfigs {
+			clear(m.configs)
+		}
+		cfg = newGroupConfig(m.image.GroupConfigs(group), m.broker)
+		m.configs[group] = cfg
+	}
+	return cfg
+}
+
+func newGroupConfig(overrides []metadata.Config, broker metadata.BrokerConfig) *groupConfig {
+	// bounded returns the group's setting share.<name>. An override is kept within the broker's bounds, which
+	// may have changed since it was set.
+	bounded := func(name string) int64 {
+		n, err := strconv.ParseInt(configValue(overrides, "share."+name, ""), 10, 64)
+		if err != nil {
+			return broker.Int("group.share." + name)
+		}
+		return min(max(n, broker.Int("group.share.min."+name)), broker.Int("group.share.max."+name))
+	}
+	return &groupConfig{
+		lockDuration:    time.Duration(bounded("record.lock.duration.ms")) * time.Millisecond,
+		deliveryLimit:   int16(bounded("delivery.count.limit")),
+		maxLocks:        bounded("partition.max.record.locks"),
+		readCommitted:   configValue(overrides, "share.isolation.level", "") == "read_committed",
+		mayRenew:        strings.EqualFold(configValue(overrides, "share.renew.acknowledge.enable", "true"), "true"),
+		offsetReset:     configValue(overrides, "share.auto.offset.reset", "latest"),
+		deadLetterTopic: configValue(overrides, deadLetterTopicConfig, ""),
+		copyRecord:      strings.EqualFold(configValue(overrides, "errors.deadletterqueue.copy.record.enable", ""), "true"),
+	}
+}
+
+func configValue(overrides []metadata.Config, name, fallback string) string {
+	for _, c := range overrides {
+		if c.Name == name {
+			return strings.TrimSpace(c.Value)
+		}
+	}
+	return fallback
+}

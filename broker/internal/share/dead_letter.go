@@ -1,0 +1,289 @@
+package share
+
+// Dead letters (KIP-1191). A rejected or exhausted record is stored as archiving, then produced to the group's
+// dead-letter queue with acks=all, and only then archived. Every failure is retried. An archiving record holds back the
+// start offset, so the lock limit bounds how many are pending.
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	maxDeadLetterAttempts   = 8   // in flight on a broker; each holds one batch
+	maxDeadLettersPerBatch  = 500 // records
+	maxDeadLetterBatchBytes = 1 << 20
+	maxDeadLetterRetryDelay = 5 * time.Second
+	deadLetterTimeoutMillis = 5000 // of the Produce and CreateTopics requests
+
+	produceVersion      = 13
+	createTopicsVersion = 7
+	queueEnableConfig   = "errors.deadletterqueue.group.enable"
+)
+
+// deadLetterState is the state of a share partition that has archiving records.
+type deadLetterState struct {
+	busy bool // an attempt is queued or in flight
+	backoff
+	err          error // of the last attempt
+	failingSince clock.Instant
+}
+
+// A deadLetterAttempt writes one batch of dead letters.
+type deadLetterAttempt struct {
+	partition *sharePartition
+	records   []job.RecordCopy
+	queue     *metadata.Topic
+	index     int32 // of the queue's partition
+}
+
+// deadLetterWriter writes dead letters, for one share partition after the other.
+type deadLetterWriter struct {
+	m        *Manager
+	queue    []*sharePartition // wait for their attempt
+	inFlight int
+	creating map[string]bool // the topics that a CreateTopics in flight creates
+}
+
+// advance queues an attempt if p needs one, and returns when it must be called again.
+func (d *deadLetterWriter) advance(p *sharePartition) clock.Instant {
+	if !p.window.hasArchiving() {
+		p.deadLetters = nil
+		return clock.Never
+	}
+	if p.deadLetters == nil {
+		p.deadLetters = &deadLetterState{}
+	}
+	state := p.deadLetters
+	if d.m.at.Now < state.retryAt {
+		return state.retryAt
+	}
+	if !state.busy && slices.ContainsFunc(p.window.spans, span.needsDeadLetter) {
+		state.busy = true
+		d.queue = append(d.queue, p)
+	}
+	return clock.Never
+}
+
+// needsDeadLetter reports whether the records are stored as archiving. Until then, another leader may still deliver
+// them.
+func (s span) needsDeadLetter() bool { return s.state == archiving && s.version == 0 }
+
+// startQueued starts the attempts that there is room for, and reports whether there were any.
+func (d *deadLetterWriter) startQueued() (started bool) {
+	for len(d.queue) > 0 && d.inFlight < maxDeadLetterAttempts && !d.m.draining {
+		p := d.queue[0]
+		d.queue[0], d.queue = nil, d.queue[1:]
+		if !p.unloaded {
+			d.inFlight++
+			d.start(&deadLetterAttempt{partition: p, records: pendingRecords(p)})
+			started = true
+		}
+	}
+	return started
+}
+
+// pendingRecords returns the next records of p that need dead letters, with Kafka's headers.
+func pendingRecords(p *sharePartition) (records []job.RecordCopy) {
+	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+	topic, index, group := []byte(p.topic), number(int64(p.Partition)), []byte(p.Group)
+	for _, s := range p.window.spans {
+		if !s.needsDeadLetter() {
+			continue
+		}
+		deliveries, message := number(int64(s.deliveries)), []byte("Offset rejected by client.")
+		if s.exhausted {
+			message = []byte("Offset delivery count exceeded the threshold.")
+		}
+		for offset := s.from; offset < s.to; offset++ {
+			if len(records) == maxDeadLettersPerBatch {
+				return records
+			}
+			records = append(records, job.RecordCopy{Offset: offset, Headers: []record.Header{
+				{Key: "__dlq.errors.topic", Value: topic},
+				{Key: "__dlq.errors.partition", Value: index},
+				{Key: "__dlq.errors.offset", Value: number(int64(offset))},
+				{Key: "__dlq.errors.group", Value: group},
+				{Key: "__dlq.errors.delivery.count", Value: deliveries},
+				{Key: "__dlq.errors.message", Value: message},
+			}})
+		}
+	}
+	return records
+}
+
+// start submits the job that builds the attempt's batch.
+func (d *deadLetterWriter) start(a *deadLetterAttempt) {
+	m, p := d.m, a.partition
+	cfg := m.groupConfig(p.Group)
+	if cfg.deadLetterTopic == "" {
+		m.log(slog.LevelWarn, "discarding pending dead letters, since the group no longer has a dead-letter queue", p, slog.Int("records", len(a.records)))
+		d.finish(a, nil)
+		return
+	}
+	var err error
+	if a.queue, err = d.findQueue(cfg.deadLetterTopic); err != nil {
+		d.finish(a, err)
+		return
+	}
+	a.index = p.Partition % a.queue.Partitions
+	log, err := m.leaderLog(p)
+	if err != nil {
+		d.finish(a, fmt.Errorf("cannot read the records: %w", err))
+		return
+	}
+	m.out.Jobs = append(m.out.Jobs, job.CopyRecords{
+		Ticket: m.newTicket(p, func(res job.Result) { d.produce(a, res) }),
+		View:   log.View, Records: a.records, KeyAndValue: cfg.copyRecord, Timestamp: m.at.Time(),
+		MaxBytes: min(int(a.queue.Config(m.broker).MaxMessageBytes), maxDeadLetterBatchBytes),
+	})
+}
+
+// findQueue returns a topic that may receive dead letters, or an error that says how to make it one. The name's
+// prefix and the topic's consent are all that authorizes the writes.
+func (d *deadLetterWriter) findQueue(name string) (*metadata.Topic, error) {
+	m := d.m
+	if prefix := m.broker.Text("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
+		return nil, fmt.Errorf("the name of topic %s does not begin with %q; change the group's %s or the broker's errors.deadletterqueue.topic.name.prefix",
+			name, prefix, deadLetterTopicConfig)
+	}
+	t, exists := m.image.Topic(name)
+	switch {
+	case !exists && m.broker.Bool("errors.deadletterqueue.auto.create.topics.enable"):
+		d.createQueue(name)
+		return nil, fmt.Errorf("topic %s does not exist and has not been created automatically yet; create it with %s=true", name, queueEnableConfig)
+	case !exists:
+		return nil, fmt.Errorf("topic %s does not exist; create it with %s=true", name, queueEnableConfig)
+	case !strings.EqualFold(configValue(t.Configs, queueEnableConfig, ""), "true"):
+		return nil, fmt.Errorf("topic %s is not a dead-letter queue; set its %s=true", name, queueEnableConfig)
+	}
+	return t, nil
+}
+
+// createQueue asks the controller for a dead-letter queue with the default partitions and replicas. A later attempt
+// finds the topic in the metadata, or asks again.
+func (d *deadLetterWriter) createQueue(name string) {
+	if d.creating[name] {
+		return
+	}
+	d.creating[name] = true
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Version, req.TimeoutMillis = createTopicsVersion, deadLetterTimeoutMillis
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{
+		Topic: name, NumPartitions: -1, ReplicationFactor: -1,
+		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: queueEnableConfig, Value: new("true")}},
+	}}
+	wire.RequestContext{Principal: wire.NodePrincipal}.Attach(&req.UnknownTags)
+	d.m.call(Controller, wire.Request{Body: req}, func(kmsg.Response, error) { delete(d.creating, name) })
+}
+
+// produce sends the batch that a job has built to the leader of the queue's partition.
+func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
+	m := d.m
+	if res.Err != nil || a.partition.unloaded {
+		d.finish(a, fmt.Errorf("cannot read the records: %w", res.Err))
+		return
+	}
+	a.records = a.records[:res.Copied.Handled]
+	batch := res.Batch
+	if batch == nil { // the offsets were those of transaction markers
+		d.finish(a, nil)
+		return
+	}
+	state, ok := m.image.Partition(a.queue.ID, a.index)
+	switch maxBytes := int(a.queue.Config(m.broker).MaxMessageBytes); {
+	case len(batch) > maxBytes:
+		d.finish(a, fmt.Errorf("a dead letter has %d bytes; raise max.message.bytes of topic %s, which is %d", len(batch), a.queue.Name, maxBytes))
+		return
+	case !ok || state.Leader == metadata.NoNode:
+		d.finish(a, fmt.Errorf("partition %s-%d has no leader", a.queue.Name, a.index))
+		return
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = produceVersion, -1, deadLetterTimeoutMillis
+	req.Topics = []kmsg.ProduceRequestTopic{{TopicID: a.queue.ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: a.index, Records: batch}}}}
+	// A request to this node is not decoded, so it needs what decoding would have found out about the batch.
+	decoded := wire.ProduceEntry{
+		Batch: batch, Sizes: record.Sizes{PayloadBytes: len(batch) - record.HeaderSize},
+		Facts: record.Facts{MinTimestamp: batch.MaxTimestamp(), MaxTimestamp: batch.MaxTimestamp(), NullKey: res.Copied.NullKey},
+	}
+	letters, missing := int64(batch.Count()), int64(res.Copied.Missing)
+	m.call(state.Leader, wire.Request{Body: req, Produce: []wire.ProduceEntry{decoded}}, func(resp kmsg.Response, err error) {
+		if err == nil {
+			err = produceError(resp)
+		}
+		if err != nil {
+			d.finish(a, fmt.Errorf("cannot produce to %s-%d: %w", a.queue.Name, a.index, err))
+			return
+		}
+		assert.Reached("share: dead letters committed")
+		m.stats.DeadLetters += letters
+		m.stats.DeadLettersWithoutRecord += missing
+		if missing > 0 {
+			m.log(slog.LevelWarn, "wrote dead letters without their records, which retention or compaction had removed", a.partition, slog.Int64("records", missing))
+		}
+		d.finish(a, nil)
+	})
+}
+
+// produceError returns the error of the only partition of a Produce response.
+func produceError(resp kmsg.Response) error {
+	produced, ok := resp.(*kmsg.ProduceResponse)
+	if !ok || len(produced.Topics) != 1 || len(produced.Topics[0].Partitions) != 1 {
+		return wire.ErrMalformed
+	}
+	switch result := &produced.Topics[0].Partitions[0]; {
+	case result.ErrorCode == wire.CodeNone:
+		return nil
+	case result.ErrorMessage != nil:
+		return errors.New(*result.ErrorMessage)
+	default:
+		return kerr.ErrorForCode(result.ErrorCode)
+	}
+}
+
+// finish ends an attempt. Without an error, it archives the attempt's records.
+func (d *deadLetterWriter) finish(a *deadLetterAttempt, err error) {
+	m, p := d.m, a.partition
+	d.inFlight--
+	if p.unloaded {
+		return
+	}
+	m.partitions.touch(p)
+	state := p.deadLetters
+	if err == nil {
+		*state = deadLetterState{}
+		var changes []span
+		for _, r := range a.records {
+			for s := range p.window.between(r.Offset, r.Offset+1) {
+				changes = appendSpan(changes, s.withState(archived))
+			}
+		}
+		p.window.change(changes)
+		return
+	}
+	assert.Reached("share: dead letters retried")
+	m.stats.DeadLetterFailures++
+	if state.err == nil {
+		state.failingSince = m.at.Now
+		m.log(slog.LevelWarn, "cannot write dead letters; their records stay pending", p, slog.String("err", err.Error()))
+	}
+	state.busy, state.err = false, err
+	state.fail(m.at.Now, maxDeadLetterRetryDelay)
+	m.persister.revalidate(p) // the group may have been deleted
+}

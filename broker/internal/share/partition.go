@@ -1,0 +1,226 @@
+package share
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
+	"github.com/pawlbroker/pawl/broker/internal/list"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A sharePartition is one group's state of one partition that this broker leads. It lasts for at most one leader
+// epoch and one state epoch.
+type sharePartition struct {
+	sharestate.Key
+	topic       string
+	leaderEpoch record.LeaderEpoch
+	window      window
+	store       storeState
+	deadLetters *deadLetterState // nil unless a record is archiving
+
+	entries list.List[entry] // of the sessions that name it; the one that was served last is at the back
+	acks    []pendingAck     // ascending by version
+	listing *listing         // the job that fetches wait for, or nil
+
+	// The broker was the leader at some time after confirmedAsOf. confirmAskedAt is when it last asked for such
+	// proof. They matter only while it has no lease.
+	confirmedAsOf, confirmAskedAt clock.Instant
+
+	wakeAt   clock.Instant // its deadline in partitionSet.timers, or clock.Never
+	touched  bool          // it is in partitionSet.touched
+	resuming bool          // the resumer waits for its state
+	unloaded bool
+}
+
+func (p *sharePartition) logID() storage.LogID {
+	return storage.LogID{Topic: p.TopicID, Partition: p.Partition}
+}
+
+// started reports whether the start offset is known.
+func (p *sharePartition) started() bool { return p.window.start >= 0 }
+
+// inUse reports whether unloading the partition would lose anything.
+func (p *sharePartition) inUse() bool {
+	w := &p.window
+	return p.entries.Front() != nil || p.resuming || w.version > w.storedVersion || w.hasArchiving() || w.nextExpiry() != clock.Never
+}
+
+func (m *Manager) leaderLog(p *sharePartition) (partition.LeaderLog, error) {
+	return m.cfg.LeaderLog(p.logID(), p.leaderEpoch)
+}
+
+func (m *Manager) log(level slog.Level, text string, p *sharePartition, attrs ...slog.Attr) {
+	names := []slog.Attr{slog.String("group", p.Group), slog.String("topic", p.topic), slog.Int("partition", int(p.Partition))}
+	m.out.Lines = append(m.out.Lines, component.Line{Level: level, Text: text, Attrs: append(names, attrs...)})
+}
+
+// partitionSet holds the loaded share partitions.
+type partitionSet struct {
+	m       *Manager
+	byLog   map[storage.LogID][]*sharePartition // sorted by group
+	touched []*sharePartition                   // those that the next Flush advances
+	timers  clock.Deadlines[*sharePartition]
+}
+
+// find returns a loaded share partition or nil, and its position among those of its log.
+func (ps *partitionSet) find(group string, id storage.LogID) (*sharePartition, int) {
+	loaded := ps.byLog[id]
+	i, ok := slices.BinarySearchFunc(loaded, group, func(p *sharePartition, group string) int { return strings.Compare(p.Group, group) })
+	if !ok {
+		return nil, i
+	}
+	return loaded[i], i
+}
+
+// leaderEpoch returns the epoch in which this broker leads a partition according to its metadata, or the error
+// for a client.
+func (ps *partitionSet) leaderEpoch(id storage.LogID) (record.LeaderEpoch, error) {
+	image := &ps.m.image
+	if state, ok := image.Partition(id.Topic, id.Partition); ok {
+		if state.Leader != ps.m.cfg.Self {
+			return 0, replica.ErrNotLeader
+		}
+		return state.LeaderEpoch, nil
+	}
+	if t, ok := image.TopicByID(id.Topic); ok {
+		return 0, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, t.Name, id.Partition)
+	}
+	return 0, metadata.ErrUnknownTopicID
+}
+
+// open returns a share partition, and begins to load it if necessary.
+func (ps *partitionSet) open(group string, id storage.LogID) (*sharePartition, error) {
+	p, i := ps.find(group, id)
+	if p != nil {
+		return p, nil
+	}
+	epoch, err := ps.leaderEpoch(id)
+	if err != nil {
+		return nil, err
+	}
+	t, _ := ps.m.image.TopicByID(id.Topic)
+	p = &sharePartition{
+		Key:   sharestate.Key{Group: group, TopicID: id.Topic, Partition: id.Partition},
+		topic: t.Name, leaderEpoch: epoch,
+		window:        window{start: noStartOffset},
+		store:         storeState{storedStart: noStartOffset, readWanted: true},
+		confirmedAsOf: -1, confirmAskedAt: -1, wakeAt: clock.Never,
+	}
+	ps.byLog[id] = slices.Insert(ps.byLog[id], i, p)
+	ps.touch(p)
+	return p, nil
+}
+
+// unload discards a share partition with its locks. Its pending acknowledgements fail with err. Sessions keep their
+// entries, so that their next fetch opens it again.
+func (ps *partitionSet) unload(p *sharePartition, err error) {
+	id := p.logID()
+	_, i := ps.find(p.Group, id)
+	ps.byLog[id] = slices.Delete(ps.byLog[id], i, i+1)
+	if len(ps.byLog[id]) == 0 {
+		delete(ps.byLog, id)
+	}
+	ps.m.requests.completeAcks(p, p.window.version, err)
+	ps.m.fetcher.retryAll(p)
+	ps.m.fetcher.endListing(p, nil, nil)
+	ps.m.resumer.loadEnded(p)
+	for e := p.entries.Front(); e != nil; e = p.entries.Front() {
+		e.detach()
+	}
+	p.unloaded = true
+	p.window.spans = nil // a timer may keep p for a while
+}
+
+// unloadDeposed unloads the share partitions whose leader epoch has ended.
+func (ps *partitionSet) unloadDeposed(delta metadata.Delta) {
+	if len(ps.byLog) == 0 {
+		return
+	}
+	check := func(id storage.LogID) {
+		for _, p := range slices.Clone(ps.byLog[id]) {
+			epoch, err := ps.leaderEpoch(id)
+			if err == nil && epoch != p.leaderEpoch {
+				err = replica.ErrNotLeader
+			}
+			if err != nil {
+				assert.Reached("share: partition unloaded at the end of its leader epoch")
+				ps.unload(p, err)
+			}
+		}
+	}
+	for _, t := range delta.Deleted {
+		for i := range t.Partitions {
+			check(storage.LogID{Topic: t.ID, Partition: i})
+		}
+	}
+	for _, state := range delta.Partitions {
+		check(storage.LogID{Topic: state.Topic, Partition: state.Index})
+	}
+}
+
+// touch makes the next Flush advance p. It must follow every change to p.
+func (ps *partitionSet) touch(p *sharePartition) {
+	if !p.touched {
+		p.touched, ps.m.hasWork = true, true
+		ps.touched = append(ps.touched, p)
+	}
+}
+
+func (ps *partitionSet) wake(now clock.Instant) {
+	for ps.timers.Next() <= now {
+		if p, _ := ps.timers.PopDue(now); p.wakeAt <= now {
+			p.wakeAt = clock.Never
+			ps.touch(p)
+		}
+	}
+}
+
+// advanceTouched advances the touched partitions, and reports whether there were any.
+func (ps *partitionSet) advanceTouched() bool {
+	touched := ps.touched
+	ps.touched = nil
+	for _, p := range touched {
+		p.touched = false
+		if !p.unloaded {
+			ps.advance(p)
+		}
+	}
+	return len(touched) > 0
+}
+
+// advance does whatever the state of p, its log and the time call for.
+func (ps *partitionSet) advance(p *sharePartition) {
+	m, now := ps.m, ps.m.at.Now
+	if p.window.nextExpiry() <= now {
+		assert.Reached("share: lock expired")
+		expired := func(s *span) bool { return s.lockExpiry <= now }
+		count := p.window.releaseLocks(expired, m.groupConfig(p.Group), &m.stats)
+		m.stats.LocksExpired += count
+	}
+	if log, err := m.leaderLog(p); err != nil {
+		m.fetcher.retryAll(p)
+	} else if p.started() {
+		p.window.archiveDeleted(log.Start)
+		m.fetcher.serve(p, log)
+	}
+	m.fetcher.submitListing(p)
+	if !p.inUse() {
+		ps.unload(p, nil)
+		return
+	}
+	next := min(p.window.nextExpiry(), m.persister.advance(p), m.deadLetters.advance(p))
+	if next < p.wakeAt {
+		p.wakeAt = next
+		ps.timers.Add(next, p)
+	}
+}

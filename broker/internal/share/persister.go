@@ -1,0 +1,327 @@
+package share
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	noStartOffset record.Offset = -1
+
+	maxWritesInFlight    = 4 // of one share partition
+	maxRequestPartitions = 256
+	maxStoreRetryDelay   = time.Second
+	// revalidateInterval is how long a share partition that is fetched but not written goes without a read, and
+	// so how long it may miss a reset of its offsets.
+	revalidateInterval = 10 * time.Second
+
+	writeStateVersion = 1
+)
+
+var (
+	errFenced  = fmt.Errorf("%w: the share partition has a newer leader, or its offsets were reset", replica.ErrNotLeader)
+	errNoState = fmt.Errorf("%w: the group has no state for the partition; a member must subscribe to its topic first", metadata.ErrUnknownTopic)
+)
+
+// storeState is what a share partition knows about its state in the share coordinator.
+type storeState struct {
+	loaded      bool // a read has succeeded
+	stateEpoch  int32
+	storedStart record.Offset // a lower bound of the stored start offset
+
+	readWanted  bool
+	reading     bool // a read or a lookup of the start offset is queued or in flight
+	writes      int  // queued or in flight
+	sentVersion uint64
+	backoff     // of all of those calls
+
+	readSeq      uint64 // of the last read that was sent
+	validatedSeq uint64 // of the last call that found the state to be this partition's
+	validatedAt  clock.Instant
+}
+
+// persister reads and writes the state of share partitions. It combines the operations of one Flush into one request
+// for each group and share coordinator.
+type persister struct {
+	m             *Manager
+	reads, writes []*sharePartition // queued
+}
+
+// validate reports whether an entry may acquire records. It asks for a read if the entry needs one, or if the last
+// call is long past.
+func (ps *persister) validate(e *entry) bool {
+	p, s := e.partition, &e.partition.store
+	validated := s.validatedSeq > e.attachedSeq
+	if !validated && s.readSeq <= e.attachedSeq {
+		ps.wantRead(p)
+	}
+	ps.revalidate(p)
+	if s.loaded && !p.started() && !s.reading && s.failures == 0 {
+		ps.m.partitions.touch(p) // it was loaded without a session, which does not choose a start offset
+	}
+	return validated && s.storedStart >= 0
+}
+
+// revalidate asks for a read if no call has succeeded for revalidateInterval.
+func (ps *persister) revalidate(p *sharePartition) {
+	if s := &p.store; !s.reading && ps.m.at.Now.Sub(s.validatedAt) >= revalidateInterval {
+		ps.wantRead(p)
+	}
+}
+
+func (ps *persister) wantRead(p *sharePartition) {
+	if !p.store.readWanted {
+		p.store.readWanted = true
+		ps.m.partitions.touch(p)
+	}
+}
+
+// advance queues the calls that p needs, and returns when it must be called again.
+func (ps *persister) advance(p *sharePartition) clock.Instant {
+	s := &p.store
+	if ps.m.at.Now < s.retryAt {
+		return s.retryAt
+	}
+	switch {
+	case s.reading:
+	case s.readWanted:
+		s.reading = true
+		ps.reads = append(ps.reads, p)
+	case !p.started() && p.entries.Front() != nil:
+		ps.lookUpStartOffset(p)
+	}
+	if p.window.version > s.sentVersion && s.writes < maxWritesInFlight {
+		s.writes++
+		s.sentVersion = p.window.version
+		ps.writes = append(ps.writes, p)
+	}
+	return clock.Never
+}
+
+// sendQueued sends the queued reads and writes, and reports whether there were any.
+func (ps *persister) sendQueued() bool {
+	reads, writes := ps.reads, ps.writes
+	ps.reads, ps.writes = nil, nil
+	ps.eachRequest(reads, ps.sendRead)
+	ps.eachRequest(writes, ps.sendWrite)
+	return len(reads)+len(writes) > 0
+}
+
+// eachRequest calls send with the partitions of each request, which have one coordinator and one group and are
+// sorted by topic.
+func (ps *persister) eachRequest(queued []*sharePartition, send func(metadata.NodeID, []*sharePartition)) {
+	type routed struct {
+		*sharePartition
+		to metadata.NodeID
+	}
+	var all []routed
+	for _, p := range queued {
+		if !p.unloaded {
+			all = append(all, routed{p, p.Coordinator(ps.m.image)})
+		}
+	}
+	byRequest := func(a, b routed) int { return cmp.Or(cmp.Compare(a.to, b.to), strings.Compare(a.Group, b.Group)) }
+	slices.SortStableFunc(all, func(a, b routed) int {
+		return cmp.Or(byRequest(a, b), bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
+	})
+	for len(all) > 0 {
+		partitions := []*sharePartition{all[0].sharePartition}
+		for _, next := range all[1:] {
+			// A partition that was queued twice starts a new request.
+			if byRequest(all[0], next) != 0 || len(partitions) == maxRequestPartitions || next.sharePartition == partitions[len(partitions)-1] {
+				break
+			}
+			partitions = append(partitions, next.sharePartition)
+		}
+		send(all[0].to, partitions)
+		all = all[len(partitions):]
+	}
+}
+
+// call is Manager.call for a share coordinator. done gets the call's sequence number, and nil if there is no
+// response.
+func (ps *persister) call(to metadata.NodeID, req kmsg.Request, done func(seq uint64, resp kmsg.Response)) {
+	if to == metadata.NoNode {
+		done(0, nil)
+		return
+	}
+	var seq uint64
+	seq = ps.m.call(to, wire.Request{Body: req}, func(resp kmsg.Response, _ error) { done(seq, resp) })
+}
+
+func (ps *persister) sendRead(to metadata.NodeID, partitions []*sharePartition) {
+	req := &kmsg.ReadShareGroupStateRequest{GroupID: partitions[0].Group}
+	storedStarts := make([]record.Offset, len(partitions))
+	for i, p := range partitions {
+		if i == 0 || partitions[i-1].TopicID != p.TopicID {
+			req.Topics = append(req.Topics, kmsg.ReadShareGroupStateRequestTopic{TopicID: p.TopicID})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateRequestTopicPartition{Partition: p.Partition, LeaderEpoch: int32(p.leaderEpoch)})
+		storedStarts[i] = p.store.storedStart
+		p.store.readWanted, p.store.readSeq = false, ps.m.lastSeq+1
+	}
+	ps.call(to, req, func(seq uint64, resp kmsg.Response) {
+		states := map[storage.LogID]*kmsg.ReadShareGroupStateResponseTopicPartition{}
+		if resp, ok := resp.(*kmsg.ReadShareGroupStateResponse); ok {
+			for _, t := range resp.Topics {
+				for i := range t.Partitions {
+					states[storage.LogID{Topic: t.TopicID, Partition: t.Partitions[i].Partition}] = &t.Partitions[i]
+				}
+			}
+		}
+		for i, p := range partitions {
+			if !p.unloaded {
+				ps.readDone(p, seq, storedStarts[i], states[p.logID()])
+			}
+		}
+	})
+}
+
+// readDone takes the result of a read, which is nil if there was none. storedStart is that of p when the read was
+// sent.
+func (ps *persister) readDone(p *sharePartition, seq uint64, storedStart record.Offset, state *kmsg.ReadShareGroupStateResponseTopicPartition) {
+	m, s := ps.m, &p.store
+	s.reading = false
+	code := kerr.CoordinatorNotAvailable.Code
+	if state != nil {
+		code = state.ErrorCode
+	}
+	switch err := permanentError(code); {
+	case err != nil:
+		m.fetcher.failAll(p, err)
+		m.partitions.unload(p, err)
+		return
+	case code != wire.CodeNone:
+		s.readWanted = true
+		ps.retryLater(p, code)
+		return
+	case !s.loaded:
+		p.window = loadWindow(record.Offset(state.StartOffset), state.StateBatches, m.groupConfig(p.Group))
+		s.loaded, s.stateEpoch, s.storedStart = true, state.StateEpoch, record.Offset(state.StartOffset)
+		m.resumer.loadEnded(p)
+	// The start offset tells a group from an earlier one with the same id and the same state epoch.
+	case state.StateEpoch != s.stateEpoch || record.Offset(state.StartOffset) < storedStart:
+		assert.Reached("share: a read finds that the offsets were reset")
+		m.partitions.unload(p, errFenced)
+		return
+	}
+	ps.succeeded(p, seq)
+	m.fetcher.retryAll(p)
+}
+
+func (ps *persister) sendWrite(to metadata.NodeID, partitions []*sharePartition) {
+	req := &kmsg.WriteShareGroupStateRequest{Version: writeStateVersion, GroupID: partitions[0].Group}
+	type written struct {
+		version uint64
+		start   record.Offset
+	}
+	sent := make([]written, len(partitions))
+	for i, p := range partitions {
+		if i == 0 || partitions[i-1].TopicID != p.TopicID {
+			req.Topics = append(req.Topics, kmsg.WriteShareGroupStateRequestTopic{TopicID: p.TopicID})
+		}
+		t, w := &req.Topics[len(req.Topics)-1], &p.window
+		counts := w.counts(w.end())
+		t.Partitions = append(t.Partitions, kmsg.WriteShareGroupStateRequestTopicPartition{
+			Partition: p.Partition, StateEpoch: p.store.stateEpoch, LeaderEpoch: int32(p.leaderEpoch), StartOffset: int64(w.start),
+			DeliveryCompleteCount: int32(min(counts[acknowledged]+counts[archived], math.MaxInt32)), StateBatches: w.unstored(),
+		})
+		sent[i] = written{w.version, w.start}
+		p.store.sentVersion = w.version
+	}
+	ps.m.stats.StateWrites += int64(len(partitions))
+	ps.call(to, req, func(seq uint64, resp kmsg.Response) {
+		codes := map[storage.LogID]int16{}
+		if resp, ok := resp.(*kmsg.WriteShareGroupStateResponse); ok {
+			for _, t := range resp.Topics {
+				for i := range t.Partitions {
+					codes[storage.LogID{Topic: t.TopicID, Partition: t.Partitions[i].Partition}] = t.Partitions[i].ErrorCode
+				}
+			}
+		}
+		for i, p := range partitions {
+			code, ok := codes[p.logID()]
+			if !ok {
+				code = kerr.CoordinatorNotAvailable.Code
+			}
+			if !p.unloaded {
+				ps.writeDone(p, seq, sent[i].version, sent[i].start, code)
+			}
+		}
+	})
+}
+
+// writeDone takes the result of a write of the window at a version, with the start offset start.
+func (ps *persister) writeDone(p *sharePartition, seq, version uint64, start record.Offset, code int16) {
+	m, s := ps.m, &p.store
+	s.writes--
+	if code != wire.CodeNone {
+		m.stats.StateWriteFailures++
+		if err := permanentError(code); err != nil {
+			assert.Reached("share: write rejected for good")
+			m.partitions.unload(p, err)
+			return
+		}
+		assert.Reached("share: write retried")
+		s.sentVersion = p.window.storedVersion
+		ps.retryLater(p, code)
+		return
+	}
+	if s.storedStart < 0 {
+		m.fetcher.retryAll(p)
+	}
+	s.storedStart = max(s.storedStart, start)
+	p.window.markStored(version)
+	m.requests.completeAcks(p, version, nil)
+	ps.succeeded(p, seq)
+}
+
+// permanentError returns the error for clients if the share coordinator's code means that the share partition must
+// be unloaded. Any other failure is retried.
+func permanentError(code int16) error {
+	switch code {
+	case kerr.FencedLeaderEpoch.Code, kerr.FencedStateEpoch.Code:
+		return errFenced
+	case kerr.InvalidRequest.Code, kerr.GroupIDNotFound.Code:
+		return errNoState
+	}
+	return nil
+}
+
+func (ps *persister) succeeded(p *sharePartition, seq uint64) {
+	s := &p.store
+	s.backoff = backoff{}
+	s.validatedSeq, s.validatedAt = max(s.validatedSeq, seq), ps.m.at.Now
+	ps.m.partitions.touch(p)
+}
+
+// failuresBeforeWarning is about ten seconds' worth, so that an ordinary failover is not logged.
+const failuresBeforeWarning = 16
+
+func (ps *persister) retryLater(p *sharePartition, code int16) {
+	m := ps.m
+	p.store.fail(m.at.Now, maxStoreRetryDelay)
+	if p.store.failures == failuresBeforeWarning && !p.resuming {
+		m.log(slog.LevelWarn, "cannot read or write the state of a share partition; retrying", p, slog.String("err", kerr.TypedErrorForCode(code).Message))
+	}
+	m.fetcher.retryAll(p)
+	m.partitions.touch(p)
+}

@@ -1,0 +1,93 @@
+package share
+
+import (
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// maxResumingPartitions is the number of share partitions from which the resumer starts to load no more.
+const maxResumingPartitions = 256
+
+// resumer finds the dead letters that an earlier leader has left pending, even if no consumer fetches again. Only the
+// share coordinators know which groups consume a partition. So when this broker becomes a partition's leader, the
+// resumer loads it for every group that has a dead-letter queue. Those without archiving records are unloaded at once.
+type resumer struct {
+	m       *Manager
+	applied metadata.Image // as of the last delta
+	queue   []storage.LogID
+	queued  map[storage.LogID]bool
+	loading int // share partitions that it waits for
+}
+
+func (r *resumer) start() {
+	r.applied = r.m.image
+	if !r.mayHaveDeadLetters() {
+		return
+	}
+	for p := range r.m.image.PartitionsOf(r.m.cfg.Self) {
+		if p.Leader == r.m.cfg.Self {
+			r.enqueue(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		}
+	}
+}
+
+// queueElected queues the partitions that this broker leads in a new epoch.
+func (r *resumer) queueElected(delta metadata.Delta) {
+	before := r.applied
+	r.applied = delta.Image
+	if len(delta.Partitions) == 0 || !r.mayHaveDeadLetters() {
+		return
+	}
+	for _, p := range delta.Partitions {
+		if old, existed := before.Partition(p.Topic, p.Index); existed && p.Leader == r.m.cfg.Self && p.LeaderEpoch != old.LeaderEpoch {
+			r.enqueue(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		}
+	}
+}
+
+func (r *resumer) mayHaveDeadLetters() bool {
+	_, hasState := r.m.image.Topic(sharestate.Topic)
+	return hasState && r.m.image.GroupConfigCount() > 0
+}
+
+func (r *resumer) enqueue(id storage.LogID) {
+	if !r.queued[id] {
+		r.queued[id], r.m.hasWork = true, true
+		r.queue = append(r.queue, id)
+	}
+}
+
+// loadNext begins to load as many of the queued partitions as there is room for.
+func (r *resumer) loadNext() {
+	m := r.m
+	if len(r.queue) == 0 || r.loading >= maxResumingPartitions {
+		return
+	}
+	var groups []string
+	for group := range m.image.ConfiguredGroups() {
+		if m.groupConfig(group).deadLetterTopic != "" {
+			groups = append(groups, group)
+		}
+	}
+	for len(r.queue) > 0 && r.loading < maxResumingPartitions {
+		id := r.queue[0]
+		r.queue = r.queue[1:]
+		delete(r.queued, id)
+		for _, group := range groups {
+			// open fails if the partition has another leader by now.
+			if p, err := m.partitions.open(group, id); err == nil && !p.store.loaded && !p.resuming {
+				p.resuming = true
+				r.loading++
+			}
+		}
+	}
+}
+
+// loadEnded must be called when p has been loaded or is unloaded.
+func (r *resumer) loadEnded(p *sharePartition) {
+	if p.resuming {
+		p.resuming, r.m.hasWork = false, true
+		r.loading--
+	}
+}

@@ -1,0 +1,170 @@
+package share
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/internal/list"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// The special share session epochs.
+const (
+	openEpoch  = 0
+	closeEpoch = -1
+)
+
+// maxSessionEntries bounds the partitions of all sessions of a broker, because a session may name partitions
+// that do not exist.
+const maxSessionEntries = 1 << 20
+
+type memberKey struct{ group, member string }
+
+// A session is the partitions that one member fetches from this broker.
+type session struct {
+	memberKey
+	conn    uint64 // the connection that opened it
+	epoch   int32  // of the next request
+	entries []*entry
+	byLog   map[storage.LogID]*entry
+	next    int      // the position in entries at which the next fetch begins, so that partitions take turns
+	fetch   *request // the fetch that may still acquire records, or nil
+	link    list.Link[session]
+}
+
+// An entry is one partition of a session.
+type entry struct {
+	session *session
+	log     storage.LogID
+	// partition is nil until a fetch has opened the share partition. The entry is then in its list of entries.
+	partition *sharePartition
+	link      list.Link[entry]
+	// attachedSeq is Manager.lastSeq when partition was set. The group's offsets may have been reset before the
+	// member joined, so the entry waits until a later call has found the state unchanged.
+	attachedSeq uint64
+}
+
+func (e *entry) attach(p *sharePartition, seq uint64) {
+	e.partition, e.attachedSeq = p, seq
+	p.entries.PushBack(e, &e.link)
+}
+
+func (e *entry) detach() {
+	e.partition.entries.Remove(&e.link)
+	e.partition = nil
+}
+
+// sessionCache holds the share sessions. Unlike fetch sessions they are never evicted.
+type sessionCache struct {
+	m        *Manager
+	byMember map[memberKey]*session
+	all      list.List[session] // oldest first
+	entries  int                // of all sessions
+}
+
+// begin returns the session of a request and advances its epoch. named has the partitions that the request
+// is about to add to it.
+func (c *sessionCache) begin(key memberKey, epoch int32, conn uint64, named []storage.LogID) (*session, error) {
+	s := c.byMember[key]
+	maxSessions := c.m.broker.Int("group.share.max.share.sessions")
+	switch {
+	case epoch != openEpoch && s == nil:
+		return nil, wire.ErrShareSessionNotFound
+	case epoch != openEpoch && epoch != closeEpoch && epoch != s.epoch:
+		return nil, fmt.Errorf("%w: %d, want %d", wire.ErrShareSessionEpoch, epoch, s.epoch)
+	case s == nil && int64(len(c.byMember)) >= maxSessions:
+		c.m.stats.SessionsRejected++
+		return nil, fmt.Errorf("%w: the broker's group.share.max.share.sessions is %d", wire.ErrShareSessionLimit, maxSessions)
+	case c.entries+len(named) > maxSessionEntries:
+		c.m.stats.SessionsRejected++
+		return nil, fmt.Errorf("%w: the broker's share sessions may have %d partitions in all", wire.ErrShareSessionLimit, maxSessionEntries)
+	}
+	if epoch == openEpoch {
+		if s != nil {
+			// Locks belong to the member, so they survive. The old connection no longer matters.
+			assert.Reached("share: session replaced")
+			c.remove(s)
+		}
+		s = &session{memberKey: key, conn: conn, byLog: map[storage.LogID]*entry{}}
+		c.byMember[key] = s
+		c.all.PushBack(s, &s.link)
+	}
+	s.epoch = s.epoch%math.MaxInt32 + 1
+	return s, nil
+}
+
+// add adds a partition to a session, and reports whether it is new.
+func (c *sessionCache) add(s *session, id storage.LogID) bool {
+	if s.byLog[id] != nil {
+		return false
+	}
+	e := &entry{session: s, log: id}
+	s.byLog[id] = e
+	s.entries = append(s.entries, e)
+	c.entries++
+	return true
+}
+
+// forget removes partitions from a session. The member keeps its locks on them.
+func (c *sessionCache) forget(s *session, ids []storage.LogID) {
+	if len(ids) == 0 {
+		return
+	}
+	for _, id := range ids {
+		if e := s.byLog[id]; e != nil {
+			delete(s.byLog, id)
+			c.drop(e)
+		}
+	}
+	s.entries = slices.DeleteFunc(s.entries, func(e *entry) bool { return s.byLog[e.log] == nil })
+}
+
+func (c *sessionCache) drop(e *entry) {
+	c.entries--
+	if p := e.partition; p != nil {
+		e.detach()
+		c.m.partitions.touch(p) // it may be unused now
+	}
+}
+
+// remove ends a session without releasing its member's records.
+func (c *sessionCache) remove(s *session) {
+	c.m.requests.cancelFetch(s)
+	for _, e := range s.entries {
+		c.drop(e)
+	}
+	delete(c.byMember, s.memberKey)
+	c.all.Remove(&s.link)
+}
+
+// close ends a session, and releases the records that its member holds in the session's partitions.
+func (c *sessionCache) close(s *session) {
+	m := c.m
+	held := func(locked *span) bool { return locked.owner == s.member }
+	for _, e := range s.entries {
+		// The entry need not be attached: the records may have been acquired in a session that this one replaced.
+		if p, _ := m.partitions.find(s.group, e.log); p != nil {
+			count := p.window.releaseLocks(held, m.groupConfig(s.group), &m.stats)
+			m.stats.Released += count
+			m.partitions.touch(p)
+		}
+	}
+	c.remove(s)
+}
+
+func (c *sessionCache) connClosed(conn uint64) {
+	for s := c.all.Front(); s != nil; {
+		next := s.link.Next()
+		switch {
+		case s.conn == conn:
+			assert.Reached("share: session ended by a disconnection")
+			c.close(s)
+		case s.fetch != nil && s.fetch.caller.Conn == conn:
+			c.m.requests.cancelFetch(s)
+		}
+		s = next
+	}
+}

@@ -1,0 +1,146 @@
+package share
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// ackType is an acknowledgement type, numbered as in ShareAcknowledge.
+type ackType int8
+
+const (
+	ackGap     ackType = 0 // the offset has no record
+	ackAccept  ackType = 1
+	ackRelease ackType = 2
+	ackReject  ackType = 3
+	ackRenew   ackType = 4 // KIP-1222
+)
+
+// An ackRange acknowledges the offsets [from, to).
+type ackRange struct {
+	from, to record.Offset
+	kind     ackType
+}
+
+type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
+
+// parseAcks validates the acknowledgement batches of one partition, and returns them as ascending, disjoint ranges.
+// mayRenew is the request's IsRenewAck.
+func parseAcks(batches []ackBatch, mayRenew bool) (acks []ackRange, err error) {
+	next := int64(0)
+	for i := range batches {
+		b := &batches[i]
+		types := int64(len(b.AcknowledgeTypes))
+		if b.FirstOffset < next || b.FirstOffset > b.LastOffset || b.LastOffset == math.MaxInt64 {
+			return nil, fmt.Errorf("%w: acknowledged offsets %d to %d are out of order", metadata.ErrInvalidRequest, b.FirstOffset, b.LastOffset)
+		}
+		next = b.LastOffset + 1
+		if types != 1 && types != next-b.FirstOffset {
+			return nil, fmt.Errorf("%w: %d acknowledgement types for offsets %d to %d", metadata.ErrInvalidRequest, types, b.FirstOffset, b.LastOffset)
+		}
+		for j, t := range b.AcknowledgeTypes {
+			a := ackRange{from: record.Offset(b.FirstOffset) + record.Offset(j), kind: ackType(t)}
+			a.to = a.from + 1
+			if types == 1 {
+				a.to = record.Offset(next)
+			}
+			n := len(acks)
+			switch {
+			case a.kind < ackGap || a.kind > ackRenew:
+				return nil, fmt.Errorf("%w: acknowledgement type %d", metadata.ErrInvalidRequest, t)
+			case a.kind == ackRenew && !mayRenew:
+				return nil, fmt.Errorf("%w: a renewal needs version 2 and IsRenewAck", metadata.ErrInvalidRequest)
+			case n > 0 && acks[n-1].to == a.from && acks[n-1].kind == a.kind:
+				acks[n-1].to = a.to
+			default:
+				acks = append(acks, a)
+			}
+		}
+	}
+	return acks, nil
+}
+
+// acknowledge applies all of a member's acknowledgements, or none. As in Kafka, it ignores those below the start
+// offset.
+func (w *window) acknowledge(member string, acks []ackRange, cfg *groupConfig, now clock.Instant, stats *Stats) error {
+	if err := w.checkAcks(member, acks, cfg); err != nil {
+		return err
+	}
+	var renewed, changes []span
+	for _, a := range acks {
+		for s := range w.between(a.from, a.to) {
+			switch a.kind {
+			case ackGap:
+				changes = append(changes, s.withState(archived))
+			case ackAccept:
+				stats.Accepted += s.len()
+				changes = append(changes, s.withState(acknowledged))
+			case ackRelease:
+				stats.Released += s.len()
+				changes = append(changes, s.released(cfg, stats))
+			case ackReject:
+				stats.Rejected += s.len()
+				changes = append(changes, s.withState(cfg.discardedState()))
+			case ackRenew:
+				stats.Renewed += s.len()
+				s.lockExpiry = now.Add(cfg.lockDuration)
+				renewed = append(renewed, s)
+			}
+		}
+	}
+	w.overwrite(renewed)
+	w.change(changes)
+	return nil
+}
+
+// checkAcks returns Kafka's error unless the member holds every acknowledged record from the start offset on.
+func (w *window) checkAcks(member string, acks []ackRange, cfg *groupConfig) error {
+	for _, a := range acks {
+		if a.kind == ackRenew && !cfg.mayRenew {
+			return fmt.Errorf("%w: the group's share.renew.acknowledge.enable is false", wire.ErrInvalidRecordState)
+		}
+		if len(w.spans) > 0 && a.to > w.end() {
+			return fmt.Errorf("%w: offset %d is beyond the delivered records, which end at %d", metadata.ErrInvalidRequest, a.to-1, w.end()-1)
+		}
+		for s := range w.between(a.from, a.to) {
+			if s.state != acquired || s.owner != member {
+				return fmt.Errorf("%w: the member does not hold offset %d; its lock may have expired", wire.ErrInvalidRecordState, s.from)
+			}
+		}
+	}
+	return nil
+}
+
+// released returns an acquired span after its delivery attempt has failed.
+func (s span) released(cfg *groupConfig, stats *Stats) span {
+	if s.deliveries < cfg.deliveryLimit {
+		s.status = status{state: available, deliveries: s.deliveries, deliverySize: s.deliverySize}
+		return s
+	}
+	assert.Reached("share: delivery count limit reached")
+	stats.Exhausted += s.len()
+	s = s.withState(cfg.discardedState())
+	s.exhausted = s.state == archiving
+	return s
+}
+
+// releaseLocks releases the acquired records that selected accepts, and returns their number.
+func (w *window) releaseLocks(selected func(*span) bool, cfg *groupConfig, stats *Stats) (count int64) {
+	var changes []span
+	for i := range w.spans {
+		if s := &w.spans[i]; s.state == acquired && selected(s) {
+			count += s.len()
+			changes = append(changes, s.released(cfg, stats))
+		}
+	}
+	w.change(changes)
+	return count
+}

@@ -1,0 +1,80 @@
+package metadata
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/internal/isoduration"
+)
+
+// This file has the settings that partition leaders apply to share groups.
+
+var sharePartitionGroupConfigs = []*ConfigDef{
+	{Name: "errors.deadletterqueue.copy.record.enable", Type: BooleanConfig, Default: "false", Level: LevelQueues,
+		Doc: "Whether a dead letter has the key and value of its record. It always has the record's headers."},
+	{Name: "errors.deadletterqueue.topic.name", Type: StringConfig, Check: checkDeadLetterTopic, Level: LevelQueues,
+		Doc: "Topic that receives a share group's rejected records and those that reach the delivery count limit. If empty, they are discarded."},
+	{Name: "share.auto.offset.reset", Type: StringConfig, Default: "latest", Check: checkShareOffsetReset, Level: LevelQueues,
+		Doc: "Where a share group starts in a partition that it has not consumed: earliest, latest, or by_duration: and an ISO 8601 duration such as PT1H."},
+	{Name: "share.delivery.count.limit", Type: IntConfig, Default: "5", Check: atLeast(2), Inherits: inheritsFrom("group.share.delivery.count.limit"), Level: LevelQueues,
+		Doc: "Number of delivery attempts after which a share group gives up on a record."},
+	{Name: "share.isolation.level", Type: StringConfig, Default: "read_uncommitted", Check: oneOf("read_committed", "read_uncommitted"), Level: LevelQueues,
+		Doc: "With read_committed, a share group skips the records of aborted transactions and waits for open ones."},
+	{Name: "share.partition.max.record.locks", Type: IntConfig, Default: "2000", Check: atLeast(1), Inherits: inheritsFrom("group.share.partition.max.record.locks"), Level: LevelQueues,
+		Doc: "How many offsets a share group may be ahead of the oldest unfinished record of a partition."},
+	{Name: "share.record.lock.duration.ms", Type: IntConfig, Default: "30000", Check: atLeast(1), Inherits: inheritsFrom("group.share.record.lock.duration.ms"), Level: LevelQueues,
+		Doc: "Time that a share consumer has to acknowledge or renew a record before it is delivered again, in milliseconds."},
+	{Name: "share.renew.acknowledge.enable", Type: BooleanConfig, Default: "true", Level: LevelQueues,
+		Doc: "Whether the members of a share group may renew their locks."},
+}
+
+var sharePartitionBrokerConfigs = []*ConfigDef{
+	{Name: "errors.deadletterqueue.auto.create.topics.enable", Type: BooleanConfig, Default: "false",
+		Doc: "Whether a share group's dead-letter topic is created when it is first needed."},
+	{Name: "errors.deadletterqueue.topic.name.prefix", Type: StringConfig, Default: "dlq.",
+		Doc: "Prefix that the name of every dead-letter topic must have. It may be empty."},
+	{Name: "group.share.delivery.count.limit", Type: IntConfig, Default: "5", Check: between(2, 25), ReadOnly: true,
+		Doc: "Default of a group's share.delivery.count.limit."},
+	{Name: "group.share.max.delivery.count.limit", Type: IntConfig, Default: "10", Check: between(2, 25), ReadOnly: true,
+		Doc: "Upper bound on a group's share.delivery.count.limit."},
+	{Name: "group.share.max.partition.max.record.locks", Type: IntConfig, Default: "4000", Check: between(1, 10000), ReadOnly: true,
+		Doc: "Upper bound on a group's share.partition.max.record.locks."},
+	{Name: "group.share.max.record.lock.duration.ms", Type: IntConfig, Default: "60000", Check: between(1, millisPerHour), ReadOnly: true,
+		Doc: "Upper bound on a group's share.record.lock.duration.ms."},
+	{Name: "group.share.max.share.sessions", Type: IntConfig, Default: "2000", Check: atLeast(1), ReadOnly: true,
+		Doc: "Maximum number of share sessions of a broker. Each share consumer has one with every broker that it fetches from."},
+	{Name: "group.share.min.delivery.count.limit", Type: IntConfig, Default: "2", Check: between(2, 25), ReadOnly: true,
+		Doc: "Lower bound on a group's share.delivery.count.limit."},
+	{Name: "group.share.min.partition.max.record.locks", Type: IntConfig, Default: "100", Check: between(1, 10000), ReadOnly: true,
+		Doc: "Lower bound on a group's share.partition.max.record.locks."},
+	{Name: "group.share.min.record.lock.duration.ms", Type: IntConfig, Default: "15000", Check: between(1, millisPerHour), ReadOnly: true,
+		Doc: "Lower bound on a group's share.record.lock.duration.ms."},
+	{Name: "group.share.partition.max.record.locks", Type: IntConfig, Default: "2000", Check: between(1, 10000), ReadOnly: true,
+		Doc: "Default of a group's share.partition.max.record.locks."},
+	{Name: "group.share.record.lock.duration.ms", Type: IntConfig, Default: "30000", Check: between(1, millisPerHour), ReadOnly: true,
+		Doc: "Default of a group's share.record.lock.duration.ms."},
+}
+
+func checkDeadLetterTopic(value string) error {
+	switch {
+	case value == "":
+		return nil
+	case strings.HasPrefix(value, "__"):
+		return errors.New("want a topic whose name does not begin with __")
+	case ValidateTopicName(value) != nil:
+		return fmt.Errorf("want a topic name of up to %d ASCII letters, digits, '.', '_' and '-'", MaxTopicName)
+	}
+	return nil
+}
+
+func checkShareOffsetReset(value string) error {
+	if duration, ok := strings.CutPrefix(value, "by_duration:"); ok {
+		_, err := isoduration.ParseMillis(duration)
+		return err
+	}
+	if value != "earliest" && value != "latest" {
+		return errors.New("want earliest, latest or by_duration:PnDTnHnMn.nS")
+	}
+	return nil
+}

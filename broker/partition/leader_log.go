@@ -1,0 +1,28 @@
+package partition
+
+import (
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// LeaderLog is a snapshot of a log that this broker leads, for a reader outside the table.
+type LeaderLog struct {
+	Start, HighWatermark, LastStable record.Offset
+	View                             storage.View
+	Aborted                          storage.AbortIndex
+}
+
+// LeaderLog returns the log of a partition that this broker leads in the given leader epoch. Like ReadLocal, it does
+// not check that the broker is still the leader. Table.LogChanged reports when the result may have changed.
+func (t *Table) LeaderLog(id storage.LogID, epoch record.LeaderEpoch) (LeaderLog, error) {
+	p, err := t.findByID(id.Topic, id.Partition)
+	if err != nil {
+		return LeaderLog{}, err
+	}
+	r := &p.replica
+	if !r.IsActiveLeader() || r.Epoch() != epoch {
+		return LeaderLog{}, replica.ErrNotLeader
+	}
+	return LeaderLog{Start: r.LogStart(), HighWatermark: r.HighWatermark(), LastStable: p.lastStable(), View: p.view, Aborted: p.producers.Aborted()}, nil
+}
