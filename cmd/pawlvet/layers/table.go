@@ -19,7 +19,7 @@ var importTable = map[string]string{
 	// State machines, which take the time as an argument.
 	"broker/health":         "",
 	"broker/clock":          "storage/assert",
-	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret",
+	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret broker/internal/isoduration",
 	"broker/replica":        "storage storage/assert storage/record broker/clock broker/metadata",
 	"broker/producer":       "storage storage/assert storage/record broker/clock",
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api",
@@ -47,7 +47,7 @@ var importTable = map[string]string{
 	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
 	// The dispatcher and the production host.
-	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir",
+	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
@@ -76,6 +76,7 @@ var importTable = map[string]string{
 	"broker/internal/disk/cleanup":                  "broker/metadata storage storage/record",
 	"broker/internal/disk/diskspace":                "broker/clock",
 	"broker/internal/disk/logdir":                   "broker/clock broker/internal/component broker/internal/control/accrual broker/internal/disk/diskspace broker/metadata storage storage/assert storage/job broker/internal/control/dirreport storage/record",
+	"broker/internal/isoduration":                   "",
 	"broker/internal/list":                          "",
 	"broker/internal/monitoring/alert":              "broker/health",
 	"broker/internal/monitoring/history":            "broker/health storage/vfs",
@@ -84,6 +85,7 @@ var importTable = map[string]string{
 	"broker/internal/protocol/api":                  "broker/metadata storage/assert",
 	"broker/internal/protocol/listeners":            "broker/metadata broker/wire",
 	"broker/internal/scripttest":                    "",
+	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record",
 
 	// Checkers and workloads, which do not import the broker.
 	"linearizability/history":   "",
