@@ -405,7 +405,7 @@ func TestReadCommittedShareGroupSkipsAbortedRecords(t *testing.T) {
 	h.configureGroup(fromEarliest, "share.isolation.level=read_committed")
 	h.call(&kmsg.FindCoordinatorRequest{Version: 2, CoordinatorType: 1, CoordinatorKey: "txn"})
 	h.advance(time.Second)
-	p, a := h.newProducer("txn", 2), h.member("a")
+	p, a := h.newProducer("txn", 5), h.member("a")
 	h.wantCode(p.produce(), nil)
 	wantStrings(t, a.fetch())
 	p.end(false)

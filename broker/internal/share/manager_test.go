@@ -326,6 +326,20 @@ func TestPartitionsTakeTurns(t *testing.T) {
 	}
 }
 
+func TestSessionsHaveBoundedPartitions(t *testing.T) {
+	h := newTestHost(t, 1, 1)
+	h.fetch("a", 10)
+	req := h.fetchRequest("a", 10)
+	req.Topics = []kmsg.ShareFetchRequestTopic{{Partitions: make([]kmsg.ShareFetchRequestTopicPartition, maxSessionEntries)}}
+	seq := h.submit(req)
+	h.flush()
+	if code := h.replies[seq].(*kmsg.ShareFetchResponse).ErrorCode; code != kerr.ShareSessionLimitReached.Code {
+		t.Errorf("error code %d", code)
+	}
+	h.epochs["a"]-- // the request has changed nothing
+	h.want(h.ack("a", 0, 0, 9, ackAccept))
+}
+
 func TestDrainCompletesWaitingRequests(t *testing.T) {
 	h := newTestHost(t, 1, 1)
 	h.fetch("a", 10)

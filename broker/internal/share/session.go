@@ -17,9 +17,11 @@ const (
 	closeEpoch = -1
 )
 
-// maxSessionEntries bounds the partitions of all sessions of a broker, because a session may name partitions
-// that do not exist.
-const maxSessionEntries = 1 << 20
+// A session may name partitions that do not exist, so their number needs limits of its own.
+const (
+	maxSessionEntries = 100_000
+	maxBrokerEntries  = 1_000_000
+)
 
 type memberKey struct{ group, member string }
 
@@ -78,9 +80,9 @@ func (c *sessionCache) begin(key memberKey, epoch int32, conn uint64, named []st
 	case s == nil && int64(len(c.byMember)) >= maxSessions:
 		c.m.stats.SessionsRejected++
 		return nil, fmt.Errorf("%w: the broker's group.share.max.share.sessions is %d", wire.ErrShareSessionLimit, maxSessions)
-	case c.entries+len(named) > maxSessionEntries:
+	case !c.hasRoom(s, epoch, named):
 		c.m.stats.SessionsRejected++
-		return nil, fmt.Errorf("%w: the broker's share sessions may have %d partitions in all", wire.ErrShareSessionLimit, maxSessionEntries)
+		return nil, fmt.Errorf("%w: a share session may have %d partitions, and those of a broker %d in all", wire.ErrShareSessionLimit, maxSessionEntries, maxBrokerEntries)
 	}
 	if epoch == openEpoch {
 		if s != nil {
@@ -94,6 +96,20 @@ func (c *sessionCache) begin(key memberKey, epoch int32, conn uint64, named []st
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1
 	return s, nil
+}
+
+// hasRoom reports whether a request may add partitions to s, which is nil or is replaced if epoch is openEpoch.
+func (c *sessionCache) hasRoom(s *session, epoch int32, named []storage.LogID) bool {
+	kept, added := 0, len(named)
+	if epoch != openEpoch {
+		kept = len(s.entries)
+		for _, id := range named {
+			if s.byLog[id] != nil {
+				added--
+			}
+		}
+	}
+	return kept+added <= maxSessionEntries && c.entries+added <= maxBrokerEntries
 }
 
 // add adds a partition to a session, and reports whether it is new.

@@ -24,6 +24,9 @@ const (
 	ackRenew   ackType = 4 // KIP-1222
 )
 
+// maxAckRanges is more than the number of offsets that a member can hold in one partition.
+const maxAckRanges = 2 * maxBatchOvershoot
+
 // An ackRange acknowledges the offsets [from, to).
 type ackRange struct {
 	from, to record.Offset
@@ -60,6 +63,8 @@ func parseAcks(batches []ackBatch, mayRenew bool) (acks []ackRange, err error) {
 				return nil, fmt.Errorf("%w: a renewal needs version 2 and IsRenewAck", metadata.ErrInvalidRequest)
 			case n > 0 && acks[n-1].to == a.from && acks[n-1].kind == a.kind:
 				acks[n-1].to = a.to
+			case n == maxAckRanges:
+				return nil, fmt.Errorf("%w: more than %d ranges of acknowledgements", metadata.ErrInvalidRequest, maxAckRanges)
 			default:
 				acks = append(acks, a)
 			}

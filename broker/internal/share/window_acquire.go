@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxBatchOvershoot is how many offsets an acquisition may add in order to finish its last batch. It bounds the
-// number of spans of a window.
+// maxBatchOvershoot is how far an acquisition may exceed the lock limit in order to finish its last batch. It bounds
+// the number of spans of a window.
 const maxBatchOvershoot = 16 << 10
 
 // A selection is the next records to deliver: the available ones in [from, until).
@@ -117,7 +117,7 @@ func (w *window) acquire(sel selection, list *storage.BatchList, params acquireP
 		}
 		until := min(b.Next, sel.until)
 		if !params.recordLimit && !sel.suspect {
-			until = min(b.Next, sel.until+maxBatchOvershoot)
+			until = min(b.Next, max(sel.until, w.start+record.Offset(cfg.maxLocks)+maxBatchOvershoot))
 		}
 		for s := range w.between(max(batchBase, sel.from), until) {
 			if s.state != available || cfg.isSuspect(s.deliveries) != sel.suspect {
