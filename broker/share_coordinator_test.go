@@ -67,7 +67,9 @@ func TestShareGroupStateSurvivesARestart(t *testing.T) {
 
 	key := sharestate.Key{Group: group, TopicID: h.topicID("t")}.String()
 	h.want(h.call(findShareCoordinator(6, key)))
-	h.want(h.call(findShareCoordinator(5, key)), kerr.InvalidRequest)
+	if got := h.call(findShareCoordinator(5, key)).(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode != kerr.InvalidRequest.Code {
+		t.Errorf("version 5: got %+v", got)
+	}
 	h.want(h.call(findShareCoordinator(6, group)), kerr.InvalidRequest)
 
 	h.want(h.call(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: group, MemberID: "m", MemberEpoch: -1}))

@@ -199,7 +199,7 @@ func featureTools(sh toolShell, _ *testcluster.Cluster) {
 	sh.await("features describe", `metadata.version SupportedMinVersion: 4.4-IV2 SupportedMaxVersion: 4.4-IV2 FinalizedVersionLevel: 4.4-IV2 .* pawl.version .* FinalizedVersionLevel: `+level)
 	sh.run("features upgrade --feature pawl.version="+level+" --feature group.version=1 --feature metadata.version=33", "group.version was upgraded to 1")
 	sh.fail("features upgrade --feature pawl.version=99 --dry-run", "supports at most level")
-	sh.fail("features upgrade --release-version 4.4", "supports only level 0 of s") // it includes share groups and streams groups
+	sh.run("features upgrade --release-version 4.4", "share.version was upgraded to 2")
 	sh.fail("features downgrade --feature pawl.version=5", "cannot be downgraded")
 	sh.fail("features disable --feature group.version", "supports only level 1")
 }
