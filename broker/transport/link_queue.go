@@ -80,8 +80,14 @@ func estimateSize(req kmsg.Request) int {
 		return baseBytes + len(r.Payload)
 	case *wire.Repair:
 		return baseBytes + len(r.Copy.Batches)
-	case *kmsg.ProduceRequest: // one batch of dead letters
-		return baseBytes + len(r.Topics[0].Partitions[0].Records)
+	case *kmsg.ProduceRequest:
+		n := baseBytes
+		for _, t := range r.Topics {
+			for _, p := range t.Partitions {
+				n += len(p.Records)
+			}
+		}
+		return n
 	case *wire.Progress:
 		return baseBytes + progressPartitionBytes*len(r.Partitions)
 	case *kmsg.FetchRequest:

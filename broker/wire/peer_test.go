@@ -35,7 +35,7 @@ func said() []kmsg.Request {
 	create.Version, create.TimeoutMillis = 7, 5
 	return []kmsg.Request{
 		fetch, alter, registration, heartbeat, ids, create, &kmsg.DescribeLogDirsRequest{Version: 4},
-		&kmsg.AddPartitionsToTxnRequest{Version: 5}, &kmsg.WriteTxnMarkersRequest{Version: 2},
+		&kmsg.AddPartitionsToTxnRequest{Version: 5}, &kmsg.WriteTxnMarkersRequest{Version: 2}, &kmsg.ProduceRequest{Version: 13},
 		&kmsg.ListOffsetsRequest{Version: 7}, &kmsg.InitializeShareGroupStateRequest{}, &kmsg.ReadShareGroupStateRequest{},
 		&kmsg.WriteShareGroupStateRequest{Version: 1}, &kmsg.DeleteShareGroupStateRequest{}, &kmsg.ReadShareGroupStateSummaryRequest{Version: 1},
 		&PeerHello{ClusterID: "c", Node: 2, Incarnation: metadata.IncarnationID{1}, Version: "v", Address: "a:1", Refused: "r", Twin: "t:2"},
@@ -123,7 +123,7 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 			want = LinkForward
 		case *kmsg.AddPartitionsToTxnRequest:
 			want = LinkTransaction
-		case *kmsg.WriteTxnMarkersRequest, *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest,
+		case *kmsg.WriteTxnMarkersRequest, *kmsg.ProduceRequest, *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest,
 			*kmsg.WriteShareGroupStateRequest, *kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
 			want = LinkMarker
 		}

@@ -31,3 +31,11 @@ func TestSecretSettingsAreRedacted(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadLettersAreRedacted(t *testing.T) {
+	records := []byte("user records")
+	req := &kmsg.ProduceRequest{Version: 13, Topics: []kmsg.ProduceRequestTopic{{Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}}}
+	if bytes.Contains(appendRedacted(nil, req), records) || !bytes.Contains(req.AppendTo(nil), []byte("user records")) {
+		t.Error("the records are recorded, or the request was modified")
+	}
+}
