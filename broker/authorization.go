@@ -153,6 +153,16 @@ func (az *authorization) mayDescribe(client wire.RequestContext, topic string) b
 	return az.access(client).Allows(kmsg.ACLOperationDescribe, authorizer.Topic, topic)
 }
 
+// mayCreate authorizes the creation of an internal topic of a streams group.
+func (az *authorization) mayCreate(client wire.RequestContext, topic string) bool {
+	access := az.access(client)
+	allowed := access.AllowsCluster(kmsg.ACLOperationCreate) || access.Allows(kmsg.ACLOperationCreate, authorizer.Topic, topic)
+	if !allowed {
+		az.recordDenial(client, kmsg.StreamsGroupHeartbeat, apiauth.Permission{Operation: kmsg.ACLOperationCreate, Resource: authorizer.Topic, Name: topic})
+	}
+	return allowed
+}
+
 func (az *authorization) recordDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
 	az.denied++
 	az.node.auditor.logDenial(client, key, p)

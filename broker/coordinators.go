@@ -39,6 +39,7 @@ func (cs *coordinators) init(n *Node) {
 	cfg := n.cfg.groupCoordinatorConfig()
 	if n.authorization.enabled {
 		cfg.Group.MayDescribe = n.authorization.mayDescribe
+		cfg.Group.MayCreate = n.authorization.mayCreate
 	}
 	cs.node = n
 	cs.groups = coordinator.New(cfg, n.cfg.ID, n.env.Rand)
@@ -148,7 +149,11 @@ func (cs *coordinators) flush() (busy bool) {
 			n.partitionTable.Confirm(c.Topic(), index, n.moment(), &n.out)
 		}
 		for _, call := range out.Calls {
-			n.call(cs, call.To, cs.encodeID(i, call.Seq), call.Request)
+			if call.To == coordination.ActiveController {
+				n.callController(call.Request, func(resp kmsg.Response) { c.CallDone(call.Seq, resp, nil, n.moment(), &c.out) })
+			} else {
+				n.call(cs, call.To, cs.encodeID(i, call.Seq), call.Request)
+			}
 		}
 	}
 	return busy

@@ -55,6 +55,12 @@ func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRe
 			return
 		}
 		// A new classic group replaces an empty consumer group.
+	case *streamsGroup:
+		// It also replaces an empty streams group, so that an application can return to the classic protocol.
+		if g.hasMembers() {
+			req.handle.rejectJoin(body.MemberID, wire.ErrInconsistentProtocol, out)
+			return
+		}
 	case nil: // no group has the id
 	default: // a group of another type has it
 		req.handle.rejectJoin(body.MemberID, wire.ErrInconsistentProtocol, out)
@@ -115,8 +121,8 @@ func (g *classicGroup) join(req joinRequest, out *Out) {
 	}
 	switch {
 	case req.MemberID == "":
-		// A consumer group with this id has no members, or joinGroup would have chosen it. Delete it.
-		if empty := g.shard.consumer[g.id]; empty != nil {
+		// A group of another type with this id has no members, as joinGroup has checked. Delete it.
+		if empty := g.shard.lookup(g.id); empty != nil && empty != anyGroup(g) {
 			empty.tombstone(out)
 		}
 		g.shard.classic[g.id] = g

@@ -31,6 +31,8 @@ type Config struct {
 
 	// MayDescribe, if set, limits the topics that a member's regular expression matches.
 	MayDescribe func(client wire.RequestContext, topic string) bool
+	// MayCreate, if set, limits the internal topics that a member of a streams group may have created.
+	MayCreate func(client wire.RequestContext, topic string) bool
 }
 
 // DefaultConfig returns Kafka's defaults.

@@ -42,7 +42,7 @@ func (t *consumerGroups) onLoaded(s *Shard, at Moment, out *Out) {
 		}
 	}
 	// Start the periodic deletion of groups without members and offsets.
-	s.timers.Add(at.Now.Add(s.emptyCheckInterval()), emptyConsumerCheck{})
+	s.timers.Add(at.Now.Add(s.emptyCheckInterval()), emptyGroupCheck{})
 }
 
 // reindex ends loading by rebuilding owners and staticMemberIDs from the members. It returns the

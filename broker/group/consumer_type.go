@@ -98,18 +98,20 @@ func (g *consumerGroup) subscribedTopicsChanged(changed []metadata.TopicID) bool
 	})
 }
 
-// emptyConsumerCheck is the periodic timer that deletes consumer groups without members and
-// offsets.
-type emptyConsumerCheck struct{}
+// emptyGroupCheck is the periodic timer that deletes consumer and streams groups without members
+// and offsets.
+type emptyGroupCheck struct{}
 
-func (emptyConsumerCheck) fire(s *Shard, at Moment, out *Out) {
-	if s.postponeIfClockUnverified(emptyConsumerCheck{}, at) {
+func (emptyGroupCheck) fire(s *Shard, at Moment, out *Out) {
+	if s.postponeIfClockUnverified(emptyGroupCheck{}, at) {
 		return
 	}
 	wait := s.emptyCheckInterval()
-	for _, id := range slices.Sorted(maps.Keys(s.consumer)) {
-		g := s.consumer[id]
-		if !g.exists || g.hasMembers() || s.hasOffsets(id) {
+	ids := s.streams.appendIDs(s.consumer.appendIDs(nil))
+	slices.Sort(ids)
+	for _, id := range ids {
+		g := s.lookup(id)
+		if g.hasMembers() || s.hasOffsets(id) {
 			continue
 		}
 		// Leave room in the batch for the records of other timers, and continue in a second.
@@ -119,7 +121,7 @@ func (emptyConsumerCheck) fire(s *Shard, at Moment, out *Out) {
 		}
 		g.tombstone(out)
 	}
-	s.timers.Add(at.Now.Add(wait), emptyConsumerCheck{})
+	s.timers.Add(at.Now.Add(wait), emptyGroupCheck{})
 }
 
 func (g *consumerGroup) summary() groupSummary {

@@ -75,7 +75,7 @@ func isUnknownPartition(code int16) bool {
 // returns an error, the whole request fails.
 //
 // memberErr is the result of validating the request's member and epoch. It is returned, with one exception
-// (KIP-1251): a member of a consumer group may commit with an older epoch than its current one, if it has
+// (KIP-1251): a member of a consumer or streams group may commit with an older epoch than its current one, if it has
 // owned every partition of the request since that epoch.
 func (s *Shard) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at Moment) ([]Record, error) {
 	initCommitResponse(body, resp)
@@ -86,7 +86,7 @@ func (s *Shard) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.Of
 	// exception applies; the loop clears it at the first partition that the member has not owned for long
 	// enough. The exception does not cover a request version that is too old for such a member
 	// (ErrOldCommit).
-	staleMember := s.consumer.staleMember(body.Group, body.MemberID, body.Generation)
+	staleMember := s.staleOwner(body.Group, body.MemberID, body.Generation)
 	acceptOldEpoch := staleMember != nil && !errors.Is(memberErr, wire.ErrOldCommit)
 	var records []Record
 	anyPartitionExists := false
@@ -126,6 +126,25 @@ func (s *Shard) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.Of
 		return nil, wire.ErrCommitTooLarge
 	}
 	return records, nil
+}
+
+// partitionOwner is a member whose group knows since which epoch it has owned each partition.
+type partitionOwner interface {
+	ownedSince(epoch int32, topic metadata.TopicID, index int32) bool
+}
+
+// staleOwner returns the member of a consumer or streams group if its epoch is later than the one that it
+// claims, and otherwise nil.
+func (s *Shard) staleOwner(group, id string, claimed int32) partitionOwner {
+	if m := s.consumer.staleMember(group, id, claimed); m != nil {
+		return m
+	}
+	if g := s.streams[group]; g != nil {
+		if m := g.member(id); m != nil && claimed < m.Epoch {
+			return taskOwner{g, m}
+		}
+	}
+	return nil
 }
 
 // isMetadataTooLarge applies offset.metadata.max.bytes, which Kafka counts in UTF-16 code units.

@@ -49,6 +49,8 @@ func decodeKey(b []byte) (recordKey, error) {
 		return decodeConsumerKey(b)
 	case version >= shareMemberKey && version <= shareTopicsKey:
 		return decodeShareKey(b)
+	case isStreamsKey(version):
+		return decodeStreamsKey(b)
 	default:
 		return nil, fmt.Errorf("%w: %d", errUnknownRecord, version)
 	}

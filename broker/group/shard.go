@@ -76,6 +76,7 @@ type Shard struct {
 	// These are the entries of types, for the code of each protocol.
 	classic  classicGroups
 	consumer consumerGroups
+	streams  streamsGroups
 	share    shareGroups
 
 	// offsets has an entry for each group id with a committed or pending offset. The id
@@ -91,11 +92,11 @@ type Shard struct {
 func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
 	s := &Shard{
 		cfg: cfg, rng: rng, image: image,
-		classic: classicGroups{}, consumer: consumerGroups{},
+		classic: classicGroups{}, consumer: consumerGroups{}, streams: streamsGroups{},
 		share:   newShareGroups(),
 		offsets: map[string]*groupOffsets{}, pendingTxns: map[record.ProducerID][]offsetKey{},
 	}
-	s.types = []groupType{&s.classic, &s.consumer, &s.share}
+	s.types = []groupType{&s.classic, &s.consumer, &s.streams, &s.share}
 	return s
 }
 
@@ -133,6 +134,9 @@ func (s *Shard) ReplayAt(r Record, timestamp record.Timestamp) error {
 	// group turns out to be empty, the last such timestamp is when it became empty.
 	if k, ok := key.(consumerKey); ok && k.kind == groupEpochKey {
 		s.consumer[k.group].epochTimestamp = timestamp
+	}
+	if k, ok := key.(streamsKey); ok && k.kind == streamsEpochKey {
+		s.streams[k.group].epochTimestamp = timestamp
 	}
 	return err
 }

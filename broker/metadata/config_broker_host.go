@@ -47,10 +47,6 @@ var ignoredHostConfigs = markHidden(slices.Concat(
 		{Name: "sasl.login.refresh.window.factor", Type: DoubleConfig},
 		{Name: "sasl.login.refresh.window.jitter", Type: DoubleConfig},
 	}),
-	markInert("There are no share groups or streams groups.", []*ConfigDef{
-		{Name: "group.streams.assignment.interval.ms", Type: IntConfig, Check: atLeast(0)},
-		{Name: "group.streams.assignor.offload.enable", Type: BooleanConfig},
-	}),
 	markInert(noTieredStorage, []*ConfigDef{
 		{Name: "remote.fetch.max.wait.ms", Type: IntConfig, Check: atLeast(1)},
 		{Name: "remote.list.offsets.request.timeout.ms", Type: LongConfig, Check: atLeast(1)},

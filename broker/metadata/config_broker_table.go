@@ -1,7 +1,7 @@
 package metadata
 
 // brokerConfigs is every broker setting, sorted by name.
-var brokerConfigs = sortedConfigs(effectiveBrokerConfigs, ignoredBrokerConfigs, shareCoordinatorConfigs, sharePartitionBrokerConfigs)
+var brokerConfigs = sortedConfigs(effectiveBrokerConfigs, ignoredBrokerConfigs, shareCoordinatorConfigs, sharePartitionBrokerConfigs, streamsBrokerConfigs)
 
 // effectiveBrokerConfigs are the broker settings that take effect or are rejected. Names and types are
 // Kafka's, except for those that begin with "pawl.".
@@ -81,8 +81,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Doc: "Lower bound on a group's consumer.session.timeout.ms."},
 	{Name: "group.consumer.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), ReadOnly: true,
 		Doc: "Session timeout of KIP-848 consumer groups, in milliseconds."},
-	{Name: "group.coordinator.rebalance.protocols", Type: ListConfig, Default: "classic,consumer", Check: checkGroupProtocols, ReadOnly: true,
-		Doc: "Enabled rebalance protocols: classic, which is required, and consumer (KIP-848)."},
+	{Name: "group.coordinator.rebalance.protocols", Type: ListConfig, Default: "classic,consumer,streams", Check: checkGroupProtocols, ReadOnly: true,
+		Doc: "Enabled rebalance protocols: classic, which is required, consumer (KIP-848) and streams (KIP-1071)."},
 	{Name: "group.initial.rebalance.delay.ms", Type: IntConfig, Default: "3000", Check: atLeast(0), ReadOnly: true,
 		Doc: "Time that the first rebalance of an empty classic group waits for more members, in milliseconds."},
 	{Name: "group.max.session.timeout.ms", Type: IntConfig, Default: "1800000", Check: atLeast(0), ReadOnly: true,

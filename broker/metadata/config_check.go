@@ -84,6 +84,16 @@ func someOf(values ...string) func(string) error {
 	}
 }
 
+// checkDistinct checks that a list repeats no element.
+func checkDistinct(value string) error {
+	list := splitList(value)
+	slices.Sort(list)
+	if len(slices.Compact(list)) < len(list) {
+		return errors.New("want a list without duplicates")
+	}
+	return nil
+}
+
 // checkGzipLevel accepts 1 to 9, and -1 for the codec's default.
 func checkGzipLevel(value string) error {
 	if value == "-1" {

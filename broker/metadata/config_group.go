@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -11,7 +12,7 @@ import (
 // groupConfigs is every group setting (KIP-848), sorted by name. An override is a value that is set for one
 // group. Without one, the group uses the broker setting in Inherits. Inert settings are accepted but have
 // no effect, and their Doc says why.
-var groupConfigs = sortedConfigs(consumerGroupConfigs, shareMembershipConfigs, sharePartitionGroupConfigs)
+var groupConfigs = sortedConfigs(consumerGroupConfigs, shareMembershipConfigs, sharePartitionGroupConfigs, streamsGroupConfigs)
 
 var consumerGroupConfigs = []*ConfigDef{
 	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.consumer.assignment.interval.ms"),
@@ -34,13 +35,16 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		return err
 	}
 	for _, c := range configs {
-		if _, bounded := findConfig(brokerConfigs, groupBoundConfig("min", c.Name)); !bounded {
-			continue
-		}
 		least, most := b.groupBounds(c.Name)
-		if value := parseLong(c.Value); value < least || value > most {
-			return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s",
-				ErrInvalidConfig, c.Name, c.Value, least, most, groupBoundConfig("min", c.Name), groupBoundConfig("max", c.Name))
+		minName, maxName := groupBoundConfig("min", c.Name), groupBoundConfig("max", c.Name)
+		switch value := parseLong(c.Value); {
+		case value >= least && value <= most:
+		case least == math.MinInt64:
+			return fmt.Errorf("%w: %s is %q, want at most %d, the broker's %s", ErrInvalidConfig, c.Name, c.Value, most, maxName)
+		case most == math.MaxInt64:
+			return fmt.Errorf("%w: %s is %q, want at least %d, the broker's %s", ErrInvalidConfig, c.Name, c.Value, least, minName)
+		default:
+			return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s", ErrInvalidConfig, c.Name, c.Value, least, most, minName, maxName)
 		}
 	}
 	// millis returns the effective value of a setting: the override, or else the broker's.
@@ -67,11 +71,18 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 // of consumer.session.timeout.ms is group.consumer.min.session.timeout.ms.
 func groupBoundConfig(side, name string) string {
 	protocol, setting, _ := strings.Cut(name, ".")
-	return "group." + protocol + "." + side + "." + setting
+	return "group." + protocol + "." + side + "." + strings.TrimPrefix(setting, "num.")
 }
 
+// groupBounds returns the broker's bounds on a group setting. A setting may lack either.
 func (b BrokerConfig) groupBounds(name string) (least, most int64) {
-	return b.Int(groupBoundConfig("min", name)), b.Int(groupBoundConfig("max", name))
+	bound := func(side string, none int64) int64 {
+		if d, ok := findConfig(brokerConfigs, groupBoundConfig(side, name)); ok {
+			return b.Int(d.Name)
+		}
+		return none
+	}
+	return bound("min", math.MinInt64), bound("max", math.MaxInt64)
 }
 
 func parseLong(validated string) int64 {

@@ -216,6 +216,7 @@ var errorCodes = [...]struct {
 	{ErrShareSessionLimit, kerr.ShareSessionLimitReached},
 	{ErrInvalidRegex, kerr.InvalidRegularExpression},
 	{ErrRebootstrapRequired, kerr.RebootstrapRequired},
+	{ErrInvalidTopology, kerr.StreamsInvalidTopology},
 	{ErrControllerNotRegistered, kerr.ControllerIDNotRegistered},
 	{ErrUnknown, kerr.UnknownServerError},
 }

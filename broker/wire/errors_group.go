@@ -42,6 +42,8 @@ var (
 	ErrStaleMemberEpoch = errors.New("stale member epoch")
 	// ErrInvalidRegex means that a subscription is not a valid RE2 regular expression.
 	ErrInvalidRegex = errors.New("invalid regular expression")
+	// ErrInvalidTopology means that the topology of a streams group is inconsistent or too large.
+	ErrInvalidTopology = errors.New("invalid topology")
 	// ErrMetadataTooLarge means that a commit's metadata exceeds offset.metadata.max.bytes.
 	ErrMetadataTooLarge = errors.New("offset metadata too large")
 	// ErrCommitTooLarge means that an offset commit does not fit in one batch.

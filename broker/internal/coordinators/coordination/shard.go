@@ -84,6 +84,9 @@ type Write struct {
 	Committed Operation
 }
 
+// ActiveController, as the destination of a Call, is whichever node is the active controller.
+const ActiveController metadata.NodeID = -2
+
 // Call is a request to a broker, which may be this one. The runtime does not retry it.
 type Call struct {
 	To      metadata.NodeID

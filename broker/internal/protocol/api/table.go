@@ -86,7 +86,7 @@ var table = []*API{
 		Peer: &Peer{Version: 4, Link: ForwardLink}},
 	{Key: kmsg.SASLAuthenticate, Client: versions(0, 2), Route: Connection, ACL: ACL{Public: true}, Errors: topLevel()},
 	{Key: kmsg.CreatePartitions, Client: versions(0, 3), Route: Controller, ACL: onTopic(alter), Errors: perEntry("Topics")},
-	// Delegation tokens are disabled; see broker/api_disabled.go.
+	// Delegation tokens are disabled; see broker/api_delegation_tokens.go.
 	{Key: kmsg.CreateDelegationToken, Client: versions(1, 3), Route: Node, ACL: ACL{Public: true}, Errors: topLevel("IssueTimestamp", "ExpiryTimestamp", "MaxTimestamp")},
 	{Key: kmsg.RenewDelegationToken, Client: versions(1, 2), Route: Node, ACL: ACL{Public: true}, Errors: topLevel("ExpiryTimestamp")},
 	{Key: kmsg.ExpireDelegationToken, Client: versions(1, 2), Route: Node, ACL: ACL{Public: true}, Errors: topLevel("ExpiryTimestamp")},
@@ -139,12 +139,12 @@ var table = []*API{
 		Peer: &Peer{Version: 0, Link: MarkerLink}},
 	{Key: kmsg.ReadShareGroupStateSummary, Client: versions(0, 1), Route: ShareCoordinator, ACL: onCluster(clusterAction), Errors: perEntry("Topics.Partitions"),
 		Peer: &Peer{Version: 1, Link: MarkerLink}},
-	{Key: kmsg.StreamsGroupHeartbeat, Client: versions(0, 1), Route: Node, ACL: ACL{Public: true}, Errors: streamsHeartbeatError},
-	{Key: kmsg.StreamsGroupDescribe, Client: versions(0, 1), Route: Node, ACL: ACL{Public: true}, Errors: perEntry("Groups")},
+	{Key: kmsg.StreamsGroupHeartbeat, Client: versions(0, 1), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: streamsHeartbeatError},
+	{Key: kmsg.StreamsGroupDescribe, Client: versions(0, 1), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(describe), Errors: perEntry("Groups")},
 	{Key: kmsg.DescribeShareGroupOffsets, Client: versions(0, 1), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(describe), Errors: perEntry("Groups")},
 	{Key: kmsg.AlterShareGroupOffsets, Client: versions(0, 0), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
 	{Key: kmsg.DeleteShareGroupOffsets, Client: versions(0, 0), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(remove), Errors: topLevel()},
-	{Key: kmsg.StreamsGroupTopologyDescriptionUpdate, Client: versions(0, 0), Route: Node, ACL: ACL{Public: true}, Errors: topLevel()},
+	{Key: kmsg.StreamsGroupTopologyDescriptionUpdate, Client: versions(0, 0), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel()},
 	{Key: kmsg.UnregisterController, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 
 	{Key: PeerHello, Route: Connection, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink}},

@@ -1,13 +1,10 @@
 package broker
 
-// pawl has no delegation tokens, share groups or streams groups. It responds to their
-// APIs like a Kafka broker on which they are disabled, which is one without
-// delegation.token.secret.key and with share.version and streams.version at 0. Clients
-// thus report the missing feature, and those that infer the broker's release from its
-// set of APIs recognize it.
+// pawl has no delegation tokens. It responds to their APIs like a Kafka broker without
+// delegation.token.secret.key. Clients thus report the missing feature, and those that infer
+// the broker's release from its set of APIs recognize it.
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,19 +13,9 @@ import (
 )
 
 func init() {
-	register := func(h func(*Node, *Request), keys ...kmsg.Key) {
-		for _, key := range keys {
-			handlers.Register(key, h)
-		}
+	for _, key := range []kmsg.Key{kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken} {
+		handlers.Register(key, rejectTokenRequest)
 	}
-	register(rejectTokenRequest, kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken)
-	register(unimplementedHandler(wire.ErrUnsupportedVersion, "streams groups; use group.protocol=classic"), kmsg.StreamsGroupHeartbeat,
-		kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate)
-}
-
-func unimplementedHandler(cause error, feature string) func(*Node, *Request) {
-	err := fmt.Errorf("%w: pawl does not implement %s", cause, feature)
-	return func(n *Node, r *Request) { n.reply(r.Caller, wire.ErrorResponse(r.Body, err)) }
 }
 
 func rejectTokenRequest(n *Node, r *Request) {

@@ -1,0 +1,103 @@
+package group
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/group/internal/task"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() {
+	register((*Shard).streamsGroupDescribe, coordination.Routing[*kmsg.StreamsGroupDescribeRequest, *kmsg.StreamsGroupDescribeResponse]{
+		Key: func(r *kmsg.StreamsGroupDescribeRequest) (string, error) { return requireGroupID(r.Groups[0]) },
+		Split: func(r *kmsg.StreamsGroupDescribeRequest) []*kmsg.StreamsGroupDescribeRequest {
+			return coordination.SplitBy(r, func(r *kmsg.StreamsGroupDescribeRequest) *[]string { return &r.Groups })
+		},
+		Merge: func(whole, part *kmsg.StreamsGroupDescribeResponse) {
+			whole.Groups = append(whole.Groups, part.Groups...)
+		},
+	})
+}
+
+// descriptionNotStored is the status of every topology description (KIP-1331), since only a plugin stores them.
+const descriptionNotStored = 1
+
+func (s *Shard) streamsGroupDescribe(c wire.Caller, _ *wire.Request, req *kmsg.StreamsGroupDescribeRequest, _ Moment, out *Out) {
+	resp := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
+	for _, id := range req.Groups {
+		desc := kmsg.NewStreamsGroupDescribeResponseGroup()
+		desc.Group = id
+		if g := s.streams[id]; g == nil {
+			err := fmt.Errorf("%w: streams group %q", wire.ErrGroupNotFound, id)
+			desc.ErrorCode, desc.ErrorMessage = wire.Code(err), wire.Message(err)
+		} else {
+			g.describe(req, &desc)
+		}
+		resp.Groups = append(resp.Groups, desc)
+	}
+	out.reply(c, resp)
+}
+
+func (g *streamsGroup) describe(req *kmsg.StreamsGroupDescribeRequest, desc *kmsg.StreamsGroupDescribeResponseGroup) {
+	desc.State, desc.Epoch, desc.AssignmentEpoch = g.state(), g.epoch, g.targetEpoch
+	desc.AssignorName = new(stickyAssignor)
+	desc.Topology = g.describeTopology()
+	for _, m := range g.members {
+		desc.Members = append(desc.Members, g.describeMember(m))
+	}
+	if req.IncludeAuthorizedOperations {
+		desc.AuthorizedOperations = groupOperations
+	}
+	if req.IncludeTopologyDescription {
+		desc.TopologyDescriptionStatus = descriptionNotStored
+	}
+	// pawl adds the recent rebalances and their causes to the response, as a tagged field.
+	wire.PutRebalances(&desc.UnknownTags, g.rebalances)
+}
+
+// describeTopology includes the partition counts of the internal topics once the topology can run.
+func (g *streamsGroup) describeTopology() *kmsg.StreamsGroupDescribeResponseGroupTopology {
+	g.layout = g.resolveLayout(g.topology)
+	describeTopics := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
+		topics = slices.Clone(topics)
+		slices.SortStableFunc(topics, func(a, b kmsg.TopicInfo) int { return strings.Compare(a.Topic, b.Topic) })
+		if g.layout.Problem == nil {
+			for i := range topics {
+				topics[i].NumPartitions = g.layout.Partitions[topics[i].Topic]
+			}
+		}
+		return topics
+	}
+	subtopologies := make([]kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology, len(g.topology.Subtopologies))
+	for i, sub := range g.topology.Subtopologies {
+		subtopologies[i] = kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
+			SubtopologyID: sub.SubtopologyID, SourceTopics: sortedUnique(sub.SourceTopics), RepartitionSinkTopics: sortedUnique(sub.RepartitionSinkTopics),
+			StateChangelogTopics: describeTopics(sub.StateChangelogTopics), RepartitionSourceTopics: describeTopics(sub.RepartitionSourceTopics),
+		}
+	}
+	return &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: g.topology.Epoch, Subtopologies: subtopologies}
+}
+
+func (g *streamsGroup) describeMember(m *streamsMember) kmsg.StreamsGroupDescribeResponseGroupMember {
+	describeTasks := func(set task.Set) kmsg.StreamsAssignment {
+		return kmsg.StreamsAssignment{ActiveTasks: set.List(task.Active), StandbyTasks: set.List(task.Standby)}
+	}
+	sess := g.sessions[m.id]
+	desc := kmsg.StreamsGroupDescribeResponseGroupMember{
+		MemberID: m.id, MemberEpoch: m.Epoch, InstanceID: m.instance, RackID: m.rack, ClientID: m.clientID, ClientHost: m.clientHost,
+		TopologyEpoch: m.topologyEpoch, ProcessID: m.process, TaskOffsets: sess.offsets, TaskEndOffsets: sess.endOffsets,
+		Assignment: describeTasks(m.Assigned), TargetAssignment: describeTasks(g.targets[m.id]),
+	}
+	if e := m.endpoint; e != nil {
+		desc.UserEndpoint = &kmsg.StreamsGroupDescribeResponseGroupMemberUserEndpoint{Host: e.Host, Port: e.Port}
+	}
+	for _, tag := range m.tags {
+		desc.ClientTags = append(desc.ClientTags, kmsg.StreamsGroupDescribeResponseGroupMemberClientTag{Key: tag.key, Value: tag.value})
+	}
+	return desc
+}

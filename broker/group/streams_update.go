@@ -1,0 +1,291 @@
+package group
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/group/internal/task"
+	"github.com/pawlbroker/pawl/broker/group/internal/topology"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// streamsUpdate computes the records for one heartbeat of a member that joins or stays in a streams group. It
+// changes nothing in the group, so a heartbeat that fails is undone by discarding its records.
+type streamsUpdate struct {
+	group *streamsGroup
+	req   *kmsg.StreamsGroupHeartbeatRequest
+	out   *Out
+
+	// old is the member before the update, or nil if it is new. It has another id than member if a static
+	// member returns.
+	old *streamsMember
+	// owned is the tasks that the member reports, or nil.
+	owned *task.Owned
+
+	// The state after the update.
+	member      streamsMember
+	topology    *topology.Topology
+	layout      streamsLayout
+	epoch       streamsEpoch
+	targetEpoch int32
+	target      task.Set // the member's
+	delayUntil  clock.Instant
+
+	rebalanceReason string // why the group epoch is incremented, if it is
+	memberIsCause   bool
+}
+
+func (u *streamsUpdate) isJoin() bool { return u.req.MemberEpoch == 0 }
+
+// run appends the update's records.
+func (u *streamsUpdate) run(r *wire.Request, at Moment) error {
+	g := u.group
+	if err := u.resolveMember(); err != nil {
+		return err
+	}
+	if err := u.resolveTopology(); err != nil {
+		return err
+	}
+	u.layout = g.resolveLayout(u.topology)
+	if err := u.validateOwned(); err != nil {
+		return err
+	}
+	u.updateMetadata(r)
+	u.updateGroupEpoch()
+
+	// The first assignment of an empty group waits for more members.
+	u.delayUntil = g.delayUntil
+	if !g.hasMembers() {
+		u.delayUntil = at.Now.Add(g.durationSetting("streams.initial.rebalance.delay.ms"))
+	}
+	u.targetEpoch = g.targetEpoch
+	if u.targetEpoch < u.epoch.epoch && at.Now >= u.delayUntil {
+		u.computeTarget()
+	}
+
+	target := task.Target{Epoch: u.targetEpoch, Tasks: u.target, Owned: u.owned, Taken: u.taken}
+	u.member.Progress = target.Advance(u.member.Progress)
+	if u.old == nil || u.old.id != u.member.id || !u.member.Progress.Equal(u.old.Progress) {
+		g.write(streamsProgressKey, u.member.id, encodeTaskProgress(u.member.Progress), u.out)
+	}
+	return nil
+}
+
+// resolveMember selects the existing, new or returning member that the heartbeat is from, or returns the error
+// that rejects it.
+func (u *streamsUpdate) resolveMember() error {
+	g, req := u.group, u.req
+	m := g.member(req.MemberID)
+	if req.InstanceID != nil {
+		holder := g.staticMember(req.InstanceID, req.MemberID)
+		switch {
+		case holder == nil && !u.isJoin():
+			return fmt.Errorf("%w: instance id %s", wire.ErrUnknownMember, *req.InstanceID)
+		case holder == nil || holder == m:
+		case !u.isJoin():
+			return fmt.Errorf("%w: %s", wire.ErrFencedInstance, holder.id)
+		case holder.Epoch != staticLeaveEpoch:
+			return fmt.Errorf("%w: %s", wire.ErrUnreleasedInstance, holder.id)
+		case m != nil:
+			return invalidRequest("the member id belongs to another instance")
+		default:
+			u.replaceStaticMember(holder)
+			return nil
+		}
+	}
+	switch {
+	case m != nil:
+		ownsOnly := func(set task.Set) bool { return u.owned != nil && u.owned.Within(set) }
+		if !m.AcceptsEpoch(req.MemberEpoch, ownsOnly) {
+			return fmt.Errorf("%w: got %d, current member epoch is %d", wire.ErrFencedMemberEpoch, req.MemberEpoch, m.Epoch)
+		}
+		u.old, u.member, u.target = m, *m, g.targets[m.id]
+	case !u.isJoin():
+		return fmt.Errorf("%w: %s", wire.ErrUnknownMember, req.MemberID)
+	case int64(len(g.members)) >= g.shard.cfg.Broker.Int("group.streams.max.size"):
+		return fmt.Errorf("%w: %d members", wire.ErrGroupFull, len(g.members))
+	default:
+		u.member = streamsMember{id: req.MemberID}
+	}
+	return nil
+}
+
+// replaceStaticMember passes the tasks of a static member that has left to the joining member.
+func (u *streamsUpdate) replaceStaticMember(old *streamsMember) {
+	g := u.group
+	u.old, u.member, u.target = old, *old, g.targets[old.id]
+	u.member.id = u.req.MemberID
+	u.member.Epoch, u.member.PreviousEpoch = 0, 0
+	g.tombstoneMember(old.id, u.out)
+	g.write(streamsTargetKey, u.member.id, encodeTaskTarget(u.target), u.out)
+}
+
+// resolveTopology stores the topology of a new group. As in Kafka, it cannot be changed afterwards.
+func (u *streamsUpdate) resolveTopology() error {
+	g := u.group
+	switch {
+	case g.topology == nil:
+		value := encodeTopology(u.topology)
+		g.write(streamsTopologyKey, "", value, u.out)
+		// The cached layout must not share the request's buffer.
+		var err error
+		u.topology, err = decodeTopology(value)
+		return err
+	case u.isJoin() && u.topology.Epoch >= g.topology.Epoch && !bytes.Equal(encodeTopology(u.topology), encodeTopology(g.topology)):
+		return invalidRequest("the topology differs from the group's, which cannot be updated; delete the group or use another application.id")
+	}
+	u.topology = g.topology
+	return nil
+}
+
+// validateOwned rejects a reported task that does not exist, unless the member was given it before topics changed.
+func (u *streamsUpdate) validateOwned() error {
+	if u.owned == nil || u.layout.Problem != nil {
+		return nil
+	}
+	for id := range u.owned.All {
+		if held, _ := u.member.holds(id); !held && !u.layout.hasTask(id) {
+			return invalidRequest(fmt.Sprintf("subtopology %.64q has no task %d", id.Subtopology, id.Partition))
+		}
+	}
+	return nil
+}
+
+func (l streamsLayout) hasTask(id task.ID) bool {
+	return id.Partition >= 0 && id.Partition < l.Tasks[id.Subtopology]
+}
+
+// updateMetadata copies the fields that the heartbeat sets to the member.
+func (u *streamsUpdate) updateMetadata(r *wire.Request) {
+	m, req := &u.member, u.req
+	m.clientID, m.clientHost = r.ClientID, clientHost(r)
+	m.instance, m.rack = cmp.Or(req.InstanceID, m.instance), cmp.Or(req.RackID, m.rack)
+	if req.RebalanceTimeoutMillis != -1 {
+		m.rebalanceTimeoutMillis = req.RebalanceTimeoutMillis
+	}
+	if req.ProcessID != nil {
+		m.process = *req.ProcessID
+	}
+	if u.isJoin() {
+		m.topologyEpoch, m.endpoint = req.Topology.Epoch, nil
+	}
+	if e := req.UserEndpoint; e != nil {
+		m.endpoint = &kmsg.Endpoint{Host: e.Host, Port: e.Port}
+	}
+	if req.ClientTags != nil {
+		tags := make([]keyValue, len(req.ClientTags))
+		for i, tag := range req.ClientTags {
+			tags[i] = keyValue{tag.Key, tag.Value}
+		}
+		m.tags = sortedByKey(tags)
+	}
+	if u.old != nil && u.old.id == m.id && m.equal(&u.old.streamsMetadata) {
+		return
+	}
+	u.group.write(streamsMemberKey, m.id, m.encodeMetadata(), u.out)
+	switch {
+	case u.old == nil:
+		u.rebalanceReason, u.memberIsCause = "member joined", true
+	case m.instance == nil || !m.samePlacement(&u.old.streamsMetadata): // a static member may restart without a rebalance
+		u.rebalanceReason, u.memberIsCause = "member changed its metadata", true
+	}
+	// A member that rejoins from another process runs nothing yet, and must not inherit what that process holds.
+	if u.isJoin() && u.old != nil && u.old.process != m.process {
+		m.Assigned = slices.DeleteFunc(slices.Clone(m.Assigned), func(t task.Task) bool { return u.taken(t.ID, t.Role) })
+	}
+}
+
+// updateGroupEpoch increments the group epoch if an input of the assignment has changed.
+func (u *streamsUpdate) updateGroupEpoch() {
+	g := u.group
+	u.epoch = streamsEpoch{epoch: g.epoch, topicsHash: u.layout.topicsHash, validatedTopology: -1, configs: g.assignmentConfigs()}
+	if u.layout.Problem == nil {
+		u.epoch.validatedTopology = u.topology.Epoch
+	}
+	switch {
+	case u.rebalanceReason != "":
+	case u.epoch.topicsHash != g.topicsHash || u.epoch.validatedTopology != g.validatedTopology:
+		u.rebalanceReason = "topics of the topology changed"
+	case !slices.Equal(u.epoch.configs, g.configs):
+		u.rebalanceReason = "assignment settings changed"
+	default:
+		return
+	}
+	u.epoch.epoch++
+	g.write(streamsEpochKey, "", u.epoch.encode(), u.out)
+}
+
+// computeTarget runs the assignor, and appends a record for each member whose target changes. A topology that
+// cannot run has no tasks.
+func (u *streamsUpdate) computeTarget() {
+	g := u.group
+	var subtopologies []task.Subtopology
+	if u.layout.Problem == nil {
+		for _, sub := range u.topology.Subtopologies {
+			subtopologies = append(subtopologies, task.Subtopology{ID: sub.SubtopologyID, Tasks: u.layout.Tasks[sub.SubtopologyID], Stateful: len(sub.StateChangelogTopics) > 0})
+		}
+	}
+	members := slices.DeleteFunc(slices.Clone(g.members), func(m *streamsMember) bool { return m == u.old })
+	self, _ := searchStreamsMembers(members, u.member.id)
+	members = slices.Insert(members, self, &u.member)
+
+	tagKeys := g.rackAwareTags()
+	input := make([]task.Member, len(members))
+	for i, m := range members {
+		input[i] = task.Member{Process: m.process, Previous: g.targets[m.id]}
+		for _, key := range tagKeys {
+			value, _ := m.tag(key)
+			input[i].Tags = append(input[i].Tags, value)
+		}
+		var offsets []kmsg.TaskOffset
+		if sess := g.sessions[m.id]; sess != nil {
+			offsets = sess.offsets
+		}
+		if i == self && u.req.TaskOffsets != nil {
+			offsets = u.layout.knownOffsets(u.req.TaskOffsets)
+		}
+		for _, o := range offsets {
+			input[i].Stored = append(input[i].Stored, task.ID{Subtopology: o.SubtopologyID, Partition: o.Partition})
+		}
+	}
+	input[self].Previous = u.target
+
+	targets := task.Assign(subtopologies, input, int(g.setting("streams.num.standby.replicas")))
+	for i, target := range targets {
+		if !target.Equal(input[i].Previous) {
+			g.write(streamsTargetKey, members[i].id, encodeTaskTarget(target), u.out)
+		}
+	}
+	u.target, u.targetEpoch = targets[self], u.epoch.epoch
+	g.write(streamsTargetEpochKey, "", encodeEpochValue(u.targetEpoch), u.out)
+	g.log(u.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(u.targetEpoch)), slog.Int("members", len(members)),
+		slog.String("assignor", stickyAssignor), slog.String("member", u.member.id))
+}
+
+// taken reports whether another member stops this one from having a task in a role: a task has one active
+// member, and a process holds a task at most once.
+func (u *streamsUpdate) taken(id task.ID, role task.Role) bool {
+	return slices.ContainsFunc(u.group.members, func(other *streamsMember) bool {
+		held, active := other.holds(id)
+		return other != u.old && (active && role == task.Active || held && other.process == u.member.process)
+	})
+}
+
+// knownOffsets returns a copy of the reported offsets of tasks that exist, with one for each task.
+func (l streamsLayout) knownOffsets(reported []kmsg.TaskOffset) (offsets []kmsg.TaskOffset) {
+	seen := map[task.ID]bool{}
+	for _, o := range reported {
+		if id := (task.ID{Subtopology: o.SubtopologyID, Partition: o.Partition}); l.hasTask(id) && !seen[id] {
+			seen[id] = true
+			offsets = append(offsets, kmsg.TaskOffset{SubtopologyID: strings.Clone(o.SubtopologyID), Partition: o.Partition, Offset: o.Offset})
+		}
+	}
+	return offsets
+}
