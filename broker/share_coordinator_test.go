@@ -51,6 +51,10 @@ func (h *coordinatorHost) storedSharePartitions() (count int) {
 func TestShareGroupStateSurvivesARestart(t *testing.T) {
 	const group = "a:b"
 	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel, "share.coordinator.state.topic.num.partitions=3")}
+	h.want(h.call(findShareCoordinator(6, group)), kerr.InvalidRequest)
+	if _, created := h.node.Image().Topic(sharestate.Topic); created {
+		t.Error("a malformed key has created the state topic")
+	}
 	h.want(h.call(alterShareOffsets(group, "t"))) // creates the state topic
 	h.want(h.call(joinShareGroup(group, "t")))
 	h.until(func() bool { return h.storedSharePartitions() == 100 })
@@ -70,7 +74,6 @@ func TestShareGroupStateSurvivesARestart(t *testing.T) {
 	if got := h.call(findShareCoordinator(5, key)).(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode != kerr.InvalidRequest.Code {
 		t.Errorf("version 5: got %+v", got)
 	}
-	h.want(h.call(findShareCoordinator(6, group)), kerr.InvalidRequest)
 
 	h.want(h.call(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: group, MemberID: "m", MemberEpoch: -1}))
 	h.want(h.call(&kmsg.DeleteGroupsRequest{Groups: []string{group, group}}))

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -72,6 +73,12 @@ func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.Fin
 		c.Key, c.ErrorCode, c.ErrorMessage = key, wire.Code(err), wire.Message(err)
 		c.NodeID, c.Host, c.Port = v.endpointOf(b)
 		resp.Coordinators = append(resp.Coordinators, c)
+	}
+	isWellFormed := func(c kmsg.FindCoordinatorResponseCoordinator) bool {
+		return c.ErrorCode != wire.Code(metadata.ErrInvalidRequest)
+	}
+	if req.CoordinatorType == shareKey && !slices.ContainsFunc(resp.Coordinators, isWellFormed) {
+		return resp, false // malformed keys do not create the topic
 	}
 	return resp, topicMissing
 }

@@ -34,7 +34,7 @@ func (g *shareGroup) assignorInput() shareAssignorInput {
 			}
 		}
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(subscribers), compareTopics) {
+	for _, id := range slices.SortedStableFunc(maps.Keys(subscribers), compareTopics) {
 		in.topics = append(in.topics, assignableTopic{id, g.topics[id].initialized, subscribers[id]})
 	}
 	return in

@@ -45,7 +45,7 @@ func (s *Shard) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *km
 			r.finish(resp, nil, out)
 			return nil
 		}
-		slices.SortFunc(ids, compareTopics)
+		slices.SortStableFunc(ids, compareTopics)
 		g.deleteState(slices.Compact(ids), func(err error, _ Moment, out *Out) { r.finish(resp, err, out) }, out)
 		return nil
 	}, at, out)

@@ -81,7 +81,7 @@ func (s *shard) removeDeletedTopics(at moment, fx *effects) {
 			}
 		}
 	}
-	slices.SortFunc(keys, compareKeys)
+	slices.SortStableFunc(keys, compareKeys)
 	for _, k := range slices.Compact(keys) {
 		assert.Reached("share coordinator: state of a deleted topic removed")
 		s.stage(k, nil)
@@ -165,7 +165,7 @@ func (s *shard) stage(k Key, state *State) {
 func (s *shard) flush(at moment, fx *effects) {
 	if len(s.staged) > 0 {
 		w := coordination.Write{Committed: s.appendCommitted}
-		for _, k := range slices.SortedFunc(maps.Keys(s.staged), compareKeys) {
+		for _, k := range slices.SortedStableFunc(maps.Keys(s.staged), compareKeys) {
 			r := coordination.Record{Key: k.encode()}
 			if state := s.staged[k]; state != nil {
 				state.WrittenAt = at.Time()
