@@ -143,7 +143,7 @@ func (n *Node) flushAfterProduce() {
 	if !busy {
 		busy = n.flushPartitions()
 	}
-	if busy || n.dirs.Changed() {
+	if busy || n.dirs.Changed() || n.cluster.shares.manager.HasWork() {
 		n.flush()
 	} else {
 		n.beginCheckpoints()
