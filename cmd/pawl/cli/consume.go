@@ -26,6 +26,8 @@ type consumeFlags struct {
 	partitions []int32
 	from       string
 	group      string
+	share      bool
+	ack        string
 	count      int64
 	untilEnd   bool
 	format     string
@@ -43,19 +45,31 @@ only if --count or --until-end is set.
 With read_committed, the default, aborted records are skipped, and a partition ends where its
 oldest open transaction begins. read_uncommitted prints aborted and uncommitted records too.
 
+With --share, the group is a share group: its members take turns at the records of each partition,
+and acknowledge each record once it is printed. A new share group starts at the end of the topic.
+Its position and its isolation level are set with pawl group seek and pawl group config.
+
 Format verbs: ` + formatHelp + `.`,
 		Example: `  pawl consume orders --until-end
   pawl consume orders --partition 0 --from 1200 --count 10 --format '%o %k %v\n'
   pawl consume orders --from 15m --json
   pawl consume orders --group billing
+  pawl consume jobs --group workers --share
   pawl consume orders --until-end --json | pawl produce orders-copy --json`,
-		RunE: func(cmd *cobra.Command, args []string) error { return a.consumeTopic(cmd.Context(), args[0], f) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.validateShare(cmd.Flags().Changed); err != nil {
+				return err
+			}
+			return a.consumeTopic(cmd.Context(), args[0], f)
+		},
 	}
 	a.ClientFlags(cmd)
 	flags := cmd.Flags()
 	flags.Int32SliceVar(&f.partitions, "partition", nil, "only these partitions (default all)")
 	flags.StringVar(&f.from, "from", "start", "start, end, an offset, a time (2006-01-02T15:04:05Z, 2006-01-02), or an age (15m)")
 	flags.StringVar(&f.group, "group", "", "consume as a member of this group; --from applies to partitions without a committed offset")
+	flags.BoolVar(&f.share, "share", false, "join --group as a share group")
+	flags.StringVar(&f.ack, "ack", "accept", "with --share, what to do with each printed record: accept, release or reject")
 	flags.Int64Var(&f.count, "count", 0, "stop after this many records (default unlimited)")
 	flags.BoolVar(&f.untilEnd, "until-end", false, "stop at the end offsets as of the start of the command")
 	flags.StringVar(&f.format, "format", `%v\n`, "output format of each record")
@@ -142,12 +156,19 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		// Do not fetch the partitions that have nothing to read, which ends omits.
 		maps.DeleteFunc(starts, func(p int32, _ kgo.Offset) bool { return ends[p] == 0 })
 	}
-	if f.group != "" {
+	var acks acknowledgements
+	switch {
+	case f.share:
+		if err := a.checkShareGroup(ctx, f.group); err != nil {
+			return err
+		}
+		opts = append(opts, f.shareOptions(topic, &acks)...)
+	case f.group != "":
 		// Only the offsets of printed records are committed, and rebalances wait until printer.run allows
 		// them.
 		opts = append(opts, kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(from.Offset),
 			kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll())
-	} else {
+	default:
 		opts = append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}))
 	}
 
@@ -161,7 +182,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		out = terminal.Raw(out)
 	}
 	p := &printer{app: a, client: client, topic: topic, flags: f, format: parsedFormat, endOffsets: ends, nextOffsets: map[int32]int64{},
-		out: bufio.NewWriterSize(out, 64<<10)}
+		out: bufio.NewWriterSize(out, 64<<10), acks: &acks}
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
@@ -216,7 +237,8 @@ type printer struct {
 	endOffsets  map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
 	nextOffsets map[int32]int64 // next offset to consume in each partition of endOffsets
 	out         *bufio.Writer
-	unflushed   []*kgo.Record // in a group, the records printed since out was last flushed
+	unflushed   []*kgo.Record     // in a group, the records printed since out was last flushed
+	acks        *acknowledgements // with --share
 	printed     int64
 	line        []byte // reused buffer for one formatted record
 }
@@ -236,12 +258,9 @@ func (p *printer) run(ctx context.Context) error {
 		if err == nil {
 			err = flushErr
 		}
-		if p.flags.group != "" {
-			p.client.AllowRebalance()
-			commitErr := p.client.CommitMarkedOffsets(context.WithoutCancel(ctx))
-			if err == nil && commitErr != nil {
-				err = fmt.Errorf("group %s: commit: %w", p.flags.group, commitErr)
-			}
+		commitErr := p.commit(ctx)
+		if err == nil {
+			err = commitErr
 		}
 		switch {
 		case err != nil:
@@ -254,6 +273,21 @@ func (p *printer) run(ctx context.Context) error {
 			return p.errIfIncomplete(fmt.Sprintf("no records for %v", p.app.timeout.Duration))
 		}
 	}
+}
+
+// commit tells the group, if there is one, which records were printed.
+func (p *printer) commit(ctx context.Context) error {
+	if p.flags.share {
+		return p.awaitAcknowledgements(ctx)
+	}
+	if p.flags.group == "" {
+		return nil
+	}
+	p.client.AllowRebalance()
+	if err := p.client.CommitMarkedOffsets(context.WithoutCancel(ctx)); err != nil {
+		return fmt.Errorf("group %s: commit: %w", p.flags.group, err)
+	}
+	return nil
 }
 
 // errIfIncomplete returns an error if the command stops before --count or --until-end is satisfied.
@@ -329,12 +363,18 @@ func fixTimestampOverflow(t time.Time) time.Time {
 	return time.UnixMilli(int64(uint64(t.UnixNano())*inverse) >> 6)
 }
 
-// flush writes the buffered output. Only records that were written may be committed.
+// flush writes the buffered output. Only records that were written may be committed or acknowledged.
 func (p *printer) flush() error {
 	if err := p.out.Flush(); err != nil {
 		return err
 	}
-	p.client.MarkCommitRecords(p.unflushed...)
+	if p.flags.share {
+		for _, r := range p.unflushed {
+			r.Ack(acknowledgeTypes[p.flags.ack])
+		}
+	} else {
+		p.client.MarkCommitRecords(p.unflushed...)
+	}
 	p.unflushed = nil
 	return nil
 }

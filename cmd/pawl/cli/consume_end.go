@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // This file detects the end of a partition for `pawl consume --until-end` when its last offsets have no
@@ -86,25 +84,9 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 // skipEmpty fetches once and returns the first offset, at or after the given one,
 // that may hold a record.
 func (p *printer) skipEmpty(ctx context.Context, topic kadm.TopicDetail, partition int32, offset int64) (int64, error) {
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = partition, offset, endCheckBytes
-	req := kmsg.NewPtrFetchRequest()
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic.Topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	opts := kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: topic.Topic, Partition: partition}
-	if p.flags.readCommitted() {
-		req.IsolationLevel = readCommittedLevel
-		opts.IsolationLevel = kgo.ReadCommitted()
+	records, next, err := fetchOnce(ctx, p.client, topic, partition, offset, endCheckBytes, p.flags.readCommitted())
+	if len(records) > 0 {
+		next = records[0].Offset
 	}
-	resp, err := req.RequestWith(ctx, p.client.Broker(int(topic.Partitions[partition].Leader)))
-	if err != nil {
-		return 0, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, errors.Join(errors.New("the fetch response lacks the partition"), kerr.ErrorForCode(resp.ErrorCode))
-	}
-	fetched, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-	if len(fetched.Records) > 0 {
-		next = fetched.Records[0].Offset
-	}
-	return next, fetched.Err
+	return next, err
 }

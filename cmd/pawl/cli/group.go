@@ -20,19 +20,19 @@ import (
 
 func (a *App) groupCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "group", Short: "List, describe and delete consumer groups, and reset their offsets",
+		Use: "group", Short: "Manage consumer groups, share groups and streams groups",
 		Example: `  pawl group list
   pawl group seek billing --topic orders --to start`,
 	}
 	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
-	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupSeek(), a.groupDelete())
+	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupConfig(), a.groupSeek(), a.groupRedrive(), a.groupDelete())
 	return cmd
 }
 
 func (a *App) groupList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List consumer groups", Args: Positional(), Example: "  pawl group list",
+		Use: "list", Short: "List groups of all types", Args: Positional(), Example: "  pawl group list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				if err := awaitBrokers(ctx, client); err != nil {
@@ -62,15 +62,21 @@ func (a *App) groupList() *cobra.Command {
 	}
 }
 
+type seekFlags struct{ share, dryRun bool }
+
 func (a *App) groupSeek() *cobra.Command {
 	var topic, to string
 	var partitions []int32
-	var dryRun bool
+	var flags seekFlags
 	cmd := &cobra.Command{
-		Use: "seek GROUP --topic T --to POSITION", Short: "Reset the committed offsets of an empty group",
+		Use: "seek GROUP --topic T --to POSITION", Short: "Reset the offsets of an empty group",
+		Long: `Reset the committed offsets of a group without members, or the start offsets of a share group.
+A share group also forgets its acknowledgements and delivery counts in those partitions.
+A group that does not exist is created as a consumer group, or with --share as a share group.`,
 		Args: Positional("GROUP"),
 		Example: `  pawl group seek billing --topic orders --to 2026-01-31T00:00:00Z --dry-run
-  pawl group seek billing --topic orders --partition 2 --to 1200`,
+  pawl group seek billing --topic orders --partition 2 --to 1200
+  pawl group seek workers --share --topic jobs --to start`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" || to == "" {
 				return Usage("--topic and --to are required")
@@ -84,14 +90,15 @@ func (a *App) groupSeek() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return retryFailover(ctx, func() error { return a.seek(ctx, client, args[0], set, target, dryRun) })
+				return retryFailover(ctx, func() error { return a.seek(ctx, client, args[0], set, target, flags) })
 			})
 		},
 	}
 	cmd.Flags().StringVar(&topic, "topic", "", "the topic")
 	cmd.Flags().Int32SliceVar(&partitions, "partition", nil, "only these partitions (default all)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a time, or an age (15m)")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the new offsets without committing them")
+	cmd.Flags().BoolVar(&flags.share, "share", false, "the group is a share group, or is created as one")
+	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "print the new offsets without committing them")
 	return cmd
 }
 
@@ -104,16 +111,35 @@ func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*
 	return description, err
 }
 
-// seek commits the offsets that target stands for in the partitions of set, unless dryRun is set, and prints the
+// fetchGroupOffsets returns the committed offsets of a group, or the start offsets of a share group.
+func fetchGroupOffsets(ctx context.Context, admin *kadm.Client, d *describedGroup) (kadm.Offsets, error) {
+	if d.Type == shareGroupType {
+		starts, err := fetchShareOffsets(ctx, admin, d.Group)
+		var offsets kadm.Offsets
+		starts.Each(func(o kadm.ShareOffset) { offsets.AddOffset(o.Topic, o.Partition, o.StartOffset, -1) })
+		return offsets, err
+	}
+	committed, err := admin.FetchOffsets(ctx, d.Group)
+	if err = errors.Join(err, committed.Error()); err != nil {
+		return nil, fmt.Errorf("group %s: %w", d.Group, err)
+	}
+	return committed.Offsets(), nil
+}
+
+// seek stores the offsets that target stands for in the partitions of set, except in a dry run, and prints the
 // old and new offsets. The group must have no members.
-func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, target position, dryRun bool) error {
+func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, target position, flags seekFlags) error {
 	admin := a.Admin(client)
-	if _, err := requireEmptyGroup(ctx, client, group); err != nil {
+	description, err := requireEmptyGroup(ctx, client, group)
+	if err == nil && flags.share {
+		err = description.requireShareOrUnused(ctx, client)
+	}
+	if err != nil {
 		return err
 	}
-	committed, err := admin.FetchOffsets(ctx, group)
-	if err = errors.Join(err, committed.Error()); err != nil {
-		return fmt.Errorf("group %s: %w", group, err)
+	committed, err := fetchGroupOffsets(ctx, admin, description)
+	if err != nil {
+		return err
 	}
 	resolved, err := set.resolve(ctx, target)
 	if err != nil {
@@ -123,10 +149,15 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	for partition, offset := range resolved {
 		offsets.AddOffset(set.topic, partition, offset, -1) // -1: no leader epoch
 	}
-	if !dryRun {
-		if err := admin.CommitAllOffsets(ctx, group, offsets); err != nil {
-			return fmt.Errorf("group %s: %w", group, err)
-		}
+	switch {
+	case flags.dryRun:
+	case flags.share || description.Type == shareGroupType:
+		err = alterShareOffsets(ctx, admin, group, offsets)
+	default:
+		err = admin.CommitAllOffsets(ctx, group, offsets)
+	}
+	if err != nil {
+		return fmt.Errorf("group %s: %w", group, err)
 	}
 	type line struct {
 		Partition int32 `json:"partition"`
@@ -136,7 +167,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	}
 	lines := []line{}
 	for _, o := range offsets.Sorted() {
-		l := line{Partition: o.Partition, Before: -1, Offset: o.At, Done: !dryRun}
+		l := line{Partition: o.Partition, Before: -1, Offset: o.At, Done: !flags.dryRun}
 		if old, ok := committed.Lookup(set.topic, o.Partition); ok {
 			l.Before = old.At
 		}
@@ -147,7 +178,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 		for _, l := range lines {
 			Row(w, l.Partition, l.Before, l.Offset)
 		}
-		if dryRun {
+		if flags.dryRun {
 			Row(w, "dry run: no offsets were changed")
 		}
 	})
@@ -156,7 +187,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 func (a *App) groupDelete() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "delete GROUP", Short: "Delete an empty group and its committed offsets",
+		Use: "delete GROUP", Short: "Delete an empty group and its offsets",
 		Args: Positional("GROUP"), Example: "  pawl group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -178,15 +209,15 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 		return err
 	}
 	admin := a.Admin(client)
-	commits, err := admin.FetchOffsets(ctx, group)
+	commits, err := fetchGroupOffsets(ctx, admin, description)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		return errUnknownGroup(group)
 	}
 	if err != nil {
-		return fmt.Errorf("group %s: %w", group, err)
+		return err
 	}
 	// A group that does not exist may also be described as Dead, without an error.
-	if description.State == "Dead" && len(commits.Sorted()) == 0 {
+	if description.State == deadState && len(commits.Sorted()) == 0 {
 		return errUnknownGroup(group)
 	}
 	outcome := "deleted"
@@ -200,7 +231,11 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 		Offsets int    `json:"offsets"` // that were committed
 		Done    string `json:"done"`
 	}{group, len(commits.Sorted()), outcome}
+	kind := "committed offset"
+	if description.Type == shareGroupType {
+		kind = "start offset"
+	}
 	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "%s group %s and its %s\n", outcome, terminal.Quote(group), plural.Count(result.Offsets, "committed offset"))
+		fmt.Fprintf(w, "%s group %s and its %s\n", outcome, terminal.Quote(group), plural.Count(result.Offsets, kind))
 	})
 }

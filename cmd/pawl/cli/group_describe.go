@@ -18,6 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
+// deadState is the state of a group that does not exist.
+const deadState = "Dead"
+
 // describedGroup is what group describe prints.
 type describedGroup struct {
 	Group       string            `json:"group"`
@@ -39,20 +42,24 @@ type describedMember struct {
 	Client         string `json:"client"`
 	Host           string `json:"host"`
 	PartitionCount int    `json:"partitions"`
+	// Only the members of a streams group have tasks.
+	ActiveTasks  []string `json:"active_tasks,omitempty"`
+	StandbyTasks []string `json:"standby_tasks,omitempty"`
 }
 
 type describedCommit struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed"` // -1 if there is no committed offset
-	End       int64  `json:"end"`       // -1 if unknown
-	Lag       int64  `json:"lag"`       // -1 if unknown
-	Member    string `json:"member,omitempty"`
+	Topic     string   `json:"topic"`
+	Partition int32    `json:"partition"`
+	Committed int64    `json:"committed"` // the start offset of a share group; -1 if there is none
+	End       int64    `json:"end"`       // -1 if unknown
+	Lag       int64    `json:"lag"`       // -1 if unknown
+	Member    string   `json:"member,omitempty"`
+	Members   []string `json:"members,omitempty"` // in a share group, instead of Member
 }
 
 func (a *App) groupDescribe() *cobra.Command {
 	return &cobra.Command{
-		Use: "describe GROUP", Short: "Show a group's members, committed offsets, lag and recent rebalances",
+		Use: "describe GROUP", Short: "Show a group's members, offsets, lag and recent rebalances",
 		Args: Positional("GROUP"), Example: "  pawl group describe billing --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -73,9 +80,10 @@ func (d *describedGroup) write(w io.Writer) {
 	if d.Expires != nil {
 		fmt.Fprintf(w, "committed offsets start to expire at %s unless a member joins or commits\n", d.Expires.Format(time.RFC3339))
 	}
-	Row(w, "TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER")
-	for _, c := range d.Partitions {
-		Row(w, c.Topic, c.Partition, c.Committed, c.End, c.Lag, c.Member)
+	if d.Type == shareGroupType {
+		d.writeSharePartitions(w)
+	} else {
+		d.writeCommits(w)
 	}
 	if len(d.Members) > 0 {
 		Row(w)
@@ -83,6 +91,10 @@ func (d *describedGroup) write(w io.Writer) {
 	}
 	for _, m := range d.Members {
 		Row(w, m.Member, m.Instance, m.Client, m.Host, m.PartitionCount)
+	}
+	if d.Type == streamsGroupType && len(d.Members) > 0 {
+		Row(w)
+		d.writeTasks(w)
 	}
 	if len(d.Rebalances) > 0 {
 		Row(w)
@@ -94,25 +106,43 @@ func (d *describedGroup) write(w io.Writer) {
 	}
 }
 
-// partitionOwners maps a topic and partition to the member that it is assigned to.
-type partitionOwners map[string]map[int32]string
-
-func (o partitionOwners) add(topic, member string, partitions []int32) {
-	if o[topic] == nil {
-		o[topic] = map[int32]string{}
-	}
-	for _, p := range partitions {
-		o[topic][p] = member
+func (d *describedGroup) writeCommits(w io.Writer) {
+	Row(w, "TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER")
+	for _, c := range d.Partitions {
+		Row(w, c.Topic, c.Partition, c.Committed, c.End, c.Lag, c.Member)
 	}
 }
 
-// describeMembers describes a group as a KIP-848 group or, failing that, as a classic one.
-// The state of a group that does not exist is Dead.
+// partitionOwners maps a topic and partition to the members that it is assigned to. Only a share group assigns
+// a partition to several.
+type partitionOwners map[string]map[int32][]string
+
+func (o partitionOwners) add(topic, member string, partitions []int32) {
+	if o[topic] == nil {
+		o[topic] = map[int32][]string{}
+	}
+	for _, p := range partitions {
+		o[topic][p] = append(o[topic][p], member)
+	}
+}
+
+// describeMembers describes a group of any type. Each type has its own API, to which a group of another type
+// does not exist. A group that none of them knows is a classic one in deadState.
 func describeMembers(ctx context.Context, client *kgo.Client, group string) (*describedGroup, partitionOwners, error) {
 	d := &describedGroup{Group: group, Members: []describedMember{}, Partitions: []describedCommit{}, Rebalances: []wire.Rebalance{}}
 	owners, err := d.describeConsumerGroup(ctx, client)
-	if errors.Is(err, kerr.GroupIDNotFound) || IsUnsupported(err) {
+	notFound := func(err error) bool { return errors.Is(err, kerr.GroupIDNotFound) || IsUnsupported(err) }
+	if notFound(err) {
 		owners, err = d.describeClassicGroup(ctx, client)
+	}
+	if err == nil && d.State == deadState {
+		owners, err = d.describeShareGroup(ctx, client)
+		if notFound(err) {
+			owners, err = d.describeStreamsGroup(ctx, client)
+		}
+		if notFound(err) {
+			err = nil
+		}
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("group %s: %w", group, err)
@@ -126,11 +156,14 @@ func describeGroup(ctx context.Context, client *kgo.Client, admin *kadm.Client, 
 	if err != nil {
 		return nil, err
 	}
+	if d.Type == shareGroupType {
+		return d, d.addShareOffsets(ctx, admin, owners)
+	}
 	commits, err := admin.FetchOffsets(ctx, group)
 	if err = errors.Join(err, commits.Error()); err != nil {
 		return nil, fmt.Errorf("group %s: %w", group, err)
 	}
-	if d.State == "Dead" && len(commits) == 0 {
+	if d.State == deadState && len(commits) == 0 {
 		return nil, errUnknownGroup(group)
 	}
 	// Also list the partitions that are assigned to a member but have no committed offset.
@@ -184,7 +217,10 @@ func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits
 		return err
 	}
 	for _, o := range commits.Sorted() {
-		c := describedCommit{Topic: o.Topic, Partition: o.Partition, Committed: o.At, End: -1, Lag: -1, Member: owners[o.Topic][o.Partition]}
+		c := describedCommit{Topic: o.Topic, Partition: o.Partition, Committed: o.At, End: -1, Lag: -1}
+		if members := owners[o.Topic][o.Partition]; len(members) > 0 {
+			c.Member = members[0]
+		}
 		start, _ := starts.Lookup(o.Topic, o.Partition)
 		if end, ok := ends.Lookup(o.Topic, o.Partition); ok && end.Err == nil {
 			next := max(o.At, start.Offset) // the next offset that the group will read

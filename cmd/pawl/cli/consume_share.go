@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// This file has what `pawl consume --share` adds to the command.
+
+var acknowledgeTypes = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}
+
+// validateShare checks the flags that concern share groups. changed reports whether the user gave a flag.
+func (f consumeFlags) validateShare(changed func(flag string) bool) error {
+	_, validAck := acknowledgeTypes[f.ack]
+	switch {
+	case !f.share && changed("ack"):
+		return Usage("--ack needs --share")
+	case !f.share:
+		return nil
+	case f.group == "":
+		return Usage("--share needs --group")
+	case changed("from"):
+		return Usage("--share excludes --from: move the group with pawl group seek --share")
+	case changed("isolation"):
+		return Usage("--share excludes --isolation: set share.isolation.level with pawl group config")
+	case !validAck:
+		return Usage("--ack %s: want accept, release or reject", f.ack)
+	}
+	return nil
+}
+
+// shareOptions returns the options of a share consumer that reports to acks.
+func (f consumeFlags) shareOptions(topic string, acks *acknowledgements) []kgo.Opt {
+	opts := []kgo.Opt{kgo.ShareGroup(f.group), kgo.ConsumeTopics(topic), kgo.ShareAckCallback(acks.record)}
+	if f.count > 0 {
+		// A record that is acquired but not printed would use up one of its deliveries. The client therefore
+		// fetches one record at a time from one broker at a time, and must not wait long at an idle one.
+		opts = append(opts, kgo.ShareMaxRecords(1), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(50*time.Millisecond))
+	}
+	return opts
+}
+
+// checkShareGroup returns an error unless a share consumer can join the group. franz-go would retry forever.
+func (a *App) checkShareGroup(ctx context.Context, group string) error {
+	return a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		return retryFailover(ctx, func() error {
+			d, _, err := describeMembers(ctx, client, group)
+			if err != nil {
+				return err
+			}
+			return d.requireShareOrUnused(ctx, client)
+		})
+	})
+}
+
+// acknowledgements collects the outcomes of a share consumer's acknowledgements.
+type acknowledgements struct {
+	mu  sync.Mutex
+	err error // the first failure since the last flush
+}
+
+func (a *acknowledgements) record(_ *kgo.Client, results kgo.ShareAckResults) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.err = cmp.Or(a.err, results.Error())
+}
+
+// flush sends the pending acknowledgements and returns the first failure.
+func (a *acknowledgements) flush(ctx context.Context, client *kgo.Client) error {
+	flushErr := client.FlushAcks(ctx)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	err := cmp.Or(a.err, flushErr)
+	a.err = nil
+	return err
+}
+
+// awaitAcknowledgements waits for the acknowledgements of the printed records, even after an interrupt. They fail
+// whenever a leader changes, so without --count a failure is only a warning.
+func (p *printer) awaitAcknowledgements(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.app.timeout.Duration)
+	defer cancel()
+	err := p.acks.flush(ctx, p.client)
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("group %s: printed records may be delivered again, because their acknowledgement failed: %w", p.flags.group, err)
+	if p.flags.count > 0 {
+		return err
+	}
+	fmt.Fprintf(p.app.Err, "warning: %v\n", err)
+	return nil
+}

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// deadLetterPrefix begins the keys of the headers that the broker adds to a dead letter (KIP-1191).
+const deadLetterPrefix = "__dlq.errors."
+
+// recordAddress identifies a record.
+type recordAddress struct {
+	topic     string
+	partition int32
+	offset    int64
+}
+
+func (a recordAddress) String() string {
+	return fmt.Sprintf("offset %d of %s/%d", a.offset, a.topic, a.partition)
+}
+
+// deadLetterHeader returns the value of one of the broker's headers, or "". The last one counts, since the source
+// record may have had a header with the same key.
+func deadLetterHeader(letter *kgo.Record, name string) string {
+	for _, h := range slices.Backward(letter.Headers) {
+		if h.Key == deadLetterPrefix+name {
+			return string(h.Value)
+		}
+	}
+	return ""
+}
+
+// deadLetterSource returns the address of the record that a dead letter stands for.
+func deadLetterSource(letter *kgo.Record) (recordAddress, error) {
+	topic := deadLetterHeader(letter, "topic")
+	partition, partitionErr := strconv.ParseUint(deadLetterHeader(letter, "partition"), 10, 31)
+	offset, offsetErr := strconv.ParseUint(deadLetterHeader(letter, "offset"), 10, 63)
+	if topic == "" || partitionErr != nil || offsetErr != nil {
+		return recordAddress{}, fmt.Errorf("its %s* headers do not name a topic, a partition and an offset", deadLetterPrefix)
+	}
+	return recordAddress{topic, int32(partition), int64(offset)}, nil
+}
+
+// copiedRecord returns the copy of the source record in a dead letter, or nil if it has none. A record without key
+// and value cannot be told from a missing copy.
+func copiedRecord(letter *kgo.Record) *kgo.Record {
+	if letter.Key == nil && letter.Value == nil {
+		return nil
+	}
+	addedByBroker := func(h kgo.RecordHeader) bool { return strings.HasPrefix(h.Key, deadLetterPrefix) }
+	return &kgo.Record{Key: letter.Key, Value: letter.Value, Headers: slices.DeleteFunc(slices.Clone(letter.Headers), addedByBroker)}
+}

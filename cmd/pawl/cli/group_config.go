@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+)
+
+// groupSetting is one line of `pawl group config`.
+type groupSetting struct {
+	Key    string `json:"key"`
+	Value  string `json:"value"`
+	Source string `json:"source"`
+}
+
+func (a *App) groupConfig() *cobra.Command {
+	var set, unset []string
+	cmd := &cobra.Command{
+		Use: "config GROUP", Short: "Show or change a group's configuration", Args: Positional("GROUP"),
+		Long: "Show or change a group's configuration. The group need not exist, and its settings outlive it.",
+		Example: `  pawl group config workers
+  pawl group config workers --set share.auto.offset.reset=earliest --unset share.delivery.count.limit`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			changes, err := parseConfigChanges(set, unset)
+			if err != nil {
+				return err
+			}
+			if len(changes) == 0 {
+				return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+					return a.showGroupConfig(ctx, client, args[0])
+				})
+			}
+			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				return a.changeGroupConfig(ctx, client, args[0], changes)
+			})
+		},
+	}
+	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value")
+	cmd.Flags().StringArrayVar(&unset, "unset", nil, "reset a key to the broker's default")
+	cmd.Flags().Var(cmd.Flags().Lookup("unset").Value, "delete", "same as --unset")
+	return cmd
+}
+
+func (a *App) showGroupConfig(ctx context.Context, client *kgo.Client, group string) error {
+	settings, err := describeGroupConfig(ctx, client, group)
+	if err != nil {
+		return err
+	}
+	return a.Print(settings, func(w io.Writer) {
+		Row(w, "KEY", "VALUE", "SOURCE")
+		for _, s := range settings {
+			Row(w, s.Key, s.Value, s.Source)
+		}
+	})
+}
+
+// describeGroupConfig returns the effective settings of a group, sorted by key.
+func describeGroupConfig(ctx context.Context, client *kgo.Client, group string) ([]groupSetting, error) {
+	req := kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	settings := []groupSetting{}
+	for _, r := range resp.Resources {
+		if err := groupConfigError(group, r.ErrorCode, r.ErrorMessage); err != nil {
+			return nil, err
+		}
+		for _, c := range r.Configs {
+			s := groupSetting{Key: c.Name, Source: strings.ToLower(c.Source.String())}
+			if c.Value != nil {
+				s.Value = *c.Value
+			}
+			settings = append(settings, s)
+		}
+	}
+	slices.SortFunc(settings, func(a, b groupSetting) int { return strings.Compare(a.Key, b.Key) })
+	return settings, nil
+}
+
+func (a *App) changeGroupConfig(ctx context.Context, client *kgo.Client, group string, changes []kadm.AlterConfig) error {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	for _, c := range changes {
+		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: c.Value}
+		if c.Op == kadm.DeleteConfig {
+			change.Op = kmsg.IncrementalAlterConfigOpDelete
+		}
+		resource.Configs = append(resource.Configs, change)
+	}
+	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.Resources {
+		if err := groupConfigError(group, r.ErrorCode, r.ErrorMessage); err != nil {
+			return err
+		}
+	}
+	result := struct {
+		Group string `json:"group"`
+		Done  string `json:"done"`
+	}{group, "changed"}
+	return a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of group %s\n", terminal.Quote(group)) })
+}
+
+func groupConfigError(group string, code int16, message *string) error {
+	err := kerr.ErrorForCode(code)
+	if err == nil {
+		return nil
+	}
+	if message != nil {
+		err = WithMessage(err, *message)
+	}
+	return fmt.Errorf("group %s: %w", group, err)
+}

@@ -1,0 +1,353 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+)
+
+// This file implements `pawl group redrive`. It reads each partition of the dead-letter topic one fetch at a
+// time, produces the records, and only then stores its position.
+//
+// The positions are the start offsets of a share group without members, the progress group. Unlike committed
+// offsets they never expire, so a much later run does not start over.
+
+const (
+	deadLetterTopicSetting = "errors.deadletterqueue.topic.name"
+	progressGroupSuffix    = ".redrive"
+
+	deadLetterFetchBytes = 1 << 20
+	sourceFetchBytes     = 64 << 10
+	// maxRemembered bounds the source addresses that a run keeps in order to skip duplicate dead letters.
+	maxRemembered = 1 << 20
+)
+
+func (a *App) groupRedrive() *cobra.Command {
+	var topic string
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use: "redrive GROUP", Short: "Send a share group's dead letters back to their source partitions", Args: Positional("GROUP"),
+		Long: `Append the record of each of a share group's dead letters to the partition that it came from, with its
+key, value and headers. Every other group that reads that topic will see the record a second time.
+
+If a dead letter has no copy of its record, the record is read from the source partition. If it is gone
+from there too, the command names it, continues, and exits with 1.
+
+The command stops at the dead letters that existed when it started. It keeps its position as the offsets
+of the share group GROUP` + progressGroupSuffix + `, so the next run sends only newer ones. An interrupted run loses
+nothing, but the next may repeat its last records.`,
+		Example: `  pawl group redrive workers --dry-run
+  pawl group redrive workers`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			client, err := a.connect(ctx, kgo.BrokerMaxReadBytes(maxFrameBytes))
+			if err != nil {
+				return err
+			}
+			r := &redriver{
+				app: a, client: client, producers: map[string]*producer{}, sent: map[recordAddress]bool{},
+				result: redriveResult{Group: args[0], Topic: topic, Records: map[string]int64{}, Done: !dryRun},
+			}
+			defer r.close()
+			return r.run(ctx)
+		},
+	}
+	cmd.Flags().StringVar(&topic, "topic", "", "the dead-letter topic (default the group's "+deadLetterTopicSetting+")")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "count the records without sending them")
+	return cmd
+}
+
+// redriveResult is what group redrive prints.
+type redriveResult struct {
+	Group   string           `json:"group"`
+	Topic   string           `json:"topic"`   // the dead-letter topic
+	Records map[string]int64 `json:"records"` // by source topic
+	Missing int64            `json:"missing"` // dead letters whose records no longer exist
+	Done    bool             `json:"done"`    // false in a dry run
+}
+
+func (r *redriveResult) write(w io.Writer) {
+	verb := "sent"
+	if !r.Done {
+		verb = "would send"
+	}
+	if len(r.Records) == 0 {
+		fmt.Fprintf(w, "group %s has nothing to send from topic %s\n", terminal.Quote(r.Group), terminal.Quote(r.Topic))
+	}
+	for _, topic := range slices.Sorted(maps.Keys(r.Records)) {
+		fmt.Fprintf(w, "%s %s back to topic %s\n", verb, plural.Count(r.Records[topic], "record"), terminal.Quote(topic))
+	}
+}
+
+// redriver is one run of the command.
+type redriver struct {
+	app       *App
+	client    *kgo.Client
+	producers map[string]*producer // by source topic
+	result    redriveResult
+
+	// consumed has the group's partitions. Any client that may write to the dead-letter topic can make up a dead
+	// letter, which must not lead the command to other topics.
+	consumed kadm.ShareOffsets
+	sent     map[recordAddress]bool
+	// lastRead is the last fetch from a source partition, which often has the record of the next dead letter too.
+	lastRead fetchedRange
+}
+
+// fetchedRange has all records of a partition from start up to end.
+type fetchedRange struct {
+	start   recordAddress
+	end     int64
+	records []*kgo.Record
+}
+
+func (f fetchedRange) covers(a recordAddress) bool {
+	return a.topic == f.start.topic && a.partition == f.start.partition && a.offset >= f.start.offset && a.offset < f.end
+}
+
+func (r *redriver) close() {
+	r.client.Close()
+	for _, p := range r.producers {
+		p.close()
+	}
+}
+
+func (r *redriver) progressGroup() string { return r.result.Group + progressGroupSuffix }
+
+// call runs one step within --timeout, and repeats it during a failover.
+func (r *redriver) call(ctx context.Context, topic string, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, r.app.timeout.Duration)
+	defer cancel()
+	return r.app.explain(retryFailover(ctx, func() error { return step(ctx) }), topic)
+}
+
+func (r *redriver) run(ctx context.Context) error {
+	if err := r.call(ctx, "", r.loadGroup); err != nil {
+		return err
+	}
+	var starts, ends map[int32]int64
+	err := r.call(ctx, r.result.Topic, func(ctx context.Context) (err error) {
+		starts, ends, err = r.unsentRanges(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, partition := range slices.Sorted(maps.Keys(ends)) {
+		for offset := starts[partition]; offset < ends[partition]; {
+			if offset, err = r.redriveFetch(ctx, partition, offset, ends[partition]); err != nil {
+				return err
+			}
+		}
+	}
+	if err := r.app.Print(&r.result, r.result.write); err != nil {
+		return err
+	}
+	if topics := slices.Sorted(maps.Keys(r.result.Records)); len(topics) > 0 {
+		fmt.Fprintf(r.app.Err, "note: other groups that read %s will see these records too\n", strings.Join(topics, " or "))
+	}
+	if r.result.Missing > 0 {
+		return fmt.Errorf("the records of %s no longer exist: to keep a copy in future dead letters, run: pawl group config %s --set errors.deadletterqueue.copy.record.enable=true",
+			plural.Count(r.result.Missing, "dead letter"), r.result.Group)
+	}
+	return nil
+}
+
+// loadGroup looks up the group's partitions and its dead-letter topic.
+func (r *redriver) loadGroup(ctx context.Context) (err error) {
+	group := r.result.Group
+	d, _, err := describeMembers(ctx, r.client, group)
+	switch {
+	case err != nil:
+		return err
+	case d.State == deadState:
+		return errUnknownGroup(group)
+	case d.Type != shareGroupType:
+		return fmt.Errorf("group %s: its type is %s, and only share groups have dead letters", group, d.Type)
+	}
+	if r.consumed, err = fetchShareOffsets(ctx, r.app.Admin(r.client), group); err != nil || r.result.Topic != "" {
+		return err
+	}
+	settings, err := describeGroupConfig(ctx, r.client, group)
+	if err != nil {
+		return err
+	}
+	for _, s := range settings {
+		if s.Key == deadLetterTopicSetting && s.Value != "" {
+			r.result.Topic = s.Value
+			return nil
+		}
+	}
+	return fmt.Errorf("group %s: %s is not set: name its former dead-letter topic with --topic", group, deadLetterTopicSetting)
+}
+
+// unsentRanges returns the offsets of the dead-letter topic that no earlier run has passed, by partition.
+func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int64, err error) {
+	// Check now that the positions can be stored. Otherwise every run would send the first records and fail.
+	progress, err := requireEmptyGroup(ctx, r.client, r.progressGroup())
+	if err != nil {
+		return nil, nil, err
+	}
+	var positions kadm.ShareOffsets
+	if progress.Type == shareGroupType {
+		positions, err = fetchShareOffsets(ctx, r.app.Admin(r.client), progress.Group)
+	} else if progress.State != deadState {
+		err = fmt.Errorf("group %s: its type is %s, but the command needs a share group of that name for its position", progress.Group, progress.Type)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	set, err := selectPartitions(ctx, r.client, r.result.Topic, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if starts, err = set.listOffsets(ctx, earliestTimestamp, readUncommitted); err != nil {
+		return nil, nil, err
+	}
+	for partition, position := range positions[set.topic] {
+		if position.Err != nil {
+			return nil, nil, fmt.Errorf("group %s: %w", progress.Group, position.Err)
+		}
+		starts[partition] = max(starts[partition], position.StartOffset)
+	}
+	const readCommitted = true
+	ends, err = set.listOffsets(ctx, latestTimestamp, readCommitted)
+	return starts, ends, err
+}
+
+// redriveFetch sends the dead letters of one fetch from offset, and stores and returns the new position. If one
+// cannot be sent, the position stops at it.
+func (r *redriver) redriveFetch(ctx context.Context, partition int32, offset, end int64) (next int64, err error) {
+	letters, err := r.fetch(ctx, recordAddress{r.result.Topic, partition, offset}, deadLetterFetchBytes)
+	if err != nil {
+		return 0, err
+	}
+	next = min(letters.end, end)
+	var letterErr error
+	for _, letter := range letters.records {
+		if letter.Offset >= end {
+			break
+		}
+		if err := r.redriveLetter(ctx, letter); err != nil {
+			next = letter.Offset
+			letterErr = fmt.Errorf("the dead letter at %v: %w; to skip it, run: pawl group seek %s --share --topic %s --partition %d --to %d",
+				recordAddress{r.result.Topic, partition, next}, err, r.progressGroup(), r.result.Topic, partition, next+1)
+			break
+		}
+	}
+	if !r.result.Done {
+		return next, letterErr
+	}
+	for _, p := range r.producers {
+		flushErr := p.flush(ctx)
+		if err := cmp.Or(p.explainFailure(ctx), flushErr); err != nil {
+			return 0, err
+		}
+	}
+	var position kadm.Offsets
+	position.AddOffset(r.result.Topic, partition, next, -1)
+	// The records have been sent, so the position is stored even after an interrupt.
+	err = r.call(context.WithoutCancel(ctx), "", func(ctx context.Context) error {
+		return alterShareOffsets(ctx, r.app.Admin(r.client), r.progressGroup(), position)
+	})
+	if err != nil {
+		return 0, fmt.Errorf("store the position in group %s: %w", r.progressGroup(), err)
+	}
+	return next, letterErr
+}
+
+// redriveLetter starts to send the record of a dead letter, unless it is another group's or a duplicate.
+func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error {
+	if deadLetterHeader(letter, "group") != r.result.Group {
+		return nil
+	}
+	source, err := deadLetterSource(letter)
+	if err != nil || r.sent[source] {
+		return err
+	}
+	if _, ok := r.consumed.Lookup(source.topic, source.partition); !ok {
+		return fmt.Errorf("the group has no offset in %s/%d, which may have been deleted", source.topic, source.partition)
+	}
+	record := copiedRecord(letter)
+	if record == nil {
+		if record, err = r.readSource(ctx, source); err != nil {
+			return err
+		}
+	}
+	if len(r.sent) == maxRemembered {
+		clear(r.sent)
+	}
+	r.sent[source] = true
+	if record == nil {
+		r.result.Missing++
+		fmt.Fprintf(r.app.Err, "warning: the record at %v was deleted or aborted, and its dead letter has no copy\n", source)
+		return nil
+	}
+	r.result.Records[source.topic]++
+	if !r.result.Done {
+		return nil
+	}
+	// The record gets a new timestamp, or retention could delete it before it is delivered.
+	return r.send(ctx, &kgo.Record{Topic: source.topic, Partition: source.partition, Key: record.Key, Value: record.Value, Headers: record.Headers})
+}
+
+func (r *redriver) send(ctx context.Context, record *kgo.Record) error {
+	if r.producers[record.Topic] == nil {
+		p, err := r.app.newProducer(ctx, record.Topic, []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())})
+		if err != nil {
+			return err
+		}
+		r.producers[record.Topic] = p
+	}
+	return r.producers[record.Topic].send(ctx, record)
+}
+
+// readSource returns the record at an address, or nil if it was deleted or aborted.
+func (r *redriver) readSource(ctx context.Context, source recordAddress) (*kgo.Record, error) {
+	if !r.lastRead.covers(source) {
+		fetched, err := r.fetch(ctx, source, sourceFetchBytes)
+		if errors.Is(err, kerr.OffsetOutOfRange) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		r.lastRead = fetched
+	}
+	i, found := slices.BinarySearchFunc(r.lastRead.records, source.offset, func(r *kgo.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
+	if !found {
+		return nil, nil
+	}
+	return r.lastRead.records[i], nil
+}
+
+// fetch reads committed records from start on. The range that it returns is not empty.
+func (r *redriver) fetch(ctx context.Context, start recordAddress, maxBytes int32) (fetchedRange, error) {
+	fetched := fetchedRange{start: start}
+	err := r.call(ctx, start.topic, func(ctx context.Context) error {
+		topic, err := lookupTopic(ctx, r.app.Admin(r.client), start.topic)
+		if err != nil {
+			return err
+		}
+		const readCommitted = true
+		fetched.records, fetched.end, err = fetchOnce(ctx, r.client, topic, start.partition, start.offset, maxBytes, readCommitted)
+		return err
+	})
+	if err == nil && fetched.end <= start.offset {
+		err = fmt.Errorf("%v cannot be read yet, perhaps because of an open transaction: try again later", start)
+	}
+	return fetched, err
+}
