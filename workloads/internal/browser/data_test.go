@@ -48,6 +48,10 @@ func createSamples(t *testing.T, c *testcluster.Cluster) {
 	consumer := c.Client(kgo.ClientID(markup), kgo.ConsumerGroup(markup), kgo.ConsumeTopics("samples"), kgo.DisableAutoCommit())
 	check(t, consumer.CommitRecords(t.Context(), consumer.PollRecords(t.Context(), 1).Records()...))
 
+	c.MustRun("group", "seek", "workers", "--share", "--topic", "samples", "--to", "100")
+	worker := c.Client(kgo.ClientID("worker-1"), kgo.ShareGroup("workers"), kgo.ConsumeTopics("samples"))
+	check(t, worker.PollFetches(t.Context()).Err())
+
 	c.CreateTopic("payments", 3)
 	producer := c.Client(kgo.TransactionalID(markup), kgo.TransactionTimeout(15*time.Minute))
 	check(t, producer.BeginTransaction())

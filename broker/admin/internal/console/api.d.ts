@@ -150,7 +150,9 @@ declare namespace API {
   }
 
   interface GroupDetail extends Group {
-    members: { id: string; instanceId: string | null; clientId: string; host: string; assignment: TopicPartitions[] }[];
+    /** Only the members of a streams group have tasks. */
+    members: { id: string; instanceId: string | null; clientId: string; host: string; assignment: TopicPartitions[]; activeTasks?: string[]; standbyTasks?: string[] }[];
+    /** In a share group, `committed` is the start offset and `member` is empty. */
     offsets: Page<{ topic: string; partition: number; committed: number | null; endOffset: number | null; lag: number | null; member: string; lost?: number }>;
     /** Oldest first. `said` is the client's own reason. */
     rebalances: { at: number; generation: number; reason: string; said?: string; member?: string; client?: string; host?: string }[];

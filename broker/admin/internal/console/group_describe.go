@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file loads the details of consumer groups. In its results, a nil number is unknown.
+// This file loads the details of groups. In its results, a nil number is unknown.
 
 // groupLoader fills in listed groups from their coordinators' responses.
 type groupLoader struct {
@@ -24,8 +23,8 @@ type groupLoader struct {
 // describeGroups adds members, rebalances, offsets and lag to the groups.
 func describeGroups(r *request, groups []*group) {
 	l := groupLoader{r, map[string]*group{}}
-	// Each coordinator gets up to three requests: one for its classic groups, one for its KIP-848 groups,
-	// and one for the committed offsets of both.
+	// Each coordinator gets one request for its groups of each type, and one for their committed offsets.
+	var share, streams []*group
 	classic := map[metadata.NodeID]*kmsg.DescribeGroupsRequest{}
 	consumer := map[metadata.NodeID]*kmsg.ConsumerGroupDescribeRequest{}
 	commits := map[metadata.NodeID]*kmsg.OffsetFetchRequest{}
@@ -33,10 +32,16 @@ func describeGroups(r *request, groups []*group) {
 		l.byID[g.ID] = g
 		g.positions = map[*metadata.Partition]*position{}
 		node := g.Coordinator
-		if strings.EqualFold(g.Type, "consumer") {
+		switch {
+		case g.hasType("share"):
+			share = append(share, g)
+			continue // it commits no offsets
+		case g.hasType("streams"):
+			streams = append(streams, g)
+		case g.hasType("consumer"):
 			consumer[node] = cmp.Or(consumer[node], kmsg.NewPtrConsumerGroupDescribeRequest())
 			consumer[node].Groups = append(consumer[node].Groups, g.ID)
-		} else {
+		default:
 			classic[node] = cmp.Or(classic[node], kmsg.NewPtrDescribeGroupsRequest())
 			classic[node].Groups = append(classic[node].Groups, g.ID)
 		}
@@ -61,6 +66,8 @@ func describeGroups(r *request, groups []*group) {
 			l.addCommits(&resp.Groups[i])
 		}
 	}
+	l.loadShareGroups(share)
+	l.loadStreamsGroups(streams)
 	l.addLag()
 }
 
@@ -85,7 +92,7 @@ func (l groupLoader) addClassic(described *kmsg.DescribeGroupsResponseGroup) {
 		if described.ProtocolType == "consumer" {
 			assigned = decodeAssignment(m.MemberAssignment)
 		}
-		l.addMember(g, member{m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, assigned})
+		l.addMember(g, member{ID: m.MemberID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.ClientHost, Assignment: assigned})
 	}
 }
 
@@ -115,7 +122,7 @@ func (l groupLoader) addConsumer(described *kmsg.ConsumerGroupDescribeResponseGr
 		for _, t := range m.Assignment.TopicPartitions {
 			assigned = append(assigned, topicPartitions{t.Topic, emptyIfNil(t.Partitions)})
 		}
-		l.addMember(g, member{m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, assigned})
+		l.addMember(g, member{ID: m.MemberID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.ClientHost, Assignment: assigned})
 	}
 }
 
@@ -134,7 +141,7 @@ func (l groupLoader) addMember(g *group, m member) {
 	m.Assignment = emptyIfNil(slices.DeleteFunc(m.Assignment, isHidden))
 	for _, t := range m.Assignment {
 		for _, index := range t.Partitions {
-			if p := l.ensurePosition(g, t.Topic, index); p != nil {
+			if p := l.ensurePosition(g, t.Topic, index); p != nil && !g.hasType("share") {
 				p.Member = m.ID
 			}
 		}
@@ -191,13 +198,15 @@ func (l groupLoader) addLag() {
 		commitsKnown := g.Lag != nil
 		for partition, p := range g.positions {
 			from := lookupOrNil(starts, partition) // a copy of the log start offset, or nil if it is unknown
-			if from != nil && p.Committed != nil {
+			p.EndOffset = lookupOrNil(ends, partition)
+			switch {
+			case g.hasType("share"):
+				p.limitShareLag(from)
+			case from != nil && p.Committed != nil:
 				// Lost counts the offsets that were deleted before the group consumed them.
 				p.Lost = max(*from-*p.Committed, 0)
-				*from = max(*from, *p.Committed)
-			}
-			p.EndOffset = lookupOrNil(ends, partition)
-			if commitsKnown {
+				p.Lag = offsetSpan(new(max(*from, *p.Committed)), p.EndOffset)
+			case commitsKnown:
 				p.Lag = offsetSpan(from, p.EndOffset)
 			}
 			// One unknown partition makes the total unknown.

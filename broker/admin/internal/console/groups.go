@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file has the endpoints that list consumer groups and show one group.
+// This file has the endpoints that list groups and show one group.
 
 // group is a row of the group list. The unexported fields hold its details, without
 // the topics that the caller may not describe.
@@ -33,22 +34,27 @@ type group struct {
 	positions  map[*metadata.Partition]*position
 }
 
+func (g *group) hasType(name string) bool { return strings.EqualFold(g.Type, name) }
+
 type member struct {
 	ID         string            `json:"id"`
 	InstanceID *string           `json:"instanceId"`
 	ClientID   string            `json:"clientId"`
 	Host       string            `json:"host"`
 	Assignment []topicPartitions `json:"assignment"`
+	// Only the members of a streams group have tasks.
+	ActiveTasks  []string `json:"activeTasks,omitempty"`
+	StandbyTasks []string `json:"standbyTasks,omitempty"`
 }
 
 // position is a group's progress in one partition.
 type position struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Committed *int64 `json:"committed"`
+	Committed *int64 `json:"committed"` // the start offset of a share group
 	EndOffset *int64 `json:"endOffset"`
 	Lag       *int64 `json:"lag"`
-	Member    string `json:"member"`
+	Member    string `json:"member"` // empty in a share group, where a partition has several
 	// Lost counts the offsets that were deleted before the group committed them.
 	Lost int64 `json:"lost,omitempty"`
 }

@@ -97,6 +97,13 @@ pageTest("groups of both protocols have members and rebalances", "groups", async
   await screenshot(page, "groups");
 });
 
+pageTest("a share group has start offsets", "groups", async (page) => {
+  await click(page, "workers");
+  await see(page, "Start offset", "th");
+  await see(page, /^samples0100120.*worker-1/, "tr");
+  await screenshot(page, "group-workers");
+});
+
 pageTest("markup in ids stays text", "groups", async (page) => {
   await click(page, markup);
   await see(page, markup, "h1");

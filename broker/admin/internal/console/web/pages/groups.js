@@ -9,7 +9,7 @@ const maxTopics = 3;
 /** @param {View} view */
 export function groupsPage(view) {
   return [
-    heading("Consumer groups", "Lag is the number of retained records after the committed offsets.", search(view, "Search groups")),
+    heading("Consumer groups", "Lag is the number of retained records that a group has not committed or acknowledged.", search(view, "Search groups")),
     view.region(async (get) => {
       /** @type {API.Page<API.Group>} */
       const page = await get("groups", view.params);
@@ -51,6 +51,11 @@ export function groupPage(view) {
           ["Host", (m) => m.host],
           ["Assignment", (m) => partitionLinks(m.assignment)],
         ])),
+        group.type === "streams" && card("Tasks", table(group.members, "The group has no members.", [
+          ["Client id", (m) => clip(m.clientId)],
+          ["Active", (m) => m.activeTasks?.join(", ") ?? muted("none"), "wrap"],
+          ["Standby", (m) => m.standbyTasks?.join(", ") ?? muted("none"), "wrap"],
+        ])),
         card("Recent rebalances", table(group.rebalances.toReversed(), "The current coordinator has seen no rebalance.", [
           ["Time", (r) => muted(time(r.at)), "timeline"],
           ["From generation", (r) => r.generation, "number"],
@@ -63,16 +68,20 @@ export function groupPage(view) {
 }
 
 /** @param {API.GroupDetail} group */
-function offsetTable({ offsets: { items }, members }) {
+function offsetTable({ type, offsets: { items }, members }) {
+  const share = type === "share";
+  /** @param {(typeof items)[number]} p */
+  const consumers = (p) => members.filter((m) =>
+    share ? m.assignment.some((t) => t.topic === p.topic && t.partitions.includes(p.partition)) : m.id === p.member);
   const maxLag = Math.max(...items.map((p) => p.lag ?? 0));
-  return table(items, "The group has no committed offsets.", [
+  return table(items, share ? "The group has no start offsets." : "The group has no committed offsets.", [
     ["Topic", (p) => clip(topicLink(p.topic))],
     ["Partition", (p) => p.partition, "number"],
-    ["Committed", ({ topic, partition, committed }) =>
+    [share ? "Start offset" : "Committed", ({ topic, partition, committed }) =>
       committed === null ? unknown : link("topic", { name: topic, from: "offset", partition, offset: committed }, count(committed)), "number"],
     ["End offset", (p) => count(p.endOffset), "number"],
     ["Lag", (p) => meter(p.lag ?? 0, maxLag, count(p.lag))],
     ["Deleted unread", (p) => p.lost ? badge(count(p.lost), "critical") : muted("0"), "number"],
-    ["Consumer", (p) => clip(members.find((m) => m.id === p.member)?.clientId ?? unknown)],
+    [share ? "Consumers" : "Consumer", (p) => clip(consumers(p).map((m) => m.clientId).join(", ") || unknown)],
   ]);
 }
