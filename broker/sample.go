@@ -111,6 +111,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m.quorum.Sample(&s, n.Quorum(), now)
 	m.disk.Sample(&s)
 	s.Disk.Stalled = n.diskStalled()
+	s.Shares = n.sampleShares()
 	n.partitionTable.Sample(&s, detail)
 	// The table has created s.Dirs, in the order of n.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
@@ -123,6 +124,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 		}
 		//pawl:total-order a group belongs to one shard
 		slices.SortFunc(s.Groups, func(a, b telemetry.Group) int { return cmp.Compare(a.ID, b.ID) })
+		s.ShareGroups = n.sampleShareGroups()
 	}
 	return s
 }

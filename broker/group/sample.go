@@ -12,7 +12,7 @@ func (s *Shard) Sample(out *telemetry.Sample) {
 	for _, id := range s.groupIDs() {
 		summary := s.lookupOrSimple(id).summary()
 		g := telemetry.Group{
-			ID: id, State: summary.state, Members: summary.members, Epoch: summary.epoch,
+			ID: id, Share: summary.typeName == typeShare, State: summary.state, Members: summary.members, Epoch: summary.epoch,
 			Rebalances: slices.Clone(summary.rebalances),
 		}
 		if at := s.firstExpiry(id); at != neverExpires {

@@ -17,7 +17,7 @@ type Detail uint8
 const (
 	Summary        Detail = 0
 	WithPartitions Detail = 1 // Sample.Topics and Sample.Partitions
-	WithGroups     Detail = 2 // Sample.Groups
+	WithGroups     Detail = 2 // Sample.Groups and Sample.ShareGroups
 	Full                  = WithPartitions | WithGroups
 )
 
@@ -39,6 +39,7 @@ type Sample struct {
 	Dirs         []Dir // the first holds the metadata log
 	Cleaner      Cleaner
 	Transactions Transactions
+	Shares       Shares
 	Access       Access
 	Requests     []Request // sorted by API key; for each, the clients' entry precedes the brokers'
 	Peers        []Peer    // by node id
@@ -46,6 +47,10 @@ type Sample struct {
 	Topics     []Topic     // with a local replica, by name
 	Partitions []Partition // local replicas, by topic name and index
 	Groups     []Group     // coordinated by this node, by id
+	// ShareGroups has only ids and offsets, those of the share partitions whose state this node stores. Such an
+	// offset is the start offset plus the finished records above it, so that it gives the lag as a committed
+	// offset does.
+	ShareGroups []Group
 
 	Host Host // zero in the simulator
 }
@@ -246,9 +251,10 @@ type Follower struct {
 	Lag    int64 // records of the leader's log that it is not known to have synced
 }
 
-// Group describes a consumer group.
+// Group describes a group of any type.
 type Group struct {
 	ID           string
+	Share        bool   // it is a share group, which commits no offsets
 	State        string // as in ListGroups
 	Members      int
 	Epoch        int32            // the generation or group epoch, which each rebalance increases

@@ -156,6 +156,22 @@ groups:
           summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind."
           description: "Run pawl group describe."
 
+      - alert: PawlShareGroupLag
+        expr: max by (job, sharegroup) (pawl_sharegroup_lag_seconds and pawl_sharegroup_lag_records > 1000) > 600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Share group {{ $labels.sharegroup }} is {{ $value | humanizeDuration }} behind."
+          description: "Run pawl group describe."
+
+      - alert: PawlDeadLettersBlocked
+        expr: sum by (job) (pawl_health_problems{kind="dead-letters-blocked"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The dead letters of a share group cannot be written."
+          description: "pawl cluster alerts gives the cause."
+
       - alert: PawlOffsetsExpiring
         expr: min by (job, consumergroup) (pawl_consumergroup_expiry_timestamp_seconds) - time() < 86400
         for: 10m

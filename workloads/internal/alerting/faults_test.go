@@ -26,7 +26,7 @@ func TestFaults(t *testing.T) {
 	binary := testcluster.Build(t, ".")
 	for name, test := range map[string]func(*testing.T, string){
 		"full disk": testFullDisk, "corruption": testCorruption, "node down": testNodeDown, "lost quorum": testLostQuorum,
-		"rules and silences": testRulesAndSilences, "broken monitoring": testBrokenMonitoring,
+		"rules and silences": testRulesAndSilences, "broken monitoring": testBrokenMonitoring, "blocked dead letters": testBlockedDeadLetters,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

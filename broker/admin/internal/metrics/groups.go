@@ -64,7 +64,9 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seri
 			}
 		}
 		admitted.add(groupLabel, g)
-		byGroup.add(groupLabel, total)
+		if !g.Share { // see writeShareLag
+			byGroup.add(groupLabel, total)
+		}
 	}
 
 	w.gauge("pawl_groups", "Groups that this node coordinates. Kafka: NumGroups, NumGroupsStable and so on.")

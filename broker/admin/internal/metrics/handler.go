@@ -13,6 +13,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -101,6 +102,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writeReplication(w, &sample)
 	writePeers(w, sample.Peers)
 	writeTransactions(w, sample.Transactions)
+	writeShares(w, &sample.Shares)
 	writeQuorum(w, &sample)
 	increase := h.rateBaseline.advance(totalsOf(&sample, cpu))
 	writeRates(w, increase)
@@ -111,7 +113,8 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writePartitions(w, &sample, &limits.partitions)
 	logs := newLogClient(h.broker, &sample)
 	defer logs.close()
-	lags := h.lag.measure(ctx, sample.Groups, sample.WallMillis, logs)
+	lags := h.lag.measure(ctx, slices.Concat(sample.Groups, sample.ShareGroups), sample.WallMillis, logs)
 	writeGroups(w, sample.Groups, lags, limits)
+	writeShareLag(w, sample.ShareGroups, lags[len(sample.Groups):], &limits.offsets)
 	limits.write(w)
 }

@@ -16,9 +16,11 @@ import (
 const maxCommitsPerLeader = 10_000
 
 // groupCommits has a group's committed offsets in a topic. The coordinator sends them to
-// the partitions' leader, which knows the log's bounds and retention.
+// the partitions' leader, which knows the log's bounds and retention. For a share group the sender is the share
+// coordinator, which does not know the members.
 type groupCommits struct {
 	Group      string  `json:"group"`
+	Share      bool    `json:"share,omitempty"`
 	Members    int     `json:"members"`
 	Topic      string  `json:"topic"`
 	Partitions []int32 `json:"partitions"`
@@ -30,7 +32,7 @@ type groupCommits struct {
 func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	commits := map[metadata.NodeID][]groupCommits{}
 	counts := map[metadata.NodeID]int{}
-	for _, g := range s.Groups {
+	for _, g := range slices.Concat(s.Groups, s.ShareGroups) {
 		name := truncateName(g.ID)
 		for _, o := range g.Offsets {
 			t, ok := s.Image.Topic(o.Topic)
@@ -45,7 +47,7 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 			// A group's offsets are sorted by topic, so only the last entry can be for this group and
 			// topic.
 			if n := len(list); n == 0 || list[n-1].Group != name || list[n-1].Topic != o.Topic {
-				list = append(list, groupCommits{Group: name, Members: g.Members, Topic: o.Topic})
+				list = append(list, groupCommits{Group: name, Share: g.Share, Members: g.Members, Topic: o.Topic})
 			}
 			last := &list[len(list)-1]
 			last.Partitions = append(last.Partitions, o.Partition)
@@ -88,7 +90,11 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (t
 			Cause: "the consumers are slower than the producers, or do not commit", NextStep: "check them with pawl group describe, or add consumers",
 			Evidence: []string{fmt.Sprintf("high watermark: %d", worst.HighWatermark), fmt.Sprintf("members: %d", c.Members)},
 		}
-		if c.Members == 0 {
+		switch {
+		case c.Share:
+			p.Cause = "the share consumers are stopped or slower than the producers, or an unfinished record holds up the partition"
+			p.Evidence = p.Evidence[:1]
+		case c.Members == 0:
 			p.Cause = "the group has no members"
 			p.NextStep = "start its consumers, or remove it with pawl group delete"
 		}

@@ -173,6 +173,19 @@ func TestLagAndRebalancesCrossNodes(t *testing.T) {
 	c.expect(long, `consumer-lag/group "<b>\n?" firing`)
 }
 
+func TestStoppedShareGroupLagsAndLosesRecords(t *testing.T) {
+	c := newCluster(t, 1)
+	c.nodes[3].sample.Partitions = []telemetry.Partition{{Topic: "orders", Leader: true, HighWatermark: 500, RetentionBytes: -1, RetentionMillis: 1e9}}
+	c.nodes[1].sample.ShareGroups = []telemetry.Group{{ID: "workers", Share: true, Offsets: []telemetry.GroupOffset{{Topic: "orders", Offset: 100}}}}
+	c.set(health.RulesSetting, "consumer-lag.threshold=399")
+	c.expect(long, `consumer-lag/group "workers" firing`)
+	if p := c.problem(health.ConsumerLag); !strings.Contains(p.Text, "400 records") || !strings.Contains(p.Cause, "share consumers") {
+		t.Errorf("%+v", p)
+	}
+	c.nodes[3].sample.Partitions[0].LogStart = 110
+	c.expect(long, `retention-loss/group "workers" firing`, `consumer-lag/group "workers" resolved`)
+}
+
 func TestLocalProblemsReachOtherNodes(t *testing.T) {
 	c := newCluster(t, 1)
 	c.webhookDown = true

@@ -1,0 +1,52 @@
+//go:build unix
+
+package alerting
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// testBlockedDeadLetters runs the command that the alert advises, for one cause after the other.
+func testBlockedDeadLetters(t *testing.T, binary string) {
+	c := newCluster(t, binary, 3, "share.coordinator.state.topic.num.partitions=3")
+	c.Start()
+	c.CreateTopic("jobs", 1)
+	c.produce("jobs", 2, 2000)
+	run := func(line string) { c.MustRun(strings.Fields(line)...) }
+	followAdvice := func(cause string) {
+		t.Helper()
+		matches := func(a finding) bool {
+			return a.Kind == "dead-letters-blocked" && a.State == "firing" && strings.Contains(a.Cause, cause)
+		}
+		alerts := c.await("alerts", func(out output) bool { return slices.ContainsFunc(out.Alerts, matches) }).Alerts
+		_, command, _ := strings.Cut(alerts[slices.IndexFunc(alerts, matches)].NextStep, "run pawl ")
+		run(command)
+	}
+	run("group config workers --set errors.deadletterqueue.topic.name=dlq.jobs --set errors.deadletterqueue.copy.record.enable=true")
+	run("group seek workers --share --topic jobs --to start")
+	run("consume jobs --group workers --share --ack reject --count 1")
+	c.awaitSent("dead-letters-blocked", 0, "firing")
+	followAdvice("does not exist")
+	c.AwaitOutput("lag 1\n", "group", "describe", "workers")
+	c.awaitSent("dead-letters-blocked", 0, "resolved")
+
+	run("topic config dlq.jobs --set errors.deadletterqueue.group.enable=false --set max.message.bytes=1000")
+	c.CreateTopic("barrier", 1) // every node that knows this topic has applied the change
+	run("consume jobs --group workers --share --ack reject --count 1")
+	followAdvice("is not a dead-letter")
+	followAdvice("max.message.bytes")
+	c.AwaitOutput("lag 0\n", "group", "describe", "workers")
+	c.awaitSent("dead-letters-blocked", 0, "resolved")
+	if letters := c.Read("dlq.jobs")[0].Records; len(letters) != 2 || len(letters[1].Value) != 2000 {
+		t.Errorf("%d dead letters, want 2 with their values", len(letters))
+	}
+
+	// The lag of a group without consumers.
+	run("cluster alerts rules --set consumer-lag.threshold=2")
+	c.produce("jobs", 3, 1)
+	c.awaitSent("consumer-lag", 0, "firing")
+	run("consume jobs --group workers --share --count 3")
+	c.awaitSent("consumer-lag", 0, "resolved")
+}
