@@ -498,8 +498,8 @@ func TestDeadLettersStayPendingUntilTheQueueIsUsable(t *testing.T) {
 		{`does not begin with "dlq."`, func() { h.configureGroup(queueConfig) }},
 		{"dlq.t does not exist", h.restart}, // it is resumed without a consumer
 		{"dlq.t does not exist", func() { h.want(h.call(newTopics(1, "dlq.t"))) }},
-		{"set its " + queueEnable, func() { h.configureTopic("dlq.t", queueEnable, "max.message.bytes=100") }},
-		{"raise max.message.bytes", func() { h.configureTopic("dlq.t", "max.message.bytes=400") }},
+		{"lacks " + queueEnable, func() { h.configureTopic("dlq.t", queueEnable, "max.message.bytes=100") }},
+		{"max.message.bytes of topic dlq.t is 100", func() { h.configureTopic("dlq.t", "max.message.bytes=400") }},
 	} {
 		h.wantProgress(0, 2)
 		if p := h.node.ShareSample().Partitions[0]; !strings.Contains(p.DeadLetterError, step.reason) || p.DeadLetterBlockedFor == 0 {

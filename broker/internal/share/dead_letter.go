@@ -44,6 +44,19 @@ type deadLetterState struct {
 	failingSince clock.Instant
 }
 
+// A configError is a failure to write dead letters that lasts until the user changes the configuration.
+type configError struct{ cause, remedy string }
+
+func (e configError) Error() string { return e.cause + "; " + e.remedy }
+
+// explain returns the cause of the last failure and what to do about it.
+func (s *deadLetterState) explain() (cause, remedy string) {
+	if e, ok := errors.AsType[configError](s.err); ok {
+		return e.cause, e.remedy
+	}
+	return s.err.Error(), "check the partitions of both topics with pawl cluster health; the broker keeps trying"
+}
+
 // A deadLetterAttempt writes one batch of dead letters.
 type deadLetterAttempt struct {
 	partition *sharePartition
@@ -159,18 +172,24 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 func (d *deadLetterWriter) findQueue(name string) (*metadata.Topic, error) {
 	m := d.m
 	if prefix := m.broker.Text("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
-		return nil, fmt.Errorf("the name of topic %s does not begin with %q; change the group's %s or the broker's errors.deadletterqueue.topic.name.prefix",
-			name, prefix, deadLetterTopicConfig)
+		return nil, configError{
+			fmt.Sprintf("the name of topic %s does not begin with %q", name, prefix),
+			"change the group's " + deadLetterTopicConfig + " with pawl group config, or the broker's errors.deadletterqueue.topic.name.prefix",
+		}
 	}
 	t, exists := m.image.Topic(name)
+	create := fmt.Sprintf("run pawl topic create %s --config %s=true", name, queueEnableConfig)
 	switch {
 	case !exists && m.broker.Bool("errors.deadletterqueue.auto.create.topics.enable"):
 		d.createQueue(name)
-		return nil, fmt.Errorf("topic %s does not exist and has not been created automatically yet; create it with %s=true", name, queueEnableConfig)
+		return nil, configError{fmt.Sprintf("topic %s does not exist and has not been created automatically yet", name), create}
 	case !exists:
-		return nil, fmt.Errorf("topic %s does not exist; create it with %s=true", name, queueEnableConfig)
+		return nil, configError{fmt.Sprintf("topic %s does not exist", name), create}
 	case !strings.EqualFold(configValue(t.Configs, queueEnableConfig, ""), "true"):
-		return nil, fmt.Errorf("topic %s is not a dead-letter queue; set its %s=true", name, queueEnableConfig)
+		return nil, configError{
+			fmt.Sprintf("topic %s is not a dead-letter queue, since it lacks %s=true", name, queueEnableConfig),
+			fmt.Sprintf("run pawl topic config %s --set %s=true", name, queueEnableConfig),
+		}
 	}
 	return t, nil
 }
@@ -208,7 +227,10 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 	state, ok := m.image.Partition(a.queue.ID, a.index)
 	switch maxBytes := int(a.queue.Config(m.broker).MaxMessageBytes); {
 	case len(batch) > maxBytes:
-		d.finish(a, fmt.Errorf("a dead letter has %d bytes; raise max.message.bytes of topic %s, which is %d", len(batch), a.queue.Name, maxBytes))
+		d.finish(a, configError{
+			fmt.Sprintf("a dead letter has %d bytes, but max.message.bytes of topic %s is %d", len(batch), a.queue.Name, maxBytes),
+			fmt.Sprintf("run pawl topic config %s --set max.message.bytes=%d", a.queue.Name, len(batch)),
+		})
 		return
 	case !ok || state.Leader == metadata.NoNode:
 		d.finish(a, fmt.Errorf("partition %s-%d has no leader", a.queue.Name, a.index))

@@ -37,9 +37,9 @@ type PartitionSample struct {
 	PendingDeadLetters int64 // records that wait for their dead letters to be committed
 	// DeadLetterTopic is the group's dead-letter queue, or empty.
 	DeadLetterTopic string
-	// DeadLetterError says why the last attempt to write dead letters failed, and what to do about it. It is empty
-	// if none is pending or no attempt has failed since the last success.
-	DeadLetterError string
+	// DeadLetterError says why the last attempt to write dead letters failed, and DeadLetterRemedy what to do about
+	// it. They are empty if none is pending or no attempt has failed since the last success.
+	DeadLetterError, DeadLetterRemedy string
 	// DeadLetterBlockedFor is how long the attempts have been failing, or 0.
 	DeadLetterBlockedFor time.Duration
 }
@@ -98,7 +98,8 @@ func (m *Manager) samplePartition(p *sharePartition, now clock.Instant) Partitio
 		PendingDeadLetters: counts[archiving], DeadLetterTopic: configValue(m.image.GroupConfigs(p.Group), deadLetterTopicConfig, ""),
 	}
 	if d := p.deadLetters; d != nil && d.err != nil {
-		s.DeadLetterError, s.DeadLetterBlockedFor = d.err.Error(), now.Sub(d.failingSince)
+		s.DeadLetterError, s.DeadLetterRemedy = d.explain()
+		s.DeadLetterBlockedFor = now.Sub(d.failingSince)
 	}
 	return s
 }
