@@ -50,6 +50,10 @@ func (m *shareMachine) actions() map[string]func(*rapid.T) {
 		"join":  func(*rapid.T) { m.heartbeat(member(), 0, []string{m.topic(), m.topic()}, ignore) },
 		"leave": func(*rapid.T) { m.heartbeat(member(), leaveEpoch, nil, ignore) },
 		"admin": func(t *rapid.T) {
+			if rapid.Bool().Draw(t, "members leave") {
+				m.heartbeat("a", leaveEpoch, nil, ignore)
+				m.heartbeat("b", leaveEpoch, nil, ignore)
+			}
 			m.admin(rapid.SampledFrom([]kmsg.Request{
 				alterShareOffsetsRequest("g", m.topic(), 0, 0),
 				&kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: m.topic()}}},
@@ -64,33 +68,21 @@ func (m *shareMachine) actions() map[string]func(*rapid.T) {
 				m.Grow(name, 1)
 			}
 		},
-		"consume": func(*rapid.T) {
-			k, progress := sharestate.Key{Group: "g", TopicID: m.TopicID(m.topic())}, m.progress
-			m.lastOffset++
-			offset := m.lastOffset
-			m.consume(k, offset, 0, func(code int16) {
-				if code == wire.CodeNone && progress != nil {
-					progress[k] = offset
-				}
+		"consume": func(*rapid.T) { m.consumeAll() },
+		"commit":  func(*rapid.T) { m.drain(false) },
+		"deliver": func(*rapid.T) { m.drain(true) },
+		"advance": func(*rapid.T) { m.advance(syncRetryDelay) },
+		"delay calls": func(*rapid.T) {
+			m.failCalls(func(c coordination.PeerCall) { m.delayed = append(m.delayed, c) })
+		},
+		"lose responses": func(*rapid.T) {
+			m.failCalls(func(c coordination.PeerCall) {
+				m.states.Request(c.Request, func(kmsg.Response) {})
+				m.consumeAll()
 			})
 		},
-		"commit":  func(*rapid.T) { m.drain(false) },
-		"advance": func(*rapid.T) { m.advance(syncRetryDelay) },
-		"call": func(t *rapid.T) {
-			if len(m.groups.Calls) == 0 {
-				m.groups.Commit()
-				return
-			}
-			c := m.takeCall(rapid.IntRange(0, len(m.groups.Calls)-1).Draw(t, "call"))
-			if rapid.Bool().Draw(t, "delayed") {
-				m.delayed = append(m.delayed, c)
-				m.groups.CallDone(c, nil, wire.ErrPeerGone)
-			} else {
-				m.deliver(c)
-			}
-		},
 		"fail over": func(t *rapid.T) {
-			if _, ok := m.Image.Topic(sharestate.Topic); ok && rapid.Bool().Draw(t, "share coordinator") {
+			if rapid.Bool().Draw(t, "share coordinator") {
 				m.FailOver(m.states, surviving(m.states.Appends))
 			} else {
 				m.FailOver(m.groups, surviving(m.groups.Appends))
@@ -98,6 +90,29 @@ func (m *shareMachine) actions() map[string]func(*rapid.T) {
 		},
 		"settle": func(*rapid.T) { m.settle() },
 		"":       func(*rapid.T) { m.checkReplay() },
+	}
+}
+
+// consumeAll advances the first partition of each topic. A fetch needs no assignment.
+func (m *shareMachine) consumeAll() {
+	m.lastOffset++
+	for _, name := range shareModelTopics {
+		k, offset, progress := sharestate.Key{Group: "g", TopicID: m.TopicID(name)}, m.lastOffset, m.progress
+		m.consume(k, offset, 0, func(code int16) {
+			if code == wire.CodeNone && progress != nil {
+				progress[k] = offset
+			}
+		})
+	}
+}
+
+// failCalls commits all appends, and then fails the outstanding calls after passing each to intercept.
+func (m *shareMachine) failCalls(intercept func(coordination.PeerCall)) {
+	m.drain(false)
+	for range len(m.groups.Calls) {
+		c := m.takeCall(0)
+		intercept(c)
+		m.groups.CallDone(c, nil, wire.ErrPeerGone)
 	}
 }
 
@@ -172,6 +187,7 @@ func TestShareGroupsKeepTheirStateUnderFaults(t *testing.T) {
 		m := &shareMachine{shareFixture: newShareFixture(), t: t, progress: map[sharestate.Key]int64{}}
 		compaction := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "compaction"), 0))
 		m.groups.Removes = func() bool { return compaction.IntN(4) > 0 }
+		m.Grow(sharestate.Topic, 1)
 		m.Grow("t", 2)
 		t.Repeat(m.actions())
 		m.settle()
