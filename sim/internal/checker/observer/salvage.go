@@ -66,7 +66,7 @@ func (c *salvageChecker) Starting(m *cluster.Machine, cfg *broker.Config) {
 // Finish corrupts and salvages the sampled directory, and compares its logs with the original ones. In a
 // run with a single node, that node must also start on the result.
 func (c *salvageChecker) Finish(*history.History) {
-	if c.files == nil {
+	if len(c.files) == 0 { // no start was sampled, or one on a replaced disk
 		return
 	}
 	segments := map[string]bool{}
