@@ -161,6 +161,8 @@ type Config struct {
 	Access Access
 	// Transactions configures the transaction workloads.
 	Transactions Transactions
+	// Streams configures the streams group.
+	Streams Streams
 	// Clients configures what applies to the clients of all workloads.
 	Clients Clients
 	// Monitor enables (1) or disables (-1) the client that calls the describe APIs. With 0 the seed decides.
@@ -269,6 +271,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Degradation.fields()...)
 	out = append(out, c.Access.fields()...)
 	out = append(out, c.Transactions.fields()...)
+	out = append(out, c.Streams.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
@@ -457,6 +460,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.Scaling = drawScaling(seed)
 	c.drawAccess(seed)
 	c.drawTransactions(seed)
+	c.drawStreams(seed)
 	c.drawSearch(seed)
 	c.drawDegradation(seed)
 	c.drawDisks(seed)

@@ -59,6 +59,7 @@ var drawnWorkloads = []workload{
 	switchedBy("pipelines", func(c *Config) *int64 { return &c.Pipelines }, 1),
 	always("tail"),
 	switchedBy("groups", func(c *Config) *int64 { return &c.Members }, 3),
+	switchedBy("streams-group", func(c *Config) *int64 { return &c.Streams.Members }, 4),
 	switchedBy("offsets", func(c *Config) *int64 { return &c.Committers }, 2),
 	switchedBy("transactions", func(c *Config) *int64 { return &c.Transactions.Writers }, 3),
 	{

@@ -86,6 +86,7 @@ var registry = []func(*Set) hooks{
 	rebalance,
 	discovery,
 	accessControl,
+	streamsGroup,
 }
 
 // Set is the workloads of one run.

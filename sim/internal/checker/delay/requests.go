@@ -123,7 +123,7 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		r.scope |= needsOffsets | needsMembers
 	case *kmsg.OffsetCommitRequest, *kmsg.OffsetFetchRequest, *kmsg.OffsetDeleteRequest, *kmsg.HeartbeatRequest, *kmsg.LeaveGroupRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DeleteGroupsRequest,
-		*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupDescribeRequest:
+		*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.StreamsGroupHeartbeatRequest, *kmsg.StreamsGroupDescribeRequest:
 		r.scope |= needsOffsets
 		r.limit += c.confirmation()
 	case *kmsg.DescribeTransactionsRequest, *kmsg.ListTransactionsRequest:

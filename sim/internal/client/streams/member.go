@@ -1,0 +1,288 @@
+package streams
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Member is a stream thread. Each turn sends one heartbeat, whose response schedules the next. Until Retire it
+// also commits, stalls, is slow to revoke, crashes, leaves and rejoins.
+type Member struct {
+	app    *App
+	k      *kernel.Kernel
+	conns  *kafka.Cluster
+	turns  *schedule.Turns
+	rng    *rand.Rand // of the current turn
+	number int
+
+	restarts int
+	id       string
+	epoch    int32 // 0 until it has joined
+	// assigned is the coordinator's last assignment, and owned the one that the member runs. They differ while it
+	// is slow to revoke.
+	assigned, owned assignment
+	mustReport      bool                   // the coordinator may not know owned
+	confirmed       ownership.Confirmation // the last successful heartbeat
+	// settledAt is when it sent the last heartbeat that left nothing to revoke. No rebalance timeout began earlier.
+	settledAt     clock.Instant
+	endpointEpoch int32
+	endpoints     map[uint16]assignment // by port
+
+	retired, stopped bool
+}
+
+// The member epochs that leave the group.
+const (
+	leaveEpoch       = -1
+	staticLeaveEpoch = -2
+)
+
+// AddMember starts a member, which must be the only user of conns.
+func (a *App) AddMember(k *kernel.Kernel, conns *kafka.Cluster, turns *schedule.Turns) *Member {
+	m := &Member{app: a, k: k, conns: conns, turns: turns, rng: turns.Random(), number: len(a.Members)}
+	a.Members = append(a.Members, m)
+	conns.FailFast()
+	conns.Require(kmsg.OffsetCommit, 9, 10) // earlier versions have no member epochs
+	m.restart()
+	m.pause(0, a.Timeout)
+	return m
+}
+
+func (m *Member) process() string { return fmt.Sprint("process-", m.number/2) }
+func (m *Member) port() uint16    { return uint16(8000 + m.number) }
+
+// instance returns the instance id of a static member, or "".
+func (m *Member) instance() string {
+	if m.number == 2 {
+		return "static"
+	}
+	return ""
+}
+
+func (m *Member) inGroup() ownership.Member {
+	return ownership.Member{Group: Group, ID: m.id, Instance: m.instance()}
+}
+
+// inProcess is the member's identity for App.Held. A task may pass between threads within one epoch.
+func (m *Member) inProcess() ownership.Member {
+	return ownership.Member{Group: m.process(), ID: m.id, Mixed: true}
+}
+
+// Retire makes the member behave correctly and commit no more. It keeps sending heartbeats.
+func (m *Member) Retire() { m.retired = true }
+
+// Idle is always true, since a member has nothing to finish.
+func (m *Member) Idle() bool { return true }
+
+// Stop ends the member without telling the coordinator, which must expire it.
+func (m *Member) Stop() { m.stopped = true }
+
+func (m *Member) pause(least, most time.Duration) {
+	m.turns.Schedule(kernel.Between(m.rng, least, most), m, 0)
+}
+
+// restart replaces the member with a new one. The checkers keep the claims of the old one until they expire.
+func (m *Member) restart() {
+	m.restarts++
+	m.id = fmt.Sprintf("thread-%d-%d", m.number, m.restarts)
+	m.epoch, m.endpointEpoch = 0, 0
+	m.assigned, m.owned, m.endpoints = assignment{}, assignment{}, nil
+}
+
+// Happen runs one turn. It implements kernel.Handler.
+func (m *Member) Happen(kernel.EventType, uint64) {
+	if m.stopped {
+		return
+	}
+	m.rng = m.turns.Begin()
+	roll := m.rng.IntN(30)
+	if m.retired || m.epoch == 0 {
+		m.turns.Describe("heartbeat")
+		m.heartbeat()
+		return
+	}
+	switch timeout := m.app.Timeout; roll {
+	case 0:
+		m.turns.Describe("stall")
+		m.pause(timeout/2, 2*timeout)
+	case 1:
+		m.turns.Describe("crash")
+		m.restart()
+		m.pause(0, timeout)
+	case 2:
+		m.turns.Describe("leave")
+		m.leave()
+		m.restart()
+		m.pause(0, timeout/2)
+	case 3:
+		m.turns.Describe("rejoin")
+		m.abandonTasks()
+		m.heartbeat()
+	default:
+		m.turns.Describe("commit and heartbeat")
+		m.commit()
+		m.heartbeat()
+	}
+}
+
+// abandonTasks makes the next heartbeat a join.
+func (m *Member) abandonTasks() {
+	m.epoch, m.assigned = 0, assignment{}
+	m.adoptAssignment()
+	m.app.Active.Leaving(m.inGroup())
+	m.app.Held.Leaving(m.inProcess())
+}
+
+// adoptAssignment makes the member run what it is assigned, and tells the checkers what it revokes.
+func (m *Member) adoptAssignment() {
+	lost := func(r role) []int32 {
+		return slices.DeleteFunc(m.owned.atLeast(r), func(number int32) bool { return m.assigned[number] >= r })
+	}
+	m.app.Active.Revoking(m.inGroup(), lost(active))
+	m.app.Held.Revoking(m.inProcess(), lost(standby))
+	for number := range m.owned {
+		if m.owned[number] == standby && m.assigned[number] == active {
+			m.app.Count("streams: standby promoted")
+		}
+	}
+	m.mustReport = m.mustReport || m.owned != m.assigned
+	m.owned = m.assigned
+}
+
+func (m *Member) newHeartbeat(epoch int32) *kmsg.StreamsGroupHeartbeatRequest {
+	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	req.Group, req.MemberID, req.MemberEpoch, req.EndpointInformationEpoch = Group, m.id, epoch, m.endpointEpoch
+	if m.instance() != "" {
+		req.InstanceID = new(m.instance())
+	}
+	return req
+}
+
+func (m *Member) leave() {
+	m.abandonTasks()
+	req := m.newHeartbeat(leaveEpoch)
+	if req.InstanceID != nil {
+		req.MemberEpoch = staticLeaveEpoch
+	}
+	m.conns.SendToCoordinator(Group, req, func(kmsg.Response, error) {})
+}
+
+func (m *Member) heartbeat() {
+	req := m.newHeartbeat(m.epoch)
+	if m.epoch == 0 {
+		req.Topology, req.ProcessID = m.app.topology(), new(m.process())
+		req.RebalanceTimeoutMillis = int32(m.app.Timeout.Milliseconds())
+		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process(), Port: m.port()}
+	}
+	if m.epoch == 0 || m.mustReport {
+		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = m.owned.list(active), m.owned.list(standby), []kmsg.TaskIDs{}
+	}
+	sentAt := m.k.Now()
+	m.conns.SendToCoordinator(Group, req, func(resp kmsg.Response, err error) {
+		r, _ := resp.(*kmsg.StreamsGroupHeartbeatResponse)
+		if err == nil && r.ErrorCode == 0 {
+			m.applyResponse(r, sentAt)
+			m.pause(m.app.Timeout/10, m.app.Timeout/5)
+			return
+		}
+		m.mustReport = true
+		if err == nil {
+			m.handleError(r.ErrorCode)
+		}
+		m.pause(5*time.Millisecond, m.app.Timeout/10)
+	})
+}
+
+func (m *Member) handleError(code int16) {
+	switch {
+	case code == kafka.CodeNotCoordinator, code == kafka.CodeCoordinatorNotAvailable:
+		m.conns.InvalidateCoordinator(Group)
+	case code == kafka.CodeCoordinatorLoading:
+	case code == kerr.UnsupportedVersion.Code: // the cluster has not been upgraded yet
+	case code == kafka.CodeUnreleasedInstance && m.epoch == 0 && m.instance() != "":
+	case code == kafka.CodeFencedMemberEpoch && m.epoch > 0: // it has missed responses
+		m.abandonTasks()
+	case code == kafka.CodeUnknownMember && m.epoch > 0, code == kafka.CodeFencedInstance && m.epoch > 0 && m.instance() != "":
+		m.app.Active.Evicted(m.inGroup(), m.confirmed, m.k.Now(), kafka.CodeName(code))
+		m.app.Count("streams: member expired")
+		m.abandonTasks()
+	default:
+		m.conns.Violate(fmt.Sprintf("StreamsGroupHeartbeat: %s to a member of epoch %d", kafka.CodeName(code), m.epoch))
+	}
+}
+
+func (m *Member) applyResponse(r *kmsg.StreamsGroupHeartbeatResponse, sentAt clock.Instant) {
+	m.epoch, m.mustReport = r.MemberEpoch, false
+	if r.ActiveTasks != nil {
+		var err error
+		m.assigned, err = newAssignment(r.ActiveTasks, r.StandbyTasks)
+		if err != nil {
+			m.conns.Violate("StreamsGroupHeartbeat: " + err.Error())
+		}
+	}
+	mustRevoke := m.owned.intersect(m.assigned) != m.owned
+	if !mustRevoke {
+		m.settledAt = sentAt
+	}
+	if !mustRevoke || m.retired || m.rng.IntN(3) > 0 {
+		m.adoptAssignment()
+	}
+	m.confirmed = ownership.Confirmation{Generation: m.epoch, Asked: sentAt, Heard: m.k.Now(), Lasts: m.settledAt.Add(m.app.Timeout).Sub(sentAt)}
+	m.app.Active.Assigned(m.inGroup(), m.confirmed, m.assigned.atLeast(active))
+	m.app.Held.Assigned(m.inProcess(), m.confirmed, m.assigned.atLeast(standby))
+
+	m.endpointEpoch = r.EndpointInformationEpoch
+	if r.PartitionsByUserEndpoint != nil {
+		m.endpoints = map[uint16]assignment{}
+	}
+	firstTask := map[string]int32{Input: 0, repartitionTopic: InputPartitions}
+	for _, e := range r.PartitionsByUserEndpoint {
+		var tasks assignment
+		for _, t := range e.ActivePartitions {
+			for _, p := range t.Partitions {
+				tasks[firstTask[t.Topic]+p] = active
+			}
+		}
+		for _, t := range e.StandbyPartitions {
+			for _, p := range t.Partitions {
+				tasks[firstTask[t.Topic]+p] = standby
+			}
+		}
+		m.endpoints[e.UserEndpoint.Port] = tasks
+	}
+}
+
+// commit commits an offset of a random partition of Input, if the member runs its task.
+func (m *Member) commit() {
+	partition := m.rng.Int32N(InputPartitions)
+	if m.owned[partition] != active {
+		return
+	}
+	identity, confirmed, sentAt := m.inGroup(), m.confirmed, m.k.Now()
+	m.conns.SendToCoordinator(Group, CommitRequest(m.id, m.epoch, partition), func(resp kmsg.Response, err error) {
+		if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
+			m.app.Active.CommitAccepted(identity, confirmed, partition, sentAt)
+		}
+	})
+}
+
+// CommitRequest commits offset 0 of a partition of Input.
+func CommitRequest(memberID string, epoch, partition int32) *kmsg.OffsetCommitRequest {
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group, req.MemberID, req.Generation = Group, memberID, epoch
+	p := kmsg.NewOffsetCommitRequestTopicPartition()
+	p.Partition = partition
+	req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: Input, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
+	return req
+}
