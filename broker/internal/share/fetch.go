@@ -22,6 +22,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+const minShortenedWait = time.Millisecond
+
 var errUnconfirmed = fmt.Errorf("%w: lease expired", replica.ErrNotLeader)
 
 // fetchState is the part of a request that acquires records.
@@ -146,6 +148,7 @@ func (f *fetcher) findCandidates(r *request, cfg *groupConfig, overdue bool) (ca
 		}
 		p.window.archiveDeleted(c.log.Start)
 		if c.sel = p.window.selectNext(readLimit(c.log, cfg), wanted, cfg); c.sel.count == 0 {
+			f.shortenWait(r, p, readLimit(c.log, cfg), cfg)
 			continue
 		}
 		wanted -= c.sel.count
@@ -255,12 +258,39 @@ func (f *fetcher) serve(p *sharePartition, log partition.LeaderLog) {
 		return
 	}
 	cfg := f.m.groupConfig(p.Group)
-	for _, r := range waiting {
-		if p.window.selectNext(readLimit(log, cfg), 1, cfg).count == 0 {
-			return
-		}
-		f.m.requests.run(r)
+	limit := readLimit(log, cfg)
+	for len(waiting) > 0 && p.window.selectNext(limit, 1, cfg).count > 0 {
+		f.m.requests.run(waiting[0])
+		waiting = waiting[1:]
 	}
+	for _, r := range waiting {
+		if shortened := f.shortenWait(r, p, limit, cfg); shortened {
+			f.m.requests.enqueue(r)
+		}
+	}
+}
+
+// shortenWait makes a fetch return early if the lock limit keeps records of p from it while its own member holds locks
+// on p. Clients send nothing else to a broker during a fetch, so the acknowledgements that would make room may be
+// waiting for its response. The wait grows with the age of the locks, so that a slow consumer does not spin.
+func (f *fetcher) shortenWait(r *request, p *sharePartition, limit record.Offset, cfg *groupConfig) bool {
+	w := &p.window
+	if w.end() >= limit || int64(w.end()-w.start) < cfg.maxLocks {
+		return false
+	}
+	i := slices.IndexFunc(w.spans, func(s span) bool { return s.owner == r.member })
+	if i < 0 {
+		return false
+	}
+	now := f.m.at.Now
+	age := now.Add(cfg.lockDuration).Sub(w.spans[i].lockExpiry)
+	until := now.Add(max(age/4, minShortenedWait))
+	if until >= r.fetch.waitUntil {
+		return false
+	}
+	assert.Reached("share: a fetch returns early for its member's acknowledgements")
+	r.fetch.waitUntil = until
+	return true
 }
 
 func (p *sharePartition) waitingFetches() (waiting []*request) {

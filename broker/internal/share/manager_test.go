@@ -326,6 +326,30 @@ func TestPartitionsTakeTurns(t *testing.T) {
 	}
 }
 
+func TestFetchDoesNotWaitForItsOwnMembersAcknowledgements(t *testing.T) {
+	h := newTestHost(t, 1, 201)
+	delayedFetch := func(member string) uint64 {
+		defer h.flush()
+		req := h.fetchRequest(member, 2000)
+		req.MaxWaitMillis = 60_000
+		return h.submit(req)
+	}
+	h.want(delayedFetch("a"), "0:0-1999")
+	other, polls := delayedFetch("b"), 0
+	for h.now < clock.Instant(10*time.Second) {
+		fetch := delayedFetch("a")
+		h.want(fetch, "pending")
+		h.advance(max(time.Duration(h.now)/4, minShortenedWait))
+		h.want(fetch)
+		polls++
+	}
+	if h.want(other, "pending"); polls > 50 {
+		t.Errorf("%d empty fetches in ten seconds", polls)
+	}
+	h.ack("a", 0, 0, 1999, ackAccept)
+	h.want(other, "0:2000-2009")
+}
+
 func TestSessionsHaveBoundedPartitions(t *testing.T) {
 	h := newTestHost(t, 1, 1)
 	h.fetch("a", 10)
