@@ -36,14 +36,14 @@ type exampleRun struct {
 	stopInput func() []string
 }
 
-func newExampleRun(t *testing.T, name string) *exampleRun {
+func newExampleRun(t *testing.T, name string, brokerSettings ...string) *exampleRun {
 	root := t.TempDir()
 	if err := os.CopyFS(root, os.DirFS("../examples")); err != nil {
 		t.Fatal(err)
 	}
 	e := &exampleRun{t: t, dir: filepath.Join(root, name), state: t.TempDir()}
 	maven(t, e.dir, "compile")
-	e.cluster = startTxnCluster(t, 3)
+	e.cluster = startTxnCluster(t, 3, brokerSettings...)
 	e.brokers = strings.Join(e.cluster.Addrs(), ",")
 	e.cluster.CreateTopic("lines", 3)
 	e.cluster.CreateTopic("counts", 3)

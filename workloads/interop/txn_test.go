@@ -36,9 +36,9 @@ func TestProducers(t *testing.T) {
 
 const txnTopic = "orders"
 
-func startTxnCluster(t *testing.T, size int) *testcluster.Cluster {
-	c := testcluster.New(t, binary, size, "transaction.state.log.num.partitions=3", "auto.create.topics.enable=false",
-		fmt.Sprint("default.replication.factor=", size))
+func startTxnCluster(t *testing.T, size int, settings ...string) *testcluster.Cluster {
+	settings = append(settings, "transaction.state.log.num.partitions=3", "auto.create.topics.enable=false", fmt.Sprint("default.replication.factor=", size))
+	c := testcluster.New(t, binary, size, settings...)
 	c.Start()
 	return c
 }

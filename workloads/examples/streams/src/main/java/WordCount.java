@@ -1,3 +1,5 @@
+import java.io.IOException;
+import java.io.StringReader;
 import java.util.List;
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
@@ -8,9 +10,9 @@ import org.apache.kafka.streams.kstream.Materialized;
 
 /** Writes "WORD COUNT" to the topic "counts" for every word in the topic "lines", exactly once. */
 public class WordCount {
-    public static void main(String[] args) {
-        if (args.length != 2) {
-            System.err.println("usage: WordCount BROKERS STATE_DIR");
+    public static void main(String[] args) throws IOException {
+        if (args.length < 2) {
+            System.err.println("usage: WordCount BROKERS STATE_DIR [SETTING=VALUE]...");
             System.exit(2);
         }
         var config = new Properties();
@@ -22,8 +24,13 @@ public class WordCount {
         config.put("default.value.serde", Serdes.StringSerde.class);
         // Emit every count, not only the last one of each commit.
         config.put("statestore.cache.max.bytes", 0);
-        // After a crash, the next instance waits this long for the partitions.
-        config.put("session.timeout.ms", 10_000);
+        for (var setting : List.of(args).subList(2, args.length)) {
+            config.load(new StringReader(setting));
+        }
+        // After a crash, the next instance waits this long for the partitions. A streams group sets it on the broker.
+        if (!"streams".equals(config.get("group.protocol"))) {
+            config.putIfAbsent("session.timeout.ms", 10_000);
+        }
 
         var builder = new StreamsBuilder();
         builder.<String, String>stream("lines")
