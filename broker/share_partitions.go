@@ -106,5 +106,8 @@ func (s *sharePartitions) flush() bool {
 	return true
 }
 
+// ShareSample is a summary of the share partitions that a node leads and has loaded.
+type ShareSample = share.Sample
+
 // ShareSample summarizes the share partitions that this node leads and has loaded. It changes nothing.
-func (n *Node) ShareSample() share.Sample { return n.cluster.shares.manager.Sample(n.env.Clock.Now()) }
+func (n *Node) ShareSample() ShareSample { return n.cluster.shares.manager.Sample(n.env.Clock.Now()) }

@@ -157,6 +157,8 @@ type Config struct {
 	Disks Disks
 	// Degradation configures gradual faults and leadership demotion.
 	Degradation Degradation
+	// Share configures the workload of share groups.
+	Share Share
 	// Access configures ACLs and quotas.
 	Access Access
 	// Transactions configures the transaction workloads.
@@ -269,6 +271,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Scaling.fields()...)
 	out = append(out, c.Disks.fields()...)
 	out = append(out, c.Degradation.fields()...)
+	out = append(out, c.Share.fields()...)
 	out = append(out, c.Access.fields()...)
 	out = append(out, c.Transactions.fields()...)
 	out = append(out, c.Streams.fields()...)
@@ -458,6 +461,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawFlush(seed)
 	c.drawCleanup(seed)
 	c.Scaling = drawScaling(seed)
+	c.drawShare(seed)
 	c.drawAccess(seed)
 	c.drawTransactions(seed)
 	c.drawStreams(seed)

@@ -37,6 +37,8 @@ type Node interface {
 	Predictor() *predict.Predictor
 	Coordinator() *coordinator.Coordinator
 	Transactions() []kmsg.DescribeTransactionsResponseTransactionState
+	ShareSample() broker.ShareSample
+	ShareStores(yield func(storage.LogID, record.LeaderEpoch, *broker.ShareStore))
 }
 
 // Machine is the computer of one node. It outlives the processes that run on it.

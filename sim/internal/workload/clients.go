@@ -24,6 +24,7 @@ const (
 	probeConnections       = 2000
 	keyedConnections       = 3000
 	txnConnections         = 4000
+	shareConnections       = 6000
 	streamsConnections     = 8500
 	reconfigureConnections = 9000
 	proberConnections      = 9400

@@ -82,6 +82,7 @@ var registry = []func(*Set) hooks{
 	monitor,
 	upgrade,
 	transactional, // takes no ids; logCleanup verifies its topics too
+	shareGroups,   // likewise, and it consumes the topics of the transactions
 	logCleanup,
 	rebalance,
 	discovery,

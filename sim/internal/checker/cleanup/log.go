@@ -217,3 +217,6 @@ func (l *Log) mayBeCompacted(r *Record) bool {
 	}
 	return r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.isSuperseded(r)
 }
+
+// MayBeRemoved reports whether retention, DeleteRecords or compaction may have removed r from some replica.
+func (l *Log) MayBeRemoved(r *Record) bool { return r.Offset < l.Deletable || l.mayBeCompacted(r) }

@@ -33,6 +33,7 @@ const (
 	needsQuorum       scope = 1 << iota // also for a lease
 	needsOffsets                        // __consumer_offsets
 	needsTransactions                   // __transaction_state
+	needsShareState                     // __share_group_state
 	needsEverything                     // all nodes and partitions
 	needsMembers                        // the other members of a group
 )
@@ -126,6 +127,17 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.StreamsGroupHeartbeatRequest, *kmsg.StreamsGroupDescribeRequest:
 		r.scope |= needsOffsets
 		r.limit += c.confirmation()
+	case *kmsg.ShareGroupHeartbeatRequest, *kmsg.ShareGroupDescribeRequest:
+		r.scope |= needsOffsets
+		r.limit += c.confirmation()
+	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest,
+		*kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
+		r.scope |= needsShareState
+		r.limit = 2*r.limit + c.confirmation() // it may wait for an earlier append
+	case *kmsg.ShareFetchRequest:
+		r.scope, r.limit = needsEverything, c.shareStateLimit()+withDrift(cluster.Millis(int64(body.MaxWaitMillis)))
+	case *kmsg.ShareAcknowledgeRequest, *kmsg.DescribeShareGroupOffsetsRequest, *kmsg.AlterShareGroupOffsetsRequest, *kmsg.DeleteShareGroupOffsetsRequest:
+		r.scope, r.limit = needsEverything, c.shareStateLimit()
 	case *kmsg.DescribeTransactionsRequest, *kmsg.ListTransactionsRequest:
 		r.scope |= needsTransactions
 		r.limit += c.confirmation()
@@ -146,11 +158,22 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 			r.scope, r.limit = needsEverything, 2*r.limit
 		}
 	}
+	// The deletion of a share group waits for that of its state.
+	if _, isDeletion := req.Body.(*kmsg.DeleteGroupsRequest); isDeletion && c.Config.Share.Consumers > 0 {
+		r.scope, r.limit = needsEverything, c.shareStateLimit()
+	}
 	c.requests.pending[m.Index] = append(c.requests.pending[m.Index], r)
 }
 
 func (r *request) add(topic string, id metadata.TopicID, index int32) {
 	r.partitions = append(r.partitions, partitionName{strings.Clone(topic), id, index})
+}
+
+// shareStateLimit bounds a request that waits for several calls to share coordinators, the first of which may be
+// waiting out its backoff.
+func (c *checker) shareStateLimit() time.Duration {
+	const maxBackoff = time.Second
+	return 4*c.roundTrip() + 2*c.confirmation() + withDrift(maxBackoff)
 }
 
 // confirmation is how long a read may wait for the next heartbeat, because its leader has no lease. Later feature
@@ -230,6 +253,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 	}
 	if r.scope&needsTransactions != 0 {
 		quiet = max(quiet, c.topicQuiet(metadata.TransactionState, node))
+	}
+	if r.scope&needsShareState != 0 {
+		quiet = max(quiet, c.topicQuiet(metadata.ShareGroupState, node))
 	}
 	if r.scope&needsEverything != 0 {
 		quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))

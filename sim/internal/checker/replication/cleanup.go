@@ -61,6 +61,9 @@ type Host struct {
 // Model returns the retention and compaction model of a partition, or nil if it has none.
 func (c *Checker) Model(p history.Partition) *cleanup.Log { return c.cleanupModel(c.logIDs[p]) }
 
+// ModelOf is Model for a log id, whose topic may have been deleted.
+func (c *Checker) ModelOf(id storage.LogID) *cleanup.Log { return c.cleanupModel(id) }
+
 // cleanupModel is Model for a log id. It creates the model on first use, and tells it whether the partition has
 // had an unclean election.
 func (c *Checker) cleanupModel(id storage.LogID) *cleanup.Log {

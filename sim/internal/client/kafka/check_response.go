@@ -35,6 +35,13 @@ var expectedErrors = map[kmsg.Key][]*kerr.Error{
 		kerr.UnknownTopicID, kerr.UnstableOffsetCommit},
 	kmsg.ConsumerGroupHeartbeat: {kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.UnknownMemberID,
 		kerr.FencedMemberEpoch, kerr.UnreleasedInstanceID, kerr.FencedInstanceID, kerr.GroupIDNotFound}, // the last only for a member that leaves
+	// In these two, UNSUPPORTED_VERSION is the response below the feature level. Source: ShareFetchCollector and
+	// ShareHeartbeatRequestManager.
+	kmsg.ShareFetch: {kerr.NotLeaderForPartition, kerr.ReplicaNotAvailable, kerr.KafkaStorageError, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch,
+		kerr.OffsetNotAvailable, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InconsistentTopicID, kerr.CorruptMessage,
+		kerr.ShareSessionNotFound, kerr.InvalidShareSessionEpoch, kerr.ShareSessionLimitReached, kerr.UnsupportedVersion},
+	kmsg.ShareGroupHeartbeat: {kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.UnknownMemberID,
+		kerr.FencedMemberEpoch, kerr.GroupIDNotFound, kerr.UnsupportedVersion},
 }
 
 // checkResponse checks a response against its request, and records a coverage point for each error code in

@@ -91,6 +91,15 @@ func (c *Cluster) DisableChecks() {
 	}
 }
 
+// Disconnect closes the established connections. Later requests open new ones.
+func (c *Cluster) Disconnect() {
+	for _, s := range c.sessions {
+		if s.state == ready {
+			s.disconnect()
+		}
+	}
+}
+
 // SetDefaultNode selects the node, numbered from 0, that the next Send or lookup uses.
 func (c *Cluster) SetDefaultNode(node int) { c.defaultNode = node }
 
@@ -295,8 +304,8 @@ func (c *Cluster) applyMetadata(resp *kmsg.MetadataResponse) {
 		if t.ErrorCode != 0 || t.Topic == nil {
 			continue
 		}
-		// Exactly the two coordinator topics are internal. Version 0 has no such flag.
-		wantInternal := *t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState
+		// Exactly the coordinators' topics are internal. Version 0 has no such flag.
+		wantInternal := *t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState || *t.Topic == metadata.ShareGroupState
 		if resp.Version > 0 && t.IsInternal != wantInternal {
 			c.Violate(fmt.Sprintf("Metadata has %s as internal: %v", *t.Topic, t.IsInternal))
 		}

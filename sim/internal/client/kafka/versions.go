@@ -119,6 +119,14 @@ func minVersion(req kmsg.Request) int16 {
 		if r.SubscribedTopicRegex != nil {
 			return 1
 		}
+	case *kmsg.ShareFetchRequest:
+		if r.IsRenewAck || r.ShareAcquireMode != 0 {
+			return 2
+		}
+	case *kmsg.ShareAcknowledgeRequest:
+		if r.IsRenewAck {
+			return 2
+		}
 	case *kmsg.ElectLeadersRequest:
 		// Tagged fields need a flexible version.
 		if r.UnknownTags.Len() > 0 {

@@ -96,9 +96,12 @@ func ACLs() []metadata.ACL {
 	return append(denials, grants...)
 }
 
+// IsProber reports whether a client id is that of a Prober's request.
+func IsProber(clientID string) bool { return strings.HasPrefix(clientID, deniedPrefix) }
+
 // AssignDenied gives a Prober's request its principal, and reports false for the requests of other clients.
 func AssignDenied(req *wire.Request) bool {
-	if !strings.HasPrefix(req.ClientID, deniedPrefix) {
+	if !IsProber(req.ClientID) {
 		return false
 	}
 	req.Principal, req.ClientHost = wire.Principal(strings.Clone(req.ClientID)), proberHost

@@ -94,6 +94,14 @@ var roles = map[requestKind]role{
 	{api: kmsg.DeleteGroups}:           requires(permission{group, remove}),
 	{api: kmsg.OffsetDelete}:           requires(permission{group, remove}, permission{topic, read}),
 
+	{api: kmsg.ShareGroupHeartbeat}:       requires(permission{group, read}, permission{topic, describe}),
+	{api: kmsg.ShareGroupDescribe}:        requires(permission{group, describe}, permission{topic, describe}),
+	{api: kmsg.ShareFetch}:                requires(permission{group, read}, permission{topic, read}),
+	{api: kmsg.ShareAcknowledge}:          requires(permission{group, read}, permission{topic, read}),
+	{api: kmsg.DescribeShareGroupOffsets}: requires(permission{group, describe}, permission{topic, describe}),
+	{api: kmsg.AlterShareGroupOffsets}:    requires(permission{group, read}, permission{topic, read}),
+	{api: kmsg.DeleteShareGroupOffsets}:   requires(permission{group, remove}, permission{topic, read}),
+
 	{api: kmsg.InitProducerID}:       requires(permission{topic, write}),
 	{kmsg.InitProducerID, txnID}:     requires(permission{txnID, write}),
 	{kmsg.FindCoordinator, txnID}:    requires(permission{txnID, describe}),

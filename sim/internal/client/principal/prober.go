@@ -79,7 +79,8 @@ func (p *Prober) check(node int, attempt probe, codes []int16) {
 // mayHideDenial reports whether Kafka may return an error in place of the denial.
 func (p probe) mayHideDenial(code int16) bool {
 	switch p.api {
-	case kmsg.OffsetFetch, kmsg.OffsetDelete: // a response with an error of the group has no topics
+	// A response with an error of the group has no topics.
+	case kmsg.OffsetFetch, kmsg.OffsetDelete, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets:
 		if strings.HasPrefix(p.principal, deniedPrefix+topic.String()) {
 			return true
 		}
@@ -129,7 +130,7 @@ func deniedPrincipals(kind requestKind, req kmsg.Request) (principals []string) 
 // nameFields lists the fields of requests that name a resource of each type.
 var nameFields = map[kmsg.ACLResourceType][]string{
 	topic: {"Topic", "TopicNames", "SubscribedTopicNames", "ResourceName"},
-	group: {"Group", "Groups", "CoordinatorKey", "CoordinatorKeys", "ResourceName"},
+	group: {"Group", "Groups", "GroupID", "GroupIDs", "CoordinatorKey", "CoordinatorKeys", "ResourceName"},
 	txnID: {"TransactionID", "TransactionalID", "TransactionalIDs", "CoordinatorKey", "CoordinatorKeys"},
 }
 

@@ -1,0 +1,138 @@
+package share
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// AckType is the type of an acknowledgement in the protocol.
+type AckType int8
+
+// The acknowledgement types.
+const (
+	Gap AckType = iota
+	Accept
+	Release
+	Reject
+	Renew
+)
+
+// partitionAcks is what an exchange acknowledges in one partition. A node applies all of it or nothing.
+type partitionAcks struct {
+	partition *partition
+	epoch     *stateEpoch // nil if the node had not loaded the share partition, which then has no locks
+	by        leader
+	list      []ack
+}
+
+type ack struct {
+	offset record.Offset
+	kind   AckType
+	// lock is the lock that was in force on the record when the request arrived, or zero.
+	lock lock
+	// wasReleased says that the record was available then, because the session of its last delivery had closed.
+	wasReleased bool
+}
+
+// addAcks adds an acknowledgement batch to an exchange. types has one element, or one for each offset. The member's
+// locks end unless it renews them, and endAcks restores them if the node rejects the request.
+func (c *Checker) addAcks(x *Exchange, id storage.LogID, first, last int64, types []int8) {
+	p := c.partition(Key{x.session.group, id})
+	if len(x.acks) == 0 || x.acks[len(x.acks)-1].partition != p {
+		e, by := x.status.leaderOf(p)
+		x.acks = append(x.acks, &partitionAcks{partition: p, epoch: e, by: by})
+	}
+	acks := x.acks[len(x.acks)-1]
+	for offset := first; offset <= last && acks.epoch != nil; offset++ {
+		a := ack{offset: record.Offset(offset), kind: AckType(types[min(int(offset-first), len(types)-1)])}
+		r := acks.epoch.record(a.offset)
+		d := r.delivery
+		a.wasReleased = d.by == acks.by && d.span != nil && d.span.closed && d.count < p.group.minLimit && r.accepts+r.rejects == 0
+		r.countAck(a.kind, 1)
+		if r.lock.holds(acks.by, x.status.Now) {
+			a.lock = r.lock
+		}
+		if r.lock.session == x.session && a.kind != Renew {
+			r.lock = lock{}
+		}
+		acks.list = append(acks.list, a)
+	}
+}
+
+func (r *recordState) countAck(kind AckType, n int) {
+	switch kind {
+	case Accept:
+		r.accepts += n
+	case Reject:
+		r.rejects += n
+	}
+}
+
+// endAcks checks the result of an exchange's acknowledgements in one partition.
+func (c *Checker) endAcks(x *Exchange, acks *partitionAcks, code int16) {
+	p, e := acks.partition, acks.epoch
+	notHeld := func(a ack) bool { return a.lock.session != x.session }
+	if code == kerr.InvalidRecordState.Code && len(acks.list) > 0 && !slices.ContainsFunc(acks.list, notHeld) {
+		c.host.Violate(CheckLocks, "a member loses its locks early: %v, %s acknowledges offsets from %d", p, x.session.member, acks.list[0].offset)
+	}
+	for _, a := range acks.list {
+		if code == 0 {
+			c.confirm(x, acks, a)
+		}
+		if !changesNothing(code) {
+			continue
+		}
+		r := e.record(a.offset)
+		r.countAck(a.kind, -1)
+		if !notHeld(a) && r.lock == (lock{}) && !x.isDisturbed() {
+			r.lock = a.lock
+		}
+		if r.storedAt > x.began && e.isFinished(a.offset) { // that needs another cause now
+			c.checkFinished(p, e, a.offset)
+		}
+	}
+}
+
+// confirm checks an acknowledgement that has succeeded. One of a record below the start offset succeeds without
+// effect.
+func (c *Checker) confirm(x *Exchange, acks *partitionAcks, a ack) {
+	p, e, by := acks.partition, acks.epoch, acks.by
+	r := e.record(a.offset)
+	committed := p.committed(a.offset)
+	switch {
+	case a.offset < e.initial || committed != nil && p.maySkip(committed):
+		return
+	case r.attempts == 0:
+		c.host.Violate(CheckLocks, "a member acknowledges a record that was never delivered: %v, offset %d by %s", p, a.offset, x.session.member)
+	case a.wasReleased:
+		c.host.Violate(CheckLocks, "a lock outlasts its session: %v, offset %d by %s", p, a.offset, x.session.member)
+	case a.lock.session != nil && a.lock.session != x.session:
+		c.host.Violate(CheckLocks, "a member acknowledges another's record: %v, offset %d by %s, held by %s", p, a.offset, x.session.member, a.lock.session.member)
+	case a.kind == Renew && a.lock.session != nil && r.lock == a.lock:
+		r.lock.expires = p.newLock(x.session, by, x.status.Now).expires
+		c.host.Count("renewed")
+	}
+	if a.kind != Accept && a.kind != Reject {
+		return
+	}
+	if r.confirmedAt == 0 {
+		r.confirmedAt = c.now
+	}
+	wasFenced := e.endedAt != 0 && e.endedAt < x.began || e.leaderEpoch > by.epoch && e.leaderSince < x.began
+	switch {
+	case a.lock.session == nil:
+	case wasFenced:
+		c.host.Violate(CheckFencing, "a fenced leader confirms an acknowledgement: %v, offset %d in leader epoch %d and state epoch %d", p, a.offset, by.epoch, by.stateEpoch)
+	case e.endedAt != 0: // the reset may have been stored in one record with the write
+	case r.stored != Archiving && !e.isFinished(a.offset):
+		c.host.Violate(CheckConfirmed, "an acknowledgement is confirmed before it is stored: %v, offset %d", p, a.offset)
+	case a.kind == Accept:
+		c.host.Count("accepted")
+	default:
+		c.host.Count("rejected")
+	}
+}

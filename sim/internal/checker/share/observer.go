@@ -1,0 +1,260 @@
+package share
+
+import (
+	"fmt"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	table "github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Observer shows a Checker what happens in a cluster.
+type Observer struct {
+	*Checker
+	cluster.NopObserver
+	cluster         *cluster.Cluster
+	groupIDs        []string
+	deadLetterTopic string
+	// Ignores, if set, selects client ids whose requests are denied.
+	Ignores func(clientID string) bool
+
+	brokerConfig metadata.BrokerConfig
+	topicNames   map[metadata.TopicID]string // also of deleted topics
+	exchanges    map[exchangeKey]*Exchange
+	// responses wait until the step that has sent them is over, when the models know what it has committed.
+	responses []response
+	steps     int
+	stopped   bool
+}
+
+type exchangeKey struct {
+	process Process
+	caller  broker.Caller
+}
+
+type response struct {
+	exchange *Exchange
+	status   NodeStatus
+	body     kmsg.Response
+}
+
+// Attach checks the named groups in a cluster that has not booted. Their topics and the dead-letter topic must be in
+// CleanupTopics.
+func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count func(event string)) *Observer {
+	o := &Observer{cluster: c, groupIDs: groups, deadLetterTopic: deadLetterTopic, topicNames: map[metadata.TopicID]string{}, exchanges: map[exchangeKey]*Exchange{}}
+	o.Checker = New(Host{
+		Log: c.Check.ModelOf,
+		Topic: func(id metadata.TopicID) (string, bool) {
+			_, exists := c.Check.Newest().TopicByID(id)
+			return o.topicNames[id], exists
+		},
+		MayBeCorrupt: func() bool { return c.Check.Rotten || c.Check.Dropped },
+		Violate:      o.Violate,
+		Count:        count,
+	})
+	c.Observers = append(c.Observers, o)
+	c.Taps = append(c.Taps, o)
+	c.OnApplied = append(c.OnApplied, func(_ *cluster.Machine, delta metadata.Delta) {
+		for _, t := range delta.Created {
+			o.topicNames[t.ID] = t.Name
+		}
+	})
+	others := c.Check.Host.Replicated
+	c.Check.Host.Replicated = func(p history.Partition, b *cleanup.Batch) {
+		if others != nil {
+			others(p, b)
+		}
+		o.replicated(p, b)
+	}
+	return o
+}
+
+// Stop ends the checks.
+func (o *Observer) Stop() { o.stopped = true }
+
+// Applies reports whether the checks still apply. They end for good once faults have destroyed committed records, or
+// clocks have drifted so far that a deposed leader or coordinator may still serve.
+func (o *Observer) Applies() bool {
+	c := o.cluster
+	o.stopped = o.stopped || c.Check.Beyond || len(c.Check.Damage) > 0 || c.DataLost()
+	return !o.stopped
+}
+
+// Violate reports a violation if the checks still apply.
+func (o *Observer) Violate(check, format string, args ...any) {
+	if o.Applies() {
+		o.cluster.Check.Violate(check, format, args...)
+	}
+}
+
+func (o *Observer) replicated(p history.Partition, b *cleanup.Batch) {
+	if p.Topic != metadata.ShareGroupState && p.Topic != o.deadLetterTopic || !o.Applies() {
+		return
+	}
+	for i := range b.Records {
+		if r := b.Records[i].Record; p.Topic == o.deadLetterTopic {
+			o.DeadLetterCommitted(r)
+		} else {
+			o.StateCommitted(r.Key, r.Value)
+		}
+	}
+}
+
+// Starting implements cluster.Observer.
+func (o *Observer) Starting(_ *cluster.Machine, c *broker.Config) { o.brokerConfig = c.Broker }
+
+// ImageChanged implements cluster.Observer.
+func (o *Observer) ImageChanged(m *cluster.Machine) {
+	for _, group := range o.groupIDs {
+		if configs := m.Node.Image().GroupConfigs(group); len(configs) > 0 {
+			o.Configured(group, o.settings(configs))
+		}
+	}
+}
+
+// settings returns the effective settings of a group with the given overrides.
+func (o *Observer) settings(overrides []metadata.Config) Settings {
+	values := map[string]string{}
+	for _, c := range overrides {
+		values[c.Name] = c.Value
+	}
+	number := func(name string) int64 {
+		if n, err := strconv.ParseInt(values[name], 10, 64); err == nil {
+			return n
+		}
+		return o.brokerConfig.Int("group." + name)
+	}
+	return Settings{
+		LockDuration:  time.Duration(number("share.record.lock.duration.ms")) * time.Millisecond,
+		DeliveryLimit: int16(number("share.delivery.count.limit")),
+		ReadCommitted: values["share.isolation.level"] == "read_committed",
+		FromEarliest:  values["share.auto.offset.reset"] == "earliest",
+		DeadLetters:   values["errors.deadletterqueue.topic.name"] != "",
+		CopyRecords:   values["errors.deadletterqueue.copy.record.enable"] == "true",
+	}
+}
+
+func processOf(m *cluster.Machine) Process { return Process{m.NodeID(), m.Generation} }
+
+func statusOf(m *cluster.Machine) NodeStatus {
+	image := m.Node.Image()
+	status := NodeStatus{Process: processOf(m), Now: m.Now(), StateEpochs: map[Key]int32{}}
+	status.LeaderEpoch = func(id storage.LogID) record.LeaderEpoch {
+		if p, ok := image.Partition(id.Topic, id.Partition); ok {
+			return p.LeaderEpoch
+		}
+		return -1
+	}
+	for _, p := range m.Node.ShareSample().Partitions {
+		status.StateEpochs[Key{p.Group, storage.LogID{Topic: p.TopicID, Partition: p.Partition}}] = p.StateEpoch
+	}
+	return status
+}
+
+// coordinatorCheckInterval is the number of steps, of all nodes, between two checks of a share coordinator's state.
+const coordinatorCheckInterval = 97
+
+// Stepping implements cluster.Tap.
+func (o *Observer) Stepping(m *cluster.Machine, ev broker.Event) {
+	if o.stopped {
+		return
+	}
+	for _, r := range o.responses {
+		o.End(r.exchange, r.status, r.body)
+	}
+	o.responses = o.responses[:0]
+	o.steps++
+	if o.steps%coordinatorCheckInterval == 0 {
+		o.CheckCoordinator(m)
+	}
+
+	switch ev := ev.(type) {
+	case broker.ConnClosed:
+		o.ConnClosed(processOf(m), ev.Conn)
+	case broker.Request:
+		var group *string
+		switch body := ev.Body.(type) {
+		case *kmsg.ShareFetchRequest:
+			group = body.GroupID
+		case *kmsg.ShareAcknowledgeRequest:
+			group = body.GroupID
+		}
+		if group == nil || o.Ignores != nil && o.Ignores(ev.ClientID) {
+			return
+		}
+		if image := m.Node.Image(); m.Serving() && image.FeatureLevel() >= metadata.LevelQueues {
+			o.Configured(*group, o.settings(image.GroupConfigs(*group))) // the node may lack the overrides
+		}
+		o.exchanges[exchangeKey{processOf(m), ev.Caller}] = o.Begin(statusOf(m), ev.Caller.Conn, ev.Body)
+	}
+}
+
+// Replied implements cluster.Tap.
+func (o *Observer) Replied(m *cluster.Machine, caller broker.Caller, resp wire.Response) {
+	key := exchangeKey{processOf(m), caller}
+	x := o.exchanges[key]
+	if x == nil || o.stopped {
+		return
+	}
+	delete(o.exchanges, key)
+	r := response{exchange: x, status: statusOf(m)}
+	switch body := resp.Body.(type) {
+	case *wire.ShareFetchResponse:
+		r.body = &body.ShareFetchResponse
+	case kmsg.Response:
+		r.body = body
+	default: // the node closes the connection instead
+		return
+	}
+	o.responses = append(o.responses, r)
+}
+
+// Logged implements cluster.Tap.
+func (*Observer) Logged(*cluster.Machine, []slog.Attr) {}
+
+// CheckCoordinator checks those of a node's shards of __share_group_state whose logs are wholly committed.
+func (o *Observer) CheckCoordinator(m *cluster.Machine) {
+	topic, exists := m.Node.Image().Topic(metadata.ShareGroupState)
+	if !exists {
+		return
+	}
+	m.Node.ShareStores(func(id storage.LogID, epoch record.LeaderEpoch, store *broker.ShareStore) {
+		if !o.isCommitted(m, id, epoch) {
+			return
+		}
+		loaded := map[Key]Snapshot{}
+		for key, state := range store.All() {
+			s := Snapshot{StateEpoch: state.StateEpoch, LeaderEpoch: state.LeaderEpoch, Start: state.StartOffset}
+			for _, b := range state.Batches {
+				s.Batches = append(s.Batches, StateBatch{b.Base, b.Next, DeliveryState(b.State), b.DeliveryCount})
+			}
+			loaded[Key{key.Group, storage.LogID{Topic: key.TopicID, Partition: key.Partition}}] = s
+		}
+		o.CheckLoaded(loaded, func(k Key) bool {
+			return metadata.GroupPartition(fmt.Sprintf("%s:%s:%d", k.Group, metadata.TopicID(k.Log.Topic), k.Log.Partition), topic.Partitions) == id.Partition
+		})
+		o.host.Count("coordinator compared with its log")
+	})
+}
+
+// isCommitted reports whether a node leads a partition of __share_group_state in an epoch, and its log has exactly the
+// committed records.
+func (o *Observer) isCommitted(m *cluster.Machine, id storage.LogID, epoch record.LeaderEpoch) (committed bool) {
+	m.Node.Table().Glances(func(g table.Glance) {
+		if g.Log == id {
+			committed = g.Leads && g.LeaderEpoch == epoch && g.HighWatermark == g.LogEnd && g.LogEnd == o.HighWatermark(id)
+		}
+	})
+	return committed
+}

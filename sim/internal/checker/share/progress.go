@@ -1,0 +1,76 @@
+package share
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Progress is the stored state of a share partition at one time.
+type Progress struct {
+	partition     *partition
+	epoch         *stateEpoch // nil if nothing is stored
+	start         record.Offset
+	finished      int64 // offsets from start on
+	highWatermark record.Offset
+}
+
+// Progress returns the present state of a share partition, for CheckDescription.
+func (c *Checker) Progress(key Key) Progress {
+	p := c.partition(key)
+	progress := Progress{partition: p, epoch: p.current(), highWatermark: p.log.HighWatermark()}
+	if e := progress.epoch; e != nil {
+		progress.start = e.start
+		for offset := max(e.start, 0); offset < progress.highWatermark; offset++ {
+			if e.isFinished(offset) {
+				progress.finished++
+			}
+		}
+	}
+	return progress
+}
+
+// CheckDescription checks a partition in a DescribeShareGroupOffsets response. before is its Progress from when the
+// request was sent. The start offset and the lag (KIP-1226) must have been true at some time since.
+func (c *Checker) CheckDescription(before Progress, got *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, hasLag bool) {
+	p, e := before.partition, before.epoch
+	// The group coordinator stops describing a partition as soon as it has decided to delete it.
+	mayBeDeleting := record.Offset(got.StartOffset) == noOffset && c.mayReset(p, noOffset)
+	if _, exists := c.host.Topic(p.Log.Topic); !exists || e == nil || e != p.current() || mayBeDeleting {
+		return
+	}
+	c.host.Count("offsets described")
+	if start := record.Offset(got.StartOffset); start < before.start || start > e.start {
+		c.host.Violate(CheckDescription, "wrong start offset: %v has %d, want %d to %d", p, start, before.start, e.start)
+	}
+	if !hasLag || before.start == noOffset || got.Lag < 0 { // a negative lag is unknown
+		return
+	}
+	atMost := int64(p.log.HighWatermark()-before.start) - before.finished
+	var atLeast int64
+	for _, r := range p.log.CommittedFrom(e.start) {
+		if r.Offset < before.highWatermark && !p.maySkip(r) && !e.isFinished(r.Offset) {
+			atLeast++
+		}
+	}
+	if got.Lag < atLeast || got.Lag > atMost {
+		c.host.Violate(CheckDescription, "wrong lag: %v has %d, want %d to %d", p, got.Lag, atLeast, atMost)
+	}
+}
+
+// Unfinished describes the first committed record that a group has yet to finish, or returns "".
+func (c *Checker) Unfinished(key Key) string {
+	p := c.partition(key)
+	e := p.current()
+	if e == nil || e.start == noOffset {
+		return fmt.Sprintf("a share partition has no start offset: %v", p)
+	}
+	for _, r := range p.log.CommittedFrom(e.start) {
+		if e.record(r.Offset).stored == Archiving || !e.isFinished(r.Offset) && !p.maySkip(r) {
+			return fmt.Sprintf("a record is not finished: %v, offset %d in state %d, start offset %d", p, r.Offset, e.record(r.Offset).stored, e.start)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,108 @@
+package sharegroup
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/checker/share"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// futureEpoch is a member or session epoch that no run reaches.
+	futureEpoch = 1 << 20
+	// futureOffset is an offset that no run reaches.
+	futureOffset = 1 << 40
+	// unknownAckType is not an acknowledgement type.
+	unknownAckType share.AckType = 9
+)
+
+// misbehave takes a turn in which the consumer fails, or does what a correct one would not.
+func (c *consumer) misbehave() {
+	switch c.rng.IntN(12) {
+	case 0:
+		c.note("crash")
+		c.conns.Disconnect()
+		c.restart()
+	case 1:
+		c.note("abandon the records")
+		for node := range c.sessions {
+			c.sessions[node].held = nil
+		}
+	case 2:
+		c.note("close the connections")
+		c.conns.Disconnect()
+	case 3:
+		c.replaceSessions()
+	case 4:
+		c.heartbeat(pick(c.rng, futureEpoch, joinEpoch, max(c.memberEpoch-2, joinEpoch)))
+	case 5:
+		c.consume(c.Partitions()) // the assignment is only advice
+	default:
+		c.misuseSession()
+	}
+}
+
+// note describes and counts a turn without a request.
+func (c *consumer) note(what string) {
+	c.turns.Describe(what)
+	c.Count(what)
+}
+
+// replaceSessions opens new sessions on other connections, and closes the old connections a few turns later.
+func (c *consumer) replaceSessions() {
+	c.note("replace the sessions")
+	c.conns, c.oldConns = c.oldConns, c.conns
+	c.turnsToClose = 3 + c.rng.IntN(6)
+	for node := range c.sessions {
+		c.sessions[node].epoch = share.OpenSession
+	}
+}
+
+// misuseSession closes an open session, or sends it a doubtful or invalid acknowledgement along with valid ones.
+func (c *consumer) misuseSession() {
+	var open []int
+	for node, s := range c.sessions {
+		if s.epoch != share.OpenSession && s.last != (heldRecord{}) {
+			open = append(open, node)
+		}
+	}
+	if len(open) == 0 {
+		return
+	}
+	node := pick(c.rng, open...)
+	s := &c.sessions[node]
+	acks := c.drawAcknowledgements(s)
+	extra := acknowledgement{heldRecord: s.last, kind: pick(c.rng, share.Accept, share.Accept, share.Release, share.Reject)}
+	epoch := s.epoch
+	problem := "" // why the request must fail, if it must
+	switch c.rng.IntN(6) {
+	case 0:
+		c.Count("close a session")
+		acks = slices.DeleteFunc(acks, func(a acknowledgement) bool { return a.kind == share.Renew })
+		c.acknowledge(node, share.CloseSession, acks, func(kmsg.Response) {})
+		return
+	case 1:
+		epoch, problem = futureEpoch, "a wrong session epoch"
+	case 2:
+		extra.offset, problem = futureOffset, "an offset beyond the log"
+	case 3:
+		extra.kind, problem = unknownAckType, "an unknown acknowledgement type"
+	default:
+		// A nearby record may be finished, available or another member's. The checker knows which.
+		extra.offset = max(0, extra.offset+pick[record.Offset](c.rng, -20, -3, -1, 0, 1, 2, 5))
+	}
+	i, isListed := slices.BinarySearchFunc(acks, extra, func(a, b acknowledgement) int { return compareHeld(a.heldRecord, b.heldRecord) })
+	if isListed {
+		acks[i] = extra
+	} else {
+		acks = slices.Insert(acks, i, extra)
+	}
+	c.Count("invalid acknowledgement")
+	c.acknowledge(node, epoch, acks, func(resp kmsg.Response) {
+		if problem != "" && succeeded(resp) {
+			c.conns.Violate("ShareAcknowledge accepts " + problem)
+		}
+	})
+}

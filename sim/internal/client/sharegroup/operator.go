@@ -1,0 +1,172 @@
+package sharegroup
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/share"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+)
+
+// DeadLetterEnable is the topic setting that lets share groups write dead letters to a topic.
+const DeadLetterEnable = "errors.deadletterqueue.group.enable"
+
+// maxResetAttempts bounds how long the operator keeps a group empty.
+const maxResetAttempts = 3
+
+// operator resets and describes offsets, changes group settings, reassigns partitions, and creates and deletes
+// topics.
+type operator struct {
+	*Client
+	resetting     *Group // the group that it has vacated, or nil
+	resetAttempts int
+}
+
+// StartOperator starts the operator.
+func (w *Workload) StartOperator(maxPause time.Duration) *Client {
+	o := &operator{Client: w.newClient("share-operator", maxPause)}
+	o.act = o.takeTurn
+	return o.Client
+}
+
+// EndResets lets the consumers of every group join again, after the operator has retired.
+func (w *Workload) EndResets() {
+	for _, g := range w.Groups {
+		g.vacated = false
+	}
+}
+
+func (o *operator) takeTurn() {
+	g := pick(o.rng, o.Groups...)
+	isConfigured := len(o.Image().GroupConfigs(g.ID)) > 0
+	switch roll := o.rng.IntN(12); {
+	case o.resetting != nil:
+		o.reset()
+	case roll < 2:
+		o.turns.Describe("vacate a share group")
+		g.vacated = true
+		o.resetting, o.resetAttempts = g, 0
+	case roll < 4 && isConfigured:
+		setting := pick(o.rng, groupSettings...)
+		value := pick(o.rng, setting.values...)
+		o.send(fmt.Sprintf("set %s=%s", setting.name, value), g.alterConfigsRequest(map[string]string{setting.name: value}))
+	case roll < 6:
+		o.toggleTopic(o.ScratchTopic)
+	case roll < 8 && o.BreakDeadLetters:
+		o.toggleDeadLetters()
+	case roll < 9 && o.MayReassign:
+		topic := pick(o.rng, metadata.ShareGroupState, metadata.ShareGroupState, o.JobsTopic.Name, o.DeadLetterTopic.Name)
+		o.send(o.DrawReassignment(history.Partition{Topic: topic, Index: o.rng.Int32N(TopicPartitions)}, o.conns.Nodes(), o.rng))
+	case roll == 9:
+		o.sendToCoordinator("describe a share group", g, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.ID}}, func(kmsg.Response) {})
+	default:
+		o.describeOffsets(g)
+	}
+}
+
+// groupSettings lists the settings that the operator changes, with their values.
+var groupSettings = []struct {
+	name   string
+	values []string
+}{
+	{"share.record.lock.duration.ms", []string{"300", "1000", "2000"}},
+	{"share.delivery.count.limit", []string{"2", "3", "6"}},
+	{"share.partition.max.record.locks", []string{"5", "40", "2000"}},
+}
+
+// reset alters or deletes the offsets of the vacated group, or deletes the group.
+func (o *operator) reset() {
+	g := o.resetting
+	id := pick(o.rng, o.Partitions()...)
+	p, _ := o.nameOf(id)
+	var req kmsg.Request
+	var description string
+	switch o.rng.IntN(6) {
+	case 0:
+		description, req = "delete a share group", &kmsg.DeleteGroupsRequest{Groups: []string{g.ID}}
+	case 1:
+		description = "delete the share offsets of " + p.Topic
+		req = &kmsg.DeleteShareGroupOffsetsRequest{GroupID: g.ID, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: p.Topic}}}
+	default:
+		start := o.rng.Int64N(int64(o.Checker.HighWatermark(id)) + 1)
+		description = fmt.Sprintf("reset the share offset of %s to %d", p, start)
+		req = &kmsg.AlterShareGroupOffsetsRequest{GroupID: g.ID, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+			Topic: p.Topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: p.Index, StartOffset: start}},
+		}}}
+	}
+	o.Checker.ResetRequested(req)
+	o.resetAttempts++
+	o.sendToCoordinator(description, g, req, func(resp kmsg.Response) {
+		if succeeded(resp) {
+			o.Count("offsets reset")
+		}
+		if succeeded(resp) || o.resetAttempts == maxResetAttempts {
+			g.vacated = false
+			o.resetting = nil
+		}
+	})
+}
+
+func (o *operator) describeOffsets(g *Group) {
+	id := pick(o.rng, o.Partitions()...)
+	p, _ := o.nameOf(id)
+	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{
+		GroupID: g.ID, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: p.Topic, Partitions: []int32{p.Index}}},
+	}}}
+	before := o.Checker.Progress(share.Key{Group: g.ID, Log: id})
+	o.sendToCoordinator("describe the share offset of "+p.String(), g, req, func(resp kmsg.Response) {
+		if !succeeded(resp) {
+			return
+		}
+		r := resp.(*kmsg.DescribeShareGroupOffsetsResponse)
+		topic := &r.Groups[0].Topics[0]
+		if topic.TopicID == id.Topic { // otherwise the topic was created again
+			const firstVersionWithLag = 1
+			o.Checker.CheckDescription(before, &topic.Partitions[0], r.Version >= firstVersionWithLag)
+		}
+	})
+}
+
+// toggleTopic deletes a topic if it exists, and otherwise creates it.
+func (o *operator) toggleTopic(t kafka.NewTopic) {
+	if _, exists := o.Image().Topic(t.Name); !exists {
+		o.send("create "+t.Name, t.Request())
+		return
+	}
+	o.send("delete "+t.Name, &kmsg.DeleteTopicsRequest{TopicNames: []string{t.Name}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}, TimeoutMillis: 1000})
+}
+
+// toggleDeadLetters repairs a dead-letter topic that is missing or not enabled, and breaks one that works.
+func (o *operator) toggleDeadLetters() {
+	switch repair := o.RepairDeadLettersRequest(); {
+	case repair != nil:
+		o.send("repair the dead-letter topic", repair)
+	case o.rng.IntN(2) == 0:
+		o.toggleTopic(o.DeadLetterTopic)
+	default:
+		o.send("disable the dead-letter topic", o.enableDeadLettersRequest("false"))
+	}
+}
+
+// RepairDeadLettersRequest returns the next request that the dead-letter topic needs to be usable, or nil if it is.
+func (w *Workload) RepairDeadLettersRequest() kmsg.Request {
+	topic, exists := w.Image().Topic(w.DeadLetterTopic.Name)
+	if !exists {
+		return w.DeadLetterTopic.Request()
+	}
+	for _, c := range topic.Configs {
+		if c.Name == DeadLetterEnable && c.Value == "true" {
+			return nil
+		}
+	}
+	return w.enableDeadLettersRequest("true")
+}
+
+func (w *Workload) enableDeadLettersRequest(value string) kmsg.Request {
+	return keyed.Topic{Name: w.DeadLetterTopic.Name}.AlterConfigsRequest(map[string]string{DeadLetterEnable: value})
+}

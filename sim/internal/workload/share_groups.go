@@ -1,0 +1,265 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
+	"github.com/pawlbroker/pawl/sim/internal/checker/share"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/client/principal"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// Values of swarm.Share.DeadLetters.
+const (
+	noDeadLetters    = 0
+	flakyDeadLetters = 2
+)
+
+// shareSessionMillis is group.share.session.timeout.ms.
+const shareSessionMillis = 1500
+
+// shareWorkload runs share groups. They consume a topic that keeps its records, one that expires or is compacted, one
+// that is deleted and created again, and the input topic of the transactions if the run has those.
+type shareWorkload struct {
+	set         *Set
+	load        sharegroup.Workload
+	observer    *share.Observer
+	connections int // sets of connections opened so far
+}
+
+// shareGroups is the workload for share groups.
+func shareGroups(s *Set) hooks {
+	cfg := s.Config.Share
+	if cfg.Consumers == 0 {
+		return hooks{}
+	}
+	w := &shareWorkload{set: s}
+	w.load = sharegroup.Workload{
+		Workload:         (&cleanupWorkload{set: s}).newLoad(),
+		JobsTopic:        s.NewTopic("share-jobs", sharegroup.TopicPartitions),
+		ScratchTopic:     s.NewTopic("share-scratch", sharegroup.TopicPartitions),
+		DeadLetterTopic:  s.NewTopic("dlq.share", sharegroup.TopicPartitions),
+		BreakDeadLetters: cfg.DeadLetters == flakyDeadLetters,
+		MisbehavePercent: int(cfg.MisbehavePercent),
+		Image:            s.Check.Newest,
+		Connect:          w.connect,
+		Turns:            func(name string) *schedule.Turns { return s.schedule.ForClient(name) },
+		Count:            w.countEvent,
+	}
+	w.load.Timeout = max(w.load.Timeout, 200*time.Millisecond) // a request may need several commits
+	topics := w.drawTopics()
+	w.drawGroups()
+
+	var groupIDs []string
+	for _, g := range w.load.Groups {
+		groupIDs = append(groupIDs, g.ID)
+	}
+	w.observer = share.Attach(s.Cluster, groupIDs, w.load.DeadLetterTopic.Name, w.countEvent)
+	w.observer.Ignores = principal.IsProber
+	w.load.Checker = w.observer.Checker
+	return hooks{settings: w.settings(), topics: topics, prepare: w.prepare, start: w.start, verify: w.verify}
+}
+
+// drawTopics chooses the subscription, and returns the topics to create.
+func (w *shareWorkload) drawTopics() []kafka.NewTopic {
+	s, load := w.set, &w.load
+	rng := s.Kernel.Stream("share topics")
+	cleaned := keyed.Topic{Name: "share-cleaned", Policy: []string{"delete", "compact", "compact,delete"}[rng.IntN(3)]}
+	load.Topics = []keyed.Topic{cleaned}
+	cleanedTopic := s.NewTopic(cleaned.Name, 1)
+	maps.Copy(cleanedTopic.Configs, cleaned.DrawConfigs(rng))
+	load.LimitBatchSize(cleanedTopic.Configs)
+
+	load.Subscription = []string{load.JobsTopic.Name, load.ScratchTopic.Name, cleaned.Name}
+	if s.Config.Transactions.Writers > 0 {
+		load.Subscription = append(load.Subscription, txnInput, "txn-compacted")
+	}
+	for _, name := range append(slices.Clone(load.Subscription), load.DeadLetterTopic.Name) {
+		s.CleanupTopics[name] = true // the checker needs their models
+	}
+
+	topics := []kafka.NewTopic{load.JobsTopic, cleanedTopic}
+	if s.Config.Share.DeadLetters != noDeadLetters {
+		// The base feature level lacks the setting. The operator or the final check then adds it.
+		if s.Config.Cleanup.Upgrade == noUpgrade {
+			load.DeadLetterTopic.Configs[sharegroup.DeadLetterEnable] = "true"
+		}
+		topics = append(topics, load.DeadLetterTopic)
+	}
+	return topics
+}
+
+// drawGroups draws the groups and their settings. A group id is part of its share coordinator key, whose fields are
+// separated by colons.
+func (w *shareWorkload) drawGroups() {
+	s := w.set
+	ids := []string{"share:jobs", "share:jobs:AAAAAAAAAAAAAAAAAAAAAA:0"}
+	for i, id := range ids[:min(2, 1+s.Config.Share.Consumers/3)] {
+		rng := s.Kernel.Stream("share group", uint64(i))
+		configs := map[string]string{
+			"share.auto.offset.reset": []string{"earliest", "earliest", "latest", "by_duration:PT1S"}[rng.IntN(4)],
+			"share.isolation.level":   []string{"read_committed", "read_committed", "read_uncommitted"}[rng.IntN(3)],
+		}
+		if i == 0 && s.Config.Share.DeadLetters != noDeadLetters {
+			configs["errors.deadletterqueue.topic.name"] = w.load.DeadLetterTopic.Name
+			configs["errors.deadletterqueue.copy.record.enable"] = fmt.Sprint(rng.IntN(4) > 0)
+		}
+		w.load.Groups = append(w.load.Groups, &sharegroup.Group{ID: id, Configs: configs})
+	}
+}
+
+func (w *shareWorkload) settings() []metadata.Config {
+	run := &w.set.Config
+	settings := []metadata.Config{
+		cluster.Setting("share.coordinator.state.topic.num.partitions", sharegroup.TopicPartitions),
+		cluster.Setting("share.coordinator.state.topic.replication.factor", run.Replication),
+		cluster.Setting("share.coordinator.state.topic.min.isr", run.MinISR),
+		cluster.Setting("share.coordinator.state.topic.segment.bytes", max(minSegmentBytes, cmp.Or(8*run.Cleanup.OffsetsSegmentBytes, 1<<20))),
+		cluster.Setting("group.share.min.session.timeout.ms", 1),
+		cluster.Setting("group.share.session.timeout.ms", shareSessionMillis),
+		cluster.Setting("group.share.min.heartbeat.interval.ms", 1),
+		cluster.Setting("group.share.heartbeat.interval.ms", shareSessionMillis/3),
+		cluster.Setting("group.share.min.record.lock.duration.ms", 1),
+		cluster.Setting("group.share.min.partition.max.record.locks", 1),
+	}
+	add := func(name string, value, minimum int64) {
+		if value > 0 {
+			settings = append(settings, cluster.Setting(name, max(value, minimum)))
+		}
+	}
+	add("group.share.record.lock.duration.ms", run.Share.LockMillis, 1)
+	add("group.share.delivery.count.limit", run.Share.DeliveryLimit, 2)
+	add("group.share.partition.max.record.locks", run.Share.MaxLocks, 1)
+	add("share.coordinator.append.linger.ms", run.Share.LingerMillis, 1)
+	return settings
+}
+
+func (w *shareWorkload) countEvent(event string) {
+	if w.set.FaultsEnded {
+		event += " after faults"
+	}
+	w.set.Count("share groups: " + event)
+}
+
+// connect returns new connections. Under load they come from the shared client hosts in turn. After the faults they
+// come from the probe's host, with the probe's request timeout.
+func (w *shareWorkload) connect() *kafka.Cluster {
+	s := w.set
+	w.connections++
+	if s.FaultsEnded {
+		return s.connect(s.probeHost(), shareConnections+w.connections, liveness.ClientTimeout)
+	}
+	return s.connect(w.connections%len(s.Shared), shareConnections+w.connections, 2*w.load.Timeout)
+}
+
+// prepare gives the groups their settings. Below the feature level the consumers do that later.
+func (w *shareWorkload) prepare() {
+	s := w.set
+	if s.Config.Cleanup.Upgrade != noUpgrade {
+		return
+	}
+	for _, g := range w.load.Groups {
+		s.requestWithRetries(nil, g.ConfigureRequest())
+	}
+	s.AwaitConvergence()
+}
+
+func (w *shareWorkload) start() {
+	s := w.set
+	s.background = append(s.background, w.startClients()...)
+	if maxPause := cluster.Millis(s.Config.Share.OperateMillis); maxPause > 0 {
+		s.background = append(s.background, w.load.StartOperator(maxPause))
+	}
+	if maxPause := cluster.Millis(s.Config.Cleanup.AlterMillis); maxPause > 0 {
+		s.background = append(s.background, w.load.StartAdmin(w.connect(), s.schedule.ForClient("share-admin"), 3*maxPause))
+	}
+}
+
+// startClients starts the producers and the consumers.
+func (w *shareWorkload) startClients() (clients []backgroundClient) {
+	const pause = 60 * time.Millisecond
+	const idempotent = false
+	for i, name := range numberedNames("share-consumer", w.set.Config.Share.Consumers) {
+		group := w.load.Groups[i%3/2]
+		clients = append(clients, w.load.StartConsumer(name, group, pause))
+	}
+	return append(clients,
+		w.load.StartJobProducer(3*pause),
+		w.load.StartProducer(w.connect(), w.set.schedule.ForClient("share-keyed-producer"), 3*pause, idempotent))
+}
+
+// verify checks that the groups finish every committed record once the faults have ended and the dead-letter topic
+// works.
+func (w *shareWorkload) verify() {
+	s := w.set
+	defer w.observer.Stop() // later scenarios destroy data
+	if s.LivenessWaived() || !w.observer.Applies() || s.Check.Newest().FeatureLevel() < metadata.LevelQueues {
+		return
+	}
+	w.load.Timeout = liveness.ClientTimeout / 2
+	w.load.EndResets()
+	// Many runs are unavailable for most of the load, so new clients continue for a moment.
+	clients := w.startClients()
+	s.RunFor(min(time.Second, cluster.Millis(s.Config.DurationMillis)))
+	w.stop(clients)
+
+	if s.Config.Share.DeadLetters != noDeadLetters {
+		w.await(func() string {
+			repair := w.load.RepairDeadLettersRequest()
+			if repair == nil {
+				return ""
+			}
+			s.requestOnce(nil, repair) // the metadata shows the result
+			return "the dead-letter topic cannot be repaired"
+		})
+	}
+	clients = nil
+	for i, g := range w.load.Groups {
+		clients = append(clients, w.load.StartDrainer(fmt.Sprint("share-drainer-", i), g))
+	}
+	w.await(w.describeUnfinished)
+	w.stop(clients)
+	s.AwaitConvergence()
+	for _, m := range s.Machines {
+		if m.Node != nil {
+			w.observer.CheckCoordinator(m)
+		}
+	}
+}
+
+func (w *shareWorkload) stop(clients []backgroundClient) {
+	for _, c := range clients {
+		c.Retire()
+	}
+	w.set.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
+}
+
+// await reports a violation if pending does not return "" in time. Abandoned locks must expire first.
+func (w *shareWorkload) await(pending func() string) {
+	s := w.set
+	longestLock := cluster.Millis(cmp.Or(s.Config.Share.LockMillis, 30_000))
+	if what := s.Poll(cluster.HealLimit+longestLock, pending); what != "" {
+		w.observer.Violate(share.CheckDrained, "%s", what)
+	}
+}
+
+// describeUnfinished describes a record that some group has yet to finish, or returns "".
+func (w *shareWorkload) describeUnfinished() string {
+	for _, g := range w.load.Groups {
+		for _, id := range w.load.Partitions() {
+			if what := w.observer.Unfinished(share.Key{Group: g.ID, Log: id}); what != "" && w.observer.Applies() {
+				return what
+			}
+		}
+	}
+	return ""
+}
