@@ -21,9 +21,8 @@ type session struct {
 
 	// Heartbeats are numbered from 1. A lease for one proves that no earlier cause has led to a fencing.
 	heartbeats int
-	granted    int  // the latest heartbeat that has got a lease
-	causeAfter int  // the latest heartbeat after which there was a cause for fencing, or -1
-	leaving    bool // the broker has asked to be fenced
+	granted    int // the latest heartbeat that has got a lease
+	causeAfter int // the latest heartbeat after which there was a cause for fencing, or -1
 }
 
 // timeout returns the least silence after which the broker may be fenced.
@@ -54,7 +53,6 @@ func (s *session) grant(heartbeat int, now clock.Instant) {
 // whyNotFenced returns the reason why the broker must not be fenced yet, or "".
 func (s *session) whyNotFenced(now clock.Instant) string {
 	switch {
-	case s.leaving:
 	case now.Sub(s.lastLease) < leaseGrace:
 		return "its lease has not expired"
 	case s.causeAfter < s.granted && now.Sub(s.lastHeartbeat) < s.timeout():

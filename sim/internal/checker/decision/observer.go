@@ -36,6 +36,8 @@ type process struct {
 	electedAt  clock.Instant // by its own clock
 	sessions   map[brokerProcess]*session
 	heartbeats map[broker.Caller]heartbeat // without a response
+	// leaving has the brokers that have asked to be fenced, also before their first lease.
+	leaving    map[brokerProcess]bool
 	voterState voterState
 }
 
@@ -73,6 +75,7 @@ func (o *observer) Stepped(m *cluster.Machine, _ broker.Event) {
 	if q.Leader().Term != p.term {
 		p.term, p.electedAt, p.voterState = q.Leader().Term, m.Now(), voterState{}
 		p.sessions, p.heartbeats = map[brokerProcess]*session{}, map[broker.Caller]heartbeat{}
+		p.leaving = map[brokerProcess]bool{}
 	}
 	o.checkVoters(m, q)
 }
@@ -112,12 +115,12 @@ func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatReque
 		return
 	}
 	h := heartbeat{from: brokerProcess{metadata.NodeID(req.BrokerID), metadata.BrokerEpoch(req.BrokerEpoch)}}
-	s, leaves := p.sessions[h.from], req.WantFence || req.WantShutdown
-	if s != nil {
+	if s := p.sessions[h.from]; s != nil {
 		h.number = s.heartbeat(now)
-		s.leaving = s.leaving || leaves
 	}
-	if !leaves {
+	if req.WantFence || req.WantShutdown {
+		p.leaving[h.from] = true
+	} else {
 		p.heartbeats[caller] = h
 	}
 }
@@ -194,8 +197,9 @@ func (o *observer) rebalanceDue(m *cluster.Machine) bool {
 }
 
 func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
-	s := o.processes[controller.Index].sessions[b]
-	if s == nil || !o.isController(controller) {
+	p := &o.processes[controller.Index]
+	s := p.sessions[b]
+	if s == nil || p.leaving[b] || !o.isController(controller) {
 		return
 	}
 	if reason := s.whyNotFenced(controller.Now()); reason != "" {
