@@ -8,6 +8,7 @@
   <modules>
     <module>connect</module>
     <module>flink</module>
+    <module>queue</module>
     <module>spark</module>
     <module>streams</module>
   </modules>

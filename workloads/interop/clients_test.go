@@ -37,11 +37,15 @@ var kafkaPythonVersions = []string{"2.0.2", "3.0.13"}
 // installKafkaPython returns the environment in which Python finds that version.
 func installKafkaPython(t *testing.T, version string) (env []string) {
 	t.Helper()
+	return installPythonPackages(t, "kafka-python=="+version, "lz4", "python-snappy", "zstandard")
+}
+
+// installPythonPackages returns the environment in which Python finds the packages.
+func installPythonPackages(t *testing.T, packages ...string) (env []string) {
+	t.Helper()
 	need(t, "python3", "it is a library for Python")
 	dir := t.TempDir()
-	command{args: []string{
-		"python3", "-m", "pip", "install", "--quiet", "--target", dir, "kafka-python==" + version, "lz4", "python-snappy", "zstandard",
-	}}.output(t)
+	command{args: append([]string{"python3", "-m", "pip", "install", "--quiet", "--target", dir}, packages...)}.output(t)
 	return []string{"PYTHONPATH=" + dir}
 }
 

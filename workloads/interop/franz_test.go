@@ -132,7 +132,7 @@ func TestKadm(t *testing.T) {
 }
 
 // ownTests are those of franz-go's own tests of kgo that need a broker. It has
-// others: of transactions (below), of share groups, which pawl has not, of SASL and
+// others: of transactions (below), of share groups (share_test.go), of SASL and
 // OAUTHBEARER, and a few hundred that need none.
 var ownTests = []string{
 	"TestPing", "TestMaxVersions", "TestClient_Produce", "TestClient_ProduceLargeMessages", "TestIssue769", "TestIssue831",

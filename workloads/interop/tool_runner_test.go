@@ -23,6 +23,7 @@ var toolClasses = map[string]string{
 	"configs":                   "ConfigCommand",
 	"console-consumer":          "consumer.ConsoleConsumer",
 	"console-producer":          "ConsoleProducer",
+	"console-share-consumer":    "consumer.ConsoleShareConsumer",
 	"consumer-groups":           "consumer.group.ConsumerGroupCommand",
 	"consumer-perf-test":        "ConsumerPerformance",
 	"delegation-tokens":         "DelegationTokenCommand",
@@ -36,12 +37,14 @@ var toolClasses = map[string]string{
 	"metadata-quorum":           "MetadataQuorumCommand",
 	"producer-perf-test":        "ProducerPerformance",
 	"reassign-partitions":       "reassign.ReassignPartitionsCommand",
+	"share-consumer-perf-test":  "ShareConsumerPerformance",
 	"share-groups":              "consumer.group.ShareGroupCommand",
 	"streams-application-reset": "StreamsResetter",
 	"streams-groups":            "streams.StreamsGroupCommand",
 	"topics":                    "TopicCommand",
 	"verifiable-consumer":       "VerifiableConsumer",
 	"verifiable-producer":       "VerifiableProducer",
+	"verifiable-share-consumer": "VerifiableShareConsumer",
 }
 
 // toolJVM runs testdata/kafka/Tools.java.

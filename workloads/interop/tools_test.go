@@ -22,7 +22,7 @@ func TestKafkaTools(t *testing.T) {
 		name string
 		test func(toolShell, *testcluster.Cluster)
 	}{
-		{"topics", topicTools}, {"records", recordTools}, {"groups", groupTools}, {"load", loadTools},
+		{"topics", topicTools}, {"records", recordTools}, {"groups", groupTools}, {"share groups", shareTools}, {"load", loadTools},
 		{"reassignment", reassignmentTools}, {"cluster", clusterTools}, {"features", featureTools},
 		{"quorum", quorumTools}, {"controller listener", controllerListenerTools}, {"disabled features", disabledFeatureTools},
 	} {
@@ -236,7 +236,6 @@ func controllerListenerTools(sh toolShell, c *testcluster.Cluster) {
 }
 
 func disabledFeatureTools(sh toolShell, _ *testcluster.Cluster) {
-	sh.run("share-groups --list", "^$")
 	sh.run("streams-groups --list", "^$")
 	sh.fail("delegation-tokens --describe --command-config "+sh.file(""), "UnsupportedByAuthentication")
 }

@@ -75,7 +75,7 @@ func (l groupLoader) addStartOffsets(described *kmsg.DescribeShareGroupOffsetsRe
 }
 
 // limitShareLag leaves out of a share partition's lag the records below the log start offset, and counts them
-// as lost. The stored start offset cannot tell that, since it trails the acknowledgements.
+// as lost. The start offset would overstate the loss, since records above it may be finished.
 func (p *position) limitShareLag(logStart *int64) {
 	retained := offsetSpan(logStart, p.EndOffset)
 	if retained != nil && p.Lag != nil && *p.Lag > *retained {
