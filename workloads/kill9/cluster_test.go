@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os/exec"
 	"strings"
 	"sync"
 	"syscall"
@@ -91,6 +92,15 @@ func (c *cluster) addrs() []string {
 		addrs = append(addrs, n.addr)
 	}
 	return addrs
+}
+
+// run runs a pawl command against the cluster. It must succeed.
+func (c *cluster) run(ctx context.Context, t *testing.T, args ...string) {
+	t.Helper()
+	args = append(args, "--brokers", strings.Join(c.addrs(), ","), "--timeout", testcluster.Timeout.String())
+	if out, err := exec.CommandContext(ctx, c.nodes[0].binary, args...).CombinedOutput(); err != nil {
+		t.Fatalf("pawl %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
 }
 
 // proxy carries connections to a target, or, when it is cut, breaks those there

@@ -196,6 +196,16 @@ func inSync(ctx context.Context, t *testing.T, seeds []string, topics ...string)
 // readAll is everything in the topic.
 func readAll(ctx context.Context, t *testing.T, seeds []string) map[place]string {
 	t.Helper()
+	got := make(map[place]string)
+	for _, r := range readRecords(ctx, t, seeds, topic) {
+		got[place{r.Partition, r.Offset}] = string(r.Value)
+	}
+	return got
+}
+
+// readRecords returns the records of a topic that has one at every offset.
+func readRecords(ctx context.Context, t *testing.T, seeds []string, topic string) (records []*kgo.Record) {
+	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		t.Fatal(err)
@@ -208,16 +218,13 @@ func readAll(ctx context.Context, t *testing.T, seeds []string) map[place]string
 	})
 	var left int64
 	ends.Each(func(o kadm.ListedOffset) { left += o.Offset })
-	got := make(map[place]string)
 	for left > 0 {
 		fetches := client.PollFetches(ctx)
 		if err := ctx.Err(); err != nil {
 			t.Fatalf("%d records were not read: %v", left, err)
 		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			got[place{r.Partition, r.Offset}] = string(r.Value)
-			left--
-		})
+		records = append(records, fetches.Records()...)
+		left -= int64(fetches.NumRecords())
 	}
-	return got
+	return records
 }
