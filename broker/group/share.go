@@ -30,6 +30,9 @@ type shareGroup struct {
 	rebalances []wire.Rebalance         // the most recent, oldest first
 }
 
+// initialShareEpoch is the epoch of a group that has never had a member, as in Kafka.
+const initialShareEpoch = 1
+
 // shareEpoch is the group epoch, with the hash of the input from which its target assignment was computed.
 type shareEpoch struct {
 	number    int32
@@ -59,7 +62,7 @@ func newShareGroup(s *Shard, id string) *shareGroup {
 
 func (g *shareGroup) groupEpoch() int32 {
 	if g.epoch == nil {
-		return 0
+		return initialShareEpoch
 	}
 	return g.epoch.number
 }

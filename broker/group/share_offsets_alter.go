@@ -47,7 +47,7 @@ func (s *Shard) alterShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kms
 			return nil
 		}
 		if g == nil {
-			out.Records = append(out.Records, shareKey{kind: shareEpochKey, group: r.group}.record(new(shareEpoch).encode()))
+			out.Records = append(out.Records, shareKey{kind: shareEpochKey, group: r.group}.record((&shareEpoch{number: initialShareEpoch}).encode()))
 		} else if slices.ContainsFunc(keys, func(k sharestate.Key) bool { return g.topics[k.TopicID].deleting }) {
 			return fmt.Errorf("%w: the group's offsets of a topic are still being deleted", wire.ErrCoordinatorNotAvailable)
 		}
