@@ -174,12 +174,23 @@ func (u *streamsUpdate) before() *streamsMember {
 	return u.old
 }
 
-// requestShutdown makes every response ask its member to shut down, until the group is empty.
+// requestShutdown makes every response ask its member to shut down, until all members have.
 func (g *streamsGroup) requestShutdown(memberID string, out *Out) {
 	if g.shutdownBy == "" {
 		g.shutdownBy = strings.Clone(memberID)
 		g.log(out, slog.LevelWarn, "member requested the shutdown of its application", slog.String("member", g.shutdownBy))
 	}
+}
+
+// endShutdownIfLast forgets a shutdown request if only the given members, in order, were still running. Static
+// members that have left do not count, so that the application can restart before their sessions expire.
+func (g *streamsGroup) endShutdownIfLast(stopped ...*streamsMember) {
+	for _, m := range g.members {
+		if _, ok := searchStreamsMembers(stopped, m.id); !ok && m.Epoch != staticLeaveEpoch {
+			return
+		}
+	}
+	g.shutdownBy = ""
 }
 
 func (u *streamsUpdate) fillResponse(resp *kmsg.StreamsGroupHeartbeatResponse) {
@@ -260,6 +271,7 @@ func (s *Shard) leaveStreamsGroup(req *kmsg.StreamsGroupHeartbeatRequest, at Mom
 		absent.Progress = task.Progress{Epoch: staticLeaveEpoch, PreviousEpoch: m.PreviousEpoch, Assigned: m.Assigned.WithoutEpochs()}
 		g.write(streamsProgressKey, m.id, encodeTaskProgress(absent.Progress), out)
 		g.renewDeadlines(&absent, at)
+		g.endShutdownIfLast(m)
 		g.log(out, slog.LevelInfo, "static member left temporarily", slog.String("member", m.id), slog.String("instance", *m.instance))
 		return nil
 	}

@@ -106,10 +106,10 @@ func (g *streamsGroup) removeMembers(removed []*streamsMember, at Moment, out *O
 	if slices.ContainsFunc(removed, func(m *streamsMember) bool { return m.endpoint != nil }) {
 		g.endpointEpoch++
 	}
+	g.endShutdownIfLast(removed...)
 	// g.members still includes the removed members, until the records are replayed.
 	if len(removed) == len(g.members) {
 		g.write(streamsTargetEpochKey, "", encodeEpochValue(next.epoch), out) // an empty group needs no assignment
-		g.shutdownBy = ""
 		g.shard.markEmpty(g.id, at)
 	}
 }

@@ -229,9 +229,9 @@ func TestStreamsStaticMemberReturnsWithoutARebalance(t *testing.T) {
 	old.instance, next.instance = new("i"), new("i")
 	old.expect("epoch 2 active [0 1] standby []")
 	w.wantCode("early join", next.try().ErrorCode, wire.ErrUnreleasedInstance)
+	old.expect("epoch 2 active [0 1] standby [] status 4", func(r *kmsg.StreamsGroupHeartbeatRequest) { r.ShutdownApplication = true })
 	old.leave(staticLeaveEpoch)
-	w.load(&Out{})
-	next.expect("epoch 2 active [0 1] standby []")
+	next.expect("epoch 2 active [0 1] standby []") // the shutdown is complete
 	old.epoch = 2
 	w.wantCode("replaced member", old.try().ErrorCode, wire.ErrFencedInstance)
 }
