@@ -34,7 +34,7 @@ func (g *shareGroup) assignorInput() shareAssignorInput {
 			}
 		}
 	}
-	for _, id := range slices.SortedStableFunc(maps.Keys(subscribers), compareTopics) {
+	for _, id := range slices.SortedFunc(maps.Keys(subscribers), compareTopics) { //pawl:total-order the keys of a map are distinct
 		in.topics = append(in.topics, assignableTopic{id, g.topics[id].initialized, subscribers[id]})
 	}
 	return in

@@ -30,7 +30,7 @@ func (ts shareTopics) idsWhere(match func(metadata.TopicID, shareTopic) bool) []
 }
 
 func (ts shareTopics) ids() []metadata.TopicID {
-	return slices.SortedStableFunc(maps.Keys(ts), compareTopics)
+	return slices.SortedFunc(maps.Keys(ts), compareTopics) //pawl:total-order the keys of a map are distinct
 }
 
 func (ts shareTopics) clone() shareTopics {

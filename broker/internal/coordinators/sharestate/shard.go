@@ -165,7 +165,7 @@ func (s *shard) stage(k Key, state *State) {
 func (s *shard) flush(at moment, fx *effects) {
 	if len(s.staged) > 0 {
 		w := coordination.Write{Committed: s.appendCommitted}
-		for _, k := range slices.SortedStableFunc(maps.Keys(s.staged), compareKeys) {
+		for _, k := range slices.SortedFunc(maps.Keys(s.staged), compareKeys) { //pawl:total-order the keys of a map are distinct
 			r := coordination.Record{Key: k.encode()}
 			if state := s.staged[k]; state != nil {
 				state.WrittenAt = at.Time()

@@ -62,7 +62,7 @@ func (s *Store) Replay(key, value []byte) error {
 // All yields the share partitions in order.
 func (s *Store) All() iter.Seq2[Key, State] {
 	return func(yield func(Key, State) bool) {
-		for _, k := range slices.SortedStableFunc(maps.Keys(s.states), compareKeys) {
+		for _, k := range slices.SortedFunc(maps.Keys(s.states), compareKeys) { //pawl:total-order the keys of a map are distinct
 			if !yield(k, *s.states[k]) {
 				return
 			}
