@@ -56,6 +56,7 @@ func Attach(c *cluster.Cluster) {
 	k := &checker{Cluster: c, disturbances: newDisturbances(c), waits: map[waitKey]*wait{}}
 	k.requests.pending = make([][]request, len(c.Machines))
 	k.requests.blockedUntil = make([]clock.Instant, len(c.Machines))
+	k.requests.markerLinkBusyAt = make([]clock.Instant, len(c.Machines))
 	c.Observers = append(c.Observers, k)
 	c.Taps = append(c.Taps, k)
 	c.OnApplied = append(c.OnApplied, k.applied)

@@ -22,6 +22,9 @@ type requests struct {
 	// blockedUntil has, by machine, the latest time at which the controller held one of its forwarded requests that
 	// may wait for any node. Responses keep their order, so its later ones wait too.
 	blockedUntil []clock.Instant
+	// markerLinkBusyAt has, by machine, the latest time at which another node had held one of its requests on
+	// wire.LinkMarker for a whole round. Its later markers wait behind that one, whatever their partitions.
+	markerLinkBusyAt []clock.Instant
 	// longestRebalance is the longest time for which a member may hold up its group.
 	longestRebalance time.Duration
 }
@@ -42,6 +45,7 @@ type request struct {
 	caller     broker.Caller
 	key        int16
 	forwarder  metadata.NodeID // or NoNode
+	sender     metadata.NodeID // of a request on wire.LinkMarker, or NoNode
 	since      clock.Instant
 	term       quorum.Term // of the controller that the node knew then
 	limit      time.Duration
@@ -65,9 +69,11 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		return
 	}
 	r := request{caller: req.Caller, key: req.Body.Key(), since: c.Kernel.Now(), limit: c.roundTrip(), scope: needsQuorum}
-	r.forwarder = metadata.NoNode
+	r.forwarder, r.sender = metadata.NoNode, metadata.NoNode
 	if req.Forwarded {
 		r.forwarder = req.Peer
+	} else if req.Peer != wire.NoPeer && wire.LinkOf(req.Body) == wire.LinkMarker {
+		r.sender = req.Peer
 	}
 	if q := m.Node.Quorum(); q != nil && m.Node.Connected() {
 		r.term = q.Leader().Term
@@ -127,17 +133,6 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.StreamsGroupHeartbeatRequest, *kmsg.StreamsGroupDescribeRequest:
 		r.scope |= needsOffsets
 		r.limit += c.confirmation()
-	case *kmsg.ShareGroupHeartbeatRequest, *kmsg.ShareGroupDescribeRequest:
-		r.scope |= needsOffsets
-		r.limit += c.confirmation()
-	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest,
-		*kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
-		r.scope |= needsShareState
-		r.limit = 2*r.limit + c.confirmation() // it may wait for an earlier append
-	case *kmsg.ShareFetchRequest:
-		r.scope, r.limit = needsEverything, c.shareStateLimit()+withDrift(cluster.Millis(int64(body.MaxWaitMillis)))
-	case *kmsg.ShareAcknowledgeRequest, *kmsg.DescribeShareGroupOffsetsRequest, *kmsg.AlterShareGroupOffsetsRequest, *kmsg.DeleteShareGroupOffsetsRequest:
-		r.scope, r.limit = needsEverything, c.shareStateLimit()
 	case *kmsg.DescribeTransactionsRequest, *kmsg.ListTransactionsRequest:
 		r.scope |= needsTransactions
 		r.limit += c.confirmation()
@@ -158,22 +153,12 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 			r.scope, r.limit = needsEverything, 2*r.limit
 		}
 	}
-	// The deletion of a share group waits for that of its state.
-	if _, isDeletion := req.Body.(*kmsg.DeleteGroupsRequest); isDeletion && c.Config.Share.Consumers > 0 {
-		r.scope, r.limit = needsEverything, c.shareStateLimit()
-	}
+	c.addShareWaits(&r, req.Body)
 	c.requests.pending[m.Index] = append(c.requests.pending[m.Index], r)
 }
 
 func (r *request) add(topic string, id metadata.TopicID, index int32) {
 	r.partitions = append(r.partitions, partitionName{strings.Clone(topic), id, index})
-}
-
-// shareStateLimit bounds a request that waits for several calls to share coordinators, the first of which may be
-// waiting out its backoff.
-func (c *checker) shareStateLimit() time.Duration {
-	const maxBackoff = time.Second
-	return 4*c.roundTrip() + 2*c.confirmation() + withDrift(maxBackoff)
 }
 
 // confirmation is how long a read may wait for the next heartbeat, because its leader has no lease. Later feature
@@ -214,6 +199,9 @@ func (c *checker) checkPendingRequests() {
 func (c *checker) checkRequest(m *cluster.Machine, r *request) {
 	if r.forwarder != metadata.NoNode && r.scope&needsEverything != 0 {
 		c.requests.blockedUntil[c.Machine(r.forwarder).Index] = c.Kernel.Now().Add(sampleInterval)
+	}
+	if now := c.Kernel.Now(); r.sender != metadata.NoNode && now.Sub(r.since) > c.roundTrip() {
+		c.requests.markerLinkBusyAt[c.Machine(r.sender).Index] = now
 	}
 	limit := r.limit
 	if r.scope&needsMembers != 0 {
