@@ -141,6 +141,7 @@ func allRows() []row {
 		newRow("catch-up", "the reader of cold-16k beside live traffic at --rate", catchUp, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
 		newRow("compaction", "the compaction of a log that has each key twice, beside live traffic", compaction, partitions(1)),
 		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions", consumerGroups, readOnly, prefilled(smallBatchRecords, 8)),
+		newRow("share", "ten franz-go share consumers accept 1 KiB records from 8 partitions", shareGroup, allModes, inRecords, prefilled(smallBatchRecords, 2)),
 		newRow("tls-produce", "raw-1m over TLS", rawProduce(bulkLoad), overTLS, syncedMode, writeBound),
 		newRow("tls-fetch", "fetch-1m over TLS", cachedFetch, overTLS, readOnly, partitions(4), prefilled(largeBatchRecords, 4)),
 		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records", smallTransactions, syncedMode, inTransactions, partitions(2)),

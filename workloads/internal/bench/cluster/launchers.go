@@ -47,6 +47,7 @@ func (c Config) writeProperties(nodes []*Node, i int, defaults ...string) (strin
 		"controller.listener.names=CONTROLLER", "controller.quorum.voters=" + strings.Join(voters, ","),
 		"min.insync.replicas=" + minISR, "transaction.state.log.min.isr=" + minISR,
 		"offsets.topic.replication.factor=" + replicas, "transaction.state.log.replication.factor=" + replicas,
+		"share.coordinator.state.topic.replication.factor=" + replicas, "share.coordinator.state.topic.min.isr=" + minISR,
 		"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
 		// Retention, compaction and topic deletion must take effect within a run.
 		"log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=100", "log.cleaner.backoff.ms=200",
