@@ -18,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/workloads/internal/conformance"
-	"github.com/pawlbroker/pawl/workloads/internal/conformance/suites"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
@@ -47,7 +46,7 @@ func TestAuthorizationMatchesKafka(t *testing.T) {
 	})
 	t.Run("kafka", func(t *testing.T) {
 		run := newAuthorizationRun(t)
-		startKafkaWithFeatures(t, suites.KafkaFeatures, quickJVM, run.listeners(), append(authorizationSettings(), "controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0")...)
+		startKafka(t, quickJVM, run.listeners(), append(authorizationSettings(), "controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0")...)
 		kafka = run.record(cases)
 	})
 	if pawl == nil || kafka == nil {

@@ -51,7 +51,7 @@ func compareWithKafka(t *testing.T, c suites.Configuration) {
 	kafka := strings.Split(*conformanceKafka, ",")
 	if *conformanceKafka == "" {
 		kafka = conformanceListeners(t, c)
-		startKafkaWithFeatures(t, suites.KafkaFeatures, append([]string{"-Xmx1g"}, quickJVM...), kafka, slices.Concat(c.Settings, suites.KafkaSettings)...)
+		startKafka(t, append([]string{"-Xmx1g"}, quickJVM...), kafka, slices.Concat(c.Settings, suites.KafkaSettings)...)
 	}
 	if *conformanceServe {
 		fmt.Printf("-conformance.config=%s -conformance.kafka=%s\n", c.Name, strings.Join(kafka, ","))

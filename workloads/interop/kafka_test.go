@@ -45,17 +45,8 @@ func serverProperties(t *testing.T, listeners, settings []string) string {
 // startKafka runs one Apache Kafka node until the test ends.
 func startKafka(t *testing.T, jvm, listeners []string, settings ...string) *child {
 	t.Helper()
-	return startKafkaWithFeatures(t, nil, jvm, listeners, settings...)
-}
-
-// startKafkaWithFeatures formats the node with the given feature levels, each name=level.
-func startKafkaWithFeatures(t *testing.T, features, jvm, listeners []string, settings ...string) *child {
-	t.Helper()
 	jars, config := fetchJars(t, "testdata/kafka"), serverProperties(t, listeners, settings)
 	format := java(jars, "kafka.tools.StorageTool", "format", "--cluster-id", "cGF3bC1iZW5jaC1rYWZrYQ", "--config", config)
-	for _, feature := range features {
-		format = append(format, "--feature", feature)
-	}
 	command{args: format}.output(t)
 	kafka := startProcess(t, exec.Command("java", slices.Concat(jvm, []string{"-cp", jars, "kafka.Kafka", config})...))
 	for _, listener := range listeners {

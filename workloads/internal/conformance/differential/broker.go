@@ -150,6 +150,17 @@ func loadCoordinators(c *client) error {
 			return err
 		}
 	}
+	// Type 2 is the share coordinator. It reports a topic as unknown only once it has loaded.
+	if err := c.poll(&kmsg.FindCoordinatorRequest{Version: 6, CoordinatorKeys: []string{name + ":AAAAAAAAAAAAAAAAAAAAAQ:0"}, CoordinatorType: 2}, succeeded); err != nil {
+		return err
+	}
+	unknown := []kmsg.ReadShareGroupStateSummaryRequestTopic{{TopicID: [16]byte{0xab}, Partitions: make([]kmsg.ReadShareGroupStateSummaryRequestTopicPartition, 1)}}
+	err := c.poll(&kmsg.ReadShareGroupStateSummaryRequest{GroupID: name, Topics: unknown}, func(resp kmsg.Response) bool {
+		return resp.(*kmsg.ReadShareGroupStateSummaryResponse).Topics[0].Partitions[0].ErrorCode == kerr.UnknownTopicOrPartition.Code
+	})
+	if err != nil {
+		return err
+	}
 	// Only a transaction coordinator that has finished loading reports an id as not found.
 	return c.poll(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{name}}, func(resp kmsg.Response) bool {
 		return resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].ErrorCode == kerr.TransactionalIDNotFound.Code

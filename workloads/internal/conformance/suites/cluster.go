@@ -34,7 +34,6 @@ func init() {
 			// or at 7 for metadata.version, of which pawl's level is 33.
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "0"},
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "7", Pawl: "33"},
-			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Pawl: d.Absent, When: hasAnyKey("share.version", "streams.version")},
 			// In version 3, Kafka omits the features whose minimum level is 0.
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: func(diff d.Difference) bool { return diff.Request.GetVersion() == 3 }},
 			{Name: "fixed-features", Field: "UpdateFeatures.ErrorCode", Kafka: "NONE", Pawl: "INVALID_UPDATE_VERSION", When: changesFeatureLevel},
@@ -68,7 +67,7 @@ func hasAnyKey(keys ...string) func(d.Difference) bool {
 var finalizedFeatures = []kmsg.UpdateFeaturesRequestFeatureUpdate{
 	{Feature: "metadata.version", MaxVersionLevel: 33}, {Feature: "kraft.version", MaxVersionLevel: 1}, {Feature: "group.version", MaxVersionLevel: 1},
 	{Feature: "transaction.version", MaxVersionLevel: 2}, {Feature: "eligible.leader.replicas.version", MaxVersionLevel: 1},
-	{Feature: "share.version"}, {Feature: "streams.version"},
+	{Feature: "share.version", MaxVersionLevel: 2}, {Feature: "streams.version", MaxVersionLevel: 1},
 }
 
 // changesFeatureLevel matches an UpdateFeatures request that names a level other than the finalized one.

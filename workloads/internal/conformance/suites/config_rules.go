@@ -18,10 +18,7 @@ import (
 // the rule's name, Kafka's value and pawl's value. An empty value matches any, and d.Absent means that the
 // broker does not list the element. The remaining arguments select the settings.
 func configRules() []d.Rule {
-	const (
-		accepted      = "NONE"
-		invalidConfig = "INVALID_CONFIG"
-	)
+	const accepted = "NONE"
 	return slices.Concat(
 		configEntryRules("pawl-settings", d.Absent, "", `^pawl\.`, ""),
 		configEntryRules("unlisted-settings", "", d.Absent, kafkaOnlyKeysPattern, ""),
@@ -31,6 +28,7 @@ func configRules() []d.Rule {
 		configEntryRules("broker-defaults", "", "", differentValuePattern, ".Value", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Value", ".ConfigSynonyms.Source", ".ConfigType"),
 		configEntryRules("dynamic-settings", "", "", differentReadOnlyPattern, ".ReadOnly"),
 		[]d.Rule{{Name: "dynamic-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: accepted, Pawl: "INVALID_REQUEST", When: isReadOnlyInPawl}},
+		configEntryRules("group-synonyms", "", d.Absent, `^(errors\.deadletterqueue\.(copy\.record\.enable|topic\.name)|share\.(auto\.offset\.reset|isolation\.level|renew\.acknowledge\.enable))$`, ".ConfigSynonyms"),
 		configEntryRules("one-logger", "", "", `^root$`, ".Value"),
 		configEntryRules("one-logger", "", d.Absent, `^(org\.apache\.)?kafka\.[a-z.]*[A-Z]|^state\.change\.logger$`, ""),
 
@@ -56,11 +54,11 @@ func configRules() []d.Rule {
 			{Name: "other-broker", Field: "AlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
 			{Name: "other-broker", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
 		}),
+		markRare(configAlterRules("group-lists", "INVALID_CONFIG", "", func(kind kmsg.ConfigResourceType, key, _ string) bool {
+			return kind == configGroup && key == "streams.rack.aware.assignment.tags"
+		})),
 		configAlterRules("unknown-broker-settings", accepted, "INVALID_REQUEST", func(kind kmsg.ConfigResourceType, key, _ string) bool {
 			return kind == configBroker && key == "unknown"
-		}),
-		configAlterRules("share-and-streams-settings", "", invalidConfig, func(kind kmsg.ConfigResourceType, key, _ string) bool {
-			return kind == configGroup && isShareOrStreamsKey(key)
 		}),
 		configAlterRules("client-metrics", "", "", func(kind kmsg.ConfigResourceType, _, _ string) bool { return kind == configMetrics }),
 	)
@@ -79,13 +77,14 @@ const (
 	// kafkaOnlyKeysPattern matches keys that only Kafka lists, pawlOnlyKeysPattern those that only pawl
 	// lists, differentValuePattern those whose values differ, and differentReadOnlyPattern those whose
 	// ReadOnly flag differs.
-	kafkaOnlyKeysPattern = `^(share|streams|group\.share|group\.streams|errors\.deadletterqueue|remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
+	kafkaOnlyKeysPattern = `^(remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
 		`|^(config\.providers|connection\.failed\.authentication\.delay\.ms|security\..*|.*\.policy\.class\.name|client\.quota\.callback\.class|principal\.builder\.class)$` +
-		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?consumer\.assignor\.offload)\.enable$`
+		`|^group\.streams\.topology\.description\.plugin\.class$` +
+		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?(consumer|share|streams)\.assignor\.offload)\.enable$`
 	pawlOnlyKeysPattern   = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
 	differentValuePattern = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
 		`|listeners|listener\.security\.protocol\.map|log\.dirs?|controller\.quorum\.voters|node\.id|broker\.id|process\.roles` +
-		`|controller\.quorum\.append\.linger\.ms|group\.coordinator\.append\.linger\.ms|(group\.)?consumer\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
+		`|controller\.quorum\.append\.linger\.ms|(group|share)\.coordinator\.append\.linger\.ms|(group\.)?(consumer|share|streams)\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
 	differentReadOnlyPattern = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`
 )
 
@@ -97,9 +96,6 @@ func isReadOnlyInPawl(diff d.Difference) bool {
 	message := diff.PawlResponse.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorMessage
 	return message != nil && configReadOnlyMessage.MatchString(*message)
 }
-
-// isShareOrStreamsKey reports whether a group setting is for share or streams groups.
-func isShareOrStreamsKey(key string) bool { return !strings.HasPrefix(key, "consumer.") }
 
 // resourceKey returns the string by which d.Difference.Keys identifies a resource.
 func resourceKey(kind kmsg.ConfigResourceType, name string) string {

@@ -128,7 +128,6 @@ func alterTopicAndGroupConfigs(s *d.Sequence) {
 	topic, group := s.CreateTopic("t", 1).Name, s.Name("g")
 	topicKeys := describeConfigEntries(s, configTopic, topic)
 	groupKeys := describeConfigEntries(s, configGroup, group)
-	consumerKeys := slices.DeleteFunc(slices.Clone(groupKeys), func(k configEntry) bool { return isShareOrStreamsKey(k.Name) })
 	metricsKeys := describeConfigEntries(s, configMetrics, s.Name("m"), "interval.ms")
 	s.Cleanup(func() {
 		// An AlterConfigs without entries deletes all of a resource's settings.
@@ -143,7 +142,7 @@ func alterTopicAndGroupConfigs(s *d.Sequence) {
 			return configResource{ResourceType: configTopic, ResourceName: d.Mostly(s, topic, "", s.Name("missing"), s.Name("a/b")), Configs: randomConfigChanges(s, topicKeys)}
 		case roll < 96:
 			name := d.Mostly(s, group, "")
-			changes := randomConfigChanges(s, d.Mostly(s, consumerKeys, groupKeys))
+			changes := randomConfigChanges(s, groupKeys)
 			for i, c := range changes {
 				if c.Value != nil { // after a padded number, Kafka no longer lists the group
 					changes[i].Value = new(strings.TrimSpace(*c.Value))

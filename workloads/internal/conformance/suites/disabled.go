@@ -15,21 +15,12 @@ func init() {
 	rules := []d.Rule{{Name: "token-owner", Field: "CreateDelegationToken.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: func(diff d.Difference) bool {
 		return diff.Request.(*kmsg.CreateDelegationTokenRequest).OwnerPrincipalType == nil
 	}}}
-	// The five share state APIs have consecutive keys.
-	for key := kmsg.InitializeShareGroupState; key <= kmsg.ReadShareGroupStateSummary; key++ {
-		rules = append(rules, d.Rule{Name: "share-state", Field: key.Name() + ".Topics", Kafka: d.Absent},
-			d.Rule{Name: "share-state", Field: key.Name() + ".Topics.Partitions", Kafka: d.Absent})
-	}
 	register(d.Suite{Name: "disabled", Weight: 1, Run: sendDisabledRequests, Rules: rules})
 }
 
-// disabledAPIs are those of delegation tokens, share groups and streams groups.
+// disabledAPIs are those of delegation tokens.
 var disabledAPIs = []kmsg.Key{
 	kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken,
-	kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.ShareFetch, kmsg.ShareAcknowledge,
-	kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets,
-	kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary,
-	kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate,
 }
 
 // sendDisabledRequests sends 100 requests of random disabledAPIs.

@@ -63,12 +63,16 @@ type Configuration struct {
 
 // Configurations are compared one after another.
 var Configurations = []Configuration{
-	{Name: "secured", Listeners: []string{differential.Plaintext, differential.SASL}, Settings: slices.Concat(securitySettings, coordinatorSettings), Exhaustive: true},
-	{Name: "default", Listeners: []string{differential.Plaintext}, Settings: coordinatorSettings},
+	{Name: "secured", Listeners: []string{differential.Plaintext, differential.SASL}, Settings: slices.Concat(securitySettings, coordinatorSettings, shareSettings), Exhaustive: true},
+	{Name: "default", Listeners: []string{differential.Plaintext}, Settings: slices.Concat(coordinatorSettings, shareSettings)},
 }
 
 // coordinatorSettings keep the internal topics small, and the first rebalance of a group quick.
 var coordinatorSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"}
+
+var shareSettings = []string{
+	"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
+}
 
 var securitySettings = []string{
 	"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", "inter.broker.listener.name=PLAINTEXT",
@@ -81,9 +85,7 @@ var securitySettings = []string{
 
 // KafkaSettings remove delays that would make Kafka's responses depend on timing.
 var KafkaSettings = []string{
-	"controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0",
+	"controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0", "share.coordinator.append.linger.ms=0",
+	"group.share.assignment.interval.ms=0", "group.share.assignor.offload.enable=false",
 	"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false",
 }
-
-// KafkaFeatures disable the features that pawl lacks.
-var KafkaFeatures = []string{"share.version=0", "streams.version=0"}
