@@ -40,7 +40,7 @@ func (s *Share) fields() []field {
 func (c *Config) drawShare(seed uint64) {
 	rng := kernel.Stream(seed, "swarm share groups")
 	c.Share = Share{
-		Consumers:        pick(rng, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 3, 3),
+		Consumers:        pick(rng, 2, 3, 3),
 		LockMillis:       pick(rng, 200, 600, 2000),
 		DeliveryLimit:    pick(rng, 2, 3, 5),
 		MaxLocks:         pick(rng, 0, 6, 30, 100),
@@ -49,8 +49,9 @@ func (c *Config) drawShare(seed uint64) {
 		MisbehavePercent: pick(rng, 0, 5, 20),
 		OperateMillis:    pick(rng, 0, 300, 1000),
 	}
-	// The writes of share groups would sync the topic with pawl.flush=os as a side effect.
-	if c.Lax == laxOSFlush {
+	// Share groups make a run about half as costly again, so one run in six has them. Their writes would sync the
+	// topic with pawl.flush=os as a side effect.
+	if rng.IntN(6) > 0 || c.Lax == laxOSFlush {
 		c.Share.Consumers = 0
 	}
 }
