@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -32,6 +33,10 @@ func rebalancerSettings() map[SettingKey][]string {
 func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	run, values := swarm.Base(), rebalancerSettings()
 	values[demotionSwitch.SettingKey] = []string{"true", "false"}
+	values[SettingKey{kmsg.ConfigResourceTypeTopic, sharegroup.DeadLetterEnable}] = []string{"true", "false"}
+	for _, s := range sharegroup.BrokerSettings {
+		values[SettingKey{kmsg.ConfigResourceTypeBroker, s.Name}] = s.Values
+	}
 	for _, s := range liveSettings(&run) {
 		for _, key := range s.Keys() {
 			values[key] = s.values

@@ -52,13 +52,13 @@ func (o *operator) takeTurn() {
 		g.vacated = true
 		o.resetting, o.resetAttempts = g, 0
 	case roll < 4 && isConfigured:
-		setting := pick(o.rng, groupSettings...)
-		value := pick(o.rng, setting.values...)
-		o.send(fmt.Sprintf("set %s=%s", setting.name, value), g.alterConfigsRequest(map[string]string{setting.name: value}))
+		o.alterSetting(kmsg.ConfigResourceTypeGroupConfig, g.ID, pick(o.rng, groupSettings...))
 	case roll < 6:
 		o.toggleTopic(o.ScratchTopic)
 	case roll < 8 && o.BreakDeadLetters:
 		o.toggleDeadLetters()
+	case roll == 6 && isConfigured:
+		o.alterSetting(kmsg.ConfigResourceTypeBroker, "", pick(o.rng, BrokerSettings...))
 	case roll < 9 && o.MayReassign:
 		topic := pick(o.rng, metadata.ShareGroupState, metadata.ShareGroupState, o.JobsTopic.Name, o.DeadLetterTopic.Name)
 		o.send(o.DrawReassignment(history.Partition{Topic: topic, Index: o.rng.Int32N(TopicPartitions)}, o.conns.Nodes(), o.rng))
@@ -69,14 +69,28 @@ func (o *operator) takeTurn() {
 	}
 }
 
-// groupSettings lists the settings that the operator changes, with their values.
-var groupSettings = []struct {
-	name   string
-	values []string
-}{
+// Setting is a setting that the operator changes, with its values.
+type Setting struct {
+	Name   string
+	Values []string
+}
+
+// BrokerSettings are changed for all brokers, but only while the dead-letter topic is never deleted. One that is
+// created automatically would lack the run's replication.
+var BrokerSettings = []Setting{
+	{"errors.deadletterqueue.auto.create.topics.enable", []string{"true", "false"}},
+	{"errors.deadletterqueue.topic.name.prefix", []string{"dlq.", "dlq.sh"}},
+}
+
+var groupSettings = []Setting{
 	{"share.record.lock.duration.ms", []string{"300", "1000", "2000"}},
 	{"share.delivery.count.limit", []string{"2", "3", "6"}},
 	{"share.partition.max.record.locks", []string{"5", "40", "2000"}},
+}
+
+func (o *operator) alterSetting(resource kmsg.ConfigResourceType, name string, s Setting) {
+	value := pick(o.rng, s.Values...)
+	o.send(fmt.Sprintf("set %s=%s", s.Name, value), alterConfigsRequest(resource, name, map[string]string{s.Name: value}))
 }
 
 // reset alters or deletes the offsets of the vacated group, or deletes the group.

@@ -63,10 +63,12 @@ type Group struct {
 }
 
 // ConfigureRequest returns the request that gives the group its Configs.
-func (g *Group) ConfigureRequest() kmsg.Request { return g.alterConfigsRequest(g.Configs) }
+func (g *Group) ConfigureRequest() kmsg.Request {
+	return alterConfigsRequest(kmsg.ConfigResourceTypeGroupConfig, g.ID, g.Configs)
+}
 
-func (g *Group) alterConfigsRequest(configs map[string]string) kmsg.Request {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.ID}
+func alterConfigsRequest(resourceType kmsg.ConfigResourceType, resourceName string, configs map[string]string) kmsg.Request {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: resourceType, ResourceName: resourceName}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: new(configs[name])})
 	}
