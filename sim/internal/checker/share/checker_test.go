@@ -243,6 +243,8 @@ func TestChecks(t *testing.T) {
 		{"deletion without a request", func(f *fixture) { f.StateCommitted(stateKey(), nil) }, CheckFencing, "state is deleted"},
 
 		{"dead letter", func(f *fixture) { f.reject(); f.writeLetter("v", jobHeader); f.store(1) }, "", ""},
+		{"rejection stored with a reset", func(f *fixture) { f.fetch(1, 0, 1); f.ack(1, 0, Reject); f.reset(0); f.writeLetter("v", jobHeader) }, "", ""},
+		{"dead letter before its write", func(f *fixture) { f.fetch(1, 0, 1); f.ack(1, 0, Reject); f.writeLetter("v", jobHeader) }, CheckDeadLetters, "a dead letter's record"},
 		{"rejected record dropped", func(f *fixture) { f.reject(); f.store(1) }, CheckDeadLetters, "a record is archived without"},
 		{"exhausted record dropped", func(f *fixture) { f.release(); f.fetch(1, 0, 2); f.store(1) }, CheckDeadLetters, "a record is archived without"},
 		{"dead letter of an accepted record", func(f *fixture) { f.accept(); f.writeLetter("v", jobHeader) }, CheckDeadLetters, "a dead letter's record"},

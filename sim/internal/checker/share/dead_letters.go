@@ -30,7 +30,7 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 	// The letter names its topic without an id, so it may be of any topic that has had that name.
 	isDiscarded, isFaithful := false, false
 	for _, p := range c.ordered {
-		if p.Group != described["group"] || p.topic != described["topic"] || int(p.Log.Partition) != index || !p.wasArchiving(offset) {
+		if p.Group != described["group"] || p.topic != described["topic"] || int(p.Log.Partition) != index || !p.mayHaveLetter(offset) {
 			continue
 		}
 		isDiscarded = true
@@ -49,8 +49,18 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 	}
 }
 
-func (p *partition) wasArchiving(offset record.Offset) bool {
-	return slices.ContainsFunc(p.epochs, func(e *stateEpoch) bool { return e.records[offset] != nil && e.records[offset].wasArchiving })
+// mayHaveLetter reports whether a record was stored as archiving. A state epoch's last write leaves no trace if the
+// coordinator stores it in one record with the reset, so there it is enough that the record was discarded.
+func (p *partition) mayHaveLetter(offset record.Offset) bool {
+	return slices.ContainsFunc(p.epochs, func(e *stateEpoch) bool {
+		r := e.records[offset]
+		return r != nil && (r.wasArchiving || e.endedAt != 0 && p.isDiscarded(r))
+	})
+}
+
+// isDiscarded reports whether a record may have been rejected or have reached the delivery limit.
+func (p *partition) isDiscarded(r *recordState) bool {
+	return r.rejects > 0 || r.attempts >= p.group.minLimit && r.attempts > 0
 }
 
 // splitHeaders returns the headers that describe a dead letter, by the end of their names, and the record's own.

@@ -198,12 +198,11 @@ func (c *Checker) storeRecord(p *partition, e *stateEpoch, s *Snapshot, offset r
 // needs one.
 func (c *Checker) checkFinished(p *partition, e *stateEpoch, offset record.Offset) {
 	r, committed := e.record(offset), p.committed(offset)
-	isDiscarded := r.rejects > 0 || r.attempts >= p.group.minLimit && r.attempts > 0
 	// Once it is archiving, a record gets its dead letter even if it is removed from the log.
 	mustHaveLetter := r.wasArchiving && committed.State != cleanup.Marker
 	switch {
 	case !mustHaveLetter && (r.accepts > 0 || p.maySkip(committed)):
-	case !isDiscarded:
+	case !p.isDiscarded(r):
 		c.host.Violate(CheckStartOffset, "a record is finished without a cause: %v, offset %d in state %d after %d deliveries", p, offset, r.stored, r.attempts)
 	case r.stored == Archiving:
 	case !p.group.everWithoutDeadLetters && p.letters[offset] < e.since:

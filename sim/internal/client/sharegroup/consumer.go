@@ -67,7 +67,7 @@ func (w *Workload) newConsumer(name string, g *Group, maxPause time.Duration) *c
 // restart makes the consumer a new member, which knows nothing of the previous one's records and sessions.
 func (c *consumer) restart() {
 	c.lastMemberID++
-	c.memberID = fmt.Sprintf("share-member-%08dAA", c.lastMemberID)[1:] // 22 characters, like an encoded UUID
+	c.memberID = fmt.Sprintf("share-member-%07dAA", c.lastMemberID) // 22 characters, like an encoded UUID
 	c.memberEpoch = joinEpoch
 	c.nextHeartbeat = 0
 	c.assigned = nil
