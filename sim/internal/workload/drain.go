@@ -82,7 +82,10 @@ func (s *Set) longestThrottle() time.Duration {
 		return 0
 	}
 	// Each connection can add the bytes of its requests in flight before it is muted.
-	const excessBytes = 1 << 20
+	excessBytes := int64(1 << 20)
+	if s.Config.Share.Consumers > 0 { // their producers have connections of their own
+		excessBytes *= 2
+	}
 	return time.Duration(excessBytes/rate) * time.Second
 }
 
