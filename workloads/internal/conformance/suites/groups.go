@@ -118,7 +118,7 @@ func (g *groupClient) deleteIfUnused(groups ...string) {
 		kafka, _ := g.SendUncompared(describe)
 		// A classic group gets its protocol type from its first member. Compare the descriptions once, to
 		// trigger the rule unused-group, before the group is deleted.
-		if described := kafka.(*kmsg.DescribeGroupsResponse).Groups[0]; described.ProtocolType == "" && !g.isConsumerGroup(group) {
+		if described := kafka.(*kmsg.DescribeGroupsResponse).Groups[0]; described.ProtocolType == "" && !g.isConsumerGroup(group) && !g.isStreamsGroup(group) {
 			previousSituation := g.Situation
 			g.Situation = situationUnusedGroup
 			g.Send(describe)
@@ -132,6 +132,12 @@ func (g *groupClient) deleteIfUnused(groups ...string) {
 func (g *groupClient) isConsumerGroup(group string) bool {
 	kafka, _ := g.SendUncompared(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{group}})
 	return kafka.(*kmsg.ConsumerGroupDescribeResponse).Groups[0].ErrorCode == 0
+}
+
+// isStreamsGroup reports whether Kafka has the group as a streams group.
+func (g *groupClient) isStreamsGroup(group string) bool {
+	kafka, _ := g.SendUncompared(&kmsg.StreamsGroupDescribeRequest{Groups: []string{group}})
+	return kafka.(*kmsg.StreamsGroupDescribeResponse).Groups[0].ErrorCode == 0
 }
 
 // maybeInvalidate returns id, or one time in four a variant with a wrong member id, instance id or epoch.

@@ -68,7 +68,7 @@ var Configurations = []Configuration{
 }
 
 // coordinatorSettings keep the internal topics small, and the first rebalance of a group quick.
-var coordinatorSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"}
+var coordinatorSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "group.streams.initial.rebalance.delay.ms=0"}
 
 var shareSettings = []string{
 	"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
@@ -88,4 +88,5 @@ var KafkaSettings = []string{
 	"controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0", "share.coordinator.append.linger.ms=0",
 	"group.share.assignment.interval.ms=0", "group.share.assignor.offload.enable=false",
 	"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false",
+	"group.streams.assignment.interval.ms=0", "group.streams.assignor.offload.enable=false",
 }
