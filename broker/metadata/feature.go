@@ -36,11 +36,13 @@ const (
 	LevelFileReuse FeatureLevel = 9
 	// LevelQueues enables share groups and streams groups.
 	LevelQueues FeatureLevel = 10
+	// LevelObjectStorage enables tiered topics, backups and restores.
+	LevelObjectStorage FeatureLevel = 11
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelQueues
+const NewestLevel = LevelObjectStorage
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }
