@@ -145,6 +145,7 @@ func (n *Node) applyBrokerConfig() {
 	c.brokerConfig = n.cfg.Broker.WithDynamic(c.image(), n.cfg.ID) // overlays the dynamic settings on the static ones
 	c.cachedTopicSource = nil                                      // the cached topic was resolved against the old defaults
 	n.partitionTable.SetBrokerConfig(c.brokerConfig, n.moment())
+	n.objects.configure(c.brokerConfig)
 }
 
 // partitionTopic converts a topic for the table, resolving its configuration against the

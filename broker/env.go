@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -25,6 +26,7 @@ type Env struct {
 	Disk    Disk
 	Network Network
 	Peers   Peers      // nil for a single node without a peer listener
+	Objects Objects    // needed only with pawl.remote.url
 	Rand    *rand.Rand // a PCG generator, which the operating system seeds in production
 	Log     Logger
 	// Applied, unless it is nil, is called with each metadata delta in order, before the node
@@ -51,6 +53,13 @@ type Disk interface {
 	// Submit queues a job, whose result arrives as a JobDone event. The results of one I/O
 	// queue (job.Lane) arrive in submission order, except for those of job.Reads.
 	Submit(job.Job)
+}
+
+// Objects runs tasks on the object store.
+type Objects interface {
+	// Start runs a task, whose result arrives as an ObjectDone event. Results arrive in any order. The node
+	// limits the running tasks, so the host must not queue them.
+	Start(objstore.TaskID, objstore.Task)
 }
 
 // Network sends responses.
@@ -109,6 +118,8 @@ type (
 	}
 	// JobDone is the result of a disk job.
 	JobDone struct{ job.Result }
+	// ObjectDone is the result of an object store task.
+	ObjectDone struct{ objstore.Result }
 	// Wake signals that the deadline from NextWake has passed.
 	Wake struct{}
 	// Shutdown starts a controlled shutdown: the node completes the work in flight, syncs,
@@ -135,6 +146,7 @@ type (
 
 func (Request) event()    {}
 func (JobDone) event()    {}
+func (ObjectDone) event() {}
 func (Wake) event()       {}
 func (Shutdown) event()   {}
 func (ConnClosed) event() {}
@@ -153,6 +165,7 @@ func (e JobDone) String() string {
 	}
 	return fmt.Sprintf("done %s err=%v", e.Job, e.Err)
 }
+func (e ObjectDone) String() string { return fmt.Sprintf("done object task %d err=%v", e.ID, e.Err) }
 func (Wake) String() string         { return "wake" }
 func (Shutdown) String() string     { return "shutdown" }
 func (e ConnClosed) String() string { return fmt.Sprintf("closed conn=%d", e.Conn) }

@@ -74,6 +74,7 @@ type Node struct {
 	producerIDs  producerIDAllocator
 	topicCreator topicCreator
 	dirs         *logdir.Set      // the data directories
+	objects      objectTasks      // the tasks on the object store
 	meters       *meters          // the node's metrics
 	monitor      *monitor.Monitor // nil while the node recovers, or if it is off
 
@@ -96,6 +97,7 @@ func New(cfg Config, env Env) *Node {
 	n.auditor = auditor{node: n, pending: map[Caller]auditedRequest{}}
 	n.authorization.init(n)
 	n.quotas.init(n)
+	n.objects.init(n)
 	n.cluster.init(cfg, env)
 	n.cluster.transactions.init(n)
 	n.cluster.coordinators.init(n)
@@ -115,6 +117,8 @@ func (n *Node) Step(ev Event) {
 		n.handleRequest(ev)
 	case JobDone:
 		n.jobDone(ev.Result)
+	case ObjectDone:
+		n.objects.handleResult(ev.Result)
 	case Wake:
 		n.wake()
 	case ConnClosed:
@@ -170,7 +174,7 @@ func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
 	}
-	next := min(n.partitionTable.NextWake(), n.nextMonitorTick())
+	next := min(n.partitionTable.NextWake(), n.nextMonitorTick(), n.objects.nextWake())
 	for _, d := range n.dirs.All {
 		next = min(next, d.NextWake())
 	}
@@ -192,6 +196,7 @@ func (n *Node) wake() {
 	for _, d := range n.dirs.All {
 		d.Wake(now)
 	}
+	n.objects.poll()
 	n.wakeMonitor()
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -70,6 +71,8 @@ type Config struct {
 	// MoreDirs run the jobs of the data directories from job.Dir 1 on. Run and Begin are for
 	// directory 0.
 	MoreDirs []DirRunner
+	// Objects, unless it is nil, returns the store of tiered topics. Its requests must end when the context does.
+	Objects func(context.Context) objstore.Store
 	// Readers is the number of goroutines that run the jobs of job.Reads.
 	Readers int
 	Network Network
@@ -111,6 +114,7 @@ type Host struct {
 	cfg      Config
 	inbox    inbox
 	io       *ioQueues
+	objects  *objectTasks
 	clock    wallClock
 	idleTime time.Duration // spent waiting for events
 
@@ -136,10 +140,12 @@ func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 		cfg.Peers.Open(h.Post)
 	}
 	h.io = startIO(h)
+	h.objects = newObjectTasks(h)
 	go func() {
 		defer close(h.done)
 		h.loop(newNode)
 		h.io.stop()
+		h.objects.stop()
 		if err := h.crashError(); err != nil {
 			h.stopErr = err
 		}
@@ -259,11 +265,16 @@ func (h *Host) env() broker.Env {
 	if h.cfg.Peers != nil {
 		peers = h.cfg.Peers // otherwise Env.Peers must be a nil interface
 	}
+	var objects broker.Objects
+	if h.cfg.Objects != nil {
+		objects = h.objects
+	}
 	return broker.Env{
 		Clock:   &h.clock,
 		Disk:    h.io,
 		Network: h.cfg.Network,
 		Peers:   peers,
+		Objects: objects,
 		Rand:    h.cfg.Rand,
 		Log:     logger{h.cfg.Logger},
 		Stop: func(reason error) {

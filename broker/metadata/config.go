@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -89,6 +90,9 @@ func (d *ConfigDef) Validate(value string) error {
 	}
 	if err == nil && d.Unsupported && d.Type.canonical(value) != d.Default {
 		err = fmt.Errorf("which is not supported: %s", d.Doc)
+	}
+	if errors.As(err, new(secretValueError)) {
+		return fmt.Errorf("%w: %s: %w", ErrInvalidConfig, d.Name, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %s is %q, %w", ErrInvalidConfig, d.Name, value, err)

@@ -51,12 +51,9 @@ var ignoredHostConfigs = markHidden(slices.Concat(
 		{Name: "remote.fetch.max.wait.ms", Type: IntConfig, Check: atLeast(1)},
 		{Name: "remote.list.offsets.request.timeout.ms", Type: LongConfig, Check: atLeast(1)},
 		{Name: "remote.log.index.file.cache.total.size.bytes", Type: LongConfig, Check: atLeast(1)},
-		{Name: "remote.log.manager.copier.thread.pool.size", Type: IntConfig, Check: atLeast(1)},
 		{Name: "remote.log.manager.copy.max.bytes.per.second", Type: LongConfig, Check: atLeast(1)},
-		{Name: "remote.log.manager.expiration.thread.pool.size", Type: IntConfig, Check: atLeast(1)},
 		{Name: "remote.log.manager.fetch.max.bytes.per.second", Type: LongConfig, Check: atLeast(1)},
 		{Name: "remote.log.manager.follower.thread.pool.size", Type: IntConfig, Check: atLeast(1)},
-		{Name: "remote.log.reader.threads", Type: IntConfig, Check: atLeast(1)},
 	}),
 ))
 

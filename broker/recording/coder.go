@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -191,6 +192,7 @@ func (c *coder) batch(b *record.Batch) {
 // its Kafka error code.
 var sentinels = [...]error{
 	storage.ErrNoSpace, storage.ErrNotNext, storage.ErrUnknownLog, storage.ErrGone, storage.ErrOutOfRange, storage.ErrUnread, syscall.EIO, wire.ErrNotSent,
+	objstore.ErrNotFound, objstore.ErrCorrupt, objstore.ErrUnavailable, objstore.ErrThrottled, objstore.ErrDenied, objstore.ErrNoBucket, objstore.ErrForeign,
 }
 
 // recordedError is a decoded error: its message and the errors that it wraps.

@@ -23,6 +23,8 @@ func kindOf(ev broker.Event) itemKind {
 		return kindRequest
 	case broker.JobDone:
 		return kindResult
+	case broker.ObjectDone:
+		return kindObjectResult
 	case broker.Wake:
 		return kindWake
 	case broker.ConnClosed:
@@ -53,6 +55,10 @@ func (c *coder) event(k itemKind, ev *broker.Event) {
 		if c.decoding {
 			*ev = e
 		}
+	case kindObjectResult:
+		e, _ := (*ev).(broker.ObjectDone)
+		c.objectResult(&e.Result)
+		*ev = e
 	case kindWake:
 		*ev = broker.Wake{}
 	case kindConnClosed:

@@ -54,12 +54,14 @@ const (
 	kindPeerDown
 	kindReadFailed
 	kindShutdown
+	kindObjectResult
 
 	// The node's outputs, which follow their event. Each has a checksum.
 	kindJob
 	kindResponse
 	kindCall
 	kindPeers
+	kindObjectTask
 	kindLog
 	kindStop
 	kindState
@@ -67,8 +69,8 @@ const (
 )
 
 func (k itemKind) String() string {
-	return [...]string{"nothing", "start", "request", "result", "wake", "closed connection", "reply", "node down", "failed read", "shutdown",
-		"job", "response", "call", "peer list", "log line", "stop", "state", "crash"}[min(k, kindCrash)]
+	return [...]string{"nothing", "start", "request", "result", "wake", "closed connection", "reply", "node down", "failed read", "shutdown", "object result",
+		"job", "response", "call", "peer list", "object task", "log line", "stop", "state", "crash"}[min(k, kindCrash)]
 }
 
 // Head is the first item of a recording.
@@ -154,6 +156,7 @@ func newRecorder(w io.Writer, h Head, env broker.Env) *Recorder {
 	// The node's outputs pass through recordingEnv, which records each and forwards it to the real Env, r.env.
 	env.Disk = recordingEnv{r}
 	env.Network = recordingEnv{r}
+	env.Objects = recordingEnv{r}
 	env.Log = recordingEnv{r}
 	env.Stop = r.stop
 	if !h.Alone {

@@ -169,7 +169,7 @@ func (p *replayer) handle(ev broker.Event) {
 		p.node.Step(ev)
 		return
 	}
-	env := broker.Env{Clock: p, Disk: p, Network: p, Log: p, Stop: p.stop}
+	env := broker.Env{Clock: p, Disk: p, Network: p, Objects: p, Log: p, Stop: p.stop}
 	if !p.Alone {
 		env.Peers = p
 	}

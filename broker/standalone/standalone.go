@@ -161,6 +161,10 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	if err := errors.Join(cfg.Node.Validate(), cfg.Storage.Validate()); err != nil {
 		return err
 	}
+	objects, err := openObjectStore(cfg.Node.Broker, log)
+	if err != nil {
+		return err
+	}
 	b.node = newObservedNode(cfg.Node.ID)
 	if b.security, err = cfg.loadSecurity(&scramStore{b.node, b.metadataDir.DirectoryID}, log); err != nil {
 		return err
@@ -190,7 +194,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	logListeners(b.allListeners(), log)
 	b.identity = &Identity{Node: cfg.Node.ID, ClusterID: cfg.Node.ClusterID, Host: cfg.Node.Host, Role: cfg.Node.Role, Config: cfg.Node.Broker}
 
-	hostCfg := host.Config{Readers: cfg.Readers, Network: b.server, Logger: log}
+	hostCfg := host.Config{Readers: cfg.Readers, Network: b.server, Objects: objects, Logger: log}
 	b.dirs.setRunners(&hostCfg)
 	if b.peers.client != nil {
 		hostCfg.Peers = b.peers.client // otherwise it must stay a nil interface

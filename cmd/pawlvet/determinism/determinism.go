@@ -40,9 +40,9 @@ var Analyzer = &analysis.Analyzer{
 	ResultType: reflect.TypeFor[int](),
 }
 
-// exemptPackages lists the packages under broker and sim that may be nondeterministic, because
+// exemptPackages lists the packages under broker, internal and sim that may be nondeterministic, because
 // they do real I/O.
-var exemptPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
+var exemptPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "internal/objstore/backend", "internal/objstore/storetest", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
 
 // Covers reports whether the package, named relative to the module, must be
 // deterministic.
@@ -52,7 +52,7 @@ func Covers(pkg string) bool {
 			return false
 		}
 	}
-	return within(pkg, "broker") || within(pkg, "sim") || within(pkg, "storage/record")
+	return within(pkg, "broker") || within(pkg, "sim") || within(pkg, "internal") || within(pkg, "storage/record")
 }
 
 func within(pkg, root string) bool { return pkg == root || strings.HasPrefix(pkg, root+"/") }

@@ -16,10 +16,15 @@ var importTable = map[string]string{
 	"storage":            "storage/assert storage/checkpoint storage/codec storage/journal storage/record storage/vfs",
 	"storage/job":        "storage storage/assert storage/codec storage/record storage/vfs",
 
+	// Object stores, for the broker, the simulator and the commands.
+	"internal/objstore":          "",
+	"internal/objstore/backend":  "internal/objstore",
+	"internal/objstore/simstore": "internal/objstore",
+
 	// State machines, which take the time as an argument.
 	"broker/health":         "",
 	"broker/clock":          "storage/assert",
-	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret broker/internal/isoduration",
+	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret broker/internal/isoduration internal/objstore",
 	"broker/replica":        "storage storage/assert storage/record broker/clock broker/metadata",
 	"broker/producer":       "storage storage/assert storage/record broker/clock",
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api",
@@ -47,13 +52,13 @@ var importTable = map[string]string{
 	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
 	// The dispatcher and the production host.
-	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share",
-	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret",
-	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile",
+	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue",
+	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret internal/objstore",
+	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile internal/objstore",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
-	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners",
+	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
 	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api",
 
 	// The internal packages of the core, by subject.
@@ -82,6 +87,7 @@ var importTable = map[string]string{
 	"broker/internal/monitoring/history":            "broker/health storage/vfs",
 	"broker/internal/monitoring/meter":              "broker/clock broker/metadata broker/quorum broker/telemetry broker/wire storage storage/job",
 	"broker/internal/monitoring/monitor":            "broker/clock broker/health broker/internal/monitoring/alert broker/metadata broker/predict broker/quorum broker/telemetry broker/wire",
+	"broker/internal/objectqueue":                   "broker/clock broker/internal/component internal/objstore storage/assert",
 	"broker/internal/protocol/api":                  "broker/metadata storage/assert",
 	"broker/internal/protocol/listeners":            "broker/metadata broker/wire",
 	"broker/internal/scripttest":                    "",
@@ -116,7 +122,7 @@ var importTable = map[string]string{
 	"sim/film":      "broker broker/clock broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/kernel sim/simnet storage storage/job storage/record workloads",
 	"sim/report":    "broker/clock sim/film",
 	"sim/client":    "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
-	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate",
+	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore",
 	"sim/extension": "broker/metadata linearizability/history sim/kernel sim/swarm",
 	"sim/zoo":       "",
 	"sim/shrink":    "sim/plan sim/swarm",

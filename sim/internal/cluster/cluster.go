@@ -21,6 +21,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -75,6 +77,10 @@ type Cluster struct {
 	CleanupTopics map[string]bool
 	// BeforePeerSend is called before a node sends a request to another.
 	BeforePeerSend func(simnet.ConnID, kmsg.Request)
+	// Objects is the object store of all nodes, or nil; see AddObjectStore.
+	Objects *simstore.Store
+	// OnObjectTask, if set, is called when a node starts a task on the object store.
+	OnObjectTask func(*Machine, objstore.Task)
 	// OnPowerCut, if set, gets a digest of the disk and reports whether the run continues.
 	OnPowerCut func(event int64, disk uint64) bool
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -36,6 +37,8 @@ const (
 	timerPeerEvents
 	timerWebhookResponse
 	timerDiskRepair
+	timerRunObjectTask
+	timerDeliverObjectResult
 )
 
 // heldTimer is a timer that fired while the process was paused.
@@ -68,7 +71,7 @@ func (m *Machine) Happen(what kernel.EventType, arg uint64) {
 }
 
 // handleTimer handles a timer of the running process. param is what was passed to setTimer: the id of a
-// queue, a commit group, a read, a connection or a peer link.
+// queue, a commit group, a read, an object store task, a connection or a peer link.
 func (m *Machine) handleTimer(what kernel.EventType, param uint64) {
 	switch what {
 	case timerRunQueue:
@@ -83,6 +86,10 @@ func (m *Machine) handleTimer(what kernel.EventType, param uint64) {
 		m.io.runRead()
 	case timerDeliverRead:
 		m.io.deliverRead(param)
+	case timerRunObjectTask:
+		m.objects.run(objstore.TaskID(param))
+	case timerDeliverObjectResult:
+		m.objects.deliver(objstore.TaskID(param))
 	case timerWake:
 		// Timers cannot be cancelled, so one that a later m.wakeAt has replaced is ignored here.
 		if m.wakeAt <= m.cluster.Kernel.Now() {

@@ -79,6 +79,10 @@ func (m *Machine) boot() {
 		env.Peers = m.peers
 		m.server.listen(simnet.PeerPort)
 	}
+	if c.Objects != nil {
+		m.objects = newObjectIO(m)
+		env.Objects = m.objects
+	}
 	if c.SASL != nil {
 		m.server.listen(simnet.SASLPort)
 		m.server.listen(simnet.ControllerPort)

@@ -93,6 +93,7 @@ type Machine struct {
 type process struct {
 	clock       monotonicClock
 	io          *diskIO
+	objects     *objectIO  // nil without an object store
 	latencyRand *rand.Rand // draws the latencies of disk jobs and responses
 	server      *server
 	peers       *peerLinks

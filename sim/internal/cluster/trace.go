@@ -54,6 +54,11 @@ func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
 			event = "shown" // an append is readable but not yet durable
 		}
 		t.Event(node, event, uint64(ev.Job.Lane()), uint64(ev.View.End())<<1|failed, uint64(ev.Region.Pos)^uint64(ev.Region.Len)<<32)
+	case broker.ObjectDone:
+		if ev.Err != nil {
+			failed = 1
+		}
+		t.Event(node, "object done", uint64(ev.ID)<<1|failed, uint64(len(ev.Meta)), uint64(len(ev.Payload)))
 	case broker.Wake:
 		t.Event(node, "wake", 0, 0, 0)
 	case broker.ConnClosed:

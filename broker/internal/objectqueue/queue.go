@@ -1,0 +1,187 @@
+// Package objectqueue schedules a node's tasks on its object store. It bounds their concurrency and memory, backs
+// off while the store fails, and keeps tasks away from a store that another cluster uses.
+//
+// The queue never repeats a task, because a repeated upload needs a new key. A caller may submit the next attempt at
+// once after an error for which objstore.StoreFailed holds. Callers bound the number of their waiting tasks.
+package objectqueue
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// maxMemoryBytes limits the memory of the running tasks of each class. A larger task runs alone.
+var maxMemoryBytes = [objstore.Classes]int64{objstore.Download: 128 << 20, objstore.Upload: 128 << 20, objstore.Cleanup: 32 << 20}
+
+// Out is the output of a Queue.
+type Out struct {
+	Started  []Started
+	Finished []Finished
+	Lines    []component.Line
+}
+
+// Started is a task that the host must run.
+type Started struct {
+	ID   objstore.TaskID
+	Task objstore.Task
+}
+
+// Finished is the outcome of a submitted task.
+type Finished struct {
+	Task objstore.Task
+	objstore.Output
+	Err error
+}
+
+// Queue holds the tasks of one node.
+type Queue struct {
+	classes [objstore.Classes]classQueue
+	running map[objstore.TaskID]runningTask
+	lastID  objstore.TaskID
+	probe   probe
+	traffic objstore.Traffic
+	// lastWarning is when a failure was last logged, or clock.Never. warned is set until the recovery is logged.
+	lastWarning clock.Instant
+	warned      bool
+}
+
+// classQueue has the tasks of one class. Each class backs off by itself, since a store may reject writes and still
+// serve reads.
+type classQueue struct {
+	waiting      []objstore.Task // oldest first
+	running      int
+	runningBytes int64
+	maxRunning   int
+	backoff      backoff
+	completed    int64
+	failed       int64
+	taskTime     time.Duration // of the completed and failed tasks
+}
+
+type runningTask struct {
+	task    objstore.Task
+	started clock.Instant
+}
+
+// New returns a queue that runs one task of each class at a time.
+func New(clusterID string) *Queue {
+	q := &Queue{running: map[objstore.TaskID]runningTask{}, probe: probe{task: claimTask{clusterID}}, lastWarning: clock.Never}
+	for class := range q.classes {
+		q.classes[class].maxRunning = 1
+	}
+	return q
+}
+
+// SetConcurrency sets how many tasks of a class may run at once.
+func (q *Queue) SetConcurrency(class objstore.Class, tasks int) { q.classes[class].maxRunning = tasks }
+
+// Submit queues a task, which a later Poll starts. It appears in Out.Finished exactly once.
+func (q *Queue) Submit(task objstore.Task) {
+	c := &q.classes[task.Class()]
+	c.waiting = append(c.waiting, task)
+}
+
+// NextWake returns when Poll has something to start, or clock.Never.
+func (q *Queue) NextWake() clock.Instant {
+	next := q.probe.nextStart()
+	for class := range objstore.Class(objstore.Classes) {
+		next = min(next, q.nextStart(class))
+	}
+	return next
+}
+
+// nextStart returns when the oldest waiting task of a class may start, or clock.Never if that depends on a result.
+func (q *Queue) nextStart(class objstore.Class) clock.Instant {
+	c := &q.classes[class]
+	if len(c.waiting) == 0 || !q.probe.owned {
+		return clock.Never
+	}
+	fits := c.running < c.maxRunning && c.runningBytes+c.waiting[0].MemoryBytes() <= maxMemoryBytes[class]
+	// While the store fails, one task at a time finds out whether it is back.
+	if c.running > 0 && (!fits || c.backoff.failing()) {
+		return clock.Never
+	}
+	return c.backoff.resumeAt
+}
+
+// Poll starts the tasks that may run now.
+func (q *Queue) Poll(now clock.Instant, out *Out) {
+	if q.probe.nextStart() <= now {
+		q.probe.running = q.start(q.probe.task, now, out)
+	}
+	for class := range objstore.Class(objstore.Classes) {
+		c := &q.classes[class]
+		for q.nextStart(class) <= now {
+			task := c.waiting[0]
+			c.waiting[0] = nil
+			c.waiting = c.waiting[1:]
+			c.running++
+			c.runningBytes += task.MemoryBytes()
+			q.start(task, now, out)
+		}
+	}
+}
+
+func (q *Queue) start(task objstore.Task, now clock.Instant, out *Out) objstore.TaskID {
+	q.lastID++
+	q.running[q.lastID] = runningTask{task, now}
+	out.Started = append(out.Started, Started{q.lastID, task})
+	return q.lastID
+}
+
+// Done takes the result of a started task.
+func (q *Queue) Done(res objstore.Result, now clock.Instant, out *Out) {
+	r, ok := q.running[res.ID]
+	assert.That(ok, "objectqueue: result of a task that is not running")
+	delete(q.running, res.ID)
+	q.traffic.Add(res.Traffic)
+	if res.ID == q.probe.running {
+		q.probeDone(res.Err, r.started, now, out)
+	} else {
+		q.classes[r.task.Class()].done(r, res, now)
+		out.Finished = append(out.Finished, Finished{r.task, res.Output, res.Err})
+	}
+	q.logHealth(res.Err, now, out)
+}
+
+func (c *classQueue) done(r runningTask, res objstore.Result, now clock.Instant) {
+	c.running--
+	c.runningBytes -= r.task.MemoryBytes()
+	c.taskTime += now.Sub(r.started)
+	if res.Err == nil {
+		c.completed++
+	} else {
+		c.failed++
+	}
+	switch {
+	case objstore.StoreFailed(res.Err):
+		c.backoff.fail(res.Err, r.started, now)
+	case res.Traffic.Requests() > 0:
+		c.backoff = backoff{}
+	}
+}
+
+// warningInterval is the least time between two log lines about failures of the store.
+const warningInterval = time.Minute
+
+// logHealth logs a failure of the store, or the recovery from a logged one.
+func (q *Queue) logHealth(err error, now clock.Instant, out *Out) {
+	mayWarn := q.lastWarning == clock.Never || now.Sub(q.lastWarning) >= warningInterval
+	switch {
+	case objstore.StoreFailed(err) && mayWarn:
+		q.lastWarning, q.warned = now, true
+		level := slog.LevelError
+		if objstore.Retriable(err) {
+			level = slog.LevelWarn
+		}
+		out.Lines = append(out.Lines, component.Line{Level: level, Text: "object store request failed; retrying", Attrs: []slog.Attr{slog.String("err", err.Error())}})
+	case q.warned && q.Status(now).Err == nil:
+		q.warned = false
+		out.Lines = append(out.Lines, component.Line{Level: slog.LevelInfo, Text: "object store has recovered"})
+	}
+}

@@ -1,0 +1,85 @@
+package broker
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/objectqueue"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// objectTasks connects the queue of object store tasks to the Env. Tasks start from the serving phase on, and
+// results are dropped from the closing phase on, so a shutdown never waits for the store.
+type objectTasks struct {
+	node  *Node
+	queue *objectqueue.Queue // nil if the node has no store
+}
+
+func (o *objectTasks) init(n *Node) {
+	o.node = n
+	if n.cfg.Broker.RemoteStorageEnabled() {
+		assert.That(n.env.Objects != nil, "broker: pawl.remote.url is set, but the host has no object store")
+		o.queue = objectqueue.New(n.cfg.ClusterID)
+	}
+}
+
+// enabled reports whether the node has an object store.
+func (o *objectTasks) enabled() bool { return o.queue != nil }
+
+func (o *objectTasks) active() bool {
+	return o.enabled() && o.node.phase >= serving && o.node.phase < closing
+}
+
+func (o *objectTasks) configure(cfg metadata.BrokerConfig) {
+	if o.enabled() {
+		o.queue.SetConcurrency(objstore.Download, int(cfg.Int("remote.log.reader.threads")))
+		o.queue.SetConcurrency(objstore.Upload, int(cfg.Int("remote.log.manager.copier.thread.pool.size")))
+		o.queue.SetConcurrency(objstore.Cleanup, int(cfg.Int("remote.log.manager.expiration.thread.pool.size")))
+	}
+}
+
+// submit queues a task, whose outcome a later event passes to Node.objectDone. The node must have a store.
+func (o *objectTasks) submit(task objstore.Task) {
+	o.queue.Submit(task)
+	o.poll()
+}
+
+func (o *objectTasks) nextWake() clock.Instant {
+	if !o.active() {
+		return clock.Never
+	}
+	return o.queue.NextWake()
+}
+
+// poll starts the tasks that are due.
+func (o *objectTasks) poll() {
+	if !o.active() {
+		return
+	}
+	var out objectqueue.Out
+	o.queue.Poll(o.node.env.Clock.Now(), &out)
+	for _, s := range out.Started {
+		o.node.env.Objects.Start(s.ID, s.Task)
+	}
+}
+
+func (o *objectTasks) handleResult(res objstore.Result) {
+	if !o.active() {
+		return
+	}
+	var out objectqueue.Out
+	o.queue.Done(res, o.node.env.Clock.Now(), &out)
+	o.node.out.Lines = append(o.node.out.Lines, out.Lines...)
+	for _, f := range out.Finished {
+		o.node.objectDone(f)
+	}
+	o.poll()
+}
+
+// objectDone passes the outcome of a task to the component that submitted it.
+func (n *Node) objectDone(f objectqueue.Finished) {
+	switch f.Task.(type) {
+	default:
+		assert.That(false, "broker: object store task without an owner")
+	}
+}

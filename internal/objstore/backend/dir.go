@@ -1,0 +1,282 @@
+package backend
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/objstore"
+)
+
+// dirStore keeps each object in a file whose path below root is the key. Several processes may share root, for
+// example over NFS.
+type dirStore struct {
+	ctx  context.Context
+	root string
+}
+
+const (
+	// tempDir holds the files that Put is writing. It is not a valid key.
+	tempDir = ".tmp"
+	// abandonedAfter is how long a temporary file must be unchanged for another Put to remove it.
+	abandonedAfter = time.Hour
+	// renameAttempts bounds the retries of a Put whose directory a concurrent Delete keeps removing.
+	renameAttempts = 10
+)
+
+func (d dirStore) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
+
+func (d dirStore) Put(key string, body io.ReaderAt, size int64) error {
+	if err := objstore.CheckPut(key, size); err != nil {
+		return err
+	}
+	reader := newBodyReader(body, size)
+	err := d.put(key, reader)
+	if reader.err != nil {
+		return fmt.Errorf("put %s: %w", key, reader.err)
+	}
+	return d.classify("put", key, err)
+}
+
+func (d dirStore) put(key string, body io.Reader) error {
+	if err := d.makeDirs(tempDir); err != nil {
+		return err
+	}
+	d.removeAbandoned()
+	temp := d.path(path.Join(tempDir, rand.Text()))
+	defer os.Remove(temp)
+	if err := d.writeFile(temp, body); err != nil {
+		return err
+	}
+	var err error
+	for range renameAttempts {
+		if err = d.makeDirs(path.Dir(key)); err == nil {
+			err = os.Rename(temp, d.path(key))
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	if err != nil {
+		return err
+	}
+	// Every ancestor is synced, since the process that created it may not have done so yet.
+	for dir := path.Dir(key); ; dir = path.Dir(dir) {
+		if err := syncDir(d.path(dir)); err != nil || dir == "." {
+			return err
+		}
+	}
+}
+
+// writeFile creates a durable file. Only its owner and group may read it, since it has user records.
+func (d dirStore) writeFile(name string, body io.Reader) error {
+	const stepBytes = 4 << 20 // between checks of ctx
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
+	if err != nil {
+		return err
+	}
+	for err == nil {
+		if err = d.ctx.Err(); err == nil {
+			_, err = io.CopyN(f, body, stepBytes)
+		}
+	}
+	if err == io.EOF {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// makeDirs creates a directory below the root with its parents, but never the root.
+func (d dirStore) makeDirs(dir string) error {
+	if dir == "." {
+		return nil
+	}
+	if err := d.makeDirs(path.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(d.path(dir), 0o750); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+func syncDir(name string) error {
+	dir, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// removeAbandoned removes the temporary files of processes that have crashed. After an error the next Put tries again.
+func (d dirStore) removeAbandoned() {
+	entries, _ := os.ReadDir(d.path(tempDir))
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			os.Remove(d.path(path.Join(tempDir, entry.Name())))
+		}
+	}
+}
+
+func (d dirStore) Get(key string, offset, maxBytes int64) ([]byte, error) {
+	if err := objstore.CheckGet(key, offset, maxBytes); err != nil {
+		return nil, err
+	}
+	data, err := d.get(key, offset, maxBytes)
+	if isMissing(err) && d.checkRoot() == nil {
+		return nil, fmt.Errorf("%w: %s", objstore.ErrNotFound, d.path(key))
+	}
+	return data, d.classify("get", key, err)
+}
+
+func (d dirStore) get(key string, offset, maxBytes int64) ([]byte, error) {
+	if err := d.ctx.Err(); err != nil {
+		return nil, err
+	}
+	f, err := os.Open(d.path(key))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if info.IsDir() {
+		return nil, fs.ErrNotExist
+	}
+	data := make([]byte, max(0, min(maxBytes, info.Size()-offset)))
+	if _, err := f.ReadAt(data, offset); err != nil {
+		return nil, err
+	}
+	return data, nil
+}
+
+func (d dirStore) Delete(key string) error {
+	if err := objstore.CheckKey(key); err != nil {
+		return err
+	}
+	return d.classify("delete", key, d.delete(key))
+}
+
+// delete removes a file and the directories that it leaves empty.
+func (d dirStore) delete(key string) error {
+	if err := d.ctx.Err(); err != nil {
+		return err
+	}
+	err := os.Remove(d.path(key))
+	if isMissing(err) || errors.Is(err, syscall.ENOTEMPTY) {
+		return d.checkRoot()
+	}
+	if err != nil {
+		return err
+	}
+	for dir := path.Dir(key); ; dir = path.Dir(dir) {
+		if dir != "." {
+			if err := os.Remove(d.path(dir)); err == nil {
+				continue
+			}
+		}
+		// A concurrent Delete may have removed the directory.
+		if err := syncDir(d.path(dir)); dir == "." || !isMissing(err) {
+			return err
+		}
+	}
+}
+
+func (d dirStore) List(prefix, token string) (objstore.Page, error) {
+	if err := objstore.CheckPrefix(prefix); err != nil {
+		return objstore.Page{}, err
+	}
+	var page objstore.Page
+	if err := errors.Join(d.list("", prefix, token, &page), d.checkRoot()); err != nil {
+		return objstore.Page{}, d.classify("list", prefix, err)
+	}
+	return page, nil
+}
+
+// list adds the objects under dir whose keys start with prefix and follow after, in the order of their keys. dir is
+// empty or ends with a slash. list sets page.Next when the page is full.
+func (d dirStore) list(dir, prefix, after string, page *objstore.Page) error {
+	if err := d.ctx.Err(); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(d.path(dir))
+	if err != nil && !isMissing(err) {
+		return err
+	}
+	var keys []string // those of directories end with a slash, which sorts them as their objects
+	for _, entry := range entries {
+		key := dir + entry.Name()
+		if objstore.CheckKey(key) != nil {
+			continue
+		}
+		if entry.IsDir() {
+			key += "/"
+		}
+		contains := func(other string) bool { return entry.IsDir() && strings.HasPrefix(other, key) }
+		if (strings.HasPrefix(key, prefix) || contains(prefix)) && (key > after || contains(after)) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
+		if strings.HasSuffix(key, "/") {
+			err = d.list(key, prefix, after, page)
+		} else {
+			err = d.listFile(key, page)
+		}
+		if err != nil || page.Next != "" {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d dirStore) listFile(key string, page *objstore.Page) error {
+	info, err := os.Stat(d.path(key))
+	if isMissing(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	page.Objects = append(page.Objects, objstore.Object{Key: key, Size: info.Size()})
+	if len(page.Objects) == objstore.MaxPageObjects {
+		page.Next = key
+	}
+	return nil
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
+func (d dirStore) checkRoot() error {
+	_, err := os.Stat(d.root + string(filepath.Separator) + ".")
+	return err
+}
+
+// classify turns an error of the file system, which may be nil, into one of package objstore. It does not wrap
+// err, which must not be mistaken for an error of a data directory.
+func (d dirStore) classify(operation, key string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case isMissing(d.checkRoot()):
+		return fmt.Errorf("%w: %s is not a directory; create or mount it", objstore.ErrNoBucket, d.root)
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
+		return fmt.Errorf("%w: %s %s: %v", objstore.ErrDenied, operation, d.path(key), err)
+	}
+	return fmt.Errorf("%w: %s %s: %v", objstore.ErrUnavailable, operation, d.path(key), err)
+}

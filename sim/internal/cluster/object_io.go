@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// AddObjectStore gives all nodes one empty object store without faults, and returns it. It must be called before Boot.
+func (c *Cluster) AddObjectStore() *simstore.Store {
+	c.Objects = simstore.New(c.Kernel.Stream("object store"), func() time.Duration { return time.Duration(c.Kernel.Now()) })
+	c.Objects.MaxLatency = 10 * time.Millisecond
+	c.Objects.OnFault = func(name string) { c.Count("object store: " + name) }
+	c.Settings = append(c.Settings,
+		metadata.Config{Name: "remote.log.storage.system.enable", Value: "true"},
+		metadata.Config{Name: "pawl.remote.url", Value: "s3://simulated"})
+	return c.Objects
+}
+
+// objectIO runs the object store tasks of one process. A task runs at one instant, some time after it has started, and
+// its result arrives when its requests would have ended. The process may end in between.
+type objectIO struct {
+	machine *Machine
+	tasks   map[objstore.TaskID]objstore.Task   // started and not run
+	results map[objstore.TaskID]objstore.Result // not delivered
+}
+
+func newObjectIO(m *Machine) *objectIO {
+	return &objectIO{machine: m, tasks: map[objstore.TaskID]objstore.Task{}, results: map[objstore.TaskID]objstore.Result{}}
+}
+
+// Start implements broker.Objects.
+func (o *objectIO) Start(id objstore.TaskID, task objstore.Task) {
+	m, c := o.machine, o.machine.cluster
+	if c.OnObjectTask != nil {
+		c.OnObjectTask(m, task)
+	}
+	if c.Kernel.Trace.Printing() {
+		c.Kernel.Trace.Line(m.Name, "object task "+task.String())
+	}
+	o.tasks[id] = task
+	rng := c.Kernel.Stream("object task", uint64(m.Index), m.Generation, uint64(id))
+	m.setTimer(kernel.Between(rng, 10*time.Microsecond, 10*time.Microsecond+c.Objects.MaxLatency), timerRunObjectTask, uint64(id))
+}
+
+// run runs a task as storage code, since it may read segments.
+func (o *objectIO) run(id objstore.TaskID) {
+	m, store := o.machine, o.machine.cluster.Objects
+	task := o.tasks[id]
+	delete(o.tasks, id)
+	survived := m.io.runStorageCode("object task", 0, job.Reads, 1, func() { o.results[id] = objstore.Run(store, id, task) })
+	elapsed := store.TakeElapsed()
+	if survived {
+		m.setTimer(elapsed, timerDeliverObjectResult, uint64(id))
+	}
+}
+
+func (o *objectIO) deliver(id objstore.TaskID) {
+	result := o.results[id]
+	delete(o.results, id)
+	o.machine.step(broker.ObjectDone{Result: result})
+}
