@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 //     running and supports it. Otherwise the error is INVALID_UPDATE_VERSION and
 //     its message names the nodes. Kafka trusts the registration of a stopped
 //     broker.
+//   - A topic named __share_group_state blocks the level that enables share groups.
 //   - Kafka's features follow pawl.version, and cannot be changed on their own.
 //   - A downgrade, an unknown feature or an unknown upgrade type is
 //     INVALID_UPDATE_VERSION. Asking for the current level succeeds.
@@ -40,7 +42,7 @@ func (c *Controller) UpdateFeatures(image metadata.Image, req *kmsg.UpdateFeatur
 	level, err := requestedLevel(req, image.FeatureLevel())
 	var records []metadata.Record
 	if err == nil && level > image.FeatureLevel() {
-		err = checkSupport(level, nodes)
+		err = cmp.Or(checkSupport(level, nodes), checkReservedTopic(image, level))
 		if err == nil && !req.ValidateOnly {
 			records = append(records, &metadata.SetFeatureLevel{Level: level})
 		}
@@ -95,6 +97,16 @@ func checkSupport(level metadata.FeatureLevel, nodes []NodeSupport) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s cannot be raised to %d: %s", metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, strings.Join(blockers, "; "))
+}
+
+// checkReservedTopic returns an error if raising the level would make the share coordinator use a user's topic.
+func checkReservedTopic(image metadata.Image, level metadata.FeatureLevel) error {
+	_, exists := image.Topic(metadata.ShareGroupState)
+	if !exists || image.FeatureLevel() >= metadata.LevelQueues || level < metadata.LevelQueues {
+		return nil
+	}
+	return fmt.Errorf("%w: %s cannot be raised to %d: share groups need the name of topic %s; copy the records that you need, then run pawl topic delete %[4]s",
+		metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, metadata.ShareGroupState)
 }
 
 // updateFeaturesResponse reports an error at the top level only, which clients

@@ -203,10 +203,11 @@ type TopicConfig struct {
 }
 
 // Config returns the topic's effective configuration on a broker. An internal topic is always compacted
-// and never expires, even if it was created with other settings.
+// and never expires, even if it was created with other settings. The exception is __share_group_state, which may be
+// a user's topic below LevelQueues. From that level on it cannot have other settings.
 func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	c := TypedTopicConfig(t.Configs, b)
-	if IsInternal(t.Name) {
+	if IsInternal(t.Name) && t.Name != ShareGroupState {
 		c.Compact, c.Delete = true, false
 	}
 	return c

@@ -111,3 +111,15 @@ func TestHealthReportsFullDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestReservedTopicBlocksUpgrade(t *testing.T) {
+	p, client := realBroker(t, func(c *standalone.Config) { c.Node.BootstrapLevel = metadata.LevelCompatibility })
+	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, metadata.ShareGroupState); err != nil {
+		t.Fatal(err)
+	}
+	p.refused(cli.ExitFailure, "pawl topic delete "+metadata.ShareGroupState, "upgrade")
+	if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), metadata.ShareGroupState); err != nil {
+		t.Fatal(err)
+	}
+	p.ok("upgrade")
+}
