@@ -46,19 +46,23 @@ const (
 	// LinkTransaction carries a partition leader's requests to verify a transaction with its coordinator
 	// (KIP-890). Their responses may wait for transaction markers.
 	LinkTransaction = Link(api.TransactionLink)
-	// LinkMarker carries transaction markers, dead letters and the requests to share coordinators. Their
-	// responses wait for replication, and for nothing else.
+	// LinkMarker carries transaction markers. Their responses wait for replication, and for nothing else.
 	LinkMarker = Link(api.MarkerLink)
+	// LinkShareState carries the requests to share coordinators.
+	LinkShareState = Link(api.ShareStateLink)
+	// LinkDeadLetter carries dead letters, so that a stalled dead-letter queue delays no other traffic.
+	LinkDeadLetter = Link(api.DeadLetterLink)
 )
 
 // EagerLinkCount is the number of links that are always connected.
 const EagerLinkCount = 3
 
-// LinkCount is the number of all links. Those numbered EagerLinkCount or higher connect on first use.
-const LinkCount = 5
+// LinkCount is the number of all links. Those numbered EagerLinkCount or higher connect on first use. Its value
+// grows with each class of traffic.
+const LinkCount = 7
 
 func (l Link) String() string {
-	return [...]string{"control", "fetch", "forward", "transaction", "marker"}[l]
+	return [...]string{"control", "fetch", "forward", "transaction", "marker", "share-state", "dead-letter"}[l]
 }
 
 // LinkOf returns the link that carries a request to another node.

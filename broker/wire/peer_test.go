@@ -123,9 +123,13 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 			want = LinkForward
 		case *kmsg.AddPartitionsToTxnRequest:
 			want = LinkTransaction
-		case *kmsg.WriteTxnMarkersRequest, *kmsg.ProduceRequest, *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest,
-			*kmsg.WriteShareGroupStateRequest, *kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
+		case *kmsg.WriteTxnMarkersRequest:
 			want = LinkMarker
+		case *kmsg.ProduceRequest:
+			want = LinkDeadLetter
+		case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest,
+			*kmsg.WriteShareGroupStateRequest, *kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
+			want = LinkShareState
 		}
 		if got := LinkOf(sent); got != want {
 			t.Errorf("%T goes over link %v, want %v", sent, got, want)

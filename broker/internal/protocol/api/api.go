@@ -74,6 +74,8 @@ const (
 	ForwardLink
 	TransactionLink
 	MarkerLink
+	ShareStateLink
+	DeadLetterLink
 )
 
 // Route names the component that handles a request.

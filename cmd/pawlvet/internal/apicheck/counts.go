@@ -15,6 +15,7 @@ import (
 var growableConstants = []string{
 	"broker/health.Columns",
 	"broker/metadata.NewestLevel",
+	"broker/wire.LinkCount",
 	"broker/predict.Kinds",
 	"sim/simdisk.Faults",
 	"sim/swarm.FaultKinds",
