@@ -42,7 +42,8 @@ func (c *Checker) checkAcquired(x *Exchange, end NodeStatus, p *partition, range
 		return
 	}
 	e, by := end.leaderOf(p)
-	if e == nil || e.initial == noOffset {
+	// A state epoch's last write leaves no trace if the coordinator stores it in one record with the reset.
+	if e == nil || e.initial == noOffset && e.endedAt == 0 {
 		c.host.Violate(CheckStartOffset, "records are delivered before a start offset is stored: %v", p)
 		return
 	}
