@@ -80,6 +80,7 @@ type Node struct {
 	authorization authorization
 	auditor       auditor
 	quotas        clientQuotas
+	timePeak      timePeak
 
 	logLevel string // the current log level, which IncrementalAlterConfigs can change
 }
@@ -200,7 +201,7 @@ func (n *Node) wake() {
 func (n *Node) moment() partition.Moment {
 	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
 	if now, ok := n.ClusterTime(); ok {
-		at.Cluster = now
+		at.Cluster, at.Peak = now, n.timePeak.observe(now, at.Now)
 	} else {
 		at.WallUnverified = true
 	}

@@ -268,10 +268,12 @@ func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 
 // tombstoneMillis returns how long after the cluster time a tombstone may be removed. The cluster time
 // arrives in heartbeats and so trails the wall clock. That lag is added, so that it does not shorten
-// delete.retention.ms. The correction is bounded, because the local clock may be wrong.
+// delete.retention.ms. The correction is bounded, because the local clock may be wrong. After the
+// clocks have stepped back, the retention counts from the time before the step, to which they may return.
 func tombstoneMillis(retentionMillis int64, at Moment) int64 {
 	const maxLagMillis = 30_000
 	lagMillis := min(max(int64(at.Wall-at.Cluster), 0), maxLagMillis)
+	lagMillis = max(lagMillis, int64(at.Peak-at.Cluster))
 	return retentionMillis + min(lagMillis, math.MaxInt64-retentionMillis) // saturates
 }
 

@@ -20,3 +20,11 @@ func TestLaggingClusterTimeDoesNotShortenTombstoneRetention(t *testing.T) {
 		}
 	}
 }
+
+func TestBackwardClockStepDoesNotShortenTombstoneRetention(t *testing.T) {
+	const before, stepMillis = 1_780_000_000_000, 86_400_000
+	at := Moment{Cluster: before - stepMillis, Wall: before - stepMillis, Peak: before}
+	if got := tombstoneMillis(1000, at); got != 1000+stepMillis {
+		t.Errorf("got %d, want %d", got, 1000+stepMillis)
+	}
+}

@@ -33,6 +33,8 @@ type Moment struct {
 	// Cluster is the wall time that the cluster agrees on, or 0 if it is unknown.
 	// Data expires by it, so that one wrong clock deletes nothing.
 	Cluster record.Timestamp
+	// Peak is the highest recent value of Cluster. It is the later of the two after the clocks have stepped back.
+	Peak record.Timestamp
 	// WallUnverified means that the cluster has not confirmed the result of Time, so no data may expire
 	// by it.
 	WallUnverified bool
