@@ -243,12 +243,22 @@ func (w *shareWorkload) stop(clients []backgroundClient) {
 	w.set.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
 }
 
-// await reports a violation if pending does not return "" in time. Abandoned locks must expire first.
+// await waits until pending returns "", and reports a violation if its result stays the same for too long. Abandoned
+// locks must expire first. The whole wait has no limit, since records on their last attempt are delivered singly.
 func (w *shareWorkload) await(pending func() string) {
 	s := w.set
 	longestLock := cluster.Millis(cmp.Or(s.Config.Share.LockMillis, 30_000))
-	if what := s.Poll(cluster.HealLimit+longestLock, pending); what != "" {
-		w.observer.Violate(share.CheckDrained, "%s", what)
+	var previous string
+	for {
+		what := s.Poll(cluster.HealLimit+longestLock, pending)
+		switch what {
+		case "":
+			return
+		case previous:
+			w.observer.Violate(share.CheckDrained, "%s", what)
+			return
+		}
+		previous = what
 	}
 }
 
