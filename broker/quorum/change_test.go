@@ -532,3 +532,19 @@ func TestLostChangeIsForgotten(t *testing.T) {
 	})
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
 }
+
+// A node that reaches only a follower cannot help the leader commit.
+func TestRelayedJoinDoesNotCountTowardsMajority(t *testing.T) {
+	w := calmWorld(t, plan{voters: 3})
+	l := w.leader()
+	relay, unreachable := w.others(l)[0], w.others(l)[1]
+	unreachable.cut = true
+	w.advance(2 * l.q.self.cfg.electionTimeout())
+	w.call(l, func(q *Quorum, out *Out) {
+		join := &controlMessage{kind: msgJoin, id: unreachable.q.self.id}
+		q.handleControl(Message{From: relay.id, To: l.id, quorum: q.self.members.quorum, control: join}, out)
+		if _, err := q.RemoveVoter(relay.id, out); !errors.Is(err, ErrTooFewVoters) {
+			t.Errorf("removing the only follower that the leader reaches: got %v, want %v", err, ErrTooFewVoters)
+		}
+	})
+}

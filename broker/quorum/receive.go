@@ -131,7 +131,10 @@ func (q *Quorum) checkSenderQuorum(m Message, out *Out) bool {
 }
 
 func (q *Quorum) handleControl(m Message, out *Out) {
-	q.liveness.recordHeard(m.control.id)
+	// A relayed join request does not show that its sender can reach this node.
+	if m.From == nodeOf(m.control.id) {
+		q.liveness.recordHeard(m.control.id)
+	}
 	switch m.control.kind {
 	case msgHello:
 		q.bootstrap.handleHello(m, out)
