@@ -12,6 +12,13 @@ import (
 // deadLetterPrefix begins the keys of the headers that the broker adds to a dead letter (KIP-1191).
 const deadLetterPrefix = "__dlq.errors."
 
+// deadLetterEnableSetting is the topic setting without which a topic takes no dead letters.
+const deadLetterEnableSetting = "errors.deadletterqueue.group.enable"
+
+func createDeadLetterTopicCommand(topic string) string {
+	return fmt.Sprintf("pawl topic create %s --config %s=true", topic, deadLetterEnableSetting)
+}
+
 // recordAddress identifies a record.
 type recordAddress struct {
 	topic     string

@@ -211,6 +211,9 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 		return nil, nil, err
 	}
 	set, err := selectPartitions(ctx, r.client, r.result.Topic, nil)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) { // the usual advice would create a topic that takes no dead letters
+		return nil, nil, fmt.Errorf("unknown: to create it as a dead-letter topic, run: %s", createDeadLetterTopicCommand(r.result.Topic))
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -228,6 +231,10 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 	return starts, ends, err
 }
 
+// An unusableLetterError is a fault of one dead letter. Only then does the command advise skipping it: after a
+// timeout or a denial, a later run can still send its record.
+type unusableLetterError struct{ error }
+
 // redriveFetch sends the dead letters of one fetch from offset, and stores and returns the new position. If one
 // cannot be sent, the position stops at it.
 func (r *redriver) redriveFetch(ctx context.Context, partition int32, offset, end int64) (next int64, err error) {
@@ -243,8 +250,11 @@ func (r *redriver) redriveFetch(ctx context.Context, partition int32, offset, en
 		}
 		if err := r.redriveLetter(ctx, letter); err != nil {
 			next = letter.Offset
-			letterErr = fmt.Errorf("the dead letter at %v: %w; to skip it, run: pawl group seek %s --share --topic %s --partition %d --to %d",
-				recordAddress{r.result.Topic, partition, next}, err, r.progressGroup(), r.result.Topic, partition, next+1)
+			letterErr = fmt.Errorf("the dead letter at %v: %w", recordAddress{r.result.Topic, partition, next}, err)
+			if errors.As(err, &unusableLetterError{}) {
+				letterErr = fmt.Errorf("%w; to skip it, run: pawl group seek %s --share --topic %s --partition %d --to %d",
+					letterErr, r.progressGroup(), r.result.Topic, partition, next+1)
+			}
 			break
 		}
 	}
@@ -275,11 +285,14 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 		return nil
 	}
 	source, err := deadLetterSource(letter)
-	if err != nil || r.sent[source] {
-		return err
+	if err != nil {
+		return unusableLetterError{err}
+	}
+	if r.sent[source] {
+		return nil
 	}
 	if _, ok := r.consumed.Lookup(source.topic, source.partition); !ok {
-		return fmt.Errorf("the group has no offset in %s/%d, which may have been deleted", source.topic, source.partition)
+		return r.explainNotConsumed(ctx, source)
 	}
 	record := copiedRecord(letter)
 	if record == nil {
@@ -302,6 +315,22 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	}
 	// The record gets a new timestamp, or retention could delete it before it is delivered.
 	return r.send(ctx, &kgo.Record{Topic: source.topic, Partition: source.partition, Key: record.Key, Value: record.Value, Headers: record.Headers})
+}
+
+// explainNotConsumed returns the error for a source partition that is not among the group's. The brokers also
+// leave out the topics that the user may not describe.
+func (r *redriver) explainNotConsumed(ctx context.Context, source recordAddress) error {
+	err := r.call(ctx, source.topic, func(ctx context.Context) error {
+		_, err := lookupTopic(ctx, r.app.Admin(r.client), source.topic)
+		if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException) {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return unusableLetterError{fmt.Errorf("the group has no offset in %s/%d, which may have been deleted", source.topic, source.partition)}
 }
 
 func (r *redriver) send(ctx context.Context, record *kgo.Record) error {

@@ -289,6 +289,10 @@ func (p *producer) explainFailure(ctx context.Context) error {
 		return nil
 	}
 	topic, r := p.result.Topic, p.result.failedRecord
+	// InitProducerId is denied for the cluster if the user may write to no topic.
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return fmt.Errorf("topic %s: writing is not allowed (%w): an administrator can allow it with: pawl acl create --principal NAME --operation write --topic %[1]s", topic, err)
+	}
 	if errors.Is(err, kerr.MessageTooLarge) {
 		p.loadLimit(ctx)
 		if size := singleBatchBytes(r); size > p.maxMessageBytes {

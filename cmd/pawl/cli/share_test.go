@@ -213,6 +213,17 @@ func TestRedriveStopsAtAForgedDeadLetter(t *testing.T) {
 	p.expect("consume payments --until-end", "^$")
 }
 
+func TestRedriveAdvisesAUsableDeadLetterTopic(t *testing.T) {
+	p, _ := queue(t, true)
+	p.line("topic delete dlq.jobs")
+	_, advice := p.redrive(ExitFailure)
+	advice, _, _ = strings.Cut(advice, " (brokers")
+	p.line(advice)
+	p.ok("a", "produce", "jobs")
+	p.reject("workers", 1)
+	p.expect("consume dlq.jobs --until-end", "^a$")
+}
+
 func FuzzDeadLetterSource(f *testing.F) {
 	f.Add("jobs", "1", "2")
 	f.Add("jobs", "2147483648", "-1")
