@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
@@ -186,7 +188,31 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
-	return p.run(ctx)
+	err = p.run(ctx)
+	if errors.Is(err, kerr.InconsistentGroupProtocol) {
+		return cmp.Or(a.checkConsumerGroup(ctx, f.group), err)
+	}
+	return err
+}
+
+// checkConsumerGroup returns an error if the group is of a type that a consumer cannot join.
+func (a *App) checkConsumerGroup(ctx context.Context, group string) error {
+	var groupType string
+	// If this fails, the type stays unknown and the caller reports its own error.
+	_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		d, _, err := describeMembers(ctx, client, group)
+		if err == nil {
+			groupType = d.Type
+		}
+		return err
+	})
+	switch groupType {
+	case shareGroupType:
+		return fmt.Errorf("group %s: its type is share: add --share, or choose another name", group)
+	case streamsGroupType:
+		return fmt.Errorf("group %s: its type is streams, which only Kafka Streams can join: choose another name", group)
+	}
+	return nil
 }
 
 // resolveRange returns the start offset of each partition to read. With --until-end it also returns ends, the end

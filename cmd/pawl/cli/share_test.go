@@ -117,6 +117,7 @@ func TestShareCommandsRejectBadInput(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"consume jobs --group billing --share":                     "its type is classic",
+		"consume jobs --group workers":                             "its type is share: add --share",
 		"group seek billing --share --topic jobs --to end":         "its type is classic",
 		"group redrive billing":                                    "only share groups have dead letters",
 		"group redrive missing":                                    "group missing: unknown",
@@ -270,6 +271,7 @@ func TestStreamsGroupCommands(t *testing.T) {
 		t.Errorf("%+v, %v", described, err)
 	}
 	p.refused(ExitFailure, "has 1 member", "group", "delete", "app")
+	p.refused(ExitFailure, "its type is streams", "consume", "lines", "--group", "app")
 	heartbeat(&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", MemberEpoch: -1, RebalanceTimeoutMillis: -1})
 	p.line("group seek app --topic lines --partition 1 --to 1")
 	p.expect("group describe app", "streams, Empty, 0 members, .* lag 1 ")
