@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
@@ -107,11 +109,53 @@ func (a *App) changeGroupConfig(ctx context.Context, client *kgo.Client, group s
 			return err
 		}
 	}
+	for _, c := range changes {
+		if warning := a.groupSettingWarning(ctx, client, c); warning != "" {
+			fmt.Fprintln(a.Err, "warning: "+warning)
+		}
+	}
 	result := struct {
 		Group string `json:"group"`
 		Done  string `json:"done"`
 	}{group, "changed"}
 	return a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of group %s\n", terminal.Quote(group)) })
+}
+
+// groupSettingWarning explains why an accepted change will not do what the user expects, or returns "".
+func (a *App) groupSettingWarning(ctx context.Context, client *kgo.Client, c kadm.AlterConfig) string {
+	if c.Op == kadm.DeleteConfig {
+		return ""
+	}
+	if c.Name == deadLetterTopicSetting && *c.Value != "" {
+		return a.deadLetterTopicWarning(ctx, client, *c.Value)
+	}
+	for _, d := range metadata.GroupConfigs() {
+		if d.Name == c.Name && d.Inert {
+			return fmt.Sprintf("%s is a Kafka setting that has no effect in pawl. %s", d.Name, d.Doc)
+		}
+	}
+	return ""
+}
+
+// deadLetterTopicWarning returns "" if a topic takes dead letters, or if the user may not find that out.
+func (a *App) deadLetterTopicWarning(ctx context.Context, client *kgo.Client, name string) string {
+	admin := a.Admin(client)
+	_, err := lookupTopic(ctx, admin, name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return fmt.Sprintf("topic %s does not exist: unless the brokers create dead-letter topics, run: %s", name, createDeadLetterTopicCommand(name))
+	}
+	if err != nil || !mayDescribeConfigs(ctx, client, name) {
+		return ""
+	}
+	resources, _ := admin.DescribeTopicConfigs(ctx, name)
+	for _, r := range resources {
+		for _, c := range r.Configs {
+			if c.Key == deadLetterEnableSetting && !strings.EqualFold(c.MaybeValue(), "true") {
+				return fmt.Sprintf("topic %s takes no dead letters: to allow them, run: pawl topic config %[1]s --set %s=true", name, deadLetterEnableSetting)
+			}
+		}
+	}
+	return ""
 }
 
 func groupConfigError(group string, code int16, message *string) error {

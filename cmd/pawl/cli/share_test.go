@@ -130,6 +130,39 @@ func TestShareCommandsRejectBadInput(t *testing.T) {
 	p.refused(ExitFailure, "needs a share group of that name", "group", "redrive", "workers")
 }
 
+func TestGroupConfigWarnsOfSettingsThatWillNotWork(t *testing.T) {
+	p, _ := realCluster(t)
+	warning := func(setting string) string {
+		code, _, errs := p.run("", "group", "config", "workers", "--set", setting)
+		if code != ExitOK {
+			t.Fatalf("%s: exit %d, %s", setting, code, errs)
+		}
+		return errs
+	}
+	for _, key := range []string{"share.assignment.interval.ms", "streams.assignment.interval.ms", "streams.num.warmup.replicas"} {
+		if got := warning(key + "=1"); !strings.Contains(got, key+" is a Kafka setting that has no effect") {
+			t.Errorf("%s: the warning is %q", key, got)
+		}
+		p.line("group config workers --unset " + key)
+	}
+
+	p.line("topic create jobs")
+	p.line("topic create dlq.disabled")
+	p.line("group seek workers --share --topic jobs --to start")
+	for _, topic := range []string{"dlq.missing", "dlq.disabled"} {
+		setting := deadLetterTopicSetting + "=" + topic
+		_, advice, ok := strings.Cut(warning(setting), "run: pawl ")
+		if !ok {
+			t.Fatalf("%s: no advice", setting)
+		}
+		p.line(advice)
+		p.line("group config workers --set " + setting)
+		p.ok("a", "produce", "jobs")
+		p.reject("workers", 1)
+		p.expect("consume "+topic+" --until-end --format %o", "^0$")
+	}
+}
+
 func TestRedrive(t *testing.T) {
 	for _, copyRecords := range []bool{true, false} {
 		t.Run(fmt.Sprint("copy=", copyRecords), func(t *testing.T) {
