@@ -233,6 +233,8 @@ func (l *loader) apply(settings []setting) error {
 		case !known:
 			return fmt.Errorf("%s: %w %q: %s", s.source, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/configuration.md"))
 		case security.Owns(s.key): // not ignored: readSecurity validates and applies it
+		case def == nil && isMisspelled(s.key):
+			l.warnings = append(l.warnings, fmt.Sprintf("ignoring %s: %s", s.key, didYouMean(s.key)))
 		case def == nil || def.Inert:
 			l.ignoredKeys = append(l.ignoredKeys, s.key)
 		}

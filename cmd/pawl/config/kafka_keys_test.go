@@ -65,6 +65,20 @@ func TestInvalidValuesAndTyposAreExplained(t *testing.T) {
 	}
 }
 
+func TestTypoUnderAnIgnoredPrefixIsPointedOut(t *testing.T) {
+	got, err := load(t, "group.share.record.lock.duration=20000\ngroup.share.enable=true\nshare.coordinator.threads=2", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"ignoring group.share.record.lock.duration: did you mean group.share.record.lock.duration.ms?",
+		"ignoring Kafka settings that have no effect in pawl: group.share.enable, share.coordinator.threads",
+	}
+	if !slices.Equal(got.Warnings, want) {
+		t.Errorf("got %q, want %q", got.Warnings, want)
+	}
+}
+
 func TestValuesHaveKafkasMeaning(t *testing.T) {
 	const assignors = "org.apache.kafka.coordinator.group.assignor."
 	s, err := load(t, "connections.max.idle.ms=-1\nlog.segment.bytes=1MiB\nreplica.selector.class=\nadvertised.listeners=PLAINTEXT://0.0.0.0:9092\n"+

@@ -71,8 +71,22 @@ func lookupKey(name string) (def *metadata.ConfigDef, known bool) {
 	known = security.Owns(name) ||
 		strings.HasPrefix(name, "listener.name.") ||
 		missingProtection(name) != "" ||
-		slices.ContainsFunc(ignoredPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+		hasIgnoredPrefix(name)
 	return nil, known
+}
+
+// isMisspelled reports whether a key without a definition is accepted only for its prefix, and resembles a key that
+// has an effect. It is not rejected, because earlier releases started with it.
+func isMisspelled(name string) bool {
+	if !hasIgnoredPrefix(name) {
+		return false
+	}
+	def, _ := lookupKey(suggestKey(name))
+	return def != nil && !def.Inert
+}
+
+func hasIgnoredPrefix(name string) bool {
+	return slices.ContainsFunc(ignoredPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // isHostKey reports whether a key is absent from the broker core's table, metadata.BrokerConfigs. Unlike
