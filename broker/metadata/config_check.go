@@ -84,9 +84,12 @@ func someOf(values ...string) func(string) error {
 	}
 }
 
-// checkDistinct checks that a list repeats no element.
-func checkDistinct(value string) error {
+// checkNames checks that the elements of a list are distinct and not empty. The list itself may be empty.
+func checkNames(value string) error {
 	list := splitList(value)
+	if value != "" && slices.Contains(list, "") {
+		return errors.New("want a list without empty items")
+	}
 	slices.Sort(list)
 	if len(slices.Compact(list)) < len(list) {
 		return errors.New("want a list without duplicates")
