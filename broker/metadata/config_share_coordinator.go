@@ -47,6 +47,7 @@ var shareCoordinatorConfigs = slices.Concat(
 		{Name: "group.share.assignor.offload.enable", Type: BooleanConfig, Default: "true", Hidden: true},
 		{Name: "share.coordinator.cached.buffer.max.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(524288)},
 		{Name: "share.coordinator.threads", Type: IntConfig, Default: "1", Check: atLeast(1), ReadOnly: true},
+		{Name: "share.fetch.purgatory.purge.interval.requests", Type: IntConfig, Default: "1000", ReadOnly: true},
 	}),
 	markInert(ownPeerTimeouts, []*ConfigDef{
 		{Name: "group.share.initialize.retry.interval.ms", Type: IntConfig, Default: "30000", Check: atLeast(1), ReadOnly: true, Hidden: true},
