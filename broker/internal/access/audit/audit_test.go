@@ -55,6 +55,30 @@ func TestARejectedEntryDoesNotHideASimilarOne(t *testing.T) {
 	}
 }
 
+func TestChangesOfShareOffsets(t *testing.T) {
+	const denied, unknown = 30, 3
+	alter, remove := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g"}, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g"}
+	for _, x := range []struct {
+		req  kmsg.Request
+		resp kmsg.Response
+		want string
+	}{
+		{alter, &kmsg.AlterShareGroupOffsetsResponse{Topics: []kmsg.AlterShareGroupOffsetsResponseTopic{
+			{Topic: "t", Partitions: []kmsg.AlterShareGroupOffsetsResponseTopicPartition{{Partition: 1}, {Partition: 7, ErrorCode: unknown}}},
+		}}, "[{GROUP g topic=t partition=1 0} {GROUP g topic=t partition=7 3}]"},
+		{alter, &kmsg.AlterShareGroupOffsetsResponse{ErrorCode: denied}, "[{GROUP g  30}]"},
+		{remove, &kmsg.DeleteShareGroupOffsetsResponse{Topics: []kmsg.DeleteShareGroupOffsetsResponseTopic{{Topic: "t"}, {Topic: "u", ErrorCode: unknown}}},
+			"[{GROUP g topic=t 0} {GROUP g topic=u 3}]"},
+		{remove, &kmsg.DeleteShareGroupOffsetsResponse{ErrorCode: denied}, "[{GROUP g  30}]"},
+	} {
+		var changes []Change
+		Changes(x.req, x.resp, func(c Change) { changes = append(changes, c) })
+		if got := fmt.Sprint(changes); got != x.want {
+			t.Errorf("%T: got %s, want %s", x.req, got, x.want)
+		}
+	}
+}
+
 // A new API that needs a permission to change something must be audited.
 func TestEveryAdministrativeAPIIsDescribed(t *testing.T) {
 	for key := range int16(kmsg.MaxKey + 1) {
