@@ -513,6 +513,26 @@ func TestDeadLettersStayPendingUntilTheQueueIsUsable(t *testing.T) {
 	h.wantProgress(3, 0)
 }
 
+func TestCompactedQueueIsExplained(t *testing.T) {
+	h := newQueueHost(t)
+	h.want(h.call(newTopics(1, "dlq.t")))
+	h.configureTopic("dlq.t", queueEnable, "cleanup.policy=compact")
+	h.configureGroup(fromEarliest, queueConfig)
+	h.enqueue(1)
+	a := h.member("a")
+	wantStrings(t, a.fetch(), "0-0#1")
+	wantStrings(t, a.ack(acks(0, 0, ackReject)))
+	h.wantProgress(0, 1)
+	remedy := h.node.ShareSample().Partitions[0].DeadLetterRemedy
+	setting, ok := strings.CutPrefix(remedy, "run pawl topic config dlq.t --set ")
+	if !ok {
+		t.Fatalf("the remedy is %q", remedy)
+	}
+	h.configureTopic("dlq.t", setting)
+	h.advance(10 * time.Second)
+	h.wantProgress(1, 0)
+}
+
 func TestDeadLetterOfADeletedRecordHasOnlyItsOrigin(t *testing.T) {
 	h := newQueueHost(t)
 	h.configureGroup(fromEarliest, queueConfig)

@@ -226,6 +226,12 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 	}
 	state, ok := m.image.Partition(a.queue.ID, a.index)
 	switch maxBytes := int(a.queue.Config(m.broker).MaxMessageBytes); {
+	case res.Copied.NullKey >= 0 && a.queue.Config(m.broker).Compact:
+		d.finish(a, configError{
+			fmt.Sprintf("topic %s is compacted, but a dead letter has no key", a.queue.Name),
+			fmt.Sprintf("run pawl topic config %s --set cleanup.policy=delete", a.queue.Name),
+		})
+		return
 	case len(batch) > maxBytes:
 		d.finish(a, configError{
 			fmt.Sprintf("a dead letter has %d bytes, but max.message.bytes of topic %s is %d", len(batch), a.queue.Name, maxBytes),
