@@ -40,7 +40,8 @@ func check(t *testing.T, err error) {
 
 func TestConsole(t *testing.T) {
 	c := testcluster.New(t, testcluster.Build(t, "."), 3,
-		"transaction.state.log.num.partitions=3", "pawl.monitor.interval.ms=500", "pawl.predict.window.ms=2000", "pawl.alert.rules=*.for=1s")
+		"transaction.state.log.num.partitions=3", "pawl.monitor.interval.ms=500", "pawl.predict.window.ms=2000", "pawl.alert.rules=*.for=1s",
+		"group.streams.initial.rebalance.delay.ms=0", "group.streams.session.timeout.ms=86400000", "group.streams.max.session.timeout.ms=86400000")
 	for i, n := range c.Nodes {
 		n.Settings = append(n.Settings, "broker.rack=zone-"+"abc"[i:i+1], "pawl.disk.max.bytes=4GiB")
 	}

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
@@ -52,10 +54,35 @@ func createSamples(t *testing.T, c *testcluster.Cluster) {
 	worker := c.Client(kgo.ClientID("worker-1"), kgo.ShareGroup("workers"), kgo.ConsumeTopics("samples"))
 	check(t, worker.PollFetches(t.Context()).Err())
 
+	joinStreamsGroup(t, c)
+
 	c.CreateTopic("payments", 3)
 	producer := c.Client(kgo.TransactionalID(markup), kgo.TransactionTimeout(15*time.Minute))
 	check(t, producer.BeginTransaction())
 	check(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "payments", Value: []byte("uncommitted")}).FirstErr())
+}
+
+// joinStreamsGroup adds a member that sends no further heartbeats, so the session timeout must outlast the test.
+func joinStreamsGroup(t *testing.T, c *testcluster.Cluster) {
+	client := c.Client(kgo.ClientID("word-count-thread"))
+	join := kmsg.StreamsGroupHeartbeatRequest{
+		Group: "word-count", MemberID: "member-1", ProcessID: new("process"), RebalanceTimeoutMillis: 60_000,
+		ActiveTasks: []kmsg.TaskIDs{}, StandbyTasks: []kmsg.TaskIDs{}, WarmupTasks: []kmsg.TaskIDs{},
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+			{SubtopologyID: "0", SourceTopics: []string{"samples"}},
+		}},
+	}
+	testcluster.Await(t, func() error {
+		coordinator := kadm.NewClient(client).FindGroupCoordinators(t.Context(), join.Group)[join.Group]
+		if coordinator.Err != nil {
+			return coordinator.Err
+		}
+		resp, err := join.RequestWith(t.Context(), client.Broker(int(coordinator.NodeID)))
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
 }
 
 // startTraffic produces orders at a varying rate, with a group of each protocol reading them.

@@ -104,6 +104,12 @@ pageTest("a share group has start offsets", "groups", async (page) => {
   await screenshot(page, "group-workers");
 });
 
+pageTest("a streams group has tasks", "groups", async (page) => {
+  await click(page, "word-count");
+  await see(page, /^word-count-threadmember-10_0none$/, "tr");
+  await screenshot(page, "group-word-count");
+});
+
 pageTest("markup in ids stays text", "groups", async (page) => {
   await click(page, markup);
   await see(page, markup, "h1");

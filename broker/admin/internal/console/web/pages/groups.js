@@ -53,6 +53,7 @@ export function groupPage(view) {
         ])),
         group.type === "streams" && card("Tasks", table(group.members, "The group has no members.", [
           ["Client id", (m) => clip(m.clientId)],
+          ["Member id", (m) => clip(muted(m.id))],
           ["Active", (m) => m.activeTasks?.join(", ") ?? muted("none"), "wrap"],
           ["Standby", (m) => m.standbyTasks?.join(", ") ?? muted("none"), "wrap"],
         ])),
