@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -100,6 +101,19 @@ func TestShareGroupCommands(t *testing.T) {
 	p.expect("group redrive workers --topic dlq.jobs", "nothing to send")
 	p.expect("group delete workers", "^deleted group workers and its 2 start offsets$")
 	p.refused(ExitFailure, "group workers: unknown", "group", "describe", "workers")
+}
+
+// The manual's commands also work before any worker has created the group.
+func TestDocumentedResetOfAQueue(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/queues.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, _ := realCluster(t)
+	p.line("topic create jobs")
+	p.ok("a", "produce", "jobs")
+	p.line(regexp.MustCompile(`(?m)^pawl (group seek [^#\n]+)`).FindStringSubmatch(string(page))[1])
+	p.expect("consume jobs --group workers --share --count 1", "^a$")
 }
 
 func TestShareCommandsRejectBadInput(t *testing.T) {
