@@ -112,7 +112,12 @@ func (h *queueHost) wantProgress(start record.Offset, pending int64) {
 func (h *queueHost) deadLetters() []string {
 	req := h.fetchRequest(0, -1, "dlq.t")
 	req.MaxBytes = math.MaxInt32
-	return describeRecords(h.tb, overTheWire(h.tb, req, h.call(req)).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)
+	letters := describeRecords(h.tb, overTheWire(h.tb, req, h.call(req)).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)
+	source, _ := h.node.Image().Topic("t")
+	for i := range letters {
+		letters[i] = strings.ReplaceAll(letters[i], source.ID.String(), "ID")
+	}
+	return letters
 }
 
 // describeRecords returns each record's key, value and header values.
@@ -508,7 +513,7 @@ func TestDeadLettersStayPendingUntilTheQueueIsUsable(t *testing.T) {
 		step.fix()
 	}
 	h.advance(10 * time.Second)
-	wantStrings(t, h.deadLetters(), "key|value0|id|t|0|0|g|1|Offset rejected by client.", "key|value2|id|t|0|2|g|2|Offset delivery count exceeded the threshold.")
+	wantStrings(t, h.deadLetters(), "key|value0|id|t|0|0|g|1|Offset rejected by client.|ID", "key|value2|id|t|0|2|g|2|Offset delivery count exceeded the threshold.|ID")
 	wantStrings(t, h.member("b").fetch())
 	h.wantProgress(3, 0)
 }
@@ -544,7 +549,7 @@ func TestDeadLetterOfADeletedRecordHasOnlyItsOrigin(t *testing.T) {
 	h.wantProgress(0, 2)
 	h.want(h.call(setConfigs(kmsg.ConfigResourceTypeBroker, "", "errors.deadletterqueue.auto.create.topics.enable=true")))
 	h.wantProgress(2, 0)
-	wantStrings(t, h.deadLetters(), "||t|0|0|g|1|Offset rejected by client.", "||id|t|0|1|g|1|Offset rejected by client.")
+	wantStrings(t, h.deadLetters(), "||t|0|0|g|1|Offset rejected by client.|ID", "||id|t|0|1|g|1|Offset rejected by client.|ID")
 	if s := h.node.ShareSample().Stats; s.DeadLetters != 2 || s.DeadLettersWithoutRecord != 1 {
 		t.Errorf("counters %+v", s)
 	}

@@ -111,10 +111,12 @@ func (d *deadLetterWriter) startQueued() (started bool) {
 	return started
 }
 
-// pendingRecords returns the next records of p that need dead letters, with Kafka's headers.
+// pendingRecords returns the next records of p that need dead letters, with Kafka's headers and the topic's id. The id
+// tells the source from a later topic of the same name, in which the offset names another record.
 func pendingRecords(p *sharePartition) (records []job.RecordCopy) {
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 	topic, index, group := []byte(p.topic), number(int64(p.Partition)), []byte(p.Group)
+	topicID := []byte(p.TopicID.String())
 	for _, s := range p.window.spans {
 		if !s.needsDeadLetter() {
 			continue
@@ -134,6 +136,7 @@ func pendingRecords(p *sharePartition) (records []job.RecordCopy) {
 				{Key: "__dlq.errors.group", Value: group},
 				{Key: "__dlq.errors.delivery.count", Value: deliveries},
 				{Key: "__dlq.errors.message", Value: message},
+				{Key: "__dlq.errors.topic.id", Value: topicID},
 			}})
 		}
 	}

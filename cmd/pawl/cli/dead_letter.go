@@ -22,6 +22,7 @@ func createDeadLetterTopicCommand(topic string) string {
 // recordAddress identifies a record.
 type recordAddress struct {
 	topic     string
+	topicID   string // if empty, as in Kafka's dead letters, any topic of that name
 	partition int32
 	offset    int64
 }
@@ -49,7 +50,7 @@ func deadLetterSource(letter *kgo.Record) (recordAddress, error) {
 	if topic == "" || partitionErr != nil || offsetErr != nil {
 		return recordAddress{}, fmt.Errorf("its %s* headers do not name a topic, a partition and an offset", deadLetterPrefix)
 	}
-	return recordAddress{topic, int32(partition), int64(offset)}, nil
+	return recordAddress{topic, deadLetterHeader(letter, "topic.id"), int32(partition), int64(offset)}, nil
 }
 
 // copiedRecord returns the copy of the source record in a dead letter, or nil if it has none. A record without key

@@ -115,7 +115,7 @@ type fetchedRange struct {
 }
 
 func (f fetchedRange) covers(a recordAddress) bool {
-	return a.topic == f.start.topic && a.partition == f.start.partition && a.offset >= f.start.offset && a.offset < f.end
+	return a.topic == f.start.topic && a.topicID == f.start.topicID && a.partition == f.start.partition && a.offset >= f.start.offset && a.offset < f.end
 }
 
 func (r *redriver) close() {
@@ -238,7 +238,7 @@ type unusableLetterError struct{ error }
 // redriveFetch sends the dead letters of one fetch from offset, and stores and returns the new position. If one
 // cannot be sent, the position stops at it.
 func (r *redriver) redriveFetch(ctx context.Context, partition int32, offset, end int64) (next int64, err error) {
-	letters, err := r.fetch(ctx, recordAddress{r.result.Topic, partition, offset}, deadLetterFetchBytes)
+	letters, err := r.fetch(ctx, recordAddress{topic: r.result.Topic, partition: partition, offset: offset}, deadLetterFetchBytes)
 	if err != nil {
 		return 0, err
 	}
@@ -250,7 +250,7 @@ func (r *redriver) redriveFetch(ctx context.Context, partition int32, offset, en
 		}
 		if err := r.redriveLetter(ctx, letter); err != nil {
 			next = letter.Offset
-			letterErr = fmt.Errorf("the dead letter at %v: %w", recordAddress{r.result.Topic, partition, next}, err)
+			letterErr = fmt.Errorf("the dead letter at %v: %w", recordAddress{topic: r.result.Topic, partition: partition, offset: next}, err)
 			if errors.As(err, &unusableLetterError{}) {
 				letterErr = fmt.Errorf("%w; to skip it, run: pawl group seek %s --share --topic %s --partition %d --to %d",
 					letterErr, r.progressGroup(), r.result.Topic, partition, next+1)
@@ -291,14 +291,9 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	if r.sent[source] {
 		return nil
 	}
-	if _, ok := r.consumed.Lookup(source.topic, source.partition); !ok {
-		return r.explainNotConsumed(ctx, source)
-	}
-	record := copiedRecord(letter)
-	if record == nil {
-		if record, err = r.readSource(ctx, source); err != nil {
-			return err
-		}
+	record, err := r.findRecord(ctx, letter, source)
+	if err != nil && !errors.Is(err, errTopicDeleted) {
+		return err
 	}
 	if len(r.sent) == maxRemembered {
 		clear(r.sent)
@@ -306,7 +301,11 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	r.sent[source] = true
 	if record == nil {
 		r.result.Missing++
-		fmt.Fprintf(r.app.Err, "warning: the record at %v was deleted or aborted, and its dead letter has no copy\n", source)
+		fate := "was deleted or aborted"
+		if err != nil {
+			fate = "was deleted with its topic"
+		}
+		fmt.Fprintf(r.app.Err, "warning: the record at %v %s, and its dead letter has no copy\n", source, fate)
 		return nil
 	}
 	r.result.Records[source.topic]++
@@ -317,20 +316,41 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	return r.send(ctx, &kgo.Record{Topic: source.topic, Partition: source.partition, Key: record.Key, Value: record.Value, Headers: record.Headers})
 }
 
-// explainNotConsumed returns the error for a source partition that is not among the group's. The brokers also
-// leave out the topics that the user may not describe.
-func (r *redriver) explainNotConsumed(ctx context.Context, source recordAddress) error {
-	err := r.call(ctx, source.topic, func(ctx context.Context) error {
-		_, err := lookupTopic(ctx, r.app.Admin(r.client), source.topic)
-		if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException) {
-			return nil
+// findRecord returns the record to send for a dead letter. If the letter has no copy, the result is nil for a record
+// that was deleted or aborted, and errTopicDeleted if its topic was deleted.
+func (r *redriver) findRecord(ctx context.Context, letter *kgo.Record, source recordAddress) (*kgo.Record, error) {
+	copied := copiedRecord(letter)
+	if _, ok := r.consumed.Lookup(source.topic, source.partition); ok {
+		if copied != nil {
+			return copied, nil
 		}
+		return r.readSource(ctx, source)
+	}
+	// The group's offsets also lack the topics that the user may not describe.
+	err := r.call(ctx, source.topic, func(ctx context.Context) error {
+		_, err := r.topicOf(ctx, source)
 		return err
 	})
-	if err != nil {
-		return err
+	noOffset := fmt.Sprintf("the group has no offset in %s/%d", source.topic, source.partition)
+	switch {
+	case err == nil:
+		return nil, unusableLetterError{errors.New(noOffset)}
+	case errors.Is(err, errTopicDeleted) && copied != nil:
+		return nil, unusableLetterError{errors.New(noOffset + ", whose topic was deleted: to send the copy, create the topic again and start a worker")}
 	}
-	return unusableLetterError{fmt.Errorf("the group has no offset in %s/%d, which may have been deleted", source.topic, source.partition)}
+	return nil, err
+}
+
+var errTopicDeleted = errors.New("the topic was deleted")
+
+// topicOf returns the topic of an address, or errTopicDeleted if no topic or another one has its name.
+func (r *redriver) topicOf(ctx context.Context, a recordAddress) (kadm.TopicDetail, error) {
+	topic, err := lookupTopic(ctx, r.app.Admin(r.client), a.topic)
+	isUnknown := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
+	if isUnknown || err == nil && a.topicID != "" && a.topicID != formatTopicID(topic.ID) {
+		return kadm.TopicDetail{}, errTopicDeleted
+	}
+	return topic, err
 }
 
 func (r *redriver) send(ctx context.Context, record *kgo.Record) error {
@@ -367,7 +387,7 @@ func (r *redriver) readSource(ctx context.Context, source recordAddress) (*kgo.R
 func (r *redriver) fetch(ctx context.Context, start recordAddress, maxBytes int32) (fetchedRange, error) {
 	fetched := fetchedRange{start: start}
 	err := r.call(ctx, start.topic, func(ctx context.Context) error {
-		topic, err := lookupTopic(ctx, r.app.Admin(r.client), start.topic)
+		topic, err := r.topicOf(ctx, start)
 		if err != nil {
 			return err
 		}

@@ -224,6 +224,42 @@ func TestRedriveOfDeletedRecords(t *testing.T) {
 	p.expect("consume jobs --until-end", "^b$")
 }
 
+// In a topic that was created again, the offsets of the old dead letters name other records.
+func TestRedriveAfterTheSourceWasCreatedAgain(t *testing.T) {
+	for _, x := range []struct {
+		copyRecords  bool
+		code         int
+		output, jobs string
+	}{
+		{false, ExitFailure, "offset 0 of jobs/0 was deleted with its topic", "^new1 new2 new2$"},
+		{true, ExitOK, "sent 3 records", "^new1 new2 old1 old2 new2$"},
+	} {
+		t.Run(fmt.Sprint("copy=", x.copyRecords), func(t *testing.T) {
+			p, _ := queue(t, x.copyRecords)
+			p.ok("old1\nold2\n", "produce", "jobs", "--partition", "0")
+			p.reject("workers", 2)
+			p.line("topic delete jobs")
+			want := "records of 2 dead letters no longer exist"
+			if x.copyRecords {
+				want = "create the topic again and start a worker"
+			}
+			if out, _ := p.redrive(ExitFailure, "--dry-run"); !strings.Contains(out, want) {
+				t.Errorf("without the topic, redrive prints %q", out)
+			}
+
+			p.line("topic create jobs --partitions 1")
+			p.line("group config workers --set share.auto.offset.reset=earliest")
+			p.ok("new1\nnew2\n", "produce", "jobs")
+			p.expect("consume jobs --group workers --share --count 1 --timeout 1m", "^new1$")
+			p.reject("workers", 1) // at the offset of old2
+			if out, _ := p.redrive(x.code); !strings.Contains(out, x.output) {
+				t.Errorf("redrive prints %q", out)
+			}
+			p.expect("consume jobs --until-end", x.jobs)
+		})
+	}
+}
+
 // A run that stops at a record must resume at that record.
 func TestRedriveLosesNothingWhenItFails(t *testing.T) {
 	p, _ := queue(t, true)
