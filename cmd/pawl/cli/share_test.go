@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -102,6 +103,19 @@ func TestShareGroupCommands(t *testing.T) {
 	p.refused(ExitFailure, "group workers: unknown", "group", "describe", "workers")
 }
 
+// The manual's commands also work before any worker has created the group.
+func TestDocumentedResetOfAQueue(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/queues.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, _ := realCluster(t)
+	p.line("topic create jobs")
+	p.ok("a", "produce", "jobs")
+	p.line(regexp.MustCompile(`(?m)^pawl (group seek [^#\n]+)`).FindStringSubmatch(string(page))[1])
+	p.expect("consume jobs --group workers --share --count 1", "^a$")
+}
+
 func TestShareCommandsRejectBadInput(t *testing.T) {
 	p, _ := queue(t, false)
 	p.line("group seek billing --topic jobs --to start")
@@ -117,6 +131,7 @@ func TestShareCommandsRejectBadInput(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"consume jobs --group billing --share":                     "its type is classic",
+		"consume jobs --group workers":                             "its type is share: add --share",
 		"group seek billing --share --topic jobs --to end":         "its type is classic",
 		"group redrive billing":                                    "only share groups have dead letters",
 		"group redrive missing":                                    "group missing: unknown",
@@ -127,6 +142,39 @@ func TestShareCommandsRejectBadInput(t *testing.T) {
 	}
 	p.line("group seek workers.redrive --topic jobs --to start")
 	p.refused(ExitFailure, "needs a share group of that name", "group", "redrive", "workers")
+}
+
+func TestGroupConfigWarnsOfSettingsThatWillNotWork(t *testing.T) {
+	p, _ := realCluster(t)
+	warning := func(setting string) string {
+		code, _, errs := p.run("", "group", "config", "workers", "--set", setting)
+		if code != ExitOK {
+			t.Fatalf("%s: exit %d, %s", setting, code, errs)
+		}
+		return errs
+	}
+	for _, key := range []string{"share.assignment.interval.ms", "streams.assignment.interval.ms", "streams.num.warmup.replicas"} {
+		if got := warning(key + "=1"); !strings.Contains(got, key+" is a Kafka setting that has no effect") {
+			t.Errorf("%s: the warning is %q", key, got)
+		}
+		p.line("group config workers --unset " + key)
+	}
+
+	p.line("topic create jobs")
+	p.line("topic create dlq.disabled")
+	p.line("group seek workers --share --topic jobs --to start")
+	for _, topic := range []string{"dlq.missing", "dlq.disabled"} {
+		setting := deadLetterTopicSetting + "=" + topic
+		_, advice, ok := strings.Cut(warning(setting), "run: pawl ")
+		if !ok {
+			t.Fatalf("%s: no advice", setting)
+		}
+		p.line(advice)
+		p.line("group config workers --set " + setting)
+		p.ok("a", "produce", "jobs")
+		p.reject("workers", 1)
+		p.expect("consume "+topic+" --until-end --format %o", "^0$")
+	}
 }
 
 func TestRedrive(t *testing.T) {
@@ -176,6 +224,42 @@ func TestRedriveOfDeletedRecords(t *testing.T) {
 	p.expect("consume jobs --until-end", "^b$")
 }
 
+// In a topic that was created again, the offsets of the old dead letters name other records.
+func TestRedriveAfterTheSourceWasCreatedAgain(t *testing.T) {
+	for _, x := range []struct {
+		copyRecords  bool
+		code         int
+		output, jobs string
+	}{
+		{false, ExitFailure, "offset 0 of jobs/0 was deleted with its topic", "^new1 new2 new2$"},
+		{true, ExitOK, "sent 3 records", "^new1 new2 old1 old2 new2$"},
+	} {
+		t.Run(fmt.Sprint("copy=", x.copyRecords), func(t *testing.T) {
+			p, _ := queue(t, x.copyRecords)
+			p.ok("old1\nold2\n", "produce", "jobs", "--partition", "0")
+			p.reject("workers", 2)
+			p.line("topic delete jobs")
+			want := "records of 2 dead letters no longer exist"
+			if x.copyRecords {
+				want = "create the topic again and start a worker"
+			}
+			if out, _ := p.redrive(ExitFailure, "--dry-run"); !strings.Contains(out, want) {
+				t.Errorf("without the topic, redrive prints %q", out)
+			}
+
+			p.line("topic create jobs --partitions 1")
+			p.line("group config workers --set share.auto.offset.reset=earliest")
+			p.ok("new1\nnew2\n", "produce", "jobs")
+			p.expect("consume jobs --group workers --share --count 1 --timeout 1m", "^new1$")
+			p.reject("workers", 1) // at the offset of old2
+			if out, _ := p.redrive(x.code); !strings.Contains(out, x.output) {
+				t.Errorf("redrive prints %q", out)
+			}
+			p.expect("consume jobs --until-end", x.jobs)
+		})
+	}
+}
+
 // A run that stops at a record must resume at that record.
 func TestRedriveLosesNothingWhenItFails(t *testing.T) {
 	p, _ := queue(t, true)
@@ -211,6 +295,17 @@ func TestRedriveStopsAtAForgedDeadLetter(t *testing.T) {
 	p.redrive(ExitOK)
 	p.expect("consume jobs --until-end", "^jobs/0/0 jobs/0/1$")
 	p.expect("consume payments --until-end", "^$")
+}
+
+func TestRedriveAdvisesAUsableDeadLetterTopic(t *testing.T) {
+	p, _ := queue(t, true)
+	p.line("topic delete dlq.jobs")
+	_, advice := p.redrive(ExitFailure)
+	advice, _, _ = strings.Cut(advice, " (brokers")
+	p.line(advice)
+	p.ok("a", "produce", "jobs")
+	p.reject("workers", 1)
+	p.expect("consume dlq.jobs --until-end", "^a$")
 }
 
 func FuzzDeadLetterSource(f *testing.F) {
@@ -259,6 +354,7 @@ func TestStreamsGroupCommands(t *testing.T) {
 		t.Errorf("%+v, %v", described, err)
 	}
 	p.refused(ExitFailure, "has 1 member", "group", "delete", "app")
+	p.refused(ExitFailure, "its type is streams", "consume", "lines", "--group", "app")
 	heartbeat(&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", MemberEpoch: -1, RebalanceTimeoutMillis: -1})
 	p.line("group seek app --topic lines --partition 1 --to 1")
 	p.expect("group describe app", "streams, Empty, 0 members, .* lag 1 ")
