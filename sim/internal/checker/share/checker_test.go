@@ -165,7 +165,7 @@ func (f *fixture) release() {
 
 // writeLetter commits a dead letter of offset 0.
 func (f *fixture) writeLetter(value string, headers ...record.Header) {
-	for _, h := range [][2]string{{"topic", "jobs"}, {"partition", "0"}, {"offset", "0"}, {"group", testKey.Group}, {"delivery.count", "1"}, {"message", ""}} {
+	for _, h := range [][2]string{{"topic", "jobs"}, {"partition", "0"}, {"offset", "0"}, {"group", testKey.Group}, {"delivery.count", "1"}, {"message", ""}, {"topic.id", metadata.TopicID(testKey.Log.Topic).String()}} {
 		headers = append(headers, record.Header{Key: letterHeaderPrefix + h[0], Value: []byte(h[1])})
 	}
 	letters := cleanup.New(func() (_, _ record.Timestamp) { return 0, 0 })

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -13,7 +14,7 @@ import (
 const letterHeaderPrefix = "__dlq.errors."
 
 // letterHeaders is the number of those headers.
-const letterHeaders = 6
+const letterHeaders = 7
 
 // DeadLetterCommitted checks a committed record of the dead-letter topic.
 func (c *Checker) DeadLetterCommitted(letter record.Record) {
@@ -27,10 +28,10 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 	}
 	offset := record.Offset(number)
 
-	// The letter names its topic without an id, so it may be of any topic that has had that name.
 	isDiscarded, isFaithful := false, false
 	for _, p := range c.ordered {
-		if p.Group != described["group"] || p.topic != described["topic"] || int(p.Log.Partition) != index || !p.mayHaveLetter(offset) {
+		if p.Group != described["group"] || p.topic != described["topic"] || metadata.TopicID(p.Log.Topic).String() != described["topic.id"] ||
+			int(p.Log.Partition) != index || !p.mayHaveLetter(offset) {
 			continue
 		}
 		isDiscarded = true
