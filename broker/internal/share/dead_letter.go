@@ -111,10 +111,12 @@ func (d *deadLetterWriter) startQueued() (started bool) {
 	return started
 }
 
-// pendingRecords returns the next records of p that need dead letters, with Kafka's headers.
+// pendingRecords returns the next records of p that need dead letters, with Kafka's headers and the topic's id. The id
+// tells the source from a later topic of the same name, in which the offset names another record.
 func pendingRecords(p *sharePartition) (records []job.RecordCopy) {
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 	topic, index, group := []byte(p.topic), number(int64(p.Partition)), []byte(p.Group)
+	topicID := []byte(p.TopicID.String())
 	for _, s := range p.window.spans {
 		if !s.needsDeadLetter() {
 			continue
@@ -134,6 +136,7 @@ func pendingRecords(p *sharePartition) (records []job.RecordCopy) {
 				{Key: "__dlq.errors.group", Value: group},
 				{Key: "__dlq.errors.delivery.count", Value: deliveries},
 				{Key: "__dlq.errors.message", Value: message},
+				{Key: "__dlq.errors.topic.id", Value: topicID},
 			}})
 		}
 	}
@@ -226,6 +229,12 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 	}
 	state, ok := m.image.Partition(a.queue.ID, a.index)
 	switch maxBytes := int(a.queue.Config(m.broker).MaxMessageBytes); {
+	case res.Copied.NullKey >= 0 && a.queue.Config(m.broker).Compact:
+		d.finish(a, configError{
+			fmt.Sprintf("topic %s is compacted, but a dead letter has no key", a.queue.Name),
+			fmt.Sprintf("run pawl topic config %s --set cleanup.policy=delete", a.queue.Name),
+		})
+		return
 	case len(batch) > maxBytes:
 		d.finish(a, configError{
 			fmt.Sprintf("a dead letter has %d bytes, but max.message.bytes of topic %s is %d", len(batch), a.queue.Name, maxBytes),
