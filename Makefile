@@ -20,6 +20,7 @@ KILLS    ?= 50
 DAMAGES  ?= -1
 SOAK     ?=
 AVAIL    ?=
+WEED     ?= bin/seaweedfs/bin/weed
 
 BENCH     ?=
 BENCH_TXN ?= --warmup 3s --duration 3s
@@ -49,7 +50,7 @@ HARNESS_TESTS = ^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkIn
 GOTEST = $(GO) test -vet=off
 
 # Source files are found without git, so that a source archive works too.
-SOURCES = broker cmd linearizability maelstrom sim storage workloads
+SOURCES = broker cmd internal linearizability maelstrom sim storage workloads
 
 # Builds and tests share their compiled packages only if these settings are the same.
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS))
@@ -202,10 +203,17 @@ rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
 	done
 
 ##@ Tests with real processes
-.PHONY: interop conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
+.PHONY: interop test-s3 conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
 
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
+
+test-s3: $(WEED) ## the object store's tests against SeaweedFS on loopback, which this installs with micromamba unless WEED names the program
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
+
+bin/seaweedfs/bin/weed:
+	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }
+	micromamba create --yes --quiet --prefix $(CURDIR)/bin/seaweedfs --override-channels --channel conda-forge seaweedfs=4.18
 
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
 	@$(call again,$(GO) -C workloads/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))

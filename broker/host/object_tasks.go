@@ -13,21 +13,25 @@ import (
 // bounds how many run at once.
 type objectTasks struct {
 	host    *Host
-	ctx     context.Context
+	store   objstore.Store
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
 func newObjectTasks(h *Host) *objectTasks {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &objectTasks{host: h, ctx: ctx, cancel: cancel}
+	o := &objectTasks{host: h, cancel: cancel}
+	if h.cfg.Objects != nil {
+		o.store = h.cfg.Objects(ctx)
+	}
+	return o
 }
 
 // Start implements broker.Objects.
 func (o *objectTasks) Start(id objstore.TaskID, task objstore.Task) {
 	o.running.Go(func() {
 		defer o.host.recoverCrash("object store task")
-		o.host.Post(broker.ObjectDone{Result: objstore.Run(o.host.cfg.Objects(o.ctx), id, task)})
+		o.host.Post(broker.ObjectDone{Result: objstore.Run(o.store, id, task)})
 	})
 }
 

@@ -1,7 +1,6 @@
 // Package objstore defines the interface to an object store, which holds tiered log segments and backups.
 //
-// Package backend implements it for S3 and for a directory, and package simstore for simulations. Package storetest
-// checks that they behave alike.
+// Package backend implements it for S3 and for a directory, and package simstore for simulations.
 package objstore
 
 import (

@@ -17,7 +17,7 @@ type URL struct {
 	Prefix string
 	// Endpoint is the scheme, host and port of an S3 server. If it is empty, the environment or AWS supplies it.
 	Endpoint string
-	// Region, if empty, comes from the environment or the server.
+	// Region, if empty, comes from the environment or is us-east-1.
 	Region string
 
 	// Dir is the absolute path of a directory store.

@@ -10,8 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
-// probeInterval is the time between two probes of a store that works.
-const probeInterval = time.Minute
+const (
+	// probeInterval is the time between two probes of a store that works.
+	probeInterval = time.Minute
+	// retryGrace is how long a class that has failed waits for another task, before a probe stands in for it.
+	retryGrace = 5 * time.Second
+)
 
 // probe periodically checks that the store responds, and that no other cluster uses it.
 type probe struct {
@@ -22,11 +26,18 @@ type probe struct {
 	backoff backoff
 }
 
-func (p *probe) nextStart() clock.Instant {
-	if p.running != 0 {
+// nextProbe returns when the next probe starts, or clock.Never while one runs.
+func (q *Queue) nextProbe() clock.Instant {
+	if q.probe.running != 0 {
 		return clock.Never
 	}
-	return p.due
+	next := q.probe.due
+	if !q.probe.backoff.failing() {
+		for class := range q.classes {
+			next = min(next, q.classes[class].abandonedAt())
+		}
+	}
+	return next
 }
 
 func (q *Queue) probeDone(err error, started, now clock.Instant, out *Out) {
@@ -34,7 +45,11 @@ func (q *Queue) probeDone(err error, started, now clock.Instant, out *Out) {
 	p.running = 0
 	if err == nil {
 		p.owned, p.backoff, p.due = true, backoff{}, now.Add(probeInterval)
-		q.forgetIdleFailures(now)
+		for class := range q.classes {
+			if c := &q.classes[class]; c.abandonedAt() <= now {
+				c.backoff = backoff{}
+			}
+		}
 		return
 	}
 	p.backoff.fail(err, started, now)
@@ -54,15 +69,13 @@ func (q *Queue) probeDone(err error, started, now clock.Instant, out *Out) {
 	}
 }
 
-// forgetIdleFailures ends the backoff of each class whose callers have given up. No task would otherwise show that
-// the store is back.
-func (q *Queue) forgetIdleFailures(now clock.Instant) {
-	for class := range q.classes {
-		c := &q.classes[class]
-		if c.running+len(c.waiting) == 0 && now.Sub(c.backoff.resumeAt) >= probeInterval/2 {
-			c.backoff = backoff{}
-		}
+// abandonedAt returns when the callers of a failing class count as having given up, or clock.Never. No task will then
+// show that the store is back.
+func (c *classQueue) abandonedAt() clock.Instant {
+	if !c.backoff.failing() || c.running+len(c.waiting) > 0 {
+		return clock.Never
 	}
+	return c.backoff.resumeAt.Add(retryGrace)
 }
 
 // claimTask marks the store as a cluster's, unless another cluster has done so. Each cluster has a marker of its own,

@@ -88,7 +88,7 @@ func (q *Queue) Submit(task objstore.Task) {
 
 // NextWake returns when Poll has something to start, or clock.Never.
 func (q *Queue) NextWake() clock.Instant {
-	next := q.probe.nextStart()
+	next := q.nextProbe()
 	for class := range objstore.Class(objstore.Classes) {
 		next = min(next, q.nextStart(class))
 	}
@@ -111,7 +111,7 @@ func (q *Queue) nextStart(class objstore.Class) clock.Instant {
 
 // Poll starts the tasks that may run now.
 func (q *Queue) Poll(now clock.Instant, out *Out) {
-	if q.probe.nextStart() <= now {
+	if q.nextProbe() <= now {
 		q.probe.running = q.start(q.probe.task, now, out)
 	}
 	for class := range objstore.Class(objstore.Classes) {

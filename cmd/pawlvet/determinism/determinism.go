@@ -42,7 +42,7 @@ var Analyzer = &analysis.Analyzer{
 
 // exemptPackages lists the packages under broker, internal and sim that may be nondeterministic, because
 // they do real I/O.
-var exemptPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "internal/objstore/backend", "internal/objstore/storetest", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
+var exemptPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "internal/objstore/backend", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
 
 // Covers reports whether the package, named relative to the module, must be
 // deterministic.

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -42,10 +43,7 @@ func (d dirStore) Put(key string, body io.ReaderAt, size int64) error {
 	}
 	reader := newBodyReader(body, size)
 	err := d.put(key, reader)
-	if reader.err != nil {
-		return fmt.Errorf("put %s: %w", key, reader.err)
-	}
-	return d.classify("put", key, err)
+	return cmp.Or(reader.finish(key), d.classify("put", key, err))
 }
 
 func (d dirStore) put(key string, body io.Reader) error {
