@@ -22,9 +22,9 @@ func TestParseURL(t *testing.T) {
 		"", "/mnt", "gs://logs", "s3://", "s3:logs", "s3://host:9000/logs", "s3://logs/../a", "s3://logs/a b", "s3://logs#a",
 		"file://mnt/a", "file:mnt", "file:///mnt?region=a", "s3://logs?endpoint=host", "s3://logs?endpoint=http://host/path",
 		"s3://logs?region=", "s3://logs?region=a&region=b",
-		"s3://id:SECRET@logs", "s3://id:SECRET/x@logs", "s3://logs?key=SECRET", "s3://logs?SECRET", "s3://logs?endpoint=http://id:SECRET@host",
+		"s3://id:hush@logs", "s3://id:hush/x@logs", "s3://logs?key=hush", "s3://logs?hush", "s3://logs?endpoint=http://id:hush@host",
 	} {
-		if _, err := ParseURL(text); err == nil || strings.Contains(err.Error(), "SECRET") {
+		if _, err := ParseURL(text); err == nil || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%s: error %v", text, err)
 		}
 	}
