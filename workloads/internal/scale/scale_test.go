@@ -35,7 +35,7 @@ func growAndShrink(t *testing.T, s scenario) {
 	c.Start()
 	topic := traffic.Topic{Name: "data", Partitions: s.partitions, ValueBytes: 16 << 10}
 	topic.Create(c)
-	c.CreateTopic(probeTopic, s.partitions)
+	c.CreateTopic(traffic.ProbeTopic, s.partitions)
 	producer := traffic.NewProducer(t, c, topic)
 	producer.Start(16 * s.bytesPerSecond)
 	producer.AwaitAcked(s.preloadBytes)
@@ -48,25 +48,25 @@ func growAndShrink(t *testing.T, s scenario) {
 	awaitNodes(t, c, []int{total, total, total, 0, 0, 0})
 	mustFail(t, c, "too few racks", "cluster", "drain", "1", "4")
 
-	probe := startProbe(t, c, s.partitions)
-	probe.next(s.partitions) // connections are being opened
-	before := probe.next(s.usualSamples)
+	probe := traffic.StartProbe(t, c, s.partitions)
+	probe.Next(s.partitions) // connections are being opened
+	before := probe.Next(s.usualSamples)
 	step := func(want []int, args ...string) {
 		begun := time.Now()
 		copies, minimum := copiesOf(t, c, args...), 3*total/2
-		during, took := probe.take(), time.Since(begun).Round(100*time.Millisecond)
+		during, took := probe.Take(), time.Since(begun).Round(100*time.Millisecond)
 		if 10*copies > 12*minimum {
 			t.Errorf("%v: %d replicas moved, more than 1.2 times the minimum of %d", args, copies, minimum)
 		}
 		awaitNodes(t, c, want)
-		after := probe.next(s.usualSamples)
+		after := probe.Next(s.usualSamples)
 		t.Logf("%v: %d replicas moved (minimum %d) in %v; produce p99 %v over %d records, %.2f times the usual (%v before, %v after)",
-			args, copies, minimum, took, p99(during), len(during), float64(p99(during))/float64(p99(slices.Concat(before, after))), p99(before), p99(after))
+			args, copies, minimum, took, traffic.P99(during), len(during), float64(traffic.P99(during))/float64(traffic.P99(slices.Concat(before, after))), traffic.P99(before), traffic.P99(after))
 		before = after
 	}
 	step(slices.Repeat([]int{total / 2}, 6), "cluster", "rebalance", "--wait")
 	step([]int{total, total, total, 0, 0, 0}, "cluster", "drain", "4", "5", "6")
-	probe.stop()
+	probe.Stop()
 
 	if n := copiesOf(t, c, "cluster", "rebalance", "--dry-run"); n != 0 {
 		t.Errorf("a rebalance would move %d replicas although the empty nodes are cordoned", n)

@@ -1,4 +1,4 @@
-package scale
+package traffic
 
 import (
 	"cmp"
@@ -14,14 +14,14 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
-const (
-	probeTopic = "probe"
-	probeEvery = 5 * time.Millisecond
-)
+// ProbeTopic is the topic that a Probe writes to.
+const ProbeTopic = "probe"
 
-// probe measures acks=all produce latency. It sends on a schedule and does not wait for
+const probeEvery = 5 * time.Millisecond
+
+// Probe measures acks=all produce latency. It sends on a schedule and does not wait for
 // acknowledgements, so a stall counts once for every record that it delays.
-type probe struct {
+type Probe struct {
 	t    *testing.T
 	stop func()
 
@@ -30,13 +30,14 @@ type probe struct {
 	err       error
 }
 
-func startProbe(t *testing.T, c *testcluster.Cluster, partitions int) *probe {
+// StartProbe starts a probe of ProbeTopic, which must exist.
+func StartProbe(t *testing.T, c *testcluster.Cluster, partitions int) *Probe {
 	ctx, cancel := context.WithCancel(t.Context())
-	p, client := &probe{t: t, stop: cancel}, c.Client(kgo.ProducerLinger(0))
+	p, client := &Probe{t: t, stop: cancel}, c.Client(kgo.ProducerLinger(0))
 	go func() {
 		for i, tick := 0, time.Tick(probeEvery); ctx.Err() == nil; i++ {
 			due := <-tick
-			client.Produce(ctx, &kgo.Record{Topic: probeTopic, Partition: int32(i % partitions)}, func(_ *kgo.Record, err error) {
+			client.Produce(ctx, &kgo.Record{Topic: ProbeTopic, Partition: int32(i % partitions)}, func(_ *kgo.Record, err error) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				p.latencies, p.err = append(p.latencies, time.Since(due)), cmp.Or(p.err, err)
@@ -46,8 +47,11 @@ func startProbe(t *testing.T, c *testcluster.Cluster, partitions int) *probe {
 	return p
 }
 
-// take returns the latencies measured since the last call.
-func (p *probe) take() (latencies []time.Duration) {
+// Stop stops sending.
+func (p *Probe) Stop() { p.stop() }
+
+// Take returns the latencies measured since the last call.
+func (p *Probe) Take() (latencies []time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err != nil {
@@ -57,11 +61,11 @@ func (p *probe) take() (latencies []time.Duration) {
 	return latencies
 }
 
-// next returns at least n new latencies.
-func (p *probe) next(n int) (latencies []time.Duration) {
-	p.take()
+// Next returns at least n new latencies.
+func (p *Probe) Next(n int) (latencies []time.Duration) {
+	p.Take()
 	testcluster.Await(p.t, func() error {
-		if latencies = append(latencies, p.take()...); len(latencies) < n {
+		if latencies = append(latencies, p.Take()...); len(latencies) < n {
 			return fmt.Errorf("%d of %d records are acknowledged", len(latencies), n)
 		}
 		return nil
@@ -69,7 +73,8 @@ func (p *probe) next(n int) (latencies []time.Duration) {
 	return latencies
 }
 
-func p99(latencies []time.Duration) time.Duration {
+// P99 returns the 99th percentile, or 0 without latencies.
+func P99(latencies []time.Duration) time.Duration {
 	if len(latencies) == 0 {
 		return 0
 	}
