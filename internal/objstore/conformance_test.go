@@ -191,29 +191,37 @@ func expectKeys(t *testing.T, s objstore.Store, prefix string, want ...string) {
 	}
 }
 
-// expectAllFail checks that every kind of request fails with target, and names the culprit.
-func expectAllFail(t *testing.T, s objstore.Store, target error, culprit string) (errs []error) {
-	t.Helper()
+// requestsButPut returns the errors of a get, a list and a delete.
+func requestsButPut(s objstore.Store) []error {
 	_, getErr := s.Get("a/b", 0, 1)
 	_, listErr := s.List("a/", "")
-	errs = []error{getErr, listErr, s.Delete("a/b"), objstore.PutBytes(s, "a/b", []byte("x"))}
+	return []error{getErr, listErr, s.Delete("a/b")}
+}
+
+func allRequests(s objstore.Store) []error {
+	return append(requestsButPut(s), objstore.PutBytes(s, "a/b", []byte("x")))
+}
+
+// expectAll checks that each error matches target, and names the culprit.
+func expectAll(t *testing.T, errs []error, target error, culprit string) {
+	t.Helper()
 	for i, err := range errs {
 		if !errors.Is(err, target) || !strings.Contains(err.Error(), culprit) {
 			t.Errorf("request %d: got %v, want %q with %q", i, err, target, culprit)
 		}
 	}
-	return errs
 }
 
 func TestMissingBucket(t *testing.T) {
 	t.Run("directory", func(t *testing.T) {
 		dir := t.TempDir() + "/not-mounted"
-		expectAllFail(t, open(t, objstore.URL{Dir: dir}), objstore.ErrNoBucket, dir)
+		expectAll(t, allRequests(open(t, objstore.URL{Dir: dir})), objstore.ErrNoBucket, dir)
 	})
 	t.Run("s3", func(t *testing.T) {
 		u := s3URL(t)
 		u.Bucket = "absent"
-		expectAllFail(t, open(t, u), objstore.ErrNoBucket, "absent")
+		// SeaweedFS would create the bucket for a put.
+		expectAll(t, requestsButPut(open(t, u)), objstore.ErrNoBucket, "absent")
 	})
 }
 
@@ -222,7 +230,8 @@ func TestWrongCredentials(t *testing.T) {
 		t.Run(variable, func(t *testing.T) {
 			const wrong = "not-the-right-one"
 			t.Setenv(variable, wrong)
-			errs := expectAllFail(t, open(t, s3URL(t)), objstore.ErrDenied, code)
+			errs := allRequests(open(t, s3URL(t)))
+			expectAll(t, errs, objstore.ErrDenied, code)
 			if text := fmt.Sprint(errs); strings.Contains(text, wrong) {
 				t.Errorf("the errors quote a credential: %s", text)
 			}
