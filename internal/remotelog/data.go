@@ -1,0 +1,202 @@
+package remotelog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"sort"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Index is the index of a data object.
+type Index struct {
+	Chunks []Chunk
+	// Aborted has the aborted transactions with records in the object, ascending by Marker.
+	Aborted []AbortedTxn
+	// Epochs has the leader epochs of the batches. The first starts at the object's base offset.
+	Epochs []EpochStart
+	// Producers locates the producer state at the object's end offset.
+	Producers Range
+}
+
+// A Chunk is a run of whole batches. It is the unit in which objects are read, verified and cached.
+type Chunk struct {
+	Range
+	Base, Next record.Offset
+	// RecordsEnd is the end of the last batch that has records, or Base.
+	RecordsEnd   record.Offset
+	MaxTimestamp record.Timestamp
+}
+
+// A Range is a part of an object with its checksum.
+type Range struct {
+	Pos, Bytes int64
+	CRC        uint32
+}
+
+// Verify returns an error unless b is the range's content.
+func (r Range) Verify(b []byte) error {
+	return verify(fmt.Sprintf("the range at position %d", r.Pos), b, r.Bytes, r.CRC)
+}
+
+// AbortedTxn converts to and from storage.AbortedTxn.
+type AbortedTxn struct {
+	Producer      record.ProducerID
+	First, Marker record.Offset
+}
+
+// EpochStart is a leader epoch and its first offset in an object.
+type EpochStart struct {
+	Epoch record.LeaderEpoch
+	Start record.Offset
+}
+
+// ChunkAt returns the chunk that holds an offset of the object.
+func (ix *Index) ChunkAt(offset record.Offset) Chunk {
+	return ix.Chunks[sort.Search(len(ix.Chunks), func(i int) bool { return ix.Chunks[i].Next > offset })]
+}
+
+// EpochOf returns the leader epoch of an offset of the object.
+func (ix *Index) EpochOf(offset record.Offset) record.LeaderEpoch {
+	return ix.Epochs[sort.Search(len(ix.Epochs), func(i int) bool { return ix.Epochs[i].Start > offset })-1].Epoch
+}
+
+// Data is the content of a data object.
+type Data struct {
+	Batches   []record.Batch // consecutive, and at least one
+	Aborted   []AbortedTxn   // in any order
+	Producers []byte
+	// AppendTime dates the object if no batch has a timestamp.
+	AppendTime record.Timestamp
+}
+
+// EncodeData returns a data object, as the parts to concatenate, and its descriptor. The parts include the batches
+// without a copy. A chunk exceeds chunkBytes only if it has one batch. Of id it uses Generation, Epoch and Nonce.
+func EncodeData(p Partition, id ID, d Data, chunkBytes int64) (Object, [][]byte) {
+	first, last := d.Batches[0], d.Batches[len(d.Batches)-1]
+	id.Level, id.Base, id.Next = 0, first.BaseOffset(), last.NextOffset()
+	o := Object{ID: id, FirstEpoch: first.LeaderEpoch(), LastEpoch: last.LeaderEpoch(), MaxTimestamp: record.NoTimestamp, Oldest: record.NoTimestamp}
+	ix := Index{Aborted: slices.Clone(d.Aborted), Producers: Range{Bytes: int64(len(d.Producers)), CRC: checksum(d.Producers)}}
+	slices.SortStableFunc(ix.Aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.Marker, b.Marker) })
+	parts := make([][]byte, 1, len(d.Batches)+3) // the first is for the header
+	for _, b := range d.Batches {
+		ix.add(b, chunkBytes)
+		parts = append(parts, b)
+		o.Bytes += int64(len(b))
+		o.MaxTimestamp = max(o.MaxTimestamp, b.MaxTimestamp())
+		if o.Oldest < 0 {
+			o.Oldest = b.MaxTimestamp()
+		}
+	}
+	o.Newest = o.MaxTimestamp
+	if o.Newest < 0 {
+		o.Oldest, o.Newest = d.AppendTime, d.AppendTime
+	}
+	index := ix.encode()
+	o.IndexBytes, o.IndexCRC = uint32(len(index)), checksum(index)
+	parts[0] = encodeHeader(p, o)
+	return o, append(parts, index, d.Producers)
+}
+
+// add indexes the next batch.
+func (ix *Index) add(b record.Batch, chunkBytes int64) {
+	base, size := b.BaseOffset(), int64(len(b))
+	if n := len(ix.Chunks); n == 0 || ix.Chunks[n-1].Bytes+size > chunkBytes {
+		ix.Chunks = append(ix.Chunks, Chunk{Base: base, RecordsEnd: base, MaxTimestamp: record.NoTimestamp})
+	}
+	c := &ix.Chunks[len(ix.Chunks)-1]
+	c.Next = b.NextOffset()
+	c.Bytes += size
+	c.CRC = crc32.Update(c.CRC, castagnoli, b)
+	c.MaxTimestamp = max(c.MaxTimestamp, b.MaxTimestamp())
+	if b.Count() > 0 {
+		c.RecordsEnd = c.Next
+	}
+	if n := len(ix.Epochs); n == 0 || ix.Epochs[n-1].Epoch != b.LeaderEpoch() {
+		ix.Epochs = append(ix.Epochs, EpochStart{b.LeaderEpoch(), base})
+	}
+}
+
+// encode leaves out the positions and base offsets, which follow from the other fields.
+func (ix *Index) encode() []byte {
+	b := kbin.AppendArrayLen(nil, len(ix.Chunks))
+	for _, c := range ix.Chunks {
+		b = kbin.AppendInt64(b, int64(c.Next))
+		b = kbin.AppendInt64(b, int64(c.RecordsEnd))
+		b = kbin.AppendInt64(b, int64(c.MaxTimestamp))
+		b = kbin.AppendUint32(kbin.AppendUint32(b, uint32(c.Bytes)), c.CRC)
+	}
+	b = kbin.AppendArrayLen(b, len(ix.Aborted))
+	for _, a := range ix.Aborted {
+		b = kbin.AppendInt64(b, int64(a.Producer))
+		b = kbin.AppendInt64(b, int64(a.First))
+		b = kbin.AppendInt64(b, int64(a.Marker))
+	}
+	b = kbin.AppendArrayLen(b, len(ix.Epochs))
+	for _, e := range ix.Epochs {
+		b = kbin.AppendInt32(b, int32(e.Epoch))
+		b = kbin.AppendInt64(b, int64(e.Start))
+	}
+	return kbin.AppendUint32(kbin.AppendUint32(b, uint32(ix.Producers.Bytes)), ix.Producers.CRC)
+}
+
+// DecodeIndex verifies and decodes the index of the data object o, which is the o.IndexBytes at o.IndexPos.
+func DecodeIndex(o Object, b []byte) (*Index, error) {
+	if err := verify("the index", b, int64(o.IndexBytes), o.IndexCRC); err != nil {
+		return nil, err
+	}
+	ix, r, valid := &Index{}, kbin.Reader{Src: b}, true
+	offset := func() record.Offset { return record.Offset(r.Int64()) }
+	next, pos := o.Base, HeaderBytes
+	for n := r.Uint32(); n > 0 && r.Ok(); n-- {
+		c := Chunk{Base: next, Next: offset(), RecordsEnd: offset(), MaxTimestamp: record.Timestamp(r.Int64()), Range: Range{pos, int64(r.Uint32()), r.Uint32()}}
+		valid = valid && c.Base < c.Next && c.Base <= c.RecordsEnd && c.RecordsEnd <= c.Next && c.Bytes >= record.HeaderSize
+		next, pos = c.Next, pos+c.Bytes
+		ix.Chunks = append(ix.Chunks, c)
+	}
+	for n := r.Uint32(); n > 0 && r.Ok(); n-- {
+		a := AbortedTxn{record.ProducerID(r.Int64()), offset(), offset()}
+		valid = valid && a.First < a.Marker && (ix.Aborted == nil || ix.Aborted[len(ix.Aborted)-1].Marker < a.Marker)
+		ix.Aborted = append(ix.Aborted, a)
+	}
+	for n := r.Uint32(); n > 0 && r.Ok(); n-- {
+		e := EpochStart{record.LeaderEpoch(r.Int32()), offset()}
+		valid = valid && (ix.Epochs == nil || ix.Epochs[len(ix.Epochs)-1].Start < e.Start)
+		ix.Epochs = append(ix.Epochs, e)
+	}
+	ix.Producers = Range{o.IndexPos() + int64(o.IndexBytes), int64(r.Uint32()), r.Uint32()}
+	coversObject := next == o.Next && pos == o.IndexPos() && len(ix.Epochs) > 0 && ix.Epochs[0].Start == o.Base
+	if !valid || !r.Ok() || len(r.Src) > 0 || !coversObject || ix.Producers.Bytes > maxIndexBytes {
+		return nil, errors.New("the index does not match its descriptor")
+	}
+	return ix, nil
+}
+
+// DecodeChunk verifies the bytes of a chunk, and returns its batches, which share them.
+func DecodeChunk(c Chunk, data []byte) ([]record.Batch, error) {
+	if err := c.Verify(data); err != nil {
+		return nil, err
+	}
+	var batches []record.Batch
+	next := c.Base
+	for rest := data; len(rest) > 0; {
+		b, after, err := record.Cut(rest)
+		if err != nil {
+			return nil, fmt.Errorf("batch at position %d: %w", c.Pos+int64(len(data)-len(rest)), err)
+		}
+		if b.BaseOffset() != next || b.NextOffset() <= next {
+			return nil, fmt.Errorf("a batch has offsets [%d, %d), want them to start at %d", b.BaseOffset(), b.NextOffset(), next)
+		}
+		batches = append(batches, b)
+		next, rest = b.NextOffset(), after
+	}
+	if next != c.Next {
+		return nil, fmt.Errorf("the chunk at position %d ends at offset %d, want %d", c.Pos, next, c.Next)
+	}
+	return batches, nil
+}
