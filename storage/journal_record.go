@@ -57,7 +57,7 @@ type journalRecord struct {
 	// kindSynced, see that constant.
 	offset record.Offset
 
-	startSnapshot []byte // kindStart: the partition snapshot at the new log start
+	startSnapshot []byte // kindStart, kindReset: the partition snapshot at the new log start
 
 	// nextGeneration is that of the new active segment after a kindTruncate or kindReset. If a kindTruncate
 	// ends inside a segment, shortensSegment is set: segmentPos is then the segment's new end, entries is the
@@ -83,7 +83,7 @@ const (
 	extentSize    = posHeaderSize + 8 + 16 + 4                     // length, first and next offset, header checksum
 	truncateSize  = posHeaderSize + 8 + 4 + 1 + 8 + indexEntrySize // offset, generation, flag, entries, last entry
 	startSize     = logHeaderSize + 8                              // offset; a kindStart's snapshot follows
-	resetSize     = startSize + 4                                  // offset, generation
+	resetSize     = startSize + 4                                  // offset, generation; a snapshot may follow
 
 	replaceSize    = posHeaderSize + 6*8 // next offset, index entries, four timestamps
 	compactionSize = logHeaderSize + 3*8 // the three offsets of a Compaction
@@ -123,7 +123,7 @@ func (r journalRecord) encode() []byte {
 		b := make([]byte, logHeaderSize, resetSize)
 		putLogHeader(b, r.kind, r.log)
 		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
-		return binary.BigEndian.AppendUint32(b, r.nextGeneration)
+		return append(binary.BigEndian.AppendUint32(b, r.nextGeneration), r.startSnapshot...)
 	}
 	// The remaining kinds have a segmentPos.
 	b := make([]byte, posHeaderSize, truncateSize)
@@ -174,9 +174,12 @@ func decodeJournalRecord(b []byte) (journalRecord, error) {
 			r.startSnapshot = slices.Clone(b[startSize:])
 		}
 		return r, nil
-	case r.kind == kindReset && len(b) == resetSize:
+	case r.kind == kindReset && len(b) >= resetSize:
 		r.offset = record.Offset(binary.BigEndian.Uint64(rest))
 		r.nextGeneration = binary.BigEndian.Uint32(rest[8:])
+		if len(b) > resetSize {
+			r.startSnapshot = slices.Clone(b[resetSize:])
+		}
 		return r, nil
 	case r.kind == kindCompaction && len(b) == compactionSize:
 		r.compaction = (&payloadReader{rest: rest}).compaction()

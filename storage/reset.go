@@ -11,12 +11,18 @@ import (
 // The next checkpoint removes the old files. New files have a new generation, so bytes that a
 // reader is sending may disappear but never change.
 func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
+	return s.ResetWithSnapshot(id, start, nil)
+}
+
+// ResetWithSnapshot is Reset for a log whose records below start exist elsewhere. snapshot is the partition snapshot
+// at start. Older releases cannot read the journal unless it is nil.
+func (s *Store) ResetWithSnapshot(id LogID, start record.Offset, snapshot []byte) (View, error) {
 	if err := s.checkUsable(); err != nil {
 		return View{}, err
 	}
 	// The generation of the new files must exceed that of any file left under this id,
 	// whether by the current log or by a deleted one.
-	r := journalRecord{kind: kindReset, segmentPos: segmentPos{log: id}, offset: start, nextGeneration: s.deletedGenerations[id]}
+	r := journalRecord{kind: kindReset, segmentPos: segmentPos{log: id}, offset: start, startSnapshot: snapshot, nextGeneration: s.deletedGenerations[id]}
 	l := s.logs[id]
 	if l != nil {
 		r.nextGeneration = l.state.generation + 1
@@ -34,8 +40,8 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 		s.dropLogFiles(l.state)
 	}
 	l.state = newLogState(s.newSegment(id, start, r.nextGeneration))
-	l.snapshot, l.snapshotEnd = nil, start
-	l.setStartSnapshot(nil)
+	l.snapshot, l.snapshotEnd = snapshot, start
+	l.setStartSnapshot(snapshot)
 	return View{l.state}, nil
 }
 
@@ -51,8 +57,8 @@ func (r *replay) applyReset(l *replayedLog, rec journalRecord) {
 		r.store.sortedIDsCache = nil
 	}
 	l.state = v
-	l.snapshot, l.snapshotEnd = nil, rec.offset
-	l.setStartSnapshot(nil)
+	l.snapshot, l.snapshotEnd = rec.startSnapshot, rec.offset
+	l.setStartSnapshot(rec.startSnapshot)
 	// Forget what replay has noted about the old contents: their batches, hole, unsynced bytes and
 	// indexes.
 	l.batches, l.batchesFrom = nil, rec.offset

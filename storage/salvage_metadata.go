@@ -269,7 +269,9 @@ func (m *salvageMetadata) applyRecord(rec journalRecord) {
 	certainlyAbsent := l == nil && m.complete || l != nil && l.deleted && l.exact
 	switch {
 	case rec.kind == kindReset:
-		m.addCreatedLog(rec.log, rec.offset, rec.nextGeneration)
+		l = m.addCreatedLog(rec.log, rec.offset, rec.nextGeneration)
+		l.startSnapshot = rec.startSnapshot
+		l.revertToStartSnapshot()
 		return
 	case appends && rec.pos == 0 && certainlyAbsent:
 		l = m.addCreatedLog(rec.log, rec.base, rec.generation)

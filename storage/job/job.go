@@ -75,10 +75,12 @@ type (
 		Committed record.Offset // the high watermark; transactions committed below it are left out of After
 	}
 
-	// Reset discards the contents of a log, even a corrupt one, and leaves it empty at Start.
+	// Reset discards the contents of a log, even a corrupt one, and leaves it empty at Start. Snapshot, unless
+	// it is empty, is the partition snapshot at Start. It is a string so that jobs stay comparable.
 	Reset struct {
-		Log   storage.LogID
-		Start record.Offset
+		Log      storage.LogID
+		Start    record.Offset
+		Snapshot string
 	}
 
 	// RaiseStart advances the log start offset to Start, which is at most the log end offset, and

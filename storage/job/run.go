@@ -171,7 +171,7 @@ func runOne(h *Holder, j Job) Result {
 			r.Snapshot, r.After, r.Err = store.ProducerHistory(j.Log, j.Replay, j.Committed)
 		}
 	case Reset:
-		r.View, r.Err = store.Reset(j.Log, j.Start)
+		r.View, r.Err = store.ResetWithSnapshot(j.Log, j.Start, append([]byte(nil), j.Snapshot...))
 	case Compact:
 		r.Progress, r.Err = store.Compact(j.Plan)
 	case Swap:

@@ -1,0 +1,76 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// memoryIndexInterval is the index interval of a view in memory, in bytes.
+const memoryIndexInterval = 32 << 10
+
+// DescribeBatches returns the description that MemoryView needs of consecutive, verified batches. There must be at
+// least one, and they must fit in a segment.
+func DescribeBatches(batches []record.Batch) ([]byte, error) {
+	s := newLogState(&segment{base: batches[0].BaseOffset()})
+	for _, b := range batches {
+		if s.rollsBySize(b, math.MaxInt64) {
+			return nil, fmt.Errorf("the batches from offset %d to %d do not fit in a segment", s.start, b.NextOffset())
+		}
+		// Unlike that of a log on disk, the tail is complete, so that Find always succeeds.
+		s.tail = append(s.tail, tailEntry{uint32(b.BaseOffset() - s.start), uint32(s.size)})
+		s.openRun.add(b, s.size)
+		s.advanceEnd(b, int64(len(b)), memoryIndexInterval)
+		if b.Count() == 0 {
+			s.compaction.Reach = s.end
+		}
+	}
+	s.finishRun()
+	return append(s.appendWholeOutline(nil), encodeEntries(s.pendingEntries)...), nil
+}
+
+// MemoryView returns a view of batches that are in memory, and does not read them. data is their concatenation, and
+// description the result of DescribeBatches. name identifies them in errors.
+func MemoryView(id LogID, name string, description, data []byte) (View, error) {
+	r := outlineReader{rest: description}
+	s := r.readWhole(id)
+	for ; len(r.rest) > 0; r.rest = r.rest[indexEntrySize:] {
+		e, err := decodeEntry(r.rest)
+		if err != nil {
+			return View{}, fmt.Errorf("%s: %w", name, err)
+		}
+		s.pendingEntries = append(s.pendingEntries, e)
+	}
+	if r.failed || s.size != int64(len(data)) {
+		return View{}, fmt.Errorf("%s: %w", name, errMalformedOutline)
+	}
+	s.active.file.Store(new(vfs.File(memoryFile{bytes.NewReader(data), name})))
+	return View{s}, nil
+}
+
+// From returns the view without its records below start, which must be at most v.End().
+func (v View) From(start record.Offset) View {
+	if start <= v.Start() {
+		return v
+	}
+	after, _ := v.state.withStartOffset(start)
+	return View{after}
+}
+
+// A memoryFile is the read-only segment of a MemoryView.
+type memoryFile struct {
+	data *bytes.Reader
+	name string
+}
+
+func (f memoryFile) ReadAt(p []byte, pos int64) (int, error) { return f.data.ReadAt(p, pos) }
+func (f memoryFile) Name() string                            { return f.name }
+func (f memoryFile) Size() (int64, error)                    { return f.data.Size(), nil }
+func (memoryFile) WriteAt([]byte, int64) (int, error)        { return 0, errors.ErrUnsupported }
+func (memoryFile) Truncate(int64) error                      { return errors.ErrUnsupported }
+func (memoryFile) Sync() error                               { return nil }
+func (memoryFile) Close() error                              { return nil }
