@@ -63,6 +63,7 @@ func (n *Node) openPartitions() {
 	}
 
 	c.coordinators.setImage(c.image(), metadata.Delta{})
+	n.partitionTable.Tier().Start(n.cfg.ID, c.image())
 	c.shares.manager.Start(c.image(), c.brokerConfig)
 	n.monitorApplied(nil)
 	n.authorization.imageChanged(metadata.Delta{})
@@ -134,6 +135,10 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 	for t := range configured {
 		n.partitionTable.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
 	}
+	for _, r := range delta.RemoteLogs {
+		n.partitionTable.RemoteLogChanged(storage.LogID{Topic: r.Topic, Partition: r.Index}, at, &n.out)
+	}
+	n.partitionTable.Tier().SetImage(c.image(), delta)
 	c.coordinators.setImage(c.image(), delta)
 	c.shares.manager.SetImage(c.image(), delta, c.brokerConfig)
 	n.authorization.imageChanged(delta)

@@ -34,6 +34,7 @@ func (n *Node) newComponents() []component {
 		&n.cluster.coordinators,
 		&n.cluster.transactions,
 		&n.cluster.shares,
+		tierComponent{n},
 	}
 }
 

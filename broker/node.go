@@ -148,7 +148,7 @@ func (n *Node) flushAfterProduce() {
 	if !busy {
 		busy = n.flushPartitions()
 	}
-	if busy || n.dirs.Changed() || n.cluster.shares.manager.HasWork() {
+	if busy || n.dirs.Changed() || n.cluster.shares.manager.HasWork() || n.partitionTable.Tier().HasWork() {
 		n.flush()
 	} else {
 		n.beginCheckpoints()

@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/objectqueue"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -78,7 +79,9 @@ func (o *objectTasks) handleResult(res objstore.Result) {
 
 // objectDone passes the outcome of a task to the component that submitted it.
 func (n *Node) objectDone(f objectqueue.Finished) {
-	switch f.Task.(type) {
+	switch task := f.Task.(type) {
+	case tier.Task:
+		n.partitionTable.Tier().TaskDone(task, f.Output, f.Err, n.moment())
 	default:
 		assert.That(false, "broker: object store task without an owner")
 	}

@@ -29,7 +29,7 @@ type sharePartitions struct {
 }
 
 func (s *sharePartitions) init(n *Node) {
-	cfg := share.Config{Self: n.cfg.ID, FetchMaxBytes: n.cfg.Partition.FetchMaxBytes, LeaderLog: n.partitionTable.LeaderLog}
+	cfg := share.Config{Self: n.cfg.ID, FetchMaxBytes: n.cfg.Partition.FetchMaxBytes, LeaderLog: n.partitionTable.LeaderLog, ReadRemote: n.partitionTable.ReadRemote}
 	if n.authorization.enabled {
 		cfg.Authorize = s.authorize
 	}

@@ -151,7 +151,7 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if !found {
 		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, name)
 	}
-	if err := checkCleanupPolicy(name, before, after); err != nil {
+	if err := cmp.Or(checkCleanupPolicy(name, before, after), metadata.CheckTiering(name, before, after, d.brokerConfig())); err != nil {
 		return err
 	}
 	var records []metadata.Record

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -156,7 +157,7 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 	if err != nil {
 		return createdTopic{}, err
 	}
-	if err := checkCleanupPolicy(spec.name, nil, configs); err != nil {
+	if err := cmp.Or(checkCleanupPolicy(spec.name, nil, configs), metadata.CheckTiering(spec.name, nil, configs, d.brokerConfig())); err != nil {
 		return createdTopic{}, err
 	}
 	partitions, err := d.placeTopic(spec, rng)

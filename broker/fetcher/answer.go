@@ -136,7 +136,7 @@ func (ps *partitionState) handleResponse(f *Fetcher, data *wire.FetchedPartition
 		ps.stateChanged(f, now)
 		return
 	}
-	changesLog := len(data.Batches) > 0 || data.Diverging.Epoch != record.NoEpoch
+	changesLog := len(data.Batches) > 0 || data.Diverging.Epoch != record.NoEpoch || data.Start != nil
 	switch {
 	case data.Err != nil || (data.Bad != nil && !changesLog):
 		// Back off after an error, or after an invalid batch if no valid one preceded it.

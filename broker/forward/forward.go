@@ -190,6 +190,8 @@ func isNotController(resp kmsg.Response) bool {
 	switch r := resp.(type) {
 	case *kmsg.AllocateProducerIDsResponse:
 		return r.ErrorCode == code
+	case *wire.AlterRemoteLogResponse:
+		return r.ErrorCode == code
 	case *kmsg.CreateTopicsResponse:
 		return len(r.Topics) > 0 && r.Topics[0].ErrorCode == code
 	}

@@ -48,6 +48,9 @@ func (m Image) clone() Image {
 	m.brokerConfigs = cloneTree(m.brokerConfigs, byNodeAndName)
 	m.tombstones = cloneTree(m.tombstones, bySeq)
 	m.deletedIDs = cloneTree(m.deletedIDs, lessID)
+	if m.remoteLogs != nil {
+		m.remoteLogs = m.remoteLogs.Clone()
+	}
 	if m.logDirs != nil {
 		m.logDirs = m.logDirs.Clone()
 		m.replicaDirs = m.replicaDirs.Clone()
@@ -94,6 +97,8 @@ func (m *Image) apply(r Record) error {
 		return m.setLogDirs(r)
 	case *ReplicaDir:
 		return m.setReplicaDir(r)
+	case *RemoteLog:
+		return m.setRemoteLog(r)
 	case *PlannedMove:
 		return m.setPlannedMove(r)
 	case *SetFeatureLevel:
@@ -235,6 +240,7 @@ func (m *Image) removeTopic(r *RemoveTopic) error {
 		p, _ := treeDelete(m.partitions, keyOf(t.ID, i))
 		m.updateIndexes(p, nil)
 		m.removePlannedMove(t.ID, i)
+		m.removeRemoteLog(t.ID, i)
 		m.removeFromHash(p)
 	}
 	m.addTombstone(t.ID)
@@ -387,6 +393,9 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 	m.replaceTopic(changed)
 	m.removeFromHash(t.addTopicRecord())
 	m.addToHash(changed.addTopicRecord())
+	if t.Tiered() && !changed.Tiered() {
+		m.dropRemoteObjects(t)
+	}
 	return nil
 }
 

@@ -134,6 +134,8 @@ func (d *decoder) record(k recordKind) Record {
 		return d.logDirs()
 	case kindReplicaDir:
 		return &ReplicaDir{Node: NodeID(d.int32()), Topic: d.id(), Index: d.int32(), Dir: d.id()}
+	case kindRemoteLog:
+		return d.remoteLog()
 	case kindPlannedMove:
 		return &PlannedMove{Topic: d.id(), Index: d.int32(), Replicas: d.nodes()}
 	case kindFeatureLevel:

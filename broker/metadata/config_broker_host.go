@@ -47,12 +47,10 @@ var ignoredHostConfigs = markHidden(slices.Concat(
 		{Name: "sasl.login.refresh.window.factor", Type: DoubleConfig},
 		{Name: "sasl.login.refresh.window.jitter", Type: DoubleConfig},
 	}),
-	markInert(noTieredStorage, []*ConfigDef{
+	markInert("A fetch waits for the object store as long as its own max wait allows.", []*ConfigDef{
 		{Name: "remote.fetch.max.wait.ms", Type: IntConfig, Check: atLeast(1)},
-		{Name: "remote.list.offsets.request.timeout.ms", Type: LongConfig, Check: atLeast(1)},
-		{Name: "remote.log.index.file.cache.total.size.bytes", Type: LongConfig, Check: atLeast(1)},
-		{Name: "remote.log.manager.copy.max.bytes.per.second", Type: LongConfig, Check: atLeast(1)},
-		{Name: "remote.log.manager.fetch.max.bytes.per.second", Type: LongConfig, Check: atLeast(1)},
+	}),
+	markInert("Followers do not use the object store.", []*ConfigDef{
 		{Name: "remote.log.manager.follower.thread.pool.size", Type: IntConfig, Check: atLeast(1)},
 	}),
 ))

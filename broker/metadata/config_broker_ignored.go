@@ -6,7 +6,6 @@ import "slices"
 const (
 	immediateDecisions = "Assignments and elections follow their cause without an interval or a threshold."
 	noThreadPools      = "Kafka's threads, queues and buffers have no counterpart; pawl.memory.max limits requests."
-	noTieredStorage    = "There is no tiered storage, and no topic can enable it."
 	oneMessageFormat   = "As in Kafka 4, there is only one message format."
 	ownPeerTimeouts    = "Requests between nodes have pawl's own timeouts, retries and sizes."
 	ownStorageFormat   = "pawl has its own storage format, and its own handling of data directories."
@@ -104,13 +103,6 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "controller.performance.always.log.threshold.ms", Type: LongConfig, Default: "2000", Check: atLeast(0), ReadOnly: true, Hidden: true},
 		{Name: "controller.performance.sample.period.ms", Type: LongConfig, Default: "60000", Check: atLeast(100), ReadOnly: true, Hidden: true},
 		{Name: "metric.reporters", Type: ListConfig},
-	}),
-	markInert(noTieredStorage, []*ConfigDef{
-		{Name: "follower.fetch.last.tiered.offset.enable", Type: BooleanConfig, Default: "false"},
-		{Name: "log.local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2)},
-		{Name: "log.local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2)},
-		{Name: "log.remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1)},
-		{Name: "log.remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1)},
 	}),
 )
 

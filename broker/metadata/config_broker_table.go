@@ -1,7 +1,7 @@
 package metadata
 
 // brokerConfigs is every broker setting, sorted by name.
-var brokerConfigs = sortedConfigs(effectiveBrokerConfigs, ignoredBrokerConfigs, shareCoordinatorConfigs, sharePartitionBrokerConfigs, streamsBrokerConfigs)
+var brokerConfigs = sortedConfigs(effectiveBrokerConfigs, ignoredBrokerConfigs, shareCoordinatorConfigs, sharePartitionBrokerConfigs, streamsBrokerConfigs, tieringBrokerConfigs)
 
 // effectiveBrokerConfigs are the broker settings that take effect or are rejected. Names and types are
 // Kafka's, except for those that begin with "pawl.".

@@ -77,7 +77,6 @@ func TestBadConfigsAreNamed(t *testing.T) {
 		{Config{"compression.type", "brotli"}, `want one of uncompressed, zstd`},
 		{Config{"compression.gzip.level", "0"}, `want 1 to 9`},
 		{Config{"message.timestamp.type", "createtime"}, `want one of CreateTime, LogAppendTime`},
-		{Config{"remote.storage.enable", "true"}, `pawl has no tiered storage`},
 		{Config{"min.compaction.lag.ms", "9223372036854775807"}, ""},
 		{Config{"max.compaction.lag.ms", "1"}, ""},
 		{Config{"leader.replication.throttled.replicas", "0:1, 1:2"}, ""},

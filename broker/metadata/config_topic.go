@@ -53,10 +53,10 @@ var topicConfigs = []*ConfigDef{
 	unsupported("internal.segment.bytes", IntConfig, "", "set segment.bytes, which accepts small sizes"),
 	{Name: "leader.replication.throttled.replicas", Type: ListConfig, Check: checkThrottledReplicas,
 		Doc: "Replicas throttled on the leader, as partition:broker, or * for all."},
-	{Name: "local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.bytes"), Inert: true,
-		Doc: noTieredStorage},
-	{Name: "local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.ms"), Inert: true,
-		Doc: noTieredStorage},
+	{Name: "local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.bytes"),
+		Doc: "Size above which a tiered partition deletes its oldest uploaded segments from disk, in bytes; -1 for no limit, and -2 for retention.bytes."},
+	{Name: "local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.ms"),
+		Doc: "Age of its newest record at which an uploaded segment is deleted from disk, in milliseconds; -1 for no limit, and -2 for retention.ms."},
 	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: inheritsFrom("log.cleaner.max.compaction.lag.ms"),
 		Doc: "Age at which a record is compacted regardless of the dirty ratio, in milliseconds."},
 	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes), Level: LevelCompatibility, Inherits: inheritsFrom("max.decompressed.message.bytes"),
@@ -84,16 +84,16 @@ var topicConfigs = []*ConfigDef{
 		Doc: "When a replica acknowledges a write: after fsync (fsync), or once it is in the page cache, as in Kafka (os). With os, a power failure can lose acknowledged records."},
 	{Name: "preallocate", Type: BooleanConfig, Default: "false", Inherits: inheritsFrom("log.preallocate"), Inert: true,
 		Doc: ownStorageFormat},
-	{Name: "remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: inheritsFrom("log.remote.copy.lag.bytes"), Inert: true, Level: LevelCompatibility,
-		Doc: noTieredStorage},
-	{Name: "remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1), Inherits: inheritsFrom("log.remote.copy.lag.ms"), Inert: true, Level: LevelCompatibility,
-		Doc: noTieredStorage},
-	{Name: "remote.log.copy.disable", Type: BooleanConfig, Default: "false", Inert: true, Level: LevelCompatibility,
-		Doc: noTieredStorage},
-	{Name: "remote.log.delete.on.disable", Type: BooleanConfig, Default: "false", Inert: true, Level: LevelCompatibility,
-		Doc: noTieredStorage},
-	{Name: "remote.storage.enable", Type: BooleanConfig, Default: "false", Unsupported: true,
-		Doc: "pawl has no tiered storage"},
+	{Name: "remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: inheritsFrom("log.remote.copy.lag.bytes"), Level: LevelCompatibility,
+		Doc: "A sealed segment is uploaded once this many bytes follow it, or remote.copy.lag.ms has passed; -1 for the local retention."},
+	{Name: "remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1), Inherits: inheritsFrom("log.remote.copy.lag.ms"), Level: LevelCompatibility,
+		Doc: "A sealed segment is uploaded once its newest record is this old, in milliseconds, or remote.copy.lag.bytes follow it; -1 for the local retention."},
+	{Name: "remote.log.copy.disable", Type: BooleanConfig, Default: "false", Level: LevelCompatibility,
+		Doc: "Whether a tiered topic stops uploading. Its objects stay readable until they expire."},
+	{Name: "remote.log.delete.on.disable", Type: BooleanConfig, Default: "false", Level: LevelCompatibility,
+		Doc: "Must be true to disable remote.storage.enable, which deletes the uploaded records."},
+	{Name: "remote.storage.enable", Type: BooleanConfig, Default: "false",
+		Doc: "Whether the topic is tiered: its segments are uploaded to the object store, and retention.ms and retention.bytes cover both tiers."},
 	{Name: "retention.bytes", Type: LongConfig, Default: "-1", Inherits: inheritsFrom("log.retention.bytes"),
 		Doc: "Size above which a partition deletes its oldest segments, in bytes; -1 for no limit."},
 	{Name: "retention.ms", Type: LongConfig, Default: "604800000", Check: atLeast(-1),
@@ -200,6 +200,8 @@ type TopicConfig struct {
 
 	CompressionLevel            int32 // of the codec in CompressionType; 0 if it has no levels
 	MaxDecompressedMessageBytes int32 // 0 for no limit
+
+	Tiering Tiering
 }
 
 // Config returns the topic's effective configuration on a broker. An internal topic is always compacted
@@ -249,6 +251,9 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 	if limit := topicConfigInt(configs, b, "max.decompressed.message.bytes"); limit < unlimitedRecordBytes {
 		c.MaxDecompressedMessageBytes = int32(limit)
 	}
+	c.Tiering = tieringOf(configs, b)
+	// The brokers' default policy may have changed since the topic was tiered.
+	c.Compact = c.Compact && !c.Tiering.Enabled
 	c.MinDirtyMillionths, _ = parseMillionths(topicConfigText(configs, b, "min.cleanable.dirty.ratio"))
 	if topicConfigText(configs, b, "message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = LogAppendTime

@@ -19,6 +19,8 @@ type Delta struct {
 	LogDirs []NodeID
 	// ReplicaDirs names the replicas whose directory has changed, possibly more than once.
 	ReplicaDirs []*ReplicaDir
+	// RemoteLogs lists the remote logs that are new or changed, sorted by topic id and index.
+	RemoteLogs []*RemoteLog
 	// FeatureLevel is the new level if it was raised, and otherwise zero.
 	FeatureLevel FeatureLevel
 	// Image is the later image. Only the metadata log sets it.
@@ -28,7 +30,7 @@ type Delta struct {
 // computeDelta returns the changes from prev to next. It examines only the entities that
 // records refer to.
 func computeDelta(prev, next Image, records []Record) Delta {
-	var d Delta
+	d := Delta{RemoteLogs: changedRemoteLogs(prev, next, records)}
 	if next.featureLevel != prev.featureLevel {
 		d.FeatureLevel = next.featureLevel
 	}

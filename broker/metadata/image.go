@@ -52,7 +52,8 @@ type Image struct {
 	deletedIDs       *btree.BTreeG[TopicID]
 	logDirs          *btree.BTreeG[*LogDirs] // nil until the first record, like replicaDirs
 	replicaDirs      *btree.BTreeG[replicaDir]
-	nextTombstoneSeq uint64 // seq of the next tombstone
+	remoteLogs       *btree.BTreeG[keyed[RemoteLog]] // nil until the first record
+	nextTombstoneSeq uint64                          // seq of the next tombstone
 	nextProducerID   record.ProducerID
 	nextBrokerEpoch  BrokerEpoch
 	featureLevel     FeatureLevel // zero until a record sets it
@@ -273,6 +274,9 @@ func (m Image) Records() []Record {
 		}
 	}
 	records = m.appendDirRecords(records)
+	for r := range m.RemoteLogs() {
+		records = append(records, r)
+	}
 	for move := range m.PlannedMoves() {
 		records = append(records, move)
 	}

@@ -192,6 +192,7 @@ const (
 	kindConfigureGroup          recordKind = 23
 	kindLogDirs                 recordKind = 24
 	kindReplicaDir              recordKind = 25
+	kindRemoteLog               recordKind = 26
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it

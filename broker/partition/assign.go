@@ -116,6 +116,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	}
 	before := p.observeState()
 	state := a.Partition
+	t.loadRemoteLog(p)
 
 	// These two calls compare the new state with the old one, so they precede the change. The first counts
 	// elections and ISR changes. The second starts to report this log's position if the controller needs it
@@ -132,6 +133,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	}
 	// A partition is offline if its log is corrupt. Becoming the leader ends that only if `pawl recover logs`
 	// has rebuilt the log and an operator has accepted the loss of records.
+	wasSalvaged := p.isSalvaged()
 	if p.offlineErr != nil && state.Leader == t.node.Self {
 		p.resumeAsLeader(out)
 	}
@@ -148,9 +150,14 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 		// before the last report of the corruption arrived, so repeat the report.
 		p.reportOffline(out)
 	}
+	t.leaderResets.check(p, &replicaOut, at, out)
+	if wasSalvaged && p.hasObjects() { // the object store may have records that the salvage has given up
+		t.deletions.advanceStart(p, min(p.remoteLog().End(), p.replica.HighWatermark()), out)
+	}
 	// Carry out the replica's output, and tell the fetcher what to fetch from which leader.
 	t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	t.follower.updatePosition(p, at, out)
+	t.remoteLookups.resume(p, at, out)
 }
 
 // openPartition creates the state of a newly assigned partition.
@@ -234,6 +241,9 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	// later replica of the partition.
 	outstandingJobs := p.replica.InFlight()
 	outstandingJobs += t.deletions.removePartition(p)
+	if wasWaiting := t.leaderResets.remove(p); wasWaiting {
+		outstandingJobs-- // its reset was not submitted
+	}
 	if outstandingJobs > 0 {
 		t.dirOf(p).staleResults[id] += outstandingJobs
 	}
@@ -245,6 +255,7 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	t.follower.updatePosition(p, at, out)
 	p.offlineErr = err
 	t.fetches.notifyAll(p, at, out)
+	t.remoteLookups.resume(p, at, out)
 	p.watch.Clear()
 	if remove {
 		t.submit(p, job.Delete{Log: id}, out)

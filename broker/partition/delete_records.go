@@ -6,6 +6,7 @@ package partition
 //     watermark for -1. The response waits until that is durable on every live
 //     replica (KIP-107) and on every eligible leader replica (KIP-966), so that no
 //     future leader has the records.
+//   - A tiered topic first commits the offset to the metadata, which needs the controller but not the object store.
 //   - An offset above the high watermark or below -1 is OFFSET_OUT_OF_RANGE. While
 //     the high watermark is uncertain, a new leader returns OFFSET_NOT_AVAILABLE
 //     and an unconfirmed one NOT_LEADER_OR_FOLLOWER.
@@ -102,7 +103,7 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 			}
 			if err == nil {
 				seen[p] = true
-				dm.advanceStart(p, offset, out)
+				dm.deleteBelow(p, offset, out)
 				req.pending = append(req.pending, deletionPartition{partition: p, offset: offset, topicIndex: len(req.resp.Topics), partitionIndex: j})
 			}
 			respPartition.ErrorCode = wire.Code(err)
@@ -153,7 +154,7 @@ func (dm *deletionManager) validate(name string, requested *kmsg.DeleteRecordsRe
 // lowWatermark returns the lowest log start offset among live and electable replicas,
 // or 0 if one has not reported it.
 func (dm *deletionManager) lowWatermark(p *Partition) record.Offset {
-	low := p.replica.LogStart()
+	low := min(p.replica.LogStart(), p.logStart())
 	p.replica.EachFollower(func(f replica.FollowerStatus) {
 		// Ignore a follower that is down and is in neither the ISR nor the ELR.
 		if b := dm.table.brokerOf(p, f.Node); !f.MayLead && (b == nil || !b.Active) {
@@ -211,6 +212,10 @@ func (dm *deletionManager) tryComplete(req *pendingDeletion, at Moment, out *Out
 			assert.Reached("partition: DeleteRecords timed out")
 			err = wire.ErrTimedOut
 		default:
+			// A new leader epoch, or disabling tiering, drops a log start offset that is not committed yet.
+			if pending.partition.isTiered() || pending.partition.remoteLog() != nil {
+				dm.deleteBelow(pending.partition, pending.offset, out)
+			}
 			return false
 		}
 		entry.ErrorCode = wire.Code(err)

@@ -26,6 +26,9 @@
 //	repairer            repair of corrupt local logs
 //	repairSource        reads and verifications for other replicas' repairs
 //	mover               moves between data directories
+//	tier.Manager        uploads, retention and reads of tiered partitions
+//	remoteLookups       ListOffsets requests that may need the object store
+//	leaderResets        new leaders that lack uploaded records
 //	diskGuard           the disk reserve
 //
 // Packages replica and producer hold the rules for a single partition.

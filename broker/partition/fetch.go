@@ -20,6 +20,8 @@ package partition
 //   - The last fetched epoch is checked for divergence (KIP-595).
 //   - Records outside the in-memory tail are located and verified by a job.
 //     Corruption is KAFKA_STORAGE_ERROR.
+//   - A leader serves the uploaded records of a tiered topic from its cache (KIP-405). While it loads them, the
+//     partition has no records.
 //
 // Versions: 5 adds the log start offset, 7 sessions (KIP-227), 9 the current leader
 // epoch (KIP-320), 11 the rack, 12 the last fetched epoch, 13 topic ids, 15 the
@@ -259,13 +261,16 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 		h.table.lastTicket++
 		h.reads[h.table.lastTicket] = fetchRead{f, part.partition, i}
 		f.pendingJobs++
+		view, from, index := part.partition.view, part.entry.Offset, part.partition.producers.Aborted()
+		if chunk := part.remote; chunk != nil {
+			view, from, index = chunk.View, max(from, chunk.View.Start()), chunk.Aborted
+		}
 		var aborted *storage.AbortIndex
 		if f.readCommitted {
-			index := part.partition.producers.Aborted()
-			aborted = &index
+			aborted = new(index)
 		}
 		out.Jobs = append(out.Jobs, job.Read{
-			Ticket: h.table.lastTicket, View: part.partition.view, From: part.entry.Offset, Limit: part.limit,
+			Ticket: h.table.lastTicket, View: view, From: from, Limit: part.limit,
 			MaxBytes: min(int64(max(part.entry.MaxBytes, 0)), max(budget, 0)), Consumer: f.isConsumer(), Aborted: aborted,
 		})
 	}
@@ -302,6 +307,9 @@ func (h *fetchHandler) collect(f *pendingFetch, timedOut bool, at Moment, out *O
 			bytesLeft -= result.region.Len
 			hasRecords = true
 		}
+		if result.more != nil && result.more.Start != nil {
+			bytesLeft -= int64(len(result.more.Start.Producers))
+		}
 		if result.needsLease {
 			h.awaitLease(f)
 		}
@@ -313,7 +321,7 @@ func (h *fetchHandler) collect(f *pendingFetch, timedOut bool, at Moment, out *O
 		// subscribed to its partition (Watched), so that the next change makes it ready again.
 		if full || result.reportable(e) {
 			f.partitions = append(f.partitions, responsePartition{result, e})
-		} else if result.blockedErr == nil && result.deferredBytes == 0 && e.Watched() {
+		} else if result.blockedErr == nil && result.deferredBytes == 0 && !result.awaitsRemote && e.Watched() {
 			f.session.MarkIdle(e)
 		}
 		if !full && bytesLeft <= 0 && hasRecords {

@@ -98,7 +98,7 @@ func (h *fetchHandler) notify(p *Partition, followersOnly bool, at Moment, out *
 		// response must list every partition.
 		if result.respondNow || result.needsReadJob || f.availableBytes >= f.minBytes {
 			h.tryComplete(f, at, out)
-		} else if result.blockedErr == nil && !s.Full() && !result.reportable(e) {
+		} else if result.blockedErr == nil && !result.awaitsRemote && !s.Full() && !result.reportable(e) {
 			s.MarkIdle(e)
 		}
 	}

@@ -22,7 +22,7 @@ func (h *fetchHandler) respond(f *pendingFetch, out *Out) {
 		b.add(result)
 		// Count the records that a consumer is sent. If it keeps fetching the same offset, its checksums are
 		// probably failing, and the log is inspected for corruption (refetch.go).
-		if f.isConsumer() && result.region.Len > 0 && result.deferredBytes == 0 {
+		if f.isConsumer() && result.region.Len > 0 && result.deferredBytes == 0 && result.remote == nil {
 			h.table.repairSource.recordServed(result.partition, result.entry.Offset, f.arrived, out)
 		}
 	}
@@ -124,7 +124,7 @@ func (b *responseBuilder) add(result *responsePartition) {
 		// An entry with nothing left to send becomes idle, provided that it watches its partition, whose next
 		// change makes it ready again. If the fetch waited for read jobs, the entry stays ready,
 		// because new records may have arrived during that wait.
-		if !hasRecords && result.deferredBytes == 0 && e.Watched() && !b.fetch.usedReadJobs {
+		if !hasRecords && result.deferredBytes == 0 && !result.awaitsRemote && e.Watched() && !b.fetch.usedReadJobs {
 			b.fetch.session.MarkIdle(e)
 		}
 	}

@@ -56,6 +56,9 @@ func (f *follower) updatePosition(p *Partition, at Moment, out *Out) {
 	}
 	p.isFetching = true
 	pos := r.Position(at.Now)
+	if pos.Last == record.NoEpoch {
+		pos.Last = p.emptyLogEpoch()
+	}
 	if p.offlineErr != nil {
 		pos.Offset, pos.Last = corruptLogOffset, record.NoEpoch
 	}
@@ -91,6 +94,8 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 		f.resetToLeaderStart(p, resp, out)
 	case resp.Err != nil:
 		positionChanged = false
+	case resp.Start != nil:
+		f.startAt(p, resp.Start, at, out)
 	case resp.Diverging.Epoch != record.NoEpoch && resp.Diverging.End < resp.LogStart:
 		f.resetToLeaderStart(p, resp, out) // the logs have no verifiable part in common
 	case resp.Diverging.Epoch != record.NoEpoch:

@@ -43,6 +43,7 @@ func (f *follower) truncate(p *Partition, resp *wire.FetchedPartition, at Moment
 	// elected, being in neither the ISR nor the ELR.
 	if p.outsideISRAndELR && end < max(p.expectedCompaction().Reach, f.table.cleaner.passLimit(p)) {
 		assert.Reached("partition: truncation below compacted records")
+		p.ensureRare().startedIn = nil
 		f.table.submit(p, job.Reset{Log: p.logID(), Start: resp.LogStart}, out)
 		return
 	}
@@ -111,6 +112,7 @@ func (f *follower) resetToLeaderStart(p *Partition, resp *wire.FetchedPartition,
 // reset empties the log and restarts it at start.
 func (f *follower) reset(p *Partition, start record.Offset, out *Out) {
 	p.replica.Reset()
+	p.ensureRare().startedIn = nil
 	p.truncating = true
 	f.table.submit(p, job.Reset{Log: p.logID(), Start: start}, out)
 }
@@ -137,6 +139,11 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 	if res.Err != nil && truncateJob.Replay == 0 {
 		p.replica.TruncateFailed(at.Now.Add(followerBackoff), &replicaOut)
 		p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
+		p.ensureRare().startedIn = nil
+		if p.replica.Leading() {
+			f.table.leaderResets.retryAt = at.Now.Add(followerBackoff)
+		}
+		f.table.leaderResets.check(p, &replicaOut, at, out)
 		f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 		f.updatePosition(p, at, out)
 		if corrupt := p.corruption(); corrupt != nil && corrupt.stalled && errors.Is(res.Err, storage.ErrUnread) {
@@ -163,9 +170,9 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 	case isTruncate && err == nil:
 		err = f.rollBackProducers(p, truncateJob, res, at)
 	case !isTruncate:
-		// A reset leaves an empty log, which has neither producers nor corruption.
+		// A reset leaves an empty log, which has no corruption, and only the producers of its snapshot.
 		p.offlineErr = nil
-		p.producers = producer.State{}
+		p.producers, _, err = decodeSnapshot([]byte(res.Job.(job.Reset).Snapshot), at.Now)
 		p.ensureRare().corruption = nil
 		p.ensureRare().falseAlarms = 0 // read failures that turned out not to be corruption
 	}
@@ -174,6 +181,7 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 	f.table.markChanged(p) // the next checkpoint must save the new producer state
 	f.table.propagateHighWatermark(p)
 	f.appendDeferred(deferred, p, &replicaOut, at, out)
+	f.table.leaderResets.check(p, &replicaOut, at, out)
 	f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 	f.updatePosition(p, at, out)
 	if err != nil { // the producer state could not be rebuilt

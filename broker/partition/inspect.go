@@ -21,7 +21,7 @@ type Glance struct {
 	Topic         string
 	Log           storage.LogID
 	LeaderEpoch   record.LeaderEpoch
-	LogStart      record.Offset
+	LogStart      record.Offset // in either tier; View has the local one
 	LastStable    record.Offset
 	HighWatermark record.Offset
 	OnDisk        record.Offset // log end offset on disk
@@ -75,7 +75,7 @@ func (t *Table) Glance(id storage.LogID) (Glance, bool) {
 
 func (p *Partition) glance() Glance {
 	return Glance{
-		Topic: p.topic.Name, Log: p.logID(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),
+		Topic: p.topic.Name, Log: p.logID(), LeaderEpoch: p.replica.Epoch(), LogStart: p.logStart(),
 		HighWatermark: p.replica.HighWatermark(), OnDisk: p.replica.OnDisk(), LogEnd: p.replica.LogEnd(),
 		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Dir: p.dir, Damage: p.offlineErr, Repairing: p.corruption() != nil,
 		Leader: p.replica.Leader(), PartitionEpoch: p.replica.PartitionEpoch(),

@@ -24,5 +24,5 @@ func (t *Table) LeaderLog(id storage.LogID, epoch record.LeaderEpoch) (LeaderLog
 	if !r.IsActiveLeader() || r.Epoch() != epoch {
 		return LeaderLog{}, replica.ErrNotLeader
 	}
-	return LeaderLog{Start: r.LogStart(), HighWatermark: r.HighWatermark(), LastStable: p.lastStable(), View: p.view, Aborted: p.producers.Aborted()}, nil
+	return LeaderLog{Start: p.logStart(), HighWatermark: r.HighWatermark(), LastStable: p.lastStable(), View: p.view, Aborted: p.producers.Aborted()}, nil
 }

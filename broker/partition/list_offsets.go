@@ -3,8 +3,10 @@ package partition
 // ListOffsets (key 2), versions 1 to 11.
 //
 //   - Timestamp -1 returns the high watermark, or the last stable offset for
-//     read_committed. -2 and -4 return the log start offset, and -3 the first record
-//     with the greatest timestamp. -5 and -6 find nothing, as there is no tiered storage.
+//     read_committed. -2 returns the log start offset, and -3 the first record
+//     with the greatest timestamp, in either tier.
+//   - -4 returns the first offset on the leader's disk, -5 the last uploaded one, and -6 the
+//     one after it. The last two find nothing in a partition without objects.
 //   - Any other timestamp returns the first record at or after it, also inside a
 //     compressed batch, or offset -1.
 //   - A repeated partition is INVALID_REQUEST.
@@ -25,6 +27,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -98,11 +101,11 @@ func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment,
 			partitions = append(partitions, h.table.findLeader(reqTopic.Topic, reqTopic.Partitions[i].Partition))
 		}
 	}
-	h.table.confirmer.await(partitions, at, out, func(_ Moment, out *Out) { h.resolve(list, out) })
+	h.table.confirmer.await(partitions, at, out, func(at Moment, out *Out) { h.resolve(list, at, out) })
 }
 
 // resolve fills in the response, and submits jobs for lookups by timestamp.
-func (h *listOffsetsHandler) resolve(list *pendingListOffsets, out *Out) {
+func (h *listOffsetsHandler) resolve(list *pendingListOffsets, at Moment, out *Out) {
 	list.resp.Default()
 	list.resp.SetVersion(list.body.Version)
 	// counts has the occurrences of each partition in the request, and is set to 0 once it has its result.
@@ -126,9 +129,11 @@ func (h *listOffsetsHandler) resolve(list *pendingListOffsets, out *Out) {
 			entry.Partition = key.index
 			err := errDuplicatePartition
 			if counts[key] == 1 {
-				err = h.resolvePartition(list, entry, reqTopic.Topic, &reqTopic.Partitions[i], out)
+				err = h.resolvePartition(list, entry, reqTopic.Topic, &reqTopic.Partitions[i], at, out)
 			}
-			entry.ErrorCode = wire.Code(list.errorForVersion(err))
+			if err != nil {
+				entry.ErrorCode = wire.Code(list.errorForVersion(err))
+			}
 			counts[key] = 0
 		}
 		if len(respTopic.Partitions) > 0 {
@@ -148,7 +153,7 @@ func (l *pendingListOffsets) errorForVersion(err error) error {
 
 // resolvePartition fills in entry, submits a job that will, or returns the partition's error. An entry that
 // is left unchanged has offset and timestamp -1, which means that nothing was found.
-func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, requested *kmsg.ListOffsetsRequestTopicPartition, out *Out) error {
+func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, requested *kmsg.ListOffsetsRequestTopicPartition, at Moment, out *Out) error {
 	if !supportsTimestamp(list.body.Version, requested.Timestamp) {
 		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, requested.Timestamp, list.body.Version)
 	}
@@ -171,7 +176,8 @@ func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *k
 	if list.body.IsolationLevel == readCommitted {
 		end = p.lastStable()
 	}
-	lookupJob := job.Lookup{View: p.view, Timestamp: record.Timestamp(requested.Timestamp), Limit: end}
+	lookup := offsetLookup{request: list, partition: p, entry: entry, staleHighWatermark: !r.HighWatermarkCurrent()}
+	lookupJob := job.Lookup{View: p.localView(), Timestamp: record.Timestamp(requested.Timestamp), Limit: end}
 	switch requested.Timestamp {
 	case latestTimestamp:
 		if !r.HighWatermarkCurrent() {
@@ -179,14 +185,23 @@ func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *k
 		}
 		entry.Offset, entry.LeaderEpoch = int64(end), int32(r.Epoch())
 		return nil
-	case earliestTimestamp, earliestLocalTimestamp:
-		start := r.LogStart()
-		entry.Offset, entry.LeaderEpoch = int64(start), int32(r.EpochOf(start))
-		if start == r.LogEnd() { // an empty log has no record to take the epoch from
-			entry.LeaderEpoch = int32(r.Epoch())
+	case earliestTimestamp:
+		h.table.remoteLookups.start(lookup, startEpoch, record.NoTimestamp, end, at, out)
+		return nil
+	case earliestLocalTimestamp:
+		start := max(r.LogStart(), p.logStart())
+		entry.Offset, entry.LeaderEpoch = int64(start), int32(p.epochAt(start))
+		return nil
+	case latestTieredTimestamp:
+		if p.hasObjects() {
+			last := p.remoteLog().Last()
+			entry.Offset, entry.LeaderEpoch = int64(last.Next-1), int32(last.LastEpoch)
 		}
 		return nil
-	case latestTieredTimestamp, earliestPendingUploadTimestamp:
+	case earliestPendingUploadTimestamp:
+		if p.hasObjects() {
+			entry.Offset, entry.LeaderEpoch = int64(p.remoteLog().End()), int32(p.epochAt(p.remoteLog().End()))
+		}
 		return nil
 	case maxTimestamp:
 		if !r.HighWatermarkCurrent() {
@@ -195,15 +210,23 @@ func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *k
 		lookupJob.Latest = true
 	}
 
-	if end == r.LogStart() {
+	if end <= p.logStart() {
 		if !r.HighWatermarkCurrent() {
 			return wire.ErrOffsetNotAvailable
 		}
 		return nil // nothing to find: offset and timestamp stay -1
 	}
+	if p.isTiered() {
+		goal := firstAtTimestamp
+		if lookupJob.Latest {
+			goal = greatestTimestamp
+		}
+		h.table.remoteLookups.start(lookup, goal, lookupJob.Timestamp, end, at, out)
+		return nil
+	}
 	h.table.lastTicket++
 	lookupJob.Ticket = h.table.lastTicket
-	h.lookups[lookupJob.Ticket] = offsetLookup{request: list, partition: p, entry: entry, staleHighWatermark: !r.HighWatermarkCurrent()}
+	h.lookups[lookupJob.Ticket] = lookup
 	list.pendingJobs++
 	out.Jobs = append(out.Jobs, lookupJob)
 	return nil
@@ -214,20 +237,34 @@ func (h *listOffsetsHandler) lookupDone(j job.Lookup, res job.Result, at Moment,
 	pending, ok := h.lookups[j.Ticket]
 	assert.That(ok, "partition: offset lookup completed twice")
 	delete(h.lookups, j.Ticket)
-	switch {
-	case res.Err != nil:
-		if h.table.stillOpen(pending.partition) {
-			h.table.readFailed(pending.partition, res.Err, at, out)
-		}
-		pending.entry.ErrorCode = wire.Code(res.Err)
-	case res.Found.Offset == job.NotFound && pending.staleHighWatermark:
-		pending.entry.ErrorCode = wire.Code(pending.request.errorForVersion(wire.ErrOffsetNotAvailable))
-	default:
-		pending.entry.Offset = int64(res.Found.Offset)
-		pending.entry.Timestamp = int64(res.Found.Timestamp)
-		pending.entry.LeaderEpoch = int32(res.Found.Epoch)
+	if res.Err != nil && h.table.stillOpen(pending.partition) {
+		h.table.readFailed(pending.partition, res.Err, at, out)
 	}
-	pending.request.finishJob(out)
+	pending.complete(res.Found, res.Err, out)
+}
+
+// complete fills in the lookup's entry.
+func (l offsetLookup) complete(found storage.TimestampOffset, err error, out *Out) {
+	switch {
+	case err != nil:
+		l.entry.ErrorCode = wire.Code(err)
+	case found.Offset == job.NotFound && l.staleHighWatermark:
+		l.entry.ErrorCode = wire.Code(l.request.errorForVersion(wire.ErrOffsetNotAvailable))
+	default:
+		l.entry.Offset = int64(found.Offset)
+		l.entry.Timestamp = int64(found.Timestamp)
+		l.entry.LeaderEpoch = int32(found.Epoch)
+	}
+	l.request.finishJob(out)
+}
+
+// epochAt returns the leader epoch of the record at offset, or NoEpoch if the local log does not tell. At the log end
+// it is the current epoch.
+func (p *Partition) epochAt(offset record.Offset) record.LeaderEpoch {
+	if offset == p.replica.LogEnd() {
+		return p.replica.Epoch()
+	}
+	return p.replica.EpochOf(offset)
 }
 
 // finishJob counts a finished lookup and responds after the last.

@@ -47,6 +47,15 @@ func (dm *deletionManager) advanceStart(p *Partition, start record.Offset, out *
 	dm.table.submit(p, job.RaiseStart{Log: p.logID(), Start: start, Deleted: p.snapshotBelow(start)}, out)
 }
 
+// deleteBelow makes a leader delete the records below start, in both tiers.
+func (dm *deletionManager) deleteBelow(p *Partition, start record.Offset, out *Out) {
+	if p.isTiered() {
+		dm.table.tier.DeleteBelow(p.logID(), start)
+		return
+	}
+	dm.advanceStart(p, start, out)
+}
+
 // followLeaderStart makes a follower adopt its leader's log start offset. It goes no further than the follower's
 // own high watermark, so that the log start offset never exceeds that.
 func (dm *deletionManager) followLeaderStart(p *Partition, out *Out) {

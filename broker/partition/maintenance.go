@@ -65,6 +65,7 @@ func (t *Table) SetBrokerConfig(cfg metadata.BrokerConfig, at Moment) {
 	t.cleaner.configure(cfg, at.Now)
 	t.throttles.configure(cfg, at.Now)
 	t.scrubber.configure(cfg, at.Now)
+	t.tier.Configure(cfg)
 }
 
 // SetFileDeleteDelay applies log.segment.delete.delay.ms alone, which recovery needs before

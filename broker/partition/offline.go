@@ -159,6 +159,7 @@ func (t *Table) bringOnline(p *Partition, withheld *replica.Proposal, at Moment,
 		p.replica.HandleProposalOutcome(withheld, replica.ProposalRejected, t.nodeFor(p), at.Now, &replicaOut)
 		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	}
+	t.leaderResets.recheck(p, at, out)
 	t.isr.wakeReplica(p, at, out)
 	t.fetches.notifyAll(p, at, out)
 	t.follower.updatePosition(p, at, out)

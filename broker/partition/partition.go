@@ -73,6 +73,11 @@ type rareState struct {
 	unflushedRecords  int64                // records appended since flush.messages was last reached
 	backlogEnd        record.Offset        // a rebalance throttles this new replica below this offset; see throttle.go
 
+	remote               *metadata.RemoteLog // see Partition.remoteLog
+	startedIn            *record.LeaderEpoch // the epoch whose leader gave this follower its starting point, or nil
+	producerReadFailures int                 // of the pending reset; see leaderResets
+	tierCheckBytes       int64               // appendedBytes at which the tier manager next checks the partition
+
 	queuedMove *move // set while the partition is in mover.queue
 
 	corruption  *corruption // nil unless the log is corrupt or suspected to be

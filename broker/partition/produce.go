@@ -185,7 +185,7 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 		return errInternalTopic
 	}
 
-	slot.entry.LogStartOffset = int64(p.replica.LogStart())
+	slot.entry.LogStartOffset = int64(p.logStart())
 	// An invalid batch fails with its own error only if the partition would otherwise accept it.
 	if data.Err != nil {
 		return cmp.Or(p.checkWritable(r.acks), data.Err)
@@ -256,7 +256,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.Prod
 		return err
 	}
 
-	slot.entry.LogStartOffset = int64(p.replica.LogStart())
+	slot.entry.LogStartOffset = int64(p.logStart())
 	// The batch is a duplicate of the one at [base, next).
 	if base >= 0 {
 		slot.entry.LogAppendTime = int64(p.producers.AppendTime(info.ID, base))

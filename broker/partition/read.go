@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
@@ -23,10 +24,12 @@ type readResult struct {
 	partition    *Partition // nil if the broker has no replica
 	errorCode    int16      // Kafka error code
 	more         *wire.FetchMore
-	blockedErr   error // the fetch must wait, and fails with this error if it cannot
-	needsLease   bool  // it is blocked until the broker's leadership is confirmed
-	respondNow   bool  // the response must not be delayed
-	needsReadJob bool  // the records must be read by a job
+	blockedErr   error        // the fetch must wait, and fails with this error if it cannot
+	needsLease   bool         // it is blocked until the broker's leadership is confirmed
+	respondNow   bool         // the response must not be delayed
+	needsReadJob bool         // the records must be read by a job
+	awaitsRemote bool         // the records are being loaded from the object store, so the entry must stay ready
+	remote       *tier.Source // holds the records if they come from the object store
 
 	limit         record.Offset  // records below may be sent
 	region        storage.Region // locates the records to send
@@ -106,10 +109,13 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 	res.partition = p
 	res.highWatermark = p.replica.HighWatermark()
 	res.lastStable = p.lastStable()
-	res.logStart = p.replica.LogStart()
+	res.logStart = p.replica.LogStart() // followers copy the local log
+	if params.peer == wire.NoPeer {
+		res.logStart = min(p.logStart(), res.highWatermark)
+	}
 	if err == nil { // otherwise the partition is offline
 		if params.peer != wire.NoPeer {
-			err = pr.checkFollower(p, e, params, &res, at, out)
+			err = pr.checkFollower(p, e, params, maxBytes, &res, at, out)
 		} else {
 			err = pr.checkConsumer(p, e, params, &res, at)
 		}
@@ -134,6 +140,10 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 		res.compaction = p.view.Compaction()
 	}
 	limitBytes := min(int64(e.MaxBytes), maxBytes)
+	if e.Offset < p.replica.LogStart() {
+		pr.readRemote(p, e, params, limitBytes, &res, at)
+		return res
+	}
 	region, inMemory := p.view.Find(e.Offset, res.limit, limitBytes)
 	if inMemory && params.readCommitted {
 		res.aborted, inMemory = p.view.FindAborted(p.producers.Aborted(), e.Offset, res.limit)
@@ -155,7 +165,7 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 }
 
 // checkFollower validates a follower's position and sets its limit.
-func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, params *fetchParams, res *readResult, at Moment, out *Out) error {
+func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment, out *Out) error {
 	r := &p.replica
 	if e.LeaderEpoch == record.NoEpoch {
 		return fmt.Errorf("%w: fetch from node %d has no leader epoch", replica.ErrFencedEpoch, params.peer)
@@ -187,8 +197,11 @@ func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, params 
 	}
 	// The leader has deleted all records of the follower's last epoch and before, so it cannot tell whether
 	// the logs match. An end offset of 0 makes the follower discard its log.
-	if r.EpochDeleted(e.LastFetchedEpoch) {
+	if r.EpochDeleted(e.LastFetchedEpoch) && !p.endsWithRemoteLog(e) {
 		res.setDivergence(replica.Divergence{Epoch: e.LastFetchedEpoch})
+		return nil
+	}
+	if needsStart := pr.startFollower(p, e, maxBytes, res); needsStart {
 		return nil
 	}
 	if e.Offset < r.LogStart() {
@@ -241,14 +254,14 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, params 
 		res.needsLease = true
 		return nil
 	case r.Following():
-		return checkFollowerRead(r, e, res)
+		return pr.checkFollowerRead(p, e, res)
 	// The new leader is still truncating, or its high watermark does not cover the earlier epochs yet.
 	case !r.IsActiveLeader() || !r.HighWatermarkCurrent():
 		assert.Reached("partition: consumer waits for a new leader's high watermark")
 		res.blockedErr = wire.ErrOffsetNotAvailable
 		return nil
 	}
-	if e.LastFetchedEpoch > r.Epoch() || e.Offset < r.LogStart() {
+	if e.LastFetchedEpoch > r.Epoch() || e.Offset < p.logStart() {
 		return storage.ErrOutOfRange
 	}
 	if e.LastFetchedEpoch != record.NoEpoch {
@@ -273,8 +286,13 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, params 
 
 // checkFollowerRead validates a consumer's position on a follower. Only the leader can
 // tell that an offset is beyond the log end.
-func checkFollowerRead(r *replica.Replica, e *session.Entry, res *readResult) error {
-	if e.Offset < r.LogStart() {
+func (pr *partitionReader) checkFollowerRead(p *Partition, e *session.Entry, res *readResult) error {
+	r := &p.replica
+	// The records may be in the object store, even if this broker's metadata does not say so yet.
+	if e.Offset < r.LogStart() && pr.table.tier.HasStore() {
+		return fmt.Errorf("%w: only the leader serves offsets below the local log", replica.ErrNotLeader)
+	}
+	if e.Offset < p.logStart() {
 		return storage.ErrOutOfRange
 	}
 	if e.Offset > r.VisibleEnd() {
@@ -298,7 +316,8 @@ func (pr *partitionReader) preferredReplica(p *Partition, offset record.Offset, 
 		b := pr.table.brokerOf(p, f.Node)
 		activeInRack := b != nil && b.Active && b.Rack == params.rack
 		isBetter := f.Durable > bestEnd || (f.Durable == bestEnd && best == metadata.NoNode)
-		if f.InSync && activeInRack && isBetter {
+		hasOffset := !p.hasObjects() || offset >= p.remoteLog().End() // a follower may lack any uploaded record
+		if f.InSync && activeInRack && isBetter && hasOffset {
 			best, bestEnd = f.Node, f.Durable
 		}
 	})

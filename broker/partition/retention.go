@@ -24,7 +24,9 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	// out.Jobs counts them.
 	jobsBefore := len(out.Jobs)
 	for _, p := range m.table.sortedPartitions() {
-		if p.replica.IsActiveLeader() {
+		if p.isTiered() {
+			m.table.tier.Check(p.logID())
+		} else if p.replica.IsActiveLeader() {
 			expiredBelow := p.cleanupLog().ExpiredBelow(at.Cluster)
 			m.table.deletions.advanceStart(p, max(expiredBelow, p.maxFollowerLogStart()), out)
 		}

@@ -38,7 +38,8 @@ func (pr *partialRetention) search(at Moment, out *Out) {
 	}
 	for _, p := range t.sortedPartitions() {
 		_, deleting := t.deletions.startJobs[p]
-		if !p.replica.IsActiveLeader() || p.offlineErr != nil || deleting {
+		// Objects are older than the local records, and must expire first.
+		if !p.replica.IsActiveLeader() || p.offlineErr != nil || deleting || p.hasObjects() {
 			continue
 		}
 		// Search only if a replica is short of space: this one or a follower.
@@ -83,8 +84,8 @@ func (pr *partialRetention) jobDone(j job.FindExpired, res job.Result, at Moment
 		return
 	}
 	// res.Next is the first offset that retention must keep.
-	if start := min(res.Next, p.replica.HighWatermark()); start > p.replica.LogStart() {
+	if start := min(res.Next, p.replica.HighWatermark()); start > p.replica.LogStart() && !p.hasObjects() {
 		assert.Reached("partition: part of a segment expired")
-		t.deletions.advanceStart(p, start, out)
+		t.deletions.deleteBelow(p, start, out)
 	}
 }

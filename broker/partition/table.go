@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
@@ -43,6 +44,9 @@ type Table struct {
 	repairSource     repairSource
 	mover            mover
 	disk             diskGuard
+	tier             *tier.Manager
+	remoteLookups    remoteLookups
+	leaderResets     leaderResets
 	dirs             []*directory // by job.Dir
 
 	producerIDFloor record.ProducerID // see ProducerIDFloor
@@ -60,7 +64,7 @@ type Table struct {
 	counters counters
 }
 
-// New returns an empty table. Fetch session ids are drawn from rng.
+// New returns an empty table. Fetch session ids and the names of objects are drawn from rng.
 func New(cfg Config, rng *rand.Rand) *Table {
 	t := &Table{cfg: cfg}
 	t.SetDirs([]*logdir.Dir{{}})
@@ -98,6 +102,9 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.repairSource = repairSource{table: t}
 	t.mover = mover{table: t, wakeAt: clock.Never}
 	t.disk = diskGuard{table: t}
+	t.tier = tier.New(t.localLog, rng)
+	t.remoteLookups = remoteLookups{table: t, waiting: map[*Partition][]*remoteLookup{}, running: map[job.Ticket]*remoteLookup{}}
+	t.leaderResets = leaderResets{table: t}
 	return t
 }
 
@@ -118,7 +125,9 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 			t.fetches.readDone(j, res, at, out)
 		}
 	case job.Lookup:
-		t.listOffsets.lookupDone(j, res, at, out)
+		if !t.remoteLookups.jobDone(j, res, at, out) {
+			t.listOffsets.lookupDone(j, res, at, out)
+		}
 	case job.Recompress:
 		t.batchJobs.jobDone(j.Ticket, res, at, out)
 	case job.FindInvalid:
@@ -170,7 +179,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 // NextWake returns when Wake must be called, or clock.Never.
 func (t *Table) NextWake() clock.Instant {
 	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.timers.Next(), t.throttles.nextWake(),
-		t.confirmer.nextWake(), t.candidacies.reportAt, t.deletions.nextWake())
+		t.confirmer.nextWake(), t.candidacies.reportAt, t.deletions.nextWake(), t.remoteLookups.deadlines.Next(), t.leaderResets.nextWake())
 }
 
 // Wake runs the timers that are due.
@@ -189,6 +198,10 @@ func (t *Table) Wake(at Moment, out *Out) {
 	}
 	if at.Now >= t.produces.sweepAt {
 		t.produces.expire(at, out)
+	}
+	t.remoteLookups.expire(at.Now, at, out)
+	if at.Now >= t.leaderResets.nextWake() {
+		t.leaderResets.wake(at, out)
 	}
 	t.maintenance.wake(at, out)
 }
@@ -209,6 +222,7 @@ func (t *Table) Drain(at Moment, out *Out) {
 	// These limits treat every waiting request as timed out. Never-1 is the latest real deadline.
 	t.confirmer.resumeOrExpire(clock.Never, at, out)
 	t.fetches.expire(clock.Never-1, at, out)
+	t.remoteLookups.expire(clock.Never-1, at, out)
 }
 
 // applyReplicaOutput must follow every change to a replica. It carries out the replica's output, and notifies the
@@ -238,6 +252,7 @@ func (t *Table) applyReplicaOutput(p *Partition, before observedState, replicaOu
 		t.propagateHighWatermark(p)
 		t.markChanged(p)
 		t.deletions.followLeaderStart(p, out)
+		t.checkTier(p)
 		// Records of an old leader epoch have been committed. If this log is later compared with a former
 		// leader's, only a saved high watermark proves that, so save it now.
 		if p.committedOldTail(at.Now) {

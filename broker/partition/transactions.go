@@ -20,7 +20,7 @@ const readCommitted = 1
 // lastStable returns the offset below which every transaction has a committed marker.
 func (p *Partition) lastStable() record.Offset {
 	if first, _, ok := p.producers.FirstUnstable(); ok {
-		return min(max(first, p.replica.LogStart()), p.replica.HighWatermark())
+		return min(max(first, p.replica.LogStart(), p.logStart()), p.replica.HighWatermark())
 	}
 	return p.replica.HighWatermark()
 }

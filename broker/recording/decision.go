@@ -58,6 +58,8 @@ func (c *coder) job(j job.Job) {
 		return
 	case job.RaiseStart:
 		c.bytes(&j.Deleted) // the partition snapshot at the new log start offset
+	case job.Reset:
+		c.text(&j.Snapshot)
 	case job.SaveQuorum:
 		list(c, &j.Records, c.quorumRecord)
 	case job.BeginCheckpoint:

@@ -190,6 +190,9 @@ func (c *coder) response(resp *kmsg.Response) {
 		return
 	}
 	*resp = kmsg.ResponseForKey(key)
+	if private := new(wire.AlterRemoteLogResponse); key == private.Key() {
+		*resp = private
+	}
 	if *resp == nil {
 		c.fail()
 		return
@@ -258,7 +261,21 @@ func (c *coder) fetched(f *wire.Fetched) {
 		number(c, &p.Compaction.Clean)
 		number(c, &p.Compaction.Purged)
 		number(c, &p.Compaction.Reach)
+		c.followerStart(&p.Start)
 	})
+}
+
+func (c *coder) followerStart(p **wire.FollowerStart) {
+	present := *p != nil
+	c.boolean(&present)
+	if !present {
+		return
+	}
+	if c.decoding {
+		*p = new(wire.FollowerStart)
+	}
+	number(c, &(*p).Offset)
+	c.bytes(&(*p).Producers)
 }
 
 // result codes the result of a job: its error, and the fields that this type of job sets. The job is recorded

@@ -180,6 +180,13 @@ func (r *Replica) Reset() {
 	r.truncating, r.followerState.matched = true, false
 }
 
+// ResetLeader is Reset for a new leader whose log contradicts committed records that exist elsewhere. The leader serves
+// nothing until the result is reported.
+func (r *Replica) ResetLeader() {
+	assert.That(r.IsActiveLeader(), "replica: reset of a leader that is not active")
+	r.truncating = true
+}
+
 // Resettable reports whether Reset may be called. Only a follower can fetch its log
 // again, and no truncation may be in flight.
 func (r *Replica) Resettable() bool { return r.role == following && !r.truncating }

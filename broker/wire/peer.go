@@ -104,6 +104,8 @@ type FetchedPartition struct {
 	Bad         error // set if the bytes after Batches are corrupt
 	// Compaction is the state of the leader's log that Batches belong to.
 	Compaction storage.Compaction
+	// Start is where an empty log of a tiered partition must start, or nil.
+	Start *FollowerStart
 }
 
 // Divergence locates the point at which a follower's log diverges from the leader's

@@ -37,6 +37,8 @@ func newPeerRequest(key kmsg.Key) kmsg.Request {
 		return &HealthReport{}
 	case api.Repair:
 		return &Repair{}
+	case api.AlterRemoteLog:
+		return &AlterRemoteLog{}
 	}
 	return kmsg.RequestForKey(key.Int16())
 }

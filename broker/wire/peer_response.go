@@ -98,6 +98,14 @@ func newFetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicParti
 			f.Bad = fmt.Errorf("%w: compaction state of %d bytes", ErrMalformed, len(value))
 		}
 	})
+	if value, ok := GetTagBytes(&p.UnknownTags, tagFollowerStart); ok {
+		r := kbin.Reader{Src: value}
+		f.Start = &FollowerStart{Offset: record.Offset(r.Int64())}
+		f.Start.Producers = r.Src
+		if !r.Ok() {
+			f.Start, f.Bad = nil, fmt.Errorf("%w: starting point of %d bytes", ErrMalformed, len(value))
+		}
+	}
 	for rest := p.RecordBatches; len(rest) > 0 && f.Bad == nil; {
 		var b record.Batch
 		b, rest, f.Bad = record.Cut(rest) // splits off one batch and checks its CRC

@@ -192,6 +192,8 @@ const (
 	// tagCompaction is pawl's own and goes to followers only: three int64 offsets.
 	tagCompaction     = 10000
 	tagCompactionSize = 3 * 8
+	// tagFollowerStart is pawl's own too: an int64 offset and the producer state.
+	tagFollowerStart = 10011
 )
 
 // appendPartitionTags appends the tag section of one partition: Kafka's tags, then pawl's.
@@ -205,6 +207,13 @@ func appendPartitionTags(buf []byte, part *FetchPartition) []byte {
 		for _, offset := range [...]record.Offset{c.Clean, c.Purged, c.Reach} {
 			buf = binary.BigEndian.AppendUint64(buf, uint64(offset))
 		}
+	}
+	if part.More != nil && part.More.Start != nil {
+		start := part.More.Start
+		buf[countPos]++
+		buf = binary.AppendUvarint(buf, tagFollowerStart)
+		buf = binary.AppendUvarint(buf, uint64(8+len(start.Producers)))
+		buf = append(binary.BigEndian.AppendUint64(buf, uint64(start.Offset)), start.Producers...)
 	}
 	return buf
 }

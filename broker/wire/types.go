@@ -133,6 +133,13 @@ type FetchMore struct {
 	Leader      metadata.NodeID    // current leader (KIP-951, from version 12), or NoNode
 	LeaderEpoch record.LeaderEpoch // of Leader
 	ReadReplica metadata.NodeID    // preferred read replica (KIP-392, from version 11), or NoNode
+	Start       *FollowerStart     // only for followers, or nil
+}
+
+// FollowerStart is where the empty log of a follower must start, because the records below are in the object store.
+type FollowerStart struct {
+	Offset    record.Offset
+	Producers []byte // the producer state of the records below Offset
 }
 
 // Key returns the API key of Fetch.

@@ -17,7 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -31,7 +33,9 @@ const (
 	maxDeadLetterRetryDelay = 5 * time.Second
 	deadLetterTimeoutMillis = 5000 // of the Produce and CreateTopics requests
 
-	produceVersion      = 13
+	produceVersion  = 13
+	remoteReadDelay = 50 * time.Millisecond
+
 	createTopicsVersion = 7
 	queueEnableConfig   = "errors.deadletterqueue.group.enable"
 )
@@ -159,6 +163,13 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 	}
 	a.index = p.Partition % a.queue.Partitions
 	log, err := m.leaderLog(p)
+	if err == nil {
+		err = d.selectTier(a, &log)
+	}
+	if errors.Is(err, tier.ErrPending) {
+		d.postpone(p)
+		return
+	}
 	if err != nil {
 		d.finish(a, fmt.Errorf("cannot read the records: %w", err))
 		return
@@ -168,6 +179,27 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 		View:   log.View, Records: a.records, KeyAndValue: cfg.copyRecord, Timestamp: m.at.Time(),
 		MaxBytes: min(int(a.queue.Config(m.broker).MaxMessageBytes), maxDeadLetterBatchBytes),
 	})
+}
+
+// selectTier gives log the chunk with the attempt's first records if those are in the object store, and leaves the
+// records after it to the next attempt.
+func (d *deadLetterWriter) selectTier(a *deadLetterAttempt, log *partition.LeaderLog) error {
+	i := slices.IndexFunc(a.records, func(r job.RecordCopy) bool { return r.Offset >= log.Start })
+	if i < 0 || a.records[i].Offset >= log.View.Start() {
+		return nil
+	}
+	if err := d.m.readRemote(a.partition, log, a.records[i].Offset); err != nil {
+		return err
+	}
+	a.records = slices.DeleteFunc(a.records, func(r job.RecordCopy) bool { return r.Offset >= log.View.End() })
+	return nil
+}
+
+// postpone ends an attempt whose records are being loaded from the object store.
+func (d *deadLetterWriter) postpone(p *sharePartition) {
+	d.inFlight--
+	p.deadLetters.busy, p.deadLetters.retryAt = false, d.m.at.Now.Add(remoteReadDelay)
+	d.m.partitions.touch(p)
 }
 
 // findQueue returns a topic that may receive dead letters, or an error that says how to make it one. The name's

@@ -5,6 +5,7 @@ package share
 // has those of its last batches in memory, and a job lists the others.
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -52,6 +54,7 @@ type candidate struct {
 	entry    *entry
 	position int // in session.entries
 	log      partition.LeaderLog
+	remote   bool // log has a chunk from the object store
 	sel      selection
 	list     *storage.BatchList // covers sel.from; nil if a job is needed
 }
@@ -151,6 +154,14 @@ func (f *fetcher) findCandidates(r *request, cfg *groupConfig, overdue bool) (ca
 			f.shortenWait(r, p, readLimit(c.log, cfg), cfg)
 			continue
 		}
+		c.remote = c.sel.from < c.log.View.Start()
+		switch err := f.m.readRemote(p, &c.log, c.sel.from); {
+		case errors.Is(err, tier.ErrPending):
+			continue
+		case err != nil:
+			r.failFetch(c.entry.log, err)
+			continue
+		}
 		wanted -= c.sel.count
 		if list, inMemory := c.log.View.FindBatches(batchQuery(&c.log, c.sel, fetch.maxBytes, cfg)); inMemory {
 			c.list = &list
@@ -207,7 +218,7 @@ func (fetch *fetchState) hasMinBytes(candidates []candidate, cfg *groupConfig) b
 	for i := range candidates {
 		c := &candidates[i]
 		region, inMemory := c.log.View.Find(c.sel.from, readLimit(c.log, cfg), math.MaxInt64)
-		if !inMemory {
+		if !inMemory || c.remote {
 			return true
 		}
 		bytes += region.Len
@@ -350,6 +361,9 @@ func (f *fetcher) submitListing(p *sharePartition) {
 	cfg := m.groupConfig(p.Group)
 	log, err := m.leaderLog(p)
 	sel := p.window.selectNext(readLimit(log, cfg), records, cfg)
+	if err == nil && sel.count > 0 {
+		err = m.readRemote(p, &log, sel.from)
+	}
 	if err != nil || sel.count == 0 {
 		f.endListing(p, nil, nil) // the fetches find out why
 		return

@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -27,6 +28,8 @@ type Config struct {
 	FetchMaxBytes int64 // Kafka: fetch.max.bytes
 	// LeaderLog is the method of that name of the node's partition table.
 	LeaderLog func(storage.LogID, record.LeaderEpoch) (partition.LeaderLog, error)
+	// ReadRemote is partition.Table.ReadRemote.
+	ReadRemote func(id storage.LogID, log *partition.LeaderLog, offset record.Offset, now clock.Instant) error
 	// Authorize, if set, returns an error unless a client may now consume a topic as a member of a group.
 	Authorize func(client wire.RequestContext, key kmsg.Key, group, topic string) error
 }
@@ -246,4 +249,13 @@ const minRetryDelay = 20 * time.Millisecond
 func (b *backoff) fail(now clock.Instant, maxDelay time.Duration) {
 	b.retryAt = now.Add(min(minRetryDelay<<min(b.failures, 16), maxDelay))
 	b.failures++
+}
+
+// readRemote gives log the chunk that holds offset, if that is in the object store and no longer on disk.
+func (m *Manager) readRemote(p *sharePartition, log *partition.LeaderLog, offset record.Offset) error {
+	if offset < log.Start || offset >= log.View.Start() {
+		return nil
+	}
+	assert.Reached("share: records read from the object store")
+	return m.cfg.ReadRemote(p.logID(), log, offset, m.at.Now)
 }

@@ -17,6 +17,7 @@ var importTable = map[string]string{
 	"storage/job":        "storage storage/assert storage/codec storage/record storage/vfs",
 
 	// Object stores, for the broker, the simulator and the commands.
+	"internal/remotelog":         "storage/record",
 	"internal/objstore":          "",
 	"internal/objstore/backend":  "internal/objstore",
 	"internal/objstore/simstore": "internal/objstore",
@@ -24,13 +25,13 @@ var importTable = map[string]string{
 	// State machines, which take the time as an argument.
 	"broker/health":         "",
 	"broker/clock":          "storage/assert",
-	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret broker/internal/isoduration internal/objstore",
+	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret broker/internal/isoduration internal/objstore internal/remotelog",
 	"broker/replica":        "storage storage/assert storage/record broker/clock broker/metadata",
 	"broker/producer":       "storage storage/assert storage/record broker/clock",
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
-	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir",
+	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier",
 	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
@@ -52,7 +53,7 @@ var importTable = map[string]string{
 	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
 	// The dispatcher and the production host.
-	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue",
+	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue broker/internal/tier",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret internal/objstore",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile internal/objstore",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
@@ -91,7 +92,8 @@ var importTable = map[string]string{
 	"broker/internal/protocol/api":                  "broker/metadata storage/assert",
 	"broker/internal/protocol/listeners":            "broker/metadata broker/wire",
 	"broker/internal/scripttest":                    "",
-	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record",
+	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record broker/internal/tier",
+	"broker/internal/tier":                          "broker/clock broker/internal/component broker/internal/disk/cleanup broker/internal/list broker/metadata broker/producer broker/wire internal/objstore internal/remotelog storage storage/assert storage/record",
 
 	// Checkers and workloads, which do not import the broker.
 	"linearizability/history":   "",

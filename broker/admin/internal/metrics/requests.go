@@ -15,7 +15,7 @@ import (
 // privateAPIs names the APIs that only pawl's nodes use, which kmsg does not know.
 var privateAPIs = map[kmsg.Key]string{
 	api.PeerHello: "PeerHello", api.QuorumMessages: "QuorumMessages", api.Progress: "Progress", api.LeaderCheck: "LeaderCheck",
-	api.HealthReport: "HealthReport", api.Repair: "Repair",
+	api.HealthReport: "HealthReport", api.Repair: "Repair", api.AlterRemoteLog: "AlterRemoteLog",
 }
 
 func apiName(key int16) string {

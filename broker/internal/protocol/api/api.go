@@ -34,7 +34,7 @@ type API struct {
 	AnyPhase bool
 
 	// Errors builds the response to a request that fails as a whole. It is nil for
-	// pawl's private APIs, which have no error codes.
+	// those of pawl's private APIs that have no error codes.
 	Errors ErrorFunc
 	ACL    ACL
 }

@@ -14,6 +14,7 @@ const (
 	LeaderCheck    kmsg.Key = 30003
 	HealthReport   kmsg.Key = 30004
 	Repair         kmsg.Key = 30005
+	AlterRemoteLog kmsg.Key = 30006
 )
 
 // table lists every API in key order. A version range ends below the first version whose semantics pawl
@@ -153,6 +154,7 @@ var table = []*API{
 	{Key: LeaderCheck, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: HealthReport, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: Repair, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
+	{Key: AlterRemoteLog, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel(), Peer: &Peer{Link: ForwardLink}},
 }
 
 func versions(lowest, highest int16) *Versions {

@@ -1,0 +1,49 @@
+package controller
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// AlterRemoteLog
+//
+// Behavior:
+//   - A broker that is not registered with the request's epoch gets STALE_BROKER_EPOCH.
+//   - A change is committed if the sender leads the tiered partition in the given leader epoch, and the change
+//     follows the current version and lowers neither the start nor the end offset. Other changes are ignored, and so
+//     are those beyond the limits of one request.
+
+func init() { handle((*Controller).alterRemoteLog) }
+
+func (c *Controller) alterRemoteLog(image metadata.Image, req *wire.AlterRemoteLog) Result {
+	if _, err := registeredBroker(image, int32(req.Node), int64(req.BrokerEpoch)); err != nil {
+		return Result{Response: &wire.AlterRemoteLogResponse{ErrorCode: wire.Code(err)}}
+	}
+	d := c.newDraft(image)
+	for _, change := range req.Changes {
+		if !mayAlterRemoteLog(d.image, req.Node, change) {
+			continue
+		}
+		if err := d.add(change.Log); err != nil {
+			break
+		}
+	}
+	return Result{Records: d.records, Response: &wire.AlterRemoteLogResponse{}}
+}
+
+func mayAlterRemoteLog(image metadata.Image, sender metadata.NodeID, change wire.RemoteLogChange) bool {
+	next := change.Log
+	p, ok := image.Partition(next.Topic, next.Index)
+	if !ok || p.Leader != sender || p.LeaderEpoch != change.LeaderEpoch {
+		return false
+	}
+	if t, _ := image.TopicByID(next.Topic); !t.Tiered() || next.Validate() != nil {
+		return false
+	}
+	current := image.RemoteLog(next.Topic, next.Index)
+	if current == nil {
+		current = &metadata.RemoteLog{}
+	}
+	follows := next.Version == current.Version+1 && next.Generation == current.Generation
+	return follows && next.Start >= current.Start && next.End() >= current.End()
+}

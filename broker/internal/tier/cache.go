@@ -1,0 +1,140 @@
+package tier
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/list"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// entryOverheadBytes is charged for each entry, so that the limit also bounds their number.
+	entryOverheadBytes = 1 << 10
+	// maxIdle is how long an unused entry is kept.
+	maxIdle = time.Minute
+)
+
+// A cacheKey identifies a part of a committed object, which never changes.
+type cacheKey struct {
+	log        storage.LogID
+	generation int32
+	part       part
+	next       record.Offset // the end of the chunk or object
+	nonce      uint64        // of the object; 0 for a chunk, which is thus found from its successor
+}
+
+// part is the kind of a cache entry.
+type part uint8
+
+const (
+	chunkPart part = iota
+	indexPart
+	manifestPart
+	producersPart
+)
+
+type entryState uint8
+
+const (
+	queued  entryState = iota // waits for room or for the quota
+	loading                   // a task reads it
+	loaded                    // it has a value or an error
+)
+
+type entry struct {
+	key   cacheKey
+	task  *loadTask
+	bytes int64
+	state entryState
+	// value is a storage.View, a *remotelog.Index, a []remotelog.Object or a []byte, by key.part.
+	value any
+	// err is why the load failed. It is returned until retryAt.
+	err     error
+	retryAt clock.Instant
+
+	usedAt clock.Instant
+	// consumed is set once a reader has moved on to the next chunk.
+	consumed bool
+	link     list.Link[entry]
+}
+
+// A cache holds entries within a memory limit, which includes those being loaded.
+type cache struct {
+	entries  map[cacheKey]*entry
+	queue    []*entry         // the queued entries, oldest first
+	loaded   list.List[entry] // least recently used first
+	count    int              // of the loading and loaded entries
+	bytes    int64            // of those
+	loads    int              // running tasks
+	maxBytes int64
+	// minEntries is how many entries the cache holds whatever their size.
+	minEntries int
+}
+
+// use returns an entry, or nil, and notes that it is needed.
+func (c *cache) use(key cacheKey, now clock.Instant) *entry {
+	e := c.entries[key]
+	switch {
+	case e == nil:
+	case e.err != nil && now >= e.retryAt:
+		c.remove(e)
+		return nil
+	default:
+		e.usedAt, e.consumed = now, false
+		if e.state == loaded {
+			c.loaded.MoveToBack(&e.link)
+		}
+	}
+	return e
+}
+
+// makeRoom evicts entries until bytes fit, and reports whether they do. It spares the entries that were used after
+// usedBefore and are not consumed, so that more readers than fit take turns instead of evicting each other's chunks.
+func (c *cache) makeRoom(bytes int64, usedBefore clock.Instant) bool {
+	fits := func() bool { return c.bytes+bytes <= c.maxBytes || c.count < c.minEntries }
+	for e := c.loaded.Front(); e != nil && !fits(); {
+		next := e.link.Next()
+		if e.consumed || e.usedAt <= usedBefore {
+			c.remove(e)
+		}
+		e = next
+	}
+	return fits()
+}
+
+// admit starts to count an entry.
+func (c *cache) admit(e *entry) {
+	c.entries[e.key], e.state = e, loading
+	c.count++
+	c.loads++
+	c.bytes += e.bytes
+}
+
+// finish ends the load of an entry, whose real size is bytes.
+func (c *cache) finish(e *entry, bytes int64, now clock.Instant) {
+	c.loads--
+	c.bytes += bytes - e.bytes
+	e.bytes, e.state, e.usedAt, e.task = bytes, loaded, now, nil
+	c.loaded.PushBack(e, &e.link)
+}
+
+// remove removes a loaded entry.
+func (c *cache) remove(e *entry) {
+	delete(c.entries, e.key)
+	c.loaded.Remove(&e.link)
+	c.count--
+	c.bytes -= e.bytes
+}
+
+// expire removes the idle entries, and returns when the next one expires.
+func (c *cache) expire(now clock.Instant) clock.Instant {
+	for e := c.loaded.Front(); e != nil; e = c.loaded.Front() {
+		if at := e.usedAt.Add(maxIdle); at > now {
+			return at
+		}
+		c.remove(e)
+	}
+	return clock.Never
+}

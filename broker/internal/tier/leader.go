@@ -1,0 +1,252 @@
+package tier
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// retryDelay is the pause after a failure that the queue of the object store does not back off from.
+const retryDelay = time.Second
+
+// A leader is the state of one partition in one leader epoch. The partition is tiered, or has been.
+//
+// An object of this leader is first the ID of a running task, then an element of uploaded or manifest, and finally
+// part of remote. It stays in uploaded or manifest while a proposal with it may still commit.
+type leader struct {
+	m     *Manager
+	id    storage.LogID
+	epoch record.LeaderEpoch
+
+	tiered bool
+	// remote is the committed state, and never nil.
+	remote *metadata.RemoteLog
+	// proposal is the next version of remote, or nil. It is repeated until the version changes.
+	proposal *metadata.RemoteLog
+	// wantedStart is the log start offset that retention or DeleteRecords calls for.
+	wantedStart record.Offset
+
+	// uploaded continues remote with data objects that are in the store.
+	uploaded []remotelog.Object
+	// manifest is a manifest in the store that can replace some of remote.Objects, or nil.
+	manifest *remotelog.Object
+	// uploading and folding are the nonces of the running tasks that add to uploaded and that write a manifest, or 0.
+	uploading, folding uint64
+
+	// err is why the last upload failed, unless the store did.
+	err error
+	// corruption is the last failure to read one of the objects.
+	corruption corruption
+
+	uploadAt       clock.Instant // no task is started earlier
+	activeUploadAt clock.Instant // the active segment is not uploaded earlier
+	proposeAt      clock.Instant // proposal is not sent again earlier
+	sweepAt        clock.Instant // of all the partition's objects; 0 until the first advance
+	wakeAt         clock.Instant // the earliest entry in Manager.timers
+
+	isDue, awaitsUpload, awaitsCommit bool // it is in Manager.due, in the uploader's queue, with the committer
+	resigned                          bool
+}
+
+func newLeader(m *Manager, id storage.LogID, epoch record.LeaderEpoch) *leader {
+	return &leader{m: m, id: id, epoch: epoch, wakeAt: clock.Never}
+}
+
+func (l *leader) partition() remotelog.Partition { return remotelog.Partition(l.id) }
+
+// touch has the next Flush advance the leader.
+func (l *leader) touch() {
+	if !l.isDue && !l.resigned {
+		l.isDue, l.m.hasWork = true, true
+		l.m.due = append(l.m.due, l)
+	}
+}
+
+// wake has the leader advance at a future time.
+func (l *leader) wake(at clock.Instant) {
+	if at > l.m.at.Now && at < l.wakeAt {
+		l.wakeAt = at
+		l.m.timers.Add(at, l)
+	}
+}
+
+// resign ends the leader epoch. The next leader's sweep finds the objects that have not been committed, unless the
+// topic is deleted and its sweep has ended.
+func (l *leader) resign() {
+	l.resigned = true
+	if l.m.image.Deleted(l.id.Topic) && (len(l.uploaded) > 0 || l.manifest != nil) {
+		l.m.sweeper.sweep(l.partition().Prefix())
+	}
+}
+
+// setMetadata takes the committed state of the partition. remote may be nil.
+func (l *leader) setMetadata(tiered bool, remote *metadata.RemoteLog) {
+	if remote == nil {
+		remote = &metadata.RemoteLog{Topic: l.id.Topic, Index: l.id.Partition}
+	}
+	old := l.remote
+	l.tiered, l.remote = tiered, remote
+	l.touch()
+	if old == nil || old.Version == remote.Version {
+		return
+	}
+	l.proposal, l.proposeAt = nil, 0
+	if remote.Generation != old.Generation {
+		l.uploaded, l.manifest = nil, nil
+		l.m.sweeper.sweep(l.partition().Prefix())
+		return
+	}
+	l.m.sweeper.expired(l.partition(), old, remote.Start)
+	l.dropObsolete()
+}
+
+// dropObsolete removes from uploaded and manifest the objects that are committed or never will be, and has the latter
+// deleted. There must be no proposal.
+func (l *leader) dropObsolete() {
+	end := l.remote.End()
+	l.uploaded = slices.DeleteFunc(l.uploaded, func(o remotelog.Object) bool {
+		if o.Next <= end && !slices.Contains(l.remote.Objects, o) {
+			l.m.sweeper.sweepObject(l.partition(), o.ID)
+		}
+		return o.Next <= end
+	})
+	if l.manifest == nil {
+		return
+	}
+	if _, _, ok := childrenOf(l.remote.Objects, *l.manifest); !ok {
+		if !slices.Contains(l.remote.Objects, *l.manifest) {
+			l.m.sweeper.sweepObject(l.partition(), l.manifest.ID)
+		}
+		l.manifest = nil
+	}
+}
+
+// owns reports whether this leader is writing an object, or may yet commit it.
+func (l *leader) owns(id remotelog.ID) bool {
+	running := id.Nonce == l.uploading || id.Nonce == l.folding
+	return running || l.manifest != nil && l.manifest.ID == id || slices.ContainsFunc(l.uploaded, func(o remotelog.Object) bool { return o.ID == id })
+}
+
+// uploadedEnd returns the offset from which the next object continues.
+func (l *leader) uploadedEnd() record.Offset {
+	if n := len(l.uploaded); n > 0 {
+		return max(l.uploaded[n-1].Next, l.remote.End())
+	}
+	return l.remote.End()
+}
+
+func (l *leader) localLog() (LocalLog, bool) {
+	if l.resigned {
+		return LocalLog{}, false
+	}
+	return l.m.localLog(l.id, l.epoch, l.m.at.Now)
+}
+
+// advance does whatever the state of the partition and the time call for.
+func (l *leader) advance() {
+	if l.resigned {
+		return
+	}
+	m, now := l.m, l.m.at.Now
+	if l.sweepAt == 0 { // the first sweep finds what earlier leaders have left
+		l.sweepAt = now.Add(min(m.settings.taskInterval, m.settings.sweepInterval))
+	}
+	if local, ok := l.localLog(); ok {
+		if now >= l.sweepAt && local.Settled {
+			l.sweepAt = now.Add(m.settings.sweepInterval)
+			m.sweeper.sweep(l.partition().Prefix())
+		}
+		if l.tiered && local.MetadataRecent {
+			l.wantedStart = max(l.wantedStart, l.expiredBelow(local))
+		}
+		l.deleteLocal(local)
+		if l.tiered {
+			l.startManifest()
+			m.uploads.offer(l, local)
+		}
+	}
+	l.propose()
+	for _, at := range [...]clock.Instant{now.Add(m.settings.taskInterval), l.sweepAt, l.uploadAt, l.proposeAt} {
+		l.wake(at)
+	}
+}
+
+// propose passes the next version of the remote log to the committer, if anything has changed.
+func (l *leader) propose() {
+	if l.proposal == nil && l.tiered {
+		l.dropObsolete()
+		l.proposal = l.nextVersion()
+	}
+	if l.proposal != nil && l.m.at.Now >= l.proposeAt {
+		l.m.commits.add(l)
+	}
+}
+
+// nextVersion returns remote with the manifest, the uploaded objects and the wanted start offset, or nil if those
+// change nothing.
+func (l *leader) nextVersion() *metadata.RemoteLog {
+	if l.manifest == nil && len(l.uploaded) == 0 && l.wantedStart <= l.remote.Start {
+		return nil
+	}
+	next := *l.remote
+	next.Version++
+	next.Start = max(next.Start, l.wantedStart)
+	next.Objects = slices.Concat(l.remote.Objects, l.uploaded)
+	if l.manifest != nil {
+		assert.Reached("tier: manifest proposed")
+		from, to, _ := childrenOf(next.Objects, *l.manifest)
+		next.Objects = slices.Replace(next.Objects, from, to, *l.manifest)
+	}
+	next.Objects = next.Objects[remotelog.Find(next.Objects, next.Start):]
+	if len(next.Objects) == 0 {
+		next.Objects = nil
+	}
+	assert.That(next.Validate() == nil, "tier: invalid proposal")
+	return &next
+}
+
+// newID returns the generation, epoch and nonce of a new object.
+func (l *leader) newID() remotelog.ID {
+	return remotelog.ID{Generation: l.remote.Generation, Epoch: l.epoch, Nonce: l.m.rand.Uint64() | 1}
+}
+
+// accepts reports whether objects of a generation can still be committed by this leader.
+func (l *leader) accepts(generation int32) bool {
+	return !l.resigned && generation == l.remote.Generation
+}
+
+// taskFailed delays the next task after an error, and reports it unless the store has failed as a whole.
+func (l *leader) taskFailed(err error) {
+	l.m.stats.UploadFailures++
+	if objstore.StoreFailed(err) || errors.Is(err, storage.ErrGone) {
+		return
+	}
+	if l.err == nil {
+		l.m.log(slog.LevelError, "upload failed; retrying", l.id, slog.String("err", err.Error()))
+	}
+	l.err, l.uploadAt = err, l.m.at.Now.Add(retryDelay)
+}
+
+// Problem returns why the leader of a partition cannot upload or read an object, or nil. A failure of the whole store
+// is not reported here.
+func (m *Manager) Problem(id storage.LogID) error {
+	switch l := m.leaders[id]; {
+	case l == nil || !l.tiered:
+		return nil
+	case !m.settings.hasStore:
+		return errNoStore
+	case l.err != nil:
+		return l.err
+	default:
+		return l.corruption.current(l.remote)
+	}
+}

@@ -1,0 +1,217 @@
+package tier
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+const (
+	// maxLoads and maxQueuedLoads bound the tasks of a cache, and the entries that wait for one.
+	maxLoads       = 64
+	maxQueuedLoads = 1 << 14
+	// A chunk that is not consumed yields to another reader after readerTurn, and to a prefetch after prefetchYield.
+	readerTurn    = time.Second
+	prefetchYield = 20 * time.Second
+	// abandonedAfter is when a queued load is dropped unless a reader asks for it again.
+	abandonedAfter = 10 * time.Second
+)
+
+// A loadTask reads and verifies a part of an object. The output of a chunk is its batches and their
+// storage.DescribeBatches, and that of any other part its bytes.
+type loadTask struct {
+	cacheKey cacheKey
+	object   remotelog.Object
+	// chunk has the range to read. Its other fields are set only for a chunk.
+	chunk remotelog.Chunk
+}
+
+func (*loadTask) Class() objstore.Class { return objstore.Download }
+func (t *loadTask) MemoryBytes() int64  { return t.chunk.Bytes }
+func (t *loadTask) String() string {
+	return fmt.Sprintf("get %s pos=%d bytes=%d", t.key(), t.chunk.Pos, t.chunk.Bytes)
+}
+
+func (t *loadTask) key() string { return remotelog.Partition(t.cacheKey.log).Key(t.object.ID) }
+
+func (t *loadTask) Run(s objstore.Store) (objstore.Output, error) {
+	data, err := objstore.GetExact(s, t.key(), t.chunk.Pos, t.chunk.Bytes)
+	if err != nil {
+		return objstore.Output{}, err
+	}
+	if t.cacheKey.part != chunkPart {
+		return objstore.Output{Meta: data}, t.corrupt(t.chunk.Verify(data))
+	}
+	batches, err := remotelog.DecodeChunk(t.chunk, data)
+	if err != nil {
+		return objstore.Output{}, t.corrupt(err)
+	}
+	description, err := storage.DescribeBatches(batches)
+	return objstore.Output{Meta: description, Payload: data}, t.corrupt(err)
+}
+
+// corrupt turns a failure to verify the object into an objstore.ErrCorrupt. It returns nil for nil.
+func (t *loadTask) corrupt(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: %v", objstore.ErrCorrupt, t.key(), err)
+}
+
+func (t *loadTask) decode(output objstore.Output) (value any, err error) {
+	switch t.cacheKey.part {
+	case chunkPart:
+		value, err = storage.MemoryView(t.cacheKey.log, t.key(), output.Meta, output.Payload)
+	case indexPart:
+		value, err = remotelog.DecodeIndex(t.object, output.Meta)
+	case manifestPart:
+		value, err = remotelog.DecodeManifest(t.object, output.Meta)
+	default:
+		value = output.Meta
+	}
+	return value, t.corrupt(err)
+}
+
+func (t *loadTask) done(m *Manager, output objstore.Output, err error) {
+	id, c := t.cacheKey.log, m.Reader.cacheOf(t.cacheKey)
+	e := c.entries[t.cacheKey]
+	if err == nil {
+		e.value, err = t.decode(output)
+	}
+	m.out.Loaded = append(m.out.Loaded, id)
+	l := m.leaders[id]
+	if l != nil && t.cacheKey.part == manifestPart {
+		l.touch() // retention may be waiting
+	}
+	if err == nil {
+		c.finish(e, e.bytes+int64(len(output.Meta)), m.at.Now)
+		m.stats.LoadedBytes += t.chunk.Bytes
+		if l != nil && l.corruption.part == t.cacheKey {
+			l.corruption = corruption{}
+		}
+		return
+	}
+	c.finish(e, entryOverheadBytes, m.at.Now)
+	// A reader that still waits asks again. It is told of neither an outage nor a deletion that raced with its read.
+	if objstore.StoreFailed(err) || !isLive(m.image.RemoteLog(id.Topic, id.Partition), t.object.ID) {
+		c.remove(e)
+		return
+	}
+	assert.Reached("tier: corrupt object")
+	m.stats.CorruptObjects++
+	e.err, e.retryAt = fmt.Errorf("%w: %v", wire.ErrStorage, err), m.at.Now.Add(retryDelay)
+	if l != nil && l.corruption.object != t.object.ID {
+		m.log(slog.LevelError, "cannot read an object; restore it in the object store, or delete its records with pawl topic trim", id,
+			slog.Int64("from_offset", int64(t.object.Base)), slog.Int64("to_offset", int64(t.object.Next)), slog.String("err", err.Error()))
+	}
+	if l != nil {
+		l.corruption = corruption{t.object.ID, t.cacheKey, err}
+	}
+}
+
+// isLive reports whether an object has offsets that a remote log, which may be nil, has not deleted.
+func isLive(remote *metadata.RemoteLog, id remotelog.ID) bool {
+	return remote != nil && id.Generation == remote.Generation && id.Next > remote.Start
+}
+
+// corruption is a failure to read a part of an object.
+type corruption struct {
+	object remotelog.ID
+	part   cacheKey
+	err    error
+}
+
+// current returns the error unless the object has been deleted.
+func (c corruption) current(remote *metadata.RemoteLog) error {
+	if !isLive(remote, c.object) {
+		return nil
+	}
+	return c.err
+}
+
+func (r *Reader) cacheOf(key cacheKey) *cache {
+	if key.part == chunkPart {
+		return &r.chunks
+	}
+	return &r.indexes
+}
+
+func newEntry(task *loadTask, now clock.Instant) *entry {
+	return &entry{key: task.cacheKey, task: task, bytes: task.chunk.Bytes + entryOverheadBytes, usedAt: now}
+}
+
+// load returns the cached result of a task, or queues it and returns ErrPending.
+func (r *Reader) load(task loadTask) (any, error) {
+	m, c := r.m, r.cacheOf(task.cacheKey)
+	if !m.settings.hasStore {
+		return nil, fmt.Errorf("%w: %v", wire.ErrStorage, errNoStore)
+	}
+	e := c.use(task.cacheKey, m.at.Now)
+	if e != nil && e.state == loaded {
+		return e.value, e.err
+	}
+	if e == nil && len(c.queue) < maxQueuedLoads {
+		e = newEntry(new(task), m.at.Now)
+		c.entries[e.key] = e
+		c.queue = append(c.queue, e)
+		m.hasWork = true
+	}
+	return nil, ErrPending
+}
+
+// startLoads starts the loads that the caches and the quota allow. Only it evicts entries, so that reads within one
+// event agree.
+func (r *Reader) startLoads() {
+	now := r.m.at.Now
+	r.wakeAt = min(r.startQueued(&r.indexes, now), r.startQueued(&r.chunks, now.Add(-readerTurn)))
+	for _, task := range r.prefetches {
+		c, e := &r.chunks, newEntry(task, now)
+		idle := len(c.queue) == 0 && c.loads < maxLoads && r.limit.openAt() <= now
+		if idle && c.entries[e.key] == nil && c.makeRoom(e.bytes, now.Add(-prefetchYield)) {
+			assert.Reached("tier: chunk prefetched")
+			r.start(c, e)
+		}
+	}
+	r.prefetches = nil
+	r.wakeAt = min(r.wakeAt, r.indexes.expire(now), r.chunks.expire(now))
+}
+
+// startQueued starts the queued loads of a cache in order, and returns when to try again.
+func (r *Reader) startQueued(c *cache, evictUsedBefore clock.Instant) clock.Instant {
+	now := r.m.at.Now
+	for ; len(c.queue) > 0 && c.loads < maxLoads; c.queue[0], c.queue = nil, c.queue[1:] {
+		e := c.queue[0]
+		if now.Sub(e.usedAt) >= abandonedAfter {
+			delete(c.entries, e.key)
+			r.m.out.Loaded = append(r.m.out.Loaded, e.key.log)
+			continue
+		}
+		if at := r.limit.openAt(); at > now && e.key.part == chunkPart {
+			assert.Reached("tier: read waits for the quota")
+			return at
+		}
+		if !c.makeRoom(e.bytes, evictUsedBefore) {
+			assert.Reached("tier: read waits for room in the cache")
+			return now.Add(readerTurn / 4)
+		}
+		r.start(c, e)
+	}
+	return clock.Never
+}
+
+func (r *Reader) start(c *cache, e *entry) {
+	if e.key.part == chunkPart {
+		r.m.stats.ChunkLoads++
+		r.limit.charge(e.task.chunk.Bytes, r.m.at.Now)
+	}
+	c.admit(e)
+	r.m.submit(e.task)
+}

@@ -1,0 +1,274 @@
+// Package tier moves the records of tiered topics to an object store and reads them back (KIP-405).
+// broker/DESIGN.md explains the design, and package remotelog has the format.
+//
+// A Manager is a state machine. Its inputs only note what has changed; Flush does the work and returns the output. It
+// has these parts:
+//
+//	leader     one for each tiered partition that the node leads: uploads, manifests and retention
+//	committer  proposals of the leaders to the controller
+//	Reader     cached reads of objects
+//	sweeper    deletion of objects that are no longer needed
+package tier
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/internal/disk/cleanup"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// LocalLog is the local log of a partition that the node leads. It is valid until the next event.
+type LocalLog struct {
+	cleanup.Log
+	View storage.View
+	// Start is the offset below which local records are deleted, or are about to be.
+	Start   record.Offset
+	Aborted storage.AbortIndex
+	// Producers encodes the producer state of the records below an offset.
+	Producers func(end record.Offset) []byte
+	// Settled says that the high watermark covers the earlier leader epochs.
+	Settled bool
+	// SpaceLow says that some replica is short of disk space.
+	SpaceLow bool
+	// MetadataRecent says that Config is up to date, so that records may be deleted by it.
+	MetadataRecent bool
+}
+
+// LocalLogFunc returns the local log of a partition if the node serves it as the leader of the given epoch.
+type LocalLogFunc func(id storage.LogID, epoch record.LeaderEpoch, now clock.Instant) (LocalLog, bool)
+
+// Out is the output of Flush.
+type Out struct {
+	// Tasks are for the object store. Each result goes to TaskDone.
+	Tasks []Task
+	// Commit, if it is not empty, is for the active controller. CommitDone must follow.
+	Commit []wire.RemoteLogChange
+	// DeleteLocal has the offsets below which leaders delete their local records.
+	DeleteLocal []LocalStart
+	// Loaded has the partitions in which a read that returned ErrPending should be repeated.
+	Loaded []storage.LogID
+	// ReadFailures has the local logs that an upload could not read.
+	ReadFailures []ReadFailure
+	Lines        []component.Line
+}
+
+// LocalStart is the new start offset of a local log.
+type LocalStart struct {
+	Log    storage.LogID
+	Offset record.Offset
+}
+
+// ReadFailure is the error of a read from a local log.
+type ReadFailure struct {
+	Log storage.LogID
+	Err error
+}
+
+// Task is a task of a Manager on the object store.
+type Task interface {
+	objstore.Task
+	// done takes the task's result on the event loop.
+	done(m *Manager, output objstore.Output, err error)
+}
+
+// Stats has the counters of a Manager, which only grow, and its gauges.
+type Stats struct {
+	UploadedObjects, UploadedBytes int64 // data objects and their batches
+	UploadFailures                 int64
+	AdoptedObjects                 int64
+	DeletedObjects                 int64
+	ChunkHits, ChunkLoads          int64 // reads from the cache, and chunks that were loaded into it
+	LoadedBytes                    int64
+	CorruptObjects                 int64 // reads that found an object missing, truncated or changed
+
+	CacheBytes int64 // a gauge: chunks, indexes and manifests
+}
+
+// Manager holds the tiered storage of one node.
+type Manager struct {
+	Reader Reader
+
+	self     metadata.NodeID
+	localLog LocalLogFunc
+	rand     *rand.Rand
+	settings settings
+	image    metadata.Image
+	at       component.Moment
+
+	leaders map[storage.LogID]*leader
+	due     []*leader                // need to advance
+	timers  clock.Deadlines[*leader] // may have obsolete entries, which only cause an extra advance
+	uploads uploader
+	commits committer
+	sweeper sweeper
+
+	stats   Stats
+	out     Out
+	hasWork bool
+}
+
+// New returns a manager that does nothing until Start.
+func New(localLog LocalLogFunc, rng *rand.Rand) *Manager {
+	m := &Manager{self: metadata.NoNode, localLog: localLog, rand: rng, leaders: map[storage.LogID]*leader{}}
+	m.Reader = newReader(m)
+	m.uploads = uploader{m: m}
+	m.commits = committer{m: m}
+	m.sweeper = sweeper{m: m, queued: map[string]bool{}, fullSweepAt: clock.Never}
+	return m
+}
+
+// Configure applies the broker's settings.
+func (m *Manager) Configure(b metadata.BrokerConfig) {
+	m.settings = settingsOf(b)
+	m.uploads.limit.bytesPerSecond = m.settings.copyBytesPerSecond
+	m.Reader.configure(m.settings)
+	m.hasWork = m.hasWork || len(m.leaders) > 0
+}
+
+// HasStore reports whether the node has an object store.
+func (m *Manager) HasStore() bool { return m.settings.hasStore }
+
+// FollowersSkipUploaded reports whether an empty follower starts at the end of the remote log.
+func (m *Manager) FollowersSkipUploaded() bool { return m.settings.followersSkipUploaded }
+
+// ListOffsetsTimeout returns how long a ListOffsets request without a timeout waits for the store.
+func (m *Manager) ListOffsetsTimeout() time.Duration { return m.settings.listOffsetsTimeout }
+
+// Start sets the node's id and the first image. Configure must come first.
+func (m *Manager) Start(self metadata.NodeID, image metadata.Image) {
+	m.self, m.image = self, image
+	for p := range image.PartitionsOf(self) {
+		m.update(storage.LogID{Topic: p.Topic, Partition: p.Index})
+	}
+}
+
+// SetImage applies a change of the metadata. image may be newer than delta.
+func (m *Manager) SetImage(image metadata.Image, delta metadata.Delta) {
+	m.image = image
+	for _, t := range slices.Concat(delta.Deleted, delta.Configured) {
+		for i := range t.Partitions {
+			m.update(storage.LogID{Topic: t.ID, Partition: i})
+		}
+	}
+	for _, t := range delta.Deleted {
+		m.sweeper.topicDeleted(t.ID)
+	}
+	for _, p := range delta.Partitions {
+		m.update(storage.LogID{Topic: p.Topic, Partition: p.Index})
+	}
+	for _, r := range delta.RemoteLogs {
+		m.update(storage.LogID{Topic: r.Topic, Partition: r.Index})
+	}
+}
+
+// update creates, refreshes or drops the leader state of a partition, according to the image.
+func (m *Manager) update(id storage.LogID) {
+	p, exists := m.image.Partition(id.Topic, id.Partition)
+	leads := exists && p.Leader == m.self
+	if l := m.leaders[id]; l != nil && (!leads || p.LeaderEpoch != l.epoch) {
+		l.resign()
+		delete(m.leaders, id)
+	}
+	if !leads {
+		return
+	}
+	t, _ := m.image.TopicByID(id.Topic)
+	remote := m.image.RemoteLog(id.Topic, id.Partition)
+	if m.leaders[id] == nil && (t.Tiered() || remote != nil) {
+		m.leaders[id] = newLeader(m, id, p.LeaderEpoch)
+	}
+	if l := m.leaders[id]; l != nil {
+		l.setMetadata(t.Tiered(), remote)
+	}
+}
+
+// SetController says whether this node is the active controller, which removes the objects of deleted topics.
+func (m *Manager) SetController(active bool) { m.sweeper.setController(active) }
+
+// Check has the leader of a partition look for records to upload or delete.
+func (m *Manager) Check(id storage.LogID) {
+	if l := m.leaders[id]; l != nil {
+		l.touch()
+	}
+}
+
+// DeleteBelow has the leader of a tiered partition commit a log start offset, which must be at most its high
+// watermark. The request is dropped if the leader epoch ends first.
+func (m *Manager) DeleteBelow(id storage.LogID, start record.Offset) {
+	if l := m.leaders[id]; l != nil && start > l.wantedStart {
+		l.wantedStart = start
+		l.touch()
+	}
+}
+
+// TaskDone takes the result of one of Out.Tasks.
+func (m *Manager) TaskDone(task Task, output objstore.Output, err error, at component.Moment) {
+	m.at, m.hasWork = at, true
+	task.done(m, output, err)
+}
+
+// CommitDone reports that the request for Out.Commit has ended, with or without a response.
+func (m *Manager) CommitDone(at component.Moment) {
+	m.at, m.hasWork = at, true
+	m.commits.done()
+}
+
+// NextWake returns when Flush must be called, or clock.Never.
+func (m *Manager) NextWake() clock.Instant {
+	return min(m.timers.Next(), m.uploads.nextWake(), m.Reader.wakeAt, m.sweeper.fullSweepAt)
+}
+
+// HasWork reports whether an input needs a Flush.
+func (m *Manager) HasWork() bool { return m.hasWork }
+
+// Flush advances everything that the inputs or the time have affected, and returns the output.
+func (m *Manager) Flush(at component.Moment) Out {
+	m.at = at
+	for m.timers.Next() <= at.Now {
+		if l, _ := m.timers.PopDue(at.Now); l.wakeAt <= at.Now {
+			l.wakeAt = clock.Never
+			l.touch()
+		}
+	}
+	due := m.due
+	m.due = nil
+	for _, l := range due {
+		l.isDue = false
+		l.advance()
+	}
+	m.uploads.startQueued()
+	m.commits.send()
+	m.sweeper.advance()
+	m.Reader.startLoads()
+	out := m.out
+	m.out, m.hasWork = Out{}, len(m.due) > 0
+	return out
+}
+
+// Stats returns the manager's measurements.
+func (m *Manager) Stats() Stats {
+	s := m.stats
+	s.CacheBytes = m.Reader.chunks.bytes + m.Reader.indexes.bytes
+	return s
+}
+
+func (m *Manager) submit(task Task) { m.out.Tasks = append(m.out.Tasks, task) }
+
+// log adds a message about a partition.
+func (m *Manager) log(level slog.Level, text string, id storage.LogID, attrs ...slog.Attr) {
+	name := metadata.TopicID(id.Topic).String()
+	if t, ok := m.image.TopicByID(id.Topic); ok {
+		name = t.Name
+	}
+	attrs = append([]slog.Attr{slog.String("topic", name), slog.Int("partition", int(id.Partition))}, attrs...)
+	m.out.Lines = append(m.out.Lines, component.Line{Level: level, Text: text, Attrs: attrs})
+}

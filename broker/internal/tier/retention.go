@@ -1,0 +1,114 @@
+package tier
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// expiredBelow returns the offset below which total retention deletes the partition, or 0. The oldest records expire
+// first: whole objects, and then whole local segments that are not uploaded.
+//
+// It needs the store only for a manifest that has partly expired. No local record has expired in that case, so an
+// outage keeps nothing on disk that retention would free.
+func (l *leader) expiredBelow(local LocalLog) record.Offset {
+	cfg := local.Config
+	if !cfg.Delete || cfg.RetentionMillis < 0 && cfg.RetentionBytes < 0 {
+		return 0
+	}
+	// A segment that is partly uploaded does not count, so that no byte counts twice.
+	end, newerBytes := l.remote.End(), int64(0)
+	for s := range local.Segments {
+		if s.Base >= end {
+			newerBytes += s.Bytes
+		}
+	}
+	start := min(l.expiredObjects(l.remote.Objects, newerBytes, cfg), local.HighWatermark)
+	if len(l.remote.Objects) > 0 && start < end {
+		return start
+	}
+	notUploaded := local.Log
+	notUploaded.Segments = func(yield func(storage.SegmentInfo) bool) {
+		local.Segments(func(s storage.SegmentInfo) bool { return s.Next <= end || yield(s) })
+	}
+	return max(start, notUploaded.ExpiredBelow(l.m.at.Cluster))
+}
+
+// expiredObjects returns the end of the expired prefix of objects, or 0. newerBytes follow them in the log.
+func (l *leader) expiredObjects(objects []remotelog.Object, newerBytes int64, cfg *metadata.TopicConfig) (start record.Offset) {
+	now := l.m.at.Cluster
+	tooOld := func(t record.Timestamp) bool {
+		return cfg.RetentionMillis >= 0 && now > 0 && int64(now-t) > cfg.RetentionMillis
+	}
+	tooLarge := func(bytes int64) bool { return cfg.RetentionBytes >= 0 && bytes >= cfg.RetentionBytes }
+	for _, o := range objects {
+		newerBytes += o.Bytes
+	}
+	for _, o := range objects {
+		newerBytes -= o.Bytes
+		if o.Next <= l.remote.Start || tooOld(o.Newest) || tooLarge(newerBytes) {
+			start = o.Next
+			continue
+		}
+		// Oldest is that of the first object, which says nothing about the rest once that object is deleted.
+		mayHaveExpired := tooOld(o.Oldest) || o.Base < l.remote.Start || tooLarge(newerBytes+o.Bytes)
+		if o.Level == 0 || !mayHaveExpired {
+			return start
+		}
+		children, err := l.m.Reader.children(l.id, o)
+		if err != nil {
+			return start
+		}
+		assert.Reached("tier: retention reads a manifest")
+		if start = max(start, l.expiredObjects(children, newerBytes, cfg)); start < o.Next {
+			return start
+		}
+	}
+	return start
+}
+
+// localRetention returns the local log with the local retention as its policy.
+func localRetention(local LocalLog) LocalLog {
+	cfg := metadata.TopicConfig{Delete: true}
+	cfg.RetentionMillis, cfg.RetentionBytes = local.Config.LocalRetention()
+	local.Config = &cfg
+	return local
+}
+
+// deleteLocal deletes the local records that are below the log start offset, and those committed to the store that
+// local retention does not keep. Followers take their start offset from the leader.
+func (l *leader) deleteLocal(local LocalLog) {
+	start := l.remote.Start
+	switch uploaded := min(l.remote.End(), local.HighWatermark); {
+	case !l.tiered || !local.MetadataRecent:
+	case local.SpaceLow:
+		start = max(start, uploaded)
+	default:
+		deletable := localRetention(local)
+		deletable.HighWatermark = uploaded
+		start = max(start, deletable.ExpiredBelow(l.m.at.Cluster))
+	}
+	if start = min(start, local.HighWatermark); start > local.Start {
+		l.m.out.DeleteLocal = append(l.m.out.DeleteLocal, LocalStart{l.id, start})
+	}
+}
+
+// UploadLagBytes estimates the size of the sealed segments, or their parts, from the offset end on.
+func UploadLagBytes(v storage.View, end record.Offset) (bytes int64) {
+	for s := range v.Segments() {
+		if !s.Active && s.Next > end {
+			bytes += bytesFrom(s, end)
+		}
+	}
+	return bytes
+}
+
+// bytesFrom estimates the size of a segment from an offset on, which must be below its end.
+func bytesFrom(s storage.SegmentInfo, from record.Offset) int64 {
+	if from <= s.Base {
+		return s.Bytes
+	}
+	return s.Bytes * int64(s.Next-from) / int64(s.Next-s.Base)
+}

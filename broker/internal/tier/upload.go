@@ -1,0 +1,188 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// maxUncommitted is the number of objects at which a leader stops uploading until they are committed.
+	maxUncommitted = 8
+	// lowSpaceInterval is the least time between uploads of an active segment while disk space is low.
+	lowSpaceInterval = time.Second
+)
+
+// The uploader gives the leaders turns to add an object to their logs, within the node's limits. A leader has one
+// such task at a time, which overlaps with the commit of its earlier objects.
+type uploader struct {
+	m       *Manager
+	queue   []*leader
+	running int
+	limit   rateLimit
+}
+
+// offer queues a leader that has something to upload.
+func (u *uploader) offer(l *leader, local LocalLog) {
+	if _, ok := l.nextUpload(local); ok && !l.awaitsUpload {
+		l.awaitsUpload = true
+		u.queue = append(u.queue, l)
+	}
+}
+
+func (u *uploader) nextWake() clock.Instant {
+	if len(u.queue) == 0 || u.running >= u.m.settings.maxUploads {
+		return clock.Never
+	}
+	return u.limit.openAt()
+}
+
+func (u *uploader) startQueued() {
+	for u.nextWake() <= u.m.at.Now {
+		l := u.queue[0]
+		u.queue[0], u.queue = nil, u.queue[1:]
+		l.awaitsUpload = false
+		local, ok := l.localLog()
+		if !ok {
+			continue
+		}
+		if next, ok := l.nextUpload(local); ok {
+			u.start(l, local, next)
+		}
+	}
+}
+
+// An upload is the offsets [from, limit) that a leader's next task starts on.
+type upload struct {
+	from, limit record.Offset
+	// segment holds them. It is zero if the local log starts at limit.
+	segment storage.SegmentInfo
+}
+
+// nextUpload returns what the leader should upload now, if anything.
+func (l *leader) nextUpload(local LocalLog) (upload, bool) {
+	m, from := l.m, l.uploadedEnd()
+	hasRoom := len(l.uploaded) < maxUncommitted && len(l.remote.Objects)+maxUncommitted+maxAdopted <= metadata.MaxRemoteObjects
+	if !l.tiered || !m.settings.hasStore || l.uploading != 0 || m.at.Now < l.uploadAt || !hasRoom || l.wantedStart > from {
+		return upload{}, false
+	}
+	if from < local.Start {
+		return upload{from: from, limit: local.Start}, local.Settled && len(l.uploaded) == 0
+	}
+	if local.Config.Tiering.CopyDisabled {
+		return upload{}, false
+	}
+	var next upload
+	newerBytes := int64(0)
+	for s := range local.Segments {
+		if next.segment.Bytes > 0 {
+			newerBytes += s.Bytes
+		} else if s.Next > from {
+			next = upload{from, min(s.Next, local.LastStable), s}
+		}
+	}
+	return next, next.limit > from && l.mayUpload(next, newerBytes, local)
+}
+
+// mayUpload reports whether a segment is due. newerBytes follow it in the local log.
+func (l *leader) mayUpload(next upload, newerBytes int64, local LocalLog) bool {
+	s, now := next.segment, l.m.at.Cluster
+	switch {
+	case s.Active && l.m.at.Now < l.activeUploadAt:
+		return false
+	case local.SpaceLow:
+		return true
+	case next.limit < s.Next:
+		return false
+	case s.Active: // it would otherwise stay on disk beyond the local retention
+		return localRetention(local).ExpiredBelow(now) >= s.Next
+	}
+	lagMillis, lagBytes := local.Config.Tiering.CopyLagMillis, local.Config.Tiering.CopyLagBytes
+	localMillis, localBytes := local.Config.LocalRetention()
+	if lagMillis < 0 {
+		lagMillis = localMillis
+	}
+	if lagBytes < 0 {
+		lagBytes = localBytes
+	}
+	byTime := lagMillis == 0 || lagMillis > 0 && now > 0 && int64(now-s.Newest) >= lagMillis
+	bySize := lagBytes >= 0 && newerBytes >= lagBytes
+	return byTime || bySize || lagMillis < 0 && lagBytes < 0
+}
+
+func (u *uploader) start(l *leader, local LocalLog, next upload) {
+	m, id := u.m, l.newID()
+	l.uploading = id.Nonce
+	u.running++
+	if next.segment.Bytes == 0 {
+		m.submit(newAdoptTask(l, id, local))
+		return
+	}
+	task := &uploadTask{
+		leader: l, partition: l.partition(), id: id, view: local.View, from: next.from, limit: next.limit,
+		maxBytes: min(m.settings.objectBytes, next.segment.Bytes), chunkBytes: m.settings.chunkBytes,
+		aborted: local.Aborted, producers: local.Producers(next.limit), appendTime: next.segment.Newest,
+	}
+	u.limit.charge(task.maxBytes, m.at.Now)
+	// The interval counts from the last object of the active segment, so that a large one is uploaded whole.
+	if next.segment.Active && bytesFrom(next.segment, next.from) <= task.maxBytes {
+		assert.Reached("tier: active segment uploaded")
+		interval := m.settings.taskInterval
+		if local.SpaceLow {
+			interval = min(interval, lowSpaceInterval)
+		}
+		l.activeUploadAt = m.at.Now.Add(interval)
+	}
+	m.submit(task)
+}
+
+// finish ends the turn of a leader.
+func (u *uploader) finish(l *leader) {
+	u.running--
+	l.uploading = 0
+	l.touch()
+}
+
+func (t *uploadTask) done(m *Manager, output objstore.Output, err error) {
+	l := t.leader
+	m.uploads.finish(l)
+	objects, _ := remotelog.DecodeList(output.Meta)
+	if len(objects) == 0 { // nothing was sent
+		m.uploads.limit.refund(t.maxBytes)
+		l.taskFailed(err)
+		if !objstore.StoreFailed(err) && !l.resigned {
+			m.out.ReadFailures = append(m.out.ReadFailures, ReadFailure{l.id, err})
+			l.uploadAt = m.at.Now.Add(retryDelay)
+		}
+		return
+	}
+	o := objects[0]
+	// Only the first object of a log may begin below its end, since the log start offset may be within a batch.
+	if err == nil && o.Base < t.from && t.from > l.remote.Start {
+		err = fmt.Errorf("the uploaded records end at offset %d, within the local batch that starts at %d", t.from, o.Base)
+	}
+	m.uploads.limit.refund(t.maxBytes - o.Bytes)
+	if err != nil {
+		assert.Reached("tier: upload failed")
+		l.taskFailed(err)
+	}
+	// Retention may have passed the object meanwhile.
+	if err != nil || !l.accepts(o.Generation) || o.Next <= l.uploadedEnd() {
+		m.sweeper.delete(t.partition.Key(o.ID))
+		return
+	}
+	m.stats.UploadedObjects++
+	m.stats.UploadedBytes += o.Bytes
+	l.err = nil
+	l.uploaded = append(l.uploaded, o)
+}
+
+var errNoStore = errors.New("this node has no object store; set remote.log.storage.system.enable=true and pawl.remote.url")

@@ -1,0 +1,162 @@
+package metadata
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// MaxRemoteObjects bounds the length of RemoteLog.Objects.
+const MaxRemoteObjects = 1024
+
+// RemoteLog is a record with the complete state of a tiered partition in the object store. An object belongs to the
+// partition once this record lists it, directly or through manifests. It needs LevelObjectStorage.
+//
+// Start and End never decrease, except that disabling tiering drops the objects.
+type RemoteLog struct {
+	Topic TopicID
+	Index int32
+	// Generation counts how often tiering was disabled. Objects of earlier generations are garbage.
+	Generation int32
+	// Version increases by one with every change. A partition without a record has version 0.
+	Version int64
+	// Start is the offset below which retention or DeleteRecords has deleted the partition's records.
+	Start record.Offset
+	// Objects are contiguous, and the first holds Start. The last is a data object.
+	Objects []remotelog.Object
+}
+
+// End returns the offset below which every record is in an object or deleted.
+func (r *RemoteLog) End() record.Offset {
+	if len(r.Objects) == 0 {
+		return r.Start
+	}
+	return r.Last().Next
+}
+
+// Last returns the newest object, which must exist.
+func (r *RemoteLog) Last() remotelog.Object { return r.Objects[len(r.Objects)-1] }
+
+func (*RemoteLog) kind() recordKind { return kindRemoteLog }
+
+func (r *RemoteLog) encode(b []byte) []byte {
+	b = append(b, r.Topic[:]...)
+	b = binary.AppendVarint(b, int64(r.Index))
+	b = binary.AppendVarint(b, int64(r.Generation))
+	b = binary.AppendVarint(b, r.Version)
+	b = binary.AppendVarint(b, int64(r.Start))
+	b = binary.AppendUvarint(b, uint64(len(r.Objects)))
+	return remotelog.AppendList(b, r.Objects)
+}
+
+func (d *decoder) remoteLog() *RemoteLog {
+	r := &RemoteLog{Topic: d.id(), Index: d.int32(), Generation: d.int32(), Version: d.int64(), Start: record.Offset(d.int64())}
+	list := d.bytes(d.length(remotelog.DescriptorBytes) * remotelog.DescriptorBytes)
+	r.Objects, _ = remotelog.DecodeList(list) // fails only for other lengths
+	return r
+}
+
+func (r *RemoteLog) String() string {
+	return fmt.Sprintf("remote log topic=%s index=%d generation=%d version=%d offsets=[%d,%d) objects=%d",
+		r.Topic, r.Index, r.Generation, r.Version, r.Start, r.End(), len(r.Objects))
+}
+
+// Validate checks the invariants that do not depend on the image.
+func (r *RemoteLog) Validate() error {
+	if r.Generation < 0 || r.Version < 1 || r.Start < 0 || len(r.Objects) > MaxRemoteObjects {
+		return errors.New("a number is out of range")
+	}
+	if len(r.Objects) == 0 {
+		return nil
+	}
+	first, last := r.Objects[0], r.Last()
+	if r.Start < first.Base || r.Start >= first.Next || first.Generation != r.Generation || last.Level != 0 {
+		return errors.New("the objects do not match the log")
+	}
+	return remotelog.CheckList(r.Objects)
+}
+
+// RemoteLog returns the state of a partition in the object store, or nil if it has never had any.
+func (m Image) RemoteLog(id TopicID, index int32) *RemoteLog {
+	r, _ := treeLookup(m.remoteLogs, keyOf(id, index))
+	return r
+}
+
+// RemoteLogs iterates over all remote logs by topic id and index.
+func (m Image) RemoteLogs() iter.Seq[*RemoteLog] { return treeValues(m.remoteLogs) }
+
+// setRemoteLog applies a RemoteLog record.
+func (m *Image) setRemoteLog(r *RemoteLog) error {
+	if m.FeatureLevel() < LevelObjectStorage {
+		return fmt.Errorf("a remote log needs feature level %d", LevelObjectStorage)
+	}
+	if _, ok := m.Partition(r.Topic, r.Index); !ok {
+		return ErrUnknownTopic
+	}
+	if err := r.Validate(); err != nil {
+		return err
+	}
+	m.replaceRemoteLog(r)
+	return nil
+}
+
+func (m *Image) replaceRemoteLog(r *RemoteLog) {
+	if m.remoteLogs == nil {
+		m.remoteLogs = cloneTree(m.remoteLogs, byKey)
+	}
+	m.removeRemoteLog(r.Topic, r.Index)
+	m.remoteLogs.ReplaceOrInsert(keyed[RemoteLog]{keyOf(r.Topic, r.Index), r})
+	m.addToHash(r)
+}
+
+func (m *Image) removeRemoteLog(id TopicID, index int32) {
+	if old := m.RemoteLog(id, index); old != nil {
+		treeDelete(m.remoteLogs, keyOf(id, index))
+		m.removeFromHash(old)
+	}
+}
+
+// dropRemoteObjects starts a new generation in each partition of a topic whose tiering has been disabled. It is part
+// of the record that disables it, so that no upload can commit in between.
+func (m *Image) dropRemoteObjects(t *Topic) {
+	for i := range t.Partitions {
+		next := &RemoteLog{Topic: t.ID, Index: i, Generation: 1, Version: 1}
+		if old := m.RemoteLog(t.ID, i); old != nil {
+			next.Generation, next.Version, next.Start = old.Generation+1, old.Version+1, old.Start
+		}
+		m.replaceRemoteLog(next)
+	}
+}
+
+// changedRemoteLogs returns the remote logs that records have changed from prev to next, sorted by topic id and
+// index.
+func changedRemoteLogs(prev, next Image, records []Record) (changed []*RemoteLog) {
+	if next.remoteLogs == nil {
+		return nil
+	}
+	compare := func(id TopicID, index int32) {
+		before, after := prev.RemoteLog(id, index), next.RemoteLog(id, index)
+		if after != nil && (before == nil || before.Version != after.Version) {
+			changed = append(changed, after)
+		}
+	}
+	for _, r := range records {
+		if r, ok := r.(*RemoteLog); ok {
+			compare(r.Topic, r.Index)
+		}
+		if r, ok := r.(*ConfigureTopic); ok && r.Name == tieredConfig {
+			for p := range next.Partitions(r.Topic) {
+				compare(p.Topic, p.Index)
+			}
+		}
+	}
+	slices.SortStableFunc(changed, func(a, b *RemoteLog) int {
+		return comparePartition(&Partition{Topic: a.Topic, Index: a.Index}, &Partition{Topic: b.Topic, Index: b.Index})
+	})
+	return slices.Compact(changed)
+}

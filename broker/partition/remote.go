@@ -1,0 +1,150 @@
+package partition
+
+// This file connects the table to its tier.Manager. The replica of a tiered partition knows only the local log, so
+// replica.LogStart is the local start offset, and Partition.logStart the one that clients see.
+
+import (
+	"errors"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Tier returns the manager of the table's tiered partitions.
+func (t *Table) Tier() *tier.Manager { return t.tier }
+
+// FlushTier flushes the manager and acts on the output that concerns the table. The caller handles the tasks and the
+// commit.
+func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
+	tierOut := t.tier.Flush(at)
+	out.Lines = append(out.Lines, tierOut.Lines...)
+	for _, d := range tierOut.DeleteLocal {
+		assert.Reached("partition: local records of a tiered partition deleted")
+		t.deletions.advanceStart(t.partition(d.Log), d.Offset, out)
+	}
+	for _, f := range tierOut.ReadFailures {
+		t.ReadFailed(f.Log, f.Err, at, out)
+	}
+	for _, id := range tierOut.Loaded {
+		if p := t.partition(id); p != nil {
+			t.fetches.notifyAll(p, at, out)
+			t.remoteLookups.resume(p, at, out)
+			t.leaderResets.resume(p, at, out)
+		}
+	}
+	return tierOut
+}
+
+// RemoteLogChanged applies the image's remote log of a partition. SetImage must come first.
+func (t *Table) RemoteLogChanged(id storage.LogID, at Moment, out *Out) {
+	p := t.partition(id)
+	if p == nil {
+		return
+	}
+	t.loadRemoteLog(p)
+	t.leaderResets.recheck(p, at, out)
+	t.fetches.notifyAll(p, at, out)
+	t.remoteLookups.resume(p, at, out)
+}
+
+func (t *Table) loadRemoteLog(p *Partition) {
+	if remote := t.image.RemoteLog(p.topic.ID, p.index); remote != nil {
+		p.ensureRare().remote = remote
+	}
+}
+
+// remoteLog returns the partition's state in the object store, or nil if it has never had any.
+func (p *Partition) remoteLog() *metadata.RemoteLog {
+	if p.rare == nil {
+		return nil
+	}
+	return p.rare.remote
+}
+
+func (p *Partition) isTiered() bool { return p.topic.Config.Tiering.Enabled }
+
+func (p *Partition) hasObjects() bool { return p.remoteLog() != nil && len(p.remoteLog().Objects) > 0 }
+
+// logStart returns the offset of the partition's oldest record in either tier.
+func (p *Partition) logStart() record.Offset {
+	switch remote := p.remoteLog(); {
+	case remote == nil:
+		return p.replica.LogStart()
+	case len(remote.Objects) == 0:
+		return max(remote.Start, p.replica.LogStart())
+	default:
+		return remote.Start
+	}
+}
+
+// localView returns the view without the records whose deletion is committed but not yet carried out on disk.
+func (p *Partition) localView() storage.View { return p.view.From(min(p.logStart(), p.view.End())) }
+
+// localLog is the table's tier.LocalLogFunc.
+func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.Instant) (tier.LocalLog, bool) {
+	p := t.partition(id)
+	if p == nil || p.offlineErr != nil || !p.replica.IsActiveLeader() || p.replica.Epoch() != epoch || t.maintenance.stopped {
+		return tier.LocalLog{}, false
+	}
+	return tier.LocalLog{
+		Log: p.cleanupLog(), View: p.view, Start: max(p.replica.LogStart(), t.deletions.startJobs[p].to),
+		Aborted: p.producers.Aborted(), Producers: p.producers.SnapshotBelow, Settled: p.replica.HighWatermarkCurrent(),
+		SpaceLow: t.spaceOf(p).Low() || t.partialRetention.hasFullFollower(p), MetadataRecent: t.MetadataRecent(now),
+	}, true
+}
+
+// checksPerSegment is how often a growing tiered partition is checked for uploads while it fills a segment.
+const checksPerSegment = 8
+
+// checkTier has the manager look at a tiered leader whose high watermark has moved, unless it has just done so.
+func (t *Table) checkTier(p *Partition) {
+	if !p.isTiered() || !p.replica.Leading() {
+		return
+	}
+	if rare := p.ensureRare(); p.appendedBytes >= rare.tierCheckBytes {
+		rare.tierCheckBytes = p.appendedBytes + p.topic.Config.SegmentBytes/checksPerSegment
+		t.tier.Check(p.logID())
+	}
+}
+
+// readRemote reads for a consumer whose offset is below the local log, from the chunk that holds it.
+func (pr *partitionReader) readRemote(p *Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment) {
+	const skipEmpty = true
+	source, err := pr.table.tier.Reader.Read(p.remoteLog(), e.Offset, min(res.limit, p.replica.LogStart()), skipEmpty, at.Now)
+	if errors.Is(err, tier.ErrPending) {
+		res.awaitsRemote = true
+		return
+	}
+	if err != nil {
+		res.fail(err, params.version)
+		return
+	}
+	assert.Reached("partition: fetch served from the object store")
+	res.remote = &source
+	res.respondNow = true // more records follow, so waiting for min bytes would be in vain
+	view, from := source.View, max(e.Offset, source.View.Start())
+	if res.needsReadJob = view.MayHaveGaps(from); res.needsReadJob {
+		return
+	}
+	res.region, _ = view.Find(from, res.limit, maxBytes)
+	if params.readCommitted {
+		res.aborted, _ = view.FindAborted(source.Aborted, from, res.limit)
+	}
+}
+
+// ReadRemote replaces the view and the aborted transactions of a LeaderLog by those of the chunk that holds offset.
+// That must be at least log.Start and below log.View.Start(). After tier.ErrPending, Table.LogChanged reports when
+// to try again.
+func (t *Table) ReadRemote(id storage.LogID, log *LeaderLog, offset record.Offset, now clock.Instant) error {
+	const skipEmpty = false
+	source, err := t.tier.Reader.Read(t.partition(id).remoteLog(), offset, log.View.Start(), skipEmpty, now)
+	if err == nil {
+		log.View, log.Aborted = source.View, source.Aborted
+	}
+	return err
+}

@@ -1,0 +1,130 @@
+package partition
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// leaderResets keeps a new leader from contradicting the remote log, whose records are committed. After an unclean
+// election or the loss of a disk, the leader's log may end below the remote log or differ from it. The leader then
+// discards its log and continues at the end of the remote one. It serves nothing while it waits for the producer state
+// from the last object.
+type leaderResets struct {
+	table *Table
+	// waiting has the partitions that count as truncating, but whose job.Reset is not submitted yet.
+	waiting []*Partition
+	retryAt clock.Instant // after a failure, no reset is submitted before this time
+}
+
+// maxProducerReadFailures is how often the last object may be found corrupt before a reset does without it.
+const maxProducerReadFailures = 5
+
+// continuesRemoteLog reports whether the local log reaches the end of the remote log, and has the same records there.
+func (p *Partition) continuesRemoteLog() bool {
+	remote, r := p.remoteLog(), &p.replica
+	switch {
+	case remote == nil:
+		return true
+	case r.OnDisk() < remote.End():
+		return false
+	case len(remote.Objects) == 0 || r.LogStart() >= remote.End():
+		return true
+	}
+	epoch := remote.Last().LastEpoch
+	return epoch == record.NoEpoch || epoch == r.EpochOf(remote.End()-1)
+}
+
+// check begins or cancels the reset of a partition. It must follow everything that lets a replica serve as the leader,
+// and precede Table.applyReplicaOutput.
+func (lr *leaderResets) check(p *Partition, replicaOut *replica.Out, at Moment, out *Out) {
+	needed := p.replica.Leading() && p.offlineErr == nil && !p.continuesRemoteLog() && lr.leadsInImage(p)
+	switch waiting := slices.Contains(lr.waiting, p); {
+	case waiting && !needed:
+		lr.remove(p)
+		p.truncating = false
+		p.replica.TruncateFailed(at.Now, replicaOut)
+		p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view))
+	case needed && !p.truncating:
+		assert.Reached("partition: leader does not continue the remote log")
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "the new leader lacks uploaded records; discarding its log to continue after them",
+			Attrs: append(p.attrs(), slog.Int64("offset", int64(p.remoteLog().End())), slog.Int64("log_end", int64(p.replica.LogEnd())))})
+		p.ensureRare().producerReadFailures = 0
+		p.replica.ResetLeader()
+		p.truncating = true
+		lr.waiting = append(lr.waiting, p)
+		lr.resume(p, at, out)
+	}
+}
+
+// recheck is check for a caller that has no replica output of its own.
+func (lr *leaderResets) recheck(p *Partition, at Moment, out *Out) {
+	if p.remoteLog() == nil {
+		return
+	}
+	before := p.observeState()
+	var replicaOut replica.Out
+	lr.check(p, &replicaOut, at, out)
+	lr.table.applyReplicaOutput(p, before, &replicaOut, at, out)
+}
+
+// leadsInImage reports whether p's leader epoch is the image's. Otherwise its next assignment is about to be applied.
+func (lr *leaderResets) leadsInImage(p *Partition) bool {
+	state, ok := lr.table.image.Partition(p.topic.ID, p.index)
+	return ok && state.LeaderEpoch == p.replica.Epoch()
+}
+
+// resume submits the reset of a partition that waits, if the producer state is at hand.
+func (lr *leaderResets) resume(p *Partition, at Moment, out *Out) {
+	if !slices.Contains(lr.waiting, p) || at.Now < lr.retryAt {
+		return
+	}
+	var producers []byte
+	var err error
+	if p.hasObjects() {
+		producers, err = lr.table.tier.Reader.Producers(p.remoteLog(), at.Now)
+	}
+	if errors.Is(err, tier.ErrPending) {
+		return
+	}
+	if rare := p.ensureRare(); err != nil && rare.producerReadFailures < maxProducerReadFailures {
+		rare.producerReadFailures++
+		lr.retryAt = at.Now.Add(followerBackoff)
+		return
+	}
+	if err != nil {
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "continuing without the producer state of the uploaded records; retried batches may be duplicated",
+			Attrs: append(p.attrs(), slog.String("err", err.Error()))})
+	}
+	lr.remove(p)
+	lr.table.follower.submitReset(p, p.remoteLog().End(), producers, out)
+}
+
+// remove reports whether p was waiting, which it no longer is.
+func (lr *leaderResets) remove(p *Partition) bool {
+	i := slices.Index(lr.waiting, p)
+	if i >= 0 {
+		lr.waiting = slices.Delete(lr.waiting, i, i+1)
+	}
+	return i >= 0
+}
+
+func (lr *leaderResets) nextWake() clock.Instant {
+	if len(lr.waiting) == 0 || lr.retryAt == 0 {
+		return clock.Never
+	}
+	return lr.retryAt
+}
+
+func (lr *leaderResets) wake(at Moment, out *Out) {
+	lr.retryAt = 0
+	for _, p := range slices.Clone(lr.waiting) {
+		lr.resume(p, at, out)
+	}
+}

@@ -1,0 +1,230 @@
+package partition
+
+import (
+	"errors"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// startEpochWait is how long the log start offset waits for its leader epoch, which clients can do without.
+	startEpochWait = time.Second
+	// maxRemoteLookupWait caps a request's timeout.
+	maxRemoteLookupWait = 5 * time.Minute
+)
+
+// remoteLookups serves the ListOffsets entries of tiered partitions that may need the object store.
+type remoteLookups struct {
+	table     *Table
+	waiting   map[*Partition][]*remoteLookup // for the store
+	running   map[job.Ticket]*remoteLookup
+	deadlines clock.Deadlines[*remoteLookup]
+}
+
+// lookupGoal is what a remoteLookup is looking for.
+type lookupGoal uint8
+
+const (
+	startEpoch        lookupGoal = iota // the leader epoch of the log start offset
+	firstAtTimestamp                    // the first record at or after timestamp
+	greatestTimestamp                   // then the first record that has it
+)
+
+// A remoteLookup goes through the log in offset order. It passes over the objects and chunks whose greatest timestamps
+// suffice, and has a job search each other chunk, and finally the local log.
+type remoteLookup struct {
+	offsetLookup
+	epoch    record.LeaderEpoch
+	deadline clock.Instant
+	goal     lookupGoal
+	// timestamp is the one to find or, while the goal is greatestTimestamp, the greatest so far.
+	timestamp record.Timestamp
+	// The offsets [next, limit) are left to search. The running job searches those up to jobEnd.
+	next, limit, jobEnd record.Offset
+	// greatestFrom is at or before the first record with the greatest timestamp, or -1 if none was seen.
+	greatestFrom record.Offset
+	isWaiting    bool
+	hasDeadline  bool // it is in remoteLookups.deadlines
+}
+
+// start begins a lookup. The request waits for it as for a job.
+func (rl *remoteLookups) start(base offsetLookup, goal lookupGoal, timestamp record.Timestamp, limit record.Offset, at Moment, out *Out) {
+	list := base.request
+	wait := rl.table.tier.ListOffsetsTimeout()
+	if list.body.Version >= 10 && list.body.TimeoutMillis > 0 {
+		wait = millis(int64(list.body.TimeoutMillis))
+	}
+	if goal == startEpoch {
+		wait = min(wait, startEpochWait)
+	}
+	list.pendingJobs++
+	rl.advance(&remoteLookup{
+		offsetLookup: base, epoch: base.partition.replica.Epoch(), deadline: at.Now.Add(min(wait, maxRemoteLookupWait)),
+		goal: goal, timestamp: timestamp, limit: limit, greatestFrom: -1,
+	}, at, out)
+}
+
+// advance continues a lookup until it completes or has to wait.
+func (rl *remoteLookups) advance(l *remoteLookup, at Moment, out *Out) {
+	p := l.partition
+	var err error
+	switch {
+	case p.offlineErr != nil:
+		err = p.offlineErr
+	case p.replica.CheckLeader(l.epoch) != nil:
+		err = replica.ErrNotLeader
+	case l.goal == startEpoch:
+		err = rl.findStartEpoch(l, at, out)
+	default:
+		err = rl.search(l, at, out)
+	}
+	switch {
+	case errors.Is(err, tier.ErrPending):
+		rl.wait(l, at, out)
+	case err != nil:
+		l.complete(storage.TimestampOffset{}, err, out)
+	}
+}
+
+func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at Moment, out *Out) error {
+	p := l.partition
+	start := p.logStart()
+	epoch := p.epochAt(start)
+	if epoch == record.NoEpoch && p.hasObjects() {
+		var err error
+		epoch, err = rl.table.tier.Reader.EpochOf(p.remoteLog(), start, at.Now)
+		if errors.Is(err, tier.ErrPending) && at.Now < l.deadline && !rl.table.maintenance.stopped {
+			return err
+		}
+	}
+	l.complete(storage.TimestampOffset{Offset: start, Timestamp: record.NoTimestamp, Epoch: epoch}, nil, out)
+	return nil
+}
+
+// search passes over the spans that cannot change the result, and submits a job for the first one that can.
+func (rl *remoteLookups) search(l *remoteLookup, at Moment, out *Out) error {
+	p := l.partition
+	for l.next = max(l.next, p.logStart()); l.next < min(p.replica.LogStart(), l.limit); {
+		span, chunk, err := rl.table.tier.Reader.Search(p.remoteLog(), l.next, l.needsRecords, at.Now)
+		if err != nil {
+			return err
+		}
+		if chunk != nil {
+			assert.Reached("partition: timestamp searched in the object store")
+			rl.submit(l, chunk.View, span.Next, out)
+			return nil
+		}
+		if l.goal == greatestTimestamp {
+			l.observe(l.next, span.MaxTimestamp)
+		}
+		l.next = span.Next
+	}
+	switch {
+	case l.next < l.limit:
+		rl.submit(l, p.localView(), l.limit, out)
+	case l.goal == greatestTimestamp && l.greatestFrom >= 0:
+		l.goal, l.next = firstAtTimestamp, l.greatestFrom
+		return rl.search(l, at, out)
+	case l.goal == firstAtTimestamp && l.greatestFrom >= 0 && l.greatestFrom < p.logStart():
+		// The record with the greatest timestamp has been deleted meanwhile.
+		l.goal, l.next, l.greatestFrom = greatestTimestamp, 0, -1
+		return rl.search(l, at, out)
+	default:
+		l.complete(storage.TimestampOffset{Offset: job.NotFound, Timestamp: record.NoTimestamp, Epoch: record.NoEpoch}, nil, out)
+	}
+	return nil
+}
+
+// needsRecords reports whether the greatest timestamp of a span says too little.
+func (l *remoteLookup) needsRecords(s tier.Span) bool {
+	if l.goal == firstAtTimestamp {
+		return s.MaxTimestamp >= l.timestamp
+	}
+	return l.isGreater(s.MaxTimestamp) && (s.Base < l.next || s.Next > l.limit)
+}
+
+func (l *remoteLookup) isGreater(t record.Timestamp) bool {
+	return l.greatestFrom < 0 || t > l.timestamp
+}
+
+// observe notes that the timestamp t occurs at or after an offset.
+func (l *remoteLookup) observe(offset record.Offset, t record.Timestamp) {
+	if l.isGreater(t) {
+		l.greatestFrom, l.timestamp = offset, t
+	}
+}
+
+func (rl *remoteLookups) submit(l *remoteLookup, view storage.View, end record.Offset, out *Out) {
+	rl.table.lastTicket++
+	rl.running[rl.table.lastTicket] = l
+	l.jobEnd = end
+	out.Jobs = append(out.Jobs, job.Lookup{Ticket: rl.table.lastTicket, View: view, Timestamp: l.timestamp, Latest: l.goal == greatestTimestamp, Limit: l.limit})
+}
+
+// jobDone takes the result of a job.Lookup, and reports whether it was one of these.
+func (rl *remoteLookups) jobDone(j job.Lookup, res job.Result, at Moment, out *Out) bool {
+	l, ok := rl.running[j.Ticket]
+	if !ok {
+		return false
+	}
+	delete(rl.running, j.Ticket)
+	switch found := res.Found.Offset != job.NotFound; {
+	case errors.Is(res.Err, storage.ErrGone) && j.View.Start() < l.partition.view.Start(): // the records may now be remote
+		rl.advance(l, at, out)
+	case res.Err != nil:
+		if rl.table.stillOpen(l.partition) {
+			rl.table.readFailed(l.partition, res.Err, at, out)
+		}
+		l.complete(res.Found, res.Err, out)
+	case found && l.goal == firstAtTimestamp:
+		l.complete(res.Found, nil, out)
+	default:
+		if found {
+			l.observe(res.Found.Offset, res.Found.Timestamp)
+		}
+		l.next = l.jobEnd
+		rl.advance(l, at, out)
+	}
+	return true
+}
+
+func (rl *remoteLookups) wait(l *remoteLookup, at Moment, out *Out) {
+	if at.Now >= l.deadline || rl.table.maintenance.stopped {
+		assert.Reached("partition: ListOffsets timed out waiting for the object store")
+		l.complete(storage.TimestampOffset{}, wire.ErrTimedOut, out)
+		return
+	}
+	l.isWaiting = true
+	rl.waiting[l.partition] = append(rl.waiting[l.partition], l)
+	if !l.hasDeadline {
+		l.hasDeadline = true
+		rl.deadlines.Add(l.deadline, l)
+	}
+}
+
+// resume continues the lookups that wait in a partition.
+func (rl *remoteLookups) resume(p *Partition, at Moment, out *Out) {
+	waiting := rl.waiting[p]
+	delete(rl.waiting, p)
+	for _, l := range waiting {
+		l.isWaiting = false
+		rl.advance(l, at, out)
+	}
+}
+
+// expire resumes the lookups whose deadline is at or before due, so that they fail.
+func (rl *remoteLookups) expire(due clock.Instant, at Moment, out *Out) {
+	for l, ok := rl.deadlines.PopDue(due); ok; l, ok = rl.deadlines.PopDue(due) {
+		if l.isWaiting {
+			rl.resume(l.partition, at, out)
+		}
+	}
+}
