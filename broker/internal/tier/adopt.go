@@ -61,7 +61,7 @@ func (t *adoptTask) String() string {
 }
 
 func (t *adoptTask) Run(s objstore.Store) (objstore.Output, error) {
-	listed, err := objstore.ListAll(s, t.partition.Prefix())
+	listed, err := objstore.ListAll(s, t.partition.RangePrefix(t.from+1, t.highWatermark))
 	if err != nil {
 		return objstore.Output{}, err
 	}
@@ -125,6 +125,9 @@ func (t *adoptTask) describe(s objstore.Store, ids []remotelog.ID) (objects []re
 	for _, id := range ids {
 		header, err := objstore.GetExact(s, t.partition.Key(id), 0, remotelog.HeaderBytes)
 		if err != nil && !isCorruption(err) {
+			if len(objects) > 0 { // the next task continues after them
+				return objects, nil, nil
+			}
 			return nil, nil, err
 		}
 		p, o, err := remotelog.DecodeHeader(header)
