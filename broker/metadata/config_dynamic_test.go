@@ -117,7 +117,7 @@ func TestWhatMayBeSetWhileBrokersRun(t *testing.T) {
 }
 
 func TestIgnoredHostConfigIsDescribedOnceSet(t *testing.T) {
-	const name = "remote.log.reader.threads"
+	const name = "remote.log.manager.follower.thread.pool.size"
 	described := func(values []ConfigValue) (found []string) {
 		for _, v := range values {
 			if v.Def.Name == name {

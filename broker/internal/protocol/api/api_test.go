@@ -55,7 +55,7 @@ func populate(v reflect.Value) {
 
 func TestEveryVersionEncodesItsError(t *testing.T) {
 	for _, a := range table {
-		if a.Errors == nil {
+		if a.Errors == nil || a.Key >= PeerHello { // package wire has the private requests, and tests their errors
 			continue
 		}
 		req := a.Key.Request()

@@ -1,0 +1,168 @@
+package tier
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func (h *harness) setConfig(name, value string) {
+	h.apply(&metadata.ConfigureTopic{Topic: testLog.Topic, Name: name, Value: value})
+}
+
+func TestObjectsAreAdoptedAfterTheMetadataIsRolledBack(t *testing.T) {
+	for _, remembered := range []int{0, 30} {
+		h := newHarness(t)
+		h.append(remembered)
+		h.settle()
+		old := h.image
+		h.store.Faults = simstore.Faults{LostResponsePercent: 30, FailPercent: 30} // leaves orphans
+		h.append(200)
+		h.settle()
+		h.store.Faults = simstore.Faults{FailPercent: 3}
+		h.image = old
+		h.restart()
+		h.append(10)
+		h.advance(time.Second)
+		for range 4 { // until the leader epoch passes that of the lost history
+			h.elect()
+		}
+		h.checkSettled(0)
+		if h.manager.Stats().AdoptedObjects == 0 {
+			t.Error("no object was adopted")
+		}
+	}
+}
+
+func TestLostLocalRecordsDoNotCostTheUploadedOnes(t *testing.T) {
+	h := newHarness(t)
+	h.append(21)
+	h.settle()
+	end := h.remote().End()
+	h.append(20)
+	h.raiseStart(30)
+	h.restart()
+	h.settle()
+	if gap := h.read(end); h.remote().Start != 0 || !gap.IsGap() || gap.NextOffset() != 30 || !bytes.Equal(h.read(0), h.batches[0]) {
+		t.Fatalf("%v, with offsets up to %d after offset %d", h.remote(), gap.NextOffset(), end)
+	}
+	const skipEmpty = true
+	h.read(30)
+	if s, err := h.manager.Reader.Read(h.remote(), end, 40, skipEmpty, h.now); err != nil || s.View.Start() != 30 {
+		t.Errorf("a consumer continues at %d: %v", s.View.Start(), err)
+	}
+}
+
+func TestRecordsDeletedBeforeTieringStayDeleted(t *testing.T) {
+	h := newHarness(t)
+	h.append(30)
+	h.raiseStart(7)
+	h.checkSettled(7)
+}
+
+func TestCopyLagDelaysUploads(t *testing.T) {
+	h := newHarness(t)
+	h.setConfig("local.retention.bytes", "-1")
+	h.setConfig("remote.copy.lag.ms", "5000")
+	h.setConfig("remote.copy.lag.bytes", "600")
+	wantEnd := func(want record.Offset) {
+		t.Helper()
+		if h.settle(); h.remote().End() != want {
+			t.Fatalf("%v, want it to end at %d", h.remote(), want)
+		}
+	}
+	h.append(13) // a segment has 5 batches of about 70 bytes
+	wantEnd(0)
+	h.append(1)
+	wantEnd(5)
+	h.advance(4 * time.Second)
+	wantEnd(5)
+	h.advance(2 * time.Second)
+	wantEnd(10)
+}
+
+func TestLowSpaceFreesAllThatIsUploaded(t *testing.T) {
+	h := newHarness(t)
+	h.setConfig("local.retention.bytes", "-1")
+	h.append(13)
+	h.spaceLow = true
+	h.checkSettled(0)
+	if size := h.view.Size(); size != 0 {
+		t.Errorf("%d bytes are on disk", size)
+	}
+}
+
+// Two readers share a cache with room for one chunk. Neither may evict the other's chunk before it is read.
+func TestReadersTakeTurnsInASmallCache(t *testing.T) {
+	h := newHarness(t, metadata.Config{Name: "pawl.remote.cache.bytes", Value: "1"})
+	h.append(50)
+	h.settle()
+	offsets, ends := []record.Offset{0, 20}, []record.Offset{20, 40}
+	chunks := int64(0)
+	for !slices.Equal(offsets, ends) {
+		for i, offset := range offsets {
+			if offset == ends[i] {
+				continue
+			}
+			if s, err := h.manager.Reader.Read(h.remote(), offset, ends[i], false, h.now); err == nil {
+				offsets[i] = s.View.End()
+				chunks++
+			}
+		}
+		h.advance(100 * time.Millisecond)
+		if h.manager.Reader.chunks.count > 1 || time.Duration(h.now) > time.Minute {
+			t.Fatalf("%d chunks are cached at offsets %v", h.manager.Reader.chunks.count, offsets)
+		}
+	}
+	if loads := h.manager.Stats().ChunkLoads; loads != chunks {
+		t.Errorf("%d loads for %d chunks", loads, chunks)
+	}
+	h.advance(maxIdle)
+	if count := h.manager.Reader.chunks.count; count != 0 {
+		t.Errorf("%d idle chunks are cached", count)
+	}
+}
+
+func TestSequentialReaderWaitsOnlyOnce(t *testing.T) {
+	h := newHarness(t, metadata.Config{Name: "pawl.remote.manifest.objects", Value: "64"})
+	h.append(50)
+	h.settle()
+	h.read(0)
+	for offset := record.Offset(0); offset < h.remote().End(); offset++ {
+		if _, err := h.manager.Reader.Read(h.remote(), offset, 50, false, h.now); err != nil {
+			t.Fatalf("offset %d: %v", offset, err)
+		}
+		h.settle()
+	}
+}
+
+func TestLongestChainAvoidsDeadEnds(t *testing.T) {
+	id := func(base, next record.Offset) remotelog.ID { return remotelog.ID{Base: base, Next: next} }
+	ids := []remotelog.ID{id(10, 15), id(12, 20), id(10, 12), id(20, 22), id(30, 40)}
+	for from, want := range map[record.Offset][]remotelog.ID{5: {ids[2], ids[1], ids[3]}, 10: {ids[2], ids[1], ids[3]}} {
+		if got := longestChain(ids, from); !slices.Equal(got, want) {
+			t.Errorf("from %d: got %v", from, got)
+		}
+	}
+}
+
+func TestPartsReader(t *testing.T) {
+	r := partsReader{parts: [][]byte{[]byte("ab"), nil, []byte("cde"), nil}, ends: []int64{2, 2, 5, 5}}
+	for pos := range 6 {
+		for size := range 7 {
+			p := make([]byte, size)
+			n, err := r.ReadAt(p, int64(pos))
+			if want := "abcde"[pos:min(pos+size, 5)]; string(p[:n]) != want || errors.Is(err, io.EOF) != (n < size) {
+				t.Errorf("%d bytes at %d: got %q, %v", size, pos, p[:n], err)
+			}
+		}
+	}
+}
