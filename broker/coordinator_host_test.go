@@ -33,6 +33,7 @@ type coordinatorHost struct {
 	seq     uint64
 	now     clock.Instant
 	stopped bool
+	objects objectHost
 
 	loads      []job.Load    // since the last start
 	loadTime   time.Duration // CPU time spent reading and replaying them
@@ -85,8 +86,9 @@ func (h *coordinatorHost) start() {
 func (h *coordinatorHost) boot() {
 	h.holder, h.jobs, h.stopped = job.NewHolder(h.fs, storage.DefaultConfig()), [job.Lanes][]job.Job{}, false
 	h.loads, h.loadTime = nil, 0
+	h.objects.reset(h)
 	h.node = broker.New(h.cfg, broker.Env{
-		Clock: h, Disk: h, Network: h, Log: h, Rand: rand.New(rand.NewPCG(1, uint64(h.now))),
+		Clock: h, Disk: h, Network: h, Log: h, Objects: &h.objects, Rand: rand.New(rand.NewPCG(1, uint64(h.now))),
 		Stop: func(reason error) {
 			if h.stopped = true; reason != nil {
 				h.tb.Fatal(reason)
@@ -144,7 +146,7 @@ func (h *coordinatorHost) resumeLoads() {
 func (h *coordinatorHost) advance(d time.Duration) {
 	end := h.now.Add(d)
 	for {
-		for h.runJobs() {
+		for h.runJobs() || h.objects.runTasks(h) {
 		}
 		if h.stopped || h.node.NextWake() > end {
 			break

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
@@ -18,6 +19,9 @@ func TestEveryAPIHasAHandler(t *testing.T) {
 			continue // no response from the node; every cluster test depends on these
 		}
 		req := a.Key.Request()
+		if a.Key == api.AlterRemoteLog { // kmsg does not know pawl's own requests
+			req = &wire.AlterRemoteLog{}
+		}
 		if a.Client != nil {
 			req.SetVersion(a.Client.Max)
 		} else {

@@ -1,0 +1,42 @@
+package broker_test
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
+)
+
+// objectHost runs the object store tasks of a coordinatorHost's node. They take no time.
+type objectHost struct {
+	store *simstore.Store
+	ids   []objstore.TaskID
+	tasks []objstore.Task
+}
+
+// reset drops the tasks of the previous process.
+func (o *objectHost) reset(h *coordinatorHost) {
+	if o.store == nil {
+		o.store = simstore.New(rand.New(rand.NewPCG(1, 2)), func() time.Duration { return time.Duration(h.now) })
+	}
+	o.ids, o.tasks = nil, nil
+}
+
+func (o *objectHost) Start(id objstore.TaskID, task objstore.Task) {
+	o.ids, o.tasks = append(o.ids, id), append(o.tasks, task)
+}
+
+// runTasks runs the started tasks and reports whether there were any.
+func (o *objectHost) runTasks(h *coordinatorHost) bool {
+	ids, tasks := o.ids, o.tasks
+	o.ids, o.tasks = nil, nil
+	for i, task := range tasks {
+		o.store.TakeElapsed() // late writes are due after the elapsed time
+		if !h.stopped {
+			h.node.Step(broker.ObjectDone{Result: objstore.Run(o.store, ids[i], task)})
+		}
+	}
+	return len(tasks) > 0
+}
