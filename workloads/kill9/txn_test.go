@@ -17,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
-var txnKills = flag.Int("txn-kills", 1, "number of kills in the transaction test")
+var txnKills = flag.Int("txn-kills", 1, "number of kills in the transaction and streams group tests")
 
 // txnProtocols select the transaction protocol, and with it the group protocol.
 var txnProtocols = map[string][]kgo.Opt{
