@@ -26,7 +26,8 @@ type describedGroup struct {
 	Group       string            `json:"group"`
 	Type        string            `json:"type"`
 	State       string            `json:"state"`
-	Protocol    string            `json:"protocol"` // the classic protocol or the server-side assignor
+	Reason      string            `json:"reason,omitempty"` // why a streams group is NotReady
+	Protocol    string            `json:"protocol"`         // the classic protocol or the server-side assignor
 	Coordinator int32             `json:"coordinator"`
 	Lag         int64             `json:"lag"`
 	Expires     *time.Time        `json:"expires,omitempty"` // when the first offset expires, unless a member joins or commits
@@ -77,6 +78,9 @@ func (a *App) groupDescribe() *cobra.Command {
 
 func (d *describedGroup) write(w io.Writer) {
 	fmt.Fprintf(w, "group %s, %s, %s, %s, coordinator %d, lag %d\n", terminal.Quote(d.Group), d.Type, d.State, plural.Count(len(d.Members), "member"), d.Coordinator, d.Lag)
+	if d.Reason != "" {
+		fmt.Fprintf(w, "not ready: %s\n", d.Reason)
+	}
 	if d.Expires != nil {
 		fmt.Fprintf(w, "committed offsets start to expire at %s unless a member joins or commits\n", d.Expires.Format(time.RFC3339))
 	}

@@ -10,11 +10,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // This file describes streams groups (KIP-1071).
 
-const streamsGroupType = "streams"
+const (
+	streamsGroupType = "streams"
+	// notReadyState is the state of a streams group whose topology cannot run on the cluster's topics.
+	notReadyState = "NotReady"
+)
 
 // describeStreamsGroup fills in d from StreamsGroupDescribe. A member owns the input partitions of its active
 // tasks. franz-go does not route this request, so d.Coordinator must be set.
@@ -37,6 +43,11 @@ func (d *describedGroup) describeStreamsGroup(ctx context.Context, client *kgo.C
 	if err != nil {
 		return nil, err
 	}
+	if g.State == notReadyState && g.Topology != nil {
+		if d.Reason, err = notReadyReason(ctx, client, g.Topology); err != nil {
+			return nil, err
+		}
+	}
 	owners := partitionOwners{}
 	for _, m := range g.Members {
 		assigned := 0
@@ -53,6 +64,50 @@ func (d *describedGroup) describeStreamsGroup(ctx context.Context, client *kgo.C
 		added.ActiveTasks, added.StandbyTasks = taskNames(m.Assignment.ActiveTasks), taskNames(m.Assignment.StandbyTasks)
 	}
 	return owners, d.addRebalances(&g.UnknownTags)
+}
+
+// notReadyReason infers from the cluster's topics why a topology cannot run, since only members get the
+// coordinator's status. A described topology does not say which topics must be copartitioned, so a mismatch, which
+// also prevents the creation of internal topics, can only be named as a possible cause.
+func notReadyReason(ctx context.Context, client *kgo.Client, topology *kmsg.StreamsGroupDescribeResponseGroupTopology) (string, error) {
+	isSource := map[string]bool{} // of every topic of the topology
+	for _, sub := range topology.Subtopologies {
+		for _, topic := range slices.Concat(sub.RepartitionSourceTopics, sub.StateChangelogTopics) {
+			isSource[topic.Topic] = false
+		}
+		for _, topic := range sub.SourceTopics {
+			isSource[topic] = true
+		}
+	}
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	for topic := range isSource {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
+	}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return "", err
+	}
+	var missingSources, missingInternal, counts []string
+	for _, topic := range resp.Topics {
+		switch {
+		case topic.Topic == nil:
+		case len(topic.Partitions) > 0:
+			counts = append(counts, fmt.Sprintf("%s=%d", terminal.Quote(*topic.Topic), len(topic.Partitions)))
+		case isSource[*topic.Topic]:
+			missingSources = append(missingSources, terminal.Quote(*topic.Topic))
+		default:
+			missingInternal = append(missingInternal, terminal.Quote(*topic.Topic))
+		}
+	}
+	list := func(items []string) string { return strings.Join(slices.Sorted(slices.Values(items)), ", ") }
+	switch {
+	case len(missingSources) > 0:
+		return "missing source topics: " + list(missingSources), nil
+	case len(missingInternal) > 0:
+		return fmt.Sprintf("missing internal topics: %s; if this lasts, check that the application may create them, and the partition counts: %s",
+			list(missingInternal), list(counts)), nil
+	}
+	return "all topics exist; if this lasts, their partition counts do not fit the topology: " + list(counts), nil
 }
 
 // inputPartitions returns the partition count of each source and repartition topic, by subtopology.
