@@ -15,6 +15,9 @@ const deadLetterPrefix = "__dlq.errors."
 // deadLetterEnableSetting is the topic setting without which a topic takes no dead letters.
 const deadLetterEnableSetting = "errors.deadletterqueue.group.enable"
 
+// deadLetterPrefixSetting is the broker setting with the prefix that the name of a dead-letter topic must have.
+const deadLetterPrefixSetting = "errors.deadletterqueue.topic.name.prefix"
+
 func createDeadLetterTopicCommand(topic string) string {
 	return fmt.Sprintf("pawl topic create %s --config %s=true", topic, deadLetterEnableSetting)
 }

@@ -140,6 +140,11 @@ func (a *App) groupSettingWarning(ctx context.Context, client *kgo.Client, c kad
 // deadLetterTopicWarning returns "" if a topic takes dead letters, or if the user may not find that out.
 func (a *App) deadLetterTopicWarning(ctx context.Context, client *kgo.Client, name string) string {
 	admin := a.Admin(client)
+	// The prefix comes first, since creating or enabling a topic without it would not help.
+	if prefix := requiredDeadLetterPrefix(ctx, client, admin); !strings.HasPrefix(name, prefix) {
+		return fmt.Sprintf("topic %s takes no dead letters, since its name does not begin with %q: name another topic, or change the brokers' %s",
+			name, prefix, deadLetterPrefixSetting)
+	}
 	_, err := lookupTopic(ctx, admin, name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return fmt.Sprintf("topic %s does not exist: unless the brokers create dead-letter topics, run: %s", name, createDeadLetterTopicCommand(name))
@@ -152,6 +157,26 @@ func (a *App) deadLetterTopicWarning(ctx context.Context, client *kgo.Client, na
 		for _, c := range r.Configs {
 			if c.Key == deadLetterEnableSetting && !strings.EqualFold(c.MaybeValue(), "true") {
 				return fmt.Sprintf("topic %s takes no dead letters: to allow them, run: pawl topic config %[1]s --set %s=true", name, deadLetterEnableSetting)
+			}
+		}
+	}
+	return ""
+}
+
+// requiredDeadLetterPrefix returns the prefix that a broker requires of dead-letter topics, or "" if the user may not
+// find that out. Like mayDescribeConfigs, it avoids a request that would be denied and logged.
+func requiredDeadLetterPrefix(ctx context.Context, client *kgo.Client, admin *kadm.Client) string {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	cluster, err := req.RequestWith(ctx, client)
+	if err != nil || len(cluster.Brokers) == 0 || cluster.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribeConfigs) == 0 {
+		return ""
+	}
+	resources, _ := admin.DescribeBrokerConfigs(ctx, cluster.Brokers[0].NodeID)
+	for _, r := range resources {
+		for _, c := range r.Configs {
+			if c.Key == deadLetterPrefixSetting {
+				return c.MaybeValue()
 			}
 		}
 	}

@@ -177,6 +177,30 @@ func TestGroupConfigWarnsOfSettingsThatWillNotWork(t *testing.T) {
 	}
 }
 
+func TestGroupConfigWarnsOfADeadLetterTopicWithoutThePrefix(t *testing.T) {
+	for _, test := range []struct {
+		name     string
+		opts     []pawltest.Option
+		warnings map[string]string // by topic
+	}{
+		{"default", nil, map[string]string{"dlq.jobs": "^$", "failed.jobs": `not begin with "dlq\."`, "missing": `not begin with "dlq\."`}},
+		{"changed", []pawltest.Option{pawltest.Set(deadLetterPrefixSetting, "failed.")}, map[string]string{"dlq.jobs": `not begin with "failed\."`, "failed.jobs": "^$"}},
+		{"empty", []pawltest.Option{pawltest.Set(deadLetterPrefixSetting, "")}, map[string]string{"failed.jobs": "^$", "missing": "does not exist"}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			p, _ := realCluster(t, test.opts...)
+			p.line("topic create dlq.jobs --config errors.deadletterqueue.group.enable=true")
+			p.line("topic create failed.jobs --config errors.deadletterqueue.group.enable=true")
+			for topic, want := range test.warnings {
+				code, _, errs := p.run("", "group", "config", "workers", "--set", deadLetterTopicSetting+"="+topic)
+				if code != ExitOK || !regexp.MustCompile(want).MatchString(errs) {
+					t.Errorf("%s: exit %d and the warning %q, want a match for %s", topic, code, errs, want)
+				}
+			}
+		})
+	}
+}
+
 func TestRedrive(t *testing.T) {
 	for _, copyRecords := range []bool{true, false} {
 		t.Run(fmt.Sprint("copy=", copyRecords), func(t *testing.T) {
