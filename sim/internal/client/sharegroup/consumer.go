@@ -40,9 +40,9 @@ type consumer struct {
 	assigned       []storage.LogID
 	sessions       []session // by node
 
-	// oldConns carried the sessions that the consumer has replaced. It closes them after turnsToClose turns.
-	oldConns     *kafka.Cluster
-	turnsToClose int
+	// oldConns carried the sessions that the consumer has replaced. It closes them in its first turn from closeOldAt on.
+	oldConns   *kafka.Cluster
+	closeOldAt clock.Instant
 }
 
 // StartConsumer starts a consumer that accepts, releases, rejects and renews records, and sometimes misbehaves.
@@ -58,7 +58,7 @@ func (w *Workload) StartDrainer(name string, g *Group) *Client {
 }
 
 func (w *Workload) newConsumer(name string, g *Group, maxPause time.Duration) *consumer {
-	c := &consumer{Client: w.newClient(name, maxPause), group: g, oldConns: w.Connect()}
+	c := &consumer{Client: w.newClient(name, maxPause), group: g, oldConns: w.Connect(), closeOldAt: clock.Never}
 	c.restart()
 	c.act = c.takeTurn
 	return c
@@ -75,16 +75,16 @@ func (c *consumer) restart() {
 }
 
 func (c *consumer) takeTurn() {
-	c.turnsToClose--
 	image := c.Image()
 	// Below the feature level the consumer keeps trying to join, and is rejected.
 	needsConfigs := image.FeatureLevel() >= metadata.LevelQueues && len(image.GroupConfigs(c.group.ID)) == 0
 	switch {
 	case needsConfigs:
 		c.send("configure the share group", c.group.ConfigureRequest())
-	case c.turnsToClose == 0:
+	case c.Kernel.Now() >= c.closeOldAt:
 		c.turns.Describe("close the connections of the replaced sessions")
 		c.oldConns.Disconnect()
+		c.closeOldAt = clock.Never
 	case c.group.vacated && c.memberEpoch != joinEpoch:
 		c.heartbeat(leaveEpoch)
 	case !c.group.vacated && c.Kernel.Now() >= c.nextHeartbeat:

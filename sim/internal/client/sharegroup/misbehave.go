@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/checker/share"
+	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -54,7 +55,7 @@ func (c *consumer) note(what string) {
 func (c *consumer) replaceSessions() {
 	c.note("replace the sessions")
 	c.conns, c.oldConns = c.oldConns, c.conns
-	c.turnsToClose = 3 + c.rng.IntN(6)
+	c.closeOldAt = c.Kernel.Now().Add(kernel.Between(c.rng, c.maxPause, 4*c.maxPause))
 	for node := range c.sessions {
 		c.sessions[node].epoch = share.OpenSession
 	}

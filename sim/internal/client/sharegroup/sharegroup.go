@@ -1,6 +1,7 @@
 // Package sharegroup holds the clients of share groups (KIP-932): consumers, a producer and an operator.
 //
 // A turn is a time at which the run's schedule lets a client act. Each client sends at most one request per turn.
+// A turn without a description must change nothing, because plans omit it.
 // The checker (share.Checker) sees fetches and acknowledgements at the nodes, so the clients report only what the
 // nodes cannot show it: the records that arrive, and the results of describing offsets.
 package sharegroup
