@@ -1,21 +1,34 @@
 package cluster
 
 import (
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // This file models what sendfile leaves behind. The simulated network copies a response at once, but a real socket
 // refers to the file's cached pages until the other side has read them.
 
-// queueOnSocket makes the disks treat the larger regions of a response as held by a socket, for a time that ranges
-// from nothing to that of a stalled consumer. The others are copied, as in production.
-func (m *Machine) queueOnSocket(holes []wire.Hole) {
-	const minSendfileBytes, maxCallsExponent = 200, 14
-	if m.cluster.Config.Cleanup.ReuseMillis == 0 {
-		return
+// sendFrame returns the bytes of a response, which it reads from the disks.
+func (m *Machine) sendFrame(frame *wire.Frame) ([]byte, error) {
+	if len(frame.Holes) == 0 || m.cluster.Config.Cleanup.ReuseMillis == 0 {
+		return transport.Flatten(frame)
 	}
+	readsBefore := m.diskReads()
+	data, err := transport.Flatten(frame)
+	if err == nil {
+		m.queueOnSocket(frame.Holes, readsBefore)
+	}
+	return data, err
+}
+
+// queueOnSocket makes the disks treat the larger regions of a response as held by a socket, for a time that ranges
+// from nothing to that of a stalled consumer. The others are copied, as in production. A replica that moves has files
+// of the same names on two disks, so a disk holds nothing unless it has been read since readsBefore.
+func (m *Machine) queueOnSocket(holes []wire.Hole, readsBefore map[job.Dir]int64) {
+	const minSendfileBytes, maxCallsExponent = 200, 14
 	for _, h := range holes {
 		r := h.Region
 		if r.Len < minSendfileBytes {
@@ -24,10 +37,22 @@ func (m *Machine) queueOnSocket(holes []wire.Hole) {
 		_ = vfs.WithOSFile(r.File, nil) // marks the file as sent; it has no descriptor, so nothing is called
 		for dir := range m.Disks {
 			disk := m.DiskAt(dir)
+			if disk.Stats().Reads == readsBefore[dir] {
+				continue
+			}
 			calls := int64(1) << (uint64(disk.Sum()) % maxCallsExponent)
 			disk.QueueOnSocket(r.File.Name(), r.Pos, r.Len, calls)
 		}
 	}
+}
+
+// diskReads returns the number of reads of each disk so far.
+func (m *Machine) diskReads() map[job.Dir]int64 {
+	reads := map[job.Dir]int64{}
+	for dir := range m.Disks {
+		reads[dir] = m.DiskAt(dir).Stats().Reads
+	}
+	return reads
 }
 
 // checkQueuedBytes verifies that a disk has changed no bytes that a socket holds.

@@ -305,10 +305,7 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 	var err error
 	m.runCatchingPanics(func() {
 		if err = resp.AppendTo(&frame); err == nil {
-			data, err = transport.Flatten(&frame)
-		}
-		if err == nil {
-			m.queueOnSocket(frame.Holes)
+			data, err = m.sendFrame(&frame)
 		}
 	})
 	// frame.Holes are the parts of the response that are read from files. If a failed sync has evicted cached
