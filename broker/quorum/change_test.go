@@ -548,3 +548,35 @@ func TestRelayedJoinDoesNotCountTowardsMajority(t *testing.T) {
 		}
 	})
 }
+
+// A voter with a save in flight gets the commit of the leader's removal together with the transfer.
+func TestTransferThatArrivesWithACommittedChange(t *testing.T) {
+	w := calmWorld(t, plan{voters: 3})
+	l := w.leader()
+	var held []Message
+	before := l.q.Applied()
+	w.filter = func(m Message) bool {
+		if m.From == l.id && m.raftMessage != nil && l.q.Applied() > before {
+			held = append(held, m)
+			return false
+		}
+		return true
+	}
+	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(l.id, out) })
+	isTransfer := func(m Message) bool { return m.raftMessage.GetType() == raftpb.MsgTimeoutNow }
+	w.until("the leader transfers", func() bool { return slices.ContainsFunc(held, isTransfer) })
+	w.filter = nil
+	target := w.nodes[held[slices.IndexFunc(held, isTransfer)].To]
+	w.call(target, func(q *Quorum, out *Out) {
+		for _, m := range held {
+			if m.To == target.id {
+				q.inbox.add(m)
+			}
+		}
+		q.run(out)
+	})
+	w.advance(100 * time.Millisecond)
+	if w.leader() != target {
+		t.Fatalf("node %d has not taken over:\n%s", target.id, w.show())
+	}
+}

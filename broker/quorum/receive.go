@@ -62,7 +62,15 @@ func (q *Quorum) drainInbox(out *Out) {
 	}
 	messages := q.inbox.messages
 	q.inbox = inbox{}
-	for _, m := range messages {
+	for i, m := range messages {
+		// Raft ignores a leadership transfer while a committed membership change is not applied, and the leader
+		// would then reject proposals for an election timeout. So the transfer waits for the Ready.
+		if m.raftMessage.GetType() == raftpb.MsgTimeoutNow && q.self.raft.HasReady() {
+			for _, waiting := range messages[i:] {
+				q.inbox.add(waiting)
+			}
+			return
+		}
 		q.handleMessage(m, out)
 	}
 }
