@@ -63,6 +63,7 @@ func (n *Node) openPartitions() {
 	}
 
 	c.coordinators.setImage(c.image(), metadata.Delta{})
+	n.objects.setImage(c.image())
 	n.partitionTable.Tier().Start(n.cfg.ID, c.image())
 	c.shares.manager.Start(c.image(), c.brokerConfig)
 	n.monitorApplied(nil)
@@ -137,6 +138,9 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 	}
 	for _, r := range delta.RemoteLogs {
 		n.partitionTable.RemoteLogChanged(storage.LogID{Topic: r.Topic, Partition: r.Index}, at, &n.out)
+	}
+	if len(delta.RemoteLogs)+len(delta.Deleted) > 0 {
+		n.objects.setImage(c.image())
 	}
 	n.partitionTable.Tier().SetImage(c.image(), delta)
 	c.coordinators.setImage(c.image(), delta)

@@ -20,7 +20,7 @@ func (o *objectTasks) init(n *Node) {
 	o.node = n
 	if n.cfg.Broker.RemoteStorageEnabled() {
 		assert.That(n.env.Objects != nil, "broker: pawl.remote.url is set, but the host has no object store")
-		o.queue = objectqueue.New(n.cfg.ClusterID)
+		o.queue = objectqueue.New(n.cfg.ClusterID, objstore.StoreID(n.env.Rand.Int64()|1))
 	}
 }
 
@@ -37,6 +37,21 @@ func (o *objectTasks) configure(cfg metadata.BrokerConfig) {
 		o.queue.SetConcurrency(objstore.Upload, int(cfg.Int("remote.log.manager.copier.thread.pool.size")))
 		o.queue.SetConcurrency(objstore.Cleanup, int(cfg.Int("remote.log.manager.expiration.thread.pool.size")))
 	}
+}
+
+// setImage keeps tasks away from a store that does not have the objects of the image.
+func (o *objectTasks) setImage(image metadata.Image) {
+	if o.enabled() {
+		o.queue.RequireStore(image.RemoteStore())
+	}
+}
+
+// storeID returns the id of the node's store, or 0.
+func (o *objectTasks) storeID() objstore.StoreID {
+	if !o.enabled() {
+		return 0
+	}
+	return o.queue.StoreID()
 }
 
 // submit queues a task, whose outcome a later event passes to Node.objectDone. The node must have a store.

@@ -32,7 +32,7 @@ func (tc tierComponent) flush() bool {
 		n.objects.submit(task)
 	}
 	if len(out.Commit) > 0 {
-		req := &wire.AlterRemoteLog{Node: n.cfg.ID, BrokerEpoch: n.cluster.membership.Epoch(), Changes: out.Commit}
+		req := &wire.AlterRemoteLog{Node: n.cfg.ID, BrokerEpoch: n.cluster.membership.Epoch(), Store: n.objects.storeID(), Changes: out.Commit}
 		n.callController(req, func(kmsg.Response) { manager.CommitDone(n.moment()) })
 	}
 	return true

@@ -465,3 +465,25 @@ func TestTieringNeedsAStoreAndItsFeatureLevel(t *testing.T) {
 		h.want(h.call(setConfigs(kmsg.ConfigResourceTypeTopic, "t", "remote.storage.enable=true")), kerr.InvalidConfig)
 	}
 }
+
+// A node that restarts with another store, as when its directory is not mounted, must keep its records on disk.
+func TestNodeWithAnotherStoreUploadsNothing(t *testing.T) {
+	h := newTieredHost(t)
+	h.fill(8)
+	saved := map[string][]byte{}
+	for _, key := range h.objects.store.Keys() {
+		saved[key], _ = h.objects.store.Peek(key)
+		h.objects.store.Set(key, nil)
+	}
+	h.restart()
+	h.enqueue(slices.Repeat([]int{1}, 20)...)
+	h.advance(10 * time.Second)
+	if keys := h.objects.store.Keys(); len(keys) > 0 || h.glance().View.Start() != 8 {
+		t.Fatalf("the other store has %v, and the local log starts at %d", keys, h.glance().View.Start())
+	}
+	for key, data := range saved {
+		h.objects.store.Set(key, append([]byte{}, data...))
+	}
+	h.fill(1)
+	h.wantRecords(0, 29)
+}

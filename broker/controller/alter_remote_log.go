@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"slices"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -12,6 +14,7 @@ import (
 //   - A change is committed if the sender leads the tiered partition in the given leader epoch, and the change
 //     follows the current version and lowers neither the start nor the end offset. Other changes are ignored, and so
 //     are those beyond the limits of one request.
+//   - A change adds objects only if the sender's store is the one that has the cluster's other objects.
 
 func init() { handle((*Controller).alterRemoteLog) }
 
@@ -20,15 +23,33 @@ func (c *Controller) alterRemoteLog(image metadata.Image, req *wire.AlterRemoteL
 		return Result{Response: &wire.AlterRemoteLogResponse{ErrorCode: wire.Code(err)}}
 	}
 	d := c.newDraft(image)
+	store := image.RemoteStore()
 	for _, change := range req.Changes {
 		if !mayAlterRemoteLog(d.image, req.Node, change) {
 			continue
 		}
-		if err := d.add(change.Log); err != nil {
+		next := *change.Log
+		if addsObjects(d.image.RemoteLog(next.Topic, next.Index), &next) {
+			if req.Store == 0 || store != 0 && store != req.Store {
+				continue
+			}
+			store = req.Store
+		}
+		next.Store = store
+		if err := d.add(&next); err != nil {
 			break
 		}
 	}
 	return Result{Records: d.records, Response: &wire.AlterRemoteLogResponse{}}
+}
+
+// addsObjects reports whether next lists an object that current does not. current may be nil.
+func addsObjects(current, next *metadata.RemoteLog) bool {
+	if current == nil {
+		return len(next.Objects) > 0
+	}
+	dropped := len(current.Objects) - len(next.Objects)
+	return dropped < 0 || !slices.Equal(current.Objects[dropped:], next.Objects)
 }
 
 func mayAlterRemoteLog(image metadata.Image, sender metadata.NodeID, change wire.RemoteLogChange) bool {

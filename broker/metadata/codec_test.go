@@ -35,7 +35,7 @@ var everyRecord = []Record{
 	&ClientQuota{QuotaEntity{QuotaName{true, false, "a"}, QuotaName{true, true, ""}}, "request_percentage", 1 << 62},
 	&BrokerEpochs{8},
 	&RemoteLog{Topic: TopicID{3}, Index: 1, Generation: 2, Version: 3, Start: 4},
-	&RemoteLog{Topic: TopicID{3}, Version: 1, Start: 4, Objects: testObjects(0, 5, 9)},
+	&RemoteLog{Topic: TopicID{3}, Version: 1, Start: 4, Objects: testObjects(0, 5, 9), Store: 1 << 62},
 }
 
 func TestRecordsRoundTrip(t *testing.T) {

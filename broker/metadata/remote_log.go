@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -29,6 +30,8 @@ type RemoteLog struct {
 	Start record.Offset
 	// Objects are contiguous, and the first holds Start. The last is a data object.
 	Objects []remotelog.Object
+	// Store has the objects. The controller sets it, and it is the same in all logs that have any.
+	Store objstore.StoreID
 }
 
 // End returns the offset below which every record is in an object or deleted.
@@ -50,12 +53,14 @@ func (r *RemoteLog) encode(b []byte) []byte {
 	b = binary.AppendVarint(b, int64(r.Generation))
 	b = binary.AppendVarint(b, r.Version)
 	b = binary.AppendVarint(b, int64(r.Start))
+	b = binary.AppendVarint(b, int64(r.Store))
 	b = binary.AppendUvarint(b, uint64(len(r.Objects)))
 	return remotelog.AppendList(b, r.Objects)
 }
 
 func (d *decoder) remoteLog() *RemoteLog {
 	r := &RemoteLog{Topic: d.id(), Index: d.int32(), Generation: d.int32(), Version: d.int64(), Start: record.Offset(d.int64())}
+	r.Store = objstore.StoreID(d.int64())
 	list := d.bytes(d.length(remotelog.DescriptorBytes) * remotelog.DescriptorBytes)
 	r.Objects, _ = remotelog.DecodeList(list) // fails only for other lengths
 	return r
@@ -89,6 +94,16 @@ func (m Image) RemoteLog(id TopicID, index int32) *RemoteLog {
 
 // RemoteLogs iterates over all remote logs by topic id and index.
 func (m Image) RemoteLogs() iter.Seq[*RemoteLog] { return treeValues(m.remoteLogs) }
+
+// RemoteStore returns the id of the store that has the cluster's objects, or 0 if there are none.
+func (m Image) RemoteStore() objstore.StoreID {
+	for r := range m.RemoteLogs() {
+		if len(r.Objects) > 0 {
+			return r.Store
+		}
+	}
+	return 0
+}
 
 // setRemoteLog applies a RemoteLog record.
 func (m *Image) setRemoteLog(r *RemoteLog) error {

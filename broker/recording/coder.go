@@ -193,6 +193,7 @@ func (c *coder) batch(b *record.Batch) {
 var sentinels = [...]error{
 	storage.ErrNoSpace, storage.ErrNotNext, storage.ErrUnknownLog, storage.ErrGone, storage.ErrOutOfRange, storage.ErrUnread, syscall.EIO, wire.ErrNotSent,
 	objstore.ErrNotFound, objstore.ErrCorrupt, objstore.ErrUnavailable, objstore.ErrThrottled, objstore.ErrDenied, objstore.ErrNoBucket, objstore.ErrForeign,
+	objstore.ErrWrongStore,
 }
 
 // recordedError is a decoded error: its message and the errors that it wraps.

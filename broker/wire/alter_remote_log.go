@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -17,6 +18,7 @@ type AlterRemoteLog struct {
 	privateAPI
 	Node        metadata.NodeID
 	BrokerEpoch metadata.BrokerEpoch
+	Store       objstore.StoreID // where the sender has written the new objects
 	Changes     []RemoteLogChange
 }
 
@@ -45,6 +47,7 @@ func (a *AlterRemoteLog) sender() metadata.NodeID { return a.Node }
 func (a *AlterRemoteLog) AppendTo(b []byte) []byte {
 	b = kbin.AppendInt32(b, int32(a.Node))
 	b = kbin.AppendInt64(b, int64(a.BrokerEpoch))
+	b = kbin.AppendInt64(b, int64(a.Store))
 	b = kbin.AppendArrayLen(b, len(a.Changes))
 	for _, c := range a.Changes {
 		b = kbin.AppendInt32(b, int32(c.LeaderEpoch))
@@ -58,6 +61,7 @@ func (a *AlterRemoteLog) ReadFrom(src []byte) error {
 	r := kbin.Reader{Src: src}
 	a.Node = metadata.NodeID(r.Int32())
 	a.BrokerEpoch = metadata.BrokerEpoch(r.Int64())
+	a.Store = objstore.StoreID(r.Int64())
 	n := r.ArrayLen()
 	if err := checkArrayLen(&r, n, 8); err != nil { // each change has at least an epoch and a length
 		return err

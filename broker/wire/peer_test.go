@@ -42,7 +42,7 @@ func said() []kmsg.Request {
 		&QuorumMessages{From: 2, Messages: [][]byte{{1}, {}, {2, 3}}},
 		&Progress{Node: 2, BrokerEpoch: 4, Partitions: []ProgressPartition{{metadata.TopicID{7}, 1, 2, 3, 1}, {}}},
 		&Repair{Node: 2, Kind: RepairCopy, ID: 3, From: 4, To: 5},
-		&AlterRemoteLog{Node: 2, BrokerEpoch: 4, Changes: []RemoteLogChange{{3, &metadata.RemoteLog{Index: 1, Version: 5, Start: 6}}}},
+		&AlterRemoteLog{Node: 2, BrokerEpoch: 4, Store: 7, Changes: []RemoteLogChange{{3, &metadata.RemoteLog{Index: 1, Version: 5, Start: 6}}}},
 		&HealthReport{Node: 2, Reply: true, SentAt: 5, Payload: []byte("{}")},
 		&LeaderCheck{Node: 2, Reply: true, BrokerEpoch: 4, SentAt: 5, Partitions: []LeaderCheckPartition{{LeaderEpoch: 6}}},
 	}

@@ -23,6 +23,8 @@ var (
 	ErrNoBucket = errors.New("bucket not found")
 	// ErrForeign means that another cluster uses the prefix.
 	ErrForeign = errors.New("object store prefix belongs to another cluster")
+	// ErrWrongStore means that the cluster's objects are in another store or prefix.
+	ErrWrongStore = errors.New("object store is not the one that has this cluster's objects")
 )
 
 // Retriable reports whether a request that failed with err may succeed later without an operator's help.
@@ -32,5 +34,5 @@ func Retriable(err error) bool {
 
 // StoreFailed reports whether err concerns the whole store, so that other requests are likely to fail too.
 func StoreFailed(err error) bool {
-	return Retriable(err) || errors.Is(err, ErrDenied) || errors.Is(err, ErrNoBucket) || errors.Is(err, ErrForeign)
+	return Retriable(err) || errors.Is(err, ErrDenied) || errors.Is(err, ErrNoBucket) || errors.Is(err, ErrForeign) || errors.Is(err, ErrWrongStore)
 }

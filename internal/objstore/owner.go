@@ -1,14 +1,33 @@
 package objstore
 
-import "encoding/hex"
+import (
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+)
 
-// OwnerPrefix begins the key of the object that marks a store as the tiered storage of a cluster.
+// OwnerPrefix begins the keys of the markers that make a store the tiered storage of a cluster. Only their keys matter.
 const OwnerPrefix = "owners/"
 
-// OwnerKey returns the key of a cluster's marker. An id that cannot be part of a key is given in hexadecimal.
-func OwnerKey(clusterID string) string {
-	if CheckKey(clusterID) != nil {
-		return OwnerPrefix + hex.EncodeToString([]byte(clusterID))
+// StoreID is the random, positive number in a marker. It tells one store from another, whatever their URLs. A store
+// has several if nodes have marked it at the same time. Zero means none.
+type StoreID int64
+
+// OwnerKey returns the key of a marker. A cluster id that cannot be a segment of a key is given in hexadecimal.
+func OwnerKey(clusterID string, id StoreID) string {
+	if CheckKey(clusterID) != nil || strings.Contains(clusterID, "/") {
+		clusterID = hex.EncodeToString([]byte(clusterID))
 	}
-	return OwnerPrefix + clusterID
+	return fmt.Sprintf("%s%s/%016x", OwnerPrefix, clusterID, int64(id))
+}
+
+// ParseOwnerKey returns the cluster of a marker, as its key spells it, and the id. That is 0 in a malformed key.
+func ParseOwnerKey(key string) (cluster string, id StoreID) {
+	cluster, digits, _ := strings.Cut(strings.TrimPrefix(key, OwnerPrefix), "/")
+	n, err := strconv.ParseUint(digits, 16, 63)
+	if err != nil {
+		return cluster, 0
+	}
+	return cluster, StoreID(n)
 }

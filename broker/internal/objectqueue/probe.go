@@ -2,8 +2,6 @@ package objectqueue
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -17,14 +15,31 @@ const (
 	retryGrace = 5 * time.Second
 )
 
-// probe periodically checks that the store responds, and that no other cluster uses it.
+// probe periodically checks that the store responds, and that it is this cluster's.
 type probe struct {
 	task    claimTask
-	running objstore.TaskID // or 0
-	owned   bool            // the store is known to be this cluster's, so tasks may run
+	running objstore.TaskID  // or 0
+	owned   bool             // the store is known to be this cluster's, so tasks may run
+	store   objstore.StoreID // from the last probe that succeeded
 	due     clock.Instant
 	backoff backoff
 }
+
+// RequireStore sets the id of the store that has the cluster's objects, or 0 if there are none. No task starts until
+// the node's store is known to be that one.
+func (q *Queue) RequireStore(id objstore.StoreID) {
+	p := &q.probe
+	if id == p.task.want {
+		return
+	}
+	p.task.want = id
+	if id != 0 && id != p.store {
+		p.owned, p.due = false, 0
+	}
+}
+
+// StoreID returns the id of the node's store, or 0 if that is not known yet.
+func (q *Queue) StoreID() objstore.StoreID { return q.probe.store }
 
 // nextProbe returns when the next probe starts, or clock.Never while one runs.
 func (q *Queue) nextProbe() clock.Instant {
@@ -40,11 +55,15 @@ func (q *Queue) nextProbe() clock.Instant {
 	return next
 }
 
-func (q *Queue) probeDone(err error, started, now clock.Instant, out *Out) {
-	p := &q.probe
+func (q *Queue) probeDone(r runningTask, res objstore.Result, now clock.Instant, out *Out) {
+	p, err := &q.probe, res.Err
 	p.running = 0
+	if err == nil && p.task.want != 0 && claimedID(res.Output) != p.task.want {
+		p.due = now // it has not looked for the marker that is required now
+		return
+	}
 	if err == nil {
-		p.owned, p.backoff, p.due = true, backoff{}, now.Add(probeInterval)
+		p.owned, p.store, p.backoff, p.due = true, claimedID(res.Output), backoff{}, now.Add(probeInterval)
 		for class := range q.classes {
 			if c := &q.classes[class]; c.abandonedAt() <= now {
 				c.backoff = backoff{}
@@ -52,9 +71,9 @@ func (q *Queue) probeDone(err error, started, now clock.Instant, out *Out) {
 		}
 		return
 	}
-	p.backoff.fail(err, started, now)
+	p.backoff.fail(err, r.started, now)
 	p.due = p.backoff.resumeAt
-	p.owned = p.owned && !errors.Is(err, objstore.ErrForeign)
+	p.owned = p.owned && !errors.Is(err, objstore.ErrForeign) && !errors.Is(err, objstore.ErrWrongStore)
 	if p.owned {
 		return
 	}
@@ -76,40 +95,4 @@ func (c *classQueue) abandonedAt() clock.Instant {
 		return clock.Never
 	}
 	return c.backoff.resumeAt.Add(retryGrace)
-}
-
-// claimTask marks the store as a cluster's, unless another cluster has done so. Each cluster has a marker of its own,
-// since stores have no portable conditional write. Of two clusters that claim a store at once, at least one sees the
-// other's marker in its second listing.
-type claimTask struct{ clusterID string }
-
-func (claimTask) Class() objstore.Class { return objstore.Cleanup }
-func (claimTask) MemoryBytes() int64    { return 0 }
-func (claimTask) String() string        { return "check the store's owner" }
-
-func (t claimTask) Run(s objstore.Store) (objstore.Output, error) {
-	marked, err := t.checkMarkers(s)
-	if err != nil || marked {
-		return objstore.Output{}, err
-	}
-	if err := objstore.PutBytes(s, objstore.OwnerKey(t.clusterID), []byte(t.clusterID+"\n")); err != nil {
-		return objstore.Output{}, err
-	}
-	_, err = t.checkMarkers(s)
-	return objstore.Output{}, err
-}
-
-// checkMarkers reports whether the cluster's marker exists, and fails if another does.
-func (t claimTask) checkMarkers(s objstore.Store) (marked bool, err error) {
-	markers, err := objstore.ListAll(s, objstore.OwnerPrefix)
-	if err != nil {
-		return false, err
-	}
-	for _, m := range markers {
-		if m.Key != objstore.OwnerKey(t.clusterID) {
-			return false, fmt.Errorf("%w: it has the marker of cluster %s, and this is cluster %s; give pawl.remote.url another prefix",
-				objstore.ErrForeign, strings.TrimPrefix(m.Key, objstore.OwnerPrefix), t.clusterID)
-		}
-	}
-	return len(markers) > 0, nil
 }

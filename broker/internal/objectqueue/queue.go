@@ -1,5 +1,5 @@
 // Package objectqueue schedules a node's tasks on its object store. It bounds their concurrency and memory, backs
-// off while the store fails, and keeps tasks away from a store that another cluster uses.
+// off while the store fails, and keeps tasks away from a store that is not the cluster's.
 //
 // The queue never repeats a task, because a repeated upload needs a new key. A caller may submit the next attempt at
 // once after an error for which objstore.StoreFailed holds. Callers bound the number of their waiting tasks.
@@ -68,9 +68,10 @@ type runningTask struct {
 	started clock.Instant
 }
 
-// New returns a queue that runs one task of each class at a time.
-func New(clusterID string) *Queue {
-	q := &Queue{running: map[objstore.TaskID]runningTask{}, probe: probe{task: claimTask{clusterID}}, lastWarning: clock.Never}
+// New returns a queue that runs one task of each class at a time. It uses the random id fresh if it marks the store.
+func New(clusterID string, fresh objstore.StoreID) *Queue {
+	q := &Queue{running: map[objstore.TaskID]runningTask{}, lastWarning: clock.Never}
+	q.probe.task = claimTask{clusterID: clusterID, fresh: fresh}
 	for class := range q.classes {
 		q.classes[class].maxRunning = 1
 	}
@@ -141,7 +142,7 @@ func (q *Queue) Done(res objstore.Result, now clock.Instant, out *Out) {
 	delete(q.running, res.ID)
 	q.traffic.Add(res.Traffic)
 	if res.ID == q.probe.running {
-		q.probeDone(res.Err, r.started, now, out)
+		q.probeDone(r, res, now, out)
 	} else {
 		q.classes[r.task.Class()].done(r, res, now)
 		out.Finished = append(out.Finished, Finished{r.task, res.Output, res.Err})

@@ -38,7 +38,7 @@ type harness struct {
 }
 
 func newHarness() *harness {
-	h := &harness{queue: New("this")}
+	h := &harness{queue: New("this", 5)}
 	h.store = simstore.New(rand.New(rand.NewPCG(1, 2)), func() time.Duration { return time.Duration(h.now) })
 	return h
 }
@@ -149,7 +149,7 @@ func TestOutage(t *testing.T) {
 
 func TestStoreOfAnotherCluster(t *testing.T) {
 	h := newHarness()
-	h.store.Set(objstore.OwnerKey("other"), []byte("other\n"))
+	h.store.Set(objstore.OwnerKey("other", 1), []byte("other\n"))
 	h.queue.Submit(testTask{class: objstore.Cleanup})
 	h.runFor(time.Minute, func() {})
 	if len(h.out.Finished) != 1 || !errors.Is(h.out.Finished[0].Err, objstore.ErrForeign) || !strings.Contains(h.out.Finished[0].Err.Error(), "cluster other") {
@@ -159,19 +159,43 @@ func TestStoreOfAnotherCluster(t *testing.T) {
 		t.Errorf("the store was changed: %+v", traffic)
 	}
 
-	h.store.Set(objstore.OwnerKey("other"), nil)
+	h.store.Set(objstore.OwnerKey("other", 1), nil)
 	h.runFor(maxBackoff, func() {})
-	if keys := h.store.Keys(); h.queue.Status(h.now).Err != nil || !slices.Equal(keys, []string{"owners/this"}) {
+	if keys := h.store.Keys(); h.queue.Status(h.now).Err != nil || !slices.Equal(keys, []string{"owners/this/0000000000000005"}) {
 		t.Errorf("after the marker's removal: keys %v, status %+v", keys, h.queue.Status(h.now))
 	}
 }
 
 func TestConcurrentClaims(t *testing.T) {
 	h := newHarness()
-	h.store.OnPut = func(string, []byte) { h.store.Set(objstore.OwnerKey("other"), []byte("other\n")) }
+	h.store.OnPut = func(string, []byte) { h.store.Set(objstore.OwnerKey("other", 1), []byte("other\n")) }
 	h.runFor(0, func() {})
 	if err := h.queue.Status(h.now).Err; !errors.Is(err, objstore.ErrForeign) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestStoreWithoutTheClustersObjects(t *testing.T) {
+	for _, when := range []string{"before the probe", "during the probe", "after the probe"} {
+		h := newHarness()
+		switch when {
+		case "during the probe":
+			h.queue.Poll(h.now, &h.out)
+		case "after the probe":
+			h.runFor(0, func() {})
+		}
+		h.queue.RequireStore(7)
+		h.queue.Submit(testTask{class: objstore.Cleanup})
+		h.runFor(time.Second, func() {})
+		marker := objstore.OwnerKey("this", 7)
+		if f := h.out.Finished; len(f) != 1 || !errors.Is(f[0].Err, objstore.ErrWrongStore) || !strings.Contains(f[0].Err.Error(), marker) {
+			t.Errorf("%s: results %+v", when, f)
+		}
+		h.store.Set(marker, []byte{})
+		h.runFor(maxBackoff, func() {})
+		if err := h.queue.Status(h.now).Err; err != nil || h.queue.StoreID() != 7 {
+			t.Errorf("%s: with the marker, id %d and error %v", when, h.queue.StoreID(), err)
+		}
 	}
 }
 

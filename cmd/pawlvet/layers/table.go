@@ -28,7 +28,7 @@ var importTable = map[string]string{
 	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret broker/internal/isoduration internal/objstore internal/remotelog",
 	"broker/replica":        "storage storage/assert storage/record broker/clock broker/metadata",
 	"broker/producer":       "storage storage/assert storage/record broker/clock",
-	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api",
+	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api internal/objstore",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
 	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier",
