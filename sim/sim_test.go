@@ -175,6 +175,9 @@ func TestEveryFaultStrikes(t *testing.T) {
 		if f == "disk-missing" || f == "disk-swap" {
 			cfg.Disks.More = 1
 		}
+		if strings.HasPrefix(f, "store-") {
+			cfg.Tiering.Percent = 100
+		}
 		if cfg.Validate() != nil {
 			cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR, cfg.Operators, cfg.OperateMillis = 4, 3, 3, 2, 1, 100
 			cfg.DurationMillis = 3000

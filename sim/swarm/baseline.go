@@ -70,7 +70,7 @@ func Baseline(nodes int, duration time.Duration, faults []Fault) Config {
 	c.Monitor = -1 // no client calls the describe APIs
 
 	faults = slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool {
-		return !f.schedulable() || c.Nodes == 1 && needsPeers(f)
+		return !f.schedulable() || needsStore(f) || c.Nodes == 1 && needsPeers(f)
 	})
 	for _, f := range faults {
 		c.SetIntervalMillis(f, baselineFaultMillis*int64(len(faults)))

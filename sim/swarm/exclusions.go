@@ -87,6 +87,10 @@ var exclusions = []exclusion{
 		applies:  func(c *Config) bool { return c.Disks.More == 0 && c.hasFault(needsDisks) },
 		remedies: []remedy{assign("more_disks=1"), withoutFaults(needsDisks)},
 	}, {
+		reason: "the faults of the object store need tiered topics", invalid: true,
+		applies:  func(c *Config) bool { return c.Tiering.Percent == 0 && c.hasFault(needsStore) },
+		remedies: []remedy{assign("tiered_percent=70"), withoutFaults(needsStore)},
+	}, {
 		reason:   "the checks of the quorum assume an odd number of voters",
 		applies:  func(c *Config) bool { return c.Voters%2 == 0 },
 		remedies: []remedy{func(c *Config) { c.Voters-- }},

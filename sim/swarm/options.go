@@ -96,7 +96,7 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 	case forceFaults:
 		b.Config = drawForced(seed, nodes, o.Duration, faults)
 	default:
-		b.Config = Draw(seed, nodes, o.Duration, faults)
+		b.Config = draw(seed, nodes, o.Duration, faults, drawInterval)
 	}
 	b.chosen["nodes"] = fmt.Sprint("--nodes ", b.Nodes)
 	for _, f := range o.NamedFaults() {
@@ -104,6 +104,8 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 		switch {
 		case o.Baseline && !f.schedulable():
 			return nil, fmt.Errorf("%w: the baseline cannot have the fault %s, which reacts to the cluster's state", ErrConfig, f)
+		case o.Baseline && needsStore(f):
+			return nil, fmt.Errorf("%w: the baseline cannot have the fault %s, because it has no object store", ErrConfig, f)
 		case (o.ForceFaults || o.Baseline) && b.IntervalMillis(f) == 0:
 			return nil, fmt.Errorf("%w: the fault %s needs more than one node; use --nodes 3", ErrConfig, f)
 		}
@@ -114,11 +116,17 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 		return nil, err
 	}
 	b.selectWorkloads(selected)
+	if i := slices.IndexFunc(o.NamedFaults(), needsStore); i >= 0 {
+		if err := b.require("tiering", "--faults "+o.NamedFaults()[i].String(), selected != nil); err != nil {
+			return nil, err
+		}
+	}
 	for _, word := range strings.Fields(o.Set) {
 		if err := b.set(word, selected != nil, o.Verbatim); err != nil {
 			return nil, err
 		}
 	}
+	b.dropStoreFaults(func(f Fault) bool { return b.chosen["every_ms."+f.String()] != "" })
 	for _, f := range o.NamedFaults() {
 		if o.ForceFaults && b.IntervalMillis(f) == 0 {
 			return nil, fmt.Errorf("%w: %s disables the fault %s, which --force-faults enables; remove the setting, or the fault from --faults",

@@ -165,6 +165,8 @@ type Config struct {
 	Transactions Transactions
 	// Streams configures the streams group.
 	Streams Streams
+	// Tiering configures tiered topics.
+	Tiering Tiering
 	// Clients configures what applies to the clients of all workloads.
 	Clients Clients
 	// Monitor enables (1) or disables (-1) the client that calls the describe APIs. With 0 the seed decides.
@@ -275,6 +277,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Access.fields()...)
 	out = append(out, c.Transactions.fields()...)
 	out = append(out, c.Streams.fields()...)
+	out = append(out, c.Tiering.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
@@ -358,6 +361,9 @@ func (c Config) Validate() error {
 		if c.IntervalMillis(f) > 0 && f.spec().NeedsDisks && c.Disks.More == 0 {
 			return fmt.Errorf("%w: %s needs more_disks", ErrConfig, f)
 		}
+		if c.IntervalMillis(f) > 0 && needsStore(f) && c.Tiering.Percent == 0 {
+			return fmt.Errorf("%w: %s needs tiered_percent", ErrConfig, f)
+		}
 	}
 	switch {
 	case c.Producers+c.Idempotent+c.Readers == 0:
@@ -391,10 +397,13 @@ func pick(rng *rand.Rand, choices ...int64) int64 { return choices[rng.IntN(len(
 // Each kernel.Stream is an independent random generator, named for its purpose. A setting with a stream of
 // its own can be added without changing what a seed draws for the others.
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
-	return draw(seed, nodes, duration, faults, drawInterval)
+	c := draw(seed, nodes, duration, faults, drawInterval)
+	c.dropStoreFaults(func(Fault) bool { return false })
+	return c
 }
 
-// draw is Draw with the function that decides each fault's interval.
+// draw is Draw with the function that decides each fault's interval. It leaves the faults of the object store enabled
+// in a run without one, since the user's choices may yet add it.
 func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interval func(seed uint64, f Fault) int64) Config {
 	c := Base()
 	c.DurationMillis = duration.Milliseconds()
@@ -465,6 +474,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawAccess(seed)
 	c.drawTransactions(seed)
 	c.drawStreams(seed)
+	c.drawTiering(seed)
 	c.drawSearch(seed)
 	c.drawDegradation(seed)
 	c.drawDisks(seed)
@@ -553,7 +563,7 @@ func (c *Config) drawFlush(seed uint64) {
 // Nodes are numbered from 1.
 func (c *Config) Tolerates(f Fault, node int64) bool {
 	switch {
-	case f.spec().NeedsDisks && c.Disks.More == 0:
+	case f.spec().NeedsDisks && c.Disks.More == 0, needsStore(f) && c.Tiering.Percent == 0:
 		return false
 	case c.Nodes == 1:
 		return !f.spec().NeedsPeers

@@ -80,6 +80,7 @@ var drawnWorkloads = []workload{
 		disable: func(c *Config) { c.Lax = 0 },
 	},
 	switchedBy("share-groups", func(c *Config) *int64 { return &c.Share.Consumers }, 3),
+	switchedBy("tiering", func(c *Config) *int64 { return &c.Tiering.Percent }, 70),
 	switchedBy("topic-churn", func(c *Config) *int64 { return &c.Passers }, 1),
 	switchedBy("topic-admins", func(c *Config) *int64 { return &c.Admins }, 2),
 	switchedBy("access", func(c *Config) *int64 { return &c.Access.Tenants }, 2),

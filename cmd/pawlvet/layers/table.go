@@ -134,7 +134,7 @@ var importTable = map[string]string{
 	"sim/mutate/lever": "",
 
 	// Checkers that may import less than the rest of the simulator, and their deprecated aliases.
-	"sim/internal/checker/replication": "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum linearizability/history sim/digest storage storage/assert storage/codec storage/job storage/record",
+	"sim/internal/checker/replication": "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum internal/remotelog linearizability/history sim/digest storage storage/assert storage/codec storage/job storage/record",
 	"sim/internal/checker/liveness":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
 	"sim/internal/checker/ownership":   "broker/clock",
 	"sim/check":                        "sim/internal/checker/replication",

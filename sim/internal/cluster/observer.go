@@ -143,6 +143,9 @@ func checkerHost(c *Cluster) replication.Host {
 			}
 			return config
 		},
+		ResolveConfig: func(image metadata.Image, t *metadata.Topic) metadata.TopicConfig {
+			return t.Config(c.brokerConfig.WithDynamic(image, metadata.EveryBroker))
+		},
 		ReadFileIn: func(node int, dir job.Dir, name string) []byte {
 			data, _ := c.Machines[node].DiskAt(dir).Peek(name)
 			return data

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/survivor"
 )
@@ -13,9 +14,13 @@ const maxRecoveryCalls = 50
 
 // RecoverQuorum runs `pawl recover quorum` on a machine that is held down, and returns what it
 // found there. The power fails during the first attempts.
-func (m *Machine) RecoverQuorum(rng *rand.Rand) (found *survivor.Directory) {
+// If image is not nil, it replaces the node's metadata, as if the node had received no later entries.
+func (m *Machine) RecoverQuorum(rng *rand.Rand, image *metadata.Image) (found *survivor.Directory) {
 	m.cluster.quorumRecovered = true
 	m.runOffline(rng, survivor.ErrNotNeeded, func(d *survivor.Directory) error {
+		if image != nil {
+			d.Image = *image
+		}
 		if found == nil {
 			found = d
 		}

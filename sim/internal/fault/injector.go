@@ -268,6 +268,7 @@ func (in *Injector) heal() {
 		m.Heal()
 	}
 	c.Net.Heal()
+	in.healStore()
 	in.undos = nil
 	in.rolling.active = false
 	in.delayer.delay = 0

@@ -26,6 +26,8 @@ type Spec struct {
 	NeedsPeers bool
 	// NeedsDisks says that the fault needs nodes with several disks, which a run then gets.
 	NeedsDisks bool
+	// NeedsStore says that the fault needs an object store, so that only runs with tiered topics have it.
+	NeedsStore bool
 	// Destroys says that the fault destroys durable data. A cluster with such a fault is
 	// drawn with enough replicas, and the fault hits only one of its nodes.
 	Destroys bool

@@ -16,7 +16,8 @@ import (
 )
 
 // lostMajority checks the recovery from the permanent loss of the metadata quorum. It runs these steps:
-//   - It picks one node, the survivor, and sometimes lets that node's metadata become stale.
+//   - It picks one node, the survivor, and sometimes lets that node's metadata become stale. It may also lack
+//     the latest uploads of a tiered topic.
 //   - It replaces the disks of so many other voters that no majority is left.
 //   - It stops the survivor, runs `pawl recover quorum` on its disk, and starts all nodes again.
 //   - It waits until every partition that was in sync on the survivor is fully replicated again, at least
@@ -52,6 +53,7 @@ func lostMajority(e *env) {
 	lost = lost[:minLost+rng.IntN(len(lost)-minLost+1)]
 
 	committed := highWatermarks(survivor)
+	imageBeforeUploads := uploadUnnoticed(e, survivor)
 	// Half the time, keep the survivor down while the metadata changes. If records are appended meanwhile,
 	// it no longer has them all, and the scenario is abandoned.
 	if rng.IntN(2) == 0 && e.QuorumSurvives(survivor.NodeID()) {
@@ -74,7 +76,7 @@ func lostMajority(e *env) {
 
 	takeDown(e, survivor, killed)
 	// Run `pawl recover quorum`, which returns what it read from the survivor's disk.
-	recovered := survivor.RecoverQuorum(rng)
+	recovered := survivor.RecoverQuorum(rng, imageBeforeUploads)
 	if e.Failed() {
 		return
 	}
@@ -94,6 +96,9 @@ func lostMajority(e *env) {
 			if recovered.HasAllCommitted(p) && !replicatedUpTo(e, id, committed[id]) {
 				return fmt.Sprintf("%s is not replicated up to offset %d", id, committed[id])
 			}
+			if pending := e.Check.PendingAdoption(id); recovered.HasAllCommitted(p) && pending != "" {
+				return pending
+			}
 		}
 		return ""
 	})
@@ -101,6 +106,18 @@ func lostMajority(e *env) {
 		e.LivenessFailure = "after pawl recover quorum: " + pending
 	}
 	checkCountersSkipped(e, before)
+}
+
+// uploadUnnoticed sometimes moves all records of a tiered main topic from the disks to the object store. It then returns
+// the survivor's metadata from before that, and otherwise nil.
+func uploadUnnoticed(e *env, survivor *cluster.Machine) *metadata.Image {
+	image := survivor.Node.Image()
+	if main, _ := image.Topic(cluster.MainTopic); !main.Tiered() || e.Kernel.Stream("unnoticed uploads").IntN(4) == 0 {
+		return nil
+	}
+	e.UploadAll(cluster.MainTopic)
+	e.Count("the survivor has missed uploads")
+	return &image
 }
 
 // pollRecovery runs until pending returns "" or HealLimit has passed, and returns what is still pending.

@@ -27,7 +27,7 @@ func silentCorruption(e *env) {
 	var candidates []partition.Glance
 	table := m.Node.Table()
 	table.Glances(func(replica partition.Glance) {
-		if replica.Topic == cluster.MainTopic && replica.Damage == nil && replica.LogStart < replica.HighWatermark {
+		if replica.Topic == cluster.MainTopic && replica.Damage == nil && replica.View.Start() < replica.HighWatermark {
 			candidates = append(candidates, replica)
 		}
 	})
@@ -35,7 +35,8 @@ func silentCorruption(e *env) {
 		return
 	}
 	replica := candidates[rng.IntN(len(candidates))]
-	offset := replica.LogStart + record.Offset(rng.Int64N(int64(replica.HighWatermark-replica.LogStart)))
+	localStart := replica.View.Start()
+	offset := localStart + record.Offset(rng.Int64N(int64(replica.HighWatermark-localStart)))
 	region, original := storedBatch(replica.View, offset)
 	if original == nil {
 		return

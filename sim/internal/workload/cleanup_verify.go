@@ -109,10 +109,10 @@ func (c *cleanupWorkload) auditReplicas() (pending string) {
 	checker := c.set.Check
 	c.workloadIsPending = false
 	c.forEachReplica(func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID) {
-		// The replica must have the same log start offset as its leader. LogRange takes a machine's index,
+		// The replica must have the same log start offset as its leader. LogStart takes a machine's index,
 		// which is its node id minus one.
-		start, _, _ := checker.LogRange(m.Index, id)
-		if leaderStart, _, _ := checker.LogRange(int(p.Leader)-1, id); start != leaderStart {
+		start := checker.LogStart(m.Index, id)
+		if leaderStart := checker.LogStart(int(p.Leader)-1, id); start != leaderStart {
 			pending = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader", name, start, m.Name, leaderStart)
 			c.workloadIsPending = true
 		}
@@ -142,7 +142,10 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 	model := s.Check.Model(p)
 	fetched := cleanup.Replica{Fetched: true, Start: c.listOffset(p, kafka.EarliestTimestamp).Offset}
 	end := c.listOffset(p, kafka.LatestTimestamp).Offset
-	for offset := fetched.Start; offset < end; {
+	for offset, servedAt := fetched.Start, s.Kernel.Now(); offset < end; {
+		if s.Kernel.Now().Sub(servedAt) > cluster.HealLimit { // responses are empty while the object store is read
+			s.LivenessFailure = fmt.Sprintf("fetches of %s at offset %d return no records", p, offset)
+		}
 		resp, ok := s.requestUntil(interrupted, &p, t.FetchRequest(offset, 1<<20)).(*kmsg.FetchResponse)
 		if !ok || interrupted() {
 			return
@@ -150,7 +153,7 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 		for _, b := range c.load.Consume(p, offset, resp.Topics[0].Partitions[0].RecordBatches) {
 			stored, _ := model.Verify(b) // Consume has checked it
 			fetched.Batches = append(fetched.Batches, stored)
-			offset = b.NextOffset()
+			offset, servedAt = b.NextOffset(), s.Kernel.Now()
 		}
 	}
 	c.reportFailure(p, model.Audit(&fetched, 0)) // 0: a consumer cannot know how far the log is compacted

@@ -25,6 +25,7 @@ const (
 	keyedConnections       = 3000
 	txnConnections         = 4000
 	shareConnections       = 6000
+	tieringConnections     = 8400
 	streamsConnections     = 8500
 	reconfigureConnections = 9000
 	proberConnections      = 9400
@@ -71,6 +72,7 @@ func (s *Set) dial(host, number int, timeout time.Duration) *kafka.Cluster {
 	}
 	conns := kafka.NewCluster(s.Kernel, s.Net, number, cluster.ClientHost(host), nodes, timeout, s.protocolViolation)
 	conns.Observe(s.observeExchange)
+	conns.AllowRemoteReads(s.Check.MayBeRemote)
 	return conns
 }
 

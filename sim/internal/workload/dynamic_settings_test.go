@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -36,6 +37,16 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, sharegroup.DeadLetterEnable}] = []string{"true", "false"}
 	for _, s := range sharegroup.BrokerSettings {
 		values[SettingKey{kmsg.ConfigResourceTypeBroker, s.Name}] = s.Values
+	}
+	for _, s := range keyed.TieringBrokerSettings {
+		values[SettingKey{kmsg.ConfigResourceTypeBroker, s.Name}] = s.Values
+	}
+	const mayExpire = true
+	for seed := range uint64(50) {
+		for name, value := range keyed.DrawTieringChange(kernel.Stream(seed, "test"), mayExpire) {
+			key := SettingKey{kmsg.ConfigResourceTypeTopic, name}
+			values[key] = append(values[key], value)
+		}
 	}
 	for _, s := range liveSettings(&run) {
 		for _, key := range s.Keys() {

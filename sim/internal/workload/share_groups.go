@@ -46,7 +46,7 @@ func shareGroups(s *Set) hooks {
 	w.load = sharegroup.Workload{
 		Workload:         (&cleanupWorkload{set: s}).newLoad(),
 		JobsTopic:        s.NewTopic("share-jobs", sharegroup.TopicPartitions),
-		ScratchTopic:     s.NewTopic("share-scratch", sharegroup.TopicPartitions),
+		ScratchTopic:     s.withTiering(s.NewTopic("share-scratch", sharegroup.TopicPartitions)),
 		DeadLetterTopic:  s.NewTopic("dlq.share", sharegroup.TopicPartitions),
 		BreakDeadLetters: cfg.DeadLetters == flakyDeadLetters,
 		MisbehavePercent: int(cfg.MisbehavePercent),

@@ -13,7 +13,7 @@ func topicChurn(s *Set) hooks {
 		start: func() {
 			id, conns := s.newClient()
 			violate := func(what string) { s.Check.Violate("a re-created topic starts empty", "%s", what) }
-			churn = ops.NewTopicChurn(s.Kernel, conns, s.schedule.ForClient("passer"), id, s.NewTopic("", 1), s.Check, s.clientConfig(), violate)
+			churn = ops.NewTopicChurn(s.Kernel, conns, s.schedule.ForClient("passer"), id, s.withTiering(s.NewTopic("passing", 1)), s.Check, s.clientConfig(), violate)
 			s.background = append(s.background, churn)
 		},
 		count: func(counts map[string]int64) {

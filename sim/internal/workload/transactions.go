@@ -56,7 +56,7 @@ func transactional(s *Set) hooks {
 		Workload:           (&cleanupWorkload{set: s}).newLoad(),
 		Ledger:             transactions.New(maxEpoch, s.Check.Model, w.violate),
 		Inputs:             []history.Partition{{Topic: txnInput}, {Topic: txnInput, Index: 1}},
-		ScratchTopic:       s.NewTopic("txn-scratch", 1), // deleted while transactions include it
+		ScratchTopic:       s.withTiering(s.NewTopic("txn-scratch", 1)), // deleted while transactions include it
 		Connect:            w.connect,
 		TransactionTimeout: cluster.Millis(cmp.Or(cfg.TimeoutMillis, 1000)),
 		LatePercent:        int(cfg.LatePercent),

@@ -83,6 +83,7 @@ var registry = []func(*Set) hooks{
 	upgrade,
 	transactional, // takes no ids; logCleanup verifies its topics too
 	shareGroups,   // likewise, and it consumes the topics of the transactions
+	tiering,       // likewise
 	logCleanup,
 	rebalance,
 	discovery,
@@ -126,6 +127,9 @@ func New(c *cluster.Cluster) *Set {
 		h := newWorkload(s)
 		s.hooks = append(s.hooks, h)
 		c.Settings = append(c.Settings, h.settings...)
+	}
+	for _, t := range s.Topics() {
+		s.withTiering(t)
 	}
 	s.attachExternal()
 	return s

@@ -64,7 +64,8 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition, l
 		case !ok:
 		case slices.Contains(p.ISR, node):
 			c.advancing(key("a follower lacks the high watermark", node), int64(follower.HighWatermark), int64(leader.HighWatermark), limit, quiet)
-			c.advancing(key("a follower lacks the log start offset", node), int64(follower.LogStart), int64(leader.LogStart), limit, quiet)
+			startKey := key("a follower lacks the log start offset", node)
+			c.advancing(startKey, int64(follower.LogStart), int64(leader.LogStart), limit, func() clock.Instant { return c.logStartQuiet(p, node) })
 		case !isThrottled(c.Check.Newest(), topic, p) && !c.Config.AltersFiles():
 			c.checkCatchUp(key("a follower does not catch up", node), p, &follower, leader)
 		}

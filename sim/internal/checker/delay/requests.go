@@ -39,6 +39,7 @@ const (
 	needsShareState                     // __share_group_state
 	needsEverything                     // all nodes and partitions
 	needsMembers                        // the other members of a group
+	needsStore                          // the object store
 )
 
 type request struct {
@@ -154,6 +155,7 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		}
 	}
 	c.addShareWaits(&r, req.Body)
+	c.addTieringWaits(&r, req.Body)
 	c.requests.pending[m.Index] = append(c.requests.pending[m.Index], r)
 }
 
@@ -244,6 +246,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 	}
 	if r.scope&needsShareState != 0 {
 		quiet = max(quiet, c.topicQuiet(metadata.ShareGroupState, node))
+	}
+	if r.scope&needsStore != 0 {
+		quiet = max(quiet, c.storeQuiet())
 	}
 	if r.scope&needsEverything != 0 {
 		quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -42,6 +43,7 @@ type salvageChecker struct {
 	candidateStarts int              // restarts so far that could have been sampled
 	files           simdisk.Contents // the data directory of the sampled restart
 	nodeConfig      broker.Config    // its configuration
+	objects         *simstore.Store  // a copy of the object store at that time, or nil
 }
 
 func newSalvageChecker(b base) *salvageChecker {
@@ -60,6 +62,7 @@ func (c *salvageChecker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	if c.rng.IntN(c.candidateStarts) == 0 {
 		c.files = m.Disk.Contents()
 		c.nodeConfig = *cfg
+		c.objects = copyStore(c.Objects)
 	}
 }
 
@@ -82,7 +85,7 @@ func (c *salvageChecker) Finish(*history.History) {
 		got, err = readLogs(disk, map[string]bool{})
 	}
 	if err == nil && len(c.Machines) == 1 {
-		err = serveSalvaged(disk.Kill(), c.nodeConfig, c.Clocks.Now(), plan)
+		err = serveSalvaged(disk.Kill(), c.objects, c.nodeConfig, c.Clocks.Now(), plan)
 	}
 	if err != nil {
 		c.Check.Violate(checkSalvageCompletes, "after %s: %v", corrupt, err)

@@ -2,7 +2,7 @@
 // observes client responses, node state, disk jobs and the results of recovery. Properties of the operation
 // history are checked by package linearizability.
 //
-// The checker keeps three models:
+// The checker keeps four models:
 //
 //   - The replica model (logModel) lists the batches that one replica's disk must hold. It is built from
 //     the node's disk jobs.
@@ -10,6 +10,8 @@
 //     highest high watermark of any replica.
 //   - The cleanup model (cleanup.Log) exists only for a topic with retention or compaction, called a
 //     modelled topic. It decides which records may be missing.
+//   - The remote model (remoteModel) exists only for a partition that is or was tiered. It lists the objects that
+//     the metadata has committed. The replica model of such a partition starts at the local log start offset.
 //
 // These terms recur:
 //
@@ -106,6 +108,10 @@ type Checker struct {
 	// may then delete parts of segments.
 	spaceWasLow bool
 
+	remotes      map[storage.LogID]*remoteModel
+	remoteOffset metadata.Offset // of the newest image that remotes reflect
+	writtenKeys  map[string]bool // every key that the object store has had
+
 	changedPartitions []storage.LogID // if Incremental, the partitions that changed since CheckImage last checked any
 
 	// Incremental makes CheckImage check only the partitions that have changed.
@@ -195,6 +201,8 @@ func New(nodes int) *Checker {
 		producerIDs:       map[record.ProducerID]record.ProducerEpoch{},
 		partitions:        map[storage.LogID]*partitionModel{},
 		logIDs:            map[history.Partition]storage.LogID{},
+		remotes:           map[storage.LogID]*remoteModel{},
+		writtenKeys:       map[string]bool{},
 		cleanupTopics:     map[metadata.TopicID]bool{},
 		uncleanAllowed:    map[history.Partition]bool{},
 		unsyncedAllowed:   map[history.Partition]bool{},

@@ -56,6 +56,15 @@ type Host struct {
 	AssignedDir func(node int, image metadata.Image, id storage.LogID) (job.Dir, bool)
 	// Image returns a running node's metadata.
 	Image func(node int) metadata.Image
+
+	// A host with an object store must set Image and the following.
+
+	// ReadObject returns an object without a request to the store.
+	ReadObject func(key string) (data []byte, ok bool)
+	// ResolveConfig returns a topic's configuration in an image.
+	ResolveConfig func(metadata.Image, *metadata.Topic) metadata.TopicConfig
+	// FollowersSkipUploaded says that follower.fetch.last.tiered.offset.enable is true throughout the run.
+	FollowersSkipUploaded bool
 }
 
 // Model returns the retention and compaction model of a partition, or nil if it has none.
@@ -144,6 +153,8 @@ func (c *Checker) checkAppend(node *nodeState, j job.Append) {
 			c.reportFailure(node, j.Log, failure)
 		}
 	}
+	c.checkFirstCopy(node, j)
+	c.checkEarlierProducers(node, j.Log)
 	var rewritten bool
 	j.Batches, rewritten = c.originalBatches(node, j)
 	replica.log.compacted = replica.log.compacted || rewritten
@@ -185,6 +196,10 @@ func (c *Checker) checkCleanupLevel(node *nodeState, j job.Job) {
 // retention settings must justify it.
 func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	defer func() { node.replica(j.Log).configAtMove = nil }()
+	if c.removesLocalCopy(node, j) {
+		c.checkLocalRemoval(node, j)
+		return
+	}
 	model := c.cleanupModel(j.Log)
 	if model == nil || j.Start <= model.Deletable {
 		return

@@ -92,6 +92,13 @@ func (c *Checker) checkProducerState(node *nodeState, replica *replicaState, id 
 	}
 	model := c.partitionModel(id)
 	key := replica.log.chain() + uint64(replica.log.origin)
+	if replica.log.earlierProducers == producersReceived {
+		// If any replica was rebuilt, the origin of the state that this one has received is unknown.
+		if c.clientLog(replica.name(id)).replicaRebuilt || end < replica.log.producersCompleteAt {
+			return
+		}
+		key = replica.log.chain()
+	}
 	if replica.log.compacted && end < model.compactedAt {
 		return // compaction preserves the producer state only as of the log end at which it ran
 	}
@@ -185,7 +192,7 @@ func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
 	}
 	model := c.partitionModel(id)
 	era := model.eras[model.eraOf(part.LeaderEpoch)]
-	if era.highWatermark == 0 {
+	if era.highWatermark == 0 || !era.begun {
 		return
 	}
 	c.checkElectableStarts(id, p)

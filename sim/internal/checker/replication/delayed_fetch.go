@@ -31,6 +31,10 @@ func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 				canGrow = true
 				continue
 			}
+			if part.Offset < status.View.Start() && part.Offset >= status.LogStart { // it waits for the object store
+				canGrow = true
+				continue
+			}
 			limit := min(int64(part.MaxBytes), fetch.MaxBytes-available)
 			// limited is the range of batches that the size limit allows, and Len its size in bytes. inMemory
 			// means that the records can be located without reading the disk.

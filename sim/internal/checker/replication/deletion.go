@@ -69,9 +69,9 @@ func (c *Checker) checkElectableStarts(id storage.LogID, p history.Partition) {
 		replica := node.replica(id)
 		mustNotBeElected := node.altered && slices.Contains(part.Restarted, member)
 		exempt := !c.modelApplies(node, part) || node.dataLoss != noUnreportedLoss || mustNotBeElected || replica.corrupt || c.Damage[p] != ""
-		if !exempt && replica.log.start < start {
+		if actual := c.LogStart(node.index(), id); !exempt && actual < start {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
-				p, member, replica.log.start, start, part)
+				p, member, actual, start, part)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (c *Checker) applyRaisedStart(node *nodeState, id storage.LogID, newStart r
 	if newStart > era.highWatermark && node.dataLoss == noUnreportedLoss {
 		c.Violate("only committed records are deleted", "%s on node %d: log start %d exceeds the committed offset %d", replica.name(id), node.id, newStart, era.highWatermark)
 	}
-	if deletable := c.deletableOffset(replica.name(id)); newStart > deletable {
+	if deletable := c.deletableOffset(replica.name(id)); newStart > max(deletable, c.uploadedEnd(id)) {
 		c.Violate("no unrequested deletion", "%s on node %d: log start is %d, but deletion was requested only below %d", replica.name(id), node.id, newStart, deletable)
 	}
 	replica.log.raiseStart(newStart)

@@ -229,11 +229,12 @@ func (c *Checker) checkReplica(node *nodeState, status partition.Glance) {
 	if !sameEpoch {
 		replica.isLeader = false
 	}
-	replica.logStart, replica.logEnd = status.LogStart, status.LogEnd
+	replica.logStart, replica.logEnd = c.localStart(status), status.LogEnd
 	replica.epoch = status.LeaderEpoch
 	if status.Leads && !replica.isLeader {
 		replica.isLeader = true
 		c.checkNewLeader(node, replica, status.Log, p)
+		c.checkEarlierProducers(node, status.Log)
 	}
 	c.observeHighWatermark(node, replica, status, p, sameEpoch)
 	c.checkLastStable(node, status)
@@ -242,19 +243,20 @@ func (c *Checker) checkReplica(node *nodeState, status partition.Glance) {
 // checkStatus checks the status of a replica that reports no corruption: its offsets and epochs must be
 // consistent, and must not go back.
 func (c *Checker) checkStatus(node *nodeState, replica *replicaState, status partition.Glance, p history.Partition) {
+	localStart := c.localStart(status)
 	switch {
 	// Once a job has found corruption, the node must repair the log or take it out of service.
 	case replica.foundCorruption != "":
 		c.Violate("corrupt logs are not served", "%s on node %d: %s", p, node.id, replica.foundCorruption)
-	case status.LogStart > status.HighWatermark || status.HighWatermark > status.OnDisk || status.OnDisk > status.LogEnd:
+	case localStart > status.HighWatermark || status.HighWatermark > status.OnDisk || status.OnDisk > status.LogEnd:
 		c.Violate("order of offsets", "%s: log start %d, high watermark %d, on disk %d, log end %d", p, status.LogStart, status.HighWatermark, status.OnDisk, status.LogEnd)
 	// The view may end after OnDisk, because it covers all appends that were written to disk together.
-	case len(replica.truncations) == 0 && (status.View.Start() != status.LogStart || status.View.End() < status.OnDisk):
+	case len(replica.truncations) == 0 && (c.knownLogStart(node, status) != status.LogStart || status.View.End() < status.OnDisk):
 		c.Violate("the node and its store agree", "%s: log start %d, on disk %d, in the store %d to %d", p, status.LogStart, status.OnDisk, status.View.Start(), status.View.End())
 	case status.HighWatermark < replica.highWatermark:
 		c.Violate("high watermark is monotonic", "%s on node %d: from %d to %d", p, node.id, replica.highWatermark, status.HighWatermark)
-	case status.LogStart < replica.logStart:
-		c.Violate("log start offset is monotonic", "%s: from %d to %d", p, replica.logStart, status.LogStart)
+	case localStart < replica.logStart:
+		c.Violate("log start offset is monotonic", "%s: from %d to %d", p, replica.logStart, localStart)
 	case status.LeaderEpoch < replica.epoch:
 		c.Violate("leader epoch is monotonic", "%s: from %d to %d", p, replica.epoch, status.LeaderEpoch)
 	}
@@ -386,10 +388,12 @@ func (c *Checker) JobSubmitted(nodeIndex int, j job.Job) {
 		replica := node.replica(j.Log)
 		replica.truncations = append(replica.truncations, truncation{j, replica.epoch, replica.corrupt})
 		replica.foundCorruption = ""
+		c.noteLocalStart(j.Log, j.Start)
 	case job.RaiseStart:
 		replica := node.replica(j.Log)
 		replica.log.pendingStarts = append(replica.log.pendingStarts, j.Start)
 		c.checkRaiseStart(node, j)
+		c.noteLocalStart(j.Log, j.Start)
 	case job.Delete:
 		replica := node.replica(j.Log)
 		replica.deleting = true
@@ -760,15 +764,24 @@ func (c *Checker) checkRecoveredLog(node *nodeState, log *storage.RecoveredLog) 
 // epoch is the leader epoch in which the job was submitted.
 func (c *Checker) applyReset(node *nodeState, j job.Reset, epoch record.LeaderEpoch) {
 	replica := node.replica(j.Log)
-	if deletable := c.deletableOffset(replica.name(j.Log)); j.Start > deletable {
+	deletable := c.deletableOffset(replica.name(j.Log))
+	if j.Start > max(deletable, c.uploadedEnd(j.Log)) {
 		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d", replica.name(j.Log), node.id, j.Start, deletable)
 	}
 	// A follower of a compacted log may have to discard committed records and copy them again.
 	if cleanupLog := c.cleanupModel(j.Log); cleanupLog == nil || !cleanupLog.MayNeedRecopy(replica.log.end()) {
 		c.checkDroppedTail(node, j.Log, j.Start, epoch) // the leader has deleted the earlier records
 	}
-	c.clientLog(replica.name(j.Log)).replicaRebuilt = true
 	replica.log = logModel{start: j.Start, origin: j.Start}
+	switch {
+	case j.Snapshot != "":
+		replica.log.earlierProducers = producersReceived
+		replica.log.producersCompleteAt = c.partitionModel(j.Log).newestEra().highWatermark
+	case j.Start > deletable:
+		replica.log.earlierProducers = producersAwaited
+	default:
+		c.clientLog(replica.name(j.Log)).replicaRebuilt = true
+	}
 	replica.modelInvalid = false
 	model := c.partitionModel(j.Log)
 	replica.era = model.eraOf(epoch)

@@ -20,7 +20,7 @@ import (
 // The batches in entries are contiguous, and the first may begin below start. They are always the batches
 // as their leader wrote them, even if compaction has since rewritten them on disk.
 type logModel struct {
-	// start is the log start offset.
+	// start is the log start offset, or in a tiered partition the local one.
 	start            record.Offset
 	chainBeforeFirst uint64          // the chain hash before the first entry
 	origin           record.Offset   // the offset at which the log was last empty; the replica never had earlier records
@@ -34,6 +34,11 @@ type logModel struct {
 	chainBeforeOrigin uint64
 	compacted         bool // the files lack records of some entries
 	rebuiltFromFiles  bool // rebuilt from altered files, so its producer state is not checked
+
+	earlierProducers earlierProducers
+	// producersCompleteAt is the committed offset when it received them. Its leader had already dropped the earlier
+	// batches of producers that went on writing, so the state is complete only from this offset on.
+	producersCompleteAt record.Offset
 }
 
 // batchEntry is one batch of a model log.
@@ -45,6 +50,7 @@ type batchEntry struct {
 	visible  bool   // in flight but already readable, so followers may have it
 	unsynced bool   // written without a sync, so a power loss may drop it
 
+	bytes        int64
 	maxTimestamp record.Timestamp
 	groupRecords []group.Record // its records, if the log is of __consumer_offsets
 }
@@ -62,7 +68,7 @@ func (e *batchEntry) chainAfter(chain uint64) uint64 {
 }
 
 func newBatchEntry(b record.Batch) batchEntry {
-	return batchEntry{base: b.BaseOffset(), epoch: b.LeaderEpoch(), id: batchIDOf(b, b.BaseOffset()), maxTimestamp: b.MaxTimestamp()}
+	return batchEntry{base: b.BaseOffset(), epoch: b.LeaderEpoch(), id: batchIDOf(b, b.BaseOffset()), bytes: int64(len(b)), maxTimestamp: b.MaxTimestamp()}
 }
 
 func (m *logModel) end() record.Offset {

@@ -16,7 +16,7 @@ import (
 
 // era is a range of a partition's leader epochs within which committed records are never
 // lost. Each era but the first starts with the election of a leader that may lack committed
-// records, and inherits only the prefix that this leader has.
+// records, and inherits only the prefix that this leader or the object store has.
 type era struct {
 	firstEpoch       record.LeaderEpoch // the epoch of that election
 	electedLeader    metadata.NodeID    // the leader that it chose
@@ -83,6 +83,19 @@ func (t *partitionModel) newestEra() *era {
 	return t.eras[i]
 }
 
+// addEra appends an era that has not begun. It inherits the uploaded records, whichever its leader has.
+func (c *Checker) addEra(id storage.LogID, e *era) {
+	model := c.partitionModel(id)
+	if remote := c.remotes[id]; remote != nil {
+		for _, b := range model.newestEra().committed {
+			if b.id.next <= remote.log.End() {
+				e.committed, e.highWatermark = append(e.committed, b), b.id.next
+			}
+		}
+	}
+	model.eras = append(model.eras, e)
+}
+
 // beginEra begins era i with the log of its first leader. The era inherits the committed records of the
 // previous one as far as that log has them. Losing the rest is allowed if the partition allows unclean
 // elections, or if the era began with the election of an altered replica. Otherwise it is a violation,
@@ -95,6 +108,9 @@ func (c *Checker) beginEra(model *partitionModel, i int, leader *replicaState, p
 	}
 	newEra.begun = true
 	for _, old := range model.eras[previous].committed {
+		if old.id.next <= newEra.highWatermark {
+			continue // see addEra
+		}
 		if index, ok := findEntry(leader.log.entries, old.base); !ok || leader.log.entries[index].chain != old.chain {
 			break
 		}
@@ -169,15 +185,17 @@ func (c *Checker) Applied(delta metadata.Delta) {
 			c.offsetsTopics[created.ID] = true
 		}
 	}
+	c.checkRemoteLogs(delta.Image)
 	for _, p := range delta.Partitions {
-		model := c.partitionModel(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+		model := c.partitionModel(id)
 		old := model.state
 		if old != nil && p.Epoch <= old.Epoch {
 			continue // another node has already applied this change
 		}
 		model.state = p
 		if c.Incremental {
-			c.changedPartitions = append(c.changedPartitions, storage.LogID{Topic: p.Topic, Partition: p.Index})
+			c.changedPartitions = append(c.changedPartitions, id)
 		}
 		if old == nil || p.LeaderEpoch == old.LeaderEpoch {
 			continue
@@ -190,11 +208,11 @@ func (c *Checker) Applied(delta metadata.Delta) {
 			// The election is clean for the controller, but the leader's files were altered and it may
 			// lack committed records.
 			if c.leaderIsAlteredOnlyCopy(name, p) {
-				model.eras = append(model.eras, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, leaderWasAltered: true})
+				c.addEra(id, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, leaderWasAltered: true})
 			}
 			continue
 		}
-		model.eras = append(model.eras, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p)})
+		c.addEra(id, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p)})
 		c.Unclean++
 		if !c.uncleanAllowed[name] && !c.unsyncedAllowed[name] {
 			c.Violate("no unrequested unclean election", "%s: from %v to %v", name, old, p)

@@ -29,7 +29,7 @@ func (s *Session) checkFetch(p *pendingRequest, req *kmsg.FetchRequest, resp *km
 		}
 		return
 	}
-	exchange := fetchExchange{req: req, resp: resp}
+	exchange := fetchExchange{req: req, resp: resp, mayBeRemote: s.mayBeRemote}
 	if p.fetchSession == nil {
 		exchange.topic = req.Topics[0].Topic
 		exchange.requested = req.Topics[0].Partitions
@@ -75,7 +75,13 @@ type fetchExchange struct {
 	topic string
 	// requested includes the partitions that an incremental request omits because they are already in the
 	// fetch session.
-	requested []kmsg.FetchRequestTopicPartition
+	requested   []kmsg.FetchRequestTopicPartition
+	mayBeRemote func(history.Partition, record.Offset) bool // or nil
+}
+
+// mayAwaitStore reports whether the records at a partition's fetch offset may have to come from the object store.
+func (x *fetchExchange) mayAwaitStore(p *kmsg.FetchRequestTopicPartition) bool {
+	return x.mayBeRemote != nil && x.mayBeRemote(history.Partition{Topic: x.topic, Index: p.Partition}, record.Offset(p.FetchOffset))
 }
 
 // responseFor returns a partition of the response, or nil.
@@ -119,12 +125,12 @@ func (x *fetchExchange) problem() string {
 		}
 	}
 
-	// A response without any records is wrong if some partition has readable records at its fetch offset,
+	// A response without any records is wrong if some partition has readable local records at its fetch offset,
 	// and neither an error nor a redirection to another replica.
 	for i := range x.requested {
 		got := x.responseFor(x.requested[i].Partition)
 		served := got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0
-		if !hasRecords && served && x.requested[i].FetchOffset < x.visibleEnd(got) {
+		if !hasRecords && served && x.requested[i].FetchOffset < x.visibleEnd(got) && !x.mayAwaitStore(&x.requested[i]) {
 			return noProgress
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Cluster is a client's metadata cache and its connections, one per node, opened on demand. It looks a
@@ -88,6 +89,14 @@ func (c *Cluster) FailFast() {
 func (c *Cluster) DisableChecks() {
 	for _, s := range c.sessions {
 		s.unchecked = true
+	}
+}
+
+// AllowRemoteReads accepts a Fetch response without records for the offsets that mayBeRemote accepts. A read from
+// the object store may outlast the request's wait time.
+func (c *Cluster) AllowRemoteReads(mayBeRemote func(history.Partition, record.Offset) bool) {
+	for _, s := range c.sessions {
+		s.mayBeRemote = mayBeRemote
 	}
 }
 

@@ -126,7 +126,7 @@ func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchReque
 			return
 		}
 		r := resp.(*kmsg.FetchResponse)
-		exchange := &fetchExchange{req: req, resp: r, topic: f.topic, requested: s.requested()}
+		exchange := &fetchExchange{req: req, resp: r, topic: f.topic, requested: s.requested(), mayBeRemote: connection.mayBeRemote}
 		mustKeepSession := f.cluster.Nodes() == 1 && f.cluster.k.Now().Sub(s.startedAt) < evictionAge
 		if problem := s.update(exchange, connection.conn, mustKeepSession); problem != "" {
 			f.cluster.Violate("Fetch " + problem)
@@ -272,9 +272,9 @@ func (p *sessionPartition) update(exchange *fetchExchange) string {
 		}
 	}
 
-	// A partition starves if it has records to read, but got none, and no error or redirection either.
+	// A partition starves if it has local records to read, but got none, and no error or redirection either.
 	served := p.reported.ErrorCode == 0 && p.reported.PreferredReadReplica < 0
-	starves := served && len(p.reported.RecordBatches) == 0 && p.FetchOffset < p.reported.HighWatermark
+	starves := served && len(p.reported.RecordBatches) == 0 && p.FetchOffset < p.reported.HighWatermark && !exchange.mayAwaitStore(&p.FetchRequestTopicPartition)
 	switch {
 	case !starves:
 		p.timesStarved = 0

@@ -88,6 +88,14 @@ const (
 	MaxTimestamp      = -3
 )
 
+// The special timestamps for tiered topics: the start of the leader's local log, the last uploaded offset, and the
+// first that is not uploaded.
+const (
+	EarliestLocalTimestamp   = -4
+	LatestTieredTimestamp    = -5
+	EarliestPendingTimestamp = -6
+)
+
 // ListOffsetsRequest returns a ListOffsets request for one partition. epoch may be -1.
 func ListOffsetsRequest(p history.Partition, timestamp record.Timestamp, epoch int32) *kmsg.ListOffsetsRequest {
 	part := kmsg.NewListOffsetsRequestTopicPartition()

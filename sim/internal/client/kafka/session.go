@@ -13,8 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 var (
@@ -44,6 +46,8 @@ type Session struct {
 	formatter *kmsg.RequestFormatter
 	violate   func(what string)  // reports a protocol violation
 	onSend    func(kmsg.Request) // see Cluster.OnSend; may be nil
+
+	mayBeRemote func(history.Partition, record.Offset) bool // see Cluster.AllowRemoteReads; may be nil
 
 	// These fields are for Cluster.Authenticate.
 	port             simnet.Port

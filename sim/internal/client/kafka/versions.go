@@ -74,8 +74,15 @@ func minVersion(req kmsg.Request) int16 {
 	case *kmsg.ListOffsetsRequest:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				if p.Timestamp == MaxTimestamp {
+				switch p.Timestamp {
+				case MaxTimestamp:
 					return 7
+				case EarliestLocalTimestamp:
+					return 8
+				case LatestTieredTimestamp:
+					return 9
+				case EarliestPendingTimestamp:
+					return 11
 				}
 			}
 		}

@@ -72,8 +72,12 @@ func (w *Workload) LimitBatchSize(configs map[string]string) {
 
 // AlterConfigsRequest returns a request that changes some of the topic's settings.
 func (t Topic) AlterConfigsRequest(configs map[string]string) kmsg.Request {
+	return alterConfigsRequest(kmsg.ConfigResourceTypeTopic, t.Name, configs)
+}
+
+func alterConfigsRequest(resourceType kmsg.ConfigResourceType, resourceName string, configs map[string]string) kmsg.Request {
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, t.Name
+	resource.ResourceType, resource.ResourceName = resourceType, resourceName
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: kmsg.StringPtr(configs[name])})
 	}

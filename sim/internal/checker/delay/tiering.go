@@ -1,0 +1,74 @@
+package delay
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+)
+
+const (
+	// storeBackoff is the longest time for which a node leaves the object store alone after a failure.
+	storeBackoff = 2 * time.Second
+	// storeRequests bounds the requests that one read waits for: its manifests, indexes and chunks, and those of the
+	// reads before it.
+	storeRequests = 40
+)
+
+// addTieringWaits adds what a request may wait for because topics are tiered. A Produce never waits for the store.
+func (c *checker) addTieringWaits(r *request, req kmsg.Request) {
+	if c.Objects == nil {
+		return
+	}
+	readsStore := false
+	switch body := req.(type) {
+	case *kmsg.ListOffsetsRequest:
+		readsStore = slices.ContainsFunc(r.partitions, c.hasRemoteLog) && slices.ContainsFunc(body.Topics, needsRecords)
+	case *kmsg.DeleteRecordsRequest: // the log start offset is committed to the metadata first
+		if slices.ContainsFunc(r.partitions, c.hasRemoteLog) {
+			r.scope, r.limit = needsEverything, r.limit+2*c.roundTrip()
+		}
+	case *kmsg.ShareFetchRequest, *kmsg.ShareAcknowledgeRequest: // for start offsets by time, and dead letters
+		readsStore = true
+	}
+	if readsStore {
+		r.scope |= needsStore
+		r.limit += storeRequests * c.Objects.MaxLatency
+	}
+}
+
+// needsRecords reports whether a lookup depends on the timestamps or leader epochs of records.
+func needsRecords(t kmsg.ListOffsetsRequestTopic) bool {
+	return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsRequestTopicPartition) bool {
+		return p.Timestamp >= 0 || p.Timestamp == kafka.MaxTimestamp || p.Timestamp == kafka.EarliestTimestamp
+	})
+}
+
+func (c *checker) hasRemoteLog(name partitionName) bool {
+	image := c.Check.Newest()
+	topic, ok := image.Topic(name.topic)
+	return ok && (topic.Tiered() || image.RemoteLog(topic.ID, name.index) != nil)
+}
+
+// storeQuiet is for reads from the object store. They have no bound if a quota or a small cache makes them take turns.
+func (d *disturbances) storeQuiet() clock.Instant {
+	if cfg := d.cluster.Config.Tiering; cfg.BytesPerSecond > 0 || cfg.CacheBytes > 0 {
+		return d.notQuiet()
+	}
+	if until := d.cluster.Objects.DisturbedUntil(); until > 0 {
+		return clock.Instant(until).Add(withDrift(storeBackoff))
+	}
+	return 0
+}
+
+// logStartQuiet is for a follower's log start offset. That of a tiered partition comes from the metadata.
+func (d *disturbances) logStartQuiet(p *metadata.Partition, follower metadata.NodeID) clock.Instant {
+	if d.cluster.Check.Newest().RemoteLog(p.Topic, p.Index) != nil {
+		return max(d.partitionQuiet(p), d.quorumQuiet(follower))
+	}
+	return d.partitionQuiet(p)
+}

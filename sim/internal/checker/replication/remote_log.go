@@ -1,0 +1,207 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file follows what the metadata says about tiered partitions. The other models stay as if no topic were tiered,
+// so clients must see the same whichever tier serves them. remote_objects.go checks the objects, remote_replica.go
+// the local logs, and remote_pending.go what is left to do once the faults have ended.
+
+const checkNameRemoteLog = "the remote log only advances"
+
+// remoteModel is the model of a partition that is tiered, or was.
+type remoteModel struct {
+	name history.Partition
+	log  *metadata.RemoteLog // the newest; never nil
+
+	// live has the objects that log refers to, directly or through manifests, and that end above its start. data has
+	// the data objects among them, in order.
+	live map[remotelog.ID]liveObject
+	data []remotelog.Object
+
+	ends          []record.Offset // the end offsets that log has had
+	uploadedEnd   record.Offset   // the highest of those
+	maxLocalStart record.Offset   // the highest local start offset that a replica was given
+
+	// configs has the topic's configurations since the leader's last change of log, and earlierConfigs those before,
+	// since the change before that. The leader decides on its next change while the last is in flight.
+	configs, earlierConfigs []metadata.TopicConfig
+	topic                   *metadata.Topic // the source of the last of configs
+
+	replicas []metadata.NodeID
+	// endWhenAssigned has, for the replicas that have yet to copy their first batch, the end of log at their assignment.
+	endWhenAssigned map[metadata.NodeID]record.Offset
+}
+
+// checkRemoteLogs updates the remote models from an image, unless they reflect a newer one.
+func (c *Checker) checkRemoteLogs(image metadata.Image) {
+	if c.Host.ReadObject == nil || image.Offset() <= c.remoteOffset {
+		return
+	}
+	c.remoteOffset = image.Offset()
+	for id, r := range c.remotes { //pawl:unordered entries are independent
+		if image.Deleted(id.Topic) {
+			r.live, r.data = nil, nil
+		}
+	}
+	for t := range image.Topics() {
+		for p := range image.Partitions(t.ID) {
+			id := storage.LogID{Topic: t.ID, Partition: p.Index}
+			if c.remotes[id] == nil && t.Tiered() {
+				c.remotes[id] = &remoteModel{
+					name: history.Partition{Topic: t.Name, Index: p.Index}, log: &metadata.RemoteLog{},
+					endWhenAssigned: map[metadata.NodeID]record.Offset{},
+				}
+			}
+			if r := c.remotes[id]; r != nil {
+				c.updateRemote(id, r, image, t, p)
+			}
+		}
+	}
+}
+
+func (c *Checker) updateRemote(id storage.LogID, r *remoteModel, image metadata.Image, t *metadata.Topic, p *metadata.Partition) {
+	if t != r.topic {
+		r.topic, r.configs = t, append(r.configs, c.Host.ResolveConfig(image, t))
+	}
+	next := image.RemoteLog(id.Topic, id.Partition)
+	if next == nil {
+		next = &metadata.RemoteLog{}
+	}
+	if next.Version != r.log.Version {
+		c.checkRemoteChange(id, r, next, t.Tiered())
+		r.log = next
+		r.ends = append(r.ends, next.End())
+		r.uploadedEnd = max(r.uploadedEnd, next.End())
+		c.checkCommittedObjects(id, r)
+	}
+	for _, node := range p.Replicas {
+		if !slices.Contains(r.replicas, node) {
+			r.endWhenAssigned[node] = r.log.End()
+		}
+	}
+	r.replicas = p.Replicas
+}
+
+// checkRemoteChange checks the step from r.log to next, and lets the models allow the deletions that it implies.
+func (c *Checker) checkRemoteChange(id storage.LogID, r *remoteModel, next *metadata.RemoteLog, tiered bool) {
+	old := r.log
+	switch {
+	case c.lostQuorumOffset > 0 && next.Version < old.Version: // the recovered quorum has older metadata
+		clear(r.endWhenAssigned)
+	case next.Generation > old.Generation && !tiered:
+		assert.Reached("checker: tiering disabled")
+		c.Deleting(r.name, old.End())
+		clear(r.endWhenAssigned)
+	case next.Version < old.Version || next.Generation != old.Generation || next.Start < old.Start || next.End() < old.End() || !tiered:
+		c.Violate(checkNameRemoteLog, "%s: from %v to %v, tiered: %t", r.name, old, next, tiered)
+	default:
+		c.checkRemoteStart(id, r, next.Start)
+		r.earlierConfigs, r.configs = r.configs, []metadata.TopicConfig{r.configs[len(r.configs)-1]}
+	}
+}
+
+// checkRemoteStart checks a new log start offset of a tiered partition, by the rules for an untiered one. Its size is
+// that of its batches, however many copies and objects they have.
+func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start record.Offset) {
+	deletable := c.deletableOffset(r.name)
+	model := c.cleanupModel(id)
+	if start <= deletable {
+		return
+	}
+	if model == nil {
+		c.Violate("no unrequested deletion", "%s: the remote log starts at %d, but deletion was requested only below %d", r.name, start, deletable)
+		return
+	}
+	// Some records may go by size and later ones by time, so each object is judged by itself, and each batch that has none.
+	partition := c.partitionModel(id)
+	for _, e := range partition.newestEra().committed {
+		next := min(e.id.next, start)
+		if i := slices.IndexFunc(r.data, func(o remotelog.Object) bool { return o.Next >= next }); i >= 0 {
+			next = min(r.data[i].Next, start)
+		}
+		if next <= model.Deletable {
+			continue
+		}
+		if failure := r.expire(model, next, partition.bytesFrom(next)); failure != nil {
+			c.Violate(failure.Check, "%s; %s in the remote log", failure.Text, r.name)
+			return
+		}
+	}
+	if start > model.Deletable {
+		c.Violate("only committed records are deleted", "%s: the remote log starts at %d, beyond the committed offset %d", r.name, start, model.Deletable)
+	}
+	assert.Reached("checker: tiered records expired")
+}
+
+// expire is cleanup.Log.Expire under any configuration that the leader may have used.
+func (r *remoteModel) expire(model *cleanup.Log, start record.Offset, retainedBytes int64) (failure *cleanup.Failure) {
+	for _, config := range slices.Concat(r.earlierConfigs, r.configs) {
+		if failure = model.Expire(start, config, storage.View{}, retainedBytes); failure == nil {
+			break
+		}
+	}
+	return failure
+}
+
+// bytesFrom returns the most that a leader's log can hold from an offset on: the committed batches, and all that were
+// written after them.
+func (t *partitionModel) bytesFrom(offset record.Offset) (bytes int64) {
+	era := t.newestEra()
+	for _, e := range era.committed {
+		if e.id.next > offset {
+			bytes += e.bytes
+		}
+	}
+	for key, w := range t.written { //pawl:unordered a sum
+		if key.base >= era.highWatermark {
+			bytes += w.bytes
+		}
+	}
+	return bytes
+}
+
+// uploadedEnd returns the offset below which a partition's records are in committed objects or deleted.
+func (c *Checker) uploadedEnd(id storage.LogID) record.Offset {
+	if r := c.remotes[id]; r != nil {
+		return r.uploadedEnd
+	}
+	return 0
+}
+
+// MayBeRemote reports whether some replica may have no local copy of an offset that the object store has had.
+func (c *Checker) MayBeRemote(p history.Partition, offset record.Offset) bool {
+	r := c.remotes[c.logIDs[p]]
+	return r != nil && offset < min(r.maxLocalStart, r.uploadedEnd)
+}
+
+// ListedStart checks the log start offset, or the local one, in a ListOffsets response. atLeast is the result of Begins
+// when the request was sent.
+func (c *Checker) ListedStart(p history.Partition, local bool, offset, atLeast record.Offset) {
+	atMost := c.deletableOffset(p)
+	if local {
+		atMost = max(atMost, c.uploadedEnd(c.logIDs[p]))
+	}
+	if (offset < atLeast || offset > atMost) && !c.Gone && c.Damage[p] == "" {
+		c.Violate(CheckTierOffsets, "a start offset is wrong: %s has %d, want %d to %d; local: %t", p, offset, atLeast, atMost, local)
+	}
+}
+
+// ListedUploadedEnd checks the end of the uploaded records that a ListOffsets response implies.
+func (c *Checker) ListedUploadedEnd(p history.Partition, end record.Offset) {
+	if r := c.remotes[c.logIDs[p]]; r == nil || !slices.Contains(r.ends, end) {
+		c.Violate(CheckTierOffsets, "no upload was committed up to this offset: %s at %d", p, end)
+	}
+}
+
+// CheckTierOffsets names the check of ListOffsets for the boundaries of the tiers.
+const CheckTierOffsets = "ListOffsets finds the boundaries of the tiers"

@@ -1,0 +1,163 @@
+package replication
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file checks the objects of tiered partitions when they are written, committed and deleted.
+
+const (
+	checkNameObjectNames   = "object names are never reused"
+	checkNameObjectsExist  = "committed objects exist"
+	checkNameObjectRecords = "committed objects hold the committed records"
+	checkNameObjectIndex   = "an object's index describes its records"
+)
+
+// liveObject is an object that has been checked, and that the metadata refers to.
+type liveObject struct {
+	remotelog.Object
+	children []remotelog.Object // of a manifest
+}
+
+// ObjectWritten must be called before the object store creates or replaces an object.
+func (c *Checker) ObjectWritten(key string, _ []byte) {
+	if _, _, ok := remotelog.ParseKey(key); ok && c.writtenKeys[key] {
+		c.Violate(checkNameObjectNames, "a second put: %s", key)
+	}
+	c.writtenKeys[key] = true
+}
+
+// ObjectDeleted must be called before the object store removes an object.
+func (c *Checker) ObjectDeleted(key string, _ []byte) {
+	if r := c.ownerOf(key); r != nil {
+		c.Violate(checkNameObjectsExist, "an object is deleted above the log start offset: %s, of %s with %v", key, r.name, r.log)
+	}
+}
+
+// ownerOf returns the model of the partition whose metadata needs an object, or nil.
+func (c *Checker) ownerOf(key string) *remoteModel {
+	p, id, _ := remotelog.ParseKey(key)
+	if r := c.remotes[storage.LogID(p)]; r != nil && r.live[id].ID == id {
+		return r
+	}
+	return nil
+}
+
+// checkCommittedObjects replaces r.live and r.data by those of r.log. It checks the objects that are new, and that
+// all of them cover the offsets from the log's start to its end.
+func (c *Checker) checkCommittedObjects(id storage.LogID, r *remoteModel) {
+	live := make(map[remotelog.ID]liveObject, len(r.live))
+	var data []remotelog.Object
+	var visit func([]remotelog.Object)
+	visit = func(objects []remotelog.Object) {
+		for _, o := range objects {
+			if o.Next <= r.log.Start {
+				continue
+			}
+			checked := r.live[o.ID]
+			if checked.Object != o {
+				checked = c.checkNewObject(id, r, o)
+			}
+			live[o.ID] = checked
+			if o.Level == 0 {
+				data = append(data, o)
+			}
+			visit(checked.children)
+		}
+	}
+	visit(r.log.Objects)
+	r.live, r.data = live, data
+
+	covered := r.log.Start
+	for i, o := range data {
+		if o.Base == covered || i == 0 && o.Base < covered {
+			covered = o.Next
+		}
+	}
+	if covered != r.log.End() {
+		c.Violate(checkNameObjectsExist, "no object continues the log: %s at offset %d, with %v", r.name, covered, r.log)
+	}
+}
+
+// checkNewObject reads and checks an object that has just been committed.
+func (c *Checker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.Object) liveObject {
+	key := remotelog.Partition(id).Key(o.ID)
+	data, ok := c.Host.ReadObject(key)
+	if !ok {
+		c.Violate(checkNameObjectsExist, "a missing object is committed: %s, of %s", key, r.name)
+		return liveObject{}
+	}
+	contents, err := remotelog.Parse(data)
+	if err != nil || contents.Object != o || storage.LogID(contents.Partition) != id {
+		c.Violate(checkNameObjectIndex, "an object differs from its descriptor: %s, of %s: %v", key, r.name, err)
+		return liveObject{}
+	}
+	for _, b := range contents.Batches {
+		if b.NextOffset() <= c.deletableOffset(r.name) || c.Gone || c.Damage[r.name] != "" {
+			continue
+		}
+		if problem := c.differsFromCommitted(id, b); problem != "" {
+			c.Violate(checkNameObjectRecords, "%s; %s in %s", problem, r.name, key)
+		} else if problem := c.differsFromIndex(id, b, contents); problem != "" {
+			c.Violate(checkNameObjectIndex, "%s; %s in %s", problem, r.name, key)
+		}
+	}
+	return liveObject{o, contents.Children}
+}
+
+// differsFromCommitted describes how an uploaded batch differs from the committed ones, or returns "". It may be what
+// compaction has left of them before the topic was tiered.
+func (c *Checker) differsFromCommitted(id storage.LogID, b record.Batch) string {
+	originals := []record.Batch{b}
+	if model := c.cleanupModel(id); model != nil {
+		stored, failure := model.Verify(b)
+		if failure != nil {
+			return failure.Text
+		}
+		originals = nil
+		for _, original := range stored.Originals {
+			originals = append(originals, original.Bytes)
+		}
+	}
+	era := c.partitionModel(id).newestEra()
+	for _, original := range originals {
+		e := newBatchEntry(original)
+		i, ok := findEntry(era.committed, e.base)
+		if !ok || era.committed[i].id != e.id || era.committed[i].epoch != e.epoch {
+			return fmt.Sprintf("this batch is not committed: [%d, %d) of epoch %d, with high watermark %d", e.base, e.id.next, e.epoch, era.highWatermark)
+		}
+	}
+	return ""
+}
+
+// differsFromIndex describes what an object's index gets wrong about one of its batches, or returns "".
+func (c *Checker) differsFromIndex(id storage.LogID, b record.Batch, object *remotelog.Contents) string {
+	base, epochs := b.BaseOffset(), object.Index.Epochs
+	if i := sort.Search(len(epochs), func(i int) bool { return epochs[i].Start > base }); epochs[i-1].Epoch != b.LeaderEpoch() {
+		return fmt.Sprintf("a leader epoch is wrong: offset %d has %d, and the index %v", base, b.LeaderEpoch(), epochs)
+	}
+	if b.MaxTimestamp() > min(object.Index.ChunkAt(base).MaxTimestamp, object.Object.MaxTimestamp) {
+		return fmt.Sprintf("a greatest timestamp is too low: offset %d has %d", base, b.MaxTimestamp())
+	}
+	model := c.cleanupModel(id)
+	if model == nil || model.Diverged || !b.Transactional() || b.Control() || b.Count() == 0 {
+		return ""
+	}
+	listed := slices.ContainsFunc(object.Index.Aborted, func(a remotelog.AbortedTxn) bool {
+		return a.Producer == b.ProducerID() && a.First <= base && base < a.Marker
+	})
+	switch state := model.CommittedFrom(base)[0].State; {
+	case state == cleanup.Open:
+		return fmt.Sprintf("a transaction is undecided: offset %d", base)
+	case listed != (state == cleanup.Aborted):
+		return fmt.Sprintf("the aborted transactions are wrong: offset %d is listed: %t", base, listed)
+	}
+	return ""
+}

@@ -1,0 +1,122 @@
+package replication
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// The functions in this file describe what must still happen to an idle tiered partition without open transactions,
+// given enough time. They return "" if nothing is left. nodeIndex is that of its leader. A limit in milliseconds applies
+// to the records with timestamps up to horizon, which is 0 if the clocks cannot be trusted.
+
+// PendingUpload describes a sealed segment that is due for its upload.
+func (c *Checker) PendingUpload(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
+	tiering, end := c.Host.TopicConfig(nodeIndex, id.Topic).Tiering, c.remotes[id].log.End()
+	for s := range c.Host.View(nodeIndex, id).Segments() {
+		if s.Next <= end {
+			continue
+		}
+		isDue := tiering.CopyLagMillis == 0 || expires(s.Newest, tiering.CopyLagMillis, horizon)
+		if isDue && !s.Active && !tiering.CopyDisabled {
+			return fmt.Sprintf("a sealed segment is not uploaded: [%d, %d), and the remote log ends at %d", s.Base, s.Next, end)
+		}
+		break
+	}
+	return ""
+}
+
+// PendingLocalRetention describes a segment that local retention must remove.
+func (c *Checker) PendingLocalRetention(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
+	config, view := c.Host.TopicConfig(nodeIndex, id.Topic), c.Host.View(nodeIndex, id)
+	millis, bytes := config.LocalRetention()
+	segments := slices.DeleteFunc(slices.Collect(view.Segments()), func(s storage.SegmentInfo) bool { return s.Next <= view.Start() })
+	if start := c.remotes[id].log.Start; view.Start() < start {
+		return fmt.Sprintf("deleted records remain on disk: [%d, %d)", view.Start(), start)
+	}
+	if len(segments) == 0 {
+		return ""
+	}
+	if first := segments[0]; expires(first.Newest, millis, horizon) || bytes >= 0 && bytesFromBase(segments, first.Next) >= bytes {
+		return fmt.Sprintf("a local segment remains: [%d, %d), with a local retention of %d ms and %d bytes, and %v", first.Base, first.Next, millis, bytes, c.remotes[id].log)
+	}
+	return ""
+}
+
+// PendingRemoteRetention describes an object that total retention must delete.
+func (c *Checker) PendingRemoteRetention(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
+	r, config := c.remotes[id], c.Host.TopicConfig(nodeIndex, id.Topic)
+	if len(r.data) == 0 {
+		return ""
+	}
+	laterBytes := bytesFromBase(slices.Collect(c.Host.View(nodeIndex, id).Segments()), r.log.End())
+	for _, o := range r.data[1:] {
+		laterBytes += o.Bytes
+	}
+	if first := r.data[0]; expires(first.Newest, config.RetentionMillis, horizon) || config.RetentionBytes >= 0 && laterBytes >= config.RetentionBytes {
+		return fmt.Sprintf("an expired object remains: [%d, %d) with %d bytes after it, and a retention of %d ms and %d bytes",
+			first.Base, first.Next, laterBytes, config.RetentionMillis, config.RetentionBytes)
+	}
+	return ""
+}
+
+// PendingAdoption describes records of a tiered partition that some replica lacks and the metadata lists in no object,
+// as after the recovery of a quorum.
+func (c *Checker) PendingAdoption(id storage.LogID) string {
+	r := c.remotes[id]
+	p, ok := c.newestImage.Partition(id.Topic, id.Partition)
+	if r == nil || !ok || !r.topic.Tiered() || r.configs[len(r.configs)-1].Tiering.CopyDisabled {
+		return ""
+	}
+	for _, node := range p.ISR {
+		if start, _, _ := c.LogRange(int(node)-1, id); start > r.log.End() {
+			return fmt.Sprintf("%s starts at %d on node %d, with %v", r.name, start, node, r.log)
+		}
+	}
+	return ""
+}
+
+// PendingManifest describes a level of which a partition's metadata lists more objects than a manifest holds.
+func PendingManifest(log *metadata.RemoteLog, manifestObjects int) string {
+	for i := manifestObjects; log != nil && i < len(log.Objects); i++ {
+		if level := log.Objects[i].Level; level == log.Objects[i-manifestObjects].Level {
+			return fmt.Sprintf("the metadata lists too many objects: more than %d of level %d", manifestObjects, level)
+		}
+	}
+	return ""
+}
+
+// Garbage returns those of the store's keys that no partition needs. It leaves out the uploads of records that an
+// election has since lost, which may be their only copy, and which are removed once the log grows past them.
+func (c *Checker) Garbage(keys []string) []string {
+	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		p, id, ok := remotelog.ParseKey(key)
+		if !ok {
+			return !strings.HasPrefix(key, remotelog.Prefix)
+		}
+		isLost := !c.newestImage.Deleted(p.Topic) && id.Next > c.partitionModel(storage.LogID(p)).newestEra().highWatermark
+		return isLost || c.ownerOf(key) != nil
+	})
+}
+
+// maxAwaitedMillis is the longest retention or lag that a check waits for.
+const maxAwaitedMillis = 10_000
+
+func expires(newest record.Timestamp, limitMillis int64, horizon record.Timestamp) bool {
+	return horizon > 0 && newest <= horizon && limitMillis >= 0 && limitMillis <= maxAwaitedMillis
+}
+
+// bytesFromBase returns the size of the segments that begin at or after an offset.
+func bytesFromBase(segments []storage.SegmentInfo, base record.Offset) (bytes int64) {
+	for _, s := range segments {
+		if s.Base >= base {
+			bytes += s.Bytes
+		}
+	}
+	return bytes
+}

@@ -1,0 +1,154 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file checks the local logs of tiered partitions, which may start above the log start offset.
+
+const (
+	checkNameLocalRemoval   = "local records stay until their upload is committed"
+	checkNameLocalRetention = "local records stay for the local retention"
+	checkNameFirstCopy      = "a new replica copies no uploaded records"
+	checkNameProducers      = "a replica knows the producers of uploaded records"
+)
+
+// earlierProducers says what a replica knows of the producers that wrote below its origin.
+type earlierProducers uint8
+
+const (
+	producersUnknown  earlierProducers = iota // their records are deleted, if there are any
+	producersAwaited                          // their records are in the object store, so it needs their state
+	producersReceived                         // it was reset with their state
+)
+
+// checkEarlierProducers checks a replica that begins to use its log. Only an election that may lose records excuses it
+// from knowing the producers of the partition's earlier records.
+func (c *Checker) checkEarlierProducers(node *nodeState, id storage.LogID) {
+	replica := node.replica(id)
+	if replica.log.earlierProducers != producersAwaited || len(replica.truncations) > 0 {
+		return
+	}
+	p := replica.name(id)
+	if replica.log.origin > c.deletableOffset(p) && !c.hadUncleanElection(p) {
+		c.Violate(checkNameProducers, "%s on node %d: the log starts at %d without producer state", p, node.id, replica.log.origin)
+	}
+	replica.log.earlierProducers = producersUnknown
+	c.clientLog(p).replicaRebuilt = true
+}
+
+// logStartWith returns the log start offset of a replica whose local log begins at localStart. remote may be nil.
+func logStartWith(remote *metadata.RemoteLog, localStart record.Offset) record.Offset {
+	switch {
+	case remote == nil:
+		return localStart
+	case len(remote.Objects) > 0:
+		return remote.Start
+	}
+	return max(remote.Start, localStart)
+}
+
+// LogStart returns the log start offset that a node would serve as the leader, which has the newest metadata.
+func (c *Checker) LogStart(nodeIndex int, id storage.LogID) record.Offset {
+	localStart := c.nodes[nodeIndex].replica(id).log.start
+	if r := c.remotes[id]; r != nil {
+		return logStartWith(r.log, localStart)
+	}
+	return localStart
+}
+
+// knownLogStart returns the log start offset that follows from a replica's view and its node's metadata.
+func (c *Checker) knownLogStart(node *nodeState, status partition.Glance) record.Offset {
+	if c.remotes[status.Log] == nil {
+		return status.View.Start()
+	}
+	return logStartWith(c.Host.Image(node.index()).RemoteLog(status.Log.Topic, status.Log.Partition), status.View.Start())
+}
+
+// localStart returns the start offset of a replica's own log. A tiered partition's log start offset comes from the
+// metadata, which may be ahead of a follower's log or behind it.
+func (c *Checker) localStart(status partition.Glance) record.Offset {
+	if c.remotes[status.Log] != nil {
+		return status.View.Start()
+	}
+	return status.LogStart
+}
+
+// noteLocalStart records that a replica's local log is about to begin at an offset.
+func (c *Checker) noteLocalStart(id storage.LogID, start record.Offset) {
+	if r := c.remotes[id]; r != nil {
+		r.maxLocalStart = max(r.maxLocalStart, start)
+	}
+}
+
+// removesLocalCopy reports whether a job removes records from a disk that must stay in their partition. While a
+// node knows that the topic is tiered, only the metadata can delete records.
+func (c *Checker) removesLocalCopy(node *nodeState, j job.RaiseStart) bool {
+	r := c.remotes[j.Log]
+	if r == nil || j.Start <= c.deletableOffset(r.name) {
+		return false
+	}
+	return j.Start <= r.uploadedEnd || c.Host.TopicConfig(node.index(), j.Log.Topic).Tiering.Enabled
+}
+
+// checkLocalRemoval checks a job for which removesLocalCopy holds. The records must be in committed objects. On a
+// leader they must also be beyond the local retention, unless disk space is low.
+func (c *Checker) checkLocalRemoval(node *nodeState, j job.RaiseStart) {
+	r, replica := c.remotes[j.Log], node.replica(j.Log)
+	if j.Start > r.uploadedEnd {
+		c.Violate(checkNameLocalRemoval, "%s on node %d: the local log is to start at %d, with %v", r.name, node.id, j.Start, r.log)
+		return
+	}
+	assert.Reached("checker: local copy of uploaded records removed")
+	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
+	// A move between directories may hold a job until the settings or the leader have changed.
+	if !replica.isLeader || !config.Tiering.Enabled || c.spaceWasLow || replica.wasMoved {
+		return
+	}
+	millis, bytes := config.LocalRetention()
+	segments := slices.Collect(c.Host.View(node.index(), j.Log).Segments())
+	_, now := c.Host.Clock()
+	from := c.deletableOffset(r.name)
+	for _, start := range replica.log.pendingStarts { // earlier jobs were checked by the settings of their time
+		if start < j.Start {
+			from = max(from, start)
+		}
+	}
+	for _, e := range replica.log.entries {
+		if e.base < from || e.id.next > j.Start || replica.log.compacted {
+			continue
+		}
+		age := int64(now - e.maxTimestamp)
+		byTime := millis >= 0 && age >= millis
+		bySize := bytes >= 0 && bytesFromBase(segments, e.id.next) >= bytes
+		if !byTime && !bySize {
+			c.Violate(checkNameLocalRetention, "%s on node %d: offset %d is %d ms old, and local retention is %d ms and %d bytes", r.name, node.id, e.base, age, millis, bytes)
+			return
+		}
+	}
+}
+
+// checkFirstCopy checks an append to a replica that was assigned after records had been uploaded. If its log is empty,
+// it must start after them.
+func (c *Checker) checkFirstCopy(node *nodeState, j job.Append) {
+	r, log := c.remotes[j.Log], &node.replica(j.Log).log
+	if r == nil || !c.Host.FollowersSkipUploaded {
+		return
+	}
+	end := r.endWhenAssigned[node.id]
+	delete(r.endWhenAssigned, node.id)
+	if !j.Fetched || end <= r.log.Start || len(log.entries)+len(log.inFlight) > 0 {
+		return
+	}
+	assert.Reached("checker: new replica of a tiered partition")
+	if first := j.Batches[0]; first.NextOffset() <= end {
+		c.Violate(checkNameFirstCopy, "%s on node %d: offset %d is copied, and the records below %d were uploaded", r.name, node.id, first.BaseOffset(), end)
+	}
+}

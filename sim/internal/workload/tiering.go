@@ -1,0 +1,156 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// tieredTopic is the tiering workload's own topic.
+const tieredTopic = "tiered"
+
+// tierablePrefixes begin the names of the other workloads' topics that may be tiered.
+var tierablePrefixes = []string{cluster.MainTopic, LossyTopic, keyedPrefix, "txn-", "share-", "dlq.", "passing"}
+
+// tieringWorkload gives the cluster an object store, and tiers topics of the other workloads, whose clients and
+// checks stay the same. It also has a topic with retention and keyed clients of its own.
+type tieringWorkload struct {
+	set *Set
+	// own has the clients and the final scan of tieredTopic. It has no topic in a run with an unsynced one, which
+	// more writes would sync.
+	own cleanupWorkload
+}
+
+// tiering is the workload for tiered topics.
+func tiering(s *Set) hooks {
+	cfg := s.Config.Tiering
+	if cfg.Percent == 0 {
+		return hooks{}
+	}
+	store := s.AddObjectStore()
+	store.MaxLatency = time.Duration(cfg.StoreMicros) * time.Microsecond
+	store.PageObjects = int(cfg.PageObjects)
+	store.OnPut, store.OnDelete = s.Check.ObjectWritten, s.Check.ObjectDeleted
+	s.Check.Host.ReadObject = store.Peek
+	s.Check.Host.FollowersSkipUploaded = cfg.FullCopies == 0
+
+	w := &tieringWorkload{set: s, own: cleanupWorkload{set: s}}
+	w.own.load = w.own.newLoad()
+	h := hooks{settings: w.settings(), start: w.start, verify: w.verify}
+	if s.Config.Lax != unsynced {
+		h.topics = append(h.topics, w.addOwnTopic())
+	}
+	return h
+}
+
+func (w *tieringWorkload) addOwnTopic() kafka.NewTopic {
+	s, t := w.set, keyed.Topic{Name: tieredTopic, Policy: "delete"}
+	rng := s.Kernel.Stream(t.Name)
+	if rng.IntN(5) == 0 && s.Config.Cleanup.Upgrade == noUpgrade { // it is tiered later, with the gaps of compaction
+		t.Policy = "compact"
+	}
+	w.own.load.Topics = []keyed.Topic{t}
+	s.CleanupTopics[t.Name] = true
+	topic := s.NewTopic(t.Name, 1)
+	maps.Copy(topic.Configs, t.DrawConfigs(rng))
+	// Records stay for longer than in the other keyed topics, so that most are read from the store.
+	topic.Configs["retention.ms"] = []string{"-1", "-1", "1500", "5000", "9000000000000000"}[rng.IntN(5)]
+	topic.Configs["retention.bytes"] = []string{"-1", "3000", "12000"}[rng.IntN(3)]
+	w.own.load.LimitBatchSize(topic.Configs)
+	return topic
+}
+
+func (w *tieringWorkload) settings() []metadata.Config {
+	cfg := w.set.Config.Tiering
+	settings := []metadata.Config{
+		cluster.Setting("remote.log.manager.task.interval.ms", cmp.Or(w.set.Config.Cleanup.CheckMillis, 200)),
+		cluster.Setting("pawl.remote.sweep.interval.ms", 4000),
+		cluster.Setting("remote.list.offsets.request.timeout.ms", 1000),
+		{Name: keyed.SkipUploadedSetting, Value: fmt.Sprint(cfg.FullCopies == 0)},
+	}
+	add := func(name string, value, minimum int64) {
+		if value > 0 {
+			settings = append(settings, cluster.Setting(name, max(value, minimum)))
+		}
+	}
+	add("pawl.remote.object.bytes", cfg.ObjectBytes, 1)
+	add("pawl.remote.chunk.bytes", cfg.ChunkBytes, 1)
+	add("pawl.remote.cache.bytes", cfg.CacheBytes, 1)
+	add("remote.log.index.file.cache.total.size.bytes", cfg.CacheBytes, 1)
+	add("pawl.remote.manifest.objects", cfg.ManifestObjects, 2)
+	add("remote.log.manager.copy.max.bytes.per.second", cfg.BytesPerSecond, 1)
+	add("remote.log.manager.fetch.max.bytes.per.second", cfg.BytesPerSecond, 1)
+	return settings
+}
+
+// mayTier reports whether the run tiers a topic whenever its cleanup.policy and the feature level allow that.
+func (s *Set) mayTier(name string) bool {
+	if s.Config.Tiering.Percent == 0 || name == UncleanCompactedTopic {
+		return false
+	}
+	isTierable := slices.ContainsFunc(tierablePrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	return name == tieredTopic || isTierable && kernel.Percent(s.Kernel.Stream("tier "+name), int(s.Config.Tiering.Percent))
+}
+
+// withTiering adds the settings of tiering to a topic's Configs if it is to be tiered from its creation, and returns
+// the topic.
+func (s *Set) withTiering(t kafka.NewTopic) kafka.NewTopic {
+	if s.mayTier(t.Name) && s.Config.Cleanup.Upgrade == noUpgrade && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
+		maps.Copy(t.Configs, keyed.DrawTieringConfigs(s.Kernel.Stream("tiering of "+t.Name), t.Configs))
+	}
+	return t
+}
+
+func (w *tieringWorkload) start() {
+	const pause = 50 * time.Millisecond
+	s, load := w.set, &w.own.load
+	connections := 0
+	connect := func() *kafka.Cluster {
+		connections++
+		return s.connect(connections%len(s.Shared), tieringConnections+connections, 2*load.Timeout)
+	}
+	if len(load.Topics) > 0 {
+		const plain, idempotent = false, true
+		s.background = append(s.background,
+			load.StartProducer(connect(), s.schedule.ForClient("tiered-producer"), 2*pause, plain),
+			load.StartProducer(connect(), s.schedule.ForClient("tiered-idempotent"), pause, idempotent),
+			load.StartConsumer(connect(), s.schedule.ForClient("tiered-consumer"), pause))
+		if maxPause := cluster.Millis(s.Config.Cleanup.AlterMillis); maxPause > 0 {
+			s.background = append(s.background, load.StartAdmin(connect(), s.schedule.ForClient("tiered-admin"), 3*maxPause))
+		}
+	}
+
+	var topics []keyed.TieredTopic
+	for _, t := range s.Topics() {
+		if s.mayTier(t.Name) {
+			_, mayExpire := t.Configs["retention.ms"]
+			topics = append(topics, keyed.TieredTopic{Name: t.Name, Partitions: t.Partitions, MayExpire: mayExpire})
+		}
+	}
+	if len(topics) == 0 {
+		return
+	}
+	s.background = append(s.background, load.StartTierLister(connect(), s.schedule.ForClient("tier-lister"), 4*pause, topics, s.Check))
+	maxPause := cluster.Millis(s.Config.Tiering.OperateMillis)
+	if maxPause == 0 && s.Config.Cleanup.Upgrade != noUpgrade {
+		maxPause = 300 * time.Millisecond // no topic is tiered without the admin
+	}
+	if maxPause > 0 {
+		s.background = append(s.background, load.StartTieringAdmin(connect(), s.schedule.ForClient("tiering-admin"), maxPause, topics, w.changingBrokerSetting))
+	}
+}
+
+func (w *tieringWorkload) changingBrokerSetting(name string) {
+	if name == keyed.SkipUploadedSetting {
+		w.set.Check.Host.FollowersSkipUploaded = false
+	}
+}

@@ -1,0 +1,249 @@
+package workload
+
+// This file has the final checks of tiered topics.
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	checkUploads       = "uploads resume"
+	checkDiskFreed     = "local retention frees the disk"
+	checkObjectsExpire = "retention deletes objects"
+	checkBounded       = "the metadata of a tiered partition is bounded"
+	checkNoGarbage     = "no object is left behind"
+	checkOutageFrees   = "retention frees the disk during an outage of the store"
+)
+
+// verify checks that all tiered partitions settle as their settings require. It then takes tieredTopic through a
+// read from the store alone and an outage, and deletes a topic that has objects.
+func (w *tieringWorkload) verify() {
+	s := w.set
+	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelObjectStorage {
+		return
+	}
+	w.awaitSettled()
+	w.forEachTiered(func(name history.Partition, id storage.LogID, leader *cluster.Machine) string {
+		w.checkBoundaries(name, id, leader)
+		return ""
+	})
+	if len(w.own.load.Topics) > 0 {
+		w.readFromStore(w.own.load.Topics[0])
+		w.expireDuringOutage(w.own.load.Topics[0])
+		w.deleteTopic()
+	}
+	// Later scenarios corrupt local records of the main topic, and expect them to stay.
+	if main, _ := s.Check.Newest().Topic(cluster.MainTopic); main.Tiered() {
+		w.alter(keyed.Topic{Name: main.Name}, map[string]string{"local.retention.ms": "-2", "local.retention.bytes": "-2"})
+	}
+	w.awaitNoGarbage()
+	s.AwaitConvergence()
+}
+
+// forEachTiered calls f for each tiered partition with a running leader, until it returns a text.
+func (w *tieringWorkload) forEachTiered(f func(history.Partition, storage.LogID, *cluster.Machine) string) string {
+	image := w.set.Check.Newest()
+	for t := range image.Topics() {
+		for p := range image.Partitions(t.ID) {
+			if !t.Tiered() || p.Leader == metadata.NoNode || !w.set.Machine(p.Leader).Serving() {
+				continue
+			}
+			name, leader := history.Partition{Topic: t.Name, Index: p.Index}, w.set.Machine(p.Leader)
+			if text := f(name, storage.LogID{Topic: t.ID, Partition: p.Index}, leader); text != "" {
+				return fmt.Sprintf("%s; %s on %s", text, name, leader.Name)
+			}
+		}
+	}
+	return ""
+}
+
+// awaitSettled waits until uploads and both kinds of retention have nothing left to do.
+func (w *tieringWorkload) awaitSettled() {
+	s := w.set
+	s.AwaitConvergence()
+	var horizon record.Timestamp
+	if s.Clocks.Reliable() {
+		horizon = s.Clocks.Now() + 1000 // the keyed producers' clocks are ahead
+	}
+	awaitAll := func(check string, pending func(int, storage.LogID, record.Timestamp) string) {
+		w.await(check, func() string {
+			return w.forEachTiered(func(_ history.Partition, id storage.LogID, leader *cluster.Machine) string {
+				return pending(leader.Index, id, horizon)
+			})
+		})
+	}
+	awaitAll(checkUploads, s.Check.PendingUpload)
+	awaitAll(checkDiskFreed, s.Check.PendingLocalRetention)
+	awaitAll(checkObjectsExpire, s.Check.PendingRemoteRetention)
+	manifestObjects := int(max(cmp.Or(s.Config.Tiering.ManifestObjects, 32), 2))
+	if s.Config.Tiering.OperateMillis > 0 || s.Config.Cleanup.Upgrade != noUpgrade { // the admin may have changed it
+		manifestObjects = max(manifestObjects, keyed.MaxManifestObjects)
+	}
+	awaitAll(checkBounded, func(_ int, id storage.LogID, _ record.Timestamp) string {
+		return replication.PendingManifest(s.Check.Newest().RemoteLog(id.Topic, id.Partition), manifestObjects)
+	})
+	s.AwaitConvergence() // followers free their disks too
+}
+
+// await reports a violation of check unless pending returns "". Small objects take long, so the time limit starts
+// again for as long as some remote log advances.
+func (w *tieringWorkload) await(check string, pending func() string) {
+	s := w.set
+	progress := func() (sum record.Offset) {
+		for r := range s.Check.Newest().RemoteLogs() {
+			sum += r.Start + r.End()
+		}
+		return sum
+	}
+	for {
+		before := progress()
+		what := s.Poll(cluster.HealLimit, pending)
+		if what == "" {
+			return
+		}
+		if progress() == before {
+			s.Check.Violate(check, "%s", what)
+		}
+	}
+}
+
+// awaitNoGarbage waits until the store has only objects that partitions need, after the last late write.
+func (w *tieringWorkload) awaitNoGarbage() {
+	s := w.set
+	s.RunFor(max(0, s.Objects.DisturbedUntil()-time.Duration(s.Kernel.Now())))
+	w.await(checkNoGarbage, func() string {
+		if keys := s.Check.Garbage(s.Objects.Keys()); len(keys) > 0 {
+			return fmt.Sprintf("the store has unused objects: %d, such as %s", len(keys), keys[0])
+		}
+		return ""
+	})
+}
+
+// checkBoundaries compares ListOffsets with the metadata and the leader's disk, unless those change meanwhile.
+func (w *tieringWorkload) checkBoundaries(name history.Partition, id storage.LogID, leader *cluster.Machine) {
+	s := w.set
+	targets := [...]record.Timestamp{kafka.EarliestTimestamp, kafka.EarliestLocalTimestamp, kafka.LatestTieredTimestamp, kafka.EarliestPendingTimestamp}
+	expected := func() (offsets [len(targets)]record.Offset) {
+		start := s.Check.LogStart(leader.Index, id)
+		localStart, _, _ := s.Check.LogRange(leader.Index, id)
+		if r := s.Check.Newest().RemoteLog(id.Topic, id.Partition); r != nil && len(r.Objects) > 0 {
+			return [...]record.Offset{start, max(start, localStart), r.End() - 1, r.End()}
+		}
+		return [...]record.Offset{start, start, -1, -1}
+	}
+	want, before := expected(), s.Check.Newest().Offset()
+	var got [len(targets)]record.Offset
+	for i, target := range targets {
+		got[i] = w.own.listOffset(name, target).Offset
+	}
+	isCurrent := leader.Serving() && leader.Node.Image().Offset() == before && s.Check.Newest().Offset() == before
+	if got != want && isCurrent && expected() == want && !s.LivenessWaived() {
+		s.Check.Violate(replication.CheckTierOffsets, "an idle partition has other offsets: %s has %v for %v, want %v", name, got, targets, want)
+	}
+}
+
+// uploadEverything are the settings with which a topic keeps all its records, and none of them on disk.
+var uploadEverything = map[string]string{
+	"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "remote.storage.enable": "true", "remote.log.copy.disable": "false",
+	"local.retention.ms": "-2", "local.retention.bytes": "0", "remote.copy.lag.ms": "0", "remote.copy.lag.bytes": "-1",
+}
+
+// readFromStore has a topic's records uploaded and removed from the disks, and compares a scan with the model.
+func (w *tieringWorkload) readFromStore(t keyed.Topic) {
+	s := w.set
+	w.alter(t, uploadEverything)
+	w.produce(t)
+	w.awaitSettled()
+	if !s.LivenessWaived() && !s.Check.Rotten {
+		w.own.verifyByConsuming(t)
+		s.Count("tiering: topic read from the store")
+	}
+}
+
+// UploadAll has a topic's records uploaded and removed from the disks.
+func (s *Set) UploadAll(topic string) {
+	w := tieringWorkload{set: s}
+	w.alter(keyed.Topic{Name: topic}, uploadEverything)
+	w.awaitSettled()
+}
+
+// expireDuringOutage checks that a topic takes records while the store is down, and that retention deletes them.
+func (w *tieringWorkload) expireDuringOutage(t keyed.Topic) {
+	s := w.set
+	if s.LivenessWaived() {
+		return
+	}
+	s.Objects.Faults = simstore.Faults{OutageUntil: time.Duration(s.Kernel.Now()) + time.Hour, OutageErr: objstore.ErrUnavailable}
+	defer func() { s.Objects.Faults = simstore.Faults{} }()
+	w.produce(t)
+	limit := map[string]string{"retention.bytes": "0"}
+	if s.Clocks.Reliable() && s.Kernel.Stream("outage retention").IntN(2) == 0 {
+		limit = map[string]string{"retention.ms": "100"}
+	}
+	w.alter(t, limit)
+	topic, _ := s.Check.Newest().Topic(t.Name)
+	w.await(checkOutageFrees, func() string {
+		p, _ := s.Check.Newest().Partition(topic.ID, 0)
+		for _, node := range p.Replicas {
+			if start, end, _ := s.Check.LogRange(int(node)-1, storage.LogID{Topic: topic.ID}); start < end {
+				return fmt.Sprintf("expired records remain: [%d, %d) on node %d, with %v", start, end, node, limit)
+			}
+		}
+		return ""
+	})
+	s.Count("tiering: retention during an outage")
+}
+
+// deleteTopic creates a topic, waits until it has objects, and deletes it.
+func (w *tieringWorkload) deleteTopic() {
+	s, t := w.set, keyed.Topic{Name: "tiered-deleted"}
+	topic, created := s.NewTopic(t.Name, 1), false
+	if s.LivenessWaived() {
+		return
+	}
+	maps.Copy(topic.Configs, uploadEverything)
+	kafka.CreateTopic(s.Kernel, s.Probe, topic, func() { created = true })
+	s.RunUntil(cluster.HealLimit, func() bool { return created })
+	s.AwaitConvergence()
+	w.produce(t)
+	w.awaitSettled()
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TimeoutMillis, req.TopicNames, req.Topics = 5000, []string{t.Name}, []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}
+	s.requestUntil(func() bool {
+		_, exists := s.Check.Newest().Topic(t.Name)
+		return !exists || s.LivenessWaived()
+	}, nil, req)
+	s.Count("tiering: topic deleted")
+}
+
+// alter changes a topic's settings, and waits until all nodes know them.
+func (w *tieringWorkload) alter(t keyed.Topic, configs map[string]string) {
+	w.set.requestWithRetries(nil, t.AlterConfigsRequest(configs))
+	w.set.AwaitConvergence()
+}
+
+// produce appends a few batches to a topic.
+func (w *tieringWorkload) produce(t keyed.Topic) {
+	s, p := w.set, t.Partition()
+	for i := range 4 {
+		batch := record.NewBuilder().Append(s.Clocks.Now(), []byte("final"), slices.Repeat([]byte{byte(i)}, 100)).Build(record.Options{})
+		s.requestWithRetries(&p, t.ProduceRequest(batch, time.Second))
+	}
+}
