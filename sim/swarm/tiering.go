@@ -52,7 +52,7 @@ func (c *Config) drawTiering(seed uint64) {
 		PageObjects:     pick(rng, 0, 20),
 	}
 	const staysAtBaseLevel = 2
-	if true || rng.IntN(4) > 0 || c.Cleanup.Upgrade == staysAtBaseLevel {
+	if rng.IntN(4) > 0 || c.Cleanup.Upgrade == staysAtBaseLevel {
 		c.Tiering.Percent = 0
 	}
 }
