@@ -50,6 +50,7 @@ func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment,
 			t.Stats.StaleReports++
 			continue
 		}
+		t.checkFollowerStart(p, progress.LogStart)
 		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	}
 }

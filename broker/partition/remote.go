@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -92,10 +93,16 @@ func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.I
 		return tier.LocalLog{}, false
 	}
 	return tier.LocalLog{
-		Log: p.cleanupLog(), View: p.view, Start: max(p.replica.LogStart(), t.deletions.startJobs[p].to),
+		Log: p.cleanupLog(), View: p.view, Start: max(p.replica.LogStart(), t.deletions.startJobs[p].to), FollowerStart: p.maxFollowerStart(),
 		Aborted: p.producers.Aborted(), Producers: p.producers.SnapshotBelow, Settled: p.replica.HighWatermarkCurrent(),
 		SpaceLow: t.spaceOf(p).Low() || t.partialRetention.hasFullFollower(p), MetadataRecent: t.MetadataRecent(now),
 	}, true
+}
+
+// maxFollowerStart returns the greatest local start offset that a follower has reported, in sync or not.
+func (p *Partition) maxFollowerStart() (start record.Offset) {
+	p.replica.EachFollower(func(f replica.FollowerStatus) { start = max(start, f.LogStart) })
+	return start
 }
 
 // checksPerSegment is how often a growing tiered partition is checked for uploads while it fills a segment.
@@ -108,6 +115,13 @@ func (t *Table) checkTier(p *Partition) {
 	}
 	if rare := p.ensureRare(); p.appendedBytes >= rare.tierCheckBytes {
 		rare.tierCheckBytes = p.appendedBytes + p.topic.Config.SegmentBytes/checksPerSegment
+		t.tier.Check(p.logID())
+	}
+}
+
+// checkFollowerStart has the manager look at a tiered leader if a follower lacks records that are not uploaded.
+func (t *Table) checkFollowerStart(p *Partition, start record.Offset) {
+	if p.isTiered() && start > 0 && (p.remoteLog() == nil || start > p.remoteLog().End()) {
 		t.tier.Check(p.logID())
 	}
 }

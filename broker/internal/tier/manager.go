@@ -31,8 +31,10 @@ type LocalLog struct {
 	cleanup.Log
 	View storage.View
 	// Start is the offset below which local records are deleted, or are about to be.
-	Start   record.Offset
-	Aborted storage.AbortIndex
+	Start record.Offset
+	// FollowerStart is the greatest local start offset of a follower.
+	FollowerStart record.Offset
+	Aborted       storage.AbortIndex
 	// Producers encodes the producer state of the records below an offset.
 	Producers func(end record.Offset) []byte
 	// Settled says that the high watermark covers the earlier leader epochs.

@@ -46,8 +46,9 @@ type harness struct {
 	sent   []wire.RemoteLogChange // all changes so far, which may arrive again
 	// batches is the model: every batch that was appended, by offset.
 	batches []record.Batch
-	// spaceLow is the LocalLog field.
-	spaceLow bool
+	// These are the fields of LocalLog.
+	spaceLow      bool
+	followerStart record.Offset
 }
 
 func newHarness(t rapid.TB, settings ...metadata.Config) *harness {
@@ -105,7 +106,7 @@ func (h *harness) localLog(_ storage.LogID, epoch record.LeaderEpoch, _ clock.In
 	return LocalLog{
 		Log:  cleanup.Log{Config: new(t.Config(h.broker)), Segments: h.view.Segments(), HighWatermark: h.view.End(), LastStable: h.view.End()},
 		View: h.view, Start: h.view.Start(), Producers: func(record.Offset) []byte { return nil },
-		Settled: true, MetadataRecent: true, SpaceLow: h.spaceLow,
+		Settled: true, MetadataRecent: true, SpaceLow: h.spaceLow, FollowerStart: h.followerStart,
 	}, epoch == h.partition().LeaderEpoch
 }
 

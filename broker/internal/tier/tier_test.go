@@ -42,6 +42,17 @@ func TestObjectsAreAdoptedAfterTheMetadataIsRolledBack(t *testing.T) {
 	}
 }
 
+func TestRecordsThatAFollowerLacksAreUploadedAtOnce(t *testing.T) {
+	h := newHarness(t)
+	h.setConfig("local.retention.bytes", "-1")
+	h.setConfig("remote.copy.lag.ms", "3600000")
+	h.followerStart = 13 // in the active segment
+	h.append(13)
+	if h.settle(); h.remote().End() != 13 {
+		t.Errorf("%v, want it to end at 13", h.remote())
+	}
+}
+
 func TestLostLocalRecordsDoNotCostTheUploadedOnes(t *testing.T) {
 	h := newHarness(t)
 	h.append(21)

@@ -96,6 +96,10 @@ func (l *leader) nextUpload(local LocalLog) (upload, bool) {
 func (l *leader) mayUpload(next upload, newerBytes int64, local LocalLog) bool {
 	s, now := next.segment, l.m.at.Cluster
 	switch {
+	case local.FollowerStart > next.from:
+		// The metadata has lost the commits for which the follower deleted these records. It must not lead without them.
+		assert.Reached("tier: records uploaded again for a follower")
+		return true
 	case s.Active && l.m.at.Now < l.activeUploadAt:
 		return false
 	case local.SpaceLow:
