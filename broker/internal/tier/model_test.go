@@ -176,7 +176,7 @@ func (h *harness) runTask(i int) {
 }
 
 func (h *harness) deliver(changes ...wire.RemoteLogChange) {
-	res, _ := controller.New(controller.DefaultConfig()).Decide(h.image, &wire.AlterRemoteLog{Node: 1, Changes: changes}, nil)
+	res, _ := controller.New(controller.DefaultConfig()).Decide(h.image, &wire.AlterRemoteLog{Node: 1, Store: 1, Changes: changes}, nil)
 	h.apply(res.Records...)
 }
 
