@@ -113,6 +113,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	s.Disk.Stalled = n.diskStalled()
 	s.Shares = n.sampleShares()
 	n.partitionTable.Sample(&s, detail)
+	n.sampleTiering(&s)
 	// The table has created s.Dirs, in the order of n.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
 	for i, d := range n.dirs.All {

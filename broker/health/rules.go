@@ -29,6 +29,8 @@ const (
 	LogDirOffline      Kind = "log-dir-offline"
 	Corruption         Kind = "corruption"
 	ReplicaDiverged    Kind = "replica-diverged"
+	RemoteLogFailing   Kind = "remote-log-failing"
+	ObjectStoreFailing Kind = "object-store-failing"
 	VoterSilent        Kind = "voter-silent"
 	NodeFenced         Kind = "node-fenced"
 	UnderReplicated    Kind = "under-replicated"
@@ -82,6 +84,8 @@ func DefaultRules() []Rule {
 		{Kind: LogDirOffline, Severity: Critical, ForMs: 10 * second, Doc: "a data directory has failed, and its replicas are offline"},
 		{Kind: Corruption, Severity: Critical, Doc: "a replica is corrupt or unreadable"},
 		{Kind: ReplicaDiverged, Severity: Critical, Doc: "a follower has committed records that its leader lacks"},
+		{Kind: RemoteLogFailing, Severity: Critical, ForMs: 30 * second, Doc: "an object of a tiered partition cannot be read or written"},
+		{Kind: ObjectStoreFailing, ForMs: minute, Threshold: 10, Unit: "seconds", Doc: "a node's requests to the object store are rejected, or have failed for the threshold"},
 		{Kind: VoterSilent, ForMs: minute, Doc: "a voter of the metadata quorum is unreachable"},
 		{Kind: NodeFenced, ForMs: minute, Doc: "the controller has fenced a node"},
 		{Kind: UnderReplicated, ForMs: 5 * minute, Doc: "a replica is not in sync"},

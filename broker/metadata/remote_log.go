@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math/bits"
 	"slices"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
@@ -44,6 +45,20 @@ func (r *RemoteLog) End() record.Offset {
 
 // Last returns the newest object, which must exist.
 func (r *RemoteLog) Last() remotelog.Object { return r.Objects[len(r.Objects)-1] }
+
+// SizeBytes returns the size of the record batches in the objects. For a manifest that has partly expired, it is an
+// estimate from the offsets.
+func (r *RemoteLog) SizeBytes() (size int64) {
+	for _, o := range r.Objects {
+		if o.Level > 0 && o.Base < r.Start {
+			hi, lo := bits.Mul64(uint64(o.Bytes), uint64(o.Next-r.Start))
+			remaining, _ := bits.Div64(hi, lo, uint64(o.Next-o.Base))
+			o.Bytes = int64(remaining)
+		}
+		size += o.Bytes
+	}
+	return size
+}
 
 func (*RemoteLog) kind() recordKind { return kindRemoteLog }
 

@@ -111,6 +111,7 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 		for _, p := range tp.partitions {
 			if p != nil {
 				p.summarize(&s.Replicas)
+				t.summarizeRemote(p, &s.Tiering)
 				s.Dirs[p.dir].SizeBytes += p.view.Size()
 			}
 		}
@@ -131,6 +132,7 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 		for _, p := range t.topics[name].partitions {
 			if p != nil {
 				part := p.sample()
+				part.Remote = t.sampleRemote(p)
 				topicSample.SizeBytes += part.SizeBytes
 				s.Partitions = append(s.Partitions, part)
 			}
@@ -186,7 +188,7 @@ func (p *Partition) sample() telemetry.Partition {
 	r, cfg := &p.replica, &p.topic.Config
 	s := telemetry.Partition{
 		Topic: p.topic.Name, TopicID: p.topic.ID, Index: p.index, Dir: int(p.dir), Leader: r.Leading(),
-		LogStart: int64(r.LogStart()), LastStable: int64(p.lastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
+		LogStart: int64(p.logStart()), LastStable: int64(p.lastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
 		AppendedBytes: p.appendedBytes, RetentionMillis: -1, RetentionBytes: -1, SegmentBytes: cfg.SegmentBytes, Compacted: cfg.Compact,
 	}
 	if corrupted := p.corruption(); corrupted != nil {

@@ -127,7 +127,7 @@ func (f *lagForecaster) track(w window, commit Commit, p *telemetry.Partition) {
 	pos.end = p.HighWatermark
 	pos.lastSeenRound = f.round
 
-	eta := pos.timeToLoss(w, p)
+	eta := pos.timeToLoss(w, wholeLog(p))
 	lost := pos.lostOffsets(p.LogStart)
 	// Unread records are gone and the group has not advanced. That is a loss, even before the rates are
 	// known.

@@ -145,7 +145,7 @@ func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition
 			continue
 		}
 		rate, bytes := f.observeAppends(w, p)
-		model := diskModel(w, p, rate)
+		model := diskModel(w, localLog(p), rate)
 		// Every model uses the history, but only the logs with a time limit add to it.
 		model.history = &f.history
 		if model.maxAge >= 0 {

@@ -40,6 +40,7 @@ type Sample struct {
 	Cleaner      Cleaner
 	Transactions Transactions
 	Shares       Shares
+	Tiering      Tiering
 	Access       Access
 	Requests     []Request // sorted by API key; for each, the clients' entry precedes the brokers'
 	Peers        []Peer    // by node id
@@ -240,6 +241,10 @@ type Partition struct {
 	RetentionMillis, RetentionBytes int64
 	SegmentBytes                    int64
 	Compacted                       bool
+
+	// Remote is nil unless the partition is tiered. LogStart and the limits above then cover both tiers, and the
+	// sizes and timestamps only the local log.
+	Remote *RemoteLog
 
 	Followers []Follower // only on the leader
 }

@@ -115,6 +115,22 @@ groups:
           summary: "Reads on {{ $labels.instance }} fail with I/O errors."
           description: "Drain the node and replace its disk."
 
+      - alert: PawlObjectStoreFailing
+        expr: pawl_remote_failing_seconds > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the object store."
+          description: "Old records of tiered topics cannot be read, and the disk fills up. pawl cluster health gives the cause."
+
+      - alert: PawlRemoteLogFailing
+        expr: max by (job) (pawl_health_problems{kind="remote-log-failing"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "An object of a tiered partition cannot be read or written."
+          description: "pawl cluster health names the object."
+
       - alert: PawlCorruptReplicas
         expr: pawl_corrupt_replicas > 0
         for: 5m

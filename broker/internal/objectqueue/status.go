@@ -21,7 +21,7 @@ type Status struct {
 type ClassStatus struct {
 	Waiting, Running  int
 	Completed, Failed int64
-	TaskTime          time.Duration // how long the completed and failed tasks ran
+	Time              time.Duration // how long the completed and failed tasks ran
 }
 
 // errHung is for a store whose requests cannot time out, such as a directory on a lost NFS server.
@@ -42,7 +42,7 @@ func (q *Queue) Status(now clock.Instant) Status {
 	for class := range q.classes {
 		c := &q.classes[class]
 		observe(c.backoff.err, c.backoff.since)
-		s.Classes[class] = ClassStatus{Waiting: len(c.waiting), Running: c.running, Completed: c.completed, Failed: c.failed, TaskTime: c.taskTime}
+		s.Classes[class] = ClassStatus{Waiting: len(c.waiting), Running: c.running, Completed: c.completed, Failed: c.failed, Time: c.taskTime}
 	}
 	return s
 }

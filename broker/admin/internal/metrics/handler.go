@@ -103,6 +103,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writePeers(w, sample.Peers)
 	writeTransactions(w, sample.Transactions)
 	writeShares(w, &sample.Shares)
+	writeTiering(w, &sample.Tiering)
 	writeQuorum(w, &sample)
 	increase := h.rateBaseline.advance(totalsOf(&sample, cpu))
 	writeRates(w, increase)

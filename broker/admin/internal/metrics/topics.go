@@ -74,6 +74,7 @@ func writePartitions(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 			}
 		}
 	}
+	writeRemoteLogs(w, led)
 	writeFollowerLag(w, s.Partitions)
 	writePartitionStates(w, states)
 }

@@ -235,9 +235,9 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 	for _, p := range m.peers.withRecentReport(in.Now) {
 		commits = append(commits, p.report.Commits...)
 	}
-	// Sampling every replica is expensive. Do it only to measure lag, to name corrupt or diverged replicas,
-	// or when the failure predictor needs its next input.
-	if len(commits) > 0 || v.Replicas.Corrupt+v.Replicas.Diverged > 0 || m.predictions.windowEnded(v.Uptime) {
+	// Sampling every replica is expensive. Do it only to measure lag, to name corrupt or diverged replicas
+	// and failing remote logs, or when the failure predictor needs its next input.
+	if len(commits) > 0 || v.Replicas.Corrupt+v.Replicas.Diverged+v.Tiering.FailingLogs > 0 || m.predictions.windowEnded(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
 	}

@@ -25,8 +25,8 @@ func PartitionProblem(ctx context.Context, client *kgo.Client, nodes []int32, to
 				continue
 			}
 			// Corruption replaces any earlier finding. Otherwise the first problem is kept, except for
-			// under-replication, which does not prevent writes.
-			if p.Kind == health.Corruption || found == nil && p.Kind != health.UnderReplicated {
+			// those that do not prevent writes.
+			if p.Kind == health.Corruption || found == nil && p.Kind != health.UnderReplicated && p.Kind != health.RemoteLogFailing {
 				found = &p
 			}
 		}
