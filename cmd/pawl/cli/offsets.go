@@ -16,8 +16,10 @@ import (
 
 // The timestamps that ask ListOffsets for the ends of a log.
 const (
-	earliestTimestamp = -2
-	latestTimestamp   = -1
+	earliestTimestamp      = -2
+	latestTimestamp        = -1
+	earliestLocalTimestamp = -4
+	latestTieredTimestamp  = -5
 )
 
 // readCommittedLevel is read_committed as the isolation level of a Fetch or ListOffsets request.

@@ -198,6 +198,14 @@ type describedPartition struct {
 	ISR         []int32 `json:"isr"`
 	Start       int64   `json:"start"` // -1: unknown
 	End         int64   `json:"end"`   // -1: unknown
+	// Only a tiered topic has these. LocalStart is the first offset on the leader's disk, and UploadedEnd the one
+	// after the last uploaded record.
+	LocalStart  *int64 `json:"local_start,omitempty"`  // -1: unknown
+	UploadedEnd *int64 `json:"uploaded_end,omitempty"` // -1: unknown, or nothing is uploaded
+}
+
+func (d *describedTopic) tiered() bool {
+	return strings.EqualFold(strings.TrimSpace(d.Config["remote.storage.enable"]), "true")
 }
 
 func (a *App) topicDescribe() *cobra.Command {
@@ -267,21 +275,34 @@ func (d *describedTopic) addOffsets(ctx context.Context, client *kgo.Client) {
 			withLeader.partitions = append(withLeader.partitions, p.Partition)
 		}
 	}
-	if len(withLeader.partitions) == 0 {
-		return
-	}
-	var starts map[int32]int64
+	var starts, ends, localStarts, lastUploaded map[int32]int64
 	var listing sync.WaitGroup
-	listing.Go(func() { starts, _ = withLeader.listOffsets(ctx, earliestTimestamp, readUncommitted) })
-	ends, _ := withLeader.listOffsets(ctx, latestTimestamp, readUncommitted)
+	list := func(offsets *map[int32]int64, timestamp int64) {
+		if len(withLeader.partitions) > 0 {
+			listing.Go(func() { *offsets, _ = withLeader.listOffsets(ctx, timestamp, readUncommitted) })
+		}
+	}
+	list(&starts, earliestTimestamp)
+	list(&ends, latestTimestamp)
+	if d.tiered() {
+		list(&localStarts, earliestLocalTimestamp)
+		list(&lastUploaded, latestTieredTimestamp)
+	}
 	listing.Wait()
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
-		if start, ok := starts[p.Partition]; ok {
-			p.Start = start
+		offsetIn := func(offsets map[int32]int64) int64 {
+			if offset, ok := offsets[p.Partition]; ok {
+				return offset
+			}
+			return -1
 		}
-		if end, ok := ends[p.Partition]; ok {
-			p.End = end
+		p.Start, p.End = offsetIn(starts), offsetIn(ends)
+		if d.tiered() {
+			p.LocalStart, p.UploadedEnd = new(offsetIn(localStarts)), new(offsetIn(lastUploaded))
+			if *p.UploadedEnd >= 0 {
+				*p.UploadedEnd++
+			}
 		}
 	}
 }
@@ -315,9 +336,17 @@ func (d describedTopic) write(w io.Writer) {
 	if d.Warning != "" {
 		fmt.Fprintf(w, "warning: %s\n", d.Warning)
 	}
-	Row(w, "PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END")
+	header := []any{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}
+	if d.tiered() {
+		header = append(header, "LOCAL START", "UPLOADED END")
+	}
+	Row(w, header...)
 	for _, p := range d.Partitions {
-		Row(w, p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, p.Start, p.End)
+		row := []any{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, p.Start, p.End}
+		if d.tiered() {
+			row = append(row, *p.LocalStart, *p.UploadedEnd)
+		}
+		Row(w, row...)
 	}
 }
 

@@ -77,6 +77,8 @@ declare namespace API {
     records: number | null;
     /** Of the leaders' replicas. */
     sizeBytes: number | null;
+    /** In the object store. Only a tiered topic has it. */
+    remoteBytes?: number;
   }
 
   interface Partition {
@@ -91,6 +93,16 @@ declare namespace API {
     startOffset: number | null;
     endOffset: number | null;
     sizeBytes: number | null;
+    /** Only a partition of a tiered topic has it. */
+    remote?: RemoteLog;
+  }
+
+  interface RemoteLog {
+    /** The first offset on the leader's disk. */
+    localStartOffset: number | null;
+    /** The offset after the last uploaded record. */
+    uploadedEndOffset: number;
+    sizeBytes: number;
   }
 
   interface Config {

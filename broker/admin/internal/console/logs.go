@@ -11,8 +11,9 @@ import (
 
 // Timestamps with a special meaning in ListOffsets.
 const (
-	latestTimestamp   = -1
-	earliestTimestamp = -2
+	latestTimestamp        = -1
+	earliestTimestamp      = -2
+	earliestLocalTimestamp = -4
 )
 
 // Kafka's isolation levels.

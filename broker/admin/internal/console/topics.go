@@ -18,8 +18,9 @@ type topicSummary struct {
 	UnderReplicated   int    `json:"underReplicated"`
 	Offline           int    `json:"offline"`
 	// Records is the span of the offsets, which includes markers and compacted records.
-	Records   *int64 `json:"records"`
-	SizeBytes *int64 `json:"sizeBytes"` // of the leaders' replicas
+	Records     *int64 `json:"records"`
+	SizeBytes   *int64 `json:"sizeBytes"`             // of the leaders' replicas
+	RemoteBytes *int64 `json:"remoteBytes,omitempty"` // in the object store; nil unless the topic is tiered
 }
 
 type partitionSummary struct {
@@ -32,6 +33,22 @@ type partitionSummary struct {
 	StartOffset     *int64            `json:"startOffset"`
 	EndOffset       *int64            `json:"endOffset"`
 	SizeBytes       *int64            `json:"sizeBytes"`
+	Remote          *remoteSummary    `json:"remote,omitempty"` // nil unless the topic is tiered
+}
+
+// remoteSummary says where the records of a tiered partition are.
+type remoteSummary struct {
+	LocalStartOffset  *int64 `json:"localStartOffset"`
+	UploadedEndOffset int64  `json:"uploadedEndOffset"`
+	SizeBytes         int64  `json:"sizeBytes"`
+}
+
+func summarizeRemote(image metadata.Image, p *metadata.Partition) *remoteSummary {
+	remote := image.RemoteLog(p.Topic, p.Index)
+	if remote == nil {
+		return &remoteSummary{}
+	}
+	return &remoteSummary{UploadedEndOffset: int64(remote.End()), SizeBytes: remote.SizeBytes()}
 }
 
 func listTopics(r *request) (any, error) {
@@ -71,7 +88,13 @@ func topicSummarizer(r *request, topics ...*metadata.Topic) func(*metadata.Topic
 		// Records and SizeBytes start as zero, not nil, which would mean unknown.
 		s := topicSummary{Name: t.Name, ID: t.ID.String(), Internal: metadata.IsInternal(t.Name), Partitions: t.Partitions,
 			Records: new(int64), SizeBytes: new(int64)}
+		if t.Tiered() {
+			s.RemoteBytes = new(int64)
+		}
 		for p := range r.image.Partitions(t.ID) {
+			if s.RemoteBytes != nil {
+				*s.RemoteBytes += summarizeRemote(r.image, p).SizeBytes
+			}
 			factor := len(p.Replicas) - len(p.Adding) // without the replicas that a reassignment is adding
 			s.ReplicationFactor = max(s.ReplicationFactor, factor)
 			if p.Leader == metadata.NoNode {
@@ -103,8 +126,12 @@ func listPartitions(r *request) (any, error) {
 	selected := paginate(&r.query, slices.Collect(r.image.Partitions(t.ID)))
 	sizes := replicaSizes(r, selected.Items)
 	starts, ends := logBounds(r, selected.Items)
+	var localStarts partitionOffsets
+	if t.Tiered() {
+		localStarts = listOffsets(r, selected.Items, earliestLocalTimestamp, readUncommitted)
+	}
 	return mapPage(selected, func(p *metadata.Partition) partitionSummary {
-		return partitionSummary{
+		s := partitionSummary{
 			Partition:       p.Index,
 			Leader:          p.Leader,
 			LeaderEpoch:     int32(p.LeaderEpoch),
@@ -115,5 +142,10 @@ func listPartitions(r *request) (any, error) {
 			EndOffset:       lookupOrNil(ends, p),
 			SizeBytes:       lookupOrNil(sizes, replica{p, p.Leader}),
 		}
+		if t.Tiered() {
+			s.Remote = summarizeRemote(r.image, p)
+			s.Remote.LocalStartOffset = lookupOrNil(localStarts, p)
+		}
+		return s
 	}), nil
 }

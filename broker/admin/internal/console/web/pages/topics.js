@@ -15,7 +15,7 @@ export function topicsPage(view) {
       const page = await get("topics", view.params);
       const ifEmpty = view.params.search ? "No topics match." : ["No topics. Create one with ", h("code", {}, "pawl topic create NAME"), "."];
       return card("", table(page.items, ifEmpty, [
-        ["Name", (t) => inline(clip(topicLink(t.name)), t.internal && badge("internal"))],
+        ["Name", (t) => inline(clip(topicLink(t.name)), t.internal && badge("internal"), t.remoteBytes !== undefined && badge("tiered"))],
         ["Status", replicationBadge],
         ["Partitions", (t) => count(t.partitions), "number"],
         ["Replicas", (t) => t.replicationFactor, "number"],
@@ -40,7 +40,7 @@ export function topicPage(view) {
         ["Partitions", count(topic.partitions)],
         ["Replication factor", topic.replicationFactor],
         ["Records (estimate)", count(topic.records)],
-        ["Size", bytes(topic.sizeBytes)],
+        ["Size", topic.remoteBytes === undefined ? bytes(topic.sizeBytes) : `${bytes(topic.sizeBytes)} local, ${bytes(topic.remoteBytes)} remote`],
       );
     }),
     tabs(view, { name }, {
@@ -57,6 +57,13 @@ function replicaBadge({ isr, offlineReplicas }, id) {
   return isr.includes(id) ? badge(String(id), "good") : badge(`${id} out of sync`, "critical");
 }
 
+/** @type {[string, (partition: API.Partition) => string, "number"][]} */
+const remoteColumns = [
+  ["Local start", (p) => count(p.remote?.localStartOffset ?? null), "number"],
+  ["Uploaded end", (p) => count(p.remote?.uploadedEndOffset ?? null), "number"],
+  ["Remote size", (p) => bytes(p.remote?.sizeBytes ?? null), "number"],
+];
+
 /** @type {(view: View, name: string, path: string) => HTMLElement} */
 const partitionPanel = (view, name, path) => view.region(async (get) => {
   /** @type {API.Page<API.Partition>} */
@@ -69,5 +76,6 @@ const partitionPanel = (view, name, path) => view.region(async (get) => {
     ["Start offset", (p) => count(p.startOffset), "number"],
     ["End offset", (p) => count(p.endOffset), "number"],
     ["Size", (p) => bytes(p.sizeBytes), "number"],
+    ...(page.items.some((p) => p.remote) ? remoteColumns : []),
   ]), pager(view, page));
 });
