@@ -20,6 +20,7 @@ KILLS    ?= 50
 DAMAGES  ?= -1
 SOAK     ?=
 AVAIL    ?=
+S3       ?=
 WEED     ?= bin/seaweedfs/bin/weed
 
 BENCH     ?=
@@ -36,11 +37,11 @@ MEMORY_MIB ?= 12000
 RELEASES ?= 11fe048 f139664
 
 # Build tags of the tests that `go test ./...` leaves out.
-TAGS = availability,interop,monitoring,scale,soak,upgrade
+TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
 
 # The packages that make test leaves to make test-long. Those that start processes are listed longest first.
 PROCESS_TESTS = ./cmd/pawl ./workloads/internal/disaster ./workloads/kill9 ./workloads/internal/alerting ./maelstrom \
-	$(addprefix ./workloads/internal/,upgrade limits disks bench scale prediction)
+	$(addprefix ./workloads/internal/,upgrade limits disks tiering bench scale prediction)
 SIM_TESTS = ./sim
 
 # The tests that make maelstrom runs when it has no Maelstrom.
@@ -208,8 +209,9 @@ rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
 
-test-s3: $(WEED) ## the object store's tests against SeaweedFS on loopback, which this installs with micromamba unless WEED names the program
+test-s3: $(WEED) bin/kafka ## tiered topics on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./workloads/internal/tiering $(S3))
 
 bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }
@@ -248,7 +250,7 @@ test-deb: ## install the Debian package on this machine, test it and remove it (
 	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)
 
 ##@ Benchmarks
-.PHONY: bench bench-plot bench-txn bench-tls microbench scale-sim scale-connections scale
+.PHONY: bench bench-plot bench-txn bench-tls bench-s3 microbench scale-sim scale-connections scale
 
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
@@ -276,6 +278,9 @@ bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; B
 
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
+
+bench-s3: $(WEED) ## uploads, remote reads, produce p99 and replica moves of a tiered topic on SeaweedFS; needs 2.2 times the partition's size on disk (S3="-partition-mib 1024")
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./workloads/internal/tiering $(S3))
 
 microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
