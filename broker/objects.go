@@ -34,8 +34,8 @@ func (o *objectTasks) active() bool {
 func (o *objectTasks) configure(cfg metadata.BrokerConfig) {
 	if o.enabled() {
 		o.queue.SetConcurrency(objstore.Download, int(cfg.Int("remote.log.reader.threads")))
-		o.queue.SetConcurrency(objstore.Upload, int(cfg.Int("remote.log.manager.copier.thread.pool.size")))
-		o.queue.SetConcurrency(objstore.Cleanup, int(cfg.Int("remote.log.manager.expiration.thread.pool.size")))
+		o.queue.SetConcurrency(objstore.Upload, tier.PoolSize(cfg, "remote.log.manager.copier.thread.pool.size"))
+		o.queue.SetConcurrency(objstore.Cleanup, tier.PoolSize(cfg, "remote.log.manager.expiration.thread.pool.size"))
 	}
 }
 

@@ -41,7 +41,7 @@ func settingsOf(b metadata.BrokerConfig) settings {
 		objectBytes:        b.Int("pawl.remote.object.bytes"),
 		chunkBytes:         b.Int("pawl.remote.chunk.bytes"),
 		manifestObjects:    int(b.Int("pawl.remote.manifest.objects")),
-		maxUploads:         int(b.Int("remote.log.manager.copier.thread.pool.size")),
+		maxUploads:         PoolSize(b, "remote.log.manager.copier.thread.pool.size"),
 		copyBytesPerSecond: b.Int("remote.log.manager.copy.max.bytes.per.second"),
 
 		cacheBytes:          b.Int("pawl.remote.cache.bytes"),
@@ -49,6 +49,14 @@ func settingsOf(b metadata.BrokerConfig) settings {
 		prefetchBytes:       b.Int("pawl.remote.prefetch.bytes"),
 		fetchBytesPerSecond: b.Int("remote.log.manager.fetch.max.bytes.per.second"),
 	}
+}
+
+// PoolSize returns the value of a thread pool setting. -1, which is the default of Kafka 3.9, selects pawl's default.
+func PoolSize(b metadata.BrokerConfig, name string) int {
+	if size := b.Int(name); size > 0 {
+		return int(size)
+	}
+	return int(metadata.BrokerConfig{}.Int(name))
 }
 
 // A rateLimit paces transfers: each may start once the earlier ones would have ended at the permitted rate.
