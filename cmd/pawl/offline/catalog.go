@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -60,6 +61,15 @@ func (c catalog) topicName(id storage.LogID) string {
 
 func (c catalog) partitionName(id storage.LogID) string {
 	return fmt.Sprintf("%s-%d", c.topicName(id), id.Partition)
+}
+
+// uploaded returns the offsets [start, end) of a log that are in the object store, or zeros.
+func (c catalog) uploaded(id storage.LogID) (start, end record.Offset) {
+	remote := c.image.RemoteLog(id.Topic, id.Partition)
+	if remote == nil || len(remote.Objects) == 0 {
+		return 0, 0
+	}
+	return remote.Start, remote.End()
 }
 
 // isForeign reports whether a log seems to come from another cluster: its topic neither exists nor is among

@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
+	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -67,6 +68,8 @@ func dumpRecords(a *cli.App, path string, flags recordFlags) error {
 		err = e.exportDirectories(paths)
 	case flags.topic != "" || flags.partition >= 0:
 		return cli.Usage("--topic and --partition need a data directory, not a segment")
+	case isObject(path):
+		err = e.exportObject(path)
 	default:
 		err = e.exportSegment(path)
 	}
@@ -102,6 +105,10 @@ func (e *exporter) exportDirectories(paths []string) error {
 	for _, l := range logs {
 		if _, err := e.exportLog(l.plan, l.SalvagedLog, ""); err != nil {
 			return err
+		}
+		if start, end := e.catalog.uploaded(l.ID); start < min(end, l.Start) {
+			fmt.Fprintf(e.warnings, "%s: skipped offsets %d-%d, which are not on this disk; their objects are below %s in the object store\n",
+				e.catalog.partitionName(l.ID), start, l.Start-1, remotelog.Partition(l.ID).Prefix())
 		}
 		e.reportLost(l.SalvagedLog, l.Start, l.End)
 		if l.EndUnknown {

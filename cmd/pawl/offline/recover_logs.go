@@ -76,6 +76,8 @@ type partitionLoss struct {
 	Start     record.Offset `json:"start"`
 	End       record.Offset `json:"end"`
 	Lost      []offsetRange `json:"lost"`
+	// Uploaded has the offsets that are in the object store. They stay readable even if they are in Lost.
+	Uploaded *offsetRange `json:"uploaded,omitempty"`
 	// EndUnknown says that records from End on may be lost too.
 	EndUnknown   bool `json:"end_unknown"`
 	StartUnknown bool `json:"start_unknown"` // deleted records may be back
@@ -207,6 +209,9 @@ func (p *logsPlan) addLog(cat catalog, l *storage.SalvagedLog, lastCopy bool) er
 	for _, r := range l.Lost {
 		loss.Lost = append(loss.Lost, offsetRange{r.From, r.To - 1})
 	}
+	if start, end := cat.uploaded(l.ID); start < end {
+		loss.Uploaded = &offsetRange{start, end - 1}
+	}
 	// The missing offsets may have held the markers of transactions that were open there.
 	if len(l.Lost) > 0 || l.EndUnknown {
 		txns, err := readTxnOutcomes(p.salvage, l)
@@ -280,6 +285,9 @@ func (l *partitionLoss) describe(w io.Writer) {
 			"until you run pawl group seek GROUP --topic %s --partition %d --to %[1]d", l.End, l.Topic, l.Partition))
 	} else if len(l.Lost) == 0 {
 		facts = append(facts, "no offset is lost")
+	}
+	if l.Uploaded != nil {
+		facts = append(facts, fmt.Sprintf("offsets %d-%d are in the object store, and stay readable even if this disk has lost them", l.Uploaded.First, l.Uploaded.Last))
 	}
 	if l.StartUnknown {
 		facts = append(facts, "the start is unknown: deleted records may be back")
