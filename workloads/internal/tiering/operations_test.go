@@ -25,10 +25,15 @@ func (c cluster) fill(configs ...string) *traffic.Producer {
 	topic := traffic.Topic{Name: "events", Partitions: 1, ValueBytes: 16 << 10}
 	topic.Create(c.Cluster, append(configs, "remote.storage.enable=true")...)
 	p := traffic.NewProducer(c.t, c.Cluster, topic)
-	p.StartLimited(100*mib, 2*mib)
-	p.AwaitAcked(2 * mib)
-	p.Stop()
+	produce(p, 2*mib)
 	return p
+}
+
+func produce(p *traffic.Producer, bytes int64) {
+	total := p.AckedBytes() + bytes
+	p.StartLimited(100*mib, bytes)
+	p.AwaitAcked(total)
+	p.Stop()
 }
 
 // fillStore is fill, and waits until most of the topic is only in the store.
@@ -165,15 +170,13 @@ func TestDrainCopiesOnlyWhatIsNotUploaded(t *testing.T) {
 	topic := traffic.Topic{Name: "events", Partitions: 1, ValueBytes: 16 << 10}
 	c.run("topic create events --replication 2 --config remote.storage.enable=true --config retention.ms=-1 --config segment.bytes=65536")
 	p := traffic.NewProducer(t, c.Cluster, topic)
-	p.StartLimited(100*mib, 8*mib)
-	p.AwaitAcked(8 * mib)
-	p.Stop()
+	produce(p, 8*mib)
 	before := c.awaitOffsets("events", func(o offsets) bool { return o.UploadedEnd >= o.End-8 })
 	if before.LocalStart != 0 {
 		t.Fatalf("offsets %+v, want all records on disk", before)
 	}
 
-	// The second drain leaves only replicas that were filled from the store's end.
+	// The second drain leaves only replicas that have started after the uploaded records.
 	replicas := c.AwaitPartition("events", 0, func(kadm.PartitionDetail) bool { return true }).Replicas
 	c.run(fmt.Sprint("cluster drain ", replicas[0]))
 	c.run(fmt.Sprint("cluster uncordon ", replicas[0]))
@@ -228,7 +231,7 @@ func TestRejectedSettings(t *testing.T) {
 			t.Errorf("%s: exit code %d, log\n%s", setting, code, n.Log())
 		}
 	}
-	n.Settings = append(valid, "pawl.remote.url=")
+	n.Settings = []string{"remote.log.storage.system.enable=true"}
 	n.Start()
 	expectMatches(t, n.Log(), "tiered storage stays off")
 	c.expectFailure("pawl.remote.url", "topic create events --config remote.storage.enable=true")

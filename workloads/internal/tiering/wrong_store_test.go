@@ -1,0 +1,84 @@
+package tiering
+
+// Nodes whose pawl.remote.url does not have the cluster's objects.
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/traffic"
+)
+
+const wrongStoreCause = "object store is not the one that has this cluster's objects"
+
+func setStore(n *testcluster.Node, s store) {
+	n.Settings = append(n.Settings, "pawl.remote.url="+s.url.String())
+}
+
+// The leader uploads nothing to the wrong store, until the cluster moves there.
+func TestOneNodeHasAnotherStore(t *testing.T) {
+	t.Parallel()
+	right, wrong := newDirStore(t), newDirStore(t)
+	c := newCluster(t, 3, right.url)
+	c.Start()
+	p, _ := c.fillStore()
+	n := c.Nodes[2]
+	n.Stop()
+	setStore(n, wrong)
+	n.Start()
+	c.run("cluster move events 0 --to 3,1,2")
+	c.AwaitInSync()
+	c.run("cluster leaders --rebalance")
+	c.AwaitPartition("events", 0, func(d kadm.PartitionDetail) bool { return d.Leader == n.ID })
+
+	before := c.awaitOffsets("events", func(o offsets) bool { return o.End > 0 })
+	produce(p, 2*mib)
+	c.awaitAlert("object-store-failing", wrongStoreCause)
+	c.awaitOffsets("events", func(o offsets) bool {
+		return o.End > before.End && o.LocalStart <= before.End && o.UploadedEnd <= before.End
+	})
+	if files, err := os.ReadDir(wrong.url.Dir); err != nil || len(files) > 0 {
+		t.Errorf("the wrong store has %v, %v", files, err)
+	}
+
+	c.StopAndCheck()
+	must(t, os.CopyFS(wrong.url.Dir, os.DirFS(right.url.Dir)))
+	must(t, os.RemoveAll(right.url.Dir))
+	for _, n := range c.Nodes {
+		setStore(n, wrong)
+	}
+	c.Start()
+	c.awaitOffsets("events", func(o offsets) bool { return o.LocalStart > before.End })
+	p.Verify(traffic.Cleanup{})
+}
+
+func TestStoreIsLostForGood(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, newDirStore(t).url)
+	c.Start()
+	p, _ := c.fillStore()
+	n, empty := c.Nodes[0], newDirStore(t)
+	n.Stop()
+	setStore(n, empty)
+	n.Start()
+	c.awaitAlert("object-store-failing", wrongStoreCause)
+
+	marker := filepath.Join(empty.url.Dir, regexp.MustCompile(`owners/[^; ]+`).FindString(n.Log()))
+	must(t, os.MkdirAll(filepath.Dir(marker), 0o700))
+	must(t, os.WriteFile(marker, nil, 0o600))
+	lost := c.awaitOffsets("events", func(o offsets) bool { return o.UploadedEnd > 0 })
+	c.run(fmt.Sprint("topic trim events --partition 0 --before ", lost.UploadedEnd))
+	c.awaitAlert("object-store-failing", "")
+
+	produce(p, 2*mib)
+	c.awaitOffsets("events", func(o offsets) bool { return o.LocalStart > lost.End })
+	if log := c.Read("events")[0]; log.Start != lost.UploadedEnd || int64(len(log.Records)) != log.End-log.Start {
+		t.Errorf("%d records in [%d, %d), want all from %d on", len(log.Records), log.Start, log.End, lost.UploadedEnd)
+	}
+}
