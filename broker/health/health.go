@@ -136,6 +136,8 @@ type Status struct {
 	Ready      bool   `json:"ready"`
 	Nodes      []Node `json:"nodes"`
 	Partitions int    `json:"partitions"`
+	// LastBackupAt is the time of the last backup, or 0 if there is none.
+	LastBackupAt int64 `json:"lastBackupAt,omitempty"`
 	// Problems make the cluster unhealthy and Notices do not. Both are in rule order.
 	Problems []Problem `json:"problems"`
 	Notices  []Problem `json:"notices"`

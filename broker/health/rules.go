@@ -43,6 +43,7 @@ const (
 	LongTransaction    Kind = "long-transaction"
 	CompactionFailing  Kind = "compaction-failing"
 	CertificateExpiry  Kind = "certificate-expiry"
+	BackupOld          Kind = "backup-old"
 	DiskFilling        Kind = "disk-filling"
 	RetentionLoss      Kind = "retention-loss"
 	DiskDegrading      Kind = "disk-degrading"
@@ -98,6 +99,7 @@ func DefaultRules() []Rule {
 		{Kind: LongTransaction, Notice: true, ForMs: minute, Threshold: 1200, Unit: "seconds", Doc: "a transaction has been open for longer than the threshold"},
 		{Kind: CompactionFailing, Notice: true, ForMs: 15 * minute, Doc: "no compaction pass has succeeded since one failed in the last hour"},
 		{Kind: CertificateExpiry, Notice: true, Threshold: 30, Unit: "days", Doc: "a TLS certificate expires within the threshold"},
+		{Kind: BackupOld, Notice: true, Threshold: 26 * 60, Unit: "minutes", Doc: "the last backup has reached the age of the threshold"},
 		{Kind: DiskFilling, Notice: true, Threshold: 90, Unit: "windows", Doc: "a disk is predicted to fill up"},
 		{Kind: RetentionLoss, Notice: true, Threshold: 120, Unit: "windows", Doc: "a group is predicted to lose unread records to retention"},
 		{Kind: DiskDegrading, Notice: true, Threshold: 275, Unit: "percent of expected", Doc: "a disk is getting slower"},

@@ -214,6 +214,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Doc: "Silences of alerts, as written by pawl cluster alerts silence."},
 	{Name: "pawl.alert.webhook.url", Type: SecretConfig, Null: true, ReadOnly: true, Sensitive: true,
 		Doc: "URL that receives a POST when alerts fire or resolve."},
+	{Name: LastBackupConfig, Type: LongConfig, Default: "0", Check: atLeast(0), Level: LevelObjectStorage,
+		Doc: "Time of the last backup, in milliseconds since 1970, as written by pawl backup create. 0 means none, and ends the alert backup-old."},
 	{Name: "pawl.bootstrap.scram.users", Type: SecretConfig, Null: true, Sensitive: true, ReadOnly: true,
 		Doc: "Users that the active controller creates if the cluster has never had a SCRAM credential, separated by semicolons: SCRAM-SHA-256=[name=admin,password=secret]. The fields are those of kafka-storage --add-scram."},
 	{Name: "pawl.demotion.enable", Type: BooleanConfig, Default: "false",

@@ -82,6 +82,10 @@ var topicConfigs = []*ConfigDef{
 		Doc: "Minimum ISR size for a produce with acks=all, capped at the replication factor."},
 	{Name: "pawl.flush", Type: StringConfig, Default: "fsync", Check: oneOf("fsync", "os"), Inherits: inheritsFrom("pawl.flush"),
 		Doc: "When a replica acknowledges a write: after fsync (fsync), or once it is in the page cache, as in Kafka (os). With os, a power failure can lose acknowledged records."},
+	{Name: RestoreIDConfig, Type: StringConfig, Hidden: true, Level: LevelObjectStorage,
+		Doc: "The backup from which pawl backup restore has created the topic. A repeated restore recognizes its own topics by it."},
+	{Name: RestorePendingConfig, Type: BooleanConfig, Default: "false", Hidden: true, Level: LevelObjectStorage,
+		Doc: "Set by pawl backup restore until it has finished. Meanwhile the topic rejects producers, and has no retention or compaction."},
 	{Name: "preallocate", Type: BooleanConfig, Default: "false", Inherits: inheritsFrom("log.preallocate"), Inert: true,
 		Doc: ownStorageFormat},
 	{Name: "remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: inheritsFrom("log.remote.copy.lag.bytes"), Level: LevelCompatibility,
@@ -184,6 +188,7 @@ type TopicConfig struct {
 	RetentionMillis      int64  // -1 for no limit
 	PageCache            bool   // pawl.flush=os: a write is acknowledged before it is synced
 	UncleanLeaderAllowed bool
+	Restoring            bool // only a restore may append
 
 	SegmentMillis          int64
 	SegmentJitterMillis    int64
@@ -211,6 +216,9 @@ func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	c := TypedTopicConfig(t.Configs, b)
 	if IsInternal(t.Name) && t.Name != ShareGroupState {
 		c.Compact, c.Delete = true, false
+	}
+	if t.Restoring() {
+		c.suspendCleanup()
 	}
 	return c
 }

@@ -188,6 +188,14 @@ groups:
           summary: "The dead letters of a share group cannot be written."
           description: "pawl cluster alerts gives the cause."
 
+      - alert: PawlBackupOld
+        expr: sum by (job) (pawl_health_problems{kind="backup-old"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup is too old."
+          description: "Check the job that runs pawl backup create."
+
       - alert: PawlOffsetsExpiring
         expr: min by (job, consumergroup) (pawl_consumergroup_expiry_timestamp_seconds) - time() < 86400
         for: 10m

@@ -35,6 +35,10 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	run, values := swarm.Base(), rebalancerSettings()
 	values[demotionSwitch.SettingKey] = []string{"true", "false"}
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, sharegroup.DeadLetterEnable}] = []string{"true", "false"}
+	// The backup workload changes these through pawl backup.
+	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.LastBackupConfig}] = nil
+	values[SettingKey{kmsg.ConfigResourceTypeTopic, metadata.RestoreIDConfig}] = nil
+	values[SettingKey{kmsg.ConfigResourceTypeTopic, metadata.RestorePendingConfig}] = nil
 	for _, s := range sharegroup.BrokerSettings {
 		values[SettingKey{kmsg.ConfigResourceTypeBroker, s.Name}] = s.Values
 	}

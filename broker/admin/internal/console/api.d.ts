@@ -231,6 +231,8 @@ declare namespace API {
       /** Only for a node with several data directories. */
       logDirs?: { id?: string; path?: string; offline?: boolean; failure?: string; full?: boolean; stalled?: boolean; replicas: number }[];
     }[];
+    /** The time of the last backup, if there is one. */
+    lastBackupAt?: number;
     /** Problems make the cluster unhealthy; notices do not. */
     problems: Problem[];
     notices: Problem[];

@@ -105,6 +105,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writeShares(w, &sample.Shares)
 	writeTiering(w, &sample.Tiering)
 	writeQuorum(w, &sample)
+	writeBackup(w, &sample)
 	increase := h.rateBaseline.advance(totalsOf(&sample, cpu))
 	writeRates(w, increase)
 

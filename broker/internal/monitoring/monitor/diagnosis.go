@@ -68,6 +68,7 @@ func diagnose(v *view, limit int) *diagnosis {
 		d.byKind[r.Kind] = &kindProblems{}
 	}
 	d.add(quorumProblems(v)...)
+	d.add(oldBackup(v)...)
 	for b := range v.Image.Brokers() {
 		// logDirs is nil for a node with one data directory, whose disk is checked as a whole.
 		if dirs := v.logDirs(b); dirs != nil {

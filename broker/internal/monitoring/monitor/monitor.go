@@ -342,6 +342,7 @@ func (m *Monitor) status(v *view, diag *diagnosis) *health.Status {
 	for i := range s.Nodes {
 		s.Nodes[i].LogDirs = diag.dirs[metadata.NodeID(s.Nodes[i].ID)].status()
 	}
+	s.LastBackupAt = v.lastBackupMillis
 	s.Problems, s.Notices = diag.problemsAndNotices()
 	return s
 }

@@ -27,6 +27,8 @@ type view struct {
 	peers       *peerSet
 	rules       []health.Rule
 	silences    []health.Silence // that have not expired
+	// lastBackupMillis is the time of the last backup, or 0.
+	lastBackupMillis int64
 }
 
 // view samples the node and returns its current view. It also updates m.peers to the registered brokers.
@@ -52,6 +54,7 @@ func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	// ones. Parse errors are ignored: the controller has validated the values, perhaps in a newer release.
 	settings := m.cfg.Broker.WithDynamic(v.Image, v.Node)
 	v.rules, _ = health.ParseRules(m.cfg.Broker.Text(health.RulesSetting), settings.Text(health.RulesSetting))
+	v.lastBackupMillis = settings.Int(metadata.LastBackupConfig)
 	silences, _ := health.ParseSilences(settings.Text(health.SilencesSetting))
 	v.silences = []health.Silence{} // not nil, for JSON
 	for _, s := range silences {
