@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/scram"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 // The administration of SCRAM credentials (KIP-554).
@@ -51,7 +52,14 @@ func (c *Controller) alterSCRAMCredentials(image metadata.Image, req *kmsg.Alter
 		add(change, err)
 	}
 	for _, u := range req.Upsertions {
-		add(scram.NewCredential(u.Name, metadata.SCRAMMechanism(u.Mechanism), u.Iterations, u.Salt, u.SaltedPassword))
+		newCredential := scram.NewCredential
+		if backupwire.ImportKeys.In(&u.UnknownTags) {
+			if err := requireBackupLevel(image); err != nil {
+				return Result{Response: wire.ErrorResponse(req, err)}
+			}
+			newCredential = scram.ImportCredential
+		}
+		add(newCredential(u.Name, metadata.SCRAMMechanism(u.Mechanism), u.Iterations, u.Salt, u.SaltedPassword))
 	}
 	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
 	var records []metadata.Record
@@ -65,8 +73,20 @@ func (c *Controller) alterSCRAMCredentials(image metadata.Image, req *kmsg.Alter
 	return c.atomicResult(image, req, resp, records)
 }
 
-// describeSCRAMCredentials returns the mechanisms and iterations of the named users, or of all.
+func requireBackupLevel(image metadata.Image) error {
+	if image.FeatureLevel() < metadata.LevelObjectStorage {
+		return fmt.Errorf("%w: backups need %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelObjectStorage)
+	}
+	return nil
+}
+
+// describeSCRAMCredentials returns the mechanisms and iterations of the named users, or of all. A backup gets the keys
+// too.
 func (v *View) describeSCRAMCredentials(req *kmsg.DescribeUserSCRAMCredentialsRequest) *kmsg.DescribeUserSCRAMCredentialsResponse {
+	export := backupwire.ExportKeys.In(&req.UnknownTags)
+	if err := requireBackupLevel(v.Image); export && err != nil {
+		return wire.ErrorResponse(req, err).(*kmsg.DescribeUserSCRAMCredentialsResponse)
+	}
 	var users []string
 	occurrences := map[string]int{}
 	for _, u := range req.Users {
@@ -88,6 +108,9 @@ func (v *View) describeSCRAMCredentials(req *kmsg.DescribeUserSCRAMCredentialsRe
 		for _, mechanism := range [...]metadata.SCRAMMechanism{metadata.SCRAMSHA256, metadata.SCRAMSHA512} {
 			if c, ok := v.Image.SCRAMCredential(user, mechanism); ok {
 				info := kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: int8(mechanism), Iterations: c.Iterations}
+				if export {
+					backupwire.Keys{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey}.Set(&info.UnknownTags)
+				}
 				result.CredentialInfos = append(result.CredentialInfos, info)
 				err = nil
 			}

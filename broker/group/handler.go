@@ -21,8 +21,6 @@ type handler struct {
 var handlers api.Registry[handler]
 
 // register adds an API: serve handles a request on one shard, and route says how to find that shard.
-// serve is nil for an API such as ListGroups, whose route.All handles the request for all shards at
-// once.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*Shard, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp]) {
 	h := handler{
 		route: &route,

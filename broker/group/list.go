@@ -7,10 +7,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 func init() {
-	register(nil, coordination.Routing[*kmsg.ListGroupsRequest, *kmsg.ListGroupsResponse]{All: listGroups})
+	register((*Shard).listShard, coordination.Routing[*kmsg.ListGroupsRequest, *kmsg.ListGroupsResponse]{
+		All:   listGroups,
+		Index: func(r *kmsg.ListGroupsRequest) (int32, bool) { return backupwire.ShardOf(&r.UnknownTags) },
+	})
+}
+
+// listShard handles a ListGroups request that names this shard.
+func (s *Shard) listShard(c wire.Caller, _ *wire.Request, req *kmsg.ListGroupsRequest, _ Moment, out *Out) {
+	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
+	s.List(req.StatesFilter, req.TypesFilter, resp)
+	out.reply(c, resp)
 }
 
 // listGroups handles ListGroups, for all shards of this node.

@@ -37,6 +37,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -109,6 +110,7 @@ type fetchParams struct {
 
 	arrived       clock.Instant
 	readCommitted bool
+	forBackup     bool  // the consumer gets the compaction state too
 	minBytes      int64 // over all partitions
 }
 
@@ -195,6 +197,7 @@ func (h *fetchHandler) newFetch(c wire.Caller, req *wire.Request, body *kmsg.Fet
 			mayReadFollower: namesRack || replicaID(body) == debuggingConsumer,
 			arrived:         at.Now,
 			readCommitted:   body.IsolationLevel == readCommitted && req.Peer == wire.NoPeer,
+			forBackup:       backupwire.WantCompaction.In(&body.UnknownTags),
 			minBytes:        min(int64(body.MinBytes), maxBytes),
 		},
 		caller:   c,

@@ -85,6 +85,10 @@ func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
 		return err
 	}
 	w := appendWaiter{local: true, localID: a.ID}
+	if a.Batch.Control() && p.skipsMarker(a.Batch) {
+		out.Appended = append(out.Appended, AppendResult{ID: a.ID, Base: -1})
+		return nil
+	}
 	if a.Batch.Control() {
 		return l.table.writer.appendMarker(p, a.Batch, w, at, out)
 	}

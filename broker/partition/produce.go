@@ -159,6 +159,9 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 	if errors.Is(data.Err, wire.ErrTopicAuthorization) || errors.Is(data.Err, wire.ErrTransactionalIDAuthorization) {
 		return data.Err // before any error that reveals whether the topic exists
 	}
+	if errors.Is(data.Err, wire.ErrClusterAuthorization) { // of a restore
+		return data.Err
+	}
 	var p *Partition
 	if r.resp.Version >= topicIDVersion {
 		p, err = t.findByID(topicID, slot.entry.Partition)
@@ -189,6 +192,9 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 	// An invalid batch fails with its own error only if the partition would otherwise accept it.
 	if data.Err != nil {
 		return cmp.Or(p.checkWritable(r.acks), data.Err)
+	}
+	if data.Restored != nil {
+		return h.appendRestored(p, slot, data.Restored, at, out)
 	}
 	// If a batch of this producer was rejected before the partition existed, it must be retried first.
 	h.firstSequences.transferEarlyBatch(p, data.Batch.ProducerID(), at.Now)

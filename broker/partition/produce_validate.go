@@ -35,6 +35,9 @@ func (h *produceHandler) validate(p *Partition, r *pendingProduce, data wire.Pro
 	if err := p.checkWritable(r.acks); err != nil {
 		return err
 	}
+	if p.topic.Config.Restoring {
+		return errRestoring
+	}
 	if err := checkTopicLimits(&p.topic.Config, data, at.Wall); err != nil && !r.internal {
 		return err
 	}

@@ -39,7 +39,7 @@ type readResult struct {
 	lastStable    record.Offset
 	logStart      record.Offset
 	aborted       []storage.AbortedTxn // in region
-	compaction    storage.Compaction   // of the view that the records come from; zero for clients
+	compaction    storage.Compaction   // of the view that the records come from; zero for ordinary clients
 }
 
 // availableBytes is what the result counts towards the fetch's min bytes. If the next batch exists but exceeds the
@@ -135,8 +135,8 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 		return res
 	}
 
-	// A follower needs to know how far the log that it copies has been compacted.
-	if !params.isConsumer() {
+	// A follower or a backup needs to know how far the log that it copies has been compacted.
+	if !params.isConsumer() || params.forBackup {
 		res.compaction = p.view.Compaction()
 	}
 	limitBytes := min(int64(e.MaxBytes), maxBytes)

@@ -53,29 +53,40 @@ func (pw *partitionWriter) register(w appendWaiter) replica.Ticket {
 // append adds a validated batch to a leader's log. It returns the log append time,
 // or NoTimestamp if the topic keeps the producer's timestamps.
 func (pw *partitionWriter) append(p *Partition, b record.Batch, w appendWaiter, at Moment, out *Out) record.Timestamp {
-	t := pw.table
-	// Produce assigns the batch's offsets and leader epoch, in place.
-	ticket := pw.register(w)
-	_, err := p.replica.Produce(b, w.needsCommit(), ticket)
-	assert.That(err == nil, "partition: append to a replica that is not the leader")
-	write, info := pw.newWrite(p, []record.Batch{b}, storage.Compaction{}, at), producer.BatchOf(b)
+	write := pw.assign(p, []record.Batch{b}, storage.Compaction{}, w, at)
+	info := producer.BatchOf(b)
 	if p.topic.Config.TimestampType == metadata.LogAppendTime {
 		write.AppendTime, info.AppendTime = write.Now, write.Now
 	}
 	p.producers.Add(info, at.Now)
+	pw.submit(p, write, w, out)
+	return write.AppendTime
+}
+
+// assign gives batches their offsets and leader epoch, in place, and returns the write that the caller must submit.
+func (pw *partitionWriter) assign(p *Partition, batches []record.Batch, source storage.Compaction, w appendWaiter, at Moment) storage.Write {
+	_, err := p.replica.ProduceBatches(batches, w.needsCommit(), pw.register(w))
+	assert.That(err == nil, "partition: append to a replica that is not the leader")
+	return pw.newWrite(p, batches, source, at)
+}
+
+// submit passes a leader's write to the disk.
+func (pw *partitionWriter) submit(p *Partition, write storage.Write, w appendWaiter, out *Out) {
+	t := pw.table
 	// The early result is requested only if there are followers to read the batch before it is synced.
 	t.submitPinned(p, job.Append{Write: write, Early: p.replica.HasFollowers()}, w.slot.batchPin(), out)
 	t.markChanged(p) // for the next checkpoint
 	if !w.local {
 		w.slot.pin() // keeps the batch's memory until unpinRequest
 	}
-	t.Stats.BatchesIn++
-	t.Stats.BytesIn += int64(len(b))
-	t.Stats.RecordsIn += int64(b.Count())
-	p.topic.traffic.BytesIn += int64(len(b))
-	p.topic.traffic.RecordsIn += int64(b.Count())
-	p.appendedBytes += int64(len(b))
-	return write.AppendTime
+	for _, b := range write.Batches {
+		t.Stats.BatchesIn++
+		t.Stats.BytesIn += int64(len(b))
+		t.Stats.RecordsIn += int64(b.Count())
+		p.topic.traffic.BytesIn += int64(len(b))
+		p.topic.traffic.RecordsIn += int64(b.Count())
+		p.appendedBytes += int64(len(b))
+	}
 }
 
 // unpinRequest releases the request memory that a completed append has used. d.appendPins has one entry for
@@ -216,8 +227,8 @@ func appendTime(at Moment) record.Timestamp {
 // newWrite prepares the append of batches that the replica has just accepted.
 //
 // A storage.Compaction records how far a log has been compacted. A follower that copies compacted batches
-// inherits that state from source, the state of the leader's log; on a leader, source is zero. p.view shows
-// the result only after the append, so newWrite computes it in advance and keeps it in
+// inherits that state from source, the state of the leader's log; on a leader, only a restore sets source. p.view
+// shows the result only after the append, so newWrite computes it in advance and keeps it in
 // p.rare.pendingCompaction for Partition.expectedCompaction.
 func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
 	cfg := &p.topic.Config

@@ -103,7 +103,7 @@ func (e recordingEnv) Reply(to broker.Caller, resp wire.Response) {
 		c.buf = body.AppendTo(c.buf)
 		list(c, &body.Regions, c.region)
 	case kmsg.Response:
-		c.buf = body.AppendTo(c.buf)
+		c.buf = appendRedacted(c.buf, body)
 	default: // a Fetch response, which has file regions
 		f := &e.recorder.frame
 		f.Reset()

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -106,6 +107,9 @@ func (c *coder) request(r *broker.Request) {
 			number(c, &e.Facts.NullKey)
 			number(c, &e.Sizes.PayloadBytes)
 			number(c, &e.Sizes.MaxRecordBytes)
+			if req, ok := r.Body.(*kmsg.ProduceRequest); ok && backupwire.Restore.In(&req.UnknownTags) {
+				list(c, &e.Restored, c.batch)
+			}
 		} else {
 			// Unframed means that the error concerns the request and not a batch.
 			c.boolean(&e.Unframed)

@@ -44,6 +44,14 @@ func appendRedacted(b []byte, m message) []byte {
 			u.SaltedPassword = make([]byte, len(u.SaltedPassword))
 		}
 		return redacted.AppendTo(b)
+	case *kmsg.DescribeUserSCRAMCredentialsResponse: // a backup gets the keys in tagged fields
+		redacted := *m
+		redacted.Results = cloneAndEdit(m.Results, func(r *kmsg.DescribeUserSCRAMCredentialsResponseResult) {
+			r.CredentialInfos = cloneAndEdit(r.CredentialInfos, func(c *kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo) {
+				c.UnknownTags = kmsg.Tags{}
+			})
+		})
+		return redacted.AppendTo(b)
 	case *kmsg.AlterConfigsRequest:
 		redacted := *m
 		redacted.Resources = cloneAndEdit(m.Resources, func(r *kmsg.AlterConfigsRequestResource) {

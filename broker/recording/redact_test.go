@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 func TestSecretSettingsAreRedacted(t *testing.T) {
@@ -37,5 +38,15 @@ func TestDeadLettersAreRedacted(t *testing.T) {
 	req := &kmsg.ProduceRequest{Version: 13, Topics: []kmsg.ProduceRequestTopic{{Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}}}
 	if bytes.Contains(appendRedacted(nil, req), records) || !bytes.Contains(req.AppendTo(nil), []byte("user records")) {
 		t.Error("the records are recorded, or the request was modified")
+	}
+}
+
+func TestExportedKeysAreRedacted(t *testing.T) {
+	key := []byte("the stored key")
+	infos := make([]kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo, 1)
+	backupwire.Keys{StoredKey: key}.Set(&infos[0].UnknownTags)
+	resp := &kmsg.DescribeUserSCRAMCredentialsResponse{Results: []kmsg.DescribeUserSCRAMCredentialsResponseResult{{CredentialInfos: infos}}}
+	if bytes.Contains(appendRedacted(nil, resp), key) || !bytes.Contains(resp.AppendTo(nil), key) {
+		t.Error("the key is recorded, or the response was modified")
 	}
 }

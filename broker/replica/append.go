@@ -23,12 +23,20 @@ type pendingAppend struct {
 // entry of Out.Done. If acksAll is set, that happens when the batch is committed; otherwise when
 // it is synced locally.
 func (r *Replica) Produce(b record.Batch, acksAll bool, ticket Ticket) (record.Offset, error) {
+	return r.ProduceBatches([]record.Batch{b}, acksAll, ticket)
+}
+
+// ProduceBatches is Produce for one or more batches that form one append.
+func (r *Replica) ProduceBatches(batches []record.Batch, acksAll bool, ticket Ticket) (record.Offset, error) {
 	if !r.IsActiveLeader() {
 		return 0, ErrNotLeader
 	}
-	base := r.logEnd
-	b.Assign(base, r.leaderEpoch)
-	r.beginAppend(b, b.NextOffset())
+	base, next := r.logEnd, r.logEnd
+	for _, b := range batches {
+		b.Assign(next, r.leaderEpoch)
+		next = b.NextOffset()
+	}
+	r.beginAppend(batches[0], next)
 	r.addPending(base, r.logEnd, acksAll, ticket)
 	r.checkInvariants()
 	return base, nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -22,10 +23,18 @@ func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry 
 		n += len(req.Topics[i].Partitions)
 	}
 	entries := make([]ProduceEntry, 0, n)
+	restores := backupwire.Restore.In(&req.UnknownTags)
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
 			p := &req.Topics[i].Partitions[j]
-			entries = append(entries, checkRecords(p.Records, req.Version, maxDecompressed))
+			switch {
+			case !restores:
+				entries = append(entries, checkRecords(p.Records, req.Version, maxDecompressed))
+			case n == 1:
+				entries = append(entries, checkRestored(p.Records, maxDecompressed))
+			default:
+				entries = append(entries, ProduceEntry{Err: fmt.Errorf("%w: a restore takes one partition per request", ErrInvalidRecord), Unframed: true})
+			}
 			p.Records = nil
 		}
 	}

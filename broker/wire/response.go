@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -189,8 +190,8 @@ const (
 	tagLeaderSize    = 4 + 4 + 1 // leader id, leader epoch, no tags
 	tagNodes         = 0         // of the whole response
 
-	// tagCompaction is pawl's own and goes to followers only: three int64 offsets.
-	tagCompaction     = 10000
+	// tagCompaction is pawl's own and goes to followers and backups only: three int64 offsets.
+	tagCompaction     = backupwire.CompactionTag
 	tagCompactionSize = 3 * 8
 	// tagFollowerStart is pawl's own too: an int64 offset and the producer state.
 	tagFollowerStart = 10011

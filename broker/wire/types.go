@@ -57,6 +57,8 @@ type ProduceEntry struct {
 	// Unframed is set if Err says that the data is not exactly one batch of a kind that the request's version
 	// allows. The node reports that ahead of errors in the acks, the topic's limits or the records.
 	Unframed bool
+	// Restored has all batches if the request belongs to a restore. Batch is then the first of them.
+	Restored []record.Batch
 }
 
 // Body is a kmsg.Response or a *FetchResponse.
@@ -121,7 +123,7 @@ type FetchPartition struct {
 	LogStartOffset   record.Offset
 	Records          storage.Region // whole batches; may be empty
 	More             *FetchMore     // rarely used fields; usually nil
-	// Compaction is the state of the log that Records belong to. It is not sent to clients.
+	// Compaction is the state of the log that Records belong to. Of the clients, only a backup gets it.
 	Compaction storage.Compaction
 	// Aborted lists the aborted transactions in Records. It is nil unless the fetch is read_committed.
 	Aborted *[]storage.AbortedTxn

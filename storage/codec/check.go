@@ -1,9 +1,11 @@
 package codec
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"sync"
 
 	"github.com/pawlbroker/pawl/storage/record"
@@ -54,21 +56,55 @@ func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Si
 		facts, sizes, err = record.Measure(payload, b.Count(), b.BaseTimestamp())
 		return err
 	}
-	// decompressPortable also rejects data that some clients cannot read. The decompressed size is not
-	// known beforehand, so try with the lower limit first, and repeat under the lock if that is exceeded.
-	err = withPayload(decompressPortable, b, min(maxBytes, maxConcurrentBytes), measure)
-	if maxBytes > maxConcurrentBytes && errors.Is(err, ErrTooLarge) {
-		oversizedMu.Lock()
-		defer oversizedMu.Unlock()
-		err = withPayload(decompressPortable, b, maxBytes, measure)
-	}
-	if err != nil {
+	// decompressPortable also rejects data that some clients cannot read.
+	if err := withUntrustedPayload(decompressPortable, b, maxBytes, measure); err != nil {
 		return record.Facts{}, record.Sizes{}, err
 	}
 	if b.MaxTimestamp() != facts.MaxTimestamp {
 		b.SetMaxTimestamp(facts.MaxTimestamp)
 	}
 	return facts, sizes, nil
+}
+
+// withUntrustedPayload is withPayload within the bound of oversizedMu. The decompressed size is not known beforehand,
+// so it tries with the lower limit first, and repeats under the lock if that is exceeded.
+func withUntrustedPayload(decode decompressFunc, b record.Batch, maxBytes int, use func([]byte) error) error {
+	err := withPayload(decode, b, min(maxBytes, maxConcurrentBytes), use)
+	if maxBytes > maxConcurrentBytes && errors.Is(err, ErrTooLarge) {
+		oversizedMu.Lock()
+		defer oversizedMu.Unlock()
+		err = withPayload(decode, b, maxBytes, use)
+	}
+	return err
+}
+
+// CheckRestored validates a batch that record.Cut has accepted, for a restore. Unlike a produced batch it may be a gap,
+// lack records that compaction has removed, and have a log append time or a delete horizon. It must have no producer.
+func CheckRestored(b record.Batch, maxBytes int) error {
+	switch {
+	case b.Control() || b.Transactional() || b.ProducerID() != record.NoProducer:
+		return fmt.Errorf("%w: restored batch of producer %d", ErrProducer, b.ProducerID())
+	case b.LastOffsetDelta() == math.MaxInt32:
+		return fmt.Errorf("%w: last offset delta %d", record.ErrInvalid, b.LastOffsetDelta())
+	case b.Count() == 0 && !bytes.Equal(b, record.Gap(b.BaseOffset(), b.NextOffset(), b.LeaderEpoch())):
+		return fmt.Errorf("%w: a batch without records must be a gap", record.ErrInvalid)
+	case b.Count() == 0:
+		return nil
+	}
+	maxTimestamp := record.NoTimestamp
+	err := withUntrustedPayload(decompress, b, maxBytes, func(payload []byte) error {
+		return record.Walk(payload, b.Count(), func(r record.Record) error {
+			if r.OffsetDelta > b.LastOffsetDelta() {
+				return fmt.Errorf("%w: offset delta %d, last offset delta %d", record.ErrInvalid, r.OffsetDelta, b.LastOffsetDelta())
+			}
+			maxTimestamp = max(maxTimestamp, b.BaseTimestamp()+record.Timestamp(r.TimestampDelta))
+			return nil
+		})
+	})
+	if err == nil && !b.LogAppendTime() && b.MaxTimestamp() != maxTimestamp {
+		return fmt.Errorf("%w: max timestamp %d, the records have %d", record.ErrInvalid, b.MaxTimestamp(), maxTimestamp)
+	}
+	return err
 }
 
 func checkHeader(b record.Batch) error {

@@ -58,3 +58,11 @@ func (b Batch) ClearTransactional() {
 	binary.BigEndian.PutUint16(b[attributesAt:], uint16(b.Attributes()&^transactionalBit))
 	b.updateCRC()
 }
+
+// ClearProducer is ClearTransactional that also removes the producer id, epoch and sequence.
+func (b Batch) ClearProducer() {
+	for i := producerIDAt; i < recordCountAt; i++ {
+		b[i] = 0xff // each of the three fields becomes -1
+	}
+	b.ClearTransactional()
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 func init() {
@@ -37,6 +38,14 @@ func init() {
 		removeDenied(c, "Resources", req.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) error {
 			return c.authorizeConfigs(r.ResourceType, r.ResourceName)
 		})
+	})
+	registerRule(func(c *requestCheck, req *kmsg.DescribeUserSCRAMCredentialsRequest) {
+		// The keys go only to a client that could replace them.
+		if backupwire.ExportKeys.In(&req.UnknownTags) {
+			c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter))
+		} else {
+			c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))
+		}
 	})
 	registerRule(func(c *requestCheck, req *kmsg.AlterPartitionAssignmentsRequest) {
 		// pawl's requests to balance replicas travel in a tagged field of this API. Asking for the status

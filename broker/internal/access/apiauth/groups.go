@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 func init() {
@@ -56,7 +57,12 @@ func findCoordinator(c *requestCheck, req *kmsg.FindCoordinatorRequest) {
 
 // listGroups lists all groups for a client with DESCRIBE on the cluster. For any other, it removes the
 // groups that the client may not describe from the response.
-func listGroups(c *requestCheck, _ *kmsg.ListGroupsRequest) {
+func listGroups(c *requestCheck, req *kmsg.ListGroupsRequest) {
+	// A backup lists the groups shard by shard, and must not get a filtered list.
+	if _, ofShard := backupwire.ShardOf(&req.UnknownTags); ofShard {
+		c.requireAllowed(c.authorizeCluster(describe))
+		return
+	}
 	if c.access.AllowsCluster(describe) {
 		return
 	}

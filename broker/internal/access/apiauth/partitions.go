@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 func init() {
@@ -45,6 +46,13 @@ const produceTopicIDVersion = 13
 // produce sets the error of each denied batch. An unknown topic id is left to the handler, which runs on
 // the same metadata and must record that the batch's producer sequence was rejected.
 func produce(c *requestCheck, req *kmsg.ProduceRequest) {
+	// A restore chooses offsets, and is exempt from the topic's limits.
+	if backupwire.Restore.In(&req.UnknownTags) {
+		if err := c.authorizeCluster(kmsg.ACLOperationAlter); err != nil {
+			failBatches(c.batches, err)
+			return
+		}
+	}
 	// If any batch is transactional, the whole request needs WRITE on its transactional id, and is denied
 	// if it names none.
 	transactional := func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.Transactional() }

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 // txnOffsetTopicIDVersion is the first version of TxnOffsetCommit that names topics by id.
@@ -106,7 +107,12 @@ func describeTransactions(c *requestCheck, req *kmsg.DescribeTransactionsRequest
 	})
 }
 
-func listTransactions(c *requestCheck, _ *kmsg.ListTransactionsRequest) {
+// listTransactions filters the list. A backup's request to pause commits needs ALTER on the cluster.
+func listTransactions(c *requestCheck, req *kmsg.ListTransactionsRequest) {
+	if _, pauses := backupwire.PauseOf(&req.UnknownTags); pauses {
+		c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter))
+		return
+	}
 	editResponse(c, func(resp *kmsg.ListTransactionsResponse, access *authorizer.Access) {
 		resp.TransactionStates = slices.DeleteFunc(resp.TransactionStates, func(t kmsg.ListTransactionsResponseTransactionState) bool {
 			return !access.Allows(describe, authorizer.TransactionalID, t.TransactionalID)

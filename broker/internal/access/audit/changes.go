@@ -70,6 +70,7 @@ func init() {
 	registerDescriber(deleteACLs)
 	registerDescriber(alterQuotas)
 	registerDescriber(alterCredentials)
+	registerDescriber(exportCredentials)
 	registerDescriber(electLeaders)
 	registerDescriber(alterReassignments)
 	registerDescriber(deleteOffsets)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 // secretWords mark the keys whose values are withheld even if they were accepted.
@@ -159,5 +160,14 @@ func alterCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest, resp *kmsg.Alt
 	}
 	for _, u := range req.Upsertions {
 		add(userResource, u.Name, codes[u.Name], "set "+metadata.SCRAMMechanism(u.Mechanism).String())
+	}
+}
+
+// exportCredentials reports each user whose keys a backup has read.
+func exportCredentials(req *kmsg.DescribeUserSCRAMCredentialsRequest, resp *kmsg.DescribeUserSCRAMCredentialsResponse, add addChangeFunc) {
+	if backupwire.ExportKeys.In(&req.UnknownTags) {
+		for _, r := range resp.Results {
+			add(userResource, r.User, r.ErrorCode, "export keys")
+		}
 	}
 }

@@ -73,3 +73,17 @@ func NewCredential(user string, mechanism metadata.SCRAMMechanism, iterations in
 	c.ServerKey = sum(hmac.New(newHash, saltedPassword), []byte("Server Key"))
 	return c, nil
 }
+
+// ImportCredential is NewCredential for the stored key and the server key of a backup, which keys holds in that order.
+func ImportCredential(user string, mechanism metadata.SCRAMMechanism, iterations int32, salt, keys []byte) (metadata.SCRAMCredential, error) {
+	c, err := NewCredential(user, mechanism, iterations, salt, keys)
+	if err != nil {
+		return c, err
+	}
+	size := len(c.StoredKey)
+	if len(keys) != 2*size {
+		return c, fmt.Errorf("%w: want two keys of %d bytes", wire.ErrUnacceptableCredential, size)
+	}
+	c.StoredKey, c.ServerKey = bytes.Clone(keys[:size]), bytes.Clone(keys[size:])
+	return c, nil
+}

@@ -32,11 +32,15 @@ func (r pendingRequest) respond(resp kmsg.Response, out *Out) {
 
 func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorResponse(r.body, err), out) }
 
-// locate returns the active partition that a coordinator key hashes to, or the error for the client.
-func (rt *Runtime) locate(key string) (*partition, error) {
+// indexOf returns the partition that a coordinator key hashes to.
+func (rt *Runtime) indexOf(key string) int32 {
 	// partitionCount is 0 while the topic does not exist. The max avoids a division by zero, and no
 	// partition is led then.
-	index := metadata.GroupPartition(key, max(rt.partitionCount, 1)) // Kafka's hash, for any kind of key
+	return metadata.GroupPartition(key, max(rt.partitionCount, 1)) // Kafka's hash, for any kind of key
+}
+
+// locate returns a partition if it is active, and otherwise the error for the client.
+func (rt *Runtime) locate(index int32) (*partition, error) {
 	p := rt.ledPartitions[index]
 	switch {
 	case p == nil:
@@ -48,10 +52,10 @@ func (rt *Runtime) locate(key string) (*partition, error) {
 	}
 }
 
-// passToShard passes a request to the shard of its key. The shard sees a substitute wire.Caller, whose Seq is
+// passToShard passes a request to the shard of a partition. The shard sees a substitute wire.Caller, whose Seq is
 // the request's key in partition.requests, so that reply can match the response to the request.
-func (rt *Runtime) passToShard(key string, req pendingRequest, r *wire.Request, at Moment, out *Out) {
-	p, err := rt.locate(key)
+func (rt *Runtime) passToShard(index int32, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+	p, err := rt.locate(index)
 	if err != nil {
 		req.fail(err, out)
 		return

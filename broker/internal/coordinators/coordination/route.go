@@ -20,6 +20,8 @@ type Routing[Req kmsg.Request, Resp kmsg.Response] struct {
 	// node, which it must not change. Unlike other responses, this one is sent at once: it waits neither
 	// for writes to commit nor for proof that the node is still the leader.
 	All func([]Shard, Req, Moment) Resp
+	// Index, if set beside All, reports whether a request names one partition, whose shard then serves it.
+	Index func(Req) (int32, bool)
 	// MapError, if set, replaces errors of the runtime that clients of the API do not expect.
 	MapError func(error) error
 }
@@ -47,6 +49,12 @@ func (rt *Runtime) HandleRequest(caller wire.Caller, r *wire.Request, at Moment,
 
 func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at Moment, out *Out) {
 	req := pendingRequest{caller: caller, body: r.Body, route: ro}
+	if ro.Index != nil {
+		if index, ok := ro.Index(r.Body.(Req)); ok {
+			rt.passToShard(index, req, r, at, out)
+			return
+		}
+	}
 	if ro.All != nil {
 		ro.dispatchToAll(rt, req, at, out)
 		return
@@ -67,7 +75,7 @@ func (ro *Routing[Req, Resp]) dispatchToOne(rt *Runtime, req pendingRequest, r *
 		req.fail(err, out)
 		return
 	}
-	rt.passToShard(key, req, r, at, out)
+	rt.passToShard(rt.indexOf(key), req, r, at, out)
 }
 
 // dispatchToMany passes each part of a split request to its shard, and responds to the whole request with the

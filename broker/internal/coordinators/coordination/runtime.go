@@ -283,7 +283,7 @@ func (rt *Runtime) ActiveShards() iter.Seq[ActiveShard] {
 
 // Locate returns the active shard of a key, or the error that its requests would get.
 func (rt *Runtime) Locate(key string) (ActiveShard, error) {
-	p, err := rt.locate(key)
+	p, err := rt.locate(rt.indexOf(key))
 	if err != nil {
 		return ActiveShard{}, err
 	}

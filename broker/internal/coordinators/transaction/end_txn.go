@@ -56,6 +56,9 @@ func (s *shard) endTransaction(id string, owner Producer, commit bool, version i
 	}
 	outcome := prepareAbort
 	if commit {
+		if err := s.checkNotPaused(at); err != nil {
+			return noProducer, err
+		}
 		outcome = prepareCommit
 	}
 	return s.prepare(id, st, outcome, version, at, fx)

@@ -32,7 +32,7 @@ type handler struct {
 // handlers is filled by the file of each API.
 var handlers api.Registry[handler]
 
-// register adds an API. serve is nil if route.All is set, which builds the response itself.
+// register adds an API. serve handles a request on the shard that route selects.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error), route coordination.Routing[Req, Resp]) {
 	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[Req](), handler{

@@ -8,13 +8,17 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 // maxPatternBytes bounds the work of compiling a pattern on the event loop.
 const maxPatternBytes = 4 << 10
 
 func init() {
-	register(nil, coordination.Routing[*kmsg.ListTransactionsRequest, *kmsg.ListTransactionsResponse]{All: listTransactions})
+	register((*shard).listShard, coordination.Routing[*kmsg.ListTransactionsRequest, *kmsg.ListTransactionsResponse]{
+		All:   listTransactions,
+		Index: func(r *kmsg.ListTransactionsRequest) (int32, bool) { return backupwire.ShardOf(&r.UnknownTags) },
+	})
 }
 
 // listTransactions lists the ids that pass every given filter: state, producer id,

@@ -30,6 +30,10 @@ type shard struct {
 	nextCompletionScan clock.Instant // completions, for due retries and waits
 
 	earliestTimeoutScan clock.Instant // the end of the pause after the last scan of deadlines
+
+	replayedEnd    record.Offset // the offset after the last replayed record
+	commitPosition record.Offset // see backupwire.Commits.Position
+	pausedUntil    clock.Instant // no commit begins before this time
 }
 
 // entry is the state of a transactional id, with the offset of the record that holds it.
@@ -48,6 +52,7 @@ func (c *Coordinator) newShard(_ int32, epoch record.LeaderEpoch, image metadata
 
 // Replay implements coordination.Shard.
 func (s *shard) Replay(e coordination.Entry) error {
+	s.replayedEnd = e.Offset + 1
 	if e.Txn != nil {
 		return nil // a marker, which is here only because a client added this partition to a transaction
 	}
@@ -64,6 +69,9 @@ func (s *shard) Replay(e coordination.Entry) error {
 		return err
 	}
 	s.entries[id] = &entry{st, e.Offset}
+	if st.status == prepareCommit {
+		s.commitPosition = s.replayedEnd
+	}
 	return nil
 }
 
@@ -77,6 +85,7 @@ func writeState(id string, st state, committed coordination.Operation, at moment
 // Start implements coordination.Shard. It resumes the transactions in progress.
 func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 	s.image = image
+	s.commitPosition = s.replayedEnd // compaction may have removed the last decision
 	s.nextExpiryScan = at.Now.Add(min(s.Config.ExpiryCheckInterval, maxFirstExpiryDelay))
 	for _, id := range keysWhere(s.entries, func(e *entry) bool { return !e.isIdle() }) {
 		if e := s.entries[id]; e.isPrepared() {

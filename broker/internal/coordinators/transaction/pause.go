@@ -1,0 +1,51 @@
+package transaction
+
+// A backup pauses commits while it reads the offsets of its cut, and compares each shard's backupwire.Commits before
+// and after. Only that comparison makes the cut consistent, so a pause need not survive a failover.
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+var errCommitsPaused = fmt.Errorf("%w: commits are paused for a backup", wire.ErrConcurrentTransactions)
+
+// listShard serves a ListTransactions request that names this shard.
+func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at moment, _ *effects) (*kmsg.ListTransactionsResponse, error) {
+	millis, pauses := backupwire.PauseOf(&req.UnknownTags)
+	switch {
+	case !pauses:
+		return listTransactions([]coordination.Shard{s}, req, at), nil
+	case s.image.FeatureLevel() < metadata.LevelObjectStorage:
+		return nil, wire.ErrUnsupportedVersion
+	case millis < 0 || millis > backupwire.MaxPauseMillis:
+		return nil, metadata.ErrInvalidRequest
+	}
+	s.pausedUntil = at.Now.Add(time.Duration(millis) * time.Millisecond)
+	commits := backupwire.Commits{CoordinatorEpoch: int32(s.epoch), Position: int64(s.commitPosition)}
+	for id := range s.completions { //pawl:unordered a count
+		if s.entries[id].status == prepareCommit {
+			commits.Unfinished++
+		}
+	}
+	resp := &kmsg.ListTransactionsResponse{Version: req.Version}
+	commits.Set(&resp.UnknownTags)
+	return resp, nil
+}
+
+// checkNotPaused returns a retriable error while commits are paused.
+func (s *shard) checkNotPaused(at moment) error {
+	if at.Now < s.pausedUntil {
+		assert.Reached("transaction: commit rejected during a backup's cut")
+		return errCommitsPaused
+	}
+	return nil
+}

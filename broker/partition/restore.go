@@ -1,0 +1,55 @@
+package partition
+
+// A topic with pawl.restore.pending accepts only the appends of a restore, so that no other write takes the offsets of
+// the restored records.
+//
+//   - Such an append is a Produce with the flag backupwire.Restore. Its batches keep their offsets, timestamps and
+//     codec, whatever the topic's settings.
+//   - It is OFFSET_OUT_OF_RANGE unless it begins at the log end offset, so a retry cannot duplicate records.
+//   - Any other Produce is POLICY_VIOLATION, and so is a restore to any other topic.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+var (
+	errRestoring    = fmt.Errorf("%w: the topic is being restored; finish pawl backup restore", metadata.ErrPolicyViolation)
+	errNotRestoring = fmt.Errorf("%w: the topic is not being restored", metadata.ErrPolicyViolation)
+)
+
+// appendRestored appends the batches of a restore, or returns the error with which the caller must fail the slot.
+func (h *produceHandler) appendRestored(p *Partition, slot produceSlot, batches []record.Batch, at Moment, out *Out) error {
+	const internal = false
+	if err := cmp.Or(p.checkWritable(slot.request.acks), h.table.disk.checkProduce(p, internal)); err != nil {
+		return err
+	}
+	if !p.topic.Config.Restoring {
+		return errNotRestoring
+	}
+	if base, end := batches[0].BaseOffset(), p.replica.LogEnd(); base != end {
+		assert.Reached("partition: restored batches do not continue the log")
+		return fmt.Errorf("%w: restored batches begin at %d, and the log ends at %d", storage.ErrOutOfRange, base, end)
+	}
+	// Reads, repairs and compaction expect missing records only below Reach.
+	var source storage.Compaction
+	if slices.ContainsFunc(batches, func(b record.Batch) bool { return b.Count() <= b.LastOffsetDelta() }) {
+		source.Reach = batches[len(batches)-1].NextOffset()
+	}
+	w := appendWaiter{slot: slot}
+	write := h.table.writer.assign(p, batches, source, w, at)
+	h.table.writer.submit(p, write, w, out)
+	return nil
+}
+
+// skipsMarker reports whether a transaction marker is acknowledged without being appended. A producer that was
+// started too early aborts its transaction, and that marker must not take the offset of a restored record.
+func (p *Partition) skipsMarker(marker record.Batch) bool {
+	return p.topic.Config.Restoring && !p.producers.Status(marker.ProducerID()).Open
+}
