@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/cluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/dev"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/backupcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 	"github.com/pawlbroker/pawl/cmd/pawl/offline"
 	"github.com/pawlbroker/pawl/cmd/pawl/serve"
@@ -30,6 +31,7 @@ func main() {
 func rootCommand(app *cli.App) *cobra.Command {
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
+	root.AddCommand(backupcmd.Command(app))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
 	return root

@@ -1,8 +1,6 @@
 package offline
 
 import (
-	"bufio"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // Recover is `pawl recover`.
@@ -81,7 +80,7 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 		} else if needsConfirmation {
 			plan.describe(a.Err)
 		}
-		if needsConfirmation && !confirm(cmd.Context(), a) {
+		if needsConfirmation && !terminal.Confirm(cmd.Context(), a.In, a.Err) {
 			return errNotConfirmed
 		}
 
@@ -102,25 +101,4 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 		return err
 	}
 	return cmd
-}
-
-// confirm asks the operator. The end of the input and an interrupt both mean no.
-func confirm(ctx context.Context, a *cli.App) bool {
-	fmt.Fprint(a.Err, "Apply this plan? [yes/no] ")
-	input := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(io.LimitReader(a.In, 1<<10)).ReadString('\n')
-		input <- line
-	}()
-	var line string
-	select {
-	case line = <-input:
-	case <-ctx.Done():
-	}
-	// End the prompt's line if the operator did not.
-	if !strings.HasSuffix(line, "\n") {
-		fmt.Fprintln(a.Err)
-	}
-	line = strings.ToLower(strings.TrimSpace(line))
-	return line == "yes" || line == "y"
 }

@@ -1,0 +1,148 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+)
+
+// maxScheduleRetry is the longest wait after a scheduled backup has failed.
+const maxScheduleRetry = 5 * time.Minute
+
+// creator is `pawl backup create`.
+type creator struct {
+	*operation
+	options     backup.CreateOptions
+	every       time.Duration
+	dryRun, yes bool
+}
+
+func createCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "create --to URL", Short: "Back up the records, offsets, settings, users, ACLs and quotas",
+		Long: `Back up a running cluster. A backup is one consistent cut: every transaction is whole or absent, with the offsets
+that it commits. Only what the previous backup lacks is copied, and an interrupted backup resumes.
+
+A backup holds all records and the users' SCRAM keys, unencrypted. Restrict access to its location.`,
+		Example: `  pawl backup create --to s3://backups/prod
+  pawl backup create --to file:///mnt/backups --every 1h --keep 48 --rate 50000000 --yes`,
+	}
+	c := &creator{operation: newOperation(a, cmd, "to"), options: backup.DefaultCreateOptions()}
+	c.addRateFlag(cmd)
+	flags := cmd.Flags()
+	flags.BoolVar(&c.options.Full, "full", false, "copy everything again, instead of sharing objects with earlier backups")
+	flags.IntVar(&c.options.Keep, "keep", 0, "afterwards, delete all but this many of the newest backups (default keep all)")
+	flags.DurationVar(&c.every, "every", 0, "keep running, and start a backup at this interval")
+	flags.DurationVar(&c.options.MaxPause, "max-pause", c.options.MaxPause, "longest time for which transactions cannot commit while the cut is taken")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "show the plan and change nothing")
+	flags.BoolVar(&c.yes, "yes", false, "do not ask before --keep deletes backups")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) }
+	return cmd
+}
+
+func (c *creator) run(ctx context.Context) error {
+	const maxPause = backupwire.MaxPauseMillis * time.Millisecond
+	switch {
+	case c.options.Keep < 0:
+		return cli.Usage("--keep %d: want 1 or more, or 0 for all", c.options.Keep)
+	case c.every < 0:
+		return cli.Usage("--every %v: want a duration such as 1h", c.every)
+	case c.options.MaxPause < time.Millisecond || c.options.MaxPause > maxPause:
+		return cli.Usage("--max-pause %v: want 1ms to %v", c.options.MaxPause, maxPause)
+	}
+	if asks := c.options.Keep > 0 && !c.yes; asks || c.dryRun {
+		plan, err := c.plan(ctx)
+		if err != nil {
+			return err
+		}
+		if c.dryRun {
+			return c.app.Print(plan, func(w io.Writer) { c.describe(w, plan) })
+		}
+		c.describe(c.app.Err, plan)
+		if !terminal.Confirm(ctx, c.app.In, c.app.Err) {
+			return errNotConfirmed
+		}
+	}
+	if c.every == 0 {
+		return c.create(ctx)
+	}
+	return c.repeat(ctx)
+}
+
+func (c *creator) plan(ctx context.Context) (plan *backup.CreatePlan, err error) {
+	err = c.withCluster(ctx, func(env *backup.Env) error {
+		plan, err = backup.PlanCreate(env, c.options)
+		return err
+	})
+	return plan, err
+}
+
+func (c *creator) describe(w io.Writer, plan *backup.CreatePlan) {
+	extent := "in full"
+	if plan.Base != "" {
+		extent = "continuing from " + plan.Base
+	}
+	fmt.Fprintf(w, "Back up %s to %s, %s.\n", plural.Count(plan.Topics, "topic"), c.url, extent)
+	if len(plan.Delete) > 0 {
+		fmt.Fprintf(w, "Then delete %s: %s.\n", plural.Count(len(plan.Delete), "backup"), strings.Join(plan.Delete, ", "))
+	}
+	if c.every > 0 {
+		fmt.Fprintf(w, "Repeat that every %v.\n", c.every)
+	}
+}
+
+func (c *creator) create(ctx context.Context) error {
+	var created *backup.Created
+	c.options.Nonce = rand.Uint32()
+	err := c.withCluster(ctx, func(env *backup.Env) (err error) {
+		created, err = backup.Create(env, c.options)
+		return err
+	})
+	if created == nil {
+		return err
+	}
+	return errors.Join(err, c.app.Print(created, func(w io.Writer) {
+		fmt.Fprintf(w, "backup %s as of %s: %s, %s, %s, of which %s are new\n", created.ID, formatTime(created.TimeMillis),
+			plural.Count(created.Topics, "topic"), plural.Count(created.Groups, "group"), formatBytes(created.Bytes), formatBytes(min(created.CopiedBytes, created.Bytes)))
+		for _, id := range created.Deleted {
+			fmt.Fprintf(w, "deleted backup %s\n", id)
+		}
+	}))
+}
+
+// repeat makes backups until it is interrupted. Only the failure of the first ends it, since that is usually a mistake
+// in the command line. Later ones are left to the alert backup-old.
+func (c *creator) repeat(ctx context.Context) error {
+	for first := true; ; first = false {
+		next := time.Now().Add(c.every)
+		err := c.create(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && first:
+			return err
+		case err != nil:
+			wait := min(c.every, maxScheduleRetry)
+			next = time.Now().Add(wait)
+			fmt.Fprintf(c.app.Err, "warning: the backup has failed, and is repeated in %v: %v\n", wait, err)
+		}
+		c.options.Full = false
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(time.Until(next)):
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/backend"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// storeTimeout bounds a request to the store, which may transfer a whole chunk.
+	storeTimeout = 2 * time.Minute
+	// interruptGrace is how long requests continue after an interrupt, to end a pause and save the progress.
+	interruptGrace = 5 * time.Second
+
+	progressInterval = 100 * time.Millisecond
+)
+
+// withStore calls f with an environment that has no cluster.
+func (o *operation) withStore(ctx context.Context, f func(*backup.Env) error) error {
+	client, err := backend.Open(o.url)
+	if err != nil {
+		return err
+	}
+	requestCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })()
+	r := &runtime{ctx: ctx, requestCtx: requestCtx, began: time.Now()}
+	display := &display{app: o.app}
+	defer o.app.Progress("")
+	err = f(&backup.Env{
+		Runtime: r, Store: store{requestCtx, client}, RetryFor: o.retryFor, BytesPerSecond: o.bytesPerSecond,
+		Progress: display.progress, Warn: display.warn,
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return errInterrupted
+	case objstore.StoreFailed(err) || errors.Is(err, objstore.ErrCorrupt) || errors.Is(err, objstore.ErrNotFound):
+		return fmt.Errorf("%s: %w", o.url, err)
+	}
+	return err
+}
+
+var errInterrupted = errors.New("interrupted; repeat the command to continue")
+
+// withCluster calls f with an environment that is connected to the cluster.
+func (o *operation) withCluster(ctx context.Context, f func(*backup.Env) error) error {
+	return o.withStore(ctx, func(env *backup.Env) error {
+		var result error
+		// The context of WithClient would end after --timeout, and its explanations are those of a short command.
+		err := o.app.WithClient(ctx, "", func(_ context.Context, client *kgo.Client) error {
+			env.Cluster = cluster{env.Runtime.(*runtime).requestCtx, client, o.timeout}
+			result = f(env)
+			return nil
+		})
+		if code, ok := errors.AsType[*kerr.Error](result); ok && strings.HasSuffix(code.Message, "_AUTHORIZATION_FAILED") {
+			return fmt.Errorf("%w; docs/backup.md lists the permissions that the command needs", result)
+		}
+		return errors.Join(err, result)
+	})
+}
+
+// runtime implements backup.Runtime. requestCtx ends interruptGrace after ctx.
+type runtime struct {
+	sync.Mutex
+	ctx, requestCtx context.Context
+	began           time.Time
+}
+
+func (r *runtime) Now() clock.Instant { return clock.Instant(1).Add(time.Since(r.began)) }
+
+func (*runtime) Wall() record.Timestamp { return record.Timestamp(time.Now().UnixMilli()) }
+
+func (r *runtime) Sleep(d time.Duration) error {
+	if d > 0 {
+		select {
+		case <-r.ctx.Done():
+		case <-time.After(d):
+		}
+	}
+	return r.ctx.Err()
+}
+
+func (*runtime) Parallel(n int, worker func()) {
+	var wg sync.WaitGroup
+	for range n {
+		wg.Go(worker)
+	}
+	wg.Wait()
+}
+
+// cluster implements backup.Cluster.
+type cluster struct {
+	ctx     context.Context
+	client  *kgo.Client
+	timeout time.Duration
+}
+
+func (c cluster) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(c.ctx, c.timeout)
+	defer cancel()
+	if node == backup.AnyNode {
+		return c.client.Request(ctx, req)
+	}
+	return c.client.Broker(int(node)).Request(ctx, req)
+}
+
+// store gives each request a timeout.
+type store struct {
+	ctx    context.Context
+	client *backend.Client
+}
+
+func (s store) begin() (objstore.Store, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(s.ctx, storeTimeout)
+	return s.client.Store(ctx), cancel
+}
+
+func (s store) Put(key string, body io.ReaderAt, size int64) error {
+	bounded, cancel := s.begin()
+	defer cancel()
+	return bounded.Put(key, body, size)
+}
+
+func (s store) Get(key string, offset, maxBytes int64) ([]byte, error) {
+	bounded, cancel := s.begin()
+	defer cancel()
+	return bounded.Get(key, offset, maxBytes)
+}
+
+func (s store) Delete(key string) error {
+	bounded, cancel := s.begin()
+	defer cancel()
+	return bounded.Delete(key)
+}
+
+func (s store) List(prefix, token string) (objstore.Page, error) {
+	bounded, cancel := s.begin()
+	defer cancel()
+	return bounded.List(prefix, token)
+}
+
+// display writes progress and warnings to standard error.
+type display struct {
+	app *cli.App
+
+	mu      sync.Mutex
+	shownAt time.Time
+}
+
+func (d *display) progress(p backup.Progress) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if p.Done > 0 && time.Since(d.shownAt) < progressInterval {
+		return
+	}
+	d.shownAt = time.Now()
+	text := p.Step
+	if p.Total > 0 {
+		text += fmt.Sprintf(": %.0f%%, %s", 100*float64(p.Done)/float64(p.Total), formatBytes(p.Bytes))
+	}
+	d.app.Progress(text)
+}
+
+func (d *display) warn(text string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.app.Progress("")
+	fmt.Fprintln(d.app.Err, "warning:", text)
+}

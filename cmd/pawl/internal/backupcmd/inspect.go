@@ -1,0 +1,97 @@
+package backupcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/backup"
+)
+
+func listCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "list --from URL", Short: "List the complete backups, oldest first",
+		Long:    "List the complete backups, oldest first. It needs no cluster. Exits with 1 if a manifest is unreadable.",
+		Example: "  pawl backup list --from s3://backups/prod",
+	}
+	o := newOperation(a, cmd, "from")
+	cmd.Args = rejectClusterFlags
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		var list []backup.Summary
+		err := o.withStore(cmd.Context(), func(env *backup.Env) (err error) {
+			list, err = backup.List(env)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		var errs []error
+		for _, s := range list {
+			if s.Error != "" {
+				errs = append(errs, errors.New(s.Error))
+			}
+		}
+		return errors.Join(append(errs, a.Print(list, func(w io.Writer) { printSummaries(w, list) }))...)
+	}
+	return cmd
+}
+
+func printSummaries(w io.Writer, list []backup.Summary) {
+	cli.Row(w, "ID", "TIME", "TOPICS", "PARTITIONS", "GROUPS", "SIZE")
+	for _, s := range list {
+		if s.Error != "" {
+			cli.Row(w, s.ID, "unreadable", "-", "-", "-", "-")
+		} else {
+			cli.Row(w, s.ID, formatTime(s.TimeMillis), s.Topics, s.Partitions, s.Groups, formatBytes(s.Bytes))
+		}
+	}
+}
+
+func verifyCommand(a *cli.App) *cobra.Command {
+	var id string
+	cmd := &cobra.Command{
+		Use: "verify --from URL", Short: "Read and check every byte of the backups",
+		Long: `Read every object of the backups, compare its checksum, and decode its records. It needs no cluster.
+Exits with 1 if an object is missing, truncated or changed.`,
+		Example: `  pawl backup verify --from s3://backups/prod
+  pawl backup verify --from s3://backups/prod --id 00000042-9f3a1c7e`,
+	}
+	o := newOperation(a, cmd, "from")
+	cmd.Args = rejectClusterFlags
+	o.addRateFlag(cmd)
+	cmd.Flags().StringVar(&id, "id", "", "the backup to verify (default all)")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		var results []backup.Verified
+		err := o.withStore(cmd.Context(), func(env *backup.Env) (err error) {
+			results, err = backup.Verify(env, id)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		damaged := 0
+		for _, r := range results {
+			damaged += min(len(r.Problems), 1)
+		}
+		if damaged > 0 {
+			err = fmt.Errorf("%s cannot be restored whole; make an intact one with pawl backup create --full", plural.Count(damaged, "backup"))
+		}
+		return errors.Join(err, a.Print(results, func(w io.Writer) { printVerified(w, results) }))
+	}
+	return cmd
+}
+
+func printVerified(w io.Writer, results []backup.Verified) {
+	for _, r := range results {
+		if len(r.Problems) == 0 {
+			fmt.Fprintf(w, "backup %s: intact, %s\n", r.ID, formatBytes(r.Bytes))
+		}
+		for _, problem := range r.Problems {
+			fmt.Fprintf(w, "backup %s: %s\n", r.ID, problem)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package backupcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/backup"
+)
+
+// restorer is `pawl backup restore`.
+type restorer struct {
+	*operation
+	options     backup.RestoreOptions
+	settings    []string
+	dryRun, yes bool
+}
+
+// restoreResult is the JSON of the command.
+type restoreResult struct {
+	Applied bool                `json:"applied"`
+	Plan    *backup.RestorePlan `json:"plan"`
+}
+
+func restoreCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "restore --from URL", Short: "Restore a backup into a running cluster of any size",
+		Long: `Restore a backup, whole or by topic. Records keep their offsets and timestamps, and groups resume where they were.
+Start the applications when the command has finished.
+
+It never overwrites a topic, a setting, a user or a quota. If it is interrupted, repeat it to continue.
+With --topic or --prefix, it leaves out the brokers' settings, users, ACLs and quotas.`,
+		Example: `  pawl backup restore --from s3://backups/prod --dry-run
+  pawl backup restore --from s3://backups/prod --yes
+  pawl backup restore --from s3://backups/prod --topic orders --prefix restored. --set retention.ms=-1`,
+	}
+	r := &restorer{operation: newOperation(a, cmd, "from"), options: backup.DefaultRestoreOptions()}
+	r.addRateFlag(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&r.options.ID, "id", "", "the backup to restore (default the newest)")
+	flags.StringSliceVar(&r.options.Topics, "topic", nil, "restore only this topic, and the groups' offsets in it; may be repeated")
+	flags.StringVar(&r.options.Prefix, "prefix", "", "put this before the names of the restored topics and groups")
+	flags.Int16Var(&r.options.Replication, "replication", 0, "replication factor (default the original one, at most the number of brokers)")
+	flags.StringArrayVar(&r.settings, "set", nil, "topic setting as key=value, which replaces that of every restored topic; may be repeated")
+	flags.BoolVar(&r.options.SkipOffsets, "skip-offsets", false, "leave out the groups' offsets and settings")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "show the plan and change nothing")
+	flags.BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := r.parseFlags(); err != nil {
+			return err
+		}
+		return r.withCluster(cmd.Context(), func(env *backup.Env) error { return r.run(cmd.Context(), env) })
+	}
+	return cmd
+}
+
+func (r *restorer) parseFlags() error {
+	if r.options.Replication < 0 {
+		return cli.Usage("--replication %d: want 1 or more", r.options.Replication)
+	}
+	if err := metadata.ValidateTopicName(r.options.Prefix + "a"); err != nil {
+		return cli.Usage("--prefix %q: want letters, digits, '.', '_' and '-'", r.options.Prefix)
+	}
+	r.options.Settings = backup.Settings{}
+	for _, setting := range r.settings {
+		name, value, ok := strings.Cut(setting, "=")
+		if !ok || name == "" || name == metadata.RestoreIDConfig || name == metadata.RestorePendingConfig {
+			return cli.Usage("--set %s: want a topic setting as key=value, other than those of the restore itself", setting)
+		}
+		r.options.Settings[name] = backup.Text(value)
+	}
+	return nil
+}
+
+func (r *restorer) run(ctx context.Context, env *backup.Env) error {
+	plan, err := backup.PlanRestore(env, r.options)
+	if err != nil {
+		return err
+	}
+	if r.dryRun {
+		err = r.app.Print(restoreResult{Plan: plan}, func(w io.Writer) { describeRestore(w, plan) })
+	} else {
+		w := tabwriter.NewWriter(r.app.Err, 0, 0, 2, ' ', 0)
+		describeRestore(w, plan)
+		err = w.Flush()
+	}
+	for _, warning := range plan.Warnings {
+		env.Warn(warning)
+	}
+	if err != nil || r.dryRun {
+		return err
+	}
+	if !r.yes && !terminal.Confirm(ctx, r.app.In, r.app.Err) {
+		return errNotConfirmed
+	}
+	if err := plan.Apply(); err != nil {
+		return fmt.Errorf("the restore is unfinished, and continues if it is repeated: %w", err)
+	}
+	r.app.Progress("")
+	return r.app.Print(restoreResult{Applied: true, Plan: plan}, func(w io.Writer) {
+		fmt.Fprintf(w, "restored %s from backup %s\n", plural.Count(len(plan.Topics), "topic"), plan.Backup.ID)
+	})
+}
+
+func describeRestore(w io.Writer, plan *backup.RestorePlan) {
+	actions := map[backup.TopicState]string{backup.TopicMissing: "create", backup.TopicPartial: "continue", backup.TopicRestored: "none, it is restored"}
+	fmt.Fprintf(w, "Restore backup %s of cluster %s, as of %s:\n", plan.Backup.ID, plan.Backup.ClusterID, formatTime(plan.Backup.TimeMillis))
+	cli.Row(w, "TOPIC", "PARTITIONS", "REPLICATION", "SIZE", "ACTION")
+	for _, t := range plan.Topics {
+		cli.Row(w, t.Name, t.Partitions, t.Replication, formatBytes(t.Bytes), actions[t.State])
+	}
+	fmt.Fprintf(w, "With %s, %s, %s, %s and %s.\n", plural.Count(plan.Groups, "group"), plural.Count(plan.Settings, "broker setting"),
+		plural.Count(plan.Users, "credential"), plural.Count(plan.ACLs, "ACL"), plural.Count(plan.Quotas, "quota"))
+}

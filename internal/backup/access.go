@@ -1,0 +1,185 @@
+package backup
+
+// This file reads and restores users, ACLs and quotas. A restore only adds what the cluster lacks.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+)
+
+// aclsPerRequest keeps a request below the controller's limit on one change.
+const aclsPerRequest = 1000
+
+// describeUsers returns the SCRAM credentials with their keys.
+func (c *client) describeUsers() (users []User, err error) {
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	backupwire.ExportKeys.Set(&req.UnknownTags)
+	resp, err := send[*kmsg.DescribeUserSCRAMCredentialsResponse](c, c.node, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Results {
+		for _, info := range r.CredentialInfos {
+			keys, ok := backupwire.KeysOf(&info.UnknownTags)
+			if !ok {
+				return nil, ErrFeatureLevel
+			}
+			users = append(users, User{Text(r.User), info.Mechanism, info.Iterations, keys.Salt, keys.StoredKey, keys.ServerKey})
+		}
+	}
+	return users, about(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the users")
+}
+
+// addUsers creates the missing credentials. It skips a user who has a credential that the backup lacks, because the
+// password may have been changed after a leak.
+func (c *client) addUsers(users []User) error {
+	existing, err := c.describeUsers()
+	if err != nil {
+		return err
+	}
+	restored := map[string]bool{}
+	for _, u := range users {
+		restored[u.fingerprint()] = true
+	}
+	present, changed := map[string]bool{}, map[Text]bool{}
+	for _, u := range existing {
+		present[u.fingerprint()] = true
+		changed[u.Name] = changed[u.Name] || !restored[u.fingerprint()]
+	}
+	return c.env.forEach(len(users), requestWorkers, func(i int) error {
+		if u := users[i]; !present[u.fingerprint()] && !changed[u.Name] {
+			return about(c.addUser(u), "restore user %q", u.Name)
+		}
+		return nil
+	})
+}
+
+func (u User) fingerprint() string { return fmt.Sprintf("%q %d %x", u.Name, u.Mechanism, u.StoredKey) }
+
+func (c *client) addUser(u User) error {
+	upsertion := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+		Name: string(u.Name), Mechanism: u.Mechanism, Iterations: u.Iterations, Salt: u.Salt, SaltedPassword: slices.Concat(u.StoredKey, u.ServerKey),
+	}
+	backupwire.ImportKeys.Set(&upsertion.UnknownTags)
+	req := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsertion}}
+	resp, err := send[*kmsg.AlterUserSCRAMCredentialsResponse](c, c.node, req)
+	if err != nil {
+		return err
+	}
+	if len(resp.Results) != 1 {
+		return errIncomplete
+	}
+	return brokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
+}
+
+// describeACLs returns the ACLs, and whether the cluster has an authorizer.
+func (c *client) describeACLs() (acls []ACL, enforced bool, err error) {
+	resp, err := send[*kmsg.DescribeACLsResponse](c, c.node, &kmsg.DescribeACLsRequest{
+		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	err = brokerError(resp.ErrorCode, resp.ErrorMessage)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		return nil, false, nil
+	}
+	for _, r := range resp.Resources {
+		for _, a := range r.ACLs {
+			acls = append(acls, ACL{r.ResourceType, Text(r.ResourceName), r.ResourcePatternType, Text(a.Principal), Text(a.Host), a.Operation, a.PermissionType})
+		}
+	}
+	return acls, true, about(err, "read the ACLs")
+}
+
+// addACLs creates ACLs. Those on the cluster come last, since they may take away the permission to continue.
+func (c *client) addACLs(acls []ACL) error {
+	var others, onCluster []kmsg.CreateACLsRequestCreation
+	for _, a := range acls {
+		creation := kmsg.CreateACLsRequestCreation{
+			ResourceType: a.ResourceType, ResourceName: string(a.Resource), ResourcePatternType: a.PatternType,
+			Principal: string(a.Principal), Host: string(a.Host), Operation: a.Operation, PermissionType: a.Permission,
+		}
+		if a.ResourceType == kmsg.ACLResourceTypeCluster {
+			onCluster = append(onCluster, creation)
+		} else {
+			others = append(others, creation)
+		}
+	}
+	for _, batch := range slices.AppendSeq(slices.Collect(slices.Chunk(others, aclsPerRequest)), slices.Chunk(onCluster, aclsPerRequest)) {
+		resp, err := send[*kmsg.CreateACLsResponse](c, c.node, &kmsg.CreateACLsRequest{Creations: batch})
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.Results {
+			if err := brokerError(r.ErrorCode, r.ErrorMessage); err != nil {
+				return about(err, "restore the ACLs")
+			}
+		}
+	}
+	return nil
+}
+
+func (c *client) describeQuotas() (quotas []Quota, err error) {
+	resp, err := send[*kmsg.DescribeClientQuotasResponse](c, c.node, kmsg.NewPtrDescribeClientQuotasRequest())
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range resp.Entries {
+		entity := map[string]*Text{}
+		for _, part := range e.Entity {
+			entity[part.Type] = (*Text)(part.Name)
+		}
+		for _, v := range e.Values {
+			quotas = append(quotas, Quota{entity, v.Key, v.Value})
+		}
+	}
+	return quotas, about(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the quotas")
+}
+
+// name identifies a quota, whatever its value.
+func (q Quota) name() string {
+	entity, _ := json.Marshal(q.Entity) // cannot fail for this type
+	return q.Key + " of " + string(entity)
+}
+
+func (c *client) addQuotas(quotas []Quota) error {
+	existing, err := c.describeQuotas()
+	if err != nil {
+		return err
+	}
+	present := map[string]bool{}
+	for _, q := range existing {
+		present[q.name()] = true
+	}
+	return c.env.forEach(len(quotas), requestWorkers, func(i int) error {
+		if q := quotas[i]; !present[q.name()] {
+			return about(c.addQuota(q), "restore quota %s", q.name())
+		}
+		return nil
+	})
+}
+
+func (c *client) addQuota(q Quota) error {
+	entry := kmsg.AlterClientQuotasRequestEntry{Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: q.Value}}}
+	for _, kind := range slices.Sorted(maps.Keys(q.Entity)) {
+		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: (*string)(q.Entity[kind])})
+	}
+	resp, err := send[*kmsg.AlterClientQuotasResponse](c, c.node, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}})
+	if err != nil {
+		return err
+	}
+	if len(resp.Entries) != 1 {
+		return errIncomplete
+	}
+	return brokerError(resp.Entries[0].ErrorCode, resp.Entries[0].ErrorMessage)
+}

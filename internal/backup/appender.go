@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// appender restores the records of one partition. Gap batches stand for the offsets without a committed record.
+type appender struct {
+	*restoration
+	partition partitionRef
+	// The log has the offsets below sent, and buffer those from there up to next.
+	sent, next record.Offset
+	buffer     []byte
+	batches    int
+}
+
+// run appends the part of a copy that the log lacks, and then sets the log start offset.
+func (a *appender) run(p *Partition) error {
+	if a.next > p.End {
+		return errForeignRecords
+	}
+	err := EachCommitted(a.env, p, a.next, func(b record.Batch) error {
+		if b.BaseOffset() < a.next {
+			return errForeignRecords
+		}
+		if err := a.skipTo(b.BaseOffset()); err != nil {
+			return err
+		}
+		// The new cluster gives the same producer ids to other producers.
+		b.ClearProducer()
+		return a.add(b)
+	})
+	if err != nil {
+		return err
+	}
+	if err := a.skipTo(p.End); err != nil {
+		return err
+	}
+	if err := a.flush(); err != nil {
+		return err
+	}
+	return a.deleteBelow(p.Start)
+}
+
+var errForeignRecords = errors.New("it has records that are not from the backup; delete the topic and repeat the command")
+
+func (a *appender) skipTo(offset record.Offset) error {
+	for a.next < offset {
+		if err := a.add(record.Gap(a.next, min(offset, a.next+backupwire.MaxRestoreOffsets), record.NoEpoch)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *appender) add(b record.Batch) error {
+	if len(a.buffer)+len(b) > a.options.RequestBytes || a.batches == backupwire.MaxRestoreBatches || b.NextOffset()-a.sent > backupwire.MaxRestoreOffsets {
+		if err := a.flush(); err != nil {
+			return err
+		}
+	}
+	a.buffer, a.next = append(a.buffer, b...), b.NextOffset()
+	a.batches++
+	return nil
+}
+
+func (a *appender) flush() error {
+	if a.batches == 0 {
+		return nil
+	}
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: brokerTimeoutMillis, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: a.partition.topic.name, TopicID: a.partition.topic.id,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: a.partition.index, Records: a.buffer}},
+	}}}
+	backupwire.Restore.Set(&req.UnknownTags)
+	resp, err := send[*kmsg.ProduceResponse](a.client, a.partition.leader(), req)
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return errIncomplete
+	}
+	result := resp.Topics[0].Partitions[0]
+	err = brokerError(result.ErrorCode, result.ErrorMessage)
+	if errors.Is(err, kerr.OffsetOutOfRange) { // an earlier request was appended, although it seemed to fail
+		return transientError{err}
+	}
+	if err != nil {
+		return err
+	}
+	offsets, bytes := int64(a.next-a.sent), int64(len(a.buffer))
+	a.sent, a.buffer, a.batches = a.next, a.buffer[:0], 0
+	return a.meter.add(offsets, bytes)
+}
+
+func (a *appender) deleteBelow(start record.Offset) error {
+	if start == 0 {
+		return nil
+	}
+	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: brokerTimeoutMillis, Topics: []kmsg.DeleteRecordsRequestTopic{{
+		Topic: a.partition.topic.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: a.partition.index, Offset: int64(start)}},
+	}}}
+	resp, err := send[*kmsg.DeleteRecordsResponse](a.client, a.partition.leader(), req)
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return errIncomplete
+	}
+	if err := brokerError(resp.Topics[0].Partitions[0].ErrorCode, nil); err != nil {
+		return fmt.Errorf("set the log start offset to %d: %w", start, err)
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package backup
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// getBatches returns the verified batches of a chunk.
+func (r repository) getBatches(c Chunk) ([]record.Batch, error) {
+	data, err := r.getChunk(c)
+	if err != nil {
+		return nil, err
+	}
+	return decodeChunk(c, data)
+}
+
+// decodeChunk splits a chunk into batches, which share data. An error matches objstore.ErrCorrupt.
+func decodeChunk(c Chunk, data []byte) (batches []record.Batch, err error) {
+	next := c.Base
+	for rest := data; len(rest) > 0; {
+		b, after, err := record.Cut(rest)
+		if err == nil {
+			_, isMarker := b.Marker()
+			if b.BaseOffset() < next || b.BaseOffset() >= c.Next || b.Count() <= 0 || b.Control() != isMarker {
+				err = fmt.Errorf("unexpected batch of %d records at offset %d", b.Count(), b.BaseOffset())
+			}
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: %s at position %d: %v", objstore.ErrCorrupt, c.Key, len(data)-len(rest), err)
+		}
+		batches, next, rest = append(batches, b), b.NextOffset(), after
+	}
+	if next != c.Next {
+		return nil, fmt.Errorf("%w: %s ends at offset %d instead of %d", objstore.ErrCorrupt, c.Key, next, c.Next)
+	}
+	return batches, nil
+}
+
+// uncommitted has, by producer, the transactions of a partition that are not committed below its end, and that
+// continue beyond a chunk.
+type uncommitted map[record.ProducerID][]Transaction
+
+func uncommittedOf(p *Partition) uncommitted {
+	u := uncommitted{}
+	for _, c := range p.Chunks {
+		for _, t := range c.Aborted {
+			u[t.Producer] = append(u[t.Producer], t)
+		}
+	}
+	for _, t := range p.Open {
+		t.Marker = math.MaxInt64
+		u[t.Producer] = append(u[t.Producer], t)
+	}
+	return u
+}
+
+// committed reduces the batches of a chunk, in place, to those that a read_committed consumer gets.
+func (u uncommitted) committed(batches []record.Batch) []record.Batch {
+	// commits has the outcome of each producer's next marker in the chunk.
+	commits := map[record.ProducerID]bool{}
+	for i, b := range slices.Backward(batches) {
+		if marker, ok := b.Marker(); ok {
+			commits[b.ProducerID()], batches[i] = marker.Commit, nil
+			continue
+		}
+		if !b.Transactional() {
+			continue
+		}
+		commit, known := commits[b.ProducerID()]
+		if !known {
+			commit = !slices.ContainsFunc(u[b.ProducerID()], func(t Transaction) bool { return t.First <= b.BaseOffset() && b.BaseOffset() < t.Marker })
+		}
+		if !commit {
+			batches[i] = nil
+		}
+	}
+	return slices.DeleteFunc(batches, func(b record.Batch) bool { return b == nil })
+}
+
+// EachCommitted calls visit for the batches of a partition that a restore keeps and that end above from.
+func EachCommitted(env *Env, p *Partition, from record.Offset, visit func(record.Batch) error) error {
+	u := uncommittedOf(p)
+	from = max(from, p.Start)
+	for _, c := range p.Chunks {
+		if c.Next <= from {
+			continue
+		}
+		batches, err := repository{env}.getBatches(c)
+		if err != nil {
+			return err
+		}
+		for _, b := range u.committed(batches) {
+			if b.NextOffset() <= from {
+				continue
+			}
+			if err := visit(b); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,332 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	fetchWaitMillis = 500
+	// A chunk is rewritten with the batches that follow it if it has less than 1/smallChunkDivisor of the full size.
+	// That bounds the number of chunks by the size of the data, however often backups are made.
+	smallChunkDivisor = 32
+)
+
+// copyTarget is how far a partition is to be copied.
+type copyTarget struct {
+	partitionRef
+	end listedOffset // a high watermark
+	// atCut says that end belongs to the cut, so that the copy must end exactly there. stable is then the last stable
+	// offset of the cut. Otherwise start is the log start offset.
+	atCut         bool
+	start, stable record.Offset
+}
+
+// copier extends the copy of one partition.
+type copier struct {
+	*creation
+	target copyTarget
+	// copy includes the batches in buffer, except in its Chunks. It is published only when buffer is empty.
+	copy   Partition
+	buffer []byte
+	chunk  Chunk // describes buffer
+}
+
+// run copies up to the target. What it has fetched before an error is kept.
+func (c *copier) run() error {
+	err := c.copyToTarget()
+	if !objstore.StoreFailed(err) {
+		err = cmp.Or(c.flush(), err)
+	}
+	return about(err, "%s", c.target.partitionRef)
+}
+
+func (c *copier) copyToTarget() error {
+	end := c.target.end
+	if c.copy.End > end.offset {
+		return c.discard(errDiverged)
+	}
+	if !c.target.atCut {
+		c.advanceStart(c.target.start)
+	}
+	if c.isUnchecked() && c.copy.LastCRC != 0 {
+		if err := c.checkLastBatch(); err != nil {
+			return err
+		}
+	}
+	// Even a complete copy needs one fetch, which checks its last epoch for divergence.
+	for c.copy.End < end.offset || c.isUnchecked() {
+		if err := c.fetch(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var (
+	errDiverged          = transient("records that were already copied have been replaced, as by an unclean election")
+	errMissedTombstones  = transient("compaction has removed tombstones before they were copied; raise delete.retention.ms or --rate")
+	errCompactedAfterCut = transient("compaction has passed the cut before the records below it were copied; raise min.compaction.lag.ms or --rate")
+	errDeletedAfterCut   = transient("records below the cut were deleted before they were copied; raise the retention or --rate")
+)
+
+func (c *copier) isEmpty() bool { return len(c.copy.Chunks) == 0 && len(c.buffer) == 0 }
+
+// isUnchecked reports whether the copy has yet to be compared with the log of the target's leader epoch.
+func (c *copier) isUnchecked() bool {
+	return !c.isEmpty() && (c.copy.checkedIn == nil || *c.copy.checkedIn != c.target.end.epoch)
+}
+
+// discard empties the copy, so that the next attempt begins at the log start. It returns the reason.
+func (c *copier) discard(reason error) error {
+	c.copy, c.buffer = Partition{}, nil
+	return reason
+}
+
+// advanceStart drops what the partition has deleted.
+func (c *copier) advanceStart(start record.Offset) {
+	if start >= c.copy.End {
+		c.copy, c.buffer = Partition{Start: start, End: start}, nil
+		return
+	}
+	c.copy.Start = max(c.copy.Start, start)
+	for len(c.copy.Chunks) > 0 && c.copy.Chunks[0].Next <= start {
+		c.copy.Chunks = c.copy.Chunks[1:]
+	}
+}
+
+// request fetches from an offset. It names the target's leader epoch, so that all responses come from the log that the
+// target describes. A response without an error or divergence has records if the offset is below the target.
+func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) (*kmsg.FetchResponseTopicPartition, error) {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.target.index, int64(offset), int32(maxBytes)
+	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(c.target.end.epoch), int32(lastEpoch)
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxBytes, req.MaxWaitMillis = p.PartitionMaxBytes, fetchWaitMillis
+	if offset < c.target.end.offset {
+		req.MinBytes = 1
+	}
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.target.topic.name, TopicID: c.target.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	backupwire.WantCompaction.Set(&req.UnknownTags)
+	for began := c.env.Now(); ; {
+		resp, err := send[*kmsg.FetchResponse](c.client, c.target.leader(), req)
+		wait := minBackoff
+		switch {
+		case err != nil:
+			return nil, err
+		case resp.ErrorCode != 0:
+			return nil, brokerError(resp.ErrorCode, nil)
+		case len(resp.Topics) == 0 && resp.ThrottleMillis > 0:
+			wait = time.Duration(resp.ThrottleMillis) * time.Millisecond
+			began = c.env.Now().Add(wait)
+		case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
+			return nil, errIncomplete
+		default:
+			// The leader responds without records while it waits for tiered storage.
+			result := &resp.Topics[0].Partitions[0]
+			if len(result.RecordBatches) > 0 || req.MinBytes == 0 || result.ErrorCode != 0 || result.DivergingEpoch.Epoch >= 0 {
+				return result, nil
+			}
+			if c.env.Now().Sub(began) >= c.env.RetryFor/4 {
+				return nil, transient("the leader returns no records at offset %d", offset)
+			}
+		}
+		if err := c.env.Sleep(wait); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// checkLastBatch discards the copy unless the log still has its last batch. Leader epochs miss a divergence if the
+// records are only in tiered storage, or if the cluster was restored from a cold backup.
+func (c *copier) checkLastBatch() error {
+	const oneBatch = 1
+	p, err := c.request(c.copy.End-1, oneBatch, record.NoEpoch)
+	if err != nil {
+		return err
+	}
+	// The next fetch handles a log that no longer has the offset.
+	if err := brokerError(p.ErrorCode, nil); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
+		return err
+	}
+	source, _ := backupwire.CompactionOf(&p.UnknownTags)
+	if p.ErrorCode != 0 || max(source.Reach, source.Clean) >= int64(c.copy.End) { // compaction rewrites batches
+		return nil
+	}
+	b, _, err := record.Cut(p.RecordBatches)
+	if err != nil {
+		return transient("batch at offset %d: %w", c.copy.End-1, err)
+	}
+	if b.NextOffset() != c.copy.End || b.CRC() != c.copy.LastCRC {
+		return c.discard(errDiverged)
+	}
+	return c.meter.throttle(int64(len(b)))
+}
+
+func (c *copier) fetch() error {
+	lastEpoch := c.copy.LastEpoch
+	if c.isEmpty() {
+		lastEpoch = record.NoEpoch
+	}
+	p, err := c.request(c.copy.End, c.options.ChunkBytes/4, lastEpoch)
+	if err != nil {
+		return err
+	}
+	err = brokerError(p.ErrorCode, nil)
+	outOfRange := errors.Is(err, kerr.OffsetOutOfRange)
+	switch {
+	case outOfRange && record.Offset(p.LogStartOffset) > c.copy.End:
+		assert.Reached("backup: retention overtakes the copy")
+		c.advanceStart(record.Offset(p.LogStartOffset))
+		if c.target.atCut {
+			return errDeletedAfterCut
+		}
+		return nil
+	case outOfRange || err == nil && p.DivergingEpoch.Epoch >= 0:
+		return c.discard(errDiverged)
+	case err != nil:
+		return err
+	}
+	c.copy.checkedIn = new(c.target.end.epoch)
+	if c.copy.End >= c.target.end.offset {
+		return nil
+	}
+	return c.addFetched(p)
+}
+
+// addFetched adds the batches of a response, unless compaction has made them inconsistent with the copy or the cut.
+func (c *copier) addFetched(p *kmsg.FetchResponseTopicPartition) error {
+	tag, ok := backupwire.CompactionOf(&p.UnknownTags)
+	source := storage.Compaction{Clean: record.Offset(tag.Clean), Purged: record.Offset(tag.Purged), Reach: record.Offset(tag.Reach)}
+	own, from, wasEmpty := storage.Compaction{Clean: c.copy.Clean}, c.copy.End, c.isEmpty()
+	switch {
+	case !ok:
+		return errIncomplete
+	case !wasEmpty && own.MissesTombstones(source, from):
+		assert.Reached("backup: copy begins again after purged tombstones")
+		return c.discard(errMissedTombstones)
+	case c.target.atCut && source.Reach > max(c.target.stable, from):
+		assert.Reached("backup: compaction passes the cut")
+		return errCompactedAfterCut
+	}
+	c.copy.Clean = own.Extended(source, from, from, wasEmpty).Clean
+	rest := p.RecordBatches
+	for len(rest) > 0 && (!c.target.atCut || c.copy.End < c.target.end.offset) {
+		batch, after, err := record.Cut(rest)
+		// The CRC does not cover the base offset. Only the first batch may follow a hole, where empty ones were skipped.
+		isFirst := len(rest) == len(p.RecordBatches)
+		if err == nil && (!isFirst && batch.BaseOffset() != c.copy.End || int64(batch.NextOffset()) > p.HighWatermark) {
+			err = fmt.Errorf("%w: base offset %d", record.ErrCorrupt, batch.BaseOffset())
+		}
+		if err != nil {
+			return transient("batch after offset %d: %w", c.copy.End, err)
+		}
+		if err := c.add(batch); err != nil {
+			return err
+		}
+		rest = after
+	}
+	if c.copy.End == from {
+		return transient("the leader returns only records below offset %d", from)
+	}
+	if int64(len(c.buffer)) >= c.options.ChunkBytes {
+		if err := c.flush(); err != nil {
+			return err
+		}
+	}
+	return c.meter.add(int64(c.copy.End-from), int64(len(p.RecordBatches)-len(rest)))
+}
+
+// add adds a batch to the buffer. One without records only advances the copy.
+func (c *copier) add(b record.Batch) error {
+	switch {
+	case b.NextOffset() <= c.copy.End:
+		return nil
+	case c.target.atCut && b.NextOffset() > c.target.end.offset:
+		return errCompactedAfterCut
+	case b.Count() == 0:
+		c.copy.End, c.copy.LastEpoch, c.copy.LastCRC = b.NextOffset(), b.LeaderEpoch(), 0
+		return nil
+	case b.BaseOffset() < c.copy.End && !c.isEmpty(): // only the log start offset can be within a batch
+		return c.discard(errDiverged)
+	}
+	if len(c.buffer) == 0 {
+		if err := c.beginChunk(b.BaseOffset()); err != nil {
+			return err
+		}
+	}
+	c.buffer = append(c.buffer, b...)
+	c.chunk.Next = b.NextOffset()
+	if t := b.MaxTimestamp(); t > 0 && (c.chunk.OldestMillis == 0 || t < c.chunk.OldestMillis) {
+		c.chunk.OldestMillis = t
+	}
+	c.trackTransaction(b)
+	c.copy.End, c.copy.LastEpoch, c.copy.LastCRC = b.NextOffset(), b.LeaderEpoch(), b.CRC()
+	return nil
+}
+
+// trackTransaction maintains Partition.Open and Chunk.Aborted.
+func (c *copier) trackTransaction(b record.Batch) {
+	if !b.Transactional() {
+		return
+	}
+	i := slices.IndexFunc(c.copy.Open, func(t Transaction) bool { return t.Producer == b.ProducerID() })
+	marker, isMarker := b.Marker()
+	switch {
+	case !b.Control() && i < 0:
+		c.copy.Open = append(c.copy.Open, Transaction{Producer: b.ProducerID(), First: b.BaseOffset()})
+	case isMarker && i >= 0:
+		if t := c.copy.Open[i]; !marker.Commit && t.First < c.chunk.Base {
+			assert.Reached("backup: aborted transaction spans chunks")
+			t.Marker = b.BaseOffset()
+			c.chunk.Aborted = append(c.chunk.Aborted, t)
+		}
+		c.copy.Open = slices.Delete(c.copy.Open, i, i+1)
+	}
+}
+
+// beginChunk begins a chunk at an offset, or loads the last one into the buffer if that is small.
+func (c *copier) beginChunk(base record.Offset) error {
+	c.chunk = Chunk{Base: base}
+	n := len(c.copy.Chunks)
+	if n == 0 || c.copy.Chunks[n-1].Bytes >= c.options.ChunkBytes/smallChunkDivisor {
+		return nil
+	}
+	last := c.copy.Chunks[n-1]
+	data, err := c.repository.getChunk(last)
+	if isDamage(err) {
+		c.env.Warn(fmt.Sprintf("%v; copying %s again", err, c.target.partitionRef))
+		return c.discard(transientError{err})
+	}
+	if err != nil {
+		return err
+	}
+	c.buffer, c.chunk, c.copy.Chunks = data, last, c.copy.Chunks[:n-1]
+	c.chunk.Aborted = slices.Clone(last.Aborted)
+	return nil
+}
+
+// flush stores the buffer as a chunk, and publishes the copy.
+func (c *copier) flush() error {
+	if len(c.buffer) > 0 {
+		c.chunk.Key, c.chunk.Bytes, c.chunk.SHA256 = c.newChunkKey(c.target.partitionRef), int64(len(c.buffer)), checksum(c.buffer)
+		if err := c.repository.put(c.chunk.Key, c.buffer); err != nil {
+			return err
+		}
+		c.copy.Chunks = append(c.copy.Chunks, c.chunk)
+		c.buffer = nil // a request that has timed out may still read it
+	}
+	return c.publish(c.target.partitionRef, c.copy)
+}

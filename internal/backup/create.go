@@ -1,0 +1,322 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+)
+
+// CreateOptions configure Create.
+type CreateOptions struct {
+	// Nonce is the random part of the backup's id.
+	Nonce uint32
+	// Full copies everything, instead of continuing the copies of the last backup.
+	Full bool
+	// Keep is the number of backups to keep, including the new one, or 0 for all.
+	Keep int
+	// MaxPause bounds the time for which a cut pauses commits.
+	MaxPause time.Duration
+	// ChunkBytes is the size at which a chunk is complete.
+	ChunkBytes int64
+	// SaveInterval is the least time between two saves of the progress.
+	SaveInterval time.Duration
+}
+
+// DefaultCreateOptions returns the options of pawl backup create.
+func DefaultCreateOptions() CreateOptions {
+	return CreateOptions{MaxPause: 2 * time.Second, ChunkBytes: 8 << 20, SaveInterval: 5 * time.Second}
+}
+
+const (
+	// catchUpGoal is the duration of a round of copying after which the cut is taken.
+	catchUpGoal = 5 * time.Second
+	// After a failed cut, commits run for pauseBackoff times as long as it took.
+	pauseBackoff = 4
+	// Saving the progress takes at most 1/saveBackoff of one worker's time.
+	saveBackoff = 10
+)
+
+// Created is the result of Create.
+type Created struct {
+	Summary
+	// CopiedBytes is how much was fetched. The rest is shared with earlier backups.
+	CopiedBytes int64 `json:"copiedBytes"`
+	// Deleted lists the backups beyond CreateOptions.Keep.
+	Deleted []string `json:"deleted"`
+}
+
+// creation is the state of one Create.
+type creation struct {
+	env        *Env
+	options    CreateOptions
+	client     *client
+	repository repository
+	meter      meter
+
+	id, clusterID string
+	// previousID is the newest backup that was complete when the copies were adopted.
+	previousID string
+	// previousTopics has the topic ids of the newest readable backup.
+	previousTopics map[string]bool
+	// settings has the topics' settings as of the last round before the cut.
+	settings map[string]resourceSettings
+	// cutAfter is the earliest time for the next cut.
+	cutAfter clock.Instant
+
+	// Env.Lock guards the remaining fields.
+
+	topics []Topic        // the published copies, sorted by name
+	byID   map[string]int // index in topics
+	chunks int            // written so far
+	saveAt clock.Instant  // when the progress is next saved
+	saving bool
+}
+
+func newCreation(env *Env, options CreateOptions) *creation {
+	return &creation{env: env, options: options, client: &client{env: env}, repository: repository{env}, meter: meter{env: env}}
+}
+
+// Create makes a backup. It continues the copies of the last backup or attempt in the store, and supersedes a Create
+// that is still running there.
+func Create(env *Env, options CreateOptions) (*Created, error) {
+	c, err := beginCreation(env, options)
+	if err != nil {
+		return nil, err
+	}
+	var m *Manifest
+	err = env.retry(retriable, func() (err error) {
+		m, err = c.attempt()
+		return err
+	})
+	if err != nil {
+		// The next backup continues from the progress, so a failure to save it only costs time.
+		if !objstore.StoreFailed(err) && !errors.Is(err, ErrSuperseded) {
+			_ = c.saveProgress()
+		}
+		return nil, err
+	}
+	if err := c.commit(m); err != nil {
+		return nil, err
+	}
+	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes()}
+	recordErr := c.recordTime(m.TimeMillis)
+	created.Deleted, err = c.repository.prune(c.id, options.Keep)
+	return created, about(cmp.Or(recordErr, err), "backup %s is complete, but the cleanup has failed", c.id)
+}
+
+// beginCreation prepares a backup and saves its progress. From then on, no older command deletes chunks.
+func beginCreation(env *Env, options CreateOptions) (*creation, error) {
+	c := newCreation(env, options)
+	if _, err := c.prepare(); err != nil {
+		return nil, err
+	}
+	if err := c.saveProgress(); err != nil {
+		return nil, err
+	}
+	complete, err := c.repository.listManifests(manifestPrefix)
+	if err != nil || newestID(complete) <= c.previousID {
+		return c, err
+	}
+	// A backup that has finished meanwhile may be deleting the chunks that were adopted.
+	if err := c.repository.delete(progressPrefix + c.id); err != nil {
+		return nil, err
+	}
+	return beginCreation(env, options)
+}
+
+// attempt catches up with the partitions, takes a cut, and copies the rest below it.
+func (c *creation) attempt() (*Manifest, error) {
+	if err := c.env.Sleep(max(c.cutAfter.Sub(c.env.Now()), 0)); err != nil {
+		return nil, err
+	}
+	// Rounds are repeated while they get shorter, so that little is left to copy after the cut.
+	for previous := time.Duration(0); ; {
+		began := c.env.Now()
+		if err := c.catchUp(); err != nil {
+			return nil, err
+		}
+		elapsed := c.env.Now().Sub(began)
+		if elapsed < catchUpGoal || previous > 0 && elapsed > previous*3/4 {
+			break
+		}
+		previous = elapsed
+	}
+	topo, err := c.client.describe()
+	if err != nil {
+		return nil, err
+	}
+	began := c.env.Now()
+	cut, err := c.client.takeCut(topo, c.options.MaxPause)
+	c.cutAfter = c.env.Now().Add(pauseBackoff * min(c.env.Now().Sub(began), c.options.MaxPause))
+	if err != nil {
+		return nil, err
+	}
+	if err := c.checkNotWiped(cut.topo); err != nil {
+		return nil, err
+	}
+	return c.copyCut(cut)
+}
+
+// catchUp copies every partition up to its current high watermark.
+func (c *creation) catchUp() error {
+	topo, err := c.client.connect()
+	if err != nil {
+		return err
+	}
+	if c.settings, err = c.client.describeTopicSettings(topo.topics); err != nil {
+		return err
+	}
+	topics := slices.DeleteFunc(slices.Clone(topo.topics), func(t *topicInfo) bool { return c.settings[t.name].restorePending() })
+	partitions := partitionsOf(topics)
+	starts, err := c.client.listOffsets(partitions, logStart)
+	if err != nil {
+		return err
+	}
+	ends, err := c.client.listOffsets(partitions, highWatermark)
+	if err != nil {
+		return err
+	}
+	var targets []copyTarget
+	for i, p := range partitions {
+		targets = append(targets, copyTarget{partitionRef: p, start: starts[i].offset, end: ends[i]})
+	}
+	c.selectTopics(topics)
+	return c.copyAll("copying", targets)
+}
+
+// copyCut completes the copies up to a cut, and returns its manifest.
+func (c *creation) copyCut(cut *cut) (*Manifest, error) {
+	settings, err := c.client.describeTopicSettings(cut.topo.topics)
+	if err != nil {
+		return nil, err
+	}
+	// A restored topic counts only if it was already whole before the cut.
+	isPartial := func(t *topicInfo) bool {
+		before, known := c.settings[t.name]
+		return settings[t.name].value(metadata.RestoreIDConfig) != "" && (!known || before.restorePending()) || settings[t.name].restorePending()
+	}
+	// Compacted topics go first, since compaction may invalidate the cut.
+	var compacted, others []copyTarget
+	for i, p := range partitionsOf(cut.topo.topics) {
+		target := copyTarget{partitionRef: p, end: cut.ends[i], atCut: true, stable: cut.stable[i].offset}
+		switch {
+		case isPartial(p.topic):
+		case settings[p.topic.name].hasPolicy("compact"):
+			compacted = append(compacted, target)
+		default:
+			others = append(others, target)
+		}
+	}
+	c.selectTopics(slices.DeleteFunc(slices.Clone(cut.topo.topics), isPartial))
+	if err := c.copyAll("finishing", append(compacted, others...)); err != nil {
+		return nil, err
+	}
+
+	m := c.snapshot()
+	m.TimeMillis = int64(cut.at)
+	for i := range m.Topics {
+		t := &m.Topics[i]
+		t.Settings, t.Inherited = settings[t.Name].own.portable(), settings[t.Name].inherited
+		for j := range t.Partitions {
+			t.Partitions[j].FullBytes = cmp.Or(t.Partitions[j].FullBytes, t.Partitions[j].Bytes())
+		}
+	}
+	if err := c.addClusterState(m, cut.offsets); err != nil {
+		return nil, err
+	}
+	for _, t := range cut.topo.topics {
+		if isPartial(t) {
+			c.env.Warn(fmt.Sprintf("topic %s is left out, because it is being restored", t.name))
+		}
+	}
+	return m, nil
+}
+
+// addClusterState adds all but the topics to a manifest.
+func (c *creation) addClusterState(m *Manifest, offsets []groupOffset) error {
+	configured, err := c.client.listResources(kmsg.ConfigResourceTypeGroupConfig)
+	if err != nil {
+		return err
+	}
+	groupSettings, err := c.client.describeSettings(kmsg.ConfigResourceTypeGroupConfig, configured)
+	if err != nil {
+		return err
+	}
+	m.Groups = collectGroups(m, offsets, groupSettings)
+	brokerSettings, err := c.client.describeSettings(kmsg.ConfigResourceTypeBroker, []string{""})
+	if err != nil {
+		return err
+	}
+	m.Settings = brokerSettings[""].own.portable()
+	if m.Users, err = c.client.describeUsers(); err != nil {
+		return err
+	}
+	if m.ACLs, _, err = c.client.describeACLs(); err != nil {
+		return err
+	}
+	m.Quotas, err = c.client.describeQuotas()
+	return err
+}
+
+func (c *creation) copyAll(step string, targets []copyTarget) error {
+	total := int64(0)
+	for _, t := range targets {
+		total += int64(max(t.end.offset-max(c.copyOf(t.partitionRef).End, t.start), 0))
+	}
+	c.meter.beginStep(step, total)
+	return c.env.forEach(len(targets), copyWorkers, func(i int) error {
+		return (&copier{creation: c, target: targets[i], copy: c.copyOf(targets[i].partitionRef)}).run()
+	})
+}
+
+// commit stores the manifest, which makes the backup complete.
+func (c *creation) commit(m *Manifest) error {
+	sizes, err := c.repository.chunkSizes()
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(c.checkNotSuperseded(), checkPresent(m.chunks(), sizes)); err != nil {
+		return err
+	}
+	if err := c.repository.putManifest(manifestPrefix, m); err != nil {
+		return err
+	}
+	// A newer backup that has not seen the manifest may delete its chunks.
+	err = c.checkNotSuperseded()
+	if errors.Is(err, ErrSuperseded) {
+		return cmp.Or(c.repository.delete(manifestPrefix+c.id), err)
+	}
+	return err
+}
+
+// ErrSuperseded means that the store has a newer backup or attempt.
+var ErrSuperseded = errors.New("another pawl backup create has taken over this URL; run one at a time")
+
+func (c *creation) checkNotSuperseded() error {
+	complete, attempts, err := c.repository.listAll()
+	if err == nil && max(newestID(complete), newestID(attempts)) > c.id {
+		return ErrSuperseded
+	}
+	return err
+}
+
+// recordTime tells the cluster of the backup, for its metric and alert.
+func (c *creation) recordTime(millis int64) error {
+	return c.env.retry(retriable, func() error {
+		if _, err := c.client.connect(); err != nil {
+			return err
+		}
+		const validateOnly = false
+		change := setSetting(metadata.LastBackupConfig, strconv.FormatInt(millis, 10))
+		return c.client.alterSettings(kmsg.ConfigResourceTypeBroker, "", []settingChange{change}, validateOnly)
+	})
+}

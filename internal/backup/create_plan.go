@@ -1,0 +1,173 @@
+package backup
+
+// This file checks the cluster and the store before a backup, and chooses the copies that it continues.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// CreatePlan says what Create would do.
+type CreatePlan struct {
+	// Base is the backup or attempt whose copies are continued, if there is one.
+	Base   string `json:"base,omitempty"`
+	Topics int    `json:"topics"`
+	// Delete lists the backups beyond CreateOptions.Keep.
+	Delete []string `json:"delete"`
+}
+
+// PlanCreate checks the cluster and the store, and changes neither.
+func PlanCreate(env *Env, options CreateOptions) (*CreatePlan, error) {
+	return newCreation(env, options).prepare()
+}
+
+// prepare chooses the id, and loads the copies to continue.
+func (c *creation) prepare() (*CreatePlan, error) {
+	var topo *topology
+	err := c.env.retry(retriable, func() (err error) {
+		if topo, err = c.client.connect(); err != nil {
+			return err
+		}
+		if err := cmp.Or(c.client.checkFeatureLevel(), c.checkVisible(topo)); err != nil {
+			return err
+		}
+		c.settings, err = c.client.describeTopicSettings(topo.topics)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.clusterID = topo.clusterID
+	if tiered, err := c.repository.list(tieredPrefix); err != nil || len(tiered) > 0 {
+		return nil, cmp.Or(err, errors.New("the URL holds tiered topics; give backups a prefix of their own"))
+	}
+	complete, attempts, err := c.repository.listAll()
+	if err != nil {
+		return nil, err
+	}
+	plan := &CreatePlan{Topics: len(topo.topics), Delete: expiredIDs(append(slices.Clip(complete), manifestObject{}), c.options.Keep)}
+	// A manifest sorts after the progress of the same backup.
+	all := slices.Concat(attempts, complete)
+	slices.SortStableFunc(all, func(a, b manifestObject) int { return cmp.Compare(a.id, b.id) })
+	c.id, c.previousID = nextID(newestID(all), c.options.Nonce), newestID(complete)
+	base, err := c.newestIntact(complete)
+	if err == nil && base != nil {
+		err = c.checkContinues(base, topo)
+	}
+	if err == nil && newestID(attempts) > c.previousID {
+		base, err = c.newestIntact(all)
+	}
+	if err != nil || base == nil || c.options.Full {
+		return plan, err
+	}
+	plan.Base = base.ID
+	return plan, c.adopt(base)
+}
+
+// checkContinues notes the topics of the newest backup, and calls checkNotWiped.
+func (c *creation) checkContinues(previous *Manifest, topo *topology) error {
+	c.previousTopics = map[string]bool{}
+	for _, t := range previous.Topics {
+		c.previousTopics[t.ID] = true
+	}
+	if c.hasPreviousTopic(topo) {
+		return nil
+	}
+	return c.env.retry(retriable, func() error {
+		topo, err := c.client.connect()
+		if err != nil {
+			return err
+		}
+		return c.checkNotWiped(topo)
+	})
+}
+
+func (c *creation) hasPreviousTopic(topo *topology) bool {
+	return slices.ContainsFunc(topo.topics, func(t *topicInfo) bool { return c.previousTopics[t.hexID()] })
+}
+
+// checkNotWiped returns an error if the cluster knows neither a topic of the newest backup nor the time of any. It has
+// then been started again on empty disks, which may give it the same id, and its backups must not displace the old ones.
+func (c *creation) checkNotWiped(topo *topology) error {
+	if len(c.previousTopics) == 0 || c.hasPreviousTopic(topo) {
+		return nil
+	}
+	settings, err := c.client.describeSettings(kmsg.ConfigResourceTypeBroker, []string{""})
+	if err != nil || settings[""].value(metadata.LastBackupConfig) != "" {
+		return err
+	}
+	return fmt.Errorf("%w: this one has the same id, but none of the topics of backup %s; restore that backup, and choose another prefix for new ones",
+		objstore.ErrForeign, c.previousID)
+}
+
+// checkVisible returns an error if ACLs hide a topic, which the backup would silently lack.
+func (c *creation) checkVisible(topo *topology) error {
+	names, err := c.client.listResources(kmsg.ConfigResourceTypeTopic)
+	req := &kmsg.MetadataRequest{}
+	for _, name := range names {
+		if topo.byName[name] == nil {
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		}
+	}
+	if err != nil || req.Topics == nil {
+		return err
+	}
+	resp, err := send[*kmsg.MetadataResponse](c.client, c.client.node, req)
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			return about(kerr.TopicAuthorizationFailed, "topic %s", orEmpty(t.Topic))
+		}
+	}
+	return nil
+}
+
+// newestIntact returns the last readable manifest of a list, or nil. It must belong to this cluster.
+func (c *creation) newestIntact(list []manifestObject) (*Manifest, error) {
+	for _, o := range slices.Backward(list) {
+		m, err := c.repository.getManifest(o)
+		switch {
+		case isDamage(err):
+			c.env.Warn(fmt.Sprintf("%v; ignoring it", err))
+		case err == nil && m.ClusterID != c.clusterID:
+			return nil, fmt.Errorf("%w: %s is from cluster %s, and this is cluster %s; choose another prefix", objstore.ErrForeign, o.Key, m.ClusterID, c.clusterID)
+		default:
+			return m, err
+		}
+	}
+	return nil, nil
+}
+
+// adopt takes over the copies of an earlier backup, except those that are damaged or hold mostly compacted records.
+func (c *creation) adopt(base *Manifest) error {
+	sizes, err := c.repository.chunkSizes()
+	if err != nil {
+		return err
+	}
+	for _, t := range base.Topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if err := checkPresent(p.Chunks, sizes); err != nil {
+				c.env.Warn(fmt.Sprintf("%v; copying partition %s-%d again", err, t.Name, i))
+				*p = Partition{}
+			}
+			if c.settings[t.Name].hasPolicy("compact") && p.FullBytes > 0 && p.Bytes() > 2*p.FullBytes+c.options.ChunkBytes {
+				assert.Reached("backup: compacted partition copied anew")
+				*p = Partition{}
+			}
+		}
+	}
+	c.setTopics(base.Topics)
+	return nil
+}

@@ -1,0 +1,134 @@
+package backup
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// markerPollInterval is the pause between requests while decided commits get their markers.
+const markerPollInterval = 2 * time.Millisecond
+
+// cut is the offsets that a backup describes. DESIGN.md explains the order in which they are read.
+type cut struct {
+	at      record.Timestamp
+	topo    *topology
+	offsets []groupOffset
+	// stable and ends have the last stable offset and the high watermark of each of partitionsOf(topo.topics).
+	stable, ends []listedOffset
+}
+
+// takeCut reads a cut while no transaction commits. It pauses commits for at most maxPause.
+func (c *client) takeCut(topo *topology, maxPause time.Duration) (*cut, error) {
+	const share = true
+	startOffsets, err := c.readOffsets(topo, share)
+	if err != nil {
+		return nil, err
+	}
+	result := &cut{at: c.env.Wall(), offsets: startOffsets}
+	before, err := c.awaitMarkers(topo, c.env.Now().Add(maxPause))
+	if err == nil {
+		err = c.readCut(topo, result)
+	}
+	// The pause ends even after a failure, so every coordinator gets another attempt.
+	clear(c.unreachable)
+	after, resumeErr := c.pauseCommits(topo, 0)
+	if err := cmp.Or(err, resumeErr); err != nil {
+		return nil, err
+	}
+	if !slices.Equal(before, after) {
+		assert.Reached("backup: commit or failover during the cut")
+		return nil, transient("a transaction committed or a coordinator moved during the cut; if that persists, raise --max-pause")
+	}
+	return result, c.checkSameCluster(topo, result.topo)
+}
+
+// awaitMarkers pauses commits until the deadline, and waits until those that are decided have all their markers.
+func (c *client) awaitMarkers(topo *topology, deadline clock.Instant) ([]backupwire.Commits, error) {
+	for {
+		remaining := deadline.Sub(c.env.Now())
+		if remaining <= 0 {
+			return nil, transient("a committed transaction still lacks a marker after --max-pause; see pawl cluster health")
+		}
+		commits, err := c.pauseCommits(topo, remaining)
+		if err != nil || !slices.ContainsFunc(commits, func(shard backupwire.Commits) bool { return shard.Unfinished > 0 }) {
+			return commits, err
+		}
+		assert.Reached("backup: cut waits for markers")
+		if err := c.env.Sleep(markerPollInterval); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// pauseCommits sets the pause of every shard of the transaction coordinator, and returns the state of its commits.
+func (c *client) pauseCommits(topo *topology, pause time.Duration) ([]backupwire.Commits, error) {
+	coordinators := topo.leadersOf(metadata.TransactionState)
+	commits := make([]backupwire.Commits, len(coordinators))
+	return commits, c.env.forEach(len(coordinators), requestWorkers, func(shard int) error {
+		req := kmsg.NewPtrListTransactionsRequest()
+		backupwire.SetShard(&req.UnknownTags, int32(shard))
+		backupwire.SetPause(&req.UnknownTags, int32(pause.Milliseconds()))
+		resp, err := send[*kmsg.ListTransactionsResponse](c, coordinators[shard], req)
+		if err == nil {
+			err = brokerError(resp.ErrorCode, nil)
+		}
+		if err != nil {
+			return about(err, "pause the commits of %s-%d", metadata.TransactionState, shard)
+		}
+		state, ok := backupwire.CommitsOf(&resp.UnknownTags)
+		if !ok {
+			return ErrFeatureLevel
+		}
+		commits[shard] = state
+		return nil
+	})
+}
+
+// readCut reads the committed offsets, then the topics, and then the ends of their partitions. So the backup has
+// whatever a consumer had read or written before it committed an offset.
+func (c *client) readCut(topo *topology, result *cut) error {
+	const share = false
+	committed, err := c.readOffsets(topo, share)
+	if err != nil {
+		return err
+	}
+	result.offsets = append(result.offsets, committed...)
+	if result.topo, err = c.describe(); err != nil {
+		return err
+	}
+	partitions := partitionsOf(result.topo.topics)
+	if result.stable, err = c.listOffsets(partitions, lastStable); err != nil {
+		return err
+	}
+	result.ends, err = c.listOffsets(partitions, highWatermark)
+	return err
+}
+
+// checkSameCluster returns an error if the cut, which began with the topology before and has read during, may have
+// missed a coordinator, or has listed the offsets of another topic of the same name.
+func (c *client) checkSameCluster(before, during *topology) error {
+	after, err := c.describe()
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{metadata.TransactionState, metadata.ConsumerOffsets} {
+		if len(before.leadersOf(name)) != len(after.leadersOf(name)) {
+			return transient("topic %s was created during the cut", name)
+		}
+	}
+	for _, t := range during.topics {
+		if now := after.byName[t.name]; now == nil || now.id != t.id {
+			return transient("topic %s was deleted during the cut", t.name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,295 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	manifestMagic = "pawl-backup"
+	formatVersion = 1
+
+	maxOffset record.Offset = backupwire.MaxOffset
+	// maxChunkBytes and maxManifestBytes bound the memory that an object needs.
+	maxChunkBytes    = 1 << 30
+	maxManifestBytes = 1 << 30
+)
+
+// errNewerFormat means that a newer release has written a manifest.
+var errNewerFormat = errors.New("unknown backup format")
+
+// Manifest describes one backup. The progress of an unfinished one is a Manifest with only topics.
+type Manifest struct {
+	ID        string `json:"id"`
+	ClusterID string `json:"clusterId"`
+	// TimeMillis is the time of the cut, by the clock of the command.
+	TimeMillis int64 `json:"timeMs"`
+
+	Topics []Topic `json:"topics"` // sorted by name
+	Groups []Group `json:"groups,omitempty"`
+	// Settings are the dynamic settings of all brokers.
+	Settings Settings `json:"settings,omitempty"`
+	Users    []User   `json:"users,omitempty"`
+	ACLs     []ACL    `json:"acls,omitempty"`
+	Quotas   []Quota  `json:"quotas,omitempty"`
+}
+
+// Settings maps the names of settings to their values.
+type Settings map[string]Text
+
+// Topic is the copy of a topic.
+type Topic struct {
+	Name        string `json:"name"`
+	ID          string `json:"id"` // hexadecimal
+	Replication int16  `json:"replication"`
+	// Settings are the topic's own. Inherited has the values that it took from the broker, of those in cleanupSettings.
+	Settings   Settings    `json:"settings,omitempty"`
+	Inherited  Settings    `json:"inherited,omitempty"`
+	Partitions []Partition `json:"partitions"`
+}
+
+// Partition is the copy of the offsets [Start, End) of a partition.
+type Partition struct {
+	Start record.Offset `json:"start"`
+	End   record.Offset `json:"end"`
+	// Chunks ascend by offset. Offsets between them have no records. The first may begin below Start.
+	Chunks []Chunk `json:"chunks,omitempty"`
+	// Open lists the transactions that have no marker below End.
+	Open []Transaction `json:"open,omitempty"`
+
+	// The remaining fields let the next backup continue the copy.
+
+	// LastEpoch is the leader epoch of the batch before End. It is meaningless without chunks.
+	LastEpoch record.LeaderEpoch `json:"lastEpoch"`
+	// LastCRC is the CRC of that batch, or 0 if it has no records.
+	LastCRC uint32 `json:"lastCrc,omitempty"`
+	// Clean is storage.Compaction.Clean of the copy.
+	Clean record.Offset `json:"clean,omitempty"`
+	// FullBytes is the size of the copy in the first backup after it was begun anew.
+	FullBytes int64 `json:"fullBytes,omitempty"`
+
+	// checkedIn is the last leader epoch in which this command has found the copy to be a prefix of the leader's log.
+	// It is not stored, because a cluster that is restored from a cold backup repeats its epochs.
+	checkedIn *record.LeaderEpoch
+}
+
+// Chunk is an object with record batches, the first of which begins at Base. The last ends at Next.
+type Chunk struct {
+	Key    string        `json:"key"`
+	Bytes  int64         `json:"bytes"`
+	SHA256 string        `json:"sha256"`
+	Base   record.Offset `json:"base"`
+	Next   record.Offset `json:"next"`
+	// OldestMillis is the least of the batches' greatest timestamps, or 0 if none has one.
+	OldestMillis record.Timestamp `json:"oldestMs,omitempty"`
+	// Aborted lists the transactions that began in an earlier chunk and have their abort marker in this one.
+	Aborted []Transaction `json:"aborted,omitempty"`
+}
+
+// Transaction is the batches of a producer from the offset First up to its marker.
+type Transaction struct {
+	Producer record.ProducerID `json:"producer"`
+	First    record.Offset     `json:"first"`
+	Marker   record.Offset     `json:"marker,omitempty"` // 0 while it is open
+}
+
+// Group is the offsets and settings of a group of any type.
+type Group struct {
+	ID Text `json:"id"`
+	// Share says that Offsets are the start offsets of a share group.
+	Share    bool     `json:"share,omitempty"`
+	Offsets  []Offset `json:"offsets,omitempty"` // sorted by topic and partition
+	Settings Settings `json:"settings,omitempty"`
+}
+
+// Offset is a group's position in a partition. It is at most the partition's End.
+type Offset struct {
+	Topic     string        `json:"topic"`
+	Partition int32         `json:"partition"`
+	Offset    record.Offset `json:"offset"`
+	Metadata  Text          `json:"metadata,omitempty"`
+}
+
+// User is a SCRAM credential.
+type User struct {
+	Name       Text   `json:"name"`
+	Mechanism  int8   `json:"mechanism"`
+	Iterations int32  `json:"iterations"`
+	Salt       []byte `json:"salt"`
+	StoredKey  []byte `json:"storedKey"`
+	ServerKey  []byte `json:"serverKey"`
+}
+
+// ACL is an access control entry with its resource.
+type ACL struct {
+	ResourceType kmsg.ACLResourceType        `json:"resourceType"`
+	Resource     Text                        `json:"resource"`
+	PatternType  kmsg.ACLResourcePatternType `json:"patternType"`
+	Principal    Text                        `json:"principal"`
+	Host         Text                        `json:"host"`
+	Operation    kmsg.ACLOperation           `json:"operation"`
+	Permission   kmsg.ACLPermissionType      `json:"permission"`
+}
+
+// Quota is one client quota.
+type Quota struct {
+	// Entity maps each entity type to a name, or to nil for the default.
+	Entity map[string]*Text `json:"entity"`
+	Key    string           `json:"key"`
+	Value  float64          `json:"value"`
+}
+
+// Text is a string that a client has chosen. If it is not UTF-8, which a JSON string cannot hold, its JSON is an
+// object with its bytes.
+type Text string
+
+type binaryText struct {
+	Base64 []byte `json:"base64"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (t Text) MarshalJSON() ([]byte, error) {
+	if utf8.ValidString(string(t)) {
+		return json.Marshal(string(t))
+	}
+	return json.Marshal(binaryText{[]byte(t)})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *Text) UnmarshalJSON(data []byte) error {
+	if !bytes.HasPrefix(data, []byte("{")) {
+		return json.Unmarshal(data, (*string)(t))
+	}
+	var b binaryText
+	err := json.Unmarshal(data, &b)
+	*t = Text(b.Base64)
+	return err
+}
+
+// Bytes returns the size of the partition's chunks.
+func (p *Partition) Bytes() (n int64) {
+	for _, c := range p.Chunks {
+		n += c.Bytes
+	}
+	return n
+}
+
+// Bytes returns the size of the topic's chunks.
+func (t *Topic) Bytes() (n int64) {
+	for i := range t.Partitions {
+		n += t.Partitions[i].Bytes()
+	}
+	return n
+}
+
+// chunks returns the chunks of all partitions.
+func (m *Manifest) chunks() (all []Chunk) {
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			all = append(all, p.Chunks...)
+		}
+	}
+	return all
+}
+
+func checksum(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:])
+}
+
+// encode returns the manifest's object: a line with the magic, the version and the checksum, and then JSON.
+func (m *Manifest) encode() ([]byte, error) {
+	body, err := json.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	data := append(fmt.Appendf(nil, "%s %d %s\n", manifestMagic, formatVersion, checksum(body)), body...)
+	if len(data) > maxManifestBytes {
+		return nil, fmt.Errorf("the manifest has %d bytes, and the limit is %d", len(data), maxManifestBytes)
+	}
+	return data, m.validate()
+}
+
+// decodeManifest is the inverse of encode. An error matches objstore.ErrCorrupt or errNewerFormat.
+func decodeManifest(key string, data []byte) (*Manifest, error) {
+	const maxHeaderBytes = 128
+	header, body, _ := bytes.Cut(data, []byte("\n"))
+	fields := strings.Split(string(header[:min(len(header), maxHeaderBytes)]), " ")
+	if len(fields) != 3 || fields[0] != manifestMagic {
+		return nil, fmt.Errorf("%w: %s is not a manifest", objstore.ErrCorrupt, key)
+	}
+	version, _ := strconv.Atoi(fields[1])
+	if version > formatVersion {
+		return nil, fmt.Errorf("%w: %s has version %d; use a newer release of pawl", errNewerFormat, key, version)
+	}
+	if fields[1] != strconv.Itoa(formatVersion) || fields[2] != checksum(body) {
+		return nil, fmt.Errorf("%w: %s is truncated or changed: its checksum does not match", objstore.ErrCorrupt, key)
+	}
+	m := &Manifest{}
+	err := json.Unmarshal(body, m)
+	if err == nil {
+		err = m.validate()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %v", objstore.ErrCorrupt, key, err)
+	}
+	return m, nil
+}
+
+// validate checks the invariants on which a restore relies.
+func (m *Manifest) validate() error {
+	if !validID(m.ID) {
+		return fmt.Errorf("invalid backup id %q", m.ID)
+	}
+	partitions := map[string][]Partition{}
+	for i, t := range m.Topics {
+		unsorted := i > 0 && m.Topics[i-1].Name >= t.Name
+		if unsorted || metadata.ValidateTopicName(t.Name) != nil || metadata.IsInternal(t.Name) || len(t.Partitions) == 0 {
+			return fmt.Errorf("invalid topic %q", t.Name)
+		}
+		for index := range t.Partitions {
+			if err := t.Partitions[index].validate(); err != nil {
+				return fmt.Errorf("partition %s-%d: %w", t.Name, index, err)
+			}
+		}
+		partitions[t.Name] = t.Partitions
+	}
+	for _, g := range m.Groups {
+		for _, o := range g.Offsets {
+			list := partitions[o.Topic]
+			if o.Partition < 0 || int(o.Partition) >= len(list) || o.Offset < 0 || o.Offset > list[o.Partition].End {
+				return fmt.Errorf("offset %d of group %q is outside of partition %s-%d", o.Offset, g.ID, o.Topic, o.Partition)
+			}
+		}
+	}
+	return nil
+}
+
+func (p *Partition) validate() error {
+	if p.Start < 0 || p.Start > p.End || p.End > maxOffset {
+		return fmt.Errorf("offsets %d to %d are not a range between 0 and %d", p.Start, p.End, maxOffset)
+	}
+	previous := record.Offset(0)
+	for _, c := range p.Chunks {
+		inOrder := previous <= c.Base && c.Base < c.Next && p.Start < c.Next && c.Next <= p.End
+		if _, ok := creatorOf(c.Key); !ok || !inOrder || c.Bytes <= 0 || c.Bytes > maxChunkBytes {
+			return fmt.Errorf("invalid chunk %q of %d bytes at offsets %d to %d", c.Key, c.Bytes, c.Base, c.Next)
+		}
+		previous = c.Next
+	}
+	return nil
+}

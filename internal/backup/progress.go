@@ -1,0 +1,86 @@
+package backup
+
+// This file holds the copies of a creation. Its copiers publish them concurrently, and they are saved now and then,
+// so that an interrupted backup resumes.
+
+import (
+	"fmt"
+	"slices"
+)
+
+func (c *creation) setTopics(topics []Topic) {
+	c.topics, c.byID = topics, map[string]int{}
+	for i, t := range topics {
+		c.byID[t.ID] = i
+	}
+}
+
+// selectTopics keeps the copies of the given topics, adds empty ones for new partitions, and drops the rest.
+func (c *creation) selectTopics(selected []*topicInfo) {
+	var topics []Topic
+	for _, info := range selected {
+		t := Topic{Name: info.name, ID: info.hexID(), Replication: info.replication, Partitions: make([]Partition, len(info.leaders))}
+		if i, ok := c.byID[t.ID]; ok {
+			copy(t.Partitions, c.topics[i].Partitions)
+		}
+		topics = append(topics, t)
+	}
+	c.setTopics(topics)
+}
+
+// clone returns a copy whose lists may be changed.
+func (p Partition) clone() Partition {
+	p.Chunks, p.Open = slices.Clone(p.Chunks), slices.Clone(p.Open)
+	return p
+}
+
+func (c *creation) copyOf(p partitionRef) Partition {
+	c.env.Lock()
+	defer c.env.Unlock()
+	return c.topics[c.byID[p.topic.hexID()]].Partitions[p.index].clone()
+}
+
+// publish replaces the copy of a partition, and saves the progress if that is due.
+func (c *creation) publish(p partitionRef, copied Partition) error {
+	c.env.Lock()
+	c.topics[c.byID[p.topic.hexID()]].Partitions[p.index] = copied.clone()
+	due := !c.saving && c.env.Now() >= c.saveAt
+	c.saving = c.saving || due
+	c.env.Unlock()
+	if !due {
+		return nil
+	}
+	return c.saveProgress()
+}
+
+// snapshot returns a manifest with the published copies.
+func (c *creation) snapshot() *Manifest {
+	c.env.Lock()
+	defer c.env.Unlock()
+	m := &Manifest{ID: c.id, ClusterID: c.clusterID, Topics: slices.Clone(c.topics)}
+	for i := range m.Topics {
+		m.Topics[i].Partitions = slices.Clone(m.Topics[i].Partitions)
+	}
+	return m
+}
+
+func (c *creation) saveProgress() error {
+	began := c.env.Now()
+	err := c.checkNotSuperseded()
+	if err == nil {
+		err = c.repository.putManifest(progressPrefix, c.snapshot())
+	}
+	c.env.Lock()
+	defer c.env.Unlock()
+	c.saving = false
+	c.saveAt = c.env.Now().Add(max(c.options.SaveInterval, saveBackoff*c.env.Now().Sub(began)))
+	return err
+}
+
+// newChunkKey returns a key that no backup has used.
+func (c *creation) newChunkKey(p partitionRef) string {
+	c.env.Lock()
+	defer c.env.Unlock()
+	c.chunks++
+	return fmt.Sprintf("%s%s/%s-%d-%d", chunkPrefix, c.id, p.topic.hexID(), p.index, c.chunks)
+}

@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/internal/objstore"
+)
+
+// The prefixes of the keys; see FORMAT.md.
+const (
+	manifestPrefix = "backups/"
+	progressPrefix = "progress/"
+	chunkPrefix    = "data/"
+	// tieredPrefix has the ownership markers of tiered storage.
+	tieredPrefix = "owners/"
+)
+
+// An id is a sequence number and a random part, so ids sort by age without relying on a clock.
+var idPattern = regexp.MustCompile(`^[0-9]{8}-[0-9a-f]{8}$`)
+
+func validID(id string) bool { return idPattern.MatchString(id) }
+
+// nextID returns an id that sorts after newest, which is empty for the first backup.
+func nextID(newest string, nonce uint32) string {
+	digits, _, _ := strings.Cut(newest, "-")
+	sequence, _ := strconv.Atoi(digits)
+	return fmt.Sprintf("%08d-%08x", sequence+1, nonce)
+}
+
+// creatorOf returns the id of the backup that has written a chunk.
+func creatorOf(key string) (id string, ok bool) {
+	rest, isChunk := strings.CutPrefix(key, chunkPrefix)
+	id, _, hasName := strings.Cut(rest, "/")
+	return id, isChunk && hasName && validID(id) && objstore.CheckKey(key) == nil
+}
+
+// repository is the backups in a store. Its methods retry.
+type repository struct{ env *Env }
+
+// manifestObject is a listed manifest or progress object.
+type manifestObject struct {
+	objstore.Object
+	id string
+}
+
+func (r repository) list(prefix string) (objects []objstore.Object, err error) {
+	for token := ""; ; {
+		var page objstore.Page
+		err := r.env.retry(objstore.Retriable, func() (err error) {
+			page, err = r.env.Store.List(prefix, token)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		objects, token = append(objects, page.Objects...), page.Next
+		if token == "" {
+			slices.SortStableFunc(objects, func(a, b objstore.Object) int { return strings.Compare(a.Key, b.Key) })
+			return objects, nil
+		}
+	}
+}
+
+// listManifests lists manifestPrefix or progressPrefix, oldest first.
+func (r repository) listManifests(prefix string) (list []manifestObject, err error) {
+	objects, err := r.list(prefix)
+	for _, o := range objects {
+		if id := strings.TrimPrefix(o.Key, prefix); validID(id) {
+			list = append(list, manifestObject{o, id})
+		}
+	}
+	return list, err
+}
+
+// chunkSizes returns the size of every stored chunk, by key.
+func (r repository) chunkSizes() (map[string]int64, error) {
+	objects, err := r.list(chunkPrefix)
+	sizes := make(map[string]int64, len(objects))
+	for _, o := range objects {
+		sizes[o.Key] = o.Size
+	}
+	return sizes, err
+}
+
+// checkPresent returns an error for the first chunk that a result of chunkSizes lacks, or lists with another size.
+func checkPresent(chunks []Chunk, sizes map[string]int64) error {
+	for _, c := range chunks {
+		size, ok := sizes[c.Key]
+		if !ok {
+			return fmt.Errorf("%w: %s", objstore.ErrNotFound, c.Key)
+		}
+		if size != c.Bytes {
+			return fmt.Errorf("%w: %s has %d bytes instead of %d", objstore.ErrCorrupt, c.Key, size, c.Bytes)
+		}
+	}
+	return nil
+}
+
+// get reads an object and passes it to check. One that is corrupt is read again, since the transfer may be at fault.
+func (r repository) get(key string, maxBytes int64, check func([]byte) error) (err error) {
+	const reads = 3
+	for range reads {
+		err = r.env.retry(objstore.Retriable, func() error {
+			data, err := r.env.Store.Get(key, 0, maxBytes)
+			if err != nil {
+				return err
+			}
+			return check(data)
+		})
+		if !errors.Is(err, objstore.ErrCorrupt) {
+			break
+		}
+	}
+	return err
+}
+
+// put may write an object more than once, and a write may land late. That is harmless: chunks and manifests never
+// change, and older progress is still valid.
+func (r repository) put(key string, data []byte) error {
+	return r.env.retry(objstore.Retriable, func() error { return objstore.PutBytes(r.env.Store, key, data) })
+}
+
+func (r repository) delete(key string) error {
+	return r.env.retry(objstore.Retriable, func() error { return r.env.Store.Delete(key) })
+}
+
+func (r repository) putManifest(prefix string, m *Manifest) error {
+	data, err := m.encode()
+	if err != nil {
+		return err
+	}
+	return r.put(prefix+m.ID, data)
+}
+
+func (r repository) getManifest(o manifestObject) (m *Manifest, err error) {
+	err = r.get(o.Key, maxManifestBytes, func(data []byte) (err error) {
+		m, err = decodeManifest(o.Key, data)
+		return err
+	})
+	if err == nil && m.ID != o.id {
+		return nil, fmt.Errorf("%w: %s holds backup %s", objstore.ErrCorrupt, o.Key, m.ID)
+	}
+	return m, err
+}
+
+// find returns the manifest of a backup, or of the newest if id is empty.
+func (r repository) find(id string) (manifestObject, error) {
+	list, err := r.listManifests(manifestPrefix)
+	if err != nil {
+		return manifestObject{}, err
+	}
+	if len(list) == 0 {
+		return manifestObject{}, errNoBackup
+	}
+	for _, o := range slices.Backward(list) {
+		if id == "" || o.id == id {
+			return o, nil
+		}
+	}
+	return manifestObject{}, fmt.Errorf("no backup has the id %q; see pawl backup list", id)
+}
+
+var errNoBackup = errors.New("no complete backup found; check the URL")
+
+// getChunk returns the verified bytes of a chunk.
+func (r repository) getChunk(c Chunk) (verified []byte, err error) {
+	// One more byte is requested, to notice a longer object.
+	err = r.get(c.Key, c.Bytes+1, func(data []byte) error {
+		switch {
+		case int64(len(data)) < c.Bytes:
+			return fmt.Errorf("%w: %s is truncated: it has %d of %d bytes", objstore.ErrCorrupt, c.Key, len(data), c.Bytes)
+		case checksum(data) != c.SHA256:
+			return fmt.Errorf("%w: %s has changed: its checksum does not match", objstore.ErrCorrupt, c.Key)
+		}
+		verified = data
+		return nil
+	})
+	return verified, err
+}
+
+// isDamage reports whether err says that one object is missing or corrupt.
+func isDamage(err error) bool {
+	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt)
+}

@@ -1,0 +1,266 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// restoration is the state of one restore. All its progress is in the cluster, so another process can resume it.
+type restoration struct {
+	env           *Env
+	options       RestoreOptions
+	client        *client
+	meter         meter
+	manifest      *Manifest
+	topics        []TopicPlan
+	hasAuthorizer bool
+}
+
+// Apply carries out the plan. The topics open to producers only when all have their records and offsets. Quotas and
+// ACLs come last, since they may apply to the restore itself.
+func (p *RestorePlan) Apply() error {
+	r := p.restoration
+	steps := []func(*topology) error{r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings, r.openTopics}
+	if r.options.isWhole() {
+		steps = slices.Concat([]func(*topology) error{r.restoreBrokerSettings}, steps, []func(*topology) error{r.restoreAccess})
+	}
+	for _, step := range steps {
+		if err := r.runStep(step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// errRepeat means that a step has made progress, and must be run again with new metadata.
+var errRepeat = errors.New("the step is unfinished")
+
+func (r *restoration) runStep(step func(*topology) error) error {
+	for {
+		err := r.env.retry(retriable, func() error {
+			topo, err := r.refresh()
+			if err != nil {
+				return err
+			}
+			return step(topo)
+		})
+		if !errors.Is(err, errRepeat) {
+			return err
+		}
+	}
+}
+
+func (r *restoration) topicsIn(state TopicState) (topics []*TopicPlan) {
+	for i := range r.topics {
+		if r.topics[i].State == state {
+			topics = append(topics, &r.topics[i])
+		}
+	}
+	return topics
+}
+
+func (r *restoration) forTopics(state TopicState, task func(*TopicPlan) error) error {
+	topics := r.topicsIn(state)
+	return r.env.forEach(len(topics), copyWorkers, func(i int) error { return about(task(topics[i]), "topic %s", topics[i].Name) })
+}
+
+// checkNoneMissing returns an error if a topic was deleted after the restore had created it.
+func (r *restoration) checkNoneMissing() error {
+	if missing := r.topicsIn(TopicMissing); len(missing) > 0 {
+		return fmt.Errorf("topic %s was deleted during the restore; repeat the command", missing[0].Name)
+	}
+	return nil
+}
+
+func (r *restoration) createTopics(*topology) error {
+	r.meter.beginStep("creating topics", 0)
+	return r.forTopics(TopicMissing, func(t *TopicPlan) error {
+		settings, err := r.validateTopic(t)
+		if err == nil {
+			const validateOnly = false
+			_, err = r.createTopic(t, settings, validateOnly)
+		}
+		return err
+	})
+}
+
+// validateTopic checks that a topic can be created, and returns the settings to create it with. They include the
+// inherited ones for which the cluster has other defaults.
+func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
+	const validateOnly = true
+	settings := maps.Clone(t.settings.own)
+	settings[metadata.RestoreIDConfig], settings[metadata.RestorePendingConfig] = Text(t.restoreID), "true"
+	effective, err := r.createTopic(t, settings, validateOnly)
+	for name, value := range t.settings.inherited { //pawl:unordered each by itself
+		if _, isOwn := settings[name]; !isOwn && effective[name] != value {
+			settings[name] = value
+		}
+	}
+	if errors.Is(err, kerr.InvalidConfig) {
+		err = fmt.Errorf("%w; --set changes a topic setting", err)
+	}
+	return settings, err
+}
+
+// createTopic returns the topic's effective settings.
+func (r *restoration) createTopic(t *TopicPlan, settings Settings, validateOnly bool) (Settings, error) {
+	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(t.Partitions), ReplicationFactor: t.Replication}
+	for _, name := range settings.names() {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(string(settings[name]))})
+	}
+	req := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: brokerTimeoutMillis, ValidateOnly: validateOnly}
+	resp, err := send[*kmsg.CreateTopicsResponse](r.client, r.client.node, req)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) != 1 {
+		return nil, errIncomplete
+	}
+	effective := Settings{}
+	for _, c := range resp.Topics[0].Configs {
+		effective[c.Name] = Text(orEmpty(c.Value))
+	}
+	err = brokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	if errors.Is(err, kerr.TopicAlreadyExists) { // the next refresh shows whose it is
+		err = transientError{err}
+	}
+	return effective, err
+}
+
+// appendRecords continues every partition from its high watermark. It succeeds when it finds all of them complete.
+func (r *restoration) appendRecords(topo *topology) error {
+	var partitions []partitionRef
+	var copies []*Partition
+	for _, t := range r.topicsIn(TopicPartial) {
+		for i := range t.source.Partitions {
+			partitions, copies = append(partitions, partitionRef{topo.byName[t.Name], int32(i)}), append(copies, &t.source.Partitions[i])
+		}
+	}
+	starts, err := r.client.listOffsets(partitions, logStart)
+	if err != nil {
+		return err
+	}
+	ends, err := r.client.listOffsets(partitions, highWatermark)
+	if err != nil {
+		return err
+	}
+	var unfinished []int
+	total := int64(0)
+	for i, p := range copies {
+		if ends[i].offset != p.End || starts[i].offset < p.Start {
+			unfinished = append(unfinished, i)
+			total += int64(p.End - ends[i].offset)
+		}
+	}
+	if len(unfinished) == 0 {
+		return r.checkNoneMissing()
+	}
+	r.meter.beginStep("restoring", total)
+	bytesBefore := r.meter.bytes()
+	err = r.env.forEach(len(unfinished), copyWorkers, func(n int) error {
+		i := unfinished[n]
+		if ends[i].offset > 0 {
+			assert.Reached("backup: restore resumes within a partition")
+		}
+		a := appender{restoration: r, partition: partitions[i], sent: ends[i].offset, next: ends[i].offset}
+		return about(a.run(copies[i]), "%s", partitions[i])
+	})
+	// Failures count against Env.RetryFor only while nothing is appended.
+	if err == nil || retriable(err) && r.meter.bytes() > bytesBefore {
+		return errRepeat
+	}
+	return err
+}
+
+// restoreOffsets skips the topics that are already open, in which the groups may have moved on.
+func (r *restoration) restoreOffsets(topo *topology) error {
+	r.meter.beginStep("restoring offsets", 0)
+	groups, partial := r.selectGroups(), map[string]*topicInfo{}
+	for _, t := range r.topicsIn(TopicPartial) {
+		partial[t.source.Name] = topo.byName[t.Name]
+	}
+	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
+		g := groups[i]
+		for rest := g.Offsets; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].Topic == rest[0].Topic {
+				n++
+			}
+			if topic := partial[rest[0].Topic]; topic != nil {
+				if err := r.client.writeOffsets(string(g.ID), g.Share, topic, rest[:n]); err != nil {
+					return err
+				}
+			}
+			rest = rest[n:]
+		}
+		return nil
+	})
+}
+
+// openTopics ends the restore of each topic, which starts its retention and compaction. It applies
+// RestoreOptions.Settings again, since an earlier command may have created the topic.
+func (r *restoration) openTopics(*topology) error {
+	changes := []settingChange{{Name: metadata.RestorePendingConfig, Op: kmsg.IncrementalAlterConfigOpDelete}}
+	for _, name := range r.options.Settings.names() {
+		changes = append(changes, setSetting(name, string(r.options.Settings[name])))
+	}
+	const validateOnly = false
+	return cmp.Or(r.checkNoneMissing(), r.forTopics(TopicPartial, func(t *TopicPlan) error {
+		return r.client.alterSettings(kmsg.ConfigResourceTypeTopic, t.Name, changes, validateOnly)
+	}))
+}
+
+func (r *restoration) restoreBrokerSettings(*topology) error {
+	return r.addSettings(kmsg.ConfigResourceTypeBroker, "", r.manifest.Settings, "the brokers")
+}
+
+func (r *restoration) restoreGroupSettings(*topology) error {
+	groups := r.selectGroups()
+	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
+		return r.addSettings(kmsg.ConfigResourceTypeGroupConfig, string(groups[i].ID), groups[i].Settings, fmt.Sprintf("group %q", groups[i].ID))
+	})
+}
+
+// addSettings sets those of a resource's settings that it lacks. If the cluster's limits reject them, that is only a
+// warning, since the records matter more.
+func (r *restoration) addSettings(kind kmsg.ConfigResourceType, name string, settings Settings, subject string) error {
+	if len(settings) == 0 {
+		return nil
+	}
+	existing, err := r.client.describeSettings(kind, []string{name})
+	if err != nil {
+		return err
+	}
+	var changes []settingChange
+	for _, setting := range settings.names() {
+		if _, ok := existing[name].own[setting]; !ok {
+			changes = append(changes, setSetting(setting, string(settings[setting])))
+		}
+	}
+	const validateOnly = false
+	err = r.client.alterSettings(kind, name, changes, validateOnly)
+	if errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {
+		r.env.Warn(fmt.Sprintf("the settings of %s are not restored: %v", subject, err))
+		return nil
+	}
+	return about(err, "restore the settings of %s", subject)
+}
+
+func (r *restoration) restoreAccess(*topology) error {
+	if err := r.client.addUsers(r.manifest.Users); err != nil {
+		return err
+	}
+	if err := r.client.addQuotas(r.manifest.Quotas); err != nil || !r.hasAuthorizer {
+		return err
+	}
+	return r.client.addACLs(r.manifest.ACLs)
+}

@@ -1,0 +1,251 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// RestoreOptions configure a restore.
+type RestoreOptions struct {
+	// ID names the backup. If it is empty, the newest is restored.
+	ID string
+	// Topics selects topics by their names in the backup. If it is empty, all are restored.
+	Topics []string
+	// Prefix is put before the names of the restored topics and groups.
+	Prefix string
+	// Replication, unless it is 0, replaces the topics' replication factors.
+	Replication int16
+	// Settings replace those of every topic.
+	Settings Settings
+	// SkipOffsets leaves the groups alone.
+	SkipOffsets bool
+	// RequestBytes is the size of a Produce request, unless a batch is larger.
+	RequestBytes int
+}
+
+// DefaultRestoreOptions returns the options of pawl backup restore.
+func DefaultRestoreOptions() RestoreOptions { return RestoreOptions{RequestBytes: 4 << 20} }
+
+// isWhole reports whether the cluster's own settings, users, ACLs and quotas are restored too.
+func (o *RestoreOptions) isWhole() bool { return len(o.Topics) == 0 && o.Prefix == "" }
+
+// TopicState says how far a topic has been restored.
+type TopicState string
+
+// The states.
+const (
+	TopicMissing  TopicState = "missing"
+	TopicPartial  TopicState = "partial"
+	TopicRestored TopicState = "restored"
+)
+
+// RestorePlan says what a restore will do.
+type RestorePlan struct {
+	Backup Summary     `json:"backup"`
+	Topics []TopicPlan `json:"topics"`
+	// These count what is restored, unless the cluster already has it.
+	Groups   int `json:"groups"`
+	Settings int `json:"settings"`
+	Users    int `json:"users"`
+	ACLs     int `json:"acls"`
+	Quotas   int `json:"quotas"`
+	// Warnings describe what the restored cluster will lack.
+	Warnings []string `json:"warnings"`
+
+	restoration *restoration
+}
+
+// TopicPlan is the part of a RestorePlan for one topic.
+type TopicPlan struct {
+	Name        string     `json:"name"`
+	State       TopicState `json:"state"`
+	Partitions  int        `json:"partitions"`
+	Replication int16      `json:"replication"`
+	Bytes       int64      `json:"bytes"`
+
+	source    *Topic
+	settings  resourceSettings // with RestoreOptions.Settings applied
+	restoreID string           // the value of metadata.RestoreIDConfig
+}
+
+// PlanRestore checks that a backup can be restored, and changes nothing.
+func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
+	m, err := Load(env, options.ID)
+	if err != nil {
+		return nil, err
+	}
+	r := &restoration{env: env, options: options, client: &client{env: env}, meter: meter{env: env}, manifest: m}
+	if err := r.selectTopics(); err != nil {
+		return nil, err
+	}
+	brokers := 0
+	err = env.retry(retriable, func() error {
+		topo, err := r.refresh()
+		if err != nil {
+			return err
+		}
+		brokers = topo.brokers
+		if err := r.client.checkFeatureLevel(); err != nil {
+			return err
+		}
+		if _, r.hasAuthorizer, err = r.client.describeACLs(); err != nil && options.isWhole() {
+			return err
+		}
+		return r.forTopics(TopicMissing, func(t *TopicPlan) error {
+			t.Replication = cmp.Or(options.Replication, min(t.source.Replication, int16(min(brokers, 1<<14))))
+			_, err := r.validateTopic(t)
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	plan := &RestorePlan{Backup: m.summary(), Topics: slices.Clone(r.topics), Groups: len(r.selectGroups()), Warnings: r.warnings(), restoration: r}
+	if options.isWhole() {
+		plan.Settings, plan.Users, plan.ACLs, plan.Quotas = len(m.Settings), len(m.Users), len(m.ACLs), len(m.Quotas)
+	}
+	return plan, nil
+}
+
+// selectTopics sets r.topics, and checks that the store has their chunks.
+func (r *restoration) selectTopics() error {
+	for _, name := range r.options.Topics {
+		if !slices.ContainsFunc(r.manifest.Topics, func(t Topic) bool { return t.Name == name }) {
+			return fmt.Errorf("backup %s has no topic %q; pawl backup restore --dry-run lists its topics", r.manifest.ID, name)
+		}
+	}
+	sizes, err := repository{r.env}.chunkSizes()
+	if err != nil {
+		return err
+	}
+	r.topics = []TopicPlan{}
+	for i := range r.manifest.Topics {
+		t := &r.manifest.Topics[i]
+		if len(r.options.Topics) > 0 && !slices.Contains(r.options.Topics, t.Name) {
+			continue
+		}
+		for index, p := range t.Partitions {
+			if err := checkPresent(p.Chunks, sizes); err != nil {
+				return fmt.Errorf("partition %s-%d: %w; pawl backup verify finds an intact backup", t.Name, index, err)
+			}
+		}
+		own := Settings{}
+		maps.Copy(own, t.Settings)
+		maps.Copy(own, r.options.Settings)
+		r.topics = append(r.topics, TopicPlan{
+			Name: r.options.Prefix + t.Name, Partitions: len(t.Partitions), Bytes: t.Bytes(),
+			source: t, settings: resourceSettings{own.portable(), t.Inherited}, restoreID: r.manifest.ID + "/" + t.Name,
+		})
+	}
+	return nil
+}
+
+// refresh connects to the cluster and updates the state of each topic. An existing topic must come from this backup.
+func (r *restoration) refresh() (*topology, error) {
+	topo, err := r.client.connect()
+	if err != nil {
+		return nil, err
+	}
+	var existing []*topicInfo
+	for _, t := range r.topics {
+		if info := topo.byName[t.Name]; info != nil {
+			existing = append(existing, info)
+		}
+	}
+	settings, err := r.client.describeTopicSettings(existing)
+	if err != nil {
+		return nil, err
+	}
+	for i := range r.topics {
+		t := &r.topics[i]
+		s, exists := settings[t.Name]
+		switch restoreID := s.value(metadata.RestoreIDConfig); {
+		case !exists:
+			t.State = TopicMissing
+			continue
+		case restoreID != t.restoreID && s.restorePending():
+			return nil, fmt.Errorf("topic %s is partly restored from %s; finish that restore with --id, or delete the topic", t.Name, restoreID)
+		case restoreID != t.restoreID || len(topo.byName[t.Name].leaders) < t.Partitions:
+			return nil, fmt.Errorf("topic %s already exists, and a restore never overwrites one; delete it, or use --topic or --prefix", t.Name)
+		case s.restorePending():
+			t.State = TopicPartial
+		default:
+			t.State = TopicRestored
+		}
+		t.Replication = topo.byName[t.Name].replication
+	}
+	return topo, nil
+}
+
+// selectGroups returns the groups to restore, with only the offsets of the selected topics.
+func (r *restoration) selectGroups() (groups []Group) {
+	if r.options.SkipOffsets {
+		return nil
+	}
+	selected := map[string]bool{}
+	for _, t := range r.topics {
+		selected[t.source.Name] = true
+	}
+	for _, g := range r.manifest.Groups {
+		g.ID = Text(r.options.Prefix) + g.ID
+		g.Offsets = slices.DeleteFunc(slices.Clone(g.Offsets), func(o Offset) bool { return !selected[o.Topic] })
+		if len(g.Offsets) > 0 || r.options.isWhole() {
+			groups = append(groups, g)
+		}
+	}
+	return groups
+}
+
+func (r *restoration) warnings() []string {
+	warnings := []string{}
+	for _, t := range r.topics {
+		if t.State == TopicMissing && r.options.Replication == 0 && t.Replication < t.source.Replication {
+			warnings = append(warnings, fmt.Sprintf("topic %s: the replication factor is lowered from %d to %d, the number of active brokers", t.Name, t.source.Replication, t.Replication))
+		}
+		if t.State != TopicRestored {
+			warnings = append(warnings, t.retentionWarnings(r.env.Wall())...)
+		}
+		if t.State == TopicPartial && (len(r.options.Settings) > 0 || r.options.Replication != 0 && r.options.Replication != t.Replication) {
+			warnings = append(warnings, fmt.Sprintf("topic %s: it exists already, so it keeps its replication factor, and gets --set when it is complete", t.Name))
+		}
+	}
+	if r.options.isWhole() && len(r.manifest.ACLs) > 0 && !r.hasAuthorizer {
+		warnings = append(warnings, "the ACLs are not restored, because the cluster has no authorizer; set authorizer.class.name and repeat the command")
+	}
+	return warnings
+}
+
+// retentionWarnings says which records retention may delete as soon as the restore ends.
+func (t *TopicPlan) retentionWarnings(now record.Timestamp) (warnings []string) {
+	if !t.settings.hasPolicy("delete") {
+		return nil
+	}
+	maxAgeMillis, _ := strconv.ParseInt(t.settings.value("retention.ms"), 10, 64)
+	maxBytes, _ := strconv.ParseInt(t.settings.value("retention.bytes"), 10, 64)
+	var tooOld, tooLarge int64
+	for _, p := range t.source.Partitions {
+		for _, c := range p.Chunks {
+			if maxAgeMillis >= 0 && c.OldestMillis > 0 && int64(now-c.OldestMillis) > maxAgeMillis {
+				tooOld += c.Bytes
+			}
+		}
+		if maxBytes >= 0 {
+			tooLarge += max(p.Bytes()-maxBytes, 0)
+		}
+	}
+	warn := func(bytes int64, setting string) {
+		if bytes > 0 {
+			warnings = append(warnings, fmt.Sprintf("topic %s: %s=%s will delete up to %d%% of its records once it is restored; to keep them, add --set %[2]s=-1",
+				t.Name, setting, t.settings.value(setting), (100*bytes+t.Bytes-1)/t.Bytes))
+		}
+	}
+	warn(tooOld, "retention.ms")
+	warn(tooLarge, "retention.bytes")
+	return warnings
+}

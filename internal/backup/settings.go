@@ -1,0 +1,135 @@
+package backup
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// cleanupSettings decide which records a topic keeps. A restored topic gets their values even if it had inherited them,
+// since another cluster may have other defaults.
+var cleanupSettings = []string{"cleanup.policy", "retention.bytes", "retention.ms"}
+
+// isPortable reports whether a setting makes sense in another cluster.
+func isPortable(name string) bool {
+	local := []string{metadata.RestoreIDConfig, metadata.RestorePendingConfig, metadata.LastBackupConfig, health.SilencesSetting}
+	return !slices.Contains(local, name) && !strings.Contains(name, ".replication.throttled.")
+}
+
+func (s Settings) portable() Settings {
+	s = maps.Clone(s)
+	maps.DeleteFunc(s, func(name string, _ Text) bool { return !isPortable(name) })
+	return s
+}
+
+func (s Settings) names() []string { return slices.Sorted(maps.Keys(s)) }
+
+// resourceSettings is the configuration of a topic, a group or all brokers.
+type resourceSettings struct {
+	own       Settings // set for the resource itself
+	inherited Settings // those of cleanupSettings that own lacks
+}
+
+func (r resourceSettings) value(name string) string {
+	if v, ok := r.own[name]; ok {
+		return strings.TrimSpace(string(v))
+	}
+	return strings.TrimSpace(string(r.inherited[name]))
+}
+
+func (r resourceSettings) hasPolicy(policy string) bool {
+	return strings.Contains(r.value("cleanup.policy"), policy)
+}
+
+func (r resourceSettings) restorePending() bool {
+	return strings.EqualFold(r.value(metadata.RestorePendingConfig), "true")
+}
+
+// ownSources has the source of the settings that are set for a resource itself.
+var ownSources = map[kmsg.ConfigResourceType]metadata.ConfigSource{
+	kmsg.ConfigResourceTypeTopic:       metadata.FromTopic,
+	kmsg.ConfigResourceTypeGroupConfig: metadata.FromGroup,
+	kmsg.ConfigResourceTypeBroker:      metadata.FromEveryBroker,
+}
+
+// describeSettings returns the settings of resources, by name. It omits secrets, which brokers do not return.
+func (c *client) describeSettings(kind kmsg.ConfigResourceType, names []string) (map[string]resourceSettings, error) {
+	const resourcesPerRequest = 500
+	all := map[string]resourceSettings{}
+	for batch := range slices.Chunk(names, resourcesPerRequest) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for _, name := range batch {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+		}
+		resp, err := send[*kmsg.DescribeConfigsResponse](c, c.node, req)
+		if err != nil {
+			return nil, err
+		}
+		if len(resp.Resources) != len(batch) {
+			return nil, errIncomplete
+		}
+		for _, r := range resp.Resources {
+			if err := brokerError(r.ErrorCode, r.ErrorMessage); err != nil {
+				return nil, about(err, "read the settings of %s %q", strings.ToLower(kind.String()), r.ResourceName)
+			}
+			s := resourceSettings{Settings{}, Settings{}}
+			for _, config := range r.Configs {
+				switch {
+				case config.Value == nil:
+				case metadata.ConfigSource(config.Source) == ownSources[kind]:
+					s.own[config.Name] = Text(*config.Value)
+				case slices.Contains(cleanupSettings, config.Name):
+					s.inherited[config.Name] = Text(*config.Value)
+				}
+			}
+			all[r.ResourceName] = s
+		}
+	}
+	return all, nil
+}
+
+func (c *client) describeTopicSettings(topics []*topicInfo) (map[string]resourceSettings, error) {
+	var names []string
+	for _, t := range topics {
+		names = append(names, t.name)
+	}
+	return c.describeSettings(kmsg.ConfigResourceTypeTopic, names)
+}
+
+// listResources returns the names of all topics, or of the groups with settings, whatever the ACLs on them.
+func (c *client) listResources(kind kmsg.ConfigResourceType) (names []string, err error) {
+	resp, err := send[*kmsg.ListConfigResourcesResponse](c, c.node, &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kind)}})
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.ConfigResources {
+		names = append(names, r.Name)
+	}
+	return names, about(brokerError(resp.ErrorCode, nil), "list the cluster's resources")
+}
+
+// settingChange sets a setting, or deletes it if Value is nil.
+type settingChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
+
+func setSetting(name, value string) settingChange {
+	return settingChange{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value}
+}
+
+func (c *client) alterSettings(kind kmsg.ConfigResourceType, name string, changes []settingChange, validateOnly bool) error {
+	resp, err := send[*kmsg.IncrementalAlterConfigsResponse](c, c.node, &kmsg.IncrementalAlterConfigsRequest{
+		Resources:    []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind, ResourceName: name, Configs: changes}},
+		ValidateOnly: validateOnly,
+	})
+	if err != nil {
+		return err
+	}
+	if len(resp.Resources) != 1 {
+		return errIncomplete
+	}
+	return brokerError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+}
