@@ -209,9 +209,10 @@ rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
 
-test-s3: $(WEED) bin/kafka ## tiered topics on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
+test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./workloads/internal/tiering $(S3))
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -tags s3 -run S3 ./workloads/internal/disaster)
 
 bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }

@@ -1,0 +1,144 @@
+package disaster
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Each user's password is the user's name.
+func login(user string) kgo.Opt {
+	return kgo.SASL(scram.Auth{User: user, Pass: user}.AsSha256Mechanism())
+}
+
+func loginFlags(user string) string {
+	return fmt.Sprintf(" -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=SCRAM-SHA-256 -X sasl.username=%s -X sasl.password=%[1]s", user)
+}
+
+// startSecure starts a node with an authorizer, the super user admin, and further users.
+func startSecure(t *testing.T, users ...string) commands {
+	c := newCluster(t, 1, "share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
+		"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
+		"pawl.bootstrap.scram.users=SCRAM-SHA-256=[name=admin,password=admin]")
+	c.Credentials = []kgo.Opt{login("admin")}
+	c.Start()
+	for _, user := range users {
+		create := exec.CommandContext(t.Context(), binary, strings.Fields("user create "+user+" --brokers "+c.Nodes[0].Addr+loginFlags("admin"))...)
+		create.Stdin = strings.NewReader(user + "\n")
+		must(t, create.Run())
+	}
+	return commands{c, t}
+}
+
+func TestBackupOfSecureCluster(t *testing.T) {
+	t.Parallel()
+	url := "file://" + t.TempDir()
+	admin, operator := loginFlags("admin"), loginFlags("operator")
+	c := startSecure(t, "operator")
+	c.expect(0, "topic create orders --config max.message.bytes=5000"+admin)
+	produceValues(t, c.Cluster, "orders", "order", 10)
+	for _, line := range []string{
+		"topic trim orders --partition 0 --before 3", "group seek billing --topic orders --to 5", "group seek workers --share --topic orders --to 7",
+		"group config workers --set share.record.lock.duration.ms=20000", "quota set --user operator consumer_byte_rate=1e8",
+		"cluster config --set log.retention.ms=-1",
+	} {
+		c.expect(0, line+admin)
+	}
+
+	// The permissions of docs/backup.md are each needed, and suffice.
+	for _, acl := range []string{
+		"--cluster --operation Alter --operation AlterConfigs", "--topic * --operation Read --operation DescribeConfigs",
+		"--group * --operation Describe --operation DescribeConfigs",
+	} {
+		c.expect(1, "backup create --to "+url+operator, "AUTHORIZATION_FAILED", "docs/backup.md")
+		c.expect(0, "acl create --principal operator "+acl+admin)
+	}
+	c.expect(0, "backup create --to "+url+operator, "1 topic, 2 groups")
+	awaitLog(t, c.Nodes[0], "export keys")
+
+	restored := startSecure(t)
+	restored.expect(0, "backup restore --yes --from "+url+admin, "restored 1 topic")
+	for _, line := range []string{"acl list", "quota list", "user list", "group config workers"} {
+		want := c.expect(0, line+admin)
+		if got := restored.expect(0, line+admin); got != want {
+			t.Errorf("pawl %s prints\n%s\nwant\n%s", line, got, want)
+		}
+	}
+	restored.expect(0, "topic config orders"+admin, "5000")
+	restored.expect(0, "cluster config"+admin, "log.retention.ms")
+	restored.expect(0, "group describe billing"+admin, "lag 5")
+	restored.expect(0, "group describe workers"+admin, "lag 3")
+	restored.expect(0, "consume orders --from start --count 1 --format <%o>"+operator, "<3>")
+
+	for _, acl := range []string{
+		"--topic * --operation Create --operation Write --operation Delete --operation AlterConfigs", "--group * --operation Read --operation AlterConfigs",
+	} {
+		c.expect(1, "backup restore --yes --prefix copy. --from "+url+operator, "AUTHORIZATION_FAILED")
+		c.expect(0, "acl create --principal operator "+acl+admin)
+	}
+	c.expect(0, "backup restore --yes --prefix copy. --from "+url+operator, "restored 1 topic")
+}
+
+func TestBackupRequestsNeedClusterPermissions(t *testing.T) {
+	t.Parallel()
+	admin := loginFlags("admin")
+	c := startSecure(t, "app")
+	c.CreateTopic("orders", 1, "pawl.restore.pending=true")
+	for _, resource := range []string{"--topic *", "--group *", "--transactional-id *"} {
+		c.expect(0, "acl create --principal app --operation All "+resource+admin)
+	}
+	c.Credentials = []kgo.Opt{login("app")}
+	client := c.Client()
+	node := client.Broker(1)
+	expectDenied := func(what string, code int16) {
+		t.Helper()
+		if code != kerr.ClusterAuthorizationFailed.Code {
+			t.Errorf("%s: %v", what, kerr.ErrorForCode(code))
+		}
+	}
+	listGroups := kmsg.NewPtrListGroupsRequest()
+	backupwire.SetShard(&listGroups.UnknownTags, 0)
+	groups, err := listGroups.RequestWith(t.Context(), node)
+	must(t, err)
+	expectDenied("list a shard's groups", groups.ErrorCode)
+
+	c.expect(0, "acl create --principal app --cluster --operation Describe --operation DescribeConfigs --operation AlterConfigs"+admin)
+	describe := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	users, err := describe.RequestWith(t.Context(), node)
+	if err != nil || len(users.Results) != 2 || users.Results[0].CredentialInfos[0].UnknownTags.Len() > 0 {
+		t.Errorf("describe the users: %+v, %v", users, err)
+	}
+	backupwire.ExportKeys.Set(&describe.UnknownTags)
+	users, err = describe.RequestWith(t.Context(), node)
+	must(t, err)
+	expectDenied("export keys", users.ErrorCode)
+
+	upsertion := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: "new", Mechanism: 1, Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 64)}
+	backupwire.ImportKeys.Set(&upsertion.UnknownTags)
+	alter := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsertion}}
+	altered, err := alter.RequestWith(t.Context(), node)
+	must(t, err)
+	expectDenied("import keys", altered.Results[0].ErrorCode)
+
+	pause := kmsg.NewPtrListTransactionsRequest()
+	backupwire.SetShard(&pause.UnknownTags, 0)
+	backupwire.SetPause(&pause.UnknownTags, 1000)
+	paused, err := pause.RequestWith(t.Context(), node)
+	must(t, err)
+	expectDenied("pause commits", paused.ErrorCode)
+
+	if err := appendRestored(t, client, "orders", record.Gap(0, 5, 0)); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		t.Errorf("append with offsets: %v", err)
+	}
+}
