@@ -68,6 +68,7 @@ func TestTheCatalogueOfMarksIsThatOfTheSource(t *testing.T) {
 	source := map[string]string{}
 	marksIn(t, "storage", source)
 	marksIn(t, "broker", source)
+	marksIn(t, "internal/backup", source)
 	marksIn(t, "sim/internal/checker", source)
 	listed := map[string]string{}
 	for _, m := range sim.Marks() {

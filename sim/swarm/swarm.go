@@ -167,6 +167,8 @@ type Config struct {
 	Streams Streams
 	// Tiering configures tiered topics.
 	Tiering Tiering
+	// Backup configures backups and their restore.
+	Backup Backup
 	// Clients configures what applies to the clients of all workloads.
 	Clients Clients
 	// Monitor enables (1) or disables (-1) the client that calls the describe APIs. With 0 the seed decides.
@@ -278,6 +280,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Transactions.fields()...)
 	out = append(out, c.Streams.fields()...)
 	out = append(out, c.Tiering.fields()...)
+	out = append(out, c.Backup.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
@@ -475,6 +478,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawTransactions(seed)
 	c.drawStreams(seed)
 	c.drawTiering(seed)
+	c.drawBackup(seed)
 	c.drawSearch(seed)
 	c.drawDegradation(seed)
 	c.drawDisks(seed)

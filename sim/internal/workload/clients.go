@@ -27,6 +27,7 @@ const (
 	shareConnections       = 6000
 	tieringConnections     = 8400
 	streamsConnections     = 8500
+	backupConnections      = 8900
 	reconfigureConnections = 9000
 	proberConnections      = 9400
 	diskMoveConnections    = 10000

@@ -85,6 +85,11 @@ func (s *Set) FinishExternal(operations *history.History) {
 
 // Close releases what the extensions hold.
 func (s *Set) Close() {
+	for _, h := range s.hooks {
+		if h.close != nil {
+			h.close()
+		}
+	}
 	for _, e := range s.external.attached {
 		if e.Close != nil {
 			e.Close()

@@ -84,6 +84,7 @@ func transactional(s *Set) hooks {
 
 	// The ledger is shown every batch that a high watermark passes.
 	s.Check.Host.Replicated = w.load.Ledger.Replicated
+	s.ledger = w.load.Ledger
 	s.Observers = append(s.Observers, w)
 	return hooks{settings: w.settings(), topics: topics, prepare: w.prepare, start: w.start, verify: w.verify}
 }

@@ -31,6 +31,7 @@ package workload
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
+	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/actor"
 	"github.com/pawlbroker/pawl/sim/internal/client/consumer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -60,6 +61,8 @@ type hooks struct {
 	verify func()
 	// count adds what the clients have done to the run's counters.
 	count func(counts map[string]int64)
+	// close frees what the workload holds, however the run has ended.
+	close func()
 }
 
 // registry lists the workloads in the order in which their hooks are called. Add new ones at the end, because
@@ -89,6 +92,7 @@ var registry = []func(*Set) hooks{
 	discovery,
 	accessControl,
 	streamsGroup,
+	backupAndRestore,
 }
 
 // Set is the workloads of one run.
@@ -107,6 +111,7 @@ type Set struct {
 	hooks        []hooks
 	schedule     *schedule.Schedule   // decides when clients act; nil before Start
 	prober       *principal.Prober    // nil unless Config.Clients.Principals is set
+	ledger       *transactions.Ledger // nil without transactions
 	commits      int64                // committed transactions
 	superUsers   []string             // the client ids that get no principal, because they may send any request
 	nextClientID int                  // ids issued by newClient

@@ -94,6 +94,7 @@ type Record struct {
 	commitIndex int                 // position in Log.committed, from 1; 0 if uncommitted
 	committedAt record.Timestamp    // by the earliest clock
 	horizon     record.Timestamp    // earliest delete horizon on any replica; 0 if none
+	decidedAt   record.Offset       // of its transaction's marker, or else its own
 	removed     bool                // by compaction, on some replica
 }
 
@@ -216,6 +217,11 @@ func (l *Log) mayBeCompacted(r *Record) bool {
 		return false
 	}
 	return r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.isSuperseded(r)
+}
+
+// MayBeCompacted is MayBeRemoved for compaction alone. The model does not see removals below Deletable.
+func (l *Log) MayBeCompacted(r *Record) bool {
+	return l.mayBeCompacted(r) || r.Offset < l.Deletable && len(l.passes) > 0
 }
 
 // MayBeRemoved reports whether retention, DeleteRecords or compaction may have removed r from some replica.

@@ -21,11 +21,13 @@ const (
 // its producer's open transaction: the open records become Aborted, or Visible if it is a commit marker.
 func (l *Log) assignState(b record.Batch, r *Record) {
 	id := b.ProducerID()
+	r.decidedAt = r.Offset
 	marker, isMarker := b.Marker()
 	switch {
 	case isMarker:
 		r.State = Marker
 		for _, pending := range l.openRecords[id] {
+			pending.decidedAt = r.Offset
 			if marker.Commit {
 				l.makeVisible(pending)
 			} else {
@@ -40,6 +42,9 @@ func (l *Log) assignState(b record.Batch, r *Record) {
 		l.makeVisible(r)
 	}
 }
+
+// VisibleBelow reports whether r is visible in the part of the log below end, which must hold its commit marker too.
+func (r *Record) VisibleBelow(end record.Offset) bool { return r.State == Visible && r.decidedAt < end }
 
 // makeVisible makes r visible to read_committed consumers, and the latest record of its key unless a
 // later one is visible.

@@ -130,6 +130,11 @@ func (c *Cluster) SendToNode(node int, req kmsg.Request, callback Callback) {
 	c.sessions[node].Send(req, callback)
 }
 
+// SendWithTopicIDs is SendToNode for a request that already has its topic ids.
+func (c *Cluster) SendWithTopicIDs(node int, req kmsg.Request, callback Callback) {
+	c.sessions[node].Send(req, callback)
+}
+
 // setTopicIDs fills in the cached topic ids. An unknown id stays zero, and the session then chooses a
 // request version that identifies topics by name.
 func (c *Cluster) setTopicIDs(req kmsg.Request) {

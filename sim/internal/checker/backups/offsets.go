@@ -1,0 +1,59 @@
+package backups
+
+import (
+	"encoding/hex"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/linearizability/history"
+)
+
+// readOffset is a group's offset as its coordinator has returned it. A manifest would hide one that is too high,
+// since it has at most the end of the partition.
+type readOffset struct {
+	group     string
+	share     bool
+	topicID   [16]byte
+	partition int32
+	offset    int64
+}
+
+// ObserveOffsets notes the groups' offsets in a response to the backup.
+func (b *Beginning) ObserveOffsets(resp kmsg.Response) {
+	switch resp := resp.(type) {
+	case *kmsg.OffsetFetchResponse:
+		for _, g := range resp.Groups {
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					b.offsets = append(b.offsets, readOffset{g.Group, false, t.TopicID, p.Partition, p.Offset})
+				}
+			}
+		}
+	case *kmsg.DescribeShareGroupOffsetsResponse:
+		for _, g := range resp.Groups {
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					b.offsets = append(b.offsets, readOffset{g.GroupID, true, t.TopicID, p.Partition, p.StartOffset})
+				}
+			}
+		}
+	}
+}
+
+func (c *Checker) checkOffsets(m *backup.Manifest, offsets []readOffset) {
+	for _, o := range offsets {
+		i := slices.IndexFunc(m.Topics, func(t backup.Topic) bool { return t.ID == hex.EncodeToString(o.topicID[:]) })
+		if i < 0 || !slices.Contains(c.Topics, m.Topics[i].Name) || !o.share && !slices.Contains(c.Consumers, o.group) {
+			continue
+		}
+		p, end := history.Partition{Topic: m.Topics[i].Name, Index: o.partition}, int64(0)
+		if partitions := m.Topics[i].Partitions; int(o.partition) < len(partitions) {
+			end = int64(partitions[o.partition].End)
+		}
+		if model := c.History.Model(p); o.offset > end && (model == nil || !model.Diverged) {
+			c.Violate(CheckOffsets, "an offset is ahead: %d of group %s, and %s ends at %d in backup %s", o.offset, o.group, p, end, m.ID)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package transactions
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// CheckCut names the check of Ledger.CheckCut.
+const CheckCut = "a backup is a consistent cut"
+
+// Cut is what a backup has of the transactions' partitions and group.
+type Cut struct {
+	Name string
+	// Ends has the end offset of each partition, and Offsets the group's committed offsets.
+	Ends, Offsets map[history.Partition]record.Offset
+	// Required lists the transactions that were acknowledged before the backup began.
+	Required []*Transaction
+}
+
+// Acknowledged returns the transactions whose commit was acknowledged so far.
+func (l *Ledger) Acknowledged() []*Transaction {
+	return slices.DeleteFunc(slices.Clone(l.transactions), func(t *Transaction) bool { return !t.committed })
+}
+
+// has reports whether a batch is committed within the cut.
+func (c Cut) has(w *Write) bool {
+	return slices.ContainsFunc(w.copies, func(r *cleanup.Record) bool { return r.VisibleBelow(c.Ends[w.partition]) })
+}
+
+// lacks reports whether the cut lacks a write. An offset may have been replaced by a later one.
+func (c Cut) lacks(w *Write) bool {
+	if w.isOffset {
+		return c.Offsets[w.partition] < w.offset
+	}
+	return !c.has(w)
+}
+
+// CheckCut checks that a cut has every transaction whole or not at all, and that its outputs are exactly those of the
+// inputs that it has below the committed offsets.
+func (l *Ledger) CheckCut(c Cut, violate func(check, format string, args ...any)) {
+	type input struct {
+		source history.Partition
+		offset record.Offset
+	}
+	outputs := map[input]int{}
+	var sources []history.Partition
+	required := map[*Transaction]bool{}
+	for _, t := range c.Required {
+		required[t] = true
+	}
+	for _, t := range l.transactions {
+		included := required[t]
+		for _, w := range t.writes {
+			if w.isOffset && !slices.Contains(sources, w.partition) {
+				sources = append(sources, w.partition)
+			}
+			if !w.isOffset && c.has(w) {
+				included = true
+				for _, offset := range w.Inputs {
+					outputs[input{w.Source, offset}]++
+				}
+			}
+		}
+		if i := slices.IndexFunc(t.writes, c.lacks); included && i >= 0 && !t.Ambiguous {
+			violate(CheckCut, "a transaction is not whole: %s lacks a write to %s (offset commit: %t) of %v", c.Name, t.writes[i].partition, t.writes[i].isOffset, t)
+		}
+	}
+	for _, source := range sources {
+		for _, r := range l.logOf(source).CommittedFrom(0) {
+			want, consumed := 0, r.State == cleanup.Visible && r.Offset < c.Offsets[source]
+			if consumed {
+				want = 1
+			}
+			if consumed && !r.VisibleBelow(c.Ends[source]) {
+				violate(CheckCut, "a consumed record is missing: %s lacks %s offset %d, and has the committed offset %d", c.Name, source, r.Offset, c.Offsets[source])
+			}
+			if got := outputs[input{source, r.Offset}]; got != want {
+				violate(CheckCut, "the outputs do not match the offset: %s has %d of %s offset %d, and the committed offset %d", c.Name, got, source, r.Offset, c.Offsets[source])
+			}
+		}
+	}
+}
