@@ -37,6 +37,7 @@ func lostMajority(e *env) {
 		e.RunFor(adminLimit + 3*newGroup(e).sessionTimeout)
 	}
 	e.AwaitConvergence()
+	e.CreateRecoveryTopic()
 	if e.LivenessWaived() {
 		return
 	}
@@ -108,14 +109,15 @@ func lostMajority(e *env) {
 	checkCountersSkipped(e, before)
 }
 
-// uploadUnnoticed sometimes moves all records of a tiered main topic from the disks to the object store. It then returns
+// uploadUnnoticed sometimes moves all records of a tiered topic from the disks to the object store. It then returns
 // the survivor's metadata from before that, and otherwise nil.
 func uploadUnnoticed(e *env, survivor *cluster.Machine) *metadata.Image {
-	image := survivor.Node.Image()
-	if main, _ := image.Topic(cluster.MainTopic); !main.Tiered() || e.Kernel.Stream("unnoticed uploads").IntN(4) == 0 {
+	if !e.HasRecoveryTopic() || e.Kernel.Stream("unnoticed uploads").IntN(2) == 0 {
 		return nil
 	}
-	e.UploadAll(cluster.MainTopic)
+	image := survivor.Node.Image()
+	e.UploadRecoveryTopic()
+	e.AwaitTiersSettled()
 	e.Count("the survivor has missed uploads")
 	return &image
 }
@@ -148,6 +150,7 @@ func makeMetadataStale(e *env, m *cluster.Machine) bool {
 		b, _ := e.Check.Newest().Broker(m.NodeID())
 		return b.Fenced
 	})
+	e.UploadRecoveryTopic() // the others delete records that the node's metadata lists in no object
 	other := e.Machines[(m.Index+1)%len(e.Machines)]
 	other.Kill() // it restarts and registers with a new broker epoch
 	e.RunFor(3 * time.Second)

@@ -177,13 +177,6 @@ func (w *tieringWorkload) readFromStore(t keyed.Topic) {
 	}
 }
 
-// UploadAll has a topic's records uploaded and removed from the disks.
-func (s *Set) UploadAll(topic string) {
-	w := tieringWorkload{set: s}
-	w.alter(keyed.Topic{Name: topic}, uploadEverything)
-	w.awaitSettled()
-}
-
 // expireDuringOutage checks that a topic takes records while the store is down, and that retention deletes them.
 func (w *tieringWorkload) expireDuringOutage(t keyed.Topic) {
 	s := w.set
@@ -214,15 +207,10 @@ func (w *tieringWorkload) expireDuringOutage(t keyed.Topic) {
 // deleteTopic creates a topic, waits until it has objects, and deletes it.
 func (w *tieringWorkload) deleteTopic() {
 	s, t := w.set, keyed.Topic{Name: "tiered-deleted"}
-	topic, created := s.NewTopic(t.Name, 1), false
 	if s.LivenessWaived() {
 		return
 	}
-	maps.Copy(topic.Configs, uploadEverything)
-	kafka.CreateTopic(s.Kernel, s.Probe, topic, func() { created = true })
-	s.RunUntil(cluster.HealLimit, func() bool { return created })
-	s.AwaitConvergence()
-	w.produce(t)
+	w.createAndProduce(t, uploadEverything)
 	w.awaitSettled()
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis, req.TopicNames, req.Topics = 5000, []string{t.Name}, []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}
@@ -231,6 +219,17 @@ func (w *tieringWorkload) deleteTopic() {
 		return !exists || s.LivenessWaived()
 	}, nil, req)
 	s.Count("tiering: topic deleted")
+}
+
+// createAndProduce creates a topic with a few batches.
+func (w *tieringWorkload) createAndProduce(t keyed.Topic, configs map[string]string) {
+	s := w.set
+	topic, created := s.NewTopic(t.Name, 1), false
+	maps.Copy(topic.Configs, configs)
+	kafka.CreateTopic(s.Kernel, s.Probe, topic, func() { created = true })
+	s.RunUntil(cluster.HealLimit, func() bool { return created })
+	s.AwaitConvergence()
+	w.produce(t)
 }
 
 // alter changes a topic's settings, and waits until all nodes know them.

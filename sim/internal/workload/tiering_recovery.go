@@ -1,0 +1,39 @@
+package workload
+
+// This file has the topic whose uploads a recovered quorum may lack.
+
+import (
+	"maps"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+)
+
+var recoveryTopic = keyed.Topic{Name: "tiered-recovered"}
+
+// CreateRecoveryTopic creates a tiered topic that keeps its records on disk, if the run can have one.
+func (s *Set) CreateRecoveryTopic() {
+	if s.Config.Tiering.Percent == 0 || s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelObjectStorage {
+		return
+	}
+	configs := maps.Clone(uploadEverything)
+	configs["local.retention.ms"], configs["local.retention.bytes"] = "-1", "-1"
+	(&tieringWorkload{set: s}).createAndProduce(recoveryTopic, configs)
+	s.AwaitConvergence()
+}
+
+// HasRecoveryTopic reports whether CreateRecoveryTopic has created the topic.
+func (s *Set) HasRecoveryTopic() bool {
+	_, exists := s.Check.Newest().Topic(recoveryTopic.Name)
+	return exists
+}
+
+// UploadRecoveryTopic has the topic's records uploaded and removed from the disks, if it exists. It does not wait for that.
+func (s *Set) UploadRecoveryTopic() {
+	if s.HasRecoveryTopic() {
+		s.requestWithRetries(nil, recoveryTopic.AlterConfigsRequest(uploadEverything))
+	}
+}
+
+// AwaitTiersSettled waits until uploads and retention have nothing left to do in any tiered partition.
+func (s *Set) AwaitTiersSettled() { (&tieringWorkload{set: s}).awaitSettled() }
