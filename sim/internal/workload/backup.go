@@ -54,7 +54,8 @@ func (w *backupWorkload) start() {
 	w.checker = backups.Checker{History: s.Check, Ledger: s.ledger, Group: txn.Group, Consumers: []string{GroupID, txn.Group}, Violate: w.violate}
 	// The history of the other topics is not unique: they are deleted and created again, or lose records.
 	for _, t := range s.Topics() {
-		if !s.LossyTopics[t.Name] {
+		mayBeDeleted := t.Name == deadLetterTopic && s.Config.Share.DeadLetters == flakyDeadLetters
+		if !s.LossyTopics[t.Name] && !mayBeDeleted {
 			w.checker.Topics = append(w.checker.Topics, t.Name)
 		}
 	}

@@ -18,6 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
+const deadLetterTopic = "dlq.share"
+
 // Values of swarm.Share.DeadLetters.
 const (
 	noDeadLetters    = 0
@@ -47,7 +49,7 @@ func shareGroups(s *Set) hooks {
 		Workload:         (&cleanupWorkload{set: s}).newLoad(),
 		JobsTopic:        s.NewTopic("share-jobs", sharegroup.TopicPartitions),
 		ScratchTopic:     s.withTiering(s.NewTopic("share-scratch", sharegroup.TopicPartitions)),
-		DeadLetterTopic:  s.NewTopic("dlq.share", sharegroup.TopicPartitions),
+		DeadLetterTopic:  s.NewTopic(deadLetterTopic, sharegroup.TopicPartitions),
 		BreakDeadLetters: cfg.DeadLetters == flakyDeadLetters,
 		MisbehavePercent: int(cfg.MisbehavePercent),
 		Image:            s.Check.Newest,
