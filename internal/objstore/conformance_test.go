@@ -20,7 +20,7 @@ import (
 
 // s3URL returns a new prefix on the server of make test-s3, or skips the test.
 func s3URL(t *testing.T) objstore.URL {
-	text := os.Getenv("PAWL_TEST_S3_URL")
+	text := os.Getenv("TEST_S3_URL")
 	if text == "" {
 		t.Skip("needs an S3 server; run make test-s3")
 	}

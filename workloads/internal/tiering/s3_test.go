@@ -29,9 +29,9 @@ var (
 
 // s3URL returns a new prefix on the server that .ci/with-s3 has started.
 func s3URL(t *testing.T) objstore.URL {
-	u, err := objstore.ParseURL(os.Getenv("PAWL_TEST_S3_URL"))
+	u, err := objstore.ParseURL(os.Getenv("TEST_S3_URL"))
 	if err != nil {
-		t.Fatalf("PAWL_TEST_S3_URL: %v; run make test-s3", err)
+		t.Fatalf("TEST_S3_URL: %v; run make test-s3", err)
 	}
 	u.Prefix = rand.Text()
 	return u
