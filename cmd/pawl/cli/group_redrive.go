@@ -396,7 +396,7 @@ func (r *redriver) fetch(ctx context.Context, start recordAddress, maxBytes int3
 		return err
 	})
 	if err == nil && fetched.end <= start.offset {
-		err = fmt.Errorf("%v cannot be read yet, perhaps because of an open transaction: try again later", start)
+		err = fmt.Errorf("%v cannot be read yet, perhaps because of an open transaction or an outage of the object store: try again later", start)
 	}
 	return fetched, err
 }

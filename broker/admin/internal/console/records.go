@@ -230,7 +230,10 @@ func getRecord(r *request) (any, error) {
 	return s.records[0], nil
 }
 
-// newFetchFunc fetches from the partition's leader, without a session and without waiting.
+// remoteWaitMillis is how long a fetch waits for records that the leader must read from the object store.
+const remoteWaitMillis = 2000
+
+// newFetchFunc fetches from the partition's leader, without a session. It waits only for uploaded records.
 func newFetchFunc(r *request, p *metadata.Partition, isolation int8) fetchFunc {
 	return func(offset int64) (*kmsg.FetchResponseTopicPartition, error) {
 		entry := kmsg.NewFetchRequestTopicPartition()
@@ -239,12 +242,20 @@ func newFetchFunc(r *request, p *metadata.Partition, isolation int8) fetchFunc {
 		entry.PartitionMaxBytes = fetchBytes
 		req := kmsg.NewPtrFetchRequest()
 		req.IsolationLevel = isolation
+		remote := r.image.RemoteLog(p.Topic, p.Index)
+		uploaded := remote != nil && offset < int64(remote.End())
+		if uploaded {
+			req.MinBytes, req.MaxWaitMillis = 1, remoteWaitMillis
+		}
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topicName(p.Topic), TopicID: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{entry}}}
 		resp, ok := sendTo[*kmsg.FetchResponse](r, p.Leader, req)
 		if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 			return nil, errors.New("the leader is not available")
 		}
 		data := &resp.Topics[0].Partitions[0]
+		if uploaded && data.ErrorCode == 0 && len(data.RecordBatches) == 0 {
+			return nil, errors.New("the object store is slow or unavailable")
+		}
 		return data, kerr.ErrorForCode(data.ErrorCode)
 	}
 }
