@@ -145,12 +145,14 @@ func (c *Cluster) read(topic string, committed bool) (logs []Log) {
 // that it has reached the end of a log whose last records were removed.
 func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.PartitionDetail, start int64, committed bool) (Log, error) {
 	log := Log{Start: start, End: start}
+	var minBytes int32 // 1 once a fetch has shown that the records must be read from an object store
 	for {
 		partitionReq := kmsg.NewFetchRequestTopicPartition()
 		partitionReq.Partition = p.Partition
 		partitionReq.FetchOffset = log.End
 		partitionReq.PartitionMaxBytes = 4 << 20
 		req := kmsg.NewPtrFetchRequest()
+		req.MinBytes, req.MaxWaitMillis = minBytes, 10_000
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partitionReq}}}
 		opts := kgo.ProcessFetchPartitionOpts{Topic: p.Topic, Partition: p.Partition, Offset: log.End}
 		if committed {
@@ -175,7 +177,9 @@ func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.Part
 		if next >= fetched.HighWatermark || (committed && next >= fetched.LastStableOffset) {
 			return log, nil
 		}
-		if next == partitionReq.FetchOffset {
+		if next == partitionReq.FetchOffset && minBytes == 0 {
+			minBytes = 1
+		} else if next == partitionReq.FetchOffset {
 			return Log{}, fmt.Errorf("no progress at offset %d, below the high watermark %d", next, fetched.HighWatermark)
 		}
 	}

@@ -73,12 +73,13 @@ func TestInspectAndDisable(t *testing.T) {
 	if before.Start != 0 || before.UploadedEnd < before.LocalStart || before.UploadedEnd > before.End {
 		t.Errorf("offsets %+v", before)
 	}
-	p.Verify(traffic.Cleanup{})
 	n := c.Nodes[0]
+	// Nothing is cached yet.
+	expectMatches(t, c.get(n, "/api/v1/topics/events/records?partition=0&order=oldest&limit=1"), `"offset":0,`)
+	p.Verify(traffic.Cleanup{})
 	expectMatches(t, c.run("topic describe events"), `END +LOCAL START +UPLOADED END\n`)
 	expectMatches(t, c.get(n, "/api/v1/topics/events"), `"remoteBytes":[1-9]\d{6}\b`)
 	expectMatches(t, c.get(n, "/api/v1/topics/events/partitions"), `"startOffset":0,`, `"localStartOffset":[1-9]`, `"uploadedEndOffset":[1-9]`)
-	expectMatches(t, c.get(n, "/api/v1/topics/events/records?partition=0&order=oldest&limit=1"), `"offset":0,`)
 	expectMatches(t, c.get(n, "/metrics"), `pawl_remote_requests_total\{operation="put"\} [1-9]`, `pawl_remote_read_bytes_total [1-9]`,
 		`pawl_remote_size_bytes [1-9]`, `pawl_partition_remote_size_bytes\{.*"events".*\} [1-9]`, `kafka_topic_partition_oldest_offset\{.*"events".*\} 0\n`)
 
