@@ -83,6 +83,7 @@ const (
 		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?(consumer|share|streams)\.assignor\.offload)\.enable$`
 	pawlOnlyKeysPattern   = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
 	differentValuePattern = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
+		`|follower\.fetch\.last\.tiered\.offset\.enable|remote\.log\.index\.file\.cache\.total\.size\.bytes` +
 		`|listeners|listener\.security\.protocol\.map|log\.dirs?|controller\.quorum\.voters|node\.id|broker\.id|process\.roles` +
 		`|controller\.quorum\.append\.linger\.ms|(group|share)\.coordinator\.append\.linger\.ms|(group\.)?(consumer|share|streams)\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
 	differentReadOnlyPattern = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`
