@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
+	"net/url" //pawl:allow os it only parses text
 	"path"
 	"slices"
 	"strings"
