@@ -106,6 +106,7 @@ test: ## what every commit needs: vet, test-unit and 20 simulation seeds
 test-long: build ## the rest of CI: real processes, upgrades, the race detector, packaging, conformance, monitoring, staticcheck, apidiff, seeds and mutants
 	@MAKE="$(MAKE) --old-file=build" .ci/steps \
 		test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-examples "conformance REQUESTS=$(CI_REQUESTS)" monitoring \
+		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
 		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants
 
 test-unit: ## the Go tests, except those of test-processes and test-sim
@@ -204,7 +205,7 @@ rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
 	done
 
 ##@ Tests with real processes
-.PHONY: interop test-s3 conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
+.PHONY: interop test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
 
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
@@ -213,6 +214,9 @@ test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./workloads/internal/tiering $(S3))
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -tags s3 -run S3 ./workloads/internal/disaster)
+
+test-s3-short: $(WEED) bin/kafka ## the tiered topics of make test-s3, with one round of faults
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -timeout 30m -tags s3 -run S3 ./workloads/internal/tiering -budgets 1)
 
 bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }
