@@ -81,6 +81,10 @@ func (s *smallDisks) writeBudgets(rounds int) {
 		s.write(s.budgetBytes*5/8, func() {})
 		s.AwaitInSync()
 
+		// A slow store may have let the disks fill up, and the writes during the outage need room.
+		for _, p := range s.producers {
+			s.awaitOffsets(p.Topic.Name, func(o offsets) bool { return (o.End-o.LocalStart)*int64(p.Topic.ValueBytes) <= s.budgetBytes/8 })
+		}
 		s.store.setDown(true)
 		s.write(s.budgetBytes/8, func() {
 			if round%2 == 1 {
