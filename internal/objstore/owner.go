@@ -10,6 +10,9 @@ import (
 // OwnerPrefix begins the keys of the markers that make a store the tiered storage of a cluster. Only their keys matter.
 const OwnerPrefix = "owners/"
 
+// BackupPrefix begins the keys of the manifests of backups, which never share a store with tiered storage.
+const BackupPrefix = "backups/"
+
 // StoreID is the random, positive number in a marker. It tells one store from another, whatever their URLs. A store
 // has several if nodes have marked it at the same time. Zero means none.
 type StoreID int64

@@ -48,6 +48,13 @@ func (t claimTask) claim(s objstore.Store) (objstore.StoreID, error) {
 	case len(ids) > 0:
 		return slices.Min(ids), nil
 	}
+	backups, err := objstore.ListAll(s, objstore.BackupPrefix)
+	if err != nil {
+		return 0, err
+	}
+	if len(backups) > 0 {
+		return 0, fmt.Errorf("%w: it holds backups; give pawl.remote.url another prefix", objstore.ErrForeign)
+	}
 	if err := objstore.PutBytes(s, objstore.OwnerKey(t.clusterID, t.fresh), []byte(t.clusterID+"\n")); err != nil {
 		return 0, err
 	}

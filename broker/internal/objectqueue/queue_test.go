@@ -166,6 +166,15 @@ func TestStoreOfAnotherCluster(t *testing.T) {
 	}
 }
 
+func TestStoreWithBackupsIsNotMarked(t *testing.T) {
+	h := newHarness()
+	h.store.Set(objstore.BackupPrefix+"1", []byte{1})
+	h.runFor(time.Second, func() {})
+	if err := h.queue.Status(h.now).Err; !errors.Is(err, objstore.ErrForeign) || len(h.store.Keys()) != 1 {
+		t.Errorf("error %v, keys %v", err, h.store.Keys())
+	}
+}
+
 func TestConcurrentClaims(t *testing.T) {
 	h := newHarness()
 	h.store.OnPut = func(string, []byte) { h.store.Set(objstore.OwnerKey("other", 1), []byte("other\n")) }

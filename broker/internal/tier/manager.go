@@ -187,6 +187,9 @@ func (m *Manager) update(id storage.LogID) {
 	remote := m.image.RemoteLog(id.Topic, id.Partition)
 	if m.leaders[id] == nil && (t.Tiered() || remote != nil) {
 		m.leaders[id] = newLeader(m, id, p.LeaderEpoch)
+		if t.Tiered() && !m.settings.hasStore {
+			m.log(slog.LevelError, "cannot upload or read the objects of a tiered partition", id, slog.String("err", errNoStore.Error()))
+		}
 	}
 	if l := m.leaders[id]; l != nil {
 		l.setMetadata(t.Tiered(), remote)

@@ -262,6 +262,7 @@ type printer struct {
 	format      recordFormat
 	endOffsets  map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
 	nextOffsets map[int32]int64 // next offset to consume in each partition of endOffsets
+	unreadable  []int32         // the partitions whose storage error was reported
 	out         *bufio.Writer
 	unflushed   []*kgo.Record     // in a group, the records printed since out was last flushed
 	acks        *acknowledgements // with --share

@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -70,6 +72,7 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 		offset := max(p.nextOffsets[partition], starts[partition])
 		for offset < end {
 			next, err := p.skipEmpty(ctx, topic, partition, offset)
+			p.reportStorageError(partition, offset, err)
 			// No progress means that a record may still be waiting for the consumer, so the command is not
 			// done.
 			if err != nil || next <= offset {
@@ -78,6 +81,14 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 			offset = next
 		}
 		p.finishPartition(partition)
+	}
+}
+
+// reportStorageError warns once for each partition that its leader cannot read. The consumer retries that silently.
+func (p *printer) reportStorageError(partition int32, offset int64, err error) {
+	if errors.Is(err, kerr.KafkaStorageError) && !slices.Contains(p.unreadable, partition) {
+		p.unreadable = append(p.unreadable, partition)
+		fmt.Fprintf(p.app.Err, "pawl: topic %s: partition %d: KAFKA_STORAGE_ERROR at offset %d; retrying. See pawl cluster health\n", p.topic, partition, offset)
 	}
 }
 

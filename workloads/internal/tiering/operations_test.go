@@ -147,6 +147,7 @@ func expectDamageReports(t *testing.T, s store) {
 		}
 	}
 	expectReport(changed)
+	c.expectFailure("partition 0: KAFKA_STORAGE_ERROR at offset 0", "consume events --until-end --timeout 5s")
 	must(t, objstore.PutBytes(objects, first.Key, intact))
 	p.Verify(traffic.Cleanup{})
 	c.awaitAlert("remote-log-failing", "")

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -55,6 +57,29 @@ func TestOneNodeHasAnotherStore(t *testing.T) {
 	}
 	c.Start()
 	c.awaitOffsets("events", func(o offsets) bool { return o.LocalStart > before.End })
+	p.Verify(traffic.Cleanup{})
+}
+
+func TestNodeWithoutAStore(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, newDirStore(t).url)
+	c.Start()
+	p, _ := c.fillStore()
+	n := c.Nodes[0]
+	restartWith := func(settings []string) {
+		n.Stop()
+		n.Settings = settings
+		n.Start()
+	}
+	complete := n.Settings
+	restartWith(slices.DeleteFunc(slices.Clone(complete), func(s string) bool {
+		return strings.HasPrefix(s, "pawl.remote.url=") || strings.HasPrefix(s, "remote.log.storage.system.enable=")
+	}))
+	c.awaitAlert("remote-log-failing", "this node has no object store")
+	report, _ := c.Run("cluster", "health") // fails, because the cluster is unhealthy
+	expectMatches(t, report, "give this node the remote.log.storage.system.enable and pawl.remote.url")
+	expectMatches(t, n.Log(), "this node has no object store")
+	restartWith(complete)
 	p.Verify(traffic.Cleanup{})
 }
 

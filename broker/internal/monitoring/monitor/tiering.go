@@ -29,6 +29,10 @@ func failingStore(v *view) []health.Problem {
 // failingRemoteLogs reports the tiered partitions that this node leads and cannot upload or read, although the store
 // works.
 func failingRemoteLogs(v *view) (problems []health.Problem) {
+	nextStep := "if an object is missing or corrupt, restore it in the store, or give up its records with pawl topic trim; the node's log has their offsets"
+	if !v.Config.RemoteStorageEnabled() {
+		nextStep = "give this node the remote.log.storage.system.enable and pawl.remote.url of the other nodes, and restart it"
+	}
 	for i := range v.Partitions {
 		replica := &v.Partitions[i]
 		if replica.Remote == nil || replica.Remote.Error == "" {
@@ -37,7 +41,7 @@ func failingRemoteLogs(v *view) (problems []health.Problem) {
 		problems = append(problems, health.Problem{
 			Kind: health.RemoteLogFailing, Resource: health.Resource{Node: new(int32(v.Node)), Topic: replica.Topic, Partition: new(replica.Index)},
 			Text: "an object of the partition cannot be read or written", Cause: truncateText(replica.Remote.Error, maxPathBytes),
-			NextStep: "restore a missing or corrupt object in the store, or delete its records with pawl topic trim; the node's log has their offsets",
+			NextStep: nextStep,
 		})
 	}
 	return problems
