@@ -144,6 +144,7 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 	}
 	n.partitionTable.Tier().SetImage(c.image(), delta)
 	c.coordinators.setImage(c.image(), delta)
+	c.transactions.verifier.SetImage(c.image())
 	c.shares.manager.SetImage(c.image(), delta, c.brokerConfig)
 	n.authorization.imageChanged(delta)
 }

@@ -41,6 +41,27 @@ func TestVerifier(t *testing.T) {
 	}
 }
 
+func TestVerificationEndsWhenItsCoordinatorMoves(t *testing.T) {
+	h := newHarness(t)
+	var v Verifier
+	var got []string
+	v.Add(Verification{TxnRef{"x", Producer{ID: 1}, true}, Partition{"t", 0}, func(err error) { got = append(got, codeName(wire.Code(err))) }})
+	call := v.Flush(h.image, 0)[0]
+	if v.SetImage(h.image); len(got) > 0 {
+		t.Fatalf("got %v before the move", got)
+	}
+	topic, _ := h.image.Topic(metadata.TransactionState)
+	moved, _, err := metadata.Apply(h.image, h.image.Offset()+1, []metadata.Record{h.leader(topic.ID, 0, call.To+1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	v.SetImage(moved)
+	call.Done(nil, wire.ErrPeerGone, h.at, nil) // too late
+	if !reflect.DeepEqual(got, []string{"COORDINATOR_NOT_AVAILABLE"}) || v.NextWake() != clock.Never || len(v.inFlight) > 0 {
+		t.Errorf("got %v, with %d calls in flight", got, len(v.inFlight))
+	}
+}
+
 func TestMarkerWriterReportsSlowPartitionsSeparately(t *testing.T) {
 	h := newHarness(t)
 	h.commitOne("x")

@@ -1,6 +1,8 @@
 package transaction
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,6 +36,26 @@ type Verification struct {
 type Verifier struct {
 	timeouts // of the calls in flight; provides startTimeout, NextWake and Wake
 	queue    []Verification
+	inFlight map[uint64]sentCall
+	lastCall uint64
+}
+
+// sentCall is a call that has neither a response nor a timeout yet.
+type sentCall struct {
+	statePartition Partition
+	coordinator    metadata.NodeID
+	finish         func(partitionResults)
+}
+
+// SetImage fails the calls to nodes that are no longer their coordinators. A node that has lost power sends no
+// response, and the producer's later batches would wait behind the call until its timeout.
+func (v *Verifier) SetImage(image metadata.Image) {
+	for _, id := range slices.Sorted(maps.Keys(v.inFlight)) {
+		call := v.inFlight[id]
+		if leader, _ := leaderOf(image, call.statePartition); leader != call.coordinator {
+			call.finish(partitionResults{err: wire.ErrCoordinatorNotAvailable})
+		}
+	}
 }
 
 // Add queues a verification until Flush.
@@ -64,7 +86,7 @@ func (v *Verifier) Flush(image metadata.Image, now clock.Instant) (calls []coord
 }
 
 // newCall builds the request for verifications that have the same TxnRef, and starts its timeout. Their Done
-// callbacks run at the response or at the timeout, whichever comes first.
+// callbacks run at the response, the timeout or a change of the coordinator, whichever comes first.
 func (v *Verifier) newCall(image metadata.Image, batch []Verification, now clock.Instant) (coordination.Call, error) {
 	id, err := validateID(batch[0].TransactionalID)
 	if err != nil {
@@ -81,14 +103,25 @@ func (v *Verifier) newCall(image metadata.Image, batch []Verification, now clock
 	for i := range batch {
 		partitions[i] = batch[i].Partition
 	}
-	cancelTimeout := v.startTimeout(now.Add(verifyTimeout), func() { finishVerifications(batch, partitionResults{err: wire.ErrTimedOut}) })
+	v.lastCall++
+	callID := v.lastCall
+	cancelTimeout := v.startTimeout(now.Add(verifyTimeout), func() {
+		delete(v.inFlight, callID)
+		finishVerifications(batch, partitionResults{err: wire.ErrTimedOut})
+	})
+	finish := func(r partitionResults) {
+		if inTime := cancelTimeout(); inTime {
+			delete(v.inFlight, callID)
+			finishVerifications(batch, r)
+		}
+	}
+	if v.inFlight == nil {
+		v.inFlight = map[uint64]sentCall{}
+	}
+	v.inFlight[callID] = sentCall{statePartition, leader, finish}
 	return coordination.Call{
 		To: leader, Request: verifyRequest(image, batch[0].TxnRef, partitions), Batcher: verifyBatcher{},
-		Done: func(resp kmsg.Response, err error, _ moment, _ *effects) {
-			if inTime := cancelTimeout(); inTime {
-				finishVerifications(batch, verifyResults(resp, err))
-			}
-		},
+		Done: func(resp kmsg.Response, err error, _ moment, _ *effects) { finish(verifyResults(resp, err)) },
 	}, nil
 }
 
