@@ -44,6 +44,7 @@ const (
 	CompactionFailing  Kind = "compaction-failing"
 	CertificateExpiry  Kind = "certificate-expiry"
 	BackupOld          Kind = "backup-old"
+	RestoreUnfinished  Kind = "restore-unfinished"
 	DiskFilling        Kind = "disk-filling"
 	RetentionLoss      Kind = "retention-loss"
 	DiskDegrading      Kind = "disk-degrading"
@@ -100,6 +101,7 @@ func DefaultRules() []Rule {
 		{Kind: CompactionFailing, Notice: true, ForMs: 15 * minute, Doc: "no compaction pass has succeeded since one failed in the last hour"},
 		{Kind: CertificateExpiry, Notice: true, Threshold: 30, Unit: "days", Doc: "a TLS certificate expires within the threshold"},
 		{Kind: BackupOld, Notice: true, Threshold: 26 * 60, Unit: "minutes", Doc: "the last backup has reached the age of the threshold"},
+		{Kind: RestoreUnfinished, Notice: true, ForMs: 60 * minute, Doc: "the restore of a topic has not finished"},
 		{Kind: DiskFilling, Notice: true, Threshold: 90, Unit: "windows", Doc: "a disk is predicted to fill up"},
 		{Kind: RetentionLoss, Notice: true, Threshold: 120, Unit: "windows", Doc: "a group is predicted to lose unread records to retention"},
 		{Kind: DiskDegrading, Notice: true, Threshold: 275, Unit: "percent of expected", Doc: "a disk is getting slower"},

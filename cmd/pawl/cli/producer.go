@@ -293,6 +293,10 @@ func (p *producer) explainFailure(ctx context.Context) error {
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return fmt.Errorf("topic %s: writing is not allowed (%w): an administrator can allow it with: pawl acl create --principal NAME --operation write --topic %[1]s", topic, err)
 	}
+	// franz-go drops the broker's message. Produce has no other policy.
+	if errors.Is(err, kerr.PolicyViolation) {
+		return fmt.Errorf("topic %s: it is being restored (%s): wait for pawl backup restore, or repeat that command if it has stopped", topic, kerr.PolicyViolation.Message)
+	}
 	if errors.Is(err, kerr.MessageTooLarge) {
 		p.loadLimit(ctx)
 		if size := singleBatchBytes(r); size > p.maxMessageBytes {

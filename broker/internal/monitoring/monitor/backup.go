@@ -21,3 +21,27 @@ func oldBackup(v *view) []health.Problem {
 		NextStep: "check the job that runs pawl backup create",
 	}}
 }
+
+// unfinishedRestore reports the topics that are being restored, as one problem.
+func unfinishedRestore(v *view) []health.Problem {
+	var names []string
+	for t := range v.Image.Topics() {
+		if t.Restoring() {
+			names = append(names, t.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("topic %s rejects producers until it is restored", names[0])
+	if len(names) > 1 {
+		text += fmt.Sprintf(" (and %d more)", len(names)-1)
+	}
+	return []health.Problem{{
+		Kind:           health.RestoreUnfinished,
+		Text:           text,
+		Cause:          "pawl backup restore is running, or has stopped before its end",
+		NextStep:       "if it has stopped, repeat pawl backup restore, or delete the topic",
+		AffectsClients: true,
+	}}
+}
