@@ -50,6 +50,9 @@ func (c *copier) run() error {
 	if !objstore.StoreFailed(err) {
 		err = cmp.Or(c.flush(), err)
 	}
+	if errors.Is(err, kerr.KafkaStorageError) {
+		err = fmt.Errorf("node %d cannot read offset %d; see pawl cluster health: %w", c.target.leader(), c.copy.End, err)
+	}
 	return about(err, "%s", c.target.partitionRef)
 }
 

@@ -47,7 +47,7 @@ func (c *creation) prepare() (*CreatePlan, error) {
 		return nil, err
 	}
 	c.clusterID = topo.clusterID
-	if tiered, err := c.repository.list(tieredPrefix); err != nil || len(tiered) > 0 {
+	if tiered, err := c.repository.list(objstore.OwnerPrefix); err != nil || len(tiered) > 0 {
 		return nil, cmp.Or(err, errors.New("the URL holds tiered topics; give backups a prefix of their own"))
 	}
 	complete, attempts, err := c.repository.listAll()

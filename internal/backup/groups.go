@@ -176,6 +176,25 @@ func (c *client) findCoordinator(group string) (node int32, err error) {
 	return found.NodeID, brokerError(found.ErrorCode, found.ErrorMessage)
 }
 
+// checkMayRestore returns an error if ACLs forbid restoring a group. It changes nothing.
+func (c *client) checkMayRestore(g Group) error {
+	if len(g.Offsets) > 0 {
+		// A heartbeat needs Read on the group, as a commit does. Without a member id it has no effect.
+		resp, err := send[*kmsg.HeartbeatResponse](c, c.node, &kmsg.HeartbeatRequest{Group: string(g.ID), Generation: -1})
+		if err != nil {
+			return err
+		}
+		if resp.ErrorCode == kerr.GroupAuthorizationFailed.Code {
+			return kerr.GroupAuthorizationFailed
+		}
+	}
+	if len(g.Settings) == 0 {
+		return nil
+	}
+	const validateOnly = true
+	return c.alterSettings(kmsg.ConfigResourceTypeGroupConfig, string(g.ID), nil, validateOnly)
+}
+
 // writeOffsets sets a group's offsets in one topic.
 func (c *client) writeOffsets(group string, share bool, topic *topicInfo, offsets []Offset) error {
 	node, err := c.findCoordinator(group)
@@ -192,7 +211,7 @@ func (c *client) writeOffsets(group string, share bool, topic *topicInfo, offset
 	return about(err, "restore the offsets of group %q", group)
 }
 
-// commitOffsets commits without leader epochs, since those of the restored partitions begin anew.
+// commitOffsets commits without leader epochs, since those of the restored partitions start again.
 func (c *client) commitOffsets(node int32, group string, topic *topicInfo, offsets []Offset) error {
 	t := kmsg.OffsetCommitRequestTopic{Topic: topic.name, TopicID: topic.id}
 	for _, o := range offsets {

@@ -79,7 +79,7 @@ type Partition struct {
 	LastCRC uint32 `json:"lastCrc,omitempty"`
 	// Clean is storage.Compaction.Clean of the copy.
 	Clean record.Offset `json:"clean,omitempty"`
-	// FullBytes is the size of the copy in the first backup after it was begun anew.
+	// FullBytes is the size of the copy in the first backup after it was last started from scratch.
 	FullBytes int64 `json:"fullBytes,omitempty"`
 
 	// checkedIn is the last leader epoch in which this command has found the copy to be a prefix of the leader's log.

@@ -65,7 +65,7 @@ func (r repository) unusedChunks(current string, kept []manifestObject) ([]strin
 	if err != nil {
 		return nil, err
 	}
-	// A corrupt manifest may list any chunk up to its own id. Those stay for a repair by hand, until it expires.
+	// A corrupt manifest may list any chunk up to its own id. Those stay for a manual repair, until it expires.
 	corrupt := ""
 	for _, o := range kept {
 		m, err := r.getManifest(o)

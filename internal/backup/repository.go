@@ -13,11 +13,9 @@ import (
 
 // The prefixes of the keys; see FORMAT.md.
 const (
-	manifestPrefix = "backups/"
+	manifestPrefix = objstore.BackupPrefix
 	progressPrefix = "progress/"
 	chunkPrefix    = "data/"
-	// tieredPrefix has the ownership markers of tiered storage.
-	tieredPrefix = "owners/"
 )
 
 // An id is a sequence number and a random part, so ids sort by age without relying on a clock.

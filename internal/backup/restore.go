@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,8 +35,13 @@ func (p *RestorePlan) Apply() error {
 		steps = slices.Concat([]func(*topology) error{r.restoreBrokerSettings}, steps, []func(*topology) error{r.restoreAccess})
 	}
 	for _, step := range steps {
-		if err := r.runStep(step); err != nil {
-			return err
+		err := r.runStep(step)
+		if isDamage(err) {
+			return fmt.Errorf("backup %s is damaged, so the restore cannot finish: %w; find an intact backup with pawl backup verify, "+
+				"delete the unfinished topics, and restore that backup with --id; or finish only the undamaged topics with --topic", r.manifest.ID, err)
+		}
+		if err != nil {
+			return fmt.Errorf("the restore is unfinished, and continues if it is repeated: %w", err)
 		}
 	}
 	return nil
@@ -106,7 +112,11 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 		}
 	}
 	if errors.Is(err, kerr.InvalidConfig) {
-		err = fmt.Errorf("%w; --set changes a topic setting", err)
+		advice := "--set changes a topic setting"
+		if strings.Contains(err.Error(), "needs an object store") {
+			advice = "or restore without tiered storage, with --set remote.storage.enable=false"
+		}
+		err = fmt.Errorf("%w; %s", err, advice)
 	}
 	return settings, err
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -71,6 +72,7 @@ type TopicPlan struct {
 
 	source    *Topic
 	settings  resourceSettings // with RestoreOptions.Settings applied
+	existing  resourceSettings // of the topic in the cluster, unless it is missing
 	restoreID string           // the value of metadata.RestoreIDConfig
 }
 
@@ -95,6 +97,9 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 			return err
 		}
 		if _, r.hasAuthorizer, err = r.client.describeACLs(); err != nil && options.isWhole() {
+			return err
+		}
+		if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions()); err != nil {
 			return err
 		}
 		return r.forTopics(TopicMissing, func(t *TopicPlan) error {
@@ -178,9 +183,36 @@ func (r *restoration) refresh() (*topology, error) {
 		default:
 			t.State = TopicRestored
 		}
-		t.Replication = topo.byName[t.Name].replication
+		t.Replication, t.existing = topo.byName[t.Name].replication, s
 	}
 	return topo, nil
+}
+
+// checkRestoredMatch returns an error if an option differs from a topic that is already restored, and so would be ignored.
+func (r *restoration) checkRestoredMatch() error {
+	const advice = "delete the topic first to restore it again, or select other topics with --topic"
+	for _, t := range r.topicsIn(TopicRestored) {
+		if n := r.options.Replication; n != 0 && n != t.Replication {
+			return fmt.Errorf("topic %s is already restored, without --replication %d; %s", t.Name, n, advice)
+		}
+		for _, name := range r.options.Settings.names() {
+			if value := strings.TrimSpace(string(r.options.Settings[name])); !strings.EqualFold(value, t.existing.value(name)) {
+				return fmt.Errorf("topic %s is already restored, without --set %s=%s; %s", t.Name, name, value, advice)
+			}
+		}
+	}
+	return nil
+}
+
+// checkGroupPermissions finds missing ACLs on the groups before the records are copied.
+func (r *restoration) checkGroupPermissions() error {
+	if !r.hasAuthorizer {
+		return nil
+	}
+	groups := r.selectGroups()
+	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
+		return about(r.client.checkMayRestore(groups[i]), "group %q", groups[i].ID)
+	})
 }
 
 // selectGroups returns the groups to restore, with only the offsets of the selected topics.
@@ -207,6 +239,10 @@ func (r *restoration) warnings() []string {
 	for _, t := range r.topics {
 		if t.State == TopicMissing && r.options.Replication == 0 && t.Replication < t.source.Replication {
 			warnings = append(warnings, fmt.Sprintf("topic %s: the replication factor is lowered from %d to %d, the number of active brokers", t.Name, t.source.Replication, t.Replication))
+		}
+		if t.State == TopicPartial { // an earlier command may have had other options
+			t.settings = resourceSettings{maps.Clone(t.existing.own), t.existing.inherited}
+			maps.Copy(t.settings.own, r.options.Settings)
 		}
 		if t.State != TopicRestored {
 			warnings = append(warnings, t.retentionWarnings(r.env.Wall())...)

@@ -145,7 +145,7 @@ func TestBackupResumesAndReportsDamage(t *testing.T) {
 	must(t, err)
 	data[len(data)/2]++
 	must(t, os.WriteFile(chunks[0], data, 0o600))
-	other.expect(1, "backup restore --yes --from "+url, filepath.Base(chunks[0]), "has changed")
+	other.expect(1, "backup restore --yes --from "+url, filepath.Base(chunks[0]), "has changed", "delete the unfinished topics")
 	must(t, os.Truncate(chunks[1], 100))
 	c.expect(1, "backup verify --from "+url, filepath.Base(chunks[0])+" has changed", filepath.Base(chunks[1])+" is truncated", "create --full")
 	c.expect(0, "backup create --full --keep 1 --yes --to "+url, "deleted backup "+created.ID)
@@ -153,7 +153,8 @@ func TestBackupResumesAndReportsDamage(t *testing.T) {
 	other.expect(1, "backup restore --yes --from "+url, "partly restored from "+created.ID, "delete the topic")
 	other.DeleteTopic("large")
 
-	slow = other.start("backup restore --yes --rate 1000000 --from " + url)
+	began := time.Now()
+	slow = other.start("backup restore --yes --rate 1000000 --set retention.ms=-1 --from " + url)
 	testcluster.Await(t, func() error {
 		if out, _ := other.Run("consume", "large", "--from", "start", "--count", "1", "--format", "<%o>"); !strings.Contains(out, "<0>") {
 			return errors.New("nothing is restored yet")
@@ -162,7 +163,17 @@ func TestBackupResumesAndReportsDamage(t *testing.T) {
 	})
 	must(t, slow.Process.Kill())
 	_ = slow.Wait()
+	elapsed := time.Since(began)
+	if batches := other.Read("large")[0].End; float64(batches) > 2*elapsed.Seconds()+1 {
+		t.Errorf("%d batches of 500 kB are restored in %v at 1 MB/s", batches, elapsed)
+	}
 	other.awaitPage("/metrics", `pawl_restoring_topics 1\n`)
+	other.AwaitOutput("restore-unfinished", "cluster", "health")
+	produce := exec.CommandContext(t.Context(), binary, "produce", "large", "--brokers", other.Nodes[0].Addr)
+	produce.Stdin = strings.NewReader("early\n")
+	if out, err := produce.CombinedOutput(); err == nil || !strings.Contains(string(out), "pawl backup restore") {
+		t.Errorf("pawl produce during the restore: %v: %s", err, out)
+	}
 	// The abort marker of a producer that starts too early must not take an offset.
 	early := other.Client(kgo.TransactionalID("early"), kgo.MaxVersions(kversion.V3_8_0()))
 	must(t, early.BeginTransaction())
@@ -177,6 +188,51 @@ func TestBackupResumesAndReportsDamage(t *testing.T) {
 	}
 	other.fill("large", 1)
 	other.expect(0, "backup restore --yes --from "+url, "it is restored")
+	other.awaitPage("/metrics", `pawl_health_problems\{[^}]*kind="restore-unfinished"[^}]*\} 0\n`)
+}
+
+func TestAdviceForDamagedBackup(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	from := " --from file://" + dir
+	c := startSingle(t)
+	create := func(flags string) string {
+		var created struct{ ID string }
+		must(t, json.Unmarshal([]byte(c.expect(0, "backup create --json --to file://"+dir+flags)), &created))
+		return created.ID
+	}
+	c.CreateTopic("damaged", 1, "retention.ms=3600000")
+	must(t, c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "damaged", Timestamp: time.Now().Add(-2 * time.Hour)}, &kgo.Record{Topic: "damaged"}).FirstErr())
+	create("")
+	chunk := awaitFiles(t, dir+"/data/*/*", 1)[0]
+	c.CreateTopic("intact", 1)
+	values := produceValues(t, c.Cluster, "intact", "order", 10)
+	damaged := create(" --keep 1 --yes")
+	data, err := os.ReadFile(chunk)
+	must(t, err)
+	must(t, os.WriteFile(chunk, make([]byte, len(data)), 0o600))
+
+	restore := "backup restore --yes --prefix copy." + from
+	c.expect(1, restore+" --set retention.ms=-1", "is damaged", "--id", "--topic")
+	// The unfinished topic keeps the setting of the first command.
+	if out := c.expect(0, restore+" --dry-run", "continue"); strings.Contains(out, "will delete") {
+		t.Error(out)
+	}
+	c.expect(0, restore+" --topic intact")
+	expectValues(t, c.Cluster, "copy.intact", values)
+	c.DeleteTopic("copy.damaged")
+
+	c.expect(1, "backup verify"+from, "create --full")
+	intact := create(" --full")
+	c.expect(0, restore+" --topic damaged --id "+intact)
+	c.expect(1, "backup verify --id "+damaged+from, "without --id")
+	c.expect(1, "backup verify"+from, "the newest is intact", "delete from the store: backups/"+damaged)
+	must(t, os.Remove(dir+"/backups/"+damaged))
+	c.expect(0, "backup verify"+from)
+	create("")
+	if _, err := os.Stat(chunk); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the damaged object is kept: %v", err)
+	}
 }
 
 func TestScheduledBackups(t *testing.T) {
@@ -309,9 +365,14 @@ func TestRestoreBesideOriginal(t *testing.T) {
 	c.expect(1, restore+" --prefix copy.", "retention.ms=3600000 will delete", "--set retention.ms=-1", "not confirmed")
 	c.expect(1, restore+" --prefix copy. --dry-run --set retention.ms=x", "INVALID_CONFIG")
 	c.expect(1, "topic describe copy.other")
+	c.expect(0, restore+" --prefix copy. --yes")
+	c.expect(1, restore+" --prefix copy. --yes --replication 2", "already restored", "delete the topic first")
+	c.expect(1, restore+" --prefix copy. --yes --set retention.ms=-1", "already restored", "delete the topic first")
+	c.DeleteTopic("copy.other")
 	if out := c.expect(0, restore+" --prefix copy. --set retention.ms=-1 --yes"); strings.Contains(out, "warning") {
 		t.Error(out)
 	}
+	c.expect(0, restore+" --prefix copy. --yes --replication 1 --set retention.ms=-1", "it is restored")
 	c.expect(0, "group describe copy.readers", "copy.other", "lag 1")
 	c.expect(1, "topic describe copy.old")
 }
@@ -330,13 +391,25 @@ func TestBackupOfTieredTopic(t *testing.T) {
 	c.expect(0, "topic trim tiered --partition 0 --before 1")
 	c.awaitLocalStart("tiered", 4)
 	c.expect(1, "backup create --to file://"+tieredDir, "holds tiered topics")
+	c.expect(1, "backup create --to file://"+tieredDir+"/topics", "is inside", "holds tiered topics")
 	c.expect(0, "backup create --to "+url)
+	for _, object := range awaitFiles(t, tieredDir+"/topics/*/0/*", 1) {
+		_ = os.Truncate(object, 10) // the broker may have deleted a trimmed one
+	}
+	c.Nodes[0].Stop() // empties the cache of remote chunks
+	c.Nodes[0].Start()
+	c.expect(0, "topic trim tiered --partition 0 --before 1") // waits for the leader
+	c.expect(1, "backup create --full --retry-for 3s --to "+url, "partition tiered-0", "cannot read offset 1", "pawl cluster health")
+	c.awaitPage("/api/v1/health", "remote-log-failing")
 
 	tiered, _ := startTiered()
-	tiered.expect(0, "backup restore --yes --from "+url)
+	for range 2 { // the second command finds the settings in place
+		tiered.expect(0, "backup restore --yes --from "+url+" --set pawl.flush=fsync --set remote.copy.lag.ms=0 --set remote.copy.lag.bytes=0"+
+			" --set remote.log.copy.disable=false --set unclean.leader.election.enable=false --set local.retention.ms=0 --set cleanup.policy=delete")
+	}
 	tiered.awaitLocalStart("tiered", 4)
 	plain := startSingle(t)
-	plain.expect(1, "backup restore --yes --from "+url, "INVALID_CONFIG", "--set")
+	plain.expect(1, "backup restore --yes --from "+url, "INVALID_CONFIG", "--set remote.storage.enable=false")
 	plain.expect(0, "backup restore --yes --set remote.storage.enable=false --from "+url)
 	for _, restored := range []commands{tiered, plain} {
 		restored.expect(0, "consume tiered --from start --count 5 --format <%o>", "<1><2><3><4><5>")

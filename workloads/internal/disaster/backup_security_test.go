@@ -81,11 +81,14 @@ func TestBackupOfSecureCluster(t *testing.T) {
 	restored.expect(0, "group describe workers"+admin, "lag 3")
 	restored.expect(0, "consume orders --from start --count 1 --format <%o>"+operator, "<3>")
 
-	for _, acl := range []string{
-		"--topic * --operation Create --operation Write --operation Delete --operation AlterConfigs", "--group * --operation Read --operation AlterConfigs",
+	// The plan finds each missing permission.
+	for _, step := range []struct{ advice, acl string }{
+		{"Read and AlterConfigs on every group", "--group * --operation Read"},
+		{"Read and AlterConfigs on every group", "--group * --operation AlterConfigs"},
+		{"Delete and AlterConfigs on every topic", "--topic * --operation Create --operation Write --operation Delete --operation AlterConfigs"},
 	} {
-		c.expect(1, "backup restore --yes --prefix copy. --from "+url+operator, "AUTHORIZATION_FAILED")
-		c.expect(0, "acl create --principal operator "+acl+admin)
+		c.expect(1, "backup restore --dry-run --prefix copy. --from "+url+operator, "AUTHORIZATION_FAILED", step.advice)
+		c.expect(0, "acl create --principal operator "+step.acl+admin)
 	}
 	c.expect(0, "backup restore --yes --prefix copy. --from "+url+operator, "restored 1 topic")
 }

@@ -39,6 +39,8 @@ type operation struct {
 	bytesPerSecond int64
 	retryFor       time.Duration
 	timeout        time.Duration // of a request to a broker
+	// topicOperations and groupOperations list the ACL operations that the command needs.
+	topicOperations, groupOperations string
 }
 
 // newOperation adds the shared flags to cmd, and makes it check them before it runs.

@@ -40,6 +40,7 @@ A backup holds all records and the users' SCRAM keys, unencrypted. Restrict acce
   pawl backup create --to file:///mnt/backups --every 1h --keep 48 --rate 50000000 --yes`,
 	}
 	c := &creator{operation: newOperation(a, cmd, "to"), options: backup.DefaultCreateOptions()}
+	c.topicOperations, c.groupOperations = "Read and DescribeConfigs", "Describe and DescribeConfigs"
 	c.addRateFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&c.options.Full, "full", false, "copy everything again, instead of sharing objects with earlier backups")
@@ -61,6 +62,9 @@ func (c *creator) run(ctx context.Context) error {
 		return cli.Usage("--every %v: want a duration such as 1h", c.every)
 	case c.options.MaxPause < time.Millisecond || c.options.MaxPause > maxPause:
 		return cli.Usage("--max-pause %v: want 1ms to %v", c.options.MaxPause, maxPause)
+	}
+	if err := checkOutsideTieredStorage(ctx, c.url); err != nil {
+		return err
 	}
 	if asks := c.options.Keep > 0 && !c.yes; asks || c.dryRun {
 		plan, err := c.plan(ctx)

@@ -68,10 +68,21 @@ func (o *operation) withCluster(ctx context.Context, f func(*backup.Env) error) 
 			return nil
 		})
 		if code, ok := errors.AsType[*kerr.Error](result); ok && strings.HasSuffix(code.Message, "_AUTHORIZATION_FAILED") {
-			return fmt.Errorf("%w; docs/backup.md lists the permissions that the command needs", result)
+			return fmt.Errorf("%w; the command needs %s (see docs/backup.md)", result, o.permissions(code))
 		}
 		return errors.Join(err, result)
 	})
+}
+
+// permissions returns what the command needs on the kind of resource that an authorization error is about.
+func (o *operation) permissions(denied *kerr.Error) string {
+	switch denied {
+	case kerr.TopicAuthorizationFailed:
+		return o.topicOperations + " on every topic"
+	case kerr.GroupAuthorizationFailed:
+		return o.groupOperations + " on every group"
+	}
+	return "Alter and AlterConfigs on the cluster"
 }
 
 // runtime implements backup.Runtime. requestCtx ends interruptGrace after ctx.

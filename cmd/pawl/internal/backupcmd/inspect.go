@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
 func listCommand(a *cli.App) *cobra.Command {
@@ -73,16 +75,29 @@ Exits with 1 if an object is missing, truncated or changed.`,
 		if err != nil {
 			return err
 		}
-		damaged := 0
-		for _, r := range results {
-			damaged += min(len(r.Problems), 1)
-		}
-		if damaged > 0 {
-			err = fmt.Errorf("%s cannot be restored whole; make an intact one with pawl backup create --full", plural.Count(damaged, "backup"))
-		}
-		return errors.Join(err, a.Print(results, func(w io.Writer) { printVerified(w, results) }))
+		return errors.Join(damageError(results, id == ""), a.Print(results, func(w io.Writer) { printVerified(w, results) }))
 	}
 	return cmd
+}
+
+// damageError says what to do about the damaged backups, or is nil if there are none. all is false with --id.
+func damageError(results []backup.Verified, all bool) error {
+	var manifests []string
+	for _, r := range results {
+		if len(r.Problems) > 0 {
+			manifests = append(manifests, objstore.BackupPrefix+r.ID)
+		}
+	}
+	if len(manifests) == 0 {
+		return nil
+	}
+	advice := "make an intact one with pawl backup create --full"
+	if !all {
+		advice = "pawl backup verify without --id checks the others"
+	} else if len(results[len(results)-1].Problems) == 0 {
+		advice = "the newest is intact; to remove the damaged ones, delete from the store: " + strings.Join(manifests, " ")
+	}
+	return fmt.Errorf("%s cannot be restored whole; %s", plural.Count(len(manifests), "backup"), advice)
 }
 
 func printVerified(w io.Writer, results []backup.Verified) {

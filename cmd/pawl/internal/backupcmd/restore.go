@@ -43,6 +43,7 @@ With --topic or --prefix, it leaves out the brokers' settings, users, ACLs and q
   pawl backup restore --from s3://backups/prod --topic orders --prefix restored. --set retention.ms=-1`,
 	}
 	r := &restorer{operation: newOperation(a, cmd, "from"), options: backup.DefaultRestoreOptions()}
+	r.topicOperations, r.groupOperations = "Create, Read, Write, Delete and AlterConfigs", "Read and AlterConfigs"
 	r.addRateFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&r.options.ID, "id", "", "the backup to restore (default the newest)")
@@ -68,6 +69,11 @@ func (r *restorer) parseFlags() error {
 	}
 	if err := metadata.ValidateTopicName(r.options.Prefix + "a"); err != nil {
 		return cli.Usage("--prefix %q: want letters, digits, '.', '_' and '-'", r.options.Prefix)
+	}
+	if r.bytesPerSecond > 0 {
+		// Each partition sends a request before it waits, so large ones would exceed the rate in bursts.
+		const requestsPerSecond = 32
+		r.options.RequestBytes = int(min(int64(r.options.RequestBytes), r.bytesPerSecond/requestsPerSecond))
 	}
 	r.options.Settings = backup.Settings{}
 	for _, setting := range r.settings {
@@ -102,7 +108,7 @@ func (r *restorer) run(ctx context.Context, env *backup.Env) error {
 		return errNotConfirmed
 	}
 	if err := plan.Apply(); err != nil {
-		return fmt.Errorf("the restore is unfinished, and continues if it is repeated: %w", err)
+		return err
 	}
 	r.app.Progress("")
 	return r.app.Print(restoreResult{Applied: true, Plan: plan}, func(w io.Writer) {
