@@ -309,10 +309,19 @@ func extents(m *backup.Manifest) (list []string) {
 	return list
 }
 
+// offsets returns the groups' offsets. A share group's start offset counts as at least the log start offset, to which
+// a leader raises it whenever it loads the share partition.
 func offsets(m *backup.Manifest) (groups []backup.Group) {
 	for _, g := range m.Groups {
-		if len(g.Offsets) > 0 {
-			groups = append(groups, backup.Group{ID: g.ID, Share: g.Share, Offsets: g.Offsets})
+		list := slices.Clone(g.Offsets)
+		for i, o := range list {
+			topic := slices.IndexFunc(m.Topics, func(t backup.Topic) bool { return t.Name == o.Topic })
+			if g.Share && topic >= 0 {
+				list[i].Offset = max(o.Offset, m.Topics[topic].Partitions[o.Partition].Start)
+			}
+		}
+		if len(list) > 0 {
+			groups = append(groups, backup.Group{ID: g.ID, Share: g.Share, Offsets: list})
 		}
 	}
 	return groups
