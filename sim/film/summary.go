@@ -35,6 +35,8 @@ func peerRequest(key int16) (kmsg.Request, string) {
 		return &wire.HealthReport{}, "HealthReport"
 	case (*wire.Repair)(nil).Key():
 		return &wire.Repair{}, "Repair"
+	case (*wire.AlterRemoteLog)(nil).Key():
+		return &wire.AlterRemoteLog{}, "AlterRemoteLog"
 	}
 	return nil, ""
 }
