@@ -163,7 +163,7 @@ func (c *creation) adopt(base *Manifest) error {
 				*p = Partition{}
 			}
 			if c.settings[t.Name].hasPolicy("compact") && p.FullBytes > 0 && p.Bytes() > 2*p.FullBytes+c.options.ChunkBytes {
-				assert.Reached("backup: compacted partition copied anew")
+				assert.Reached("backup: compacted partition copied again")
 				*p = Partition{}
 			}
 		}
