@@ -38,7 +38,7 @@ func (s *Set) Drain(limit time.Duration) bool {
 	done := s.RunUntil(limit, func() bool { return s.idle() || s.AnyDead() })
 	if done && !s.AnyDead() {
 		// A request that its client has given up must not commit during the final reads.
-		quiescent := s.RunUntil(limit+s.longestThrottle(), s.Quiescent)
+		quiescent := s.awaitQuiescence(limit + s.longestThrottle())
 		if !quiescent && !s.LivenessWaived() {
 			s.LivenessFailure = "nodes still have requests in progress after all clients are idle"
 			return false
@@ -70,6 +70,25 @@ func (s *Set) Drain(limit time.Duration) bool {
 	}
 	for _, a := range s.actors {
 		a.Abandon()
+	}
+	return false
+}
+
+// awaitQuiescence waits for an instant without requests in progress. A tail consumer that keeps rewinding under a
+// quota may never leave one. It is then stopped at the end of the log, and the limit starts again while it advances.
+func (s *Set) awaitQuiescence(limit time.Duration) bool {
+	if s.RunUntil(limit, s.Quiescent) {
+		return true
+	}
+	s.Tail.StopRewinding()
+	for !s.Ended() && !s.LivenessWaived() {
+		before := s.Tail.TotalPosition()
+		if s.RunUntil(limit, s.Quiescent) {
+			return true
+		}
+		if s.Tail.TotalPosition() == before {
+			break
+		}
 	}
 	return false
 }

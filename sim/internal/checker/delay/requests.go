@@ -151,7 +151,7 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		c.voterRequestAt = r.since
 	case *kmsg.AlterPartitionAssignmentsRequest:
 		if balance, _ := wire.BalanceRequestOf(body); balance != nil { // the planner asks every broker for its disk usage
-			r.scope, r.limit = needsEverything, 2*r.limit
+			r.scope, r.limit = needsEverything, 2*r.limit+c.planningTime()
 		}
 	}
 	c.addShareWaits(&r, req.Body)
@@ -271,4 +271,13 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		}
 	}
 	return quiet
+}
+
+// planningTime is what the planner of replica moves may take. Some simulated nodes give it only a few steps in each
+// millisecond, and it compares every partition with every node.
+func (c *checker) planningTime() (total time.Duration) {
+	for topic := range c.Check.Newest().Topics() {
+		total += time.Duration(int(topic.Partitions)*len(c.Machines)) * time.Millisecond
+	}
+	return total
 }
