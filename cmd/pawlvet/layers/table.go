@@ -159,6 +159,15 @@ var importTable = map[string]string{
 	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record",
 	"internal/backup/backupwire": "",
 
+	// Schema formats and the schema registry, which the broker, the commands and the simulator share.
+	"internal/schema":            "",
+	"internal/schema/avro":       "internal/schema internal/schema/jsontext",
+	"internal/schema/formats":    "internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
+	"internal/schema/jsonschema": "internal/schema internal/schema/jsontext",
+	"internal/schema/jsontext":   "internal/schema",
+	"internal/schema/protobuf":   "internal/schema internal/schema/jsontext",
+	"internal/schema/serde":      "internal/schema internal/schema/formats",
+
 	// Decoding of the files that users write.
 	"broker/textfile": "",
 
