@@ -2,7 +2,7 @@ package standalone
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"net"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,12 +22,24 @@ const (
 // permissions, as wire.NodePrincipal. It reaches this node in memory and the others through
 // their peer listeners, so it needs no client credentials. Its metadata has the peer addresses.
 func (b *Broker) ClientOptions() []kgo.Opt {
-	return []kgo.Opt{kgo.SeedBrokers(joinAddress(localHost, localPort)), kgo.Dialer(b.dialInternal)}
+	return b.clientOptions(wire.PeerHello{Node: transport.InternalClient})
 }
 
-// dialInternal connects an internal client to the node at addr. A hello with the node id
-// transport.InternalClient makes that node treat the connection as a Kafka client's, with all permissions.
-func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Conn, err error) {
+// ClientOptionsFor is like ClientOptions, for a client that acts as a user whom this node has
+// authenticated, such as "User:alice", at the IP address clientHost. Every broker applies that user's ACLs
+// and quotas, and names the user in its audit log. Brokers of a release that cannot do so reject the client.
+func (b *Broker) ClientOptionsFor(principal, clientHost string) []kgo.Opt {
+	return b.clientOptions(wire.PeerHello{Node: transport.DelegatedClient, Principal: wire.Principal(principal), ClientHost: clientHost})
+}
+
+func (b *Broker) clientOptions(hello wire.PeerHello) []kgo.Opt {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return b.dialInternal(ctx, addr, hello) }
+	return []kgo.Opt{kgo.SeedBrokers(joinAddress(localHost, localPort)), kgo.Dialer(dial)}
+}
+
+// dialInternal connects an internal client to the node at addr. The hello makes that node treat the
+// connection as a Kafka client's.
+func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerHello) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	switch {
@@ -35,6 +47,8 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 		conn, err = b.server.ConnectLocal(wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: b.node.self}, localHost, localPort, b.host.Post)
 	case b.isPeerAddress(addr):
 		conn, err = b.machine.dialPeer(ctx, addr, b.security.Peer)
+	case hello.Node == transport.DelegatedClient: // an ordinary connection would not be the user's
+		return nil, fmt.Errorf("cannot act for an HTTP caller at %s, which is not a peer listener", addr)
 	default:
 		// Below feature level metadata.LevelOperations, Metadata responses list client addresses only.
 		// Those get an ordinary connection, without a hello.
@@ -44,13 +58,14 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	hello, err := sendHello(conn, &wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: transport.InternalClient})
+	hello.ClusterID = b.metadataDir.ClusterID
+	reply, err := sendHello(conn, &hello)
 	stillOpen := stop()
 	switch {
 	case !stillOpen: // ctx has ended and closed the connection
 		err = ctx.Err()
-	case err == nil && hello.Refused != "":
-		err = errors.New(hello.Refused)
+	case err == nil && reply.Refused != "":
+		err = fmt.Errorf("node %d (%s) rejected the connection: %s", reply.Node, reply.Version, reply.Refused)
 	case err == nil:
 		return conn, nil
 	}

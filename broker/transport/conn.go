@@ -68,6 +68,7 @@ type Conn struct {
 
 	// These fields are shared between goroutines, under the host's mutex.
 	controller         controllerClient // state of a Kafka client on the peer listener
+	delegated          bool             // the connection is a DelegatedClient's
 	reserved           reservation      // memory held by the request being read
 	waitsForMemory     bool             // waiting in a pool's queue for memory
 	atInFlightLimit    bool             // the reader has stopped at the in-flight limit
@@ -356,9 +357,12 @@ func (c *Conn) Close() bool {
 	}
 	s := c.server
 	c.closed = true
-	if c.endpoint.Self == nil { // Self is set only on the peer listener
+	switch {
+	case c.endpoint.Self == nil: // Self is set only on the peer listener
 		s.clientCount--
-	} else {
+	case c.delegated:
+		s.delegatedCount--
+	default:
 		s.peerCount--
 		s.knownPeers.remove(c)
 		s.controllerClients.remove(c.controller)

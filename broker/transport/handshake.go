@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -22,9 +23,14 @@ const livePeerWindow = 3 * time.Second
 // into a client connection of wire.NodePrincipal. Releases without it reject the id.
 const InternalClient metadata.NodeID = -2
 
+// DelegatedClient, as the node id of a hello, turns a connection to the peer listener into a client
+// connection of the hello's Principal and ClientHost. Releases without it reject the id, so the
+// connection never has more permissions than that client.
+const DelegatedClient metadata.NodeID = -3
+
 // acceptHello responds to a hello with this node's own. The connection then becomes a peer's or, for
-// InternalClient, a client's. If the hello is rejected, c.closeErr is set and the connection closes after
-// the response.
+// InternalClient and DelegatedClient, a client's. If the hello is rejected, c.closeErr is set and the
+// connection closes after the response.
 func (c *Conn) acceptHello(now clock.Instant) {
 	// rejectNonPeer sends the rejection itself if the authenticated principal is not a node's.
 	if c.rejectNonPeer() {
@@ -42,6 +48,10 @@ func (c *Conn) acceptHello(now clock.Instant) {
 	} else if hello.Node == InternalClient {
 		c.phase = phaseClient
 		c.context.Listener, c.context.Principal = wire.InternalListener, wire.NodePrincipal
+	} else if hello.Node == DelegatedClient {
+		if c.closeErr = c.delegate(hello); c.closeErr != nil {
+			reply.Refused = c.closeErr.Error()
+		}
 	} else {
 		// Twin tells the peer the address of another process that uses its node id.
 		reply.Twin = c.server.knownPeers.add(c, hello, now)
@@ -49,6 +59,24 @@ func (c *Conn) acceptHello(now clock.Instant) {
 		c.peer = hello.Node
 	}
 	c.respondToHello(reply)
+}
+
+// delegate gives the connection to the client that a hello names. It then counts against max.connections
+// rather than maxPeerConns, so that HTTP callers cannot take the connections that nodes need.
+func (c *Conn) delegate(hello *wire.PeerHello) error {
+	s := c.server
+	if err := s.checkClientLimit(); err != nil {
+		return err
+	}
+	s.peerCount--
+	s.delegatedCount++
+	c.delegated = true
+	c.phase = phaseClient
+	c.context = wire.RequestContext{Listener: wire.HTTPListener, ClientHost: hello.ClientHost, Principal: hello.Principal}
+	if string(hello.Principal) == wire.Anonymous.String() {
+		c.context.Principal = wire.Anonymous
+	}
+	return nil
 }
 
 // respondToHello queues the response to a hello, as a request that completes without reaching the node.
@@ -68,7 +96,9 @@ func checkHello(self, hello *wire.PeerHello) string {
 		return fmt.Sprintf("node %d connected to itself: --controllers lists its address for another node", self.Node)
 	case hello.Node == self.Node:
 		return fmt.Sprintf("both sides are node %d: every node needs a unique --node-id", self.Node)
-	case hello.Node < 0 && hello.Node != InternalClient:
+	case hello.Node == DelegatedClient && !strings.HasPrefix(string(hello.Principal), "User:"):
+		return fmt.Sprintf("cannot act as %.100q, which is not a user", string(hello.Principal))
+	case hello.Node < 0 && hello.Node != InternalClient && hello.Node != DelegatedClient:
 		return fmt.Sprintf("invalid node id %d", hello.Node)
 	}
 	return ""

@@ -45,6 +45,7 @@ type Server struct {
 	// conns has the open connections, and closed ones with pending produces.
 	conns                  map[uint64]*Conn
 	clientCount, peerCount int               // open connections
+	delegatedCount         int               // open connections of a DelegatedClient; in neither of those counts
 	controllerClients      controllerClients // Kafka clients on the peer listener; included in peerCount
 	knownPeers             knownPeers        // detects duplicate node ids
 }
@@ -66,8 +67,8 @@ func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
 	assert.That(s.conns[id] == nil, "transport: connection id reused")
 	c := &Conn{server: s, id: id, endpoint: e, peer: wire.NoPeer}
 	if e.Self == nil {
-		if s.clientCount >= s.cfg.MaxConnections {
-			return nil, fmt.Errorf("%w: max.connections is %d", ErrLimit, s.cfg.MaxConnections)
+		if err := s.checkClientLimit(); err != nil {
+			return nil, err
 		}
 		s.clientCount++
 		c.phase = phaseClient
@@ -83,6 +84,14 @@ func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
 	}
 	s.conns[id] = c
 	return c, nil
+}
+
+// checkClientLimit returns ErrLimit if there is no room for another client connection.
+func (s *Server) checkClientLimit() error {
+	if s.clientCount+s.delegatedCount >= s.cfg.MaxConnections {
+		return fmt.Errorf("%w: max.connections is %d", ErrLimit, s.cfg.MaxConnections)
+	}
+	return nil
 }
 
 // Reply takes the node's response to a request, even if its connection is
@@ -139,7 +148,7 @@ type Usage struct {
 
 // Usage returns what the server holds now.
 func (s *Server) Usage() Usage {
-	u := Usage{Clients: s.clientCount, Draining: len(s.conns) - s.clientCount - s.peerCount}
+	u := Usage{Clients: s.clientCount, Draining: len(s.conns) - s.clientCount - s.peerCount - s.delegatedCount}
 	for i := range s.admission.pools {
 		u.MemoryBytes += s.admission.pools[i].used
 	}

@@ -16,6 +16,10 @@ const NodePrincipal Principal = "Node:internal"
 // those of the peer listeners. Configured listener names are upper case.
 const InternalListener = "internal"
 
+// HTTPListener is the listener of the connections that a node opens for its HTTP callers. Its
+// addresses are those of InternalListener.
+const HTTPListener = "http"
+
 // ControllerListener is the listener of a Kafka client that has connected to the peer
 // listener, as tools do with --bootstrap-controller.
 const ControllerListener = "controller"

@@ -32,6 +32,10 @@ type (
 		// Twin reports a duplicate node id. In a response, it is the address of another process that recently
 		// connected with the same id, or empty.
 		Twin string
+		// Principal and ClientHost identify the HTTP caller for whom a node connects. They are encoded only
+		// if Principal is set. See transport.DelegatedClient.
+		Principal  Principal
+		ClientHost string
 	}
 
 	// QuorumMessages carries messages of the metadata quorum.
@@ -96,7 +100,12 @@ func (p *PeerHello) AppendTo(b []byte) []byte {
 	b = kbin.AppendString(b, p.Version)
 	b = kbin.AppendString(b, p.Address)
 	b = kbin.AppendString(b, p.Refused)
-	return kbin.AppendString(b, p.Twin)
+	b = kbin.AppendString(b, p.Twin)
+	if p.Principal == "" {
+		return b
+	}
+	b = kbin.AppendString(b, string(p.Principal))
+	return kbin.AppendString(b, p.ClientHost)
 }
 
 // ReadFrom implements kmsg.Request.
@@ -109,6 +118,12 @@ func (p *PeerHello) ReadFrom(src []byte) error {
 	p.Address = r.String()
 	p.Refused = r.String()
 	p.Twin = r.String()
+	if len(r.Src) > 0 {
+		p.Principal = Principal(r.String())
+	}
+	if p.Principal != "" {
+		p.ClientHost = r.String()
+	}
 	return r.Complete()
 }
 
