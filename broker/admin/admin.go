@@ -1,4 +1,5 @@
-// Package admin serves a broker's console, metrics, health checks and profiles over HTTP.
+// Package admin serves a broker's console, metrics, health checks and profiles over HTTP, and on
+// listeners of their own its schema registry and HTTP proxy.
 package admin
 
 import (
@@ -7,7 +8,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/admin/internal/console"
 	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -28,6 +28,8 @@ type Config struct {
 	PublicMetrics  bool
 	DisableConsole bool
 	DisablePprof   bool
+	// ConsoleWrite lets the console make changes, under the caller's ACLs.
+	ConsoleWrite bool
 	// AllowedHosts are the DNS names under which the console works without login,
 	// besides localhost and the advertised host. "*" allows any.
 	AllowedHosts []string
@@ -51,19 +53,12 @@ func isControllerOnly(b *standalone.Broker) bool {
 // Handler serves the console, /metrics, /live, /ready, /safe-to-restart and /debug/pprof/
 // of a broker, with the default Config.
 func Handler(b *standalone.Broker) http.Handler {
-	return routes(b, Config{}, newAuthority(b), slog.New(slog.DiscardHandler))
+	return newSite(b, Config{}, newAuthority(b), slog.New(slog.DiscardHandler)).routes()
 }
 
-// routes returns the handler of all HTTP routes. users authenticates and authorizes the callers.
-func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.Logger) http.Handler {
-	self := b.Identity()
-	loginRequired := cfg.loginRequired(b)
-	guard := access.NewGuard(access.Config{
-		LoginRequired: loginRequired,
-		AllowedHosts:  append([]string{self.Host}, cfg.AllowedHosts...),
-		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
-	}, users, log)
-
+// routes returns the handler of pawl.http.listen.
+func (s *site) routes() http.Handler {
+	b, cfg, guard := s.broker, s.cfg, s.guard
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /live", serveLive)
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
@@ -76,7 +71,7 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 
 	// These two reveal the names of topics and groups.
 	monitoring := map[string]http.Handler{
-		"GET /metrics":         metrics.Handler(b),
+		"GET /metrics":         metrics.Handler(b, &s.metrics),
 		"GET /safe-to-restart": safeToRestart(b),
 	}
 	for pattern, handler := range monitoring {
@@ -91,7 +86,7 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 
 	// A dedicated controller serves the console only with login. Its console can read the brokers' data,
 	// but it cannot tell whether their listeners would require authentication for that.
-	if !cfg.DisableConsole && (loginRequired || !isControllerOnly(b)) {
+	if !cfg.DisableConsole && (cfg.loginRequired(b) || !isControllerOnly(b)) {
 		console.Register(mux, b, guard)
 	}
 	// An address that the Kafka listeners reject may use only the listed paths, which probes and scrapers

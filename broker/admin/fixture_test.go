@@ -55,7 +55,7 @@ func (f *fixture) check(err error) {
 }
 
 func (f *fixture) configure(cfg Config) {
-	f.handler = routes(f.broker, cfg, newAuthority(f.broker), quiet)
+	f.handler = newSite(f.broker, cfg, newAuthority(f.broker), quiet).routes()
 }
 
 func (f *fixture) newClient(opts ...kgo.Opt) *kgo.Client {

@@ -92,7 +92,7 @@ func TestACLsApply(t *testing.T) {
 	f.expect("nodes/1/configs", 403, "needs DESCRIBE_CONFIGS", as("alice"))
 
 	withoutAuthorizer := authority{broker: f.broker, ready: f.broker.Ready()}
-	f.handler = routes(f.broker, Config{}, withoutAuthorizer, quiet)
+	f.handler = newSite(f.broker, Config{}, withoutAuthorizer, quiet).routes()
 	f.expect("topics/hidden/records", 403, "authorizer.class.name", as("alice"))
 }
 
@@ -149,7 +149,7 @@ func TestLogin(t *testing.T) {
 
 	starting := newAuthority(f.broker)
 	starting.ready = nil
-	f.handler = routes(f.broker, Config{}, starting, quiet)
+	f.handler = newSite(f.broker, Config{}, starting, quiet).routes()
 	f.expect("session", 503, "has not loaded", as("alice"))
 	f.expect("session", 503, "has not loaded", header("Authorization", "Bearer "+issuer.Token("carol", nil)))
 }
@@ -263,7 +263,7 @@ func TestOpenListenerWarning(t *testing.T) {
 		{net.IPv4zero, true, true, 0},
 	} {
 		var out bytes.Buffer
-		warnIfOpen(slog.New(slog.NewTextHandler(&out, nil)), &net.TCPAddr{IP: c.ip}, c.login, c.encrypted)
+		consoleListener.warnIfOpen(slog.New(slog.NewTextHandler(&out, nil)), &net.TCPAddr{IP: c.ip}, c.login, c.encrypted)
 		if strings.Count(out.String(), "level=WARN") != c.warnings {
 			t.Errorf("%+v: logged %q", c, &out)
 		}

@@ -10,58 +10,146 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
 
 const (
-	// maxConnections keeps HTTP clients from taking the broker's memory and descriptors.
-	maxConnections = 128
 	maxHeaderBytes = 64 << 10
+	drainTimeout   = 2 * time.Second
+)
+
+// listenerKind describes one of a node's HTTP listeners.
+type listenerKind struct {
+	name string // in log messages
+	// exposes is what the listener gives a client that need not log in.
+	exposes string
+	// maxConnections keeps HTTP clients from taking the broker's memory and descriptors.
+	maxConnections int
+}
+
+var (
+	consoleListener  = listenerKind{"HTTP server", "metrics, names and settings", 128}
+	registryListener = listenerKind{"schema registry", "schemas, for reading and writing", 512}
+	proxyListener    = listenerKind{"HTTP proxy", "records, for reading and writing", 512}
 )
 
 // Serve starts a broker's HTTP server on addr. The result's Addr has the port that was
-// bound, and its Close stops the server.
+// bound, and its Close stops the server. See Start for the registry and the proxy.
 func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*http.Server, error) {
-	users := newAuthority(b)
-	loginRequired := cfg.loginRequired(b)
-	// The two ways to log in: the passwords or tokens of a SASL listener, and client certificates.
-	saslLogin, certificateLogin := b.Security().HTTPLogins()
-	var tlsConfig *tls.Config
-	if cfg.TLS {
-		httpTLS, err := b.Security().HTTPTLS()
-		if err != nil {
-			return nil, fmt.Errorf("pawl.http.tls: %w", err)
-		}
-		tlsConfig = httpTLS.ServerConfig()
-		if certificateLogin {
-			users.tls = httpTLS
-		}
-	}
-
-	// Login is required, but neither way is available. That is an error if the configuration asks for login
-	// explicitly, and a warning if the requirement only follows from the Kafka listeners.
-	if loginRequired && !saslLogin && users.tls == nil {
-		if cfg.RequireLogin {
-			return nil, errors.New("pawl.http.auth=required needs a SASL listener, or pawl.http.tls with ssl.client.auth")
-		}
-		if !cfg.PublicMetrics {
-			log.Warn("no HTTP client can log in; that needs both pawl.http.tls and ssl.client.auth, or pawl.http.metrics.public for metrics alone")
-		}
-	}
-
-	server, bound, err := listenAndServe(addr, tlsConfig, routes(b, cfg, users, log), log)
+	s, err := openSite(b, cfg, log)
 	if err != nil {
 		return nil, err
 	}
-	scheme := "http"
-	if cfg.TLS {
-		scheme = "https"
+	go func() {
+		<-b.Done()
+		s.close()
+	}()
+	return s.listen(consoleListener, addr, s.routes())
+}
+
+// Addresses are the HTTP listeners of a node, as host:port. An empty one is off.
+type Addresses struct {
+	HTTP     string // pawl.http.listen
+	Registry string // pawl.registry.listen
+	Proxy    string // pawl.proxy.listen
+	// HTTPFallback takes a free port on loopback if HTTP is in use.
+	HTTPFallback bool
+}
+
+// Servers are the running HTTP servers of a node.
+type Servers struct {
+	// Addresses has the ports that were bound.
+	Addresses
+
+	site    *site // nil if all listeners are off
+	servers []*http.Server
+}
+
+// Start starts a broker's HTTP server, schema registry and HTTP proxy. cfg applies to all three.
+func Start(b *standalone.Broker, addrs Addresses, cfg Config, log *slog.Logger) (*Servers, error) {
+	if addrs.HTTP+addrs.Registry+addrs.Proxy == "" {
+		return &Servers{}, nil
 	}
-	log.Info("HTTP server listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", loginRequired))
-	warnIfOpen(log, bound, loginRequired, cfg.TLS)
-	return server, nil
+	if addrs.Registry+addrs.Proxy != "" && isControllerOnly(b) {
+		return nil, errors.New("pawl.registry.listen and pawl.proxy.listen need a node that is a broker and has a client listener")
+	}
+	site, err := openSite(b, cfg, log)
+	if err != nil {
+		return nil, err
+	}
+	s := &Servers{Addresses: addrs, site: site}
+	if err := s.start(); err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *Servers) start() error {
+	if s.HTTP != "" {
+		routes := s.site.routes()
+		err := s.listen(consoleListener, &s.HTTP, routes)
+		if s.HTTPFallback && errors.Is(err, syscall.EADDRINUSE) {
+			s.site.log.Warn("the default HTTP address is in use; taking a free port unless pawl.http.listen is set", slog.String("address", s.HTTP))
+			s.HTTP = "127.0.0.1:0"
+			err = s.listen(consoleListener, &s.HTTP, routes)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if s.Registry != "" {
+		handler := s.site.service("registry", "application/vnd.schemaregistry.v1+json", s.site.registryHandler())
+		if err := s.listen(registryListener, &s.Registry, handler); err != nil {
+			return fmt.Errorf("pawl.registry.listen: %w", err)
+		}
+	}
+	if s.Proxy != "" {
+		handler := s.site.service("proxy", "application/vnd.kafka.v2+json", s.site.proxyHandler())
+		if err := s.listen(proxyListener, &s.Proxy, handler); err != nil {
+			return fmt.Errorf("pawl.proxy.listen: %w", err)
+		}
+	}
+	return nil
+}
+
+// listen starts a server on *addr, and replaces that with the address that was bound.
+func (s *Servers) listen(kind listenerKind, addr *string, handler http.Handler) error {
+	server, err := s.site.listen(kind, *addr, handler)
+	if err != nil {
+		return err
+	}
+	*addr = server.Addr
+	s.servers = append(s.servers, server)
+	return nil
+}
+
+// Drain stops the registry and the proxy, and waits briefly for their requests to complete. Call it before
+// the broker's Shutdown, so that consumer instances can leave their groups. Probes are served until Close.
+func (s *Servers) Drain() {
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	for _, server := range s.servers {
+		if server.Addr != s.HTTP && server.Shutdown(ctx) != nil {
+			server.Close()
+		}
+	}
+	if s.site != nil {
+		s.site.close()
+	}
+}
+
+// Close stops the servers and closes the Kafka clients of their callers.
+func (s *Servers) Close() {
+	for _, server := range s.servers {
+		server.Close()
+	}
+	if s.site != nil {
+		s.site.close()
+	}
 }
 
 // ServeWaiting starts the HTTP server of a broker that waits for its controllers before it can
@@ -80,12 +168,12 @@ func ServeWaiting(brokerConfig *standalone.Config, addr string, cfg Config, log 
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "starting: waiting for a controller to respond", http.StatusServiceUnavailable)
 	})
-	server, _, err := listenAndServe(addr, tlsConfig, mux, log)
+	server, _, err := consoleListener.listenAndServe(addr, tlsConfig, mux, log)
 	return server, err
 }
 
 // listenAndServe serves HTTPS unless tlsConfig is nil. Closing the server frees its port.
-func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, log *slog.Logger) (*http.Server, *net.TCPAddr, error) {
+func (k listenerKind) listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, log *slog.Logger) (*http.Server, *net.TCPAddr, error) {
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen on %s for HTTP: %w", addr, err)
@@ -93,7 +181,7 @@ func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, lo
 	if tlsConfig != nil {
 		listener = tls.NewListener(listener, tlsConfig)
 	}
-	connections := &connectionLimit{limit: maxConnections}
+	connections := &connectionLimit{limit: k.maxConnections}
 	serving := make(chan struct{})
 	server := &http.Server{
 		Addr: listener.Addr().String(), Handler: handler, ConnState: connections.onStateChange, MaxHeaderBytes: maxHeaderBytes,
@@ -117,14 +205,14 @@ func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, lo
 }
 
 // warnIfOpen warns about a listener that other machines can reach without login or without encryption.
-func warnIfOpen(log *slog.Logger, addr *net.TCPAddr, login, encrypted bool) {
+func (k listenerKind) warnIfOpen(log *slog.Logger, addr *net.TCPAddr, login, encrypted bool) {
 	if addr.IP.IsLoopback() {
 		return
 	}
 	listener := slog.String("listener", addr.String())
 	switch {
 	case !login:
-		log.Warn("HTTP listener is open beyond loopback without authentication; it exposes metrics, names and settings", listener)
+		log.Warn("HTTP listener is open beyond loopback without authentication; it exposes "+k.exposes, listener)
 	case !encrypted:
 		log.Warn("HTTP listener accepts credentials beyond loopback without encryption; set pawl.http.tls=true", listener)
 	}

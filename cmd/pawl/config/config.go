@@ -48,6 +48,8 @@ type Serve struct {
 	Rack      string          // broker.rack
 	ClusterID string          // cluster.id; empty: the data directory's, or a generated one
 	HTTP      string          // pawl.http.listen; empty: none
+	Registry  string          // pawl.registry.listen; empty: none
+	Proxy     string          // pawl.proxy.listen; empty: none
 	RecordDir string          // pawl.record.dir; empty: nothing is recorded
 
 	MoreDirs     []string // log.dirs without DataDir
@@ -300,6 +302,8 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 	s.PeerListen = l.value("pawl.peer.listen")
 	s.PeerAdvertise = l.value("pawl.peer.advertise")
 	s.HTTP = l.value("pawl.http.listen")
+	s.Registry = l.value("pawl.registry.listen")
+	s.Proxy = l.value("pawl.proxy.listen")
 	s.HTTPServer = l.httpServer()
 	_, explicitHTTP := l.values["pawl.http.listen"]
 	// process.roles being set is the sign of a configuration that was written for Kafka.
@@ -311,7 +315,7 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.checkCordon(), l.rejectUnsafeSettings(&s)); err != nil {
 		return Serve{}, err
 	}
-	if err := l.readSecurity(&s); err != nil {
+	if err := cmp.Or(l.readSecurity(&s), l.checkHTTPServices(&s)); err != nil {
 		return Serve{}, err
 	}
 

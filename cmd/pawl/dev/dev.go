@@ -36,6 +36,8 @@ func Command(a *cli.App) *cobra.Command {
 exits is reported and not restarted, so that you can watch the cluster fail over.
 
 Node n listens for clients on the port of --listen plus n-1. Its peer port is %d higher and its HTTP port %d higher.
+Its schema registry and HTTP proxy listen on 127.0.0.1: the first node's on ports 8081 and 8082, and each further node's 10
+higher. They take free ports if those are in use, or if --listen has another port than 9092. The console may make changes.
 Topics have up to three replicas. Data is kept in --data-dir and reused by the next run.
 
 --secure turns on TLS, SCRAM and ACLs. It generates certificates and two super users in DATA-DIR/security: admin, with
@@ -49,6 +51,9 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			nodes, err := planNodes(count, listen, dataDir)
 			if err != nil {
+				return err
+			}
+			if err := enableServices(nodes, set); err != nil {
 				return err
 			}
 			self, err := os.Executable()
@@ -246,10 +251,16 @@ func (c *cluster) printAddresses() error {
 		scheme = "https"
 		c.security.printUsage(c.out)
 	}
+	url := func(addr string) string {
+		if addr == "" {
+			return "off"
+		}
+		return scheme + "://" + addr
+	}
 	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NODE\tPID\tCLIENTS\tCONSOLE\tDATA")
+	fmt.Fprintln(w, "NODE\tPID\tCLIENTS\tCONSOLE\tREGISTRY\tHTTP PROXY\tDATA")
 	for _, n := range summary.Nodes {
-		fmt.Fprintf(w, "%d\t%d\t%s\t%s://%s/\t%s\n", n.ID, n.PID, n.Listen, scheme, n.HTTP, n.DataDir)
+		fmt.Fprintf(w, "%d\t%d\t%s\t%s/\t%s\t%s\t%s\n", n.ID, n.PID, n.Listen, url(n.HTTP), url(n.Registry), url(n.Proxy), n.DataDir)
 	}
 	return w.Flush()
 }

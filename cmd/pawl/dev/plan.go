@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,15 +29,18 @@ const maxVoters = 5
 
 // node is one process of the cluster.
 type node struct {
-	ID      int    `json:"node"`
-	PID     int    `json:"pid"`
-	Listen  string `json:"listen"`
-	Peers   string `json:"peers"`
-	HTTP    string `json:"http"`
-	DataDir string `json:"dataDir"`
+	ID       int    `json:"node"`
+	PID      int    `json:"pid"`
+	Listen   string `json:"listen"`
+	Peers    string `json:"peers"`
+	HTTP     string `json:"http"`
+	Registry string `json:"registry"`
+	Proxy    string `json:"proxy"`
+	DataDir  string `json:"dataDir"`
 
-	configFile  string // path of a server.properties, if any
-	proxyTarget string // the peer listener, if a proxy listens on Peers
+	settings    []string // key=value, before those of --set
+	configFile  string   // path of a server.properties, if any
+	proxyTarget string   // the peer listener, if a proxy listens on Peers
 }
 
 // planNodes assigns ports and directories to n nodes. The first listens on listen.
@@ -94,7 +98,7 @@ func serveArgs(nodes []node, i int, set []string) []string {
 			args = append(args, "--set", d)
 		}
 	}
-	for _, s := range set {
+	for _, s := range slices.Concat(n.settings, set) {
 		args = append(args, "--set", s)
 	}
 	return args

@@ -25,7 +25,7 @@ func Nodes(n int) Option { return func(o *options) { o.nodes = n } }
 //   - node.id, broker.id, log.dir, log.dirs, process.roles, listeners, advertised.listeners and
 //     controller.quorum.voters;
 //   - those with the prefix listener., controller.listener., inter.broker.listener., controller.quorum.bootstrap.,
-//     pawl.peer., pawl.http., security., ssl., sasl. or authorizer.
+//     pawl.peer., pawl.http., pawl.proxy., pawl.registry.listen, security., ssl., sasl. or authorizer.
 //
 // The keys super.users and allow.everyone.if.no.acl.found are accepted, but have no effect without an authorizer.
 func Set(key, value string) Option {
@@ -51,7 +51,7 @@ type options struct {
 // layout or have no effect on it.
 var reservedSettings = strings.Fields(`node.id= broker.id= log.dir= log.dirs= process.roles=
 	listeners= advertised.listeners= listener. controller.listener. inter.broker.listener.
-	controller.quorum.voters= controller.quorum.bootstrap. pawl.peer. pawl.http.
+	controller.quorum.voters= controller.quorum.bootstrap. pawl.peer. pawl.http. pawl.proxy. pawl.registry.listen=
 	security. ssl. sasl. authorizer.`)
 
 func (o options) validate() error {

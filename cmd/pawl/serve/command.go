@@ -71,7 +71,7 @@ Configuration keys have Kafka's names (docs/configuration.md). In order of prece
 func newOptions(c config.Serve) (options, error) {
 	b, err := brokerconfig.From(c)
 	b.Version = cli.BuildVersion().String()
-	return options{broker: b, httpAddr: c.HTTP, httpFallback: c.HTTPFallback, admin: c.HTTPServer}, err
+	return options{broker: b, httpAddr: c.HTTP, httpFallback: c.HTTPFallback, registryAddr: c.Registry, proxyAddr: c.Proxy, admin: c.HTTPServer}, err
 }
 
 // newLogger writes lines of the given format.

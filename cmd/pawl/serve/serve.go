@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -24,6 +23,8 @@ type options struct {
 	broker   standalone.Config
 	httpAddr string       // address of the HTTP server, or empty for none
 	admin    admin.Config // the HTTP server's other settings
+
+	registryAddr, proxyAddr string // empty for none
 
 	httpFallback bool // take a free port if httpAddr is in use
 
@@ -67,17 +68,12 @@ func runBroker(ctx context.Context, opts options, out io.Writer, log *slog.Logge
 		return err
 	}
 	log = b.Logger()
-	if opts.httpAddr != "" {
-		server, err := admin.Serve(b, opts.httpAddr, opts.admin, log)
-		if opts.httpFallback && errors.Is(err, syscall.EADDRINUSE) {
-			log.Warn("the default HTTP address is in use; taking a free port unless pawl.http.listen is set", slog.String("address", opts.httpAddr))
-			server, err = admin.Serve(b, "127.0.0.1:0", opts.admin, log)
-		}
-		if err != nil {
-			return errors.Join(err, b.Shutdown())
-		}
-		defer server.Close()
+	addrs := admin.Addresses{HTTP: opts.httpAddr, HTTPFallback: opts.httpFallback, Registry: opts.registryAddr, Proxy: opts.proxyAddr}
+	servers, err := admin.Start(b, addrs, opts.admin, log)
+	if err != nil {
+		return errors.Join(err, b.Shutdown())
 	}
+	defer servers.Close()
 
 	select {
 	case <-b.Ready():
@@ -96,6 +92,7 @@ func runBroker(ctx context.Context, opts options, out io.Writer, log *slog.Logge
 	}
 
 	log.Info("shutting down")
+	servers.Drain()
 	err = b.Shutdown()
 	log.Info("stopped", slog.Bool("clean", err == nil))
 	return err

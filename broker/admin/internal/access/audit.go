@@ -24,7 +24,7 @@ type auditLog struct {
 }
 
 func (l *auditLog) write(kind audit.Kind, r *http.Request, principal string, attrs ...slog.Attr) {
-	client := wire.RequestContext{Listener: "http", ClientHost: remoteAddr(r).String(), Principal: wire.Principal(principal)}
+	client := wire.RequestContext{Listener: wire.HTTPListener, ClientHost: remoteAddr(r).String(), Principal: wire.Principal(principal)}
 	l.mu.Lock()
 	line, ok := l.formatter.Line(clock.Instant(time.Since(l.start)), kind, client, attrs...)
 	l.mu.Unlock()
@@ -40,6 +40,20 @@ func (c Caller) deny(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name, 
 		c.guard.audit.write(audit.Denied, c.request, c.Principal, slog.String("api", c.request.URL.Path),
 			slog.String("operation", op.String()), slog.String("resource_type", resource.String()), slog.String("resource", name))
 	}}
+}
+
+// AuditChange logs a change that the caller asked for, with its result. Brokers log the administrative
+// requests of Client themselves. A denial is left to the function that writes it as the response.
+func (c Caller) AuditChange(resourceType, name, detail string, err error) {
+	if e, ok := errors.AsType[*statusError](err); ok && e.audit != nil {
+		return
+	}
+	kind, result := audit.Changed, "OK"
+	if err != nil {
+		kind, result = audit.ChangeFailed, err.Error()
+	}
+	c.guard.audit.write(kind, c.request, c.Principal, slog.String("api", c.request.Method+" "+c.request.URL.Path),
+		slog.String("resource_type", resourceType), slog.String("resource", name), slog.String("detail", detail), slog.String("result", result))
 }
 
 // auditDenial writes the audit line of an error that deny returned, and ignores other errors.

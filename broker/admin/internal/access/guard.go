@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/gate"
@@ -19,6 +20,7 @@ import (
 
 const (
 	anonymousPrincipal = "User:ANONYMOUS"
+	basicChallenge     = `Basic realm="pawl", charset="UTF-8"`
 	clusterName        = "kafka-cluster"
 	// maxConcurrentChecks bounds the CPU that unauthenticated clients can spend on password hashes.
 	maxConcurrentChecks = 2
@@ -62,15 +64,18 @@ type Config struct {
 	AllowedHosts []string
 	// CookieName must differ between the nodes of one host, since cookies ignore ports.
 	CookieName string
+	// ClientOptions configures a Kafka client that acts as a principal at an IP address.
+	ClientOptions func(principal, clientHost string) []kgo.Opt
 }
 
-// Guard identifies the callers of one HTTP server.
+// Guard identifies the callers of one node's HTTP servers.
 type Guard struct {
 	cfg        Config
 	authority  Authority
 	audit      auditLog
 	checkSlots chan struct{} // a semaphore for credential checks
 	sessions   sessionTable
+	clients    clientPool
 }
 
 // NewGuard returns a Guard without sessions.
@@ -82,6 +87,9 @@ func NewGuard(cfg Config, authority Authority, log *slog.Logger) *Guard {
 		checkSlots: make(chan struct{}, maxConcurrentChecks),
 	}
 }
+
+// Close closes the callers' pooled Kafka clients. Caller.Client fails afterwards.
+func (g *Guard) Close() { g.clients.close() }
 
 // Identify authenticates a request by its Authorization header, session cookie or
 // client certificate, in that order.
@@ -168,12 +176,19 @@ func (g *Guard) checkCredentials(r *http.Request, c credentials) (id Identity, e
 // on the paths that probes and scrapers use.
 func (g *Guard) RequireAllowedAddress(next http.Handler, except ...string) http.Handler {
 	return withCheck(next, func(r *http.Request) error {
-		if from := remoteAddr(r); !slices.Contains(except, r.URL.Path) && g.authority.RejectsAddress(from) {
-			caller := Caller{Principal: anonymousPrincipal, guard: g, request: r}
-			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "max.connections.per.ip is 0 for "+from.String())
+		if slices.Contains(except, r.URL.Path) {
+			return nil
 		}
-		return nil
+		return g.checkAddress(r)
 	})
+}
+
+func (g *Guard) checkAddress(r *http.Request) error {
+	if from := remoteAddr(r); g.authority.RejectsAddress(from) {
+		caller := Caller{Principal: anonymousPrincipal, guard: g, request: r}
+		return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "max.connections.per.ip is 0 for "+from.String())
+	}
+	return nil
 }
 
 // RequireClusterDescribe admits callers with DESCRIBE on the cluster.
@@ -212,7 +227,7 @@ func withCheck(next http.Handler, check func(*http.Request) error) http.Handler 
 		if err := check(r); err != nil {
 			auditDenial(err)
 			if statusOf(err) == http.StatusUnauthorized {
-				w.Header().Set("WWW-Authenticate", `Basic realm="pawl", charset="UTF-8"`)
+				w.Header().Set("WWW-Authenticate", basicChallenge)
 			}
 			http.Error(w, err.Error(), statusOf(err))
 			return

@@ -9,6 +9,7 @@ import (
 
 type statusError struct {
 	status  int
+	code    int // error_code in a service's response; 0 derives it from status
 	message string
 	audit   func() // logs a denial; nil for other errors
 }
@@ -39,8 +40,13 @@ func WriteError(w http.ResponseWriter, err error) {
 
 // WriteJSON sends a response that browsers neither store nor share with other sites.
 func WriteJSON(w http.ResponseWriter, status int, body any) {
+	w.Header().Set("Content-Type", "application/json")
+	WriteServiceJSON(w, status, body)
+}
+
+// WriteServiceJSON is like WriteJSON, but keeps the Content-Type that Guard.Service or the handler has set.
+func WriteServiceJSON(w http.ResponseWriter, status int, body any) {
 	h := w.Header()
-	h.Set("Content-Type", "application/json")
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")

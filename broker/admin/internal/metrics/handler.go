@@ -35,6 +35,7 @@ const (
 
 type handler struct {
 	broker       *standalone.Broker
+	services     *Services
 	scrapes      chan struct{}     // a semaphore
 	process      *processCollector // collects the Go runtime and process metrics
 	rateBaseline rateBaseline      // the counters of earlier scrapes, for the metrics that are averages
@@ -42,8 +43,8 @@ type handler struct {
 }
 
 // Handler returns the handler of /metrics.
-func Handler(b *standalone.Broker) http.Handler {
-	return &handler{broker: b, scrapes: make(chan struct{}, maxScrapes), process: newProcessCollector()}
+func Handler(b *standalone.Broker, services *Services) http.Handler {
+	return &handler{broker: b, services: services, scrapes: make(chan struct{}, maxScrapes), process: newProcessCollector()}
 }
 
 // ServeHTTP implements http.Handler.
@@ -91,6 +92,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writeHealth(w, h.broker.ClusterHealth())
 	writeListeners(w, h.broker.ListenerStats())
 	writeCertificates(w, h.broker.Security().Certificates())
+	h.services.write(w)
 	cpu := h.process.write(w)
 	if err != nil {
 		return

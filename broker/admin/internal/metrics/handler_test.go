@@ -43,7 +43,7 @@ func startWith(t testing.TB, cfg standalone.Config, opts ...kgo.Opt) *fixture {
 	f.client, err = kgo.NewClient(append(opts, kgo.SeedBrokers(f.broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	f.must(nil, err)
 	t.Cleanup(f.client.Close)
-	f.admin, f.handler = kadm.NewClient(f.client), Handler(f.broker)
+	f.admin, f.handler = kadm.NewClient(f.client), Handler(f.broker, &Services{})
 	return f
 }
 

@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"sync"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/standalone"
+)
+
+// site is what the HTTP listeners of one node share.
+type site struct {
+	broker  *standalone.Broker
+	cfg     Config
+	log     *slog.Logger
+	tls     *tls.Config // nil without Config.TLS
+	guard   *access.Guard
+	quota   *access.RequestQuota
+	metrics metrics.Services
+
+	// closers are called by close. Handlers add to them while they are built.
+	closers   []func()
+	closeOnce sync.Once
+}
+
+// newSite returns a site without TLS. users authenticates and authorizes the callers.
+func newSite(b *standalone.Broker, cfg Config, users access.Authority, log *slog.Logger) *site {
+	self := b.Identity()
+	guard := access.NewGuard(access.Config{
+		LoginRequired: cfg.loginRequired(b),
+		AllowedHosts:  append([]string{self.Host}, cfg.AllowedHosts...),
+		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
+		ClientOptions: b.ClientOptionsFor,
+	}, users, log)
+	quota := access.NewRequestQuota(func() metadata.QuotaSet {
+		image, _ := b.Metadata()
+		return image.Quotas()
+	})
+	return &site{broker: b, cfg: cfg, log: log, guard: guard, quota: quota}
+}
+
+// openSite returns a site with the broker's TLS settings and users. It fails if they cannot satisfy cfg.
+func openSite(b *standalone.Broker, cfg Config, log *slog.Logger) (*site, error) {
+	users := newAuthority(b)
+	// The two ways to log in: the passwords or tokens of a SASL listener, and client certificates.
+	saslLogin, certificateLogin := b.Security().HTTPLogins()
+	var tlsConfig *tls.Config
+	if cfg.TLS {
+		httpTLS, err := b.Security().HTTPTLS()
+		if err != nil {
+			return nil, fmt.Errorf("pawl.http.tls: %w", err)
+		}
+		tlsConfig = httpTLS.ServerConfig()
+		if certificateLogin {
+			users.tls = httpTLS
+		}
+	}
+
+	// Login is required, but neither way is available. That is an error if the configuration asks for login
+	// explicitly, and a warning if the requirement only follows from the Kafka listeners.
+	if cfg.loginRequired(b) && !saslLogin && users.tls == nil {
+		if cfg.RequireLogin {
+			return nil, errors.New("pawl.http.auth=required needs a SASL listener, or pawl.http.tls with ssl.client.auth")
+		}
+		if !cfg.PublicMetrics {
+			log.Warn("no HTTP client can log in; that needs both pawl.http.tls and ssl.client.auth, or pawl.http.metrics.public for metrics alone")
+		}
+	}
+	s := newSite(b, cfg, users, log)
+	s.tls = tlsConfig
+	return s, nil
+}
+
+// listen starts a server, and logs its address.
+func (s *site) listen(kind listenerKind, addr string, handler http.Handler) (*http.Server, error) {
+	server, bound, err := kind.listenAndServe(addr, s.tls, handler, s.log)
+	if err != nil {
+		return nil, err
+	}
+	scheme := "http"
+	if s.cfg.TLS {
+		scheme = "https"
+	}
+	login := s.cfg.loginRequired(s.broker)
+	s.log.Info(kind.name+" listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", login))
+	kind.warnIfOpen(s.log, bound, login, s.cfg.TLS)
+	return server, nil
+}
+
+// service puts the handler of the registry or the proxy behind the guard, and measures its requests.
+func (s *site) service(name, contentType string, handler http.Handler) http.Handler {
+	return s.metrics.Measure(name, s.guard.Service(contentType, s.quota.Limit(handler)))
+}
+
+// close releases what the handlers hold. Further calls have no effect.
+func (s *site) close() {
+	s.closeOnce.Do(func() {
+		for _, closer := range s.closers {
+			closer()
+		}
+		s.guard.Close()
+	})
+}

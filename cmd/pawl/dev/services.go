@@ -1,0 +1,84 @@
+package dev
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// The conventional ports of the first node. Each further node's are servicePortStep higher, which leaves
+// 8083 to Kafka Connect.
+const (
+	registryPort    = 8081
+	proxyPort       = 8082
+	servicePortStep = 10
+)
+
+// enableServices turns on each node's schema registry, HTTP proxy and writing console, except where set, the
+// values of --set, says otherwise. Only a cluster on the default client port takes the conventional ports,
+// so that a second cluster leaves them to the first.
+func enableServices(nodes []node, set []string) error {
+	values := map[string]string{}
+	for _, pair := range set {
+		key, value, _ := strings.Cut(pair, "=")
+		values[key] = strings.TrimSpace(value)
+	}
+	conventional := strings.HasSuffix(nodes[0].Listen, ":9092")
+	var ports portReservations
+	defer ports.release()
+	for i := range nodes {
+		n := &nodes[i]
+		for _, service := range []struct {
+			key  string
+			port int
+			addr *string
+		}{{"pawl.registry.listen", registryPort, &n.Registry}, {"pawl.proxy.listen", proxyPort, &n.Proxy}} {
+			if addr, isSet := values[service.key]; isSet {
+				if addr != "" && len(nodes) > 1 {
+					return cli.Usage("--set %s: %d nodes cannot share an address; add --nodes 1, or leave the value empty to turn it off", service.key, len(nodes))
+				}
+				*service.addr = addr
+				continue
+			}
+			preferred := 0
+			if conventional {
+				preferred = service.port + i*servicePortStep
+			}
+			addr, err := ports.reserve(preferred)
+			if err != nil {
+				return fmt.Errorf("find a port for %s: %w", service.key, err)
+			}
+			*service.addr = addr
+			n.settings = append(n.settings, service.key+"="+addr)
+		}
+		if !strings.EqualFold(values["pawl.http.console"], "false") {
+			n.settings = append(n.settings, "pawl.http.console.write=true")
+		}
+	}
+	return nil
+}
+
+// portReservations holds ports on loopback, so that none is chosen twice.
+type portReservations []net.Listener
+
+// reserve returns the address of the preferred port, or of a free one if that is 0 or in use.
+func (r *portReservations) reserve(preferred int) (string, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(preferred))
+	if err != nil {
+		listener, err = net.Listen("tcp", "127.0.0.1:0")
+	}
+	if err != nil {
+		return "", err
+	}
+	*r = append(*r, listener)
+	return listener.Addr().String(), nil
+}
+
+func (r *portReservations) release() {
+	for _, listener := range *r {
+		listener.Close()
+	}
+}
