@@ -1,0 +1,179 @@
+package protobuf
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// These limits add to those of package schema. Each bounds work in the libraries that grows faster
+// than the input.
+const (
+	// maxNameBytes bounds a full name, which every declaration inside it repeats.
+	maxNameBytes = 512
+	// maxMembers bounds the fields of a message, the values of an enum, and their ranges.
+	maxMembers = 5000
+	// maxOneofFields bounds a oneof, because setting one field clears each of the others.
+	maxOneofFields = 1000
+	// maxLookups bounds the searches of a file for a name while a source is linked.
+	maxLookups = 5_000_000
+)
+
+func checkSourceSize(source schema.Source) error {
+	if len(source.Text) > schema.MaxTextBytes {
+		return fmt.Errorf("the text has %d bytes, and the limit is %d", len(source.Text), schema.MaxTextBytes)
+	}
+	if len(source.Imports) > schema.MaxReferences {
+		return fmt.Errorf("the schema has %d references, and the limit is %d", len(source.Imports), schema.MaxReferences)
+	}
+	total := len(source.Text)
+	for _, imported := range source.Imports {
+		if len(imported.Text) > schema.MaxTextBytes {
+			return fmt.Errorf("reference %q has %d bytes, and the limit is %d", imported.Name, len(imported.Text), schema.MaxTextBytes)
+		}
+		total += len(imported.Text)
+	}
+	if total > schema.MaxTotalBytes {
+		return fmt.Errorf("the schema and its references have %d bytes, and the limit is %d", total, schema.MaxTotalBytes)
+	}
+	return nil
+}
+
+// checkText bounds nesting and names before the parser sees a text. The parts of a dotted name
+// count as nesting, because in an option's name each one is a message.
+func checkText(text string) error {
+	var depth, dots, wordBytes int
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if isWordByte(c) {
+			wordBytes++
+		} else {
+			wordBytes = 0
+		}
+		switch c {
+		case '"', '\'':
+			i = endOfString(text, i)
+		case '/':
+			i = endOfComment(text, i)
+		case '{', '[', '<':
+			depth++
+			dots = 0
+		case '}', ']', '>':
+			depth = max(depth-1, 0)
+			dots = 0
+		case ';', ',', '=', ':':
+			dots = 0
+		case '.':
+			dots++
+		}
+		if depth+dots > schema.MaxDepth {
+			return fmt.Errorf("the text is nested more than %d levels deep", schema.MaxDepth)
+		}
+		if wordBytes > maxNameBytes {
+			return fmt.Errorf("a name or number is longer than %d bytes", maxNameBytes)
+		}
+	}
+	return nil
+}
+
+func isWordByte(c byte) bool {
+	return c == '_' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+}
+
+// endOfString returns the position of the quote or newline that ends the string at start.
+func endOfString(text string, start int) int {
+	for i := start + 1; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case text[start], '\n':
+			return i
+		}
+	}
+	return len(text)
+}
+
+// endOfComment returns the position of the last byte of the comment at start, or start if there is none.
+func endOfComment(text string, start int) int {
+	var terminator string
+	switch {
+	case strings.HasPrefix(text[start:], "//"):
+		terminator = "\n"
+	case strings.HasPrefix(text[start:], "/*"):
+		terminator = "*/"
+	default:
+		return start
+	}
+	length := strings.Index(text[start+2:], terminator)
+	if length < 0 {
+		return len(text)
+	}
+	return start + 2 + length + len(terminator) - 1
+}
+
+// checkDeclarations bounds the declarations of a file before it is linked. It returns the number of
+// names that linking has to resolve.
+func checkDeclarations(file *descriptorpb.FileDescriptorProto) (references int, err error) {
+	if len(file.GetPackage()) > maxNameBytes {
+		return 0, fmt.Errorf("the package name is longer than %d bytes", maxNameBytes)
+	}
+	err = walk.DescriptorProtos(file, func(name protoreflect.FullName, declaration proto.Message) error {
+		if len(name) > maxNameBytes {
+			return fmt.Errorf("the full name %.60s... is longer than %d bytes", name, maxNameBytes)
+		}
+		members := 0
+		switch d := declaration.(type) {
+		case *descriptorpb.DescriptorProto:
+			members = len(d.Field) + len(d.ExtensionRange) + len(d.ReservedRange) + len(d.ReservedName)
+			if largestOneof(d) > maxOneofFields {
+				return fmt.Errorf("a oneof of %s has more than %d fields", name, maxOneofFields)
+			}
+		case *descriptorpb.EnumDescriptorProto:
+			members = len(d.Value) + len(d.ReservedRange) + len(d.ReservedName)
+		}
+		if members > maxMembers {
+			return fmt.Errorf("%s has more than %d fields, values and reservations", name, maxMembers)
+		}
+		return nil
+	})
+	return countReferences(file), err
+}
+
+func largestOneof(message *descriptorpb.DescriptorProto) int {
+	sizes := map[int32]int{}
+	largest := 0
+	for _, field := range message.Field {
+		if field.OneofIndex != nil {
+			sizes[field.GetOneofIndex()]++
+			largest = max(largest, sizes[field.GetOneofIndex()])
+		}
+	}
+	return largest
+}
+
+// countReferences counts the names of types and options in a file.
+func countReferences(file *descriptorpb.FileDescriptorProto) int {
+	count := 0
+	visit(file, func(part proto.Message) {
+		switch p := part.(type) {
+		case *descriptorpb.FieldDescriptorProto:
+			if p.TypeName != nil {
+				count++
+			}
+			if p.Extendee != nil {
+				count++
+			}
+		case *descriptorpb.MethodDescriptorProto:
+			count += 2
+		case *descriptorpb.UninterpretedOption:
+			count += len(p.Name) + strings.Count(p.GetAggregateValue(), "[")
+		}
+	})
+	return count
+}
