@@ -40,6 +40,29 @@ type Row struct {
 	Values []int64 // by column; another release may have fewer or more
 }
 
+// Usage is the traffic of topics and the lag of groups at one time, in the whole cluster or in the partitions
+// that one node serves. Each list is limited to its largest entries.
+type Usage struct {
+	At     int64          `json:"-"`
+	Topics []TopicTraffic `json:"topics,omitempty"`
+	Lags   []GroupLag     `json:"lags,omitempty"`
+}
+
+// TopicTraffic is the traffic of a topic per second.
+type TopicTraffic struct {
+	Topic     string `json:"topic"`
+	BytesIn   int64  `json:"in,omitempty"`
+	BytesOut  int64  `json:"out,omitempty"`
+	RecordsIn int64  `json:"records,omitempty"`
+}
+
+// GroupLag is the number of records by which a group is behind in a topic.
+type GroupLag struct {
+	Group string `json:"group"`
+	Topic string `json:"topic"`
+	Lag   int64  `json:"lag,omitempty"`
+}
+
 // Options is what a host tells a node's monitor at startup.
 type Options struct {
 	Enabled      bool
@@ -54,6 +77,7 @@ type Output struct {
 	// Rows and Events are new since the last Output.
 	Rows   []Row
 	Events []Event
+	Usage  Usage
 	// State, if not nil, is to be saved for the next process.
 	State []byte
 

@@ -124,7 +124,7 @@ func (m *monitorHost) publish(out *health.Output, forecasts []predict.Forecast) 
 		s.Update(out)
 	}
 	select {
-	case m.unsaved <- &health.Output{Rows: out.Rows, Events: out.Events, State: out.State}:
+	case m.unsaved <- &health.Output{Rows: out.Rows, Events: out.Events, Usage: out.Usage, State: out.State}:
 	default:
 	}
 }
@@ -165,6 +165,7 @@ func (m *monitorHost) run(ctx context.Context, post func(...broker.Event), inspe
 }
 
 func (m *monitorHost) save(out *health.Output) error {
+	m.history.AppendUsage(out.Usage)
 	err := m.history.Append(out.Rows, out.Events)
 	if out.State != nil {
 		if err := m.history.SaveState(out.State); err != nil {

@@ -3,7 +3,8 @@
 //
 // The history is expendable. It is never synced, missing or corrupt parts read as gaps,
 // and after a failed write the next one starts a new file. A Store keeps no records in
-// memory except the current step of each series, and opens one file at a time.
+// memory except the current step of each series, and opens one file at a time. The series of single topics
+// and groups are the exception: they are kept only in memory, for a day.
 package history
 
 import (
@@ -47,6 +48,8 @@ type Store struct {
 	// Partition and group activity has its own stream, so that it cannot displace the
 	// rarer events about nodes and alerts.
 	events, activity stream
+
+	usage usageStore // has its own lock
 }
 
 // New returns the history in a data directory. It does no I/O.

@@ -59,12 +59,13 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	return commits
 }
 
-// measureLag returns the total lag in the partitions that the node leads. For each group and topic it also
+// measureLag returns the lag of each group and topic in the partitions that the node leads. For each it also
 // returns a problem about the partition with the most lag, if that is above the threshold. s.Partitions
 // must be filled in; it is sorted by topic and index.
-func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (total int64, problems []health.Problem) {
+func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (lags []health.GroupLag, problems []health.Problem) {
 	for _, c := range commits {
 		var worst *telemetry.Partition
+		var total int64
 		maxLag := threshold
 		for i, index := range c.Partitions {
 			pos, ok := slices.BinarySearchFunc(s.Partitions, index, func(p telemetry.Partition, index int32) int {
@@ -81,6 +82,7 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (t
 				worst, maxLag = p, lag
 			}
 		}
+		lags = append(lags, health.GroupLag{Group: c.Group, Topic: c.Topic, Lag: total})
 		if worst == nil {
 			continue
 		}
@@ -100,5 +102,12 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (t
 		}
 		problems = append(problems, p)
 	}
-	return total, problems
+	return lags, problems
+}
+
+func totalLag(lags []health.GroupLag) (total int64) {
+	for _, l := range lags {
+		total += l.Lag
+	}
+	return total
 }

@@ -95,6 +95,7 @@ type Monitor struct {
 	peers       peerSet
 	checks      localChecks
 	series      seriesMeter
+	traffic     trafficMeter
 	timeline    timeline
 	rebalances  rebalanceTracker
 	predictions predictions
@@ -218,6 +219,7 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	m.localReport.Digest = m.alerts.Digest()
 
 	out := &health.Output{Status: m.status(v, diag), Rows: v.rows(), Events: m.timeline.take(transitions, v.WallMillis)}
+	out.Usage = m.clusterUsage(v)
 	if isNotifier {
 		out.Undelivered, out.Announced = m.alerts.Outbox(v.WallMillis)
 	}
@@ -235,19 +237,21 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 	for _, p := range m.peers.withRecentReport(in.Now) {
 		commits = append(commits, p.report.Commits...)
 	}
-	// Sampling every replica is expensive. Do it only to measure lag, to name corrupt or diverged replicas
-	// and failing remote logs, or when the failure predictor needs its next input.
-	if len(commits) > 0 || v.Replicas.Corrupt+v.Replicas.Diverged+v.Tiering.FailingLogs > 0 || m.predictions.windowEnded(v.Uptime) {
+	// Sampling every replica is expensive. Do it only to measure lag or traffic, to name corrupt or diverged
+	// replicas and failing remote logs, or when the failure predictor needs its next input.
+	failing := v.Replicas.Corrupt + v.Replicas.Diverged + v.Tiering.FailingLogs
+	if len(commits) > 0 || m.traffic.changed(&v.Sample) || failing > 0 || m.predictions.windowEnded(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
 	}
-	lag, lagging := measureLag(&v.Sample, commits, v.rule(health.ConsumerLag).Threshold)
+	lags, lagging := measureLag(&v.Sample, commits, v.rule(health.ConsumerLag).Threshold)
 	m.localReport = report{
 		Connected:  v.hasControllerContact(),
 		Stalled:    v.Disk.Stalled,
 		DiskFull:   v.Disk.Full,
 		DataDir:    m.cfg.DataDir,
-		Values:     m.series.measure(&v.Sample, lag, m.hostReport.Connections),
+		Values:     m.series.measure(&v.Sample, totalLag(lags), m.hostReport.Connections),
+		Usage:      health.Usage{Topics: busiest(m.traffic.measure(&v.Sample)), Lags: mostBehind(lags)},
 		Events:     m.rebalances.observe(v.Groups),
 		Abstention: v.abstention, // why the node takes no part in the metadata quorum, or nil
 		Dirs:       reportDirs(v.Dirs),

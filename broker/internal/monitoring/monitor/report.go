@@ -41,6 +41,7 @@ type report struct {
 	SilentVoters []health.Problem `json:"silentVoters,omitempty"` // from the controller
 	Events       []health.Event   `json:"events,omitempty"`
 	Commits      []groupCommits   `json:"commits,omitempty"` // in partitions that the receiver leads
+	Usage        health.Usage     `json:"usage,omitzero"`
 	predictionReport
 
 	// Ballot is for the election of the notifier, the one node that sends notifications. Log is the
@@ -74,7 +75,8 @@ func (r report) encode(maxBytes int) []byte {
 		if len(payload) <= maxBytes {
 			return payload
 		}
-		shrunk := halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) || halve(&r.Dirs)
+		shrunk := halve(&r.Usage.Topics) || halve(&r.Usage.Lags) ||
+			halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) || halve(&r.Dirs)
 		if !shrunk {
 			return nil
 		}
