@@ -1,0 +1,45 @@
+package avro
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	twmb "github.com/twmb/avro"
+)
+
+// maxNameBytes limits a name, a symbol and a namespace, each of which is compared many times.
+const maxNameBytes = 1024
+
+func (p *parser) checkName(simple string) error {
+	switch {
+	case simple == "":
+		return errors.New("a name is empty")
+	case len(simple) > maxNameBytes:
+		return fmt.Errorf("name %.40q... is longer than %d bytes", simple, maxNameBytes)
+	case !p.lenient && twmb.JavaNaming(simple) != nil:
+		return fmt.Errorf("name %q must consist of letters, digits and underscores, and not start with a digit", simple)
+	}
+	return nil
+}
+
+func (p *parser) checkTypeName(n name) error {
+	if err := p.checkName(n.simple); err != nil {
+		return err
+	}
+	if len(n.space) > maxNameBytes {
+		return fmt.Errorf("namespace %.40q... is longer than %d bytes", n.space, maxNameBytes)
+	}
+	if k, builtIn := kindOf(n.simple); builtIn && k.primitive() && n.space == "" {
+		return fmt.Errorf("%q is the name of a primitive type", n.simple)
+	}
+	if n.space == "" || p.lenient {
+		return nil
+	}
+	for part := range strings.SplitSeq(n.space, ".") {
+		if err := p.checkName(part); err != nil {
+			return fmt.Errorf("namespace %q: %w", n.space, err)
+		}
+	}
+	return nil
+}
