@@ -1,0 +1,154 @@
+// Package serde converts between JSON and the keys and values of records that name a registered
+// schema, in the wire format of Confluent's serializers.
+package serde
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/schema/formats"
+)
+
+// DefaultCacheBytes is a cache size that holds a few thousand typical schemas.
+const DefaultCacheBytes = 64 << 20
+
+// errLookup is wrapped by the errors that say nothing about a record.
+var errLookup = errors.New("cannot look up schema")
+
+// IsRecordError reports whether err, from this package, is about the record or its schema. Any other
+// error means that the resolver failed or the context ended, so a retry can succeed.
+func IsRecordError(err error) bool {
+	return err != nil && !errors.Is(err, errLookup)
+}
+
+// Codec encodes, decodes and validates records. It is safe for concurrent use. All callers share
+// its cache, so a resolver that authorizes its callers needs a Codec for each principal.
+type Codec struct {
+	resolver schema.Resolver
+	cache    *cache
+}
+
+// New returns a Codec that keeps about cacheBytes of parsed schemas, and at least the last one.
+func New(resolver schema.Resolver, cacheBytes int) *Codec {
+	return &Codec{resolver: resolver, cache: newCache(cacheBytes)}
+}
+
+// Registered is a parsed schema with its id. It is immutable.
+type Registered struct {
+	ID     schema.ID
+	Format schema.Format
+	Schema schema.Schema
+}
+
+// Encode converts JSON to a record's key or value, which starts with the schema's id. message names
+// a Protobuf message type, or is empty.
+func (r *Registered) Encode(json []byte, message string) ([]byte, error) {
+	payload, err := r.Schema.Encode(json, message)
+	if err != nil {
+		return nil, fmt.Errorf("schema id %d: %w", r.ID, err)
+	}
+	return join(r.ID, payload), nil
+}
+
+// Decoded is a record's key or value as JSON.
+type Decoded struct {
+	ID     schema.ID
+	Format schema.Format
+	JSON   []byte
+}
+
+// Decode converts a record's key or value to at most maxBytes of JSON. Split describes data and
+// header. If only the payload is at fault, the result has its ID and Format despite the error.
+func (c *Codec) Decode(ctx context.Context, data, header []byte, maxBytes int) (Decoded, error) {
+	r, payload, err := c.open(ctx, data, header)
+	if err != nil {
+		return Decoded{}, err
+	}
+	json, err := r.Schema.Decode(payload, maxBytes)
+	if err != nil {
+		return Decoded{ID: r.ID, Format: r.Format}, fmt.Errorf("schema id %d: %w", r.ID, err)
+	}
+	return Decoded{ID: r.ID, Format: r.Format, JSON: json}, nil
+}
+
+// Validate checks that a record's key or value matches the registered schema that it names, and
+// returns that schema's id. Split describes data and header.
+func (c *Codec) Validate(ctx context.Context, data, header []byte) (schema.ID, error) {
+	r, payload, err := c.open(ctx, data, header)
+	if err != nil {
+		return 0, err
+	}
+	if err := r.Schema.Validate(payload); err != nil {
+		return r.ID, fmt.Errorf("schema id %d: %w", r.ID, err)
+	}
+	return r.ID, nil
+}
+
+func (c *Codec) open(ctx context.Context, data, header []byte) (*Registered, []byte, error) {
+	ref, payload, err := Split(data, header)
+	if err != nil {
+		return nil, nil, err
+	}
+	r, err := c.Lookup(ctx, ref)
+	return r, payload, err
+}
+
+// ByID returns the schema with an id.
+func (c *Codec) ByID(ctx context.Context, id schema.ID) (*Registered, error) {
+	return c.Lookup(ctx, Ref{ID: id})
+}
+
+// Lookup returns the schema that a record names.
+func (c *Codec) Lookup(ctx context.Context, ref Ref) (*Registered, error) {
+	return c.cache.get(ctx, ref, func() result {
+		id := ref.ID
+		var src schema.Source
+		var err error
+		if ref.ByGUID {
+			id, src, err = c.resolver.ByGUID(ctx, ref.GUID)
+		} else {
+			src, err = c.resolver.ByID(ctx, id)
+		}
+		if err != nil {
+			return result{err: resolverError(ref.String(), err)}
+		}
+		return parse(id, src)
+	})
+}
+
+// ByVersion returns a version of a subject, or the newest for schema.LatestVersion. It calls the
+// resolver every time, so keep the result to encode many records.
+func (c *Codec) ByVersion(ctx context.Context, subject string, version int32) (*Registered, error) {
+	id, src, err := c.resolver.ByVersion(ctx, subject, version)
+	if err != nil {
+		what := fmt.Sprintf("version %d of subject %q", version, subject)
+		if version == schema.LatestVersion {
+			what = fmt.Sprintf("subject %q", subject)
+		}
+		return nil, resolverError(what, err)
+	}
+	ref := Ref{ID: id}
+	c.cache.forgetMissing(ref)
+	return c.cache.get(ctx, ref, func() result { return parse(id, src) })
+}
+
+func resolverError(what string, err error) error {
+	if errors.Is(err, schema.ErrNotFound) {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return fmt.Errorf("%w: %s: %w", errLookup, what, err)
+}
+
+func parse(id schema.ID, src schema.Source) result {
+	src.Lenient = true // The registry has accepted it.
+	if src.Format == "" {
+		src.Format = schema.Avro
+	}
+	parsed, err := formats.Parse(src)
+	if err != nil {
+		return result{err: fmt.Errorf("schema id %d: %w", id, err)}
+	}
+	return result{registered: &Registered{ID: id, Format: src.Format, Schema: parsed}, textBytes: formats.TotalBytes(src)}
+}
