@@ -1,0 +1,149 @@
+package jsonschema
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+// The library's compiler takes quadratic time in each of these, so they are limited before it runs.
+// Each limit is for a schema together with the imports that it uses.
+const (
+	// maxSubschemas limits the objects and booleans, since any of them can be the target of a $ref.
+	maxSubschemas = 10_000
+	// maxTargets limits the distinct $ref values, the anchors and the $id values that name a resource.
+	maxTargets = 2_000
+	// maxPointerBytes limits the sum of the lengths of the JSON pointers of all values.
+	maxPointerBytes = 16 << 20
+	// maxComparisons limits the work of checking that the objects and arrays in enums differ.
+	maxComparisons = 1_000_000
+)
+
+// recursiveAnchor stands for $recursiveAnchor among the names of dynamic anchors, which cannot contain "#".
+const recursiveAnchor = "#"
+
+// census counts what the documents of one schema contain. It does not know which objects are
+// subschemas, so it errs on the high side.
+type census struct {
+	values, subschemas, targets, pointerBytes, comparisons int
+	// anchors counts the declarations of each dynamic anchor.
+	anchors map[string]int
+}
+
+func newCensus() *census {
+	return &census{anchors: map[string]int{}}
+}
+
+// add counts a document, and fails if the totals exceed a limit.
+func (c *census) add(document any) error {
+	if err := c.visit(document, position{refs: map[string]bool{}}); err != nil {
+		return err
+	}
+	for _, limit := range []struct {
+		count, max int
+		what       string
+	}{
+		{c.subschemas, maxSubschemas, "objects and booleans"},
+		{c.targets, maxTargets, "distinct $ref values, $id values and anchors"},
+		{c.pointerBytes, maxPointerBytes, "bytes in the paths of their values"},
+		{c.comparisons, maxComparisons, "pairs of objects and arrays in enums"},
+	} {
+		if limit.count > limit.max {
+			return fmt.Errorf("the schema and its references have %d %s, and the limit is %d", limit.count, limit.what, limit.max)
+		}
+	}
+	return nil
+}
+
+// position describes where in a document a value is.
+type position struct {
+	key, parentKey string
+	// pointerBytes is the length of the value's JSON pointer and of the $id values above it.
+	pointerBytes int
+	// refs has the $ref values seen in the document.
+	refs map[string]bool
+}
+
+func (p position) child(key string) position {
+	return position{key: key, parentKey: p.key, pointerBytes: p.pointerBytes + len(key) + 2, refs: p.refs}
+}
+
+func (c *census) visit(value any, at position) error {
+	c.values++
+	c.pointerBytes += at.pointerBytes
+	switch value := value.(type) {
+	case bool:
+		c.subschemas++
+		if value && at.key == "$recursiveAnchor" {
+			c.anchors[recursiveAnchor]++
+		}
+	case string:
+		c.countTarget(value, at)
+	case json.Number:
+		return checkCount(value, at.key)
+	case []any:
+		return c.visitArray(value, at)
+	case map[string]any:
+		c.subschemas++
+		for _, key := range []string{"$id", "id"} {
+			id, _ := value[key].(string)
+			resource, _, _ := strings.Cut(id, "#")
+			at.pointerBytes += len(resource)
+		}
+		for key, member := range value {
+			if err := c.visit(member, at.child(key)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *census) visitArray(items []any, at position) error {
+	valuesBefore, composites := c.values, 0
+	for _, item := range items {
+		if typeOf(item)&(typeArray|typeObject) != 0 {
+			composites++
+		}
+		if err := c.visit(item, at.child("")); err != nil {
+			return err
+		}
+	}
+	// The metaschemas want these arrays free of duplicates, and the library's hash of composite values
+	// is easy to make collide.
+	if at.key == "enum" || at.key == "required" || at.key == "type" || at.parentKey == "dependencies" || at.parentKey == "dependentRequired" {
+		c.comparisons += composites * (c.values - valuesBefore)
+	}
+	return nil
+}
+
+func (c *census) countTarget(value string, at position) {
+	switch at.key {
+	case "$ref", "$dynamicRef", "$recursiveRef":
+		if !at.refs[value] {
+			at.refs[value] = true
+			c.targets++
+		}
+	case "$id", "id", "$anchor":
+		// Generators give every subschema its own pointer as $id, which declares nothing.
+		if !strings.HasPrefix(value, "#/") {
+			c.targets++
+		}
+	case "$dynamicAnchor":
+		c.anchors[value]++
+		c.targets++
+	}
+}
+
+// checkCount rejects a count that the library would truncate to an unrelated int.
+func checkCount(number json.Number, key string) error {
+	switch key {
+	case "minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties", "minContains", "maxContains":
+		_, intErr := number.Int64()
+		approximate, _ := number.Float64()
+		if intErr != nil && approximate >= 1<<63 {
+			return fmt.Errorf("%s is %s, which does not fit in 64 bits", key, clip(string(number), maxQuoteBytes))
+		}
+	}
+	return nil
+}

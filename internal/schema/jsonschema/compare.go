@@ -1,0 +1,314 @@
+package jsonschema
+
+import (
+	"encoding/json"
+
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+const (
+	maxComparisonSteps = 8_000_000
+	maxComparisonDepth = 5_000
+	// pairSteps is the cost of comparing and caching one pair of subschemas.
+	pairSteps = 32
+)
+
+// policy says which changes pass although the reader may reject some of the writer's values.
+type policy uint8
+
+const (
+	// exact permits none. It applies where a subschema is negated.
+	exact policy = iota
+	// strict permits requiring a property that has a default, and overlapping branches of oneOf.
+	strict
+	// lenient also permits adding and removing optional properties in every content model.
+	lenient
+)
+
+// comparison tries to prove that a reader accepts every value of a writer. What it cannot prove is
+// a problem.
+type comparison struct {
+	meter
+	policy policy
+	depth  int
+	// results has the finished goals, and no problems for those in progress, so that a recursive
+	// schema is compatible unless one of its parts is not.
+	results map[goal]problems
+	// proven lists the goals without problems in the order of their start. Each may rely on an earlier
+	// one that is in progress.
+	proven     []goal
+	equalities map[nodePair]bool
+}
+
+// goal is a pair to compare. Under "not" the schemas swap roles, but writer always has the ids of
+// the schema that reader is not from.
+type goal struct {
+	reader *node
+	writer string
+	policy policy
+}
+
+func compare(reader, writer *node, p policy) []schema.Incompatibility {
+	c := comparison{
+		meter: meter{stepsLeft: maxComparisonSteps}, policy: p,
+		results: map[goal]problems{}, equalities: map[nodePair]bool{},
+	}
+	found := c.check(reader, c.conjoin(nil, writer))
+	if c.err != nil {
+		found = problemf("SCHEMA_TOO_COMPLEX", "comparing the reader with the writer exceeds the work limit; simplify their nested allOf, anyOf and oneOf")
+	}
+	return found.incompatibilities()
+}
+
+// check returns the reasons why r, which may be nil, rejects values of w. The result has no meaning
+// once c.err is set.
+func (c *comparison) check(r *node, w conjunction) problems {
+	c.spend(1 + len(w))
+	if c.err != nil || r.acceptsAll() || w.types() == 0 {
+		return nil
+	}
+	g := goal{reader: r, writer: w.key(), policy: c.policy}
+	if found, known := c.results[g]; known {
+		return found
+	}
+	if c.depth == maxComparisonDepth {
+		c.err = errTooComplex
+		return nil
+	}
+	c.spend(pairSteps)
+	start := len(c.proven)
+	c.results[g] = nil
+	c.proven = append(c.proven, g)
+	c.depth++
+	found := c.checkNode(r, w)
+	c.depth--
+	if len(found) > 0 {
+		c.spend(visitSteps * len(found))
+		for _, dependent := range c.proven[start:] {
+			delete(c.results, dependent)
+		}
+		c.proven = c.proven[:start]
+		c.results[g] = found
+	}
+	return found
+}
+
+func (c *comparison) reads(r *node, w conjunction) bool {
+	return len(c.check(r, w)) == 0
+}
+
+// readsExactly is like reads for one writer's node, under the exact policy.
+func (c *comparison) readsExactly(r, w *node) bool {
+	outer := c.policy
+	c.policy = exact
+	result := c.reads(r, c.conjoin(nil, w))
+	c.policy = outer
+	return result
+}
+
+func (c *comparison) checkCases(r *node, cases []conjunction) problems {
+	var found problems
+	for _, w := range cases {
+		found.add(c.check(r, w))
+		if len(found) == maxProblems {
+			break
+		}
+	}
+	return found
+}
+
+func (c *comparison) hasEqual(w conjunction, r *node) bool {
+	c.spend(len(w))
+	return w.has(func(n *node) bool { return c.equal(r, n) })
+}
+
+func (c *comparison) checkNode(r *node, w conjunction) problems {
+	if c.hasEqual(w, r) {
+		return nil
+	}
+	if found, decided := c.checkValues(r, w); decided {
+		return found
+	}
+	switch {
+	case r.opaque != "":
+		return problemf("KEYWORD_NOT_COMPARABLE", "the reader has %s, so it can read only an identical schema", r.opaque)
+	case len(r.all) > 0:
+		return c.checkConjunction(r, w)
+	case len(r.branches) > 0:
+		return c.checkUnion(r, w)
+	}
+	found := c.checkLeaf(r, w)
+	if len(found) == 0 {
+		return nil
+	}
+	if cases := c.splitUnion(w); len(cases) > 0 {
+		return c.checkCases(r, cases)
+	}
+	return found
+}
+
+// checkValues decides by validation if the writer has a finite list of values.
+func (c *comparison) checkValues(r *node, w conjunction) (found problems, decided bool) {
+	values, finite := w.candidates()
+	if !finite {
+		return nil, false
+	}
+	for _, value := range values {
+		accepted, known := c.accepts(r, value)
+		if !known {
+			return nil, false
+		}
+		if accepted || w.has(func(n *node) bool { return c.rejects(n, value) }) {
+			continue
+		}
+		kind := "ENUM_ARRAY_NARROWED"
+		if r.types&typeOf(value) == 0 {
+			kind = typeChange(r.types, w.types())
+		}
+		c.spendOnKey(value)
+		text, _ := json.Marshal(value) // It was decoded from JSON.
+		return problemf(kind, "the writer allows the value %s, which the reader rejects", clip(string(text), maxQuoteBytes)), true
+	}
+	return nil, true
+}
+
+// accepts validates a value at the comparison's expense.
+func (c *comparison) accepts(n *node, value any) (accepted, known bool) {
+	m := meter{stepsLeft: c.stepsLeft}
+	m.visit(n, value, 0)
+	c.spend(c.stepsLeft - m.stepsLeft + visitSteps)
+	if m.err != nil || c.err != nil {
+		return false, false
+	}
+	return n.matches(value), true
+}
+
+func (c *comparison) rejects(n *node, value any) bool {
+	accepted, known := c.accepts(n, value)
+	return known && !accepted
+}
+
+func (c *comparison) checkConjunction(r *node, w conjunction) problems {
+	var found problems
+	for _, part := range r.all {
+		found.add(c.check(part, w))
+	}
+	if !r.unevaluatedProperties.acceptsAll() && w.types()&typeObject != 0 || !r.unevaluatedItems.acceptsAll() && w.types()&typeArray != 0 {
+		found.add(problemf("KEYWORD_NOT_COMPARABLE",
+			"the reader combines unevaluatedProperties or unevaluatedItems with other subschemas, and differs from the writer"))
+	}
+	return found
+}
+
+func (c *comparison) checkUnion(r *node, w conjunction) problems {
+	if r.exclusive && branchesShareType(r, w.types()) {
+		isAnyOf := func(n *node) bool { return len(n.branches) > 1 && !n.exclusive }
+		if c.policy == exact || w.has(isAnyOf) && !w.has(func(n *node) bool { return n.exclusive }) {
+			return problemf("COMBINED_TYPE_CHANGED", "the reader's oneOf rejects a value that matches several branches, which the writer may allow")
+		}
+	}
+	if cases := c.splitUnion(w); len(cases) > 0 {
+		return c.checkCases(r, cases)
+	}
+	// Looking for an unchanged branch first keeps large unions cheap.
+	for _, branch := range r.branches {
+		for len(branch.all) == 1 && !branch.hasUnevaluated() {
+			c.spend(1)
+			branch = branch.all[0]
+		}
+		if c.hasEqual(w, branch) {
+			return nil
+		}
+	}
+	var closest problems
+	for _, branch := range r.branches {
+		if branch.types&w.types() == 0 {
+			continue
+		}
+		found := c.check(branch, w)
+		if len(found) == 0 {
+			return nil
+		}
+		if closest == nil || len(found) < len(closest) {
+			closest = found
+		}
+	}
+	if cases := c.splitTypes(w); len(cases) > 0 {
+		return c.checkCases(r, cases)
+	}
+	found := problemf("SUM_TYPE_NARROWED", "no branch of the reader's anyOf or oneOf accepts all of the writer's %s values", w.types())
+	found.add(closest)
+	return found
+}
+
+func branchesShareType(union *node, among typeSet) bool {
+	var seen typeSet
+	for _, branch := range union.branches {
+		if seen&branch.types&among != 0 {
+			return true
+		}
+		seen |= branch.types
+	}
+	return false
+}
+
+func typeChange(reader, writer typeSet) string {
+	if reader&writer != 0 {
+		return "TYPE_NARROWED"
+	}
+	return "TYPE_CHANGED"
+}
+
+func (c *comparison) checkLeaf(r *node, w conjunction) problems {
+	var found problems
+	if w.types()&^r.types != 0 {
+		found = problemf(typeChange(r.types, w.types()), "the reader accepts %s, but the writer allows %s", r.types, w.types())
+	} else if r.enum != nil {
+		found = problemf("ENUM_ARRAY_NARROWED", "the reader accepts only the values of its enum or const, but the writer allows others")
+	}
+	shared := w.types() & r.types
+	if shared&typeNumber != 0 {
+		found.add(c.checkNumber(r, w))
+	}
+	if shared&typeString != 0 {
+		found.add(checkString(r, w))
+	}
+	if shared&typeArray != 0 {
+		found.add(c.checkArray(r, w))
+	}
+	if shared&typeObject != 0 {
+		found.add(c.checkObject(r, w))
+	}
+	found.add(c.checkNot(r, w))
+	found.add(c.checkConditional(r, w))
+	return found
+}
+
+// checkNot requires the writer to exclude at least what the reader excludes.
+func (c *comparison) checkNot(r *node, w conjunction) problems {
+	if r.not == nil || r.not.types&w.types() == 0 || w.has(func(n *node) bool { return n.not != nil && c.readsExactly(n.not, r.not) }) {
+		return nil
+	}
+	return problemf("NOT_TYPE_EXTENDED", `the reader's "not" excludes values that the writer may allow`)
+}
+
+func (c *comparison) checkConditional(r *node, w conjunction) problems {
+	if r.condition == nil {
+		return nil
+	}
+	whenTrue, whenFalse := w, w
+	for _, n := range w {
+		if c.equal(r.condition, n.condition) {
+			whenTrue, whenFalse = c.conjoin(whenTrue, n.condition, n.then), c.conjoin(whenFalse, n.otherwise)
+		}
+	}
+	var details problems
+	details.add(c.check(r.then, whenTrue))
+	details.add(c.check(r.otherwise, whenFalse))
+	if len(details) == 0 {
+		return nil
+	}
+	found := problemf("CONDITIONAL_NARROWED", `the reader's "if", "then" and "else" reject values that the writer may allow`)
+	found.add(details)
+	return found
+}

@@ -1,0 +1,58 @@
+package jsonschema
+
+import "fmt"
+
+func (c *comparison) checkArray(r *node, w conjunction) problems {
+	itemCount := func(n *node) countRange { return n.itemCount }
+	found := checkCounts(r, w, "Items", itemCount)
+	if r.uniqueItems && !w.has(func(n *node) bool { return n.uniqueItems }) {
+		found.add(problemf("UNIQUE_ITEMS_ADDED", "the reader requires unique items, but the writer does not"))
+	}
+	found.add(c.checkContains(r, w))
+
+	writerPrefix := 0
+	for _, n := range w {
+		writerPrefix = max(writerPrefix, len(n.prefixItems))
+	}
+	// The index after both tuples stands for all later ones.
+	rest, maxItems := max(writerPrefix, len(r.prefixItems)), w.counts(itemCount).max
+	for i := 0; i <= rest && i < maxItems && c.err == nil; i++ {
+		item := c.conjoin(nil, w.collect(func(n *node) *node { return n.item(i) })...)
+		if item.types() == 0 {
+			break // The writer's arrays end here.
+		}
+		itemProblems := c.check(r.item(i), item)
+		if len(itemProblems) == 0 {
+			continue
+		}
+		step := fmt.Sprintf("[%d]", i)
+		switch {
+		case i == rest:
+			step = "[*]"
+			if r.additionalItems == nothing {
+				itemProblems = problemf("ADDITIONAL_ITEMS_REMOVED", "the reader accepts at most %d items, but the writer allows more", len(r.prefixItems))
+			}
+		case i >= writerPrefix && item.acceptsAll():
+			itemProblems = problemf("ITEM_ADDED_TO_OPEN_CONTENT_MODEL", "the reader constrains this item, but the writer allows any value for it")
+		case i >= len(r.prefixItems) && r.additionalItems == nothing:
+			itemProblems = problemf("ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL", "the writer has this item, but the reader allows no additional items")
+		}
+		found.add(itemProblems.under(step))
+	}
+	return found
+}
+
+// checkContains needs a writer's "contains" that matches no more items than the reader's for the
+// minimum, and one that matches no fewer for the maximum.
+func (c *comparison) checkContains(r *node, w conjunction) problems {
+	enough := r.containsCount.min == 0 || w.has(func(n *node) bool {
+		return n.containsCount.min >= r.containsCount.min && c.reads(r.contains, c.conjoin(nil, n.contains))
+	})
+	fewEnough := r.containsCount.max == anyCount.max || w.has(func(n *node) bool {
+		return n.containsCount.max <= r.containsCount.max && c.readsExactly(n.contains, r.contains)
+	})
+	if enough && fewEnough {
+		return nil
+	}
+	return problemf("CONTAINS_NARROWED", `the reader's "contains" rejects arrays that the writer may allow`)
+}

@@ -1,0 +1,121 @@
+package jsonschema
+
+import (
+	"fmt"
+	"math/big"
+	"strings"
+)
+
+// numberSteps is the cost of arithmetic on the largest numbers that a schema can have.
+const numberSteps = 64
+
+func (c *comparison) checkNumber(r *node, w conjunction) problems {
+	c.spend(numberSteps * len(w))
+	var found problems
+	found.add(checkBound(r, w, "minimum", 1, func(n *node) bound { return n.minimum }))
+	found.add(checkBound(r, w, "maximum", -1, func(n *node) bound { return n.maximum }))
+	if r.multipleOf == nil {
+		return found
+	}
+	divides := func(step *big.Rat) bool { return step != nil && new(big.Rat).Quo(step, r.multipleOf).IsInt() }
+	if w.has(func(n *node) bool { return divides(n.multipleOf) }) || w.types()&typeFraction == 0 && divides(big.NewRat(1, 1)) {
+		return found
+	}
+	kind := "MULTIPLE_OF_ADDED"
+	if w.has(func(n *node) bool { return n.multipleOf != nil }) {
+		kind = "MULTIPLE_OF_CHANGED"
+	}
+	found.add(problemf(kind, "the reader accepts only multiples of %s, but the writer allows other numbers", decimal(r.multipleOf)))
+	return found
+}
+
+// checkBound compares minimums (direction 1) or maximums (direction -1).
+func checkBound(r *node, w conjunction, keyword string, direction int, boundOf func(*node) bound) problems {
+	limit := boundOf(r)
+	if limit.value == nil {
+		return nil
+	}
+	change, writerHas := "ADDED", "none"
+	for _, n := range w {
+		b := boundOf(n)
+		if b.value == nil {
+			continue
+		}
+		order := b.value.Cmp(limit.value)
+		if order == direction || order == 0 && (b.exclusive || !limit.exclusive) {
+			return nil
+		}
+		change, writerHas = "INCREASED", b.String()
+		if direction < 0 {
+			change = "DECREASED"
+		}
+	}
+	kind := strings.ToUpper(keyword) + "_" + change
+	if limit.exclusive {
+		kind = "EXCLUSIVE_" + kind
+	}
+	return problemf(kind, "the reader's %s is %s, but the writer has %s", keyword, limit, writerHas)
+}
+
+func (b bound) String() string {
+	if b.exclusive {
+		return decimal(b.value) + " (exclusive)"
+	}
+	return decimal(b.value)
+}
+
+func decimal(number *big.Rat) string {
+	digits, _ := number.FloatPrec()
+	return clip(number.FloatString(digits), maxQuoteBytes)
+}
+
+// checkCounts compares the keywords "min" + noun and "max" + noun.
+func checkCounts(r *node, w conjunction, noun string, rangeOf func(*node) countRange) problems {
+	reader, writer := rangeOf(r), w.counts(rangeOf)
+	var found problems
+	report := func(end, change string, readerCount, writerCount, absent int) {
+		writerHas := fmt.Sprint(writerCount)
+		if writerCount == absent {
+			change, writerHas = "ADDED", "none"
+		}
+		kind := strings.ToUpper(end+"_"+noun) + "_" + change
+		found.add(problemf(kind, "the reader's %s%s is %d, but the writer has %s", end, noun, readerCount, writerHas))
+	}
+	if reader.min > writer.min {
+		report("min", "INCREASED", reader.min, writer.min, anyCount.min)
+	}
+	if reader.max < writer.max {
+		report("max", "DECREASED", reader.max, writer.max, anyCount.max)
+	}
+	return found
+}
+
+// checkString compares patterns and formats as text.
+func checkString(r *node, w conjunction) problems {
+	found := checkCounts(r, w, "Length", func(n *node) countRange { return n.length })
+	found.add(checkSame(r, w, "pattern", func(n *node) string {
+		if n.pattern == nil {
+			return ""
+		}
+		return n.pattern.text
+	}))
+	found.add(checkSame(r, w, "format", func(n *node) string { return n.format }))
+	return found
+}
+
+func checkSame(r *node, w conjunction, keyword string, textOf func(*node) string) problems {
+	text := textOf(r)
+	if text == "" {
+		return nil
+	}
+	change, writerHas := "ADDED", "none"
+	for _, n := range w {
+		if textOf(n) == text {
+			return nil
+		}
+		if textOf(n) != "" {
+			change, writerHas = "CHANGED", quote(textOf(n))
+		}
+	}
+	return problemf(strings.ToUpper(keyword)+"_"+change, "the reader's %s is %s, but the writer has %s", keyword, quote(text), writerHas)
+}

@@ -1,0 +1,210 @@
+package jsonschema
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	library "github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+)
+
+// Work is counted in steps. A step is about one map lookup.
+const (
+	// visitSteps is the cost of applying one subschema to one value.
+	visitSteps = 8
+	// A payload may take baseSteps, and stepsPerByte for each byte, up to maxSteps.
+	baseSteps    = 400_000
+	stepsPerByte = 128
+	maxSteps     = 32_000_000
+	// maxExplainedSteps limits the validations for which the library collects every error.
+	maxExplainedSteps = 1_000_000
+)
+
+var errTooComplex = errors.New("checking it exceeds the work limit; simplify the schema's nested allOf, anyOf and oneOf, or its patterns")
+
+func (n *node) validate(payload []byte) error {
+	value, err := decode(payload)
+	if err != nil {
+		return err
+	}
+	limit := min(baseSteps+stepsPerByte*len(payload), maxSteps)
+	m := meter{stepsLeft: limit}
+	m.visit(n, value, 0)
+	switch {
+	case m.err != nil:
+		return m.err
+	case limit-m.stepsLeft <= maxExplainedSteps:
+		return firstCause(n.compiled.Validate(value))
+	case !n.matches(value):
+		return errors.New("the value is too large for the mismatch to be located")
+	}
+	return nil
+}
+
+// matches validates a value whose cost has been metered. Inside "not" the library keeps no details.
+func (n *node) matches(value any) bool {
+	negation := library.Schema{Not: n.compiled}
+	return negation.Validate(value) != nil
+}
+
+// firstCause reduces the library's tree of errors, whose order is random, to its first location.
+func firstCause(err error) error {
+	tree, ok := errors.AsType[*library.ValidationError](err)
+	if !ok {
+		return err
+	}
+	first := firstLeaf(tree)
+	return &library.ValidationError{InstanceLocation: first.InstanceLocation, ErrorKind: first.ErrorKind}
+}
+
+func firstLeaf(tree *library.ValidationError) *library.ValidationError {
+	switch tree.ErrorKind.(type) {
+	case *kind.Schema, *kind.Group, *kind.Reference, *kind.AllOf:
+	default:
+		return tree
+	}
+	if len(tree.Causes) == 0 {
+		return tree
+	}
+	var leaves []*library.ValidationError
+	for _, cause := range tree.Causes {
+		leaves = append(leaves, firstLeaf(cause))
+	}
+	return slices.MinFunc(leaves, func(a, b *library.ValidationError) int {
+		return cmp.Or(slices.Compare(a.InstanceLocation, b.InstanceLocation), slices.Compare(a.ErrorKind.KeywordPath(), b.ErrorKind.KeywordPath()))
+	})
+}
+
+// meter computes an upper bound of the library's work for a value, because a running validation
+// cannot be stopped. It applies every subschema that the library might, but evaluates only types
+// and the names of properties.
+type meter struct {
+	stepsLeft int
+	// err is set when the steps run out or a keyword cannot be evaluated. It ends the walk.
+	err error
+}
+
+func (m *meter) spend(steps int) {
+	m.stepsLeft -= steps
+	if m.stepsLeft < 0 && m.err == nil {
+		m.err = errTooComplex
+	}
+}
+
+func (m *meter) visit(n *node, value any, depth int) {
+	if n == nil || m.err != nil {
+		return
+	}
+	if n.opaque != "" {
+		m.err = fmt.Errorf("it cannot be checked against %s", n.opaque)
+		return
+	}
+	m.spend(visitSteps + depth/4) // Each error holds a copy of its path.
+	m.spend(breadth(value))
+	if n.declaredTypes&typeOf(value) == 0 {
+		return
+	}
+	if n.enum != nil || n.uniqueItems {
+		m.spendOnKey(value)
+	}
+	for _, child := range n.inPlace() {
+		m.visit(child, value, depth+1)
+	}
+	switch value := value.(type) {
+	case string:
+		m.visitString(n, value)
+	case []any:
+		for i := 0; i < len(value) && m.err == nil; i++ {
+			m.visit(n.item(i), value[i], depth+1)
+			m.visit(n.contains, value[i], depth+1)
+			m.visit(n.unevaluatedItems, value[i], depth+1)
+		}
+	case map[string]any:
+		m.visitObject(n, value, depth)
+	}
+}
+
+// breadth is the cost of one pass over a value, without its members.
+func breadth(value any) int {
+	switch value := value.(type) {
+	case json.Number:
+		_, exponent := splitExponent(value)
+		return visitSteps + len(value) + max(exponent, -exponent)/2
+	case string:
+		return len(value) / 16
+	case []any:
+		return len(value)
+	case map[string]any:
+		return 2 * len(value)
+	}
+	return 0
+}
+
+// spendOnKey charges for valueKey.
+func (m *meter) spendOnKey(value any) {
+	if m.err != nil {
+		return
+	}
+	m.spend(2 + 2*breadth(value))
+	switch value := value.(type) {
+	case []any:
+		for _, item := range value {
+			m.spendOnKey(item)
+		}
+	case map[string]any:
+		for name, member := range value {
+			m.spend(len(name) / 8)
+			m.spendOnKey(member)
+		}
+	}
+}
+
+func (m *meter) visitString(n *node, value string) {
+	if n.pattern != nil {
+		m.spendOnPattern(n.pattern, value)
+	}
+	if n.format == "regex" {
+		m.spend(2 * visitSteps * parseSize(value))
+	} else if n.format != "" {
+		m.spend(visitSteps + len(value))
+	}
+}
+
+func (m *meter) spendOnPattern(p *pattern, value string) {
+	m.spend(p.matchCost(value))
+	if p.compiled == nil && m.err == nil {
+		m.err = fmt.Errorf("it cannot be checked against the pattern %s, which is not in RE2 syntax (no lookaround or backreferences)", quote(p.text))
+	}
+}
+
+func (m *meter) visitObject(n *node, object map[string]any, depth int) {
+	m.spend(len(n.required) + len(n.dependentRequired) + len(n.dependentSchemas))
+	for _, names := range n.dependentRequired {
+		m.spend(len(names))
+	}
+	for name, member := range object {
+		if m.err != nil {
+			return
+		}
+		m.spend(len(name) / 64)
+		property, covered := n.properties[name]
+		m.visit(property, member, depth+1)
+		for _, p := range n.patternProperties {
+			m.spendOnPattern(p.pattern, name)
+			if m.err == nil && p.pattern.MatchString(name) {
+				covered = true
+				m.visit(p.schema, member, depth+1)
+			}
+		}
+		if !covered {
+			m.visit(n.additionalProperties, member, depth+1)
+		}
+		m.visit(n.unevaluatedProperties, member, depth+1)
+		if n.propertyNames != nil {
+			m.visit(n.propertyNames, name, depth+1)
+		}
+	}
+}
