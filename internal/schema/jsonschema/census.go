@@ -3,6 +3,7 @@ package jsonschema
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"strings"
 )
 
@@ -11,12 +12,17 @@ import (
 const (
 	// maxSubschemas limits the objects and booleans, since any of them can be the target of a $ref.
 	maxSubschemas = 10_000
+	// maxValues limits the JSON values of all types.
+	maxValues = 100_000
 	// maxTargets limits the distinct $ref values, the anchors and the $id values that name a resource.
 	maxTargets = 2_000
 	// maxPointerBytes limits the sum of the lengths of the JSON pointers of all values.
-	maxPointerBytes = 16 << 20
+	maxPointerBytes = 8 << 20
 	// maxComparisons limits the work of checking that the objects and arrays in enums differ.
 	maxComparisons = 1_000_000
+	// maxUnusualSteps limits a $ref's pointer from the first keyword that some draft lacks. The library
+	// checks such a target against the metaschema separately, even if it contains another one.
+	maxUnusualSteps = 12
 )
 
 // recursiveAnchor stands for $recursiveAnchor among the names of dynamic anchors, which cannot contain "#".
@@ -44,6 +50,7 @@ func (c *census) add(document any) error {
 		what       string
 	}{
 		{c.subschemas, maxSubschemas, "objects and booleans"},
+		{c.values, maxValues, "values"},
 		{c.targets, maxTargets, "distinct $ref values, $id values and anchors"},
 		{c.pointerBytes, maxPointerBytes, "bytes in the paths of their values"},
 		{c.comparisons, maxComparisons, "pairs of objects and arrays in enums"},
@@ -78,7 +85,7 @@ func (c *census) visit(value any, at position) error {
 			c.anchors[recursiveAnchor]++
 		}
 	case string:
-		c.countTarget(value, at)
+		return c.countTarget(value, at)
 	case json.Number:
 		return checkCount(value, at.key)
 	case []any:
@@ -117,9 +124,12 @@ func (c *census) visitArray(items []any, at position) error {
 	return nil
 }
 
-func (c *census) countTarget(value string, at position) {
+func (c *census) countTarget(value string, at position) error {
 	switch at.key {
 	case "$ref", "$dynamicRef", "$recursiveRef":
+		if unusualSteps(value) > maxUnusualSteps {
+			return fmt.Errorf("%s %s points more than %d levels into $defs or an unknown keyword", at.key, quote(value), maxUnusualSteps)
+		}
 		if !at.refs[value] {
 			at.refs[value] = true
 			c.targets++
@@ -133,6 +143,24 @@ func (c *census) countTarget(value string, at position) {
 		c.anchors[value]++
 		c.targets++
 	}
+	return nil
+}
+
+func unusualSteps(ref string) int {
+	_, fragment, _ := strings.Cut(ref, "#")
+	pointer, _ := url.PathUnescape(fragment) // The library reports a bad escape.
+	steps := strings.Split(pointer, "/")[1:]
+	for len(steps) > 1 {
+		switch steps[0] {
+		case "items", "not", "additionalProperties":
+			steps = steps[1:]
+		case "definitions", "properties", "patternProperties", "allOf", "anyOf", "oneOf":
+			steps = steps[2:]
+		default:
+			return len(steps)
+		}
+	}
+	return 0
 }
 
 // checkCount rejects a count that the library would truncate to an unrelated int.

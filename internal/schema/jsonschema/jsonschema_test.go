@@ -82,6 +82,8 @@ func TestParseRejects(t *testing.T) {
 		{`{'$ref':'other.json'}`, "not among the schema's references"},
 		{`{'$schema':'http://json-schema.org/draft-03/schema#'}`, "supported drafts"},
 		{`{'$id':'urn:shop:order','items':{'$ref':'other.json'}}`, "not among the schema's references"},
+		{`{'$ref':'#/x` + strings.Repeat("%2Fnot", maxUnusualSteps) + `'}`, "unknown keyword"},
+		{`{'enum':[` + strings.Repeat("0,", maxValues) + `0]}`, "values, and the limit is 100000"},
 		{`{'$ref':'#'}`, "leads back to itself"},
 		{`{'properties':{'a':{'anyOf':[{'not':{'$ref':'#/properties/a'}}]}}}`, "leads back to itself"},
 		{`{'maximum':1e999999999}`, "exponent"},

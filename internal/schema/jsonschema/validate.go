@@ -15,10 +15,12 @@ import (
 const (
 	// visitSteps is the cost of applying one subschema to one value.
 	visitSteps = 8
-	// A payload may take baseSteps, and stepsPerByte for each byte, up to maxSteps.
-	baseSteps    = 400_000
-	stepsPerByte = 128
-	maxSteps     = 32_000_000
+	// A payload may take baseSteps, stepsPerByte for each byte, and extraStepsPerByte for each of its
+	// first extraBytes.
+	baseSteps         = 400_000
+	stepsPerByte      = 12
+	extraStepsPerByte = 128
+	extraBytes        = 32 << 10
 	// maxExplainedSteps limits the validations for which the library collects every error.
 	maxExplainedSteps = 1_000_000
 )
@@ -30,7 +32,7 @@ func (n *node) validate(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	limit := min(baseSteps+stepsPerByte*len(payload), maxSteps)
+	limit := baseSteps + stepsPerByte*len(payload) + extraStepsPerByte*min(len(payload), extraBytes)
 	m := meter{stepsLeft: limit}
 	m.visit(n, value, 0)
 	switch {
