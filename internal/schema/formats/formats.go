@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/avro"
+	"github.com/pawlbroker/pawl/internal/schema/jsonschema"
 	"github.com/pawlbroker/pawl/internal/schema/protobuf"
 )
 
@@ -19,6 +20,8 @@ func Parse(src schema.Source) (schema.Schema, error) {
 		return avro.Parse(src)
 	case schema.Protobuf:
 		return protobuf.Parse(src)
+	case schema.JSON:
+		return jsonschema.Parse(src)
 	}
 	return nil, fmt.Errorf("%w: unknown schema type %.40q; use AVRO, PROTOBUF or JSON", schema.ErrInvalid, src.Format)
 }

@@ -14,6 +14,7 @@ func TestDispatch(t *testing.T) {
 		"":              `"string"`,
 		schema.Avro:     `"string"`,
 		schema.Protobuf: `syntax = "proto3"; message M {}`,
+		schema.JSON:     `{"type":"string"}`,
 	} {
 		s, err := Parse(schema.Source{Format: format, Text: text})
 		if err != nil {

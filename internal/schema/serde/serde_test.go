@@ -88,6 +88,31 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+func TestOtherFormats(t *testing.T) {
+	registry := &fakeRegistry{schemas: map[schema.ID]schema.Source{
+		1: {Format: schema.Protobuf, Text: `syntax = "proto3"; message A {} message B { int32 n = 1; }`},
+		2: {Format: schema.JSON, Text: `{"type":"object"}`},
+	}}
+	c := New(registry, DefaultCacheBytes)
+	for _, want := range []struct {
+		id               schema.ID
+		message, payload string
+	}{{1, "B", "\x02\x02\x08\x03"}, {2, "", `{"n":3}`}} {
+		r, err := c.ByID(t.Context(), want.id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		data, err := r.Encode([]byte(`{"n":3}`), want.message)
+		if !bytes.Equal(data, join(want.id, []byte(want.payload))) {
+			t.Errorf("%s: got %x, %v", r.Format, data, err)
+		}
+		got, err := c.Decode(t.Context(), data, nil, 100)
+		if got.Format != registry.schemas[want.id].Format || string(got.JSON) != `{"n":3}` {
+			t.Errorf("%s: got %s, %v", r.Format, got.JSON, err)
+		}
+	}
+}
+
 func TestMessageIndexesInHeader(t *testing.T) {
 	ref, payload, err := Split([]byte{9}, guidHeader(7, 2, 4))
 	if ref != (Ref{GUID: schema.GUID{7}, ByGUID: true}) || !bytes.Equal(payload, []byte{2, 4, 9}) {
