@@ -23,10 +23,6 @@ func standardFile(name string) protoreflect.FileDescriptor {
 
 // builtinText returns one of the other files that serializers import without a reference.
 func builtinText(name string) (string, bool) {
-	if name == "confluent/types/decimal.proto" {
-		// Some clients compile the file under this name.
-		name = "confluent/type/decimal.proto"
-	}
 	declarations, ok := builtinDeclarations[name]
 	if !ok {
 		return "", false
@@ -39,7 +35,8 @@ func builtinText(name string) (string, bool) {
 var builtinDeclarations = map[string]string{
 	"confluent/meta.proto": `
 		import "google/protobuf/descriptor.proto";
-		message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
+		message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }
+		message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }
 		extend google.protobuf.FileOptions { Meta file_meta = 1088; }
 		extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
 		extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
@@ -47,6 +44,11 @@ var builtinDeclarations = map[string]string{
 		extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
 	"confluent/type/decimal.proto": `
 		message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`,
+	"confluent/type/variant.proto": `
+		message Variant { bytes metadata = 1; bytes value = 2; }`,
+	// Older clients import the decimal type under this name.
+	"confluent/types/decimal.proto": `
+		import public "confluent/type/decimal.proto";`,
 	"google/type/calendar_period.proto": `
 		enum CalendarPeriod {
 			CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4; QUARTER = 5; HALF = 6; YEAR = 7;

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/bufbuild/protocompile/ast"
 	"github.com/bufbuild/protocompile/walk"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -21,6 +22,10 @@ const (
 	maxMembers = 5000
 	// maxOneofFields bounds a oneof, because setting one field clears each of the others.
 	maxOneofFields = 1000
+	// maxImports bounds a file's import statements. It leaves room for all references and built-in files.
+	maxImports = 2 * schema.MaxReferences
+	// maxOptionValues bounds the values in a file's options. The compiler allocates kilobytes for each.
+	maxOptionValues = 20_000
 	// maxLookups bounds the searches of a file for a name while a source is linked.
 	maxLookups = 5_000_000
 )
@@ -115,6 +120,37 @@ func endOfComment(text string, start int) int {
 		return len(text)
 	}
 	return start + 2 + length + len(terminator) - 1
+}
+
+// checkTree bounds the imports and options of a parsed text before it becomes a descriptor.
+func checkTree(tree *ast.FileNode) error {
+	var imports, optionValues, copiedBytes int
+	_ = ast.Walk(tree, &ast.SimpleVisitor{DoVisitNode: func(node ast.Node) error {
+		switch n := node.(type) {
+		case *ast.ImportNode:
+			imports++
+		case *ast.OptionNode:
+			optionValues += len(n.Name.Parts)
+		case *ast.MessageFieldNode:
+			optionValues++
+		case *ast.ArrayLiteralNode:
+			optionValues += len(n.Elements)
+		case *ast.ExtensionRangeNode:
+			// Each range of the statement gets a copy of its options.
+			if n.Options != nil {
+				copiedBytes += (len(n.Ranges) - 1) * len(tree.NodeInfo(n.Options).RawText())
+			}
+		}
+		return nil
+	}})
+	if imports > maxImports {
+		return fmt.Errorf("the text has %d imports, and the limit is %d", imports, maxImports)
+	}
+	// A value takes at least two bytes.
+	if optionValues+copiedBytes/2 > maxOptionValues {
+		return fmt.Errorf("the options have more than %d values", maxOptionValues)
+	}
+	return nil
 }
 
 // checkDeclarations bounds the declarations of a file before it is linked. It returns the number of

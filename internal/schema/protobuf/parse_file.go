@@ -53,10 +53,23 @@ func parseDescriptor(name string, encoded []byte) (unlinkedFile, error) {
 	if file.GetSyntax() == "editions" && !protocompile.IsEditionSupported(file.GetEdition()) {
 		return unlinkedFile{}, unsupportedEdition(editionName(file))
 	}
+	if hasUninterpretedOption(file) {
+		// Its value would be parsed without the limits on a text.
+		return unlinkedFile{}, errors.New("the descriptor has an uninterpreted option; register the .proto file instead")
+	}
 	file.Name = &name
 	file.SourceCodeInfo = nil
 	addJSONNames(file)
 	return unlinkedFile{Result: parser.ResultWithoutAST(file)}, nil
+}
+
+func hasUninterpretedOption(file *descriptorpb.FileDescriptorProto) bool {
+	found := false
+	visit(file, func(part proto.Message) {
+		_, uninterpreted := part.(*descriptorpb.UninterpretedOption)
+		found = found || uninterpreted
+	})
+	return found
 }
 
 func editionName(file *descriptorpb.FileDescriptorProto) string {
@@ -77,6 +90,9 @@ func parseText(name, text string) (unlinkedFile, error) {
 		return unlinkedFile{}, unsupportedEdition(tree.Edition.Edition.AsString())
 	}
 	if err != nil {
+		return unlinkedFile{}, err
+	}
+	if err := checkTree(tree); err != nil {
 		return unlinkedFile{}, err
 	}
 	entries := map[ast.Node]bool{}

@@ -226,6 +226,7 @@ func TestInvalidSchemas(t *testing.T) {
 		{"edition of a descriptor", serialize(t, `syntax: "editions" edition: EDITION_2024`), `edition "2024" is not supported`, nil},
 		{"text in a descriptor's name", serialize(t, `message_type { name: "A {} message B" }`), "invalid nested name", nil},
 		{"oneof index", serialize(t, `message_type { name: "M" field { name: "a" number: 1 type: TYPE_BOOL oneof_index: 4 } }`), "oneof index", nil},
+		{"uninterpreted option", serialize(t, `name: "a" options { uninterpreted_option { aggregate_value: "a {" } }`), "uninterpreted", nil},
 		{"false map entry", proto3 + `message M { repeated E e = 1; message E { option map_entry = true; } }`, "invalid map", nil},
 		{"relative file", proto3 + `import "testdata/proto3.proto";`, "add a reference", nil},
 		{"absolute file", proto3 + fmt.Sprintf("import %q;", existing), "add a reference", nil},
@@ -243,6 +244,9 @@ func TestInvalidSchemas(t *testing.T) {
 		{"long full name", "message " + long + " { message " + long + " {} }", "longer than 512", nil},
 		{"fields", proto3 + "message M {" + numbered(maxMembers+1, "bool f%d = %[1]d;") + "}", "more than 5000", nil},
 		{"oneof", proto3 + "message M { oneof o {" + numbered(maxOneofFields+1, "bool f%d = %[1]d;") + "}}", "more than 1000", nil},
+		{"imports", numbered(maxImports+1, `import "%d";`), "513 imports", nil},
+		{"option values", withOption + "option (r) = {" + strings.Repeat("r {}", maxOptionValues) + "};", "more than 20000 values", nil},
+		{"copied options", "message M { extensions " + numbered(999, "%d,") + `1000 [(a) = "` + long + `"]; }`, "more than 20000 values", nil},
 		{"public imports", proto3 + `import "60"; message M { N n = 1; }`, "lookups", diamonds},
 		{"formatted size", proto3 + strings.Repeat("message M {", 30) + numbered(5000, "message N%d{}") + strings.Repeat("}", 30), "once formatted", nil},
 	} {
@@ -287,7 +291,7 @@ func BenchmarkParse(b *testing.B) {
 		"typical":  example(b, "proto3"),
 		"fields":   proto3 + numbered(4, "message M%d {"+numbered(maxMembers, "M1 f%d = %[1]d;")+"}"),
 		"messages": proto3 + numbered(24000, "message M%d{}"),
-		"options":  proto3 + `import "confluent/meta.proto";` + strings.Repeat(`option (confluent.file_meta).tags = "";`, 13000),
+		"options":  proto3 + `import "confluent/meta.proto";` + strings.Repeat(`option (confluent.file_meta).tags = "";`, 9000),
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
