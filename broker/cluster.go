@@ -19,9 +19,10 @@ type cluster struct {
 	membership   *membership.Member // registers this broker and sends its heartbeats
 	forwarder    *forward.Table     // sends requests to the active controller
 	fetcher      *fetcher.Fetcher   // fetches the partitions that this node follows
-	coordinators coordinators       // hosts the group, transaction and share coordinators
+	coordinators coordinators       // hosts the group, transaction, share and schema coordinators
 	transactions transactions
 	shares       sharePartitions
+	schemas      schemaRouter
 
 	// The first four components above queue their output here, and Node.flushComponents acts on it.
 	controllerOut office.Out

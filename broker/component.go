@@ -35,6 +35,7 @@ func (n *Node) newComponents() []component {
 		&n.cluster.transactions,
 		&n.cluster.shares,
 		tierComponent{n},
+		&n.cluster.schemas,
 	}
 }
 

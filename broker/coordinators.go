@@ -16,7 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// coordinators connects the node's group, transaction and share coordinators to its partitions, disk and peers.
+// coordinators connects the node's group, transaction, share and schema coordinators to its partitions, disk and peers.
 // Each coordinator is a state machine with one shard per partition of its internal topic that this node
 // leads. It queues reads, appends and calls; flush executes them and the results are passed back.
 type coordinators struct {
@@ -48,6 +48,7 @@ func (cs *coordinators) init(n *Node) {
 		{route: api.GroupCoordinator, Runtime: cs.groups.Runtime()},
 		{route: api.TransactionCoordinator, Runtime: coordination.New(n.cluster.transactions.coordinator.Definition(), n.cfg.transactionRuntimeConfig(), n.cfg.ID)},
 		{route: api.ShareCoordinator, Runtime: newShareCoordinator(n.cfg)},
+		{route: api.SchemaCoordinator, Runtime: newSchemaCoordinator(n.cfg)},
 	}
 }
 

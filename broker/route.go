@@ -109,6 +109,8 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 			view.AdmitMutation = n.quotas.mutationLimit(r) // the controller mutation quota (KIP-599)
 			c.controller.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.controllerOut)
 		}
+	case api.SchemaCoordinator:
+		c.schemas.handle(r)
 	default: // the route of a coordinator
 		return c.coordinators.request(route, r)
 	}

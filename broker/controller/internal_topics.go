@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// groupTopicMaxBatchBytes is the lowest max.message.bytes that __consumer_offsets and __share_group_state
-// are created with. Their coordinators write all records of one operation as one batch.
+// groupTopicMaxBatchBytes is the lowest max.message.bytes that __consumer_offsets, __share_group_state and
+// __pawl_schemas are created with. Their coordinators write all records of one operation as one batch.
 const groupTopicMaxBatchBytes = 16 << 20
 
 // internalTopicSpec returns the settings of an internal topic. The replication factor
@@ -39,6 +39,13 @@ func internalTopicSpec(name string, cfg metadata.BrokerConfig, nodeCount int) to
 		setSize("share.coordinator.state.topic.num.partitions", "share.coordinator.state.topic.replication.factor")
 		setConfig("segment.bytes", cfg.Text("share.coordinator.state.topic.segment.bytes"))
 		setConfig("min.insync.replicas", cfg.Text("share.coordinator.state.topic.min.isr"))
+		setConfig("max.message.bytes", strconv.Itoa(groupTopicMaxBatchBytes))
+		setConfig("unclean.leader.election.enable", "false")
+	case metadata.Schemas:
+		setSize("offsets.topic.num.partitions", "offsets.topic.replication.factor")
+		spec.partitions = 1
+		setConfig("segment.bytes", cfg.Text("offsets.topic.segment.bytes"))
+		setConfig("min.insync.replicas", cfg.Text("transaction.state.log.min.isr"))
 		setConfig("max.message.bytes", strconv.Itoa(groupTopicMaxBatchBytes))
 		setConfig("unclean.leader.election.enable", "false")
 	}

@@ -24,7 +24,7 @@ func internalReplicationFactor(image metadata.Image, cfg metadata.BrokerConfig, 
 // InternalTopicsCanGrow reports whether AutoBalance would try to add replicas to an
 // internal topic.
 func (c *Controller) InternalTopicsCanGrow(image metadata.Image) bool {
-	for _, name := range [...]string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState} {
+	for _, name := range [...]string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas} {
 		t, ok := image.Topic(name)
 		if !ok {
 			continue

@@ -18,7 +18,7 @@ import (
 //     running and supports it. Otherwise the error is INVALID_UPDATE_VERSION and
 //     its message names the nodes. Kafka trusts the registration of a stopped
 //     broker.
-//   - A topic named __share_group_state blocks the level that enables share groups.
+//   - A topic named __share_group_state or __pawl_schemas blocks the level that enables its coordinator.
 //   - Kafka's features follow pawl.version, and cannot be changed on their own.
 //   - A downgrade, an unknown feature or an unknown upgrade type is
 //     INVALID_UPDATE_VERSION. Asking for the current level succeeds.
@@ -99,14 +99,16 @@ func checkSupport(level metadata.FeatureLevel, nodes []NodeSupport) error {
 	return fmt.Errorf("%w: %s cannot be raised to %d: %s", metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, strings.Join(blockers, "; "))
 }
 
-// checkReservedTopic returns an error if raising the level would make the share coordinator use a user's topic.
+// checkReservedTopic returns an error if raising the level would make a coordinator use a user's topic.
 func checkReservedTopic(image metadata.Image, level metadata.FeatureLevel) error {
-	_, exists := image.Topic(metadata.ShareGroupState)
-	if !exists || image.FeatureLevel() >= metadata.LevelQueues || level < metadata.LevelQueues {
-		return nil
+	check := func(topic string, from metadata.FeatureLevel, subject string) error {
+		if _, exists := image.Topic(topic); !exists || image.FeatureLevel() >= from || level < from {
+			return nil
+		}
+		return fmt.Errorf("%w: %s cannot be raised to %d: %s the name of topic %s; copy the records that you need, then run pawl topic delete %[5]s",
+			metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, subject, topic)
 	}
-	return fmt.Errorf("%w: %s cannot be raised to %d: share groups need the name of topic %s; copy the records that you need, then run pawl topic delete %[4]s",
-		metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, metadata.ShareGroupState)
+	return cmp.Or(check(metadata.ShareGroupState, metadata.LevelQueues, "share groups need"), check(metadata.Schemas, metadata.LevelSchemas, "the schema registry needs"))
 }
 
 // updateFeaturesResponse reports an error at the top level only, which clients

@@ -210,11 +210,11 @@ type TopicConfig struct {
 }
 
 // Config returns the topic's effective configuration on a broker. An internal topic is always compacted
-// and never expires, even if it was created with other settings. The exception is __share_group_state, which may be
-// a user's topic below LevelQueues. From that level on it cannot have other settings.
+// and never expires, even if it was created with other settings. The exceptions are __share_group_state and
+// __pawl_schemas, which may be users' topics below LevelQueues and LevelSchemas. From then on they cannot have other settings.
 func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	c := TypedTopicConfig(t.Configs, b)
-	if IsInternal(t.Name) && t.Name != ShareGroupState {
+	if IsInternal(t.Name) && t.Name != ShareGroupState && t.Name != Schemas {
 		c.Compact, c.Delete = true, false
 	}
 	if t.Restoring() {

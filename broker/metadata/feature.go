@@ -38,11 +38,13 @@ const (
 	LevelQueues FeatureLevel = 10
 	// LevelObjectStorage enables tiered topics, backups and restores.
 	LevelObjectStorage FeatureLevel = 11
+	// LevelSchemas enables the schema registry.
+	LevelSchemas FeatureLevel = 12
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelObjectStorage
+const NewestLevel = LevelSchemas
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }

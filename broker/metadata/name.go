@@ -16,12 +16,13 @@ const (
 	ConsumerOffsets  = "__consumer_offsets"
 	TransactionState = "__transaction_state"
 	ShareGroupState  = "__share_group_state"
+	Schemas          = "__pawl_schemas"
 )
 
 // IsInternal reports whether name is an internal topic. Metadata responses mark such
 // topics, and consumers exclude them from pattern subscriptions.
 func IsInternal(name string) bool {
-	return name == ConsumerOffsets || name == TransactionState || name == ShareGroupState
+	return name == ConsumerOffsets || name == TransactionState || name == ShareGroupState || name == Schemas
 }
 
 // GroupPartition returns the partition of __consumer_offsets that a group maps to, given

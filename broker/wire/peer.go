@@ -52,6 +52,8 @@ const (
 	LinkShareState = Link(api.ShareStateLink)
 	// LinkDeadLetter carries dead letters, so that a stalled dead-letter queue delays no other traffic.
 	LinkDeadLetter = Link(api.DeadLetterLink)
+	// LinkSchema carries the requests to the schema coordinator.
+	LinkSchema = Link(api.SchemaLink)
 )
 
 // EagerLinkCount is the number of links that are always connected.
@@ -59,10 +61,10 @@ const EagerLinkCount = 3
 
 // LinkCount is the number of all links. Those numbered EagerLinkCount or higher connect on first use. Its value
 // grows with each class of traffic.
-const LinkCount = 7
+const LinkCount = 8
 
 func (l Link) String() string {
-	return [...]string{"control", "fetch", "forward", "transaction", "marker", "share-state", "dead-letter"}[l]
+	return [...]string{"control", "fetch", "forward", "transaction", "marker", "share-state", "dead-letter", "schema"}[l]
 }
 
 // LinkOf returns the link that carries a request to another node.

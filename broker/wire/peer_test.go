@@ -38,6 +38,7 @@ func said() []kmsg.Request {
 		&kmsg.AddPartitionsToTxnRequest{Version: 5}, &kmsg.WriteTxnMarkersRequest{Version: 2}, &kmsg.ProduceRequest{Version: 13},
 		&kmsg.ListOffsetsRequest{Version: 7}, &kmsg.InitializeShareGroupStateRequest{}, &kmsg.ReadShareGroupStateRequest{},
 		&kmsg.WriteShareGroupStateRequest{Version: 1}, &kmsg.DeleteShareGroupStateRequest{}, &kmsg.ReadShareGroupStateSummaryRequest{Version: 1},
+		&kmsg.DescribeClusterRequest{},
 		&PeerHello{ClusterID: "c", Node: 2, Incarnation: metadata.IncarnationID{1}, Version: "v", Address: "a:1", Refused: "r", Twin: "t:2"},
 		&QuorumMessages{From: 2, Messages: [][]byte{{1}, {}, {2, 3}}},
 		&Progress{Node: 2, BrokerEpoch: 4, Partitions: []ProgressPartition{{metadata.TopicID{7}, 1, 2, 3, 1}, {}}},
@@ -139,6 +140,8 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 		case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest,
 			*kmsg.WriteShareGroupStateRequest, *kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
 			want = LinkShareState
+		case *kmsg.DescribeClusterRequest:
+			want = LinkSchema
 		}
 		if got := LinkOf(sent); got != want {
 			t.Errorf("%T goes over link %v, want %v", sent, got, want)

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 func init() {
@@ -102,6 +103,10 @@ func clusterOperations(access *authorizer.Access) int32 {
 // describeCluster needs no permission, except for ALTER on the controller listener. It removes pawl's
 // tagged fields from the response unless the client has DESCRIBE on the cluster.
 func describeCluster(c *requestCheck, req *kmsg.DescribeClusterRequest) {
+	if op, ok := registrywire.OpOf(req); ok {
+		c.requireAllowed(c.authorizeSchemas(op))
+		return
+	}
 	if c.listener == wire.ControllerListener && !c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter)) { // KIP-919
 		return
 	}
@@ -160,4 +165,14 @@ func describeTopicPartitions(c *requestCheck, req *kmsg.DescribeTopicPartitionsR
 	})
 	// Remove the denied topics that the client named itself. They get an error in the response.
 	removeDenied(c, "Topics", filtered.Topics, func(t *topic) error { return c.authorizeAPI(t.Topic) })
+}
+
+// authorizeSchemas authorizes a request to the schema registry, to which neither the ACLs of subjects nor the
+// compatibility checks apply. A read reveals no more than fetching the registry's topic. A write is only for a client
+// that could grant itself any permission.
+func (c *requestCheck) authorizeSchemas(op registrywire.Op) error {
+	if op.IsWrite() {
+		return c.authorizeCluster(kmsg.ACLOperationAlter)
+	}
+	return c.authorizeTopic(read, metadata.Schemas)
 }

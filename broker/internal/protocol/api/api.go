@@ -76,6 +76,7 @@ const (
 	MarkerLink
 	ShareStateLink
 	DeadLetterLink
+	SchemaLink
 )
 
 // Route names the component that handles a request.
@@ -101,6 +102,8 @@ const (
 	TransactionCoordinator
 	// ShareCoordinator handlers are in package sharestate.
 	ShareCoordinator
+	// SchemaCoordinator requests are forwarded to the node that runs package schemastore.
+	SchemaCoordinator
 )
 
 // ACL is the main permission that Kafka requires for an API. Package apiauth

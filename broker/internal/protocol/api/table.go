@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 // The keys of pawl's private APIs. Package wire has their encodings.
@@ -107,7 +108,9 @@ var table = []*API{
 		Peer: &Peer{Version: 3, Link: ControlLink, Sender: sender(func(r *kmsg.AlterPartitionRequest) int32 { return r.BrokerID })}},
 	{Key: kmsg.UpdateFeatures, Client: versions(0, 2), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 	{Key: kmsg.Envelope, Route: Connection, ACL: onCluster(clusterAction), Errors: topLevel(), Peer: &Peer{Link: ForwardLink}},
-	{Key: kmsg.DescribeCluster, Client: versions(0, 2), Route: Image, ACL: ACL{Public: true}, Errors: topLevel()},
+	// From LevelSchemas on, a tagged field makes it a request to the schema registry, which nodes forward.
+	{Key: kmsg.DescribeCluster, Client: versions(0, 2), RouteBy: describeClusterRoute, ACL: ACL{Public: true}, Errors: topLevel(),
+		Peer: &Peer{Link: SchemaLink}},
 	{Key: kmsg.DescribeProducers, Client: versions(0, 0), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.BrokerRegistration, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel("BrokerEpoch"),
 		Peer: &Peer{Version: 4, Link: ControlLink, Sender: sender(func(r *kmsg.BrokerRegistrationRequest) int32 { return r.BrokerID })}},
@@ -155,6 +158,13 @@ var table = []*API{
 	{Key: HealthReport, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: Repair, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: AlterRemoteLog, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel(), Peer: &Peer{Link: ForwardLink}},
+}
+
+func describeClusterRoute(req kmsg.Request) Route {
+	if _, ok := registrywire.OpOf(req); ok {
+		return SchemaCoordinator
+	}
+	return Image
 }
 
 func versions(lowest, highest int16) *Versions {

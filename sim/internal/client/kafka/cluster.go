@@ -319,7 +319,7 @@ func (c *Cluster) applyMetadata(resp *kmsg.MetadataResponse) {
 			continue
 		}
 		// Exactly the coordinators' topics are internal. Version 0 has no such flag.
-		wantInternal := *t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState || *t.Topic == metadata.ShareGroupState
+		wantInternal := *t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState || *t.Topic == metadata.ShareGroupState || *t.Topic == metadata.Schemas
 		if resp.Version > 0 && t.IsInternal != wantInternal {
 			c.Violate(fmt.Sprintf("Metadata has %s as internal: %v", *t.Topic, t.IsInternal))
 		}

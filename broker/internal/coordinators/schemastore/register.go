@@ -1,0 +1,123 @@
+package schemastore
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// register adds a version whose compatibility the client has checked against req.Expected.
+func (s *store) register(req *rw.Request, res *result) error {
+	state := s.stateOf(req.Subject)
+	if err := cmp.Or(rw.CheckSubject(req.Subject), req.Schema.Check(), state.CheckMode(rw.ReadWrite)); err != nil {
+		return err
+	}
+	if !state.Equal(req.Expected) || !s.referencesHave(req.Schema.References, req.IDs) {
+		return rw.Errorf(rw.Stale, "Subject '%s' or a reference has changed during the registration", req.Subject)
+	}
+	stored, known := s.withContent(req.Schema.Content)
+	if !known {
+		highest := schema.ID(0)
+		if last := s.schemas.last(); last != nil {
+			highest = last.ID
+		}
+		if highest == math.MaxInt32 {
+			return rw.Errorf(rw.NotPermitted, "The registry has used the highest schema id")
+		}
+		stored = req.Schema
+		stored.ID = highest + 1
+	}
+	return s.addVersion(state, rw.Version{Subject: req.Subject, ID: stored.ID}, stored, res)
+}
+
+// referencesHave reports whether each reference names a live version with the id at its position.
+func (s *store) referencesHave(references []rw.Reference, ids []schema.ID) bool {
+	return slices.EqualFunc(references, ids, func(r rw.Reference, id schema.ID) bool {
+		v, ok := s.versions.get(rw.Version{Subject: r.Subject, Version: r.Version})
+		return ok && !v.Deleted && v.ID == id
+	})
+}
+
+// importVersion adds a version with the id that another registry has given it.
+func (s *store) importVersion(req *rw.Request, res *result) error {
+	state := s.stateOf(req.Subject)
+	if err := cmp.Or(rw.CheckSubject(req.Subject), req.Schema.Check(), state.CheckMode(rw.Import), s.checkID(req.Schema)); err != nil {
+		return err
+	}
+	if req.Version < 0 {
+		return rw.Errorf(rw.InvalidVersion, "The version %d is not positive", req.Version)
+	}
+	for _, r := range req.Schema.References {
+		if _, ok := s.versions.get(rw.Version{Subject: r.Subject, Version: r.Version}); !ok {
+			return rw.Errorf(rw.InvalidSchema, "Invalid schema: the reference %q names version %d of subject '%s', which does not exist", r.Name, r.Version, r.Subject)
+		}
+	}
+	stored, err := s.schema(req.Schema.ID)
+	if err != nil {
+		stored = req.Schema
+	}
+	v := rw.Version{Subject: req.Subject, Version: req.Version, ID: stored.ID, Imported: true}
+	if old, exists := s.versions.get(v); exists {
+		res.Versions, res.Schemas = []rw.Version{old}, []rw.Schema{stored}
+		return checkSameID(old, v)
+	}
+	return s.addVersion(state, v, stored, res)
+}
+
+// checkID returns an error if a schema's id means, or has ever meant, another schema.
+func (s *store) checkID(added rw.Schema) error {
+	old, exists := s.schemas.get(&added)
+	switch {
+	case added.ID <= 0:
+		return rw.Errorf(rw.InvalidSchema, "The schema id %d is not positive", added.ID)
+	case !exists:
+		return nil
+	case old.Retired() && old.GUID != added.GUID:
+		return rw.Errorf(rw.NotPermitted, "Schema id %d belonged to another schema, which was permanently deleted; ids are never reused", added.ID)
+	case added.Retired() && old.GUID != added.GUID, !old.Retired() && !added.Retired() && !old.Equal(added.Content):
+		return rw.Errorf(rw.NotPermitted, "Overwrite new schema with id %d is not permitted: it belongs to another schema", added.ID)
+	}
+	return nil
+}
+
+func checkSameID(old, added rw.Version) error {
+	if old.ID != added.ID {
+		return rw.Errorf(rw.NotPermitted, "Version %d of subject '%s' already has schema id %d, not %d", old.Version, old.Subject, old.ID, added.ID)
+	}
+	return nil
+}
+
+// addVersion writes v, and its schema if that is new. A version without a number gets the next one, unless a live
+// version has its id already.
+func (s *store) addVersion(state rw.SubjectState, v rw.Version, stored rw.Schema, res *result) error {
+	if v.Version == 0 {
+		if same, ok := first(slices.Values(state.Versions), func(old rw.Version) bool { return old.ID == v.ID && !old.Deleted }); ok {
+			res.Versions, res.Schemas = []rw.Version{same}, []rw.Schema{stored}
+			return nil
+		}
+		highest := int32(0)
+		if n := len(state.Versions); n > 0 {
+			highest = state.Versions[n-1].Version
+		}
+		if highest == math.MaxInt32 {
+			return rw.Errorf(rw.NotPermitted, "Subject '%s' has used the highest version", v.Subject)
+		}
+		v.Version = highest + 1
+	}
+	if len(state.Versions) >= rw.MaxVersions {
+		return tooManyVersions(v.Subject)
+	}
+	if _, err := s.schema(stored.ID); err != nil {
+		res.write(schemaRecord(stored))
+	}
+	res.write(versionRecord(v))
+	res.Versions, res.Schemas = []rw.Version{v}, []rw.Schema{stored}
+	return s.checkRoom(stored.Size() + v.Size())
+}
+
+func tooManyVersions(subject string) error {
+	return rw.Errorf(rw.NotPermitted, "Subject '%s' has reached the limit of %d versions; delete some permanently", subject, rw.MaxVersions)
+}

@@ -1,0 +1,182 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// Submission is a schema as a user has written it, for one subject. An empty format means Avro, and a reference may
+// name schema.LatestVersion.
+type Submission struct {
+	Subject string
+	rw.Content
+	// Normalize asks for the normalized text, as the option of that name does.
+	Normalize bool
+}
+
+// candidate is a parsed Submission, with the state of its subject when it was parsed.
+type candidate struct {
+	subject   string
+	content   rw.Content // as it would be stored, but without what it inherits
+	parsed    schema.Schema
+	normalize bool
+	targets   []rw.Version // of the references
+	// notNew, if set, is why the schema may be looked up but not registered: it parses only leniently, or references a
+	// deleted version.
+	notNew error
+
+	state    rw.SubjectState
+	settings Settings
+}
+
+// checkContent makes the checks that need no parser, and returns the content with its defaults.
+func checkContent(subject string, content rw.Content) (rw.Content, error) {
+	content.Format = cmp.Or(content.Format, schema.Avro)
+	content.References = slices.Clone(content.References)
+	if err := cmp.Or(rw.CheckSubject(subject), content.Check()); err != nil {
+		return content, err
+	}
+	var metadataErr, rulesErr error
+	content.Metadata, metadataErr = compactObject("metadata", content.Metadata)
+	content.RuleSet, rulesErr = compactObject("ruleSet", content.RuleSet)
+	return content, cmp.Or(metadataErr, rulesErr)
+}
+
+// resolveAndPin is resolve for a new content, in whose references it replaces schema.LatestVersion.
+func (c *Client) resolveAndPin(ctx context.Context, content rw.Content) (schema.Source, []rw.Version, error) {
+	source, targets, err := c.resolve(ctx, content)
+	for i, target := range targets {
+		content.References[i].Version = target.Version
+	}
+	return source, targets, err
+}
+
+func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) {
+	content, err := checkContent(s.Subject, s.Content)
+	if err != nil {
+		return nil, err
+	}
+	state, err := c.Subject(ctx, s.Subject)
+	if err != nil {
+		return nil, err
+	}
+	source, targets, err := c.resolveAndPin(ctx, content)
+	if err != nil {
+		return nil, err
+	}
+	cand := &candidate{subject: s.Subject, content: content, targets: targets, state: state, settings: settingsOf(state)}
+	cand.normalize = s.Normalize || cand.settings.Option(OptionNormalize) == "true"
+
+	source.Lenient = false
+	cand.parsed, cand.notNew = c.parse(source)
+	if cand.notNew != nil {
+		source.Lenient = true
+		cand.parsed, err = c.parse(source)
+		if err != nil {
+			return nil, cand.notNew
+		}
+	}
+	if i := slices.IndexFunc(targets, func(v rw.Version) bool { return v.Deleted }); i >= 0 {
+		cand.notNew = invalidf("it references version %d of subject '%s', which is deleted", targets[i].Version, targets[i].Subject)
+	}
+	cand.content.Text = cand.textOf(cand.parsed)
+	if content.Metadata != "" {
+		cand.content.Metadata, err = withConfigured(content.Metadata, cand.settings)
+	}
+	return cand, cmp.Or(err, cand.content.Check())
+}
+
+func (cand *candidate) textOf(parsed schema.Schema) string {
+	if cand.normalize {
+		return parsed.NormalizedText()
+	}
+	return parsed.Text()
+}
+
+// Lookup returns the newest version of the subject that has a schema. With deleted it may be soft-deleted.
+func (c *Client) Lookup(ctx context.Context, s Submission, deleted bool) (Registered, error) {
+	cand, err := c.prepare(ctx, s)
+	if err != nil {
+		return Registered{}, err
+	}
+	return c.find(ctx, cand, deleted)
+}
+
+// errFound ends a search.
+var errFound = errors.New("found")
+
+// find is Lookup for a candidate. The coordinator compares texts as they are, so imported ones, which another registry
+// has printed, are parsed and compared here.
+func (c *Client) find(ctx context.Context, cand *candidate, deleted bool) (Registered, error) {
+	req := rw.Request{Op: rw.OpLookup, Subject: cand.subject, Schema: rw.Schema{Content: cand.content}, Deleted: deleted}
+	found, notFound := c.callForVersion(ctx, req)
+	if rw.CodeOf(notFound) != rw.SchemaNotFound {
+		return found, notFound
+	}
+	imported := slices.DeleteFunc(slices.Clone(cand.state.Versions), func(v rw.Version) bool { return !v.Imported || v.Deleted && !deleted })
+	slices.Reverse(imported)
+	err := c.EachSchema(ctx, idsOf(imported), func(i int, stored rw.Schema) error {
+		same, err := c.isSpellingOf(ctx, cand, stored.Content)
+		if same {
+			found = Registered{imported[i], stored}
+			return errFound
+		}
+		return err
+	})
+	if err == errFound {
+		return found, nil
+	}
+	return Registered{}, cmp.Or(err, notFound)
+}
+
+// isSpellingOf reports whether an imported content is the candidate's in another form.
+func (c *Client) isSpellingOf(ctx context.Context, cand *candidate, stored rw.Content) (bool, error) {
+	respelled := stored
+	respelled.Text = cand.content.Text
+	if m, err := mergeMetadata(stored.Metadata); err == nil {
+		respelled.Metadata = m.String()
+	}
+	if !respelled.Matches(cand.content) {
+		return false, nil
+	}
+	parsed, err := c.ParseStored(ctx, stored)
+	if errors.Is(err, schema.ErrInvalid) {
+		return false, nil
+	}
+	return err == nil && cand.textOf(parsed) == cand.content.Text, err
+}
+
+func idsOf(versions []rw.Version) []schema.ID {
+	ids := make([]schema.ID, len(versions))
+	for i, v := range versions {
+		ids[i] = v.ID
+	}
+	return ids
+}
+
+// inherit completes the candidate's metadata and rules, from the latest live version and from the configuration.
+func (c *Client) inherit(ctx context.Context, cand *candidate) error {
+	own := &cand.content
+	var latest rw.Schema
+	if live := rw.Live(cand.state.Versions); len(live) > 0 {
+		var err error
+		latest, err = c.Schema(ctx, live[len(live)-1].ID)
+		if err != nil {
+			return err
+		}
+	}
+	own.RuleSet = cmp.Or(own.RuleSet, latest.RuleSet)
+	if own.Metadata != "" {
+		return nil
+	}
+	inherited, _ := parseMetadata(latest.Metadata) // see property
+	delete(inherited.Properties, versionProperty)
+	var err error
+	own.Metadata, err = withConfigured(inherited.String(), cand.settings)
+	return err
+}

@@ -1,0 +1,155 @@
+package registry
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// Snapshot is the whole registry at one instant. Its lists are in order, and Schemas includes the retired ids.
+type Snapshot struct{ rw.Entries }
+
+// Pages returns the snapshot in encoded parts of at most 3 MiB. An empty registry has none.
+func (s Snapshot) Pages() (pages [][]byte) {
+	for _, e := range s.split() {
+		pages = append(pages, e.Encode())
+	}
+	return pages
+}
+
+// AddPage appends the next of the parts that Pages has returned.
+func (s *Snapshot) AddPage(page []byte) error {
+	e, err := rw.DecodeEntries(page)
+	s.Schemas = append(s.Schemas, e.Schemas...)
+	s.Versions = append(s.Versions, e.Versions...)
+	s.Settings = append(s.Settings, e.Settings...)
+	return err
+}
+
+// split returns the pages in the order in which they can be restored.
+func (s Snapshot) split() (pages []rw.Entries) {
+	for _, part := range paginate(s.Schemas) {
+		pages = append(pages, rw.Entries{Schemas: part})
+	}
+	for _, part := range paginate(s.Versions) {
+		pages = append(pages, rw.Entries{Versions: part})
+	}
+	for _, part := range paginate(s.Settings) {
+		pages = append(pages, rw.Entries{Settings: part})
+	}
+	return pages
+}
+
+func paginate[T interface{ Size() int }](rows []T) (pages [][]T) {
+	start, size := 0, 0
+	for i, row := range rows {
+		size += row.Size()
+		if size >= rw.PageBytes || i+1-start == rw.PageEntries || i+1 == len(rows) {
+			pages = append(pages, rows[start:i+1])
+			start, size = i+1, 0
+		}
+	}
+	return pages
+}
+
+// Dump returns a snapshot from some instant during the call. It does not block writes, and starts again if one
+// interferes.
+func (c *Client) Dump(ctx context.Context) (s Snapshot, err error) {
+	err = c.repeat(ctx, func() (err error) {
+		s, err = c.dump(ctx)
+		return err
+	})
+	return s, err
+}
+
+// dump reads the versions and settings, whose pages must all have one digest. The schemas, which are most of the bytes,
+// are immutable, so reading them later conflicts only with a permanent deletion.
+func (c *Client) dump(ctx context.Context) (Snapshot, error) {
+	changed := rw.Errorf(rw.Stale, "The registry keeps changing while it is read")
+	versions, digests, err := c.listVersions(ctx, rw.Request{Op: rw.OpListVersions})
+	if err != nil {
+		return Snapshot{}, err
+	}
+	settings, moreDigests, err := c.listSettings(ctx)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	if len(slices.Compact(append(digests, moreDigests...))) > 1 {
+		return Snapshot{}, changed
+	}
+	schemas, err := c.listSchemas(ctx)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	missing := map[schema.ID]bool{}
+	for _, v := range versions {
+		missing[v.ID] = true
+	}
+	for i, s := range schemas {
+		if !missing[s.ID] { // newer than the versions; only its id stays reserved
+			schemas[i].Content = rw.Content{}
+		} else if !s.Retired() {
+			delete(missing, s.ID)
+		}
+	}
+	if len(missing) > 0 {
+		return Snapshot{}, changed
+	}
+	return Snapshot{rw.Entries{Schemas: schemas, Versions: versions, Settings: settings}}, nil
+}
+
+func (c *Client) listSettings(ctx context.Context) (settings []rw.Settings, digests []uint64, err error) {
+	req := rw.Request{Op: rw.OpListSettings}
+	for {
+		resp, err := c.call(ctx, req)
+		if err != nil {
+			return nil, nil, err
+		}
+		settings, digests = append(settings, resp.Settings...), append(digests, resp.Digest)
+		if !resp.More || len(resp.Settings) == 0 {
+			return settings, digests, nil
+		}
+		req.After.Subject = settings[len(settings)-1].Subject + "\x00" // the next possible subject
+	}
+}
+
+func (c *Client) listSchemas(ctx context.Context) (schemas []rw.Schema, err error) {
+	req := rw.Request{Op: rw.OpListSchemas}
+	for {
+		resp, err := c.call(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		schemas = append(schemas, resp.Schemas...)
+		if !resp.More || len(resp.Schemas) == 0 {
+			return schemas, nil
+		}
+		req.After.ID = schemas[len(schemas)-1].ID
+	}
+}
+
+// Restore adds what the registry lacks of a snapshot, and changes nothing that it has. It fails with
+// registrywire.NotPermitted if an id or a version means something else there. It is not atomic, but is safe to repeat,
+// and it looks for conflicts before it writes. With validateOnly it does only that.
+func (c *Client) Restore(ctx context.Context, s Snapshot, validateOnly bool) error {
+	err := c.restorePages(ctx, s, true)
+	if err == nil && !validateOnly {
+		err = c.restorePages(ctx, s, false)
+	}
+	if err != nil {
+		return fmt.Errorf("restore the schemas: %w", err)
+	}
+	return nil
+}
+
+func (c *Client) restorePages(ctx context.Context, s Snapshot, validateOnly bool) error {
+	for _, page := range s.split() {
+		if _, err := c.call(ctx, rw.Request{Op: rw.OpRestore, Entries: page, ValidateOnly: validateOnly}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
