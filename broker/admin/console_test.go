@@ -146,7 +146,7 @@ func TestInvalidCalls(t *testing.T) {
 		f.expect(path, 404, `{"error":`)
 	}
 	f.expect("/assets/lib", 404, "")
-	if w := f.do("DELETE", "topics/t", ""); w.Code != 405 {
-		t.Errorf("DELETE: status %d, want 405", w.Code)
+	if w := f.do("PUT", "topics/t", ""); w.Code != 405 {
+		t.Errorf("PUT: status %d, want 405", w.Code)
 	}
 }

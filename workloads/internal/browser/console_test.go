@@ -47,13 +47,17 @@ func TestConsole(t *testing.T) {
 	}
 	node := c.Nodes[0]
 	node.HTTP = testcluster.FreeAddress(t)
+	node.Settings = append(node.Settings, "pawl.http.console.write=true")
 	c.Start()
 	createSamples(t, c)
+	createSchemas(t, c)
 	stopTraffic := startTraffic(t, c)
 	defer stopTraffic()
 	time.Sleep(*history)
 	runScript(t, "healthy", node)
 	stopTraffic()
+	runScript(t, "schemas", node)
+	runScript(t, "changes", node)
 
 	// A move to a dead node stays in progress.
 	_, err := kadm.NewClient(c.Client()).CreateTopic(t.Context(), 1, 1, nil, "archive")
@@ -82,6 +86,10 @@ func TestConsoleLogin(t *testing.T) {
 	_, err := admin.CreateTopics(t.Context(), 3, 1, nil, "orders", "salaries")
 	check(t, err)
 	_, err = admin.CreateACLs(t.Context(), kadm.NewACLs().Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:alice").Operations(kadm.OpDescribe))
+	check(t, err)
+	_, err = admin.CreateACLs(t.Context(), kadm.NewACLs().Groups(markup).ResourcePatternType(kadm.ACLPatternPrefixed).Deny("User:"+markup).Operations(kadm.OpRead))
+	check(t, err)
+	_, err = admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "bob", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "bob-password"}})
 	check(t, err)
 	runScript(t, "login", c.Nodes[0])
 }

@@ -50,6 +50,7 @@ func createSamples(t *testing.T, c *testcluster.Cluster) {
 	consumer := c.Client(kgo.ClientID(markup), kgo.ConsumerGroup(markup), kgo.ConsumeTopics("samples"), kgo.DisableAutoCommit())
 	check(t, consumer.CommitRecords(t.Context(), consumer.PollRecords(t.Context(), 1).Records()...))
 
+	c.MustRun("group", "seek", "reports", "--topic", "samples", "--to", "20")
 	c.MustRun("group", "seek", "workers", "--share", "--topic", "samples", "--to", "100")
 	worker := c.Client(kgo.ClientID("worker-1"), kgo.ShareGroup("workers"), kgo.ConsumeTopics("samples"))
 	check(t, worker.PollFetches(t.Context()).Err())

@@ -19,6 +19,8 @@ declare namespace API {
     authentication: "none" | "header" | "session" | "certificate";
     describeCluster: boolean;
     node: number;
+    /** Whether the node accepts changes from the caller, subject to its ACLs. */
+    write: boolean;
   }
 
   interface Cluster {
@@ -120,6 +122,13 @@ declare namespace API {
     /** Before truncation. */
     sizeBytes: number;
     truncated: boolean;
+    /** Only a key or a value that names a schema has it, with either `json` or `error`. */
+    decoded?: { schemaId?: number; format?: SchemaFormat; json?: Payload; error?: string };
+  }
+
+  interface Produced {
+    partition: number;
+    offset: number;
   }
 
   interface LogRecord {
@@ -161,6 +170,19 @@ declare namespace API {
     lag: number | null;
   }
 
+  /** Its lag, members and clients are those in one topic. */
+  interface TopicGroup extends Group {
+    clients: string[];
+  }
+
+  interface PlannedOffset {
+    partition: number;
+    committed: number | null;
+    offset: number;
+    /** After the reset. */
+    lag: number;
+  }
+
   interface GroupDetail extends Group {
     /** Only the members of a streams group have tasks. */
     members: { id: string; instanceId: string | null; clientId: string; host: string; assignment: TopicPartitions[]; activeTasks?: string[]; standbyTasks?: string[] }[];
@@ -168,6 +190,74 @@ declare namespace API {
     offsets: Page<{ topic: string; partition: number; committed: number | null; endOffset: number | null; lag: number | null; member: string; lost?: number }>;
     /** Oldest first. `said` is the client's own reason. */
     rebalances: { at: number; generation: number; reason: string; said?: string; member?: string; client?: string; host?: string }[];
+  }
+
+  type SchemaFormat = "AVRO" | "PROTOBUF" | "JSON";
+
+  interface SubjectVersion {
+    subject: string;
+    version: number;
+  }
+
+  interface Schema {
+    id: number;
+    format: SchemaFormat;
+    text: string;
+    references: (SubjectVersion & { name: string })[];
+  }
+
+  interface SchemaDetail extends Schema {
+    /** Where it is registered. */
+    versions: SubjectVersion[];
+  }
+
+  interface Subject {
+    name: string;
+    /** Of the latest version. */
+    format: SchemaFormat;
+    /** In ascending order, without the deleted ones. */
+    versions: number[];
+    compatibility: string;
+    /** False if the level is the registry's default. */
+    ownCompatibility: boolean;
+    mode: string;
+  }
+
+  /** A subject and one of its versions. */
+  interface SubjectDetail extends Subject {
+    version: number;
+    schema: Schema;
+    referencedBy: SubjectVersion[];
+  }
+
+  interface Incompatibility {
+    path: string;
+    reason: string;
+  }
+
+  interface Comparison {
+    /** Why a reader with version `to` cannot read the data of version `from`. */
+    backward: Incompatibility[];
+    /** The reverse. */
+    forward: Incompatibility[];
+  }
+
+  interface User {
+    principal: string;
+    /** Of its SCRAM credentials. */
+    mechanisms: string[];
+    acls: number;
+  }
+
+  /** The enumerations have Kafka's names, such as ALLOW, READ, TOPIC and PREFIXED. */
+  interface ACL {
+    principal: string;
+    host: string;
+    permission: string;
+    operation: string;
+    resourceType: string;
+    patternType: string;
+    resource: string;
   }
 
   interface Transaction {
@@ -221,6 +311,15 @@ declare namespace API {
     inhibitedBy?: string;
   }
 
+  interface Silence {
+    id: string;
+    kind?: string;
+    node?: number;
+    group?: string;
+    endsAt: number;
+    comment?: string;
+  }
+
   interface Health {
     /** When the node evaluated it, or 0 if it has not. */
     at: number;
@@ -238,7 +337,7 @@ declare namespace API {
     notices: Problem[];
     omitted?: number;
     alerts: Alert[];
-    silences: { id: string; kind?: string; node?: number; group?: string; endsAt: number; comment?: string }[];
+    silences: Silence[];
     rules: { kind: string; enabled: boolean; severity: string; forMs: number; threshold?: number; unit?: string; doc: string }[];
   }
 
@@ -248,6 +347,16 @@ declare namespace API {
     stepMs: number;
     /** Steps without data have no point. */
     points: { at: number; mean: number; max: number }[];
+  }
+
+  /** A series of one topic, or of one group in it, in the whole cluster. */
+  interface UsageSeries {
+    name: "bytes_in" | "bytes_out" | "records_in" | "consumer_lag";
+    topic: string;
+    /** Empty unless the name is consumer_lag. */
+    group: string;
+    stepMs: number;
+    points: { at: number; mean: number }[];
   }
 
   interface Event extends Resource {

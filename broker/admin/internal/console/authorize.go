@@ -25,16 +25,32 @@ func (r *request) mayDescribe(resource kmsg.ACLResourceType, name string) bool {
 	return r.caller.Allowed(opDescribe, resource, name)
 }
 
+func (r *request) mayDescribeTopic(name string) bool { return r.mayDescribe(topicResource, name) }
+
 // mayDescribeGroupAndTopic reports whether the caller may describe both a group and a topic. An empty name needs
 // no permission.
 func (r *request) mayDescribeGroupAndTopic(group, topic string) bool {
 	return (group == "" || r.mayDescribe(groupResource, group)) && (topic == "" || r.mayDescribe(topicResource, topic))
 }
 
-// authorizedTopic returns the topic that the URL path names, if the caller may perform op on it. It authorizes
-// first, so that the error does not reveal whether the topic exists.
+// authorizedGroupID returns the parameter "id", if the caller may describe that group. The id is not part of the
+// path, which cannot hold one such as "..".
+func (r *request) authorizedGroupID() (string, error) {
+	if !r.query.Has("id") {
+		return "", badRequest("id: want a group id")
+	}
+	id := r.query.Get("id")
+	return id, r.caller.Require(opDescribe, groupResource, id)
+}
+
+// authorizedTopic is authorizedTopicNamed for the topic in the URL path.
 func (r *request) authorizedTopic(op kmsg.ACLOperation) (*metadata.Topic, error) {
-	name := r.pathValue("topic")
+	return r.authorizedTopicNamed(op, r.pathValue("topic"))
+}
+
+// authorizedTopicNamed returns a topic, if the caller may perform op on it. It authorizes first, so that the
+// error does not reveal whether the topic exists.
+func (r *request) authorizedTopicNamed(op kmsg.ACLOperation, name string) (*metadata.Topic, error) {
 	if err := r.caller.Require(op, topicResource, name); err != nil {
 		return nil, err
 	}

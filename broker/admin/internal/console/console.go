@@ -1,9 +1,9 @@
-// Package console serves the read-only web console and its JSON API, which
+// Package console serves the web console and its JSON API, which
 // docs/console.md specifies.
 //
 // Topology comes from the node's metadata image and health from its monitor, so both
 // are available without a quorum. Offsets, groups, transactions and records come from
-// Kafka requests to the brokers that have them.
+// Kafka requests to the brokers that have them. Changes are Kafka requests that are sent as the caller.
 package console
 
 import (
@@ -12,13 +12,13 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
 const (
@@ -26,6 +26,7 @@ const (
 	// These bound the memory and the connections of concurrent calls.
 	maxCalls       = 8
 	maxRecordCalls = 2
+	maxChangeCalls = 4
 )
 
 // endpoint returns the data of a response. It need not check its query parameters: r.query keeps the first
@@ -41,8 +42,18 @@ var endpoints = map[string]endpoint{
 	"topics/{topic}":            getTopic,
 	"topics/{topic}/partitions": listPartitions,
 	"topics/{topic}/configs":    getTopicConfigs,
+	"topics/{topic}/groups":     listTopicGroups,
+	"topics/{topic}/series":     listTopicSeries,
 	"groups":                    listGroups,
 	"group":                     getGroup,
+	"group/series":              listGroupSeries,
+	"group/reset":               previewReset,
+	"subjects":                  withSchemas(listSubjects),
+	"subject":                   withSchemas(getSubject),
+	"subject/comparison":        compareVersions,
+	"schemas/{id}":              withSchemas(getSchema),
+	"users":                     requireOnCluster(opDescribe, listUsers),
+	"acls":                      requireOnCluster(opDescribe, listACLs),
 	"transactions":              listTransactions,
 	"reassignments":             requireOnCluster(opDescribe, listReassignments),
 	"health":                    requireOnCluster(opDescribe, getHealth),
@@ -57,8 +68,28 @@ var recordEndpoints = map[string]endpoint{
 	"topics/{topic}/records/{partition}/{offset}": getRecord,
 }
 
+// changeEndpoints have their own concurrency limit, so that changes which wait for a quorum block no page.
+var changeEndpoints = map[string]endpoint{
+	"POST topics":                  change(createTopic),
+	"DELETE topics/{topic}":        change(deleteTopic),
+	"PATCH topics/{topic}/configs": change(configureTopic),
+	"POST topics/{topic}/records":  change(produceRecord),
+	"POST group/reset":             change(resetOffsets),
+	"POST silences":                change(createSilence),
+	"DELETE silences":              change(endSilence),
+}
+
+// Config configures the console.
+type Config struct {
+	Node  *standalone.Broker
+	Guard *access.Guard
+	// Write enables the endpoints that change the cluster.
+	Write bool
+}
+
 // Register adds the console and its API to mux.
-func Register(mux *http.ServeMux, node *standalone.Broker, guard *access.Guard) {
+func Register(mux *http.ServeMux, cfg Config) {
+	guard, codec := cfg.Guard, newCodec(cfg.Node)
 	mux.HandleFunc("GET /{$}", serveAsset)
 	mux.HandleFunc("GET /assets/{file...}", serveAsset)
 	sameOrigin := http.NewCrossOriginProtection()
@@ -69,18 +100,23 @@ func Register(mux *http.ServeMux, node *standalone.Broker, guard *access.Guard) 
 	})
 	register := func(table map[string]endpoint, concurrency int) {
 		slots := make(chan struct{}, concurrency)
-		for path, e := range table {
-			mux.Handle("GET /api/v1/"+path, handler{node, guard, slots, e})
+		for route, e := range table {
+			method, path, ok := strings.Cut(route, " ")
+			if !ok {
+				method, path = http.MethodGet, route
+			}
+			mux.Handle(method+" /api/v1/"+path, handler{&cfg, codec, slots, e})
 		}
 	}
 	register(endpoints, maxCalls)
 	register(recordEndpoints, maxRecordCalls)
+	register(changeEndpoints, maxChangeCalls)
 }
 
 // handler serves one endpoint.
 type handler struct {
-	node     *standalone.Broker
-	guard    *access.Guard
+	cfg      *Config
+	codec    *serde.Codec
 	slots    chan struct{} // a semaphore, shared by the endpoints of one table
 	endpoint endpoint
 }
@@ -102,11 +138,11 @@ func (h handler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 // serve authenticates the caller, waits for a slot and runs the endpoint. If it returns an error, it has
 // written no response.
 func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
-	if err := h.guard.CheckHost(req); err != nil {
+	if err := h.cfg.Guard.CheckHost(req); err != nil {
 		return err
 	}
-	r := &request{ctx: req.Context(), node: h.node, pathValue: req.PathValue, failedNodes: map[metadata.NodeID]bool{}}
-	if r.caller, err = h.guard.Identify(req); err != nil {
+	r := &request{ctx: req.Context(), http: req, cfg: h.cfg, codec: h.codec, node: h.cfg.Node, pathValue: req.PathValue, failedNodes: map[metadata.NodeID]bool{}}
+	if r.caller, err = h.cfg.Guard.Identify(req); err != nil {
 		return err
 	}
 	if r.query.Values, err = url.ParseQuery(req.URL.RawQuery); err != nil {
@@ -120,10 +156,8 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 		return errors.New("too many concurrent calls: try again")
 	}
 
-	r.image, _ = h.node.Metadata()
-	// The client connects only if the endpoint sends a request.
-	options := append(h.node.ClientOptions(), kgo.ClientID("pawl-console"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponseBytes))
-	if r.client, err = kgo.NewClient(options...); err != nil {
+	r.image, _ = r.node.Metadata()
+	if r.client, err = newClient(r.node); err != nil {
 		return err
 	}
 	defer r.client.Close()
@@ -140,6 +174,8 @@ type sessionInfo struct {
 	Authentication  access.AuthMethod `json:"authentication"`
 	DescribeCluster bool              `json:"describeCluster"`
 	Node            metadata.NodeID   `json:"node"`
+	// Write says whether the node accepts changes from the caller, subject to its ACLs.
+	Write bool `json:"write"`
 }
 
 func getSession(r *request) (any, error) {
@@ -148,5 +184,6 @@ func getSession(r *request) (any, error) {
 		Authentication:  r.caller.Method,
 		DescribeCluster: r.caller.RequireCluster(opDescribe) == nil,
 		Node:            r.node.Identity().Node,
+		Write:           r.cfg.Write && !r.isRemoteAnonymous(),
 	}, nil
 }

@@ -18,11 +18,13 @@ import (
 type groupLoader struct {
 	r    *request
 	byID map[string]*group
+	// shows reports whether the results include a topic.
+	shows func(topic string) bool
 }
 
-// describeGroups adds members, rebalances, offsets and lag to the groups.
-func describeGroups(r *request, groups []*group) {
-	l := groupLoader{r, map[string]*group{}}
+// describeGroups adds members, rebalances, offsets and lag to the groups, for the topics that shows selects.
+func describeGroups(r *request, groups []*group, shows func(topic string) bool) {
+	l := groupLoader{r, map[string]*group{}, shows}
 	// Each coordinator gets one request for its groups of each type, and one for their committed offsets.
 	var share, streams []*group
 	classic := map[metadata.NodeID]*kmsg.DescribeGroupsRequest{}
@@ -135,9 +137,9 @@ func (l groupLoader) addRebalances(g *group, tags *kmsg.Tags) {
 }
 
 // addMember adds m to the group and records it as the consumer of its assigned partitions. It hides the
-// topics that the caller may not describe.
+// topics that are not shown.
 func (l groupLoader) addMember(g *group, m member) {
-	isHidden := func(t topicPartitions) bool { return !l.r.mayDescribe(topicResource, t.Topic) }
+	isHidden := func(t topicPartitions) bool { return !l.shows(t.Topic) }
 	m.Assignment = emptyIfNil(slices.DeleteFunc(m.Assignment, isHidden))
 	for _, t := range m.Assignment {
 		for _, index := range t.Partitions {
@@ -162,7 +164,7 @@ func (l groupLoader) addCommits(fetched *kmsg.OffsetFetchResponseGroup) {
 		if topic, ok := l.r.image.TopicByID(t.TopicID); ok {
 			t.Topic = topic.Name // version 10 has only the id
 		}
-		if !l.r.mayDescribe(topicResource, t.Topic) {
+		if !l.shows(t.Topic) {
 			continue
 		}
 		for _, commit := range t.Partitions {

@@ -59,7 +59,7 @@ func (l groupLoader) addStartOffsets(described *kmsg.DescribeShareGroupOffsetsRe
 	}
 	g.Lag = new(int64)
 	for _, t := range described.Topics {
-		if !l.r.mayDescribe(topicResource, t.Topic) {
+		if !l.shows(t.Topic) {
 			continue
 		}
 		for _, o := range t.Partitions {

@@ -68,29 +68,19 @@ type groupDetail struct {
 
 func listGroups(r *request) (any, error) {
 	selected := paginate(&r.query, findGroups(r, r.query.matchesSearch))
-	describeGroups(r, selected.Items)
+	describeGroups(r, selected.Items, r.mayDescribeTopic)
 	return selected, nil
 }
 
-// getGroup takes the id from the query, since a path cannot hold an id such as "..".
 func getGroup(r *request) (any, error) {
-	if !r.query.Has("id") {
-		return nil, access.Errorf(http.StatusBadRequest, "id: want a group id")
-	}
-	id := r.query.Get("id")
-	if err := r.caller.Require(opDescribe, groupResource, id); err != nil {
+	id, err := r.authorizedGroupID()
+	if err != nil {
 		return nil, err
 	}
-	found := findGroups(r, func(candidate string) bool { return candidate == id })
-	if len(found) == 0 {
-		// A warning means that a broker did not list its groups, so the group may exist after all.
-		if len(r.warnings) > 0 {
-			return nil, errors.New(r.warnings[0])
-		}
-		return nil, access.Errorf(http.StatusNotFound, "group %q does not exist", id)
+	g, err := findGroup(r, id)
+	if err != nil {
+		return nil, err
 	}
-	describeGroups(r, found)
-	g := found[0]
 	var positions []*position
 	for _, p := range g.positions {
 		positions = append(positions, p)
@@ -104,6 +94,20 @@ func getGroup(r *request) (any, error) {
 		Offsets:    paginate(&r.query, positions),
 		Rebalances: emptyIfNil(g.rebalances),
 	}, nil
+}
+
+// findGroup returns one group with its details.
+func findGroup(r *request, id string) (*group, error) {
+	found := findGroups(r, func(candidate string) bool { return candidate == id })
+	if len(found) == 0 {
+		// A warning means that a broker did not list its groups, so the group may exist after all.
+		if len(r.warnings) > 0 {
+			return nil, errors.New(r.warnings[0])
+		}
+		return nil, access.Errorf(http.StatusNotFound, "group %q does not exist", id)
+	}
+	describeGroups(r, found, r.mayDescribeTopic)
+	return found[0], nil
 }
 
 // findGroups asks all brokers for their groups, and returns the matching ones that the caller may

@@ -1,10 +1,10 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,14 +40,16 @@ type fetchFunc func(offset int64) (*kmsg.FetchResponseTopicPartition, error)
 
 // scan finds the newest or oldest matching records in offsets [from, to) of one partition.
 type scan struct {
-	partition     int32
-	fetch         fetchFunc
-	from, to      int64
-	newestFirst   bool   // scan backward, starting at the end of the range
-	contains      []byte // required in the key or the value
-	maxFieldBytes int    // size to which keys and values are truncated
+	partition   int32
+	fetch       fetchFunc
+	from, to    int64
+	newestFirst bool // scan backward, starting at the end of the range
+	selector    *selector
+	// maxSelectTime bounds the time for decoding and filtering, or is 0. A small record may take long to decode.
+	maxSelectTime time.Duration
 
-	readBytes int // fetched and decompressed so far, counted against the budget
+	selectTime time.Duration // spent so far
+	readBytes  int           // fetched and decompressed so far, counted against the budget
 	// scanned counts the offsets examined, from the newest or the oldest on.
 	scanned int64
 	// records are the matching records among those offsets, in scan order. mergeScans removes those that it
@@ -55,13 +57,13 @@ type scan struct {
 	records []recordView
 }
 
-// run collects up to limit records. It stops early after about budgetBytes, but
+// run collects up to limit records. It stops early after about budgetBytes or maxSelectTime, but
 // always makes progress.
 func (s *scan) run(limit, budgetBytes int) error {
 	if s.newestFirst {
 		return s.runBackward(limit, budgetBytes)
 	}
-	for s.from+s.scanned < s.to && len(s.records) < limit && s.readBytes < budgetBytes {
+	for s.from+s.scanned < s.to && len(s.records) < limit && s.withinBudget(budgetBytes) {
 		next, err := s.read(s.from+s.scanned, s.to, budgetBytes, func(v recordView) bool {
 			s.records = append(s.records, v)
 			return len(s.records) < limit
@@ -88,7 +90,7 @@ func (s *scan) runBackward(limit, budgetBytes int) error {
 		for next := start; next < end; {
 			// Out of budget: discard the partly read window, which lacks its newest records. The first
 			// window is always completed, so that the scan makes progress.
-			if s.scanned > 0 && s.readBytes >= budgetBytes {
+			if s.scanned > 0 && !s.withinBudget(budgetBytes) {
 				return nil
 			}
 			var err error
@@ -148,10 +150,17 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 					s.readBytes += 1 + len(entry.Key) + len(entry.Value) + len(entry.RawHeaders)
 				}
 				offset := int64(entry.Offset)
-				if offset < from || offset >= to || !s.matches(entry) {
+				if offset < from || offset >= to {
 					continue
 				}
-				if more := yield(viewRecord(s.partition, batch, entry, s.maxFieldBytes)); !more {
+				started := time.Now()
+				view, matches := s.selector.view(s.partition, batch, entry)
+				s.selectTime += time.Since(started)
+				more := true
+				if matches {
+					more = yield(view)
+				}
+				if !more || s.outOfTime() {
 					return offset + 1, nil
 				}
 			}
@@ -161,9 +170,9 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 	return next, nil
 }
 
-func (s *scan) matches(e codec.Entry) bool {
-	return bytes.Contains(e.Value, s.contains) || bytes.Contains(e.Key, s.contains)
-}
+func (s *scan) withinBudget(budgetBytes int) bool { return s.readBytes < budgetBytes && !s.outOfTime() }
+
+func (s *scan) outOfTime() bool { return s.maxSelectTime > 0 && s.selectTime >= s.maxSelectTime }
 
 // coveredRange returns the range of offsets that the page accounts for: it was scanned, and mergeScans has taken
 // all its matching records. Records that are still in s.records did not fit on the page, so the range

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,9 +45,11 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 		}
 		newest := rapid.Bool().Draw(t, "newest")
 		limit, taken, budget := rapid.IntRange(1, 9).Draw(t, "limit"), rapid.IntRange(1, 9).Draw(t, "taken"), rapid.IntRange(1, 2000).Draw(t, "budget")
+		hits := &selector{contains: []byte("hit"), maxFieldBytes: previewBytes}
+		maxTime := rapid.SampledFrom([]time.Duration{0, time.Nanosecond}).Draw(t, "time")
 		var got []int64
 		for from := int64(0); from < to; {
-			s := &scan{fetch: fetch, from: from, to: to, newestFirst: newest, contains: []byte("hit"), maxFieldBytes: previewBytes}
+			s := &scan{fetch: fetch, from: from, to: to, newestFirst: newest, selector: hits, maxSelectTime: maxTime}
 			if err := s.run(limit, budget); err != nil || len(s.records) > limit {
 				t.Fatalf("%d records, error %v", len(s.records), err)
 			}

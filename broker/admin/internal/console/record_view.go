@@ -37,6 +37,8 @@ type payload struct {
 	Data      string `json:"data"`
 	SizeBytes int    `json:"sizeBytes"` // before truncation
 	Truncated bool   `json:"truncated"`
+	// Decoded is set for a key or a value that names a schema.
+	Decoded *decodedView `json:"decoded,omitempty"`
 }
 
 // viewRecord converts a record of batch b. The key, the value and all headers together are each
@@ -88,4 +90,9 @@ func viewPayload(data []byte, maxBytes int) *payload {
 		p.Data = base64.StdEncoding.EncodeToString(data[:size])
 	}
 	return p
+}
+
+// truncateText returns a copy of at most maxBytes of text, without a partial character at the end.
+func truncateText(text string, maxBytes int) string {
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxBytes)], ""))
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,11 +24,12 @@ import (
 // Limits of one call for records.
 const (
 	maxScanPartitions = 256
-	maxScanBytes      = 64 << 20  // shared by the partitions
-	maxCandidates     = 1024      // records held before the partitions are merged
-	fetchBytes        = 256 << 10 // of one Fetch request
-	previewBytes      = 4 << 10   // of a key, a value, and all headers, in a list
-	detailBytes       = 1 << 20   // likewise, for a single record
+	maxScanBytes      = 64 << 20        // shared by the partitions
+	maxSelectTime     = 4 * time.Second // for decoding and filtering, also shared
+	maxCandidates     = 1024            // records held before the partitions are merged
+	fetchBytes        = 256 << 10       // of one Fetch request
+	previewBytes      = 4 << 10         // of a key, a value, and all headers, in a list
+	detailBytes       = 1 << 20         // likewise, for a single record
 )
 
 type recordPage struct {
@@ -85,6 +87,7 @@ type recordQuery struct {
 	// after and before bound each partition's range: after includes its offsets, and before does not.
 	after, before cursor
 	isolation     int8
+	selector      *selector
 }
 
 // readableTopic returns the topic in the URL path, if the caller may read its records.
@@ -106,6 +109,12 @@ func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 		minTimestamp: r.query.intParam("time", -1, 0, math.MaxInt64),
 		after:        r.query.cursorParam("after"),
 		before:       r.query.cursorParam("before"),
+		selector: &selector{
+			contains:      []byte(r.query.Get("contains")),
+			conditions:    r.query.conditionsParam("where"),
+			decode:        newDecodeFunc(r),
+			maxFieldBytes: previewBytes,
+		},
 	}
 	if r.query.boolParam("committed") {
 		q.isolation = readCommitted
@@ -146,13 +155,12 @@ func (q recordQuery) newScans(r *request) (scans []*scan, err error) {
 		// The range starts at the highest of the lower bounds, and is empty if that is beyond its end.
 		from := min(end, max(start, q.minOffset, q.after[p.Index]))
 		scans = append(scans, &scan{
-			partition:     p.Index,
-			fetch:         newFetchFunc(r, p, q.isolation),
-			from:          from,
-			to:            end,
-			newestFirst:   q.newestFirst,
-			contains:      []byte(r.query.Get("contains")),
-			maxFieldBytes: previewBytes,
+			partition:   p.Index,
+			fetch:       newFetchFunc(r, p, q.isolation),
+			from:        from,
+			to:          end,
+			newestFirst: q.newestFirst,
+			selector:    q.selector,
 		})
 	}
 	return scans, nil
@@ -174,10 +182,11 @@ func listRecords(r *request) (any, error) {
 		return nil, err
 	}
 
-	// The partitions that have offsets to scan share the limits on records and bytes equally.
+	// The partitions that have offsets to scan share the limits on records, bytes and time equally.
 	nonEmpty := slices.DeleteFunc(slices.Clone(scans), func(s *scan) bool { return s.from == s.to })
 	for _, s := range nonEmpty {
 		limit := min(q.limit, maxCandidates/len(nonEmpty))
+		s.maxSelectTime = maxSelectTime / time.Duration(len(nonEmpty))
 		if err := s.run(limit, maxScanBytes/len(nonEmpty)); err != nil {
 			r.warn("partition %d: %v", s.partition, err)
 		}
@@ -214,11 +223,11 @@ func getRecord(r *request) (any, error) {
 		return nil, notFound
 	}
 	s := scan{
-		partition:     p.Index,
-		fetch:         newFetchFunc(r, p, readUncommitted),
-		from:          int64(offset),
-		to:            int64(offset) + 1,
-		maxFieldBytes: detailBytes,
+		partition: p.Index,
+		fetch:     newFetchFunc(r, p, readUncommitted),
+		from:      int64(offset),
+		to:        int64(offset) + 1,
+		selector:  &selector{decode: newDecodeFunc(r), maxFieldBytes: detailBytes},
 	}
 	const recordLimit = 1
 	if err := s.run(recordLimit, maxScanBytes); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {

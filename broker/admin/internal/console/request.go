@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
 const (
@@ -34,6 +35,9 @@ const (
 // request is the state of one API call. It belongs to one goroutine.
 type request struct {
 	ctx       context.Context
+	http      *http.Request
+	codec     *serde.Codec // checks no ACLs
+	cfg       *Config
 	node      *standalone.Broker
 	image     metadata.Image
 	caller    access.Caller

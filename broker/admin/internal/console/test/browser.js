@@ -6,10 +6,12 @@ import { after, test } from "node:test";
 import { chromium } from "playwright-core";
 /** @import { Page } from "playwright-core" */
 
-const { CONSOLE_URL: baseURL, SCREENSHOTS: screenshots, PATH = "" } = process.env;
-assert(baseURL && screenshots, "run this through `make monitoring`");
+const { CONSOLE_URL: baseURL, SCREENSHOTS: screenshotDir, PATH = "" } = process.env;
+assert(baseURL && screenshotDir, "run this through `make monitoring`");
 const executablePath = process.env.CHROMIUM ?? PATH.split(delimiter).map((dir) => join(dir, "chromium")).find(existsSync);
 assert(executablePath, "install chromium, or set CHROMIUM to its path");
+
+export const markup = '<img src=x onerror="alert(1)"></td>&amp;/..?#%';
 
 const browser = await chromium.launch({
   executablePath,
@@ -44,6 +46,21 @@ export const click = (page, name) => page.getByRole("link", { name, exact: true 
 /** @type {(page: Page, name: string) => Promise<void>} */
 export const screenshot = async (page, name) => {
   await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
-  await page.screenshot({ path: join(screenshots, `${name}.png`) });
+  await page.screenshot({ path: join(screenshotDir, `${name}.png`) });
   assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`);
+};
+
+/**
+ * Takes a wide and a narrow screenshot. Records and dialogs must fit without scrolling sideways.
+ * @type {(page: Page, name: string) => Promise<void>}
+ */
+export const screenshots = async (page, name) => {
+  const wide = page.viewportSize();
+  assert(wide);
+  await screenshot(page, name);
+  await page.setViewportSize({ width: 380, height: 820 });
+  await screenshot(page, `${name}-narrow`);
+  const fits = await page.locator(".scroll:has(> .records), dialog").evaluateAll((all) => all.every((e) => e.scrollWidth <= e.clientWidth));
+  assert(fits, `${name} scrolls sideways`);
+  await page.setViewportSize(wide);
 };

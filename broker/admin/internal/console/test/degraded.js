@@ -1,4 +1,4 @@
-import { click, pageTest, screenshot, see } from "./browser.js";
+import { click, markup, pageTest, screenshot, screenshots, see } from "./browser.js";
 
 pageTest("a stopped node shows in health, alerts and events", "", async (page) => {
   await see(page, /2 of 3.*Degraded.*Next step/);
@@ -11,7 +11,17 @@ pageTest("a stopped node shows in health, alerts and events", "", async (page) =
   await see(page, "under-replicated", "article");
   await click(page, "Rules");
   await see(page, /^disk-low.*percent/, "tr");
+  await page.goto("#/alerts");
+  await page.locator("article", { hasText: "node-fenced" }).first().getByRole("button", { name: "Silence" }).click();
+  await page.getByLabel("Comment").fill(markup);
+  await screenshots(page, "silence");
+  await click(page, "Add silence");
+  await see(page, "silenced by", "article");
   await click(page, "Silences");
+  await see(page, markup, "td");
+  await screenshot(page, "silences");
+  await click(page, "End");
+  await click(page, "End silence");
   await see(page, "There are no silences");
   await click(page, "Events");
   await screenshot(page, "events");

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { click, pageTest, screenshot, see } from "./browser.js";
+import { click, markup, pageTest, screenshot, screenshots, see } from "./browser.js";
 
-const markup = '<img src=x onerror="alert(1)"></td>&amp;/..?#%';
 const firstRecord = ".records > tbody:first-of-type";
 
 pageTest("the overview has health, charts and nodes", "", async (page) => {
@@ -21,7 +20,7 @@ pageTest("the overview has health, charts and nodes", "", async (page) => {
 });
 
 pageTest("topics are paged and searched", "topics", async (page) => {
-  await see(page, "Page 1 of 2 · 58 in total");
+  await see(page, "Page 1 of 2 · 59 in total");
   await screenshot(page, "topics");
   await click(page, "Next");
   await see(page, "tenant-54.audit");
@@ -34,6 +33,18 @@ pageTest("topics are paged and searched", "topics", async (page) => {
   await click(page, "Configuration");
   await see(page, /^retention\.ms.*86400000.*dynamic topic/, "tr");
   await screenshot(page, "configuration");
+});
+
+pageTest("a topic has consumers and charts", "topic?name=orders&tab=consumers", async (page) => {
+  await see(page, /^billing.*Stableclassic2billing-1, billing-2$/, "tr");
+  await screenshots(page, "topic-consumers");
+  await click(page, "Charts");
+  await page.locator("canvas").nth(3).waitFor();
+  await see(page, "KiB/s", ".legend");
+  await see(page, /billing.*shipping/, ".legend");
+  await screenshots(page, "topic-charts");
+  await page.goto("#/topic?name=samples&tab=charts");
+  await see(page, `${markup}119`, ".legend");
 });
 
 pageTest("records are found by page, offset, time and content", "topic?name=samples", async (page) => {
@@ -91,7 +102,8 @@ pageTest("groups of both protocols have members and rebalances", "groups", async
     await click(page, group);
     await see(page, new RegExp(`^orders.*${group}-1`), "tr");
     await see(page, /joined/i, "td");
-    await screenshot(page, `group-${group}`);
+    await see(page, "orders", ".legend");
+    await screenshots(page, `group-${group}`);
     await page.goBack();
   }
   await screenshot(page, "groups");

@@ -4,6 +4,7 @@ import { fill, h, icon } from "./lib/dom.js";
 import { sentence } from "./lib/format.js";
 import { clip, heading, link } from "./lib/ui.js";
 import { View } from "./lib/view.js";
+import { accessPage } from "./pages/access.js";
 import { alertsPage } from "./pages/alerts.js";
 import { eventsPage } from "./pages/events.js";
 import { forecastsPage } from "./pages/forecasts.js";
@@ -12,6 +13,7 @@ import { brand, loginPage } from "./pages/login.js";
 import { nodePage, nodesPage } from "./pages/nodes.js";
 import { overviewPage } from "./pages/overview.js";
 import { reassignmentsPage } from "./pages/reassignments.js";
+import { schemaPage, subjectPage, subjectsPage } from "./pages/schemas.js";
 import { topicPage, topicsPage } from "./pages/topics.js";
 import { transactionsPage } from "./pages/transactions.js";
 /** @import { Content, IconName } from "./lib/dom.js" */
@@ -25,8 +27,10 @@ const sections = [
   { name: "nodes", title: "Nodes", cluster: true, pages: { nodes: nodesPage, node: nodePage } },
   { name: "topics", title: "Topics", pages: { topics: topicsPage, topic: topicPage } },
   { name: "groups", title: "Consumer groups", pages: { groups: groupsPage, group: groupPage } },
+  { name: "schemas", title: "Schemas", pages: { schemas: subjectsPage, subject: subjectPage, schema: schemaPage } },
   { name: "transactions", title: "Transactions", pages: { transactions: transactionsPage } },
   { name: "reassignments", title: "Reassignments", cluster: true, pages: { reassignments: reassignmentsPage } },
+  { name: "access", title: "Users and ACLs", cluster: true, pages: { access: accessPage } },
   { name: "alerts", title: "Alerts", cluster: true, pages: { alerts: alertsPage } },
   { name: "forecasts", title: "Forecasts", cluster: true, pages: { forecasts: forecastsPage } },
   { name: "events", title: "Events", cluster: true, pages: { events: eventsPage } },
@@ -45,7 +49,7 @@ function sidebar(session, active) {
     .map((s) => h("a", { href: `#/${s.name}`, ariaCurrent: s.name === active ? "page" : null }, icon(s.name), s.title));
   return h("aside", {}, brand(), h("nav", { ariaLabel: "Main" }, links), h("footer", {},
     session.authentication !== "none" && clip(session.principal),
-    h("p", {}, `Node ${session.node} · read-only`),
+    h("p", {}, `Node ${session.node}`, !session.write && " · read-only"),
     session.authentication === "session" && button("Sign out", () => call("session", { method: "DELETE" }).then(start, start))));
 }
 
@@ -56,6 +60,8 @@ function navigate(session) {
   const section = sections.find((s) => Object.hasOwn(s.pages, view.path));
   const page = section?.pages[view.path](view) ?? heading("Page not found", link("overview", {}, "Go to the overview"));
   fill(document.body, sidebar(session, section?.name), h("main", "stack", page));
+  // On a narrow screen the navigation and the tabs scroll sideways.
+  document.querySelectorAll("nav [aria-current]").forEach((entry) => entry.scrollIntoView({ block: "nearest", inline: "center" }));
   scrollTo(0, 0);
 }
 

@@ -1,4 +1,4 @@
-/** @typedef {Record<string, string | number | undefined>} Params */
+/** @typedef {Record<string, string | number | string[] | undefined>} Params */
 
 export class APIError extends Error {
   /**
@@ -16,7 +16,7 @@ export class APIError extends Error {
  * @param {Params} params
  */
 export function withQuery(path, params) {
-  const pairs = Object.entries(params).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+  const pairs = Object.entries(params).flatMap(([name, value]) => [value ?? []].flat().map((item) => [name, String(item)]));
   return pairs.length ? `${path}?${new URLSearchParams(pairs)}` : path;
 }
 
@@ -32,6 +32,15 @@ export async function call(path, init) {
   if (response.ok) return response;
   const body = await response.json().catch(() => ({}));
   throw new APIError(response.status, body.error ?? `HTTP status ${response.status}`);
+}
+
+/**
+ * Sends a change, and returns the data of the response.
+ * @type {(method: string, path: string, body: object) => Promise<any>}
+ */
+export async function send(method, path, body) {
+  const response = await call(path, { method, headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
+  return (await response.json()).data;
 }
 
 /** @param {unknown} error */

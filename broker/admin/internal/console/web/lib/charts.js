@@ -12,6 +12,7 @@ const binarySteps = Array.from({ length: 52 }, (_, i) => 2 ** i);
 const decimalSteps = Array.from({ length: 45 }, (_, i) => [1, 2, 5][i % 3] * 10 ** Math.floor(i / 3));
 
 /** @typedef {{name: string, title: string, format: (n: number) => string, steps?: number[]}} Metric */
+/** @typedef {{label: string, title: string, color: string, stepMs: number, points: {at: number, mean: number}[]}} Line */
 
 /** @type {Metric[]} */
 export const clusterMetrics = [
@@ -31,8 +32,22 @@ export const nodeMetrics = [
   { name: "disk_free_bytes", title: "Free disk space", format: bytes, steps: binarySteps },
 ];
 
+/** @type {Metric[]} */
+export const topicMetrics = [
+  clusterMetrics[0],
+  clusterMetrics[1],
+  { name: "records_in", title: "Records produced", format: (n) => `${compact(n)}/s` },
+  { name: "consumer_lag", title: "Lag by group", format: compact },
+];
+
+/** @type {Metric[]} */
+export const groupMetrics = [{ name: "consumer_lag", title: "Lag by topic", format: compact }];
+
+/** The series of topics and groups are kept for a day. */
+export const usageRanges = [...ranges.keys()].slice(0, 4);
+
 /** @param {View} view */
-export const rangePicker = (view) => segments([...ranges.keys()], view.params.range ?? "15m", (range) => view.update({ range }));
+export const rangePicker = (view, choices = [...ranges.keys()]) => segments(choices, view.params.range ?? "15m", (range) => view.update({ range }));
 
 /**
  * @param {View} view
@@ -46,14 +61,38 @@ export function chartGrid(view, metrics, node) {
     const rangeMs = ranges.get(view.params.range ?? "15m");
     /** @type {API.Series[]} */
     const all = await get("series", { names: metrics.map((m) => m.name).join(), node, rangeMs });
-    for (const chart of charts) chart.show(all.filter((s) => s.name === chart.metric.name && s.points.length));
+    for (const chart of charts) {
+      const series = all.filter((s) => s.name === chart.metric.name && s.points.length);
+      chart.show(series.map((s) => ({ ...s, label: String(s.node), title: `Node ${s.node}`, color: colorOf(s.node) })));
+    }
+    return grid;
+  });
+}
+
+/**
+ * Returns the charts of a topic or a group.
+ * @param {View} view
+ * @param {Metric[]} metrics
+ * @param {string} path of the endpoint
+ * @param {"topic" | "group"} labelBy what distinguishes the lines of a chart
+ */
+export function usageGrid(view, metrics, path, labelBy) {
+  const charts = metrics.map((metric) => new Chart(metric, view.signal));
+  const grid = h("div", "grid wide", charts.map((chart) => chart.element));
+  return view.region(async (get) => {
+    /** @type {API.UsageSeries[]} */
+    const all = await get(path, { id: view.params.id, rangeMs: ranges.get(view.params.range ?? "15m") });
+    for (const chart of charts) {
+      const series = all.filter((s) => s.name === chart.metric.name);
+      chart.show(series.map((s, i) => ({ ...s, label: s[labelBy], title: s[labelBy], color: colorOf(i + 1) })));
+    }
     return grid;
   });
 }
 
 /**
  * Puts series on one time axis, with null for each missing step so that outages show as gaps.
- * @param {API.Series[]} series
+ * @param {Line[]} series
  * @returns {uPlot.AlignedData}
  */
 function align(series) {
@@ -66,18 +105,18 @@ function align(series) {
   })];
 }
 
-/** @param {number} node */
-const colorOf = (node) => palette[node % palette.length];
+/** @param {number} index */
+const colorOf = (index) => palette[index % palette.length];
 
-/** One metric, with a line for each node. */
+/** One metric, with a line for each node, topic or group. */
 class Chart {
   #area = h("div", "plot");
   #legend = h("div", "legend");
   #cursorTime = h("span", "cursor-time muted");
   /** @type {uPlot | undefined} */
   #plot;
-  /** @type {number[]} */
-  #nodes = [];
+  /** @type {Line[]} */
+  #lines = [];
 
   /**
    * @param {Metric} metric
@@ -98,15 +137,16 @@ class Chart {
     return { width: this.#area.clientWidth || 300, height };
   }
 
-  /** @param {API.Series[]} series */
+  /** @param {Line[]} series */
   show(series) {
-    const nodes = series.some((s) => s.points.length > 1) ? series.map((s) => s.node) : [];
-    if (this.#plot && nodes.join() === this.#nodes.join()) return this.#plot.setData(align(series));
+    const lines = series.some((s) => s.points.length > 1) ? series : [];
+    const unchanged = lines.length === this.#lines.length && lines.every((line, i) => line.label === this.#lines[i].label);
+    if (this.#plot && unchanged) return this.#plot.setData(align(series));
     this.#plot?.destroy();
-    this.#nodes = nodes;
+    this.#lines = lines;
     fill(this.#legend);
-    fill(this.#area, !nodes.length && empty("Not enough history for this range yet."));
-    this.#plot = nodes.length ? new uPlot(this.#options(), align(series), this.#area) : undefined;
+    fill(this.#area, !lines.length && empty("Not enough history for this range yet."));
+    this.#plot = lines.length ? new uPlot(this.#options(), align(series), this.#area) : undefined;
   }
 
   /** @returns {uPlot.Options} */
@@ -123,8 +163,8 @@ class Chart {
         { ...axis, size: 68, space: 24, grid: { stroke: "#80889926", width: 1 }, incrs: this.metric.steps ?? decimalSteps,
           values: (_plot, ticks) => ticks.map(this.metric.format) },
       ],
-      series: [{}, ...this.#nodes.map(colorOf).map((stroke) => (
-        { stroke, fill: this.#nodes.length === 1 ? `${stroke}18` : undefined, width: 2, points: { show: false } }))],
+      series: [{}, ...this.#lines.map(({ color: stroke }) => (
+        { stroke, fill: this.#lines.length === 1 ? `${stroke}18` : undefined, width: 2, points: { show: false } }))],
       hooks: { setCursor: [(plot) => this.#showValues(plot)], draw: [(plot) => this.#showValues(plot)] },
     };
   }
@@ -136,12 +176,12 @@ class Chart {
   #showValues({ cursor: { idx }, data: [times, ...lines] }) {
     const hovering = typeof idx === "number" && idx < times.length;
     fill(this.#cursorTime, hovering && time(times[idx]).slice(5));
-    fill(this.#legend, this.#nodes.map((node, i) => {
+    fill(this.#legend, this.#lines.map(({ label, title, color }, i) => {
       // A node's report for the last step may not have arrived yet.
       const value = hovering ? lines[i][idx] : (lines[i].at(-1) ?? lines[i].at(-2));
-      const key = h("b", { title: `Node ${node}` }, node);
-      key.style.background = colorOf(node);
-      return h("span", {}, key, typeof value === "number" ? this.metric.format(value) : unknown);
+      const key = h("b", { title }, label);
+      key.style.background = color;
+      return h("span", {}, label && key, typeof value === "number" ? this.metric.format(value) : unknown);
     }));
   }
 }

@@ -31,6 +31,8 @@ const iconPaths = {
   nodes: "M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01",
   topics: "M12 3l9 5-9 5-9-5zM3 12.5l9 5 9-5M3 17l9 5 9-5",
   groups: "M9 4a3.5 3.5 0 100 7 3.5 3.5 0 000-7M3 20c0-7 12-7 12 0M16 4c4 1 4 6 0 7M18 15q3 1 3 5",
+  schemas: "M9 4C5 4 8 12 4 12c4 0 1 8 5 8M15 4c4 0 1 8 5 8-4 0-1 8-5 8",
+  access: "M5 11h14v9H5zM8 11V8a4 4 0 018 0v3M12 15v1",
   transactions: "M4 8h16l-4-4M20 16H4l4 4",
   reassignments: "M3 7h4l8 10h6l-3 3M3 17h4l8-10h6l-3-3",
   alerts: "M4 17h16l-2-4V9A6 6 0 006 9v4zM10 21h4",

@@ -43,3 +43,9 @@ export function time(ms, withMillis = false) {
 
 /** @param {string} text */
 export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** @param {string} name an enumeration such as BACKWARD_TRANSITIVE */
+export const words = (name) => name.toLowerCase().replaceAll("_", " ");
+
+/** @param {API.SchemaFormat} format */
+export const formatName = (format) => ({ AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" })[format];

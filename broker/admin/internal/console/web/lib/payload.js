@@ -12,13 +12,13 @@ export const textOf = (payload) => (payload.encoding === "utf8" ? payload.data :
 /** @param {Uint8Array} data */
 export const hex = (data) => Array.from(data, (b) => b.toString(16).padStart(2, "0")).join(" ");
 
-/** @param {Uint8Array} data */
-export function hexDump(data) {
+/** @type {(data: Uint8Array, rowBytes: number) => string} */
+export function hexDump(data, rowBytes) {
   const lines = [];
-  for (let at = 0; at < data.length; at += 16) {
-    const row = data.subarray(at, at + 16);
+  for (let at = 0; at < data.length; at += rowBytes) {
+    const row = data.subarray(at, at + rowBytes);
     const ascii = String.fromCharCode(...row).replace(/[^ -~]/g, ".");
-    lines.push(`${at.toString(16).padStart(8, "0")}  ${hex(row).padEnd(47)}  ${ascii}`);
+    lines.push(`${at.toString(16).padStart(rowBytes / 2, "0")}  ${hex(row).padEnd(3 * rowBytes - 1)}  ${ascii}`);
   }
   return lines.join("\n");
 }
@@ -34,15 +34,15 @@ export function isJSON(text) {
 }
 
 /**
- * Splits valid JSON into indented tokens. JSON.stringify would round 64-bit integers,
+ * Splits JSON, which may be truncated, into indented tokens. JSON.stringify would round 64-bit integers,
  * reorder keys and drop duplicate ones.
  * @param {string} json
  * @returns {{kind: "key" | "string" | "literal" | "syntax", text: string}[]}
  */
 export function indentJSON(json) {
-  const tokens = json.match(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g) ?? [];
+  const tokens = json.match(/"[^"\\]*(?:\\.[^"\\]*)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g) ?? [];
   let depth = 0;
-  const newline = (change = 0) => `\n${"  ".repeat(Math.min((depth += change), maxIndent))}`;
+  const newline = (change = 0) => `\n${"  ".repeat(Math.max(0, Math.min((depth += change), maxIndent)))}`;
   return tokens.map((text, i) => {
     if (text === "{" || text === "[") return { kind: "syntax", text: text + newline(1) };
     if (text === "}" || text === "]") return { kind: "syntax", text: newline(-1) + text };

@@ -1,7 +1,9 @@
 import { tabs } from "../lib/controls.js";
+import { actionButton } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { count, duration, sentence, time, unknown } from "../lib/format.js";
 import { badge, card, empty, heading, inline, resourceLinks, table } from "../lib/ui.js";
+import { endSilence, silenceAlert, silenceMatchers } from "./silences.js";
 /** @import { Content } from "../lib/dom.js" */
 /** @import { View } from "../lib/view.js" */
 
@@ -29,13 +31,14 @@ export function problemItem(problem, status) {
     ]));
 }
 
-/** @param {API.Alert} alert */
-function alertItem(alert) {
+/** @type {(view: View, alert: API.Alert) => HTMLElement} */
+function alertItem(view, alert) {
   return problemItem(alert, inline(
     badge(alert.state),
     alert.endsAt ? `${time(alert.startsAt)} to ${time(alert.endsAt)}` : `since ${time(alert.startsAt)}`,
     alert.silencedBy && badge(`silenced by ${alert.silencedBy}`),
-    alert.inhibitedBy && badge(`explained by ${alert.inhibitedBy}`)));
+    alert.inhibitedBy && badge(`explained by ${alert.inhibitedBy}`),
+    alert.state !== "resolved" && !alert.silencedBy && actionButton(view, "Silence", () => silenceAlert(view, alert))));
 }
 
 /** @param {View} view */
@@ -45,7 +48,7 @@ export function alertsPage(view) {
   return [
     heading("Alerts", ["Change rules and silences with ", h("code", {}, "pawl cluster alerts"), "."]),
     tabs(view, {}, {
-      Alerts: panel(({ alerts }) => (alerts.length ? alerts.map(alertItem) : empty("No alert is pending, firing or recently resolved."))),
+      Alerts: panel(({ alerts }) => (alerts.length ? alerts.map((a) => alertItem(view, a)) : empty("No alert is pending, firing or recently resolved."))),
       Problems: panel(({ problems, notices, omitted }) => [
         ...[...problems, ...notices].map((p) => problemItem(p)),
         omitted ? empty(`${count(omitted)} more are not shown.`) : problems.length + notices.length === 0 && empty("There are no problems."),
@@ -59,9 +62,10 @@ export function alertsPage(view) {
       ])),
       Silences: panel(({ silences }) => table(silences, "There are no silences.", [
         ["Silence", (s) => s.id],
-        ["Matches", (s) => inline(badge(s.kind ?? "all rules"), resourceLinks(s))],
+        ["Matches", silenceMatchers],
         ["Until", (s) => time(s.endsAt)],
         ["Comment", (s) => s.comment, "wrap"],
+        ["", (s) => actionButton(view, "End", () => endSilence(view, s)), "number"],
       ])),
     }),
   ];

@@ -1,4 +1,5 @@
 import { checkbox, search } from "../lib/controls.js";
+import { actionButton } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { bytes, duration, unknown } from "../lib/format.js";
 import { badge, card, muted, table } from "../lib/ui.js";
@@ -18,8 +19,9 @@ function valueCell({ name, value, sensitive }) {
 /**
  * @param {View} view
  * @param {string} path of the endpoint
+ * @param {(config: API.Config) => void} [edit] if the settings can be changed here
  */
-export function configPanel(view, path) {
+export function configPanel(view, path, edit) {
   return [
     h("div", "toolbar", search(view, "Search settings"), checkbox(view, "set", "Hide defaults")),
     view.region(async (get) => {
@@ -30,7 +32,7 @@ export function configPanel(view, path) {
         .sort((a, b) => Number(isSet(b)) - Number(isSet(a)));
       return card("", table(shown, "No settings match.", [
         ["Setting", (c) => [h("strong", {}, c.name), h("p", "muted", c.doc)], "wrap"],
-        ["Value", valueCell, "wrap"],
+        ["Value", (c) => h("div", "editable", h("div", {}, valueCell(c)), edit && actionButton(view, "Edit", () => edit(c))), "wrap"],
         ["Source", (c) => badge(c.source.replace("_CONFIG", "").replaceAll("_", " ").toLowerCase(), isSet(c) ? "info" : "")],
       ]));
     }, () => 0),

@@ -1,7 +1,10 @@
+import { groupMetrics, rangePicker, usageGrid, usageRanges } from "../lib/charts.js";
 import { pager, search } from "../lib/controls.js";
+import { actionButton } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { count, sentence, time, unknown } from "../lib/format.js";
 import { badge, card, clip, groupLink, heading, inline, link, meter, muted, nodeLink, partitionLinks, stats, table, topicLink } from "../lib/ui.js";
+import { resetOffsets } from "./group_reset.js";
 /** @import { View } from "../lib/view.js" */
 
 const maxTopics = 3;
@@ -28,11 +31,19 @@ export function groupsPage(view) {
 
 /** @param {View} view */
 export function groupPage(view) {
+  const id = view.params.id ?? "";
+  /** @type {string[]} */
+  let topics = [];
+  const reset = actionButton(view, "Reset offsets", () => resetOffsets(view, id, topics));
+  const chart = usageGrid(view, groupMetrics, "group/series", "topic");
+  if (reset) reset.disabled = true;
   return [
-    heading(view.params.id ?? "", link("groups", {}, "← All consumer groups")),
+    heading(id, link("groups", {}, "← All consumer groups"), rangePicker(view, usageRanges), reset),
     view.region(async (get) => {
       /** @type {API.GroupDetail} */
       const group = await get("group", view.params);
+      topics = group.topics;
+      if (reset) reset.disabled = false;
       return [
         stats(
           ["State", badge(group.state)],
@@ -43,6 +54,7 @@ export function groupPage(view) {
           ["Coordinator", nodeLink(group.coordinator)],
         ),
         group.offsets.items.some((p) => p.lost) && h("p", "notice warning", "Records were deleted before this group read them."),
+        chart,
         card("Offsets", offsetTable(group), pager(view, group.offsets)),
         card("Members", table(group.members, "The group has no members.", [
           ["Client id", (m) => clip(m.clientId)],

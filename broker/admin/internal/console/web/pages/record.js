@@ -1,22 +1,26 @@
 import { call, messageOf } from "../lib/api.js";
 import { button, segments } from "../lib/controls.js";
 import { fill, h, icon } from "../lib/dom.js";
-import { bytes, count, plural, time } from "../lib/format.js";
+import { bytes, count, formatName, plural, time } from "../lib/format.js";
 import { bytesOf, hex, hexDump, indentJSON, isJSON, textOf } from "../lib/payload.js";
 import { badge, inline, link, muted, table } from "../lib/ui.js";
+/** @import { Child } from "../lib/dom.js" */
 /** @import { View } from "../lib/view.js" */
 
 const previewLength = 200;
+const narrowWidth = 800; // as in style.css
 const maxColoredTokens = 5000;
 const columns = ["", "Timestamp", "Partition", "Offset", "Key", "Value", "Size"];
 
 export const recordHead = () => h("thead", {}, h("tr", {}, columns.map((title) => h("th", `column-${title.toLowerCase() || "toggle"}`, title))));
 
-/** @param {API.Payload | null} payload */
+/** @type {(payload: API.Payload | null, length?: number) => Child | Child[]} */
 function preview(payload, length = previewLength) {
+  if (payload?.decoded?.json) return preview(payload.decoded.json, length);
   if (!payload?.sizeBytes) return muted(payload ? "empty" : "null");
   const text = payload.encoding === "utf8" ? payload.data : hex(bytesOf(payload));
-  return [payload.encoding !== "utf8" && badge("binary"), " ", text.slice(0, length), (payload.truncated || text.length > length) && "…"];
+  const kind = payload.decoded?.format ? badge("not decoded", "warning") : payload.encoding !== "utf8" && badge("binary");
+  return [kind, " ", text.slice(0, length), (payload.truncated || text.length > length) && "…"];
 }
 
 /**
@@ -29,12 +33,12 @@ export function recordRows(view, path, record) {
   const toggle = h("button", { className: "toggle", ariaLabel: "Details", ariaExpanded: "false" }, icon("chevron"));
   const row = h("tr", "record",
     h("td", "column-toggle", toggle),
-    h("td", "muted", time(record.timestamp, true)),
-    h("td", "number", record.partition),
-    h("td", "number", count(record.offset)),
-    h("td", "mono", preview(record.key)),
-    h("td", "mono", preview(record.value)),
-    h("td", "number muted", bytes((record.key?.sizeBytes ?? 0) + (record.value?.sizeBytes ?? 0))));
+    h("td", "column-timestamp muted", time(record.timestamp, true)),
+    h("td", "column-partition number", record.partition),
+    h("td", "column-offset number", count(record.offset)),
+    h("td", "column-key mono", preview(record.key)),
+    h("td", "column-value mono", preview(record.value)),
+    h("td", "column-size number muted", bytes((record.key?.sizeBytes ?? 0) + (record.value?.sizeBytes ?? 0))));
   row.onclick = () => {
     const open = row.nextElementSibling;
     toggle.ariaExpanded = String(!open);
@@ -53,7 +57,7 @@ export function recordRows(view, path, record) {
 function details(view, record, path) {
   const { partition, offset, key, value, headers } = record;
   const omitted = record.headerCount - headers.length;
-  const truncated = omitted > 0 || [key, value, ...headers.map((header) => header.value)].some((p) => p?.truncated);
+  const truncated = omitted > 0 || [key, value, ...headers.map((header) => header.value)].some((p) => p?.truncated || p?.decoded?.json?.truncated);
   const failure = h("p", "notice critical");
   const loadMore = () => call(`${path}/${partition}/${offset}`, { signal: view.signal })
     .then(async (response) => element.replaceWith(details(view, (await response.json()).data)))
@@ -80,25 +84,32 @@ function details(view, record, path) {
  * @param {API.Payload | null} payload
  */
 function payloadViewer(title, payload) {
-  if (!payload?.sizeBytes) return inline(h("strong", {}, title), preview(payload));
+  if (!payload || !(payload.sizeBytes || payload.decoded)) return inline(h("strong", {}, title), preview(payload));
+  const { decoded } = payload;
   const text = textOf(payload);
-  const formats = payload.encoding !== "utf8" ? ["Hex", "Text"] : isJSON(text) ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
+  const rawFormats = payload.encoding !== "utf8" ? ["Hex", "Text"] : isJSON(text) && !decoded?.json ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
+  const formats = decoded?.json ? ["JSON", ...rawFormats] : rawFormats;
   const content = h("pre", { tabIndex: 0 });
+  const truncation = inline();
   /** @param {string} format */
   const show = (format) => {
+    const shown = (format === "JSON" && decoded?.json) || payload;
     content.className = format.toLowerCase();
-    fill(content, format === "JSON" ? coloredJSON(text) : format === "Hex" ? hexDump(bytesOf(payload)) : text);
+    fill(content, format === "JSON" ? coloredJSON(shown.data) : format === "Hex" ? hexDump(bytesOf(payload), innerWidth < narrowWidth ? 8 : 16) : text);
+    fill(truncation, shown.truncated && badge(`truncated to ${bytes(bytesOf(shown).length)}`, "warning"));
   };
   show(formats[0]);
+  const schemaLink = decoded?.schemaId && link("schema", { id: decoded.schemaId }, `${decoded.format ? formatName(decoded.format) : "schema"} #${decoded.schemaId}`);
   return h("section", { className: "payload", ariaLabel: title },
     h("header", {},
-      inline(h("strong", {}, title), muted(bytes(payload.sizeBytes)), payload.truncated && badge(`truncated to ${bytes(bytesOf(payload).length)}`, "warning")),
+      inline(h("strong", {}, title), muted(bytes(payload.sizeBytes)), schemaLink, truncation),
       inline(isSecureContext && button("Copy", () => navigator.clipboard.writeText(content.innerText)), segments(formats, formats[0], show))),
+    decoded?.error && h("p", "notice warning", `Not decoded: ${decoded.error}`),
     content);
 }
 
 /** @param {string} json */
-function coloredJSON(json) {
+export function coloredJSON(json) {
   const tokens = indentJSON(json);
   return tokens.length > maxColoredTokens ? tokens.map((t) => t.text).join("") : tokens.map((t) => h("span", `json-${t.kind}`, t.text));
 }

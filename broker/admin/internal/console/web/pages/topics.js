@@ -1,15 +1,20 @@
+import { rangePicker, topicMetrics, usageGrid, usageRanges } from "../lib/charts.js";
 import { checkbox, pager, search, tabs } from "../lib/controls.js";
+import { actionButton } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { bytes, count } from "../lib/format.js";
-import { badge, card, clip, heading, inline, link, nodeLink, replicationBadge, stats, table, topicLink } from "../lib/ui.js";
+import { badge, card, clip, groupLink, heading, inline, link, muted, nodeLink, replicationBadge, stats, table, topicLink } from "../lib/ui.js";
 import { configPanel } from "./configs.js";
+import { produceRecord } from "./produce.js";
 import { recordPanel } from "./records.js";
+import { createTopic, deleteTopic, editConfig, topicPath } from "./topic_actions.js";
 /** @import { View } from "../lib/view.js" */
 
 /** @param {View} view */
 export function topicsPage(view) {
   return [
-    heading("Topics", "Select a topic to browse its records.", checkbox(view, "internal", "Show internal topics"), search(view, "Search topics")),
+    heading("Topics", "Select a topic to browse its records.", checkbox(view, "internal", "Show internal topics"), search(view, "Search topics"),
+      actionButton(view, "Create topic", () => createTopic(view))),
     view.region(async (get) => {
       /** @type {API.Page<API.Topic>} */
       const page = await get("topics", view.params);
@@ -29,9 +34,11 @@ export function topicsPage(view) {
 /** @param {View} view */
 export function topicPage(view) {
   const name = view.params.name ?? "";
-  const path = `topics/${encodeURIComponent(name)}`;
+  const path = topicPath(name);
   return [
-    heading(name, link("topics", {}, "← All topics")),
+    heading(name, link("topics", {}, "← All topics"),
+      actionButton(view, "Produce record", () => produceRecord(view, name)),
+      actionButton(view, "Delete topic", () => deleteTopic(view, name))),
     view.region(async (get) => {
       /** @type {API.Topic} */
       const topic = await get(path);
@@ -46,10 +53,26 @@ export function topicPage(view) {
     tabs(view, { name }, {
       Records: () => recordPanel(view, `${path}/records`),
       Partitions: () => partitionPanel(view, name, `${path}/partitions`),
-      Configuration: () => configPanel(view, `${path}/configs`),
+      Consumers: () => consumerPanel(view, `${path}/groups`),
+      Charts: () => [h("div", "toolbar", rangePicker(view, usageRanges)), usageGrid(view, topicMetrics, `${path}/series`, "group")],
+      Configuration: () => configPanel(view, `${path}/configs`, (config) => editConfig(view, name, config)),
     }),
   ];
 }
+
+/** @type {(view: View, path: string) => HTMLElement[]} */
+const consumerPanel = (view, path) => [h("div", "toolbar", search(view, "Search groups")), view.region(async (get) => {
+  /** @type {API.Page<API.TopicGroup>} */
+  const page = await get(path, { page: view.params.page, search: view.params.search });
+  return card("", table(page.items, view.params.search ? "No groups match." : "No group has members or offsets in this topic.", [
+    ["Group", (g) => clip(groupLink(g.id))],
+    ["Lag in this topic", (g) => count(g.lag), "number"],
+    ["State", (g) => badge(g.state)],
+    ["Protocol", (g) => g.type],
+    ["Consumers", (g) => count(g.memberCount), "number"],
+    ["Client ids", (g) => (g.clients.length ? clip(g.clients.join(", ")) : muted("none"))],
+  ]), pager(view, page));
+})];
 
 /** @type {(partition: API.Partition, id: number) => HTMLElement} */
 function replicaBadge({ isr, offlineReplicas }, id) {

@@ -1,0 +1,105 @@
+package console
+
+import (
+	"encoding/base64"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// newRecord is the body of a request to produce one record.
+type newRecord struct {
+	Partition *int32      `json:"partition"` // by default chosen by the key
+	Key       *newPayload `json:"key"`
+	Value     *newPayload `json:"value"`
+	Headers   []struct {
+		Key   string `json:"key"`
+		Value string `json:"value"`
+	} `json:"headers"`
+	confirmation
+}
+
+// newPayload is a key or a value.
+type newPayload struct {
+	Encoding string `json:"encoding"` // utf8 (the default), base64 or schema
+	Data     string `json:"data"`
+	// With the encoding "schema", Data is JSON for a version of Subject, by default the latest. Message selects
+	// a Protobuf message type other than the first.
+	Subject string `json:"subject"`
+	Version int32  `json:"version"`
+	Message string `json:"message"`
+}
+
+type producedRecord struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+}
+
+func produceRecord(r *request, _ *kadm.Client, body newRecord) (any, error) {
+	t, err := r.authorizedTopic(kmsg.ACLOperationWrite)
+	if err != nil {
+		return nil, err
+	}
+	record := &kgo.Record{Topic: t.Name, Partition: -1}
+	if body.Partition != nil {
+		record.Partition = *body.Partition
+		if _, ok := r.image.Partition(t.ID, record.Partition); !ok {
+			return nil, badRequest("partition: want an integer from 0 to %d", t.Partitions-1)
+		}
+	}
+	if record.Key, err = body.Key.encode(r, "key"); err != nil {
+		return nil, err
+	}
+	if record.Value, err = body.Value.encode(r, "value"); err != nil {
+		return nil, err
+	}
+	for _, h := range body.Headers {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: h.Key, Value: []byte(h.Value)})
+	}
+	if record.Value == nil && record.Key != nil && isCompacted(r, t) {
+		if err := body.require(t.Name, "a null value is a tombstone, which deletes the records with its key"); err != nil {
+			return nil, err
+		}
+	}
+
+	err = r.caller.Produce(r.ctx, record)[0]
+	detail := fmt.Sprintf("produce a record of %d bytes", len(record.Key)+len(record.Value))
+	if err == nil {
+		detail += fmt.Sprintf(" at partition %d, offset %d", record.Partition, record.Offset)
+	}
+	r.caller.AuditChange("topic", t.Name, detail, err)
+	return producedRecord{record.Partition, record.Offset}, kafkaError(err, "")
+}
+
+// encode returns the bytes of a key or a value, which are nil if p is. field names it in errors.
+func (p *newPayload) encode(r *request, field string) ([]byte, error) {
+	if p == nil {
+		return nil, nil
+	}
+	if (p.Encoding == "schema") != (p.Subject != "") || (p.Subject == "" && (p.Version != 0 || p.Message != "")) {
+		return nil, badRequest("%s: the encoding \"schema\" needs a subject, and the others take no subject, version or message", field)
+	}
+	switch p.Encoding {
+	case "", "utf8":
+		return []byte(p.Data), nil
+	case "base64":
+		data, err := base64.StdEncoding.DecodeString(p.Data)
+		if err != nil {
+			return nil, badRequest("%s: %v", field, err)
+		}
+		return data, nil
+	case "schema":
+		registered, err := r.registeredVersion(p.Subject, p.Version)
+		if err != nil {
+			return nil, err
+		}
+		data, err := registered.Encode([]byte(p.Data), p.Message)
+		if err != nil {
+			return nil, badRequest("%s: %v", field, err)
+		}
+		return data, nil
+	}
+	return nil, badRequest("%s: want the encoding utf8, base64 or schema", field)
+}

@@ -1,0 +1,32 @@
+package console
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/schema/serde"
+)
+
+// newDecodeFunc returns the decoder for the records of one call, or nil if no schema was ever registered. Whoever
+// may read a record may see it decoded, without a permission on its subject.
+func newDecodeFunc(r *request) decodeFunc {
+	if _, ok := r.image.Topic(metadata.Schemas); !ok {
+		return nil
+	}
+	ctx := r.ctx
+	return func(data, header []byte) *decoded {
+		lookupCtx, cancel := context.WithTimeout(ctx, nodeTimeout)
+		defer cancel()
+		result, err := r.codec.Decode(lookupCtx, data, header, maxDecodedBytes)
+		if errors.Is(err, serde.ErrNoSchema) {
+			return nil
+		}
+		if err != nil && !serde.IsRecordError(err) && ctx.Err() == nil {
+			r.warn("some records are not decoded, and match no filter on their fields: %v", err)
+			// The context stays cancelled, so that the other records use cached schemas and do not wait.
+			ctx = lookupCtx
+		}
+		return &decoded{result, err}
+	}
+}

@@ -1,0 +1,117 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/schema/jsontext"
+	"github.com/pawlbroker/pawl/internal/schema/serde"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// maxDecodedBytes bounds the JSON of one key or value.
+const maxDecodedBytes = 1 << 20
+
+// decoded is a key or a value that names a schema.
+type decoded struct {
+	serde.Decoded
+	err error // why it has no JSON
+}
+
+// decodeFunc decodes data by the schema that it or its header names. It returns nil if they name none.
+type decodeFunc func(data, header []byte) *decoded
+
+// selector decodes and filters records, and converts those that match.
+type selector struct {
+	contains      []byte // required in the key or the value
+	conditions    []condition
+	decode        decodeFunc // nil if there is no registry
+	maxFieldBytes int        // size to which keys and values are truncated
+}
+
+// view returns the view of a record of batch b, or false if the record does not match.
+func (s *selector) view(partition int32, b record.Batch, e codec.Entry) (recordView, bool) {
+	if !bytes.Contains(e.Value, s.contains) && !bytes.Contains(e.Key, s.contains) {
+		return recordView{}, false
+	}
+	key, value := s.decodePart(e, e.Key, serde.Key), s.decodePart(e, e.Value, serde.Value)
+	parsed := map[string]fields{}
+	for _, c := range s.conditions {
+		if c.part == "header" {
+			if !anyHeaderMatches(e, c) {
+				return recordView{}, false
+			}
+			continue
+		}
+		if _, ok := parsed[c.part]; !ok && c.part == "key" {
+			parsed[c.part] = fieldsOf(e.Key, key)
+		} else if !ok {
+			parsed[c.part] = fieldsOf(e.Value, value)
+		}
+		if !c.holdsIn(parsed[c.part]) {
+			return recordView{}, false
+		}
+	}
+	view := viewRecord(partition, b, e, s.maxFieldBytes)
+	if key != nil {
+		view.Key.Decoded = key.view(s.maxFieldBytes)
+	}
+	if value != nil {
+		view.Value.Decoded = value.view(s.maxFieldBytes)
+	}
+	return view, true
+}
+
+func (s *selector) decodePart(e codec.Entry, data []byte, part serde.Part) *decoded {
+	if s.decode == nil || data == nil {
+		return nil
+	}
+	var header []byte
+	for name, value := range e.Headers() {
+		if string(name) == part.Header() {
+			header = value
+		}
+	}
+	return s.decode(data, header)
+}
+
+func fieldsOf(data []byte, d *decoded) fields {
+	if d == nil || d.err != nil {
+		return parseFields(data)
+	}
+	f := parseFields(d.JSON)
+	f.wrapsUnions = cmp.Or(d.Format, schema.Avro) == schema.Avro
+	return f
+}
+
+func anyHeaderMatches(e codec.Entry, c condition) bool {
+	for name, value := range e.Headers() {
+		if string(name) == c.path[0] && c.holdsFor(&jsontext.Value{Kind: jsontext.String, Text: string(value)}) {
+			return true
+		}
+	}
+	return false
+}
+
+// decodedView is the JSON of a key or a value, or the reason why it has none.
+type decodedView struct {
+	SchemaID schema.ID     `json:"schemaId,omitempty"`
+	Format   schema.Format `json:"format,omitempty"`
+	JSON     *payload      `json:"json,omitempty"`
+	Error    string        `json:"error,omitempty"`
+}
+
+const maxErrorLength = 500
+
+func (d *decoded) view(maxBytes int) *decodedView {
+	v := &decodedView{SchemaID: d.ID, Format: d.Format}
+	if d.err != nil {
+		v.Error = truncateText(d.err.Error(), maxErrorLength)
+		return v
+	}
+	text := truncateText(string(d.JSON), maxBytes)
+	v.JSON = &payload{Encoding: "utf8", Data: text, SizeBytes: len(d.JSON), Truncated: len(text) < len(d.JSON)}
+	return v
+}

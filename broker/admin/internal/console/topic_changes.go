@@ -1,0 +1,138 @@
+package console
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// This file has the endpoints that create, configure and delete topics. The brokers write their audit lines.
+
+type newTopic struct {
+	Name string `json:"name"`
+	// A nil count is the cluster's default.
+	Partitions        *int32             `json:"partitions"`
+	ReplicationFactor *int16             `json:"replicationFactor"`
+	Configs           map[string]*string `json:"configs"`
+}
+
+type changedTopic struct {
+	Name string `json:"name"`
+}
+
+func createTopic(r *request, admin *kadm.Client, body newTopic) (any, error) {
+	if r.caller.RequireCluster(kmsg.ACLOperationCreate) != nil {
+		if err := r.caller.Require(kmsg.ACLOperationCreate, topicResource, body.Name); err != nil {
+			return nil, err
+		}
+	}
+	partitions, replicas := int32(-1), int16(-1)
+	if body.Partitions != nil {
+		partitions = *body.Partitions
+	}
+	if body.ReplicationFactor != nil {
+		replicas = *body.ReplicationFactor
+	}
+	created, err := admin.CreateTopic(r.ctx, partitions, replicas, body.Configs, body.Name)
+	if err != nil {
+		return nil, kafkaError(err, created.ErrMessage)
+	}
+	r.awaitMetadata(func(image metadata.Image) bool {
+		_, ok := image.Topic(body.Name)
+		return ok
+	})
+	return changedTopic{body.Name}, nil
+}
+
+func deleteTopic(r *request, admin *kadm.Client, body confirmation) (any, error) {
+	t, err := r.authorizedTopic(kmsg.ACLOperationDelete)
+	if err != nil {
+		return nil, err
+	}
+	if err := body.require(t.Name, fmt.Sprintf("this deletes topic %s with all its records, and cannot be undone", t.Name)); err != nil {
+		return nil, err
+	}
+	deleted, err := admin.DeleteTopic(r.ctx, t.Name)
+	if err != nil {
+		return nil, kafkaError(err, deleted.ErrMessage)
+	}
+	r.awaitMetadata(func(image metadata.Image) bool {
+		_, ok := image.TopicByID(t.ID)
+		return !ok
+	})
+	return changedTopic{t.Name}, nil
+}
+
+type configChange struct {
+	// Configs has the new values. Nil removes the topic's own value.
+	Configs map[string]*string `json:"configs"`
+	confirmation
+}
+
+func configureTopic(r *request, admin *kadm.Client, body configChange) (any, error) {
+	t, err := r.authorizedTopic(kmsg.ACLOperationAlterConfigs)
+	if err != nil {
+		return nil, err
+	}
+	if len(body.Configs) == 0 {
+		return nil, badRequest("configs: want at least one setting")
+	}
+	var alterations []kadm.AlterConfig
+	overrides := slices.DeleteFunc(slices.Clone(t.Configs), func(c metadata.Config) bool {
+		_, changed := body.Configs[c.Name]
+		return changed
+	})
+	for _, name := range slices.Sorted(maps.Keys(body.Configs)) {
+		if value := body.Configs[name]; value != nil {
+			alterations = append(alterations, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
+			overrides = append(overrides, metadata.Config{Name: name, Value: *value})
+		} else {
+			alterations = append(alterations, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+		}
+	}
+	// Validate first, so that the caller is not asked to confirm what would fail.
+	if err := alterError(admin.ValidateAlterTopicConfigs(r.ctx, alterations, t.Name)); err != nil {
+		return nil, err
+	}
+	defaults := r.brokerConfig()
+	if overrides, err = metadata.ValidateTopicConfigs(overrides, defaults); err != nil {
+		return nil, badRequest("%v", err)
+	}
+	before, after := effectiveConfigs(t.Configs, defaults), effectiveConfigs(overrides, defaults)
+	if err := body.require(t.Name, dataLossRisks(before, after)...); err != nil {
+		return nil, err
+	}
+	if err := alterError(admin.AlterTopicConfigs(r.ctx, alterations, t.Name)); err != nil {
+		return nil, err
+	}
+	r.awaitMetadata(func(image metadata.Image) bool {
+		now, ok := image.TopicByID(t.ID)
+		return !ok || (len(now.Configs) == len(overrides) && maps.Equal(effectiveConfigs(now.Configs, defaults), after))
+	})
+	return changedTopic{t.Name}, nil
+}
+
+// brokerConfig returns this node's settings, from which topics inherit.
+func (r *request) brokerConfig() metadata.BrokerConfig {
+	self := r.node.Identity()
+	return self.Config.WithDynamic(r.image, self.Node)
+}
+
+func isCompacted(r *request, t *metadata.Topic) bool {
+	return strings.Contains(effectiveConfigs(t.Configs, r.brokerConfig())["cleanup.policy"], "compact")
+}
+
+// effectiveConfigs returns the value of each setting of a topic with these overrides.
+func effectiveConfigs(overrides []metadata.Config, defaults metadata.BrokerConfig) map[string]string {
+	values := map[string]string{}
+	for _, v := range metadata.DescribeTopicConfigs(overrides, defaults) {
+		values[v.Def.Name] = v.Value
+	}
+	return values
+}
