@@ -18,6 +18,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/properties"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 )
 
 // clientPropertyKeys are the properties that have an effect, in the spellings of the Java client and of
@@ -31,6 +32,13 @@ var clientPropertyKeys = strings.Fields(`bootstrap.servers client.id security.pr
 	ssl.keystore.location ssl.keystore.password ssl.keystore.type ssl.keystore.key ssl.keystore.certificate.chain
 	ssl.truststore.location ssl.truststore.password ssl.truststore.type ssl.truststore.certificates
 	ssl.enabled.protocols ssl.cipher.suites ssl.endpoint.identification.algorithm`)
+
+func isClientProperty(key string) bool {
+	if strings.HasPrefix(key, registryclient.KeyPrefix+"ssl.") {
+		key = strings.TrimPrefix(key, registryclient.KeyPrefix)
+	}
+	return slices.Contains(clientPropertyKeys, key) || slices.Contains(registryclient.PropertyKeys, key)
+}
 
 // clientConfig is a Kafka client's properties. Errors never quote a value, which may be a secret.
 type clientConfig security.Properties
@@ -60,7 +68,7 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 			return nil, Usage("-X: want key=value")
 		}
 		key = canonical(key)
-		if !slices.Contains(clientPropertyKeys, key) {
+		if !isClientProperty(key) {
 			return nil, Usage("-X %s: want a key such as security.protocol, sasl.mechanism, sasl.username, sasl.password or ssl.ca.location (docs/security.md)", key)
 		}
 		config[key] = value

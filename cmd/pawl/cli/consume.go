@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
@@ -34,6 +35,7 @@ type consumeFlags struct {
 	untilEnd   bool
 	format     string
 	isolation  string
+	decode     decodeFlags
 }
 
 func (a *App) consumeCommand() *cobra.Command {
@@ -51,11 +53,16 @@ With --share, the group is a share group: its members take turns at the records 
 and acknowledge each record once it is printed. A new share group starts at the end of the topic.
 Its position and its isolation level are set with pawl group seek and pawl group config.
 
+With --decode, values in Avro, Protobuf or JSON Schema are printed as JSON; --decode-key does the same for keys.
+A record that cannot be decoded is reported and skipped, and the command then exits with 1. If the registry is
+unavailable, the command stops before the record that needs it.
+
 Format verbs: ` + formatHelp + `.`,
 		Example: `  pawl consume orders --until-end
   pawl consume orders --partition 0 --from 1200 --count 10 --format '%o %k %v\n'
   pawl consume orders --from 15m --json
   pawl consume orders --group billing
+  pawl consume orders --decode
   pawl consume jobs --group workers --share
   pawl consume orders --until-end --json | pawl produce orders-copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -76,6 +83,7 @@ Format verbs: ` + formatHelp + `.`,
 	flags.BoolVar(&f.untilEnd, "until-end", false, "stop at the end offsets as of the start of the command")
 	flags.StringVar(&f.format, "format", `%v\n`, "output format of each record")
 	flags.StringVar(&f.isolation, "isolation", "read_committed", "read_committed or read_uncommitted")
+	f.decode.add(flags)
 	return cmd
 }
 
@@ -139,6 +147,11 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	if err != nil {
 		return err
 	}
+	decoder, err := a.newRecordDecoder(f.decode)
+	if err != nil {
+		return err
+	}
+	defer decoder.close()
 
 	opts := []kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.BrokerMaxReadBytes(maxFrameBytes)}
 	if f.readCommitted() {
@@ -180,17 +193,20 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	}
 	defer client.CloseAllowingRebalance()
 	out := a.Out
-	if !a.json { // records and --format are the user's own bytes
+	if !a.json && len(decoder.parts) == 0 { // records and --format are the user's own bytes
 		out = terminal.Raw(out)
 	}
 	p := &printer{app: a, client: client, topic: topic, flags: f, format: parsedFormat, endOffsets: ends, nextOffsets: map[int32]int64{},
-		out: bufio.NewWriterSize(out, 64<<10), acks: &acks}
+		out: bufio.NewWriterSize(out, 64<<10), acks: &acks, decoder: decoder}
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
 	err = p.run(ctx)
 	if errors.Is(err, kerr.InconsistentGroupProtocol) {
 		return cmp.Or(a.checkConsumerGroup(ctx, f.group), err)
+	}
+	if err == nil && p.malformed > 0 {
+		return fmt.Errorf("topic %s: %s could not be decoded: see their bytes without --decode and --decode-key", topic, plural.Count(p.malformed, "record"))
 	}
 	return err
 }
@@ -260,14 +276,21 @@ type printer struct {
 	topic       string
 	flags       consumeFlags
 	format      recordFormat
+	decoder     recordDecoder
 	endOffsets  map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
 	nextOffsets map[int32]int64 // next offset to consume in each partition of endOffsets
 	unreadable  []int32         // the partitions whose storage error was reported
 	out         *bufio.Writer
-	unflushed   []*kgo.Record     // in a group, the records printed since out was last flushed
+	unflushed   []consumedRecord  // in a group, the records consumed since out was last flushed
 	acks        *acknowledgements // with --share
-	printed     int64
-	line        []byte // reused buffer for one formatted record
+	printed     int64             // with the malformed ones
+	malformed   int64             // records that could not be decoded
+	line        []byte            // reused buffer for one formatted record
+}
+
+type consumedRecord struct {
+	*kgo.Record
+	malformed bool
 }
 
 // run polls and prints until the command is done, fails or is interrupted. In a group, it commits the
@@ -280,7 +303,7 @@ func (p *printer) run(ctx context.Context) error {
 		}
 		fetches := p.poll(ctx, pollCtx)
 		cancel()
-		done, err := p.print(fetches)
+		done, err := p.print(ctx, fetches)
 		flushErr := p.flush()
 		if err == nil {
 			err = flushErr
@@ -329,7 +352,7 @@ func (p *printer) errIfIncomplete(reason string) error {
 }
 
 // print prints fetched records, and reports whether --count or --until-end is satisfied.
-func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
+func (p *printer) print(ctx context.Context, fetches kgo.Fetches) (done bool, err error) {
 	// run handles an interrupt and a timeout, and the client retries after a hung broker.
 	for _, e := range fetches.Errors() {
 		if !errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, dialer.ErrHung) {
@@ -353,12 +376,13 @@ func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 				continue
 			}
 		}
-		if err := p.printRecord(r); err != nil {
+		malformed, err := p.decodeAndPrint(ctx, r)
+		if err != nil {
 			return false, err
 		}
 		p.printed++
 		if p.flags.group != "" {
-			p.unflushed = append(p.unflushed, r)
+			p.unflushed = append(p.unflushed, consumedRecord{r, malformed})
 		}
 		if p.printed == p.flags.count {
 			return true, nil
@@ -395,13 +419,15 @@ func (p *printer) flush() error {
 	if err := p.out.Flush(); err != nil {
 		return err
 	}
-	if p.flags.share {
-		for _, r := range p.unflushed {
-			r.Ack(acknowledgeTypes[p.flags.ack])
+	var marked []*kgo.Record
+	for _, r := range p.unflushed {
+		if p.flags.share {
+			r.Ack(p.flags.acknowledgement(r.malformed))
+		} else {
+			marked = append(marked, r.Record)
 		}
-	} else {
-		p.client.MarkCommitRecords(p.unflushed...)
 	}
+	p.client.MarkCommitRecords(marked...)
 	p.unflushed = nil
 	return nil
 }

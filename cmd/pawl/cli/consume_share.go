@@ -14,6 +14,15 @@ import (
 
 var acknowledgeTypes = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}
 
+// acknowledgement returns --ack for a record, except that a malformed one is never accepted: rejecting it
+// sends it to the group's dead-letter topic.
+func (f consumeFlags) acknowledgement(malformed bool) kgo.AckStatus {
+	if malformed && f.ack == "accept" {
+		return kgo.AckReject
+	}
+	return acknowledgeTypes[f.ack]
+}
+
 // validateShare checks the flags that concern share groups. changed reports whether the user gave a flag.
 func (f consumeFlags) validateShare(changed func(flag string) bool) error {
 	_, validAck := acknowledgeTypes[f.ack]

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 )
 
 // This file turns client errors into messages that say where the failure happened and what to do.
@@ -93,7 +95,7 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	dialFailed := isNetErr && netErr.Addr != nil && netErr.Op == "dial"
 	brokerErr, isBrokerErr := errors.AsType[*kerr.Error](err)
 	switch {
-	case err == nil || errors.As(err, &usageError{}):
+	case err == nil || errors.As(err, &usageError{}) || errors.As(err, new(*registryclient.Error)):
 		return err
 	case errors.Is(err, kerr.UnknownTopicID):
 		return fmt.Errorf("topic %s: deleted, and possibly re-created, during the command: see pawl topic describe %s", topic, topic)

@@ -29,6 +29,7 @@ type produceFlags struct {
 	whole             bool // the input is one record
 	allJSON           bool // --records: every line is a record in JSON
 	parseExported     bool // lines exported by pawl consume --json or pawl dump --records are parsed as records
+	encode            encodeFlags
 }
 
 func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }
@@ -60,14 +61,22 @@ with --file or --key-separator; otherwise they are records, as in kafka-console-
 With --whole, the input is a single record, byte for byte.
 
 With --json, the lines of pawl consume --json and pawl dump --records are read as the records that they describe: key, value,
-headers and timestamp. Their topic, partition and offset are ignored. With --records, every line is such an object.`,
+headers and timestamp. Their topic, partition and offset are ignored. With --records, every line is such an object.
+
+With --encode, each value is JSON, and is encoded with the latest schema of the subject TOPIC-value: Avro, Protobuf or
+JSON Schema. --encode-key does the same for keys. A line that does not match is reported and skipped, and the
+command then exits with 1.`,
 		Example: `  echo '{"id":7}' | pawl produce orders --key 7
   pawl produce orders --file orders.txt --compression zstd --acks all
   pawl produce images --whole --file logo.png --key logo
+  echo '{"id":7}' | pawl produce orders --encode
   pawl consume orders --until-end --json | pawl produce orders-copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.hasKey = cmd.Flags().Changed("key")
 			f.parseExported = a.json && !f.raw && !f.whole
+			if err := f.encode.validate(cmd.Flags().Changed); err != nil {
+				return err
+			}
 			opts, err := f.options(args[0])
 			if err != nil {
 				return err
@@ -96,6 +105,7 @@ headers and timestamp. Their topic, partition and offset are ignored. With --rec
 	flags.BoolVar(&f.allJSON, "records", false, "read each line as a record in JSON")
 	flags.Int32Var(&f.partition, "partition", -1, "write to this partition (default by key)")
 	flags.StringArrayVar(&f.headers, "header", nil, "header of every record, key=value")
+	f.encode.add(flags)
 	return cmd
 }
 
@@ -132,6 +142,9 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 	}
 	if f.whole && (f.allJSON || f.separator != "") {
 		return nil, Usage("--whole excludes --records and --key-separator")
+	}
+	if f.encode.key.enabled && !f.hasKey && f.separator == "" && !f.allJSON && !f.parseExported {
+		return nil, Usage("--encode-key needs keys: give --key, --key-separator or --records")
 	}
 	acks, err := parseAcks(f.acks)
 	if err != nil {
@@ -183,18 +196,29 @@ func (f produceFlags) parseRecord(line []byte, lineNumber int64) (*kgo.Record, e
 }
 
 // produceInput sends the records of in and waits for the responses. The first
-// failure ends it; what was acknowledged until then is still reported.
+// failure ends it; what was acknowledged until then is still reported. A record that
+// does not match its schema fails alone.
 func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f produceFlags, opts []kgo.Opt) error {
+	encoder, err := a.newRecordEncoder(ctx, topic, f.encode)
+	if err != nil {
+		return err
+	}
 	p, err := a.newProducer(ctx, topic, opts)
 	if err != nil {
 		return err
 	}
 	defer p.close()
 	lines := newLineReader(in, f, func() int { return p.maxRecordBytes(ctx) })
+	mismatched := 0
 	readErr := lines.forEach(func(line []byte, lineNumber int64) error {
 		r, err := f.parseRecord(line, lineNumber)
 		if err != nil {
 			return err
+		}
+		if err := encoder.encode(r); err != nil {
+			mismatched++
+			fmt.Fprintf(a.Err, "pawl: skipped line %d: %s\n", lineNumber, oneLine(err))
+			return nil
 		}
 		return p.send(ctx, r)
 	})
@@ -204,7 +228,11 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
 	lines.printWarnings(a.Err)
-	return a.Print(&p.result, func(w io.Writer) {
+	err = a.Print(&p.result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})
+	if err == nil && mismatched > 0 {
+		return fmt.Errorf("%s did not match the schema: see it with pawl schema get", plural.Count(mismatched, "line"))
+	}
+	return err
 }

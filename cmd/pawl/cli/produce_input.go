@@ -35,7 +35,7 @@ func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lin
 	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
 	if !f.raw && !f.whole {
 		in = textfile.NewReader(in) // normalizes the encoding and the line endings
-		r.skipBlank = f.fromFile() || f.separator != "" || f.allJSON
+		r.skipBlank = f.fromFile() || f.separator != "" || f.allJSON || f.encode.enabled()
 		r.checkUTF8 = f.fromFile()
 	}
 	r.in = bufio.NewReaderSize(in, 64<<10)

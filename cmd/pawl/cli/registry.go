@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+)
+
+// Registry returns a client of the cluster's schema registry, for a command with ClientFlags. addresses is the
+// value of --registry. The caller closes the client.
+func (a *App) Registry(addresses string) (*registryclient.Client, error) {
+	return a.newRegistryClient(registryclient.Config{
+		Addresses: cmp.Or(addresses, a.Getenv("PAWL_REGISTRY")), Properties: security.Properties(a.config), Brokers: a.brokers,
+	})
+}
+
+// SourceRegistry returns a client of another registry. It gets nothing of the command's client properties:
+// file and overrides take the place of --command-config and -X.
+func (a *App) SourceRegistry(addresses, file string, overrides []string) (*registryclient.Client, error) {
+	config, err := loadClientConfig(file, overrides)
+	if err != nil {
+		return nil, Usage("the source's %s", strings.Replace(err.Error(), "-X", "--from-property", 1))
+	}
+	return a.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: security.Properties(config), IsSource: true})
+}
+
+func (a *App) newRegistryClient(cfg registryclient.Config) (*registryclient.Client, error) {
+	cfg.Timeout = a.timeout.Duration
+	client, err := registryclient.New(cfg)
+	// As for the brokers, an unusable key store or trust store is a failure and not a usage error.
+	keyErr, isKeyErr := errors.AsType[*security.KeyError](err)
+	if err == nil || isKeyErr && strings.HasPrefix(keyErr.Key, "ssl.") {
+		return client, err
+	}
+	return nil, Usage("%v", err)
+}
