@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/dev"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/backupcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/schemacmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/offline"
 	"github.com/pawlbroker/pawl/cmd/pawl/serve"
 )
@@ -31,7 +32,7 @@ func main() {
 func rootCommand(app *cli.App) *cobra.Command {
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
-	root.AddCommand(backupcmd.Command(app))
+	root.AddCommand(backupcmd.Command(app), schemacmd.Command(app))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
 	return root

@@ -1,0 +1,166 @@
+package schemacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// This file has the commands that send a schema: register and check.
+
+var (
+	formatsByName      = map[string]schema.Format{"avro": schema.Avro, "protobuf": schema.Protobuf, "json": schema.JSON}
+	formatsByExtension = map[string]schema.Format{".avsc": schema.Avro, ".proto": schema.Protobuf, ".json": schema.JSON}
+)
+
+// schemaFlags describe the schema to send.
+type schemaFlags struct {
+	file, format string
+	references   []string
+	normalize    bool
+}
+
+func (f *schemaFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.file, "file", "", "read the schema from this file; - is the standard input")
+	flags.StringVar(&f.format, "format", "", "avro, protobuf or json (default by the file's extension: .avsc, .proto or .json)")
+	flags.StringArrayVar(&f.references, "reference", nil, "a schema that this one refers to, NAME=SUBJECT:VERSION")
+	flags.BoolVar(&f.normalize, "normalize", false, "disregard order and spelling that have no meaning")
+}
+
+// load checks the flags and reads the schema.
+func (f *schemaFlags) load(stdin io.Reader) (s registryclient.Schema, err error) {
+	s.Type = formatsByExtension[strings.ToLower(filepath.Ext(f.file))]
+	if f.format != "" {
+		s.Type = formatsByName[strings.ToLower(f.format)]
+	}
+	switch {
+	case f.file == "":
+		return s, cli.Usage("--file is missing: want the schema's file, or - for the standard input")
+	case s.Type == "":
+		return s, cli.Usage("want --format avro, protobuf or json")
+	}
+	for _, text := range f.references {
+		ref, err := parseReference(text)
+		if err != nil {
+			return s, err
+		}
+		s.References = append(s.References, ref)
+	}
+	in := stdin
+	if f.file != "-" {
+		file, err := os.Open(f.file)
+		if err != nil {
+			return s, err
+		}
+		defer file.Close()
+		in = file
+	}
+	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(in), schema.MaxTextBytes+1))
+	switch {
+	case err != nil:
+		return s, fmt.Errorf("read the schema: %w", err)
+	case len(text) > schema.MaxTextBytes:
+		return s, fmt.Errorf("the schema is larger than %d KiB: move parts of it to references", schema.MaxTextBytes>>10)
+	case !utf8.Valid(text):
+		return s, errors.New("the schema is not UTF-8")
+	}
+	s.Text = string(text)
+	return s, nil
+}
+
+// parseReference parses NAME=SUBJECT:VERSION. The name and the subject may contain colons.
+func parseReference(text string) (registryclient.Reference, error) {
+	name, target, _ := strings.Cut(text, "=")
+	colon := strings.LastIndexByte(target, ':')
+	version, err := strconv.ParseInt(target[colon+1:], 10, 32)
+	if name == "" || colon < 1 || err != nil || version < 1 {
+		return registryclient.Reference{}, cli.Usage("--reference %q: want NAME=SUBJECT:VERSION, such as shop.Customer=customer:1", text)
+	}
+	return registryclient.Reference{Name: name, Subject: target[:colon], Version: int32(version)}, nil
+}
+
+func registerCommand(e *env) *cobra.Command {
+	var f schemaFlags
+	cmd := &cobra.Command{
+		Use: "register SUBJECT", Short: "Register a schema as the next version of a subject", Args: cli.Positional("SUBJECT"),
+		Long: `Register a schema, if the subject's compatibility level allows it. If the subject already has the schema,
+nothing changes and its version is printed.
+
+A reference's NAME is what the schema calls it: an Avro full name, a Protobuf import or a JSON Schema $ref.`,
+		Example: `  pawl schema register customer --file customer.avsc
+  pawl schema register orders-value --file order.avsc --reference shop.Customer=customer:1`,
+	}
+	f.add(cmd)
+	cmd.RunE = e.run(func(ctx context.Context, subject string) error {
+		s, err := f.load(e.app.In)
+		if err != nil {
+			return err
+		}
+		id, err := e.registry.Register(ctx, subject, s, f.normalize)
+		if registryclient.HasCode(err, registryclient.NotPermitted) {
+			return fmt.Errorf("%w: see pawl schema mode", err)
+		}
+		if err != nil {
+			return err
+		}
+		registered, err := e.registry.Lookup(ctx, subject, s, f.normalize)
+		if err != nil {
+			return fmt.Errorf("the schema is registered with id %d, but its version is unknown: %v", id, err)
+		}
+		return e.app.Print(summarize(registered, false), func(w io.Writer) {
+			fmt.Fprintf(w, "registered version %d of subject %s, with id %d\n", registered.Version, terminal.Quote(subject), registered.ID)
+		})
+	})
+	return cmd
+}
+
+func checkCommand(e *env) *cobra.Command {
+	var f schemaFlags
+	var version versionFlag
+	cmd := &cobra.Command{
+		Use: "check SUBJECT", Short: "Check that a schema is compatible, without registering it", Args: cli.Positional("SUBJECT"),
+		Long:    "Check a schema as pawl schema register would. If it is incompatible, print the reasons and exit with 1.",
+		Example: "  pawl schema check orders-value --file order.avsc",
+	}
+	f.add(cmd)
+	cmd.Flags().Var(&version, "version", "compare with this version only (default those that the compatibility level names)")
+	cmd.RunE = e.run(func(ctx context.Context, subject string) error {
+		s, err := f.load(e.app.In)
+		if err != nil {
+			return err
+		}
+		verdict, err := e.registry.Check(ctx, subject, int32(version), s, f.normalize)
+		if err != nil {
+			return err
+		}
+		result := map[string]any{"subject": subject, "compatible": verdict.Compatible, "reasons": append([]string{}, verdict.Messages...)}
+		err = e.app.Print(result, func(w io.Writer) {
+			if verdict.Compatible {
+				fmt.Fprintf(w, "compatible with subject %s\n", terminal.Quote(subject))
+			}
+			for _, reason := range verdict.Messages {
+				cli.Row(w, reason)
+			}
+		})
+		if err == nil && !verdict.Compatible {
+			return fmt.Errorf("the schema is incompatible with subject %s", terminal.Quote(subject))
+		}
+		return err
+	})
+	return cmd
+}

@@ -1,0 +1,161 @@
+package schemacmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// This file has the commands that only read: list, describe and get.
+
+// summary is a version of a subject without its text.
+type summary struct {
+	Subject    string                     `json:"subject"`
+	Version    int32                      `json:"version"`
+	ID         schema.ID                  `json:"id"`
+	Format     schema.Format              `json:"format"`
+	References []registryclient.Reference `json:"references,omitempty"`
+	Deleted    bool                       `json:"deleted"`
+}
+
+func summarize(s registryclient.Schema, deleted bool) summary {
+	return summary{Subject: s.Subject, Version: s.Version, ID: s.ID, Format: s.Format(), References: s.References, Deleted: deleted}
+}
+
+func (s summary) state() string {
+	if s.Deleted {
+		return "deleted"
+	}
+	return "active"
+}
+
+func listCommand(e *env) *cobra.Command {
+	var deleted bool
+	var prefix string
+	cmd := &cobra.Command{
+		Use: "list", Short: "List the subjects, each with its latest version", Args: cli.Positional(),
+		Example: "  pawl schema list --prefix orders",
+	}
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "include soft-deleted subjects")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only the subjects that start with this")
+	cmd.RunE = e.run(func(ctx context.Context, _ string) error {
+		subjects, err := e.registry.Subjects(ctx, deleted)
+		if err != nil {
+			return err
+		}
+		subjects = slices.DeleteFunc(subjects, func(subject string) bool { return !strings.HasPrefix(subject, prefix) })
+		rows, err := fetchAll(ctx, subjects, func(ctx context.Context, subject string) (summary, error) {
+			s, err := e.registry.Version(ctx, subject, schema.LatestVersion, false)
+			isDeleted := registryclient.IsNotFound(err)
+			if isDeleted && deleted {
+				s, err = e.registry.Version(ctx, subject, schema.LatestVersion, true)
+			}
+			if registryclient.IsNotFound(err) { // deleted since the listing
+				return summary{}, nil
+			}
+			return summarize(s, isDeleted), err
+		})
+		if err != nil {
+			return err
+		}
+		rows = slices.DeleteFunc(rows, func(s summary) bool { return s.Subject == "" })
+		return e.app.Print(rows, func(w io.Writer) {
+			cli.Row(w, "SUBJECT", "VERSION", "ID", "FORMAT", "STATE")
+			for _, s := range rows {
+				cli.Row(w, s.Subject, s.Version, s.ID, s.Format, s.state())
+			}
+		})
+	})
+	return cmd
+}
+
+func describeCommand(e *env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "describe SUBJECT", Short: "Show a subject's versions, compatibility level and mode", Args: cli.Positional("SUBJECT"),
+		Example: "  pawl schema describe orders-value",
+	}
+	cmd.RunE = e.run(func(ctx context.Context, subject string) error {
+		all, live, err := e.registry.Versions(ctx, subject)
+		if err != nil {
+			return err
+		}
+		versions, err := fetchAll(ctx, all, func(ctx context.Context, version int32) (summary, error) {
+			s, err := e.registry.Version(ctx, subject, version, true)
+			return summarize(s, !slices.Contains(live, version)), err
+		})
+		if err != nil {
+			return err
+		}
+		level, err := inEffect(ctx, subject, e.ownLevel)
+		if err != nil {
+			return err
+		}
+		mode, err := inEffect(ctx, subject, e.registry.Mode)
+		if err != nil {
+			return err
+		}
+		result := map[string]any{"subject": subject, "compatibility": level, "mode": mode, "versions": versions}
+		return e.app.Print(result, func(w io.Writer) {
+			cli.Row(w, "subject", subject)
+			cli.Row(w, "compatibility", level)
+			cli.Row(w, "mode", mode)
+			fmt.Fprintln(w)
+			cli.Row(w, "VERSION", "ID", "FORMAT", "STATE", "REFERENCES")
+			for _, s := range versions {
+				var references []string
+				for _, ref := range s.References {
+					references = append(references, fmt.Sprintf("%s=%s:%d", ref.Name, ref.Subject, ref.Version))
+				}
+				cli.Row(w, s.Version, s.ID, s.Format, s.state(), cmp.Or(strings.Join(references, " "), "-"))
+			}
+		})
+	})
+	return cmd
+}
+
+func getCommand(e *env) *cobra.Command {
+	var version versionFlag
+	var id int32
+	var guid string
+	cmd := &cobra.Command{
+		Use: "get [SUBJECT]", Short: "Print a schema", Args: optionalSubject,
+		Long: "Print the text of a schema. With --json, print the registry's description, which has its references, metadata and rules.",
+		Example: `  pawl schema get orders-value
+  pawl schema get orders-value --version 2
+  pawl schema get --id 7`,
+	}
+	cmd.Flags().Var(&version, "version", "version of the subject, which may be soft-deleted (default latest)")
+	cmd.Flags().Int32Var(&id, "id", 0, "get the schema with this id")
+	cmd.Flags().StringVar(&guid, "guid", "", "get the schema with this GUID")
+	cmd.RunE = e.run(func(ctx context.Context, subject string) (err error) {
+		var s registryclient.Schema
+		hasID := cmd.Flags().Changed("id")
+		switch {
+		case subject != "" && !hasID && guid == "":
+			s, err = e.registry.Version(ctx, subject, int32(cmp.Or(version, schema.LatestVersion)), version > 0)
+		case subject != "" || hasID == (guid != "") || version != 0:
+			return cli.Usage("want one of SUBJECT, --id and --guid, and --version only with SUBJECT")
+		case hasID:
+			s, err = e.registry.SchemaByID(ctx, schema.ID(id))
+		default:
+			s, err = e.registry.SchemaByGUID(ctx, guid)
+		}
+		if err != nil {
+			return err
+		}
+		s.Type = s.Format()
+		return e.app.Print(s, func(io.Writer) {
+			fmt.Fprintln(e.app.Out, strings.TrimSuffix(s.Text, "\n")) // a table's writer would replace its tabs
+		})
+	})
+	return cmd
+}
