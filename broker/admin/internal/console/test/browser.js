@@ -58,7 +58,7 @@ export const screenshots = async (page, name) => {
   const wide = page.viewportSize();
   assert(wide);
   await screenshot(page, name);
-  await page.setViewportSize({ width: 380, height: 820 });
+  await page.setViewportSize({ width: 380, height: 1300 });
   await screenshot(page, `${name}-narrow`);
   const fits = await page.locator(".scroll:has(> .records), dialog").evaluateAll((all) => all.every((e) => e.scrollWidth <= e.clientWidth));
   assert(fits, `${name} scrolls sideways`);

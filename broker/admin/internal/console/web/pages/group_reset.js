@@ -46,7 +46,7 @@ export function resetOffsets(view, id, topics) {
     plan = data;
     fill(preview, h("div", "card preview", table(data, "", [
       ["Partition", (p) => p.partition, "number"],
-      ["Now", (p) => count(p.committed), "number"],
+      ["Current", (p) => count(p.committed), "number"],
       ["New", (p) => count(p.offset), "number"],
       ["Effect", effect],
     ])), h("p", "notice warning", "The current offsets are not kept."));
