@@ -3,12 +3,20 @@ package admin
 import (
 	"net/http"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/registryhttp"
+	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 )
 
 // registryHandler returns the routes of pawl.registry.listen.
 func (s *site) registryHandler() http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		access.WriteServiceError(w, access.Errorf(http.StatusNotFound, "no such route"))
-	})
+	return registryhttp.Handler(s.schemas(), s.broker.Identity().ClusterID)
+}
+
+// schemas returns the node's client of the schema registry. Call it while the handlers are built.
+func (s *site) schemas() *schemas.Service {
+	if s.schemaService == nil {
+		s.schemaService = schemas.For(s.broker)
+		s.closers = append(s.closers, s.schemaService.Close)
+	}
+	return s.schemaService
 }

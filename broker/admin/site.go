@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
+	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
@@ -23,6 +24,8 @@ type site struct {
 	guard   *access.Guard
 	quota   *access.RequestQuota
 	metrics metrics.Services
+
+	schemaService *schemas.Service // see schemas
 
 	// closers are called by close. Handlers add to them while they are built.
 	closers   []func()

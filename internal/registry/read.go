@@ -140,3 +140,16 @@ func (c *Client) ReferencedBy(ctx context.Context, subject string, version int32
 		req.After.ID = slices.Max(resp.IDs)
 	}
 }
+
+// HasUse reports whether a version that has a schema satisfies wanted. It reads no further pages once one does.
+func (c *Client) HasUse(ctx context.Context, id schema.ID, wanted func(rw.Version) bool) (bool, error) {
+	req := rw.Request{Op: rw.OpListUses, Schema: rw.Schema{ID: id}}
+	for {
+		resp, err := c.call(ctx, req)
+		found := slices.ContainsFunc(resp.Versions, wanted)
+		if found || !resp.More || len(resp.Versions) == 0 {
+			return found, err
+		}
+		req.After = resp.Versions[len(resp.Versions)-1]
+	}
+}

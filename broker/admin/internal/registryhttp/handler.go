@@ -1,0 +1,130 @@
+// Package registryhttp serves the schema registry's HTTP API, which is Confluent's.
+package registryhttp
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// requestTimeout is less than the server's write timeout, so that the client gets the error.
+const requestTimeout = 30 * time.Second
+
+// route is one operation of the API. The OpenAPI description is generated from the routes.
+type route struct {
+	method, path string
+	summary      string
+	query        string // the names of the parameters, separated by spaces
+	// body and response have the types of the JSON values. body is nil if there is none.
+	body, response any
+	serve          func(*request) (any, error)
+}
+
+// stream is a result that writes its own response. If it fails before its first write, the error is the response.
+type stream func(http.ResponseWriter) error
+
+func routes(clusterID string) []route {
+	const version, page = "/subjects/{subject}/versions/{version}", " offset limit"
+	constant := func(v any) func(*request) (any, error) { return func(*request) (any, error) { return v, nil } }
+	cluster := map[string]any{"scope": map[string]any{"path": []string{}, "clusters": map[string]string{"kafka-cluster": clusterID, "schema-registry-cluster": "schema-registry"}}}
+	all := []route{
+		{"GET", "/", "Check that the server runs", "", nil, struct{}{}, constant(struct{}{})},
+		{"GET", "/contexts", "List the contexts; there is only the default", "", nil, []string{}, constant([]string{"."})},
+		{"GET", "/v1/metadata/id", "Get the cluster id", "", nil, map[string]any{}, constant(cluster)},
+		{"GET", "/schemas", "List versions with their schemas", "subjectPrefix deleted latestOnly" + page, nil, []schemaBody{}, listSchemas},
+		{"GET", "/schemas/types", "List the formats", "", nil, []string{}, constant([]schema.Format{schema.Avro, schema.JSON, schema.Protobuf})},
+		{"GET", "/schemas/ids/{id}", "Get a schema by its id", "format subject", nil, schemaBody{}, getByID},
+		{"GET", "/schemas/ids/{id}/schema", "Get only the text of a schema", "format subject", nil, "", textOf(getByID)},
+		{"GET", "/schemas/ids/{id}/subjects", "List the subjects that have a schema", "deleted" + page, nil, []string{}, listSubjectsOfID},
+		{"GET", "/schemas/ids/{id}/versions", "List the versions that have a schema", "deleted" + page, nil, []subjectVersion{}, listVersionsOfID},
+		{"GET", "/schemas/guids/{guid}", "Get a schema by its GUID", "format", nil, schemaBody{}, getByGUID},
+		{"GET", "/subjects", "List the subjects", "subjectPrefix deleted deletedOnly" + page, nil, []string{}, listSubjects},
+		{"POST", "/subjects/{subject}", "Look up the version that has a schema", "normalize deleted format", schemaBody{}, schemaBody{}, lookup},
+		{"DELETE", "/subjects/{subject}", "Delete all versions", "permanent", nil, []int32{}, deleteSubject},
+		{"GET", "/subjects/{subject}/versions", "List the versions", "deleted deletedOnly" + page, nil, []int32{}, listVersions},
+		{"POST", "/subjects/{subject}/versions", "Register a schema, or import it with its id", "normalize format", schemaBody{}, schemaBody{}, register},
+		{"GET", version, "Get a version", "deleted format", nil, schemaBody{}, getVersion},
+		{"DELETE", version, "Delete a version", "permanent", nil, int32(0), deleteVersion},
+		{"GET", version + "/schema", "Get only the text of a version", "deleted format", nil, "", textOf(getVersion)},
+		{"GET", version + "/referencedby", "List the ids of the schemas that reference a version", page, nil, []int32{}, listReferrers},
+		{"POST", "/compatibility/subjects/{subject}/versions", "Check a schema as a registration would", "normalize verbose", schemaBody{}, compatibilityBody{}, check},
+		{"POST", "/compatibility" + version, "Check a schema against one version", "normalize verbose", schemaBody{}, compatibilityBody{}, check},
+	}
+	for _, scope := range []struct{ path, name, query string }{{"", "the global", ""}, {"/{subject}", "a subject's", "defaultToGlobal"}} {
+		all = append(all,
+			route{"GET", "/config" + scope.path, "Get " + scope.name + " configuration", scope.query, nil, configBody{}, getConfig},
+			route{"PUT", "/config" + scope.path, "Change " + scope.name + " configuration", "", configBody{}, configBody{}, putConfig},
+			route{"DELETE", "/config" + scope.path, "Remove " + scope.name + " configuration", "", nil, configBody{}, deleteConfig},
+			route{"GET", "/mode" + scope.path, "Get " + scope.name + " mode", scope.query, nil, modeBody{}, getMode},
+			route{"PUT", "/mode" + scope.path, "Set " + scope.name + " mode", "force", modeBody{}, modeBody{}, putMode},
+			route{"DELETE", "/mode" + scope.path, "Remove " + scope.name + " mode", "", nil, modeBody{}, deleteMode})
+	}
+	return append(all, route{"GET", "/openapi.json", "Get this description", "", nil, map[string]any{}, func(*request) (any, error) { return describe(routes(clusterID)), nil }})
+}
+
+// Handler returns the API. It must be behind access.Guard.Service.
+func Handler(service *schemas.Service, clusterID string) http.Handler {
+	mux := http.NewServeMux()
+	methods := map[string][]string{} // by pattern
+	for _, ro := range routes(clusterID) {
+		pattern := ro.path
+		if pattern == "/" {
+			pattern = "/{$}"
+		}
+		methods[pattern] = append(methods[pattern], ro.method)
+		mux.HandleFunc(ro.method+" "+pattern, func(w http.ResponseWriter, r *http.Request) { ro.handle(service, w, r) })
+	}
+	for pattern, allowed := range methods {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Allow", strings.Join(allowed, ", "))
+			access.WriteServiceError(w, access.Errorf(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed"))
+		})
+	}
+	// Serializers probe routes that pawl lacks, and continue only after a 404.
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		access.WriteServiceError(w, access.Errorf(http.StatusNotFound, "HTTP 404 Not Found"))
+	})
+	return withoutTrailingSlash(mux)
+}
+
+// withoutTrailingSlash makes /subjects/ mean /subjects. An escaped slash is a part of a subject, and stays.
+func withoutTrailingSlash(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if escaped, ok := strings.CutSuffix(r.URL.EscapedPath(), "/"); ok && escaped != "" {
+			r.URL.Path, r.URL.RawPath = strings.TrimSuffix(r.URL.Path, "/"), escaped
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func (ro route) handle(service *schemas.Service, w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
+	req := &request{ctx: ctx, http: r, query: r.URL.Query(), view: service.As(access.CallerOf(r))}
+	var result any
+	err := req.checkQuery(strings.Fields(ro.query))
+	if err == nil {
+		result, err = ro.serve(req)
+	}
+	write, streamed := result.(stream)
+	if streamed && err == nil {
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		err = write(w)
+	}
+	switch {
+	case errors.Is(err, errIncomplete):
+		panic(http.ErrAbortHandler) // the only way to tell the client that the body is truncated
+	case err != nil:
+		access.WriteServiceError(w, err)
+	case !streamed:
+		access.WriteServiceJSON(w, http.StatusOK, result)
+	}
+}

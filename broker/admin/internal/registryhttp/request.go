@@ -1,0 +1,133 @@
+package registryhttp
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// maxBodyBytes leaves room for the escapes in the largest schema.
+const maxBodyBytes = 4 * schema.MaxTextBytes
+
+// request is one call of the API.
+type request struct {
+	ctx   context.Context
+	http  *http.Request
+	query url.Values
+	view  *schemas.View
+}
+
+// parameterType returns the JSON type of a query parameter.
+func parameterType(name string) string {
+	switch name {
+	case "offset", "limit":
+		return "integer"
+	case "subjectPrefix", "subject", "format":
+		return "string"
+	}
+	return "boolean"
+}
+
+// checkQuery validates the parameters of a route, so that flag and number cannot fail.
+func (r *request) checkQuery(names []string) error {
+	for _, name := range names {
+		value, kind := r.query.Get(name), parameterType(name)
+		_, notNumber := strconv.ParseInt(value, 10, 32)
+		isBoolean := strings.EqualFold(value, "true") || strings.EqualFold(value, "false")
+		switch {
+		case value == "":
+		case kind == "integer" && notNumber != nil, kind == "boolean" && !isBoolean:
+			return access.Errorf(http.StatusBadRequest, "The parameter %s is %.64q; it must be of type %s", name, value, kind)
+		case name == "format" && value != serialized:
+			return access.Errorf(http.StatusBadRequest, "The format %.64q is not supported; only %s is", value, serialized)
+		}
+	}
+	return nil
+}
+
+func (r *request) flag(name string) bool { return strings.EqualFold(r.query.Get(name), "true") }
+
+func (r *request) number(name string) int {
+	n, _ := strconv.Atoi(r.query.Get(name))
+	return n
+}
+
+// paged applies offset and limit. The result is not nil, so that it encodes as a list.
+func paged[T any](r *request, all []T) []T {
+	all = all[min(max(r.number("offset"), 0), len(all)):]
+	if limit := r.number("limit"); limit > 0 {
+		all = all[:min(limit, len(all))]
+	}
+	return append([]T{}, all...)
+}
+
+func coded(code rw.Code, format string, args ...any) error {
+	return access.CodedErrorf(int(code), format, args...)
+}
+
+// unqualified removes the name of the default context.
+func unqualified(subject string) string { return strings.TrimPrefix(subject, ":.:") }
+
+// prefix returns subjectPrefix, in which ":*:" stands for all contexts.
+func (r *request) prefix() string {
+	return strings.TrimPrefix(unqualified(r.query.Get("subjectPrefix")), ":*:")
+}
+
+// scope returns the subject of a route for settings, or registrywire.Global.
+func (r *request) scope() string { return unqualified(r.http.PathValue("subject")) }
+
+// subject returns the route's subject, or the one for which it is an alias.
+func (r *request) subject() (string, error) {
+	if err := rw.CheckSubject(r.scope()); err != nil {
+		return "", coded(rw.InvalidSubject, "%v", err)
+	}
+	return r.view.Dealias(r.ctx, r.scope())
+}
+
+// subjectAndVersion also returns the route's version, or 0 if the route has none.
+func (r *request) subjectAndVersion() (string, int32, error) {
+	text := r.http.PathValue("version")
+	version, err := strconv.ParseInt(text, 10, 32)
+	switch {
+	case text == "":
+	case strings.EqualFold(text, "latest") || version == schema.LatestVersion:
+		version = schema.LatestVersion
+	case err != nil || version < 1:
+		return "", 0, coded(rw.InvalidVersion, "The specified version %.64q is not a valid version id. Allowed values are between [1, 2^31-1] and the string \"latest\"", text)
+	}
+	subject, err := r.subject()
+	return subject, int32(version), err
+}
+
+func (r *request) id() (schema.ID, error) {
+	id, err := strconv.ParseInt(r.http.PathValue("id"), 10, 32)
+	if err != nil {
+		return 0, coded(rw.SchemaNotFound, "Schema %.64q not found", r.http.PathValue("id"))
+	}
+	return schema.ID(id), nil
+}
+
+// decode reads the JSON body. Clients of other versions send fields that pawl does not know, so those are ignored.
+func (r *request) decode(body any) error {
+	text, err := io.ReadAll(r.http.Body)
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return access.Errorf(http.StatusRequestEntityTooLarge, "The body exceeds %d bytes", maxBodyBytes)
+	}
+	if err == nil {
+		err = json.Unmarshal(text, body)
+	}
+	if err != nil {
+		return access.Errorf(http.StatusBadRequest, "Invalid body: %v", err)
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package registryhttp
+
+// This file has the routes below /config and /mode.
+
+import (
+	"cmp"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/internal/registry"
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+)
+
+// configBody is a configuration. PUT calls the level compatibility, and the other methods compatibilityLevel.
+type configBody struct {
+	Compatibility      *string         `json:"compatibility,omitempty"`
+	CompatibilityLevel registry.Level  `json:"compatibilityLevel,omitempty"`
+	Normalize          *bool           `json:"normalize,omitempty"`
+	Alias              *string         `json:"alias,omitempty"`
+	CompatibilityGroup *string         `json:"compatibilityGroup,omitempty"`
+	DefaultMetadata    json.RawMessage `json:"defaultMetadata,omitempty"`
+	OverrideMetadata   json.RawMessage `json:"overrideMetadata,omitempty"`
+}
+
+// unsupportedConfig has the settings of other registries that pawl accepts only at their defaults.
+type unsupportedConfig struct {
+	ValidateFields, ValidateRules   bool
+	CompatibilityPolicy             string
+	DefaultRuleSet, OverrideRuleSet map[string]any
+}
+
+type modeBody struct {
+	Mode rw.Mode `json:"mode,omitempty"`
+}
+
+func (b configBody) options() (options []rw.Option) {
+	add := func(name string, value *string) {
+		if value != nil {
+			options = append(options, rw.Option{Name: name, Value: *value})
+		}
+	}
+	addJSON := func(name string, value json.RawMessage) {
+		if value != nil && string(value) != "null" {
+			add(name, new(string(value)))
+		}
+	}
+	if b.Compatibility != nil {
+		add(registry.OptionCompatibility, new(strings.ToUpper(*b.Compatibility)))
+	} else if b.CompatibilityLevel != "" {
+		add(registry.OptionCompatibility, new(strings.ToUpper(string(b.CompatibilityLevel))))
+	}
+	if b.Normalize != nil {
+		add(registry.OptionNormalize, new(strconv.FormatBool(*b.Normalize)))
+	}
+	add(registry.OptionAlias, b.Alias)
+	add(registry.OptionGroup, b.CompatibilityGroup)
+	addJSON(registry.OptionDefaultMetadata, b.DefaultMetadata)
+	addJSON(registry.OptionOverrideMetadata, b.OverrideMetadata)
+	return options
+}
+
+// configOf returns a configuration whose options come from option.
+func configOf(level registry.Level, option func(name string) string) configBody {
+	b := configBody{
+		CompatibilityLevel: level,
+		DefaultMetadata:    json.RawMessage(option(registry.OptionDefaultMetadata)),
+		OverrideMetadata:   json.RawMessage(option(registry.OptionOverrideMetadata)),
+	}
+	if value := option(registry.OptionNormalize); value != "" {
+		b.Normalize = new(value == "true")
+	}
+	if value := option(registry.OptionAlias); value != "" {
+		b.Alias = &value
+	}
+	if value := option(registry.OptionGroup); value != "" {
+		b.CompatibilityGroup = &value
+	}
+	return b
+}
+
+// inherits reports whether a read wants the effective value rather than the subject's own.
+func (r *request) inherits() bool { return r.scope() == rw.Global || r.flag("defaultToGlobal") }
+
+func getConfig(r *request) (any, error) {
+	s, err := r.view.Settings(r.ctx, r.scope())
+	switch {
+	case err != nil || r.inherits():
+		return configOf(s.Compatibility, s.Option), err
+	case len(s.Own.Config) == 0:
+		return nil, coded(rw.ConfigNotSet, "Subject '%s' does not have subject-level compatibility configured", r.scope())
+	}
+	return configOf(registry.Level(s.Own.Option(registry.OptionCompatibility)), s.Own.Option), nil
+}
+
+func putConfig(r *request) (any, error) {
+	var body struct {
+		configBody
+		unsupportedConfig
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	if body.ValidateFields || body.ValidateRules || len(body.DefaultRuleSet)+len(body.OverrideRuleSet) > 0 || cmp.Or(body.CompatibilityPolicy, "STRICT") != "STRICT" {
+		return nil, coded(rw.InvalidConfig, "validateFields, validateRules, defaultRuleSet, overrideRuleSet and a compatibilityPolicy other than STRICT are not supported")
+	}
+	if err := r.view.SetConfig(r.ctx, r.scope(), body.options()...); err != nil {
+		return nil, err
+	}
+	s, err := r.view.Settings(r.ctx, r.scope()) // ALTER_CONFIGS alone does not allow this for a subject
+	response := body.configBody
+	response.CompatibilityLevel = ""
+	if level := (rw.Settings{Config: body.options()}).Option(registry.OptionCompatibility); level != "" {
+		response.Compatibility = &level
+	} else if err == nil {
+		response.Compatibility = new(string(s.Compatibility))
+	}
+	return response, nil
+}
+
+func deleteConfig(r *request) (any, error) {
+	former, err := r.view.DeleteConfig(r.ctx, r.scope())
+	return configOf(former.Compatibility, former.Own.Option), err
+}
+
+func getMode(r *request) (any, error) {
+	s, err := r.view.Settings(r.ctx, r.scope())
+	switch {
+	case err != nil || r.inherits():
+		return modeBody{s.Mode}, err
+	case s.Own.Mode == "":
+		return nil, coded(rw.ModeNotSet, "Subject '%s' does not have subject-level mode configured", r.scope())
+	}
+	return modeBody{s.Own.Mode}, nil
+}
+
+func putMode(r *request) (any, error) {
+	var body modeBody
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	body.Mode = rw.Mode(strings.ToUpper(string(body.Mode)))
+	_, err := r.view.SetMode(r.ctx, r.scope(), body.Mode, r.flag("force"))
+	return body, err
+}
+
+func deleteMode(r *request) (any, error) {
+	former, err := r.view.SetMode(r.ctx, r.scope(), "", false)
+	return modeBody{cmp.Or(former.Own.Mode, former.Mode)}, err
+}

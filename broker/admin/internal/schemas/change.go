@@ -1,0 +1,140 @@
+package schemas
+
+// This file has the methods of View that submit a schema or change the registry. Changes are audited.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/registry"
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+)
+
+func (v *View) audit(subject, detail string, err error) {
+	if subject == rw.Global {
+		v.caller.AuditChange("CLUSTER", "kafka-cluster", detail, err)
+	} else {
+		v.caller.AuditChange("SUBJECT", subject, detail, err)
+	}
+}
+
+// requireSubmission needs op on the subject, and that the caller may read what the schema references.
+func (v *View) requireSubmission(op kmsg.ACLOperation, subject string, content rw.Content) error {
+	err := v.require(op, subject)
+	for _, r := range content.References {
+		err = cmp.Or(err, v.requireRead(r.Subject))
+	}
+	return err
+}
+
+// Lookup returns the version of a subject that has a schema.
+func (v *View) Lookup(ctx context.Context, s registry.Submission, deleted bool) (registry.Registered, error) {
+	if err := v.requireSubmission(kmsg.ACLOperationDescribe, s.Subject, s.Content); err != nil {
+		return registry.Registered{}, err
+	}
+	return withParser(ctx, v.service, func() (registry.Registered, error) { return v.client.Lookup(ctx, s, deleted) })
+}
+
+// Check returns the reasons why a schema is incompatible.
+func (v *View) Check(ctx context.Context, s registry.Submission, version int32) ([]string, error) {
+	if err := v.requireSubmission(kmsg.ACLOperationDescribe, s.Subject, s.Content); err != nil {
+		return nil, err
+	}
+	return withParser(ctx, v.service, func() ([]string, error) { return v.client.Check(ctx, s, version) })
+}
+
+// Register needs WRITE. Finding that the subject has the schema already is not audited.
+func (v *View) Register(ctx context.Context, s registry.Submission) (registry.Registered, error) {
+	if err := v.requireSubmission(kmsg.ACLOperationWrite, s.Subject, s.Content); err != nil {
+		return registry.Registered{}, err
+	}
+	return withParser(ctx, v.service, func() (registry.Registered, error) {
+		found, wrote, err := v.client.Register(ctx, s)
+		if wrote || err != nil {
+			v.audit(s.Subject, fmt.Sprintf("register version=%d id=%d", found.Version.Version, found.Schema.ID), err)
+		}
+		return found, err
+	})
+}
+
+// Import needs WRITE, and ALTER_CONFIGS on the cluster because all subjects share the ids.
+func (v *View) Import(ctx context.Context, subject string, version int32, s rw.Schema) (registry.Registered, error) {
+	if err := cmp.Or(v.requireSubmission(kmsg.ACLOperationWrite, subject, s.Content), v.caller.RequireCluster(kmsg.ACLOperationAlterConfigs)); err != nil {
+		return registry.Registered{}, err
+	}
+	imported, err := withParser(ctx, v.service, func() (registry.Registered, error) { return v.client.Import(ctx, subject, version, s) })
+	v.audit(subject, fmt.Sprintf("import version=%d id=%d", cmp.Or(imported.Version.Version, version), s.ID), err)
+	return imported, err
+}
+
+// DeleteVersion needs DELETE.
+func (v *View) DeleteVersion(ctx context.Context, subject string, version int32, permanent bool) (int32, error) {
+	if err := v.require(kmsg.ACLOperationDelete, subject); err != nil {
+		return 0, err
+	}
+	deleted, err := result(v.client.DeleteVersion(ctx, subject, version, permanent))
+	v.audit(subject, fmt.Sprintf("delete version=%d permanent=%t", cmp.Or(deleted, version), permanent), err)
+	return deleted, err
+}
+
+// DeleteSubject needs DELETE.
+func (v *View) DeleteSubject(ctx context.Context, subject string, permanent bool) ([]rw.Version, error) {
+	if err := v.require(kmsg.ACLOperationDelete, subject); err != nil {
+		return nil, err
+	}
+	deleted, err := result(v.client.DeleteSubject(ctx, subject, permanent))
+	v.audit(subject, fmt.Sprintf("delete permanent=%t", permanent), err)
+	return deleted, err
+}
+
+// changeSettings needs ALTER_CONFIGS on the subject's topic, or for the global settings on the cluster.
+func (v *View) changeSettings(subject, detail string, change func() (registry.Settings, error)) (registry.Settings, error) {
+	err := v.require(kmsg.ACLOperationAlterConfigs, subject)
+	if subject == rw.Global {
+		err = v.caller.RequireCluster(kmsg.ACLOperationAlterConfigs)
+	}
+	if err != nil {
+		return registry.Settings{}, err
+	}
+	former, err := result(change())
+	v.audit(subject, detail, err)
+	return former, err
+}
+
+// SetConfig sets options.
+func (v *View) SetConfig(ctx context.Context, subject string, options ...rw.Option) error {
+	detail := "set"
+	for _, o := range options {
+		if o.Name == registry.OptionDefaultMetadata || o.Name == registry.OptionOverrideMetadata {
+			o.Value = "..." // metadata can have sensitive properties
+		}
+		detail += fmt.Sprintf(" %s=%s", o.Name, o.Value)
+	}
+	_, err := v.changeSettings(subject, detail, func() (registry.Settings, error) {
+		return registry.Settings{}, v.client.SetConfig(ctx, subject, options...)
+	})
+	return err
+}
+
+// DeleteConfig removes all options, and returns the former settings.
+func (v *View) DeleteConfig(ctx context.Context, subject string) (registry.Settings, error) {
+	return v.changeSettings(subject, "delete config", func() (registry.Settings, error) { return v.client.DeleteConfig(ctx, subject) })
+}
+
+// SetMode sets or removes the mode, and returns the former settings.
+func (v *View) SetMode(ctx context.Context, subject string, mode rw.Mode, force bool) (registry.Settings, error) {
+	return v.changeSettings(subject, "set mode="+string(mode), func() (registry.Settings, error) { return v.client.SetMode(ctx, subject, mode, force) })
+}
+
+// Dealias returns the subject for which a subject is an alias, or else the subject itself. Any use of the result is
+// authorized as usual.
+func (v *View) Dealias(ctx context.Context, subject string) (string, error) {
+	if err := v.requireRead(subject); err != nil {
+		return "", err
+	}
+	s, err := result(v.client.Settings(ctx, subject))
+	return cmp.Or(s.Own.Option(registry.OptionAlias), subject), err
+}

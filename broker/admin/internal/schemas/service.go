@@ -1,0 +1,131 @@
+// Package schemas gives a node's HTTP handlers the schema registry, under the ACLs of their callers.
+package schemas
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/registry"
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/schema/formats"
+)
+
+const (
+	// operationTimeout bounds the wait for the coordinator. It outlasts a failover.
+	operationTimeout = 25 * time.Second
+	// maxParsing is the number of operations that may parse and compare schemas at a time.
+	maxParsing = 4
+)
+
+// Service is a node's client of the registry. It connects on first use.
+type Service struct {
+	broker  *standalone.Broker
+	client  registry.Client
+	parsing chan struct{} // a semaphore
+
+	mu     sync.Mutex
+	kafka  *kgo.Client // with the node's own permissions
+	closed bool
+}
+
+// For returns the service of a node.
+func For(b *standalone.Broker) *Service {
+	s := &Service{broker: b, parsing: make(chan struct{}, maxParsing)}
+	s.client = registry.Client{Send: s.send, Parse: formats.Parse, Backoff: backoff}
+	return s
+}
+
+// Resolver returns a resolver that checks no permission.
+func (s *Service) Resolver() schema.Resolver { return &s.client }
+
+// Close ends the connection to the node.
+func (s *Service) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.kafka != nil && !s.closed {
+		s.kafka.Close()
+	}
+	s.closed = true
+}
+
+func (s *Service) connect() (_ *kgo.Client, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, kgo.ErrClientClosed
+	}
+	if s.kafka == nil {
+		s.kafka, err = kgo.NewClient(append(s.broker.ClientOptions(), kgo.DisableClientMetrics(), kgo.RequestTimeoutOverhead(operationTimeout))...)
+	}
+	return s.kafka, err
+}
+
+// send makes a request to this node, which forwards it to the coordinator.
+func (s *Service) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	kafka, err := s.connect()
+	if err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	// All callers share the connection, which canceling a request in flight would break.
+	return kafka.SeedBrokers()[0].Request(context.WithoutCancel(ctx), req)
+}
+
+func backoff(ctx context.Context, retry int) error {
+	delay := registry.Delay(retry)
+	if time.Duration(retry)*delay > operationTimeout {
+		return context.DeadlineExceeded
+	}
+	select {
+	case <-time.After(delay):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// codedError is an error of the registry with its HTTP status and error_code. It matches both.
+type codedError struct{ status, cause error }
+
+func (e codedError) Error() string   { return e.cause.Error() }
+func (e codedError) Unwrap() []error { return []error{e.status, e.cause} }
+
+// withStatus adds the HTTP status to an error of package registry.
+func withStatus(err error) error {
+	const storeError, timeout = 50001, 50002
+	code := int(rw.CodeOf(err))
+	switch {
+	case code != 0:
+	case errors.Is(err, registry.ErrOutcomeUnknown):
+		code = timeout
+	case errors.Is(err, registry.ErrUnavailable), errors.Is(err, registry.ErrFeatureLevel):
+		code = storeError
+	default:
+		return err
+	}
+	return codedError{access.CodedErrorf(code, "%v", err), err}
+}
+
+// result is withStatus for the results of a call.
+func result[T any](value T, err error) (T, error) { return value, withStatus(err) }
+
+// withParser runs an operation that parses schemas, once it has one of the slots.
+func withParser[T any](ctx context.Context, s *Service, operation func() (T, error)) (zero T, _ error) {
+	select {
+	case s.parsing <- struct{}{}:
+		defer func() { <-s.parsing }()
+		return result(operation())
+	case <-ctx.Done():
+		return zero, ctx.Err()
+	}
+}
