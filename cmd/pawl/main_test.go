@@ -88,6 +88,7 @@ type developed struct {
 	Nodes    []struct {
 		Node, PID int
 		DataDir   string
+		Registry  string
 	}
 }
 
