@@ -23,7 +23,7 @@ func build(t *testing.T, module string) (program string) {
 	t.Helper()
 	program = filepath.Join(t.TempDir(), module)
 	env := []string{"GOFLAGS=-mod=readonly", "GOWORK=off"}
-	if module == "librdkafka" {
+	if module == "librdkafka" || module == "serializers" {
 		env = append(env, "CGO_ENABLED=1") // the Makefile turns it off
 	}
 	command{dir: module, env: env, args: []string{"go", "build", "-o", program, "."}}.output(t)

@@ -11,6 +11,7 @@
 // Each client that pawl does not depend on runs as a separate program:
 //   - clients: sarama and kafka-go, a module of its own
 //   - librdkafka: confluent-kafka-go, a module of its own that needs cgo
+//   - serializers: likewise, for its schema serializers
 //   - testdata/*.py, testdata/*.mjs: Python and Node.js
 //   - testdata/java: Apache Kafka's own client, which needs a JDK and Maven
 //   - testdata/kafka, ../examples: Kafka's command-line tools and the example stream
@@ -52,4 +53,14 @@
 // In roundtrip mode, the program takes a name and client properties. It writes a record
 // in a transaction, reads the record in a group and commits its offset, using the name
 // as the topic, group and transactional id. It prints "ok" or "error MESSAGE".
+//
+// # Schema serializers
+//
+// serializers and testdata/serializers.py take MODE ADDRESSES REGISTRIES PREFIX NUMBER,
+// and use the topics PREFIX-avro, PREFIX-protobuf and PREFIX-json with the schemas in
+// testdata/schemas. The mode write registers those, and writes the orders NUMBER and
+// NUMBER+1 to each topic: the first with the schema's id as a prefix, and the second with
+// its GUID in a header. The mode read prints the first NUMBER records of each topic:
+//
+//	TOPIC JSON
 package interop
