@@ -130,6 +130,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	if state.LeaderEpoch >= p.replica.Epoch() && state.Epoch >= p.replica.PartitionEpoch() {
 		p.outsideISRAndELR = !slices.Contains(state.ISR, t.node.Self) && !slices.Contains(state.ELR, t.node.Self) && state.Leader != t.node.Self
 		p.uncleanLeader = state.Recovering && state.Leader == t.node.Self
+		t.copies.assign(p, state)
 	}
 	// A partition is offline if its log is corrupt. Becoming the leader ends that only if `pawl recover logs`
 	// has rebuilt the log and an operator has accepted the loss of records.

@@ -168,7 +168,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	s.Owner = req.Principal
 
 	if req.Throttled { // the client is far over its quota
-		h.respondEmpty(f, out)
+		h.respondEmpty(f, at, out)
 		return
 	}
 	// Without a lease this broker may have been replaced as the leader, so a client waits for confirmation.
@@ -240,7 +240,7 @@ func (h *fetchHandler) tryComplete(f *pendingFetch, at Moment, out *Out) {
 	}
 	f.session.SetDelayed(false)
 	if readJobs == 0 {
-		h.respond(f, out)
+		h.respond(f, at, out)
 		return
 	}
 	h.submitReads(f, out)
@@ -356,6 +356,6 @@ func (h *fetchHandler) readDone(j job.Read, res job.Result, at Moment, out *Out)
 	f.pendingJobs--
 	if f.pendingJobs == 0 {
 		h.failRevoked(f) // the ACLs may have changed during the reads
-		h.respond(f, out)
+		h.respond(f, at, out)
 	}
 }

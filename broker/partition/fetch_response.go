@@ -15,7 +15,7 @@ import (
 // and is then idle until the partition changes.
 
 // respond sends the response. Only its first batch may exceed the size limits.
-func (h *fetchHandler) respond(f *pendingFetch, out *Out) {
+func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 	b := responseBuilder{table: h.table, fetch: f, bytesLeft: f.maxBytes}
 	for i := range f.partitions {
 		result := &f.partitions[i]
@@ -24,6 +24,9 @@ func (h *fetchHandler) respond(f *pendingFetch, out *Out) {
 		// probably failing, and the log is inspected for corruption (refetch.go).
 		if f.isConsumer() && result.region.Len > 0 && result.deferredBytes == 0 && result.remote == nil {
 			h.table.repairSource.recordServed(result.partition, result.entry.Offset, f.arrived, out)
+		}
+		if f.peer != wire.NoPeer && result.region.Len > 0 && result.deferredBytes == 0 {
+			h.table.copies.transferred(result.partition, f.peer, result.entry.Offset, result.region.Len, at.Now)
 		}
 	}
 	s := f.session
@@ -38,11 +41,11 @@ func (h *fetchHandler) respond(f *pendingFetch, out *Out) {
 
 // respondEmpty responds without partitions. An existing session continues, and a new one is
 // not created, since its first response must be complete.
-func (h *fetchHandler) respondEmpty(f *pendingFetch, out *Out) {
+func (h *fetchHandler) respondEmpty(f *pendingFetch, at Moment, out *Out) {
 	if f.session.Full() { // a full fetch, whose session is new
 		h.dropSession(f.session)
 	}
-	h.respond(f, out)
+	h.respond(f, at, out)
 }
 
 // reject fails a whole fetch.

@@ -108,6 +108,7 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 		// follow the leader's log start offset.
 		p.replica.MarkMatched(resp.HighWatermark, &replicaOut)
 		f.table.throttles.recordReceived(p, resp, at.Now)
+		f.table.copies.received(p, resp, at.Now)
 		f.appendFetched(p, resp, at, out)
 		p.leaderLogStart = resp.LogStart
 		f.table.deletions.followLeaderStart(p, out)
@@ -125,11 +126,12 @@ func (f *follower) backOff(p *Partition, at Moment) {
 	f.table.isr.schedule(p)
 }
 
-// resume lets a partition fetch again, once the rate limits and the disk allow it.
+// resume lets a partition fetch again, once the rate limits, live traffic and the disk allow it.
 func (f *follower) resume(p *Partition, at Moment, out *Out) {
 	switch {
 	case f.table.throttles.delaysFetch(p, at.Now):
 		assert.Reached("partition: follower is throttled")
+	case f.table.copies.delaysFetch(p, at.Now):
 	case f.pendingBytes > f.table.cfg.FollowMaxBytes:
 		f.waitForDisk(p)
 	default:

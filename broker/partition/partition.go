@@ -72,6 +72,7 @@ type rareState struct {
 	pendingCompaction storage.Compaction   // compaction state once the appends in flight are done
 	unflushedRecords  int64                // records appended since flush.messages was last reached
 	backlogEnd        record.Offset        // a rebalance throttles this new replica below this offset; see throttle.go
+	copies            []*replicaCopy       // to the replicas that a reassignment adds; see copy_pacer.go
 
 	remote               *metadata.RemoteLog // see Partition.remoteLog
 	startedIn            *record.LeaderEpoch // the epoch whose leader gave this follower its starting point, or nil

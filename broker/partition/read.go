@@ -131,8 +131,10 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 	if res.blockedErr != nil || res.more != nil || e.Offset >= res.limit {
 		return res
 	}
-	if params.peer != wire.NoPeer && pr.table.throttles.delaysSend(p, params.peer, at.Now) {
-		return res
+	if params.peer != wire.NoPeer {
+		if pr.table.throttles.delaysSend(p, params.peer, at.Now) || pr.table.copies.delays(p, params.peer, e.Offset, res.highWatermark, at.Now) {
+			return res
+		}
 	}
 
 	// A follower or a backup needs to know how far the log that it copies has been compacted.

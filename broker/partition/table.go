@@ -35,6 +35,7 @@ type Table struct {
 	follower         follower
 	candidacies      candidacies
 	throttles        throttles
+	copies           copyPacer
 	maintenance      maintenance
 	cleaner          logCleaner
 	partialRetention partialRetention
@@ -90,6 +91,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.follower = follower{table: t}
 	t.candidacies = candidacies{table: t, reportAt: clock.Never}
 	t.throttles = throttles{table: t}
+	t.copies = newCopyPacer(t)
 	t.maintenance = maintenance{
 		table: t, unstable: map[*Partition]bool{},
 		expiryInterval: defaultExpiryInterval, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never,
@@ -179,7 +181,8 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 // NextWake returns when Wake must be called, or clock.Never.
 func (t *Table) NextWake() clock.Instant {
 	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.timers.Next(), t.throttles.nextWake(),
-		t.confirmer.nextWake(), t.candidacies.reportAt, t.deletions.nextWake(), t.remoteLookups.deadlines.Next(), t.leaderResets.nextWake())
+		t.confirmer.nextWake(), t.candidacies.reportAt, t.deletions.nextWake(), t.remoteLookups.deadlines.Next(), t.leaderResets.nextWake(),
+		t.copies.nextWake())
 }
 
 // Wake runs the timers that are due.
@@ -193,6 +196,7 @@ func (t *Table) Wake(at Moment, out *Out) {
 		t.candidacies.report(at.Now, out)
 	}
 	t.throttles.wake(false, at, out) // false: only the waits that are over
+	t.copies.wake(at, out)
 	if at.Now >= t.deletions.nextWake() {
 		t.deletions.wake(at, out)
 	}
@@ -241,6 +245,7 @@ func (t *Table) applyReplicaOutput(p *Partition, before observedState, replicaOu
 	}
 	t.isr.schedule(p) // the replica's next timer may have changed
 	t.follower.reportProgress(p, at, out)
+	t.copies.observeProgress(p, at.Now)
 
 	after := p.observeState()
 	if after == before {

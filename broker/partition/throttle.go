@@ -159,10 +159,7 @@ func mayLead(p *Partition, node metadata.NodeID) (may bool) {
 
 // recordReceived counts records that came from the leader, before they are appended.
 func (t *throttles) recordReceived(p *Partition, resp *wire.FetchedPartition, now clock.Instant) {
-	var bytes int64
-	for _, b := range resp.Batches {
-		bytes += int64(len(b))
-	}
+	bytes := batchBytes(resp.Batches)
 	if p.topic.followerThrottled.has(p.index) {
 		t.follower.Refill(now)
 		t.follower.charge(bytes, !p.outsideISRAndELR)

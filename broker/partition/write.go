@@ -231,6 +231,7 @@ func appendTime(at Moment) record.Timestamp {
 // shows the result only after the append, so newWrite computes it in advance and keeps it in
 // p.rare.pendingCompaction for Partition.expectedCompaction.
 func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
+	pw.table.copies.countAppend(p, batches, at.Now)
 	cfg := &p.topic.Config
 	from, to := batches[0].BaseOffset(), p.replica.LogEnd()
 	state := p.view.Compaction()

@@ -32,9 +32,14 @@ const (
 // Submitted takes each job that is submitted for the directory.
 func (p *Pacer) Submitted(j Job, now time.Duration) {
 	if a, ok := j.(Append); ok {
-		p.advance(now)
-		p.currentBytes += a.bytes()
+		p.Appended(a.bytes(), now)
 	}
+}
+
+// Appended counts an append that background work must yield to.
+func (p *Pacer) Appended(bytes int64, now time.Duration) {
+	p.advance(now)
+	p.currentBytes += bytes
 }
 
 // advance moves to the window that contains now.
@@ -49,18 +54,25 @@ func (p *Pacer) advance(now time.Duration) {
 
 // Pause returns how long to delay the result of a job that took the given time.
 func (p *Pacer) Pause(r *Result, took, now time.Duration) time.Duration {
-	p.advance(now)
-	appended, moved := max(p.currentBytes, p.previousBytes), backgroundBytes(r)
-	if appended == 0 || moved == 0 || took < time.Duration(moved)*cachedTimePerMiB>>20 {
-		return 0
-	}
-	// The job and its pause together may take this long.
-	allowed := time.Duration(min(moved, 1<<32)) * rateWindow / time.Duration(catchUpFactor*appended)
-	pause := min(pauseFactor*took, allowed-took, MaxPause)
-	if pause < minPause {
+	moved := backgroundBytes(r)
+	pause := p.Period(moved, took, now) - took
+	if pause < minPause || took < time.Duration(moved)*cachedTimePerMiB>>20 {
 		return 0
 	}
 	return pause
+}
+
+// Period returns the time from the start of one step of background work to the start of the next, if a step moves
+// the given bytes and takes the given time. It is 0 without appends. If it is less than took, steps must overlap in
+// order to keep up with the appends.
+func (p *Pacer) Period(moved int64, took, now time.Duration) time.Duration {
+	p.advance(now)
+	appended := max(p.currentBytes, p.previousBytes)
+	if appended == 0 {
+		return 0
+	}
+	allowed := time.Duration(min(moved, 1<<32)) * rateWindow / time.Duration(catchUpFactor*appended)
+	return min(took+min(pauseFactor*took, MaxPause), allowed)
 }
 
 // backgroundBytes returns how many bytes a job has read if it is background work, and otherwise 0.

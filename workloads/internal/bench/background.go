@@ -110,20 +110,26 @@ func (t *topic) storedBytes(ctx context.Context) (total int64, err error) {
 	return total, err
 }
 
-// reassignment fills the topic on node 1, and adds a replica on node 2. The copy is throttled to
-// the default of pawl.rebalance.rate, and takes about twice --latency-duration.
+// rebalanceRate is the default of pawl.rebalance.rate, in bytes per second.
+const rebalanceRate = 32 << 20
+
+// throttledReassignment is reassignment with the copy throttled to rebalanceRate.
+func throttledReassignment(ctx context.Context, t *topic) (results.Sample, error) {
+	_, err := t.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "follower.replication.throttled.rate", Value: new(fmt.Sprint(rebalanceRate))}}, 2)
+	if err := errors.Join(err, t.setConfig(ctx, t.name, "follower.replication.throttled.replicas", "*")); err != nil {
+		return nil, err
+	}
+	return reassignment(ctx, t)
+}
+
+// reassignment fills the topic on node 1, and adds a replica on node 2. At rebalanceRate the copy would take twice
+// --latency-duration.
 func reassignment(ctx context.Context, t *topic) (results.Sample, error) {
-	const bytesPerSecond = 32 << 20
-	totalBytes := int64(2 * t.options.latencyDuration.Seconds() * bytesPerSecond)
+	totalBytes := int64(2 * t.options.latencyDuration.Seconds() * rebalanceRate)
 	if err := t.reassign(ctx, 1); err != nil {
 		return nil, err
 	}
-	_, err := t.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "follower.replication.throttled.rate", Value: new(fmt.Sprint(bytesPerSecond))}}, 2)
-	if err := errors.Join(err,
-		t.setConfig(ctx, t.name, "follower.replication.throttled.replicas", "*"),
-		t.setConfig(ctx, t.name, "min.insync.replicas", "1"),
-		t.writeUnmeasured(ctx, bulkLoad, totalBytes),
-	); err != nil {
+	if err := errors.Join(t.setConfig(ctx, t.name, "min.insync.replicas", "1"), t.writeUnmeasured(ctx, bulkLoad, totalBytes)); err != nil {
 		return nil, err
 	}
 	return t.besideLiveTraffic(ctx, func(func() bool) (load.Result, error) {

@@ -158,7 +158,8 @@ func allRows() []row {
 		newRow("restart-1000", "kill -9 after the load of partitions-1000", restartAfter(spreadLoad), slow, allModes, noThroughput, partitions(1000)),
 
 		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), pipelined.replicated(), keyed16k.replicated(), keyed1m.replicated(),
-		newRow("reassign", "the copy of 8 partitions to a new replica at 32 MiB/s, beside live traffic", reassignment).replicated(),
+		newRow("reassign", "the copy of 8 partitions to a new replica at 32 MiB/s, beside live traffic", throttledReassignment).replicated(),
+		newRow("reassign-unthrottled", "reassign without a throttle", reassignment).replicated(),
 		partitionsRow(1).replicated(), partitionsRow(1000).replicated(),
 	}
 }
