@@ -34,12 +34,8 @@ func journalStart(fsys vfs.FS, c decodedCheckpoint, marker cleanMarker, clean bo
 // checkGenerations detects a journal that has lost its end, which is at pos in the file seq. Each
 // truncation increments the log's generation, and is synced to the journal before any segment of the new
 // generation is created. A segment file with a higher generation than the replayed log therefore proves
-// that journal groups are missing.
-func (r *replay) checkGenerations(seq journal.Seq, pos int64) error {
-	names, err := r.store.fs.List(logsDir)
-	if err != nil {
-		return fmt.Errorf("list %s: %w", logsDir, err)
-	}
+// that journal groups are missing. names lists the logs directory.
+func (r *replay) checkGenerations(names []string, seq journal.Seq, pos int64) error {
 	for _, name := range names {
 		id, _, generation, _, ok := parseSegmentName(name)
 		l := r.logs[id]

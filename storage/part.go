@@ -347,6 +347,7 @@ type batchCursor struct {
 	bufPos int64 // position of buf
 
 	readAheadBytes int64 // bytes read at once, if more than minReadBytes
+	readAheadEnd   int64 // position at which reading ahead stops, if beyond end
 	// marker makes a salvage skip the stale batches of a reused file. It is nil otherwise.
 	marker *reusedFile
 }
@@ -394,7 +395,7 @@ func (w *batchCursor) peek(n int64) ([]byte, error) {
 	if off := w.pos - w.bufPos; off >= 0 && off+n <= int64(len(w.buf)) {
 		return w.buf[off : off+n : off+n], nil
 	}
-	want := min(max(n, minReadBytes, w.readAheadBytes), w.end-w.pos)
+	want := min(max(n, minReadBytes, w.readAheadBytes), max(w.end, w.readAheadEnd)-w.pos)
 	if want < n {
 		return nil, fmt.Errorf("%w: %d bytes left", record.ErrCorrupt, want)
 	}

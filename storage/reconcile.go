@@ -16,6 +16,7 @@ import (
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // segmentKey identifies a segment file.
@@ -25,13 +26,9 @@ type segmentKey struct {
 	generation uint32
 }
 
-// reconcileFiles makes the files in the logs directory match the replayed state. from is where the replay
-// began in the journal, which is read again for its batches.
-func (r *replay) reconcileFiles(from journal.From) error {
-	names, err := r.store.fs.List(logsDir)
-	if err != nil {
-		return fmt.Errorf("list %s: %w", logsDir, err)
-	}
+// reconcileFiles makes the files in the logs directory match the replayed state. names lists that directory.
+// from is where the replay began in the journal, which is read again for its batches.
+func (r *replay) reconcileFiles(names []string, from journal.From) error {
 	present := stringSet(names)
 	// A hole means that the journal refers to batches that the segment lacks. Replay has then skipped the
 	// rest of that log's records. If the batches were never synced (l.tailLost), a power failure explains
@@ -51,11 +48,12 @@ func (r *replay) reconcileFiles(from journal.From) error {
 	}
 	// wanted collects the files that belong to a log. Its keys include the directory, unlike those of
 	// present.
-	wanted := map[string]bool{}
+	wanted := make(map[string]bool, 2*len(r.logs))
+	unchanged := r.findUnchanged(present)
 	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
 		if l.state.damage == nil {
-			if err := r.reconcileLog(l, present, wanted); err != nil {
+			if err := r.reconcileLog(l, unchanged, present, wanted); err != nil {
 				return err
 			}
 		}
@@ -87,15 +85,9 @@ func (r *replay) writeJournaledBatches(from journal.From) error {
 		}
 	}
 	w := journalCopier{store: r.store, sizes: map[*segment]int64{}, pendingOf: map[*segment]int{}}
-	var file journal.Seq
+	from.Buffer.BeforeReuse = w.flush // the pending batches are in the buffer
+	defer func() { from.Buffer.BeforeReuse = nil }()
 	_, err := journal.Scan(r.store.fs, journalDir, from, func(g journal.Group) error {
-		// The pending batches keep their journal file in memory.
-		if g.Seq != file {
-			file = g.Seq
-			if err := w.flush(); err != nil {
-				return err
-			}
-		}
 		for _, b := range g.Records {
 			rec, err := decodeJournalRecord(b)
 			if err != nil || rec.kind != kindBatches {
@@ -119,16 +111,55 @@ func (r *replay) writeJournaledBatches(from journal.From) error {
 	return w.flush()
 }
 
-// reconcileLog checks the sizes of a log's files, truncates those that are too long, and completes the
-// indexes. It adds their names to wanted. A short, missing or unreadable file takes the log offline, and is
-// not an error.
-func (r *replay) reconcileLog(l *replayedLog, present, wanted map[string]bool) error {
+// minWorkerSegments is the least number of segments for which another goroutine checks sizes.
+const minWorkerSegments = 64
+
+// findUnchanged returns the segments that replay has not touched and whose files have the right sizes. They are
+// nearly all segments, so it checks them in parallel. It ignores errors, which reconcileSegment will meet and report.
+func (r *replay) findUnchanged(present map[string]bool) map[*segment]bool {
+	var untouched []segmentView
+	for _, id := range r.store.sortedLogIDs() {
+		l := r.logs[id]
+		for i := 0; i < l.state.numSegments() && l.state.damage == nil; i++ {
+			p := l.state.segmentAt(i)
+			if _, newIndex := l.indexes[p.seg]; p.size > 0 && !newIndex && p.seg.file.Load() == nil {
+				untouched = append(untouched, p)
+			}
+		}
+	}
+	hasSize := func(name string, want int64) bool {
+		if want == 0 {
+			return !present[trimLogsDir(name)]
+		}
+		size, err := vfs.FileSize(r.store.fs, name)
+		return err == nil && size == want
+	}
+	matches := make([]bool, len(untouched))
+	_ = vfs.ForEach(r.store.fs, len(untouched), len(untouched)/minWorkerSegments, func(i int) error {
+		p := untouched[i]
+		matches[i] = hasSize(p.seg.name(), p.size) && hasSize(p.seg.indexName(), p.entriesOnFile*indexEntrySize)
+		return nil
+	})
+	unchanged := make(map[*segment]bool, len(untouched))
+	for i, p := range untouched {
+		unchanged[p.seg] = matches[i]
+	}
+	return unchanged
+}
+
+// reconcileLog checks the sizes of a log's files, except those of the unchanged segments. It truncates those that are
+// too long, completes the indexes, and adds the names of all to wanted. A short, missing or unreadable file takes
+// the log offline, and is not an error.
+func (r *replay) reconcileLog(l *replayedLog, unchanged map[*segment]bool, present, wanted map[string]bool) error {
 	for i := range l.state.numSegments() {
 		p := l.state.segmentAt(i)
 		if p.size == 0 {
 			continue
 		}
 		wanted[p.seg.name()], wanted[p.seg.indexName()] = true, true
+		if unchanged[p.seg] {
+			continue
+		}
 		err := r.reconcileSegment(l, i, present)
 		switch {
 		case isDamageError(err):

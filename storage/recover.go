@@ -63,11 +63,12 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	}
 	// Opening the journal replays it, which applies each group to the logs in memory.
 	r := newReplay(s, decoded)
+	from.Buffer = new(journal.Buffer)
 	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journalConfig(), from, r.applyGroup); err != nil {
 		return nil, out, err
 	}
-	// The names of the segment files may prove that the journal has lost its last groups.
-	if err := r.checkGenerations(s.journal.Seq(), s.journal.Pos()); err != nil {
+	names, err := r.finish(s.journal.Seq(), s.journal.Pos())
+	if err != nil {
 		return nil, out, err
 	}
 	out.Clean = clean && marker.journal == s.journal.Last() // otherwise the marker is stale
@@ -80,7 +81,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return nil, out, err
 	}
 
-	if err := r.reconcileFiles(from); err != nil {
+	if err := r.reconcileFiles(names, from); err != nil {
 		return nil, out, err
 	}
 	// Appends with pawl.flush=os may not be durable. Sync those that survived, and truncate the others.

@@ -40,6 +40,11 @@ type replay struct {
 	// them, even if they no longer belong to a log.
 	extentFiles  map[string]bool
 	currentGroup journal.Group // the group being applied, or the last one before it
+
+	// deferring lists the logs that may have deferred extents, and deferredCount is at least the number of those.
+	// See replay_unsynced.go.
+	deferring     []*replayedLog
+	deferredCount int
 }
 
 // replayedLog is the state of one log during recovery.
@@ -68,6 +73,9 @@ type replayedLog struct {
 	lostFrom, lostSegmentBase record.Offset
 	// unsyncedFrom has the position from which each segment is not known to be synced.
 	unsyncedFrom map[segmentKey]int64
+	// deferred holds consecutive unsynced extents of the active segment, which state does not include yet.
+	deferred    []journalRecord
+	isDeferring bool // the log is in replay.deferring
 }
 
 // An indexState describes what an index must hold: the first onFile entries of its file, followed
@@ -107,6 +115,18 @@ func (r *replay) applyGroup(g journal.Group) error {
 	return nil
 }
 
+// finish completes the replay of a journal that ends at pos in the file seq. It returns the names in the logs directory.
+func (r *replay) finish(seq journal.Seq, pos int64) (names []string, err error) {
+	if err := r.applyAllDeferred(); err != nil {
+		return nil, err
+	}
+	if names, err = r.store.fs.List(logsDir); err != nil {
+		return nil, fmt.Errorf("list %s: %w", logsDir, err)
+	}
+	// The names of the segment files may prove that the journal has lost its last groups.
+	return names, r.checkGenerations(names, seq, pos)
+}
+
 // inconsistent returns the error for an intact group that does not follow from the state before it,
 // which means that durable data is missing.
 func (r *replay) inconsistent(what string) error {
@@ -119,6 +139,14 @@ func (r *replay) applyRecord(rec journalRecord) error {
 	l := r.logs[rec.log]
 	// The kinds from kindRoll on are written only by a store that uses the newest checkpoint format.
 	r.store.upgraded = r.store.upgraded || rec.kind >= kindRoll
+	if l != nil {
+		if l.continuesDeferred(rec) {
+			return r.deferExtent(l, rec)
+		}
+		if err := l.applyDeferred(); err != nil {
+			return err
+		}
+	}
 	switch {
 	case rec.kind == kindDelete && l != nil:
 		// If the id is used again, the new log must not reuse the names of this one's files.
@@ -197,7 +225,10 @@ func (r *replay) applyAppend(l *replayedLog, rec journalRecord) error {
 		// Another replay would read this file too, so it must stay until this process's first checkpoint.
 		v.active.neededUntil = firstCheckpoint
 		r.extentFiles[v.active.name()] = true
-		return l.applyExtent(rec)
+		if rec.kind == kindUnsynced {
+			return r.deferExtent(l, rec)
+		}
+		return l.applyExtent(rec, &batchCursor{})
 	}
 	r.hasBatches = true
 	for rest := rec.batches; len(rest) > 0; {
@@ -218,22 +249,17 @@ func (l *replayedLog) addBatch(b record.Batch) {
 	l.batches = append(l.batches, batchInfoOf(b))
 }
 
-// applyExtent adds the batches of an extent, which it reads from their segment. If they are missing, invalid
-// or unreadable, it sets l.hole and returns nil, so that the replay of other logs continues.
-func (l *replayedLog) applyExtent(rec journalRecord) error {
+// applyExtent adds the batches of an extent, which it reads from their segment through w. If they are missing,
+// invalid or unreadable, it sets l.hole and returns nil, so that the replay of other logs continues.
+func (l *replayedLog) applyExtent(rec journalRecord, w *batchCursor) error {
 	v := l.state
 	f, err := v.active.open()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err // may not be specific to the log, such as too many open files
 	}
-	w := batchCursor{file: f, name: v.active.name(), pos: rec.pos, end: rec.pos + rec.extentBytes}
-	// An unsynced extent is verified whole, so it is read in large chunks.
-	if rec.kind == kindUnsynced {
-		l.recordUnsynced(rec)
-		w.readAheadBytes = streamReadBytes
-	}
+	w.file, w.name, w.pos, w.end = f, v.active.name(), rec.pos, rec.pos+rec.extentBytes
 	if err == nil {
-		err = l.readExtent(rec, &w)
+		err = l.readExtent(rec, w)
 	}
 	// An earlier process wrote these bytes, so reads must verify them before they are served, which raising
 	// verifyBelow arranges. v.tail caches the positions of the last batches. It is cleared because

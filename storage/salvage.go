@@ -222,5 +222,6 @@ func replayReadOnly(fsys vfs.FS) (*replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r, r.checkGenerations(end.Seq, end.Pos)
+	_, err = r.finish(end.Seq, end.Pos)
+	return r, err
 }

@@ -147,19 +147,25 @@ func (l *replayedLog) applySyncProof(rec journalRecord) {
 // recoverUnsynced truncates the logs that lost unsynced extents, and syncs the extents that
 // survived. Everything that Open returns is then durable.
 func (r *replay) recoverUnsynced() error {
+	if err := r.rewriteExtents(); err != nil {
+		return err
+	}
 	var truncations []journalRecord
 	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
-		if l.state.damage != nil {
+		if l.state.damage != nil || !l.tailLost {
 			continue
 		}
-		rec, err := r.rewriteExtents(l)
+		rec, err := l.state.planTruncate(l.lostFrom)
+		if err == nil {
+			err = r.store.prepareTruncate(l.state, rec)
+		}
 		switch {
 		case isDamageError(err) || isDiskError(err):
 			l.setDamage(err)
 		case err != nil:
 			return err
-		case l.tailLost:
+		default:
 			truncations = append(truncations, rec)
 		}
 	}
@@ -182,46 +188,69 @@ func (r *replay) recoverUnsynced() error {
 	return r.store.flush()
 }
 
-// rewriteExtents writes a log's unsynced extents again, because a failed sync may have left unwritten
-// pages marked clean. If the log has lost an extent (l.tailLost), it also prepares the truncation to that
-// extent's first offset, and returns the journal record for it.
-func (r *replay) rewriteExtents(l *replayedLog) (truncation journalRecord, err error) {
-	for i := 0; i < l.state.numSegments() && len(l.unsyncedFrom) > 0; i++ {
-		p := l.state.segmentAt(i)
-		from, ok := l.unsyncedFrom[segmentKey{p.seg.log, int64(p.seg.base), p.seg.generation}]
-		if !ok || from >= p.size {
-			continue
-		}
-		if err := r.store.rewriteFrom(p, from); err != nil {
-			return truncation, err
-		}
-		r.store.markDirty(p.seg)
-		r.store.markUnsynced(p.seg)
-	}
-	if !l.tailLost {
-		return truncation, nil
-	}
-	if truncation, err = l.state.planTruncate(l.lostFrom); err != nil {
-		return truncation, err
-	}
-	return truncation, r.store.prepareTruncate(l.state, truncation)
+// An unsyncedRange is the bytes of a segment from pos on, which are not known to be synced.
+type unsyncedRange struct {
+	segmentView
+	pos int64
+	err error // of the rewrite
 }
 
-// rewriteFrom overwrites a segment with its own bytes from pos on.
-func (s *Store) rewriteFrom(p segmentView, pos int64) error {
+// rewriteExtents writes the unsynced extents of all logs again, because a failed sync may have left unwritten
+// pages marked clean. It rewrites different segments in parallel. A log that cannot be read goes offline.
+func (r *replay) rewriteExtents() error {
+	var ranges []unsyncedRange
+	for _, id := range r.store.sortedLogIDs() {
+		l := r.logs[id]
+		for i := 0; i < l.state.numSegments() && len(l.unsyncedFrom) > 0 && l.state.damage == nil; i++ {
+			p := l.state.segmentAt(i)
+			if pos, ok := l.unsyncedFrom[segmentKey{id, int64(p.seg.base), p.seg.generation}]; ok && pos < p.size {
+				ranges = append(ranges, unsyncedRange{segmentView: p, pos: pos})
+			}
+		}
+	}
+	err := vfs.ForEach(r.store.fs, len(ranges), len(ranges), func(i int) error {
+		u := &ranges[i]
+		u.err = u.rewriteFrom(u.pos)
+		if isDamageError(u.err) || isDiskError(u.err) {
+			return nil
+		}
+		return u.err
+	})
+	if err != nil {
+		return err
+	}
+	for _, u := range ranges {
+		if u.err != nil {
+			r.logs[u.seg.log].setDamage(u.err)
+			continue
+		}
+		r.store.markDirty(u.seg)
+		r.store.markUnsynced(u.seg)
+	}
+	return nil
+}
+
+// rewriteFrom overwrites a segment with its own bytes from pos on. It starts the write-back of each piece, so that
+// the disk works while the next is copied.
+func (p segmentView) rewriteFrom(pos int64) error {
 	f, err := p.seg.open()
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, min(p.size-pos, streamReadBytes))
-	for ; pos < p.size; pos += int64(len(buf)) {
-		buf = buf[:min(p.size-pos, streamReadBytes)]
-		if err := p.readFull(buf, pos); err != nil {
+	pooled := verifyBuffers.Get().(*[maxVerifyBytes]byte)
+	defer verifyBuffers.Put(pooled)
+	for pos < p.size {
+		// Pieces end at multiples of their size, so that none dirties a page that is being written back.
+		const pieceBytes = 1 << 20
+		piece := pooled[:min(p.size-pos, pieceBytes-pos%pieceBytes)]
+		if err := p.readFull(piece, pos); err != nil {
 			return err
 		}
-		if err := writeSegment(f, p.seg, buf, pos); err != nil {
+		if err := writeSegment(f, p.seg, piece, pos); err != nil {
 			return err
 		}
+		vfs.StartWriteBack(f, pos, int64(len(piece)))
+		pos += int64(len(piece))
 	}
 	return nil
 }

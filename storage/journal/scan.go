@@ -34,6 +34,8 @@ type From struct {
 	// Begun is set if the first file is known to have been created, so that its absence is corruption even
 	// if no group is known to be durable.
 	Begun bool
+	// Buffer, if set, receives each file in turn. A group's records are then valid only until its next use.
+	Buffer *Buffer
 }
 
 // mayBeNew reports whether nothing proves that the journal, whose first scanned file is seq, was ever created.
@@ -56,8 +58,8 @@ type End struct {
 }
 
 // Scan calls f with every group of a journal in order, without changing any file. A group's records
-// stay valid after f returns, but keep their whole file in memory. End.Seq is 0 for a journal without files. Corruption is reported as a
-// *vfs.DamageError.
+// stay valid after f returns, unless from has a Buffer, but keep their whole file in memory. End.Seq is 0 for a journal
+// without files. Corruption is reported as a *vfs.DamageError.
 func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) {
 	seqs, err := listFiles(fsys, dir)
 	if err != nil {
@@ -172,23 +174,6 @@ func readHeader(fsys vfs.FS, dir string, seq Seq) (first uint64, ok bool, err er
 	return first, ok && got == seq, nil
 }
 
-func readFile(fsys vfs.FS, name string) ([]byte, error) {
-	file, err := fsys.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	size, err := file.Size()
-	if err != nil {
-		return nil, fmt.Errorf("size of %s: %w", name, err)
-	}
-	buf := make([]byte, size)
-	if n, err := file.ReadAt(buf, 0); err != nil && !(err == io.EOF && int64(n) == size) {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	return buf, nil
-}
-
 // scanner is the state of one Scan. end is updated as it proceeds.
 type scanner struct {
 	fs   vfs.FS
@@ -203,7 +188,11 @@ type scanner struct {
 // scanFile scans the groups of one file. isFirst and isLast give its place among the scanned files. It reports
 // false if a crash interrupted the file's creation, in which case the journal ends in the previous file.
 func (s *scanner) scanFile(seq Seq, isFirst, isLast bool) (more bool, err error) {
-	buf, err := readFile(s.fs, filePath(s.dir, seq))
+	buffer := s.from.Buffer
+	if buffer == nil {
+		buffer = new(Buffer)
+	}
+	buf, err := buffer.read(s.fs, filePath(s.dir, seq))
 	if err != nil {
 		return false, err
 	}
@@ -310,6 +299,10 @@ func (s *scanner) scanGroups(buf []byte, seq Seq, durable uint64, isLast bool) e
 	s.end.syncedSize = decodeSyncedSize(buf)
 	s.end.Suspect = unsyncedPos
 	s.end.unsyncedTail = buf[min(unsyncedPos, size):min(pos, size)]
+	if !isLast {
+		// The next file overwrites buf, and the journal still ends here if that file is incomplete.
+		s.end.unsyncedTail = slices.Clone(s.end.unsyncedTail)
+	}
 	s.end.Torn = !exact && hasGroupRemains(buf, pos, seq)
 	return nil
 }

@@ -21,8 +21,8 @@ func concurrencyOf(fsys FS) int {
 	return 1
 }
 
-// ForEach calls do for 0 to n-1, on at most maxWorkers goroutines. The calls must use
-// different files of fsys. They are made in order on the caller's goroutine unless fsys is
+// ForEach calls do for 0 to n-1, on at most maxWorkers goroutines. No two calls may write the
+// same file of fsys. They are made in order on the caller's goroutine unless fsys is
 // the operating system's, so a simulation stays deterministic.
 //
 // A worker stops at its first error. ForEach prefers any other error to ErrNoSpace, because

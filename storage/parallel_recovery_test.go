@@ -1,0 +1,67 @@
+package storage_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// Recovery works in parallel only on real files, which the simulated tests do not use. Half of the logs are idle. The
+// others have more unsynced extents than replay defers at once. One log of each kind loses its end.
+func TestParallelRecovery(t *testing.T) {
+	const idleLogs, logs, appends = 130, 260, 140
+	const shortIdle, shortUnsynced, keptBatches = 77, 200, 100
+	dir, cfg := t.TempDir(), storage.DefaultConfig()
+	files := vfs.NewCache(vfs.OS(dir), 2*logs+8)
+	store, _, err := storage.Open(files, cfg)
+	must(t, err)
+	var batchBytes int64
+	commit := func(from, to int32, offset record.Offset) {
+		var writes []storage.Write
+		for i := from; i < to; i++ {
+			w := unsyncedWrite(offset, 50)
+			w.Log.Partition = i
+			batchBytes = int64(len(w.Batches[0]))
+			writes = append(writes, w)
+		}
+		for _, c := range store.Commit(writes) {
+			must(t, c.Err)
+		}
+	}
+	commit(0, idleLogs, 0)
+	must(t, store.BeginCheckpoint(nil))
+	must(t, store.FinishCheckpoint())
+	for offset := range record.Offset(appends) {
+		commit(idleLogs, logs, offset)
+	}
+	must(t, files.Close())
+	for partition, size := range map[int]int64{shortIdle: batchBytes - 1, shortUnsynced: keptBatches*batchBytes + 70} {
+		segments, err := filepath.Glob(filepath.Join(dir, "logs", fmt.Sprintf("*-%d.*.log", partition)))
+		must(t, err)
+		must(t, os.Truncate(segments[0], size))
+	}
+
+	files = vfs.NewCache(vfs.OS(dir), 2*logs+8)
+	defer files.Close()
+	_, recovered, err := storage.Open(files, cfg)
+	must(t, err)
+	if len(recovered.Logs) != logs {
+		t.Fatalf("%d logs, want %d", len(recovered.Logs), logs)
+	}
+	for i, l := range recovered.Logs {
+		wantEnd := record.Offset(appends)
+		if i < idleLogs {
+			wantEnd = 1
+		} else if i == shortUnsynced {
+			wantEnd = keptBatches
+		}
+		if l.View.End() != wantEnd || (l.Damage != nil) != (i == shortIdle) || l.TailLost != (i == shortUnsynced) {
+			t.Errorf("log %d ends at %d, want %d; damage %v, tail lost %t", i, l.View.End(), wantEnd, l.Damage, l.TailLost)
+		}
+	}
+}

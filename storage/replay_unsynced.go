@@ -1,0 +1,63 @@
+package storage
+
+// Replay reads unsynced extents whole, which is most of its work under pawl.flush=os. It therefore defers them. The
+// consecutive extents of a segment are then read in large pieces, and different logs in parallel. A log's deferred
+// extents are applied before any other record of that log, so the result is that of the journal's order.
+
+import "github.com/pawlbroker/pawl/storage/vfs"
+
+// maxDeferredExtents bounds the memory of the deferred records.
+const maxDeferredExtents = 16 << 10
+
+// continuesDeferred reports whether rec is an unsynced extent that directly follows the log's deferred ones.
+func (l *replayedLog) continuesDeferred(rec journalRecord) bool {
+	if len(l.deferred) == 0 || rec.kind != kindUnsynced {
+		return false
+	}
+	last := &l.deferred[len(l.deferred)-1]
+	return rec.base == last.base && rec.generation == last.generation && rec.pos == last.pos+last.extentBytes
+}
+
+// deferExtent queues an unsynced extent of the log's active segment.
+func (r *replay) deferExtent(l *replayedLog, rec journalRecord) error {
+	if !l.isDeferring {
+		l.isDeferring = true
+		r.deferring = append(r.deferring, l)
+	}
+	l.deferred = append(l.deferred, rec)
+	r.deferredCount++
+	if r.deferredCount < maxDeferredExtents {
+		return nil
+	}
+	return r.applyAllDeferred()
+}
+
+// applyAllDeferred applies the deferred extents of every log.
+func (r *replay) applyAllDeferred() error {
+	logs := r.deferring
+	r.deferring, r.deferredCount = nil, 0
+	return vfs.ForEach(r.store.fs, len(logs), len(logs), func(i int) error {
+		logs[i].isDeferring = false
+		return logs[i].applyDeferred()
+	})
+}
+
+// applyDeferred applies the log's deferred extents, up to a hole. It may run concurrently for different logs.
+func (l *replayedLog) applyDeferred() error {
+	extents := l.deferred
+	if len(extents) == 0 {
+		return nil
+	}
+	l.deferred = nil
+	buf := verifyBuffers.Get().(*[maxVerifyBytes]byte)
+	defer verifyBuffers.Put(buf)
+	last := extents[len(extents)-1]
+	w := batchCursor{buf: buf[:0], readAheadBytes: streamReadBytes, readAheadEnd: last.pos + last.extentBytes}
+	l.recordUnsynced(extents[0])
+	for _, rec := range extents {
+		if err := l.applyExtent(rec, &w); err != nil || l.hole != nil {
+			return err
+		}
+	}
+	return nil
+}
