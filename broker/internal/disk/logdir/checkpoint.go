@@ -9,6 +9,9 @@ package logdir
 // The main trigger is the number of bytes appended since the last checkpoint. The threshold, called the
 // interval, is Config.CheckpointBytes. It grows, by at most maxIntervalFactor, if a checkpoint would be
 // expensive or if the appends are cheap to replay. isDue lists the other triggers.
+//
+// Recovery writes every replayed batch again, except a large synced one. The rewrite limit bounds those bytes: a
+// checkpoint is due when they reach it, and appends wait if they reach it again before that checkpoint has finished.
 
 import (
 	"time"
@@ -38,6 +41,10 @@ const (
 	// checkpoint divided by checkpointBytesPerInterval, whichever is larger.
 	logsPerInterval            = 64
 	checkpointBytesPerInterval = 8 << 20
+	// The rewrite limit is rewriteIntervals intervals, or one for every logsPerRewriteInterval changed logs if that is
+	// more. A checkpoint syncs each of those logs, which takes time however little it has received.
+	rewriteIntervals       = 4
+	logsPerRewriteInterval = 256
 	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
 	// replay. Only its header is read or, if it was not synced, it is rewritten sequentially.
 	largeBatchBytes = 128 << 10
@@ -53,6 +60,7 @@ type checkpointer struct {
 
 	appendedBytes, appendCount int64 // since the last checkpoint began
 	replayBytes                int64 // like appendedBytes, but with a discount for batches that are cheap to replay
+	rewriteBytes               int64 // like appendedBytes, but only the batches that recovery would write again
 	lastSize                   int64 // of the last checkpoint, in bytes
 	forced                     bool  // a checkpoint is due however little was appended
 	running                    bool
@@ -82,6 +90,9 @@ func (c *checkpointer) countAppend(w *storage.Write) {
 	for _, b := range w.Batches {
 		n := int64(len(b))
 		c.appendedBytes += n
+		if n < largeBatchBytes || w.PageCache {
+			c.rewriteBytes += n
+		}
 		cheapToReplay := n >= largeBatchBytes && (!w.PageCache || w.SkipJournal)
 		if cheapToReplay {
 			n /= maxIntervalFactor
@@ -93,19 +104,23 @@ func (c *checkpointer) countAppend(w *storage.Write) {
 // intervalReached reports whether enough has been appended for a checkpoint. The appends must at least have
 // reached the size of the last checkpoint, which bounds write amplification. In addition, either replayBytes must
 // reach the interval times a factor for the cost of a checkpoint, or appendedBytes must reach the interval times
-// maxIntervalFactor.
+// maxIntervalFactor, or rewriteBytes must reach its limit.
 func (c *checkpointer) intervalReached(changedLogs int) bool {
 	factor := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
 	if c.appendedBytes < c.lastSize {
 		return false
 	}
-	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes
+	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes || c.atRewriteLimit(changedLogs)
 }
 
-// isBehind reports whether the longest interval has been appended during the running checkpoint.
-func (c *checkpointer) isBehind() bool {
-	return c.running && c.appendedBytes/maxIntervalFactor >= c.intervalBytes
+// atRewriteLimit reports whether rewriteBytes has reached the limit for a checkpoint of so many logs.
+func (c *checkpointer) atRewriteLimit(logs int) bool {
+	intervals := max(rewriteIntervals, int64(logs/logsPerRewriteInterval))
+	return c.rewriteBytes/intervals >= c.intervalBytes && c.rewriteBytes >= c.lastSize
 }
+
+// isBehind reports whether the rewrite limit has been appended during the running checkpoint.
+func (c *checkpointer) isBehind() bool { return c.running && c.atRewriteLimit(len(c.includedLogs)) }
 
 func (c *checkpointer) nextWake() clock.Instant {
 	return min(c.retryAt, c.removeFilesAt, c.reuseExpiry())
@@ -149,7 +164,7 @@ func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
 	c.running = true
 	c.forced = false
 	c.removeFilesAt = clock.Never
-	c.appendedBytes, c.appendCount, c.replayBytes = 0, 0, 0
+	c.appendedBytes, c.appendCount, c.replayBytes, c.rewriteBytes = 0, 0, 0, 0
 	c.lastBegun++
 	snapshots := c.collectSnapshots(level, at)
 	var options storage.CheckpointOptions

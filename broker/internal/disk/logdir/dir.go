@@ -80,6 +80,7 @@ type Dir struct {
 	checkpoints checkpointer
 	deletes     deleteRetrier
 	watchdog    watchdog
+	held        heldJobs
 	reuseAge    time.Duration // pawl.segment.reuse.ms
 	outOfSpace  bool          // a write has failed for lack of space, and no append has succeeded since
 }
@@ -117,15 +118,19 @@ func (d *Dir) Fail(err error) {
 	d.checkpoints = checkpointer{dir: d, retryAt: clock.Never, removeFilesAt: clock.Never}
 	d.deletes.pending = nil
 	clear(d.unopened)
+	d.releaseHeld()
 }
 
 // Submit queues a job for this directory. It counts the bytes of appends toward the next checkpoint, and
-// tells the watchdog, which detects a stalled disk.
+// holds them while the running checkpoint is late.
 func (d *Dir) Submit(j job.Job) {
+	mustWait := len(d.held.jobs) > 0 && j.Lane() == job.Logs
 	switch write := j.(type) {
 	case job.Append:
-		// Unsynced appends can outrun the disk. Slowing them to its speed bounds what a restart must replay.
-		if write.PageCache && write.SkipJournal && d.checkpoints.isBehind() {
+		isBehind := d.checkpoints.isBehind()
+		mustWait = mustWait || isBehind
+		// Unsynced appends can outrun the disk, so these also wait for their write-back.
+		if write.PageCache && write.SkipJournal && isBehind {
 			assert.Reached("broker: unsynced append waits for a late checkpoint")
 			write.WriteBack = true
 			j = write
@@ -134,6 +139,16 @@ func (d *Dir) Submit(j job.Job) {
 	case job.CopyIn:
 		d.checkpoints.countAppend(&write.Write)
 	}
+	if mustWait {
+		assert.Reached("broker: job held for a late checkpoint")
+		d.held.add(j, d.env.Now())
+		return
+	}
+	d.submitNow(j)
+}
+
+// submitNow passes a job to the disk, and tells the watchdog, which detects a stalled disk.
+func (d *Dir) submitNow(j job.Job) {
 	d.watchdog.submitted(j, d.env.Now())
 	d.env.Submit(job.In(d.Index, j))
 }
@@ -166,6 +181,9 @@ func (d *Dir) JobDone(res *job.Result) {
 			d.updateOutOfSpace(res.Err)
 		}
 		d.checkpoints.handleResult(*res, now)
+		if !d.checkpoints.running {
+			d.releaseHeld()
+		}
 	}
 	// The files of dropped segments stay on disk until a checkpoint removes them.
 	if id, ok := job.DropsSegments(res.Job); ok {
@@ -200,12 +218,17 @@ func (d *Dir) SetRecovered(rec *storage.Recovered) {
 }
 
 // NextWake returns when Wake must be called, or clock.Never.
-func (d *Dir) NextWake() clock.Instant { return min(d.checkpoints.nextWake(), d.deletes.nextWake()) }
+func (d *Dir) NextWake() clock.Instant {
+	return min(d.checkpoints.nextWake(), d.deletes.nextWake(), d.held.nextWake())
+}
 
 // Wake runs the timers that are due.
 func (d *Dir) Wake(now clock.Instant) {
 	d.checkpoints.wake(now)
 	d.deletes.wake(now)
+	if now >= d.held.nextWake() {
+		d.releaseHeld()
+	}
 }
 
 // Stalled reports whether writes have stopped completing.

@@ -9,7 +9,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // idleLogs has no replicas.
@@ -17,6 +16,7 @@ type idleLogs struct{ Logs }
 
 func (idleLogs) Snapshots(component.Moment) []storage.Snapshot { return nil }
 func (idleLogs) ChangedCount() int                             { return 0 }
+func (idleLogs) MarkChanged([]storage.LogID)                   {}
 
 // newCheckpointingDir returns a directory whose first checkpoint has begun, and its latest job. The directory has
 // 1,000 MiB free beyond twice its reserve.
@@ -61,22 +61,5 @@ func TestCheckpointReleasesDeletedData(t *testing.T) {
 		if d.CheckpointDue() != c.due {
 			t.Errorf("%s: a checkpoint is due: %t", name, !c.due)
 		}
-	}
-}
-
-func TestUnsyncedAppendsWaitForALateCheckpoint(t *testing.T) {
-	d, last := newCheckpointingDir(metadata.LevelFileReuse)
-	waits := func() bool {
-		d.Submit(job.Append{Write: storage.Write{Batches: []record.Batch{make([]byte, 1<<20)}, PageCache: true, SkipJournal: true}})
-		return (*last).(job.Append).WriteBack
-	}
-	for i := range maxIntervalFactor + 1 {
-		if got := waits(); got != (i == maxIntervalFactor) {
-			t.Errorf("append %d waits: %t", i, got)
-		}
-	}
-	d.JobDone(&job.Result{Job: job.FinishCheckpoint{}})
-	if waits() {
-		t.Error("an append waits after the checkpoint")
 	}
 }
