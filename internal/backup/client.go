@@ -176,7 +176,11 @@ func (c *client) describe() (*topology, error) {
 			}
 		}
 		topo.byName[info.name] = info
-		if !metadata.IsInternal(info.name) {
+		internal, err := c.isInternal(info.name)
+		if err != nil {
+			return nil, err
+		}
+		if !internal {
 			topo.topics = append(topo.topics, info)
 		}
 	}
@@ -184,22 +188,40 @@ func (c *client) describe() (*topology, error) {
 	return topo, nil
 }
 
+// isInternal reports whether an existing topic is a coordinator's. Below LevelSchemas, the registry's name is a user's.
+func (c *client) isInternal(topic string) (bool, error) {
+	if topic != metadata.Schemas {
+		return metadata.IsInternal(topic), nil
+	}
+	level, err := c.featureLevel()
+	return level >= metadata.LevelSchemas, err
+}
+
 func orEmpty(s *string) string { return *cmp.Or(s, new(string)) }
 
-// checkFeatureLevel returns an error unless the cluster supports backups.
-func (c *client) checkFeatureLevel() error {
+// featureLevel returns the cluster's level, or 0 if it is not a pawl cluster.
+func (c *client) featureLevel() (metadata.FeatureLevel, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "pawl", "backup"
 	resp, err := send[*kmsg.ApiVersionsResponse](c, c.node, req)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for _, f := range resp.FinalizedFeatures {
-		if f.Name == metadata.FeatureName && metadata.FeatureLevel(f.MaxVersionLevel) >= metadata.LevelObjectStorage {
-			return nil
+		if f.Name == metadata.FeatureName {
+			return metadata.FeatureLevel(f.MaxVersionLevel), nil
 		}
 	}
-	return cmp.Or(brokerError(resp.ErrorCode, nil), ErrFeatureLevel)
+	return 0, brokerError(resp.ErrorCode, nil)
+}
+
+// checkFeatureLevel returns an error unless the cluster supports backups.
+func (c *client) checkFeatureLevel() error {
+	level, err := c.featureLevel()
+	if err == nil && level < metadata.LevelObjectStorage {
+		return ErrFeatureLevel
+	}
+	return err
 }
 
 // ErrFeatureLevel means that the cluster does not support backups.

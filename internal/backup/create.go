@@ -97,6 +97,9 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 		m, err = c.attempt()
 		return err
 	})
+	if err == nil {
+		err = c.addSchemas(m)
+	}
 	if err != nil {
 		// The next backup continues from the progress, so a failure to save it only costs time.
 		if !objstore.StoreFailed(err) && !errors.Is(err, ErrSuperseded) {
@@ -284,7 +287,7 @@ func (c *creation) commit(m *Manifest) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.checkNotSuperseded(), checkPresent(m.chunks(), sizes)); err != nil {
+	if err := cmp.Or(c.checkNotSuperseded(), checkPresent(m.objects(), sizes)); err != nil {
 		return err
 	}
 	if err := c.repository.putManifest(manifestPrefix, m); err != nil {

@@ -37,7 +37,7 @@ func (c *creation) prepare() (*CreatePlan, error) {
 		if topo, err = c.client.connect(); err != nil {
 			return err
 		}
-		if err := cmp.Or(c.client.checkFeatureLevel(), c.checkVisible(topo)); err != nil {
+		if err := cmp.Or(c.client.checkFeatureLevel(), c.checkVisible(topo), c.client.checkMayReadSchemas()); err != nil {
 			return err
 		}
 		c.settings, err = c.client.describeTopicSettings(topo.topics)

@@ -41,7 +41,52 @@ const version1 = `{"id":"00000001-0000002a","clusterId":"c","timeMs":7,"topics":
 	`"permission":"DENY"}],"quotas":[{"entity":{"user":null},"key":"producer_byte_rate","value":1.5}]}`
 
 func withHeader(body string) []byte {
-	return []byte("pawl-backup 1 " + checksum([]byte(body)) + "\n" + body)
+	version := "1"
+	if strings.Contains(body, `"schemas"`) {
+		version = "2"
+	}
+	return []byte("pawl-backup " + version + " " + checksum([]byte(body)) + "\n" + body)
+}
+
+// version2 is a manifest with schemas.
+const version2 = `{"id":"00000001-0000002a","clusterId":"c","timeMs":7,"topics":[],` +
+	`"schemas":{"count":3,"pages":[{"key":"data/00000001-0000002a/schemas-1","bytes":70,"sha256":"ab"}]}}`
+
+func TestManifestWithSchemas(t *testing.T) {
+	want := &Manifest{ID: testID, ClusterID: "c", TimeMillis: 7, Topics: []Topic{}, Schemas: &Schemas{3, []Page{{chunkPrefix + testID + "/schemas-1", 70, "ab"}}}}
+	data, err := want.encode()
+	if err != nil || !bytes.Equal(data, withHeader(version2)) {
+		t.Errorf("encoded as %s, %v", data, err)
+	}
+	if m, err := decodeManifest("key", withHeader(version2)); err != nil || !reflect.DeepEqual(m, want) {
+		t.Errorf("decoded as %+v, %v", m, err)
+	}
+	for _, invalid := range [][]byte{
+		bytes.Replace(data, []byte(" 2 "), []byte(" 1 "), 1),
+		withHeader(strings.Replace(version2, `"bytes":70`, `"bytes":5000000`, 1)),
+		withHeader(strings.Replace(version2, `"key":"data/`, `"key":"../`, 1)),
+	} {
+		if _, err := decodeManifest("key", invalid); !errors.Is(err, objstore.ErrCorrupt) {
+			t.Errorf("%s: %v", invalid, err)
+		}
+	}
+}
+
+// Below metadata.LevelSchemas, a user may have a topic with the name of the registry's.
+func TestTopicWithReservedNameNeedsPrefix(t *testing.T) {
+	m, err := decodeManifest("key", withHeader(`{"id":"`+testID+`","topics":[{"name":"__pawl_schemas","partitions":[{}]}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	env, _ := newTestEnv()
+	r := &restoration{env: env, manifest: m}
+	if err := r.selectTopics(); err == nil || !strings.Contains(err.Error(), "--prefix") {
+		t.Errorf("without a prefix: %v", err)
+	}
+	r.options.Prefix = "old."
+	if err := r.selectTopics(); err != nil || len(r.topics) != 1 {
+		t.Errorf("with a prefix: %v, %v", r.topics, err)
+	}
 }
 
 func TestManifestFormat(t *testing.T) {
@@ -65,8 +110,8 @@ func TestDamagedManifestIsRejected(t *testing.T) {
 			}
 		}
 	}
-	if _, err := decodeManifest("key", bytes.Replace(intact, []byte(" 1 "), []byte(" 2 "), 1)); !errors.Is(err, errNewerFormat) {
-		t.Errorf("version 2: %v", err)
+	if _, err := decodeManifest("key", bytes.Replace(intact, []byte(" 1 "), []byte(" 3 "), 1)); !errors.Is(err, errNewerFormat) {
+		t.Errorf("version 3: %v", err)
 	}
 	for old, invalid := range map[string]string{
 		`"offset":10`: `"offset":11`, `"partition":0`: `"partition":1`, `"end":10`: `"end":9007199254740992`, `"next":9`: `"next":11`,
@@ -80,6 +125,7 @@ func TestDamagedManifestIsRejected(t *testing.T) {
 
 func FuzzManifest(f *testing.F) {
 	f.Add(version1)
+	f.Add(version2)
 	f.Fuzz(func(t *testing.T, body string) {
 		m, err := decodeManifest("key", withHeader(body))
 		if err != nil {

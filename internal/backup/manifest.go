@@ -21,10 +21,13 @@ import (
 
 const (
 	manifestMagic = "pawl-backup"
-	formatVersion = 1
+	// A manifest has the lowest version that can hold it. So an older release reads one without schemas, and rejects
+	// one whose schemas it would neither restore nor keep.
+	baseVersion, schemasVersion = 1, 2
 
 	maxOffset record.Offset = backupwire.MaxOffset
-	// maxChunkBytes and maxManifestBytes bound the memory that an object needs.
+	// These bound the memory that an object needs.
+	maxPageBytes     = 4 << 20
 	maxChunkBytes    = 1 << 30
 	maxManifestBytes = 1 << 30
 )
@@ -46,6 +49,22 @@ type Manifest struct {
 	Users    []User   `json:"users,omitempty"`
 	ACLs     []ACL    `json:"acls,omitempty"`
 	Quotas   []Quota  `json:"quotas,omitempty"`
+	// Schemas is nil if the schema registry was empty.
+	Schemas *Schemas `json:"schemas,omitempty"`
+}
+
+// Schemas is the copy of the schema registry.
+type Schemas struct {
+	// Count is the number of schemas, without the permanently deleted ones.
+	Count int    `json:"count"`
+	Pages []Page `json:"pages"` // in order
+}
+
+// Page is an object with one of the parts that registry.Snapshot.Pages returns.
+type Page struct {
+	Key    string `json:"key"`
+	Bytes  int64  `json:"bytes"`
+	SHA256 string `json:"sha256"`
 }
 
 // Settings maps the names of settings to their values.
@@ -206,6 +225,27 @@ func (m *Manifest) chunks() (all []Chunk) {
 	return all
 }
 
+// pages returns the pages of the schemas, as chunks without offsets.
+func (m *Manifest) pages() (all []Chunk) {
+	if m.Schemas == nil {
+		return nil
+	}
+	for _, p := range m.Schemas.Pages {
+		all = append(all, Chunk{Key: p.Key, Bytes: p.Bytes, SHA256: p.SHA256})
+	}
+	return all
+}
+
+// objects returns all that the backup needs under chunkPrefix.
+func (m *Manifest) objects() []Chunk { return append(m.chunks(), m.pages()...) }
+
+func (m *Manifest) version() int {
+	if m.Schemas != nil {
+		return schemasVersion
+	}
+	return baseVersion
+}
+
 func checksum(data []byte) string {
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])
@@ -217,7 +257,7 @@ func (m *Manifest) encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data := append(fmt.Appendf(nil, "%s %d %s\n", manifestMagic, formatVersion, checksum(body)), body...)
+	data := append(fmt.Appendf(nil, "%s %d %s\n", manifestMagic, m.version(), checksum(body)), body...)
 	if len(data) > maxManifestBytes {
 		return nil, fmt.Errorf("the manifest has %d bytes, and the limit is %d", len(data), maxManifestBytes)
 	}
@@ -233,16 +273,19 @@ func decodeManifest(key string, data []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("%w: %s is not a manifest", objstore.ErrCorrupt, key)
 	}
 	version, _ := strconv.Atoi(fields[1])
-	if version > formatVersion {
+	if version > schemasVersion {
 		return nil, fmt.Errorf("%w: %s has version %d; use a newer release of pawl", errNewerFormat, key, version)
 	}
-	if fields[1] != strconv.Itoa(formatVersion) || fields[2] != checksum(body) {
+	if fields[2] != checksum(body) {
 		return nil, fmt.Errorf("%w: %s is truncated or changed: its checksum does not match", objstore.ErrCorrupt, key)
 	}
 	m := &Manifest{}
 	err := json.Unmarshal(body, m)
 	if err == nil {
 		err = m.validate()
+	}
+	if err == nil && fields[1] != strconv.Itoa(m.version()) {
+		err = fmt.Errorf("the header has version %q instead of %d", fields[1], m.version())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %v", objstore.ErrCorrupt, key, err)
@@ -258,7 +301,8 @@ func (m *Manifest) validate() error {
 	partitions := map[string][]Partition{}
 	for i, t := range m.Topics {
 		unsorted := i > 0 && m.Topics[i-1].Name >= t.Name
-		if unsorted || metadata.ValidateTopicName(t.Name) != nil || metadata.IsInternal(t.Name) || len(t.Partitions) == 0 {
+		internal := metadata.IsInternal(t.Name) && t.Name != metadata.Schemas // a user's topic below LevelSchemas
+		if unsorted || internal || metadata.ValidateTopicName(t.Name) != nil || len(t.Partitions) == 0 {
 			return fmt.Errorf("invalid topic %q", t.Name)
 		}
 		for index := range t.Partitions {
@@ -274,6 +318,11 @@ func (m *Manifest) validate() error {
 			if o.Partition < 0 || int(o.Partition) >= len(list) || o.Offset < 0 || o.Offset > list[o.Partition].End {
 				return fmt.Errorf("offset %d of group %q is outside of partition %s-%d", o.Offset, g.ID, o.Topic, o.Partition)
 			}
+		}
+	}
+	for _, p := range m.pages() {
+		if _, ok := creatorOf(p.Key); !ok || p.Bytes <= 0 || p.Bytes > maxPageBytes {
+			return fmt.Errorf("invalid page of schemas %q of %d bytes", p.Key, p.Bytes)
 		}
 	}
 	return nil

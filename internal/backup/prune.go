@@ -76,7 +76,7 @@ func (r repository) unusedChunks(current string, kept []manifestObject) ([]strin
 		if err != nil {
 			return nil, err
 		}
-		for _, c := range m.chunks() {
+		for _, c := range m.objects() {
 			delete(unused, c.Key)
 		}
 	}

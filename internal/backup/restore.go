@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
@@ -23,16 +24,21 @@ type restoration struct {
 	meter         meter
 	manifest      *Manifest
 	topics        []TopicPlan
+	schemas       registry.Snapshot
 	hasAuthorizer bool
 }
 
-// Apply carries out the plan. The topics open to producers only when all have their records and offsets. Quotas and
-// ACLs come last, since they may apply to the restore itself.
+// Apply carries out the plan. Schemas come first, so that no record is readable without its schema. The topics open to
+// producers only when all have their records and offsets. Quotas and ACLs come last, since they may apply to the
+// restore itself.
 func (p *RestorePlan) Apply() error {
 	r := p.restoration
 	steps := []func(*topology) error{r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings, r.openTopics}
 	if r.options.isWhole() {
 		steps = slices.Concat([]func(*topology) error{r.restoreBrokerSettings}, steps, []func(*topology) error{r.restoreAccess})
+	}
+	if r.hasSchemas() {
+		steps = slices.Insert(steps, 0, r.restoreSchemas)
 	}
 	for _, step := range steps {
 		err := r.runStep(step)
@@ -92,6 +98,9 @@ func (r *restoration) createTopics(*topology) error {
 	return r.forTopics(TopicMissing, func(t *TopicPlan) error {
 		settings, err := r.validateTopic(t)
 		if err == nil {
+			maps.DeleteFunc(settings, func(name string, value Text) bool {
+				return slices.Contains(validationSettings, name) && strings.EqualFold(strings.TrimSpace(string(value)), "true")
+			})
 			const validateOnly = false
 			_, err = r.createTopic(t, settings, validateOnly)
 		}
@@ -216,17 +225,29 @@ func (r *restoration) restoreOffsets(topo *topology) error {
 	})
 }
 
-// openTopics ends the restore of each topic, which starts its retention and compaction. It applies
-// RestoreOptions.Settings again, since an earlier command may have created the topic.
+// openTopics ends the restore of each topic, which starts its retention, compaction and schema validation.
 func (r *restoration) openTopics(*topology) error {
-	changes := []settingChange{{Name: metadata.RestorePendingConfig, Op: kmsg.IncrementalAlterConfigOpDelete}}
-	for _, name := range r.options.Settings.names() {
-		changes = append(changes, setSetting(name, string(r.options.Settings[name])))
-	}
 	const validateOnly = false
 	return cmp.Or(r.checkNoneMissing(), r.forTopics(TopicPartial, func(t *TopicPlan) error {
-		return r.client.alterSettings(kmsg.ConfigResourceTypeTopic, t.Name, changes, validateOnly)
+		return r.client.alterSettings(kmsg.ConfigResourceTypeTopic, t.Name, r.openingChanges(t), validateOnly)
 	}))
+}
+
+// openingChanges include RestoreOptions.Settings again, since an earlier command may have created the topic.
+func (r *restoration) openingChanges(t *TopicPlan) []settingChange {
+	settings := Settings{}
+	for _, name := range validationSettings {
+		value, wanted := t.settings.own[name]
+		if _, isSet := t.existing.own[name]; wanted && !isSet {
+			settings[name] = value
+		}
+	}
+	maps.Copy(settings, r.options.Settings)
+	changes := []settingChange{{Name: metadata.RestorePendingConfig, Op: kmsg.IncrementalAlterConfigOpDelete}}
+	for _, name := range settings.names() {
+		changes = append(changes, setSetting(name, string(settings[name])))
+	}
+	return changes
 }
 
 func (r *restoration) restoreBrokerSettings(*topology) error {

@@ -26,6 +26,8 @@ type RestoreOptions struct {
 	Settings Settings
 	// SkipOffsets leaves the groups alone.
 	SkipOffsets bool
+	// SkipSchemas leaves the schema registry alone, and OnlySchemas everything else.
+	SkipSchemas, OnlySchemas bool
 	// RequestBytes is the size of a Produce request, unless a batch is larger.
 	RequestBytes int
 }
@@ -34,7 +36,9 @@ type RestoreOptions struct {
 func DefaultRestoreOptions() RestoreOptions { return RestoreOptions{RequestBytes: 4 << 20} }
 
 // isWhole reports whether the cluster's own settings, users, ACLs and quotas are restored too.
-func (o *RestoreOptions) isWhole() bool { return len(o.Topics) == 0 && o.Prefix == "" }
+func (o *RestoreOptions) isWhole() bool {
+	return len(o.Topics) == 0 && o.Prefix == "" && !o.OnlySchemas
+}
 
 // TopicState says how far a topic has been restored.
 type TopicState string
@@ -52,6 +56,7 @@ type RestorePlan struct {
 	Topics []TopicPlan `json:"topics"`
 	// These count what is restored, unless the cluster already has it.
 	Groups   int `json:"groups"`
+	Schemas  int `json:"schemas"`
 	Settings int `json:"settings"`
 	Users    int `json:"users"`
 	ACLs     int `json:"acls"`
@@ -86,6 +91,9 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 	if err := r.selectTopics(); err != nil {
 		return nil, err
 	}
+	if err := r.selectSchemas(); err != nil {
+		return nil, err
+	}
 	brokers := 0
 	err = env.retry(retriable, func() error {
 		topo, err := r.refresh()
@@ -99,7 +107,7 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		if _, r.hasAuthorizer, err = r.client.describeACLs(); err != nil && options.isWhole() {
 			return err
 		}
-		if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions()); err != nil {
+		if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions(), r.checkSchemas()); err != nil {
 			return err
 		}
 		return r.forTopics(TopicMissing, func(t *TopicPlan) error {
@@ -112,6 +120,7 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		return nil, err
 	}
 	plan := &RestorePlan{Backup: m.summary(), Topics: slices.Clone(r.topics), Groups: len(r.selectGroups()), Warnings: r.warnings(), restoration: r}
+	plan.Schemas = countSchemas(r.schemas)
 	if options.isWhole() {
 		plan.Settings, plan.Users, plan.ACLs, plan.Quotas = len(m.Settings), len(m.Users), len(m.ACLs), len(m.Quotas)
 	}
@@ -132,8 +141,11 @@ func (r *restoration) selectTopics() error {
 	r.topics = []TopicPlan{}
 	for i := range r.manifest.Topics {
 		t := &r.manifest.Topics[i]
-		if len(r.options.Topics) > 0 && !slices.Contains(r.options.Topics, t.Name) {
+		if r.options.OnlySchemas || len(r.options.Topics) > 0 && !slices.Contains(r.options.Topics, t.Name) {
 			continue
+		}
+		if name := r.options.Prefix + t.Name; metadata.IsInternal(name) {
+			return fmt.Errorf("the topic name %s is reserved; restore that topic with another --prefix, and the others with --topic", name)
 		}
 		for index, p := range t.Partitions {
 			if err := checkPresent(p.Chunks, sizes); err != nil {

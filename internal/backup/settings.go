@@ -15,6 +15,10 @@ import (
 // since another cluster may have other defaults.
 var cleanupSettings = []string{"cleanup.policy", "retention.bytes", "retention.ms"}
 
+// validationSettings make a topic reject records that do not match their schemas. Its older records need not match, so
+// a restore turns them on only after it has appended the records.
+var validationSettings = []string{"confluent.key.schema.validation", "confluent.value.schema.validation"}
+
 // isPortable reports whether a setting makes sense in another cluster.
 func isPortable(name string) bool {
 	local := []string{metadata.RestoreIDConfig, metadata.RestorePendingConfig, metadata.LastBackupConfig, health.SilencesSetting}

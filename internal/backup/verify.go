@@ -16,6 +16,7 @@ type Summary struct {
 	Topics     int    `json:"topics"`
 	Partitions int    `json:"partitions"`
 	Groups     int    `json:"groups"`
+	Schemas    int    `json:"schemas"`
 	// Bytes is the size of its records, including those that it shares with other backups.
 	Bytes int64 `json:"bytes"`
 	// Error says why the manifest is unreadable, in which case only ID is set.
@@ -27,6 +28,9 @@ func (m *Manifest) summary() Summary {
 	for _, t := range m.Topics {
 		s.Partitions += len(t.Partitions)
 		s.Bytes += t.Bytes()
+	}
+	if m.Schemas != nil {
+		s.Schemas = m.Schemas.Count
 	}
 	return s
 }
@@ -138,6 +142,14 @@ func (v *verifier) verify(o manifestObject) (Verified, error) {
 				}
 			}
 		}
+	}
+	if err != nil {
+		return result, err
+	}
+	_, err = LoadSchemas(v.env, m)
+	if isDamage(err) {
+		result.Problems = append(result.Problems, fmt.Sprintf("schemas: %v", err))
+		return result, nil
 	}
 	return result, err
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
@@ -283,9 +284,16 @@ func TestBackupAfterColdRestore(t *testing.T) {
 	n.Stop()
 	cold := copyDir(t, n)
 	var values []string
+	var schemas registry.Snapshot
 	for _, prefix := range []string{"lost", "kept"} {
 		restoreDir(t, n, cold)
 		n.Start()
+		if prefix == "lost" {
+			schemas = populateRegistry(t, c.Cluster)
+		} else {
+			c.expect(0, "backup restore --yes --only-schemas --from "+url, "0 topics and 3 schemas")
+			expectSchemas(t, c.Cluster, schemas)
+		}
 		values = produceValues(t, c.Cluster, "orders", prefix, 10)
 		c.expect(0, "backup create --to "+url)
 		n.Stop()

@@ -56,6 +56,8 @@ func TestBackupOfSecureCluster(t *testing.T) {
 		c.expect(0, line+admin)
 	}
 
+	schemas := populateRegistry(t, c.Cluster)
+
 	// The permissions of docs/backup.md are each needed, and suffice.
 	for _, acl := range []string{
 		"--cluster --operation Alter --operation AlterConfigs", "--topic * --operation Read --operation DescribeConfigs",
@@ -64,11 +66,21 @@ func TestBackupOfSecureCluster(t *testing.T) {
 		c.expect(1, "backup create --to "+url+operator, "AUTHORIZATION_FAILED", "docs/backup.md")
 		c.expect(0, "acl create --principal operator "+acl+admin)
 	}
-	c.expect(0, "backup create --to "+url+operator, "1 topic, 2 groups")
+	c.expect(0, "backup create --to "+url+operator, "1 topic, 2 groups, 3 schemas")
+	c.expect(0, "backup list --json --from "+url, `"schemas":3`)
+	c.expect(0, "backup verify --from "+url, "intact")
 	awaitLog(t, c.Nodes[0], "export keys")
 
 	restored := startSecure(t)
-	restored.expect(0, "backup restore --yes --from "+url+admin, "restored 1 topic")
+	restored.expect(0, "backup restore --dry-run --from "+url+admin, "With 3 schemas")
+	restored.expect(1, "topic describe __pawl_schemas"+admin, "__pawl_schemas")
+	for range 2 {
+		restored.expect(0, "backup restore --yes --from "+url+admin, "restored 1 topic and 3 schemas")
+		expectSchemas(t, restored.Cluster, schemas)
+	}
+	if id := registerAvro(t, restored.Cluster, "new", `"bytes"`); id != 5 {
+		t.Errorf("a new schema gets id %d, want 5", id)
+	}
 	for _, line := range []string{"acl list", "quota list", "user list", "group config workers"} {
 		want := c.expect(0, line+admin)
 		if got := restored.expect(0, line+admin); got != want {
@@ -91,6 +103,20 @@ func TestBackupOfSecureCluster(t *testing.T) {
 		c.expect(0, "acl create --principal operator "+step.acl+admin)
 	}
 	c.expect(0, "backup restore --yes --prefix copy. --from "+url+operator, "restored 1 topic")
+
+	// The two registries now give id 5 different meanings.
+	registerAvro(t, c.Cluster, "new", `"double"`)
+	c.expect(0, "backup create --keep 1 --yes --to "+url+operator, "4 schemas", "deleted backup")
+	restore := "backup restore --yes --topic orders --prefix second. --from " + url + admin
+	before := dumpSchemas(t, restored.Cluster)
+	restored.expect(1, restore, "id 5", "--skip-schemas")
+	restored.expect(1, "topic describe second.orders"+admin, "second.orders")
+	restored.expect(2, restore+" --only-schemas", "cannot be combined")
+	restored.expect(0, restore+" --skip-schemas", "restored 1 topic from")
+	expectSchemas(t, restored.Cluster, before)
+
+	c.expect(0, "acl create --principal operator --deny --topic __pawl_schemas --operation Read"+admin)
+	c.expect(1, "backup create --to "+url+operator, "read the schemas in topic __pawl_schemas", "AUTHORIZATION_FAILED", "Read and DescribeConfigs on every topic")
 }
 
 func TestBackupRequestsNeedClusterPermissions(t *testing.T) {

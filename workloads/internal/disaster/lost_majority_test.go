@@ -76,6 +76,8 @@ func TestTwoOfThreeVotersReturnEmpty(t *testing.T) {
 	c.Start()
 	c.CreateTopic("orders", 1)
 	createOn(c, "elsewhere", "2")
+	schemas := populateRegistry(t, c)
+	c.AwaitInSync("__pawl_schemas")
 	values := produceValues(t, c, "orders", "before", 300)
 	survivor, lost := c.Nodes[0], c.Nodes[1:]
 	destroy(t, lost...)
@@ -123,6 +125,7 @@ func TestTwoOfThreeVotersReturnEmpty(t *testing.T) {
 	c.AwaitOutput("elected a leader", "cluster", "elect", "elsewhere", "0", "--unclean")
 	awaitHealthy(t, c)
 	survivor.Kill() // the others have everything again
+	expectSchemas(t, c, schemas)
 	expectValues(t, c, "orders", append(values, produceValues(t, c, "orders", "after", 10)...))
 }
 

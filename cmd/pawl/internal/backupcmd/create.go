@@ -31,7 +31,7 @@ type creator struct {
 
 func createCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "create --to URL", Short: "Back up the records, offsets, settings, users, ACLs and quotas",
+		Use: "create --to URL", Short: "Back up the records, offsets, schemas, settings, users, ACLs and quotas",
 		Long: `Back up a running cluster. A backup is one consistent cut: every transaction is whole or absent, with the offsets
 that it commits. Only what the previous backup lacks is copied, and an interrupted backup resumes.
 
@@ -118,8 +118,9 @@ func (c *creator) create(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(err, c.app.Print(created, func(w io.Writer) {
-		fmt.Fprintf(w, "backup %s as of %s: %s, %s, %s, of which %s are new\n", created.ID, formatTime(created.TimeMillis),
-			plural.Count(created.Topics, "topic"), plural.Count(created.Groups, "group"), formatBytes(created.Bytes), formatBytes(min(created.CopiedBytes, created.Bytes)))
+		fmt.Fprintf(w, "backup %s as of %s: %s, %s, %s, %s, of which %s are new\n", created.ID, formatTime(created.TimeMillis),
+			plural.Count(created.Topics, "topic"), plural.Count(created.Groups, "group"), plural.Count(created.Schemas, "schema"),
+			formatBytes(created.Bytes), formatBytes(min(created.CopiedBytes, created.Bytes)))
 		for _, id := range created.Deleted {
 			fmt.Fprintf(w, "deleted backup %s\n", id)
 		}

@@ -43,12 +43,12 @@ func listCommand(a *cli.App) *cobra.Command {
 }
 
 func printSummaries(w io.Writer, list []backup.Summary) {
-	cli.Row(w, "ID", "TIME", "TOPICS", "PARTITIONS", "GROUPS", "SIZE")
+	cli.Row(w, "ID", "TIME", "TOPICS", "PARTITIONS", "GROUPS", "SIZE", "SCHEMAS")
 	for _, s := range list {
 		if s.Error != "" {
-			cli.Row(w, s.ID, "unreadable", "-", "-", "-", "-")
+			cli.Row(w, s.ID, "unreadable", "-", "-", "-", "-", "-")
 		} else {
-			cli.Row(w, s.ID, formatTime(s.TimeMillis), s.Topics, s.Partitions, s.Groups, formatBytes(s.Bytes))
+			cli.Row(w, s.ID, formatTime(s.TimeMillis), s.Topics, s.Partitions, s.Groups, formatBytes(s.Bytes), s.Schemas)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func verifyCommand(a *cli.App) *cobra.Command {
 	var id string
 	cmd := &cobra.Command{
 		Use: "verify --from URL", Short: "Read and check every byte of the backups",
-		Long: `Read every object of the backups, compare its checksum, and decode its records. It needs no cluster.
+		Long: `Read every object of the backups, compare its checksum, and decode its records and schemas. It needs no cluster.
 Exits with 1 if an object is missing, truncated or changed.`,
 		Example: `  pawl backup verify --from s3://backups/prod
   pawl backup verify --from s3://backups/prod --id 00000042-9f3a1c7e`,

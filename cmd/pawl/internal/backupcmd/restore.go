@@ -36,8 +36,9 @@ func restoreCommand(a *cli.App) *cobra.Command {
 		Long: `Restore a backup, whole or by topic. Records keep their offsets and timestamps, and groups resume where they were.
 Start the applications when the command has finished.
 
-It never overwrites a topic, a setting, a user or a quota. If it is interrupted, repeat it to continue.
-With --topic or --prefix, it leaves out the brokers' settings, users, ACLs and quotas.`,
+It never overwrites a topic, a schema, a setting, a user or a quota. If it is interrupted, repeat it to continue.
+With --topic or --prefix, it leaves out the brokers' settings, users, ACLs and quotas, and the schema registry's
+compatibility levels and modes.`,
 		Example: `  pawl backup restore --from s3://backups/prod --dry-run
   pawl backup restore --from s3://backups/prod --yes
   pawl backup restore --from s3://backups/prod --topic orders --prefix restored. --set retention.ms=-1`,
@@ -52,6 +53,8 @@ With --topic or --prefix, it leaves out the brokers' settings, users, ACLs and q
 	flags.Int16Var(&r.options.Replication, "replication", 0, "replication factor (default the original one, at most the number of brokers)")
 	flags.StringArrayVar(&r.settings, "set", nil, "topic setting as key=value, which replaces that of every restored topic; may be repeated")
 	flags.BoolVar(&r.options.SkipOffsets, "skip-offsets", false, "leave out the groups' offsets and settings")
+	flags.BoolVar(&r.options.SkipSchemas, "skip-schemas", false, "leave the schema registry alone")
+	flags.BoolVar(&r.options.OnlySchemas, "only-schemas", false, "restore the schema registry and nothing else")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "show the plan and change nothing")
 	flags.BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -64,6 +67,10 @@ With --topic or --prefix, it leaves out the brokers' settings, users, ACLs and q
 }
 
 func (r *restorer) parseFlags() error {
+	changesTopics := len(r.options.Topics) > 0 || r.options.Prefix != "" || r.options.Replication != 0 || len(r.settings) > 0
+	if r.options.OnlySchemas && (changesTopics || r.options.SkipSchemas) {
+		return cli.Usage("--only-schemas cannot be combined with --topic, --prefix, --replication, --set or --skip-schemas")
+	}
 	if r.options.Replication < 0 {
 		return cli.Usage("--replication %d: want 1 or more", r.options.Replication)
 	}
@@ -112,7 +119,11 @@ func (r *restorer) run(ctx context.Context, env *backup.Env) error {
 	}
 	r.app.Progress("")
 	return r.app.Print(restoreResult{Applied: true, Plan: plan}, func(w io.Writer) {
-		fmt.Fprintf(w, "restored %s from backup %s\n", plural.Count(len(plan.Topics), "topic"), plan.Backup.ID)
+		restored := plural.Count(len(plan.Topics), "topic")
+		if plan.Schemas > 0 {
+			restored += " and " + plural.Count(plan.Schemas, "schema")
+		}
+		fmt.Fprintf(w, "restored %s from backup %s\n", restored, plan.Backup.ID)
 	})
 }
 
@@ -123,6 +134,6 @@ func describeRestore(w io.Writer, plan *backup.RestorePlan) {
 	for _, t := range plan.Topics {
 		cli.Row(w, t.Name, t.Partitions, t.Replication, formatBytes(t.Bytes), actions[t.State])
 	}
-	fmt.Fprintf(w, "With %s, %s, %s, %s and %s.\n", plural.Count(plan.Groups, "group"), plural.Count(plan.Settings, "broker setting"),
-		plural.Count(plan.Users, "credential"), plural.Count(plan.ACLs, "ACL"), plural.Count(plan.Quotas, "quota"))
+	fmt.Fprintf(w, "With %s, %s, %s, %s, %s and %s.\n", plural.Count(plan.Schemas, "schema"), plural.Count(plan.Groups, "group"),
+		plural.Count(plan.Settings, "broker setting"), plural.Count(plan.Users, "credential"), plural.Count(plan.ACLs, "ACL"), plural.Count(plan.Quotas, "quota"))
 }

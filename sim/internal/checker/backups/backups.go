@@ -243,6 +243,11 @@ func (c *Checker) CheckNoOrphans(env *backup.Env) {
 			break
 		}
 		used["backups/"+s.ID] = true
+		if m.Schemas != nil {
+			for _, page := range m.Schemas.Pages {
+				used[page.Key] = true
+			}
+		}
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
 				for _, chunk := range p.Chunks {
@@ -282,6 +287,13 @@ func (c *Checker) CheckRestored(env *backup.Env, id string, readBack *backup.Env
 	differs("the offsets", offsets(got), offsets(want))
 	differs("the users", got.Users, want.Users)
 	differs("the numbers of quotas", len(got.Quotas), len(want.Quotas))
+	wantSchemas, err := backup.LoadSchemas(env, want)
+	gotSchemas, readErr := backup.LoadSchemas(readBack, got)
+	if err := cmp.Or(err, readErr); err != nil {
+		c.Violate(CheckKept, "%v", err)
+		return
+	}
+	differs("the schemas", gotSchemas, wantSchemas)
 	for i, t := range want.Topics {
 		for j := range t.Partitions {
 			wantBatches, err := committedBatches(env, &t.Partitions[j])

@@ -1,0 +1,195 @@
+package backup
+
+// This file copies the schema registry to the store, and restores it.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/registry"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+)
+
+// useRegistry calls f with a client that sends its requests to c.node. Like c, that client does not retry.
+func (c *client) useRegistry(f func(context.Context, *registry.Client) error) error {
+	err := f(context.Background(), &registry.Client{
+		Send: func(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+			return send[kmsg.Response](c, c.node, req)
+		},
+		Backoff: func(context.Context, int) error { return ErrGaveUp },
+	})
+	if errors.Is(err, registry.ErrUnavailable) || errors.Is(err, registry.ErrOutcomeUnknown) {
+		return transientError{err}
+	}
+	return err
+}
+
+// hasRegistry reports whether the registry's topic exists, whatever the ACLs on it.
+func (c *client) hasRegistry() (bool, error) {
+	topics, err := c.listResources(kmsg.ConfigResourceTypeTopic)
+	if err != nil || !slices.Contains(topics, metadata.Schemas) {
+		return false, err
+	}
+	level, err := c.featureLevel()
+	return level >= metadata.LevelSchemas, err
+}
+
+// readRegistry is like useRegistry, but does nothing in a cluster without a registry, which so needs no permission.
+func (c *client) readRegistry(read func(context.Context, *registry.Client) error) error {
+	exists, err := c.hasRegistry()
+	if err == nil && exists {
+		err = c.useRegistry(read)
+	}
+	return about(err, "read the schemas in topic %s", metadata.Schemas)
+}
+
+// checkMayReadSchemas finds a missing permission before the records are copied.
+func (c *client) checkMayReadSchemas() error {
+	return c.readRegistry(func(ctx context.Context, r *registry.Client) error {
+		_, err := r.Settings(ctx, registrywire.Global)
+		return err
+	})
+}
+
+// addSchemas stores the registry's contents and lists them in a manifest. It must run after the cut, so that it finds
+// the schema of every record.
+func (c *creation) addSchemas(m *Manifest) error {
+	c.meter.beginStep("copying schemas", 0)
+	var snapshot registry.Snapshot
+	err := c.env.retry(retriable, func() error {
+		topo, err := c.client.connect()
+		if err != nil {
+			return err
+		}
+		if err := c.checkNotWiped(topo); err != nil {
+			return err
+		}
+		return c.client.readRegistry(func(ctx context.Context, r *registry.Client) (err error) {
+			snapshot, err = r.Dump(ctx)
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	m.Schemas, err = c.repository.putSchemas(c.id, snapshot)
+	return err
+}
+
+// putSchemas stores a snapshot as part of the backup id. It returns nil for an empty one.
+func (r repository) putSchemas(id string, snapshot registry.Snapshot) (*Schemas, error) {
+	pages := snapshot.Pages()
+	if len(pages) == 0 {
+		return nil, nil
+	}
+	stored := &Schemas{Count: countSchemas(snapshot)}
+	for i, data := range pages {
+		page := Page{Key: fmt.Sprintf("%s%s/schemas-%d", chunkPrefix, id, i+1), Bytes: int64(len(data)), SHA256: checksum(data)}
+		if err := r.put(page.Key, data); err != nil {
+			return nil, err
+		}
+		stored.Pages = append(stored.Pages, page)
+	}
+	return stored, nil
+}
+
+// countSchemas returns the number of schemas, without the retired ids.
+func countSchemas(snapshot registry.Snapshot) (n int) {
+	for _, s := range snapshot.Schemas {
+		if !s.Retired() {
+			n++
+		}
+	}
+	return n
+}
+
+// LoadSchemas returns the verified schemas of a backup. The snapshot is empty if the backup has none.
+func LoadSchemas(env *Env, m *Manifest) (registry.Snapshot, error) {
+	var snapshot registry.Snapshot
+	for _, page := range m.pages() {
+		data, err := repository{env}.getChunk(page)
+		if err != nil {
+			return registry.Snapshot{}, err
+		}
+		if err := snapshot.AddPage(data); err != nil {
+			return registry.Snapshot{}, fmt.Errorf("%w: %s: %v", objstore.ErrCorrupt, page.Key, err)
+		}
+	}
+	// The registry would notice this only after it has restored the earlier pages.
+	present := map[schema.ID]bool{}
+	for _, s := range snapshot.Schemas {
+		present[s.ID] = !s.Retired()
+	}
+	for _, v := range snapshot.Versions {
+		if !present[v.ID] {
+			return registry.Snapshot{}, fmt.Errorf("%w: version %d of subject %q lacks its schema %d", objstore.ErrCorrupt, v.Version, v.Subject, v.ID)
+		}
+	}
+	return snapshot, nil
+}
+
+// selectSchemas sets r.schemas. A restore of some topics has all schemas and versions, since any record may use any
+// of them, but leaves the registry's configuration and modes alone.
+func (r *restoration) selectSchemas() (err error) {
+	switch {
+	case r.options.SkipSchemas:
+		return nil
+	case r.options.OnlySchemas && r.manifest.Schemas == nil:
+		return fmt.Errorf("backup %s has no schemas; see pawl backup list", r.manifest.ID)
+	}
+	r.schemas, err = LoadSchemas(r.env, r.manifest)
+	if isDamage(err) {
+		return fmt.Errorf("the schemas are damaged: %w; pawl backup verify finds an intact backup, and --skip-schemas restores the rest of this one", err)
+	}
+	if !r.options.isWhole() && !r.options.OnlySchemas {
+		r.schemas.Settings = nil
+	}
+	return err
+}
+
+func (r *restoration) hasSchemas() bool {
+	return len(r.schemas.Schemas) > 0 || len(r.schemas.Settings) > 0
+}
+
+// checkSchemas returns an error if the cluster cannot take the schemas. It changes nothing.
+func (r *restoration) checkSchemas() error {
+	if !r.hasSchemas() {
+		return nil
+	}
+	level, err := r.client.featureLevel()
+	if err != nil {
+		return err
+	}
+	if level < metadata.LevelSchemas {
+		return fmt.Errorf("backup %s has schemas: %w, or add --skip-schemas", r.manifest.ID, registry.ErrFeatureLevel)
+	}
+	// Nothing conflicts with a registry that does not exist, and the check would create its topic.
+	exists, err := r.client.hasRegistry()
+	if err != nil || !exists {
+		return err
+	}
+	const validateOnly = true
+	return r.writeSchemas(validateOnly)
+}
+
+func (r *restoration) restoreSchemas(*topology) error {
+	r.meter.beginStep("restoring schemas", 0)
+	const validateOnly = false
+	return r.writeSchemas(validateOnly)
+}
+
+func (r *restoration) writeSchemas(validateOnly bool) error {
+	err := r.client.useRegistry(func(ctx context.Context, c *registry.Client) error { return c.Restore(ctx, r.schemas, validateOnly) })
+	if registrywire.CodeOf(err) == registrywire.NotPermitted {
+		return fmt.Errorf("%w; restore into a cluster whose registry is empty, or add --skip-schemas, after which "+
+			"the restored records may be decoded with the wrong schemas", err)
+	}
+	return err
+}
