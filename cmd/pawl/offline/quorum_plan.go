@@ -120,6 +120,9 @@ pawl cluster elect TOPIC PARTITION --unclean brings one online with the loss sho
 		cli.Row(table, o.Topic, o.Partition, o.CompleteOn, loss)
 	}
 	table.Flush()
+	if slices.ContainsFunc(p.Offline, func(o offlinePartition) bool { return o.Topic == metadata.Schemas }) {
+		fmt.Fprintf(w, "\nAfter an unclean election of %s, %s.\n", metadata.Schemas, lostSchemasAdvice)
+	}
 }
 
 func (p *quorumPlan) apply() (string, error) {

@@ -35,6 +35,9 @@ var (
 	errReplicated  = errors.New("has other replicas")
 )
 
+// lostSchemasAdvice is for a plan that gives up records of the schema registry's topic.
+const lostSchemasAdvice = "the registry may give the ids of lost schemas to new ones; before clients register any, run pawl backup restore --from URL --only-schemas"
+
 func recoverLogs(a *cli.App) *cobra.Command {
 	var lastCopy bool
 	cmd := &cobra.Command{
@@ -272,6 +275,9 @@ func (p *logsPlan) describe(w io.Writer) {
 	if len(p.WithoutFiles) > 0 {
 		fmt.Fprintf(w, "No files, so either never written or lost entirely: %s\n", strings.Join(p.WithoutFiles, " "))
 	}
+	if slices.Contains(p.WithoutFiles, metadata.Schemas+"-0") {
+		fmt.Fprintf(w, "Unless another node has %s, %s\n", metadata.Schemas, lostSchemasAdvice)
+	}
 	fmt.Fprintf(w, "Intact partitions: %d\nReplaced files are kept in %s\n", p.IntactPartitions, p.ReplacedFiles)
 }
 
@@ -294,6 +300,9 @@ func (l *partitionLoss) describe(w io.Writer) {
 	}
 	for _, t := range l.Transactions {
 		facts = append(facts, fmt.Sprintf("the transaction of producer %d at offsets %d-%d may have lost its marker", t.Producer, t.First, t.Last))
+	}
+	if l.Topic == metadata.Schemas && l.Rebuilt && (len(l.Lost) > 0 || l.EndUnknown) {
+		facts = append(facts, lostSchemasAdvice)
 	}
 	if !l.Rebuilt {
 		facts = append(facts, "not rebuilt: it will be copied from its leader (see --last-copy)")
