@@ -48,7 +48,7 @@ func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerH
 	case b.isPeerAddress(addr):
 		conn, err = b.machine.dialPeer(ctx, addr, b.security.Peer)
 	case hello.Node == transport.DelegatedClient: // an ordinary connection would not be the user's
-		return nil, fmt.Errorf("cannot act for an HTTP caller at %s, which is not a peer listener", addr)
+		return nil, fmt.Errorf("%w: cannot act for an HTTP caller at %s, which is not a peer listener", transport.ErrHandshake, addr)
 	default:
 		// Below feature level metadata.LevelOperations, Metadata responses list client addresses only.
 		// Those get an ordinary connection, without a hello.
@@ -65,7 +65,7 @@ func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerH
 	case !stillOpen: // ctx has ended and closed the connection
 		err = ctx.Err()
 	case err == nil && reply.Refused != "":
-		err = fmt.Errorf("node %d (%s) rejected the connection: %s", reply.Node, reply.Version, reply.Refused)
+		err = fmt.Errorf("%w: node %d (%s): %s", transport.ErrHandshake, reply.Node, reply.Version, reply.Refused)
 	case err == nil:
 		return conn, nil
 	}
