@@ -1,14 +1,37 @@
 package admin
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/httpproxy"
+	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	"github.com/pawlbroker/pawl/internal/registry"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
 )
 
 // proxyHandler returns the routes of pawl.proxy.listen.
 func (s *site) proxyHandler() http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		access.WriteServiceError(w, access.Errorf(http.StatusNotFound, "no such route"))
-	})
+	service := s.schemas()
+	proxy := httpproxy.New(s.broker, proxyRegistry{service.Resolver(), service})
+	s.closers = append(s.closers, proxy.Close)
+	return proxy
+}
+
+// proxyRegistry implements httpproxy.Registry.
+type proxyRegistry struct {
+	schema.Resolver
+	service *schemas.Service
+}
+
+func (r proxyRegistry) Register(ctx context.Context, caller access.Caller, subject string, format schema.Format, text string) (schema.ID, error) {
+	registered, err := r.service.As(caller).Register(ctx, registry.Submission{Subject: subject, Content: registrywire.Content{Format: format, Text: text}})
+	return registered.Schema.ID, err
+}
+
+func (r proxyRegistry) CheckRead(ctx context.Context, caller access.Caller, id schema.ID) error {
+	_, err := r.service.As(caller).Schema(ctx, id)
+	return err
 }

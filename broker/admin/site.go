@@ -40,12 +40,24 @@ func newSite(b *standalone.Broker, cfg Config, users access.Authority, log *slog
 		AllowedHosts:  append([]string{self.Host}, cfg.AllowedHosts...),
 		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
 		ClientOptions: b.ClientOptionsFor,
+		MaxBatchBytes: func(topic string) int32 { return maxMessageBytes(b, topic) },
 	}, users, log)
 	quota := access.NewRequestQuota(func() metadata.QuotaSet {
 		image, _ := b.Metadata()
 		return image.Quotas()
 	})
 	return &site{broker: b, cfg: cfg, log: log, guard: guard, quota: quota}
+}
+
+// maxMessageBytes returns the max.message.bytes of a topic, or the default if there is no such topic.
+func maxMessageBytes(b *standalone.Broker, name string) int32 {
+	image, _ := b.Metadata()
+	self := b.Identity()
+	var overrides []metadata.Config
+	if topic, ok := image.Topic(name); ok {
+		overrides = topic.Configs
+	}
+	return metadata.TypedTopicConfig(overrides, self.Config.WithDynamic(image, self.Node)).MaxMessageBytes
 }
 
 // openSite returns a site with the broker's TLS settings and users. It fails if they cannot satisfy cfg.

@@ -66,6 +66,8 @@ type Config struct {
 	CookieName string
 	// ClientOptions configures a Kafka client that acts as a principal at an IP address.
 	ClientOptions func(principal, clientHost string) []kgo.Opt
+	// MaxBatchBytes returns the max.message.bytes of a topic.
+	MaxBatchBytes func(topic string) int32
 }
 
 // Guard identifies the callers of one node's HTTP servers.

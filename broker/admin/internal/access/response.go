@@ -46,10 +46,21 @@ func WriteJSON(w http.ResponseWriter, status int, body any) {
 
 // WriteServiceJSON is like WriteJSON, but keeps the Content-Type that Guard.Service or the handler has set.
 func WriteServiceJSON(w http.ResponseWriter, status int, body any) {
+	WriteHeader(w, status)
+	json.NewEncoder(w).Encode(body) // fails only if the client has gone
+}
+
+// WriteHeader starts a response like that of WriteServiceJSON, for a handler that encodes the body itself.
+func WriteHeader(w http.ResponseWriter, status int) {
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.WriteHeader(status)
-	json.NewEncoder(w).Encode(body) // fails only if the client has gone
+}
+
+// HasStatus reports whether an error comes from Errorf, CodedErrorf or a denial.
+func HasStatus(err error) bool {
+	_, ok := errors.AsType[*statusError](err)
+	return ok
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Services measures the requests of the schema registry and the HTTP proxy. The zero value is ready, and has
-// no metrics until Measure is called.
+// no series until Measure is called.
 type Services struct {
 	mu       sync.Mutex
 	services []*serviceStats
@@ -43,9 +43,6 @@ func (s *Services) Measure(service string, next http.Handler) http.Handler {
 
 func (s *Services) write(w *writer) {
 	services := s.snapshot()
-	if len(services) == 0 {
-		return
-	}
 	w.counter("pawl_http_requests_total", "Requests to the schema registry and the HTTP proxy, by HTTP status.")
 	for _, service := range services {
 		for _, status := range slices.Sorted(maps.Keys(service.byStatus)) {

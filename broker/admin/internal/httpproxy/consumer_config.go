@@ -1,0 +1,86 @@
+package httpproxy
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+)
+
+// maxNameBytes bounds the names of groups and instances.
+const maxNameBytes = 255
+
+// consumerConfig is the body of the request that creates a consumer instance.
+type consumerConfig struct {
+	name       string
+	format     format
+	reset      logEnd // where a partition starts without a valid offset
+	autoCommit bool
+	isolation  isolationLevel
+	minBytes   int // of a response that ends the wait
+	timeout    time.Duration
+}
+
+// parseConsumerConfig accepts each value as a JSON string, number or boolean.
+func parseConsumerConfig(fields map[string]json.RawMessage) (consumerConfig, error) {
+	cfg := consumerConfig{format: binaryFormat, reset: latest, autoCommit: true, minBytes: 1, timeout: defaultPollTimeout}
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
+		value := string(fields[key])
+		if value == "null" {
+			continue
+		}
+		json.Unmarshal(fields[key], &value) // removes the quotes of a string, and leaves other values
+		if want := cfg.set(key, value); want != "" {
+			return cfg, access.CodedErrorf(codeInvalidConfig, "%.100s is %.100q; want %s", key, value, want)
+		}
+	}
+	cfg.name = cmp.Or(cfg.name, "pawl-consumer-"+strings.ToLower(rand.Text()))
+	return cfg, nil
+}
+
+// set applies one field. If it is invalid, set returns a description of the valid values.
+func (c *consumerConfig) set(key, value string) (want string) {
+	lower := strings.ToLower(value)
+	number, numberErr := strconv.ParseInt(value, 10, 32)
+	var valid bool
+	switch key {
+	case "name", "id":
+		c.name = value
+		valid, want = isValidName(value), "a name of 1 to 255 bytes"
+	case "format":
+		c.format = format(lower)
+		valid, want = c.format.isValid(), formatNames
+	case "auto.offset.reset":
+		c.reset, valid = map[string]logEnd{"earliest": earliest, "latest": latest}[lower]
+		want = "earliest or latest"
+	case "auto.commit.enable":
+		c.autoCommit = lower == "true"
+		valid, want = c.autoCommit || lower == "false", "true or false"
+	case "isolation.level":
+		c.isolation, valid = parseIsolation(lower)
+		want = "read_uncommitted or read_committed"
+	case "fetch.min.bytes":
+		c.minBytes = max(int(number), 1)
+		valid, want = numberErr == nil && number >= -1, "a number of bytes"
+	case "consumer.request.timeout.ms":
+		c.timeout = time.Duration(number) * time.Millisecond
+		valid, want = numberErr == nil && number >= 0, "a number of milliseconds"
+	default:
+		want = "only the fields name, format, auto.offset.reset, auto.commit.enable, isolation.level, fetch.min.bytes and consumer.request.timeout.ms"
+	}
+	if valid {
+		return ""
+	}
+	return want
+}
+
+// isValidName reports whether a name can be a segment of base_uri.
+func isValidName(name string) bool {
+	return name != "" && name != "." && name != ".." && name != "/" && len(name) <= maxNameBytes
+}

@@ -1,0 +1,186 @@
+package httpproxy
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/aborted"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Records are fetched only during a request, from one leader at a time, and are converted one by one. The
+// proxy therefore holds no records between requests, and never more than a page and one Fetch response.
+
+const (
+	// maxRoundWait is how long one round of fetches waits for records, over all its leaders.
+	maxRoundWait = 250 * time.Millisecond
+	// fetchTimeout is how long a leader may take beyond the wait.
+	fetchTimeout = 5 * time.Second
+	// maxBatchBytes bounds the decompressed size of a batch, and maxDecompressions the number of such buffers.
+	maxBatchBytes     = 32 << 20
+	maxDecompressions = 4
+)
+
+// cursor is the next offset to read in a partition.
+type cursor struct {
+	topicPartition
+	topicID metadata.TopicID
+	offset  int64
+	err     error // of the latest round
+}
+
+// fetcher fills a page.
+type fetcher struct {
+	client    *kgo.Client
+	page      *page
+	isolation isolationLevel
+	rounds    int
+}
+
+// fetchRound asks the leader of each cursor once, in the order of cursors, until the page is full. It advances
+// the cursors past the records that it adds. The first round does not wait for records.
+func (f *fetcher) fetchRound(ctx context.Context, cursors []*cursor) {
+	var wait time.Duration
+	if f.rounds > 0 {
+		wait = max(min(time.Until(f.page.deadline), maxRoundWait), 0)
+	}
+	f.rounds++
+	// Errors return at once, and must not make the next round follow at once.
+	earliestRetry := time.Now().Add(min(wait, retryBackoff))
+
+	image := f.page.proxy.image()
+	var leaders []metadata.NodeID
+	byLeader := map[metadata.NodeID][]*cursor{}
+	for _, c := range cursors {
+		partition, exists := image.Partition(c.topicID, c.Partition)
+		switch {
+		case !exists:
+			c.err = kerr.UnknownTopicOrPartition
+		case partition.Leader == metadata.NoNode:
+			c.err = kerr.LeaderNotAvailable
+		default:
+			c.err = nil
+			if byLeader[partition.Leader] == nil {
+				leaders = append(leaders, partition.Leader)
+			}
+			byLeader[partition.Leader] = append(byLeader[partition.Leader], c)
+		}
+	}
+	for _, leader := range leaders {
+		if f.page.full {
+			return
+		}
+		sizeBefore := len(f.page.body)
+		f.fetchFrom(ctx, leader, byLeader[leader], wait/time.Duration(len(leaders)))
+		if len(f.page.body) > sizeBefore {
+			wait, earliestRetry = 0, time.Time{}
+		}
+	}
+	sleep(ctx, time.Until(earliestRetry))
+}
+
+// fetchFrom sends one Fetch request, without a session.
+func (f *fetcher) fetchFrom(ctx context.Context, leader metadata.NodeID, cursors []*cursor, wait time.Duration) {
+	type partitionID struct {
+		topic metadata.TopicID
+		index int32
+	}
+	req := kmsg.NewPtrFetchRequest()
+	req.IsolationLevel, req.MinBytes, req.MaxBytes = int8(f.isolation), 1, int32(f.page.fetchBytes())
+	req.MaxWaitMillis = int32(wait.Milliseconds())
+	byID := map[partitionID]*cursor{}
+	topicIndexes := map[metadata.TopicID]int{}
+	for _, c := range cursors {
+		byID[partitionID{c.topicID, c.Partition}] = c
+		if _, ok := topicIndexes[c.topicID]; !ok {
+			topicIndexes[c.topicID] = len(req.Topics)
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: c.Topic, TopicID: c.topicID})
+		}
+		entry := kmsg.NewFetchRequestTopicPartition()
+		entry.Partition, entry.FetchOffset, entry.PartitionMaxBytes = c.Partition, c.offset, req.MaxBytes
+		topic := &req.Topics[topicIndexes[c.topicID]]
+		topic.Partitions = append(topic.Partitions, entry)
+	}
+
+	fetchCtx, cancel := context.WithTimeout(ctx, wait+fetchTimeout)
+	defer cancel()
+	resp, err := req.RequestWith(fetchCtx, f.client.Broker(int(leader)))
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		for _, c := range cursors {
+			c.err = fmt.Errorf("fetch from node %d: %w", leader, err)
+		}
+		f.client.ForceMetadataRefresh() // the leader may have a new address
+		return
+	}
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			if c := byID[partitionID{t.TopicID, t.Partitions[i].Partition}]; c != nil {
+				c.err = f.readPartition(ctx, c, &t.Partitions[i])
+			}
+		}
+	}
+}
+
+func (f *fetcher) readPartition(ctx context.Context, c *cursor, data *kmsg.FetchResponseTopicPartition) error {
+	if err := kerr.ErrorForCode(data.ErrorCode); err != nil {
+		return err
+	}
+	filter := aborted.NewFilter(data.AbortedTransactions)
+	for rest := data.RecordBatches; len(rest) > 0 && !f.page.full; {
+		batch, after, err := record.Cut(rest)
+		if err != nil && len(rest) < len(data.RecordBatches) {
+			return nil // a response may end with a partial batch
+		}
+		if err != nil {
+			return fmt.Errorf("the batch %w: %w", errUnreadable, err)
+		}
+		rest = after
+		if !filter.ShouldSkip(batch) {
+			if err := f.readBatch(ctx, c, batch); err != nil || f.page.full {
+				return err
+			}
+		}
+		c.offset = max(c.offset, int64(batch.NextOffset()))
+	}
+	return nil
+}
+
+func (f *fetcher) readBatch(ctx context.Context, c *cursor, batch record.Batch) error {
+	if batch.Codec() != codec.None {
+		slots := f.page.proxy.decompressions
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	for entry, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
+		if err != nil {
+			return fmt.Errorf("the batch %w: %w; the next one starts at offset %d", errUnreadable, err, batch.NextOffset())
+		}
+		if int64(entry.Offset) < c.offset {
+			continue
+		}
+		if err := f.page.add(ctx, c.topicPartition, &entry); err != nil || f.page.full {
+			return err
+		}
+		c.offset = int64(entry.Offset) + 1
+	}
+	return nil
+}
+
+// failure returns the cursor's error with its position.
+func (c *cursor) failure() error {
+	return fmt.Errorf("%v at offset %d: %w", c.topicPartition, c.offset, c.err)
+}
