@@ -105,7 +105,7 @@ test: ## what every commit needs: vet, test-unit and 20 simulation seeds
 # The first list mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI: real processes, upgrades, the race detector, packaging, conformance, monitoring, staticcheck, apidiff, seeds and mutants
 	@MAKE="$(MAKE) --old-file=build" .ci/steps \
-		test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-examples "conformance REQUESTS=$(CI_REQUESTS)" monitoring \
+		test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-examples "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
 		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants
 
@@ -205,10 +205,13 @@ rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
 	done
 
 ##@ Tests with real processes
-.PHONY: interop test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
+.PHONY: interop avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
 
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
+
+avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
+	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
 
 test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
