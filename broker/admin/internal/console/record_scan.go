@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/admin/internal/aborted"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -125,7 +125,7 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 	if len(data.RecordBatches) == 0 {
 		return from, kerr.OffsetOutOfRange
 	}
-	aborted := newAbortFilter(data.AbortedTransactions)
+	filter := aborted.NewFilter(data.AbortedTransactions)
 	next = from
 	// Read batches until the offset has advanced, whatever the budget, and then while both offsets and
 	// budget remain. record.Cut validates the first batch of rest and splits it off.
@@ -140,7 +140,7 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 			return next, fmt.Errorf("offset %d: %w", next, err)
 		}
 		s.readBytes += len(batch)
-		if !aborted.shouldSkip(batch) {
+		if !filter.ShouldSkip(batch) {
 			for entry, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
 				if err != nil {
 					return next, fmt.Errorf("offsets %d to %d cannot be shown: %w", batch.BaseOffset(), batch.LastOffset(), err)
@@ -214,31 +214,4 @@ func (s *scan) precedes(other *scan) bool {
 		return s.records[0].Timestamp >= other.records[0].Timestamp
 	}
 	return s.records[0].Timestamp < other.records[0].Timestamp
-}
-
-type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
-
-// abortFilter identifies the markers and aborted batches of one fetch response (KIP-98).
-type abortFilter struct {
-	upcoming []abortedTransaction       // not reached yet, sorted by first offset
-	active   map[record.ProducerID]bool // producers inside an aborted transaction, until its marker
-}
-
-func newAbortFilter(aborted []abortedTransaction) *abortFilter {
-	slices.SortFunc(aborted, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
-	return &abortFilter{upcoming: aborted, active: map[record.ProducerID]bool{}}
-}
-
-// shouldSkip reports whether b is a transaction marker or belongs to an aborted transaction. It must be
-// called for every batch, in order.
-func (f *abortFilter) shouldSkip(b record.Batch) bool {
-	for len(f.upcoming) > 0 && f.upcoming[0].FirstOffset <= int64(b.LastOffset()) {
-		f.active[record.ProducerID(f.upcoming[0].ProducerID)] = true
-		f.upcoming = f.upcoming[1:]
-	}
-	if b.Control() {
-		delete(f.active, b.ProducerID())
-		return true
-	}
-	return b.Transactional() && f.active[b.ProducerID()]
 }
