@@ -50,7 +50,7 @@ var hostKeys = []*metadata.ConfigDef{
 	{Name: "pawl.record.max.bytes", Type: metadata.LongConfig, Default: "1073741824", Check: checkPositive,
 		Doc: "Maximum total size of the recordings, in bytes. Those of earlier runs are deleted first, oldest first; then recording stops."},
 	{Name: "pawl.registry.listen", Type: metadata.StringConfig, Check: checkHostPort,
-		Doc: "Address of the schema registry, as host:port, conventionally with port 8081. Empty disables it. The pawl.http settings for TLS, login and host names apply to it."},
+		Doc: "Address of the [schema registry](schema-registry.md), as host:port, conventionally with port 8081. Empty disables it. The pawl.http settings for TLS, login and host names apply to it."},
 }
 
 // ignoredPrefixes are prefixes of Kafka keys that pawl accepts and ignores, except for keys that it
