@@ -87,7 +87,7 @@ func (s *site) routes() http.Handler {
 	// A dedicated controller serves the console only with login. Its console can read the brokers' data,
 	// but it cannot tell whether their listeners would require authentication for that.
 	if !cfg.DisableConsole && (cfg.loginRequired(b) || !isControllerOnly(b)) {
-		console.Register(mux, console.Config{Node: b, Guard: guard, Write: cfg.ConsoleWrite})
+		console.Register(mux, console.Config{Node: b, Guard: guard, Schemas: s.schemas(), Write: cfg.ConsoleWrite})
 	}
 	// An address that the Kafka listeners reject may use only the listed paths, which probes and scrapers
 	// need.

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/schema"
@@ -66,10 +65,16 @@ func TestSchemasInTheConsole(t *testing.T) {
 	f.grantAlice(kadm.NewACLs().Topics("t"), kadm.OpRead, kadm.OpWrite)
 	f.await("acls", `"total":2`, admin)
 	f.expect("topics/t/records/0/0", 200, `"json":`, as("alice"))
-	for _, path := range []string{"subjects", "subject?name=s", "subject/comparison?name=s", "schemas/2"} {
-		f.expect(path, 403, "User:alice needs READ", as("alice"))
+	for _, path := range []string{"subject?name=s", "subject/comparison?name=s", "schemas/2"} {
+		f.expect(path, 403, "User:alice needs DESCRIBE", as("alice"))
 	}
-	f.expectChange(produce, encoded, 403, metadata.Schemas, as("alice"))
-	f.grantAlice(kadm.NewACLs().Topics(metadata.Schemas), kadm.OpRead)
-	f.await("subjects", `"total":2`, as("alice"))
+	f.expectChange(produce, encoded, 403, "User:alice needs DESCRIBE", as("alice"))
+	f.expect("subjects", 200, `"total":0`, as("alice"))
+
+	// A permission for one subject reveals neither the others nor that they reference it.
+	register("t-value", `"int"`)
+	register("list", `{"type":"array","items":"int"}`, registrywire.Reference{Name: "I", Subject: "t-value", Version: 1})
+	f.expect("subjects", 200, `"total":1`, as("alice"))
+	f.expect("subject?name=t-value", 200, `"referencedBy":[]`, as("alice"))
+	f.expectChange(produce, `{"value":{"encoding":"schema","subject":"t-value","data":"7"}}`, 200, `"offset":3`, as("alice"))
 }

@@ -40,6 +40,20 @@ func (c *Client) EachSchema(ctx context.Context, ids []schema.ID, visit func(int
 	return nil
 }
 
+// MaxID returns the highest id that has ever been used.
+func (c *Client) MaxID(ctx context.Context) (schema.ID, error) {
+	versions, err := c.ListVersions(ctx, "")
+	if err != nil {
+		return 0, err
+	}
+	highest := slices.Max(append(idsOf(versions), 0))
+	later, err := c.listSchemas(ctx, highest) // these are retired or brand new, so few have a text
+	if len(later) > 0 {
+		highest = later[len(later)-1].ID
+	}
+	return highest, err
+}
+
 // SchemaByGUID returns the schema with a GUID.
 func (c *Client) SchemaByGUID(ctx context.Context, guid schema.GUID) (rw.Schema, error) {
 	resp, err := c.call(ctx, rw.Request{Op: rw.OpSchemaByGUID, Schema: rw.Schema{GUID: guid}})

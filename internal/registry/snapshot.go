@@ -80,7 +80,7 @@ func (c *Client) dump(ctx context.Context) (Snapshot, error) {
 	if len(slices.Compact(append(digests, moreDigests...))) > 1 {
 		return Snapshot{}, changed
 	}
-	schemas, err := c.listSchemas(ctx)
+	schemas, err := c.listSchemas(ctx, 0)
 	if err != nil {
 		return Snapshot{}, err
 	}
@@ -116,8 +116,9 @@ func (c *Client) listSettings(ctx context.Context) (settings []rw.Settings, dige
 	}
 }
 
-func (c *Client) listSchemas(ctx context.Context) (schemas []rw.Schema, err error) {
-	req := rw.Request{Op: rw.OpListSchemas}
+// listSchemas returns the schemas with an id above after, including the retired ones.
+func (c *Client) listSchemas(ctx context.Context, after schema.ID) (schemas []rw.Schema, err error) {
+	req := rw.Request{Op: rw.OpListSchemas, After: rw.Version{ID: after}}
 	for {
 		resp, err := c.call(ctx, req)
 		if err != nil {

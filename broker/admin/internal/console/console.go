@@ -15,7 +15,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/internal/schema/serde"
@@ -27,6 +30,8 @@ const (
 	maxCalls       = 8
 	maxRecordCalls = 2
 	maxChangeCalls = 4
+
+	codecCacheBytes = 16 << 20
 )
 
 // endpoint returns the data of a response. It need not check its query parameters: r.query keeps the first
@@ -48,10 +53,10 @@ var endpoints = map[string]endpoint{
 	"group":                     getGroup,
 	"group/series":              listGroupSeries,
 	"group/reset":               previewReset,
-	"subjects":                  withSchemas(listSubjects),
-	"subject":                   withSchemas(getSubject),
+	"subjects":                  listSubjects,
+	"subject":                   getSubject,
 	"subject/comparison":        compareVersions,
-	"schemas/{id}":              withSchemas(getSchema),
+	"schemas/{id}":              getSchema,
 	"users":                     requireOnCluster(opDescribe, listUsers),
 	"acls":                      requireOnCluster(opDescribe, listACLs),
 	"transactions":              listTransactions,
@@ -81,15 +86,16 @@ var changeEndpoints = map[string]endpoint{
 
 // Config configures the console.
 type Config struct {
-	Node  *standalone.Broker
-	Guard *access.Guard
+	Node    *standalone.Broker
+	Guard   *access.Guard
+	Schemas *schemas.Service
 	// Write enables the endpoints that change the cluster.
 	Write bool
 }
 
 // Register adds the console and its API to mux.
 func Register(mux *http.ServeMux, cfg Config) {
-	guard, codec := cfg.Guard, newCodec(cfg.Node)
+	guard, codec := cfg.Guard, serde.New(cfg.Schemas.Resolver(), codecCacheBytes)
 	mux.HandleFunc("GET /{$}", serveAsset)
 	mux.HandleFunc("GET /assets/{file...}", serveAsset)
 	sameOrigin := http.NewCrossOriginProtection()
@@ -167,6 +173,11 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	}
 	access.WriteJSON(w, http.StatusOK, envelope{Data: data, Warnings: emptyIfNil(r.warnings)})
 	return nil
+}
+
+// newClient returns a client with the node's permissions. It connects only if it sends a request.
+func newClient(node *standalone.Broker) (*kgo.Client, error) {
+	return kgo.NewClient(append(node.ClientOptions(), kgo.ClientID("pawl-console"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponseBytes))...)
 }
 
 type sessionInfo struct {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/schema"
@@ -57,13 +58,19 @@ type subjectVersion struct {
 	Version int32  `json:"version"`
 }
 
-// registryError gives an error of the registry an HTTP status.
+// registry returns the schema registry under the caller's ACLs.
+func (r *request) registry() *schemas.View { return r.cfg.Schemas.As(r.caller) }
+
+// registryError gives an error of the registry the HTTP status that the console's API has for it.
 func registryError(err error) error {
 	if errors.Is(err, schema.ErrNotFound) {
 		return access.Errorf(http.StatusNotFound, "%v", err)
 	}
 	if rejection, ok := errors.AsType[*registrywire.Error](err); ok && rejection.Code/100 == http.StatusUnprocessableEntity {
 		return badRequest("%v", err)
+	}
+	if errors.Is(err, registry.ErrUnavailable) || errors.Is(err, registry.ErrFeatureLevel) {
+		return access.Errorf(http.StatusServiceUnavailable, "%v", err)
 	}
 	return err
 }
@@ -146,11 +153,11 @@ func getSubject(r *request) (any, error) {
 	return subjectDetail{summary, found.Version.Version, viewSchema(found.Schema), uses}, registryError(err)
 }
 
-// liveUses returns the versions that have one of the schemas and are not deleted.
+// liveUses returns the versions that have one of the schemas, are not deleted, and are visible to the caller.
 func liveUses(r *request, ids ...schema.ID) ([]subjectVersion, error) {
 	uses := []subjectVersion{}
 	for _, id := range ids {
-		versions, err := r.registry().Uses(r.ctx, id)
+		versions, err := r.registry().VisibleUses(r.ctx, id)
 		if err != nil {
 			return nil, err
 		}
@@ -186,7 +193,7 @@ func (r *request) registeredVersion(subject string, version int32) (*serde.Regis
 	if version == 0 {
 		version = schema.LatestVersion
 	}
-	if err := r.requireSchemas(); err != nil {
+	if err := r.registry().RequireRead(subject); err != nil {
 		return nil, err
 	}
 	registered, err := r.codec.ByVersion(r.ctx, subject, version)

@@ -25,7 +25,7 @@ func (v *View) audit(subject, detail string, err error) {
 func (v *View) requireSubmission(op kmsg.ACLOperation, subject string, content rw.Content) error {
 	err := v.require(op, subject)
 	for _, r := range content.References {
-		err = cmp.Or(err, v.requireRead(r.Subject))
+		err = cmp.Or(err, v.RequireRead(r.Subject))
 	}
 	return err
 }
@@ -132,7 +132,7 @@ func (v *View) SetMode(ctx context.Context, subject string, mode rw.Mode, force 
 // Dealias returns the subject for which a subject is an alias, or else the subject itself. Any use of the result is
 // authorized as usual.
 func (v *View) Dealias(ctx context.Context, subject string) (string, error) {
-	if err := v.requireRead(subject); err != nil {
+	if err := v.RequireRead(subject); err != nil {
 		return "", err
 	}
 	s, err := result(v.client.Settings(ctx, subject))

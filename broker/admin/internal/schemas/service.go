@@ -22,7 +22,7 @@ const (
 	// operationTimeout bounds the wait for the coordinator. It outlasts a failover.
 	operationTimeout = 25 * time.Second
 	// maxParsing is the number of operations that may parse and compare schemas at a time.
-	maxParsing = 4
+	maxParsing = 2
 )
 
 // Service is a node's client of the registry. It connects on first use.
@@ -77,8 +77,23 @@ func (s *Service) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	// All callers share the connection, which canceling a request in flight would break.
-	return kafka.SeedBrokers()[0].Request(context.WithoutCancel(ctx), req)
+	// All callers share the connection, which canceling a request in flight would break. So a caller whose context
+	// ends only stops waiting, and operationTimeout ends the request.
+	type reply struct {
+		resp kmsg.Response
+		err  error
+	}
+	replies := make(chan reply, 1)
+	go func() {
+		resp, err := kafka.SeedBrokers()[0].Request(context.WithoutCancel(ctx), req)
+		replies <- reply{resp, err}
+	}()
+	select {
+	case r := <-replies:
+		return r.resp, r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 func backoff(ctx context.Context, retry int) error {

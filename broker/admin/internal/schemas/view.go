@@ -38,7 +38,8 @@ func (v *View) require(op kmsg.ACLOperation, subject string) error {
 	return v.caller.Require(op, kmsg.ACLResourceTypeTopic, topicOf(subject))
 }
 
-func (v *View) requireRead(subject string) error {
+// RequireRead returns an error unless the caller may read a subject.
+func (v *View) RequireRead(subject string) error {
 	return v.require(kmsg.ACLOperationDescribe, subject)
 }
 
@@ -82,7 +83,7 @@ func (v *View) EachSchema(ctx context.Context, versions []rw.Version, visit func
 
 // Versions returns the versions of a subject.
 func (v *View) Versions(ctx context.Context, subject string, deleted bool) ([]rw.Version, error) {
-	if err := v.requireRead(subject); err != nil {
+	if err := v.RequireRead(subject); err != nil {
 		return nil, err
 	}
 	return result(v.client.Versions(ctx, subject, deleted))
@@ -90,7 +91,7 @@ func (v *View) Versions(ctx context.Context, subject string, deleted bool) ([]rw
 
 // Version returns one version of a subject.
 func (v *View) Version(ctx context.Context, subject string, version int32, deleted bool) (registry.Registered, error) {
-	if err := v.requireRead(subject); err != nil {
+	if err := v.RequireRead(subject); err != nil {
 		return registry.Registered{}, err
 	}
 	return result(v.client.Version(ctx, subject, version, deleted))
@@ -98,7 +99,7 @@ func (v *View) Version(ctx context.Context, subject string, version int32, delet
 
 // ReferencedBy returns the ids of the schemas that reference a version.
 func (v *View) ReferencedBy(ctx context.Context, subject string, version int32) ([]schema.ID, error) {
-	if err := v.requireRead(subject); err != nil {
+	if err := v.RequireRead(subject); err != nil {
 		return nil, err
 	}
 	return result(v.client.ReferencedBy(ctx, subject, version))
@@ -111,6 +112,9 @@ func (v *View) Schema(ctx context.Context, id schema.ID) (rw.Schema, error) {
 	}
 	return result(v.client.Schema(ctx, id))
 }
+
+// MaxID returns the highest id that has ever been used. It needs no permission.
+func (v *View) MaxID(ctx context.Context) (schema.ID, error) { return result(v.client.MaxID(ctx)) }
 
 // SchemaByGUID returns the schema with a GUID.
 func (v *View) SchemaByGUID(ctx context.Context, guid schema.GUID) (rw.Schema, error) {
@@ -129,12 +133,17 @@ func (v *View) Uses(ctx context.Context, id schema.ID) ([]rw.Version, error) {
 	if err := v.requireID(ctx, id); err != nil {
 		return nil, err
 	}
+	return v.VisibleUses(ctx, id)
+}
+
+// VisibleUses is like Uses, but returns no versions instead of a denial.
+func (v *View) VisibleUses(ctx context.Context, id schema.ID) ([]rw.Version, error) {
 	return v.visible(v.client.Uses(ctx, id))
 }
 
 // Settings returns the settings of a subject. The global ones need DESCRIBE_CONFIGS on the cluster.
 func (v *View) Settings(ctx context.Context, subject string) (registry.Settings, error) {
-	err := v.requireRead(subject)
+	err := v.RequireRead(subject)
 	if subject == rw.Global {
 		err = v.caller.RequireCluster(kmsg.ACLOperationDescribeConfigs)
 	}
@@ -178,7 +187,7 @@ func (v *View) ByGUID(ctx context.Context, guid schema.GUID) (schema.ID, schema.
 
 // ByVersion implements schema.Resolver.
 func (v *View) ByVersion(ctx context.Context, subject string, version int32) (schema.ID, schema.Source, error) {
-	if err := v.requireRead(subject); err != nil {
+	if err := v.RequireRead(subject); err != nil {
 		return 0, schema.Source{}, err
 	}
 	id, source, err := v.client.ByVersion(ctx, subject, version)
