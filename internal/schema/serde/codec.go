@@ -14,6 +14,9 @@ import (
 // DefaultCacheBytes is a cache size that holds a few thousand typical schemas.
 const DefaultCacheBytes = 64 << 20
 
+// maxParsing is the number of schemas that a Codec parses at a time. One can take a second, and much memory.
+const maxParsing = 2
+
 // errLookup is wrapped by the errors that say nothing about a record.
 var errLookup = errors.New("cannot look up schema")
 
@@ -28,11 +31,12 @@ func IsRecordError(err error) bool {
 type Codec struct {
 	resolver schema.Resolver
 	cache    *cache
+	parsing  chan struct{} // a semaphore
 }
 
 // New returns a Codec that keeps about cacheBytes of parsed schemas, and at least the last one.
 func New(resolver schema.Resolver, cacheBytes int) *Codec {
-	return &Codec{resolver: resolver, cache: newCache(cacheBytes)}
+	return &Codec{resolver: resolver, cache: newCache(cacheBytes), parsing: make(chan struct{}, maxParsing)}
 }
 
 // Registered is a parsed schema with its id. It is immutable.
@@ -114,7 +118,7 @@ func (c *Codec) Lookup(ctx context.Context, ref Ref) (*Registered, error) {
 		if err != nil {
 			return result{err: resolverError(ref.String(), err)}
 		}
-		return parse(id, src)
+		return c.parse(ctx, id, src)
 	})
 }
 
@@ -131,7 +135,7 @@ func (c *Codec) ByVersion(ctx context.Context, subject string, version int32) (*
 	}
 	ref := Ref{ID: id}
 	c.cache.forgetMissing(ref)
-	return c.cache.get(ctx, ref, func() result { return parse(id, src) })
+	return c.cache.get(ctx, ref, func() result { return c.parse(ctx, id, src) })
 }
 
 func resolverError(what string, err error) error {
@@ -141,7 +145,13 @@ func resolverError(what string, err error) error {
 	return fmt.Errorf("%w: %s: %w", errLookup, what, err)
 }
 
-func parse(id schema.ID, src schema.Source) result {
+func (c *Codec) parse(ctx context.Context, id schema.ID, src schema.Source) result {
+	select {
+	case c.parsing <- struct{}{}:
+		defer func() { <-c.parsing }()
+	case <-ctx.Done():
+		return result{err: resolverError(Ref{ID: id}.String(), ctx.Err())}
+	}
 	src.Lenient = true // The registry has accepted it.
 	if src.Format == "" {
 		src.Format = schema.Avro
