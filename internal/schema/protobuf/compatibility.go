@@ -9,6 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// enoughReasons ends a comparison, in which a message can be paired with its namesakes in many packages.
+const enoughReasons = 1000
+
 // CheckReads compares messages by name and their fields by number. It includes the imported
 // messages that fields of both schemas use.
 func (s *Schema) CheckReads(writer schema.Schema) []schema.Incompatibility {
@@ -16,16 +19,16 @@ func (s *Schema) CheckReads(writer schema.Schema) []schema.Incompatibility {
 	if !ok {
 		return []schema.Incompatibility{{Kind: "SCHEMA_TYPE_CHANGED", Reason: "the reader is a Protobuf schema and the writer is not"}}
 	}
-	c := &comparison{readerPackage: s.file.Package(), writerPackage: w.file.Package(), queued: map[messagePair]bool{}}
-	if c.readerPackage != c.writerPackage {
+	c := &comparison{queued: map[messagePair]bool{}}
+	if s.file.Package() != w.file.Package() {
 		c.found = append(c.found, schema.Incompatibility{
 			Kind:   "PACKAGE_CHANGED",
 			Path:   "package",
-			Reason: fmt.Sprintf("the reader's package is %q and the writer's is %q", c.readerPackage, c.writerPackage),
+			Reason: fmt.Sprintf("the reader's package is %q and the writer's is %q", s.file.Package(), w.file.Package()),
 		})
 	}
 	c.declaredMessages(s.file.Messages(), w.file.Messages())
-	for len(c.queue) > 0 {
+	for len(c.queue) > 0 && len(c.found) < enoughReasons {
 		pair := c.queue[0]
 		c.queue = c.queue[1:]
 		c.fields(pair.reader, pair.writer)
@@ -39,7 +42,6 @@ type messagePair struct {
 }
 
 type comparison struct {
-	readerPackage, writerPackage protoreflect.FullName
 	// queue has the pairs whose fields are still to be compared. Each pair is queued once.
 	queue  []messagePair
 	queued map[messagePair]bool
@@ -55,6 +57,10 @@ func localName(d protoreflect.Descriptor) string {
 	if d.ParentFile().Path() != rootName {
 		return string(d.FullName())
 	}
+	return nameInPackage(d)
+}
+
+func nameInPackage(d protoreflect.Descriptor) string {
 	return strings.TrimPrefix(string(d.FullName()), string(d.ParentFile().Package())+".")
 }
 
@@ -111,7 +117,7 @@ func (c *comparison) fields(reader, writer protoreflect.MessageDescriptor) {
 }
 
 // typeChange returns the kind of incompatibility between the types of two fields, or "". It queues
-// their messages if they have the same name.
+// their messages if they have the same name, in whatever package.
 func (c *comparison) typeChange(reader, writer protoreflect.FieldDescriptor) string {
 	switch {
 	case reader.IsMap() && writer.IsMap():
@@ -126,16 +132,11 @@ func (c *comparison) typeChange(reader, writer protoreflect.FieldDescriptor) str
 		return ""
 	case reader.IsMap() != writer.IsMap() || reader.Kind() != writer.Kind():
 		return "FIELD_KIND_CHANGED"
-	case !c.sameName(reader.Message(), writer.Message()):
+	case nameInPackage(reader.Message()) != nameInPackage(writer.Message()):
 		return "FIELD_NAMED_TYPE_CHANGED"
 	}
 	c.enqueue(reader.Message(), writer.Message())
 	return ""
-}
-
-// sameName ignores a change of the schema's package, which is reported once and not for each field.
-func (c *comparison) sameName(reader, writer protoreflect.MessageDescriptor) bool {
-	return reader.FullName() == writer.FullName() || c.readerPackage != c.writerPackage && localName(reader) == localName(writer)
 }
 
 // family returns the same kind for all scalar kinds that can read each other's encoding.

@@ -90,3 +90,17 @@ func TestCheckReadsFollowsReferences(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestMessagesMayChangeTheirPackage(t *testing.T) {
+	importing := func(pkg, idType string) *Schema {
+		return mustParse(t, proto3+`import "user.proto"; message M { `+pkg+".User user = 1; }",
+			schema.Import{Name: "user.proto", Text: proto3 + "package " + pkg + "; message User { " + idType + " id = 1; }"})
+	}
+	writer, inlined := importing("x", "int32"), mustParse(t, proto3+"message M { User user = 1; } message User { int32 id = 1; }")
+	if got := append(importing("y", "int32").CheckReads(writer), inlined.CheckReads(writer)...); len(got) > 0 {
+		t.Errorf("got %v", got)
+	}
+	if got := importing("y", "string").CheckReads(writer); len(got) != 1 || got[0].Path != "y.User.id" {
+		t.Errorf("with another field type: got %v", got)
+	}
+}

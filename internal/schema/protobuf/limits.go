@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// These limits add to those of package schema. Each bounds work in the libraries that grows faster
-// than the input.
+// These limits add to those of package schema. Each bounds work in the libraries that is
+// expensive or grows faster than the input.
 const (
 	// maxNameBytes bounds a full name, which every declaration inside it repeats.
 	maxNameBytes = 512
@@ -28,6 +28,8 @@ const (
 	maxOptionValues = 20_000
 	// maxLookups bounds the searches of a file for a name while a source is linked.
 	maxLookups = 5_000_000
+	// maxTokens and maxDeclarations bound a file together with its imports, to about a second of CPU.
+	maxTokens, maxDeclarations = 150_000, 15_000
 )
 
 func checkSourceSize(source schema.Source) error {
@@ -51,8 +53,8 @@ func checkSourceSize(source schema.Source) error {
 }
 
 // checkText bounds nesting and names before the parser sees a text. The parts of a dotted name
-// count as nesting, because in an option's name each one is a message.
-func checkText(text string) error {
+// count as nesting, because in an option's name each one is a message. It returns the number of tokens.
+func checkText(text string) (tokens int, err error) {
 	var depth, dots, wordBytes int
 	for i := 0; i < len(text); i++ {
 		c := text[i]
@@ -60,6 +62,9 @@ func checkText(text string) error {
 			wordBytes++
 		} else {
 			wordBytes = 0
+		}
+		if c > ' ' && c != '/' && wordBytes <= 1 {
+			tokens++
 		}
 		switch c {
 		case '"', '\'':
@@ -78,13 +83,13 @@ func checkText(text string) error {
 			dots++
 		}
 		if depth+dots > schema.MaxDepth {
-			return fmt.Errorf("the text is nested more than %d levels deep", schema.MaxDepth)
+			return 0, fmt.Errorf("the text is nested more than %d levels deep", schema.MaxDepth)
 		}
 		if wordBytes > maxNameBytes {
-			return fmt.Errorf("a name or number is longer than %d bytes", maxNameBytes)
+			return 0, fmt.Errorf("a name or number is longer than %d bytes", maxNameBytes)
 		}
 	}
-	return nil
+	return tokens, nil
 }
 
 func isWordByte(c byte) bool {
@@ -153,9 +158,8 @@ func checkTree(tree *ast.FileNode) error {
 	return nil
 }
 
-// checkDeclarations bounds the declarations of a file before it is linked. It returns the number of
-// names that linking has to resolve.
-func checkDeclarations(file *descriptorpb.FileDescriptorProto) (references int, err error) {
+// checkDeclarations bounds the declarations of a file before it is linked. It returns their number.
+func checkDeclarations(file *descriptorpb.FileDescriptorProto) (declarations int, err error) {
 	if len(file.GetPackage()) > maxNameBytes {
 		return 0, fmt.Errorf("the package name is longer than %d bytes", maxNameBytes)
 	}
@@ -163,6 +167,7 @@ func checkDeclarations(file *descriptorpb.FileDescriptorProto) (references int, 
 		if len(name) > maxNameBytes {
 			return fmt.Errorf("the full name %.60s... is longer than %d bytes", name, maxNameBytes)
 		}
+		declarations++
 		members := 0
 		switch d := declaration.(type) {
 		case *descriptorpb.DescriptorProto:
@@ -178,7 +183,7 @@ func checkDeclarations(file *descriptorpb.FileDescriptorProto) (references int, 
 		}
 		return nil
 	})
-	return countReferences(file), err
+	return declarations, err
 }
 
 func largestOneof(message *descriptorpb.DescriptorProto) int {

@@ -26,7 +26,10 @@ type loader struct {
 	loaded  map[string]*loadedFile
 	symbols linker.Symbols
 	files   *protoregistry.Files
-	lookups int64
+
+	// These are the totals of all files, which have limits.
+	tokens, declarations int
+	lookups              int64
 }
 
 type loadedFile struct {
@@ -53,7 +56,7 @@ func newLoader(source schema.Source, lenient bool) *loader {
 }
 
 func (l *loader) load(name, text string) (*loadedFile, error) {
-	unlinked, err := parseFile(name, text)
+	unlinked, err := l.parseFile(name, text)
 	if err != nil {
 		return nil, locate(name, err)
 	}
@@ -181,16 +184,20 @@ func (l *loader) interpretOptions(linked linker.Result, handler *reporter.Handle
 // checkCost rejects a file that would take long to link. In the worst case the linker searches
 // every import for every name, once for each prefix of the package.
 func (l *loader) checkCost(descriptor *descriptorpb.FileDescriptorProto, imports []*loadedFile) error {
-	references, err := checkDeclarations(descriptor)
+	declarations, err := checkDeclarations(descriptor)
 	if err != nil {
 		return err
+	}
+	l.declarations += declarations
+	if l.declarations > maxDeclarations {
+		return fmt.Errorf("the schema and its imports have more than %d declarations", maxDeclarations)
 	}
 	searchCost := int64(1)
 	for _, imported := range imports {
 		searchCost += imported.searchCost
 	}
 	prefixes := strings.Count(descriptor.GetPackage(), ".") + 2
-	l.lookups += int64(references+1) * int64(prefixes) * min(searchCost, maxLookups)
+	l.lookups += int64(countReferences(descriptor)+1) * int64(prefixes) * min(searchCost, maxLookups)
 	if l.lookups > maxLookups {
 		return fmt.Errorf("resolving the type names could take more than %d lookups; use fewer imports or fewer public imports", maxLookups)
 	}

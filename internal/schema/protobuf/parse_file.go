@@ -28,14 +28,14 @@ type unlinkedFile struct {
 
 // parseFile parses either form of a file. No .proto file is valid base64, because every declaration
 // has a semicolon or a brace.
-func parseFile(name, text string) (unlinkedFile, error) {
+func (l *loader) parseFile(name, text string) (unlinkedFile, error) {
 	trimmed := strings.TrimSpace(text)
 	if trimmed == "" {
 		return unlinkedFile{}, errors.New("the text is empty")
 	}
 	encoded, err := base64.StdEncoding.DecodeString(trimmed)
 	if err != nil {
-		return parseText(name, text)
+		return l.parseText(name, text)
 	}
 	return parseDescriptor(name, encoded)
 }
@@ -80,9 +80,14 @@ func unsupportedEdition(edition string) error {
 	return fmt.Errorf("edition %q is not supported; use proto2, proto3 or edition 2023", edition)
 }
 
-func parseText(name, text string) (unlinkedFile, error) {
-	if err := checkText(text); err != nil {
+func (l *loader) parseText(name, text string) (unlinkedFile, error) {
+	tokens, err := checkText(text)
+	if err != nil {
 		return unlinkedFile{}, err
+	}
+	l.tokens += tokens
+	if l.tokens > maxTokens {
+		return unlinkedFile{}, fmt.Errorf("the schema and its imports have more than %d tokens", maxTokens)
 	}
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(name, strings.NewReader(text), handler)

@@ -120,6 +120,16 @@ func (s *Schema) NormalizedText() string { return s.normalized }
 // Serialized returns the schema as a FileDescriptorProto in base64, for format=serialized.
 func (s *Schema) Serialized() string { return s.serialized }
 
+// FieldNames returns the names of the fields of the top-level messages.
+func (s *Schema) FieldNames() (names []string) {
+	for _, message := range elements(s.file.Messages()) {
+		for _, field := range elements(message.Fields()) {
+			names = append(names, string(field.Name()))
+		}
+	}
+	return names
+}
+
 // recoverAsError is deferred around the libraries, which can panic on malformed descriptors.
 func recoverAsError(err *error) {
 	if r := recover(); r != nil {

@@ -243,6 +243,8 @@ func TestInvalidSchemas(t *testing.T) {
 		{"long name", "message " + long + long + " {}", "longer than 512", nil},
 		{"long full name", "message " + long + " { message " + long + " {} }", "longer than 512", nil},
 		{"fields", proto3 + "message M {" + numbered(maxMembers+1, "bool f%d = %[1]d;") + "}", "more than 5000", nil},
+		{"tokens", strings.Repeat(";", maxTokens/2) + `import "a";`, "150000 tokens", []schema.Import{{Name: "a", Text: strings.Repeat(";", maxTokens/2)}}},
+		{"declarations", numbered(8000, "message M%d{}") + `import "a";`, "15000 declarations", []schema.Import{{Name: "a", Text: numbered(8000, "message N%d{}")}}},
 		{"oneof", proto3 + "message M { oneof o {" + numbered(maxOneofFields+1, "bool f%d = %[1]d;") + "}}", "more than 1000", nil},
 		{"imports", numbered(maxImports+1, `import "%d";`), "513 imports", nil},
 		{"option values", withOption + "option (r) = {" + strings.Repeat("r {}", maxOptionValues) + "};", "more than 20000 values", nil},
@@ -289,8 +291,8 @@ func checkAnyText(t *testing.T, text string) {
 func BenchmarkParse(b *testing.B) {
 	for name, text := range map[string]string{
 		"typical":  example(b, "proto3"),
-		"fields":   proto3 + numbered(4, "message M%d {"+numbered(maxMembers, "M1 f%d = %[1]d;")+"}"),
-		"messages": proto3 + numbered(24000, "message M%d{}"),
+		"fields":   proto3 + numbered(2, "message M%d {"+numbered(maxMembers, "M1 f%d = %[1]d;")+"}"),
+		"messages": proto3 + numbered(maxDeclarations, "message M%d{}"),
 		"options":  proto3 + `import "confluent/meta.proto";` + strings.Repeat(`option (confluent.file_meta).tags = "";`, 9000),
 	} {
 		b.Run(name, func(b *testing.B) {
