@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,11 +14,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/registryhttp"
 )
 
-// serveRegistry makes the fixture serve the routes of pawl.registry.listen.
-func (f *fixture) serveRegistry() {
-	s := newSite(f.broker, Config{}, newAuthority(f.broker), quiet)
+// serveRegistry makes the fixture serve the routes of pawl.registry.listen, and returns the HTTP server's log.
+func (f *fixture) serveRegistry() *bytes.Buffer {
+	log := &bytes.Buffer{}
+	s := newSite(f.broker, Config{}, newAuthority(f.broker), slog.New(slog.NewTextHandler(log, nil)))
 	f.handler = s.service("registry", registryhttp.ContentType, s.registryHandler())
 	f.t.Cleanup(s.close)
+	return log
 }
 
 // callRegistry makes a request, written "METHOD /path body", and checks its status and a part of its body.
@@ -75,7 +79,7 @@ func TestRegistryAPI(t *testing.T) {
 		{"POST /subjects/t-value/versions " + submitting(avroRecord(a, b)), 409, "the writer is version 1"},
 		{`PUT /config/t-value {"compatibility":"FORWARD"}`, 200, ""},
 		{"POST /subjects/t-value/versions " + submitting(avroRecord(b)), 409, "the reader is version 2"},
-		{`PUT /config {"validateFields":true}`, 422, "42203"},
+		{`PUT /config {"validateRules":true}`, 422, "42203"},
 		{`PUT /config/other {"alias":"t-value"}`, 200, ""},
 		{"GET /subjects/other/versions", 200, "[1,2]"},
 
@@ -87,6 +91,8 @@ func TestRegistryAPI(t *testing.T) {
 		{"GET /schemas/ids/3/schema", 200, `{"type":"array"`},
 		{"DELETE /subjects/list?permanent=true", 200, "[1]"},
 		{"GET /schemas/ids/3", 404, "40403"},
+		{"GET /schemas/ids/1?fetchMaxId=true", 200, `"maxId":3`},
+		{"GET /v1/metadata/version", 200, `"commitId"`},
 
 		{`PUT /mode/old {"mode":"IMPORT"}`, 200, "IMPORT"},
 		{"POST /subjects/old/versions " + submitting(imported, `"id":50,"version":7,"ruleSet":{"domainRules":[]},"guid":"00000000-0000-0000-0000-0000000000aa"`), 200, `"id":50`},

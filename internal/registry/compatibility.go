@@ -43,9 +43,27 @@ func (c *Client) Check(ctx context.Context, s Submission, version int32) (proble
 	return c.compare(ctx, cand, versions)
 }
 
-// compare checks the candidate against the last of versions in its group, or at a transitive level against all of
+// compare returns the reasons why the candidate cannot follow versions.
+func (c *Client) compare(ctx context.Context, cand *candidate, versions []rw.Version) ([]string, error) {
+	problems, err := c.checkReserved(ctx, cand, versions)
+	if err == nil && len(problems) == 0 {
+		problems, err = c.checkLevel(ctx, cand, versions)
+	}
+	if n := len(problems); n > maxProblems {
+		problems = append(problems[:maxProblems], fmt.Sprintf("and %d more", n-maxProblems))
+	}
+	return problems, err
+}
+
+// isInGroupOf reports whether the candidate is in a schema's compatibility group. Without OptionGroup all schemas are.
+func (cand *candidate) isInGroupOf(other rw.Schema) bool {
+	group := cand.settings.Option(OptionGroup)
+	return group == "" || property(other.Metadata, group) == property(cand.content.Metadata, group)
+}
+
+// checkLevel checks the candidate against the last of versions in its group, or at a transitive level against all of
 // them. It returns the problems with the newest version that has any.
-func (c *Client) compare(ctx context.Context, cand *candidate, versions []rw.Version) (problems []string, err error) {
+func (c *Client) checkLevel(ctx context.Context, cand *candidate, versions []rw.Version) (problems []string, err error) {
 	level, group := cand.settings.Compatibility, cand.settings.Option(OptionGroup)
 	if level == None {
 		return nil, nil
@@ -56,7 +74,7 @@ func (c *Client) compare(ctx context.Context, cand *candidate, versions []rw.Ver
 		versions = versions[:min(len(versions), 1)]
 	}
 	err = c.EachSchema(ctx, idsOf(versions), func(i int, old rw.Schema) (err error) {
-		if group != "" && property(old.Metadata, group) != property(cand.content.Metadata, group) {
+		if !cand.isInGroupOf(old) {
 			return nil
 		}
 		problems, err = c.compareWith(ctx, cand, Registered{versions[i], old})
@@ -67,9 +85,6 @@ func (c *Client) compare(ctx context.Context, cand *candidate, versions []rw.Ver
 	})
 	if err != nil && err != errFound {
 		return nil, err
-	}
-	if n := len(problems); n > maxProblems {
-		problems = append(problems[:maxProblems], fmt.Sprintf("and %d more", n-maxProblems))
 	}
 	return problems, nil
 }
@@ -92,10 +107,23 @@ func (c *Client) compareWith(ctx context.Context, cand *candidate, old Registere
 		}
 	}
 	if level.isBackward() {
-		report("the new schema", name, cand.parsed.CheckReads(parsed))
+		report("the new schema", name, cand.settings.checkReads(cand.parsed, parsed))
 	}
 	if level.isForward() {
-		report(name, "the new schema", parsed.CheckReads(cand.parsed))
+		report(name, "the new schema", cand.settings.checkReads(parsed, cand.parsed))
 	}
 	return problems, nil
+}
+
+// lenientReader is a schema whose format has other rules under the lenient policy.
+type lenientReader interface {
+	CheckReadsLenient(writer schema.Schema) []schema.Incompatibility
+}
+
+// checkReads compares two schemas under the subject's policy.
+func (s Settings) checkReads(reader, writer schema.Schema) []schema.Incompatibility {
+	if lenient, ok := reader.(lenientReader); ok && s.Option(OptionPolicy) == lenientPolicy {
+		return lenient.CheckReadsLenient(writer)
+	}
+	return reader.CheckReads(writer)
 }

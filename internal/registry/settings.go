@@ -36,6 +36,10 @@ func (l Level) isForward() bool    { return l != None && l != Backward && l != B
 const (
 	OptionCompatibility = "compatibility" // a Level
 	OptionNormalize     = "normalize"     // true or false
+	// OptionValidateFields, if true, enforces the field names that the metadata reserves.
+	OptionValidateFields = "validateFields"
+	// OptionPolicy is STRICT, the default, or LENIENT, which relaxes the rules of JSON Schema.
+	OptionPolicy = "compatibilityPolicy"
 	// OptionAlias is another subject, for which the HTTP API takes this one.
 	OptionAlias = "alias"
 	// OptionGroup is a property of the metadata. Only versions with the same value must be compatible.
@@ -44,6 +48,9 @@ const (
 	OptionDefaultMetadata  = "defaultMetadata"
 	OptionOverrideMetadata = "overrideMetadata"
 )
+
+// The values of OptionPolicy.
+const strictPolicy, lenientPolicy = "STRICT", "LENIENT"
 
 // Settings are those that apply to a subject, or to registrywire.Global.
 type Settings struct {
@@ -87,9 +94,13 @@ func checkOption(subject string, o rw.Option) error {
 		if !Level(o.Value).isValid() {
 			return rw.Errorf(rw.InvalidConfig, "Invalid compatibility level %.64q; it must be NONE, BACKWARD, FORWARD or FULL, or one of the last three with _TRANSITIVE", o.Value)
 		}
-	case OptionNormalize:
+	case OptionNormalize, OptionValidateFields:
 		if o.Value != "true" && o.Value != "false" {
-			return rw.Errorf(rw.InvalidConfig, "normalize must be true or false")
+			return rw.Errorf(rw.InvalidConfig, "%s must be true or false", o.Name)
+		}
+	case OptionPolicy:
+		if o.Value != strictPolicy && o.Value != lenientPolicy {
+			return rw.Errorf(rw.InvalidConfig, "Invalid compatibilityPolicy %.64q; it must be STRICT or LENIENT", o.Value)
 		}
 	case OptionAlias:
 		if o.Value != "" && subject == rw.Global {

@@ -48,6 +48,17 @@ func (s *avroSchema) Text() string {
 	return s.text
 }
 
+// FieldNames returns the names of the top-level record's fields.
+func (s *avroSchema) FieldNames() (names []string) {
+	if !s.root.kind.named() {
+		return nil
+	}
+	for _, f := range s.root.fields {
+		names = append(names, f.name)
+	}
+	return names
+}
+
 func (s *avroSchema) NormalizedText() string {
 	return string(format(s.root, true))
 }

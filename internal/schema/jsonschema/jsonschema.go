@@ -12,6 +12,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/pawlbroker/pawl/internal/schema"
@@ -78,6 +80,24 @@ func (s *Schema) Text() string { return s.text }
 
 // NormalizedText is like Text, with the keys of every object sorted.
 func (s *Schema) NormalizedText() string { return s.normalizedText }
+
+// FieldNames returns the properties that the top-level object declares, also through $ref, allOf, anyOf and oneOf.
+func (s *Schema) FieldNames() (names []string) {
+	visited := map[*node]bool{}
+	var visit func(*node)
+	visit = func(n *node) {
+		if n == nil || visited[n] {
+			return
+		}
+		visited[n] = true
+		names = append(names, slices.Sorted(maps.Keys(n.properties))...)
+		for _, part := range slices.Concat(n.all, n.branches) {
+			visit(part)
+		}
+	}
+	visit(s.root)
+	return names
+}
 
 // CheckReads applies the STRICT compatibility policy, which is the default.
 func (s *Schema) CheckReads(writer schema.Schema) []schema.Incompatibility {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -37,9 +38,10 @@ func routes(clusterID string) []route {
 		{"GET", "/", "Check that the server runs", "", nil, struct{}{}, constant(struct{}{})},
 		{"GET", "/contexts", "List the contexts; there is only the default", "", nil, []string{}, constant([]string{"."})},
 		{"GET", "/v1/metadata/id", "Get the cluster id", "", nil, map[string]any{}, constant(cluster)},
+		{"GET", "/v1/metadata/version", "Get pawl's version", "", nil, versionBody{}, constant(buildVersion())},
 		{"GET", "/schemas", "List versions with their schemas", "subjectPrefix deleted latestOnly" + page, nil, []schemaBody{}, listSchemas},
 		{"GET", "/schemas/types", "List the formats", "", nil, []string{}, constant([]schema.Format{schema.Avro, schema.JSON, schema.Protobuf})},
-		{"GET", "/schemas/ids/{id}", "Get a schema by its id", "format subject", nil, schemaBody{}, getByID},
+		{"GET", "/schemas/ids/{id}", "Get a schema by its id", "format subject fetchMaxId", nil, schemaBody{}, getByID},
 		{"GET", "/schemas/ids/{id}/schema", "Get only the text of a schema", "format subject", nil, "", textOf(getByID)},
 		{"GET", "/schemas/ids/{id}/subjects", "List the subjects that have a schema", "deleted" + page, nil, []string{}, listSubjectsOfID},
 		{"GET", "/schemas/ids/{id}/versions", "List the versions that have a schema", "deleted" + page, nil, []subjectVersion{}, listVersionsOfID},
@@ -66,6 +68,26 @@ func routes(clusterID string) []route {
 			route{"DELETE", "/mode" + scope.path, "Remove " + scope.name + " mode", "", nil, modeBody{}, deleteMode})
 	}
 	return append(all, route{"GET", "/openapi.json", "Get this description", "", nil, map[string]any{}, func(*request) (any, error) { return describe(routes(clusterID)), nil }})
+}
+
+type versionBody struct {
+	Version  string `json:"version"`
+	CommitID string `json:"commitId"`
+}
+
+// buildVersion reads what the go command recorded in the binary.
+func buildVersion() (v versionBody) {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return v
+	}
+	v.Version = info.Main.Version
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			v.CommitID = s.Value
+		}
+	}
+	return v
 }
 
 // Handler returns the API. It must be behind access.Guard.Service.

@@ -32,6 +32,7 @@ type schemaBody struct {
 	RuleSet    json.RawMessage `json:"ruleSet,omitempty"`
 	Schema     string          `json:"schema"`
 	Deleted    bool            `json:"deleted,omitempty"`
+	MaxID      schema.ID       `json:"maxId,omitempty"`
 }
 
 type subjectVersion struct {
@@ -59,7 +60,7 @@ func parseGUID(text string) (guid schema.GUID, ok bool) {
 }
 
 // respondWith returns a schema in the format that the request asks for, unless err is set.
-func (r *request) respondWith(found registry.Registered, err error) (any, error) {
+func (r *request) respondWith(found registry.Registered, err error) (schemaBody, error) {
 	if err == nil && r.query.Get("format") == serialized {
 		found.Schema.Text, err = r.view.Serialized(r.ctx, found.Schema.Content)
 	}
@@ -84,7 +85,11 @@ func getByID(r *request) (any, error) {
 		return nil, err
 	}
 	s, err := r.view.Schema(r.ctx, id)
-	return r.respondWith(registry.Registered{Schema: s}, err)
+	body, err := r.respondWith(registry.Registered{Schema: s}, err)
+	if err == nil && r.flag("fetchMaxId") {
+		body.MaxID, err = r.view.MaxID(r.ctx)
+	}
+	return body, err
 }
 
 func getByGUID(r *request) (any, error) {

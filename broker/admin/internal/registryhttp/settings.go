@@ -14,19 +14,20 @@ import (
 
 // configBody is a configuration. PUT calls the level compatibility, and the other methods compatibilityLevel.
 type configBody struct {
-	Compatibility      *string         `json:"compatibility,omitempty"`
-	CompatibilityLevel registry.Level  `json:"compatibilityLevel,omitempty"`
-	Normalize          *bool           `json:"normalize,omitempty"`
-	Alias              *string         `json:"alias,omitempty"`
-	CompatibilityGroup *string         `json:"compatibilityGroup,omitempty"`
-	DefaultMetadata    json.RawMessage `json:"defaultMetadata,omitempty"`
-	OverrideMetadata   json.RawMessage `json:"overrideMetadata,omitempty"`
+	Compatibility       *string         `json:"compatibility,omitempty"`
+	CompatibilityLevel  registry.Level  `json:"compatibilityLevel,omitempty"`
+	CompatibilityPolicy *string         `json:"compatibilityPolicy,omitempty"`
+	Normalize           *bool           `json:"normalize,omitempty"`
+	ValidateFields      *bool           `json:"validateFields,omitempty"`
+	Alias               *string         `json:"alias,omitempty"`
+	CompatibilityGroup  *string         `json:"compatibilityGroup,omitempty"`
+	DefaultMetadata     json.RawMessage `json:"defaultMetadata,omitempty"`
+	OverrideMetadata    json.RawMessage `json:"overrideMetadata,omitempty"`
 }
 
 // unsupportedConfig has the settings of other registries that pawl accepts only at their defaults.
 type unsupportedConfig struct {
-	ValidateFields, ValidateRules   bool
-	CompatibilityPolicy             string
+	ValidateRules                   bool
 	DefaultRuleSet, OverrideRuleSet map[string]any
 }
 
@@ -50,8 +51,14 @@ func (b configBody) options() (options []rw.Option) {
 	} else if b.CompatibilityLevel != "" {
 		add(registry.OptionCompatibility, new(strings.ToUpper(string(b.CompatibilityLevel))))
 	}
+	if b.CompatibilityPolicy != nil {
+		add(registry.OptionPolicy, new(strings.ToUpper(*b.CompatibilityPolicy)))
+	}
 	if b.Normalize != nil {
 		add(registry.OptionNormalize, new(strconv.FormatBool(*b.Normalize)))
+	}
+	if b.ValidateFields != nil {
+		add(registry.OptionValidateFields, new(strconv.FormatBool(*b.ValidateFields)))
 	}
 	add(registry.OptionAlias, b.Alias)
 	add(registry.OptionGroup, b.CompatibilityGroup)
@@ -69,6 +76,12 @@ func configOf(level registry.Level, option func(name string) string) configBody 
 	}
 	if value := option(registry.OptionNormalize); value != "" {
 		b.Normalize = new(value == "true")
+	}
+	if value := option(registry.OptionValidateFields); value != "" {
+		b.ValidateFields = new(value == "true")
+	}
+	if value := option(registry.OptionPolicy); value != "" {
+		b.CompatibilityPolicy = &value
 	}
 	if value := option(registry.OptionAlias); value != "" {
 		b.Alias = &value
@@ -101,8 +114,8 @@ func putConfig(r *request) (any, error) {
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	if body.ValidateFields || body.ValidateRules || len(body.DefaultRuleSet)+len(body.OverrideRuleSet) > 0 || cmp.Or(body.CompatibilityPolicy, "STRICT") != "STRICT" {
-		return nil, coded(rw.InvalidConfig, "validateFields, validateRules, defaultRuleSet, overrideRuleSet and a compatibilityPolicy other than STRICT are not supported")
+	if body.ValidateRules || len(body.DefaultRuleSet)+len(body.OverrideRuleSet) > 0 {
+		return nil, coded(rw.InvalidConfig, "validateRules, defaultRuleSet and overrideRuleSet are not supported")
 	}
 	if err := r.view.SetConfig(r.ctx, r.scope(), body.options()...); err != nil {
 		return nil, err
