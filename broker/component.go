@@ -36,6 +36,7 @@ func (n *Node) newComponents() []component {
 		&n.cluster.shares,
 		tierComponent{n},
 		&n.cluster.schemas,
+		schemaLookupComponent{n},
 	}
 }
 

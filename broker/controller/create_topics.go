@@ -157,6 +157,9 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 	if err != nil {
 		return createdTopic{}, err
 	}
+	if err := checkSchemaValidation(spec.name, configs, d.brokerConfig()); err != nil {
+		return createdTopic{}, err
+	}
 	if err := cmp.Or(checkCleanupPolicy(spec.name, nil, configs), metadata.CheckTiering(spec.name, nil, configs, d.brokerConfig())); err != nil {
 		return createdTopic{}, err
 	}

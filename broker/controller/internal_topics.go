@@ -94,3 +94,14 @@ func checkCleanupPolicy(topic string, before, after []metadata.Config) error {
 	}
 	return fmt.Errorf("%w: cleanup.policy of %s must be compact, or coordinator state would be deleted", metadata.ErrInvalidConfig, topic)
 }
+
+// checkSchemaValidation rejects schema validation on an internal topic, whose records only brokers write.
+func checkSchemaValidation(topic string, configs []metadata.Config, b metadata.BrokerConfig) error {
+	if !metadata.IsInternal(topic) {
+		return nil
+	}
+	if c := metadata.TypedTopicConfig(configs, b); c.ValidateKeySchema || c.ValidateValueSchema {
+		return fmt.Errorf("%w: the internal topic %s cannot have schema validation", metadata.ErrInvalidConfig, topic)
+	}
+	return nil
+}

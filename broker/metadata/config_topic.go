@@ -15,10 +15,12 @@ const (
 	millisPerMinute = 60_000
 
 	unlimitedRecordBytes = 2147483639 // the default of max.decompressed.message.bytes
+
+	topicNameStrategy = "io.confluent.kafka.serializers.subject.TopicNameStrategy"
 )
 
 // topicConfigs defines every topic setting, sorted by name. Names, types and defaults are Kafka's, except
-// for the settings that begin with "pawl.".
+// for the settings that begin with "pawl." or "confluent.".
 //
 // Inherits names the broker settings that supply the value if the topic has none. An Inert setting is
 // accepted but has no effect, and its Doc gives the reason. An unsupported one is accepted only at its
@@ -35,6 +37,14 @@ var topicConfigs = []*ConfigDef{
 		Doc:   "Codec of stored batches. The leader recompresses batches that arrive in another codec; producer stores them as they arrive."},
 	{Name: "compression.zstd.level", Type: IntConfig, Default: "3", Check: between(-131072, 22), Inherits: inheritsFrom("compression.zstd.level"),
 		Doc: "Level for compression.type=zstd: -131072 to 22. The encoder has four settings: below 3, 3 to 5, 6 to 9, and 10 or more."},
+	{Name: "confluent.key.schema.validation", Type: BooleanConfig, Default: "false", Hidden: true, Level: LevelSchemas,
+		Doc: "Whether a produced batch is rejected unless each key is null or matches a schema that is registered under the subject TOPIC-key."},
+	{Name: "confluent.key.subject.name.strategy", Type: StringConfig, Default: topicNameStrategy, Check: oneOf(topicNameStrategy), Hidden: true, Level: LevelSchemas,
+		Doc: "How key validation names the subject. Only the default, which gives TOPIC-key, is accepted."},
+	{Name: "confluent.value.schema.validation", Type: BooleanConfig, Default: "false", Hidden: true, Level: LevelSchemas,
+		Doc: "Whether a produced batch is rejected unless each value is null or matches a schema that is registered under the subject TOPIC-value."},
+	{Name: "confluent.value.subject.name.strategy", Type: StringConfig, Default: topicNameStrategy, Check: oneOf(topicNameStrategy), Hidden: true, Level: LevelSchemas,
+		Doc: "How value validation names the subject. Only the default, which gives TOPIC-value, is accepted."},
 	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: inheritsFrom("log.cleaner.delete.retention.ms"),
 		Doc: "How long a tombstone is kept after it was first compacted, in milliseconds."},
 	{Name: "errors.deadletterqueue.group.enable", Type: BooleanConfig, Default: "false", Level: LevelCompatibility,
@@ -206,6 +216,9 @@ type TopicConfig struct {
 	CompressionLevel            int32 // of the codec in CompressionType; 0 if it has no levels
 	MaxDecompressedMessageBytes int32 // 0 for no limit
 
+	ValidateKeySchema   bool // confluent.key.schema.validation
+	ValidateValueSchema bool // confluent.value.schema.validation
+
 	Tiering Tiering
 }
 
@@ -251,6 +264,9 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 
 		LeaderThrottledReplicas:   topicConfigText(configs, b, "leader.replication.throttled.replicas"),
 		FollowerThrottledReplicas: topicConfigText(configs, b, "follower.replication.throttled.replicas"),
+
+		ValidateKeySchema:   strings.EqualFold(topicConfigText(configs, b, "confluent.key.schema.validation"), "true"),
+		ValidateValueSchema: strings.EqualFold(topicConfigText(configs, b, "confluent.value.schema.validation"), "true"),
 	}
 	switch c.CompressionType {
 	case "gzip", "lz4", "zstd":

@@ -46,6 +46,12 @@ func (q *batchJobs) add(j batchJob, out *Out) {
 	q.startWaiting(out)
 }
 
+// addFirst is add for a job that must not wait behind the others. It must need no memory.
+func (q *batchJobs) addFirst(j batchJob, out *Out) {
+	q.waiting = slices.Insert(q.waiting, 0, j)
+	q.startWaiting(out)
+}
+
 // startWaiting submits the waiting jobs that fit. One job always fits an empty budget.
 func (q *batchJobs) startWaiting(out *Out) {
 	for len(q.waiting) > 0 && len(q.running) < maxBatchJobs {

@@ -7,6 +7,7 @@
 //	catalog             the open partitions, the cluster metadata and the lease
 //	produceHandler      Produce requests and their acknowledgements
 //	recompressor        produced batches that need the topic's compression.type
+//	schemaValidator     produced batches that must match registered schemas
 //	verifier            batches that wait for the transaction coordinator
 //	fetchHandler        Fetch requests, their sessions and their delays
 //	listOffsetsHandler  ListOffsets requests

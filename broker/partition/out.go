@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/internal/schemacheck"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -23,6 +24,8 @@ type Out struct {
 	Reads     []ReadResult   // for the callers of ReadLocal
 	Verify    []Verification // for transaction coordinators
 	Confirmed []Confirmation // for the callers of Confirm
+
+	SchemaRequests []schemacheck.Request // for the schema registry; see Table.SchemaResponse
 
 	AlterISR []ISRProposal     // for the controller
 	Follow   []Follow          // for the fetcher; the last entry of a partition applies

@@ -5,6 +5,8 @@ package partition
 //   - Each partition's batch is validated separately and stored whole or not at all.
 //   - A batch is converted to the topic's compression.type, and must fit
 //     max.message.bytes before and after that.
+//   - With schema validation, a batch gets INVALID_RECORD unless its records match
+//     registered schemas, and NOT_ENOUGH_REPLICAS if the registry is unavailable.
 //   - acks=0 has no response, but holds its memory until the batch is stored. An
 //     error closes the connection, so that the client notices.
 //   - acks=1 waits for the leader's sync (its page cache with pawl.flush=os) and

@@ -68,6 +68,9 @@ func (h *produceHandler) fail(b queuedBatch, err error, out *Out) {
 		h.rejectRecords(b, invalid, out)
 		return
 	}
+	if mismatch, ok := errors.AsType[*schemaMismatchError](err); ok {
+		mismatch.addRecordErrors(b.slot)
+	}
 	h.reject(b.slot, err)
 	r.tryComplete(out)
 }

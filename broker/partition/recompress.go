@@ -15,7 +15,8 @@ import (
 
 var errStopping = fmt.Errorf("%w: the broker is stopping", replica.ErrNotLeader)
 
-// recompressor converts produced batches to their topic's compression.type.
+// recompressor converts produced batches to their topic's compression.type. Its queues also hold the
+// batches that schemaValidator is checking.
 //
 // This precedes every check of producer state, so to idempotence and transactions it
 // is only a delay in the network. Jobs finish in any order, but a partition's batches
@@ -29,8 +30,9 @@ type recompressor struct {
 // A recompression is a batch in a partition's queue.
 type recompression struct {
 	queuedBatch
-	running bool  // its job has no result yet
-	err     error // why the batch is rejected
+	running    bool  // its job has no result yet
+	validating bool  // schemaValidator has no result yet
+	err        error // why the batch is rejected
 }
 
 // storedCodec returns the codec in which a topic stores b.
@@ -46,29 +48,34 @@ func storedCodec(c *metadata.TopicConfig, b record.Batch) int8 {
 	return id
 }
 
-// enqueue takes a batch that needs another codec or must wait for one that does, and
+// enqueue takes a batch that needs another codec or schema validation, or must wait for one that does, and
 // reports whether it did.
 func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.ProduceEntry, at Moment, out *Out) bool {
 	t, cfg, r := rc.table, &p.topic.Config, slot.request
 	target := storedCodec(cfg, data.Batch)
-	// The broker's own batches are never converted. A batch with the right codec waits only if the partition
-	// has a queue.
+	// The broker's own batches are never converted or validated. A batch that needs neither waits only if the
+	// partition has a queue.
+	convert, checkSchemas := target != data.Batch.Codec(), cfg.ValidateKeySchema || cfg.ValidateValueSchema
+	needsJob := convert || checkSchemas
 	hasQueue := len(rc.queues) > 0 && rc.queues[p] != nil
-	if r.internal || (target == data.Batch.Codec() && !hasQueue) {
+	if r.internal || (!needsJob && !hasQueue) {
 		return false
 	}
 	b := &recompression{queuedBatch: queuedBatch{slot, data}}
 	rc.queues[p] = append(rc.queues[p], b)
 	r.pins++ // keeps the request's bytes until advance is done with the batch
 	switch {
-	case target == data.Batch.Codec():
+	case !needsJob:
 		assert.Reached("partition: batch queued behind a recompression")
 	case rc.stopped:
 		b.err = errStopping
 	default:
 		// Validate first, so that no job is spent on a batch that would be rejected anyway.
 		b.err = t.produces.validate(p, r, data, at)
-		b.running = b.err == nil
+		b.running = convert && b.err == nil
+	}
+	if checkSchemas && b.err == nil {
+		t.schemas.start(p, b, at, out)
 	}
 	if !b.running {
 		rc.advance(p, at, out)
@@ -111,11 +118,11 @@ func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Resul
 	}
 }
 
-// advance appends or rejects the batches at the head of a partition's queue, up to the first whose job is
-// still running.
+// advance appends or rejects the batches at the head of a partition's queue, up to the first that is still
+// being converted or validated.
 func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 	h := &rc.table.produces
-	for queue := rc.queues[p]; len(queue) > 0 && !queue[0].running; queue = rc.queues[p] {
+	for queue := rc.queues[p]; len(queue) > 0 && !queue[0].running && !queue[0].validating; queue = rc.queues[p] {
 		b := queue[0]
 		queue[0] = nil
 		if len(queue) > 1 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/internal/schemacheck"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
@@ -22,6 +23,7 @@ type Table struct {
 
 	produces         produceHandler
 	recompressor     recompressor
+	schemas          schemaValidator
 	batchJobs        batchJobs
 	verifier         verifier
 	fetches          fetchHandler
@@ -75,6 +77,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	}
 	t.produces = produceHandler{table: t, sweepAt: clock.Never, firstSequences: firstSequences{early: map[earlyKey]earlyBatch{}}}
 	t.recompressor = recompressor{table: t, queues: map[*Partition][]*recompression{}}
+	t.schemas = schemaValidator{table: t, resolver: schemacheck.NewResolver(), fetching: map[*schemacheck.Check]*schemaValidation{}}
 	t.batchJobs = batchJobs{running: map[job.Ticket]batchJob{}}
 	t.verifier = verifier{table: t, byID: map[uint64]*verification{}, byProducer: map[partitionProducer]*verification{}}
 	t.fetches = fetchHandler{
@@ -134,6 +137,8 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.batchJobs.jobDone(j.Ticket, res, at, out)
 	case job.FindInvalid:
 		t.batchJobs.jobDone(j.Ticket, res, at, out)
+	case job.CheckSchemas:
+		t.batchJobs.jobDone(j.Ticket, res, at, out)
 	case job.Truncate:
 		t.follower.truncationDone(j.Log, res, at, out)
 	case job.Reset:
@@ -182,7 +187,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 func (t *Table) NextWake() clock.Instant {
 	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.timers.Next(), t.throttles.nextWake(),
 		t.confirmer.nextWake(), t.candidacies.reportAt, t.deletions.nextWake(), t.remoteLookups.deadlines.Next(), t.leaderResets.nextWake(),
-		t.copies.nextWake())
+		t.copies.nextWake(), t.schemas.resolver.NextWake())
 }
 
 // Wake runs the timers that are due.
@@ -203,6 +208,7 @@ func (t *Table) Wake(at Moment, out *Out) {
 	if at.Now >= t.produces.sweepAt {
 		t.produces.expire(at, out)
 	}
+	t.schemas.expire(at.Now, at, out)
 	t.remoteLookups.expire(at.Now, at, out)
 	if at.Now >= t.leaderResets.nextWake() {
 		t.leaderResets.wake(at, out)
@@ -226,6 +232,7 @@ func (t *Table) Drain(at Moment, out *Out) {
 	// These limits treat every waiting request as timed out. Never-1 is the latest real deadline.
 	t.confirmer.resumeOrExpire(clock.Never, at, out)
 	t.fetches.expire(clock.Never-1, at, out)
+	t.schemas.expire(clock.Never-1, at, out)
 	t.remoteLookups.expire(clock.Never-1, at, out)
 }
 

@@ -366,6 +366,10 @@ func (c *coder) result(r *job.Result) {
 			c.boolean(&e.NullKey)
 			number(c, &e.Timestamp)
 		})
+	case job.CheckSchemas:
+		if r.Err == nil {
+			c.schemaReport(&r.Schemas)
+		}
 	case job.ReadBatches:
 		list(c, &r.Batches, c.batch)
 	case job.ListBatches:
@@ -388,6 +392,22 @@ func (c *coder) result(r *job.Result) {
 		number(c, &r.Reuse.Bytes)
 		number(c, &r.Reuse.Since)
 	}
+}
+
+func (c *coder) schemaReport(p **job.SchemaReport) {
+	if c.decoding {
+		*p = new(job.SchemaReport)
+	}
+	list(c, &(*p).Missing, func(ref *job.SchemaRef) {
+		c.boolean(&ref.Key)
+		c.boolean(&ref.ByGUID)
+		number(c, &ref.ID)
+		c.fixed(ref.GUID[:])
+	})
+	list(c, &(*p).Rejected, func(r *job.RejectedRecord) {
+		number(c, &r.Index)
+		c.text(&r.Reason)
+	})
 }
 
 func (c *coder) batchList(p **storage.BatchList) {

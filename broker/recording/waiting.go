@@ -54,6 +54,8 @@ func keyOf(j job.Job, early bool) jobKey {
 		key.ticket = j.Ticket
 	case job.FindInvalid:
 		key.ticket = j.Ticket
+	case job.CheckSchemas:
+		key.ticket = j.Ticket
 	case job.ReadBatches:
 		key.ticket = j.Ticket
 	case job.ListBatches:

@@ -216,6 +216,7 @@ type Result struct {
 	Repair     storage.RepairProgress     // Inspect, Patch, Rewrite
 	Copy       storage.Copy               // ReadCopy
 	Invalid    []InvalidRecord            // FindInvalid
+	Schemas    *SchemaReport              // CheckSchemas
 	Batches    []record.Batch             // ReadBatches
 	Export     storage.Export             // Export
 	Reuse      storage.ReuseStatus        // BeginCheckpoint, FinishCheckpoint; set after an error too

@@ -96,6 +96,8 @@ func (ReadCopy) Lane() Lane    { return Reads }
 func (ListBatches) Lane() Lane { return Reads }
 func (CopyRecords) Lane() Lane { return Reads }
 
+func (CheckSchemas) Lane() Lane { return Reads }
+
 // errorSet is a set of storage errors. Each bit stands for the storage.Err variable of the same name,
 // and corrupt for a *storage.DamageError.
 type errorSet uint8

@@ -223,6 +223,8 @@ func runOne(h *Holder, j Job) Result {
 		r.Batch, r.Bytes, r.Err = j.run()
 	case FindInvalid:
 		r.Invalid, r.Err = j.run()
+	case CheckSchemas:
+		r.Schemas, r.Err = j.run()
 	case ListBatches:
 		r.Listed, r.Err = j.run()
 	case CopyRecords:

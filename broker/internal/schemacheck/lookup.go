@@ -1,0 +1,118 @@
+package schemacheck
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/schema/serde"
+)
+
+// A lookup reads one schema from the registry, one request at a time: the schema itself, then the versions of the
+// subject, then each reference. It builds the same source as registry.Client, which blocks and so cannot run here.
+type lookup struct {
+	key     topicSchema
+	subject string
+	request rw.Request // the one to send, or the one in flight
+
+	root       rw.Schema
+	imports    []schema.Import
+	stack      []referrer // the path of the depth-first walk, from the root
+	visited    []string   // the names of the imports, including those on the stack
+	totalBytes int
+}
+
+// A referrer is a schema with the references that remain to be read.
+type referrer struct {
+	schema.Import
+	remaining []rw.Reference
+}
+
+func newLookup(key topicSchema) lookup {
+	l := lookup{key: key, subject: serde.Value.Subject(key.topic)}
+	if key.ref.Key {
+		l.subject = serde.Key.Subject(key.topic)
+	}
+	if key.ref.ByGUID {
+		l.request = rw.Request{Op: rw.OpSchemaByGUID, Schema: rw.Schema{GUID: key.ref.GUID}}
+	} else {
+		l.request = rw.Request{Op: rw.OpSchemas, IDs: []schema.ID{schema.ID(key.ref.ID)}}
+	}
+	return l
+}
+
+// step takes the outcome of l.request. It returns the result, or nil if l.request is the next one to send. An error
+// says nothing about the schema.
+func (l *lookup) step(resp rw.Response, err error) (*resolved, error) {
+	op := l.request.Op
+	switch notFound := errors.Is(err, schema.ErrNotFound); {
+	case notFound && op == rw.OpVersion:
+		return &resolved{rejection: fmt.Errorf("it references version %d of subject %q, which does not exist", l.request.Version, l.request.Subject)}, nil
+	case notFound:
+		return l.notRegistered(), nil
+	case err != nil:
+		return nil, err
+	case op != rw.OpSubject && len(resp.Schemas) != 1:
+		return nil, rw.ErrMalformed
+	}
+	switch op {
+	case rw.OpSubject:
+		return l.checkVersions(resp.State.Versions), nil
+	case rw.OpLookup:
+		if resp.Schemas[0].GUID != l.root.GUID {
+			return l.notRegistered(), nil
+		}
+		return l.visit("", l.root), nil
+	case rw.OpVersion:
+		return l.visit(l.visited[len(l.visited)-1], resp.Schemas[0]), nil
+	}
+	l.root = resp.Schemas[0]
+	l.request = rw.Request{Op: rw.OpSubject, Subject: l.subject}
+	return nil, nil
+}
+
+func (l *lookup) notRegistered() *resolved {
+	return &resolved{rejection: fmt.Errorf("not registered under subject %s", l.subject)}
+}
+
+// checkVersions continues the lookup if a live version of the subject has the schema.
+func (l *lookup) checkVersions(versions []rw.Version) *resolved {
+	switch {
+	case slices.ContainsFunc(versions, func(v rw.Version) bool { return v.ID == l.root.ID && !v.Deleted }):
+		return l.visit("", l.root)
+	case l.key.ref.ByGUID: // after an import, the subject may have the same schema under another id
+		l.request = rw.Request{Op: rw.OpLookup, Subject: l.subject, Schema: rw.Schema{Content: l.root.Content}}
+		return nil
+	}
+	return l.notRegistered()
+}
+
+// visit takes the root or a referenced schema, and requests the next reference. Each import follows those that it
+// depends on, and of several with one name the first is used.
+func (l *lookup) visit(name string, s rw.Schema) *resolved {
+	l.totalBytes += len(s.Text)
+	if len(l.visited) > schema.MaxReferences || l.totalBytes > schema.MaxTotalBytes {
+		return &resolved{rejection: fmt.Errorf("it exceeds %d references or %d bytes", schema.MaxReferences, schema.MaxTotalBytes)}
+	}
+	l.stack = append(l.stack, referrer{schema.Import{Name: name, Text: s.Text}, s.References})
+	for {
+		top := &l.stack[len(l.stack)-1]
+		switch {
+		case len(top.remaining) > 0:
+			next := top.remaining[0]
+			top.remaining = top.remaining[1:]
+			if !slices.Contains(l.visited, next.Name) {
+				l.visited = append(l.visited, next.Name)
+				l.request = rw.Request{Op: rw.OpVersion, Subject: next.Subject, Version: next.Version, Deleted: true}
+				return nil
+			}
+		case len(l.stack) > 1:
+			l.imports = append(l.imports, top.Import)
+			l.stack = l.stack[:len(l.stack)-1]
+		default:
+			return newResolved(schema.Source{Format: l.root.Format, Text: l.root.Text, Imports: l.imports, Lenient: true})
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package partition
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/schemacheck"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// schemaValidator checks produced batches against their registered schemas. Meanwhile a batch keeps its place in the
+// recompressor's queue, so the order of a partition's batches holds.
+type schemaValidator struct {
+	table    *Table
+	resolver *schemacheck.Resolver
+	fetching map[*schemacheck.Check]*schemaValidation // the batches that wait for the registry
+}
+
+// A schemaValidation is the check of one queued batch.
+type schemaValidation struct {
+	partition *Partition
+	batch     *recompression
+	produced  wire.ProduceEntry // as it arrived, since recompression replaces that of batch
+	check     *schemacheck.Check
+}
+
+// schemaMismatchError lists records of a batch that do not match a registered schema. The list is not empty.
+type schemaMismatchError struct{ records []job.RejectedRecord }
+
+func (e *schemaMismatchError) Unwrap() error { return wire.ErrInvalidRecord }
+func (e *schemaMismatchError) Error() string {
+	return fmt.Sprintf("record %d of the batch failed schema validation: %s", e.records[0].Index, e.records[0].Reason)
+}
+
+// addRecordErrors names the records in the response, as far as it has room (KIP-467).
+func (e *schemaMismatchError) addRecordErrors(slot produceSlot) {
+	reported := min(len(e.records), maxRecordErrors-slot.request.recordErrors)
+	slot.request.recordErrors += reported
+	for _, r := range e.records[:reported] {
+		slot.entry.ErrorRecords = append(slot.entry.ErrorRecords,
+			kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: r.Index, ErrorMessage: &r.Reason})
+	}
+}
+
+// start begins the validation of a queued batch. It ends by advancing the partition's queue.
+func (v *schemaValidator) start(p *Partition, b *recompression, at Moment, out *Out) {
+	cfg := &p.topic.Config
+	check := v.resolver.NewCheck(p.topic.Name, cfg.ValidateKeySchema, cfg.ValidateValueSchema, at.Now)
+	b.validating = true
+	v.table.batchJobs.add(v.newJob(&schemaValidation{p, b, b.ProduceEntry, check}), out)
+}
+
+func (v *schemaValidator) newJob(s *schemaValidation) batchJob {
+	v.table.lastTicket++
+	j := job.CheckSchemas{Ticket: v.table.lastTicket, Batch: s.produced.Batch, PayloadBytes: s.produced.Sizes.PayloadBytes, Check: s.check.Func()}
+	done := func(res job.Result, at Moment, out *Out) { v.jobDone(s, res, at, out) }
+	return batchJob{job: j, ticket: j.Ticket, request: s.batch.slot.request, done: done}
+}
+
+func (v *schemaValidator) jobDone(s *schemaValidation, res job.Result, at Moment, out *Out) {
+	switch {
+	case res.Err != nil:
+		v.finish(s, res.Err, at, out)
+	case v.table.recompressor.stopped:
+		v.finish(s, errStopping, at, out)
+	case s.batch.slot.request.completed:
+		v.finish(s, wire.ErrTimedOut, at, out)
+	case len(res.Schemas.Missing) > 0:
+		var resolved schemacheck.Out
+		v.fetching[s.check] = s
+		v.resolver.Fetch(s.check, res.Schemas.Missing, at.Now, &resolved)
+		v.apply(&resolved, at, out)
+	case len(res.Schemas.Rejected) > 0:
+		v.finish(s, &schemaMismatchError{res.Schemas.Rejected}, at, out)
+	default:
+		v.finish(s, nil, at, out)
+	}
+}
+
+// SchemaResponse takes the registry's response to one of Out.SchemaRequests, or the reason why there is none.
+func (t *Table) SchemaResponse(seq uint64, resp kmsg.Response, err error, at Moment, out *Out) {
+	var resolved schemacheck.Out
+	t.schemas.resolver.HandleResponse(seq, resp, err, at.Now, &resolved)
+	t.schemas.apply(&resolved, at, out)
+}
+
+// expire fails the batches whose lookups have a deadline up to limit.
+func (v *schemaValidator) expire(limit clock.Instant, at Moment, out *Out) {
+	var resolved schemacheck.Out
+	v.resolver.Expire(limit, &resolved)
+	v.apply(&resolved, at, out)
+}
+
+// apply carries out the resolver's output.
+func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) {
+	out.SchemaRequests = append(out.SchemaRequests, resolved.Requests...)
+	for _, check := range resolved.Ready {
+		s := v.fetching[check]
+		assert.That(s != nil, "partition: schemas fetched twice")
+		delete(v.fetching, check)
+		switch {
+		case v.table.recompressor.stopped:
+			v.finish(s, errStopping, at, out)
+		case check.Err != nil:
+			// As for a transaction's verification, this is the code that every producer retries.
+			v.finish(s, fmt.Errorf("%w: cannot validate the batch, because the schema registry is unavailable: %v", wire.ErrNotEnoughReplicas, check.Err), at, out)
+		default:
+			// Waiting jobs may need memory that is held by this batch, or by those queued behind it.
+			v.table.batchJobs.addFirst(v.newJob(s), out)
+		}
+	}
+}
+
+func (v *schemaValidator) finish(s *schemaValidation, err error, at Moment, out *Out) {
+	s.batch.validating = false
+	if s.batch.err == nil {
+		s.batch.err = err
+	}
+	v.table.recompressor.advance(s.partition, at, out)
+}
