@@ -1,0 +1,13 @@
+package main
+
+import "testing"
+
+// This follows the example of docs/schema-validation.md.
+func TestTopicRejectsRecordsWithoutTheirSchema(t *testing.T) {
+	s := newRegistryShell(t)
+	s.register("orders-value", "avro", `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}`)
+	s.expect(0, "", "topic create orders --config confluent.value.schema.validation=true")
+	s.expect(0, `{"id":7}`+"\n", "produce orders --encode")
+	s.expect(1, "plain text\n", "produce orders", "INVALID_RECORD")
+	s.expect(0, "", "consume orders --decode --until-end", `{"id":7}`)
+}
