@@ -3,7 +3,7 @@ package backup
 // This file copies the schema registry to the store, and restores it.
 
 import (
-	"context"
+	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"errors"
 	"fmt"
 	"slices"

@@ -2,7 +2,7 @@ package registry
 
 import (
 	"cmp"
-	"context"
+	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"errors"
 	"slices"
 

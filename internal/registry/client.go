@@ -4,7 +4,7 @@
 package registry
 
 import (
-	"context"
+	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"errors"
 	"fmt"
 	"time"

@@ -3,7 +3,7 @@ package registry
 // This file has the reads. Each page of a list is linearizable, but a list of several pages is not a snapshot.
 
 import (
-	"context"
+	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"slices"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"

@@ -31,7 +31,7 @@ var importTable = map[string]string{
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api internal/objstore internal/backup/backupwire",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
-	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire",
+	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/schemacheck",
 	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
@@ -53,17 +53,17 @@ var importTable = map[string]string{
 	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
 	// The dispatcher and the production host.
-	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue broker/internal/tier",
+	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue broker/internal/tier internal/registry/registrywire",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret internal/objstore internal/backup/backupwire",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile internal/objstore",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
-	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api",
+	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde",
 
 	// The internal packages of the core, by subject.
-	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire",
+	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire",
 	"broker/internal/access/audit":                  "broker/clock broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire",
 	"broker/internal/access/authorizer":             "broker/metadata broker/wire",
 	"broker/internal/access/quota":                  "broker/clock broker/metadata",
@@ -77,6 +77,7 @@ var importTable = map[string]string{
 	"broker/internal/control/dirreport":             "broker/metadata broker/wire storage/record",
 	"broker/internal/coordinators/coordination":     "broker/clock broker/internal/component broker/metadata broker/replica broker/wire storage storage/assert storage/job storage/record",
 	"broker/internal/coordinators/coordinationtest": "broker/clock broker/internal/coordinators/coordination broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
+	"broker/internal/coordinators/schemastore":      "broker/clock broker/internal/coordinators/coordination broker/metadata broker/wire internal/registry/registrywire internal/schema storage/record",
 	"broker/internal/coordinators/sharestate":       "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/wire storage/assert storage/record",
 	"broker/internal/coordinators/transaction":      "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record internal/backup/backupwire",
 	"broker/internal/disk/cleanup":                  "broker/metadata storage storage/record",
@@ -89,8 +90,9 @@ var importTable = map[string]string{
 	"broker/internal/monitoring/meter":              "broker/clock broker/metadata broker/quorum broker/telemetry broker/wire storage storage/job",
 	"broker/internal/monitoring/monitor":            "broker/clock broker/health broker/internal/monitoring/alert broker/metadata broker/predict broker/quorum broker/telemetry broker/wire",
 	"broker/internal/objectqueue":                   "broker/clock broker/internal/component internal/objstore storage/assert",
-	"broker/internal/protocol/api":                  "broker/metadata storage/assert",
+	"broker/internal/protocol/api":                  "broker/metadata storage/assert internal/registry/registrywire",
 	"broker/internal/protocol/listeners":            "broker/metadata broker/wire",
+	"broker/internal/schemacheck":                   "broker/clock internal/registry/registrywire internal/schema internal/schema/formats internal/schema/serde storage/job storage/record",
 	"broker/internal/scripttest":                    "",
 	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record broker/internal/tier",
 	"broker/internal/tier":                          "broker/clock broker/internal/component broker/internal/disk/cleanup broker/internal/list broker/metadata broker/producer broker/wire internal/objstore internal/remotelog storage storage/assert storage/record",
@@ -156,17 +158,19 @@ var importTable = map[string]string{
 	"broker/security/securitytest": "",
 
 	// Backup and restore, which the commands and the simulator run.
-	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record",
+	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/schema",
 	"internal/backup/backupwire": "",
 
 	// Schema formats and the schema registry, which the broker, the commands and the simulator share.
-	"internal/schema":            "",
-	"internal/schema/avro":       "internal/schema internal/schema/jsontext",
-	"internal/schema/formats":    "internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
-	"internal/schema/jsonschema": "internal/schema internal/schema/jsontext",
-	"internal/schema/jsontext":   "internal/schema",
-	"internal/schema/protobuf":   "internal/schema internal/schema/jsontext",
-	"internal/schema/serde":      "internal/schema internal/schema/formats",
+	"internal/registry":              "internal/registry/registrywire internal/schema",
+	"internal/registry/registrywire": "internal/schema",
+	"internal/schema":                "",
+	"internal/schema/avro":           "internal/schema internal/schema/jsontext",
+	"internal/schema/formats":        "internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
+	"internal/schema/jsonschema":     "internal/schema internal/schema/jsontext",
+	"internal/schema/jsontext":       "internal/schema",
+	"internal/schema/protobuf":       "internal/schema",
+	"internal/schema/serde":          "internal/schema internal/schema/formats",
 
 	// Decoding of the files that users write.
 	"broker/textfile": "",

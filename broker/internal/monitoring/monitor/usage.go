@@ -87,7 +87,7 @@ func (m *Monitor) clusterUsage(v *view) health.Usage {
 
 // sumTraffic merges the entries of each topic.
 func sumTraffic(parts []health.TopicTraffic) (sums []health.TopicTraffic) {
-	slices.SortFunc(parts, func(a, b health.TopicTraffic) int { return cmp.Compare(a.Topic, b.Topic) })
+	slices.SortStableFunc(parts, func(a, b health.TopicTraffic) int { return cmp.Compare(a.Topic, b.Topic) })
 	for i, part := range parts {
 		if i == 0 || parts[i-1].Topic != part.Topic {
 			sums = append(sums, health.TopicTraffic{Topic: part.Topic})
@@ -105,7 +105,7 @@ func sumLags(parts []health.GroupLag) (sums []health.GroupLag) {
 	compare := func(a, b health.GroupLag) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 	}
-	slices.SortFunc(parts, compare)
+	slices.SortStableFunc(parts, compare)
 	for i, part := range parts {
 		if i == 0 || compare(parts[i-1], part) != 0 {
 			sums = append(sums, health.GroupLag{Group: part.Group, Topic: part.Topic})
