@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"fmt"
 	"slices"
@@ -84,6 +85,9 @@ func (c *Client) dump(ctx context.Context) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
+	if err := checkComplete(versions, schemas); err != nil {
+		return Snapshot{}, err
+	}
 	missing := map[schema.ID]bool{}
 	for _, v := range versions {
 		missing[v.ID] = true
@@ -99,6 +103,16 @@ func (c *Client) dump(ctx context.Context) (Snapshot, error) {
 		return Snapshot{}, changed
 	}
 	return Snapshot{rw.Entries{Schemas: schemas, Versions: versions, Settings: settings}}, nil
+}
+
+// checkComplete returns an error if a version's schema has no record, which not even a permanent deletion removes.
+func checkComplete(versions []rw.Version, schemas []rw.Schema) error {
+	for _, v := range versions {
+		if _, found := slices.BinarySearchFunc(schemas, v.ID, func(s rw.Schema, id schema.ID) int { return cmp.Compare(s.ID, id) }); !found {
+			return fmt.Errorf("version %d of subject %q has schema id %d, which the registry's log has lost; delete that version permanently", v.Version, v.Subject, v.ID)
+		}
+	}
+	return nil
 }
 
 func (c *Client) listSettings(ctx context.Context) (settings []rw.Settings, digests []uint64, err error) {

@@ -152,6 +152,28 @@ func TestDumpIsASnapshot(t *testing.T) {
 	}
 }
 
+func TestDumpNamesAVersionWhoseSchemaIsLost(t *testing.T) {
+	s, ctx := newStore(), t.Context()
+	s.putVersion(rw.Version{Subject: "s", Version: 2, ID: 7})
+	client := registry.Client{Backoff: func(context.Context, int) error { return context.DeadlineExceeded }}
+	client.Send = func(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+		resp, records := s.serve(req.(*kmsg.DescribeClusterRequest))
+		for _, r := range records {
+			wantCode(t, 0, s.replay(r))
+		}
+		return resp, nil
+	}
+	if _, err := client.Dump(ctx); err == nil || !strings.Contains(err.Error(), `version 2 of subject "s" has schema id 7`) {
+		t.Fatalf("got %v", err)
+	}
+	for _, permanent := range []bool{false, true} {
+		_, err := client.DeleteVersion(ctx, "s", 2, permanent)
+		wantCode(t, 0, err)
+	}
+	_, err := client.Dump(ctx)
+	wantCode(t, 0, err)
+}
+
 func TestRestoreFindsConflictsBeforeItWrites(t *testing.T) {
 	f, ctx := newFixture(), t.Context()
 	s := registry.Snapshot{Entries: rw.Entries{Schemas: []rw.Schema{{ID: 9, Content: avro("y")}}, Versions: []rw.Version{{Subject: "s", Version: 1, ID: 9}}}}
