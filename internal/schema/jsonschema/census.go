@@ -11,7 +11,7 @@ import (
 // Each limit is for a schema together with the imports that it uses.
 const (
 	// maxSubschemas limits the objects and booleans, since any of them can be the target of a $ref.
-	maxSubschemas = 10_000
+	maxSubschemas = 7_500
 	// maxValues limits the JSON values of all types.
 	maxValues = 100_000
 	// maxTargets limits the distinct $ref values, the anchors and the $id values that name a resource.
