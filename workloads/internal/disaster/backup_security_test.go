@@ -52,6 +52,7 @@ func TestBackupOfSecureCluster(t *testing.T) {
 		"topic trim orders --partition 0 --before 3", "group seek billing --topic orders --to 5", "group seek workers --share --topic orders --to 7",
 		"group config workers --set share.record.lock.duration.ms=20000", "quota set --user operator consumer_byte_rate=1e8",
 		"cluster config --set log.retention.ms=-1",
+		"topic config orders --set confluent.value.schema.validation=true", // which its records would not pass
 	} {
 		c.expect(0, line+admin)
 	}
@@ -88,6 +89,9 @@ func TestBackupOfSecureCluster(t *testing.T) {
 		}
 	}
 	restored.expect(0, "topic config orders"+admin, "5000")
+	if err := restored.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("text")}).FirstErr(); !errors.Is(err, kerr.InvalidRecord) {
+		t.Errorf("a record without a schema gets %v", err)
+	}
 	restored.expect(0, "cluster config"+admin, "log.retention.ms")
 	restored.expect(0, "group describe billing"+admin, "lag 5")
 	restored.expect(0, "group describe workers"+admin, "lag 3")
