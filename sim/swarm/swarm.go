@@ -169,6 +169,8 @@ type Config struct {
 	Tiering Tiering
 	// Backup configures backups and their restore.
 	Backup Backup
+	// Schemas configures the clients of the schema registry.
+	Schemas Schemas
 	// Clients configures what applies to the clients of all workloads.
 	Clients Clients
 	// Monitor enables (1) or disables (-1) the client that calls the describe APIs. With 0 the seed decides.
@@ -281,6 +283,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Streams.fields()...)
 	out = append(out, c.Tiering.fields()...)
 	out = append(out, c.Backup.fields()...)
+	out = append(out, c.Schemas.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
@@ -479,6 +482,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawStreams(seed)
 	c.drawTiering(seed)
 	c.drawBackup(seed)
+	c.drawSchemas(seed)
 	c.drawSearch(seed)
 	c.drawDegradation(seed)
 	c.drawDisks(seed)

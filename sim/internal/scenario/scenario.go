@@ -45,6 +45,7 @@ var afterFaults = []func(*env){
 	notifierOutage,
 	failedDisk,
 	restartAll,
+	(*env).VerifyRestarted,
 	changeAddresses,
 	silentCorruption,
 	scatteredCorruption,

@@ -27,6 +27,8 @@ const (
 	shareConnections       = 6000
 	tieringConnections     = 8400
 	streamsConnections     = 8500
+	schemaConnections      = 8700
+	schemaAuditConnections = 8750
 	backupConnections      = 8900
 	reconfigureConnections = 9000
 	proberConnections      = 9400

@@ -59,6 +59,8 @@ type hooks struct {
 	// verify is called once the faults and the load have ended and the nodes have
 	// converged. It may block, for example in Set.requestWithRetries.
 	verify func()
+	// verifyRestarted is like verify, but is called later, when every node has been restarted.
+	verifyRestarted func()
 	// count adds what the clients have done to the run's counters.
 	count func(counts map[string]int64)
 	// close frees what the workload holds, however the run has ended.
@@ -84,9 +86,10 @@ var registry = []func(*Set) hooks{
 	consumerGroup,
 	monitor,
 	upgrade,
-	transactional, // takes no ids; logCleanup verifies its topics too
-	shareGroups,   // likewise, and it consumes the topics of the transactions
-	tiering,       // likewise
+	transactional,  // takes no ids; logCleanup verifies its topics too
+	shareGroups,    // likewise, and it consumes the topics of the transactions
+	tiering,        // likewise
+	schemaRegistry, // takes no ids; logCleanup verifies its topic too
 	logCleanup,
 	rebalance,
 	discovery,
@@ -184,6 +187,15 @@ func (s *Set) Verify() {
 	for _, h := range s.hooks {
 		if h.verify != nil {
 			h.verify()
+		}
+	}
+}
+
+// VerifyRestarted runs the workloads' checks of what the nodes have recovered after a restart.
+func (s *Set) VerifyRestarted() {
+	for _, h := range s.hooks {
+		if h.verifyRestarted != nil {
+			h.verifyRestarted()
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -143,6 +144,10 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 	case *kmsg.InitProducerIDRequest: // it may wait for the abort of a transaction
 		if body.TransactionalID != nil {
 			r.scope, r.limit = needsEverything, 3*r.limit
+		}
+	case *kmsg.DescribeClusterRequest:
+		if _, isRegistry := registrywire.OpOf(body); isRegistry { // it may ask the controller, and then the coordinator
+			r.scope, r.limit = needsEverything, 3*r.limit+c.confirmation()
 		}
 	case *kmsg.UpdateFeaturesRequest: // it waits for a new heartbeat from every node
 		r.scope, r.limit = needsEverything, r.limit+2*c.setting("broker.heartbeat.interval.ms")

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
@@ -135,6 +136,10 @@ var roles = map[requestKind]role{
 	{api: kmsg.ListPartitionReassignments}: requires(permission{cluster, describe}),
 	{api: kmsg.DescribeLogDirs}:            requires(permission{cluster, describe}),
 	{api: kmsg.DescribeQuorum}:             requires(permission{cluster, describe}),
+
+	// The reads and the writes of the schema registry.
+	{kmsg.DescribeCluster, topic}:   requires(permission{topic, read}),
+	{kmsg.DescribeCluster, cluster}: requires(permission{cluster, alter}),
 }
 
 // kindOf classifies a request. It reports false for one that has no role, such as a request for the configs of
@@ -153,6 +158,12 @@ func kindOf(req kmsg.Request) (kind requestKind, ok bool) {
 		}
 	case *kmsg.FindCoordinatorRequest:
 		kind.subject = map[int8]kmsg.ACLResourceType{0: group, kafka.TransactionCoordinator: txnID}[r.CoordinatorType]
+	case *kmsg.DescribeClusterRequest:
+		if op, isRegistry := registrywire.OpOf(r); op.IsWrite() {
+			kind.subject = cluster
+		} else if isRegistry {
+			kind.subject = topic
+		}
 	case *kmsg.DescribeConfigsRequest:
 		for _, resource := range r.Resources {
 			configTypes = append(configTypes, resource.ResourceType)

@@ -1,0 +1,82 @@
+package schemas
+
+import (
+	"fmt"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// maxSteps bounds the search. Unlike a timeout, it gives the same verdict on every machine.
+const maxSteps = 300_000
+
+// state is a node of the search.
+type state struct {
+	model
+	depth int // the calls linearized so far
+	// ended is set after all completed calls. The writes that remain are those that never took effect.
+	ended bool
+}
+
+// search looks for a linearization, and remembers the call that has blocked its longest attempt.
+type search struct {
+	steps     int
+	depth     int
+	blocked   *Call
+	blockedBy Result // what the model returns instead
+}
+
+// Check reports a violation if the history is not linearizable. It returns false if the search has reached its limit
+// without a verdict.
+func (h *History) Check() (decided bool) {
+	end := h.position + 1
+	operations := []porcupine.Operation{{Call: end, Return: end}}
+	for _, c := range h.calls {
+		if c.end != never || c.op.IsWrite() {
+			operations = append(operations, porcupine.Operation{Input: c, Call: c.start, Return: c.end})
+		}
+	}
+	var s search
+	legal := porcupine.CheckOperations(porcupine.Model{
+		Init:  func() any { return state{} },
+		Step:  func(from, input, _ any) (bool, any) { return s.step(from.(state), input) },
+		Equal: func(a, b any) bool { return a.(state).equal(b.(state).model) },
+	}, operations)
+	switch {
+	case legal:
+	case s.steps > maxSteps:
+		return false
+	default:
+		h.Violate(CheckLinearizable, "%s", s.describe(len(operations)-1))
+	}
+	return true
+}
+
+// step linearizes a *Call, or the end of the history if input is nil.
+func (s *search) step(from state, input any) (bool, state) {
+	s.steps++
+	if s.steps > maxSteps {
+		return false, from
+	}
+	c, isCall := input.(*Call)
+	if !isCall || from.ended {
+		return true, state{ended: true}
+	}
+	next, result := from.apply(c.op)
+	to := state{model: next, depth: from.depth + 1}
+	if c.end == never {
+		// Where it would change nothing, it can as well come after the end. That prunes most of the search.
+		return !next.equal(from.model), to
+	}
+	if result.equal(c.result) {
+		return true, to
+	}
+	if s.blocked == nil || from.depth > s.depth || from.depth == s.depth && c.end < s.blocked.end {
+		s.depth, s.blocked, s.blockedBy = from.depth, c, result
+	}
+	return false, from
+}
+
+func (s *search) describe(calls int) string {
+	return fmt.Sprintf("at most %d of %d calls have a legal order; then %s returns %s, and the model %s",
+		s.depth, calls, s.blocked.op, s.blocked.result, s.blockedBy)
+}

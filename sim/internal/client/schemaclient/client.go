@@ -1,0 +1,166 @@
+// Package schemaclient runs the schema registry's own client, registry.Client, in simulated time, and records its
+// operations for package schemas.
+package schemaclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/registry"
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/schema/avro"
+	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
+	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+)
+
+// Workload is what the clients share.
+type Workload struct {
+	// Process runs the clients. Their methods block, so only its threads may call them.
+	Process *coroutine.Process
+	History schemas.History
+	// Observe is called before each result is recorded.
+	Observe func()
+	// MayLackLevel says that the cluster starts below the registry's feature level.
+	MayLackLevel bool
+	Count        func(event string)
+
+	// The clients aim at what any of them has seen.
+	highestID   int32
+	lastVersion map[string]int32 // by subject
+}
+
+// Client performs one operation at a time. It sends each request to a random node.
+type Client struct {
+	load     *Workload
+	conns    *kafka.Cluster
+	registry registry.Client
+	rng      *rand.Rand
+	// retryUntil ends the retries of the current operation, which get retryFor.
+	retryFor   time.Duration
+	retryUntil time.Duration
+}
+
+// NewClient returns a client that retries each operation for a time.
+func (w *Workload) NewClient(conns *kafka.Cluster, rng *rand.Rand, retryFor time.Duration) *Client {
+	conns.FailFast()
+	c := &Client{load: w, conns: conns, rng: rng, retryFor: retryFor}
+	c.registry = registry.Client{Send: c.send, Parse: avro.Parse, Backoff: c.backoff, AtMostOnce: true}
+	return c
+}
+
+func (c *Client) send(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := c.await(func(done kafka.Callback) { c.conns.SendToNode(c.rng.IntN(c.conns.Nodes()), req, done) })
+	if errors.Is(err, kafka.ErrNotSent) {
+		return nil, rw.ErrNotExecuted
+	}
+	return resp, err
+}
+
+// await blocks until the request that start sends has finished.
+func (c *Client) await(start func(kafka.Callback)) (resp kmsg.Response, err error) {
+	err = coroutine.ErrKilled // if the run ends first
+	c.load.Process.Await(func(wake func()) {
+		start(func(r kmsg.Response, e error) {
+			resp, err = r, e
+			wake()
+		})
+	})
+	return resp, err
+}
+
+func (c *Client) now() time.Duration { return time.Duration(c.load.Process.Now()) }
+
+func (c *Client) backoff(_ context.Context, retry int) error {
+	if c.now() >= c.retryUntil {
+		return context.DeadlineExceeded
+	}
+	return c.load.Process.Sleep(registry.Delay(retry))
+}
+
+// Do performs and records an operation. A rejection is a result; an error means that there is none.
+func (c *Client) Do(op schemas.Operation) (schemas.Result, error) {
+	w := c.load
+	c.retryUntil = c.now() + c.retryFor
+	call := w.History.Begin(op)
+	result, err := c.perform(context.Background(), op)
+	if killed := w.Process.Err(); killed != nil {
+		return schemas.Result{}, killed
+	}
+	w.Observe()
+	switch code := rw.CodeOf(err); {
+	case err == nil:
+		w.History.Complete(call, result)
+		w.remember(op, result)
+		w.Count(string(op.Kind))
+		return result, nil
+	case errors.Is(err, registry.ErrOutcomeUnknown):
+		w.Count("outcome unknown")
+	case errors.Is(err, registry.ErrUnavailable), errors.Is(err, registry.ErrFeatureLevel) && w.MayLackLevel:
+		w.History.Discard(call)
+		w.Count("unavailable")
+	case code != 0:
+		result = schemas.Result{Code: schemas.Code(code)}
+		w.History.Complete(call, result)
+		w.Count(string(op.Kind) + " rejected")
+		return result, nil
+	default:
+		w.History.Violate(schemas.CheckAvailable, "%s fails with an error that is not retriable: %v", op, err)
+	}
+	return schemas.Result{}, err
+}
+
+func (w *Workload) remember(op schemas.Operation, result schemas.Result) {
+	w.highestID = max(w.highestID, result.ID)
+	if op.Kind == schemas.Register {
+		if w.lastVersion == nil {
+			w.lastVersion = map[string]int32{}
+		}
+		w.lastVersion[op.Subject] = result.Version
+	}
+}
+
+func (c *Client) perform(ctx context.Context, op schemas.Operation) (result schemas.Result, err error) {
+	var found registry.Registered
+	switch op.Kind {
+	case schemas.Register:
+		s := registry.Submission{Subject: op.Subject, Content: rw.Content{Text: op.Schema.Text()}}
+		if version := op.Schema.BaseVersion; version != 0 {
+			s.References = []rw.Reference{{Name: "Base", Subject: schemas.BaseSubject, Version: version}}
+		}
+		found, _, err = c.registry.Register(ctx, s)
+	case schemas.DeleteVersion:
+		_, err = c.registry.DeleteVersion(ctx, op.Subject, op.Version, op.Permanent)
+	case schemas.DeleteSubject:
+		_, err = c.registry.DeleteSubject(ctx, op.Subject, op.Permanent)
+	case schemas.SetLevel:
+		err = c.registry.SetConfig(ctx, op.Subject, rw.Option{Name: registry.OptionCompatibility, Value: op.Level})
+	case schemas.ReadID:
+		found.Schema, err = c.registry.Schema(ctx, schema.ID(op.ID))
+	case schemas.ReadVersion:
+		found, err = c.registry.Version(ctx, op.Subject, op.Version, false)
+	case schemas.ReadSubject:
+		state, err := c.registry.Subject(ctx, op.Subject)
+		return resultOfSubject(state), err
+	}
+	result = schemas.Result{ID: int32(found.Schema.ID), Version: found.Version.Version, Content: schemas.Content{Text: found.Schema.Text}}
+	for _, r := range found.Schema.References {
+		result.Content.BaseVersion = r.Version
+	}
+	return result, err
+}
+
+func resultOfSubject(state rw.SubjectState) schemas.Result {
+	settings := registry.Settings{Own: state.Own, Global: state.Global}
+	result := schemas.Result{Level: cmp.Or(settings.Option(registry.OptionCompatibility), string(registry.Backward))}
+	for _, v := range state.Versions {
+		result.Versions = append(result.Versions, schemas.Version{Subject: v.Subject, Number: v.Version, ID: int32(v.ID), Deleted: v.Deleted})
+	}
+	return result
+}

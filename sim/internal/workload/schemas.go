@@ -1,0 +1,165 @@
+package workload
+
+import (
+	"errors"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
+	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
+	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+const (
+	// schemaRounds and healedSchemaRounds are the most turns that each client takes under load, and after it.
+	schemaRounds, healedSchemaRounds = 30, 6
+	// firstAuditVariant is above the variants that clients draw.
+	firstAuditVariant = 100
+)
+
+// schemaWorkload runs clients of the schema registry, and checks their history.
+type schemaWorkload struct {
+	set     *Set
+	load    schemaclient.Workload
+	clients []*schemaclient.Client
+	retired bool
+	// waived is set once faults may have destroyed records of the registry. The history is checked up to then.
+	waived bool
+	audits int
+}
+
+func schemaRegistry(s *Set) hooks {
+	if s.Config.Schemas.Clients == 0 {
+		return hooks{}
+	}
+	w := &schemaWorkload{set: s}
+	w.load = schemaclient.Workload{
+		Process: coroutine.New(s.Kernel, 0), History: schemas.History{Violate: w.violate}, Observe: w.checkBeforeDataLoss,
+		MayLackLevel: s.Config.Cleanup.Upgrade != noUpgrade, Count: func(event string) { s.Count("schemas: " + event) },
+	}
+	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit, close: w.load.Process.Close}
+	if s.Config.Transactions.Writers == 0 { // otherwise that workload has the setting, which __pawl_schemas shares
+		h.settings = []metadata.Config{cluster.Setting("transaction.state.log.min.isr", s.Config.MinISR)}
+	}
+	return h
+}
+
+func (w *schemaWorkload) start() {
+	s := w.set
+	timeout := max(2*s.requestTimeout(), 400*time.Millisecond)
+	for i, name := range numberedNames("schema-client", s.Config.Schemas.Clients) {
+		turns := s.schedule.ForClient(name)
+		client := w.load.NewClient(s.connect(i%len(s.Shared), schemaConnections+i, timeout), turns.Random(), timeout)
+		w.clients = append(w.clients, client)
+		(&schemaTurns{w, client, turns}).scheduleNext()
+	}
+	s.background = append(s.background, w)
+}
+
+// schemaTurns gives one client its turns.
+type schemaTurns struct {
+	workload *schemaWorkload
+	client   *schemaclient.Client
+	turns    *schedule.Turns
+}
+
+// scheduleNext waits for the next round. The clients start together, so that their few operations overlap.
+func (t *schemaTurns) scheduleNext() {
+	s := t.workload.set
+	round := max(cluster.Millis(s.Config.DurationMillis)/schemaRounds, 50*time.Millisecond)
+	jitter := kernel.Between(t.turns.Random(), 0, time.Millisecond)
+	t.turns.Schedule(round-time.Duration(s.Kernel.Now())%round+jitter, t, 0)
+}
+
+// Happen takes a turn. It implements kernel.Handler.
+func (t *schemaTurns) Happen(kernel.EventType, uint64) {
+	w := t.workload
+	if w.retired || w.set.FaultsEnded {
+		return
+	}
+	rng := t.turns.Begin()
+	op := w.load.Draw(rng)
+	t.turns.Record(op)
+	w.load.Process.Go(func() {
+		t.client.Act(op, rng)
+		t.scheduleNext()
+	})
+}
+
+// Retire implements backgroundClient.
+func (w *schemaWorkload) Retire() { w.retired = true }
+
+// Idle implements backgroundClient.
+func (w *schemaWorkload) Idle() bool { return w.load.Process.Done() }
+
+func (w *schemaWorkload) violate(check, format string, args ...any) {
+	if !w.waived {
+		w.set.Check.Violate(check, format, args...)
+	}
+}
+
+// checkBeforeDataLoss checks the history for the last time if later results may rest on destroyed records.
+func (w *schemaWorkload) checkBeforeDataLoss() {
+	if s := w.set; s.DataLost() || s.Check.Damage[history.Partition{Topic: metadata.Schemas}] != "" {
+		w.checkHistory()
+		w.waived = true
+	}
+}
+
+// checkHistory does nothing once clocks have drifted further than leases allow, because reads may then be stale.
+func (w *schemaWorkload) checkHistory() {
+	if w.waived || w.set.Check.Beyond {
+		return
+	}
+	if w.load.History.Check() {
+		w.load.Count("history checked")
+	} else {
+		w.load.Count("history too long to check")
+	}
+}
+
+// mustServe reports whether the registry is required to be available.
+func (w *schemaWorkload) mustServe() bool {
+	w.checkBeforeDataLoss()
+	return !w.waived && !w.set.LivenessWaived() && w.set.Check.Newest().FeatureLevel() >= metadata.LevelSchemas
+}
+
+// verify lets the clients continue for a moment, because many runs are unavailable for most of the load.
+func (w *schemaWorkload) verify() {
+	s := w.set
+	for round := 0; round < healedSchemaRounds && w.mustServe() && w.Idle(); round++ {
+		for i, client := range w.clients {
+			rng := s.Kernel.Stream("schema client after faults", uint64(i), uint64(round))
+			w.load.Process.Go(func() { client.Act(w.load.Draw(rng), rng) })
+		}
+		s.RunUntil(cluster.HealLimit, w.Idle)
+	}
+	w.audit()
+}
+
+// audit reads the whole registry and checks the history. After the nodes have restarted, the reads show what the
+// coordinator loads from the compacted topic.
+func (w *schemaWorkload) audit() {
+	s := w.set
+	if w.mustServe() {
+		w.audits++
+		conns := s.connect(s.probeHost(), schemaAuditConnections+w.audits, liveness.ClientTimeout)
+		auditor := w.load.NewClient(conns, s.Kernel.Stream("schema audit", uint64(w.audits)), cluster.HealLimit)
+		failure := errors.New("the final reads do not finish")
+		w.load.Process.Go(func() { failure = auditor.Audit(firstAuditVariant + w.audits) })
+		s.RunUntil(10*cluster.HealLimit, w.Idle)
+		if failure != nil && w.mustServe() {
+			w.violate(schemas.CheckAvailable, "without faults: %v", failure)
+		}
+		conns.Disconnect()
+		s.AwaitConvergence()
+	}
+	if !s.Ended() {
+		w.checkHistory()
+	}
+}
