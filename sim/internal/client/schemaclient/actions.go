@@ -3,11 +3,8 @@ package schemaclient
 // This file decides what the clients do.
 
 import (
-	"errors"
-	"fmt"
 	"math/rand/v2"
 
-	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 )
 
@@ -24,7 +21,7 @@ func pick[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(val
 
 // Draw returns a random operation.
 func (w *Workload) Draw(rng *rand.Rand) schemas.Operation {
-	op := schemas.Operation{Subject: pick(rng, schemas.BaseSubject, "orders", "orders", "payments")}
+	op := schemas.Operation{Subject: pick(rng, subjects...)}
 	const firstRead = 16
 	roll := rng.IntN(20)
 	if w.History.Unresolved() >= maxUnresolved {
@@ -83,35 +80,3 @@ func (c *Client) Act(op schemas.Operation, rng *rand.Rand) {
 	}
 }
 
-// Audit reads every subject and id, and registers a schema that must get the next id. Its variant must be new.
-func (c *Client) Audit(variant int) error {
-	var ops []schemas.Operation
-	for _, subject := range subjects {
-		ops = append(ops, schemas.Operation{Kind: schemas.ReadSubject, Subject: subject})
-	}
-	ops = append(ops, schemas.Operation{Kind: schemas.Register, Subject: schemas.BaseSubject, Schema: schemas.Schema{Variant: variant}})
-	if err := c.doAll(ops); err != nil {
-		return err
-	}
-	ops = nil
-	for id := range c.load.highestID + 1 {
-		ops = append(ops, schemas.Operation{Kind: schemas.ReadID, ID: id + 1})
-	}
-	return c.doAll(ops)
-}
-
-// doAll performs idempotent operations until each has a result. A connection that a restart has closed may leave the
-// outcome of an attempt unknown.
-func (c *Client) doAll(ops []schemas.Operation) error {
-	for _, op := range ops {
-		deadline := c.now() + c.retryFor
-		_, err := c.Do(op)
-		for errors.Is(err, registry.ErrOutcomeUnknown) && c.now() < deadline {
-			_, err = c.Do(op)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", op, err)
-		}
-	}
-	return nil
-}
