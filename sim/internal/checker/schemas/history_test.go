@@ -97,7 +97,7 @@ func TestSearchIsBounded(t *testing.T) {
 		h.Begin(register(BaseSubject, Schema{Variant: variant}))
 	}
 	h.call(Operation{Kind: ReadSubject, Subject: "a"}, Result{Level: "NONE"})
-	if h.Check() {
+	if h.checkWithin(1000) {
 		t.Error("the search has tried every order of 20 writes")
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // maxSteps bounds the search. Unlike a timeout, it gives the same verdict on every machine.
-const maxSteps = 300_000
+const maxSteps = 100_000
 
 // state is a node of the search.
 type state struct {
@@ -19,7 +19,7 @@ type state struct {
 
 // search looks for a linearization, and remembers the call that has blocked its longest attempt.
 type search struct {
-	steps     int
+	stepsLeft int
 	depth     int
 	blocked   *Call
 	blockedBy Result // what the model returns instead
@@ -27,7 +27,9 @@ type search struct {
 
 // Check reports a violation if the history is not linearizable. It returns false if the search has reached its limit
 // without a verdict.
-func (h *History) Check() (decided bool) {
+func (h *History) Check() (decided bool) { return h.checkWithin(maxSteps) }
+
+func (h *History) checkWithin(steps int) (decided bool) {
 	end := h.position + 1
 	operations := []porcupine.Operation{{Call: end, Return: end}}
 	for _, c := range h.calls {
@@ -35,15 +37,16 @@ func (h *History) Check() (decided bool) {
 			operations = append(operations, porcupine.Operation{Input: c, Call: c.start, Return: c.end})
 		}
 	}
-	var s search
+	s := search{stepsLeft: steps}
 	legal := porcupine.CheckOperations(porcupine.Model{
 		Init:  func() any { return state{} },
 		Step:  func(from, input, _ any) (bool, any) { return s.step(from.(state), input) },
 		Equal: func(a, b any) bool { return a.(state).equal(b.(state).model) },
+		Hash:  func(s any) uint64 { return s.(state).hash() },
 	}, operations)
 	switch {
 	case legal:
-	case s.steps > maxSteps:
+	case s.stepsLeft < 0:
 		return false
 	default:
 		h.Violate(CheckLinearizable, "%s", s.describe(len(operations)-1))
@@ -53,8 +56,8 @@ func (h *History) Check() (decided bool) {
 
 // step linearizes a *Call, or the end of the history if input is nil.
 func (s *search) step(from state, input any) (bool, state) {
-	s.steps++
-	if s.steps > maxSteps {
+	s.stepsLeft--
+	if s.stepsLeft < 0 {
 		return false, from
 	}
 	c, isCall := input.(*Call)

@@ -19,6 +19,19 @@ func (m model) equal(other model) bool {
 	return slices.Equal(m.schemas, other.schemas) && slices.Equal(m.versions, other.versions) && maps.Equal(m.levels, other.levels)
 }
 
+// hash tells apart most states that the same calls reach in different orders. Without it Porcupine compares each of
+// them with all the others.
+func (m model) hash() (sum uint64) {
+	const prime = 1099511628211
+	for _, s := range m.schemas {
+		sum = sum*prime + uint64(s.Variant)<<16 + uint64(s.BaseVersion)<<8 + uint64(len(s.Type))
+	}
+	for _, v := range m.versions {
+		sum = sum*prime + uint64(v.ID)<<16 + uint64(v.Number)
+	}
+	return sum
+}
+
 func (m model) apply(op Operation) (model, Result) {
 	switch op.Kind {
 	case Register:
