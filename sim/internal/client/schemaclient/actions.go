@@ -79,4 +79,3 @@ func (c *Client) Act(op schemas.Operation, rng *rand.Rand) {
 		c.Do(op)
 	}
 }
-
