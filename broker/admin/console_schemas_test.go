@@ -44,6 +44,8 @@ func TestSchemasInTheConsole(t *testing.T) {
 		f.expect(path, 404, "", admin)
 	}
 	f.expect("subject", 400, "name: want", admin)
+	f.expectChange("DELETE topics/__pawl_schemas", `{"confirm":"__pawl_schemas"}`, 400, "is internal", admin)
+	f.expectChange("POST topics/t/records", `{"value":"hello"}`, 400, "value has a JSON string; want an object", admin)
 
 	const produce, encoded = "POST topics/t/records", `{"value":{"encoding":"schema","subject":"s","data":"{\"n\":7,\"e\":{\"E\":\"A\"}}"}}`
 	f.expectChange(produce, encoded, 200, `"offset":0`, admin)

@@ -14,24 +14,20 @@ import (
 
 // proxyHandler returns the routes of pawl.proxy.listen.
 func (s *site) proxyHandler() http.Handler {
-	service := s.schemas()
-	proxy := httpproxy.New(s.broker, proxyRegistry{service.Resolver(), service})
+	proxy := httpproxy.New(s.broker, proxyRegistry{s.schemas()})
 	s.closers = append(s.closers, proxy.Close)
 	return proxy
 }
 
 // proxyRegistry implements httpproxy.Registry.
-type proxyRegistry struct {
-	schema.Resolver
-	service *schemas.Service
-}
+type proxyRegistry struct{ *schemas.Service }
 
 func (r proxyRegistry) Register(ctx context.Context, caller access.Caller, subject string, format schema.Format, text string) (schema.ID, error) {
-	registered, err := r.service.As(caller).Register(ctx, registry.Submission{Subject: subject, Content: registrywire.Content{Format: format, Text: text}})
+	registered, err := r.As(caller).Register(ctx, registry.Submission{Subject: subject, Content: registrywire.Content{Format: format, Text: text}})
 	return registered.Schema.ID, err
 }
 
 func (r proxyRegistry) CheckRead(ctx context.Context, caller access.Caller, id schema.ID) error {
-	_, err := r.service.As(caller).Schema(ctx, id)
+	_, err := r.As(caller).Schema(ctx, id)
 	return err
 }

@@ -111,6 +111,10 @@ func TestRegistryAPI(t *testing.T) {
 		t.Errorf("not a descriptor: %s", descriptor.Schema)
 	}
 	f.callRegistry("POST /subjects/p "+submitting(descriptor.Schema, proto), 200, `"id":51`)
+	f.callRegistry("POST /subjects/p/versions "+submitting(descriptor.Schema, proto), 200, descriptor.Schema)
+	f.callRegistry(`POST /subjects/p/versions {"schema":{"type":"string"}}`, 400, "schema has a JSON object; want a string")
+	f.callRegistry(`POST /subjects/q/versions {"type":"string"}`, 422, "in the field schema")
+	f.callRegistry("POST /subjects/q/versions "+submitting("message M {}"), 422, "set schemaType")
 	f.callRegistry("DELETE /subjects/p", 403, "40301", header("Sec-Fetch-Site", "cross-site"))
 	f.callRegistry("GET /subjects", 403, "40301", host("rebound.example"))
 }

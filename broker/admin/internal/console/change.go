@@ -76,7 +76,7 @@ func readBody(req *http.Request, body any) error {
 		return access.Errorf(http.StatusRequestEntityTooLarge, "the request is larger than %d bytes", maxBodyBytes)
 	}
 	if err != nil && err != io.EOF {
-		return badRequest("invalid request body: %.200s", err)
+		return badRequest("invalid request body: %.200s", access.ExplainJSON(err))
 	}
 	if decoder.More() {
 		return badRequest("invalid request body: want a single JSON object")

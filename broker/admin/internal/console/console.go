@@ -21,7 +21,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
 const (
@@ -30,8 +29,6 @@ const (
 	maxCalls       = 8
 	maxRecordCalls = 2
 	maxChangeCalls = 4
-
-	codecCacheBytes = 16 << 20
 )
 
 // endpoint returns the data of a response. It need not check its query parameters: r.query keeps the first
@@ -95,7 +92,7 @@ type Config struct {
 
 // Register adds the console and its API to mux.
 func Register(mux *http.ServeMux, cfg Config) {
-	guard, codec := cfg.Guard, serde.New(cfg.Schemas.Resolver(), codecCacheBytes)
+	guard := cfg.Guard
 	mux.HandleFunc("GET /{$}", serveAsset)
 	mux.HandleFunc("GET /assets/{file...}", serveAsset)
 	sameOrigin := http.NewCrossOriginProtection()
@@ -111,7 +108,7 @@ func Register(mux *http.ServeMux, cfg Config) {
 			if !ok {
 				method, path = http.MethodGet, route
 			}
-			mux.Handle(method+" /api/v1/"+path, handler{&cfg, codec, slots, e})
+			mux.Handle(method+" /api/v1/"+path, handler{&cfg, slots, e})
 		}
 	}
 	register(endpoints, maxCalls)
@@ -122,7 +119,6 @@ func Register(mux *http.ServeMux, cfg Config) {
 // handler serves one endpoint.
 type handler struct {
 	cfg      *Config
-	codec    *serde.Codec
 	slots    chan struct{} // a semaphore, shared by the endpoints of one table
 	endpoint endpoint
 }
@@ -147,7 +143,7 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	if err := h.cfg.Guard.CheckHost(req); err != nil {
 		return err
 	}
-	r := &request{ctx: req.Context(), http: req, cfg: h.cfg, codec: h.codec, node: h.cfg.Node, pathValue: req.PathValue, failedNodes: map[metadata.NodeID]bool{}}
+	r := &request{ctx: req.Context(), http: req, cfg: h.cfg, node: h.cfg.Node, pathValue: req.PathValue, failedNodes: map[metadata.NodeID]bool{}}
 	if r.caller, err = h.cfg.Guard.Identify(req); err != nil {
 		return err
 	}

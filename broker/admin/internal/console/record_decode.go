@@ -14,11 +14,11 @@ func newDecodeFunc(r *request) decodeFunc {
 	if _, ok := r.image.Topic(metadata.Schemas); !ok {
 		return nil
 	}
-	ctx := r.ctx
+	ctx, codec := r.ctx, r.cfg.Schemas.Codec()
 	return func(data, header []byte) *decoded {
 		lookupCtx, cancel := context.WithTimeout(ctx, nodeTimeout)
 		defer cancel()
-		result, err := r.codec.Decode(lookupCtx, data, header, maxDecodedBytes)
+		result, err := codec.Decode(lookupCtx, data, header, maxDecodedBytes)
 		if errors.Is(err, serde.ErrNoSchema) {
 			return nil
 		}

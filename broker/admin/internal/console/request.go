@@ -19,7 +19,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
 const (
@@ -36,7 +35,6 @@ const (
 type request struct {
 	ctx       context.Context
 	http      *http.Request
-	codec     *serde.Codec // checks no ACLs
 	cfg       *Config
 	node      *standalone.Broker
 	image     metadata.Image

@@ -196,7 +196,7 @@ func (r *request) registeredVersion(subject string, version int32) (*serde.Regis
 	if err := r.registry().RequireRead(subject); err != nil {
 		return nil, err
 	}
-	registered, err := r.codec.ByVersion(r.ctx, subject, version)
+	registered, err := r.cfg.Schemas.Codec().ByVersion(r.ctx, subject, version)
 	return registered, registryError(err)
 }
 

@@ -55,6 +55,9 @@ func deleteTopic(r *request, admin *kadm.Client, body confirmation) (any, error)
 	if err != nil {
 		return nil, err
 	}
+	if metadata.IsInternal(t.Name) {
+		return nil, badRequest("topic %s is internal and holds a coordinator's state, so the console does not delete it", t.Name)
+	}
 	if err := body.require(t.Name, fmt.Sprintf("this deletes topic %s with all its records, and cannot be undone", t.Name)); err != nil {
 		return nil, err
 	}

@@ -106,7 +106,7 @@ func (p *Proxy) decode(ctx context.Context, f format, r *record.Record, part ser
 			guid = value
 		}
 	}
-	decoded, err := p.codec.Decode(ctx, data, guid, maxDecodedBytes)
+	decoded, err := p.registry.Codec().Decode(ctx, data, guid, maxDecodedBytes)
 	if serde.IsRecordError(err) {
 		return nil, err, nil
 	}

@@ -193,7 +193,7 @@ func (r *request) newEncoder(f format, subject string, text *string, id *schema.
 	if err != nil {
 		return nil, nil, schemaError(subject, err)
 	}
-	registered, err := r.codec.ByID(r.ctx, *id)
+	registered, err := r.registry.Codec().ByID(r.ctx, *id)
 	if err != nil {
 		return nil, nil, schemaError(subject, err)
 	}

@@ -25,8 +25,8 @@ const requestTimeout = 45 * time.Second
 
 // Registry is the cluster's schema registry.
 type Registry interface {
-	// Resolver does not check ACLs. A caller who may read a record may see it decoded.
-	schema.Resolver
+	// Codec returns the current codec, which does not check ACLs. A caller who may read a record may see it decoded.
+	Codec() *serde.Codec
 	// Register returns the id of a schema in a subject, and adds it if necessary, under the caller's ACLs.
 	Register(ctx context.Context, caller access.Caller, subject string, format schema.Format, text string) (schema.ID, error)
 	// CheckRead fails unless a schema exists and the caller may read it.
@@ -37,7 +37,6 @@ type Registry interface {
 type Proxy struct {
 	node      *standalone.Broker
 	registry  Registry
-	codec     *serde.Codec
 	memory    *budget
 	consumers consumerTable
 	// decompressions is a semaphore for the buffers of compressed batches.
@@ -87,7 +86,7 @@ var routes = []route{
 // New returns a proxy without consumer instances.
 func New(node *standalone.Broker, registry Registry) *Proxy {
 	p := &Proxy{
-		node: node, registry: registry, codec: serde.New(registry, serde.DefaultCacheBytes),
+		node: node, registry: registry,
 		memory:         newBudget(maxMemoryBytes),
 		consumers:      consumerTable{byKey: map[consumerKey]*consumer{}},
 		decompressions: make(chan struct{}, maxDecompressions),

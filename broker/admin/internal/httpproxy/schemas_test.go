@@ -46,6 +46,16 @@ func TestSchemaFormats(t *testing.T) {
 	c.in("avro").expect("POST /topics/avro", `{"key_schema":"\"int\"","records":[{"key":1}]}`, `200 {"key_schema_id":4,"value_schema_id":null,`)
 }
 
+func TestResetOfTheRegistryDropsCachedSchemas(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	in := c.in("avro")
+	in.produce("/topics/a", withSchema(`"int"`, records("1")), "0@0")
+	_, err := kadm.NewClient(c.client).DeleteTopic(t.Context(), "__pawl_schemas")
+	check(t, err)
+	in.expect("POST /topics/b", withSchema(`"string"`, records(`"s"`)), `200 {"key_schema_id":null,"value_schema_id":1,`)
+	in.expectValues("/topics/b/partitions/0/records?offset=0", `"s"`)
+}
+
 func TestSchemasNeedPermissions(t *testing.T) {
 	c := newSecureCluster(t, 1)
 	c.createTopic("t", 1)

@@ -127,7 +127,7 @@ func (r *request) decode(body any) error {
 		err = json.Unmarshal(text, body)
 	}
 	if err != nil {
-		return access.Errorf(http.StatusBadRequest, "Invalid body: %v", err)
+		return access.Errorf(http.StatusBadRequest, "Invalid body: %v", access.ExplainJSON(err))
 	}
 	return nil
 }

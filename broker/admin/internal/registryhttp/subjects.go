@@ -3,8 +3,13 @@ package registryhttp
 // This file has the routes below /subjects and /compatibility.
 
 import (
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+
 	"github.com/pawlbroker/pawl/internal/registry"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
 )
 
 type compatibilityBody struct {
@@ -57,7 +62,30 @@ func (r *request) submission(subject string) (registry.Submission, schemaBody, e
 	for i := range body.References {
 		body.References[i].Subject = unqualified(body.References[i].Subject)
 	}
+	// Python's client caches the response, and expects it in the form that it sent.
+	if body.SchemaType == schema.Protobuf && isBase64(body.Schema) {
+		r.query.Set("format", serialized)
+	}
 	return registry.Submission{Subject: subject, Content: body.content(), Normalize: r.flag("normalize")}, body, err
+}
+
+// isBase64 tells a file descriptor from a .proto file, which is never valid base64.
+func isBase64(text string) bool {
+	decoded, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
+	return err == nil && len(decoded) > 0
+}
+
+// withHint adds the field that is probably missing to the error about an invalid schema.
+func withHint(err error, body schemaBody) error {
+	switch {
+	case rw.CodeOf(err) != rw.InvalidSchema:
+		return err
+	case body.Schema == "":
+		return coded(rw.InvalidSchema, "%v; give its text as a string in the field schema", err)
+	case body.SchemaType == "" && !json.Valid([]byte(body.Schema)):
+		return coded(rw.InvalidSchema, "%v; unless it is Avro, set schemaType to PROTOBUF or JSON", err)
+	}
+	return err
 }
 
 func register(r *request) (any, error) {
@@ -73,7 +101,8 @@ func register(r *request) (any, error) {
 	case body.ID <= 0 && body.Version > 0:
 		return nil, coded(rw.NotPermitted, "A schema can choose its version only together with its id, in import mode")
 	case body.ID <= 0:
-		return r.respondWith(r.view.Register(r.ctx, s))
+		found, err := r.view.Register(r.ctx, s)
+		return r.respondWith(found, withHint(err, body))
 	case body.GUID != "" && !validGUID:
 		return nil, coded(rw.InvalidSchema, "Invalid guid %.64q", body.GUID)
 	}

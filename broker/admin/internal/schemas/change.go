@@ -53,8 +53,10 @@ func (v *View) Register(ctx context.Context, s registry.Submission) (registry.Re
 	}
 	return withParser(ctx, v.service, func() (registry.Registered, error) {
 		found, wrote, err := v.client.Register(ctx, s)
-		if wrote || err != nil {
-			v.audit(s.Subject, fmt.Sprintf("register version=%d id=%d", found.Version.Version, found.Schema.ID), err)
+		if err != nil {
+			v.audit(s.Subject, "register", err)
+		} else if wrote {
+			v.audit(s.Subject, fmt.Sprintf("register version=%d id=%d", found.Version.Version, found.Schema.ID), nil)
 		}
 		return found, err
 	})

@@ -11,11 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/internal/registry"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/formats"
+	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
 const (
@@ -31,9 +32,11 @@ type Service struct {
 	client  registry.Client
 	parsing chan struct{} // a semaphore
 
-	mu     sync.Mutex
-	kafka  *kgo.Client // with the node's own permissions
-	closed bool
+	mu         sync.Mutex
+	kafka      *kgo.Client // with the node's own permissions
+	closed     bool
+	codec      *serde.Codec
+	codecTopic metadata.TopicID // the registry's topic when codec was made
 }
 
 // For returns the service of a node.
@@ -42,9 +45,6 @@ func For(b *standalone.Broker) *Service {
 	s.client = registry.Client{Send: s.send, Parse: formats.Parse, Backoff: backoff}
 	return s
 }
-
-// Resolver returns a resolver that checks no permission.
-func (s *Service) Resolver() schema.Resolver { return &s.client }
 
 // Close ends the connection to the node.
 func (s *Service) Close() {
