@@ -107,8 +107,17 @@ func TestSchemaCommands(t *testing.T) {
 	if err := os.WriteFile(file, []byte("\ufeff"+customerSchema+"\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.expect(0, "", "schema check shop/customer --file "+file, "compatible with")
+	s.expect(1, "", "schema check shop/customer --file "+file, "has no versions", "add --allow-new")
+	s.expect(0, "", "schema check shop/customer --allow-new --file "+file, "has no versions")
+	s.expect(0, "", "schema compatibility typo --set NONE", "subject typo has no versions")
 	s.expect(0, "", "schema register shop/customer --file "+file, "version 1 of subject shop/customer, with id 1")
+	s.expect(0, "", "schema check shop/customer --file "+file, "compatible with")
+	misnamed := filepath.Join(t.TempDir(), "customer.json")
+	if err := os.WriteFile(misnamed, []byte(customerSchema), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.expect(1, "", "schema register shop/customer --file "+misnamed, "add --format avro")
+	s.expect(0, "", "schema register shop/customer --format avro --file "+misnamed, "with id 1")
 	s.register("orders-value", "avro"+orderReference, fmt.Sprintf(orderSchema, ""), "version 1", "id 2")
 	s.register("orders-value", "avro --json"+orderReference, fmt.Sprintf(orderSchema, ""), `"version":1,"id":2,"format":"AVRO"`)
 	s.register("j", "json --normalize", `{"type":"object","title":"J"}`, "version 1")
@@ -127,7 +136,7 @@ func TestSchemaCommands(t *testing.T) {
 
 	s.expect(0, "", "schema mode j --set READONLY", "READONLY (subject)")
 	s.expect(1, "{}", "schema register j --file - --format json", "see pawl schema mode")
-	s.expect(1, "", "schema mode j --set IMPORT", "42205")
+	s.expect(1, "", "schema mode j --set IMPORT", "42205", "add --force")
 	s.expect(0, "", "schema mode j --set IMPORT --force", "IMPORT (subject)")
 	s.expect(0, "", "schema mode j --unset", "READWRITE (global)")
 
@@ -188,6 +197,15 @@ func TestSchemaCommandsOnSecureCluster(t *testing.T) {
 	s.expect(0, "", "consume orders --decode --count 1", "7\n")
 	s.expect(1, "", "schema list -X sasl.username=admin -X sasl.password=wrong", "check the credentials")
 
+	s.register("secret-value", "avro", `"long"`, "id 2")
+	s.expect(0, "alice-secret\n", "user create alice")
+	s.expect(0, "", "acl create --principal alice --topic orders --operation Describe")
+	const alice = " -X sasl.username=alice -X sasl.password=alice-secret"
+	s.expect(0, "", "schema describe orders-value"+alice, "BACKWARD (global)", "READWRITE (global)")
+	s.expect(0, "", "acl create --principal alice --cluster --operation DescribeConfigs")
+	s.expect(0, "", "schema import --dry-run --from-property basic.auth.user.info=alice:alice-secret --from-config "+s.Security.ClientConfig+
+		" --from https://"+strings.Replace(s.address, "127.0.0.1", "localhost", 1), "hides at least 1 schema from this user, such as id 2")
+
 	// The certificate names localhost too, but the brokers are not given by that name.
 	elsewhere := "schema list --registry " + strings.Replace(s.address, "127.0.0.1", "localhost", 1)
 	s.expect(1, "", elsewhere, "add -X basic.auth.credentials.source=SASL_INHERIT")
@@ -201,6 +219,29 @@ func TestSchemaCommandsOnSecureCluster(t *testing.T) {
 	}))
 	defer source.Close()
 	s.expect(1, "", "schema import -X basic.auth.credentials.source=SASL_INHERIT --from "+source.URL, "log in with --from-property basic.auth.user.info")
+}
+
+func TestRestoreAfterResetOfTheRegistry(t *testing.T) {
+	s := newRegistryShell(t)
+	const reset = "topic delete __pawl_schemas"
+	location := "file://" + t.TempDir()
+	s.change("topic", "create", "orders", "--partitions", "1")
+	s.register("orders-value", "avro", `"int"`, "id 1")
+	s.expect(0, "", "backup create --to "+location)
+	s.expect(1, "", reset, "ids are issued again", "add --force")
+	s.expect(0, "", "schema get --id 1", `"int"`)
+	s.expect(0, "", reset+" --force")
+	s.register("other", "avro", `"string"`, "id 1")
+
+	restore := "backup restore --only-schemas --yes --from " + location
+	if out := s.expect(1, "", restore, "pawl "+reset+" --force"); strings.Contains(out, "--skip-schemas") {
+		t.Errorf("the advice contradicts --only-schemas: %s", out)
+	}
+	s.expect(0, "", reset+" --force --brokers "+s.Brokers[0])
+	if out := s.expect(0, "", restore); strings.Contains(out, "PARTITIONS") {
+		t.Errorf("a table without topics: %s", out)
+	}
+	s.expect(0, "", "schema get --id 1", `"int"`)
 }
 
 func TestSchemaImport(t *testing.T) {
@@ -255,9 +296,10 @@ func TestSchemaImport(t *testing.T) {
 	}
 
 	target.register("orders-value", "avro", `"long"`)
-	target.expect(1, "", command+" --yes", "conflict: subject orders-value version 1", "pawl schema delete --permanent")
-	target.expect(0, "", "schema delete orders-value --permanent --yes")
-	target.expect(0, "", command+" --dry-run", "would copy 6 of 6 versions, 3 soft deletes, 2 configs and 1 mode")
+	target.register("other", "avro", `"float"`, "id 2") // the source uses this id too
+	target.expect(1, "", command+" --yes", "conflict: subject orders-value version 1", "pawl topic delete __pawl_schemas --force")
+	target.expect(0, "", "topic delete __pawl_schemas --force --brokers "+target.Brokers[0])
+	target.expect(0, "", command+" --dry-run", "would copy 6 of 6 versions, 3 soft deletes, 2 configs and 1 mode", "cannot see ids")
 	target.expect(1, "no\n", command, "nothing was changed")
 	target.expect(0, "", "schema list --deleted --json", "[]")
 
@@ -287,7 +329,7 @@ func TestSchemaImport(t *testing.T) {
 	source.register("orders-value", "avro"+orderReference, fmt.Sprintf(orderSchema, ""))
 	source.expect(0, "", "schema compatibility orders-value --set NONE")
 	source.expect(0, "", "schema mode --set READONLY")
-	target.expect(0, "", command+" --yes", "verified", "pawl schema mode --set READWRITE")
+	target.expect(0, "", command+" --yes", "verified", "pawl schema mode --set READWRITE --registry http://"+target.address)
 	compare()
 	hasContext.Store(true)
 	target.expect(1, "", command+" --json", `"not_copied":["context .staging`)

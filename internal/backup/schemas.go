@@ -188,8 +188,12 @@ func (r *restoration) restoreSchemas(*topology) error {
 func (r *restoration) writeSchemas(validateOnly bool) error {
 	err := r.client.useRegistry(func(ctx context.Context, c *registry.Client) error { return c.Restore(ctx, r.schemas, validateOnly) })
 	if registrywire.CodeOf(err) == registrywire.NotPermitted {
-		return fmt.Errorf("%w; restore into a cluster whose registry is empty, or add --skip-schemas, after which "+
-			"the restored records may be decoded with the wrong schemas", err)
+		advice := "restore into a cluster whose registry is empty, or, if no stored record uses this registry's ids, " +
+			"reset it with pawl topic delete " + metadata.Schemas + " --force --brokers TARGET"
+		if !r.options.OnlySchemas {
+			advice += "; with --skip-schemas, the restored records may be decoded with the wrong schemas"
+		}
+		return fmt.Errorf("%w; %s", err, advice)
 	}
 	return err
 }

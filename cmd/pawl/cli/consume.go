@@ -206,7 +206,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		return cmp.Or(a.checkConsumerGroup(ctx, f.group), err)
 	}
 	if err == nil && p.malformed > 0 {
-		return fmt.Errorf("topic %s: %s could not be decoded: see their bytes without --decode and --decode-key", topic, plural.Count(p.malformed, "record"))
+		return fmt.Errorf("topic %s: %s could not be decoded: see the bytes without --decode and --decode-key", topic, plural.Count(p.malformed, "record"))
 	}
 	return err
 }

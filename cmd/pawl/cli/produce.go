@@ -232,7 +232,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})
 	if err == nil && mismatched > 0 {
-		return fmt.Errorf("%s did not match the schema: see it with pawl schema get", plural.Count(mismatched, "line"))
+		return fmt.Errorf("%s did not match the schema, which pawl schema get prints", plural.Count(mismatched, "line"))
 	}
 	return err
 }

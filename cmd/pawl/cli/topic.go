@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -351,10 +352,15 @@ func (d describedTopic) write(w io.Writer) {
 }
 
 func (a *App) topicDelete() *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a topic and its records",
 		Args: Positional("NAME"), Example: "  pawl topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] == metadata.Schemas && !force {
+				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+
+					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", args[0])
+			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 				deleted, err := admin.DeleteTopic(ctx, args[0])
 				if err != nil {
@@ -366,6 +372,8 @@ func (a *App) topicDelete() *cobra.Command {
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, "allow deleting "+metadata.Schemas+", which resets the schema registry")
+	return cmd
 }
 
 func (a *App) topicAddPartitions() *cobra.Command {

@@ -161,7 +161,7 @@ func TestWrongSettingsAreNamedWithTheirPlace(t *testing.T) {
 func TestEnvironmentNamesAreTranslatedAsInKafkasImages(t *testing.T) {
 	got, err := load(t, "", []string{
 		"KAFKA_MESSAGE_MAX_BYTES=2000", "PAWL_MEMORY_MAX=512MiB", "KAFKA_HEAP_OPTS=-Xmx1G", "PAWL_BROKERS=x:1", "HOME=/",
-		"KAFKA_BROKER_ID=5",
+		"KAFKA_BROKER_ID=5", "PAWL_REGISTRY=http://127.0.0.1:1",
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -130,7 +130,9 @@ func (r *restorer) run(ctx context.Context, env *backup.Env) error {
 func describeRestore(w io.Writer, plan *backup.RestorePlan) {
 	actions := map[backup.TopicState]string{backup.TopicMissing: "create", backup.TopicPartial: "continue", backup.TopicRestored: "none, it is restored"}
 	fmt.Fprintf(w, "Restore backup %s of cluster %s, as of %s:\n", plan.Backup.ID, plan.Backup.ClusterID, formatTime(plan.Backup.TimeMillis))
-	cli.Row(w, "TOPIC", "PARTITIONS", "REPLICATION", "SIZE", "ACTION")
+	if len(plan.Topics) > 0 {
+		cli.Row(w, "TOPIC", "PARTITIONS", "REPLICATION", "SIZE", "ACTION")
+	}
 	for _, t := range plan.Topics {
 		cli.Row(w, t.Name, t.Partitions, t.Replication, formatBytes(t.Bytes), actions[t.State])
 	}

@@ -112,6 +112,13 @@ func (c *Client) SchemaByID(ctx context.Context, id schema.ID) (Schema, error) {
 	return s, err
 }
 
+// MaxID returns the highest id that the registry has issued, or 0 if it does not say. known is the id of any
+// schema that the caller may read.
+func (c *Client) MaxID(ctx context.Context, known schema.ID) (schema.ID, error) {
+	body, err := request[struct{ MaxID schema.ID }](ctx, c, http.MethodGet, fmt.Sprintf("/schemas/ids/%d", known)+query("fetchMaxId", true), nil)
+	return body.MaxID, err
+}
+
 // SchemaByGUID returns the schema with a GUID. A registry may omit its id.
 func (c *Client) SchemaByGUID(ctx context.Context, guid string) (Schema, error) {
 	return request[Schema](ctx, c, http.MethodGet, "/schemas/guids"+segment(guid), nil)
@@ -173,6 +180,13 @@ func (c *Client) Settings(ctx context.Context, subject string) (Settings, error)
 	return settings, ignoreUnset(err)
 }
 
+// EffectiveLevel returns the compatibility level that applies to a subject. It needs no permission on the global config.
+func (c *Client) EffectiveLevel(ctx context.Context, subject string) (string, error) {
+	settings, err := request[Settings](ctx, c, http.MethodGet, "/config"+segment(subject)+query("defaultToGlobal", true), nil)
+	level, _ := settings[LevelKey].(string)
+	return level, err
+}
+
 // UpdateSettings sets some keys of a config, and keeps the others.
 func (c *Client) UpdateSettings(ctx context.Context, subject string, settings Settings) error {
 	body := maps.Clone(settings)
@@ -196,6 +210,12 @@ type modeBody struct {
 func (c *Client) Mode(ctx context.Context, subject string) (string, error) {
 	body, err := request[modeBody](ctx, c, http.MethodGet, "/mode"+segment(subject)+query("defaultToGlobal", false), nil)
 	return body.Mode, ignoreUnset(err)
+}
+
+// EffectiveMode is like EffectiveLevel, for the mode.
+func (c *Client) EffectiveMode(ctx context.Context, subject string) (string, error) {
+	body, err := request[modeBody](ctx, c, http.MethodGet, "/mode"+segment(subject)+query("defaultToGlobal", true), nil)
+	return body.Mode, err
 }
 
 // SetMode sets a mode, or removes a subject's if mode is empty. force allows IMPORT although schemas exist.

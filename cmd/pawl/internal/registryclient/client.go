@@ -120,7 +120,11 @@ func (c *Client) do(ctx context.Context, method, path string, body, result any) 
 	if ctx.Err() != nil {
 		return &Error{text: "interrupted"}
 	}
-	return &Error{text: fmt.Sprintf("the schema registry at %s was unavailable for %v (%v): try again, or give a longer --timeout", c, c.timeout, last)}
+	remedy := "check pawl cluster health, and try again or give a longer --timeout"
+	if errors.Is(last, io.EOF) {
+		remedy = "check that this is the address of a schema registry, and not of a broker"
+	}
+	return &Error{text: fmt.Sprintf("the schema registry at %s was unavailable for %v (%v): %s", c, c.timeout, last, remedy)}
 }
 
 // send makes one attempt. A response that is not the expected result is returned as an *Error.

@@ -23,6 +23,7 @@ const (
 	VersionSoftDeleted Code = 40406
 	ConfigNotFound     Code = 40408
 	ModeNotFound       Code = 40409
+	InvalidSchema      Code = 42201
 	NotPermitted       Code = 42205
 	Referenced         Code = 42206
 )

@@ -8,10 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/schema"
 )
 
 // This file is `pawl schema import`. It reads a snapshot of each registry, plans the changes, applies them,
@@ -29,6 +31,7 @@ func importCommand(e *env) *cobra.Command {
 		Use: "import", Short: "Copy a running registry, and keep its ids", Args: cli.Positional(),
 		Long: `Copy a Confluent-compatible registry: its ids, versions, texts, references, soft-deleted versions, metadata,
 rules, configs and modes. The source is only read, and only with the credentials of --from-config and --from-property.
+Only the subjects that the source shows to that user are copied.
 
 Nothing is written if the target uses one of the source's ids or versions for another schema. The target is in IMPORT
 mode during the copy, and is compared with the source afterwards. Exits with 1 if something was not copied.
@@ -71,6 +74,10 @@ func (e *env) importRegistry(ctx context.Context, from *registryclient.Client, f
 	if err != nil {
 		return nil, fmt.Errorf("read the source: %w", err)
 	}
+	hidden, err := findHidden(ctx, from, source)
+	if err != nil {
+		return nil, fmt.Errorf("look for hidden schemas in the source: %w", err)
+	}
 	e.app.Progress("reading the target")
 	before, err := readSnapshot(ctx, e.registry, source)
 	if err != nil {
@@ -79,6 +86,7 @@ func (e *env) importRegistry(ctx context.Context, from *registryclient.Client, f
 	e.app.Progress("")
 	p := newPlan(source, before)
 	report := newImportReport(source, p)
+	report.HiddenIDs, report.target = hidden, e.registry.String()
 	if f.dryRun || len(p.conflicts) > 0 {
 		return report, nil
 	}
@@ -121,6 +129,10 @@ type importReport struct {
 	Mode         string   `json:"mode"`           // the source's global mode, which the target gets
 	Conflicts    []string `json:"conflicts"`
 	NotCopied    []string `json:"not_copied"`
+	// HiddenIDs are ids that the source denies to this user; see findHidden.
+	HiddenIDs []schema.ID `json:"hidden_ids"`
+
+	target string // its addresses
 }
 
 func newImportReport(source *snapshot, p *plan) *importReport {
@@ -162,23 +174,30 @@ func (r *importReport) print(w io.Writer) {
 	if r.OnlyInTarget > 0 {
 		fmt.Fprintf(w, "the target keeps %s that the source lacks\n", plural.Count(r.OnlyInTarget, "version"))
 	}
+	if len(r.HiddenIDs) > 0 {
+		fmt.Fprintf(w, "warning: the source hides at least %s from this user, such as id %d: import as a user who may read every subject\n",
+			plural.Count(len(r.HiddenIDs), "schema"), r.HiddenIDs[0])
+	}
 	if !r.Applied {
+		fmt.Fprintln(w, "note: only the subjects that the source shows to this user are copied")
+		fmt.Fprintln(w, "note: the plan cannot see ids that the target has deleted permanently; the target rejects other schemas with those ids")
 		return
 	}
 	if len(r.NotCopied) == 0 {
-		fmt.Fprintln(w, "verified: the target has all that the source lists")
+		fmt.Fprintln(w, "verified: the target has all that the source shows to this user; subjects that its ACLs hide are not copied")
 	}
 	fmt.Fprintln(w, "note: the source does not list aliases, or other configs and modes of subjects without versions, so they are not copied")
 	if r.Mode != readWrite {
-		fmt.Fprintf(w, "the target is in mode %s like the source; allow new schemas with: pawl schema mode --set READWRITE\n", terminal.Quote(r.Mode))
+		fmt.Fprintf(w, "the target is in mode %s like the source; allow new schemas with: pawl schema mode --set READWRITE --registry %s\n",
+			terminal.Quote(r.Mode), r.target)
 	}
 }
 
 func (r *importReport) err() error {
 	switch {
 	case len(r.Conflicts) > 0:
-		return fmt.Errorf("%s, and nothing was changed: remove the target's versions with pawl schema delete --permanent, or import into an empty registry",
-			plural.Count(len(r.Conflicts), "conflict"))
+		return fmt.Errorf("%s, and nothing was changed: import into an empty registry, or, if no stored record uses the target's ids, "+
+			"reset it with pawl topic delete %s --force --brokers TARGET", plural.Count(len(r.Conflicts), "conflict"), metadata.Schemas)
 	case len(r.NotCopied) > 0:
 		return fmt.Errorf("%s cannot be copied", plural.Count(len(r.NotCopied), "item"))
 	}

@@ -115,6 +115,9 @@ A reference's NAME is what the schema calls it: an Avro full name, a Protobuf im
 		if registryclient.HasCode(err, registryclient.NotPermitted) {
 			return fmt.Errorf("%w: see pawl schema mode", err)
 		}
+		if registryclient.HasCode(err, registryclient.InvalidSchema) && f.format == "" && s.Type == schema.JSON {
+			return fmt.Errorf("%w: a .json file is read as JSON Schema; for Avro, add --format avro", err)
+		}
 		if err != nil {
 			return err
 		}
@@ -132,13 +135,16 @@ A reference's NAME is what the schema calls it: an Avro full name, a Protobuf im
 func checkCommand(e *env) *cobra.Command {
 	var f schemaFlags
 	var version versionFlag
+	var allowNew bool
 	cmd := &cobra.Command{
 		Use: "check SUBJECT", Short: "Check that a schema is compatible, without registering it", Args: cli.Positional("SUBJECT"),
-		Long:    "Check a schema as pawl schema register would. If it is incompatible, print the reasons and exit with 1.",
+		Long: `Check a schema as pawl schema register would. If it is incompatible, print the reasons and exit with 1.
+A subject without versions also fails, since its name may be misspelled, unless --allow-new is given.`,
 		Example: "  pawl schema check orders-value --file order.avsc",
 	}
 	f.add(cmd)
 	cmd.Flags().Var(&version, "version", "compare with this version only (default those that the compatibility level names)")
+	cmd.Flags().BoolVar(&allowNew, "allow-new", false, "succeed if the subject has no versions")
 	cmd.RunE = e.run(func(ctx context.Context, subject string) error {
 		s, err := f.load(e.app.In)
 		if err != nil {
@@ -148,9 +154,19 @@ func checkCommand(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		result := map[string]any{"subject": subject, "compatible": verdict.Compatible, "reasons": append([]string{}, verdict.Messages...)}
+		_, live, err := e.registry.Versions(ctx, subject)
+		if err != nil && !registryclient.IsNotFound(err) {
+			return err
+		}
+		isNew := len(live) == 0
+		if isNew && !allowNew {
+			return fmt.Errorf("subject %s has no versions to compare with: see pawl schema list, or add --allow-new", terminal.Quote(subject))
+		}
+		result := map[string]any{"subject": subject, "new": isNew, "compatible": verdict.Compatible, "reasons": append([]string{}, verdict.Messages...)}
 		err = e.app.Print(result, func(w io.Writer) {
-			if verdict.Compatible {
+			if verdict.Compatible && isNew {
+				fmt.Fprintf(w, "the schema is valid, and subject %s has no versions\n", terminal.Quote(subject))
+			} else if verdict.Compatible {
 				fmt.Fprintf(w, "compatible with subject %s\n", terminal.Quote(subject))
 			}
 			for _, reason := range verdict.Messages {

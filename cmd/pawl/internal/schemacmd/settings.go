@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // This file has the commands compatibility and mode. The registry has a global value of each, which a
@@ -29,20 +30,29 @@ type setting struct {
 
 func (s setting) String() string { return fmt.Sprintf("%s (%s)", s.Value, s.Source) }
 
-// getFunc returns a subject's own value, which may be empty, or the global one for registryclient.Global.
-type getFunc func(ctx context.Context, subject string) (string, error)
+// getFunc returns the setting of a subject, or of registryclient.Global.
+type getFunc func(ctx context.Context, subject string) (setting, error)
 
 // setFunc sets a value, or removes it if it is empty.
 type setFunc func(ctx context.Context, subject, value string) error
 
-func inEffect(ctx context.Context, subject string, get getFunc) (setting, error) {
+// inEffect returns the subject's own value, or if that is empty the effective one.
+func inEffect(ctx context.Context, subject string, own, effective func(context.Context, string) (string, error)) (setting, error) {
 	if subject != registryclient.Global {
-		if value, err := get(ctx, subject); value != "" || err != nil {
+		if value, err := own(ctx, subject); value != "" || err != nil {
 			return setting{value, "subject"}, err
 		}
 	}
-	value, err := get(ctx, registryclient.Global)
+	value, err := effective(ctx, subject)
 	return setting{value, "global"}, err
+}
+
+func (e *env) level(ctx context.Context, subject string) (setting, error) {
+	return inEffect(ctx, subject, e.ownLevel, e.registry.EffectiveLevel)
+}
+
+func (e *env) mode(ctx context.Context, subject string) (setting, error) {
+	return inEffect(ctx, subject, e.registry.Mode, e.registry.EffectiveMode)
 }
 
 func compatibilityCommand(e *env) *cobra.Command {
@@ -61,7 +71,7 @@ With _TRANSITIVE, as in FULL_TRANSITIVE, the rule applies to all versions.`,
   pawl schema compatibility orders-value --unset`,
 	}
 	levels := strings.Fields("NONE BACKWARD BACKWARD_TRANSITIVE FORWARD FORWARD_TRANSITIVE FULL FULL_TRANSITIVE")
-	e.defineSetting(cmd, levels, e.ownLevel, e.setLevel)
+	e.defineSetting(cmd, levels, e.level, e.setLevel)
 	return cmd
 }
 
@@ -111,11 +121,14 @@ func modeCommand(e *env) *cobra.Command {
 		}
 		return nil
 	}
-	get := func(ctx context.Context, subject string) (string, error) { return e.registry.Mode(ctx, subject) }
 	set := func(ctx context.Context, subject, mode string) error {
-		return e.registry.SetMode(ctx, subject, mode, force)
+		err := e.registry.SetMode(ctx, subject, mode, force)
+		if mode == importMode && !force && registryclient.HasCode(err, registryclient.NotPermitted) {
+			return fmt.Errorf("%w: add --force", err)
+		}
+		return err
 	}
-	e.defineSetting(cmd, []string{readWrite, "READONLY", "READONLY_OVERRIDE", importMode}, get, set)
+	e.defineSetting(cmd, []string{readWrite, "READONLY", "READONLY_OVERRIDE", importMode}, e.mode, set)
 	return cmd
 }
 
@@ -138,9 +151,15 @@ func (e *env) defineSetting(cmd *cobra.Command, values []string, get getFunc, se
 				return err
 			}
 		}
-		s, err := inEffect(ctx, subject, get)
+		s, err := get(ctx, subject)
 		if err != nil {
 			return err
+		}
+		if hasValue && subject != registryclient.Global {
+			// The setting has been changed, so a failure of this request is not the command's.
+			if _, _, err := e.registry.Versions(ctx, subject); registryclient.IsNotFound(err) {
+				fmt.Fprintf(e.app.Err, "note: subject %s has no versions\n", terminal.Quote(subject))
+			}
 		}
 		return e.app.Print(s, func(w io.Writer) { cli.Row(w, s) })
 	})

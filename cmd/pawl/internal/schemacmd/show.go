@@ -95,11 +95,11 @@ func describeCommand(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		level, err := inEffect(ctx, subject, e.ownLevel)
+		level, err := e.level(ctx, subject)
 		if err != nil {
 			return err
 		}
-		mode, err := inEffect(ctx, subject, e.registry.Mode)
+		mode, err := e.mode(ctx, subject)
 		if err != nil {
 			return err
 		}
