@@ -20,7 +20,8 @@ func TestSchemaWorkloadMakesProgress(t *testing.T) {
 	}
 	for _, event := range []string{
 		"register", "register rejected", "delete version", "delete subject", "set level", "read id", "read version", "read subject",
-		"history checked",
+		"history checked", "valid batch accepted", "stored batch checked", "batch rejected: unregistered id",
+		"batch rejected: truncated payload", "batch rejected: no prefix", "batch rejected: schema of another subject",
 	} {
 		if r.Faults["schemas: "+event] == 0 {
 			t.Errorf("counter %q is zero", event)

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -9,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -26,12 +28,15 @@ const (
 type schemaWorkload struct {
 	set     *Set
 	load    schemaclient.Workload
-	clients []*schemaclient.Client
+	actors  []schemaActor
 	retired bool
 	// waived is set once faults may have destroyed records of the registry. The history is checked up to then.
 	waived bool
 	audits int
 }
+
+// schemaActor draws what a client does next. It returns a description, and a function that blocks while it does that.
+type schemaActor func(*rand.Rand) (what string, act func())
 
 func schemaRegistry(s *Set) hooks {
 	if s.Config.Schemas.Clients == 0 {
@@ -39,32 +44,53 @@ func schemaRegistry(s *Set) hooks {
 	}
 	w := &schemaWorkload{set: s}
 	w.load = schemaclient.Workload{
-		Process: coroutine.New(s.Kernel, 0), History: schemas.History{Violate: w.violate}, Observe: w.checkBeforeDataLoss,
+		Process: coroutine.New(s.Kernel, s.Clocks.Now()), History: schemas.History{Violate: w.violate}, Observe: w.checkBeforeDataLoss,
 		MayLackLevel: s.Config.Cleanup.Upgrade != noUpgrade, Count: func(event string) { s.Count("schemas: " + event) },
 	}
 	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit, close: w.load.Process.Close}
 	if s.Config.Transactions.Writers == 0 { // otherwise that workload has the setting, which __pawl_schemas shares
 		h.settings = []metadata.Config{cluster.Setting("transaction.state.log.min.isr", s.Config.MinISR)}
 	}
+	if w.validates() {
+		h.topics = []kafka.NewTopic{w.validatedTopic()}
+	}
 	return h
 }
 
 func (w *schemaWorkload) start() {
-	s := w.set
-	timeout := max(2*s.requestTimeout(), 400*time.Millisecond)
-	for i, name := range numberedNames("schema-client", s.Config.Schemas.Clients) {
-		turns := s.schedule.ForClient(name)
-		client := w.load.NewClient(s.connect(i%len(s.Shared), schemaConnections+i, timeout), turns.Random(), timeout)
-		w.clients = append(w.clients, client)
-		(&schemaTurns{w, client, turns}).scheduleNext()
+	for _, name := range numberedNames("schema-client", w.set.Config.Schemas.Clients) {
+		client := w.newClient()
+		w.startActor(name, func(rng *rand.Rand) (string, func()) {
+			op := w.load.Draw(rng)
+			return op.String(), func() { client.Act(op, rng) }
+		})
 	}
-	s.background = append(s.background, w)
+	if w.validates() {
+		producer := w.newProducer(w.newClient())
+		w.startActor("schema-producer", func(rng *rand.Rand) (string, func()) {
+			return "produce to " + schemaclient.Validated.Name, func() { producer.Act(rng) }
+		})
+	}
+	w.set.background = append(w.set.background, w)
+}
+
+// newClient returns the client of the next actor.
+func (w *schemaWorkload) newClient() *schemaclient.Client {
+	s, i := w.set, len(w.actors)
+	timeout := max(2*s.requestTimeout(), 400*time.Millisecond)
+	conns := s.connect(i%len(s.Shared), schemaConnections+i, timeout)
+	return w.load.NewClient(conns, s.Kernel.Stream("schema client", uint64(i)), timeout)
+}
+
+func (w *schemaWorkload) startActor(name string, actor schemaActor) {
+	w.actors = append(w.actors, actor)
+	(&schemaTurns{w, actor, w.set.schedule.ForClient(name)}).scheduleNext()
 }
 
 // schemaTurns gives one client its turns.
 type schemaTurns struct {
 	workload *schemaWorkload
-	client   *schemaclient.Client
+	actor    schemaActor
 	turns    *schedule.Turns
 }
 
@@ -82,11 +108,10 @@ func (t *schemaTurns) Happen(kernel.EventType, uint64) {
 	if w.retired || w.set.FaultsEnded {
 		return
 	}
-	rng := t.turns.Begin()
-	op := w.load.Draw(rng)
-	t.turns.Record(op)
+	what, act := t.actor(t.turns.Begin())
+	t.turns.Describe(what)
 	w.load.Process.Go(func() {
-		t.client.Act(op, rng)
+		act()
 		t.scheduleNext()
 	})
 }
@@ -133,13 +158,16 @@ func (w *schemaWorkload) mustServe() bool {
 func (w *schemaWorkload) verify() {
 	s := w.set
 	for round := 0; round < healedSchemaRounds && w.mustServe() && w.Idle(); round++ {
-		for i, client := range w.clients {
-			rng := s.Kernel.Stream("schema client after faults", uint64(i), uint64(round))
-			w.load.Process.Go(func() { client.Act(w.load.Draw(rng), rng) })
+		for i, actor := range w.actors {
+			_, act := actor(s.Kernel.Stream("schema client after faults", uint64(i), uint64(round)))
+			w.load.Process.Go(act)
 		}
 		s.RunUntil(cluster.HealLimit, w.Idle)
 	}
 	w.audit()
+	if w.validates() {
+		w.scanValidated()
+	}
 }
 
 // audit reads the whole registry and checks the history. After the nodes have restarted, the reads show what the

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -88,7 +89,7 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 				r.add(t.Topic, t.TopicID, p.Partition)
 			}
 		}
-		if body.TransactionID != nil {
+		if body.TransactionID != nil || slices.ContainsFunc(r.partitions, c.validatesSchemas) {
 			r.scope, r.limit = needsEverything, 3*r.limit
 		}
 		// Only a confirmed leader rejects a sequence.
@@ -166,6 +167,15 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 
 func (r *request) add(topic string, id metadata.TopicID, index int32) {
 	r.partitions = append(r.partitions, partitionName{strings.Clone(topic), id, index})
+}
+
+// validatesSchemas reports whether a partition's leader may wait for the schema registry before it appends.
+func (c *checker) validatesSchemas(name partitionName) bool {
+	if c.Config.Schemas.Clients == 0 {
+		return false
+	}
+	topic, ok := c.Check.Newest().Topic(schemaclient.Validated.Name)
+	return ok && (name.topic == topic.Name || name.id == topic.ID)
 }
 
 // confirmation is how long a read may wait for the next heartbeat, because its leader has no lease. Later feature

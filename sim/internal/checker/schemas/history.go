@@ -14,6 +14,9 @@ const (
 	CheckLinearizable = "the schema registry is linearizable"
 	CheckOneMeaning   = "a schema id has one meaning"
 	CheckAvailable    = "the schema registry is available"
+
+	CheckInvalidRejected = "records that do not match their schema are rejected"
+	CheckValidAccepted   = "records that match their schema are not rejected as invalid"
 )
 
 // never is the return time of a call that may still take effect.

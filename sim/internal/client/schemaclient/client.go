@@ -34,6 +34,7 @@ type Workload struct {
 	// The clients aim at what any of them has seen.
 	highestID   int32
 	lastVersion map[string]int32 // by subject
+	baseID      int32            // of a schema in schemas.BaseSubject, or 0
 }
 
 // Client performs one operation at a time. It sends each request to a random node.
@@ -123,6 +124,9 @@ func (w *Workload) remember(op schemas.Operation, result schemas.Result) {
 			w.lastVersion = map[string]int32{}
 		}
 		w.lastVersion[op.Subject] = result.Version
+		if op.Subject == schemas.BaseSubject {
+			w.baseID = result.ID
+		}
 	}
 }
 

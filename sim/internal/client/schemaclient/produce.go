@@ -1,0 +1,115 @@
+package schemaclient
+
+// This file produces to a topic that validates values against their schemas.
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Validated is the topic. No version of its subject is deleted, because brokers may cache them.
+var Validated = keyed.Topic{Name: "validated"}
+
+const (
+	// ValidKey is the key of each record in a valid batch. In another batch, the keys name its defect.
+	ValidKey = "valid"
+	// firstValidatedVariant is above the variants of all other subjects.
+	firstValidatedVariant = 1000
+)
+
+// Producer registers schemas in the subject of Validated, and uses each at once.
+type Producer struct {
+	*Client
+	// Acked is called for each acknowledged batch.
+	Acked func(base record.Offset, batch record.Batch)
+	// ReadsMayBeStale reports whether a leader may miss a registered schema.
+	ReadsMayBeStale func() bool
+
+	ids []int32 // acknowledged
+}
+
+// Act produces one batch, sometimes after it has registered a schema.
+func (p *Producer) Act(rng *rand.Rand) {
+	p.rng = rng
+	if len(p.ids) == 0 || rng.IntN(3) == 0 && p.load.History.Unresolved() < maxUnresolved {
+		// The leader must not remember that the next id was missing.
+		if rng.IntN(2) == 0 {
+			p.produce("unregistered id", encode(p.load.highestID+1, 0))
+		}
+		if p.register() {
+			p.produce(ValidKey, encode(p.ids[len(p.ids)-1], 0, 0))
+		}
+		return
+	}
+	id := pick(rng, p.ids...)
+	valid := encode(id, 2, 4)
+	switch rng.IntN(6) {
+	case 0:
+		p.produce("truncated payload", valid, encode(id, 2))
+	case 1:
+		p.produce("no prefix", []byte("plain text"), valid)
+	case 2:
+		if p.load.baseID != 0 {
+			p.produce("schema of another subject", valid, encode(p.load.baseID, 2))
+		}
+	default:
+		p.produce(ValidKey, valid, nil, encode(pick(rng, p.ids...), 6, 8))
+	}
+}
+
+// register adds a schema with two int fields, and reports whether that was acknowledged.
+func (p *Producer) register() bool {
+	s := schemas.Schema{Type: "int", Variant: firstValidatedVariant + len(p.ids)}
+	result, err := p.Do(schemas.Operation{Kind: schemas.Register, Subject: Validated.Name + "-value", Schema: s})
+	if err != nil || result.Code != 0 {
+		return false
+	}
+	p.ids = append(p.ids, result.ID)
+	return true
+}
+
+// encode returns a value with the five-byte prefix. Each byte of the payload is one Avro int.
+func encode(id int32, payload ...byte) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(id)), payload...)
+}
+
+// produce sends a batch once, and checks the response.
+func (p *Producer) produce(key string, values ...[]byte) {
+	w, partition := p.load, Validated.Partition()
+	builder := record.NewBuilder()
+	for _, value := range values {
+		builder.Append(w.Process.Wall(), []byte(key), value)
+	}
+	batch := builder.Build(record.Options{})
+	resp, err := p.await(func(done kafka.Callback) {
+		p.conns.SendToLeader(partition, nil, Validated.ProduceRequest(batch, p.conns.Timeout/2), done)
+	})
+	if err != nil {
+		p.conns.InvalidateLeader(partition)
+		return
+	}
+	w.Observe()
+	got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+	accepted, rejected := got.ErrorCode == 0, got.ErrorCode == kerr.InvalidRecord.Code
+	switch {
+	case accepted && key != ValidKey:
+		w.History.Violate(schemas.CheckInvalidRejected, "a batch is acknowledged at offset %d despite its defect: %s", got.BaseOffset, key)
+	case accepted:
+		p.Acked(record.Offset(got.BaseOffset), batch)
+		w.Count("valid batch accepted")
+	case rejected && key != ValidKey:
+		w.Count("batch rejected: " + key)
+	case rejected && !p.ReadsMayBeStale():
+		w.History.Violate(schemas.CheckValidAccepted, "a batch with the values %x is rejected as invalid", values)
+	default:
+		p.conns.InvalidateLeader(partition)
+	}
+}

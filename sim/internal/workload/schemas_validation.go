@@ -1,0 +1,70 @@
+package workload
+
+// This file is the part of the schema workload that uses a topic with schema validation.
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// validates reports whether the run has the topic, whose setting the base feature level lacks.
+func (w *schemaWorkload) validates() bool { return w.set.Config.Cleanup.Upgrade == noUpgrade }
+
+func (w *schemaWorkload) validatedTopic() kafka.NewTopic {
+	topic := w.set.NewTopic(schemaclient.Validated.Name, 1)
+	topic.Configs["confluent.value.schema.validation"] = "true"
+	return topic
+}
+
+func (w *schemaWorkload) newProducer(client *schemaclient.Client) *schemaclient.Producer {
+	check := w.set.Check
+	return &schemaclient.Producer{
+		Client:          client,
+		Acked:           func(base record.Offset, b record.Batch) { check.Acked(schemaclient.Validated.Partition(), base, b) },
+		ReadsMayBeStale: func() bool { return check.Beyond },
+	}
+}
+
+// scanValidated reads the topic, because an invalid batch must not be stored even if it was not acknowledged.
+func (w *schemaWorkload) scanValidated() {
+	s, p := w.set, schemaclient.Validated.Partition()
+	// Corruption may make the log unreadable.
+	for offset := record.Offset(0); w.mustServe() && !s.Check.Rotten; {
+		resp, ok := s.requestWithRetries(&p, schemaclient.Validated.FetchRequest(offset, 1<<20)).(*kmsg.FetchResponse)
+		if !ok {
+			return
+		}
+		from := offset
+		data := resp.Topics[0].Partitions[0].RecordBatches
+		for b, rest, err := record.Cut(data); err == nil && s.Check.Served(p, b); b, rest, err = record.Cut(rest) {
+			if err := checkValidKeys(b); err != nil {
+				w.violate(schemas.CheckInvalidRejected, "%s offset %d: %v", p, b.BaseOffset(), err)
+			}
+			w.load.Count("stored batch checked")
+			offset = b.NextOffset()
+		}
+		if offset == from {
+			return
+		}
+	}
+}
+
+func checkValidKeys(b record.Batch) error {
+	payload, err := codec.Decompress(b.Codec(), b.Payload(), 1<<20)
+	if err != nil {
+		return err
+	}
+	return record.Walk(payload, b.Count(), func(r record.Record) error {
+		if string(r.Key) != schemaclient.ValidKey {
+			return fmt.Errorf("a batch is stored despite its defect: %s", r.Key)
+		}
+		return nil
+	})
+}
