@@ -36,7 +36,12 @@ func parseConsumerConfig(fields map[string]json.RawMessage) (consumerConfig, err
 			continue
 		}
 		json.Unmarshal(fields[key], &value) // removes the quotes of a string, and leaves other values
-		if want := cfg.set(key, value); want != "" {
+		want, known := cfg.set(key, value)
+		if !known {
+			return cfg, access.CodedErrorf(codeInvalidConfig, "unknown field %.100q; want name, format, auto.offset.reset, "+
+				"auto.commit.enable, isolation.level, fetch.min.bytes or consumer.request.timeout.ms", key)
+		}
+		if want != "" {
 			return cfg, access.CodedErrorf(codeInvalidConfig, "%.100s is %.100q; want %s", key, value, want)
 		}
 	}
@@ -45,7 +50,7 @@ func parseConsumerConfig(fields map[string]json.RawMessage) (consumerConfig, err
 }
 
 // set applies one field. If it is invalid, set returns a description of the valid values.
-func (c *consumerConfig) set(key, value string) (want string) {
+func (c *consumerConfig) set(key, value string) (want string, known bool) {
 	lower := strings.ToLower(value)
 	number, numberErr := strconv.ParseInt(value, 10, 32)
 	var valid bool
@@ -72,12 +77,12 @@ func (c *consumerConfig) set(key, value string) (want string) {
 		c.timeout = time.Duration(number) * time.Millisecond
 		valid, want = numberErr == nil && number >= 0, "a number of milliseconds"
 	default:
-		want = "only the fields name, format, auto.offset.reset, auto.commit.enable, isolation.level, fetch.min.bytes and consumer.request.timeout.ms"
+		return "", false
 	}
 	if valid {
-		return ""
+		return "", true
 	}
-	return want
+	return want, true
 }
 
 // isValidName reports whether a name can be a segment of base_uri.

@@ -214,3 +214,8 @@ func TestLeaderChange(t *testing.T) {
 		c.in("json").expectValues(fmt.Sprintf("/topics/t/partitions/%d/records?offset=0&max_bytes=1&timeout=30000", partition), fmt.Sprint(partition))
 	}
 }
+
+func TestUnknownInstanceSettingIsNamed(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.expect("POST /consumers/g", `{"auto_offset_reset":"earliest"}`, `unknown field \"auto_offset_reset\"`)
+}
