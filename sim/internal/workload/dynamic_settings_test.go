@@ -45,6 +45,9 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	for _, s := range keyed.TieringBrokerSettings {
 		values[SettingKey{kmsg.ConfigResourceTypeBroker, s.Name}] = s.Values
 	}
+	for name, value := range validationSettings {
+		values[SettingKey{kmsg.ConfigResourceTypeTopic, name}] = []string{value}
+	}
 	const mayExpire = true
 	for seed := range uint64(50) {
 		for name, value := range keyed.DrawTieringChange(kernel.Stream(seed, "test"), mayExpire) {

@@ -52,7 +52,7 @@ func schemaRegistry(s *Set) hooks {
 		h.settings = []metadata.Config{cluster.Setting("transaction.state.log.min.isr", s.Config.MinISR)}
 	}
 	if w.validates() {
-		h.topics = []kafka.NewTopic{w.validatedTopic()}
+		h.topics, h.prepare = []kafka.NewTopic{s.NewTopic(schemaclient.Validated.Name, 1)}, w.enableValidation
 	}
 	return h
 }

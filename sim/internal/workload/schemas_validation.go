@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -17,10 +16,20 @@ import (
 // validates reports whether the run has the topic, whose setting the base feature level lacks.
 func (w *schemaWorkload) validates() bool { return w.set.Config.Cleanup.Upgrade == noUpgrade }
 
-func (w *schemaWorkload) validatedTopic() kafka.NewTopic {
-	topic := w.set.NewTopic(schemaclient.Validated.Name, 1)
-	topic.Configs["confluent.value.schema.validation"] = "true"
-	return topic
+const topicNameStrategy = "io.confluent.kafka.serializers.subject.TopicNameStrategy"
+
+// validationSettings leave keys unchecked, because those say whether a batch is valid.
+var validationSettings = map[string]string{
+	"confluent.key.schema.validation":       "false",
+	"confluent.key.subject.name.strategy":   topicNameStrategy,
+	"confluent.value.schema.validation":     "true",
+	"confluent.value.subject.name.strategy": topicNameStrategy,
+}
+
+// enableValidation changes the settings of the existing topic, before the load.
+func (w *schemaWorkload) enableValidation() {
+	w.set.requestWithRetries(nil, schemaclient.Validated.AlterConfigsRequest(validationSettings))
+	w.set.AwaitConvergence()
 }
 
 func (w *schemaWorkload) newProducer(client *schemaclient.Client) *schemaclient.Producer {
