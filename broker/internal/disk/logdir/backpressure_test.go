@@ -18,7 +18,7 @@ func newLateDir(t *testing.T, write storage.Write) (*Dir, *[]job.Job) {
 	d.env.Submit = func(j job.Job) { submitted = append(submitted, j) }
 	d.set = &Set{}
 	d.env.Log = func(slog.Level, string, ...slog.Attr) {}
-	count := int(rewriteIntervals*d.CheckpointBytes) / len(write.Batches[0])
+	count := int(maxIntervalFactor*d.CheckpointBytes) / len(write.Batches[0])
 	for range count {
 		d.Submit(job.Append{Write: write})
 	}

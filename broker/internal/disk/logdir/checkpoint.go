@@ -10,8 +10,8 @@ package logdir
 // interval, is Config.CheckpointBytes. It grows, by at most maxIntervalFactor, if a checkpoint would be
 // expensive or if the appends are cheap to replay. isDue lists the other triggers.
 //
-// Recovery writes every replayed batch again, except a large synced one. The rewrite limit bounds those bytes: a
-// checkpoint is due when they reach it, and appends wait if they reach it again before that checkpoint has finished.
+// Recovery writes every replayed batch again, except a large synced one. Appends wait if those bytes reach the rewrite
+// limit during a checkpoint, so overload does not lengthen a restart.
 
 import (
 	"time"
@@ -41,9 +41,8 @@ const (
 	// checkpoint divided by checkpointBytesPerInterval, whichever is larger.
 	logsPerInterval            = 64
 	checkpointBytesPerInterval = 8 << 20
-	// The rewrite limit is rewriteIntervals intervals, or one for every logsPerRewriteInterval changed logs if that is
+	// The rewrite limit is maxIntervalFactor intervals, or one for every logsPerRewriteInterval changed logs if that is
 	// more. A checkpoint syncs each of those logs, which takes time however little it has received.
-	rewriteIntervals       = 4
 	logsPerRewriteInterval = 256
 	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
 	// replay. Only its header is read or, if it was not synced, it is rewritten sequentially.
@@ -104,23 +103,20 @@ func (c *checkpointer) countAppend(w *storage.Write) {
 // intervalReached reports whether enough has been appended for a checkpoint. The appends must at least have
 // reached the size of the last checkpoint, which bounds write amplification. In addition, either replayBytes must
 // reach the interval times a factor for the cost of a checkpoint, or appendedBytes must reach the interval times
-// maxIntervalFactor, or rewriteBytes must reach its limit.
+// maxIntervalFactor.
 func (c *checkpointer) intervalReached(changedLogs int) bool {
 	factor := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
 	if c.appendedBytes < c.lastSize {
 		return false
 	}
-	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes || c.atRewriteLimit(changedLogs)
-}
-
-// atRewriteLimit reports whether rewriteBytes has reached the limit for a checkpoint of so many logs.
-func (c *checkpointer) atRewriteLimit(logs int) bool {
-	intervals := max(rewriteIntervals, int64(logs/logsPerRewriteInterval))
-	return c.rewriteBytes/intervals >= c.intervalBytes && c.rewriteBytes >= c.lastSize
+	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes
 }
 
 // isBehind reports whether the rewrite limit has been appended during the running checkpoint.
-func (c *checkpointer) isBehind() bool { return c.running && c.atRewriteLimit(len(c.includedLogs)) }
+func (c *checkpointer) isBehind() bool {
+	intervals := max(maxIntervalFactor, int64(len(c.includedLogs)/logsPerRewriteInterval))
+	return c.running && c.rewriteBytes/intervals >= c.intervalBytes && c.rewriteBytes >= c.lastSize
+}
 
 func (c *checkpointer) nextWake() clock.Instant {
 	return min(c.retryAt, c.removeFilesAt, c.reuseExpiry())

@@ -16,11 +16,11 @@ func TestCheckpointInterval(t *testing.T) {
 	}{
 		{"small batches", 16, 100, 1, false, false, 64},
 		{"large synced batches", 1024, 1, 0, false, false, 512},
-		{"large unsynced batches", 1024, 1, 0, true, true, 256},
+		{"large unsynced batches", 1024, 1, 0, true, true, 512},
 		{"small unsynced batches", 16, 1, 0, true, true, 64},
 		{"large unsynced batches in the journal", 1024, 1, 0, true, false, 64},
 		{"256 logs", 16, 256, 0, false, false, 256},
-		{"1,000 logs", 16, 1000, 0, false, false, 256},
+		{"1,000 logs", 16, 1000, 0, false, false, 512},
 		{"small batches to 10,000 logs", 16, 10_000, 0, false, false, 512},
 		{"10,000 logs", 1024, 10_000, 0, false, false, 512},
 		{"a large checkpoint", 16, 1, 32, false, false, 256},
