@@ -4,7 +4,7 @@ package schemaclient
 
 import (
 	"cmp"
-	"context"
+	"context" //pawl:allow sync the registry client needs one, which is never cancelled
 	"errors"
 	"math/rand/v2"
 	"time"
