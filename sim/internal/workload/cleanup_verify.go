@@ -7,6 +7,7 @@ package workload
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -57,21 +58,32 @@ func (c *cleanupWorkload) awaitCleanup() {
 	s := c.set
 	for {
 		before, internalBefore := c.compactionProgress()
-		pending := s.Poll(cluster.HealLimit, c.auditReplicas)
+		began := s.Kernel.Now()
+		pending := s.Poll(cluster.HealLimit, func() string {
+			pending := c.auditReplicas()
+			if s.Kernel.Now().Sub(began) >= outpacedAfter && c.isOutpaced(internalBefore) {
+				return ""
+			}
+			return pending
+		})
 		if pending == "" {
 			return
 		}
-		after, internalAfter := c.compactionProgress()
-		// Members keep committing offsets, possibly faster than so small a buffer lets the cleaner compact them.
-		isOutpaced := s.Config.Cleanup.DedupeBytes > 0 && s.Group != nil && internalAfter > internalBefore
-		switch {
-		case after > before:
-		case isOutpaced && !c.workloadIsPending:
-			return
-		default:
+		if after, _ := c.compactionProgress(); after <= before {
 			s.Check.Violate(checkCleanupEnds, "%s", pending)
 		}
 	}
+}
+
+// outpacedAfter is how long awaitCleanup waits for internal topics whose compaction advances but does not catch up.
+// Each pass over such a log is audited, so the cost of a longer wait grows with its square.
+const outpacedAfter = 10 * time.Second
+
+// isOutpaced reports whether only internal topics are pending, and their compaction has advanced beyond before.
+// Members keep committing offsets, possibly faster than a small buffer lets the cleaner compact them.
+func (c *cleanupWorkload) isOutpaced(before record.Offset) bool {
+	_, after := c.compactionProgress()
+	return c.set.Config.Cleanup.DedupeBytes > 0 && c.set.Group != nil && !c.workloadIsPending && after > before
 }
 
 // forEachReplica calls f for every running replica of the topics with retention or compaction. It skips partitions
