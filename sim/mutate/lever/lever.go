@@ -9,7 +9,7 @@ package lever
 import "cmp"
 
 // Most bounds the number of mutants.
-const Most = 1 << 15
+const Most = 1 << 16
 
 var (
 	active          int          // the active mutant, or 0

@@ -9,7 +9,7 @@ import (
 )
 
 // growableConstants lists the exported constants whose value may grow between releases, because they give the number of
-// values in an enumeration or name its newest value. apidiff reports any changed constant as incompatible.
+// values in an enumeration, name its newest value or are a capacity. apidiff reports any changed constant as incompatible.
 // That is right for an ordinary value of an enumeration, and the syntax does not distinguish the two, so the
 // list names the exceptions.
 var growableConstants = []string{
@@ -17,6 +17,7 @@ var growableConstants = []string{
 	"broker/metadata.NewestLevel",
 	"broker/wire.LinkCount",
 	"broker/predict.Kinds",
+	"sim/mutate/lever.Most",
 	"sim/simdisk.Faults",
 	"sim/swarm.FaultKinds",
 }
