@@ -788,8 +788,13 @@ func (c *Checker) applyReset(node *nodeState, j job.Reset, epoch record.LeaderEp
 	// The empty log continues the committed records, so it takes their chain hash at the new start. If
 	// that is inside a batch, which is then committed[i-1], it also needs the hash before that batch.
 	replica.log.chainBeforeFirst = chainAt(model.eras[replica.era].committed, 0, j.Start)
-	if i, _ := findEntry(model.eras[replica.era].committed, j.Start); i > 1 {
-		replica.log.chainBeforeOrigin = model.eras[replica.era].committed[i-2].chain
+	committed := model.eras[replica.era].committed
+	i, _ := findEntry(committed, j.Start)
+	if i > 1 {
+		replica.log.chainBeforeOrigin = committed[i-2].chain
+	}
+	if i > 0 && committed[i-1].id.count == 0 && committed[i-1].id.next > j.Start {
+		replica.log.gapAtOrigin = new(committed[i-1])
 	}
 	replica.highWatermark, replica.maxHighWatermark, replica.logStart = 0, 0, 0
 	replica.hashedAt = -1

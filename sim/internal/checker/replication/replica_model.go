@@ -32,8 +32,10 @@ type logModel struct {
 	// chainBeforeOrigin is the chain hash before the batch that contains origin, if there is
 	// one.
 	chainBeforeOrigin uint64
-	compacted         bool // the files lack records of some entries
-	rebuiltFromFiles  bool // rebuilt from altered files, so its producer state is not checked
+	// gapAtOrigin is the committed batch without records that origin lies inside, or nil. A restore writes such batches.
+	gapAtOrigin      *batchEntry
+	compacted        bool // the files lack records of some entries
+	rebuiltFromFiles bool // rebuilt from altered files, so its producer state is not checked
 
 	earlierProducers earlierProducers
 	// producersCompleteAt is the committed offset when it received them. Its leader had already dropped the earlier
@@ -109,8 +111,17 @@ func (m *logModel) add(e batchEntry) bool {
 		return false
 	}
 	e.chain = e.chainAfter(m.chain())
+	if m.isRestOfGap(e) {
+		e.chain = m.gapAtOrigin.chain
+	}
 	m.entries = append(m.entries, e)
 	return true
+}
+
+// isRestOfGap reports whether e is the part of gapAtOrigin from the origin on, which is what its leader serves.
+func (m *logModel) isRestOfGap(e batchEntry) bool {
+	gap := m.gapAtOrigin
+	return gap != nil && e.base == m.origin && e.id.count == 0 && e.id.next == gap.id.next && e.epoch == gap.epoch
 }
 
 // submitAppend records the batches of an append as in flight.
