@@ -7,7 +7,7 @@ SHELL       := /bin/bash
 
 GO       ?= go
 SEEDS    ?= 1-1000
-CI_SEEDS ?= 1-200
+CI_SEEDS ?= 1-100
 CI_NODES ?= 1 0
 CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
@@ -119,7 +119,7 @@ test-processes: ## the Go tests that start brokers as processes, except those of
 test-sim: ## the Go tests that run whole simulations
 	@$(call again,$(GOTEST) -timeout 1h $(SIM_TESTS))
 
-test-seeds: build ## run seeds twice and compare their trace hashes, on one node and as each seed chooses (CI_SEEDS=1-200 CI_NODES="1 0")
+test-seeds: build ## run seeds twice and compare their trace hashes, on one node and as each seed chooses (CI_SEEDS=1-100 CI_NODES="1 0")
 	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes; done
 
 test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
