@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
-// newDecodeFunc returns the decoder for the records of one call, or nil if no schema was ever registered. Whoever
+// newDecodeFunc returns the decoder for the records of one call, or nil if no schema was ever registered. A caller that
 // may read a record may see it decoded, without a permission on its subject.
 func newDecodeFunc(r *request) decodeFunc {
 	if _, ok := r.image.Topic(metadata.Schemas); !ok {
