@@ -12,11 +12,16 @@ import (
 // register adds a version whose compatibility the client has checked against req.Expected.
 func (s *store) register(req *rw.Request, res *result) error {
 	state := s.stateOf(req.Subject)
-	if err := cmp.Or(rw.CheckSubject(req.Subject), req.Schema.Check(), state.CheckMode(rw.ReadWrite)); err != nil {
+	if err := cmp.Or(rw.CheckSubject(req.Subject), req.Schema.Check()); err != nil {
 		return err
 	}
 	if !state.Equal(req.Expected) || !s.referencesHave(req.Schema.References, req.IDs) {
 		return rw.Errorf(rw.Stale, "Subject '%s' or a reference has changed during the registration", req.Subject)
+	}
+	// The mode is checked only for an unchanged subject. A changed one may have gained this very schema, and
+	// registering a schema again succeeds in every mode.
+	if err := state.CheckMode(rw.ReadWrite); err != nil {
+		return err
 	}
 	stored, known := s.withContent(req.Schema.Content)
 	if !known {

@@ -248,3 +248,22 @@ func FuzzReplay(f *testing.F) {
 		}
 	})
 }
+
+func TestConcurrentlyAddedSchemaIsFoundInReadOnlyMode(t *testing.T) {
+	f, ctx := newFixture(), t.Context()
+	submission := registry.Submission{Subject: "s", Content: avro("x")}
+	f.before = func(op rw.Op) bool {
+		if op == rw.OpRegister {
+			f.before = nil
+			_, _, err := f.Register(ctx, submission)
+			wantCode(t, 0, err)
+			_, err = f.SetMode(ctx, "s", rw.ReadOnly, false)
+			wantCode(t, 0, err)
+		}
+		return false
+	}
+	got, added, err := f.Register(ctx, submission)
+	if want := (rw.Version{Subject: "s", Version: 1, ID: 1}); got.Version != want || added || err != nil {
+		t.Fatalf("got %+v, added %t, %v; want the existing %+v", got.Version, added, err, want)
+	}
+}
