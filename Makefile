@@ -60,6 +60,9 @@ export CGO_ENABLED ?= 0
 # By default a program that is built with -race sleeps for a second at exit, and some tests run hundreds.
 export GORACE ?= atexit_sleep_ms=0
 
+# Property tests generate the same cases in every run. make rapid draws new ones.
+export RAPID_SEED ?= 1
+
 # Clock drift beyond the lease bound: reads may be stale, but all other guarantees hold.
 BEYOND = clock-beyond,kill,isolate,partition,pause
 
@@ -198,9 +201,9 @@ fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 		done; \
 	done
 
-rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
+rapid: ## all property tests with a random seed, and more cases than the default 100 (CHECKS=20000)
 	@for dir in $$(grep -rl --include='*_test.go' '"pgregory.net/rapid"' $(SOURCES) | xargs -n1 dirname | sort -u); do \
-		cmd="$(GO) test ./$$dir -timeout 60m -rapid.checks=$(CHECKS)"; \
+		cmd="$(GO) test ./$$dir -count=1 -timeout 60m -rapid.seed=0 -rapid.checks=$(CHECKS)"; \
 		echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
 	done
 
