@@ -7,7 +7,8 @@ package tier
 //   - They were uploaded, and the metadata has lost that, as after `pawl recover quorum`.
 //   - The leader's disk has lost them, as `pawl recover logs` may find.
 //
-// The leader searches the store, and adopts the objects that it finds. Only then does it give up the rest.
+// The leader searches the store, and adopts the objects that it finds: it commits them as if it had uploaded them. Only
+// the offsets for which it finds no object are treated as lost.
 
 import (
 	"cmp"
@@ -61,28 +62,13 @@ func (t *adoptTask) String() string {
 }
 
 func (t *adoptTask) Run(s objstore.Store) (objstore.Output, error) {
-	listed, err := objstore.ListAll(s, t.partition.RangePrefix(t.from+1, t.highWatermark))
+	candidates, err := t.listCandidates(s)
 	if err != nil {
 		return objstore.Output{}, err
 	}
-	var candidates []remotelog.ID
-	for _, item := range listed {
-		_, id, ok := remotelog.ParseKey(item.Key)
-		continues := id.Next > t.from && (id.Base >= t.from || t.last == nil)
-		if ok && id.Level == 0 && id.Generation == t.id.Generation && continues && id.Base < t.localStart && id.Next <= t.highWatermark {
-			candidates = append(candidates, id)
-		}
-	}
-	var objects []remotelog.Object
-	for {
-		var unusable *remotelog.ID
-		if objects, unusable, err = t.describe(s, longestChain(candidates, t.from)); err != nil {
-			return objstore.Output{}, err
-		}
-		if unusable == nil {
-			break
-		}
-		candidates = slices.DeleteFunc(candidates, func(id remotelog.ID) bool { return id == *unusable })
+	objects, err := t.usableChain(s, candidates)
+	if err != nil {
+		return objstore.Output{}, err
 	}
 	holeEnd := t.localStart
 	if len(objects) > 0 {
@@ -94,16 +80,47 @@ func (t *adoptTask) Run(s objstore.Store) (objstore.Output, error) {
 	return objstore.Output{Meta: remotelog.AppendList(nil, objects)}, nil
 }
 
+// listCandidates returns the objects in the store that, going by their keys, hold some of the missing offsets.
+func (t *adoptTask) listCandidates(s objstore.Store) (candidates []remotelog.ID, err error) {
+	listed, err := objstore.ListAll(s, t.partition.RangePrefix(t.from+1, t.highWatermark))
+	if err != nil {
+		return nil, err
+	}
+	for _, item := range listed {
+		_, id, ok := remotelog.ParseKey(item.Key)
+		isData := ok && id.Level == 0 && id.Generation == t.id.Generation
+		continues := id.Next > t.from && (id.Base >= t.from || t.last == nil) // only a log's first object may start earlier
+		precedesLocal := id.Base < t.localStart && id.Next <= t.highWatermark
+		if isData && continues && precedesLocal {
+			candidates = append(candidates, id)
+		}
+	}
+	return candidates, nil
+}
+
+// usableChain returns the descriptors of the longest chain of candidates. Whenever an object of the chain turns out to be
+// unusable, it searches again without that one.
+func (t *adoptTask) usableChain(s objstore.Store, candidates []remotelog.ID) ([]remotelog.Object, error) {
+	for {
+		objects, unusable, err := t.describe(s, longestChain(candidates, t.from))
+		if err != nil || unusable == nil {
+			return objects, err
+		}
+		candidates = slices.DeleteFunc(candidates, func(id remotelog.ID) bool { return id == *unusable })
+	}
+}
+
 // longestChain returns the first maxAdopted of the consecutive objects that start at or nearest after from, and
 // reach furthest. Failed uploads may have left objects that lead nowhere.
 func longestChain(ids []remotelog.ID, from record.Offset) []remotelog.ID {
+	// Visit the objects by descending base offset, so that the best chain from the end of each is already known.
 	ids = slices.Clone(ids)
 	slices.SortStableFunc(ids, func(a, b remotelog.ID) int {
 		return cmp.Or(cmp.Compare(b.Base, a.Base), cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(a.Nonce, b.Nonce))
 	})
 	type link struct {
 		id    remotelog.ID
-		reach record.Offset
+		reach record.Offset // the end of the best chain that begins with id
 	}
 	best := map[record.Offset]link{} // by the offset from which the object continues
 	start := record.Offset(math.MaxInt64)
@@ -113,6 +130,7 @@ func longestChain(ids []remotelog.ID, from record.Offset) []remotelog.ID {
 			best[start] = link{id, reach}
 		}
 	}
+	// start is now the lowest offset from which any object continues.
 	var chain []remotelog.ID
 	for l, ok := best[start]; ok && len(chain) < maxAdopted; l, ok = best[l.id.Next] {
 		chain = append(chain, l.id)
@@ -151,7 +169,7 @@ func (t *adoptTask) done(m *Manager, output objstore.Output, err error) {
 	l := t.leader
 	m.uploads.finish(l)
 	objects, _ := remotelog.DecodeList(output.Meta)
-	isGap := len(objects) == 1 && objects[0].Nonce == t.id.Nonce
+	isGap := len(objects) == 1 && objects[0].Nonce == t.id.Nonce // putGap wrote it
 	if err != nil {
 		l.taskFailed(err)
 	}
@@ -161,8 +179,9 @@ func (t *adoptTask) done(m *Manager, output objstore.Output, err error) {
 		}
 		return
 	}
-	l.err, l.uploaded = nil, objects
-	if len(objects) == 0 {
+	l.err = nil
+	l.uploaded = objects
+	if len(objects) == 0 { // nothing precedes the local log
 		l.wantedStart = max(l.wantedStart, t.localStart)
 		return
 	}

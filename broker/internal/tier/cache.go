@@ -22,17 +22,17 @@ type cacheKey struct {
 	generation int32
 	part       part
 	next       record.Offset // the end of the chunk or object
-	nonce      uint64        // of the object; 0 for a chunk, which is thus found from its successor
+	nonce      uint64        // of the object; 0 for a chunk, so that its key follows from the next chunk's base offset
 }
 
 // part is the kind of a cache entry.
 type part uint8
 
 const (
-	chunkPart part = iota
-	indexPart
-	manifestPart
-	producersPart
+	chunkPart     part = iota // consecutive batches of a data object, which are read together
+	indexPart                 // the index of a data object's chunks
+	manifestPart              // the objects that a manifest lists
+	producersPart             // the producer state at the end of a data object
 )
 
 type entryState uint8
@@ -116,7 +116,10 @@ func (c *cache) admit(e *entry) {
 func (c *cache) finish(e *entry, bytes int64, now clock.Instant) {
 	c.loads--
 	c.bytes += bytes - e.bytes
-	e.bytes, e.state, e.usedAt, e.task = bytes, loaded, now, nil
+	e.bytes = bytes
+	e.state = loaded
+	e.usedAt = now
+	e.task = nil
 	c.loaded.PushBack(e, &e.link)
 }
 

@@ -19,8 +19,9 @@ const (
 	inFlight = clock.Never
 )
 
-// The committer sends the leaders' proposals to the controller, with one request in flight. The outcome reaches a
-// leader only through the metadata, so a lost response or a repeated request does no harm.
+// The committer sends the leaders' proposals, the next versions of their remote logs, to the controller. It has one
+// request in flight. The outcome reaches a leader only through the metadata, so a lost response or a repeated request
+// does no harm.
 type committer struct {
 	m        *Manager
 	queue    []*leader
@@ -34,13 +35,16 @@ func (c *committer) add(l *leader) {
 	}
 }
 
+// send moves queued proposals into a new request, unless one is in flight.
 func (c *committer) send() {
 	if len(c.inFlight) > 0 {
 		return
 	}
-	for bytes := 0; len(c.queue) > 0 && bytes < maxCommitBytes; c.queue = c.queue[1:] {
+	bytes := 0
+	for len(c.queue) > 0 && bytes < maxCommitBytes {
 		l := c.queue[0]
-		c.queue[0], l.awaitsCommit = nil, false
+		c.queue[0], c.queue = nil, c.queue[1:]
+		l.awaitsCommit = false
 		if l.resigned || l.proposal == nil {
 			continue
 		}
@@ -51,6 +55,7 @@ func (c *committer) send() {
 	}
 }
 
+// done ends the request in flight, and schedules a retry of each of its proposals.
 func (c *committer) done() {
 	for _, l := range c.inFlight {
 		if l.proposeAt == inFlight { // otherwise the metadata has arrived first

@@ -29,7 +29,8 @@ type settings struct {
 const minTaskInterval = 10 * time.Millisecond
 
 func settingsOf(b metadata.BrokerConfig) settings {
-	duration := func(name string) time.Duration { return time.Duration(min(b.Int(name), 1<<40)) * time.Millisecond }
+	const maxMillis = 1 << 40 // about 35 years, which cannot overflow a Duration
+	duration := func(name string) time.Duration { return time.Duration(min(b.Int(name), maxMillis)) * time.Millisecond }
 	return settings{
 		hasStore: b.RemoteStorageEnabled(),
 
@@ -62,7 +63,7 @@ func PoolSize(b metadata.BrokerConfig, name string) int {
 // A rateLimit paces transfers: each may start once the earlier ones would have ended at the permitted rate.
 type rateLimit struct {
 	bytesPerSecond int64
-	// owedBytes had not been paid for at the time settledAt.
+	// owedBytes is the size of the last transfer, and settledAt is when it started.
 	owedBytes int64
 	settledAt clock.Instant
 }

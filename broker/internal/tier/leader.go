@@ -20,8 +20,12 @@ const retryDelay = time.Second
 
 // A leader is the state of one partition in one leader epoch. The partition is tiered, or has been.
 //
-// An object of this leader is first the ID of a running task, then an element of uploaded or manifest, and finally
-// part of remote. It stays in uploaded or manifest while a proposal with it may still commit.
+// The leader writes data objects, which hold batches, and manifests, which replace a run of objects in the metadata.
+// Each goes through three stages:
+//
+//  1. A task writes it to the store. Its nonce, the random part of its ID, is in uploading or folding.
+//  2. It is in uploaded or manifest, and is proposed to the controller. It stays there while a proposal may still commit.
+//  3. The metadata has it, so it is part of remote.
 type leader struct {
 	m     *Manager
 	id    storage.LogID
@@ -50,11 +54,13 @@ type leader struct {
 	uploadAt       clock.Instant // no task is started earlier
 	activeUploadAt clock.Instant // the active segment is not uploaded earlier
 	proposeAt      clock.Instant // proposal is not sent again earlier
-	sweepAt        clock.Instant // of all the partition's objects; 0 until the first advance
+	sweepAt        clock.Instant // when all its objects are next checked for garbage; 0 until the first advance
 	wakeAt         clock.Instant // the earliest entry in Manager.timers
 
-	isDue, awaitsUpload, awaitsCommit bool // it is in Manager.due, in the uploader's queue, with the committer
-	resigned                          bool
+	isDue        bool // it is in Manager.due
+	awaitsUpload bool // it is in the uploader's queue
+	awaitsCommit bool // it is in the committer's queue
+	resigned     bool // the leader epoch has ended
 }
 
 func newLeader(m *Manager, id storage.LogID, epoch record.LeaderEpoch) *leader {
@@ -79,8 +85,8 @@ func (l *leader) wake(at clock.Instant) {
 	}
 }
 
-// resign ends the leader epoch. The next leader's sweep finds the objects that have not been committed, unless the
-// topic is deleted and its sweep has ended.
+// resign ends the leader epoch. The next leader's sweep finds the objects that have not been committed. A deleted
+// topic has no next leader, and the controller's sweep of it may have ended already, so this node sweeps it.
 func (l *leader) resign() {
 	l.resigned = true
 	if l.m.image.Deleted(l.id.Topic) && (len(l.uploaded) > 0 || l.manifest != nil) {
@@ -100,7 +106,7 @@ func (l *leader) setMetadata(tiered bool, remote *metadata.RemoteLog) {
 		return
 	}
 	l.proposal, l.proposeAt = nil, 0
-	if remote.Generation != old.Generation {
+	if remote.Generation != old.Generation { // all objects of the old generation are garbage
 		l.uploaded, l.manifest = nil, nil
 		l.m.sweeper.sweep(l.partition().Prefix())
 		return
@@ -133,7 +139,8 @@ func (l *leader) dropObsolete() {
 // owns reports whether this leader is writing an object, or may yet commit it.
 func (l *leader) owns(id remotelog.ID) bool {
 	running := id.Nonce == l.uploading || id.Nonce == l.folding
-	return running || l.manifest != nil && l.manifest.ID == id || slices.ContainsFunc(l.uploaded, func(o remotelog.Object) bool { return o.ID == id })
+	isManifest := l.manifest != nil && l.manifest.ID == id
+	return running || isManifest || slices.ContainsFunc(l.uploaded, func(o remotelog.Object) bool { return o.ID == id })
 }
 
 // uploadedEnd returns the offset from which the next object continues.
@@ -151,7 +158,7 @@ func (l *leader) localLog() (LocalLog, bool) {
 	return l.m.localLog(l.id, l.epoch, l.m.at.Now)
 }
 
-// advance does whatever the state of the partition and the time call for.
+// advance starts the sweep, the retention and the uploads that are due, proposes any change, and sets the next timer.
 func (l *leader) advance() {
 	if l.resigned {
 		return
@@ -214,7 +221,7 @@ func (l *leader) nextVersion() *metadata.RemoteLog {
 	return &next
 }
 
-// newID returns the generation, epoch and nonce of a new object.
+// newID returns the generation, epoch and nonce of a new object. The nonce is never 0.
 func (l *leader) newID() remotelog.ID {
 	return remotelog.ID{Generation: l.remote.Generation, Epoch: l.epoch, Nonce: l.m.rand.Uint64() | 1}
 }

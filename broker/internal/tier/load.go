@@ -1,5 +1,9 @@
 package tier
 
+// This file fills the Reader's caches. A read that misses queues an entry and gets ErrPending (load). The next Flush
+// starts a task for the entry, if memory and the quota allow (startLoads). When the task is done, Out.Loaded tells the
+// caller to repeat the read.
+
 import (
 	"fmt"
 	"log/slog"
@@ -18,7 +22,8 @@ const (
 	// maxLoads and maxQueuedLoads bound the tasks of a cache, and the entries that wait for one.
 	maxLoads       = 64
 	maxQueuedLoads = 1 << 14
-	// A chunk that is not consumed yields to another reader after readerTurn, and to a prefetch after prefetchYield.
+	// A chunk that its reader has not finished may be evicted for another reader once it has been unused for readerTurn,
+	// and for a prefetch once it has been unused for prefetchYield.
 	readerTurn    = time.Second
 	prefetchYield = 20 * time.Second
 	// abandonedAfter is when a queued load is dropped unless a reader asks for it again.
@@ -99,6 +104,12 @@ func (t *loadTask) done(m *Manager, output objstore.Output, err error) {
 		}
 		return
 	}
+	t.failed(m, c, e, err)
+}
+
+// failed ends the load of e after an error. If the object is at fault, e keeps the error for retryDelay.
+func (t *loadTask) failed(m *Manager, c *cache, e *entry, err error) {
+	id := t.cacheKey.log
 	c.finish(e, entryOverheadBytes, m.at.Now)
 	// A reader that still waits asks again. It is told of neither an outage nor a deletion that raced with its read.
 	if objstore.StoreFailed(err) || !isLive(m.image.RemoteLog(id.Topic, id.Partition), t.object.ID) {
@@ -107,14 +118,17 @@ func (t *loadTask) done(m *Manager, output objstore.Output, err error) {
 	}
 	assert.Reached("tier: corrupt object")
 	m.stats.CorruptObjects++
-	e.err, e.retryAt = fmt.Errorf("%w: %v", wire.ErrStorage, err), m.at.Now.Add(retryDelay)
-	if l != nil && l.corruption.object != t.object.ID {
+	e.err = fmt.Errorf("%w: %v", wire.ErrStorage, err)
+	e.retryAt = m.at.Now.Add(retryDelay)
+	l := m.leaders[id]
+	if l == nil {
+		return
+	}
+	if l.corruption.object != t.object.ID {
 		m.log(slog.LevelError, "cannot read an object; restore it in the object store, or delete its records with pawl topic trim", id,
 			slog.Int64("from_offset", int64(t.object.Base)), slog.Int64("to_offset", int64(t.object.Next)), slog.String("err", err.Error()))
 	}
-	if l != nil {
-		l.corruption = corruption{t.object.ID, t.cacheKey, err}
-	}
+	l.corruption = corruption{object: t.object.ID, part: t.cacheKey, err: err}
 }
 
 // isLive reports whether an object has offsets that a remote log, which may be nil, has not deleted.
@@ -171,17 +185,28 @@ func (r *Reader) load(task loadTask) (any, error) {
 // event agree.
 func (r *Reader) startLoads() {
 	now := r.m.at.Now
-	r.wakeAt = min(r.startQueued(&r.indexes, now), r.startQueued(&r.chunks, now.Add(-readerTurn)))
+	retryIndexesAt := r.startQueued(&r.indexes, now)
+	retryChunksAt := r.startQueued(&r.chunks, now.Add(-readerTurn))
+	r.startPrefetches(now)
+	nextExpiry := min(r.indexes.expire(now), r.chunks.expire(now))
+	r.wakeAt = min(retryIndexesAt, retryChunksAt, nextExpiry)
+}
+
+// startPrefetches starts the prefetches for which there is spare capacity, and drops the others.
+func (r *Reader) startPrefetches(now clock.Instant) {
+	c := &r.chunks
 	for _, task := range r.prefetches {
-		c, e := &r.chunks, newEntry(task, now)
+		e := newEntry(task, now)
 		idle := len(c.queue) == 0 && c.loads < maxLoads && r.limit.openAt() <= now
-		if idle && c.entries[e.key] == nil && c.makeRoom(e.bytes, now.Add(-prefetchYield)) {
+		if !idle || c.entries[e.key] != nil {
+			continue
+		}
+		if fits := c.makeRoom(e.bytes, now.Add(-prefetchYield)); fits {
 			assert.Reached("tier: chunk prefetched")
 			r.start(c, e)
 		}
 	}
 	r.prefetches = nil
-	r.wakeAt = min(r.wakeAt, r.indexes.expire(now), r.chunks.expire(now))
 }
 
 // startQueued starts the queued loads of a cache in order, and returns when to try again.

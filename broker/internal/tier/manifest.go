@@ -7,11 +7,16 @@ import (
 	"github.com/pawlbroker/pawl/internal/remotelog"
 )
 
-// startManifest keeps the metadata small. Once a level has more objects than a manifest holds, it writes one of the
-// oldest. The metadata thus has a few descriptors for each level, and levels grow with the logarithm of the log.
+// startManifest starts a task that writes a manifest, if one is needed. A manifest is an object that lists n consecutive
+// objects of one level, and replaces them in the metadata. Data objects have level 0, and a manifest is one level above
+// the objects that it lists.
+//
+// Once a level has more than n objects, the oldest n go into a manifest. With n = 3, the levels 1 0 0 0 0 become 1 1 0.
+// The metadata thus grows only with the logarithm of the log's length.
 func (l *leader) startManifest() {
 	m, objects := l.m, l.remote.Objects
-	if !m.settings.hasStore || l.folding != 0 || l.manifest != nil || m.at.Now < l.uploadAt {
+	inProgress := l.folding != 0 || l.manifest != nil // one is being written or committed
+	if !m.settings.hasStore || inProgress || m.at.Now < l.uploadAt {
 		return
 	}
 	n := m.settings.manifestObjects
@@ -28,7 +33,8 @@ func (l *leader) startManifest() {
 // childrenOf returns the range [from, to) of objects that a manifest lists, or false if they are not all there.
 func childrenOf(objects []remotelog.Object, manifest remotelog.Object) (from, to int, ok bool) {
 	from, to = remotelog.Find(objects, manifest.Base), remotelog.Find(objects, manifest.Next)
-	return from, to, from < to && objects[from].Base == manifest.Base && objects[from].Level == manifest.Level-1
+	ok = from < to && objects[from].Base == manifest.Base && objects[from].Level == manifest.Level-1
+	return from, to, ok
 }
 
 // A manifestTask writes a manifest.

@@ -24,6 +24,9 @@ const (
 // A Reader reads remote logs through two caches: one of chunks, and one of indexes and manifests. Its methods never
 // wait. Their errors are ErrPending, or a wire.ErrStorage that names a missing or corrupt object.
 //
+// A remote log is a tree. The metadata lists manifests and data objects, a manifest lists further objects, and the index
+// of a data object lists its chunks, the runs of batches that are loaded together.
+//
 // Offsets must be at least the log's Start. From its End on, the error is ErrPending too, because the leader is
 // searching for those records.
 type Reader struct {
@@ -75,6 +78,11 @@ func (p position) span() Span {
 	return Span{p.object.Base, p.object.Next, p.object.MaxTimestamp}
 }
 
+// hasRecordsFrom reports whether the chunk has a record at or after offset.
+func (p position) hasRecordsFrom(offset record.Offset) bool {
+	return max(offset, p.chunk.Base) < p.chunk.RecordsEnd
+}
+
 func logID(log *metadata.RemoteLog) storage.LogID {
 	return storage.LogID{Topic: log.Topic, Partition: log.Index}
 }
@@ -82,7 +90,8 @@ func logID(log *metadata.RemoteLog) storage.LogID {
 // loadIndex loads the index of a data object or the list of a manifest.
 func (r *Reader) loadIndex(id storage.LogID, o remotelog.Object, p part) (any, error) {
 	index := remotelog.Range{Pos: o.IndexPos(), Bytes: int64(o.IndexBytes), CRC: o.IndexCRC}
-	return r.load(loadTask{cacheKey{id, o.Generation, p, o.Next, o.Nonce}, o, remotelog.Chunk{Range: index}})
+	key := cacheKey{log: id, generation: o.Generation, part: p, next: o.Next, nonce: o.Nonce}
+	return r.load(loadTask{cacheKey: key, object: o, chunk: remotelog.Chunk{Range: index}})
 }
 
 func (r *Reader) children(id storage.LogID, manifest remotelog.Object) ([]remotelog.Object, error) {
@@ -123,6 +132,7 @@ func chunkKey(log *metadata.RemoteLog, next record.Offset) cacheKey {
 	return cacheKey{log: logID(log), generation: log.Generation, part: chunkPart, next: next}
 }
 
+// source loads the chunk at p, whose index must be known.
 func (r *Reader) source(log *metadata.RemoteLog, p position) (Source, error) {
 	// A reader of this chunk probably has no more use for the one before.
 	if previous := r.chunks.entries[chunkKey(log, p.chunk.Base)]; previous != nil && previous.state == loaded && !previous.consumed {
@@ -149,7 +159,7 @@ func (r *Reader) Read(log *metadata.RemoteLog, offset, limit record.Offset, skip
 	r.m.at.Now = now
 	limit = min(limit, log.End())
 	p, err := r.descend(log, offset, always)
-	for err == nil && skipEmpty && max(offset, p.chunk.Base) >= p.chunk.RecordsEnd && p.chunk.Next < limit {
+	for err == nil && skipEmpty && !p.hasRecordsFrom(offset) && p.chunk.Next < limit {
 		assert.Reached("tier: chunk without records skipped")
 		p, err = r.descend(log, p.chunk.Next, always)
 	}
@@ -177,8 +187,9 @@ func (r *Reader) prefetch(log *metadata.RemoteLog, from, limit record.Offset) {
 	}
 }
 
-// Search serves a search by timestamp. It returns the largest span that holds offset and that needsRecords rejects.
-// If there is none, it returns the span of the chunk that holds offset, and that chunk.
+// Search is one step of a search by timestamp. It calls needsRecords for ever smaller spans that hold offset: manifests,
+// the data object, and the chunk. It returns the first span for which that is false, with a nil Source. If there is
+// none, it returns the span of the chunk, and the chunk.
 func (r *Reader) Search(log *metadata.RemoteLog, offset record.Offset, needsRecords func(Span) bool, now clock.Instant) (Span, *Source, error) {
 	r.m.at.Now = now
 	p, err := r.descend(log, offset, func(o remotelog.Object) bool { return needsRecords(position{object: o}.span()) })
@@ -193,7 +204,9 @@ func (r *Reader) Search(log *metadata.RemoteLog, offset record.Offset, needsReco
 func (r *Reader) EpochOf(log *metadata.RemoteLog, offset record.Offset, now clock.Instant) (record.LeaderEpoch, error) {
 	r.m.at.Now = now
 	p, err := r.descend(log, offset, func(o remotelog.Object) bool {
-		return o.Base != offset && (o.FirstEpoch != o.LastEpoch || o.FirstEpoch == record.NoEpoch)
+		// An object's descriptor suffices for its first offset, and for all of them if it has a single epoch.
+		singleEpoch := o.FirstEpoch == o.LastEpoch && o.FirstEpoch != record.NoEpoch
+		return o.Base != offset && !singleEpoch
 	})
 	switch {
 	case err != nil:

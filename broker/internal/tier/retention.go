@@ -26,12 +26,17 @@ func (l *leader) expiredBelow(local LocalLog) record.Offset {
 		}
 	}
 	start := min(l.expiredObjects(l.remote.Objects, newerBytes, cfg), local.HighWatermark)
-	if len(l.remote.Objects) > 0 && start < end {
+	if len(l.remote.Objects) > 0 && start < end { // an object is retained, and so is everything after it
 		return start
 	}
 	notUploaded := local.Log
 	notUploaded.Segments = func(yield func(storage.SegmentInfo) bool) {
-		local.Segments(func(s storage.SegmentInfo) bool { return s.Next <= end || yield(s) })
+		local.Segments(func(s storage.SegmentInfo) bool {
+			if s.Next <= end {
+				return true // skip an uploaded segment
+			}
+			return yield(s)
+		})
 	}
 	return max(start, notUploaded.ExpiredBelow(l.m.at.Cluster))
 }
@@ -47,12 +52,13 @@ func (l *leader) expiredObjects(objects []remotelog.Object, newerBytes int64, cf
 		newerBytes += o.Bytes
 	}
 	for _, o := range objects {
-		newerBytes -= o.Bytes
+		newerBytes -= o.Bytes // now the size of the log after o
 		if o.Next <= l.remote.Start || tooOld(o.Newest) || tooLarge(newerBytes) {
 			start = o.Next
 			continue
 		}
-		// Oldest is that of the first object, which says nothing about the rest once that object is deleted.
+		// o has not expired as a whole. If it is a manifest (Level > 0), some of the objects that it lists may have.
+		// Its Oldest is that of the first of them, and says nothing about the rest once that one is deleted.
 		mayHaveExpired := tooOld(o.Oldest) || o.Base < l.remote.Start || tooLarge(newerBytes+o.Bytes)
 		if o.Level == 0 || !mayHaveExpired {
 			return start
@@ -62,7 +68,8 @@ func (l *leader) expiredObjects(objects []remotelog.Object, newerBytes int64, cf
 			return start
 		}
 		assert.Reached("tier: retention reads a manifest")
-		if start = max(start, l.expiredObjects(children, newerBytes, cfg)); start < o.Next {
+		start = max(start, l.expiredObjects(children, newerBytes, cfg))
+		if start < o.Next {
 			return start
 		}
 	}
@@ -87,7 +94,7 @@ func (l *leader) deleteLocal(local LocalLog) {
 		start = max(start, uploaded)
 	default:
 		deletable := localRetention(local)
-		deletable.HighWatermark = uploaded
+		deletable.HighWatermark = uploaded // retention stops at the high watermark
 		start = max(start, deletable.ExpiredBelow(l.m.at.Cluster))
 	}
 	if start = min(start, local.HighWatermark); start > local.Start {

@@ -41,8 +41,8 @@ type sweeper struct {
 	unjudged      []string // the rest of the last page
 	lastPage      bool
 
-	garbage  []string
-	deleting int
+	garbage  []string // keys that wait for a deleteTask
+	deleting int      // running deleteTasks
 
 	isController bool
 	fullSweepAt  clock.Instant
@@ -102,11 +102,19 @@ func (s *sweeper) delete(key string) {
 	}
 }
 
+// advance moves keys along from listing to deletion, as far as the limits allow.
 func (s *sweeper) advance() {
 	if now := s.m.at.Now; now >= s.fullSweepAt {
 		s.fullSweepAt = now.Add(s.m.settings.sweepInterval)
 		s.sweep(remotelog.Prefix)
 	}
+	s.collectGarbage()
+	s.startDeletes()
+	s.listNextPage()
+}
+
+// collectGarbage moves the garbage among the listed keys to s.garbage. It stops at a key that must wait for a manifest.
+func (s *sweeper) collectGarbage() {
 	for ; len(s.unjudged) > 0 && len(s.garbage) < maxGarbage/2; s.unjudged = s.unjudged[1:] {
 		garbage, err := s.isGarbage(s.unjudged[0])
 		if errors.Is(err, ErrPending) {
@@ -116,10 +124,17 @@ func (s *sweeper) advance() {
 			s.garbage = append(s.garbage, s.unjudged[0])
 		}
 	}
+}
+
+func (s *sweeper) startDeletes() {
 	for ; len(s.garbage) > 0 && s.deleting < maxDeleteTasks; s.garbage = s.garbage[1:] {
 		s.deleting++
 		s.m.submit(deleteTask{s.garbage[0]})
 	}
+}
+
+// listNextPage continues the current sweep or begins the next, once all keys of the last page have been examined.
+func (s *sweeper) listNextPage() {
 	if s.listing || len(s.unjudged) > 0 {
 		return
 	}
@@ -150,8 +165,11 @@ func (s *sweeper) isGarbage(key string) (bool, error) {
 	if m.image.Deleted(p.Topic) {
 		return true, nil
 	}
-	if log := m.image.RemoteLog(p.Topic, p.Partition); log != nil && (id.Generation < log.Generation || id.Generation == log.Generation && id.Next <= log.Start) {
-		return true, nil
+	if log := m.image.RemoteLog(p.Topic, p.Partition); log != nil {
+		belowStart := id.Generation == log.Generation && id.Next <= log.Start
+		if id.Generation < log.Generation || belowStart {
+			return true, nil
+		}
 	}
 
 	// Only the leader can judge the rest. The commits of earlier epochs precede its election in the metadata, and it
@@ -161,13 +179,16 @@ func (s *sweeper) isGarbage(key string) (bool, error) {
 		return false, nil
 	}
 	if id.Next > l.remote.End() {
+		// An uncommitted upload is garbage only if this leader can upload its records again.
 		local, ok := l.localLog()
 		hasRecords := ok && local.Start <= l.remote.End() && id.Next <= local.HighWatermark
 		return hasRecords && id.Epoch <= l.epoch, nil
 	}
-	if id.Next <= l.remote.Start || id.Level > 0 && id.Epoch > l.epoch { // the latter may be a newer leader's manifest
+	newerLeadersManifest := id.Level > 0 && id.Epoch > l.epoch
+	if id.Next <= l.remote.Start || newerLeadersManifest {
 		return false, nil
 	}
+	// The remote log covers the object's offsets. The object is an orphan if the log has another in its place.
 	found, err := m.Reader.descend(l.remote, id.Next-1, func(o remotelog.Object) bool { return o.Level > id.Level })
 	if err != nil || found.object.ID == id {
 		return false, err
@@ -205,14 +226,16 @@ func (listTask) done(m *Manager, output objstore.Output, err error) {
 	s := &m.sweeper
 	s.listing = false
 	switch {
-	case objstore.StoreFailed(err):
+	case objstore.StoreFailed(err): // the same page is listed again
 	case err != nil:
 		s.failed(err)
 		s.lastPage = true
 	default:
 		lines := strings.Split(string(output.Meta), "\n")
 		token, _ := hex.DecodeString(lines[0])
-		s.token, s.lastPage, s.unjudged = string(token), len(token) == 0, lines[1:]
+		s.token = string(token)
+		s.lastPage = len(token) == 0
+		s.unjudged = lines[1:]
 	}
 }
 

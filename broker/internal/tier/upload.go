@@ -63,7 +63,7 @@ func (u *uploader) startQueued() {
 // An upload is the offsets [from, limit) that a leader's next task starts on.
 type upload struct {
 	from, limit record.Offset
-	// segment holds them. It is zero if the local log starts at limit.
+	// segment holds them. It is zero if they precede the local log; the task then searches the store for them (adopt.go).
 	segment storage.SegmentInfo
 }
 
@@ -71,7 +71,10 @@ type upload struct {
 func (l *leader) nextUpload(local LocalLog) (upload, bool) {
 	m, from := l.m, l.uploadedEnd()
 	hasRoom := len(l.uploaded) < maxUncommitted && len(l.remote.Objects)+maxUncommitted+maxAdopted <= metadata.MaxRemoteObjects
-	if !l.tiered || !m.settings.hasStore || l.uploading != 0 || m.at.Now < l.uploadAt || !hasRoom || l.wantedStart > from {
+	enabled := l.tiered && m.settings.hasStore
+	idle := l.uploading == 0 && m.at.Now >= l.uploadAt
+	deletionPending := l.wantedStart > from
+	if !enabled || !idle || !hasRoom || deletionPending {
 		return upload{}, false
 	}
 	if from < local.Start {
@@ -80,6 +83,7 @@ func (l *leader) nextUpload(local LocalLog) (upload, bool) {
 	if local.Config.Tiering.CopyDisabled {
 		return upload{}, false
 	}
+	// Take the first segment that is not wholly uploaded, and add up the sizes of those after it.
 	var next upload
 	newerBytes := int64(0)
 	for s := range local.Segments {
@@ -104,11 +108,17 @@ func (l *leader) mayUpload(next upload, newerBytes int64, local LocalLog) bool {
 		return false
 	case local.SpaceLow:
 		return true
-	case next.limit < s.Next:
+	case next.limit < s.Next: // the last stable offset has not passed the segment
 		return false
 	case s.Active: // it would otherwise stay on disk beyond the local retention
 		return localRetention(local).ExpiredBelow(now) >= s.Next
 	}
+	return copyLagReached(s, newerBytes, local, now)
+}
+
+// copyLagReached reports whether a sealed segment is old enough for its upload, or is followed by enough bytes. A negative
+// copy lag stands for the local retention.
+func copyLagReached(s storage.SegmentInfo, newerBytes int64, local LocalLog, now record.Timestamp) bool {
 	lagMillis, lagBytes := local.Config.Tiering.CopyLagMillis, local.Config.Tiering.CopyLagBytes
 	localMillis, localBytes := local.Config.LocalRetention()
 	if lagMillis < 0 {
@@ -117,9 +127,10 @@ func (l *leader) mayUpload(next upload, newerBytes int64, local LocalLog) bool {
 	if lagBytes < 0 {
 		lagBytes = localBytes
 	}
-	byTime := lagMillis == 0 || lagMillis > 0 && now > 0 && int64(now-s.Newest) >= lagMillis
+	byTime := lagMillis == 0 || (lagMillis > 0 && now > 0 && int64(now-s.Newest) >= lagMillis)
 	bySize := lagBytes >= 0 && newerBytes >= lagBytes
-	return byTime || bySize || lagMillis < 0 && lagBytes < 0
+	noLimit := lagMillis < 0 && lagBytes < 0
+	return byTime || bySize || noLimit
 }
 
 func (u *uploader) start(l *leader, local LocalLog, next upload) {

@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// An uploadTask writes a data object with the local batches from the one that holds from. It reads and verifies them
-// first, and sends that copy, so that neither a failing disk nor the reuse of the file can change what is stored.
+// An uploadTask writes a data object with up to maxBytes of the local batches in [from, limit). It reads and verifies
+// them first, and sends that copy, so that neither a failing disk nor the reuse of the file can change what is stored.
 //
 // Its output is the object's descriptor, even if the write fails.
 type uploadTask struct {
@@ -46,6 +46,7 @@ func (t *uploadTask) Run(s objstore.Store) (objstore.Output, error) {
 	return objstore.Output{Meta: o.AppendTo(nil)}, putParts(s, t.partition.Key(o.ID), parts)
 }
 
+// read returns the object's contents: its batches, their aborted transactions, and the producer state at their end.
 func (t *uploadTask) read() (remotelog.Data, error) {
 	d := remotelog.Data{AppendTime: t.appendTime}
 	region, err := t.view.Read(t.from, t.limit, t.maxBytes)
@@ -55,11 +56,12 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 	if d.Batches, err = t.view.ReadBatches(t.from, region.Len); err != nil {
 		return d, err
 	}
-	// A batch's CRC covers neither its leader epoch nor its base offset, which ReadBatches has checked.
+	// A batch's CRC covers neither its leader epoch nor its base offset. ReadBatches has checked the latter.
 	pos := region.Pos
 	for _, b := range d.Batches {
 		if want := epochOf(t.view.Epochs(), b.NextOffset()-1); b.LeaderEpoch() != want || b.NextOffset() > t.limit {
-			what := fmt.Sprintf("the batch at offset %d has leader epoch %d and ends at %d, want epoch %d and at most %d", b.BaseOffset(), b.LeaderEpoch(), b.NextOffset(), want, t.limit)
+			what := fmt.Sprintf("the batch at offset %d has leader epoch %d and ends at %d, want epoch %d and at most %d",
+				b.BaseOffset(), b.LeaderEpoch(), b.NextOffset(), want, t.limit)
 			return d, t.damage(region, pos, what)
 		}
 		pos += int64(len(b))
