@@ -3,6 +3,9 @@ package share
 // Dead letters (KIP-1191). A rejected or exhausted record is stored as archiving, then produced to the group's
 // dead-letter queue with acks=all, and only then archived. Every failure is retried. An archiving record holds back the
 // start offset, so the lock limit bounds how many are pending.
+//
+// An attempt writes one batch: advance queues it, start submits a job that copies the records from the log, produce
+// sends the job's batch to the queue's leader, and finish archives the records or schedules a retry.
 
 import (
 	"errors"
@@ -152,7 +155,8 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 	m, p := d.m, a.partition
 	cfg := m.groupConfig(p.Group)
 	if cfg.deadLetterTopic == "" {
-		m.log(slog.LevelWarn, "discarding pending dead letters, since the group no longer has a dead-letter queue", p, slog.Int("records", len(a.records)))
+		m.log(slog.LevelWarn, "discarding pending dead letters, since the group no longer has a dead-letter queue", p,
+			slog.Int("records", len(a.records)))
 		d.finish(a, nil)
 		return
 	}
@@ -259,34 +263,17 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 		d.finish(a, nil)
 		return
 	}
+	if err := d.checkBatch(a.queue, res); err != nil {
+		d.finish(a, err)
+		return
+	}
 	state, ok := m.image.Partition(a.queue.ID, a.index)
-	switch maxBytes := int(a.queue.Config(m.broker).MaxMessageBytes); {
-	case res.Copied.NullKey >= 0 && a.queue.Config(m.broker).Compact:
-		d.finish(a, configError{
-			fmt.Sprintf("topic %s is compacted, but a dead letter has no key", a.queue.Name),
-			fmt.Sprintf("run pawl topic config %s --set cleanup.policy=delete", a.queue.Name),
-		})
-		return
-	case len(batch) > maxBytes:
-		d.finish(a, configError{
-			fmt.Sprintf("a dead letter has %d bytes, but max.message.bytes of topic %s is %d", len(batch), a.queue.Name, maxBytes),
-			fmt.Sprintf("run pawl topic config %s --set max.message.bytes=%d", a.queue.Name, len(batch)),
-		})
-		return
-	case !ok || state.Leader == metadata.NoNode:
+	if !ok || state.Leader == metadata.NoNode {
 		d.finish(a, fmt.Errorf("partition %s-%d has no leader", a.queue.Name, a.index))
 		return
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = produceVersion, -1, deadLetterTimeoutMillis
-	req.Topics = []kmsg.ProduceRequestTopic{{TopicID: a.queue.ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: a.index, Records: batch}}}}
-	// A request to this node is not decoded, so it needs what decoding would have found out about the batch.
-	decoded := wire.ProduceEntry{
-		Batch: batch, Sizes: record.Sizes{PayloadBytes: len(batch) - record.HeaderSize},
-		Facts: record.Facts{MinTimestamp: batch.MaxTimestamp(), MaxTimestamp: batch.MaxTimestamp(), NullKey: res.Copied.NullKey},
-	}
 	letters, missing := int64(batch.Count()), int64(res.Copied.Missing)
-	m.call(state.Leader, wire.Request{Body: req, Produce: []wire.ProduceEntry{decoded}}, func(resp kmsg.Response, err error) {
+	m.call(state.Leader, a.produceRequest(res), func(resp kmsg.Response, err error) {
 		if err == nil {
 			err = produceError(resp)
 		}
@@ -298,10 +285,50 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 		m.stats.DeadLetters += letters
 		m.stats.DeadLettersWithoutRecord += missing
 		if missing > 0 {
-			m.log(slog.LevelWarn, "wrote dead letters without their records, which retention or compaction had removed", a.partition, slog.Int64("records", missing))
+			m.log(slog.LevelWarn, "wrote dead letters without their records, which retention or compaction had removed", a.partition,
+				slog.Int64("records", missing))
 		}
 		d.finish(a, nil)
 	})
+}
+
+// checkBatch returns a configError if the queue's configuration does not permit the batch that a job has built.
+func (d *deadLetterWriter) checkBatch(queue *metadata.Topic, res job.Result) error {
+	cfg := queue.Config(d.m.broker)
+	size, maxBytes := len(res.Batch), int(cfg.MaxMessageBytes)
+	switch {
+	case res.Copied.NullKey >= 0 && cfg.Compact:
+		return configError{
+			fmt.Sprintf("topic %s is compacted, but a dead letter has no key", queue.Name),
+			fmt.Sprintf("run pawl topic config %s --set cleanup.policy=delete", queue.Name),
+		}
+	case size > maxBytes:
+		return configError{
+			fmt.Sprintf("a dead letter has %d bytes, but max.message.bytes of topic %s is %d", size, queue.Name, maxBytes),
+			fmt.Sprintf("run pawl topic config %s --set max.message.bytes=%d", queue.Name, size),
+		}
+	}
+	return nil
+}
+
+// produceRequest returns a Produce with acks=all for the batch that a job has built.
+func (a *deadLetterAttempt) produceRequest(res job.Result) wire.Request {
+	batch := res.Batch
+	req := kmsg.NewPtrProduceRequest()
+	req.Version = produceVersion
+	req.Acks = -1
+	req.TimeoutMillis = deadLetterTimeoutMillis
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		TopicID:    a.queue.ID,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: a.index, Records: batch}},
+	}}
+	// A request to this node is not decoded, so it needs what decoding would have found out about the batch.
+	decoded := wire.ProduceEntry{
+		Batch: batch,
+		Sizes: record.Sizes{PayloadBytes: len(batch) - record.HeaderSize},
+		Facts: record.Facts{MinTimestamp: batch.MaxTimestamp(), MaxTimestamp: batch.MaxTimestamp(), NullKey: res.Copied.NullKey},
+	}
+	return wire.Request{Body: req, Produce: []wire.ProduceEntry{decoded}}
 }
 
 // produceError returns the error of the only partition of a Produce response.

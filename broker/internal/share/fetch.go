@@ -1,8 +1,14 @@
 package share
 
-// A fetch locks records in the step in which it responds, so no lock runs while it waits. It may wait for records,
-// for the state of a share partition, for a confirmation of leadership, and for the boundaries of batches. The log
-// has those of its last batches in memory, and a job lists the others.
+// This file is the part of a ShareFetch that acquires records. Each attempt (tryAcquire) has three steps:
+//
+//  1. findCandidates selects the next deliverable offsets of the session's partitions.
+//  2. A response holds whole batches, so their boundaries are needed. The log has those of its last batches in memory.
+//     For older ones the fetch waits for a disk job, called a listing, and then starts over.
+//  3. acquire locks the records.
+//
+// A fetch may also wait for new records, for the state of a share partition, or for a confirmation of leadership. It
+// locks records only in the event in which it responds, so that waiting never uses up the time of a lock.
 
 import (
 	"errors"
@@ -65,10 +71,16 @@ type fetcher struct{ m *Manager }
 func (f *fetcher) newFetch(s *session, req *kmsg.ShareFetchRequest) *fetchState {
 	now := f.m.at.Now
 	maxBytes := min(int64(max(req.MaxBytes, 0)), f.m.cfg.FetchMaxBytes)
+	maxWait := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)
 	return &fetchState{
-		session: s, arrived: now, waitUntil: now.Add(min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)),
-		maxRecords: int64(req.MaxRecords), minBytes: min(int64(req.MinBytes), maxBytes), maxBytes: maxBytes,
-		batchSize: int64(req.BatchSize), recordLimit: req.ShareAcquireMode == recordLimitMode,
+		session:     s,
+		arrived:     now,
+		waitUntil:   now.Add(maxWait),
+		maxRecords:  int64(req.MaxRecords),
+		minBytes:    min(int64(req.MinBytes), maxBytes),
+		maxBytes:    maxBytes,
+		batchSize:   int64(req.BatchSize),
+		recordLimit: req.ShareAcquireMode == recordLimitMode,
 	}
 }
 
@@ -81,8 +93,8 @@ func readLimit(log partition.LeaderLog, cfg *groupConfig) record.Offset {
 }
 
 func batchQuery(log *partition.LeaderLog, sel selection, maxBytes int64, cfg *groupConfig) storage.BatchQuery {
-	// Records may have been released because they are corrupt. The check starts a repair before they use up their
-	// attempts.
+	// Redelivered batches are verified, because a consumer may have released them for being corrupt. A failure then
+	// starts a repair before the records use up their delivery attempts.
 	q := storage.BatchQuery{From: sel.from, Until: sel.until, Limit: readLimit(*log, cfg), MaxBytes: maxBytes, Verify: sel.deliveries > 0}
 	if cfg.readCommitted {
 		q.Aborted = new(log.Aborted)
@@ -91,7 +103,7 @@ func batchQuery(log *partition.LeaderLog, sel selection, maxBytes int64, cfg *gr
 }
 
 // tryAcquire acquires records for r if it can, and reports whether r is complete. Otherwise r must run again at
-// retryAt, unless an event queues it earlier.
+// retryAt, unless an event queues it earlier. overdue means that r may wait no longer.
 func (f *fetcher) tryAcquire(r *request, overdue bool) (retryAt clock.Instant, complete bool) {
 	fetch := r.fetch
 	if fetch.pendingListings > 0 && !overdue {
@@ -106,7 +118,9 @@ func (f *fetcher) tryAcquire(r *request, overdue bool) (retryAt clock.Instant, c
 		// Wait for one round of jobs, so that partitions with a backlog get their turn. Wait for another only if
 		// other fetches have taken all that the first has listed.
 		ready := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return c.list == nil })
-		if len(ready) < len(candidates) && (!hasListed || len(ready) == 0) && !overdue {
+		needsListing := len(ready) < len(candidates)
+		worthWaiting := !hasListed || len(ready) == 0
+		if needsListing && worthWaiting && !overdue {
 			f.awaitListings(r, candidates)
 			return r.deadline, false
 		}
@@ -130,7 +144,7 @@ func (f *fetcher) findCandidates(r *request, cfg *groupConfig, overdue bool) (ca
 	for i := 0; i < len(s.entries) && wanted > 0; i++ {
 		c := candidate{position: (s.next + i) % len(s.entries)}
 		c.entry = s.entries[c.position]
-		if fetch.failed && r.byLog[c.entry.log] != nil && r.byLog[c.entry.log].fetchErr != nil {
+		if r.hasFetchError(c.entry.log) {
 			continue
 		}
 		var err error
@@ -139,18 +153,20 @@ func (f *fetcher) findCandidates(r *request, cfg *groupConfig, overdue bool) (ca
 			continue
 		}
 		p := c.entry.partition
-		confirmed, current := f.confirm(p, fetch.arrived), f.m.persister.validate(c.entry)
+		confirmed := f.confirm(p, fetch.arrived)
+		stateCurrent := f.m.persister.validate(c.entry)
 		switch {
 		case !confirmed && overdue:
 			r.failFetch(c.entry.log, errUnconfirmed)
 			continue
-		case !confirmed || !current:
+		case !confirmed || !stateCurrent:
 			// While the share coordinator is unavailable, the partition looks empty.
 			blocked = blocked || !confirmed || p.store.failures == 0
 			continue
 		}
 		p.window.archiveDeleted(c.log.Start)
-		if c.sel = p.window.selectNext(readLimit(c.log, cfg), wanted, cfg); c.sel.count == 0 {
+		c.sel = p.window.selectNext(readLimit(c.log, cfg), wanted, cfg)
+		if c.sel.count == 0 {
 			f.shortenWait(r, p, readLimit(c.log, cfg), cfg)
 			continue
 		}
@@ -187,6 +203,10 @@ func (f *fetcher) openEntry(r *request, e *entry) (partition.LeaderLog, error) {
 		e.attach(p, m.lastSeq)
 	}
 	return m.leaderLog(e.partition)
+}
+
+func (r *request) hasFetchError(id storage.LogID) bool {
+	return r.fetch.failed && r.byLog[id] != nil && r.byLog[id].fetchErr != nil
 }
 
 func (r *request) failFetch(id storage.LogID, err error) {
@@ -237,7 +257,7 @@ func (f *fetcher) acquire(r *request, candidates []candidate, cfg *groupConfig) 
 	wanted := fetch.maxRecords
 	for _, c := range candidates {
 		p := c.entry.partition
-		if wanted < c.sel.count { // an earlier partition has finished its batch
+		if wanted < c.sel.count { // an earlier partition took more than it had selected, to complete a batch
 			c.sel = p.window.selectNext(readLimit(c.log, cfg), wanted, cfg)
 		}
 		if c.sel.count == 0 {

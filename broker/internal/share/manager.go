@@ -96,7 +96,12 @@ type Manager struct {
 
 // New returns a manager without share partitions. Start must precede the first request.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, configs: map[string]*groupConfig{}, calls: map[uint64]func(kmsg.Response, error){}, jobs: map[job.Ticket]func(job.Result){}}
+	m := &Manager{
+		cfg:     cfg,
+		configs: map[string]*groupConfig{},
+		calls:   map[uint64]func(kmsg.Response, error){},
+		jobs:    map[job.Ticket]func(job.Result){},
+	}
 	m.partitions = partitionSet{m: m, byLog: map[storage.LogID][]*sharePartition{}}
 	m.sessions = sessionCache{m: m, byMember: map[memberKey]*session{}}
 	m.requests = requestHandler{m: m}
@@ -205,7 +210,8 @@ func (m *Manager) Flush(at component.Moment) Out {
 	m.at = at
 	for busy := true; busy; {
 		m.resumer.loadNext()
-		// Requests go first, so that one write and one job of a partition serve all of them.
+		// Each pass runs only the first of these stages that has work. Requests go first, so that one write and one
+		// job of a partition serve all of them.
 		busy = m.requests.runQueued() || m.partitions.advanceTouched() || m.deadLetters.startQueued() || m.persister.sendQueued()
 	}
 	out := m.out

@@ -1,5 +1,11 @@
 package share
 
+// This file keeps share partitions in step with the share coordinator. A partition first reads its stored state, and then
+// writes each change of its window, the delivery state of its records. Failed calls are retried.
+//
+// The leader is not told when a group's offsets are reset. It finds out when a write is fenced, or a read returns another
+// state. So every successful call also validates the loaded state, and a read is sent if a validation is needed.
+
 import (
 	"bytes"
 	"cmp"
@@ -47,14 +53,14 @@ type storeState struct {
 	storedStart record.Offset // a lower bound of the stored start offset
 
 	readWanted  bool
-	reading     bool // a read or a lookup of the start offset is queued or in flight
-	writes      int  // queued or in flight
-	sentVersion uint64
-	backoff     // of all of those calls
+	reading     bool   // a read or a lookup of the start offset is queued or in flight
+	writes      int    // queued or in flight
+	sentVersion uint64 // the window's version at the last write; a failure resets it, which causes the retry
+	backoff            // shared by reads, lookups and writes
 
-	readSeq      uint64 // of the last read that was sent
-	validatedSeq uint64 // of the last call that found the state to be this partition's
-	validatedAt  clock.Instant
+	readSeq      uint64        // the Call.Seq of the last read that was sent
+	validatedSeq uint64        // the Call.Seq of the last read or write that succeeded
+	validatedAt  clock.Instant // when it succeeded
 }
 
 // persister reads and writes the state of share partitions. It combines the operations of one Flush into one request
@@ -64,8 +70,8 @@ type persister struct {
 	reads, writes []*sharePartition // queued
 }
 
-// validate reports whether an entry may acquire records. It asks for a read if the entry needs one, or if the last
-// call is long past.
+// validate reports whether a session's entry may acquire records. That needs a stored start offset, and the success of a
+// call sent after the entry was attached. It asks for a read if the entry needs one, or if the last call is long past.
 func (ps *persister) validate(e *entry) bool {
 	p, s := e.partition, &e.partition.store
 	validated := s.validatedSeq > e.attachedSeq
@@ -144,8 +150,8 @@ func (ps *persister) eachRequest(queued []*sharePartition, send func(metadata.No
 	for len(all) > 0 {
 		partitions := []*sharePartition{all[0].sharePartition}
 		for _, next := range all[1:] {
-			// A partition that was queued twice starts a new request.
-			if byRequest(all[0], next) != 0 || len(partitions) == maxRequestPartitions || next.sharePartition == partitions[len(partitions)-1] {
+			repeated := next.sharePartition == partitions[len(partitions)-1] // it was queued twice
+			if byRequest(all[0], next) != 0 || len(partitions) == maxRequestPartitions || repeated {
 				break
 			}
 			partitions = append(partitions, next.sharePartition)
@@ -174,9 +180,12 @@ func (ps *persister) sendRead(to metadata.NodeID, partitions []*sharePartition) 
 			req.Topics = append(req.Topics, kmsg.ReadShareGroupStateRequestTopic{TopicID: p.TopicID})
 		}
 		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateRequestTopicPartition{Partition: p.Partition, LeaderEpoch: int32(p.leaderEpoch)})
+		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateRequestTopicPartition{
+			Partition: p.Partition, LeaderEpoch: int32(p.leaderEpoch),
+		})
 		storedStarts[i] = p.store.storedStart
-		p.store.readWanted, p.store.readSeq = false, ps.m.lastSeq+1
+		p.store.readWanted = false
+		p.store.readSeq = ps.m.lastSeq + 1 // the number that the call below gets
 	}
 	ps.call(to, req, func(seq uint64, resp kmsg.Response) {
 		states := map[storage.LogID]*kmsg.ReadShareGroupStateResponseTopicPartition{}
@@ -215,9 +224,11 @@ func (ps *persister) readDone(p *sharePartition, seq uint64, storedStart record.
 		return
 	case !s.loaded:
 		p.window = loadWindow(record.Offset(state.StartOffset), state.StateBatches, m.groupConfig(p.Group))
-		s.loaded, s.stateEpoch, s.storedStart = true, state.StateEpoch, record.Offset(state.StartOffset)
+		s.loaded = true
+		s.stateEpoch = state.StateEpoch
+		s.storedStart = record.Offset(state.StartOffset)
 		m.resumer.loadEnded(p)
-	// The start offset tells a group from an earlier one with the same id and the same state epoch.
+	// A group that was deleted and created again may have the same state epoch. A lower start offset reveals that.
 	case state.StateEpoch != s.stateEpoch || record.Offset(state.StartOffset) < storedStart:
 		assert.Reached("share: a read finds that the offsets were reset")
 		m.partitions.unload(p, errFenced)
@@ -285,7 +296,7 @@ func (ps *persister) writeDone(p *sharePartition, seq, version uint64, start rec
 		ps.retryLater(p, code)
 		return
 	}
-	if s.storedStart < 0 {
+	if s.storedStart < 0 { // fetches wait for the first start offset to be stored
 		m.fetcher.retryAll(p)
 	}
 	s.storedStart = max(s.storedStart, start)
@@ -320,7 +331,8 @@ func (ps *persister) retryLater(p *sharePartition, code int16) {
 	m := ps.m
 	p.store.fail(m.at.Now, maxStoreRetryDelay)
 	if p.store.failures == failuresBeforeWarning && !p.resuming {
-		m.log(slog.LevelWarn, "cannot read or write the state of a share partition; retrying", p, slog.String("err", kerr.TypedErrorForCode(code).Message))
+		m.log(slog.LevelWarn, "cannot read or write the state of a share partition; retrying", p,
+			slog.String("err", kerr.TypedErrorForCode(code).Message))
 	}
 	m.fetcher.retryAll(p)
 	m.partitions.touch(p)

@@ -192,7 +192,7 @@ func (h *requestHandler) handleFetch(r *request, req *kmsg.ShareFetchRequest, th
 	h.cancelFetch(s)
 	for _, id := range named {
 		if isNew := m.sessions.add(s, id); isNew {
-			r.result(id)
+			r.result(id) // the response lists a new partition even if it has no records
 		}
 	}
 	var forgotten []storage.LogID
@@ -203,7 +203,8 @@ func (h *requestHandler) handleFetch(r *request, req *kmsg.ShareFetchRequest, th
 	}
 	m.sessions.forget(s, forgotten)
 	if req.MaxRecords > 0 && !throttled {
-		r.fetch, s.fetch = m.fetcher.newFetch(s, req), r
+		r.fetch = m.fetcher.newFetch(s, req)
+		s.fetch = r
 	}
 	return nil
 }
@@ -229,8 +230,8 @@ func (h *requestHandler) acknowledgeAll(r *request, mayRenew bool) {
 	}
 }
 
-// acknowledge applies the acknowledgements of one partition. If they must be stored first, it returns the error that
-// stands unless completeAcks replaces it in time.
+// acknowledge applies the acknowledgements of one partition. If they have yet to be stored, it returns errAckTimedOut
+// as a provisional result, which completeAcks replaces if the write ends before the request's deadline.
 func (h *requestHandler) acknowledge(r *request, res *result, mayRenew bool) error {
 	m := h.m
 	if err := m.authorize(r, res.log); err != nil {

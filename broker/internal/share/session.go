@@ -82,7 +82,8 @@ func (c *sessionCache) begin(key memberKey, epoch int32, conn uint64, named []st
 		return nil, fmt.Errorf("%w: the broker's group.share.max.share.sessions is %d", wire.ErrShareSessionLimit, maxSessions)
 	case !c.hasRoom(s, epoch, named):
 		c.m.stats.SessionsRejected++
-		return nil, fmt.Errorf("%w: a share session may have %d partitions, and those of a broker %d in all", wire.ErrShareSessionLimit, maxSessionEntries, maxBrokerEntries)
+		return nil, fmt.Errorf("%w: a share session may have %d partitions, and those of a broker %d in all",
+			wire.ErrShareSessionLimit, maxSessionEntries, maxBrokerEntries)
 	}
 	if epoch == openEpoch {
 		if s != nil {
@@ -94,7 +95,7 @@ func (c *sessionCache) begin(key memberKey, epoch int32, conn uint64, named []st
 		c.byMember[key] = s
 		c.all.PushBack(s, &s.link)
 	}
-	s.epoch = s.epoch%math.MaxInt32 + 1
+	s.epoch = s.epoch%math.MaxInt32 + 1 // wraps around to 1
 	return s, nil
 }
 

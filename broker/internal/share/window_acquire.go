@@ -23,8 +23,8 @@ type selection struct {
 
 // selectNext chooses up to maxRecords records below limit.
 //
-// One bad record can make a consumer fail on all that arrive with it. So once records have used up half of their
-// attempts, each delivery has half as many as the one before, and the last has a single record.
+// One bad record can make a consumer fail on all that arrive with it. So records that have used up half of their
+// attempts are suspect: each further delivery has half as many as the one before, and the last has a single record.
 func (w *window) selectNext(limit record.Offset, maxRecords int64, cfg *groupConfig) (sel selection) {
 	for s := range w.between(w.start, limit) {
 		if s.state != available {
@@ -33,17 +33,14 @@ func (w *window) selectNext(limit record.Offset, maxRecords int64, cfg *groupCon
 		suspect := cfg.isSuspect(s.deliveries)
 		if sel.count == 0 {
 			sel = selection{from: s.from, deliveries: s.deliveries, suspect: suspect}
-			switch {
-			case suspect && s.deliveries >= cfg.deliveryLimit-1:
-				maxRecords = min(maxRecords, 1)
-			case suspect:
-				maxRecords = min(maxRecords, max(int64(s.deliverySize/2), 1))
+			if suspect {
+				maxRecords = min(maxRecords, s.suspectDeliverySize(cfg))
 			}
 		} else if (suspect || sel.suspect) && s.deliveries != sel.deliveries {
-			break
+			break // suspect records are delivered only with records of the same delivery count
 		}
 		n := min(s.len(), maxRecords-sel.count)
-		if s.deliveries == 0 {
+		if s.deliveries == 0 { // a first delivery stays within maxLocks of the start offset
 			n = min(n, cfg.maxLocks-int64(s.from-w.start))
 		}
 		if n > 0 {
@@ -55,6 +52,14 @@ func (w *window) selectNext(limit record.Offset, maxRecords int64, cfg *groupCon
 		}
 	}
 	return sel
+}
+
+// suspectDeliverySize returns the most records of a delivery that begins with this suspect span.
+func (s span) suspectDeliverySize(cfg *groupConfig) int64 {
+	if lastAttempt := s.deliveries >= cfg.deliveryLimit-1; lastAttempt {
+		return 1
+	}
+	return max(int64(s.deliverySize/2), 1)
 }
 
 // acquireParams describes the fetch for which records are acquired.
@@ -85,7 +90,7 @@ func covers(list *storage.BatchList, offset record.Offset) bool {
 // among them. list must cover sel.from.
 func (w *window) acquire(sel selection, list *storage.BatchList, params acquireParams, cfg *groupConfig) (a acquisition) {
 	var locked, skipped []span
-	base, pos := list.Base, list.Region.Pos
+	base, pos := list.Base, list.Region.Pos // the first offset and the file position of the next batch
 	previousEmpty := false
 	for _, b := range list.Batches {
 		batchBase, batchPos := base, pos
@@ -93,6 +98,7 @@ func (w *window) acquire(sel selection, list *storage.BatchList, params acquireP
 		if b.Next <= sel.from {
 			continue
 		}
+		// region is the bytes that the response would have with this batch.
 		region := list.Region
 		region.Pos = batchPos
 		if a.count > 0 {
@@ -100,8 +106,8 @@ func (w *window) acquire(sel selection, list *storage.BatchList, params acquireP
 		}
 		region.Len = pos - region.Pos
 		tooLarge := region.Len > params.maxBytes && (a.count > 0 || !params.firstBatch)
-		// Some clients fail on consecutive empty batches.
-		if batchBase >= sel.until || tooLarge || (a.count > 0 && b.Empty && previousEmpty) {
+		secondEmpty := a.count > 0 && b.Empty && previousEmpty // some clients fail on consecutive empty batches
+		if batchBase >= sel.until || tooLarge || secondEmpty {
 			break
 		}
 		previousEmpty = b.Empty
@@ -117,6 +123,7 @@ func (w *window) acquire(sel selection, list *storage.BatchList, params acquireP
 		}
 		until := min(b.Next, sel.until)
 		if !params.recordLimit && !sel.suspect {
+			// Go beyond the selection to the end of the batch, which is sent whole anyway.
 			until = min(b.Next, max(sel.until, w.start+record.Offset(cfg.maxLocks)+maxBatchOvershoot))
 		}
 		for s := range w.between(max(batchBase, sel.from), until) {

@@ -26,7 +26,9 @@ func loadWindow(start record.Offset, batches []readBatch, cfg *groupConfig) wind
 	pos := start
 	for i := range batches {
 		b := &batches[i]
-		s := span{from: max(record.Offset(b.FirstOffset), pos), to: record.Offset(min(b.LastOffset, math.MaxInt64-1) + 1)}
+		// The last offset and the delivery count are clamped so that adding one cannot overflow.
+		last := record.Offset(min(b.LastOffset, math.MaxInt64-1))
+		s := span{from: max(record.Offset(b.FirstOffset), pos), to: last + 1}
 		if s.from >= s.to {
 			continue
 		}
@@ -54,7 +56,7 @@ func (w *window) unstored() (batches []writeBatch) {
 		if s.version == 0 {
 			continue
 		}
-		if s.state == acquired { // it was released, and has been acquired again
+		if s.state == acquired { // acquisitions are not stored, so write the release that preceded this one
 			s.state = available
 			s.deliveries--
 		}
