@@ -72,7 +72,8 @@ func (h *Host) Commit() bool {
 		return false
 	}
 	a := h.Appends[0]
-	h.Appends, h.committed = h.Appends[1:], int(a.Batch.NextOffset())
+	h.Appends = h.Appends[1:]
+	h.committed = int(a.Batch.NextOffset())
 	h.Runtime.AppendDone(a.Seq, nil, h.At, &h.out)
 	h.drain()
 	return true
@@ -84,8 +85,8 @@ func (h *Host) CallDone(c coordination.PeerCall, resp kmsg.Response, err error) 
 	h.drain()
 }
 
-// Truncate discards the uncommitted appends after the first surviving ones, as a new leader does. The test
-// must then raise the leader epoch.
+// Truncate ends the uncommitted appends as a new leader does: it keeps the given number of the oldest, and discards
+// the rest. The test must then raise the leader epoch.
 func (h *Host) Truncate(surviving int) {
 	if surviving > 0 {
 		h.committed = int(h.Appends[surviving-1].Batch.NextOffset())
@@ -119,19 +120,23 @@ func (h *Host) Compacted() []codec.Entry {
 	kept := map[string]bool{}
 	return slices.DeleteFunc(slices.Clone(h.Log), func(e codec.Entry) bool {
 		key := string(e.Key)
-		removable := last[key] != e.Offset || e.Value == nil && !kept[key]
+		superseded := last[key] != e.Offset
+		unneededTombstone := e.Value == nil && !kept[key]
+		removable := superseded || unneededTombstone
 		removed := removable && h.Removes != nil && h.Removes()
 		kept[key] = kept[key] || !removed
 		return removed
 	})
 }
 
+// drain carries out the runtime's output. Reads, loads and replies complete at once; appends and calls wait for the test.
 func (h *Host) drain() {
 	for !h.out.Empty() {
 		out, end := h.out, record.Offset(len(h.Log))
 		h.out = coordination.Out{}
 		for _, r := range out.Reads {
-			h.Runtime.ReadDone(r.Seq, coordination.ReadResult{Committed: end, End: end, Region: storage.Region{Len: int64(end)}}, nil, h.At, &h.out)
+			wholeLog := coordination.ReadResult{Committed: end, End: end, Region: storage.Region{Len: int64(end)}}
+			h.Runtime.ReadDone(r.Seq, wholeLog, nil, h.At, &h.out)
 		}
 		for _, l := range out.Loads {
 			h.Runtime.LoadDone(uint64(l.Ticket), job.Result{Records: h.Compacted(), Next: end}, h.At, &h.out)
@@ -188,12 +193,14 @@ func (c *Cluster) Grow(name string, added int32) {
 		records = append(records, &metadata.AddTopic{ID: t.ID, Name: name})
 	}
 	for i := range added {
-		records = append(records, &metadata.Partition{Topic: t.ID, Index: t.Partitions + i, Replicas: []metadata.NodeID{Node}, ISR: []metadata.NodeID{Node}, Leader: Node})
+		records = append(records, &metadata.Partition{
+			Topic: t.ID, Index: t.Partitions + i, Replicas: []metadata.NodeID{Node}, ISR: []metadata.NodeID{Node}, Leader: Node,
+		})
 	}
 	c.Apply(records...)
 }
 
-// FailOver makes a host load its log again, in which the first surviving of its uncommitted appends remain.
+// FailOver makes a host load its log again in a new leader epoch. surviving is as for Host.Truncate.
 func (c *Cluster) FailOver(h *Host, surviving int) {
 	h.Truncate(surviving)
 	old, _ := c.Image.Partition(c.TopicID(h.Runtime.Topic()), 0)

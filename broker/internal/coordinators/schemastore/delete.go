@@ -1,5 +1,9 @@
 package schemastore
 
+// Deletion has two steps. A soft deletion marks a live version as deleted, and its schema stays readable by id. A
+// permanent deletion then removes the version. A schema that no version uses any more is retired: only its id and GUID
+// remain, so that the id is never reused.
+
 import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
@@ -10,14 +14,16 @@ func (s *store) deleteVersion(req *rw.Request, res *result) error {
 	if err := s.settingsOf(req.Subject).CheckWritable(); err != nil {
 		return err
 	}
-	v, err := s.findVersion(req.Subject, req.Version, true)
+	v, err := s.findVersion(req.Subject, req.Version, true /* includeDeleted */)
 	switch {
 	case err != nil:
 		return err
 	case req.Permanent && !v.Deleted:
-		return rw.Errorf(rw.VersionNotSoftDeleted, "Subject '%s' Version %d was not deleted first before being permanently deleted", v.Subject, v.Version)
+		return rw.Errorf(rw.VersionNotSoftDeleted, "Subject '%s' Version %d was not deleted first before being permanently deleted",
+			v.Subject, v.Version)
 	case !req.Permanent && v.Deleted:
-		return rw.Errorf(rw.VersionSoftDeleted, "Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", v.Subject, v.Version)
+		return rw.Errorf(rw.VersionSoftDeleted, "Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently",
+			v.Subject, v.Version)
 	}
 	return s.delete([]rw.Version{v}, req.Permanent, res)
 }
@@ -35,11 +41,11 @@ func (s *store) deleteSubject(req *rw.Request, res *result) error {
 		return rw.Errorf(rw.SubjectNotSoftDeleted, "Subject '%s' was not deleted first before being permanently deleted", req.Subject)
 	case req.Permanent:
 		res.write(settingsRecord(rw.Settings{Subject: req.Subject}))
-		return s.delete(state.Versions, true, res)
+		return s.delete(state.Versions, req.Permanent, res)
 	case len(live) == 0:
 		return rw.Errorf(rw.SubjectSoftDeleted, "Subject '%s' was soft deleted. Set permanent=true to delete permanently", req.Subject)
 	}
-	return s.delete(live, false, res)
+	return s.delete(live, req.Permanent, res)
 }
 
 // delete deletes versions of one subject together, and retires the schemas that no version has any more.
@@ -51,12 +57,14 @@ func (s *store) delete(versions []rw.Version, permanent bool, res *result) error
 	for _, v := range versions {
 		deleting[v] = true
 	}
+	// remains reports whether a version outlasts this deletion, and so still needs its schema and that schema's references.
 	remains := func(v rw.Version) bool { return !deleting[v] && (permanent || !v.Deleted) }
 	examined := map[schema.ID]bool{}
 	for _, v := range versions {
 		for r := range s.referrersOf(rw.Version{Subject: v.Subject, Version: v.Version}) {
 			if _, blocked := first(s.usesOf(r.ID), remains); blocked {
-				return rw.Errorf(rw.Referenced, "One or more references exist to version %d of subject '%s', such as the schema with id %d", v.Version, v.Subject, r.ID)
+				return rw.Errorf(rw.Referenced, "One or more references exist to version %d of subject '%s', such as the schema with id %d",
+					v.Version, v.Subject, r.ID)
 			}
 		}
 		if !permanent {
@@ -64,7 +72,9 @@ func (s *store) delete(versions []rw.Version, permanent bool, res *result) error
 			res.write(versionRecord(v))
 			continue
 		}
-		res.write(coordination.Record{Key: keyOfVersion(v)})
+		res.write(coordination.Record{Key: keyOfVersion(v)}) // a tombstone
+
+		// Retire the version's schema, once, unless another version uses it.
 		if examined[v.ID] {
 			continue
 		}

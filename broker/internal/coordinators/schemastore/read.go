@@ -1,5 +1,8 @@
 package schemastore
 
+// This file has the operations that only read. The constants of rw.Op document their requests and responses. A listing
+// returns one page, which continues from the cursor req.After, and sets res.More if another page follows.
+
 import (
 	"iter"
 	"slices"
@@ -36,9 +39,9 @@ func (s *store) readByGUID(req *rw.Request, res *result) error {
 }
 
 // visibleVersions returns the versions of a subject, with or without the deleted ones. It fails if there are none.
-func (s *store) visibleVersions(subject string, deleted bool) ([]rw.Version, error) {
+func (s *store) visibleVersions(subject string, includeDeleted bool) ([]rw.Version, error) {
 	versions := s.versionsOf(subject)
-	if !deleted {
+	if !includeDeleted {
 		versions = rw.Live(versions)
 	}
 	if len(versions) == 0 {
@@ -48,11 +51,11 @@ func (s *store) visibleVersions(subject string, deleted bool) ([]rw.Version, err
 }
 
 // findVersion returns a version by its number. schema.LatestVersion prefers a live one.
-func (s *store) findVersion(subject string, number int32, deleted bool) (rw.Version, error) {
-	if v, ok := s.versions.get(rw.Version{Subject: subject, Version: number}); ok && (deleted || !v.Deleted) {
+func (s *store) findVersion(subject string, number int32, includeDeleted bool) (rw.Version, error) {
+	if v, ok := s.versions.get(rw.Version{Subject: subject, Version: number}); ok && (includeDeleted || !v.Deleted) {
 		return v, nil
 	}
-	versions, err := s.visibleVersions(subject, deleted)
+	versions, err := s.visibleVersions(subject, includeDeleted)
 	if err != nil {
 		return rw.Version{}, err
 	}
@@ -75,6 +78,7 @@ func (s *store) readVersion(req *rw.Request, res *result) error {
 	return err
 }
 
+// lookup finds the newest version of the subject whose schema matches the request's content.
 func (s *store) lookup(req *rw.Request, res *result) error {
 	versions, err := s.visibleVersions(req.Subject, req.Deleted)
 	if err != nil {
@@ -113,6 +117,7 @@ func after(cursor rw.Version, rows iter.Seq[rw.Version]) iter.Seq[rw.Version] {
 	}
 }
 
+// listVersions lists the versions of the subjects that begin with req.Subject.
 func (s *store) listVersions(req *rw.Request, res *result) {
 	start := req.After
 	if start.Subject < req.Subject {
@@ -123,20 +128,23 @@ func (s *store) listVersions(req *rw.Request, res *result) {
 	res.Digest = s.digest
 }
 
+// listUses lists the versions that have one schema.
 func (s *store) listUses(req *rw.Request, res *result) error {
 	start := req.After
 	start.ID = req.Schema.ID
-	res.Versions, res.More = page(after(start, s.uses.from(start, func(v rw.Version) bool { return v.ID == start.ID })))
+	rows := s.uses.from(start, func(v rw.Version) bool { return v.ID == start.ID })
+	res.Versions, res.More = page(after(start, rows))
 	_, err := s.schema(start.ID)
 	return err
 }
 
+// listReferrers lists the ids of the schemas that reference one version, and that a live version uses.
 func (s *store) listReferrers(req *rw.Request, res *result) error {
-	target, err := s.findVersion(req.Subject, req.Version, true)
+	target, err := s.findVersion(req.Subject, req.Version, true /* includeDeleted */)
 	if err != nil {
 		return err
 	}
-	target.ID = req.After.ID
+	target.ID = req.After.ID // the referrer at which the page starts
 	for r := range s.referrersOf(target) {
 		if len(res.IDs) == rw.PageEntries {
 			res.More = true

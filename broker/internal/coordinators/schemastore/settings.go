@@ -1,5 +1,8 @@
 package schemastore
 
+// This file changes the settings, which are a mode and config options, of a subject or of the whole registry (rw.Global).
+// Each operation returns the previous settings in res.State, whose field Own has those of the request's subject.
+
 import (
 	"cmp"
 	"slices"
@@ -8,6 +11,7 @@ import (
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
+// setConfig sets the request's options and keeps the others. An empty value removes an option.
 func (s *store) setConfig(req *rw.Request, res *result) error {
 	res.State = s.settingsOf(req.Subject)
 	if err := cmp.Or(res.State.CheckWritable(), rw.Settings{Subject: req.Subject, Config: req.Config}.Check()); err != nil {
@@ -38,6 +42,7 @@ func (s *store) deleteConfig(req *rw.Request, res *result) error {
 	return s.writeSettings(next, res)
 }
 
+// setMode sets the mode, or removes it if req.Mode is empty. Import mode needs req.Force while there are live versions.
 func (s *store) setMode(req *rw.Request, res *result) error {
 	res.State = s.settingsOf(req.Subject)
 	next := res.State.Own
@@ -61,7 +66,8 @@ func (s *store) writeSettings(next rw.Settings, res *result) error {
 		return err
 	}
 	res.write(settingsRecord(next))
-	if next.Size() > old.Size() || old.Mode == "" && len(old.Config) == 0 {
+	isNew := old.Mode == "" && len(old.Config) == 0
+	if next.Size() > old.Size() || isNew {
 		return s.checkRoom(next.Size())
 	}
 	return nil

@@ -1,6 +1,9 @@
 // Package schemastore is the coordinator of the schema registry. It keeps the schemas, versions and settings in one
 // partition of __pawl_schemas, and applies every rule that needs no parsing. It runs on the runtime of package
 // coordination. internal/registry is its client, and has the DESIGN.md of both.
+//
+// The registry has no Kafka API of its own. Its requests and responses (package registrywire, imported as rw) travel in
+// a tagged field of DescribeCluster.
 package schemastore
 
 import (
@@ -42,7 +45,8 @@ func ReadEmpty(req *kmsg.DescribeClusterRequest) kmsg.Response {
 
 type shard struct {
 	store *store
-	// isUserTopic is set below metadata.LevelSchemas. The level cannot be raised while such a topic exists.
+	// isUserTopic is set below metadata.LevelSchemas, where a topic of this name belongs to a user and is ignored. The
+	// level cannot be raised while such a topic exists.
 	isUserTopic bool
 }
 

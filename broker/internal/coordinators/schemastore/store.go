@@ -20,7 +20,9 @@ const (
 	rowBytes = 192
 )
 
-// store is the state that the records of the topic describe.
+// store is the state that the records of the topic describe. A schema is content with an id. A version gives a schema
+// a number within a subject, and several versions may use one schema. A schema may reference versions, and is then their
+// referrer. Once its last version is permanently deleted, a schema is retired: it keeps only its id and GUID.
 type store struct {
 	schemas  table[*rw.Schema] // by id; they are immutable
 	versions table[rw.Version]
@@ -30,8 +32,8 @@ type store struct {
 
 	byGUID    table[*rw.Schema]
 	byContent table[*rw.Schema]
-	uses      table[rw.Version] // the versions, by id
-	referrers table[rw.Version] // for each reference its target, with the id of the schema that has it
+	uses      table[rw.Version] // the versions, by the id of their schema
+	referrers table[rw.Version] // a row per reference: Subject and Version are its target, and ID is the referrer
 
 	sizeBytes int
 	digest    uint64 // the sum of the hashes of all versions and settings

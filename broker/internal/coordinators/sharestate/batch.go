@@ -33,7 +33,8 @@ type Batch struct {
 func newBatch(first, last int64, state int8, count int16) (Batch, error) {
 	b := Batch{record.Offset(first), record.Offset(last) + 1, DeliveryState(state), count}
 	if first < 0 || last < first || last == math.MaxInt64 || b.State < Available || b.State > Archived || count < 0 {
-		return Batch{}, fmt.Errorf("%w: state batch of offsets %d to %d in state %d with delivery count %d", metadata.ErrInvalidRequest, first, last, state, count)
+		return Batch{}, fmt.Errorf("%w: state batch of offsets %d to %d in state %d with delivery count %d",
+			metadata.ErrInvalidRequest, first, last, state, count)
 	}
 	return b, nil
 }
@@ -64,25 +65,13 @@ func (b Batch) continues(previous Batch) bool {
 // is in both gets the higher state and the higher count. The result therefore does not depend on the order of
 // writes, and a delayed one cannot undo a later one.
 func merge(a, b []Batch, start record.Offset) (merged []Batch) {
-	for position := start; ; {
+	position := start
+	for {
 		a, b = dropBelow(a, position), dropBelow(b, position)
 		if len(a)+len(b) == 0 {
 			return merged
 		}
-		// The piece ends at the next boundary of either list. It is a gap unless a batch covers it.
-		piece, covered := Batch{Base: position, Next: math.MaxInt64}, false
-		for _, list := range [...][]Batch{a, b} {
-			switch {
-			case len(list) == 0:
-			case list[0].Base > position:
-				piece.Next = min(piece.Next, list[0].Base)
-			default:
-				covered = true
-				piece.Next = min(piece.Next, list[0].Next)
-				piece.State = max(piece.State, list[0].State)
-				piece.DeliveryCount = max(piece.DeliveryCount, list[0].DeliveryCount)
-			}
-		}
+		piece, covered := pieceAt(position, a, b)
 		switch last := len(merged) - 1; {
 		case !covered:
 		case last >= 0 && piece.continues(merged[last]):
@@ -92,6 +81,25 @@ func merge(a, b []Batch, start record.Offset) (merged []Batch) {
 		}
 		position = piece.Next
 	}
+}
+
+// pieceAt merges the offsets from position to the next batch boundary of either list. covered is false if they are in
+// neither list. The lists must have no batch that lies wholly below position.
+func pieceAt(position record.Offset, a, b []Batch) (piece Batch, covered bool) {
+	piece = Batch{Base: position, Next: math.MaxInt64}
+	for _, list := range [...][]Batch{a, b} {
+		switch {
+		case len(list) == 0:
+		case list[0].Base > position:
+			piece.Next = min(piece.Next, list[0].Base)
+		default:
+			covered = true
+			piece.Next = min(piece.Next, list[0].Next)
+			piece.State = max(piece.State, list[0].State)
+			piece.DeliveryCount = max(piece.DeliveryCount, list[0].DeliveryCount)
+		}
+	}
+	return piece, covered
 }
 
 // dropBelow removes the batches that lie wholly below an offset.

@@ -26,7 +26,9 @@ func init() {
 		partitions: func(t *deleteTopic) (metadata.TopicID, *[]deletePartition) { return t.TopicID, &t.Partitions },
 		index:      func(p *deletePartition) int32 { return p.Partition },
 	}, func(whole, part *deleteResponse) {
-		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *deleteTopicResult) (metadata.TopicID, *[]deleteResult) { return t.TopicID, &t.Partitions })
+		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *deleteTopicResult) (metadata.TopicID, *[]deleteResult) {
+			return t.TopicID, &t.Partitions
+		})
 	})
 }
 

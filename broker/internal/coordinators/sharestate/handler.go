@@ -39,12 +39,18 @@ type requestLayout[Req, T, P any] struct {
 	index      func(*P) int32
 }
 
-// register adds an API. merge appends the response for one partition to that of the whole request.
-func register[Req, T, P any, ReqPtr interface {
+// requestPointer is *Req, which unlike Req has the methods of a request.
+type requestPointer[Req any] interface {
 	*Req
 	kmsg.Request
-}, Resp kmsg.Response](
-	serve func(*shard, ReqPtr, Key, *P, moment) (kmsg.Response, error), layout requestLayout[Req, T, P], merge func(whole, part Resp),
+}
+
+// register adds an API. serve handles one partition's entry of a request. merge appends the response for one partition
+// to that of the whole request.
+func register[Req, T, P any, ReqPtr requestPointer[Req], Resp kmsg.Response](
+	serve func(*shard, ReqPtr, Key, *P, moment) (kmsg.Response, error),
+	layout requestLayout[Req, T, P],
+	merge func(whole, part Resp),
 ) {
 	route := &coordination.Routing[ReqPtr, Resp]{
 		Key: func(req ReqPtr) (string, error) {
@@ -59,12 +65,13 @@ func register[Req, T, P any, ReqPtr interface {
 		},
 		Merge: merge,
 	}
-	//pawl:allow global only init functions register handlers
-	handlers.Register(api.KeyOf[ReqPtr](), handler{route, func(s *shard, body kmsg.Request, at moment) (kmsg.Response, error) {
+	servePartition := func(s *shard, body kmsg.Request, at moment) (kmsg.Response, error) {
 		req := body.(ReqPtr)
-		k, p, _ := layout.onlyPartition(req) // route.Key has succeeded
-		return serve(s, req, k, p, at)
-	}})
+		k, entry, _ := layout.onlyPartition(req) // route.Key has succeeded
+		return serve(s, req, k, entry, at)
+	}
+	//pawl:allow global only init functions register handlers
+	handlers.Register(api.KeyOf[ReqPtr](), handler{route: route, serve: servePartition})
 }
 
 // maxKeyBytesPerRequest bounds the time to hash the keys of a request, each of which repeats the group id.
@@ -106,8 +113,8 @@ func (l requestLayout[Req, T, P]) split(req *Req) (parts []*Req) {
 	return parts
 }
 
-// onlyPartition returns the entry of a request that split does not divide. Topics without partitions may
-// precede it.
+// onlyPartition returns the key and the entry of a request for a single partition. The request may also have
+// topics without partitions.
 func (l requestLayout[Req, T, P]) onlyPartition(req *Req) (k Key, entry *P, err error) {
 	if err := l.validate(req); err != nil {
 		return Key{}, nil, err

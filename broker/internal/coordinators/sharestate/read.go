@@ -27,7 +27,9 @@ func init() {
 		partitions: func(t *readTopic) (metadata.TopicID, *[]readPartition) { return t.TopicID, &t.Partitions },
 		index:      func(p *readPartition) int32 { return p.Partition },
 	}, func(whole, part *readResponse) {
-		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *readTopicResult) (metadata.TopicID, *[]readResult) { return t.TopicID, &t.Partitions })
+		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *readTopicResult) (metadata.TopicID, *[]readResult) {
+			return t.TopicID, &t.Partitions
+		})
 	})
 }
 

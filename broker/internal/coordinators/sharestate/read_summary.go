@@ -26,7 +26,9 @@ func init() {
 		partitions: func(t *summaryTopic) (metadata.TopicID, *[]summaryPartition) { return t.TopicID, &t.Partitions },
 		index:      func(p *summaryPartition) int32 { return p.Partition },
 	}, func(whole, part *summaryResponse) {
-		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *summaryTopicResult) (metadata.TopicID, *[]summaryResult) { return t.TopicID, &t.Partitions })
+		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *summaryTopicResult) (metadata.TopicID, *[]summaryResult) {
+			return t.TopicID, &t.Partitions
+		})
 	})
 }
 

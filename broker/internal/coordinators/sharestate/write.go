@@ -33,7 +33,9 @@ func init() {
 		partitions: func(t *writeTopic) (metadata.TopicID, *[]writePartition) { return t.TopicID, &t.Partitions },
 		index:      func(p *writePartition) int32 { return p.Partition },
 	}, func(whole, part *writeResponse) {
-		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *writeTopicResult) (metadata.TopicID, *[]writeResult) { return t.TopicID, &t.Partitions })
+		whole.Topics = mergeTopics(whole.Topics, part.Topics, func(t *writeTopicResult) (metadata.TopicID, *[]writeResult) {
+			return t.TopicID, &t.Partitions
+		})
 	})
 }
 

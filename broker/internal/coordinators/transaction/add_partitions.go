@@ -135,7 +135,9 @@ func newAddResponse(req *addRequest, failed map[Partition]error, defaultErr erro
 	for _, topic := range req.Topics {
 		respTopic := kmsg.AddPartitionsToTxnResponseTopic{Topic: topic.Topic}
 		for _, index := range topic.Partitions {
-			respTopic.Partitions = append(respTopic.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: index, ErrorCode: code(topic.Topic, index)})
+			respTopic.Partitions = append(respTopic.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{
+				Partition: index, ErrorCode: code(topic.Topic, index),
+			})
 		}
 		resp.Topics = append(resp.Topics, respTopic)
 	}
@@ -144,7 +146,9 @@ func newAddResponse(req *addRequest, failed map[Partition]error, defaultErr erro
 		for _, topic := range t.Topics {
 			respTopic := kmsg.AddPartitionsToTxnResponseTransactionTopic{Topic: topic.Topic}
 			for _, index := range topic.Partitions {
-				respTopic.Partitions = append(respTopic.Partitions, kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: index, ErrorCode: code(topic.Topic, index)})
+				respTopic.Partitions = append(respTopic.Partitions, kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{
+					Partition: index, ErrorCode: code(topic.Topic, index),
+				})
 			}
 			result.Topics = append(result.Topics, respTopic)
 		}

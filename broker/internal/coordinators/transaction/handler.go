@@ -33,7 +33,10 @@ type handler struct {
 var handlers api.Registry[handler]
 
 // register adds an API. serve handles a request on the shard that route selects.
-func register[Req kmsg.Request, Resp kmsg.Response](serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error), route coordination.Routing[Req, Resp]) {
+func register[Req kmsg.Request, Resp kmsg.Response](
+	serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error),
+	route coordination.Routing[Req, Resp],
+) {
 	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[Req](), handler{
 		route: &route,

@@ -1,7 +1,9 @@
 package transaction
 
-// A backup pauses commits while it reads the offsets of its cut, and compares each shard's backupwire.Commits before
-// and after. Only that comparison makes the cut consistent, so a pause need not survive a failover.
+// A backup copies each partition up to an offset. Those offsets, called its cut, must not split a committed transaction,
+// so the backup pauses commits while it reads them. It also fetches each shard's backupwire.Commits before and after: if
+// they are equal, no commit was decided in between. Only that comparison makes the cut consistent, so a pause need not
+// survive a failover.
 
 import (
 	"fmt"
@@ -18,7 +20,8 @@ import (
 
 var errCommitsPaused = fmt.Errorf("%w: commits are paused for a backup", wire.ErrConcurrentTransactions)
 
-// listShard serves a ListTransactions request that names this shard.
+// listShard serves a ListTransactions request that names this shard. If a tagged field asks for a pause, it pauses
+// commits for that long, and returns the shard's Commits instead of a list.
 func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at moment, _ *effects) (*kmsg.ListTransactionsResponse, error) {
 	millis, pauses := backupwire.PauseOf(&req.UnknownTags)
 	switch {
