@@ -105,36 +105,42 @@ func (s *Store) Series(q Query) ([]Series, error) {
 
 	// Round the step up to a multiple of the tier's, so that every stored row falls into exactly one step.
 	step = roundDown(step+t.stepMs-1, t.stepMs)
-	steps := map[int32]map[int64][]aggregate{} // by node, time and selected column
-	// add merges a row into its step, unless the row lies outside the queried range.
-	add := func(r row) {
-		if r.at+t.stepMs <= q.From || r.at >= q.To {
-			return
-		}
-		if steps[r.node] == nil {
-			steps[r.node] = map[int64][]aggregate{}
-		}
-		byTime := steps[r.node]
-		at := roundDown(r.at, step)
-		if byTime[at] == nil {
-			byTime[at] = make([]aggregate, len(columns))
-		}
-		for i, column := range columns {
-			byTime[at][i].add(r.mean[column], r.max[column])
-		}
-	}
+	merger := rowMerger{columns: columns, stepMs: step, steps: map[int32]map[int64][]aggregate{}}
+	inRange := func(r row) bool { return r.at+t.stepMs > q.From && r.at < q.To }
 	for _, seg := range segments {
 		for _, record := range s.readSegment(&t.stream, seg) {
-			if r, ok := decodeRow(record); ok {
-				add(r)
+			if r, ok := decodeRow(record); ok && inRange(r) {
+				merger.add(r)
 			}
 		}
 	}
 	for _, r := range currentRows {
-		add(r)
+		if inRange(r) {
+			merger.add(r)
+		}
 	}
+	return toSeries(merger.steps, columns, step, limit), nil
+}
 
-	return toSeries(steps, columns, step, limit), nil
+// rowMerger merges the selected columns of rows into the steps of a result.
+type rowMerger struct {
+	columns []int
+	stepMs  int64
+	steps   map[int32]map[int64][]aggregate // by node, time and position in columns
+}
+
+func (m *rowMerger) add(r row) {
+	if m.steps[r.node] == nil {
+		m.steps[r.node] = map[int64][]aggregate{}
+	}
+	byTime := m.steps[r.node]
+	at := roundDown(r.at, m.stepMs)
+	if byTime[at] == nil {
+		byTime[at] = make([]aggregate, len(m.columns))
+	}
+	for i, column := range m.columns {
+		byTime[at][i].add(r.mean[column], r.max[column])
+	}
 }
 
 // toSeries turns merged steps into one Series for each column and node, with at most limit points. steps is

@@ -61,14 +61,14 @@ func (l *usageLine) add(at, value int64) {
 		t := &l.tiers[i]
 		start := roundDown(at, spec.stepMs)
 		if n := len(t.points); n == 0 || t.points[n-1].At != start {
-			// Points lie in the future after the clock has stepped back.
+			// A new step begins. Drop the expired points, and any that lie in the future because the clock has stepped back.
 			t.points = slices.DeleteFunc(t.points, func(p UsagePoint) bool { return p.At < start-spec.retentionMs || p.At >= start })
 			t.points = append(t.points, UsagePoint{At: start})
 			t.sum, t.count = 0, 0
 		}
 		t.sum += value
 		t.count++
-		t.points[len(t.points)-1].Mean = (t.sum + t.count - 1) / t.count
+		t.points[len(t.points)-1].Mean = (t.sum + t.count - 1) / t.count // rounded up
 	}
 }
 

@@ -83,26 +83,32 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (l
 			}
 		}
 		lags = append(lags, health.GroupLag{Group: c.Group, Topic: c.Topic, Lag: total})
-		if worst == nil {
-			continue
+		if worst != nil {
+			problems = append(problems, lagProblem(c, worst, maxLag, threshold))
 		}
-		p := health.Problem{
-			Kind: health.ConsumerLag, Resource: health.Resource{Group: c.Group, Topic: c.Topic, Partition: new(worst.Index)},
-			Text:  fmt.Sprintf("the lag is %d records, above %d", maxLag, threshold),
-			Cause: "the consumers are slower than the producers, or do not commit", NextStep: "check them with pawl group describe, or add consumers",
-			Evidence: []string{fmt.Sprintf("high watermark: %d", worst.HighWatermark), fmt.Sprintf("members: %d", c.Members)},
-		}
-		switch {
-		case c.Share:
-			p.Cause = "the share consumers are stopped or slower than the producers, or an unfinished record holds up the partition"
-			p.Evidence = p.Evidence[:1]
-		case c.Members == 0:
-			p.Cause = "the group has no members"
-			p.NextStep = "start its consumers, or remove it with pawl group delete"
-		}
-		problems = append(problems, p)
 	}
 	return lags, problems
+}
+
+// lagProblem describes a group's lag in one partition.
+func lagProblem(c groupCommits, partition *telemetry.Partition, lag, threshold int64) health.Problem {
+	p := health.Problem{
+		Kind:     health.ConsumerLag,
+		Resource: health.Resource{Group: c.Group, Topic: c.Topic, Partition: new(partition.Index)},
+		Text:     fmt.Sprintf("the lag is %d records, above %d", lag, threshold),
+		Cause:    "the consumers are slower than the producers, or do not commit",
+		NextStep: "check them with pawl group describe, or add consumers",
+		Evidence: []string{fmt.Sprintf("high watermark: %d", partition.HighWatermark), fmt.Sprintf("members: %d", c.Members)},
+	}
+	switch {
+	case c.Share:
+		p.Cause = "the share consumers are stopped or slower than the producers, or an unfinished record holds up the partition"
+		p.Evidence = p.Evidence[:1] // the number of members is not known
+	case c.Members == 0:
+		p.Cause = "the group has no members"
+		p.NextStep = "start its consumers, or remove it with pawl group delete"
+	}
+	return p
 }
 
 func totalLag(lags []health.GroupLag) (total int64) {

@@ -41,7 +41,7 @@ type localChecks struct {
 func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	problems := slices.Concat(corruptReplicas(v), divergedReplicas(v), blockedDeadLetters(v), failingStore(v), failingRemoteLogs(v))
 	add := func(kind health.Kind, text, cause, nextStep string) {
-		problems = append(problems, health.Problem{Kind: kind, Resource: nodeResource(v.Node), Text: text, Cause: cause, NextStep: nextStep})
+		problems = append(problems, localProblem(v, kind, text, cause, nextStep))
 	}
 	// Report corruption that is already gone, since a repair often ends before the next tick.
 	recentCorruption := c.corruption.update(v.Disk.CorruptionErrors, v.Uptime, incidentReportPeriod)
@@ -71,19 +71,30 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 			"find the error in the node's log; a pass needs free space for its output")
 	}
 
+	problems = append(problems, expiringCertificates(v, host.Certificates)...)
+	for _, p := range host.Problems {
+		add(p.Kind, p.Text, p.Cause, p.NextStep)
+	}
+	return problems
+}
+
+func localProblem(v *view, kind health.Kind, text, cause, nextStep string) health.Problem {
+	return health.Problem{Kind: kind, Resource: nodeResource(v.Node), Text: text, Cause: cause, NextStep: nextStep}
+}
+
+// expiringCertificates reports the certificates that have expired, or have fewer days left than the rule's threshold.
+func expiringCertificates(v *view, certificates []health.Certificate) (problems []health.Problem) {
 	const dayMs = 24 * 3600_000
-	for _, cert := range host.Certificates {
+	for _, cert := range certificates {
 		remainingMs := cert.NotAfter - v.WallMillis
 		text := fmt.Sprintf("certificate %s expires in %d days", cert.Name, remainingMs/dayMs)
 		if remainingMs <= 0 {
 			text = fmt.Sprintf("certificate %s has expired", cert.Name)
 		}
 		if remainingMs <= 0 || remainingMs/dayMs < v.rule(health.CertificateExpiry).Threshold {
-			add(health.CertificateExpiry, text, "it has not been renewed", "replace the file; the node reloads it without a restart")
+			problems = append(problems, localProblem(v, health.CertificateExpiry, text,
+				"it has not been renewed", "replace the file; the node reloads it without a restart"))
 		}
-	}
-	for _, p := range host.Problems {
-		add(p.Kind, p.Text, p.Cause, p.NextStep)
 	}
 	return problems
 }

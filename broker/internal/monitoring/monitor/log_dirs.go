@@ -194,7 +194,8 @@ func (d *logDir) offlineProblem(node metadata.NodeID) health.Problem {
 	}
 	// This alert inhibits the no-leader alert, so it must mention those partitions itself.
 	if d.leaderlessPartitions > 0 {
-		p.Text = fmt.Sprintf("data directory %s of node %d is offline (replicas: %d, partitions without a leader: %d)", d.name(), node, d.Replicas, d.leaderlessPartitions)
+		p.Text = fmt.Sprintf("data directory %s of node %d is offline (replicas: %d, partitions without a leader: %d)",
+			d.name(), node, d.Replicas, d.leaderlessPartitions)
 		p.NextStep += "; keep the disk, since the partitions without a leader may have no other complete replica"
 	}
 	return p

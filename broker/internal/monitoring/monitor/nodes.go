@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -19,25 +20,40 @@ const voterSilenceTimeout = 5 * time.Second
 // quorumProblems reports a missing controller and silent voters. v is what this node knows of the cluster,
 // including the health reports of the other nodes.
 func quorumProblems(v *view) []health.Problem {
-	if v.quorumLoss != nil { // voters lost their data; reported even if a new quorum has a controller
-		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.quorumLoss.Cause(), NextStep: v.quorumLoss.NextStep(), AffectsClients: true}
-		if v.quorumLoss.Majority {
-			p.Text = "the metadata quorum is lost"
-		}
-		p.Text += ": voters have returned with empty data directories; the rest of this report may be stale"
-		return []health.Problem{p}
+	switch {
+	case v.quorumLoss != nil: // reported even if a new quorum has a controller
+		return []health.Problem{quorumLossProblem(v)}
+	case v.controller == metadata.NoNode:
+		silent := silentVoters(v)
+		return append(silent, noControllerProblem(v, silent))
+	case v.controller == v.Node:
+		return silentVoters(v)
 	}
-	if v.controller != metadata.NoNode {
-		if v.controller == v.Node {
-			return silentVoters(v)
-		}
-		if r := v.recentReport(v.controller); r != nil { // only the leader hears from every voter
-			return r.SilentVoters
-		}
-		return nil
+	if r := v.recentReport(v.controller); r != nil { // only the leader hears from every voter
+		return r.SilentVoters
 	}
-	// There is no controller. The default explanation is an election, and the cases below replace it.
-	silent := silentVoters(v)
+	return nil
+}
+
+// quorumLossProblem reports that voters have lost their data directories.
+func quorumLossProblem(v *view) health.Problem {
+	p := health.Problem{
+		Kind:           health.NoController,
+		Text:           "no active controller",
+		Cause:          v.quorumLoss.Cause(),
+		NextStep:       v.quorumLoss.NextStep(),
+		AffectsClients: true,
+	}
+	if v.quorumLoss.Majority {
+		p.Text = "the metadata quorum is lost"
+	}
+	p.Text += ": voters have returned with empty data directories; the rest of this report may be stale"
+	return p
+}
+
+// noControllerProblem explains why there is no controller, given the result of silentVoters. It assumes an election
+// unless it finds a more specific cause.
+func noControllerProblem(v *view, silent []health.Problem) health.Problem {
 	voters := len(v.Quorum.Voters)
 	p := health.Problem{
 		Kind: health.NoController, AffectsClients: true,
@@ -65,17 +81,13 @@ func quorumProblems(v *view) []health.Problem {
 		p.Cause = a.Cause
 		p.NextStep = a.NextStep
 	}
-	return append(silent, p)
+	return p
 }
 
 // silentVoters reports the voters that this node has not heard from recently. It is called on the
 // controller, and on every node while there is no controller.
 func silentVoters(v *view) (problems []health.Problem) {
 	leading := v.controller == v.Node
-	observer := "the queried node"
-	if leading {
-		observer = "the leader of the metadata quorum"
-	}
 	for _, member := range v.members {
 		node := metadata.NodeID(member.Node)
 		if !member.Voter || node == v.Node {
@@ -99,19 +111,27 @@ func silentVoters(v *view) (problems []health.Problem) {
 		if !conclusive && v.isReachable(node) {
 			continue
 		}
-
-		voter := "the voter"
-		if b, ok := v.Image.Broker(node); ok && b.PeerPort != 0 {
-			voter += " at " + joinHostPort(b.PeerHost, b.PeerPort)
-		}
-		text := fmt.Sprintf("%s has not contacted %s", voter, observer)
-		if lastContact >= 0 {
-			text = fmt.Sprintf("%s was last seen %v ago by %s", voter, v.now.Sub(lastContact).Round(time.Second), observer)
-		}
-		cause, nextStep := explainAbsence(v, node)
-		problems = append(problems, health.Problem{Kind: health.VoterSilent, Resource: nodeResource(node), Text: text, Cause: cause, NextStep: nextStep})
+		problems = append(problems, silentVoterProblem(v, node, lastContact))
 	}
 	return problems
+}
+
+// silentVoterProblem describes one silent voter. lastContact is negative if there has been none.
+func silentVoterProblem(v *view, node metadata.NodeID, lastContact clock.Instant) health.Problem {
+	observer := "the queried node"
+	if v.controller == v.Node {
+		observer = "the leader of the metadata quorum"
+	}
+	voter := "the voter"
+	if b, ok := v.Image.Broker(node); ok && b.PeerPort != 0 {
+		voter += " at " + joinHostPort(b.PeerHost, b.PeerPort)
+	}
+	text := fmt.Sprintf("%s has not contacted %s", voter, observer)
+	if lastContact >= 0 {
+		text = fmt.Sprintf("%s was last seen %v ago by %s", voter, v.now.Sub(lastContact).Round(time.Second), observer)
+	}
+	cause, nextStep := explainAbsence(v, node)
+	return health.Problem{Kind: health.VoterSilent, Resource: nodeResource(node), Text: text, Cause: cause, NextStep: nextStep}
 }
 
 func fencedNodeProblem(v *view, node metadata.NodeID) health.Problem {
@@ -166,10 +186,12 @@ func explainAbsence(v *view, node metadata.NodeID) (cause, nextStep string) {
 	_, registered := v.Image.Broker(node)
 	switch {
 	case !registered && slices.Contains(v.Quorum.Voters, node):
-		return fmt.Sprintf("node %d is not registered, but still a voter", node), fmt.Sprintf("start it, or run pawl cluster voters remove %d", node)
+		return fmt.Sprintf("node %d is not registered, but still a voter", node),
+			fmt.Sprintf("start it, or run pawl cluster voters remove %d", node)
 	case nodeReport != nil && nodeReport.Stalled:
 		if i := slices.IndexFunc(nodeReport.Dirs, func(d health.LogDir) bool { return d.Stalled }); i >= 0 {
-			return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node", nodeReport.Dirs[i].Path, node), "check that disk"
+			return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node",
+				nodeReport.Dirs[i].Path, node), "check that disk"
 		}
 		return fmt.Sprintf("the disk of node %d has stopped completing writes", node), "check that disk"
 	case link != nil && link.down:

@@ -93,7 +93,8 @@ func addPartitionProblem(d *diagnosis, kind health.Kind, t *metadata.Topic, p *m
 		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", formatNodes(p.Replicas))
 		explainNoLeader(d, &problem, t, p, firstFault)
 	case health.UnderMinISR:
-		problem.Text = fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), formatNodes(p.ISR), d.Image.EffectiveMinISR(p))
+		problem.Text = fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected",
+			len(p.ISR), formatNodes(p.ISR), d.Image.EffectiveMinISR(p))
 	default:
 		problem.Text = "not in sync: " + formatNodes(missing)
 	}
@@ -117,7 +118,8 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 	switch {
 	case len(present) == 1 && len(absent) > 0:
 		// The controller waits for a second log to compare.
-		problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], formatNodes(absent))
+		problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)",
+			present[0], formatNodes(absent))
 		restore := "start one of those nodes"
 		if slices.ContainsFunc(absent, offline) {
 			restore = "start one of those nodes with the data directory that holds its replica"

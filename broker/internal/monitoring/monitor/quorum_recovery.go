@@ -37,7 +37,8 @@ func abstentionOf(node metadata.NodeID, s quorum.Status, now clock.Instant) *abs
 		reason = "to send metadata that it may have lost"
 	}
 	a := &abstention{
-		Cause:    fmt.Sprintf("node %d has restarted, and has waited %v for voter %s %s", node, now.Sub(wait.Since).Round(time.Second), formatNodes(nodes), reason),
+		Cause: fmt.Sprintf("node %d has restarted, and has waited %v for voter %s %s",
+			node, now.Sub(wait.Since).Round(time.Second), formatNodes(nodes), reason),
 		NextStep: fmt.Sprintf("start or reconnect voter %s; ", formatNodes(nodes)),
 	}
 	if wait.Until == clock.Never {

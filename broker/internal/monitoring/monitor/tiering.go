@@ -16,7 +16,8 @@ func failingStore(v *view) []health.Problem {
 	}
 	p := health.Problem{
 		Kind: health.ObjectStoreFailing, Resource: nodeResource(v.Node),
-		Text:     fmt.Sprintf("requests to the object store have failed for %v, and %d MiB wait for their upload", t.FailingFor.Round(time.Second), t.UploadLagBytes>>20),
+		Text: fmt.Sprintf("requests to the object store have failed for %v, and %d MiB wait for their upload",
+			t.FailingFor.Round(time.Second), t.UploadLagBytes>>20),
 		Cause:    truncateText(t.StoreError, maxPathBytes),
 		NextStep: "check the store and the network; until it is back, old records cannot be read and the disk fills up",
 	}

@@ -87,10 +87,10 @@ func (t *timeline) recordMetadataChange(image metadata.Image, deltas []metadata.
 	seenPartitions := map[partitionID]bool{}
 	for _, d := range deltas {
 		for _, node := range d.Brokers {
-			if text := describeNodeChange(t.image, image, node); text != "" && !seenNodes[node] && t.countEvent("node") {
-				t.record(wall, "node", nodeResource(node), "node %d %s", node, text)
+			if !seenNodes[node] {
+				seenNodes[node] = true
+				t.recordNodeChange(image, node, wall)
 			}
-			seenNodes[node] = true
 		}
 		t.recordTopicChanges(wall, d.Deleted, "deleted")
 		t.recordTopicChanges(wall, d.Created, "created")
@@ -111,6 +111,16 @@ func (t *timeline) recordTopicChanges(wall int64, topics []*metadata.Topic, chan
 		if t.countEvent("topic") {
 			t.record(wall, "topic", health.Resource{Topic: topic.Name}, "topic %s", change)
 		}
+	}
+}
+
+func (t *timeline) recordNodeChange(image metadata.Image, node metadata.NodeID, wall int64) {
+	text := describeNodeChange(t.image, image, node)
+	if text == "" {
+		return
+	}
+	if t.countEvent("node") {
+		t.record(wall, "node", nodeResource(node), "node %d %s", node, text)
 	}
 }
 
