@@ -104,16 +104,7 @@ func (m *Image) apply(r Record) error {
 	case *SetFeatureLevel:
 		return m.setFeatureLevel(r)
 	case *ProducerIDs:
-		if r.Next < m.nextProducerID {
-			return fmt.Errorf("ids below %d are already allocated", m.nextProducerID)
-		}
-		if m.nextProducerID > 0 {
-			m.removeFromHash(&ProducerIDs{m.nextProducerID})
-		}
-		m.nextProducerID = r.Next
-		if r.Next > 0 {
-			m.addToHash(r)
-		}
+		return m.setNextProducerID(r)
 	case *DeletedTopic:
 		if _, ok := m.TopicByID(r.ID); ok {
 			return fmt.Errorf("the topic exists")
@@ -180,6 +171,20 @@ func (m *Image) configureBroker(r *ConfigureBroker) error {
 	if !r.Unset {
 		m.brokerConfigs.ReplaceOrInsert(brokerConfig{r.Node, r.Name, r.Value})
 		m.addToHash(&ConfigureBroker{Node: r.Node, Name: r.Name, Value: r.Value})
+	}
+	return nil
+}
+
+func (m *Image) setNextProducerID(r *ProducerIDs) error {
+	if r.Next < m.nextProducerID {
+		return fmt.Errorf("ids below %d are already allocated", m.nextProducerID)
+	}
+	if m.nextProducerID > 0 {
+		m.removeFromHash(&ProducerIDs{m.nextProducerID})
+	}
+	m.nextProducerID = r.Next
+	if r.Next > 0 {
+		m.addToHash(r)
 	}
 	return nil
 }

@@ -15,12 +15,14 @@ import (
 var groupConfigs = sortedConfigs(consumerGroupConfigs, shareMembershipConfigs, sharePartitionGroupConfigs, streamsGroupConfigs)
 
 var consumerGroupConfigs = []*ConfigDef{
-	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.consumer.assignment.interval.ms"),
-		Level: LevelCompatibility, Inert: true, Doc: immediateDecisions},
+	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0),
+		Inherits: inheritsFrom("group.consumer.assignment.interval.ms"),
+		Level:    LevelCompatibility, Inert: true, Doc: immediateDecisions},
 	{Name: "consumer.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: inheritsFrom("group.consumer.assignor.offload.enable"),
 		Level: LevelCompatibility, Inert: true, Hidden: true, Doc: noThreadPools},
-	{Name: "consumer.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), Inherits: inheritsFrom("group.consumer.heartbeat.interval.ms"),
-		Level: LevelCompatibility, Doc: "Heartbeat interval of a KIP-848 group, in milliseconds."},
+	{Name: "consumer.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1),
+		Inherits: inheritsFrom("group.consumer.heartbeat.interval.ms"),
+		Level:    LevelCompatibility, Doc: "Heartbeat interval of a KIP-848 group, in milliseconds."},
 	{Name: "consumer.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), Inherits: inheritsFrom("group.consumer.session.timeout.ms"),
 		Level: LevelCompatibility, Doc: "Session timeout of a KIP-848 group, in milliseconds. It applies from each member's next heartbeat."},
 }
@@ -35,25 +37,39 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		return err
 	}
 	for _, c := range configs {
-		least, most := b.groupBounds(c.Name)
-		minName, maxName := groupBoundConfig("min", c.Name), groupBoundConfig("max", c.Name)
-		switch value := parseLong(c.Value); {
-		case value >= least && value <= most:
-		case least == math.MinInt64:
-			return fmt.Errorf("%w: %s is %q, want at most %d, the broker's %s", ErrInvalidConfig, c.Name, c.Value, most, maxName)
-		case most == math.MaxInt64:
-			return fmt.Errorf("%w: %s is %q, want at least %d, the broker's %s", ErrInvalidConfig, c.Name, c.Value, least, minName)
-		default:
-			return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s", ErrInvalidConfig, c.Name, c.Value, least, most, minName, maxName)
+		if err := b.checkGroupBounds(c); err != nil {
+			return err
 		}
 	}
+	return checkSessionTimeouts(configs, b)
+}
+
+// checkGroupBounds checks that a group's override is within the broker's bounds.
+func (b BrokerConfig) checkGroupBounds(c Config) error {
+	least, most := b.groupBounds(c.Name)
+	minName, maxName := groupBoundConfig("min", c.Name), groupBoundConfig("max", c.Name)
+	switch value := parseLong(c.Value); {
+	case value >= least && value <= most:
+		return nil
+	case least == math.MinInt64:
+		return fmt.Errorf("%w: %s is %q, want at most %d, the broker's %s", ErrInvalidConfig, c.Name, c.Value, most, maxName)
+	case most == math.MaxInt64:
+		return fmt.Errorf("%w: %s is %q, want at least %d, the broker's %s", ErrInvalidConfig, c.Name, c.Value, least, minName)
+	default:
+		return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s",
+			ErrInvalidConfig, c.Name, c.Value, least, most, minName, maxName)
+	}
+}
+
+// checkSessionTimeouts checks that a group's session timeout exceeds its heartbeat interval. It checks only the protocols
+// (consumer, share or streams) for which the group has an override, so the broker's own settings may break the rule.
+func checkSessionTimeouts(configs []Config, b BrokerConfig) error {
 	// millis returns the effective value of a setting: the override, or else the broker's.
 	millis := func(name string) int64 {
 		d, _ := findConfig(groupConfigs, name)
 		value, _ := d.resolve(configs, FromGroup, b)
 		return parseLong(value)
 	}
-	// The rule applies to the protocols that have overrides, so the broker's own settings may break it.
 	for _, c := range configs {
 		protocol, _, _ := strings.Cut(c.Name, ".")
 		sessionName, heartbeatName := protocol+".session.timeout.ms", protocol+".heartbeat.interval.ms"

@@ -11,6 +11,9 @@ import (
 
 const tieredConfig = "remote.storage.enable"
 
+// sameAsTotalRetention, as local.retention.ms or local.retention.bytes, stands for retention.ms or retention.bytes.
+const sameAsTotalRetention = -2
+
 // tieringBrokerConfigs are the broker settings of tiered topics, apart from those of the object store.
 var tieringBrokerConfigs = []*ConfigDef{
 	{Name: "follower.fetch.last.tiered.offset.enable", Type: BooleanConfig, Default: "true",
@@ -56,10 +59,10 @@ type Tiering struct {
 // LocalRetention returns how long and up to what size a tiered topic keeps uploaded records on disk; -1 means no limit.
 func (c *TopicConfig) LocalRetention() (millis, bytes int64) {
 	millis, bytes = c.Tiering.LocalRetentionMillis, c.Tiering.LocalRetentionBytes
-	if millis == -2 || c.Tiering.CopyDisabled {
+	if millis == sameAsTotalRetention || c.Tiering.CopyDisabled {
 		millis = c.RetentionMillis
 	}
-	if bytes == -2 || c.Tiering.CopyDisabled {
+	if bytes == sameAsTotalRetention || c.Tiering.CopyDisabled {
 		bytes = c.RetentionBytes
 	}
 	return millis, bytes
@@ -79,9 +82,12 @@ func tieringOf(configs []Config, b BrokerConfig) Tiering {
 		return Tiering{}
 	}
 	return Tiering{
-		Enabled: true, CopyDisabled: isTrue(configs, "remote.log.copy.disable"),
-		LocalRetentionMillis: topicConfigInt(configs, b, "local.retention.ms"), LocalRetentionBytes: topicConfigInt(configs, b, "local.retention.bytes"),
-		CopyLagMillis: topicConfigInt(configs, b, "remote.copy.lag.ms"), CopyLagBytes: topicConfigInt(configs, b, "remote.copy.lag.bytes"),
+		Enabled:              true,
+		CopyDisabled:         isTrue(configs, "remote.log.copy.disable"),
+		LocalRetentionMillis: topicConfigInt(configs, b, "local.retention.ms"),
+		LocalRetentionBytes:  topicConfigInt(configs, b, "local.retention.bytes"),
+		CopyLagMillis:        topicConfigInt(configs, b, "remote.copy.lag.ms"),
+		CopyLagBytes:         topicConfigInt(configs, b, "remote.copy.lag.bytes"),
 	}
 }
 
@@ -91,14 +97,16 @@ func CheckTiering(topic string, before, after []Config, b BrokerConfig) error {
 	wasTiered, tiered := isTrue(before, tieredConfig), isTrue(after, tieredConfig)
 	switch {
 	case wasTiered && !tiered && !isTrue(after, "remote.log.delete.on.disable"):
-		return fmt.Errorf("%w: disabling %s deletes the uploaded records; confirm it with remote.log.delete.on.disable=true, or keep them with remote.log.copy.disable=true",
+		return fmt.Errorf("%w: disabling %s deletes the uploaded records; "+
+			"confirm it with remote.log.delete.on.disable=true, or keep them with remote.log.copy.disable=true",
 			ErrInvalidConfig, tieredConfig)
 	case !tiered:
 		return nil
 	case b.featureLevel < LevelObjectStorage:
 		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", ErrInvalidConfig, tieredConfig, FeatureName, LevelObjectStorage)
 	case !wasTiered && !b.RemoteStorageEnabled():
-		return fmt.Errorf("%w: %s needs an object store; set remote.log.storage.system.enable=true and pawl.remote.url on every node", ErrInvalidConfig, tieredConfig)
+		return fmt.Errorf("%w: %s needs an object store; set remote.log.storage.system.enable=true and pawl.remote.url on every node",
+			ErrInvalidConfig, tieredConfig)
 	case IsInternal(topic) || slices.Contains(splitList(topicConfigText(after, b, "cleanup.policy")), "compact"):
 		return fmt.Errorf("%w: a topic with %s cannot have compact in its cleanup.policy", ErrInvalidConfig, tieredConfig)
 	}
@@ -111,7 +119,7 @@ func checkLocalLimits(configs []Config, b BrokerConfig, unit string) error {
 	total := max(topicConfigInt(configs, b, "retention."+unit), -1)
 	local := topicConfigInt(configs, b, "local.retention."+unit)
 	lag := topicConfigInt(configs, b, "remote.copy.lag."+unit)
-	if local == -2 {
+	if local == sameAsTotalRetention {
 		local = total
 	}
 	switch {

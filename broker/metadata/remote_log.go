@@ -19,6 +19,9 @@ const MaxRemoteObjects = 1024
 // RemoteLog is a record with the complete state of a tiered partition in the object store. An object belongs to the
 // partition once this record lists it, directly or through manifests. It needs LevelObjectStorage.
 //
+// A data object (Level 0) holds record batches. A manifest (a higher Level) lists older objects, which keeps this record
+// small. Each covers the offsets [Base, Next).
+//
 // Start and End never decrease, except that disabling tiering drops the objects.
 type RemoteLog struct {
 	Topic TopicID
@@ -51,6 +54,7 @@ func (r *RemoteLog) Last() remotelog.Object { return r.Objects[len(r.Objects)-1]
 func (r *RemoteLog) SizeBytes() (size int64) {
 	for _, o := range r.Objects {
 		if o.Level > 0 && o.Base < r.Start {
+			// Scale Bytes by the share of the offsets that remain. The product has 128 bits, so it cannot overflow.
 			hi, lo := bits.Mul64(uint64(o.Bytes), uint64(o.Next-r.Start))
 			remaining, _ := bits.Div64(hi, lo, uint64(o.Next-o.Base))
 			o.Bytes = int64(remaining)
@@ -157,7 +161,9 @@ func (m *Image) dropRemoteObjects(t *Topic) {
 	for i := range t.Partitions {
 		next := &RemoteLog{Topic: t.ID, Index: i, Generation: 1, Version: 1}
 		if old := m.RemoteLog(t.ID, i); old != nil {
-			next.Generation, next.Version, next.Start = old.Generation+1, old.Version+1, old.Start
+			next.Generation = old.Generation + 1
+			next.Version = old.Version + 1
+			next.Start = old.Start
 		}
 		m.replaceRemoteLog(next)
 	}
