@@ -212,7 +212,8 @@ func (id Identity) checkOwner(node metadata.NodeID, clusterID string) error {
 
 // String returns the contents of meta.properties.
 func (id Identity) String() string {
-	text := fmt.Sprintf("cluster.id=%s\nnode.id=%d\ndirectory.id=%s\nversion=%s\n", id.ClusterID, id.Node, cmp.Or(id.QuorumID, id.DirectoryID), metaVersion)
+	text := fmt.Sprintf("cluster.id=%s\nnode.id=%d\ndirectory.id=%s\nversion=%s\n",
+		id.ClusterID, id.Node, cmp.Or(id.QuorumID, id.DirectoryID), metaVersion)
 	if id.QuorumID != "" {
 		text += "pawl.directory.id=" + id.DirectoryID + "\n"
 	}
@@ -232,7 +233,8 @@ func parseIdentity(text []byte) (Identity, error) {
 	}
 	version := values["version"]
 	if _, err := strconv.ParseUint(version, 10, 32); err == nil && version != metaVersion {
-		return Identity{}, fmt.Errorf("%w: %s has %w %q, want %s: run the release that wrote it", ErrDirectory, metaFileName, errMetaVersion, version, metaVersion)
+		return Identity{}, fmt.Errorf("%w: %s has %w %q, want %s: run the release that wrote it",
+			ErrDirectory, metaFileName, errMetaVersion, version, metaVersion)
 	}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)
 	if err != nil || version != metaVersion || values["cluster.id"] == "" || values["directory.id"] == "" {

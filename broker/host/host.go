@@ -188,29 +188,34 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 			return
 		}
 		events = h.waitForEvents(node, events)
-		afterResult := false
-		for i, ev := range events {
-			if h.stopped {
-				break
-			}
-			events[i] = nil
-			// The results of a commit group arrive together, and share one reading of the clock.
-			_, isResult := ev.(broker.JobDone)
-			if !isResult || !afterResult {
-				h.clock.refresh()
-			}
-			afterResult = isResult
-			if inspect, ok := ev.(inspection); ok { // posted by Inspect or Pause, and not for the node
-				inspect.run()
-			} else {
-				node.Step(ev)
-			}
-		}
+		h.stepAll(node, events)
 		if !h.stopped && node.NextWake() <= h.clock.refresh() {
 			node.Step(broker.Wake{})
 		}
 		if publisher != nil {
 			publisher.Publish()
+		}
+	}
+}
+
+// stepAll passes events to the node until it stops. It clears each element, so that the reused slice retains no memory.
+func (h *Host) stepAll(node Node, events []broker.Event) {
+	afterResult := false
+	for i, ev := range events {
+		if h.stopped {
+			return
+		}
+		events[i] = nil
+		// The results of a commit group arrive together, and share one reading of the clock.
+		_, isResult := ev.(broker.JobDone)
+		if !isResult || !afterResult {
+			h.clock.refresh()
+		}
+		afterResult = isResult
+		if inspect, ok := ev.(inspection); ok { // posted by Inspect or Pause, and not for the node
+			inspect.run()
+		} else {
+			node.Step(ev)
 		}
 	}
 }

@@ -10,6 +10,9 @@ package host
 //
 // The lane job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
 // one sync. While one group awaits its sync, the worker writes the next.
+//
+// Background work yields to appends: while those arrive, the directory's job.Pacer delays the result of each background
+// job, and with it the job that would follow.
 
 import (
 	"slices"
@@ -177,15 +180,7 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 			group, rest = begin(jobs)
 		}
 		if group == nil {
-			// These jobs may run only while no commit group is in flight. If one is, RunsAlone puts them back
-			// and returns false, and take blocks until all groups have finished.
-			mayRun := false
-			q.update(func() { mayRun = q.queue.RunsAlone(jobs) })
-			if mayRun {
-				results, pause := s.run(q.dir, jobs)
-				time.Sleep(pause)
-				s.postResults(q.dir, results)
-			}
+			s.runAlone(q, jobs)
 			continue
 		}
 
@@ -207,6 +202,18 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 			s.postResults(q.dir, group.Finish())
 			q.update(q.queue.Finished)
 		})
+	}
+}
+
+// runAlone runs jobs that must not overlap with a commit group. If one is in flight, the jobs go back into the queue
+// instead, and take blocks until all groups have finished.
+func (s *ioQueues) runAlone(q *orderedQueue, jobs []job.Job) {
+	mayRun := false
+	q.update(func() { mayRun = q.queue.RunsAlone(jobs) })
+	if mayRun {
+		results, pause := s.run(q.dir, jobs)
+		time.Sleep(pause)
+		s.postResults(q.dir, results)
 	}
 }
 

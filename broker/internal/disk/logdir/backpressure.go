@@ -11,8 +11,9 @@ import (
 // and lets the watchdog find a disk that has hung during one.
 const maxHold = time.Second
 
-// heldJobs are the jobs that wait for a late checkpoint, which bounds what a restart must replay. The first is an
-// append. The others are all later jobs of the lane job.Logs, whose order must not change.
+// heldJobs are the jobs that wait for the running checkpoint to end. Appends are held once too many bytes have been
+// appended during it (checkpointer.isBehind), which bounds what a restart must replay. The first held job is such an
+// append. All later jobs of the same I/O queue, job.Logs, wait behind it, because their order must not change.
 type heldJobs struct {
 	jobs  []job.Job
 	until clock.Instant // when they are released at the latest

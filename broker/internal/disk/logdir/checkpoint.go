@@ -148,7 +148,11 @@ func (c *checkpointer) isDue() bool {
 	}
 	space := &c.dir.Space
 	filesAwaitRemoval := c.removeFilesAt != clock.Never
-	if c.forced || (space.Low() && filesAwaitRemoval) || c.keepsTooMuch() || c.intervalReached(c.dir.Logs.ChangedCount()) {
+	switch {
+	case c.forced,
+		space.Low() && filesAwaitRemoval,
+		c.keepsTooMuch(),
+		c.intervalReached(c.dir.Logs.ChangedCount()):
 		return true
 	}
 	journalBytes := c.appendedBytes + c.appendCount*journalPadding

@@ -1,7 +1,8 @@
 package logdir
 
-// This file limits the deleted data that a directory keeps in order to reuse its files (storage.ReusePolicy). Only a
-// checkpoint releases such data, so one is forced when the data is too old or space is short.
+// A directory keeps the files of deleted segments for a while, so that new segments can overwrite them. This file limits
+// the age and the size of that deleted data (storage.ReusePolicy). Only a checkpoint releases it, so one is forced when
+// the data is too old or space is short.
 
 import (
 	"math"
@@ -11,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// reuseFreeDivisor is the inverse of the share of the free space that a checkpoint lets deleted data take.
+// Deleted data may take 1/reuseFreeDivisor of the space that is left before the disk counts as low on space.
 const reuseFreeDivisor = 4
 
 // SetReuseAge applies pawl.segment.reuse.ms.

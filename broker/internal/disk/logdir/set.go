@@ -93,8 +93,10 @@ func (s *Set) OpenReplica(image metadata.Image, id storage.LogID) (*Dir, *storag
 		case otherLog == nil: // no log, or an abandoned one, which is deleted below
 		case logEndOffset(otherLog) > logEndOffset(recovered):
 			other.AbandonLog(id)
-			other.env.Log(slog.LevelWarn, "keeping a longer log of a replica outside its assigned directory; it is not served, and a later start deletes it once the replica has caught up",
-				slog.String("log", id.String()), other.LogAttr(), slog.Int64("log_end", int64(logEndOffset(otherLog))), slog.Int64("replica_log_end", int64(logEndOffset(recovered))))
+			other.env.Log(slog.LevelWarn, "keeping a longer log of a replica outside its assigned directory; "+
+				"it is not served, and a later start deletes it once the replica has caught up",
+				slog.String("log", id.String()), other.LogAttr(),
+				slog.Int64("log_end", int64(logEndOffset(otherLog))), slog.Int64("replica_log_end", int64(logEndOffset(recovered))))
 			continue
 		default:
 			other.env.Log(slog.LevelInfo, "deleting an outdated copy of a replica", slog.String("log", id.String()), other.LogAttr())
@@ -168,14 +170,9 @@ func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 	switch {
 	case requested != nil && requested != assigned: // wait for the controller to apply the request
 	case assigned == nil:
-		// The assigned directory is not among the node's. Ask for another one, preferably one that already
-		// has a log, if all of these hold:
-		//   - The controller has marked the replica as offline.
-		//   - Another replica has all committed records, from which this one can be restored.
-		//   - The ids of all the node's directories are known. One whose id could not be read may be the
-		//     assigned directory.
-		allIDsKnown := s.findDir(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil
-		if offline && dirreport.CanRestoreFromOtherReplica(p, s.self) && allIDsKnown {
+		// The assigned directory is gone. Once the controller has marked the replica as offline, ask for another
+		// directory, preferably one that already has a log.
+		if offline && s.mayReplaceMissingDir(p) {
 			assert.Reached("logdir: replica of a missing directory is refilled")
 			s.requestAssignment(id, cmp.Or(dirWithLog, s.chooseDirForNewReplica()))
 		}
@@ -213,6 +210,14 @@ func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 		s.requestAssignment(id, d)
 	}
 	return nil
+}
+
+// mayReplaceMissingDir reports whether the local replica of p, whose directory is not among the node's, may move to
+// another. A second replica must have all committed records, from which this one can be restored. And the ids of all
+// directories must be known, since one whose id could not be read may be the missing one.
+func (s *Set) mayReplaceMissingDir(p *metadata.Partition) bool {
+	allIDsKnown := s.findDir(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil
+	return dirreport.CanRestoreFromOtherReplica(p, s.self) && allIDsKnown
 }
 
 func (s *Set) findDir(match func(*Dir) bool) *Dir {
