@@ -97,6 +97,7 @@ func logDemotion(before, after metadata.NodeID, out *Out) {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "broker is no longer demoted", Attrs: []slog.Attr{slog.Int("node", int(before))}})
 	}
 	if after != metadata.NoNode {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "moving leadership off a degrading broker", Attrs: []slog.Attr{slog.Int("node", int(after))}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "moving leadership off a degrading broker",
+			Attrs: []slog.Attr{slog.Int("node", int(after))}})
 	}
 }

@@ -77,6 +77,11 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 		out.Lines = append(out.Lines, *recovery)
 		return
 	}
+	out.Lines = append(out.Lines, o.missingVotersLine(now))
+}
+
+// missingVotersLine returns the general warning about a period without an active controller.
+func (o *Office) missingVotersLine(now clock.Instant) Line {
 	var text string
 	switch {
 	case len(o.log.Quorum().Members()) > 0:
@@ -86,9 +91,10 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 	default:
 		text = "no quorum yet: waiting for the controllers to add this node as an observer"
 	}
-	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
-		slog.Duration("elapsed", roundForDisplay(now.Sub(warning.since))), slog.String("unreachable_voters", o.describeMissingVoters(now)),
-	}})
+	return Line{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
+		slog.Duration("elapsed", roundForDisplay(now.Sub(o.leaderless.since))),
+		slog.String("unreachable_voters", o.describeMissingVoters(now)),
+	}}
 }
 
 // endLeaderless ends a period without an active controller, and logs that if it has caused a
@@ -117,7 +123,8 @@ func (o *Office) isConfiguredVoter() bool {
 func (o *Office) describeMissingVoters(now clock.Instant) string {
 	var descriptions []string
 	for _, voter := range o.log.Quorum().SilentVoters(now) {
-		descriptions = append(descriptions, fmt.Sprintf("%s for %v", o.describeNode(metadata.NodeID(voter.Node)), roundForDisplay(now.Sub(voter.Since))))
+		node := o.describeNode(metadata.NodeID(voter.Node))
+		descriptions = append(descriptions, fmt.Sprintf("%s for %v", node, roundForDisplay(now.Sub(voter.Since))))
 	}
 	if len(descriptions) == 0 {
 		return "none"
@@ -152,5 +159,6 @@ func (o *Office) LeaderlessResponse(req kmsg.Request, view controller.View, now 
 	if loss := o.outsiders.Loss(now); loss != nil {
 		return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied: %s", wire.ErrTimedOut, loss.Cause()))
 	}
-	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied; unreachable voters: %s", wire.ErrTimedOut, o.describeMissingVoters(now)))
+	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied; unreachable voters: %s",
+		wire.ErrTimedOut, o.describeMissingVoters(now)))
 }

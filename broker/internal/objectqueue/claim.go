@@ -9,6 +9,7 @@ import (
 )
 
 // claimTask checks that a store is the cluster's. Its output is the id under which the node may commit objects.
+// A cluster claims a store by writing a marker, an object whose key has the cluster id and a random store id.
 //
 // While the cluster has objects, the store must have the marker that the metadata names. Otherwise a node with a
 // mistyped URL or an unmounted directory would upload to a place that no other node reads, and delete the local copies.
@@ -48,6 +49,8 @@ func (t claimTask) claim(s objstore.Store) (objstore.StoreID, error) {
 	case len(ids) > 0:
 		return slices.Min(ids), nil
 	}
+
+	// The store has no marker. Claim it, and list again to detect a concurrent claim.
 	backups, err := objstore.ListAll(s, objstore.BackupPrefix)
 	if err != nil {
 		return 0, err

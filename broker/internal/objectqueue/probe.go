@@ -11,7 +11,8 @@ import (
 const (
 	// probeInterval is the time between two probes of a store that works.
 	probeInterval = time.Minute
-	// retryGrace is how long a class that has failed waits for another task, before a probe stands in for it.
+	// A class of tasks, such as uploads, counts as failing until one of its tasks succeeds. If none is submitted within
+	// retryGrace after its backoff, a successful probe ends the failure instead.
 	retryGrace = 5 * time.Second
 )
 
@@ -56,24 +57,36 @@ func (q *Queue) nextProbe() clock.Instant {
 }
 
 func (q *Queue) probeDone(r runningTask, res objstore.Result, now clock.Instant, out *Out) {
-	p, err := &q.probe, res.Err
+	p := &q.probe
 	p.running = 0
-	if err == nil && p.task.want != 0 && claimedID(res.Output) != p.task.want {
-		p.due = now // it has not looked for the marker that is required now
+	if res.Err != nil {
+		q.probeFailed(res.Err, r.started, now, out)
 		return
 	}
-	if err == nil {
-		p.owned, p.store, p.backoff, p.due = true, claimedID(res.Output), backoff{}, now.Add(probeInterval)
-		for class := range q.classes {
-			if c := &q.classes[class]; c.abandonedAt() <= now {
-				c.backoff = backoff{}
-			}
+	store := claimedID(res.Output)
+	if p.task.want != 0 && store != p.task.want {
+		p.due = now // RequireStore has named another store since this probe started
+		return
+	}
+	p.owned = true
+	p.store = store
+	p.backoff = backoff{}
+	p.due = now.Add(probeInterval)
+	for class := range q.classes {
+		if c := &q.classes[class]; c.abandonedAt() <= now {
+			c.backoff = backoff{}
 		}
-		return
 	}
-	p.backoff.fail(err, r.started, now)
+}
+
+// probeFailed schedules the next probe. A mere outage does not put the ownership of the store in doubt.
+func (q *Queue) probeFailed(err error, started, now clock.Instant, out *Out) {
+	p := &q.probe
+	p.backoff.fail(err, started, now)
 	p.due = p.backoff.resumeAt
-	p.owned = p.owned && !errors.Is(err, objstore.ErrForeign) && !errors.Is(err, objstore.ErrWrongStore)
+	if errors.Is(err, objstore.ErrForeign) || errors.Is(err, objstore.ErrWrongStore) {
+		p.owned = false
+	}
 	if p.owned {
 		return
 	}

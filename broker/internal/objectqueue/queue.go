@@ -180,7 +180,8 @@ func (q *Queue) logHealth(err error, now clock.Instant, out *Out) {
 		if objstore.Retriable(err) {
 			level = slog.LevelWarn
 		}
-		out.Lines = append(out.Lines, component.Line{Level: level, Text: "object store request failed; retrying", Attrs: []slog.Attr{slog.String("err", err.Error())}})
+		out.Lines = append(out.Lines, component.Line{Level: level, Text: "object store request failed; retrying",
+			Attrs: []slog.Attr{slog.String("err", err.Error())}})
 	case q.warned && q.Status(now).Err == nil:
 		q.warned = false
 		out.Lines = append(out.Lines, component.Line{Level: slog.LevelInfo, Text: "object store has recovered"})

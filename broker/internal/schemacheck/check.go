@@ -27,8 +27,9 @@ const (
 )
 
 var (
-	errTooManySchemas = fmt.Errorf("the batch names more than %d schemas, or %d bytes of them; send smaller batches", maxBatchSchemas, maxBatchSchemaBytes)
-	errStopWalk       = errors.New("enough rejected records")
+	errTooManySchemas = fmt.Errorf("the batch names more than %d schemas, or %d bytes of them; send smaller batches",
+		maxBatchSchemas, maxBatchSchemaBytes)
+	errStopWalk = errors.New("enough rejected records")
 )
 
 // Check is the state of one batch. It keeps the schemas that it has been given, so a second run lacks none, whatever

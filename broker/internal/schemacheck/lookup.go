@@ -10,8 +10,15 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
-// A lookup reads one schema from the registry, one request at a time: the schema itself, then the versions of the
-// subject, then each reference. It builds the same source as registry.Client, which blocks and so cannot run here.
+// A lookup reads one schema from the registry, one request at a time:
+//
+//  1. OpSchemas or OpSchemaByGUID reads the schema that a record names, called the root.
+//  2. OpSubject lists the versions of the topic's subject, one of which must have the root. If none has its id, but it
+//     was named by GUID, OpLookup searches the subject for its content.
+//  3. OpVersion reads each schema that the root references, directly or not, depth first. Those are its imports.
+//
+// Its methods return a nil *resolved after they have set the next request. It builds the same source as registry.Client,
+// which blocks and so cannot run here.
 type lookup struct {
 	key     topicSchema
 	subject string
@@ -49,7 +56,8 @@ func (l *lookup) step(resp rw.Response, err error) (*resolved, error) {
 	op := l.request.Op
 	switch notFound := errors.Is(err, schema.ErrNotFound); {
 	case notFound && op == rw.OpVersion:
-		return &resolved{rejection: fmt.Errorf("it references version %d of subject %q, which does not exist", l.request.Version, l.request.Subject)}, nil
+		rejection := fmt.Errorf("it references version %d of subject %q, which does not exist", l.request.Version, l.request.Subject)
+		return &resolved{rejection: rejection}, nil
 	case notFound:
 		return l.notRegistered(), nil
 	case err != nil:
@@ -66,11 +74,13 @@ func (l *lookup) step(resp rw.Response, err error) (*resolved, error) {
 		}
 		return l.visit("", l.root), nil
 	case rw.OpVersion:
-		return l.visit(l.visited[len(l.visited)-1], resp.Schemas[0]), nil
+		requestedName := l.visited[len(l.visited)-1]
+		return l.visit(requestedName, resp.Schemas[0]), nil
+	default: // OpSchemas or OpSchemaByGUID
+		l.root = resp.Schemas[0]
+		l.request = rw.Request{Op: rw.OpSubject, Subject: l.subject}
+		return nil, nil
 	}
-	l.root = resp.Schemas[0]
-	l.request = rw.Request{Op: rw.OpSubject, Subject: l.subject}
-	return nil, nil
 }
 
 func (l *lookup) notRegistered() *resolved {
@@ -108,10 +118,10 @@ func (l *lookup) visit(name string, s rw.Schema) *resolved {
 				l.request = rw.Request{Op: rw.OpVersion, Subject: next.Subject, Version: next.Version, Deleted: true}
 				return nil
 			}
-		case len(l.stack) > 1:
+		case len(l.stack) > 1: // all references of this import have been read
 			l.imports = append(l.imports, top.Import)
 			l.stack = l.stack[:len(l.stack)-1]
-		default:
+		default: // so have those of the root
 			return newResolved(schema.Source{Format: l.root.Format, Text: l.root.Text, Imports: l.imports, Lenient: true})
 		}
 	}

@@ -30,21 +30,24 @@ type step struct {
 
 func (s *step) Epoch() int32 { return s.target.Epoch }
 
+// ExtendRevocation changes nothing: further revocations wait for the pending one.
 func (s *step) ExtendRevocation(p Progress) (assigned, revoking Set) { return p.Assigned, p.Revoking }
 
 func (s *step) Diff(p Progress) (d reconcile.Diff[Set]) {
+	// Divide the assigned tasks into lost and kept.
 	for _, have := range p.Assigned {
 		want, ok := s.target.Tasks.Find(have.ID)
 		switch {
 		case !ok:
 			d.Lost = append(d.Lost, have)
-		case have.Role == Active && want.Role == Standby:
+		case have.Role == Active && want.Role == Standby: // a demotion
 			d.Lost = append(d.Lost, have)
 			d.Kept = append(d.Kept, want)
 		default:
 			d.Kept = append(d.Kept, have)
 		}
 	}
+	// Find the tasks of the target that the member can have now.
 	for _, want := range s.target.Tasks {
 		have, ok := d.Kept.Find(want.ID)
 		switch {
@@ -57,7 +60,7 @@ func (s *step) Diff(p Progress) (d reconcile.Diff[Set]) {
 			d.Available = append(d.Available, want)
 		default:
 			d.Blocked = true
-			if ok {
+			if ok { // the member keeps its standby until it can promote it
 				d.Available = append(d.Available, have)
 			}
 		}
@@ -65,8 +68,9 @@ func (s *step) Diff(p Progress) (d reconcile.Diff[Set]) {
 	return d
 }
 
-// MayOwn reports whether the member may still hold a task that it has to give up. A standby counts as such
-// unless it results from a demotion, because the member may have missed the task's promotion.
+// MayOwn reports whether the member may still hold a task that it has to give up. A lost active task that
+// the member reports as a standby counts as still held, because the member may have missed its promotion. The exception
+// is a demotion, after which the member is meant to have that standby.
 func (s *step) MayOwn(lost Set) bool {
 	if s.target.Owned == nil {
 		return true

@@ -81,6 +81,7 @@ const (
 	hasStored
 )
 
+// listTasks fills a.tasks, with the candidates of each task.
 func (a *assignor) listTasks(subtopologies []Subtopology) {
 	byID := map[ID]*placement{}
 	for _, sub := range subtopologies {
@@ -117,7 +118,7 @@ func (a *assignor) give(p *placement, m int) {
 func (a *assignor) assignActive() {
 	// Every member gets quota tasks, and extra of them get one more.
 	quota, extra := len(a.tasks)/len(a.members), len(a.tasks)%len(a.members)
-	hasRoom := func(m int) bool { return a.load[m] < quota || a.load[m] == quota && extra > 0 }
+	hasRoom := func(m int) bool { return a.load[m] < quota || (a.load[m] == quota && extra > 0) }
 	give := func(p *placement, m int) {
 		if a.load[m] == quota {
 			extra--
@@ -125,7 +126,8 @@ func (a *assignor) assignActive() {
 		a.give(p, m)
 	}
 
-	// In partition order, a member that must shed tasks keeps some of each subtopology.
+	// First give tasks to members that have their state, the previous active member first. The tasks are taken in
+	// partition order, so that a member that must shed some keeps a few of each subtopology.
 	byPartition := slices.Clone(a.tasks)
 	slices.SortStableFunc(byPartition, func(p, q *placement) int { return cmp.Compare(p.id.Partition, q.id.Partition) })
 	for kind := wasActive; kind <= hasStored; kind++ {
@@ -175,7 +177,8 @@ func (a *assignor) assignStandbys(standbys int) {
 	// Members that have a task's state come first, unless that overloads them or repeats a tag's value.
 	for _, p := range stateful {
 		for _, m := range slices.Concat(p.candidates[:]...) {
-			if len(p.holders) <= standbys && a.load[m] < quota && !a.sharesProcess(p, m) && a.sharedTags(p, m) == 0 {
+			needsStandby := len(p.holders) <= standbys // the first holder is the active member
+			if needsStandby && a.load[m] < quota && !a.sharesProcess(p, m) && a.sharedTags(p, m) == 0 {
 				a.give(p, m)
 			}
 		}

@@ -48,7 +48,8 @@ func (t *Topology) Resolve(existing func(topic string) int32) *Layout {
 		return &Layout{Problem: &Status{StatusCode: IncorrectlyPartitioned, StatusDetail: err.Error()}}
 	}
 	if len(layout.Missing) > 0 {
-		layout.Problem = &Status{StatusCode: MissingInternalTopics, StatusDetail: "missing internal topics: " + Summarize(appendNames(nil, layout.Missing))}
+		names := appendNames(nil, layout.Missing)
+		layout.Problem = &Status{StatusCode: MissingInternalTopics, StatusDetail: "missing internal topics: " + Summarize(names)}
 	}
 	return layout
 }
@@ -75,6 +76,7 @@ func (t *Topology) repartitionCounts(existing func(string) int32) map[string]int
 			}
 		}
 	}
+	// Propagate counts from inputs to sinks. A subtopology is done in the first pass in which one of its inputs has a count.
 	done := make([]bool, len(t.Subtopologies))
 	for progress := true; progress; {
 		progress = false
@@ -118,7 +120,8 @@ func (r *resolver) partitions(topic string) int32 {
 	return r.derived[topic]
 }
 
-// layout returns an error if topics are incorrectly partitioned.
+// layout gives each subtopology as many tasks as its largest input has partitions, and its changelogs one partition
+// for each task. It then lists the missing internal topics. It returns an error if topics are incorrectly partitioned.
 func (r *resolver) layout(t *Topology) (*Layout, error) {
 	l := &Layout{Tasks: map[string]int32{}, Partitions: r.derived}
 	for i := range t.Subtopologies {
@@ -141,7 +144,7 @@ func (r *resolver) layout(t *Topology) (*Layout, error) {
 		for _, topic := range slices.Concat(sub.RepartitionSourceTopics, sub.StateChangelogTopics) {
 			topic.NumPartitions = r.derived[topic.Topic]
 			switch n := r.existing(topic.Topic); n {
-			case topic.NumPartitions:
+			case topic.NumPartitions: // it exists as required
 			case 0:
 				l.Missing = append(l.Missing, topic)
 			default:

@@ -25,20 +25,9 @@ func metadataRule(c *requestCheck, req *kmsg.MetadataRequest) {
 	if !c.requireAllowed(wire.ValidateMetadata(req)) {
 		return
 	}
-	// A topic needs the permission that the API table lists. A topic that the request would
-	// auto-create also needs the permission to create it. Before version 4, every request allows that.
+	mayAutoCreate := c.autoCreateTopics && (req.Version < 4 || req.AllowAutoTopicCreation) // the field is new in version 4
 	kept, rejected := partitionByError(req.Topics, func(t *kmsg.MetadataRequestTopic) error {
-		if isRequestedByID(t) {
-			return c.authorizeTopicID(c.apiACL.Operation, t.TopicID)
-		}
-		if err := c.authorizeAPI(*t.Topic); err != nil {
-			return err
-		}
-		mayAutoCreate := c.autoCreateTopics && (req.Version < 4 || req.AllowAutoTopicCreation)
-		if _, exists := c.image.Topic(*t.Topic); !exists && mayAutoCreate {
-			return c.authorizeCreateTopic(*t.Topic)
-		}
-		return nil
+		return c.authorizeMetadataTopic(t, mayAutoCreate)
 	})
 	if rejected != nil {
 		c.Request = withField(req, "Topics", kept)
@@ -61,6 +50,21 @@ func metadataRule(c *requestCheck, req *kmsg.MetadataRequest) {
 			resp.AuthorizedOperations = clusterOperations(access)
 		}
 	})
+}
+
+// authorizeMetadataTopic checks the permission that the API table lists. A topic that the request would auto-create also
+// needs the permission to create it.
+func (c *requestCheck) authorizeMetadataTopic(t *kmsg.MetadataRequestTopic, mayAutoCreate bool) error {
+	if isRequestedByID(t) {
+		return c.authorizeTopicID(c.apiACL.Operation, t.TopicID)
+	}
+	if err := c.authorizeAPI(*t.Topic); err != nil {
+		return err
+	}
+	if _, exists := c.image.Topic(*t.Topic); !exists && mayAutoCreate {
+		return c.authorizeCreateTopic(*t.Topic)
+	}
+	return nil
 }
 
 // addRejectedTopics adds an error for each rejected topic, once even if the request repeats it. A topic that
@@ -103,7 +107,7 @@ func clusterOperations(access *authorizer.Access) int32 {
 // describeCluster needs no permission, except for ALTER on the controller listener. It removes pawl's
 // tagged fields from the response unless the client has DESCRIBE on the cluster.
 func describeCluster(c *requestCheck, req *kmsg.DescribeClusterRequest) {
-	if op, ok := registrywire.OpOf(req); ok {
+	if op, ok := registrywire.OpOf(req); ok { // a tagged field makes it a request to the schema registry
 		c.requireAllowed(c.authorizeSchemas(op))
 		return
 	}

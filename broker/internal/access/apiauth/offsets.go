@@ -66,14 +66,21 @@ func offsetDelete(c *requestCheck, req *kmsg.OffsetDeleteRequest) {
 // nothing. A denied topic gets an error if the request names it. Otherwise it is omitted, so that the client
 // does not learn its name.
 func offsetFetch(c *requestCheck, req *kmsg.OffsetFetchRequest) {
-	if req.Version < batchedOffsetsVersion {
-		if c.requireAllowed(c.authorizeAPI(req.Group)) {
-			editResponse(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
-				hideDeniedOffsets(resp, req.Topics == nil, access)
-			})
-		}
+	if req.Version >= batchedOffsetsVersion {
+		batchedOffsetFetch(c, req)
 		return
 	}
+	if !c.requireAllowed(c.authorizeAPI(req.Group)) {
+		return
+	}
+	editResponse(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
+		listsAll := req.Topics == nil
+		hideDeniedOffsets(resp, listsAll, access)
+	})
+}
+
+// batchedOffsetFetch is offsetFetch for the versions that have a list of groups.
+func batchedOffsetFetch(c *requestCheck, req *kmsg.OffsetFetchRequest) {
 	type groupTopic struct {
 		group, topic string
 		id           metadata.TopicID
@@ -97,20 +104,26 @@ func offsetFetch(c *requestCheck, req *kmsg.OffsetFetchRequest) {
 	editResponse(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			// For a denied topic, the callback overwrites its offsets with the error in place, and then
-			// deletes the topic unless the request named it.
-			g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
+			kept := g.Topics[:0]
+			for _, t := range g.Topics {
 				err := authorizeOffsetsTopic(t, req.Version, image, access)
-				if err == nil {
-					return false
+				if err != nil {
+					failOffsets(t.Partitions, err)
 				}
-				for j, p := range t.Partitions {
-					t.Partitions[j] = kmsg.OffsetFetchResponseGroupTopicPartition(noOffset(p.Partition, err))
+				if err == nil || requested[key(g.Group, t.Topic, t.TopicID)] {
+					kept = append(kept, t)
 				}
-				return !requested[key(g.Group, t.Topic, t.TopicID)]
-			})
+			}
+			g.Topics = kept
 		}
 	})
+}
+
+// failOffsets replaces each offset with an error.
+func failOffsets(partitions []kmsg.OffsetFetchResponseGroupTopicPartition, err error) {
+	for i, p := range partitions {
+		partitions[i] = kmsg.OffsetFetchResponseGroupTopicPartition(noOffset(p.Partition, err))
+	}
 }
 
 // authorizeOffsetsTopic returns an error unless the client has DESCRIBE on a topic of the response.

@@ -89,7 +89,8 @@ func deniedShareOffsets(t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) kmsg
 	denied := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: t.Topic}
 	for _, p := range t.Partitions {
 		denied.Partitions = append(denied.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
-			Partition: p.Partition, StartOffset: -1, Lag: -1, ErrorCode: wire.Code(wire.ErrTopicAuthorization), ErrorMessage: wire.Message(wire.ErrTopicAuthorization),
+			Partition: p.Partition, StartOffset: -1, Lag: -1,
+			ErrorCode: wire.Code(wire.ErrTopicAuthorization), ErrorMessage: wire.Message(wire.ErrTopicAuthorization),
 		})
 	}
 	return denied

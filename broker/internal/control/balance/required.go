@@ -68,7 +68,8 @@ func (c *cluster) resize(p *partition, opts Options) error {
 	before, after := countRacks(p.original), countRacks(p.replicas)
 	// Losing a rack is an error, unless the replication factor was lowered or the options allow it.
 	if after < before && p.ReplicationFactor >= len(p.original) && !opts.AllowFewerRacks {
-		return fmt.Errorf("%w: %v would span %d racks instead of %d; add a node with free space in another rack, or allow fewer racks", ErrTooFewRacks, p, after, before)
+		return fmt.Errorf("%w: %v would span %d racks instead of %d; add a node with free space in another rack, or allow fewer racks",
+			ErrTooFewRacks, p, after, before)
 	}
 	return nil
 }
