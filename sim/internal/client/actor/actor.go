@@ -59,7 +59,8 @@ const (
 const misrouteOneIn = 30
 
 // New starts the client that has the given id in a workload.
-func New(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, workload workloads.Workload, watcher kafka.Watcher, cfg kafka.Config) *Actor {
+func New(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, workload workloads.Workload,
+	watcher kafka.Watcher, cfg kafka.Config) *Actor {
 	a := &Actor{
 		k: k, cluster: c, turns: turns, id: id, workload: workload, watcher: watcher, cfg: cfg, rng: turns.Random(),
 		sequences: map[history.Partition]record.Sequence{},
@@ -149,7 +150,9 @@ func (a *Actor) attempt() {
 	case workloads.ListEnd:
 		a.listOffsets(op.Partition, kafka.LatestTimestamp, func(offset history.Offset) workloads.Result { return workloads.Result{End: offset} })
 	case workloads.ListStart:
-		a.listOffsets(op.Partition, kafka.EarliestTimestamp, func(offset history.Offset) workloads.Result { return workloads.Result{Start: offset} })
+		a.listOffsets(op.Partition, kafka.EarliestTimestamp, func(offset history.Offset) workloads.Result {
+			return workloads.Result{Start: offset}
+		})
 	case workloads.Commit:
 		a.commit(op)
 	case workloads.FetchCommitted:

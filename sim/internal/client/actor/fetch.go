@@ -57,7 +57,13 @@ func (a *Actor) handleFetch(op workloads.Read, resp *kmsg.FetchResponse) {
 	got := resp.Topics[0].Partitions[0]
 	if got.ErrorCode == kafka.CodeOffsetOutOfRange {
 		a.watcher.OutOfRange(op.Partition, record.Offset(op.From))
-		a.finish(workloads.Result{Outcome: history.OK, OutOfRange: true, Next: op.From, End: history.NoOffset, Start: kafka.LogStart(resp.Version, got.LogStartOffset)})
+		a.finish(workloads.Result{
+			Outcome:    history.OK,
+			OutOfRange: true,
+			Next:       op.From,
+			End:        history.NoOffset,
+			Start:      kafka.LogStart(resp.Version, got.LogStartOffset),
+		})
 		return
 	}
 	if got.ErrorCode != 0 {

@@ -117,7 +117,8 @@ func (a *Actor) handleOffsetFetch(op workloads.FetchCommitted, r *kmsg.OffsetFet
 		if err != nil {
 			a.cluster.Violate("OffsetFetch: " + err.Error())
 		} else if want := a.commitMetadata(token); token != 0 && metadata != want {
-			a.cluster.Violate(fmt.Sprintf("OffsetFetch returns other metadata than was committed: %.40q of %d bytes, want %d", metadata, len(metadata), len(want)))
+			a.cluster.Violate(fmt.Sprintf("OffsetFetch returns other metadata than was committed: %.40q of %d bytes, want %d",
+				metadata, len(metadata), len(want)))
 		}
 		a.finish(workloads.Result{Outcome: history.OK, Committed: history.Offset(offset), Token: token})
 	}

@@ -75,13 +75,17 @@ func (a *Actor) handleUnknownOutcome(op workloads.Append, note string) {
 		return
 	}
 	if a.rng.IntN(100) < a.cfg.RestartPercent {
-		// A restarted producer has no state.
-		a.hasProducerID = false
-		clear(a.sequences)
+		a.resetProducer()
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: "producer restarted: " + note})
 		return
 	}
 	a.scheduleRetry()
+}
+
+// resetProducer discards the idempotent producer's state, so that the next append requests a new producer id.
+func (a *Actor) resetProducer() {
+	a.hasProducerID = false
+	clear(a.sequences)
 }
 
 // handleProduce handles a Produce response. The error code decides whether the append succeeded,
@@ -94,7 +98,8 @@ func (a *Actor) handleProduce(op workloads.Append, batch record.Batch, resp *kms
 	}
 	got := resp.Topics[0].Partitions[0]
 	a.invalidateLeaderOn(op.Partition, got.ErrorCode)
-	if (got.ErrorCode == kafka.CodeNotEnoughReplicas || got.ErrorCode == kafka.CodeNotEnoughReplicasAfterAppend) && op.Acks != workloads.AcksAll {
+	isrTooSmall := got.ErrorCode == kafka.CodeNotEnoughReplicas || got.ErrorCode == kafka.CodeNotEnoughReplicasAfterAppend
+	if isrTooSmall && op.Acks != workloads.AcksAll {
 		a.cluster.Violate(fmt.Sprintf("Produce with acks=%d fails with NOT_ENOUGH_REPLICAS", op.Acks))
 	}
 	switch got.ErrorCode {
@@ -107,15 +112,16 @@ func (a *Actor) handleProduce(op workloads.Append, batch record.Batch, resp *kms
 		}
 		a.finish(workloads.Result{Outcome: history.OK, Base: history.Offset(got.BaseOffset)})
 	case kafka.CodeOutOfOrderSequence, kafka.CodeUnknownProducer, kafka.CodeDuplicateSequence:
-		// The actor's sequences are correct, so the checker must find an excuse for a sequence error. The
-		// next append starts over with a new producer id.
+		// The actor's sequences are correct, so this is a violation unless the checker knows why the broker
+		// may have lost them.
 		a.watcher.Refused(op.Partition, kafka.CodeName(got.ErrorCode))
-		a.hasProducerID = false
-		clear(a.sequences)
+		a.resetProducer()
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got.ErrorCode)})
-	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughReplicasAfterAppend, kafka.CodeNotLeader: // a former leader may have appended it
+	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughReplicasAfterAppend, kafka.CodeNotLeader:
+		// The batch may have been appended, in the last case before the leader changed.
 		a.handleUnknownOutcome(op, kafka.CodeName(got.ErrorCode))
-	case kafka.CodeStorageError, kafka.CodeUnknownTopic, kafka.CodeNotEnoughReplicas, kafka.CodeLeaderNotAvailable, kafka.CodeFencedLeaderEpoch, kafka.CodeUnknownLeaderEpoch, kafka.CodeUnknownTopicID, kafka.CodeBrokerNotAvailable:
+	case kafka.CodeStorageError, kafka.CodeUnknownTopic, kafka.CodeNotEnoughReplicas, kafka.CodeLeaderNotAvailable,
+		kafka.CodeFencedLeaderEpoch, kafka.CodeUnknownLeaderEpoch, kafka.CodeUnknownTopicID, kafka.CodeBrokerNotAvailable:
 		// These errors are retriable, and this attempt certainly had no effect.
 		if op.Idempotent {
 			a.scheduleRetry()
@@ -124,8 +130,7 @@ func (a *Actor) handleProduce(op workloads.Append, batch record.Batch, resp *kms
 		a.fail(kafka.CodeName(got.ErrorCode))
 	default:
 		if op.Idempotent { // an earlier attempt may have succeeded
-			a.hasProducerID = false
-			clear(a.sequences)
+			a.resetProducer()
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got.ErrorCode)})
 			return
 		}

@@ -20,61 +20,71 @@ const topicResource = kmsg.ConfigResourceTypeTopic
 func (a *Actor) runTopicOp(op workloads.Op) {
 	switch op := op.(type) {
 	case workloads.CreateTopic:
-		topic := a.cfg.Topic
-		topic.Name = op.Topic
-		topic.Configs = maps.Clone(topic.Configs)
-		topic.Configs[workloads.TokenConfig] = strconv.FormatUint(uint64(op.Token), 10)
-		const existed = true // if the response is TOPIC_ALREADY_EXISTS
-		a.changeTopic(topic.Request(), func(resp kmsg.Response) (int16, bool) {
-			r := resp.(*kmsg.CreateTopicsResponse)
-			if len(r.Topics) != 1 {
-				return 0, false
-			}
-			return r.Topics[0].ErrorCode, true
-		}, kafka.CodeTopicExists, existed)
+		a.createTopic(op)
 	case workloads.DeleteTopic:
-		topic := kmsg.NewDeleteTopicsRequestTopic()
-		topic.Topic = &op.Topic
-		req := kmsg.NewPtrDeleteTopicsRequest()
-		req.TimeoutMillis = 5000
-		req.Topics = append(req.Topics, topic)
-		req.TopicNames = []string{op.Topic} // before version 6
-		const existed = false               // if the response is UNKNOWN_TOPIC_OR_PARTITION
-		a.changeTopic(req, func(resp kmsg.Response) (int16, bool) {
-			r := resp.(*kmsg.DeleteTopicsResponse)
-			if len(r.Topics) != 1 {
-				return 0, false
-			}
-			return r.Topics[0].ErrorCode, true
-		}, kafka.CodeUnknownTopic, existed)
+		a.deleteTopic(op)
 	case workloads.SetConfig:
-		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		config.Name, config.Value = workloads.TokenConfig, kmsg.StringPtr(strconv.FormatUint(uint64(op.Token), 10))
-		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName = topicResource, op.Topic
-		resource.Configs = append(resource.Configs, config)
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		req.Resources = append(req.Resources, resource)
-		const existed = false // if the response is UNKNOWN_TOPIC_OR_PARTITION
-		a.changeTopic(req, func(resp kmsg.Response) (int16, bool) {
-			r := resp.(*kmsg.IncrementalAlterConfigsResponse)
-			if len(r.Resources) != 1 {
-				return 0, false
-			}
-			return r.Resources[0].ErrorCode, true
-		}, kafka.CodeUnknownTopic, existed)
+		a.setConfig(op)
 	case workloads.GetConfig:
 		a.getConfig(op)
 	}
 }
 
-// changeTopic sends a topic change to a random node and ends the operation. codeOf extracts the
-// response's error code, or returns false if the response has the wrong number of topics.
+func (a *Actor) createTopic(op workloads.CreateTopic) {
+	topic := a.cfg.Topic
+	topic.Name = op.Topic
+	topic.Configs = maps.Clone(topic.Configs)
+	topic.Configs[workloads.TokenConfig] = strconv.FormatUint(uint64(op.Token), 10)
+	a.changeTopic(topic.Request(), kafka.CodeTopicExists)
+}
+
+func (a *Actor) deleteTopic(op workloads.DeleteTopic) {
+	topic := kmsg.NewDeleteTopicsRequestTopic()
+	topic.Topic = &op.Topic
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TimeoutMillis = 5000
+	req.Topics = append(req.Topics, topic)
+	req.TopicNames = []string{op.Topic} // before version 6
+	a.changeTopic(req, kafka.CodeUnknownTopic)
+}
+
+func (a *Actor) setConfig(op workloads.SetConfig) {
+	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
+	config.Name, config.Value = workloads.TokenConfig, kmsg.StringPtr(strconv.FormatUint(uint64(op.Token), 10))
+	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
+	resource.ResourceType, resource.ResourceName = topicResource, op.Topic
+	resource.Configs = append(resource.Configs, config)
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = append(req.Resources, resource)
+	a.changeTopic(req, kafka.CodeUnknownTopic)
+}
+
+// topicErrorCode returns the error code of a topic change, or false if the response is not about exactly one topic.
+func topicErrorCode(resp kmsg.Response) (code int16, ok bool) {
+	switch r := resp.(type) {
+	case *kmsg.CreateTopicsResponse:
+		if len(r.Topics) == 1 {
+			return r.Topics[0].ErrorCode, true
+		}
+	case *kmsg.DeleteTopicsResponse:
+		if len(r.Topics) == 1 {
+			return r.Topics[0].ErrorCode, true
+		}
+	case *kmsg.IncrementalAlterConfigsResponse:
+		if len(r.Resources) == 1 {
+			return r.Resources[0].ErrorCode, true
+		}
+	}
+	return 0, false
+}
+
+// changeTopic sends a topic change to a random node and ends the operation.
 //
-// The history records whether the topic existed before the operation (There). noEffectCode is the error
-// that is also a valid result, such as TOPIC_ALREADY_EXISTS for a creation. existed is what that error
-// says about the topic, and success implies the opposite.
-func (a *Actor) changeTopic(req kmsg.Request, codeOf func(kmsg.Response) (code int16, ok bool), noEffectCode int16, existed bool) {
+// The history records whether the topic existed before the operation (Result.There). noEffectCode is the error that
+// reveals this too, and so is a valid result: TOPIC_ALREADY_EXISTS for a creation, and otherwise
+// UNKNOWN_TOPIC_OR_PARTITION.
+func (a *Actor) changeTopic(req kmsg.Request, noEffectCode int16) {
+	isCreation := noEffectCode == kafka.CodeTopicExists
 	node := a.rng.IntN(a.cluster.Nodes())
 	a.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
 		switch {
@@ -87,15 +97,15 @@ func (a *Actor) changeTopic(req kmsg.Request, codeOf func(kmsg.Response) (code i
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
 			return
 		}
-		errorCode, ok := codeOf(resp)
+		errorCode, ok := topicErrorCode(resp)
 		if !ok {
 			a.cluster.Violate("response does not match the requested topics")
 		}
 		switch {
 		case errorCode == 0:
-			a.finish(workloads.Result{Outcome: history.OK, There: !existed, Via: a.responseSource(node)})
+			a.finish(workloads.Result{Outcome: history.OK, There: !isCreation, Via: a.responseSource(node)})
 		case errorCode == noEffectCode:
-			a.finish(workloads.Result{Outcome: history.OK, There: existed, Via: a.responseSource(node)})
+			a.finish(workloads.Result{Outcome: history.OK, There: isCreation, Via: a.responseSource(node)})
 		case errorCode == kafka.CodeTimedOut || errorCode == kafka.CodeUnknownServer:
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(errorCode)})
 		default:

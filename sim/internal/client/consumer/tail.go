@@ -54,7 +54,8 @@ type Tail struct {
 }
 
 // NewTail starts a consumer.
-func NewTail(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, topic string, partitions int, watcher kafka.Watcher, cfg kafka.Config) *Tail {
+func NewTail(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, topic string, partitions int,
+	watcher kafka.Watcher, cfg kafka.Config) *Tail {
 	t := &Tail{
 		k: k, cluster: c, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic,
 		positions:      make([]record.Offset, partitions),
@@ -183,7 +184,12 @@ func (t *Tail) fetch() {
 		t.fetcher.Fetch(node, req, want, handleResponse)
 		return
 	}
-	// Session epoch -1 requests a full fetch without a session.
+	t.fetchWithoutSession(node, req, want, handleResponse)
+}
+
+// fetchWithoutSession is kafka.Fetcher.Fetch for a full fetch that opens no session.
+func (t *Tail) fetchWithoutSession(node int, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition,
+	handleResponse func([]kmsg.FetchResponseTopicPartition, error)) {
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.Partitions = t.topic, want
 	req.SessionEpoch = -1
@@ -273,7 +279,6 @@ func (t *Tail) reuseSessionParameters(node int, part *kmsg.FetchRequestTopicPart
 }
 
 // consume reports one partition of a response to the checker and advances the position.
-// It stops at a batch that is corrupt or not the expected one.
 func (t *Tail) consume(got *kmsg.FetchResponseTopicPartition) {
 	if got.Partition < 0 || int(got.Partition) >= len(t.positions) {
 		return // not requested
@@ -294,13 +299,21 @@ func (t *Tail) consume(got *kmsg.FetchResponseTopicPartition) {
 		// The high watermark must not be below what clients had seen when the fetch was sent.
 		t.watcher.Ends(part, t.knownEnds[got.Partition], t.highWatermarks[got.Partition])
 	}
-	if len(got.RecordBatches) > 0 {
-		t.responseBytes = len(got.RecordBatches)
-		// Sometimes read the same batches again, so that a size limit can be exactly their size.
-		if from := t.positions[got.Partition]; !t.catchingUp && t.cfg.Boundary.Replaces(t.rng) {
-			defer func() { t.positions[got.Partition] = from }()
-		}
+	if len(got.RecordBatches) == 0 {
+		return
 	}
+	t.responseBytes = len(got.RecordBatches)
+	// Sometimes read the same batches again, so that a size limit can be exactly their size.
+	from := t.positions[got.Partition]
+	readAgain := !t.catchingUp && t.cfg.Boundary.Replaces(t.rng)
+	t.consumeBatches(part, got)
+	if readAgain {
+		t.positions[got.Partition] = from
+	}
+}
+
+// consumeBatches advances the position over the fetched batches, up to one that is corrupt or not the expected one.
+func (t *Tail) consumeBatches(part history.Partition, got *kmsg.FetchResponseTopicPartition) {
 	for rest := got.RecordBatches; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
 		if err != nil {

@@ -78,7 +78,8 @@ func (t *Tail) lookUpTimestamp() {
 		t.Sought++
 		got := lookupResult{offset: p.Offset, time: record.Timestamp(p.Timestamp)}
 		if !known.isAcceptable(target, got) {
-			t.watcher.Missed(t.partition(lastPartition), fmt.Sprintf("time %d is at %+v, want %+v; %d records are known", target, got, known.lookUp(target), len(known)))
+			t.watcher.Missed(t.partition(lastPartition), fmt.Sprintf("time %d is at %+v, want %+v; %d records are known",
+				target, got, known.lookUp(target), len(known)))
 		}
 	})
 }

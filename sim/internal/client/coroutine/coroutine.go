@@ -26,10 +26,11 @@ type Process struct {
 	closed  bool
 }
 
+// A thread is a coroutine built on iter.Pull. Its functions are the iterator's next, yield and stop.
 type thread struct {
 	process *Process
-	resume  func() (struct{}, bool)
-	suspend func(struct{}) bool
+	resume  func() (struct{}, bool) // runs the thread until it suspends or returns
+	suspend func(struct{}) bool     // called by the thread, to return control to the caller of resume
 	stop    func()
 }
 
@@ -84,7 +85,7 @@ func (p *Process) Close() {
 	}
 }
 
-// Await calls start, and blocks until an event calls its argument.
+// Await calls start, and blocks the current thread until wake is called, usually from a callback that start has set.
 func (p *Process) Await(start func(wake func())) {
 	if p.closed {
 		return

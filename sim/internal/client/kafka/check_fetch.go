@@ -42,7 +42,20 @@ func (s *Session) checkFetch(p *pendingRequest, req *kmsg.FetchRequest, resp *km
 		return
 	}
 
-	// Check each partition's error code against the leader epoch in the request (KIP-320).
+	s.checkFetchEpochs(p, &exchange)
+
+	// One early response is allowed, since the node may be shutting down. Another, to a request sent after
+	// that one arrived, is a violation.
+	if exchange.returnedEarly(s.k.Now().Sub(p.sentAt)) {
+		if s.lastSentAtEarlyFetch > 0 && p.correlationID > s.lastSentAtEarlyFetch {
+			s.violate("Fetch does not wait for records")
+		}
+		s.lastSentAtEarlyFetch = s.lastCorrelationID
+	}
+}
+
+// checkFetchEpochs checks each partition's error code against the leader epoch in the request (KIP-320).
+func (s *Session) checkFetchEpochs(p *pendingRequest, exchange *fetchExchange) {
 	for i := range exchange.requested {
 		part := &exchange.requested[i]
 		var code int16 // an incremental response omits partitions without an error
@@ -52,19 +65,10 @@ func (s *Session) checkFetch(p *pendingRequest, req *kmsg.FetchRequest, resp *km
 			continue // the response was full, so the broker may not have looked at the partition
 		}
 		requestedEpoch := part.CurrentLeaderEpoch
-		if resp.Version < firstFetchVersionWithEpochs {
+		if exchange.resp.Version < firstFetchVersionWithEpochs {
 			requestedEpoch = -1
 		}
 		s.checkEpoch(p, history.Partition{Topic: exchange.topic, Index: part.Partition}, requestedEpoch, code)
-	}
-
-	// One early response is allowed, since the node may be shutting down. Another, to a request sent after
-	// that one arrived, is a violation.
-	if exchange.returnedEarly(s.k.Now().Sub(p.sentAt)) {
-		if s.lastSentAtEarlyFetch > 0 && p.correlationID > s.lastSentAtEarlyFetch {
-			s.violate("Fetch does not wait for records")
-		}
-		s.lastSentAtEarlyFetch = s.lastCorrelationID
 	}
 }
 
@@ -125,19 +129,26 @@ func (x *fetchExchange) problem() string {
 		}
 	}
 
-	// A response without any records is wrong if some partition has readable local records at its fetch offset,
-	// and neither an error nor a redirection to another replica.
-	for i := range x.requested {
-		got := x.responseFor(x.requested[i].Partition)
-		served := got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0
-		if !hasRecords && served && x.requested[i].FetchOffset < x.visibleEnd(got) && !x.mayAwaitStore(&x.requested[i]) {
-			return noProgress
-		}
+	if !hasRecords && x.recordsAreAvailable() {
+		return noProgress
 	}
 	if x.isFullFetch() && len(seen) != len(x.requested) {
 		return fmt.Sprintf("omits a requested item; %s has %v", x.topic, seen)
 	}
 	return ""
+}
+
+// recordsAreAvailable reports whether some partition has readable local records at its fetch offset, and neither an
+// error nor a redirection to another replica.
+func (x *fetchExchange) recordsAreAvailable() bool {
+	for i := range x.requested {
+		got := x.responseFor(x.requested[i].Partition)
+		served := got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0
+		if served && x.requested[i].FetchOffset < x.visibleEnd(got) && !x.mayAwaitStore(&x.requested[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // visibleEnd returns the offset up to which the request's isolation level may read.
@@ -186,7 +197,8 @@ func offsetProblem(requested *kmsg.FetchRequestTopicPartition, got *kmsg.FetchRe
 	case got.ErrorCode != 0:
 		return ""
 	case lastStable > highWatermark || logStart > highWatermark || logStart > lastStable && lastStable >= 0:
-		return fmt.Sprintf("returns inconsistent offsets; log start %d, last stable offset %d, high watermark %d", logStart, lastStable, highWatermark)
+		return fmt.Sprintf("returns inconsistent offsets; log start %d, last stable offset %d, high watermark %d",
+			logStart, lastStable, highWatermark)
 	case requested.FetchOffset < logStart:
 		return fmt.Sprintf("accepts an offset below the log start; log start %d, fetch offset %d", logStart, requested.FetchOffset)
 	case len(got.RecordBatches) > 0 && requested.FetchOffset >= highWatermark:

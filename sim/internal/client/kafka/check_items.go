@@ -12,7 +12,8 @@ import (
 // are checked where their responses are used.
 var itemizedAPIs = map[kmsg.Key]bool{
 	kmsg.CreateTopics: true, kmsg.CreatePartitions: true, kmsg.AlterConfigs: true, kmsg.IncrementalAlterConfigs: true,
-	kmsg.DescribeConfigs: true, kmsg.ElectLeaders: true, kmsg.AlterPartitionAssignments: true, kmsg.DeleteRecords: true, kmsg.DescribeProducers: true,
+	kmsg.DescribeConfigs: true, kmsg.ElectLeaders: true, kmsg.AlterPartitionAssignments: true,
+	kmsg.DeleteRecords: true, kmsg.DescribeProducers: true,
 }
 
 // checkResourceNames checks that a response covers exactly the requested resources.

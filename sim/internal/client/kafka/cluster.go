@@ -61,7 +61,8 @@ const brokerPort = 9092
 // NewCluster returns a client that knows only the nodes' addresses. client is its number, from which its
 // name, client id and random streams derive. timeout bounds the wait for a connection, a response or a
 // leader.
-func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, timeout time.Duration, violate func(string)) *Cluster {
+func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host,
+	timeout time.Duration, violate func(string)) *Cluster {
 	c := &Cluster{
 		k: k, rng: k.Stream("cluster", uint64(client)), Name: fmt.Sprintf("c%d", client), Timeout: timeout, Violate: violate,
 		leaders: map[history.Partition]cachedLeader{}, topicIDs: map[string][16]byte{}, coordinators: map[CoordinatorKey]int{},
@@ -318,35 +319,48 @@ func (c *Cluster) applyMetadata(resp *kmsg.MetadataResponse) {
 		if t.ErrorCode != 0 || t.Topic == nil {
 			continue
 		}
-		// Exactly the coordinators' topics are internal. Version 0 has no such flag.
-		wantInternal := *t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState || *t.Topic == metadata.ShareGroupState || *t.Topic == metadata.Schemas
-		if resp.Version > 0 && t.IsInternal != wantInternal {
+		// Version 0 has no IsInternal flag.
+		if resp.Version > 0 && t.IsInternal != isInternalTopic(*t.Topic) {
 			c.Violate(fmt.Sprintf("Metadata has %s as internal: %v", *t.Topic, t.IsInternal))
 		}
 		for _, p := range t.Partitions {
 			if resp.Version > 0 && !validReplicas(p) {
 				c.Violate(fmt.Sprintf("Metadata has %s-%d on %v, in sync %v, led by %d", *t.Topic, p.Partition, p.Replicas, p.ISR, p.Leader))
 			}
-			part := history.Partition{Topic: *t.Topic, Index: p.Partition}
-			cached, isCached := c.leaders[part]
-			// Leader epochs restart when a topic is recreated, so they are comparable only within one topic
-			// id. A missing id counts as the same topic.
-			sameTopic := t.TopicID == cached.topicID || t.TopicID == [16]byte{} || cached.topicID == [16]byte{}
-			if isCached && sameTopic && p.LeaderEpoch < cached.epoch && p.LeaderEpoch >= 0 {
-				continue // the response is older than the cache
-			}
 			node, ok := nodeIndex[p.Leader]
 			if !ok {
 				node = -1 // the broker is offline
 			}
-			noEpoch := p.LeaderEpoch < 0 // old Metadata versions have no leader epoch
-			// Keep the cached epoch, so that later responses can still be recognized as outdated.
-			if noEpoch && sameTopic {
-				p.LeaderEpoch = cached.epoch
-			}
-			c.leaders[part] = cachedLeader{node: node, epoch: p.LeaderEpoch, epochUnknown: noEpoch, topicID: t.TopicID}
+			c.cacheLeader(history.Partition{Topic: *t.Topic, Index: p.Partition}, t.TopicID, node, p.LeaderEpoch)
 		}
 	}
+}
+
+// cacheLeader caches a partition's leader, unless the cache has a later leader epoch. epoch is negative if the
+// Metadata version has none.
+func (c *Cluster) cacheLeader(p history.Partition, topicID [16]byte, node int, epoch int32) {
+	cached, isCached := c.leaders[p]
+	// Leader epochs restart when a topic is recreated, so they are comparable only within one topic id. A missing
+	// id counts as the same topic.
+	sameTopic := topicID == cached.topicID || topicID == [16]byte{} || cached.topicID == [16]byte{}
+	epochUnknown := epoch < 0
+	if isCached && sameTopic && !epochUnknown && epoch < cached.epoch {
+		return
+	}
+	// Keep the cached epoch, so that later responses can still be recognized as outdated.
+	if epochUnknown && sameTopic {
+		epoch = cached.epoch
+	}
+	c.leaders[p] = cachedLeader{node: node, epoch: epoch, epochUnknown: epochUnknown, topicID: topicID}
+}
+
+// isInternalTopic reports whether a topic belongs to a coordinator.
+func isInternalTopic(name string) bool {
+	switch name {
+	case metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas:
+		return true
+	}
+	return false
 }
 
 // validReplicas reports whether the leader and the ISR are among the replicas.

@@ -60,7 +60,8 @@ type groupDescriber struct {
 
 // DescribeGroup describes a group and fetches its offsets for the first partitions of a topic. ok is
 // false if a request failed.
-func (c *Cluster) DescribeGroup(group, topic string, partitions int, numbering *PartitionNumbering, done func(description GroupDescription, ok bool)) {
+func (c *Cluster) DescribeGroup(group, topic string, partitions int, numbering *PartitionNumbering,
+	done func(description GroupDescription, ok bool)) {
 	d := &groupDescriber{cluster: c, numbering: numbering, group: group, topic: topic, partitions: partitions, done: done,
 		description: GroupDescription{State: GroupStateDead, Members: map[string]MemberDescription{}, Offsets: map[int32]int64{}}}
 	d.describeConsumerGroup()
@@ -101,7 +102,8 @@ func (d *groupDescriber) describeConsumerGroup() {
 			// A member has reconciled once it owns its target assignment, and both it and that assignment
 			// are at the group's epoch.
 			if !slices.Equal(assigned, target) || m.MemberEpoch != g.Epoch || g.AssignmentEpoch != g.Epoch {
-				d.description.Unreconciled = fmt.Sprintf("%s is at epoch %d of %d, owns %v, and its target is %v at epoch %d", m.MemberID, m.MemberEpoch, g.Epoch, assigned, target, g.AssignmentEpoch)
+				d.description.Unreconciled = fmt.Sprintf("%s is at epoch %d of %d, owns %v, and its target is %v at epoch %d",
+					m.MemberID, m.MemberEpoch, g.Epoch, assigned, target, g.AssignmentEpoch)
 			}
 			d.description.Members[m.MemberID] = MemberDescription{
 				Has:  assigned,

@@ -21,7 +21,8 @@ func Classify(code int16) (retriable, leaderMoved bool) {
 // IsDenial reports whether an error code means that the client lacks a permission.
 func IsDenial(code int16) bool {
 	switch code {
-	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code:
+	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code,
+		kerr.ClusterAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code:
 		return true
 	}
 	return false

@@ -101,11 +101,13 @@ func (s *fetchSession) find(partition int32) *sessionPartition {
 // partition in the session. For one that an incremental response omits, that is the last reported state, or
 // offsets of -1 if the state may be outdated. The callback gets neither partitions nor an error if the
 // broker has ended the session.
-func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition, callback func([]kmsg.FetchResponseTopicPartition, error)) {
+func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition,
+	callback func([]kmsg.FetchResponseTopicPartition, error)) {
 	s := &f.sessions[node]
 	s.prepareRequest(f.topic, req, want)
 	if s.epoch == 0 {
 		s.topicID = f.cluster.topicIDs[f.topic]
+		s.startedAt = f.cluster.k.Now()
 	}
 	for i := range req.Topics {
 		req.Topics[i].TopicID = s.topicID
@@ -114,9 +116,6 @@ func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchReque
 		req.ForgottenTopics[i].TopicID = s.topicID
 	}
 	s.inFlight = true
-	if s.epoch == 0 {
-		s.startedAt = f.cluster.k.Now()
-	}
 	connection := f.cluster.sessions[node]
 	connection.enqueue(&pendingRequest{req: req, fetchSession: s, topic: f.topic, callback: func(resp kmsg.Response, err error) {
 		s.inFlight = false
@@ -135,17 +134,22 @@ func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchReque
 			callback(nil, nil)
 			return
 		}
-		states := make([]kmsg.FetchResponseTopicPartition, len(s.partitions))
-		for i := range s.partitions {
-			states[i] = s.partitions[i].reported
-			// If the response has records, the broker may have filled it before it looked at an omitted
-			// partition, so the omission does not mean "unchanged".
-			if exchange.recordBytes() > 0 && exchange.responseFor(s.partitions[i].Partition) == nil {
-				states[i] = unknownPartitionState(s.partitions[i].Partition)
-			}
-		}
-		callback(states, nil)
+		callback(s.partitionStates(exchange), nil)
 	}})
+}
+
+// partitionStates returns the state of each partition, once update has applied the exchange.
+func (s *fetchSession) partitionStates(exchange *fetchExchange) []kmsg.FetchResponseTopicPartition {
+	states := make([]kmsg.FetchResponseTopicPartition, len(s.partitions))
+	for i := range s.partitions {
+		states[i] = s.partitions[i].reported
+		// If the response has records, the broker may have filled it before it looked at an omitted
+		// partition, so the omission does not mean "unchanged".
+		if exchange.recordBytes() > 0 && exchange.responseFor(s.partitions[i].Partition) == nil {
+			states[i] = unknownPartitionState(s.partitions[i].Partition)
+		}
+	}
+	return states
 }
 
 // unknownPartitionState returns the state of a partition before any response.
@@ -177,7 +181,7 @@ func (s *fetchSession) prepareRequest(topic string, req *kmsg.FetchRequest, want
 		if old == nil || old.reported.ErrorCode != 0 || old.reported.PreferredReadReplica >= 0 {
 			part.reported = unknownPartitionState(wanted.Partition)
 		}
-		if old == nil || old.FetchOffset != wanted.FetchOffset || old.PartitionMaxBytes != wanted.PartitionMaxBytes || old.CurrentLeaderEpoch != wanted.CurrentLeaderEpoch {
+		if old == nil || old.differsFrom(&wanted) {
 			changed.Partitions = append(changed.Partitions, wanted)
 		}
 		parts = append(parts, part)
@@ -200,6 +204,13 @@ func (s *fetchSession) prepareRequest(topic string, req *kmsg.FetchRequest, want
 	if len(forgotten.Partitions) > 0 {
 		req.ForgottenTopics = append(req.ForgottenTopics, forgotten)
 	}
+}
+
+// differsFrom reports whether wanted changes one of the partition's fetch parameters.
+func (p *sessionPartition) differsFrom(wanted *kmsg.FetchRequestTopicPartition) bool {
+	return p.FetchOffset != wanted.FetchOffset ||
+		p.PartitionMaxBytes != wanted.PartitionMaxBytes ||
+		p.CurrentLeaderEpoch != wanted.CurrentLeaderEpoch
 }
 
 // reset makes the next request start a new session.
@@ -274,7 +285,8 @@ func (p *sessionPartition) update(exchange *fetchExchange) string {
 
 	// A partition starves if it has local records to read, but got none, and no error or redirection either.
 	served := p.reported.ErrorCode == 0 && p.reported.PreferredReadReplica < 0
-	starves := served && len(p.reported.RecordBatches) == 0 && p.FetchOffset < p.reported.HighWatermark && !exchange.mayAwaitStore(&p.FetchRequestTopicPartition)
+	skipped := len(p.reported.RecordBatches) == 0 && p.FetchOffset < p.reported.HighWatermark
+	starves := served && skipped && !exchange.mayAwaitStore(&p.FetchRequestTopicPartition)
 	switch {
 	case !starves:
 		p.timesStarved = 0

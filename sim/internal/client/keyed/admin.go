@@ -30,7 +30,7 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 		case roll == 9 && w.MayRecompress:
 			// Not snappy, whose output depends on the processor.
 			value := []string{"producer", "uncompressed", "lz4", "zstd", "gzip"}[c.rng.IntN(5)]
-			c.send(fmt.Sprintf("set compression.type=%s on %s", value, target.Name), target.AlterConfigsRequest(map[string]string{"compression.type": value}), ignoreResponse)
+			c.setTopicConfig(target, "compression.type", value)
 		case roll < 5 && !target.UncleanElections:
 			c.alterSetting(target, policyIndex)
 		default:
@@ -42,8 +42,12 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 // alterSetting sets the topic config at an index of topicSettings to a random value.
 func (c *Client) alterSetting(target Topic, setting int) {
 	s := topicSettings[setting]
-	value := s.values[c.rng.IntN(len(s.values))]
-	c.send(fmt.Sprintf("set %s=%s on %s", s.name, value, target.Name), target.AlterConfigsRequest(map[string]string{s.name: value}), ignoreResponse)
+	c.setTopicConfig(target, s.name, s.values[c.rng.IntN(len(s.values))])
+}
+
+func (c *Client) setTopicConfig(target Topic, name, value string) {
+	req := target.AlterConfigsRequest(map[string]string{name: value})
+	c.send(fmt.Sprintf("set %s=%s on %s", name, value, target.Name), req, ignoreResponse)
 }
 
 // DrawReassignment describes and returns a request that moves a partition to random nodes.

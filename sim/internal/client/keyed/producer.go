@@ -58,8 +58,8 @@ func (p *producer) initProducerID(c *Client) {
 	})
 }
 
-// produce sends one batch to t. An idempotent producer repeats its unacknowledged batch, if it has one.
-func (p *producer) produce(c *Client, t Topic) {
+// nextBatch returns the batch to send to t. An idempotent producer repeats its unacknowledged batch, if it has one.
+func (p *producer) nextBatch(c *Client, t Topic) record.Batch {
 	sequenced := p.idempotent && !t.UncleanElections // an unclean election loses sequences
 	batch := p.unacked[t]
 	switch {
@@ -76,9 +76,16 @@ func (p *producer) produce(c *Client, t Topic) {
 		p.unacked[t] = batch
 		p.sequences[t] = p.sequences[t].Add(batch.Count())
 	}
+	return batch
+}
+
+// produce sends one batch to t, and checks the response.
+func (p *producer) produce(c *Client, t Topic) {
+	batch := p.nextBatch(c, t)
 	c.sendToLeader("produce to", t.Partition(), t.ProduceRequest(batch, c.Timeout), func(resp kmsg.Response) {
 		got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-		if tooLarge := len(batch) > boundary.MaxBatchBytes; tooLarge && got.ErrorCode == 0 || !tooLarge && got.ErrorCode == kafka.CodeMessageTooLarge {
+		tooLarge := len(batch) > boundary.MaxBatchBytes
+		if tooLarge && got.ErrorCode == 0 || !tooLarge && got.ErrorCode == kafka.CodeMessageTooLarge {
 			c.cluster.Violate(fmt.Sprintf("Produce misapplies max.message.bytes: code %d for %d bytes", got.ErrorCode, len(batch)))
 		}
 		switch got.ErrorCode {
@@ -108,7 +115,10 @@ func (t Topic) ProduceRequest(batch record.Batch, timeout time.Duration) kmsg.Re
 }
 
 // codecs is the list from which a batch's codec is drawn. The cheap ones are repeated to favour them.
-var codecs = []int8{codec.None, codec.None, codec.None, codec.None, codec.None, codec.LZ4, codec.LZ4, codec.Snappy, codec.Snappy, codec.Zstd, codec.Gzip}
+var codecs = []int8{
+	codec.None, codec.None, codec.None, codec.None, codec.None,
+	codec.LZ4, codec.LZ4, codec.Snappy, codec.Snappy, codec.Zstd, codec.Gzip,
+}
 
 // drawBatch builds a random batch of keyed records, of which about a quarter are tombstones.
 // producer is nil for a batch without idempotence.

@@ -23,31 +23,42 @@ type TieredTopic struct {
 	MayExpire bool
 }
 
-// DrawTieringConfigs returns the settings that tier a topic. They are valid with its other settings, in configs.
+// sameAsTotal is the value of local.retention.ms or local.retention.bytes that stands for the topic's total retention.
+const sameAsTotal = -2
+
+// DrawTieringConfigs returns random settings that enable tiered storage for a topic, whose other settings are in
+// configs. To be valid, the local retention is at most the total retention, and the copy lag at most the local retention.
 func DrawTieringConfigs(rng *rand.Rand, configs map[string]string) map[string]string {
 	drawn := map[string]string{"remote.storage.enable": "true", "remote.log.copy.disable": "false"}
-	draw := func(unit string, locals, lags []int64) {
+	draw := func(unit string, localRetentions, copyLags []int64) {
 		total, err := strconv.ParseInt(configs["retention."+unit], 10, 64)
-		local, lag := locals[rng.IntN(len(locals))], lags[rng.IntN(len(lags))]
-		if err == nil && total >= 0 && local > total {
-			local = -2
+		totalIsLimited := err == nil && total >= 0
+		local := localRetentions[rng.IntN(len(localRetentions))]
+		lag := copyLags[rng.IntN(len(copyLags))]
+		if totalIsLimited && local > total {
+			local = sameAsTotal
 		}
 		drawn["local.retention."+unit] = fmt.Sprint(local)
 		drawn["remote.copy.lag."+unit] = fmt.Sprint(min(lag, max(local, 0)))
 	}
-	draw("ms", []int64{-2, 0, 50, 400, 2000}, []int64{0, 0, 0, -1, 300})
-	draw("bytes", []int64{-2, -2, -2, 0, 1000, 6000}, []int64{-1, -1, 500})
+	draw("ms", []int64{sameAsTotal, 0, 50, 400, 2000}, []int64{0, 0, 0, -1, 300})
+	draw("bytes", []int64{sameAsTotal, sameAsTotal, sameAsTotal, 0, 1000, 6000}, []int64{-1, -1, 500})
 	return drawn
 }
 
 // DrawTieringChange returns new settings for a topic, which mostly enable tiering, and otherwise suspend or disable it.
-// Disabling is confirmed only if mayExpire is set.
+// Disabling deletes the uploaded records, so it comes with the required remote.log.delete.on.disable=true only if
+// mayExpire is set.
 func DrawTieringChange(rng *rand.Rand, mayExpire bool) map[string]string {
 	configs := DrawTieringConfigs(rng, nil)
 	switch rng.IntN(8) {
 	case 0:
 		maps.Copy(configs, map[string]string{
-			"remote.log.copy.disable": "true", "local.retention.ms": "-2", "local.retention.bytes": "-2", "remote.copy.lag.ms": "0", "remote.copy.lag.bytes": "-1",
+			"remote.log.copy.disable": "true",
+			"local.retention.ms":      "-2",
+			"local.retention.bytes":   "-2",
+			"remote.copy.lag.ms":      "0",
+			"remote.copy.lag.bytes":   "-1",
 		})
 	case 1, 2:
 		return map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": fmt.Sprint(mayExpire)}
@@ -61,7 +72,8 @@ const SkipUploadedSetting = "follower.fetch.last.tiered.offset.enable"
 // MaxManifestObjects is the highest value of pawl.remote.manifest.objects in TieringBrokerSettings.
 const MaxManifestObjects = 3
 
-// TieringBrokerSettings are changed for all brokers, to values under which the bounds of delays hold.
+// TieringBrokerSettings lists the settings that StartTieringAdmin changes for all brokers. No value slows tiering
+// beyond the time limits that the run checks.
 var TieringBrokerSettings = []struct {
 	Name   string
 	Values []string
@@ -89,12 +101,14 @@ var TieringBrokerSettings = []struct {
 // StartTieringAdmin starts a client that changes the tiering of topics, and sometimes a setting of the brokers, whose
 // name it first passes to onBrokerSetting. The brokers reject the changes that conflict with a topic's other settings, or
 // with the feature level.
-func (w *Workload) StartTieringAdmin(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, topics []TieredTopic, onBrokerSetting func(string)) *Client {
+func (w *Workload) StartTieringAdmin(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration,
+	topics []TieredTopic, onBrokerSetting func(string)) *Client {
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
 		if c.rng.IntN(5) > 0 {
 			target := topics[c.rng.IntN(len(topics))]
 			configs := DrawTieringChange(c.rng, target.MayExpire)
-			c.send(fmt.Sprintf("set %v on %s", configs, target.Name), alterConfigsRequest(kmsg.ConfigResourceTypeTopic, target.Name, configs), ignoreResponse)
+			req := alterConfigsRequest(kmsg.ConfigResourceTypeTopic, target.Name, configs)
+			c.send(fmt.Sprintf("set %v on %s", configs, target.Name), req, ignoreResponse)
 			return
 		}
 		s := TieringBrokerSettings[c.rng.IntN(len(TieringBrokerSettings))]
@@ -106,13 +120,22 @@ func (w *Workload) StartTieringAdmin(cluster *kafka.Cluster, turns *schedule.Tur
 
 // TierWatcher checks the boundaries of a partition's tiers. The replication checker implements it.
 type TierWatcher interface {
+	// ListedStart reports a listed log start offset, or the local one. atLeast is the log start offset that clients had
+	// seen before the request.
 	ListedStart(p history.Partition, local bool, offset, atLeast record.Offset)
+	// ListedUploadedEnd reports the offset after the last uploaded record.
 	ListedUploadedEnd(p history.Partition, end record.Offset)
 }
 
-// StartTierLister starts a client that lists the boundaries of the topics' tiers.
-func (w *Workload) StartTierLister(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, topics []TieredTopic, watcher TierWatcher) *Client {
-	targets := []record.Timestamp{kafka.EarliestTimestamp, kafka.EarliestLocalTimestamp, kafka.LatestTieredTimestamp, kafka.EarliestPendingTimestamp}
+// StartTierLister starts a client that uses ListOffsets to find where the topics' local and remote records begin and end.
+func (w *Workload) StartTierLister(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration,
+	topics []TieredTopic, watcher TierWatcher) *Client {
+	targets := []record.Timestamp{
+		kafka.EarliestTimestamp,
+		kafka.EarliestLocalTimestamp,
+		kafka.LatestTieredTimestamp,
+		kafka.EarliestPendingTimestamp,
+	}
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
 		t := topics[c.rng.IntN(len(topics))]
 		p := history.Partition{Topic: t.Name, Index: c.rng.Int32N(t.Partitions)}

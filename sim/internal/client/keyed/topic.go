@@ -79,7 +79,10 @@ func alterConfigsRequest(resourceType kmsg.ConfigResourceType, resourceName stri
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = resourceType, resourceName
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: kmsg.StringPtr(configs[name])})
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			Name:  name,
+			Value: kmsg.StringPtr(configs[name]),
+		})
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = append(req.Resources, resource)

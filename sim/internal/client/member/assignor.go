@@ -10,11 +10,11 @@ import (
 // assignee is one member's state during an assignment: the partitions that it reports as owned,
 // and those that it gets.
 type assignee struct {
-	id, sortKey string // the member id, and the key by which members are ordered
-	generation  int32
-	topics      []string
-	owned       []int32
-	assigned    []int32
+	id         string
+	generation int32
+	topics     []string
+	owned      []int32
+	assigned   []int32
 }
 
 // assign is the group leader's assignor in the classic protocol. Cooperative members keep their partitions
@@ -26,17 +26,25 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 	if len(assignees) == 0 {
 		return nil
 	}
-	slices.SortFunc(assignees, func(a, b *assignee) int { return strings.Compare(a.sortKey, b.sortKey) }) //pawl:total-order member ids differ
+	slices.SortFunc(assignees, func(a, b *assignee) int { return strings.Compare(a.id, b.id) }) //pawl:total-order member ids differ
 	if !m.cfg.Cooperative {
 		n := m.rng.IntN(len(assignees)) // rotate the order, so that partitions move between members
 		assignees = append(assignees[n:len(assignees):len(assignees)], assignees[:n]...)
 	}
 	m.plannedPartitions = m.cfg.Partitions()
-	quota := (m.plannedPartitions + len(assignees) - 1) / len(assignees)
+	taken := retainOwned(assignees, m.plannedPartitions)
+	assignFree(assignees, m.plannedPartitions, taken)
+	return m.encodeAssignments(assignees)
+}
+
+// retainOwned assigns each member the partitions that it owns, up to the quota. It returns all partitions that have
+// an owner.
+func retainOwned(assignees []*assignee, partitions int) (taken map[int32]bool) {
+	quota := (partitions + len(assignees) - 1) / len(assignees)
 
 	// If several members claim a partition, the one with the latest generation holds it.
 	held := make([][]int32, len(assignees))
-	for p := range int32(m.plannedPartitions) {
+	for p := range int32(partitions) {
 		owner := -1
 		for i, member := range assignees {
 			if slices.Contains(member.owned, p) && (owner < 0 || member.generation > assignees[owner].generation) {
@@ -47,7 +55,7 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 			held[owner] = append(held[owner], p)
 		}
 	}
-	taken := map[int32]bool{}
+	taken = map[int32]bool{}
 	for i, member := range assignees {
 		for _, p := range held[i] {
 			taken[p] = true // even if it must be revoked
@@ -56,9 +64,12 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 			}
 		}
 	}
+	return taken
+}
 
-	// Each free partition goes to the member that has the fewest.
-	for p := range int32(m.plannedPartitions) {
+// assignFree gives each partition that is not taken to the member that has the fewest.
+func assignFree(assignees []*assignee, partitions int, taken map[int32]bool) {
+	for p := range int32(partitions) {
 		if taken[p] {
 			continue
 		}
@@ -70,7 +81,9 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 		}
 		assignees[fewest].assigned = append(assignees[fewest].assigned, p)
 	}
+}
 
+func (m *Member) encodeAssignments(assignees []*assignee) []kmsg.SyncGroupRequestGroupAssignment {
 	plan := make([]kmsg.SyncGroupRequestGroupAssignment, 0, len(assignees))
 	for _, member := range assignees {
 		a := kmsg.NewConsumerMemberAssignment()
@@ -92,7 +105,7 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 func (m *Member) decodeSubscriptions(members []kmsg.JoinGroupResponseMember) []*assignee {
 	var assignees []*assignee
 	for i := range members {
-		member := &assignee{id: members[i].MemberID, sortKey: members[i].MemberID}
+		member := &assignee{id: members[i].MemberID}
 		meta := kmsg.NewConsumerMemberMetadata()
 		if err := meta.ReadFrom(members[i].ProtocolMetadata); err != nil {
 			m.cluster.Violate("JoinGroup returns a malformed subscription: " + err.Error())

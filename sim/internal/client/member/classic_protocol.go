@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
@@ -126,37 +127,41 @@ func (m *Member) syncGroup() {
 			m.scheduleRetry()
 			return
 		}
-		r := resp.(*kmsg.SyncGroupResponse)
-		if m.handleError(r.ErrorCode) {
-			return
-		}
-		assignment := kmsg.NewConsumerMemberAssignment()
-		if len(r.MemberAssignment) > 0 {
-			if err := assignment.ReadFrom(r.MemberAssignment); err != nil {
-				m.cluster.Violate("SyncGroup: " + err.Error())
-				return
-			}
-		}
-		m.checkAssignedTopics(assignment.UserData)
-		var assigned []int32
-		for _, t := range assignment.Topics {
-			assigned = append(assigned, t.Partitions...)
-		}
-		slices.Sort(assigned)
-		revoked := slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(assigned, p) })
-		m.revoke(revoked)
-		m.owned = assigned
-		m.state = memberStable
-		m.groupAssignment = nil
-		m.earliestRebalanceStart = sentAt
-		m.reportAssignment(sentAt, m.owned)
-		if len(revoked) > 0 { // rejoin, so that a second rebalance reassigns the revoked partitions
-			m.state = memberJoining
-			m.scheduleTurn(0)
-			return
-		}
-		m.scheduleHeartbeat()
+		m.handleSyncGroup(resp.(*kmsg.SyncGroupResponse), sentAt)
 	})
+}
+
+// handleSyncGroup adopts the assignment in a SyncGroup response, and revokes the partitions that it lacks.
+func (m *Member) handleSyncGroup(r *kmsg.SyncGroupResponse, sentAt clock.Instant) {
+	if m.handleError(r.ErrorCode) {
+		return
+	}
+	assignment := kmsg.NewConsumerMemberAssignment()
+	if len(r.MemberAssignment) > 0 {
+		if err := assignment.ReadFrom(r.MemberAssignment); err != nil {
+			m.cluster.Violate("SyncGroup: " + err.Error())
+			return
+		}
+	}
+	m.checkAssignedTopics(assignment.UserData)
+	var assigned []int32
+	for _, t := range assignment.Topics {
+		assigned = append(assigned, t.Partitions...)
+	}
+	slices.Sort(assigned)
+	revoked := slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(assigned, p) })
+	m.revoke(revoked)
+	m.owned = assigned
+	m.state = memberStable
+	m.groupAssignment = nil
+	m.earliestRebalanceStart = sentAt
+	m.reportAssignment(sentAt, m.owned)
+	if len(revoked) > 0 { // rejoin, so that a second rebalance reassigns the revoked partitions
+		m.state = memberJoining
+		m.scheduleTurn(0)
+		return
+	}
+	m.scheduleHeartbeat()
 }
 
 // heartbeatClassic sends a Heartbeat. Success confirms a stable member's assignment. A misbehaving member

@@ -13,8 +13,7 @@ import (
 )
 
 // heartbeatConsumer sends a ConsumerGroupHeartbeat (KIP-848) and applies the response. It first
-// completes a revocation that is due. Optional fields are sent only in a full heartbeat: on
-// joining, after an error, and after a change.
+// completes a revocation that is due.
 func (m *Member) heartbeatConsumer() {
 	if len(m.revoking) > 0 && m.k.Now() >= m.revokeAt {
 		m.revoke(m.revoking)
@@ -22,6 +21,44 @@ func (m *Member) heartbeatConsumer() {
 		m.sendFullHeartbeat = true
 	}
 
+	req := m.consumerHeartbeatRequest()
+	sentAt := m.k.Now()
+	sentPattern := m.subscription.compiled
+	if m.awaitingResponseSince == clock.Never {
+		m.awaitingResponseSince = sentAt
+	}
+	m.sendToCoordinator(m.cluster, req, func(resp kmsg.Response, err error) {
+		if err != nil {
+			m.sendFullHeartbeat = true
+			m.scheduleRetry()
+			return
+		}
+		r := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
+		if r.ErrorCode != 0 {
+			m.sendFullHeartbeat = true
+		}
+		if !m.isExpectedCode(r.ErrorCode, req.MemberEpoch) {
+			m.cluster.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: %s to a member of epoch %d and instance %q",
+				kafka.CodeName(r.ErrorCode), req.MemberEpoch, m.cfg.InstanceID))
+		}
+		if m.handleError(r.ErrorCode) {
+			return
+		}
+		interval := time.Duration(r.HeartbeatIntervalMillis) * time.Millisecond
+		if m.cfg.HeartbeatInterval != 0 && interval != m.cfg.HeartbeatInterval {
+			m.cluster.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: an interval of %v in a group that is configured with %v",
+				interval, m.cfg.HeartbeatInterval))
+		}
+
+		m.sendFullHeartbeat = m.subscription.compiled != sentPattern // the pattern changed while the request was in flight
+		m.applyHeartbeat(r, sentAt)
+		m.scheduleHeartbeat()
+	})
+}
+
+// consumerHeartbeatRequest returns the next heartbeat. Only a full one has the optional fields. It is sent on
+// joining, after an error, and after a change.
+func (m *Member) consumerHeartbeatRequest() *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = m.cfg.Group, m.identity.ID, m.generation, m.instanceID()
 	req.RebalanceTimeoutMillis = -1 // unchanged
@@ -40,50 +77,25 @@ func (m *Member) heartbeatConsumer() {
 			req.ServerAssignor = kmsg.StringPtr(m.assignor)
 		}
 	}
+	return req
+}
 
-	sentAt := m.k.Now()
-	sentPattern := m.subscription.compiled
-	if m.awaitingResponseSince == clock.Never {
-		m.awaitingResponseSince = sentAt
+// applyHeartbeat adopts the epoch and the assignment of a successful response, and tells the ownership checker.
+func (m *Member) applyHeartbeat(r *kmsg.ConsumerGroupHeartbeatResponse, sentAt clock.Instant) {
+	m.state = memberStable
+	m.generation = r.MemberEpoch
+	if r.Assignment != nil {
+		m.applyAssignment(r.Assignment)
 	}
-	m.sendToCoordinator(m.cluster, req, func(resp kmsg.Response, err error) {
-		if err != nil {
-			m.sendFullHeartbeat = true
-			m.scheduleRetry()
-			return
-		}
-		r := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
-		if r.ErrorCode != 0 {
-			m.sendFullHeartbeat = true
-		}
-		if !m.isExpectedCode(r.ErrorCode, req.MemberEpoch) {
-			m.cluster.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: %s to a member of epoch %d and instance %q", kafka.CodeName(r.ErrorCode), req.MemberEpoch, m.cfg.InstanceID))
-		}
-		if m.handleError(r.ErrorCode) {
-			return
-		}
-		interval := time.Duration(r.HeartbeatIntervalMillis) * time.Millisecond
-		if m.cfg.HeartbeatInterval != 0 && interval != m.cfg.HeartbeatInterval {
-			m.cluster.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: an interval of %v in a group that is configured with %v", interval, m.cfg.HeartbeatInterval))
-		}
-
-		m.sendFullHeartbeat = m.subscription.compiled != sentPattern // the pattern changed while the request was in flight
-		m.state = memberStable
-		m.generation = r.MemberEpoch
-		if r.Assignment != nil {
-			m.applyAssignment(r.Assignment)
-		}
-		// With nothing to revoke, the coordinator cannot have started the rebalance timeout before this
-		// request.
-		if len(m.revoking) == 0 {
-			m.earliestRebalanceStart = sentAt
-		}
-		m.awaitingResponseSince = clock.Never
-		// The response confirms only the partitions that the member need not revoke.
-		retained := slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(m.revoking, p) })
-		m.reportAssignment(sentAt, retained)
-		m.scheduleHeartbeat()
-	})
+	// With nothing to revoke, the coordinator cannot have started the rebalance timeout before this
+	// request.
+	if len(m.revoking) == 0 {
+		m.earliestRebalanceStart = sentAt
+	}
+	m.awaitingResponseSince = clock.Never
+	// The response confirms only the partitions that the member need not revoke.
+	retained := slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(m.revoking, p) })
+	m.reportAssignment(sentAt, retained)
 }
 
 // isExpectedCode reports whether a correct coordinator may return code to a heartbeat with the given member epoch.

@@ -29,7 +29,8 @@ func (m *Member) Ended() bool { return m.ended }
 
 // Describe formats the member's state.
 func (m *Member) Describe() string {
-	return fmt.Sprintf("member %d %q instance=%q consumer=%t state=%d generation=%d owned=%v revoking=%v ended=%t", m.number, m.identity.ID, m.cfg.InstanceID, m.cfg.ConsumerProtocol, m.state, m.generation, m.owned, m.revoking, m.ended)
+	return fmt.Sprintf("member %d %q instance=%q consumer=%t state=%d generation=%d owned=%v revoking=%v ended=%t",
+		m.number, m.identity.ID, m.cfg.InstanceID, m.cfg.ConsumerProtocol, m.state, m.generation, m.owned, m.revoking, m.ended)
 }
 
 // Stalled reports whether the member is stalled before SyncGroup.

@@ -109,9 +109,12 @@ func (s memberState) String() string {
 }
 
 // New starts a member. It must be the only user of cluster and rebalanceCluster.
-func New(k *kernel.Kernel, cluster, rebalanceCluster *kafka.Cluster, turns *schedule.Turns, number int, cfg Config, checker *ownership.Checker) *Member {
-	m := &Member{k: k, cluster: cluster, rebalanceCluster: rebalanceCluster, turns: turns, rng: turns.Random(), cfg: cfg, checker: checker, number: number,
-		Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic)}
+func New(k *kernel.Kernel, cluster, rebalanceCluster *kafka.Cluster, turns *schedule.Turns, number int, cfg Config,
+	checker *ownership.Checker) *Member {
+	m := &Member{
+		k: k, cluster: cluster, rebalanceCluster: rebalanceCluster, turns: turns, rng: turns.Random(),
+		cfg: cfg, checker: checker, number: number, Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic),
+	}
 	cluster.FailFast()
 	rebalanceCluster.FailFast()
 	if cluster.Nodes() > 1 {
@@ -438,7 +441,9 @@ func (m *Member) commit() {
 				// that has revoked nothing since it sent it, unless its session has expired: a delayed join can then
 				// have added it again.
 				if p.ErrorCode == kafka.CodeStaleMemberEpoch && revocations == m.revocations && !confirmed.MayHaveExpired(m.k.Now()) {
-					m.checker.Violate("a partition's owner can commit", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", identity.ID, p.Partition, confirmed.Generation)
+					m.checker.Violate("a partition's owner can commit",
+						"commit of %s rejected for partition %d, which it has owned since epoch %d at least",
+						identity.ID, p.Partition, confirmed.Generation)
 				}
 				continue
 			}

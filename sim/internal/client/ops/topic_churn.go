@@ -81,7 +81,10 @@ const (
 
 // String describes the action.
 func (s churnStep) String() string {
-	return [...]string{"ask for a producer id", "create a topic", "see that it is empty", "append to it", "read it", "delete it", "see that it is gone"}[s]
+	return [...]string{
+		"ask for a producer id", "create a topic", "see that it is empty",
+		"append to it", "read it", "delete it", "see that it is gone",
+	}[s]
 }
 
 const (
@@ -94,7 +97,8 @@ const (
 )
 
 // NewTopicChurn starts a client that reports violations to violate.
-func NewTopicChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, template kafka.NewTopic, watcher kafka.Watcher, cfg kafka.Config, violate func(string)) *TopicChurn {
+func NewTopicChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client,
+	template kafka.NewTopic, watcher kafka.Watcher, cfg kafka.Config, violate func(string)) *TopicChurn {
 	tc := &TopicChurn{k: k, cluster: c, id: id, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(),
 		violate: violate, template: template}
 	tc.useNewName()
@@ -259,34 +263,38 @@ func (tc *TopicChurn) fetch() {
 			tc.retry(err, harmlessIfLate) // a late fetch changes nothing
 			return
 		}
-		got := r.Topics[0].Partitions[0]
-		switch {
-		// In a cluster, a node may not have learned of the topic yet.
-		case got.ErrorCode == kafka.CodeUnknownTopic && tc.cluster.Nodes() == 1:
-			tc.violate(fmt.Sprintf("%s is unknown although it was created and not deleted", tc.name))
-		case got.ErrorCode != 0:
-			tc.handleError(got.ErrorCode, harmlessIfLate)
-			return
-		case record.Offset(got.HighWatermark) != tc.expectedEnd:
-			tc.violate(fmt.Sprintf("%s ends at %d, want %d", tc.name, got.HighWatermark, tc.expectedEnd))
-		}
-		tc.fetched = append(tc.fetched, got.RecordBatches...)
-		valid := tc.verifyFetched()
-		if !valid {
-			return
-		}
-		last, hasBatches := lastBatch(tc.fetched)
-		if tc.expectedEnd > 0 && (!hasBatches || last.NextOffset() < tc.expectedEnd) {
-			tc.retry(nil, harmlessIfLate) // there is more
-			return
-		}
-		tc.fetched = nil
-		if tc.step == checkingEmpty {
-			tc.scheduleStep(writing)
-		} else {
-			tc.scheduleStep(deleting)
-		}
+		tc.handleFetch(&r.Topics[0].Partitions[0])
 	})
+}
+
+// handleFetch checks a fetched partition, and moves on to the next step once all of it is read.
+func (tc *TopicChurn) handleFetch(got *kmsg.FetchResponseTopicPartition) {
+	switch {
+	// In a cluster, a node may not have learned of the topic yet.
+	case got.ErrorCode == kafka.CodeUnknownTopic && tc.cluster.Nodes() == 1:
+		tc.violate(fmt.Sprintf("%s is unknown although it was created and not deleted", tc.name))
+	case got.ErrorCode != 0:
+		tc.handleError(got.ErrorCode, harmlessIfLate)
+		return
+	case record.Offset(got.HighWatermark) != tc.expectedEnd:
+		tc.violate(fmt.Sprintf("%s ends at %d, want %d", tc.name, got.HighWatermark, tc.expectedEnd))
+	}
+	tc.fetched = append(tc.fetched, got.RecordBatches...)
+	valid := tc.verifyFetched()
+	if !valid {
+		return
+	}
+	last, hasBatches := lastBatch(tc.fetched)
+	if tc.expectedEnd > 0 && (!hasBatches || last.NextOffset() < tc.expectedEnd) {
+		tc.retry(nil, harmlessIfLate) // there is more
+		return
+	}
+	tc.fetched = nil
+	if tc.step == checkingEmpty {
+		tc.scheduleStep(writing)
+	} else {
+		tc.scheduleStep(deleting)
+	}
 }
 
 // lastBatch returns the last of the valid batches at the start of b.
@@ -325,14 +333,9 @@ func (tc *TopicChurn) verifyFetched() bool {
 	return true
 }
 
-// write retries one batch until it is acknowledged. Sequences start at 0 in every topic.
-func (tc *TopicChurn) write() {
-	if len(tc.batches) >= tc.batchesToWrite {
-		tc.scheduleStep(reading)
-		return
-	}
-	// The batch depends only on what has been acknowledged, so a retry builds the same one. The low two
-	// bits of a value's number are its index in the batch.
+// nextBatch returns the batch to write. It depends only on what has been acknowledged, so a retry builds the same one.
+func (tc *TopicChurn) nextBatch() record.Batch {
+	// The low two bits of a value's number are its index in the batch.
 	b := record.NewBuilder()
 	for i := range 1 + tc.batchesAcked%3 {
 		v := workloads.MakeValue(tc.id, tc.batchesAcked<<2|i)
@@ -340,7 +343,16 @@ func (tc *TopicChurn) write() {
 	}
 	producer := tc.producer
 	producer.BaseSequence = record.Sequence(tc.expectedEnd)
-	batch := b.Build(record.Options{Producer: &producer})
+	return b.Build(record.Options{Producer: &producer})
+}
+
+// write retries one batch until it is acknowledged. Sequences start at 0 in every topic.
+func (tc *TopicChurn) write() {
+	if len(tc.batches) >= tc.batchesToWrite {
+		tc.scheduleStep(reading)
+		return
+	}
+	batch := tc.nextBatch()
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = -1
 	req.TimeoutMillis = int32(tc.cluster.Timeout / time.Millisecond / 2)
@@ -364,7 +376,7 @@ func (tc *TopicChurn) write() {
 		isSequenceError := code == kafka.CodeOutOfOrderSequence || code == kafka.CodeDuplicateSequence || code == kafka.CodeUnknownProducer
 		switch {
 		case topicIsLost || isSequenceError:
-			tc.violate(fmt.Sprintf("%s rejects sequence %d: %s", tc.name, producer.BaseSequence, kafka.CodeName(code)))
+			tc.violate(fmt.Sprintf("%s rejects sequence %d: %s", tc.name, batch.BaseSequence(), kafka.CodeName(code)))
 		case code != 0:
 			tc.handleError(code, harmfulIfLate)
 		case record.Offset(got.BaseOffset) != tc.expectedEnd:

@@ -30,7 +30,15 @@ type namePrefix struct {
 // deniedNames lists name prefixes that the workloads use. Each has a principal that is denied the resources with
 // that prefix, and allowed all other topics, groups and transactional ids. A request under it exposes a broker
 // that authorizes the wrong name.
-var deniedNames = []namePrefix{{topic, "log"}, {topic, "keyed-"}, {topic, "txn-"}, {group, "members"}, {group, "processors"}, {txnID, "txn-"}, {txnID, "writer-"}}
+var deniedNames = []namePrefix{
+	{topic, "log"},
+	{topic, "keyed-"},
+	{topic, "txn-"},
+	{group, "members"},
+	{group, "processors"},
+	{txnID, "txn-"},
+	{txnID, "writer-"},
+}
 
 func (n namePrefix) deniedPrincipal() string {
 	return deniedPrefix + n.resource.String() + "-" + n.prefix
@@ -56,7 +64,10 @@ func (p permission) acl(principal string, decision kmsg.ACLPermissionType) metad
 	return metadata.ACL{ResourcePattern: pattern, Principal: principal, Host: "*", Operation: p.operation, Permission: decision}
 }
 
-// ACLs returns the ACLs of all principals. Those that deny come first.
+// ACLs returns the ACLs of all principals, with those that deny first:
+//   - The principal of each role is allowed exactly the role's permissions.
+//   - For each required permission and each of deniedNames, one principal of the Prober is denied it.
+//   - proberHost is allowed everything else on topics, groups and transactional ids.
 func ACLs() []metadata.ACL {
 	const allow, deny, all = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny, kmsg.ACLOperationAll
 	var denials, grants []metadata.ACL

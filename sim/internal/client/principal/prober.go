@@ -72,7 +72,8 @@ func (p *Prober) check(node int, attempt probe, codes []int16) {
 		p.denied[attempt] = true
 		p.count("principals: denied " + attempt.api.Name())
 	case !slices.ContainsFunc(codes, attempt.mayHideDenial):
-		p.violate(fmt.Sprintf("%s is not denied: version %d, %s on n%d, error codes %v", attempt.api.Name(), attempt.version, attempt.principal, node+1, codes))
+		p.violate(fmt.Sprintf("%s is not denied: version %d, %s on n%d, error codes %v",
+			attempt.api.Name(), attempt.version, attempt.principal, node+1, codes))
 	}
 }
 

@@ -58,7 +58,8 @@ const failuresBeforeElection = 6
 const uncleanElection = 1
 
 // NewLossy starts a client.
-func NewLossy(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, topic LossyTopic, watcher kafka.Watcher, cfg kafka.Config) *Lossy {
+func NewLossy(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, topic LossyTopic,
+	watcher kafka.Watcher, cfg kafka.Config) *Lossy {
 	l := &Lossy{
 		k: k, cluster: c, id: id, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic, onlyPartition: -1,
 		positions: make([]record.Offset, topic.Partitions),

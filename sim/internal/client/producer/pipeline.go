@@ -63,7 +63,8 @@ type unackedBatch struct {
 const eventResend = schedule.TurnEvent + 1
 
 // NewPipeline starts a producer to one partition. id makes its values unique.
-func NewPipeline(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, part history.Partition, watcher kafka.Watcher, cfg kafka.Config) *Pipeline {
+func NewPipeline(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, part history.Partition,
+	watcher kafka.Watcher, cfg kafka.Config) *Pipeline {
 	p := &Pipeline{k: k, cluster: c, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), partition: part, id: id}
 	turns.Schedule(kernel.Between(p.rng, 0, cfg.MaxPause), p, 0)
 	return p

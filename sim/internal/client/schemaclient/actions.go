@@ -22,7 +22,7 @@ func pick[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(val
 // Draw returns a random operation.
 func (w *Workload) Draw(rng *rand.Rand) schemas.Operation {
 	op := schemas.Operation{Subject: pick(rng, subjects...)}
-	const firstRead = 16
+	const firstRead = 16 // lower rolls are writes, and the four from here on are reads
 	roll := rng.IntN(20)
 	if w.History.Unresolved() >= maxUnresolved {
 		roll = max(roll, firstRead+roll%4)
@@ -31,13 +31,17 @@ func (w *Workload) Draw(rng *rand.Rand) schemas.Operation {
 	case roll < 10:
 		op.Kind, op.Schema = schemas.Register, w.drawSchema(rng, op.Subject)
 	case roll < 13:
-		op.Kind, op.Version, op.Permanent = schemas.DeleteVersion, w.drawVersion(rng, op.Subject), rng.IntN(4) == 0
+		op.Kind = schemas.DeleteVersion
+		op.Version = w.drawVersion(rng, op.Subject)
+		op.Permanent = rng.IntN(4) == 0
 	case roll < 15:
 		op.Kind, op.Permanent = schemas.DeleteSubject, rng.IntN(4) == 0
 	case roll < firstRead:
-		op.Kind, op.Subject, op.Level = schemas.SetLevel, pick(rng, op.Subject, ""), pick(rng, levels...)
+		op.Kind = schemas.SetLevel
+		op.Subject = pick(rng, op.Subject, "") // "" sets the global level
+		op.Level = pick(rng, levels...)
 	case roll < 18:
-		op.Kind, op.ID = schemas.ReadID, max(1, w.highestID+1-rng.Int32N(4))
+		op.Kind, op.ID = schemas.ReadID, max(1, w.highestID+1-rng.Int32N(4)) // a recent id, or the next
 	case roll < 19:
 		op.Kind, op.Version = schemas.ReadVersion, pick(rng, schemas.Latest, w.drawVersion(rng, op.Subject))
 	default:
@@ -62,16 +66,19 @@ func (w *Workload) drawVersion(rng *rand.Rand, subject string) int32 {
 	return max(1, w.lastVersion[subject]-pick[int32](rng, 0, 0, 1, 2))
 }
 
-// Act performs an operation, and sometimes the one that a user would follow it with.
+// Act performs an operation, and sometimes the one that a user would follow it with: the retry of a failed
+// registration, a read of the registered id, or a permanent deletion after a soft one.
 func (c *Client) Act(op schemas.Operation, rng *rand.Rand) {
 	c.rng = rng
 	result, err := c.Do(op)
+	if rng.IntN(3) == 0 {
+		return
+	}
 	isSoftDelete := (op.Kind == schemas.DeleteVersion || op.Kind == schemas.DeleteSubject) && !op.Permanent
 	switch {
-	case rng.IntN(3) == 0:
 	case err != nil && op.Kind == schemas.Register && c.load.History.Unresolved() < maxUnresolved:
 		c.Do(op)
-	case err != nil || result.Code != 0:
+	case err != nil || result.Code != 0: // nothing follows other failures
 	case op.Kind == schemas.Register:
 		c.Do(schemas.Operation{Kind: schemas.ReadID, ID: result.ID})
 	case isSoftDelete:

@@ -11,9 +11,11 @@ import (
 const auditSubject = "audit"
 
 // Audit reads every subject and id. It then registers a schema, which must get the next id, and deletes it permanently,
-// so that the next audit shows whether the highest id is remembered. The variant must be new.
+// so that the next audit shows whether the highest id is remembered. variant makes that schema unique, so it must
+// differ in each call.
 func (c *Client) Audit(variant int) error {
 	var ops []schemas.Operation
+	// Each write with an unknown outcome may have used an id.
 	highestID := c.load.highestID + int32(c.load.History.Unresolved())
 	for id := range highestID + 1 {
 		ops = append(ops, schemas.Operation{Kind: schemas.ReadID, ID: id + 1})

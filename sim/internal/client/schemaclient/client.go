@@ -31,7 +31,7 @@ type Workload struct {
 	MayLackLevel bool
 	Count        func(event string)
 
-	// The clients aim at what any of them has seen.
+	// The ids and versions that any client has seen. Operations are drawn near them, so that most find something.
 	highestID   int32
 	lastVersion map[string]int32 // by subject
 	baseID      int32            // of a schema in schemas.BaseSubject, or 0
@@ -43,9 +43,9 @@ type Client struct {
 	conns    *kafka.Cluster
 	registry registry.Client
 	rng      *rand.Rand
-	// retryUntil ends the retries of the current operation, which get retryFor.
-	retryFor   time.Duration
-	retryUntil time.Duration
+
+	retryFor   time.Duration // how long each operation is retried
+	retryUntil time.Duration // when that ends for the current one, since the start of the run
 }
 
 // NewClient returns a client that retries each operation for a time.
@@ -85,7 +85,8 @@ func (c *Client) backoff(_ context.Context, retry int) error {
 	return c.load.Process.Sleep(registry.Delay(retry))
 }
 
-// Do performs and records an operation. A rejection is a result; an error means that there is none.
+// Do performs and records an operation. A rejection by the registry is returned in Result.Code. An error means that
+// the operation was not executed, or that its outcome is unknown.
 func (c *Client) Do(op schemas.Operation) (schemas.Result, error) {
 	w := c.load
 	c.retryUntil = c.now() + c.retryFor
@@ -101,7 +102,7 @@ func (c *Client) Do(op schemas.Operation) (schemas.Result, error) {
 		w.remember(op, result)
 		w.Count(string(op.Kind))
 		return result, nil
-	case errors.Is(err, registry.ErrOutcomeUnknown):
+	case errors.Is(err, registry.ErrOutcomeUnknown): // the call stays open in the history
 		w.Count("outcome unknown")
 	case errors.Is(err, registry.ErrUnavailable), errors.Is(err, registry.ErrFeatureLevel) && w.MayLackLevel:
 		w.History.Discard(call)
@@ -130,6 +131,7 @@ func (w *Workload) remember(op schemas.Operation, result schemas.Result) {
 	}
 }
 
+// perform calls the registry client's method for an operation, and converts its result for the checker.
 func (c *Client) perform(ctx context.Context, op schemas.Operation) (result schemas.Result, err error) {
 	var found registry.Registered
 	switch op.Kind {

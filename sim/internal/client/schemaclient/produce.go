@@ -15,7 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Validated is the topic. No version of its subject is deleted, because brokers may cache them.
+// Validated is the topic that validates its values. No version of its subject is deleted, because brokers may
+// cache versions.
 var Validated = keyed.Topic{Name: "validated"}
 
 const (
@@ -33,22 +34,33 @@ type Producer struct {
 	// ReadsMayBeStale reports whether a leader may miss a registered schema.
 	ReadsMayBeStale func() bool
 
-	ids []int32 // acknowledged
+	ids []int32 // of the schemas whose registration was acknowledged
 }
 
 // Act produces one batch, sometimes after it has registered a schema.
 func (p *Producer) Act(rng *rand.Rand) {
 	p.rng = rng
 	if len(p.ids) == 0 || rng.IntN(3) == 0 && p.load.History.Unresolved() < maxUnresolved {
-		// The leader must not remember that the next id was missing.
-		if rng.IntN(2) == 0 {
-			p.produce("unregistered id", encode(p.load.highestID+1, 0))
-		}
-		if p.register() {
-			p.produce(ValidKey, encode(p.ids[len(p.ids)-1], 0, 0))
-		}
-		return
+		p.produceWithNewSchema(rng)
+	} else {
+		p.produceWithKnownSchema(rng)
 	}
+}
+
+// produceWithNewSchema registers a schema and uses it at once.
+func (p *Producer) produceWithNewSchema(rng *rand.Rand) {
+	// Sometimes use the next id before it exists. The leader must not cache that it was missing.
+	if rng.IntN(2) == 0 {
+		p.produce("unregistered id", encode(p.load.highestID+1, 0))
+	}
+	registered := p.register()
+	if registered {
+		p.produce(ValidKey, encode(p.ids[len(p.ids)-1], 0, 0))
+	}
+}
+
+// produceWithKnownSchema sends a valid batch, or one in which a single record has a defect.
+func (p *Producer) produceWithKnownSchema(rng *rand.Rand) {
 	id := pick(rng, p.ids...)
 	valid := encode(id, 2, 4)
 	switch rng.IntN(6) {
@@ -76,12 +88,13 @@ func (p *Producer) register() bool {
 	return true
 }
 
-// encode returns a value with the five-byte prefix. Each byte of the payload is one Avro int.
+// encode returns a value in Confluent's wire format: a zero byte, the schema id and the payload.
+// Each byte of the payload is one Avro int.
 func encode(id int32, payload ...byte) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(id)), payload...)
 }
 
-// produce sends a batch once, and checks the response.
+// produce sends a batch once, and checks that it is accepted if key is ValidKey, and rejected otherwise.
 func (p *Producer) produce(key string, values ...[]byte) {
 	w, partition := p.load, Validated.Partition()
 	builder := record.NewBuilder()

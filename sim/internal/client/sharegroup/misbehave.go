@@ -39,7 +39,7 @@ func (c *consumer) misbehave() {
 	case 4:
 		c.heartbeat(pick(c.rng, futureEpoch, joinEpoch, max(c.memberEpoch-2, joinEpoch)))
 	case 5:
-		c.consume(c.Partitions()) // the assignment is only advice
+		c.consume(c.Partitions()) // also unassigned ones, since brokers do not enforce the assignment
 	default:
 		c.misuseSession()
 	}
@@ -63,7 +63,7 @@ func (c *consumer) replaceSessions() {
 
 // misuseSession closes an open session, or sends it a doubtful or invalid acknowledgement along with valid ones.
 func (c *consumer) misuseSession() {
-	var open []int
+	var open []int // the nodes that have an open session and have delivered a record
 	for node, s := range c.sessions {
 		if s.epoch != share.OpenSession && s.last != (heldRecord{}) {
 			open = append(open, node)
@@ -94,16 +94,22 @@ func (c *consumer) misuseSession() {
 		// A nearby record may be finished, available or another member's. The checker knows which.
 		extra.offset = max(0, extra.offset+pick[record.Offset](c.rng, -20, -3, -1, 0, 1, 2, 5))
 	}
-	i, isListed := slices.BinarySearchFunc(acks, extra, func(a, b acknowledgement) int { return compareHeld(a.heldRecord, b.heldRecord) })
-	if isListed {
-		acks[i] = extra
-	} else {
-		acks = slices.Insert(acks, i, extra)
-	}
+	acks = withAcknowledgement(acks, extra)
 	c.Count("invalid acknowledgement")
 	c.acknowledge(node, epoch, acks, func(resp kmsg.Response) {
 		if problem != "" && succeeded(resp) {
 			c.conns.Violate("ShareAcknowledge accepts " + problem)
 		}
 	})
+}
+
+// withAcknowledgement adds extra to the sorted acks. It replaces an acknowledgement of the same record.
+func withAcknowledgement(acks []acknowledgement, extra acknowledgement) []acknowledgement {
+	byRecord := func(a, b acknowledgement) int { return compareHeld(a.heldRecord, b.heldRecord) }
+	i, isListed := slices.BinarySearchFunc(acks, extra, byRecord)
+	if !isListed {
+		return slices.Insert(acks, i, extra)
+	}
+	acks[i] = extra
+	return acks
 }

@@ -20,7 +20,8 @@ const DeadLetterEnable = "errors.deadletterqueue.group.enable"
 const maxResetAttempts = 3
 
 // operator resets and describes offsets, changes group settings, reassigns partitions, and creates and deletes
-// topics.
+// topics. Only an empty group can be reset, so it first vacates the group, which makes the consumers leave, and
+// attempts the reset in its next turns.
 type operator struct {
 	*Client
 	resetting     *Group // the group that it has vacated, or nil
@@ -41,6 +42,7 @@ func (w *Workload) EndResets() {
 	}
 }
 
+// takeTurn continues a reset, or takes a random action. A roll whose action is not allowed goes to a later case.
 func (o *operator) takeTurn() {
 	g := pick(o.rng, o.Groups...)
 	isConfigured := len(o.Image().GroupConfigs(g.ID)) > 0
@@ -126,6 +128,7 @@ func (o *operator) reset() {
 	})
 }
 
+// describeOffsets describes the group's offset in a random partition, and has the checker verify the result.
 func (o *operator) describeOffsets(g *Group) {
 	id := pick(o.rng, o.Partitions()...)
 	p, _ := o.nameOf(id)
@@ -152,7 +155,11 @@ func (o *operator) toggleTopic(t kafka.NewTopic) {
 		o.send("create "+t.Name, t.Request())
 		return
 	}
-	o.send("delete "+t.Name, &kmsg.DeleteTopicsRequest{TopicNames: []string{t.Name}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}, TimeoutMillis: 1000})
+	o.send("delete "+t.Name, &kmsg.DeleteTopicsRequest{
+		TopicNames:    []string{t.Name},
+		Topics:        []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}},
+		TimeoutMillis: 1000,
+	})
 }
 
 // toggleDeadLetters repairs a dead-letter topic that is missing or not enabled, and breaks one that works.

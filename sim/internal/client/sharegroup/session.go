@@ -85,6 +85,23 @@ func (c *consumer) fetch(node int, partitions []storage.LogID, acks []acknowledg
 	if !req.IsRenewAck { // a renewing fetch must have no wait and no limits
 		c.drawLimits(req)
 	}
+	s.prepareRequest(req, partitions, acks)
+	description := fmt.Sprintf("share fetch from n%d with %d acknowledgements", node+1, len(acks))
+	c.conns.SendToNode(node, req, c.await(description, func(resp kmsg.Response) {
+		r, _ := resp.(*kmsg.ShareFetchResponse)
+		unreachable := r == nil
+		if unreachable || r.ErrorCode != 0 {
+			c.abandonSession(s, unreachable)
+			return
+		}
+		s.epoch++
+		c.handleFetch(s, req, r)
+	}))
+}
+
+// prepareRequest makes partitions the content of the session. It lists in req those that are new or have
+// acknowledgements, and those to remove from the session.
+func (s *session) prepareRequest(req *kmsg.ShareFetchRequest, partitions []storage.LogID, acks []acknowledgement) {
 	if s.epoch == share.OpenSession {
 		s.partitions = nil
 	}
@@ -112,21 +129,11 @@ func (c *consumer) fetch(node int, partitions []storage.LogID, acks []acknowledg
 	}
 	for _, id := range s.partitions {
 		if !slices.Contains(partitions, id) {
-			req.ForgottenTopicsData = append(req.ForgottenTopicsData, kmsg.ShareFetchRequestForgottenTopicsData{TopicID: id.Topic, Partitions: []int32{id.Partition}})
+			forgotten := kmsg.ShareFetchRequestForgottenTopicsData{TopicID: id.Topic, Partitions: []int32{id.Partition}}
+			req.ForgottenTopicsData = append(req.ForgottenTopicsData, forgotten)
 		}
 	}
 	s.partitions = partitions
-
-	description := fmt.Sprintf("share fetch from n%d with %d acknowledgements", node+1, len(acks))
-	c.conns.SendToNode(node, req, c.await(description, func(resp kmsg.Response) {
-		r, _ := resp.(*kmsg.ShareFetchResponse)
-		if r == nil || r.ErrorCode != 0 {
-			c.abandonSession(s, r == nil)
-			return
-		}
-		s.epoch++
-		c.handleFetch(s, req, r)
-	}))
 }
 
 func (c *consumer) drawLimits(req *kmsg.ShareFetchRequest) {
@@ -159,7 +166,7 @@ func (c *consumer) invalidateLeader(id storage.LogID) {
 	}
 }
 
-// handleFetch takes the records of a response.
+// handleFetch checks a response, and adds its records to those that the consumer holds.
 func (c *consumer) handleFetch(s *session, req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchResponse) {
 	delivered := 0
 	for _, t := range resp.Topics {
@@ -204,12 +211,17 @@ func (c *consumer) hold(s *session, id storage.LogID, got *kmsg.ShareFetchRespon
 }
 
 func compareHeld(a, b heldRecord) int {
-	return cmp.Or(slices.Compare(a.partition.Topic[:], b.partition.Topic[:]), cmp.Compare(a.partition.Partition, b.partition.Partition), cmp.Compare(a.offset, b.offset))
+	return cmp.Or(
+		slices.Compare(a.partition.Topic[:], b.partition.Topic[:]),
+		cmp.Compare(a.partition.Partition, b.partition.Partition),
+		cmp.Compare(a.offset, b.offset),
+	)
 }
 
 // acknowledge sends a ShareAcknowledge with the given session epoch. acks must be sorted by partition and offset.
 func (c *consumer) acknowledge(node int, epoch int32, acks []acknowledgement, handle func(kmsg.Response)) {
 	req := &kmsg.ShareAcknowledgeRequest{GroupID: &c.group.ID, MemberID: new(c.memberID), ShareSessionEpoch: epoch, IsRenewAck: hasRenewal(acks)}
+	// The first acknowledgement of each partition adds the entry for all of them.
 	for i, a := range acks {
 		if i > 0 && a.partition == acks[i-1].partition {
 			continue
@@ -218,14 +230,18 @@ func (c *consumer) acknowledge(node int, epoch int32, acks []acknowledgement, ha
 			req.Topics = append(req.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: a.partition.Topic})
 		}
 		topic := &req.Topics[len(req.Topics)-1]
-		topic.Partitions = append(topic.Partitions, kmsg.ShareAcknowledgeRequestTopicPartition{Partition: a.partition.Partition, AcknowledgementBatches: batchesOf(acks, a.partition)})
+		topic.Partitions = append(topic.Partitions, kmsg.ShareAcknowledgeRequestTopicPartition{
+			Partition:              a.partition.Partition,
+			AcknowledgementBatches: batchesOf(acks, a.partition),
+		})
 	}
 	s := &c.sessions[node]
 	description := fmt.Sprintf("acknowledge %d records to n%d with session epoch %d", len(acks), node+1, epoch)
 	c.conns.SendToNode(node, req, c.await(description, func(resp kmsg.Response) {
 		r, _ := resp.(*kmsg.ShareAcknowledgeResponse)
-		if r == nil || r.ErrorCode != 0 || epoch == share.CloseSession {
-			c.abandonSession(s, r == nil)
+		unreachable := r == nil
+		if unreachable || r.ErrorCode != 0 || epoch == share.CloseSession {
+			c.abandonSession(s, unreachable)
 		} else {
 			s.epoch++
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // The application's first subtopology reads Input and writes a repartition topic. The second reads that, and has
-// state. Tasks are numbered through both, so that the first ones have the numbers of their partitions of Input.
+// state. Tasks have one numbering: 0 to 2 read the partitions of Input, and 3 and 4 are the stateful ones.
 const (
 	Group           = "streams-app"
 	Input           = "streams-input"
@@ -31,11 +31,11 @@ const (
 type App struct {
 	// Timeout is the session timeout and the rebalance timeout.
 	Timeout  time.Duration
-	Standbys int
+	Standbys int // standby replicas of each stateful task
 	// Internal has the replication factor and the configs of the internal topics.
 	Internal kafka.NewTopic
-	// Active checks the owners of active tasks, as if those were partitions. Held checks all tasks in the same
-	// way, as if each process were a group.
+	// Active checks that no task is active on two members, by treating tasks as partitions. Held checks that no two
+	// threads of a process hold the same task in any role, by treating each process as a group.
 	Active, Held *ownership.Checker
 	Count        func(event string)
 
@@ -56,7 +56,7 @@ func (a *App) topology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 	}}
 }
 
-// role is what a member does for a task.
+// role is what a member does for a task. Roles are ordered, so a move to a lesser one is a revocation.
 type role uint8
 
 const (
@@ -124,8 +124,8 @@ func (a assignment) intersect(b assignment) assignment {
 // Unsettled says why the members' assignment is not complete and balanced, or their view of each other's
 // endpoints is wrong. Otherwise it returns "".
 func (a *App) Unsettled() string {
-	var holders [numTasks][active + 1]int
-	fewest, most := numTasks, 0
+	var holders [numTasks][active + 1]int // the number of members, by task and role
+	fewest, most := numTasks, 0           // active tasks of one member
 	processes := map[string]bool{}
 	endpoints := map[uint16]assignment{}
 	for _, m := range a.Members {

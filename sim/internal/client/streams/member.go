@@ -16,8 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Member is a stream thread. Each turn sends one heartbeat, whose response schedules the next. Until Retire it
-// also commits, stalls, is slow to revoke, crashes, leaves and rejoins.
+// Member is a stream thread. In each turn (a call of Happen by the run's schedule) it sends one heartbeat, whose
+// response schedules the next turn. Until Retire it also commits, stalls, is slow to revoke, crashes, leaves and rejoins.
 type Member struct {
 	app    *App
 	k      *kernel.Kernel
@@ -59,10 +59,12 @@ func (a *App) AddMember(k *kernel.Kernel, conns *kafka.Cluster, turns *schedule.
 	return m
 }
 
+// process returns the member's process id. Each process has two threads.
 func (m *Member) process() string { return fmt.Sprint("process-", m.number/2) }
-func (m *Member) port() uint16    { return uint16(8000 + m.number) }
 
-// instance returns the instance id of a static member, or "".
+func (m *Member) port() uint16 { return uint16(8000 + m.number) }
+
+// instance returns the instance id of the third member, which is static, and "" for the others.
 func (m *Member) instance() string {
 	if m.number == 2 {
 		return "static"
@@ -70,6 +72,7 @@ func (m *Member) instance() string {
 	return ""
 }
 
+// inGroup is the member's identity for App.Active.
 func (m *Member) inGroup() ownership.Member {
 	return ownership.Member{Group: Group, ID: m.id, Instance: m.instance()}
 }
@@ -204,16 +207,20 @@ func (m *Member) heartbeat() {
 	})
 }
 
+// handleError handles a failed heartbeat. A code that does not fit the member's state is a violation. The empty
+// cases only need the retry that the caller schedules.
 func (m *Member) handleError(code int16) {
+	hasJoined := m.epoch > 0
+	isStatic := m.instance() != ""
 	switch {
 	case code == kafka.CodeNotCoordinator, code == kafka.CodeCoordinatorNotAvailable:
 		m.conns.InvalidateCoordinator(Group)
 	case code == kafka.CodeCoordinatorLoading:
 	case code == kerr.UnsupportedVersion.Code: // the cluster has not been upgraded yet
-	case code == kafka.CodeUnreleasedInstance && m.epoch == 0 && m.instance() != "":
-	case code == kafka.CodeFencedMemberEpoch && m.epoch > 0: // it has missed responses
+	case code == kafka.CodeUnreleasedInstance && m.epoch == 0 && isStatic: // its predecessor has not expired yet
+	case code == kafka.CodeFencedMemberEpoch && hasJoined: // it has missed responses
 		m.abandonTasks()
-	case code == kafka.CodeUnknownMember && m.epoch > 0, code == kafka.CodeFencedInstance && m.epoch > 0 && m.instance() != "":
+	case code == kafka.CodeUnknownMember && hasJoined, code == kafka.CodeFencedInstance && hasJoined && isStatic:
 		m.app.Active.Evicted(m.inGroup(), m.confirmed, m.k.Now(), kafka.CodeName(code))
 		m.app.Count("streams: member expired")
 		m.abandonTasks()
@@ -222,6 +229,8 @@ func (m *Member) handleError(code int16) {
 	}
 }
 
+// applyResponse handles a successful heartbeat. It adopts the assignment, but sometimes delays a revocation. It then
+// tells the checkers which tasks the member has, and for how long the coordinator cannot expire it.
 func (m *Member) applyResponse(r *kmsg.StreamsGroupHeartbeatResponse, sentAt clock.Instant) {
 	m.epoch, m.mustReport = r.MemberEpoch, false
 	if r.ActiveTasks != nil {
@@ -241,7 +250,11 @@ func (m *Member) applyResponse(r *kmsg.StreamsGroupHeartbeatResponse, sentAt clo
 	m.confirmed = ownership.Confirmation{Generation: m.epoch, Asked: sentAt, Heard: m.k.Now(), Lasts: m.settledAt.Add(m.app.Timeout).Sub(sentAt)}
 	m.app.Active.Assigned(m.inGroup(), m.confirmed, m.assigned.atLeast(active))
 	m.app.Held.Assigned(m.inProcess(), m.confirmed, m.assigned.atLeast(standby))
+	m.updateEndpoints(r)
+}
 
+// updateEndpoints records which tasks each member's endpoint serves, if the response lists that.
+func (m *Member) updateEndpoints(r *kmsg.StreamsGroupHeartbeatResponse) {
 	m.endpointEpoch = r.EndpointInformationEpoch
 	if r.PartitionsByUserEndpoint != nil {
 		m.endpoints = map[uint16]assignment{}

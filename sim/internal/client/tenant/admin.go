@@ -82,7 +82,11 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, onAcknowledged func
 	// The first ACL allows everything on the tenants' topics. Most runs are too short for random ACLs to
 	// grant useful access.
 	if len(a.changedACLs) == 0 {
-		acl.ResourcePattern = metadata.ResourcePattern{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypePrefixed, Name: ResourceNames[0]}
+		acl.ResourcePattern = metadata.ResourcePattern{
+			Resource: kmsg.ACLResourceTypeTopic,
+			Pattern:  kmsg.ACLResourcePatternTypePrefixed,
+			Name:     ResourceNames[0],
+		}
 		acl.Principal, acl.Host = "User:*", "*"
 		acl.Operation, acl.Permission = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
 	}
@@ -103,24 +107,32 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, onAcknowledged func
 	onAcknowledged = func() { a.changedACLs[i].unacknowledged-- }
 
 	if create {
-		creation := kmsg.CreateACLsRequestCreation{
-			ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
-			Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
-		}
-		creations := []kmsg.CreateACLsRequestCreation{creation}
-		// In these runs a resource is open to all only while it has no ACL. Add one that lets the other clients,
-		// which are anonymous, keep using it.
-		if !a.SharedResources {
-			creation.Principal, creation.Host = "User:ANONYMOUS", "*"
-			creation.Operation, creation.PermissionType = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
-			creations = append(creations, creation)
-		}
-		return &kmsg.CreateACLsRequest{Creations: creations}, onAcknowledged
+		return a.createACLRequest(acl), onAcknowledged
 	}
+	return deleteACLRequest(acl), onAcknowledged
+}
+
+func (a *Admin) createACLRequest(acl metadata.ACL) kmsg.Request {
+	creation := kmsg.CreateACLsRequestCreation{
+		ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
+		Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
+	}
+	creations := []kmsg.CreateACLsRequestCreation{creation}
+	// In these runs a resource is open to all only while it has no ACL. Add one that lets the other clients,
+	// which are anonymous, keep using it.
+	if !a.SharedResources {
+		creation.Principal, creation.Host = "User:ANONYMOUS", "*"
+		creation.Operation, creation.PermissionType = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
+		creations = append(creations, creation)
+	}
+	return &kmsg.CreateACLsRequest{Creations: creations}
+}
+
+func deleteACLRequest(acl metadata.ACL) kmsg.Request {
 	return &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
 		ResourceType: acl.Resource, ResourceName: &acl.Name, ResourcePatternType: acl.Pattern,
 		Principal: &acl.Principal, Host: &acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
-	}}}, onAcknowledged
+	}}}
 }
 
 // drawACL returns a random ACL for one tenant on the tenants' topics or groups. Repeated arguments of pick
@@ -169,7 +181,12 @@ func (a *Admin) setQuota(rng *rand.Rand) kmsg.Request {
 	i := rng.IntN(a.Tenants)
 	user, clientID := new(User(i)), new(ClientID(i))
 	return &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
-		Entity: pick(rng, entity{{Type: "user", Name: user}}, entity{{Type: "client-id", Name: clientID}}, entity{{Type: "user", Name: user}, {Type: "client-id"}}),
+		Entity: pick(
+			rng,
+			entity{{Type: "user", Name: user}},
+			entity{{Type: "client-id", Name: clientID}},
+			entity{{Type: "user", Name: user}, {Type: "client-id"}},
+		),
 		Ops: []op{
 			{Key: "producer_byte_rate", Value: pick(rng, 500.0, 1500), Remove: rng.IntN(4) == 0},
 			{Key: "consumer_byte_rate", Value: pick(rng, 300.0, 1000), Remove: rng.IntN(4) == 0},
@@ -184,7 +201,10 @@ func (a *Admin) setCredential(rng *rand.Rand) kmsg.Request {
 	user := User(rng.IntN(a.Tenants))
 	password := byte(rng.Uint32())
 	if rng.IntN(5) == 0 {
-		return &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: int8(metadata.SCRAMSHA256)}}}
+		return &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{
+			Name:      user,
+			Mechanism: int8(metadata.SCRAMSHA256),
+		}}}
 	}
 	a.Passwords[user] = append(a.Passwords[user], password)
 	return &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{

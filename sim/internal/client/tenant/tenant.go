@@ -161,12 +161,9 @@ func (t *Tenant) Happen(kernel.EventType, uint64) {
 			conns = t.Controller
 		}
 	default:
-		grant := kmsg.CreateACLsRequestCreation{
-			ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: newLabel(rng), ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-			Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeAllow,
-		}
-		req = pick[kmsg.Request](rng, kmsg.NewPtrMetadataRequest(), kafka.ListOffsetsRequest(history.Partition{Topic: name}, kafka.LatestTimestamp, -1),
-			&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{grant}})
+		createACL := createACLRequest(rng)
+		listOffsets := kafka.ListOffsetsRequest(history.Partition{Topic: name}, kafka.LatestTimestamp, -1)
+		req = pick[kmsg.Request](rng, kmsg.NewPtrMetadataRequest(), listOffsets, createACL)
 	}
 
 	pause := kernel.Between(rng, 0, 60*time.Millisecond)
@@ -175,6 +172,15 @@ func (t *Tenant) Happen(kernel.EventType, uint64) {
 			t.session.advance(resp)
 		}
 	})
+}
+
+// createACLRequest returns a request that opens a group, whose name is a label, to all users.
+func createACLRequest(rng *rand.Rand) kmsg.Request {
+	grant := kmsg.CreateACLsRequestCreation{
+		ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: newLabel(rng), ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeAllow,
+	}
+	return &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{grant}}
 }
 
 // leaderIndex returns the index of the node that leads a partition of the named topic, or fallback if there is
@@ -194,7 +200,10 @@ func (t *Tenant) produceRequest(rng *rand.Rand) kmsg.Request {
 	for _, name := range ResourceNames {
 		b := record.NewBuilder()
 		b.Append(t.WallClock(), []byte(newLabel(rng)), make([]byte, rng.IntN(200)))
-		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build(record.Options{})}}})
+		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{
+			Topic:      name,
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build(record.Options{})}},
+		})
 	}
 	return req
 }
@@ -214,7 +223,11 @@ func offsetCommitRequest(group string, rng *rand.Rand) kmsg.Request {
 func (t *Tenant) createOrDeleteRequest(prefix string, rng *rand.Rand) kmsg.Request {
 	for topic := range t.Image().Topics() {
 		if strings.HasPrefix(topic.Name, prefix+".") {
-			return &kmsg.DeleteTopicsRequest{TimeoutMillis: 500, TopicNames: []string{topic.Name}, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: topic.ID}}}
+			return &kmsg.DeleteTopicsRequest{
+				TimeoutMillis: 500,
+				TopicNames:    []string{topic.Name},
+				Topics:        []kmsg.DeleteTopicsRequestTopic{{TopicID: topic.ID}},
+			}
 		}
 	}
 	topic := t.Topic

@@ -93,7 +93,8 @@ func (c *Client) listOffset(p history.Partition, target record.Timestamp, next f
 
 // fetch reads once with read_committed from the node with the given index, or from the leader. If that
 // succeeds, done gets the offsets of the records that an application would see, and the next position.
-func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32, done func(delivered []record.Offset, next record.Offset)) {
+func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32,
+	done func(delivered []record.Offset, next record.Offset)) {
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Index, int64(from), maxBytes
 	req := kmsg.NewFetchRequest()
@@ -129,7 +130,8 @@ func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxByt
 // position. It reports each data batch to the ledger. It discards aborted batches as consumers do (KIP-98):
 // a listed transaction covers its producer's transactional batches from its first offset to the next abort
 // marker.
-func (c *Client) deliver(p history.Partition, from record.Offset, got *kmsg.FetchResponseTopicPartition) (delivered []record.Offset, next record.Offset) {
+func (c *Client) deliver(p history.Partition, from record.Offset,
+	got *kmsg.FetchResponseTopicPartition) (delivered []record.Offset, next record.Offset) {
 	upcoming := got.AbortedTransactions
 	aborting := map[record.ProducerID]bool{}
 	byFirstOffset := func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {

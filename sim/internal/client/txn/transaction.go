@@ -109,7 +109,8 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 		key := strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36)
 		t.Boundary.Append(b, t.rng, t.WallClock(), key, t.Boundary.Value(b, t.rng, value))
 	}
-	batch := t.BuildBatch(b, record.Options{Producer: &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}, Transactional: true}, t.rng)
+	identity := &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}
+	batch := t.BuildBatch(b, record.Options{Producer: identity, Transactional: true}, t.rng)
 	t.sequences[p] = sequence.Add(batch.Count())
 
 	req := kmsg.ProduceRequest{
@@ -148,7 +149,12 @@ func (t *transaction) end(commit bool) {
 	if commit {
 		t.Ledger.Committing(t.model)
 	}
-	req := kmsg.EndTxnRequest{TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch), Commit: commit}
+	req := kmsg.EndTxnRequest{
+		TransactionalID: t.TransactionalID,
+		ProducerID:      int64(t.model.ID),
+		ProducerEpoch:   int16(t.model.Epoch),
+		Commit:          commit,
+	}
 	t.send(toCoordinator(t.coordinator(), req), func(resp kmsg.Response, code int16) {
 		switch {
 		case code != 0:

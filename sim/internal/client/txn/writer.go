@@ -38,41 +38,46 @@ func (p *producer) write() {
 	skipBump := p.misbehaves(30)
 	p.ensureEpoch(skipBump, func() {
 		t := p.begin()
-		partitions := p.Partitions()
-		p.rng.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
-		// A transaction that includes a partition without a leader blocks its id until there is one.
-		if p.Eager && !p.misbehaves(10) {
-			hasNoLeader := func(partition history.Partition) bool { return !p.HasLeader(partition) }
-			if available := slices.DeleteFunc(slices.Clone(partitions), hasNoLeader); len(available) > 0 {
-				partitions = available
-			}
-		}
-		partitions = partitions[:min(len(partitions), 2+p.rng.IntN(2))]
-
-		produceStep := func(targets []history.Partition) func() {
-			return func() {
-				for _, partition := range targets {
-					t.produce(partition, 1+p.rng.IntN(3))
-				}
-			}
-		}
-		// The steps: add the partitions, produce to all of them, and half of the time produce to the first
-		// again.
-		runSteps := func() {
-			addPartitions := func() { t.addPartitions(partitions...) }
-			repeated := partitions[:p.rng.IntN(2)]
-			// The transaction may also look up a timestamp before it ends, to check that its records are hidden.
-			lookUp := func() { p.lookUpCommitted(partitions[0]) }
-			t.run(t.withObservation(lookUp, addPartitions, produceStep(partitions), produceStep(repeated))...)
-		}
-
+		partitions := p.drawPartitions()
 		// Sometimes first add a partition of the scratch topic, which another client keeps deleting and
 		// creating. The topic may not exist, so the result is ignored.
 		if !p.Version2 && p.misbehaves(30) {
 			addScratch := t.addPartitionsRequest(history.Partition{Topic: p.ScratchTopic.Name})
-			p.sendWithRetries(addScratch, 1, func(kmsg.Response, int16) { runSteps() })
+			p.sendWithRetries(addScratch, 1, func(kmsg.Response, int16) { t.writeTo(partitions) })
 		} else {
-			runSteps()
+			t.writeTo(partitions)
 		}
 	})
+}
+
+// drawPartitions returns the partitions of a transaction.
+func (p *producer) drawPartitions() []history.Partition {
+	partitions := p.Partitions()
+	p.rng.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
+	// A transaction that includes a partition without a leader blocks its id until there is one.
+	if p.Eager && !p.misbehaves(10) {
+		hasNoLeader := func(partition history.Partition) bool { return !p.HasLeader(partition) }
+		if available := slices.DeleteFunc(slices.Clone(partitions), hasNoLeader); len(available) > 0 {
+			partitions = available
+		}
+	}
+	return partitions[:min(len(partitions), 2+p.rng.IntN(2))]
+}
+
+// writeTo runs a writer's steps: it adds the partitions, produces to all of them, and half of the time produces to
+// the first again.
+func (t *transaction) writeTo(partitions []history.Partition) {
+	repeated := partitions[:t.rng.IntN(2)]
+	addPartitions := func() { t.addPartitions(partitions...) }
+	produce := func() { t.produceToEach(partitions) }
+	produceAgain := func() { t.produceToEach(repeated) }
+	// The transaction may also look up a timestamp before it ends, to check that its records are hidden.
+	lookUp := func() { t.lookUpCommitted(partitions[0]) }
+	t.run(t.withObservation(lookUp, addPartitions, produce, produceAgain)...)
+}
+
+func (t *transaction) produceToEach(partitions []history.Partition) {
+	for _, partition := range partitions {
+		t.produce(partition, 1+t.rng.IntN(3))
+	}
 }
