@@ -57,8 +57,12 @@ func (c *Controller) createACLs(image metadata.Image, req *kmsg.CreateACLsReques
 	var records []metadata.Record
 	for _, creation := range req.Creations {
 		acl := metadata.ACL{
-			ResourcePattern: metadata.ResourcePattern{Resource: creation.ResourceType, Pattern: creation.ResourcePatternType, Name: creation.ResourceName},
-			Principal:       creation.Principal, Host: creation.Host, Operation: creation.Operation, Permission: creation.PermissionType,
+			ResourcePattern: metadata.ResourcePattern{
+				Resource: creation.ResourceType,
+				Pattern:  creation.ResourcePatternType,
+				Name:     creation.ResourceName,
+			},
+			Principal: creation.Principal, Host: creation.Host, Operation: creation.Operation, Permission: creation.PermissionType,
 		}
 		err := authorizer.Validate(acl)
 		if err == nil && !image.ACLs().Contains(acl) {
@@ -74,7 +78,8 @@ func (c *Controller) deleteACLs(image metadata.Image, req *kmsg.DeleteACLsReques
 	err := c.checkACLSupport(image)
 	// Every filter is compared with every ACL, so bound the product of their numbers.
 	if n := image.ACLs().Len(); err == nil && n > 0 && len(req.Filters) > maxACLComparisons/n {
-		err = fmt.Errorf("%w: %d filters; with %d ACLs the limit per request is %d", metadata.ErrInvalidRequest, len(req.Filters), n, maxACLComparisons/n)
+		err = fmt.Errorf("%w: %d filters; with %d ACLs the limit per request is %d",
+			metadata.ErrInvalidRequest, len(req.Filters), n, maxACLComparisons/n)
 	}
 	if err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}
@@ -106,7 +111,8 @@ func (c *Controller) deleteACLs(image metadata.Image, req *kmsg.DeleteACLsReques
 			records = append(records, &metadata.ACLChange{ACL: *acl, Remove: true})
 		}
 		if len(records) > c.cfg.MaxRecords || matchBytes > maxMatchBytes {
-			err := fmt.Errorf("%w: the filters match too many ACLs; delete at most %d per request", metadata.ErrInvalidRequest, c.cfg.MaxRecords)
+			err := fmt.Errorf("%w: the filters match too many ACLs; delete at most %d per request",
+				metadata.ErrInvalidRequest, c.cfg.MaxRecords)
 			return Result{Response: wire.ErrorResponse(req, err)}
 		}
 	}

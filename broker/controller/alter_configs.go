@@ -140,7 +140,8 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 		return err
 	}
 	if name == "" {
-		return fmt.Errorf("%w: the topic name is empty; set defaults for topics in the cluster-wide broker config", metadata.ErrInvalidRequest)
+		return fmt.Errorf("%w: the topic name is empty; set defaults for topics in the cluster-wide broker config",
+			metadata.ErrInvalidRequest)
 	}
 	if err := metadata.ValidateTopicName(name); err != nil {
 		return err
@@ -217,7 +218,8 @@ func checkAlertConfig(image metadata.Image, node metadata.NodeID, name string) e
 	switch {
 	case !strings.HasPrefix(name, "pawl.alert."):
 	case image.FeatureLevel() < metadata.LevelOperations:
-		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelOperations)
+		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade",
+			metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelOperations)
 	case node != metadata.EveryBroker:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", metadata.ErrInvalidConfig, name)
 	}

@@ -99,7 +99,8 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 		return nil, nil, err
 	}
 	if n := len(originalReplicas(p)); keepFactor && len(target) != n {
-		return nil, nil, fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change", metadata.ErrInvalidReplicationFactor, len(target), n)
+		return nil, nil, fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change",
+			metadata.ErrInvalidReplicationFactor, len(target), n)
 	}
 	return p, target, nil
 }

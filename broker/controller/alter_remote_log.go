@@ -9,6 +9,9 @@ import (
 
 // AlterRemoteLog
 //
+// This API is pawl's own. With tiered storage, a partition's leader sends it to replace the partition's
+// metadata.RemoteLog, the list of its objects in the object store.
+//
 // Behavior:
 //   - A broker that is not registered with the request's epoch gets STALE_BROKER_EPOCH.
 //   - A change is committed if the sender leads the tiered partition in the given leader epoch, and the change
@@ -23,21 +26,22 @@ func (c *Controller) alterRemoteLog(image metadata.Image, req *wire.AlterRemoteL
 		return Result{Response: &wire.AlterRemoteLogResponse{ErrorCode: wire.Code(err)}}
 	}
 	d := c.newDraft(image)
-	store := image.RemoteStore()
+	store := image.RemoteStore() // the id of the store with the cluster's objects, or 0
 	for _, change := range req.Changes {
 		if !mayAlterRemoteLog(d.image, req.Node, change) {
 			continue
 		}
 		next := *change.Log
 		if addsObjects(d.image.RemoteLog(next.Topic, next.Index), &next) {
-			if req.Store == 0 || store != 0 && store != req.Store {
+			otherStore := store != 0 && store != req.Store
+			if req.Store == 0 || otherStore {
 				continue
 			}
 			store = req.Store
 		}
 		next.Store = store
 		if err := d.add(&next); err != nil {
-			break
+			break // the request has reached its limits
 		}
 	}
 	return Result{Records: d.records, Response: &wire.AlterRemoteLogResponse{}}
@@ -48,10 +52,13 @@ func addsObjects(current, next *metadata.RemoteLog) bool {
 	if current == nil {
 		return len(next.Objects) > 0
 	}
+	// Objects are dropped from the front, so without additions next is a suffix of current.
 	dropped := len(current.Objects) - len(next.Objects)
 	return dropped < 0 || !slices.Equal(current.Objects[dropped:], next.Objects)
 }
 
+// mayAlterRemoteLog reports whether a change is valid, comes from the partition's leader and directly follows
+// the current state.
 func mayAlterRemoteLog(image metadata.Image, sender metadata.NodeID, change wire.RemoteLogChange) bool {
 	next := change.Log
 	p, ok := image.Partition(next.Topic, next.Index)

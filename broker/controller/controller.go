@@ -161,7 +161,8 @@ func (d *draft) add(records ...metadata.Record) error {
 	}
 	size := len(metadata.Encode(records))
 	if n := d.bytes + size; n > d.cfg.MaxBytes {
-		return fmt.Errorf("%w: the request generates %d bytes of metadata records; the limit is %d", metadata.ErrPolicyViolation, n, d.cfg.MaxBytes)
+		return fmt.Errorf("%w: the request generates %d bytes of metadata records; the limit is %d",
+			metadata.ErrPolicyViolation, n, d.cfg.MaxBytes)
 	}
 	next, _, err := metadata.Apply(d.image, d.image.Offset(), records)
 	assert.That(err == nil, "controller: generated records do not apply to the image")

@@ -70,7 +70,8 @@ func (d *draft) createPartitions(entry *kmsg.CreatePartitionsRequestTopic, rng *
 	added := int(entry.Count) - int(t.Partitions)
 	switch {
 	case metadata.IsInternal(t.Name):
-		return fmt.Errorf("%w: the partition count of %s cannot change, because it determines the coordinator of each key", metadata.ErrInvalidPartitions, t.Name)
+		return fmt.Errorf("%w: the partition count of %s cannot change, because it determines the coordinator of each key",
+			metadata.ErrInvalidPartitions, t.Name)
 	case added <= 0:
 		return fmt.Errorf("%w: %d, but the topic has %d", metadata.ErrInvalidPartitions, entry.Count, t.Partitions)
 	case entry.Assignment != nil && len(entry.Assignment) != added:

@@ -190,7 +190,8 @@ func (d *draft) checkNameAvailable(name string) error {
 		return fmt.Errorf("%w: %s", metadata.ErrTopicExists, name)
 	}
 	if other, ok := d.image.Collides(name); ok {
-		return fmt.Errorf("%w: %s collides with %s, because '.' and '_' are equivalent in metric names", metadata.ErrInvalidTopic, name, other)
+		return fmt.Errorf("%w: %s collides with %s, because '.' and '_' are equivalent in metric names",
+			metadata.ErrInvalidTopic, name, other)
 	}
 	return nil
 }

@@ -37,10 +37,19 @@ func (v *View) DescribeACLs(req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsRes
 		}
 		if acl.ResourcePattern != last {
 			last = acl.ResourcePattern
-			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern})
+			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{
+				ResourceType:        acl.Resource,
+				ResourceName:        acl.Name,
+				ResourcePatternType: acl.Pattern,
+			})
 		}
 		r := &resp.Resources[len(resp.Resources)-1]
-		r.ACLs = append(r.ACLs, kmsg.DescribeACLsResponseResourceACL{Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission})
+		r.ACLs = append(r.ACLs, kmsg.DescribeACLsResponseResourceACL{
+			Principal:      acl.Principal,
+			Host:           acl.Host,
+			Operation:      acl.Operation,
+			PermissionType: acl.Permission,
+		})
 	}
 	return resp
 }

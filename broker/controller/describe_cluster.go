@@ -57,7 +57,8 @@ func checkEndpointType(req *kmsg.DescribeClusterRequest, servedType int8) error 
 	case req.EndpointType == brokerEndpoints:
 		return fmt.Errorf("%w: the request for broker endpoints was sent to a controller listener", metadata.ErrMismatchedEndpoint)
 	}
-	return fmt.Errorf("%w: %d, want %d (brokers) or %d (controllers)", metadata.ErrUnsupportedEndpoint, req.EndpointType, brokerEndpoints, controllerEndpoints)
+	return fmt.Errorf("%w: %d, want %d (brokers) or %d (controllers)",
+		metadata.ErrUnsupportedEndpoint, req.EndpointType, brokerEndpoints, controllerEndpoints)
 }
 
 // describeBrokers lists the brokers of a Metadata response, and on request the fenced

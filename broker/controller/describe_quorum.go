@@ -76,7 +76,11 @@ func (v *View) DescribeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 		t := kmsg.NewDescribeQuorumResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		for _, p := range req.Topics[i].Partitions {
-			partition := kmsg.DescribeQuorumResponseTopicPartition{Partition: p.Partition, ErrorCode: wire.Code(errUnknown), ErrorMessage: wire.Message(errUnknown)}
+			partition := kmsg.DescribeQuorumResponseTopicPartition{
+				Partition:    p.Partition,
+				ErrorCode:    wire.Code(errUnknown),
+				ErrorMessage: wire.Message(errUnknown),
+			}
 			if valid {
 				partition = v.describeQuorum()
 			}

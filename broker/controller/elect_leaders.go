@@ -41,6 +41,10 @@ const (
 	electionTypeUnclean   = 1
 )
 
+// electFunc runs one type of election for a partition. It adds the change to the request's batch, or returns
+// why there is none.
+type electFunc func(*metadata.Topic, *metadata.Partition) error
+
 func init() { handle((*Controller).ElectLeaders) }
 
 // ElectLeaders handles an ElectLeaders request.
@@ -49,7 +53,7 @@ func (c *Controller) ElectLeaders(image metadata.Image, req *kmsg.ElectLeadersRe
 	resp.Version = req.Version
 	resp.Topics = []kmsg.ElectLeadersResponseTopic{}
 	b := c.newBatch(image)
-	var elect func(*metadata.Topic, *metadata.Partition) error
+	var elect electFunc
 	emptyList := req.Topics != nil && len(req.Topics) == 0 // elects nothing, so the type is not checked
 	switch {
 	case req.Version == 0 || req.ElectionType == electionTypePreferred || emptyList:
@@ -60,7 +64,8 @@ func (c *Controller) ElectLeaders(image metadata.Image, req *kmsg.ElectLeadersRe
 			elect = func(_ *metadata.Topic, p *metadata.Partition) error { return b.electReplica(p, metadata.NodeID(node)) }
 		}
 	default:
-		return Result{Response: wire.ErrorResponse(req, fmt.Errorf("%w: unknown election type %d", metadata.ErrInvalidRequest, req.ElectionType))}
+		err := fmt.Errorf("%w: unknown election type %d", metadata.ErrInvalidRequest, req.ElectionType)
+		return Result{Response: wire.ErrorResponse(req, err)}
 	}
 	if req.Topics == nil {
 		resp.Topics = b.electAll(elect)
@@ -71,7 +76,7 @@ func (c *Controller) ElectLeaders(image metadata.Image, req *kmsg.ElectLeadersRe
 }
 
 // electAll runs elect for every partition of the cluster.
-func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
+func (b *batch) electAll(elect electFunc) []kmsg.ElectLeadersResponseTopic {
 	topics := []kmsg.ElectLeadersResponseTopic{}
 	for t := range b.image.Topics() {
 		topic := kmsg.NewElectLeadersResponseTopic()
@@ -87,7 +92,7 @@ func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error)
 }
 
 // electRequested runs elect once for each requested partition. A repeated partition gets its first result again.
-func (b *batch) electRequested(requested []kmsg.ElectLeadersRequestTopic, elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
+func (b *batch) electRequested(requested []kmsg.ElectLeadersRequestTopic, elect electFunc) []kmsg.ElectLeadersResponseTopic {
 	results := map[partitionName]error{}
 	topics := make([]kmsg.ElectLeadersResponseTopic, 0, len(requested))
 	for i := range requested {
@@ -129,11 +134,13 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	}
 	// A broker is demoted when its disk or network is degrading, and then gains no leadership.
 	if first == b.image.Demoted() {
-		return fmt.Errorf("%w: broker %d is degrading; see pawl cluster alerts and pawl.demotion.enable", metadata.ErrPreferredLeaderNotAvailable, first)
+		return fmt.Errorf("%w: broker %d is degrading; see pawl cluster alerts and pawl.demotion.enable",
+			metadata.ErrPreferredLeaderNotAvailable, first)
 	}
 	next := b.buildPartitionChange(p, *p, electionPreferred)
 	if next == nil || next.Leader != first {
-		return fmt.Errorf("%w: replica %d is not in sync, or its broker is fenced or shutting down", metadata.ErrPreferredLeaderNotAvailable, first)
+		return fmt.Errorf("%w: replica %d is not in sync, or its broker is fenced or shutting down",
+			metadata.ErrPreferredLeaderNotAvailable, first)
 	}
 	return b.add(next)
 }
@@ -152,7 +159,8 @@ func (b *batch) electLeaderlessUnclean(_ *metadata.Topic, p *metadata.Partition)
 				return b.electReplica(p, n)
 			}
 		}
-		return fmt.Errorf("%w: the brokers of all replicas, %v, are fenced or shutting down", metadata.ErrEligibleLeadersNotAvailable, p.Replicas)
+		return fmt.Errorf("%w: the brokers of all replicas, %v, are fenced or shutting down",
+			metadata.ErrEligibleLeadersNotAvailable, p.Replicas)
 	}
 	return b.add(next)
 }
@@ -162,7 +170,8 @@ func (b *batch) electLeaderlessUnclean(_ *metadata.Topic, p *metadata.Partition)
 func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error {
 	switch {
 	case b.image.FeatureLevel() < metadata.LevelRecovery:
-		return fmt.Errorf("%w: choosing the replica needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidRequest, metadata.FeatureName, metadata.LevelRecovery)
+		return fmt.Errorf("%w: choosing the replica needs %s %d; see pawl cluster upgrade",
+			metadata.ErrInvalidRequest, metadata.FeatureName, metadata.LevelRecovery)
 	case !slices.Contains(p.Replicas, node):
 		return fmt.Errorf("%w: broker %d is not one of the replicas %v", metadata.ErrEligibleLeadersNotAvailable, node, p.Replicas)
 	case !isActive(b.image, node):

@@ -95,7 +95,8 @@ func (v *View) coordinator(keyType int8, key string) (*metadata.Broker, error) {
 	topics := v.CoordinatorTopics(keyType)
 	if len(topics) == 0 {
 		if keyType == transactionKey {
-			return nil, fmt.Errorf("%w: transactions need %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelTransactions)
+			return nil, fmt.Errorf("%w: transactions need %s %d; run pawl cluster upgrade",
+				wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelTransactions)
 		}
 		return nil, fmt.Errorf("%w: unknown coordinator type %d", metadata.ErrInvalidRequest, keyType)
 	}

@@ -28,7 +28,8 @@ func (d *draft) alterGroup(name string, ops []configOp, replaceAll bool) error {
 		return err
 	}
 	if added := len(after) - len(before); added > 0 && d.image.GroupConfigCount()+added > maxGroupConfigs {
-		return fmt.Errorf("%w: the cluster has %d group configs, which is the limit; delete unused ones", metadata.ErrPolicyViolation, maxGroupConfigs)
+		return fmt.Errorf("%w: the cluster has %d group configs, which is the limit; delete unused ones",
+			metadata.ErrPolicyViolation, maxGroupConfigs)
 	}
 	var records []metadata.Record
 	name = strings.Clone(name) // the records outlive the request's frame

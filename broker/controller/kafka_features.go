@@ -30,7 +30,11 @@ var kafkaFeatures = []kafkaFeature{
 
 // SupportedFeatures returns the features of a node that supports pawl.version up to highest.
 func SupportedFeatures(highest metadata.FeatureLevel) []kmsg.ApiVersionsResponseSupportedFeature {
-	list := []kmsg.ApiVersionsResponseSupportedFeature{{Name: metadata.FeatureName, MinVersion: int16(metadata.LevelBase), MaxVersion: int16(highest)}}
+	list := []kmsg.ApiVersionsResponseSupportedFeature{{
+		Name:       metadata.FeatureName,
+		MinVersion: int16(metadata.LevelBase),
+		MaxVersion: int16(highest),
+	}}
 	for _, f := range kafkaFeatures {
 		if f.minPawlLevel <= highest {
 			list = append(list, kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MinVersion: f.level, MaxVersion: f.level})
@@ -42,7 +46,11 @@ func SupportedFeatures(highest metadata.FeatureLevel) []kmsg.ApiVersionsResponse
 // FinalizedFeatures returns the features of a cluster at a level of pawl.version.
 func FinalizedFeatures(level metadata.FeatureLevel) (list []kmsg.ApiVersionsResponseFinalizedFeature) {
 	for _, f := range SupportedFeatures(level) {
-		list = append(list, kmsg.ApiVersionsResponseFinalizedFeature{Name: f.Name, MinVersionLevel: f.MaxVersion, MaxVersionLevel: f.MaxVersion})
+		list = append(list, kmsg.ApiVersionsResponseFinalizedFeature{
+			Name:            f.Name,
+			MinVersionLevel: f.MaxVersion,
+			MaxVersionLevel: f.MaxVersion,
+		})
 	}
 	return list
 }
@@ -61,7 +69,8 @@ func checkKafkaFeature(name string, level int16, pawlLevel metadata.FeatureLevel
 	case level != f.level:
 		return fmt.Errorf("%w: pawl supports only level %d of %s", metadata.ErrInvalidUpdateVersion, f.level, name)
 	case pawlLevel < f.minPawlLevel:
-		return fmt.Errorf("%w: level %d of %s comes with %s %d; upgrade that feature", metadata.ErrInvalidUpdateVersion, level, name, metadata.FeatureName, f.minPawlLevel)
+		return fmt.Errorf("%w: level %d of %s comes with %s %d; upgrade that feature",
+			metadata.ErrInvalidUpdateVersion, level, name, metadata.FeatureName, f.minPawlLevel)
 	}
 	return nil
 }

@@ -60,7 +60,9 @@ func (v *View) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 	return resp
 }
 
-func appendReassignment(list []kmsg.ListPartitionReassignmentsResponseTopicPartition, p *metadata.Partition) []kmsg.ListPartitionReassignmentsResponseTopicPartition {
+func appendReassignment(
+	list []kmsg.ListPartitionReassignmentsResponseTopicPartition, p *metadata.Partition,
+) []kmsg.ListPartitionReassignmentsResponseTopicPartition {
 	if !p.Reassigning() {
 		return list
 	}

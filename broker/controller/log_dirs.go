@@ -95,12 +95,12 @@ func (s *sequence) applyDirReport(node metadata.NodeID, report *dirreport.Report
 		}
 		s.records = append(s.records, first)
 	}
+	s.applyToImage(s.records...)
 
 	// assigned has the record of each requested assignment, and affected the partitions that may have to
 	// change.
 	assigned := map[*metadata.Partition]*metadata.ReplicaDir{}
 	var affected []*metadata.Partition
-	s.applyToImage(s.records...)
 	var assignmentRecords []metadata.Record
 	for _, a := range report.Assignments {
 		p, _ := s.image.Partition(a.Topic, a.Index)
@@ -122,23 +122,28 @@ func (s *sequence) applyDirReport(node metadata.NodeID, report *dirreport.Report
 
 	// Add the change of each partition, followed by its assignment.
 	for _, p := range affected {
-		// An offline replica that is assigned another directory starts empty there. It therefore leaves the
-		// ELR, and is declared incomplete with a lost log, so that no election picks it. Any other partition
-		// needs a change only if the node's replica is now offline, or if the leader has no space.
-		to := *p
-		if assigned[p] != nil && before.Offline(node, p) {
-			assert.Reached("controller: offline replica starts empty in another directory")
-			to.ELR = without(p.ELR, []metadata.NodeID{node})
-			s.addChange(p, to, electionOnline, incompleteReplica{node: node, logLost: true})
-		} else if s.image.Offline(node, p) || replicaDiskFull(s.image, p, p.Leader) {
-			s.addChange(p, to, electionOnline)
+		assignment := assigned[p]
+		switch {
+		case assignment != nil && before.Offline(node, p):
+			s.restartReplicaEmpty(node, p)
+		case s.image.Offline(node, p) || replicaDiskFull(s.image, p, p.Leader):
+			s.addChange(p, *p, electionOnline)
 		}
-		if a := assigned[p]; a != nil {
-			s.records = append(s.records, a)
+		if assignment != nil {
+			s.records = append(s.records, assignment)
 		}
 	}
 	s.records = append(s.records, last...)
 	return len(s.records) > 0
+}
+
+// restartReplicaEmpty adds the change of p for an offline replica that starts empty in another directory. The
+// replica leaves the ELR, and is declared to have lost its log, so that no election picks it.
+func (s *sequence) restartReplicaEmpty(node metadata.NodeID, p *metadata.Partition) {
+	assert.Reached("controller: offline replica starts empty in another directory")
+	to := *p
+	to.ELR = without(p.ELR, []metadata.NodeID{node})
+	s.addChange(p, to, electionOnline, incompleteReplica{node: node, logLost: true})
 }
 
 // validAssignments reports whether every assignment of a report can be applied. Each must name, only once

@@ -52,16 +52,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = clusterOperations
 	}
-	for b := range v.Image.Brokers() {
-		if b.Fenced || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
-			continue
-		}
-		broker := kmsg.NewMetadataResponseBroker()
-		broker.NodeID = int32(b.Node)
-		broker.Host, broker.Port = v.address(b)
-		broker.Rack = rackOrNull(b)
-		resp.Brokers = append(resp.Brokers, broker)
-	}
+	resp.Brokers = v.metadataBrokers()
 
 	operations := int32(operationsNotRequested)
 	if req.IncludeTopicAuthorizedOperations {
@@ -95,16 +86,36 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 		} else if autoCreate && key.byName && metadata.ValidateTopicName(key.name) == nil {
 			toCreate = append(toCreate, key.name)
 		}
-		topic := kmsg.NewMetadataResponseTopic()
-		topic.AuthorizedOperations = operationsNotRequested
-		topic.ErrorCode, topic.TopicID = wire.Code(err), key.id
-		if key.byName {
-			topic.Topic, topic.AuthorizedOperations = &key.name, operations
-			topic.IsInternal = metadata.IsInternal(key.name)
-		}
-		resp.Topics = append(resp.Topics, topic)
+		resp.Topics = append(resp.Topics, missingMetadataTopic(key, operations, err))
 	}
 	return resp, toCreate
+}
+
+// metadataBrokers lists the brokers that the client can use.
+func (v *View) metadataBrokers() (brokers []kmsg.MetadataResponseBroker) {
+	for b := range v.Image.Brokers() {
+		if b.Fenced || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
+			continue
+		}
+		broker := kmsg.NewMetadataResponseBroker()
+		broker.NodeID = int32(b.Node)
+		broker.Host, broker.Port = v.address(b)
+		broker.Rack = rackOrNull(b)
+		brokers = append(brokers, broker)
+	}
+	return brokers
+}
+
+// missingMetadataTopic returns the response entry of a requested topic that does not exist.
+func missingMetadataTopic(key metadataKey, operations int32, err error) kmsg.MetadataResponseTopic {
+	topic := kmsg.NewMetadataResponseTopic()
+	topic.AuthorizedOperations = operationsNotRequested
+	topic.ErrorCode, topic.TopicID = wire.Code(err), key.id
+	if key.byName {
+		topic.Topic, topic.AuthorizedOperations = &key.name, operations
+		topic.IsInternal = metadata.IsInternal(key.name)
+	}
+	return topic
 }
 
 // metadataKey identifies a requested topic: by id if the request gives one, otherwise by name.

@@ -87,7 +87,9 @@ func nodesWithLostLogs(replicas []incompleteReplica) (nodeIDs []metadata.NodeID)
 //     ISR shrinks (KAFKA-15021).
 //
 // Source: KIP-497, KIP-704, KIP-841, KIP-966.
-func (d *draft) buildPartitionChange(p *metadata.Partition, to metadata.Partition, mode electionMode, incomplete ...incompleteReplica) *metadata.Partition {
+func (d *draft) buildPartitionChange(
+	p *metadata.Partition, to metadata.Partition, mode electionMode, incomplete ...incompleteReplica,
+) *metadata.Partition {
 	to, leaving := d.nextReplicasAndISR(p, to)
 
 	// Elect a leader, and adjust the ISR and ELR to the result.

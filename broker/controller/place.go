@@ -29,7 +29,8 @@ func (d *draft) placeTopic(spec topicSpec, rng *rand.Rand) ([][]metadata.NodeID,
 	case partitions <= 0:
 		return nil, fmt.Errorf("%w: %d, want at least 1, or -1 for the default", metadata.ErrInvalidPartitions, partitions)
 	case int(partitions) >= d.cfg.MaxRecords:
-		return nil, fmt.Errorf("%w: %d partitions; a request must create fewer than %d", metadata.ErrPolicyViolation, partitions, d.cfg.MaxRecords)
+		return nil, fmt.Errorf("%w: %d partitions; a request must create fewer than %d",
+			metadata.ErrPolicyViolation, partitions, d.cfg.MaxRecords)
 	}
 	return newPlacer(d.image, rng).place(int(partitions), int(replicationFactor))
 }
@@ -157,10 +158,12 @@ func (p *placer) indexOf(n metadata.NodeID) int {
 // place returns the replicas of the given number of new partitions.
 func (p *placer) place(partitions, replicationFactor int) ([][]metadata.NodeID, error) {
 	if replicationFactor > len(p.brokers) {
-		return nil, fmt.Errorf("%w: %d, but there are %d brokers%s", metadata.ErrInvalidReplicationFactor, replicationFactor, len(p.brokers), p.describeUnavailable())
+		return nil, fmt.Errorf("%w: %d, but there are %d brokers%s",
+			metadata.ErrInvalidReplicationFactor, replicationFactor, len(p.brokers), p.describeUnavailable())
 	}
 	if !slices.ContainsFunc(p.brokers, func(b brokerLoad) bool { return !b.fenced }) {
-		return nil, fmt.Errorf("%w: %d, but all of the %d brokers are fenced%s", metadata.ErrInvalidReplicationFactor, replicationFactor, len(p.brokers), p.describeUnavailable())
+		return nil, fmt.Errorf("%w: %d, but all of the %d brokers are fenced%s",
+			metadata.ErrInvalidReplicationFactor, replicationFactor, len(p.brokers), p.describeUnavailable())
 	}
 	p.excludeFull(replicationFactor)
 	placed := make([][]metadata.NodeID, partitions)
@@ -297,9 +300,11 @@ func boolToInt(b bool) int {
 func (d *draft) manualAssignment(spec topicSpec) ([][]metadata.NodeID, error) {
 	switch {
 	case spec.replicationFactor != -1:
-		return nil, fmt.Errorf("%w: with assignments the replication factor must be -1, not %d", metadata.ErrInvalidRequest, spec.replicationFactor)
+		return nil, fmt.Errorf("%w: with assignments the replication factor must be -1, not %d",
+			metadata.ErrInvalidRequest, spec.replicationFactor)
 	case spec.partitions != -1:
-		return nil, fmt.Errorf("%w: with assignments the number of partitions must be -1, not %d", metadata.ErrInvalidRequest, spec.partitions)
+		return nil, fmt.Errorf("%w: with assignments the number of partitions must be -1, not %d",
+			metadata.ErrInvalidRequest, spec.partitions)
 	}
 	placed := make([][]metadata.NodeID, len(spec.assignments))
 	for _, a := range spec.assignments {
@@ -333,7 +338,8 @@ func (d *draft) checkReplicas(partition int32, replicas []metadata.NodeID, curre
 	}
 	for i, r := range replicas {
 		if slices.Contains(replicas[:i], r) {
-			return fmt.Errorf("%w: broker %d occurs twice in the replicas of partition %d", metadata.ErrInvalidReplicaAssignment, r, partition)
+			return fmt.Errorf("%w: broker %d occurs twice in the replicas of partition %d",
+				metadata.ErrInvalidReplicaAssignment, r, partition)
 		}
 		if _, ok := d.image.Broker(r); !ok {
 			return fmt.Errorf("%w: broker %d is not registered", metadata.ErrInvalidReplicaAssignment, r)

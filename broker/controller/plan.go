@@ -63,7 +63,12 @@ func newPlanBuilder(s *sequence, usage balance.Usage, task *PlanTask) *planBuild
 			}
 			pl.current = append(pl.current, p)
 			pl.partitions = append(pl.partitions, balance.Partition{
-				Topic: t.Name, Index: p.Index, Replicas: target, ReplicationFactor: len(target), Bytes: size, Offline: p.Leader == metadata.NoNode,
+				Topic:             t.Name,
+				Index:             p.Index,
+				Replicas:          target,
+				ReplicationFactor: len(target),
+				Bytes:             size,
+				Offline:           p.Leader == metadata.NoNode,
 			})
 		}
 	}
@@ -167,7 +172,9 @@ func (c *Controller) Balance(image metadata.Image, req kmsg.Request, balanceReq 
 
 // TryBalance is like Balance, but does only as much planning as task allows in one call. If done is
 // false there is no result: the caller calls task.Continue until it returns true, and then TryBalance again.
-func (c *Controller) TryBalance(image metadata.Image, req kmsg.Request, balanceReq *wire.BalanceRequest, usage balance.Usage, task *PlanTask) (res Result, done bool) {
+func (c *Controller) TryBalance(
+	image metadata.Image, req kmsg.Request, balanceReq *wire.BalanceRequest, usage balance.Usage, task *PlanTask,
+) (res Result, done bool) {
 	s := c.newSequence(image)
 	var err error
 	switch balanceReq.Action {

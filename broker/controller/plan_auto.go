@@ -51,7 +51,9 @@ func (c *Controller) AutoBalance(image metadata.Image, usage balance.Usage, cont
 // TryAutoBalance is like AutoBalance, but does only as much planning as task allows in one call. If done is
 // false there is no result: the caller calls task.Continue until it returns true, and then TryAutoBalance
 // again.
-func (c *Controller) TryAutoBalance(image metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID, task *PlanTask) (res Result, done bool) {
+func (c *Controller) TryAutoBalance(
+	image metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID, task *PlanTask,
+) (res Result, done bool) {
 	// pl is the planner's input. The two loops below edit it to state what the plan must achieve.
 	pl := newPlanBuilder(c.newSequence(image), usage, task)
 	for i := range pl.partitions {

@@ -16,14 +16,7 @@ import (
 func (c *Controller) AdvancePlan(image metadata.Image, maxDisruptive int) (res Result, disruptiveStarted int) {
 	s := c.newSequence(image)
 	maxCopies := int(s.brokerConfig().Int("pawl.rebalance.concurrent.copies"))
-	copying := map[metadata.NodeID]int{} // replicas that each node is copying from a leader
-	for p := range image.Reassigning() {
-		for _, n := range without(p.Adding, p.ISR) {
-			if p.Leader != metadata.NoNode {
-				copying[n]++
-			}
-		}
-	}
+	copying := copiesInProgress(image)
 	excluded := func(n metadata.NodeID) bool { return !image.AcceptsReplicas(n) }
 	// busy reports whether a node cannot begin to copy another replica now.
 	busy := func(n metadata.NodeID) bool {
@@ -60,6 +53,19 @@ func (c *Controller) AdvancePlan(image metadata.Image, maxDisruptive int) (res R
 		}
 	}
 	return s.result(nil), disruptiveStarted
+}
+
+// copiesInProgress returns the number of replicas that each node is copying from a leader.
+func copiesInProgress(image metadata.Image) map[metadata.NodeID]int {
+	copying := map[metadata.NodeID]int{}
+	for p := range image.Reassigning() {
+		for _, n := range without(p.Adding, p.ISR) {
+			if p.Leader != metadata.NoNode {
+				copying[n]++
+			}
+		}
+	}
+	return copying
 }
 
 // cancelPlan removes all planned moves and reverts the reassignments that they started.

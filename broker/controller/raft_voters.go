@@ -142,7 +142,8 @@ func (v *View) removeVoter(req *kmsg.RemoveRaftVoterRequest) (*VoterChange, erro
 	}
 	switch {
 	case !isVoter:
-		return nil, fmt.Errorf("%w: node %d with directory %s", metadata.ErrVoterNotFound, req.VoterID, metadata.TopicID(req.VoterDirectoryID))
+		return nil, fmt.Errorf("%w: node %d with directory %s",
+			metadata.ErrVoterNotFound, req.VoterID, metadata.TopicID(req.VoterDirectoryID))
 	case !otherVoterRemains:
 		return nil, fmt.Errorf("%w: node %d is the last voter", metadata.ErrInvalidRequest, req.VoterID)
 	}

@@ -85,24 +85,14 @@ func (c *Controller) RegisterBroker(image metadata.Image, req *kmsg.BrokerRegist
 func (c *Controller) parseRegistration(image metadata.Image, req *kmsg.BrokerRegistrationRequest) (registration, error) {
 	reg := registration{RegisterBroker: metadata.RegisterBroker{Node: metadata.NodeID(req.BrokerID), Incarnation: req.IncarnationID}}
 	if req.ClusterID != c.cfg.ClusterID {
-		return reg, fmt.Errorf("%w: broker %d has cluster id %s, want %s", metadata.ErrInconsistentClusterID, reg.Node, req.ClusterID, c.cfg.ClusterID)
+		return reg, fmt.Errorf("%w: broker %d has cluster id %s, want %s",
+			metadata.ErrInconsistentClusterID, reg.Node, req.ClusterID, c.cfg.ClusterID)
 	}
 	if err := image.FeatureLevel().CheckSupported(wire.SupportedLevel(req)); err != nil {
 		return reg, err
 	}
 
-	hasClientListener := false
-	for i := range req.Listeners {
-		listener := &req.Listeners[i]
-		host := strings.Clone(listener.Host)
-		switch {
-		case listener.Name == peerListener:
-			reg.PeerHost, reg.PeerPort = host, int32(listener.Port)
-		case !hasClientListener:
-			hasClientListener = true
-			reg.Host, reg.Port = host, int32(listener.Port)
-		}
-	}
+	hasClientListener := reg.setAddresses(req.Listeners)
 	if reg.Node < 0 || !hasClientListener {
 		return reg, fmt.Errorf("%w: broker %d has no client listener", metadata.ErrInvalidRegistration, reg.Node)
 	}
@@ -135,6 +125,22 @@ func (c *Controller) parseRegistration(image metadata.Image, req *kmsg.BrokerReg
 		reg.logsRetained = false
 	}
 	return reg, nil
+}
+
+// setAddresses takes the peer address and the client address from the listeners of a request.
+func (r *registration) setAddresses(listeners []kmsg.BrokerRegistrationRequestListener) (hasClientListener bool) {
+	for i := range listeners {
+		listener := &listeners[i]
+		host := strings.Clone(listener.Host)
+		switch {
+		case listener.Name == peerListener:
+			r.PeerHost, r.PeerPort = host, int32(listener.Port)
+		case !hasClientListener:
+			hasClientListener = true
+			r.Host, r.Port = host, int32(listener.Port)
+		}
+	}
+	return hasClientListener
 }
 
 // decodeDamagedLogs returns the logs that a broker reports as corrupt. It returns false if the

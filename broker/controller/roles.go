@@ -61,9 +61,11 @@ func checkPlacementConfig(image metadata.Image, node metadata.NodeID, name strin
 	isDemotion := strings.HasPrefix(name, "pawl.demotion.")
 	switch {
 	case isDemotion && image.FeatureLevel() < metadata.LevelOperations:
-		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelOperations)
+		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade",
+			metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelOperations)
 	case (isCordon || isRebalance) && image.FeatureLevel() < metadata.LevelAvailability:
-		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelAvailability)
+		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade",
+			metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelAvailability)
 	case isCordon && node == metadata.EveryBroker:
 		return fmt.Errorf("%w: %s must be set per broker", metadata.ErrInvalidRequest, name)
 	case (isRebalance || isDemotion) && node != metadata.EveryBroker:

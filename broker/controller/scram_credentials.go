@@ -53,6 +53,7 @@ func (c *Controller) alterSCRAMCredentials(image metadata.Image, req *kmsg.Alter
 	}
 	for _, u := range req.Upsertions {
 		newCredential := scram.NewCredential
+		// A restore from a backup has the stored keys instead of the salted password.
 		if backupwire.ImportKeys.In(&u.UnknownTags) {
 			if err := requireBackupLevel(image); err != nil {
 				return Result{Response: wire.ErrorResponse(req, err)}
@@ -68,14 +69,19 @@ func (c *Controller) alterSCRAMCredentials(image metadata.Image, req *kmsg.Alter
 		if err == nil {
 			records = append(records, change)
 		}
-		resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{User: change.User, ErrorCode: wire.Code(err), ErrorMessage: wire.Message(err)})
+		resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{
+			User:         change.User,
+			ErrorCode:    wire.Code(err),
+			ErrorMessage: wire.Message(err),
+		})
 	}
 	return c.atomicResult(image, req, resp, records)
 }
 
 func requireBackupLevel(image metadata.Image) error {
 	if image.FeatureLevel() < metadata.LevelObjectStorage {
-		return fmt.Errorf("%w: backups need %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelObjectStorage)
+		return fmt.Errorf("%w: backups need %s %d; run pawl cluster upgrade",
+			wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelObjectStorage)
 	}
 	return nil
 }
@@ -104,23 +110,34 @@ func (v *View) describeSCRAMCredentials(req *kmsg.DescribeUserSCRAMCredentialsRe
 	// The image lists a user's credentials together, one per mechanism, so Compact leaves each user once.
 	for _, user := range slices.Compact(users) {
 		result := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: user}
-		err := errNoCredential
-		for _, mechanism := range [...]metadata.SCRAMMechanism{metadata.SCRAMSHA256, metadata.SCRAMSHA512} {
-			if c, ok := v.Image.SCRAMCredential(user, mechanism); ok {
-				info := kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: int8(mechanism), Iterations: c.Iterations}
-				if export {
-					backupwire.Keys{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey}.Set(&info.UnknownTags)
-				}
-				result.CredentialInfos = append(result.CredentialInfos, info)
-				err = nil
-			}
-		}
-		if occurrences[user] > 1 {
-			result.CredentialInfos = nil
+		infos := v.credentialInfos(user, export)
+		var err error
+		switch {
+		case occurrences[user] > 1:
 			err = errDuplicateUser
+		case len(infos) == 0:
+			err = errNoCredential
+		default:
+			result.CredentialInfos = infos
 		}
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.Results = append(resp.Results, result)
 	}
 	return resp
+}
+
+// credentialInfos describes a user's credentials. With export, each entry has the keys in a tagged field.
+func (v *View) credentialInfos(user string, export bool) (infos []kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo) {
+	for _, mechanism := range [...]metadata.SCRAMMechanism{metadata.SCRAMSHA256, metadata.SCRAMSHA512} {
+		c, ok := v.Image.SCRAMCredential(user, mechanism)
+		if !ok {
+			continue
+		}
+		info := kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: int8(mechanism), Iterations: c.Iterations}
+		if export {
+			backupwire.Keys{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey}.Set(&info.UnknownTags)
+		}
+		infos = append(infos, info)
+	}
+	return infos
 }

@@ -32,7 +32,11 @@ func markStaleAddresses(s *sequence, before metadata.Image, registering metadata
 	for b := range before.Brokers() {
 		if b.Node != registering {
 			assert.Reached("controller: registered address marked as stale")
-			marks = append(marks, &metadata.ConfigureBroker{Node: b.Node, Name: metadata.StaleAddressConfig, Value: strconv.FormatInt(int64(b.Epoch), 10)})
+			marks = append(marks, &metadata.ConfigureBroker{
+				Node:  b.Node,
+				Name:  metadata.StaleAddressConfig,
+				Value: strconv.FormatInt(int64(b.Epoch), 10),
+			})
 		}
 	}
 	s.records = slices.Insert(s.records, 0, marks...)

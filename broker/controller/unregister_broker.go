@@ -55,7 +55,8 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 		completeAfter := len(to.ISR) + len(to.ELR)
 		if completeBefore > 0 && completeAfter == 0 {
 			t, _ := s.image.TopicByID(p.Topic)
-			return fmt.Errorf("%w: broker %d is the only replica with all committed records of %s-%d", metadata.ErrInvalidRequest, node, t.Name, p.Index)
+			return fmt.Errorf("%w: broker %d is the only replica with all committed records of %s-%d",
+				metadata.ErrInvalidRequest, node, t.Name, p.Index)
 		}
 		// Declare the node's log lost, so that the change does not keep it as a candidate for leader.
 		s.addChange(p, to, electionOnline, incompleteReplica{node: node, logLost: true})

@@ -13,6 +13,9 @@ import (
 
 // UpdateFeatures
 //
+// The only feature that can change is pawl.version, the counterpart of Kafka's metadata.version. Its value is
+// the cluster's feature level.
+//
 // Behavior:
 //   - The level is raised if every registered broker and every quorum member is
 //     running and supports it. Otherwise the error is INVALID_UPDATE_VERSION and
@@ -63,7 +66,8 @@ func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLev
 		case seen:
 			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, update.Feature)
 		case requested < current:
-			return 0, fmt.Errorf("%w: %s cannot be downgraded from %d to %d", metadata.ErrInvalidUpdateVersion, update.Feature, current, requested)
+			return 0, fmt.Errorf("%w: %s cannot be downgraded from %d to %d",
+				metadata.ErrInvalidUpdateVersion, update.Feature, current, requested)
 		default:
 			level = requested
 			seen = true
@@ -96,19 +100,25 @@ func checkSupport(level metadata.FeatureLevel, nodes []NodeSupport) error {
 	if len(blockers) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s cannot be raised to %d: %s", metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, strings.Join(blockers, "; "))
+	return fmt.Errorf("%w: %s cannot be raised to %d: %s",
+		metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, strings.Join(blockers, "; "))
 }
 
 // checkReservedTopic returns an error if raising the level would make a coordinator use a user's topic.
 func checkReservedTopic(image metadata.Image, level metadata.FeatureLevel) error {
-	check := func(topic string, from metadata.FeatureLevel, subject string) error {
-		if _, exists := image.Topic(topic); !exists || image.FeatureLevel() >= from || level < from {
+	check := func(topic string, reservedFrom metadata.FeatureLevel, subject string) error {
+		_, exists := image.Topic(topic)
+		becomesReserved := image.FeatureLevel() < reservedFrom && level >= reservedFrom
+		if !exists || !becomesReserved {
 			return nil
 		}
 		return fmt.Errorf("%w: %s cannot be raised to %d: %s the name of topic %s; copy the records that you need, then run pawl topic delete %[5]s",
 			metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, subject, topic)
 	}
-	return cmp.Or(check(metadata.ShareGroupState, metadata.LevelQueues, "share groups need"), check(metadata.Schemas, metadata.LevelSchemas, "the schema registry needs"))
+	return cmp.Or(
+		check(metadata.ShareGroupState, metadata.LevelQueues, "share groups need"),
+		check(metadata.Schemas, metadata.LevelSchemas, "the schema registry needs"),
+	)
 }
 
 // updateFeaturesResponse reports an error at the top level only, which clients
