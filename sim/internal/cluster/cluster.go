@@ -126,9 +126,14 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 		NewNode:        func(cfg broker.Config, env broker.Env) Node { return broker.New(cfg, env) },
 		BeforePeerSend: func(simnet.ConnID, kmsg.Request) {},
 		LossyTopics:    map[string]bool{},
-		CleanupTopics:  map[string]bool{metadata.ConsumerOffsets: true, metadata.TransactionState: true, metadata.ShareGroupState: true, metadata.Schemas: true},
-		Counts:         map[string]int64{},
-		Reached:        map[string]int64{},
+		CleanupTopics: map[string]bool{
+			metadata.ConsumerOffsets:  true,
+			metadata.TransactionState: true,
+			metadata.ShareGroupState:  true,
+			metadata.Schemas:          true,
+		},
+		Counts:  map[string]int64{},
+		Reached: map[string]int64{},
 	}
 	c.Net = simnet.New(c.Kernel, simnet.Config{
 		MinDelay:     20 * time.Microsecond,

@@ -130,7 +130,7 @@ func (d *diskIO) drawLatency() time.Duration {
 	return delay + max(0, m.DiskHungUntil.Sub(now))
 }
 
-// withPause adds the pause of background work to the time that a job takes.
+// withPause returns the time that a job took, plus the pause with which job.Pacer throttles background work.
 func (d *diskIO) withPause(dir job.Dir, r *job.Result, took time.Duration) time.Duration {
 	pause := d.pacers[dir].Pause(r, took, time.Duration(d.machine.cluster.Kernel.Now()))
 	if pause > 0 {
@@ -162,16 +162,7 @@ func (d *diskIO) runQueue(q *ioQueue) {
 		if group == nil {
 			break
 		}
-		d.lastID++
-		q.commits = append(q.commits, &inFlightCommit{id: d.lastID, group: group})
-		// Began puts the remaining jobs back. Early results tell the node that appends are readable,
-		// although they are not durable yet.
-		q.Began(group.Large(), rest)
-		if early := group.Early(); len(early) > 0 {
-			d.machine.cluster.Count("append shown early")
-			d.scheduleDelivery(q, completion{results: early, fromCommitGroup: true})
-		}
-		d.machine.setTimer(d.drawLatency()+d.machine.cluster.SyncDelay+d.machine.CommitDelay, timerSyncCommit, d.lastID)
+		d.trackCommit(q, group, rest)
 		jobs = q.Take()
 	}
 	if len(jobs) == 0 {
@@ -186,6 +177,20 @@ func (d *diskIO) runQueue(q *ioQueue) {
 		q.running = true
 		d.scheduleDelivery(q, completion{results: results})
 	}
+}
+
+// trackCommit records a commit group that has begun, and schedules its sync. rest are the jobs that it did not take.
+func (d *diskIO) trackCommit(q *ioQueue, group *job.InFlightCommit, rest []job.Job) {
+	d.lastID++
+	q.commits = append(q.commits, &inFlightCommit{id: d.lastID, group: group})
+	// Began puts the remaining jobs back. Early results tell the node that appends are readable,
+	// although they are not durable yet.
+	q.Began(group.Large(), rest)
+	if early := group.Early(); len(early) > 0 {
+		d.machine.cluster.Count("append shown early")
+		d.scheduleDelivery(q, completion{results: early, fromCommitGroup: true})
+	}
+	d.machine.setTimer(d.drawLatency()+d.machine.cluster.SyncDelay+d.machine.CommitDelay, timerSyncCommit, d.lastID)
 }
 
 // syncCommit makes the segments of a commit group durable.
@@ -256,7 +261,8 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	m.runCatchingPanics(f)
 	m.checkQueuedBytes(disk)
 	if lane != job.Reads {
-		d.queue(queueID(dir, lane)).syncTime += time.Duration((disk.Stats().Syncs-syncsBefore)*c.Config.Load.SyncMicros) * time.Microsecond
+		syncs := disk.Stats().Syncs - syncsBefore
+		d.queue(queueID(dir, lane)).syncTime += time.Duration(syncs*c.Config.Load.SyncMicros) * time.Microsecond
 	}
 	// After the first failed sync, the node must stop using the disk soon, which Machine.afterStep checks.
 	// The checker is told that unsynced writes may be lost.
@@ -350,7 +356,8 @@ func (d *diskIO) runRead() {
 		results[0].Dir = dir
 		d.lastID++
 		d.reads[d.lastID] = d.withLowSpace(results[0])
-		d.machine.setTimer(d.readDelay(d.withPause(dir, &results[0], d.drawLatency())), timerDeliverRead, d.lastID)
+		delay := d.withPause(dir, &results[0], d.drawLatency())
+		d.machine.setTimer(d.readDelay(delay), timerDeliverRead, d.lastID)
 	}
 }
 

@@ -182,15 +182,7 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 		if !configured && dir > 0 {
 			d.nextPresence = Unconfigured
 		}
-		// Start the new process's state: it finds the disk as planned, and by default its successor will
-		// find it usable.
-		d.presence = d.nextPresence
-		d.nextPresence = Usable
-		d.wasClosed = d.closed
-		d.closed = false
-		d.failed = d.presence == Unusable || d.presence == Unidentified
-		d.syncFailedAt = 0
-		d.errorsAtBoot = diskErrors(disk)
+		d.resetForProcess(disk)
 		if dir == 0 || !configured {
 			continue
 		}
@@ -207,6 +199,18 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 		m.scheduleDiskRepair()
 	}
 	return 1 + len(cfg.MoreDirs)
+}
+
+// resetForProcess prepares the drive for a new process. That finds the disk as planned, and by default its successor
+// will find it usable.
+func (d *drive) resetForProcess(disk *simdisk.Disk) {
+	d.presence = d.nextPresence
+	d.nextPresence = Usable
+	d.wasClosed = d.closed
+	d.closed = false
+	d.failed = d.presence == Unusable || d.presence == Unidentified
+	d.syncFailedAt = 0
+	d.errorsAtBoot = diskErrors(disk)
 }
 
 // lacksDisk reports whether the running process is missing a disk: one has failed, or was left out of

@@ -196,7 +196,8 @@ func (c *Cluster) TraceState() {
 		trace.Line(m.Name, fmt.Sprintf("is %s; metadata offset %d", phase, m.Node.Image().Offset()))
 		for _, s := range m.Node.Table().Status() {
 			trace.Line(m.Name, fmt.Sprintf("%s-%d leads=%t settled=%t in_sync=%t leader=%d epoch=%d start=%d hw=%d disk=%d end=%d corruption=%v lags=%v",
-				s.Topic, s.Log.Partition, s.Leads, s.Settled, s.InSync, s.Leader, s.LeaderEpoch, s.LogStart, s.HighWatermark, s.OnDisk, s.LogEnd, s.Damage, s.Lags))
+				s.Topic, s.Log.Partition, s.Leads, s.Settled, s.InSync, s.Leader, s.LeaderEpoch,
+				s.LogStart, s.HighWatermark, s.OnDisk, s.LogEnd, s.Damage, s.Lags))
 		}
 	}
 }

@@ -103,7 +103,8 @@ func (m *Machine) boot() {
 // diskErrors counts the injected errors that justify giving up a disk.
 func diskErrors(disk *simdisk.Disk) (n int64) {
 	for _, f := range []simdisk.Fault{
-		simdisk.ReadError, simdisk.WriteError, simdisk.SyncError, simdisk.BrokenSector, simdisk.NameError, simdisk.ReadOnly, simdisk.NoFiles, simdisk.FullSync,
+		simdisk.ReadError, simdisk.WriteError, simdisk.SyncError, simdisk.BrokenSector,
+		simdisk.NameError, simdisk.ReadOnly, simdisk.NoFiles, simdisk.FullSync,
 	} {
 		n += disk.Hits(f)
 	}

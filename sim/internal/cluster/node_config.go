@@ -54,9 +54,9 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort
 		cfg.PeerHost, cfg.PeerPort = m.Name, m.peerAddress().Port
-		// The format is that of broker/internal/protocol/listeners.
+		// The star marks the first plaintext listener; see broker/internal/protocol/listeners.
 		if c.SASL != nil {
-			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%[1]s:%[4]d", m.Name, clientPort, SASLListener, SASLPort)
+			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%s:%d", m.Name, clientPort, SASLListener, m.Name, SASLPort)
 		}
 		cfg.Rack = kafka.Rack(m.Index)
 		cfg.Membership.JumpProbation = jumpProbation // how long a node distrusts its wall clock after a jump

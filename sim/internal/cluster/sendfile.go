@@ -8,10 +8,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// This file models what sendfile leaves behind. The simulated network copies a response at once, but a real socket
-// refers to the file's cached pages until the other side has read them.
+// This file checks that a node never overwrites bytes that sendfile has queued on a socket, which the reuse of segment
+// files (pawl.segment.reuse.ms) could do. The simulated network copies a response at once, but a real socket refers to
+// the file's cached pages until the other side has read them.
 
-// sendFrame returns the bytes of a response, which it reads from the disks.
+// sendFrame returns the bytes of a response. It reads the frame's holes, which stand for regions of files, from the disks.
 func (m *Machine) sendFrame(frame *wire.Frame) ([]byte, error) {
 	if len(frame.Holes) == 0 || m.cluster.Config.Cleanup.ReuseMillis == 0 {
 		return transport.Flatten(frame)
@@ -25,8 +26,7 @@ func (m *Machine) sendFrame(frame *wire.Frame) ([]byte, error) {
 }
 
 // queueOnSocket makes the disks treat the larger regions of a response as held by a socket, for a time that ranges
-// from nothing to that of a stalled consumer. The others are copied, as in production. A replica that moves has files
-// of the same names on two disks, so a disk holds nothing unless it has been read since readsBefore.
+// from nothing to that of a stalled consumer. Smaller regions are copied, as in production.
 func (m *Machine) queueOnSocket(holes []wire.Hole, readsBefore map[job.Dir]int64) {
 	const minSendfileBytes, maxCallsExponent = 200, 14
 	for _, h := range holes {
@@ -37,9 +37,11 @@ func (m *Machine) queueOnSocket(holes []wire.Hole, readsBefore map[job.Dir]int64
 		_ = vfs.WithOSFile(r.File, nil) // marks the file as sent; it has no descriptor, so nothing is called
 		for dir := range m.Disks {
 			disk := m.DiskAt(dir)
+			// A replica that moves has files of the same names on two disks. Only one that was just read counts.
 			if disk.Stats().Reads == readsBefore[dir] {
 				continue
 			}
+			// The time is a number of file-system calls. The disk's hash serves as a random number.
 			calls := int64(1) << (uint64(disk.Sum()) % maxCallsExponent)
 			disk.QueueOnSocket(r.File.Name(), r.Pos, r.Len, calls)
 		}

@@ -392,7 +392,8 @@ func (s *server) checkLeaks() {
 		return
 	}
 	if u := s.transport.Usage(); u.MemoryBytes != 0 || u.Draining != 0 {
-		s.machine.cluster.Check.Violate("request memory is released", "%s is idle but holds %d bytes and %d closed connections", s.machine.Name, u.MemoryBytes, u.Draining)
+		s.machine.cluster.Check.Violate("request memory is released", "%s is idle but holds %d bytes and %d closed connections",
+			s.machine.Name, u.MemoryBytes, u.Draining)
 	}
 }
 

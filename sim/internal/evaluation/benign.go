@@ -30,27 +30,25 @@ func (s *Scenario) drawEpisodes(rng *rand.Rand, e episode, apply func(m *minute,
 // drawSlowdowns adds temporary increases of disk and network latency: short strong ones and long mild
 // ones on single nodes, and some on all nodes at once.
 func (s *Scenario) drawSlowdowns(rng *rand.Rand) {
+	s.drawSlowdownsOf(rng, func(m *minute) *[numNodes]int64 { return &m.commitMicros })
+	s.drawSlowdownsOf(rng, func(m *minute) *[numNodes]int64 { return &m.rttMicros })
+}
+
+// drawSlowdownsOf draws the slowdowns of either the disks or the links, as selected by latencies.
+func (s *Scenario) drawSlowdownsOf(rng *rand.Rand, latencies func(*minute) *[numNodes]int64) {
 	local := episode{meanGapMinutes: Day, minMinutes: 1, maxMinutes: 30, minPercent: 200, maxPercent: 1000}
 	lasting := episode{meanGapMinutes: 14 * Day, minMinutes: Day, maxMinutes: 7 * Day, minPercent: 120, maxPercent: 180}
 	shared := episode{meanGapMinutes: 3 * Day, minMinutes: 30, maxMinutes: 240, minPercent: 200, maxPercent: 800}
-	// Draw the episodes once for the disks and once for the links. slow scales the latencies with indexes in
-	// [from, to).
-	for _, latencies := range []func(*minute) *[numNodes]int64{
-		func(m *minute) *[numNodes]int64 { return &m.commitMicros },
-		func(m *minute) *[numNodes]int64 { return &m.rttMicros },
-	} {
-		slow := func(from, to int) func(*minute, int64) {
-			return func(m *minute, percent int64) {
-				for n := from; n < to; n++ {
-					latencies(m)[n] = latencies(m)[n] * percent / 100
-				}
-			}
-		}
-		s.drawEpisodes(rng, shared, slow(0, numNodes))
+
+	s.drawEpisodes(rng, shared, func(m *minute, percent int64) {
 		for n := range numNodes {
-			s.drawEpisodes(rng, local, slow(n, n+1))
-			s.drawEpisodes(rng, lasting, slow(n, n+1))
+			latencies(m)[n] = latencies(m)[n] * percent / 100
 		}
+	})
+	for n := range numNodes {
+		slowOne := func(m *minute, percent int64) { latencies(m)[n] = latencies(m)[n] * percent / 100 }
+		s.drawEpisodes(rng, local, slowOne)
+		s.drawEpisodes(rng, lasting, slowOne)
 	}
 }
 

@@ -140,7 +140,10 @@ func (c *clients) removeRetention() {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topicName,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: unlimited}, {Name: "retention.bytes", Value: unlimited}},
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "retention.ms", Value: unlimited},
+			{Name: "retention.bytes", Value: unlimited},
+		},
 	}}
 	c.conns.Send(req, func(resp kmsg.Response, err error) {
 		c.retentionRemoved = err == nil && len(kafka.ErrorCodes(resp)) == 0

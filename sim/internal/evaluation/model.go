@@ -63,7 +63,12 @@ type modelSegment struct{ records, firstMillis, lastMillis int64 }
 func newModelLog(s *Scenario) *modelLog {
 	l := &modelLog{meanRecords: logUniform(kernel.Stream(s.seed, "rate"), 3000, 300_000)}
 	retained := l.toBytes(1000 * s.retentionMinutes)
-	l.Partition = telemetry.Partition{Topic: topicName, RetentionMillis: s.retentionMinutes * minuteMillis, RetentionBytes: -1, SegmentBytes: retained / segmentsPerLog}
+	l.Partition = telemetry.Partition{
+		Topic:           topicName,
+		RetentionMillis: s.retentionMinutes * minuteMillis,
+		RetentionBytes:  -1,
+		SegmentBytes:    retained / segmentsPerLog,
+	}
 	if s.retentionBySize {
 		l.RetentionMillis, l.RetentionBytes = -1, retained
 	}

@@ -196,16 +196,16 @@ func (s *Scenario) drawFault(rng *rand.Rand) {
 	ramp := logUniform(rng, 120, min(length/3, 2*Day))    // minutes until the fault has its full strength
 	curve := fault.Curve(rng.IntN(int(fault.CurveCount))) // the shape of a slowdown over time
 	factor := logUniform(rng, 10, 50)                     // the final strength of a slowdown
-	// variant chooses between two forms of a fault. For SlowLink, it slows both of the node's links instead of
-	// one. A DiskFull fault has three forms: the load grows (loadGrows), or else retention is removed
-	// (variant), or else unrelated files fill the disk.
-	variant := rng.IntN(2) == 0
-	incidents := between(rng, 8, 24) // the expected number of read errors or crashes during the ramp
+	// A DiskFull fault has three forms: the load grows, or else retention is removed, or else unrelated files fill
+	// the disk. A SlowLink fault slows one or both of the node's links.
+	removesRetention := rng.IntN(2) == 0
+	slowsBothLinks := removesRetention // one draw serves both kinds of fault
+	incidents := between(rng, 8, 24)   // the expected number of read errors or crashes during the ramp
 	// A slow group still reads this share. A third of the time it stops altogether.
 	consumerPercent := max(between(rng, -25, 50), 0)
 	loadGrows := !s.retentionBySize && rng.IntN(2) == 0
 
-	s.logsGrow = s.faultKind == predict.DiskFull && (loadGrows || variant)
+	s.logsGrow = s.faultKind == predict.DiskFull && (loadGrows || removesRetention)
 	if s.faultKind != predict.DiskFull && s.faultKind != predict.RetentionLoss && s.faultKind != noFault {
 		s.failsAt = s.onset + int(ramp)
 	}
@@ -218,7 +218,7 @@ func (s *Scenario) drawFault(rng *rand.Rand) {
 			switch {
 			case loadGrows:
 				m.load += m.load * min(elapsed, 4*ramp) / ramp
-			case variant:
+			case removesRetention:
 				m.retentionRemoved = true
 			default:
 				m.otherFiles[node] += s.headroom[node] * elapsed / ramp
@@ -229,7 +229,7 @@ func (s *Scenario) drawFault(rng *rand.Rand) {
 			m.commitMicros[node] = m.commitMicros[node] * slowdown / 1000
 		case predict.SlowLink:
 			for link := range numNodes {
-				if link == (node+1)%numNodes || variant && link != node {
+				if link == (node+1)%numNodes || slowsBothLinks && link != node {
 					m.rttMicros[link] = m.rttMicros[link] * slowdown / 1000
 				}
 			}

@@ -31,29 +31,9 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 		if failed && f.affected[n] {
 			correctFrom = f.onset
 		}
-		// trigger turns scores into warnings, as it does in a node. Its zero value is idle.
-		var trigger predict.Trigger
-		wasFiring := false
-		for now, score := range series {
-			// A score on the safe side of the level leaves an idle trigger as it is. Skipping this common
-			// case saves most of the cost of tuning.
-			onSafeSide := score < threshold.Level
-			if threshold.Below { // low scores are the dangerous ones
-				onSafeSide = score > threshold.Level
-			}
-			if onSafeSide && trigger == (predict.Trigger{}) {
-				continue
-			}
-			firing := trigger.Observe(score, threshold)
-			if firing && now >= correctFrom {
-				lead = max(lead, len(series)-1-now)
-				break
-			}
-			if firing && !wasFiring {
-				t.FalseAlarms++
-			}
-			wasFiring = firing
-		}
+		nodeLead, falseAlarms := replay(series, threshold, correctFrom)
+		lead = max(lead, nodeLead)
+		t.FalseAlarms += falseAlarms
 	}
 	if failed {
 		t.Failures++
@@ -61,6 +41,34 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 	if lead >= MinLead {
 		t.Leads = append(t.Leads, int64(lead))
 	}
+}
+
+// replay applies a threshold to one node's scores. lead is the minutes from the first correct warning to the end of
+// the series, or 0. falseAlarms counts the warnings that started before the minute correctFrom.
+func replay(series []int64, threshold predict.Threshold, correctFrom int) (lead int, falseAlarms int64) {
+	// trigger turns scores into warnings, as it does in a node. Its zero value is idle.
+	var trigger predict.Trigger
+	wasFiring := false
+	for now, score := range series {
+		// A score on the safe side of the level leaves an idle trigger as it is. Skipping this common
+		// case saves most of the cost of tuning.
+		onSafeSide := score < threshold.Level
+		if threshold.Below { // low scores are the dangerous ones
+			onSafeSide = score > threshold.Level
+		}
+		if onSafeSide && trigger == (predict.Trigger{}) {
+			continue
+		}
+		firing := trigger.Observe(score, threshold)
+		if firing && now >= correctFrom {
+			return len(series) - 1 - now, falseAlarms
+		}
+		if firing && !wasFiring {
+			falseAlarms++
+		}
+		wasFiring = firing
+	}
+	return 0, falseAlarms
 }
 
 // Merge adds the counts of another tally.

@@ -44,21 +44,7 @@ func (t *Trace) record(observations *[numNodes]observation) bool {
 	s := t.scenario
 	for n := range observations {
 		o := &observations[n]
-		measured := t.meters[n].measure(t.minutes, &s.minutes[t.minutes], n, o)
-		for kind := range predict.Kinds {
-			values := [Methods]int64{Shipped: predict.NoScore, Tuned: predict.NoScore, Fixed: measured[kind]}
-			if o.predictor != nil {
-				values[Tuned] = o.predictor.Scores()[kind]
-				values[Shipped] = 0
-				if o.predictor.Firing(kind) {
-					values[Shipped] = 1
-				}
-			}
-			for method, v := range values {
-				series := &t.series[method][kind][n]
-				*series = append(slices.Grow(*series, len(s.minutes)-t.minutes), v)
-			}
-		}
+		t.recordScores(n, o)
 		t.recordSlowDisk(n, o)
 		if o.lostRecords {
 			t.fail(predict.RetentionLoss, n)
@@ -71,6 +57,26 @@ func (t *Trace) record(observations *[numNodes]observation) bool {
 		t.fail(s.faultKind, s.faultyNode)
 	}
 	return t.failure == nil && t.minutes < len(s.minutes)
+}
+
+// recordScores appends the current minute to each of node n's series.
+func (t *Trace) recordScores(n int, o *observation) {
+	s := t.scenario
+	measured := t.meters[n].measure(t.minutes, &s.minutes[t.minutes], n, o)
+	for kind := range predict.Kinds {
+		values := [Methods]int64{Shipped: predict.NoScore, Tuned: predict.NoScore, Fixed: measured[kind]}
+		if o.predictor != nil {
+			values[Tuned] = o.predictor.Scores()[kind]
+			values[Shipped] = 0
+			if o.predictor.Firing(kind) {
+				values[Shipped] = 1
+			}
+		}
+		for method, v := range values {
+			series := &t.series[method][kind][n]
+			*series = append(slices.Grow(*series, len(s.minutes)-t.minutes), v)
+		}
+	}
 }
 
 // recordSlowDisk counts the start of a disk-slow alert as benign, unless the scenario's fault is slowing

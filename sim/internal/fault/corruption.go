@@ -3,6 +3,7 @@ package fault
 // This file has the faults that destroy durable data on the target's disk.
 
 import (
+	"math/rand/v2"
 	"path"
 	"slices"
 	"strings"
@@ -22,13 +23,7 @@ func corrupt(f *occurrence) {
 	if len(files) == 0 {
 		return
 	}
-	file := files[rng.IntN(len(files))]
-	// Prefer the clean-shutdown marker half the time. It exists only between two processes, and would
-	// otherwise rarely be hit.
-	marker := slices.IndexFunc(files, func(info simdisk.FileInfo) bool { return info.Name == "clean" })
-	if marker >= 0 && rng.IntN(2) == 0 {
-		file = files[marker]
-	}
+	file := drawFileToCorrupt(rng, files)
 	if file.Synced == 0 {
 		return
 	}
@@ -73,6 +68,17 @@ func corrupt(f *occurrence) {
 		f.cluster.Check.Changed = append(f.cluster.Check.Changed, file.Name)
 	}
 	f.cluster.Kernel.Trace.Line("fault", kind.String()+" in "+file.Name)
+}
+
+func drawFileToCorrupt(rng *rand.Rand, files []simdisk.FileInfo) simdisk.FileInfo {
+	file := files[rng.IntN(len(files))]
+	// Prefer the clean-shutdown marker half the time. It exists only between two processes, and would
+	// otherwise rarely be hit.
+	marker := slices.IndexFunc(files, func(info simdisk.FileInfo) bool { return info.Name == "clean" })
+	if marker >= 0 && rng.IntN(2) == 0 {
+		file = files[marker]
+	}
+	return file
 }
 
 // wipe replaces the target's disks with empty ones, unless it holds the last copy of a partition.

@@ -42,21 +42,24 @@ func rollBack(f *occurrence) {
 	earlier := f.disk().Contents()
 	delay := f.duration(kernel.Skewed(f.rng, 50*time.Millisecond, 4*time.Second))
 	f.after(delay, func() {
-		f.changeFiles(func(files simdisk.Contents) string {
-			if f.rng.IntN(2) == 0 {
-				clear(files)
-				maps.Copy(files, earlier)
-				return "directory rolled back"
-			}
-			hasChanged := func(name string) bool { return files[name] == nil || !bytes.Equal(files[name], earlier[name]) }
-			name := pickFile(f.rng, earlier, hasChanged)
-			if name == "" {
-				return ""
-			}
-			files[name] = earlier[name]
-			return name + " rolled back"
-		})
+		f.changeFiles(func(files simdisk.Contents) string { return restoreEarlier(f.rng, files, earlier) })
 	})
+}
+
+// restoreEarlier replaces all files, or one, with the earlier contents. It describes what it did, or returns "".
+func restoreEarlier(rng *rand.Rand, files, earlier simdisk.Contents) string {
+	if rng.IntN(2) == 0 {
+		clear(files)
+		maps.Copy(files, earlier)
+		return "directory rolled back"
+	}
+	hasChanged := func(name string) bool { return files[name] == nil || !bytes.Equal(files[name], earlier[name]) }
+	name := pickFile(rng, earlier, hasChanged)
+	if name == "" {
+		return ""
+	}
+	files[name] = earlier[name]
+	return name + " rolled back"
 }
 
 // corruptFile truncates, empties, removes or corrupts one file, or removes its directory.

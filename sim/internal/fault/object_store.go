@@ -28,6 +28,7 @@ func registerStoreFault(name string, inject func(*occurrence), description strin
 
 func storeOutage(f *occurrence) {
 	f.count()
+	// With a nil error, requests time out.
 	errs := []error{nil, nil, objstore.ErrUnavailable, objstore.ErrThrottled, objstore.ErrDenied, objstore.ErrNoBucket}
 	faults := &f.cluster.Objects.Faults
 	faults.OutageErr = errs[f.rng.IntN(len(errs))]
@@ -44,7 +45,7 @@ func storeLateWrites(f *occurrence) {
 	raiseStoreFaults(f, &s.LostResponsePercent, &s.LateWritePercent)
 }
 
-// raiseStoreFaults gives each of some faults of the store a random probability for a while.
+// raiseStoreFaults sets each of the given fault probabilities to a random value, and resets them to 0 after a while.
 func raiseStoreFaults(f *occurrence, percents ...*int) {
 	f.count()
 	for _, p := range percents {

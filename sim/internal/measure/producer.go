@@ -81,20 +81,22 @@ func (p *producer) idle() bool {
 // start offers records to the partitions in turn for a time.
 func (p *producer) start(duration time.Duration) {
 	end := p.Kernel.Now().Add(duration)
-	every := func(interval time.Duration, f func()) {
-		var tick func()
-		tick = func() {
-			if p.Kernel.Now() < end {
-				f()
-				after(p.Kernel, interval, tick)
-			}
-		}
-		tick()
-	}
-	every(time.Second/time.Duration(p.Config.Load.RecordsPerSecond), p.offer)
+	p.repeatUntil(end, time.Second/time.Duration(p.Config.Load.RecordsPerSecond), p.offer)
 	if p.Config.Acks == 0 && len(p.Machines) > 1 {
-		every(metadataAge, func() { p.conns.LookUpLeader(partition(0)) })
+		p.repeatUntil(end, metadataAge, func() { p.conns.LookUpLeader(partition(0)) })
 	}
+}
+
+// repeatUntil calls f now and after each interval, until end.
+func (p *producer) repeatUntil(end clock.Instant, interval time.Duration, f func()) {
+	var tick func()
+	tick = func() {
+		if p.Kernel.Now() < end {
+			f()
+			after(p.Kernel, interval, tick)
+		}
+	}
+	tick()
 }
 
 func (p *producer) offer() {
@@ -115,7 +117,8 @@ func (s *sender) nextBatch() {
 	maxBytes := min(batchBytes, s.Config.SegmentBytes/2)
 	maxRecords := max(1, int(maxBytes/s.Config.MaxRecord))
 	n := min(len(s.queued), maxRecords)
-	s.inFlight, s.queued, s.batch = s.queued[:n], s.queued[n:], nil
+	s.inFlight, s.queued = s.queued[:n], s.queued[n:]
+	s.batch = nil
 	if n > 0 {
 		s.attempt()
 	}
@@ -216,7 +219,9 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 func (s *sender) acknowledge(node int, sentAt clock.Instant) {
 	for _, index := range s.inFlight {
 		r := &s.records[index]
-		r.acked, r.ackedBy, r.sentAt, r.ackedAt = true, node, sentAt, s.Kernel.Now()
+		r.acked = true
+		r.ackedBy = node
+		r.sentAt, r.ackedAt = sentAt, s.Kernel.Now()
 	}
 	if s.identity != nil {
 		s.identity.BaseSequence = s.identity.BaseSequence.Add(int32(len(s.inFlight)))

@@ -22,33 +22,46 @@ import (
 func (r *run) readTopic() (copies []int, ok bool) {
 	copies = make([]int, len(r.producer.records))
 	for index := range int(r.Config.Partitions) {
-		p := partition(index)
-		// end becomes the high watermark. It starts at 1 only to force the first fetch.
-		next, end := record.Offset(0), record.Offset(1)
-		for next < end && !r.Failed() {
-			send := func(callback kafka.Callback) { r.admin.SendToLeader(p, nil, fetchRequest(index, next), callback) }
-			r.request(fmt.Sprintf("%s cannot be read after the faults", p), send, func(resp kmsg.Response) bool {
-				got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-				if got.ErrorCode != 0 {
-					r.admin.InvalidateLeader(p)
-					return false
-				}
-				from := next
-				next, end = r.countCopies(index, next, got.RecordBatches, copies), record.Offset(got.HighWatermark)
-				return next > from || next >= end
-			})
-		}
+		r.readPartition(index, copies)
 	}
 	return copies, !r.Failed()
 }
 
+// readPartition fetches a partition up to its high watermark, and adds its records to copies.
+func (r *run) readPartition(index int, copies []int) {
+	p := partition(index)
+	// end becomes the high watermark. It starts at 1 only to force the first fetch.
+	next, end := record.Offset(0), record.Offset(1)
+	for next < end && !r.Failed() {
+		send := func(callback kafka.Callback) { r.admin.SendToLeader(p, nil, fetchRequest(index, next), callback) }
+		madeProgress := func(resp kmsg.Response) bool {
+			got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+			if got.ErrorCode != 0 {
+				r.admin.InvalidateLeader(p)
+				return false
+			}
+			from := next
+			next = r.countCopies(index, next, got.RecordBatches, copies)
+			end = record.Offset(got.HighWatermark)
+			return next > from || next >= end
+		}
+		r.request(fmt.Sprintf("%s cannot be read after the faults", p), send, madeProgress)
+	}
+}
+
 func fetchRequest(index int, from record.Offset) *kmsg.FetchRequest {
 	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = int32(index), int64(from), 1<<20, -1
+	part.Partition = int32(index)
+	part.FetchOffset = int64(from)
+	part.PartitionMaxBytes = 1 << 20
+	part.CurrentLeaderEpoch = -1
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.Partitions = cluster.MainTopic, []kmsg.FetchRequestTopicPartition{part}
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.SessionEpoch, req.MaxBytes, req.Topics = -1, -1, 1<<20, []kmsg.FetchRequestTopic{topic}
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.MaxBytes = 1 << 20
+	req.Topics = []kmsg.FetchRequestTopic{topic}
 	return req
 }
 
@@ -153,7 +166,7 @@ func (h *leaderHistory) ImageChanged(*cluster.Machine) {
 	for index, until := range h.ledUntil {
 		p, ok := image.Partition(topic.ID, int32(index))
 		for node := range until {
-			until[node] = min(until[node], h.cluster.Kernel.Now())
+			until[node] = min(until[node], h.cluster.Kernel.Now()) // changes only the previous leader's entry
 			if ok && p.Leader == metadata.NodeID(node+1) {
 				until[node] = clock.Never
 			}

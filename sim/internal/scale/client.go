@@ -117,41 +117,13 @@ func (c *client) refreshMetadata() error {
 // sendToLeaders sends requests of up to perRequest partitions to their leaders, one at a time to each. build makes
 // a request, and handle must set done for each partition that succeeded. The other partitions are tried again
 // after a metadata refresh, up to maxAttempts times.
-func (c *client) sendToLeaders(parts []*partitionState, perRequest int, build func([]*partitionState) kmsg.Request, handle func(kmsg.Response)) error {
+func (c *client) sendToLeaders(parts []*partitionState, perRequest int, build func([]*partitionState) kmsg.Request,
+	handle func(kmsg.Response)) error {
 	for _, p := range parts {
 		p.done = false
 	}
 	for range maxAttempts {
-		queues := make([][]*partitionState, len(c.cluster.Machines)) // the partitions yet to be sent, by leader
-		inFlight := 0
-		for _, p := range parts {
-			if p.leader >= 0 {
-				queues[p.leader] = append(queues[p.leader], p)
-			}
-		}
-		// sendNext sends a node its next request, and continues from the response unless that failed.
-		var sendNext func(node int)
-		sendNext = func(node int) {
-			n := min(perRequest, len(queues[node]))
-			if n == 0 {
-				return
-			}
-			req := build(queues[node][:n])
-			queues[node] = queues[node][n:]
-			inFlight++
-			c.conns.SendToNode(node, req, func(resp kmsg.Response, err error) {
-				inFlight--
-				if err == nil {
-					handle(resp)
-					sendNext(node)
-				}
-			})
-		}
-		for node := range queues {
-			sendNext(node)
-		}
-		c.cluster.RunUntil(time.Hour, func() bool { return inFlight == 0 }) // requests time out long before
-
+		c.sendRound(parts, perRequest, build, handle)
 		// Keep only the partitions that have failed.
 		parts = slices.DeleteFunc(slices.Clone(parts), func(p *partitionState) bool { return p.done })
 		if len(parts) == 0 || c.cluster.Ended() {
@@ -163,6 +135,40 @@ func (c *client) sendToLeaders(parts []*partitionState, perRequest int, build fu
 		}
 	}
 	return fmt.Errorf("%d partitions keep failing, among them %s", len(parts), parts[0].Partition)
+}
+
+// sendRound makes one attempt of sendToLeaders, and waits until no request is in flight.
+func (c *client) sendRound(parts []*partitionState, perRequest int,
+	build func([]*partitionState) kmsg.Request, handle func(kmsg.Response)) {
+	queues := make([][]*partitionState, len(c.cluster.Machines)) // the partitions yet to be sent, by leader
+	inFlight := 0
+	for _, p := range parts {
+		if p.leader >= 0 {
+			queues[p.leader] = append(queues[p.leader], p)
+		}
+	}
+	// sendNext sends a node its next request, and continues from the response unless that failed.
+	var sendNext func(node int)
+	sendNext = func(node int) {
+		n := min(perRequest, len(queues[node]))
+		if n == 0 {
+			return
+		}
+		req := build(queues[node][:n])
+		queues[node] = queues[node][n:]
+		inFlight++
+		c.conns.SendToNode(node, req, func(resp kmsg.Response, err error) {
+			inFlight--
+			if err == nil {
+				handle(resp)
+				sendNext(node)
+			}
+		})
+	}
+	for node := range queues {
+		sendNext(node)
+	}
+	c.cluster.RunUntil(time.Hour, func() bool { return inFlight == 0 }) // requests time out long before
 }
 
 // produce appends one record to each partition with acks=all.
