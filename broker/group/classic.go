@@ -299,7 +299,8 @@ func (g *classicGroup) checkInvariants() {
 	for _, m := range g.members {
 		assert.That(g.membersByID[m.id] == m && !m.pending && !m.removed && m.group == g, "group: member is missing from the index")
 		assert.That(!m.deferredJoin.waiting || g.state == classicPreparing, "group: pending JoinGroup outside a rebalance")
-		assert.That(!m.deferredSync.waiting || (g.state == classicCompleting && !m.syncPending), "group: pending SyncGroup outside CompletingRebalance")
+		assert.That(!m.deferredSync.waiting || (g.state == classicCompleting && !m.syncPending),
+			"group: pending SyncGroup outside CompletingRebalance")
 		// A member needs a session timer unless it waits for a SyncGroup response, or for a JoinGroup
 		// response other than its first.
 		awaitsResponse := (m.deferredJoin.waiting && !m.isNew) || m.deferredSync.waiting
@@ -319,8 +320,9 @@ func (g *classicGroup) checkInvariants() {
 			assert.That(g.staticMembers[*m.instanceID] == m, "group: static member is missing from the instance index")
 		}
 	}
-	assert.That(g.awaitingJoin == deferredJoins && g.pendingSyncs == pendingSyncs && len(g.staticMembers) == numStatic && maps.Equal(g.protocolCounts, supported),
-		"group: inconsistent member counts")
+	countsMatch := g.awaitingJoin == deferredJoins && g.pendingSyncs == pendingSyncs && len(g.staticMembers) == numStatic
+	assert.That(countsMatch && maps.Equal(g.protocolCounts, supported), "group: inconsistent member counts")
+
 	joinPhaseOver := g.state == classicCompleting || g.state == classicStable
 	assert.That(g.pendingSyncs == 0 || joinPhaseOver, "group: SyncGroup expected before the join phase ended")
 	assert.That((g.leader == nil) == (len(g.members) == 0), "group: leader and member list are inconsistent")

@@ -84,7 +84,8 @@ func (s *Shard) validateJoin(req joinRequest) error {
 	}
 	sessionTimeout := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
 	if sessionTimeout < s.cfg.MinSession || sessionTimeout > s.cfg.MaxSession {
-		return fmt.Errorf("%w: %v is outside the allowed range %v to %v", wire.ErrInvalidSession, sessionTimeout, s.cfg.MinSession, s.cfg.MaxSession)
+		return fmt.Errorf("%w: %v is outside the allowed range %v to %v",
+			wire.ErrInvalidSession, sessionTimeout, s.cfg.MinSession, s.cfg.MaxSession)
 	}
 	instanceID := ""
 	if req.InstanceID != nil {
@@ -241,24 +242,8 @@ func (g *classicGroup) replaceStaticMember(old *classicMember, req joinRequest, 
 	req.applyTo(m)
 	old.failPendingJoin(old.id, wire.ErrFencedInstance, out)
 	old.failPendingSync(wire.ErrFencedInstance, out)
-
-	// Put the new member in the old one's place.
-	for i := range g.members {
-		if g.members[i] == old {
-			g.members[i] = m
-		}
-	}
-	g.countProtocols(old.protocols, -1)
-	g.countProtocols(m.protocols, 1)
-	delete(g.membersByID, old.id)
-	g.membersByID[m.id] = m
-	g.staticMembers[*m.instanceID] = m
 	wasLeader := g.leader == old
-	if wasLeader {
-		g.leader = m
-	}
-	old.removed = true
-	old.protocols, old.assignment = nil, nil
+	g.substitute(old, m)
 	m.renewSession(req.at)
 
 	// Avoid a rebalance if the group would select the same protocol, the member subscribes to the same
@@ -278,6 +263,25 @@ func (g *classicGroup) replaceStaticMember(old *classicMember, req joinRequest, 
 	g.persistStaticMemberID(m, out)
 	req.deferResponse(m, out)
 	g.prepareRebalanceOrCompleteJoin(req.rebalanceCause("static member replaced", m), req.at, out)
+}
+
+// substitute puts the static member m in the place of old: in the member list, in the indexes, and as leader.
+func (g *classicGroup) substitute(old, m *classicMember) {
+	for i := range g.members {
+		if g.members[i] == old {
+			g.members[i] = m
+		}
+	}
+	g.countProtocols(old.protocols, -1)
+	g.countProtocols(m.protocols, 1)
+	delete(g.membersByID, old.id)
+	g.membersByID[m.id] = m
+	g.staticMembers[*m.instanceID] = m
+	if g.leader == old {
+		g.leader = m
+	}
+	old.removed = true
+	old.protocols, old.assignment = nil, nil
 }
 
 // sameSubscription reports whether m's subscription has the same topics as oldSubscription.
@@ -313,7 +317,11 @@ func (g *classicGroup) replyJoin(m *classicMember, handle responseHandle, skipAs
 		resp.SkipAssignment = skipAssignment
 		resp.Members = make([]kmsg.JoinGroupResponseMember, len(g.members))
 		for i, m := range g.members {
-			resp.Members[i] = kmsg.JoinGroupResponseMember{MemberID: m.id, InstanceID: m.instanceID, ProtocolMetadata: m.protocolMetadata(g.protocol)}
+			resp.Members[i] = kmsg.JoinGroupResponseMember{
+				MemberID:         m.id,
+				InstanceID:       m.instanceID,
+				ProtocolMetadata: m.protocolMetadata(g.protocol),
+			}
 		}
 	}
 	out.reply(handle.caller, resp)

@@ -42,7 +42,11 @@ func (s *Shard) leave(group string, members []kmsg.LeaveGroupRequestMember, at M
 	}
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	for i, entry := range members {
-		results[i] = kmsg.LeaveGroupResponseMember{MemberID: entry.MemberID, InstanceID: entry.InstanceID, ErrorCode: wire.Code(wire.ErrUnknownMember)}
+		results[i] = kmsg.LeaveGroupResponseMember{
+			MemberID:   entry.MemberID,
+			InstanceID: entry.InstanceID,
+			ErrorCode:  wire.Code(wire.ErrUnknownMember),
+		}
 	}
 	return results
 }

@@ -130,7 +130,8 @@ func (g *classicGroup) completeJoin(at Moment, out *Out) {
 	g.deadline = clock.Never
 	late := g.removeFunc(func(m *classicMember) bool { return !m.deferredJoin.waiting && m.instanceID == nil })
 	if len(late) > 0 {
-		g.log(out, slog.LevelInfo, "removing members that did not rejoin within the rebalance timeout", slog.Int("members", len(late)), slog.String("member", late[0].id))
+		g.log(out, slog.LevelInfo, "removing members that did not rejoin within the rebalance timeout",
+			slog.Int("members", len(late)), slog.String("member", late[0].id))
 	}
 
 	if len(g.members) == 0 {

@@ -224,14 +224,16 @@ func decodeClassicMember(g *classicGroup, v *kmsg.GroupMetadataValueMember) *cla
 func (g *classicGroup) checkMatchesRecord(value []byte) {
 	decoded, err := decodeClassic(g.shard, g.id, value)
 	assert.That(err == nil, "group: a classic group's own record is malformed")
-	assert.That(g.state == decoded.state && g.generation == decoded.generation && g.protocolType == decoded.protocolType && g.protocol == decoded.protocol,
-		"group: a classic group is not what its record says")
+	sameGeneration := g.state == decoded.state && g.generation == decoded.generation
+	sameProtocol := g.protocolType == decoded.protocolType && g.protocol == decoded.protocol
+	assert.That(sameGeneration && sameProtocol, "group: a classic group is not what its record says")
 	assert.That(len(g.members) == len(decoded.members), "group: members differ from the record")
 	for i, m := range g.members {
 		recorded := decoded.members[i]
 		sameIdentity := m.id == recorded.id && equalOptional(m.instanceID, recorded.instanceID)
 		sameRole := (m == g.leader) == (recorded == decoded.leader)
-		sameData := bytes.Equal(m.assignment, recorded.assignment) && bytes.Equal(m.protocolMetadata(g.protocol), recorded.protocolMetadata(g.protocol))
+		sameData := bytes.Equal(m.assignment, recorded.assignment) &&
+			bytes.Equal(m.protocolMetadata(g.protocol), recorded.protocolMetadata(g.protocol))
 		sameTimeouts := m.sessionTimeout == recorded.sessionTimeout && m.rebalanceTimeout == recorded.rebalanceTimeout
 		assert.That(sameIdentity && sameRole && sameData && sameTimeouts, "group: a member is not what the record says")
 	}

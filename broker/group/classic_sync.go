@@ -123,7 +123,8 @@ func (g *classicGroup) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, o
 	r := g.encodeRecord()
 	// The group's record, with all assignments, must fit in one batch. Otherwise the generation fails.
 	if r.maxSizeAsBatch() > g.shard.maxBatchBytes() {
-		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", g.shard.maxBatchBytes()))
+		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size",
+			slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", g.shard.maxBatchBytes()))
 		for _, m := range g.members {
 			if rejected := m.failPendingSync(wire.ErrUnknown, out); rejected {
 				m.renewSession(at)

@@ -307,7 +307,8 @@ func (g *consumerGroup) checkInvariants() {
 		assert.That(g.membersByID[m.id] == m && (i == 0 || g.members[i-1].id < m.id), "group: members out of order")
 		assert.That(m.epoch <= g.targetEpoch || m.epoch <= 0, "group: a member is ahead of the target assignment")
 		assert.That(m.state == reconcile.Unrevoked || len(m.revoking) == 0, "group: member state disagrees with its pending revocations")
-		assert.That(m.subscription != nil && g.subscriptions[subscriptionKey(m.topicNames, m.regex)] == m.subscription, "group: subscription has no members")
+		assert.That(m.subscription != nil && g.subscriptions[subscriptionKey(m.topicNames, m.regex)] == m.subscription,
+			"group: subscription has no members")
 		for _, set := range []partitionSet{m.assigned, m.revoking} {
 			set.each(func(p partition) bool {
 				assert.That(owners[p] == "", "group: two members have one partition")

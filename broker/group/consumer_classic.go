@@ -73,17 +73,7 @@ func (s *Shard) upgradeToConsumerGroup(old *classicGroup, at Moment, out *Out) (
 	write(groupEpochKey, "", groupEpochValue{epoch: old.generation}.encode())
 	write(targetEpochKey, "", encodeEpochValue(old.generation))
 
-	// During a rebalance, two members may claim one partition, and upgradeMember gives it to the first. Put
-	// the members that have an assignment from the leader before those that only report what they own.
-	var assigned, unassigned []*classicMember
-	for _, c := range old.members {
-		if len(c.assignment) > 0 {
-			assigned = append(assigned, c)
-		} else {
-			unassigned = append(unassigned, c)
-		}
-	}
-	for _, c := range slices.Concat(assigned, unassigned) {
+	for _, c := range upgradeOrder(old) {
 		m, err := g.upgradeMember(old, c)
 		if err != nil {
 			return nil, reject(err.Error())
@@ -97,6 +87,21 @@ func (s *Shard) upgradeToConsumerGroup(old *classicGroup, at Moment, out *Out) (
 	}
 	out.Records = append(out.Records, records...)
 	return g, nil
+}
+
+// upgradeOrder returns the members in the order in which to convert them. During a rebalance, two members may
+// claim one partition, and upgradeMember gives it to the first. So the members that have an assignment from the
+// leader come before those that only report what they own.
+func upgradeOrder(old *classicGroup) []*classicMember {
+	var assigned, unassigned []*classicMember
+	for _, c := range old.members {
+		if len(c.assignment) > 0 {
+			assigned = append(assigned, c)
+		} else {
+			unassigned = append(unassigned, c)
+		}
+	}
+	return slices.Concat(assigned, unassigned)
 }
 
 // upgradeMember converts a classic member. It keeps the partitions that the leader assigned to
@@ -175,7 +180,8 @@ func (g *consumerGroup) completeUpgrade(old *classicGroup, at Moment, out *Out) 
 		old.rebalances = appendRebalance(old.rebalances, r)
 	}
 	g.rebalances = old.rebalances
-	g.log(out, slog.LevelInfo, "upgrading classic group to the consumer protocol", slog.Int("members", len(g.members)), slog.Int("generation", int(old.generation)))
+	g.log(out, slog.LevelInfo, "upgrading classic group to the consumer protocol",
+		slog.Int("members", len(g.members)), slog.Int("generation", int(old.generation)))
 }
 
 // readSubscription decodes a classic consumer's subscription, which is the same in all its
@@ -363,34 +369,15 @@ func (u *memberUpdate) applyClassicJoin(req joinRequest) error {
 	if id == "" {
 		id = u.shard.newMemberID(req)
 		u.member.id = id
-		// A dynamic member must join again with its new id (KIP-394). The id is not stored, so below an
-		// unknown id is accepted as that of a new member.
+		// A dynamic member must join again with its new id (KIP-394). The id is not stored, so
+		// resolveClassicMember accepts an unknown id as that of a new member.
 		if req.Version >= 4 && req.InstanceID == nil {
 			return wire.ErrMemberIDRequired
 		}
 	}
 
-	m := g.membersByID[id]
-	if req.InstanceID != nil {
-		// static is the member that holds the instance id. A request with a member id must be from that
-		// member. One without is from a restarted client, which replaces it.
-		static := g.membersByID[g.staticMemberIDs[*req.InstanceID]]
-		switch {
-		case static == nil && req.MemberID != "":
-			return wire.ErrUnknownMember
-		case static != nil && req.MemberID != "" && static.id != id:
-			return wire.ErrFencedInstance
-		case static != nil && req.MemberID == "":
-			u.replaceStaticMember(static, id)
-		default:
-			u.setMember(m, id)
-		}
-	} else {
-		if m == nil && req.MemberID != "" && len(sub.OwnedPartitions) > 0 {
-			// The client has not noticed that its session expired. A new member owns nothing.
-			return wire.ErrUnknownMember
-		}
-		u.setMember(m, id)
+	if err := u.resolveClassicMember(req, id, sub); err != nil {
+		return err
 	}
 	u.applyJoin(req, sub)
 
@@ -403,6 +390,36 @@ func (u *memberUpdate) applyClassicJoin(req joinRequest) error {
 		// so the next request must check them again.
 		g.topicsStale, g.regexesStale = true, true
 		return wire.ErrUnknown
+	}
+	return nil
+}
+
+// resolveClassicMember selects the existing, new or replaced member that a JoinGroup is from, or returns the
+// error that rejects it. id is the request's member id, or a new one if the request has none.
+func (u *memberUpdate) resolveClassicMember(req joinRequest, id string, sub kmsg.ConsumerMemberMetadata) error {
+	g := u.group
+	m := g.membersByID[id]
+	hasMemberID := req.MemberID != ""
+	if req.InstanceID == nil {
+		if m == nil && hasMemberID && len(sub.OwnedPartitions) > 0 {
+			// The client has not noticed that its session expired. A new member owns nothing.
+			return wire.ErrUnknownMember
+		}
+		u.setMember(m, id)
+		return nil
+	}
+	// A request with a member id must be from the holder of the instance id. One without is from a restarted
+	// client, which replaces the holder.
+	holder := g.membersByID[g.staticMemberIDs[*req.InstanceID]]
+	switch {
+	case hasMemberID && holder == nil:
+		return wire.ErrUnknownMember
+	case hasMemberID && holder.id != id:
+		return wire.ErrFencedInstance
+	case !hasMemberID && holder != nil:
+		u.replaceStaticMember(holder, id)
+	default:
+		u.setMember(m, id)
 	}
 	return nil
 }

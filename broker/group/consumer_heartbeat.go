@@ -48,7 +48,9 @@ func (s *Shard) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kms
 
 // tryNoOpHeartbeat handles a heartbeat that changes nothing, as almost all do. For any other it
 // does nothing and returns false.
-func (s *Shard) tryNoOpHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, resp *kmsg.ConsumerGroupHeartbeatResponse) bool {
+func (s *Shard) tryNoOpHeartbeat(
+	r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, resp *kmsg.ConsumerGroupHeartbeatResponse,
+) bool {
 	g := s.consumer[body.Group]
 	joinsOrLeaves := body.MemberEpoch <= 0
 	setsField := body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil ||
@@ -133,7 +135,9 @@ func (s *Shard) supportsAssignor(name string) bool {
 
 // consumerHeartbeat handles a heartbeat that may change the group. After an error, the caller
 // must discard the records that it appended.
-func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, out *Out, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
+func (s *Shard) consumerHeartbeat(
+	c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, out *Out, resp *kmsg.ConsumerGroupHeartbeatResponse,
+) error {
 	if err := s.validateHeartbeat(r, body); err != nil {
 		return err
 	}
@@ -170,24 +174,12 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 		if m := g.membersByID[u.member.id]; m != nil {
 			g.extendSession(g.session(m.id), m, at) // the member is alive, and expiring it would not help
 		}
-		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
+		g.log(out, slog.LevelError, "group update exceeds the maximum batch size",
+			slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
 		return wire.ErrUnknown
 	}
 
-	// The update can no longer fail, so change the group's transient state. If the join has converted a
-	// classic group, completeUpgrade fails that group's deferred requests and starts its members' sessions.
-	u.addToRebalanceHistory()
-	s.consumer[g.id] = g
-	if old := s.classic[g.id]; old != nil && len(old.members) > 0 {
-		g.completeUpgrade(old, at, out)
-	}
-	if u.replaced != nil && u.replaced.id != u.member.id {
-		delete(g.sessions, u.replaced.id)
-	}
-	g.renewDeadlines(&u.member, at)
-	sess = g.session(u.member.id)
-	sess.newestConn = max(sess.newestConn, c.Conn)
-
+	u.applyTransient(c)
 	g.fillHeartbeatResponse(&u.member, resp)
 	// The response has the assignment if the member joins or its assignment has changed. It also does if the
 	// request sets all fields, which a client does after an error that may have made it miss a response.
@@ -197,6 +189,23 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 		resp.Assignment = u.member.assigned.toResponse()
 	}
 	return nil
+}
+
+// applyTransient changes the group's transient state, once a heartbeat's update can no longer fail.
+func (u *memberUpdate) applyTransient(c wire.Caller) {
+	g := u.group
+	u.addToRebalanceHistory()
+	u.shard.consumer[g.id] = g
+	// The join may have converted a classic group, whose members need sessions in this one.
+	if old := u.shard.classic[g.id]; old != nil && len(old.members) > 0 {
+		g.completeUpgrade(old, u.at, u.out)
+	}
+	if u.replaced != nil && u.replaced.id != u.member.id {
+		delete(g.sessions, u.replaced.id)
+	}
+	g.renewDeadlines(&u.member, u.at)
+	sess := g.session(u.member.id)
+	sess.newestConn = max(sess.newestConn, c.Conn)
 }
 
 // toResponse converts the set to the assignment of a heartbeat response.
@@ -367,7 +376,8 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 		g.renewDeadlines(&absent, at)
 		g.log(out, slog.LevelInfo, "static member left temporarily", slog.String("member", m.id), slog.String("instance", m.instanceID()))
 	default:
-		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost))
+		g.log(out, slog.LevelInfo, "member left",
+			slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost))
 		g.addToRebalanceHistory("member left", nil, m, at)
 		g.fenceMembers([]*consumerMember{m}, at, out)
 	}

@@ -85,7 +85,9 @@ func (set partitionSet) contains(topic metadata.TopicID, index int32) bool {
 
 // samePartitions reports whether two sets are equal, ignoring epochs.
 func (set partitionSet) samePartitions(other partitionSet) bool {
-	return slices.EqualFunc(set, other, func(a, b assignedTopic) bool { return a.topic == b.topic && slices.Equal(a.partitions, b.partitions) })
+	return slices.EqualFunc(set, other, func(a, b assignedTopic) bool {
+		return a.topic == b.topic && slices.Equal(a.partitions, b.partitions)
+	})
 }
 
 func (set partitionSet) Empty() bool { return len(set) == 0 }

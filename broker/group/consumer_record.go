@@ -169,16 +169,21 @@ func (m *consumerMember) decodeMetadata(b []byte) error {
 		if marker := r.Int8(); marker < 0 {
 			return
 		}
-		m.classic = &classicMetadata{sessionTimeoutMillis: r.Int32()}
-		for range r.CompactArrayLen() {
-			p := kmsg.JoinGroupRequestProtocol{Name: r.CompactString(), Metadata: slices.Clone(r.CompactBytes())}
-			skipTags(r)
-			m.classic.protocols = append(m.classic.protocols, p)
-		}
-		skipTags(r)
+		m.classic = readClassicMetadata(r)
 	})
 	m.topicNames = sortedUnique(m.topicNames)
 	return err
+}
+
+func readClassicMetadata(r *kbin.Reader) *classicMetadata {
+	classic := &classicMetadata{sessionTimeoutMillis: r.Int32()}
+	for range r.CompactArrayLen() {
+		p := kmsg.JoinGroupRequestProtocol{Name: r.CompactString(), Metadata: slices.Clone(r.CompactBytes())}
+		skipTags(r)
+		classic.protocols = append(classic.protocols, p)
+	}
+	skipTags(r)
+	return classic
 }
 
 // encodeCurrentAssignment returns a ConsumerGroupCurrentMemberAssignmentValue, with the assignment epochs

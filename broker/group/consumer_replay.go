@@ -160,7 +160,9 @@ func (g *consumerGroup) tombstone(out *Out) {
 	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
 		out.Records = append(out.Records, consumerKey{regexKey, g.id, regex}.tombstone())
 	}
-	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: g.id}.tombstone(), consumerKey{kind: groupEpochKey, group: g.id}.tombstone())
+	out.Records = append(out.Records,
+		consumerKey{kind: targetEpochKey, group: g.id}.tombstone(),
+		consumerKey{kind: groupEpochKey, group: g.id}.tombstone())
 }
 
 // addToHash adds the group's durable state to the hash h.

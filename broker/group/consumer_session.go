@@ -42,7 +42,15 @@ func (sess *session) deadline() clock.Instant {
 func (g *consumerGroup) session(id string) *session {
 	sess := g.sessions[id]
 	if sess == nil {
-		sess = &session{groupID: g.id, memberID: id, expiresAt: clock.Never, revokeDeadline: clock.Never, joinDeadline: clock.Never, syncDeadline: clock.Never, timerAt: clock.Never}
+		sess = &session{
+			groupID:        g.id,
+			memberID:       id,
+			expiresAt:      clock.Never,
+			revokeDeadline: clock.Never,
+			joinDeadline:   clock.Never,
+			syncDeadline:   clock.Never,
+			timerAt:        clock.Never,
+		}
 		g.sessions[id] = sess
 	}
 	return sess
@@ -141,7 +149,8 @@ func (g *consumerGroup) expireMembers(at Moment, out *Out) {
 		}
 		sess.timerAt = clock.Never // supersedes the session's timers
 		removed = append(removed, m)
-		g.log(out, slog.LevelInfo, sess.expiryReason(at), slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost), slog.Int("epoch", int(m.epoch)))
+		g.log(out, slog.LevelInfo, sess.expiryReason(at),
+			slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost), slog.Int("epoch", int(m.epoch)))
 	}
 	if len(removed) == 0 {
 		return

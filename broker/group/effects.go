@@ -1,6 +1,9 @@
 package group
 
-// This file has the effects of an operation that continue in a later one. The coordinator runtime runs them.
+// A handler cannot block, and the records that it appends to an Out change the shard only when they are
+// replayed, after it has returned. So work of several steps leaves a callback in the Out. The coordinator runtime
+// runs it once the records have been replayed (a follow-up), once they have committed, or when another broker
+// has responded.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -21,7 +21,9 @@ type handler struct {
 var handlers api.Registry[handler]
 
 // register adds an API: serve handles a request on one shard, and route says how to find that shard.
-func register[Req kmsg.Request, Resp kmsg.Response](serve func(*Shard, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp]) {
+func register[Req kmsg.Request, Resp kmsg.Response](
+	serve func(*Shard, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp],
+) {
 	h := handler{
 		route: &route,
 		serve: func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {

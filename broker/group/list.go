@@ -18,7 +18,7 @@ func init() {
 	})
 }
 
-// listShard handles a ListGroups request that names this shard.
+// listShard handles a ListGroups request that names this shard in a tagged field, as those of pawl backup do.
 func (s *Shard) listShard(c wire.Caller, _ *wire.Request, req *kmsg.ListGroupsRequest, _ Moment, out *Out) {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
 	s.List(req.StatesFilter, req.TypesFilter, resp)

@@ -101,30 +101,33 @@ func (orphanCheck) fire(s *Shard, at Moment, out *Out) { s.deleteOrphans(at, out
 // deleteOrphans tombstones the offsets of deleted topics. If they exceed the size limit of one call, it
 // schedules an orphanCheck to continue.
 func (s *Shard) deleteOrphans(at Moment, out *Out) {
-	deleted, done := s.tombstoneOffsets(out, func(id string, offsets *groupOffsets, remove func(block *offsetBlock, offset *committedOffset) bool) {
-		for i := range offsets.blocks {
-			block := &offsets.blocks[i]
-			_, nameDeleted := s.cleanup.deletedTopics[block.topic]
-			if !nameDeleted && !s.cleanup.scanAll {
-				continue
-			}
-			for j := range block.partitions {
-				offset := &block.partitions[j]
-				if !s.isOrphan(block.topic, nameDeleted, offset) {
-					continue
-				}
-				if more := remove(block, offset); !more {
-					return
-				}
-			}
-		}
-	})
+	deleted, done := s.tombstoneOffsets(out, s.findOrphans)
 	s.cleanup.stats.Orphaned += uint64(deleted.offsets)
 	if !done {
 		s.timers.Add(at.Now.Add(cleanupResumeDelay), orphanCheck{})
 		return
 	}
 	s.cleanup.deletedTopics, s.cleanup.scanAll = nil, false
+}
+
+// findOrphans is the offsetFinder for the offsets of deleted topics.
+func (s *Shard) findOrphans(_ string, offsets *groupOffsets, remove offsetVisitor) {
+	for i := range offsets.blocks {
+		block := &offsets.blocks[i]
+		_, nameDeleted := s.cleanup.deletedTopics[block.topic]
+		if !nameDeleted && !s.cleanup.scanAll {
+			continue
+		}
+		for j := range block.partitions {
+			offset := &block.partitions[j]
+			if !s.isOrphan(block.topic, nameDeleted, offset) {
+				continue
+			}
+			if more := remove(block, offset); !more {
+				return
+			}
+		}
+	}
 }
 
 // isOrphan reports whether the topic that c was committed for has been deleted. nameDeleted says that a topic
@@ -148,7 +151,7 @@ func (expiryCheck) fire(s *Shard, at Moment, out *Out) {
 	if s.postponeIfClockUnverified(expiryCheck{}, at) {
 		return
 	}
-	deleted, done := s.tombstoneOffsets(out, func(id string, offsets *groupOffsets, remove func(block *offsetBlock, offset *committedOffset) bool) {
+	deleted, done := s.tombstoneOffsets(out, func(id string, offsets *groupOffsets, remove offsetVisitor) {
 		// The group became empty while the wall time was unverified, so its retention starts now.
 		if offsets.emptySince == neverExpires {
 			offsets.emptySince = at.Time()
@@ -236,13 +239,17 @@ type deletionCounts struct {
 	firstGroup      string // the lowest id of the affected groups
 }
 
+// offsetFinder passes to remove each offset of one group that is to be deleted, until remove returns false.
+type offsetFinder func(group string, offsets *groupOffsets, remove offsetVisitor)
+
+type offsetVisitor func(block *offsetBlock, offset *committedOffset) (more bool)
+
 // tombstoneOffsets appends tombstones for the offsets that find selects, ordered by group, topic and
-// partition. find is called for one group at a time, and up to twice for each. It passes each offset to be
-// deleted to remove, and must stop when remove returns false.
+// partition. It calls find up to twice for each group.
 //
 // At half a batch, tombstoneOffsets stops and reports that it is not done: the deletion need not be atomic,
 // and other operations need room too.
-func (s *Shard) tombstoneOffsets(out *Out, find func(id string, offsets *groupOffsets, remove func(block *offsetBlock, offset *committedOffset) bool)) (deleted deletionCounts, done bool) {
+func (s *Shard) tombstoneOffsets(out *Out, find offsetFinder) (deleted deletionCounts, done bool) {
 	// First find the groups with anything to delete, so that only their ids need sorting.
 	var ids []string
 	for id, offsets := range s.offsets { //pawl:unordered sorted below

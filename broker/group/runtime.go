@@ -79,6 +79,7 @@ func (r *runtimeShard) flush(effects *coordination.Effects) {
 	for _, batch := range Batches(r.out.Records, r.groups.maxBatchBytes()) {
 		effects.Writes = append(effects.Writes, coordination.Write{Records: runtimeRecords(batch)})
 	}
+	// The operations that wait for a commit run as follow-ups of the last batch.
 	if ops := r.adapt(r.out.onCommit); len(ops) > 0 {
 		last := &effects.Writes[len(effects.Writes)-1]
 		last.Committed = func(_ coordination.Moment, effects *coordination.Effects) { effects.FollowUps = ops }

@@ -32,7 +32,12 @@ func (s *Shard) sampleOffsets(o *groupOffsets) (list []telemetry.GroupOffset) {
 		topic, _ := s.image.Topic(block.topic)
 		for i := range block.partitions {
 			if c := &block.partitions[i]; c.belongsTo(topic) {
-				list = append(list, telemetry.GroupOffset{Topic: topic.Name, Partition: c.partition, Offset: int64(c.offset), CommitMillis: int64(c.commitTime)})
+				list = append(list, telemetry.GroupOffset{
+					Topic:        topic.Name,
+					Partition:    c.partition,
+					Offset:       int64(c.offset),
+					CommitMillis: int64(c.commitTime),
+				})
 			}
 		}
 	}

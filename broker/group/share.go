@@ -26,7 +26,7 @@ type shareGroup struct {
 	// Transient state, which is lost when the coordinator moves.
 	sessions   map[string]*shareSession // by member id
 	stale      bool                     // the members or their topics may have changed since the last refresh
-	paused     bool                     // syncState has failed, and waits for its timer
+	paused     bool                     // syncState waits to retry after a failure; see share_state.go
 	rebalances []wire.Rebalance         // the most recent, oldest first
 }
 
@@ -79,7 +79,8 @@ func (g *shareGroup) subscribedTopics() []string {
 }
 
 // refresh brings a stale group up to date. It starts a new epoch if the input of the assignor has changed,
-// and then initializes or deletes state as needed. cause is for the rebalance history.
+// and then has the share coordinators initialize or delete the partitions' state as needed. cause is for the
+// rebalance history.
 func (g *shareGroup) refresh(cause wire.Rebalance, at Moment, out *Out) {
 	if !g.stale {
 		return
@@ -101,7 +102,7 @@ func (g *shareGroup) refresh(cause wire.Rebalance, at Moment, out *Out) {
 	out.afterReplay(g.syncState, at)
 }
 
-// refreshTopics is refresh, for a cause other than a member.
+// refreshTopics calls refresh when no particular member is the cause of a new epoch.
 func (g *shareGroup) refreshTopics(at Moment, out *Out) {
 	g.refresh(wire.Rebalance{Reason: "assignable partitions changed"}, at, out)
 }

@@ -1,7 +1,12 @@
 package group
 
-// This file has what the administrative requests of share groups have in common: they wait for other brokers,
-// and those that change state run one at a time on an empty group.
+// This file has what the administrative requests of share groups have in common. They read or change the
+// group's state, that is, the start offsets and delivery state that the share coordinators store. Those may be
+// other brokers, so the response is deferred.
+//
+// A request that only reads calls respond when it has the result. One that changes state needs an empty group,
+// and takes turns with the group's other changes: submit queues it, run starts it, and finish responds and
+// lets the next one start.
 
 import (
 	"fmt"
@@ -98,13 +103,14 @@ func (s *Shard) deleteShareGroup(c wire.Caller, body *kmsg.DeleteGroupsRequest, 
 		if err != nil {
 			return err
 		}
-		g.deleteState(g.topics.ids(), func(err error, _ Moment, out *Out) {
+		stateDeleted := func(err error, _ Moment, out *Out) {
 			if err == nil {
 				g.tombstone(out)
 				g.log(out, slog.LevelInfo, "group deleted")
 			}
 			r.finish(resp, err, out)
-		}, out)
+		}
+		g.deleteState(g.topics.ids(), stateDeleted, out)
 		return nil
 	}, at, out)
 }

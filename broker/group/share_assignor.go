@@ -74,9 +74,10 @@ func (in shareAssignorInput) assign(previous map[string]assignor.Assignment) []a
 	return assignments
 }
 
-// assign returns the partitions of each subscriber.
+// assign returns the partitions of each subscriber, and keeps as much of the previous assignment as it can.
 func (t assignableTopic) assign(previousOf func(subscriber int) []int32, rotation int) [][]int32 {
-	// These are positions in t.subscribers and t.partitions.
+	// Index the previous assignment in both directions, by position in t.subscribers and t.partitions. Only the
+	// longer of the two lists is used below.
 	subscriberOf := slices.Repeat([]int{noBin}, len(t.partitions))
 	partitionOf := slices.Repeat([]int{noBin}, len(t.subscribers))
 	for subscriber := range t.subscribers {
@@ -101,11 +102,14 @@ func (t assignableTopic) assign(previousOf func(subscriber int) []int32, rotatio
 	return assigned
 }
 
+// noBin marks an item that is in no bin yet.
 const noBin = -1
 
 // spreadEvenly puts each item in a bin so that the bins' sizes differ by at most one, and moves as few as
-// possible. binOf has each item's bin or noBin, and is updated in place. The remainder goes to the bins from
-// rotation on.
+// possible. binOf has each item's bin or noBin, and is updated in place. The items that need a new bin fill
+// the bins in order, starting at rotation modulo bins.
+//
+// For example, with two bins, binOf [0 0 0 0 noBin] becomes [0 0 0 1 1].
 func spreadEvenly(binOf []int, bins, rotation int) {
 	quota, remainder := len(binOf)/bins, len(binOf)%bins
 	sizes := make([]int, bins)
@@ -119,17 +123,18 @@ func spreadEvenly(binOf []int, bins, rotation int) {
 		sizes[bin]++
 		return true
 	}
+	// An item stays in its bin while that has room.
 	var unplaced []int
 	for item, bin := range binOf {
 		if kept := bin != noBin && tryAdd(bin); !kept {
 			unplaced = append(unplaced, item)
 		}
 	}
-	for bin := rotation % bins; len(unplaced) > 0; {
-		if added := tryAdd(bin); added {
-			binOf[unplaced[0]], unplaced = bin, unplaced[1:]
-		} else {
+	bin := rotation % bins
+	for _, item := range unplaced {
+		for !tryAdd(bin) {
 			bin = (bin + 1) % bins
 		}
+		binOf[item] = bin
 	}
 }

@@ -51,11 +51,20 @@ func (g *shareGroup) describe(desc *kmsg.ShareGroupDescribeResponseGroup) {
 	for _, id := range slices.Sorted(maps.Keys(g.members)) {
 		m, a := g.members[id], g.assignments[id]
 		member := kmsg.ShareGroupDescribeResponseGroupMember{
-			MemberID: id, MemberEpoch: a.epoch, RackID: m.rack, ClientID: m.clientID, ClientHost: m.clientHost, SubscribedTopicNames: m.topicNames,
+			MemberID:             id,
+			MemberEpoch:          a.epoch,
+			RackID:               m.rack,
+			ClientID:             m.clientID,
+			ClientHost:           m.clientHost,
+			SubscribedTopicNames: m.topicNames,
 		}
 		for _, t := range a.partitions {
 			if topic, ok := g.shard.image.TopicByID(t.Topic); ok {
-				assigned := kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{TopicID: t.Topic, Topic: topic.Name, Partitions: t.Partitions}
+				assigned := kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{
+					TopicID:    t.Topic,
+					Topic:      topic.Name,
+					Partitions: t.Partitions,
+				}
 				member.Assignment.TopicPartitions = append(member.Assignment.TopicPartitions, assigned)
 			}
 		}

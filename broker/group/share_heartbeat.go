@@ -115,7 +115,12 @@ func (s *Shard) admitShareMember(body *kmsg.ShareGroupHeartbeatRequest) (*shareM
 // afterHeartbeat returns the member with the fields that a heartbeat sets, which is m itself if they are
 // unchanged. m is nil for a new member. reason, if not empty, is why the group may need a new epoch.
 func (m *shareMember) afterHeartbeat(r *wire.Request, body *kmsg.ShareGroupHeartbeatRequest) (next *shareMember, reason string) {
-	next = &shareMember{clientID: r.ClientID, clientHost: clientHost(r), rack: body.RackID, topicNames: sortedUnique(body.SubscribedTopicNames)}
+	next = &shareMember{
+		clientID:   r.ClientID,
+		clientHost: clientHost(r),
+		rack:       body.RackID,
+		topicNames: sortedUnique(body.SubscribedTopicNames),
+	}
 	if m == nil {
 		return next, "member joined"
 	}

@@ -33,32 +33,42 @@ func init() {
 
 func (s *Shard) alterShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.AlterShareGroupOffsetsRequest, at Moment, out *Out) {
 	r := s.newShareAdminRequest(c, body.GroupID, body, at)
-	r.submit(func(at Moment, out *Out) error {
-		g, err := s.findShareGroup(r.group)
-		if err != nil {
-			return err
-		}
-		if g != nil && g.hasMembers() {
-			return wire.ErrNonEmptyGroup
-		}
-		resp, keys, startOffsets := s.parseStartOffsets(r.group, body)
-		if len(keys) == 0 {
-			r.finish(resp, nil, out)
-			return nil
-		}
-		if g == nil {
-			out.Records = append(out.Records, shareKey{kind: shareEpochKey, group: r.group}.record((&shareEpoch{number: initialShareEpoch}).encode()))
-		} else if slices.ContainsFunc(keys, func(k sharestate.Key) bool { return g.topics[k.TopicID].deleting }) {
-			return fmt.Errorf("%w: the group's offsets of a topic are still being deleted", wire.ErrCoordinatorNotAvailable)
-		}
-		reset := func(keys []sharestate.Key, stateEpoch int32) kmsg.Request {
-			return sharestate.ResetRequest(keys, stateEpoch, startOffsets)
-		}
-		out.afterReplay(func(_ Moment, out *Out) {
-			s.share.byID[r.group].initializeState(keys, reset, func(err error, _ Moment, out *Out) { r.finish(resp, err, out) }, out)
-		}, at)
+	// The change waits for the group's earlier ones.
+	r.submit(func(at Moment, out *Out) error { return s.resetStartOffsets(r, body, at, out) }, at, out)
+}
+
+// resetStartOffsets has the share coordinators initialize the requested partitions again, at their new start
+// offsets, and then finishes r. If it returns an error, it has changed nothing.
+func (s *Shard) resetStartOffsets(r *shareAdminRequest, body *kmsg.AlterShareGroupOffsetsRequest, at Moment, out *Out) error {
+	g, err := s.findShareGroup(r.group)
+	if err != nil {
+		return err
+	}
+	if g != nil && g.hasMembers() {
+		return wire.ErrNonEmptyGroup
+	}
+	resp, keys, startOffsets := s.parseStartOffsets(r.group, body)
+	if len(keys) == 0 {
+		r.finish(resp, nil, out)
 		return nil
-	}, at, out)
+	}
+	isDeleting := func(k sharestate.Key) bool { return g.topics[k.TopicID].deleting }
+	if g == nil {
+		// The replay of this record creates the group.
+		epoch := shareEpoch{number: initialShareEpoch}
+		out.Records = append(out.Records, shareKey{kind: shareEpochKey, group: r.group}.record(epoch.encode()))
+	} else if slices.ContainsFunc(keys, isDeleting) {
+		return fmt.Errorf("%w: the group's offsets of a topic are still being deleted", wire.ErrCoordinatorNotAvailable)
+	}
+
+	reset := func(keys []sharestate.Key, stateEpoch int32) kmsg.Request {
+		return sharestate.ResetRequest(keys, stateEpoch, startOffsets)
+	}
+	finish := func(err error, _ Moment, out *Out) { r.finish(resp, err, out) }
+	out.afterReplay(func(_ Moment, out *Out) {
+		s.share.byID[r.group].initializeState(keys, reset, finish, out)
+	}, at)
+	return nil
 }
 
 // parseStartOffsets returns the valid partitions of a request with their offsets, and the response for the

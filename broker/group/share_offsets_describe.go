@@ -42,14 +42,17 @@ func init() {
 type shareOffsetsQuery struct {
 	*shareAdminRequest
 	resp           *describeOffsetsResponse
-	summaries      stateResults
+	summaries      stateResults // the start offsets, from the share coordinators
 	highWatermarks map[sharestate.Key]int64
-	pendingCalls   int
+	pendingCalls   int // the ListOffsets requests in flight
 }
 
 func (s *Shard) describeShareGroupOffsets(c wire.Caller, _ *wire.Request, body *describeOffsetsRequest, at Moment, out *Out) {
 	requested := &body.Groups[0]
-	q := &shareOffsetsQuery{shareAdminRequest: s.newShareAdminRequest(c, requested.GroupID, body, at), highWatermarks: map[sharestate.Key]int64{}}
+	q := &shareOffsetsQuery{
+		shareAdminRequest: s.newShareAdminRequest(c, requested.GroupID, body, at),
+		highWatermarks:    map[sharestate.Key]int64{},
+	}
 	q.resp = &describeOffsetsResponse{Version: body.Version, Groups: []kmsg.DescribeShareGroupOffsetsResponseGroup{{GroupID: q.group}}}
 	keys := q.listPartitions(requested.Topics)
 	call := &stateCall{shard: s, group: q.group, keys: keys, request: sharestate.SummaryRequest}
@@ -74,7 +77,10 @@ func (q *shareOffsetsQuery) listPartitions(requested []kmsg.DescribeShareGroupOf
 	if requested == nil {
 		for _, id := range topics.ids() {
 			if _, exists := image.TopicByID(id); exists && len(topics[id].initialized) > 0 {
-				requested = append(requested, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topics[id].name, Partitions: topics[id].initialized})
+				requested = append(requested, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{
+					Topic:      topics[id].name,
+					Partitions: topics[id].initialized,
+				})
 			}
 		}
 	}
@@ -87,9 +93,12 @@ func (q *shareOffsetsQuery) listPartitions(requested []kmsg.DescribeShareGroupOf
 		}
 		topic, listed := topics[result.TopicID]
 		for _, index := range named.Partitions {
-			result.Partitions = append(result.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: index, StartOffset: -1, Lag: -1})
+			result.Partitions = append(result.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
+				Partition: index, StartOffset: -1, Lag: -1,
+			})
 			k := sharestate.Key{Group: q.group, TopicID: result.TopicID, Partition: index}
-			if listed && !topic.deleting && validPartition(t, index) && !seen[k] {
+			mayHaveState := listed && !topic.deleting && validPartition(t, index)
+			if mayHaveState && !seen[k] {
 				seen[k] = true
 				keys = append(keys, k)
 			}
@@ -106,7 +115,10 @@ func (q *shareOffsetsQuery) readHighWatermarks(keys []sharestate.Key, out *Out) 
 	requests := map[metadata.NodeID]*kmsg.ListOffsetsRequest{}
 	for _, k := range keys {
 		p, exists := image.Partition(k.TopicID, k.Partition)
-		if summary := q.summaries[k]; !exists || p.Leader == metadata.NoNode || summary.Err != nil || summary.StartOffset < 0 {
+		hasLeader := exists && p.Leader != metadata.NoNode
+		summary := q.summaries[k]
+		hasStartOffset := summary.Err == nil && summary.StartOffset >= 0
+		if !hasLeader || !hasStartOffset {
 			continue
 		}
 		req := requests[p.Leader]
@@ -116,7 +128,10 @@ func (q *shareOffsetsQuery) readHighWatermarks(keys []sharestate.Key, out *Out) 
 		}
 		t, _ := image.TopicByID(k.TopicID)
 		latest := kmsg.ListOffsetsRequestTopicPartition{Partition: k.Partition, CurrentLeaderEpoch: -1, Timestamp: latestTimestamp}
-		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: t.Name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{latest}})
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{
+			Topic:      t.Name,
+			Partitions: []kmsg.ListOffsetsRequestTopicPartition{latest},
+		})
 	}
 	for _, leader := range slices.Sorted(maps.Keys(requests)) {
 		q.pendingCalls++
@@ -124,6 +139,7 @@ func (q *shareOffsetsQuery) readHighWatermarks(keys []sharestate.Key, out *Out) 
 	}
 }
 
+// handleHighWatermarks takes one leader's ListOffsets response. A failure only leaves the lag unknown.
 func (q *shareOffsetsQuery) handleHighWatermarks(resp kmsg.Response, _ error, _ Moment, out *Out) {
 	if offsets, ok := resp.(*kmsg.ListOffsetsResponse); ok {
 		for _, named := range offsets.Topics {
@@ -139,6 +155,7 @@ func (q *shareOffsetsQuery) handleHighWatermarks(resp kmsg.Response, _ error, _ 
 	q.respondIfComplete(out)
 }
 
+// respondIfComplete fills in the offsets and lags and responds, unless a ListOffsets is still in flight.
 func (q *shareOffsetsQuery) respondIfComplete(out *Out) {
 	if q.pendingCalls > 0 {
 		return

@@ -1,6 +1,8 @@
 package group
 
-// This file encodes and decodes the records of share groups, in Kafka's formats.
+// This file encodes and decodes the records of share groups, in Kafka's formats. The helpers are in
+// consumer_record.go: newValue starts a value, endStruct ends a struct without tagged fields, and decodeValue
+// checks the version and any failed read.
 
 import (
 	"fmt"
@@ -26,8 +28,8 @@ type shareKey struct {
 	group, member string
 }
 
-// stateEpochKey is the key of the shard's last state epoch. It is the epoch record of the empty group id,
-// which no share group has.
+// stateEpochKey is the key of the shard's last state epoch, which fences its requests to the share coordinators.
+// That is stored as the epoch record of the empty group id, which no share group has.
 func stateEpochKey() shareKey { return shareKey{kind: shareEpochKey} }
 
 func (k shareKey) hasMember() bool {
@@ -60,7 +62,9 @@ func (k shareKey) tombstone() Record { return Record{Key: k.encode()} }
 func (k shareKey) record(value []byte) Record { return Record{k.encode(), value} }
 
 func (e *shareEpoch) encode() []byte {
-	return endStruct(kbin.AppendInt64(kbin.AppendInt32(newValue(), e.number), e.inputHash))
+	b := kbin.AppendInt32(newValue(), e.number)
+	b = kbin.AppendInt64(b, e.inputHash)
+	return endStruct(b)
 }
 
 func decodeShareEpoch(b []byte) (e *shareEpoch, err error) {
@@ -77,7 +81,12 @@ func (m *shareMember) encode() []byte {
 
 func decodeShareMember(b []byte) (m *shareMember, err error) {
 	err = decodeValue(b, func(r *kbin.Reader) {
-		m = &shareMember{rack: r.CompactNullableString(), clientID: r.CompactString(), clientHost: r.CompactString(), topicNames: sortedUnique(readStrings(r))}
+		m = &shareMember{
+			rack:       r.CompactNullableString(),
+			clientID:   r.CompactString(),
+			clientHost: r.CompactString(),
+			topicNames: sortedUnique(readStrings(r)),
+		}
 	}, nil)
 	return m, err
 }
@@ -86,9 +95,12 @@ func (a shareAssignment) encode() []byte {
 	const stable = 0 // the only member state of a share group
 	b := kbin.AppendInt32(newValue(), a.epoch)
 	b = kbin.AppendInt32(b, a.previousEpoch)
-	b = kbin.AppendCompactArrayLen(append(b, stable), len(a.partitions))
+	b = append(b, stable)
+	b = kbin.AppendCompactArrayLen(b, len(a.partitions))
 	for _, t := range a.partitions {
-		b = endStruct(appendInts(kbin.AppendUuid(b, t.Topic), t.Partitions))
+		b = kbin.AppendUuid(b, t.Topic)
+		b = appendInts(b, t.Partitions)
+		b = endStruct(b)
 	}
 	return endStruct(b)
 }
@@ -102,48 +114,73 @@ func decodeShareAssignment(b []byte) (a shareAssignment, err error) {
 	return a, err
 }
 
-// encode returns the value's three lists: the initializing, initialized and deleting topics. A topic is
-// initializing until its first partition is initialized. Its entry in that list has no partitions, since the
-// members' subscriptions say which are needed.
+// shareTopicList is one of the three lists of topics in a shareTopicsKey record, in the order of the record.
+type shareTopicList int
+
+const (
+	// initializingTopics have no initialized partition yet. Their arrays of partitions are written empty, since
+	// the members' subscriptions say which are needed.
+	initializingTopics shareTopicList = iota
+	initializedTopics
+	deletingTopics // these have no array of partitions
+)
+
+func (list shareTopicList) includes(_ metadata.TopicID, t shareTopic) bool {
+	switch list {
+	case initializingTopics:
+		return !t.deleting && len(t.initialized) == 0
+	case initializedTopics:
+		return len(t.initialized) > 0
+	default:
+		return t.deleting
+	}
+}
+
 func (ts shareTopics) encode() []byte {
 	b := newValue()
-	appendList := func(hasPartitions bool, match func(metadata.TopicID, shareTopic) bool) {
-		ids := ts.idsWhere(match)
+	for list := initializingTopics; list <= deletingTopics; list++ {
+		ids := ts.idsWhere(list.includes)
 		b = kbin.AppendCompactArrayLen(b, len(ids))
 		for _, id := range ids {
-			b = kbin.AppendCompactString(kbin.AppendUuid(b, id), ts[id].name)
-			if hasPartitions {
+			b = kbin.AppendUuid(b, id)
+			b = kbin.AppendCompactString(b, ts[id].name)
+			if list != deletingTopics {
 				b = appendInts(b, ts[id].initialized)
 			}
 			b = endStruct(b)
 		}
 	}
-	appendList(true, func(_ metadata.TopicID, t shareTopic) bool { return !t.deleting && len(t.initialized) == 0 })
-	appendList(true, func(_ metadata.TopicID, t shareTopic) bool { return len(t.initialized) > 0 })
-	appendList(false, func(_ metadata.TopicID, t shareTopic) bool { return t.deleting })
 	return endStruct(b)
 }
 
 func decodeShareTopics(b []byte) (shareTopics, error) {
 	ts := shareTopics{}
 	err := decodeValue(b, func(r *kbin.Reader) {
-		const initializing, initialized, deleting = 0, 1, 2
-		for list := initializing; list <= deleting; list++ {
+		for list := initializingTopics; list <= deletingTopics; list++ {
 			for range r.CompactArrayLen() {
-				id, t := r.Uuid(), shareTopic{name: r.CompactString(), deleting: list == deleting}
-				switch list {
-				case initializing:
-					readInts(r)
-				case initialized:
-					t.initialized = readInts(r)
-				}
-				if !isStrictlyAscending(t.initialized) {
-					failReader(r)
-				}
-				skipTags(r)
+				id, t := readShareTopic(r, list)
 				ts[id] = t
 			}
 		}
 	}, nil)
 	return ts, err
+}
+
+// readShareTopic reads one entry of a list.
+func readShareTopic(r *kbin.Reader, list shareTopicList) (metadata.TopicID, shareTopic) {
+	id := r.Uuid()
+	t := shareTopic{name: r.CompactString()}
+	switch list {
+	case initializingTopics:
+		readInts(r) // unused
+	case initializedTopics:
+		t.initialized = readInts(r)
+	case deletingTopics:
+		t.deleting = true
+	}
+	if !isStrictlyAscending(t.initialized) {
+		failReader(r)
+	}
+	skipTags(r)
+	return id, t
 }

@@ -12,7 +12,7 @@ type shareSession struct {
 	timerAt   clock.Instant // when the session's current timer fires; any other is superseded
 }
 
-// shareDuration returns the value for a share group of a group setting in milliseconds.
+// shareDuration returns a setting that is given in milliseconds: the group's own value, or else the broker's.
 func (s *Shard) shareDuration(group, name string) time.Duration {
 	return s.durationOverride(group, name, time.Duration(s.cfg.Broker.Int("group."+name))*time.Millisecond)
 }
@@ -36,8 +36,8 @@ func (g *shareGroup) scheduleExpiry(id string, sess *shareSession) {
 	sess.timerAt = sess.expiresAt
 	g.shard.timers.Add(sess.timerAt, operation(func(at Moment, out *Out) {
 		switch {
-		case g.sessions[id] != sess || at.Now < sess.timerAt:
-		case at.Now < sess.expiresAt:
+		case g.sessions[id] != sess || at.Now < sess.timerAt: // the member is gone, or this timer is superseded
+		case at.Now < sess.expiresAt: // a heartbeat has extended the session
 			sess.timerAt = clock.Never
 			g.scheduleExpiry(id, sess)
 		default:

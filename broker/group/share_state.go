@@ -1,9 +1,12 @@
 package group
 
-// This file initializes and deletes the state of a group's share partitions, at the share coordinators.
+// This file initializes and deletes the state of a group's share partitions: their start offsets and delivery
+// state, which the share coordinators store. Such a change has three steps, each a callback of the one before:
 //
-// Such a change first commits its intent, with a new state epoch. It then calls the share coordinators, and
-// records the outcome. They reject a lower epoch, so a delayed request cannot undo a later change.
+//  1. Commit the intent to the group's list of topics (putTopics), together with a new state epoch.
+//  2. Call the share coordinators (stateCall). They reject a lower state epoch than they have seen, so a delayed
+//     request cannot undo a later change.
+//  3. Record the outcome in the list of topics.
 
 import (
 	"cmp"
@@ -35,7 +38,8 @@ func (s *Shard) endStateChange(id string, out *Out) {
 		change := s.share.changes[id]
 		if len(change.waiting) > 0 {
 			next := change.waiting[0]
-			change.byAdmin, change.waiting = true, change.waiting[1:]
+			change.waiting = change.waiting[1:]
+			change.byAdmin = true
 			next.run(at, out)
 			return
 		}
@@ -72,6 +76,7 @@ func (g *shareGroup) syncState(at Moment, out *Out) {
 	}
 }
 
+// pauseSync makes syncState wait for syncRetryDelay after a failure, and then calls it again.
 func (g *shareGroup) pauseSync(err error, at Moment, out *Out) {
 	assert.Reached("group: change of share state failed")
 	g.log(out, slog.LevelWarn, "cannot initialize or delete share partitions; retrying", slog.String("err", err.Error()))
@@ -150,6 +155,7 @@ func (g *shareGroup) deleteState(ids []metadata.TopicID, done stateChangeDone, o
 // callWithNewEpoch takes the next state epoch, and starts a stateCall once that and the records in out have
 // committed.
 func (g *shareGroup) callWithNewEpoch(keys []sharestate.Key, request stateRequestFunc, done func(stateResults, Moment, *Out), out *Out) {
+	// The epoch must exceed the shard's last one, and any with which a share coordinator has fenced it.
 	groups := &g.shard.share
 	epoch := shareEpoch{number: groups.fencingEpoch + 1}
 	if last := groups.lastStateEpoch; last != nil {

@@ -26,7 +26,8 @@ const (
 // stateResults has the outcome of a stateCall for each share partition.
 type stateResults = map[sharestate.Key]sharestate.Result
 
-// stateCall performs one operation on some of a group's share partitions, each at its share coordinator.
+// stateCall performs one operation on some of a group's share partitions, each at its share coordinator. It
+// retries single partitions until stateCallTimeout.
 type stateCall struct {
 	shard *Shard
 	group string
@@ -41,7 +42,8 @@ type stateCall struct {
 }
 
 func (c *stateCall) start(at Moment, out *Out) {
-	c.deadline, c.results = at.Now.Add(stateCallTimeout), stateResults{}
+	c.deadline = at.Now.Add(stateCallTimeout)
+	c.results = stateResults{}
 	if len(c.keys) == 0 {
 		c.done(c.results, at, out)
 	} else {
@@ -49,9 +51,11 @@ func (c *stateCall) start(at Moment, out *Out) {
 	}
 }
 
+// send makes one attempt for keys, each of which then reaches handleResponse.
 func (c *stateCall) send(keys []sharestate.Key, at Moment, out *Out) {
 	s := c.shard
 	if _, ok := s.image.Topic(sharestate.Topic); !ok {
+		// There are no share coordinators yet. Have this broker create their topic, and retry whatever it responds.
 		retry := func(_ kmsg.Response, _ error, at Moment, out *Out) {
 			c.handleResponse(keys, nil, wire.ErrCoordinatorNotAvailable, at, out)
 		}
@@ -80,8 +84,8 @@ func (c *stateCall) handleResponse(keys []sharestate.Key, resp kmsg.Response, ca
 	results := sharestate.Results(c.group, resp)
 	var retries []sharestate.Key
 	for _, k := range keys {
-		result, ok := results[k]
-		if !ok {
+		result, inResponse := results[k]
+		if !inResponse {
 			result.Err = callErr
 		}
 		retriable := c.isRetriable(k, result.Err)
@@ -89,11 +93,12 @@ func (c *stateCall) handleResponse(keys []sharestate.Key, resp kmsg.Response, ca
 			retries = append(retries, k)
 			continue
 		}
-		if errors.Is(result.Err, wire.ErrFencedStateEpoch) {
+		fenced := errors.Is(result.Err, wire.ErrFencedStateEpoch)
+		if fenced {
+			// The next call will use a higher state epoch, and so may succeed.
 			c.shard.share.fencingEpoch = max(c.shard.share.fencingEpoch, result.StateEpoch)
-			retriable = true // with a new state epoch
 		}
-		if retriable || !ok {
+		if retriable || fenced || !inResponse {
 			result.Err = fmt.Errorf("%w: the share coordinator failed: %v", wire.ErrCoordinatorNotAvailable, result.Err)
 		}
 		c.results[k] = result

@@ -109,7 +109,14 @@ func (g *shareGroup) summary() groupSummary {
 	if g.hasMembers() {
 		state = "Stable"
 	}
-	return groupSummary{typeName: typeShare, state: state, protocolType: typeShare, members: len(g.members), epoch: g.groupEpoch(), rebalances: g.rebalances}
+	return groupSummary{
+		typeName:     typeShare,
+		state:        state,
+		protocolType: typeShare,
+		members:      len(g.members),
+		epoch:        g.groupEpoch(),
+		rebalances:   g.rebalances,
+	}
 }
 
 func (g *shareGroup) hasMembers() bool { return len(g.members) > 0 }

@@ -17,6 +17,9 @@ import (
 // streamsGroup is the stream threads of one Kafka Streams application. It rebalances like a consumer group,
 // with tasks in place of partitions. The tasks follow from the topology, which the first member supplies.
 //
+// A task is one partition of a subtopology. It has one active member, which processes it, and may have standby
+// members, which keep copies of its state. A process is an instance of the application, with one or more members.
+//
 // The group keeps no index of its tasks or instance ids, so replay has nothing to repair. Only a member that
 // joins or gains a task searches the other members.
 //
@@ -33,15 +36,15 @@ type streamsGroup struct {
 	topology    *topology.Topology  // nil without a record
 
 	hasEpochRecord, hasTargetEpochRecord bool
-	epochTimestamp                       record.Timestamp // as in consumerGroup
+	epochTimestamp                       record.Timestamp // of the loaded epoch record: when an empty group became empty
 
 	// Transient state, which is lost when the coordinator moves.
 	sessions   map[string]*streamsSession // by member id
 	timerAt    clock.Instant              // when the group's timer fires; any other timer is superseded
-	layout     streamsLayout              // as of the last heartbeat
-	creation   topicCreation
-	delayUntil clock.Instant // the end of the initial rebalance delay
-	shutdownBy string        // the id of the member that asked the application to shut down, or ""
+	layout     streamsLayout              // the topology's tasks and partition counts, as of the last heartbeat
+	creation   topicCreation              // of the topology's internal topics
+	delayUntil clock.Instant              // the end of the initial rebalance delay
+	shutdownBy string                     // the id of the member that asked the application to shut down, or ""
 	// endpointEpoch changes with the members' endpoints and the tasks behind them.
 	endpointEpoch int32
 	rebalances    []wire.Rebalance // the most recent, oldest first
@@ -150,7 +153,8 @@ func (m *streamsMetadata) tag(key string) (value string, ok bool) {
 
 // samePlacement reports whether the assignor has no reason to treat two members differently.
 func (m *streamsMetadata) samePlacement(other *streamsMetadata) bool {
-	return m.process == other.process && m.topologyEpoch == other.topologyEpoch && equalOptional(m.rack, other.rack) && slices.Equal(m.tags, other.tags)
+	return m.process == other.process && m.topologyEpoch == other.topologyEpoch &&
+		equalOptional(m.rack, other.rack) && slices.Equal(m.tags, other.tags)
 }
 
 func (m *streamsMetadata) sameEndpoint(other *streamsMetadata) bool {

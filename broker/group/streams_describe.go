@@ -76,8 +76,11 @@ func (g *streamsGroup) describeTopology() *kmsg.StreamsGroupDescribeResponseGrou
 	subtopologies := make([]kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology, len(g.topology.Subtopologies))
 	for i, sub := range g.topology.Subtopologies {
 		subtopologies[i] = kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
-			SubtopologyID: sub.SubtopologyID, SourceTopics: sortedUnique(sub.SourceTopics), RepartitionSinkTopics: sortedUnique(sub.RepartitionSinkTopics),
-			StateChangelogTopics: describeTopics(sub.StateChangelogTopics), RepartitionSourceTopics: describeTopics(sub.RepartitionSourceTopics),
+			SubtopologyID:           sub.SubtopologyID,
+			SourceTopics:            sortedUnique(sub.SourceTopics),
+			RepartitionSinkTopics:   sortedUnique(sub.RepartitionSinkTopics),
+			StateChangelogTopics:    describeTopics(sub.StateChangelogTopics),
+			RepartitionSourceTopics: describeTopics(sub.RepartitionSourceTopics),
 		}
 	}
 	return &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: g.topology.Epoch, Subtopologies: subtopologies}

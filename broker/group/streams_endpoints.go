@@ -18,7 +18,7 @@ type (
 // endpoints returns the input partitions of each member that has an endpoint, after the update. Applications
 // route interactive queries by them.
 func (u *streamsUpdate) endpoints() []endpointPartitions {
-	inputs := map[string][]string{}
+	inputs := map[string][]string{} // the input topics, by subtopology id
 	for i := range u.topology.Subtopologies {
 		sub := &u.topology.Subtopologies[i]
 		inputs[sub.SubtopologyID] = sortedUnique(topology.Inputs(sub))
@@ -27,14 +27,17 @@ func (u *streamsUpdate) endpoints() []endpointPartitions {
 	partitionsOf := func(tasks []kmsg.TaskIDs) (list []activePartitions) {
 		for _, ids := range tasks {
 			for _, topic := range inputs[ids.SubtopologyID] {
-				if n, _ := slices.BinarySearch(ids.Partitions, u.group.shard.partitionCount(topic)); n > 0 {
-					list = append(list, activePartitions{Topic: topic, Partitions: ids.Partitions[:n]})
+				// The indexes are ascending, so those that the topic has are a prefix.
+				existing, _ := slices.BinarySearch(ids.Partitions, u.group.shard.partitionCount(topic))
+				if existing > 0 {
+					list = append(list, activePartitions{Topic: topic, Partitions: ids.Partitions[:existing]})
 				}
 			}
 		}
 		return list
 	}
 	list := []endpointPartitions{}
+	// The group still has the updated member's old version, u.old, which u.member replaces.
 	for _, m := range append(slices.Clone(u.group.members), &u.member) {
 		if m == u.old || m.endpoint == nil {
 			continue

@@ -15,6 +15,9 @@ import (
 
 // This file handles StreamsGroupHeartbeat. As in a consumer group, the member epoch makes it a join (0), a
 // leave (negative) or a request to stay, and fields that have not changed are omitted in both directions.
+//
+// For a join or a stay, a streamsUpdate first computes the records without changing the group. Only if that
+// succeeds does applyTransient change the sessions and other state that has no records.
 
 func init() {
 	register((*Shard).streamsGroupHeartbeat, coordination.Routing[*kmsg.StreamsGroupHeartbeatRequest, *kmsg.StreamsGroupHeartbeatResponse]{
@@ -101,7 +104,9 @@ func (s *Shard) getOrCreateStreamsGroup(id string, isJoin bool, out *Out) (*stre
 
 // updateStreamsMember handles a heartbeat that joins or stays in a group. After an error, the caller must
 // discard the records that it appended.
-func (s *Shard) updateStreamsMember(c wire.Caller, r *wire.Request, req *kmsg.StreamsGroupHeartbeatRequest, at Moment, out *Out, resp *kmsg.StreamsGroupHeartbeatResponse) (err error) {
+func (s *Shard) updateStreamsMember(
+	c wire.Caller, r *wire.Request, req *kmsg.StreamsGroupHeartbeatRequest, at Moment, out *Out, resp *kmsg.StreamsGroupHeartbeatResponse,
+) (err error) {
 	u := &streamsUpdate{req: req, out: out}
 	if u.isJoin() {
 		u.topology, err = topology.New(*req.Topology)
@@ -114,7 +119,8 @@ func (s *Shard) updateStreamsMember(c wire.Caller, r *wire.Request, req *kmsg.St
 		return err
 	}
 	u.group = g
-	// A join from an older connection may have been overtaken by its retry, so the member may own tasks.
+	// A join from an older connection may have been overtaken by its retry, so the member may own tasks although
+	// the join reports none. Connection ids increase, so a lower one is older.
 	sess := g.sessions[req.MemberID]
 	delayedJoin := u.isJoin() && sess != nil && c.Conn < sess.newestConn
 	if req.ActiveTasks != nil && !delayedJoin {
@@ -127,7 +133,8 @@ func (s *Shard) updateStreamsMember(c wire.Caller, r *wire.Request, req *kmsg.St
 		if sess != nil {
 			g.renewDeadlines(u.old, at) // the member is alive, and expiring it would not help
 		}
-		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
+		g.log(out, slog.LevelError, "group update exceeds the maximum batch size",
+			slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
 		return wire.ErrUnknown
 	}
 	s.streams[g.id] = g
@@ -158,7 +165,9 @@ func (u *streamsUpdate) applyTransient(c wire.Caller, at Moment) {
 		sess.endOffsets = u.layout.knownOffsets(req.TaskEndOffsets)
 	}
 	before := u.before()
-	if !m.sameEndpoint(&before.streamsMetadata) || m.endpoint != nil && !m.Assigned.SameRoles(before.Assigned) {
+	endpointChanged := !m.sameEndpoint(&before.streamsMetadata)
+	endpointTasksChanged := m.endpoint != nil && !m.Assigned.SameRoles(before.Assigned)
+	if endpointChanged || endpointTasksChanged {
 		g.endpointEpoch++
 	}
 	if req.ShutdownApplication {
@@ -182,8 +191,9 @@ func (g *streamsGroup) requestShutdown(memberID string, out *Out) {
 	}
 }
 
-// endShutdownIfLast forgets a shutdown request if only the given members, in order, were still running. Static
-// members that have left do not count, so that the application can restart before their sessions expire.
+// endShutdownIfLast forgets a shutdown request if the stopped members, which must be sorted by id, were the last
+// ones running. Static members that have left do not count, so that the application can restart before their
+// sessions expire.
 func (g *streamsGroup) endShutdownIfLast(stopped ...*streamsMember) {
 	for _, m := range g.members {
 		if _, ok := searchStreamsMembers(stopped, m.id); !ok && m.Epoch != staticLeaveEpoch {
@@ -199,14 +209,25 @@ func (u *streamsUpdate) fillResponse(resp *kmsg.StreamsGroupHeartbeatResponse) {
 	resp.HeartbeatIntervalMillis = int32(g.setting("streams.heartbeat.interval.ms"))
 	resp.TaskOffsetIntervalMillis = int32(g.setting("streams.task.offset.interval.ms"))
 	resp.AcceptableRecoveryLag = g.setting("streams.acceptable.recovery.lag")
-	// A member that reports other tasks than its own may have missed a response.
-	if u.isJoin() || !m.Assigned.SameRoles(u.before().Assigned) || u.owned != nil && !u.owned.Matches(m.Assigned) {
-		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = m.Assigned.List(task.Active), m.Assigned.List(task.Standby), []kmsg.TaskIDs{}
+	if u.mustSendTasks() {
+		resp.ActiveTasks = m.Assigned.List(task.Active)
+		resp.StandbyTasks = m.Assigned.List(task.Standby)
+		resp.WarmupTasks = []kmsg.TaskIDs{}
 	}
 	resp.EndpointInformationEpoch = g.endpointEpoch
 	if u.req.EndpointInformationEpoch != g.endpointEpoch {
 		resp.PartitionsByUserEndpoint = u.endpoints()
 	}
+}
+
+// mustSendTasks reports whether the response must list the member's tasks.
+func (u *streamsUpdate) mustSendTasks() bool {
+	assigned := u.member.Assigned
+	if u.isJoin() || !assigned.SameRoles(u.before().Assigned) {
+		return true
+	}
+	// A member that reports other tasks than its own may have missed a response.
+	return u.owned != nil && !u.owned.Matches(assigned)
 }
 
 // statuses returns the conditions that apply to the member. It also starts to create missing internal topics.
@@ -275,7 +296,8 @@ func (s *Shard) leaveStreamsGroup(req *kmsg.StreamsGroupHeartbeatRequest, at Mom
 		g.log(out, slog.LevelInfo, "static member left temporarily", slog.String("member", m.id), slog.String("instance", *m.instance))
 		return nil
 	}
-	g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost))
+	g.log(out, slog.LevelInfo, "member left",
+		slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost))
 	g.addToRebalanceHistory("member left", m, at)
 	g.removeMembers([]*streamsMember{m}, at, out)
 	return nil

@@ -107,14 +107,17 @@ const (
 // encode returns a StreamsGroupMetadataValue.
 func (e streamsEpoch) encode() []byte {
 	const numTags = 2
-	b := kbin.AppendInt64(kbin.AppendInt32(newValue(), e.epoch), e.topicsHash)
+	b := kbin.AppendInt32(newValue(), e.epoch)
+	b = kbin.AppendInt64(b, e.topicsHash)
 	b = append(b, numTags)
 	b = appendTag(b, validatedTopologyTag, kbin.AppendInt32(nil, e.validatedTopology))
 	return appendTag(b, assignmentConfigsTag, appendStructs(nil, e.configs, appendKeyValue))
 }
 
 func appendTag(b []byte, tag byte, field []byte) []byte {
-	return append(kbin.AppendUvarint(append(b, tag), uint32(len(field))), field...)
+	b = append(b, tag)
+	b = kbin.AppendUvarint(b, uint32(len(field)))
+	return append(b, field...)
 }
 
 func decodeStreamsEpoch(b []byte) (streamsEpoch, error) {
@@ -190,10 +193,10 @@ func appendTasks(b []byte, set task.Set, withEpochs bool) []byte {
 			b = endStructWithTag0(b, appendInts(nil, epochs))
 		}
 	}
-	return kbin.AppendCompactArrayLen(b, 0)
+	return kbin.AppendCompactArrayLen(b, 0) // pawl assigns no warm-up tasks
 }
 
-// readTasks is the inverse of appendTasks.
+// readTasks is the inverse of appendTasks. It reads any warm-up tasks as standby tasks.
 func readTasks(r *kbin.Reader) task.Set {
 	var tasks []task.Task
 	for _, role := range [...]task.Role{task.Active, task.Standby, task.Standby} {
@@ -219,7 +222,10 @@ func readTasks(r *kbin.Reader) task.Set {
 }
 
 // encodeTaskTarget returns a StreamsGroupTargetAssignmentMemberValue.
-func encodeTaskTarget(set task.Set) []byte { return endStruct(appendTasks(newValue(), set, false)) }
+func encodeTaskTarget(set task.Set) []byte {
+	const withEpochs = false
+	return endStruct(appendTasks(newValue(), set, withEpochs))
+}
 
 func decodeTaskTarget(b []byte) (set task.Set, err error) {
 	err = decodeValue(b, func(r *kbin.Reader) { set = readTasks(r).WithoutEpochs() }, nil)
@@ -231,10 +237,13 @@ const streamsStateBase = 1
 
 // encodeTaskProgress returns a StreamsGroupCurrentMemberAssignmentValue.
 func encodeTaskProgress(p task.Progress) []byte {
-	b := kbin.AppendInt32(kbin.AppendInt32(newValue(), p.Epoch), p.PreviousEpoch)
+	const withEpochs = true
+	b := kbin.AppendInt32(newValue(), p.Epoch)
+	b = kbin.AppendInt32(b, p.PreviousEpoch)
 	b = kbin.AppendInt8(b, int8(p.State)+streamsStateBase)
-	b = appendTasks(b, p.Assigned, true)
-	return endStruct(appendTasks(b, p.Revoking, true))
+	b = appendTasks(b, p.Assigned, withEpochs)
+	b = appendTasks(b, p.Revoking, withEpochs)
+	return endStruct(b)
 }
 
 func decodeTaskProgress(b []byte) (p task.Progress, err error) {
@@ -254,38 +263,14 @@ func decodeTaskProgress(b []byte) (p task.Progress, err error) {
 // encodeTopology returns a StreamsGroupTopologyValue.
 func encodeTopology(t *topology.Topology) []byte {
 	b := kbin.AppendInt32(newValue(), t.Epoch)
-	return endStruct(appendStructs(b, t.Subtopologies, func(b []byte, sub topology.Subtopology) []byte {
-		b = kbin.AppendCompactString(b, sub.SubtopologyID)
-		b = appendStrings(b, sub.SourceTopics)
-		b = appendStrings(b, sub.SourceTopicRegex)
-		b = appendStructs(b, sub.StateChangelogTopics, appendTopicInfo)
-		b = appendStrings(b, sub.RepartitionSinkTopics)
-		b = appendStructs(b, sub.RepartitionSourceTopics, appendTopicInfo)
-		return appendStructs(b, sub.CopartitionGroups, func(b []byte, group topology.CopartitionGroup) []byte {
-			b = appendShorts(b, group.SourceTopics)
-			b = appendShorts(b, group.SourceTopicRegex)
-			return appendShorts(b, group.RepartitionSourceTopics)
-		})
-	}))
+	return endStruct(appendStructs(b, t.Subtopologies, appendSubtopology))
 }
 
 func decodeTopology(b []byte) (*topology.Topology, error) {
 	var spec topology.Spec
 	err := decodeValue(b, func(r *kbin.Reader) {
 		spec.Epoch = r.Int32()
-		spec.Subtopologies = readStructs(r, func(r *kbin.Reader) topology.Subtopology {
-			return topology.Subtopology{
-				SubtopologyID:           r.CompactString(),
-				SourceTopics:            readStrings(r),
-				SourceTopicRegex:        readStrings(r),
-				StateChangelogTopics:    readStructs(r, readTopicInfo),
-				RepartitionSinkTopics:   readStrings(r),
-				RepartitionSourceTopics: readStructs(r, readTopicInfo),
-				CopartitionGroups: readStructs(r, func(r *kbin.Reader) topology.CopartitionGroup {
-					return topology.CopartitionGroup{SourceTopics: readShorts(r), SourceTopicRegex: readShorts(r), RepartitionSourceTopics: readShorts(r)}
-				}),
-			}
-		})
+		spec.Subtopologies = readStructs(r, readSubtopology)
 	}, nil)
 	if err != nil {
 		return nil, err
@@ -293,11 +278,45 @@ func decodeTopology(b []byte) (*topology.Topology, error) {
 	return topology.New(spec)
 }
 
+func appendSubtopology(b []byte, sub topology.Subtopology) []byte {
+	b = kbin.AppendCompactString(b, sub.SubtopologyID)
+	b = appendStrings(b, sub.SourceTopics)
+	b = appendStrings(b, sub.SourceTopicRegex)
+	b = appendStructs(b, sub.StateChangelogTopics, appendTopicInfo)
+	b = appendStrings(b, sub.RepartitionSinkTopics)
+	b = appendStructs(b, sub.RepartitionSourceTopics, appendTopicInfo)
+	return appendStructs(b, sub.CopartitionGroups, appendCopartitionGroup)
+}
+
+func readSubtopology(r *kbin.Reader) topology.Subtopology {
+	return topology.Subtopology{
+		SubtopologyID:           r.CompactString(),
+		SourceTopics:            readStrings(r),
+		SourceTopicRegex:        readStrings(r),
+		StateChangelogTopics:    readStructs(r, readTopicInfo),
+		RepartitionSinkTopics:   readStrings(r),
+		RepartitionSourceTopics: readStructs(r, readTopicInfo),
+		CopartitionGroups:       readStructs(r, readCopartitionGroup),
+	}
+}
+
+func appendCopartitionGroup(b []byte, group topology.CopartitionGroup) []byte {
+	b = appendShorts(b, group.SourceTopics)
+	b = appendShorts(b, group.SourceTopicRegex)
+	return appendShorts(b, group.RepartitionSourceTopics)
+}
+
+func readCopartitionGroup(r *kbin.Reader) topology.CopartitionGroup {
+	return topology.CopartitionGroup{SourceTopics: readShorts(r), SourceTopicRegex: readShorts(r), RepartitionSourceTopics: readShorts(r)}
+}
+
 func appendTopicInfo(b []byte, topic kmsg.TopicInfo) []byte {
 	b = kbin.AppendCompactString(b, topic.Topic)
 	b = kbin.AppendInt32(b, topic.NumPartitions)
 	b = kbin.AppendInt16(b, topic.ReplicationFactor)
-	return appendStructs(b, topic.Configs, func(b []byte, c kmsg.TopicInfoConfig) []byte { return appendKeyValue(b, keyValue{c.Key, c.Value}) })
+	return appendStructs(b, topic.Configs, func(b []byte, c kmsg.TopicInfoConfig) []byte {
+		return appendKeyValue(b, keyValue{c.Key, c.Value})
+	})
 }
 
 func readTopicInfo(r *kbin.Reader) kmsg.TopicInfo {

@@ -20,7 +20,7 @@ type streamsSession struct {
 	// revokeDeadline is when the member must have revoked the tasks in revoking, or Never.
 	revokeDeadline clock.Instant
 	revoking       task.Set
-	newestConn     uint64 // as in session
+	newestConn     uint64 // the highest id of a connection that the member has used
 
 	// offsets and endOffsets are the member's last report of how far its local state has followed the changelogs.
 	offsets, endOffsets []kmsg.TaskOffset
@@ -56,8 +56,8 @@ func (g *streamsGroup) wakeBy(deadline clock.Instant, at Moment) {
 	}
 }
 
-// fire removes the members whose deadlines have passed. It leaves some to the next Wake if their tombstones
-// would fill more than half a batch.
+// fire removes the members whose deadlines have passed. Once their tombstones exceed a quarter of a
+// batch, it leaves the rest to the next Wake.
 func (g *streamsGroup) fire(s *Shard, at Moment, out *Out) {
 	if s.streams[g.id] != g || at.Now < g.timerAt {
 		return
@@ -66,22 +66,24 @@ func (g *streamsGroup) fire(s *Shard, at Moment, out *Out) {
 	const tombstonesPerMember = 3
 	var expired []*streamsMember
 	var reason string
-	next, size := clock.Never, 0
+	nextDeadline := clock.Never // of the members that stay
+	tombstoneBytes := 0
 	for _, m := range g.members {
 		sess := g.sessions[m.id]
-		if at.Now < sess.deadline() || size > s.cfg.MaxRecordBytes/4 {
-			next = min(next, max(sess.deadline(), at.Now+1))
+		if at.Now < sess.deadline() || tombstoneBytes > s.cfg.MaxRecordBytes/4 {
+			nextDeadline = min(nextDeadline, max(sess.deadline(), at.Now+1))
 			continue
 		}
-		size += tombstonesPerMember * (singleRecordBatchOverhead + len(g.id) + len(m.id))
+		tombstoneBytes += tombstonesPerMember * (singleRecordBatchOverhead + len(g.id) + len(m.id))
 		reason = "member session expired"
 		if at.Now < sess.expiresAt {
 			reason = "member did not revoke tasks within the rebalance timeout"
 		}
-		g.log(out, slog.LevelInfo, reason, slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost), slog.Int("epoch", int(m.Epoch)))
+		g.log(out, slog.LevelInfo, reason,
+			slog.String("member", m.id), slog.String("client", m.clientID), slog.String("host", m.clientHost), slog.Int("epoch", int(m.Epoch)))
 		expired = append(expired, m)
 	}
-	g.wakeBy(next, at)
+	g.wakeBy(nextDeadline, at)
 	switch len(expired) {
 	case 0:
 		return

@@ -15,7 +15,8 @@ import (
 
 // This file relates a streams group's topology to the cluster's topics, and creates its internal topics.
 
-// streamsLayout is a layout, and the topics that it was resolved for.
+// streamsLayout caches a topology's layout: its numbers of tasks and partitions given the cluster's topics, or the
+// problem that keeps it from running.
 type streamsLayout struct {
 	*topology.Layout
 	topicsHash int64 // of the ids and partition counts of the topology's topics
@@ -114,7 +115,8 @@ func (g *streamsGroup) topicsCreated(resp kmsg.Response, err error, at Moment, o
 		}
 		g.creation.failure = fmt.Sprintf("creating %s failed: %.1000s", t.Topic, cause)
 		if g.creation.failure != previous {
-			g.log(out, slog.LevelWarn, "cannot create an internal topic of a streams group", slog.String("topic", t.Topic), slog.String("err", cause))
+			g.log(out, slog.LevelWarn, "cannot create an internal topic of a streams group",
+				slog.String("topic", t.Topic), slog.String("err", cause))
 		}
 		return
 	}

@@ -162,6 +162,7 @@ type taskOwner struct {
 	member *streamsMember
 }
 
+// ownedSince reports whether the member has had the partition's active task continuously since an epoch.
 func (o taskOwner) ownedSince(epoch int32, topicID metadata.TopicID, index int32) bool {
 	topic, _ := o.group.shard.image.TopicByID(topicID)
 	subtopology, isInput := o.group.topology.Reader(topic.Name)

@@ -18,6 +18,10 @@ import (
 
 // streamsUpdate computes the records for one heartbeat of a member that joins or stays in a streams group. It
 // changes nothing in the group, so a heartbeat that fails is undone by discarding its records.
+//
+// The steps are those of a consumer group (KIP-848), with tasks in place of partitions. run identifies the member
+// and stores its metadata, increments the group epoch if the assignor's input has changed, computes the target
+// assignment of a new epoch, and moves the member towards its target.
 type streamsUpdate struct {
 	group *streamsGroup
 	req   *kmsg.StreamsGroupHeartbeatRequest
@@ -32,14 +36,14 @@ type streamsUpdate struct {
 	// The state after the update.
 	member      streamsMember
 	topology    *topology.Topology
-	layout      streamsLayout
+	layout      streamsLayout // the topology's tasks; its Problem is set if the topology cannot run
 	epoch       streamsEpoch
 	targetEpoch int32
-	target      task.Set // the member's
-	delayUntil  clock.Instant
+	target      task.Set      // the member's part of the target assignment
+	delayUntil  clock.Instant // the end of the initial rebalance delay
 
 	rebalanceReason string // why the group epoch is incremented, if it is
-	memberIsCause   bool
+	memberIsCause   bool   // the reason is a change of this member
 }
 
 func (u *streamsUpdate) isJoin() bool { return u.req.MemberEpoch == 0 }
@@ -57,7 +61,8 @@ func (u *streamsUpdate) run(r *wire.Request, at Moment) error {
 	if err := u.validateOwned(); err != nil {
 		return err
 	}
-	u.updateMetadata(r)
+	u.applyHeartbeat(r)
+	u.storeMetadata()
 	u.updateGroupEpoch()
 
 	// The first assignment of an empty group waits for more members.
@@ -88,10 +93,10 @@ func (u *streamsUpdate) resolveMember() error {
 		switch {
 		case holder == nil && !u.isJoin():
 			return fmt.Errorf("%w: instance id %s", wire.ErrUnknownMember, *req.InstanceID)
-		case holder == nil || holder == m:
-		case !u.isJoin():
+		case holder == nil || holder == m: // no other member has the instance id
+		case !u.isJoin(): // the holder has replaced the sender
 			return fmt.Errorf("%w: %s", wire.ErrFencedInstance, holder.id)
-		case holder.Epoch != staticLeaveEpoch:
+		case holder.Epoch != staticLeaveEpoch: // the holder has not left
 			return fmt.Errorf("%w: %s", wire.ErrUnreleasedInstance, holder.id)
 		case m != nil:
 			return invalidRequest("the member id belongs to another instance")
@@ -106,7 +111,7 @@ func (u *streamsUpdate) resolveMember() error {
 		if !m.AcceptsEpoch(req.MemberEpoch, ownsOnly) {
 			return fmt.Errorf("%w: got %d, current member epoch is %d", wire.ErrFencedMemberEpoch, req.MemberEpoch, m.Epoch)
 		}
-		u.old, u.member, u.target = m, *m, g.targets[m.id]
+		u.startFrom(m)
 	case !u.isJoin():
 		return fmt.Errorf("%w: %s", wire.ErrUnknownMember, req.MemberID)
 	case int64(len(g.members)) >= g.shard.cfg.Broker.Int("group.streams.max.size"):
@@ -117,24 +122,32 @@ func (u *streamsUpdate) resolveMember() error {
 	return nil
 }
 
+// startFrom makes the update begin with the state of an existing member.
+func (u *streamsUpdate) startFrom(m *streamsMember) {
+	u.old = m
+	u.member = *m
+	u.target = u.group.targets[m.id]
+}
+
 // replaceStaticMember passes the tasks of a static member that has left to the joining member.
 func (u *streamsUpdate) replaceStaticMember(old *streamsMember) {
 	g := u.group
-	u.old, u.member, u.target = old, *old, g.targets[old.id]
+	u.startFrom(old)
 	u.member.id = u.req.MemberID
 	u.member.Epoch, u.member.PreviousEpoch = 0, 0
 	g.tombstoneMember(old.id, u.out)
 	g.write(streamsTargetKey, u.member.id, encodeTaskTarget(u.target), u.out)
 }
 
-// resolveTopology stores the topology of a new group. As in Kafka, it cannot be changed afterwards.
+// resolveTopology stores the topology of a new group. As in Kafka, it cannot be changed afterwards. On
+// entry u.topology is that of the request, which only a join has, and on success it is the group's.
 func (u *streamsUpdate) resolveTopology() error {
 	g := u.group
 	switch {
 	case g.topology == nil:
 		value := encodeTopology(u.topology)
 		g.write(streamsTopologyKey, "", value, u.out)
-		// The cached layout must not share the request's buffer.
+		// Decode a copy, because the cached layout must not share the request's buffer.
 		var err error
 		u.topology, err = decodeTopology(value)
 		return err
@@ -162,11 +175,12 @@ func (l streamsLayout) hasTask(id task.ID) bool {
 	return id.Partition >= 0 && id.Partition < l.Tasks[id.Subtopology]
 }
 
-// updateMetadata copies the fields that the heartbeat sets to the member.
-func (u *streamsUpdate) updateMetadata(r *wire.Request) {
+// applyHeartbeat copies the fields that the heartbeat sets to the member.
+func (u *streamsUpdate) applyHeartbeat(r *wire.Request) {
 	m, req := &u.member, u.req
 	m.clientID, m.clientHost = r.ClientID, clientHost(r)
-	m.instance, m.rack = cmp.Or(req.InstanceID, m.instance), cmp.Or(req.RackID, m.rack)
+	m.instance = cmp.Or(req.InstanceID, m.instance)
+	m.rack = cmp.Or(req.RackID, m.rack)
 	if req.RebalanceTimeoutMillis != -1 {
 		m.rebalanceTimeoutMillis = req.RebalanceTimeoutMillis
 	}
@@ -174,7 +188,8 @@ func (u *streamsUpdate) updateMetadata(r *wire.Request) {
 		m.process = *req.ProcessID
 	}
 	if u.isJoin() {
-		m.topologyEpoch, m.endpoint = req.Topology.Epoch, nil
+		m.topologyEpoch = req.Topology.Epoch
+		m.endpoint = nil
 	}
 	if e := req.UserEndpoint; e != nil {
 		m.endpoint = &kmsg.Endpoint{Host: e.Host, Port: e.Port}
@@ -186,6 +201,11 @@ func (u *streamsUpdate) updateMetadata(r *wire.Request) {
 		}
 		m.tags = sortedByKey(tags)
 	}
+}
+
+// storeMetadata appends the member's metadata if it has changed, and decides whether that needs a rebalance.
+func (u *streamsUpdate) storeMetadata() {
+	m := &u.member
 	if u.old != nil && u.old.id == m.id && m.equal(&u.old.streamsMetadata) {
 		return
 	}
@@ -222,20 +242,47 @@ func (u *streamsUpdate) updateGroupEpoch() {
 	g.write(streamsEpochKey, "", u.epoch.encode(), u.out)
 }
 
-// computeTarget runs the assignor, and appends a record for each member whose target changes. A topology that
-// cannot run has no tasks.
+// computeTarget runs the assignor, and appends a record for each member whose target changes.
 func (u *streamsUpdate) computeTarget() {
 	g := u.group
-	var subtopologies []task.Subtopology
-	if u.layout.Problem == nil {
-		for _, sub := range u.topology.Subtopologies {
-			subtopologies = append(subtopologies, task.Subtopology{ID: sub.SubtopologyID, Tasks: u.layout.Tasks[sub.SubtopologyID], Stateful: len(sub.StateChangelogTopics) > 0})
-		}
-	}
+	subtopologies := u.assignableSubtopologies()
+	// List the members after the update, with the updated one at index self.
 	members := slices.DeleteFunc(slices.Clone(g.members), func(m *streamsMember) bool { return m == u.old })
 	self, _ := searchStreamsMembers(members, u.member.id)
 	members = slices.Insert(members, self, &u.member)
 
+	input := u.assignorMembers(members, self)
+	targets := task.Assign(subtopologies, input, int(g.setting("streams.num.standby.replicas")))
+	for i, target := range targets {
+		if !target.Equal(input[i].Previous) {
+			g.write(streamsTargetKey, members[i].id, encodeTaskTarget(target), u.out)
+		}
+	}
+	u.target, u.targetEpoch = targets[self], u.epoch.epoch
+	g.write(streamsTargetEpochKey, "", encodeEpochValue(u.targetEpoch), u.out)
+	g.log(u.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(u.targetEpoch)), slog.Int("members", len(members)),
+		slog.String("assignor", stickyAssignor), slog.String("member", u.member.id))
+}
+
+// assignableSubtopologies describes the tasks to the assignor. A topology that cannot run has none.
+func (u *streamsUpdate) assignableSubtopologies() (subtopologies []task.Subtopology) {
+	if u.layout.Problem != nil {
+		return nil
+	}
+	for _, sub := range u.topology.Subtopologies {
+		subtopologies = append(subtopologies, task.Subtopology{
+			ID:       sub.SubtopologyID,
+			Tasks:    u.layout.Tasks[sub.SubtopologyID],
+			Stateful: len(sub.StateChangelogTopics) > 0,
+		})
+	}
+	return subtopologies
+}
+
+// assignorMembers describes members to the assignor, of which members[self] is the updated one. The offsets that
+// a member has reported tell for which tasks it has local state.
+func (u *streamsUpdate) assignorMembers(members []*streamsMember, self int) []task.Member {
+	g := u.group
 	tagKeys := g.rackAwareTags()
 	input := make([]task.Member, len(members))
 	for i, m := range members {
@@ -256,17 +303,7 @@ func (u *streamsUpdate) computeTarget() {
 		}
 	}
 	input[self].Previous = u.target
-
-	targets := task.Assign(subtopologies, input, int(g.setting("streams.num.standby.replicas")))
-	for i, target := range targets {
-		if !target.Equal(input[i].Previous) {
-			g.write(streamsTargetKey, members[i].id, encodeTaskTarget(target), u.out)
-		}
-	}
-	u.target, u.targetEpoch = targets[self], u.epoch.epoch
-	g.write(streamsTargetEpochKey, "", encodeEpochValue(u.targetEpoch), u.out)
-	g.log(u.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(u.targetEpoch)), slog.Int("members", len(members)),
-		slog.String("assignor", stickyAssignor), slog.String("member", u.member.id))
+	return input
 }
 
 // taken reports whether another member stops this one from having a task in a role: a task has one active
@@ -284,7 +321,11 @@ func (l streamsLayout) knownOffsets(reported []kmsg.TaskOffset) (offsets []kmsg.
 	for _, o := range reported {
 		if id := (task.ID{Subtopology: o.SubtopologyID, Partition: o.Partition}); l.hasTask(id) && !seen[id] {
 			seen[id] = true
-			offsets = append(offsets, kmsg.TaskOffset{SubtopologyID: strings.Clone(o.SubtopologyID), Partition: o.Partition, Offset: o.Offset})
+			offsets = append(offsets, kmsg.TaskOffset{
+				SubtopologyID: strings.Clone(o.SubtopologyID),
+				Partition:     o.Partition,
+				Offset:        o.Offset,
+			})
 		}
 	}
 	return offsets

@@ -67,14 +67,25 @@ func failKnownPartitions(resp *kmsg.TxnOffsetCommitResponse, err error) {
 // toOffsetCommit returns the OffsetCommit with the same member and offsets, so that both APIs share their
 // validation. Its version is 10 if topics are named by id, and otherwise 8.
 func toOffsetCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
-	commitReq := &kmsg.OffsetCommitRequest{Version: 8, Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
+	commitReq := &kmsg.OffsetCommitRequest{
+		Version:    8,
+		Group:      req.Group,
+		Generation: req.Generation,
+		MemberID:   req.MemberID,
+		InstanceID: req.InstanceID,
+	}
 	if req.Version >= txnTopicIDVersion {
 		commitReq.Version = 10
 	}
 	for _, t := range req.Topics {
 		topic := kmsg.OffsetCommitRequestTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
-			topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata})
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{
+				Partition:   p.Partition,
+				Offset:      p.Offset,
+				LeaderEpoch: p.LeaderEpoch,
+				Metadata:    p.Metadata,
+			})
 		}
 		commitReq.Topics = append(commitReq.Topics, topic)
 	}
