@@ -9,10 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+const checkOneAlert = "a node's outage is one alert"
+
 // notifierOutage stops the notifier, the node that is elected to send alerts. Another node must report that
 // exactly once, without an alert for each consequence, and resolve it when the node is back.
 func notifierOutage(e *env) {
-	const check = "a node's outage is one alert"
 	// Run in a quarter of the runs whose cluster is healthy and keeps its quorum without one node.
 	if e.Ended() || e.Failed() || e.LivenessWaived() || e.LastCopyCorrupt() || !e.AllServing() {
 		return
@@ -24,16 +25,8 @@ func notifierOutage(e *env) {
 		return
 	}
 
-	// await reports a violation if done does not come true in time, and returns whether to continue.
-	await := func(what string, done func() bool) bool {
-		inTime := e.RunUntil(cluster.HealLimit, done)
-		if !inTime && !e.Ended() && !e.LivenessWaived() {
-			e.Check.Violate(check, "%s", what)
-		}
-		return !e.Ended() && !e.LivenessWaived()
-	}
 	quiet := func() bool { return alertsQuiet(e) }
-	if !await("alerts about nodes remain after the faults, or there is no notifier", quiet) {
+	if !awaitAlerts(e, "alerts about nodes remain after the faults, or there is no notifier", quiet) {
 		return
 	}
 
@@ -49,23 +42,34 @@ func notifierOutage(e *env) {
 		return count
 	}
 	e.Count("notifier stopped")
-	notifier.HeldDown = true // no new process starts until Release
+	notifier.HeldDown = true // no new process starts until ReleaseHold
 	notifier.Shutdown()
-	fired := await("no alert about "+notifier.Name, func() bool { return notifier.Node == nil && sent(health.NodeFenced, health.Firing) > 0 })
+	fired := awaitAlerts(e, "no alert about "+notifier.Name, func() bool {
+		return notifier.Node == nil && sent(health.NodeFenced, health.Firing) > 0
+	})
 	if n := sent(health.VoterSilent, health.Firing); fired && n > 0 {
-		e.Check.Violate(check, "%s was also reported as a silent voter", notifier.Name)
+		e.Check.Violate(checkOneAlert, "%s was also reported as a silent voter", notifier.Name)
 	}
 
 	notifier.ReleaseHold()
 	e.AwaitConvergence()
-	if !fired || !await("the alert about "+notifier.Name+" is not resolved", quiet) {
+	if !fired || !awaitAlerts(e, "the alert about "+notifier.Name+" is not resolved", quiet) {
 		return
 	}
 	firing := sent(health.NodeFenced, health.Firing)
 	resolved := sent(health.NodeFenced, health.Resolved)
 	if firing != 1 || resolved != 1 {
-		e.Check.Violate(check, "the alert about %s fired %d times and was resolved %d times", notifier.Name, firing, resolved)
+		e.Check.Violate(checkOneAlert, "the alert about %s fired %d times and was resolved %d times", notifier.Name, firing, resolved)
 	}
+}
+
+// awaitAlerts reports a violation if done does not come true in time, and returns whether to continue.
+func awaitAlerts(e *env, what string, done func() bool) bool {
+	inTime := e.RunUntil(cluster.HealLimit, done)
+	if !inTime && !e.Ended() && !e.LivenessWaived() {
+		e.Check.Violate(checkOneAlert, "%s", what)
+	}
+	return !e.Ended() && !e.LivenessWaived()
 }
 
 // alertsQuiet reports whether all nodes run and agree on a notifier, no alert about an outage is open, and no

@@ -55,31 +55,8 @@ func failedDisk(e *env) {
 	m.DiskAt(failingDir).SetReadOnly(true)
 	m.HoldDiskRepair = true // keeps the simulated operator from restarting the node
 	requestMove(e, m, elsewhere[1], failingDir)
-	state := func(replica partition.Glance) *metadata.Partition {
-		p, _ := e.Check.Newest().Partition(replica.Log.Topic, replica.Log.Partition)
-		return p
-	}
-	markedOffline := e.RunUntil(cluster.HealLimit, func() bool { return e.Check.Newest().Offline(m.NodeID(), state(moved)) })
-	if !markedOffline && !e.Failed() {
-		e.LivenessFailure = "the controller does not learn of a failed disk"
-	}
-	e.RunFor(cluster.SettleTime)
-
-	// The partition on the failed disk must have a leader, unless that was its only replica.
-	if p := state(moved); !e.Failed() && (p.Leader == metadata.NoNode) != (len(p.Replicas) == 1) {
-		e.Check.Violate("replicas on other nodes take over from a failed disk", "%v", p)
-	}
-	// The same process must still run, with its other replicas open and in sync.
-	for _, replica := range elsewhere[1:] {
-		if e.Failed() {
-			break
-		}
-		p := state(replica)
-		unaffected := m.Generation == generation && slices.Contains(p.ISR, m.NodeID()) && m.Node.Table().IsOpen(replica.Log)
-		if !unaffected {
-			e.Check.Violate("a failed disk affects only its replicas", "%s: %v", m.Name, p)
-		}
-	}
+	checkFailover(e, m, moved)
+	checkUnaffected(e, m, generation, elsewhere[1:])
 
 	// Only a restart brings the directory back.
 	m.HoldDiskRepair = false
@@ -88,11 +65,52 @@ func failedDisk(e *env) {
 	e.AwaitConvergence()
 }
 
+// checkFailover waits until the metadata has a replica on a failed disk as offline. Its partition must then get
+// another leader, unless that was its only replica.
+func checkFailover(e *env, m *cluster.Machine, replica partition.Glance) {
+	isOffline := func() bool { return e.Check.Newest().Offline(m.NodeID(), partitionOf(e, replica)) }
+	markedOffline := e.RunUntil(cluster.HealLimit, isOffline)
+	if !markedOffline && !e.Failed() {
+		e.LivenessFailure = "the controller does not learn of a failed disk"
+	}
+	e.RunFor(cluster.SettleTime)
+	if e.Failed() {
+		return
+	}
+	p := partitionOf(e, replica)
+	isLeaderless := p.Leader == metadata.NoNode
+	wasOnlyReplica := len(p.Replicas) == 1
+	if isLeaderless != wasOnlyReplica {
+		e.Check.Violate("replicas on other nodes take over from a failed disk", "%v", p)
+	}
+}
+
+// checkUnaffected checks that the process of the given generation still runs, with the replicas open and in sync.
+func checkUnaffected(e *env, m *cluster.Machine, generation uint64, replicas []partition.Glance) {
+	for _, replica := range replicas {
+		if e.Failed() {
+			break
+		}
+		p := partitionOf(e, replica)
+		unaffected := m.Generation == generation && slices.Contains(p.ISR, m.NodeID()) && m.Node.Table().IsOpen(replica.Log)
+		if !unaffected {
+			e.Check.Violate("a failed disk affects only its replicas", "%s: %v", m.Name, p)
+		}
+	}
+}
+
+// partitionOf returns the newest metadata of a replica's partition. A Glance is the status of a replica.
+func partitionOf(e *env, replica partition.Glance) *metadata.Partition {
+	p, _ := e.Check.Newest().Partition(replica.Log.Topic, replica.Log.Partition)
+	return p
+}
+
 // requestMove asks a node to move a replica, until it responds.
 func requestMove(e *env, m *cluster.Machine, replica partition.Glance, to job.Dir) {
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
-		Dir: cluster.DirPath(to), Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: replica.Topic, Partitions: []int32{replica.Log.Partition}}},
+		Dir:    cluster.DirPath(to),
+		Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: replica.Topic, Partitions: []int32{replica.Log.Partition}}},
 	}}
 	responded := false
 	var send func()

@@ -78,8 +78,9 @@ func (g groupScenario) balanceProblem(owners map[int32]int) string {
 		for i, share := range shares {
 			existing += max(share, 0)
 			for j, other := range shares {
-				if share > 0 && other >= 0 {
-					balancedOverall = balancedOverall && len(ownedPartitions(g.Members[i])) <= len(ownedPartitions(g.Members[j]))+1
+				if share > 0 && other >= 0 { // j subscribes, and so could take a partition from i
+					total, otherTotal := len(ownedPartitions(g.Members[i])), len(ownedPartitions(g.Members[j]))
+					balancedOverall = balancedOverall && total <= otherTotal+1
 					balancedByTopic = balancedByTopic && share <= other+1
 				}
 			}
@@ -145,14 +146,10 @@ func (g groupScenario) checkRangeAssignment() bool {
 		return true
 	}
 	for t := range g.Check.Newest().Topics() {
-		subscribers := slices.DeleteFunc(slices.Clone(g.Members), func(m *member.Member) bool { return m.Ended() || !m.Subscription().Includes(t.Name) })
-		slices.SortStableFunc(subscribers, func(a, b *member.Member) int {
-			if a.IsStatic() != b.IsStatic() { // static members come first
-				// A dynamic member's instance id is empty, so the reverse order puts it last.
-				return cmp.Compare(b.Instance(), a.Instance())
-			}
-			return cmp.Or(cmp.Compare(a.Instance(), b.Instance()), cmp.Compare(a.ID(), b.ID()))
+		subscribers := slices.DeleteFunc(slices.Clone(g.Members), func(m *member.Member) bool {
+			return m.Ended() || !m.Subscription().Includes(t.Name)
 		})
+		slices.SortStableFunc(subscribers, compareForRange)
 		p := int32(0)
 		for i, m := range subscribers {
 			share := int(t.Partitions) / len(subscribers)
@@ -161,7 +158,8 @@ func (g groupScenario) checkRangeAssignment() bool {
 			}
 			for range share {
 				if !slices.Contains(ownedPartitions(m), g.Numbering.Number(t.ID, p)) {
-					g.violate("the preferred assignor is used", "%s is member %d of %d by range but does not own %s-%d", m.ID(), i+1, len(subscribers), t.Name, p)
+					g.violate("the preferred assignor is used", "%s is member %d of %d by range but does not own %s-%d",
+						m.ID(), i+1, len(subscribers), t.Name, p)
 					return false
 				}
 				p++
@@ -169,6 +167,15 @@ func (g groupScenario) checkRangeAssignment() bool {
 		}
 	}
 	return true
+}
+
+// compareForRange orders members as the range assignor does.
+func compareForRange(a, b *member.Member) int {
+	if a.IsStatic() != b.IsStatic() { // static members come first
+		// A dynamic member's instance id is empty, so the reverse order puts it last.
+		return cmp.Compare(b.Instance(), a.Instance())
+	}
+	return cmp.Or(cmp.Compare(a.Instance(), b.Instance()), cmp.Compare(a.ID(), b.ID()))
 }
 
 // mustBeSticky reports whether a rebalance must move as few partitions as possible. That holds for the uniform

@@ -46,23 +46,27 @@ func (g groupScenario) checkRemoval() {
 	}
 	g.Count("everybody leaves a group")
 	leaveLimit := adminLimit + 3*g.sessionTimeout // some members only time out
-	awaitEmpty := func(what string, limit time.Duration) bool {
-		// A group without offsets may be removed at any time.
-		return len(stable.offsets) == 0 || g.awaitDescription(what, limit, expectedDescription{state: "Empty", offsets: stable.offsets})
-	}
-	if !awaitEmpty("an empty group", leaveLimit) {
+	if !g.awaitEmpty("an empty group", leaveLimit, stable.offsets) {
 		return
 	}
-	if !canExpire {
-		if g.expectDeleteResult("without members", 0) {
-			g.awaitDescription("a deleted group", adminLimit, expectedDescription{state: kafka.GroupStateDead})
-		}
-		return
+	if canExpire {
+		g.checkExpiry(stable.offsets, leaveLimit)
+	} else if g.expectDeleteResult("without members", 0) {
+		g.awaitDescription("a deleted group", adminLimit, expectedDescription{state: kafka.GroupStateDead})
 	}
+}
 
-	// The offsets must still exist halfway through the retention time, and be gone after it.
+// awaitEmpty waits until the group is described as empty, with the given offsets. It does not wait for a group without
+// offsets, which may be removed at any time.
+func (g groupScenario) awaitEmpty(what string, limit time.Duration, offsets map[int32]int64) bool {
+	return len(offsets) == 0 || g.awaitDescription(what, limit, expectedDescription{state: "Empty", offsets: offsets})
+}
+
+// checkExpiry checks that the offsets of an empty group still exist halfway through the retention time, and are gone
+// after it. leaveLimit bounds the time until the coordinator has removed all members.
+func (g groupScenario) checkExpiry(offsets map[int32]int64, leaveLimit time.Duration) {
 	g.advanceWallClocks(g.OffsetsRetention() / 2)
-	if !awaitEmpty("an empty group within retention", adminLimit) {
+	if !g.awaitEmpty("an empty group within retention", adminLimit, offsets) {
 		return
 	}
 	// A new coordinator may count the retention time from when it loaded the group. So wait until the group

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	offline "github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -44,14 +45,10 @@ func lostMajority(e *env) {
 
 	voters := e.Machines[0].Voters()
 	survivor := e.Machines[rng.IntN(len(e.Machines))]
-	lost := without(voters, survivor.NodeID())
+	lost := drawLostVoters(rng, voters, survivor.NodeID())
 	if len(lost) == 0 {
 		return
 	}
-	rng.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
-	// Lose at least enough voters that the rest are no majority, and at most all but the survivor.
-	minLost := (len(voters) + 1) / 2
-	lost = lost[:minLost+rng.IntN(len(lost)-minLost+1)]
 
 	committed := highWatermarks(survivor)
 	imageBeforeUploads := uploadUnnoticed(e, survivor)
@@ -66,7 +63,7 @@ func lostMajority(e *env) {
 	e.Count("a majority of the voters is lost")
 	before := e.Check.Newest()
 	for _, node := range lost {
-		e.Machine(node).HeldDown = true // no new process starts until Release
+		e.Machine(node).HeldDown = true // no new process starts until ReleaseHold
 		e.Machine(node).ReplaceAllDisks()
 	}
 	e.Check.QuorumLost()
@@ -83,8 +80,7 @@ func lostMajority(e *env) {
 	}
 	releaseInAnyOrder(e, rng)
 
-	// Wait until the recovered quorum has passed the old metadata offset and has the old voters, and each
-	// partition of which the survivor had all committed records (Complete) is fully replicated again.
+	// Wait until the recovered quorum has passed the old metadata offset, and the voters and the replicas are back.
 	pending := pollRecovery(e, func() string {
 		if !e.AllServing() || e.Controller() == nil || e.Check.Newest().Offset() <= before.Offset() {
 			return "a node is fenced or not ready"
@@ -92,21 +88,39 @@ func lostMajority(e *env) {
 		if current := e.Controller().Voters(); !slices.Equal(current, voters) {
 			return fmt.Sprintf("the voters are %v, want %v", current, voters)
 		}
-		for p := range recovered.Image.PartitionsOf(survivor.NodeID()) {
-			id := storage.LogID{Topic: p.Topic, Partition: p.Index}
-			if recovered.HasAllCommitted(p) && !replicatedUpTo(e, id, committed[id]) {
-				return fmt.Sprintf("%s is not replicated up to offset %d", id, committed[id])
-			}
-			if pending := e.Check.PendingAdoption(id); recovered.HasAllCommitted(p) && pending != "" {
-				return pending
-			}
-		}
-		return ""
+		return pendingReplication(e, survivor.NodeID(), recovered, committed)
 	})
 	if pending != "" && !e.Failed() {
 		e.LivenessFailure = "after pawl recover quorum: " + pending
 	}
 	checkCountersSkipped(e, before)
+}
+
+// drawLostVoters draws the voters whose disks are replaced. It returns none if the survivor is the only voter.
+func drawLostVoters(rng *rand.Rand, voters []metadata.NodeID, survivor metadata.NodeID) []metadata.NodeID {
+	lost := without(voters, survivor)
+	if len(lost) == 0 {
+		return nil
+	}
+	rng.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
+	// Lose at least enough voters that the rest are no majority, and at most all but the survivor.
+	minLost := (len(voters) + 1) / 2
+	return lost[:minLost+rng.IntN(len(lost)-minLost+1)]
+}
+
+// pendingReplication describes a partition that is not fully replicated yet although the survivor had all its
+// committed records, or returns "". committed has the survivor's earlier high watermarks.
+func pendingReplication(e *env, node metadata.NodeID, recovered *offline.Directory, committed map[storage.LogID]record.Offset) string {
+	for p := range recovered.Image.PartitionsOf(node) {
+		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+		if recovered.HasAllCommitted(p) && !replicatedUpTo(e, id, committed[id]) {
+			return fmt.Sprintf("%s is not replicated up to offset %d", id, committed[id])
+		}
+		if pending := e.Check.PendingAdoption(id); recovered.HasAllCommitted(p) && pending != "" {
+			return pending
+		}
+	}
+	return ""
 }
 
 // uploadUnnoticed sometimes moves all records of a tiered topic from the disks to the object store. It then returns
@@ -222,7 +236,8 @@ func checkCountersSkipped(e *env, before metadata.Image) {
 	after := e.Check.Newest()
 	for b := range after.Brokers() {
 		if b.Epoch < before.NextBrokerEpoch() || after.NextProducerID() < before.NextProducerID() {
-			e.Check.Violate("a recovered quorum repeats no epoch or id", "%v and producer ids from %d, after broker epochs below %d and producer ids below %d",
+			e.Check.Violate("a recovered quorum repeats no epoch or id",
+				"%v and producer ids from %d, after broker epochs below %d and producer ids below %d",
 				b, after.NextProducerID(), before.NextBrokerEpoch(), before.NextProducerID())
 		}
 	}

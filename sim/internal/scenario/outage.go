@@ -93,21 +93,7 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	other.CheckCancelledReassignment(m.NodeID())
 	other.DeleteTopic()
 
-	// The workloads' earlier operations must complete too. After the faults, the consumer group must also
-	// reach a valid assignment. A member may have to time out both JoinGroup and FindCoordinator on the node.
-	limit := cluster.HealLimit + 3*cluster.Millis(e.Config.MemberRebalanceMillis)
-	var groupProblem string
-	completed := e.RunUntil(limit, func() bool {
-		groupProblem = ""
-		if e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
-			e.Group.ResumeStalled()
-			groupProblem = newGroup(e).assignmentProblem()
-		}
-		return e.CompletedSince(outageStart) && groupProblem == ""
-	})
-	if !completed && !e.LivenessWaived() {
-		e.Check.Violate("operations complete", "while only %s is down: %s; %s", m.Name, e.DescribePending(), groupProblem)
-	}
+	awaitWorkloads(e, m, outageStart)
 
 	// After the faults, also unregister the broker once it is fenced. That requires a process that has ended,
 	// and is left out in runs with the lossy topic.
@@ -122,6 +108,25 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	if e.awaitServing(m.Name + " did not rejoin the cluster") {
 		probe.Nodes = e.NodeIDs()
 		probe.DeleteTopic()
+	}
+}
+
+// awaitWorkloads checks that the operations begun before m's outage complete during it. After the faults, the consumer
+// group must also reach a valid assignment.
+func awaitWorkloads(e *env, m *cluster.Machine, outageStart clock.Instant) {
+	// A member may have to time out both JoinGroup and FindCoordinator on the node.
+	limit := cluster.HealLimit + 3*cluster.Millis(e.Config.MemberRebalanceMillis)
+	var groupProblem string
+	completed := e.RunUntil(limit, func() bool {
+		groupProblem = ""
+		if e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
+			e.Group.ResumeStalled()
+			groupProblem = newGroup(e).assignmentProblem()
+		}
+		return e.CompletedSince(outageStart) && groupProblem == ""
+	})
+	if !completed && !e.LivenessWaived() {
+		e.Check.Violate("operations complete", "while only %s is down: %s; %s", m.Name, e.DescribePending(), groupProblem)
 	}
 }
 

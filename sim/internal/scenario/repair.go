@@ -44,29 +44,30 @@ func scatteredCorruption(e *env) {
 		damageBatch(e.Machine(state.Replicas[i]), id, originals[batchIndex].BaseOffset(), rng)
 	}
 
-	// incomplete reports whether a replica is down, is still being repaired or differs from the originals.
-	incomplete := func(n metadata.NodeID) bool {
-		m := e.Machine(n)
-		if m.Node == nil {
-			return true
-		}
-		repairing := false
-		m.Node.Table().Glances(func(replica partition.Glance) {
-			if replica.Log == id && replica.Repairing {
-				repairing = true
-			}
-		})
-		return repairing || slices.ContainsFunc(originals, func(b record.Batch) bool {
-			_, stored := storedBatch(m.View(id), b.BaseOffset())
-			return !bytes.Equal(stored, b)
-		})
-	}
+	incomplete := func(n metadata.NodeID) bool { return awaitsRepair(e.Machine(n), id, originals) }
 	repaired := e.RunUntil(scrubLimit, e.RateLimited(func() bool { return !slices.ContainsFunc(state.Replicas, incomplete) }))
 	if !repaired && !e.Failed() {
 		e.Check.Violate("replicas damaged in different places make a whole log", "%s-%d on node %d",
 			cluster.MainTopic, id.Partition, state.Replicas[slices.IndexFunc(state.Replicas, incomplete)])
 	}
 	e.AwaitConvergence()
+}
+
+// awaitsRepair reports whether a replica is down, is still being repaired or differs from the original batches.
+func awaitsRepair(m *cluster.Machine, id storage.LogID, originals []record.Batch) bool {
+	if m.Node == nil {
+		return true
+	}
+	repairing := false
+	m.Node.Table().Glances(func(replica partition.Glance) {
+		if replica.Log == id && replica.Repairing {
+			repairing = true
+		}
+	})
+	return repairing || slices.ContainsFunc(originals, func(b record.Batch) bool {
+		_, stored := storedBatch(m.View(id), b.BaseOffset())
+		return !bytes.Equal(stored, b)
+	})
 }
 
 // storedBatches returns the batches of a log that begin at start or later, or nil if one cannot be read.

@@ -6,8 +6,8 @@
 // embeds the workloads (workload.Set) and the cluster (cluster.Cluster), and they share this vocabulary:
 //   - Check is the checker of the run. It keeps a model, which is its own copy of every log. Check.Newest
 //     is the newest metadata image that any node has.
-//   - Check.Violate reports a violation, which ends the run (Ended). Setting Stuck reports that something
-//     did not complete in time. Failed is true after either.
+//   - Check.Violate reports a violation, which ends the run (Ended). Setting LivenessFailure reports that
+//     something did not complete in time. Failed is true after either.
 //   - LivenessWaived is true if progress can no longer be required: the run has failed, or faults have
 //     destroyed more than the cluster can repair. A timeout is then no failure.
 //   - cluster.HealLimit is the time that anything gets to complete without faults.

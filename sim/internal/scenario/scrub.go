@@ -23,14 +23,8 @@ func silentCorruption(e *env) {
 	}
 	rng := e.Kernel.Stream("silent corruption")
 	m := e.Machines[rng.IntN(len(e.Machines))]
-	// Choose among the node's intact, non-empty replicas of the main topic.
-	var candidates []partition.Glance
 	table := m.Node.Table()
-	table.Glances(func(replica partition.Glance) {
-		if replica.Topic == cluster.MainTopic && replica.Damage == nil && replica.View.Start() < replica.HighWatermark {
-			candidates = append(candidates, replica)
-		}
-	})
+	candidates := corruptibleReplicas(table)
 	if len(candidates) == 0 {
 		return
 	}
@@ -76,6 +70,16 @@ func silentCorruption(e *env) {
 		}
 		e.AwaitConvergence()
 	}
+}
+
+// corruptibleReplicas returns the status of a node's intact replicas of the main topic that hold committed records.
+func corruptibleReplicas(table *partition.Table) (candidates []partition.Glance) {
+	table.Glances(func(replica partition.Glance) {
+		if replica.Topic == cluster.MainTopic && replica.Damage == nil && replica.View.Start() < replica.HighWatermark {
+			candidates = append(candidates, replica)
+		}
+	})
+	return candidates
 }
 
 // allowCorruption lets the checker accept bytes that become corrupt after a node has verified them, until

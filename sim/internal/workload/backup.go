@@ -29,11 +29,11 @@ import (
 type backupWorkload struct {
 	set     *Set
 	store   *simstore.Store
-	clock   *kernel.Kernel // of the cluster that uses the store
+	clock   *kernel.Kernel // gives the store its time: the run's kernel, and later that of the restored cluster
 	checker backups.Checker
 	conns   *kafka.Cluster
 	turns   *schedule.Turns
-	process *backupProcess // the last one
+	process *backupProcess // the latest backup command
 	retired bool
 	// complete has the ids of the backups whose command has reported success.
 	complete []string
@@ -52,7 +52,7 @@ func backupAndRestore(s *Set) hooks {
 func (w *backupWorkload) start() {
 	s := w.set
 	w.checker = backups.Checker{History: s.Check, Ledger: s.ledger, Group: txn.Group, Consumers: []string{GroupID, txn.Group}, Violate: w.violate}
-	// The history of the other topics is not unique: they are deleted and created again, or lose records.
+	// Topics that are deleted and created again, or may lose records, have no single history to compare with.
 	for _, t := range s.Topics() {
 		mayBeDeleted := t.Name == deadLetterTopic && s.Config.Share.DeadLetters == flakyDeadLetters
 		if !s.LossyTopics[t.Name] && !mayBeDeleted {
@@ -100,11 +100,7 @@ func (w *backupWorkload) Happen(kernel.EventType, uint64) {
 	rng := w.turns.Begin()
 	w.turns.Describe("create a backup")
 	w.startBackup(w.conns, rng, func(err error) {
-		// Faults cause errors that pass with them. Any other would keep a real backup from being made.
-		expected := errors.Is(err, coroutine.ErrKilled) || errors.Is(err, backup.ErrFeatureLevel) || errors.Is(err, backup.ErrGaveUp)
-		// The first write of a killed command may land after the next has chosen its id.
-		expected = expected || errors.Is(err, backup.ErrSuperseded) && w.store.Faults.LateWritePercent > 0
-		if err != nil && !expected {
+		if err != nil && !w.faultsExplain(err) {
 			w.violate(backups.CheckSucceeds, "create fails without a retry: %v", err)
 		}
 		w.scheduleTurn(rng)
@@ -114,17 +110,37 @@ func (w *backupWorkload) Happen(kernel.EventType, uint64) {
 	}
 }
 
-func (w *backupWorkload) startBackup(conns *kafka.Cluster, rng *rand.Rand, done func(error)) {
-	s, cfg := w.set, w.set.Config.Backup
+// faultsExplain reports whether a backup under load may fail with err. These errors end with the faults or the
+// upgrade. Any other would keep a real backup from being made.
+func (w *backupWorkload) faultsExplain(err error) bool {
+	if errors.Is(err, coroutine.ErrKilled) || errors.Is(err, backup.ErrFeatureLevel) || errors.Is(err, backup.ErrGaveUp) {
+		return true
+	}
+	// The first write of a killed command may take effect after the next command has chosen its backup id.
+	return errors.Is(err, backup.ErrSuperseded) && w.store.Faults.LateWritePercent > 0
+}
+
+func (w *backupWorkload) drawCreateOptions(rng *rand.Rand) backup.CreateOptions {
+	cfg := w.set.Config.Backup
 	options := backup.DefaultCreateOptions()
-	options.Nonce, options.Keep, options.Full = rng.Uint32(), int(cfg.Keep), rng.IntN(20) == 0
+	options.Nonce = rng.Uint32()
+	options.Keep = int(cfg.Keep)
+	options.Full = rng.IntN(20) == 0
 	options.ChunkBytes = max(cmp.Or(cfg.ChunkBytes, options.ChunkBytes), 4)
 	options.SaveInterval = 100 * time.Millisecond
-	// A pause that ends during the cut leaves its consistency to the comparison of the commits.
+	// A backup pauses transaction commits while it chooses its end offsets. A short pause may expire before that is
+	// done, and the backup must then detect the commits that have happened meanwhile.
 	options.MaxPause = []time.Duration{3 * time.Millisecond, 20 * time.Millisecond, 200 * time.Millisecond}[rng.IntN(3)]
-	if s.FaultsEnded {
+	if w.set.FaultsEnded {
 		options.MaxPause = backup.DefaultCreateOptions().MaxPause
 	}
+	return options
+}
+
+// startBackup starts a backup command, which checks the backup if it creates one, and then calls done.
+func (w *backupWorkload) startBackup(conns *kafka.Cluster, rng *rand.Rand, done func(error)) {
+	s := w.set
+	options := w.drawCreateOptions(rng)
 	began := w.checker.Begin()
 	p := newBackupProcess(s.Cluster, conns, w.store)
 	p.onResponse = func(req kmsg.Request, resp kmsg.Response) error {
@@ -198,18 +214,10 @@ func (w *backupWorkload) verify() {
 	rng := s.Kernel.Stream("backup after faults")
 	// Corruption may make a log unreadable, and so may an unclean election.
 	if !s.Check.Rotten {
-		failure := errors.New("it does not finish")
-		w.startBackup(w.connect(s.probeHost(), backupConnections+1, liveness.ClientTimeout), rng, func(err error) { failure = err })
-		s.RunUntil(10*cluster.HealLimit, w.process.Done)
-		if failure != nil {
-			if !s.LivenessWaived() {
-				w.violate(backups.CheckSucceeds, "create fails without faults: %v", failure)
-			}
-			w.process.Kill()
+		succeeded := w.backUpWithoutFaults(rng)
+		if !succeeded {
 			return
 		}
-		w.checker.CheckNoOrphans(w.inspection(w.store))
-		s.AwaitConvergence()
 	}
 	if keep := int(s.Config.Backup.Keep); keep > 0 {
 		w.complete = w.complete[max(len(w.complete)-keep, 0):]
@@ -217,4 +225,22 @@ func (w *backupWorkload) verify() {
 	if kept := w.checker.CheckIntact(w.inspection(w.store), w.complete); len(kept) > 0 && !s.Failed() {
 		w.restore(kept[rng.IntN(len(kept))], rng)
 	}
+}
+
+// backUpWithoutFaults runs a backup that must succeed and leave no unused objects. It reports whether it succeeded.
+func (w *backupWorkload) backUpWithoutFaults(rng *rand.Rand) bool {
+	s := w.set
+	failure := errors.New("it does not finish")
+	w.startBackup(w.connect(s.probeHost(), backupConnections+1, liveness.ClientTimeout), rng, func(err error) { failure = err })
+	s.RunUntil(10*cluster.HealLimit, w.process.Done)
+	if failure != nil {
+		if !s.LivenessWaived() {
+			w.violate(backups.CheckSucceeds, "create fails without faults: %v", failure)
+		}
+		w.process.Kill()
+		return false
+	}
+	w.checker.CheckNoOrphans(w.inspection(w.store))
+	s.AwaitConvergence()
+	return true
 }

@@ -34,7 +34,14 @@ func newBackupProcess(c *cluster.Cluster, conns *kafka.Cluster, store *simstore.
 }
 
 func (p *backupProcess) env() *backup.Env {
-	return &backup.Env{Runtime: p.Process, Cluster: p, Store: p, RetryFor: cluster.HealLimit, Progress: func(backup.Progress) {}, Warn: func(string) {}}
+	return &backup.Env{
+		Runtime:  p.Process,
+		Cluster:  p,
+		Store:    p,
+		RetryFor: cluster.HealLimit,
+		Progress: func(backup.Progress) {},
+		Warn:     func(string) {},
+	}
 }
 
 // Request implements backup.Cluster.

@@ -34,6 +34,7 @@ type restoreTarget struct {
 	*cluster.Cluster
 	workload *backupWorkload
 	conns    *kafka.Cluster
+	kills    int // of the command and of nodes so far
 }
 
 // restore restores a backup into a new cluster of any size, and compares what that then serves with the backup.
@@ -90,7 +91,8 @@ func (t *restoreTarget) addObjectStore() {
 	store := t.AddObjectStore()
 	store.MaxLatency = time.Millisecond
 	store.OnPut, store.OnDelete = t.Check.ObjectWritten, t.Check.ObjectDeleted
-	t.Check.Host.ReadObject, t.Check.Host.FollowersSkipUploaded = store.Peek, true
+	t.Check.Host.ReadObject = store.Peek
+	t.Check.Host.FollowersSkipUploaded = true
 	t.Settings = append(t.Settings, cluster.Setting("remote.log.manager.task.interval.ms", tierInterval.Milliseconds()))
 }
 
@@ -100,34 +102,12 @@ func (t *restoreTarget) restore(id string, rng *rand.Rand) error {
 	if !t.RunUntil(cluster.HealLimit, t.AllServing) {
 		return errors.New("the new cluster does not form")
 	}
-	options := backup.DefaultRestoreOptions()
-	options.ID, options.RequestBytes = id, []int{1000, 16 << 10, 1 << 20}[rng.IntN(3)]
-	// The topics must keep every record until they are read back.
-	options.Settings = backup.Settings{
-		"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "remote.storage.enable": "false",
-		"unclean.leader.election.enable": "false", "pawl.flush": "fsync",
-	}
-	if t.Objects != nil { // all topics are tiered, and keep no local records
-		maps.Copy(options.Settings, backup.Settings{
-			"remote.storage.enable": "true", "remote.log.copy.disable": "false", "local.retention.ms": "0", "local.retention.bytes": "0",
-			"remote.copy.lag.ms": "0", "remote.copy.lag.bytes": "0",
-		})
-	}
-	kills, killPercent := 0, int(t.workload.set.Config.Backup.KillPercent)
+	options := t.drawRestoreOptions(id, rng)
 	for {
 		err := t.run(t.workload.store, func(p *backupProcess) error {
 			p.onRequest = func(req kmsg.Request) {
 				t.announceDeletion(req)
-				// Few requests are chosen, so that the kills spread over the steps.
-				if kills == maxRestoreKills || !kernel.Percent(rng, killPercent) || rng.IntN(10) > 0 {
-					return
-				}
-				kills++
-				if rng.IntN(2) == 0 {
-					p.KillAfter(kernel.Between(rng, 0, 2*time.Millisecond))
-				} else {
-					t.Machines[rng.IntN(len(t.Machines))].Kill()
-				}
+				t.maybeKill(p, rng)
 			}
 			plan, err := backup.PlanRestore(p.env(), options)
 			if err != nil {
@@ -139,6 +119,39 @@ func (t *restoreTarget) restore(id string, rng *rand.Rand) error {
 			return err
 		}
 		t.RunUntil(cluster.HealLimit, t.AllServing)
+	}
+}
+
+func (t *restoreTarget) drawRestoreOptions(id string, rng *rand.Rand) backup.RestoreOptions {
+	options := backup.DefaultRestoreOptions()
+	options.ID = id
+	options.RequestBytes = []int{1000, 16 << 10, 1 << 20}[rng.IntN(3)]
+	// The topics must keep every record until they are read back.
+	options.Settings = backup.Settings{
+		"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "remote.storage.enable": "false",
+		"unclean.leader.election.enable": "false", "pawl.flush": "fsync",
+	}
+	if t.Objects != nil { // all topics are tiered, and keep no local records
+		maps.Copy(options.Settings, backup.Settings{
+			"remote.storage.enable": "true", "remote.log.copy.disable": "false", "local.retention.ms": "0", "local.retention.bytes": "0",
+			"remote.copy.lag.ms": "0", "remote.copy.lag.bytes": "0",
+		})
+	}
+	return options
+}
+
+// maybeKill is called at each request, and may kill the command or a random node. It does so rarely, so that the
+// kills spread over the steps of the restore.
+func (t *restoreTarget) maybeKill(p *backupProcess, rng *rand.Rand) {
+	killPercent := int(t.workload.set.Config.Backup.KillPercent)
+	if t.kills == maxRestoreKills || !kernel.Percent(rng, killPercent) || rng.IntN(10) > 0 {
+		return
+	}
+	t.kills++
+	if rng.IntN(2) == 0 {
+		p.KillAfter(kernel.Between(rng, 0, 2*time.Millisecond))
+	} else {
+		t.Machines[rng.IntN(len(t.Machines))].Kill()
 	}
 }
 

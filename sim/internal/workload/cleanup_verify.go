@@ -125,7 +125,8 @@ func (c *cleanupWorkload) auditReplicas() (pending string) {
 		// which is its node id minus one.
 		start := checker.LogStart(m.Index, id)
 		if leaderStart := checker.LogStart(int(p.Leader)-1, id); start != leaderStart {
-			pending = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader", name, start, m.Name, leaderStart)
+			pending = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader",
+				name, start, m.Name, leaderStart)
 			c.workloadIsPending = true
 		}
 		if remaining := checker.PendingCleanup(m.Index, id, p.Leader == m.NodeID()); remaining != "" {
@@ -154,7 +155,8 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 	model := s.Check.Model(p)
 	fetched := cleanup.Replica{Fetched: true, Start: c.listOffset(p, kafka.EarliestTimestamp).Offset}
 	end := c.listOffset(p, kafka.LatestTimestamp).Offset
-	for offset, servedAt := fetched.Start, s.Kernel.Now(); offset < end; {
+	servedAt := s.Kernel.Now() // when a fetch last returned records
+	for offset := fetched.Start; offset < end; {
 		if s.Kernel.Now().Sub(servedAt) > cluster.HealLimit { // responses are empty while the object store is read
 			s.LivenessFailure = fmt.Sprintf("fetches of %s at offset %d return no records", p, offset)
 		}
@@ -169,8 +171,14 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 		}
 	}
 	c.reportFailure(p, model.Audit(&fetched, 0)) // 0: a consumer cannot know how far the log is compacted
+	c.verifyLookups(p, &fetched, interrupted)
+	s.Count("cleanup: final scan")
+}
 
-	rng := s.Kernel.Stream("scan " + t.Name)
+// verifyLookups compares timestamp lookups with the fetched records, unless interrupted says that those are outdated.
+func (c *cleanupWorkload) verifyLookups(p history.Partition, fetched *cleanup.Replica, interrupted func() bool) {
+	s := c.set
+	rng := s.Kernel.Stream("scan " + p.Topic)
 	loadBegan := cluster.WallTime(s.LoadStart)
 	// Look up the greatest timestamp, the first record, and a random time of the load phase.
 	duringLoad := loadBegan + record.Timestamp(rng.Int64N(s.Config.DurationMillis))
@@ -181,7 +189,6 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 			s.Check.Violate(cleanup.CheckLookup, "a lookup differs: %s, target %d gives %+v, want %+v", p, target, got, want)
 		}
 	}
-	s.Count("cleanup: final scan")
 }
 
 // listOffset sends ListOffsets without a leader epoch. It returns the zero value if the request is given up.

@@ -124,11 +124,17 @@ func (g *Group) start() {
 	duplicates := rng.IntN(2) == 0 // the first two static members share an instance id
 	for i, name := range numberedNames("member", run.Members) {
 		cfg := member.Config{
-			Group: GroupID, Topic: cluster.MainTopic, Partitions: s.MainPartitions, Numbering: g.Numbering, Subscriptions: choices, Cooperative: cooperative,
-			ConsumerProtocol: run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
-			StartsOver:       run.Clients.MembersStartOver == 1,
-			MixedProtocols:   run.MemberKind == MixedProtocols,
-			SessionTimeout:   cluster.Millis(run.MemberSessionMillis), RebalanceTimeout: cluster.Millis(run.MemberRebalanceMillis),
+			Group:             GroupID,
+			Topic:             cluster.MainTopic,
+			Partitions:        s.MainPartitions,
+			Numbering:         g.Numbering,
+			Subscriptions:     choices,
+			Cooperative:       cooperative,
+			ConsumerProtocol:  run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
+			StartsOver:        run.Clients.MembersStartOver == 1,
+			MixedProtocols:    run.MemberKind == MixedProtocols,
+			SessionTimeout:    cluster.Millis(run.MemberSessionMillis),
+			RebalanceTimeout:  cluster.Millis(run.MemberRebalanceMillis),
 			HeartbeatInterval: cluster.Millis(heartbeatMillis(run.MemberSessionMillis)),
 		}
 		switch {
@@ -161,8 +167,13 @@ func (g *Group) subscriptions() []member.Subscription {
 		g.AddTopic()
 	}
 	return []member.Subscription{
-		member.Subscribe("", main), member.Subscribe("", main, "choice-0"), member.Subscribe("", "choice-1", "choice-0"),
-		member.Subscribe("choice-.*"), member.Subscribe(".*-[01]", main), member.Subscribe("choice-", main), member.Subscribe(cluster.MainTopic + "|choice-[12]"),
+		member.Subscribe("", main),
+		member.Subscribe("", main, "choice-0"),
+		member.Subscribe("", "choice-1", "choice-0"),
+		member.Subscribe("choice-.*"),
+		member.Subscribe(".*-[01]", main),
+		member.Subscribe("choice-", main),
+		member.Subscribe(cluster.MainTopic + "|choice-[12]"),
 	}
 }
 

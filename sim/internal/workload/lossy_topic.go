@@ -94,7 +94,12 @@ func startLossyClient(s *Set) {
 		cfg.MaxPause = 0
 	}
 	id, conns := s.newClient()
-	topic := producer.LossyTopic{Name: LossyTopic, Partitions: lossyPartitions, Force: s.Config.Lax == uncleanByCommand, Forcing: s.Check.AllowUncleanElection}
+	topic := producer.LossyTopic{
+		Name:       LossyTopic,
+		Partitions: lossyPartitions,
+		Force:      s.Config.Lax == uncleanByCommand,
+		Forcing:    s.Check.AllowUncleanElection,
+	}
 	s.Lossy = producer.NewLossy(s.Kernel, conns, s.schedule.ForClient("gambler"), id, topic, s.Check, cfg)
 	s.background = append(s.background, s.Lossy)
 }

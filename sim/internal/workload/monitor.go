@@ -16,7 +16,13 @@ func monitor(s *Set) hooks {
 		return hooks{}
 	}
 	return hooks{start: func() {
-		m := &liveness.DescribeProbe{Kernel: s.Kernel, Cluster: (*client.Cluster)(s.Probe), Every: time.Second, Topic: cluster.MainTopic, Broken: s.protocolViolation}
+		m := &liveness.DescribeProbe{
+			Kernel:  s.Kernel,
+			Cluster: (*client.Cluster)(s.Probe),
+			Every:   time.Second,
+			Topic:   cluster.MainTopic,
+			Broken:  s.protocolViolation,
+		}
 		s.background = append(s.background, m)
 		m.Start()
 	}}

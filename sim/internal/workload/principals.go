@@ -22,27 +22,32 @@ func principals(s *Set) hooks {
 	if !s.Config.UsesPrincipals() {
 		return hooks{}
 	}
-	acls := principal.ACLs()
-	h := hooks{prepare: func() {
-		if s.requestWithRetries(nil, createACLsRequest(acls)) == nil {
-			return
-		}
-		if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
-			s.requestWithRetries(nil, quotaRequest(float64(rate)))
-		}
-		s.AwaitConvergence()
-		// Without the ACLs every request would stay a super user's, and the workload would test nothing.
-		if !s.Failed() && !s.Check.Newest().ACLs().Contains(acls[len(acls)-1]) {
-			s.Check.Violate("acknowledged ACL changes are durable", "the ACLs of the principals are missing")
-		}
-		s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, acls[len(acls)-1]) }
-		violate := func(what string) { s.Check.Violate("requests without a required permission are denied", "%s", what) }
-		s.prober = principal.NewProber(s.dial(s.probeHost(), proberConnections, s.requestTimeout()), s.Kernel.Stream("prober"), violate, s.Count)
-	}}
+	h := hooks{prepare: s.enablePrincipals}
 	if s.Config.Access.Tenants == 0 { // otherwise accessControl turns the authorizer on
 		h.settings = s.authorizerSettings()
 	}
 	return h
+}
+
+// enablePrincipals creates the ACLs and the quota, and then begins to give requests their principals and to probe.
+func (s *Set) enablePrincipals() {
+	acls := principal.ACLs()
+	lastACL := acls[len(acls)-1]
+	if s.requestWithRetries(nil, createACLsRequest(acls)) == nil {
+		return
+	}
+	if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
+		s.requestWithRetries(nil, quotaRequest(float64(rate)))
+	}
+	s.AwaitConvergence()
+	// Without the ACLs every request would stay a super user's, and the workload would test nothing.
+	if !s.Failed() && !s.Check.Newest().ACLs().Contains(lastACL) {
+		s.Check.Violate("acknowledged ACL changes are durable", "the ACLs of the principals are missing")
+	}
+	s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, lastACL) }
+	violate := func(what string) { s.Check.Violate("requests without a required permission are denied", "%s", what) }
+	conns := s.dial(s.probeHost(), proberConnections, s.requestTimeout())
+	s.prober = principal.NewProber(conns, s.Kernel.Stream("prober"), violate, s.Count)
 }
 
 // identify gives a request its principal, as a KafkaPrincipalBuilder would. The request stays anonymous, which is a
@@ -85,6 +90,9 @@ func createACLsRequest(acls []metadata.ACL) kmsg.Request {
 func quotaRequest(bytesPerSecond float64) kmsg.Request {
 	return &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
 		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new(throttledClientID)}},
-		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: bytesPerSecond}, {Key: "consumer_byte_rate", Value: bytesPerSecond}},
+		Ops: []kmsg.AlterClientQuotasRequestEntryOp{
+			{Key: "producer_byte_rate", Value: bytesPerSecond},
+			{Key: "consumer_byte_rate", Value: bytesPerSecond},
+		},
 	}}}
 }

@@ -119,7 +119,8 @@ func (r *rebalancer) drawRequest(rng *rand.Rand) (description string, req kmsg.R
 		rateSetting := throttleRates[rng.IntN(len(throttleRates))]
 		bytesPerSecond := 500 << rng.IntN(8)
 		return "throttle", alterConfigs(
-			configChanges(kmsg.ConfigResourceTypeTopic, cluster.MainTopic, "leader.replication.throttled.replicas=*", "follower.replication.throttled.replicas=*"),
+			configChanges(kmsg.ConfigResourceTypeTopic, cluster.MainTopic,
+				"leader.replication.throttled.replicas=*", "follower.replication.throttled.replicas=*"),
 			configChanges(kmsg.ConfigResourceTypeBroker, "", fmt.Sprint(rateSetting, "=", bytesPerSecond)))
 	case choice == 7 && r.set.Config.Scaling.Continuous > 0:
 		deadNodeMillis := rng.IntN(2000)

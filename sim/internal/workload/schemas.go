@@ -20,7 +20,7 @@ import (
 const (
 	// schemaRounds and healedSchemaRounds are the most turns that each client takes under load, and after it.
 	schemaRounds, healedSchemaRounds = 30, 6
-	// firstAuditVariant is above the variants that clients draw.
+	// firstAuditVariant is above the variants that clients draw. A variant is a number that makes a schema distinct.
 	firstAuditVariant = 100
 )
 
@@ -32,7 +32,7 @@ type schemaWorkload struct {
 	retired bool
 	// waived is set once faults may have destroyed records of the registry. The history is checked up to then.
 	waived bool
-	audits int
+	audits int // counts the audits, each of which needs its own connections and schema
 }
 
 // schemaActor draws what a client does next. It returns a description, and a function that blocks while it does that.
@@ -44,15 +44,19 @@ func schemaRegistry(s *Set) hooks {
 	}
 	w := &schemaWorkload{set: s}
 	w.load = schemaclient.Workload{
-		Process: coroutine.New(s.Kernel, s.Clocks.Now()), History: schemas.History{Violate: w.violate}, Observe: w.checkBeforeDataLoss,
-		MayLackLevel: s.Config.Cleanup.Upgrade != noUpgrade, Count: func(event string) { s.Count("schemas: " + event) },
+		Process:      coroutine.New(s.Kernel, s.Clocks.Now()),
+		History:      schemas.History{Violate: w.violate},
+		Observe:      w.checkBeforeDataLoss,
+		MayLackLevel: s.Config.Cleanup.Upgrade != noUpgrade,
+		Count:        func(event string) { s.Count("schemas: " + event) },
 	}
 	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit, close: w.load.Process.Close}
 	if s.Config.Transactions.Writers == 0 { // otherwise that workload has the setting, which __pawl_schemas shares
 		h.settings = []metadata.Config{cluster.Setting("transaction.state.log.min.isr", s.Config.MinISR)}
 	}
 	if w.validates() {
-		h.topics, h.prepare = []kafka.NewTopic{s.NewTopic(schemaclient.Validated.Name, 1)}, w.enableValidation
+		h.topics = []kafka.NewTopic{s.NewTopic(schemaclient.Validated.Name, 1)}
+		h.prepare = w.enableValidation
 	}
 	return h
 }
@@ -84,7 +88,8 @@ func (w *schemaWorkload) newClient() *schemaclient.Client {
 
 func (w *schemaWorkload) startActor(name string, actor schemaActor) {
 	w.actors = append(w.actors, actor)
-	(&schemaTurns{w, actor, w.set.schedule.ForClient(name)}).scheduleNext()
+	t := &schemaTurns{workload: w, actor: actor, turns: w.set.schedule.ForClient(name)}
+	t.scheduleNext()
 }
 
 // schemaTurns gives one client its turns.
@@ -99,7 +104,8 @@ func (t *schemaTurns) scheduleNext() {
 	s := t.workload.set
 	round := max(cluster.Millis(s.Config.DurationMillis)/schemaRounds, 50*time.Millisecond)
 	jitter := kernel.Between(t.turns.Random(), 0, time.Millisecond)
-	t.turns.Schedule(round-time.Duration(s.Kernel.Now())%round+jitter, t, 0)
+	untilNextRound := round - time.Duration(s.Kernel.Now())%round
+	t.turns.Schedule(untilNextRound+jitter, t, 0)
 }
 
 // Happen takes a turn. It implements kernel.Handler.
@@ -128,7 +134,8 @@ func (w *schemaWorkload) violate(check, format string, args ...any) {
 	}
 }
 
-// checkBeforeDataLoss checks the history for the last time if later results may rest on destroyed records.
+// checkBeforeDataLoss is called before each result is recorded. Once faults may have destroyed records of the
+// registry, it checks the history so far, and waives all later checks.
 func (w *schemaWorkload) checkBeforeDataLoss() {
 	if s := w.set; s.DataLost() || s.Check.Damage[history.Partition{Topic: metadata.Schemas}] != "" {
 		w.checkHistory()
@@ -136,7 +143,8 @@ func (w *schemaWorkload) checkBeforeDataLoss() {
 	}
 }
 
-// checkHistory does nothing once clocks have drifted further than leases allow, because reads may then be stale.
+// checkHistory checks the operations so far. It does nothing once clocks have drifted further than leases allow,
+// because reads may then be stale.
 func (w *schemaWorkload) checkHistory() {
 	if w.waived || w.set.Check.Beyond {
 		return

@@ -13,12 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// validates reports whether the run has the topic, whose setting the base feature level lacks.
+// validates reports whether the run has the validated topic. One that starts at the base feature level does not,
+// since that level lacks the topic's settings.
 func (w *schemaWorkload) validates() bool { return w.set.Config.Cleanup.Upgrade == noUpgrade }
 
 const topicNameStrategy = "io.confluent.kafka.serializers.subject.TopicNameStrategy"
 
-// validationSettings leave keys unchecked, because those say whether a batch is valid.
+// validationSettings leave keys unchecked, because the producer uses them to say whether a batch is valid.
 var validationSettings = map[string]string{
 	"confluent.key.schema.validation":       "false",
 	"confluent.key.subject.name.strategy":   topicNameStrategy,
@@ -51,17 +52,31 @@ func (w *schemaWorkload) scanValidated() {
 			return
 		}
 		from := offset
-		data := resp.Topics[0].Partitions[0].RecordBatches
-		for b, rest, err := record.Cut(data); err == nil && s.Check.Served(p, b); b, rest, err = record.Cut(rest) {
-			if err := checkValidKeys(b); err != nil {
-				w.violate(schemas.CheckInvalidRejected, "%s offset %d: %v", p, b.BaseOffset(), err)
-			}
-			w.load.Count("stored batch checked")
-			offset = b.NextOffset()
-		}
+		offset = w.checkStoredBatches(from, resp.Topics[0].Partitions[0].RecordBatches)
 		if offset == from {
 			return
 		}
+	}
+}
+
+// checkStoredBatches checks the batches fetched at an offset, and returns the offset after them. It stops at one that
+// is corrupt, or that the replication checker rejects.
+func (w *schemaWorkload) checkStoredBatches(offset record.Offset, data []byte) record.Offset {
+	p := schemaclient.Validated.Partition()
+	for {
+		b, rest, err := record.Cut(data)
+		if err != nil {
+			return offset
+		}
+		if accepted := w.set.Check.Served(p, b); !accepted {
+			return offset
+		}
+		data = rest
+		if err := checkValidKeys(b); err != nil {
+			w.violate(schemas.CheckInvalidRejected, "%s offset %d: %v", p, b.BaseOffset(), err)
+		}
+		w.load.Count("stored batch checked")
+		offset = b.NextOffset()
 	}
 }
 

@@ -100,10 +100,10 @@ func (w *shareWorkload) drawTopics() []kafka.NewTopic {
 	return topics
 }
 
-// drawGroups draws the groups and their settings. A group id is part of its share coordinator key, whose fields are
-// separated by colons.
+// drawGroups draws the groups and their settings. The second group exists from three consumers on.
 func (w *shareWorkload) drawGroups() {
 	s := w.set
+	// The second id looks like a share coordinator key (group:topic id:partition) of the first.
 	ids := []string{"share:jobs", "share:jobs:AAAAAAAAAAAAAAAAAAAAAA:0"}
 	for i, id := range ids[:min(2, 1+s.Config.Share.Consumers/3)] {
 		rng := s.Kernel.Stream("share group", uint64(i))
@@ -191,7 +191,7 @@ func (w *shareWorkload) startClients() (clients []backgroundClient) {
 	const pause = 60 * time.Millisecond
 	const idempotent = false
 	for i, name := range numberedNames("share-consumer", w.set.Config.Share.Consumers) {
-		group := w.load.Groups[i%3/2]
+		group := w.load.Groups[i%3/2] // every third consumer is in the second group
 		clients = append(clients, w.load.StartConsumer(name, group, pause))
 	}
 	return append(clients,
@@ -215,14 +215,7 @@ func (w *shareWorkload) verify() {
 	w.stop(clients)
 
 	if s.Config.Share.DeadLetters != noDeadLetters {
-		w.await(func() string {
-			repair := w.load.RepairDeadLettersRequest()
-			if repair == nil {
-				return ""
-			}
-			s.requestOnce(nil, repair) // the metadata shows the result
-			return "the dead-letter topic cannot be repaired"
-		})
+		w.await(w.repairDeadLetters)
 	}
 	clients = nil
 	for i, g := range w.load.Groups {
@@ -236,6 +229,17 @@ func (w *shareWorkload) verify() {
 			w.observer.CheckCoordinator(m)
 		}
 	}
+}
+
+// repairDeadLetters returns "" if the dead-letter topic is usable. Otherwise it sends one request to repair it, and
+// returns the text to report if that keeps failing.
+func (w *shareWorkload) repairDeadLetters() string {
+	repair := w.load.RepairDeadLettersRequest()
+	if repair == nil {
+		return ""
+	}
+	w.set.requestOnce(nil, repair) // the metadata shows the result
+	return "the dead-letter topic cannot be repaired"
 }
 
 func (w *shareWorkload) stop(clients []backgroundClient) {

@@ -59,7 +59,7 @@ func (w *streamsWorkload) violate(check, format string, args ...any) {
 // prepare commits an offset in half of the runs, so that it precedes the group's other records in the log.
 func (w *streamsWorkload) prepare() {
 	if w.set.Kernel.Stream("streams offsets first").IntN(2) == 0 {
-		w.await("offsets can be committed", func() string { return w.attempt(streams.CommitRequest("", -1, 0), nil) })
+		w.awaitCommit("offsets can be committed", 0)
 	}
 }
 
@@ -74,32 +74,49 @@ func (w *streamsWorkload) start() {
 // verify requires the group to stabilize, and once its members are gone, to release its offsets and be deleted.
 func (w *streamsWorkload) verify() {
 	if w.set.Check.Newest().FeatureLevel() >= metadata.LevelQueues {
-		describe := &kmsg.StreamsGroupDescribeRequest{Groups: []string{streams.Group}}
-		misdescribed := func(resp kmsg.Response) string {
-			return w.app.Misdescribed(&resp.(*kmsg.StreamsGroupDescribeResponse).Groups[0])
-		}
-		w.await("streams groups stabilize", func() string {
-			described := w.attempt(describe, misdescribed)
-			return cmp.Or(w.app.Unsettled(), described)
-		})
+		w.awaitStable()
 	}
 	for _, m := range w.app.Members {
 		m.Stop()
 	}
+	w.awaitRemoval()
+}
+
+// awaitStable waits until the members have a valid assignment, and StreamsGroupDescribe agrees with them.
+func (w *streamsWorkload) awaitStable() {
+	describe := &kmsg.StreamsGroupDescribeRequest{Groups: []string{streams.Group}}
+	misdescribed := func(resp kmsg.Response) string {
+		return w.app.Misdescribed(&resp.(*kmsg.StreamsGroupDescribeResponse).Groups[0])
+	}
+	w.await("streams groups stabilize", func() string {
+		described := w.attempt(describe, misdescribed)
+		return cmp.Or(w.app.Unsettled(), described)
+	})
+}
+
+// awaitRemoval waits until the stopped members have expired, and then deletes one offset and the group.
+func (w *streamsWorkload) awaitRemoval() {
+	const check = "an empty streams group is released"
 	// Only an empty group accepts a commit without a member. The group then stays until its offsets are deleted.
 	for partition := range int32(2) {
-		w.await("an empty streams group is released", func() string { return w.attempt(streams.CommitRequest("", -1, partition), nil) })
+		w.awaitCommit(check, partition)
 	}
-	deleteOffset := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: streams.Group, Partition: history.Partition{Topic: streams.Input}})
-	w.await("an empty streams group is released", func() string { return w.attempt(deleteOffset, nil) })
+	first := history.Partition{Topic: streams.Input}
+	deleteOffset := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: streams.Group, Partition: first})
+	w.await(check, func() string { return w.attempt(deleteOffset, nil) })
 	deleteGroup := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: streams.Group, Whole: true})
-	w.await("an empty streams group is released", func() string {
+	w.await(check, func() string {
 		// The attempt that deletes the group may get no response.
 		if failure := w.attempt(deleteGroup, nil); failure != attemptError(deleteGroup, kafka.CodeGroupNotFound) {
 			return failure
 		}
 		return ""
 	})
+}
+
+// awaitCommit repeats an offset commit without a member id until it succeeds.
+func (w *streamsWorkload) awaitCommit(check string, partition int32) {
+	w.await(check, func() string { return w.attempt(streams.CommitRequest("", -1, partition), nil) })
 }
 
 // await polls until pending returns "", and otherwise reports a violation of check.

@@ -25,8 +25,8 @@ var tierablePrefixes = []string{cluster.MainTopic, LossyTopic, keyedPrefix, "txn
 // checks stay the same. It also has a topic with retention and keyed clients of its own.
 type tieringWorkload struct {
 	set *Set
-	// own has the clients and the final scan of tieredTopic. It has no topic in a run with an unsynced one, which
-	// more writes would sync.
+	// own has the clients and the final scan of tieredTopic. It has no topic in a run with a pawl.flush=os topic,
+	// because its writes would sync that topic too.
 	own cleanupWorkload
 }
 
@@ -129,13 +129,7 @@ func (w *tieringWorkload) start() {
 		}
 	}
 
-	var topics []keyed.TieredTopic
-	for _, t := range s.Topics() {
-		if s.mayTier(t.Name) {
-			_, mayExpire := t.Configs["retention.ms"]
-			topics = append(topics, keyed.TieredTopic{Name: t.Name, Partitions: t.Partitions, MayExpire: mayExpire})
-		}
-	}
+	topics := w.tierableTopics()
 	if len(topics) == 0 {
 		return
 	}
@@ -145,10 +139,25 @@ func (w *tieringWorkload) start() {
 		maxPause = 300 * time.Millisecond // no topic is tiered without the admin
 	}
 	if maxPause > 0 {
-		s.background = append(s.background, load.StartTieringAdmin(connect(), s.schedule.ForClient("tiering-admin"), maxPause, topics, w.changingBrokerSetting))
+		admin := load.StartTieringAdmin(connect(), s.schedule.ForClient("tiering-admin"), maxPause, topics, w.changingBrokerSetting)
+		s.background = append(s.background, admin)
 	}
 }
 
+// tierableTopics lists the topics of all workloads that are tiered or may become so.
+func (w *tieringWorkload) tierableTopics() (topics []keyed.TieredTopic) {
+	s := w.set
+	for _, t := range s.Topics() {
+		if s.mayTier(t.Name) {
+			_, mayExpire := t.Configs["retention.ms"]
+			topics = append(topics, keyed.TieredTopic{Name: t.Name, Partitions: t.Partitions, MayExpire: mayExpire})
+		}
+	}
+	return topics
+}
+
+// changingBrokerSetting is called before the admin changes a setting of the brokers. Once SkipUploadedSetting may have
+// changed, the checker can no longer require new replicas to skip the uploaded records.
 func (w *tieringWorkload) changingBrokerSetting(name string) {
 	if name == keyed.SkipUploadedSetting {
 		w.set.Check.Host.FollowersSkipUploaded = false

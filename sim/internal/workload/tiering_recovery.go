@@ -1,6 +1,8 @@
 package workload
 
-// This file has the topic whose uploads a recovered quorum may lack.
+// This file has a tiered topic for the scenario in which the metadata quorum is lost and rebuilt from one node. The
+// scenario has the topic's records uploaded at a time that this node's metadata does not cover. The rebuilt cluster
+// must still find them in the object store.
 
 import (
 	"maps"

@@ -32,8 +32,9 @@ const (
 	checkOutageFrees   = "retention frees the disk during an outage of the store"
 )
 
-// verify checks that all tiered partitions settle as their settings require. It then takes tieredTopic through a
-// read from the store alone and an outage, and deletes a topic that has objects.
+// verify checks that uploads and retention complete in all tiered partitions. It then reads tieredTopic from the
+// object store alone, lets its records expire while the store is down, and deletes a topic that has objects. In the
+// end the store must have no unused objects.
 func (w *tieringWorkload) verify() {
 	s := w.set
 	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelObjectStorage {
@@ -49,7 +50,8 @@ func (w *tieringWorkload) verify() {
 		w.expireDuringOutage(w.own.load.Topics[0])
 		w.deleteTopic()
 	}
-	// Later scenarios corrupt local records of the main topic, and expect them to stay.
+	// Later scenarios corrupt local records of the main topic, and expect them to stay. -2 keeps them for the whole
+	// retention.
 	if main, _ := s.Check.Newest().Topic(cluster.MainTopic); main.Tiered() {
 		w.alter(keyed.Topic{Name: main.Name}, map[string]string{"local.retention.ms": "-2", "local.retention.bytes": "-2"})
 	}
@@ -57,7 +59,8 @@ func (w *tieringWorkload) verify() {
 	s.AwaitConvergence()
 }
 
-// forEachTiered calls f for each tiered partition with a running leader, until it returns a text.
+// forEachTiered calls f for each tiered partition with a running leader. It stops at the first non-empty result, and
+// returns that with the names of the partition and its leader. Otherwise it returns "".
 func (w *tieringWorkload) forEachTiered(f func(history.Partition, storage.LogID, *cluster.Machine) string) string {
 	image := w.set.Check.Newest()
 	for t := range image.Topics() {
@@ -74,15 +77,18 @@ func (w *tieringWorkload) forEachTiered(f func(history.Partition, storage.LogID,
 	return ""
 }
 
-// awaitSettled waits until uploads and both kinds of retention have nothing left to do.
+// awaitSettled waits until uploads, local and remote retention, and the folding of objects into manifests have
+// nothing left to do.
 func (w *tieringWorkload) awaitSettled() {
 	s := w.set
 	s.AwaitConvergence()
+	// Limits by time must have taken effect on the records with timestamps up to horizon. After a clock fault, on none.
 	var horizon record.Timestamp
 	if s.Clocks.Reliable() {
 		horizon = s.Clocks.Now() + 1000 // the keyed producers' clocks are ahead
 	}
-	awaitAll := func(check string, pending func(int, storage.LogID, record.Timestamp) string) {
+	// awaitAll waits until pending returns "" for the leader of every tiered partition.
+	awaitAll := func(check string, pending func(node int, id storage.LogID, horizon record.Timestamp) string) {
 		w.await(check, func() string {
 			return w.forEachTiered(func(_ history.Partition, id storage.LogID, leader *cluster.Machine) string {
 				return pending(leader.Index, id, horizon)
@@ -92,14 +98,23 @@ func (w *tieringWorkload) awaitSettled() {
 	awaitAll(checkUploads, s.Check.PendingUpload)
 	awaitAll(checkDiskFreed, s.Check.PendingLocalRetention)
 	awaitAll(checkObjectsExpire, s.Check.PendingRemoteRetention)
-	manifestObjects := int(max(cmp.Or(s.Config.Tiering.ManifestObjects, 32), 2))
-	if s.Config.Tiering.OperateMillis > 0 || s.Config.Cleanup.Upgrade != noUpgrade { // the admin may have changed it
-		manifestObjects = max(manifestObjects, keyed.MaxManifestObjects)
-	}
+	manifestObjects := w.maxManifestObjects()
 	awaitAll(checkBounded, func(_ int, id storage.LogID, _ record.Timestamp) string {
 		return replication.PendingManifest(s.Check.Newest().RemoteLog(id.Topic, id.Partition), manifestObjects)
 	})
 	s.AwaitConvergence() // followers free their disks too
+}
+
+// maxManifestObjects returns the highest value that pawl.remote.manifest.objects can have in this run.
+func (w *tieringWorkload) maxManifestObjects() int {
+	const brokerDefault, minimum = 32, 2
+	run := &w.set.Config
+	objects := int(max(cmp.Or(run.Tiering.ManifestObjects, brokerDefault), minimum))
+	hasAdmin := run.Tiering.OperateMillis > 0 || run.Cleanup.Upgrade != noUpgrade
+	if hasAdmin {
+		return max(objects, keyed.MaxManifestObjects)
+	}
+	return objects
 }
 
 // await reports a violation of check unless pending returns "". Small objects take long, so the time limit starts
@@ -119,7 +134,7 @@ func (w *tieringWorkload) await(check string, pending func() string) {
 			return
 		}
 		if progress() == before {
-			s.Check.Violate(check, "%s", what)
+			s.Check.Violate(check, "%s", what) // ends the run, so the next Poll returns ""
 		}
 	}
 }
@@ -139,7 +154,10 @@ func (w *tieringWorkload) awaitNoGarbage() {
 // checkBoundaries compares ListOffsets with the metadata and the leader's disk, unless those change meanwhile.
 func (w *tieringWorkload) checkBoundaries(name history.Partition, id storage.LogID, leader *cluster.Machine) {
 	s := w.set
-	targets := [...]record.Timestamp{kafka.EarliestTimestamp, kafka.EarliestLocalTimestamp, kafka.LatestTieredTimestamp, kafka.EarliestPendingTimestamp}
+	targets := [...]record.Timestamp{
+		kafka.EarliestTimestamp, kafka.EarliestLocalTimestamp, kafka.LatestTieredTimestamp, kafka.EarliestPendingTimestamp,
+	}
+	// expected returns the correct result for each of the targets.
 	expected := func() (offsets [len(targets)]record.Offset) {
 		start := s.Check.LogStart(leader.Index, id)
 		localStart, _, _ := s.Check.LogRange(leader.Index, id)
@@ -148,7 +166,8 @@ func (w *tieringWorkload) checkBoundaries(name history.Partition, id storage.Log
 		}
 		return [...]record.Offset{start, start, -1, -1}
 	}
-	want, before := expected(), s.Check.Newest().Offset()
+	want := expected()
+	before := s.Check.Newest().Offset()
 	var got [len(targets)]record.Offset
 	for i, target := range targets {
 		got[i] = w.own.listOffset(name, target).Offset
@@ -213,19 +232,23 @@ func (w *tieringWorkload) deleteTopic() {
 	w.createAndProduce(t, uploadEverything)
 	w.awaitSettled()
 	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis, req.TopicNames, req.Topics = 5000, []string{t.Name}, []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}
-	s.requestUntil(func() bool {
+	req.TimeoutMillis = 5000
+	req.TopicNames = []string{t.Name} // before version 6
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}
+	giveUp := func() bool {
 		_, exists := s.Check.Newest().Topic(t.Name)
 		return !exists || s.LivenessWaived()
-	}, nil, req)
+	}
+	s.requestUntil(giveUp, nil, req)
 	s.Count("tiering: topic deleted")
 }
 
 // createAndProduce creates a topic with a few batches.
 func (w *tieringWorkload) createAndProduce(t keyed.Topic, configs map[string]string) {
 	s := w.set
-	topic, created := s.NewTopic(t.Name, 1), false
+	topic := s.NewTopic(t.Name, 1)
 	maps.Copy(topic.Configs, configs)
+	created := false
 	kafka.CreateTopic(s.Kernel, s.Probe, topic, func() { created = true })
 	s.RunUntil(cluster.HealLimit, func() bool { return created })
 	s.AwaitConvergence()

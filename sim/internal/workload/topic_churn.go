@@ -13,7 +13,9 @@ func topicChurn(s *Set) hooks {
 		start: func() {
 			id, conns := s.newClient()
 			violate := func(what string) { s.Check.Violate("a re-created topic starts empty", "%s", what) }
-			churn = ops.NewTopicChurn(s.Kernel, conns, s.schedule.ForClient("passer"), id, s.withTiering(s.NewTopic("passing", 1)), s.Check, s.clientConfig(), violate)
+			turns := s.schedule.ForClient("passer")
+			template := s.withTiering(s.NewTopic("passing", 1))
+			churn = ops.NewTopicChurn(s.Kernel, conns, turns, id, template, s.Check, s.clientConfig(), violate)
 			s.background = append(s.background, churn)
 		},
 		count: func(counts map[string]int64) {

@@ -196,7 +196,11 @@ func (w *txnWorkload) prepare() {
 		return
 	}
 	for _, keyType := range []int8{0, kafka.TransactionCoordinator} { // 0 is the group coordinator
-		s.requestWithRetries(nil, &kmsg.FindCoordinatorRequest{CoordinatorType: keyType, CoordinatorKey: txn.Group, CoordinatorKeys: []string{txn.Group}})
+		s.requestWithRetries(nil, &kmsg.FindCoordinatorRequest{
+			CoordinatorType: keyType,
+			CoordinatorKey:  txn.Group,
+			CoordinatorKeys: []string{txn.Group},
+		})
 	}
 }
 
@@ -252,8 +256,11 @@ func (w *txnWorkload) startMembers() (members []*member.Member) {
 	session := cluster.Millis(run.MemberSessionMillis)
 	cfg := member.Config{
 		Group: txn.Group, Topic: txnInput, Partitions: func() int { return len(w.load.Inputs) },
-		Numbering:   kafka.NewPartitionNumbering(input.ID, func([16]byte) string { return txnInput }),
-		Cooperative: s.Kernel.Stream("processors").IntN(2) == 0, MixedProtocols: run.MemberKind == MixedProtocols, SessionTimeout: session, RebalanceTimeout: session,
+		Numbering:        kafka.NewPartitionNumbering(input.ID, func([16]byte) string { return txnInput }),
+		Cooperative:      s.Kernel.Stream("processors").IntN(2) == 0,
+		MixedProtocols:   run.MemberKind == MixedProtocols,
+		SessionTimeout:   session,
+		RebalanceTimeout: session,
 	}
 	owners := ownership.New(w.violate, w.load.MayReadStale)
 	for i, name := range numberedNames("txn-member", run.Transactions.Processors) {
