@@ -23,7 +23,10 @@ func (s *site) proxyHandler() http.Handler {
 type proxyRegistry struct{ *schemas.Service }
 
 func (r proxyRegistry) Register(ctx context.Context, caller access.Caller, subject string, format schema.Format, text string) (schema.ID, error) {
-	registered, err := r.As(caller).Register(ctx, registry.Submission{Subject: subject, Content: registrywire.Content{Format: format, Text: text}})
+	registered, err := r.As(caller).Register(ctx, registry.Submission{
+		Subject: subject,
+		Content: registrywire.Content{Format: format, Text: text},
+	})
 	return registered.Schema.ID, err
 }
 

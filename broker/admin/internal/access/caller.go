@@ -47,7 +47,8 @@ func (c Caller) RequireCluster(op kmsg.ACLOperation) error {
 // metrics.
 func (c Caller) RequireRecords() error {
 	if c.Method == Anonymous && !c.local {
-		return c.deny(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "", "without login, records are shown only on localhost: use an SSH tunnel, or enable authentication")
+		return c.deny(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "",
+			"without login, records are shown only on localhost: use an SSH tunnel, or enable authentication")
 	}
 	err := c.guard.authority.CheckRecords(c.Principal)
 	if err != nil && statusOf(err) == http.StatusForbidden {

@@ -217,7 +217,8 @@ func (g *Guard) RequireSuperUserOrLocal(next http.Handler) http.Handler {
 		}
 		// A remote caller must be an authenticated super user, even if super.users lists User:ANONYMOUS.
 		if caller.Method == Anonymous || !g.authority.IsSuperUser(caller.Principal) {
-			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "this route is only for super users and for clients on localhost")
+			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName,
+				"this route is only for super users and for clients on localhost")
 		}
 		return nil
 	})

@@ -73,7 +73,8 @@ type producer struct {
 	errs    map[*kgo.Record]error
 }
 
-// produce sends records, and finds those at fault in a rejected batch by bisection.
+// produce sends records, and finds those at fault in a rejected batch by bisection: it sends each half of the
+// rejected records again, until a record is rejected on its own.
 func (p *producer) produce(ctx context.Context, records []*kgo.Record) {
 	if p.private == nil {
 		records = p.send(ctx, p.pooled.Client, records)
@@ -139,12 +140,13 @@ func (p *producer) close() {
 }
 
 func (c Caller) producerOptions() []kgo.Opt {
+	const lowestLimit, highestLimit = 512, 64 << 20 // within the range that franz-go accepts
 	maxBatchBytes := c.guard.cfg.MaxBatchBytes
 	return append(c.ClientOptions(),
 		kgo.RecordPartitioner(partitioner{}),
 		kgo.ProducerLinger(10*time.Millisecond), // ProduceSync ends it once its records are buffered
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return min(max(maxBatchBytes(topic), 512), 64<<20) }), // within franz-go's range
+		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return min(max(maxBatchBytes(topic), lowestLimit), highestLimit) }),
 		kgo.AllowIdempotentProduceCancellation(),
 	)
 }

@@ -22,10 +22,13 @@ const (
 	// maxThrottle is the longest delay. A caller with a larger debt is rejected, so that it gains nothing from
 	// concurrent requests.
 	maxThrottle = 2 * time.Second
+
+	codeTooManyRequests = 42901 // Confluent's error code
 )
 
-// RequestQuota applies request_percentage to the requests of the services. Most registry requests never
-// reach a broker, so they have an account of their own, besides the one for the caller's Kafka requests.
+// RequestQuota applies request_percentage to the requests of the schema registry and the HTTP proxy. Most registry
+// requests never reach a broker, so they have an account of their own, besides the one for the caller's Kafka
+// requests. An account's debt is how long its principal must pause to be within the quota again.
 type RequestQuota struct {
 	quotas func() metadata.QuotaSet
 	start  time.Time
@@ -45,10 +48,11 @@ func NewRequestQuota(quotas func() metadata.QuotaSet) *RequestQuota {
 func (q *RequestQuota) Limit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		principal := CallerOf(r).Principal
-		debt := q.charge(principal, 0)
+		debt := q.charge(principal, 0) // only reads the debt
 		if debt > maxThrottle {
 			w.Header().Set("Retry-After", strconv.Itoa(int(debt/time.Second)+1))
-			WriteServiceError(w, CodedErrorf(42901, "%s is over its request_percentage quota; retry in %v", principal, debt.Round(time.Millisecond)))
+			WriteServiceError(w, CodedErrorf(codeTooManyRequests, "%s is over its request_percentage quota; retry in %v",
+				principal, debt.Round(time.Millisecond)))
 			return
 		}
 		q.charge(principal, requestCost)

@@ -94,7 +94,8 @@ func (g *Guard) Login(w http.ResponseWriter, r *http.Request) {
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLoginBytes)).Decode(&c)
 	hasUser, hasToken := c.User != "", c.Token != ""
 	if err != nil || hasUser == hasToken { // exactly one of the two is required
-		WriteError(w, Errorf(http.StatusBadRequest, "want a JSON object of at most %d bytes, with user and password or with token", maxLoginBytes))
+		WriteError(w, Errorf(http.StatusBadRequest, "want a JSON object of at most %d bytes, with user and password or with token",
+			maxLoginBytes))
 		return
 	}
 	version := g.authority.PasswordVersion(c.User) // first, so that a concurrent change ends the session

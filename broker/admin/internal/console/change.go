@@ -141,10 +141,12 @@ func alterError(responses kadm.AlterConfigsResponses, err error) error {
 
 // awaitMetadata waits for a change to reach this node, so that the caller's next page shows it.
 func (r *request) awaitMetadata(applied func(metadata.Image) bool) {
-	for deadline := time.Now().Add(metadataTimeout); r.ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(metadataPollInterval) {
+	deadline := time.Now().Add(metadataTimeout)
+	for r.ctx.Err() == nil && time.Now().Before(deadline) {
 		if image, _ := r.node.Metadata(); applied(image) {
 			return
 		}
+		time.Sleep(metadataPollInterval)
 	}
 	r.warn("the change was made, but this node does not show it yet")
 }

@@ -143,7 +143,14 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	if err := h.cfg.Guard.CheckHost(req); err != nil {
 		return err
 	}
-	r := &request{ctx: req.Context(), http: req, cfg: h.cfg, node: h.cfg.Node, pathValue: req.PathValue, failedNodes: map[metadata.NodeID]bool{}}
+	r := &request{
+		ctx:         req.Context(),
+		http:        req,
+		cfg:         h.cfg,
+		node:        h.cfg.Node,
+		pathValue:   req.PathValue,
+		failedNodes: map[metadata.NodeID]bool{},
+	}
 	if r.caller, err = h.cfg.Guard.Identify(req); err != nil {
 		return err
 	}

@@ -26,7 +26,8 @@ type plannedOffset struct {
 	Lag       int64  `json:"lag"` // after the reset
 }
 
-// previewReset returns the offsets that the parameter "to" stands for, limited to the bounds of each log.
+// previewReset returns the offsets that a reset would set. The parameter "to" is start, end, offset or time, and
+// the last two take their value from the parameter "at".
 func previewReset(r *request) (any, error) {
 	id, err := r.authorizedGroupID()
 	if err != nil {
@@ -42,7 +43,9 @@ func previewReset(r *request) (any, error) {
 	}
 	to := r.query.choiceParam("to", "start", "end", "offset", "time")
 	at := r.query.intParam("at", -1, 0, math.MaxInt64)
-	if (at >= 0) != (to == "offset" || to == "time") {
+	hasAt := at >= 0
+	needsAt := to == "offset" || to == "time"
+	if hasAt != needsAt {
 		r.query.reject("at: want an offset with to=offset, a time with to=time, and otherwise none")
 	}
 	if r.query.err != nil {
@@ -52,7 +55,12 @@ func previewReset(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return planReset(r, g, partitions, to, at)
+}
 
+// planReset resolves the parameters of a preview to an offset in each partition, within the bounds of its log. It
+// fails if the request has a warning, since an offset may then be missing.
+func planReset(r *request, g *group, partitions []*metadata.Partition, to string, at int64) ([]plannedOffset, error) {
 	starts, ends := logBounds(r, partitions)
 	targets := starts
 	switch to {

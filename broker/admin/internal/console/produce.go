@@ -78,7 +78,9 @@ func (p *newPayload) encode(r *request, field string) ([]byte, error) {
 	if p == nil {
 		return nil, nil
 	}
-	if (p.Encoding == "schema") != (p.Subject != "") || (p.Subject == "" && (p.Version != 0 || p.Message != "")) {
+	usesSchema := p.Encoding == "schema"
+	hasSchemaField := p.Subject != "" || p.Version != 0 || p.Message != ""
+	if (usesSchema && p.Subject == "") || (!usesSchema && hasSchemaField) {
 		return nil, badRequest("%s: the encoding \"schema\" needs a subject, and the others take no subject, version or message", field)
 	}
 	switch p.Encoding {

@@ -24,7 +24,8 @@ func newDecodeFunc(r *request) decodeFunc {
 		}
 		if err != nil && !serde.IsRecordError(err) && ctx.Err() == nil {
 			r.warn("some records are not decoded, and match no filter on their fields: %v", err)
-			// The context stays cancelled, so that the other records use cached schemas and do not wait.
+			// The registry has failed. lookupCtx is cancelled on return, so with it as their parent context the
+			// remaining records use only cached schemas, and do not wait.
 			ctx = lookupCtx
 		}
 		return &decoded{result, err}

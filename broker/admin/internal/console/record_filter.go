@@ -36,7 +36,7 @@ func parseCondition(text string) (condition, error) {
 	if len(text) > maxConditionBytes {
 		return condition{}, fmt.Errorf("want at most %d bytes", maxConditionBytes)
 	}
-	at := max(strings.IndexAny(text, "!<>=~"), 0)
+	at := max(strings.IndexAny(text, "!<>=~"), 0) // without an operator, field is empty
 	field, rest := strings.TrimSpace(text[:at]), text[at:]
 	i := slices.IndexFunc(operators, func(op string) bool { return strings.HasPrefix(rest, op) })
 	if field == "" || i < 0 {
@@ -47,6 +47,7 @@ func parseCondition(text string) (condition, error) {
 	if strings.HasPrefix(c.operand, "=") {
 		return condition{}, fmt.Errorf("unknown operator %s=; quote a value that starts with =", c.operator)
 	}
+	// The operand may be quoted as a JSON string.
 	if quoted, err := jsontext.Parse([]byte(c.operand), 1); err == nil && quoted.Is(jsontext.String) {
 		c.operand = quoted.Text
 	}
@@ -101,21 +102,25 @@ func parseFields(data []byte) fields {
 
 // holdsIn reports whether the condition holds for a scalar at its path. In an array any element may match.
 func (c condition) holdsIn(f fields) bool {
-	var search func(v *jsontext.Value, path []string) bool
-	search = func(v *jsontext.Value, path []string) bool {
-		switch {
-		case v.Is(jsontext.Array):
-			return slices.ContainsFunc(v.Items, func(item *jsontext.Value) bool { return search(item, path) })
-		case !v.Is(jsontext.Object):
-			return len(path) == 0 && c.holdsFor(v)
-		case len(path) > 0 && v.Get(path[0]) != nil:
-			return search(v.Get(path[0]), path[1:])
-		}
-		return f.wrapsUnions && len(v.Members) == 1 && search(v.Members[0].Value, path)
-	}
-	return search(f.root, c.path)
+	return c.holdsAt(f.root, c.path, f.wrapsUnions)
 }
 
+// holdsAt evaluates the condition for what path leads to from v.
+func (c condition) holdsAt(v *jsontext.Value, path []string, wrapsUnions bool) bool {
+	switch {
+	case v.Is(jsontext.Array):
+		return slices.ContainsFunc(v.Items, func(item *jsontext.Value) bool { return c.holdsAt(item, path, wrapsUnions) })
+	case !v.Is(jsontext.Object):
+		return len(path) == 0 && c.holdsFor(v)
+	case len(path) > 0 && v.Get(path[0]) != nil:
+		return c.holdsAt(v.Get(path[0]), path[1:], wrapsUnions)
+	case wrapsUnions && len(v.Members) == 1: // the path need not name the branch of a union
+		return c.holdsAt(v.Members[0].Value, path, wrapsUnions)
+	}
+	return false
+}
+
+// holdsFor compares a scalar with the operand.
 func (c condition) holdsFor(scalar *jsontext.Value) bool {
 	// The string "007" differs from 7. But strings are ordered as numbers if possible, since Protobuf's JSON
 	// quotes 64-bit integers.
@@ -124,6 +129,7 @@ func (c condition) holdsFor(scalar *jsontext.Value) bool {
 	if !numeric {
 		order = strings.Compare(scalar.Text, c.operand)
 	}
+	// Null has no order, and a numeric operand is ordered only against a number.
 	_, operandIsNumber := compareNumbers(c.operand, "0")
 	ordered := !scalar.Is(jsontext.Null) && numeric == operandIsNumber
 	switch c.operator {

@@ -141,33 +141,46 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 		}
 		s.readBytes += len(batch)
 		if !filter.ShouldSkip(batch) {
-			for entry, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
-				if err != nil {
-					return next, fmt.Errorf("offsets %d to %d cannot be shown: %w", batch.BaseOffset(), batch.LastOffset(), err)
-				}
-				// Decompressed bytes count against the budget too. The 1 makes even an empty record count.
-				if batch.Codec() != codec.None {
-					s.readBytes += 1 + len(entry.Key) + len(entry.Value) + len(entry.RawHeaders)
-				}
-				offset := int64(entry.Offset)
-				if offset < from || offset >= to {
-					continue
-				}
-				started := time.Now()
-				view, matches := s.selector.view(s.partition, batch, entry)
-				s.selectTime += time.Since(started)
-				more := true
-				if matches {
-					more = yield(view)
-				}
-				if !more || s.outOfTime() {
-					return offset + 1, nil
-				}
+			resumeAt, stopped, err := s.readBatch(batch, from, to, yield)
+			if err != nil {
+				return next, fmt.Errorf("offsets %d to %d cannot be shown: %w", batch.BaseOffset(), batch.LastOffset(), err)
+			}
+			if stopped {
+				return resumeAt, nil
 			}
 		}
 		next = min(to, max(next, int64(batch.NextOffset())))
 	}
 	return next, nil
+}
+
+// readBatch yields the matching records of a batch in [from, to). It stops early if yield returns false or the time
+// is spent, and then returns the first offset that it did not examine.
+func (s *scan) readBatch(batch record.Batch, from, to int64, yield func(recordView) bool) (resumeAt int64, stopped bool, _ error) {
+	for entry, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
+		if err != nil {
+			return 0, false, err
+		}
+		// Decompressed bytes count against the budget too. The 1 makes even an empty record count.
+		if batch.Codec() != codec.None {
+			s.readBytes += 1 + len(entry.Key) + len(entry.Value) + len(entry.RawHeaders)
+		}
+		offset := int64(entry.Offset)
+		if offset < from || offset >= to {
+			continue
+		}
+		started := time.Now()
+		view, matches := s.selector.view(s.partition, batch, entry)
+		s.selectTime += time.Since(started)
+		more := true
+		if matches {
+			more = yield(view)
+		}
+		if !more || s.outOfTime() {
+			return offset + 1, true, nil
+		}
+	}
+	return 0, false, nil
 }
 
 func (s *scan) withinBudget(budgetBytes int) bool { return s.readBytes < budgetBytes && !s.outOfTime() }

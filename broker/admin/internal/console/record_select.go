@@ -37,22 +37,8 @@ func (s *selector) view(partition int32, b record.Batch, e codec.Entry) (recordV
 		return recordView{}, false
 	}
 	key, value := s.decodePart(e, e.Key, serde.Key), s.decodePart(e, e.Value, serde.Value)
-	parsed := map[string]fields{}
-	for _, c := range s.conditions {
-		if c.part == "header" {
-			if !anyHeaderMatches(e, c) {
-				return recordView{}, false
-			}
-			continue
-		}
-		if _, ok := parsed[c.part]; !ok && c.part == "key" {
-			parsed[c.part] = fieldsOf(e.Key, key)
-		} else if !ok {
-			parsed[c.part] = fieldsOf(e.Value, value)
-		}
-		if !c.holdsIn(parsed[c.part]) {
-			return recordView{}, false
-		}
+	if !s.meetsConditions(e, key, value) {
+		return recordView{}, false
 	}
 	view := viewRecord(partition, b, e, s.maxFieldBytes)
 	if key != nil {
@@ -64,6 +50,33 @@ func (s *selector) view(partition int32, b record.Batch, e codec.Entry) (recordV
 	return view, true
 }
 
+// meetsConditions reports whether all conditions hold for a record. key and value are the results of decodePart.
+func (s *selector) meetsConditions(e codec.Entry, key, value *decoded) bool {
+	var keyFields, valueFields fields // parsed on first use
+	for _, c := range s.conditions {
+		var holds bool
+		switch c.part {
+		case "header":
+			holds = anyHeaderMatches(e, c)
+		case "key":
+			if keyFields.root == nil {
+				keyFields = fieldsOf(e.Key, key)
+			}
+			holds = c.holdsIn(keyFields)
+		default:
+			if valueFields.root == nil {
+				valueFields = fieldsOf(e.Value, value)
+			}
+			holds = c.holdsIn(valueFields)
+		}
+		if !holds {
+			return false
+		}
+	}
+	return true
+}
+
+// decodePart decodes data, the key or the value of e. It returns nil if that is null or names no schema.
 func (s *selector) decodePart(e codec.Entry, data []byte, part serde.Part) *decoded {
 	if s.decode == nil || data == nil {
 		return nil
@@ -77,6 +90,7 @@ func (s *selector) decodePart(e codec.Entry, data []byte, part serde.Part) *deco
 	return s.decode(data, header)
 }
 
+// fieldsOf parses the decoded JSON of a key or a value if there is any, and otherwise its raw data.
 func fieldsOf(data []byte, d *decoded) fields {
 	if d == nil || d.err != nil {
 		return parseFields(data)

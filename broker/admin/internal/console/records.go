@@ -215,7 +215,8 @@ func getRecord(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	notFound := access.Errorf(http.StatusNotFound, "topic %s has no record at partition %q, offset %q", t.Name, r.pathValue("partition"), r.pathValue("offset"))
+	notFound := access.Errorf(http.StatusNotFound, "topic %s has no record at partition %q, offset %q",
+		t.Name, r.pathValue("partition"), r.pathValue("offset"))
 	index, indexErr := strconv.ParseUint(r.pathValue("partition"), 10, 31)
 	offset, offsetErr := strconv.ParseUint(r.pathValue("offset"), 10, 62) // 62 bits, so that offset+1 cannot overflow
 	p, ok := r.image.Partition(t.ID, int32(index))
@@ -256,7 +257,11 @@ func newFetchFunc(r *request, p *metadata.Partition, isolation int8) fetchFunc {
 		if uploaded {
 			req.MinBytes, req.MaxWaitMillis = 1, remoteWaitMillis
 		}
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topicName(p.Topic), TopicID: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{entry}}}
+		req.Topics = []kmsg.FetchRequestTopic{{
+			Topic:      r.topicName(p.Topic),
+			TopicID:    p.Topic,
+			Partitions: []kmsg.FetchRequestTopicPartition{entry},
+		}}
 		resp, ok := sendTo[*kmsg.FetchResponse](r, p.Leader, req)
 		if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 			return nil, errors.New("the leader is not available")

@@ -23,6 +23,8 @@ const (
 	maxReferrers = 100
 	// maxIncompatibilities bounds the reasons in each direction of a comparison.
 	maxIncompatibilities = 50
+	// includeDeleted is the registry's option to return soft-deleted versions too.
+	includeDeleted = false
 )
 
 type subjectSummary struct {
@@ -76,7 +78,7 @@ func registryError(err error) error {
 }
 
 func listSubjects(r *request) (any, error) {
-	latest, err := r.registry().Subjects(r.ctx, "", false)
+	latest, err := r.registry().Subjects(r.ctx, "", includeDeleted)
 	if err != nil {
 		return nil, registryError(err)
 	}
@@ -88,17 +90,18 @@ func listSubjects(r *request) (any, error) {
 		}
 		return summary
 	})
+	// Drop the subjects whose summaries failed.
 	result.Items = slices.DeleteFunc(result.Items, func(s subjectSummary) bool { return s.Name == "" })
 	return result, nil
 }
 
 func summarizeSubject(r *request, name string) (subjectSummary, error) {
 	client := r.registry()
-	latest, err := client.Version(r.ctx, name, schema.LatestVersion, false)
+	latest, err := client.Version(r.ctx, name, schema.LatestVersion, includeDeleted)
 	if err != nil {
 		return subjectSummary{}, err
 	}
-	versions, err := client.Versions(r.ctx, name, false)
+	versions, err := client.Versions(r.ctx, name, includeDeleted)
 	if err != nil {
 		return subjectSummary{}, err
 	}
@@ -137,7 +140,7 @@ func getSubject(r *request) (any, error) {
 	if err != nil {
 		return nil, registryError(err)
 	}
-	found, err := r.registry().Version(r.ctx, name, version, false)
+	found, err := r.registry().Version(r.ctx, name, version, includeDeleted)
 	if err != nil {
 		return nil, registryError(err)
 	}

@@ -47,7 +47,14 @@ func createSilence(r *request, admin *kadm.Client, body newSilence) (any, error)
 		return nil, badRequest("comment and group: want at most %d bytes each", maxCommentBytes)
 	}
 	now := time.Now().UnixMilli()
-	s := health.Silence{ID: strings.ToLower(rand.Text()[:8]), Kind: body.Kind, Node: body.Node, Group: body.Group, EndsAt: now + body.DurationMs, Comment: body.Comment}
+	s := health.Silence{
+		ID:      strings.ToLower(rand.Text()[:8]),
+		Kind:    body.Kind,
+		Node:    body.Node,
+		Group:   body.Group,
+		EndsAt:  now + body.DurationMs,
+		Comment: body.Comment,
+	}
 	if _, err := health.ParseSilences(s.Encode()); err != nil {
 		return nil, badRequest("%v", err)
 	}
@@ -97,5 +104,9 @@ func silenceEntries(image metadata.Image, match func(health.Silence) bool) []str
 }
 
 func alterSilences(r *request, admin *kadm.Client, op kadm.IncrementalOp, entries []string) error {
-	return alterError(admin.AlterBrokerConfigs(r.ctx, []kadm.AlterConfig{{Op: op, Name: health.SilencesSetting, Value: new(strings.Join(entries, ","))}}))
+	return alterError(admin.AlterBrokerConfigs(r.ctx, []kadm.AlterConfig{{
+		Op:    op,
+		Name:  health.SilencesSetting,
+		Value: new(strings.Join(entries, ",")),
+	}}))
 }

@@ -78,6 +78,7 @@ type configChange struct {
 	confirmation
 }
 
+// configureTopic changes a topic's settings. The caller must confirm a change that can delete or lose records.
 func configureTopic(r *request, admin *kadm.Client, body configChange) (any, error) {
 	t, err := r.authorizedTopic(kmsg.ACLOperationAlterConfigs)
 	if err != nil {
@@ -86,19 +87,7 @@ func configureTopic(r *request, admin *kadm.Client, body configChange) (any, err
 	if len(body.Configs) == 0 {
 		return nil, badRequest("configs: want at least one setting")
 	}
-	var alterations []kadm.AlterConfig
-	overrides := slices.DeleteFunc(slices.Clone(t.Configs), func(c metadata.Config) bool {
-		_, changed := body.Configs[c.Name]
-		return changed
-	})
-	for _, name := range slices.Sorted(maps.Keys(body.Configs)) {
-		if value := body.Configs[name]; value != nil {
-			alterations = append(alterations, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
-			overrides = append(overrides, metadata.Config{Name: name, Value: *value})
-		} else {
-			alterations = append(alterations, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
-		}
-	}
+	alterations, overrides := body.plan(t)
 	// Validate first, so that the caller is not asked to confirm what would fail.
 	if err := alterError(admin.ValidateAlterTopicConfigs(r.ctx, alterations, t.Name)); err != nil {
 		return nil, err
@@ -119,6 +108,23 @@ func configureTopic(r *request, admin *kadm.Client, body configChange) (any, err
 		return !ok || (len(now.Configs) == len(overrides) && maps.Equal(effectiveConfigs(now.Configs, defaults), after))
 	})
 	return changedTopic{t.Name}, nil
+}
+
+// plan returns the operations that make the change, and the overrides that the topic has afterwards.
+func (body configChange) plan(t *metadata.Topic) (alterations []kadm.AlterConfig, overrides []metadata.Config) {
+	overrides = slices.DeleteFunc(slices.Clone(t.Configs), func(c metadata.Config) bool {
+		_, changed := body.Configs[c.Name]
+		return changed
+	})
+	for _, name := range slices.Sorted(maps.Keys(body.Configs)) {
+		if value := body.Configs[name]; value != nil {
+			alterations = append(alterations, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
+			overrides = append(overrides, metadata.Config{Name: name, Value: *value})
+		} else {
+			alterations = append(alterations, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+		}
+	}
+	return alterations, overrides
 }
 
 // brokerConfig returns this node's settings, from which topics inherit.

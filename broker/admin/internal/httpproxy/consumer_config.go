@@ -57,25 +57,30 @@ func (c *consumerConfig) set(key, value string) (want string, known bool) {
 	switch key {
 	case "name", "id":
 		c.name = value
-		valid, want = isValidName(value), "a name of 1 to 255 bytes"
+		valid = isValidName(value)
+		want = "a name of 1 to 255 bytes"
 	case "format":
 		c.format = format(lower)
-		valid, want = c.format.isValid(), formatNames
+		valid = c.format.isValid()
+		want = formatNames
 	case "auto.offset.reset":
 		c.reset, valid = map[string]logEnd{"earliest": earliest, "latest": latest}[lower]
 		want = "earliest or latest"
 	case "auto.commit.enable":
 		c.autoCommit = lower == "true"
-		valid, want = c.autoCommit || lower == "false", "true or false"
+		valid = lower == "true" || lower == "false"
+		want = "true or false"
 	case "isolation.level":
 		c.isolation, valid = parseIsolation(lower)
 		want = "read_uncommitted or read_committed"
 	case "fetch.min.bytes":
 		c.minBytes = max(int(number), 1)
-		valid, want = numberErr == nil && number >= -1, "a number of bytes"
+		valid = numberErr == nil && number >= -1
+		want = "a number of bytes"
 	case "consumer.request.timeout.ms":
 		c.timeout = time.Duration(number) * time.Millisecond
-		valid, want = numberErr == nil && number >= 0, "a number of milliseconds"
+		valid = numberErr == nil && number >= 0
+		want = "a number of milliseconds"
 	default:
 		return "", false
 	}

@@ -115,7 +115,12 @@ func (c *consumer) commit(ctx context.Context, client *kgo.Client, req *kmsg.Off
 	}
 	topics := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
 	for _, o := range offsets {
-		topics[o.Topic] = append(topics[o.Topic], kmsg.OffsetCommitRequestTopicPartition{Partition: o.Partition, Offset: *o.Offset, LeaderEpoch: -1, Metadata: &o.Metadata})
+		topics[o.Topic] = append(topics[o.Topic], kmsg.OffsetCommitRequestTopicPartition{
+			Partition:   o.Partition,
+			Offset:      *o.Offset,
+			LeaderEpoch: -1,
+			Metadata:    &o.Metadata,
+		})
 	}
 	image := c.proxy.image()
 	for name, partitions := range topics {

@@ -15,15 +15,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 )
 
-// poll returns an instance's next records. With auto.commit.enable it first commits the earlier ones, since
+// poll returns a consumer instance's next records. With auto.commit.enable it first commits the earlier ones, since
 // asking for more shows that they have arrived.
+//
+// It fetches in rounds until the page, the body of the response, has enough records or the time is up. The rounds
+// advance cursors, which are copies of the instance's positions. The positions follow only once the page has been
+// sent, so a failed response skips no records.
 func poll(r *request, c *consumer) (any, error) {
 	if r.http.Method == http.MethodHead { // it would consume records without delivering them
 		r.w.Header().Set("Allow", http.MethodGet)
 		return nil, access.Errorf(http.StatusMethodNotAllowed, "this route allows GET")
 	}
 	if formats, acceptsAny := acceptedFormats(r.http.Header); !acceptsAny && !slices.Contains(formats, c.format) {
-		return nil, access.CodedErrorf(codeFormatMismatch, "the instance has the format %s, so Accept must have %s", c.format, c.format.mediaType())
+		return nil, access.CodedErrorf(codeFormatMismatch, "the instance has the format %s, so Accept must have %s",
+			c.format, c.format.mediaType())
 	}
 	if c.subscription.isEmpty() && len(c.assigned()) == 0 {
 		return nil, access.CodedErrorf(codeIllegalState, "the instance has neither a subscription nor assigned partitions")
@@ -37,18 +42,25 @@ func poll(r *request, c *consumer) (any, error) {
 	}
 
 	c.polls++
-	p := poller{request: r, consumer: c, fetcher: fetcher{client: c.client, page: page, isolation: c.isolation}, cursors: map[*position]*cursor{}}
+	p := poller{
+		request:  r,
+		consumer: c,
+		fetcher:  fetcher{client: c.client, page: page, isolation: c.isolation},
+		cursors:  map[*position]*cursor{},
+	}
 	for {
-		// Records come before an error, which the next request meets again.
+		// If the page already has records, send them instead of the error, which the next request meets again.
 		err := p.round()
 		if err != nil && page.isEmpty() {
 			return nil, err
 		}
-		if err != nil || page.full || len(page.body) >= c.minBytes || !time.Now().Before(page.deadline) || r.ctx.Err() != nil {
+		hasEnough := page.full || len(page.body) >= c.minBytes
+		expired := !time.Now().Before(page.deadline) || r.ctx.Err() != nil
+		if err != nil || hasEnough || expired {
 			break
 		}
 	}
-	if page.send(r) {
+	if sent := page.send(r); sent {
 		for position, cursor := range p.cursors {
 			c.move(position, cursor.topicID, cursor.offset)
 		}
@@ -82,7 +94,15 @@ func (p *poller) round() error {
 	if err := c.lookUpPositions(ctx, assigned); err != nil && !isTransient(err) {
 		return err
 	}
+	cursors := p.cursorsFor(partitions, assigned)
+	p.fetcher.fetchRound(ctx, cursors)
+	return p.handleFetchErrors(cursors, assigned)
+}
 
+// cursorsFor returns the cursors of the partitions in the order in which to fetch them, and creates those that are
+// missing. It skips a partition whose position is not known yet.
+func (p *poller) cursorsFor(partitions []topicPartition, assigned map[topicPartition]*position) []*cursor {
+	c := p.consumer
 	var cursors []*cursor
 	for i := range partitions {
 		// Each request starts with another partition, so that a busy one cannot keep the others off the pages.
@@ -95,8 +115,12 @@ func (p *poller) round() error {
 			cursors = append(cursors, cursor)
 		}
 	}
-	p.fetcher.fetchRound(ctx, cursors)
+	return cursors
+}
 
+// handleFetchErrors applies auto.offset.reset to the cursors that are out of range. It returns the first other
+// error that is not transient.
+func (p *poller) handleFetchErrors(cursors []*cursor, assigned map[topicPartition]*position) error {
 	var outOfRange []topicPartition
 	for _, cursor := range cursors {
 		if errors.Is(cursor.err, kerr.OffsetOutOfRange) {
@@ -105,7 +129,7 @@ func (p *poller) round() error {
 			return cursor.failure()
 		}
 	}
-	offsets, err := c.resetOffsets(ctx, outOfRange)
+	offsets, err := p.consumer.resetOffsets(p.request.ctx, outOfRange)
 	for tp, offset := range offsets {
 		p.cursors[assigned[tp]].offset = offset
 	}
@@ -120,9 +144,10 @@ func (c *consumer) groupError() error {
 	if c.subscription.isEmpty() {
 		return nil
 	}
-	done, cancel := context.WithTimeout(context.Background(), time.Millisecond)
+	// The client fetches no records, so a brief poll returns only its errors.
+	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
-	for _, failure := range c.client.PollFetches(done).Errors() {
+	for _, failure := range c.client.PollFetches(ctx).Errors() {
 		_, inGroup := errors.AsType[*kgo.ErrGroupSession](failure.Err)
 		if inGroup && !isTransient(failure.Err) && !errors.Is(failure.Err, kerr.UnknownMemberID) {
 			return failure.Err

@@ -85,7 +85,8 @@ func retry(ctx context.Context, attempt func(context.Context) error) error {
 		if err == nil || !isTransient(err) {
 			return err
 		}
-		if sleep(ctx, retryBackoff); ctx.Err() != nil {
+		sleep(ctx, retryBackoff)
+		if ctx.Err() != nil {
 			return err
 		}
 	}

@@ -36,7 +36,7 @@ type cursor struct {
 	err     error // of the latest round
 }
 
-// fetcher fills a page.
+// fetcher fills a page, the records of one HTTP response.
 type fetcher struct {
 	client    *kgo.Client
 	page      *page
@@ -52,10 +52,28 @@ func (f *fetcher) fetchRound(ctx context.Context, cursors []*cursor) {
 		wait = max(min(time.Until(f.page.deadline), maxRoundWait), 0)
 	}
 	f.rounds++
-	// Errors return at once, and must not make the next round follow at once.
+	// A round without records lasts at least until earliestRetry, so that immediate errors cause no busy loop.
 	earliestRetry := time.Now().Add(min(wait, retryBackoff))
 
-	image := f.page.proxy.image()
+	leaders, byLeader := groupByLeader(f.page.proxy.image(), cursors)
+	for _, leader := range leaders {
+		if f.page.full {
+			return
+		}
+		sizeBefore := len(f.page.body)
+		f.fetchFrom(ctx, leader, byLeader[leader], wait/time.Duration(len(leaders)))
+		if len(f.page.body) > sizeBefore {
+			// There are records to return, so stop waiting for more.
+			wait = 0
+			earliestRetry = time.Time{}
+		}
+	}
+	sleep(ctx, time.Until(earliestRetry))
+}
+
+// groupByLeader returns the leaders in the order of their first cursors, and the cursors of each. It sets the error
+// of a cursor without a leader, and clears that of the others.
+func groupByLeader(image metadata.Image, cursors []*cursor) ([]metadata.NodeID, map[metadata.NodeID][]*cursor) {
 	var leaders []metadata.NodeID
 	byLeader := map[metadata.NodeID][]*cursor{}
 	for _, c := range cursors {
@@ -73,42 +91,35 @@ func (f *fetcher) fetchRound(ctx context.Context, cursors []*cursor) {
 			byLeader[partition.Leader] = append(byLeader[partition.Leader], c)
 		}
 	}
-	for _, leader := range leaders {
-		if f.page.full {
-			return
-		}
-		sizeBefore := len(f.page.body)
-		f.fetchFrom(ctx, leader, byLeader[leader], wait/time.Duration(len(leaders)))
-		if len(f.page.body) > sizeBefore {
-			wait, earliestRetry = 0, time.Time{}
-		}
-	}
-	sleep(ctx, time.Until(earliestRetry))
+	return leaders, byLeader
 }
 
-// fetchFrom sends one Fetch request, without a session.
-func (f *fetcher) fetchFrom(ctx context.Context, leader metadata.NodeID, cursors []*cursor, wait time.Duration) {
-	type partitionID struct {
-		topic metadata.TopicID
-		index int32
-	}
+// newRequest returns a Fetch request without a session.
+func (f *fetcher) newRequest(cursors []*cursor, wait time.Duration) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.IsolationLevel, req.MinBytes, req.MaxBytes = int8(f.isolation), 1, int32(f.page.fetchBytes())
+	req.IsolationLevel = int8(f.isolation)
+	req.MinBytes = 1
+	req.MaxBytes = int32(f.page.fetchBytes())
 	req.MaxWaitMillis = int32(wait.Milliseconds())
-	byID := map[partitionID]*cursor{}
 	topicIndexes := map[metadata.TopicID]int{}
 	for _, c := range cursors {
-		byID[partitionID{c.topicID, c.Partition}] = c
 		if _, ok := topicIndexes[c.topicID]; !ok {
 			topicIndexes[c.topicID] = len(req.Topics)
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: c.Topic, TopicID: c.topicID})
 		}
 		entry := kmsg.NewFetchRequestTopicPartition()
-		entry.Partition, entry.FetchOffset, entry.PartitionMaxBytes = c.Partition, c.offset, req.MaxBytes
+		entry.Partition = c.Partition
+		entry.FetchOffset = c.offset
+		entry.PartitionMaxBytes = req.MaxBytes
 		topic := &req.Topics[topicIndexes[c.topicID]]
 		topic.Partitions = append(topic.Partitions, entry)
 	}
+	return req
+}
 
+// fetchFrom sends one Fetch request, adds the records to the page, and leaves any error in the cursors.
+func (f *fetcher) fetchFrom(ctx context.Context, leader metadata.NodeID, cursors []*cursor, wait time.Duration) {
+	req := f.newRequest(cursors, wait)
 	fetchCtx, cancel := context.WithTimeout(ctx, wait+fetchTimeout)
 	defer cancel()
 	resp, err := req.RequestWith(fetchCtx, f.client.Broker(int(leader)))
@@ -122,6 +133,15 @@ func (f *fetcher) fetchFrom(ctx context.Context, leader metadata.NodeID, cursors
 		f.client.ForceMetadataRefresh() // the leader may have a new address
 		return
 	}
+
+	type partitionID struct {
+		topic metadata.TopicID
+		index int32
+	}
+	byID := map[partitionID]*cursor{}
+	for _, c := range cursors {
+		byID[partitionID{c.topicID, c.Partition}] = c
+	}
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			if c := byID[partitionID{t.TopicID, t.Partitions[i].Partition}]; c != nil {
@@ -131,14 +151,16 @@ func (f *fetcher) fetchFrom(ctx context.Context, leader metadata.NodeID, cursors
 	}
 }
 
+// readPartition adds a partition's batches to the page until that is full, and advances the cursor.
 func (f *fetcher) readPartition(ctx context.Context, c *cursor, data *kmsg.FetchResponseTopicPartition) error {
 	if err := kerr.ErrorForCode(data.ErrorCode); err != nil {
 		return err
 	}
 	filter := aborted.NewFilter(data.AbortedTransactions)
 	for rest := data.RecordBatches; len(rest) > 0 && !f.page.full; {
-		batch, after, err := record.Cut(rest)
-		if err != nil && len(rest) < len(data.RecordBatches) {
+		isFirst := len(rest) == len(data.RecordBatches)
+		batch, after, err := record.Cut(rest) // verifies the next batch and splits it off
+		if err != nil && !isFirst {
 			return nil // a response may end with a partial batch
 		}
 		if err != nil {

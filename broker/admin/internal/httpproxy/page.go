@@ -51,9 +51,27 @@ func (p *page) fetchBytes() int { return min(p.maxBytes, defaultPageBytes) }
 
 func (p *page) isEmpty() bool { return len(p.body) == 0 }
 
-// add appends a record, or sets full if it does not fit. The first record always fits. A key or value that
-// cannot be converted becomes null, with the reason in key_error or value_error.
+// add appends a record, or sets full if it does not fit. The first record always fits.
 func (p *page) add(ctx context.Context, tp topicPartition, e *codec.Entry) error {
+	text, err := p.encodeElement(ctx, tp, e)
+	if err != nil {
+		return err
+	}
+	switch {
+	case p.isEmpty():
+		text[0] = '[' // in place of the comma
+		p.body = text
+	case len(p.body)+len(text)+len("]\n") > p.maxBytes:
+		p.full = true
+	default:
+		p.body = append(p.body, text...)
+	}
+	return nil
+}
+
+// encodeElement returns a comma followed by a record's JSON object. A key or value that cannot be converted
+// becomes null, with the reason in key_error or value_error.
+func (p *page) encodeElement(ctx context.Context, tp topicPartition, e *codec.Entry) ([]byte, error) {
 	// Topic names need no escaping.
 	text := fmt.Appendf(nil, `,{"topic":"%s"`, tp.Topic)
 	for _, field := range []struct {
@@ -62,7 +80,7 @@ func (p *page) add(ctx context.Context, tp topicPartition, e *codec.Entry) error
 	}{{"key", serde.Key}, {"value", serde.Value}} {
 		decoded, fault, err := p.proxy.decode(ctx, p.format, &e.Record, field.part)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if fault != nil {
 			reason, _ := json.Marshal(fmt.Sprintf("%.1000v", fault)) // a string always encodes
@@ -72,17 +90,7 @@ func (p *page) add(ctx context.Context, tp topicPartition, e *codec.Entry) error
 		}
 	}
 	text = fmt.Appendf(text, `,"partition":%d,"offset":%d}`, tp.Partition, e.Offset)
-
-	switch {
-	case p.isEmpty():
-		text[0] = '['
-		p.body = text
-	case len(p.body)+len(text)+len("]\n") > p.maxBytes:
-		p.full = true
-	default:
-		p.body = append(p.body, text...)
-	}
-	return nil
+	return text, nil
 }
 
 // send writes the response, and reports whether all of it was passed to an open connection.

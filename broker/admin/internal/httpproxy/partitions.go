@@ -54,13 +54,19 @@ const (
 )
 
 // listOffsets asks the leaders once. After an error it still returns the offsets that it has found.
-func listOffsets(ctx context.Context, client *kgo.Client, partitions []topicPartition, end logEnd, isolation isolationLevel) (map[topicPartition]int64, error) {
+func listOffsets(
+	ctx context.Context, client *kgo.Client, partitions []topicPartition, end logEnd, isolation isolationLevel,
+) (map[topicPartition]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = int8(isolation)
 	for topic, indexes := range byTopic(partitions) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, index := range indexes {
-			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: index, CurrentLeaderEpoch: -1, Timestamp: int64(end)})
+			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+				Partition:          index,
+				CurrentLeaderEpoch: -1,
+				Timestamp:          int64(end),
+			})
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -86,7 +92,9 @@ func listOffsets(ctx context.Context, client *kgo.Client, partitions []topicPart
 }
 
 // listAllOffsets is listOffsets with retries.
-func listAllOffsets(ctx context.Context, client *kgo.Client, partitions []topicPartition, end logEnd, isolation isolationLevel) (map[topicPartition]int64, error) {
+func listAllOffsets(
+	ctx context.Context, client *kgo.Client, partitions []topicPartition, end logEnd, isolation isolationLevel,
+) (map[topicPartition]int64, error) {
 	all := map[topicPartition]int64{}
 	err := retry(ctx, func(ctx context.Context) error {
 		offsets, err := listOffsets(ctx, client, partitions, end, isolation)

@@ -68,15 +68,18 @@ func produce(r *request) (any, error) {
 
 	resp := produceResponse{Offsets: make([]produceResult, len(body.records))}
 	var key, value encoder
-	if key, resp.KeySchemaID, err = r.newEncoder(f, serde.Key.Subject(topic.Name), body.KeySchema, body.KeySchemaID); err != nil {
+	key, resp.KeySchemaID, err = r.newEncoder(f, serde.Key.Subject(topic.Name), body.KeySchema, body.KeySchemaID)
+	if err != nil {
 		return nil, err
 	}
-	if value, resp.ValueSchemaID, err = r.newEncoder(f, serde.Value.Subject(topic.Name), body.ValueSchema, body.ValueSchemaID); err != nil {
+	value, resp.ValueSchemaID, err = r.newEncoder(f, serde.Value.Subject(topic.Name), body.ValueSchema, body.ValueSchemaID)
+	if err != nil {
 		return nil, err
 	}
 
+	// An element that cannot be encoded fails alone. The others become records, each with its entry of the response.
 	var records []*kgo.Record
-	var results []*produceResult // of records
+	var results []*produceResult
 	encodedBytes := 0
 	for i, element := range body.records {
 		record, err := element.encode(topic.Name, target.Partition, key, value)
@@ -94,10 +97,17 @@ func produce(r *request) (any, error) {
 		records = append(records, record)
 		results = append(results, &resp.Offsets[i])
 	}
-	if err := r.reserveMemory(max(encodedBytes-r.reservedBytes/2, 0)); err != nil {
+	// Half of what readBody has reserved is for the records and their batches.
+	excessBytes := max(encodedBytes-r.reservedBytes/2, 0)
+	if err := r.reserveMemory(excessBytes); err != nil {
 		return nil, err
 	}
+	r.sendRecords(records, results)
+	return resp, nil
+}
 
+// sendRecords produces the records, and stores the outcome of records[i] in results[i].
+func (r *request) sendRecords(records []*kgo.Record, results []*produceResult) {
 	ctx, cancel := context.WithTimeout(r.ctx, produceTimeout)
 	defer cancel()
 	for i, err := range r.caller.Produce(ctx, records...) {
@@ -107,7 +117,6 @@ func produce(r *request) (any, error) {
 			*results[i] = produceResult{Partition: &records[i].Partition, Offset: &records[i].Offset}
 		}
 	}
-	return resp, nil
 }
 
 // readProduceBody returns the body and its format, and checks that it names the schemas that the format needs.
@@ -115,7 +124,8 @@ func (r *request) readProduceBody() (format, *produceBody, error) {
 	contentType := r.http.Header.Get("Content-Type")
 	f, ok := parseMediaType(contentType)
 	if !ok {
-		return "", nil, access.Errorf(http.StatusUnsupportedMediaType, "Content-Type is %.100q; want %s, where FORMAT is %s", contentType, format("FORMAT").mediaType(), formatNames)
+		return "", nil, access.Errorf(http.StatusUnsupportedMediaType, "Content-Type is %.100q; want %s, where FORMAT is %s",
+			contentType, format("FORMAT").mediaType(), formatNames)
 	}
 	f = cmp.Or(f, binaryFormat)
 	text, err := r.readBody(maxProduceBodyBytes)
@@ -129,7 +139,7 @@ func (r *request) readProduceBody() (format, *produceBody, error) {
 	hasKeySchema := body.KeySchema != nil || body.KeySchemaID != nil
 	hasValueSchema := body.ValueSchema != nil || body.ValueSchemaID != nil
 	switch {
-	case schemaFormats[f] == "":
+	case schemaFormats[f] == "": // binary or json
 		if hasKeySchema || hasValueSchema {
 			err = invalidPayload("the format %s has no schemas; name avro, protobuf or jsonschema in Content-Type", f)
 		}
@@ -168,7 +178,8 @@ func (r *request) topicForProduce(name string) (*metadata.Topic, error) {
 		if isAny(err, kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed) {
 			return topicNotFound(name)
 		}
-		return cmp.Or[error](err, kerr.LeaderNotAvailable) // the image is published shortly
+		// Without an error the topic exists, but is not in this node's image yet. A transient error causes a retry.
+		return cmp.Or[error](err, kerr.LeaderNotAvailable)
 	})
 	return topic, err
 }
@@ -198,7 +209,8 @@ func (r *request) newEncoder(f format, subject string, text *string, id *schema.
 		return nil, nil, schemaError(subject, err)
 	}
 	if registered.Format != schemaFormats[f] {
-		return nil, nil, access.CodedErrorf(codeInvalidSchema, "schema %d has the type %s, but Content-Type names %s", *id, registered.Format, f)
+		return nil, nil, access.CodedErrorf(codeInvalidSchema, "schema %d has the type %s, but Content-Type names %s",
+			*id, registered.Format, f)
 	}
 	return func(text json.RawMessage) ([]byte, error) { return registered.Encode(text, "") }, id, nil
 }

@@ -32,7 +32,8 @@ func readRecords(r *request) (any, error) {
 		formats = append(formats, binaryFormat)
 	}
 	if len(formats) == 0 {
-		return nil, access.Errorf(http.StatusNotAcceptable, "Accept must have %s, where FORMAT is %s", format("FORMAT").mediaType(), formatNames)
+		return nil, access.Errorf(http.StatusNotAcceptable, "Accept must have %s, where FORMAT is %s",
+			format("FORMAT").mediaType(), formatNames)
 	}
 	page, err := r.newPage(formats[0], defaultPollTimeout)
 	if err != nil {

@@ -78,7 +78,10 @@ func (r *request) topicConfigs(topic string) (map[string]*string, error) {
 		return nil, err
 	}
 	defer release()
-	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}}
+	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic,
+		ResourceName: topic,
+	}}}
 	resp, err := req.RequestWith(r.ctx, client.SeedBrokers()[0])
 	if err != nil {
 		return nil, err

@@ -20,8 +20,10 @@ func writeCluster(w *writer, s *telemetry.Sample, topics *seriesLimit) {
 	if isActiveController(s) {
 		image = s.Image
 	}
-	w.gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller.").writeInt("", boolToInt(isActiveController(s)))
-	w.gauge("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader.").writeInt("", int64(image.LeaderlessCount()))
+	w.gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller.").
+		writeInt("", boolToInt(isActiveController(s)))
+	w.gauge("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader.").
+		writeInt("", int64(image.LeaderlessCount()))
 	w.gauge("kafka_broker_info", "1 for each broker that is not fenced.")
 	var live, fenced int64
 	for b := range image.Brokers() {

@@ -86,7 +86,8 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	sampleCtx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	sample, err := h.broker.Sample(sampleCtx, telemetry.Full)
-	w.gauge("pawl_event_loop_responsive", "0 if the event loop did not respond within 3 s, which leaves most metrics out.").writeInt("", boolToInt(err == nil))
+	w.gauge("pawl_event_loop_responsive", "0 if the event loop did not respond within 3 s, which leaves most metrics out.").
+		writeInt("", boolToInt(err == nil))
 	w.gauge("pawl_ready", "1 if /ready succeeds.").writeInt("", boolToInt(h.broker.NotReady() == ""))
 	writeStatus(w, h.broker.Status(), h.broker.Health())
 	writeHealth(w, h.broker.ClusterHealth())

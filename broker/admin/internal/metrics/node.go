@@ -6,7 +6,8 @@ import "github.com/pawlbroker/pawl/broker/telemetry"
 
 func writeDisk(w *writer, s *telemetry.Sample) {
 	d := &s.Disk
-	w.histogram("pawl_storage_sync_duration_seconds", "Duration of fsync and fdatasync calls. Kafka: LogFlushRateAndTimeMs.").writeBuckets("", s.Host.Syncs)
+	w.histogram("pawl_storage_sync_duration_seconds", "Duration of fsync and fdatasync calls. Kafka: LogFlushRateAndTimeMs.").
+		writeBuckets("", s.Host.Syncs)
 	w.histogram("pawl_storage_append_duration_seconds", "Time to queue, write and sync an append.").writeBuckets("", d.Appends)
 	w.counter("pawl_storage_errors_total", "Failed disk operations. A failed write or sync stops the node or takes its directory offline instead.")
 	w.writeInt(label("cause", "corruption"), d.CorruptionErrors)
@@ -14,7 +15,8 @@ func writeDisk(w *writer, s *telemetry.Sample) {
 	w.writeInt(label("cause", "no_space"), d.NoSpaceErrors)
 	w.gauge("pawl_disk_reserve_bytes", "Free space below which produce requests are rejected.").writeInt("", d.ReserveBytes)
 	w.gauge("pawl_log_size_bytes", "Size of all replicas on this node.").writeInt("", s.Replicas.SizeBytes)
-	w.gauge("pawl_corrupt_replicas", "Replicas that are offline or await repair because of corruption.").writeInt("", int64(s.Replicas.Corrupt))
+	w.gauge("pawl_corrupt_replicas", "Replicas that are offline or await repair because of corruption.").
+		writeInt("", int64(s.Replicas.Corrupt))
 	w.gauge("pawl_cleaner_running", "1 during a compaction pass.").writeInt("", boolToInt(s.Cleaner.Running))
 	writeLogDirs(w, s.Dirs)
 }
@@ -27,12 +29,15 @@ func writeReplication(w *writer, s *telemetry.Sample) {
 	w.gauge(prefix+"offlinereplicacount", "Offline replicas on this node.").writeInt("", int64(r.Offline)+replicasInLostDirs(s))
 	w.gauge(prefix+"underreplicatedpartitions", "Led partitions with replicas that are not in sync.").writeInt("", int64(r.UnderReplicated))
 	w.gauge(prefix+"atminisrpartitioncount", "Led partitions with exactly min.insync.replicas in sync.").writeInt("", int64(r.AtMinISR))
-	w.gauge(prefix+"underminisrpartitioncount", "Led partitions with fewer than min.insync.replicas in sync.").writeInt("", int64(r.UnderMinISR))
+	w.gauge(prefix+"underminisrpartitioncount", "Led partitions with fewer than min.insync.replicas in sync.").
+		writeInt("", int64(r.UnderMinISR))
 	w.counter(prefix+"isrshrinks_total", "Replicas that left the ISR of a led partition.").writeInt("", r.ISRShrinks)
 	w.counter(prefix+"isrexpands_total", "Replicas that joined the ISR of a led partition.").writeInt("", r.ISRExpands)
 	w.counter("pawl_leader_elections_total", "Partition elections that this node won.").writeInt("", r.Elections)
-	w.counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean elections that this node won.").writeInt("", r.UncleanElections)
-	w.gauge("pawl_lease_held", "1 if the node has a lease, and so serves reads without asking other replicas.").writeInt("", boolToInt(s.Lease.Held))
+	w.counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean elections that this node won.").
+		writeInt("", r.UncleanElections)
+	w.gauge("pawl_lease_held", "1 if the node has a lease, and so serves reads without asking other replicas.").
+		writeInt("", boolToInt(s.Lease.Held))
 	w.counter("pawl_lease_expirations_total", "Times that the lease ended before its renewal.").writeInt("", s.Lease.Expirations)
 }
 

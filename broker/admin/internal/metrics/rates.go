@@ -63,8 +63,10 @@ func writeRates(w *writer, delta totals) {
 		writeFloat("", delta.loopIdle.Seconds()/seconds)
 	w.gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Share of GOMAXPROCS that the process left unused, from 0 to 1.").
 		writeFloat("", max(0, 1-delta.cpu.Seconds()/seconds/float64(runtime.GOMAXPROCS(0))))
-	w.gauge("kafka_server_raftmetrics_append_records_rate", "Metadata log entries appended per second as the leader.").writeFloat("", float64(delta.appended)/seconds)
-	w.gauge("kafka_server_raftmetrics_fetch_records_rate", "Metadata log entries received per second from the leader.").writeFloat("", float64(delta.fetched)/seconds)
+	w.gauge("kafka_server_raftmetrics_append_records_rate", "Metadata log entries appended per second as the leader.").
+		writeFloat("", float64(delta.appended)/seconds)
+	w.gauge("kafka_server_raftmetrics_fetch_records_rate", "Metadata log entries received per second from the leader.").
+		writeFloat("", float64(delta.fetched)/seconds)
 	w.gauge("kafka_server_raftmetrics_commit_latency_avg", "Mean milliseconds to commit a metadata log entry, or 0 without any.").
 		writeFloat("", delta.commits.Mean().Seconds()*1000)
 }

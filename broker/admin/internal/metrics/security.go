@@ -35,7 +35,8 @@ func writeListeners(w *writer, stats []tcp.ListenerStats) {
 	sum(w.gauge(prefix+"connection_count", "Open inbound connections."), func(l listener) int64 { return l.Open })
 	sum(w.counter(prefix+"connection_creation_total", "Accepted connections."), func(l listener) int64 { return l.Accepted })
 	sum(w.counter("pawl_connections_rejected_total", "Connections rejected by a limit."), func(l listener) int64 { return l.Rejected })
-	sum(w.counter(prefix+"successful_authentication_total", "Completed TLS or SASL handshakes."), func(l listener) int64 { return l.Authenticated })
+	sum(w.counter(prefix+"successful_authentication_total", "Completed TLS or SASL handshakes."),
+		func(l listener) int64 { return l.Authenticated })
 	sum(w.counter(prefix+"successful_reauthentication_total", "Renewed SASL sessions."), func(l listener) int64 { return l.Reauthenticated })
 	sum(w.counter(prefix+"failed_authentication_total", "Connections closed after a failed handshake or an expired session."),
 		func(l listener) int64 { return l.Failed })

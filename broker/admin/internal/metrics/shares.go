@@ -5,7 +5,8 @@ import "github.com/pawlbroker/pawl/broker/telemetry"
 // writeShares writes the metrics of the share partitions that this node leads.
 func writeShares(w *writer, s *telemetry.Shares) {
 	w.gauge("pawl_share_sessions", "Open share sessions.").writeInt("", int64(s.Sessions))
-	w.counter("pawl_share_sessions_rejected_total", "Share sessions that were rejected because of group.share.max.share.sessions.").writeInt("", s.SessionsRejected)
+	w.counter("pawl_share_sessions_rejected_total", "Share sessions that were rejected because of group.share.max.share.sessions.").
+		writeInt("", s.SessionsRejected)
 	w.gauge("pawl_share_locked_records", "Records that share consumers hold.").writeInt("", s.Locked)
 	w.counter("pawl_share_deliveries_total", "Records that share consumers acquired.").writeInt("", s.Acquired)
 	w.counter("pawl_share_redeliveries_total", "Deliveries with a delivery count above 1.").writeInt("", s.Redelivered)
@@ -33,6 +34,8 @@ func writeShareLag(w *writer, groups []telemetry.Group, lags [][]lag, limit *ser
 			}
 		}
 	}
-	known.write(w.gauge("pawl_sharegroup_lag_records", "Records of a partition that a share group has not finished."), func(l lag) int64 { return l.records })
-	known.write(w.gauge("pawl_sharegroup_lag_seconds", "Estimated age of a share group's backlog in a partition."), func(l lag) int64 { return l.ageMillis / 1000 })
+	known.write(w.gauge("pawl_sharegroup_lag_records", "Records of a partition that a share group has not finished."),
+		func(l lag) int64 { return l.records })
+	known.write(w.gauge("pawl_sharegroup_lag_seconds", "Estimated age of a share group's backlog in a partition."),
+		func(l lag) int64 { return l.ageMillis / 1000 })
 }

@@ -22,11 +22,16 @@ func writeTopics(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 	}
 	all.write(w.counter(prefix+"messagesin_total", "Records accepted."), func(t topic) int64 { return t.Traffic.RecordsIn })
 	all.write(w.counter(prefix+"bytesin_total", "Bytes of record batches accepted."), func(t topic) int64 { return t.Traffic.BytesIn })
-	all.write(w.counter(prefix+"bytesout_total", "Bytes of record batches sent to consumers."), func(t topic) int64 { return t.Traffic.BytesOut })
-	all.write(w.counter(prefix+"totalproducerequests_total", "Partitions in produce requests."), func(t topic) int64 { return t.Traffic.Produces })
-	all.write(w.counter(prefix+"failedproducerequests_total", "Failed partitions in produce requests."), func(t topic) int64 { return t.Traffic.FailedProduces })
-	all.write(w.counter(prefix+"totalfetchrequests_total", "Partitions in fetch responses."), func(t topic) int64 { return t.Traffic.Fetches })
-	all.write(w.counter(prefix+"failedfetchrequests_total", "Failed partitions in fetch responses."), func(t topic) int64 { return t.Traffic.FailedFetches })
+	all.write(w.counter(prefix+"bytesout_total", "Bytes of record batches sent to consumers."),
+		func(t topic) int64 { return t.Traffic.BytesOut })
+	all.write(w.counter(prefix+"totalproducerequests_total", "Partitions in produce requests."),
+		func(t topic) int64 { return t.Traffic.Produces })
+	all.write(w.counter(prefix+"failedproducerequests_total", "Failed partitions in produce requests."),
+		func(t topic) int64 { return t.Traffic.FailedProduces })
+	all.write(w.counter(prefix+"totalfetchrequests_total", "Partitions in fetch responses."),
+		func(t topic) int64 { return t.Traffic.Fetches })
+	all.write(w.counter(prefix+"failedfetchrequests_total", "Failed partitions in fetch responses."),
+		func(t topic) int64 { return t.Traffic.FailedFetches })
 	all[1:].write(w.gauge("pawl_topic_size_bytes", "Size of a topic's replicas on this node."), func(t topic) int64 { return t.SizeBytes })
 }
 

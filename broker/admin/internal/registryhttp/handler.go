@@ -30,10 +30,15 @@ type route struct {
 // stream is a result that writes its own response. If it fails before its first write, the error is the response.
 type stream func(http.ResponseWriter) error
 
+// routes lists the API. The columns are method, path, summary, query parameters, body, response and handler.
 func routes(clusterID string) []route {
-	const version, page = "/subjects/{subject}/versions/{version}", " offset limit"
+	const version = "/subjects/{subject}/versions/{version}"
+	const page = " offset limit" // the parameters of a paged list
 	constant := func(v any) func(*request) (any, error) { return func(*request) (any, error) { return v, nil } }
-	cluster := map[string]any{"scope": map[string]any{"path": []string{}, "clusters": map[string]string{"kafka-cluster": clusterID, "schema-registry-cluster": "schema-registry"}}}
+	cluster := map[string]any{"scope": map[string]any{
+		"path":     []string{},
+		"clusters": map[string]string{"kafka-cluster": clusterID, "schema-registry-cluster": "schema-registry"},
+	}}
 	all := []route{
 		{"GET", "/", "Check that the server runs", "", nil, struct{}{}, constant(struct{}{})},
 		{"GET", "/contexts", "List the contexts; there is only the default", "", nil, []string{}, constant([]string{"."})},
@@ -58,16 +63,23 @@ func routes(clusterID string) []route {
 		{"POST", "/compatibility/subjects/{subject}/versions", "Check a schema as a registration would", "normalize verbose", schemaBody{}, compatibilityBody{}, check},
 		{"POST", "/compatibility" + version, "Check a schema against one version", "normalize verbose", schemaBody{}, compatibilityBody{}, check},
 	}
-	for _, scope := range []struct{ path, name, query string }{{"", "the global", ""}, {"/{subject}", "a subject's", "defaultToGlobal"}} {
-		all = append(all,
-			route{"GET", "/config" + scope.path, "Get " + scope.name + " configuration", scope.query, nil, configBody{}, getConfig},
-			route{"PUT", "/config" + scope.path, "Change " + scope.name + " configuration", "", configBody{}, configBody{}, putConfig},
-			route{"DELETE", "/config" + scope.path, "Remove " + scope.name + " configuration", "", nil, configBody{}, deleteConfig},
-			route{"GET", "/mode" + scope.path, "Get " + scope.name + " mode", scope.query, nil, modeBody{}, getMode},
-			route{"PUT", "/mode" + scope.path, "Set " + scope.name + " mode", "force", modeBody{}, modeBody{}, putMode},
-			route{"DELETE", "/mode" + scope.path, "Remove " + scope.name + " mode", "", nil, modeBody{}, deleteMode})
+	all = append(all, settingsRoutes("", "the global", "")...)
+	all = append(all, settingsRoutes("/{subject}", "a subject's", "defaultToGlobal")...)
+	getOpenAPI := func(*request) (any, error) { return describe(routes(clusterID)), nil }
+	return append(all, route{"GET", "/openapi.json", "Get this description", "", nil, map[string]any{}, getOpenAPI})
+}
+
+// settingsRoutes returns the routes of /config and /mode for one scope, the registry or a subject. suffix ends their
+// paths, owner names the scope in their summaries, and getQuery has the parameters of GET.
+func settingsRoutes(suffix, owner, getQuery string) []route {
+	return []route{
+		{"GET", "/config" + suffix, "Get " + owner + " configuration", getQuery, nil, configBody{}, getConfig},
+		{"PUT", "/config" + suffix, "Change " + owner + " configuration", "", configBody{}, configBody{}, putConfig},
+		{"DELETE", "/config" + suffix, "Remove " + owner + " configuration", "", nil, configBody{}, deleteConfig},
+		{"GET", "/mode" + suffix, "Get " + owner + " mode", getQuery, nil, modeBody{}, getMode},
+		{"PUT", "/mode" + suffix, "Set " + owner + " mode", "force", modeBody{}, modeBody{}, putMode},
+		{"DELETE", "/mode" + suffix, "Remove " + owner + " mode", "", nil, modeBody{}, deleteMode},
 	}
-	return append(all, route{"GET", "/openapi.json", "Get this description", "", nil, map[string]any{}, func(*request) (any, error) { return describe(routes(clusterID)), nil }})
 }
 
 type versionBody struct {

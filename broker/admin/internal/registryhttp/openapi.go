@@ -26,11 +26,14 @@ func describe(routes []route) object {
 		paths[ro.path][strings.ToLower(ro.method)] = ro.describe()
 	}
 	return object{
-		"openapi":    "3.1.0",
-		"info":       object{"title": "pawl schema registry", "version": "1"},
-		"paths":      paths,
-		"security":   []object{{}, {"basic": []string{}}, {"bearer": []string{}}},
-		"components": object{"securitySchemes": object{"basic": object{"type": "http", "scheme": "basic"}, "bearer": object{"type": "http", "scheme": "bearer"}}},
+		"openapi":  "3.1.0",
+		"info":     object{"title": "pawl schema registry", "version": "1"},
+		"paths":    paths,
+		"security": []object{{}, {"basic": []string{}}, {"bearer": []string{}}},
+		"components": object{"securitySchemes": object{
+			"basic":  object{"type": "http", "scheme": "basic"},
+			"bearer": object{"type": "http", "scheme": "bearer"},
+		}},
 	}
 }
 

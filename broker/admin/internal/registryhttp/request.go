@@ -71,11 +71,13 @@ func paged[T any](r *request, all []T) []T {
 	return append([]T{}, all...)
 }
 
+// coded returns an error with one of Confluent's error codes.
 func coded(code rw.Code, format string, args ...any) error {
 	return access.CodedErrorf(int(code), format, args...)
 }
 
-// unqualified removes the name of the default context.
+// unqualified removes the name of the default context from a subject. A context is a namespace of subjects in
+// Confluent's API, written as a prefix between colons. pawl has only the default one.
 func unqualified(subject string) string { return strings.TrimPrefix(subject, ":.:") }
 
 // prefix returns subjectPrefix, in which ":*:" stands for all contexts.

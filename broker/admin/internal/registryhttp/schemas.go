@@ -41,7 +41,13 @@ type subjectVersion struct {
 }
 
 func (b schemaBody) content() rw.Content {
-	return rw.Content{Format: b.SchemaType, Text: b.Schema, References: b.References, Metadata: string(b.Metadata), RuleSet: string(b.RuleSet)}
+	return rw.Content{
+		Format:     b.SchemaType,
+		Text:       b.Schema,
+		References: b.References,
+		Metadata:   string(b.Metadata),
+		RuleSet:    string(b.RuleSet),
+	}
 }
 
 func bodyOf(found registry.Registered) schemaBody {
@@ -67,7 +73,7 @@ func (r *request) respondWith(found registry.Registered, err error) (schemaBody,
 	return bodyOf(found), err
 }
 
-// textOf returns a route that responds with only the text of another's schema.
+// textOf turns a handler that returns a schemaBody into one that responds with only the schema's text.
 func textOf(get func(*request) (any, error)) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		body, err := get(r)
@@ -112,6 +118,7 @@ func (r *request) selected(versions []rw.Version) []rw.Version {
 	})
 }
 
+// uses returns the selected versions that have the schema whose id is in the path.
 func (r *request) uses() ([]rw.Version, error) {
 	id, err := r.id()
 	if err != nil {
@@ -157,18 +164,28 @@ func listSchemas(r *request) (any, error) {
 		return []schemaBody{}, err
 	}
 	return stream(func(w http.ResponseWriter) error {
-		separator := "["
-		err := r.view.EachSchema(r.ctx, versions, func(found registry.Registered) error {
-			io.WriteString(w, separator) // Encode reports a failure
-			separator = ","
-			return json.NewEncoder(w).Encode(bodyOf(found))
-		})
-		if err != nil && separator != "[" {
-			return errIncomplete
-		}
-		if err == nil {
-			io.WriteString(w, "]\n")
-		}
-		return err
+		return r.writeSchemas(w, versions)
 	}), nil
+}
+
+// writeSchemas writes the schemas of one or more versions as a JSON array.
+func (r *request) writeSchemas(w io.Writer, versions []rw.Version) error {
+	started := false
+	err := r.view.EachSchema(r.ctx, versions, func(found registry.Registered) error {
+		separator := "["
+		if started {
+			separator = ","
+		}
+		started = true
+		io.WriteString(w, separator) // Encode reports a failure
+		return json.NewEncoder(w).Encode(bodyOf(found))
+	})
+	switch {
+	case err != nil && started:
+		return errIncomplete
+	case err != nil:
+		return err
+	}
+	io.WriteString(w, "]\n")
+	return nil
 }

@@ -1,6 +1,7 @@
 package registryhttp
 
-// This file has the routes below /config and /mode.
+// This file has the routes below /config and /mode. Each applies to a scope: one subject, or the whole registry.
+// The registry stores a configuration as a list of named options with string values.
 
 import (
 	"cmp"
@@ -35,6 +36,7 @@ type modeBody struct {
 	Mode rw.Mode `json:"mode,omitempty"`
 }
 
+// options converts the fields that are set to the registry's options.
 func (b configBody) options() (options []rw.Option) {
 	add := func(name string, value *string) {
 		if value != nil {
@@ -67,7 +69,7 @@ func (b configBody) options() (options []rw.Option) {
 	return options
 }
 
-// configOf returns a configuration whose options come from option.
+// configOf is the inverse of configBody.options. option returns the value of an option, or "" if it is not set.
 func configOf(level registry.Level, option func(name string) string) configBody {
 	b := configBody{
 		CompatibilityLevel: level,
@@ -120,12 +122,15 @@ func putConfig(r *request) (any, error) {
 	if err := r.view.SetConfig(r.ctx, r.scope(), body.options()...); err != nil {
 		return nil, err
 	}
-	s, err := r.view.Settings(r.ctx, r.scope()) // ALTER_CONFIGS alone does not allow this for a subject
+	// The response repeats the request, with the current level if the request has none. A failure to read that
+	// level is no error, since ALTER_CONFIGS alone does not allow reading a subject's settings.
+	s, readErr := r.view.Settings(r.ctx, r.scope())
 	response := body.configBody
 	response.CompatibilityLevel = ""
-	if level := (rw.Settings{Config: body.options()}).Option(registry.OptionCompatibility); level != "" {
+	requested := rw.Settings{Config: body.options()}
+	if level := requested.Option(registry.OptionCompatibility); level != "" {
 		response.Compatibility = &level
-	} else if err == nil {
+	} else if readErr == nil {
 		response.Compatibility = new(string(s.Compatibility))
 	}
 	return response, nil
@@ -158,6 +163,7 @@ func putMode(r *request) (any, error) {
 }
 
 func deleteMode(r *request) (any, error) {
-	former, err := r.view.SetMode(r.ctx, r.scope(), "", false)
+	const force = false
+	former, err := r.view.SetMode(r.ctx, r.scope(), "", force)
 	return modeBody{cmp.Or(former.Own.Mode, former.Mode)}, err
 }

@@ -25,7 +25,8 @@ func numbersOf(versions []rw.Version) (numbers []int32) {
 }
 
 func listSubjects(r *request) (any, error) {
-	latest, err := r.view.Subjects(r.ctx, r.prefix(), true)
+	const includeDeleted = true // r.selected filters them
+	latest, err := r.view.Subjects(r.ctx, r.prefix(), includeDeleted)
 	return paged(r, subjectsOf(r.selected(latest))), err
 }
 
@@ -88,6 +89,7 @@ func withHint(err error, body schemaBody) error {
 	return err
 }
 
+// register adds a schema to a subject. A body with an id is an import, which keeps that id.
 func register(r *request) (any, error) {
 	subject, err := r.subject()
 	if err != nil {
@@ -109,6 +111,7 @@ func register(r *request) (any, error) {
 	return r.respondWith(r.view.Import(r.ctx, subject, max(body.Version, 0), rw.Schema{ID: body.ID, GUID: guid, Content: s.Content}))
 }
 
+// lookup finds the version of a subject that has the submitted schema.
 func lookup(r *request) (any, error) {
 	subject, err := r.subject()
 	if err != nil {
@@ -121,6 +124,7 @@ func lookup(r *request) (any, error) {
 	return r.respondWith(r.view.Lookup(r.ctx, s, r.flag("deleted")))
 }
 
+// check tests the compatibility of the submitted schema, without registering it.
 func check(r *request) (any, error) {
 	subject, version, err := r.subjectAndVersion() // without a version it is registry.AllVersions
 	if err != nil {

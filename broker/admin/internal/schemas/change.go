@@ -1,6 +1,8 @@
 package schemas
 
-// This file has the methods of View that submit a schema or change the registry. Changes are audited.
+// This file has the methods of View that submit a schema or change the registry. Changes are audited. The
+// permissions of a subject are those of its topic. result adds the HTTP status to an error, and withParser also
+// limits how many operations parse schemas at a time.
 
 import (
 	"cmp"
@@ -46,7 +48,7 @@ func (v *View) Check(ctx context.Context, s registry.Submission, version int32) 
 	return withParser(ctx, v.service, func() ([]string, error) { return v.client.Check(ctx, s, version) })
 }
 
-// Register needs WRITE. Finding that the subject has the schema already is not audited.
+// Register adds a schema to a subject, and needs WRITE. If the subject has the schema already, nothing is audited.
 func (v *View) Register(ctx context.Context, s registry.Submission) (registry.Registered, error) {
 	if err := v.requireSubmission(kmsg.ACLOperationWrite, s.Subject, s.Content); err != nil {
 		return registry.Registered{}, err
@@ -62,9 +64,12 @@ func (v *View) Register(ctx context.Context, s registry.Submission) (registry.Re
 	})
 }
 
-// Import needs WRITE, and ALTER_CONFIGS on the cluster because all subjects share the ids.
+// Import adds a schema under the id that it has. It needs WRITE, and ALTER_CONFIGS on the cluster because
+// all subjects share the ids.
 func (v *View) Import(ctx context.Context, subject string, version int32, s rw.Schema) (registry.Registered, error) {
-	if err := cmp.Or(v.requireSubmission(kmsg.ACLOperationWrite, subject, s.Content), v.caller.RequireCluster(kmsg.ACLOperationAlterConfigs)); err != nil {
+	subjectErr := v.requireSubmission(kmsg.ACLOperationWrite, subject, s.Content)
+	clusterErr := v.caller.RequireCluster(kmsg.ACLOperationAlterConfigs)
+	if err := cmp.Or(subjectErr, clusterErr); err != nil {
 		return registry.Registered{}, err
 	}
 	imported, err := withParser(ctx, v.service, func() (registry.Registered, error) { return v.client.Import(ctx, subject, version, s) })
@@ -72,7 +77,7 @@ func (v *View) Import(ctx context.Context, subject string, version int32, s rw.S
 	return imported, err
 }
 
-// DeleteVersion needs DELETE.
+// DeleteVersion deletes one version of a subject, and returns its number. It needs DELETE.
 func (v *View) DeleteVersion(ctx context.Context, subject string, version int32, permanent bool) (int32, error) {
 	if err := v.require(kmsg.ACLOperationDelete, subject); err != nil {
 		return 0, err
@@ -82,7 +87,7 @@ func (v *View) DeleteVersion(ctx context.Context, subject string, version int32,
 	return deleted, err
 }
 
-// DeleteSubject needs DELETE.
+// DeleteSubject deletes the versions of a subject, and returns them. It needs DELETE.
 func (v *View) DeleteSubject(ctx context.Context, subject string, permanent bool) ([]rw.Version, error) {
 	if err := v.require(kmsg.ACLOperationDelete, subject); err != nil {
 		return nil, err
@@ -92,7 +97,8 @@ func (v *View) DeleteSubject(ctx context.Context, subject string, permanent bool
 	return deleted, err
 }
 
-// changeSettings needs ALTER_CONFIGS on the subject's topic, or for the global settings on the cluster.
+// changeSettings authorizes, runs and audits a change. It needs ALTER_CONFIGS on the subject's topic, or for
+// the global settings on the cluster.
 func (v *View) changeSettings(subject, detail string, change func() (registry.Settings, error)) (registry.Settings, error) {
 	err := v.require(kmsg.ACLOperationAlterConfigs, subject)
 	if subject == rw.Global {
@@ -128,7 +134,9 @@ func (v *View) DeleteConfig(ctx context.Context, subject string) (registry.Setti
 
 // SetMode sets or removes the mode, and returns the former settings.
 func (v *View) SetMode(ctx context.Context, subject string, mode rw.Mode, force bool) (registry.Settings, error) {
-	return v.changeSettings(subject, "set mode="+string(mode), func() (registry.Settings, error) { return v.client.SetMode(ctx, subject, mode, force) })
+	return v.changeSettings(subject, "set mode="+string(mode), func() (registry.Settings, error) {
+		return v.client.SetMode(ctx, subject, mode, force)
+	})
 }
 
 // Dealias returns the subject for which a subject is an alias, or else the subject itself. Any use of the result is

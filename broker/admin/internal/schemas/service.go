@@ -96,6 +96,7 @@ func (s *Service) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	}
 }
 
+// backoff waits before a retry. It fails instead once the retries have taken roughly operationTimeout.
 func backoff(ctx context.Context, retry int) error {
 	delay := registry.Delay(retry)
 	if time.Duration(retry)*delay > operationTimeout {
@@ -117,7 +118,7 @@ func (e codedError) Unwrap() []error { return []error{e.status, e.cause} }
 
 // withStatus adds the HTTP status to an error of package registry.
 func withStatus(err error) error {
-	const storeError, timeout = 50001, 50002
+	const storeError, timeout = 50001, 50002 // Confluent's error codes
 	code := int(rw.CodeOf(err))
 	switch {
 	case code != 0:

@@ -57,7 +57,8 @@ func (v *View) requireID(ctx context.Context, id schema.ID) error {
 	if err != nil || readable {
 		return withStatus(err)
 	}
-	return v.caller.Deny(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, "%s needs DESCRIBE on the topic of a subject that has schema %d", v.caller.Principal, id)
+	return v.caller.Deny(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, "%s needs DESCRIBE on the topic of a subject that has schema %d",
+		v.caller.Principal, id)
 }
 
 // Subjects returns the latest version of each subject that begins with prefix.
