@@ -23,8 +23,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// wish is a message from the page: how far to run, and which faults to inject.
-type wish struct {
+// pageRequest is a message from the page: how far to run, and which faults to inject.
+type pageRequest struct {
 	Until  clock.Instant `json:"until"` // time may pass up to here
 	Faults []struct {
 		Kind string        `json:"kind"`
@@ -33,9 +33,9 @@ type wish struct {
 	} `json:"faults"`
 }
 
-// news is a message to the page: the next part of the timeline. The last one also has the run's summary,
+// pageUpdate is a message to the page: the next part of the timeline. The last one also has the run's summary,
 // plan and trace hash.
-type news struct {
+type pageUpdate struct {
 	Film  film.Increment   `json:"film"`
 	Story []report.Chapter `json:"story,omitempty"`
 	Plan  string           `json:"plan,omitempty"`
@@ -55,9 +55,9 @@ func play(text string) error {
 	if err != nil {
 		return err
 	}
-	requests := make(chan wish, 1)
+	requests := make(chan pageRequest, 1)
 	js.Global().Set("onmessage", js.FuncOf(func(_ js.Value, args []js.Value) any {
-		var received wish
+		var received pageRequest
 		if err := json.Unmarshal([]byte(args[0].Get("data").String()), &received); err != nil {
 			panic(err)
 		}
@@ -66,13 +66,13 @@ func play(text string) error {
 	}))
 
 	var streamer film.Streamer
-	var request wish // the latest one
+	var request pageRequest // the latest one
 	r, err := sim.Run(p, sim.Options{Film: &streamer.Film, Visit: func(next clock.Instant) (faults []plan.Fault) {
 		if request.Until == 0 {
 			request.Until = next - 1 // the first update covers the setup before the load
 		}
 		for next > request.Until {
-			send(news{Film: streamer.Next(request.Until)})
+			send(pageUpdate{Film: streamer.Next(request.Until)})
 			request = <-requests
 			for _, f := range request.Faults {
 				kinds, err := swarm.ParseFaults(f.Kind)
@@ -87,11 +87,11 @@ func play(text string) error {
 	if err != nil {
 		return err
 	}
-	send(news{Film: streamer.Next(r.At), Story: report.Story(&streamer.Film), Plan: r.Plan.String(), Hash: fmt.Sprintf("%016x", r.Hash)})
+	send(pageUpdate{Film: streamer.Next(r.At), Story: report.Story(&streamer.Film), Plan: r.Plan.String(), Hash: fmt.Sprintf("%016x", r.Hash)})
 	return nil
 }
 
-func send(update news) {
+func send(update pageUpdate) {
 	text, err := json.Marshal(update)
 	if err != nil {
 		panic(err)

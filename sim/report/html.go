@@ -32,7 +32,12 @@ func HTML(w io.Writer, f *film.Film) error {
 	for _, name := range scripts {
 		fmt.Fprintf(&code, "<script>\n%s</script>\n", readEmbedded(name))
 	}
-	page := strings.NewReplacer("{title}", fmt.Sprintf("pawl: seed %d", f.Seed), "{style}", readEmbedded("page.css"), "{film}", packed, "{scripts}", code.String())
+	page := strings.NewReplacer(
+		"{title}", fmt.Sprintf("pawl: seed %d", f.Seed),
+		"{style}", readEmbedded("page.css"),
+		"{film}", packed,
+		"{scripts}", code.String(),
+	)
 	_, err = page.WriteString(w, readEmbedded("page.html"))
 	return err
 }

@@ -76,7 +76,8 @@ func describePhases(f *film.Film, faults int) []string {
 	}
 	sentences := []string{fmt.Sprintf("Clients ran for %s of simulated time %s.", roundedSeconds(run.LoadEnd-run.LoadStart), injected)}
 	if run.LoadEnd < f.Verdict.At {
-		sentences = append(sentences, fmt.Sprintf("Recovery and final checks, some of which stop nodes on purpose, took another %s.", roundedSeconds(f.Verdict.At-run.LoadEnd)))
+		sentences = append(sentences, fmt.Sprintf("Recovery and final checks, some of which stop nodes on purpose, took another %s.",
+			roundedSeconds(f.Verdict.At-run.LoadEnd)))
 	}
 	return sentences
 }

@@ -99,52 +99,7 @@ func (s *summarizer) activeFaults() Chapter {
 
 // partitionHistory lists the partition's events up to the verdict.
 func (s *summarizer) partitionHistory() Chapter {
-	var lines []Line
-	add := func(at clock.Instant, format string, args ...any) {
-		lines = append(lines, Line{at, fmt.Sprintf(format, args...)})
-	}
-	for _, m := range s.Metadata {
-		switch {
-		case m.Partition == s.partition:
-			add(m.At, "%s", s.describeMetadata(m))
-		// Partition 0 of a timeline is the metadata log.
-		case m.Partition == 0:
-			add(m.At, "%s is the controller, term %d", s.Hosts[m.Leader], m.Epoch)
-		}
-	}
-
-	// Report the state changes of the nodes' processes.
-	state := map[int]film.State{}
-	processChanges := s.Lives
-	for _, l := range processChanges {
-		previous := state[l.Node]
-		text := ""
-		switch l.State {
-		case film.Down:
-			text = l.Text // the reason
-		case film.Serving:
-			text = "is serving"
-		case film.Paused:
-			text = "is paused"
-		}
-		if text == "" || previous == l.State || !s.nodes[l.Node] {
-			continue // skip transient states and unrelated nodes
-		}
-		state[l.Node] = l.State
-		add(l.At, "%s %s", s.Hosts[l.Node], text)
-	}
-
-	// Report each truncation, which shows as a fall of a node's log end offset.
-	logEnds := map[int]int64{}
-	for _, r := range s.Replicas {
-		if r.Partition != s.partition || r.Partition == 0 {
-			continue
-		}
-		if previous := logEnds[r.Node]; r.LogEnd < previous {
-			add(r.At, "%s log end offset fell to %d from %d", s.Hosts[r.Node], r.LogEnd, previous)
-		}
-		logEnds[r.Node] = r.LogEnd
-	}
+	lines := slices.Concat(s.metadataChanges(), s.processChanges(), s.truncations())
 	for _, f := range s.Faults {
 		if s.Verdict.Check != "" && s.affects(f) {
 			lines = append(lines, s.faultLine(f))
@@ -159,6 +114,62 @@ func (s *summarizer) partitionHistory() Chapter {
 		c.Lines = lines[omitted:]
 	}
 	return c
+}
+
+func linef(at clock.Instant, format string, args ...any) Line {
+	return Line{At: at, Text: fmt.Sprintf(format, args...)}
+}
+
+// metadataChanges lists the changes of the partition's leader and ISR, and of the controller.
+func (s *summarizer) metadataChanges() (lines []Line) {
+	for _, m := range s.Metadata {
+		switch {
+		case m.Partition == s.partition:
+			lines = append(lines, linef(m.At, "%s", s.describeMetadata(m)))
+		// Partition 0 of a timeline is the metadata log.
+		case m.Partition == 0:
+			lines = append(lines, linef(m.At, "%s is the controller, term %d", s.Hosts[m.Leader], m.Epoch))
+		}
+	}
+	return lines
+}
+
+// processChanges lists when the nodes with a replica of the partition went down, paused or began to serve.
+func (s *summarizer) processChanges() (lines []Line) {
+	state := map[int]film.State{}
+	for _, l := range s.Lives {
+		previous := state[l.Node]
+		text := ""
+		switch l.State {
+		case film.Down:
+			text = l.Text // the reason
+		case film.Serving:
+			text = "is serving"
+		case film.Paused:
+			text = "is paused"
+		}
+		if text == "" || previous == l.State || !s.nodes[l.Node] {
+			continue // skip transient states and unrelated nodes
+		}
+		state[l.Node] = l.State
+		lines = append(lines, linef(l.At, "%s %s", s.Hosts[l.Node], text))
+	}
+	return lines
+}
+
+// truncations lists each fall of a replica's log end offset.
+func (s *summarizer) truncations() (lines []Line) {
+	logEnds := map[int]int64{}
+	for _, r := range s.Replicas {
+		if r.Partition != s.partition || r.Partition == 0 {
+			continue
+		}
+		if previous := logEnds[r.Node]; r.LogEnd < previous {
+			lines = append(lines, linef(r.At, "%s log end offset fell to %d from %d", s.Hosts[r.Node], r.LogEnd, previous))
+		}
+		logEnds[r.Node] = r.LogEnd
+	}
+	return lines
 }
 
 func (s *summarizer) describeMetadata(m film.Metadata) string {
@@ -181,7 +192,7 @@ func (s *summarizer) describeMetadata(m film.Metadata) string {
 func (s *summarizer) linearizability() Chapter {
 	c := Chapter{Title: "Linearizability (Porcupine)"}
 	add := func(at clock.Instant, format string, args ...any) {
-		c.Lines = append(c.Lines, Line{at, fmt.Sprintf(format, args...)})
+		c.Lines = append(c.Lines, linef(at, format, args...))
 	}
 	// If no operation is at fault, only count those that were checked and linearized.
 	if len(s.Verdict.Operations) == 0 {
@@ -258,7 +269,8 @@ func (s *summarizer) describeEntry(entry film.Entry) string {
 		if e.Leads {
 			role = "leads"
 		}
-		return fmt.Sprintf("%s %s %s, epoch %d: high watermark %d, synced %d, log end %d", s.Hosts[e.Node], role, s.Partitions[e.Partition], e.Epoch, e.HighWatermark, e.OnDisk, e.LogEnd)
+		return fmt.Sprintf("%s %s %s, epoch %d: high watermark %d, synced %d, log end %d",
+			s.Hosts[e.Node], role, s.Partitions[e.Partition], e.Epoch, e.HighWatermark, e.OnDisk, e.LogEnd)
 	case *film.Operation:
 		return fmt.Sprintf("client %d  %s", e.Client, e.Text)
 	}

@@ -33,17 +33,20 @@ func (d *Disk) dropSent() {
 // OverwrittenOnSocket returns the former name of a file that was reused while a socket held its bytes, or "".
 func (d *Disk) OverwrittenOnSocket() string { return d.overwritten }
 
-// checkQueued records a write to queued bytes. It allows one under the name that they were queued with, by which a
-// repair restores them.
+// checkQueued records a write of n bytes at pos if it changes queued bytes of a file that has since been renamed for
+// reuse. A write under the original name is allowed, because that is how a repair restores corrupt bytes.
 func (d *Disk) checkQueued(f *file, pos, n int64) {
 	for _, q := range d.queued {
-		if q.node == f.inode && q.name != f.name && q.until > d.stats.Calls && pos < q.to && q.from < pos+n {
+		renamed := q.node == f.inode && q.name != f.name
+		unsent := q.until > d.stats.Calls
+		overlaps := pos < q.to && q.from < pos+n
+		if renamed && unsent && overlaps {
 			d.overwritten = q.name
 		}
 	}
 }
 
-// PrepareOverwrite implements vfs.Overwriter.
+// PrepareOverwrite implements vfs.Overwriter. With evict, it fails while a socket holds bytes of the file.
 func (d *Disk) PrepareOverwrite(name string, evict bool) error {
 	if err := d.beginCall(); err != nil {
 		return err

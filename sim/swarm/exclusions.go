@@ -60,7 +60,8 @@ func needsDisks(f Fault) bool { return f.spec().NeedsDisks }
 func (c *Config) hasUnsyncedTopic() bool { return c.Lax == laxOSFlush || c.Load.Unsynced > 0 }
 
 // noSyncingLoad disables the workloads whose writes are synced.
-const noSyncingLoad = "pipelines=0 passers=0 committers=0 members=0 streams_members=0 keyed_topics=0 producer_expiry_ms=0 tenants=0 txn_writers=0 share_consumers=0 schema_clients=0"
+const noSyncingLoad = "pipelines=0 passers=0 committers=0 members=0 streams_members=0 " +
+	"keyed_topics=0 producer_expiry_ms=0 tenants=0 txn_writers=0 share_consumers=0 schema_clients=0"
 
 var exclusions = []exclusion{
 	{
@@ -120,7 +121,8 @@ var exclusions = []exclusion{
 	}, {
 		reason: "the syncs of other workloads would make the topic with pawl.flush=os durable",
 		applies: func(c *Config) bool {
-			others := c.Pipelines + c.Passers + c.Committers + c.Members + c.Streams.Members + c.Cleanup.Topics + c.Access.Tenants + c.Transactions.Writers + c.Share.Consumers
+			others := c.Pipelines + c.Passers + c.Committers + c.Members + c.Streams.Members +
+				c.Cleanup.Topics + c.Access.Tenants + c.Transactions.Writers + c.Share.Consumers
 			return c.Lax == laxOSFlush && c.Producers+c.Schemas.Clients+others > 0
 		},
 		remedies: []remedy{

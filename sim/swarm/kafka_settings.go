@@ -80,7 +80,12 @@ var kafkaSettings = []kafkaSetting{
 	{name: "pawl.scrub.bytes.per.second", setting: "scrub_rate"},
 
 	// Producers and consumers.
-	{name: "acks", values: []kafkaValue{{value: "all", words: "acks=-1"}, {value: "-1", words: "acks=-1"}, {value: "1", words: "acks=1"}, {value: "0", words: "acks=0"}}},
+	{name: "acks", values: []kafkaValue{
+		{value: "all", words: "acks=-1"},
+		{value: "-1", words: "acks=-1"},
+		{value: "1", words: "acks=1"},
+		{value: "0", words: "acks=0"},
+	}},
 	{name: "enable.idempotence", workload: "appendlog", values: []kafkaValue{
 		{value: "true", words: "producers=0 idempotent=3", loadWords: "load_idempotent=1"},
 		{value: "false", words: "producers=3 idempotent=0", loadWords: "load_idempotent=0"},

@@ -99,16 +99,8 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 		b.Config = draw(seed, nodes, o.Duration, faults, drawInterval)
 	}
 	b.chosen["nodes"] = fmt.Sprint("--nodes ", b.Nodes)
-	for _, f := range o.NamedFaults() {
-		b.chosen["every_ms."+f.String()] = "--faults " + f.String()
-		switch {
-		case o.Baseline && !f.schedulable():
-			return nil, fmt.Errorf("%w: the baseline cannot have the fault %s, which reacts to the cluster's state", ErrConfig, f)
-		case o.Baseline && needsStore(f):
-			return nil, fmt.Errorf("%w: the baseline cannot have the fault %s, because it has no object store", ErrConfig, f)
-		case (o.ForceFaults || o.Baseline) && b.IntervalMillis(f) == 0:
-			return nil, fmt.Errorf("%w: the fault %s needs more than one node; use --nodes 3", ErrConfig, f)
-		}
+	if err := b.chooseNamedFaults(o); err != nil {
+		return nil, err
 	}
 
 	selected, err := parseWorkloads(o.Workloads, b.workloads())
@@ -116,38 +108,64 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 		return nil, err
 	}
 	b.selectWorkloads(selected)
+	onlySelected := selected != nil
 	if i := slices.IndexFunc(o.NamedFaults(), needsStore); i >= 0 {
-		if err := b.require("tiering", "--faults "+o.NamedFaults()[i].String(), selected != nil); err != nil {
+		if err := b.require("tiering", "--faults "+o.NamedFaults()[i].String(), onlySelected); err != nil {
 			return nil, err
 		}
 	}
 	for _, word := range strings.Fields(o.Set) {
-		if err := b.set(word, selected != nil, o.Verbatim); err != nil {
+		if err := b.set(word, onlySelected, o.Verbatim); err != nil {
 			return nil, err
 		}
 	}
 	b.dropStoreFaults(func(f Fault) bool { return b.chosen["every_ms."+f.String()] != "" })
-	for _, f := range o.NamedFaults() {
-		if o.ForceFaults && b.IntervalMillis(f) == 0 {
-			return nil, fmt.Errorf("%w: %s disables the fault %s, which --force-faults enables; remove the setting, or the fault from --faults",
-				ErrConfig, b.chosen["every_ms."+f.String()], f)
-		}
-	}
-	if err := b.checkRequiredWorkloads(); err != nil {
+	if err := b.checkChoicesTakeEffect(o); err != nil {
 		return nil, err
 	}
-	for _, setting := range b.chosenAmong(groupSettings) {
-		if b.Measured() && b.Load.Consumers == 0 && !o.Verbatim {
-			return nil, fmt.Errorf("%w: %s needs consumers; use --workload groups", ErrConfig, b.chosen[setting])
-		}
-	}
 	// Draw and Baseline make no excluded combination by themselves.
-	if !o.Verbatim && (o.Set != "" || selected != nil) {
+	if !o.Verbatim && (o.Set != "" || onlySelected) {
 		if err := b.avoidExclusions(); err != nil {
 			return nil, err
 		}
 	}
 	return b, b.Validate()
+}
+
+// chooseNamedFaults marks the faults that the user has named as chosen. It fails if the run cannot have one of them.
+func (b *builder) chooseNamedFaults(o Options) error {
+	for _, f := range o.NamedFaults() {
+		b.chosen["every_ms."+f.String()] = "--faults " + f.String()
+		switch {
+		case o.Baseline && !f.schedulable():
+			return fmt.Errorf("%w: the baseline cannot have the fault %s, which reacts to the cluster's state", ErrConfig, f)
+		case o.Baseline && needsStore(f):
+			return fmt.Errorf("%w: the baseline cannot have the fault %s, because it has no object store", ErrConfig, f)
+		case (o.ForceFaults || o.Baseline) && b.IntervalMillis(f) == 0:
+			return fmt.Errorf("%w: the fault %s needs more than one node; use --nodes 3", ErrConfig, f)
+		}
+	}
+	return nil
+}
+
+// checkChoicesTakeEffect returns an error if a forced fault or a required workload has been disabled, or if a measured
+// run has group settings but no consumers.
+func (b *builder) checkChoicesTakeEffect(o Options) error {
+	for _, f := range o.NamedFaults() {
+		if o.ForceFaults && b.IntervalMillis(f) == 0 {
+			return fmt.Errorf("%w: %s disables the fault %s, which --force-faults enables; remove the setting, or the fault from --faults",
+				ErrConfig, b.chosen["every_ms."+f.String()], f)
+		}
+	}
+	if err := b.checkRequiredWorkloads(); err != nil {
+		return err
+	}
+	for _, setting := range b.chosenAmong(groupSettings) {
+		if b.Measured() && b.Load.Consumers == 0 && !o.Verbatim {
+			return fmt.Errorf("%w: %s needs consumers; use --workload groups", ErrConfig, b.chosen[setting])
+		}
+	}
+	return nil
 }
 
 // drawForced is Draw with every fault that the cluster allows. Each is first due in the first half of the load.
@@ -184,7 +202,8 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 		earlier, _, _ := strings.Cut(b.chosen[setting], "=")
 		// Several Kafka settings translate to lax, which selects the lossy topic and holds only one of them.
 		if setting == "lax" && earlier != "" && earlier != name {
-			return fmt.Errorf("%w: %s and %s both configure the topic that may lose records; only pawlsim compare combines them", ErrConfig, b.chosen[setting], word)
+			return fmt.Errorf("%w: %s and %s both configure the topic that may lose records; only pawlsim compare combines them",
+				ErrConfig, b.chosen[setting], word)
 		}
 		if !slices.Contains(settingNames(), setting) {
 			return fmt.Errorf("%w: unknown setting %q; want one of Kafka's: %s; or one of the simulator's: %s",
