@@ -36,12 +36,16 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 		case !isLogger(resource):
 			forwarded = append(forwarded, i)
 		case occurrences[resource.ResourceName] > 1:
-			err = fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, occurrences[resource.ResourceName])
+			err = fmt.Errorf("%w: the resource occurs %d times in the request",
+				metadata.ErrInvalidRequest, occurrences[resource.ResourceName])
 		default:
 			err = n.alterLogger(r, &resource, req.ValidateOnly)
 		}
 		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-			ResourceType: resource.ResourceType, ResourceName: resource.ResourceName, ErrorCode: wire.Code(err), ErrorMessage: wire.Message(err),
+			ResourceType: resource.ResourceType,
+			ResourceName: resource.ResourceName,
+			ErrorCode:    wire.Code(err),
+			ErrorMessage: wire.Message(err),
 		})
 	}
 	if len(forwarded) == 0 {

@@ -101,6 +101,24 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 		n.updateBrokers()
 	}
 
+	n.dropDeletedTopics(delta, at)
+	n.assignChangedPartitions(delta)
+	n.reconfigureTopics(delta, at)
+
+	for _, r := range delta.RemoteLogs {
+		n.partitionTable.RemoteLogChanged(storage.LogID{Topic: r.Topic, Partition: r.Index}, at, &n.out)
+	}
+	if len(delta.RemoteLogs)+len(delta.Deleted) > 0 {
+		n.objects.setImage(c.image())
+	}
+	n.partitionTable.Tier().SetImage(c.image(), delta)
+	c.coordinators.setImage(c.image(), delta)
+	c.transactions.verifier.SetImage(c.image())
+	c.shares.manager.SetImage(c.image(), delta, c.brokerConfig)
+	n.authorization.imageChanged(delta)
+}
+
+func (n *Node) dropDeletedTopics(delta metadata.Delta, at partition.Moment) {
 	for _, t := range delta.Deleted {
 		n.partitionTable.TopicDeleted(t.Name) // producers may continue their sequences if the name is reused
 		// Close each replica, fail its pending requests and delete its log, even one that was never opened.
@@ -109,7 +127,11 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 			n.dirs.RemoveReplica(storage.LogID{Topic: t.ID, Partition: i})
 		}
 	}
+}
 
+// assignChangedPartitions calls assignPartition for each partition whose state or local directory has changed.
+func (n *Node) assignChangedPartitions(delta metadata.Delta) {
+	c := &n.cluster
 	if len(delta.Partitions) > 0 {
 		n.meters.peers.PartitionsChanged()
 	}
@@ -126,27 +148,18 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 	if delta.FeatureLevel != 0 || slices.Contains(delta.LogDirs, n.cfg.ID) {
 		n.assignWaiting()
 	}
+}
 
-	// Reconfigure the topics whose configs changed. Broker configs supply the defaults, so a change of
-	// those affects all topics.
+// reconfigureTopics passes changed topic configs to the table. Broker configs supply the defaults, so a change of
+// those affects all topics.
+func (n *Node) reconfigureTopics(delta metadata.Delta, at partition.Moment) {
 	configured := slices.Values(delta.Configured)
 	if len(delta.BrokerConfigs) > 0 {
-		configured = c.image().Topics()
+		configured = n.Image().Topics()
 	}
 	for t := range configured {
 		n.partitionTable.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
 	}
-	for _, r := range delta.RemoteLogs {
-		n.partitionTable.RemoteLogChanged(storage.LogID{Topic: r.Topic, Partition: r.Index}, at, &n.out)
-	}
-	if len(delta.RemoteLogs)+len(delta.Deleted) > 0 {
-		n.objects.setImage(c.image())
-	}
-	n.partitionTable.Tier().SetImage(c.image(), delta)
-	c.coordinators.setImage(c.image(), delta)
-	c.transactions.verifier.SetImage(c.image())
-	c.shares.manager.SetImage(c.image(), delta, c.brokerConfig)
-	n.authorization.imageChanged(delta)
 }
 
 // applyBrokerConfig applies the image's dynamic configuration of this broker (KIP-226).

@@ -158,7 +158,11 @@ func (az *authorization) mayCreate(client wire.RequestContext, topic string) boo
 	access := az.access(client)
 	allowed := access.AllowsCluster(kmsg.ACLOperationCreate) || access.Allows(kmsg.ACLOperationCreate, authorizer.Topic, topic)
 	if !allowed {
-		az.recordDenial(client, kmsg.StreamsGroupHeartbeat, apiauth.Permission{Operation: kmsg.ACLOperationCreate, Resource: authorizer.Topic, Name: topic})
+		az.recordDenial(client, kmsg.StreamsGroupHeartbeat, apiauth.Permission{
+			Operation: kmsg.ACLOperationCreate,
+			Resource:  authorizer.Topic,
+			Name:      topic,
+		})
 	}
 	return allowed
 }

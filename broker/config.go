@@ -133,7 +133,8 @@ func (c Config) Validate() error {
 	case c.MaxProducerEpoch < 0 || c.MaxProducerEpoch > transaction.MaxEpoch:
 		return fmt.Errorf("maximum producer epoch %d, want 0 to %d", c.MaxProducerEpoch, transaction.MaxEpoch)
 	case c.Membership.Lease > controller.LongestLease:
-		return fmt.Errorf("lease of %v, want at most %v, after which the controller may fence the broker", c.Membership.Lease, controller.LongestLease)
+		return fmt.Errorf("lease of %v, want at most %v, after which the controller may fence the broker",
+			c.Membership.Lease, controller.LongestLease)
 	}
 	if err := c.validateDirs(); err != nil {
 		return err

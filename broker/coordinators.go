@@ -44,9 +44,10 @@ func (cs *coordinators) init(n *Node) {
 	cs.node = n
 	cs.groups = coordinator.New(cfg, n.cfg.ID, n.env.Rand)
 	cs.appends = map[uint64]func(error){}
+	txnDefinition := n.cluster.transactions.coordinator.Definition()
 	cs.list = []*hostedCoordinator{
 		{route: api.GroupCoordinator, Runtime: cs.groups.Runtime()},
-		{route: api.TransactionCoordinator, Runtime: coordination.New(n.cluster.transactions.coordinator.Definition(), n.cfg.transactionRuntimeConfig(), n.cfg.ID)},
+		{route: api.TransactionCoordinator, Runtime: coordination.New(txnDefinition, n.cfg.transactionRuntimeConfig(), n.cfg.ID)},
 		{route: api.ShareCoordinator, Runtime: newShareCoordinator(n.cfg)},
 		{route: api.SchemaCoordinator, Runtime: newSchemaCoordinator(n.cfg)},
 	}
@@ -141,7 +142,14 @@ func (cs *coordinators) flush() (busy bool) {
 			n.env.Disk.Submit(l)
 		}
 		for _, r := range out.Reads {
-			read := partition.LocalRead{ID: cs.encodeID(i, r.Seq), Topic: c.Topic(), Partition: r.Index, Epoch: r.Epoch, From: r.From, MaxBytes: int64(r.MaxBytes)}
+			read := partition.LocalRead{
+				ID:        cs.encodeID(i, r.Seq),
+				Topic:     c.Topic(),
+				Partition: r.Index,
+				Epoch:     r.Epoch,
+				From:      r.From,
+				MaxBytes:  int64(r.MaxBytes),
+			}
 			n.partitionTable.ReadLocal(read, n.moment(), &n.out)
 		}
 		// Ask for proof that this node still leads these partitions. Without a lease, the coordinator holds

@@ -97,7 +97,9 @@ func (n *Node) forwardedResponse(r *Request, result forward.Result) kmsg.Respons
 		// No controller was elected in time, so the local controller runtime builds the response.
 		return n.cluster.controller.LeaderlessResponse(r.Body, *n.metadataView(r), n.env.Clock.Now(), n.env.Clock.Wall())
 	case errors.Is(result.Err, wire.ErrUnsupportedVersion):
-		return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl", result.Err, n.Leader()))
+		return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl",
+			result.Err, n.Leader()))
 	}
-	return wire.ErrorResponse(r.Body, fmt.Errorf("%w: no response from the active controller; the request may have been applied: %w", wire.ErrTimedOut, result.Err))
+	return wire.ErrorResponse(r.Body, fmt.Errorf("%w: no response from the active controller; the request may have been applied: %w",
+		wire.ErrTimedOut, result.Err))
 }

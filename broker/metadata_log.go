@@ -68,46 +68,65 @@ func (cc controllerComponent) flush() bool {
 		n.log(l.Level, l.Text, l.Attrs...)
 	}
 
-	// Stop if the node cannot continue in this quorum.
 	if out.Err != nil {
 		n.stop(out.Err)
 		return true
 	}
+	if isStopping := n.stopIfQuorumUnusable(); isStopping {
+		return true
+	}
+
+	n.publishMetadata(now)
+	if out.Leader != nil {
+		n.controllerChanged(*out.Leader, now)
+	}
+	n.out.Replies = append(n.out.Replies, out.Replies...)
+	for _, call := range out.Calls {
+		n.call(cc, call.To, call.Seq, call.Req)
+	}
+	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
+}
+
+// stopIfQuorumUnusable begins to stop the node if it cannot continue in its metadata quorum, and reports whether
+// it did.
+func (n *Node) stopIfQuorumUnusable() bool {
+	c := &n.cluster
 	// Leave this quorum if `pawl recover quorum` has created another, its successor, to replace it.
 	// Outsiders is what this node has learned from nodes that are not members of its quorum.
 	if successor := c.controller.Outsiders().Successor(); successor != nil {
 		n.leaveSupersededQuorum(successor)
 		return true
 	}
-	log := c.controller.Log()
 	// A fork means that this node's metadata log conflicts with that of another node. A node that has opened
 	// its partitions must stop. One that is still starting has served nothing, so it stays up to report the
 	// fork.
-	if fork := log.Quorum().Fork(); fork != nil && c.partitionsOpen {
+	if fork := c.controller.Log().Quorum().Fork(); fork != nil && c.partitionsOpen {
 		n.stop(fmt.Errorf("%s; %s", fork.Cause(), fork.NextStep()))
 		return true
 	}
+	return false
+}
 
-	// Pass the image and the leader to the other components.
+// publishMetadata tells the other components how far the metadata log has been applied.
+func (n *Node) publishMetadata(now clock.Instant) {
+	c := &n.cluster
+	log := c.controller.Log()
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)
 	c.membership.ObserveWall(n.env.Clock.Wall(), now, &c.membershipOut)
 	c.membership.SetSoleVoter(c.controller.IsSoleVoter(), now, &c.membershipOut)
 	c.membership.SetImage(log.Image(), log.Applied(), now, &c.membershipOut)
 	// The response to a forwarded request waits until the local image includes the request's changes.
 	c.forwarder.SetApplied(log.Applied(), &c.forwarderOut)
-	if out.Leader != nil {
-		c.membership.SetController(*out.Leader, now, &c.membershipOut)
-		c.forwarder.SetController(*out.Leader, &c.forwarderOut)
-		// Abandon the AlterPartition requests that were sent to the former controller.
-		c.pendingISRChanges.ControllerChanged(n.partitionTable, n.moment(), &n.out)
-		n.updatePeers()
-	}
+}
 
-	n.out.Replies = append(n.out.Replies, out.Replies...)
-	for _, call := range out.Calls {
-		n.call(cc, call.To, call.Seq, call.Req)
-	}
-	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
+// controllerChanged tells the other components of a new Raft leader, which may be NoNode.
+func (n *Node) controllerChanged(leader metadata.NodeID, now clock.Instant) {
+	c := &n.cluster
+	c.membership.SetController(leader, now, &c.membershipOut)
+	c.forwarder.SetController(leader, &c.forwarderOut)
+	// Abandon the AlterPartition requests that were sent to the former controller.
+	c.pendingISRChanges.ControllerChanged(n.partitionTable, n.moment(), &n.out)
+	n.updatePeers()
 }
 
 // sendQuorumMessages sends Raft messages. Consecutive messages to one node share a request. A request is still being

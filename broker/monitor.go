@@ -38,7 +38,11 @@ func handleHealthReport(n *Node, _ *Request, req *wire.HealthReport) {
 // startMonitor creates the monitor if it is enabled. clean says whether the last shutdown was clean.
 func (n *Node) startMonitor(clean bool) {
 	cfg := monitor.Config{
-		Options: n.cfg.Monitor, Node: n.cfg.ID, Interval: n.cfg.duration("pawl.monitor.interval.ms"), Broker: n.cfg.Broker, DataDir: n.cfg.DataDir,
+		Options:  n.cfg.Monitor,
+		Node:     n.cfg.ID,
+		Interval: n.cfg.duration("pawl.monitor.interval.ms"),
+		Broker:   n.cfg.Broker,
+		DataDir:  n.cfg.DataDir,
 	}
 	if cfg.Enabled && cfg.Interval > 0 {
 		n.monitor = monitor.New(cfg, clean, n.env.Clock.Now(), int64(n.env.Clock.Wall()))
@@ -64,7 +68,13 @@ func (n *Node) Predictor() *predict.Predictor {
 // That is known from Outsiders, the nodes that have been in contact without being members of the quorum.
 func (n *Node) monitorInput() monitor.Input {
 	now := n.env.Clock.Now()
-	return monitor.Input{Now: now, Sample: n.Sample, Quorum: n.Quorum().Status(now), QuorumID: n.Quorum().ID(), Loss: n.cluster.controller.Outsiders().Loss(now)}
+	return monitor.Input{
+		Now:      now,
+		Sample:   n.Sample,
+		Quorum:   n.Quorum().Status(now),
+		QuorumID: n.Quorum().ID(),
+		Loss:     n.cluster.controller.Outsiders().Loss(now),
+	}
 }
 
 func (n *Node) nextMonitorTick() clock.Instant {

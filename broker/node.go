@@ -104,7 +104,13 @@ func New(cfg Config, env Env) *Node {
 	n.cluster.coordinators.init(n)
 	n.cluster.shares.init(n)
 	n.cluster.schemas.init(n)
-	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.membership.Epoch, call: n.callController, floor: n.partitionTable.ProducerIDFloor, log: n.log}
+	n.producerIDs = producerIDAllocator{
+		node:  cfg.ID,
+		epoch: n.cluster.membership.Epoch,
+		call:  n.callController,
+		floor: n.partitionTable.ProducerIDFloor,
+		log:   n.log,
+	}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.openDirs()
 	return n

@@ -9,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// objectTasks connects the queue of object store tasks to the Env. Tasks start from the serving phase on, and
-// results are dropped from the closing phase on, so a shutdown never waits for the store.
+// objectTasks runs the uploads, downloads and cleanups of tiered storage: its queue decides when a task starts, and
+// Env.Objects executes it. Tasks start once the node serves. Their results are dropped once it closes, so a shutdown
+// never waits for the store.
 type objectTasks struct {
 	node  *Node
 	queue *objectqueue.Queue // nil if the node has no store
@@ -20,7 +21,8 @@ func (o *objectTasks) init(n *Node) {
 	o.node = n
 	if n.cfg.Broker.RemoteStorageEnabled() {
 		assert.That(n.env.Objects != nil, "broker: pawl.remote.url is set, but the host has no object store")
-		o.queue = objectqueue.New(n.cfg.ClusterID, objstore.StoreID(n.env.Rand.Int64()|1))
+		newStoreID := objstore.StoreID(n.env.Rand.Int64() | 1) // never 0, which means no store
+		o.queue = objectqueue.New(n.cfg.ClusterID, newStoreID)
 	}
 }
 
@@ -39,7 +41,7 @@ func (o *objectTasks) configure(cfg metadata.BrokerConfig) {
 	}
 }
 
-// setImage keeps tasks away from a store that does not have the objects of the image.
+// setImage tells the queue which store has the cluster's objects, so that it runs no task on another.
 func (o *objectTasks) setImage(image metadata.Image) {
 	if o.enabled() {
 		o.queue.RequireStore(image.RemoteStore())

@@ -33,10 +33,12 @@ func (n *Node) sampleShares() telemetry.Shares {
 	return s
 }
 
-// sampleShareGroups returns telemetry.Sample.ShareGroups. It asks the share coordinator, because a leader forgets
-// a share partition when its consumers stop, which is when its lag matters most.
+// sampleShareGroups returns the progress of the share groups, in the form of committed offsets: a partition's start
+// offset plus the number of finished records after it. It asks the share coordinator, because a leader forgets a
+// share partition when its consumers stop, which is when its lag matters most.
 func (n *Node) sampleShareGroups() (groups []telemetry.Group) {
-	image, offsets := n.Image(), map[string][]telemetry.GroupOffset{}
+	image := n.Image()
+	offsets := map[string][]telemetry.GroupOffset{} // by group
 	n.ShareStores(func(_ storage.LogID, _ record.LeaderEpoch, store *ShareStore) {
 		for key, state := range store.All() {
 			if topic, exists := image.TopicByID(key.TopicID); exists && state.StartOffset >= 0 {

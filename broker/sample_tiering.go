@@ -12,7 +12,9 @@ func (n *Node) sampleTiering(s *telemetry.Sample) {
 	}
 	t := &s.Tiering
 	stats := n.partitionTable.Tier().Stats()
-	t.CacheBytes, t.CacheHits, t.CacheLoads, t.CorruptReads = stats.CacheBytes, stats.ChunkHits, stats.ChunkLoads, stats.CorruptObjects
+	t.CacheBytes = stats.CacheBytes
+	t.CacheHits, t.CacheLoads = stats.ChunkHits, stats.ChunkLoads
+	t.CorruptReads = stats.CorruptObjects
 
 	status := n.objects.queue.Status(n.env.Clock.Now())
 	traffic := status.Traffic
@@ -24,8 +26,11 @@ func (n *Node) sampleTiering(s *telemetry.Sample) {
 	if status.Err == nil {
 		return
 	}
-	t.StoreError, t.FailingFor, t.StoreRejects = status.Err.Error(), status.FailingFor, !objstore.Retriable(status.Err)
-	// Local retention deletes only what is uploaded.
+	t.StoreError = status.Err.Error()
+	t.FailingFor = status.FailingFor
+	t.StoreRejects = !objstore.Retriable(status.Err)
+	// Local retention deletes only what is uploaded. So while the store fails, only the total retention limits
+	// a local log.
 	for i := range s.Partitions {
 		if p := &s.Partitions[i]; p.Remote != nil {
 			p.Remote.LocalRetentionMillis, p.Remote.LocalRetentionBytes = p.RetentionMillis, p.RetentionBytes

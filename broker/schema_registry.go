@@ -25,9 +25,12 @@ func newSchemaCoordinator(c Config) *coordination.Runtime {
 	}, c.ID)
 }
 
-// schemaRouter takes the requests of package registrywire to the schema coordinator, on this node or another. It makes
-// one attempt. A request that it has not delivered gets COORDINATOR_LOAD_IN_PROGRESS, so that its sender knows that
-// repeating it is safe.
+// schemaRouter takes the requests of the schema registry to the schema coordinator: the leader of the only partition
+// of __pawl_schemas, on this node or another. Such a request is a DescribeCluster with the operation in its tagged
+// fields; see package registrywire.
+//
+// The router makes one attempt. A request that it has not delivered gets COORDINATOR_LOAD_IN_PROGRESS, so that its
+// sender knows that repeating it is safe.
 type schemaRouter struct {
 	node      *Node
 	forwarded map[uint64]*Request // by the sequence number of their calls
@@ -43,11 +46,12 @@ func (*schemaRouter) flush() bool             { return false }
 func (s *schemaRouter) handle(r *Request) {
 	n := s.node
 	op, _ := registrywire.OpOf(r.Body)
-	switch _, exists := n.Image().Topic(metadata.Schemas); {
+	_, topicExists := n.Image().Topic(metadata.Schemas)
+	switch {
 	case n.Image().FeatureLevel() < metadata.LevelSchemas && !s.isForwarded(r):
 		n.reply(r.Caller, wire.ErrorResponse(r.Body, fmt.Errorf("%w: %w", wire.ErrUnsupportedVersion, registrywire.ErrFeatureLevel)))
 		return
-	case exists || s.isForwarded(r):
+	case topicExists || s.isForwarded(r):
 		s.deliver(r)
 	case op.IsWrite():
 		s.createTopic(r)
@@ -69,6 +73,7 @@ func (s *schemaRouter) isForwarded(r *Request) bool {
 // deliver passes r to the leader of the topic's partition.
 func (s *schemaRouter) deliver(r *Request) {
 	n := s.node
+	// Locate succeeds if this node is the coordinator and has loaded the partition.
 	if _, err := n.cluster.coordinators.byRoute(api.SchemaCoordinator).Locate(schemastore.Key); err == nil {
 		n.cluster.coordinators.request(api.SchemaCoordinator, r)
 		return
@@ -100,10 +105,12 @@ func (s *schemaRouter) handleResponse(reply PeerReply) {
 	case errors.Is(reply.Err, wire.ErrNotSent):
 		s.notExecuted(r, fmt.Sprintf("node %d is unreachable", reply.From))
 	default:
-		s.node.reply(r.Caller, wire.ErrorResponse(r.Body, fmt.Errorf("%w: no response from node %d", wire.ErrCoordinatorNotAvailable, reply.From)))
+		s.node.reply(r.Caller, wire.ErrorResponse(r.Body, fmt.Errorf("%w: no response from node %d",
+			wire.ErrCoordinatorNotAvailable, reply.From)))
 	}
 }
 
+// notExecuted rejects a request that has not reached the coordinator, with the error that allows a retry.
 func (s *schemaRouter) notExecuted(r *Request, reason string) {
 	s.node.reply(r.Caller, wire.ErrorResponse(r.Body, fmt.Errorf("%w: %s", wire.ErrCoordinatorLoading, reason)))
 }
@@ -120,7 +127,7 @@ func (s *schemaRouter) createTopic(r *Request) {
 }
 
 // readWithoutTopic serves a read from an empty registry, without creating the topic. This node's metadata may lag, so
-// the controller must confirm that the topic does not exist.
+// the controller must confirm that the topic does not exist, by accepting a validate-only request to create it.
 func (s *schemaRouter) readWithoutTopic(r *Request) {
 	probe := controller.AutoCreate([]string{metadata.Schemas})
 	probe.ValidateOnly = true

@@ -29,7 +29,12 @@ type sharePartitions struct {
 }
 
 func (s *sharePartitions) init(n *Node) {
-	cfg := share.Config{Self: n.cfg.ID, FetchMaxBytes: n.cfg.Partition.FetchMaxBytes, LeaderLog: n.partitionTable.LeaderLog, ReadRemote: n.partitionTable.ReadRemote}
+	cfg := share.Config{
+		Self:          n.cfg.ID,
+		FetchMaxBytes: n.cfg.Partition.FetchMaxBytes,
+		LeaderLog:     n.partitionTable.LeaderLog,
+		ReadRemote:    n.partitionTable.ReadRemote,
+	}
 	if n.authorization.enabled {
 		cfg.Authorize = s.authorize
 	}
@@ -96,7 +101,9 @@ func (s *sharePartitions) flush() bool {
 	for _, call := range out.Calls {
 		switch {
 		case call.To == share.Controller:
-			n.callController(call.Request.Body, func(resp kmsg.Response) { s.handleResponse(PeerReply{Call: CallID(call.Seq), Response: resp}) })
+			n.callController(call.Request.Body, func(resp kmsg.Response) {
+				s.handleResponse(PeerReply{Call: CallID(call.Seq), Response: resp})
+			})
 		case call.To == n.cfg.ID:
 			n.callLocal(s, call.Seq, call.Request)
 		default:

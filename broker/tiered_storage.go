@@ -8,6 +8,7 @@ import (
 )
 
 // tierComponent connects the partition table's tier.Manager to the object store and to the active controller.
+// The manager decides what tiered storage uploads, downloads and removes, and does no I/O itself.
 type tierComponent struct{ node *Node }
 
 func (tc tierComponent) nextWake() clock.Instant { return tc.node.partitionTable.Tier().NextWake() }
@@ -18,6 +19,8 @@ func (tc tierComponent) wake(clock.Instant) {}
 // handleResponse is never called, because requests go through Node.callController.
 func (tc tierComponent) handleResponse(PeerReply) {}
 
+// flush submits the manager's tasks to the object store, and asks the controller to commit its changes to the
+// partitions' lists of objects. It reports whether the manager had work.
 func (tc tierComponent) flush() bool {
 	n := tc.node
 	manager := n.partitionTable.Tier()
@@ -32,7 +35,12 @@ func (tc tierComponent) flush() bool {
 		n.objects.submit(task)
 	}
 	if len(out.Commit) > 0 {
-		req := &wire.AlterRemoteLog{Node: n.cfg.ID, BrokerEpoch: n.cluster.membership.Epoch(), Store: n.objects.storeID(), Changes: out.Commit}
+		req := &wire.AlterRemoteLog{
+			Node:        n.cfg.ID,
+			BrokerEpoch: n.cluster.membership.Epoch(),
+			Store:       n.objects.storeID(),
+			Changes:     out.Commit,
+		}
 		n.callController(req, func(kmsg.Response) { manager.CommitDone(n.moment()) })
 	}
 	return true

@@ -10,7 +10,8 @@ import (
 // peakLifetime is how long clocks that have stepped back are expected to return.
 const peakLifetime = time.Hour
 
-// timePeak computes Moment.Peak. Its zero value is ready to use.
+// timePeak remembers the highest recent cluster time, which is the wall time that expiry uses. The result,
+// Moment.Peak, is ahead of the current time only after the clocks have stepped back. The zero value is ready to use.
 type timePeak struct {
 	highest record.Timestamp
 	seenAt  clock.Instant

@@ -52,7 +52,11 @@ func (t *transactions) flush() bool {
 	n.out.Verify = nil
 	for _, v := range requested {
 		t.verify(transaction.Verification{
-			TxnRef:    transaction.TxnRef{TransactionalID: v.TransactionalID, Producer: transaction.Producer{ID: v.Producer, Epoch: v.Epoch}, Add: v.Add},
+			TxnRef: transaction.TxnRef{
+				TransactionalID: v.TransactionalID,
+				Producer:        transaction.Producer{ID: v.Producer, Epoch: v.Epoch},
+				Add:             v.Add,
+			},
 			Partition: transaction.Partition{Topic: v.Topic, Index: v.Partition},
 			Done:      func(err error) { n.partitionTable.Verified(v.ID, err, n.moment(), &n.out) },
 		})

@@ -63,7 +63,11 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 		return
 	}
 	if l.failureLogged {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "resumed fetching from leader", Attrs: []slog.Attr{slog.Int("leader", int(l.node))}})
+		out.Lines = append(out.Lines, Line{
+			Level: slog.LevelInfo,
+			Text:  "resumed fetching from leader",
+			Attrs: []slog.Attr{slog.Int("leader", int(l.node))},
+		})
 	}
 	l.failures = 0
 	l.retryAt = 0
