@@ -22,7 +22,9 @@ type ISRChanges struct {
 
 // NewRequest builds an AlterPartition request for the proposals. It also returns the request's sequence number,
 // which the caller passes to HandleResponse with the response.
-func (a *ISRChanges) NewRequest(self metadata.NodeID, epoch metadata.BrokerEpoch, proposals []ISRProposal) (uint64, *kmsg.AlterPartitionRequest) {
+func (a *ISRChanges) NewRequest(
+	self metadata.NodeID, epoch metadata.BrokerEpoch, proposals []ISRProposal,
+) (uint64, *kmsg.AlterPartitionRequest) {
 	if a.inFlight == nil {
 		a.inFlight = make(map[uint64][]ISRProposal)
 	}

@@ -57,15 +57,8 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 	})
 	logs := make([]candidate.Log, 0, len(c.open))
 	for _, cand := range c.open {
-		if p, r := cand.partition, &cand.partition.replica; p.offlineErr == nil && r.InFlight() == 0 {
-			last := replica.EpochStart{Epoch: record.NoEpoch}
-			if epochs := r.Epochs(); len(epochs) > 0 {
-				last = epochs[len(epochs)-1]
-			}
-			logs = append(logs, candidate.Log{
-				ID: p.logID(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
-				Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), LeaderlessFor: now.Sub(cand.since),
-			})
+		if p := cand.partition; p.offlineErr == nil && p.replica.InFlight() == 0 {
+			logs = append(logs, cand.describeLog(now))
 		}
 	}
 	out.Candidacies = candidate.Encode(logs) // an empty report lets the controller forget the last
@@ -81,6 +74,19 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn,
 			Text:  "partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
 			Attrs: append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.open)))})
+	}
+}
+
+// describeLog returns the candidacy's entry in a report.
+func (c candidacy) describeLog(now clock.Instant) candidate.Log {
+	p, r := c.partition, &c.partition.replica
+	last := replica.EpochStart{Epoch: record.NoEpoch}
+	if epochs := r.Epochs(); len(epochs) > 0 {
+		last = epochs[len(epochs)-1]
+	}
+	return candidate.Log{
+		ID: p.logID(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
+		Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), LeaderlessFor: now.Sub(c.since),
 	}
 }
 

@@ -123,7 +123,11 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 		}
 	}
 
-	// Start a pass over the first queued log that still needs one.
+	c.startNextPass(at, out)
+}
+
+// startNextPass starts a pass over the first queued log that still needs one, or sleeps until the next scan.
+func (c *logCleaner) startNextPass(at Moment, out *Out) {
 	for len(c.queue) > 0 {
 		p := c.queue[0]
 		if c.holdsResources && p.dir != c.dir {
@@ -157,13 +161,12 @@ func (c *logCleaner) submit(j job.Job, out *Out) {
 	out.Jobs = append(out.Jobs, job.In(c.dir, j))
 }
 
-// canCompactIn reports whether the node may compact in a directory. Compaction is an essential write, which may
-// use half of the disk reserve (AllowsWrite(true)). It is pointless while the store cannot remove the replaced
-// files.
+// canCompactIn reports whether the node may compact in a directory. Compaction may use half of the disk reserve.
+// It is pointless while the store cannot remove the replaced files.
 func (c *logCleaner) canCompactIn(d *directory) bool {
 	t := c.table
 	enabled := c.enabled && !t.maintenance.stopped && t.cleanupEnabled()
-	return enabled && d.Online() && d.Space.AllowsWrite(true) && !d.fileRemovalBlocked()
+	return enabled && d.Online() && d.Space.AllowsWrite(essentialWrite) && !d.fileRemovalBlocked()
 }
 
 // canCompact reports whether p may be compacted now. It must belong to a compacted topic, be open and in
@@ -181,8 +184,8 @@ func (c *logCleaner) canCompact(p *Partition) bool {
 func (c *logCleaner) checkPass(at Moment, out *Out) {
 	// If the disk has no room left, the pass must end. It counts as the cause, and backs off, if its output
 	// has taken over a third of the space that was free when it began. Otherwise the next check abandons it
-	// without a backoff. AllowsWrite(true) asks about an essential write, which may use half of the reserve.
-	if c.pass != nil && !c.table.dirs[c.dir].Space.AllowsWrite(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
+	// without a backoff.
+	if c.pass != nil && !c.table.dirs[c.dir].Space.AllowsWrite(essentialWrite) && c.pass.outputBytes > c.pass.freeBytes/3 {
 		c.outOfSpace(at, out)
 	}
 	if pass := c.pass; pass != nil && (pass.abandoned || !c.canCompact(pass.partition) || pass.config != pass.partition.topic.Config) {
@@ -202,7 +205,9 @@ func (c *logCleaner) outOfSpace(at Moment, out *Out) {
 	rare := pass.partition.ensureRare()
 	rare.compactAfter = at.Now.Add(spaceBackoff)
 	rare.compactFreeBytes = pass.freeBytes + pass.outputBytes/4
-	c.failPass(fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w", pass.outputBytes, storage.ErrNoSpace), at, out)
+	err := fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w",
+		pass.outputBytes, storage.ErrNoSpace)
+	c.failPass(err, at, out)
 }
 
 // dueWork returns the compaction work that p needs now; a Limit of 0 means none. There is none while p backs off
@@ -393,6 +398,7 @@ func (c *logCleaner) failPass(err error, at Moment, out *Out) {
 		return
 	}
 	t.Stats.CompactionFailures++
-	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "compaction failed", Attrs: append(p.attrs(), slog.String("err", err.Error()))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "compaction failed",
+		Attrs: append(p.attrs(), slog.String("err", err.Error()))})
 	t.readFailed(p, err, at, out) // starts a repair if the cause is corruption
 }

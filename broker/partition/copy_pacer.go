@@ -3,6 +3,13 @@ package partition
 // This file makes the copy of a replica that a reassignment adds yield to live traffic, on both its leader and the
 // follower. While a broker takes live appends, such copies take turns, one response at a time, and job.Pacer says how
 // long a turn lasts. Only the partition waits, so the in-sync partitions that share its Fetch request do not.
+//
+// One turn goes as follows:
+//
+//  1. delays gives a copy the turn, or queues it until wake does.
+//  2. transferred sees the copy's response, which uses up the turn, and starts timing it.
+//  3. observeProgress sees that the follower has synced the response. Its size and duration decide the length of
+//     later turns.
 
 import (
 	"slices"
@@ -43,13 +50,16 @@ type replicaCopy struct {
 	timedSince clock.Instant
 }
 
-// yields reports whether the records from offset on are background work. It begins a round if one is due.
+// yields reports whether the records from offset on must wait for turns. They must if they belong to the round's
+// backlog and the copy is outpacing the producers by minCopyGain. It begins a round if one is due.
 func (c *replicaCopy) yields(offset, highWatermark record.Offset) bool {
 	roundIsDue := offset >= c.to && highWatermark-offset <= (c.to-c.from)/2
 	if !c.started || roundIsDue {
-		c.started, c.from, c.to = true, offset, highWatermark
+		c.started = true
+		c.from, c.to = offset, highWatermark
 	}
-	return offset < c.to && (offset-c.from)/minCopyGain >= highWatermark-c.to
+	copied, produced := offset-c.from, highWatermark-c.to // during this round
+	return offset < c.to && copied/minCopyGain >= produced
 }
 
 // copyPacer gives the turns to all copies from and to this broker.
@@ -161,7 +171,8 @@ func (cp *copyPacer) transferred(p *Partition, follower metadata.NodeID, offset 
 	c.hasTurn = false
 	cp.lastBytes = bytes
 	if !c.timing {
-		c.timing, c.timedFrom, c.timedSince = true, offset, now
+		c.timing = true
+		c.timedFrom, c.timedSince = offset, now
 	}
 }
 

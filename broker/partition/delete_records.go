@@ -104,7 +104,12 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 			if err == nil {
 				seen[p] = true
 				dm.deleteBelow(p, offset, out)
-				req.pending = append(req.pending, deletionPartition{partition: p, offset: offset, topicIndex: len(req.resp.Topics), partitionIndex: j})
+				req.pending = append(req.pending, deletionPartition{
+					partition:      p,
+					offset:         offset,
+					topicIndex:     len(req.resp.Topics),
+					partitionIndex: j,
+				})
 			}
 			respPartition.ErrorCode = wire.Code(err)
 			respTopic.Partitions = append(respTopic.Partitions, respPartition)
@@ -121,7 +126,9 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 }
 
 // validate returns the partition and its new log start offset. arrived is when the request arrived.
-func (dm *deletionManager) validate(name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant) (*Partition, record.Offset, error) {
+func (dm *deletionManager) validate(
+	name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant,
+) (*Partition, record.Offset, error) {
 	p, err := dm.table.find(name, requested.Partition)
 	if err == nil {
 		err = p.replica.CheckLeader(record.NoEpoch)
@@ -193,33 +200,10 @@ func (dm *deletionManager) wake(at Moment, out *Out) {
 }
 
 // tryComplete fills in the results that are known, and responds if that is all of them. It reports whether it
-// has responded. A partition has its result when it has failed or timed out, or when the low watermark has
-// reached the requested offset.
+// has responded.
 func (dm *deletionManager) tryComplete(req *pendingDeletion, at Moment, out *Out) bool {
 	req.pending = slices.DeleteFunc(req.pending, func(pending deletionPartition) bool {
-		entry := &req.resp.Topics[pending.topicIndex].Partitions[pending.partitionIndex]
-		err := pending.err
-		if !dm.table.stillOpen(pending.partition) || !pending.partition.replica.IsActiveLeader() {
-			err = fmt.Errorf("%w: leadership changed", replica.ErrNotLeader)
-		}
-		low := dm.lowWatermark(pending.partition)
-		switch {
-		case err != nil:
-		case low >= pending.offset:
-			entry.LowWatermark = int64(low)
-			return true
-		case at.Now >= dm.deadline(req, pending):
-			assert.Reached("partition: DeleteRecords timed out")
-			err = wire.ErrTimedOut
-		default:
-			// A new leader epoch, or disabling tiering, drops a log start offset that is not committed yet.
-			if pending.partition.isTiered() || pending.partition.remoteLog() != nil {
-				dm.deleteBelow(pending.partition, pending.offset, out)
-			}
-			return false
-		}
-		entry.ErrorCode = wire.Code(err)
-		return true
+		return dm.tryCompletePartition(req, pending, at, out)
 	})
 	if len(req.pending) > 0 {
 		return false
@@ -228,10 +212,40 @@ func (dm *deletionManager) tryComplete(req *pendingDeletion, at Moment, out *Out
 	return true
 }
 
+// tryCompletePartition fills in a partition's result if it is known, and reports whether it is. That is so when the
+// deletion has failed or timed out, or when the low watermark has reached the requested offset.
+func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending deletionPartition, at Moment, out *Out) bool {
+	entry := &req.resp.Topics[pending.topicIndex].Partitions[pending.partitionIndex]
+	err := pending.err
+	if !dm.table.stillOpen(pending.partition) || !pending.partition.replica.IsActiveLeader() {
+		err = fmt.Errorf("%w: leadership changed", replica.ErrNotLeader)
+	}
+	low := dm.lowWatermark(pending.partition)
+	switch {
+	case err != nil:
+	case low >= pending.offset:
+		entry.LowWatermark = int64(low)
+		return true
+	case at.Now >= dm.deadline(req, pending):
+		assert.Reached("partition: DeleteRecords timed out")
+		err = wire.ErrTimedOut
+	default:
+		// A new leader epoch, or disabling tiering, drops a log start offset that is not committed yet.
+		if pending.partition.isTiered() || pending.partition.remoteLog() != nil {
+			dm.deleteBelow(pending.partition, pending.offset, out)
+		}
+		return false
+	}
+	entry.ErrorCode = wire.Code(err)
+	return true
+}
+
 // deadline returns when a partition of a request times out. The request's own timeout applies only once the
 // leader's job that advances its log start offset has finished.
 func (dm *deletionManager) deadline(req *pendingDeletion, pending deletionPartition) clock.Instant {
-	if pending.partition.replica.LogStart() < pending.offset && dm.startJobs[pending.partition].to >= pending.offset { // the leader is still writing
+	p := pending.partition
+	leaderIsWriting := p.replica.LogStart() < pending.offset && dm.startJobs[p].to >= pending.offset
+	if leaderIsWriting {
 		return req.arrived.Add(maxDeletionWait)
 	}
 	return req.deadline

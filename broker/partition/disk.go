@@ -16,6 +16,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// Arguments of diskspace.Monitor.AllowsWrite.
+const (
+	essentialWrite = true  // may use half of the disk reserve
+	ordinaryWrite  = false // may use none of it
+)
+
 // diskGuard keeps writes out of the disk reserve. Package diskspace has the thresholds.
 type diskGuard struct {
 	table       *Table
@@ -39,7 +45,13 @@ func (t *Table) Disk() DiskStatus {
 			fullest = s
 		}
 	}
-	return DiskStatus{TotalBytes: fullest.Total(), FreeBytes: fullest.Free(), ReserveBytes: fullest.Reserve(), Low: fullest.Low(), Full: fullest.Full()}
+	return DiskStatus{
+		TotalBytes:   fullest.Total(),
+		FreeBytes:    fullest.Free(),
+		ReserveBytes: fullest.Reserve(),
+		Low:          fullest.Low(),
+		Full:         fullest.Full(),
+	}
 }
 
 // anyLow reports whether space should be reclaimed in some directory.
@@ -106,7 +118,8 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 		assert.Reached("partition: disk reserve reached")
 		level, text = slog.LevelError, "disk full; rejecting produce requests until topics are deleted, retention is lowered or space is added"
 	}
-	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: []slog.Attr{slog.Int64("free_bytes", space.Free()), slog.Int64("reserve_bytes", space.Reserve()), dir.LogAttr()}})
+	out.Lines = append(out.Lines, Line{Level: level, Text: text,
+		Attrs: []slog.Attr{slog.Int64("free_bytes", space.Free()), slog.Int64("reserve_bytes", space.Reserve()), dir.LogAttr()}})
 }
 
 // checkProduce returns an error unless every in-sync replica has room for a produce. internal marks the
@@ -130,7 +143,8 @@ func (g *diskGuard) checkProduce(p *Partition, internal bool) error {
 	if fullBroker == metadata.NoNode {
 		return nil
 	}
-	return fmt.Errorf("disk full on broker %d (delete topics, lower retention or add space; if pawl.disk.max.bytes is the limit, raise it and restart the broker): %w", fullBroker, storage.ErrNoSpace)
+	return fmt.Errorf("disk full on broker %d (delete topics, lower retention or add space; "+
+		"if pawl.disk.max.bytes is the limit, raise it and restart the broker): %w", fullBroker, storage.ErrNoSpace)
 }
 
 // hasRoomToFollow reports whether fetched batches may be appended. An in-sync follower, or one of an internal

@@ -20,6 +20,7 @@
 //	follower            the follower's side of replication
 //	candidacies         reports of local logs, for an election among restarted replicas
 //	throttles           replication rate limits
+//	copyPacer           reassignments that yield to live traffic
 //	maintenance         retention, flushing and producer expiry
 //	logCleaner          compaction
 //	reclaimer           freeing the deleted part of a segment

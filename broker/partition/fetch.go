@@ -264,13 +264,15 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 		h.table.lastTicket++
 		h.reads[h.table.lastTicket] = fetchRead{f, part.partition, i}
 		f.pendingJobs++
-		view, from, index := part.partition.view, part.entry.Offset, part.partition.producers.Aborted()
-		if chunk := part.remote; chunk != nil {
-			view, from, index = chunk.View, max(from, chunk.View.Start()), chunk.Aborted
+		view, from := part.partition.view, part.entry.Offset
+		abortIndex := part.partition.producers.Aborted()
+		if chunk := part.remote; chunk != nil { // the records come from the object store
+			view, from = chunk.View, max(from, chunk.View.Start())
+			abortIndex = chunk.Aborted
 		}
 		var aborted *storage.AbortIndex
 		if f.readCommitted {
-			aborted = new(index)
+			aborted = new(abortIndex)
 		}
 		out.Jobs = append(out.Jobs, job.Read{
 			Ticket: h.table.lastTicket, View: view, From: from, Limit: part.limit,
@@ -285,7 +287,9 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 //
 // collect returns the bytes found, the number of partitions that need a read job, whether the response
 // must be sent at once, and whether a partition is blocked and has not failed.
-func (h *fetchHandler) collect(f *pendingFetch, timedOut bool, at Moment, out *Out) (availableBytes int64, readJobs int, respondNow, blocked bool) {
+func (h *fetchHandler) collect(
+	f *pendingFetch, timedOut bool, at Moment, out *Out,
+) (availableBytes int64, readJobs int, respondNow, blocked bool) {
 	// A full fetch, as opposed to an incremental one, must list every partition in its response.
 	full := f.session.Full()
 	bytesLeft := f.maxBytes
@@ -310,6 +314,7 @@ func (h *fetchHandler) collect(f *pendingFetch, timedOut bool, at Moment, out *O
 			bytesLeft -= result.region.Len
 			hasRecords = true
 		}
+		// The producer state that is sent to an empty follower (remote_follower.go) takes room too.
 		if result.more != nil && result.more.Start != nil {
 			bytesLeft -= int64(len(result.more.Start.Producers))
 		}

@@ -31,7 +31,12 @@ func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 	}
 	s := f.session
 	h.finish(f)
-	resp := &wire.FetchResponse{Version: f.version, SessionID: s.ID(), Topics: b.topics, Nodes: h.table.endpointsOf(b.leaders, h.table.node.Self, f.listener)}
+	resp := &wire.FetchResponse{
+		Version:   f.version,
+		SessionID: s.ID(),
+		Topics:    b.topics,
+		Nodes:     h.table.endpointsOf(b.leaders, h.table.node.Self, f.listener),
+	}
 	// A session without an id is a temporary one, for a fetcher that uses no session.
 	if s.ID() == 0 {
 		h.dropSession(s)

@@ -50,7 +50,12 @@ func (f *follower) updatePosition(p *Partition, at Moment, out *Out) {
 	if !r.Following() {
 		if p.isFetching {
 			p.isFetching = false
-			out.Follow = append(out.Follow, Follow{Log: p.logID(), Leader: metadata.NoNode, LeaderEpoch: r.Epoch(), LastFetchedEpoch: record.NoEpoch})
+			out.Follow = append(out.Follow, Follow{
+				Log:              p.logID(),
+				Leader:           metadata.NoNode,
+				LeaderEpoch:      r.Epoch(),
+				LastFetchedEpoch: record.NoEpoch,
+			})
 		}
 		return
 	}
@@ -188,7 +193,8 @@ func (f *follower) appendFetched(p *Partition, resp *wire.FetchedPartition, at M
 		f.backOff(p, at)
 		f.reportCorrupt(p, from, resp.Batches, out)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "received corrupt batches from the leader; refetching",
-			Attrs: append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.Int64("offset", int64(p.replica.LogEnd())), slog.String("err", corruptErr.Error()))})
+			Attrs: append(p.attrs(), slog.Int("leader", int(p.replica.Leader())),
+				slog.Int64("offset", int64(p.replica.LogEnd())), slog.String("err", corruptErr.Error()))})
 	}
 }
 

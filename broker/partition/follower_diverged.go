@@ -53,8 +53,9 @@ func (f *follower) retainCommitted(p *Partition, resp *wire.FetchedPartition, at
 		retained = &retainedRange{from: from, to: r.HighWatermark(), epoch: r.Epoch()}
 		p.ensureRare().retained = retained
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError,
-			Text:  "the leader lacks committed records that this replica has; keeping them and staying out of sync; see pawl cluster health",
-			Attrs: append(p.attrs(), slog.Int("leader", int(r.Leader())), slog.Int64("from_offset", int64(retained.from)), slog.Int64("to_offset", int64(retained.to)))})
+			Text: "the leader lacks committed records that this replica has; keeping them and staying out of sync; see pawl cluster health",
+			Attrs: append(p.attrs(), slog.Int("leader", int(r.Leader())),
+				slog.Int64("from_offset", int64(retained.from)), slog.Int64("to_offset", int64(retained.to)))})
 	}
 	f.backOff(p, at)
 	return true

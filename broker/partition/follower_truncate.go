@@ -129,30 +129,13 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 		return
 	}
 	before := p.observeState()
-	var replicaOut replica.Out
 	deferred := p.ensureRare().fetchAfterReset
 	p.ensureRare().fetchAfterReset = nil
 	p.truncating = false
 	truncateJob, isTruncate := res.Job.(job.Truncate)
 
-	// A reset or a first job has failed, so the log is unchanged. The follower fetches again after a pause.
 	if res.Err != nil && truncateJob.Replay == 0 {
-		p.replica.TruncateFailed(at.Now.Add(followerBackoff), &replicaOut)
-		p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
-		p.ensureRare().startedIn = nil
-		if p.replica.Leading() {
-			f.table.leaderResets.retryAt = at.Now.Add(followerBackoff)
-		}
-		f.table.leaderResets.check(p, &replicaOut, at, out)
-		f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
-		f.updatePosition(p, at, out)
-		if corrupt := p.corruption(); corrupt != nil && corrupt.stalled && errors.Is(res.Err, storage.ErrUnread) {
-			// The truncation needs to read a part of the log (ErrUnread) that repair has failed to restore. That part
-			// includes the diverging records, which no other replica can supply.
-			f.table.takeOfflineForRecopy(p, res.Err, at, out)
-		} else {
-			f.table.readFailed(p, res.Err, at, out)
-		}
+		f.truncationFailed(p, before, res.Err, at, out)
 		return
 	}
 
@@ -161,7 +144,8 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 		assert.Reached("partition: producers rebuilt from the log")
 		p.view = res.View
 		p.truncating = true
-		f.table.submit(p, job.Truncate{Log: id, End: res.View.End(), Replay: producer.MaxCachedBatches, Committed: min(p.replica.HighWatermark(), res.View.End())}, out)
+		committed := min(p.replica.HighWatermark(), res.View.End())
+		f.table.submit(p, job.Truncate{Log: id, End: res.View.End(), Replay: producer.MaxCachedBatches, Committed: committed}, out)
 		return
 	}
 
@@ -177,6 +161,7 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 		p.ensureRare().falseAlarms = 0 // read failures that turned out not to be corruption
 	}
 	p.view = res.View
+	var replicaOut replica.Out
 	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &replicaOut)
 	f.table.markChanged(p) // the next checkpoint must save the new producer state
 	f.table.propagateHighWatermark(p)
@@ -186,6 +171,29 @@ func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, o
 	f.updatePosition(p, at, out)
 	if err != nil { // the producer state could not be rebuilt
 		f.table.takeOfflineForRecopy(p, err, at, out)
+	}
+}
+
+// truncationFailed handles the failure of a reset, or of a truncation's first job, which leaves the log unchanged.
+// The follower fetches again after a pause.
+func (f *follower) truncationFailed(p *Partition, before observedState, err error, at Moment, out *Out) {
+	var replicaOut replica.Out
+	p.replica.TruncateFailed(at.Now.Add(followerBackoff), &replicaOut)
+	p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
+	p.ensureRare().startedIn = nil
+	if p.replica.Leading() {
+		f.table.leaderResets.retryAt = at.Now.Add(followerBackoff)
+	}
+	f.table.leaderResets.check(p, &replicaOut, at, out)
+	f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
+	f.updatePosition(p, at, out)
+
+	if corrupt := p.corruption(); corrupt != nil && corrupt.stalled && errors.Is(err, storage.ErrUnread) {
+		// The truncation needs to read a part of the log (ErrUnread) that repair has failed to restore. That part
+		// includes the diverging records, which no other replica can supply.
+		f.table.takeOfflineForRecopy(p, err, at, out)
+	} else {
+		f.table.readFailed(p, err, at, out)
 	}
 }
 

@@ -75,11 +75,24 @@ func (t *Table) Glance(id storage.LogID) (Glance, bool) {
 
 func (p *Partition) glance() Glance {
 	return Glance{
-		Topic: p.topic.Name, Log: p.logID(), LeaderEpoch: p.replica.Epoch(), LogStart: p.logStart(),
-		HighWatermark: p.replica.HighWatermark(), OnDisk: p.replica.OnDisk(), LogEnd: p.replica.LogEnd(),
-		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Dir: p.dir, Damage: p.offlineErr, Repairing: p.corruption() != nil,
-		Leader: p.replica.Leader(), PartitionEpoch: p.replica.PartitionEpoch(),
-		Leads: p.replica.IsActiveLeader(), Settled: p.replica.HighWatermarkCurrent(), InSync: p.replica.InSync(),
+		Topic:          p.topic.Name,
+		Log:            p.logID(),
+		LeaderEpoch:    p.replica.Epoch(),
+		LogStart:       p.logStart(),
+		HighWatermark:  p.replica.HighWatermark(),
+		OnDisk:         p.replica.OnDisk(),
+		LogEnd:         p.replica.LogEnd(),
+		Epochs:         p.replica.Epochs(),
+		LastStable:     p.lastStable(),
+		View:           p.view,
+		Dir:            p.dir,
+		Damage:         p.offlineErr,
+		Repairing:      p.corruption() != nil,
+		Leader:         p.replica.Leader(),
+		PartitionEpoch: p.replica.PartitionEpoch(),
+		Leads:          p.replica.IsActiveLeader(),
+		Settled:        p.replica.HighWatermarkCurrent(),
+		InSync:         p.replica.InSync(),
 	}
 }
 
@@ -122,7 +135,12 @@ func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 			if pending.peer != wire.NoPeer || pending.state != fetchWaiting || pending.needsLease {
 				continue
 			}
-			delayed := DelayedFetch{MinBytes: pending.minBytes, MaxBytes: pending.maxBytes, ReadCommitted: pending.readCommitted, Follower: pending.mayReadFollower}
+			delayed := DelayedFetch{
+				MinBytes:      pending.minBytes,
+				MaxBytes:      pending.maxBytes,
+				ReadCommitted: pending.readCommitted,
+				Follower:      pending.mayReadFollower,
+			}
 			for e := range pending.session.Entries() {
 				part := DelayedFetchPartition{Ask: e.Ask}
 				if p, err := t.findByEntry(e, pending.version); err == nil {
@@ -140,7 +158,12 @@ func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 func (t *Table) Status() []Status {
 	var out []Status
 	for _, p := range t.sortedPartitions() {
-		st := Status{Glance: p.glance(), Producers: p.producers.Len(), ProducerHash: p.producers.Hash(p.replica.OnDisk()), Parked: len(t.fetches.bySession)}
+		st := Status{
+			Glance:       p.glance(),
+			Producers:    p.producers.Len(),
+			ProducerHash: p.producers.Hash(p.replica.OnDisk()),
+			Parked:       len(t.fetches.bySession),
+		}
 		p.replica.EachFollower(func(l replica.FollowerStatus) { st.Lags = append(st.Lags, l) })
 		out = append(out, st)
 	}

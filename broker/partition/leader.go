@@ -65,7 +65,8 @@ func (t *Table) HandleISROutcome(proposal ISRProposal, err error, at Moment, out
 	before := p.observeState()
 	var replicaOut replica.Out
 	outcome := decisionOf(err)
-	p.replica.HandleProposalOutcome(&replica.Proposal{LeaderEpoch: proposal.LeaderEpoch, Epoch: proposal.PartitionEpoch}, outcome, t.nodeFor(p), at.Now, &replicaOut)
+	proposed := &replica.Proposal{LeaderEpoch: proposal.LeaderEpoch, Epoch: proposal.PartitionEpoch}
+	p.replica.HandleProposalOutcome(proposed, outcome, t.nodeFor(p), at.Now, &replicaOut)
 	t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	return outcome == replica.ProposalRejected
 }
@@ -92,7 +93,12 @@ func (im *isrManager) propose(p *Partition, proposal *replica.Proposal, out *Out
 		isr[i] = BrokerState{m.Node, m.Epoch}
 	}
 	im.table.Stats.ISRProposals++
-	out.AlterISR = append(out.AlterISR, ISRProposal{Log: p.logID(), LeaderEpoch: proposal.LeaderEpoch, PartitionEpoch: proposal.Epoch, ISR: isr})
+	out.AlterISR = append(out.AlterISR, ISRProposal{
+		Log:            p.logID(),
+		LeaderEpoch:    proposal.LeaderEpoch,
+		PartitionEpoch: proposal.Epoch,
+		ISR:            isr,
+	})
 }
 
 // schedule updates the partition's timer and its membership of underReplicated. The timer only ever moves

@@ -24,5 +24,11 @@ func (t *Table) LeaderLog(id storage.LogID, epoch record.LeaderEpoch) (LeaderLog
 	if !r.IsActiveLeader() || r.Epoch() != epoch {
 		return LeaderLog{}, replica.ErrNotLeader
 	}
-	return LeaderLog{Start: p.logStart(), HighWatermark: r.HighWatermark(), LastStable: p.lastStable(), View: p.view, Aborted: p.producers.Aborted()}, nil
+	return LeaderLog{
+		Start:         p.logStart(),
+		HighWatermark: r.HighWatermark(),
+		LastStable:    p.lastStable(),
+		View:          p.view,
+		Aborted:       p.producers.Aborted(),
+	}, nil
 }

@@ -153,7 +153,10 @@ func (l *pendingListOffsets) errorForVersion(err error) error {
 
 // resolvePartition fills in entry, submits a job that will, or returns the partition's error. An entry that
 // is left unchanged has offset and timestamp -1, which means that nothing was found.
-func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, requested *kmsg.ListOffsetsRequestTopicPartition, at Moment, out *Out) error {
+func (h *listOffsetsHandler) resolvePartition(
+	list *pendingListOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string,
+	requested *kmsg.ListOffsetsRequestTopicPartition, at Moment, out *Out,
+) error {
 	if !supportsTimestamp(list.body.Version, requested.Timestamp) {
 		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, requested.Timestamp, list.body.Version)
 	}
@@ -216,20 +219,26 @@ func (h *listOffsetsHandler) resolvePartition(list *pendingListOffsets, entry *k
 		}
 		return nil // nothing to find: offset and timestamp stay -1
 	}
-	if p.isTiered() {
+	h.startSearch(lookup, lookupJob, at, out)
+	return nil
+}
+
+// startSearch starts a search by timestamp, for which the request then waits. A tiered partition is searched in both
+// tiers, and any other by lookupJob alone.
+func (h *listOffsetsHandler) startSearch(lookup offsetLookup, lookupJob job.Lookup, at Moment, out *Out) {
+	if lookup.partition.isTiered() {
 		goal := firstAtTimestamp
 		if lookupJob.Latest {
 			goal = greatestTimestamp
 		}
-		h.table.remoteLookups.start(lookup, goal, lookupJob.Timestamp, end, at, out)
-		return nil
+		h.table.remoteLookups.start(lookup, goal, lookupJob.Timestamp, lookupJob.Limit, at, out)
+		return
 	}
 	h.table.lastTicket++
 	lookupJob.Ticket = h.table.lastTicket
 	h.lookups[lookupJob.Ticket] = lookup
-	list.pendingJobs++
+	lookup.request.pendingJobs++
 	out.Jobs = append(out.Jobs, lookupJob)
-	return nil
 }
 
 // lookupDone takes the result of a lookup.

@@ -113,7 +113,7 @@ func (mv *mover) maybeHoldJob(p *Partition, j job.Job, pin batchPin) bool {
 	if mv.holdsJobs(p) {
 		assert.Reached("partition: job held during a move")
 		if a, ok := j.(job.Append); ok {
-			m.heldBytes += diskCost(a.Batches) / 2 // diskCost counts each batch twice
+			m.heldBytes += batchBytes(a.Batches)
 		}
 		m.held = append(m.held, heldJob{j, pin})
 		return true
@@ -133,16 +133,7 @@ func (mv *mover) maybeHoldJob(p *Partition, j job.Job, pin batchPin) bool {
 func (mv *mover) advance(at Moment, out *Out) {
 	t := mv.table
 	mv.wakeAt = clock.Never
-	// Take the next queued move that was not cancelled and whose replica is not already in the target.
-	for mv.current == nil && len(mv.queue) > 0 {
-		p := mv.queue[0]
-		if m := p.rare.queuedMove; m.target != nil && m.target.Index != p.dir {
-			mv.current = m
-		}
-		p.rare.queuedMove = nil
-		mv.queue[0] = nil
-		mv.queue = mv.queue[1:]
-	}
+	mv.dequeue()
 	m := mv.current
 	if m == nil || m.phase == assigning {
 		return
@@ -182,6 +173,20 @@ func (mv *mover) advance(at Moment, out *Out) {
 	}
 }
 
+// dequeue makes the next queued move the current one, unless one is running. It skips the moves that were cancelled
+// or whose replica is already in the target.
+func (mv *mover) dequeue() {
+	for mv.current == nil && len(mv.queue) > 0 {
+		p := mv.queue[0]
+		if m := p.rare.queuedMove; m.target != nil && m.target.Index != p.dir {
+			mv.current = m
+		}
+		p.rare.queuedMove = nil
+		mv.queue[0] = nil
+		mv.queue = mv.queue[1:]
+	}
+}
+
 // caughtUp reports whether the copy has all that the original had at the last read.
 func (m *move) caughtUp() bool { return m.started && m.next == m.view.End() }
 
@@ -203,7 +208,7 @@ func (mv *mover) checkFeasible(m *move, now clock.Instant) error {
 		return errors.New("the target directory is offline")
 	case m.target.fileRemovalBlocked():
 		return errors.New("the target directory has an unreadable log")
-	case !m.target.Space.AllowsWrite(false): // false: a move may not use the disk reserve
+	case !m.target.Space.AllowsWrite(ordinaryWrite):
 		return fmt.Errorf("the target directory: %w", storage.ErrNoSpace)
 	case m.phase > copying && now.Sub(m.heldSince) >= maxJobHold:
 		return fmt.Errorf("the last step took over %v", maxJobHold)
@@ -257,7 +262,7 @@ func (mv *mover) appendToCopy(batches []record.Batch, at Moment, out *Out) {
 		j.Start = batches[0].BaseOffset()
 		m.next = batches[len(batches)-1].NextOffset()
 	}
-	m.stepBytes = diskCost(batches) / 2 // the size of the batches
+	m.stepBytes = batchBytes(batches)
 	m.target.Space.WriteSubmitted(diskCost(batches))
 	out.Jobs = append(out.Jobs, job.In(m.target.Index, j))
 }

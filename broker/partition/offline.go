@@ -54,7 +54,8 @@ func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 	// These are expected, as when a read races with a deletion or a truncation.
 	case errors.Is(err, storage.ErrOutOfRange), errors.Is(err, storage.ErrGone), errors.Is(err, storage.ErrNoSpace):
 	default:
-		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "read failed", Attrs: append(p.attrs(), slog.String("err", err.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "read failed",
+			Attrs: append(p.attrs(), slog.String("err", err.Error()))})
 	}
 }
 

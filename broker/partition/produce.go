@@ -115,13 +115,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	for _, reqTopic := range body.Topics {
 		respTopic := kmsg.NewProduceResponseTopic()
 		respTopic.TopicID = reqTopic.TopicID
-		if body.Version >= topicIDVersion {
-			respTopic.Topic = h.table.topicName(reqTopic.TopicID)
-		} else if known := h.table.topics[reqTopic.Topic]; known != nil {
-			respTopic.Topic = known.Name // saves the copy
-		} else {
-			respTopic.Topic = strings.Clone(reqTopic.Topic)
-		}
+		respTopic.Topic = h.topicName(&reqTopic, body.Version)
 		if len(body.Topics) == 1 && len(reqTopic.Partitions) == 1 {
 			respTopic.Partitions = r.inlinePartition[:1]
 		} else {
@@ -144,13 +138,30 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	r.remaining--
 	r.tryComplete(out)
 	if !r.completed {
-		// Drop the completed requests at the end of the list, so that it stays short between sweeps.
-		for n := len(h.pending); n > 0 && h.pending[n-1].completed; n-- {
-			h.pending = slices.Delete(h.pending, n-1, n)
-		}
-		h.pending = append(h.pending, r)
-		h.sweepAt = min(h.sweepAt, at.Now.Add(sweepInterval))
+		h.addPending(r, at)
 	}
+}
+
+// addPending adds a request to those that are checked for timeouts.
+func (h *produceHandler) addPending(r *pendingProduce, at Moment) {
+	// Drop the completed requests at the end of the list, so that it stays short between sweeps.
+	for n := len(h.pending); n > 0 && h.pending[n-1].completed; n-- {
+		h.pending = slices.Delete(h.pending, n-1, n)
+	}
+	h.pending = append(h.pending, r)
+	h.sweepAt = min(h.sweepAt, at.Now.Add(sweepInterval))
+}
+
+// topicName returns the name of a request's topic, or "" for an unknown id. The result does not share the request's
+// bytes, which may be released before the response is sent.
+func (h *produceHandler) topicName(reqTopic *kmsg.ProduceRequestTopic, version int16) string {
+	if version >= topicIDVersion {
+		return h.table.topicName(reqTopic.TopicID)
+	}
+	if known := h.table.topics[reqTopic.Topic]; known != nil {
+		return known.Name // saves the copy
+	}
+	return strings.Clone(reqTopic.Topic)
 }
 
 // append validates one partition's batch and appends it, or queues it for recompression or verification. If
@@ -238,13 +249,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.Prod
 
 	// base is -1 unless the batch is a duplicate. err is handled below, depending on needsVerification.
 	base, next, err := h.checkSequence(p, r, info)
-	// A transactional batch needs verification unless its producer has an open transaction here in the same
-	// producer epoch.
-	needsVerification := false
-	if info.Transactional && !verified {
-		status := p.producers.Status(info.ID)
-		needsVerification = !status.Open || status.Epoch != info.Epoch
-	}
+	needsVerification := !verified && p.opensTransaction(info)
 	if needsVerification && errors.Is(err, producer.ErrOutOfOrder) {
 		// A fenced producer must learn that, rather than that its sequence is wrong.
 		t.verifier.start(p, queuedBatch{slot, data}, out)
@@ -282,4 +287,14 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.Prod
 	logAppendTime := t.writer.append(p, data.Batch, appendWaiter{slot: slot}, at, out)
 	slot.entry.LogAppendTime = int64(logAppendTime)
 	return nil
+}
+
+// opensTransaction reports whether b is transactional, and its producer has no open transaction here in the same
+// producer epoch.
+func (p *Partition) opensTransaction(b producer.Batch) bool {
+	if !b.Transactional {
+		return false
+	}
+	status := p.producers.Status(b.ID)
+	return !status.Open || status.Epoch != b.Epoch
 }

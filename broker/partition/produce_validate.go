@@ -72,7 +72,8 @@ func checkTopicLimits(cfg *metadata.TopicConfig, data wire.ProduceEntry, wall re
 		return fmt.Errorf("%w: batch of %d bytes, max.message.bytes is %d", wire.ErrMessageTooLarge, n, cfg.MaxMessageBytes)
 	}
 	if limit := int(cfg.MaxDecompressedMessageBytes); limit > 0 && data.Sizes.MaxRecordBytes > limit && data.Batch.Codec() != codec.None {
-		return fmt.Errorf("%w: record of %d bytes after decompression, max.decompressed.message.bytes is %d", wire.ErrInvalidRecord, data.Sizes.MaxRecordBytes, limit)
+		return fmt.Errorf("%w: record of %d bytes after decompression, max.decompressed.message.bytes is %d",
+			wire.ErrInvalidRecord, data.Sizes.MaxRecordBytes, limit)
 	}
 	return checkRecords(recordRules(cfg, wall), data.Facts)
 }

@@ -132,7 +132,9 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 		return res
 	}
 	if params.peer != wire.NoPeer {
-		if pr.table.throttles.delaysSend(p, params.peer, at.Now) || pr.table.copies.delays(p, params.peer, e.Offset, res.highWatermark, at.Now) {
+		// A follower gets no records while a throttle or the pacing of a reassignment holds it back.
+		if pr.table.throttles.delaysSend(p, params.peer, at.Now) ||
+			pr.table.copies.delays(p, params.peer, e.Offset, res.highWatermark, at.Now) {
 			return res
 		}
 	}
@@ -144,8 +146,15 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 	limitBytes := min(int64(e.MaxBytes), maxBytes)
 	if e.Offset < p.replica.LogStart() {
 		pr.readRemote(p, e, params, limitBytes, &res, at)
-		return res
+	} else {
+		pr.readLocal(p, e, params, limitBytes, &res)
 	}
+	return res
+}
+
+// readLocal locates the records from e.Offset to res.limit in the local log. If that cannot be done from memory, it
+// sets res.needsReadJob instead.
+func (pr *partitionReader) readLocal(p *Partition, e *session.Entry, params *fetchParams, limitBytes int64, res *readResult) {
 	region, inMemory := p.view.Find(e.Offset, res.limit, limitBytes)
 	if inMemory && params.readCommitted {
 		res.aborted, inMemory = p.view.FindAborted(p.producers.Aborted(), e.Offset, res.limit)
@@ -154,7 +163,7 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 	// they are; see storage.View.ReadForConsumer.
 	res.needsReadJob = !inMemory || (params.isConsumer() && p.view.MayHaveGaps(e.Offset))
 	if res.needsReadJob {
-		return res
+		return
 	}
 	res.region = region
 	// If the records fall short of min bytes only because the next batch does not fit, count the unused room.
@@ -163,11 +172,12 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 			res.unusedBytes = limitBytes - region.Len
 		}
 	}
-	return res
 }
 
 // checkFollower validates a follower's position and sets its limit.
-func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment, out *Out) error {
+func (pr *partitionReader) checkFollower(
+	p *Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment, out *Out,
+) error {
 	r := &p.replica
 	if e.LeaderEpoch == record.NoEpoch {
 		return fmt.Errorf("%w: fetch from node %d has no leader epoch", replica.ErrFencedEpoch, params.peer)
@@ -178,20 +188,8 @@ func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, params 
 	if !r.IsCurrentFollower(params.peer, params.brokerEpoch, pr.table.nodeFor(p)) {
 		return fmt.Errorf("%w: node %d with broker epoch %d is not a replica", replica.ErrNotLeader, params.peer, params.brokerEpoch)
 	}
-	// The follower reports that its log is corrupt. OFFSET_OUT_OF_RANGE allows it to discard the log, so
-	// the fetch waits until the follower has left the ISR and ELR.
 	if e.Offset == corruptLogOffset {
-		var replicaOut replica.Out
-		mayDiscardLog := r.HandleCorruptFollower(params.peer, params.brokerEpoch, pr.table.nodeFor(p), at.Now, &replicaOut)
-		if replicaOut.Propose != nil {
-			pr.table.isr.propose(p, replicaOut.Propose, out)
-		}
-		pr.table.isr.schedule(p)
-		if mayDiscardLog {
-			return storage.ErrOutOfRange
-		}
-		res.blockedErr = wire.ErrOffsetNotAvailable
-		return nil
+		return pr.handleCorruptFollower(p, params, res, at, out)
 	}
 	res.checkDivergence(r, e)
 	if res.blockedErr != nil || res.more != nil {
@@ -214,6 +212,22 @@ func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, params 
 	// Respond at once if the high watermark or log start offset has changed since the last response
 	// (KIP-1166). Only a cached session, which has an id, remembers what that response said.
 	res.respondNow = e.Session().ID() != 0 && e.OffsetsChanged(res.highWatermark, res.logStart)
+	return nil
+}
+
+// handleCorruptFollower takes a fetch by which a follower reports that its log is corrupt. OFFSET_OUT_OF_RANGE allows
+// it to discard the log, so the fetch waits until the follower has left the ISR and ELR.
+func (pr *partitionReader) handleCorruptFollower(p *Partition, params *fetchParams, res *readResult, at Moment, out *Out) error {
+	var replicaOut replica.Out
+	mayDiscardLog := p.replica.HandleCorruptFollower(params.peer, params.brokerEpoch, pr.table.nodeFor(p), at.Now, &replicaOut)
+	if replicaOut.Propose != nil {
+		pr.table.isr.propose(p, replicaOut.Propose, out)
+	}
+	pr.table.isr.schedule(p)
+	if mayDiscardLog {
+		return storage.ErrOutOfRange
+	}
+	res.blockedErr = wire.ErrOffsetNotAvailable
 	return nil
 }
 

@@ -140,7 +140,8 @@ func (r *reclaimer) jobDone(res job.Result, at Moment, out *Out) {
 	default:
 		// The Split has succeeded. The next step follows a new measurement of the disk and a new scan.
 		if freed := p.view.Size() - res.View.Size(); freed > 0 {
-			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "freed deleted records", Attrs: append(p.attrs(), slog.Int64("bytes", freed))})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "freed deleted records",
+				Attrs: append(p.attrs(), slog.Int64("bytes", freed))})
 		}
 		p.view = res.View
 		r.queue, r.scanAt = nil, at.Now

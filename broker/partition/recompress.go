@@ -55,7 +55,8 @@ func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.Produc
 	target := storedCodec(cfg, data.Batch)
 	// The broker's own batches are never converted or validated. A batch that needs neither waits only if the
 	// partition has a queue.
-	convert, checkSchemas := target != data.Batch.Codec(), cfg.ValidateKeySchema || cfg.ValidateValueSchema
+	convert := target != data.Batch.Codec()
+	checkSchemas := cfg.ValidateKeySchema || cfg.ValidateValueSchema
 	needsJob := convert || checkSchemas
 	hasQueue := len(rc.queues) > 0 && rc.queues[p] != nil
 	if r.internal || (!needsJob && !hasQueue) {
@@ -77,11 +78,17 @@ func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.Produc
 	if checkSchemas && b.err == nil {
 		t.schemas.start(p, b, at, out)
 	}
-	if !b.running {
+	if b.running {
+		rc.startJob(p, b, data, target, out)
+	} else {
 		rc.advance(p, at, out)
-		return true
 	}
+	return true
+}
 
+// startJob queues the job that converts data, the batch of b, to the target codec.
+func (rc *recompressor) startJob(p *Partition, b *recompression, data wire.ProduceEntry, target int8, out *Out) {
+	t, cfg := rc.table, &p.topic.Config
 	t.lastTicket++
 	j := job.Recompress{
 		Ticket: t.lastTicket, Batch: data.Batch, PayloadBytes: data.Sizes.PayloadBytes,
@@ -94,8 +101,7 @@ func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.Produc
 		rc.finish(b, j, res)
 		rc.advance(p, at, out)
 	}
-	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, memory: b.slot.memory, done: done}, out)
-	return true
+	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: b.slot.request, memory: b.slot.memory, done: done}, out)
 }
 
 // finish takes the result of a batch's job.
@@ -122,7 +128,11 @@ func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Resul
 // being converted or validated.
 func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 	h := &rc.table.produces
-	for queue := rc.queues[p]; len(queue) > 0 && !queue[0].running && !queue[0].validating; queue = rc.queues[p] {
+	for {
+		queue := rc.queues[p]
+		if len(queue) == 0 || queue[0].running || queue[0].validating {
+			return
+		}
 		b := queue[0]
 		queue[0] = nil
 		if len(queue) > 1 {

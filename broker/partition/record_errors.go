@@ -54,9 +54,11 @@ func checkRecords(rules job.RecordRules, facts record.Facts) error {
 
 func timestampError(rules job.RecordRules, t record.Timestamp) error {
 	if t < rules.MinTimestamp {
-		return fmt.Errorf("%w: %d is before %d, the earliest that message.timestamp.before.max.ms allows", wire.ErrInvalidTimestamp, t, rules.MinTimestamp)
+		return fmt.Errorf("%w: %d is before %d, the earliest that message.timestamp.before.max.ms allows",
+			wire.ErrInvalidTimestamp, t, rules.MinTimestamp)
 	}
-	return fmt.Errorf("%w: %d is after %d, the latest that message.timestamp.after.max.ms allows", wire.ErrInvalidTimestamp, t, rules.MaxTimestamp)
+	return fmt.Errorf("%w: %d is after %d, the latest that message.timestamp.after.max.ms allows",
+		wire.ErrInvalidTimestamp, t, rules.MaxTimestamp)
 }
 
 // rejectRecords rejects a batch once a job has found its invalid records. As in Kafka,
@@ -64,7 +66,13 @@ func timestampError(rules job.RecordRules, t record.Timestamp) error {
 func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError, out *Out) {
 	t, r := h.table, b.slot.request
 	t.lastTicket++
-	j := job.FindInvalid{Ticket: t.lastTicket, Batch: b.Batch, PayloadBytes: b.Sizes.PayloadBytes, Rules: cause.rules, MaxRecords: maxRecordErrors}
+	j := job.FindInvalid{
+		Ticket:       t.lastTicket,
+		Batch:        b.Batch,
+		PayloadBytes: b.Sizes.PayloadBytes,
+		Rules:        cause.rules,
+		MaxRecords:   maxRecordErrors,
+	}
 	// Keep the request's bytes during the job. The memory reservation of a recompressed batch is not kept,
 	// because jobs ahead of this one in the queue may be waiting for it.
 	r.pins++

@@ -49,7 +49,12 @@ func (pr *partitionReader) addLeader(res *readResult, err error, e *session.Entr
 	if leader == metadata.NoNode || leader == pr.table.node.Self {
 		return
 	}
-	res.more = &wire.FetchMore{Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: leader, LeaderEpoch: epoch, ReadReplica: metadata.NoNode}
+	res.more = &wire.FetchMore{
+		Diverging:   wire.Divergence{Epoch: record.NoEpoch},
+		Leader:      leader,
+		LeaderEpoch: epoch,
+		ReadReplica: metadata.NoNode,
+	}
 }
 
 // endpointsOf returns the addresses of brokers for a client of a listener of broker self.

@@ -2,6 +2,10 @@ package partition
 
 // This file connects the table to its tier.Manager. The replica of a tiered partition knows only the local log, so
 // replica.LogStart is the local start offset, and Partition.logStart the one that clients see.
+//
+// A partition's remote log (metadata.RemoteLog) is the list of its uploaded objects, which the cluster metadata holds.
+// Objects are read in chunks. A read that must wait for the object store returns tier.ErrPending, and FlushTier
+// retries it once the data has been loaded.
 
 import (
 	"errors"
@@ -19,8 +23,8 @@ import (
 // Tier returns the manager of the table's tiered partitions.
 func (t *Table) Tier() *tier.Manager { return t.tier }
 
-// FlushTier flushes the manager and acts on the output that concerns the table. The caller handles the tasks and the
-// commit.
+// FlushTier collects the manager's output and acts on the part that concerns the table. The caller must run the object
+// store tasks in the result, and send its commit request to the controller.
 func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 	tierOut := t.tier.Flush(at)
 	out.Lines = append(out.Lines, tierOut.Lines...)
@@ -86,16 +90,23 @@ func (p *Partition) logStart() record.Offset {
 // localView returns the view without the records whose deletion is committed but not yet carried out on disk.
 func (p *Partition) localView() storage.View { return p.view.From(min(p.logStart(), p.view.End())) }
 
-// localLog is the table's tier.LocalLogFunc.
+// localLog is the table's tier.LocalLogFunc. It describes a log to the manager, and reports false unless this broker
+// is serving it as the leader in the given epoch.
 func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.Instant) (tier.LocalLog, bool) {
 	p := t.partition(id)
 	if p == nil || p.offlineErr != nil || !p.replica.IsActiveLeader() || p.replica.Epoch() != epoch || t.maintenance.stopped {
 		return tier.LocalLog{}, false
 	}
 	return tier.LocalLog{
-		Log: p.cleanupLog(), View: p.view, Start: max(p.replica.LogStart(), t.deletions.startJobs[p].to), FollowerStart: p.maxFollowerStart(),
-		Aborted: p.producers.Aborted(), Producers: p.producers.SnapshotBelow, Settled: p.replica.HighWatermarkCurrent(),
-		SpaceLow: t.spaceOf(p).Low() || t.partialRetention.hasFullFollower(p), MetadataRecent: t.MetadataRecent(now),
+		Log:            p.cleanupLog(),
+		View:           p.view,
+		Start:          max(p.replica.LogStart(), t.deletions.startJobs[p].to), // counts the deletions in flight
+		FollowerStart:  p.maxFollowerStart(),
+		Aborted:        p.producers.Aborted(),
+		Producers:      p.producers.SnapshotBelow,
+		Settled:        p.replica.HighWatermarkCurrent(),
+		SpaceLow:       t.spaceOf(p).Low() || t.partialRetention.hasFullFollower(p),
+		MetadataRecent: t.MetadataRecent(now),
 	}, true
 }
 
@@ -142,7 +153,8 @@ func (pr *partitionReader) readRemote(p *Partition, e *session.Entry, params *fe
 	res.remote = &source
 	res.respondNow = true // more records follow, so waiting for min bytes would be in vain
 	view, from := source.View, max(e.Offset, source.View.Start())
-	if res.needsReadJob = view.MayHaveGaps(from); res.needsReadJob {
+	res.needsReadJob = view.MayHaveGaps(from) // as in readLocal
+	if res.needsReadJob {
 		return
 	}
 	res.region, _ = view.Find(from, res.limit, maxBytes)

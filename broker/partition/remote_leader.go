@@ -16,6 +16,9 @@ import (
 // election or the loss of a disk, the leader's log may end below the remote log or differ from it. The leader then
 // discards its log and continues at the end of the remote one. It serves nothing while it waits for the producer state
 // from the last object.
+//
+// check begins a reset, and resume submits its job.Reset once that state is loaded. The job's result goes to
+// follower.truncationDone, like that of any other reset.
 type leaderResets struct {
 	table *Table
 	// waiting has the partitions that count as truncating, but whose job.Reset is not submitted yet.
@@ -47,6 +50,7 @@ func (lr *leaderResets) check(p *Partition, replicaOut *replica.Out, at Moment, 
 	needed := p.replica.Leading() && p.offlineErr == nil && !p.continuesRemoteLog() && lr.leadsInImage(p)
 	switch waiting := slices.Contains(lr.waiting, p); {
 	case waiting && !needed:
+		// Cancel the reset. To the replica, that is a truncation that has failed and left the log unchanged.
 		lr.remove(p)
 		p.truncating = false
 		p.replica.TruncateFailed(at.Now, replicaOut)
@@ -106,7 +110,7 @@ func (lr *leaderResets) resume(p *Partition, at Moment, out *Out) {
 	lr.table.follower.submitReset(p, p.remoteLog().End(), producers, out)
 }
 
-// remove reports whether p was waiting, which it no longer is.
+// remove takes p off the waiting list, and reports whether it was on it.
 func (lr *leaderResets) remove(p *Partition) bool {
 	i := slices.Index(lr.waiting, p)
 	if i >= 0 {

@@ -19,13 +19,15 @@ const (
 	startEpochWait = time.Second
 	// maxRemoteLookupWait caps a request's timeout.
 	maxRemoteLookupWait = 5 * time.Minute
+	// listOffsetsTimeoutVersion is the first version of ListOffsets that has a timeout.
+	listOffsetsTimeoutVersion = 10
 )
 
 // remoteLookups serves the ListOffsets entries of tiered partitions that may need the object store.
 type remoteLookups struct {
 	table     *Table
-	waiting   map[*Partition][]*remoteLookup // for the store
-	running   map[job.Ticket]*remoteLookup
+	waiting   map[*Partition][]*remoteLookup // for data from the object store
+	running   map[job.Ticket]*remoteLookup   // with an outstanding job.Lookup
 	deadlines clock.Deadlines[*remoteLookup]
 }
 
@@ -35,11 +37,17 @@ type lookupGoal uint8
 const (
 	startEpoch        lookupGoal = iota // the leader epoch of the log start offset
 	firstAtTimestamp                    // the first record at or after timestamp
-	greatestTimestamp                   // then the first record that has it
+	greatestTimestamp                   // the greatest timestamp in the log
 )
 
-// A remoteLookup goes through the log in offset order. It passes over the objects and chunks whose greatest timestamps
-// suffice, and has a job search each other chunk, and finally the local log.
+// A remoteLookup searches a tiered log in offset order: first the uploaded records, then the local ones.
+//
+// The uploaded records are visited in spans. A span is an object or one of its chunks, and its greatest timestamp is
+// known without reading its records. That is enough to pass over most spans (see needsRecords). Any other chunk is
+// loaded and searched by a job, as the local log is.
+//
+// The record with the greatest timestamp takes two passes. The first, with the goal greatestTimestamp, finds the
+// timestamp. The second, with the goal firstAtTimestamp, starts at greatestFrom and finds the record.
 type remoteLookup struct {
 	offsetLookup
 	epoch    record.LeaderEpoch
@@ -51,7 +59,7 @@ type remoteLookup struct {
 	next, limit, jobEnd record.Offset
 	// greatestFrom is at or before the first record with the greatest timestamp, or -1 if none was seen.
 	greatestFrom record.Offset
-	isWaiting    bool
+	isWaiting    bool // it is in remoteLookups.waiting
 	hasDeadline  bool // it is in remoteLookups.deadlines
 }
 
@@ -59,7 +67,7 @@ type remoteLookup struct {
 func (rl *remoteLookups) start(base offsetLookup, goal lookupGoal, timestamp record.Timestamp, limit record.Offset, at Moment, out *Out) {
 	list := base.request
 	wait := rl.table.tier.ListOffsetsTimeout()
-	if list.body.Version >= 10 && list.body.TimeoutMillis > 0 {
+	if list.body.Version >= listOffsetsTimeoutVersion && list.body.TimeoutMillis > 0 {
 		wait = millis(int64(list.body.TimeoutMillis))
 	}
 	if goal == startEpoch {
@@ -94,6 +102,8 @@ func (rl *remoteLookups) advance(l *remoteLookup, at Moment, out *Out) {
 	}
 }
 
+// findStartEpoch completes a lookup with the log start offset and its leader epoch. It returns tier.ErrPending while
+// the epoch is being loaded. After the deadline or any other error, the lookup completes without the epoch.
 func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at Moment, out *Out) error {
 	p := l.partition
 	start := p.logStart()
@@ -112,7 +122,8 @@ func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at Moment, out *Out) er
 // search passes over the spans that cannot change the result, and submits a job for the first one that can.
 func (rl *remoteLookups) search(l *remoteLookup, at Moment, out *Out) error {
 	p := l.partition
-	for l.next = max(l.next, p.logStart()); l.next < min(p.replica.LogStart(), l.limit); {
+	l.next = max(l.next, p.logStart())
+	for l.next < min(p.replica.LogStart(), l.limit) {
 		span, chunk, err := rl.table.tier.Reader.Search(p.remoteLog(), l.next, l.needsRecords, at.Now)
 		if err != nil {
 			return err
@@ -128,14 +139,18 @@ func (rl *remoteLookups) search(l *remoteLookup, at Moment, out *Out) error {
 		l.next = span.Next
 	}
 	switch {
-	case l.next < l.limit:
+	case l.next < l.limit: // the rest is in the local log
 		rl.submit(l, p.localView(), l.limit, out)
 	case l.goal == greatestTimestamp && l.greatestFrom >= 0:
-		l.goal, l.next = firstAtTimestamp, l.greatestFrom
+		// The first pass is complete, so begin the second.
+		l.goal = firstAtTimestamp
+		l.next = l.greatestFrom
 		return rl.search(l, at, out)
 	case l.goal == firstAtTimestamp && l.greatestFrom >= 0 && l.greatestFrom < p.logStart():
-		// The record with the greatest timestamp has been deleted meanwhile.
-		l.goal, l.next, l.greatestFrom = greatestTimestamp, 0, -1
+		// The record with the greatest timestamp has been deleted meanwhile, so start over.
+		l.goal = greatestTimestamp
+		l.next = 0
+		l.greatestFrom = -1
 		return rl.search(l, at, out)
 	default:
 		l.complete(storage.TimestampOffset{Offset: job.NotFound, Timestamp: record.NoTimestamp, Epoch: record.NoEpoch}, nil, out)
@@ -143,7 +158,8 @@ func (rl *remoteLookups) search(l *remoteLookup, at Moment, out *Out) error {
 	return nil
 }
 
-// needsRecords reports whether the greatest timestamp of a span says too little.
+// needsRecords reports whether the records of a span must be searched. They must if the span may hold the wanted
+// record, or if it has a new greatest timestamp that may belong to a record outside [l.next, l.limit).
 func (l *remoteLookup) needsRecords(s tier.Span) bool {
 	if l.goal == firstAtTimestamp {
 		return s.MaxTimestamp >= l.timestamp
@@ -151,6 +167,7 @@ func (l *remoteLookup) needsRecords(s tier.Span) bool {
 	return l.isGreater(s.MaxTimestamp) && (s.Base < l.next || s.Next > l.limit)
 }
 
+// isGreater reports whether t exceeds every timestamp seen so far.
 func (l *remoteLookup) isGreater(t record.Timestamp) bool {
 	return l.greatestFrom < 0 || t > l.timestamp
 }
@@ -162,11 +179,18 @@ func (l *remoteLookup) observe(offset record.Offset, t record.Timestamp) {
 	}
 }
 
+// submit starts a job that searches view. Unless that completes the lookup, it continues at end.
 func (rl *remoteLookups) submit(l *remoteLookup, view storage.View, end record.Offset, out *Out) {
 	rl.table.lastTicket++
 	rl.running[rl.table.lastTicket] = l
 	l.jobEnd = end
-	out.Jobs = append(out.Jobs, job.Lookup{Ticket: rl.table.lastTicket, View: view, Timestamp: l.timestamp, Latest: l.goal == greatestTimestamp, Limit: l.limit})
+	out.Jobs = append(out.Jobs, job.Lookup{
+		Ticket:    rl.table.lastTicket,
+		View:      view,
+		Timestamp: l.timestamp,
+		Latest:    l.goal == greatestTimestamp,
+		Limit:     l.limit,
+	})
 }
 
 // jobDone takes the result of a job.Lookup, and reports whether it was one of these.
@@ -196,6 +220,7 @@ func (rl *remoteLookups) jobDone(j job.Lookup, res job.Result, at Moment, out *O
 	return true
 }
 
+// wait holds a lookup until resume is called. It fails the lookup if its deadline has passed or the broker is stopping.
 func (rl *remoteLookups) wait(l *remoteLookup, at Moment, out *Out) {
 	if at.Now >= l.deadline || rl.table.maintenance.stopped {
 		assert.Reached("partition: ListOffsets timed out waiting for the object store")

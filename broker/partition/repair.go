@@ -46,7 +46,14 @@ type repairer struct {
 func (r *repairer) track(p *Partition, cause error, at Moment) *corruption {
 	rare := p.ensureRare()
 	if rare.corruption == nil {
-		rare.corruption = &corruption{cause: cause, offlineAt: at.Now, replyTimeout: minReplyTimeout, lastSource: metadata.NoNode, patchedAt: -1, reportedEpoch: -1}
+		rare.corruption = &corruption{
+			cause:         cause,
+			offlineAt:     at.Now,
+			replyTimeout:  minReplyTimeout,
+			lastSource:    metadata.NoNode,
+			patchedAt:     -1,
+			reportedEpoch: -1,
+		}
 		if r.table.canCopyRanges(p) {
 			rare.corruption.offlineAt = at.Now.Add(offlineDelay)
 		}
@@ -134,7 +141,8 @@ func (r *repairer) finish(p *Partition, at Moment, out *Out) {
 		assert.Reached("partition: log repaired")
 		rare.falseAlarms = 0
 		r.table.Stats.Repairs++
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "corrupt log is whole again; check the disk", Attrs: append(corrupted.attrs(p), slog.Int64("copied_bytes", corrupted.copiedBytes))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "corrupt log is whole again; check the disk",
+			Attrs: append(corrupted.attrs(p), slog.Int64("copied_bytes", corrupted.copiedBytes))})
 	} else {
 		rare.falseAlarms++
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "log is intact although a read failed", Attrs: corrupted.attrs(p)})
@@ -177,7 +185,8 @@ func (r *repairer) endPass(p *Partition, at Moment, out *Out) {
 	if !corrupted.stalled && r.table.canCopyRanges(p) {
 		assert.Reached("partition: repair finds no usable copy")
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "no reachable replica has a usable copy of the corrupt offsets; retrying",
-			Attrs: append(corrupted.attrs(p), slog.String("advice", "start the other replicas; if none is intact, run pawl recover logs as pawl cluster health describes"))})
+			Attrs: append(corrupted.attrs(p),
+				slog.String("advice", "start the other replicas; if none is intact, run pawl recover logs as pawl cluster health describes"))})
 	}
 	corrupted.suspects = corrupted.failed
 	corrupted.failed = nil

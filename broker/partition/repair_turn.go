@@ -109,7 +109,8 @@ func (ra *repairAttempt) jobDone(res job.Result, at Moment, out *Out) {
 		ra.outOfSpace(at, out)
 	case res.Err != nil:
 		if !errors.Is(res.Err, storage.ErrGone) {
-			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "repair step failed; retrying", Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "repair step failed; retrying",
+				Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 		}
 		ra.corruption.retryAt = at.Now.Add(repairCheckInterval)
 		ra.end(at, out)
@@ -145,7 +146,8 @@ func (ra *repairAttempt) inspectionDone(found storage.RepairProgress, cause erro
 		corrupted.to = found.To
 	}
 	if !corrupted.confirmed && t.canCopyRanges(p) {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "log is corrupt; repairing it from other replicas", Attrs: corrupted.attrs(p)})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "log is corrupt; repairing it from other replicas",
+			Attrs: corrupted.attrs(p)})
 	}
 	// If corruption recurs where the last patch was written, the disk does not keep data there, so the
 	// segment is rewritten to a new file.
@@ -175,8 +177,8 @@ func (ra *repairAttempt) writeDone(res job.Result, at Moment, out *Out) {
 		// The store has rejected the copy.
 		case !step.Rewrite:
 			ra.skipSource(at, out)
-		// The store asks for a rewrite, which may use part of the disk reserve (AllowsWrite(true)).
-		case !t.spaceOf(p).AllowsWrite(true):
+		// The store asks for a rewrite, which may use part of the disk reserve.
+		case !t.spaceOf(p).AllowsWrite(essentialWrite):
 			ra.outOfSpace(at, out)
 		default:
 			t.cleaner.abandonPass(p) // the rewrite replaces an input of a running compaction
@@ -187,7 +189,7 @@ func (ra *repairAttempt) writeDone(res job.Result, at Moment, out *Out) {
 		switch {
 		case step.Swap: // the new segment is complete
 			ra.submitWrite(job.SwapRewrite{Log: p.logID()}, out)
-		case !t.spaceOf(p).AllowsWrite(true):
+		case !t.spaceOf(p).AllowsWrite(essentialWrite):
 			ra.outOfSpace(at, out)
 		case len(j.Copy.Batches) > 0 && step.CopiedBytes == 0: // the store has rejected the copy
 			ra.skipSource(at, out)

@@ -37,9 +37,11 @@ func (h *produceHandler) appendRestored(p *Partition, slot produceSlot, batches 
 		assert.Reached("partition: restored batches do not continue the log")
 		return fmt.Errorf("%w: restored batches begin at %d, and the log ends at %d", storage.ErrOutOfRange, base, end)
 	}
-	// Reads, repairs and compaction expect missing records only below Reach.
+	// A backup of a compacted topic has batches with fewer records than offsets. Reads, repairs and compaction expect
+	// those only below the log's Compaction.Reach, so the append must raise it.
+	lacksRecords := func(b record.Batch) bool { return b.Count() <= b.LastOffsetDelta() }
 	var source storage.Compaction
-	if slices.ContainsFunc(batches, func(b record.Batch) bool { return b.Count() <= b.LastOffsetDelta() }) {
+	if slices.ContainsFunc(batches, lacksRecords) {
 		source.Reach = batches[len(batches)-1].NextOffset()
 	}
 	w := appendWaiter{slot: slot}

@@ -34,7 +34,8 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	if n := len(out.Jobs) - jobsBefore; n > 0 {
 		assert.Reached("partition: segments expired")
 		m.table.Stats.RetentionDeletions += int64(n)
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "deleting expired segments", Attrs: []slog.Attr{slog.Int("partitions", n)}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "deleting expired segments",
+			Attrs: []slog.Attr{slog.Int("partitions", n)}})
 	}
 	// If space is short, also look for expired records within the first segments.
 	m.table.partialRetention.search(at, out)

@@ -51,7 +51,13 @@ func (pr *partialRetention) search(at Moment, out *Out) {
 			t.lastTicket++
 			pr.outstanding++
 			pr.searches[p.logID()] = newExpirySearch(p)
-			out.Jobs = append(out.Jobs, job.FindExpired{Ticket: t.lastTicket, Log: p.logID(), View: p.view, Before: before, RetainBytes: retainBytes})
+			out.Jobs = append(out.Jobs, job.FindExpired{
+				Ticket:      t.lastTicket,
+				Log:         p.logID(),
+				View:        p.view,
+				Before:      before,
+				RetainBytes: retainBytes,
+			})
 		}
 	}
 }

@@ -122,9 +122,13 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 			s.Replicas.UnderReplicated++
 		}
 	}
-	if detail&telemetry.WithPartitions == 0 {
-		return
+	if detail&telemetry.WithPartitions != 0 {
+		t.samplePartitions(s)
 	}
+}
+
+// samplePartitions adds an entry for each topic and each local replica to s.
+func (t *Table) samplePartitions(s *telemetry.Sample) {
 	s.Topics = make([]telemetry.Topic, 0, len(t.topics))
 	s.Partitions = make([]telemetry.Partition, 0, s.Replicas.Count)
 	for _, name := range sortedKeys(t.topics) {

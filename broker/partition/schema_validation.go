@@ -14,6 +14,9 @@ import (
 
 // schemaValidator checks produced batches against their registered schemas. Meanwhile a batch keeps its place in the
 // recompressor's queue, so the order of a partition's batches holds.
+//
+// A job checks the batch with the schemas that are at hand. If it reports that some are missing, the resolver
+// fetches them from the registry, and another job repeats the check.
 type schemaValidator struct {
 	table    *Table
 	resolver *schemacheck.Resolver
@@ -56,7 +59,12 @@ func (v *schemaValidator) start(p *Partition, b *recompression, at Moment, out *
 
 func (v *schemaValidator) newJob(s *schemaValidation) batchJob {
 	v.table.lastTicket++
-	j := job.CheckSchemas{Ticket: v.table.lastTicket, Batch: s.produced.Batch, PayloadBytes: s.produced.Sizes.PayloadBytes, Check: s.check.Func()}
+	j := job.CheckSchemas{
+		Ticket:       v.table.lastTicket,
+		Batch:        s.produced.Batch,
+		PayloadBytes: s.produced.Sizes.PayloadBytes,
+		Check:        s.check.Func(),
+	}
 	done := func(res job.Result, at Moment, out *Out) { v.jobDone(s, res, at, out) }
 	return batchJob{job: j, ticket: j.Ticket, request: s.batch.slot.request, done: done}
 }
@@ -107,7 +115,9 @@ func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) 
 			v.finish(s, errStopping, at, out)
 		case check.Err != nil:
 			// As for a transaction's verification, this is the code that every producer retries.
-			v.finish(s, fmt.Errorf("%w: cannot validate the batch, because the schema registry is unavailable: %v", wire.ErrNotEnoughReplicas, check.Err), at, out)
+			err := fmt.Errorf("%w: cannot validate the batch, because the schema registry is unavailable: %v",
+				wire.ErrNotEnoughReplicas, check.Err)
+			v.finish(s, err, at, out)
 		default:
 			// Waiting jobs may need memory that is held by this batch, or by those queued behind it.
 			v.table.batchJobs.addFirst(v.newJob(s), out)

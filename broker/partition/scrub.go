@@ -126,7 +126,8 @@ func (s *scrubber) jobDone(j job.Scrub, res job.Result, at Moment, out *Out) {
 		s.reportCorruption(p, scrubRange{j.Log, j.From, res.Next}, res.Err, at, out)
 	case res.Err != nil:
 		t.Stats.ScrubFailures++
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "scrub skipped part of a log", Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "scrub skipped part of a log",
+			Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 	}
 }
 
@@ -138,6 +139,7 @@ func (s *scrubber) reportCorruption(p *Partition, r scrubRange, err error, at Mo
 		t.Stats.ScrubRepairs++
 	}
 	out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "scrub found corruption",
-		Attrs: append(p.attrs(), slog.Int64("from_offset", int64(r.from)), slog.Int64("to_offset", int64(r.to)), slog.String("err", err.Error()))})
+		Attrs: append(p.attrs(), slog.Int64("from_offset", int64(r.from)), slog.Int64("to_offset", int64(r.to)),
+			slog.String("err", err.Error()))})
 	t.repairer.addSuspect(p, suspectRange{from: r.from, to: r.to}, err, at)
 }

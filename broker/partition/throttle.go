@@ -93,7 +93,7 @@ func (t *throttle) nextWake() clock.Instant {
 // returns all waiting partitions.
 func (t *throttle) release(now clock.Instant, force bool) (released []*Partition) {
 	t.Refill(now)
-	if force || !t.Exceeded() && now >= t.nextTurn {
+	if force || (!t.Exceeded() && now >= t.nextTurn) {
 		released = t.waiting
 		t.waiting = nil
 		t.isWaiting = nil
@@ -115,7 +115,8 @@ func (t *throttles) nextWake() clock.Instant {
 // wake re-examines the partitions whose wait is over, or with force all that wait.
 func (t *throttles) wake(force bool, at Moment, out *Out) {
 	for _, p := range t.leader.release(at.Now, force) {
-		t.table.fetches.notify(p, true, at, out) // true: wake only the fetches of followers
+		const followersOnly = true
+		t.table.fetches.notify(p, followersOnly, at, out)
 	}
 	for _, p := range slices.Concat(t.follower.release(at.Now, force), t.rebalance.release(at.Now, force)) {
 		if t.table.stillOpen(p) { // it has not been dropped meanwhile
@@ -170,7 +171,8 @@ func (t *throttles) recordReceived(p *Partition, resp *wire.FetchedPartition, no
 	}
 	if t.copiesBacklog(p) {
 		t.rebalance.Refill(now)
-		t.rebalance.charge(bytes, false)
+		const inSync = false
+		t.rebalance.charge(bytes, inSync)
 	}
 }
 
@@ -180,7 +182,10 @@ func (t *throttles) delaysFetch(p *Partition, now clock.Instant) bool {
 	isThrottled := p.outsideISRAndELR && p.topic.followerThrottled.has(p.index)
 	// Only one limit gives turns, since a partition might never have its turn in both queues at once.
 	if t.copiesBacklog(p) {
-		return isThrottled && t.follower.enqueueIfExceeded(p) || t.rebalance.awaitsTurn(p, now)
+		if isThrottled && t.follower.enqueueIfExceeded(p) {
+			return true
+		}
+		return t.rebalance.awaitsTurn(p, now)
 	}
 	return isThrottled && t.follower.awaitsTurn(p, now)
 }
