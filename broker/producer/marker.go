@@ -59,7 +59,8 @@ func (s *State) CheckMarker(b Batch) (duplicate bool, err error) {
 	status, m := s.Status(b.ID), b.Marker
 	switch {
 	case m.CoordinatorEpoch < status.CoordinatorEpoch:
-		return false, fmt.Errorf("%w: producer %d has coordinator epoch %d, marker has %d", ErrCoordinatorFenced, b.ID, status.CoordinatorEpoch, m.CoordinatorEpoch)
+		return false, fmt.Errorf("%w: producer %d has coordinator epoch %d, marker has %d",
+			ErrCoordinatorFenced, b.ID, status.CoordinatorEpoch, m.CoordinatorEpoch)
 	// The same coordinator has already written this marker or a later one. An administrator's abort, with
 	// decision 0, is never a duplicate.
 	case m.CoordinatorEpoch == status.CoordinatorEpoch && m.Decision > 0 && m.Decision <= status.Decision:

@@ -141,7 +141,14 @@ func (s *State) Add(b Batch, now clock.Instant) {
 			offset: b.Base, decision: b.Marker.Decision, coordinatorEpoch: b.Marker.CoordinatorEpoch, epoch: b.Epoch,
 		})
 	} else {
-		batch := batchMetadata{epoch: b.Epoch, firstSequence: b.First, lastSequence: b.Last, baseOffset: b.Base, nextOffset: b.Next, appendTime: b.AppendTime}
+		batch := batchMetadata{
+			epoch:         b.Epoch,
+			firstSequence: b.First,
+			lastSequence:  b.Last,
+			baseOffset:    b.Base,
+			nextOffset:    b.Next,
+			appendTime:    b.AppendTime,
+		}
 		if b.First < 0 { // written by the broker, without sequences
 			batch.firstSequence, batch.lastSequence = -1, -1
 		}

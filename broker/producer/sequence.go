@@ -48,7 +48,8 @@ func (s *State) Check(b Batch, mustStartAtZero bool) (base, next record.Offset, 
 		}
 		if rejected, ok := s.rejected[b.ID]; ok && rejected.epoch == b.Epoch && sequenceAfter(b.First, rejected.firstSequence) {
 			assert.Reached("producer: batch pipelined behind a rejected one")
-			return 0, 0, fmt.Errorf("%w: producer %d must first retry rejected sequence %d, batch starts at %d", ErrOutOfOrder, b.ID, rejected.firstSequence, b.First)
+			return 0, 0, fmt.Errorf("%w: producer %d must first retry rejected sequence %d, batch starts at %d",
+				ErrOutOfOrder, b.ID, rejected.firstSequence, b.First)
 		}
 		return -1, -1, nil
 	}

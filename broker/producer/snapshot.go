@@ -54,18 +54,7 @@ func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
 	version := s.snapshotVersion()
 	out := []byte{version}
 	if version >= transactionalVersion {
-		// The index of aborted transactions comes first, and then the unstable ones: those whose marker is
-		// missing or not committed.
-		out = appendOffsets(out, aborted.ScanBelow, aborted.ScanSpan)
-		out = appendList(out, aborted.Entries, func(b []byte, a storage.AbortedTxn) []byte {
-			b = kbin.AppendInt64(b, int64(a.Producer))
-			return appendOffsets(b, a.First, a.Marker)
-		})
-		out = appendList(out, s.txns.below(end), func(b []byte, t *transaction) []byte {
-			b = kbin.AppendInt64(b, int64(t.producer))
-			b = appendOffsets(b, t.firstOffset, t.nextOffset, t.markerOffset)
-			return kbin.AppendBool(b, t.commit)
-		})
+		out = appendTransactions(out, aborted, s.txns.below(end))
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
 		batches, markers := s.producers[id].below(end)
@@ -76,24 +65,43 @@ func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
 			out = kbin.AppendInt64(out, int64(s.producers[id].lastWrite))
 		}
 		out = kbin.AppendInt64(out, int64(id))
-		out = appendList(out, batches, func(b []byte, batch batchMetadata) []byte {
-			b = kbin.AppendInt16(b, int16(batch.epoch))
-			b = kbin.AppendInt32(b, int32(batch.firstSequence))
-			b = kbin.AppendInt32(b, int32(batch.lastSequence))
-			return appendOffsets(b, batch.baseOffset, batch.nextOffset)
-		})
+		out = appendList(out, batches, appendBatch)
 		if version >= transactionalVersion {
-			out = appendList(out, markers, func(b []byte, m marker) []byte {
-				b = appendOffsets(b, m.offset, m.decision)
-				b = kbin.AppendInt32(b, m.coordinatorEpoch)
-				return kbin.AppendInt16(b, int16(m.epoch))
-			})
+			out = appendList(out, markers, appendMarker)
 		}
 	}
 	if len(out) == 1 { // nothing but the version
 		return nil
 	}
 	return out
+}
+
+func appendBatch(b []byte, batch batchMetadata) []byte {
+	b = kbin.AppendInt16(b, int16(batch.epoch))
+	b = kbin.AppendInt32(b, int32(batch.firstSequence))
+	b = kbin.AppendInt32(b, int32(batch.lastSequence))
+	return appendOffsets(b, batch.baseOffset, batch.nextOffset)
+}
+
+func appendMarker(b []byte, m marker) []byte {
+	b = appendOffsets(b, m.offset, m.decision)
+	b = kbin.AppendInt32(b, m.coordinatorEpoch)
+	return kbin.AppendInt16(b, int16(m.epoch))
+}
+
+// appendTransactions encodes the index of aborted transactions, and then the unstable ones: those whose marker is
+// missing or not committed.
+func appendTransactions(out []byte, aborted storage.AbortIndex, unstable []*transaction) []byte {
+	out = appendOffsets(out, aborted.ScanBelow, aborted.ScanSpan)
+	out = appendList(out, aborted.Entries, func(b []byte, a storage.AbortedTxn) []byte {
+		b = kbin.AppendInt64(b, int64(a.Producer))
+		return appendOffsets(b, a.First, a.Marker)
+	})
+	return appendList(out, unstable, func(b []byte, t *transaction) []byte {
+		b = kbin.AppendInt64(b, int64(t.producer))
+		b = appendOffsets(b, t.firstOffset, t.nextOffset, t.markerOffset)
+		return kbin.AppendBool(b, t.commit)
+	})
 }
 
 func appendOffsets(b []byte, offsets ...record.Offset) []byte {
@@ -129,41 +137,11 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		return State{}, fmt.Errorf("%w: version %d", ErrSnapshot, version)
 	}
 	s := State{producers: make(map[record.ProducerID]*producerEntry)}
-	// The composite literals below read their fields from r in the order in which encode wrote them.
-	readOffset := func() record.Offset { return record.Offset(r.Int64()) }
 	if version >= transactionalVersion {
-		s.txns = &transactions{aborted: storage.AbortIndex{ScanBelow: readOffset(), ScanSpan: readOffset()}}
-		s.txns.aborted.Entries = readList(r, func() storage.AbortedTxn {
-			return storage.AbortedTxn{Producer: record.ProducerID(r.Int64()), First: readOffset(), Marker: readOffset()}
-		})
-		unstable := readList(r, func() *transaction {
-			return &transaction{
-				producer: record.ProducerID(r.Int64()), firstOffset: readOffset(), nextOffset: readOffset(), markerOffset: readOffset(),
-				commit: r.Bool(), beganAt: now,
-			}
-		})
-		s.txns.reset(unstable)
+		s.txns = readTransactions(r, now)
 	}
 	for len(r.Src) > 0 {
-		e := &producerEntry{lastActive: now}
-		if version >= lastWriteVersion {
-			e.lastWrite = record.Timestamp(r.Int64())
-		}
-		id := record.ProducerID(r.Int64())
-		e.batches = readList(r, func() batchMetadata {
-			return batchMetadata{
-				epoch:         record.ProducerEpoch(r.Int16()),
-				firstSequence: record.Sequence(r.Int32()),
-				lastSequence:  record.Sequence(r.Int32()),
-				baseOffset:    readOffset(),
-				nextOffset:    readOffset(),
-			}
-		})
-		if version >= transactionalVersion {
-			e.markers = readList(r, func() marker {
-				return marker{offset: readOffset(), decision: readOffset(), coordinatorEpoch: r.Int32(), epoch: record.ProducerEpoch(r.Int16())}
-			})
-		}
+		id, e := readProducer(r, version, now)
 		if len(e.batches)+len(e.markers) == 0 || s.producers[id] != nil {
 			return State{}, fmt.Errorf("%w: producer %d is empty or repeated", ErrSnapshot, id)
 		}
@@ -178,3 +156,54 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 	}
 	return s, nil
 }
+
+// The composite literals below read their fields from r in the order in which encode wrote them.
+
+func readTransactions(r *kbin.Reader, now clock.Instant) *transactions {
+	txns := &transactions{aborted: storage.AbortIndex{ScanBelow: readOffset(r), ScanSpan: readOffset(r)}}
+	txns.aborted.Entries = readList(r, func() storage.AbortedTxn {
+		return storage.AbortedTxn{Producer: record.ProducerID(r.Int64()), First: readOffset(r), Marker: readOffset(r)}
+	})
+	unstable := readList(r, func() *transaction {
+		return &transaction{
+			producer:     record.ProducerID(r.Int64()),
+			firstOffset:  readOffset(r),
+			nextOffset:   readOffset(r),
+			markerOffset: readOffset(r),
+			commit:       r.Bool(),
+			beganAt:      now,
+		}
+	})
+	txns.reset(unstable)
+	return txns
+}
+
+func readProducer(r *kbin.Reader, version byte, now clock.Instant) (record.ProducerID, *producerEntry) {
+	e := &producerEntry{lastActive: now}
+	if version >= lastWriteVersion {
+		e.lastWrite = record.Timestamp(r.Int64())
+	}
+	id := record.ProducerID(r.Int64())
+	e.batches = readList(r, func() batchMetadata {
+		return batchMetadata{
+			epoch:         record.ProducerEpoch(r.Int16()),
+			firstSequence: record.Sequence(r.Int32()),
+			lastSequence:  record.Sequence(r.Int32()),
+			baseOffset:    readOffset(r),
+			nextOffset:    readOffset(r),
+		}
+	})
+	if version >= transactionalVersion {
+		e.markers = readList(r, func() marker {
+			return marker{
+				offset:           readOffset(r),
+				decision:         readOffset(r),
+				coordinatorEpoch: r.Int32(),
+				epoch:            record.ProducerEpoch(r.Int16()),
+			}
+		})
+	}
+	return id, e
+}
+
+func readOffset(r *kbin.Reader) record.Offset { return record.Offset(r.Int64()) }

@@ -159,7 +159,8 @@ func (b *bootstrap) handleHello(m Message, out *Out) {
 		// Until the first compaction, membershipHistory[0] is the initial membership. It is of use only to a node that
 		// it lists.
 		if b.self.compacted == bootstrapIndex && b.self.membershipHistory[0].members.isVoter(hello.id) {
-			b.self.sendControl(m.From, &controlMessage{kind: msgBootstrap, id: b.self.id, members: b.self.membershipHistory[0].members}, out)
+			initial := b.self.membershipHistory[0].members
+			b.self.sendControl(m.From, &controlMessage{kind: msgBootstrap, id: b.self.id, members: initial}, out)
 		}
 	}
 }

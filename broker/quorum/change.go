@@ -354,7 +354,7 @@ func (r *reconfigurer) handleJoin(m Message, out *Out) {
 	node := nodeOf(join.id)
 	switch {
 	// This node has no quorum to offer, or the request is its own.
-	case !r.self.bootstrapped() || node == r.self.cfg.ID && join.id == r.self.id:
+	case !r.self.bootstrapped() || (node == r.self.cfg.ID && join.id == r.self.id):
 		return
 	case !r.self.isLeader():
 		// Relay only a request that came directly from the joiner, so that it cannot circulate. The leader

@@ -63,7 +63,7 @@ func (c Config) Validate() error {
 		return fmt.Errorf("quorum: id %d, want at least 0", c.ID)
 	case c.JoinOnly && len(c.Voters) > 0:
 		return errors.New("quorum: a node that only joins has no configured voters")
-	case len(c.Voters) == 0 && !c.JoinOnly || len(c.Voters) > maxConfigured:
+	case (len(c.Voters) == 0 && !c.JoinOnly) || len(c.Voters) > maxConfigured:
 		return fmt.Errorf("quorum: %d voters, want 1 to %d", len(c.Voters), maxConfigured)
 	case c.Tick <= 0 || c.RetryAfter <= 0:
 		return fmt.Errorf("quorum: tick %v and retry %v must be positive", c.Tick, c.RetryAfter)

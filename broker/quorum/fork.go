@@ -78,7 +78,7 @@ func (f *forkDetector) agreesWithApplied(other *logSummary) bool {
 func (f *forkDetector) verify(leader leaderSession, log *logSummary) {
 	hasAllApplied := log.last.index >= uint64(f.self.applied) && f.agreesWithApplied(log)
 	deposed := leader.term < f.self.hardState.term
-	if hasAllApplied || deposed && !f.contradicts(log) {
+	if hasAllApplied || (deposed && !f.contradicts(log)) {
 		f.markVerified(leader)
 	}
 }
@@ -101,14 +101,14 @@ func (f *forkDetector) verifySender(m Message) bool {
 	if slices.Contains(f.verified, leader) {
 		return true
 	}
-	at := slices.Index(f.verified, leaderSession{id: leader.id, term: leader.term})
+	withoutNonce := slices.Index(f.verified, leaderSession{id: leader.id, term: leader.term})
 	switch {
 	// The leader was verified in this term without a nonce, and has enabled recovery since.
-	case at >= 0:
-		f.verified[at] = leader
+	case withoutNonce >= 0:
+		f.verified[withoutNonce] = leader
 	// Below the recovery feature level nothing can be checked, and a log without entries has nothing to
 	// contradict.
-	case !f.self.session.enabled() || f.self.applied <= bootstrapIndex && f.self.lastIndex() <= bootstrapIndex:
+	case !f.self.session.enabled() || (f.self.applied <= bootstrapIndex && f.self.lastIndex() <= bootstrapIndex):
 		f.markVerified(leader)
 	case m.logSummary != nil: // the message carries a summary of the leader's log
 		f.verify(leader, m.logSummary)

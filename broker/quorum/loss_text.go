@@ -13,7 +13,8 @@ import (
 func (l *Loss) Cause() string {
 	switch {
 	case len(l.Empty) == 0: // only the survivor knows the voters; this node was told by it
-		return fmt.Sprintf("a majority of the voters, including this node, has returned with empty data directories; node %d still has the cluster's metadata", l.Survivor)
+		return fmt.Sprintf("a majority of the voters, including this node, has returned with empty data directories; "+
+			"node %d still has the cluster's metadata", l.Survivor)
 	case l.Majority && 2*len(l.Empty) == len(l.Voters):
 		return fmt.Sprintf("half of the voters (%s of %s) have returned with empty data directories; node %d still has the cluster's metadata",
 			listNodes(l.Empty), listNodes(l.Voters), l.Survivor)

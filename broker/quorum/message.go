@@ -103,7 +103,8 @@ func (m Message) String() string {
 		return head + fmt.Sprintf("query id=%s relay=%v", formatID(c.id), c.nodes)
 	case msgResponse:
 		r := c.response
-		return head + fmt.Sprintf("response id=%s term=%d applied=%d last=%d/%d", formatID(c.id), r.term, r.log.applied.index, r.log.last.term, r.log.last.index)
+		return head + fmt.Sprintf("response id=%s term=%d applied=%d last=%d/%d",
+			formatID(c.id), r.term, r.log.applied.index, r.log.last.term, r.log.last.index)
 	case msgCommit:
 		return head + fmt.Sprintf("committed index=%d term=%d", c.index, c.term)
 	}

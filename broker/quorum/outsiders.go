@@ -133,10 +133,14 @@ func (o *Outsiders) notice(to NodeID, majorityLost bool) Message {
 // NextWake returns when Announce is due. Only the leader of a rebuilt quorum needs this timer; a node
 // without a leader is woken at every tick anyway.
 func (o *Outsiders) NextWake() clock.Instant {
-	if o.quorum.Leading() && o.quorum.ID().Generation() > 0 {
+	if o.leadsRebuiltQuorum() {
 		return o.announceAt
 	}
 	return clock.Never
+}
+
+func (o *Outsiders) leadsRebuiltQuorum() bool {
+	return o.quorum.Leading() && o.quorum.ID().Generation() > 0
 }
 
 // Announce returns the notices that are due. The leader of a rebuilt quorum tells the configured
@@ -148,7 +152,7 @@ func (o *Outsiders) Announce(now clock.Instant, registered func() []NodeID) (not
 		return nil
 	}
 	o.announceAt = now.Add(announceInterval)
-	if o.NextWake() != clock.Never { // this node leads a rebuilt quorum
+	if o.leadsRebuiltQuorum() {
 		nodes := slices.Concat(q.self.configuredVoters, q.self.contacts, registered())
 		slices.Sort(nodes)
 		for _, n := range slices.Compact(nodes) {
@@ -237,7 +241,9 @@ func (o *Outsiders) observedLoss(now clock.Instant) *Loss {
 		newest, _ := q.self.members.newestIncarnation(node)
 		// A voter is empty if its node was recently heard from under another raft id, or if it is an earlier
 		// incarnation of this very node.
-		returned := slices.ContainsFunc(o.nodes, func(s outsider) bool { return nodeOf(s.id) == node && s.id != id && o.isRecent(s.heardAt, now) })
+		returned := slices.ContainsFunc(o.nodes, func(s outsider) bool {
+			return nodeOf(s.id) == node && s.id != id && o.isRecent(s.heardAt, now)
+		})
 		replacedBySelf := node == q.self.cfg.ID && newest.id == q.self.id
 		if id != q.self.id && (returned || replacedBySelf) {
 			loss.Empty = append(loss.Empty, node)

@@ -51,7 +51,7 @@ func (r *recovery) openSession() {
 	if r.self.session.enabled() {
 		return
 	}
-	r.self.session.nonce = 2 + 2*r.self.rand.Uint64N(1<<61)
+	r.self.session.nonce = 2 + 2*r.self.rand.Uint64N(1<<61) // even, and not 0
 	// forks.verified lists the leaders that this node has agreed to follow.
 	if len(r.forks.verified) > 0 || r.self.raft.BasicStatus().RaftState == raft.StateLeader {
 		r.finish() // the node has already taken part in raft, so it is too late to recover
@@ -101,9 +101,13 @@ func (r *recovery) handleQuery(m Message, out *Out) {
 			isLeader: st.RaftState == raft.StateLeader, voters: r.self.members.voterIDs(), log: r.self.summary(),
 		}
 	}
-	r.self.sendControl(m.From, &controlMessage{kind: msgResponse, id: r.self.id, seenID: query.id, nonce: query.nonce, response: resp}, out)
+	reply := &controlMessage{kind: msgResponse, id: r.self.id, seenID: query.id, nonce: query.nonce, response: resp}
+	r.self.sendControl(m.From, reply, out)
+	if !resp.isLeader {
+		return
+	}
 	for _, id := range resp.voters {
-		if to := nodeOf(id); resp.isLeader && to != r.self.cfg.ID && slices.Contains(query.nodes, to) {
+		if to := nodeOf(id); to != r.self.cfg.ID && slices.Contains(query.nodes, to) {
 			r.self.sendControl(to, &controlMessage{kind: msgQuery, id: query.id, nonce: query.nonce}, out)
 		}
 	}

@@ -145,19 +145,8 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 		q.recovery.blockedSince = clock.Never
 	}
 	q.writer.savedHardState = state.hardState
-	// The only configured voter creates its quorum by itself. The initial snapshot goes into the first Save.
 	if !state.bootstrapped() && slices.Equal(q.self.configuredVoters, []NodeID{cfg.ID}) {
-		state.snapshot = bootstrapSnapshot(initialMembership(q.self.id, []uint64{q.self.id}))
-		state.hardState.term = max(state.hardState.term, bootstrapTerm)
-		state.hardState.commit = bootstrapIndex
-		// The snapshot must be the second record on disk, after the identity. If more than the identity is
-		// saved, the first Save therefore replaces all records.
-		if len(saved) > 1 {
-			q.writer.initialReplaces = true
-			q.writer.initialRecords = [][]byte{encodeIdentity(q.self.id)}
-		}
-		q.writer.initialRecords = append(q.writer.initialRecords, state.snapshot.encode())
-		q.writer.savedHardState = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
+		q.bootstrapAlone(&state, len(saved))
 	}
 	if err := q.self.load(state, out); err != nil {
 		return nil, err
@@ -165,6 +154,22 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 	q.election.timeoutTicks = q.election.randomTimeout()
 	q.run(out)
 	return q, nil
+}
+
+// bootstrapAlone gives state the initial snapshot of a quorum whose only voter is this node, and adds that snapshot
+// to the first Save. savedRecords is the number of records on disk.
+func (q *Quorum) bootstrapAlone(state *savedState, savedRecords int) {
+	state.snapshot = bootstrapSnapshot(initialMembership(q.self.id, []uint64{q.self.id}))
+	state.hardState.term = max(state.hardState.term, bootstrapTerm)
+	state.hardState.commit = bootstrapIndex
+	// The snapshot must be the second record on disk, after the identity. If more than the identity is
+	// saved, the first Save therefore replaces all records.
+	if savedRecords > 1 {
+		q.writer.initialReplaces = true
+		q.writer.initialRecords = [][]byte{encodeIdentity(q.self.id)}
+	}
+	q.writer.initialRecords = append(q.writer.initialRecords, state.snapshot.encode())
+	q.writer.savedHardState = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
 }
 
 // NextWake returns when the caller must next call Woken, or clock.Never.

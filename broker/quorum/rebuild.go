@@ -69,8 +69,14 @@ func ReadSaved(records [][]byte) (*SavedLog, error) {
 	}
 	last, lastTerm := state.last()
 	s := &SavedLog{
-		Node: nodeOf(state.id), Quorum: ID(state.snapshot.members.quorum), Commit: Index(state.hardState.commit), Last: Index(last), LastTerm: Term(lastTerm),
-		id: state.id, term: state.hardState.term, members: state.snapshot.members,
+		Node:     nodeOf(state.id),
+		Quorum:   ID(state.snapshot.members.quorum),
+		Commit:   Index(state.hardState.commit),
+		Last:     Index(last),
+		LastTerm: Term(lastTerm),
+		id:       state.id,
+		term:     state.hardState.term,
+		members:  state.snapshot.members,
 	}
 	if len(state.snapshot.data) > 0 {
 		s.Data = append(s.Data, state.snapshot.data)

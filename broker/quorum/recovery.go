@@ -125,7 +125,9 @@ func (r *recovery) summarize() responseSummary {
 	}
 	// The terms and logs of a node are of no use if it belongs to another quorum or to none, or if its log
 	// contradicts this one (forked). It still counts as having responded, below.
-	usable := slices.DeleteFunc(slices.Clone(r.responses), func(resp queryResponse) bool { return resp.forked || !r.isOwnQuorum(&resp) })
+	usable := slices.DeleteFunc(slices.Clone(r.responses), func(resp queryResponse) bool {
+		return resp.forked || !r.isOwnQuorum(&resp)
+	})
 	for _, resp := range usable {
 		summary.term = max(summary.term, resp.term)
 		if resp.log.applied.index > summary.applied.index {
@@ -197,7 +199,8 @@ func (r *recovery) tick(out *Out) {
 		// The voter with the best log must campaign, but may not know that it is a voter. So tell it that the
 		// newest membership is committed.
 		if summary := r.summarize(); r.self.lastPosition().before(summary.bestLogEnd) {
-			r.self.sendControl(summary.bestLogNode, &controlMessage{kind: msgCommit, id: r.self.id, index: summary.applied.index, term: summary.applied.term}, out)
+			commit := &controlMessage{kind: msgCommit, id: r.self.id, index: summary.applied.index, term: summary.applied.term}
+			r.self.sendControl(summary.bestLogNode, commit, out)
 		}
 	}
 }
@@ -258,7 +261,8 @@ func (r *recovery) checkCaughtUp(out *Out) {
 	// The wait counts only while there is no leader to catch up from.
 	blocked := r.self.leader.Node == NoNode
 	if expired := r.updateWait(blocked); expired {
-		detail := fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", summary.bestLogNode, summary.bestLogEnd.index, r.self.lastIndex())
+		detail := fmt.Sprintf("voter %d has entries up to %d, and this node up to %d",
+			summary.bestLogNode, summary.bestLogEnd.index, r.self.lastIndex())
 		r.self.warnWithDetail(r.self.cfg.ID, warnWaitExpired, detail, out)
 		r.finish()
 	}

@@ -72,7 +72,7 @@ func (h termHistory) agrees(other termHistory, index uint64) bool {
 	for len(h) > 0 || len(other) > 0 {
 		var unmatched termStart // a term that one log lacks
 		switch {
-		case len(other) == 0 || len(h) > 0 && h[0].term < other[0].term:
+		case len(other) == 0 || (len(h) > 0 && h[0].term < other[0].term):
 			unmatched, h = h[0], h[1:]
 		case len(h) == 0 || other[0].term < h[0].term:
 			unmatched, other = other[0], other[1:]
@@ -141,7 +141,7 @@ type position struct{ term, index uint64 }
 
 // before is raft's order of logs by their last entries.
 func (p position) before(other position) bool {
-	return p.term < other.term || p.term == other.term && p.index < other.index
+	return p.term < other.term || (p.term == other.term && p.index < other.index)
 }
 
 // logSummary describes a node's durable log to another node.

@@ -94,7 +94,8 @@ func (t *transfers) sendChunk(s *outgoingSnapshot, out *Out) {
 	// NextBoundary extends the chunk so that it does not split a credential. A node can record its messages
 	// for debugging, and that recording redacts the credentials in each chunk separately.
 	data := s.data[s.offset:secret.NextBoundary(s.data, int(end))]
-	t.self.sendControl(nodeOf(s.to), &controlMessage{kind: msgChunk, id: t.self.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
+	next := chunk{id: s.id, offset: s.offset, data: data}
+	t.self.sendControl(nodeOf(s.to), &controlMessage{kind: msgChunk, id: t.self.id, chunk: next}, out)
 }
 
 // handleChunk stores and acknowledges a chunk. After the last it returns the whole MsgSnap.
@@ -117,7 +118,8 @@ func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 		in.data = append(in.data, c.data...)
 	}
 	data := in.data
-	t.self.sendControl(m.From, &controlMessage{kind: msgChunkAck, id: t.self.id, chunk: chunk{id: c.id, offset: c.offset, nextOffset: uint64(len(data))}}, out)
+	ack := chunk{id: c.id, offset: c.offset, nextOffset: uint64(len(data))}
+	t.self.sendControl(m.From, &controlMessage{kind: msgChunkAck, id: t.self.id, chunk: ack}, out)
 	if uint64(len(data)) < c.id.size {
 		return Message{}, false
 	}
@@ -182,7 +184,8 @@ func (c chunk) appendTo(b []byte) []byte {
 
 // chunk decodes a chunk. It copies the data, since messages outlive their frames.
 func (d *decoder) chunk(ack bool) chunk {
-	c := chunk{id: transferID{d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()}, offset: d.uvarint(), nextOffset: d.uvarint()}
+	id := transferID{term: d.uvarint(), index: d.uvarint(), size: d.uvarint(), checksum: d.uvarint()}
+	c := chunk{id: id, offset: d.uvarint(), nextOffset: d.uvarint()}
 	if c.id.size > math.MaxInt32 || c.offset >= c.id.size || c.nextOffset > c.id.size {
 		d.fail()
 	}

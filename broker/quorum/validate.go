@@ -25,7 +25,8 @@ func validateRaftMessage(m *raftpb.Message) error {
 	case len(m.GetResponses()) > 0 || m.GetVote() != 0:
 		return fmt.Errorf("%w: local storage message", errInvalidMessage)
 	// Only an append has entries, and only a MsgSnap has a snapshot.
-	case len(m.GetEntries()) > 0 && m.GetType() != raftpb.MsgApp || m.GetSnapshot() != nil && m.GetType() != raftpb.MsgSnap:
+	case len(m.GetEntries()) > 0 && m.GetType() != raftpb.MsgApp,
+		m.GetSnapshot() != nil && m.GetType() != raftpb.MsgSnap:
 		return fmt.Errorf("%w: %d entries", errInvalidMessage, len(m.GetEntries()))
 	}
 	switch m.GetType() {

@@ -140,7 +140,8 @@ func (r *Replica) Diverged(d Divergence) (end record.Offset, losesCommitted bool
 	assert.That(r.role == following && !r.truncating, "replica: diverging epoch on a replica that is not following")
 	end = r.CommonEnd(d)
 	if end >= r.logEnd || d.End < 0 {
-		return 0, false, fmt.Errorf("leader's epoch %d ends at offset %d, which leaves nothing to truncate at log end offset %d, epoch %d", d.Epoch, d.End, r.logEnd, r.lastEpoch())
+		return 0, false, fmt.Errorf("leader's epoch %d ends at offset %d, which leaves nothing to truncate at log end offset %d, epoch %d",
+			d.Epoch, d.End, r.logEnd, r.lastEpoch())
 	}
 	losesCommitted = end < r.highWatermark
 	// The next fetch must check again that the logs match.

@@ -167,7 +167,8 @@ func (r *Replica) updateLeaderState(state *PartitionState, n *Node, now clock.In
 	ls.isrSize, ls.minISR = len(state.ISR), state.MinISR
 	// The new partition epoch settles all earlier proposals: the controller rejects any that it has not
 	// applied yet.
-	ls.proposalInFlight, ls.outcomeUnknown, ls.retryAt = false, false, 0
+	ls.proposalInFlight, ls.outcomeUnknown = false, false
+	ls.retryAt = 0
 	if len(followers) == 0 {
 		r.leaderState = nil
 	}
@@ -282,6 +283,15 @@ func (r *Replica) HandleProgress(report Report, n *Node, now clock.Instant, out 
 	}
 	f.corrupt, f.removedFromISR = false, false
 
+	r.recordReport(f, report, n, now)
+	r.advanceHighWatermark(out)
+	r.maybeProposeISR(n, now, out)
+	r.checkInvariants()
+	return true
+}
+
+// recordReport updates a follower's progress from an accepted report.
+func (r *Replica) recordReport(f *followerProgress, report Report, n *Node, now clock.Instant) {
 	// As in Kafka, a follower keeps up if it has all that the leader has synced now, or all that the leader
 	// had synced at the previous report. In the second case it counts as caught up at the time of that
 	// report.
@@ -302,11 +312,6 @@ func (r *Replica) HandleProgress(report Report, n *Node, now clock.Instant, out 
 	// caught up for MaxLag, or cannot join the ISR because its broker is inactive or its disk is full.
 	stillHolds := f.holdsBackHW && now < f.caughtUpAt.Add(n.MaxLag)
 	f.holdsBackHW = (keepsUp || stillHolds) && n.isActive(f.node, f.brokerEpoch) && !n.diskFull(f.node)
-
-	r.advanceHighWatermark(out)
-	r.maybeProposeISR(n, now, out)
-	r.checkInvariants()
-	return true
 }
 
 // isStaleEpoch reports whether this leader or the metadata knows a later broker epoch of the follower.
@@ -342,7 +347,8 @@ func (r *Replica) HandleCorruptFollower(node metadata.NodeID, brokerEpoch metada
 // reevaluates the high watermark and the ISR.
 func (r *Replica) Wake(n *Node, now clock.Instant, out *Out) (resumed bool) {
 	if f := r.followerState; f != nil && f.pausedUntil > 0 && now >= f.pausedUntil {
-		f.pausedUntil, resumed = 0, true
+		f.pausedUntil = 0
+		resumed = true
 	}
 	if r.leaderState == nil {
 		return resumed
