@@ -68,8 +68,9 @@ func (d *directory) latencyForecast(node metadata.NodeID, t *Trigger) Forecast {
 		Firing:    t.firing,
 		ETAMillis: -1,
 		Cause:     d.diskName(node) + " " + latency.describeSlowdown(),
-		NextStep:  fmt.Sprintf("check the device, its I/O limits and other processes that use it; before replacing it, run `pawl cluster drain %d`", node),
-		Evidence:  latency.evidence(d.disk.peersPercent),
+		NextStep: fmt.Sprintf("check the device, its I/O limits and other processes that use it; "+
+			"before replacing it, run `pawl cluster drain %d`", node),
+		Evidence: latency.evidence(d.disk.peersPercent),
 	}
 	// The trigger still fires, but the latest window was normal.
 	if t.recovering && latency.percent <= abnormalPercent {

@@ -19,6 +19,9 @@ const (
 
 // lagForecaster forecasts when a consumer group's lag exceeds what retention keeps. A round is one call of
 // observe, and so one window. An eta is the number of windows until a loss, or Never.
+//
+// Each round updates the rates at which every group consumes and its partitions grow (track), and projects them to an
+// eta for each partition (timeToLoss). A group's lowest eta is the score for its trigger.
 type lagForecaster struct {
 	positions map[positionKey]*position
 	groups    map[string]*groupRisk // those with a forecast loss or an active trigger
@@ -128,23 +131,25 @@ func (f *lagForecaster) track(w window, commit Commit, p *telemetry.Partition) {
 	pos.lastSeenRound = f.round
 
 	eta := pos.timeToLoss(w, wholeLog(p))
-	lost := pos.lostOffsets(p.LogStart)
 	// Unread records are gone and the group has not advanced. That is a loss, even before the rates are
 	// known.
-	if stalled && lost > 0 {
+	if stalled && pos.lostOffsets(p.LogStart) > 0 {
 		eta = 0
 	}
-	if eta == Never {
-		return
+	if eta != Never {
+		f.recordRisk(commit.Group, p, pos, eta)
 	}
-	risk := f.groups[commit.Group]
+}
+
+// recordRisk makes a partition the group's risk if it is the group's worst of this round so far.
+func (f *lagForecaster) recordRisk(group string, p *telemetry.Partition, pos *position, eta int64) {
+	risk := f.groups[group]
 	if risk == nil {
 		risk = &groupRisk{}
-		f.groups[commit.Group] = risk
+		f.groups[group] = risk
 	}
-	// Keep the group's worst partition of this round.
 	isFirstOfRound := risk.forecastRound != f.round
-	isLargerCurrentLoss := eta == 0 && lost > risk.position.lostOffsets(risk.logStart)
+	isLargerCurrentLoss := eta == 0 && pos.lostOffsets(p.LogStart) > risk.position.lostOffsets(risk.logStart)
 	if isFirstOfRound || eta < risk.eta || isLargerCurrentLoss {
 		*risk = groupRisk{
 			trigger:       risk.trigger,
@@ -190,38 +195,44 @@ func (f *lagForecaster) describe(window time.Duration) (forecasts []Forecast) {
 	names := slices.Sorted(maps.Keys(f.groups))
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(f.groups[a].eta, f.groups[b].eta) })
 	for _, name := range names[:min(len(names), maxGroupForecasts)] {
-		risk := f.groups[name]
-		pos := &risk.position
-		partition := fmt.Sprintf("%s-%d", risk.topic, risk.partition)
-		subject := fmt.Sprintf("group %q ", name)
-		forecast := Forecast{
-			Kind: RetentionLoss, Group: name, Topic: risk.topic, Firing: risk.trigger.firing, ETAMillis: etaMillis(risk.eta, window),
-			Cause:    subject + fmt.Sprintf("will lose unread records of %s to retention in about %s", partition, formatWindows(risk.eta, window)),
-			NextStep: "restart or add consumers, raise the topic's retention, or delete the group if it is unused",
-			Evidence: []Evidence{
-				{"lag", fmt.Sprintf("%d records", pos.end-pos.committed)},
-				{"retained", fmt.Sprintf("%d records", pos.end-risk.logStart)},
-				{"produced", formatHundredths(perSecond(mulDiv(pos.produced.fast, 100, 1), window)) + " records/s"},
-				{"consumed", formatHundredths(perSecond(mulDiv(pos.consumed.fast, 100, 1), window)) + " records/s"},
-			},
-		}
-		// Reword the forecast if the loss is not in the future: it is happening (eta 0), or the risk has
-		// passed while the trigger is still counting down.
-		lost := pos.lostOffsets(risk.logStart)
-		switch {
-		case risk.eta == 0 && lost > 0:
-			forecast.Headline = "a group has lost unread records"
-			forecast.Cause = subject + fmt.Sprintf("has lost %d unread records of %s: offsets %d to %d were deleted", lost, partition, pos.committed, risk.logStart-1)
-		case risk.eta == 0:
-			forecast.Cause = subject + "has unread records beyond the retention limit of " + partition
-		case risk.eta == Never && lost > 0:
-			forecast.markRecovered("a group has lost unread records", subject+"recently lost unread records of "+partition+", and is losing no more")
-		case risk.eta == Never:
-			forecast.markRecovered("a group was close to losing unread records", subject+"is no longer close to the retention limit of "+partition)
-		case risk.trigger.recovering:
-			forecast.markRecovered("a group was close to losing unread records", forecast.Cause)
-		}
-		forecasts = append(forecasts, forecast)
+		forecasts = append(forecasts, f.groups[name].describe(name, window))
 	}
 	return forecasts
+}
+
+// describe returns the forecast for the group with the given name.
+func (risk *groupRisk) describe(name string, window time.Duration) Forecast {
+	pos := &risk.position
+	partition := fmt.Sprintf("%s-%d", risk.topic, risk.partition)
+	subject := fmt.Sprintf("group %q ", name)
+	forecast := Forecast{
+		Kind: RetentionLoss, Group: name, Topic: risk.topic, Firing: risk.trigger.firing, ETAMillis: etaMillis(risk.eta, window),
+		Cause:    subject + fmt.Sprintf("will lose unread records of %s to retention in about %s", partition, formatWindows(risk.eta, window)),
+		NextStep: "restart or add consumers, raise the topic's retention, or delete the group if it is unused",
+		Evidence: []Evidence{
+			{"lag", fmt.Sprintf("%d records", pos.end-pos.committed)},
+			{"retained", fmt.Sprintf("%d records", pos.end-risk.logStart)},
+			{"produced", formatHundredths(perSecond(mulDiv(pos.produced.fast, 100, 1), window)) + " records/s"},
+			{"consumed", formatHundredths(perSecond(mulDiv(pos.consumed.fast, 100, 1), window)) + " records/s"},
+		},
+	}
+	// Reword the forecast if the loss is not in the future: it is happening (eta 0), or the risk has
+	// passed while the trigger is still counting down.
+	lost := pos.lostOffsets(risk.logStart)
+	switch {
+	case risk.eta == 0 && lost > 0:
+		forecast.Headline = "a group has lost unread records"
+		forecast.Cause = subject + fmt.Sprintf("has lost %d unread records of %s: offsets %d to %d were deleted",
+			lost, partition, pos.committed, risk.logStart-1)
+	case risk.eta == 0:
+		forecast.Cause = subject + "has unread records beyond the retention limit of " + partition
+	case risk.eta == Never && lost > 0:
+		forecast.markRecovered("a group has lost unread records",
+			subject+"recently lost unread records of "+partition+", and is losing no more")
+	case risk.eta == Never:
+		forecast.markRecovered("a group was close to losing unread records", subject+"is no longer close to the retention limit of "+partition)
+	case risk.trigger.recovering:
+		forecast.markRecovered("a group was close to losing unread records", forecast.Cause)
+	}
+	return forecast
 }

@@ -111,8 +111,7 @@ func (f *spaceForecaster) observe(w window, partitions []telemetry.Partition, di
 		}
 		if dir.TotalBytes > 0 {
 			space.measure(w, dir, &logs[i], wasMoving)
-			space.eta = firstWindowWhere(func(t int64) bool { return space.growthAfter(logs[i].models, t) >= space.usableBytes })
-			space.growthBytes = space.growthAfter(logs[i].models, space.forecastWindows())
+			space.forecast(logs[i].models)
 			if score == NoScore || space.eta < score {
 				score = space.eta
 			}
@@ -120,6 +119,12 @@ func (f *spaceForecaster) observe(w window, partitions []telemetry.Partition, di
 		space.trigger.Observe(space.eta, t)
 	}
 	return score
+}
+
+// forecast sets eta and growthBytes from the latest measurement and the models of the directory's logs.
+func (d *dirSpace) forecast(models []logModel) {
+	d.eta = firstWindowWhere(func(t int64) bool { return d.growthAfter(models, t) >= d.usableBytes })
+	d.growthBytes = d.growthAfter(models, d.forecastWindows())
 }
 
 func (d *dirSpace) setFull(full bool) (changed bool) {
@@ -269,7 +274,7 @@ func (d *dirSpace) describe(diskName string, window time.Duration) []Forecast {
 	}
 	switch {
 	// The disk is full now, or the forecast found no usable space before the disk was reported as full.
-	case d.full || d.eta == 0 && !d.wasFull:
+	case d.full || (d.eta == 0 && !d.wasFull):
 		forecast.Headline = "a disk is full"
 		forecast.Cause = subject + "is full"
 		forecast.ETAMillis = 0

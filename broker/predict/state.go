@@ -72,9 +72,12 @@ func (c *stateCodec) predictor(p *Predictor) {
 	// When reading, window is the length with which the state was saved.
 	window := c.value(int64(p.cfg.Window), 1, maxValue)
 	first := &p.dirs[0]
-	for _, t := range []*Trigger{&first.space.trigger, &first.disk.trigger, &p.links.anyLink, &p.links.allLinks, &p.ioErrors.trigger, &p.crashes.trigger} {
-		c.trigger(t)
-	}
+	c.trigger(&first.space.trigger)
+	c.trigger(&first.disk.trigger)
+	c.trigger(&p.links.anyLink)
+	c.trigger(&p.links.allLinks)
+	c.trigger(&p.ioErrors.trigger)
+	c.trigger(&p.crashes.trigger)
 	for _, d := range []*incidentDetector{&p.ioErrors, &p.crashes} {
 		d.recent = c.value(d.recent, 0, maxValue)
 		d.longTerm = c.value(d.longTerm, 0, maxValue)

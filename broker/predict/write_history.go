@@ -40,9 +40,11 @@ func (h *writeHistory) covers(age int64) bool {
 func (h *writeHistory) totalAt(age int64) int64 {
 	last := int64(len(h.points) - 1)
 	if age < h.windowsSincePoint { // between the last point and now
-		return h.total - (h.total-h.points[last])/h.windowsSincePoint*age
+		bytesPerWindow := (h.total - h.points[last]) / h.windowsSincePoint
+		return h.total - bytesPerWindow*age
 	}
 	age -= h.windowsSincePoint
-	i := last - age/historyStepWindows
-	return h.points[i] - (h.points[i]-h.points[i-1])/historyStepWindows*(age%historyStepWindows)
+	i := last - age/historyStepWindows // the age lies between points i-1 and i
+	bytesPerWindow := (h.points[i] - h.points[i-1]) / historyStepWindows
+	return h.points[i] - bytesPerWindow*(age%historyStepWindows)
 }

@@ -191,9 +191,10 @@ func (c *coder) batch(b *record.Batch) {
 // sentinels are the errors that state machines test for. Any other error is recorded by
 // its Kafka error code.
 var sentinels = [...]error{
-	storage.ErrNoSpace, storage.ErrNotNext, storage.ErrUnknownLog, storage.ErrGone, storage.ErrOutOfRange, storage.ErrUnread, syscall.EIO, wire.ErrNotSent,
-	objstore.ErrNotFound, objstore.ErrCorrupt, objstore.ErrUnavailable, objstore.ErrThrottled, objstore.ErrDenied, objstore.ErrNoBucket, objstore.ErrForeign,
-	objstore.ErrWrongStore,
+	storage.ErrNoSpace, storage.ErrNotNext, storage.ErrUnknownLog, storage.ErrGone, storage.ErrOutOfRange, storage.ErrUnread,
+	syscall.EIO, wire.ErrNotSent,
+	objstore.ErrNotFound, objstore.ErrCorrupt, objstore.ErrUnavailable, objstore.ErrThrottled, objstore.ErrDenied,
+	objstore.ErrNoBucket, objstore.ErrForeign, objstore.ErrWrongStore,
 }
 
 // recordedError is a decoded error: its message and the errors that it wraps.

@@ -69,8 +69,29 @@ const (
 )
 
 func (k itemKind) String() string {
-	return [...]string{"nothing", "start", "request", "result", "wake", "closed connection", "reply", "node down", "failed read", "shutdown", "object result",
-		"job", "response", "call", "peer list", "object task", "log line", "stop", "state", "crash"}[min(k, kindCrash)]
+	names := [...]string{
+		0:                "nothing",
+		kindStart:        "start",
+		kindRequest:      "request",
+		kindResult:       "result",
+		kindWake:         "wake",
+		kindConnClosed:   "closed connection",
+		kindPeerReply:    "reply",
+		kindPeerDown:     "node down",
+		kindReadFailed:   "failed read",
+		kindShutdown:     "shutdown",
+		kindObjectResult: "object result",
+		kindJob:          "job",
+		kindResponse:     "response",
+		kindCall:         "call",
+		kindPeers:        "peer list",
+		kindObjectTask:   "object task",
+		kindLog:          "log line",
+		kindStop:         "stop",
+		kindState:        "state",
+		kindCrash:        "crash",
+	}
+	return names[min(k, kindCrash)]
 }
 
 // Head is the first item of a recording.

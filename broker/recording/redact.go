@@ -55,13 +55,17 @@ func appendRedacted(b []byte, m message) []byte {
 	case *kmsg.AlterConfigsRequest:
 		redacted := *m
 		redacted.Resources = cloneAndEdit(m.Resources, func(r *kmsg.AlterConfigsRequestResource) {
-			r.Configs = cloneAndEdit(r.Configs, func(c *kmsg.AlterConfigsRequestResourceConfig) { c.Value = redactSetting(c.Name, c.Value) })
+			r.Configs = cloneAndEdit(r.Configs, func(c *kmsg.AlterConfigsRequestResourceConfig) {
+				c.Value = redactSetting(c.Name, c.Value)
+			})
 		})
 		return redacted.AppendTo(b)
 	case *kmsg.IncrementalAlterConfigsRequest:
 		redacted := *m
 		redacted.Resources = cloneAndEdit(m.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) {
-			r.Configs = cloneAndEdit(r.Configs, func(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) { c.Value = redactSetting(c.Name, c.Value) })
+			r.Configs = cloneAndEdit(r.Configs, func(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) {
+				c.Value = redactSetting(c.Name, c.Value)
+			})
 		})
 		return redacted.AppendTo(b)
 	case *kmsg.EnvelopeRequest: // only ever an output
