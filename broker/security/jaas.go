@@ -93,7 +93,8 @@ func readJAASFile(path, listener string) (section []loginModule, found bool, err
 	for _, m := range section {
 		for _, name := range slices.Sorted(maps.Keys(m.options)) {
 			if systemProperty.MatchString(m.options[name]) {
-				return nil, true, fmt.Errorf("option %s refers to a Java system property with ${...}, which pawl does not expand; write the value itself", name)
+				return nil, true, fmt.Errorf("option %s refers to a Java system property with ${...}, which pawl does not expand; "+
+					"write the value itself", name)
 			}
 		}
 	}

@@ -77,7 +77,8 @@ func (s *store) withKeytoolHint(err error, options string) error {
 
 // unsupportedKeyError returns an error with the command that converts a PEM key whose encryption is unsupported.
 func (s *store) unsupportedKeyError() error {
-	return fmt.Errorf("the encryption of the private key is not supported; replace the key with the output of: openssl pkey -provider default -provider legacy -aes256 -in %s", s.shellPath(""))
+	return fmt.Errorf("the encryption of the private key is not supported; replace the key with the output of: "+
+		"openssl pkey -provider default -provider legacy -aes256 -in %s", s.shellPath(""))
 }
 
 // pemBlock matches a PEM block even without line breaks, which a properties file removes.
@@ -127,21 +128,28 @@ func (s *store) addKey(kind string, der []byte) (err error) {
 	case "EC PRIVATE KEY":
 		key, err = x509.ParseECPrivateKey(der)
 	case "ENCRYPTED PRIVATE KEY":
-		// Package pkcs8 decrypts only PBES2. decryptKey also knows the older PKCS12 schemes, and tells a
-		// wrong password from an unsupported scheme.
-		if key, err = pkcs8.ParsePKCS8PrivateKey(der, []byte(s.keyPassword)); err == nil {
-			break
-		}
-		if der, err = decryptKey(der, s.keyPassword); err == nil {
-			key, err = x509.ParsePKCS8PrivateKey(der)
-		} else if !errors.Is(err, errKeyPassword) {
-			err = s.unsupportedKeyError()
-		}
+		key, err = s.parseEncryptedKey(der)
 	default:
 		key, err = x509.ParsePKCS8PrivateKey(der)
 	}
 	s.keys = append(s.keys, key)
 	return err
+}
+
+// parseEncryptedKey decrypts and parses a PKCS8 key. Package pkcs8 decrypts only PBES2. decryptKey also knows the
+// older PKCS12 schemes, and tells a wrong password from an unsupported scheme.
+func (s *store) parseEncryptedKey(der []byte) (any, error) {
+	if key, err := pkcs8.ParsePKCS8PrivateKey(der, []byte(s.keyPassword)); err == nil {
+		return key, nil
+	}
+	decrypted, err := decryptKey(der, s.keyPassword)
+	switch {
+	case errors.Is(err, errKeyPassword):
+		return nil, err
+	case err != nil:
+		return nil, s.unsupportedKeyError()
+	}
+	return x509.ParsePKCS8PrivateKey(decrypted)
 }
 
 // decodePKCS12 reads a PKCS12 store. The library needs a MAC, and one password for both the store and its

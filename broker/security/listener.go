@@ -109,7 +109,8 @@ func (l *Listener) clientAuth(log *slog.Logger) string {
 	const key = "ssl.client.auth"
 	value := l.settings.get(key)
 	if l.Protocol.SASL() && l.settings.effectiveKey(key) == key && !strings.EqualFold(value, "none") {
-		log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", slog.String("key", l.settings.scopedKey(key)))
+		log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix",
+			slog.String("key", l.settings.scopedKey(key)))
 		return "none"
 	}
 	return value

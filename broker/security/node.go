@@ -53,13 +53,7 @@ const httpListener = "HTTP"
 // New validates the settings and loads the files that they name. It opens no connection.
 // An error about a setting is a *KeyError.
 func New(o Options) (*Node, error) {
-	o.Properties = maps.Clone(o.Properties)
-	// An empty value selects the default, except for hostCheckKey, where it turns the check off.
-	maps.DeleteFunc(o.Properties, func(key, value string) bool {
-		_, _, base := splitKey(key)
-		k, _ := findKey(base)
-		return strings.TrimSpace(value) == "" && k.Default != "" && base != hostCheckKey
-	})
+	o.Properties = withoutEmptyValues(o.Properties)
 	s := settings{props: o.Properties}
 	n := &Node{options: o}
 
@@ -82,30 +76,55 @@ func New(o Options) (*Node, error) {
 		n.Listeners = append(n.Listeners, l)
 	}
 
-	// name is whichever of the two listeners gives its settings to the peer listener.
-	name, mechanismKey := peerListenerOf(controller, interBroker, inUse)
-	if n.Peer, err = newPeer(settings{props: o.Properties, listener: name}, inUse[name], mechanismKey, o); err != nil {
+	if err := n.configurePeer(controller, interBroker, inUse); err != nil {
 		return nil, err
-	}
-	// If the peer listener has the inter-broker listener's settings while the controller listener is
-	// explicitly PLAINTEXT, dedicated controllers may accept only plaintext.
-	declared, _ := o.Properties.Protocol(controller)
-	hasMixedListeners := name != controller && declared == Plaintext
-	if err := n.Peer.configurePlaintextControllers(s, hasMixedListeners, o); err != nil {
-		return nil, err
-	}
-	// The peer listener bypasses ACLs. If clients authenticate and ACLs are enforced, it may be plaintext
-	// only because the configuration says so, and not by default.
-	_, hasExplicitProtocol := o.Properties.Protocol(name)
-	enforcesACLs := n.Authenticates() && s.get("authorizer.class.name") != ""
-	if o.Clustered && enforcesACLs && !hasExplicitProtocol {
-		return nil, s.errorf("listener.security.protocol.map", "an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
 	}
 
 	if inUse[httpListener].TLS() {
 		n.httpTLS, err = n.HTTPTLS()
 	}
 	return n, err
+}
+
+// configurePeer sets n.Peer from the settings of Kafka's controller listener or inter-broker listener, whose names it
+// takes. The client listeners must be configured first.
+func (n *Node) configurePeer(controller, interBroker string, inUse map[string]Protocol) (err error) {
+	o := n.options
+	s := settings{props: o.Properties}
+
+	// name is whichever of the two listeners gives its settings to the peer listener.
+	name, mechanismKey := peerListenerOf(controller, interBroker, inUse)
+	if n.Peer, err = newPeer(settings{props: o.Properties, listener: name}, inUse[name], mechanismKey, o); err != nil {
+		return err
+	}
+	// If the peer listener has the inter-broker listener's settings while the controller listener is
+	// explicitly PLAINTEXT, dedicated controllers may accept only plaintext.
+	declared, _ := o.Properties.Protocol(controller)
+	hasMixedListeners := name != controller && declared == Plaintext
+	if err := n.Peer.configurePlaintextControllers(s, hasMixedListeners, o); err != nil {
+		return err
+	}
+	// The peer listener bypasses ACLs. If clients authenticate and ACLs are enforced, it may be plaintext
+	// only because the configuration says so, and not by default.
+	_, hasExplicitProtocol := o.Properties.Protocol(name)
+	enforcesACLs := n.Authenticates() && s.get("authorizer.class.name") != ""
+	if o.Clustered && enforcesACLs && !hasExplicitProtocol {
+		return s.errorf("listener.security.protocol.map",
+			"an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
+	}
+	return nil
+}
+
+// withoutEmptyValues returns a copy of props in which an empty value gives way to the key's default. The exception is
+// hostCheckKey, where an empty value turns the check off.
+func withoutEmptyValues(props Properties) Properties {
+	props = maps.Clone(props)
+	maps.DeleteFunc(props, func(key, value string) bool {
+		_, _, base := splitKey(key)
+		k, _ := findKey(base)
+		return strings.TrimSpace(value) == "" && k.Default != "" && base != hostCheckKey
+	})
+	return props
 }
 
 // protocolsInUse validates listener.security.protocol.map and returns the protocol of each client listener

@@ -58,7 +58,11 @@ func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nod
 	if err != nil {
 		return nil, err
 	}
-	c := &nodeCredentials{login: nodeLogin{mechanism: s.mechanism, user: self.user}, mechanisms: []sasl.Mechanism{current}, nextMechanism: map[string]int{}}
+	c := &nodeCredentials{
+		login:         nodeLogin{mechanism: s.mechanism, user: self.user},
+		mechanisms:    []sasl.Mechanism{current},
+		nextMechanism: map[string]int{},
+	}
 	if self.user != "" {
 		c.login.passwords = []string{self.password}
 	}
@@ -109,7 +113,8 @@ func (c *nodeCredentials) authenticate(ctx context.Context, conn net.Conn, host 
 		return fmt.Errorf("the peer rejects the password of %s; %s", c.login.user, rotationAdvice)
 	}
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("the peer closed the connection during the login of %s; if the nodes' passwords differ, its log says so", c.login.user)
+		return fmt.Errorf("the peer closed the connection during the login of %s; if the nodes' passwords differ, its log says so",
+			c.login.user)
 	}
 	return err
 }

@@ -69,7 +69,11 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 	p = &Peer{Listener: l, dialPlaintext: mode == "accept"}
 	// The gate's Nodes are the principals that count as nodes. Any other principal may log in here as a client,
 	// but only if ACLs deny by default and so limit what it can do.
-	l.gate = gate.Gate{NodesOnly: !o.DeniesByDefault && protocol != Plaintext, Nodes: splitList(s.get("pawl.peer.principals"), ";"), SuperUsers: o.SuperUsers}
+	l.gate = gate.Gate{
+		NodesOnly:  !o.DeniesByDefault && protocol != Plaintext,
+		Nodes:      splitList(s.get("pawl.peer.principals"), ";"),
+		SuperUsers: o.SuperUsers,
+	}
 	l.AllowPlaintext = mode != "require"
 	if protocol != Plaintext {
 		l.CheckPeer = l.gate.CheckNode

@@ -34,7 +34,8 @@ func newPlainVerifier(s settings, options Properties, node nodeLogin, log *slog.
 		log.Warn("the JAAS options password and user_" + node.user + " differ, and both admit peers; change them together")
 	}
 	if len(v.users) == 0 && node.user == "" {
-		return nil, s.errorf(s.scopedKey("sasl.jaas.config"), `PLAIN needs users, as in: %s required user_alice="password";`, moduleClass(plainMechanism))
+		return nil, s.errorf(s.scopedKey("sasl.jaas.config"),
+			`PLAIN needs users, as in: %s required user_alice="password";`, moduleClass(plainMechanism))
 	}
 	return v, nil
 }

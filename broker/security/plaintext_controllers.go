@@ -36,7 +36,8 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 		if p.Listener.Protocol == Plaintext && !o.BrokerOnly {
 			return nil // a dedicated controller that shares its brokers' settings
 		}
-		return s.errorf(plaintextControllersKey, "needs process.roles=broker, a secure inter-broker listener, and a controller listener that is mapped to PLAINTEXT")
+		return s.errorf(plaintextControllersKey,
+			"needs process.roles=broker, a secure inter-broker listener, and a controller listener that is mapped to PLAINTEXT")
 	case choice == "" && p.mayHavePlaintextControllers && s.props["pawl.peer.security.mode"] == "":
 		return s.errorf(plaintextControllersKey, "required, because the inter-broker listener is secure and the controller listener is PLAINTEXT. "+
 			"Set it to false if the controllers are brokers too. Set it to true for dedicated plaintext controllers, at this risk: %s", plaintextRisk)
@@ -47,7 +48,17 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 	case choice != "true":
 		return nil
 	}
-	// A single address becomes a range of one.
+	if err := p.addPlaintextSources(s); err != nil {
+		return err
+	}
+	p.UsePlaintextWith(o.Controllers)
+	o.Log.Warn("the controllers connect in plaintext, without authentication",
+		slog.String("controllers", strings.Join(o.Controllers, ",")), slog.String("risk", plaintextRisk))
+	return nil
+}
+
+// addPlaintextSources parses pawl.peer.plaintext.sources. A single address becomes a range of one.
+func (p *Peer) addPlaintextSources(s settings) error {
 	for _, source := range s.getList(plaintextSourcesKey) {
 		prefix, err := netip.ParsePrefix(source)
 		if addr, addrErr := netip.ParseAddr(source); addrErr == nil {
@@ -58,8 +69,6 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 		}
 		p.plaintextSources = append(p.plaintextSources, prefix)
 	}
-	p.UsePlaintextWith(o.Controllers)
-	o.Log.Warn("the controllers connect in plaintext, without authentication", slog.String("controllers", strings.Join(o.Controllers, ",")), slog.String("risk", plaintextRisk))
 	return nil
 }
 

@@ -58,7 +58,11 @@ func (e *endpoint) read(ctx context.Context, form url.Values, client userPasswor
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		req.SetBasicAuth(client.user, client.password)
 	}
-	transport := http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: e.tls.clientConfig(e.url.Hostname()), DisableKeepAlives: true}
+	transport := http.Transport{
+		Proxy:             http.ProxyFromEnvironment,
+		TLSClientConfig:   e.tls.clientConfig(e.url.Hostname()),
+		DisableKeepAlives: true,
+	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return nil, err

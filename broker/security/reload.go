@@ -104,7 +104,11 @@ func (r *reloader) load(old *loadedStore) (*loadedStore, error) {
 	if old != nil && old.digest == loaded.digest {
 		return old, nil
 	}
-	s := store{password: r.settings.get("ssl." + r.kind + ".password"), keyPassword: r.settings.get("ssl.key.password"), isKeyStore: r.kind == "keystore"}
+	s := store{
+		password:    r.settings.get("ssl." + r.kind + ".password"),
+		keyPassword: r.settings.get("ssl.key.password"),
+		isKeyStore:  r.kind == "keystore",
+	}
 	if len(r.paths) > 0 {
 		s.path = r.paths[len(r.paths)-1] // the key's, if the certificate has its own file
 	}

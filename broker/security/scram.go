@@ -180,51 +180,70 @@ func (v *scramVerifier) verifyPassword(user, password string) (Identity, error) 
 	return u.authenticate("", func(i int) bool { return err == nil && hmac.Equal(got.StoredKey, u.credentials[i].StoredKey) })
 }
 
-// begin returns an exchange of two messages: client-first, which names the user, and client-final, which has
+func (v *scramVerifier) begin() Exchange {
+	e := &scramExchange{verifier: v, nonce: rand.Text()}
+	return e.step
+}
+
+// scramExchange is one login. It takes two messages: client-first, which names the user, and client-final, which has
 // the proof. The library checks one credential per conversation, so the exchange runs one conversation for
 // each of the user's credentials. They share the salt and the nonce, so they send the same challenge and
 // differ only in the proof that they accept.
-func (v *scramVerifier) begin() Exchange {
-	var (
-		user          scramUser
-		conversations []*scram.ServerConversation
-	)
-	nonce := rand.Text()
-	// open starts conversation i with the client-first message, and returns the challenge. Conversation 0
-	// also sets user, once the library has parsed the name.
-	open := func(i int, first string) (string, error) {
-		server, _ := v.hash.NewServer(func(name string) (scram.StoredCredentials, error) { // never fails
-			if i == 0 {
-				user = v.lookUpUser(name)
-			}
-			c := user.credentials[i]
-			return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
-		})
-		conversations = append(conversations, server.WithNonceGenerator(func() string { return nonce }).NewConversation())
-		return conversations[i].Step(first)
+type scramExchange struct {
+	verifier      *scramVerifier
+	nonce         string
+	user          scramUser
+	conversations []*scram.ServerConversation // in the order of user.credentials; nil before the first message
+}
+
+func (e *scramExchange) step(message []byte) ([]byte, Identity, error) {
+	if e.conversations == nil {
+		challenge, err := e.handleClientFirst(string(message))
+		return challenge, Identity{}, err
 	}
-	return func(message []byte) (challenge []byte, id Identity, err error) {
-		var response string
-		if conversations == nil {
-			// This is the client-first message. The first conversation looks up the user's credentials.
-			response, err = open(0, string(message))
-			for i := 1; i < len(user.credentials) && err == nil; i++ {
-				response, err = open(i, string(message))
-			}
-			if err != nil {
-				return nil, id, ErrCredentials // the library's errors quote the message
-			}
-			return []byte(response), id, nil
+	return e.handleClientFinal(string(message))
+}
+
+// handleClientFirst opens the conversations and returns their challenge.
+func (e *scramExchange) handleClientFirst(message string) ([]byte, error) {
+	challenge, err := e.openConversation(0, message)
+	for i := 1; i < len(e.user.credentials) && err == nil; i++ {
+		challenge, err = e.openConversation(i, message)
+	}
+	if err != nil {
+		return nil, ErrCredentials // the library's errors quote the message
+	}
+	return []byte(challenge), nil
+}
+
+// openConversation starts conversation i with the client-first message, and returns the challenge. Conversation 0
+// also sets e.user, once the library has parsed the name.
+func (e *scramExchange) openConversation(i int, clientFirst string) (string, error) {
+	lookUp := func(name string) (scram.StoredCredentials, error) {
+		if i == 0 {
+			e.user = e.verifier.lookUpUser(name)
 		}
-		// This is the client-final message. The response comes from a conversation that accepts its proof.
-		id, err = user.authenticate(conversations[0].AuthzID(), func(i int) bool {
-			final, err := conversations[i].Step(string(message))
-			if err != nil || !conversations[i].Valid() {
-				return false
-			}
-			response = final
-			return true
-		})
-		return []byte(response), id, err
+		c := e.user.credentials[i]
+		factors := scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}
+		return scram.StoredCredentials{KeyFactors: factors, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
 	}
+	server, _ := e.verifier.hash.NewServer(lookUp) // never fails
+	conversation := server.WithNonceGenerator(func() string { return e.nonce }).NewConversation()
+	e.conversations = append(e.conversations, conversation)
+	return conversation.Step(clientFirst)
+}
+
+// handleClientFinal checks the client's proof. The response comes from a conversation that accepts it.
+func (e *scramExchange) handleClientFinal(message string) ([]byte, Identity, error) {
+	var response string
+	acceptsProof := func(i int) bool {
+		final, err := e.conversations[i].Step(message)
+		if err != nil || !e.conversations[i].Valid() {
+			return false
+		}
+		response = final
+		return true
+	}
+	id, err := e.user.authenticate(e.conversations[0].AuthzID(), acceptsProof)
+	return []byte(response), id, err
 }

@@ -46,7 +46,9 @@ func matchHost(chain []*x509.Certificate, host string) error {
 	names := chain[0].DNSNames
 	// crypto/x509 does not check name constraints against those extra forms, so a constrained chain
 	// gets only the strict match.
-	constrained := slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return len(c.PermittedDNSDomains)+len(c.ExcludedDNSDomains) > 0 })
+	constrained := slices.ContainsFunc(chain, func(c *x509.Certificate) bool {
+		return len(c.PermittedDNSDomains)+len(c.ExcludedDNSDomains) > 0
+	})
 	if strictErr == nil || constrained || net.ParseIP(host) != nil {
 		return strictErr
 	}
@@ -94,7 +96,8 @@ func rejectSHA1Signatures(certs []*x509.Certificate) error {
 		usesSHA1 := c.SignatureAlgorithm == x509.SHA1WithRSA || c.SignatureAlgorithm == x509.ECDSAWithSHA1
 		selfSigned := bytes.Equal(c.RawIssuer, c.RawSubject)
 		if usesSHA1 && !selfSigned {
-			return fmt.Errorf("the certificate of %.200s is signed with SHA-1, which can be forged; sign it again with: %s", subjectOf(c), signCommand)
+			return fmt.Errorf("the certificate of %.200s is signed with SHA-1, which can be forged; sign it again with: %s",
+				subjectOf(c), signCommand)
 		}
 	}
 	return nil
@@ -104,6 +107,30 @@ func rejectSHA1Signatures(certs []*x509.Certificate) error {
 // one at peerHost, which may be empty if it is unknown. A problem that depends on the other side's settings
 // is a warning. The error, a *KeyError, means that other nodes would reject this one's certificate.
 func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error) {
+	warnings = n.checkClientListenerCertificates()
+
+	l := n.Peer.Listener
+	if l.tls == nil || !n.options.Clustered {
+		return warnings, nil
+	}
+	certs := l.tls.ownCertificates()
+	roots := l.tls.trustStore.get().pool
+	// The node presents the same certificate as a TLS client. New has verified the chain for server use and
+	// the leaf's usages, so a failure here is due to an issuer's usages.
+	if _, err := buildChain(certs, roots, x509.ExtKeyUsageClientAuth); err != nil && l.tls.base.ClientAuth != tls.NoClientCert {
+		return nil, l.settings.errorf(l.tls.keyStore.settingKey,
+			"other nodes would reject the certificate, because an issuer's extended key usage lacks clientAuth; use another issuer: %w", err)
+	}
+	if chain, err := buildChain(certs, roots, x509.ExtKeyUsageServerAuth); err == nil && l.tls.verifyHost && peerHost != "" {
+		if err := matchHost(chain, peerHost); err != nil {
+			warnings = append(warnings, fmt.Sprintf("other nodes cannot connect to this one unless their %s is empty: %v", hostCheckKey, err))
+		}
+	}
+	return warnings, nil
+}
+
+// checkClientListenerCertificates returns a warning for each client listener whose certificate Go clients would reject.
+func (n *Node) checkClientListenerCertificates() (warnings []string) {
 	for _, l := range n.Listeners {
 		if l.tls == nil {
 			continue
@@ -117,27 +144,11 @@ func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error)
 		// An unknown authority is no reason to warn, because clients may trust another one than this node
 		// does.
 		if err != nil && !errors.As(err, new(x509.UnknownAuthorityError)) {
-			warnings = append(warnings, fmt.Sprintf("pawl's commands and other Go clients will reject the certificate of listener %s: %v", l.Name, err))
+			warnings = append(warnings, fmt.Sprintf("pawl's commands and other Go clients will reject the certificate of listener %s: %v",
+				l.Name, err))
 		}
 	}
-
-	l := n.Peer.Listener
-	if l.tls == nil || !n.options.Clustered {
-		return warnings, nil
-	}
-	certs := l.tls.ownCertificates()
-	roots := l.tls.trustStore.get().pool
-	// The node presents the same certificate as a TLS client. New has verified the chain for server use and
-	// the leaf's usages, so a failure here is due to an issuer's usages.
-	if _, err := buildChain(certs, roots, x509.ExtKeyUsageClientAuth); err != nil && l.tls.base.ClientAuth != tls.NoClientCert {
-		return nil, l.settings.errorf(l.tls.keyStore.settingKey, "other nodes would reject the certificate, because an issuer's extended key usage lacks clientAuth; use another issuer: %w", err)
-	}
-	if chain, err := buildChain(certs, roots, x509.ExtKeyUsageServerAuth); err == nil && l.tls.verifyHost && peerHost != "" {
-		if err := matchHost(chain, peerHost); err != nil {
-			warnings = append(warnings, fmt.Sprintf("other nodes cannot connect to this one unless their %s is empty: %v", hostCheckKey, err))
-		}
-	}
-	return warnings, nil
+	return warnings
 }
 
 func (t *TLS) ownCertificates() []*x509.Certificate {
