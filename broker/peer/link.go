@@ -146,7 +146,8 @@ func sleep(ctx context.Context, d time.Duration) {
 // logDisconnect logs why a connection or an attempt ended. wasUp says that the handshake had completed. Attempts
 // that keep failing with the same error are logged once per logRepeatInterval.
 func (l *link) logDisconnect(err error, wasUp bool) {
-	log := l.client.log.With(slog.Int("peer", int(l.peer.ID)), slog.String("link", l.kind.String()), slog.String("address", l.peer.String()), slog.Any("err", err))
+	log := l.client.log.With(slog.Int("peer", int(l.peer.ID)), slog.String("link", l.kind.String()),
+		slog.String("address", l.peer.String()), slog.Any("err", err))
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
 		err = op.Err // without the local port, which differs each time
 	}

@@ -16,6 +16,7 @@ func (b *Broker) publishDirectoryID(ctx context.Context, log *slog.Logger) {
 		return
 	}
 	if err := b.metadataDir.WriteQuorumID(b.node.directoryID); err != nil {
-		log.Warn("cannot update directory.id in meta.properties; kafka-metadata-quorum add-controller will not find this node", slog.Any("err", err))
+		log.Warn("cannot update directory.id in meta.properties; kafka-metadata-quorum add-controller will not find this node",
+			slog.Any("err", err))
 	}
 }

@@ -97,7 +97,8 @@ func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string
 				log.Warn("bootstrap server belongs to another cluster; only a node with an empty data directory can join it",
 					slog.String("address", server.Address), slog.String("cluster", server.ClusterID))
 			case server.ClusterID == self.ClusterID && server.Node != self.Node:
-				b.host.Post(broker.Request{Request: wire.Request{Peer: server.Node, Body: &wire.QuorumMessages{From: server.Node, Address: server.Address}}})
+				empty := &wire.QuorumMessages{From: server.Node, Address: server.Address}
+				b.host.Post(broker.Request{Request: wire.Request{Peer: server.Node, Body: empty}})
 			}
 		}
 	}
@@ -109,14 +110,7 @@ func probeRounds(ctx context.Context, servers []string, peer *security.Peer, log
 	return func(yield func([]*wire.PeerHello) bool) {
 		var warnedAt time.Time
 		for backoff := minProbeBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxProbeBackoff) {
-			hellos := make([]*wire.PeerHello, len(servers))
-			errs := make([]error, len(servers))
-			var probes sync.WaitGroup
-			for i, addr := range servers {
-				probes.Go(func() { hellos[i], errs[i] = probe(ctx, addr, peer) })
-			}
-			probes.Wait()
-			hellos = slices.DeleteFunc(hellos, func(h *wire.PeerHello) bool { return h == nil })
+			hellos, errs := probeAll(ctx, servers, peer)
 			if ctx.Err() != nil {
 				return
 			}
@@ -125,7 +119,8 @@ func probeRounds(ctx context.Context, servers []string, peer *security.Peer, log
 			}
 			if len(hellos) == 0 && time.Since(warnedAt) > probeWarnInterval {
 				warnedAt = time.Now()
-				log.Warn("no bootstrap server responds; retrying (a new cluster needs controller.quorum.voters)", slog.Any("err", errors.Join(errs...)))
+				log.Warn("no bootstrap server responds; retrying (a new cluster needs controller.quorum.voters)",
+					slog.Any("err", errors.Join(errs...)))
 			}
 			select {
 			case <-ctx.Done():
@@ -133,6 +128,18 @@ func probeRounds(ctx context.Context, servers []string, peer *security.Peer, log
 			}
 		}
 	}
+}
+
+// probeAll probes the servers in parallel. It returns the responses, and for each server its error or nil.
+func probeAll(ctx context.Context, servers []string, peer *security.Peer) ([]*wire.PeerHello, []error) {
+	hellos := make([]*wire.PeerHello, len(servers))
+	errs := make([]error, len(servers))
+	var probes sync.WaitGroup
+	for i, addr := range servers {
+		probes.Go(func() { hellos[i], errs[i] = probe(ctx, addr, peer) })
+	}
+	probes.Wait()
+	return slices.DeleteFunc(hellos, func(h *wire.PeerHello) bool { return h == nil }), errs
 }
 
 // probe returns the identity of the node at a peer listener. Every release rejects a

@@ -11,6 +11,11 @@ const (
 	// maxExtraJournals bounds the spare journal files that are kept for reuse. With the default sizes, that many
 	// hold all that is written between two checkpoints.
 	maxExtraJournals = 8
+
+	// The metadata log between two snapshots may take 1/overheadDivisor of the disk, and so may the spare journal
+	// files together. One journal file may take 1/journalFileDivisor.
+	overheadDivisor    = 64
+	journalFileDivisor = 32
 )
 
 // openFileCache wraps disk in the limit pawl.disk.max.bytes and then in the file descriptor cache, and returns
@@ -26,13 +31,19 @@ func (c *Config) openFileCache(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 		}
 	}
 	if space, err := vfs.SpaceOf(disk); err == nil {
-		// The metadata log between two snapshots may take 1/64 of the disk. So may the extra journal files,
-		// which are kept for reuse.
-		share := space.Total / 64
-		c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
-		// Journal files take their space even when the logs are empty, so a small disk gets small ones.
-		c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, max(space.Total/32, minJournalFileBytes))
-		c.Storage.ExtraJournals = cmp.Or(c.Storage.ExtraJournals, min(share/max(c.Storage.JournalFileBytes, 1), maxExtraJournals))
+		c.scaleToDisk(space.Total)
 	}
 	return vfs.NewCache(disk, c.maxOpenFilesPerDir(descriptorLimit())), disk, nil
+}
+
+// scaleToDisk limits the sizes of the metadata log and the journal to their shares of a disk.
+func (c *Config) scaleToDisk(totalBytes int64) {
+	share := totalBytes / overheadDivisor
+	c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
+
+	// Journal files take their space even when the logs are empty, so a small disk gets small ones.
+	maxFileBytes := max(totalBytes/journalFileDivisor, minJournalFileBytes)
+	c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, maxFileBytes)
+	filesInShare := share / max(c.Storage.JournalFileBytes, 1)
+	c.Storage.ExtraJournals = cmp.Or(c.Storage.ExtraJournals, min(filesInShare, maxExtraJournals))
 }

@@ -42,9 +42,11 @@ func (b *Broker) clientOptions(hello wire.PeerHello) []kgo.Opt {
 func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerHello) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+	isLocal := b.peers.listener == nil || addr == b.peers.self.Address || addr == joinAddress(localHost, localPort)
 	switch {
-	case b.peers.listener == nil || addr == b.peers.self.Address || addr == joinAddress(localHost, localPort):
-		conn, err = b.server.ConnectLocal(wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: b.node.self}, localHost, localPort, b.host.Post)
+	case isLocal:
+		self := wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: b.node.self}
+		conn, err = b.server.ConnectLocal(self, localHost, localPort, b.host.Post)
 	case b.isPeerAddress(addr):
 		conn, err = b.machine.dialPeer(ctx, addr, b.security.Peer)
 	case hello.Node == transport.DelegatedClient: // an ordinary connection would not be the user's

@@ -28,7 +28,7 @@ type Listener struct {
 // clientListeners returns Listeners, or else one PLAINTEXT listener on Listen. A dedicated controller may
 // have none.
 func (c *Config) clientListeners() []Listener {
-	if len(c.Listeners) > 0 || c.Listen == "" && c.Node.Role == metadata.ControllerRole {
+	if len(c.Listeners) > 0 || (c.Listen == "" && c.Node.Role == metadata.ControllerRole) {
 		return c.Listeners
 	}
 	l := Listener{Name: string(security.Plaintext), Listen: c.Listen}
@@ -76,14 +76,25 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 		if err != nil {
 			return fmt.Errorf("cannot advertise %s to clients: %w; set --advertise", l.Listen, err)
 		}
-		endpoints = append(endpoints, listeners.Endpoint{Name: bound.Security.Name, Host: bound.Host, Port: bound.Port, Plaintext: bound.Security.Protocol == security.Plaintext})
+		endpoints = append(endpoints, listeners.Endpoint{
+			Name:      bound.Security.Name,
+			Host:      bound.Host,
+			Port:      bound.Port,
+			Plaintext: bound.Security.Protocol == security.Plaintext,
+		})
 	}
 
+	cfg.setRegisteredAddresses(endpoints, singleNode)
+	return nil
+}
+
+// setRegisteredAddresses sets in c.Node the addresses that the node registers for its client listeners.
+func (c *Config) setRegisteredAddresses(endpoints []listeners.Endpoint, singleNode bool) {
 	// A single node with several listeners registers no address. Its Metadata responses have the
 	// address of the listener that the client connected to.
 	if len(endpoints) == 0 || (singleNode && len(endpoints) > 1) {
-		cfg.Node.Host, cfg.Node.Port = "", 0
-		return nil
+		c.Node.Host, c.Node.Port = "", 0
+		return
 	}
 	// The registration has one main address, and in a cluster also the list of all listeners. Nodes of older
 	// releases give the main one to their plaintext clients, so prefer a plaintext listener to the first.
@@ -91,11 +102,10 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 	if i := slices.IndexFunc(endpoints, func(e listeners.Endpoint) bool { return e.Plaintext }); i >= 0 {
 		registered = endpoints[i]
 	}
-	cfg.Node.Host, cfg.Node.Port = registered.Host, registered.Port
+	c.Node.Host, c.Node.Port = registered.Host, registered.Port
 	if !singleNode {
-		cfg.Node.Membership.Listeners = listeners.Encode(endpoints)
+		c.Node.Membership.Listeners = listeners.Encode(endpoints)
 	}
-	return nil
 }
 
 // advertisedAddress returns the address to advertise to the listener's clients. For a single node without
@@ -121,7 +131,13 @@ func (b *Broker) allListeners() []tcp.Listener {
 	if b.peers.listener == nil {
 		return *b.listeners
 	}
-	return append(slices.Clip(*b.listeners), tcp.Listener{Acceptor: b.peers.listener, Security: b.security.Peer.Listener, Self: &b.peers.self, Limits: b.limits.forAddress})
+	peerListener := tcp.Listener{
+		Acceptor: b.peers.listener,
+		Security: b.security.Peer.Listener,
+		Self:     &b.peers.self,
+		Limits:   b.limits.forAddress,
+	}
+	return append(slices.Clip(*b.listeners), peerListener)
 }
 
 // logListeners describes named and secure listeners, and warns once about unauthenticated ones.
@@ -166,7 +182,8 @@ func warnIfUnauthenticated(all []boundListener, log *slog.Logger) {
 		}
 	}
 	if len(unauthenticated) > 0 {
-		log.Warn("listeners beyond loopback accept unauthenticated connections; see docs/security.md", append(attrs, slog.String("open", strings.Join(unauthenticated, ",")))...)
+		attrs = append(attrs, slog.String("open", strings.Join(unauthenticated, ",")))
+		log.Warn("listeners beyond loopback accept unauthenticated connections; see docs/security.md", attrs...)
 	}
 }
 

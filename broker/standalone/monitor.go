@@ -215,7 +215,10 @@ func (b *Broker) hostReport() (r health.HostReport) {
 	}
 	for _, c := range b.Security().Certificates() {
 		store := fmt.Sprintf("the %s of listener %s", c.Store, c.Listener)
-		r.Certificates = append(r.Certificates, health.Certificate{Name: fmt.Sprintf("%q in %s", c.Subject, store), NotAfter: c.NotAfter.UnixMilli()})
+		r.Certificates = append(r.Certificates, health.Certificate{
+			Name:     fmt.Sprintf("%q in %s", c.Subject, store),
+			NotAfter: c.NotAfter.UnixMilli(),
+		})
 		if c.ReloadError != "" {
 			r.Problems = append(r.Problems, health.Problem{Kind: health.CertificateExpiry, Text: store + " cannot be reloaded", Cause: c.ReloadError,
 				NextStep: "correct the file before the next restart; its previous content is still in use"})

@@ -27,7 +27,8 @@ func checkReachability(ctx context.Context, log *slog.Logger, advertised map[str
 			continue
 		}
 		if err := probeAddress(limited, addr, controllers); err != nil && ctx.Err() == nil {
-			log.Warn("advertised address may be unreachable", slog.String("listener", listener), slog.String("address", addr), slog.Any("err", err))
+			log.Warn("advertised address may be unreachable",
+				slog.String("listener", listener), slog.String("address", addr), slog.Any("err", err))
 		}
 	}
 }
@@ -44,7 +45,8 @@ func probeAddress(ctx context.Context, addr string, controllers []wire.Peer) err
 	}
 	for _, p := range controllers {
 		if !isLoopbackHost(ctx, p.Host) {
-			return fmt.Errorf("it is a loopback address, but the controller at %s is on another host", net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))))
+			return fmt.Errorf("it is a loopback address, but the controller at %s is on another host",
+				net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))))
 		}
 	}
 	return nil

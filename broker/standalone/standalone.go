@@ -181,12 +181,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		}
 	}
 
-	attrs := []any{slog.Int("node", int(cfg.Node.ID)), slog.String("cluster", b.metadataDir.ClusterID),
-		slog.String("listener", b.Addr()), slog.String("data_dir", strings.Join(cfg.dirPaths(), ",")), slog.Bool("first_start", b.metadataDir.First)}
-	if b.peers.client != nil {
-		attrs = append(attrs, cfg.Cluster.logAttr(b.peers.listener))
-	}
-	log.Info("starting", attrs...)
+	b.logStarting(&cfg, log)
 	b.dirs.logRepairs(log)
 	if b.monitor, err = newMonitorHost(&cfg.Node, b.dirs.all[0].uncached, log); err != nil {
 		return err
@@ -212,6 +207,20 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	})
 	go b.run(cfg, log)
 	return nil
+}
+
+func (b *Broker) logStarting(cfg *Config, log *slog.Logger) {
+	attrs := []any{
+		slog.Int("node", int(cfg.Node.ID)),
+		slog.String("cluster", b.metadataDir.ClusterID),
+		slog.String("listener", b.Addr()),
+		slog.String("data_dir", strings.Join(cfg.dirPaths(), ",")),
+		slog.Bool("first_start", b.metadataDir.First),
+	}
+	if b.peers.client != nil {
+		attrs = append(attrs, cfg.Cluster.logAttr(b.peers.listener))
+	}
+	log.Info("starting", attrs...)
 }
 
 // startPeers opens the peer listener and prepares the outbound connections to other nodes.

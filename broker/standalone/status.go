@@ -136,7 +136,8 @@ func restartRisks(self metadata.NodeID, status Status, image metadata.Image, vot
 		}
 	}
 	if isVoter && len(voters) > 1 && otherActiveVoters < len(voters)/2+1 {
-		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which is not a majority", otherActiveVoters, len(voters)))
+		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which is not a majority",
+			otherActiveVoters, len(voters)))
 	}
 	for p := range image.PartitionsOf(self) {
 		if len(reasons) >= limit {

@@ -118,42 +118,29 @@ func (c *conn) setUpSecurity(host string) error {
 		c.addressLimit, _ = c.listener.limitsOf(c.address)
 	}
 
-	// A secure peer listener may also admit plaintext, from all nodes or from some addresses. Peek at the
-	// frame length and the two bytes of the API key to tell which this connection uses.
+	// A secure peer listener may also admit plaintext, from all nodes or from some addresses.
 	if cfg.AllowPlaintext || cfg.PlaintextFrom != nil {
-		start, err := c.in.Peek(wire.PrefixSize + 2)
+		plaintext, err := c.startsWithPlaintextHello()
 		if err != nil {
 			return err
 		}
-		// A plaintext peer begins with a PeerHello frame, whose length starts with a zero byte. A TLS record
-		// never does, and SASL begins with another key.
-		plaintext := start[0] == 0 && int16(binary.BigEndian.Uint16(start[wire.PrefixSize:])) == new(wire.PeerHello).Key()
 		if plaintext {
 			c.plaintextPeer = cfg.AllowPlaintext || cfg.PlaintextFrom(c.address)
 			if c.plaintextPeer {
 				return nil
 			}
-			return fmt.Errorf("%w: a node connects in plaintext from an address that is neither a controller's nor in pawl.peer.plaintext.sources", transport.ErrAuthentication)
+			return fmt.Errorf("%w: a node connects in plaintext from an address that is neither a controller's nor in pawl.peer.plaintext.sources",
+				transport.ErrAuthentication)
 		}
 		raw = peekedConn{raw, c.in}
 	}
 
 	var principal wire.Principal
 	if cfg.Protocol.TLS() {
-		accepted, err := cfg.Handshake(raw)
-		// A client that only tests the port and disconnects, or a shutdown of the listener, does not count as
-		// a failed login.
+		accepted, err := c.startTLS(raw)
 		if err != nil {
-			if errors.Is(err, io.EOF) || c.stopping.Load() {
-				return err
-			}
-			c.claimedPrincipal = security.ClaimedPrincipal(err)
-			return fmt.Errorf("%w: TLS: %w", transport.ErrAuthentication, err)
+			return err
 		}
-		// From here on all I/O goes through TLS.
-		c.stream = accepted.Conn
-		c.in = bufio.NewReaderSize(accepted.Conn, readBufferBytes)
-		c.tcp = nil // keeps the writer from using sendfile
 		principal = wire.Principal(accepted.Principal)
 		// Without a configured address, advertise the name that the client asked for (SNI) instead of the
 		// local IP address, which the certificate may not list.
@@ -174,6 +161,37 @@ func (c *conn) setUpSecurity(host string) error {
 	return nil
 }
 
+// startTLS runs the TLS handshake on raw, and makes all further I/O go through TLS.
+func (c *conn) startTLS(raw net.Conn) (security.Accepted, error) {
+	accepted, err := c.listener.Security.Handshake(raw)
+	if err != nil {
+		// A client that only tests the port and disconnects, or a shutdown of the listener, does not count as
+		// a failed login.
+		if errors.Is(err, io.EOF) || c.stopping.Load() {
+			return accepted, err
+		}
+		c.claimedPrincipal = security.ClaimedPrincipal(err)
+		return accepted, fmt.Errorf("%w: TLS: %w", transport.ErrAuthentication, err)
+	}
+	c.stream = accepted.Conn
+	c.in = bufio.NewReaderSize(accepted.Conn, readBufferBytes)
+	c.tcp = nil // keeps the writer from using sendfile
+	return accepted, nil
+}
+
+// startsWithPlaintextHello peeks at the frame length and the API key to tell whether the connection is a plaintext
+// peer's. That begins with a PeerHello frame, whose length starts with a zero byte. A TLS record never does, and SASL
+// begins with another key.
+func (c *conn) startsWithPlaintextHello() (bool, error) {
+	const apiKeyBytes = 2
+	start, err := c.in.Peek(wire.PrefixSize + apiKeyBytes)
+	if err != nil {
+		return false, err
+	}
+	apiKey := int16(binary.BigEndian.Uint16(start[wire.PrefixSize:]))
+	return start[0] == 0 && apiKey == new(wire.PeerHello).Key(), nil
+}
+
 const maxHostBytes = 255
 
 // beginSASL starts a SASL exchange of package security, and adapts it for the state machine. previous is
@@ -182,7 +200,12 @@ func (c *conn) beginSASL(mechanism string, previous wire.Principal) transport.SA
 	exchange := c.listener.Security.Begin(mechanism, string(previous))
 	return func(message []byte) (transport.SASLStep, error) {
 		challenge, id, err := exchange(message)
-		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), ClientErr: id.NotClient, Provisional: id.Provisional}
+		step := transport.SASLStep{
+			Challenge:   challenge,
+			Principal:   wire.Principal(id.Principal),
+			ClientErr:   id.NotClient,
+			Provisional: id.Provisional,
+		}
 		c.claimedPrincipal = cmp.Or(id.Principal, security.ClaimedPrincipal(err))
 		// The state machine counts the session's lifetime from lastRead, which is out of date if the exchange
 		// has blocked. The lifetime is at least 1 ms, because zero would mean unlimited.

@@ -187,7 +187,15 @@ func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, endpoint transp
 	if addr, ok := socket.RemoteAddr().(*net.TCPAddr); ok {
 		c.address = addr.IP.String()
 	}
-	endpoint = transport.Endpoint{Self: l.Self, Listener: l.Security.Name, Host: l.Host, Port: l.Port, RemoteHost: c.address, Alloc: s.pool.get, AdmitClient: c.admitClient}
+	endpoint = transport.Endpoint{
+		Self:        l.Self,
+		Listener:    l.Security.Name,
+		Host:        l.Host,
+		Port:        l.Port,
+		RemoteHost:  c.address,
+		Alloc:       s.pool.get,
+		AdmitClient: c.admitClient,
+	}
 	// Without an advertised address, use the one that the client connected to.
 	if addr, ok := socket.LocalAddr().(*net.TCPAddr); ok && l.Port == 0 {
 		endpoint.Host, endpoint.Port = addr.IP.String(), int32(addr.Port)

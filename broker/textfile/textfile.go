@@ -116,7 +116,7 @@ type utf16Reader struct {
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	// Block only for the first character. Convert more while p has room and a whole one, which takes up to
 	// four bytes, is already buffered.
-	for u.err == nil && (u.pending.Len() == 0 || u.pending.Len() < len(p) && u.in.Buffered() >= 4) {
+	for u.err == nil && (u.pending.Len() == 0 || (u.pending.Len() < len(p) && u.in.Buffered() >= 4)) {
 		var r rune
 		if r, u.err = u.readRune(); u.err == nil {
 			u.pending.WriteRune(r)

@@ -74,7 +74,8 @@ func (c *Conn) checkPeerListenerKey() error {
 	switch {
 	case c.sasl.rawTokens: // a SASL token without a Kafka header has no API key
 	case c.controller.detected && !api.OnControllerListener(key):
-		return fmt.Errorf("%w: %s (key %d) is not served on the controller listener; use a client listener", wire.ErrUnsupportedVersion, key.Name(), key)
+		return fmt.Errorf("%w: %s (key %d) is not served on the controller listener; use a client listener",
+			wire.ErrUnsupportedVersion, key.Name(), key)
 	case key == kmsg.ApiVersions && c.phase.isHandshake():
 		c.controller.detected = true
 		c.sasl.isClient = true

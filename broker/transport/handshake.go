@@ -38,21 +38,23 @@ func (c *Conn) acceptHello(now clock.Instant) {
 	}
 	hello, reply := c.request.Body.(*wire.PeerHello), *c.endpoint.Self
 	reply.Refused = checkHello(c.endpoint.Self, hello)
-	if reply.Refused != "" {
+	switch {
+	case reply.Refused != "":
 		c.closeErr = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
 		// A joining node sends a hello without an identity to learn this node's from the response. That is a
 		// normal close, not a failed handshake.
 		if hello.ClusterID == "" && hello.Node == wire.NoPeer {
 			c.closeErr = ErrClosed
 		}
-	} else if hello.Node == InternalClient {
+	case hello.Node == InternalClient:
 		c.phase = phaseClient
 		c.context.Listener, c.context.Principal = wire.InternalListener, wire.NodePrincipal
-	} else if hello.Node == DelegatedClient {
-		if c.closeErr = c.delegate(hello); c.closeErr != nil {
+	case hello.Node == DelegatedClient:
+		c.closeErr = c.delegate(hello)
+		if c.closeErr != nil {
 			reply.Refused = c.closeErr.Error()
 		}
-	} else {
+	default:
 		// Twin tells the peer the address of another process that uses its node id.
 		reply.Twin = c.server.knownPeers.add(c, hello, now)
 		c.phase = phasePeer

@@ -199,16 +199,8 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 		events = append(events, broker.PeerDown{Peer: l.to.ID})
 	}
 
-	// Schedule the next dial.
-	delay := l.backoff
-	l.backoff = l.nextBackoff(l.backoff)
-	if errors.Is(cause, ErrHandshake) {
-		delay = l.cfg.RefusedBackoff
-	}
-	// The jitter picks a time between half of the delay and all of it.
-	jitter := time.Duration(l.rand.Int64N(int64(delay/2) + 1))
 	l.state = linkDown
-	l.deadline = addSaturating(now, delay/2+jitter)
+	l.scheduleDial(now, cause)
 
 	l.input = input{}
 	l.current, l.response = pendingCall{}, nil
@@ -216,6 +208,18 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 	l.helloDue, l.onDemand = false, false
 	l.queue.keepForReconnect()
 	return events
+}
+
+// scheduleDial sets the time of the next dial after a failure, and raises the backoff for the one after it.
+func (l *Link) scheduleDial(now clock.Instant, cause error) {
+	delay := l.backoff
+	l.backoff = l.nextBackoff(l.backoff)
+	if errors.Is(cause, ErrHandshake) {
+		delay = l.cfg.RefusedBackoff
+	}
+	// The jitter picks a time between half of the delay and all of it.
+	jitter := time.Duration(l.rand.Int64N(int64(delay/2) + 1))
+	l.deadline = addSaturating(now, delay/2+jitter)
 }
 
 func (l *Link) nextBackoff(backoff time.Duration) time.Duration {
