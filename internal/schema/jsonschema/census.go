@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file rejects schemas that the JSON Schema library would take too long to compile. A census walks the decoded
+// JSON of each document, and counts what the compiler's time depends on.
+
 // The library's compiler takes quadratic time in each of these, so they are limited before it runs.
 // Each limit is for a schema together with the imports that it uses.
 const (
@@ -20,8 +23,8 @@ const (
 	maxPointerBytes = 8 << 20
 	// maxComparisons limits the work of checking that the objects and arrays in enums differ.
 	maxComparisons = 1_000_000
-	// maxUnusualSteps limits a $ref's pointer from the first keyword that some draft lacks. The library
-	// checks such a target against the metaschema separately, even if it contains another one.
+	// maxUnusualSteps limits the result of unusualSteps for each $ref. The library checks a target below an
+	// unusual keyword against the metaschema separately, even if it contains another such target.
 	maxUnusualSteps = 12
 )
 
@@ -118,12 +121,15 @@ func (c *census) visitArray(items []any, at position) error {
 	}
 	// The metaschemas want these arrays free of duplicates, and the library's hash of composite values
 	// is easy to make collide.
-	if at.key == "enum" || at.key == "required" || at.key == "type" || at.parentKey == "dependencies" || at.parentKey == "dependentRequired" {
+	mustBeUnique := at.key == "enum" || at.key == "required" || at.key == "type" ||
+		at.parentKey == "dependencies" || at.parentKey == "dependentRequired"
+	if mustBeUnique {
 		c.comparisons += composites * (c.values - valuesBefore)
 	}
 	return nil
 }
 
+// countTarget counts a string if it is a reference, or declares a name that a reference can use.
 func (c *census) countTarget(value string, at position) error {
 	switch at.key {
 	case "$ref", "$dynamicRef", "$recursiveRef":
@@ -146,6 +152,8 @@ func (c *census) countTarget(value string, at position) error {
 	return nil
 }
 
+// unusualSteps returns the length of a $ref's JSON pointer from its first unusual keyword on. The usual ones, listed
+// below, hold subschemas in every draft. For example, "#/properties/a/$defs/b" has two such steps.
 func unusualSteps(ref string) int {
 	_, fragment, _ := strings.Cut(ref, "#")
 	pointer, _ := url.PathUnescape(fragment) // The library reports a bad escape.

@@ -6,6 +6,18 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// This file decides compatibility: whether a reader's schema accepts every value that a writer's schema allows.
+// Throughout, r is one subschema of the reader, and w is the writer's subschemas that all apply to the same value
+// (a conjunction). checkNode takes r apart:
+//
+//   - If w contains a subschema equal to r, there is nothing to prove.
+//   - If w has finitely many values, each is validated against r.
+//   - If r has parts ($ref, allOf), each must accept w. If it has branches (anyOf, oneOf), one must.
+//   - Otherwise r is a leaf, and w must imply each of its keywords.
+//
+// Where that is not enough, w is split into cases, by the branches of a union or by type, and each case is checked.
+// All work is charged to a budget of steps (spend), and c.err is set when that runs out.
+
 const (
 	maxComparisonSteps = 8_000_000
 	maxComparisonDepth = 5_000
@@ -40,8 +52,9 @@ type comparison struct {
 	equalities map[nodePair]bool
 }
 
-// goal is a pair to compare. Under "not" the schemas swap roles, but writer always has the ids of
-// the schema that reader is not from.
+// goal identifies a pair to compare, as a key of comparison.results. writer is a conjunction.key, which consists of
+// node ids. Those are unique only within one schema, and under "not" the two schemas swap roles. The key is still
+// unambiguous, because the ids are always from the schema that reader is not from.
 type goal struct {
 	reader *node
 	writer string
@@ -55,7 +68,8 @@ func compare(reader, writer *node, p policy) []schema.Incompatibility {
 	}
 	found := c.check(reader, c.conjoin(nil, writer))
 	if c.err != nil {
-		found = problemf("SCHEMA_TOO_COMPLEX", "comparing the reader with the writer exceeds the work limit; simplify their nested allOf, anyOf and oneOf")
+		found = problemf("SCHEMA_TOO_COMPLEX",
+			"comparing the reader with the writer exceeds the work limit; simplify their nested allOf, anyOf and oneOf")
 	}
 	return found.incompatibilities()
 }
@@ -84,6 +98,7 @@ func (c *comparison) check(r *node, w conjunction) problems {
 	c.depth--
 	if len(found) > 0 {
 		c.spend(visitSteps * len(found))
+		// The goals proven since g began may have assumed that g holds, so forget them.
 		for _, dependent := range c.proven[start:] {
 			delete(c.results, dependent)
 		}
@@ -93,6 +108,7 @@ func (c *comparison) check(r *node, w conjunction) problems {
 	return found
 }
 
+// reads reports whether r provably accepts every value of w.
 func (c *comparison) reads(r *node, w conjunction) bool {
 	return len(c.check(r, w)) == 0
 }
@@ -106,6 +122,7 @@ func (c *comparison) readsExactly(r, w *node) bool {
 	return result
 }
 
+// checkCases checks r against each of the cases into which a writer was split.
 func (c *comparison) checkCases(r *node, cases []conjunction) problems {
 	var found problems
 	for _, w := range cases {
@@ -172,7 +189,8 @@ func (c *comparison) checkValues(r *node, w conjunction) (found problems, decide
 	return nil, true
 }
 
-// accepts validates a value at the comparison's expense.
+// accepts validates a value against n, and charges the work to the comparison. known is false if the budget has run out
+// or a keyword cannot be evaluated.
 func (c *comparison) accepts(n *node, value any) (accepted, known bool) {
 	m := meter{stepsLeft: c.stepsLeft}
 	m.visit(n, value, 0)
@@ -193,17 +211,22 @@ func (c *comparison) checkConjunction(r *node, w conjunction) problems {
 	for _, part := range r.all {
 		found.add(c.check(part, w))
 	}
-	if !r.unevaluatedProperties.acceptsAll() && w.types()&typeObject != 0 || !r.unevaluatedItems.acceptsAll() && w.types()&typeArray != 0 {
+	limitsObjects := !r.unevaluatedProperties.acceptsAll() && w.types()&typeObject != 0
+	limitsArrays := !r.unevaluatedItems.acceptsAll() && w.types()&typeArray != 0
+	if limitsObjects || limitsArrays {
 		found.add(problemf("KEYWORD_NOT_COMPARABLE",
 			"the reader combines unevaluatedProperties or unevaluatedItems with other subschemas, and differs from the writer"))
 	}
 	return found
 }
 
+// checkUnion checks a reader's anyOf or oneOf. If no branch accepts w, it includes the problems of the branch with the
+// fewest.
 func (c *comparison) checkUnion(r *node, w conjunction) problems {
 	if r.exclusive && branchesShareType(r, w.types()) {
 		isAnyOf := func(n *node) bool { return len(n.branches) > 1 && !n.exclusive }
-		if c.policy == exact || w.has(isAnyOf) && !w.has(func(n *node) bool { return n.exclusive }) {
+		isOneOf := func(n *node) bool { return n.exclusive }
+		if c.policy == exact || w.has(isAnyOf) && !w.has(isOneOf) {
 			return problemf("COMBINED_TYPE_CHANGED", "the reader's oneOf rejects a value that matches several branches, which the writer may allow")
 		}
 	}
@@ -212,7 +235,7 @@ func (c *comparison) checkUnion(r *node, w conjunction) problems {
 	}
 	// Looking for an unchanged branch first keeps large unions cheap.
 	for _, branch := range r.branches {
-		for len(branch.all) == 1 && !branch.hasUnevaluated() {
+		for len(branch.all) == 1 && !branch.hasUnevaluated() { // unwrap a plain $ref
 			c.spend(1)
 			branch = branch.all[0]
 		}
@@ -259,6 +282,8 @@ func typeChange(reader, writer typeSet) string {
 	return "TYPE_CHANGED"
 }
 
+// checkLeaf checks the types of a reader without parts or branches, and then its keywords for each type that both sides
+// allow.
 func (c *comparison) checkLeaf(r *node, w conjunction) problems {
 	var found problems
 	if w.types()&^r.types != 0 {
@@ -286,12 +311,15 @@ func (c *comparison) checkLeaf(r *node, w conjunction) problems {
 
 // checkNot requires the writer to exclude at least what the reader excludes.
 func (c *comparison) checkNot(r *node, w conjunction) problems {
-	if r.not == nil || r.not.types&w.types() == 0 || w.has(func(n *node) bool { return n.not != nil && c.readsExactly(n.not, r.not) }) {
+	excludesAsMuch := func(n *node) bool { return n.not != nil && c.readsExactly(n.not, r.not) }
+	if r.not == nil || r.not.types&w.types() == 0 || w.has(excludesAsMuch) {
 		return nil
 	}
 	return problemf("NOT_TYPE_EXTENDED", `the reader's "not" excludes values that the writer may allow`)
 }
 
+// checkConditional checks the reader's "then" and "else". Each must accept all of w, unless the writer has the same
+// "if", in which case its own "then" and "else" narrow w first.
 func (c *comparison) checkConditional(r *node, w conjunction) problems {
 	if r.condition == nil {
 		return nil
@@ -299,7 +327,8 @@ func (c *comparison) checkConditional(r *node, w conjunction) problems {
 	whenTrue, whenFalse := w, w
 	for _, n := range w {
 		if c.equal(r.condition, n.condition) {
-			whenTrue, whenFalse = c.conjoin(whenTrue, n.condition, n.then), c.conjoin(whenFalse, n.otherwise)
+			whenTrue = c.conjoin(whenTrue, n.condition, n.then)
+			whenFalse = c.conjoin(whenFalse, n.otherwise)
 		}
 	}
 	var details problems

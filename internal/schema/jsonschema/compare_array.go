@@ -2,6 +2,7 @@ package jsonschema
 
 import "fmt"
 
+// checkArray returns the reasons why the reader r rejects arrays that the writer w allows.
 func (c *comparison) checkArray(r *node, w conjunction) problems {
 	itemCount := func(n *node) countRange { return n.itemCount }
 	found := checkCounts(r, w, "Items", itemCount)
@@ -10,12 +11,14 @@ func (c *comparison) checkArray(r *node, w conjunction) problems {
 	}
 	found.add(c.checkContains(r, w))
 
+	// Compare the items by index. A schema has a subschema for each index of its prefix (a tuple), and one for the rest.
 	writerPrefix := 0
 	for _, n := range w {
 		writerPrefix = max(writerPrefix, len(n.prefixItems))
 	}
 	// The index after both tuples stands for all later ones.
-	rest, maxItems := max(writerPrefix, len(r.prefixItems)), w.counts(itemCount).max
+	rest := max(writerPrefix, len(r.prefixItems))
+	maxItems := w.counts(itemCount).max
 	for i := 0; i <= rest && i < maxItems && c.err == nil; i++ {
 		item := c.conjoin(nil, w.collect(func(n *node) *node { return n.item(i) })...)
 		if item.types() == 0 {
@@ -25,12 +28,14 @@ func (c *comparison) checkArray(r *node, w conjunction) problems {
 		if len(itemProblems) == 0 {
 			continue
 		}
+		// If an item was added or removed, report that instead of the details.
 		step := fmt.Sprintf("[%d]", i)
 		switch {
 		case i == rest:
 			step = "[*]"
 			if r.additionalItems == nothing {
-				itemProblems = problemf("ADDITIONAL_ITEMS_REMOVED", "the reader accepts at most %d items, but the writer allows more", len(r.prefixItems))
+				itemProblems = problemf("ADDITIONAL_ITEMS_REMOVED",
+					"the reader accepts at most %d items, but the writer allows more", len(r.prefixItems))
 			}
 		case i >= writerPrefix && item.acceptsAll():
 			itemProblems = problemf("ITEM_ADDED_TO_OPEN_CONTENT_MODEL", "the reader constrains this item, but the writer allows any value for it")
@@ -42,8 +47,9 @@ func (c *comparison) checkArray(r *node, w conjunction) problems {
 	return found
 }
 
-// checkContains needs a writer's "contains" that matches no more items than the reader's for the
-// minimum, and one that matches no fewer for the maximum.
+// checkContains checks that the writer's arrays have enough, and few enough, items that match the reader's "contains".
+// The writer guarantees the minimum if it requires as many items of a subschema that is no wider. It guarantees the
+// maximum if it allows no more items of a subschema that is no narrower.
 func (c *comparison) checkContains(r *node, w conjunction) problems {
 	enough := r.containsCount.min == 0 || w.has(func(n *node) bool {
 		return n.containsCount.min >= r.containsCount.min && c.reads(r.contains, c.conjoin(nil, n.contains))

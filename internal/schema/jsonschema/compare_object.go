@@ -2,6 +2,11 @@ package jsonschema
 
 import "slices"
 
+// checkObject returns the reasons why the reader r rejects objects that the writer w allows. It compares properties in
+// three groups: those that either side declares by name, the others that match a pattern of the reader, and the rest.
+//
+// The kinds of problem name a schema's content model. That is open if undeclared properties may have any value, closed
+// if they are forbidden, and otherwise partially open.
 func (c *comparison) checkObject(r *node, w conjunction) problems {
 	found := checkCounts(r, w, "Properties", func(n *node) countRange { return n.propertyCount })
 	found.add(c.checkRequired(r, w))
@@ -47,8 +52,10 @@ func (c *comparison) checkRequired(r *node, w conjunction) problems {
 		if c.err != nil || len(found) == maxProblems {
 			break
 		}
-		if !w.requires(name) && !(r.defaulted[name] && c.policy != exact) {
-			missing := problemf("REQUIRED_ATTRIBUTE_ADDED", "the reader requires this property and has no default for it, but the writer does not require it")
+		usesDefault := r.defaulted[name] && c.policy != exact
+		if !w.requires(name) && !usesDefault {
+			missing := problemf("REQUIRED_ATTRIBUTE_ADDED",
+				"the reader requires this property and has no default for it, but the writer does not require it")
 			found.add(missing.under(propertyStep(name)))
 		}
 	}
@@ -93,6 +100,7 @@ func (c *comparison) checkProperty(r *node, w conjunction, name string) problems
 	for _, p := range r.patternProperties {
 		matches := c.matchesName(p.pattern, name)
 		covered = covered || matches
+		// A pattern that cannot be evaluated may match. If the writer has it too, checkPatternProperty compares the two.
 		mayMatch := p.pattern.compiled == nil && !w.has(func(n *node) bool { return c.patternSchema(n, p.pattern) != nil })
 		if matches || mayMatch {
 			found.add(c.check(p.schema, written))
@@ -135,7 +143,8 @@ func (c *comparison) removedProperty(r *node, written conjunction, required bool
 	if c.policy == lenient && !required {
 		return nil
 	}
-	return problemf("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL", "only the writer declares this property, and the reader's additionalProperties is false")
+	return problemf("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+		"only the writer declares this property, and the reader's additionalProperties is false")
 }
 
 // patternSchema returns the subschema that n has for the same pattern, or nil.
@@ -170,12 +179,15 @@ func (c *comparison) checkAdditionalProperties(r *node, w conjunction) problems 
 	if r.additionalProperties == nothing {
 		return problemf("ADDITIONAL_PROPERTIES_REMOVED", "the reader's additionalProperties is false, but the writer allows undeclared properties")
 	}
-	found := problemf("ADDITIONAL_PROPERTIES_NARROWED", "the reader's additionalProperties rejects values that the writer allows for undeclared properties")
+	found := problemf("ADDITIONAL_PROPERTIES_NARROWED",
+		"the reader's additionalProperties rejects values that the writer allows for undeclared properties")
 	found.add(details)
 	return found
 }
 
-// checkUndeclared needs one node of w whose additionalProperties and relevant patternProperties r reads.
+// checkUndeclared checks that r accepts the values of the writer's undeclared properties. It is enough that one node of
+// w guarantees that: r must accept that node's additionalProperties, and each of its patternProperties that is not
+// irrelevant.
 func (c *comparison) checkUndeclared(r *node, w conjunction, irrelevant func(*pattern) bool) problems {
 	var found problems
 	for _, n := range w {
@@ -193,6 +205,8 @@ func (c *comparison) checkUndeclared(r *node, w conjunction, irrelevant func(*pa
 	return found
 }
 
+// checkPropertyNames checks that the reader's propertyNames accepts all names that the writer's does, or else each
+// declared name of a writer that allows no others.
 func (c *comparison) checkPropertyNames(r *node, w conjunction) problems {
 	if r.propertyNames == nil {
 		return nil
@@ -214,6 +228,8 @@ func (c *comparison) checkPropertyNames(r *node, w conjunction) problems {
 	return problemf("PROPERTY_NAMES_NARROWED", "the reader's propertyNames rejects names that the writer may allow")
 }
 
+// checkDependencies checks the reader's dependentRequired and dependentSchemas, for the properties that the writer
+// allows.
 func (c *comparison) checkDependencies(r *node, w conjunction) problems {
 	var found problems
 	for _, name := range sortedKeys(r.dependentRequired) {
@@ -221,27 +237,14 @@ func (c *comparison) checkDependencies(r *node, w conjunction) problems {
 		if c.err != nil || c.writerProperty(w, name).types() == 0 {
 			continue
 		}
-		guaranteed := map[string]bool{name: true}
-		for _, n := range w {
-			for _, other := range n.dependentRequired[name] {
-				c.spendOnName(other, nil)
-				guaranteed[other] = true
-			}
-		}
-		for _, other := range r.dependentRequired[name] {
-			c.spendOnName(other, w)
-			if c.err == nil && !guaranteed[other] && !w.requires(other) {
-				missing := problemf("DEPENDENCY_ARRAY_EXTENDED", "with this property the reader also requires %s, but the writer does not", quote(other))
-				found.add(missing.under(propertyStep(name)))
-				break
-			}
-		}
+		found.add(c.checkDependentRequired(r, w, name))
 	}
 	for _, name := range sortedKeys(r.dependentSchemas) {
 		if c.err != nil || c.writerProperty(w, name).types() == 0 {
 			continue
 		}
-		details := c.check(r.dependentSchemas[name], c.conjoin(w, w.collect(func(n *node) *node { return n.dependentSchemas[name] })...))
+		writerSchemas := w.collect(func(n *node) *node { return n.dependentSchemas[name] })
+		details := c.check(r.dependentSchemas[name], c.conjoin(w, writerSchemas...))
 		if len(details) > 0 {
 			narrowed := problemf("DEPENDENCY_SCHEMA_NARROWED", "with this property the reader applies a schema that rejects values of the writer")
 			found.add(narrowed.under(propertyStep(name)))
@@ -249,4 +252,23 @@ func (c *comparison) checkDependencies(r *node, w conjunction) problems {
 		}
 	}
 	return found
+}
+
+// checkDependentRequired reports the first property that the reader requires together with name, and the writer does not.
+func (c *comparison) checkDependentRequired(r *node, w conjunction, name string) problems {
+	guaranteed := map[string]bool{name: true}
+	for _, n := range w {
+		for _, other := range n.dependentRequired[name] {
+			c.spendOnName(other, nil)
+			guaranteed[other] = true
+		}
+	}
+	for _, other := range r.dependentRequired[name] {
+		c.spendOnName(other, w)
+		if c.err == nil && !guaranteed[other] && !w.requires(other) {
+			missing := problemf("DEPENDENCY_ARRAY_EXTENDED", "with this property the reader also requires %s, but the writer does not", quote(other))
+			return missing.under(propertyStep(name))
+		}
+	}
+	return nil
 }

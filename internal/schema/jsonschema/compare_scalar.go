@@ -9,16 +9,19 @@ import (
 // numberSteps is the cost of arithmetic on the largest numbers that a schema can have.
 const numberSteps = 64
 
+// checkNumber returns the reasons why the reader r rejects numbers that the writer w allows.
 func (c *comparison) checkNumber(r *node, w conjunction) problems {
 	c.spend(numberSteps * len(w))
 	var found problems
-	found.add(checkBound(r, w, "minimum", 1, func(n *node) bound { return n.minimum }))
-	found.add(checkBound(r, w, "maximum", -1, func(n *node) bound { return n.maximum }))
+	found.add(checkBound(r, w, "minimum", lowerBound, func(n *node) bound { return n.minimum }))
+	found.add(checkBound(r, w, "maximum", upperBound, func(n *node) bound { return n.maximum }))
 	if r.multipleOf == nil {
 		return found
 	}
-	divides := func(step *big.Rat) bool { return step != nil && new(big.Rat).Quo(step, r.multipleOf).IsInt() }
-	if w.has(func(n *node) bool { return divides(n.multipleOf) }) || w.types()&typeFraction == 0 && divides(big.NewRat(1, 1)) {
+	// The writer's numbers must come in steps that are multiples of the reader's. Integers come in steps of 1.
+	isMultiple := func(step *big.Rat) bool { return step != nil && new(big.Rat).Quo(step, r.multipleOf).IsInt() }
+	onlyIntegers := w.types()&typeFraction == 0
+	if w.has(func(n *node) bool { return isMultiple(n.multipleOf) }) || onlyIntegers && isMultiple(big.NewRat(1, 1)) {
 		return found
 	}
 	kind := "MULTIPLE_OF_ADDED"
@@ -29,7 +32,8 @@ func (c *comparison) checkNumber(r *node, w conjunction) problems {
 	return found
 }
 
-// checkBound compares minimums (direction 1) or maximums (direction -1).
+// checkBound checks that some node of the writer has a bound at least as tight as the reader's. direction is lowerBound
+// or upperBound.
 func checkBound(r *node, w conjunction, keyword string, direction int, boundOf func(*node) bound) problems {
 	limit := boundOf(r)
 	if limit.value == nil {
@@ -46,7 +50,7 @@ func checkBound(r *node, w conjunction, keyword string, direction int, boundOf f
 			return nil
 		}
 		change, writerHas = "INCREASED", b.String()
-		if direction < 0 {
+		if direction == upperBound {
 			change = "DECREASED"
 		}
 	}
@@ -103,6 +107,7 @@ func checkString(r *node, w conjunction) problems {
 	return found
 }
 
+// checkSame checks that, if the reader has a keyword, some node of the writer has it with the same text.
 func checkSame(r *node, w conjunction, keyword string, textOf func(*node) string) problems {
 	text := textOf(r)
 	if text == "" {

@@ -23,6 +23,8 @@ type graphBuilder struct {
 	nodes    []*node
 }
 
+// buildGraph converts a compiled schema to nodes, and returns the root. It takes two passes, because references can
+// form cycles: the first creates and links the nodes, and the second (finish) computes what depends on a node's parts.
 func buildGraph(compiled *library.Schema, anchors map[string]int, digest [sha256.Size]byte) (*node, error) {
 	b := graphBuilder{anchors: anchors, digest: digest, bySchema: map[*library.Schema]*node{}}
 	root := b.node(compiled)
@@ -100,21 +102,31 @@ func (b *graphBuilder) node(subschema any) *node {
 	}
 	replaceKeywords(s)
 	n.all = b.parts(s)
+	// A leaf treats unevaluatedProperties and unevaluatedItems as additionalProperties and additionalItems. That is
+	// wrong if other subschemas can evaluate properties or items too, so such a schema becomes a conjunction.
 	hasUnevaluated := s.UnevaluatedProperties != nil || s.UnevaluatedItems != nil
 	seesAnnotations := s.If != nil || s.Contains != nil || len(s.DependentSchemas)+len(s.Dependencies) > 0
 	if len(n.all) == 0 && !(hasUnevaluated && seesAnnotations) {
 		b.fillLeaf(n)
 		return n
 	}
+	b.fillConjunction(n)
+	return n
+}
+
+// fillConjunction completes a conjunction. It keeps the unevaluated keywords, and gets one more part: a leaf with
+// the keywords that its other parts do not cover.
+func (b *graphBuilder) fillConjunction(n *node) {
+	s := n.compiled
 	rest := *s
-	rest.Ref, rest.AllOf, rest.AnyOf, rest.OneOf, rest.UnevaluatedProperties, rest.UnevaluatedItems = nil, nil, nil, nil, nil, nil
+	rest.Ref, rest.AllOf, rest.AnyOf, rest.OneOf = nil, nil, nil, nil
+	rest.UnevaluatedProperties, rest.UnevaluatedItems = nil, nil
 	if s.Ref == nil || s.DraftVersion >= 2019 {
 		leaf := b.add(&rest)
 		b.fillLeaf(leaf)
 		n.all = append(n.all, leaf)
 	}
 	n.unevaluatedProperties, n.unevaluatedItems = b.node(s.UnevaluatedProperties), b.node(s.UnevaluatedItems)
-	return n
 }
 
 func (b *graphBuilder) list(schemas []*library.Schema) []*node {
@@ -185,8 +197,8 @@ func (b *graphBuilder) fillLeaf(n *node) {
 		}
 	}
 	n.not, n.condition, n.then, n.otherwise = b.node(s.Not), b.node(s.If), b.node(s.Then), b.node(s.Else)
-	n.minimum = tighter(s.Minimum, s.ExclusiveMinimum, 1)
-	n.maximum = tighter(s.Maximum, s.ExclusiveMaximum, -1)
+	n.minimum = tighter(s.Minimum, s.ExclusiveMinimum, lowerBound)
+	n.maximum = tighter(s.Maximum, s.ExclusiveMaximum, upperBound)
 	n.multipleOf = s.MultipleOf
 	n.length = anyCount.with(s.MinLength, s.MaxLength)
 	n.pattern, _ = s.Pattern.(*pattern)
@@ -240,6 +252,12 @@ func (b *graphBuilder) fillObject(n *node, s *library.Schema) {
 		n.additionalProperties = b.node(s.UnevaluatedProperties)
 	}
 
+	b.fillDependencies(n, s)
+}
+
+// fillDependencies converts dependentRequired and dependentSchemas, and merges into them the older keyword
+// "dependencies", whose entries can be of either kind.
+func (b *graphBuilder) fillDependencies(n *node, s *library.Schema) {
 	n.dependentRequired = s.DependentRequired
 	for _, name := range sortedKeys(s.DependentSchemas) {
 		put(&n.dependentSchemas, name, b.node(s.DependentSchemas[name]))
@@ -267,7 +285,8 @@ func put[V any](m *map[string]V, key string, value V) {
 	(*m)[key] = value
 }
 
-// tighter merges two minimums (direction 1) or two maximums (direction -1).
+// tighter returns the tighter of an inclusive and an exclusive bound, either of which may be nil. direction is
+// lowerBound or upperBound.
 func tighter(inclusive, exclusive *big.Rat, direction int) bound {
 	if exclusive == nil || inclusive != nil && inclusive.Cmp(exclusive) == direction {
 		return bound{value: inclusive}

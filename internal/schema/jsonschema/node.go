@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 // node is a subschema in a form that is the same for all drafts. It is one of four kinds:
 //
-//   - a conjunction, which has all, and perhaps the unevaluated keywords;
-//   - a union, which has branches;
+//   - a conjunction, whose values match every node in the field all, and the unevaluated keywords if it has them;
+//   - a union, whose values match one of its branches;
 //   - an opaque node, whose meaning is unknown;
 //   - a leaf, which has the other keywords.
 //
@@ -81,6 +82,12 @@ type bound struct {
 	value     *big.Rat
 	exclusive bool
 }
+
+// The directions of a bound. Each is the result of Cmp between a tighter bound and a looser one.
+const (
+	lowerBound = 1
+	upperBound = -1
+)
 
 // countRange includes both of its ends, like the keywords that it stands for.
 type countRange struct {
@@ -153,12 +160,10 @@ func (n *node) seal() {
 		fmt.Fprintf(h, "enum %q\n", sortedKeys(n.enum.keys))
 	}
 	h.Sum(n.signature[:0])
-	for _, child := range n.children {
-		if child != nil {
-			return
-		}
+	hasChild := slices.ContainsFunc(n.children, func(child *node) bool { return child != nil })
+	if !hasChild {
+		n.children = nil
 	}
-	n.children = nil
 }
 
 // acceptsAll reports whether n is nil or has no constraint.

@@ -32,6 +32,7 @@ func (p *pattern) MatchString(s string) bool {
 	return p.compiled != nil && p.compiled.MatchString(s)
 }
 
+// matchCost estimates the steps (see meter) of matching s, which grow with its length times the pattern's size.
 func (p *pattern) matchCost(s string) int {
 	return 2 + (1+len(s))*(16+p.size)/16
 }
@@ -119,6 +120,7 @@ func goSyntax(text string) string {
 	})
 }
 
+// programSize estimates the instructions to which an expression compiles. A counted repetition copies its operand.
 func programSize(tree *syntax.Regexp) int {
 	size := 1 + len(tree.Rune)
 	if tree.Op == syntax.OpCharClass {
@@ -133,6 +135,7 @@ func programSize(tree *syntax.Regexp) int {
 	return size
 }
 
+// anchoredPrefix returns the case-sensitive literal after a leading ^, such as "id_" for ^id_[0-9]+, or "".
 func anchoredPrefix(tree *syntax.Regexp) string {
 	if tree.Op != syntax.OpConcat || len(tree.Sub) < 2 || tree.Sub[0].Op != syntax.OpBeginText {
 		return ""

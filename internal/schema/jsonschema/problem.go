@@ -51,7 +51,8 @@ func (ps problems) under(step string) problems {
 }
 
 func propertyStep(name string) string {
-	if name == "" || len(name) > maxQuoteBytes || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`.[]*"`, r) }) {
+	needsQuotes := func(r rune) bool { return r <= ' ' || strings.ContainsRune(`.[]*"`, r) }
+	if name == "" || len(name) > maxQuoteBytes || strings.ContainsFunc(name, needsQuotes) {
 		return "[" + quote(name) + "]"
 	}
 	return "." + name

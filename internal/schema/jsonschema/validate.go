@@ -27,6 +27,8 @@ const (
 
 var errTooComplex = errors.New("checking it exceeds the work limit; simplify the schema's nested allOf, anyOf and oneOf, or its patterns")
 
+// validate checks a payload against n. It first computes the cost with a meter, and runs the library only if that is
+// within the limit for the payload's size. Only a cheap validation reports where the mismatch is.
 func (n *node) validate(payload []byte) error {
 	value, err := decode(payload)
 	if err != nil {
@@ -46,7 +48,8 @@ func (n *node) validate(payload []byte) error {
 	return nil
 }
 
-// matches validates a value whose cost has been metered. Inside "not" the library keeps no details.
+// matches reports whether n accepts a value whose cost has been metered. It validates against the negation of n,
+// because inside "not" the library does not collect the details of errors.
 func (n *node) matches(value any) bool {
 	negation := library.Schema{Not: n.compiled}
 	return negation.Validate(value) != nil
@@ -96,6 +99,7 @@ func (m *meter) spend(steps int) {
 	}
 }
 
+// visit charges for applying n, which may be nil, and its subschemas to a value.
 func (m *meter) visit(n *node, value any, depth int) {
 	if n == nil || m.err != nil {
 		return

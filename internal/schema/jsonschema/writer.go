@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// conjunction is the writer's side of a comparison: the values that match all of its nodes. They
-// are sorted by id, and a node with parts is replaced by them. Ignoring a node is always safe, since
-// it only gives the writer more values.
+// conjunction is the writer's side of a compatibility check: the values that match all of its nodes. The nodes are
+// sorted by id, and one with parts (node.all) is replaced by those parts. A check may ignore any node: that only gives
+// the writer more values, so it cannot make an incompatible reader pass.
 type conjunction []*node
 
 // conjoin returns the conjunction of w and more nodes, which may be nil.

@@ -55,7 +55,11 @@ func checkSourceSize(source schema.Source) error {
 // checkText bounds nesting and names before the parser sees a text. The parts of a dotted name
 // count as nesting, because in an option's name each one is a message. It returns the number of tokens.
 func checkText(text string) (tokens int, err error) {
-	var depth, dots, wordBytes int
+	var (
+		depth     int // open brackets
+		dots      int // in the current dotted name
+		wordBytes int // of the current identifier or number, so far
+	)
 	for i := 0; i < len(text); i++ {
 		c := text[i]
 		if isWordByte(c) {
@@ -63,7 +67,8 @@ func checkText(text string) (tokens int, err error) {
 		} else {
 			wordBytes = 0
 		}
-		if c > ' ' && c != '/' && wordBytes <= 1 {
+		startsToken := c > ' ' && c != '/' && wordBytes <= 1
+		if startsToken {
 			tokens++
 		}
 		switch c {

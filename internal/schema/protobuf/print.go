@@ -141,11 +141,13 @@ func (p *printer) members(parent container, fields []protoreflect.FieldDescripto
 		sortFields(extensions)
 	}
 
-	// covered counts the messages that the fields written so far declare and the loop has not passed.
+	// Go through the messages in order. Write an ordinary one directly, and for any other the next field, oneof or
+	// extension that declares a message. A oneof can declare several at once, so covered counts the messages that are
+	// already written but that the loop has not passed.
 	covered := 0
 	for _, message := range elements(parent.Messages()) {
 		for len(fields) > 0 && countDeclared(firstDeclaration(fields)) == 0 {
-			fields = p.firstField(fields)
+			fields = p.writeFirstField(fields)
 		}
 		field := declaredBy[message.FullName()]
 		if field == nil {
@@ -160,12 +162,12 @@ func (p *printer) members(parent container, fields []protoreflect.FieldDescripto
 		}
 		if covered == 0 && len(fields) > 0 {
 			covered = countDeclared(firstDeclaration(fields))
-			fields = p.firstField(fields)
+			fields = p.writeFirstField(fields)
 		}
 		covered--
 	}
 	for len(fields) > 0 {
-		fields = p.firstField(fields)
+		fields = p.writeFirstField(fields)
 	}
 	for _, enum := range sortedByName(p, elements(parent.Enums())) {
 		p.enum(enum)
@@ -219,8 +221,8 @@ func firstDeclaration(fields []protoreflect.FieldDescriptor) []protoreflect.Fiel
 	return fields[:1]
 }
 
-// firstField writes the first field or oneof, and returns the remaining fields.
-func (p *printer) firstField(fields []protoreflect.FieldDescriptor) []protoreflect.FieldDescriptor {
+// writeFirstField writes the first field or oneof, and returns the remaining fields.
+func (p *printer) writeFirstField(fields []protoreflect.FieldDescriptor) []protoreflect.FieldDescriptor {
 	oneof := realOneof(fields[0])
 	if oneof == nil {
 		p.field(fields[0])

@@ -145,6 +145,7 @@ func (s scanner) value(field protoreflect.FieldDescriptor, wireType protowire.Ty
 	case wireType == wireTypeOf(field.Kind()):
 		return s.cost.addScalar(field, value)
 	}
+	// Only a packed list of numbers has another wire type than its field.
 	elementType := wireTypeOf(field.Kind())
 	for len(value) > 0 {
 		element, n := consumeValue(elementType, value)
